@@ -15,26 +15,26 @@ import (
 
 const replayInterval = 10 * time.Millisecond
 
-// NodeAudit is how the tables of one node compare with what was acknowledged.
+// NodeAudit counts the differences between one node's tables and the acknowledged writes.
 type NodeAudit struct {
 	Node               pgcluster.NodeID `json:"node"`
 	Role               string           `json:"role"`
 	MissingAssignments int              `json:"missing_assignments"`
 	MissingExposures   int              `json:"missing_exposures"`
 	MissingEvents      int              `json:"missing_events"`
-	Changed            int              `json:"changed"`     // present, with another value
-	TornUnits          int              `json:"torn_units"`  // with two treatments of a run
-	LayerUnits         int              `json:"layer_units"` // in two experiments of a layer that exclude each other
+	Changed            int              `json:"changed"`     // rows whose stored value differs from the acknowledged value
+	TornUnits          int              `json:"torn_units"`  // units with two treatments in one run
+	LayerUnits         int              `json:"layer_units"` // units in two mutually exclusive experiments of a layer
 }
 
-// clean reports whether nothing is wrong.
-func (a NodeAudit) clean() bool {
+// isClean reports whether the audit found no differences.
+func (a NodeAudit) isClean() bool {
 	return a.MissingAssignments+a.MissingExposures+a.MissingEvents+a.Changed+a.TornUnits+a.LayerUnits == 0
 }
 
-// audit compares the journal with the primary and with every synchronous standby,
-// each once it has replayed all that the primary has flushed.
-func audit(ctx context.Context, c *localcluster.Cluster, j *journal) ([]NodeAudit, error) {
+// auditCluster compares the journal with the primary and with every synchronous standby. It first waits until each
+// standby has replayed all WAL that the primary has flushed.
+func auditCluster(ctx context.Context, c *localcluster.Cluster, j *journal) ([]NodeAudit, error) {
 	status, err := c.WaitStatus(ctx, "writes are open", func(s failover.Status) bool { return s.Level != failover.LevelNoWrites })
 	if err != nil {
 		return nil, err
@@ -114,11 +114,11 @@ func (j *journal) audit(ctx context.Context, conn *pgx.Conn) (NodeAudit, error) 
 	return a, nil
 }
 
-// place is a membership as the tables have it, with the raw id of the unit.
-type place struct{ id, experiment string }
+// rowKey identifies a stored row by the unit's ID and the experiment's key.
+type rowKey struct{ id, experiment string }
 
-// query returns the rows of a result, whose columns are the fields of T in order.
-func query[T any](ctx context.Context, conn *pgx.Conn, sql string, args ...any) ([]T, error) {
+// queryRows runs a query and scans the columns of each row into the fields of T, in order.
+func queryRows[T any](ctx context.Context, conn *pgx.Conn, sql string, args ...any) ([]T, error) {
 	rows, err := conn.Query(ctx, sql, args...)
 	if err != nil {
 		return nil, err
@@ -140,28 +140,28 @@ func (j *journal) auditAssignments(ctx context.Context, conn *pgx.Conn, a *NodeA
 		ID, Experiment, Treatment string
 		Run                       int
 	}
-	rows, err := query[row](ctx, conn, assignmentsSQL, unitType, j.prefix)
+	rows, err := queryRows[row](ctx, conn, assignmentsSQL, unitType, j.prefix)
 	if err != nil {
 		return fmt.Errorf("read assignments: %w", err)
 	}
-	stored := make(map[place]draw, len(rows))
+	stored := make(map[rowKey]assignment, len(rows))
 	for _, r := range rows {
-		stored[place{r.ID, r.Experiment}] = draw{r.Treatment, r.Run}
+		stored[rowKey{r.ID, r.Experiment}] = assignment{r.Treatment, r.Run}
 	}
 	for m, want := range j.assigned {
-		got, ok := stored[place{j.unitID(m.unit), m.experiment}]
+		got, ok := stored[rowKey{j.unitID(m.unit), m.experiment}]
 		if ok {
-			j.read(j.treatmentOf(m), got.String())
+			j.recordRead(j.treatmentRegister(m), got.String())
 		} else {
-			j.read(j.treatmentOf(m), "")
+			j.recordRead(j.treatmentRegister(m), "")
 		}
 		switch {
 		case !ok:
 			a.MissingAssignments++
-			j.complain("%s: %s in %s is missing", j.unitID(m.unit), want.treatment, m.experiment)
+			j.describeViolation("%s: %s in %s is missing", j.unitID(m.unit), want.treatment, m.experiment)
 		case got != want:
 			a.Changed++
-			j.complain("%s: acknowledged %+v in %s, stored %+v", j.unitID(m.unit), want, m.experiment, got)
+			j.describeViolation("%s: acknowledged %+v in %s, stored %+v", j.unitID(m.unit), want, m.experiment, got)
 		}
 	}
 	return nil
@@ -180,28 +180,28 @@ func (j *journal) auditExposures(ctx context.Context, conn *pgx.Conn, a *NodeAud
 		ID, Experiment string
 		At             time.Time
 	}
-	rows, err := query[row](ctx, conn, exposuresSQL, unitType, j.prefix)
+	rows, err := queryRows[row](ctx, conn, exposuresSQL, unitType, j.prefix)
 	if err != nil {
 		return fmt.Errorf("read exposures: %w", err)
 	}
-	stored := make(map[place]time.Time, len(rows))
+	stored := make(map[rowKey]time.Time, len(rows))
 	for _, r := range rows {
-		stored[place{r.ID, r.Experiment}] = r.At
+		stored[rowKey{r.ID, r.Experiment}] = r.At
 	}
 	for m, want := range j.exposed {
-		got, ok := stored[place{j.unitID(m.unit), m.experiment}]
+		got, ok := stored[rowKey{j.unitID(m.unit), m.experiment}]
 		if ok {
-			j.read(j.exposureOf(m), microseconds(got))
+			j.recordRead(j.exposureRegister(m), formatMicroseconds(got))
 		} else {
-			j.read(j.exposureOf(m), "")
+			j.recordRead(j.exposureRegister(m), "")
 		}
 		switch {
 		case !ok:
 			a.MissingExposures++
-			j.complain("%s: exposure to %s is missing", j.unitID(m.unit), m.experiment)
+			j.describeViolation("%s: exposure to %s is missing", j.unitID(m.unit), m.experiment)
 		case !got.Equal(want):
 			a.Changed++
-			j.complain("%s: acknowledged exposure to %s at %s, stored %s", j.unitID(m.unit), m.experiment, want, got)
+			j.describeViolation("%s: acknowledged exposure to %s at %s, stored %s", j.unitID(m.unit), m.experiment, want, got)
 		}
 	}
 	return nil
@@ -215,7 +215,7 @@ WHERE unit.type = $1 AND starts_with(unit.id, $2)`
 
 func (j *journal) auditEvents(ctx context.Context, conn *pgx.Conn, a *NodeAudit) error {
 	type row struct{ ID [16]byte }
-	rows, err := query[row](ctx, conn, eventsSQL, unitType, j.prefix)
+	rows, err := queryRows[row](ctx, conn, eventsSQL, unitType, j.prefix)
 	if err != nil {
 		return fmt.Errorf("read events: %w", err)
 	}
@@ -226,13 +226,14 @@ func (j *journal) auditEvents(ctx context.Context, conn *pgx.Conn, a *NodeAudit)
 	for id := range j.events {
 		if _, ok := stored[id]; !ok {
 			a.MissingEvents++
-			j.complain("event %s is missing", id)
+			j.describeViolation("event %s is missing", id)
 		}
 	}
 	return nil
 }
 
-// The tables' own keys rule these out, if the keys themselves are sound.
+// unitsSQL counts units with two treatments in one run, and units in two experiments of one layer. The tables' unique
+// keys should prevent both.
 const unitsSQL = `
 WITH placed AS (
 	SELECT unit.type, unit.id, run.id AS run_id, experiment.layer_id, experiment.id AS experiment_id, assignment.treatment

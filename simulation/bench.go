@@ -11,16 +11,15 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// BenchOptions is a load, how long its latencies are measured, and how often each
-// disturbance is repeated after that.
+// BenchOptions configures Bench. Steady is how long latency is measured without faults, and Rounds is how often each
+// fault is injected afterwards.
 type BenchOptions struct {
 	Options
 	Steady time.Duration
 	Rounds int
 }
 
-// Bench measures a ready cluster: latencies under a steady load, and the pauses of
-// repeated disturbances.
+// Bench measures the latency of a ready cluster under steady load, and then the write pauses during repeated faults.
 func Bench(ctx context.Context, c *localcluster.Cluster, o BenchOptions) (Report, error) {
 	return Drive(ctx, c, o.Options, func(ctx context.Context, s *Session) error {
 		s.Say("%g requests for treatments per second, and half as many exposures and purchases", o.Rate)
@@ -42,7 +41,7 @@ func Bench(ctx context.Context, c *localcluster.Cluster, o BenchOptions) (Report
 	})
 }
 
-// Pause sums up the pauses in writes of one kind of disturbance.
+// Pause summarizes the write pauses for one kind of fault.
 type Pause struct {
 	Name   string `json:"name"`
 	Rounds int    `json:"rounds"`
@@ -50,7 +49,7 @@ type Pause struct {
 	Max    Millis `json:"max_ms"`
 }
 
-// Pauses sums up each kind of disturbance, in the order of their first.
+// Pauses returns a summary for each kind of fault, in the order of first occurrence.
 func (r Report) Pauses() []Pause {
 	var names []string
 	pauses := map[string][]time.Duration{}
@@ -69,7 +68,7 @@ func (r Report) Pauses() []Pause {
 	return out
 }
 
-// WritePauses prints the summary of the pauses for people.
+// WritePauses writes the summary of the write pauses as a text table.
 func (r Report) WritePauses(w io.Writer) error {
 	rows := []string{"\trounds\tp50\tmax\ttarget"}
 	for _, p := range r.Pauses() {
@@ -77,7 +76,7 @@ func (r Report) WritePauses(w io.Writer) error {
 			p.Name, p.Rounds, wholeMillis(p.P50), wholeMillis(p.Max), wholeMillis(targetPause(p.Name))))
 	}
 	var b strings.Builder
-	table(&b, "Pauses in writes", rows...)
+	writeTable(&b, "Pauses in writes", rows...)
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -14,52 +14,52 @@ import (
 	"github.com/xpd-platform/xpd/simulation/netns"
 )
 
-// FailoverOptions is a load, and how often each scenario is played.
+// FailoverOptions configures BenchFailover. Rounds is how often each scenario runs.
 type FailoverOptions struct {
 	Options
 	Rounds int
-	Only   string // play the scenarios whose names contain it, or one of its parts between commas
+	Only   string // comma-separated substrings that select scenarios by name; empty selects all
 }
 
-// scenario is one way to take the primary away, with what its pauses may be.
+// scenario is one way of losing the primary, with the targets for the write pause.
 type scenario struct {
-	name     string
-	p50, max time.Duration
-	quiet    time.Duration // since the failover before, so that this one is not held back or hit by its rest
-	beside   bool          // the Raft leader is on the primary's host
-	damage   func(context.Context, *failoverBench, pgcluster.NodeID) error
-	mend     func(context.Context, *failoverBench, pgcluster.NodeID) error // may be nil
+	name         string
+	p50, max     time.Duration
+	minGap       time.Duration // minimum time since the previous failover, so that its cooldown and recovery do not affect this one
+	primaryLeads bool          // the Raft leader runs on the primary's host
+	inject       func(context.Context, *failoverBench, pgcluster.NodeID) error
+	repair       func(context.Context, *failoverBench, pgcluster.NodeID) error // optional
 }
 
 func scenarios() []scenario {
 	const ms = time.Millisecond
-	// Failovers in a row wait, each longer than the one before, unless the primary is
-	// certainly dead: see package failover on the cooldown. Half a second more than it.
-	const certain, doubtful = 5500 * ms, 10500 * ms
-	// A planned switchover is that of a settled cluster. The one before restarted the old
-	// primary, to which every node then makes its sessions again.
-	const settled = 5000 * ms
+	// Consecutive failovers wait for a cooldown, which grows each time unless the primary is known to be dead; see
+	// package failover. These gaps are half a second longer than the cooldown.
+	const gapIfDead, gapIfUnreachable = 5500 * ms, 10500 * ms
+	// A planned switchover should start on a stable cluster. The previous round restarted the old primary, and every
+	// node needs time to reconnect to it.
+	const gapForSwitchover = 5000 * ms
 	return []scenario{
-		{"F1 PostgreSQL killed", 500 * ms, 1000 * ms, certain, false, killsPostgres, nil},
-		{"F3 PostgreSQL stopped by a signal", 3000 * ms, 4000 * ms, doubtful, false, stopsPostgres, thaws},
-		{"F7 xpd and PostgreSQL killed", 2200 * ms, 3000 * ms, doubtful, false, killsNode, starts},
-		{"F7 likewise, and it led Raft", 4000 * ms, 5000 * ms, doubtful, true, killsNode, starts},
-		{"F8 host lost", 2200 * ms, 3000 * ms, doubtful, false, losesHost, starts},
-		{"F8 likewise, and it led Raft", 4000 * ms, 5000 * ms, doubtful, true, losesHost, starts},
-		{"switchover", 400 * ms, 1000 * ms, settled, false, switches, nil},
+		{"F1 PostgreSQL killed", 500 * ms, 1000 * ms, gapIfDead, false, injectPostgresKill, nil},
+		{"F3 PostgreSQL stopped by a signal", 3000 * ms, 4000 * ms, gapIfUnreachable, false, injectPostgresFreeze, thawNode},
+		{"F7 xpd and PostgreSQL killed", 2200 * ms, 3000 * ms, gapIfUnreachable, false, injectNodeKill, restartNode},
+		{"F7 likewise, and it led Raft", 4000 * ms, 5000 * ms, gapIfUnreachable, true, injectNodeKill, restartNode},
+		{"F8 host lost", 2200 * ms, 3000 * ms, gapIfUnreachable, false, injectHostLoss, restartNode},
+		{"F8 likewise, and it led Raft", 4000 * ms, 5000 * ms, gapIfUnreachable, true, injectHostLoss, restartNode},
+		{"switchover", 400 * ms, 1000 * ms, gapForSwitchover, false, requestSwitchover, nil},
 	}
 }
 
-// failoverBench is a session on hosts of their own.
+// failoverBench is a Session whose nodes run in separate network namespaces.
 type failoverBench struct {
 	*Session
 
-	network *netns.Network
-	last    time.Time // when the last failover had ended
+	network      *netns.Network
+	lastFailover time.Time // when the previous failover finished
 }
 
-// BenchFailover measures, on a ready cluster on the hosts of network, how long
-// writes pause when the primary goes.
+// BenchFailover measures how long writes pause when the primary fails. The cluster must be ready and run on the hosts
+// of network.
 func BenchFailover(ctx context.Context, c *localcluster.Cluster, network *netns.Network, o FailoverOptions) (FailoverReport, error) {
 	out := FailoverReport{Rounds: o.Rounds}
 	report, err := Drive(ctx, c, o.Options, func(ctx context.Context, s *Session) error {
@@ -74,7 +74,7 @@ func BenchFailover(ctx context.Context, c *localcluster.Cluster, network *netns.
 			}
 			for i := range o.Rounds {
 				s.Say("%s, round %d of %d", sc.name, i+1, o.Rounds)
-				if err := b.play(ctx, sc); err != nil {
+				if err := b.runScenario(ctx, sc); err != nil {
 					return fmt.Errorf("%s, round %d: %w", sc.name, i+1, err)
 				}
 			}
@@ -85,19 +85,19 @@ func BenchFailover(ctx context.Context, c *localcluster.Cluster, network *netns.
 		return FailoverReport{}, err
 	}
 	out.Report = report
-	out.Scenarios = judge(report.Disturbances)
+	out.Scenarios = summarizeScenarios(report.Disturbances)
 	return out, nil
 }
 
-// play brings the Raft leader where it is to be, takes the primary away, sees
-// another one open and brings back what was lost.
-func (b *failoverBench) play(ctx context.Context, sc scenario) error {
-	if err := b.Hold(ctx, max(0, sc.quiet-time.Since(b.last))); err != nil {
+// runScenario places the Raft leader as the scenario requires, injects the fault, waits until a new primary accepts
+// writes, and repairs the fault.
+func (b *failoverBench) runScenario(ctx context.Context, sc scenario) error {
+	if err := b.Hold(ctx, max(0, sc.minGap-time.Since(b.lastFailover))); err != nil {
 		return err
 	}
 	var primary pgcluster.NodeID
 	var err error
-	if sc.beside {
+	if sc.primaryLeads {
 		primary, err = b.LeadFromPrimary(ctx, b.network)
 	} else {
 		primary, err = b.LeadFromStandby(ctx)
@@ -110,67 +110,67 @@ func (b *failoverBench) play(ctx context.Context, sc scenario) error {
 		if err != nil {
 			return err
 		}
-		if err := sc.damage(ctx, b, primary); err != nil {
+		if err := sc.inject(ctx, b, primary); err != nil {
 			return err
 		}
 		if err := b.awaitLaterEpoch(ctx, epoch, primary); err != nil {
 			return err
 		}
-		b.last = time.Now()
+		b.lastFailover = time.Now()
 		if err := b.network.Heal(ctx); err != nil {
 			return err
 		}
 		b.Repaired()
-		if sc.mend == nil {
+		if sc.repair == nil {
 			return nil
 		}
-		return sc.mend(ctx, b, primary)
+		return sc.repair(ctx, b, primary)
 	})
 }
 
-// awaitLaterEpoch returns once one of the others says that writes are open in an
-// epoch above epoch. The lost node is not asked: that would take its time.
+// awaitLaterEpoch waits until a surviving node reports that writes are open in a later epoch. It skips the lost node,
+// because a request to that node would block until a timeout.
 func (b *failoverBench) awaitLaterEpoch(ctx context.Context, epoch uint64, lost pgcluster.NodeID) error {
-	return b.await(ctx, "another epoch to open", askInterval, func() bool {
-		return slices.ContainsFunc(b.others(lost), func(id pgcluster.NodeID) bool {
+	return b.await(ctx, "another epoch to open", statusInterval, func() bool {
+		return slices.ContainsFunc(b.otherNodes(lost), func(id pgcluster.NodeID) bool {
 			st, err := b.Cluster.Status(ctx, id)
 			return err == nil && st.Epoch > epoch && st.Level != failover.LevelNoWrites
 		})
 	})
 }
 
-func killsPostgres(_ context.Context, b *failoverBench, primary pgcluster.NodeID) error {
+func injectPostgresKill(_ context.Context, b *failoverBench, primary pgcluster.NodeID) error {
 	return b.Cluster.KillPostgres(primary)
 }
 
-func stopsPostgres(ctx context.Context, b *failoverBench, primary pgcluster.NodeID) error {
+func injectPostgresFreeze(ctx context.Context, b *failoverBench, primary pgcluster.NodeID) error {
 	return b.network.Freeze(ctx, primary, "postgres")
 }
 
-func thaws(ctx context.Context, b *failoverBench, primary pgcluster.NodeID) error {
+func thawNode(ctx context.Context, b *failoverBench, primary pgcluster.NodeID) error {
 	return b.network.Thaw(ctx, primary)
 }
 
-func killsNode(ctx context.Context, b *failoverBench, primary pgcluster.NodeID) error {
+func injectNodeKill(ctx context.Context, b *failoverBench, primary pgcluster.NodeID) error {
 	if err := b.Cluster.KillXPD(primary); err != nil {
 		return err
 	}
 	return errors.Join(b.Cluster.KillNode(ctx, primary), b.network.Unblock(ctx))
 }
 
-func losesHost(ctx context.Context, b *failoverBench, primary pgcluster.NodeID) error {
-	// Unplugged first, so that nobody hears its connections close.
+func injectHostLoss(ctx context.Context, b *failoverBench, primary pgcluster.NodeID) error {
+	// Disconnect the host first, so that its peers do not see the connections close.
 	if err := b.network.Unplug(ctx, primary); err != nil {
 		return err
 	}
 	return errors.Join(b.network.Unblock(ctx), b.Cluster.KillNode(ctx, primary))
 }
 
-func starts(_ context.Context, b *failoverBench, primary pgcluster.NodeID) error {
+func restartNode(_ context.Context, b *failoverBench, primary pgcluster.NodeID) error {
 	return b.Cluster.StartNode(primary)
 }
 
-func switches(ctx context.Context, b *failoverBench, _ pgcluster.NodeID) error {
+func requestSwitchover(ctx context.Context, b *failoverBench, _ pgcluster.NodeID) error {
 	if _, err := b.Client.Switchover(ctx, "", "bench"); err != nil {
 		return fmt.Errorf("ask for a switchover: %w", err)
 	}

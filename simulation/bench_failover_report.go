@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// FailoverReport is what came of BenchFailover.
+// FailoverReport is the result of BenchFailover.
 type FailoverReport struct {
 	Rounds    int              `json:"rounds"`
 	Scenarios []ScenarioPauses `json:"scenarios"`
 	Report    Report           `json:"report"`
 }
 
-// ScenarioPauses sums up the pauses of one scenario, as a client sees them: the
-// longest time between two acknowledged writes. Targets are upper bounds.
+// ScenarioPauses summarizes the write pauses of one scenario. A pause is the longest time between two acknowledged
+// writes, as a client sees it. The targets are upper bounds.
 type ScenarioPauses struct {
 	Name      string   `json:"name"`
 	Pauses    []Millis `json:"pauses_ms"` // in the order of the rounds
@@ -26,11 +26,11 @@ type ScenarioPauses struct {
 	Max       Millis   `json:"max_ms"`
 	TargetP50 Millis   `json:"target_p50_ms"`
 	TargetMax Millis   `json:"target_max_ms"`
-	Stayed    int      `json:"stayed"` // rounds in which the primary stayed where it was
+	Stayed    int      `json:"stayed"` // rounds in which the primary did not change
 }
 
-// judge sums up the disturbances by scenario, in the order in which they are played.
-func judge(disturbances []Disturbance) []ScenarioPauses {
+// summarizeScenarios groups the disturbances by scenario, in the order in which the scenarios run.
+func summarizeScenarios(disturbances []Disturbance) []ScenarioPauses {
 	var out []ScenarioPauses
 	for _, sc := range scenarios() {
 		p := ScenarioPauses{Name: sc.name, TargetP50: Millis(sc.p50), TargetMax: Millis(sc.max)}
@@ -55,7 +55,7 @@ func judge(disturbances []Disturbance) []ScenarioPauses {
 	return out
 }
 
-// Missed says which target was missed, or nothing.
+// Missed describes the first missed target, or returns "" if all targets were met.
 func (p ScenarioPauses) Missed() string {
 	switch {
 	case p.P50 > p.TargetP50:
@@ -68,7 +68,7 @@ func (p ScenarioPauses) Missed() string {
 	return ""
 }
 
-// Err says which promises were broken and which targets were missed, or nil.
+// Err returns the violated guarantees and the missed targets, or nil.
 func (r FailoverReport) Err() error {
 	errs := []error{r.Report.Err()}
 	for _, p := range r.Scenarios {
@@ -79,7 +79,7 @@ func (r FailoverReport) Err() error {
 	return errors.Join(errs...)
 }
 
-// WriteText prints the report for people.
+// WriteText writes the report as human-readable text.
 func (r FailoverReport) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nseed %d, %g requests for treatments per second, %.0f s of load\n", r.Report.Seed, r.Report.Rate, r.Report.Seconds)
@@ -92,7 +92,7 @@ func (r FailoverReport) WriteText(w io.Writer) error {
 		rows = append(rows, fmt.Sprintf("%s\t%d\t%s\t≤ %s\t%s\t%s\t≤ %s\t%s", p.Name, len(p.Pauses),
 			wholeMillis(p.P50), wholeMillis(p.TargetP50), wholeMillis(p.P99), wholeMillis(p.Max), wholeMillis(p.TargetMax), verdict))
 	}
-	table(&b, "Longest time without an acknowledged write", rows...)
+	writeTable(&b, "Longest time without an acknowledged write", rows...)
 	r.Report.writeCounts(&b)
 	r.Report.writeAudits(&b)
 	if len(r.Report.Complaints) > 0 {

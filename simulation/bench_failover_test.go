@@ -37,7 +37,7 @@ func TestJudge(t *testing.T) {
 				}
 				played = append(played, d)
 			}
-			r := FailoverReport{Report: tt.report, Scenarios: judge(append(played, Disturbance{Name: "something else"}))}
+			r := FailoverReport{Report: tt.report, Scenarios: summarizeScenarios(append(played, Disturbance{Name: "something else"}))}
 			got := ""
 			if err := r.Err(); err != nil {
 				got = strings.TrimPrefix(err.Error(), sc.name+": ")

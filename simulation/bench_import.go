@@ -21,24 +21,24 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// calm is how long latencies are measured before an import, to compare them with.
-const calm = 10 * time.Second
+// baselineDuration is how long the baseline latency is measured before an import.
+const baselineDuration = 10 * time.Second
 
-// ImportOptions is a load and a file that is imported under it.
+// ImportOptions configures BenchImport.
 type ImportOptions struct {
 	Options
 
-	Lines int // of the file, each an assignment and a purchase
+	Lines int // lines in the imported file, each with one assignment and one purchase
 }
 
-// ImportSpeed compares an import by xpd import with a bare COPY of as many rows into the same
-// tables, which are two rows for each line.
+// ImportSpeed compares xpd import with a plain COPY of the same number of rows into the same tables. Each line of the
+// file counts as two rows.
 type ImportSpeed struct {
 	Rows  int          `json:"rows"`
 	Steps []ImportStep `json:"steps"`
 }
 
-// ImportStep is how long something took, and new units meanwhile.
+// ImportStep is the duration of one benchmark step, and the latency of new assignments during that step.
 type ImportStep struct {
 	Name     string  `json:"name"`
 	Took     Millis  `json:"took_ms"`
@@ -58,7 +58,7 @@ func BenchImport(ctx context.Context, c *localcluster.Cluster, o ImportOptions) 
 	var latency *recorder
 	report, err := Drive(ctx, c, o.Options, func(ctx context.Context, s *Session) error {
 		latency = &s.load.latency
-		if err := errors.Join(Install(ctx, s.Client, []client.Definition{imported()}), writeCopies(dir, o.Lines), writeImport(dir, o.Lines)); err != nil {
+		if err := errors.Join(Install(ctx, s.Client, []client.Definition{importedExperiment()}), writeCopies(dir, o.Lines), writeImport(dir, o.Lines)); err != nil {
 			return err
 		}
 		if err := s.Hold(ctx, warmUp); err != nil {
@@ -68,7 +68,7 @@ func BenchImport(ctx context.Context, c *localcluster.Cluster, o ImportOptions) 
 			name string
 			do   func() error
 		}{
-			{"nothing else", func() error { return s.Hold(ctx, calm) }},
+			{"nothing else", func() error { return s.Hold(ctx, baselineDuration) }},
 			{"bare COPY", func() error { return s.copyAll(ctx, dir) }},
 			{"xpd import", func() error { return s.importAll(ctx, dir) }},
 		} {
@@ -92,15 +92,16 @@ func BenchImport(ctx context.Context, c *localcluster.Cluster, o ImportOptions) 
 	return speed, report.Err()
 }
 
-// imported is an experiment that takes part in nothing else.
-func imported() client.Definition {
+// importedExperiment returns the experiment that receives the imported assignments. The background load does not use
+// it.
+func importedExperiment() client.Definition {
 	return client.Definition{
 		Key: "imported", Layer: "imports", Metrics: shopMetrics(),
 		Treatments: []client.Arm{{Key: "a", Control: true, Weight: 1}, {Key: "b", Weight: 1}},
 	}
 }
 
-// writeImport writes the file to import.
+// writeImport writes the CSV file that the benchmark imports.
 func writeImport(dir string, lines int) error {
 	yesterday := time.Now().UTC().AddDate(0, 0, -1)
 	return writeLines(dir, "import.csv", "customer,variant,at,amount", lines, func(w io.Writer, i int) {
@@ -109,16 +110,16 @@ func writeImport(dir string, lines int) error {
 	})
 }
 
-// copies are the tables that an import fills, with their columns.
-var copies = []struct{ table, columns string }{ //nolint:gochecknoglobals // constant
+// copyTables lists the tables that an import fills, with their columns.
+var copyTables = []struct{ table, columns string }{ //nolint:gochecknoglobals // constant
 	{"unit", "key, type, id"},
 	{"assignment", "unit_key, run_id, treatment, version, assigned_at"},
 	{"exposure", "unit_key, run_id, exposed_at"},
 	{"event", "id, unit_key, type, occurred_at, received_at, items_total, currency"},
 }
 
-// writeCopies writes the rows that an import would make, in the order of the keys, which is
-// the fastest for PostgreSQL.
+// writeCopies writes COPY input with the rows that an import would create. The rows are sorted by key, which is the
+// fastest order for PostgreSQL.
 func writeCopies(dir string, lines int) error {
 	keys := make([]string, lines)
 	for i := range keys {
@@ -127,7 +128,7 @@ func writeCopies(dir string, lines int) error {
 	}
 	slices.Sort(keys)
 	at := time.Now().UTC().Format(time.RFC3339)
-	for _, t := range copies {
+	for _, t := range copyTables {
 		err := writeLines(dir, t.table, "", lines, func(w io.Writer, i int) {
 			switch t.table {
 			case "unit":
@@ -165,8 +166,8 @@ func writeLines(dir, name, header string, lines int, line func(w io.Writer, i in
 	return errors.Join(w.Flush(), f.Close())
 }
 
-// copyAll copies assignments with what belongs to them in one transaction, and purchases in
-// another, as an import does in many.
+// copyAll copies the units, assignments and exposures in one transaction, and the purchases in a second transaction. An
+// import uses many transactions for the same work.
 func (s *Session) copyAll(ctx context.Context, dir string) error {
 	primary, err := s.Cluster.Primary(ctx)
 	if err != nil {
@@ -180,7 +181,7 @@ func (s *Session) copyAll(ctx context.Context, dir string) error {
 	if _, err := conn.Exec(ctx, "BEGIN"); err != nil {
 		return err
 	}
-	for _, t := range copies {
+	for _, t := range copyTables {
 		if t.table == "event" {
 			if _, err := conn.Exec(ctx, "COMMIT; BEGIN"); err != nil {
 				return err
@@ -199,7 +200,7 @@ func (s *Session) copyAll(ctx context.Context, dir string) error {
 	return err
 }
 
-// importAll runs xpd import, which is this program, for the assignments, and again for the purchases.
+// importAll runs the current executable as xpd import, first for the assignments and then for the purchases.
 func (s *Session) importAll(ctx context.Context, dir string) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -221,7 +222,7 @@ func (s *Session) importAll(ctx context.Context, dir string) error {
 	return nil
 }
 
-// WriteImport prints for people how an import compares.
+// WriteImport writes the import benchmark's results as a text table.
 func (r Report) WriteImport(w io.Writer) error {
 	if r.Import == nil {
 		return nil
@@ -235,7 +236,7 @@ func (r Report) WriteImport(w io.Writer) error {
 		rows = append(rows, fmt.Sprintf("%s\t%.1f s\t%s\t%s ms\t%s ms", s.Name, time.Duration(s.Took).Seconds(), speed, s.NewUnits.P50, s.NewUnits.P99))
 	}
 	var b strings.Builder
-	table(&b, fmt.Sprintf("Import of %d assignments and purchases", r.Import.Rows), rows...)
+	writeTable(&b, fmt.Sprintf("Import of %d assignments and purchases", r.Import.Rows), rows...)
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/xpd-platform/xpd/simulation/netns"
 )
 
-// LeadFromStandby returns the primary once Raft's leader is on another host. The
-// cluster sees to that itself.
+// LeadFromStandby waits until the Raft leader is not on the primary's host, and returns the primary. The cluster moves
+// the leadership there automatically.
 func (s *Session) LeadFromStandby(ctx context.Context) (pgcluster.NodeID, error) {
 	var primary pgcluster.NodeID
-	err := s.await(ctx, "a leader that is not the primary", askInterval, func() bool {
+	err := s.await(ctx, "a leader that is not the primary", statusInterval, func() bool {
 		st, err := s.Client.Cluster(ctx)
 		primary = st.Primary
 		return err == nil && st.Op == nil && primary != "" && st.Leader != "" && st.Leader != primary
@@ -23,21 +23,20 @@ func (s *Session) LeadFromStandby(ctx context.Context) (pgcluster.NodeID, error)
 	return primary, err
 }
 
-// LeadFromPrimary makes the primary the leader of Raft and returns it. The cluster
-// would move the leadership away at once, so two things are in its way, until the
-// network's Unblock: no other node may ask for votes, and the primary hears of none
-// that it could hand over to.
+// LeadFromPrimary makes the primary the Raft leader and returns it. The cluster would immediately move the leadership
+// away, so two packet filters prevent that until network.Unblock is called: the other nodes cannot request votes, and
+// the primary cannot poll any node to which it could transfer the leadership.
 func (s *Session) LeadFromPrimary(ctx context.Context, network *netns.Network) (pgcluster.NodeID, error) {
 	primary, err := s.LeadFromStandby(ctx)
 	if err != nil {
 		return "", err
 	}
-	others := s.others(primary)
+	others := s.otherNodes(primary)
 	errs := []error{network.Block(ctx, primary, pgcluster.DefaultHTTPPort, others...)}
 	for _, id := range others {
-		errs = append(errs, network.Block(ctx, id, pgcluster.DefaultRaftPort, s.others(id)...))
+		errs = append(errs, network.Block(ctx, id, pgcluster.DefaultRaftPort, s.otherNodes(id)...))
 	}
-	var nodes []*client.Client // each knows one node
+	var nodes []*client.Client // one client per node
 	for _, m := range s.Cluster.Members() {
 		node, err := s.Cluster.NodeClient(m.ID, access.RoleDBA)
 		nodes, errs = append(nodes, node), append(errs, err)
@@ -45,7 +44,7 @@ func (s *Session) LeadFromPrimary(ctx context.Context, network *netns.Network) (
 	if err := errors.Join(errs...); err != nil {
 		return "", err
 	}
-	return primary, s.await(ctx, "the primary to lead", askInterval, func() bool {
+	return primary, s.await(ctx, "the primary to lead", statusInterval, func() bool {
 		return !slices.ContainsFunc(nodes, func(c *client.Client) bool {
 			st, err := c.Cluster(ctx)
 			return err != nil || st.Leader != primary || st.Primary != primary
@@ -53,10 +52,10 @@ func (s *Session) LeadFromPrimary(ctx context.Context, network *netns.Network) (
 	})
 }
 
-func (s *Session) others(than pgcluster.NodeID) []pgcluster.NodeID {
+func (s *Session) otherNodes(except pgcluster.NodeID) []pgcluster.NodeID {
 	var ids []pgcluster.NodeID
 	for _, m := range s.Cluster.Members() {
-		if m.ID != than {
+		if m.ID != except {
 			ids = append(ids, m.ID)
 		}
 	}

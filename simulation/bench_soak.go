@@ -14,28 +14,28 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// SoakOptions is a load, and for how long it runs on processors that are busy.
+// SoakOptions configures Soak. For is how long the CPUs stay saturated.
 type SoakOptions struct {
 	Options
 	For time.Duration
 }
 
-// soakLook is how often a soak looks and how often it says so.
+// How often Soak checks the epoch, and how often it prints progress.
 const (
-	soakLook = time.Second
-	soakSay  = time.Minute
+	soakPollInterval     = time.Second
+	soakProgressInterval = time.Minute
 )
 
-// SoakReport is what came of Soak.
+// SoakReport is the result of Soak.
 type SoakReport struct {
 	Seconds float64 `json:"seconds"`
 	Loops   int     `json:"busy_loops"`
-	Epochs  uint64  `json:"new_epochs"` // failovers that nothing called for
+	Epochs  uint64  `json:"new_epochs"` // spurious failovers
 	Report  Report  `json:"report"`
 }
 
-// Soak keeps all processors busy beside a ready cluster under load, as long as it is
-// told, and counts the epochs that begin although nothing is broken.
+// Soak saturates all CPUs while a ready cluster is under load, and counts the failovers that happen although no node
+// has failed.
 func Soak(ctx context.Context, c *localcluster.Cluster, o SoakOptions) (SoakReport, error) {
 	out := SoakReport{Loops: runtime.NumCPU()}
 	report, err := Drive(ctx, c, o.Options, func(ctx context.Context, s *Session) error {
@@ -46,7 +46,7 @@ func Soak(ctx context.Context, c *localcluster.Cluster, o SoakOptions) (SoakRepo
 		if err != nil {
 			return err
 		}
-		stop, err := burn(out.Loops)
+		stop, err := startBusyLoops(out.Loops)
 		if err != nil {
 			return err
 		}
@@ -54,14 +54,14 @@ func Soak(ctx context.Context, c *localcluster.Cluster, o SoakOptions) (SoakRepo
 		s.Warm()
 		began := time.Now()
 		for said := began; time.Since(began) < o.For; {
-			if err := s.Hold(ctx, min(soakLook, o.For-time.Since(began))); err != nil {
+			if err := s.Hold(ctx, min(soakPollInterval, o.For-time.Since(began))); err != nil {
 				return err
 			}
 			now, err := s.Epoch(ctx)
 			if err != nil {
 				return err
 			}
-			if now-before != out.Epochs || time.Since(said) >= soakSay {
+			if now-before != out.Epochs || time.Since(said) >= soakProgressInterval {
 				said, out.Epochs = time.Now(), now-before
 				s.Say("%d busy loops for %s: %d failovers", out.Loops, time.Since(began).Round(time.Second), out.Epochs)
 			}
@@ -73,13 +73,13 @@ func Soak(ctx context.Context, c *localcluster.Cluster, o SoakOptions) (SoakRepo
 	return out, err
 }
 
-// burn starts processes that never rest. The function that it returns ends them.
-func burn(loops int) (stop func(), err error) {
+// startBusyLoops starts processes that each saturate one CPU. The returned function kills them.
+func startBusyLoops(loops int) (stop func(), err error) {
 	var running []*exec.Cmd
 	stop = func() {
 		for _, cmd := range running {
-			_ = cmd.Process.Kill() // it does not end by itself
-			_ = cmd.Wait()         // says that it was killed
+			_ = cmd.Process.Kill() // the loop never exits by itself
+			_ = cmd.Wait()         // the error only reports the kill
 		}
 	}
 	for range loops {
@@ -94,10 +94,10 @@ func burn(loops int) (stop func(), err error) {
 	return stop, nil
 }
 
-// Err says what went wrong, or nil.
+// Err returns the violated guarantees and spurious failovers, or nil.
 func (r SoakReport) Err() error {
 	kept := r.Report
-	kept.Requests.Failed = 0 // how much a busy machine serves is not the question
+	kept.Requests.Failed = 0 // failed requests are acceptable on a saturated machine
 	err := kept.Err()
 	if r.Epochs > 0 {
 		err = errors.Join(err, fmt.Errorf("%d failovers although nothing was broken", r.Epochs))
@@ -105,7 +105,7 @@ func (r SoakReport) Err() error {
 	return err
 }
 
-// WriteText prints the report for people.
+// WriteText writes the report as human-readable text.
 func (r SoakReport) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%d busy loops beside %g requests for treatments per second for %.0f s: %d failovers\n",

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -38,13 +38,6 @@ type bed struct {
 
 var shared bed
 
-// program is xpd, and pgctl beside it, built once.
-var program struct {
-	once sync.Once
-	dir  string
-	err  error
-}
-
 func TestMain(m *testing.M) {
 	defer removeAll()
 	m.Run()
@@ -56,24 +49,6 @@ func removeAll() {
 	if err := shared.close(); err != nil {
 		panic(err)
 	}
-	if program.dir != "" {
-		_ = os.RemoveAll(program.dir)
-	}
-}
-
-// buildXPD returns the path of xpd.
-func buildXPD(ctx context.Context) (string, error) {
-	program.once.Do(func() {
-		if program.dir, program.err = faulttest.MakeDir(""); program.err != nil {
-			return
-		}
-		build := exec.CommandContext(ctx, "go", "build", "-o", program.dir+"/",
-			"github.com/xpd-platform/xpd/cmd/xpd", "github.com/xpd-platform/xpd/cmd/pgctl")
-		if out, err := build.CombinedOutput(); err != nil {
-			program.err = errors.Join(err, errors.New(string(out)))
-		}
-	})
-	return filepath.Join(program.dir, "xpd"), program.err
 }
 
 // slow skips a test that takes more than ten seconds unless all faults are asked for.
@@ -130,11 +105,11 @@ func (b *bed) use(t *testing.T) *localcluster.Cluster {
 // open starts a new cluster.
 func (b *bed) open(t *testing.T, bin string) error {
 	t.Helper()
-	binary, err := buildXPD(t.Context())
+	binary, err := clustertest.ProgramPath("xpd")
 	if err != nil {
 		return err
 	}
-	if b.dir, err = faulttest.MakeDir(program.dir); err != nil {
+	if b.dir, err = faulttest.MakeDir(""); err != nil {
 		return err
 	}
 	o := localcluster.Options{Dir: b.dir, Binary: binary, Nodes: 3, PGBin: bin, PGUser: "postgres", Secure: os.Getenv("XPD_SECURE") != ""}
@@ -169,6 +144,7 @@ func (b *bed) close() error {
 		err = errors.Join(err, b.ruin(b.cluster))
 	}
 	b.cluster = nil
+	_ = os.RemoveAll(b.dir) // a test may have left a mount in it
 	return err
 }
 

@@ -20,7 +20,7 @@ func feedRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster, 
 	if err != nil {
 		t.Fatal(err)
 	}
-	feeds, file := client.Feeds{Client: api}, filepath.Join(t.TempDir(), "returns.csv")
+	feeds, file := api.Feeds(), filepath.Join(t.TempDir(), "returns.csv")
 	if err := os.WriteFile(file, []byte("n\n1\n<b>two</b>\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}

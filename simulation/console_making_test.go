@@ -44,7 +44,7 @@ func (m maker) do(t *testing.T, path string, acts ...act) {
 // gets fails unless a shop is given a reason for a user.
 func (m maker) gets(t *testing.T, id, country string, want experiment.Reason, previews ...string) client.Treatment {
 	t.Helper()
-	answers, err := client.TreatmentsOfMany(m.tab, m.api, []client.Question{{
+	answers, err := m.api.TreatmentsOfMany(m.tab, []client.Question{{
 		Unit: client.Unit{Type: "user", ID: id}, Attributes: map[string]any{"country": country}, Experiments: []string{"free_shipping_banner"}, Previews: previews,
 	}})
 	if err != nil {
@@ -168,7 +168,7 @@ func (m maker) customer(t *testing.T) {
 // ship ends the experiment, and copies it for next year.
 func (m maker) ship(t *testing.T) {
 	t.Helper()
-	m.do(t, "experiments/free_shipping_banner", press("Stop"), tick("Everybody gets Banner"), press("Stop"), see("All users get Banner now"), see("While it ran, 100 %"),
+	m.do(t, "experiments/free_shipping_banner", press("Stop"), tick("Ship Banner"), tick("Everyone."), press("Stop"), see("All users get Banner now"), see("While it ran, 100 %"),
 		press("Copy"), see("This is a copy of Free Shipping Banner"), fill("Name", "Banner, once more"), fill("From", "2090-05-04T08:00"),
 		press("Anything else, as text"), fill("Further fields", "max_units: 5000\nbucketing:\n  metod: unleash"), press("See what it does"), see("Line 3: metod"), withAxe(t),
 		fill("Further fields", "max_units: 5000"), press("See what it does"), see("but not before 4 May 2090, 08:00, until there are 5,000"),

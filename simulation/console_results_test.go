@@ -47,7 +47,7 @@ func resultRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster
 			chromedp.Navigate(root + "figures?experiment=delivery"), see("the dot: today so far"), see("The newsletter went out"),
 		}},
 		{"download a result", []act{
-			saveTo(files), chromedp.Navigate(page + "delivery"), press("as CSV"), saved(files, "delivery-result.csv", "Tomorrow,,23%,161 of 700"),
+			saveTo(files), chromedp.Navigate(page + "delivery"), press("as CSV"), saved(files, "delivery-result.csv", "Tomorrow,,23%,,700,161"),
 			press("Excel file of buyers"), saved(files, "delivery-buyers.xlsx", "PK"),
 		}},
 		{"by device, by country, by any property, by days", []act{
@@ -194,7 +194,7 @@ func furnishResults(ctx context.Context, c *client.Client) error {
 
 // holdOut has a domain hold out half of its users. Those who get its experiment buy more often.
 func holdOut(ctx context.Context, c *client.Client) error {
-	targets, e := client.NewTargets(c), newTrial("outlet", "Outlet prices", 0)
+	targets, e := c.Targets(), newTrial("outlet", "Outlet prices", 0)
 	e.Owner, e.Eligible = "", ""
 	_, errDomain := targets.PutDomain(experiment.WithNote(ctx, experiment.Note{AcceptBias: true}), experiment.Domain{
 		Key: "outlet", Parent: experiment.EveryoneDomain, Slots: []client.Slots{{From: 7000, To: 9500}}, Holdout: 5000,
@@ -211,7 +211,7 @@ func holdOut(ctx context.Context, c *client.Client) error {
 		for i := range 400 {
 			questions = append(questions, client.Question{Unit: client.Unit{Type: "user", ID: fmt.Sprint("outlet-", batch, "-", i)}, Experiments: []string{e.Key}})
 		}
-		answers, err := client.TreatmentsOfMany(ctx, c, questions)
+		answers, err := c.TreatmentsOfMany(ctx, questions)
 		if err != nil {
 			return err
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/chromedp/cdproto/security"
 	"github.com/chromedp/chromedp"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -145,9 +144,9 @@ func (c colleagues) draftPrices() {
 		c.t.Fatal(err)
 	}
 	all := []experiment.SlotRange{{From: 0, To: experiment.SlotCount}}
-	_, err = client.NewTargets(api).PutDomain(c.tab, experiment.Domain{Key: "prices", Slots: all, SecondPerson: true}, 0)
+	_, err = api.Targets().PutDomain(c.tab, experiment.Domain{Key: "prices", Slots: all, SecondPerson: true}, 0)
 	for key, owner := range map[string]string{"dearer": "Pricing team", "banner": "Marketing"} {
-		_, errLayer := client.NewTargets(api).CreateLayer(c.tab, experiment.Layer{Key: key, UnitType: "user", Domain: "prices"})
+		_, errLayer := api.Targets().CreateLayer(c.tab, experiment.Layer{Key: key, UnitType: "user", Domain: "prices"})
 		_, errDraft := api.CreateExperiment(c.tab, experiment.Definition{
 			Key: key, Layer: key, Owner: owner, Slots: all,
 			Treatments: []experiment.Treatment{{Key: "old", Control: true, Weight: 1}, {Key: "new", Weight: 1}},

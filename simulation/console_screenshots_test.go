@@ -19,7 +19,7 @@ import (
 func TestScreenshots(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	dir := os.Getenv("XPD_SCREENSHOTS")
 	if dir == "" {
-		t.Skip("make screenshots takes them")
+		t.Skip("make screenshots runs this test")
 	}
 	tab := browse(t)
 	cluster := own(t, new(bed)).use(t)
@@ -33,7 +33,7 @@ func TestScreenshots(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		Key: "way_to_buy", Kind: experiment.MetricFunnel, Event: experiment.EventPurchase, Steps: &experiment.Steps{"session", "view"}, Observed: true,
 	})
 	err = errors.Join(furnishResults(tab, c), simulation.Install(tab, c, samples), simulation.Furnish(tab, c, time.Now()))
-	_, errNote := client.PutNote(tab, c, samples[0].Key, content.Note{ID: "sale", Text: "Winter sale: 20 % off everything", FirstDay: day(12), LastDay: day(10)})
+	_, errNote := c.Notes().Put(tab, samples[0].Key, content.Note{ID: "sale", Text: "Winter sale: 20 % off everything", FirstDay: day(12), LastDay: day(10)})
 	if err := errors.Join(err, errNote); err != nil {
 		t.Fatal(err)
 	}

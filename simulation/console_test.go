@@ -42,7 +42,7 @@ func browse(t *testing.T) context.Context {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Skip("Chromium is missing, so that nobody looks at the console: apt-get install chromium")
+		t.Skip("Chromium is not installed: make test-cluster installs it")
 	}
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.WindowSize(1200, 900),
 		chromedp.Env("TZ=Europe/Berlin"), chromedp.Flag("lang", "en"))
@@ -293,7 +293,7 @@ func shopFor(ctx context.Context, cluster *localcluster.Cluster, key string) (st
 	for i := range 400 {
 		questions = append(questions, client.Question{Unit: client.Unit{Type: "user", ID: fmt.Sprintf("visitor-%d", i)}, Experiments: []string{key}})
 	}
-	answers, err := client.TreatmentsOfMany(ctx, c, questions)
+	answers, err := c.TreatmentsOfMany(ctx, questions)
 	if err != nil {
 		return "", err
 	}

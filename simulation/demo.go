@@ -8,21 +8,20 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// DemoOptions is a load with the time that it runs undisturbed.
+// DemoOptions configures Demo.
 type DemoOptions struct {
 	Options
-	Steady time.Duration // after the warm-up, before the first disturbance
+	Steady time.Duration // time between the warm-up and the first fault
 }
 
 const (
-	warmUp    = 2 * time.Second // connections, caches, statistics of the tables
-	interlude = 3 * time.Second // between disturbances
-	absence   = 4 * time.Second // of a lost node
+	warmUp        = 2 * time.Second // time to warm up connections, caches and table statistics
+	faultInterval = 3 * time.Second // pause between faults
+	nodeDowntime  = 4 * time.Second // how long a lost node stays down
 )
 
-// Demo puts a ready cluster under load and does to it, in turn, what its users
-// fear most: it kills the primary's PostgreSQL, takes the primary's whole node
-// away and brings it back, and makes another node primary as planned.
+// Demo puts a ready cluster under load and injects three faults in turn: it kills the primary's PostgreSQL, kills and
+// restarts the primary's whole node, and performs a switchover.
 func Demo(ctx context.Context, c *localcluster.Cluster, o DemoOptions) (Report, error) {
 	return Drive(ctx, c, o.Options, func(ctx context.Context, s *Session) error {
 		s.Say("%g requests for treatments per second, and half as many exposures and purchases", o.Rate)
@@ -37,7 +36,7 @@ func Demo(ctx context.Context, c *localcluster.Cluster, o DemoOptions) (Report, 
 			if err := disturb(ctx, s); err != nil {
 				return err
 			}
-			if err := s.Hold(ctx, interlude); err != nil {
+			if err := s.Hold(ctx, faultInterval); err != nil {
 				return err
 			}
 		}
@@ -51,8 +50,7 @@ const (
 	nameSwitchover = "switchover"
 )
 
-// targetPause is how long a disturbance should make writes pause at most, 0 if
-// nobody has said.
+// targetPause returns the maximum acceptable write pause for a fault, or 0 if the fault has no target.
 func targetPause(name string) Millis {
 	switch name {
 	case nameKill, nameSwitchover:
@@ -63,8 +61,8 @@ func targetPause(name string) Millis {
 	return 0
 }
 
-// targetAboveFloor is by how much the p99.9 of treatments outside disturbances may
-// exceed that of empty requests.
+// targetAboveFloor is how much the p99.9 latency of treatment requests may exceed that of empty requests, outside of
+// faults.
 const targetAboveFloor = Millis(10 * time.Millisecond)
 
 func killPostgres(ctx context.Context, s *Session) error {
@@ -88,7 +86,7 @@ func loseNode(ctx context.Context, s *Session) error {
 		if err := s.Failover(ctx, func() error { return s.Cluster.KillNode(ctx, primary) }); err != nil {
 			return err
 		}
-		if err := s.Hold(ctx, absence); err != nil {
+		if err := s.Hold(ctx, nodeDowntime); err != nil {
 			return err
 		}
 		s.Say("%s comes back", primary)

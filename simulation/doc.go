@@ -1,14 +1,11 @@
-// Package simulation drives a running cluster with simulated shoppers, breaks it
-// on purpose, and checks what it promised.
+// Package simulation puts a running cluster under load from simulated users, injects faults (called disturbances), and
+// verifies the cluster's guarantees.
 //
-// The load is open-loop: requests are sent when a seeded schedule says, whether or
-// not earlier ones were answered, and latency counts from the moment a request was
-// due. A slow answer therefore delays nobody else and hides nothing. Beside it
-// runs a stream of empty requests at the same rate: the noise floor, without which
-// no latency on a shared machine means anything.
+// The load is open-loop: requests follow a seeded schedule regardless of earlier responses, and latency is measured
+// from the scheduled time. A slow response therefore neither delays nor hides other requests. A stream of empty
+// requests at the same rate measures the noise floor, which is needed to interpret latencies on a shared machine.
 //
-// The oracle is a Journal in memory of everything that was acknowledged. At the
-// end it is held against the tables of the primary and of each synchronous
-// standby, read by SQL and not through the service under test: nothing in it may
-// be missing or different there, and no answer may contradict an earlier one.
+// The test oracle is an in-memory journal of all acknowledged writes. At the end, the journal is compared with the
+// tables of the primary and of each synchronous standby, which are read with SQL and not through the service under
+// test. No acknowledged write may be missing or different, and no response may contradict an earlier response.
 package simulation

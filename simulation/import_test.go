@@ -33,7 +33,7 @@ const (
 // report what is published about it, also while nodes are lost that it may be read on.
 func TestImport_whileThePrimaryIsKilled(t *testing.T) { //nolint:paralleltest // shares the cluster
 	if _, err := os.Stat(cookieCats); err != nil {
-		t.Skip(err)
+		t.Skipf("this test needs a public data set: %v", err)
 	}
 	cluster := shared.use(t)
 	ctx, cancel := context.WithTimeout(t.Context(), importPatience)

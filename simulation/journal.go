@@ -11,49 +11,49 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// maxComplaints bounds how many broken promises are described in words.
+// maxComplaints limits how many violations are described in a report.
 const maxComplaints = 20
 
-// membership is a unit's place in an experiment.
+// membership identifies one unit in one experiment.
 type membership struct {
 	unit       int
 	experiment string
 }
 
-// draw is the treatment that a unit got.
-type draw struct {
+// assignment is the treatment that a unit received, and the run.
+type assignment struct {
 	treatment string
 	run       int
 }
 
-// journal remembers everything that the service acknowledged, and notices answers
-// that contradict earlier ones. Units are known by their number.
+// journal records every write that the service has acknowledged, and detects responses that contradict earlier
+// responses. Units are identified by number.
 type journal struct {
-	prefix string // of the raw ids: keeps the units of several loads on one cluster apart
+	prefix string // prefix of the unit IDs, which separates several loads on one cluster
 
 	mu         sync.Mutex
-	assigned   map[membership]draw
+	assigned   map[membership]assignment
 	exposed    map[membership]time.Time
 	events     map[experiment.EventID]struct{}
 	torn       map[int]struct{} // units that saw two treatments of one experiment
-	changed    int              // answers that contradict an earlier one
-	complaints []string
-	calls      []Call      // every answer, in the order of their arrival
-	enrolments []time.Time // when the first assignment of a new unit was acknowledged
+	changed    int              // responses that contradict an earlier response
+	violations []string
+	calls      []Call      // all observations, in order of arrival
+	enrolments []time.Time // when each new unit's first assignment was acknowledged
 }
 
 func newJournal(prefix string) *journal {
 	return &journal{
 		prefix:   prefix,
-		assigned: map[membership]draw{},
+		assigned: map[membership]assignment{},
 		exposed:  map[membership]time.Time{},
 		events:   map[experiment.EventID]struct{}{},
 		torn:     map[int]struct{}{},
 	}
 }
 
-// treatments records the answer for a unit, received at now.
-func (j *journal) treatments(unit int, got []client.Treatment, isNew bool, now time.Time) {
+// recordTreatments records the treatments that a unit received at now.
+func (j *journal) recordTreatments(unit int, got []client.Treatment, isNew bool, now time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	enrolled := false
@@ -62,15 +62,15 @@ func (j *journal) treatments(unit int, got []client.Treatment, isNew bool, now t
 		before, known := j.assigned[m]
 		if t.Reason != experiment.ReasonAssigned {
 			if known {
-				j.contradict("%s was %s in %s and is now not assigned: %s", j.unitID(unit), before.treatment, t.Experiment, t.Reason)
+				j.recordContradiction("%s was %s in %s and is now not assigned: %s", j.unitID(unit), before.treatment, t.Experiment, t.Reason)
 			}
 			continue
 		}
 		enrolled = true
-		d := draw{t.Treatment, t.Run}
+		d := assignment{t.Treatment, t.Run}
 		if known && d != before {
 			j.torn[unit] = struct{}{}
-			j.contradict("%s was %s in %s and is now %s", j.unitID(unit), before.treatment, t.Experiment, d.treatment)
+			j.recordContradiction("%s was %s in %s and is now %s", j.unitID(unit), before.treatment, t.Experiment, d.treatment)
 			continue
 		}
 		j.assigned[m] = d
@@ -80,8 +80,8 @@ func (j *journal) treatments(unit int, got []client.Treatment, isNew bool, now t
 	}
 }
 
-// knows returns which experiments unit has an acknowledged assignment of.
-func (j *journal) knows(unit int, experiments []string) []string {
+// filterAssigned returns the experiments in which unit has an acknowledged assignment.
+func (j *journal) filterAssigned(unit int, experiments []string) []string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	var known []string
@@ -93,44 +93,44 @@ func (j *journal) knows(unit int, experiments []string) []string {
 	return known
 }
 
-// exposures records the answer to a confirmation that was sent when unit was known
-// to be assigned to the experiments in known.
-func (j *journal) exposures(unit int, known []string, got []client.Exposure) {
+// recordExposures records the response to an exposure request. The argument known lists the experiments in which the
+// unit had an acknowledged assignment when the request was sent.
+func (j *journal) recordExposures(unit int, known []string, got []client.Exposure) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, x := range got {
 		if x.ExposedAt == nil {
 			if slices.Contains(known, x.Experiment) {
-				j.contradict("%s is assigned to %s but its exposure is answered %s", j.unitID(unit), x.Experiment, x.Result)
+				j.recordContradiction("%s is assigned to %s but its exposure is answered %s", j.unitID(unit), x.Experiment, x.Result)
 			}
 			continue
 		}
 		m := membership{unit, x.Experiment}
 		at := x.ExposedAt.Truncate(time.Microsecond)
 		if before, ok := j.exposed[m]; ok && !before.Equal(at) {
-			j.contradict("%s was exposed to %s at %s and is now since %s", j.unitID(unit), x.Experiment, before, at)
+			j.recordContradiction("%s was exposed to %s at %s and is now since %s", j.unitID(unit), x.Experiment, before, at)
 			continue
 		}
 		j.exposed[m] = at
 	}
 }
 
-// event records that an event is stored.
-func (j *journal) event(id experiment.EventID) {
+// recordEvent records that an event was acknowledged.
+func (j *journal) recordEvent(id experiment.EventID) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.events[id] = struct{}{}
 }
 
-// contradict counts a broken promise. The caller holds mu.
-func (j *journal) contradict(format string, args ...any) {
+// recordContradiction counts and describes a response that contradicts an earlier response. The caller holds mu.
+func (j *journal) recordContradiction(format string, args ...any) {
 	j.changed++
-	j.complain(format, args...)
+	j.describeViolation(format, args...)
 }
 
-func (j *journal) complain(format string, args ...any) {
-	if len(j.complaints) < maxComplaints {
-		j.complaints = append(j.complaints, fmt.Sprintf(format, args...))
+func (j *journal) describeViolation(format string, args ...any) {
+	if len(j.violations) < maxComplaints {
+		j.violations = append(j.violations, fmt.Sprintf(format, args...))
 	}
 }
 
@@ -153,7 +153,7 @@ func (j *journal) longestPause(from, to time.Time) time.Duration {
 	return max(longest, to.Sub(last))
 }
 
-// unitID is the raw id of a unit.
+// unitID returns the ID under which the service knows a unit.
 func (j *journal) unitID(unit int) string { return j.prefix + strconv.Itoa(unit) }
 
 // enrolledSince reports whether a new unit was assigned after t.

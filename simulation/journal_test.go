@@ -8,8 +8,8 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/migrations"
 )
 
 func assigned(experimentKey, treatment string, run int) []client.Treatment {
@@ -29,28 +29,28 @@ func TestJournal_noticesContradictions(t *testing.T) {
 		answer        func(*journal)
 		changed, torn int
 	}{
-		{"the same again", func(j *journal) { j.treatments(1, assigned("e", "a", 1), false, now) }, 0, 0},
-		{"another unit", func(j *journal) { j.treatments(2, assigned("e", "b", 1), true, now) }, 0, 0},
-		{"another experiment", func(j *journal) { j.treatments(1, assigned("f", "b", 1), false, now) }, 0, 0},
-		{"another treatment", func(j *journal) { j.treatments(1, assigned("e", "b", 1), false, now) }, 1, 1},
-		{"another run", func(j *journal) { j.treatments(1, assigned("e", "a", 2), false, now) }, 1, 1},
+		{"the same again", func(j *journal) { j.recordTreatments(1, assigned("e", "a", 1), false, now) }, 0, 0},
+		{"another unit", func(j *journal) { j.recordTreatments(2, assigned("e", "b", 1), true, now) }, 0, 0},
+		{"another experiment", func(j *journal) { j.recordTreatments(1, assigned("f", "b", 1), false, now) }, 0, 0},
+		{"another treatment", func(j *journal) { j.recordTreatments(1, assigned("e", "b", 1), false, now) }, 1, 1},
+		{"another run", func(j *journal) { j.recordTreatments(1, assigned("e", "a", 2), false, now) }, 1, 1},
 		{"no treatment any more", func(j *journal) {
-			j.treatments(1, []client.Treatment{{Experiment: "e", Reason: experiment.ReasonTraffic}}, false, now)
+			j.recordTreatments(1, []client.Treatment{{Experiment: "e", Reason: experiment.ReasonTraffic}}, false, now)
 		}, 1, 0},
-		{"exposed as first told", func(j *journal) { j.exposures(1, []string{"e"}, exposed(&same, experiment.ExposureAlready)) }, 0, 0},
-		{"exposed at another time", func(j *journal) { j.exposures(1, []string{"e"}, exposed(&later, experiment.ExposureAlready)) }, 1, 0},
-		{"not assigned, though known", func(j *journal) { j.exposures(1, []string{"e"}, exposed(nil, experiment.ExposureNotAssigned)) }, 1, 0},
-		{"not assigned, and not known when asked", func(j *journal) { j.exposures(2, nil, exposed(nil, experiment.ExposureNotAssigned)) }, 0, 0},
+		{"exposed as first told", func(j *journal) { j.recordExposures(1, []string{"e"}, exposed(&same, experiment.ExposureAlready)) }, 0, 0},
+		{"exposed at another time", func(j *journal) { j.recordExposures(1, []string{"e"}, exposed(&later, experiment.ExposureAlready)) }, 1, 0},
+		{"not assigned, though known", func(j *journal) { j.recordExposures(1, []string{"e"}, exposed(nil, experiment.ExposureNotAssigned)) }, 1, 0},
+		{"not assigned, and not known when asked", func(j *journal) { j.recordExposures(2, nil, exposed(nil, experiment.ExposureNotAssigned)) }, 0, 0},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			j := newJournal("u")
-			j.treatments(1, assigned("e", "a", 1), true, now)
-			j.exposures(1, j.knows(1, []string{"e", "f"}), exposed(&now, experiment.ExposureConfirmed))
+			j.recordTreatments(1, assigned("e", "a", 1), true, now)
+			j.recordExposures(1, j.filterAssigned(1, []string{"e", "f"}), exposed(&now, experiment.ExposureConfirmed))
 			tt.answer(j)
 			if j.changed != tt.changed || len(j.torn) != tt.torn {
-				t.Errorf("%d changed answers and %d torn units, want %d and %d: %q", j.changed, len(j.torn), tt.changed, tt.torn, j.complaints)
+				t.Errorf("%d changed answers and %d torn units, want %d and %d: %q", j.changed, len(j.torn), tt.changed, tt.torn, j.violations)
 			}
 		})
 	}
@@ -62,9 +62,9 @@ func TestJournal_longestPause(t *testing.T) {
 	at := func(ms int) time.Time { return start.Add(time.Duration(ms) * time.Millisecond) }
 	j := newJournal("u")
 	for unit, ms := range []int{5000, 10, 100, 700, 20, 710} { // answers come in any order
-		j.treatments(unit, assigned("e", "a", 1), true, at(ms))
+		j.recordTreatments(unit, assigned("e", "a", 1), true, at(ms))
 	}
-	j.treatments(0, assigned("e", "a", 1), false, at(400)) // returning units write nothing
+	j.recordTreatments(0, assigned("e", "a", 1), false, at(400)) // returning units write nothing
 	tests := []struct {
 		name     string
 		from, to int
@@ -138,7 +138,7 @@ func TestJournal_audit(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer conn.Release()
-			if err := pgstore.Migrate(ctx, conn.Conn().Config()); err != nil {
+			if err := migrations.Apply(ctx, conn.Conn().Config()); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := conn.Exec(ctx, storedSQL+tt.tamper); err != nil {
@@ -151,10 +151,10 @@ func TestJournal_audit(t *testing.T) {
 			if diff := cmp.Diff(tt.want, got); diff != "" {
 				t.Errorf("audit() (-want +got):\n%s", diff)
 			}
-			if got.clean() != (tt.want == NodeAudit{}) {
-				t.Errorf("clean() = %t for %+v", got.clean(), got)
+			if got.isClean() != (tt.want == NodeAudit{}) {
+				t.Errorf("clean() = %t for %+v", got.isClean(), got)
 			}
-			if err := (Report{Audits: []NodeAudit{got, {}}}).Err(); (err == nil) != got.clean() {
+			if err := (Report{Audits: []NodeAudit{got, {}}}).Err(); (err == nil) != got.isClean() {
 				t.Errorf("Err() = %v for %+v", err, got)
 			}
 		})
@@ -166,12 +166,12 @@ func acknowledgedJournal(t *testing.T) *journal {
 	t.Helper()
 	j := newJournal("u")
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	j.treatments(1, assigned("e", "a", 1), true, at)
-	j.exposures(1, []string{"e"}, []client.Exposure{{Experiment: "e", Result: experiment.ExposureConfirmed, ExposedAt: &at}})
+	j.recordTreatments(1, assigned("e", "a", 1), true, at)
+	j.recordExposures(1, []string{"e"}, []client.Exposure{{Experiment: "e", Result: experiment.ExposureConfirmed, ExposedAt: &at}})
 	id, err := experiment.ParseEventID("11111111-1111-4111-8111-111111111111")
 	if err != nil {
 		t.Fatal(err)
 	}
-	j.event(id)
+	j.recordEvent(id)
 	return j
 }

@@ -8,23 +8,23 @@ import (
 	"time"
 )
 
-// sample is one request that was answered.
+// sample is the latency of one successful request.
 type sample struct {
 	kind kind
 	due  time.Time
-	took time.Duration // from due until answered, not from sent
+	took time.Duration // measured from the scheduled time, not from the send time
 }
 
-// window is a stretch of time.
+// window is a time interval.
 type window struct{ from, to time.Time }
 
-// touches reports whether the request of s was under way during w.
-func (w window) touches(s sample) bool {
+// overlaps reports whether the request of s was in flight during w.
+func (w window) overlaps(s sample) bool {
 	return s.due.Before(w.to) && s.due.Add(s.took).After(w.from)
 }
 
-// recorder keeps every sample: a few minutes of load are some megabytes, and what
-// counts as disturbed is known only afterwards.
+// recorder keeps every sample, because the fault windows are known only afterwards. A few minutes of load need only a
+// few megabytes.
 type recorder struct {
 	mu      sync.Mutex
 	samples []sample
@@ -36,8 +36,8 @@ func (r *recorder) add(s sample) {
 	r.samples = append(r.samples, s)
 }
 
-// split summarises the samples of the kinds, those from measured on that no
-// disturbance touched and those that one did.
+// split summarizes the samples of the given kinds in two groups. The result during covers the samples that overlap a
+// disturbance, and outside covers the other samples that were due at or after measured.
 func (r *recorder) split(measured time.Time, disturbances []window, kinds ...kind) (outside, during Latency) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -45,7 +45,7 @@ func (r *recorder) split(measured time.Time, disturbances []window, kinds ...kin
 	for _, s := range r.samples {
 		switch {
 		case !slices.Contains(kinds, s.kind):
-		case slices.ContainsFunc(disturbances, func(w window) bool { return w.touches(s) }):
+		case slices.ContainsFunc(disturbances, func(w window) bool { return w.overlaps(s) }):
 			disturbed = append(disturbed, s.took)
 		case !s.due.Before(measured):
 			calm = append(calm, s.took)
@@ -54,7 +54,7 @@ func (r *recorder) split(measured time.Time, disturbances []window, kinds ...kin
 	return Summarise(calm), Summarise(disturbed)
 }
 
-// Latency sums up how long requests took from the moment they were due.
+// Latency summarizes request latencies, measured from the scheduled time of each request.
 type Latency struct {
 	Count int    `json:"count"`
 	P50   Millis `json:"p50_ms"`
@@ -63,15 +63,15 @@ type Latency struct {
 	Max   Millis `json:"max_ms"`
 }
 
-// Millis is a duration that JSON shows in milliseconds.
+// Millis is a duration that is encoded in JSON as milliseconds.
 type Millis time.Duration
 
-// MarshalJSON writes milliseconds with their microseconds.
+// MarshalJSON encodes m as milliseconds, with microsecond precision.
 func (m Millis) MarshalJSON() ([]byte, error) {
 	return json.Marshal(float64(time.Duration(m).Microseconds()) / 1000)
 }
 
-// Summarise sorts took, and sums it up.
+// Summarise returns the percentiles of took, which it sorts in place.
 func Summarise(took []time.Duration) Latency {
 	slices.Sort(took)
 	return Latency{
@@ -81,13 +81,12 @@ func Summarise(took []time.Duration) Latency {
 	}
 }
 
-// quantile returns the smallest value that is at least as large as the share p of
-// all, 0 if there is none.
+// quantile returns the p-quantile of sorted by the nearest-rank method, or 0 if sorted is empty.
 func quantile(sorted []time.Duration, p float64) time.Duration {
 	if len(sorted) == 0 {
 		return 0
 	}
-	const rounding = 1e-9 // 0.999 × 1000 is a little more than 999
+	const rounding = 1e-9 // in floating point, 0.999 × 1000 is slightly more than 999
 	rank := int(math.Ceil(p*float64(len(sorted)) - rounding))
 	return sorted[max(rank, 1)-1]
 }

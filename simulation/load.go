@@ -22,47 +22,46 @@ import (
 )
 
 const (
-	// maxInFlight bounds the requests that wait for an answer. It is far above what
-	// a pause of some seconds piles up; a request that is due beyond it fails.
+	// maxInFlight limits the requests in flight. It is far above the backlog from a pause of a few seconds. A request
+	// that would exceed the limit counts as failed.
 	maxInFlight = 10_000
-	// patience is how long a shopper waits for an answer, over all nodes and tries.
-	patience = 30 * time.Second
-	// attemptPatience bounds one try at one node, a little above the time after
-	// which a node gives up itself.
-	attemptPatience = 20 * time.Second
-	// deadPeer is how long a host may leave packets unacknowledged.
-	deadPeer = 2 * time.Second
+	// requestTimeout is how long a simulated user waits for a response, across all nodes and retries.
+	requestTimeout = 30 * time.Second
+	// attemptTimeout limits one attempt on one node. It is slightly longer than the node's own timeout.
+	attemptTimeout = 20 * time.Second
+	// deadPeerTimeout is how long a host may leave TCP packets unacknowledged.
+	deadPeerTimeout = 2 * time.Second
 )
 
-// load sends streams of requests to a cluster and records what comes back.
+// load sends a stream of requests to a cluster and records the responses.
 type load struct {
-	urls    [][]string // for the nodes in turn: all URLs, that node's first
+	urls    [][]string // for each node, the URLs of all nodes, starting with that node
 	http    *http.Client
-	token   func() string // of now: tokens are renewed while a load runs
+	token   func() string // returns the current token, because tokens can be renewed during a load
 	turn    atomic.Uint64
-	keys    []string // of the experiments
+	keys    []string // experiment keys
 	journal *journal
-	waits   time.Duration // for an answer; 0: patience
+	timeout time.Duration // overrides requestTimeout unless it is 0
 	latency recorder
 
-	made, failed, retried, turnedAway atomic.Int64
-	mu                                sync.Mutex
-	failures                          []string
-	waiting                           map[int64]time.Time // when they were due, by number, the requests without an answer
+	made, failed, retried, dropped atomic.Int64
+	mu                             sync.Mutex
+	failures                       []string
+	inFlight                       map[int64]time.Time // scheduled times of the requests in flight, by request number
 }
 
 func newLoad(cluster *localcluster.Cluster, j *journal) *load {
 	urls := cluster.URLs()
 	l := &load{
-		journal: j,
-		waiting: map[int64]time.Time{},
-		token:   func() string { return cluster.Token(access.RoleAssign, access.RoleIngest) },
+		journal:  j,
+		inFlight: map[int64]time.Time{},
+		token:    func() string { return cluster.Token(access.RoleAssign, access.RoleIngest) },
 		http: &http.Client{
-			Timeout: attemptPatience,
+			Timeout: attemptTimeout,
 			Transport: &http.Transport{
 				DialContext: (&net.Dialer{
 					Timeout: time.Second, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 2},
-					Control: noticeDeath,
+					Control: setTCPUserTimeout,
 				}).DialContext,
 				TLSClientConfig:     cluster.Trust(),
 				MaxIdleConnsPerHost: maxInFlight,
@@ -72,26 +71,25 @@ func newLoad(cluster *localcluster.Cluster, j *journal) *load {
 	for i := range urls {
 		l.urls = append(l.urls, slices.Concat(urls[i:], urls[:i]))
 	}
-	for _, d := range shop() {
+	for _, d := range loadExperiments() {
 		l.keys = append(l.keys, d.Key)
 	}
 	return l
 }
 
-// noticeDeath makes a connection fail whose peer does not acknowledge any more,
-// instead of waiting for an answer from a host that is gone.
-func noticeDeath(_, _ string, c syscall.RawConn) error {
+// setTCPUserTimeout makes a connection fail when its peer stops acknowledging packets, so that requests do not wait for
+// a dead host.
+func setTCPUserTimeout(_, _ string, c syscall.RawConn) error {
 	var err error
 	controlErr := c.Control(func(fd uintptr) {
-		err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(deadPeer.Milliseconds()))
+		err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(deadPeerTimeout.Milliseconds()))
 	})
 	return errors.Join(controlErr, err)
 }
 
-// run sends each arrival when it is due after start, whatever became of the ones
-// before, until enough is closed. Then it waits for all answers. If ctx ends, it
-// gives up on them.
-func (l *load) run(ctx context.Context, start time.Time, next func() arrival, enough <-chan struct{}) {
+// run sends each request at its scheduled time after start, regardless of earlier responses, until stop is closed. It
+// then waits for the requests in flight. If ctx ends, it cancels them.
+func (l *load) run(ctx context.Context, start time.Time, next func() arrival, stop <-chan struct{}) {
 	var inFlight sync.WaitGroup
 	defer inFlight.Wait()
 	slots := make(chan struct{}, maxInFlight)
@@ -103,7 +101,7 @@ func (l *load) run(ctx context.Context, start time.Time, next func() arrival, en
 		timer.Reset(time.Until(due))
 		select {
 		case <-timer.C:
-		case <-enough:
+		case <-stop:
 			return
 		case <-ctx.Done():
 			return
@@ -112,10 +110,10 @@ func (l *load) run(ctx context.Context, start time.Time, next func() arrival, en
 		select {
 		case slots <- struct{}{}:
 		default:
-			l.turnedAway.Add(1)
+			l.dropped.Add(1)
 			continue
 		}
-		answered := l.wait(n, due)
+		answered := l.trackRequest(n, due)
 		inFlight.Go(func() {
 			l.send(ctx, a, due)
 			answered()
@@ -124,23 +122,23 @@ func (l *load) run(ctx context.Context, start time.Time, next func() arrival, en
 	}
 }
 
-// wait notes request n, which was due at due, until the function that it returns is called.
-func (l *load) wait(n int64, due time.Time) (answered func()) {
+// trackRequest marks request n as in flight until the returned function is called.
+func (l *load) trackRequest(n int64, due time.Time) (answered func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.waiting[n] = due
+	l.inFlight[n] = due
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		delete(l.waiting, n)
+		delete(l.inFlight, n)
 	}
 }
 
-// answeredUntil reports whether no request waits that was due before t.
+// answeredUntil reports whether all requests that were due before t have finished.
 func (l *load) answeredUntil(t time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, due := range l.waiting {
+	for _, due := range l.inFlight {
 		if due.Before(t) {
 			return false
 		}
@@ -148,20 +146,20 @@ func (l *load) answeredUntil(t time.Time) bool {
 	return true
 }
 
-// send carries out one arrival and records it.
+// send performs one request and records its outcome.
 func (l *load) send(ctx context.Context, a arrival, due time.Time) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(l.waits, patience))
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(l.timeout, requestTimeout))
 	defer cancel()
-	// A client of its own starts with the node whose turn it is, and asks no second one:
-	// what is measured is that node. Connections are shared.
+	// Each request gets a new client that starts with the next node in round-robin order. Hedging is disabled, so the
+	// latency is that of one node. All clients share their connections.
 	turn := l.turn.Add(1)
 	c, err := client.NewWith(l.urls[turn%uint64(len(l.urls))], client.Options{HTTP: l.http, Token: l.token(), HedgeAfter: -1})
 	if err == nil {
-		err = l.do(ctx, c, a)
+		err = l.doRequest(ctx, c, a)
 	}
 	took := time.Since(due)
 	if err != nil {
-		l.fail(a, err)
+		l.recordFailure(a, err)
 		return
 	}
 	if c.Stats().Retries > 0 {
@@ -170,7 +168,7 @@ func (l *load) send(ctx context.Context, a arrival, due time.Time) {
 	l.latency.add(sample{kind: a.kind, due: due, took: took})
 }
 
-func (l *load) do(ctx context.Context, c *client.Client, a arrival) error {
+func (l *load) doRequest(ctx context.Context, c *client.Client, a arrival) error {
 	unit := client.Unit{Type: unitType, ID: l.journal.unitID(a.unit)}
 	switch a.kind {
 	case kindNew, kindReturning:
@@ -180,28 +178,28 @@ func (l *load) do(ctx context.Context, c *client.Client, a arrival) error {
 			return err
 		}
 		ended := time.Now()
-		l.journal.treatments(a.unit, got, a.kind == kindNew, ended)
-		l.journal.answered(a.unit, got, began, ended)
+		l.journal.recordTreatments(a.unit, got, a.kind == kindNew, ended)
+		l.journal.recordTreatmentCalls(a.unit, got, began, ended)
 		return nil
 	case kindExposure:
-		known := l.journal.knows(a.unit, l.keys)
+		known := l.journal.filterAssigned(a.unit, l.keys)
 		began := time.Now()
 		got, err := c.Expose(ctx, unit, time.Time{}, l.keys...)
 		if err != nil {
 			return err
 		}
-		l.journal.exposures(a.unit, known, got)
-		l.journal.answeredExposures(a.unit, got, began, time.Now())
+		l.journal.recordExposures(a.unit, known, got)
+		l.journal.recordExposureCalls(a.unit, got, began, time.Now())
 		return nil
 	case kindPurchase:
-		return l.purchase(ctx, c, unit, a)
+		return l.sendPurchase(ctx, c, unit, a)
 	case kindPing:
 		return c.Ping(ctx)
 	}
 	return fmt.Errorf("simulation: invalid kind %d", a.kind)
 }
 
-func (l *load) purchase(ctx context.Context, c *client.Client, unit client.Unit, a arrival) error {
+func (l *load) sendPurchase(ctx context.Context, c *client.Client, unit client.Unit, a arrival) error {
 	got, err := c.Record(ctx, []client.Event{{
 		ID: a.event.String(), Unit: unit, Type: experiment.EventPurchase, OccurredAt: time.Now().UTC(),
 		ItemsTotal: &a.itemsTotal, Discounts: &a.discounts, Currency: "EUR",
@@ -212,13 +210,12 @@ func (l *load) purchase(ctx context.Context, c *client.Client, unit client.Unit,
 	if len(got) != 1 || got[0].Result == client.EventRejected {
 		return fmt.Errorf("purchase was not stored: %+v", got)
 	}
-	l.journal.event(a.event)
+	l.journal.recordEvent(a.event)
 	return nil
 }
 
-// fail counts a request without an answer. One that this process gave up on is no
-// failure of the service.
-func (l *load) fail(a arrival, err error) {
+// recordFailure counts a failed request. A request that this process canceled is not counted at all.
+func (l *load) recordFailure(a arrival, err error) {
 	if errors.Is(err, context.Canceled) {
 		l.made.Add(-1)
 		return
@@ -231,18 +228,18 @@ func (l *load) fail(a arrival, err error) {
 	}
 }
 
-// counts sums up the requests so far.
+// counts returns the request counters.
 func (l *load) counts() Requests {
 	return Requests{
-		Made: l.made.Load(), Failed: l.failed.Load() + l.turnedAway.Load(),
-		Retried: l.retried.Load(), TurnedAway: l.turnedAway.Load(),
+		Made: l.made.Load(), Failed: l.failed.Load() + l.dropped.Load(),
+		Retried: l.retried.Load(), TurnedAway: l.dropped.Load(),
 	}
 }
 
 // Requests counts the requests of a stream.
 type Requests struct {
 	Made       int64 `json:"made"`
-	Failed     int64 `json:"failed"`      // without a good answer, however often retried
-	Retried    int64 `json:"retried"`     // answered, at the second try or later
-	TurnedAway int64 `json:"turned_away"` // failed because too many were waiting: the load was too much for this machine
+	Failed     int64 `json:"failed"`      // no successful response, even after retries
+	Retried    int64 `json:"retried"`     // succeeded after at least one retry
+	TurnedAway int64 `json:"turned_away"` // failed because of maxInFlight, which means that the load was too high for this machine
 }

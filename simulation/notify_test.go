@@ -15,7 +15,6 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/notify"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -69,7 +68,7 @@ func TestNotify(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		}
 	}
 	d.look(ctx, t, step{args: []string{"notify"}, code: 1, facts: says("lacks ops.url, ops.secret")})
-	d.look(ctx, t, step{args: []string{"doctor"}, code: 1, facts: says(string(explain.CodeUntold))})
+	d.look(ctx, t, step{args: []string{"doctor"}, code: 1, facts: says("XPD-D049")})
 	d.act(ctx, t, step{args: []string{"notify", "test"}, code: 4})
 	if err := os.WriteFile(filepath.Join(c.Dir(), "keys"), []byte("ops.secret = s\nops.url = "+srv.URL), 0o600); err != nil {
 		t.Fatal(err)

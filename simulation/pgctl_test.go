@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -104,14 +104,15 @@ type said struct {
 
 // pgctl runs it, asking the nodes in the order of their names.
 func (d *desk) pgctl(ctx context.Context, args ...string) (said, error) {
-	if _, err := buildXPD(ctx); err != nil {
+	program, err := clustertest.ProgramPath("pgctl")
+	if err != nil {
 		return said{}, err
 	}
-	cmd := exec.CommandContext(ctx, filepath.Join(program.dir, "pgctl"), args...)
+	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "PGCTL_OPERATOR=ann"}, d.cluster.Env()...)
 	var out, errOut bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errOut
-	err := cmd.Run()
+	err = cmd.Run()
 	if exit, ended := errors.AsType[*exec.ExitError](err); ended && exit.Exited() {
 		err = nil
 	}

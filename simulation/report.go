@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// Report is what came of a load and its disturbances.
+// Report is the result of a load test and its injected faults.
 type Report struct {
 	Seed         uint64        `json:"seed"`
 	Rate         float64       `json:"rate"`
@@ -18,37 +18,36 @@ type Report struct {
 	Disturbances []Disturbance `json:"disturbances"`
 	Requests     Requests      `json:"requests"`
 	Acknowledged Acknowledged  `json:"acknowledged"`
-	// Changed counts answers that contradict an earlier one, TornUnits the units
-	// that were told two treatments of one experiment.
+	// Changed counts the responses that contradict an earlier response. TornUnits counts the units that received two
+	// treatments in one experiment.
 	Changed    int             `json:"changed_answers"`
 	TornUnits  int             `json:"torn_units"`
 	Audits     []NodeAudit     `json:"nodes"`
 	Latency    []StreamLatency `json:"latency"`
-	AboveFloor Millis          `json:"p999_above_floor_ms"` // of treatments outside the disturbances
+	AboveFloor Millis          `json:"p999_above_floor_ms"` // p99.9 of treatment requests minus that of empty requests, outside of faults
 	Import     *ImportSpeed    `json:"import,omitempty"`
 	Allocation []Allocation    `json:"allocation"`
-	Complaints []string        `json:"complaints,omitempty"` // the first of what is wrong, in words
-	Calls      []Call          `json:"-"`                    // every answer about what is written once
+	Complaints []string        `json:"complaints,omitempty"` // descriptions of the first failures and violations
+	Calls      []Call          `json:"-"`                    // all observations of write-once values
 	MayFail    bool            `json:"-"`                    // see Options
-	History    error           `json:"-"`                    // what a check of the calls found
+	History    error           `json:"-"`                    // the result of the checks in package history
 }
 
-// Acknowledged counts what the service said is stored.
+// Acknowledged counts the writes that the service has acknowledged.
 type Acknowledged struct {
 	Assignments int `json:"assignments"`
 	Exposures   int `json:"exposures"`
 	Events      int `json:"events"`
 }
 
-// StreamLatency is the latency of one kind of request, outside the disturbances
-// and during them.
+// StreamLatency is the latency of one kind of request, outside of faults and during faults.
 type StreamLatency struct {
 	Stream  string  `json:"stream"`
 	Outside Latency `json:"outside"`
 	During  Latency `json:"during"`
 }
 
-// Allocation is how the units of an experiment are spread over its treatments.
+// Allocation is the distribution of an experiment's units over its treatments.
 type Allocation struct {
 	Experiment string           `json:"experiment"`
 	Treatments []TreatmentShare `json:"treatments"`
@@ -62,9 +61,9 @@ type TreatmentShare struct {
 	Units  int64  `json:"units"`
 }
 
-// Err says what promises were broken, or nil.
+// Err returns the first violated guarantee, or nil.
 func (r Report) Err() error {
-	lost := slices.ContainsFunc(r.Audits, func(a NodeAudit) bool { return !a.clean() })
+	lost := slices.ContainsFunc(r.Audits, func(a NodeAudit) bool { return !a.isClean() })
 	switch {
 	case lost:
 		return fmt.Errorf("acknowledged data is missing or differs (seed %d)", r.Seed)
@@ -80,14 +79,14 @@ func (r Report) Err() error {
 	return nil
 }
 
-// report checks the cluster and sums the session up. The load has ended.
-func (s *Session) report(ctx context.Context) (Report, error) {
+// buildReport audits the cluster and summarizes the session. The load must have ended.
+func (s *Session) buildReport(ctx context.Context) (Report, error) {
 	ended := time.Now()
-	audits, err := audit(ctx, s.Cluster, s.journal)
+	audits, err := auditCluster(ctx, s.Cluster, s.journal)
 	if err != nil {
 		return Report{}, err
 	}
-	allocation, err := s.allocation(ctx, audits[0].Node)
+	allocation, err := s.countAllocation(ctx, audits[0].Node)
 	if err != nil {
 		return Report{}, err
 	}
@@ -97,7 +96,7 @@ func (s *Session) report(ctx context.Context) (Report, error) {
 		Disturbances: s.disturbances, Requests: s.load.counts(), Audits: audits, Allocation: allocation,
 		Acknowledged: j.acknowledged(),
 		Changed:      j.changed, TornUnits: len(j.torn),
-		Complaints: slices.Concat(s.load.failures, j.complaints),
+		Complaints: slices.Concat(s.load.failures, j.violations),
 		Calls:      j.calls, MayFail: s.o.MayFail,
 	}
 	for _, stream := range []struct {
@@ -140,20 +139,20 @@ JOIN unit ON unit.key = assignment.unit_key
 WHERE experiment.key = $1 AND starts_with(unit.id, $2)
 GROUP BY treatment.key`
 
-// allocation counts on the primary how the units of this load were allocated.
-func (s *Session) allocation(ctx context.Context, primary pgcluster.NodeID) ([]Allocation, error) {
+// countAllocation counts the units of this load in each treatment, on the primary.
+func (s *Session) countAllocation(ctx context.Context, primary pgcluster.NodeID) ([]Allocation, error) {
 	conn, err := s.Cluster.Admin(ctx, primary)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
 	var out []Allocation
-	for _, d := range shop() {
+	for _, d := range loadExperiments() {
 		type row struct {
 			Treatment string
 			Units     int64
 		}
-		rows, err := query[row](ctx, conn, allocationSQL, d.Key, s.journal.prefix)
+		rows, err := queryRows[row](ctx, conn, allocationSQL, d.Key, s.journal.prefix)
 		if err != nil {
 			return nil, fmt.Errorf("count units of %s: %w", d.Key, err)
 		}

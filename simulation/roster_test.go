@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/released"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -32,7 +32,7 @@ func TestSecured_roster(t *testing.T) { //nolint:paralleltest // see faults_test
 	}
 	xpd := func(node int, args ...string) string {
 		t.Helper()
-		cmd := exec.CommandContext(ctx, filepath.Join(program.dir, "xpd"), args...)
+		cmd := exec.CommandContext(ctx, clustertest.Program(t, "xpd"), args...)
 		cmd.Env, cmd.Stderr = []string{"XPD_SERVER=" + c.URLs()[node], "XPD_CA=" + c.CAFile(), "XPD_TOKEN=" + c.Token()}, t.Output()
 		out, err := cmd.Output()
 		must(err)
@@ -80,11 +80,11 @@ func TestCompat_roster(t *testing.T) { //nolint:paralleltest // see faults_test.
 			t.Fatal(err)
 		}
 	}
-	must(u.startNew(ctx))
+	must(u.startNew())
 	c := u.use(t)
 	api, err := c.NodeClient("n1")
 	must(err)
-	admin := client.NewAccess(api)
+	admin := api.Access()
 	goBack := func() {
 		t.Helper()
 		// It starts with no file that has roles which it does not know.
@@ -104,7 +104,7 @@ func TestCompat_roster(t *testing.T) { //nolint:paralleltest // see faults_test.
 	}
 	upgrade := func() {
 		t.Helper()
-		must(u.startNew(ctx), c.RestartXPD(ctx, "n3"), c.WaitReady(ctx))
+		must(u.startNew(), c.RestartXPD(ctx, "n3"), c.WaitReady(ctx))
 	}
 	goBack()
 	upgrade()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -123,10 +123,11 @@ func switchOverByPgctl(ctx context.Context, s *simulation.Session) error {
 // pgctl runs the program with an environment, and nothing else of PGCTL_*. Its error
 // has what it said.
 func pgctl(ctx context.Context, env []string, args ...string) (string, error) {
-	if _, err := buildXPD(ctx); err != nil {
+	program, err := clustertest.ProgramPath("pgctl")
+	if err != nil {
 		return "", err
 	}
-	cmd := exec.CommandContext(ctx, filepath.Join(program.dir, "pgctl"), args...)
+	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME"), "USER=dba"}, env...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {

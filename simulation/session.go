@@ -14,27 +14,27 @@ import (
 )
 
 const (
-	ackInterval = 5 * time.Millisecond
-	askInterval = 100 * time.Millisecond // the node that is asked has something else to do, which is measured
-	// aftermath is how long after the cluster has healed latencies still count as
-	// disturbed: caches and connections of the nodes that came back are cold.
-	aftermath = time.Second
-	// installPatience bounds setting up the experiments on a cluster that is ready.
-	installPatience = 30 * time.Second
+	ackInterval    = 5 * time.Millisecond
+	statusInterval = 100 * time.Millisecond // slow enough not to disturb the nodes whose latency is measured
+	// recoveryMargin is how long latencies still count as disturbed after the cluster has recovered, because restarted
+	// nodes have cold caches and connections.
+	recoveryMargin = time.Second
+	// installTimeout limits the creation of the experiments on a ready cluster.
+	installTimeout = 30 * time.Second
 )
 
-// Options is the load on a cluster. The same seed gives the same requests at the
-// same times; loads on one cluster must have different seeds.
+// Options configures the load on a cluster. The same seed produces the same requests at the same times. Loads on the
+// same cluster must use different seeds.
 type Options struct {
-	Rate     float64 // requests for treatments per second; exposures and purchases come on top
+	Rate     float64 // treatment requests per second; exposures and purchases are additional
 	Seed     uint64
-	Progress io.Writer // is told what happens, line by line
-	MayFail  bool      // requests may fail, where no promise says that they do not
+	Progress io.Writer // receives progress messages
+	MayFail  bool      // allow failed requests, for faults that no availability guarantee covers
 
-	Patience time.Duration // of a shopper with an answer; 0: half a minute
+	Patience time.Duration // request timeout of the simulated users; the default is 30 seconds
 }
 
-// Session is a cluster under load. A script disturbs it.
+// Session is a cluster under load, into which a script injects faults.
 type Session struct {
 	Cluster *localcluster.Cluster
 	Client  *client.Client // for a script's own calls, which are not part of the load
@@ -45,36 +45,35 @@ type Session struct {
 	load    *load
 	floor   *load
 
-	measured     time.Time // latencies before it are warm-up
-	repaired     time.Time // when the present disturbance was put right, or began if it does not need to be
+	measured     time.Time // the end of the warm-up
+	repaired     time.Time // when the current fault was repaired, or when it began if it needs no repair
 	disturbances []Disturbance
 }
 
-// Disturbance is something bad that was done to a cluster under load.
+// Disturbance describes one injected fault and its effect.
 type Disturbance struct {
 	Name   string           `json:"name"`
-	At     Millis           `json:"at_ms"`    // since the load began
+	At     Millis           `json:"at_ms"`    // start of the fault, relative to the start of the load
 	Pause  Millis           `json:"pause_ms"` // longest time without an acknowledged new assignment
 	Target Millis           `json:"target_ms,omitempty"`
 	From   pgcluster.NodeID `json:"primary_before"`
 	To     pgcluster.NodeID `json:"primary_after"`
-	Healed Millis           `json:"healed_after_ms"` // until the next loss of a node would be survived
-	Rejoin Millis           `json:"rejoin_ms"`       // of that, since what was broken was put right
+	Healed Millis           `json:"healed_after_ms"` // from the fault until the cluster could survive another node failure
+	Rejoin Millis           `json:"rejoin_ms"`       // the part of Healed after the fault was repaired
 
 	window window
 }
 
-// Drive puts a ready cluster under load, runs script, waits for all answers and
-// returns what came of it. The error is that of script, or says why nothing could
-// be measured; a broken promise is no error but part of the Report.
+// Drive puts a ready cluster under load, runs script, waits for all responses and returns the report. It returns an
+// error if script fails or the measurement is impossible. Violated guarantees are reported by Report.Err instead.
 func Drive(ctx context.Context, c *localcluster.Cluster, o Options, script func(context.Context, *Session) error) (Report, error) {
 	admin, err := c.Client()
 	if err != nil {
 		return Report{}, err
 	}
-	installCtx, cancel := context.WithTimeout(ctx, installPatience)
+	installCtx, cancel := context.WithTimeout(ctx, installTimeout)
 	defer cancel()
-	if err := Install(installCtx, admin, shop()); err != nil {
+	if err := Install(installCtx, admin, loadExperiments()); err != nil {
 		return Report{}, err
 	}
 	j := newJournal(fmt.Sprintf("shopper-%d-", o.Seed))
@@ -82,16 +81,16 @@ func Drive(ctx context.Context, c *localcluster.Cluster, o Options, script func(
 		Cluster: c, Client: admin, o: o, start: time.Now(), journal: j,
 		load: newLoad(c, j), floor: newLoad(c, j),
 	}
-	s.measured, s.load.waits = s.start, o.Patience
+	s.measured, s.load.timeout = s.start, o.Patience
 
-	enough := make(chan struct{})
+	stop := make(chan struct{})
 	loadCtx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	var streams sync.WaitGroup
-	streams.Go(func() { s.load.run(loadCtx, s.start, newWorkload(o.Seed, o.Rate).next, enough) })
-	streams.Go(func() { s.floor.run(loadCtx, s.start, newPings(o.Seed, o.Rate).next, enough) })
+	streams.Go(func() { s.load.run(loadCtx, s.start, newWorkload(o.Seed, o.Rate).next, stop) })
+	streams.Go(func() { s.floor.run(loadCtx, s.start, newPings(o.Seed, o.Rate).next, stop) })
 	err = script(ctx, s)
-	close(enough)
+	close(stop)
 	if err != nil {
 		giveUp()
 	}
@@ -99,13 +98,13 @@ func Drive(ctx context.Context, c *localcluster.Cluster, o Options, script func(
 	if err != nil {
 		return Report{}, err
 	}
-	return s.report(ctx)
+	return s.buildReport(ctx)
 }
 
 // Warm ends the warm-up: latencies count from now on.
 func (s *Session) Warm() { s.measured = time.Now() }
 
-// Hold lets the load go on for d.
+// Hold waits for d while the load continues.
 func (s *Session) Hold(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -117,13 +116,13 @@ func (s *Session) Hold(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Say tells what happens.
+// Say prints a timestamped progress message.
 func (s *Session) Say(format string, args ...any) {
 	fmt.Fprintf(s.o.Progress, "%7.1f s  %s\n", time.Since(s.start).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// Disturb runs steps, waits until the cluster has healed and new assignments are
-// acknowledged, and records how long they paused.
+// Disturb injects a fault by running steps. It waits until the cluster has recovered and acknowledges new assignments,
+// and records the write pause.
 func (s *Session) Disturb(ctx context.Context, name string, steps func(context.Context) error) error {
 	before, err := s.Cluster.Primary(ctx)
 	if err != nil {
@@ -148,7 +147,7 @@ func (s *Session) Disturb(ctx context.Context, name string, steps func(context.C
 	d := Disturbance{
 		Name: name, At: Millis(from.Sub(s.start)), From: before, To: after, Target: targetPause(name),
 		Healed: Millis(healed.Sub(from)), Rejoin: Millis(healed.Sub(s.repaired)), Pause: Millis(s.journal.longestPause(from, time.Now())),
-		window: window{from: from, to: healed.Add(aftermath)},
+		window: window{from: from, to: healed.Add(recoveryMargin)},
 	}
 	s.disturbances = append(s.disturbances, d)
 	s.Say("%s: writes paused %d ms, primary %s, healed after %.1f s",
@@ -156,11 +155,10 @@ func (s *Session) Disturb(ctx context.Context, name string, steps func(context.C
 	return nil
 }
 
-// Repaired tells that what the steps of a disturbance broke is put right: from now
-// on the cluster can heal.
+// Repaired marks the time at which the current fault was repaired. Disturbance.Rejoin is measured from that time.
 func (s *Session) Repaired() { s.repaired = time.Now() }
 
-// AwaitTraffic returns once at least n of everything was acknowledged.
+// AwaitTraffic waits until at least n assignments, n exposures and n events have been acknowledged.
 func (s *Session) AwaitTraffic(ctx context.Context, n int) error {
 	return s.await(ctx, fmt.Sprintf("%d of everything to be acknowledged", n), ackInterval, func() bool {
 		a := s.journal.acknowledged()
@@ -173,12 +171,12 @@ func (s *Session) AwaitEnrolment(ctx context.Context, t time.Time) error {
 	return s.await(ctx, "a new unit to be assigned", ackInterval, func() bool { return s.journal.enrolledSince(t) })
 }
 
-// AwaitAnswers returns once no request waits that was due before t.
+// AwaitAnswers waits until all requests that were due before t have finished.
 func (s *Session) AwaitAnswers(ctx context.Context, t time.Time) error {
-	return s.await(ctx, "requests to be answered", askInterval, func() bool { return s.load.answeredUntil(t) })
+	return s.await(ctx, "requests to be answered", statusInterval, func() bool { return s.load.answeredUntil(t) })
 }
 
-// await returns once ok does.
+// await polls until ok returns true or ctx ends. The argument what describes the condition in the error.
 func (s *Session) await(ctx context.Context, what string, interval time.Duration, ok func() bool) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -206,7 +204,7 @@ func (s *Session) Roles(ctx context.Context) (pgcluster.NodeID, []pgcluster.Node
 	if err != nil {
 		return "", nil, err
 	}
-	return primary, s.others(primary), nil
+	return primary, s.otherNodes(primary), nil
 }
 
 // Failover runs fault and returns once writes are open in a later epoch.

@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// WriteText prints the report for people.
+// WriteText writes the report as human-readable text.
 func (r Report) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nseed %d, %g requests for treatments per second, %.1f s of load\n", r.Seed, r.Rate, r.Seconds)
@@ -29,14 +29,14 @@ func (r Report) WriteText(w io.Writer) error {
 	return err
 }
 
-// table prints aligned columns; cells of a row are separated by tabs.
-func table(b *strings.Builder, title string, rows ...string) {
+// writeTable writes a title and aligned rows. Tabs separate the cells of a row.
+func writeTable(b *strings.Builder, title string, rows ...string) {
 	fmt.Fprintf(b, "\n%s\n", title)
 	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
 	for _, r := range rows {
 		fmt.Fprintf(t, "  %s\n", r)
 	}
-	_ = t.Flush() // a builder takes everything
+	_ = t.Flush() // writing to a strings.Builder cannot fail
 }
 
 func (r Report) writeDisturbances(b *strings.Builder) {
@@ -45,7 +45,7 @@ func (r Report) writeDisturbances(b *strings.Builder) {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t≤ %s\t%s → %s\t%.1f s",
 			d.Name, wholeMillis(d.Pause), wholeMillis(d.Target), d.From, d.To, time.Duration(d.Healed).Seconds()))
 	}
-	table(b, "Disturbances", rows...)
+	writeTable(b, "Disturbances", rows...)
 }
 
 func (r Report) writeCounts(b *strings.Builder) {
@@ -53,11 +53,11 @@ func (r Report) writeCounts(b *strings.Builder) {
 	if r.Requests.TurnedAway > 0 {
 		turned = fmt.Sprintf(" (%d of them never sent: too many were waiting)", r.Requests.TurnedAway)
 	}
-	table(b, "Requests",
+	writeTable(b, "Requests",
 		fmt.Sprintf("made\t%d", r.Requests.Made),
 		fmt.Sprintf("failed\t%d%s", r.Requests.Failed, turned),
 		fmt.Sprintf("retried\t%d", r.Requests.Retried))
-	table(b, "Acknowledged",
+	writeTable(b, "Acknowledged",
 		fmt.Sprintf("assignments\t%d", r.Acknowledged.Assignments),
 		fmt.Sprintf("exposures\t%d", r.Acknowledged.Exposures),
 		fmt.Sprintf("events\t%d", r.Acknowledged.Events),
@@ -71,7 +71,7 @@ func (r Report) writeAudits(b *strings.Builder) {
 		rows = append(rows, fmt.Sprintf("%s, %s\t%d\t%d\t%d\t%d\t%d", a.Node, a.Role,
 			a.MissingAssignments, a.MissingExposures, a.MissingEvents, a.Changed, a.TornUnits+a.LayerUnits))
 	}
-	table(b, "Acknowledged, but missing in the tables of", rows...)
+	writeTable(b, "Acknowledged, but missing in the tables of", rows...)
 }
 
 func (r Report) writeLatency(b *strings.Builder) {
@@ -87,14 +87,13 @@ func (r Report) writeLatency(b *strings.Builder) {
 			x := part.of(l)
 			rows = append(rows, fmt.Sprintf("%s\t%d\t%s\t%s\t%s\t%s", l.Stream, x.Count, x.P50, x.P99, x.P999, x.Max))
 		}
-		table(b, part.title, rows...)
+		writeTable(b, part.title, rows...)
 	}
 	fmt.Fprintf(b, "\nOutside the disturbances the p99.9 of treatments is %s ms above the floor; the target is at most %s.\n",
 		r.AboveFloor, targetAboveFloor)
 }
 
-// FaultLines says what came of each disturbance in one line, as make faults reads
-// it.
+// FaultLines returns one summary line for each disturbance, in the format that make faults parses.
 func (r Report) FaultLines() []string {
 	outcome := "ok"
 	if err := r.Err(); err != nil {
@@ -117,7 +116,7 @@ func (r Report) FaultLines() []string {
 
 func wholeMillis(m Millis) string { return fmt.Sprintf("%d ms", time.Duration(m).Milliseconds()) }
 
-// String shows milliseconds with one decimal.
+// String formats m as milliseconds with one decimal place.
 func (m Millis) String() string {
 	return fmt.Sprintf("%.1f", float64(time.Duration(m).Microseconds())/1000)
 }
@@ -134,7 +133,7 @@ func (r Report) writeAllocation(b *strings.Builder) {
 		rows = append(rows, fmt.Sprintf("%s\t%s\tweights %s\t%s", a.Experiment,
 			strings.Join(parts, ", "), strings.Join(weights, ":"), chiSquareText(a.ChiSquare)))
 	}
-	table(b, "Allocation", rows...)
+	writeTable(b, "Allocation", rows...)
 }
 
 func chiSquareText(c stats.ChiSquare) string {

@@ -222,7 +222,7 @@ func keepPoolBusy(ctx context.Context, s *simulation.Session) error {
 		return err
 	}
 	robot := client.Unit{Type: "user", ID: "robot"} // has a row for the policy to be asked about
-	if err := client.NewTargets(c).Exclude(ctx, robot, "a crawler"); err != nil {
+	if err := c.Targets().Exclude(ctx, robot, "a crawler"); err != nil {
 		return err
 	}
 	return asAdmin(ctx, s, slowly, func() {

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
@@ -81,7 +80,7 @@ func tryTooMuch(ctx context.Context, s *simulation.Session) error {
 
 func tryAndForget(ctx context.Context, s *simulation.Session) error {
 	return sameEpoch(ctx, s, func() error {
-		trial, err := client.TrySettings(ctx, s.Client, failover.Wish{Set: map[string]string{"work_mem": "7MB"}, Within: time.Second})
+		trial, err := s.Client.Trials().Begin(ctx, failover.Wish{Set: map[string]string{"work_mem": "7MB"}, Within: time.Second})
 		if err != nil {
 			return err
 		}

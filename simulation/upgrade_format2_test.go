@@ -48,7 +48,10 @@ func (f format2) send(ctx context.Context, request string) map[string]any {
 	if strings.HasPrefix(body, "{") {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	resp, err := http.DefaultClient.Do(req)
+	if token := f.cluster.Token(); token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	resp, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: f.cluster.Trust()}}).Do(req)
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -22,9 +22,13 @@ import (
 	"github.com/xpd-platform/xpd/internal/released"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
+
+// releasedPostgres is the one version that every release supports. On Debian 13 it is installed beside 17.
+const releasedPostgres = "/usr/lib/postgresql/15/bin"
 
 // upgrade is a cluster that begins with the programs of a release.
 type upgrade struct {
@@ -34,11 +38,17 @@ type upgrade struct {
 	xpd    string // a link to what nodes are started with
 }
 
-// eachRelease runs a test for one release after the other.
+// eachRelease runs a test for one release after the other. Only make compat includes the older releases.
 func eachRelease(t *testing.T, test func(*testing.T, released.Release)) {
 	t.Helper()
-	for _, r := range released.All() {
-		t.Run(r.String(), func(t *testing.T) { test(t, r) })
+	all := released.All()
+	for _, r := range all {
+		t.Run(r.String(), func(t *testing.T) {
+			if r != all[len(all)-1] {
+				slow(t) // building an older release takes over a minute
+			}
+			test(t, r)
+		})
 	}
 }
 
@@ -48,8 +58,8 @@ func newUpgrade(t *testing.T, r released.Release, tune func(*localcluster.Option
 	if testing.Short() {
 		t.Skip("starts a cluster of real processes")
 	}
-	if pgtest.Major(t) != "15" {
-		t.Skip("the releases run PostgreSQL 15 alone")
+	if _, err := os.Stat(releasedPostgres); err != nil {
+		t.Skip("PostgreSQL 15 is not installed: make test-cluster installs it")
 	}
 	source := r.Source(t)
 	dir, err := faulttest.MakeDir("")
@@ -67,7 +77,7 @@ func newUpgrade(t *testing.T, r released.Release, tune func(*localcluster.Option
 		t.Fatal(err)
 	}
 	u.tune = func(o *localcluster.Options) {
-		o.Binary = u.xpd
+		o.Binary, o.PGBin = u.xpd, releasedPostgres
 		tune(o)
 	}
 	own(t, &u.bed)
@@ -83,8 +93,8 @@ func (u *upgrade) start(xpd string) error {
 }
 
 // startNew is start with the xpd of this checkout.
-func (u *upgrade) startNew(ctx context.Context) error {
-	xpd, err := buildXPD(ctx)
+func (u *upgrade) startNew() error {
+	xpd, err := clustertest.ProgramPath("xpd")
 	return errors.Join(err, u.start(xpd))
 }
 
@@ -108,7 +118,7 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 		if err != nil {
 			return err
 		}
-		if err := u.startNew(ctx); err != nil {
+		if err := u.startNew(); err != nil {
 			return err
 		}
 		for i, id := range append(standbys, primary) {
@@ -318,29 +328,40 @@ func TestCompat_storedFormats(t *testing.T) { //nolint:paralleltest // see fault
 
 func readStored(t *testing.T, r released.Release) {
 	t.Helper()
-	u := newUpgrade(t, r, func(o *localcluster.Options) { o.Nodes = 2 })
+	files := pgtest.Dir(t)                                                                        // made first, so that it is removed after the cluster has stopped
+	u := newUpgrade(t, r, func(o *localcluster.Options) { o.Nodes, o.Secure = 2, r.Format >= 3 }) // only a secured cluster stores tokens
 	c := u.use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
 	defer cancel()
 	cl, err := c.Client()
 	if err != nil {
 		t.Fatal(err)
 	}
 	store(ctx, t, cl)
-	before := askStored(ctx, t, cl)
 	second := format2{t: t, cluster: c, node: "n1"}
 	var said map[string]any
 	if r.Format >= 2 {
 		second.store(ctx)
 		said = second.ask(ctx)
 	}
-	if err := errors.Join(c.StopNode(ctx, "n2"), c.StopNode(ctx, "n1"), u.startNew(ctx), c.StartNode("n1"), c.StartNode("n2")); err != nil {
+	var third *format3
+	var thirdResponses map[string]any
+	if r.Format >= 3 {
+		third = newFormat3(t, c, "n1", files)
+		third.store(ctx)
+		thirdResponses = third.read(ctx)
+	}
+	before := askStored(ctx, t, cl)
+	if err := errors.Join(c.StopNode(ctx, "n2"), c.StopNode(ctx, "n1"), u.startNew(), c.StartNode("n1"), c.StartNode("n2")); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.WaitReady(ctx); err != nil {
 		t.Fatal(err)
 	}
 	expect(ctx, t, cl, before)
+	if r.Format >= 3 {
+		third.expect(ctx, thirdResponses)
+	}
 	if r.Format >= 2 {
 		second.expect(ctx, said)
 		second.goOn(ctx)

@@ -8,15 +8,15 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// kind is what a shopper does.
+// kind is the type of a simulated request.
 type kind uint8
 
 const (
-	kindNew       kind = iota + 1 // asks for the treatments of a unit that nobody has seen
-	kindReturning                 // asks for those of a unit that was seen before
-	kindExposure                  // confirms that a unit saw its treatments
-	kindPurchase                  // buys something
-	kindPing                      // asks for nothing: the noise floor
+	kindNew       kind = iota + 1 // requests the treatments of a new unit
+	kindReturning                 // requests the treatments of a returning unit
+	kindExposure                  // records a unit's exposures
+	kindPurchase                  // sends a purchase event
+	kindPing                      // an empty request, which measures the noise floor
 )
 
 func (k kind) String() string {
@@ -35,41 +35,40 @@ func (k kind) String() string {
 	return "invalid"
 }
 
-// For each shopper that asks for treatments, how many others expose or purchase.
+// Requests for new units, exposures and purchases, each as a fraction of the treatment requests.
 const (
 	newShare    = 0.5
 	exposeShare = 0.4
 	buyShare    = 0.1
 )
 
-// arrival is one request of a stream.
+// arrival is one scheduled request.
 type arrival struct {
-	at         time.Duration // when it is due, from the start of the stream
+	at         time.Duration // the scheduled time, relative to the start of the stream
 	kind       kind
-	unit       int // number of the shopper; those of new ones count up from 0
+	unit       int // the unit's number; new units are numbered consecutively from 0
 	event      experiment.EventID
 	itemsTotal int64
 	discounts  int64
 }
 
-// workload is the endless stream of a shop's requests. It is a function of its
-// seed and rate alone: Poisson arrivals, of which each kind has a fixed share.
+// workload generates an endless stream of requests with Poisson arrivals and a fixed share of each kind. The stream
+// depends only on the seed and the rate.
 type workload struct {
 	rng   *rand.Rand
-	rate  float64 // of all kinds together, per second
+	rate  float64 // requests of all kinds per second
 	at    time.Duration
-	units int // seen so far
+	units int // the number of units so far
 }
 
-// newWorkload returns a stream in which treatments are asked for at rate per
-// second; exposures and purchases come on top.
+// newWorkload returns a stream with rate treatment requests per second, plus exposures and purchases.
 func newWorkload(seed uint64, rate float64) *workload {
 	return &workload{rng: rand.New(rand.NewPCG(seed, 0x73686f70)), rate: rate * (1 + exposeShare + buyShare)}
 }
 
 func (w *workload) next() arrival {
-	w.at += poisson(w.rng, w.rate)
-	a := arrival{at: w.at, kind: w.draw()}
+	w.at += nextInterarrival(w.rng, w.rate)
+	a := arrival{at: w.at, kind: w.pickKind()}
 	if a.kind == kindNew {
 		a.unit = w.units
 		w.units++
@@ -84,7 +83,7 @@ func (w *workload) next() arrival {
 	return a
 }
 
-func (w *workload) draw() kind {
+func (w *workload) pickKind() kind {
 	x := w.rng.Float64() * (1 + exposeShare + buyShare)
 	switch {
 	case w.units == 0 || x < newShare:
@@ -110,16 +109,16 @@ func newPings(seed uint64, rate float64) *pings {
 }
 
 func (p *pings) next() arrival {
-	p.at += poisson(p.rng, p.rate)
+	p.at += nextInterarrival(p.rng, p.rate)
 	return arrival{at: p.at, kind: kindPing}
 }
 
-// poisson draws the time until the next of independent arrivals.
-func poisson(rng *rand.Rand, rate float64) time.Duration {
+// nextInterarrival returns a random time until the next arrival of a Poisson process.
+func nextInterarrival(rng *rand.Rand, rate float64) time.Duration {
 	return time.Duration(rng.ExpFloat64() / rate * float64(time.Second))
 }
 
-// newEventID draws a random (version 4) UUID.
+// newEventID generates a random (version 4) UUID.
 func newEventID(rng *rand.Rand) experiment.EventID {
 	var id experiment.EventID
 	binary.BigEndian.PutUint64(id[:8], rng.Uint64())

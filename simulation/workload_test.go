@@ -169,13 +169,13 @@ func TestPauses_sumUpEachKind(t *testing.T) {
 func TestShop_coversItsLayers(t *testing.T) {
 	t.Parallel()
 	covered := map[string]int{}
-	for _, d := range shop() {
+	for _, d := range loadExperiments() {
 		for _, r := range d.Slots {
 			covered[d.Layer] += r.To - r.From
 		}
 	}
-	if len(shop()) != 3 || len(covered) != 2 {
-		t.Errorf("%d experiments in %d layers, want 3 in 2", len(shop()), len(covered))
+	if len(loadExperiments()) != 3 || len(covered) != 2 {
+		t.Errorf("%d experiments in %d layers, want 3 in 2", len(loadExperiments()), len(covered))
 	}
 	for layer, n := range covered {
 		if n != experiment.SlotCount {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/play"
 )
 
@@ -42,10 +43,7 @@ func TestWorld_shopsWithLeases(t *testing.T) { //nolint:paralleltest // see faul
 	defer cancel()
 	ctx, release := c.Guard(ctx)
 	defer release()
-	xpd, err := buildXPD(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	xpd := clustertest.Program(t, "xpd")
 	r, err := play.Run(ctx, play.On(c), play.Options{
 		Seed: 5, People: 150, Duration: 8 * time.Second, Progress: t.Output(), Cluster: c, Faults: 1,
 		Shops: &play.Shops{Number: 2, Faults: 2, Lease: time.Hour, Command: play.ShopCommand(xpd, c.URLs(), c.CAFile(), c.TokenFile())},

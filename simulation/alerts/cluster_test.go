@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,7 +22,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
-	"github.com/xpd-platform/xpd/simulation/faulttest"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -62,29 +61,13 @@ func TestCluster(t *testing.T) { //nolint:tparallel // each step goes on from th
 
 func startBed(t *testing.T, program string) *bed {
 	t.Helper()
-	dir := pgtest.Dir(t)
-	binary := filepath.Join(dir, "xpd")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "github.com/xpd-platform/xpd/cmd/xpd").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	b := &bed{openPort: fmt.Sprintf("127.0.0.1:%d", pgtest.FreePorts(t, 1)[0])}
+	b.Cluster = clustertest.Start(t, localcluster.Options{
+		Secure: true, Flags: map[pgcluster.NodeID][]string{"n1": {"--health-listen=" + b.openPort}},
+	}, "")
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
-	b := &bed{openPort: fmt.Sprintf("127.0.0.1:%d", pgtest.FreePorts(t, 1)[0])}
 	var err error
-	b.Cluster, err = localcluster.Open(localcluster.Options{
-		Dir: filepath.Join(dir, "cluster"), Binary: binary, Nodes: 3, PGBin: pgtest.BinDir(t), PGUser: "postgres", Secure: true,
-		Settings: []string{faulttest.Buffers}, Flags: map[pgcluster.NodeID][]string{"n1": {"--health-listen=" + b.openPort}},
-	})
-	check(t, err)
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
-		defer cancel()
-		if err := b.Stop(ctx); err != nil {
-			t.Errorf("stop the cluster: %v", err)
-		}
-	})
-	check(t, b.Start())
-	check(t, b.WaitReady(ctx))
 	b.api, err = b.Client()
 	check(t, err)
 	experiments := simulation.Samples()
@@ -93,11 +76,11 @@ func startBed(t *testing.T, program string) *bed {
 	// Only now that there are tables: their sizes are read once a minute.
 	b.prometheus = startPrometheus(t, program, b.Cluster)
 	plan := pgcluster.UsualBackupPlan() // without a restart for archive_mode none is made, but its metrics are there
-	plan.Repositories, plan.Unencrypted = []pgcluster.Repository{{Path: filepath.Join(dir, "repository")}}, true
-	_, err = client.BackupsOf(b.api).Propose(ctx, plan, "a test")
+	plan.Repositories, plan.Unencrypted = []pgcluster.Repository{{Path: filepath.Join(filepath.Dir(b.Dir()), "repository")}}, true
+	_, err = b.api.Backups().Propose(ctx, plan, "a test")
 	check(t, err)
 	b.await(ctx, t, "xpd_backup_last_success_timestamp_seconds")
-	_, err = client.BackupsOf(b.api).End(ctx, "a test")
+	_, err = b.api.Backups().End(ctx, "a test")
 	check(t, err)
 	var shoppers sync.WaitGroup
 	shoppers.Go(func() { b.shop(t.Context(), experiments[0].Key) })

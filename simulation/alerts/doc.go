@@ -1,4 +1,3 @@
-// Package alerts holds the rules and dashboards of monitoring/ against Debian's Prometheus, with a
-// cluster of real processes behind it, and PostgreSQL's figures against Debian's postgres_exporter.
-// It has tests only.
+// Package alerts tests the alert rules and dashboards in monitoring/ with Debian's Prometheus and a real cluster. It
+// also compares xpd's PostgreSQL metrics with those of Debian's postgres_exporter. The package contains only tests.
 package alerts

@@ -64,6 +64,7 @@ func proofs() map[string]proof {
 		"XpdNodeDown":        and(one("up", step(1, 0), 2), "xpd_node_info{node=\"n3\"}", "1 1 stale"), // whose name must be remembered
 		"XpdCriticalFinding": one(`xpd_finding{code="XPD-D039", severity="critical", node="n3", instance="n1"}`, found(), 2),
 		"XpdFinding":         one(`xpd_finding{code="XPD-D009", severity="warning", node="n1", instance="n1"}`, found(), 11),
+		"XpdPlannedPause":    all(one("xpd_planned_pause", step(0, 1), 1)),
 		"XpdNobodyLeads":     all(one("xpd_raft_leader", step(1, 0), 2)),
 		"XpdNotOnePrimary":   and(one("xpd_postgres_primary", step(0, 1), 2), `xpd_postgres_primary{instance="n1"}`, always(1)),
 		"XpdEpochsDiffer":    and(one("xpd_failover_epoch", always(4), 2), `xpd_failover_epoch{instance="n1"}`, step(4, 5)),
@@ -107,7 +108,7 @@ func proofs() map[string]proof {
 // Needs no other program.
 func TestRules_haveProofAndAdvice(t *testing.T) {
 	t.Parallel()
-	proven, page := proofs(), string(read(t, "../../docs/operations.md"))
+	proven, page := proofs(), string(read(t, "../../docs/operations/alerts.md"))
 	for _, r := range rules(t) {
 		if r.Alert == "" {
 			continue
@@ -116,8 +117,8 @@ func TestRules_haveProofAndAdvice(t *testing.T) {
 			t.Errorf("%s fires in no test: add it to proofs", r.Alert)
 		}
 		anchor := strings.ToLower(r.Alert)
-		if !strings.Contains(page, `<a id="`+anchor+`"></a>`+"`"+r.Alert+"`") || !strings.HasSuffix(r.Annotations["runbook_url"], "/docs/operations.md#"+anchor) {
-			t.Errorf("%s needs a part in docs/operations.md, and a runbook_url that leads there", r.Alert)
+		if !strings.Contains(page, "\n### "+r.Alert+"\n") || !strings.HasSuffix(r.Annotations["runbook_url"], "/docs/operations/alerts.md#"+anchor) {
+			t.Errorf("%s needs a section in docs/operations/alerts.md, and a runbook_url that links to it", r.Alert)
 		}
 		if !slices.Contains([]string{"critical", "warning", "info"}, r.Labels["severity"]) || r.Annotations["summary"] == "" {
 			t.Errorf("%s needs a severity and a summary", r.Alert)
@@ -146,10 +147,7 @@ func (p proof) test(alert, maintenance string) map[string]any {
 		input = append(input, map[string]string{"series": ofNode(s), "values": values})
 	}
 	count := func(states string, minute, want int) map[string]any {
-		return map[string]any{
-			"expr":      fmt.Sprintf(`count(ALERTS{alertname=%q, alertstate=~%q, cluster="shop"}) or vector(0) # in maintenance: %s`, alert, states, maintenance),
-			"eval_time": fmt.Sprintf("%dm", minute), "exp_samples": []map[string]any{{"labels": "{}", "value": want}},
-		}
+		return countAlerts(alert, states, "in maintenance: "+maintenance, minute, want)
 	}
 	then := count("firing", hour+p.fires, 1)
 	// That no further node can be spared is silent in the maintenance of any.
@@ -157,6 +155,36 @@ func (p proof) test(alert, maintenance string) map[string]any {
 		then = count(".+", hour+p.fires, 0)
 	}
 	return map[string]any{"interval": "1m", "input_series": input, "promql_expr_test": []any{count(".+", hour, 0), then}}
+}
+
+// countAlerts is a promtool check of the number of alerts in some states. The comment appears in a failure.
+func countAlerts(alert, states, comment string, minute, want int) map[string]any {
+	return map[string]any{
+		"expr":      fmt.Sprintf(`count(ALERTS{alertname=%q, alertstate=~%q, cluster="shop"}) or vector(0) # %s`, alert, states, comment),
+		"eval_time": fmt.Sprintf("%dm", minute), "exp_samples": []map[string]any{{"labels": "{}", "value": want}},
+	}
+}
+
+// plannedPauseTests checks that an alert is silent in a planned pause only if the pause explains the
+// alert, and that the alert fires if its cause outlasts the pause.
+func (p proof) plannedPauseTests(alert string) []any {
+	during := func(p proof, alerts int) any {
+		p.series = maps.Clone(p.series)
+		test := and(p, `xpd_planned_pause{instance="n1"}`, fmt.Sprintf("0+0x%d 1+0x%d 0+0x20", hour, p.fires)).test(alert, "")
+		checks := []any{countAlerts(alert, "firing", "in a planned pause", hour+p.fires, alerts)}
+		if alerts == 0 {
+			checks = append(checks, countAlerts(alert, "firing", "after a planned pause", hour+p.fires+10, 1))
+		}
+		test["promql_expr_test"] = checks
+		return test
+	}
+	switch alert {
+	case "XpdPostgresDown", "XpdCallersWait", "XpdOverloaded", "XpdRequestsFail", "XpdOldDefinitions", "XpdLatencyBurnsFast":
+		return []any{during(p, 0)}
+	case "XpdNotOnePrimary": // The proof has two primaries, which no pause explains.
+		return []any{during(p, 1), during(one("xpd_postgres_primary", step(1, 0), 2), 0)}
+	}
+	return []any{during(p, 1)}
 }
 
 // Each rule is silent without its cause and fires with it, also while another node is in maintenance.
@@ -174,7 +202,7 @@ func TestRules_fire(t *testing.T) {
 		args = append(args, filepath.Join(dir, alert))
 		writeJSON(t, filepath.Join(dir, alert), map[string]any{
 			"rule_files": []string{alert + ".rules"}, "evaluation_interval": "1m",
-			"tests": []any{p.test(alert, ""), p.test(alert, "n2"), p.test(alert, "n3")},
+			"tests": append([]any{p.test(alert, ""), p.test(alert, "n2"), p.test(alert, "n3")}, p.plannedPauseTests(alert)...),
 		})
 	}
 	if out, err := exec.CommandContext(t.Context(), promtool, args...).CombinedOutput(); err != nil {

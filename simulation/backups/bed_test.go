@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -20,26 +19,17 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 	"github.com/xpd-platform/xpd/simulation/s3test"
 )
-
-// programs is the folder of xpd and pgctl.
-var programs = sync.OnceValues(func() (string, error) {
-	dir, err := filepath.Abs("../../bin/backups")
-	if out, failed := exec.Command("go", "build", "-o", dir+"/", "../../cmd/...").CombinedOutput(); failed != nil {
-		err = fmt.Errorf("%w: %s", failed, out)
-	}
-	return dir, err
-})
 
 // bed is a cluster, and who looks after it.
 type bed struct {
 	*localcluster.Cluster
 
 	t   *testing.T
-	bin string
 	top string // a folder that PostgreSQL's user can reach
 }
 
@@ -51,30 +41,8 @@ func open(t *testing.T, o localcluster.Options) *bed {
 	if _, err := exec.LookPath("pgbackrest"); err != nil || testing.Short() {
 		t.Skip("it needs pgBackRest, and minutes: make test-servers runs it")
 	}
-	b := &bed{t: t}
-	var err error
-	if b.bin, err = programs(); err != nil {
-		t.Fatal(err)
-	}
-	if b.top, err = faulttest.MakeDir(""); err != nil {
-		t.Fatal(err)
-	}
-	o.Dir, o.Binary, o.Nodes, o.PGUser = filepath.Join(b.top, "c"), filepath.Join(b.bin, "xpd"), max(o.Nodes, 3), "postgres"
-	o.Settings = append(o.Settings, faulttest.Buffers)
-	if b.Cluster, err = localcluster.Open(o); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		for _, m := range b.Members() {
-			if t.Failed() {
-				log, _ := os.ReadFile(filepath.Join(b.Dir(), string(m.ID), "pg", "log", "postgres.log"))
-				t.Logf("end of the logs of %s:\n%s\n%s", m.ID, b.Log(m.ID), log[max(0, len(log)-1000):])
-			}
-		}
-		if err := errors.Join(b.Stop(context.WithoutCancel(t.Context())), os.RemoveAll(b.top)); err != nil {
-			t.Error(err)
-		}
-	})
+	c := clustertest.Open(t, o)
+	b := &bed{Cluster: c, t: t, top: filepath.Dir(c.Dir())}
 	b.keys(allKeys)
 	return b
 }
@@ -106,13 +74,13 @@ func (b *bed) ready() {
 
 func (b *bed) keys(text string) {
 	b.t.Helper()
-	b.must(os.WriteFile(filepath.Join(b.Dir(), "keys"), []byte(text), 0o600))
+	clustertest.WriteCredentials(b.t, b.Cluster, text)
 }
 
 // try returns what a program printed, on both streams, and its exit code.
 func (b *bed) try(program, typed string, args ...string) (string, int) {
 	b.t.Helper()
-	cmd := exec.CommandContext(b.t.Context(), filepath.Join(b.bin, program), args...)
+	cmd := exec.CommandContext(b.t.Context(), clustertest.Program(b.t, program), args...)
 	cmd.Env = slices.Concat(os.Environ(), b.Env(), []string{"TZ=UTC", "XPD_SECRET_FILE=" + filepath.Join(b.Dir(), "secret")})
 	cmd.Stdin = strings.NewReader(typed)
 	out, err := cmd.CombinedOutput()
@@ -163,11 +131,17 @@ func (b *bed) client() *client.Client {
 // awaitRun returns the first job of that kind which has succeeded after a time.
 func (b *bed) awaitRun(kind pgcluster.JobKind, after time.Time) failover.BackupRun {
 	b.t.Helper()
+	return b.awaitRunIn(0, kind, after)
+}
+
+// awaitRunIn is awaitRun for one repository.
+func (b *bed) awaitRunIn(repository int, kind pgcluster.JobKind, after time.Time) failover.BackupRun {
+	b.t.Helper()
 	var good failover.BackupRun
-	c := client.BackupsOf(b.client())
+	c := b.client().Backups()
 	b.await("job "+string(kind), func() bool {
 		s, _ := c.Status(b.patience())
-		_, good = s.Last(0, kind)
+		_, good = s.Last(repository, kind)
 		return good.Began.After(after)
 	})
 	return good

@@ -1,3 +1,3 @@
-// Package backups holds the tests of backups and restores: real clusters, pgBackRest and an S3
-// server, driven by pgctl as a DBA would. make test-servers runs them.
+// Package backups tests backups and restores through pgctl, with real clusters, pgBackRest and an S3 server. make
+// test-servers runs the tests.
 package backups

@@ -17,7 +17,7 @@ import (
 // TestSpeed measures an encrypted backup from a standby to S3, and its restore, beside cp.
 func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	if os.Getenv("XPD_BENCH") != "backup" {
-		t.Skip("make bench-backup runs it")
+		t.Skip("make bench-backup runs this test")
 	}
 	s3, b := s3test.Start(t, "127.0.0.1"), open(t, localcluster.Options{Witnesses: 1}).start()
 	gigabytes, err := strconv.ParseFloat(os.Getenv("GB"), 64)

@@ -15,6 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/simulation/internal/appschema"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 	"github.com/xpd-platform/xpd/simulation/readback"
 	"github.com/xpd-platform/xpd/simulation/s3test"
@@ -31,6 +32,8 @@ type story struct {
 	moment string // before the DELETE
 	later  string // after it, and before the restore
 	kit    string
+
+	checksum string // of the application's data when all hosts are lost
 
 	lake       string // the folder of a sink
 	generation int64
@@ -53,6 +56,7 @@ func (s *story) sets() {
 	s.must(simulation.Install(s.t.Context(), s.client(), simulation.Samples()))
 	s.treat("before")
 	s.order("a")
+	s.installApp()
 	s.pgctl("settings", "set", "work_mem=7MB")
 	set := []string{"backup", "set", "-y", "--repository", s.s3.URL("shop"), "--repository-ca", s.s3.CA}
 	s.keys("")
@@ -86,7 +90,7 @@ func (s *story) sets() {
 
 func (s *story) addsASink() {
 	s.lake = s.folder()
-	_, err := client.Sinks{Client: s.client()}.Add(s.patience(), pipeline.Addition{Sink: pipeline.Sink{Name: "lake", To: s.lake, Every: 1}})
+	_, err := s.client().Sinks().Add(s.patience(), pipeline.Addition{Sink: pipeline.Sink{Name: "lake", To: s.lake, Every: 1}})
 	s.must(err)
 	s.feeds(true, "before")()
 }
@@ -113,7 +117,7 @@ func (s *story) feeds(later bool, units string) func() {
 
 func (s *story) resumesTheSink() {
 	s.awaitFinding("XPD-D050", true)
-	_, err := client.Sinks{Client: s.client()}.Resume(s.patience(), "lake")
+	_, err := s.client().Sinks().Resume(s.patience(), "lake")
 	s.must(err)
 }
 
@@ -164,7 +168,7 @@ func (s *story) looksBack() {
 
 func (s *story) goesBack() {
 	restore := []string{"restore", "--cluster", "--at", s.moment}
-	s.expect(0, append(restore, "--dry-run"), "ALL databases: postgres, xpd", "Nothing was done")
+	s.expect(0, append(restore, "--dry-run"), "ALL databases: app, postgres, xpd", "Nothing was done")
 	s.expect(failed, restore, "not confirmed")
 	s.expect(failed, append(restore, "--primary", string(s.dead)), "is not it")
 	began := time.Now()
@@ -209,6 +213,7 @@ func (s *story) addsANode() {
 	s.pgctl("switchover", "-y")
 	s.ready()
 	s.order("h")
+	s.checksum = s.writeApp()
 	s.pgctl("backup", "test")
 }
 
@@ -231,9 +236,13 @@ func (s *story) losesAll() {
 	if got := ask[string](s.bed, "n3", ordersSQL); got != "a b c d f g h" {
 		s.t.Errorf("the new cluster has the orders %q", got)
 	}
+	if got := s.queryApp(appschema.ChecksumSQL); got != s.checksum {
+		s.t.Errorf("the application on the new cluster has\n%s, want\n%s", got, s.checksum)
+	}
 	s.expect(0, []string{"settings"}, "work_mem = 7MB")
 	s.awaitRun(pgcluster.JobTest, began)
 	if got := s.look("--at", s.moment); got != "a b c d" {
 		s.t.Errorf("at %s, two restores ago, there were the orders %q", s.moment, got)
 	}
+	s.expectNoGap()
 }

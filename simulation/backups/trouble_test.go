@@ -101,7 +101,8 @@ func TestTrouble(t *testing.T) {
 	// The bound holds on a primary that has lost its keys, too.
 	b.keys("")
 	b.awaitFinding("XPD-D043", true)
-	b.must(os.RemoveAll(filepath.Join(b.Dir(), string(b.primary()), "pg", "backup")))
+	// A rename is atomic. A recursive removal can fail, because xpd writes to the directory meanwhile.
+	b.must(os.Rename(filepath.Join(b.Dir(), string(b.primary()), "pg", "backup"), filepath.Join(b.Dir(), "removed")))
 	fill(34)
 	b.await("second gap", func() bool { out, _ := b.try("pgctl", "", "history"); return strings.Count(out, "WAL gap") > 1 })
 

@@ -1,4 +1,4 @@
-// Package clickhousetest runs a ClickHouse for tests, on loopback.
+// Package clickhousetest runs a ClickHouse server on loopback for tests.
 package clickhousetest
 
 import (
@@ -20,17 +20,17 @@ import (
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
 )
 
-// Beside default, who has no password, there are two users with this one. Reader cannot write.
+// User and Reader both have Password, and Reader is read-only. The user "default" has no password.
 const (
 	User     = "shop"
 	Reader   = "reader"
 	Password = "a/secret+with#signs:in%it"
 )
 
-// Server is one that the end of its test kills.
+// Server is a ClickHouse server that is killed when its test ends.
 type Server struct {
-	Endpoint string // HOST:PORT of HTTP
-	Native   string // the same of ClickHouse's own protocol
+	Endpoint string // HOST:PORT of the HTTP interface
+	Native   string // HOST:PORT of the native protocol
 
 	tb  testing.TB
 	dir string
@@ -54,7 +54,7 @@ const users = `<yandex>
 	</users>
 </yandex>`
 
-// Start returns a server that answers, or skips the test.
+// Start starts a server and waits until it is ready. It skips the test if ClickHouse is not installed.
 func Start(tb testing.TB) *Server {
 	tb.Helper()
 	if _, err := exec.LookPath("clickhouse-server"); err != nil {
@@ -85,35 +85,35 @@ func (s *Server) must(err error) {
 	}
 }
 
-// URL returns the address of a sink, which needs no key.
+// URL returns the sink URL for a database. The URL needs no credentials.
 func (s *Server) URL(database string) string { return "clickhouse://" + s.Endpoint + "/" + database }
 
-// Resume starts a server that was killed, with what it had.
+// Resume restarts a killed server with its existing data.
 func (s *Server) Resume() {
 	s.tb.Helper()
 	s.cmd = exec.CommandContext(context.Background(), "clickhouse-server", "--config-file", filepath.Join(s.dir, "config.xml"))
 	s.cmd.Dir, s.cmd.SysProcAttr = s.dir, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	s.cmd.Env = append(os.Environ(), "CLICKHOUSE_WATCHDOG_ENABLE=0") // or later releases run as a child
+	s.cmd.Env = append(os.Environ(), "CLICKHOUSE_WATCHDOG_ENABLE=0") // newer releases would otherwise fork the server as a child process
 	s.must(s.cmd.Start())
 	ctx, cancel := context.WithTimeout(s.tb.Context(), 2*time.Minute)
 	defer cancel()
 	c := s.Client("system")
 	err := poll.Until(ctx, 20*time.Millisecond, func(ctx context.Context) (bool, error) { return c.Exec(ctx, `SELECT 1`) == nil, nil })
 	if err != nil {
-		log, _ := os.ReadFile(filepath.Join(s.dir, "log")) // there may be none
+		log, _ := os.ReadFile(filepath.Join(s.dir, "log")) // the log may not exist
 		s.tb.Fatalf("ClickHouse does not answer: %v\n%s", err, log)
 	}
 }
 
-// Kill ends it as kill -9 does.
+// Kill kills the server with SIGKILL.
 func (s *Server) Kill() {
 	if s.cmd != nil && s.cmd.Process != nil {
-		_, _ = s.cmd.Process.Kill(), s.cmd.Wait() // it ends by that, or has ended
+		_, _ = s.cmd.Process.Kill(), s.cmd.Wait() // the errors only say that the process is dead
 	}
 	s.cmd = nil
 }
 
-// Client returns one for a database.
+// Client returns a client for a database.
 func (s *Server) Client(database string) *clickhouse.Client {
 	s.tb.Helper()
 	c, err := clickhouse.Connect(pipeline.Sink{To: s.URL(database)}, func(string) string { return "" })
@@ -122,7 +122,7 @@ func (s *Server) Client(database string) *clickhouse.Client {
 	return c
 }
 
-// Query returns the rows of one, a line each, with tabs between the fields.
+// Query runs sql and returns the result as tab-separated lines.
 func (s *Server) Query(sql string) string {
 	s.tb.Helper()
 	rows, err := s.Client("system").Rows(s.tb.Context(), sql)
@@ -134,14 +134,14 @@ func (s *Server) Query(sql string) string {
 	return strings.Join(lines, "\n")
 }
 
-// Place returns that of the last batch that a database has got, and whether it is whole there.
+// Place returns the offset of the last batch that a database has received, and whether its backfill is complete.
 func (s *Server) Place(database string) (at pipeline.Place, whole bool) {
 	s.tb.Helper()
 	n := append(clickhouse.Numbers(strings.Fields(s.Query(`SELECT generation, position, whole FROM `+database+`.place`))), 0, 0, 0)
 	return pipeline.Place{Generation: n[0], Position: n[1]}, n[2] == 1
 }
 
-// Records returns all that a database has of all tables, with the duplicates that are not merged yet.
+// Records returns the rows of all tables of a database, including duplicates that ClickHouse has not merged yet.
 func (s *Server) Records(database string) (all []pipeline.Record) {
 	s.tb.Helper()
 	c := s.Client(database)
@@ -159,7 +159,7 @@ func (s *Server) Records(database string) (all []pipeline.Record) {
 				if f == clickhouse.Null || f == "" && t.Columns[i].Name == "type" {
 					continue
 				}
-				if r.Values[i], err = parse(t.Columns[i].Type, f); err != nil {
+				if r.Values[i], err = parseField(t.Columns[i].Type, f); err != nil {
 					return err
 				}
 			}
@@ -170,7 +170,7 @@ func (s *Server) Records(database string) (all []pipeline.Record) {
 	return all
 }
 
-func parse(typ pipeline.Type, field string) (any, error) {
+func parseField(typ pipeline.Type, field string) (any, error) {
 	switch typ {
 	case pipeline.Integer:
 		return strconv.ParseInt(field, 10, 64)

@@ -1,8 +1,8 @@
-// Package faulttest plays the script of a fault on a cluster under load and judges
-// all that clients saw: each fault by the same rules, wherever its nodes are. Which
-// cluster that is, and what is done to it, is the business of the tests.
+// Package faulttest runs a fault injection script on a cluster under load, and checks everything that the clients
+// observed. The same checks apply to every fault and every kind of host. The calling test provides the cluster and the
+// script.
 //
-// It is for tests; the daemon does not contain it.
+// Only tests import this package.
 package faulttest
 
 import (
@@ -23,45 +23,44 @@ import (
 )
 
 const (
-	// Patience is for a script that names no other.
+	// Patience is the default timeout of a whole script.
 	Patience = 3 * time.Minute
-	// Hung is far above the pauses of most faults, and below the deadlines of a node
-	// and of a shopper.
+	// Hung is the default latency above which a request counts as hung. It is far above the write pause of most faults,
+	// and below the timeouts of nodes and simulated users.
 	Hung = 12 * time.Second
 
-	warm = 10 // acknowledgements of each kind before a fault
+	warmUpWrites = 10 // acknowledged writes of each kind to wait for before the script starts
 )
 
-// Rules are what a test asks of the clients' side.
+// Rules configures the load and the checks of Run. Zero values select the defaults.
 type Rules struct {
-	MayFail  bool          // no promise covers the requests of this fault
-	Patience time.Duration // of the whole script; 0: Patience
-	Hung     time.Duration // an answer that takes longer hung until a deadline; 0: Hung
-	Shoppers time.Duration // wait for so long; 0: as usual
-	Rate     float64       // of their requests for treatments; 0: as usual
+	MayFail  bool          // allow failed requests, because no availability guarantee covers this fault
+	Patience time.Duration // timeout of the whole script
+	Hung     time.Duration // latency above which a request counts as hung
+	Shoppers time.Duration // request timeout of the simulated users
+	Rate     float64       // treatment requests per second
 }
 
-// Run runs script while shoppers use every node of a ready cluster, with a ledger
-// beside them, and then checks that nothing acknowledged is missing anywhere, that
-// one node alone acknowledged on each timeline, that all answers fit one order, that
-// no request failed and that none hung.
-func Run(t *testing.T, c *localcluster.Cluster, by Rules, script func(context.Context, *simulation.Session) error) simulation.Report {
+// Run runs script on a ready cluster, while simulated users send requests to every node and a history.Ledger writes to
+// every PostgreSQL server. It then checks that no acknowledged write is missing, that only one node acknowledged writes
+// on each timeline, that the responses are linearizable, and that no request failed or hung.
+func Run(t *testing.T, c *localcluster.Cluster, rules Rules, script func(context.Context, *simulation.Session) error) simulation.Report {
 	t.Helper()
-	if by.Patience == 0 {
-		by.Patience = Patience
+	if rules.Patience == 0 {
+		rules.Patience = Patience
 	}
-	if by.Hung == 0 {
-		by.Hung = Hung
+	if rules.Hung == 0 {
+		rules.Hung = Hung
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), by.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), rules.Patience)
 	defer cancel()
 	ctx, release := c.Guard(ctx)
 	defer release()
 	seed := rand.Uint64N(1_000_000_000)
 	t.Logf("seed %d", seed)
-	o := simulation.Options{Rate: cmp.Or(by.Rate, rate()), Seed: seed, Progress: t.Output(), MayFail: by.MayFail, Patience: by.Shoppers}
+	o := simulation.Options{Rate: cmp.Or(rules.Rate, defaultRate()), Seed: seed, Progress: t.Output(), MayFail: rules.MayFail, Patience: rules.Shoppers}
 	report, err := history.Drive(ctx, c, o, func(ctx context.Context, s *simulation.Session) error {
-		if err := s.AwaitTraffic(ctx, warm); err != nil {
+		if err := s.AwaitTraffic(ctx, warmUpWrites); err != nil {
 			return err
 		}
 		return script(ctx, s)
@@ -79,15 +78,15 @@ func Run(t *testing.T, c *localcluster.Cluster, by Rules, script func(context.Co
 	for _, line := range report.FaultLines() {
 		t.Log(line)
 	}
-	if !by.MayFail {
-		expectNoHang(t, report, by.Hung)
+	if !rules.MayFail {
+		expectNoHang(t, report, rules.Hung)
 	}
 	return report
 }
 
 func expectNoHang(t *testing.T, r simulation.Report, hung time.Duration) {
 	t.Helper()
-	// What empty requests took, too, is the machine's doing.
+	// Latency that empty requests also had is caused by the machine, so it is added to the limit.
 	floor := r.Latency[len(r.Latency)-1]
 	bound := hung + time.Duration(max(floor.Outside.Max, floor.During.Max))
 	for _, l := range r.Latency {
@@ -97,7 +96,7 @@ func expectNoHang(t *testing.T, r simulation.Report, hung time.Duration) {
 	}
 }
 
-// ExpectMove checks whether the primary moved, in every disturbance.
+// ExpectMove checks that every disturbance changed the primary if want is true, and that none did otherwise.
 func ExpectMove(t *testing.T, r simulation.Report, want bool) {
 	t.Helper()
 	for _, d := range r.Disturbances {
@@ -107,38 +106,39 @@ func ExpectMove(t *testing.T, r simulation.Report, want bool) {
 	}
 }
 
-// Slow skips a test that takes more than ten seconds unless all faults are asked for.
+// Slow skips a test that takes more than ten seconds, unless XPD_FAULTS=all is set. make faults,
+// make compat and make upgrades set that variable.
 func Slow(t *testing.T) {
 	t.Helper()
-	if !all() {
-		t.Skip("takes more than ten seconds: XPD_FAULTS=all runs it, as make faults does")
+	if !isFullRun() {
+		t.Skip("make test-all runs this test")
 	}
 }
 
-func all() bool { return os.Getenv("XPD_FAULTS") == "all" }
+func isFullRun() bool { return os.Getenv("XPD_FAULTS") == "all" }
 
-// rate is how many treatments are asked for in a second. Requests that come too fast
-// for a machine pile up until they fail, and make test has to bear a busy one.
-func rate() float64 {
-	if all() {
+// defaultRate returns the treatment requests per second. The rate is low in ordinary runs, because these tests must
+// pass on a busy CI machine, where excess requests would queue until they fail.
+func defaultRate() float64 {
+	if isFullRun() {
 		return 150
 	}
 	return 50
 }
 
-// Buffers are few, because tests start many servers, and each start has to prepare all.
+// Buffers keeps shared_buffers small, because tests start many servers and each start initializes all buffers.
 const Buffers = "shared_buffers=128MB"
 
-// MakeDir makes a folder that PostgreSQL's OS user can enter.
+// MakeDir creates a temporary directory that PostgreSQL's OS user can enter.
 func MakeDir(parent string) (string, error) {
 	dir, err := os.MkdirTemp(parent, "xpdsim")
 	if err != nil {
 		return "", err
 	}
-	return dir, os.Chmod(dir, 0o755) //nolint:gosec // PostgreSQL's OS user must get in
+	return dir, os.Chmod(dir, 0o755) //nolint:gosec // PostgreSQL's OS user needs access
 }
 
-// KeepLogs copies the logs of the nodes to where XPD_FAULT_LOGS says.
+// KeepLogs copies the nodes' logs to the directory in XPD_FAULT_LOGS, if that variable is set.
 func KeepLogs(c *localcluster.Cluster) error {
 	to := os.Getenv("XPD_FAULT_LOGS")
 	if to == "" {

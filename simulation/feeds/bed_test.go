@@ -18,7 +18,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
-	"github.com/xpd-platform/xpd/simulation/faulttest"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -47,29 +47,7 @@ type bed struct {
 
 func startCluster(t *testing.T, keys string) *bed {
 	t.Helper()
-	pgtest.BinDir(t)
-	binary, err := filepath.Abs("../../bin/feeds/xpd")
-	must(t, err)
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "../../cmd/xpd").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	top, err := faulttest.MakeDir("")
-	must(t, err)
-	c, err := localcluster.Open(localcluster.Options{Dir: filepath.Join(top, "c"), Binary: binary, Nodes: 3, PGUser: "postgres", Settings: []string{faulttest.Buffers}})
-	must(t, err)
-	t.Cleanup(func() {
-		for _, m := range c.Members() {
-			if t.Failed() {
-				t.Logf("end of the log of %s:\n%s", m.ID, c.Log(m.ID))
-			}
-		}
-		must(t, errors.Join(c.Stop(context.WithoutCancel(t.Context())), os.RemoveAll(top)))
-	})
-	must(t, errors.Join(os.WriteFile(filepath.Join(c.Dir(), "keys"), []byte(keys), 0o600), c.Start()))
-	ctx, cancel := context.WithTimeout(t.Context(), faulttest.Patience)
-	defer cancel()
-	must(t, c.WaitReady(ctx))
-	return &bed{c, t, binary}
+	return &bed{clustertest.Start(t, localcluster.Options{}, keys), t, clustertest.Program(t, "xpd")}
 }
 
 // xpd returns what a command prints, and fails the test unless it ends with that code.

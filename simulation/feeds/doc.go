@@ -1,3 +1,3 @@
-// Package feeds holds the tests of feeds on a real cluster, with OpenSSH's server of SFTP and one of
-// S3: make test-servers runs them, and make bench-feed measures.
+// Package feeds tests feeds on a real cluster, with OpenSSH's SFTP server and an S3 server. make test-servers runs the
+// tests, and make bench-feed runs the benchmark.
 package feeds

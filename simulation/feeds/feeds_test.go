@@ -43,7 +43,7 @@ func TestFeeds_eachRowOnceWhileThePrimaryIsKilled(t *testing.T) { //nolint:paral
 	b := startCluster(t, fmt.Sprintf("feed.orders.ssh_key = %s\nfeed.returns.id = %s\nfeed.returns.secret = %s\n", key, s3test.ID, s3test.Secret))
 	c, err := b.Client()
 	must(t, err)
-	feeds := client.Feeds{Client: c}
+	feeds := c.Feeds()
 
 	orders := "name: orders\nschedule: every 1m\nretries: 0" + toOrders + "from:\n  settle: 0s\n  address: " + address + "/*.csv\n"
 	told := regexp.MustCompile(`host_key: \S+`).FindString(b.apply(1, orders))

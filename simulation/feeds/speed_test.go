@@ -14,7 +14,7 @@ import (
 // TestSpeed loads one file in both ways in turn, each time into empty tables.
 func TestSpeed(t *testing.T) { //nolint:paralleltest // it measures
 	if os.Getenv("XPD_BENCH") != "feed" {
-		t.Skip("make bench-feed runs it")
+		t.Skip("make bench-feed runs this test")
 	}
 	lines, err := strconv.Atoi(cmp.Or(os.Getenv("LINES"), "500000"))
 	must(t, err)

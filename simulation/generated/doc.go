@@ -1,4 +1,4 @@
-// Package generated has the test that clients which other people's generators make of
-// /openapi.json work with a cluster. Their programs are a module of their own in testdata, so that
-// xpd does not depend on what they need. make test-servers runs it.
+// Package generated tests that clients which third-party tools generate from /openapi.json work with a cluster. The
+// client programs are a separate module in testdata, which keeps their dependencies out of xpd. make test-servers runs
+// the tests.
 package generated

@@ -12,9 +12,8 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/simulation"
-	"github.com/xpd-platform/xpd/simulation/faulttest"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -40,24 +39,9 @@ func run(t *testing.T, dir string, env []string, args ...string) string {
 // start returns a cluster that asks for tokens and has the sample experiments.
 func start(t *testing.T) (*localcluster.Cluster, *client.Client) {
 	t.Helper()
-	dir := pgtest.Dir(t)
-	run(t, ".", nil, "go", "build", "-o", dir+"/", "github.com/xpd-platform/xpd/cmd/xpd")
-	cluster, err := localcluster.Open(localcluster.Options{
-		Dir: filepath.Join(dir, "cluster"), Binary: filepath.Join(dir, "xpd"), Nodes: 3, PGBin: pgtest.BinDir(t), PGUser: "postgres",
-		Settings: []string{faulttest.Buffers}, Secure: true,
-	})
-	check(t, err)
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), time.Minute)
-		defer cancel()
-		check(t, cluster.Stop(ctx))
-	})
+	cluster := clustertest.Start(t, localcluster.Options{Secure: true}, "")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	check(t, cluster.Start())
-	if err := cluster.WaitReady(ctx); err != nil {
-		t.Fatalf("%v\n%s", err, cluster.Log("n1"))
-	}
 	c, err := cluster.Client()
 	check(t, err)
 	check(t, simulation.Install(ctx, c, simulation.Samples()))

@@ -1,11 +1,9 @@
-// Package history judges what clients of a cluster saw, call by call.
+// Package history checks the consistency of the operations that a cluster's clients observed.
 //
-// WriteOnce checks that all answers about a place that is written once fit one
-// order of events, with what the tables say at the end as the last read. Ledger
-// goes around the service: it writes to the PostgreSQL of every node at the same
-// time, the way the most stubborn client would, and checks that no commit which was
-// acknowledged is lost, that one node alone acknowledged on each timeline, and
-// that the order of commits in the log is the one that clients saw.
+// WriteOnce checks that the observations of each write-once value are linearizable, with the final table contents as
+// the last read. Ledger bypasses the service and writes directly to the PostgreSQL servers of all nodes at once, like a
+// client that ignores failovers. It checks that no acknowledged commit is lost, that only one node acknowledged commits
+// on each timeline, and that the WAL order matches the order that clients observed.
 //
-// It is for tests; the daemon does not contain it.
+// Only tests import this package.
 package history

@@ -9,20 +9,20 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// Drive is simulation.Drive with a ledger beside the load. What the ledger and the
-// answers say is wrong is the History of the report.
+// Drive is like simulation.Drive, but also runs a Ledger. The violations that the ledger and WriteOnce find are stored
+// in Report.History.
 func Drive(ctx context.Context, c *localcluster.Cluster, o simulation.Options, script func(context.Context, *simulation.Session) error) (simulation.Report, error) {
-	ledger, err := OpenLedger(ctx, c, int64(o.Seed)) //nolint:gosec // only tells runs apart
+	ledger, err := OpenLedger(ctx, c, int64(o.Seed)) //nolint:gosec // the value only distinguishes runs
 	if err != nil {
 		return simulation.Report{}, err
 	}
-	ledgerCtx, enough := context.WithCancel(ctx)
+	ledgerCtx, stopLedger := context.WithCancel(ctx)
 	var writers sync.WaitGroup
 	defer writers.Wait()
-	defer enough() // first, where a test ends within the script
+	defer stopLedger() // must run before Wait, in case the script ends the test
 	writers.Go(func() { ledger.Run(ledgerCtx) })
 	report, err := simulation.Drive(ctx, c, o, script)
-	enough()
+	stopLedger()
 	writers.Wait()
 	if err != nil {
 		return report, err

@@ -18,38 +18,37 @@ import (
 )
 
 const (
-	// pace is how often each node is written to.
-	pace = 30 * time.Millisecond
-	// commitPatience is how long one commit may wait; then its outcome is unknown.
-	commitPatience = 3 * time.Second
-	// role is the one that xpd itself writes as: what keeps clients out keeps it out.
+	// writeInterval is the time between two writes to the same node.
+	writeInterval = 30 * time.Millisecond
+	// commitTimeout limits one commit. After a timeout, the commit's outcome is unknown.
+	commitTimeout = 3 * time.Second
+	// role is xpd's own database role, so the ledger is subject to the same fencing as xpd.
 	role = "xpd"
 )
 
-// Ack is a commit that a PostgreSQL acknowledged.
+// Ack is a commit that a PostgreSQL server has acknowledged.
 type Ack struct {
 	ID       int64
 	Node     pgcluster.NodeID
-	System   int64 // an upgrade begins another, with timelines and LSNs of its own
+	System   int64 // the system identifier; a major upgrade changes it and restarts timelines and LSNs
 	Timeline pgcluster.Timeline
-	LSN      pgcluster.LSN // between the row and its commit
+	LSN      pgcluster.LSN // a position between the row's insert record and its commit record
 	Began    time.Time
 	Ended    time.Time
 }
 
-// Ledger writes rows to the PostgreSQL of every node, whichever the cluster calls
-// primary, and remembers those whose commit was acknowledged.
+// Ledger writes rows to the PostgreSQL server of every node, regardless of which node is the primary, and records the
+// acknowledged commits.
 type Ledger struct {
 	cluster *localcluster.Cluster
-	run     int64 // tells the rows of several ledgers on one cluster apart
+	run     int64 // distinguishes the rows of several ledgers on one cluster
 	last    atomic.Int64
 
 	mu   sync.Mutex
 	acks []Ack
 }
 
-// OpenLedger makes the table on the primary. Ledgers of one cluster must differ in
-// run.
+// OpenLedger creates the ledger table on the primary. Each ledger on a cluster needs a different run.
 func OpenLedger(ctx context.Context, c *localcluster.Cluster, run int64) (*Ledger, error) {
 	primary, err := c.Primary(ctx)
 	if err != nil {
@@ -69,19 +68,19 @@ GRANT SELECT, INSERT ON ledger TO `+role)
 	return &Ledger{cluster: c, run: run}, nil
 }
 
-// Run writes until ctx ends, also to nodes that join meanwhile: one of them may be the
-// last primary.
+// Run writes to all nodes until ctx ends. It includes nodes that join later, because such a node can become the
+// primary.
 func (l *Ledger) Run(ctx context.Context) {
 	var writers sync.WaitGroup
 	defer writers.Wait()
-	tick := time.NewTicker(pace)
+	tick := time.NewTicker(writeInterval)
 	defer tick.Stop()
-	written := map[pgcluster.NodeID]int{} // the port of each node
+	written := map[pgcluster.NodeID]int{} // the port of each node that has a writer
 	for {
 		for _, m := range l.cluster.Members() {
 			if m.Data() && written[m.ID] != m.PGPort {
 				written[m.ID] = m.PGPort
-				writers.Go(func() { l.write(ctx, m) })
+				writers.Go(func() { l.writeLoop(ctx, m) })
 			}
 		}
 		select {
@@ -92,10 +91,10 @@ func (l *Ledger) Run(ctx context.Context) {
 	}
 }
 
-func (l *Ledger) write(ctx context.Context, m pgcluster.Member) {
+func (l *Ledger) writeLoop(ctx context.Context, m pgcluster.Member) {
 	w := writer{l: l, member: m}
-	defer w.hangUp(ctx)
-	tick := time.NewTicker(pace)
+	defer w.disconnect(ctx)
+	tick := time.NewTicker(writeInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -109,20 +108,20 @@ func (l *Ledger) write(ctx context.Context, m pgcluster.Member) {
 
 // writer is the client of one node.
 type writer struct {
-	l        *Ledger
-	member   pgcluster.Member
-	conn     *pgx.Conn
-	system   int64
-	doubtful atomic.Bool // the server warned: the commit may be here only
+	l            *Ledger
+	member       pgcluster.Member
+	conn         *pgx.Conn
+	system       int64
+	unreplicated atomic.Bool // the server warned that the commit may not be replicated
 }
 
-func (w *writer) hangUp(ctx context.Context) {
+func (w *writer) disconnect(ctx context.Context) {
 	if w.conn == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	_ = w.conn.Close(ctx) // it is given up either way
+	_ = w.conn.Close(ctx) // the connection is discarded even if Close fails
 	w.conn = nil
 }
 
@@ -134,21 +133,21 @@ func (w *writer) connect(ctx context.Context) error {
 	}
 	c.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
 		if pgcluster.SaysUnreplicated(n.Routine, n.Message) {
-			w.doubtful.Store(true)
+			w.unreplicated.Store(true)
 		}
 	}
 	if w.conn, err = pgx.ConnectConfig(ctx, c); err != nil {
 		return err
 	}
 	if err = w.conn.QueryRow(ctx, `SELECT system_identifier FROM pg_control_system()`).Scan(&w.system); err != nil {
-		w.hangUp(ctx)
+		w.disconnect(ctx)
 	}
 	return err
 }
 
-// commit tries once. Whatever is not a plain acknowledgement does not count.
+// commit attempts one write, and records it only if the server acknowledges it without a replication warning.
 func (w *writer) commit(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, commitPatience)
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 	if w.conn == nil || w.conn.IsClosed() {
 		if err := w.connect(ctx); err != nil {
@@ -156,14 +155,14 @@ func (w *writer) commit(ctx context.Context) {
 			return
 		}
 	}
-	w.doubtful.Store(false)
+	w.unreplicated.Store(false)
 	a := Ack{ID: w.l.last.Add(1), Node: w.member.ID, System: w.system, Began: time.Now()}
 	var file, lsn string
 	err := w.conn.QueryRow(ctx, `
 INSERT INTO ledger (run, id) VALUES ($1, $2)
 RETURNING pg_walfile_name(pg_current_wal_insert_lsn()), pg_current_wal_insert_lsn()::text`, w.l.run, a.ID).Scan(&file, &lsn)
 	a.Ended = time.Now()
-	if err != nil || w.doubtful.Load() {
+	if err != nil || w.unreplicated.Load() {
 		return
 	}
 	timeline, err := strconv.ParseUint(file[:8], 16, 32)
@@ -171,7 +170,7 @@ RETURNING pg_walfile_name(pg_current_wal_insert_lsn()), pg_current_wal_insert_ls
 		a.LSN, err = pgcluster.ParseLSN(lsn)
 	}
 	if err != nil {
-		return // never: PostgreSQL writes them so
+		return // unreachable, because PostgreSQL formats both values
 	}
 	a.Timeline = pgcluster.Timeline(timeline)
 	w.l.mu.Lock()
@@ -179,7 +178,7 @@ RETURNING pg_walfile_name(pg_current_wal_insert_lsn()), pg_current_wal_insert_ls
 	w.l.acks = append(w.l.acks, a)
 }
 
-// Acks returns what was acknowledged so far.
+// Acks returns the commits that have been acknowledged so far.
 func (l *Ledger) Acks() []Ack {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -193,7 +192,7 @@ func (l *Ledger) Check(ctx context.Context) error {
 	if len(acks) == 0 {
 		return errors.New("the ledger got nothing acknowledged")
 	}
-	stored, err := l.stored(ctx)
+	stored, err := l.readStoredIDs(ctx)
 	if err != nil {
 		return err
 	}
@@ -220,7 +219,7 @@ func (l *Ledger) Check(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-func (l *Ledger) stored(ctx context.Context) (map[int64]bool, error) {
+func (l *Ledger) readStoredIDs(ctx context.Context) (map[int64]bool, error) {
 	primary, err := l.cluster.Primary(ctx)
 	if err != nil {
 		return nil, err

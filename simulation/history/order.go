@@ -8,12 +8,12 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// InOrder returns an error unless one node alone acknowledged on each timeline, and
-// an acknowledgement that began after another had ended is on no earlier timeline
-// and at a later LSN. An epoch that opens by a promotion has a timeline of its own;
-// one that opens by a restart goes on with the node and the timeline of the one
-// before. So the first says that each epoch has one source of acknowledgements,
-// and the second that the order of LSNs agrees with the order of epochs.
+// InOrder checks two properties of acknowledged commits. First, only one node acknowledged commits on each timeline.
+// Second, a commit that began after another commit had finished has a higher LSN and no lower timeline.
+//
+// An epoch that starts with a promotion has its own timeline. An epoch that starts with a restart keeps the node and
+// the timeline of the previous epoch. The first property therefore means that each epoch has only one node that
+// acknowledges commits, and the second that the order of LSNs matches the order of epochs.
 func InOrder(acks []Ack) error {
 	var errs []error
 	sources := map[pgcluster.Timeline]Ack{}
@@ -29,7 +29,7 @@ func InOrder(acks []Ack) error {
 	began, ended := slices.Clone(acks), slices.Clone(acks)
 	slices.SortFunc(began, func(a, b Ack) int { return a.Began.Compare(b.Began) })
 	slices.SortFunc(ended, func(a, b Ack) int { return a.Ended.Compare(b.Ended) })
-	var highest, latest Ack // of those that had ended: by LSN, by timeline
+	var highest, latest Ack // the finished commits with the highest LSN and the highest timeline
 	for _, a := range began {
 		for len(ended) > 0 && ended[0].Ended.Before(a.Began) {
 			if ended[0].LSN > highest.LSN {

@@ -13,14 +13,13 @@ import (
 	"github.com/xpd-platform/xpd/simulation"
 )
 
-// checkBound is how long a check may take before it counts as failed.
-const checkBound = 30 * time.Second
+// checkTimeout limits the linearizability check of one register. A timeout counts as a failure.
+const checkTimeout = 30 * time.Second
 
-// maxBroken bounds how many places are described.
-const maxBroken = 5
+// maxViolations limits how many violating registers are described.
+const maxViolations = 5
 
-// WriteOnce returns an error unless the calls about every place are linearizable as
-// a register that keeps the first value written to it.
+// WriteOnce returns an error unless the calls for each Call.Place are linearizable as a write-once register.
 func WriteOnce(calls []simulation.Call) error {
 	places := map[string][]simulation.Call{}
 	for _, c := range calls {
@@ -28,17 +27,17 @@ func WriteOnce(calls []simulation.Call) error {
 	}
 	var errs []error
 	for _, place := range slices.Sorted(maps.Keys(places)) {
-		if err := checkPlace(place, places[place]); err != nil {
+		if err := checkRegister(place, places[place]); err != nil {
 			errs = append(errs, err)
 		}
-		if len(errs) == maxBroken {
+		if len(errs) == maxViolations {
 			break
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func checkPlace(place string, calls []simulation.Call) error {
+func checkRegister(place string, calls []simulation.Call) error {
 	slices.SortFunc(calls, func(a, b simulation.Call) int { return a.Began.Compare(b.Began) })
 	start := calls[0].Began
 	ops := make([]porcupine.Operation, len(calls))
@@ -48,11 +47,11 @@ func checkPlace(place string, calls []simulation.Call) error {
 			Call: int64(c.Began.Sub(start)), Return: int64(c.Ended.Sub(start)),
 		}
 	}
-	switch porcupine.CheckOperationsTimeout(register(), ops, checkBound) {
+	switch porcupine.CheckOperationsTimeout(writeOnceModel(), ops, checkTimeout) {
 	case porcupine.Ok:
 		return nil
 	case porcupine.Unknown:
-		return fmt.Errorf("%s: %d calls could not be checked within %s", place, len(calls), checkBound)
+		return fmt.Errorf("%s: %d calls could not be checked within %s", place, len(calls), checkTimeout)
 	case porcupine.Illegal:
 	}
 	var text strings.Builder
@@ -67,9 +66,9 @@ func checkPlace(place string, calls []simulation.Call) error {
 	return errors.New(text.String())
 }
 
-// register holds a string that is "" until the first answer writes it. Every other
-// answer or read must repeat it.
-func register() porcupine.Model {
+// writeOnceModel models a register that is "" until the first response writes it. All later responses and reads must
+// return the same value.
+func writeOnceModel() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return "" },
 		Step: func(state, input, output any) (bool, any) {

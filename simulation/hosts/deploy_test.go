@@ -11,7 +11,7 @@ import (
 // TestDeploy gives the playbooks a first week in which little goes right. Its steps build on each other.
 func TestDeploy(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	if os.Getenv("XPD_HOSTS") != "all" {
-		t.Skip("make hosts runs it")
+		t.Skip("make hosts runs this test")
 	}
 	w := newWeek(t)
 	for _, step := range []struct {
@@ -244,7 +244,7 @@ echo "left: $(ls -A /var/lib/xpd)."`, "left: .")
 // TestDebian13 installs on today's Debian: by hand with its own PostgreSQL, and by Ansible with that of the Debian before.
 func TestDebian13(t *testing.T) {
 	if os.Getenv("XPD_HOSTS") != "all" {
-		t.Skip("make hosts runs it")
+		t.Skip("make hosts runs this test")
 	}
 	t.Setenv("XPD_DEBIAN", "trixie")
 	t.Run("by hand", installByHand)       //nolint:paralleltest // it takes the whole machine

@@ -1,6 +1,6 @@
-// Package hosts tries the product on hosts as anybody has them: Docker containers with
-// systemd as their first process, sshd, and addresses of their own. It has tests only.
+// Package hosts tests xpd on realistic hosts: Docker containers with systemd as PID 1, sshd and their own IP addresses.
+// The package contains only tests.
 //
-// Their image is made from Debian's packages alone, by image/build.sh. Hosts and networks
-// go when a test ends; the image stays.
+// image/build.sh builds the container image from Debian packages only. Each test removes its containers and networks,
+// but keeps the image.
 package hosts

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestInstallByHand runs every command of docs/install.md's last part as it is written,
+// TestInstallByHand runs every command in the section "By hand" of docs/operations/install.md as written,
 // on hosts that have nothing but Debian. Then the primary moves.
 func TestInstallByHand(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	installByHand(t)
@@ -21,7 +21,7 @@ func installByHand(t *testing.T) {
 	dir := lab.dir
 	checkout := filepath.Join(dir, "checkout")
 	buildPackage(t, root, checkout)
-	script := commands(t, filepath.Join(root, "docs", "install.md"), "By hand")
+	script := commands(t, filepath.Join(root, "docs", "operations", "install.md"), "By hand")
 	script = strings.ReplaceAll(script, "10.0.0.", strings.TrimSuffix(lab.addr("n1"), "11"))
 	patient := strings.Replace(script, "pgctl status\n", "timeout 120 sh -c 'until pgctl status; do sleep 1; done'\n", 1)
 	if patient == script {

@@ -24,7 +24,7 @@ import (
 // Terraform and Ansible alone. make hosts runs it.
 func TestJourney(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	if os.Getenv("XPD_HOSTS") != "all" {
-		t.Skip("make hosts runs it")
+		t.Skip("make hosts runs this test")
 	}
 	if err := probe(t.Context()); err != nil {
 		t.Fatal(err)
@@ -34,8 +34,8 @@ func TestJourney(t *testing.T) { //nolint:paralleltest // it takes the whole mac
 	checkout := filepath.Dir(l.dir)
 	now := packages(t, l.root, checkout)
 	tf, page := newPages(t, l, checkout), filepath.Join(checkout, "terraform", "README.md")
-	example := commands(t, filepath.Join(tf.dir, "README.md"), "Three hosts on this machine")
-	begin, replace := commands(t, page, "From nothing to a cluster"), commands(t, page, "Replacing a node")
+	example := commands(t, filepath.Join(tf.dir, "README.md"), "Docker example: three hosts on one machine")
+	begin, replace := commands(t, page, "Creating a cluster"), commands(t, page, "Replacing a node")
 	j.step("the hosts' image is made", func(ctx context.Context) error { return tf.run(ctx, example) })
 	j.step("Terraform and Ansible make a cluster", func(ctx context.Context) error { return l.follow(ctx, tf, begin) })
 	j.shoppers = goShopping(t, l.client, l.ca())

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/s3test"
 )
@@ -15,7 +14,7 @@ import (
 // TestAllHostsLost comes back from the bucket, on hosts with other names and addresses.
 func TestAllHostsLost(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	if os.Getenv("XPD_HOSTS") != "all" {
-		t.Skip("make hosts runs it")
+		t.Skip("make hosts runs this test")
 	}
 	net, root := freshHosts(t, "n1", "n2", "n3")
 	s3 := s3test.Start(t, net.prefix.Addr().Next().String()) // the bridge's own address
@@ -42,7 +41,7 @@ func TestAllHostsLost(t *testing.T) { //nolint:paralleltest // it takes the whol
 			return err
 		}
 		return await(ctx, "test of a restore", func(ctx context.Context) bool {
-			s, _ := client.BackupsOf(c).Status(ctx)
+			s, _ := c.Backups().Status(ctx)
 			_, good := s.Last(0, pgcluster.JobTest)
 			return good.ID != 0
 		})
@@ -58,7 +57,7 @@ func TestAllHostsLost(t *testing.T) { //nolint:paralleltest // it takes the whol
 		if err != nil {
 			return err
 		}
-		_, err = client.BackupsOf(c).Preview(ctx, 1, pgcluster.RestoreTarget{})
+		_, err = c.Backups().Preview(ctx, 1, pgcluster.RestoreTarget{})
 		return errors.Join(err, said(try(ctx, "", nil, "docker", "kill", net.name+"-n1", net.name+"-n2", net.name+"-n3")))
 	})
 	j.step("empty ones come back from the bucket", func(ctx context.Context) error {

@@ -1,5 +1,5 @@
-// Package kafkatest runs three brokers of franz-go's kfake in a process of their own, so that they can
-// be killed. That process is the calling program once more, whichever it is.
+// Package kafkatest runs three fake Kafka brokers (franz-go's kfake) in a separate process, so that tests can kill
+// them. The process is a re-execution of the calling binary.
 package kafkatest
 
 import (
@@ -17,19 +17,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
-// The topic that is there.
+// The topic that the brokers create at startup, and its number of partitions.
 const (
 	Topic      = "xpd"
 	Partitions = 3
 )
 
-// What tells a process to be the brokers.
+// Environment variables that make the process run the brokers instead of its main function.
 const (
 	dirVariable   = "XPD_KAFKATEST_DIR"
 	addrsVariable = "XPD_KAFKATEST_BROKERS"
 )
 
-// Server is the brokers. They end with Kill, or with the process that started them.
+// Server is the broker process. It runs until Kill is called or the parent process exits.
 type Server struct {
 	Brokers []string // HOST:PORT
 
@@ -37,9 +37,10 @@ type Server struct {
 	cmd *exec.Cmd
 }
 
-// Start returns brokers that answer, and keep their messages in dir. ctx bounds only the start.
+// Start starts brokers that store their messages in dir, and waits until they are ready. The context limits only the
+// startup.
 func Start(ctx context.Context, dir string) (*Server, error) {
-	// At an address of its own nobody takes the ports while it is dead.
+	// Use a random loopback address, so that no other process takes the ports while the brokers are down.
 	free := fmt.Sprintf("127.92.%d.%d:0", rand.IntN(256), 1+rand.IntN(254))
 	s := &Server{Brokers: []string{free, free, free}, dir: dir}
 	if err := s.Resume(ctx); err != nil {
@@ -48,27 +49,27 @@ func Start(ctx context.Context, dir string) (*Server, error) {
 	return s, nil
 }
 
-// URL returns the address of a sink for Topic.
+// URL returns the sink URL for Topic.
 func (s *Server) URL() string { return "kafka://" + strings.Join(s.Brokers, ",") + "/" + Topic }
 
-// Kill is kill -9. It does nothing to brokers that are dead.
+// Kill kills the brokers with SIGKILL, if they are running.
 func (s *Server) Kill() {
 	if s.cmd != nil {
-		_, _ = s.cmd.Process.Kill(), s.cmd.Wait() // it ends by that, or has ended
+		_, _ = s.cmd.Process.Kill(), s.cmd.Wait() // the errors only say that the process is dead
 		s.cmd = nil
 	}
 }
 
-// Resume starts brokers that were killed, at their addresses and with all that they had acknowledged.
+// Resume restarts killed brokers at the same addresses, with all messages that they had acknowledged.
 func (s *Server) Resume(ctx context.Context) error {
 	if s.cmd != nil {
 		return errors.New("the brokers run")
 	}
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), "/proc/self/exe")
 	cmd.Env = append(os.Environ(), dirVariable+"="+s.dir, addrsVariable+"="+strings.Join(s.Brokers, ","))
-	var complaint strings.Builder
-	cmd.Stderr = &complaint
-	_, errIn := cmd.StdinPipe() // which cmd keeps open
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	_, errIn := cmd.StdinPipe() // cmd keeps the pipe open; the child exits when it closes
 	out, errOut := cmd.StdoutPipe()
 	if err := errors.Join(errIn, errOut); err != nil {
 		return err
@@ -81,22 +82,23 @@ func (s *Server) Resume(ctx context.Context) error {
 	line, err := bufio.NewReader(out).ReadString('\n')
 	if !stop() || err != nil {
 		s.Kill()
-		return fmt.Errorf("start the brokers: %w: %s", errors.Join(ctx.Err(), err), complaint.String())
+		return fmt.Errorf("start the brokers: %w: %s", errors.Join(ctx.Err(), err), stderr.String())
 	}
 	s.Brokers = strings.Fields(line)
 	return nil
 }
 
-func init() { //nolint:gochecknoinits // so that no program has to know of it
+func init() { //nolint:gochecknoinits // importing programs need no setup code
 	dir := os.Getenv(dirVariable)
 	if dir == "" {
 		return
 	}
 	fmt.Fprintln(os.Stderr, serve(dir, strings.Split(os.Getenv(addrsVariable), ",")))
-	os.Exit(1) //nolint:forbidigo // this process has no main of its own
+	os.Exit(1) //nolint:forbidigo // the broker process must not run the program's main
 }
 
-// serve returns why it has ended. What kfake has written needs no fsync to outlive a process.
+// serve runs the brokers until standard input closes, and returns the reason for the exit. The data of kfake survives a
+// killed process without fsync.
 func serve(dir string, addrs []string) error {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(len(addrs)), kfake.DataDir(dir), kfake.SeedTopics(Partitions, Topic),
 		kfake.ListenFn(func(network, _ string) (net.Listener, error) {

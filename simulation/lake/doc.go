@@ -1,3 +1,3 @@
-// Package lake tests the Parquet sink with a real server of S3, and reads its files with DuckDB and
-// Arrow from Debian testing, by the SQL of docs/sinks.md: make test-servers.
+// Package lake tests the Parquet sink with a real S3 server. It reads the files with DuckDB and Arrow from Debian
+// testing, using the SQL in docs/data/sinks.md. make test-debians runs the tests.
 package lake

@@ -74,10 +74,10 @@ func duckDB(t *testing.T, sql ...string) []result {
 // documented returns the SQL of that name in the manual, with each old text replaced by the next.
 func documented(t *testing.T, name string, oldNew ...string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/sinks.md")
+	page, err := os.ReadFile("../../docs/data/sinks.md")
 	found := regexp.MustCompile("(?s)<!-- lake: " + name + " -->\n```sql\n(.*?)```").FindSubmatch(page)
 	if found == nil {
-		t.Fatalf("docs/sinks.md has no SQL %q: %v", name, err)
+		t.Fatalf("docs/data/sinks.md has no SQL %q: %v", name, err)
 	}
 	for i := 0; i < len(oldNew); i += 2 {
 		if !bytes.Contains(found[1], []byte(oldNew[i])) {

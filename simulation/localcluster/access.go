@@ -24,38 +24,38 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Where things are below the folder of a secured cluster.
+// Paths inside the directory of a secured cluster.
 const (
-	tlsDir     = "tls"    // the CA, and the folder of each node
-	tokensFile = "tokens" // of the nodes: hashes
-	tokenDir   = "token"  // tokens, by their roles
+	tlsDir     = "tls"    // the CA and each node's TLS directory
+	tokensFile = "tokens" // the token file that the nodes read, with hashes only
+	tokenDir   = "token"  // plaintext tokens, one file for each set of roles
 )
 
 const (
 	certLife = 365 * 24 * time.Hour
-	// ownTokens begins the names of tokens that are made here. People may add others.
-	ownTokens = "local-"
-	// renewInterval keeps questions with a token that a node does not know yet well
-	// below what nodes take for an attack.
+	// ownTokenPrefix starts the names of the tokens that this package creates. Users may add other tokens to the file.
+	ownTokenPrefix = "local-"
+	// renewInterval keeps polling with a token that a node has not loaded yet below the node's rate limit for invalid
+	// tokens.
 	renewInterval = 500 * time.Millisecond
 )
 
-// door is what a secured cluster lets callers in by. The nil door is open.
-type door struct {
-	dir   string // of the cluster
+// credentials holds the CA and the tokens of a secured cluster. An unsecured cluster has none.
+type credentials struct {
+	dir   string // the cluster's directory
 	ca    *certs.CA
 	caPEM []byte
 	trust *tls.Config
 
 	mu     sync.Mutex
-	tokens map[string]string // by their roles
+	tokens map[string]string // by the name of the role set
 }
 
-// newDoor makes, or finds in a used folder, a CA, and makes a token for every set of
-// roles. Tokens of earlier runs go.
-func newDoor(dir string) (*door, error) {
-	d := &door{dir: dir}
-	if err := errors.Join(makePrivate(filepath.Join(dir, tlsDir)), makePrivate(filepath.Join(dir, tokenDir))); err != nil {
+// newCredentials loads or creates the CA in dir, and creates a token for every set of roles. It revokes the tokens of
+// earlier runs.
+func newCredentials(dir string) (*credentials, error) {
+	d := &credentials{dir: dir}
+	if err := errors.Join(makePrivateDir(filepath.Join(dir, tlsDir)), makePrivateDir(filepath.Join(dir, tokenDir))); err != nil {
 		return nil, err
 	}
 	if err := d.openCA(); err != nil {
@@ -65,107 +65,108 @@ func newDoor(dir string) (*door, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d, d.use(made)
+	return d, d.activate(made)
 }
 
-func makePrivate(dir string) error {
+func makePrivateDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("secure the cluster: %w", err)
 	}
 	return nil
 }
 
-func (d *door) caFile() string { return filepath.Join(d.dir, tlsDir, certs.CAFile) }
+func (cr *credentials) caFile() string { return filepath.Join(cr.dir, tlsDir, certs.CAFile) }
 
-func (d *door) openCA() error {
-	key := filepath.Join(d.dir, tlsDir, certs.CAKeyFile)
+func (cr *credentials) openCA() error {
+	key := filepath.Join(cr.dir, tlsDir, certs.CAKeyFile)
 	keyPEM, err := os.ReadFile(key)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		d.caPEM, keyPEM, err = certs.NewCA("local", certLife)
+		cr.caPEM, keyPEM, err = certs.NewCA("local", certLife)
 		if err == nil {
-			err = errors.Join(replace(d.caFile(), d.caPEM), replace(key, keyPEM))
+			err = errors.Join(writePrivateFile(cr.caFile(), cr.caPEM), writePrivateFile(key, keyPEM))
 		}
 	case err == nil:
-		d.caPEM, err = os.ReadFile(d.caFile())
+		cr.caPEM, err = os.ReadFile(cr.caFile())
 	}
 	if err != nil {
 		return fmt.Errorf("CA of the cluster: %w", err)
 	}
-	if d.ca, err = certs.ParseCA(d.caPEM, keyPEM); err != nil {
+	if cr.ca, err = certs.ParseCA(cr.caPEM, keyPEM); err != nil {
 		return fmt.Errorf("CA of the cluster: %w", err)
 	}
-	d.trust, err = certs.LoadCA(d.caFile())
+	cr.trust, err = certs.LoadCA(cr.caFile())
 	return err
 }
 
-// certify gives m a certificate.
-func (d *door) certify(m pgcluster.Member) error {
+// issueCertificate issues a certificate for m and writes the node's TLS directory.
+func (cr *credentials) issueCertificate(m pgcluster.Member) error {
 	hosts := []string{m.Host}
 	if ip := net.ParseIP(m.Host); ip != nil && ip.IsLoopback() {
 		hosts = append(hosts, "localhost")
 	}
-	cert, key, err := d.ca.Issue(certs.Request{Node: m.ID, Hosts: hosts, Life: certLife})
+	cert, key, err := cr.ca.Issue(certs.Request{Node: m.ID, Hosts: hosts, Life: certLife})
 	if err != nil {
 		return err
 	}
-	dir := filepath.Join(d.dir, tlsDir, string(m.ID))
-	return errors.Join(makePrivate(dir),
-		replace(filepath.Join(dir, certs.CAFile), d.caPEM),
-		replace(filepath.Join(dir, certs.CertFile), cert),
-		replace(filepath.Join(dir, certs.KeyFile), key))
+	dir := filepath.Join(cr.dir, tlsDir, string(m.ID))
+	return errors.Join(makePrivateDir(dir),
+		writePrivateFile(filepath.Join(dir, certs.CAFile), cr.caPEM),
+		writePrivateFile(filepath.Join(dir, certs.CertFile), cert),
+		writePrivateFile(filepath.Join(dir, certs.KeyFile), key))
 }
 
-// replace writes a file of secrets.
-func replace(path string, text []byte) error { return atomicfile.ReplaceUnsynced(path, text, 0o600) }
-
-// flags are what a node is started with.
-func (d *door) flags(id pgcluster.NodeID) []string {
-	return []string{"--tls-dir", filepath.Join(d.dir, tlsDir, string(id)), "--tokens", filepath.Join(d.dir, tokensFile)}
+// writePrivateFile atomically writes a file that only its owner can read.
+func writePrivateFile(path string, text []byte) error {
+	return atomicfile.ReplaceUnsynced(path, text, 0o600)
 }
 
-// madeTokens are tokens by their roles. Their names end in mark.
-type madeTokens struct {
-	mark   string
+// flags returns the TLS and token flags of xpd run for a node.
+func (cr *credentials) flags(id pgcluster.NodeID) []string {
+	return []string{"--tls-dir", filepath.Join(cr.dir, tlsDir, string(id)), "--tokens", filepath.Join(cr.dir, tokensFile)}
+}
+
+// tokenBatch is one generation of tokens, keyed by the name of the role set. All token names end in suffix.
+type tokenBatch struct {
+	suffix string
 	tokens map[string]string
 }
 
-func (m madeTokens) has(e access.Entry) bool { return strings.HasSuffix(e.Name, m.mark) }
+func (m tokenBatch) has(e access.Entry) bool { return strings.HasSuffix(e.Name, m.suffix) }
 
-// makeTokens makes a token for every set of roles, for the nodes to accept. Of those made
-// before, they go on to accept the ones to be kept.
-func (d *door) makeTokens(keep func(access.Entry) bool) (madeTokens, error) {
-	m := madeTokens{mark: "-" + strings.ToLower(rand.Text()[:8]), tokens: map[string]string{}}
+// makeTokens creates a token for every set of roles and adds the tokens to the nodes' token file. Of the tokens that it
+// created earlier, only those that keep accepts stay in the file.
+func (cr *credentials) makeTokens(keep func(access.Entry) bool) (tokenBatch, error) {
+	m := tokenBatch{suffix: "-" + strings.ToLower(rand.Text()[:8]), tokens: map[string]string{}}
 	var entries []access.Entry
 	for _, roles := range roleSets() {
 		token, hash, err := access.NewToken()
 		if err != nil {
 			return m, err
 		}
-		set := nameSet(roles)
+		set := roleSetName(roles)
 		m.tokens[set] = token
-		entries = append(entries, access.Entry{Name: ownTokens + set + m.mark, Roles: roles, Hash: hash})
+		entries = append(entries, access.Entry{Name: ownTokenPrefix + set + m.suffix, Roles: roles, Hash: hash})
 	}
-	return m, d.writeTokens(keep, entries...)
+	return m, cr.writeTokens(keep, entries...)
 }
 
-// use has callers take the tokens of m from now on.
-func (d *door) use(m madeTokens) error {
+// activate makes m the tokens that the cluster hands out to callers.
+func (cr *credentials) activate(m tokenBatch) error {
 	for set, token := range m.tokens {
-		if err := replace(d.tokenFile(set), []byte(token+"\n")); err != nil {
+		if err := writePrivateFile(cr.tokenFile(set), []byte(token+"\n")); err != nil {
 			return fmt.Errorf("token file: %w", err)
 		}
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.tokens = m.tokens
+	cr.mu.Lock()
+	defer cr.mu.Unlock()
+	cr.tokens = m.tokens
 	return nil
 }
 
-// writeTokens adds entries to the nodes' token file, and leaves those out that were
-// made here and are not to be kept.
-func (d *door) writeTokens(keep func(access.Entry) bool, entries ...access.Entry) error {
-	path := filepath.Join(d.dir, tokensFile)
+// writeTokens adds entries to the nodes' token file. It removes this package's earlier tokens unless keep accepts them.
+func (cr *credentials) writeTokens(keep func(access.Entry) bool, entries ...access.Entry) error {
+	path := filepath.Join(cr.dir, tokensFile)
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("tokens of the cluster: %w", err)
@@ -176,18 +177,18 @@ func (d *door) writeTokens(keep func(access.Entry) bool, entries ...access.Entry
 	}
 	var b bytes.Buffer
 	for _, e := range old {
-		if !strings.HasPrefix(e.Name, ownTokens) || keep(e) {
+		if !strings.HasPrefix(e.Name, ownTokenPrefix) || keep(e) {
 			fmt.Fprintln(&b, e)
 		}
 	}
 	for _, e := range entries {
 		fmt.Fprintln(&b, e)
 	}
-	return replace(path, b.Bytes())
+	return writePrivateFile(path, b.Bytes())
 }
 
-// roleSets returns all sets of roles but the empty one. Viewer and admin are only alone and among
-// all: with them the sets would be four times as many.
+// roleSets returns the non-empty sets of roles for which tokens are created. Viewer and admin occur only alone and in
+// the full set, because combining them would quadruple the number of sets.
 func roleSets() [][]access.Role {
 	all := slices.DeleteFunc(access.TokenRoles(), func(r access.Role) bool { return r == access.RoleViewer || r == access.RoleAdmin })
 	sets := [][]access.Role{{access.RoleViewer}, {access.RoleAdmin}, access.TokenRoles()}
@@ -203,8 +204,8 @@ func roleSets() [][]access.Role {
 	return sets
 }
 
-// nameSet names a set of roles, whatever their order; none are all.
-func nameSet(roles []access.Role) string {
+// roleSetName returns the name of a set of roles, regardless of their order. An empty list means all roles.
+func roleSetName(roles []access.Role) string {
 	var parts []string
 	for _, r := range access.TokenRoles() {
 		if len(roles) == 0 || slices.Contains(roles, r) {
@@ -217,38 +218,38 @@ func nameSet(roles []access.Role) string {
 	return strings.Join(parts, ".")
 }
 
-func (d *door) tokenFile(set string) string { return filepath.Join(d.dir, tokenDir, set) }
+func (cr *credentials) tokenFile(set string) string { return filepath.Join(cr.dir, tokenDir, set) }
 
-func (d *door) token(roles []access.Role) string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.tokens[nameSet(roles)]
+func (cr *credentials) token(roles []access.Role) string {
+	cr.mu.Lock()
+	defer cr.mu.Unlock()
+	return cr.tokens[roleSetName(roles)]
 }
 
 // Token returns a token with exactly these roles, or with all if none are named; "" if
 // the cluster is not secured.
 func (c *Cluster) Token(roles ...access.Role) string {
-	if c.door == nil {
+	if c.creds == nil {
 		return ""
 	}
-	return c.door.token(roles)
+	return c.creds.token(roles)
 }
 
-// Trust returns what to trust of TLS; nil if the cluster is not secured.
+// Trust returns a TLS client configuration that trusts the cluster's CA, or nil if the cluster is not secured.
 func (c *Cluster) Trust() *tls.Config {
-	if c.door == nil {
+	if c.creds == nil {
 		return nil
 	}
-	return c.door.trust.Clone()
+	return c.creds.trust.Clone()
 }
 
-// Client returns a client of all nodes, in the order of Members, that may do what the
-// roles may, or everything if none are named.
+// Client returns a client for all nodes, in the order of Members. Its token has the given roles, or all roles if none
+// are given.
 func (c *Cluster) Client(roles ...access.Role) (*client.Client, error) {
 	return client.NewWith(c.URLs(), client.Options{TLS: c.Trust(), Token: c.Token(roles...)})
 }
 
-// NodeClient is Client for one node alone.
+// NodeClient is like Client, but for a single node.
 func (c *Cluster) NodeClient(id pgcluster.NodeID, roles ...access.Role) (*client.Client, error) {
 	n, err := c.node(id)
 	if err != nil {
@@ -257,52 +258,51 @@ func (c *Cluster) NodeClient(id pgcluster.NodeID, roles ...access.Role) (*client
 	return client.NewWith([]string{c.url(n.member)}, client.Options{TLS: c.Trust(), Token: c.Token(roles...)})
 }
 
-// Env returns what a DBA's shell would have for pgctl, as NAME=VALUE.
+// Env returns the environment variables that configure pgctl for this cluster with the DBA role, as NAME=VALUE.
 func (c *Cluster) Env() []string {
 	env := []string{"PGCTL_SERVER=" + strings.Join(c.URLs(), ",")}
-	if c.door == nil {
+	if c.creds == nil {
 		return env
 	}
-	return append(env, "PGCTL_CA="+c.door.caFile(), "PGCTL_TOKEN_FILE="+c.TokenFile(access.RoleDBA))
+	return append(env, "PGCTL_CA="+c.creds.caFile(), "PGCTL_TOKEN_FILE="+c.TokenFile(access.RoleDBA))
 }
 
-// TokenFile returns the file with Token, and CAFile the one with the authority to
-// trust; both are "" if the cluster is not secured.
+// TokenFile returns the path of a file that contains Token(roles...), or "" if the cluster is not secured.
 func (c *Cluster) TokenFile(roles ...access.Role) string {
-	if c.door == nil {
+	if c.creds == nil {
 		return ""
 	}
-	return c.door.tokenFile(nameSet(roles))
+	return c.creds.tokenFile(roleSetName(roles))
 }
 
-// CAFile returns the file with the authority to trust: see TokenFile.
+// CAFile returns the path of the CA certificate, or "" if the cluster is not secured.
 func (c *Cluster) CAFile() string {
-	if c.door == nil {
+	if c.creds == nil {
 		return ""
 	}
-	return c.door.caFile()
+	return c.creds.caFile()
 }
 
-// RenewCertificates gives every node of a secured cluster another certificate, and
-// returns once all of them show it.
+// RenewCertificates issues a new certificate for every node of a secured cluster, and waits until all nodes present
+// their new certificates.
 func (c *Cluster) RenewCertificates(ctx context.Context) error {
-	members := c.current()
+	members := c.currentMembers()
 	before := map[pgcluster.NodeID][]byte{}
 	for _, m := range members {
-		shown, err := c.certificate(ctx, m)
+		shown, err := c.fetchCertificate(ctx, m)
 		if err != nil {
 			return err
 		}
 		before[m.ID] = shown
 	}
 	for _, m := range members {
-		if err := c.door.certify(m); err != nil {
+		if err := c.creds.issueCertificate(m); err != nil {
 			return err
 		}
 	}
 	for _, m := range members {
 		err := poll(ctx, pollInterval, func() error {
-			shown, err := c.certificate(ctx, m)
+			shown, err := c.fetchCertificate(ctx, m)
 			if err == nil && bytes.Equal(shown, before[m.ID]) {
 				err = fmt.Errorf("%s shows its old certificate", m.ID)
 			}
@@ -315,9 +315,9 @@ func (c *Cluster) RenewCertificates(ctx context.Context) error {
 	return nil
 }
 
-// certificate returns what m shows to callers.
-func (c *Cluster) certificate(ctx context.Context, m pgcluster.Member) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, askPatience)
+// fetchCertificate returns the certificate that m presents in a TLS handshake.
+func (c *Cluster) fetchCertificate(ctx context.Context, m pgcluster.Member) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	conn, err := (&tls.Dialer{Config: c.Trust()}).DialContext(ctx, "tcp", m.HTTPAddr())
 	if err != nil {
@@ -327,15 +327,15 @@ func (c *Cluster) certificate(ctx context.Context, m pgcluster.Member) ([]byte, 
 	return conn.(*tls.Conn).ConnectionState().PeerCertificates[0].Raw, nil //nolint:forcetypeassert // documented type
 }
 
-// RenewTokens makes other tokens, waits until all nodes accept them, and has Token and
-// Client give them out from then on. The old ones are accepted until retire is called.
+// RenewTokens creates new tokens, waits until all nodes accept them, and makes Token and Client use them. The old
+// tokens stay valid until retire is called.
 func (c *Cluster) RenewTokens(ctx context.Context) (retire func() error, err error) {
-	made, err := c.door.makeTokens(func(access.Entry) bool { return true })
+	made, err := c.creds.makeTokens(func(access.Entry) bool { return true })
 	if err != nil {
 		return nil, err
 	}
 	for _, url := range c.URLs() {
-		asks, err := client.NewWith([]string{url}, client.Options{TLS: c.Trust(), Token: made.tokens[nameSet(nil)]})
+		asks, err := client.NewWith([]string{url}, client.Options{TLS: c.Trust(), Token: made.tokens[roleSetName(nil)]})
 		if err != nil {
 			return nil, err
 		}
@@ -347,18 +347,18 @@ func (c *Cluster) RenewTokens(ctx context.Context) (retire func() error, err err
 			return nil, fmt.Errorf("renew tokens: %w", err)
 		}
 	}
-	return func() error { return c.door.writeTokens(made.has) }, c.door.use(made)
+	return func() error { return c.creds.writeTokens(made.has) }, c.creds.activate(made)
 }
 
 // url returns the base URL of m.
 func (c *Cluster) url(m pgcluster.Member) string {
-	if c.door == nil {
+	if c.creds == nil {
 		return "http://" + m.HTTPAddr()
 	}
 	return "https://" + m.HTTPAddr()
 }
 
-// get asks m for a path, with a token for everything.
+// get sends a GET request to m, with a token that has all roles.
 func (c *Cluster) get(ctx context.Context, m pgcluster.Member, path string) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.url(m)+path, nil)
 	if err != nil {

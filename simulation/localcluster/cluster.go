@@ -19,55 +19,51 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// Options configures a Cluster. All fields from Settings on and BasePort are optional,
-// and Nodes is not needed where there are Hosts.
+// Options configures a Cluster. BasePort and all fields from Settings on are optional. Nodes is not needed if Hosts is
+// set.
 type Options struct {
-	Dir      string // of the cluster; made if it is missing
-	Binary   string // of xpd
-	Nodes    int    // used when the folder is new, like BasePort
-	BasePort int    // HTTP of the first node, see Ports; 0 takes any free ports
-	PGBin    string // folder of PostgreSQL's programs; empty: those that fit the data
-	Untried  bool   // as xpd run's --pg-untried
-	PGUser   string // runs PostgreSQL if this process is root
+	Dir      string // the cluster's directory; created if it is missing
+	Binary   string // path of the xpd binary
+	Nodes    int    // number of nodes; like BasePort, used only for a new directory
+	BasePort int    // HTTP port of the first node (see Ports); 0 selects free ports
+	PGBin    string // directory of the PostgreSQL binaries; if empty, chosen to match the data
+	Untried  bool   // passes --pg-untried to xpd run
+	PGUser   string // the OS user that runs PostgreSQL if this process is root
 	Settings []string
-	Hosts    []Host // of the nodes n1, n2, …; none: all are on loopback
+	Hosts    []Host // hosts of the nodes n1, n2, …; if empty, all nodes run on loopback
 
-	Witnesses int                           // how many of the nodes, the last ones, have no PostgreSQL
-	Flags     map[pgcluster.NodeID][]string // more of xpd run's, for single nodes
-	// Secure has the nodes speak TLS and ask for tokens; see Client.
+	Witnesses int                           // how many of the last nodes are witnesses
+	Flags     map[pgcluster.NodeID][]string // extra flags of xpd run, by node
+	// Secure enables TLS and token authentication; see Client.
 	Secure bool
-	// KeepPostgres has PostgreSQL run on while its xpd does not, as in production. Stop
-	// ends it all the same.
+	// KeepPostgres leaves PostgreSQL running when its xpd stops, as in production. Stop still ends PostgreSQL.
 	KeepPostgres bool
 }
 
-// Host is a place for one node, with an address of its own that the others and
-// this process reach. Its processes and folders are still those of this machine,
-// as in a network namespace.
+// Host is the location of one node, with its own address that the other nodes and this process can reach. The node must
+// share this machine's processes and file system, as in a network namespace.
 type Host struct {
 	Address string
-	Command []string // runs a program there: goes before the program and its arguments
+	Command []string // command prefix that runs a program on the host
 }
 
-// Cluster is a set of nodes on this machine. Its methods may be called from
-// several goroutines.
+// Cluster is a set of nodes on this machine. It is safe for concurrent use.
 type Cluster struct {
-	o      Options
-	dir    string // real path: /proc shows the folders of processes that way
-	lock   *os.File
-	first  []pgcluster.Member // at the first start
-	deaths chan *DeathError
-	door   *door        // nil: open to everybody on this machine
-	http   *http.Client // of this process
+	o              Options
+	dir            string // with symlinks resolved, to match the working directories in /proc
+	lock           *os.File
+	initialMembers []pgcluster.Member // the members at the first start
+	deaths         chan *DeathError
+	creds          *credentials // nil if the cluster is not secured
+	http           *http.Client // for this process's requests to the nodes
 
 	mu      sync.Mutex
-	members []pgcluster.Member // never changed in place
+	members []pgcluster.Member // never modified in place
 	nodes   map[pgcluster.NodeID]*node
 }
 
-// Open prepares the folder of a cluster, new or used, and starts nothing. It holds
-// the folder until Stop or the end of the process, and refuses one that another
-// process holds.
+// Open prepares a new or existing cluster directory without starting any node. It locks the directory until Stop is
+// called or the process exits, and fails if another process holds the lock.
 func Open(o Options) (*Cluster, error) {
 	binary, err := filepath.Abs(o.Binary)
 	if err != nil {
@@ -77,11 +73,11 @@ func Open(o Options) (*Cluster, error) {
 		return nil, fmt.Errorf("the xpd program: %w", err)
 	}
 	o.Binary = binary
-	dir, err := prepareDir(o.Dir, o.PGUser, reachable)
+	dir, err := prepareDir(o.Dir, o.PGUser, fallbackDir)
 	if err != nil {
 		return nil, err
 	}
-	if o.PGBin, err = findPrograms(dir, o); err != nil {
+	if o.PGBin, err = findPGBin(dir, o); err != nil {
 		return nil, err
 	}
 	held, err := lock(dir)
@@ -96,13 +92,13 @@ func Open(o Options) (*Cluster, error) {
 		return nil, errors.Join(err, unlock(held))
 	}
 	c := &Cluster{
-		o: o, dir: dir, lock: held, first: members, members: members,
+		o: o, dir: dir, lock: held, initialMembers: members, members: members,
 		nodes:  make(map[pgcluster.NodeID]*node, len(members)),
 		deaths: make(chan *DeathError, maxNodes),
 		http:   http.DefaultClient,
 	}
 	if o.Secure {
-		if c.door, err = newDoor(dir); err != nil {
+		if c.creds, err = newCredentials(dir); err != nil {
 			return nil, errors.Join(err, unlock(held))
 		}
 		c.http = &http.Client{Transport: client.NewTransport(c.Trust())}
@@ -117,14 +113,14 @@ func Open(o Options) (*Cluster, error) {
 	return c, nil
 }
 
-// findPrograms returns the folder of the PostgreSQL that the cluster in dir has, or is to have.
-func findPrograms(dir string, o Options) (string, error) {
-	if o.PGBin != "" { // the nodes judge it
+// findPGBin returns the directory of the PostgreSQL binaries for the existing or new cluster in dir.
+func findPGBin(dir string, o Options) (string, error) {
+	if o.PGBin != "" { // the nodes validate it
 		return o.PGBin, nil
 	}
 	var version []byte
-	if files, _ := filepath.Glob(filepath.Join(dir, "*", "pg", "data", "PG_VERSION")); len(files) > 0 { // a folder that is no pattern is left to the nodes
-		version, _ = os.ReadFile(files[0]) // and so is one that cannot be read
+	if files, _ := filepath.Glob(filepath.Join(dir, "*", "pg", "data", "PG_VERSION")); len(files) > 0 { // if dir is not a valid pattern, the nodes detect any version mismatch
+		version, _ = os.ReadFile(files[0]) // the same applies if the file is unreadable
 	}
 	wish, err := agent.Wish{Untried: o.Untried}.ForData(dir, version)
 	if err != nil {
@@ -134,14 +130,14 @@ func findPrograms(dir string, o Options) (string, error) {
 	return found.Dir, err
 }
 
-// newNode makes the folder of a node, and its certificate.
+// newNode creates a node's directory and, in a secured cluster, its certificate.
 func (c *Cluster) newNode(m pgcluster.Member) (*node, error) {
 	n := &node{member: m, dir: filepath.Join(c.dir, string(m.ID)), command: c.o.commandOf(m), keepsPostgres: c.o.KeepPostgres}
-	if err := os.MkdirAll(n.dir, 0o755); err != nil { //nolint:gosec // PostgreSQL's OS user must get in
+	if err := os.MkdirAll(n.dir, 0o755); err != nil { //nolint:gosec // PostgreSQL's OS user needs access
 		return nil, fmt.Errorf("folder of %s: %w", m.ID, err)
 	}
-	if c.door != nil {
-		if err := c.door.certify(m); err != nil {
+	if c.creds != nil {
+		if err := c.creds.issueCertificate(m); err != nil {
 			return nil, fmt.Errorf("certificate of %s: %w", m.ID, err)
 		}
 	}
@@ -158,14 +154,14 @@ func (o Options) commandOf(m pgcluster.Member) []string {
 	return nil
 }
 
-// Dir returns the folder in which the cluster really is.
+// Dir returns the cluster's directory, with symlinks resolved.
 func (c *Cluster) Dir() string { return c.dir }
 
 // Members returns the nodes, sorted by name.
-func (c *Cluster) Members() []pgcluster.Member { return slices.Clone(c.current()) }
+func (c *Cluster) Members() []pgcluster.Member { return slices.Clone(c.currentMembers()) }
 
-// current returns the members, which the caller must not change.
-func (c *Cluster) current() []pgcluster.Member {
+// currentMembers returns the members without copying them. The caller must not modify the slice.
+func (c *Cluster) currentMembers() []pgcluster.Member {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.members
@@ -173,7 +169,7 @@ func (c *Cluster) current() []pgcluster.Member {
 
 // URLs returns the base URL of every node's HTTP API, in the order of Members.
 func (c *Cluster) URLs() []string {
-	members := c.current()
+	members := c.currentMembers()
 	urls := make([]string, len(members))
 	for i, m := range members {
 		urls[i] = c.url(m)
@@ -181,12 +177,11 @@ func (c *Cluster) URLs() []string {
 	return urls
 }
 
-// Deaths tells of nodes whose xpd ended although nobody asked it to.
+// Deaths returns a channel that receives an error whenever a node's xpd exits unexpectedly.
 func (c *Cluster) Deaths() <-chan *DeathError { return c.deaths }
 
-// Guard returns a context that ends with ctx, or with a *DeathError as its cause
-// when the xpd of a node ends although nobody asked it to. The caller must call
-// the function that it returns too.
+// Guard returns a child context that is canceled, with a *DeathError as its cause, when a node's xpd exits
+// unexpectedly. The caller must call the returned cancel function.
 func (c *Cluster) Guard(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
@@ -199,8 +194,8 @@ func (c *Cluster) Guard(ctx context.Context) (context.Context, context.CancelFun
 	return ctx, func() { cancel(nil) }
 }
 
-// Start starts every node. It returns a *PortError, before any is started, if
-// somebody else uses a port of the cluster.
+// Start starts every node. If another program uses one of the cluster's ports, Start returns a *PortError and starts no
+// node.
 func (c *Cluster) Start() error {
 	if err := c.checkPorts(); err != nil {
 		return err
@@ -208,7 +203,7 @@ func (c *Cluster) Start() error {
 	if err := c.recordMembers(); err != nil {
 		return err
 	}
-	for _, m := range c.current() {
+	for _, m := range c.currentMembers() {
 		if err := c.StartNode(m.ID); err != nil {
 			return err
 		}
@@ -230,7 +225,7 @@ func (c *Cluster) Admin(ctx context.Context, id pgcluster.NodeID) (*pgx.Conn, er
 	return conn, nil
 }
 
-// quoteDSN makes value one word of a connection string.
+// quoteDSN quotes a value for a connection string.
 func quoteDSN(value string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(value) + "'"
 }
@@ -245,20 +240,20 @@ func (c *Cluster) node(id pgcluster.NodeID) (*node, error) {
 	return n, nil
 }
 
-// Stop ends every node in an orderly way, and by force once ctx ends. It returns
-// when no process of the cluster is left, and an error if force was needed.
+// Stop stops every node gracefully, and kills the remaining processes when ctx ends. It waits until all processes of
+// the cluster have exited, and returns an error if it had to kill a node.
 func (c *Cluster) Stop(ctx context.Context) error {
 	c.mu.Lock()
 	nodes := slices.Collect(maps.Values(c.nodes))
 	c.mu.Unlock()
 	var errs []error
 	for _, n := range nodes {
-		errs = append(errs, n.askToStop())
+		errs = append(errs, n.requestStop())
 	}
 	for _, n := range nodes {
 		errs = append(errs, n.awaitStop(ctx))
 	}
-	errs = append(errs, c.sweep(context.WithoutCancel(ctx)))
+	errs = append(errs, c.killLeftovers(context.WithoutCancel(ctx)))
 	c.http.CloseIdleConnections()
 	if err := unlock(c.lock); err != nil && !errors.Is(err, os.ErrClosed) {
 		errs = append(errs, fmt.Errorf("unlock: %w", err))

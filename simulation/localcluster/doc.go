@@ -1,11 +1,8 @@
-// Package localcluster runs a whole cluster on this machine: one xpd process for
-// each node, each with its own PostgreSQL, all on loopback and below one folder.
-// It also breaks them on purpose, by kill -9 and by orderly stops.
+// Package localcluster runs a whole cluster on this machine. Each node is an xpd process with its own PostgreSQL
+// server, on loopback and under one directory. The package also injects faults, such as kill -9 and graceful stops.
 //
-// The processes are real and so is their data: the same folder resumes the same
-// cluster. What a Cluster starts it also ends: Stop leaves no process of its
-// folder behind, and if this process dies, its xpd processes are told to stop.
+// The processes and their data are real, so reopening a directory resumes its cluster. Stop ends every process in the
+// directory. If this process dies, its xpd processes receive SIGTERM.
 //
-// A secured cluster has a CA, certificates and tokens of its own in its folder. Client
-// and Env let in the owner of the Cluster.
+// A secured cluster keeps its own CA, certificates and tokens in its directory. Client and Env provide the credentials.
 package localcluster

@@ -8,8 +8,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Get asks one node for a path of its HTTP API and returns the status and the text of
-// its answer; status 0 and why, if none came within a second.
+// Get sends a GET request to one node and returns the response's status and body. If the request fails or takes more
+// than a second, Get returns status 0 and the error text.
 func (c *Cluster) Get(ctx context.Context, id pgcluster.NodeID, path string) (status int, text string) {
 	n, err := c.node(id)
 	if err != nil {

@@ -139,7 +139,7 @@ func TestStop_forcesWhatDoesNotListen(t *testing.T) {
 func TestKillPostgres_killsNobodyElse(t *testing.T) {
 	t.Parallel()
 	c := fake(t, "exit 0")
-	data := c.nodes["n1"].data()
+	data := c.nodes["n1"].dataDir()
 	if err := os.MkdirAll(data, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +154,7 @@ func TestKillPostgres_killsNobodyElse(t *testing.T) {
 			t.Errorf("KillPostgres() with a pid file %q = %v, want errNotRunning", content, err)
 		}
 	}
-	if slices.Contains(c.processes("/"), os.Getpid()) {
+	if slices.Contains(c.listProcesses("/"), os.Getpid()) {
 		t.Error("this process counts as one of the cluster")
 	}
 	if err := c.KillPostgres("n9"); err == nil {
@@ -279,7 +279,7 @@ func TestOpen_onHosts(t *testing.T) {
 	if err := c.checkPorts(); err != nil {
 		t.Errorf("ports of hosts of their own: %v", err)
 	}
-	args := c.command(c.nodes["n2"]).Args
+	args := c.buildCommand(c.nodes["n2"]).Args
 	if !slices.Equal(args[:6], []string{"on", "second", "env", "XPD_HOST_SHARE=2", program, "run"}) || !slices.Contains(args, "--unprotected") {
 		t.Errorf("n2 is started by %q, want its host's command first, and --unprotected", args)
 	}
@@ -383,11 +383,11 @@ func TestTail(t *testing.T) {
 	if err := os.WriteFile(path, []byte(all.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	got := tail(path)
+	got := readTail(path)
 	if len(got) > logTail || !strings.HasPrefix(got, "line ") || !strings.HasSuffix(all.String(), got) {
 		t.Errorf("tail() = %d bytes that begin with %.20q, want whole lines from the end", len(got), got)
 	}
-	if got := tail(path + "-that-is-missing"); got != "" {
+	if got := readTail(path + "-that-is-missing"); got != "" {
 		t.Errorf("tail() of no file = %q", got)
 	}
 }

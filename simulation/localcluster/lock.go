@@ -10,9 +10,8 @@ import (
 
 const lockFile = "lock"
 
-// lock makes this process the only one that runs the cluster in dir: another's
-// Stop would sweep away what this one started. The lock ends with the process,
-// however that ends.
+// lock gives this process exclusive use of the cluster in dir. Otherwise the Stop of another process would kill the
+// nodes of this process. The kernel releases the lock when the process exits.
 func lock(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -28,8 +27,8 @@ func lock(dir string) (*os.File, error) {
 	return f, nil
 }
 
-// unlock ends what lock began, also for a child that is being started at this moment and
-// has not closed the file yet.
+// unlock releases the lock explicitly. Closing the file is not enough, because a child process that is just starting
+// can still have the file open.
 func unlock(f *os.File) error {
 	return errors.Join(syscall.Flock(int(f.Fd()), syscall.LOCK_UN), f.Close())
 }

@@ -15,18 +15,17 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Newcomer is a node that is to be added.
+// Newcomer configures a node that will be added to the cluster.
 type Newcomer struct {
 	Tags  []string // see pgcluster.Member.WithTags
-	Host  *Host    // none: on loopback, where the others must be too
-	Flags []string // more of xpd run's
+	Host  *Host    // nil for loopback, in which case all other nodes must be on loopback too
+	Flags []string // extra flags of xpd run
 
-	Prepare func(dir string) error // its folder, before xpd starts
+	Prepare func(dir string) error // called with the node's directory before xpd starts
 }
 
-// StartNewcomer starts a node with the next free name, which belongs to no cluster: it
-// waits to be added. The cluster's methods know it, but Members does not list it until
-// Adopt.
+// StartNewcomer starts a node with the next free name, which then waits to be added to the cluster. The methods of
+// Cluster accept the node's ID, but Members omits the node until Adopt is called.
 func (c *Cluster) StartNewcomer(ctx context.Context, o Newcomer) (pgcluster.Member, error) {
 	m, err := c.nextMember(o)
 	if err != nil {
@@ -51,14 +50,14 @@ func (c *Cluster) StartNewcomer(ctx context.Context, o Newcomer) (pgcluster.Memb
 	if err := c.StartNode(m.ID); err != nil {
 		return m, err
 	}
-	if err := poll(ctx, pollInterval, func() error { return c.ask(ctx, m, "/healthz", nil) }); err != nil {
+	if err := poll(ctx, pollInterval, func() error { return c.getJSON(ctx, m, "/healthz", nil) }); err != nil {
 		return m, fmt.Errorf("wait for %s: %w", m.ID, err)
 	}
 	return m, nil
 }
 
-// RestartXPD ends the xpd of a node in an orderly way and starts it again, as for an
-// upgrade. With Options.KeepPostgres its PostgreSQL runs on.
+// RestartXPD gracefully stops and restarts a node's xpd, as in an upgrade. With Options.KeepPostgres, PostgreSQL keeps
+// running.
 func (c *Cluster) RestartXPD(ctx context.Context, id pgcluster.NodeID) error {
 	if err := c.StopNode(ctx, id); err != nil {
 		return err
@@ -66,7 +65,7 @@ func (c *Cluster) RestartXPD(ctx context.Context, id pgcluster.NodeID) error {
 	return c.StartNode(id)
 }
 
-// Recover makes members the whole Raft group of a node whose xpd does not run.
+// Recover runs xpd recover on a stopped node, which replaces the node's Raft configuration with members.
 func (c *Cluster) Recover(ctx context.Context, id pgcluster.NodeID, members ...pgcluster.Member) error {
 	n, err := c.node(id)
 	if err != nil {
@@ -80,8 +79,8 @@ func (c *Cluster) Recover(ctx context.Context, id pgcluster.NodeID, members ...p
 	return nil
 }
 
-// Move has a node whose xpd does not run start at the addresses of to from now on, with a
-// certificate for them. Nodes that run are not told, and none may be started meanwhile.
+// Move changes the addresses of a stopped node to those of to, and issues a matching certificate. Running nodes are not
+// notified, and no node may be started during the call.
 func Move(c *Cluster, id pgcluster.NodeID, to pgcluster.Member) error {
 	n, err := c.node(id)
 	if err != nil {
@@ -90,14 +89,14 @@ func Move(c *Cluster, id pgcluster.NodeID, to pgcluster.Member) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	n.member = n.member.At(to)
-	c.first, c.members = withMember(c.first, n.member), withMember(c.members, n.member)
-	if c.door == nil {
+	c.initialMembers, c.members = withMember(c.initialMembers, n.member), withMember(c.members, n.member)
+	if c.creds == nil {
 		return nil
 	}
-	return c.door.certify(n.member)
+	return c.creds.issueCertificate(n.member)
 }
 
-// withMember returns members with m in the place of the one of its name.
+// withMember returns a copy of members in which m replaces the member with the same ID.
 func withMember(members []pgcluster.Member, m pgcluster.Member) []pgcluster.Member {
 	members = slices.Clone(members)
 	if i := slices.IndexFunc(members, func(o pgcluster.Member) bool { return o.ID == m.ID }); i >= 0 {
@@ -106,24 +105,24 @@ func withMember(members []pgcluster.Member, m pgcluster.Member) []pgcluster.Memb
 	return members
 }
 
-// nextMember chooses name and ports of a node that is to be added.
+// nextMember chooses the name and the ports of a new node.
 func (c *Cluster) nextMember(o Newcomer) (pgcluster.Member, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	number := 1
-	for c.nodes[numbered(number)] != nil {
+	for c.nodes[nodeIDFor(number)] != nil {
 		number++
 	}
 	if number > maxNodes {
 		return pgcluster.Member{}, fmt.Errorf("there are %d nodes already", maxNodes)
 	}
-	m := pgcluster.Member{ID: numbered(number)}
+	m := pgcluster.Member{ID: nodeIDFor(number)}
 	if o.Host != nil {
 		m.Host = o.Host.Address
 		m.HTTPPort, m.RaftPort, m.PGPort = pgcluster.DefaultHTTPPort, pgcluster.DefaultRaftPort, pgcluster.DefaultPGPort
 		return m.WithTags(o.Tags...)
 	}
-	base := c.first[0].HTTPPort
+	base := c.initialMembers[0].HTTPPort
 	for i := len(c.nodes); i < maxNodes; i++ {
 		m.Host, m.HTTPPort, m.RaftPort, m.PGPort = "127.0.0.1", base+i, base+raftOffset+i, base+pgOffset+i
 		taken := slices.ContainsFunc(c.members, func(other pgcluster.Member) bool { return other.HTTPPort == m.HTTPPort })
@@ -134,10 +133,10 @@ func (c *Cluster) nextMember(o Newcomer) (pgcluster.Member, error) {
 	return m, errors.New("found no free ports")
 }
 
-func numbered(n int) pgcluster.NodeID { return pgcluster.NodeID("n" + strconv.Itoa(n)) }
+func nodeIDFor(n int) pgcluster.NodeID { return pgcluster.NodeID("n" + strconv.Itoa(n)) }
 
-// AddNode starts a node and has the cluster add it. It returns once that is agreed on;
-// WaitReady returns once the node has data and votes.
+// AddNode starts a node and adds it to the cluster. It returns when the cluster has accepted the change. Use WaitReady
+// to wait until the node has the data and is a voter.
 func (c *Cluster) AddNode(ctx context.Context, o Newcomer) (pgcluster.NodeID, error) {
 	cl, err := c.Client(access.RoleDBA)
 	if err != nil {
@@ -154,7 +153,7 @@ func (c *Cluster) AddNode(ctx context.Context, o Newcomer) (pgcluster.NodeID, er
 	return m.ID, nil
 }
 
-// Adopt lists m among the members from now on: somebody has added it.
+// Adopt adds m to Members, after the node has been added to the cluster.
 func (c *Cluster) Adopt(m pgcluster.Member) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -162,7 +161,7 @@ func (c *Cluster) Adopt(m pgcluster.Member) {
 	slices.SortFunc(c.members, func(a, b pgcluster.Member) int { return numberOf(a.ID) - numberOf(b.ID) })
 }
 
-// Forget lists id among the members no more: somebody has removed it.
+// Forget removes id from Members, after the node has been removed from the cluster.
 func (c *Cluster) Forget(id pgcluster.NodeID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -170,13 +169,12 @@ func (c *Cluster) Forget(id pgcluster.NodeID) {
 }
 
 func numberOf(id pgcluster.NodeID) int {
-	n, _ := strconv.Atoi(string(id[1:])) // all are named by numbered
+	n, _ := strconv.Atoi(string(id[1:])) // nodeIDFor generates all IDs
 	return n
 }
 
-// RemoveNode has the cluster remove a node, waits until that is done, the node is no
-// member of the Raft group and knows it, and then stops it. A node whose xpd does not
-// run is not waited for.
+// RemoveNode removes a node from the cluster and waits until the removal is complete. If the node's xpd is running,
+// RemoveNode also waits until the node reports its removal, and then stops the node.
 func (c *Cluster) RemoveNode(ctx context.Context, id pgcluster.NodeID) error {
 	n, err := c.node(id)
 	if err != nil {
@@ -206,14 +204,14 @@ func (c *Cluster) RemoveNode(ctx context.Context, id pgcluster.NodeID) error {
 	if !runs {
 		return nil
 	}
-	if err := poll(ctx, pollInterval, func() error { return c.knowsRemoved(ctx, n) }); err != nil {
+	if err := poll(ctx, pollInterval, func() error { return c.checkRemoved(ctx, n) }); err != nil {
 		return fmt.Errorf("wait until %s knows that it was removed: %w", id, err)
 	}
 	return c.StopNode(ctx, id)
 }
 
-// knowsRemoved returns nil once a node that was removed says so.
-func (c *Cluster) knowsRemoved(ctx context.Context, n *node) error {
+// checkRemoved returns nil if the node reports that it was removed.
+func (c *Cluster) checkRemoved(ctx context.Context, n *node) error {
 	resp, err := c.get(ctx, n.member, "/v1/cluster")
 	if err != nil {
 		return err

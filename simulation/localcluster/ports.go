@@ -18,31 +18,30 @@ import (
 // DefaultBasePort gives HTTP 8301…, Raft 8401…, PostgreSQL 5501….
 const DefaultBasePort = 8301
 
-// How the other ports follow from the base port.
+// Offsets of the Raft and PostgreSQL ports from the base port, and the maximum number of nodes.
 const (
 	raftOffset = 100
 	pgOffset   = -2800
 	maxNodes   = 50
 )
 
-// Base ports of clusters that take any free ports. All their ports are below the
-// range that Linux takes for outgoing connections, so that none of those is in
-// the way later.
+// The range of automatically chosen base ports. All resulting ports are below Linux's ephemeral ports, so outgoing
+// connections cannot take them.
 const (
 	freeBaseMin   = 17800
 	freeBaseMax   = 32600
 	freeBaseTries = 200
 )
 
-// PortError says which port of a cluster somebody else uses.
+// PortError means that another program uses one of the cluster's ports.
 type PortError struct {
 	Node pgcluster.NodeID
-	Use  string // what the cluster needs it for
+	Use  string // the port's purpose: HTTP, Raft or PostgreSQL
 	Port int
 }
 
 func (e *PortError) Error() string {
-	if low, high := outgoingPorts(); low <= e.Port && e.Port <= high && !listensAt(e.Port) {
+	if low, high := ephemeralPortRange(); low <= e.Port && e.Port <= high && !hasListener(e.Port) {
 		return fmt.Sprintf("port %d, for %s of %s, is taken by an outgoing connection, for which this system uses %d to %d: try again in a minute, or make a new cluster with --base-port %d or less",
 			e.Port, e.Use, e.Node, low, high, (low-raftOffset-maxNodes)/1000*1000)
 	}
@@ -69,8 +68,8 @@ func Ports(base, nodes int) ([]pgcluster.Member, error) {
 	return members, nil
 }
 
-// onHosts returns one node for each host, all with the usual ports.
-func onHosts(hosts []Host) []pgcluster.Member {
+// membersOnHosts returns one node for each host, all with the default ports.
+func membersOnHosts(hosts []Host) []pgcluster.Member {
 	members := make([]pgcluster.Member, len(hosts))
 	for i, h := range hosts {
 		members[i] = pgcluster.Member{
@@ -82,8 +81,8 @@ func onHosts(hosts []Host) []pgcluster.Member {
 	return members
 }
 
-// freePorts draws base ports until all ports of one are free.
-func freePorts(nodes int) ([]pgcluster.Member, error) {
+// membersOnFreePorts tries random base ports until all ports of the cluster are free.
+func membersOnFreePorts(nodes int) ([]pgcluster.Member, error) {
 	for range freeBaseTries {
 		base := freeBaseMin + rand.IntN(freeBaseMax-freeBaseMin)
 		members, err := Ports(base, nodes)
@@ -97,8 +96,8 @@ func freePorts(nodes int) ([]pgcluster.Member, error) {
 	return nil, errors.New("found no free ports")
 }
 
-// chooseMembers returns the nodes of a used folder, whose addresses are part of what
-// Raft has stored, or chooses those of a new one.
+// chooseMembers returns the recorded nodes of an existing directory, or chooses the nodes of a new directory. Existing
+// nodes must keep their addresses, because Raft has stored them.
 func chooseMembers(dir string, o Options) ([]pgcluster.Member, error) {
 	path := filepath.Join(dir, membersFile)
 	text, err := os.ReadFile(path)
@@ -118,9 +117,9 @@ func chooseMembers(dir string, o Options) ([]pgcluster.Member, error) {
 	var members []pgcluster.Member
 	switch {
 	case len(o.Hosts) > 0:
-		members, err = onHosts(o.Hosts), nil
+		members, err = membersOnHosts(o.Hosts), nil
 	case o.BasePort == 0:
-		members, err = freePorts(o.Nodes)
+		members, err = membersOnFreePorts(o.Nodes)
 	default:
 		members, err = Ports(o.BasePort, o.Nodes)
 	}
@@ -130,25 +129,24 @@ func chooseMembers(dir string, o Options) ([]pgcluster.Member, error) {
 	return members, err
 }
 
-// recordMembers makes the nodes those of the folder for good.
+// recordMembers saves the members in the cluster's directory for later runs.
 func (c *Cluster) recordMembers() error {
 	path := filepath.Join(c.dir, membersFile)
-	if err := os.WriteFile(path, []byte(pgcluster.FormatMembers(c.current())+"\n"), 0o644); err != nil { //nolint:gosec // for people to read
+	if err := os.WriteFile(path, []byte(pgcluster.FormatMembers(c.currentMembers())+"\n"), 0o644); err != nil { //nolint:gosec // the file is not secret
 		return fmt.Errorf("record the cluster's nodes: %w", err)
 	}
 	return nil
 }
 
-// checkPorts returns a *PortError for the first port that somebody else uses. A
-// PostgreSQL of this cluster that outlived its xpd is not somebody else. Hosts of
-// their own are not looked at: nobody else is on them.
+// checkPorts returns a *PortError for the first port that another program uses. It ignores a PostgreSQL server of this
+// cluster that has outlived its xpd. It skips clusters with dedicated Hosts, where no other programs run.
 func (c *Cluster) checkPorts() error {
 	if len(c.o.Hosts) > 0 {
 		return nil
 	}
-	for _, m := range c.current() {
+	for _, m := range c.currentMembers() {
 		for _, taken := range takenPorts(m) {
-			if taken.Use == usePG && c.nodes[m.ID].postgresRuns() {
+			if taken.Use == usePG && c.nodes[m.ID].isPostgresRunning() {
 				continue
 			}
 			return &taken
@@ -159,7 +157,7 @@ func (c *Cluster) checkPorts() error {
 
 const usePG = "PostgreSQL"
 
-// takenPorts returns the ports of m that somebody listens on.
+// takenPorts returns the ports of m that are in use.
 func takenPorts(m pgcluster.Member) []PortError {
 	var taken []PortError
 	for _, p := range []PortError{{m.ID, "HTTP", m.HTTPPort}, {m.ID, "Raft", m.RaftPort}, {m.ID, usePG, m.PGPort}} {
@@ -173,20 +171,19 @@ func takenPorts(m pgcluster.Member) []PortError {
 	return taken
 }
 
-// outgoingPorts returns the range from which the system gives ports to outgoing connections, 0 to
-// 0 if it does not say.
-func outgoingPorts() (low, high int) {
+// ephemeralPortRange returns the range of local ports for outgoing connections, or 0, 0 if it is unknown.
+func ephemeralPortRange() (low, high int) {
 	if text, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range"); err == nil {
-		_, _ = fmt.Sscan(string(text), &low, &high) // what is not read stays 0
+		_, _ = fmt.Sscan(string(text), &low, &high) // unparsed values stay 0
 	}
 	return low, high
 }
 
-// listensAt reports whether a program waits for connections at a port.
-func listensAt(port int) bool {
+// hasListener reports whether a socket is listening on a TCP port.
+func hasListener(port int) bool {
 	const listening = "0A"
 	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
-		text, _ := os.ReadFile(table) // a system may be without IPv6
+		text, _ := os.ReadFile(table) // the system may have no IPv6
 		for line := range strings.Lines(string(text)) {
 			if f := strings.Fields(line); len(f) > 3 && f[3] == listening && strings.HasSuffix(f[1], fmt.Sprintf(":%04X", port)) {
 				return true

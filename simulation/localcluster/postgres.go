@@ -15,23 +15,22 @@ import (
 )
 
 const (
-	pollInterval = 50 * time.Millisecond // each question costs the nodes time that tests measure
+	pollInterval = 50 * time.Millisecond // faster polling would distort the latencies that tests measure
 	killInterval = 5 * time.Millisecond
-	killPatience = 5 * time.Second // for processes to vanish after SIGKILL
-	quitPatience = 3 * time.Second // for them to end by an immediate shutdown
+	killTimeout  = 5 * time.Second // time for processes to exit after SIGKILL
+	quitTimeout  = 3 * time.Second // time for processes to exit after SIGQUIT (immediate shutdown)
 )
 
-// errNotRunning says that a node has no PostgreSQL to kill.
+// errNotRunning means that a node's PostgreSQL is not running.
 var errNotRunning = errors.New("PostgreSQL does not run")
 
-// KillPostgres ends the postmaster of a node with kill -9. Its backends are left
-// to end by themselves or by the node's xpd.
+// KillPostgres kills a node's postmaster with SIGKILL. The backends exit by themselves, or the node's xpd ends them.
 func (c *Cluster) KillPostgres(id pgcluster.NodeID) error {
 	n, err := c.node(id)
 	if err != nil {
 		return err
 	}
-	p, err := n.postmaster()
+	p, err := n.findPostmaster()
 	if err != nil {
 		return fmt.Errorf("kill PostgreSQL of %s: %w", id, err)
 	}
@@ -42,8 +41,7 @@ func (c *Cluster) KillPostgres(id pgcluster.NodeID) error {
 	return nil
 }
 
-// KillNode ends everything on a node with kill -9, like a power cut, and returns
-// once it is gone.
+// KillNode kills all processes of a node with SIGKILL to simulate a power failure, and waits until they have exited.
 func (c *Cluster) KillNode(ctx context.Context, id pgcluster.NodeID) error {
 	n, err := c.node(id)
 	if err != nil {
@@ -52,31 +50,31 @@ func (c *Cluster) KillNode(ctx context.Context, id pgcluster.NodeID) error {
 	if err := n.killXPD(); err != nil {
 		return err
 	}
-	// The postmaster first, so that it starts nobody in place of the killed.
-	if p, err := n.postmaster(); err == nil {
-		_ = p.Kill() // what is left is found below
+	// Kill the postmaster first, so that it cannot restart its children.
+	if p, err := n.findPostmaster(); err == nil {
+		_ = p.Kill() // signalAll handles any survivors
 		_ = p.Release()
 	}
-	if err := c.signalAll(ctx, n.dir, syscall.SIGKILL, killPatience); err != nil {
+	if err := c.signalAll(ctx, n.dir, syscall.SIGKILL, killTimeout); err != nil {
 		return fmt.Errorf("kill %s: %w", id, err)
 	}
 	return nil
 }
 
-// HangNode suspends everything on a node, like a host that stands still: its connections stay
-// open and are not answered. It returns what lets the node go on.
+// HangNode freezes all processes of a node with SIGSTOP to simulate a hung host. The node's connections stay open but
+// get no responses. The returned function resumes the node.
 func HangNode(c *Cluster, id pgcluster.NodeID) (resume func(), err error) {
 	n, err := c.node(id)
 	if err != nil {
 		return nil, err
 	}
 	stopped := map[int]bool{}
-	for more := true; more; { // one may have started another meanwhile
+	for more := true; more; { // repeat, because a process can fork before it is stopped
 		more = false
-		for _, pid := range c.processes(n.dir) {
+		for _, pid := range c.listProcesses(n.dir) {
 			if !stopped[pid] {
 				stopped[pid], more = true, true
-				_ = syscall.Kill(pid, syscall.SIGSTOP) // gone is as good
+				_ = syscall.Kill(pid, syscall.SIGSTOP) // the process may have exited
 			}
 		}
 	}
@@ -85,15 +83,15 @@ func HangNode(c *Cluster, id pgcluster.NodeID) (resume func(), err error) {
 	}
 	return func() {
 		for pid := range stopped {
-			_ = syscall.Kill(pid, syscall.SIGCONT) // one that was killed needs none
+			_ = syscall.Kill(pid, syscall.SIGCONT) // the process may have been killed
 		}
 	}, nil
 }
 
-// postmaster returns the running postmaster of the node. The handle is taken
-// before the process is examined, so that it cannot be another one later.
-func (n *node) postmaster() (*os.Process, error) {
-	text, err := os.ReadFile(filepath.Join(n.data(), "postmaster.pid"))
+// findPostmaster returns the node's running postmaster. It takes the process handle before it verifies the process, so
+// the handle is safe against PID reuse.
+func (n *node) findPostmaster() (*os.Process, error) {
+	text, err := os.ReadFile(filepath.Join(n.dataDir(), "postmaster.pid"))
 	if err != nil {
 		return nil, errors.Join(errNotRunning, err)
 	}
@@ -106,17 +104,17 @@ func (n *node) postmaster() (*os.Process, error) {
 	if err != nil {
 		return nil, errors.Join(errNotRunning, err)
 	}
-	if cwd, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid)); err != nil || cwd != n.data() {
+	if cwd, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid)); err != nil || cwd != n.dataDir() {
 		_ = p.Release() // frees a handle
 		return nil, errNotRunning
 	}
 	return p, nil
 }
 
-func (n *node) data() string { return filepath.Join(n.dir, "pg", "data") }
+func (n *node) dataDir() string { return filepath.Join(n.dir, "pg", "data") }
 
-func (n *node) postgresRuns() bool {
-	p, err := n.postmaster()
+func (n *node) isPostgresRunning() bool {
+	p, err := n.findPostmaster()
 	if err != nil {
 		return false
 	}
@@ -124,29 +122,29 @@ func (n *node) postgresRuns() bool {
 	return true
 }
 
-// sweep ends what is left of the cluster: PostgreSQLs whose xpd was killed.
-func (c *Cluster) sweep(ctx context.Context) error {
-	if err := c.signalAll(ctx, c.dir, syscall.SIGQUIT, quitPatience); err == nil {
-		return nil // an immediate shutdown, which gives back shared memory
+// killLeftovers ends the cluster's remaining processes, such as PostgreSQL servers whose xpd was killed.
+func (c *Cluster) killLeftovers(ctx context.Context) error {
+	if err := c.signalAll(ctx, c.dir, syscall.SIGQUIT, quitTimeout); err == nil {
+		return nil // the immediate shutdown has released the shared memory
 	}
-	if err := c.signalAll(ctx, c.dir, syscall.SIGKILL, killPatience); err != nil {
+	if err := c.signalAll(ctx, c.dir, syscall.SIGKILL, killTimeout); err != nil {
 		return fmt.Errorf("end what is left of the cluster: %w", err)
 	}
 	return nil
 }
 
-// signalAll sends sig to all processes of the cluster below dir and to those that
-// they start, until none is left. It returns an error if some are after patience.
-func (c *Cluster) signalAll(ctx context.Context, dir string, sig syscall.Signal, patience time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// signalAll sends sig to all cluster processes under dir, including newly forked ones, until none is left. It returns
+// an error if any remain after timeout.
+func (c *Cluster) signalAll(ctx context.Context, dir string, sig syscall.Signal, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	sent := map[int]bool{}
 	return poll(ctx, killInterval, func() error {
-		pids := c.processes(dir)
+		pids := c.listProcesses(dir)
 		for _, pid := range pids {
 			if !sent[pid] {
 				sent[pid] = true
-				_ = syscall.Kill(pid, sig) // gone is as good
+				_ = syscall.Kill(pid, sig) // the process may have exited
 			}
 		}
 		if len(pids) > 0 {
@@ -156,9 +154,9 @@ func (c *Cluster) signalAll(ctx context.Context, dir string, sig syscall.Signal,
 	})
 }
 
-// processes returns the ids of xpd and of PostgreSQL's programs that work below
-// dir. A person's shell there is none of ours.
-func (c *Cluster) processes(dir string) []int {
+// listProcesses returns the PIDs of the xpd and PostgreSQL processes whose working directory is under dir. It ignores
+// other programs there, such as a user's shell.
+func (c *Cluster) listProcesses(dir string) []int {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil
@@ -179,37 +177,37 @@ func (c *Cluster) processes(dir string) []int {
 		}
 		exe, err := os.Readlink(filepath.Join("/proc", e.Name(), "exe"))
 		exe = strings.TrimSuffix(exe, " (deleted)")
-		if err == nil && (exe == c.o.Binary || filepath.Dir(exe) == bin || ofPostgres(exe)) {
+		if err == nil && (exe == c.o.Binary || filepath.Dir(exe) == bin || isPostgresBinary(exe)) {
 			pids = append(pids, pid)
 		}
 	}
 	return pids
 }
 
-// ofPostgres reports whether a program is one of any PostgreSQL's: an upgrade brings in another.
-func ofPostgres(program string) bool {
+// isPostgresBinary reports whether a program belongs to any PostgreSQL installation. After a major upgrade, the cluster
+// uses a different installation than PGBin.
+func isPostgresBinary(program string) bool {
 	dir := filepath.Dir(program)
 	_, err := os.Stat(filepath.Join(dir, "pg_upgrade"))
 	return err == nil && dir != "/usr/bin"
 }
 
-// poll calls check until it returns nil. If ctx ends first it returns what check
-// said last.
+// poll calls check until it returns nil. If ctx ends first, the result includes the last error of check.
 func poll(ctx context.Context, interval time.Duration, check func() error) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	var said error
+	var lastErr error
 	for {
 		err := check()
 		if err == nil {
 			return nil
 		}
-		if said == nil || ctx.Err() == nil { // or the end of ctx is all that it has to say
-			said = err
+		if lastErr == nil || ctx.Err() == nil { // keep the earlier error if this one only reflects the end of ctx
+			lastErr = err
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %w", context.Cause(ctx), said)
+			return fmt.Errorf("%w: %w", context.Cause(ctx), lastErr)
 		case <-tick.C:
 		}
 	}

@@ -16,15 +16,15 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// logTail is how much of a log is shown when its program ended unexpectedly.
+// logTail is how many bytes of a log are shown after an unexpected exit.
 const logTail = 4096
 
-// DeathError is the end of an xpd that nobody asked for.
+// DeathError describes an unexpected exit of a node's xpd.
 type DeathError struct {
 	Node    pgcluster.NodeID
-	Command string // that it was started with
-	Err     error  // how it ended
-	Log     string // the end of what it logged
+	Command string // the command line
+	Err     error  // the exit status
+	Log     string // the tail of the log
 }
 
 func (e *DeathError) Error() string {
@@ -33,27 +33,27 @@ func (e *DeathError) Error() string {
 
 func (e *DeathError) Unwrap() error { return e.Err }
 
-// node is a host of the cluster: a folder, and the processes that live in it.
+// node is one member of the cluster, with its directory and its processes.
 type node struct {
 	member  pgcluster.Member
 	dir     string
-	command []string // of its host, see Host
-	joins   bool     // it was added to a cluster that ran
-	flags   []string // more of xpd run's
+	command []string // the host's command prefix; see Host
+	joins   bool     // the node was added to a running cluster
+	flags   []string // extra flags of xpd run
 
 	keepsPostgres bool
 
 	mu  sync.Mutex
-	xpd *process // the one that was started last, or nil
+	xpd *process // the most recently started process, or nil
 }
 
-// process is an xpd.
+// process is a started xpd process.
 type process struct {
-	cmd    *exec.Cmd
-	asked  bool          // somebody wants it to end; guarded by the node's mu
-	killed bool          // so that it could not stop its PostgreSQL; likewise
-	done   chan struct{} // closed once it has ended
-	err    error         // how it ended; to be read after done
+	cmd           *exec.Cmd
+	stopRequested bool          // the exit is expected; guarded by the node's mu
+	killed        bool          // killed with SIGKILL, so PostgreSQL may still run; guarded by the node's mu
+	done          chan struct{} // closed when the process has exited
+	err           error         // the exit status; valid after done is closed
 }
 
 func (p *process) running() bool {
@@ -80,28 +80,28 @@ func (c *Cluster) StartNode(id pgcluster.NodeID) error {
 	if n.xpd.running() {
 		return fmt.Errorf("xpd of %s runs already", id)
 	}
-	log, err := os.OpenFile(n.log(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644) //nolint:gosec // for people to read
+	log, err := os.OpenFile(n.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644) //nolint:gosec // users read the log
 	if err != nil {
 		return fmt.Errorf("log of %s: %w", id, err)
 	}
 	defer log.Close()
-	p := &process{cmd: c.command(n), done: make(chan struct{})}
+	p := &process{cmd: c.buildCommand(n), done: make(chan struct{})}
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	if err := p.cmd.Start(); err != nil {
 		return fmt.Errorf("start xpd of %s: %w", id, err)
 	}
 	n.xpd = p
-	go c.await(n, p)
+	go c.watchProcess(n, p)
 	return nil
 }
 
-func (c *Cluster) command(n *node) *exec.Cmd {
-	cluster := pgcluster.FormatMembers(c.first)
+func (c *Cluster) buildCommand(n *node) *exec.Cmd {
+	cluster := pgcluster.FormatMembers(c.initialMembers)
 	if n.joins {
 		cluster = n.member.String()
 	}
-	// The share is a variable, which a released xpd that does not know it leaves alone.
-	args := append(slices.Clone(n.command), "env", fmt.Sprintf("XPD_HOST_SHARE=%d", share(c.first)), c.o.Binary,
+	// Pass the host share as an environment variable, because older releases would reject an unknown flag.
+	args := append(slices.Clone(n.command), "env", fmt.Sprintf("XPD_HOST_SHARE=%d", hostShare(c.initialMembers)), c.o.Binary,
 		"run", "--node", string(n.member.ID), "--cluster", cluster, "--dir", n.dir,
 		"--secret-file", filepath.Join(c.dir, secretFile), "--pg-bin", c.o.PGBin, "--pg-user", c.o.PGUser,
 	)
@@ -117,25 +117,25 @@ func (c *Cluster) command(n *node) *exec.Cmd {
 	args = append(args, c.o.Flags[n.member.ID]...)
 	args = append(args, n.flags...)
 	switch {
-	case c.door != nil:
-		args = append(args, c.door.flags(n.member.ID)...)
+	case c.creds != nil:
+		args = append(args, c.creds.flags(n.member.ID)...)
 	case len(c.o.Hosts) > 0:
-		args = append(args, "--unprotected") // nobody else is on this network
+		args = append(args, "--unprotected") // the network is private
 	}
 	for _, s := range c.o.Settings {
 		args = append(args, "--pg-setting", s)
 	}
 	cmd := exec.Command(args[0], args[1:]...) //nolint:noctx // ended by Stop
 	cmd.Dir = n.dir
-	// A group of its own, so that Ctrl-C at the terminal reaches this process only,
-	// which then stops the nodes in order; and if this process dies they stop too.
+	// A separate process group keeps Ctrl-C from reaching the nodes, so that this process can stop them gracefully.
+	// Pdeathsig stops the nodes if this process dies.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	return cmd
 }
 
-// share is how many nodes there are on this machine: the same for those that join, so that all
-// begin alike.
-func share(first []pgcluster.Member) int {
+// hostShare returns the number of data nodes that share this machine. It counts only the initial members, so that nodes
+// that join later start with the same settings.
+func hostShare(first []pgcluster.Member) int {
 	n := 0
 	for _, m := range first {
 		if m.Data() {
@@ -145,59 +145,58 @@ func share(first []pgcluster.Member) int {
 	return max(1, n)
 }
 
-// await ends with the process.
-func (c *Cluster) await(n *node, p *process) {
+// watchProcess waits for p to exit, and reports an unexpected exit on c.deaths.
+func (c *Cluster) watchProcess(n *node, p *process) {
 	p.err = p.cmd.Wait()
 	n.mu.Lock()
-	asked := p.asked
+	asked := p.stopRequested
 	n.mu.Unlock()
 	close(p.done)
 	if asked {
 		return
 	}
 	select {
-	case c.deaths <- &DeathError{Node: n.member.ID, Command: strings.Join(p.cmd.Args, " "), Err: n.endOf(p), Log: tail(n.log())}:
-	default: // nobody reads them
+	case c.deaths <- &DeathError{Node: n.member.ID, Command: strings.Join(p.cmd.Args, " "), Err: n.exitError(p), Log: readTail(n.logPath())}:
+	default: // the channel is full because nobody reads it
 	}
 }
 
-// endOf says how p ended; it is never nil.
-func (n *node) endOf(p *process) error {
+// exitError returns a non-nil error that describes how p exited.
+func (n *node) exitError(p *process) error {
 	if p.err == nil {
 		return errors.New("it ended by itself")
 	}
 	return p.err
 }
 
-// StopNode stops the xpd of a node and its PostgreSQL in an orderly way, and by
-// force once ctx ends.
+// StopNode gracefully stops a node's xpd and PostgreSQL. If ctx ends first, it kills xpd.
 func (c *Cluster) StopNode(ctx context.Context, id pgcluster.NodeID) error {
 	n, err := c.node(id)
 	if err != nil {
 		return err
 	}
-	return errors.Join(n.askToStop(), n.awaitStop(ctx))
+	return errors.Join(n.requestStop(), n.awaitStop(ctx))
 }
 
-func (n *node) askToStop() error {
+func (n *node) requestStop() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.xpd.running() {
 		return nil
 	}
-	n.xpd.asked = true
+	n.xpd.stopRequested = true
 	if err := n.xpd.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("stop xpd of %s: %w", n.member.ID, err)
 	}
 	return nil
 }
 
-// awaitStop returns an error unless xpd has stopped PostgreSQL and ended well. An
-// xpd that was killed, or whose death was told, is no news.
+// awaitStop waits for a requested shutdown, and returns an error unless xpd stopped PostgreSQL and exited cleanly. It
+// returns nil if xpd was killed on purpose or its death has already been reported.
 func (n *node) awaitStop(ctx context.Context) error {
 	n.mu.Lock()
 	p := n.xpd
-	stopping := p != nil && p.asked && !p.killed
+	stopping := p != nil && p.stopRequested && !p.killed
 	n.mu.Unlock()
 	if !stopping {
 		return nil
@@ -205,7 +204,7 @@ func (n *node) awaitStop(ctx context.Context) error {
 	select {
 	case <-p.done:
 	case <-ctx.Done():
-		_ = p.cmd.Process.Signal(syscall.SIGQUIT) // it logs what its goroutines wait for
+		_ = p.cmd.Process.Signal(syscall.SIGQUIT) // makes xpd log its goroutine stacks
 		select {
 		case <-p.done:
 		case <-time.After(time.Second):
@@ -213,16 +212,15 @@ func (n *node) awaitStop(ctx context.Context) error {
 		return errors.Join(fmt.Errorf("xpd of %s did not stop in time: %w", n.member.ID, context.Cause(ctx)), n.killXPD())
 	}
 	if p.err != nil {
-		return fmt.Errorf("xpd of %s: %w\n%s", n.member.ID, p.err, tail(n.log()))
+		return fmt.Errorf("xpd of %s: %w\n%s", n.member.ID, p.err, readTail(n.logPath()))
 	}
-	if n.postgresRuns() && !n.keepsPostgres {
+	if n.isPostgresRunning() && !n.keepsPostgres {
 		return fmt.Errorf("PostgreSQL of %s outlived its xpd", n.member.ID)
 	}
 	return nil
 }
 
-// KillXPD ends the xpd of a node with kill -9 and returns once it is gone. Its
-// PostgreSQL runs on.
+// KillXPD kills a node's xpd with SIGKILL and waits until it has exited. PostgreSQL keeps running.
 func (c *Cluster) KillXPD(id pgcluster.NodeID) error {
 	n, err := c.node(id)
 	if err != nil {
@@ -238,7 +236,7 @@ func (n *node) killXPD() error {
 		n.mu.Unlock()
 		return nil
 	}
-	p.asked, p.killed = true, true
+	p.stopRequested, p.killed = true, true
 	err := p.cmd.Process.Kill()
 	n.mu.Unlock()
 	if err != nil && !errors.Is(err, os.ErrProcessDone) {
@@ -248,19 +246,19 @@ func (n *node) killXPD() error {
 	return nil
 }
 
-// Log returns the end of what the xpd of a node logged.
+// Log returns the tail of a node's xpd log.
 func (c *Cluster) Log(id pgcluster.NodeID) string {
 	n, err := c.node(id)
 	if err != nil {
 		return ""
 	}
-	return tail(n.log())
+	return readTail(n.logPath())
 }
 
-func (n *node) log() string { return filepath.Join(n.dir, "xpd.log") }
+func (n *node) logPath() string { return filepath.Join(n.dir, "xpd.log") }
 
-// tail returns the last lines of a file, as far as it can be read.
-func tail(path string) string {
+// readTail returns the last lines of a file, or as much of them as is readable.
+func readTail(path string) string {
 	f, err := os.Open(path)
 	if err != nil {
 		return ""
@@ -271,7 +269,7 @@ func tail(path string) string {
 		size = info.Size()
 	}
 	buf := make([]byte, min(size, logTail))
-	got, _ := f.ReadAt(buf, size-int64(len(buf))) // the part that was read is shown
+	got, _ := f.ReadAt(buf, size-int64(len(buf))) // a partial read is still useful
 	text := string(buf[:got])
 	if size > logTail {
 		_, text, _ = strings.Cut(text, "\n")

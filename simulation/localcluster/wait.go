@@ -16,35 +16,34 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// askPatience bounds how long a node that is asked how it is may take.
-const askPatience = 2 * time.Second
+// statusTimeout limits one status request to a node.
+const statusTimeout = 2 * time.Second
 
-// WaitReady returns once every node accepts requests and every node says that the
-// cluster is ok, in the same epoch. If ctx ends first, the error says what is
-// missing.
+// WaitReady waits until every node accepts requests and reports a healthy cluster in the same epoch. If ctx ends first,
+// the error describes the unmet condition.
 func (c *Cluster) WaitReady(ctx context.Context) error {
-	err := poll(ctx, pollInterval, func() error { return c.ready(ctx) })
+	err := poll(ctx, pollInterval, func() error { return c.checkReady(ctx) })
 	if err != nil {
 		return fmt.Errorf("wait until the cluster is ready: %w", err)
 	}
 	return nil
 }
 
-func (c *Cluster) ready(ctx context.Context) error {
+func (c *Cluster) checkReady(ctx context.Context) error {
 	epoch := uint64(0)
-	for _, m := range c.current() {
-		if err := c.ask(ctx, m, "/readyz", nil); err != nil {
+	for _, m := range c.currentMembers() {
+		if err := c.getJSON(ctx, m, "/readyz", nil); err != nil {
 			return err
 		}
 		var s client.Cluster
-		if err := c.ask(ctx, m, "/v1/cluster", &s); err != nil {
+		if err := c.getJSON(ctx, m, "/v1/cluster", &s); err != nil {
 			return err
 		}
-		if missing := c.notSettled(s); missing != "" {
+		if missing := c.describeMembershipGap(s); missing != "" {
 			return fmt.Errorf("%s says that %s", m.ID, missing)
 		}
-		if s.Level != failover.LevelOK && !c.goodForTwo(s.Status) && !shortOfRoom(s) {
-			return fmt.Errorf("%s says %s: %s", m.ID, s.Level, describe(s.Status))
+		if s.Level != failover.LevelOK && !c.isHealthyPair(s.Status) && !isOnlyLowOnDisk(s) {
+			return fmt.Errorf("%s says %s: %s", m.ID, s.Level, describeStatus(s.Status))
 		}
 		if epoch != 0 && s.Epoch != epoch {
 			return fmt.Errorf("%s is in epoch %d, another node in %d", m.ID, s.Epoch, epoch)
@@ -54,20 +53,20 @@ func (c *Cluster) ready(ctx context.Context) error {
 	return nil
 }
 
-// shortOfRoom reports whether nothing is wrong but that the machine's disk is nearly full,
-// which no waiting mends.
-func shortOfRoom(s client.Cluster) bool {
+// isOnlyLowOnDisk reports whether the cluster is degraded only because this machine's disk is nearly full, which
+// waiting cannot fix.
+func isOnlyLowOnDisk(s client.Cluster) bool {
 	other := func(f failover.Finding) bool {
 		return f.Code != failover.CodeDisk && f.Severity != failover.SeverityNotice
 	}
 	return s.Level == failover.LevelDegraded && len(s.Findings) > 0 && !slices.ContainsFunc(s.Findings, other)
 }
 
-// goodForTwo reports whether all is well with a cluster of two nodes with data: it is
-// degraded for good, because the loss of either stops writes.
-func (c *Cluster) goodForTwo(s failover.Status) bool {
+// isHealthyPair reports whether the cluster has exactly two data nodes and all nodes are healthy. Such a cluster is
+// always degraded, because losing either node stops writes.
+func (c *Cluster) isHealthyPair(s failover.Status) bool {
 	data := 0
-	for _, m := range c.current() {
+	for _, m := range c.currentMembers() {
 		if m.Data() {
 			data++
 		}
@@ -77,9 +76,9 @@ func (c *Cluster) goodForTwo(s failover.Status) bool {
 	})
 }
 
-// notSettled says which node is not what it should be in the cluster, or "".
-func (c *Cluster) notSettled(s client.Cluster) string {
-	members := c.current()
+// describeMembershipGap describes how the reported members differ from the expected voters, or returns "".
+func (c *Cluster) describeMembershipGap(s client.Cluster) string {
+	members := c.currentMembers()
 	if len(s.Members) != len(members) {
 		return fmt.Sprintf("there are %d nodes, not %d", len(s.Members), len(members))
 	}
@@ -91,8 +90,8 @@ func (c *Cluster) notSettled(s client.Cluster) string {
 	return ""
 }
 
-// describe says in one line what is amiss.
-func describe(s failover.Status) string {
+// describeStatus summarizes the state of writes and of each node in one line.
+func describeStatus(s failover.Status) string {
 	parts := []string{"writes " + s.Writes}
 	for _, n := range s.Nodes {
 		parts = append(parts, fmt.Sprintf("%s %s", n.ID, n.State))
@@ -100,25 +99,25 @@ func describe(s failover.Status) string {
 	return strings.Join(parts, ", ")
 }
 
-// Status returns how a node sees the cluster.
+// Status returns the cluster status as one node sees it.
 func (c *Cluster) Status(ctx context.Context, id pgcluster.NodeID) (failover.Status, error) {
 	n, err := c.node(id)
 	if err != nil {
 		return failover.Status{}, err
 	}
 	var s failover.Status
-	if err := c.ask(ctx, n.member, "/v1/cluster", &s); err != nil {
+	if err := c.getJSON(ctx, n.member, "/v1/cluster", &s); err != nil {
 		return failover.Status{}, err
 	}
 	return s, nil
 }
 
-// WaitStatus returns the first status for which ok is true, from any node that
-// knows of the newest epoch.
+// WaitStatus polls until a node that knows the latest epoch reports a status that satisfies ok, and returns that
+// status.
 func (c *Cluster) WaitStatus(ctx context.Context, what string, ok func(failover.Status) bool) (failover.Status, error) {
 	var found failover.Status
 	err := poll(ctx, pollInterval, func() error {
-		statuses, err := c.newest(ctx)
+		statuses, err := c.latestStatuses(ctx)
 		if err != nil {
 			return err
 		}
@@ -128,7 +127,7 @@ func (c *Cluster) WaitStatus(ctx context.Context, what string, ok func(failover.
 				return nil
 			}
 		}
-		return errors.New(describe(statuses[0]))
+		return errors.New(describeStatus(statuses[0]))
 	})
 	if err != nil {
 		return failover.Status{}, fmt.Errorf("wait until %s: %w", what, err)
@@ -136,11 +135,11 @@ func (c *Cluster) WaitStatus(ctx context.Context, what string, ok func(failover.
 	return found, nil
 }
 
-// newest returns what the nodes that know of the newest epoch say, at least one.
-func (c *Cluster) newest(ctx context.Context) ([]failover.Status, error) {
+// latestStatuses returns the statuses of the nodes that know the latest epoch. It fails if no node responds.
+func (c *Cluster) latestStatuses(ctx context.Context) ([]failover.Status, error) {
 	var statuses []failover.Status
 	var errs []error
-	for _, m := range c.current() {
+	for _, m := range c.currentMembers() {
 		s, err := c.Status(ctx, m.ID)
 		if err != nil {
 			errs = append(errs, err)
@@ -159,7 +158,7 @@ func (c *Cluster) newest(ctx context.Context) ([]failover.Status, error) {
 	return statuses, nil
 }
 
-// Primary returns the primary, once writes are open on one.
+// Primary waits until a primary accepts writes, and returns it.
 func (c *Cluster) Primary(ctx context.Context) (pgcluster.NodeID, error) {
 	s, err := c.WaitStatus(ctx, "there is a primary", func(s failover.Status) bool {
 		return s.Primary != "" && s.Level != failover.LevelNoWrites
@@ -167,10 +166,10 @@ func (c *Cluster) Primary(ctx context.Context) (pgcluster.NodeID, error) {
 	return s.Primary, err
 }
 
-// ask gets one answer of one node, without the retries of a client: what this
-// node says is the question.
-func (c *Cluster) ask(ctx context.Context, m pgcluster.Member, path string, out any) error {
-	ctx, cancel := context.WithTimeout(ctx, askPatience)
+// getJSON sends one GET request to m and decodes the response into out, unless out is nil. Unlike a client, it never
+// retries on another node, because the caller wants this node's view.
+func (c *Cluster) getJSON(ctx context.Context, m pgcluster.Member, path string, out any) error {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	resp, err := c.get(ctx, m, path)
 	if err != nil {

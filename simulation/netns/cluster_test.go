@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 	"github.com/xpd-platform/xpd/simulation/netns"
@@ -31,7 +30,7 @@ type bed struct {
 	secure    bool // so is every bed where XPD_SECURE is set
 
 	mu      sync.Mutex
-	dir     string // of the program and the cluster
+	dir     string // parent of the clusters' directories
 	network *netns.Network
 	cluster *localcluster.Cluster
 	clocks  *clocks
@@ -87,7 +86,7 @@ func (b *bed) explain(t *testing.T) {
 	}
 }
 
-// open builds xpd once and starts a new cluster on new hosts.
+// open starts a new cluster on new hosts.
 func (b *bed) open(ctx context.Context, bin string) error {
 	if b.dir == "" {
 		dir, err := faulttest.MakeDir("")
@@ -95,11 +94,10 @@ func (b *bed) open(ctx context.Context, bin string) error {
 			return err
 		}
 		b.dir = dir
-		build := exec.CommandContext(ctx, "go", "build", "-o", b.program(), "github.com/xpd-platform/xpd/cmd/xpd")
-		build.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := build.CombinedOutput(); err != nil {
-			return errors.Join(err, errors.New(string(out)))
-		}
+	}
+	xpd, err := clustertest.ProgramPath("xpd")
+	if err != nil {
+		return err
 	}
 	dir, err := faulttest.MakeDir(b.dir)
 	if err != nil {
@@ -113,7 +111,7 @@ func (b *bed) open(ctx context.Context, bin string) error {
 		return err
 	}
 	b.cluster, err = localcluster.Open(localcluster.Options{
-		Dir: dir, Binary: b.program(), Hosts: hosts, Witnesses: b.witnesses, PGBin: bin, PGUser: "postgres",
+		Dir: dir, Binary: xpd, Hosts: hosts, Witnesses: b.witnesses, PGBin: bin, PGUser: "postgres",
 		Secure: b.secure || os.Getenv("XPD_SECURE") != "", Settings: []string{faulttest.Buffers},
 	})
 	if err != nil {
@@ -140,8 +138,6 @@ func (b *bed) hosts(ctx context.Context) (hosts []localcluster.Host, err error) 
 	}
 	return hosts, nil
 }
-
-func (b *bed) program() string { return filepath.Join(b.dir, "xpd") }
 
 // close stops the cluster, on links that are whole, and removes its hosts.
 func (b *bed) close() error {

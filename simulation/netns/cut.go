@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// filter is a rule of one host's packet filter: what to drop of what arrives.
+// filter is an iptables rule that drops matching incoming packets on one host.
 type filter struct {
 	at   Host
 	args []string
@@ -58,11 +58,11 @@ func (n *Network) CutPort(ctx context.Context, server pgcluster.NodeID, port int
 				filter{h, []string{"-p", "tcp", "--sport", strconv.Itoa(port), "-s", s.Address}})
 		}
 	}
-	return n.drop(ctx, filters)
+	return n.applyFilters(ctx, filters)
 }
 
-// Block drops what from sends to a TCP port of each of to. Their answers to what they
-// asked themselves still arrive.
+// Block drops the packets that from sends to a TCP port on each host in to. Connections that those hosts open to from
+// still work.
 func (n *Network) Block(ctx context.Context, from pgcluster.NodeID, port int, to ...pgcluster.NodeID) error {
 	f, err := n.host(from)
 	if err != nil {
@@ -76,7 +76,7 @@ func (n *Network) Block(ctx context.Context, from pgcluster.NodeID, port int, to
 		}
 		filters[i] = filter{h, []string{"-p", "tcp", "--dport", strconv.Itoa(port), "-s", f.Address}}
 	}
-	return n.drop(ctx, filters)
+	return n.applyFilters(ctx, filters)
 }
 
 // Lose drops packets between the hosts at random, each with the given probability.
@@ -91,10 +91,10 @@ func (n *Network) Lose(ctx context.Context, probability float64) error {
 			}
 		}
 	}
-	return n.drop(ctx, filters)
+	return n.applyFilters(ctx, filters)
 }
 
-// Unplug takes the link of a host down: it reaches nobody, not even this process.
+// Unplug takes a host's link down, so that the host is unreachable even for this process.
 func (n *Network) Unplug(ctx context.Context, a pgcluster.NodeID) error {
 	h, err := n.host(a)
 	if err != nil {
@@ -103,17 +103,17 @@ func (n *Network) Unplug(ctx context.Context, a pgcluster.NodeID) error {
 	return run(ctx, nil, "ip", "link", "set", h.port, "down")
 }
 
-// Heal makes every link whole again.
+// Heal restores all links, and removes all packet filters and delays.
 func (n *Network) Heal(all context.Context) error {
 	g, ctx := errgroup.WithContext(all)
 	for _, h := range n.hosts {
 		g.Go(func() error { return run(ctx, nil, "ip", "link", "set", h.port, "up") })
 	}
 	g.Go(func() error { return n.Unblock(ctx) })
-	return errors.Join(g.Wait(), n.endDelays(all))
+	return errors.Join(g.Wait(), n.removeDelays(all))
 }
 
-// Unblock lets all packets pass again where a link is up.
+// Unblock removes all packet filters. Links that are down stay down.
 func (n *Network) Unblock(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, h := range n.hosts {
@@ -122,7 +122,7 @@ func (n *Network) Unblock(ctx context.Context) error {
 	return g.Wait()
 }
 
-// cutPairs drops what the first of each pair sends to the second.
+// cutPairs drops the packets from the first host of each pair to the second host.
 func (n *Network) cutPairs(ctx context.Context, pairs [][2]pgcluster.NodeID) error {
 	filters := make([]filter, len(pairs))
 	for i, p := range pairs {
@@ -136,12 +136,12 @@ func (n *Network) cutPairs(ctx context.Context, pairs [][2]pgcluster.NodeID) err
 		}
 		filters[i] = filter{to, []string{"-s", from.Address}}
 	}
-	return n.drop(ctx, filters)
+	return n.applyFilters(ctx, filters)
 }
 
-// drop puts filters into force, all at about the same time. They are where packets
-// arrive: one that is dropped where it is sent is an error that its sender sees.
-func (n *Network) drop(ctx context.Context, filters []filter) error {
+// applyFilters installs filters concurrently. They apply at the receiver, because a packet that is dropped at the
+// sender causes an error that the sender sees.
+func (n *Network) applyFilters(ctx context.Context, filters []filter) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, f := range filters {
 		g.Go(func() error {

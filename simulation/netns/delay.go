@@ -18,34 +18,34 @@ import (
 )
 
 const (
-	maxFrame   = 10 + 14 + 1<<16 // with the kernel's word on checksums, and unsegmented
-	maxDelayed = 10_000          // frames on their way; more are lost, as in a router
-	portPace   = 10 * time.Millisecond
+	maxFrame         = 10 + 14 + 1<<16 // virtio-net header, Ethernet header and an unsegmented packet
+	maxDelayed       = 10_000          // queue length; further frames are dropped, as in a router
+	portPollInterval = 10 * time.Millisecond
 )
 
-// detour is a link that goes through this process, which holds up what a host sends.
-// Kernels without netem have no way of their own for that.
-type detour struct {
-	port  string // of the host, taken off the bridge
-	inner string // the end of a new link to the bridge; the bridge has the other
-	ends  [2]*os.File
-	pumps sync.WaitGroup
+// delayLink routes a host's traffic through this process, which delays the outgoing frames. It replaces netem, which
+// some kernels lack.
+type delayLink struct {
+	port       string // the host's veth device, detached from the bridge
+	inner      string // this process's end of a new veth pair, whose other end is on the bridge
+	sockets    [2]*os.File
+	forwarders sync.WaitGroup
 }
 
-// Delay holds up all that a host sends by d, until Heal: a question and its answer
-// take d longer, from wherever it comes.
+// Delay delays all packets that a host sends by d, until Heal is called. Every round trip to or from the host thus
+// takes d longer.
 func (n *Network) Delay(ctx context.Context, a pgcluster.NodeID, d time.Duration) error {
 	h, err := n.host(a)
 	if err != nil {
 		return err
 	}
-	if n.detours[a] != nil {
+	if n.delayLinks[a] != nil {
 		return fmt.Errorf("what %s sends is delayed already", a)
 	}
-	t := &detour{port: h.port, inner: h.port + "i"}
+	t := &delayLink{port: h.port, inner: h.port + "i"}
 	lines := []string{
 		"link add " + h.port + "o type veth peer name " + t.inner,
-		// Without ARP, so that this kernel does not answer beside the bridge.
+		// Disable ARP, so that this machine's kernel does not respond on this device in addition to the bridge.
 		"link set " + t.inner + " up arp off",
 		"link set " + h.port + " nomaster",
 		"link set " + h.port + " arp off",
@@ -55,21 +55,21 @@ func (n *Network) Delay(ctx context.Context, a pgcluster.NodeID, d time.Duration
 		return err
 	}
 	for i, device := range []string{t.port, t.inner} {
-		if t.ends[i], err = openDevice(device); err != nil {
-			return errors.Join(err, n.straighten(ctx, t))
+		if t.sockets[i], err = openDevice(device); err != nil {
+			return errors.Join(err, n.removeDelayLink(ctx, t))
 		}
 	}
-	t.pumps.Go(func() { pump(t.ends[0], t.ends[1], d) })
-	t.pumps.Go(func() { pump(t.ends[1], t.ends[0], 0) })
-	n.detours[a] = t
+	t.forwarders.Go(func() { forwardFrames(t.sockets[0], t.sockets[1], d) })
+	t.forwarders.Go(func() { forwardFrames(t.sockets[1], t.sockets[0], 0) })
+	n.delayLinks[a] = t
 	return awaitForwarding(ctx, h.port+"o")
 }
 
-// awaitForwarding returns once the bridge passes on what comes from a port: the
-// kernel takes up to a second to notice that a link is up.
+// awaitForwarding waits until a bridge port is in the forwarding state. The kernel can take up to a second to notice
+// that a link is up.
 func awaitForwarding(ctx context.Context, port string) error {
 	const forwarding = "3"
-	tick := time.NewTicker(portPace)
+	tick := time.NewTicker(portPollInterval)
 	defer tick.Stop()
 	for {
 		state, err := os.ReadFile(filepath.Join("/sys/class/net", port, "brport/state"))
@@ -87,28 +87,28 @@ func awaitForwarding(ctx context.Context, port string) error {
 	}
 }
 
-// endDelays makes all links direct again.
-func (n *Network) endDelays(ctx context.Context) error {
+// removeDelays removes all delay links and reattaches their hosts to the bridge.
+func (n *Network) removeDelays(ctx context.Context) error {
 	var errs []error
-	for id, t := range n.detours {
-		errs = append(errs, n.straighten(ctx, t))
-		delete(n.detours, id)
+	for id, t := range n.delayLinks {
+		errs = append(errs, n.removeDelayLink(ctx, t))
+		delete(n.delayLinks, id)
 	}
 	return errors.Join(errs...)
 }
 
-// end ends the pumps.
-func (t *detour) end() {
-	for _, end := range t.ends {
+// stop closes the sockets and waits for the forwarding goroutines.
+func (t *delayLink) stop() {
+	for _, end := range t.sockets {
 		if end != nil {
 			_ = end.Close()
 		}
 	}
-	t.pumps.Wait()
+	t.forwarders.Wait()
 }
 
-func (n *Network) straighten(ctx context.Context, t *detour) error {
-	t.end()
+func (n *Network) removeDelayLink(ctx context.Context, t *delayLink) error {
+	t.stop()
 	err := run(ctx, []string{
 		"link del " + t.inner,
 		"link set " + t.port + " up arp on",
@@ -120,9 +120,8 @@ func (n *Network) straighten(ctx context.Context, t *detour) error {
 	return awaitForwarding(ctx, t.port)
 }
 
-// openDevice returns a socket for the frames that arrive at a device and those that
-// are to leave by it. Each begins with what the kernel knows of its checksum and
-// segments, so that it may be as unfinished as it came.
+// openDevice returns a raw packet socket for a device. Each frame starts with a virtio-net header, so frames with
+// offloaded checksums or segmentation can be forwarded unchanged.
 func openDevice(name string) (*os.File, error) {
 	device, err := net.InterfaceByName(name)
 	if err != nil {
@@ -146,25 +145,25 @@ func openDevice(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// pump passes on what arrives at from, each frame d later, until it is closed.
-func pump(from, to *os.File, d time.Duration) {
+// forwardFrames copies frames from one socket to the other with the delay d, until from is closed.
+func forwardFrames(from, to *os.File, d time.Duration) {
 	type frame struct {
 		due   time.Time
 		bytes []byte
 	}
 	queue := make(chan frame, maxDelayed)
 	defer close(queue)
-	go func() { // ends with the queue
+	go func() { // exits when the queue is closed
 		for f := range queue {
 			<-time.After(time.Until(f.due))
-			_, _ = to.Write(f.bytes) // a frame may get lost on its way
+			_, _ = to.Write(f.bytes) // a failed write is equivalent to packet loss
 		}
 	}()
 	buf := make([]byte, maxFrame)
 	for {
 		size, err := from.Read(buf)
 		switch {
-		case errors.Is(err, unix.ENETDOWN): // the link was taken down, and will be up again
+		case errors.Is(err, unix.ENETDOWN): // the link is only temporarily down
 			continue
 		case err != nil:
 			return

@@ -1,10 +1,8 @@
-// Package netns makes hosts out of network namespaces: each has an address of its
-// own on a bridge that only they and this process are on. Links between them are
-// cut without a word, as a network does it: nobody is told, packets vanish.
+// Package netns simulates hosts with network namespaces. Each host has its own address on a bridge that only the hosts
+// and this process use. Partitions drop packets silently, as a real network does.
 //
-// It needs root, iproute2 and iptables; Probe says what is missing. Everything in
-// the kernel that belongs to a Network carries the id of its process in its name,
-// and a watcher process removes all of it, with whatever still runs inside, when
-// the Network is closed or its process has died. Nothing else is touched but for
-// one rule that lets the bridge pass where FORWARD drops, as Docker leaves it.
+// The package needs root, iproute2 and iptables; Probe reports what is missing. The names of a Network's kernel objects
+// contain the PID of the owning process. When the Network is closed or its process dies, a watcher process removes
+// these objects and kills the processes in the namespaces. The only other change to the machine is a rule that accepts
+// the bridge's traffic if the FORWARD policy is DROP, as Docker sets it.
 package netns

@@ -20,20 +20,20 @@ import (
 )
 
 const (
-	namePrefix = "xpd" // of all that is made, before the id of the process
+	namePrefix = "xpd" // precedes the PID in the names of all kernel objects
 	maxHosts   = 50
 	netnsDir   = "/run/netns"
 )
 
-// programs are what a Network is made with.
-var programs = []string{"ip", "iptables", "nsenter"} //nolint:gochecknoglobals // a constant list
+// requiredPrograms lists the programs that a Network needs.
+var requiredPrograms = []string{"ip", "iptables", "nsenter"} //nolint:gochecknoglobals // a constant list
 
-// Probe returns why this machine cannot have a Network, or nil.
+// Probe returns an error if this machine cannot run a Network.
 func Probe(ctx context.Context) error {
 	if os.Geteuid() != 0 {
 		return errors.New("network namespaces need root")
 	}
-	for _, p := range programs {
+	for _, p := range requiredPrograms {
 		if _, err := exec.LookPath(p); err != nil {
 			return fmt.Errorf("network namespaces need %s: run make deps, or apt-get install iproute2 iptables", p)
 		}
@@ -50,40 +50,39 @@ type Host struct {
 	ID      pgcluster.NodeID
 	Address string
 
-	netns string // its name
-	port  string // of the bridge, at the other end of its link
+	netns string // the namespace's name
+	port  string // the bridge's end of the host's veth pair
 }
 
-// Command returns what to put before a program and its arguments to run it on h.
+// Command returns the command prefix that runs a program on h.
 func (h Host) Command() []string {
 	return []string{"nsenter", "--net=" + filepath.Join(netnsDir, h.netns), "--"}
 }
 
-// Network is some hosts that reach each other and this process. Its methods may be
-// called one after the other.
+// Network is a set of hosts that can reach each other and this process. It is not safe for concurrent use.
 type Network struct {
-	name    string // of the bridge, and what the names of the rest begin with
-	hosts   []Host
-	subnet  *subnet
-	detours map[pgcluster.NodeID]*detour
-	watcher *exec.Cmd
-	alive   io.Closer // the watcher's standard input; its end is the sign to clean up
+	name       string // the bridge's name, and the prefix of all other names
+	hosts      []Host
+	subnet     *subnet
+	delayLinks map[pgcluster.NodeID]*delayLink
+	watcher    *exec.Cmd
+	alive      io.Closer // the watcher's standard input; closing it triggers the cleanup
 }
 
-// New makes hosts n1, n2, … in a network that is free. A process makes one after the
-// other, up to 26.
+// New creates the hosts n1, n2, … in an unused subnet. A process can have up to 26 networks, and must not call New
+// concurrently.
 func New(ctx context.Context, hosts int) (*Network, error) {
 	if hosts < 1 || hosts > maxHosts {
 		return nil, fmt.Errorf("%d hosts: want 1 to %d", hosts, maxHosts)
 	}
-	if err := sweep(ctx); err != nil {
+	if err := removeOrphans(ctx); err != nil {
 		return nil, err
 	}
 	name, err := freeName()
 	if err != nil {
 		return nil, err
 	}
-	n := &Network{name: name, detours: map[pgcluster.NodeID]*detour{}}
+	n := &Network{name: name, delayLinks: map[pgcluster.NodeID]*delayLink{}}
 	if n.subnet, err = freeSubnet(ctx); err != nil {
 		return nil, err
 	}
@@ -94,7 +93,7 @@ func New(ctx context.Context, hosts int) (*Network, error) {
 			netns: n.name + "-" + id, port: n.name + "v" + strconv.Itoa(i+1),
 		})
 	}
-	if err := n.watch(); err != nil {
+	if err := n.startWatcher(); err != nil {
 		return nil, errors.Join(err, n.subnet.release())
 	}
 	if err := n.build(ctx); err != nil {
@@ -103,8 +102,7 @@ func New(ctx context.Context, hosts int) (*Network, error) {
 	return n, nil
 }
 
-// freeName returns the name of a bridge that is not there: the id of the process and
-// a letter.
+// freeName returns an unused bridge name, which consists of namePrefix, the PID and a letter.
 func freeName() (string, error) {
 	for letter := 'a'; letter <= 'z'; letter++ {
 		name := namePrefix + strconv.Itoa(os.Getpid()) + string(letter)
@@ -115,9 +113,8 @@ func freeName() (string, error) {
 	return "", errors.New("this process has too many networks")
 }
 
-// ownerOf returns the id of the process that made what has a name that freeName
-// returned, or whose name begins with that and a dash.
-func ownerOf(name string) (network string, pid int, ok bool) {
+// parseName extracts the network's name and the owner's PID from the name of a bridge or a namespace.
+func parseName(name string) (network string, pid int, ok bool) {
 	network, _, _ = strings.Cut(name, "-")
 	digits := strings.TrimRight(strings.TrimPrefix(network, namePrefix), "abcdefghijklmnopqrstuvwxyz")
 	pid, err := strconv.Atoi(digits)
@@ -127,10 +124,10 @@ func ownerOf(name string) (network string, pid int, ok bool) {
 // Hosts returns all hosts, sorted by name.
 func (n *Network) Hosts() []Host { return slices.Clone(n.hosts) }
 
-// Close ends what runs on the hosts and removes them. It returns when they are gone.
+// Close stops the processes on the hosts, and waits until the hosts are removed.
 func (n *Network) Close() error {
-	for _, t := range n.detours {
-		t.end() // the watcher removes their links
+	for _, t := range n.delayLinks {
+		t.stop() // the watcher removes their links
 	}
 	err := errors.Join(n.alive.Close(), n.watcher.Wait(), n.subnet.release())
 	if err != nil {
@@ -162,13 +159,13 @@ func (n *Network) build(ctx context.Context) error {
 			return run(ctx, inside, "ip", "-n", h.netns, "-batch", "-")
 		})
 	}
-	g.Go(func() error { return n.passForward(ctx) })
+	g.Go(func() error { return n.allowForwarding(ctx) })
 	return g.Wait()
 }
 
-// passForward lets packets between the hosts pass where FORWARD drops them: with
-// Docker, what crosses a bridge crosses it too.
-func (n *Network) passForward(ctx context.Context) error {
+// allowForwarding accepts traffic between the hosts if the FORWARD policy is DROP. With Docker, bridged traffic also
+// passes through that chain.
+func (n *Network) allowForwarding(ctx context.Context) error {
 	rules, err := output(ctx, "iptables", "-w", "-S", "FORWARD")
 	if err != nil || !strings.Contains(rules, "-P FORWARD DROP") {
 		return err
@@ -176,9 +173,8 @@ func (n *Network) passForward(ctx context.Context) error {
 	return run(ctx, nil, "iptables", "-w", "-I", "FORWARD", "-i", n.name, "-o", n.name, "-j", "ACCEPT")
 }
 
-// cleanScript removes what belongs to the Network named $1. An immediate shutdown
-// (QUIT) lets PostgreSQL release its shared memory; KILL is for what does not
-// listen.
+// cleanScript defines the shell function clean, which removes the Network named $1. SIGQUIT (immediate shutdown) lets
+// PostgreSQL release its shared memory, and SIGKILL follows for processes that do not exit.
 const cleanScript = `
 net=$1
 spaces() { ls ` + netnsDir + ` 2>/dev/null | grep "^$net-"; }
@@ -199,12 +195,11 @@ clean() {
 }
 `
 
-// watch starts the process that cleans up once this one closes its end of a pipe,
-// or dies.
-func (n *Network) watch() error {
+// startWatcher starts the process that cleans up when this process closes the watcher's standard input or dies.
+func (n *Network) startWatcher() error {
 	cmd := exec.Command("/bin/sh", "-c", cleanScript+"cat >/dev/null\nclean\n", "netns-watch", n.name) //nolint:noctx // must outlive every context of the test
 	cmd.Dir = "/"
-	// A Ctrl-C at the terminal must reach the tests only.
+	// A separate process group keeps Ctrl-C from killing the watcher.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	alive, err := cmd.StdinPipe()
 	if err != nil {
@@ -217,8 +212,8 @@ func (n *Network) watch() error {
 	return nil
 }
 
-// sweep removes what is left of processes that died together with their watchers.
-func sweep(ctx context.Context) error {
+// removeOrphans removes the networks of processes that died together with their watchers.
+func removeOrphans(ctx context.Context) error {
 	stale := map[string]bool{}
 	for _, pattern := range []string{netnsDir + "/" + namePrefix + "*", "/sys/class/net/" + namePrefix + "*"} {
 		paths, err := filepath.Glob(pattern)
@@ -226,9 +221,9 @@ func sweep(ctx context.Context) error {
 			return fmt.Errorf("look for old networks: %w", err)
 		}
 		for _, p := range paths {
-			network, pid, ok := ownerOf(filepath.Base(p))
+			network, pid, ok := parseName(filepath.Base(p))
 			if !ok {
-				continue // none of ours, or a port of a bridge that is found too
+				continue // an unrelated device, or a port whose bridge is also listed
 			}
 			if _, err := os.Stat(filepath.Join("/proc", strconv.Itoa(pid))); errors.Is(err, fs.ErrNotExist) {
 				stale[network] = true
@@ -253,7 +248,7 @@ func run(ctx context.Context, lines []string, program string, args ...string) er
 	return nil
 }
 
-// output returns what a program prints.
+// output runs a program and returns its standard output.
 func output(ctx context.Context, program string, args ...string) (string, error) {
 	out, err := exec.CommandContext(ctx, program, args...).Output()
 	if err != nil {

@@ -14,41 +14,41 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Freeze stops processes of a host where they are, as a hypervisor does with a whole
-// machine, until Thaw: those of the named programs, or all if none is named. It
-// returns once each has been told and none has started another.
+// Freeze suspends processes on a host with SIGSTOP until Thaw is called, like a hypervisor that pauses a virtual
+// machine. It suspends the named programs, or all programs if none is named. It returns when it has signaled every such
+// process, including newly forked ones.
 func (n *Network) Freeze(ctx context.Context, a pgcluster.NodeID, programs ...string) error {
 	h, err := n.host(a)
 	if err != nil {
 		return err
 	}
-	told := map[int]bool{}
+	signaled := map[int]bool{}
 	for again := true; again; {
 		again = false
-		pids, err := h.processes(ctx)
+		pids, err := h.listProcesses(ctx)
 		if err != nil {
 			return err
 		}
 		for _, pid := range pids {
-			if told[pid] || len(programs) > 0 && !slices.Contains(programs, program(pid)) {
+			if signaled[pid] || len(programs) > 0 && !slices.Contains(programs, programName(pid)) {
 				continue
 			}
 			if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil && !errors.Is(err, syscall.ESRCH) {
 				return fmt.Errorf("stop process %d of %s: %w", pid, a, err)
 			}
-			told[pid], again = true, true
+			signaled[pid], again = true, true
 		}
 	}
 	return nil
 }
 
-// Thaw lets all processes of a host go on.
+// Thaw resumes all processes of a host.
 func (n *Network) Thaw(ctx context.Context, a pgcluster.NodeID) error {
 	h, err := n.host(a)
 	if err != nil {
 		return err
 	}
-	pids, err := h.processes(ctx)
+	pids, err := h.listProcesses(ctx)
 	if err != nil {
 		return err
 	}
@@ -60,8 +60,8 @@ func (n *Network) Thaw(ctx context.Context, a pgcluster.NodeID) error {
 	return nil
 }
 
-// processes returns the ids of what runs on h, parents before most children.
-func (h Host) processes(ctx context.Context) ([]int, error) {
+// listProcesses returns the PIDs on h in ascending order, which usually puts parents before their children.
+func (h Host) listProcesses(ctx context.Context) ([]int, error) {
 	text, err := output(ctx, "ip", "netns", "pids", h.netns)
 	if err != nil {
 		return nil, err
@@ -78,8 +78,8 @@ func (h Host) processes(ctx context.Context) ([]int, error) {
 	return pids, nil
 }
 
-// program returns the name of what a process runs, or "" if it has ended.
-func program(pid int) string {
+// programName returns the name of a process's executable, or "" if the process has exited.
+func programName(pid int) string {
 	path, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
 	if err != nil {
 		return ""

@@ -9,33 +9,33 @@ import (
 	"strings"
 )
 
-const subnets = 256 // of 10.97.0.0/16, each a /24
+const subnets = 256 // the number of /24 networks in 10.97.0.0/16
 
-// subnet is a /24 that nobody else on this machine uses.
+// subnet is a /24 network that is reserved on this machine.
 type subnet struct {
-	no   int
-	held net.Listener // keeps it from other processes, until it is released or this one ends
+	no          int
+	reservation net.Listener // holds the reservation until it is closed or this process exits
 }
 
-// freeSubnet returns a subnet that no route of this machine leads into. Processes
-// that run side by side start to look at different places.
+// freeSubnet reserves a subnet that overlaps none of this machine's routes. The search starts at an offset that depends
+// on the PID, so concurrent processes rarely compete.
 func freeSubnet(ctx context.Context) (*subnet, error) {
 	for i := range subnets {
 		s := &subnet{no: (os.Getpid() + i) % subnets}
-		free, err := s.unrouted(ctx)
+		free, err := s.isUnrouted(ctx)
 		if err != nil {
 			return nil, err
 		}
 		if !free {
 			continue
 		}
-		// The name is in no file system and lives as long as the process.
-		s.held, err = new(net.ListenConfig).Listen(ctx, "unix", "@xpd-netns-"+s.String())
+		// An abstract socket needs no file, and the kernel releases its name when the process exits.
+		s.reservation, err = new(net.ListenConfig).Listen(ctx, "unix", "@xpd-netns-"+s.String())
 		if err != nil {
-			continue // another process was faster
+			continue // another process has reserved the subnet
 		}
-		// It may have been faster still, and be done with holding the name.
-		if free, err = s.unrouted(ctx); err == nil && free {
+		// Check again, because another process may have added routes and released the name since the first check.
+		if free, err = s.isUnrouted(ctx); err == nil && free {
 			return s, nil
 		}
 		if err := errors.Join(err, s.release()); err != nil {
@@ -45,8 +45,8 @@ func freeSubnet(ctx context.Context) (*subnet, error) {
 	return nil, errors.New("no network 10.97.x.0/24 is free")
 }
 
-// unrouted reports whether only default routes cover s, and none is inside it.
-func (s *subnet) unrouted(ctx context.Context) (bool, error) {
+// isUnrouted reports whether no route except a default route overlaps s.
+func (s *subnet) isUnrouted(ctx context.Context) (bool, error) {
 	for _, selector := range []string{"match", "root"} {
 		routes, err := output(ctx, "ip", "-4", "-o", "route", "show", "table", "all", selector, s.String())
 		if err != nil {
@@ -61,10 +61,10 @@ func (s *subnet) unrouted(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// release lets others have it.
-func (s *subnet) release() error { return s.held.Close() }
+// release ends the reservation.
+func (s *subnet) release() error { return s.reservation.Close() }
 
 func (s *subnet) String() string { return fmt.Sprintf("10.97.%d.0/24", s.no) }
 
-// host returns the address of host i: 0 is this process, the others follow.
+// host returns the address of host i. Host 0 is this process.
 func (s *subnet) host(i int) string { return fmt.Sprintf("10.97.%d.%d", s.no, 10+i) }

@@ -1,8 +1,8 @@
-// Package oracle judges what a service of experiments told the people of a simulated world.
+// Package oracle is the test oracle for the simulation in package play. It checks the responses that the simulated
+// users received.
 //
-// It is written apart from package experiment and imports nothing that decides there: it reads
-// the rules as the manual states them, knows no salt and computes no hash. What a unit was told
-// must fit its other answers, the edits of its experiments and the rows that are stored at the
-// end; shares must be those of the weights, and draws independent, up to a bounded error; and
-// reports must have the figures that plain loops over the events have.
+// The oracle is independent of the assignment logic in package experiment: it implements the documented rules, knows no
+// salt and computes no hash. A unit's responses must be consistent with each other, with the edits of the experiments,
+// and with the rows that are stored at the end. Treatment shares must match the weights and runs must be independent,
+// within a bounded statistical error. Reports must match a naive computation from the events.
 package oracle

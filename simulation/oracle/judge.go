@@ -9,12 +9,12 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// Violation is a promise that was broken.
+// Violation describes a violated guarantee.
 type Violation struct {
 	Check   string       `json:"check"`
 	Unit    *client.Unit `json:"unit,omitempty"`
 	Text    string       `json:"text"`
-	Answers []string     `json:"answers,omitempty"` // that contradict each other
+	Answers []string     `json:"answers,omitempty"` // the conflicting responses
 }
 
 func (v Violation) String() string {
@@ -25,18 +25,18 @@ func (v Violation) String() string {
 	return strings.Join(append([]string{text + v.Text}, v.Answers...), "\n    ")
 }
 
-// Question is what was asked, and when.
+// Question describes a treatment request and its timing.
 type Question struct {
 	Person     world.Person
-	Device     bool // the device was named too
+	Device     bool // the request also included the device unit
 	Attributes world.Attributes
-	All        bool // of the experiments
+	All        bool // the request was for all experiments
 	Began      time.Time
 	Ended      time.Time
-	Shop       *Shop // that answered in its own process; nil: a node did
+	Shop       *Shop // the SDK process that evaluated the request locally; nil if a node responded
 }
 
-// unit returns the one that an experiment on units of a type goes by, nil if none was sent.
+// unit returns the request's unit of the given type, or nil if the request had none.
 func (q Question) unit(unitType string) *client.Unit {
 	switch {
 	case unitType == world.User:
@@ -47,8 +47,8 @@ func (q Question) unit(unitType string) *client.Unit {
 	return nil
 }
 
-// sight is one treatment that a unit was told of.
-type sight struct {
+// observation is one treatment in a response, with the timing of the request.
+type observation struct {
 	began, ended time.Time
 	t            client.Treatment
 }
@@ -58,25 +58,25 @@ type run struct {
 	no         int
 }
 
-// unit is all that is known about one.
+// unit holds everything that the oracle knows about one unit.
 type unit struct {
 	client.Unit
 
-	no     int
-	family string
-	sent   []world.Attributes
-	asked  bool
-	told   map[run]sight // the first time that it was told its treatment
-	toldBy map[run]*Shop // then
-	local  bool          // it has asked a shop
-	rows   []*row        // as they are stored at the end
-	clues  map[string]*clues
-	held   map[string]sight // by domain
-	claims []sight          // it was said to be in another experiment of the layer
-	seen   []exposure
-	saw    []sight // exposures that were left to a Recorder
-	events []Happened
-	absent string // why no report counts it
+	no                int
+	family            string
+	sentAttributes    []world.Attributes
+	hasRequested      bool
+	assigned          map[run]observation // the first response with the unit's treatment in each run
+	assignedBy        map[run]*Shop       // the SDK process that gave that response; nil for a node
+	local             bool                // the unit has used local evaluation
+	rows              []*row              // the assignments that are stored at the end
+	slotsByLayer      map[string]*slotConstraints
+	heldOut           map[string]observation // responses that put the unit in a holdout, by domain
+	claims            []observation          // responses that put the unit in another experiment of the layer
+	exposures         []exposure
+	bufferedExposures []observation // exposures that were passed to a Recorder
+	events            []Happened
+	exclusionReason   string // why reports must exclude the unit; "" if they must not
 }
 
 type exposure struct {
@@ -84,28 +84,29 @@ type exposure struct {
 	at         time.Time
 }
 
-// Judge compares answers. It is not safe for concurrent use.
+// Judge is the test oracle, which checks responses for consistency. It is not safe for concurrent use.
 type Judge struct {
-	start    time.Time
-	layers   map[string]layer
-	segments map[string]map[string]bool // users by segment
-	testers  map[string]map[client.Unit]string
-	stories  map[string]*story
-	units    map[client.Unit]*unit
-	holdouts map[string]int // units of SlotCount, by domain
-	draws    *Draws
-	flushes  map[string][]flush // by shop
-	oldest   time.Duration      // that the definitions of a shop have been
+	start            time.Time
+	layers           map[string]layer
+	segments         map[string]map[string]bool // users by segment
+	testers          map[string]map[client.Unit]string
+	histories        map[string]*history
+	units            map[client.Unit]*unit
+	holdouts         map[string]int // holdout size out of SlotCount, by domain
+	draws            *Draws
+	flushes          map[string][]flush // by Shop.Name
+	maxDefinitionAge time.Duration      // the greatest observed age of an SDK process's definitions
 
-	// Checked counts what was compared, by check.
+	// Checked counts the comparisons of each check.
 	Checked map[string]int
-	// Found is what was wrong, with at most maxFound of each check.
+	// Found lists the violations, at most maxFound for each check.
 	Found []Violation
-	// Wrong counts all that was, by check.
+	// Wrong counts all violations of each check.
 	Wrong map[string]int
-	// Latest is how long after an edit a node went by the version before.
+	// Latest is the longest time for which a replaced version was still used.
 	Latest time.Duration
-	// Unheard counts units that were turned away for other attributes before their enrolment could be known.
+	// Unheard counts the enrolled units that were rejected because of different attributes, by an evaluator that could
+	// not know of their enrollment yet.
 	Unheard int
 }
 
@@ -113,11 +114,11 @@ type layer struct{ unitType, domain string }
 
 const maxFound = 5
 
-// New returns a Judge of a world that begins so.
+// New returns a Judge for a world with the initial state o.
 func New(w world.World, o world.Opening) *Judge {
 	j := &Judge{
 		start: w.Start, layers: map[string]layer{}, segments: map[string]map[string]bool{}, testers: map[string]map[client.Unit]string{},
-		stories: map[string]*story{}, units: map[client.Unit]*unit{}, holdouts: map[string]int{}, draws: NewDraws(),
+		histories: map[string]*history{}, units: map[client.Unit]*unit{}, holdouts: map[string]int{}, draws: NewDraws(),
 		flushes: map[string][]flush{}, Checked: map[string]int{}, Wrong: map[string]int{},
 	}
 	for _, l := range o.Layers {
@@ -141,7 +142,7 @@ func New(w world.World, o world.Opening) *Judge {
 	return j
 }
 
-func (j *Judge) complain(check string, u *unit, text string, sights ...sight) {
+func (j *Judge) addViolation(check string, u *unit, text string, observations ...observation) {
 	j.Wrong[check]++
 	if j.Wrong[check] > maxFound {
 		return
@@ -150,13 +151,13 @@ func (j *Judge) complain(check string, u *unit, text string, sights ...sight) {
 	if u != nil {
 		v.Unit = &u.Unit
 	}
-	for _, s := range sights {
-		v.Answers = append(v.Answers, j.tell(s))
+	for _, s := range observations {
+		v.Answers = append(v.Answers, j.formatObservation(s))
 	}
 	j.Found = append(j.Found, v)
 }
 
-func (j *Judge) tell(s sight) string {
+func (j *Judge) formatObservation(s observation) string {
 	what := string(s.t.Reason)
 	if s.t.Treatment != "" {
 		what = fmt.Sprintf("%s of run %d, %s", s.t.Treatment, s.t.Run, s.t.Reason)
@@ -165,20 +166,20 @@ func (j *Judge) tell(s sight) string {
 		s.began.Sub(j.start).Seconds(), s.ended.Sub(j.start).Seconds(), s.t.Experiment, s.t.Version, what)
 }
 
-// Edited notes the version that an edit led to.
+// Edited records the version that an edit created. The edit was sent at asked and acknowledged at known.
 func (j *Judge) Edited(e client.Experiment, asked, known time.Time) {
-	s := j.stories[e.Key]
+	s := j.histories[e.Key]
 	if s == nil {
-		s = &story{byVersion: map[int64]*edition{}}
-		j.stories[e.Key] = s
+		s = &history{byVersion: map[int64]*version{}}
+		j.histories[e.Key] = s
 	}
 	s.add(e, asked, known)
 }
 
-// Experiments returns the latest version of each.
+// Experiments returns the latest version of each experiment.
 func (j *Judge) Experiments() map[string]client.Experiment {
-	out := make(map[string]client.Experiment, len(j.stories))
-	for key, s := range j.stories {
+	out := make(map[string]client.Experiment, len(j.histories))
+	for key, s := range j.histories {
 		out[key] = s.last.Experiment
 	}
 	return out
@@ -188,7 +189,7 @@ func (j *Judge) unitOf(u client.Unit, family string) *unit {
 	found := j.units[u]
 	if found == nil {
 		found = &unit{
-			Unit: u, no: len(j.units), family: family, told: map[run]sight{}, toldBy: map[run]*Shop{}, clues: map[string]*clues{}, held: map[string]sight{},
+			Unit: u, no: len(j.units), family: family, assigned: map[run]observation{}, assignedBy: map[run]*Shop{}, slotsByLayer: map[string]*slotConstraints{}, heldOut: map[string]observation{},
 		}
 		j.units[u] = found
 	}

@@ -116,6 +116,7 @@ func TestJudge_findsFaults(t *testing.T) {
 			}
 		}},
 		{name: "switches do nothing", check: "reasons fit the rules", change: func(e *experiment.Experiment) { e.SwitchedOff = false }},
+		{name: "shipping ignores the audience", check: "reasons fit the rules", change: func(e *experiment.Experiment) { e.Outcome.TestedAudience = false }},
 		{name: "weights are not those of the version", check: "shares and independence", change: func(e *experiment.Experiment) {
 			for i := range e.Treatments {
 				e.Treatments[i].Weight = min(1, e.Treatments[i].Weight)

@@ -11,22 +11,21 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// tolerance is by how much an event may be earlier than the exposure and still count.
-const tolerance = time.Minute
+// exposureTolerance is how long before the exposure an event may occur and still count.
+const exposureTolerance = time.Minute
 
-// figures are what a metric comes to for one treatment, in one currency.
-type figures struct {
+// totals is the aggregate of a metric for one treatment and currency.
+type totals struct {
 	converted int64
 	sum       float64
 }
 
-// place is where figures belong.
-type place struct{ treatment, currency string }
+// totalsKey identifies the treatment and the currency of an aggregate.
+type totalsKey struct{ treatment, currency string }
 
-// Report holds a report against plain loops over what the service has acknowledged. It is for
-// the time after Finish.
+// Report checks a report against a naive computation from the acknowledged data. Call it after Finish.
 func (j *Judge) Report(r content.Report) {
-	e := j.stories[r.Experiment].last
+	e := j.histories[r.Experiment].last
 	assigned, exposed := map[string]int64{}, map[string]int64{}
 	var subjects []subject
 	excluded := int64(0)
@@ -35,7 +34,7 @@ func (j *Judge) Report(r content.Report) {
 			switch {
 			case a.run() != run{r.Experiment, e.Run.No}:
 				continue
-			case u.absent != "":
+			case u.exclusionReason != "":
 				excluded++
 				continue
 			}
@@ -44,51 +43,51 @@ func (j *Judge) Report(r content.Report) {
 				continue
 			}
 			exposed[a.Treatment]++
-			subjects = append(subjects, subject{u, a.Treatment, a.ExposedAt.Add(-tolerance)})
+			subjects = append(subjects, subject{u, a.Treatment, a.ExposedAt.Add(-exposureTolerance)})
 		}
 	}
-	j.same(r, "run", int64(r.Run), int64(e.Run.No))
-	j.same(r, "units taken out", r.LeftOut.Excluded, excluded)
+	j.expectEqual(r, "run", int64(r.Run), int64(e.Run.No))
+	j.expectEqual(r, "units taken out", r.LeftOut.Excluded, excluded)
 	for _, t := range r.Treatments {
-		j.same(r, "assigned units of "+t.Treatment, t.Assigned, assigned[t.Treatment])
-		j.same(r, "exposed units of "+t.Treatment, t.Exposed, exposed[t.Treatment])
+		j.expectEqual(r, "assigned units of "+t.Treatment, t.Assigned, assigned[t.Treatment])
+		j.expectEqual(r, "exposed units of "+t.Treatment, t.Exposed, exposed[t.Treatment])
 	}
 	for _, m := range r.Metrics {
-		j.metric(r, m, measure(subjects, m, e.Run.StoppedAt))
+		j.checkMetric(r, m, computeTotals(subjects, m, e.Run.StoppedAt))
 	}
 }
 
-func (j *Judge) same(r content.Report, what string, got, want int64) {
+func (j *Judge) expectEqual(r content.Report, what string, got, want int64) {
 	j.Checked[checkReport]++
 	if got != want {
-		j.complain(checkReport, nil, fmt.Sprintf("%s, run %d: %s: the report has %d, the loops %d", r.Experiment, r.Run, what, got, want))
+		j.addViolation(checkReport, nil, fmt.Sprintf("%s, run %d: %s: the report has %d, the loops %d", r.Experiment, r.Run, what, got, want))
 	}
 }
 
-func (j *Judge) metric(r content.Report, m content.Metric, want map[place]figures) {
+func (j *Judge) checkMetric(r content.Report, m content.Metric, want map[totalsKey]totals) {
 	all := append([]content.InCurrency{{Currency: m.Currency, Results: m.Results}}, m.Others...)
-	reported := map[place]bool{}
+	reported := map[totalsKey]bool{}
 	for _, in := range all {
 		for _, t := range in.Results {
-			at := place{t.Treatment, in.Currency}
+			at := totalsKey{t.Treatment, in.Currency}
 			reported[at] = true
 			name := fmt.Sprintf("%s of %s %s", m.Metric, t.Treatment, in.Currency)
-			j.same(r, name+", converted", t.Converted, want[at].converted)
+			j.expectEqual(r, name+", converted", t.Converted, want[at].converted)
 			if m.Kind == "conversion" {
 				continue
 			}
-			// Sums are of cents and of half stars: twice them is whole.
-			j.same(r, name+", twice the sum", int64(math.Round(2*t.Value.Value*float64(t.Units))), int64(math.Round(2*want[at].sum)))
+			// Values are whole cents or half stars, so twice the sum is an integer and can be compared exactly.
+			j.expectEqual(r, name+", twice the sum", int64(math.Round(2*t.Value.Value*float64(t.Units))), int64(math.Round(2*want[at].sum)))
 		}
 	}
 	for at, f := range want {
-		if !reported[at] && f != (figures{}) {
-			j.complain(checkReport, nil, fmt.Sprintf("%s: %s of %s in %q is missing", r.Experiment, m.Metric, at.treatment, at.currency))
+		if !reported[at] && f != (totals{}) {
+			j.addViolation(checkReport, nil, fmt.Sprintf("%s: %s of %s in %q is missing", r.Experiment, m.Metric, at.treatment, at.currency))
 		}
 	}
 }
 
-// subject is a unit that was exposed; its events count from a time on.
+// subject is an exposed unit. Only its events at or after since count.
 type subject struct {
 	*unit
 
@@ -96,13 +95,13 @@ type subject struct {
 	since     time.Time
 }
 
-// measure adds up what subjects did until the run was stopped.
-func measure(subjects []subject, m content.Metric, stopped *time.Time) map[place]figures {
-	out := map[place]figures{}
+// computeTotals aggregates a metric over the subjects' events until the run was stopped.
+func computeTotals(subjects []subject, m content.Metric, stopped *time.Time) map[totalsKey]totals {
+	out := map[totalsKey]totals{}
 	for _, s := range subjects {
-		sums, converted := s.did(m, stopped)
+		sums, converted := s.sumEvents(m, stopped)
 		for currency, yes := range converted {
-			at := place{s.treatment, currency}
+			at := totalsKey{s.treatment, currency}
 			f := out[at]
 			f.sum += sums[currency]
 			if yes {
@@ -114,8 +113,8 @@ func measure(subjects []subject, m content.Metric, stopped *time.Time) map[place
 	return out
 }
 
-// did adds up what one subject did, by currency.
-func (s subject) did(m content.Metric, stopped *time.Time) (sums map[string]float64, converted map[string]bool) {
+// sumEvents aggregates a metric over one subject's events, by currency.
+func (s subject) sumEvents(m content.Metric, stopped *time.Time) (sums map[string]float64, converted map[string]bool) {
 	sums, converted = map[string]float64{}, map[string]bool{}
 	orders := map[string][]Happened{}
 	for _, e := range s.events {
@@ -132,7 +131,7 @@ func (s subject) did(m content.Metric, stopped *time.Time) (sums map[string]floa
 		}
 	}
 	for _, events := range orders {
-		placed, value, buys := order(events)
+		placed, value, buys := resolveOrder(events)
 		if placed.Before(s.since) {
 			continue
 		}
@@ -146,10 +145,10 @@ func (s subject) did(m content.Metric, stopped *time.Time) (sums map[string]floa
 	return sums, converted
 }
 
-// order returns when an order was placed, what it comes to and whether anything was bought in
-// the end. The world refunds only what it reports. Events are in the order of their arrival, and
-// the first total places the order.
-func order(events []Happened) (placed time.Time, value float64, buys bool) {
+// resolveOrder returns an order's time and net value, and whether it still counts as a purchase after refunds. The
+// events must be in order of arrival, and the first non-negative total sets the order's time. The simulation refunds
+// only orders that it also reports.
+func resolveOrder(events []Happened) (placed time.Time, value float64, buys bool) {
 	if i := slices.IndexFunc(events, func(e Happened) bool { return *e.ItemsTotal >= 0 }); i >= 0 {
 		placed = events[i].At
 	}

@@ -11,110 +11,110 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// row is an assignment as it is stored.
+// row is a stored assignment.
 type row struct {
 	client.ExportedAssignment
 
-	edition *edition // that drew it; nil if there is none
+	version *version // the version that created the assignment; nil if the version is unknown
 }
 
 func (r *row) run() run { return run{r.Experiment, r.Run} }
 
-// sight shows a row like an answer.
-func (r *row) sight() sight {
-	return sight{r.AssignedAt, r.AssignedAt, client.Treatment{
+// toObservation converts r to an observation, for use in violation messages.
+func (r *row) toObservation() observation {
+	return observation{r.AssignedAt, r.AssignedAt, client.Treatment{
 		Experiment: r.Experiment, Treatment: r.Treatment, Run: r.Run, Version: r.Version, Reason: "stored",
 	}}
 }
 
-// Stored takes all assignments of an experiment, once nobody asks any more.
+// Stored records all stored assignments of an experiment. Call it after the last request has finished.
 func (j *Judge) Stored(rows []client.ExportedAssignment) {
 	for _, a := range rows {
 		u := j.units[client.Unit{Type: a.UnitType, ID: a.Unit}]
-		r := &row{a, j.stories[a.Experiment].byVersion[a.Version]}
+		r := &row{a, j.histories[a.Experiment].byVersion[a.Version]}
 		if u == nil {
-			j.complain(checkEnrolled, nil, fmt.Sprintf("%s %q never asked", a.UnitType, a.Unit), r.sight())
+			j.addViolation(checkEnrolled, nil, fmt.Sprintf("%s %q never asked", a.UnitType, a.Unit), r.toObservation())
 			continue
 		}
 		u.rows = append(u.rows, r)
 	}
 }
 
-// Finish compares all that was told with all that is stored, and tests what is left to chance.
-// It returns the tests.
+// Finish compares all responses with the stored rows, runs the statistical tests, and returns those tests.
 func (j *Judge) Finish() []Test {
 	units := slices.SortedFunc(maps.Values(j.units), func(a, b *unit) int { return cmp.Compare(a.no, b.no) })
 	for _, u := range units {
 		slices.SortFunc(u.rows, func(a, b *row) int { return a.AssignedAt.Compare(b.AssignedAt) })
-		j.kept(u)
-		j.exposed(u)
+		j.checkResponsesStored(u)
+		j.checkExposuresStored(u)
 		for i, r := range u.rows {
 			j.Checked[checkEnrolled]++
-			if wrong := j.enrolled(u, r); wrong != "" {
-				j.complain(checkEnrolled, u, wrong, r.sight())
+			if wrong := j.validateEnrollment(u, r); wrong != "" {
+				j.addViolation(checkEnrolled, u, wrong, r.toObservation())
 				continue
 			}
 			for _, before := range u.rows[:i] {
-				j.apart(u, before, r)
+				j.checkMutualExclusion(u, before, r)
 			}
-			j.draw(u, r)
+			j.recordDraw(u, r)
 		}
 	}
 	tests := j.draws.Tests()
-	j.Checked[checkChance] += len(tests)
+	j.Checked[checkStatistics] += len(tests)
 	for _, t := range Holm(tests, Alpha) {
-		j.complain(checkChance, nil, t.String())
+		j.addViolation(checkStatistics, nil, t.String())
 	}
 	return tests
 }
 
-// kept checks that nothing that the unit was told is missing or different.
-func (j *Judge) kept(u *unit) {
-	for _, in := range slices.SortedFunc(maps.Keys(u.told), func(a, b run) int { return cmp.Or(cmp.Compare(a.experiment, b.experiment), a.no-b.no) }) {
+// checkResponsesStored checks that the unit's acknowledged assignments and exposures are stored unchanged, and that a
+// stored row explains each layer_claimed response.
+func (j *Judge) checkResponsesStored(u *unit) {
+	for _, in := range slices.SortedFunc(maps.Keys(u.assigned), func(a, b run) int { return cmp.Or(cmp.Compare(a.experiment, b.experiment), a.no-b.no) }) {
 		j.Checked[checkStored]++
 		i := slices.IndexFunc(u.rows, func(r *row) bool { return r.run() == in })
 		switch {
 		case i < 0:
-			j.complain(checkStored, u, "the assignment is not stored", u.told[in])
-		case u.rows[i].Treatment != u.told[in].t.Treatment:
-			j.complain(checkStored, u, "another treatment is stored", u.told[in], u.rows[i].sight())
+			j.addViolation(checkStored, u, "the assignment is not stored", u.assigned[in])
+		case u.rows[i].Treatment != u.assigned[in].t.Treatment:
+			j.addViolation(checkStored, u, "another treatment is stored", u.assigned[in], u.rows[i].toObservation())
 		}
 	}
-	for _, x := range u.seen {
+	for _, x := range u.exposures {
 		j.Checked[checkStored]++
 		if !slices.ContainsFunc(u.rows, func(r *row) bool {
-			return r.Experiment == x.experiment && r.ExposedAt != nil && near(*r.ExposedAt, x.at)
+			return r.Experiment == x.experiment && r.ExposedAt != nil && isSameInstant(*r.ExposedAt, x.at)
 		}) {
-			j.complain(checkStored, u, fmt.Sprintf("the exposure to %s at %s is not stored", x.experiment, x.at))
+			j.addViolation(checkStored, u, fmt.Sprintf("the exposure to %s at %s is not stored", x.experiment, x.at))
 		}
 	}
 	for _, claim := range u.claims {
-		layer := j.stories[claim.t.Experiment].last.Layer
+		layer := j.histories[claim.t.Experiment].last.Layer
 		if !slices.ContainsFunc(u.rows, func(r *row) bool {
-			return r.Experiment != claim.t.Experiment && j.stories[r.Experiment].last.Layer == layer && !r.AssignedAt.After(claim.ended.Add(skew))
+			return r.Experiment != claim.t.Experiment && j.histories[r.Experiment].last.Layer == layer && !r.AssignedAt.After(claim.ended.Add(maxSkew))
 		}) {
-			j.complain(checkLayer, u, "it is in no other experiment of the layer", claim)
+			j.addViolation(checkLayer, u, "it is in no other experiment of the layer", claim)
 		}
 	}
 }
 
-// enrolled returns why the version that drew a row cannot have done so, "" if it can.
-func (j *Judge) enrolled(u *unit, r *row) string {
-	e := r.edition
+// validateEnrollment returns why the row's version cannot have enrolled the unit, or "" if the enrollment is valid.
+func (j *Judge) validateEnrollment(u *unit, r *row) string {
+	e := r.version
 	if e == nil {
 		return "nobody made the version that drew it"
 	}
-	arm := e.arm(r.Treatment)
-	early, late := r.AssignedAt.Add(-skew), r.AssignedAt.Add(skew)
-	eligible := slices.ContainsFunc(u.sent, func(a world.Attributes) bool {
-		yes, _ := matches(e.Eligible, a, u.ID, j.segments)
+	arm := e.findTreatment(r.Treatment)
+	early, late := r.AssignedAt.Add(-maxSkew), r.AssignedAt.Add(maxSkew)
+	eligible := slices.ContainsFunc(u.sentAttributes, func(a world.Attributes) bool {
+		yes, _ := evaluateRule(e.Eligible, a, u.ID, j.segments)
 		return yes
 	})
-	held, isHeld := u.held[j.layers[e.Layer].domain]
+	held, isHeld := u.heldOut[j.layers[e.Layer].domain]
 	switch {
-	case !e.possible(r.AssignedAt) && !j.leased(u, e, r.AssignedAt):
+	case !e.mayBeCurrent(r.AssignedAt) && !j.mayEnrollUnderLease(u, e, r.AssignedAt):
 		return "the version was not in force then"
-	case !e.is("running") || e.SwitchedOff:
+	case !e.hasState("running") || e.SwitchedOff:
 		return fmt.Sprintf("the experiment was %s, switched off: %t", e.State, e.SwitchedOff)
 	case e.Run == nil || e.Run.No != r.Run:
 		return "the run was another one"
@@ -127,27 +127,27 @@ func (j *Judge) enrolled(u *unit, r *row) string {
 	case j.testers[e.Key][u.Unit] != "":
 		return "it tries a treatment out"
 	case isHeld:
-		return "it is held out: " + j.tell(held)
-	case !j.met(u, e, r.AssignedAt):
+		return "it is held out: " + j.formatObservation(held)
+	case !j.mayMeetPrerequisites(u, e, r.AssignedAt):
 		return "it has not the treatment that the experiment requires"
 	}
-	if slots, certain := e.open(r.AssignedAt); certain {
-		j.clue(u, e, slots, r.sight())
+	if slots, certain := e.openSlots(r.AssignedAt); certain {
+		j.constrainSlot(u, e, slots, r.toObservation())
 	}
 	return ""
 }
 
-// met reports whether the unit can have had what an experiment requires at a time.
-func (j *Judge) met(u *unit, e *edition, at time.Time) bool {
+// mayMeetPrerequisites reports whether the unit could have met the experiment's prerequisites at the given time.
+func (j *Judge) mayMeetPrerequisites(u *unit, e *version, at time.Time) bool {
 	for _, need := range e.Requires {
 		ok := slices.ContainsFunc(u.rows, func(r *row) bool {
-			return r.Experiment == need.Experiment && among(need.Treatments, r.Treatment) && !r.AssignedAt.After(at.Add(skew))
+			return r.Experiment == need.Experiment && isAllowed(need.Treatments, r.Treatment) && !r.AssignedAt.After(at.Add(maxSkew))
 		})
-		for in, told := range u.told { // by a shop, whose row came second
-			ok = ok || u.local && in.experiment == need.Experiment && among(need.Treatments, told.t.Treatment) && !told.began.After(at.Add(skew))
+		for in, told := range u.assigned { // with local evaluation, the prerequisite's row may have been stored later
+			ok = ok || u.local && in.experiment == need.Experiment && isAllowed(need.Treatments, told.t.Treatment) && !told.began.After(at.Add(maxSkew))
 		}
-		for _, other := range j.stories[need.Experiment].at(at) {
-			ok = ok || other.Outcome.Ship != "" && among(need.Treatments, other.Outcome.Ship)
+		for _, other := range j.histories[need.Experiment].versionsAt(at) {
+			ok = ok || other.Outcome.Ship != "" && isAllowed(need.Treatments, other.Outcome.Ship)
 		}
 		if !ok {
 			return false
@@ -156,23 +156,24 @@ func (j *Judge) met(u *unit, e *edition, at time.Time) bool {
 	return true
 }
 
-// apart checks that the unit was not enrolled while another experiment of the layer had it.
-func (j *Judge) apart(u *unit, before, r *row) {
-	if before.edition == nil || before.Experiment == r.Experiment || before.edition.Layer != r.edition.Layer {
+// checkMutualExclusion checks that the unit was not enrolled by r while the earlier row kept it in another experiment
+// of the same layer.
+func (j *Judge) checkMutualExclusion(u *unit, before, r *row) {
+	if before.version == nil || before.Experiment == r.Experiment || before.version.Layer != r.version.Layer {
 		return
 	}
 	j.Checked[checkLayer]++
-	for _, e := range j.stories[before.Experiment].at(r.AssignedAt) {
-		if !e.keeps() || e.Run.No != before.Run {
+	for _, e := range j.histories[before.Experiment].versionsAt(r.AssignedAt) {
+		if !e.keepsAssignments() || e.Run.No != before.Run {
 			return
 		}
 	}
-	j.complain(checkLayer, u, "it was enrolled although it was in another experiment", before.sight(), r.sight())
+	j.addViolation(checkLayer, u, "it was enrolled although it was in another experiment", before.toObservation(), r.toObservation())
 }
 
-func (j *Judge) draw(u *unit, r *row) {
+func (j *Judge) recordDraw(u *unit, r *row) {
 	d := Draw{Run: fmt.Sprintf("%s, run %d", r.Experiment, r.Run), Unit: u.no, Family: u.family, Version: r.Version}
-	for i, a := range r.edition.Treatments {
+	for i, a := range r.version.Treatments {
 		d.Weights = append(d.Weights, a.Weight)
 		if a.Key == r.Treatment {
 			d.Treatment = i

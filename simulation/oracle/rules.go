@@ -11,60 +11,59 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// circumstances are those of one answer: what is known about the unit, and the version of the
-// experiment that it was given by.
-type circumstances struct {
-	j       *Judge
-	q       Question
-	unit    *unit
-	edition *edition
-	told    *sight // its treatment in the current run, nil if it was told none so far
+// responseCheck validates one response against the unit's history and the experiment version in the response.
+type responseCheck struct {
+	j        *Judge
+	q        Question
+	unit     *unit
+	version  *version
+	previous *observation // the unit's earlier treatment in the current run, or nil
 }
 
-// wrong returns why an answer cannot be, "" if it can.
-func (c circumstances) wrong(t client.Treatment) string {
-	e, reason := c.edition, string(t.Reason)
-	tries := c.j.testers[e.Key][c.unit.Unit]
-	if c.q.Shop != nil && c.q.Shop.Lapsed && reason != "forced" && !e.keeps() { // which only nodes know
-		tries = ""
+// validate returns why a response is invalid, or "" if it is valid.
+func (c responseCheck) validate(t client.Treatment) string {
+	e, reason := c.version, string(t.Reason)
+	forced := c.j.testers[e.Key][c.unit.Unit]
+	if c.q.Shop != nil && c.q.Shop.Lapsed && reason != "forced" && !e.keepsAssignments() { // without a lease, an SDK process does not know the testers
+		forced = ""
 	}
 	switch {
 	case reason == "wrong_unit_type" || reason == "unknown_experiment":
 		return "the experiment is for this unit"
-	case (reason == "switched_off") != (e.SwitchedOff && !e.is("archived")):
+	case (reason == "switched_off") != (e.SwitchedOff && !e.hasState("archived")):
 		return fmt.Sprintf("switched off: %t", e.SwitchedOff)
 	case reason == "switched_off":
 		return ""
-	case (reason == "forced") != (tries != "") || tries != "" && tries != t.Treatment:
-		return fmt.Sprintf("it tries out %q", tries)
+	case (reason == "forced") != (forced != "") || forced != "" && forced != t.Treatment:
+		return fmt.Sprintf("it tries out %q", forced)
 	case reason == "forced":
-		return c.gives(t)
-	case !e.live():
-		return c.wrongAtTheEnd(t)
+		return c.validateTreatment(t)
+	case !e.isLive():
+		return c.validateInactive(t)
 	case reason == "assigned" || reason == "treatment_emptied":
-		return c.gives(t)
-	case c.told != nil && c.told.ended.Before(c.q.Began):
+		return c.validateTreatment(t)
+	case c.previous != nil && c.previous.ended.Before(c.q.Began):
 		return "it had a treatment before"
-	case e.is("paused") != (reason == "paused"):
+	case e.hasState("paused") != (reason == "paused"):
 		return "the experiment is " + string(e.State)
 	case reason == "paused":
 		return ""
 	}
-	return c.wrongRefusal(reason)
+	return c.validateRefusal(reason)
 }
 
-// gives checks a treatment against its definition.
-func (c circumstances) gives(t client.Treatment) string {
-	e := c.edition
+// validateTreatment checks a returned treatment against its definition.
+func (c responseCheck) validateTreatment(t client.Treatment) string {
+	e := c.version
 	if string(t.Reason) == "treatment_emptied" {
 		for _, a := range e.Treatments {
-			if a.Emptied && (c.told == nil || c.told.t.Treatment == a.Key) {
+			if a.Emptied && (c.previous == nil || c.previous.t.Treatment == a.Key) {
 				return ""
 			}
 		}
 		return "its treatment is not emptied"
 	}
-	arm := e.arm(t.Treatment)
+	arm := e.findTreatment(t.Treatment)
 	switch {
 	case arm == nil:
 		return "there is no such treatment"
@@ -78,22 +77,27 @@ func (c circumstances) gives(t client.Treatment) string {
 	return ""
 }
 
-func (c circumstances) wrongAtTheEnd(t client.Treatment) string {
-	e, reason := c.edition, string(t.Reason)
-	had := c.told != nil && c.told.ended.Before(c.q.Began)
+func (c responseCheck) validateInactive(t client.Treatment) string {
+	e, reason := c.version, string(t.Reason)
+	had := c.previous != nil && c.previous.ended.Before(c.q.Began)
 	switch {
-	case !e.is("stopped"):
-		if !e.is(reason) {
+	case !e.hasState("stopped"):
+		if !e.hasState(reason) {
 			return "the experiment is " + string(e.State)
 		}
+	case e.Outcome.TestedAudience && reason != "shipped":
+		return c.validateExclusion(reason)
 	case e.Outcome.Ship != "":
+		if may, _ := evaluateRule(e.Eligible, c.q.Attributes, c.unit.ID, c.j.segments); e.Outcome.TestedAudience && !may {
+			return "the rule leaves it out: " + e.Eligible
+		}
 		if reason != "shipped" || t.Treatment != e.Outcome.Ship {
 			return "everybody gets " + e.Outcome.Ship
 		}
-		return c.gives(t)
+		return c.validateTreatment(t)
 	case e.Outcome.Keep && (reason == "assigned" || reason == "treatment_emptied"):
-		return c.gives(t)
-	case e.Outcome.Keep && c.told != nil && reason == "layer_claimed": // it has gone on to another one
+		return c.validateTreatment(t)
+	case e.Outcome.Keep && c.previous != nil && reason == "layer_claimed": // the unit has moved to another experiment of the layer
 		return ""
 	case reason != "stopped":
 		return "the experiment is stopped"
@@ -103,25 +107,38 @@ func (c circumstances) wrongAtTheEnd(t client.Treatment) string {
 	return ""
 }
 
-// wrongRefusal judges why a running experiment did not enrol a unit.
-func (c circumstances) wrongRefusal(reason string) string {
-	e := c.edition
+// validateExclusion checks the reason why a unit did not get the treatment that was shipped to the tested audience.
+func (c responseCheck) validateExclusion(reason string) string {
+	switch reason {
+	case "prerequisite", "not_eligible", "rule_failed":
+		return c.validateRefusal(reason)
+	case "traffic": // only the domain still limits the traffic
+		if c.j.layers[c.version.Layer].domain != "" {
+			return ""
+		}
+	}
+	return "the tested audience gets " + c.version.Outcome.Ship
+}
+
+// validateRefusal checks the reason why a running experiment did not enroll a unit.
+func (c responseCheck) validateRefusal(reason string) string {
+	e := c.version
 	l := c.j.layers[e.Layer]
-	may, known := matches(e.Eligible, c.q.Attributes, c.unit.ID, c.j.segments)
+	may, known := evaluateRule(e.Eligible, c.q.Attributes, c.unit.ID, c.j.segments)
 	wrong := false
 	switch reason {
 	case "not_started":
-		wrong = e.Start == nil || c.q.Began.Add(-skew).After(*e.Start)
+		wrong = e.Start == nil || c.q.Began.Add(-maxSkew).After(*e.Start)
 	case "ended":
-		wrong = e.End == nil || c.q.Ended.Add(skew).Before(*e.End)
+		wrong = e.End == nil || c.q.Ended.Add(maxSkew).Before(*e.End)
 	case "traffic":
-		slots, certain := e.open(c.q.Ended)
+		slots, certain := e.openSlots(c.q.Ended)
 		wrong = l.domain == "" && certain && slots.Size() == world.SlotCount
-	case "layer_claimed": // see the end
+	case "layer_claimed": // checked later, by checkResponsesStored
 	case "holdout":
 		wrong = l.domain == ""
 	case "prerequisite":
-		wrong = len(e.Requires) == 0 || c.meets()
+		wrong = len(e.Requires) == 0 || c.meetsPrerequisites()
 	case "not_eligible":
 		wrong = may || !known
 	case "rule_failed":
@@ -135,29 +152,29 @@ func (c circumstances) wrongRefusal(reason string) string {
 	return ""
 }
 
-// meets reports whether the unit certainly has all that the experiment requires.
-func (c circumstances) meets() bool {
-	for _, r := range c.edition.Requires {
-		e := c.j.stories[r.Experiment].last
-		if e.Run == nil || !e.live() || e.SwitchedOff || e.known.After(c.q.knows().Add(-lag)) {
+// meetsPrerequisites reports whether the unit is certain to meet all prerequisites of the experiment.
+func (c responseCheck) meetsPrerequisites() bool {
+	for _, r := range c.version.Requires {
+		e := c.j.histories[r.Experiment].last
+		if e.Run == nil || !e.isLive() || e.SwitchedOff || e.ackedAt.After(c.q.freshAsOf().Add(-maxLag)) {
 			return false
 		}
-		told, ok := c.unit.told[run{e.Key, e.Run.No}]
-		if !ok || !told.ended.Before(c.q.Began) || c.j.unheard(c.q, c.unit, run{e.Key, e.Run.No}) || e.arm(told.t.Treatment).Emptied || !among(r.Treatments, told.t.Treatment) {
+		told, ok := c.unit.assigned[run{e.Key, e.Run.No}]
+		if !ok || !told.ended.Before(c.q.Began) || c.j.mayBeUnaware(c.q, c.unit, run{e.Key, e.Run.No}) || e.findTreatment(told.t.Treatment).Emptied || !isAllowed(r.Treatments, told.t.Treatment) {
 			return false
 		}
 	}
 	return true
 }
 
-// among reports whether a list, which stands for all if it is empty, has key.
-func among(list []string, key string) bool {
+// isAllowed reports whether list contains key. An empty list allows every key.
+func isAllowed(list []string, key string) bool {
 	return len(list) == 0 || slices.Contains(list, key)
 }
 
-// matches reads a rule: conditions that must all hold. It is not known where one cannot tell
-// and no other one fails.
-func matches(rule string, a world.Attributes, id string, segments map[string]map[string]bool) (yes, known bool) {
+// evaluateRule evaluates a targeting rule, which is a conjunction of conditions. The result known is false if a
+// condition needs missing attributes and no other condition is false.
+func evaluateRule(rule string, a world.Attributes, id string, segments map[string]map[string]bool) (yes, known bool) {
 	yes, known = true, true
 	if rule == "" {
 		return yes, known
@@ -179,7 +196,7 @@ func matches(rule string, a world.Attributes, id string, segments map[string]map
 		var holds bool
 		switch operator {
 		case ">=":
-			least, _ := strconv.Atoi(value) // the world writes numbers
+			least, _ := strconv.Atoi(value) // the simulation generates only valid numbers
 			holds = a.Age >= least
 		default: // == and in
 			holds = strings.Contains(value, strconv.Quote(texts[name]))

@@ -9,40 +9,40 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// clues are what answers say about the slot of a unit in one layer. No salt is known, but the
-// slot never changes, so that all answers together must leave one.
-type clues struct {
+// slotConstraints narrows down a unit's slot in one layer. The oracle does not know the salt, but a slot never changes,
+// so at least one slot must be consistent with all responses.
+type slotConstraints struct {
 	possible world.Slots
-	by       []sight // that narrowed it down
+	by       []observation // the observations that narrowed the set
 }
 
-// slot takes the clue in an answer about a unit that is not enrolled.
-func (j *Judge) slot(u *unit, e *edition, s sight) {
-	if !e.live() {
+// inferSlot derives a constraint on the unit's slot from a response that did not enroll the unit.
+func (j *Judge) inferSlot(u *unit, e *version, s observation) {
+	if !e.isLive() {
 		return
 	}
-	slots, certain := e.open(s.ended)
-	before, same := e.open(s.began)
+	slots, certain := e.openSlots(s.ended)
+	before, same := e.openSlots(s.began)
 	if !certain || !same || slots.Size() != before.Size() {
 		return
 	}
 	switch string(s.t.Reason) {
 	case "layer_claimed", "prerequisite", "not_eligible", "rule_failed":
-		j.clue(u, e, slots, s)
+		j.constrainSlot(u, e, slots, s)
 	case "traffic":
 		if j.layers[e.Layer].domain == "" {
-			j.clue(u, e, world.AllSlots().Without(slots), s)
+			j.constrainSlot(u, e, world.AllSlots().Without(slots), s)
 		}
 	}
 }
 
-// clue says that the unit's slot is one of slots.
-func (j *Judge) clue(u *unit, e *edition, slots world.Slots, s sight) {
+// constrainSlot records that the unit's slot is among slots, and reports a violation if no slot remains.
+func (j *Judge) constrainSlot(u *unit, e *version, slots world.Slots, s observation) {
 	j.Checked[checkSlots]++
-	c := u.clues[e.Layer]
+	c := u.slotsByLayer[e.Layer]
 	if c == nil {
-		c = &clues{possible: world.AllSlots()}
-		u.clues[e.Layer] = c
+		c = &slotConstraints{possible: world.AllSlots()}
+		u.slotsByLayer[e.Layer] = c
 	}
 	left := c.possible.And(slots)
 	if left.Size() == c.possible.Size() {
@@ -50,33 +50,33 @@ func (j *Judge) clue(u *unit, e *edition, slots world.Slots, s sight) {
 	}
 	c.by = append(c.by, s)
 	if left.Size() == 0 {
-		j.complain(checkSlots, u, fmt.Sprintf("no slot of %s fits these answers", e.Layer), c.by...)
-		*c = clues{possible: world.AllSlots()}
+		j.addViolation(checkSlots, u, fmt.Sprintf("no slot of %s fits these answers", e.Layer), c.by...)
+		*c = slotConstraints{possible: world.AllSlots()}
 		return
 	}
 	c.possible = left
 }
 
-// traffic notes whether a new unit is in the slots of experiments, and whether it is held out.
-// Units that were there before have a history, which chooses among them.
-func (j *Judge) traffic(q Question, u *unit, got []client.Treatment) {
+// recordTrafficDraws records, for the statistical tests, whether a new unit fell into each experiment's slots or into a
+// holdout. Returning units are not used, because their history would bias the sample.
+func (j *Judge) recordTrafficDraws(q Question, u *unit, got []client.Treatment) {
 	for _, one := range got {
-		s := j.stories[one.Experiment]
+		s := j.histories[one.Experiment]
 		if s == nil || s.byVersion[one.Version] == nil {
 			continue
 		}
 		e := s.byVersion[one.Version]
 		l := j.layers[e.Layer]
-		slots, certain := e.open(q.Ended)
+		slots, certain := e.openSlots(q.Ended)
 		size := slots.Size()
-		if l.unitType != u.Type || !e.is("running") || e.SwitchedOff || !certain || size == 0 || j.testers[e.Key][u.Unit] != "" {
+		if l.unitType != u.Type || !e.hasState("running") || e.SwitchedOff || !certain || size == 0 || j.testers[e.Key][u.Unit] != "" {
 			continue
 		}
 		d := Draw{
 			Run: fmt.Sprintf("%d slots %v of %s", size, slots, e.Layer), Layer: e.Layer,
 			Unit: u.no, Family: u.family, Weights: []int{size, world.SlotCount - size},
 		}
-		if l.domain != "" { // whose other units say no more than "traffic"
+		if l.domain != "" { // units outside the domain also get the reason "traffic", so only the holdout can be tested
 			held := j.holdouts[l.domain]
 			d.Run, d.Weights = "holdout beside "+d.Run, []int{(world.SlotCount - held) * size, held * world.SlotCount}
 		}
@@ -88,12 +88,14 @@ func (j *Judge) traffic(q Question, u *unit, got []client.Treatment) {
 			if d.Treatment = 1; l.domain != "" {
 				continue
 			}
-		default: // came before the slots
+		default: // the reason was decided before the slot check
 			continue
 		}
 		j.draws.Add(d)
 	}
 }
 
-// near reports whether two moments are the same to the microsecond that PostgreSQL keeps.
-func near(a, b time.Time) bool { return math.Abs(float64(a.Sub(b))) < float64(2*time.Microsecond) }
+// isSameInstant reports whether two times are equal within PostgreSQL's microsecond precision.
+func isSameInstant(a, b time.Time) bool {
+	return math.Abs(float64(a.Sub(b))) < float64(2*time.Microsecond)
+}

@@ -1,9 +1,8 @@
-// Command peers serves what xpd bench compares xpd with: the disk alone, the plainest service that
-// stores who gets what, and flagd's evaluator, which stores nothing. It is a module of its own, so
-// that nobody who uses xpd depends on flagd.
+// Command peers serves the baselines for xpd bench: plain disk flushes, a minimal service that stores assignments, and
+// flagd's evaluator, which stores nothing. It is a separate module, so that xpd does not depend on flagd.
 //
-// It takes the address of a PostgreSQL as its argument, prints its services as one line of JSON,
-// and ends with its input.
+// The argument is a PostgreSQL connection string. The command prints its services as one line of JSON, and exits when
+// its standard input closes.
 package main
 
 import (
@@ -47,7 +46,7 @@ func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error 
 	if len(args) != 1 {
 		return errors.New("want the address of a PostgreSQL; make bench runs this program")
 	}
-	db, err := pgxpool.New(ctx, args[0]+" pool_max_conns=16") // as many as a node of xpd has
+	db, err := pgxpool.New(ctx, args[0]+" pool_max_conns=16") // the same pool size as an xpd node
 	if err != nil {
 		return err
 	}
@@ -70,9 +69,9 @@ func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error 
 		if err != nil {
 			return err
 		}
-		server := &http.Server{Handler: t, ReadHeaderTimeout: time.Hour} // connections are opened ahead
+		server := &http.Server{Handler: t, ReadHeaderTimeout: time.Hour} // the benchmark opens connections long before it uses them
 		defer server.Close()
-		go server.Serve(l) // its callers notice a failure
+		go server.Serve(l) // clients report any failure
 		peers[i].URL = "http://" + l.Addr().String()
 	}
 	if err := json.NewEncoder(out).Encode(peers); err != nil {
@@ -82,7 +81,7 @@ func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error 
 	return err
 }
 
-// ServeHTTP takes what POST /v1/treatments of xpd takes.
+// ServeHTTP accepts the same request body as xpd's POST /v1/treatments.
 func (t treat) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var asked struct{ Unit struct{ ID string } }
 	if err := json.NewDecoder(r.Body).Decode(&asked); err != nil {
@@ -98,16 +97,16 @@ func (t treat) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	for experiment, treatment := range got {
 		answer = append(answer, map[string]string{"experiment": experiment, "treatment": treatment})
 	}
-	_ = json.NewEncoder(w).Encode(answer) // the caller has gone
+	_ = json.NewEncoder(w).Encode(answer) // a write fails only if the client has disconnected
 }
 
-// flushing does for a new unit what no answer that is on two hosts can do without: it writes a page
-// to the disk, and then another, into files that are there already.
+// flushing returns the lower bound for storing an assignment on two hosts. For each new unit, it writes and flushes one
+// page in each of two preallocated files, sequentially.
 func flushing() (treat, error) {
 	const page, pages = 8 << 10, 512
 	var files [2]*os.File
 	for i := range files {
-		f, err := os.CreateTemp("", "xpd-peers-") // where the cluster is
+		f, err := os.CreateTemp("", "xpd-peers-") // on the same file system as the cluster
 		if err != nil {
 			return nil, err
 		}
@@ -132,8 +131,8 @@ func flushing() (treat, error) {
 	}, nil
 }
 
-// inserting writes one row for a unit, and so less than xpd, which writes three. Its commits wait
-// for a standby as xpd's do.
+// inserting returns a service that writes one row per unit, whereas xpd writes three. Like xpd's commits, its commits
+// wait for a standby.
 func inserting(ctx context.Context, db *pgxpool.Pool) (treat, error) {
 	_, err := db.Exec(ctx, `CREATE TABLE IF NOT EXISTS peer_assignment (unit text PRIMARY KEY, button text, columns text)`)
 	return func(ctx context.Context, unit string) (map[string]string, error) {
@@ -163,7 +162,7 @@ func evaluating() (treat, error) {
 		values, _, err := flagd.ResolveAllValues(ctx, "", map[string]any{"targetingKey": unit})
 		got := map[string]string{}
 		for _, v := range values {
-			if v.Reason != "TARGETING_MATCH" { // a default costs nothing
+			if v.Reason != "TARGETING_MATCH" { // returning a default would skip the work that is measured
 				return nil, fmt.Errorf("%s was not evaluated: %s", v.FlagKey, v.Reason)
 			}
 			got[v.FlagKey] = v.Variant

@@ -1,4 +1,4 @@
-// Package play lives a simulated world on a real service: its people use the HTTP API of every
-// node while its experiments are edited and, where the cluster is its own, nodes fail. Package
-// world says what they do, package oracle judges what they were told.
+// Package play runs a simulation against a real cluster. Simulated users call the HTTP API of every node while
+// experiments are edited. If the simulation owns the cluster, it also injects node faults. Package world generates the
+// actions, and package oracle checks the responses.
 package play

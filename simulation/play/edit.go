@@ -14,20 +14,20 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// open makes what is there before the first visit.
-func (l *life) open(ctx context.Context) (*world.Experimenter, error) {
-	targets := client.NewTargets(l.admin)
+// setUp creates the world's initial state, before the first visit.
+func (sim *runner) setUp(ctx context.Context) (*world.Experimenter, error) {
+	targets := sim.admin.Targets()
 	free, err := freeSlots(ctx, targets)
 	if err != nil {
 		return nil, err
 	}
-	opening, experimenter := l.w.Opening(free)
-	l.judge = oracle.New(l.w, opening)
-	if err := l.divide(ctx, targets, opening); err != nil {
+	opening, experimenter := sim.w.Opening(free)
+	sim.judge = oracle.New(sim.w, opening)
+	if err := sim.createTargets(ctx, targets, opening); err != nil {
 		return nil, err
 	}
 	creates := func(e world.Edit) bool { return e.Do == world.Create }
-	if err := l.editAll(ctx, opening.Edits, creates); err != nil {
+	if err := sim.applyEdits(ctx, opening.Edits, creates); err != nil {
 		return nil, err
 	}
 	for _, t := range opening.Testers {
@@ -35,11 +35,11 @@ func (l *life) open(ctx context.Context) (*world.Experimenter, error) {
 			return nil, err
 		}
 	}
-	return experimenter, l.editAll(ctx, opening.Edits, func(e world.Edit) bool { return !creates(e) })
+	return experimenter, sim.applyEdits(ctx, opening.Edits, func(e world.Edit) bool { return !creates(e) })
 }
 
-// divide makes what experiments are made in.
-func (l *life) divide(ctx context.Context, targets client.Targets, opening world.Opening) error {
+// createTargets creates the segments, domains and layers that the experiments use.
+func (sim *runner) createTargets(ctx context.Context, targets client.Targets, opening world.Opening) error {
 	for _, s := range opening.Segments {
 		if _, err := targets.PutSegment(ctx, experiment.Segment{Key: s.Key}, 0); err != nil {
 			return err
@@ -54,7 +54,7 @@ func (l *life) divide(ctx context.Context, targets client.Targets, opening world
 		}
 	}
 	for _, layer := range opening.Layers {
-		l.types[layer.Key] = layer.UnitType
+		sim.types[layer.Key] = layer.UnitType
 		if _, err := targets.CreateLayer(ctx, layer); err != nil {
 			return err
 		}
@@ -62,20 +62,20 @@ func (l *life) divide(ctx context.Context, targets client.Targets, opening world
 	return nil
 }
 
-// editAll makes the edits that are wanted, all of which must go well.
-func (l *life) editAll(ctx context.Context, edits []world.Edit, wanted func(world.Edit) bool) error {
+// applyEdits applies the edits that wanted selects, and returns an error if any violation has been recorded.
+func (sim *runner) applyEdits(ctx context.Context, edits []world.Edit, wanted func(world.Edit) bool) error {
 	for _, e := range edits {
 		if wanted(e) {
-			l.edit(ctx, e)
+			sim.applyEdit(ctx, e)
 		}
 	}
-	if len(l.r.Violations) > 0 {
-		return errors.New(l.r.Violations[0].String())
+	if len(sim.r.Violations) > 0 {
+		return errors.New(sim.r.Violations[0].String())
 	}
 	return nil
 }
 
-// freeSlots returns the slots of the domain everyone that no domain has.
+// freeSlots returns the slots of the root domain "everyone" that no child domain uses.
 func freeSlots(ctx context.Context, t client.Targets) (world.Slots, error) {
 	domains, err := t.Domains(ctx)
 	if err != nil {
@@ -93,28 +93,28 @@ func freeSlots(ctx context.Context, t client.Targets) (world.Slots, error) {
 	return free, nil
 }
 
-// edits has the experimenter work until the time is over.
-func (l *life) edits(ctx, over context.Context, e *world.Experimenter) {
-	pace := max(minPace, l.o.Duration/maxEdits)
-	for at := pace; at < l.o.Duration; at += pace {
-		if !until(over, l.w.Start.Add(at)) {
+// runEdits applies the experimenter's edits at regular intervals until timeLimit ends.
+func (sim *runner) runEdits(ctx, timeLimit context.Context, e *world.Experimenter) {
+	pace := max(minEditInterval, sim.o.Duration/maxEdits)
+	for at := pace; at < sim.o.Duration; at += pace {
+		if !sleepUntil(timeLimit, sim.w.Start.Add(at)) {
 			break
 		}
 		edit := e.Next(at)
-		l.say("somebody %s", edit.Text)
-		l.edit(ctx, edit)
-		l.settle()
+		sim.logf("somebody %s", edit.Text)
+		sim.applyEdit(ctx, edit)
+		sim.flushChecks()
 	}
 }
 
-// edit carries out an edit and notes the version that it led to.
-func (l *life) edit(ctx context.Context, e world.Edit) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// applyEdit sends an edit, checks the response, and reports the new version to the oracle.
+func (sim *runner) applyEdit(ctx context.Context, e world.Edit) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	ctx = experiment.WithNote(ctx, experiment.Note{Reason: e.Text, AcceptBias: e.Do == world.Revise}) // each version is judged by itself
-	ctx = client.WithWaiting(ctx, func(p *client.Problem) { l.say("%s", p.Detail) })
+	ctx = experiment.WithNote(ctx, experiment.Note{Reason: e.Text, AcceptBias: e.Do == world.Revise}) // bias is harmless, because the oracle checks each version separately
+	ctx = client.WithWaiting(ctx, func(p *client.Problem) { sim.logf("%s", p.Detail) })
 	asked := time.Now()
-	got, err := l.carryOut(ctx, e)
+	got, err := sim.sendEdit(ctx, e)
 	known := time.Now()
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return
@@ -122,69 +122,69 @@ func (l *life) edit(ctx context.Context, e world.Edit) {
 	problem, _ := errors.AsType[*client.Problem](err)
 	switch {
 	case e.Refused != "" && problem != nil && problem.Type == e.Refused:
-		l.count("refused")
-		l.unchanged(ctx, e)
+		sim.countEdit("refused")
+		sim.checkUnchanged(ctx, e)
 		return
 	case e.Refused != "":
-		l.complain("edits", fmt.Sprintf("somebody %s: that was to be refused with %s, and the answer is %v", e.Text, e.Refused, err))
+		sim.addViolation("edits", fmt.Sprintf("somebody %s: that was to be refused with %s, and the answer is %v", e.Text, e.Refused, err))
 	case err != nil:
-		l.complain("edits", fmt.Sprintf("somebody %s: %v", e.Text, err))
+		sim.addViolation("edits", fmt.Sprintf("somebody %s: %v", e.Text, err))
 	case e.Do == world.Create || e.Do == world.Revise:
-		if diff := differs(e.Definition, got.Definition); diff != "" {
-			l.complain("edits", fmt.Sprintf("somebody %s: %s", e.Text, diff))
+		if diff := diffDefinitions(e.Definition, got.Definition); diff != "" {
+			sim.addViolation("edits", fmt.Sprintf("somebody %s: %s", e.Text, diff))
 		}
 	}
 	if err != nil {
 		return
 	}
-	l.count("made")
-	l.judge.Edited(got, asked, known)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.versions[e.Key] == 0 {
-		l.keys = append(l.keys, e.Key)
-		l.types[e.Key] = l.types[got.Layer]
+	sim.countEdit("made")
+	sim.judge.Edited(got, asked, known)
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	if sim.versions[e.Key] == 0 {
+		sim.keys = append(sim.keys, e.Key)
+		sim.types[e.Key] = sim.types[got.Layer]
 	}
-	l.versions[e.Key] = got.Version
+	sim.versions[e.Key] = got.Version
 }
 
-func (l *life) count(what string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.r.Edits[what]++
+func (sim *runner) countEdit(what string) {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.r.Edits[what]++
 }
 
-func (l *life) carryOut(ctx context.Context, e world.Edit) (client.Experiment, error) {
-	version := l.versions[e.Key] // changed by this goroutine alone
+func (sim *runner) sendEdit(ctx context.Context, e world.Edit) (client.Experiment, error) {
+	version := sim.versions[e.Key] // no lock is needed, because only this goroutine writes versions
 	if e.Stale {
 		version--
 	}
 	switch e.Do {
 	case world.Create:
-		return l.admin.CreateExperiment(ctx, e.Definition)
+		return sim.admin.CreateExperiment(ctx, e.Definition)
 	case world.Revise:
-		return l.admin.ReviseExperiment(ctx, e.Definition, version)
+		return sim.admin.ReviseExperiment(ctx, e.Definition, version)
 	case world.Move:
-		return l.admin.MoveExperiment(ctx, e.Key, e.Step, version)
+		return sim.admin.MoveExperiment(ctx, e.Key, e.Step, version)
 	case world.Stop:
-		return l.admin.StopExperiment(ctx, e.Key, e.Outcome, version)
+		return sim.admin.StopExperiment(ctx, e.Key, e.Outcome, version)
 	}
 	return client.Experiment{}, fmt.Errorf("simulation: there is no way %d to edit", e.Do)
 }
 
-// unchanged checks that an edit which was refused has left nothing behind.
-func (l *life) unchanged(ctx context.Context, e world.Edit) {
-	got, err := l.admin.Experiment(ctx, e.Key)
+// checkUnchanged checks that a rejected edit has changed nothing.
+func (sim *runner) checkUnchanged(ctx context.Context, e world.Edit) {
+	got, err := sim.admin.Experiment(ctx, e.Key)
 	if problem, ok := errors.AsType[*client.Problem](err); ok && problem.Type == client.ProblemNotFound && e.Do == world.Create {
 		return
 	}
-	if err != nil || got.Version != l.versions[e.Key] {
-		l.complain("edits", fmt.Sprintf("somebody %s: that was refused, but now there is version %d (%v)", e.Text, got.Version, err))
+	if err != nil || got.Version != sim.versions[e.Key] {
+		sim.addViolation("edits", fmt.Sprintf("somebody %s: that was refused, but now there is version %d (%v)", e.Text, got.Version, err))
 	}
 }
 
-// differs tells two definitions apart by their JSON, as people would see them.
-func differs(want, got client.Definition) string {
+// diffDefinitions compares the JSON of two definitions. It describes the difference, or returns "" if they are equal.
+func diffDefinitions(want, got client.Definition) string {
 	a, errA := json.Marshal(want)
 	b, errB := json.Marshal(got)
 	if err := errors.Join(errA, errB); err != nil {

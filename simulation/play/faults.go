@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// Faults, as people read them.
+// Display names of the node faults.
 const (
 	killPostgres = "kill -9 of the primary's PostgreSQL"
 	killXPD      = "kill -9 of an xpd"
@@ -20,35 +20,36 @@ const (
 	switchover   = "switchover"
 )
 
-// hangFor is long enough for the others to take over from a primary.
-const hangFor = 8 * time.Second
+// hangDuration is long enough for the other nodes to fail over from a hung primary.
+const hangDuration = 8 * time.Second
 
-// faults breaks the cluster now and then, and always first what hurts most.
-func (l *life) faults(ctx, over context.Context) error {
-	rng := l.w.Faults()
+// runNodeFaults injects node faults at regular intervals. The first fault is always the most disruptive one, a kill of
+// the primary's PostgreSQL.
+func (sim *runner) runNodeFaults(ctx, timeLimit context.Context) error {
+	rng := sim.w.Faults()
 	others := []string{hangNode, killNode, killXPD, switchover, killPostgres}
-	for i := range l.o.Faults {
-		at := time.Duration((float64(i) + 0.5) / float64(l.o.Faults) * float64(l.o.Duration))
-		if l.o.Cluster == nil || !until(over, l.w.Start.Add(at)) {
+	for i := range sim.o.Faults {
+		at := time.Duration((float64(i) + 0.5) / float64(sim.o.Faults) * float64(sim.o.Duration))
+		if sim.o.Cluster == nil || !sleepUntil(timeLimit, sim.w.Start.Add(at)) {
 			return nil
 		}
 		name := killPostgres
 		if i > 0 {
 			name = others[(i-1)%len(others)]
 		}
-		if err := l.fail(ctx, name, rng); err != nil {
+		if err := sim.injectNodeFault(ctx, name, rng); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		l.mu.Lock()
-		l.r.Faults[name]++
-		l.mu.Unlock()
+		sim.mu.Lock()
+		sim.r.Faults[name]++
+		sim.mu.Unlock()
 	}
 	return nil
 }
 
-// fail returns once the cluster has healed.
-func (l *life) fail(ctx context.Context, name string, rng *rand.Rand) error {
-	c := l.o.Cluster
+// injectNodeFault injects one fault and waits until the cluster has recovered.
+func (sim *runner) injectNodeFault(ctx context.Context, name string, rng *rand.Rand) error {
+	c := sim.o.Cluster
 	before, err := c.WaitStatus(ctx, "writes are open", func(s failover.Status) bool {
 		return s.Primary != "" && s.Level != failover.LevelNoWrites
 	})
@@ -64,16 +65,16 @@ func (l *life) fail(ctx context.Context, name string, rng *rand.Rand) error {
 		if id != before.Primary {
 			role = "a standby"
 		}
-		l.say("%s, on %s, %s", name, id, role)
-		if err := takeOut(ctx, c, name, id); err != nil {
+		sim.logf("%s, on %s, %s", name, id, role)
+		if err := interruptNode(ctx, c, name, id); err != nil {
 			return err
 		}
 		return c.WaitReady(ctx)
 	case switchover:
-		l.say("%s from %s", name, before.Primary)
-		_, err = l.admin.Switchover(ctx, "", "xpd simulate")
+		sim.logf("%s from %s", name, before.Primary)
+		_, err = sim.admin.Switchover(ctx, "", "xpd simulate")
 	default:
-		l.say("%s, on %s", name, before.Primary)
+		sim.logf("%s, on %s", name, before.Primary)
 		err = c.KillPostgres(before.Primary)
 	}
 	if err != nil {
@@ -87,8 +88,8 @@ func (l *life) fail(ctx context.Context, name string, rng *rand.Rand) error {
 	return c.WaitReady(ctx)
 }
 
-// takeOut kills or hangs a node, and has it come back.
-func takeOut(ctx context.Context, c *localcluster.Cluster, name string, id pgcluster.NodeID) error {
+// interruptNode kills or freezes a node, and then restarts or resumes it.
+func interruptNode(ctx context.Context, c *localcluster.Cluster, name string, id pgcluster.NodeID) error {
 	var err error
 	switch name {
 	case hangNode:
@@ -97,7 +98,7 @@ func takeOut(ctx context.Context, c *localcluster.Cluster, name string, id pgclu
 			return err
 		}
 		defer resume()
-		until(ctx, time.Now().Add(hangFor))
+		sleepUntil(ctx, time.Now().Add(hangDuration))
 		return nil
 	case killNode:
 		err = c.KillNode(ctx, id)

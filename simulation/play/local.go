@@ -18,30 +18,31 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// Shops are those that decide in their own process. They get two of three visits.
+// Shops configures the application processes that use local evaluation. They serve two thirds of the visits.
 type Shops struct {
 	Number  int
-	Command []string // of ShopCommand
+	Command []string // the result of ShopCommand
 	Lease   time.Duration
-	Faults  int // how many, spread over the time
+	Faults  int // the number of faults, spread evenly over the simulation
 }
 
-// Faults of shops, as people read them.
+// Display names of the faults of application processes.
 const (
 	killShop     = "kill -9 of a shop"
 	hangShop     = "a shop hangs within its lease"
 	hangShopLong = "a shop hangs beyond its lease"
 
-	hangShopFor = 3 * time.Second
-	// longLease is one whose end nobody waits for: if the process is dead, somebody ends it.
-	longLease = 30 * time.Second
-	maxBack   = 500 // people who come back at the end
+	shopHangDuration = 3 * time.Second
+	// Leases that are longer than longLease are not left to expire. The simulation revokes such a lease after it kills
+	// the process.
+	longLease   = 30 * time.Second
+	maxRevisits = 500 // maximum number of users who return in the final check
 )
 
-// localShop is one with its folder, and the process that it has now.
+// localShop is an application with local evaluation: its directory and its current process.
 type localShop struct {
 	name, dir string
-	gate      sync.RWMutex // shared by calls; held alone while none may come
+	gate      sync.RWMutex // calls take the read lock; the write lock blocks new calls
 
 	mu      sync.Mutex
 	process *shopProcess
@@ -55,23 +56,23 @@ type shopProcess struct {
 	replaced chan struct{}
 }
 
-func (l *life) openLocalShops(ctx context.Context) error {
-	for i := range l.o.Shops.Number {
+func (sim *runner) openLocalShops(ctx context.Context) error {
+	for i := range sim.o.Shops.Number {
 		dir, err := os.MkdirTemp("", "xpd-shop-")
 		if err != nil {
 			return err
 		}
-		s := &localShop{name: fmt.Sprintf("%s-shop-%d", l.w.Name(), i+1), dir: dir}
-		l.local = append(l.local, s)
-		if err := l.startShop(ctx, s, 1); err != nil {
+		s := &localShop{name: fmt.Sprintf("%s-shop-%d", sim.w.Name(), i+1), dir: dir}
+		sim.local = append(sim.local, s)
+		if err := sim.startShop(ctx, s, 1); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (l *life) startShop(ctx context.Context, s *localShop, no int) error {
-	o := l.o.Shops
+func (sim *runner) startShop(ctx context.Context, s *localShop, no int) error {
+	o := sim.o.Shops
 	args := append(slices.Clone(o.Command[1:]), fmt.Sprintf("--name=%s.%d", s.name, no), "--folder="+s.dir, "--lease="+o.Lease.String())
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), o.Command[0], args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -99,15 +100,16 @@ func (s *localShop) current() *shopProcess {
 	return s.process
 }
 
-// call returns the number of the process that has answered. If that dies, the next one is asked.
+// call sends an RPC and returns the number of the process that responded. If the process dies, call retries on its
+// replacement.
 func (s *localShop) call(ctx context.Context, method string, in, out any) (int, error) {
 	s.gate.RLock()
 	defer s.gate.RUnlock()
-	return s.enter(ctx, method, in, out)
+	return s.callUngated(ctx, method, in, out)
 }
 
-func (s *localShop) enter(ctx context.Context, method string, in, out any) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (s *localShop) callUngated(ctx context.Context, method string, in, out any) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for {
 		p := s.current()
@@ -129,12 +131,12 @@ func (s *localShop) enter(ctx context.Context, method string, in, out any) (int,
 	}
 }
 
-// closeLocalShops has each store what waits and give its lease back.
-func (l *life) closeLocalShops(ctx context.Context) error {
+// closeLocalShops shuts down each application, which flushes its pending data and releases its lease.
+func (sim *runner) closeLocalShops(ctx context.Context) error {
 	var errs []error
-	for _, s := range l.local {
+	for _, s := range sim.local {
 		if p := s.current(); p != nil {
-			_ = p.Close() // it ends either way
+			_ = p.Close() // the process exits even if Close fails
 			defer context.AfterFunc(ctx, func() { _ = p.cmd.Process.Kill() })()
 			if err := p.cmd.Wait(); err != nil && ctx.Err() == nil {
 				errs = append(errs, fmt.Errorf("%s: %w", s.name, err))
@@ -145,140 +147,141 @@ func (l *life) closeLocalShops(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// visitLocally is visit in one of these shops. What is asked twice is asked of the next one too,
-// or of a node.
-func (l *life) visitLocally(ctx context.Context, v world.Visit) {
+// visitLocally performs a visit with local evaluation. A duplicated request also goes to the next application or to a
+// node.
+func (sim *runner) visitLocally(ctx context.Context, v world.Visit) {
 	turn := v.Person.No/3 + v.No
-	s := l.local[turn%len(l.local)]
+	s := sim.local[turn%len(sim.local)]
 	var got []client.Treatment
 	for _, a := range v.Asks {
 		var both sync.WaitGroup
-		if c, err := l.client(0); a.Twice && a.Device && err == nil {
-			both.Go(func() { l.ask(ctx, c, v, a) })
+		if c, err := sim.nextClient(0); a.Twice && a.Device && err == nil {
+			both.Go(func() { sim.requestTreatments(ctx, c, v, a) })
 		} else if a.Twice {
-			both.Go(func() { l.askShop(ctx, l.local[(turn+1)%len(l.local)], v, a) })
+			both.Go(func() { sim.requestLocalTreatments(ctx, sim.local[(turn+1)%len(sim.local)], v, a) })
 		}
-		got = append(got, l.askShop(ctx, s, v, a)...)
+		got = append(got, sim.requestLocalTreatments(ctx, s, v, a)...)
 		both.Wait()
 	}
-	l.leaveToShop(till{ctx, s}, v, got)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.r.Visits++
+	sim.recordAsync(rpcRecorder{ctx, s}, v, got)
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.r.Visits++
 }
 
-func (l *life) askShop(ctx context.Context, s *localShop, v world.Visit, a world.Ask) []client.Treatment {
-	q, about := l.question(v, a)
+func (sim *runner) requestLocalTreatments(ctx context.Context, s *localShop, v world.Visit, a world.Ask) []client.Treatment {
+	q, about := sim.buildRequest(v, a)
 	got := new(ShopAnswer)
 	about.Began = time.Now()
 	process, err := s.call(ctx, "Ask", q, got)
 	about.Ended = time.Now()
-	l.asked("ask a shop for treatments", false, err)
+	sim.countRequest("ask a shop for treatments", false, err)
 	if err != nil {
 		about.Shop = &oracle.Shop{}
-		l.note(func(j *oracle.Judge) { j.Unanswered(about) })
+		sim.enqueueCheck(func(j *oracle.Judge) { j.Unanswered(about) })
 		return nil
 	}
 	got.Shop.Name, got.Shop.Process, about.Shop = s.name, process, &got.Shop
-	l.note(func(j *oracle.Judge) { j.Answer(about, got.Answer) })
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.r.Local.Questions++; !got.Shop.Asked {
-		l.r.Local.Answered++
+	sim.enqueueCheck(func(j *oracle.Judge) { j.Answer(about, got.Answer) })
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	if sim.r.Local.Questions++; !got.Shop.Asked {
+		sim.r.Local.Answered++
 	}
 	return got.Treatments
 }
 
-// till is the recorder of a shop.
-type till struct {
-	ctx context.Context //nolint:containedctx // of one visit
+// rpcRecorder is a recorder that forwards to an application process.
+type rpcRecorder struct {
+	ctx context.Context //nolint:containedctx // the recorder lives for only one visit
 	s   *localShop
 }
 
-func (t till) Expose(u client.Unit, seen ...client.Treatment) error {
+func (t rpcRecorder) Expose(u client.Unit, seen ...client.Treatment) error {
 	_, err := t.s.call(t.ctx, "Expose", ShopExposure{u, seen}, new(bool))
 	return err
 }
 
-func (t till) Record(e client.Event) error {
+func (t rpcRecorder) Record(e client.Event) error {
 	_, err := t.s.call(t.ctx, "Record", e, new(bool))
 	return err
 }
 
-// comeBack has some people ask every shop once more, without attributes, when all have heard of everything.
-func comeBack(ctx context.Context, l *life) {
+// revisitAllShops waits until all applications have flushed and caught up. It then requests treatments from every
+// application for a sample of users, without attributes.
+func revisitAllShops(ctx context.Context, sim *runner) {
 	for _, method := range []string{"Flush", "CatchUp"} {
-		for _, s := range l.local {
+		for _, s := range sim.local {
 			if _, err := s.call(ctx, method, true, new(bool)); err != nil {
-				l.complain("every request is answered", fmt.Sprintf("%s does not catch up: %v", s.name, err))
+				sim.addViolation("every request is answered", fmt.Sprintf("%s does not catch up: %v", s.name, err))
 				return
 			}
 		}
 	}
-	for no := 0; no < l.w.People; no += 1 + l.w.People/maxBack {
-		for _, s := range l.local {
-			l.askShop(ctx, s, world.Visit{Person: l.w.Person(no)}, world.Ask{Device: no%2 == 0, Some: uint64(no%3) * 0x5555_5555_5555_5555})
+	for no := 0; no < sim.w.People; no += 1 + sim.w.People/maxRevisits {
+		for _, s := range sim.local {
+			sim.requestLocalTreatments(ctx, s, world.Visit{Person: sim.w.Person(no)}, world.Ask{Device: no%2 == 0, Some: uint64(no%3) * 0x5555_5555_5555_5555})
 		}
 	}
 }
 
-// shopFaults kills and hangs shops, between the faults of nodes.
-func (l *life) shopFaults(ctx, over context.Context) error {
-	o := l.o.Shops
+// runShopFaults kills and freezes application processes, between the node faults.
+func (sim *runner) runShopFaults(ctx, timeLimit context.Context) error {
+	o := sim.o.Shops
 	faults := []string{killShop, hangShop, hangShopLong}
 	if o.Lease > longLease {
 		faults = faults[:2]
 	}
 	for i := range min(o.Faults, o.Faults*o.Number) {
-		if !until(over, l.w.Start.Add(time.Duration((float64(i)+0.3)/float64(o.Faults)*float64(l.o.Duration)))) {
+		if !sleepUntil(timeLimit, sim.w.Start.Add(time.Duration((float64(i)+0.3)/float64(o.Faults)*float64(sim.o.Duration)))) {
 			return nil
 		}
-		name, s := faults[i%len(faults)], l.local[(i+i/len(faults))%len(l.local)]
-		l.say("%s: %s", name, s.name)
-		if err := l.failShop(ctx, name, s); err != nil {
+		name, s := faults[i%len(faults)], sim.local[(i+i/len(faults))%len(sim.local)]
+		sim.logf("%s: %s", name, s.name)
+		if err := sim.injectShopFault(ctx, name, s); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		l.mu.Lock()
-		l.r.Faults[name]++
-		l.mu.Unlock()
+		sim.mu.Lock()
+		sim.r.Faults[name]++
+		sim.mu.Unlock()
 	}
 	return nil
 }
 
-func (l *life) failShop(ctx context.Context, name string, s *localShop) error {
-	p, lasts := s.current(), hangShopFor
+func (sim *runner) injectShopFault(ctx context.Context, name string, s *localShop) error {
+	p, lasts := s.current(), shopHangDuration
 	var err error
 	switch name {
 	case killShop:
-		return l.killShop(ctx, s)
+		return sim.killShop(ctx, s)
 	case hangShop:
 		err = p.cmd.Process.Signal(syscall.SIGSTOP)
-	default: // with nothing unwritten, which an edit might overtake as the manual says
+	default: // flush first, because an edit may overtake unflushed assignments after the lease expires, as documented
 		s.gate.Lock()
-		if _, err = s.enter(ctx, "Flush", true, new(bool)); err == nil {
+		if _, err = s.callUngated(ctx, "Flush", true, new(bool)); err == nil {
 			err = p.cmd.Process.Signal(syscall.SIGSTOP)
 		}
 		s.gate.Unlock()
-		lasts += l.o.Shops.Lease
+		lasts += sim.o.Shops.Lease
 	}
-	until(ctx, time.Now().Add(lasts))
+	sleepUntil(ctx, time.Now().Add(lasts))
 	return errors.Join(err, p.cmd.Process.Signal(syscall.SIGCONT))
 }
 
-// killShop returns once the next process has stored what was in the folder.
-func (l *life) killShop(ctx context.Context, s *localShop) error {
+// killShop kills an application process, and waits until its replacement has stored the data that was buffered on disk.
+func (sim *runner) killShop(ctx context.Context, s *localShop) error {
 	dead := s.current()
 	if err := dead.cmd.Process.Kill(); err != nil {
 		return err
 	}
-	_ = dead.cmd.Wait() // it was killed
-	if err := l.startShop(ctx, s, dead.no+1); err != nil {
+	_ = dead.cmd.Wait() // the error only reports the kill
+	if err := sim.startShop(ctx, s, dead.no+1); err != nil {
 		return err
 	}
-	if _, err := s.call(ctx, "Flush", true, new(bool)); err != nil || l.o.Shops.Lease <= longLease {
+	if _, err := s.call(ctx, "Flush", true, new(bool)); err != nil || sim.o.Shops.Lease <= longLease {
 		return err
 	}
-	leases := client.NewLeases(l.admin)
+	leases := sim.admin.Leases()
 	all, err := leases.List(ctx)
 	for _, lease := range all {
 		if lease.Name == fmt.Sprintf("%s.%d", s.name, dead.no) {

@@ -15,34 +15,31 @@ import (
 )
 
 const (
-	// patience is how long somebody waits for an answer, over all nodes and tries: much
-	// longer than any failover.
-	patience = 2 * time.Minute
-	// maxInFlight bounds the visits under way. More would wait in this process, not in the
-	// service.
+	// requestTimeout limits a request across all nodes and retries. It is much longer than any failover.
+	requestTimeout = 2 * time.Minute
+	// maxInFlight limits concurrent visits. Additional visits would only queue in this process, not in the service.
 	maxInFlight = 500
-	// minPace is the least time between two edits: each has to reach every node.
-	minPace  = 700 * time.Millisecond
-	maxEdits = 200
-	newsEach = 10 * time.Second
+	// minEditInterval is the minimum time between two edits, so that each edit can reach every node.
+	minEditInterval  = 700 * time.Millisecond
+	maxEdits         = 200
+	progressInterval = 10 * time.Second
 )
 
-// Options is the size of a simulation. The same seed, people and duration make the same people
-// and edits.
+// Options configures a simulation. The same Seed, People and Duration produce the same users and edits.
 type Options struct {
 	Seed     uint64
 	People   int
 	Duration time.Duration
-	Progress io.Writer // is told what happens, line by line
+	Progress io.Writer // receives progress messages
 
-	Cluster *localcluster.Cluster // to be broken; nil: nothing is
-	Faults  int                   // how many, spread over the time
+	Cluster *localcluster.Cluster // the cluster to inject faults into; nil disables node faults
+	Faults  int                   // the number of node faults, spread evenly over the simulation
 
-	Shops *Shops // nil: all ask the nodes
+	Shops *Shops // nil disables local evaluation
 }
 
-// life is a simulation under way.
-type life struct {
+// runner holds the state of a running simulation.
+type runner struct {
 	o     Options
 	s     Service
 	w     world.World
@@ -52,75 +49,74 @@ type life struct {
 	judge *oracle.Judge
 
 	mu       sync.Mutex
-	notes    []note // not judged yet
+	pending  []pendingCheck // not yet passed to the oracle
 	keys     []string
-	types    map[string]string // of units, by layer and by experiment
+	types    map[string]string // unit types, by layer key and by experiment key
 	versions map[string]int64
 	turn     int
 	r        Report
 }
 
-// note is something that the judge is told once no edit is under way.
-type note struct {
-	at   time.Time
-	tell func(*oracle.Judge)
+// pendingCheck is a call to the oracle that is deferred until no edit is in progress.
+type pendingCheck struct {
+	at  time.Time
+	run func(*oracle.Judge)
 }
 
-// Run simulates a world on a service that is ready. The error says why that could not be done;
-// a broken promise is no error, but part of the Report.
+// Run runs a simulation against a ready service. It returns an error only if the simulation cannot run. Violated
+// guarantees are listed in the Report.
 func Run(ctx context.Context, s Service, o Options) (Report, error) {
 	if o.Shops == nil {
 		o.Shops = new(Shops)
 	}
-	l := &life{
+	sim := &runner{
 		o: o, s: s, versions: map[string]int64{}, types: map[string]string{},
 		w: world.World{Seed: o.Seed, People: o.People, Start: time.Now(), Duration: o.Duration},
 		r: Report{Seed: o.Seed, People: o.People, Edits: map[string]int{}, Faults: map[string]int{}},
 	}
 	var err error
-	if l.admin, err = s.Client(s.URLs); err != nil {
-		return l.r, err
+	if sim.admin, err = s.Client(s.URLs); err != nil {
+		return sim.r, err
 	}
-	experimenter, err := l.open(ctx)
+	experimenter, err := sim.setUp(ctx)
 	if err != nil {
-		return l.r, fmt.Errorf("prepare the world: %w", err)
+		return sim.r, fmt.Errorf("prepare the world: %w", err)
 	}
-	if l.shop, err = l.openShop(); err != nil { //nolint:contextcheck // a Recorder ends by Close
-		return l.r, fmt.Errorf("open the shop: %w", err)
+	if sim.shop, err = sim.openShop(); err != nil { //nolint:contextcheck // a Recorder is stopped with Close
+		return sim.r, fmt.Errorf("open the shop: %w", err)
 	}
-	if err = l.openLocalShops(ctx); err == nil {
-		err = l.live(ctx, experimenter)
+	if err = sim.openLocalShops(ctx); err == nil {
+		err = sim.simulate(ctx, experimenter)
 	}
 	if err == nil {
-		comeBack(ctx, l)
+		revisitAllShops(ctx, sim)
 	}
-	if err := errors.Join(err, l.closeLocalShops(ctx), l.shop.close(ctx)); err != nil {
-		return l.r, err
+	if err := errors.Join(err, sim.closeLocalShops(ctx), sim.shop.close(ctx)); err != nil {
+		return sim.r, err
 	}
-	if err := l.reckon(ctx); err != nil {
-		return l.r, fmt.Errorf("compare with what is stored: %w", err)
+	if err := sim.verify(ctx); err != nil {
+		return sim.r, fmt.Errorf("compare with what is stored: %w", err)
 	}
-	return l.r, nil
+	return sim.r, nil
 }
 
-// live has people come, experiments edited and nodes fail until the time is over and everybody
-// has an answer.
-func (l *life) live(ctx context.Context, e *world.Experimenter) error {
+// simulate runs visits, edits and faults concurrently, until the time is up and all requests have finished.
+func (sim *runner) simulate(ctx context.Context, e *world.Experimenter) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	over, end := context.WithTimeout(ctx, time.Until(l.w.Start.Add(l.o.Duration)))
+	timeLimit, end := context.WithTimeout(ctx, time.Until(sim.w.Start.Add(sim.o.Duration)))
 	defer end()
 	var parts sync.WaitGroup
-	parts.Go(func() { l.visits(ctx) })
-	parts.Go(func() { l.edits(ctx, over, e) })
-	parts.Go(func() { l.news(over) })
+	parts.Go(func() { sim.runVisits(ctx) })
+	parts.Go(func() { sim.runEdits(ctx, timeLimit, e) })
+	parts.Go(func() { sim.reportProgress(timeLimit) })
 	parts.Go(func() {
-		if err := l.faults(ctx, over); err != nil {
+		if err := sim.runNodeFaults(ctx, timeLimit); err != nil {
 			stop(fmt.Errorf("break the cluster: %w", err))
 		}
 	})
 	parts.Go(func() {
-		if err := l.shopFaults(ctx, over); err != nil {
+		if err := sim.runShopFaults(ctx, timeLimit); err != nil {
 			stop(fmt.Errorf("break a shop: %w", err))
 		}
 	})
@@ -128,30 +124,30 @@ func (l *life) live(ctx context.Context, e *world.Experimenter) error {
 	return context.Cause(ctx)
 }
 
-// visits sends everybody when they are due.
-func (l *life) visits(ctx context.Context) {
-	var under sync.WaitGroup
-	defer under.Wait()
-	places := make(chan struct{}, maxInFlight)
-	calendar := l.w.Calendar()
+// runVisits starts each visit at its scheduled time.
+func (sim *runner) runVisits(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	slots := make(chan struct{}, maxInFlight)
+	calendar := sim.w.Calendar()
 	for v, ok := calendar.Next(); ok; v, ok = calendar.Next() {
-		if !until(ctx, l.w.Start.Add(v.At)) {
+		if !sleepUntil(ctx, sim.w.Start.Add(v.At)) {
 			return
 		}
 		select {
-		case places <- struct{}{}:
+		case slots <- struct{}{}:
 		case <-ctx.Done():
 			return
 		}
-		under.Go(func() {
-			l.visit(ctx, v)
-			<-places
+		wg.Go(func() {
+			sim.performVisit(ctx, v)
+			<-slots
 		})
 	}
 }
 
-// until waits for a moment, and returns false if ctx ends before.
-func until(ctx context.Context, at time.Time) bool {
+// sleepUntil waits until at. It returns false if ctx ends first.
+func sleepUntil(ctx context.Context, at time.Time) bool {
 	timer := time.NewTimer(time.Until(at))
 	defer timer.Stop()
 	select {
@@ -162,72 +158,73 @@ func until(ctx context.Context, at time.Time) bool {
 	}
 }
 
-// note keeps something for the judge.
-func (l *life) note(tell func(*oracle.Judge)) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.notes = append(l.notes, note{time.Now(), tell})
+// enqueueCheck queues a call to the oracle.
+func (sim *runner) enqueueCheck(check func(*oracle.Judge)) {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.pending = append(sim.pending, pendingCheck{time.Now(), check})
 }
 
-// settle has the judge hear what was noted. No edit is under way: every version that an answer
-// can name is known.
-func (l *life) settle() {
-	l.mu.Lock()
-	notes := l.notes
-	l.notes = nil
-	l.mu.Unlock()
+// flushChecks passes the queued calls to the oracle. No edit may be in progress, so that the oracle knows every version
+// that a response can name.
+func (sim *runner) flushChecks() {
+	sim.mu.Lock()
+	notes := sim.pending
+	sim.pending = nil
+	sim.mu.Unlock()
 	for _, n := range notes {
-		n.tell(l.judge)
+		n.run(sim.judge)
 	}
 }
 
-// client returns one that begins with the node whose turn it is, or with the one after that.
-func (l *life) client(after int) (*client.Client, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if after == 0 {
-		l.turn++
+// nextClient returns a client that starts with the next node in round-robin order. An offset other than 0 selects a
+// later node without advancing the rotation.
+func (sim *runner) nextClient(offset int) (*client.Client, error) {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	if offset == 0 {
+		sim.turn++
 	}
-	first := (l.turn + after) % len(l.s.URLs)
-	return l.s.Client(append(append([]string(nil), l.s.URLs[first:]...), l.s.URLs[:first]...))
+	first := (sim.turn + offset) % len(sim.s.URLs)
+	return sim.s.Client(append(append([]string(nil), sim.s.URLs[first:]...), sim.s.URLs[:first]...))
 }
 
-// say tells what happens.
-func (l *life) say(format string, args ...any) {
-	fmt.Fprintf(l.o.Progress, "%7.1f s  %s\n", time.Since(l.w.Start).Seconds(), fmt.Sprintf(format, args...))
+// logf prints a timestamped progress message.
+func (sim *runner) logf(format string, args ...any) {
+	fmt.Fprintf(sim.o.Progress, "%7.1f s  %s\n", time.Since(sim.w.Start).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// news tells now and then how far it is.
-func (l *life) news(over context.Context) {
-	tick := time.NewTicker(newsEach)
+// reportProgress periodically prints the number of visits and requests.
+func (sim *runner) reportProgress(timeLimit context.Context) {
+	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
 	for {
 		select {
-		case <-over.Done():
+		case <-timeLimit.Done():
 			return
 		case <-tick.C:
-			l.mu.Lock()
-			visits, requests := l.r.Visits, l.r.Requests
-			l.mu.Unlock()
-			l.say("%d of %d visits, %d requests", visits, l.w.Visits(), requests)
+			sim.mu.Lock()
+			visits, requests := sim.r.Visits, sim.r.Requests
+			sim.mu.Unlock()
+			sim.logf("%d of %d visits, %d requests", visits, sim.w.Visits(), requests)
 		}
 	}
 }
 
-// asked counts a request, and what it failed by. One that this process gave up on is no failure.
-func (l *life) asked(what string, retried bool, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.r.Requests++
+// countRequest counts a request and records its failure, if any. A request that this process canceled is not a failure.
+func (sim *runner) countRequest(what string, retried bool, err error) {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.r.Requests++
 	if retried {
-		l.r.Retried++
+		sim.r.Retried++
 	}
 	if err == nil || errors.Is(err, context.Canceled) {
 		return
 	}
-	l.r.Failed++
-	if l.r.Failed <= maxFailures {
-		l.r.Violations = append(l.r.Violations, oracle.Violation{Check: "every request is answered", Text: what + ": " + err.Error()})
+	sim.r.Failed++
+	if sim.r.Failed <= maxFailures {
+		sim.r.Violations = append(sim.r.Violations, oracle.Violation{Check: "every request is answered", Text: what + ": " + err.Error()})
 	}
 }
 

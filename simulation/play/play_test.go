@@ -8,7 +8,6 @@ import (
 
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/simulation/play"
 )
 
@@ -21,7 +20,7 @@ var (
 // Several nodes without the cluster below them, on one PostgreSQL, keep what they promise.
 func TestRun(t *testing.T) {
 	t.Parallel()
-	pool := pgtest.New(t)
+	pool := apitest.NewDB(t)
 	hc := &http.Client{Transport: client.NewTransport(nil)}
 	t.Cleanup(hc.CloseIdleConnections)
 	s := play.Service{

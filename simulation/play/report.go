@@ -10,39 +10,39 @@ import (
 	"github.com/xpd-platform/xpd/simulation/oracle"
 )
 
-// Report is what came of a simulation.
+// Report is the result of a simulation.
 type Report struct {
 	Seed        uint64 `json:"seed"`
 	People      int    `json:"people"`
 	Visits      int    `json:"visits"`
 	Requests    int    `json:"requests"`
-	Retried     int    `json:"retried"` // asked a second node, too
-	Failed      int    `json:"failed"`  // without an answer
+	Retried     int    `json:"retried"` // requests that were retried on another node
+	Failed      int    `json:"failed"`  // requests without a successful response
 	Experiments int    `json:"experiments"`
-	Assignments int    `json:"assignments"` // that are stored
-	Taken       int    `json:"taken"`       // assignments, exposures and events that the service or a Recorder took
-	Lost        int    `json:"lost"`        // of these
+	Assignments int    `json:"assignments"` // stored assignments
+	Taken       int    `json:"taken"`       // assignments, exposures and events that the service or a Recorder accepted
+	Lost        int    `json:"lost"`        // accepted items that were not stored
 
 	Local Local `json:"local,omitzero"`
 
-	Edits  map[string]int `json:"edits"`  // made and refused
-	Faults map[string]int `json:"faults"` // by what was done
+	Edits  map[string]int `json:"edits"`  // counts for "made" and "refused"
+	Faults map[string]int `json:"faults"` // counts by fault name
 
-	Latest     float64            `json:"latest_edit_seconds"` // how long a node went by a version that was replaced
-	Checked    map[string]int     `json:"checked"`             // answers, by check
-	Wrong      map[string]int     `json:"wrong"`               // of these
-	Tests      []oracle.Test      `json:"tests"`               // statistical ones
-	Violations []oracle.Violation `json:"violations"`          // the first few of each check
+	Latest     float64            `json:"latest_edit_seconds"` // the longest time for which a replaced version was still used
+	Checked    map[string]int     `json:"checked"`             // comparisons, by check
+	Wrong      map[string]int     `json:"wrong"`               // violations, by check
+	Tests      []oracle.Test      `json:"tests"`               // statistical tests
+	Violations []oracle.Violation `json:"violations"`          // the first few violations of each check
 }
 
-// Local is what came of the shops that decide in their own process.
+// Local holds the results of local evaluation.
 type Local struct {
 	Questions int `json:"questions"`
-	Answered  int `json:"answered"` // of these without a node
-	Unheard   int `json:"unheard"`  // turned away for other attributes before their enrolment could be known
+	Answered  int `json:"answered"` // requests that were evaluated without a node
+	Unheard   int `json:"unheard"`  // see oracle.Judge.Unheard
 }
 
-// Err returns an error if a promise was broken.
+// Err returns the first violation, or nil.
 func (r Report) Err() error {
 	if len(r.Violations) == 0 {
 		return nil
@@ -50,7 +50,7 @@ func (r Report) Err() error {
 	return fmt.Errorf("seed %d: %s", r.Seed, r.Violations[0])
 }
 
-// WriteText prints the report for people.
+// WriteText writes the report as human-readable text.
 func (r Report) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%d people made %d visits and %d requests; %d asked a second node, %d got no answer.\n",

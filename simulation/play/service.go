@@ -7,10 +7,10 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// Service is how a cluster is reached.
+// Service describes how to connect to a cluster.
 type Service struct {
 	URLs []string
-	// Client returns a client of all nodes that begins with the first URL.
+	// Client returns a client for all urls that tries the first URL first.
 	Client func(urls []string) (*client.Client, error)
 }
 

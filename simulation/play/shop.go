@@ -14,16 +14,17 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// shop is the server of every second person. As the manual advises, it waits for no exposure and
-// no event, but leaves them to one Recorder with a folder. What that has taken must be stored.
+// shop is the application server of every second user. As the documentation recommends, it does not wait for exposures
+// and events, but passes them to one disk-backed Recorder. Everything that the Recorder accepts must eventually be
+// stored.
 type shop struct {
 	*client.Recorder
 
 	dir string
 }
 
-func (l *life) openShop() (*shop, error) {
-	c, err := l.s.Client(l.s.URLs)
+func (sim *runner) openShop() (*shop, error) {
+	c, err := sim.s.Client(sim.s.URLs)
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +34,7 @@ func (l *life) openShop() (*shop, error) {
 	}
 	r, err := client.OpenRecorder(c, dir, client.RecorderOptions{
 		Logger: slog.New(slog.DiscardHandler),
-		Lost:   func(events []client.Event, why error) { l.say("%d events are given up: %v", len(events), why) },
+		Lost:   func(events []client.Event, why error) { sim.logf("%d events are given up: %v", len(events), why) },
 	})
 	if err != nil {
 		return nil, errors.Join(err, os.Remove(dir))
@@ -41,40 +42,40 @@ func (l *life) openShop() (*shop, error) {
 	return &shop{r, dir}, nil
 }
 
-// close returns once all is sent that can be.
+// close flushes as much as possible and removes the directory.
 func (s *shop) close(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_ = s.Close(ctx) // the judge finds what is lost, and knows which exposures a new run has overtaken
+	_ = s.Close(ctx) // the oracle detects losses, and allows for exposures that a new run made obsolete
 	return os.RemoveAll(s.dir)
 }
 
-// recorder takes what people see and do, and has it stored later.
+// recorder accepts exposures and events, and stores them asynchronously.
 type recorder interface {
 	Expose(u client.Unit, seen ...client.Treatment) error
 	Record(e client.Event) error
 }
 
-// leaveToShop hands what a person sees and does to the Recorder.
-func (l *life) leaveToShop(to recorder, v world.Visit, got []client.Treatment) {
+// recordAsync passes the exposures and events of a visit to a recorder.
+func (sim *runner) recordAsync(to recorder, v world.Visit, got []client.Treatment) {
 	now := time.Now().UTC().Truncate(time.Millisecond)
 	if v.Person.Kind != world.Bot {
-		keys := l.seen(v, got)
+		keys := sim.seenExperiments(v, got)
 		seen := slices.DeleteFunc(got, func(t client.Treatment) bool { return !slices.Contains(keys, t.Experiment) })
 		if err := to.Expose(v.Person.User, seen...); err != nil {
-			l.complain("exposures", fmt.Sprintf("those of %v were not taken: %v", v.Person.User, err))
+			sim.addViolation("exposures", fmt.Sprintf("those of %v were not taken: %v", v.Person.User, err))
 		} else {
-			l.note(func(j *oracle.Judge) { j.Saw(v.Person, seen, now) })
+			sim.enqueueCheck(func(j *oracle.Judge) { j.Saw(v.Person, seen, now) })
 		}
 	}
 	taken := map[string]bool{}
 	for _, e := range slices.Concat(v.Events...) {
 		event := eventOf(v, e, now)
 		if err := to.Record(event); err != nil {
-			l.complain("events", fmt.Sprintf("%+v was not taken: %v", event, err))
+			sim.addViolation("events", fmt.Sprintf("%+v was not taken: %v", event, err))
 		} else if !taken[e.ID] {
 			taken[e.ID] = true
-			l.note(func(j *oracle.Judge) { j.Acted(v.Person, oracle.Happened{Event: e, At: event.OccurredAt}) })
+			sim.enqueueCheck(func(j *oracle.Judge) { j.Acted(v.Person, oracle.Happened{Event: e, At: event.OccurredAt}) })
 		}
 	}
 }

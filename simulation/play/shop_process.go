@@ -14,12 +14,13 @@ import (
 	"github.com/xpd-platform/xpd/simulation/oracle"
 )
 
-// ShopCommand returns the command that runs ServeShop in an xpd. The files may be "".
+// ShopCommand returns the xpd command line that runs ServeShop. The arguments caFile and tokenFile may be "".
 func ShopCommand(xpd string, servers []string, caFile, tokenFile string) []string {
 	return []string{xpd, "simulate-shop", "--server=" + strings.Join(servers, ","), "--ca=" + caFile, "--token-file=" + tokenFile}
 }
 
-// ServeShop is a shop with a lease whose people come by in and out. It closes when in ends.
+// ServeShop runs a simulated application with local evaluation. It serves JSON-RPC on in and out, and shuts down when
+// in is closed.
 func ServeShop(ctx context.Context, c *client.Client, o local.Options, in io.Reader, out io.Writer) error {
 	o.Logger = slog.New(slog.DiscardHandler)
 	shop, err := local.NewWith(ctx, c, o)
@@ -27,13 +28,13 @@ func ServeShop(ctx context.Context, c *client.Client, o local.Options, in io.Rea
 		return err
 	}
 	server := rpc.NewServer()
-	if err := server.RegisterName("Shop", &counter{ctx, shop, o.Lease}); err != nil {
+	if err := server.RegisterName("Shop", &shopService{ctx, shop, o.Lease}); err != nil {
 		return err
 	}
 	server.ServeCodec(jsonrpc.NewServerCodec(pipes{in, out, io.NopCloser(nil)}))
-	closing, cancel := context.WithTimeout(ctx, patience)
+	closing, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_ = shop.Close(closing) // the judge finds what is lost
+	_ = shop.Close(closing) // the oracle detects losses
 	return nil
 }
 
@@ -43,28 +44,28 @@ type pipes struct {
 	io.Closer
 }
 
-// counter has the calls that a shop answers.
-type counter struct {
-	ctx   context.Context //nolint:containedctx // net/rpc passes none
+// shopService implements the RPC methods of an application process.
+type shopService struct {
+	ctx   context.Context //nolint:containedctx // net/rpc does not pass a context
 	shop  *local.Client
 	lease time.Duration
 }
 
-// ShopAnswer is that of a shop to a question, and how it stood.
+// ShopAnswer is an application's response to a treatment request, with the state of its SDK.
 type ShopAnswer struct {
 	client.Answer
 
 	Shop oracle.Shop
 }
 
-// ShopExposure is what a unit has seen in a shop.
+// ShopExposure is the argument of the RPC that records a unit's exposures.
 type ShopExposure struct {
 	Unit client.Unit
 	Seen []client.Treatment
 }
 
-func (c *counter) Ask(q client.Question, out *ShopAnswer) (err error) {
-	ctx, cancel := context.WithTimeout(c.ctx, patience)
+func (c *shopService) Ask(q client.Question, out *ShopAnswer) (err error) {
+	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
 	defer cancel()
 	now := time.Now()
 	before := c.shop.Status()
@@ -74,15 +75,15 @@ func (c *counter) Ask(q client.Question, out *ShopAnswer) (err error) {
 	return err
 }
 
-func (c *counter) Expose(x ShopExposure, _ *bool) error { return c.shop.Expose(x.Unit, x.Seen...) }
+func (c *shopService) Expose(x ShopExposure, _ *bool) error { return c.shop.Expose(x.Unit, x.Seen...) }
 
-func (c *counter) Record(e client.Event, _ *bool) error { return c.shop.Record(e) }
+func (c *shopService) Record(e client.Event, _ *bool) error { return c.shop.Record(e) }
 
-func (c *counter) Flush(_ bool, _ *bool) error { return c.shop.Flush(c.ctx) }
+func (c *shopService) Flush(_ bool, _ *bool) error { return c.shop.Flush(c.ctx) }
 
-// CatchUp returns once the shop has heard of all that was stored before, and holds all layers.
-func (c *counter) CatchUp(_ bool, _ *bool) error {
-	for began := time.Now(); until(c.ctx, time.Now().Add(50*time.Millisecond)); {
+// CatchUp waits until the SDK knows all data that was stored before the call, and evaluates all layers locally.
+func (c *shopService) CatchUp(_ bool, _ *bool) error {
+	for began := time.Now(); sleepUntil(c.ctx, time.Now().Add(50*time.Millisecond)); {
 		since := time.Since(began)
 		if s := c.shop.Status(); s.Age < since && len(s.Asking) == 0 && !s.Alone {
 			return nil

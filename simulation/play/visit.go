@@ -13,80 +13,81 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// visit carries out what a person does, one thing after the other.
-func (l *life) visit(ctx context.Context, v world.Visit) {
-	if len(l.local) > 0 && (v.Person.No+v.No)%3 != 0 { // who comes again meets the other kind too
-		l.visitLocally(ctx, v)
+// performVisit sends the requests of one visit in sequence.
+func (sim *runner) performVisit(ctx context.Context, v world.Visit) {
+	if len(sim.local) > 0 && (v.Person.No+v.No)%3 != 0 { // a returning user alternates between local and remote evaluation
+		sim.visitLocally(ctx, v)
 		return
 	}
-	c, err := l.client(0)
+	c, err := sim.nextClient(0)
 	if err != nil {
-		return // no URL is wrong: the first client was made of them
+		return // unreachable, because the admin client was created from the same URLs
 	}
 	var got []client.Treatment
 	for _, a := range v.Asks {
 		if a.Twice {
-			other, err := l.client(1)
+			other, err := sim.nextClient(1)
 			if err != nil {
 				return
 			}
 			var both sync.WaitGroup
-			both.Go(func() { l.ask(ctx, other, v, a) })
-			got = append(got, l.ask(ctx, c, v, a)...)
+			both.Go(func() { sim.requestTreatments(ctx, other, v, a) })
+			got = append(got, sim.requestTreatments(ctx, c, v, a)...)
 			both.Wait()
 			continue
 		}
-		got = append(got, l.ask(ctx, c, v, a)...)
+		got = append(got, sim.requestTreatments(ctx, c, v, a)...)
 	}
 	switch {
 	case v.Person.No%2 == 1:
-		l.leaveToShop(l.shop, v, got)
+		sim.recordAsync(sim.shop, v, got)
 	case v.Person.Kind == world.Bot:
-		l.act(ctx, c, v)
+		sim.sendEvents(ctx, c, v)
 	default:
-		l.expose(ctx, c, v, got)
-		l.act(ctx, c, v)
+		sim.sendExposures(ctx, c, v, got)
+		sim.sendEvents(ctx, c, v)
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.r.Visits++
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.r.Visits++
 }
 
-// ask returns the treatments that the user has.
-func (l *life) ask(ctx context.Context, c *client.Client, v world.Visit, a world.Ask) []client.Treatment {
-	q, about := l.question(v, a)
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// requestTreatments requests the user's treatments from a node and queues the response for the oracle.
+func (sim *runner) requestTreatments(ctx context.Context, c *client.Client, v world.Visit, a world.Ask) []client.Treatment {
+	q, about := sim.buildRequest(v, a)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	before := c.Stats().Retries
 	about.Began = time.Now()
-	got, err := client.Ask(ctx, c, q)
+	got, err := c.Ask(ctx, q)
 	about.Ended = time.Now()
-	l.asked("ask for treatments", c.Stats().Retries > before, err)
+	sim.countRequest("ask for treatments", c.Stats().Retries > before, err)
 	if err != nil {
-		l.note(func(j *oracle.Judge) { j.Unanswered(about) })
+		sim.enqueueCheck(func(j *oracle.Judge) { j.Unanswered(about) })
 		return nil
 	}
-	l.note(func(j *oracle.Judge) { j.Answer(about, got) })
+	sim.enqueueCheck(func(j *oracle.Judge) { j.Answer(about, got) })
 	return got.Treatments
 }
 
-func (l *life) question(v world.Visit, a world.Ask) (client.Question, oracle.Question) {
-	q := client.Question{Unit: v.Person.User, Attributes: a.Attributes.Map(), Experiments: l.some(a.Some)}
+func (sim *runner) buildRequest(v world.Visit, a world.Ask) (client.Question, oracle.Question) {
+	q := client.Question{Unit: v.Person.User, Attributes: a.Attributes.Map(), Experiments: sim.selectExperiments(a.Some)}
 	if a.Device {
 		q.Units = []client.Unit{v.Person.Device}
 	}
 	return q, oracle.Question{Person: v.Person, Device: a.Device, Attributes: a.Attributes, All: a.Some == 0}
 }
 
-// some returns the experiments that bits choose, nil for all.
-func (l *life) some(bits uint64) []string {
+// selectExperiments returns the experiments that the bit mask selects. A mask of 0 yields nil, which means all
+// experiments.
+func (sim *runner) selectExperiments(bits uint64) []string {
 	if bits == 0 {
 		return nil
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
 	var out []string
-	for i, key := range l.keys {
+	for i, key := range sim.keys {
 		if bits>>(i%64)&1 == 1 {
 			out = append(out, key)
 		}
@@ -94,31 +95,31 @@ func (l *life) some(bits uint64) []string {
 	return out
 }
 
-// expose confirms those treatments that the person comes to see.
-func (l *life) expose(ctx context.Context, c *client.Client, v world.Visit, got []client.Treatment) {
-	seen := l.seen(v, got)
+// sendExposures records exposures for the treatments that the user sees.
+func (sim *runner) sendExposures(ctx context.Context, c *client.Client, v world.Visit, got []client.Treatment) {
+	seen := sim.seenExperiments(v, got)
 	if len(seen) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	before := c.Stats().Retries
 	about := oracle.Question{Person: v.Person, Began: time.Now()}
 	exposures, err := c.Expose(ctx, v.Person.User, time.Time{}, seen...)
 	about.Ended = time.Now()
-	l.asked("confirm exposures", c.Stats().Retries > before, err)
+	sim.countRequest("confirm exposures", c.Stats().Retries > before, err)
 	if err == nil {
-		l.note(func(j *oracle.Judge) { j.Exposed(about, exposures) })
+		sim.enqueueCheck(func(j *oracle.Judge) { j.Exposed(about, exposures) })
 	}
 }
 
-// seen returns the experiments on users of which the person comes to see the treatment.
-func (l *life) seen(v world.Visit, got []client.Treatment) []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// seenExperiments returns the user-level experiments whose treatment the user sees in this visit.
+func (sim *runner) seenExperiments(v world.Visit, got []client.Treatment) []string {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
 	var keys []string
 	for _, t := range got {
-		if t.Reason == experiment.ReasonAssigned && l.types[t.Experiment] == world.User && !slices.Contains(keys, t.Experiment) {
+		if t.Reason == experiment.ReasonAssigned && sim.types[t.Experiment] == world.User && !slices.Contains(keys, t.Experiment) {
 			keys = append(keys, t.Experiment)
 		}
 	}
@@ -131,8 +132,8 @@ func (l *life) seen(v world.Visit, got []client.Treatment) []string {
 	})
 }
 
-// act sends the events of a visit.
-func (l *life) act(ctx context.Context, c *client.Client, v world.Visit) {
+// sendEvents sends the events of a visit and checks the results.
+func (sim *runner) sendEvents(ctx context.Context, c *client.Client, v world.Visit) {
 	seen := time.Now().UTC().Truncate(time.Millisecond)
 	stored := map[string]bool{}
 	for _, batch := range v.Events {
@@ -140,7 +141,7 @@ func (l *life) act(ctx context.Context, c *client.Client, v world.Visit) {
 		for i, e := range batch {
 			events[i] = eventOf(v, e, seen)
 		}
-		results, err := l.record(ctx, c, events)
+		results, err := sim.sendEventBatch(ctx, c, events)
 		if err != nil {
 			return
 		}
@@ -149,11 +150,11 @@ func (l *life) act(ctx context.Context, c *client.Client, v world.Visit) {
 			stored[e.ID] = true
 			switch {
 			case i >= len(results) || results[i].ID != e.ID || results[i].Result == client.EventRejected:
-				l.complain("events", fmt.Sprintf("%+v was not stored: %+v", events[i], results))
+				sim.addViolation("events", fmt.Sprintf("%+v was not stored: %+v", events[i], results))
 			case again && results[i].Result != experiment.EventDuplicate:
-				l.complain("events", fmt.Sprintf("event %s was %s a second time", e.ID, results[i].Result))
+				sim.addViolation("events", fmt.Sprintf("event %s was %s a second time", e.ID, results[i].Result))
 			case !again:
-				l.note(func(j *oracle.Judge) { j.Acted(v.Person, oracle.Happened{Event: e, At: events[i].OccurredAt}) })
+				sim.enqueueCheck(func(j *oracle.Judge) { j.Acted(v.Person, oracle.Happened{Event: e, At: events[i].OccurredAt}) })
 			}
 		}
 	}
@@ -166,17 +167,17 @@ func eventOf(v world.Visit, e world.Event, seen time.Time) client.Event {
 	}
 }
 
-func (l *life) record(ctx context.Context, c *client.Client, events []client.Event) ([]client.EventResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (sim *runner) sendEventBatch(ctx context.Context, c *client.Client, events []client.Event) ([]client.EventResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	before := c.Stats().Retries
 	results, err := c.Record(ctx, events)
-	l.asked("record events", c.Stats().Retries > before, err)
+	sim.countRequest("record events", c.Stats().Retries > before, err)
 	return results, err
 }
 
-func (l *life) complain(check, text string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.r.Violations = append(l.r.Violations, oracle.Violation{Check: check, Text: text})
+func (sim *runner) addViolation(check, text string) {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.r.Violations = append(sim.r.Violations, oracle.Violation{Check: check, Text: text})
 }

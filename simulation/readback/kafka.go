@@ -15,20 +15,20 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// Kafka reads a topic from its beginning to where it ends now. Its place is that of the partition
-// that is least far.
+// Kafka reads a topic from its beginning to its current end. Content.Through is the offset of the partition that is
+// furthest behind.
 func Kafka(ctx context.Context, brokers []string, topic string) (Content, error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics(topic))
 	if err != nil {
 		return Content{}, err
 	}
 	defer client.Close()
-	ends, err := endsOf(ctx, client, topic)
+	ends, err := fetchEndOffsets(ctx, client, topic)
 	if err != nil {
 		return Content{}, fmt.Errorf("ask where %s ends: %w", topic, err)
 	}
 	var c Content
-	marks, tables := make([]mark, len(ends)), pipeline.Tables()
+	marks, tables := make([]checkpoint, len(ends)), pipeline.Tables()
 	maps.DeleteFunc(ends, func(_ int32, end int64) bool { return end == 0 })
 	for len(ends) > 0 {
 		fetched := client.PollFetches(ctx)
@@ -36,7 +36,7 @@ func Kafka(ctx context.Context, brokers []string, topic string) (Content, error)
 			return Content{}, fmt.Errorf("read %s: %w", topic, err)
 		}
 		for m := range fetched.RecordsAll() {
-			if err := take(&c, tables, m, &marks[m.Partition]); err != nil {
+			if err := addMessage(&c, tables, m, &marks[m.Partition]); err != nil {
 				return Content{}, fmt.Errorf("offset %d of partition %d: %w", m.Offset, m.Partition, err)
 			}
 			if m.Offset+1 >= ends[m.Partition] {
@@ -44,18 +44,19 @@ func Kafka(ctx context.Context, brokers []string, topic string) (Content, error)
 			}
 		}
 	}
-	least := slices.MinFunc(marks, mark.compare)
+	least := slices.MinFunc(marks, checkpoint.compare)
 	c.Through, c.Whole = least.Place, least.Whole
 	return c, nil
 }
 
-// take adds a message of a partition that is so far.
-func take(c *Content, tables []*pipeline.Table, m *kgo.Record, far *mark) error {
+// addMessage adds a Kafka message to c. If the message is a progress marker, addMessage advances the partition's
+// checkpoint instead.
+func addMessage(c *Content, tables []*pipeline.Table, m *kgo.Record, progress *checkpoint) error {
 	if string(m.Key) == "_place" {
-		var told mark
-		err := json.Unmarshal(m.Value, &told)
-		if told.compare(*far) > 0 {
-			*far = told
+		var reported checkpoint
+		err := json.Unmarshal(m.Value, &reported)
+		if reported.compare(*progress) > 0 {
+			*progress = reported
 		}
 		return err
 	}
@@ -70,8 +71,8 @@ func take(c *Content, tables []*pipeline.Table, m *kgo.Record, far *mark) error 
 	return nil
 }
 
-// endsOf returns the next offset of each partition.
-func endsOf(ctx context.Context, client *kgo.Client, topic string) (map[int32]int64, error) {
+// fetchEndOffsets returns the next Kafka offset of each partition.
+func fetchEndOffsets(ctx context.Context, client *kgo.Client, topic string) (map[int32]int64, error) {
 	describe := kmsg.NewPtrMetadataRequest()
 	describe.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
 	described, err := describe.RequestWith(ctx, client)

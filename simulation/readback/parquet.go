@@ -16,11 +16,11 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// Parquet reads a sink's folder, also while that is written to.
+// Parquet reads a Parquet sink's directory. The sink may be writing concurrently.
 func Parquet(folder string) (Content, error) {
 	files := os.DirFS(folder)
-	var m mark
-	text, err := fs.ReadFile(files, "_place.json") // first: the files that it speaks of are there then
+	var m checkpoint
+	text, err := fs.ReadFile(files, "_place.json") // read first, so that all files up to this offset already exist
 	if err == nil {
 		err = json.Unmarshal(text, &m)
 	}
@@ -29,7 +29,7 @@ func Parquet(folder string) (Content, error) {
 	}
 	c := Content{Through: m.Place, Whole: m.Whole}
 	for _, t := range pipeline.Tables() {
-		names, _ := fs.Glob(files, t.Name+"/*/*") // all of them, as Redshift takes; the pattern is sound
+		names, _ := fs.Glob(files, t.Name+"/*/*") // match every file, as Redshift does; the pattern is valid
 		for _, name := range names {
 			content, err := fs.ReadFile(files, name)
 			if err == nil {

@@ -1,5 +1,5 @@
-// Package readback reads what sinks were given, as their users would: by docs/sinks.md, and with no
-// code of the writers.
+// Package readback reads the output of sinks as a consumer would. It follows docs/data/sinks.md and shares no code with
+// the writers.
 package readback
 
 import (
@@ -12,21 +12,21 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// Content is all that a sink has.
+// Content is the data that a sink has received.
 type Content struct {
-	Records []pipeline.Record // duplicates too; at least all up to Through
-	Through pipeline.Place    // as the sink itself tells; zero before its first batch
+	Records []pipeline.Record // includes duplicates, and is complete at least up to Through
+	Through pipeline.Place    // the offset that the sink reports; zero before the first batch
 	Whole   bool
 }
 
-// mark is how each kind of sink tells its place.
-type mark struct {
+// checkpoint is the progress marker that every kind of sink writes. Whole means that the backfill is complete.
+type checkpoint struct {
 	pipeline.Place
 
 	Whole bool `json:"whole"`
 }
 
-func (m mark) compare(o mark) int {
+func (m checkpoint) compare(o checkpoint) int {
 	if c := cmp.Or(cmp.Compare(m.Generation, o.Generation), cmp.Compare(m.Position, o.Position)); c != 0 || m.Whole == o.Whole {
 		return c
 	}
@@ -55,15 +55,15 @@ func decode(tables []*pipeline.Table, text []byte) (pipeline.Record, error) {
 		var err error
 		switch c.Type {
 		case pipeline.Text:
-			r.Values[i], err = as[string](raw)
+			r.Values[i], err = unmarshalAs[string](raw)
 		case pipeline.Integer:
-			r.Values[i], err = as[int64](raw)
+			r.Values[i], err = unmarshalAs[int64](raw)
 		case pipeline.Float:
-			r.Values[i], err = as[float64](raw)
+			r.Values[i], err = unmarshalAs[float64](raw)
 		case pipeline.Time:
-			r.Values[i], err = as[time.Time](raw)
+			r.Values[i], err = unmarshalAs[time.Time](raw)
 		case pipeline.Bool:
-			r.Values[i], err = as[bool](raw)
+			r.Values[i], err = unmarshalAs[bool](raw)
 		case pipeline.JSON:
 			r.Values[i] = string(raw)
 		}
@@ -74,7 +74,7 @@ func decode(tables []*pipeline.Table, text []byte) (pipeline.Record, error) {
 	return r, nil
 }
 
-func as[T any](raw []byte) (v T, err error) {
+func unmarshalAs[T any](raw []byte) (v T, err error) {
 	err = json.Unmarshal(raw, &v)
 	return v, err
 }

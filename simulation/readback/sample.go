@@ -12,20 +12,20 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-func start() time.Time { return time.Date(2026, 3, 1, 23, 59, 0, 1000, time.UTC) }
+func baseTime() time.Time { return time.Date(2026, 3, 1, 23, 59, 0, 1000, time.UTC) }
 
-// Batch returns the one of generation 7 that ends with the last of these records.
+// Batch returns a batch of generation 7 with the given records. Its offset is that of the last record.
 func Batch(records ...pipeline.Record) pipeline.Batch {
 	through := pipeline.Place{Generation: 7, Position: records[len(records)-1].Position()}
-	return pipeline.Batch{ID: fmt.Sprintf("7-%013d", through.Position), Day: start(), Records: records, Through: through, Whole: true}
+	return pipeline.Batch{ID: fmt.Sprintf("7-%013d", through.Position), Day: baseTime(), Records: records, Through: through, Whole: true}
 }
 
-// Row returns a version in generation 7. values are by column, and may replace the common ones.
+// Row returns a row version in generation 7. The values are keyed by column name, and can override the common columns.
 func Row(table string, position int64, key string, values map[string]any) pipeline.Record {
 	tables := pipeline.Tables()
 	t := tables[slices.IndexFunc(tables, func(t *pipeline.Table) bool { return t.Name == table })]
 	r := pipeline.Record{Table: t, Values: make([]any, len(t.Columns))}
-	copy(r.Values, []any{int64(7), position, key, false, start()})
+	copy(r.Values, []any{int64(7), position, key, false, baseTime()})
 	for i, c := range t.Columns {
 		if v, ok := values[c.Name]; ok {
 			r.Values[i] = v
@@ -34,7 +34,8 @@ func Row(table string, position int64, key string, values map[string]any) pipeli
 	return r
 }
 
-// Awkward returns records of all tables, from position 1 on, with the values that formats get wrong.
+// Awkward returns records for all tables, from position 1 on, with edge-case values that formats often encode
+// incorrectly.
 func Awkward() []pipeline.Record {
 	values := map[pipeline.Type][]any{
 		pipeline.Text:    {"", "Größe \"42\"\\\n\t<b>&🛒\u2028", "null"},
@@ -58,7 +59,7 @@ func Awkward() []pipeline.Record {
 	return all
 }
 
-// Events returns n as a shop has them, from the position after that one on.
+// Events returns n realistic event records, starting at position after+1.
 func Events(after int64, n int) []pipeline.Record {
 	random := rand.New(rand.NewPCG(uint64(after), 1)) //nolint:gosec // positions are not negative
 	uuid := func() string {
@@ -68,7 +69,7 @@ func Events(after int64, n int) []pipeline.Record {
 	all, t := make([]pipeline.Record, n), Row("events", 0, "", nil).Table
 	for i := range all {
 		position, id := after+int64(i)+1, uuid()
-		at := start().Add(time.Duration(position) * 1234 * time.Microsecond)
+		at := baseTime().Add(time.Duration(position) * 1234 * time.Microsecond)
 		v := make([]any, len(t.Columns))
 		copy(v, []any{int64(7), position, id, false, at, id, uuid(), "visit", at, at, nil, nil, nil, nil, nil, fmt.Sprintf(`{"page": "/p/%d"}`, random.IntN(500)), int64(1)})
 		if i%10 == 0 {
@@ -79,7 +80,7 @@ func Events(after int64, n int) []pipeline.Record {
 	return all
 }
 
-// Differ says how c is not what a sink has that was given each of these batches once, or returns "".
+// Differ describes how c differs from a sink that received each batch exactly once, or returns "".
 func (c Content) Differ(batches ...pipeline.Batch) string {
 	var want []pipeline.Record
 	for _, b := range batches {
@@ -100,7 +101,7 @@ func (c Content) Differ(batches ...pipeline.Batch) string {
 	return ""
 }
 
-// Measure reports how many events a second w takes, in full batches.
+// Measure benchmarks how many events per second w writes in full batches.
 func Measure(b *testing.B, w pipeline.Writer) {
 	b.Helper()
 	batch := Batch(Events(0, 50_000)...)

@@ -13,21 +13,21 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// Webhook is a receiver that keeps what it gets. Its zero value is ready, and it may serve one
-// server after another.
+// Webhook is an HTTP handler that stores the records that it receives. The zero value is ready to use, and one Webhook
+// can be reused for successive servers.
 type Webhook struct {
-	Secret string // if there is one, what is not signed with it is refused
+	Secret string // if set, requests without a valid signature are rejected
 
-	mu      sync.Mutex
-	records []pipeline.Record
-	far     mark
+	mu       sync.Mutex
+	records  []pipeline.Record
+	progress checkpoint
 }
 
-// Content returns what it has so far.
+// Content returns the data that h has received so far.
 func (h *Webhook) Content() Content {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return Content{slices.Clip(h.records), h.far.Place, h.far.Whole}
+	return Content{slices.Clip(h.records), h.progress.Place, h.progress.Whole}
 }
 
 func (h *Webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -37,7 +37,7 @@ func (h *Webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err == nil {
-		err = h.take(body)
+		err = h.addBatch(body)
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -48,20 +48,20 @@ func (h *Webhook) verify(body []byte, header http.Header) error {
 	if h.Secret == "" {
 		return nil
 	}
-	judge, err := standard.NewWebhookRaw([]byte(h.Secret))
+	verifier, err := standard.NewWebhookRaw([]byte(h.Secret))
 	if strings.HasPrefix(h.Secret, "whsec_") {
-		judge, err = standard.NewWebhook(h.Secret)
+		verifier, err = standard.NewWebhook(h.Secret)
 	}
 	if err != nil {
 		return err
 	}
-	return judge.Verify(body, header)
+	return verifier.Verify(body, header)
 }
 
-func (h *Webhook) take(body []byte) error {
+func (h *Webhook) addBatch(body []byte) error {
 	var sent struct {
 		Records []json.RawMessage `json:"records"`
-		Place   mark              `json:"place"`
+		Place   checkpoint        `json:"place"`
 	}
 	if err := json.Unmarshal(body, &sent); err != nil {
 		return err
@@ -78,8 +78,8 @@ func (h *Webhook) take(body []byte) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.records = append(h.records, records...)
-	if sent.Place.compare(h.far) > 0 {
-		h.far = sent.Place
+	if sent.Place.compare(h.progress) > 0 {
+		h.progress = sent.Place
 	}
 	return nil
 }

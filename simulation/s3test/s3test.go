@@ -1,4 +1,4 @@
-// Package s3test runs a server of S3's protocol for tests: versitygw, with TLS and signatures.
+// Package s3test runs an S3-compatible server (versitygw) for tests, with TLS and request signing.
 package s3test
 
 import (
@@ -21,26 +21,39 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 )
 
-// The one account, and its bucket.
+// The credentials of the server's only account, and its bucket.
 const (
 	ID     = "shop"
 	Secret = "a/secret+with#signs=in%it"
 	Bucket = "backups"
 )
 
-// Server is one that the end of its test stops.
+// Server is an S3 server that is stopped when its test ends.
 type Server struct {
 	Endpoint string // HOST:PORT
-	CA       string // the file with its certificate
-	Files    string // the folder of the bucket
+	CA       string // path of the server's self-signed certificate
+	Files    string // the directory that backs the bucket
 
 	t   *testing.T
 	dir string
 	cmd *exec.Cmd
+
+	versions string // the directory for earlier versions of objects; empty: no versioning
 }
 
-// Start returns a server at an address of this machine, or skips the test.
+// Start starts a server on a local IP address. It skips the test if versitygw is not installed.
 func Start(t *testing.T, address string) *Server {
+	t.Helper()
+	return startServer(t, address, "")
+}
+
+// StartVersioned is Start for a server on which a client can enable the bucket's versioning.
+func StartVersioned(t *testing.T, address string) *Server {
+	t.Helper()
+	return startServer(t, address, t.TempDir())
+}
+
+func startServer(t *testing.T, address, versions string) *Server {
 	t.Helper()
 	if _, err := exec.LookPath("versitygw"); err != nil {
 		t.Skip("there is no S3 server: make test-servers builds one")
@@ -49,9 +62,9 @@ func Start(t *testing.T, address string) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &Server{t: t, dir: t.TempDir(), Endpoint: free.Addr().String()}
+	s := &Server{t: t, dir: t.TempDir(), Endpoint: free.Addr().String(), versions: versions}
 	s.CA, s.Files = filepath.Join(s.dir, "crt"), filepath.Join(s.dir, "files", Bucket)
-	if err := errors.Join(free.Close(), os.MkdirAll(s.Files, 0o700), s.certify(address)); err != nil {
+	if err := errors.Join(free.Close(), os.MkdirAll(s.Files, 0o700), s.writeCertificate(address)); err != nil {
 		t.Fatal(err)
 	}
 	s.Resume()
@@ -59,14 +72,14 @@ func Start(t *testing.T, address string) *Server {
 	return s
 }
 
-func (s *Server) certify(address string) error {
+func (s *Server) writeCertificate(address string) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return err
 	}
 	template := &x509.Certificate{
 		Subject: pkix.Name{CommonName: address}, IPAddresses: []net.IP{net.ParseIP(address)}, IsCA: true, BasicConstraintsValid: true,
-		DNSNames:  []string{address}, // older pgBackRest looks at nothing else
+		DNSNames:  []string{address}, // older pgBackRest versions ignore IP addresses in certificates
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
 	}
 	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
@@ -78,16 +91,20 @@ func (s *Server) certify(address string) error {
 		os.WriteFile(filepath.Join(s.dir, "key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), 0o600))
 }
 
-// URL returns a repository in the bucket.
+// URL returns the s3:// URL of a prefix in the bucket.
 func (s *Server) URL(folder string) string {
 	return "s3://" + Bucket + "/" + folder + "?endpoint=" + s.Endpoint
 }
 
-// Resume starts a server that was stopped, with what it had.
+// Resume restarts a stopped server with its existing data.
 func (s *Server) Resume() {
 	s.t.Helper()
 	s.cmd = exec.CommandContext(s.t.Context(), "versitygw", "--quiet", "--access", ID, "--secret", Secret, "--port", s.Endpoint,
-		"--cert", s.CA, "--key", filepath.Join(s.dir, "key"), "posix", filepath.Dir(s.Files))
+		"--cert", s.CA, "--key", filepath.Join(s.dir, "key"), "posix")
+	if s.versions != "" {
+		s.cmd.Args = append(s.cmd.Args, "--versioning-dir", s.versions)
+	}
+	s.cmd.Args = append(s.cmd.Args, filepath.Dir(s.Files))
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := s.cmd.Start(); err != nil {
 		s.t.Fatal(err)
@@ -103,10 +120,10 @@ func (s *Server) Resume() {
 	}
 }
 
-// Stop kills it.
+// Stop kills the server.
 func (s *Server) Stop() {
 	if s.cmd != nil {
-		_, _ = s.cmd.Process.Kill(), s.cmd.Wait() // it ends by that, or has ended
+		_, _ = s.cmd.Process.Kill(), s.cmd.Wait() // the errors only say that the process is dead
 		s.cmd = nil
 	}
 }

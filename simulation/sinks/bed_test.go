@@ -2,11 +2,9 @@ package sinks_test
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -16,7 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/simulation/clickhousetest"
-	"github.com/xpd-platform/xpd/simulation/faulttest"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/kafkatest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 	"github.com/xpd-platform/xpd/simulation/readback"
@@ -99,34 +97,14 @@ type bed struct {
 
 func startCluster(t *testing.T, servers []server) *bed {
 	t.Helper()
-	xpd, err := filepath.Abs("../../bin/sinks/xpd")
-	must(t, err)
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", xpd, "../../cmd/xpd").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	top, err := faulttest.MakeDir("")
-	must(t, err)
-	c, err := localcluster.Open(localcluster.Options{Dir: filepath.Join(top, "c"), Binary: xpd, Nodes: 3, PGUser: "postgres", Settings: []string{faulttest.Buffers}})
-	must(t, err)
-	t.Cleanup(func() {
-		for _, m := range c.Members() {
-			if t.Failed() {
-				t.Logf("end of the log of %s:\n%s", m.ID, c.Log(m.ID))
-			}
-		}
-		must(t, errors.Join(c.Stop(context.WithoutCancel(t.Context())), os.RemoveAll(top)))
-	})
 	var keys strings.Builder
 	for _, s := range servers {
 		for part, key := range s.keys {
 			keys.WriteString("sink." + s.name + "." + part + " = " + key + "\n")
 		}
 	}
-	must(t, errors.Join(os.WriteFile(filepath.Join(c.Dir(), "keys"), []byte(keys.String()), 0o600), c.Start()))
-	ctx, cancel := context.WithTimeout(t.Context(), faulttest.Patience)
-	defer cancel()
-	must(t, c.WaitReady(ctx))
-	return &bed{Cluster: c, t: t, xpd: xpd, servers: servers}
+	c := clustertest.Start(t, localcluster.Options{}, keys.String())
+	return &bed{Cluster: c, t: t, xpd: clustertest.Program(t, "xpd"), servers: servers}
 }
 
 // sink runs xpd sink, and returns what it prints.

@@ -47,7 +47,7 @@ func TestDemo(t *testing.T) { //nolint:paralleltest // it has both processors
 }
 
 func (d *demo) sinks(ctx context.Context) pipeline.Sinks {
-	all, err := client.Sinks{Client: d.Client}.List(ctx)
+	all, err := d.Client.Sinks().List(ctx)
 	must(d.t, err)
 	return all
 }
@@ -121,7 +121,7 @@ func (d *demo) changePeople(ctx context.Context) {
 		_, recorded := d.Client.Record(ctx, []client.Event{{ID: uuid.NewString(), Unit: user(id), Type: "view"}})
 		must(d.t, errors.Join(treated, recorded))
 	}
-	must(d.t, errors.Join(d.Client.Alias(ctx, user("cookie"), user("ann")), client.NewTargets(d.Client).Exclude(ctx, user("staff"), "staff")))
+	must(d.t, errors.Join(d.Client.Alias(ctx, user("cookie"), user("ann")), d.Client.Targets().Exclude(ctx, user("staff"), "staff")))
 	req, err := http.NewRequestWithContext(ctx, http.MethodDelete, d.URLs()[0]+"/v1/units/user/gone", nil)
 	must(d.t, err)
 	resp, err := http.DefaultClient.Do(req)

@@ -1,3 +1,3 @@
-// Package sinks holds the tests of all four kinds of sink together, on a real cluster: make
-// demo-pipeline shows them, make test-servers runs them, and make bench-pipeline measures.
+// Package sinks tests all four kinds of sink together on a real cluster. make test-servers runs the tests, make
+// demo-pipeline runs a demo, and make bench-pipeline runs the benchmark.
 package sinks

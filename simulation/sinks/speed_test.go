@@ -45,7 +45,7 @@ type lab struct {
 func newLab(t *testing.T) lab {
 	t.Helper()
 	if os.Getenv("XPD_BENCH") != "pipeline" {
-		t.Skip("make bench-pipeline runs it")
+		t.Skip("make bench-pipeline runs this test")
 	}
 	cluster := pgtest.NewCluster(t, 2)
 	cluster.SetSync(0, "ANY 1 (n2)")

@@ -11,15 +11,15 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 )
 
-// AgeSetting is what a cluster needs for Age: else PostgreSQL keeps half a gigabyte before it uses
-// a file again.
+// AgeSetting is the PostgreSQL setting that Age requires. Without it, PostgreSQL retains half a gigabyte of WAL before
+// it recycles a segment.
 const AgeSetting = "wal_keep_size=0"
 
-// Age gives a new cluster what one has that has run for an hour: files of WAL that PostgreSQL uses
-// again. Until then a commit now and then waits for a new one to be written, on each node.
+// Age brings a new cluster into the steady state of one that has run for an hour, in which PostgreSQL recycles WAL
+// segments. Before that state, a commit occasionally waits for a node to create a new segment.
 func (b *Bench) Age(ctx context.Context) error {
 	const files = 32
-	b.say("Writing WAL until its files are used again …")
+	b.logf("Writing WAL until its files are used again …")
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	for range files {
@@ -27,12 +27,13 @@ func (b *Bench) Age(ctx context.Context) error {
 			return fmt.Errorf("begin a file of WAL: %w", err)
 		}
 	}
-	// A file's name is its timeline, and its position in two parts.
+	// spareSQL counts the segments beyond the current LSN. A segment's name consists of its timeline and two parts of
+	// its position.
 	const spareSQL = `
 SELECT count(*) FROM pg_ls_waldir()
 WHERE CASE WHEN name ~ '^[0-9A-F]{24}$' THEN ('x' || substr(name, 9, 8))::bit(32)::int8 * 4294967296 + ('x' || substr(name, 17))::bit(32)::int8 * size END
 	> CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0'`
-	err := poll.Until(ctx, time.Second, func(ctx context.Context) (bool, error) { // slots let go within seconds
+	err := poll.Until(ctx, time.Second, func(ctx context.Context) (bool, error) { // replication slots release WAL within seconds
 		fewest := files
 		err := b.checkpoint(ctx, func(conn *pgx.Conn) error {
 			var spare int
@@ -48,8 +49,8 @@ WHERE CASE WHEN name ~ '^[0-9A-F]{24}$' THEN ('x' || substr(name, 9, 8))::bit(32
 	return nil
 }
 
-// checkpoint has every node write what it has in memory, and then asks each.
-func (b *Bench) checkpoint(ctx context.Context, ask func(*pgx.Conn) error) error {
+// checkpoint runs a checkpoint on every node, and then calls inspect with a connection to that node.
+func (b *Bench) checkpoint(ctx context.Context, inspect func(*pgx.Conn) error) error {
 	if _, err := b.admin.Exec(ctx, `CHECKPOINT`); err != nil {
 		return err
 	}
@@ -67,7 +68,7 @@ func (b *Bench) checkpoint(ctx context.Context, ask func(*pgx.Conn) error) error
 			return err
 		}
 		if _, err = conn.Exec(ctx, `CHECKPOINT`); err == nil {
-			err = ask(conn)
+			err = inspect(conn)
 		}
 		if err := errors.Join(err, conn.Close(ctx)); err != nil {
 			return err

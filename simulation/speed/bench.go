@@ -21,16 +21,16 @@ import (
 	"github.com/xpd-platform/xpd/tuning/hostfacts"
 )
 
-// Options say what is sent, and for how long.
+// Options configures the load and the duration of the benchmarks.
 type Options struct {
 	Rate     float64
 	Mix      Mix
-	Each     time.Duration // one figure is measured
+	Each     time.Duration // the duration of each measurement
 	Seed     uint64
 	Progress io.Writer
 }
 
-// Report is what was measured; a part that was left out is empty.
+// Report holds the benchmark results. The fields of skipped benchmarks are empty.
 type Report struct {
 	Machine string  `json:"machine"`
 	Rate    float64 `json:"rate"`
@@ -53,14 +53,13 @@ type Bench struct {
 
 	Cluster *localcluster.Cluster
 
-	admin      *pgx.Conn // to the primary
+	admin      *pgx.Conn // connection to the primary
 	empty, xpd *caller
 	peers      []*caller
-	endPeers   func() error
+	stopPeers  func() error
 }
 
-// New starts two experiments that take everybody in a cluster that is ready. The caller closes
-// the Bench.
+// New starts two experiments that enroll every unit, on a ready cluster. The caller must close the Bench.
 func New(ctx context.Context, c *localcluster.Cluster, o Options) (*Bench, error) {
 	api, err := c.Client()
 	if err != nil {
@@ -73,9 +72,9 @@ func New(ctx context.Context, c *localcluster.Cluster, o Options) (*Bench, error
 	if err != nil {
 		return nil, err
 	}
-	b := &Bench{Options: o, Cluster: c, endPeers: func() error { return nil }}
+	b := &Bench{Options: o, Cluster: c, stopPeers: func() error { return nil }}
 	b.empty = newCaller("an empty request", c.URLs(), c.Trust(), "", nil)
-	b.xpd = newCaller("xpd", c.URLs(), c.Trust(), b.credentials(), newPeople(o.Seed))
+	b.xpd = newCaller("xpd", c.URLs(), c.Trust(), b.authHeader(), newPopulation(o.Seed))
 	if b.admin, err = c.Admin(ctx, primary); err != nil {
 		return nil, err
 	}
@@ -85,18 +84,18 @@ func New(ctx context.Context, c *localcluster.Cluster, o Options) (*Bench, error
 	return b, nil
 }
 
-func (b *Bench) credentials() string {
+func (b *Bench) authHeader() string {
 	if token := b.Cluster.Token(access.RoleAssign, access.RoleIngest); token != "" {
 		return "Authorization: Bearer " + token + "\r\n"
 	}
 	return ""
 }
 
-// awaitDefinitions has each node look a unit up, at which it finds out what has been started.
+// awaitDefinitions sends one treatment request to each node, which makes the node load the new experiments.
 func (b *Bench) awaitDefinitions(ctx context.Context) error {
 	defer b.xpd.close()
 	for _, s := range b.xpd.servers {
-		r, answered := b.xpd.people.draw(Mix{New: 1})
+		r, answered := b.xpd.population.nextRequest(Mix{New: 1})
 		if _, err := s.send(ctx, r); err != nil {
 			return err
 		}
@@ -105,12 +104,12 @@ func (b *Bench) awaitDefinitions(ctx context.Context) error {
 	return nil
 }
 
-// Close ends the peers, and leaves the cluster running.
+// Close stops the baseline services and leaves the cluster running.
 func (b *Bench) Close(ctx context.Context) error {
-	return errors.Join(b.endPeers(), b.admin.Close(context.WithoutCancel(ctx)))
+	return errors.Join(b.stopPeers(), b.admin.Close(context.WithoutCancel(ctx)))
 }
 
-// Machine says what the figures are of.
+// Machine describes the hardware and software on which the benchmark runs.
 func (b *Bench) Machine() string {
 	version, _, _ := strings.Cut(b.admin.PgConn().ParameterStatus("server_version"), " ")
 	text := fmt.Sprintf("%d nodes and the caller on %s, PostgreSQL %s", len(b.Cluster.Members()), words.Counted(runtime.NumCPU(), "processor"), version)
@@ -120,9 +119,9 @@ func (b *Bench) Machine() string {
 	return text
 }
 
-func (b *Bench) say(format string, args ...any) { fmt.Fprintf(b.Progress, format+"\n", args...) }
+func (b *Bench) logf(format string, args ...any) { fmt.Fprintf(b.Progress, format+"\n", args...) }
 
-// StartPeers runs the program of simulation/peers beside the primary.
+// StartPeers starts the baseline services of simulation/peers, which use the cluster's primary.
 func (b *Bench) StartPeers(ctx context.Context, program string) error {
 	cmd := exec.CommandContext(ctx, program, b.admin.Config().ConnString())
 	cmd.Stderr = b.Progress
@@ -134,7 +133,7 @@ func (b *Bench) StartPeers(ctx context.Context, program string) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start the peers, which make bench builds: %w", err)
 	}
-	b.endPeers = func() error { return errors.Join(in.Close(), cmd.Wait()) }
+	b.stopPeers = func() error { return errors.Join(in.Close(), cmd.Wait()) }
 	var served []struct {
 		Name string `json:"name"`
 		URL  string `json:"url"`
@@ -143,14 +142,16 @@ func (b *Bench) StartPeers(ctx context.Context, program string) error {
 		return fmt.Errorf("ask %s what it serves: %w", program, err)
 	}
 	for _, s := range served {
-		who := newPeople(b.Seed)
+		who := newPopulation(b.Seed)
 		who.peer = true
 		b.peers = append(b.peers, newCaller(s.Name, []string{s.URL}, nil, "", who))
 	}
 	return nil
 }
 
-func (b *Bench) all() []*caller { return slices.Concat([]*caller{b.empty}, b.peers, []*caller{b.xpd}) }
+func (b *Bench) allCallers() []*caller {
+	return slices.Concat([]*caller{b.empty}, b.peers, []*caller{b.xpd})
+}
 
 func median[T ~int64 | ~float64](values []T) T {
 	return slices.Sorted(slices.Values(values))[len(values)/2]

@@ -14,27 +14,27 @@ import (
 	"time"
 )
 
-// patience is how long an answer may take, over a failover that nobody asked for.
-const patience = 30 * time.Second
+// requestTimeout is long enough for a request to survive an unexpected failover.
+const requestTimeout = 30 * time.Second
 
-// request is what is sent, and what a good answer to it holds.
+// request is an HTTP request. A successful response must contain the text want.
 type request struct{ path, body, want string }
 
-// caller sends requests to the servers of one service, over connections that it keeps.
+// caller is a load generator for the servers of one service. It uses persistent connections.
 type caller struct {
-	name    string
-	servers []*server
-	people  *people // nil: it sends empty requests
+	name       string
+	servers    []*server
+	population *population // if nil, the caller sends empty requests
 }
 
 // server is one address with its idle connections.
 type server struct {
 	addr   string
 	tls    *tls.Config // may be nil
-	header string      // lines that each request has
+	header string      // header lines that every request includes
 
 	mu   sync.Mutex
-	idle []*connection // last used at the end
+	idle []*connection // most recently used last
 }
 
 type connection struct {
@@ -45,8 +45,8 @@ type connection struct {
 	body bytes.Buffer
 }
 
-func newCaller(name string, urls []string, trust *tls.Config, header string, who *people) *caller {
-	c := &caller{name: name, people: who}
+func newCaller(name string, urls []string, trust *tls.Config, header string, who *population) *caller {
+	c := &caller{name: name, population: who}
 	for _, u := range urls {
 		_, addr, _ := strings.Cut(u, "://")
 		c.servers = append(c.servers, &server{addr: addr, tls: trust, header: "Host: " + addr + "\r\n" + header})
@@ -57,15 +57,15 @@ func newCaller(name string, urls []string, trust *tls.Config, header string, who
 func (c *caller) close() {
 	for _, s := range c.servers {
 		for _, conn := range s.idle {
-			_ = conn.Close() // nothing is under way
+			_ = conn.Close() // the connection is idle
 		}
 		s.idle = nil
 	}
 }
 
-// send returns the Server-Timing of a good answer.
+// send performs a request and returns the response's Server-Timing header.
 func (s *server) send(ctx context.Context, r request) (timing string, err error) {
-	c, err := s.take(ctx)
+	c, err := s.acquireConn(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -78,7 +78,7 @@ func (s *server) send(ctx context.Context, r request) (timing string, err error)
 	return timing, nil
 }
 
-func (s *server) take(ctx context.Context) (*connection, error) {
+func (s *server) acquireConn(ctx context.Context) (*connection, error) {
 	s.mu.Lock()
 	if last := len(s.idle) - 1; last >= 0 {
 		defer s.mu.Unlock()
@@ -98,14 +98,15 @@ func (s *server) take(ctx context.Context) (*connection, error) {
 	return &connection{Conn: conn, in: bufio.NewReader(conn)}, nil
 }
 
-// send writes the request in one piece. An http.Client would cost as much as the answer does.
+// send writes the request with a single write and reads the response. It avoids http.Client, whose overhead would be as
+// large as the server's work.
 func (c *connection) send(header string, r request) (timing string, err error) {
 	if r.body == "" {
 		c.out = fmt.Appendf(c.out[:0], "GET %s HTTP/1.1\r\n%s\r\n", r.path, header)
 	} else {
 		c.out = fmt.Appendf(c.out[:0], "POST %s HTTP/1.1\r\n%sContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", r.path, header, len(r.body), r.body)
 	}
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(requestTimeout)); err != nil {
 		return "", err
 	}
 	if _, err := c.Write(c.out); err != nil {

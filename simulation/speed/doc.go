@@ -1,10 +1,10 @@
-// Package speed measures how fast a cluster on this machine answers, and what bounds it.
-// docs/performance.md has the method and the figures.
+// Package speed benchmarks the latency and throughput of a local cluster, and identifies the bottlenecks.
+// docs/reference/benchmarks.md describes the method and the results.
 //
-// The caller is another process than the nodes, keeps its connections, and is as light as it can
-// be, since it shares their processors. At a given rate, requests come as those of independent
-// people do, whether or not earlier ones were answered, and their time counts from when they were
-// due. What is compared takes short turns, so that a bad minute of the machine meets all alike.
+// The load generator runs in a different process than the nodes but shares their CPUs, so it is minimal and uses
+// persistent connections. Fixed-rate loads are open-loop with Poisson arrivals, and latency is measured from each
+// request's scheduled time. Compared services run in short alternating turns, so that noise on the machine affects all
+// of them equally.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is for xpd's own use and may change; see docs/reference/compatibility.md.
 package speed

@@ -17,27 +17,28 @@ import (
 
 const growthRuns = 9
 
-// Size is how a cluster does with so many assignments.
+// Size holds the results for a cluster with a given number of assignments.
 type Size struct {
 	Assignments int               `json:"assignments"`
 	Runs        []Run             `json:"runs"`
 	P99         simulation.Millis `json:"p99_ms"` // the median of the runs
 	EmptyP99    simulation.Millis `json:"empty_p99_ms"`
-	WAL         float64           `json:"wal_bytes_per_request"` // in the time after a checkpoint, when it is most
-	Memory      int64             `json:"xpd_resident_bytes"`    // of the node that has most
+	WAL         float64           `json:"wal_bytes_per_request"` // measured after a checkpoint, when the WAL volume is highest
+	Memory      int64             `json:"xpd_resident_bytes"`    // the maximum over all nodes
 }
 
-// Growth fills one cluster with so many assignments and another with a twentieth, and measures
-// them in turn. Units that come back are any of all, so hardly one is in a node's memory.
+// Growth fills the large cluster with the given number of assignments and the small cluster with a twentieth of that,
+// and measures both alternately. Returning units are chosen from all units, so almost every lookup misses the node's
+// cache.
 func Growth(ctx context.Context, small, large *Bench, assignments int) ([]Size, error) {
 	benches, sizes := []*Bench{small, large}, []Size{{Assignments: assignments / 20}, {Assignments: assignments}}
 	for i, b := range benches {
-		b.say("Copying %s assignments …", words.Count(sizes[i].Assignments))
+		b.logf("Copying %s assignments …", words.Count(sizes[i].Assignments))
 		if err := b.fill(ctx, sizes[i].Assignments/len(simulation.Samples())); err != nil {
 			return nil, fmt.Errorf("fill the tables: %w", err)
 		}
 	}
-	small.say("Measuring both in turn …")
+	small.logf("Measuring both in turn …")
 	for range growthRuns {
 		for i, b := range benches {
 			if err := b.runInto(ctx, &sizes[i]); err != nil {
@@ -52,7 +53,7 @@ func Growth(ctx context.Context, small, large *Bench, assignments int) ([]Size, 
 		}
 		sizes[i].P99, sizes[i].EmptyP99 = median(xpd), median(empty)
 		for _, m := range b.Cluster.Members() {
-			sizes[i].Memory = max(sizes[i].Memory, b.useOf(m.ID).memory)
+			sizes[i].Memory = max(sizes[i].Memory, b.readUsage(m.ID).memory)
 		}
 	}
 	return sizes, nil
@@ -73,36 +74,37 @@ func (b *Bench) runInto(ctx context.Context, s *Size) error {
 	return err
 }
 
-// fill gives so many units a treatment in each experiment, and returns once all nodes are at rest.
+// fill stores an assignment in each experiment for the given number of units, and waits until all nodes are idle.
 func (b *Bench) fill(ctx context.Context, units int) error {
 	type keyed struct {
 		key experiment.UnitKey
 		no  int
 	}
-	who := newPeople(b.Seed + 1)
-	who.filled, b.xpd.people = units, who
+	who := newPopulation(b.Seed + 1)
+	who.filled, b.xpd.population = units, who
 	all := make([]keyed, units)
 	for i := range all {
 		all[i] = keyed{experiment.Unit{Type: "user", ID: who.id(i)}.Key(), i}
 	}
-	slices.SortFunc(all, func(x, y keyed) int { return bytes.Compare(x.key[:], y.key[:]) }) // several times as fast to copy
+	slices.SortFunc(all, func(x, y keyed) int { return bytes.Compare(x.key[:], y.key[:]) }) // COPY is several times faster in key order
 	var runs []int32
 	var treatments []int16
 	const runsSQL = `SELECT array_agg(run_id ORDER BY run_id), array_agg(no ORDER BY run_id) FROM experiment e JOIN treatment ON experiment_id = e.id AND control`
 	if err := b.admin.QueryRow(ctx, runsSQL).Scan(&runs, &treatments); err != nil {
 		return err
 	}
-	// Sums for reports would be made of all these rows at once, for longer than the bench takes.
+	// Block the incremental aggregates, which would otherwise process all these rows and take longer than the
+	// benchmark.
 	if _, err := b.admin.Exec(ctx, `SELECT pg_advisory_lock(`+dblock.Sums+`)`); err != nil {
 		return err
 	}
-	// As full as keys that come at random leave their pages: else each would split at its next key.
+	// Fill the index pages only as much as random inserts would. Otherwise every page would split on its next insert.
 	const looseSQL = `ALTER INDEX unit_pkey %[1]s; ALTER INDEX assignment_pkey %[1]s`
 	if _, err := b.admin.Exec(ctx, fmt.Sprintf(looseSQL, "SET (fillfactor = 70)")); err != nil {
 		return err
 	}
 	now := time.Now()
-	for part := range slices.Chunk(all, 100_000) { // a commit each, which keeps the standbys near
+	for part := range slices.Chunk(all, 100_000) { // one commit per chunk limits the replication lag
 		_, err := b.admin.CopyFrom(ctx, pgx.Identifier{"unit"}, []string{"key", "type", "id"},
 			pgx.CopyFromSlice(len(part), func(i int) ([]any, error) { return []any{[16]byte(part[i].key), "user", who.id(part[i].no)}, nil }))
 		if err != nil {
@@ -119,7 +121,7 @@ func (b *Bench) fill(ctx context.Context, units int) error {
 	if _, err := b.admin.Exec(ctx, fmt.Sprintf(looseSQL, "RESET (fillfactor)")); err != nil {
 		return err
 	}
-	if _, err := b.admin.Exec(ctx, `VACUUM (ANALYZE) unit, assignment`); err != nil { // as PostgreSQL would in the next minutes
+	if _, err := b.admin.Exec(ctx, `VACUUM (ANALYZE) unit, assignment`); err != nil { // autovacuum would do this within minutes
 		return err
 	}
 	return b.checkpoint(ctx, func(*pgx.Conn) error { return nil })

@@ -19,23 +19,23 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Idle is what a node takes that nobody asks anything.
+// Idle is the resource usage of a node that receives no requests.
 type Idle struct {
 	Node        pgcluster.NodeID `json:"node"`
 	Primary     bool             `json:"primary"`
-	XPD         float64          `json:"xpd_processors"`      // with its fence
-	Postgres    float64          `json:"postgres_processors"` // with what xpd asks of it
+	XPD         float64          `json:"xpd_processors"`      // CPUs used by xpd, including the fence helper
+	Postgres    float64          `json:"postgres_processors"` // CPUs used by PostgreSQL, including xpd's queries
 	Connections float64          `json:"new_connections_per_second"`
 	Memory      int64            `json:"xpd_resident_bytes"`
 }
 
-// settle is how long nodes take to come to rest after their start.
-const settle = 5 * time.Second
+// settleTime is how long nodes need to become idle after they start.
+const settleTime = 5 * time.Second
 
-// Idle asks nothing for a while. It counts the time that processors have spent, which depends
-// little on what else the machine does.
+// Idle measures the nodes while they receive no requests. It measures CPU time, which is largely independent of other
+// load on the machine.
 func (b *Bench) Idle(ctx context.Context) ([]Idle, error) {
-	b.say("Leaving the nodes alone …")
+	b.logf("Leaving the nodes alone …")
 	primary, err := b.Cluster.Primary(ctx)
 	if err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func (b *Bench) Idle(ctx context.Context) ([]Idle, error) {
 	for _, step := range []struct {
 		wait time.Duration
 		sign float64
-	}{{min(settle, b.Each), -1}, {b.Each, 1}} {
+	}{{min(settleTime, b.Each), -1}, {b.Each, 1}} {
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -63,7 +63,7 @@ func (b *Bench) Idle(ctx context.Context) ([]Idle, error) {
 			if err := conns[i].QueryRow(ctx, `SELECT sum(sessions) FROM pg_stat_database`).Scan(&sessions); err != nil {
 				return nil, fmt.Errorf("count the sessions of %s: %w", m.ID, err)
 			}
-			u, n, share := b.useOf(m.ID), &all[i], step.sign/b.Each.Seconds()
+			u, n, share := b.readUsage(m.ID), &all[i], step.sign/b.Each.Seconds()
 			n.Node, n.Primary, n.Memory = m.ID, m.ID == primary, u.memory
 			n.XPD, n.Postgres, n.Connections = n.XPD+share*u.xpd, n.Postgres+share*u.postgres, n.Connections+share*sessions
 		}
@@ -71,19 +71,19 @@ func (b *Bench) Idle(ctx context.Context) ([]Idle, error) {
 	return all, nil
 }
 
-// floorRate is about how many messages an idle node sends and gets in a second.
+// floorRate is roughly the number of messages that an idle node sends and receives per second.
 const floorRate = 25
 
-// IdleFloor returns how much of a processor this process takes to answer itself so many empty
-// requests, for each of which it wakes once: what waking costs on this machine.
+// IdleFloor measures the cost of wakeups on this machine. It returns the fraction of a CPU that this process uses to
+// send itself floorRate empty requests per second.
 func (b *Bench) IdleFloor(ctx context.Context) (float64, error) {
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
 		return 0, err
 	}
-	server := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), ReadHeaderTimeout: patience}
+	server := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), ReadHeaderTimeout: requestTimeout}
 	defer server.Close()
-	go server.Serve(l) //nolint:errcheck // the caller notices
+	go server.Serve(l) //nolint:errcheck // the client reports any failure
 	c := newCaller("this process", []string{"http://" + l.Addr().String()}, nil, "", nil)
 	defer c.close()
 	var before, after unix.Rusage
@@ -97,22 +97,22 @@ func (b *Bench) IdleFloor(ctx context.Context) (float64, error) {
 	return float64(spent) / float64(time.Since(began)), err
 }
 
-// use is what the processes of a node have taken so far.
-type use struct {
-	xpd, postgres float64 // seconds of a processor
-	memory        int64   // resident bytes of the larger xpd, which is not the fence
+// usage is the resource usage of a node's processes so far.
+type usage struct {
+	xpd, postgres float64 // CPU seconds
+	memory        int64   // resident bytes of the largest xpd process, which is the daemon and not the fence helper
 }
 
-// useOf goes by the folders that processes work in.
-func (b *Bench) useOf(node pgcluster.NodeID) (u use) {
+// readUsage sums the usage of a node's processes, which it identifies by their working directory.
+func (b *Bench) readUsage(node pgcluster.NodeID) (u usage) {
 	folder := filepath.Join(b.Cluster.Dir(), string(node)) + "/"
-	processes, _ := filepath.Glob("/proc/[0-9]*") // a good pattern
+	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
 	for _, p := range processes {
-		cwd, _ := os.Readlink(p + "/cwd") // it has ended, or is somebody else's
+		cwd, _ := os.Readlink(p + "/cwd") // fails if the process has exited or belongs to another user
 		if !strings.HasPrefix(cwd+"/", folder) {
 			continue
 		}
-		stat, _ := os.ReadFile(p + "/stat") // likewise
+		stat, _ := os.ReadFile(p + "/stat") // can fail for the same reasons
 		seconds, resident := parseStat(string(stat))
 		if strings.Contains(string(stat), " (postgres) ") {
 			u.postgres += seconds
@@ -123,16 +123,15 @@ func (b *Bench) useOf(node pgcluster.NodeID) (u use) {
 	return u
 }
 
-// parseStat reads /proc/PID/stat. The time includes that of children who have ended, such as
-// short sessions.
+// parseStat parses /proc/PID/stat. The CPU time includes exited children, such as the backends of short sessions.
 func parseStat(stat string) (seconds float64, resident int64) {
-	const firstTime, lastTime, pages, ticksPerSecond = 11, 14, 21, 100 // fields after the name
+	const firstTime, lastTime, pages, ticksPerSecond = 11, 14, 21, 100 // field indexes count from the field after the process name
 	fields := strings.Fields(stat[strings.LastIndex(stat, ")")+1:])
 	if len(fields) <= pages {
 		return 0, 0
 	}
 	for _, f := range fields[firstTime : lastTime+1] {
-		ticks, _ := strconv.ParseFloat(f, 64) // the kernel writes numbers
+		ticks, _ := strconv.ParseFloat(f, 64) // the kernel writes only valid numbers
 		seconds += ticks / ticksPerSecond
 	}
 	resident, _ = strconv.ParseInt(fields[pages], 10, 64)

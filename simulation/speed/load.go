@@ -17,19 +17,19 @@ import (
 )
 
 const (
-	// maxUnderWay stays below the connections that a node takes from one caller without a token, as that
-	// of empty requests is. Later requests wait here, which counts as their time.
-	maxUnderWay = 200
-	// crowd is how many callers ask again as soon as they have their answer.
-	crowd = 96
-	// warmUp is how many requests open the connections before any is timed.
-	warmUp = 2 * crowd
+	// maxInFlight stays below a node's connection limit for one client without a token, which applies to the empty
+	// requests. Additional requests queue in this process, and the wait counts toward their latency.
+	maxInFlight = 200
+	// concurrency is the number of workers in a closed-loop load.
+	concurrency = 96
+	// warmUp is the number of untimed requests that open the connections.
+	warmUp = 2 * concurrency
 )
 
-// sample is a request that was answered.
+// sample is the timing of one successful request.
 type sample struct {
 	due, sent, answered time.Time
-	timing              string // as the server has told
+	timing              string // the Server-Timing header
 }
 
 func (s sample) took() time.Duration { return s.answered.Sub(s.due) }
@@ -42,29 +42,30 @@ func summarise(samples []sample) simulation.Latency {
 	return simulation.Summarise(took)
 }
 
-// load is requests at a rate.
+// load describes an open-loop load with a fixed rate.
 type load struct {
 	mix  Mix
 	rate float64
 	time time.Duration
-	// watch, if set, is told of each request, and returns what is told of its end.
+	// watch, if set, is called when a request starts. The function that it returns is called when the request ends.
 	watch func() (ended func())
 }
 
-// at sends each request when it is due, to the servers in turn. One failure ends it.
-func (c *caller) at(ctx context.Context, l load) (all []sample, err error) {
-	defer c.close() // a server ends those that are idle for long
-	if _, err := c.flatOut(ctx, l.mix, func(n int64) bool { return n <= warmUp }); err != nil {
+// runOpenLoop sends each request at its scheduled time, to the servers in round-robin order. It stops at the first
+// failure.
+func (c *caller) runOpenLoop(ctx context.Context, l load) (all []sample, err error) {
+	defer c.close() // servers would close connections that stay idle between runs
+	if _, err := c.runClosedLoop(ctx, l.mix, func(n int64) bool { return n <= warmUp }); err != nil {
 		return nil, err
 	}
-	clock, err := newAlarm()
+	clock, err := newPreciseTimer()
 	if err != nil {
 		return nil, err
 	}
 	defer clock.file.Close()
 	var mu sync.Mutex
 	g, running := errgroup.WithContext(ctx)
-	g.SetLimit(maxUnderWay)
+	g.SetLimit(maxInFlight)
 	due := time.Now()
 	for n, end := 0, due.Add(l.time); due.Before(end) && running.Err() == nil && err == nil; n++ {
 		due = due.Add(time.Duration(rand.ExpFloat64() / l.rate * float64(time.Second)))
@@ -74,7 +75,7 @@ func (c *caller) at(ctx context.Context, l load) (all []sample, err error) {
 			if l.watch != nil {
 				defer l.watch()()
 			}
-			r, answered := c.people.draw(l.mix)
+			r, answered := c.population.nextRequest(l.mix)
 			s.sent = time.Now()
 			if s.timing, err = c.servers[n%len(c.servers)].send(running, r); err != nil {
 				return fmt.Errorf("%s: %w", c.name, err)
@@ -91,16 +92,16 @@ func (c *caller) at(ctx context.Context, l load) (all []sample, err error) {
 	return all, err
 }
 
-// flatOut sends request n as soon as it can while more says so, and returns how many were answered
-// in a second.
-func (c *caller) flatOut(ctx context.Context, m Mix, more func(n int64) bool) (float64, error) {
+// runClosedLoop sends requests as fast as possible while more returns true for the request's number. It returns the
+// requests per second.
+func (c *caller) runClosedLoop(ctx context.Context, m Mix, more func(n int64) bool) (float64, error) {
 	var asked, done atomic.Int64
 	began := time.Now()
 	g, running := errgroup.WithContext(ctx)
-	for i := range crowd {
+	for i := range concurrency {
 		g.Go(func() error {
 			for running.Err() == nil && more(asked.Add(1)) {
-				r, answered := c.people.draw(m)
+				r, answered := c.population.nextRequest(m)
 				if _, err := c.servers[i%len(c.servers)].send(running, r); err != nil {
 					return fmt.Errorf("%s: %w", c.name, err)
 				}
@@ -114,36 +115,36 @@ func (c *caller) flatOut(ctx context.Context, m Mix, more func(n int64) bool) (f
 	return float64(done.Load()) / time.Since(began).Seconds(), err
 }
 
-// most returns how many requests are answered in a second, over a time.
-func (c *caller) most(ctx context.Context, m Mix, d time.Duration) (float64, error) {
+// measureThroughput runs a closed-loop load for d and returns the requests per second.
+func (c *caller) measureThroughput(ctx context.Context, m Mix, d time.Duration) (float64, error) {
 	defer c.close()
 	end := time.Now().Add(d)
-	return c.flatOut(ctx, m, func(int64) bool { return time.Now().Before(end) })
+	return c.runClosedLoop(ctx, m, func(int64) bool { return time.Now().Before(end) })
 }
 
-// times sends so many requests.
-func (c *caller) times(ctx context.Context, m Mix, requests int) error {
+// sendN sends the given number of requests as fast as possible.
+func (c *caller) sendN(ctx context.Context, m Mix, requests int) error {
 	defer c.close()
-	_, err := c.flatOut(ctx, m, func(n int64) bool { return n <= int64(requests) })
+	_, err := c.runClosedLoop(ctx, m, func(n int64) bool { return n <= int64(requests) })
 	return err
 }
 
-// alarm wakes on time. Go's timers ring up to a millisecond late in an idle process, which is
-// more than most answers take.
-type alarm struct {
+// preciseTimer is a timer that uses timerfd. In an idle process, Go's timers fire up to a millisecond late, which is
+// longer than most requests take.
+type preciseTimer struct {
 	fd   int
 	file *os.File
 }
 
-func newAlarm() (alarm, error) {
+func newPreciseTimer() (preciseTimer, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
-		return alarm{}, fmt.Errorf("make a timer: %w", err)
+		return preciseTimer{}, fmt.Errorf("make a timer: %w", err)
 	}
-	return alarm{fd, os.NewFile(uintptr(fd), "timer")}, nil
+	return preciseTimer{fd, os.NewFile(uintptr(fd), "timer")}, nil
 }
 
-func (a alarm) sleepUntil(t time.Time) error {
+func (a preciseTimer) sleepUntil(t time.Time) error {
 	d := time.Until(t)
 	if d <= 0 {
 		return nil

@@ -34,20 +34,20 @@ func TestCaller(t *testing.T) {
 		_, _ = io.WriteString(w, `{"treatment":"blue","exposed_at":"","accepted":0}`)
 	}))
 	defer server.Close()
-	c := newCaller("shop", []string{server.URL}, nil, "", newPeople(1))
-	if err := c.times(t.Context(), Mix{New: 0.5, Exposures: 0.25}, 2000); err != nil {
+	c := newCaller("shop", []string{server.URL}, nil, "", newPopulation(1))
+	if err := c.sendN(t.Context(), Mix{New: 0.5, Exposures: 0.25}, 2000); err != nil {
 		t.Fatal(err)
 	}
 	mu.Lock()
-	if fresh, exposures := len(units), paths["/v1/exposures"]; fresh < 900 || fresh > 1150 || exposures < 400 || exposures > 600 || len(ports) > crowd {
-		t.Errorf("%d new units and %d exposures over %d connections, want about 1000 and 500 over at most %d", fresh, exposures, len(ports), crowd)
+	if fresh, exposures := len(units), paths["/v1/exposures"]; fresh < 900 || fresh > 1150 || exposures < 400 || exposures > 600 || len(ports) > concurrency {
+		t.Errorf("%d new units and %d exposures over %d connections, want about 1000 and 500 over at most %d", fresh, exposures, len(ports), concurrency)
 	}
 	mu.Unlock()
-	samples, err := c.at(t.Context(), load{rate: 2000, time: 200 * time.Millisecond})
+	samples, err := c.runOpenLoop(t.Context(), load{rate: 2000, time: 200 * time.Millisecond})
 	if err != nil || len(samples) < 280 || len(samples) > 520 {
 		t.Errorf("%d requests, %v; want about 400, however slow the answers", len(samples), err)
 	}
-	if err := c.times(t.Context(), Mix{Events: 1}, 1); err == nil {
+	if err := c.sendN(t.Context(), Mix{Events: 1}, 1); err == nil {
 		t.Error("an event that was not accepted counts as answered")
 	}
 }
@@ -60,7 +60,7 @@ func TestTailOf(t *testing.T) {
 	// It is in PostgreSQL from 8 to 28.
 	told := errand.Timing{Turn: 4 * ms, Connection: ms, Database: 20 * ms, After: ms, Total: 27 * ms}
 	samples = append(samples, sample{due: at(0), sent: at(1), answered: at(30), timing: told.String()}, sample{answered: at(99)})
-	got, err := tailOf(samples, []look{
+	got, err := analyzeTail(samples, []activitySample{
 		{at(7), []activity.Part{activity.Locks}},
 		{at(10), nil},
 		{at(14), []activity.Part{activity.Insert, activity.Flush}},

@@ -12,34 +12,35 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// StatementSettings are those of a cluster whose Statements are asked for. They cost a little, so
-// nothing else is timed there. pg_stat_statements has no percentiles: the log counts what is slow.
+// StatementSettings returns the PostgreSQL settings that Statements requires. They add overhead, so no other benchmark
+// should use that cluster. Slow statements are counted from the log, because pg_stat_statements has no percentiles.
 func StatementSettings() []string {
 	return []string{
 		"pg_stat_statements.track_planning=on", "log_min_duration_statement=3", "log_parameter_max_length=0", "log_line_prefix=%m [%p] <%Q> ",
 	}
 }
 
-// Statement is one on the way of requests. Its times are without that of the commit.
+// Statement holds the statistics of one SQL statement on the request path. The times exclude the commit.
 type Statement struct {
 	Text   string  `json:"text"`
 	Calls  int64   `json:"calls"`
 	Plans  int64   `json:"plans"`
 	Rows   float64 `json:"rows_per_call"`
-	Mean   float64 `json:"mean_ms"` // with planning
+	Mean   float64 `json:"mean_ms"` // includes planning
 	Max    float64 `json:"max_ms"`
 	Longer int     `json:"calls_above_3_ms"`
 }
 
-// What xpd does beside requests comes a few times a second.
+// statementsSQL selects only statements with more than $1 calls, to exclude xpd's background queries, which run a few
+// times per second.
 const statementsSQL = `
 SELECT queryid, query, calls, plans, rows::float8 / calls, (total_exec_time + total_plan_time) / calls, max_exec_time
 FROM pg_stat_statements WHERE userid = '` + agent.ServiceRole + `'::regrole AND calls > $1 ORDER BY total_exec_time + total_plan_time DESC`
 
-// Statements returns the figures of PostgreSQL after requests of all kinds.
+// Statements sends all kinds of request and returns PostgreSQL's statement statistics.
 func (b *Bench) Statements(ctx context.Context) ([]Statement, error) {
-	b.say("Counting statements …")
-	const beside = 10 // a second
+	b.logf("Counting statements …")
+	const backgroundRate = 10 // upper bound on the calls per second of a background query
 	mix := b.Mix
 	if mix.Exposures+mix.Events == 0 {
 		mix = Mix{New: 0.4, Exposures: 0.2, Events: 0.1}
@@ -48,7 +49,7 @@ func (b *Bench) Statements(ctx context.Context) ([]Statement, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := b.xpd.times(ctx, mix, 10*crowd); err != nil {
+	if err := b.xpd.sendN(ctx, mix, 10*concurrency); err != nil {
 		return nil, err
 	}
 	if _, err := b.admin.Exec(ctx, `SELECT pg_stat_statements_reset()`); err != nil {
@@ -59,7 +60,7 @@ func (b *Bench) Statements(ctx context.Context) ([]Statement, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := b.xpd.at(ctx, load{mix: mix, rate: b.Rate, time: b.Each}); err != nil {
+	if _, err := b.xpd.runOpenLoop(ctx, load{mix: mix, rate: b.Rate, time: b.Each}); err != nil {
 		return nil, err
 	}
 	after, err := os.ReadFile(log)
@@ -67,7 +68,7 @@ func (b *Bench) Statements(ctx context.Context) ([]Statement, error) {
 		return nil, err
 	}
 	slow := strings.TrimPrefix(string(after), string(before))
-	rows, err := b.admin.Query(ctx, statementsSQL, int64(beside*b.Each.Seconds()))
+	rows, err := b.admin.Query(ctx, statementsSQL, int64(backgroundRate*b.Each.Seconds()))
 	if err != nil {
 		return nil, fmt.Errorf("read pg_stat_statements: %w", err)
 	}
@@ -79,7 +80,7 @@ func (b *Bench) Statements(ctx context.Context) ([]Statement, error) {
 	})
 }
 
-// Bytes is what a row takes.
+// Bytes is the average storage size of a row in one table.
 type Bytes struct {
 	Table   string  `json:"table"`
 	Rows    int64   `json:"rows"`
@@ -87,12 +88,13 @@ type Bytes struct {
 	Indexes float64 `json:"index_bytes"`
 }
 
-// Bytes fills the tables by requests, which leave indexes as loose as they are in life.
+// Bytes measures the size of rows. It fills the tables through the API, so that the indexes are as fragmented as in
+// production.
 func (b *Bench) Bytes(ctx context.Context) ([]Bytes, error) {
-	b.say("Weighing rows …")
+	b.logf("Weighing rows …")
 	requests := int(2000 * b.Each.Seconds())
 	for _, m := range []Mix{{New: 1}, {Exposures: 1}, {Events: 1}} {
-		if err := b.xpd.times(ctx, m, requests); err != nil {
+		if err := b.xpd.sendN(ctx, m, requests); err != nil {
 			return nil, err
 		}
 	}

@@ -12,15 +12,15 @@ import (
 	"github.com/xpd-platform/xpd/simulation"
 )
 
-// The frame of the chart, and its milliseconds. Both axes are logarithmic.
+// The chart's plot area and its latency range. Both axes are logarithmic.
 const (
 	left, right, top, bottom = 60.0, 570.0, 60.0, 380.0
-	fewestMillis, mostMillis = 0.01, 1000.0
+	minMillis, maxMillis     = 0.01, 1000.0
 )
 
 // WriteSVG draws latency against throughput.
 func (r *Report) WriteSVG(w io.Writer) error {
-	colours := []string{"#666666", "#cc79a7", "#d55e00", "#009e73", "#0072b2"} // which the colour-blind tell apart
+	colours := []string{"#666666", "#cc79a7", "#d55e00", "#009e73", "#0072b2"} // a colorblind-safe palette
 	most := 2.0 * firstRate
 	for _, c := range r.Curves {
 		for _, p := range c.Points {
@@ -31,7 +31,7 @@ func (r *Report) WriteSVG(w io.Writer) error {
 		return left + (right-left)*math.Log(rate/firstRate)/math.Log(most/firstRate)
 	}
 	y := func(ms float64) float64 {
-		return bottom - (bottom-top)*math.Log(min(max(ms, fewestMillis), mostMillis)/fewestMillis)/math.Log(mostMillis/fewestMillis)
+		return bottom - (bottom-top)*math.Log(min(max(ms, minMillis), maxMillis)/minMillis)/math.Log(maxMillis/minMillis)
 	}
 	var b strings.Builder
 	text := func(x, y float64, more, s string) {
@@ -42,7 +42,7 @@ func (r *Report) WriteSVG(w io.Writer) error {
 	text(left, 22, `font-weight="bold"`, "Milliseconds at p99 (line) and p50 (dashes), "+r.Mix.String())
 	text(left, 42, "", r.Machine)
 	text((left+right)/2, bottom+40, `text-anchor="middle"`, "requests a second")
-	for ms := fewestMillis; ms < 2*mostMillis; ms *= 10 {
+	for ms := minMillis; ms < 2*maxMillis; ms *= 10 {
 		fmt.Fprintf(&b, `<path d="M%g %.0fH%g" stroke="#ddd"/>`+"\n", left, y(ms), right)
 		text(left-8, y(ms)+4, `text-anchor="end"`, fmt.Sprintf("%.4g", ms))
 	}

@@ -10,44 +10,44 @@ import (
 )
 
 const (
-	turns     = 5    // into which the time of each service is divided
-	regulars  = 1000 // units that come back so often that all nodes remember them
-	firstRate = 500  // of curves
-	// goal is how much longer than an empty request 99.9 % of requests may take.
+	turns     = 5    // the number of alternating rounds for each service
+	hotUnits  = 1000 // the number of returning units, small enough for all nodes to cache them
+	firstRate = 500  // the starting rate of Curves
+	// goal is the target for the p99.9 latency above that of empty requests.
 	goal = simulation.Millis(10 * time.Millisecond)
 )
 
-// Row is how fast one service is, while the others rest.
+// Row holds the results of one service, measured while the other services are idle.
 type Row struct {
 	Name    string             `json:"name"`
 	Latency simulation.Latency `json:"latency"`
-	// As fast as it can go, in requests a second: the median of the turns.
+	// New and Returning are the maximum throughput in requests per second, as the median of the rounds.
 	New       float64 `json:"new_per_second"`
 	Returning float64 `json:"returning_per_second"`
 }
 
-// Table measures an empty request, the peers and xpd, in turns.
+// Table measures empty requests, the baseline services and xpd in alternating rounds.
 func (b *Bench) Table(ctx context.Context) ([]Row, error) {
-	b.say("Measuring each service at %g requests a second, and as fast as it can go …", b.Rate)
-	all := b.all()
+	b.logf("Measuring each service at %g requests a second, and as fast as it can go …", b.Rate)
+	all := b.allCallers()
 	samples := make([][]sample, len(all))
 	for range turns {
 		for i, c := range all {
-			got, err := c.at(ctx, load{mix: b.Mix, rate: b.Rate, time: b.Each / turns})
+			got, err := c.runOpenLoop(ctx, load{mix: b.Mix, rate: b.Rate, time: b.Each / turns})
 			if err != nil {
 				return nil, err
 			}
 			samples[i] = append(samples[i], got...)
 		}
 	}
-	fresh, err := b.mostOfEach(ctx, Mix{New: 1})
+	fresh, err := b.measureThroughputs(ctx, Mix{New: 1})
 	if err != nil {
 		return nil, err
 	}
-	if err := b.xpd.times(ctx, Mix{regulars: regulars}, 20*regulars); err != nil {
+	if err := b.xpd.sendN(ctx, Mix{hotUnits: hotUnits}, 20*hotUnits); err != nil {
 		return nil, err
 	}
-	returning, err := b.mostOfEach(ctx, Mix{regulars: regulars})
+	returning, err := b.measureThroughputs(ctx, Mix{hotUnits: hotUnits})
 	if err != nil {
 		return nil, err
 	}
@@ -58,12 +58,12 @@ func (b *Bench) Table(ctx context.Context) ([]Row, error) {
 	return rows, nil
 }
 
-func (b *Bench) mostOfEach(ctx context.Context, m Mix) ([]float64, error) {
-	all := b.all()
+func (b *Bench) measureThroughputs(ctx context.Context, m Mix) ([]float64, error) {
+	all := b.allCallers()
 	rates := make([][]float64, len(all))
 	for range turns {
 		for i, c := range all {
-			rate, err := c.most(ctx, m, b.Each/(4*turns))
+			rate, err := c.measureThroughput(ctx, m, b.Each/(4*turns))
 			if err != nil {
 				return nil, err
 			}
@@ -77,20 +77,20 @@ func (b *Bench) mostOfEach(ctx context.Context, m Mix) ([]float64, error) {
 	return medians, nil
 }
 
-// Run is xpd and as many empty requests at the same time.
+// Run holds the latencies of xpd and of concurrent empty requests at the same rate.
 type Run struct {
 	XPD   simulation.Latency `json:"xpd"`
 	Empty simulation.Latency `json:"empty"`
 }
 
-// Above is what the goal is about.
+// Above returns how much xpd's p99.9 latency exceeds that of the empty requests.
 func (r Run) Above() simulation.Millis { return r.XPD.P999 - r.Empty.P999 }
 
-// Runs makes so many in a row.
+// Runs performs n consecutive runs.
 func (b *Bench) Runs(ctx context.Context, n int) ([]Run, error) {
 	var all []Run
 	for i := range n {
-		b.say("Run %d of %d …", i+1, n)
+		b.logf("Run %d of %d …", i+1, n)
 		r, err := b.run(ctx, b.Each)
 		if err != nil {
 			return nil, err
@@ -104,7 +104,7 @@ func (b *Bench) run(ctx context.Context, d time.Duration) (r Run, err error) {
 	g, ctx := errgroup.WithContext(ctx)
 	for c, to := range map[*caller]*simulation.Latency{b.xpd: &r.XPD, b.empty: &r.Empty} {
 		g.Go(func() error {
-			got, err := c.at(ctx, load{mix: b.Mix, rate: b.Rate, time: d})
+			got, err := c.runOpenLoop(ctx, load{mix: b.Mix, rate: b.Rate, time: d})
 			*to = summarise(got)
 			return err
 		})
@@ -113,30 +113,30 @@ func (b *Bench) run(ctx context.Context, d time.Duration) (r Run, err error) {
 	return r, err
 }
 
-// Curve is the latency of one service at growing rates.
+// Curve is the latency of one service at increasing rates.
 type Curve struct {
 	Name   string  `json:"name"`
 	Points []Point `json:"points"`
 }
 
-// Point is a rate that a service has kept up with.
+// Point is the latency at a rate that the service sustained.
 type Point struct {
 	Rate    float64            `json:"rate"`
 	Latency simulation.Latency `json:"latency"`
 }
 
-// Curves doubles the rate until no service keeps up with it.
+// Curves doubles the rate until no service sustains it.
 func (b *Bench) Curves(ctx context.Context) ([]Curve, error) {
 	const lastRate, behind = 512_000, simulation.Millis(50 * time.Millisecond)
-	b.say("Doubling the rate until nobody keeps up …")
-	all := b.all()
+	b.logf("Doubling the rate until nobody keeps up …")
+	all := b.allCallers()
 	curves := make([]Curve, len(all))
 	for step, rate := 0, float64(firstRate); rate <= lastRate; step, rate = step+1, 2*rate {
 		for i, c := range all {
 			if curves[i].Name = c.name; len(curves[i].Points) < step {
 				continue
 			}
-			got, err := c.at(ctx, load{mix: b.Mix, rate: rate, time: b.Each / 10})
+			got, err := c.runOpenLoop(ctx, load{mix: b.Mix, rate: rate, time: b.Each / 10})
 			if err != nil {
 				return nil, err
 			}

@@ -19,58 +19,59 @@ import (
 	"github.com/xpd-platform/xpd/tuning/activity"
 )
 
-// PostgreSQL is looked at only while a request is late: each look takes a processor from the others.
+// PostgreSQL's sessions are sampled only while a request has been running for longer than slowThreshold, because
+// sampling takes CPU time from the nodes.
 const (
-	late      = 2 * time.Millisecond
-	lookPause = 500 * time.Microsecond
+	slowThreshold  = 2 * time.Millisecond
+	sampleInterval = 500 * time.Microsecond
 )
 
-// Tail is where the time of the slowest thousandth of requests went.
+// Tail is the latency breakdown of the slowest 0.1 % of requests.
 type Tail struct {
-	Latency simulation.Latency `json:"latency"`  // of all
+	Latency simulation.Latency `json:"latency"`  // over all requests
 	Slowest []Slow             `json:"requests"` // the slowest first
 }
 
-// Slow is the time of one request, in the parts that pgctl top shows. Here the wait for its turn
-// is a part of its own.
+// Slow is the latency breakdown of one request, in the categories of pgctl top. The queueing time is reported
+// separately, as Turn.
 type Slow struct {
 	Took  simulation.Millis                   `json:"took_ms"`
 	Turn  simulation.Millis                   `json:"turn_ms"`
 	Parts map[activity.Part]simulation.Millis `json:"parts_ms"`
 }
 
-// look is what the sessions of the queues were at.
-type look struct {
+// activitySample records what the sessions that serve xpd's request queues were doing at one moment.
+type activitySample struct {
 	at    time.Time
 	parts []activity.Part
 }
 
-// Tail has xpd tell the time of each request, and looks at the primary meanwhile.
+// Tail runs a load with Server-Timing enabled, and samples the primary's sessions while requests are slow.
 func (b *Bench) Tail(ctx context.Context) (*Tail, error) {
-	b.say("Following the slowest requests …")
-	c := newCaller("xpd", b.Cluster.URLs(), b.Cluster.Trust(), b.credentials()+errand.TimingHeader+": 1\r\n", b.xpd.people)
-	o := onlooker{wake: make(chan struct{}, 1)}
+	b.logf("Following the slowest requests …")
+	c := newCaller("xpd", b.Cluster.URLs(), b.Cluster.Trust(), b.authHeader()+errand.TimingHeader+": 1\r\n", b.xpd.population)
+	o := sampler{wake: make(chan struct{}, 1)}
 	var samples []sample
-	var looks []look
+	var activities []activitySample
 	ended := make(chan struct{})
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() (err error) {
 		defer close(ended)
-		samples, err = c.at(ctx, load{mix: b.Mix, rate: b.Rate, time: b.Each, watch: o.watch})
+		samples, err = c.runOpenLoop(ctx, load{mix: b.Mix, rate: b.Rate, time: b.Each, watch: o.watch})
 		return err
 	})
 	g.Go(func() (err error) {
-		looks, err = o.run(ctx, b.admin, ended)
+		activities, err = o.run(ctx, b.admin, ended)
 		return err
 	})
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	return tailOf(samples, looks)
+	return analyzeTail(samples, activities)
 }
 
-func tailOf(samples []sample, looks []look) (*Tail, error) {
-	samples = slices.DeleteFunc(samples, func(s sample) bool { return s.timing == "" }) // exposures and events
+func analyzeTail(samples []sample, activities []activitySample) (*Tail, error) {
+	samples = slices.DeleteFunc(samples, func(s sample) bool { return s.timing == "" }) // exposures and events have no timing
 	if len(samples) == 0 {
 		return nil, errors.New("only requests for treatments tell where their time went: there was none")
 	}
@@ -85,9 +86,9 @@ func tailOf(samples []sample, looks []look) (*Tail, error) {
 			activity.Connection: simulation.Millis(told.Connection),
 			activity.Processor:  simulation.Millis(s.took() - told.Turn - told.Connection - told.Database),
 		}}
-		// The way there counts as long as the way back.
+		// Assume that the network delay is the same in both directions.
 		until := s.answered.Add(-(s.answered.Sub(s.sent)-told.Total)/2 - told.After)
-		for part, d := range divide(looks, until.Add(-told.Database), until) {
+		for part, d := range attributeTime(activities, until.Add(-told.Database), until) {
 			slow.Parts[part] += simulation.Millis(d)
 		}
 		t.Slowest = append(t.Slowest, slow)
@@ -95,9 +96,9 @@ func tailOf(samples []sample, looks []look) (*Tail, error) {
 	return t, nil
 }
 
-// divide gives each moment of a time in PostgreSQL to what the next look saw, the last moments to
-// the last look. While nobody was seen at work, question or answer were on their way.
-func divide(looks []look, from, until time.Time) map[activity.Part]time.Duration {
+// attributeTime splits an interval of database time among activities. Each moment is attributed to the next sample, and
+// the rest of the interval to the last sample. Time without an active session counts as network time.
+func attributeTime(activities []activitySample, from, until time.Time) map[activity.Part]time.Duration {
 	parts := map[activity.Part]time.Duration{}
 	give := func(seen []activity.Part, d time.Duration) {
 		if len(seen) == 0 {
@@ -108,7 +109,7 @@ func divide(looks []look, from, until time.Time) map[activity.Part]time.Duration
 		}
 	}
 	var last []activity.Part
-	for _, l := range looks {
+	for _, l := range activities {
 		if l.at.After(from) && l.at.Before(until) {
 			give(l.parts, l.at.Sub(from))
 			from, last = l.at, l.parts
@@ -118,15 +119,15 @@ func divide(looks []look, from, until time.Time) map[activity.Part]time.Duration
 	return parts
 }
 
-// onlooker looks at PostgreSQL while requests are late.
-type onlooker struct {
-	late atomic.Int64
-	wake chan struct{}
+// sampler samples PostgreSQL's sessions while requests are slow.
+type sampler struct {
+	slowRequests atomic.Int64
+	wake         chan struct{}
 }
 
-func (o *onlooker) watch() (ended func()) {
-	timer := time.AfterFunc(late, func() {
-		o.late.Add(1)
+func (o *sampler) watch() (ended func()) {
+	timer := time.AfterFunc(slowThreshold, func() {
+		o.slowRequests.Add(1)
 		select {
 		case o.wake <- struct{}{}:
 		default:
@@ -134,27 +135,27 @@ func (o *onlooker) watch() (ended func()) {
 	})
 	return func() {
 		if !timer.Stop() {
-			o.late.Add(-1)
+			o.slowRequests.Add(-1)
 		}
 	}
 }
 
-func (o *onlooker) run(ctx context.Context, conn *pgx.Conn, ended <-chan struct{}) ([]look, error) {
-	clock, err := newAlarm()
+func (o *sampler) run(ctx context.Context, conn *pgx.Conn, ended <-chan struct{}) ([]activitySample, error) {
+	clock, err := newPreciseTimer()
 	if err != nil {
 		return nil, err
 	}
 	defer clock.file.Close()
-	var all []look
+	var all []activitySample
 	for {
 		select {
 		case <-ended:
 			return all, nil
 		case <-o.wake:
 		}
-		for o.late.Load() > 0 {
-			l, err := lookAt(ctx, conn)
-			if err := errors.Join(err, clock.sleepUntil(time.Now().Add(lookPause))); err != nil {
+		for o.slowRequests.Load() > 0 {
+			l, err := sampleActivity(ctx, conn)
+			if err := errors.Join(err, clock.sleepUntil(time.Now().Add(sampleInterval))); err != nil {
 				return nil, fmt.Errorf("look at the primary's sessions: %w", err)
 			}
 			all = append(all, l)
@@ -162,13 +163,13 @@ func (o *onlooker) run(ctx context.Context, conn *pgx.Conn, ended <-chan struct{
 	}
 }
 
-// The view pg_stat_activity is this with two joins.
-const lookSQL = `
+// activitySQL reads the function behind pg_stat_activity directly, which avoids the view's two joins.
+const activitySQL = `
 SELECT coalesce(wait_event_type, ''), coalesce(wait_event, ''), left(query, 200) FROM pg_stat_get_activity(NULL)
 WHERE state = 'active' AND usesysid = '` + agent.ServiceRole + `'::regrole`
 
-func lookAt(ctx context.Context, conn *pgx.Conn) (l look, err error) {
-	rows, err := conn.Query(ctx, lookSQL) //nolint:rowserrcheck // ForEachRow does
+func sampleActivity(ctx context.Context, conn *pgx.Conn) (l activitySample, err error) {
+	rows, err := conn.Query(ctx, activitySQL) //nolint:rowserrcheck // ForEachRow checks the error
 	if err != nil {
 		return l, err
 	}

@@ -11,14 +11,14 @@ import (
 	"github.com/xpd-platform/xpd/tuning/activity"
 )
 
-// shownSlow bounds the single requests that people are shown.
+// shownSlow limits how many individual slow requests are printed.
 const shownSlow = 10
 
-// WriteText prints for people what was measured.
+// WriteText writes the report as human-readable text.
 func (r *Report) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s\n", r.Machine)
-	for _, part := range []func() (string, []string){r.table, r.runs, r.tail, r.curves, r.statements, r.bytes, r.growth, r.idle} {
+	for _, part := range []func() (string, []string){r.formatTable, r.formatRuns, r.formatTail, r.formatCurves, r.formatStatements, r.formatBytes, r.formatGrowth, r.formatIdle} {
 		title, rows := part()
 		if len(rows) < 2 {
 			continue
@@ -28,25 +28,25 @@ func (r *Report) WriteText(w io.Writer) error {
 		for _, row := range rows {
 			fmt.Fprintf(t, "  %s\n", row)
 		}
-		_ = t.Flush() // a builder takes everything
+		_ = t.Flush() // writing to a strings.Builder cannot fail
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-func (r *Report) load() string { return fmt.Sprintf("%g requests a second, %s", r.Rate, r.Mix) }
+func (r *Report) describeLoad() string { return fmt.Sprintf("%g requests a second, %s", r.Rate, r.Mix) }
 
 func percentiles(l simulation.Latency) string { return fmt.Sprintf("%s\t%s\t%s", l.P50, l.P99, l.P999) }
 
-func (r *Report) table() (title string, rows []string) {
+func (r *Report) formatTable() (title string, rows []string) {
 	rows = []string{"\tp50\tp99\tp99.9\tat most, a second: new units\treturning"}
 	for _, s := range r.Table {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s", s.Name, percentiles(s.Latency), words.Count(int(s.New)), words.Count(int(s.Returning))))
 	}
-	return "Milliseconds at " + r.load(), rows
+	return "Milliseconds at " + r.describeLoad(), rows
 }
 
-func (r *Report) runs() (title string, rows []string) {
+func (r *Report) formatRuns() (title string, rows []string) {
 	rows = []string{"run\txpd: p50\tp99\tp99.9\tempty: p50\tp99\tp99.9\tp99.9 above"}
 	met := 0
 	for i, run := range r.Runs {
@@ -55,10 +55,10 @@ func (r *Report) runs() (title string, rows []string) {
 		}
 		rows = append(rows, fmt.Sprintf("%d\t%s\t%s\t%s", i+1, percentiles(run.XPD), percentiles(run.Empty), run.Above()))
 	}
-	return fmt.Sprintf("Beside as many empty requests, at %s: at most %s ms above them in %d of %d runs", r.load(), goal, met, len(r.Runs)), rows
+	return fmt.Sprintf("Beside as many empty requests, at %s: at most %s ms above them in %d of %d runs", r.describeLoad(), goal, met, len(r.Runs)), rows
 }
 
-func (r *Report) tail() (title string, rows []string) {
+func (r *Report) formatTail() (title string, rows []string) {
 	if r.Tail == nil {
 		return "", nil
 	}
@@ -84,7 +84,7 @@ func (r *Report) tail() (title string, rows []string) {
 	return fmt.Sprintf("Where the milliseconds went in the slowest %d of %d requests", len(r.Tail.Slowest), r.Tail.Latency.Count), append(rows, line("mean", mean))
 }
 
-func (r *Report) curves() (title string, rows []string) {
+func (r *Report) formatCurves() (title string, rows []string) {
 	rows = []string{"\trequests a second\tp50\tp99\tp99.9"}
 	for _, c := range r.Curves {
 		for _, p := range c.Points {
@@ -94,7 +94,7 @@ func (r *Report) curves() (title string, rows []string) {
 	return "Milliseconds at the rates that each keeps up with, " + r.Mix.String(), rows
 }
 
-func (r *Report) statements() (title string, rows []string) {
+func (r *Report) formatStatements() (title string, rows []string) {
 	rows = []string{"calls\tplans\trows\tmean ms\tmax ms\tabove 3 ms\t"}
 	for _, s := range r.Statements {
 		rows = append(rows, fmt.Sprintf("%d\t%d\t%.1f\t%.3f\t%.1f\t%.2f %%\t%.60s", s.Calls, s.Plans, s.Rows, s.Mean, s.Max, 100*float64(s.Longer)/float64(s.Calls), s.Text))
@@ -102,7 +102,7 @@ func (r *Report) statements() (title string, rows []string) {
 	return "Statements without their commit; the goal is at most 1 % above 3 ms", rows
 }
 
-func (r *Report) bytes() (title string, rows []string) {
+func (r *Report) formatBytes() (title string, rows []string) {
 	rows = []string{"\trows\ttable\tindexes\ttogether"}
 	for _, t := range r.Bytes {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%.0f\t%.0f\t%.0f", t.Table, words.Count(t.Rows), t.Heap, t.Indexes, t.Heap+t.Indexes))
@@ -110,16 +110,16 @@ func (r *Report) bytes() (title string, rows []string) {
 	return "Bytes of a row", rows
 }
 
-func (r *Report) growth() (title string, rows []string) {
+func (r *Report) formatGrowth() (title string, rows []string) {
 	rows = []string{"assignments\tp99 ms\ttimes\tempty: p99 ms\tWAL bytes a request\txpd's memory"}
 	for _, s := range r.Growth {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%.2f\t%s\t%.0f\t%s",
 			words.Count(s.Assignments), s.P99, float64(s.P99)/float64(r.Growth[0].P99), s.EmptyP99, s.WAL, words.Size(s.Memory)))
 	}
-	return fmt.Sprintf("As it grows: the median of %d runs in turn, at %s", growthRuns, r.load()), rows
+	return fmt.Sprintf("As it grows: the median of %d runs in turn, at %s", growthRuns, r.describeLoad()), rows
 }
 
-func (r *Report) idle() (title string, rows []string) {
+func (r *Report) formatIdle() (title string, rows []string) {
 	rows = []string{"\txpd\tPostgreSQL\tnew connections a second\txpd's memory"}
 	for _, n := range r.Idle {
 		name := string(n.Node)

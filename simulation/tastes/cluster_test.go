@@ -2,11 +2,8 @@ package tastes_test
 
 import (
 	"context"
-	"errors"
 	"io"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -15,9 +12,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 	"github.com/xpd-platform/xpd/simulation/tastes"
@@ -49,32 +47,10 @@ type bed struct {
 
 func startCluster(t *testing.T) *bed {
 	t.Helper()
-	pgtest.BinDir(t)
-	binary, err := filepath.Abs("../../bin/tastes/xpd")
-	must(t, err)
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "../../cmd/xpd")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	top, err := faulttest.MakeDir("")
-	must(t, err)
-	c, err := localcluster.Open(localcluster.Options{Dir: filepath.Join(top, "c"), Binary: binary, Nodes: 3, PGUser: "postgres", Settings: []string{faulttest.Buffers}})
-	must(t, err)
-	t.Cleanup(func() {
-		for _, m := range c.Members() {
-			if t.Failed() {
-				t.Logf("end of the log of %s:\n%s", m.ID, c.Log(m.ID))
-			}
-		}
-		must(t, errors.Join(c.Stop(context.WithoutCancel(t.Context())), os.RemoveAll(top)))
-	})
-	must(t, c.Start())
-	ctx, cancel := context.WithTimeout(t.Context(), faulttest.Patience)
-	defer cancel()
-	must(t, c.WaitReady(ctx))
+	c := clustertest.Start(t, localcluster.Options{}, "")
 	service, err := client.NewWith(c.URLs(), client.Options{GiveUp: faulttest.Patience})
 	must(t, err)
-	return &bed{c, t, binary, service}
+	return &bed{c, t, clustertest.Program(t, "xpd"), service}
 }
 
 // xpd fails the test unless a command ends with that code and says so much.
@@ -120,7 +96,7 @@ func TestCluster(t *testing.T) { //nolint:paralleltest // its parts build on eac
 	must(t, err)
 	var text strings.Builder
 	must(t, shown.Report.WriteText(&text))
-	if !strings.Contains(text.String(), "is ahead by sales") || strings.Contains(text.String(), "most_popular is ahead") {
+	if shown.Report.Gist().Outcome != content.OutcomeWon || !strings.Contains(shown.Report.Answer, "by sales") {
 		t.Errorf("the report finds no model ahead:\n%s", &text)
 	}
 
@@ -149,7 +125,7 @@ func commands(b *bed) {
 
 // failover kills the node that trains, while it waits for a lock on its way to the events.
 func failover(b *bed) {
-	t, ctx, models := b.t, b.t.Context(), client.Models{Client: b.service}
+	t, ctx, models := b.t, b.t.Context(), b.service.Models()
 	primary, err := b.Primary(ctx)
 	must(t, err)
 	_, err = b.connect(primary).Exec(ctx, `BEGIN; LOCK TABLE exclusion`)
@@ -170,7 +146,7 @@ func failover(b *bed) {
 		must(t, err)
 		await(t, "next version on "+string(m.ID), func(ctx context.Context) bool {
 			answers++
-			answer, err := client.Recommend(ctx, node, client.RecommendQuery{Unit: tastes.Shop{Shelves: 2}.Customer(answers).Unit, Model: client.ModelALS})
+			answer, err := node.Models().Recommend(ctx, client.RecommendQuery{Unit: tastes.Shop{Shelves: 2}.Customer(answers).Unit, Model: client.ModelALS})
 			if len(answer.Items) != 10 {
 				t.Fatalf("%s answers %+v, %v", m.ID, answer, err)
 			}

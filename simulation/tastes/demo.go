@@ -17,30 +17,30 @@ import (
 	"github.com/xpd-platform/xpd/simulation"
 )
 
-// Experiment is the key of that of Demo.
+// Experiment is the key of the experiment that Demo creates.
 const Experiment = "also_bought"
 
-// The chance that a customer buys an item that is shown.
+// The probability that a customer buys a recommended item, from a preferred category and from any other category.
 const (
-	ifWanted  = 0.05
-	otherwise = 0.005
+	buyRatePreferred = 0.05
+	buyRateOther     = 0.005
 )
 
-// Models returns one name of each kind, the control first.
+// Models returns the name of one model of each kind, with the control first.
 func Models() []string {
 	return []string{client.ModelMostPopular, client.ModelBoughtTogether, client.ModelALS}
 }
 
-// Shown is what Demo has come to.
+// Shown is the result of Demo.
 type Shown struct {
 	Models []client.Model         `json:"models"`
 	Sample client.Recommendations `json:"sample"`
-	Likes  string                 `json:"likes"` // the customer of the sample
+	Likes  string                 `json:"likes"` // the preferred categories of the customer in Sample
 	Report content.Report         `json:"report"`
 }
 
-// Demo loads the past of a shop, trains a model of each kind, and has every customer come once more,
-// to be shown five items by the model that an experiment names.
+// Demo loads a shop's purchase history and trains one model of each kind. Every customer then visits again and gets
+// five recommendations from the model that an experiment assigns.
 func Demo(ctx context.Context, c *client.Client, s Shop, progress io.Writer) (shown Shown, err error) {
 	fmt.Fprintf(progress, "Loading what %s have viewed and bought, each of whom likes two of %d shelves …\n", words.Counted(s.Customers, "simulated customer"), s.Shelves)
 	if err := s.Load(ctx, c); err != nil {
@@ -60,14 +60,14 @@ func Demo(ctx context.Context, c *client.Client, s Shop, progress io.Writer) (sh
 		return shown, err
 	}
 	fmt.Fprintf(progress, "They come again, in the experiment %s, and buy %s of the items shown from their shelves, %s of others …\n",
-		Experiment, words.Percent(ifWanted), words.Percent(otherwise))
+		Experiment, words.Percent(buyRatePreferred), words.Percent(buyRateOther))
 	if err := simulation.Install(ctx, c, []client.Definition{definition()}); err != nil {
 		return shown, err
 	}
 	visits, during := errgroup.WithContext(ctx)
 	visits.SetLimit(16)
 	for no := 0; no < s.Customers && during.Err() == nil; no++ {
-		visits.Go(func() error { return visit(during, c, s.Customer(no)) })
+		visits.Go(func() error { return simulateVisit(during, c, s.Customer(no)) })
 	}
 	if err := visits.Wait(); err != nil {
 		return shown, err
@@ -76,7 +76,7 @@ func Demo(ctx context.Context, c *client.Client, s Shop, progress io.Writer) (sh
 	return shown, err
 }
 
-// Load stores what the customers did yesterday.
+// Load imports the customers' past views and purchases, dated yesterday.
 func (s Shop) Load(ctx context.Context, c *client.Client) error {
 	batch, yesterday := client.EventImport{UnitType: "user"}, time.Now().AddDate(0, 0, -1)
 	for no := range s.Customers {
@@ -100,9 +100,9 @@ func (s Shop) Load(ctx context.Context, c *client.Client) error {
 	return nil
 }
 
-// Train makes a model and waits for its first version.
+// Train creates a model and waits until its training has finished.
 func Train(ctx context.Context, c *client.Client, name string, settings client.ModelSettings) (client.Model, error) {
-	models := client.Models{Client: c}
+	models := c.Models()
 	m, err := models.Apply(ctx, name, settings)
 	if err != nil {
 		return m, err
@@ -117,10 +117,11 @@ func Train(ctx context.Context, c *client.Client, name string, settings client.M
 	return m, err
 }
 
-// Fresh asks until the answer goes by the unit's events, so that a busy machine does not change what comes of it.
+// Fresh repeats a query until the recommendations reflect the unit's events, so that results do not depend on machine
+// load.
 func Fresh(ctx context.Context, c *client.Client, q client.RecommendQuery) (answer client.Recommendations, err error) {
 	err = poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
-		answer, err = client.Recommend(ctx, c, q)
+		answer, err = c.Models().Recommend(ctx, q)
 		return !answer.Stale && answer.Version > 0, err
 	})
 	return answer, err
@@ -141,8 +142,8 @@ func definition() client.Definition {
 	return d
 }
 
-// visit is what a shop's server does for one page, and what the customer makes of it.
-func visit(ctx context.Context, c *client.Client, who Customer) error {
+// simulateVisit makes an application's calls for one page view, and sends the customer's resulting purchases.
+func simulateVisit(ctx context.Context, c *client.Client, who Customer) error {
 	treatment, err := c.Treatment(ctx, who.Unit, Experiment)
 	if err != nil {
 		return err
@@ -157,7 +158,7 @@ func visit(ctx context.Context, c *client.Client, who Customer) error {
 	events := answer.Shown()
 	var total int64
 	for _, one := range answer.Items {
-		if chance := who.Float64(); chance < otherwise || chance < ifWanted && who.Wants(one.Item) {
+		if chance := who.Float64(); chance < buyRateOther || chance < buyRatePreferred && who.Wants(one.Item) {
 			events, total = append(events, client.ItemEvent(who.Unit, client.EventBought, one.Item)), total+500+who.Int64N(2500)
 		}
 	}

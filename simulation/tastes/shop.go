@@ -1,4 +1,4 @@
-// Package tastes simulates a shop whose customers have known tastes, which models must find again.
+// Package tastes simulates a shop whose customers have known preferences, which recommendation models must rediscover.
 package tastes
 
 import (
@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-// Shop has its items on shelves, the first of each the most wanted. Every customer likes two
-// shelves, and buys from the others now and then. All follows from the seed.
+// Shop has items in categories, called shelves. Within a shelf, items with lower numbers are more popular. Every
+// customer prefers two shelves and occasionally buys from the others. The seed determines all data.
 type Shop struct {
 	Seed      uint64
 	Customers int
@@ -21,17 +21,17 @@ type Shop struct {
 	PerShelf  int
 }
 
-// Customer is one, with a source of all that happens to it by chance.
+// Customer is a simulated customer with its own random number generator.
 type Customer struct {
 	*rand.Rand
 
 	Unit   client.Unit
-	Likes  [2]string // shelves
-	Bought []string  // in the past
-	Viewed []string  // and not bought
+	Likes  [2]string // preferred shelves
+	Bought []string  // past purchases
+	Viewed []string  // past views
 }
 
-func shelf(i int) string {
+func shelfName(i int) string {
 	names := []string{"tea", "coffee", "garden", "cycling", "baking", "chess", "knitting", "camping", "jazz", "fishing", "pottery", "birds"}
 	if i < len(names) {
 		return names[i]
@@ -39,17 +39,17 @@ func shelf(i int) string {
 	return "shelf " + strconv.Itoa(i)
 }
 
-// Wants reports whether an item is from a shelf that c likes.
+// Wants reports whether an item is from one of the customer's preferred shelves.
 func (c Customer) Wants(item string) bool {
 	on, _, _ := strings.Cut(item, "/")
 	return slices.Contains(c.Likes[:], on)
 }
 
-// Customer returns the same for the same number.
+// Customer returns the customer with the given number. The result is deterministic.
 func (s Shop) Customer(no int) Customer {
 	c := Customer{Rand: rand.New(rand.NewPCG(s.Seed, uint64(no))), Unit: client.Unit{Type: "user", ID: "c" + strconv.Itoa(no)}} //nolint:gosec // no is not negative
 	first := c.IntN(s.Shelves)
-	c.Likes = [2]string{shelf(first), shelf((first + 1 + c.IntN(s.Shelves-1)) % s.Shelves)}
+	c.Likes = [2]string{shelfName(first), shelfName((first + 1 + c.IntN(s.Shelves-1)) % s.Shelves)}
 	for range 3 + c.IntN(6) {
 		if item := s.Pick(c); !slices.Contains(c.Bought, item) {
 			c.Bought = append(c.Bought, item)
@@ -61,12 +61,12 @@ func (s Shop) Customer(no int) Customer {
 	return c
 }
 
-// Pick draws an item as c would by itself.
+// Pick returns a random item that c would choose without recommendations.
 func (s Shop) Pick(c Customer) string {
 	on := c.Likes[0]
 	switch chance := c.Float64(); {
 	case chance < 0.15:
-		on = shelf(c.IntN(s.Shelves))
+		on = shelfName(c.IntN(s.Shelves))
 	case chance < 0.45:
 		on = c.Likes[1]
 	}

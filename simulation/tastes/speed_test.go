@@ -75,7 +75,7 @@ func (b *bed) resident(ctx context.Context) int64 {
 
 func TestSpeed(t *testing.T) { //nolint:paralleltest // it measures
 	if os.Getenv("XPD_BENCH") != "recommend" {
-		t.Skip("make bench-recommend runs this")
+		t.Skip("make bench-recommend runs this test")
 	}
 	b, ctx := startCluster(t), t.Context()
 	const perShelf = 500
@@ -101,7 +101,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it measures
 	measure(b, "an empty request", func(int) (bool, error) { return false, node.Ping(ctx) })
 	for no, name := range tastes.Models() {
 		ask := func(customer int) (bool, error) {
-			answer, err := client.Recommend(ctx, node, client.RecommendQuery{Unit: client.Unit{Type: "user", ID: "c" + strconv.Itoa(customer%shop.Customers)}, Model: name})
+			answer, err := node.Models().Recommend(ctx, client.RecommendQuery{Unit: client.Unit{Type: "user", ID: "c" + strconv.Itoa(customer%shop.Customers)}, Model: name})
 			return answer.Stale, err
 		}
 		measure(b, name+", a unit's first request", func(i int) (bool, error) { return ask(no*asked + i) })

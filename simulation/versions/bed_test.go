@@ -35,6 +35,8 @@ type bed struct {
 	to     string
 	report content.Report // of the past
 	rows   string
+
+	appChecksum *string // of the sample application, if it is installed; subtests share it
 }
 
 func on15(t *testing.T, o localcluster.Options) *bed {
@@ -134,8 +136,15 @@ func (b *bed) sql(statements ...string) string {
 // past is an experiment with units of a type that shoppers are not of, so that its report stays as it is.
 const past = "old_prices"
 
-// furnish imports it, and notes what must stay.
+// furnish gives the cluster an experiment and an application.
 func (b *bed) furnish(units int) {
+	b.t.Helper()
+	b.importPast(units)
+	b.installApp()
+}
+
+// importPast imports that experiment, and notes what must stay.
+func (b *bed) importPast(units int) {
 	b.t.Helper()
 	c, d := b.client(), simulation.Samples()[0]
 	d.Key, d.Layer = past, past
@@ -201,6 +210,9 @@ func (b *bed) runs(major string) {
 	}
 	if diff := cmp.Diff(b.report, b.reportNow(), cmpopts.EquateApprox(1e-9, 0)); diff != "" {
 		b.t.Errorf("the report (-before +now):\n%s", diff)
+	}
+	if b.appChecksum != nil {
+		b.checkApp()
 	}
 }
 

@@ -1,3 +1,3 @@
-// Package versions tests clusters with the PostgreSQL of other Debians, in roots that
-// scripts/in-debian.sh makes and keeps: make test-servers.
+// Package versions tests clusters with the PostgreSQL versions of other Debian releases, in root file systems that
+// scripts/in-debian.sh creates and caches. make test-debians runs the tests.
 package versions

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/xpd-platform/xpd/failover/explain"
@@ -44,7 +45,17 @@ func TestUpgrade_dryRun(t *testing.T) { //nolint:paralleltest // it takes the wh
 	b.sql("DROP TABLE rights", "CREATE VIEW checkpoints AS SELECT checkpoints_timed FROM pg_stat_bgwriter")
 	b.expect(false, dry, "pg_upgrade fails", `VIEW "public.checkpoints"`, "checkpoints_timed does not exist")
 
-	b.sql("DROP VIEW checkpoints")
+	b.sql("DROP VIEW checkpoints", "CREATE EXTENSION unaccent", "CREATE TYPE mood AS ENUM ('good')",
+		"CREATE FUNCTION plain(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT unaccent($1)'",
+		"CREATE FUNCTION typed(text) RETURNS text STABLE LANGUAGE sql AS 'SELECT $1::mood::text'",
+		"CREATE MATERIALIZED VIEW pages AS SELECT plain(page) FROM visits", "CREATE MATERIALIZED VIEW moods AS SELECT typed(page) FROM visits")
+	b.installApp()
+	b.must(b.WaitReady(b.patience()))
+	text := b.expect(true, dry, "public.pages calls public.plain(text), which uses unaccent without a schema",
+		`public.moods cannot be refreshed: type "mood" does not exist`, "3 in all (database app", "--no-publications", "Nothing blocks")
+	if strings.Contains(text, "public.sales") || strings.Contains(text, "public.stock has a generated column") != (b.to == "18") {
+		t.Error("the dry run must name the table stock only for version 18, and never the view sales")
+	}
 	var plan explain.UpgradePlan
 	b.must(json.Unmarshal([]byte(b.expect(true, "--json "+dry)), &plan))
 	rehearsed := slices.IndexFunc(plan.Surveys, func(s pgcluster.Survey) bool { return s.Rehearsal > 0 })

@@ -64,7 +64,7 @@ func TestUpgrade_mishaps(t *testing.T) { //nolint:paralleltest // it takes the w
 // play returns how it has ended.
 func (m mishap) play(b *bed) failover.UpgradeStatus {
 	b.t.Helper()
-	ctx, upgrades := b.patience(), client.UpgradesOf(b.client())
+	ctx, upgrades := b.patience(), b.client().Upgrades()
 	if is := m.ended(b).Stage == failover.StageUpgraded; is != (m.kind == failover.KindUndo) { // the one before came too late
 		b.expect(true, map[bool]string{true: "upgrade -y --undo", false: "upgrade -y --no-check --max-pause 5m --to " + b.to}[is])
 		b.must(b.WaitReady(ctx))
@@ -91,7 +91,7 @@ func (m mishap) play(b *bed) failover.UpgradeStatus {
 
 func (mishap) ended(b *bed) (u failover.UpgradeStatus) {
 	b.t.Helper()
-	upgrades := client.UpgradesOf(b.client())
+	upgrades := b.client().Upgrades()
 	b.await("its end", func() bool {
 		var err error
 		u, err = upgrades.Status(b.patience())

@@ -57,7 +57,7 @@ func (b *bed) hasOrders(want ...string) {
 
 func (b *bed) upgrade() failover.UpgradeStatus {
 	b.t.Helper()
-	u, err := client.UpgradesOf(b.client()).Status(b.patience())
+	u, err := b.client().Upgrades().Status(b.patience())
 	b.must(err)
 	return u
 }
@@ -178,7 +178,7 @@ func (b *bed) xpd(args ...string) {
 // awaitBackup waits until the newest is of that version and since the last change of versions, and no job runs.
 func (b *bed) awaitBackup(major int) {
 	b.t.Helper()
-	backups, since := client.BackupsOf(b.client()), b.upgrade().Since
+	backups, since := b.client().Backups(), b.upgrade().Since
 	b.await(fmt.Sprint("a backup of ", major), func() bool {
 		held, _ := backups.List(b.patience())
 		s, err := backups.Status(b.patience())
@@ -273,7 +273,7 @@ func (k kill) play(b *bed) (stranded bool) {
 		}
 		b.disturb(s, b.t.Name(), func() {
 			var err error
-			if upgrades := client.UpgradesOf(s.Client); k.kind == failover.KindUndo {
+			if upgrades := s.Client.Upgrades(); k.kind == failover.KindUndo {
 				_, err = upgrades.Undo(b.patience(), longPause, "")
 			} else {
 				_, err = upgrades.Begin(b.patience(), int(size(b.t, "XPD_PG", 0)), longPause, "")
@@ -339,10 +339,10 @@ func (k kill) strike(b *bed, s *simulation.Session) {
 // TestSpeed measures the pauses, beside what the dry run expects.
 func TestSpeed(t *testing.T) { //nolint:paralleltest // see above
 	if os.Getenv("XPD_BENCH") != "upgrade" {
-		t.Skip("make bench-upgrade runs it")
+		t.Skip("make bench-upgrade runs this test")
 	}
 	b := on15(t, localcluster.Options{})
-	b.furnish(int(size(t, "UNITS", 1_000_000)))
+	b.importPast(int(size(t, "UNITS", 1_000_000)))
 	b.sql("CREATE TABLE orders (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, unit uuid, at timestamptz, total bigint, what text)")
 	for b.sql(fmt.Sprintf("SELECT pg_database_size('xpd') / 1024.0 ^ 3 < %f", size(t, "GB", 1))) == "t" {
 		b.sql("SET synchronous_commit = on", `INSERT INTO orders (unit, at, total, what) SELECT md5((i / 10)::text)::uuid, clock_timestamp(), i % 9999,

@@ -1,6 +1,7 @@
 package versions_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -30,12 +32,11 @@ func TestVersions(t *testing.T) { //nolint:paralleltest // it takes the whole ma
 	run := func(t *testing.T, name string, args ...string) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), name, args...)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", program+"="+dir+"/xpd")
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", program+"="+clustertest.Program(t, "xpd"))
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
 		}
 	}
-	run(t, "go", "build", "-o", dir+"/", "../../cmd/...")
 	run(t, "go", "test", "-c", "-o", dir+"/test", ".")
 	const in = "../../scripts/in-debian.sh"
 	for _, major := range []string{"17", "18"} { //nolint:paralleltest // see above
@@ -50,8 +51,8 @@ func TestVersions(t *testing.T) { //nolint:paralleltest // it takes the whole ma
 // start returns a ready cluster, all of whose nodes run that version.
 func start(t *testing.T, major string, o localcluster.Options) *localcluster.Cluster {
 	t.Helper()
-	if o.Binary = os.Getenv(program); o.Binary == "" {
-		t.Skip("TestVersions runs it")
+	if o.Binary = cmp.Or(o.Binary, os.Getenv(program)); o.Binary == "" {
+		t.Skip("TestVersions runs this test in a subprocess")
 	}
 	var err error
 	if o.Dir, err = faulttest.MakeDir(""); err != nil {

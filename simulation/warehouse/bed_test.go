@@ -17,6 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/migrations"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
 	"github.com/xpd-platform/xpd/pipeline/outbox"
@@ -64,7 +65,7 @@ func newBed(t *testing.T) *bed {
 	must(t, err)
 	t.Cleanup(pool.Close)
 	b.pool, b.sinks = pool, outbox.Store{DB: pgtest.DB{Pool: pool}}
-	must(t, pgstore.Migrate(t.Context(), config.ConnConfig))
+	must(t, migrations.Apply(t.Context(), config.ConnConfig))
 	b.Store, err = pgstore.New(pgstore.Options{
 		DB: pgtest.DB{Pool: pool}, Now: time.Now, Logger: quiet, Registry: prometheus.NewRegistry(),
 		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, config.ConnConfig) },
@@ -145,7 +146,7 @@ func (b *bed) caughtUp() {
 // reportWithin may read from the sink if house is true.
 func (b *bed) reportWithin(timeout time.Duration, house bool, s report.Settings) (report.Report, error) {
 	db := pgtest.DB{Pool: b.pool}
-	o := report.Options{DB: db, Writer: db, Experiments: b.Store, Past: pgstore.NewPast(b.Store), Now: func() time.Time { return b.now }, Timeout: timeout}
+	o := report.Options{DB: db, Writer: db, Experiments: b.Store, Past: b.Store, Now: func() time.Time { return b.now }, Timeout: timeout}
 	if house {
 		o.SinkKeys = func(pipeline.Sink) (pipeline.Keys, error) { return key(""), nil }
 	}

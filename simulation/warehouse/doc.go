@@ -1,2 +1,3 @@
-// Package warehouse holds the tests that need a ClickHouse: of the sink, and of reports that are read there.
+// Package warehouse contains the tests that need a ClickHouse server: tests of the ClickHouse sink, and of reports that
+// are computed in ClickHouse.
 package warehouse

@@ -13,7 +13,7 @@ import (
 // Each query of the manual returns what its twin does in PostgreSQL.
 func TestQueriesOfTheManual(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/clickhouse.md")
+	page, err := os.ReadFile("../../docs/data/clickhouse.md")
 	must(t, err)
 	b := newBed(t)
 	s := newShop(b)

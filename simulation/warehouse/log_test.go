@@ -9,7 +9,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 )
 
 // shop makes up a log with all that is hard to count. Its times are few, so that many are the same,
@@ -133,7 +132,7 @@ func (s *shop) change(units int) {
 	s.record(again)
 	for range 30 {
 		n := s.IntN(units)
-		err := pgstore.AliasesOf(s.Store).Alias(ctx, unit(n), unit((n+pick(s, 1, 2, 20))%units))
+		err := s.Alias(ctx, unit(n), unit((n+pick(s, 1, 2, 20))%units))
 		if !errors.Is(err, experiment.ErrOtherPerson) {
 			must(s.t, err)
 		}

@@ -36,7 +36,7 @@ FROM generate_series(0, 9) no, generate_series(1, $1) n,
 // TestSpeed measures the same reports from PostgreSQL and from ClickHouse. make bench-warehouse runs it.
 func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	if os.Getenv("XPD_BENCH") != "warehouse" {
-		t.Skip("make bench-warehouse runs it")
+		t.Skip("make bench-warehouse runs this test")
 	}
 	const row = "%11s %11s | %12s %12s | %12s %12s | %13s %6s\n"
 	fmt.Fprintf(os.Stdout, row+row, "", "", "--afresh", "", "--by device", "", "", "", "units", "events", "PostgreSQL", "ClickHouse", "PostgreSQL", "ClickHouse", "rows/s copied", "load")

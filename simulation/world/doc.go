@@ -1,7 +1,6 @@
-// Package world makes up the people of a simulation and those who experiment on them: who
-// visits the shop when, what they do there, and how the experiments are edited meanwhile.
+// Package world generates the workload of a simulation: the users, their visits and events, and the concurrent edits of
+// the experiments.
 //
-// It is pure: a seed, a beginning and a size give the same world every time, whatever the
-// service answers. Package play lives it on a real cluster, and package oracle judges what
-// came back.
+// The package is pure. The same seed, start time and size always produce the same world, regardless of the service's
+// responses. Package play runs the world against a real cluster, and package oracle checks the responses.
 package world

@@ -10,20 +10,20 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-func (e *Experimenter) weigh(p *plan, _ time.Duration) (Edit, bool) {
+func (e *Experimenter) changeWeights(p *plan, _ time.Duration) (Edit, bool) {
 	if !p.state.Live() || len(p.Factors) > 0 {
 		return Edit{}, false
 	}
-	d := p.changed()
+	d := p.cloneDefinition()
 	for i := range d.Treatments {
 		if d.Treatments[i].Weight > 0 {
 			d.Treatments[i].Weight = 1 + e.rng.IntN(4)
 		}
 	}
-	return e.revise(p, d, "weighs %s anew: %s", p.Key, weights(d.Treatments))
+	return e.revise(p, d, "weighs %s anew: %s", p.Key, formatWeights(d.Treatments))
 }
 
-func weights(ts []client.Arm) string {
+func formatWeights(ts []client.Arm) string {
 	all := make([]string, len(ts))
 	for i, t := range ts {
 		all[i] = fmt.Sprint(t.Weight)
@@ -31,29 +31,29 @@ func weights(ts []client.Arm) string {
 	return strings.Join(all, ":")
 }
 
-func (e *Experimenter) grow(p *plan, _ time.Duration) (Edit, bool) {
-	free := e.free(p.Layer)
+func (e *Experimenter) addSlots(p *plan, _ time.Duration) (Edit, bool) {
+	free := e.freeSlots(p.Layer)
 	if !p.state.Live() || free.Size() == 0 {
 		return Edit{}, false
 	}
-	d := p.changed()
+	d := p.cloneDefinition()
 	more := free.First(1 + e.rng.IntN(free.Size()))
 	d.Slots, d.Ramp = Slots(d.Slots).Or(more), nil
 	return e.revise(p, d, "gives %s %d more slots", p.Key, more.Size())
 }
 
-func (e *Experimenter) shrink(p *plan, _ time.Duration) (Edit, bool) {
+func (e *Experimenter) removeSlots(p *plan, _ time.Duration) (Edit, bool) {
 	size := Slots(p.Slots).Size()
 	if !p.state.Live() || size < 500 {
 		return Edit{}, false
 	}
-	d := p.changed()
+	d := p.cloneDefinition()
 	d.Slots, d.Ramp = Slots(d.Slots).First(size-size/4), nil
 	return e.revise(p, d, "takes %d slots from %s", size/4, p.Key)
 }
 
-// open returns the treatments that take new units.
-func (p *plan) open() []int {
+// openTreatments returns the indexes of the treatments that enroll new units.
+func (p *plan) openTreatments() []int {
 	var out []int
 	for i, t := range p.Treatments {
 		if t.Weight > 0 {
@@ -63,37 +63,37 @@ func (p *plan) open() []int {
 	return out
 }
 
-func (e *Experimenter) close(p *plan, _ time.Duration) (Edit, bool) {
-	open := p.open()
+func (e *Experimenter) closeTreatment(p *plan, _ time.Duration) (Edit, bool) {
+	open := p.openTreatments()
 	if !p.state.Live() || len(open) < 2 {
 		return Edit{}, false
 	}
-	d := p.changed()
+	d := p.cloneDefinition()
 	t := &d.Treatments[open[e.rng.IntN(len(open))]]
 	t.Weight = 0
 	return e.revise(p, d, "closes treatment %s of %s", t.Key, p.Key)
 }
 
-func (e *Experimenter) empty(p *plan, _ time.Duration) (Edit, bool) {
-	open := p.open()
+func (e *Experimenter) withdrawTreatment(p *plan, _ time.Duration) (Edit, bool) {
+	open := p.openTreatments()
 	if !p.state.Live() || len(open) < 3 {
 		return Edit{}, false
 	}
-	d := p.changed()
+	d := p.cloneDefinition()
 	t := &d.Treatments[open[1+e.rng.IntN(len(open)-1)]]
 	t.Weight, t.Emptied = 0, true
 	return e.revise(p, d, "empties treatment %s of %s", t.Key, p.Key)
 }
 
-func (e *Experimenter) add(p *plan, _ time.Duration) (Edit, bool) {
+func (e *Experimenter) addTreatment(p *plan, _ time.Duration) (Edit, bool) {
 	if !p.state.Live() || len(p.Treatments) > 5 || len(p.Factors) > 0 || p.AA {
 		return Edit{}, false
 	}
-	d := p.changed()
+	d := p.cloneDefinition()
 	name := ""
-	for name = range d.Treatments[0].Values { //nolint:revive // there is one
+	for name = range d.Treatments[0].Values { //nolint:revive // the map has exactly one key
 	}
-	next := arms(name, make([]int, len(d.Treatments)+1)...)[len(d.Treatments)]
+	next := newTreatments(name, make([]int, len(d.Treatments)+1)...)[len(d.Treatments)]
 	next.Weight = 1 + e.rng.IntN(2)
 	d.Treatments = append(d.Treatments, next)
 	return e.revise(p, d, "adds treatment %s to %s", next.Key, p.Key)
@@ -103,45 +103,46 @@ func (e *Experimenter) retarget(p *plan, _ time.Duration) (Edit, bool) {
 	if !p.state.Live() {
 		return Edit{}, false
 	}
-	d := p.changed()
+	d := p.cloneDefinition()
 	if d.Eligible != "" {
 		d.Eligible = ""
 		return e.revise(p, d, "opens %s to everybody", p.Key)
 	}
-	d.Eligible = e.rule()
+	d.Eligible = e.randomRule()
 	return e.revise(p, d, "restricts %s to %s", p.Key, d.Eligible)
 }
 
 func (e *Experimenter) pause(p *plan, _ time.Duration) (Edit, bool) {
-	return e.stepFrom(p, client.Pause, p.state == experiment.StateRunning)
+	return e.stepIf(p, client.Pause, p.state == experiment.StateRunning)
 }
 
 func (e *Experimenter) resume(p *plan, _ time.Duration) (Edit, bool) {
-	return e.stepFrom(p, client.Resume, p.state == experiment.StatePaused)
+	return e.stepIf(p, client.Resume, p.state == experiment.StatePaused)
 }
 
 func (e *Experimenter) switchOff(p *plan, _ time.Duration) (Edit, bool) {
-	return e.stepFrom(p, client.SwitchOff, p.state.Live() && !p.off)
+	return e.stepIf(p, client.SwitchOff, p.state.Live() && !p.switchedOff)
 }
 
 func (e *Experimenter) switchOn(p *plan, _ time.Duration) (Edit, bool) {
-	return e.stepFrom(p, client.SwitchOn, p.off && p.state != experiment.StateArchived)
+	return e.stepIf(p, client.SwitchOn, p.switchedOff && p.state != experiment.StateArchived)
 }
 
 func (e *Experimenter) archive(p *plan, _ time.Duration) (Edit, bool) {
-	required := slices.ContainsFunc(e.all, func(o *plan) bool {
+	required := slices.ContainsFunc(e.plans, func(o *plan) bool {
 		return slices.ContainsFunc(o.Requires, func(r experiment.Requirement) bool { return r.Experiment == p.Key })
 	})
-	return e.stepFrom(p, client.Archive, p.state == experiment.StateStopped && !required && e.rng.IntN(3) == 0)
+	return e.stepIf(p, client.Archive, p.state == experiment.StateStopped && !required && e.rng.IntN(3) == 0)
 }
 
-// newRun draws everybody anew. One that was stopped needs its slots again.
+// newRun starts a new run, which reassigns all units. A stopped experiment can restart only if its slots are still
+// free.
 func (e *Experimenter) newRun(p *plan, _ time.Duration) (Edit, bool) {
-	back := p.state == experiment.StateStopped && Slots(p.Slots).Without(e.free(p.Layer)).Size() == 0
-	return e.stepFrom(p, client.NewRun, p.state.Live() || back)
+	back := p.state == experiment.StateStopped && Slots(p.Slots).Without(e.freeSlots(p.Layer)).Size() == 0
+	return e.stepIf(p, client.NewRun, p.state.Live() || back)
 }
 
-func (e *Experimenter) stepFrom(p *plan, s client.Step, may bool) (Edit, bool) {
+func (e *Experimenter) stepIf(p *plan, s client.Step, may bool) (Edit, bool) {
 	if !may {
 		return Edit{}, false
 	}
@@ -150,7 +151,7 @@ func (e *Experimenter) stepFrom(p *plan, s client.Step, may bool) (Edit, bool) {
 
 func (e *Experimenter) stop(p *plan, _ time.Duration) (Edit, bool) {
 	running := 0
-	for _, o := range e.all {
+	for _, o := range e.plans {
 		if o.state.Live() {
 			running++
 		}
@@ -158,23 +159,26 @@ func (e *Experimenter) stop(p *plan, _ time.Duration) (Edit, bool) {
 	if !p.state.Live() || running < 6 {
 		return Edit{}, false
 	}
-	return e.end(p), true
+	return e.stopWithOutcome(p), true
 }
 
-// reconsider changes what units get of an experiment that was stopped before.
-func (e *Experimenter) reconsider(p *plan, _ time.Duration) (Edit, bool) {
+// changeOutcome changes the outcome of an experiment that is already stopped.
+func (e *Experimenter) changeOutcome(p *plan, _ time.Duration) (Edit, bool) {
 	if p.state != experiment.StateStopped {
 		return Edit{}, false
 	}
-	return e.end(p), true
+	return e.stopWithOutcome(p), true
 }
 
-func (e *Experimenter) end(p *plan) Edit {
+func (e *Experimenter) stopWithOutcome(p *plan) Edit {
 	edit := Edit{Do: Stop, Key: p.Key, Text: "stops " + p.Key}
 	switch e.rng.IntN(3) {
 	case 0:
 		edit.Outcome.Ship = p.Treatments[e.rng.IntN(len(p.Treatments))].Key
 		edit.Text += ", and ships " + edit.Outcome.Ship
+		if edit.Outcome.TestedAudience = e.made%2 == 0; edit.Outcome.TestedAudience {
+			edit.Text += " to the tested audience"
+		}
 	case 1:
 		edit.Outcome.Keep = true
 		edit.Text += ", and units keep what they have"
@@ -183,21 +187,21 @@ func (e *Experimenter) end(p *plan) Edit {
 	return edit
 }
 
-// Edits that must be refused follow. They leave everything as it is.
+// The remaining actions generate edits that the service must reject. They do not change any plan.
 
-func (e *Experimenter) overlap(p *plan, _ time.Duration) (Edit, bool) {
-	if !p.owns() || Slots(p.Slots).Size() == 0 {
+func (e *Experimenter) tryTakenSlot(p *plan, _ time.Duration) (Edit, bool) {
+	if !p.ownsSlots() || Slots(p.Slots).Size() == 0 {
 		return Edit{}, false
 	}
 	e.made++
 	d := client.Definition{
-		Key: fmt.Sprintf("%s-thief%d", e.w.Name(), e.made), Layer: p.Layer, Slots: Slots(p.Slots).First(1), Treatments: arms("thief", 1, 1),
+		Key: fmt.Sprintf("%s-thief%d", e.w.Name(), e.made), Layer: p.Layer, Slots: Slots(p.Slots).First(1), Treatments: newTreatments("thief", 1, 1),
 	}
 	return Edit{Do: Create, Key: d.Key, Definition: d, Refused: client.ProblemSlotsTaken, Text: "wants a slot of " + p.Key + " for another"}, true
 }
 
-// circle has an experiment require one that requires it.
-func (e *Experimenter) circle(p *plan, _ time.Duration) (Edit, bool) {
+// tryCyclicPrerequisite makes an experiment a prerequisite of its own prerequisite.
+func (e *Experimenter) tryCyclicPrerequisite(p *plan, _ time.Duration) (Edit, bool) {
 	if len(p.Requires) == 0 {
 		return Edit{}, false
 	}
@@ -205,32 +209,32 @@ func (e *Experimenter) circle(p *plan, _ time.Duration) (Edit, bool) {
 	if on.state == experiment.StateArchived {
 		return Edit{}, false
 	}
-	d := on.changed()
+	d := on.cloneDefinition()
 	d.Requires = []experiment.Requirement{{Experiment: p.Key}}
 	return Edit{Do: Revise, Key: d.Key, Definition: d, Refused: client.ProblemInvalid, Text: "has " + on.Key + " require " + p.Key + ", which requires it"}, true
 }
 
-func (e *Experimenter) remove(p *plan, _ time.Duration) (Edit, bool) {
+func (e *Experimenter) tryRemoveTreatment(p *plan, _ time.Duration) (Edit, bool) {
 	if p.runs == 0 || len(p.Treatments) < 3 || p.state == experiment.StateArchived {
 		return Edit{}, false
 	}
-	d := p.changed()
+	d := p.cloneDefinition()
 	d.Treatments = d.Treatments[:len(d.Treatments)-1]
 	d.Treatments[0].Weight = 1
 	d.Treatments[0].Emptied = false
 	return Edit{Do: Revise, Key: d.Key, Definition: d, Refused: client.ProblemInvalid, Text: "removes a treatment of " + p.Key}, true
 }
 
-func (e *Experimenter) stale(p *plan, _ time.Duration) (Edit, bool) {
+func (e *Experimenter) tryStaleVersion(p *plan, _ time.Duration) (Edit, bool) {
 	if p.runs == 0 || p.state == experiment.StateArchived {
 		return Edit{}, false
 	}
-	d := p.changed()
+	d := p.cloneDefinition()
 	d.Description = fmt.Sprintf("not seen by edit %d", p.edits)
 	return Edit{Do: Revise, Key: d.Key, Definition: d, Stale: true, Refused: client.ProblemStaleETag, Text: "changes a version of " + p.Key + " that is over"}, true
 }
 
-func (e *Experimenter) tooLate(p *plan, _ time.Duration) (Edit, bool) {
+func (e *Experimenter) tryResumeStopped(p *plan, _ time.Duration) (Edit, bool) {
 	if p.state != experiment.StateStopped {
 		return Edit{}, false
 	}

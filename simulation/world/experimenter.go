@@ -11,57 +11,57 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Do is how an edit is made.
+// Do is the kind of an edit.
 type Do uint8
 
-// Ways to edit.
+// Kinds of edit.
 const (
 	Create Do = iota + 1
 	Revise
-	Move // by a step
-	Stop // with an outcome
+	Move // a state transition, given by Edit.Step
+	Stop // a stop, with Edit.Outcome
 )
 
-// Edit is one change of an experiment, or one that must be refused.
+// Edit is one change of an experiment. Some edits are deliberately invalid; see Refused.
 type Edit struct {
 	Do         Do
 	Key        string
-	Text       string // what it does, for people
+	Text       string // a description for progress messages
 	Definition client.Definition
 	Step       client.Step
 	Outcome    experiment.Outcome
 
-	Stale   bool   // it is made from the version before the latest
-	Refused string // the type of the problem that it must meet; empty: it is carried out
+	Stale   bool   // send the edit with an outdated version number
+	Refused string // the expected problem type; empty if the edit must succeed
 }
 
-// plan is an experiment as the experimenter knows it.
+// plan is the experimenter's model of one experiment.
 type plan struct {
 	client.Definition
-	state experiment.State
-	off   bool
-	runs  int
-	edits int // of the definition
+	state       experiment.State
+	switchedOff bool
+	runs        int
+	edits       int // revisions of the definition
 }
 
-func (p *plan) owns() bool { return p.state.OwnsSlots() }
+func (p *plan) ownsSlots() bool { return p.state.OwnsSlots() }
 
-// Experimenter edits experiments. What it does follows from the seed alone: it knows its own
-// edits, and no answer of the service.
+// Experimenter generates edits of experiments. The edits depend only on the seed, because the Experimenter tracks its
+// own edits and never sees the service's responses.
 type Experimenter struct {
 	w      World
 	rng    *rand.Rand
 	layers []experiment.Layer
-	all    []*plan
+	plans  []*plan
 	made   int
 }
 
 const maxExperiments = 40
 
-// Next returns the edit for a moment of the world.
+// Next returns the next edit. The argument is the time since the start of the world.
 func (e *Experimenter) Next(at time.Duration) Edit {
 	for {
-		x := e.all[e.rng.IntN(len(e.all))]
+		x := e.plans[e.rng.IntN(len(e.plans))]
 		actions := e.actions()
 		if edit, ok := actions[e.rng.IntN(len(actions))](x, at); ok {
 			return edit
@@ -69,26 +69,27 @@ func (e *Experimenter) Next(at time.Duration) Edit {
 	}
 }
 
-// actions lists what an experimenter may do; what happens often stands there twice.
+// actions lists the generators of edits. Each returns false if it does not apply to the experiment. Repeated entries
+// are chosen more often.
 func (e *Experimenter) actions() []func(*plan, time.Duration) (Edit, bool) {
 	return []func(*plan, time.Duration) (Edit, bool){
-		e.begin, e.begin, e.launch, e.launch, e.launch,
-		e.weigh, e.weigh, e.grow, e.grow, e.shrink, e.close, e.add, e.empty, e.retarget,
+		e.createExperiment, e.createExperiment, e.startDraft, e.startDraft, e.startDraft,
+		e.changeWeights, e.changeWeights, e.addSlots, e.addSlots, e.removeSlots, e.closeTreatment, e.addTreatment, e.withdrawTreatment, e.retarget,
 		e.pause, e.resume, e.resume, e.resume, e.switchOff, e.switchOn, e.switchOn, e.switchOn,
-		e.newRun, e.stop, e.reconsider, e.archive,
-		e.overlap, e.circle, e.remove, e.stale, e.tooLate,
+		e.newRun, e.stop, e.changeOutcome, e.archive,
+		e.tryTakenSlot, e.tryCyclicPrerequisite, e.tryRemoveTreatment, e.tryStaleVersion, e.tryResumeStopped,
 	}
 }
 
 func (e *Experimenter) find(key string) *plan {
-	return e.all[slices.IndexFunc(e.all, func(p *plan) bool { return p.Key == key })]
+	return e.plans[slices.IndexFunc(e.plans, func(p *plan) bool { return p.Key == key })]
 }
 
-// free returns the slots of a layer that no experiment owns.
-func (e *Experimenter) free(layer string) Slots {
+// freeSlots returns the slots of a layer that no experiment owns.
+func (e *Experimenter) freeSlots(layer string) Slots {
 	free := AllSlots()
-	for _, p := range e.all {
-		if p.Layer == layer && p.owns() {
+	for _, p := range e.plans {
+		if p.Layer == layer && p.ownsSlots() {
 			free = free.Without(p.Slots)
 		}
 	}
@@ -99,20 +100,20 @@ func (e *Experimenter) create(d client.Definition) Edit {
 	if d.Metrics == nil {
 		d.Metrics = metrics()
 	}
-	e.all = append(e.all, &plan{Definition: d, state: experiment.StateDraft})
+	e.plans = append(e.plans, &plan{Definition: d, state: experiment.StateDraft})
 	return Edit{Do: Create, Key: d.Key, Definition: d, Text: fmt.Sprintf("creates %s with %d slots", d.Key, Slots(d.Slots).Size())}
 }
 
 // revise replaces the definition of p.
 func (e *Experimenter) revise(p *plan, d client.Definition, format string, args ...any) (Edit, bool) {
 	p.edits++
-	d.Description = fmt.Sprintf("edit %d", p.edits) // no two versions are the same
+	d.Description = fmt.Sprintf("edit %d", p.edits) // makes every version distinct
 	p.Definition = d
 	return Edit{Do: Revise, Key: d.Key, Definition: d, Text: fmt.Sprintf(format, args...)}, true
 }
 
-// changed returns a copy of p's definition whose lists can be changed.
-func (p *plan) changed() client.Definition {
+// cloneDefinition returns a copy of p's definition whose treatments can be modified.
+func (p *plan) cloneDefinition() client.Definition {
 	d := p.Definition
 	d.Treatments = slices.Clone(d.Treatments)
 	return d
@@ -129,15 +130,15 @@ func (e *Experimenter) step(p *plan, s client.Step) Edit {
 	case client.Archive:
 		p.state = experiment.StateArchived
 	case client.SwitchOff, client.SwitchOn:
-		p.off = s == client.SwitchOff
-	case client.Stop: // see stop
+		p.switchedOff = s == client.SwitchOff
+	case client.Stop: // handled by stopWithOutcome
 	}
-	return Edit{Do: Move, Key: p.Key, Step: s, Text: does(s) + " " + p.Key}
+	return Edit{Do: Move, Key: p.Key, Step: s, Text: describeStep(s) + " " + p.Key}
 }
 
-// does tells what somebody does who takes a step.
-func does(s client.Step) string {
-	switch s { //nolint:exhaustive // the others are verbs
+// describeStep returns the verb phrase for a state transition.
+func describeStep(s client.Step) string {
+	switch s { //nolint:exhaustive // the names of the other steps are already verbs
 	case client.SwitchOff, client.SwitchOn:
 		return strings.Replace(string(s), "switch-", "switches ", 1)
 	case client.NewRun:
@@ -147,21 +148,21 @@ func does(s client.Step) string {
 	}
 }
 
-// begin makes a new experiment.
-func (e *Experimenter) begin(_ *plan, at time.Duration) (Edit, bool) {
+// createExperiment creates a draft with random settings.
+func (e *Experimenter) createExperiment(_ *plan, at time.Duration) (Edit, bool) {
 	l := e.layers[e.rng.IntN(len(e.layers))]
-	free := e.free(l.Key)
-	if free.Size() < 1000 || len(e.all) >= maxExperiments {
+	free := e.freeSlots(l.Key)
+	if free.Size() < 1000 || len(e.plans) >= maxExperiments {
 		return Edit{}, false
 	}
 	e.made++
 	name := fmt.Sprintf("extra%d", e.made)
 	d := client.Definition{
 		Key: e.w.Name() + "-" + name, Layer: l.Key, Slots: free.First(1000 + e.rng.IntN(free.Size()-999)),
-		Treatments: arms(name, []int{1, 1 + e.rng.IntN(3), 1}[:2+e.rng.IntN(2)]...),
+		Treatments: newTreatments(name, []int{1, 1 + e.rng.IntN(3), 1}[:2+e.rng.IntN(2)]...),
 	}
 	soon := func(share float64) *time.Time {
-		t := e.w.at(at + time.Duration(share*float64(e.w.Duration)))
+		t := e.w.timeAt(at + time.Duration(share*float64(e.w.Duration)))
 		return &t
 	}
 	size := Slots(d.Slots).Size()
@@ -173,9 +174,9 @@ func (e *Experimenter) begin(_ *plan, at time.Duration) (Edit, bool) {
 	case 2:
 		d.Ramp = []experiment.RampStep{{At: *soon(0), Slots: size / 10}, {At: *soon(0.05), Slots: size}}
 	case 3:
-		d.Eligible = e.rule()
+		d.Eligible = e.randomRule()
 	case 4:
-		if on := e.all[e.rng.IntN(len(e.all))]; on.Layer != l.Key && e.unitType(on.Layer) == l.UnitType {
+		if on := e.plans[e.rng.IntN(len(e.plans))]; on.Layer != l.Key && e.unitType(on.Layer) == l.UnitType {
 			d.Requires = []experiment.Requirement{{Experiment: on.Key, Treatments: []string{on.Treatments[0].Key}}}
 		}
 	}
@@ -186,14 +187,14 @@ func (e *Experimenter) unitType(layer string) string {
 	return e.layers[slices.IndexFunc(e.layers, func(l experiment.Layer) bool { return l.Key == layer })].UnitType
 }
 
-func (e *Experimenter) rule() string {
+func (e *Experimenter) randomRule() string {
 	return []string{
 		`country == "DE"`, `country in ["FR", "US"] && age >= 18`, `plan == "pro"`,
 		fmt.Sprintf(`!segment(%q)`, e.w.Name()+"-staff"), `age >= 30 && plan == "free"`,
 	}[e.rng.IntN(5)]
 }
 
-func (e *Experimenter) launch(p *plan, _ time.Duration) (Edit, bool) {
+func (e *Experimenter) startDraft(p *plan, _ time.Duration) (Edit, bool) {
 	if p.state != experiment.StateDraft {
 		return Edit{}, false
 	}

@@ -8,38 +8,38 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Opening is what is there before the first visit.
+// Opening is the initial state of a world, before the first visit.
 type Opening struct {
 	Domains  []experiment.Domain
 	Segments []Segment
 	Layers   []experiment.Layer
-	Edits    []Edit   // create experiments and start them
-	Testers  []Tester // get a treatment by hand while their experiment is a draft
+	Edits    []Edit   // the edits that create and start the first experiments
+	Testers  []Tester // forced treatments, which are set while the experiment is a draft
 }
 
-// Segment is a group of users with its list.
+// Segment is an audience segment that is defined by a list of user IDs.
 type Segment struct {
 	Key   string
 	Users []string
 }
 
-// Tester tries a treatment out.
+// Tester is a unit with a forced treatment.
 type Tester struct {
 	Unit       client.Unit
 	Experiment string
 	Treatment  string
 }
 
-// holdout is how many of the domain's units, of SlotCount, no experiment enrols.
+// holdout is the size of the domain's holdout, out of SlotCount.
 const holdout = 1500
 
-// Opening returns it, and the experimenter who goes on from there. The free slots of the
-// domain everyone are those that the world may use for a domain of its own.
+// Opening returns the initial state, and the Experimenter that continues from that state. The argument free lists the
+// slots of the root domain "everyone" that the world may use for its own domain.
 func (w World) Opening(free Slots) (Opening, *Experimenter) {
-	e := &Experimenter{w: w, rng: w.rng(ofEdits, 0)}
+	e := &Experimenter{w: w, rng: w.rng(streamEdits, 0)}
 	key := func(name string) string { return w.Name() + "-" + name }
 	o := Opening{
-		Segments: []Segment{{Key: key("staff"), Users: w.staff()}},
+		Segments: []Segment{{Key: key("staff"), Users: w.staffIDs()}},
 		Domains:  []experiment.Domain{{Key: key("redesign"), Parent: experiment.EveryoneDomain, Slots: free.First(SlotCount / 2), Holdout: holdout}},
 	}
 	for _, l := range []experiment.Layer{
@@ -69,7 +69,7 @@ func (w World) Opening(free Slots) (Opening, *Experimenter) {
 
 const maxTesters = 20
 
-func (w World) staff() []string {
+func (w World) staffIDs() []string {
 	ids := []string{"nobody-" + w.Name()}
 	for no := range w.People {
 		if p := w.Person(no); p.Kind == Staff {
@@ -79,23 +79,23 @@ func (w World) staff() []string {
 	return ids
 }
 
-// firstExperiments has one of each sort, with enough traffic for its shares to be judged.
+// firstExperiments returns one experiment of each kind, each with enough traffic for the statistical tests.
 func (w World) firstExperiments(key func(string) string) []client.Definition {
 	slots := func(from, to int) []client.Slots { return []client.Slots{{From: from, To: to}} }
-	at := func(share float64) time.Time { return w.at(time.Duration(share * float64(w.Duration))) }
+	at := func(share float64) time.Time { return w.timeAt(time.Duration(share * float64(w.Duration))) }
 	return []client.Definition{
-		{Key: key("button"), Layer: key("checkout"), Slots: slots(0, 5000), Treatments: arms("button", 1, 1)},
-		{Key: key("shipping"), Layer: key("checkout"), Slots: slots(5000, 8000), Treatments: arms("shipping", 3, 1)},
-		{Key: key("columns"), Layer: key("search"), Slots: slots(0, 7000), Treatments: arms("columns", 2, 1, 1)},
+		{Key: key("button"), Layer: key("checkout"), Slots: slots(0, 5000), Treatments: newTreatments("button", 1, 1)},
+		{Key: key("shipping"), Layer: key("checkout"), Slots: slots(5000, 8000), Treatments: newTreatments("shipping", 3, 1)},
+		{Key: key("columns"), Layer: key("search"), Slots: slots(0, 7000), Treatments: newTreatments("columns", 2, 1, 1)},
 		{
 			Key: key("teaser"), Layer: key("offers"), Slots: slots(0, 6000), Factors: factors(),
-			Requires: []experiment.Requirement{{Experiment: key("columns")}}, Treatments: cells(),
+			Requires: []experiment.Requirement{{Experiment: key("columns")}}, Treatments: factorialTreatments(),
 		},
 		{
-			Key: key("gift"), Layer: key("offers"), Slots: slots(6000, 9000), Treatments: arms("gift", 1, 1),
+			Key: key("gift"), Layer: key("offers"), Slots: slots(6000, 9000), Treatments: newTreatments("gift", 1, 1),
 			Eligible: fmt.Sprintf(`country == "DE" && !segment(%q)`, key("staff")),
 		},
-		{Key: key("banner"), Layer: key("home"), Slots: slots(0, 8000), Treatments: arms("banner", 1, 1)},
+		{Key: key("banner"), Layer: key("home"), Slots: slots(0, 8000), Treatments: newTreatments("banner", 1, 1)},
 		{
 			Key: key("same"), Layer: key("app"), Slots: slots(0, 8000), AA: true,
 			Treatments: []client.Arm{{Key: "a", Control: true, Weight: 1}, {Key: "b", Weight: 1}},
@@ -104,11 +104,13 @@ func (w World) firstExperiments(key func(string) string) []client.Definition {
 	}
 }
 
-// at returns a moment of the world as PostgreSQL keeps it.
-func (w World) at(d time.Duration) time.Time { return w.Start.Add(d).UTC().Truncate(time.Millisecond) }
+// timeAt returns the time d after the start, truncated so that PostgreSQL stores it exactly.
+func (w World) timeAt(d time.Duration) time.Time {
+	return w.Start.Add(d).UTC().Truncate(time.Millisecond)
+}
 
-// arms returns treatments that set the value name, one for each weight.
-func arms(name string, weights ...int) []client.Arm {
+// newTreatments returns one treatment for each weight. Each treatment sets the parameter name.
+func newTreatments(name string, weights ...int) []client.Arm {
 	keys := []string{"blue", "green", "red", "grey", "pink", "black", "white", "brown"}
 	out := make([]client.Arm, len(weights))
 	for i, w := range weights {
@@ -124,8 +126,8 @@ func factors() []experiment.Factor {
 	}
 }
 
-// cells returns a treatment for each combination of factors.
-func cells() []client.Arm {
+// factorialTreatments returns a treatment for each combination of factor levels.
+func factorialTreatments() []client.Arm {
 	f := factors()
 	var out []client.Arm
 	for i, colour := range f[0].Levels {

@@ -9,13 +9,13 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-// Types of units. Everybody has one of each.
+// Unit types. Every person has one unit of each type.
 const (
 	User   = "user"
 	Device = "device"
 )
 
-// World is a shop with its visitors for some time.
+// World specifies a simulated shop: the seed, the number of users and the time span.
 type World struct {
 	Seed     uint64
 	People   int
@@ -23,42 +23,42 @@ type World struct {
 	Duration time.Duration
 }
 
-// Name begins the keys of all that the world creates.
+// Name returns the prefix of the keys of all objects that the world creates.
 func (w World) Name() string { return fmt.Sprintf("s%d", w.Seed) }
 
-// rng returns a source of its own for each part of the world and each number.
-func (w World) rng(part, no uint64) *rand.Rand {
-	return rand.New(rand.NewPCG(w.Seed<<8|part, no))
+// rng returns an independent random number generator for each combination of stream and index.
+func (w World) rng(stream, no uint64) *rand.Rand {
+	return rand.New(rand.NewPCG(w.Seed<<8|stream, no))
 }
 
 const (
-	ofPerson = iota + 1
-	ofVisit
-	ofEdits
-	ofFaults
+	streamPerson = iota + 1
+	streamVisit
+	streamEdits
+	streamFaults
 )
 
-// Faults returns the source by which faults are chosen.
-func (w World) Faults() *rand.Rand { return w.rng(ofFaults, 0) }
+// Faults returns the random number generator for choosing faults.
+func (w World) Faults() *rand.Rand { return w.rng(streamFaults, 0) }
 
-// Kind is what somebody is.
+// Kind is the category of a person.
 type Kind uint8
 
 // Kinds of people.
 const (
 	Customer Kind = iota
-	Bot           // asks, and never buys
-	Staff         // is on a list that some experiments leave out
+	Bot           // requests treatments but sends no events
+	Staff         // belongs to a segment that some experiments exclude
 )
 
-// Attributes are what the shop knows about a person. The zero value is a question without any.
+// Attributes are a person's targeting attributes. The zero value stands for a request without attributes.
 type Attributes struct {
 	Country string
 	Age     int
 	Plan    string
 }
 
-// Map returns them as a question has them.
+// Map returns the attributes in the format of a treatment request.
 func (a Attributes) Map() map[string]any {
 	if a == (Attributes{}) {
 		return nil
@@ -66,32 +66,32 @@ func (a Attributes) Map() map[string]any {
 	return map[string]any{"country": a.Country, "age": a.Age, "plan": a.Plan}
 }
 
-// Person visits the shop.
+// Person is a simulated user.
 type Person struct {
 	No     int
 	Kind   Kind
-	Family string // of ids
+	Family string // the format of the user ID, such as "UUIDs"
 	User   client.Unit
 	Device client.Unit
 
-	attributes Attributes
-	upgrades   int // the visit from which on the plan is another
+	attributes   Attributes
+	upgradeVisit int // the number of the first visit at which the plan is "pro"
 }
 
-// Attributes returns those of a visit, counted from 0.
+// Attributes returns the person's attributes at a visit. Visits are numbered from 0.
 func (p Person) Attributes(visit int) Attributes {
 	a := p.attributes
-	if visit >= p.upgrades {
+	if visit >= p.upgradeVisit {
 		a.Plan = "pro"
 	}
 	return a
 }
 
-// Person returns the one with a number, counted from 0.
+// Person returns the person with the given number, starting from 0.
 func (w World) Person(no int) Person {
-	rng := w.rng(ofPerson, uint64(no)) //nolint:gosec // not negative
-	p := Person{No: no, upgrades: 1 + rng.IntN(8)}
-	p.Family, p.User.ID = w.id(no, rng)
+	rng := w.rng(streamPerson, uint64(no)) //nolint:gosec // not negative
+	p := Person{No: no, upgradeVisit: 1 + rng.IntN(8)}
+	p.Family, p.User.ID = w.userID(no, rng)
 	p.User.Type = User
 	p.Device = client.Unit{Type: Device, ID: fmt.Sprintf("%s-%016x", w.Name(), rng.Uint64())}
 	p.attributes = Attributes{
@@ -106,8 +106,8 @@ func (w World) Person(no int) Person {
 	return p
 }
 
-// id returns an id in one of the forms that shops have. Weak hashes fail on some of them.
-func (w World) id(no int, rng *rand.Rand) (family, id string) {
+// userID returns a user ID in one of several realistic formats, some of which expose weak hash functions.
+func (w World) userID(no int, rng *rand.Rand) (family, id string) {
 	const families = 6
 	nth := no / families
 	switch no % families {
@@ -116,7 +116,7 @@ func (w World) id(no int, rng *rand.Rand) (family, id string) {
 	case 1:
 		return "padded numbers", fmt.Sprintf("%s-%08d", w.Name(), nth)
 	case 2:
-		return "UUIDs", uuid(rng)
+		return "UUIDs", randomUUID(rng)
 	case 3:
 		return "e-mails", fmt.Sprintf("%s.%d@%s.example", []string{"anna", "bob", "carla", "dan"}[rng.IntN(4)], nth, w.Name())
 	case 4:
@@ -126,7 +126,7 @@ func (w World) id(no int, rng *rand.Rand) (family, id string) {
 	}
 }
 
-func uuid(rng *rand.Rand) string {
+func randomUUID(rng *rand.Rand) string {
 	a, b := rng.Uint64(), rng.Uint64()
 	a, b = a&^0xf000|0x4000, b&^(3<<62)|2<<62 // version 4, variant 1
 	return fmt.Sprintf("%08x-%04x-%04x-%04x-%012x", a>>32, a>>16&0xffff, a&0xffff, b>>48, b&(1<<48-1))

@@ -9,10 +9,10 @@ import (
 // SlotCount is how many slots a layer or a domain has.
 const SlotCount = 10_000
 
-// Slots are ranges in order that do not touch.
+// Slots is a set of slots, as sorted ranges that neither overlap nor touch.
 type Slots []client.Slots
 
-// AllSlots returns those of a whole layer.
+// AllSlots returns all slots of a layer.
 func AllSlots() Slots { return Slots{{From: 0, To: SlotCount}} }
 
 // Size returns how many slots there are.

@@ -7,30 +7,30 @@ import (
 	"time"
 )
 
-// Visit is what a person does in the shop at one time.
+// Visit holds the requests and events of one visit by a person.
 type Visit struct {
 	At     time.Duration // since the start of the world
 	Person Person
-	No     int // of the person's visits, from 0
+	No     int // the index among this person's visits, from 0
 
 	Asks   []Ask
-	Seen   uint64    // a bit for each treatment: whether the person comes to see it
-	Events [][]Event // as they are sent, request by request
+	Seen   uint64    // a bit mask that selects the treatments to which the person is exposed
+	Events [][]Event // one batch for each request
 }
 
-// Ask is a question for treatments.
+// Ask describes one treatment request.
 type Ask struct {
 	Attributes Attributes
-	Device     bool   // the same question names the device
-	Twice      bool   // it is under way at two nodes at once
-	Some       uint64 // 0: all experiments; otherwise a bit for each
+	Device     bool   // the request also includes the device unit
+	Twice      bool   // the request is sent to two nodes concurrently
+	Some       uint64 // a bit mask that selects experiments; 0 selects all
 }
 
-// Event is something that a person did. Its unit is the user.
+// Event is an action of a person. Its unit is always the user.
 type Event struct {
 	ID         string
 	Type       string
-	After      time.Duration // since the treatments were seen; events from before are reported late
+	After      time.Duration // time since the exposure; negative for an earlier event that is reported late
 	Value      *float64
 	ItemsTotal *int64
 	Discounts  *int64
@@ -45,42 +45,42 @@ const (
 	Purchase = "purchase"
 )
 
-// Visits returns how many there are: everybody comes once, and half of the visits are of people
-// who were there before.
+// Visits returns the total number of visits. Every person visits at least once, and half of all visits are return
+// visits.
 func (w World) Visits() int { return 2 * w.People }
 
-// Calendar hands out the visits in their order.
+// Calendar generates the visits in chronological order.
 type Calendar struct {
-	w     World
-	no    int
-	times map[int]int // a person has come
+	w           World
+	no          int
+	visitCounts map[int]int // visits so far, by person number
 }
 
-// Calendar returns one that begins with the first visit.
-func (w World) Calendar() *Calendar { return &Calendar{w: w, times: map[int]int{}} }
+// Calendar returns a Calendar that starts at the first visit.
+func (w World) Calendar() *Calendar { return &Calendar{w: w, visitCounts: map[int]int{}} }
 
 // Next returns the next visit, and false after the last.
 func (c *Calendar) Next() (Visit, bool) {
 	if c.no >= c.w.Visits() {
 		return Visit{}, false
 	}
-	rng := c.w.rng(ofVisit, uint64(c.no)) //nolint:gosec // not negative
+	rng := c.w.rng(streamVisit, uint64(c.no)) //nolint:gosec // not negative
 	who := c.no / 2
 	if c.no%2 == 1 {
 		who = rng.IntN(who + 1)
 	}
-	v := Visit{Person: c.w.Person(who), No: c.times[who], Seen: rng.Uint64() | rng.Uint64()}
+	v := Visit{Person: c.w.Person(who), No: c.visitCounts[who], Seen: rng.Uint64() | rng.Uint64()}
 	v.At = time.Duration((float64(c.no) + rng.Float64()) / float64(c.w.Visits()) * float64(c.w.Duration))
 	c.no++
-	c.times[who]++
-	v.ask(rng)
+	c.visitCounts[who]++
+	v.generateRequests(rng)
 	if v.Person.Kind != Bot {
-		v.act(rng)
+		v.generateEvents(rng)
 	}
 	return v, true
 }
 
-func (v *Visit) ask(rng *rand.Rand) {
+func (v *Visit) generateRequests(rng *rand.Rand) {
 	n := 1 + rng.IntN(2)
 	if v.Person.Kind == Bot {
 		n = 5
@@ -97,14 +97,14 @@ func (v *Visit) ask(rng *rand.Rand) {
 	}
 }
 
-// act has the person browse and perhaps buy. Orders are corrected, cancelled and refunded, and
-// the events arrive in any order, some late and some twice. Only a correction comes after what it
-// corrects: at nearly the same time, nothing else tells the two apart.
-func (v *Visit) act(rng *rand.Rand) {
+// generateEvents generates the visit's cart, rating and purchase events. Orders can be corrected, cancelled and
+// refunded. The events arrive in random order, some late and some twice. The exception is that a correction always
+// follows its order, because only the arrival order distinguishes two totals with nearly the same timestamp.
+func (v *Visit) generateEvents(rng *rand.Rand) {
 	var all []Event
 	add := func(e Event) {
-		e.ID = uuid(rng)
-		e.After += time.Duration(len(all)+1) * time.Millisecond // no two at the same time
+		e.ID = randomUUID(rng)
+		e.After += time.Duration(len(all)+1) * time.Millisecond // keeps timestamps unique
 		all = append(all, e)
 	}
 	for range rng.IntN(3) {
@@ -115,7 +115,7 @@ func (v *Visit) act(rng *rand.Rand) {
 		add(Event{Type: Rating, Value: &stars})
 	}
 	for order := range rng.IntN(3) {
-		v.buy(rng, fmt.Sprintf("%d-%d-%d", v.Person.No, v.No, order), add)
+		v.generateOrder(rng, fmt.Sprintf("%d-%d-%d", v.Person.No, v.No, order), add)
 	}
 	if rng.IntN(10) == 0 {
 		late := time.Duration(rng.IntN(180)) * time.Second
@@ -124,7 +124,7 @@ func (v *Visit) act(rng *rand.Rand) {
 		}
 	}
 	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	sendTotalsInTurn(all)
+	sortOrderTotals(all)
 	for i := range all {
 		for j := range i {
 			if a, b := all[j], all[i]; a.Order != "" && a.Order == b.Order && min(*a.ItemsTotal, *b.ItemsTotal) > 0 && a.After > b.After {
@@ -140,8 +140,9 @@ func (v *Visit) act(rng *rand.Rand) {
 	}
 }
 
-// sendTotalsInTurn has no correction overtake its order: nobody could tell that from a clock that is behind.
-func sendTotalsInTurn(all []Event) {
+// sortOrderTotals reorders events so that no correction arrives before its order. The service could not distinguish
+// that case from clock skew.
+func sortOrderTotals(all []Event) {
 	total := func(e Event) bool { return e.Order != "" && *e.ItemsTotal > 0 }
 	for i := range all {
 		for j := i + 1; j < len(all); j++ {
@@ -152,14 +153,14 @@ func sendTotalsInTurn(all []Event) {
 	}
 }
 
-// buy adds an order and what becomes of it.
-func (v *Visit) buy(rng *rand.Rand, order string, add func(Event)) {
+// generateOrder adds a purchase, possibly followed by a correction, a cancellation or refunds.
+func (v *Visit) generateOrder(rng *rand.Rand, order string, add func(Event)) {
 	currency := "EUR"
 	if v.Person.attributes.Country == "US" {
 		currency = "USD"
 	}
 	if rng.IntN(4) == 0 {
-		order = "" // each purchase is one of its own
+		order = "" // without an order ID, each purchase event is a separate order
 	}
 	pay := func(total, discounts int64) {
 		add(Event{Type: Purchase, ItemsTotal: &total, Discounts: &discounts, Currency: currency, Order: order})
@@ -172,9 +173,9 @@ func (v *Visit) buy(rng *rand.Rand, order string, add func(Event)) {
 		pay(total/2, 0)
 	case 1: // cancelled
 		pay(0, 0)
-	case 2: // something went back
+	case 2: // partly refunded
 		pay(-total/4, -off/4)
-	case 3: // in two parcels
+	case 3: // fully refunded, in two parts
 		pay(-total/2, -off/2)
 		pay(-(total - total/2), -(off - off/2))
 	}

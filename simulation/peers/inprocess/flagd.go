@@ -31,7 +31,7 @@ func flagdSide() (side, error) {
 		all["targetingKey"] = unit
 		return all
 	}
-	const drawn = "TARGETING_MATCH" // a default costs nothing
+	const drawn = "TARGETING_MATCH" // returning a default would skip the work that is measured
 	nothing := func(context.Context) error { return nil }
 	return side{name: "flagd", settle: nothing, close: nothing, ways: []way{
 		{name: "20 flags", fresh: true, decide: func(ctx context.Context, unit string) error {

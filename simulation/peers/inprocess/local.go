@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// define starts the cluster and its experiments, each in a layer of its own.
+// define starts the cluster and creates its experiments, each in its own layer.
 func define(ctx context.Context, cluster *localcluster.Cluster) (*client.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()

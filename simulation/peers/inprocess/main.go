@@ -1,6 +1,6 @@
-// Command inprocess measures package local beside flagd's evaluator, which flagd's in-process
-// providers run: the same twenty experiments with the same rule, in turn, in this process. The
-// cluster that stores what is decided runs in others. It takes the program xpd as its argument.
+// Command inprocess benchmarks package local against the evaluator of flagd's in-process providers. Both evaluate the
+// same twenty experiments with the same targeting rule, alternately and in this process. The cluster that stores the
+// assignments runs in other processes. The argument is the path of the xpd binary.
 package main
 
 import (
@@ -25,18 +25,18 @@ const (
 	perRound    = 1000 // units
 )
 
-// way is one to decide.
+// way is one benchmark case: a particular evaluation call.
 type way struct {
 	name   string
-	fresh  bool // nobody comes twice
+	fresh  bool // every call uses a new unit
 	decide func(ctx context.Context, unit string) error
 }
 
-// side is a library that is set up.
+// side is an initialized library under test.
 type side struct {
 	name   string
 	ways   []way
-	settle func(context.Context) error // returns when it has no work left
+	settle func(context.Context) error // waits until the library's background work is done
 	close  func(context.Context) error
 }
 
@@ -89,7 +89,7 @@ func run(ctx context.Context, args []string) (err error) {
 	return errors.Join(compare(ctx, out, sides), out.Flush())
 }
 
-// cost is that of one call.
+// cost is the average cost of one call.
 type cost struct{ micros, bytes, allocations float64 }
 
 func compare(ctx context.Context, out *tabwriter.Writer, sides []side) error {
@@ -121,7 +121,8 @@ func compare(ctx context.Context, out *tabwriter.Writer, sides []side) error {
 	return nil
 }
 
-// measure times the calls alone. Memory is counted until all is stored, which is a part of the price.
+// measure runs one round. The time covers only the calls, but the allocations also include the background work that
+// stores the assignments.
 func (s side) measure(ctx context.Context, w way, group string) (cost, error) {
 	units := make([]string, perRound)
 	for i := range units {
@@ -146,7 +147,7 @@ func (s side) measure(ctx context.Context, w way, group string) (cost, error) {
 func heap() float64 {
 	var m runtime.MemStats
 	runtime.GC()
-	runtime.GC() // pools let go in the second
+	runtime.GC() // sync.Pool releases its objects only in the second collection
 	runtime.ReadMemStats(&m)
 	return float64(m.HeapAlloc)
 }

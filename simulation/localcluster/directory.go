@@ -20,27 +20,26 @@ const (
 	membersFile = "cluster"
 )
 
-// reachable is where clusters of root go whose folder PostgreSQL's OS user cannot
-// enter.
-const reachable = "/var/lib/xpd-local"
+// fallbackDir holds the clusters that root creates in a location that PostgreSQL's OS user cannot access.
+const fallbackDir = "/var/lib/xpd-local"
 
-// prepareDir makes the folder of a cluster and returns its real path. Where the
-// OS user that runs PostgreSQL for root cannot reach dir, as below /root, the
-// folder is made in elsewhere and dir becomes a symbolic link to it.
-func prepareDir(dir, pgUser, elsewhere string) (string, error) {
+// prepareDir creates a cluster's directory and returns its path with symlinks resolved. If this process is root and
+// PostgreSQL's OS user cannot access dir, for example under /root, the directory is created under fallback and dir
+// becomes a symlink to it.
+func prepareDir(dir, pgUser, fallback string) (string, error) {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
 		return "", fmt.Errorf("folder %q: %w", dir, err)
 	}
-	who, err := runsAs(pgUser)
+	who, err := lookUpPGUser(pgUser)
 	if err != nil {
 		return "", err
 	}
-	if err := os.MkdirAll(filepath.Dir(abs), 0o755); err != nil { //nolint:gosec // PostgreSQL's OS user must get in
+	if err := os.MkdirAll(filepath.Dir(abs), 0o755); err != nil { //nolint:gosec // PostgreSQL's OS user needs access
 		return "", fmt.Errorf("folder %q: %w", dir, err)
 	}
 	if _, err := os.Lstat(abs); errors.Is(err, fs.ErrNotExist) {
-		if err := makeDir(abs, who, elsewhere); err != nil {
+		if err := makeDir(abs, who, fallback); err != nil {
 			return "", err
 		}
 	}
@@ -50,22 +49,23 @@ func prepareDir(dir, pgUser, elsewhere string) (string, error) {
 	}
 	if blocked := who.blockedBy(resolved); blocked != "" {
 		return "", fmt.Errorf("user %s, who runs PostgreSQL for root, cannot enter %s: remove %s if nothing in it is needed "+
-			"(it is then made again below %s), or name another folder with --dir", pgUser, blocked, abs, elsewhere)
+			"(it is then made again below %s), or name another folder with --dir", pgUser, blocked, abs, fallback)
 	}
 	return resolved, nil
 }
 
-// makeDir makes the folder, or a link to one that the user who can enter.
-func makeDir(abs string, who identity, elsewhere string) error {
+// makeDir creates the directory abs. If the user who could not access it, abs becomes a symlink to a directory under
+// fallback.
+func makeDir(abs string, who identity, fallback string) error {
 	if who.blockedBy(filepath.Dir(abs)) == "" {
-		if err := os.Mkdir(abs, 0o755); err != nil { //nolint:gosec // PostgreSQL's OS user must get in
+		if err := os.Mkdir(abs, 0o755); err != nil { //nolint:gosec // PostgreSQL's OS user needs access
 			return fmt.Errorf("make the cluster's folder: %w", err)
 		}
-		return os.Chmod(abs, 0o755) //nolint:gosec // whatever the umask was
+		return os.Chmod(abs, 0o755) //nolint:gosec // overrides the umask
 	}
 	sum := sha256.Sum256([]byte(abs))
-	target := filepath.Join(elsewhere, hex.EncodeToString(sum[:6]))
-	for _, d := range []string{elsewhere, target} {
+	target := filepath.Join(fallback, hex.EncodeToString(sum[:6]))
+	for _, d := range []string{fallback, target} {
 		if err := os.Mkdir(d, 0o755); err != nil && !errors.Is(err, fs.ErrExist) { //nolint:gosec // as above
 			return fmt.Errorf("make the cluster's folder: %w", err)
 		}
@@ -79,15 +79,15 @@ func makeDir(abs string, who identity, elsewhere string) error {
 	return nil
 }
 
-// identity is an OS user other than this process's, or the zero value.
+// identity is an OS user. The zero value stands for the user of this process.
 type identity struct {
 	other    bool
 	uid, gid uint32
 }
 
-// runsAs returns the identity that PostgreSQL gets: that of this process, or the
-// one of name if this process is root.
-func runsAs(name string) (identity, error) {
+// lookUpPGUser returns the user that runs PostgreSQL: the named user if this process is root, and otherwise the current
+// user.
+func lookUpPGUser(name string) (identity, error) {
 	cred, err := osuser.Credential(name)
 	if err != nil || cred == nil {
 		return identity{}, err
@@ -95,8 +95,8 @@ func runsAs(name string) (identity, error) {
 	return identity{other: true, uid: cred.Uid, gid: cred.Gid}, nil
 }
 
-// blockedBy returns the first folder on the way into dir that the identity cannot
-// enter, or "". It looks at permission bits only.
+// blockedBy returns the first directory on the path to dir that the user cannot enter, or "". It checks only the
+// permission bits.
 func (w identity) blockedBy(dir string) string {
 	if !w.other {
 		return ""
@@ -128,7 +128,7 @@ func (w identity) blockedBy(dir string) string {
 	return ""
 }
 
-// writeSecret makes the secret that the nodes share, once.
+// writeSecret generates the cluster secret, unless the file exists.
 func writeSecret(path string) error {
 	if _, err := os.Stat(path); err == nil {
 		return nil

@@ -8,15 +8,16 @@ import (
 	"gonum.org/v1/gonum/mathext"
 )
 
-// Alpha is the probability that a sound service fails any test of a simulation.
+// Alpha is the family-wise error rate: the probability that a correct service fails any statistical test of a
+// simulation.
 const Alpha = 1e-4
 
 const (
-	minExpected = 20  // in a cell: the tails of chi-square are good enough for Alpha
-	minCommon   = 200 // units of a table
+	minExpected = 20  // minimum expected count per cell, for a chi-square approximation that is accurate at Alpha
+	minCommon   = 200 // minimum number of units for an independence test
 )
 
-// Test is a statistical one. P is how probable such a result, or a worse one, is by chance.
+// Test is the result of a statistical test. P is the p-value.
 type Test struct {
 	Name  string  `json:"name"`
 	Units int     `json:"units"`
@@ -28,8 +29,8 @@ func (t Test) String() string {
 	return fmt.Sprintf("%s: p = %.2g for %d units: %s", t.Name, t.P, t.Units, t.Seen)
 }
 
-// Holm returns the tests that fail where all together may do so by chance with probability
-// alpha (Holm 1979).
+// Holm returns the tests that are significant at the family-wise error rate alpha, by the Holm-Bonferroni method (Holm
+// 1979).
 func Holm(tests []Test, alpha float64) []Test {
 	sorted := slices.SortedStableFunc(slices.Values(tests), func(a, b Test) int {
 		switch {
@@ -48,8 +49,9 @@ func Holm(tests []Test, alpha float64) []Test {
 	return sorted
 }
 
-// fit tests whether counts are as expected. There is none for few units.
-func fit(name string, observed []int, expected []float64) []Test {
+// testGoodnessOfFit returns a chi-square test of the observed counts against the expected counts, or no test if there
+// are too few units.
+func testGoodnessOfFit(name string, observed []int, expected []float64) []Test {
 	statistic, units, df := 0.0, 0, -1
 	for i, e := range expected {
 		units += observed[i]
@@ -69,22 +71,22 @@ func fit(name string, observed []int, expected []float64) []Test {
 	if df < 1 {
 		return nil
 	}
-	return []Test{{name, units, tail(statistic, df), fmt.Sprintf("%v, expected %.0f", observed, expected)}}
+	return []Test{{name, units, chiSquarePValue(statistic, df), fmt.Sprintf("%v, expected %.0f", observed, expected)}}
 }
 
-func tail(statistic float64, df int) float64 {
+func chiSquarePValue(statistic float64, df int) float64 {
 	return mathext.GammaIncRegComp(float64(df)/2, statistic/2)
 }
 
-// Draws are treatments that were drawn, by what drew them.
-type Draws struct{ runs map[string]*drawn }
+// Draws collects bucketing results, grouped by the salt that produced them.
+type Draws struct{ runs map[string]*runDraws }
 
-// drawn is a run: what one salt decided.
-type drawn struct {
+// runDraws holds the bucketing results of one salt, such as that of a run.
+type runDraws struct {
 	layer    string
 	units    map[int]draw
-	observed map[string][]int     // by group: a version, a family of ids
-	expected map[string][]float64 // of each treatment
+	observed map[string][]int     // counts per treatment, by group (an experiment version or an ID family)
+	expected map[string][]float64 // expected counts, with the same structure
 }
 
 type draw struct {
@@ -92,25 +94,25 @@ type draw struct {
 	treatment int
 }
 
-// Draw is one treatment of one unit.
+// Draw is the bucketing result of one unit.
 type Draw struct {
-	Run       string // what the salt belongs to
-	Layer     string // whose slots were drawn; those of one layer exclude each other
+	Run       string // identifies the salt, such as a run of an experiment
+	Layer     string // set for the bucketing of slots; results within one layer are not independent
 	Unit      int
-	Family    string // of the unit's id
-	Version   int64  // which had the weights
+	Family    string // the format of the unit's ID
+	Version   int64  // the experiment version that defined Weights
 	Treatment int
 	Weights   []int
 }
 
-// NewDraws returns none.
-func NewDraws() *Draws { return &Draws{runs: map[string]*drawn{}} }
+// NewDraws returns an empty collection.
+func NewDraws() *Draws { return &Draws{runs: map[string]*runDraws{}} }
 
-// Add notes a draw.
+// Add records a bucketing result.
 func (d *Draws) Add(w Draw) {
 	r := d.runs[w.Run]
 	if r == nil {
-		r = &drawn{layer: w.Layer, units: map[int]draw{}, observed: map[string][]int{}, expected: map[string][]float64{}}
+		r = &runDraws{layer: w.Layer, units: map[int]draw{}, observed: map[string][]int{}, expected: map[string][]float64{}}
 		d.runs[w.Run] = r
 	}
 	r.units[w.Unit] = draw{w.Version, w.Treatment}
@@ -131,28 +133,28 @@ func (d *Draws) Add(w Draw) {
 	}
 }
 
-// Tests returns those of shares, for each version and family of ids, and of the independence
-// of every two runs.
+// Tests returns a sample ratio test for each version and ID family of each run, and an independence test for each pair
+// of runs.
 func (d *Draws) Tests() []Test {
 	var out []Test
 	names := slices.Sorted(maps.Keys(d.runs))
 	for i, name := range names {
 		r := d.runs[name]
 		for _, group := range slices.Sorted(maps.Keys(r.observed)) {
-			out = append(out, fit("treatments of "+name+", "+group, r.observed[group], r.expected[group])...)
+			out = append(out, testGoodnessOfFit("treatments of "+name+", "+group, r.observed[group], r.expected[group])...)
 		}
 		for _, other := range names[:i] {
 			if o := d.runs[other]; r.layer == "" || r.layer != o.layer {
-				out = append(out, independent(name+" and "+other, r.units, o.units)...)
+				out = append(out, testIndependence(name+" and "+other, r.units, o.units)...)
 			}
 		}
 	}
 	return out
 }
 
-// independent tests whether the treatments of units in two runs have to do with each other. Weights
-// change in both while units come, so each pair of versions is a table of its own.
-func independent(name string, a, b map[int]draw) []Test {
+// testIndependence tests whether the treatments of units in two runs are independent. Weights change during the
+// simulation, so each pair of versions has its own contingency table.
+func testIndependence(name string, a, b map[int]draw) []Test {
 	if len(a) > len(b) {
 		a, b = b, a
 	}
@@ -171,7 +173,7 @@ func independent(name string, a, b map[int]draw) []Test {
 	}
 	statistic, df, units := 0.0, 0, 0
 	for _, table := range tables {
-		s, d, n := contingency(table)
+		s, d, n := contingencyChiSquare(table)
 		if d > 0 {
 			statistic, df, units = statistic+s, df+d, units+n
 		}
@@ -179,11 +181,12 @@ func independent(name string, a, b map[int]draw) []Test {
 	if df == 0 || units < minCommon {
 		return nil
 	}
-	return []Test{{"independence of " + name, units, tail(statistic, df), fmt.Sprintf("chi-square %.1f with %d degrees of freedom", statistic, df)}}
+	return []Test{{"independence of " + name, units, chiSquarePValue(statistic, df), fmt.Sprintf("chi-square %.1f with %d degrees of freedom", statistic, df)}}
 }
 
-// contingency returns the chi-square of a table, and no degree of freedom if it is too small.
-func contingency(table map[[2]int]int) (statistic float64, df, n int) {
+// contingencyChiSquare returns the chi-square statistic of a contingency table. The result df is 0 if an expected count
+// is too small.
+func contingencyChiSquare(table map[[2]int]int) (statistic float64, df, n int) {
 	rows, columns := map[int]int{}, map[int]int{}
 	for cell, count := range table {
 		rows[cell[0]] += count

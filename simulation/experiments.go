@@ -11,8 +11,7 @@ import (
 // unitType is the type of every simulated unit.
 const unitType = "user"
 
-// Samples returns two experiments in two layers, for people to play with. Each
-// owns its whole layer, so that every user is in both.
+// Samples returns two sample experiments in two layers. Each experiment owns its whole layer, so every user is in both.
 func Samples() []client.Definition {
 	return []client.Definition{
 		{
@@ -28,9 +27,9 @@ func Samples() []client.Definition {
 	}
 }
 
-// shop returns three experiments in two layers: two that exclude each other, and
-// one that overlaps both. Every user is in exactly two.
-func shop() []client.Definition {
+// loadExperiments returns the three experiments of the load test. Two share a layer and are mutually exclusive, and the
+// third overlaps both, so every user is in exactly two.
+func loadExperiments() []client.Definition {
 	const half = experiment.SlotCount / 2
 	return []client.Definition{
 		{
@@ -76,8 +75,8 @@ func shopMetrics() []client.Metric {
 	}
 }
 
-// Install creates and starts the experiments and creates their layers. What is
-// there already is left as it is, but that a draft is started.
+// Install creates and starts the experiments, and creates their layers. It does not change existing experiments, except
+// that it starts drafts.
 func Install(ctx context.Context, c *client.Client, definitions []client.Definition) error {
 	existing, err := c.Experiments(ctx, "")
 	if err != nil {

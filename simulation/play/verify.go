@@ -1,0 +1,114 @@
+package play
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/simulation/world"
+)
+
+// maxExcluded limits how many units are excluded from the reports.
+const maxExcluded = 20
+
+// verify compares all responses with the stored data, and then checks the reports.
+func (sim *runner) verify(ctx context.Context) error {
+	if sim.o.Cluster != nil {
+		if err := sim.o.Cluster.WaitReady(ctx); err != nil {
+			return err
+		}
+	}
+	sim.flushChecks()
+	sim.logf("everybody has gone: what was told is compared with what is stored")
+	if err := sim.excludeUnits(ctx); err != nil {
+		return err
+	}
+	complete := time.Now()
+	experiments := sim.judge.Experiments()
+	keys := slices.Sorted(maps.Keys(experiments))
+	for _, key := range keys {
+		rows, err := sim.admin.Exports().Assignments(ctx, key)
+		if err != nil {
+			return err
+		}
+		sim.r.Assignments += len(rows)
+		sim.judge.Stored(rows)
+	}
+	events, err := sim.admin.Exports().EventIDs(ctx, sim.w.Start.Add(-time.Hour))
+	if err != nil {
+		return err
+	}
+	sim.judge.StoredEvents(events)
+	sim.r.Tests = sim.judge.Finish()
+	for _, key := range keys {
+		if experiments[key].Run == nil || sim.r.Failed > 0 { // failed requests may have stored data that the oracle does not know
+			continue
+		}
+		report, err := sim.admin.Report(ctx, key)
+		if err == nil && report.Watermark.Before(complete) { // the incremental aggregates lag behind, which happens on a slow machine
+			report, err = sim.admin.ReportWith(ctx, key, content.Settings{Afresh: true})
+		}
+		if err != nil {
+			return fmt.Errorf("report of %s: %w", key, err)
+		}
+		sim.judge.Report(report)
+	}
+	sim.r.Experiments = len(keys)
+	sim.r.Checked, sim.r.Wrong, sim.r.Latest = sim.judge.Checked, sim.judge.Wrong, sim.judge.Latest.Seconds()
+	sim.r.Local.Unheard = sim.judge.Unheard
+	sim.r.Taken, sim.r.Lost = sim.judge.Losses()
+	sim.r.Violations = append(sim.r.Violations, sim.judge.Found...)
+	if sim.o.Cluster == nil {
+		return sim.cleanUp(ctx)
+	}
+	return nil
+}
+
+// cleanUp stops the simulation's experiments and frees its domain's slots, so that they do not affect other users of
+// the cluster.
+func (sim *runner) cleanUp(ctx context.Context) error {
+	for key, e := range sim.judge.Experiments() {
+		if !e.State.Live() {
+			continue
+		}
+		if _, err := sim.admin.MoveExperiment(ctx, key, client.Stop, 0); err != nil {
+			return err
+		}
+	}
+	targets := sim.admin.Targets()
+	domains, err := targets.Domains(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range domains {
+		if strings.HasPrefix(d.Key, sim.w.Name()+"-") {
+			d.Slots = nil
+			if _, err := targets.PutDomain(ctx, d, d.Version); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// excludeUnits excludes some bots and staff members from all reports.
+func (sim *runner) excludeUnits(ctx context.Context) error {
+	targets := sim.admin.Targets()
+	for no, out := 0, 0; no < sim.w.People && out < maxExcluded; no++ {
+		p := sim.w.Person(no)
+		if p.Kind == world.Customer {
+			continue
+		}
+		out++
+		if err := targets.Exclude(ctx, p.User, "simulated"); err != nil {
+			return err
+		}
+		sim.judge.Excluded(p.User, "simulated")
+	}
+	return nil
+}
