@@ -8,6 +8,7 @@ SHELL := /bin/bash
 GOLANGCI_LINT := v2.15.0
 GOVULNCHECK   := v1.9.0
 APIDIFF       := v0.0.0-20261211212107-2c960c75c82f
+GOTESTSUM     := v1.13.0
 NFPM          := v2.48.0
 OAPI_CODEGEN  := v2.9.0
 VERSITYGW     := v1.8.0
@@ -80,102 +81,106 @@ demo-pipeline: deps s3-server ## as root, feed four sinks under load, kill the p
 demo-recommend: deps build ## train models on purchases of known tastes, try them in an experiment, and print its report; SEED=1 to choose
 	@$(REACHABLE) exec bin/xpd demo-recommend $(if $(SEED),--seed=$(SEED))
 
-# What starts no goroutine (internal/archtest). The race detector has nothing to find there
-# and makes the searches through the rules many times slower.
-PURE := ./experiment ./failover ./failover/failovertest ./pgcluster ./recommend ./stats/...
-
-# Tests that build or start something else than themselves, so that Go does not see when a
-# change makes their last result void.
-ALWAYS := ./ansible ./docs ./internal/archtest ./internal/mutants ./internal/released ./terraform
-
-# Tests that need another program's server or another Debian.
-SERVERS := ./simulation/alerts ./simulation/backups ./simulation/feeds ./simulation/generated ./simulation/hosts ./simulation/lake ./simulation/sinks ./simulation/tastes ./simulation/versions ./simulation/warehouse
-
-# The packages whose tests need PostgreSQL, and nothing else that a root of Debian lacks.
-WITH_POSTGRES = $(filter-out $(addprefix %,$(patsubst ./%,%,$(SERVERS)) internal/released),$(shell go list -tags=e2e \
-	-f '{{range .TestImports}}{{.}} {{end}}{{range .XTestImports}}{{.}} {{end}}:{{.ImportPath}}' ./... | grep 'internal/pgtest ' | cut -d: -f2))
-
-# Runs tests of simulation/versions where both versions are: with the variables $(1), those that match $(2).
-UPGRADES = $(REACHABLE) export CGO_ENABLED=0; go build -o bin/versions/ ./cmd/... && go test -c -o bin/versions/test ./simulation/versions && \
-	XPD_WITH_15=yes scripts/in-debian.sh $(or $(TO),17) env $(1) XPD_TEST_PROGRAM='$(CURDIR)/bin/versions/xpd' bin/versions/test -test.v -test.timeout 2h -test.run '$(2)'
-
-# Go does not see which PostgreSQL a result was for, and races are the same with each.
-.PHONY: test-postgres
-test-postgres: deps
-	$(REACHABLE) go test -vet=off -tags=e2e -count=1 -timeout 25m $(or $(PACKAGES),$(WITH_POSTGRES))
+# scripts/test.sh defines which packages each suite has. docs/internals/testing.md describes the suites.
 
 .PHONY: test
-test: deps apidiff ## vet, then every test whose code changed since it passed, with the race detector where things run at once; PG=17 or PG=18: those that need PostgreSQL, with that one
-	go vet -tags=e2e ./...
-	go test -vet=off -tags=e2e $(PURE)
-	go test -vet=off -tags=e2e -run '^TestReaddress' ./failover/raftstore # its file says why not with -race
-	$(REACHABLE) CGO_ENABLED=1 go test -vet=off -tags=e2e -race -timeout 25m ./pgcluster/agent \
-		$$(go list -tags=e2e ./... | grep -vxF "$$(go list -tags=e2e $(PURE) $(ALWAYS) ./pgcluster/agent)" | grep -v /simulation) # the longest first
-	$(REACHABLE) CGO_ENABLED=1 go test -vet=off -tags=e2e -race -count=1 -timeout 25m $(ALWAYS)
-	$(REACHABLE) CGO_ENABLED=1 go test -vet=off -tags=e2e -race -count=1 -timeout 25m -p $(if $(CI),1,2) \
-		$$(go list -tags=e2e ./simulation/... | grep -vxF "$$(go list -tags=e2e $(SERVERS))") # where others take the processors as well, shoppers give up
+test: deps build gotestsum ## run the unit tests, the tests on real PostgreSQL and one failover under load; PG=17 or PG=18 chooses that version
+	@scripts/install-deps.sh test
+	@scripts/test.sh test
+
+.PHONY: test-cluster
+test-cluster: build gotestsum apidiff ## run the race detector, and the cluster, browser, Ansible and compatibility tests
+	@scripts/install-deps.sh cluster
+	@scripts/test.sh cluster
 
 .PHONY: test-servers
-test-servers: deps s3-server ## as root, with Docker: what needs other programs or another Debian; hosts' image and roots are kept
+test-servers: deps build gotestsum s3-server server-deps ## as root, with Docker: run the tests that need other programs' servers
+	@scripts/install-tool.sh '$(TOOLS)' github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen $(OAPI_CODEGEN)
+	@scripts/install-tool.sh '$(TOOLS)' github.com/ogen-go/ogen/cmd/ogen $(OGEN)
+	@scripts/test.sh servers
+
+.PHONY: test-debians
+test-debians: deps build gotestsum s3-server server-deps ## as root: run the tests that need Debian 13 or testing: PostgreSQL 17 and 18, a major upgrade, DuckDB
+	@scripts/test.sh debians
+
+.PHONY: server-deps
+server-deps:
 	@scripts/install-deps.sh servers
 	@scripts/unpack-deb.sh '$(TOOLS)' prometheus promtool
 	@scripts/unpack-deb.sh '$(TOOLS)' prometheus-postgres-exporter prometheus-postgres-exporter trixie
-	@scripts/install-tool.sh '$(TOOLS)' github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen $(OAPI_CODEGEN)
-	@scripts/install-tool.sh '$(TOOLS)' github.com/ogen-go/ogen/cmd/ogen $(OGEN)
-	$(REACHABLE) PATH="$$PATH:$(TOOLS)" go test -vet=off -tags=e2e -count=1 -v -timeout 40m $(SERVERS)
+
+.PHONY: test-all
+test-all: ## as root, with Docker: run every suite, which takes hours; continues after an interruption; SUITES="faults compat" chooses suites
+	@scripts/test-all.sh
+
+.PHONY: test-postgres
+test-postgres: deps build gotestsum
+	@scripts/test.sh postgres
+
+.PHONY: gotestsum
+gotestsum:
+	@scripts/install-tool.sh '$(TOOLS)' gotest.tools/gotestsum $(GOTESTSUM)
 
 .PHONY: s3-server
 s3-server:
 	@scripts/install-tool.sh '$(TOOLS)' github.com/versity/versitygw/cmd/versitygw $(VERSITYGW)
 
 .PHONY: test-short
-test-short: deps ## the tests that are quick, without the race detector
-	$(REACHABLE) go test -tags=e2e -short -timeout 10m ./...
+test-short: deps gotestsum ## run the tests of make test, without the slowest ones
+	@scripts/test.sh short
 
 .PHONY: screenshots
-screenshots: deps ## take the pictures of the console in docs/images/, of a cluster with sample data; needs the package chromium
+screenshots: deps ## take the pictures of the console in docs/images/, of a cluster with sample data
+	@scripts/install-deps.sh cluster
 	@mkdir -p docs/images
 	@$(REACHABLE) XPD_SCREENSHOTS='$(CURDIR)/docs/images' go test -vet=off -count=1 -v -timeout 10m -run '^TestScreenshots$$' ./simulation
 
 .PHONY: simulate
-simulate: ## play seeded histories of cluster control in a model; SEEDS=100000 FIRST=0 to choose
-	GOGC=1600 go test ./failover/failovertest -run '^TestHistories$$' -count=1 -timeout 0 -v -seeds=$(or $(SEEDS),100000) -first=$(or $(FIRST),0)
+simulate: gotestsum ## play seeded histories of cluster control in a model; SEEDS=100000 FIRST=0 RUN=pattern to choose
+	@scripts/test.sh simulate
 
-# internal/faults sums up what the tests print; all of it is in bin/faults/test.json.
 .PHONY: faults
-faults: deps ## break real processes and, as root, real hosts under load: one line per fault; logs in bin/faults/
-	@rm -rf bin/faults && mkdir -p bin/faults && go build -o bin/faults/report ./internal/faults
-	@$(REACHABLE) { XPD_FAULTS=all XPD_FAULT_LOGS='$(CURDIR)/bin/faults' go test -json -count=1 -p 1 -timeout 60m \
-		-run '$(or $(RUN),^TestF|^TestSecured|^TestStranger)' ./simulation ./simulation/netns 2>&1 || true; } | tee bin/faults/test.json | bin/faults/report
+faults: deps build gotestsum ## break real processes and, as root, real hosts under load: one line per fault; RUN=pattern to choose; logs in bin/tests/faults/
+	@scripts/test.sh faults
 
 .PHONY: compat
-compat: deps apidiff ## check that what worked with earlier releases still does: one line per check
-	@go build -o bin/report ./internal/faults
-	@$(REACHABLE) { XPD_FAULTS=all go test -json -count=1 -p 1 -timeout 20m -run '^TestCompat' ./internal/released ./simulation 2>&1 || true; } | bin/report -checks
+compat: build gotestsum apidiff ## check that what worked with earlier releases still does: one line per check
+	@scripts/install-deps.sh compat
+	@scripts/test.sh compat
 
 .PHONY: apidiff
 apidiff:
 	@scripts/install-tool.sh '$(TOOLS)' golang.org/x/exp/cmd/apidiff $(APIDIFF)
 
 .PHONY: hosts
-hosts: deps build s3-server ## as root, with Docker: take a cluster on hosts of its own from nothing through all that its operators do, one through a bad week, two on Debian 13, and one through the loss of all hosts; over an hour, RUN=Journey to choose
+hosts: deps build gotestsum s3-server ## as root, with Docker: take a cluster on hosts of its own from nothing through all that its operators do, one through a bad week, two on Debian 13, and one through the loss of all hosts; over an hour, RUN=Journey to choose
 	@scripts/install-deps.sh hosts
 	@scripts/install-tool.sh '$(TOOLS)' github.com/goreleaser/nfpm/v2/cmd/nfpm $(NFPM)
-	@XPD_HOSTS=all PATH="$$PATH:$(TOOLS)" go test -count=1 -v -timeout 2h -run '^Test($(or $(RUN),Journey|Deploy|Debian13|AllHostsLost))$$' ./simulation/hosts
+	@scripts/test.sh hosts
+
+.PHONY: backups
+backups: deps build gotestsum s3-server ## run all backup and restore tests; PG=17 uses pgBackRest of Debian 13, PG=18 that of Debian testing; RUN=pattern to choose
+	@$(if $(XPD_PG),,scripts/install-deps.sh backups)
+	@scripts/test.sh backups
 
 .PHONY: upgrades
-upgrades: ## as root, take loaded clusters from PostgreSQL 15 to 17 and back, and kill the primary at each step; UNITS=1000000, RATE=150, RUN=killed, TO=18 to choose
-	@$(call UPGRADES,XPD_FAULTS=all UNITS=$(or $(UNITS),1000000) RATE=$(or $(RATE),150),^TestUpgrade.*$(RUN))
+upgrades: build gotestsum ## as root, take loaded clusters from PostgreSQL 15 to 17 and back, and kill the primary at each step; UNITS=1000000, RATE=150, RUN=killed, TO=18 to choose
+	@scripts/test.sh upgrades
 
 .PHONY: mutants
 mutants: deps ## break each invariant on purpose and show which test notices; RUN=pattern to choose
 	@$(REACHABLE) go build -o bin/mutants ./internal/mutants && exec bin/mutants -run '$(RUN)'
 
 .PHONY: lint
-lint: ## lint and check the formatting; builds the linter on first use
+lint: ## lint, vet and check the formatting; builds the linter on first use
 	@scripts/install-tool.sh '$(TOOLS)' github.com/golangci/golangci-lint/v2/cmd/golangci-lint $(GOLANGCI_LINT)
-	'$(TOOLS)'/golangci-lint run
+	CGO_ENABLED=0 '$(TOOLS)'/golangci-lint run
 	'$(TOOLS)'/golangci-lint fmt --diff
+
+.PHONY: openapi
+openapi: ## generate the OpenAPI documents and the list of routes from the route tables and Go types
+	XPD_UPDATE_OPENAPI=1 go test -count=1 -run '^TestOpenAPI_isCurrent$$' $(addprefix ./,$(sort $(dir $(wildcard */*/*openapi.gen.json)))) ./internal/route
+	go test -count=1 -run '^TestPages_routes$$' ./docs -update
 
 .PHONY: fmt
 fmt: ## format all Go files
@@ -191,7 +196,7 @@ BENCH_ALL   := idle,runs,tail,table,curves,statements,bytes,growth,pauses,import
 BENCH_PARTS := $(or $(ONLY),$(BENCH_ALL))
 
 .PHONY: bench
-bench: deps build ## measure a whole cluster (docs/performance.md), then run the Go benchmarks; ONLY=table EACH=10s RUNS= RATE= ROUNDS= LINES_IN= ASSIGNMENTS= to choose
+bench: deps build ## measure a whole cluster (docs/reference/benchmarks.md), then run the Go benchmarks; ONLY=table EACH=10s RUNS= RATE= ROUNDS= LINES_IN= ASSIGNMENTS= to choose
 	@$(REACHABLE) CGO_ENABLED=0 go build -C simulation/peers -o '$(CURDIR)/bin/peers' .
 	@$(REACHABLE) bin/xpd bench --peers=bin/peers --only=$(BENCH_PARTS) $(if $(findstring curves,$(BENCH_PARTS)),--svg=bin/latency.svg) --rate=$(or $(RATE),500) \
 		$(if $(EACH),--each=$(EACH)) $(if $(RUNS),--runs=$(RUNS)) $(if $(ROUNDS),--rounds=$(ROUNDS)) $(if $(LINES_IN),--lines=$(LINES_IN)) $(if $(ASSIGNMENTS),--assignments=$(ASSIGNMENTS))
@@ -215,8 +220,10 @@ bench-versions: ## as root, the pauses of a failover and a switchover with Postg
 		else $(MAKE) -s bench-failover ONLY=F1,switchover PG=$$pg; fi; done
 
 .PHONY: bench-upgrade
-bench-upgrade: ## as root, the pauses of an upgrade from PostgreSQL 15 to 17 and of its undoing, under load; GB=1 to choose
-	@$(call UPGRADES,XPD_BENCH=upgrade GB=$(or $(GB),1),^TestSpeed)
+bench-upgrade: build ## as root, the pauses of an upgrade from PostgreSQL 15 to 17 and of its undoing, under load; GB=1 to choose
+	@$(REACHABLE) CGO_ENABLED=0 go test -c -o bin/versions/test ./simulation/versions
+	@XPD_WITH_15=yes scripts/in-debian.sh $(or $(TO),17) env XPD_BENCH=upgrade GB=$(or $(GB),1) XPD_TEST_PROGRAM='$(CURDIR)/bin/xpd' \
+		bin/versions/test -test.v -test.timeout 2h -test.run '^TestSpeed'
 
 .PHONY: bench-report
 bench-report: deps ## measure reports of a large experiment, from its events and from kept sums; UNITS=10000000, EVENTS=10 of each to choose
@@ -256,7 +263,7 @@ bench-pipeline: deps s3-server ## as root, measure what a sink costs new units, 
 
 .PHONY: bench-stats
 bench-stats: ## simulate how many units each way to judge a result needs, and how often it is wrong
-	@XPD_BENCH=stats go test -count=1 -v -run '^TestRules_keepTheirPromises$$' ./report/internal/analysis
+	@XPD_BENCH=stats go test -count=1 -v -timeout 30m -run '^Test(Rules_keepTheirPromises|Plan_typeIErrorWithDelayedOutcomes|KnownEffects)$$' ./report/internal/analysis ./console
 
 .PHONY: bench-tuning
 bench-tuning: deps build ## measure whether settings of PostgreSQL help, side by side; at most 15 minutes; ONLY=partial-index, ROUNDS=6, EACH=45s to choose

@@ -1,13 +1,18 @@
 #!/usr/bin/env bash
-# Makes sure that this host can build and test xpd: Go, a C compiler for the race
-# detector, PostgreSQL's server programs and, for root, who alone can partition
-# hosts in tests, the tools for networks. Says nothing and changes nothing when
-# all are there. Installs Debian packages as root or with passwordless sudo;
-# otherwise it names what to install and exits 1. Go is never installed, only
-# checked. With the argument clickhouse also its server, where Debian has one, and
-# without a service; with servers that, OpenSSH's server likewise, pgBackRest, and what
-# root needs, beside Docker, to make hosts; with hosts Ansible as well; with roots
-# what makes a root of another Debian.
+# Usage: install-deps.sh [PURPOSE]
+# Installs the Debian packages that this host lacks, as root or with passwordless sudo. Without
+# those rights it names the packages and exits with code 1. It prints nothing if nothing is missing.
+#
+# The script always checks Go, which it never installs. It always provides PostgreSQL's server
+# programs, a C compiler and, for root, the tools that partition networks. A purpose adds:
+#   test        zsh, fish, OpenSSL and curl, which some tests run
+#   backups     pgBackRest and the AWS CLI
+#   compat      pgBackRest, and PostgreSQL 15, which all releases support
+#   cluster     the packages of test and compat, Chromium, Ansible and ansible-lint
+#   clickhouse  the ClickHouse server, without a service, if this Debian release has one
+#   servers     ClickHouse, OpenSSH's server, pgBackRest, and what root needs to make Docker hosts
+#   hosts       what root needs to make Docker hosts, and Ansible
+#   roots       debootstrap, which makes the root of another Debian release
 set -euo pipefail
 umask 022 # a private umask would make what is installed unreadable to user postgres
 
@@ -64,6 +69,19 @@ lacks_clickhouse() {
     grep -qs '^12\.' /etc/debian_version
 }
 
+# is_for succeeds if the purpose is one of the arguments.
+is_for() { [[ -n $purpose && " $* " == *" $purpose "* ]]; }
+
+# need prints each argument that is not on PATH. The program and its package have the same name.
+need() {
+  local program
+  for program; do
+    command -v "$program" >/dev/null || echo "$program"
+  done
+}
+
+lacks_postgres_15() { is_for compat cluster && [[ ! -x /usr/lib/postgresql/15/bin/postgres ]]; }
+
 is_installed() { dpkg-query -W -f='${Status}' "$1" 2>/dev/null | grep -q 'ok installed'; }
 
 # missing_packages prints, one a line, the Debian packages that this host lacks.
@@ -74,8 +92,25 @@ missing_packages() {
     command -v ip >/dev/null || echo iproute2
     command -v iptables >/dev/null || echo iptables
   fi
-  [[ -z $purpose || $purpose == clickhouse ]] || ((EUID != 0)) || command -v debootstrap >/dev/null || echo debootstrap
-  [[ $purpose != servers ]] || command -v pgbackrest >/dev/null || echo pgbackrest
+  if is_for test cluster; then
+    need zsh fish openssl curl
+  fi
+  if is_for cluster; then
+    need chromium ansible-lint
+    command -v ansible-community >/dev/null || echo ansible
+  fi
+  if is_for backups compat cluster servers; then
+    need pgbackrest
+  fi
+  if is_for backups; then
+    command -v aws >/dev/null || echo awscli
+  fi
+  if is_for servers hosts roots && ((EUID == 0)); then
+    need debootstrap
+  fi
+  if lacks_postgres_15; then
+    echo postgresql-15
+  fi
   [[ $purpose != servers || -x /usr/sbin/sshd && -x /usr/lib/openssh/sftp-server ]] || printf '%s\n' openssh-server openssh-sftp-server
   if lacks_clickhouse; then
     is_installed clickhouse-common || echo clickhouse-common
@@ -125,7 +160,13 @@ fi
 echo "install-deps: installing ${packages[*]:-clickhouse-server}"
 apt update
 mapfile -t packages < <(missing_packages) # by what apt knows now
-has_postgres || keep_default_cluster_away
+if ! has_postgres || lacks_postgres_15; then
+  keep_default_cluster_away
+fi
+if lacks_postgres_15 && grep -qs '^13\.' /etc/debian_version; then
+  echo "install-deps: adding Debian 12's packages as a low-priority apt source, for PostgreSQL 15"
+  "${as_root[@]}" "$(dirname "$0")/../ansible/roles/postgresql/files/debian-12-packages.sh"
+fi
 if [[ " ${packages[*]} " == *" openssh-server "* && ! -x /usr/sbin/sshd ]]; then # tests start their own, on loopback
   echo "install-deps: /etc/ssh/sshd_not_to_be_run keeps OpenSSH's server from running as a service"
   "${as_root[@]}" install -D -m 644 /dev/null /etc/ssh/sshd_not_to_be_run

@@ -10,4 +10,5 @@ have=$(go version -m "$folder/${package##*/}" 2>/dev/null |
 [[ $have != "$version $(go env GOVERSION)" ]] || exit 0
 
 echo "install-tool: building ${package##*/} $version (some minutes the first time)"
-GOBIN=$folder go install "$package@$version"
+# Without cgo, a tool shares the compiled standard library with xpd, and runs in any Debian root.
+CGO_ENABLED=0 GOBIN=$folder go install "$package@$version"

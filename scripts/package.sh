@@ -19,6 +19,7 @@ export BIN=${BIN:-bin}
 for ARCH in ${ARCHS:-amd64 arm64}; do
   export ARCH
   mkdir -p "$BIN/$ARCH"
-  CGO_ENABLED=0 GOOS=linux GOARCH=$ARCH go build -trimpath -o "$BIN/$ARCH/" ./cmd/...
+  # -s -w omits the symbol table and debug data. Stack traces and --version do not need them.
+  CGO_ENABLED=0 GOOS=linux GOARCH=$ARCH go build -trimpath -ldflags '-s -w' -o "$BIN/$ARCH/" ./cmd/...
   "${NFPM:?}" package --config packaging/nfpm.yaml --packager deb --target "$BIN/xpd_${VERSION}_$ARCH.deb"
 done

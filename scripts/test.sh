@@ -1,0 +1,120 @@
+#!/usr/bin/env bash
+# Usage: test.sh SUITE
+# Runs the tests of one make target, and ends with the summary of internal/testreport. Use the
+# targets instead of this script, because the targets also install what the suites need.
+#
+# A suite consists of stages, which run one after the other, also after a stage has failed.
+# The go test -json output of each stage is kept in bin/tests/SUITE/.
+set -euo pipefail
+umask 022 # as root, PostgreSQL runs as user postgres, who must be able to read what the tests create
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+readonly suite=${1:?name a suite} results=bin/tests/$1 module=github.com/xpd-platform/xpd
+export PATH=$PATH:$PWD/.tools/bin
+export CGO_ENABLED=0 # as make build does, so that both share the compiled packages
+
+# These packages start no goroutine (internal/archtest checks that), so the race detector would only slow them down.
+readonly pure='experiment(/flags|/internal/.*)?|failover(/explain|/failovertest)?|notify|pgcluster|pipeline|recommend|stats(/.*)?|tuning(/activity|/checks|/queries)?|report/(content|internal/analysis|internal/power)|simulation/(oracle|world)|internal/(words|sheet)'
+# These packages check the repository with other programs, and have nothing for the race detector either.
+readonly checks='internal/(archtest|mutants|testreport)|terraform|packaging'
+# These packages need Ansible or the released versions.
+readonly tools='ansible|internal/released'
+# Most tests of these packages start a replication cluster of their own.
+readonly replication='pgcluster/(agent|internal/logical|internal/major)'
+# This search of the failover package takes about two minutes.
+readonly search=TestSyncSet_exhaustive
+# These packages start whole clusters.
+readonly clusters='simulation(/netns|/quickstart|/smoke)?'
+# These packages need another program's server or another Debian release.
+readonly servers='simulation/(alerts|backups|feeds|generated|hosts|lake|sinks|tastes|versions|warehouse)'
+# Of those, these packages and this test need a chroot of another Debian release, which takes minutes to create.
+readonly debians='simulation/(lake|versions)' other_debians='^TestExporter_inOtherDebians$'
+# Tests outside the simulation package that need a browser have this in their names.
+readonly browser=inChromium
+
+all_packages() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...; }
+only() { grep -xE "$module/($1)"; }
+except() { grep -vxE "$module/($1)"; }
+
+# slowest_first starts the slowest package first, so that the other packages run beside it.
+slowest_first() { sed -E "s,.*/pgcluster/agent\$,0 &,; t; s,^,1 ," | sort -s -k1,1 | cut -d' ' -f2; }
+
+# record NAME COMMAND... runs one stage. The command must print go test -json events.
+record() {
+  echo "== $suite: $1"
+  gotestsum --format "${format:-pkgname}" --format-hide-empty-pkg --hide-summary skipped --jsonfile "$results/$1.json" \
+    --raw-command -- "${@:2}" || failed=yes
+}
+
+# stage NAME ARGUMENT... runs go test, without its result cache. make lint runs go vet.
+stage() { record "$1" go test -json -vet=off -count=1 -timeout "${timeout:-25m}" "${@:2}"; }
+
+# shellcheck disable=SC2046 # package lists are meant to be split into words
+run_suite() {
+  case $suite in
+  test)
+    stage packages -p 3 -skip "$browser|$search" $(all_packages | except "$replication|$tools|$clusters|$servers")
+    stage failover ./simulation/smoke
+    ;;
+  cluster)
+    CGO_ENABLED=1 stage race -race -p 2 $(all_packages | except "$pure|$checks|$tools|$clusters|$servers" | slowest_first)
+    CGO_ENABLED=1 stage race-failover -race ./simulation/smoke
+    stage tools $(all_packages | only "$tools|failover") # failover, for its search
+    # One package at a time: a cluster that competes for the CPU misses its deadlines, and Chromium
+    # aborts requests with ERR_NETWORK_CHANGED when simulation/netns adds a network interface.
+    stage clusters -p 1 $(all_packages | only "$clusters" | except simulation/smoke)
+    ;;
+  servers)
+    stage servers -skip "$other_debians" $(all_packages | only "$servers" | except "$debians")
+    ;;
+  debians)
+    timeout=40m stage debians -p 1 $(all_packages | only "$debians")
+    stage exporter -run "$other_debians" ./simulation/alerts
+    ;;
+  short)
+    stage short -short -skip $browser $(all_packages | except "$replication|$tools|$clusters|$servers")
+    ;;
+  postgres) # Runs in another Debian's root, which has no Chromium and no C compiler.
+    # shellcheck disable=SC2086 # PACKAGES is a list
+    stage packages -skip $browser ${PACKAGES:-$(all_packages | except "$pure|$checks|$tools|$clusters|$servers" | slowest_first)}
+    [[ -n ${PACKAGES:-} ]] || stage clusters -p 1 -skip '^TestConsole$|^TestSecured_sessions$|^TestCompat' $(all_packages | only "$clusters")
+    ;;
+  faults) # internal/faults adds one line for each fault of the design.
+    XPD_FAULTS=all XPD_FAULT_LOGS=$PWD/$results format=testname timeout=90m \
+      stage faults -p 1 -run "${RUN:-^TestF|^TestSecured|^TestStranger}" ./simulation ./simulation/netns
+    [[ -n ${RUN:-} ]] || go run ./internal/faults <"$results/faults.json" || failed=yes
+    ;;
+  compat)
+    XPD_FAULTS=all format=testname stage compat -p 1 -run '^TestCompat' ./internal/released ./simulation
+    ;;
+  hosts)
+    XPD_HOSTS=all format=standard-verbose timeout=2h stage hosts -run "^Test(${RUN:-Journey|Deploy|Debian13|AllHostsLost})\$" ./simulation/hosts
+    ;;
+  backups) # Each Debian release has another version of pgBackRest.
+    pgbackrest version
+    XPD_FAULTS=all format=testname timeout=60m stage backups -parallel 2 -run "${RUN:-.}" ./simulation/backups
+    ;;
+  upgrades) # The test binary runs in a root that has both PostgreSQL versions.
+    go test -c -o bin/versions/test ./simulation/versions
+    XPD_WITH_15=yes format=standard-verbose record upgrades go tool test2json -t -p $module/simulation/versions \
+      scripts/in-debian.sh "${TO:-17}" env XPD_FAULTS=all UNITS="${UNITS:-1000000}" RATE="${RATE:-150}" XPD_TEST_PROGRAM="$PWD/bin/xpd" \
+      bin/versions/test -test.v=test2json -test.timeout 3h -test.run "^TestUpgrade.*${RUN:-}"
+    ;;
+  simulate)
+    GOGC=1600 format=standard-verbose timeout=0 stage simulate ./failover/failovertest -run "${RUN:-^Test(Histories|RestoresAndUpgrades)\$}" \
+      -seeds="${SEEDS:-100000}" -first="${FIRST:-0}"
+    ;;
+  *)
+    echo "test.sh: there is no suite $suite" >&2
+    exit 2
+    ;;
+  esac
+}
+
+rm -rf "$results"
+mkdir -p "$results"
+failed=
+run_suite
+printf '\nThe %s suite took %d min %d s.\n' "$suite" $((SECONDS / 60)) $((SECONDS % 60))
+go run ./internal/testreport ${CI:+-strict} "$results"/*.json
+[[ -z $failed ]]
