@@ -12,7 +12,7 @@ import (
 func TestFirewall_closesWhatItOpens(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("ansible"); err != nil {
-		t.Skip("Ansible is not here: apt-get install ansible")
+		t.Skip("Ansible is not installed: make test-cluster installs it")
 	}
 	const vars = `{"cluster_http_port": 8300, "cluster_raft_port": 8400, "cluster_postgres_port": 5433,
 		"cluster_addresses": "10.0.0.1", "firewall_health": ["balancer"],

@@ -18,7 +18,7 @@ import (
 func TestKeys(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("ansible"); err != nil {
-		t.Skip("Ansible is not here: apt-get install ansible")
+		t.Skip("Ansible is not installed: make test-cluster installs it")
 	}
 	const before = "s3.id = SECRET-s3\nslack.url: SECRET-old\nslack-url = SECRET-other\n"
 	given := map[string]map[string]any{

@@ -14,7 +14,7 @@ import (
 func TestLint(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("ansible-lint"); err != nil {
-		t.Skip("ansible-lint is not here: apt-get install ansible ansible-lint")
+		t.Skip("ansible-lint is not installed: make test-cluster installs it")
 	}
 	cmd := exec.CommandContext(t.Context(), "ansible-lint", "--offline", "--nocolor", "--parseable")
 	cmd.Env = append(os.Environ(), "LC_ALL=C.UTF-8", "XDG_CACHE_HOME="+t.TempDir())

@@ -13,7 +13,7 @@ func TestModules(t *testing.T) {
 	program, err := exec.LookPath("terraform")
 	if err != nil {
 		if program, err = exec.LookPath("tofu"); err != nil {
-			t.Skip("neither terraform nor tofu is here")
+			t.Skip("neither terraform nor tofu is installed")
 		}
 	}
 	config := filepath.Join(t.TempDir(), "terraformrc") // no one's own settings, nor a registry

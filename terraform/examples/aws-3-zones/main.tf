@@ -60,7 +60,7 @@ variable "backup_bucket" {
 }
 
 variable "backup_lock_days" {
-  description = "For so many days nobody can destroy what was written to it; 0 for no lock."
+  description = "The days for which nobody can destroy a version of an object in that bucket; 0 for no lock."
   type        = number
   default     = 0
 }

@@ -15,7 +15,7 @@ resource "aws_s3_bucket_public_access_block" "backup" {
   restrict_public_buckets = true
 }
 
-# What somebody deletes can be had back.
+# A deletion only adds a delete marker, even with Object Lock. docs/operations/backups.md describes how to remove the markers.
 resource "aws_s3_bucket_versioning" "backup" {
   count = length(aws_s3_bucket.backup)
 

@@ -78,10 +78,15 @@ variable "backup_bucket" {
   description = "Name of a bucket for backups, to be made; empty for none."
   type        = string
   default     = ""
+
+  validation {
+    condition     = !strcontains(var.backup_bucket, ".")
+    error_message = "The name in backup_bucket must not contain a dot, because pgBackRest before 2.58 cannot use such a bucket. Use dashes instead."
+  }
 }
 
 variable "backup_lock_days" {
-  description = "For so many days nobody, not even the account's owner, can destroy what was written to the bucket; 0 for no lock. Choose it before the bucket is made."
+  description = "The days for which nobody can destroy a version of an object; 0 for no lock. A deletion still hides the object from xpd. Use at least --keep-days plus --full-every. Set this before the bucket is created."
   type        = number
   default     = 0
 }

@@ -17,7 +17,7 @@ argument_specs:
         default: 365
       certificates_tokens:
         description: >-
-          Services and people, each with the roles that they need (see docs/security.md). The token of each is in a
+          Services and people, each with the roles that they need (see docs/operations/security.md). The token of each is in a
           file of its own in cluster_folder, and the one of the operator as well.
         type: list
         elements: dict
