@@ -20,10 +20,22 @@ import (
 	"github.com/xpd-platform/xpd/simulation"
 )
 
-// example is a command of a page, and the answer that the page shows, if it does.
+// examplePages are the pages with API examples, in the order in which the examples build on each other.
+var examplePages = []string{
+	"../README.md", "reference/http-api.md",
+	"experiments/creating.md", "experiments/targeting.md", "experiments/rollouts.md", "experiments/metrics.md",
+	"sdks/events.md", "sdks/identity.md", "sdks/migrating.md", "data/privacy.md",
+	"experiments/layers.md", // last, because its holdout would exclude a random 5 % of the other pages' users
+}
+
+// pagesWithOwnSetup have API examples that need more than the sample experiments. TestImport_example runs those of
+// the import page. The example on the recommendations page needs trained models and is not run.
+var pagesWithOwnSetup = []string{"data/import.md", "experiments/recommendations.md"}
+
+// example is a command on a page, with the response that the page shows for it, if any.
 type example struct{ command, answer string }
 
-// examples finds what is set as code and begins with curl.
+// examples returns the indented code blocks of a page that start with curl or pipe into it.
 func examples(t *testing.T, page string) []example {
 	t.Helper()
 	text, err := os.ReadFile(page)
@@ -42,8 +54,7 @@ func examples(t *testing.T, page string) []example {
 	return found
 }
 
-// The examples of the pages, pasted in their order beside the sample experiments of make run,
-// get the answers that the pages show.
+// The examples, run in order on a server with the sample experiments of make run, get the responses that the pages show.
 func TestAPI_examples(t *testing.T) {
 	t.Parallel()
 	url := apitest.Serve(t, pgtest.New(t)).URL
@@ -54,9 +65,13 @@ func TestAPI_examples(t *testing.T) {
 	if err := simulation.Install(t.Context(), c, simulation.Samples()); err != nil {
 		t.Fatal(err)
 	}
-	all := slices.Concat(examples(t, "../README.md"), examples(t, "api.md"), examples(t, "experiments.md"))
-	if len(all) < 8 {
-		t.Fatalf("found %d examples, want more: %q", len(all), all)
+	var all []example
+	for _, page := range examplePages {
+		found := examples(t, page)
+		if len(found) == 0 {
+			t.Errorf("%s has no examples", page)
+		}
+		all = append(all, found...)
 	}
 	for _, e := range all {
 		got := paste(t, url, e.command)
@@ -73,7 +88,19 @@ func TestAPI_examples(t *testing.T) {
 	}
 }
 
-// paste does what curl would and returns the answer. Times in the command become now.
+// Every page with an indented API example is listed above, so that no example goes untested by accident.
+func TestAPI_examplePages(t *testing.T) {
+	t.Parallel()
+	for file := range pages(t) {
+		page := strings.TrimPrefix(file, "../docs/")
+		callsAPI := func(e example) bool { return strings.Contains(e.command, "localhost:8301/") }
+		if slices.ContainsFunc(examples(t, file), callsAPI) && !slices.Contains(examplePages, page) && !slices.Contains(pagesWithOwnSetup, page) {
+			t.Errorf("%s has API examples: add the page to examplePages", page)
+		}
+	}
+}
+
+// paste sends the request of a curl command and returns the decoded response. Timestamps in the body are replaced with the current time.
 func paste(t *testing.T, url, command string) any {
 	t.Helper()
 	var piped string
@@ -112,8 +139,7 @@ func paste(t *testing.T, url, command string) any {
 	return got
 }
 
-// compare returns how got differs from what a page shows. Times do, and which of two
-// treatments was drawn.
+// compare returns the differences between a response and its sample. It ignores timestamps and the randomly assigned treatment.
 func compare(path string, want, got any) []string {
 	var bad []string
 	switch w := want.(type) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
 )
 
 // The first example of the page for imports, pasted into a shell in its order, ends with a
@@ -17,11 +18,10 @@ import (
 func TestImport_example(t *testing.T) {
 	t.Parallel()
 	url, dir := apitest.Serve(t, pgtest.New(t)).URL, t.TempDir()
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(dir, "bin/xpd"), "../cmd/xpd")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build xpd: %v\n%s", err, out)
+	if err := os.Symlink(filepath.Dir(clustertest.Program(t, "xpd")), filepath.Join(dir, "bin")); err != nil {
+		t.Fatal(err)
 	}
-	text, err := os.ReadFile("import.md")
+	text, err := os.ReadFile("data/import.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 // owns only the slot of a row enrols its unit, and one that splits at its draw tells that.
 func TestLocal_vectors(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("local.md")
+	page, err := os.ReadFile("internals/local-evaluation-protocol.md")
 	if err != nil {
 		t.Fatal(err)
 	}

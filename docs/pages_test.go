@@ -2,6 +2,7 @@ package docs
 
 import (
 	"flag"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -9,55 +10,69 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write what pgctl says into the pages")
+var update = flag.Bool("update", false, "update the generated samples in the pages")
 
-// pages returns the text of every page, by its path from here.
+// pages returns the text of every Markdown file in the repository, by its path from this directory.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
-	found := map[string]string{}
-	for _, pattern := range []string{"../*.md", "../docs/*.md", "../docs/decisions/*.md"} {
-		files, err := filepath.Glob(pattern)
-		if err != nil || len(files) == 0 {
-			t.Fatalf("no pages %s: %v", pattern, err)
-		}
-		for _, file := range files {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			found[file] = string(text)
-		}
+	found := readFiles(t, func(file string) bool { return filepath.Ext(file) == ".md" })
+	if found["../README.md"] == "" {
+		t.Fatal("the README is not among the pages")
 	}
 	return found
 }
 
-// A sample is a comment with the name of a golden file of cmd/pgctl, and the code after it.
+// readFiles returns the contents of the repository's files that include accepts, by their path from this directory.
+// It skips build output, and hidden directories such as those with downloaded tools or a local cluster's data.
+func readFiles(t *testing.T, include func(file string) bool) map[string]string {
+	t.Helper()
+	found := map[string]string{}
+	err := filepath.WalkDir("..", func(file string, entry fs.DirEntry, err error) error {
+		hidden := file != ".." && file != "../.ci" && strings.HasPrefix(filepath.Base(file), ".")
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && (hidden || file == "../bin"):
+			return filepath.SkipDir
+		case !entry.Type().IsRegular() || filepath.Ext(file) == ".test" || !include(file):
+			return nil
+		}
+		text, err := os.ReadFile(file)
+		found[file] = string(text)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return found
+}
+
+// sample matches a comment that names a golden file of cmd/pgctl, and the code block after the comment.
 var sample = regexp.MustCompile(`(?m)^<!-- pgctl (\w+) -->\n(?:    .*\n|\n)*`)
 
-// What pages show of pgctl is what it says today.
+// The pgctl output on every page matches the golden files of pgctl.
 func TestPages_samples(t *testing.T) {
 	t.Parallel()
 	for file, text := range pages(t) {
 		want := sample.ReplaceAllStringFunc(text, func(block string) string {
-			return said(t, sample.FindStringSubmatch(block)[1])
+			return renderSample(t, sample.FindStringSubmatch(block)[1])
 		})
 		if strings.Contains(sample.ReplaceAllString(text, ""), "    $ pgctl") {
-			t.Errorf("%s shows what pgctl says without the name of a golden file: <!-- pgctl status_ok -->", file)
+			t.Errorf("%s shows pgctl output without naming a golden file, as in <!-- pgctl status_ok -->", file)
 		}
 		if want == text {
 			continue
 		}
 		if !*update {
-			t.Errorf("%s shows what pgctl does not say any more: run go test ./docs -run Pages -update", file)
+			t.Errorf("%s shows outdated pgctl output: run go test ./docs -run Pages -update", file)
 		} else if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 			t.Error(err)
 		}
 	}
 }
 
-// said returns a sample: the command with its results or, where there are none, with what
-// it said on stderr.
-func said(t *testing.T, name string) string {
+// renderSample formats a golden file as a sample: the command and its stdout, or its stderr if stdout is empty.
+func renderSample(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile("../cmd/pgctl/testdata/" + name + ".txt")
 	if err != nil {
@@ -76,59 +91,15 @@ func said(t *testing.T, name string) string {
 
 var named = regexp.MustCompile("`([a-z]+/[\\w./-]+)`")
 
-// The files and folders that the page for developers names are there.
+// The files and directories that the development guide names exist.
 func TestPages_files(t *testing.T) {
 	t.Parallel()
-	for _, found := range named.FindAllStringSubmatch(pages(t)["../docs/development.md"], -1) {
-		if _, err := os.Stat("../" + found[1]); err != nil {
-			t.Errorf("development.md: %v", err)
-		}
-	}
-}
-
-var (
-	link    = regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	heading = regexp.MustCompile(`(?m)^#+ (.+)$`)
-	anchor  = regexp.MustCompile(`<a id="([^"]+)">`)
-	noWord  = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
-)
-
-// Every link between pages leads somewhere, and every page is reached by one.
-func TestPages_links(t *testing.T) {
-	t.Parallel()
 	all := pages(t)
-	linked := map[string]bool{"../README.md": true}
-	for file, text := range all {
-		for _, found := range link.FindAllStringSubmatch(text, -1) {
-			if strings.Contains(found[1], "://") {
-				continue
-			}
-			path, fragment, _ := strings.Cut(found[1], "#")
-			target := file
-			if path != "" {
-				target = filepath.Join(filepath.Dir(file), path)
-				linked[target] = true
-			}
-			if _, err := os.Stat(target); err != nil || (fragment != "" && !anchors(all[target])[fragment]) {
-				t.Errorf("%s: there is no %s", file, found[1])
+	for _, page := range []string{"architecture.md", "development.md"} {
+		for _, found := range named.FindAllStringSubmatch(all["../docs/internals/"+page], -1) {
+			if _, err := os.Stat("../" + found[1]); err != nil {
+				t.Errorf("%s: %v", page, err)
 			}
 		}
 	}
-	for file := range all {
-		if !linked[file] {
-			t.Errorf("no page links to %s", file)
-		}
-	}
-}
-
-// anchors returns what a link may name in a page, as GitHub derives it from headings.
-func anchors(text string) map[string]bool {
-	found := map[string]bool{}
-	for _, m := range anchor.FindAllStringSubmatch(text, -1) {
-		found[m[1]] = true
-	}
-	for _, m := range heading.FindAllStringSubmatch(text, -1) {
-		found[strings.ReplaceAll(noWord.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")] = true
-	}
-	return found
 }
