@@ -173,6 +173,10 @@ func (n *node) linkData(o pgcluster.UpgradeOrder) {
 		n.failOrder("the standby did not stop at the end of the primary's WAL")
 		return
 	}
+	if n.files.ready == o.ID {
+		n.finishOrder()
+		return
+	}
 	n.files.made = nil
 	source := n.c.nodeOf(o.Source)
 	n.startTask(20*time.Millisecond, 500*time.Millisecond, func() {

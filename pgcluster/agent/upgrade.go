@@ -224,6 +224,9 @@ func (u *upgrader) link(ctx context.Context, o pgcluster.UpgradeOrder) error {
 	if _, err := checkStoppedAt(ctx, u.dirs.data, u.binaries.dir(), u.dirs.data.Path, o.End); err != nil {
 		return err
 	}
+	if u.state.get().Ready == o.ID {
+		return nil // The order was repeated after a restart of xpd, and the cluster may already rely on the new data.
+	}
 	if err := major.Remove(ctx, owner, u.dirs.newData()); err != nil {
 		return err
 	}
