@@ -57,6 +57,9 @@ func (d *reconciler) follow(r, up pgcluster.Report) {
 	// moment.
 	old := predatesRestore(d.s, r)
 	reclone := old || (lastEpoch(r) != d.epoch() && d.hasUnopenedWAL(r) && !d.sharesHistory(r))
+	if d.s.mayInstallNewData(r) && d.epoch() == d.s.Generation.Epoch+1 {
+		old, reclone = false, false // The report describes the data that the order replaces.
+	}
 	if d.mayHaveJoinedUnopened(r) || (!reclone && d.isPositionUncertain(r)) {
 		d.order(pgcluster.Order{Node: r.Node, Kind: pgcluster.OrderRecruit})
 		return

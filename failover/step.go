@@ -179,11 +179,21 @@ func (d *decision) recruit() {
 		if (op.InPlace && m.ID != op.From) || (d.s.isAbsent(m.ID) && !d.s.Sync.Durable.Has(m.ID) && m.ID != op.From && !named) {
 			continue
 		}
-		if r, ok := d.v.report(m.ID, d.p); ok && r.Role != pgcluster.RoleNone &&
-			(r.Recruited != op.Epoch || (r.Role == pgcluster.RoleStandby && r.Down())) {
+		if r, ok := d.v.report(m.ID, d.p); ok && d.needsRecruitOrder(r) {
 			d.order(pgcluster.Order{Node: m.ID, Kind: pgcluster.OrderRecruit})
 		}
 	}
+}
+
+// needsRecruitOrder reports whether the node of report r can pledge to the operation's epoch and has yet to do so.
+func (d *snapshot) needsRecruitOrder(r pgcluster.Report) bool {
+	epoch := d.s.Op.Epoch
+	if r.Role == pgcluster.RoleNone {
+		// A node without a data directory cannot pledge, unless the order makes the node install an upgrade's data.
+		accepted := r.Order.Kind == pgcluster.OrderRecruit && r.Order.Stamp.Epoch == epoch
+		return d.s.mayInstallNewData(r) && !accepted
+	}
+	return r.Recruited != epoch || (r.Role == pgcluster.RoleStandby && r.Down())
 }
 
 // promoteTo records the chosen candidate, and raises the floor to a position that includes every acknowledged commit.

@@ -74,6 +74,12 @@ func (s State) generationFor(id pgcluster.NodeID) pgcluster.Generation {
 	return g
 }
 
+// mayInstallNewData reports whether the node of report r has built the data of a just committed upgrade or rollback,
+// and does not report that data yet. The node installs the data when it receives its next order.
+func (s State) mayInstallNewData(r pgcluster.Report) bool {
+	return s.Generation.Fresh && s.generationFor(r.Node).Made && r.SystemID != s.SystemID
+}
+
 // UpgradeGoal returns the upgrade work that nodes do in the background, without an order.
 func (s State) UpgradeGoal() pgcluster.UpgradeGoal {
 	g := pgcluster.UpgradeGoal{Ops: s.Ops, Generation: s.Generation.ID, Keeper: s.Generation.Keeper}
