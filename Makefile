@@ -263,7 +263,7 @@ bench-pipeline: deps s3-server ## as root, measure what a sink costs new units, 
 
 .PHONY: bench-stats
 bench-stats: ## simulate how many units each way to judge a result needs, and how often it is wrong
-	@XPD_BENCH=stats go test -count=1 -v -timeout 30m -run '^Test(Rules_keepTheirPromises|Plan_typeIErrorWithDelayedOutcomes|KnownEffects)$$' ./report/internal/analysis ./console
+	@XPD_BENCH=stats go test -count=1 -v -timeout 30m -run '^Test(Rules_controlErrorRate|Plan_typeIErrorWithDelayedOutcomes|KnownEffects)$$' ./report/internal/analysis ./console
 
 .PHONY: bench-tuning
 bench-tuning: deps build ## measure whether settings of PostgreSQL help, side by side; at most 15 minutes; ONLY=partial-index, ROUNDS=6, EACH=45s to choose
