@@ -16,8 +16,18 @@ func (d *reconciler) finishReclones(up pgcluster.Report) {
 		case !ok || a.Kind != AbsenceReclone || r.Cloned < a.ID:
 		case a.Cancelled:
 			d.endAbsence(id, "cancelled: "+a.Reason)
-		case d.isCaughtUp(up, id):
+		case d.isCaughtUpInEpoch(up, id, d.epoch()):
 			d.endAbsence(id, fmt.Sprintf("its data are a copy of %s's: %s", up.Node, a.Reason))
+		}
+	}
+}
+
+// endReclonesForRestore ends all reclones when a restore is committed. The restore clones those nodes anyway, and its
+// primary may need them as synchronous standbys.
+func (d *draft) endReclonesForRestore() {
+	for _, id := range d.s.absentNodes() {
+		if d.s.Absent[id].Kind == AbsenceReclone {
+			d.endAbsence(id, "the restore replaces the node's data")
 		}
 	}
 }

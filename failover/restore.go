@@ -66,6 +66,7 @@ func closeAll(d *decision) {
 	b.Abandoned = append(b.Abandoned, pgcluster.Abandoned{At: d.v.Wall.UTC(), Timeline: d.s.Lineage.Current()})
 	b.Abandoned = b.Abandoned[max(0, len(b.Abandoned)-maxGaps):]
 	d.s.Backups, d.s.Restored = &b, op.Epoch
+	d.endReclonesForRestore()
 	op.enterPhase(PhaseRestore, d.v)
 	replaceData(d)
 }

@@ -355,6 +355,7 @@ func (d *decision) barrier() {
 	}
 	d.orderLead(op.To, op.Sync, waits, false)
 	d.followNewPrimary(r)
+	d.finishReclones(r) // The barrier may need a recloned node as its synchronous standby.
 }
 
 // standbysCannotConnect reports whether enough standbys run for the barrier, but too few have connected to the new

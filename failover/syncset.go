@@ -194,9 +194,14 @@ func (d *reconciler) commitSyncChange() {
 // isCaughtUp reports whether node id streams from this epoch's primary, whose report is r, and is within Policy.MaxGap
 // of it.
 func (d *snapshot) isCaughtUp(r pgcluster.Report, id pgcluster.NodeID) bool {
+	return d.isCaughtUpInEpoch(r, id, d.s.Primary.Epoch)
+}
+
+// isCaughtUpInEpoch is isCaughtUp for the given epoch, which may not be open yet.
+func (d *snapshot) isCaughtUpInEpoch(r pgcluster.Report, id pgcluster.NodeID, epoch uint64) bool {
 	f, ok := d.v.standby(id, d.p)
 	s, sends := r.Sender(id)
-	return ok && f.Receiver.Upstream == d.s.Primary.Node && f.Followed == d.s.Primary.Epoch &&
+	return ok && f.Receiver.Upstream == r.Node && f.Followed == epoch &&
 		sends && s.Streaming && s.Flushed+d.p.MaxGap >= r.Position.LSN
 }
 
