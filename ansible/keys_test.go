@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/xpd-platform/xpd/internal/keys"
+	"github.com/xpd-platform/xpd/internal/credentials"
 )
 
 // One run, for Ansible is slow to start: each host is a case.
@@ -60,7 +60,7 @@ func TestKeys(t *testing.T) {
 	want := map[string]string{
 		"slack.url": `https://SECRET/a?b=c#d\1`, "quoted": `'SECRET'`, "from_file": "SECRET-line", "s3.id": "SECRET-s3", "slack-url": "SECRET-other",
 	}
-	file, err := keys.Read(filepath.Join(dir, "good"))
+	file, err := credentials.Read(filepath.Join(dir, "good"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/api/apitest"
-	"github.com/xpd-platform/xpd/internal/errand"
+	"github.com/xpd-platform/xpd/internal/dbtrace"
 )
 
 // tallied counts the writes on the connections that it accepts.
@@ -61,7 +61,7 @@ func TestResponses_useOneWrite(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		req.Header = http.Header{"Content-Type": {"application/json"}, errand.TimingHeader: {"1"}}
+		req.Header = http.Header{"Content-Type": {"application/json"}, dbtrace.TimingHeader: {"1"}}
 		resp, err := server.Client().Do(req)
 		if err != nil {
 			t.Fatal(err)
@@ -71,7 +71,7 @@ func TestResponses_useOneWrite(t *testing.T) {
 		if err != nil || !strings.Contains(string(body), tt.want) || writes.Load() != 1 {
 			t.Errorf("%s: %s, %v in %d writes; want %s in one", tt.path, body, err, writes.Load(), tt.want)
 		}
-		if told, ok := errand.ParseTiming(resp.Header.Get("Server-Timing")); tt.want == "assigned" && (!ok || told.Database <= 0 || told.Database > told.Total) {
+		if told, ok := dbtrace.ParseTiming(resp.Header.Get("Server-Timing")); tt.want == "assigned" && (!ok || told.Database <= 0 || told.Database > told.Total) {
 			t.Errorf("Server-Timing of a new unit: %q, want a part of its time in the database", resp.Header.Get("Server-Timing"))
 		}
 	}

@@ -1,6 +1,6 @@
 -- +goose Up
 
--- The tables of package report/internal/kept, whose comment shows how they work together.
+-- The tables of package report/internal/aggregates, whose comment shows how they work together.
 
 -- Runs whose reports are kept up in steps, as their events are too many to be read each time. What
 -- is kept was worked out for scope.

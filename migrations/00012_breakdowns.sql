@@ -1,6 +1,6 @@
 -- +goose Up
 
--- The tables of package report/internal/kept, whose comment shows how they work together.
+-- The tables of package report/internal/aggregates, whose comment shows how they work together.
 
 -- What people asked to have told apart in the reports of kept runs.
 CREATE TABLE kept_breakdown (

@@ -1,6 +1,6 @@
 -- +goose Up
 
--- More of eventsql.Tallies in the tables of package report/internal/kept. Sums of running
+-- More of eventsql.Tallies in the tables of package report/internal/aggregates. Sums of running
 -- experiments are worked out again; frozen ones have none of these.
 -- +goose StatementBegin
 DO $$

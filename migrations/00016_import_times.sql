@@ -1,5 +1,5 @@
 -- +goose Up
--- What the checks of a kept run found (package report/internal/kept), and how large it was then.
+-- What the checks of a kept run found (package report/internal/aggregates), and how large it was then.
 CREATE TABLE kept_check (
     run_id integer NOT NULL PRIMARY KEY,
     size   bigint  NOT NULL,

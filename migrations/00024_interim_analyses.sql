@@ -1,6 +1,6 @@
 -- +goose Up
 
--- The interim analyses of planned runs. Package report/internal/kept reads and writes them.
+-- The interim analyses of planned runs. Package report/internal/aggregates reads and writes them.
 CREATE TABLE interim_analysis (
     run_id   integer  NOT NULL,
     basis    text     NOT NULL, -- a hash of the plan and the goals that were analyzed

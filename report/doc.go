@@ -8,8 +8,8 @@
 // This package limits the number of concurrent reports and chooses their data source. It builds on these packages:
 //
 //	internal/eventsql   aggregates raw events into counts and exact sums, in PostgreSQL
-//	internal/kept       maintains the same sums incrementally, for large runs
-//	internal/house      computes the same sums in ClickHouse, if a sink is configured for reports
+//	internal/aggregates maintains the same sums incrementally, for large runs
+//	internal/warehouse  computes the same sums in ClickHouse, if a sink is configured for reports
 //	internal/analysis   compares the treatments, given the sums from any source; no SQL
 //	content             defines the result types and their text; no SQL, no statistics
 //

@@ -9,9 +9,9 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
-	"github.com/xpd-platform/xpd/report/internal/kept"
 )
 
 // History returns the cumulative results of a run at the end of each day. It shares the concurrency limit and the
@@ -38,7 +38,7 @@ func (r *Reporter) History(ctx context.Context, key string, q content.HistoryQue
 		out.StoppedAt = &e.Run.StoppedAt
 	}
 	err = r.read(ctx, func(ctx context.Context, v eventsql.View) error {
-		if sums, err := kept.Read(ctx, v, e, nil, q.Settings); err != nil {
+		if sums, err := aggregates.Read(ctx, v, e, nil, q.Settings); err != nil {
 			return err
 		} else if sums != nil && sums.Gone {
 			return sums.RefuseWithoutEvents(ctx, e, "experiment", "has a report, but no history")

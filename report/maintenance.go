@@ -4,16 +4,16 @@ import (
 	"context"
 
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/archive"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
-	"github.com/xpd-platform/xpd/report/internal/kept"
 )
 
 type (
 	// Writer runs a function on a read-write connection. It may run the function again if the outcome was lost.
-	Writer = kept.Writer
+	Writer = aggregates.Writer
 	// Keeper maintains the incremental aggregates of runs whose reports would otherwise be too slow.
-	Keeper = kept.Keeper
+	Keeper = aggregates.Keeper
 	// Archive moves events out of the database by month, and restores them.
 	Archive = archive.Archive
 )
@@ -25,7 +25,7 @@ func (r *Reporter) RebuildSums(ctx context.Context, key string) error {
 	if err != nil {
 		return err
 	}
-	return kept.Rebuild(ctx, r.o.Writer, e.Run.ID)
+	return aggregates.Rebuild(ctx, r.o.Writer, e.Run.ID)
 }
 
 // maxOutliers is the maximum number of events in one response.

@@ -18,7 +18,7 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/outbox"
 	"github.com/xpd-platform/xpd/report"
-	"github.com/xpd-platform/xpd/report/internal/kept"
+	"github.com/xpd-platform/xpd/report/internal/aggregates"
 )
 
 // lake is a sink.
@@ -99,7 +99,7 @@ func TestReport_exportOffset(t *testing.T) {
 	keeper := report.Keeper{DB: db, Experiments: f.Store, Logger: quiet}
 	for _, fromSums := range []bool{false, true} {
 		if e, err := f.Experiment(ctx, "button"); fromSums && err == nil {
-			must(kept.Request(ctx, db, e.Run.ID, report.Settings{}))
+			must(aggregates.Request(ctx, db, e.Run.ID, report.Settings{}))
 		}
 		for places := map[string]bool{}; len(places) < 4; {
 			must(keeper.Step(ctx))

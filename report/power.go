@@ -7,9 +7,9 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
-	"github.com/xpd-platform/xpd/report/internal/kept"
 	"github.com/xpd-platform/xpd/report/internal/power"
 )
 
@@ -74,7 +74,7 @@ func (r *Reporter) measurePrecedent(ctx context.Context, v eventsql.View, q cont
 		return err
 	}
 	s = s.Stratified(analysis.StrataOf(out.Experiment, weights))
-	sums, err := kept.Read(ctx, v, out.Experiment, s.Strata(), Settings{})
+	sums, err := aggregates.Read(ctx, v, out.Experiment, s.Strata(), Settings{})
 	if err != nil {
 		return err
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
-	"github.com/xpd-platform/xpd/report/internal/kept"
 )
 
 // timePerRow is the time needed to read one row for one metric, as measured by make bench-console.
@@ -27,7 +27,7 @@ func (r *Reporter) Preview(ctx context.Context, key string, s Settings) (out con
 	var rows int64
 	var attributes []string
 	err = r.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
-		if out, err = kept.Preview(ctx, c, e.Run.ID, s); err != nil {
+		if out, err = aggregates.Preview(ctx, c, e.Run.ID, s); err != nil {
 			return err
 		}
 		if err := c.QueryRow(ctx, eventsql.RowsSQL).Scan(&rows); err != nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
-	"github.com/xpd-platform/xpd/report/internal/kept"
 	"github.com/xpd-platform/xpd/report/internal/power"
 	"github.com/xpd-platform/xpd/stats"
 )
@@ -46,9 +46,9 @@ const (
 type Options struct {
 	DB          DB
 	Experiments Experiments
-	Past        Past        // if nil, reports list no edits, and earlier runs have no reports
-	Domains     Domains     // if nil, there are no holdout reports
-	Writer      kept.Writer // if nil, no incremental aggregates are requested and nothing is stored
+	Past        Past              // if nil, reports list no edits, and earlier runs have no reports
+	Domains     Domains           // if nil, there are no holdout reports
+	Writer      aggregates.Writer // if nil, no incremental aggregates are requested and nothing is stored
 	Now         func() time.Time
 	Timeout     time.Duration // per report, including the wait for a slot; 0 means DefaultTimeout
 
@@ -112,7 +112,7 @@ func (r *Reporter) loadRun(ctx context.Context, key string, no int) (experiment.
 	case no == 0 || no == e.Run.No:
 		return e, nil
 	}
-	earlier, err := kept.EarlierRuns(ctx, r.o.Past, e)
+	earlier, err := aggregates.EarlierRuns(ctx, r.o.Past, e)
 	if err != nil {
 		return e, err
 	}
@@ -150,7 +150,7 @@ func (r *Reporter) buildReport(ctx context.Context, e experiment.Experiment, by 
 		return err
 	}
 	// A report needs no working primary. If this write fails, the next report evaluates the same data.
-	_ = kept.StoreLooks(ctx, r.o.Writer, e, found.newLooks)
+	_ = aggregates.StoreLooks(ctx, r.o.Writer, e, found.newLooks)
 	edits, err := r.biasingEdits(ctx, e)
 	if err != nil {
 		return err
@@ -181,7 +181,7 @@ type reportRequest struct {
 
 // readResults fills a report from the incremental aggregates if they can serve it, and otherwise from raw events.
 func (r *Reporter) readResults(ctx context.Context, a reportRequest, out *Report) (found readResult, err error) {
-	sums, err := kept.Read(ctx, a.events.View, a.e, a.events.Strata(), a.settings)
+	sums, err := aggregates.Read(ctx, a.events.View, a.e, a.events.Strata(), a.settings)
 	switch {
 	case err != nil:
 	case sums == nil:
@@ -198,7 +198,7 @@ func (r *Reporter) readResults(ctx context.Context, a reportRequest, out *Report
 	return found, splitOverridden(ctx, a.events, &out.LeftOut)
 }
 
-func fromAggregates(ctx context.Context, a reportRequest, sums *kept.Sums, out *Report) (found readResult, err error) {
+func fromAggregates(ctx context.Context, a reportRequest, sums *aggregates.Sums, out *Report) (found readResult, err error) {
 	if sums.Unstratified() {
 		found.weightEdits = unstratifiedEdits(a.events.Strata(), a.weights)
 	}
@@ -217,7 +217,7 @@ func fromAggregates(ctx context.Context, a reportRequest, sums *kept.Sums, out *
 
 func (r *Reporter) fromEvents(ctx context.Context, a reportRequest, out *Report) (found readResult, err error) {
 	out.Watermark, out.Place = out.GeneratedAt, a.events.Place
-	interim, fresh, err := kept.TakeLooks(ctx, a.events, a.e, a.settings, out.GeneratedAt)
+	interim, fresh, err := aggregates.TakeLooks(ctx, a.events, a.e, a.settings, out.GeneratedAt)
 	if err != nil {
 		return found, err
 	}

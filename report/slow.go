@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/internal/poll"
-	"github.com/xpd-platform/xpd/report/internal/kept"
+	"github.com/xpd-platform/xpd/report/internal/aggregates"
 )
 
 const (
@@ -49,7 +49,7 @@ func (r *Reporter) runWithAggregateFallback(ctx context.Context, run int32, by S
 	began := r.o.Now()
 	ctx, cancel := context.WithTimeout(ctx, r.o.Timeout)
 	defer cancel()
-	if r.slow.timedOutRecently(run, began) && kept.Serves(by) {
+	if r.slow.timedOutRecently(run, began) && aggregates.Serves(by) {
 		if err := r.awaitAggregates(ctx, run); err != nil {
 			return err
 		}
@@ -71,8 +71,8 @@ func (r *Reporter) runWithAggregateFallback(ctx context.Context, run int32, by S
 	if r.o.Now().Sub(began) <= slowThreshold || (err != nil && !timedOut) {
 		return err
 	}
-	requestErr := kept.Request(ctx, r.o.Writer, run, by)
-	if timedOut && requestErr == nil && kept.Serves(by) {
+	requestErr := aggregates.Request(ctx, r.o.Writer, run, by)
+	if timedOut && requestErr == nil && aggregates.Serves(by) {
 		r.slow.recordTimeout(run, r.o.Now())
 	}
 	return errors.Join(err, requestErr)
@@ -87,15 +87,15 @@ func (r *Reporter) requestAggregatesIfSlow(ctx context.Context, run int32, by Se
 	case <-time.After(r.o.Timeout / (DefaultTimeout / slowThreshold)):
 	}
 	had, err := r.hasAggregates(ctx, run)
-	if kept.Request(ctx, r.o.Writer, run, by) != nil { // the request is repeated when the report ends
+	if aggregates.Request(ctx, r.o.Writer, run, by) != nil { // the request is repeated when the report ends
 		return false
 	}
-	return err == nil && !had && kept.Serves(by) && r.awaitAggregates(ctx, run) == nil
+	return err == nil && !had && aggregates.Serves(by) && r.awaitAggregates(ctx, run) == nil
 }
 
 func (r *Reporter) hasAggregates(ctx context.Context, run int32) (has bool, err error) {
 	err = r.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
-		has, err = kept.Has(ctx, c, run)
+		has, err = aggregates.Has(ctx, c, run)
 		return err
 	})
 	return has, err

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
-	"github.com/xpd-platform/xpd/report/internal/kept"
 )
 
 // TestSQL holds every statement that reports send, whole and as PostgreSQL got it, in testdata/sql.
@@ -137,7 +137,7 @@ func (s sqlStory) freezePlanned() {
 	s.e.PlannedUnits, s.e.Metrics = 100, []experiment.Metric{{Key: "conversion", Kind: experiment.MetricConversion, Event: "rounds"}}
 	s.e.Run.StoppedAt = time.Now()
 	s.must(s.f.pool.Exec(s.t.Context(), `DELETE FROM kept_run; UPDATE assignment SET assigned_at = '2026-01-10T00:00:00Z'`))
-	s.must(nil, kept.Freeze(s.t.Context(), s.db, s.e, s.e.Run.StartedAt))
+	s.must(nil, aggregates.Freeze(s.t.Context(), s.db, s.e, s.e.Run.StartedAt))
 	s.log.golden(s.t, "freeze_planned")
 }
 
@@ -162,7 +162,7 @@ func (s sqlStory) fromKeptSums() {
 	s.must(nil, slow.RebuildSums(ctx, "button"))
 	s.must(slow.Report(ctx, "button"))
 	s.must(nil, s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { // as a report that really is slow asks
-		_, err := kept.Has(ctx, c, s.e.Run.ID)
+		_, err := aggregates.Has(ctx, c, s.e.Run.ID)
 		return err
 	}))
 	s.keep("keeper")
@@ -184,7 +184,7 @@ func (s sqlStory) fromKeptSums() {
 	s.must(nil, s.keeper.Step(ctx))
 	s.must(slow.Report(ctx, "button"))
 	s.must(nil, s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { // as a report asks that a sink may answer
-		_, err := kept.IsAskedFor(ctx, c, s.e.Run.ID)
+		_, err := aggregates.IsAskedFor(ctx, c, s.e.Run.ID)
 		return err
 	}))
 	s.log.golden(s.t, "kept_at_a_place")

@@ -10,10 +10,10 @@ import (
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
 	"github.com/xpd-platform/xpd/pipeline/outbox"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
-	"github.com/xpd-platform/xpd/report/internal/house"
-	"github.com/xpd-platform/xpd/report/internal/kept"
+	"github.com/xpd-platform/xpd/report/internal/warehouse"
 )
 
 // findWarehouse returns the ClickHouse sink that is configured for reports, or nil. If there are several, it prefers a
@@ -48,10 +48,10 @@ func unusableReason(s pipeline.Status) string {
 // shouldUseWarehouse reports whether to compute the report in ClickHouse. Default reports of small runs stay in
 // PostgreSQL, because waiting for the sink would only slow them down.
 func (a reportRequest) shouldUseWarehouse(ctx context.Context) (bool, error) {
-	if a.sink == nil || a.settings.By != "" || a.settings.Days > 0 || !kept.Serves(a.settings) {
+	if a.sink == nil || a.settings.By != "" || a.settings.Days > 0 || !aggregates.Serves(a.settings) {
 		return a.sink != nil, nil
 	}
-	return kept.IsAskedFor(ctx, a.events.Tx.Conn(), a.e.Run.ID)
+	return aggregates.IsAskedFor(ctx, a.events.Tx.Conn(), a.e.Run.ID)
 }
 
 // fromWarehouse calls fill with a source that reads from the ClickHouse sink, and returns which database served the
@@ -60,7 +60,7 @@ func (r *Reporter) fromWarehouse(ctx context.Context, a reportRequest, fill func
 	if ok, err := a.shouldUseWarehouse(ctx); !ok {
 		return nil, err
 	}
-	sink, q := *a.sink, house.Question{Events: a.events, Metrics: analysis.MetricsOf(a.e), By: a.settings.By}
+	sink, q := *a.sink, warehouse.Question{Events: a.events, Metrics: analysis.MetricsOf(a.e), By: a.settings.By}
 	fallBack := func(why string) (*content.Source, error) {
 		return &content.Source{From: content.FromPostgreSQL, Sink: sink.Name, Why: why}, nil
 	}
@@ -88,8 +88,8 @@ func (r *Reporter) fromWarehouse(ctx context.Context, a reportRequest, fill func
 	end, _ := ctx.Deadline() // Reporter.read has set a deadline
 	left := time.Until(end)
 	q.Reached, q.Done = end.Add(-left*5/6), end.Add(-left/6) // leave time to compute a small report in PostgreSQL if the sink hangs
-	except, err := house.Read(ctx, c, q, fill)
-	if unfit, ok := errors.AsType[*house.UnfitError](err); ok && ctx.Err() == nil {
+	except, err := warehouse.Read(ctx, c, q, fill)
+	if unfit, ok := errors.AsType[*warehouse.UnfitError](err); ok && ctx.Err() == nil {
 		return fallBack(unfit.Why)
 	} else if ok {
 		return nil, ctx.Err()

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/atomicfile"
-	"github.com/xpd-platform/xpd/internal/keys"
+	"github.com/xpd-platform/xpd/internal/credentials"
 	"github.com/xpd-platform/xpd/pgcluster/backup"
 )
 
@@ -62,7 +62,7 @@ func (c *backupKitCmd) Run(ctx context.Context, env *env) error {
 }
 
 func (c *backupKitCmd) readFiles() (map[string][]byte, error) {
-	paths := map[string]string{backup.KitSecret: c.SecretFile, backup.KitKeys: keys.Beside(c.SecretFile), "tokens": filepath.Join(filepath.Dir(c.SecretFile), "tokens")}
+	paths := map[string]string{backup.KitSecret: c.SecretFile, backup.KitKeys: credentials.Beside(c.SecretFile), "tokens": filepath.Join(filepath.Dir(c.SecretFile), "tokens")}
 	if c.Authority != "" {
 		paths["authority/ca.crt"], paths["authority/ca.key"] = filepath.Join(c.Authority, "ca.crt"), filepath.Join(c.Authority, "ca.key")
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/restoreflags"
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/keys"
+	"github.com/xpd-platform/xpd/internal/credentials"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/backup"
@@ -67,7 +67,7 @@ func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 	if _, err := os.Stat(c.SecretFile); err != nil && len(s.Plan.Keys()) > 0 {
 		return fmt.Errorf("%w\nThe keys are on the hosts: run this on one, as root or postgres; --secret-file says where its files are, and --kit does without", err)
 	}
-	k, err := keys.Read(keys.Beside(c.SecretFile))
+	k, err := credentials.Read(credentials.Beside(c.SecretFile))
 	if err != nil {
 		return err
 	}

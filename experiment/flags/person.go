@@ -13,7 +13,7 @@ import (
 	"fmt"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/internal/sent"
+	"github.com/xpd-platform/xpd/experiment/internal/clientinput"
 )
 
 // Keys with a special meaning in the evaluation context.
@@ -48,11 +48,11 @@ func ReadPerson(context map[string]json.RawMessage) (Person, error) {
 	if raw, ok := context[exposureKey]; ok && json.Unmarshal(raw, &p.Exposes) != nil {
 		return Person{}, invalid(exposureKey, "must be true or false")
 	}
-	p.attributes, _ = sent.Attributes(context) // OpenFeature has no way to return warnings.
+	p.attributes, _ = clientinput.Attributes(context) // OpenFeature has no way to return warnings.
 	delete(p.attributes, TargetingKey)
 	delete(p.attributes, exposureKey)
-	if len(p.attributes) > sent.MaxAttributes {
-		return Person{}, invalid("context", "must have at most %d entries", sent.MaxAttributes)
+	if len(p.attributes) > clientinput.MaxAttributes {
+		return Person{}, invalid("context", "must have at most %d entries", clientinput.MaxAttributes)
 	}
 	return p, nil
 }
@@ -72,7 +72,7 @@ func parseID(raw json.RawMessage) (string, bool) {
 	if len(raw) == 0 {
 		return "", false
 	}
-	var id sent.ID
+	var id clientinput.ID
 	err := id.UnmarshalJSON(raw)
 	return string(id), err == nil
 }

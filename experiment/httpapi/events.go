@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/internal/sent"
+	"github.com/xpd-platform/xpd/experiment/internal/clientinput"
 	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
@@ -26,15 +26,15 @@ type eventsInput struct {
 // eventInput is the input form of wire.Event. Each event is decoded separately, so that an invalid event does not fail
 // its batch.
 type eventInput struct {
-	ID         string       `json:"id"`
-	Unit       unitInput    `json:"unit"`
-	Type       string       `json:"type"`
-	OccurredAt *string      `json:"occurred_at"` // the default is now
-	Value      *float64     `json:"value"`
-	ItemsTotal *sent.Amount `json:"items_total"`
-	Discounts  *sent.Amount `json:"discounts"`
-	Currency   string       `json:"currency"`
-	OrderID    sent.ID      `json:"order_id"`
+	ID         string              `json:"id"`
+	Unit       unitInput           `json:"unit"`
+	Type       string              `json:"type"`
+	OccurredAt *string             `json:"occurred_at"` // the default is now
+	Value      *float64            `json:"value"`
+	ItemsTotal *clientinput.Amount `json:"items_total"`
+	Discounts  *clientinput.Amount `json:"discounts"`
+	Currency   string              `json:"currency"`
+	OrderID    clientinput.ID      `json:"order_id"`
 
 	Properties map[string]json.RawMessage `json:"properties"`
 }
@@ -143,7 +143,7 @@ func clockOffset(sentAt *string, now time.Time) (time.Duration, error) {
 
 // parse decodes and validates an event. It fills in the receiver as far as possible, so that a rejected event can be
 // reported by its ID.
-func (in *eventInput) parse(ctx context.Context, raw json.RawMessage, now time.Time, offset time.Duration) (experiment.Event, sent.LeftOut, error) {
+func (in *eventInput) parse(ctx context.Context, raw json.RawMessage, now time.Time, offset time.Duration) (experiment.Event, clientinput.LeftOut, error) {
 	if err := problem.Unmarshal(raw, in); err != nil {
 		return experiment.Event{}, nil, err
 	}
@@ -154,8 +154,8 @@ func (in *eventInput) parse(ctx context.Context, raw json.RawMessage, now time.T
 	if in.OccurredAt != nil {
 		e.OccurredAt = e.OccurredAt.Add(offset)
 	}
-	var dropped, noOrder sent.LeftOut
-	e.Properties, dropped = sent.Properties(in.Properties)
+	var dropped, noOrder clientinput.LeftOut
+	e.Properties, dropped = clientinput.Properties(in.Properties)
 	e.Order, noOrder = experiment.AdmitOrder(e.Order)
 	dropped = append(dropped, noOrder...)
 	e.Sender = senderOf(ctx)

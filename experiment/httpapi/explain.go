@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/internal/sent"
+	"github.com/xpd-platform/xpd/experiment/internal/clientinput"
 	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/route"
 )
@@ -24,8 +24,8 @@ func (s *server) explain(r *route.Request, key string) (wire.Explanation, error)
 	if err != nil {
 		return wire.Explanation{}, err
 	}
-	var left sent.LeftOut
-	q.Attributes, left = sent.Attributes(req.Attributes)
+	var left clientinput.LeftOut
+	q.Attributes, left = clientinput.Attributes(req.Attributes)
 	var out wire.Explanation
 	for i, u := range units {
 		q.Unit, q.Experiments, q.Trace = u, []string{key}, &experiment.Trace{}
@@ -57,7 +57,7 @@ func readExplainRequest(r *route.Request) (req treatmentsInput, err error) {
 		return req, err
 	}
 	q := r.URL.Query()
-	req.Unit = unitInput{Type: q.Get("type"), ID: sent.ID(q.Get("id"))}
+	req.Unit = unitInput{Type: q.Get("type"), ID: clientinput.ID(q.Get("id"))}
 	if text := q.Get("attributes"); text != "" && json.Unmarshal([]byte(text), &req.Attributes) != nil {
 		return req, invalid("attributes", `must be a JSON object, such as {"country": "DE"}`)
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/internal/sent"
+	"github.com/xpd-platform/xpd/experiment/internal/clientinput"
 	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/route"
@@ -135,23 +135,23 @@ type importEventsInput struct {
 }
 
 type importEventRow struct {
-	ID         string       `json:"id"`
-	Unit       string       `json:"unit"`
-	Type       string       `json:"type"`
-	OccurredAt string       `json:"occurred_at"` // the default is now
-	Value      *float64     `json:"value"`
-	ItemsTotal *sent.Amount `json:"items_total"`
-	Discounts  *sent.Amount `json:"discounts"`
-	Currency   string       `json:"currency"`
-	OrderID    string       `json:"order_id"`
+	ID         string              `json:"id"`
+	Unit       string              `json:"unit"`
+	Type       string              `json:"type"`
+	OccurredAt string              `json:"occurred_at"` // the default is now
+	Value      *float64            `json:"value"`
+	ItemsTotal *clientinput.Amount `json:"items_total"`
+	Discounts  *clientinput.Amount `json:"discounts"`
+	Currency   string              `json:"currency"`
+	OrderID    string              `json:"order_id"`
 
 	Properties map[string]json.RawMessage `json:"properties"`
 }
 
 func (r importEventRow) toEvent(unitType string, now time.Time, warns *warnings) (experiment.Event, error) {
 	in := eventInput{
-		ID: r.ID, Unit: unitInput{Type: unitType, ID: sent.ID(r.Unit)}, Type: r.Type,
-		Value: r.Value, ItemsTotal: r.ItemsTotal, Discounts: r.Discounts, Currency: r.Currency, OrderID: sent.ID(r.OrderID),
+		ID: r.ID, Unit: unitInput{Type: unitType, ID: clientinput.ID(r.Unit)}, Type: r.Type,
+		Value: r.Value, ItemsTotal: r.ItemsTotal, Discounts: r.Discounts, Currency: r.Currency, OrderID: clientinput.ID(r.OrderID),
 	}
 	if r.OccurredAt != "" {
 		in.OccurredAt = &r.OccurredAt
@@ -167,12 +167,12 @@ func (r importEventRow) toEvent(unitType string, now time.Time, warns *warnings)
 
 func importedOrder(id string, warns *warnings) string {
 	kept, left := experiment.AdmitOrder(id)
-	warns.add(sent.LeftOut(left).Warnings()...)
+	warns.add(clientinput.LeftOut(left).Warnings()...)
 	return kept
 }
 
 func importedProperties(in map[string]json.RawMessage, warns *warnings) map[string]experiment.Value {
-	kept, left := sent.Properties(in)
+	kept, left := clientinput.Properties(in)
 	warns.add(left.Warnings()...)
 	return kept
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/internal/sent"
+	"github.com/xpd-platform/xpd/experiment/internal/clientinput"
 	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/route"
@@ -80,8 +80,8 @@ func (s inspectionServer) explain(r *route.Request) (wire.Accounts, error) {
 	if err != nil {
 		return wire.Accounts{}, err
 	}
-	var left sent.LeftOut
-	q.Attributes, left = sent.Attributes(req.Attributes)
+	var left clientinput.LeftOut
+	q.Attributes, left = clientinput.Attributes(req.Attributes)
 	out := wire.Accounts{Experiments: []wire.Account{}, Warnings: left.Warnings()}
 	for _, q.Unit = range units {
 		all, err := s.store.Accounts(r.Context(), q)

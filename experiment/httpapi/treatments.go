@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/internal/sent"
+	"github.com/xpd-platform/xpd/experiment/internal/clientinput"
 	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
@@ -57,8 +57,8 @@ func (s *server) resolveTreatments(ctx context.Context, req treatmentsInput, str
 	if err := checkSigned(ctx, units...); err != nil {
 		return nil, err
 	}
-	var left sent.LeftOut
-	q.Attributes, left = sent.Attributes(req.Attributes)
+	var left clientinput.LeftOut
+	q.Attributes, left = clientinput.Attributes(req.Attributes)
 	warns := left.Warnings()
 	for _, u := range units {
 		warns = append(warns, s.unitWarnings(u)...)
@@ -96,8 +96,8 @@ func (in treatmentsInput) toQuestion() (units []experiment.Unit, q experiment.Qu
 	if len(in.Experiments) > maxKeys {
 		return nil, q, invalid("experiments", "must be at most %d", maxKeys)
 	}
-	if len(in.Attributes) > sent.MaxAttributes {
-		return nil, q, invalid("attributes", "must be at most %d", sent.MaxAttributes)
+	if len(in.Attributes) > clientinput.MaxAttributes {
+		return nil, q, invalid("attributes", "must be at most %d", clientinput.MaxAttributes)
 	}
 	return units, experiment.Question{Experiments: in.Experiments, Previews: in.Previews}, nil
 }

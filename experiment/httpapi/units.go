@@ -10,7 +10,7 @@ import (
 	"github.com/go-chi/chi/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/internal/sent"
+	"github.com/xpd-platform/xpd/experiment/internal/clientinput"
 	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/internal/route"
@@ -25,8 +25,8 @@ const (
 //
 // The input forms keep times and nested values undecoded, so that an error names its field and affects no other row.
 type unitInput struct {
-	Type string  `json:"type"`
-	ID   sent.ID `json:"id"`
+	Type string         `json:"type"`
+	ID   clientinput.ID `json:"id"`
 }
 
 // echo returns the unit as the client sent it.

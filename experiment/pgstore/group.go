@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/errand"
+	"github.com/xpd-platform/xpd/internal/dbtrace"
 )
 
 // maxFlush limits the units or events in one transaction.
@@ -32,7 +32,7 @@ type group[Q, A any] struct {
 	// These fields are for monitoring only.
 	active   atomic.Int64 // requests that are queued or being flushed
 	flushing atomic.Int64 // requests in the current flush
-	errand   errand.Errand
+	errand   dbtrace.Errand
 }
 
 // queuedRequest is one request in the queue.
@@ -42,7 +42,7 @@ type queuedRequest[Q, A any] struct {
 	since    time.Time
 	canceled <-chan struct{}     // closed when the caller stops waiting
 	answer   chan flushResult[A] // buffered, so that the flusher never blocks
-	watch    *errand.Stopwatch
+	watch    *dbtrace.Stopwatch
 }
 
 type flushResult[A any] struct {
@@ -60,7 +60,7 @@ func newGroup[Q, A any](s *Store, name string, limit int64, flush func(context.C
 		metrics: s.metrics.group(name),
 		queue:   make(chan *queuedRequest[Q, A], limit),
 		stopped: make(chan struct{}),
-		errand:  errand.Errand{Name: "the " + name + " queue"},
+		errand:  dbtrace.Errand{Name: "the " + name + " queue"},
 	}
 }
 
@@ -70,7 +70,7 @@ func (g *group[Q, A]) submit(ctx context.Context, request Q, cost int) (A, error
 	var none A
 	w := &queuedRequest[Q, A]{
 		request: request, cost: int64(cost), since: g.now(), canceled: ctx.Done(), answer: make(chan flushResult[A], 1),
-		watch: errand.StopwatchOf(ctx),
+		watch: dbtrace.StopwatchOf(ctx),
 	}
 	if g.pending.Add(w.cost) > g.limit {
 		g.pending.Add(-w.cost)
@@ -93,7 +93,7 @@ func (g *group[Q, A]) submit(ctx context.Context, request Q, cost int) (A, error
 // run flushes until ctx ends.
 func (g *group[Q, A]) run(ctx context.Context) error {
 	defer close(g.stopped)
-	ctx = errand.With(ctx, &g.errand)
+	ctx = dbtrace.With(ctx, &g.errand)
 	for {
 		select {
 		case <-ctx.Done():
@@ -147,7 +147,7 @@ func (g *group[Q, A]) flushBatch(ctx context.Context, batch []*queuedRequest[Q, 
 	end := g.now()
 	g.metrics.duration.Observe(end.Sub(start).Seconds())
 	for i, w := range live {
-		w.watch.Add(errand.Trip{Queued: w.since, Taken: start, Connected: g.errand.Connected(start), Ended: end})
+		w.watch.Add(dbtrace.Trip{Queued: w.since, Taken: start, Connected: g.errand.Connected(start), Ended: end})
 		if err != nil {
 			w.answer <- flushResult[A]{err: err}
 			continue

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
-	"github.com/xpd-platform/xpd/internal/errand"
+	"github.com/xpd-platform/xpd/internal/dbtrace"
 )
 
 // Queue is the status of one group commit.
@@ -13,7 +13,7 @@ type Queue struct {
 	Reads   bool // true for the lookup queue; all other queues write
 	Waiting int  // queued requests
 	Carried int  // requests in the current flush
-	Step    errand.Step
+	Step    dbtrace.Step
 }
 
 // Queues returns the status of all group commits. It takes no lock and does no I/O.

@@ -6,13 +6,13 @@ import (
 	"math"
 	"unicode/utf8"
 
-	"github.com/xpd-platform/xpd/experiment/internal/sent"
+	"github.com/xpd-platform/xpd/experiment/internal/clientinput"
 )
 
 // Attributes normalizes an application's attributes to what a node would decode from their JSON form. It returns false
 // if a node would reject or drop any of them. It does not modify in, but may return it.
 func Attributes(in map[string]any) (map[string]any, bool) {
-	if len(in) > sent.MaxAttributes {
+	if len(in) > clientinput.MaxAttributes {
 		return nil, false
 	}
 	out, shared := in, true
@@ -31,7 +31,7 @@ func Attributes(in map[string]any) (map[string]any, bool) {
 		if err != nil {
 			return nil, false
 		}
-		read, left := sent.Attributes(map[string]json.RawMessage{name: text})
+		read, left := clientinput.Attributes(map[string]json.RawMessage{name: text})
 		if len(left) > 0 {
 			return nil, false
 		}
@@ -47,7 +47,7 @@ func survivesJSON(v any) bool {
 	case bool, int64:
 		return true
 	case string:
-		return len(v) <= sent.MaxAttributeBytes && utf8.ValidString(v)
+		return len(v) <= clientinput.MaxAttributeBytes && utf8.ValidString(v)
 	case float64:
 		return v != math.Trunc(v) && !math.IsNaN(v) // A whole float is encoded as an integer.
 	}

@@ -28,8 +28,8 @@ var floors = []string{
 // pure are the domain packages. They import each other, gonum and the standard library without
 // its effects.
 var pure = []string{
-	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/sent", "experiment/wire", "failover", "failover/explain", "failover/wire", "internal/backoff", "internal/finding", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
-	"tuning", "tuning/activity", "tuning/checks", "tuning/internal/spare", "tuning/queries", "simulation/oracle", "simulation/world",
+	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/clientinput", "experiment/wire", "failover", "failover/explain", "failover/wire", "internal/backoff", "internal/finding", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
+	"tuning", "tuning/activity", "tuning/checks", "tuning/internal/redundant", "tuning/queries", "simulation/oracle", "simulation/world",
 	"report/content", "report/internal/analysis", "report/internal/power", "internal/sheet", "recommend",
 	"feed/wire", "recommend/wire",
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
-	"github.com/xpd-platform/xpd/pgcluster/internal/survey"
+	"github.com/xpd-platform/xpd/pgcluster/internal/preflight"
 )
 
 // Survey runs the preflight check for a major upgrade on this node, and changes nothing. Only one check may run at a
@@ -21,7 +21,7 @@ func (a *Agent) Survey(ctx context.Context, q pgcluster.SurveyRequest, step func
 	if q.To <= running.Major {
 		return pgcluster.Survey{Node: a.self, From: running.Major, Snags: []pgcluster.Snag{}}, nil
 	}
-	site := survey.Site{
+	site := preflight.Site{
 		Owner: a.owner, Env: a.choices.Adopted().Variables(), Within: a.dialer.withDatabase, Home: a.dialer.maintenanceDB(),
 		Source: pgconf.Conninfo(map[string]string{
 			"host": a.paths.run, "port": fmt.Sprint(a.dialer.port), "user": AdminRole, "application_name": "xpd-survey",
@@ -36,7 +36,7 @@ func (a *Agent) Survey(ctx context.Context, q pgcluster.SurveyRequest, step func
 	wish.Whose = "the upgraded cluster"
 	var lacks error
 	site.New, lacks = findMajor(wish, q.To)
-	found, err := survey.Take(ctx, site, q.Rehearse)
+	found, err := preflight.Take(ctx, site, q.Rehearse)
 	if found.Node = a.self; lacks != nil {
 		found.Snags = append(found.Snags, pgcluster.Snag{Kind: pgcluster.SnagPrograms, Detail: lacks.Error()})
 	}

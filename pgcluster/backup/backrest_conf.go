@@ -10,7 +10,7 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/xpd-platform/xpd/internal/keys"
+	"github.com/xpd-platform/xpd/internal/credentials"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
@@ -23,7 +23,7 @@ const stanza = "xpd"
 // toolConfig holds the inputs for pgBackRest's configuration files.
 type toolConfig struct {
 	plan  pgcluster.BackupPlan
-	keys  keys.File
+	keys  credentials.File
 	dir   string // the directory for pgBackRest's files
 	owner userfs.Owner
 

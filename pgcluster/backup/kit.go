@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/keys"
+	"github.com/xpd-platform/xpd/internal/credentials"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -31,7 +31,7 @@ const (
 
 // kitDigest returns a digest of the repositories and credentials that a recovery bundle needs. It reveals nothing about
 // the credentials without the cluster's secret.
-func kitDigest(plan pgcluster.BackupPlan, k keys.File, secret pgcluster.Secret) string {
+func kitDigest(plan pgcluster.BackupPlan, k credentials.File, secret pgcluster.Secret) string {
 	values, _ := k.Get(plan.Keys()...) // missing credentials just produce a different digest
 	mac := hmac.New(sha256.New, secret)
 	fmt.Fprintf(mac, "backup kit %#v %q", plan.Repositories, values)
@@ -41,7 +41,7 @@ func kitDigest(plan pgcluster.BackupPlan, k keys.File, secret pgcluster.Secret) 
 // PackKit builds a recovery bundle: a tar archive of plan and files, which must include KitKeys and KitSecret. It also
 // returns the digest that nodes report if they have the same repositories and credentials.
 func PackKit(plan pgcluster.BackupPlan, files map[string][]byte, now time.Time) (kit []byte, sum string, err error) {
-	k, err := keys.Parse("the file of keys", files[KitKeys])
+	k, err := credentials.Parse("the file of keys", files[KitKeys])
 	if err == nil {
 		_, err = k.Get(plan.Keys()...)
 	}
@@ -71,7 +71,7 @@ func PackKit(plan pgcluster.BackupPlan, files map[string][]byte, now time.Time) 
 }
 
 // ReadKit returns the backup plan and the credentials from a recovery bundle.
-func ReadKit(path string) (plan pgcluster.BackupPlan, k keys.File, err error) {
+func ReadKit(path string) (plan pgcluster.BackupPlan, k credentials.File, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return plan, k, err
@@ -90,6 +90,6 @@ func ReadKit(path string) (plan pgcluster.BackupPlan, k keys.File, err error) {
 	if err := plan.Check(); err != nil {
 		return plan, k, fmt.Errorf("%s: %w", path, err)
 	}
-	k, err = keys.Parse(path, files[KitKeys])
+	k, err = credentials.Parse(path, files[KitKeys])
 	return plan, k, err
 }

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/keys"
+	"github.com/xpd-platform/xpd/internal/credentials"
 	"github.com/xpd-platform/xpd/internal/osuser"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
@@ -21,7 +21,7 @@ import (
 // Rescue is a restore on this host that needs no running cluster. It never writes to the repository.
 type Rescue struct {
 	Plan       pgcluster.BackupPlan
-	Keys       keys.File
+	Keys       credentials.File
 	Repository int
 	Target     pgcluster.RestoreTarget
 	OSUser     string // the user that runs PostgreSQL if this process is root

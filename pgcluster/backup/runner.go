@@ -13,7 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/internal/keys"
+	"github.com/xpd-platform/xpd/internal/credentials"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
@@ -134,7 +134,7 @@ func (r *Runner) Run(ctx context.Context) error {
 
 // toolConfig returns this node's pgBackRest configuration for a plan, with its files in dir.
 func (r *Runner) toolConfig(plan pgcluster.BackupPlan, dir string) (toolConfig, error) {
-	k, err := keys.Read(r.Keys)
+	k, err := credentials.Read(r.Keys)
 	return toolConfig{plan: plan, keys: k, dir: dir, owner: r.owner, data: r.Data, sockets: r.Sockets, port: r.Port, version: r.Version()}, err
 }
 

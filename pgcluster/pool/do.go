@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/internal/backoff"
-	"github.com/xpd-platform/xpd/internal/errand"
+	"github.com/xpd-platform/xpd/internal/dbtrace"
 )
 
 const (
@@ -68,8 +68,8 @@ func (p *Pools) runWithRetries(ctx context.Context, writes bool, try func(attemp
 		return ErrClosed
 	}
 	defer p.active.Done()
-	e := errand.Of(ctx)
-	defer e.Reach(errand.Here)
+	e := dbtrace.Of(ctx)
+	defer e.Reach(dbtrace.Here)
 	var last outcome
 	for tries := 1; ; tries++ {
 		w, err := p.acquire(ctx, e, writes, last.retry != reasonNone)
@@ -114,12 +114,12 @@ type attempt struct {
 	node    *node
 	session *session
 	writes  bool
-	errand  *errand.Errand
+	errand  *dbtrace.Errand
 }
 
 // acquire waits for an open target and, if required, a lease, and then takes a slot on the target's node. While too
 // many callers are waiting, it rejects first attempts but not retries.
-func (p *Pools) acquire(ctx context.Context, e *errand.Errand, writes, isRetry bool) (attempt, error) {
+func (p *Pools) acquire(ctx context.Context, e *dbtrace.Errand, writes, isRetry bool) (attempt, error) {
 	if err := ctx.Err(); err != nil {
 		return attempt{}, err
 	}
@@ -139,9 +139,9 @@ func (p *Pools) acquire(ctx context.Context, e *errand.Errand, writes, isRetry b
 		var slots chan<- struct{} // a nil channel blocks
 		if n != nil && renewed == nil {
 			slots = n.slots
-			e.Reach(errand.Connection)
+			e.Reach(dbtrace.Connection)
 		} else {
-			e.Reach(errand.Primary)
+			e.Reach(dbtrace.Primary)
 		}
 		select {
 		case slots <- struct{}{}:
@@ -175,7 +175,7 @@ func (p *Pools) openNode(st *state) *node {
 
 // runAttempt gets a session for the attempt's slot, and calls try.
 func (p *Pools) runAttempt(ctx context.Context, w attempt, try func(attempt) outcome) outcome {
-	w.errand.Reach(errand.Connection)
+	w.errand.Reach(dbtrace.Connection)
 	s, err := w.node.acquireSession(ctx, w.state.changed)
 	if err != nil {
 		w.node.releaseSlot()
@@ -200,7 +200,7 @@ func (p *Pools) runAttempt(ctx context.Context, w attempt, try func(attempt) out
 		return outcome{err: errRetargeted, retry: reasonRetargeted}
 	}
 	w.session = s
-	w.errand.Reach(errand.Database)
+	w.errand.Reach(dbtrace.Database)
 	return try(w)
 }
 

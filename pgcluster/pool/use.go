@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/errand"
+	"github.com/xpd-platform/xpd/internal/dbtrace"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -23,7 +23,7 @@ const unnamedHolder = "xpd's own chores"
 
 // holding records which operation is using a session, and since when.
 type holding struct {
-	errand *errand.Errand
+	errand *dbtrace.Errand
 	since  time.Time
 }
 
@@ -85,12 +85,12 @@ func (n *node) holdings() []*holding {
 }
 
 // waitStep returns the resource that a caller is waiting for when it retries for reason r.
-func (r reason) waitStep() errand.Step {
+func (r reason) waitStep() dbtrace.Step {
 	switch r { //nolint:exhaustive // all other reasons mean that no primary accepts the work
 	case reasonTooManyClients:
-		return errand.Connection
+		return dbtrace.Connection
 	case reasonConflict:
-		return errand.Database
+		return dbtrace.Database
 	}
-	return errand.Primary
+	return dbtrace.Primary
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/internal/errand"
+	"github.com/xpd-platform/xpd/internal/dbtrace"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/pgcluster/pool"
 )
@@ -19,29 +19,29 @@ func TestUse(t *testing.T) {
 	p := startWith(t, c, func(o *pool.Options) { o.MaxConns = minConns })
 	release := make(chan struct{})
 	var all sync.WaitGroup
-	begin := func(name string, until errand.Step) *errand.Errand {
-		e := &errand.Errand{Name: name}
+	begin := func(name string, until dbtrace.Step) *dbtrace.Errand {
+		e := &dbtrace.Errand{Name: name}
 		all.Go(func() {
-			if err := p.Do(errand.With(t.Context(), e), func(context.Context, *pgx.Conn) error { <-release; return nil }); err != nil {
+			if err := p.Do(dbtrace.With(t.Context(), e), func(context.Context, *pgx.Conn) error { <-release; return nil }); err != nil {
 				t.Errorf("Do() = %v", err)
 			}
 		})
 		waitFor(t, func() bool { return e.Step() == until })
 		return e
 	}
-	first := begin("first", errand.Primary)
+	first := begin("first", dbtrace.Primary)
 	for range minConns - 1 {
-		begin("first", errand.Primary)
+		begin("first", dbtrace.Primary)
 	}
 	p.Retarget(target(1, c, 0))
 	waitFor(t, func() bool { return p.Use().InUse == minConns })
-	second := begin("second", errand.Connection)
-	if u := p.Use(); first.Step() != errand.Database || u.Waiting != 1 || len(u.Holders) != 1 || u.Holders[0].Name != "first" {
+	second := begin("second", dbtrace.Connection)
+	if u := p.Use(); first.Step() != dbtrace.Database || u.Waiting != 1 || len(u.Holders) != 1 || u.Holders[0].Name != "first" {
 		t.Errorf("step %d, %+v", first.Step(), u)
 	}
 	close(release)
 	all.Wait()
-	if u := p.Use(); u.InUse != 0 || second.Step() != errand.Here {
+	if u := p.Use(); u.InUse != 0 || second.Step() != dbtrace.Here {
 		t.Errorf("afterwards: step %d, %+v", second.Step(), u)
 	}
 }

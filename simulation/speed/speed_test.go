@@ -14,7 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/xpd-platform/xpd/internal/errand"
+	"github.com/xpd-platform/xpd/internal/dbtrace"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/tuning/activity"
 )
@@ -56,9 +56,9 @@ func TestTailOf(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
 	at := time.UnixMilli
-	samples := slices.Repeat([]sample{{due: at(0), sent: at(0), answered: at(1), timing: errand.Timing{}.String()}}, 999)
+	samples := slices.Repeat([]sample{{due: at(0), sent: at(0), answered: at(1), timing: dbtrace.Timing{}.String()}}, 999)
 	// It is in PostgreSQL from 8 to 28.
-	told := errand.Timing{Turn: 4 * ms, Connection: ms, Database: 20 * ms, After: ms, Total: 27 * ms}
+	told := dbtrace.Timing{Turn: 4 * ms, Connection: ms, Database: 20 * ms, After: ms, Total: 27 * ms}
 	samples = append(samples, sample{due: at(0), sent: at(1), answered: at(30), timing: told.String()}, sample{answered: at(99)})
 	got, err := analyzeTail(samples, []activitySample{
 		{at(7), []activity.Part{activity.Locks}},

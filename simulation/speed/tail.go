@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/xpd-platform/xpd/experiment/pgstore"
-	"github.com/xpd-platform/xpd/internal/errand"
+	"github.com/xpd-platform/xpd/internal/dbtrace"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/tuning/activity"
@@ -49,7 +49,7 @@ type activitySample struct {
 // Tail runs a load with Server-Timing enabled, and samples the primary's sessions while requests are slow.
 func (b *Bench) Tail(ctx context.Context) (*Tail, error) {
 	b.logf("Following the slowest requests …")
-	c := newCaller("xpd", b.Cluster.URLs(), b.Cluster.Trust(), b.authHeader()+errand.TimingHeader+": 1\r\n", b.xpd.population)
+	c := newCaller("xpd", b.Cluster.URLs(), b.Cluster.Trust(), b.authHeader()+dbtrace.TimingHeader+": 1\r\n", b.xpd.population)
 	o := sampler{wake: make(chan struct{}, 1)}
 	var samples []sample
 	var activities []activitySample
@@ -78,7 +78,7 @@ func analyzeTail(samples []sample, activities []activitySample) (*Tail, error) {
 	t := &Tail{Latency: summarise(samples)}
 	slices.SortFunc(samples, func(a, b sample) int { return cmp.Compare(b.took(), a.took()) })
 	for _, s := range samples[:(len(samples)+999)/1000] {
-		told, ok := errand.ParseTiming(s.timing)
+		told, ok := dbtrace.ParseTiming(s.timing)
 		if !ok {
 			return nil, fmt.Errorf("xpd tells of its time as %q", s.timing)
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/words"
-	"github.com/xpd-platform/xpd/tuning/internal/spare"
+	"github.com/xpd-platform/xpd/tuning/internal/redundant"
 )
 
 const (
@@ -138,10 +138,10 @@ func tableCounts(d Database, of func(Table) int64) map[uint32]int64 {
 }
 
 func checkDuplicateIndexes(f *collector, _ Facts, d Database) {
-	var all []spare.Index
+	var all []redundant.Index
 	valid := slices.DeleteFunc(slices.Clone(d.Indexes), func(i Index) bool { return !i.Valid })
 	for _, i := range valid {
-		all = append(all, spare.Index{
+		all = append(all, redundant.Index{
 			Table: i.Table, Name: i.Name, Method: i.Method, Predicate: i.Predicate, Keys: i.Keys, Included: i.Included, Unique: i.Unique, Needed: i.Needed,
 		})
 	}

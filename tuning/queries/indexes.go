@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/xpd-platform/xpd/tuning/internal/spare"
+	"github.com/xpd-platform/xpd/tuning/internal/redundant"
 )
 
 // Thresholds below which a finding is not worth reporting.
@@ -17,9 +17,9 @@ const (
 
 // Redundant returns a finding for each index of a database that another index covers.
 func (c Catalog) Redundant(database string) []Finding {
-	var all []spare.Index
+	var all []redundant.Index
 	for _, i := range c.Indexes {
-		all = append(all, spare.Index{
+		all = append(all, redundant.Index{
 			Table: i.Schema + "." + i.Table, Name: i.Name, Method: i.Method, Predicate: i.Predicate, Keys: i.Keys, Included: i.Included, Unique: i.Unique, Needed: i.Needed,
 		})
 	}

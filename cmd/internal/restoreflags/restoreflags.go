@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/keys"
+	"github.com/xpd-platform/xpd/internal/credentials"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/backup"
 )
@@ -56,7 +56,7 @@ func (f Flags) Target(local *time.Location) (t pgcluster.RestoreTarget, err erro
 
 // Rescue returns a restore that runs on this host. The restore reports each new step to w, and reports a long step
 // again every few seconds.
-func (f Flags) Rescue(plan pgcluster.BackupPlan, k keys.File, t pgcluster.RestoreTarget, w io.Writer) backup.Rescue {
+func (f Flags) Rescue(plan pgcluster.BackupPlan, k credentials.File, t pgcluster.RestoreTarget, w io.Writer) backup.Rescue {
 	began, last, lastPrinted := time.Now(), "", time.Time{}
 	return backup.Rescue{
 		Plan: plan, Keys: k, Repository: f.Repository, Target: t, OSUser: f.PGUser, BinDir: f.PGBin,

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/keys"
+	"github.com/xpd-platform/xpd/internal/credentials"
 	"github.com/xpd-platform/xpd/internal/webhook"
 	"github.com/xpd-platform/xpd/notify"
 )
@@ -26,7 +26,7 @@ func Keys(r notify.Receiver, file string) (map[string]string, error) {
 	if len(r.Keys()) == 0 {
 		return map[string]string{}, nil
 	}
-	f, err := keys.Read(file)
+	f, err := credentials.Read(file)
 	if err != nil {
 		return nil, err
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
-	"github.com/xpd-platform/xpd/report/internal/kept"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
@@ -25,12 +25,12 @@ import (
 type Archive struct {
 	DB interface {
 		Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error
-		kept.Writer
+		aggregates.Writer
 	}
 	Experiments interface {
 		Experiments(ctx context.Context) ([]experiment.Experiment, error)
 	}
-	Past kept.Past // if nil, only the latest run of each experiment keeps its results
+	Past aggregates.Past // if nil, only the latest run of each experiment keeps its results
 	Now  func() time.Time
 }
 
@@ -109,7 +109,7 @@ func (a Archive) findDependentRuns(ctx context.Context, cut time.Time) (out, che
 	if err != nil {
 		return nil, nil, err
 	}
-	if all, err = kept.AllRuns(ctx, a.Past, all); err != nil {
+	if all, err = aggregates.AllRuns(ctx, a.Past, all); err != nil {
 		return nil, nil, err
 	}
 	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
@@ -123,7 +123,7 @@ func (a Archive) findDependentRuns(ctx context.Context, cut time.Time) (out, che
 			if at, ok := first[e.Run.ID]; ok && at.Before(n.began) {
 				n.began = at
 			}
-			n.since = kept.NeededSince(e, n.began)
+			n.since = aggregates.NeededSince(e, n.began)
 			if !n.since.Before(cut) && n.began.AddDate(0, 0, -content.BeforeDays).Before(cut) {
 				checked = append(checked, n)
 			}
@@ -149,12 +149,12 @@ func (n dependentRun) allowsArchiving(ctx context.Context, tx pgx.Tx, cut time.T
 	if n.exp.Run.StoppedAt.IsZero() {
 		return false, nil
 	}
-	if kept.IsClosed(n.exp) { // an earlier release may have archived some of the run's events, and the rest cannot give a valid result
-		if lost, err := kept.LacksEvents(ctx, tx, n.exp, n.began); lost || err != nil {
+	if aggregates.IsClosed(n.exp) { // an earlier release may have archived some of the run's events, and the rest cannot give a valid result
+		if lost, err := aggregates.LacksEvents(ctx, tx, n.exp, n.began); lost || err != nil {
 			return lost, err
 		}
 	}
-	return kept.IsFrozen(ctx, tx, n.exp, n.began)
+	return aggregates.IsFrozen(ctx, tx, n.exp, n.began)
 }
 
 // storeAlarm stores the run's pre-exposure bias alarm, if there is one, so that the alarm survives the archiving of the
@@ -203,7 +203,7 @@ func (a Archive) Prepare(ctx context.Context, names []string) (months.Prepared, 
 	}
 	out := months.Prepared{Kept: []string{}, Left: len(needs)}
 	for _, n := range needs {
-		if err := kept.Freeze(ctx, a.DB, n.exp, n.began); err != nil {
+		if err := aggregates.Freeze(ctx, a.DB, n.exp, n.began); err != nil {
 			return months.Prepared{}, fmt.Errorf("keep the sums of experiment %q: %w", n.exp.Key, err)
 		}
 		out.Kept = append(out.Kept, n.name())

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/xpd-platform/xpd/experiment/pgstore"
-	"github.com/xpd-platform/xpd/internal/errand"
+	"github.com/xpd-platform/xpd/internal/dbtrace"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 	"github.com/xpd-platform/xpd/tuning/activity"
 	"github.com/xpd-platform/xpd/tuning/hostfacts"
@@ -32,7 +32,7 @@ func (q *requestStats) trackInFlight(next http.Handler) http.Handler {
 			q.inFlight.Add(1)
 			defer q.inFlight.Add(-1)
 		} else {
-			r = r.WithContext(errand.With(r.Context(), &errand.Errand{Name: r.Method + " " + redactPath(r.URL.Path)}))
+			r = r.WithContext(dbtrace.With(r.Context(), &dbtrace.Errand{Name: r.Method + " " + redactPath(r.URL.Path)}))
 		}
 		next.ServeHTTP(w, r)
 	})
@@ -92,11 +92,11 @@ func sampleActivity(ctx context.Context, d *daemon) activity.Node {
 
 func addQueueSample(to *activity.Queues, q pgstore.Queue) {
 	at := func(s *activity.Steps) *float64 {
-		return [...]*float64{errand.Here: &s.Here, errand.Primary: &s.Primary, errand.Connection: &s.Connection, errand.Database: &s.Database}[q.Step]
+		return [...]*float64{dbtrace.Here: &s.Here, dbtrace.Primary: &s.Primary, dbtrace.Connection: &s.Connection, dbtrace.Database: &s.Database}[q.Step]
 	}
 	*at(&to.Carried) += float64(q.Carried)
 	*at(&to.Behind) += float64(q.Waiting)
-	if q.Step == errand.Database {
+	if q.Step == dbtrace.Database {
 		to.Sessions++
 	}
 }

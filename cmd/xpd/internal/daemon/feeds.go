@@ -11,7 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/feed/loader"
 	feedsource "github.com/xpd-platform/xpd/feed/source"
-	"github.com/xpd-platform/xpd/internal/keys"
+	"github.com/xpd-platform/xpd/internal/credentials"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
@@ -35,7 +35,7 @@ func newFeeds(d *daemon) *loader.Runner {
 	return loader.New(loader.Options{
 		Store: feedStore(d), Rows: d.service.Store.Feeding(), Here: d.isPrimary, Tick: feedPollInterval, Logger: d.Logger, Registry: d.Registry,
 		Open: func(o feedsource.Options) (loader.Source, error) {
-			file, err := keys.Read(d.Keys)
+			file, err := credentials.Read(d.Keys)
 			if err != nil {
 				return nil, err
 			}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/keys"
+	"github.com/xpd-platform/xpd/internal/credentials"
 	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pipeline"
@@ -64,7 +64,7 @@ type sinkOpener struct {
 }
 
 func (o sinkOpener) loadCredentials(s pipeline.Sink) (pipeline.Keys, error) {
-	file, err := keys.Read(o.keys)
+	file, err := credentials.Read(o.keys)
 	return func(part string) string {
 		found, _ := file.Get(s.KeyName(part)) // The sink reports missing credentials itself.
 		return found[s.KeyName(part)]

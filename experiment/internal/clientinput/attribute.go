@@ -1,0 +1,66 @@
+package clientinput
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// MaxAttributes limits the attributes of a request. It is high because applications send all their attributes, not only
+// those that rules use.
+const MaxAttributes = 1000
+
+// MaxAttributeBytes limits a string attribute, so that regular expressions in rules stay fast.
+const MaxAttributeBytes = 1024
+
+const maxList = 100
+
+// Attributes parses targeting attributes: strings, numbers, booleans and lists of these. A null attribute counts as
+// absent, and invalid attributes are dropped and reported.
+func Attributes(in map[string]json.RawMessage) (map[string]any, LeftOut) {
+	var left LeftOut
+	out := make(map[string]any, len(in))
+	for _, name := range slices.Sorted(maps.Keys(in)) { // Sorting makes the warnings deterministic.
+		switch value, err := parseAttribute(in[name]); {
+		case err != nil:
+			left = append(left, &experiment.InvalidError{Field: "attributes." + name, Reason: err.Error()})
+		case value != nil:
+			out[name] = value
+		}
+	}
+	return out, left
+}
+
+// parseAttribute returns an attribute in the form that experiment.Facts uses, or nil for null.
+func parseAttribute(text json.RawMessage) (any, error) {
+	if string(text) == "null" {
+		return nil, nil //nolint:nilnil // null means absent
+	}
+	var v experiment.Value
+	if v.UnmarshalJSON(text) == nil {
+		if isTooLong(v) {
+			return nil, fmt.Errorf("must be at most %d bytes long", MaxAttributeBytes)
+		}
+		return v.Any(), nil
+	}
+	var values []experiment.Value
+	if json.Unmarshal(text, &values) != nil || len(values) > maxList {
+		return nil, fmt.Errorf("must be a text, a number, true or false, or a list of at most %d of these", maxList)
+	}
+	list := make([]any, len(values))
+	for i, v := range values {
+		if isTooLong(v) {
+			return nil, fmt.Errorf("must have no text of more than %d bytes", MaxAttributeBytes)
+		}
+		list[i] = v.Any()
+	}
+	return list, nil
+}
+
+func isTooLong(v experiment.Value) bool {
+	text, ok := v.Any().(string)
+	return ok && len(text) > MaxAttributeBytes
+}

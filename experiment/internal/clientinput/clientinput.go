@@ -1,0 +1,22 @@
+// Package clientinput parses the JSON that clients send about a unit: its ID, attributes and properties. The API routes,
+// imports and OpenFeature share this package, so that they all accept the same input.
+package clientinput
+
+import (
+	"strings"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// LeftOut lists the invalid parts of a request that were dropped without failing the request.
+type LeftOut []*experiment.InvalidError
+
+// Warnings returns one warning for each dropped part.
+func (left LeftOut) Warnings() []string {
+	const longest = 100 // limits the field name, which the client chooses
+	var out []string
+	for _, e := range left {
+		out = append(out, strings.ToValidUTF8(e.Field[:min(len(e.Field), longest)], "")+": is left out: "+e.Reason)
+	}
+	return out
+}

@@ -1,0 +1,42 @@
+package aggregates
+
+import (
+	"context"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// Past returns the version history of an experiment, oldest first.
+type Past interface {
+	Versions(ctx context.Context, key string) ([]experiment.Version, error)
+}
+
+// EarlierRuns returns e as it was at the end of each of its earlier runs. It returns nil if past is nil.
+func EarlierRuns(ctx context.Context, past Past, e experiment.Experiment) ([]experiment.Experiment, error) {
+	if past == nil || e.Run == nil || e.Run.No == 1 {
+		return nil, nil
+	}
+	versions, err := past.Versions(ctx, e.Key)
+	return experiment.EarlierRuns(versions), err
+}
+
+// AllRuns returns one Experiment for each run, past or current, of the given experiments.
+func AllRuns(ctx context.Context, past Past, all []experiment.Experiment) ([]experiment.Experiment, error) {
+	var out []experiment.Experiment
+	for _, e := range all {
+		earlier, err := EarlierRuns(ctx, past, e)
+		if err != nil {
+			return nil, err
+		}
+		if out = append(out, earlier...); e.Run != nil {
+			out = append(out, e)
+		}
+	}
+	return out, nil
+}
+
+// IsClosed reports whether e's run is archived or superseded, so that it cannot be resumed and its metrics cannot
+// change.
+func IsClosed(e experiment.Experiment) bool {
+	return e.State == experiment.StateArchived || e.Run.Superseded
+}

@@ -1,0 +1,111 @@
+package warehouse
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/pipeline/clickhouse"
+)
+
+// sliceRows is the number of rows that one statement searches for duplicate keys.
+const sliceRows = 8_000_000
+
+// findDuplicates stores the latest version of each event that has several rows in xpd_twice. Such events are rare
+// unless the sink was replayed. All other events can then be read without deduplicating them in memory.
+func (r *session) findDuplicates(ctx context.Context) error {
+	var types []string
+	for _, m := range r.Metrics {
+		types = append(types, m.Event, m.Per)
+	}
+	matters := ` AND max(type IN (` + clickhouse.Quote(types...) + `))`
+	if r.By != "" {
+		matters = ``
+	}
+	rows, err := r.queryInt(ctx, `SELECT count() `+r.fromVersionsSQL("events"))
+	if err != nil {
+		return err
+	}
+	statements := []string{`CREATE TEMPORARY TABLE xpd_twice (hash UInt64, name FixedString(16), last Int64) ENGINE = Memory`}
+	n := uint64(max(0, rows)/sliceRows) + 2 // at least two slices, so that small tables use the same code path as large tables
+	for i, width := uint64(0), math.MaxUint64/n; i < n; i++ {
+		slice := fmt.Sprintf(`%s AND key_hash >= %d`, r.fromVersionsSQL("events"), i*width)
+		if i < n-1 {
+			slice += fmt.Sprintf(` AND key_hash < %d`, (i+1)*width)
+		}
+		statements = append(statements, `
+INSERT INTO xpd_twice
+SELECT key_hash, sipHash128(key) AS name, max(position)
+`+slice+` AND key_hash IN (SELECT key_hash `+slice+` GROUP BY key_hash HAVING count() > 1`+matters+`)
+GROUP BY key_hash, name`)
+	}
+	if err := r.exec(ctx, statements...); err != nil {
+		return err
+	}
+	found, err := r.queryInt(ctx, `SELECT count() FROM xpd_twice`)
+	r.hasDuplicates = found > 0
+	return err
+}
+
+// exposedEventsSQL selects the events of the counted units that meet a condition. It has the columns person, cell,
+// part, exposed, t, late and unsigned, plus the given columns, each of which needs an alias.
+func (r *session) exposedEventsSQL(condition, columns string) string {
+	columns = fmt.Sprintf(`%s AS id, assumeNotNull(occurred_at_us) AS t, t > %s AS late, ifNull(sender, 0) = %d AS unsigned, %s`,
+		idSQL, microsSQL(r.bounds.Until), experiment.SenderUnsignedPage, columns)
+	from := r.fromVersionsSQL("events") + ` AND deleted = 0 AND ` + condition
+	if r.bounds.AsOf != nil {
+		from += ` AND received_at_us <= ` + microsSQL(r.bounds.AsOf)
+	}
+	events := `SELECT ` + columns + ` ` + from
+	if r.hasDuplicates {
+		events += ` AND key_hash NOT IN (SELECT hash FROM xpd_twice)
+	UNION ALL
+	` + events + ` AND key_hash IN (SELECT hash FROM xpd_twice) AND (sipHash128(key), position) IN (SELECT name, last FROM xpd_twice) LIMIT 1 BY key`
+	}
+	return `(
+	` + events + `
+) AS e ALL INNER JOIN (SELECT id, person, cell, part, exposed FROM ` + r.exposed + `) AS x USING (id)`
+}
+
+func eventTypeSQL(event string, skipUnsigned bool) string {
+	sql := `type = ` + clickhouse.Quote(event)
+	if skipUnsigned {
+		sql += fmt.Sprintf(` AND ifNull(sender, 0) != %d`, experiment.SenderUnsignedPage)
+	}
+	return sql
+}
+
+func propertySQL(array, name string) string {
+	return array + `[indexOf(property_names, ` + clickhouse.Quote(name) + `)]`
+}
+
+// matchesSQL emulates jsonb's @> operator, for which 1.0 equals 1 but "1" does not.
+func matchesSQL(where experiment.Conditions) string {
+	all := []string{`isNotNull(properties)`}
+	if len(where) > 0 {
+		all = nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(where)) {
+		value, isText := propertySQL("property_values", name), propertySQL("property_is_text", name)
+		text := fmt.Sprint(where[name].Any())
+		switch v := where[name].Any().(type) {
+		case string:
+			all = append(all, isText+` = 1 AND `+value+` = `+clickhouse.Quote(v))
+			continue
+		case float64:
+			text = strconv.FormatFloat(v+0, 'f', -1, 64) // -0 + 0 is 0
+		}
+		zeros := `(\.0+)?`
+		if strings.Contains(text, ".") {
+			zeros = `0*`
+		}
+		all = append(all, isText+` = 0 AND match(`+value+`, `+clickhouse.Quote(`^`+regexp.QuoteMeta(text)+zeros+`$`)+`)`)
+	}
+	return `(` + strings.Join(all, " AND ") + `)`
+}

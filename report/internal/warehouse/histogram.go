@@ -1,0 +1,178 @@
+package warehouse
+
+import (
+	"cmp"
+	"math"
+	"math/big"
+	"slices"
+	"strconv"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+)
+
+// histogram is the distribution of the per-unit totals of one metric.
+type histogram struct {
+	rows  []histogramRow
+	scale int64 // the factor by which the values were multiplied to make them integers
+	err   error
+}
+
+// histogramRow aggregates the units that have identical totals. n is indexed by the col constants.
+type histogramRow struct {
+	currency string
+	n        [numColumns]int64
+}
+
+func formatDecimal(r *big.Rat) string {
+	digits, _ := r.FloatPrec() // exact, because the denominator has no prime factors other than 2 and 5
+	return r.FloatString(digits)
+}
+
+// caps computes the quantile caps, like eventsql.ReadCaps. has selects the parts (segment numbers) to include.
+func (h *histogram) caps(has func(part int64) bool, quantile float64, exposed int64) analysis.Caps {
+	var above []*histogramRow
+	for i := range h.rows {
+		if r := &h.rows[i]; has(r.n[colPart]) && r.n[colValue] > 0 {
+			above = append(above, r)
+		}
+	}
+	slices.SortFunc(above, func(x, y *histogramRow) int { return cmp.Compare(y.n[colValue], x.n[colValue]) })
+	rank := float64(exposed-1) * quantile
+	last := exposed - int64(math.Floor(rank))
+	share, _ := new(big.Rat).SetString(strconv.FormatFloat(rank-math.Floor(rank), 'f', -1, 64))
+	weights := map[int64]*big.Rat{last: new(big.Rat).Sub(big.NewRat(1, 1), share), last - 1: share}
+	found, passed := map[string]*big.Rat{}, map[string]int64{}
+	for _, r := range above {
+		for at, weight := range weights {
+			if passed[r.currency] < at && at <= passed[r.currency]+r.n[colUnits] && weight.Sign() > 0 {
+				part := new(big.Rat).Mul(weight, big.NewRat(r.n[colValue], h.scale))
+				found[r.currency] = part.Add(part, cmp.Or(found[r.currency], new(big.Rat)))
+			}
+		}
+		passed[r.currency] += r.n[colUnits]
+	}
+	out := analysis.Caps{}
+	for currency, ceiling := range found {
+		out[currency] = formatDecimal(ceiling)
+	}
+	return out
+}
+
+// moments accumulates, over units, the sums of a value x, of x², of x·pair, and of x where pair is not 0. pair is the
+// unit's secondary amount.
+type moments struct{ sum, squares, products, paired, scratch, factor big.Int }
+
+func (m *moments) add(x, pair, units int64) {
+	m.scratch.Mul(m.scratch.SetInt64(x), m.factor.SetInt64(units))
+	m.sum.Add(&m.sum, &m.scratch)
+	m.squares.Add(&m.squares, m.factor.Mul(m.factor.SetInt64(x), &m.scratch))
+	if pair != 0 {
+		m.paired.Add(&m.paired, &m.scratch)
+		m.products.Add(&m.products, m.factor.Mul(m.factor.SetInt64(pair), &m.scratch))
+	}
+}
+
+// accumulator builds one analysis.SumsRow.
+type accumulator struct {
+	row     analysis.SumsRow
+	ceiling *big.Rat // the cap; nil means no cap
+
+	uncapped, secondary moments
+	capped              moments // moments of the capped units, in multiples of the cap
+	volume, unsigned    big.Int
+}
+
+// sums aggregates the histogram by cell and currency, like eventsql.SumsSQL. has selects the parts (segment numbers) to
+// include.
+func (h *histogram) sums(has func(part int64) bool, m experiment.Metric, caps analysis.Caps) []analysis.SumsRow {
+	type key struct {
+		cell     int64
+		currency string
+	}
+	totals := map[key]*accumulator{}
+	var order []*accumulator
+	for i := range h.rows {
+		r := &h.rows[i]
+		if !has(r.n[colPart]) {
+			continue
+		}
+		k := key{r.n[colCell], r.currency}
+		if totals[k] == nil {
+			t := &accumulator{row: analysis.SumsRow{Treatment: int16(k.cell)}} //nolint:gosec // the column is an Int16
+			if k.currency != "" {
+				t.row.Currency = &k.currency
+			}
+			if text := cmp.Or(caps[k.currency], caps[""]); text != "" {
+				t.ceiling, _ = new(big.Rat).SetString(text)
+			}
+			totals[k], order = t, append(order, t)
+		}
+		totals[k].add(&r.n, h.scale, m.Per != "")
+	}
+	out := make([]analysis.SumsRow, len(order))
+	for i, t := range order {
+		out[i] = t.finish(m, h.scale)
+	}
+	return out
+}
+
+func (t *accumulator) add(n *[numColumns]int64, scale int64, ratio bool) {
+	value, pair, units, times := n[colValue], n[colPair], n[colUnits], int64(1)
+	if ratio {
+		times = max(pair, 1)
+	}
+	if t.ceiling != nil && big.NewRat(value, scale).Cmp(new(big.Rat).Mul(t.ceiling, big.NewRat(times, 1))) > 0 {
+		t.capped.add(times, pair, units)
+		t.row.Capped += units
+	} else {
+		t.uncapped.add(value, pair, units)
+	}
+	if n[colOther] != 0 {
+		t.secondary.add(n[colOther], 0, units)
+		t.row.Others += units
+	}
+	if value != 0 && pair == 0 {
+		t.row.Alone += units
+	}
+	t.row.Converted += n[colConverted]
+	t.row.Counted += n[colCounted]
+	t.row.BeforeExposure += n[colBefore]
+	t.row.AfterStop += n[colAfter]
+	t.row.WithoutValue += n[colWithoutValue]
+	t.row.Corrected += n[colCorrected]
+	t.row.Cancelled += n[colCancelled]
+	t.row.WithoutOrder += n[colWithoutOrder]
+	t.row.OutOfRange += n[colOutOfRange]
+	t.volume.Add(&t.volume, big.NewInt(n[colVolume]))
+	t.unsigned.Add(&t.unsigned, big.NewInt(n[colUnsigned]))
+}
+
+func (t *accumulator) finish(m experiment.Metric, scale int64) analysis.SumsRow {
+	one, ceiling := big.NewRat(1, scale), cmp.Or(t.ceiling, new(big.Rat))
+	oneOther := one // a CUPED covariate has the metric's scale, but a ratio's denominator is a plain count
+	if m.Per != "" {
+		oneOther = big.NewRat(1, 1)
+	}
+	of := func(n *big.Int, factors ...*big.Rat) *big.Rat {
+		r := new(big.Rat).SetInt(n)
+		for _, f := range factors {
+			r.Mul(r, f)
+		}
+		return r
+	}
+	both := func(free, cut *big.Rat) string { return formatDecimal(free.Add(free, cut)) }
+	row := t.row
+	row.Sum = both(of(&t.uncapped.sum, one), of(&t.capped.sum, ceiling))
+	row.Squares = both(of(&t.uncapped.squares, one, one), of(&t.capped.squares, ceiling, ceiling))
+	row.Volume, _ = of(&t.volume, one).Float64()
+	row.Unsigned, _ = of(&t.unsigned, one).Float64()
+	if !analysis.HasSecondAmount(m) {
+		row.Alone = 0
+		return row
+	}
+	row.Other, row.OtherSquares = formatDecimal(of(&t.secondary.sum, oneOther)), formatDecimal(of(&t.secondary.squares, oneOther, oneOther))
+	row.Products = both(of(&t.uncapped.products, one, oneOther), of(&t.capped.products, ceiling, oneOther))
+	row.Paired = both(of(&t.uncapped.paired, one), of(&t.capped.paired, ceiling))
+	return row
+}

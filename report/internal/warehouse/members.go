@@ -1,0 +1,122 @@
+package warehouse
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+)
+
+const idSQL = `UUIDStringToNum(assumeNotNull(unit_key))`
+
+// idsSQL selects the state of each unit ID, from the latest row version in each table.
+func (r *session) idsSQL() string {
+	of := func(no int, table, at, treatment, version, person string, ofRun bool) string {
+		live, rest := `deleted = 0`, ``
+		if ofRun {
+			live, rest = live+` AND ifNull(imported_at_us, 0) <= `+microsSQL(r.bounds.AsOf), ` AND run_id = `+itoa(int64(r.Events.Run))
+		}
+		return fmt.Sprintf(`
+	SELECT %s AS id, %d AS src, position, %s AS live, toInt64(ifNull(%s, 0)) AS t, toInt16(ifNull(%s, 0)) AS arm, toInt64(ifNull(%s, 0)) AS ver, ifNull(%s, '') AS whose
+	%s`, idSQL, no, live, at, treatment, version, person, r.fromVersionsSQL(table)+rest)
+	}
+	return `
+SELECT id, argMaxIf(live, position, src = 1) AS assigned, argMaxIf(t, position, src = 1) AS assigned_at,
+	argMaxIf(arm, position, src = 1) AS had, argMaxIf(ver, position, src = 1) AS had_version,
+	if(assigned AND argMaxIf(live, position, src = 2), greatest(argMaxIf(t, position, src = 2), assigned_at), toInt64(` + itoa(farFuture) + `)) AS seen,
+	argMaxIf(live, position, src = 3) AS conflict, argMaxIf(live, position, src = 4) AS exclusion,
+	argMaxIf(live, position, src = 5) AS signed_in, argMaxIf(whose, position, src = 5) AS signed_as
+FROM (` + of(1, "assignments", "assigned_at_us", "treatment_no", "version", "''", true) + `
+	UNION ALL` + of(2, "exposures", "exposed_at_us", "0", "0", "''", true) + `
+	UNION ALL` + of(3, "conflicts", "0", "0", "0", "''", true) + `
+	UNION ALL` + of(4, "exclusions", "0", "0", "0", "''", false) + `
+	UNION ALL` + of(5, "sign_ins", "0", "0", "0", "person", false) + `
+)
+GROUP BY id
+HAVING assigned OR signed_in`
+}
+
+// membersSQL selects each ID with the state of its merged identity (person). Exactly one ID per identity has own set,
+// for counting. An identity has the earliest assignment of any of its IDs. An exposure counts only if that ID had the
+// identity's treatment.
+func (r *session) membersSQL() string {
+	return `
+SELECT id, id AS person, toUInt8(1) AS own, had AS treatment, had_version AS version, seen AS exposed, conflict AS mixed, exclusion AS excluded
+FROM xpd_ids
+WHERE NOT signed_in AND assigned_at <= ` + microsSQL(r.bounds.AsOf) + `
+UNION ALL
+SELECT id, UUIDStringToNum(signed_as) AS person, no = 1 AS own, treatment, version, exposed, mixed, excluded
+FROM (
+	SELECT signed_as, ids, treatment, version, mixed, excluded,
+		arrayReduce('min', arrayMap((h, s) -> if(h = treatment, s, toInt64(` + itoa(farFuture) + `)), hads, seens)) AS exposed
+	FROM (
+		SELECT signed_as, groupArray(id) AS ids, groupArray(had) AS hads, groupArray(seen) AS seens, max(conflict) AS mixed, max(exclusion) AS excluded,
+			argMinIf(had, (assigned_at, had, had_version), assigned) AS treatment, argMinIf(had_version, (assigned_at, had, had_version), assigned) AS version
+		FROM xpd_ids
+		WHERE signed_in
+		GROUP BY signed_as
+		HAVING max(assigned AND assigned_at <= ` + microsSQL(r.bounds.AsOf) + `)
+	)
+)
+ARRAY JOIN ids AS id, arrayEnumerate(ids) AS no`
+}
+
+// isCountedSQL returns a condition that is true for the members that the report does not exclude.
+func (r *session) isCountedSQL() string {
+	if r.bounds.Conflicting {
+		return `(excluded = 0)`
+	}
+	return `(excluded = 0 AND mixed = 0)`
+}
+
+func (r *session) createMemberTables(ctx context.Context) error {
+	cell := `treatment`
+	if strata := r.Events.Strata(); len(strata) > 0 {
+		cell = fmt.Sprintf(`arrayCount(v -> v <= version, [%s]) * %d + treatment`, joinInts(strata), analysis.CellsPerStratum)
+	}
+	r.exposed = "xpd_exposed"
+	return r.exec(ctx, createTempTableSQL("xpd_ids", r.idsSQL()), createTempTableSQL("xpd_members", r.membersSQL()), `DROP TEMPORARY TABLE xpd_ids`, createTempTableSQL(r.exposed, `
+SELECT id, person, own, treatment, version, exposed, toInt16(`+cell+`) AS cell, toUInt8(0) AS part
+FROM xpd_members
+WHERE `+r.isCountedSQL()+` AND exposed <= `+microsSQL(r.bounds.ExposedUntil)))
+}
+
+// Counts implements analysis.Source.
+func (s source) Counts(ctx context.Context) ([]analysis.Count, error) {
+	if s.parts != nil {
+		return s.queryCounts(ctx, `SELECT treatment, version, count(), count(), 0, 0, 0 `+s.fromUnitsSQL())
+	}
+	counts, until := s.r.isCountedSQL(), microsSQL(s.r.bounds.ExposedUntil)
+	late := `0`
+	if s.r.bounds.TellsLate {
+		late = `countIf(` + counts + ` AND exposed > ` + until + ` AND exposed < ` + itoa(farFuture) + `)`
+	}
+	return s.queryCounts(ctx, `
+SELECT treatment, version, countIf(`+counts+`), countIf(`+counts+` AND exposed <= `+until+`), `+late+`, countIf(NOT `+counts+` AND excluded = 0), countIf(excluded = 1)
+FROM xpd_members WHERE own`)
+}
+
+// Mature implements analysis.Source.
+func (s source) Mature(ctx context.Context, window time.Duration) ([]analysis.Count, error) {
+	before := s.r.Events.Closed(window).Add(window).UnixMicro() - window.Microseconds()
+	return s.queryCounts(ctx, `SELECT treatment, version, 0, count(), 0, 0, 0 `+s.fromUnitsSQL()+` AND exposed < `+itoa(before))
+}
+
+func (s source) fromUnitsSQL() string {
+	sql := `FROM ` + s.r.exposed + ` WHERE own`
+	if s.parts != nil {
+		sql += ` AND part IN (` + joinInts(s.parts) + `)`
+	}
+	return sql
+}
+
+func (s source) queryCounts(ctx context.Context, sql string) (out []analysis.Count, err error) {
+	rows, err := s.r.queryInts(ctx, sql+` GROUP BY treatment, version`)
+	for _, n := range rows {
+		out = append(out, analysis.Count{
+			Treatment: int16(n[0]), Version: n[1], Assigned: n[2], Exposed: n[3], Late: n[4], Conflicting: n[5], Excluded: n[6], //nolint:gosec // the column is an Int16
+		})
+	}
+	return out, err
+}

@@ -1,0 +1,117 @@
+package warehouse
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/pipeline/clickhouse"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
+)
+
+func outOfRangeSQL() string {
+	const amounts = `ifNull(items_total, 0), ifNull(discounts, 0)`
+	return fmt.Sprintf(`(greatest(%s) > %d OR least(%[1]s) < -%[2]d)`, amounts, int64(experiment.MaxAmount))
+}
+
+// findOutOfRange checks whether any purchase has an out-of-range amount. If none has, monetary metrics and counting
+// metrics can share one table of orders.
+func (r *session) findOutOfRange(ctx context.Context) error {
+	n, err := r.queryInt(ctx, `SELECT count() `+r.fromVersionsSQL("events")+` AND `+eventTypeSQL(experiment.EventPurchase, false)+` AND `+outOfRangeSQL())
+	r.hasOutOfRange = n > 0
+	return err
+}
+
+// eventsSQL returns a subquery or a table with the events that c selects, regardless of their time. The columns are
+// person, cell, part, exposed, late, unsigned, beyond (out of range), val, placed, stray (refund without an order),
+// corrected, stands (the order's effective total), cancelled and cur. Purchases also have total and discount.
+func (r *session) eventsSQL(ctx context.Context, c eventsql.Choice) (string, error) {
+	beyond := `0`
+	switch {
+	case c.Kind.Money && r.hasOutOfRange:
+		beyond = outOfRangeSQL()
+	case c.Kind.NeedsValue:
+		beyond = fmt.Sprintf(`abs(ifNull(value, 0)) > %g`, experiment.MaxValue)
+	}
+	condition, columns := eventTypeSQL(c.Event, c.SkipUnsigned), `toUInt8(`+beyond+`) AS beyond, `
+	if c.Kind.NeedsValue { // NaN represents a missing value, because groupArray skips NULL
+		columns += `ifNull(value, nan) AS val`
+	} else {
+		columns += `toFloat64(0) AS val`
+	}
+	if c.Event != experiment.EventPurchase {
+		if c.Where != nil {
+			condition += ` AND ` + matchesSQL(*c.Where)
+		}
+		return `(
+SELECT person, cell, part, exposed, late, unsigned, beyond, val, t AS placed, 0 AS stray, 0 AS corrected, 1 AS stands, 0 AS cancelled, '' AS cur
+FROM ` + r.exposedEventsSQL(condition, columns) + `)`, nil
+	}
+	tells, matches := `0`, `1`
+	if c.Where != nil && len(*c.Where) > 0 {
+		tells, matches = `hasAny(property_names, [`+clickhouse.Quote(slices.Sorted(maps.Keys(*c.Where))...)+`])`, matchesSQL(*c.Where)
+	}
+	sql := ordersSQL(r.exposedEventsSQL(condition, fmt.Sprintf(`%s, key AS name, isNotNull(order_id) AS named, ifNull(order_id, key) AS order_name,
+		assumeNotNull(received_at_us) AS received, assumeNotNull(items_total) AS amount, ifNull(discounts, 0) AS off, ifNull(currency, '') AS code,
+		ifNull(sender, %d) AS trust, materialize(%s) AS tells, materialize(%s) AS matches`, columns, experiment.SenderServer, tells, matches)), tells != `0`)
+	if r.orders[sql] == "" {
+		r.orders[sql] = fmt.Sprint("xpd_orders", len(r.orders))
+		if err := r.exec(ctx, createTempTableSQL(r.orders[sql], sql)); err != nil {
+			return "", err
+		}
+	}
+	return r.orders[sql], nil
+}
+
+// forceReadSQL returns an always-true condition that mentions columns. ClickHouse 18.16 does not read a column that
+// only lambdas refer to.
+func forceReadSQL(columns string) string { return `NOT ignore(` + columns + `)` }
+
+// ordersSQL is the equivalent of resolveOrdersSQL and filterOrdersSQL in package eventsql, with arrays instead of
+// window functions. Lambdas must not capture arrays, because ClickHouse would copy the captured array for each element.
+func ordersSQL(purchases string, filtered bool) string {
+	const kept = `person, cell, part, exposed, late, beyond, named, totals, ts, rs, names, amounts, offs, codes, vals, unsigneds, tellings, matchings`
+	skew := itoa(experiment.ClockSkew.Microseconds())
+	grouped := `
+	SELECT person, cell, part, exposed, late, beyond, named, groupArray(t) AS ts, groupArray(received) AS rs, groupArray(name) AS names,
+		groupArray(amount) AS amounts, groupArray(off) AS offs, groupArray(code) AS codes, groupArray(val) AS vals, groupArray(unsigned) AS unsigneds,
+		groupArray(tells) AS tellings, groupArray(matches) AS matchings, groupArray(trust) AS trusts,
+		countIf(amount >= 0) AS totals, minIf(trust, amount >= 0) AS best, minIf(received, amount >= 0) AS first_received
+	FROM ` + purchases + `
+	GROUP BY person, cell, part, exposed, late, beyond, named, order_name`
+	heard := `
+	SELECT ` + kept + `, arrayMap(s -> totals > 0 AND s > best, trusts) AS overs,
+		arrayMap((s, r) -> totals = 0 OR s <= best OR r = first_received, trusts, rs) AS heards,
+		arrayReduce('min', arrayFilter((x, a, r) -> a >= 0 AND r = first_received, ts, amounts, rs)) AS first_at
+	FROM (` + grouped + `) WHERE ` + forceReadSQL(`totals, best, first_received`)
+	timed := `
+	SELECT ` + kept + `, overs, heards, first_at, arrayCount(h -> h, heards) AS purchases,
+		arraySum(arrayFilter((a, o) -> a < 0 AND NOT o, amounts, overs)) AS refunds,
+		arrayReduce('min', arrayFilter((x, a, h) -> a >= 0 AND h, ts, amounts, heards)) AS earliest,
+		arrayReduce('max', arrayFilter((x, a, o) -> a >= 0 AND NOT o, ts, amounts, overs)) AS latest,
+		arrayReduce('max', arrayFilter((r, a, o) -> a >= 0 AND NOT o, rs, amounts, overs)) AS last_received
+	FROM (` + heard + `)`
+	ranked := `
+	SELECT ` + kept + `, overs, heards, purchases, refunds, totals = 0 AND named AS stray,
+		multiIf(totals = 0, ts[1], first_at <= earliest + ` + skew + `, first_at, earliest) AS placed,
+		arraySort((i, o, a, x, r, n) -> (o, a < 0, NOT (a = 0 AND (x = latest OR r = last_received)), x < latest - ` + skew + `, -r, -x, n),
+			arrayEnumerate(ts), overs, amounts, ts, rs, names)[1] AS standing
+	FROM (` + timed + `) WHERE ` + forceReadSQL(`latest, last_received`)
+	chosen := `1`
+	if filtered {
+		chosen = `arraySort((m, tl, h, x, r, n) -> (NOT (tl AND h), if(stray, 0, greatest(x - placed, placed - x)), r, n),
+			arrayMap((m1, h1) -> m1 AND h1, matchings, heards), tellings, heards, ts, rs, names)[1] AND ` + forceReadSQL(`stray, placed`)
+	}
+	return `
+SELECT person, cell, part, exposed, late, beyond, unsigned, val, placed, stray, total, discount, cur, total >= 0 AND no = standing AS stands,
+	overruled OR NOT (stands OR total < 0 AND NOT void) AS corrected, stands AND purchases > 1 AND total + refunds <= 0 AS cancelled
+FROM (
+	SELECT person, cell, part, exposed, late, beyond, placed, stray, standing, purchases, refunds, amounts[standing] = 0 AS void,
+		amounts, offs, codes, vals, unsigneds, overs, arrayEnumerate(amounts) AS nos
+	FROM (` + ranked + `)
+	WHERE ` + chosen + `
+)
+ARRAY JOIN amounts AS total, offs AS discount, codes AS cur, vals AS val, unsigneds AS unsigned, overs AS overruled, nos AS no`
+}

@@ -1,0 +1,104 @@
+package warehouse
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/google/uuid"
+
+	"github.com/xpd-platform/xpd/pipeline/clickhouse"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
+)
+
+// findSegments assigns each unit a part, which is its segment number. The largest segments are numbered from 1, and all
+// remaining segments share part 0.
+func (r *session) findSegments(ctx context.Context) error {
+	if r.By == "" {
+		return nil
+	}
+	if err := r.Events.CheckValues(ctx, r.By); err != nil {
+		return fmt.Errorf("tell units apart by %q: %w", r.By, err)
+	}
+	// The query prefixes each value with a 19-digit sort key. The minimum is then the last value before the exposure,
+	// or else the first value after it.
+	err := r.exec(ctx, createTempTableSQL("xpd_segments", `
+SELECT id, person, own, treatment, version, exposed, cell, segment
+FROM (SELECT id, person, own, treatment, version, exposed, cell FROM xpd_exposed) AS x
+ALL LEFT JOIN (
+	SELECT person, substring(min(concat(toString(if(t > exposed, 2000000000000000000 + (t - exposed), 1000000000000000000 + (exposed - t))), told)), 20) AS segment
+	FROM `+r.exposedEventsSQL(`has(property_names, `+clickhouse.Quote(r.By)+`)`, propertySQL("property_values", r.By)+` AS told`)+`
+	WHERE NOT late
+	GROUP BY person
+) AS s USING (person)`), `DROP TEMPORARY TABLE xpd_exposed`)
+	if err != nil {
+		return err
+	}
+	err = r.query(ctx, `SELECT segment, count() FROM xpd_segments WHERE own GROUP BY segment`, func(fields []string) error {
+		n, err := strconv.Atoi(fields[1])
+		if r.segments = append(r.segments, analysis.Segment{Values: fields[:1], Count: n}); len(r.segments) > eventsql.MaxSegmentUnits {
+			return fmt.Errorf("%q has too many values", r.By)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	analysis.SortSegments(r.segments)
+	part := `0`
+	if named := r.numberedValues(); named != nil {
+		part = `indexOf([` + clickhouse.Quote(named...) + `], segment)`
+	}
+	r.exposed = "xpd_parts"
+	return r.exec(ctx, createTempTableSQL(r.exposed, `SELECT id, person, own, treatment, version, exposed, cell, toUInt8(`+part+`) AS part FROM xpd_segments`),
+		`DROP TEMPORARY TABLE xpd_segments`)
+}
+
+// numberedValues returns the property values that have their own part number.
+func (r *session) numberedValues() (values []string) {
+	for _, s := range r.segments[:min(len(r.segments), analysis.MaxSegments)] {
+		values = append(values, s.Values[0])
+	}
+	return values
+}
+
+// Segments implements analysis.Source. It always returns the segments of Question.By.
+func (s source) Segments(context.Context, string) ([]analysis.Segment, error) {
+	out := slices.Clone(s.r.segments)
+	for i := range out {
+		out[i].Values = slices.Clone(out[i].Values)
+	}
+	return out, nil
+}
+
+// OfSegment implements analysis.Source.
+func (s source) OfSegment(_ string, of analysis.Segment) analysis.Source {
+	named := s.r.numberedValues()
+	for _, value := range of.Values {
+		if part := int64(slices.Index(named, value) + 1); !slices.Contains(s.parts, part) {
+			s.parts = append(s.parts, part)
+		}
+	}
+	return s
+}
+
+// postgresScope returns a PostgreSQL scope with the same units, and records that PostgreSQL computes the metric.
+func (s source) postgresScope(ctx context.Context, metric string) (eventsql.Scope, error) {
+	if !slices.Contains(s.r.fallbackMetrics, metric) {
+		s.r.fallbackMetrics = append(s.r.fallbackMetrics, metric)
+	}
+	pg := s.r.Events
+	if s.parts == nil {
+		return pg, nil
+	}
+	err := s.r.query(ctx, `SELECT UUIDNumToString(person) `+s.fromUnitsSQL(), func(fields []string) error {
+		id, err := uuid.Parse(fields[0])
+		if pg.Only = append(pg.Only, id); len(pg.Only) > eventsql.MaxSegmentUnits {
+			return fmt.Errorf("a segment has too many units for the metric %s", metric)
+		}
+		return err
+	})
+	return pg, err
+}

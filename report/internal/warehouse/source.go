@@ -1,0 +1,238 @@
+package warehouse
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/pipeline"
+	"github.com/xpd-platform/xpd/pipeline/clickhouse"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
+)
+
+// UnfitError explains why ClickHouse cannot compute a report. The caller can fall back to PostgreSQL.
+type UnfitError struct{ Why string }
+
+func (e *UnfitError) Error() string { return e.Why }
+
+func unfitErrorf(format string, args ...any) error { return &UnfitError{fmt.Sprintf(format, args...)} }
+
+func asUnfitError(err error) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return unfitErrorf("it did not answer in time")
+	}
+	return unfitErrorf("%v", err)
+}
+
+// Question is a request for the data of one report.
+type Question struct {
+	Events  eventsql.Scope // must have a Place (export offset)
+	Metrics []experiment.Metric
+	By      string // the property of the breakdown, or ""
+
+	Reached time.Time // deadline for the sink to reach the offset
+	Done    time.Time // deadline for all queries
+}
+
+// session is the ClickHouse session and the state of one report.
+type session struct {
+	Question
+
+	db     *clickhouse.Client
+	offset pipeline.Place
+	bounds eventsql.Bounds
+
+	exposed         string // name of the temporary table with the counted IDs
+	hasDuplicates   bool   // some events have several rows
+	hasOutOfRange   bool   // some amounts are out of range
+	segments        []analysis.Segment
+	orders          map[string]string // names of the temporary order tables, by their SQL
+	histograms      map[string]*histogram
+	fallbackMetrics []string // keys of the metrics that PostgreSQL computed instead
+}
+
+// Read calls fill with a source that reads from ClickHouse, and returns the keys of the metrics that fell back to
+// PostgreSQL. Every ClickHouse failure is an *UnfitError. Read can also fail after fill has succeeded.
+func Read(ctx context.Context, c *clickhouse.Client, q Question, fill func(analysis.Source) error) (except []string, err error) {
+	r := &session{Question: q, db: c, offset: *q.Events.Place, bounds: eventsql.BoundsOf(q.Events), orders: map[string]string{}, histograms: map[string]*histogram{}}
+	if err := r.waitForOffset(ctx); err != nil {
+		return nil, err
+	}
+	opening, cancel := context.WithDeadline(ctx, q.Done)
+	defer cancel()
+	var end func(context.Context)
+	if r.db, end, err = c.Session(opening); err != nil {
+		return nil, asUnfitError(err)
+	}
+	defer end(ctx)
+	before, err := r.writeChecksum(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, step := range []func(context.Context) error{r.checkBackfill, r.createMemberTables, r.findDuplicates, r.findOutOfRange, r.findSegments} {
+		if err := step(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := fill(source{r: r}); err != nil {
+		return nil, err
+	}
+	after, err := r.writeChecksum(ctx)
+	if err == nil && after != before {
+		err = unfitErrorf("it got rows again while it was read")
+	}
+	if err == nil {
+		r.Reached = r.Done
+		err = r.waitForOffset(ctx) // a backfill may have started before the first writeChecksum
+	}
+	return r.fallbackMetrics, err
+}
+
+func (r *session) waitForOffset(ctx context.Context) error {
+	ctx, cancel := context.WithDeadline(ctx, r.Reached)
+	defer cancel()
+	var whole bool
+	err := poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (reached bool, err error) {
+		reached, whole, err = r.db.Shows(ctx, r.offset)
+		return reached, err
+	})
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return unfitErrorf("it did not reach %v in time", r.offset)
+	case err != nil:
+		return asUnfitError(err)
+	case !whole:
+		return unfitErrorf("it is not whole at %v", r.offset)
+	}
+	return nil
+}
+
+func (r *session) query(ctx context.Context, sql string, each func([]string) error) error {
+	ctx, cancel := context.WithDeadline(ctx, r.Done)
+	defer cancel()
+	err := r.db.Query(ctx, sql, each)
+	if err != nil && !errors.Is(err, errInexact) {
+		return asUnfitError(err)
+	}
+	return err
+}
+
+func (r *session) queryInts(ctx context.Context, sql string) (rows [][]int64, err error) {
+	err = r.query(ctx, sql, func(fields []string) error {
+		rows = append(rows, clickhouse.Numbers(fields))
+		return nil
+	})
+	return rows, err
+}
+
+// queryInt returns the first column of the first row, or 0 if there is no row.
+func (r *session) queryInt(ctx context.Context, sql string) (int64, error) {
+	rows, err := r.queryInts(ctx, sql)
+	return append(rows, []int64{0})[0][0], err
+}
+
+func (r *session) exec(ctx context.Context, statements ...string) error {
+	ctx, cancel := context.WithDeadline(ctx, r.Done)
+	defer cancel()
+	for _, sql := range statements {
+		if err := r.db.Exec(ctx, sql); err != nil {
+			return asUnfitError(err)
+		}
+	}
+	return nil
+}
+
+func createTempTableSQL(name, sql string) string {
+	return `CREATE TEMPORARY TABLE ` + name + ` ENGINE = Memory AS ` + sql
+}
+
+// fromVersionsSQL returns FROM and WHERE clauses for a table's row versions up to the report's offset. Callers may
+// append conditions.
+func (r *session) fromVersionsSQL(table string) string {
+	return fmt.Sprintf(`FROM %s WHERE generation = %d AND position <= %d`, r.db.Versions(table), r.offset.Generation, r.offset.Position)
+}
+
+// writeChecksum returns a value that changes if an event at or before the offset is delivered again. Queries that run
+// during such a redelivery could count the event twice.
+func (r *session) writeChecksum(ctx context.Context) (int64, error) {
+	return r.queryInt(ctx, `SELECT sum(written_us) `+r.fromVersionsSQL("events"))
+}
+
+// checkBackfill verifies that the sink contains a sample of PostgreSQL's rows. A sink whose tables were truncated is
+// still marked as completely backfilled.
+func (r *session) checkBackfill(ctx context.Context) error {
+	for _, of := range [][2]string{
+		{"assignments", `SELECT unit_key || '/' || run_id FROM assignment ORDER BY unit_key LIMIT 20`},
+		{"events", `SELECT e.id::text FROM event e ORDER BY e.id LIMIT 20`},
+	} {
+		var keys, hashes []string
+		if err := r.Events.Tx.QueryRow(ctx, `SELECT ARRAY(`+of[1]+`)`).Scan(&keys); err != nil {
+			return fmt.Errorf("pick some %s: %w", of[0], err)
+		}
+		if len(keys) == 0 {
+			continue
+		}
+		for _, key := range keys {
+			hashes = append(hashes, `cityHash64(`+clickhouse.Quote(key)+`)`)
+		}
+		found, err := r.queryInt(ctx, `SELECT uniqExact(key_hash) `+r.fromVersionsSQL(of[0])+` AND key_hash IN (`+strings.Join(hashes, ", ")+`)`)
+		if err != nil {
+			return err
+		}
+		if found < int64(len(keys)) {
+			return unfitErrorf("it lacks %s that it was given: xpd sink replay sends them again", of[0])
+		}
+	}
+	return nil
+}
+
+// source implements analysis.Source for the run, or for some of its segments.
+type source struct {
+	r     *session
+	parts []int64 // segment numbers; nil means all units
+}
+
+func (s source) includesPart(part int64) bool {
+	return s.parts == nil || slices.Contains(s.parts, part)
+}
+
+// Strata implements analysis.Source.
+func (s source) Strata() analysis.Strata { return s.r.Events.Strata() }
+
+// Lacks implements analysis.Source.
+func (s source) Lacks(m experiment.Metric) bool { return s.r.Events.Lacks(m) }
+
+// NeverReceived implements analysis.Source.
+func (s source) NeverReceived(ctx context.Context, m experiment.Metric) (string, error) {
+	return s.r.Events.NeverReceived(ctx, m)
+}
+
+// OnDay implements analysis.Source. The window of the metric picks the day's events.
+func (s source) OnDay(int) analysis.Source { return s }
+
+func itoa(n int64) string { return strconv.FormatInt(n, 10) }
+
+// farFuture is a time in microseconds that is later than any real time, even with a window added.
+const farFuture = 4_000_000_000_000_000_000
+
+func microsSQL(t *time.Time) string {
+	if t == nil {
+		return itoa(farFuture - 1)
+	}
+	return itoa(t.UnixMicro())
+}
+
+func joinInts(numbers []int64) string {
+	var all []string
+	for _, n := range numbers {
+		all = append(all, itoa(n))
+	}
+	return strings.Join(all, ", ")
+}

@@ -1,0 +1,250 @@
+package warehouse
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/pipeline/clickhouse"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/stats"
+)
+
+// errInexact means that ClickHouse cannot compute a metric exactly, so PostgreSQL must compute it.
+var errInexact = errors.New("the sums would not be exact")
+
+const (
+	// valueScale converts event values to integers. A value below maxValue that converts without loss has at most 15
+	// digits. Those digits are then the shortest text form of the float, which is what PostgreSQL sums.
+	valueScale = 1_000_000
+	maxValue   = 1_000_000_000
+
+	maxHistogramRows = 1_000_000 // per metric
+)
+
+// valueSQL translates the PostgreSQL expression for an event's value to ClickHouse. It returns false for an unknown
+// expression, so that a new or changed kind of metric falls back to PostgreSQL, and for funnels and quantiles.
+func valueSQL(c eventsql.Choice) (string, bool) {
+	adds := c.Kind.Adds
+	if c.Event == experiment.EventPurchase {
+		adds = cmp.Or(c.Kind.AddsOrder, adds)
+	}
+	sql, ok := map[string]string{
+		"0::numeric": `0`,
+		"1::numeric": `1`,
+		"(stands AND NOT cancelled)::int::numeric":      `stands AND NOT cancelled`,
+		"items_total::numeric - coalesce(discounts, 0)": `total - discount`,
+		"coalesce(discounts, 0)::numeric":               `discount`,
+		"value::text::numeric":                          fmt.Sprintf(`round(if(abs(val) < %d, val, 0) * %d)`, maxValue, valueScale),
+	}[adds]
+	return sql, ok && !c.Kind.Steps && !c.Kind.Quantile
+}
+
+// The fates of an event: whether it counts, or why it does not.
+const (
+	fateCounted   = iota + 1
+	fateSecondary // counts for the secondary amount
+	fateBeforeExposure
+	fateAfterStop
+	fateOutsideWindow
+	fateOutOfRange
+	fateWithoutOrder
+	fateCorrected
+)
+
+// classifiedEventsSQL is the equivalent of the function of the same name in package eventsql. Events that count get the
+// fate countedFate. Columns are materialized because ClickHouse 18.16 rejects a union in which a column is constant on
+// only one side.
+func (r *session) classifiedEventsSQL(ctx context.Context, c eventsql.Choice, countedFate int) (string, error) {
+	adds, ok := valueSQL(c)
+	if !ok {
+		return "", errInexact
+	}
+	acts, err := r.eventsSQL(ctx, c)
+	early, till, currency, exact, rest := fateOutsideWindow, itoa(farFuture), `''`, `1`, `1`
+	if c.TellsEarly {
+		early = fateBeforeExposure
+	}
+	if c.Ends {
+		till = `exposed + ` + itoa(c.To.Microseconds())
+	}
+	if c.Kind.Money {
+		currency = `cur`
+	}
+	if c.Kind.NeedsValue {
+		exact = fmt.Sprintf(`isNaN(val) OR adds / %d = val`, valueScale)
+	}
+	if c.Settled > 0 {
+		rest = `exposed < ` + itoa(r.Events.Closed(c.Settled).UnixMicro())
+	}
+	if countedFate == fateSecondary {
+		rest += fmt.Sprint(` AND fate = `, fateSecondary)
+	}
+	return fmt.Sprintf(`
+	SELECT person, cell, part, materialize(%s) AS money, unsigned, materialize(stands AND NOT cancelled) AS acts, materialize(cancelled) AS undone,
+		materialize(isNaN(val)) AS lacks, materialize(toInt64(%s)) AS adds, materialize(%s) AS exact,
+		multiIf(late, %d, beyond, %d, stray, %d, placed < exposed + (%d), %d, placed >= %s, %d, corrected, %d, %d) AS fate
+	FROM %s WHERE %s`, currency, adds, exact, fateAfterStop, fateOutOfRange, fateWithoutOrder, c.From.Microseconds(), early, till, fateOutsideWindow, fateCorrected, countedFate, acts, rest), err
+}
+
+// The columns of histogramSQL: first the grouping columns, then the sums.
+const (
+	colCurrency = iota
+	colPart
+	colCell
+	colValue
+	colOther
+	colPair
+	colUnits
+	colConverted
+	colCounted
+	colBefore
+	colAfter
+	colWithoutValue
+	colCorrected
+	colCancelled
+	colWithoutOrder
+	colOutOfRange
+	colVolume
+	colUnsigned
+	colInexact
+	numColumns
+)
+
+// histogramSQL selects the number of units for each distinct per-unit total.
+func (r *session) histogramSQL(ctx context.Context, m experiment.Metric) (string, error) {
+	own, other := eventsql.Choices(r.Events, m)
+	acts, err := r.classifiedEventsSQL(ctx, own, fateCounted)
+	if err != nil {
+		return "", err
+	}
+	is := func(fate int) string { return fmt.Sprint(`fate = `, fate) }
+	acted, otherSQL, weight := is(fateCounted)+` AND acts`, `sumIf(adds, `+is(fateSecondary)+`)`, `1`
+	if m.Per == m.Event {
+		otherSQL = `countIf(` + acted + `)`
+	} else if analysis.HasSecondAmount(m) {
+		more, err := r.classifiedEventsSQL(ctx, other, fateSecondary)
+		if err != nil {
+			return "", err
+		}
+		acts += "\n\tUNION ALL" + more
+	}
+	if own.Kind.Additive {
+		weight = `abs(adds)`
+	}
+	var each, sums, arrays, joins []string
+	for i, sql := range []string{
+		`max(` + acted + `)`, `countIf(` + is(fateCounted) + `)`, `countIf(` + is(fateBeforeExposure) + `)`, `countIf(` + is(fateAfterStop) + `)`, `countIf(` + is(fateCounted) + ` AND lacks)`,
+		`countIf(` + is(fateCorrected) + `)`, `countIf(` + is(fateCounted) + ` AND undone)`, `countIf(` + is(fateWithoutOrder) + `)`, `countIf(` + is(fateOutOfRange) + `)`,
+		`sumIf(` + weight + `, ` + is(fateCounted) + `)`, `sumIf(` + weight + `, ` + is(fateCounted) + ` AND unsigned)`,
+	} {
+		each, sums = append(each, fmt.Sprintf(`%s AS n%d`, sql, i)), append(sums, fmt.Sprintf(`sum(n%d)`, i))
+		arrays, joins = append(arrays, fmt.Sprintf(`groupArray(n%d) AS a%[1]d`, i)), append(joins, fmt.Sprintf(`a%d AS n%[1]d`, i))
+	}
+	// Int64 sums wrap around, so a parallel float sum (size) detects overflow. An inexact value adds 1e19, so that it
+	// is detected in the same way.
+	units := fmt.Sprintf(`(
+	SELECT money, part, cell, person, sumIf(adds, %s) AS amount, toInt64(%s) AS other,
+		sumIf(if(exact, abs(toFloat64(adds)), 1e19), fate <= %d) AS size, %s
+	FROM (%s)
+	GROUP BY money, part, cell, person
+)`, is(fateCounted), otherSQL, fateSecondary, strings.Join(each, ", "), acts)
+	pair := `other`
+	if analysis.IsMoneyPerCount(m) { // a denominator without a currency applies to the amounts in every currency
+		pair = `most`
+		units = `(
+	SELECT part, cell, groupArray(money) AS moneys, groupArray(amount) AS amounts, groupArray(other) AS others, groupArray(size) AS sizes,
+		` + strings.Join(arrays, ", ") + `, max(other) AS most
+	FROM ` + units + ` GROUP BY part, cell, person
+) ARRAY JOIN moneys AS money, amounts AS amount, others AS other, sizes AS size, ` + strings.Join(joins, ", ")
+	}
+	return `
+SELECT money, part, cell, amount, other, toInt64(` + pair + `) AS pair, count(), ` + strings.Join(sums, ", ") + `, sum(size) > 9e18
+FROM ` + units + `
+GROUP BY money, part, cell, amount, other, pair
+LIMIT ` + itoa(maxHistogramRows+1), nil
+}
+
+// loadHistogram returns the histogram of m, from the cache if possible. It returns errInexact for a metric that
+// PostgreSQL must compute.
+func (r *session) loadHistogram(ctx context.Context, m experiment.Metric) (*histogram, error) {
+	if m.Per != "" && m.CapQuantile != 0 { // the cap is a quotient, and must be rounded as in PostgreSQL
+		return nil, errInexact
+	}
+	sql, err := r.histogramSQL(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	a := r.histograms[sql]
+	if a == nil {
+		a = &histogram{scale: 1}
+		if m.Kind.Traits().NeedsValue {
+			a.scale = valueScale
+		}
+		if a.err = r.query(ctx, sql, func(fields []string) error {
+			n := clickhouse.Numbers(fields)
+			if len(n) != numColumns || n[colInexact] != 0 || len(a.rows) == maxHistogramRows {
+				return errInexact
+			}
+			a.rows = append(a.rows, histogramRow{strings.Clone(fields[colCurrency]), [numColumns]int64(n)})
+			return nil
+		}); a.err != nil {
+			a.rows = nil
+		}
+		if r.By == "" { // without segments, earlier histograms are not needed again
+			clear(r.histograms)
+		}
+		r.histograms[sql] = a
+	}
+	return a, a.err
+}
+
+// Caps implements analysis.Source.
+func (s source) Caps(ctx context.Context, m experiment.Metric, exposed int64) (analysis.Caps, error) {
+	if m.CapQuantile == 0 || exposed == 0 {
+		return analysis.FixedCaps(m), nil
+	}
+	a, err := s.r.loadHistogram(ctx, m)
+	if err == nil {
+		return a.caps(s.includesPart, m.CapQuantile, exposed), nil
+	}
+	pg, err := s.fallback(ctx, m, err)
+	if err != nil {
+		return nil, err
+	}
+	return pg.Caps(ctx, m, exposed)
+}
+
+// Sums implements analysis.Source.
+func (s source) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps) ([]analysis.SumsRow, error) {
+	a, err := s.r.loadHistogram(ctx, m)
+	if err == nil {
+		return a.sums(s.includesPart, m, caps), nil
+	}
+	pg, err := s.fallback(ctx, m, err)
+	if err != nil {
+		return nil, err
+	}
+	return pg.Sums(ctx, m, caps)
+}
+
+// Quantile implements analysis.Source.
+func (s source) Quantile(ctx context.Context, m experiment.Metric, cell int16) (stats.QuantilePoints, int64, error) {
+	pg, err := s.postgresScope(ctx, m.Key)
+	if err != nil {
+		return stats.QuantilePoints{}, 0, err
+	}
+	return pg.Quantile(ctx, m, cell)
+}
+
+// fallback returns the PostgreSQL scope if err is errInexact, and otherwise returns err.
+func (s source) fallback(ctx context.Context, m experiment.Metric, err error) (eventsql.Scope, error) {
+	if !errors.Is(err, errInexact) {
+		return eventsql.Scope{}, err
+	}
+	return s.postgresScope(ctx, m.Key)
+}
