@@ -165,6 +165,7 @@ func (d Dir) tablespacesIn(dir string) []string {
 // Remove deletes a data directory other than the current one, and the tablespaces that only that directory uses.
 func (d Dir) Remove(dir string) error {
 	inPlace := d.tablespacesIn(d.Path)
+	version, _ := d.Owner.ReadFile(filepath.Join(dir, "PG_VERSION")) // If the version is unknown, the pattern below matches nothing.
 	for _, space := range d.tablespacesIn(dir) {
 		if slices.Contains(inPlace, space) {
 			continue
@@ -176,7 +177,7 @@ func (d Dir) Remove(dir string) error {
 			continue
 		}
 		// Keep the user's directory, and the files of other PostgreSQL versions in it.
-		parts, err := d.Owner.Glob(filepath.Join(space, "PG_15_*"))
+		parts, err := d.Owner.Glob(filepath.Join(space, "PG_"+strings.TrimSpace(string(version))+"_*"))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("find old tablespaces: %w", err)
 		}
