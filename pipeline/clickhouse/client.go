@@ -201,7 +201,10 @@ func (c *Client) postOnce(ctx context.Context, statement string, body []byte, ea
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 64<<10)) // the status code suffices if the body is unreadable
+		text, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
+		if err != nil && !errorCode.Match(text) {
+			return c.connectionError(fmt.Errorf("read the response with HTTP status %d: %w", resp.StatusCode, err))
+		}
 		return c.responseError(resp.StatusCode, string(text))
 	}
 	lines := bufio.NewScanner(resp.Body)

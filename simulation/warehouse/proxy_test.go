@@ -2,6 +2,7 @@ package warehouse
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/pipeline"
+	"github.com/xpd-platform/xpd/pipeline/clickhouse"
 	"github.com/xpd-platform/xpd/simulation/clickhousetest"
 )
 
@@ -86,5 +88,18 @@ func TestHas_outlastsALaggingReplica(t *testing.T) {
 	}
 	if inconsistent.Load() {
 		t.Error("a query did not set select_sequential_consistency")
+	}
+}
+
+func TestOpen_reportsATruncatedErrorAsAConnectionProblem(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Length", "100")
+		w.WriteHeader(http.StatusInternalServerError)
+	}))
+	defer server.Close()
+	_, err := clickhouse.Open(t.Context(), pipeline.Sink{Name: "house", To: "clickhouse://" + server.Listener.Addr().String() + "/xpd"}, key(""))
+	if !errors.Is(err, io.ErrUnexpectedEOF) || strings.Contains(err.Error(), "8123") {
+		t.Errorf("Open() = %v, want an unexpected EOF and no advice to change the port", err)
 	}
 }
