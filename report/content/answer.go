@@ -23,14 +23,14 @@ func (r Report) Standing() Standing {
 	return standing
 }
 
-// Answered reports whether the report has an actionable result: either a treatment is ahead by a valid test, or no
-// future data can change the verdict.
+// Answered reports whether the report has an actionable result: either a valid test shows that a treatment or the
+// control is better, or no future data can change the verdict.
 func (r Report) Answered() bool {
 	if r.SRM.Mismatch || r.Checks.hasPreExposureBias() || len(r.Edits) > 0 {
 		return false
 	}
-	c, why := r.rankByFirstGoal()
-	return why == "" && (c.final || r.Standing() != Open)
+	c, reason := r.rankByFirstGoal()
+	return reason == "" && (c.final || r.Standing() != Open)
 }
 
 // Decide returns a plain-language conclusion, and the winner's key if there is a winner and the run has stopped. The
@@ -43,8 +43,8 @@ func Decide(r Report) (answer, winner string) {
 // BeatControl returns the keys of the treatments that beat the control on the first goal. It returns nil while the run
 // continues, or if the result cannot be trusted.
 func BeatControl(r Report) (keys []string) {
-	c, why := r.rankByFirstGoal()
-	if why != "" || !c.canHaveWinner || r.SRM.Mismatch {
+	c, reason := r.rankByFirstGoal()
+	if reason != "" || !c.canHaveWinner || r.SRM.Mismatch {
 		return nil
 	}
 	for _, better := range c.better {
@@ -53,40 +53,44 @@ func BeatControl(r Report) (keys []string) {
 	return keys
 }
 
+// decide returns the results of both Decide and Report.Standing.
 func decide(r Report) (answer, winner string, standing Standing) {
 	if r.SRM.Mismatch {
-		return "No answer: the units are not split as the weights say, so that no figure can be trusted.", "", Invalid
+		return "No valid result: sample ratio mismatch (SRM). The group sizes do not match the weights, so no number in this report can be trusted.", "", Invalid
 	}
-	c, why := r.rankByFirstGoal()
-	var named []Result
+	c, reason := r.rankByFirstGoal()
+	var named []Result // the treatments that the answer is about
 	switch {
-	case why != "":
-		return why, "", Open
+	case reason != "":
+		return reason, "", Open
 	case c.leader != nil && len(c.rivals) == 0:
-		answer, winner, named = c.winnerText(c.leader.Treatment, *c.leader, false), c.leader.Treatment, []Result{*c.leader}
+		answer, winner, named = c.treatmentLeadsText(), c.leader.Treatment, []Result{*c.leader}
 	case c.leader != nil:
 		answer, named = c.noSingleWinnerText(), c.better
 	case c.worse == len(c.others):
-		answer, winner, named = c.winnerText(c.control.Treatment+", the control,", *c.mostSignificant, true), c.control.Treatment, c.others
+		answer, winner, named = c.controlLeadsText(), c.control.Treatment, c.others
 	case r.bias() != "":
-		return "No sure answer: " + r.bias() + ". As it stands: " + c.noWinnerText(), "", Doubtful
+		return "Unreliable result: " + r.bias() + ". " + c.noWinnerText(), "", Doubtful
 	default:
 		return c.noWinnerText(), "", Open
 	}
-	drawbacks := c.caveatsText(r, named) + r.Checks.interactionCaveat()
-	if answer, standing = answer+drawbacks, Sure; drawbacks != "" || len(r.Warnings) > 0 {
-		standing = Doubtful
+	if winner != "" && c.canHaveWinner {
+		answer += " " + winner + " is the winner."
 	}
 	if c.leader != nil && len(c.rivals) == 0 {
 		answer += c.alsoBeatsText()
 	}
+	caveats := c.caveatsText(r, named) + r.Checks.interactionCaveat()
+	if answer, standing = answer+caveats, Sure; caveats != "" || len(r.Warnings) > 0 {
+		standing = Doubtful
+	}
 	switch {
 	case r.bias() != "":
-		return "No sure answer: " + r.bias() + ". As it stands, " + answer, "", Doubtful
-	case r.StoppedAt == nil && drawbacks != "" && (r.Checks.interactionCaveat() != "" || c.looks > 0):
+		return "Unreliable result: " + r.bias() + ". In the current data, " + answer, "", Doubtful
+	case r.StoppedAt == nil && caveats != "" && (r.Checks.interactionCaveat() != "" || c.looks > 0):
 		return answer, "", standing
 	case r.StoppedAt == nil:
-		return answer + " It holds although the run goes on.", "", standing
+		return answer + " The result is valid while the experiment is running.", "", standing
 	}
 	return answer, winner, standing
 }
@@ -95,44 +99,44 @@ func decide(r Report) (answer, winner string, standing Standing) {
 func (r Report) bias() string {
 	switch {
 	case r.Checks.hasPreExposureBias():
-		return "the groups differed before they saw their treatments"
+		return "the groups already differed before exposure"
 	case len(r.Edits) == 0:
 		return ""
 	case r.Edits[0].What != "":
 		return r.Edits[0].What + ", which may bias the result"
 	}
-	return "the experiment was edited on the way, which may have made the difference"
+	return "the experiment was edited during the run, which may bias the result"
 }
 
-// rankByFirstGoal ranks the treatments on the first goal. If no ranking is possible, why is the answer text that
-// explains the reason.
-func (r Report) rankByFirstGoal() (c ranking, why string) {
-	none := "No answer yet: "
+// rankByFirstGoal ranks the treatments on the first goal. If no ranking is possible, reason is the answer text that
+// explains why. Otherwise, reason is "".
+func (r Report) rankByFirstGoal() (c ranking, reason string) {
+	prefix := "No result yet: "
 	if r.StoppedAt != nil {
-		none = "No answer: "
+		prefix = "No result: "
 	}
 	first := r.firstGoal()
 	switch {
 	case !slices.ContainsFunc(r.Treatments, func(t Treatment) bool { return t.Exposed > 0 }):
-		return c, none + "no unit has seen its treatment."
+		return c, prefix + "no unit has been exposed to its treatment."
 	case first == nil:
-		return c, "No answer: there is no metric that decides."
+		return c, "No result: the experiment has no goal metric."
 	case first.Problem != "":
-		return c, "No answer: " + first.Problem + "."
+		return c, "No result: " + first.Problem + "."
 	case r.Method.FixedHorizon && r.StoppedAt == nil:
-		return c, "No answer yet: the result is judged once, when the run is over."
+		return c, "No result yet: a fixed-horizon test is evaluated once, after the run stops."
 	case r.Method.Plan != nil && r.Method.Plan.Look == 0:
-		return c, "No answer yet: the first verdict comes " + cmp.Or(r.Method.Plan.nextText("units"), "when the units have been counted") + "."
+		return c, "No result yet: the first verdict is due " + cmp.Or(r.Method.Plan.nextText("units"), "when the units have been counted") + "."
 	}
 	switch c = newRanking(r, *first); {
 	case len(c.others) == 0:
-		return c, "No answer: there is only one treatment."
+		return c, "No result: the experiment has only one treatment."
 	case c.mostSignificant != nil:
 		return c, ""
 	case c.others[0].Comparison.Withheld == TooFew:
-		return c, none + "too few units to compare the treatments by " + c.metric.Metric + "."
+		return c, prefix + "too few units to compare the treatments on " + c.metric.Metric + "."
 	}
-	return c, none + "too little has happened to compare the treatments by " + c.metric.Metric + "."
+	return c, prefix + "not enough data to compare the treatments on " + c.metric.Metric + "."
 }
 
 // firstGoal returns the report's first goal metric, or nil if there is no goal.

@@ -50,39 +50,39 @@ func TestDecide(t *testing.T) {
 		report         content.Report
 		answer, winner string
 	}{
-		{"a treatment", with(stopped, blue, result("green", 0.2, 0.1, 0.001)), "green won by bought: 20 % against 10 % in blue (p 0.0010).", "green"},
-		{"on the way", with(running, blue, result("green", 0.2, 0.1, 0.001)), "green is ahead by bought: 20 % against 10 % in blue (p 0.0010). It holds although the run goes on.", ""},
-		{"the control", with(stopped, blue, result("green", 0.05, -0.05, 0.001)), "blue, the control, won by bought: 10 % against 5 % in green (p 0.0010).", "blue"},
-		{"chance", with(stopped, blue, result("green", 0.11, 0.01, 0.3)), "No winner by bought: 11 % in green against 10 % in blue, the control, may well be chance (p 0.3000).", ""},
+		{"a treatment", with(stopped, blue, result("green", 0.2, 0.1, 0.001)), "green beats blue on bought: 20 % vs 10 % (+10 points, p = 0.0010). green is the winner.", "green"},
+		{"on the way", with(running, blue, result("green", 0.2, 0.1, 0.001)), "green beats blue on bought: 20 % vs 10 % (+10 points, p = 0.0010). The result is valid while the experiment is running.", ""},
+		{"the control", with(stopped, blue, result("green", 0.05, -0.05, 0.001)), "blue (control) beats green on bought: 10 % vs 5 % (-5 points for green, p = 0.0010). blue is the winner.", "blue"},
+		{"chance", with(stopped, blue, result("green", 0.11, 0.01, 0.3)), "No winner on bought: green does not differ significantly from blue (control), 11 % vs 10 % (+1 points, p = 0.3000).", ""},
 		{
 			"one of many by chance", with(stopped, blue, result("green", 0.11, 0.01, 0.06), result("red", 0.1, 0, 0.9)),
-			"No winner by bought: 11 % in green against 10 % in blue, the control, may well be chance (p 0.0600).", "",
+			"No winner on bought: green does not differ significantly from blue (control), 11 % vs 10 % (+1 points, p = 0.0600).", "",
 		},
 		{
 			"two", beating(with(stopped, blue, result("green", 0.2, 0.1, 0.001), result("red", 0.3, 0.2, 0.001)), "red", "green"),
-			"red won by bought: 30 % against 10 % in blue (p 0.0010). red also beats green.", "red",
+			"red beats blue on bought: 30 % vs 10 % (+20 points, p = 0.0010). red is the winner. red also beats green.", "red",
 		},
 		{
 			"two alike", with(stopped, blue, result("green", 0.21, 0.11, 0.001), result("red", 0.2, 0.1, 0.001)),
-			"green and red beat the control by bought: green has 21 % against 10 % in blue (p 0.0010); red has 20 % against 10 % in blue (p 0.0010). " +
+			"green and red beat blue on bought: green has 21 % vs 10 % (+11 points, p = 0.0010); red has 20 % vs 10 % (+10 points, p = 0.0010). " +
 				"There is no single winner: the data do not show that green is better than red.", "",
 		},
 		{
 			"none, and one is worse", with(stopped, blue, result("green", 0.05, -0.05, 0.001), result("red", 0.1, 0, 0.9)),
-			"No winner by bought: nothing beats blue, the control, and green is worse (p 0.0010).", "",
+			"No winner on bought: no treatment beats blue (control), and green is worse (p = 0.0010).", "",
 		},
-		{"a drawback", drawback, "green won by bought: 20 % against 10 % in blue (p 0.0010). But it is worse by sales.", "green"},
-		{"a treatment with less", returns(stopped, blue, result("green", 0.05, -0.05, 0.001)), "green won by returned (lower is better): 5 % against 10 % in blue (p 0.0010).", "green"},
-		{"the control with less", returns(stopped, blue, result("green", 0.2, 0.1, 0.001)), "blue, the control, won by returned (lower is better): 10 % against 20 % in green (p 0.0010).", "blue"},
+		{"a drawback", drawback, "green beats blue on bought: 20 % vs 10 % (+10 points, p = 0.0010). green is the winner. However, green is worse than the control on sales.", "green"},
+		{"a treatment with less", returns(stopped, blue, result("green", 0.05, -0.05, 0.001)), "green beats blue on returned (lower is better): 5 % vs 10 % (-5 points, p = 0.0010). green is the winner.", "green"},
+		{"the control with less", returns(stopped, blue, result("green", 0.2, 0.1, 0.001)), "blue (control) beats green on returned (lower is better): 10 % vs 20 % (+10 points for green, p = 0.0010). blue is the winner.", "blue"},
 		{
 			"the least of two", beating(returns(stopped, blue, result("green", 0.05, -0.05, 0.001), result("red", 0.02, -0.08, 0.001)), "red", "green"),
-			"red won by returned (lower is better): 2 % against 10 % in blue (p 0.0010). red also beats green.", "red",
+			"red beats blue on returned (lower is better): 2 % vs 10 % (-8 points, p = 0.0010). red is the winner. red also beats green.", "red",
 		},
-		{"money", sold, "green won by sold: 12.35 EUR against 9.00 EUR in blue (p 0.0010).", "green"},
-		{"an edit", edited, "No sure answer: the experiment was edited on the way, which may have made the difference. As it stands, green is ahead by bought: 20 % against 10 % in blue (p 0.0010).", ""},
-		{"a mismatch", mismatch, "No answer: the units are not split as the weights say, so that no figure can be trusted.", ""},
-		{"nobody", content.Report{}, "No answer yet: no unit has seen its treatment.", ""},
-		{"nothing", with(running, blue, content.Result{Treatment: "green", Comparison: &content.Comparison{}}), "No answer yet: too little has happened to compare the treatments by bought.", ""},
+		{"money", sold, "green beats blue on sold: 12.35 EUR vs 9.00 EUR (+3.35 EUR, p = 0.0010). green is the winner.", "green"},
+		{"an edit", edited, "Unreliable result: the experiment was edited during the run, which may bias the result. In the current data, green beats blue on bought: 20 % vs 10 % (+10 points, p = 0.0010).", ""},
+		{"a mismatch", mismatch, "No valid result: sample ratio mismatch (SRM). The group sizes do not match the weights, so no number in this report can be trusted.", ""},
+		{"nobody", content.Report{}, "No result yet: no unit has been exposed to its treatment.", ""},
+		{"nothing", with(running, blue, content.Result{Treatment: "green", Comparison: &content.Comparison{}}), "No result yet: not enough data to compare the treatments on bought.", ""},
 	}
 	for _, tt := range tests {
 		if answer, winner := content.Decide(tt.report); answer != tt.answer || winner != tt.winner {

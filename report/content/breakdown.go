@@ -17,13 +17,14 @@ type Breakdown struct {
 	AfterExposure int64  `json:"after_exposure"` // Units whose first value arrived after the exposure, or with an outcome.
 }
 
-// Warning returns an explanation of why the segments may be biased, or "". A property that nearly every unit has causes
-// no selection bias, regardless of when it arrived.
+// Warning returns an explanation of why the segments may be biased, or "". It warns if at least 10 % of the values
+// arrived after the exposure or with an outcome. A property that at least 99 % of the units have causes no selection
+// bias, regardless of when it arrived.
 func (b *Breakdown) Warning() string {
 	if b == nil || b.AfterExposure == 0 || 10*b.AfterExposure < b.Known || 100*b.Known >= 99*b.Units {
 		return ""
 	}
-	return fmt.Sprintf("The property %s came with the outcome or after the exposure for %s of the units that have it, and %s of all units have no value. "+
-		"A treatment can change who gets a value, so the comparisons within segments may be biased. Send the property with an event before the exposure.",
+	return fmt.Sprintf("The property %s arrived with the outcome or after the exposure for %s of the units that have it, and %s of all units have no value. "+
+		"A treatment can affect which units get a value, so the comparisons within segments may be biased. Send the property with an event before the exposure.",
 		b.Property, words.Percent(float64(b.AfterExposure)/float64(b.Known)), words.Percent(1-float64(b.Known)/float64(b.Units)))
 }

@@ -18,7 +18,7 @@ func (m Metric) factorNotes() (notes []string) {
 			for i, level := range c.Levels {
 				levels[i] = levelText(level)
 			}
-			notes = append(notes, fmt.Sprintf("%s %s: %s (p %s)", name, strings.Join(levels, ", "), scale.formatEffect(c.Difference, c.Difference), pValue(c.P)))
+			notes = append(notes, fmt.Sprintf("%s %s: %s (%s)", name, strings.Join(levels, ", "), scale.formatEffect(c.Difference, c.Difference), pValueText(c.P)))
 		}
 	}
 	return notes
@@ -33,11 +33,11 @@ func (r Report) writeHeterogeneity(b *strings.Builder) {
 	}
 	b.WriteByte('\n')
 	for _, d := range r.Differing {
-		text := "no sign that it differs between segments"
+		text := "does not differ significantly between segments"
 		if d.P.Defined && d.P.Value < r.Alpha {
-			text = "differs between segments"
+			text = "differs significantly between segments"
 		}
-		writeParagraph(b, "", fmt.Sprintf("%s of %s %s (p %s)", d.Metric, d.Treatment, text, pValue(d.P)))
+		writeParagraph(b, "", fmt.Sprintf("the effect of %s on %s %s (%s)", d.Treatment, d.Metric, text, pValueText(d.P)))
 	}
 }
 
@@ -47,14 +47,14 @@ func (r Report) writeDays(b *strings.Builder) {
 		return
 	}
 	for i, m := range r.Days[0].Metrics {
-		if whole := slices.IndexFunc(r.Metrics, func(o Metric) bool { return o.Metric == m.Metric }); whole >= 0 {
-			m.Currency = r.Metrics[whole].Currency // a single day's main currency may differ from the run's
+		if overall := slices.IndexFunc(r.Metrics, func(o Metric) bool { return o.Metric == m.Metric }); overall >= 0 {
+			m.Currency = r.Metrics[overall].Currency // a single day's main currency may differ from the run's
 		}
-		in := ""
+		currencySuffix := ""
 		if m.Currency != "" {
-			in = " in " + m.Currency
+			currencySuffix = " in " + m.Currency
 		}
-		fmt.Fprintf(b, "\n%s%s, by days since the exposure (day 1 is the first 24 hours)\n", m.Metric, in)
+		fmt.Fprintf(b, "\n%s%s, by days since the exposure (day 1 is the first 24 hours)\n", m.Metric, currencySuffix)
 		for _, day := range r.Days {
 			fmt.Fprintf(b, "%5d", day.Day+1)
 			for _, result := range day.Metrics[i].In(m.Currency).Results {

@@ -40,7 +40,7 @@ func TestDecide_namesTreatmentThatBeatsTheLeader(t *testing.T) {
 	late := content.Result{Treatment: "c", Units: 100, Comparison: &content.Comparison{}}
 	r := reportOf(result("a", 0.1, 0, 0), result("b", 0.5, 0.4, 0.001), late)
 	r.Metrics[0].HeadToHead = []content.HeadToHead{{Treatment: "b", Against: "c", Value: figure.Of(0.5), Other: figure.Of(0.9), P: figure.Of(0.0002)}}
-	const want = "However, c beats b in the periods in which both were enrolling: 90 % against 50 % (p 0.0002)."
+	const want = "However, c beats b in the periods in which both were enrolling: 90 % vs 50 % (p = 0.0002)."
 	if answer, _ := content.Decide(r); !strings.Contains(answer, want) {
 		t.Errorf("the conclusion is %q, want %q in it", answer, want)
 	}

@@ -26,11 +26,11 @@ type Checks struct {
 //
 //openapi:inline
 type Check struct {
-	P     figure.Number `json:"p"` // Null if there is too little data.
-	Alarm bool          `json:"alarm"`
+	P     figure.Number `json:"p"`     // Null if there is too little data.
+	Alarm bool          `json:"alarm"` // The test found a problem.
 }
 
-// Overlap tests that the effects are the same in all treatments of another experiment.
+// Overlap tests for an interaction: whether the effects are the same in all treatments of another experiment.
 //
 //openapi:name ReportOverlap
 type Overlap struct {
@@ -50,9 +50,9 @@ func (c *Checks) Quiet() (lines []string) {
 	}
 	switch {
 	case !c.Before.P.Defined:
-		lines = append(lines, "before the exposure: too few events to compare the groups")
+		lines = append(lines, "pre-experiment balance check: too few events before exposure to compare the groups")
 	case !c.Before.Alarm:
-		lines = append(lines, "before the exposure: the groups were alike by "+c.Metric)
+		lines = append(lines, "pre-experiment balance check: passed, no difference on "+c.Metric+" before exposure")
 	}
 	var others []string
 	for _, o := range c.Overlaps {
@@ -61,7 +61,7 @@ func (c *Checks) Quiet() (lines []string) {
 		}
 	}
 	if others != nil {
-		lines = append(lines, "no sign that the effect depends on what units get in "+strings.Join(others, ", "))
+		lines = append(lines, "interaction check: passed, no interaction found with "+strings.Join(others, ", "))
 	}
 	return lines
 }
@@ -71,13 +71,14 @@ func (c *Checks) warnings() (out []string) {
 		return nil
 	}
 	if c.Before.Alarm {
-		out = append(out, fmt.Sprintf("The groups differed by %s in the %d days before they saw their treatments (p %s). "+
-			"Either exposures are confirmed too late, or who is assigned or exposed is not left to chance.", c.Metric, BeforeDays, pValue(c.Before.P)))
+		out = append(out, fmt.Sprintf("The pre-experiment balance check failed: the groups differed on %s in the %d days before exposure (%s). "+
+			"Either exposures are reported too late, or the assignment or exposure of units is not random.", c.Metric, BeforeDays, pValueText(c.Before.P)))
 	}
 	for _, o := range c.Overlaps {
 		if o.Alarm {
-			out = append(out, fmt.Sprintf("The effect on %s depends on what units get in %s (%s in both, p %s): it is another one without that experiment. "+
-				"To tell them apart, run them in one layer, or as factors of one experiment.", c.Metric, o.Experiment, words.Count(o.Units), pValue(o.P)))
+			out = append(out, fmt.Sprintf("The effect on %s depends on the units' treatment in the experiment %s (%s in both experiments, %s). "+
+				"Expect a different effect without that experiment. To separate the effects, run both experiments in one layer, or as factors of one experiment.",
+				c.Metric, o.Experiment, words.Counted(o.Units, "unit"), pValueText(o.P)))
 		}
 	}
 	return out
@@ -98,5 +99,5 @@ func (c *Checks) interactionCaveat() string {
 	if others == nil {
 		return ""
 	}
-	return " But that depends on what units get in " + strings.Join(others, ", ") + "."
+	return " However, the effect depends on the units' treatment in " + strings.Join(others, ", ") + " (an interaction between experiments)."
 }

@@ -19,22 +19,23 @@ func moreCurrencies(n int) string {
 }
 
 // ShownCurrencies returns the entries of Others to display, and a note about the omitted currencies.
-func (m Metric) ShownCurrencies() (shown []InCurrency, rest string) {
+func (m Metric) ShownCurrencies() (shown []InCurrency, note string) {
 	if len(m.Others) < shownCurrencies {
 		return m.Others, ""
 	}
 	hidden, buyers := m.Others[shownCurrencies-1:], int64(0)
-	for _, in := range hidden {
-		for _, r := range in.Results {
+	for _, currency := range hidden {
+		for _, r := range currency.Results {
 			buyers += r.Converted
 		}
 	}
-	return m.Others[:shownCurrencies-1], fmt.Sprintf("%s has %s in %s, which only JSON shows.", m.Metric, words.Counted(buyers, "buyer"), moreCurrencies(len(hidden)))
+	return m.Others[:shownCurrencies-1], fmt.Sprintf("%s has %s in %s. Only the JSON report lists all currencies.",
+		m.Metric, words.Counted(buyers, "buyer"), moreCurrencies(len(hidden)))
 }
 
 // ShownMetrics returns the entries of Metrics to display, limited in the number of currencies, and a note about the
 // omitted currencies.
-func (h History) ShownMetrics() (shown []MetricHistory, rest string) {
+func (h History) ShownMetrics() (shown []MetricHistory, note string) {
 	seen, hidden := map[string]int{}, map[string]bool{}
 	for _, m := range h.Metrics {
 		if seen[m.Metric]++; seen[m.Metric] > shownCurrencies {
@@ -44,9 +45,9 @@ func (h History) ShownMetrics() (shown []MetricHistory, rest string) {
 		}
 	}
 	if len(hidden) > 0 {
-		rest = "CSV and JSON have " + moreCurrencies(len(hidden)) + "."
+		note = "The CSV and JSON formats include " + moreCurrencies(len(hidden)) + "."
 	}
-	return shown, rest
+	return shown, note
 }
 
 // Shown returns s limited to the currencies to display, with a note about the omitted currencies in Problems.
@@ -62,6 +63,6 @@ func (s Series) Shown() Series {
 		}
 		s.Points[i].Money = p.Money[:shownCurrencies]
 	}
-	s.Problems = append(slices.Clip(s.Problems), fmt.Sprintf("only CSV and JSON show %s in %s", words.Counted(orders, "order"), moreCurrencies(hidden)))
+	s.Problems = append(slices.Clip(s.Problems), fmt.Sprintf("only the CSV and JSON formats include %s in %s", words.Counted(orders, "order"), moreCurrencies(hidden)))
 	return s
 }

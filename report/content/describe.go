@@ -31,7 +31,7 @@ func (m Metric) describe() string {
 	if d != nil {
 		text += conditionsText(d.Where) + windowText(*d)
 		if d.SkipUnsigned {
-			text += ", without unsigned pages"
+			text += ", excluding unsigned browser events"
 		}
 	}
 	return text
@@ -62,7 +62,7 @@ func windowText(d experiment.Metric) string {
 		}
 	}
 	if d.BaselineDays > 0 {
-		text += fmt.Sprintf(", adjusted for the %d days before it", d.BaselineDays)
+		text += fmt.Sprintf(", CUPED-adjusted for the %d days before exposure", d.BaselineDays)
 	}
 	return text
 }
@@ -73,13 +73,13 @@ func (m Metric) writeSteps(b *strings.Builder) {
 		return
 	}
 	for i, step := range append(slices.Clone(*m.DefinedAs.Steps), m.Event) {
-		var of []string
+		var counts []string
 		for _, r := range m.Results {
 			if i < len(r.Steps) {
-				of = append(of, words.Count(r.Steps[i])+" of "+r.Treatment)
+				counts = append(counts, words.Count(r.Steps[i])+" in "+r.Treatment)
 			}
 		}
-		writeParagraph(b, "  ", step+": "+strings.Join(of, ", "))
+		writeParagraph(b, "  ", step+": "+strings.Join(counts, ", "))
 	}
 }
 
@@ -89,7 +89,7 @@ func (m Metric) Caption(unit string) string {
 	if d := m.DefinedAs; d != nil {
 		per, where = cmp.Or(d.Per, unit), conditionsText(d.Where)
 		if d.SkipUnsigned {
-			where += " (without unsigned pages)"
+			where += " (excluding unsigned browser events)"
 		}
 		if d.Quantile != 0 {
 			text = formatExact(d.Quantile) + " " + strings.ToLower(text[:1]) + text[1:]
@@ -113,19 +113,19 @@ func (r Report) Notes(m Metric) []string {
 // changed weights or CUPED.
 func (m Metric) comparisonNotes() (notes []string) {
 	if slices.ContainsFunc(m.Results, func(r Result) bool { return r.Weighted != nil }) {
-		notes = append(notes, "the weights have changed: units are compared within periods of equal weights, and values are weighted by these")
+		notes = append(notes, "the treatment weights changed: units are compared within periods of constant weights, and values are weighted averages of the periods")
 	}
 	control, general := slices.IndexFunc(m.Results, func(r Result) bool { return r.Comparison == nil }), len(notes)
 	for _, r := range m.Results {
 		if c := r.Comparison; c != nil && c.Stratified != nil && c.Stratified.Periods > 0 && control >= 0 && c.Stratified.Control != m.Results[control].Shown() {
-			notes = append(notes, fmt.Sprintf("while %s got units, the control came to %s", r.Treatment, m.Scale(Method{}).Value(c.Stratified.Control)))
+			notes = append(notes, fmt.Sprintf("while %s was enrolling units, the control's value was %s", r.Treatment, m.Scale(Method{}).Value(c.Stratified.Control)))
 		}
 	}
 	if len(notes) > general {
 		notes = append(notes, "the values cover different periods: do not compare them across rows")
 	}
 	if slices.ContainsFunc(m.Comparisons(), func(c *Comparison) bool { return c.Adjusted != nil }) {
-		notes = append(notes, "values are as measured; what units did before their exposure is taken out of the differences")
+		notes = append(notes, "the values are unadjusted; the differences and lifts are adjusted for behavior before exposure (CUPED)")
 	}
 	return notes
 }
@@ -138,8 +138,8 @@ func (m Metric) headToHeadNotes() (notes []string) {
 			notes = append(notes, fmt.Sprintf("%s and %s never enrolled units at the same time, so no test compares them", h.Treatment, h.Against))
 			continue
 		}
-		notes = append(notes, fmt.Sprintf("%s against %s, while both enrolled units: %s against %s (p %s)",
-			h.Treatment, h.Against, scale.Value(h.Value), scale.Value(h.Other), pValue(h.P)))
+		notes = append(notes, fmt.Sprintf("%s vs %s, while both were enrolling units: %s vs %s (%s)",
+			h.Treatment, h.Against, scale.Value(h.Value), scale.Value(h.Other), pValueText(h.P)))
 	}
 	return notes
 }
@@ -151,7 +151,7 @@ func (r Report) earlierNotes(m Metric) (notes []string) {
 			continue
 		}
 		if earlier := result.Comparison.earlierVerdictInForce(r.Alpha); earlier != nil {
-			notes = append(notes, fmt.Sprintf("the verdict on %s is from interim analysis %d (%s); the figures in the table are later",
+			notes = append(notes, fmt.Sprintf("the verdict on %s is from interim analysis %d (%s); the table shows later data",
 				result.Treatment, earlier.Look, m.Scale(r.Method).formatEffect(earlier.Difference, earlier.Lift)))
 		}
 	}
@@ -173,26 +173,26 @@ func (m Metric) cappedNotes() []string {
 	if m.Cap == nil {
 		return nil
 	}
-	var of []string
+	var counts []string
 	for _, r := range m.Results {
 		if r.Capped > 0 {
-			of = append(of, words.Count(r.Capped)+" of "+r.Treatment)
+			counts = append(counts, words.Count(r.Capped)+" in "+r.Treatment)
 		}
 	}
-	if len(of) == 0 {
-		of = []string{"none"}
+	if len(counts) == 0 {
+		counts = []string{"none"}
 	}
-	at := formatExact(*m.Cap)
+	capText := formatExact(*m.Cap)
 	if m.DefinedAs != nil && m.DefinedAs.CapQuantile != 0 {
-		at = words.Compact(*m.Cap, 6)
+		capText = words.Compact(*m.Cap, 6)
 	}
 	if m.Currency != "" {
-		at = words.RoundedMoney(*m.Cap, m.Currency)
+		capText = words.RoundedMoney(*m.Cap, m.Currency)
 	}
 	if m.DefinedAs != nil && m.DefinedAs.Per != "" {
-		at += " per " + m.DefinedAs.Per
+		capText += " per " + m.DefinedAs.Per
 	}
-	return []string{"units capped at " + at + ": " + strings.Join(of, ", ")}
+	return []string{"units capped at " + capText + ": " + strings.Join(counts, ", ")}
 }
 
 // formatExact formats a configured number without rounding. Whole numbers get thousands separators.

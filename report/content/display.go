@@ -3,8 +3,8 @@ package content
 import "github.com/xpd-platform/xpd/stats/figure"
 
 // Shown returns the results to display for a comparison under the given method: the effect as a difference and as a
-// lift, and the p-value that matches their intervals.
-func (c Comparison) Shown(by Method) (difference, lift figure.Effect, p figure.Number) {
+// lift, and the p-value that matches their confidence intervals. Numbers that are withheld are undefined.
+func (c Comparison) Shown(method Method) (difference, lift figure.Effect, p figure.Number) {
 	difference, lift, p = c.Difference, c.Lift, c.P
 	if a := c.Adjusted; a != nil {
 		difference, lift, p = a.Difference, a.Lift, a.P
@@ -16,13 +16,13 @@ func (c Comparison) Shown(by Method) (difference, lift figure.Effect, p figure.N
 		difference.Interval, lift.Interval, p = figure.Interval{}, figure.Interval{}, figure.Number{}
 	case c.Intervals != nil:
 		difference.Interval, lift.Interval, p = c.Intervals.Difference, c.Intervals.Lift, c.Decisive
-	case w != nil && !by.FixedHorizon: // a report from an earlier release
+	case w != nil && !method.FixedHorizon: // a report from an earlier release
 		difference.Interval, lift.Interval, p = w.Difference, w.Lift, w.P
 	}
 	return difference, lift, p
 }
 
-// Decided reports whether the comparison has a usable deciding p-value. The p-value need not be significant.
+// Decided reports whether the comparison has a usable p-value for its verdict (Decisive). The p-value need not be significant.
 func (c Comparison) Decided() bool { return c.Decisive.Defined && c.Withheld == "" }
 
 // Shown returns the value to display and compare: the weighted value if there is one, and otherwise the plain value.
@@ -36,10 +36,10 @@ func (r Result) Shown() figure.Number {
 // InHistory converts a result whose comparison has been evaluated to its display form.
 func (r Result) InHistory() HistoryResult { return r.displayResult(Method{}) }
 
-func (r Result) displayResult(by Method) HistoryResult {
+func (r Result) displayResult(method Method) HistoryResult {
 	out := HistoryResult{Treatment: r.Treatment, Units: r.Units, Value: r.Shown()}
 	if c := r.Comparison; c != nil {
-		difference, lift, p := c.Shown(by)
+		difference, lift, p := c.Shown(method)
 		out.Difference, out.Lift, out.P = &difference, &lift, p
 	}
 	return out

@@ -14,7 +14,7 @@ func (r Report) UnitsLeftOut() []string {
 		{r.LeftOut.Conflicting, "units seen in two treatments"},
 		{r.LeftOut.Overridden, "units shown the value of another experiment"},
 		{r.LeftOut.ExposedAfterStop, "units first exposed after the stop"},
-		{r.LeftOut.Excluded, "units taken out by hand"},
+		{r.LeftOut.Excluded, "units with a manual exclusion"},
 	})
 }
 
@@ -22,14 +22,14 @@ func (r Report) UnitsLeftOut() []string {
 func (r Report) writeEdits(b *strings.Builder) {
 	for _, e := range r.Edits {
 		if e.What != "" {
-			writeParagraph(b, "", "biased: "+e.What+"; "+e.Why)
+			writeParagraph(b, "", "possible bias: "+e.What+"; "+e.Why)
 			continue
 		}
 		by := ""
 		if e.Author != "" {
 			by = " by " + e.Author
 		}
-		writeParagraph(b, "", fmt.Sprintf("biased: %s was changed %s%s; %s", e.Field, e.At.UTC().Format(minuteLayout), by, e.Why))
+		writeParagraph(b, "", fmt.Sprintf("possible bias: %s was changed at %s%s; %s", e.Field, e.At.UTC().Format(minuteLayout), by, e.Why))
 	}
 }
 
@@ -43,23 +43,23 @@ func (r Report) excludedEventLines(e LeftOutEvents) []string {
 	if r.AfterStop > 0 {
 		after = "events more than " + spanText(r.AfterStop) + " after the stop"
 	}
-	open := "units whose window is still open"
+	open := "units whose metric window is still open"
 	if r.StoppedAt != nil {
-		open = "units whose window was still open at the stop"
+		open = "units whose metric window was still open at the stop"
 	}
 	return exclusionLines([]exclusion{
 		{e.BeforeExposure, before},
 		{e.AfterStop, after},
 		{e.WithoutValue, "events without a value"},
-		{e.Corrected, "totals of orders that were corrected later"},
+		{e.Corrected, "order totals replaced by a later correction"},
 		{e.Cancelled, "orders cancelled or refunded in full"},
-		{e.WithoutOrder, "refunds of orders that were never received"},
+		{e.WithoutOrder, "refunds without a known order"},
 		{e.OpenWindow, open},
 	})
 }
 
-// exclusion is a count of excluded units or events, with a description. The description's first word must be a plural
-// that ends in s.
+// exclusion is a count of excluded units or events, with a description. The description's first word that ends in s
+// must be the plural noun, because exclusionLines removes that s for a count of 1.
 type exclusion struct {
 	n    int64
 	name string
@@ -72,7 +72,7 @@ func exclusionLines(items []exclusion) (lines []string) {
 			i.name = strings.Replace(i.name, "s ", " ", 1)
 		}
 		if i.n > 0 {
-			lines = append(lines, "left out: "+words.Count(i.n)+" "+i.name)
+			lines = append(lines, "excluded: "+words.Count(i.n)+" "+i.name)
 		}
 	}
 	return lines

@@ -26,7 +26,7 @@ const metricParam = "metric"
 func ParseHistoryQuery(q url.Values) (HistoryQuery, error) {
 	for _, name := range []string{propertyParam, daysParam, afreshParam} {
 		if q.Get(name) != "" {
-			return HistoryQuery{}, &experiment.InvalidError{Field: name, Reason: "is for the report alone, not for its history"}
+			return HistoryQuery{}, &experiment.InvalidError{Field: name, Reason: "is supported only by the report, not by the daily history: remove the parameter"}
 		}
 	}
 	settings, err := ParseSettings(q)
@@ -58,16 +58,16 @@ type History struct {
 	GeneratedAt  time.Time  `json:"generated_at"`
 	AsOf         *time.Time `json:"as_of,omitempty"` // Only data that was received by this time is included.
 	TimeZone     string     `json:"tz"`
-	EveryDays    int        `json:"every_days"`                                        // A long run lists only every 7th or 28th day.
+	EveryDays    int        `json:"every_days"`                                        // The days between entries: 1, or 7 or 28 for a long run.
 	Alpha        float64    `json:"alpha"`                                             // The significance level of the confidence intervals.
 	FixedHorizon bool       `json:"fixed_horizon"`                                     // The intervals are valid only once, at the end of the run.
-	PlannedUnits int64      `json:"planned_units,omitempty"`                           // If set, goals are compared only at the planned analyses.
+	PlannedUnits int64      `json:"planned_units,omitempty"`                           // If set, goals are compared only at the planned interim analyses.
 	SplitBroke   string     `json:"split_broke_on,omitempty" jsonschema:"format=date"` // The first day that ended with a sample ratio mismatch.
 
 	Days    []HistoryDay    `json:"days"`
 	Metrics []MetricHistory `json:"metrics"` // Goals first, then guardrails, with one entry for each currency.
 
-	Analyses []AnalysisSummary `json:"analyses,omitempty"` // The analyses of a planned run, for the requested goals or else the first goal.
+	Analyses []AnalysisSummary `json:"analyses,omitempty"` // The analyses of a group sequential test, for the requested goals or else the first goal.
 }
 
 // HistoryDay counts the units that were exposed by the end of a day.
@@ -76,8 +76,8 @@ type History struct {
 type HistoryDay struct {
 	Date       string         `json:"date" jsonschema:"format=date"`
 	Treatments []HistoryUnits `json:"treatments"`
-	Split      figure.Number  `json:"p_split"` // The always-valid p-value of the sample ratio mismatch check.
-	Mismatch   bool           `json:"mismatch"`
+	Split      figure.Number  `json:"p_split"`  // The always-valid p-value of the sample ratio mismatch check.
+	Mismatch   bool           `json:"mismatch"` // The day ended with a sample ratio mismatch (SRM).
 }
 
 // HistoryUnits counts the exposed units of a treatment.
@@ -151,11 +151,11 @@ func (h History) table(places func(currency string) int) [][]string {
 				if len(m.Days) == 0 {
 					continue
 				}
-				r, per := m.Days[i].Results[j], math.Pow10(places(m.Currency))
+				r, divisor := m.Days[i].Results[j], math.Pow10(places(m.Currency))
 				row := append([]string{day.Date, t.Treatment}, units...)
-				row = append(row, m.Metric, m.Currency, strconv.FormatInt(r.Units, 10), csvCell(r.Value, per))
+				row = append(row, m.Metric, m.Currency, strconv.FormatInt(r.Units, 10), csvCell(r.Value, divisor))
 				if r.Difference != nil {
-					row = append(append(append(row, csvEffectCells(*r.Difference, per)...), csvEffectCells(*r.Lift, 1)...), csvCell(r.P, 1))
+					row = append(append(append(row, csvEffectCells(*r.Difference, divisor)...), csvEffectCells(*r.Lift, 1)...), csvCell(r.P, 1))
 				} else {
 					row = append(row, make([]string, 7)...)
 				}
@@ -169,14 +169,15 @@ func (h History) table(places func(currency string) int) [][]string {
 	return rows
 }
 
-func csvCell(n figure.Number, per float64) string {
+// csvCell formats n divided by divisor, or returns "" if n is undefined.
+func csvCell(n figure.Number, divisor float64) string {
 	if !n.Defined {
 		return ""
 	}
-	return strconv.FormatFloat(n.Value/per, 'g', -1, 64)
+	return strconv.FormatFloat(n.Value/divisor, 'g', -1, 64)
 }
 
-func csvEffectCells(e figure.Effect, per float64) []string {
+func csvEffectCells(e figure.Effect, divisor float64) []string {
 	i := e.Interval
-	return []string{csvCell(e.Estimate, per), csvCell(figure.Number{Value: i.Low, Defined: i.Defined}, per), csvCell(figure.Number{Value: i.High, Defined: i.Defined}, per)}
+	return []string{csvCell(e.Estimate, divisor), csvCell(figure.Number{Value: i.Low, Defined: i.Defined}, divisor), csvCell(figure.Number{Value: i.High, Defined: i.Defined}, divisor)}
 }

@@ -10,38 +10,38 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// SplitText returns a description of when the sample ratio mismatch began, or "" if there was none.
+// SplitText returns a description of when the sample ratio mismatch (SRM) began, or "" if there was none.
 func (h History) SplitText() string {
 	at, err := time.Parse(time.DateOnly, h.SplitBroke)
 	if err != nil || len(h.Days) == 0 {
 		return ""
 	}
-	text := "The split broke: by the end of " + at.Format("2 Jan 2006") + " it could not be chance any more."
+	text := "A sample ratio mismatch (SRM) was first detected at the end of " + at.Format("2 Jan 2006") + "."
 	if h.Days[len(h.Days)-1].Mismatch {
-		return text + " Look at what changed then or shortly before."
+		return text + " Check what changed on that day or shortly before."
 	}
-	return text + " It looks right again now, but who came then still counts."
+	return text + " The group sizes match the weights again, but the results still include the units from that period."
 }
 
 // MethodText returns an explanation of why the test method omits the daily intervals or makes them non-decisive, or "".
 func (h History) MethodText() string {
 	switch {
 	case h.PlannedUnits != 0:
-		return "Goals are compared only at the analyses of the plan, not at the end of each day."
+		return "Goals are compared only at the planned interim analyses, not at the end of each day."
 	case !h.FixedHorizon:
 		return ""
 	case h.StoppedAt == nil:
-		return "The result is judged once, when the run is over: until then the treatments are not compared."
+		return "A fixed-horizon test is evaluated once, after the run stops. Until then, the treatments are not compared."
 	}
-	return "The result counts once, on the last day: what intervals said on the way decides nothing."
+	return "A fixed-horizon test is valid only on the last day. Do not base a decision on the confidence intervals of earlier days."
 }
 
 // WriteText writes tables of the new units and of the effects on each metric, with a line for each day.
 func (h History) WriteText(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s, run %d, at the end of each day in %s\n", h.Experiment, h.Run, h.TimeZone)
+	fmt.Fprintf(&b, "%s, run %d, results at the end of each day (%s)\n", h.Experiment, h.Run, h.TimeZone)
 	if h.EveryDays > 1 {
-		fmt.Fprintf(&b, "It is a long run: there is a line for every %d days.\n", h.EveryDays)
+		fmt.Fprintf(&b, "The run is long, so the tables have one line for every %d days.\n", h.EveryDays)
 	}
 	writeParagraph(&b, "", h.SplitText())
 	writeParagraph(&b, "", h.MethodText())
@@ -62,11 +62,11 @@ func (h History) WriteText(w io.Writer) error {
 		fmt.Fprintln(table)
 	}
 	_ = table.Flush() // writing to a strings.Builder cannot fail
-	shown, rest := h.ShownMetrics()
+	shown, note := h.ShownMetrics()
 	for _, m := range shown {
 		m.write(&b)
 	}
-	writeParagraph(&b, "", rest)
+	writeParagraph(&b, "", note)
 	_, err := io.WriteString(w, b.String())
 	return err
 }
@@ -87,7 +87,7 @@ func (m MetricHistory) write(b *strings.Builder) {
 	table := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
 	for i, day := range m.Days {
 		if i == 0 {
-			fmt.Fprint(table, "against the control")
+			fmt.Fprint(table, "change vs control")
 			for _, r := range day.Results {
 				if r.Difference != nil {
 					fmt.Fprintf(table, "\t%s", shorten(r.Treatment, nameWidth))

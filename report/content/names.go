@@ -22,14 +22,15 @@ func NamesOf(d experiment.Definition) Names {
 	return Names{uniqueNames(treatments), uniqueNames(metrics)}
 }
 
-func uniqueNames(all [][2]string) map[string]string {
+// uniqueNames maps keys to display names, given pairs of a key and a name. It omits names that equal their keys.
+func uniqueNames(pairs [][2]string) map[string]string {
 	out := map[string]string{}
-	for _, one := range all {
-		key, name := one[0], one[1]
+	for _, pair := range pairs {
+		key, name := pair[0], pair[1]
 		if name == key {
 			continue
 		}
-		if out[key] = name; slices.ContainsFunc(all, func(o [2]string) bool { return o[0] != key && o[1] == name }) {
+		if out[key] = name; slices.ContainsFunc(pairs, func(o [2]string) bool { return o[0] != key && o[1] == name }) {
 			out[key] += " (" + key + ")"
 		}
 	}
@@ -42,7 +43,8 @@ func (n Names) Treatment(key string) string { return nameOf(n.treatments, key) }
 // Metric returns a metric's display name, or the key if the metric has no name.
 func (n Names) Metric(key string) string { return nameOf(n.metrics, key) }
 
-// harmInReason matches a guardrail violation in the reason that xpd stores when it pauses an experiment.
+// harmInReason matches a guardrail violation in the reason that xpd stores when it pauses an experiment. The wording
+// is that of autopause.Harm.String.
 var harmInReason = regexp.MustCompile(`(\S+) is worse in (\S+) than in the control`)
 
 // Reason replaces the keys with display names in the reason that xpd stored when it paused an experiment. The stored

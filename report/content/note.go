@@ -25,21 +25,21 @@ type Notes struct {
 
 // Validate returns an *experiment.InvalidError if the note is invalid.
 func (n Note) Validate() error {
-	const longest, idLength = 2000, 64
+	const maxTextLength, maxIDLength = 2000, 64
 	invalid := func(field, reason string) error { return &experiment.InvalidError{Field: field, Reason: reason} }
 	switch {
-	case n.ID == "" || len(n.ID) > idLength || strings.Trim(strings.ToLower(n.ID), "abcdefghijklmnopqrstuvwxyz0123456789_-") != "":
-		return invalid("id", "must be 1 to 64 of a-z, A-Z, 0-9, _ and -")
+	case n.ID == "" || len(n.ID) > maxIDLength || strings.Trim(strings.ToLower(n.ID), "abcdefghijklmnopqrstuvwxyz0123456789_-") != "":
+		return invalid("id", "must have 1 to 64 characters from a-z, A-Z, 0-9, _ and -")
 	case strings.TrimSpace(n.Text) == "":
-		return invalid("text", "write what happened, or what you think")
-	case utf8.RuneCountInString(n.Text) > longest || !utf8.ValidString(n.Text) || strings.ContainsRune(n.Text, 0):
-		return invalid("text", "must be text of at most 2,000 characters")
+		return invalid("text", "must not be empty: enter the text of the note")
+	case utf8.RuneCountInString(n.Text) > maxTextLength || !utf8.ValidString(n.Text) || strings.ContainsRune(n.Text, 0):
+		return invalid("text", "must be valid text of at most 2,000 characters")
 	case n.FirstDay != "" && !isDay(n.FirstDay):
-		return invalid("first_day", "must be a day such as 2026-01-31")
+		return invalid("first_day", "must be a date such as 2026-01-31")
 	case n.LastDay != "" && !isDay(n.LastDay):
-		return invalid("last_day", "must be a day such as 2026-01-31")
+		return invalid("last_day", "must be a date such as 2026-01-31")
 	case n.LastDay != "" && n.FirstDay == "":
-		return invalid("first_day", "say the first day, too")
+		return invalid("first_day", "is required if the note has a last day")
 	case n.LastDay != "" && n.LastDay < n.FirstDay:
 		return invalid("last_day", "must not be before the first day")
 	}

@@ -21,16 +21,16 @@ type OutlierQuery struct {
 func ParseOutlierQuery(q url.Values) (out OutlierQuery, err error) {
 	out.Currency, out.Event = q.Get("currency"), q.Get(eventParam)
 	if out.Currency != "" && !experiment.IsCurrency(out.Currency) {
-		return out, &experiment.InvalidError{Field: "currency", Reason: "must be a currency of ISO 4217, such as EUR"}
+		return out, &experiment.InvalidError{Field: "currency", Reason: "must be an ISO 4217 currency code, such as EUR"}
 	}
 	if q.Has("amount") {
 		if out.Amount, err = strconv.ParseInt(q.Get("amount"), 10, 64); err != nil || out.Amount <= 0 || out.Currency == "" {
-			return out, &experiment.InvalidError{Field: "amount", Reason: "must be above 0, in minor units, and needs a currency"}
+			return out, &experiment.InvalidError{Field: "amount", Reason: "must be an integer above 0, in minor units such as cents, and requires a currency"}
 		}
 	}
 	if q.Has("value") {
 		if out.Value, err = strconv.ParseFloat(q.Get("value"), 64); err != nil || !(out.Value > 0 && out.Value <= experiment.MaxValue) || out.Event == "" {
-			return out, &experiment.InvalidError{Field: "value", Reason: "must be above 0 and within the limit of values, and needs a type of event"}
+			return out, &experiment.InvalidError{Field: "value", Reason: "must be above 0 and within the limit for event values, and requires an event type"}
 		}
 	}
 	return out, nil

@@ -25,17 +25,17 @@ type Outlook struct {
 	Days   int           `json:"days,omitempty"`   // The days until the run has those units, or until the end of a fixed horizon.
 }
 
-// When returns a short phrase that estimates when the run will have a verdict.
+// When returns a short phrase that estimates when the run will have a verdict, for a column in lists of experiments.
 func (r Report) When() string {
 	switch o := r.Outlook; {
 	case r.StoppedAt != nil:
-		return "it is over"
+		return "run has stopped"
 	case r.Standing() == Invalid || len(r.Edits) > 0 || r.Checks.hasPreExposureBias():
 		return "not in this run"
 	case r.Answered():
-		return "there is one"
+		return "available now"
 	case r.Method.Plan != nil && r.Method.Plan.Look == r.Method.Plan.Looks:
-		return "when it is stopped"
+		return "when the run stops"
 	case o == nil:
 	case o.Days > maxOutlookDays:
 		return "in more than a year"
@@ -46,13 +46,14 @@ func (r Report) When() string {
 	case o.Needed > 0:
 		return "at about " + formatRough(float64(o.Needed)) + " units"
 	case r.Method.FixedHorizon:
-		return "when it is stopped"
+		return "when the run stops"
 	case o.Seen.Defined:
-		return "none in sight"
+		return "effect too small to detect"
 	}
-	return "too early to say"
+	return "too early to estimate"
 }
 
+// maxOutlookDays is the longest wait that is displayed as a number of days.
 const maxOutlookDays = 366
 
 // OutlookText returns sentences on when the run will have a verdict and on its statistical power. units is the plural
@@ -62,32 +63,32 @@ func (r Report) OutlookText(units string) (out []string) {
 	if o == nil || r.Standing() == Invalid {
 		return nil
 	}
-	chance := words.Percent(o.Power)
-	switch open := r.StoppedAt == nil && !r.Answered(); {
+	power := words.Percent(o.Power)
+	switch awaitingResult := r.StoppedAt == nil && !r.Answered(); {
 	case r.StoppedAt == nil && (len(r.Edits) > 0 || r.Checks.hasPreExposureBias()):
-		out = append(out, "More "+units+" will not make this run's answer sure: begin a new run for one.")
-	case !open:
+		out = append(out, "More "+units+" will not make the result of this run reliable. Start a new run to get a reliable result.")
+	case !awaitingResult:
 	case r.Method.Plan != nil:
 		out = append(out, o.planText(*r.Method.Plan, units))
 	case r.Method.FixedHorizon && o.Days > 0:
-		out = append(out, "The answer comes when you stop it: its end date is in "+daysText(o.Days)+".")
+		out = append(out, "The result is available after you stop the experiment. Its end date is in "+daysText(o.Days)+".")
 	case r.Method.FixedHorizon:
-		out = append(out, "The answer comes when you stop it.")
+		out = append(out, "The result is available after you stop the experiment.")
 	case o.Needed > 0:
-		out = append(out, fmt.Sprintf("If the lift is the %s that it seems to be, there is an answer with a chance of %s at about %s %s%s.",
-			withSign(percent(o.Seen)), chance, formatRough(float64(o.Needed)), units, o.waitText(units)))
+		out = append(out, fmt.Sprintf("If the true lift equals the observed %s, the test reaches %s power at about %s %s%s.",
+			withSign(percent(o.Seen)), power, formatRough(float64(o.Needed)), units, o.waitText(units)))
 	case o.Seen.Defined:
-		out = append(out, "No answer is in sight: a difference as small as it seems to be takes more than a hundred times as many "+units+".")
+		out = append(out, "No significant result is expected: detecting a difference as small as the observed one needs over 100 times as many "+units+".")
 	default:
-		out = append(out, "Too little has happened to say when there will be an answer.")
+		out = append(out, "There is not enough data yet to estimate when the run will have a result.")
 	}
 	if o.Detectable.Defined {
-		have := "its"
+		sizeLabel := "the current"
 		if r.Method.Plan != nil && r.StoppedAt == nil {
-			have = "the planned"
+			sizeLabel = "the planned"
 		}
-		out = append(out, fmt.Sprintf("With %s %s %s, a lift of %s or more shows with a chance of %s (its power); a smaller one may well be missed.",
-			have, words.Count(o.Units), units, percent(o.Detectable), chance))
+		out = append(out, fmt.Sprintf("With %s %s %s, the minimum detectable effect is a lift of %s, at %s power. The test may miss a smaller lift.",
+			sizeLabel, words.Count(o.Units), units, percent(o.Detectable), power))
 	}
 	return out
 }
@@ -96,23 +97,24 @@ func (r Report) OutlookText(units string) (out []string) {
 func (o Outlook) planText(p Plan, units string) string {
 	switch {
 	case p.Pending != nil:
-		return "The next verdict comes within " + daysText(o.Days) + "."
+		return "The next verdict is due within " + daysText(o.Days) + "."
 	case p.Next != 0:
-		return "The next verdict comes " + p.nextText(units) + o.waitText(units) + "."
+		return "The next verdict is due " + p.nextText(units) + o.waitText(units) + "."
 	case p.Look == p.Looks:
 		return "The plan is complete. Stop the run for an analysis of all outcomes."
 	}
-	return "The next verdict comes when the " + units + " have been counted."
+	return "The next verdict is due when the " + units + " have been counted."
 }
 
+// waitText returns a clause that estimates how long the run needs to reach the required sample size, or "".
 func (o Outlook) waitText(units string) string {
 	switch {
 	case o.Days > maxOutlookDays:
-		return ": in more than a year, as they come now"
+		return ": in more than a year, at the current traffic"
 	case o.Days > 0:
-		return fmt.Sprintf(": in about %s, at %s new ones a day", daysText(o.Days), words.Count(int64(math.Ceil(o.PerDay.Value))))
+		return fmt.Sprintf(": in about %s, at %s new %s a day", daysText(o.Days), words.Count(int64(math.Ceil(o.PerDay.Value))), units)
 	case o.PerDay.Defined:
-		return ", but no new " + units + " are coming"
+		return ", but no new " + units + " are arriving"
 	}
 	return ""
 }
@@ -123,7 +125,7 @@ func (o Outlook) waitText(units string) string {
 type Preview struct {
 	Kept     bool    `json:"kept"`     // The report has incremental aggregates, so it is available immediately.
 	Large    bool    `json:"large"`    // The run has or will have incremental aggregates, possibly without this breakdown.
-	Asked    bool    `json:"asked"`    // The aggregates are being computed.
+	Asked    bool    `json:"asked"`    // Incremental aggregates have been requested and are being computed.
 	Keepable bool    `json:"keepable"` // The report can use incremental aggregates.
 	Seconds  float64 `json:"seconds"`  // A rough estimate of the time needed to read the events.
 

@@ -11,14 +11,14 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// Plan is the progress of a run whose goals are tested at each quarter of its planned units. The results of the goals
-// come from the latest analysis. All other results in the report are current and always valid.
+// Plan is the progress of a group sequential test, which tests the goals at each quarter of the planned units. The
+// results of the goals come from the latest analysis. All other results in the report are current and always valid.
 //
 //openapi:name ReportPlan
 type Plan struct {
-	Units   int64      `json:"units"`
-	Exposed int64      `json:"exposed"` // The number of units exposed so far.
-	Looks   int        `json:"looks"`
+	Units   int64      `json:"units"`          // The planned sample size.
+	Exposed int64      `json:"exposed"`        // The number of units exposed so far.
+	Looks   int        `json:"looks"`          // The number of planned interim analyses.
 	Look    int        `json:"look"`           // The last evaluated interim analysis, or 0 if there is none. Equals looks after the stop.
 	At      *time.Time `json:"at,omitempty"`   // When the units of that analysis were fixed.
 	Next    int64      `json:"next,omitempty"` // The number of units at the next interim analysis that the run has not reached.
@@ -41,7 +41,7 @@ const (
 	AnalysisCurrent AnalysisKind = "current" // the data so far, of a run that has passed its plan
 )
 
-// Analysis is one evaluation of the goals of a planned run.
+// Analysis is one evaluation of the goals in a group sequential test.
 //
 //openapi:name ReportAnalysis
 type Analysis struct {
@@ -56,7 +56,7 @@ type Analysis struct {
 }
 
 // EarlierVerdict is the first verdict that an interim analysis gave on a comparison. It stays in force when later
-// analyses do not cross their bounds.
+// analyses are not significant.
 //
 //openapi:name ReportEarlierVerdict
 type EarlierVerdict struct {
@@ -79,18 +79,18 @@ func (p Plan) Text() string {
 	text += "."
 	switch {
 	case p.Shown == AnalysisStop:
-		text += " The goals show the analysis at the stop, which counts all outcomes up to the stop."
+		text += " The goal metrics show the analysis at the stop, which counts all outcomes up to the stop."
 	case p.Shown == AnalysisCurrent:
-		text += " The goals show the current data."
+		text += " The goal metrics show the current data."
 	case p.At != nil:
-		text += fmt.Sprintf(" The goals show interim analysis %d of %d, of the units exposed by %s.", p.Look, p.Looks, p.At.UTC().Format(minuteLayout))
+		text += fmt.Sprintf(" The goal metrics show interim analysis %d of %d, which covers the units exposed by %s.", p.Look, p.Looks, p.At.UTC().Format(minuteLayout))
 		text += " Events that arrive after an analysis is stored count only in later analyses."
 	}
 	if p.Overrun {
 		text += " The plan is complete, so a new verdict needs much stronger evidence."
 	}
 	if next := p.nextText("units"); next != "" {
-		text += " The next verdict comes " + next + "."
+		text += " The next verdict is due " + next + "."
 	}
 	return text
 }
@@ -119,7 +119,7 @@ func (r Report) isPlanned(m Metric) bool {
 	return r.Method.Plan != nil && (m.DefinedAs == nil || m.DefinedAs.IsGoal())
 }
 
-// AnalysisSummary summarizes one analysis of a planned run for one goal.
+// AnalysisSummary summarizes one analysis of a group sequential test for one goal.
 //
 //openapi:name ReportAnalysisSummary
 type AnalysisSummary struct {
@@ -170,28 +170,28 @@ func (r Report) AnalysisSummaries(keys ...string) (out []AnalysisSummary) {
 
 func (r Report) analysisResults(m Metric) (out []AnalysisResult) {
 	for _, result := range m.Results {
-		one := AnalysisResult{HistoryResult: result.displayResult(r.Method)}
+		row := AnalysisResult{HistoryResult: result.displayResult(r.Method)}
 		if result.Comparison != nil {
-			alone := *result.Comparison
-			alone.Earlier = nil
-			if one.Verdict = r.Find(m, alone); one.Verdict == Unclear || one.Verdict == Unlikely {
-				one.Verdict = NoVerdict
+			withoutEarlier := *result.Comparison
+			withoutEarlier.Earlier = nil
+			if row.Verdict = r.Find(m, withoutEarlier); row.Verdict == Unclear || row.Verdict == Unlikely {
+				row.Verdict = NoVerdict
 			}
 		}
-		out = append(out, one)
+		out = append(out, row)
 	}
 	return out
 }
 
 // writeAnalyses prints a table of the analyses of a planned run.
-func writeAnalyses(b *strings.Builder, all []AnalysisSummary) {
-	if len(all) == 0 {
+func writeAnalyses(b *strings.Builder, summaries []AnalysisSummary) {
+	if len(summaries) == 0 {
 		return
 	}
 	b.WriteString("\nanalyses\n")
-	for _, a := range all {
+	for _, a := range summaries {
 		if a.Metric == "" {
-			fmt.Fprintf(b, "  %s: %s units, waits until %s\n", a.Name, words.Count(a.Units), a.Until.UTC().Format(minuteLayout))
+			fmt.Fprintf(b, "  %s: %s units, waiting for outcomes until %s\n", a.Name, words.Count(a.Units), a.Until.UTC().Format(minuteLayout))
 			continue
 		}
 		writeParagraph(b, "  ", fmt.Sprintf("%s: %s units, %s up to %s", a.Name, words.Count(a.Units), a.Metric, a.Until.UTC().Format(minuteLayout)))
@@ -202,9 +202,9 @@ func writeAnalyses(b *strings.Builder, all []AnalysisSummary) {
 			change, p := "", ""
 			if r.Difference != nil && r.Difference.Estimate.Defined {
 				change, _ = formatEffectCells(a.Scale.Effect(*r.Difference, *r.Lift), a.Scale.Change)
-				p = "p " + pValue(r.P)
+				p = pValueText(r.P)
 			}
-			fmt.Fprintf(table, "%s\t%s\t%s\n", change, p, r.Verdict)
+			fmt.Fprintf(table, "%s\t%s\t%s\n", change, p, r.Verdict.Label())
 		}
 		_ = table.Flush() // writing to a strings.Builder cannot fail
 		for line := range strings.Lines(lines.String()) {

@@ -77,7 +77,7 @@ type PowerAfter struct {
 
 // PowerSaving compares the plans with and without a technique that shortens an experiment.
 type PowerSaving struct {
-	How     string     `json:"how"`
+	How     string     `json:"how"` // A description of the technique.
 	Without PowerPlans `json:"without"`
 	With    PowerPlans `json:"with"`
 }

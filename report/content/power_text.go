@@ -14,41 +14,44 @@ func Advise(p Power) string {
 	if p.Question.Lift == 0 {
 		return p.adviseLift()
 	}
-	watched, once := p.Plan.Watched, p.Plan.FixedHorizon
-	lift := "a lift of " + percent(once.Lift)
+	sequential, fixedHorizon := p.Plan.Watched, p.Plan.FixedHorizon
+	lift := "a lift of " + percent(fixedHorizon.Lift)
 	switch {
-	case once.Days == nil:
-		return fmt.Sprintf("Not within a year: %s asks for %s units, and %s come in %s. %s", lift, unitsText(once),
+	case fixedHorizon.Days == nil:
+		return fmt.Sprintf("The experiment would take more than a year: detecting %s needs %s units, and only %s arrive in %s. %s", lift, unitsText(fixedHorizon),
 			words.Count(p.longestHorizon().Units), weeksText(p.longestHorizon().Days), p.remedy())
-	case watched.Days == nil:
-		return fmt.Sprintf("To see %s, let it run for %s and judge it once, when the run is over (fixed_horizon). To look at any time would take more than a year.",
-			lift, daysText(*once.Days))
-	case *watched.Days == *once.Days:
-		return fmt.Sprintf("To see %s, let it run for %s.", lift, daysText(*once.Days))
+	case sequential.Days == nil:
+		return fmt.Sprintf("To detect %s, run the experiment for %s with a fixed-horizon test (fixed_horizon), which is evaluated once, at the end. "+
+			"A sequential test would take more than a year.", lift, daysText(*fixedHorizon.Days))
+	case *sequential.Days == *fixedHorizon.Days:
+		return fmt.Sprintf("To detect %s, run the experiment for %s.", lift, daysText(*fixedHorizon.Days))
 	}
-	return fmt.Sprintf("To see %s, let it run for up to %s: you may look at any time, and stop as soon as there is an answer. If you judge it once, when the run is over (fixed_horizon), it takes %s.",
-		lift, daysText(*watched.Days), daysText(*once.Days))
+	return fmt.Sprintf("To detect %s, run the experiment for up to %s. With the default sequential test, you can check the results at any time "+
+		"and stop as soon as they are significant. A fixed-horizon test (fixed_horizon), which is evaluated once, at the end, takes %s.",
+		lift, daysText(*sequential.Days), daysText(*fixedHorizon.Days))
 }
 
+// adviseLift returns the summary for a query that gives the days and asks for the minimum detectable lift.
 func (p Power) adviseLift() string {
-	watched, once := p.Plan.Watched, p.Plan.FixedHorizon
-	begin := "In " + daysText(p.Question.Days)
+	sequential, fixedHorizon := p.Plan.Watched, p.Plan.FixedHorizon
+	prefix := "In " + daysText(p.Question.Days)
 	switch {
-	case !once.Lift.Defined:
-		return fmt.Sprintf("%s nothing can be seen: %s units are too few for any lift. %s", begin, unitsText(once), p.remedy())
-	case !watched.Lift.Defined:
-		return fmt.Sprintf("%s you can see a lift of %s or more if you judge it once, when the run is over (fixed_horizon), and none if you look at any time.",
-			begin, percent(once.Lift))
+	case !fixedHorizon.Lift.Defined:
+		return fmt.Sprintf("%s, no lift is detectable: %s units are too few. %s", prefix, unitsText(fixedHorizon), p.remedy())
+	case !sequential.Lift.Defined:
+		return fmt.Sprintf("%s, a fixed-horizon test (fixed_horizon) can detect a lift of %s or more. A sequential test cannot detect any lift in that time.",
+			prefix, percent(fixedHorizon.Lift))
 	}
-	return fmt.Sprintf("%s you can see a lift of %s or more, whenever you look. If you judge it once, when the run is over (fixed_horizon), you can see one of %s.",
-		begin, percent(watched.Lift), percent(once.Lift))
+	return fmt.Sprintf("%s, the default sequential test can detect a lift of %s or more, and you can check the results at any time. "+
+		"A fixed-horizon test (fixed_horizon), which is evaluated once, at the end, can detect a lift of %s.",
+		prefix, percent(sequential.Lift), percent(fixedHorizon.Lift))
 }
 
 // remedy returns advice for the case that there are too few units.
 func (p Power) remedy() string {
-	text := "Give it more of the traffic, or fewer treatments and goals."
+	text := "Give the experiment more traffic, or use fewer treatments and goals."
 	if last := p.longestHorizon(); last.FixedHorizon.Defined && p.Question.Lift != 0 {
-		text = fmt.Sprintf("Look for a larger one: %s can be seen after %s. Or give it more of the traffic, or fewer treatments and goals.",
+		text = fmt.Sprintf("Aim for a larger lift: %s is detectable after %s. Or give the experiment more traffic, or use fewer treatments and goals.",
 			percent(last.FixedHorizon), weeksText(last.Days))
 	}
 	return text
@@ -66,19 +69,20 @@ func (p Power) WriteText(w io.Writer) error {
 	var b strings.Builder
 	writeParagraph(&b, "", p.Answer)
 	if p.Planned != 0 {
-		writeParagraph(&b, "", fmt.Sprintf("With planned_units: %d it takes hardly more units than one look, and has a verdict at each quarter.", p.Planned))
+		writeParagraph(&b, "", fmt.Sprintf("A group sequential test (planned_units: %d) needs only slightly more units than a fixed-horizon test, "+
+			"and has an interim analysis at each quarter of the units.", p.Planned))
 	}
 	b.WriteByte('\n')
 	writeParagraph(&b, "", p.Assumed())
-	fmt.Fprintf(&b, "\n%-26s %12s %14s %14s\n", "smallest lift", "units", "any time", "judged once")
+	fmt.Fprintf(&b, "\n%-26s %12s %14s %14s\n", "minimum detectable lift", "units", "sequential", "fixed-horizon")
 	for _, a := range p.After {
 		fmt.Fprintf(&b, "%-26s %12s %14s %14s\n", "after "+weeksText(a.Days), words.Count(a.Units), percent(a.Watched), percent(a.FixedHorizon))
 	}
 	if p.Question.Lift != 0 {
-		fmt.Fprintf(&b, "\n%-26s %12s %14s %14s\n", "for a lift of "+percent(p.Plan.Watched.Lift), "", "any time", "judged once")
+		fmt.Fprintf(&b, "\n%-26s %12s %14s %14s\n", "for a lift of "+percent(p.Plan.Watched.Lift), "", "sequential", "fixed-horizon")
 		fmt.Fprintf(&b, "%-39s %14s %14s\n", "units", unitsText(p.Plan.Watched), unitsText(p.Plan.FixedHorizon))
 	} else {
-		fmt.Fprintf(&b, "\n%-39s %14s %14s\n", "in "+daysText(p.Question.Days), "any time", "judged once")
+		fmt.Fprintf(&b, "\n%-39s %14s %14s\n", "in "+daysText(p.Question.Days), "sequential", "fixed-horizon")
 	}
 	p.writePlans(&b, "as planned", p.Plan)
 	for _, s := range p.Savings {
@@ -99,7 +103,7 @@ func (p Power) WriteText(w io.Writer) error {
 
 // writePlans writes a table row with the quantity that the query solves for, a duration or a lift, for both test
 // methods.
-func (p Power) writePlans(b *strings.Builder, name string, of PowerPlans) {
+func (p Power) writePlans(b *strings.Builder, name string, plans PowerPlans) {
 	cell := func(plan PowerPlan) string {
 		switch {
 		case p.Question.Lift == 0:
@@ -109,40 +113,40 @@ func (p Power) writePlans(b *strings.Builder, name string, of PowerPlans) {
 		}
 		return daysText(*plan.Days)
 	}
-	fmt.Fprintf(b, "%-39s %14s %14s\n", name, cell(of.Watched), cell(of.FixedHorizon))
+	fmt.Fprintf(b, "%-39s %14s %14s\n", name, cell(plans.Watched), cell(plans.FixedHorizon))
 }
 
 // Assumed describes the assumptions of the power analysis.
 func (p Power) Assumed() string { return p.Question.assumptionsText(Scale{Currency: p.Currency}) }
 
 func (q PowerQuery) assumptionsText(scale Scale) string {
-	var of []string
+	var parts []string
 	switch {
 	case q.UnitsPerDay != 0 && q.Experiment == "":
-		of = append(of, "For "+words.Compact(q.UnitsPerDay, 6)+" new units a day")
+		parts = append(parts, "Assuming "+words.Compact(q.UnitsPerDay, 6)+" new units a day")
 	case q.Metric != "":
-		of = append(of, "For "+q.Metric+" as in "+q.Experiment)
+		parts = append(parts, "Based on the metric "+q.Metric+" in the experiment "+q.Experiment)
 	default:
-		of = append(of, "As in "+q.Experiment)
+		parts = append(parts, "Based on the experiment "+q.Experiment)
 	}
 	if q.UnitsPerDay != 0 && q.Experiment != "" {
-		of = append(of, words.Compact(q.UnitsPerDay, 6)+" new units a day")
+		parts = append(parts, words.Compact(q.UnitsPerDay, 6)+" new units a day")
 	}
 	switch {
 	case q.Rate != nil:
-		of = append(of, percent(figure.Of(*q.Rate))+" of the control convert")
+		parts = append(parts, "a control conversion rate of "+percent(figure.Of(*q.Rate)))
 	case q.Mean != nil && q.SD != nil:
-		of = append(of, "the control has a mean of "+scale.Value(figure.Of(*q.Mean))+" with a standard deviation of "+scale.Value(figure.Of(*q.SD)))
+		parts = append(parts, "a control mean of "+scale.Value(figure.Of(*q.Mean))+" with a standard deviation of "+scale.Value(figure.Of(*q.SD)))
 	}
 	weights := make([]string, len(q.Weights))
 	for i, w := range q.Weights {
 		weights[i] = words.Count(int64(w))
 	}
-	of = append(of, "weights "+strings.Join(weights, ":"), percent(figure.Of(q.Traffic))+" of the layer's traffic")
+	parts = append(parts, "weights "+strings.Join(weights, ":"), percent(figure.Of(q.Traffic))+" of the layer's traffic")
 	if q.Goals > 1 {
-		of = append(of, fmt.Sprintf("%d goals", q.Goals))
+		parts = append(parts, fmt.Sprintf("%d goals", q.Goals))
 	}
-	return strings.Join(of, ", ") + ". An effect that is there is seen with a chance of " + percent(figure.Of(q.Power)) + "."
+	return strings.Join(parts, ", ") + ". The power (the probability of detecting a real effect) is " + percent(figure.Of(q.Power)) + "."
 }
 
 func daysText(n int) string { return words.Counted(n, "day") }

@@ -12,11 +12,11 @@ import (
 type ranking struct {
 	metric          Metric
 	alpha           float64
-	looks           int  // number of planned analyses; 0 without a plan
+	looks           int  // number of planned interim analyses; 0 unless the run uses a group sequential test
 	canHaveWinner   bool // the run has stopped and is unbiased, so a winner can be declared
-	final           bool
+	final           bool // the run has stopped, or has had all planned analyses of the metric
 	control         Result
-	others          []Result
+	others          []Result // all treatments except the control
 	better          []Result // treatments that are significantly better than the control
 	leader          *Result  // the best treatment in better; nil if better is empty
 	rivals          []string // the other treatments that the leader is not shown to beat
@@ -61,10 +61,10 @@ func (c *ranking) findLeader() {
 	if len(c.better) == 0 {
 		return
 	}
-	duels := c.metric.HeadToHead
-	c.leader = &c.better[max(0, slices.IndexFunc(c.better, func(r Result) bool { return len(duels) > 0 && r.Treatment == duels[0].Treatment }))]
+	headToHead := c.metric.HeadToHead
+	c.leader = &c.better[max(0, slices.IndexFunc(c.better, func(r Result) bool { return len(headToHead) > 0 && r.Treatment == headToHead[0].Treatment }))]
 	for _, o := range c.others {
-		beaten := slices.ContainsFunc(duels, func(h HeadToHead) bool { return h.Against == o.Treatment && h.Better })
+		beaten := slices.ContainsFunc(headToHead, func(h HeadToHead) bool { return h.Against == o.Treatment && h.Better })
 		if o.Treatment != c.leader.Treatment && !beaten && (o.Units > 0 || o.Comparison.Decided()) {
 			c.rivals = append(c.rivals, o.Treatment)
 		}
@@ -108,11 +108,11 @@ func (m Metric) gain(n figure.Number) float64 {
 }
 
 // decidingP returns the p-value on which the verdict on a treatment is based.
-func (c *ranking) decidingP(of Result) figure.Number {
-	if earlier := of.Comparison.earlierVerdictInForce(c.alpha); earlier != nil {
+func (c *ranking) decidingP(result Result) figure.Number {
+	if earlier := result.Comparison.earlierVerdictInForce(c.alpha); earlier != nil {
 		return earlier.P
 	}
-	return of.Comparison.Decisive
+	return result.Comparison.Decisive
 }
 
 // metricText returns the name of the deciding metric for use in a sentence.
@@ -123,49 +123,57 @@ func (c *ranking) metricText() string {
 	return c.metric.Metric
 }
 
-// winnerText returns the sentence that declares name the winner or the current leader. behind is true if the control
-// beats the treatment whose result is given.
-func (c *ranking) winnerText(name string, of Result, behind bool) string {
-	verb := "is ahead"
-	if c.canHaveWinner {
-		verb = "won"
-	}
-	return fmt.Sprintf("%s %s by %s: %s.", name, verb, c.metricText(), c.evidence(of, behind))
+// treatmentLeadsText returns the sentence that says that the leader beats the control.
+func (c *ranking) treatmentLeadsText() string {
+	return fmt.Sprintf("%s beats %s on %s: %s.", c.leader.Treatment, c.control.Treatment, c.metricText(), c.evidence(*c.leader, false))
 }
 
-// evidence formats the values and the p-value on which the verdict on a treatment is based. If behind is true, the
-// control's value comes first.
-func (c *ranking) evidence(of Result, behind bool) string {
-	first, second := c.formatValues(of)
-	detail := c.adjustmentText(of)
-	if earlier := of.Comparison.earlierVerdictInForce(c.alpha); earlier != nil {
-		scale := c.metric.Scale(Method{})
-		first, second, detail = scale.Value(earlier.Value), scale.Value(earlier.Control), fmt.Sprintf(" at interim analysis %d of %d", earlier.Look, c.looks)
+// controlLeadsText returns the text that says that the control beats every treatment. The numbers are those of the most
+// significant comparison.
+func (c *ranking) controlLeadsText() string {
+	loser := *c.mostSignificant
+	text := fmt.Sprintf("%s (control) beats %s on %s: %s.", c.control.Treatment, loser.Treatment, c.metricText(), c.evidence(loser, true))
+	if len(c.others) > 1 {
+		text += " All other treatments are also worse than the control."
 	}
-	other := c.control.Treatment
-	if behind {
-		first, second, other = second, first, of.Treatment
+	return text
+}
+
+// evidence formats the numbers on which the verdict on a treatment is based, such as "12.8 % vs 10.1 % (+26.7 %, p =
+// 0.0002)". If controlFirst is true, the control's value comes first, and the effect is labeled with the treatment.
+func (c *ranking) evidence(result Result, controlFirst bool) string {
+	scale := c.metric.Scale(Method{})
+	first, second := c.formatValues(result)
+	difference, lift, _ := result.Comparison.Shown(Method{})
+	analysis := ""
+	if earlier := result.Comparison.earlierVerdictInForce(c.alpha); earlier != nil {
+		first, second, difference, lift = scale.Value(earlier.Value), scale.Value(earlier.Control), earlier.Difference, earlier.Lift
+		analysis = fmt.Sprintf(" at interim analysis %d of %d", earlier.Look, c.looks)
 	}
-	return fmt.Sprintf("%s against %s in %s%s (p %s)", first, second, other, detail, pValue(c.decidingP(of)))
+	details := pValueText(c.decidingP(result))
+	if effect := scale.Effect(difference, lift).Estimate; effect.Defined {
+		change := scale.Change(effect.Value)
+		if controlFirst {
+			change += " for " + result.Treatment
+		}
+		if result.Comparison.Adjusted != nil && analysis == "" {
+			change += " after CUPED adjustment"
+		}
+		details = change + ", " + details
+	}
+	if controlFirst {
+		first, second = second, first
+	}
+	return fmt.Sprintf("%s vs %s%s (%s)", first, second, analysis, details)
 }
 
 // formatValues formats the value of a treatment and the control value that it is compared with.
-func (c *ranking) formatValues(of Result) (own, control string) {
+func (c *ranking) formatValues(result Result) (own, control string) {
 	scale, base := c.metric.Scale(Method{}), c.control.Shown()
-	if s := of.Comparison.Stratified; s != nil {
+	if s := result.Comparison.Stratified; s != nil {
 		base = s.Control
 	}
-	return scale.Value(of.Shown()), scale.Value(base)
-}
-
-// adjustmentText returns a clause that gives the CUPED-adjusted effect, or "" if the comparison is not adjusted.
-func (c *ranking) adjustmentText(of Result) string {
-	a := of.Comparison.Adjusted
-	if a == nil {
-		return ""
-	}
-	scale := c.metric.Scale(Method{})
-	return fmt.Sprintf(", which is %s for %s once what units did before is taken out", scale.Change(scale.Effect(a.Difference, a.Lift).Estimate.Value), of.Treatment)
+	return scale.Value(result.Shown()), scale.Value(base)
 }
 
 // alsoBeatsText returns a sentence that lists the other treatments that a single winner beats, or "".
@@ -182,19 +190,20 @@ func (c *ranking) alsoBeatsText() string {
 
 // noSingleWinnerText returns the answer for the case that treatments beat the control but none beats all others.
 func (c *ranking) noSingleWinnerText() string {
-	var names, figures []string
+	var names, details []string
 	for _, r := range c.better {
-		names, figures = append(names, r.Treatment), append(figures, r.Treatment+" has "+c.evidence(r, false))
+		names, details = append(names, r.Treatment), append(details, r.Treatment+" has "+c.evidence(r, false))
 	}
 	verb, yet := "beat", " yet"
 	if len(names) == 1 {
-		verb, figures[0] = "beats", c.evidence(c.better[0], false)
+		verb, details[0] = "beats", c.evidence(c.better[0], false)
 	}
 	if c.final {
 		yet = ""
 	}
-	return fmt.Sprintf("%s %s the control by %s: %s. There is no single winner%s: the data do not show that %s is better than %s.",
-		joinNames(names), verb, c.metricText(), strings.Join(figures, "; "), yet, c.leader.Treatment, joinNames(c.rivals)) + c.leaderDefeatsText()
+	return fmt.Sprintf("%s %s %s on %s: %s. There is no single winner%s: the data do not show that %s is better than %s.",
+		joinNames(names), verb, c.control.Treatment, c.metricText(), strings.Join(details, "; "), yet, c.leader.Treatment, joinNames(c.rivals)) +
+		c.leaderDefeatsText()
 }
 
 // leaderDefeatsText returns a sentence for each treatment that beats the leader head to head. Such a treatment can
@@ -205,8 +214,8 @@ func (c *ranking) leaderDefeatsText() string {
 	for _, h := range c.metric.HeadToHead {
 		significant := h.P.Defined && h.P.Value < c.alpha
 		if significant && !h.Better && c.metric.gain(h.Other) > c.metric.gain(h.Value) {
-			fmt.Fprintf(&text, " However, %s beats %s in the periods in which both were enrolling: %s against %s (p %s).",
-				h.Against, h.Treatment, scale.Value(h.Other), scale.Value(h.Value), pValue(h.P))
+			fmt.Fprintf(&text, " However, %s beats %s in the periods in which both were enrolling: %s vs %s (%s).",
+				h.Against, h.Treatment, scale.Value(h.Other), scale.Value(h.Value), pValueText(h.P))
 		}
 	}
 	return text.String()
@@ -222,13 +231,9 @@ func joinNames(names []string) string {
 
 // caveatsText returns the caveats about the treatments that the answer names.
 func (c *ranking) caveatsText(r Report, named []Result) (text string) {
-	for _, of := range named {
-		subject := "it"
-		if len(named) > 1 || len(c.rivals) > 0 || len(c.metric.HeadToHead) > 0 {
-			subject = of.Treatment
-		}
-		if text += c.laterDataText(of); c.leader != nil {
-			text += worseMetricsText(r, of, subject)
+	for _, result := range named {
+		if text += c.laterDataText(result); c.leader != nil {
+			text += worseMetricsText(r, result)
 		}
 	}
 	return text
@@ -236,24 +241,24 @@ func (c *ranking) caveatsText(r Report, named []Result) (text string) {
 
 // laterDataText returns a sentence if the latest analysis disagrees with an earlier verdict on a treatment, and
 // otherwise "".
-func (c *ranking) laterDataText(of Result) string {
+func (c *ranking) laterDataText(result Result) string {
 	switch {
-	case c.metric.confirmsEarlier(*of.Comparison, c.alpha):
+	case c.metric.confirmsEarlier(*result.Comparison, c.alpha):
 		return ""
-	case of.Comparison.isSignificant(c.alpha):
-		return fmt.Sprintf(" But interim analysis %d of %d found the opposite for %s.", of.Comparison.Earlier.Look, c.looks, of.Treatment)
+	case result.Comparison.isSignificant(c.alpha):
+		return fmt.Sprintf(" However, interim analysis %d of %d found the opposite effect for %s.", result.Comparison.Earlier.Look, c.looks, result.Treatment)
 	}
-	own, control := c.formatValues(of)
-	return fmt.Sprintf(" That verdict stays, but the later data do not confirm it: %s in %s against %s in %s.", own, of.Treatment, control, c.control.Treatment)
+	own, control := c.formatValues(result)
+	return fmt.Sprintf(" That verdict remains in force, but the later data do not confirm it: %s in %s vs %s in %s.",
+		own, result.Treatment, control, c.control.Treatment)
 }
 
-// worseMetricsText returns a sentence that lists the metrics on which a treatment is worse than the control, or "". The
-// sentence refers to the treatment as subject.
-func worseMetricsText(r Report, of Result, subject string) string {
+// worseMetricsText returns a sentence that lists the metrics on which a treatment is worse than the control, or "".
+func worseMetricsText(r Report, subject Result) string {
 	var names []string
 	for _, m := range r.Metrics {
 		for _, result := range m.Results {
-			if result.Treatment == of.Treatment && result.Comparison != nil && m.Direction(*result.Comparison, r.Alpha) < 0 {
+			if result.Treatment == subject.Treatment && result.Comparison != nil && m.Direction(*result.Comparison, r.Alpha) < 0 {
 				names = append(names, m.Metric)
 			}
 		}
@@ -261,19 +266,19 @@ func worseMetricsText(r Report, of Result, subject string) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return " But " + subject + " is worse by " + strings.Join(names, ", ") + "."
+	return " However, " + subject.Treatment + " is worse than the control on " + strings.Join(names, ", ") + "."
 }
 
+// noWinnerText returns the answer for the case that no treatment beats the control, and not all treatments are worse.
 func (c *ranking) noWinnerText() string {
-	begin := "No winner yet"
+	prefix := "No winner yet"
 	if c.final {
-		begin = "No winner"
+		prefix = "No winner"
 	}
 	if c.worse > 0 {
-		return fmt.Sprintf("%s by %s: nothing beats %s, the control, and %s is worse (p %s).", begin, c.metricText(),
-			c.control.Treatment, c.mostSignificant.Treatment, pValue(c.decidingP(*c.mostSignificant)))
+		return fmt.Sprintf("%s on %s: no treatment beats %s (control), and %s is worse (%s).", prefix, c.metricText(),
+			c.control.Treatment, c.mostSignificant.Treatment, pValueText(c.decidingP(*c.mostSignificant)))
 	}
-	own, control := c.formatValues(*c.mostSignificant)
-	return fmt.Sprintf("%s by %s: %s in %s against %s in %s, the control%s, may well be chance (p %s).", begin, c.metricText(),
-		own, c.mostSignificant.Treatment, control, c.control.Treatment, c.adjustmentText(*c.mostSignificant), pValue(c.mostSignificant.Comparison.Decisive))
+	return fmt.Sprintf("%s on %s: %s does not differ significantly from %s (control), %s.", prefix, c.metricText(),
+		c.mostSignificant.Treatment, c.control.Treatment, c.evidence(*c.mostSignificant, false))
 }

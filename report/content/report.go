@@ -40,7 +40,7 @@ type Report struct {
 	SRM         SRM              `json:"srm"`
 	Checks      *Checks          `json:"checks,omitempty"`
 	Metrics     []Metric         `json:"metrics"`
-	Analyses    []Analysis       `json:"analyses,omitempty"` // All analyses of a planned run.
+	Analyses    []Analysis       `json:"analyses,omitempty"` // All analyses of a group sequential test.
 	Segments    []Segment        `json:"segments,omitempty"`
 	Breakdown   *Breakdown       `json:"breakdown,omitempty"` // When the property that defines the segments became known.
 	Differing   []Differing      `json:"differing,omitempty"` // Tests of whether the effects differ between segments.
@@ -93,7 +93,7 @@ type Method struct {
 	Correction   string `json:"correction" jsonschema:"enum=holm"` // The correction for multiple comparisons.
 	Comparisons  int    `json:"comparisons"`                       // The number of comparisons with the control, over all goals.
 
-	Plan *Plan `json:"plan,omitempty"`
+	Plan *Plan `json:"plan,omitempty"` // Present if the run uses a group sequential test.
 }
 
 // Edit is a change to an experiment after which new units cannot be compared with earlier ones.
@@ -278,13 +278,13 @@ type Comparison struct {
 	Watched    *Watched    `json:"watched,omitempty"`
 	Stratified *Stratified `json:"stratified,omitempty"`
 
-	// The p-value that decides, by the report's method. For a goal, it is corrected for multiple comparisons.
+	// The p-value on which the verdict is based, by the report's method. For a goal, it is corrected for multiple comparisons.
 	Decisive  figure.Number `json:"p_decisive"`
 	Intervals *Intervals    `json:"intervals_decisive,omitempty"`
 	Likely    figure.Number `json:"likely_better" jsonschema:"optional"`                       // The Bayesian chance to beat the control, without any correction.
 	Withheld  Withheld      `json:"withheld,omitempty" jsonschema:"enum=too_few,enum=not_yet"` // Why there is no verdict: there is too little data, or the method tests later.
 
-	Earlier *EarlierVerdict `json:"earlier_verdict,omitempty"` // Only for a goal of a planned run.
+	Earlier *EarlierVerdict `json:"earlier_verdict,omitempty"` // Only for a goal in a group sequential test.
 }
 
 // Withheld is the reason why a comparison has no meaningful interval and p-value.
@@ -296,8 +296,8 @@ const (
 	NotYet Withheld = "not_yet" // the test is evaluated later, and even the estimate is hidden until then
 )
 
-// Intervals holds the confidence intervals of the deciding p-value. They exclude zero exactly when that p-value is
-// below alpha.
+// Intervals holds the confidence intervals that correspond to p_decisive. They exclude zero exactly when that p-value
+// is below alpha.
 //
 //openapi:name ReportIntervals
 type Intervals struct {

@@ -87,29 +87,29 @@ func (s Scale) formatEffect(difference, lift figure.Effect) string {
 // isReadableLift reports whether a lift has an interval within ±1,000 %. A control value near zero produces intervals
 // of thousands of percent, which are useless to readers.
 func isReadableLift(lift figure.Effect) bool {
-	const most = 10
-	return lift.Estimate.Defined && lift.Interval.Defined && max(lift.Interval.High, -lift.Interval.Low) <= most
+	const maxLift = 10
+	return lift.Estimate.Defined && lift.Interval.Defined && max(lift.Interval.High, -lift.Interval.Low) <= maxLift
 }
 
 // shouldShowLifts reports whether results should be displayed as lifts rather than differences. That requires at least
 // one result with an interval, and a readable lift for every such result.
 func shouldShowLifts(results []HistoryResult) bool {
-	some := false
+	hasReadableLift := false
 	for _, r := range results {
 		if r.Difference != nil && r.Difference.Interval.Defined {
-			if some = isReadableLift(*r.Lift); !some {
+			if hasReadableLift = isReadableLift(*r.Lift); !hasReadableLift {
 				return false
 			}
 		}
 	}
-	return some
+	return hasReadableLift
 }
 
 // Scale returns the scale for the results of m, which were tested with the given method.
-func (m Metric) Scale(by Method) Scale {
+func (m Metric) Scale(method Method) Scale {
 	results := make([]HistoryResult, len(m.Results))
 	for i, r := range m.Results {
-		results[i] = r.displayResult(by)
+		results[i] = r.displayResult(method)
 	}
 	return Scale{Kind: m.Kind, Currency: m.Currency, Relative: shouldShowLifts(results)}
 }
@@ -139,6 +139,7 @@ func formatAmount(minor float64, currency string) string {
 	return words.Compact(v, 3)
 }
 
+// withSign puts a plus sign before a formatted number, unless the number is negative or zero.
 func withSign(text string) string {
 	if number, _, _ := strings.Cut(text, " "); strings.HasPrefix(text, "-") || strings.Trim(number, "0.") == "" {
 		return text
@@ -146,7 +147,7 @@ func withSign(text string) string {
 	return "+" + text
 }
 
-// Likelihood formats a probability in whole percent. It never returns 0 % or 100 %.
+// Likelihood formats a probability, such as the chance to beat control, in whole percent. It never returns 0 % or 100 %.
 func Likelihood(n figure.Number) string {
 	switch {
 	case !n.Defined:

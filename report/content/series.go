@@ -52,7 +52,7 @@ func ParseSeriesQuery(q url.Values) (SeriesQuery, error) {
 	settings := url.Values{asOfParam: q[asOfParam]}
 	for _, name := range []string{runParam, toleranceParam, afterStopParam, conflictingParam} {
 		if out.Experiment == "" && q.Get(name) != "" {
-			return out, &experiment.InvalidError{Field: name, Reason: "is for the units of an experiment: name one, as in experiment=button"}
+			return out, &experiment.InvalidError{Field: name, Reason: "applies only to the units of an experiment: add a parameter such as experiment=button"}
 		}
 		settings[name] = q[name]
 	}

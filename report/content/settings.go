@@ -65,11 +65,11 @@ func ParseSettings(q url.Values) (Settings, error) {
 	}
 	if text := q.Get(runParam); text != "" {
 		if s.Run, err = strconv.Atoi(text); err != nil || s.Run < 1 {
-			return s, &experiment.InvalidError{Field: runParam, Reason: "must be the number of a run, from 1 on"}
+			return s, &experiment.InvalidError{Field: runParam, Reason: "must be a run number of 1 or higher"}
 		}
 	}
 	if s.By = q.Get(propertyParam); !utf8.ValidString(s.By) || strings.ContainsRune(s.By, 0) {
-		return s, &experiment.InvalidError{Field: propertyParam, Reason: "must be the name of a property"}
+		return s, &experiment.InvalidError{Field: propertyParam, Reason: "must be the name of an event property"}
 	}
 	if text := q.Get(daysParam); text != "" {
 		if s.Days, err = strconv.Atoi(text); err != nil || s.Days < 1 || s.Days > maxDays {
@@ -86,14 +86,15 @@ func ParseSettings(q url.Values) (Settings, error) {
 	return s, nil
 }
 
-func parseSeconds(q url.Values, name string, most time.Duration) (d time.Duration, given bool, err error) {
+// parseSeconds parses a parameter that is a number of seconds from 0 to limit. given is false if the parameter is empty.
+func parseSeconds(q url.Values, name string, limit time.Duration) (d time.Duration, given bool, err error) {
 	text := q.Get(name)
 	if text == "" {
 		return 0, false, nil
 	}
 	n, err := strconv.ParseFloat(text, 64)
-	if err != nil || !(n >= 0 && n <= most.Seconds()) {
-		return 0, true, &experiment.InvalidError{Field: name, Reason: "must be a number from 0 to " + strconv.Itoa(int(most.Seconds()))}
+	if err != nil || !(n >= 0 && n <= limit.Seconds()) {
+		return 0, true, &experiment.InvalidError{Field: name, Reason: "must be a number from 0 to " + strconv.Itoa(int(limit.Seconds()))}
 	}
 	return time.Duration(n * float64(time.Second)), true, nil
 }

@@ -26,16 +26,16 @@ type Source struct {
 func (r Report) Origin() string {
 	var parts []string
 	if r.Place != nil {
-		parts = append(parts, fmt.Sprintf("It counts the changes up to place %v.", r.Place))
+		parts = append(parts, fmt.Sprintf("The report includes all changes up to export offset %v.", r.Place))
 	}
 	switch s := r.Source; {
 	case s == nil:
 	case s.From != FromClickHouse:
-		parts = append(parts, fmt.Sprintf("Its figures are from PostgreSQL, not from the sink %s: %s.", s.Sink, s.Why))
+		parts = append(parts, fmt.Sprintf("The results come from PostgreSQL, not from the sink %s: %s.", s.Sink, s.Why))
 	case len(s.Except) > 0:
-		parts = append(parts, fmt.Sprintf("Its figures are from ClickHouse (sink %s), and those of %s from PostgreSQL.", s.Sink, strings.Join(s.Except, ", ")))
+		parts = append(parts, fmt.Sprintf("The results come from ClickHouse (sink %s), except that PostgreSQL computed %s.", s.Sink, strings.Join(s.Except, ", ")))
 	default:
-		parts = append(parts, fmt.Sprintf("Its figures are from ClickHouse (sink %s).", s.Sink))
+		parts = append(parts, fmt.Sprintf("The results come from ClickHouse (sink %s).", s.Sink))
 	}
 	return strings.Join(parts, " ")
 }

@@ -14,7 +14,7 @@ const (
 	OutcomeWon       Outcome = "won"           // a treatment is better than the control
 	OutcomeLost      Outcome = "lost"          // all treatments are worse than the control
 	OutcomeEven      Outcome = "no_difference" // the analysis is final and shows neither a win nor a loss
-	OutcomeUntrusted Outcome = "untrusted"
+	OutcomeUntrusted Outcome = "untrusted"     // a sample ratio mismatch, a pre-experiment imbalance or a biasing edit
 )
 
 // Gist is a one-line summary of a report, for lists of experiments.
@@ -28,12 +28,12 @@ type Gist struct {
 	Answer  string  `json:"answer"`
 	Outcome Outcome `json:"outcome" jsonschema:"enum=open,enum=won,enum=lost,enum=no_difference,enum=untrusted"`
 	Units   int64   `json:"units"`
-	Metric  string  `json:"metric,omitempty"` // The metric that decides.
+	Metric  string  `json:"metric,omitempty"` // The first goal metric, which decides the winner.
 	Change  string  `json:"change,omitempty"` // The change in that metric for the best treatment, or else the most significant one.
 	When    string  `json:"when"`             // When a verdict is expected, in plain language.
 	Days    int     `json:"days,omitempty"`   // The days until a verdict is expected.
 
-	Troubles  []string `json:"troubles,omitempty"`
+	Troubles  []string `json:"troubles,omitempty"`  // A short phrase for each problem that needs attention.
 	Overlaps  []string `json:"overlaps,omitempty"`  // The experiments that share units with this one.
 	Disturbed []string `json:"disturbed,omitempty"` // The overlapping experiments that interact with this one.
 }
@@ -61,8 +61,8 @@ func (r Report) Gist() Gist {
 			}
 		}
 	}
-	c, why := r.rankByFirstGoal()
-	if why == "" {
+	c, reason := r.rankByFirstGoal()
+	if reason == "" {
 		featured := c.mostSignificant
 		switch {
 		case c.leader != nil:
@@ -87,27 +87,28 @@ func (r Report) Gist() Gist {
 
 // problems returns a short phrase for each problem of the report that needs attention.
 func (r Report) problems() (out []string) {
-	note := func(is bool, text string) {
-		if is {
+	addIf := func(condition bool, text string) {
+		if condition {
 			out = append(out, text)
 		}
 	}
-	note(r.SRM.Mismatch, "the split is off")
-	note(r.Checks.hasPreExposureBias(), "the groups differed before")
-	note(len(r.Edits) > 0, "edited on the way")
-	note(r.Checks.interactionCaveat() != "", "disturbed by another experiment")
-	note(r.Exposed() == 0, "nobody has seen it")
+	addIf(r.SRM.Mismatch, "sample ratio mismatch (SRM)")
+	addIf(r.Checks.hasPreExposureBias(), "pre-experiment imbalance")
+	addIf(len(r.Edits) > 0, "edited during the run")
+	addIf(r.Checks.interactionCaveat() != "", "interacts with another experiment")
+	addIf(r.Exposed() == 0, "no exposures")
 	if p := r.Method.Plan; p != nil && r.StoppedAt == nil {
-		note(p.Look == p.Looks && p.Exposed > p.Units, "runs past its plan")
+		addIf(p.Look == p.Looks && p.Exposed > p.Units, "past its planned sample size")
 	}
 	for _, m := range r.Metrics {
 		worse := slices.ContainsFunc(m.Comparisons(), func(c *Comparison) bool { return r.Find(m, *c) == Worse })
-		note(worse && m.DefinedAs != nil && m.DefinedAs.Guardrail, "harms "+m.Metric)
+		// The console finds violated guardrails by the prefix "harms ", also in stored summaries.
+		addIf(worse && m.DefinedAs != nil && m.DefinedAs.Guardrail, "harms "+m.Metric)
 		unconfirmed := slices.ContainsFunc(m.Comparisons(), func(c *Comparison) bool { return !m.confirmsEarlier(*c, r.Alpha) })
-		note(unconfirmed, "later data do not confirm the verdict on "+m.Metric)
-		note(m.Problem != "" && r.Exposed() > 0, "no result by "+m.Metric)
+		addIf(unconfirmed, "later data do not confirm the verdict on "+m.Metric)
+		addIf(m.Problem != "" && r.Exposed() > 0, "no result for "+m.Metric)
 	}
-	note(len(out) == 0 && len(r.Warnings) > 0, "has a warning")
+	addIf(len(out) == 0 && len(r.Warnings) > 0, "has a warning")
 	return out
 }
 
@@ -115,9 +116,9 @@ func (r Report) problems() (out []string) {
 // when the experiment ended (nil if it has not). After the end, only late events change the result, so the refresh
 // interval grows with time.
 func (g Gist) Stale(version int64, ended *time.Time, now time.Time) bool {
-	life := time.Minute
+	maxAge := time.Minute
 	if ended != nil {
-		life = max(life, g.At.Sub(*ended))
+		maxAge = max(maxAge, g.At.Sub(*ended))
 	}
-	return g.Version != version || now.Sub(g.At) > life
+	return g.Version != version || now.Sub(g.At) > maxAge
 }

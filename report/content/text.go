@@ -28,7 +28,7 @@ func (r Report) WriteText(w io.Writer) error {
 		writeParagraph(&b, "", p.Text())
 	}
 	if r.Watermark.Before(r.GeneratedAt) && !r.Watermark.IsZero() && !r.MovedOut {
-		writeParagraph(&b, "", "Counted up to "+r.Watermark.UTC().Format(secondLayout)+". Data that arrived later are not in these figures.")
+		writeParagraph(&b, "", "Data as of "+r.Watermark.UTC().Format(secondLayout)+". Data that arrived later are not in these results.")
 	}
 	for _, warning := range r.Warnings {
 		writeParagraph(&b, "", warning)
@@ -42,10 +42,10 @@ func (r Report) WriteText(w io.Writer) error {
 	b.WriteByte('\n')
 	writeParagraph(&b, "", r.Origin())
 	if r.MovedOut {
-		writeParagraph(&b, "", "Its events were moved out of the database: this is what they had come to.")
+		writeParagraph(&b, "", "The run's events were archived. The report shows the results at the time of archiving.")
 	}
 	b.WriteByte('\n')
-	fmt.Fprintf(&b, "%-*s %9s %11s %11s %10s\n", nameWidth+10, "treatment", "weight", "assigned", "exposed", "should be")
+	fmt.Fprintf(&b, "%-*s %9s %11s %11s %10s\n", nameWidth+10, "treatment", "weight", "assigned", "exposed", "expected")
 	for _, t := range r.Treatments {
 		name := shorten(t.Treatment, nameWidth)
 		if t.Control {
@@ -57,7 +57,7 @@ func (r Report) WriteText(w io.Writer) error {
 		writeParagraph(&b, "", line)
 	}
 	r.writeEdits(&b)
-	b.WriteString(r.SRM.text())
+	r.SRM.write(&b)
 	for _, line := range r.Checks.Quiet() {
 		writeParagraph(&b, "", line)
 	}
@@ -102,46 +102,48 @@ func (r Report) writeSegment(b *strings.Builder, s Segment) {
 	}
 }
 
-func (s SRM) text() string {
-	text := "split: " + srmText(s.ChiSquare, s.Mismatch) + "\n"
+// write writes the results of the sample ratio mismatch check for the assigned and the exposed units.
+func (s SRM) write(b *strings.Builder) {
+	writeParagraph(b, "", "sample ratio mismatch (SRM) check: "+srmText(s.ChiSquare, s.Mismatch))
 	if s.Exposed.P.Defined {
-		text += "split of exposed units: " + srmText(s.Exposed, s.Mismatch) + "\n"
+		writeParagraph(b, "", "SRM check of exposed units: "+srmText(s.Exposed, s.Mismatch))
 	}
 	if s.Mismatch {
-		text += "The units are not split as the weights say: do not trust what follows.\n"
+		writeParagraph(b, "", "The group sizes do not match the weights. Do not trust the results below.")
 	}
-	return text
 }
 
+// srmText describes one chi-square test of the group sizes. mismatch is the verdict of the always-valid test, which
+// allows for repeated checks and therefore needs stronger evidence than c alone.
 func srmText(c figure.ChiSquare, mismatch bool) string {
-	test := fmt.Sprintf("(chi-square %s, df %d, p %s)", formatNumber(c.Statistic, 4), c.DF, pValue(c.P))
+	test := fmt.Sprintf("(chi-square %s, df %d, %s)", formatNumber(c.Statistic, 4), c.DF, pValueText(c.P))
 	switch {
 	case c.Mismatch() && mismatch:
-		return "MISMATCH " + test + "."
+		return "FAILED " + test
 	case c.Mismatch():
-		return "off by what chance does now and then " + test
+		return "passed, because repeated checks can show this imbalance by chance " + test
 	case !c.P.Defined:
 		return "nothing to check"
 	}
-	return "as the weights say " + test
+	return "passed " + test
 }
 
-// Text explains when the method's intervals and p-values are valid.
+// Text explains when the method's confidence intervals and p-values are valid.
 func (m Method) Text() string {
 	if m.Correction == "" { // the server did not report its method
 		return ""
 	}
-	text := "Intervals and p-values hold whenever you look."
+	text := "Confidence intervals and p-values come from an always-valid sequential test, so you can check them at any time."
 	if m.FixedHorizon {
-		text = "Intervals and p-values hold once, when the run is over."
+		text = "Confidence intervals and p-values come from a fixed-horizon test, so they are valid only once, after the run stops."
 	}
 	if m.Plan != nil {
-		text = "Intervals and p-values of goals allow for the planned analyses; all others hold whenever you look."
+		text = "Confidence intervals and p-values of goals come from a group sequential test. All other metrics use an always-valid sequential test."
 	}
 	if m.Comparisons > 1 {
-		text += fmt.Sprintf(" Those of goals are corrected for %d comparisons.", m.Comparisons)
+		text += fmt.Sprintf(" The results of goals are corrected for %d comparisons.", m.Comparisons)
 	}
-	return text + " How likely a treatment is to be better allows neither for looks nor for other comparisons."
+	return text + " The chance to beat control is not corrected for peeking or for multiple comparisons."
 }
 
 func (r Report) writeMetric(b *strings.Builder, m Metric) {
@@ -158,12 +160,12 @@ func (r Report) writeMetric(b *strings.Builder, m Metric) {
 		return
 	}
 	r.writeResults(b, m)
-	shown, rest := m.ShownCurrencies()
+	shown, note := m.ShownCurrencies()
 	for _, other := range shown {
-		fmt.Fprintf(b, "  the same in %s\n", other.Currency)
+		fmt.Fprintf(b, "  results in %s\n", other.Currency)
 		r.writeResults(b, m.withCurrency(other))
 	}
-	writeParagraph(b, "  ", rest)
+	writeParagraph(b, "  ", note)
 }
 
 // writeResults writes the results table of a metric. Units of measurement are in the heading, because the cells are too
@@ -173,20 +175,21 @@ func (r Report) writeResults(b *strings.Builder, m Metric) {
 	if m.Kind.Traits().Share {
 		difference = scale.differenceUnit()
 	}
-	fmt.Fprintf(b, "%-*s %9s %9s %10s %-23s %7s\n", nameWidth, "treatment", "units", strings.TrimSpace(m.Kind.Traits().Heading+" "+m.Currency),
-		difference, fmt.Sprintf("%g %% interval", 100*(1-r.Alpha)), "p")
+	// The heading of the interval is wider than its column, and extends into the right-aligned column of the p-value.
+	fmt.Fprintf(b, "%-*s %9s %9s %10s %-29s p\n", nameWidth, "treatment", "units", strings.TrimSpace(m.Kind.Traits().Heading+" "+m.Currency),
+		difference, fmt.Sprintf("%g %% confidence interval", 100*(1-r.Alpha)))
 	for _, result := range m.Results {
 		shown := result.displayResult(r.Method)
 		fmt.Fprintf(b, "%-*s %9s %9s", nameWidth, shorten(shown.Treatment, nameWidth), words.Count(shown.Units), strings.TrimSuffix(scale.Value(shown.Value), " "+m.Currency))
 		if c := result.Comparison; c != nil {
-			estimate, within := formatEffectCells(*shown.Difference, scale.formatNumber)
-			fmt.Fprintf(b, " %10s %-23s %7s", estimate, within, pValue(shown.P))
+			estimate, interval := formatEffectCells(*shown.Difference, scale.formatNumber)
+			fmt.Fprintf(b, " %10s %-23s %7s", estimate, interval, pValue(shown.P))
 			if lifts := (Scale{Relative: true}); c.Withheld == "" {
-				estimate, within = formatEffectCells(lifts.Effect(*shown.Difference, *shown.Lift), lifts.Change)
-				fmt.Fprintf(b, "\n%*s %10s %s", nameWidth+20, "lift", estimate, within)
+				estimate, interval = formatEffectCells(lifts.Effect(*shown.Difference, *shown.Lift), lifts.Change)
+				fmt.Fprintf(b, "\n%*s %10s %s", nameWidth+20, "lift", estimate, interval)
 			}
 			if c.Likely.Defined {
-				fmt.Fprintf(b, "\n%*s %10s", nameWidth+20, "likely better", Likelihood(c.Likely))
+				fmt.Fprintf(b, "\n%*s %10s", nameWidth+20, "chance to beat control", Likelihood(c.Likely))
 			}
 		}
 		b.WriteByte('\n')
@@ -198,15 +201,15 @@ func (r Report) writeResults(b *strings.Builder, m Metric) {
 }
 
 // formatEffectCells formats the estimate and the interval of an effect as two table cells.
-func formatEffectCells(e figure.Effect, show func(float64) string) (estimate, within string) {
-	estimate, within = undefined, undefined
+func formatEffectCells(e figure.Effect, format func(float64) string) (estimate, interval string) {
+	estimate, interval = undefined, undefined
 	if e.Estimate.Defined {
-		estimate = show(e.Estimate.Value)
+		estimate = format(e.Estimate.Value)
 	}
 	if e.Interval.Defined {
-		within = "[" + show(e.Interval.Low) + ", " + show(e.Interval.High) + "]"
+		interval = "[" + format(e.Interval.Low) + ", " + format(e.Interval.High) + "]"
 	}
-	return estimate, within
+	return estimate, interval
 }
 
 // writeParagraph breaks text into lines of at most 80 columns.
@@ -233,6 +236,7 @@ func shorten(s string, width int) string {
 	return string([]rune(s)[:width-1]) + "…"
 }
 
+// undefined is displayed for a number that the data do not determine.
 const undefined = "-"
 
 func formatNumber(n figure.Number, digits int) string {
@@ -254,4 +258,16 @@ func pValue(n figure.Number) string {
 		return undefined
 	}
 	return words.PValue(n.Value)
+}
+
+// pValueText formats a p-value for use in a sentence, such as "p = 0.0312" or "p < 0.0001".
+func pValueText(n figure.Number) string {
+	if !n.Defined {
+		return "no p-value"
+	}
+	text := words.PValue(n.Value)
+	if bound, ok := strings.CutPrefix(text, "<"); ok {
+		return "p < " + bound
+	}
+	return "p = " + text
 }

@@ -12,26 +12,46 @@ import (
 // Finding is the verdict on one treatment for one metric.
 type Finding string
 
-// The findings. Their values are display text.
+// The findings. Their values appear in JSON and must not change. Label returns the text to display.
 const (
-	Better    Finding = "better"
-	Worse     Finding = "worse"
-	Holds     Finding = "holds" // a guardrail is within its margin
-	Unclear   Finding = "no difference yet"
-	Unlikely  Finding = "no difference" // the analysis is final and found no difference
-	NoVerdict Finding = "no verdict"    // used only in the list of a planned run's analyses
-	Untested  Finding = "too little to compare"
-	Young     Finding = "too few yet"
-	Waiting   Finding = "is judged later"
-	Untrusted Finding = "cannot be trusted"
+	Better    Finding = "better"                // significantly better than the control
+	Worse     Finding = "worse"                 // significantly worse than the control
+	Holds     Finding = "holds"                 // a guardrail is within its margin
+	Unclear   Finding = "no difference yet"     // the difference is not significant so far
+	Unlikely  Finding = "no difference"         // the analysis is final and found no significant difference
+	NoVerdict Finding = "no verdict"            // one analysis of a group sequential test found no significant difference
+	Untested  Finding = "too little to compare" // the data do not allow a test
+	Young     Finding = "too few yet"           // the run continues, and has too little data for a meaningful interval
+	Waiting   Finding = "is judged later"       // the test method allows no verdict yet
+	Untrusted Finding = "cannot be trusted"     // the sample ratio mismatch check or the pre-experiment balance check failed
 )
+
+// Label returns the text to display for the finding.
+func (f Finding) Label() string {
+	switch f {
+	case Holds:
+		return "within margin"
+	case Unclear:
+		return "not significant yet"
+	case Unlikely:
+		return "not significant"
+	case Untested:
+		return "insufficient data"
+	case Young:
+		return "needs more data"
+	case Waiting:
+		return "not tested yet"
+	case Better, Worse, NoVerdict, Untrusted:
+	}
+	return string(f)
+}
 
 // Verdict returns a one-line summary of which treatments are better or worse than the control on a metric.
 func (r Report) Verdict(m Metric) string {
 	if m.Problem != "" {
 		return "no result: " + m.Problem
 	}
-	found, scale := make(map[Finding][]string), m.Scale(r.Method)
+	byFinding, scale := make(map[Finding][]string), m.Scale(r.Method)
 	clearest := math.Inf(1) // factor by which the sample must grow for the clearest difference to become significant
 	for _, result := range m.Results {
 		c := result.Comparison
@@ -50,7 +70,7 @@ func (r Report) Verdict(m Metric) string {
 		if r.Caveat(m, *c) != "" {
 			text += " (not confirmed by later data)"
 		}
-		found[v] = append(found[v], text)
+		byFinding[v] = append(byFinding[v], text)
 		if v == Unclear && effect.Interval.Defined && effect.Estimate.Value != 0 {
 			half := (effect.Interval.High - effect.Interval.Low) / 2
 			clearest = min(clearest, half/effect.Estimate.Value*half/effect.Estimate.Value)
@@ -58,8 +78,8 @@ func (r Report) Verdict(m Metric) string {
 	}
 	var parts []string
 	for _, v := range []Finding{Better, Worse, Holds, Unclear, Unlikely, Untested, Young, Waiting, Untrusted} {
-		if len(found[v]) > 0 {
-			parts = append(parts, string(v)+": "+strings.Join(found[v], ", "))
+		if len(byFinding[v]) > 0 {
+			parts = append(parts, v.Label()+": "+strings.Join(byFinding[v], ", "))
 		}
 	}
 	return strings.Join(parts, "; ") + r.sampleSizeHint(m, clearest)
@@ -112,8 +132,8 @@ func (m Metric) confirmsEarlier(c Comparison, alpha float64) bool {
 }
 
 // isWithinMargin reports whether the confidence interval rules out that a guardrail is worse by its margin or more.
-func (m Metric) isWithinMargin(c Comparison, by Method) bool {
-	_, effect, _ := c.Shown(by)
+func (m Metric) isWithinMargin(c Comparison, method Method) bool {
+	_, effect, _ := c.Shown(method)
 	lift := effect.Interval
 	if !lift.Defined {
 		return false
@@ -132,29 +152,29 @@ func formatRough(v float64) string {
 }
 
 // sampleSizeHint returns a clause that estimates how many units and days the clearest difference needs to become
-// significant, or "". times is the factor by which the sample must grow, given that intervals shrink with the square
+// significant, or "". growth is the factor by which the sample must grow, given that intervals shrink with the square
 // root of the sample size.
-func (r Report) sampleSizeHint(m Metric, times float64) string {
+func (r Report) sampleSizeHint(m Metric, growth float64) string {
 	const (
-		hopeless = 100
-		week     = 7 * 24 * time.Hour
-		farOff   = 90 * 24 * time.Hour
+		maxGrowth = 100
+		week      = 7 * 24 * time.Hour
+		maxWait   = 90 * 24 * time.Hour
 	)
-	if !(times > 1) || math.IsInf(times, 1) || r.isPlanned(m) {
+	if !(growth > 1) || math.IsInf(growth, 1) || r.isPlanned(m) {
 		return ""
 	}
-	if times > hopeless {
-		return "; to show one as small as this takes more than a hundred times as many units"
+	if growth > maxGrowth {
+		return "; detecting a difference this small needs over 100 times as many units"
 	}
 	units := int64(0)
 	for _, result := range m.Results {
 		units += result.Units
 	}
-	text := fmt.Sprintf("; the clearest takes about %s units", formatRough(times*float64(units)))
+	text := fmt.Sprintf("; the clearest difference needs about %s units to become significant", formatRough(growth*float64(units)))
 	// The arrival rate is unknown for a run that has just started or whose units were imported.
 	if age := r.GeneratedAt.Sub(r.StartedAt); age >= week {
-		if more := time.Duration(float64(age) * (times - 1)); more < farOff {
-			text += fmt.Sprintf(", in %d days", int(more.Hours()/24)+1)
+		if wait := time.Duration(float64(age) * (growth - 1)); wait < maxWait {
+			text += fmt.Sprintf(", in %d days", int(wait.Hours()/24)+1)
 		}
 	}
 	return text

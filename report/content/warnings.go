@@ -8,7 +8,7 @@ import (
 )
 
 // OutlierAdvice says what to do about events whose numbers are out of range.
-const OutlierAdvice = "xpd outliers lists them, and takes them back with --void"
+const OutlierAdvice = "list these events with xpd outliers, and add --void to remove them from all results"
 
 // Warn returns the data quality warnings that a reader should know before trusting the answer.
 func Warn(r Report) []string {
@@ -16,22 +16,22 @@ func Warn(r Report) []string {
 	for _, m := range r.Metrics {
 		unsigned = append(unsigned, m.unsignedParts()...)
 		if n := m.LeftOut.OutOfRange; n > 0 {
-			outOfRange = append(outOfRange, m.Metric+" leaves out "+words.Counted(n, "event")+" with absurd numbers")
+			outOfRange = append(outOfRange, m.Metric+" excludes "+words.Counted(n, "event")+" with out-of-range numbers")
 		}
 	}
 	if unsigned != nil {
-		out = append(out, fmt.Sprintf("Unsigned pages, where any visitor can report anything about anybody, sent %s. "+
-			"Have the shop sign its unit ids, or set skip_unsigned in the metric.", strings.Join(unsigned, ", ")))
+		out = append(out, fmt.Sprintf("Browsers without a signed user token sent %s. Any visitor can forge such events for any user. "+
+			"Sign the unit IDs in your application, or set skip_unsigned in the metric.", strings.Join(unsigned, ", ")))
 	}
 	if outOfRange != nil {
 		out = append(out, strings.Join(outOfRange, ", ")+": "+OutlierAdvice+".")
 	}
 	if n := r.LeftOut.Overridden; n > r.Exposed() {
-		out = append(out, fmt.Sprintf("Most units (%s) were shown the value of another experiment, and do not count. Put the two in one layer; "+
-			"if the shop keeps their values apart, name these differently, and count the units by --conflicting.", words.Count(n)))
+		out = append(out, fmt.Sprintf("Most units (%s) were shown the parameter value of another experiment and are excluded. Put both experiments in one layer. "+
+			"If your application uses the two values separately, give the parameters different names, and include the units with --conflicting.", words.Count(n)))
 	}
 	if m := r.firstGoal(); m != nil && r.StoppedAt != nil && 2*m.LeftOut.OpenWindow > r.Exposed() {
-		out = append(out, fmt.Sprintf("The run stopped before the window of %s had closed for most units (%s), so those units do not count. "+
+		out = append(out, fmt.Sprintf("The run stopped before the metric window of %s had closed for most units (%s), so those units are excluded. "+
 			"To count their outcomes after the stop, use xpd report --after-stop with the length of the window.", m.Metric, words.Count(m.LeftOut.OpenWindow)))
 	}
 	if warning := r.Breakdown.Warning(); warning != "" {
