@@ -20,7 +20,7 @@ func TestText_showsWatermarkOfAggregates(t *testing.T) {
 	s.read()
 	s.exec(`UPDATE kept_run SET through = $1`, s.now())
 	s.wait(time.Minute)
-	expectText(t, s.report(t), "Counted up to 2025-06-01 02:00:00 UTC. Data that arrived later")
+	expectText(t, s.report(t), "Data as of 2025-06-01 02:00:00 UTC. Data that arrived later")
 }
 
 // After a change of the weights, the outlook and the power calculation use the values that the table shows.
@@ -69,7 +69,7 @@ func TestBreakdown_warnsOfAPropertyThatCameLate(t *testing.T) {
 			s.read()
 			r, err := s.ReportWith(s.t.Context(), "button", report.Settings{By: property})
 			s.must(err)
-			if strings.Contains(strings.Join(r.Warnings, " "), property+" came with the outcome or after the exposure") != warns {
+			if strings.Contains(strings.Join(r.Warnings, " "), property+" arrived with the outcome or after the exposure") != warns {
 				s.t.Errorf("by %s, the warnings are %q", property, r.Warnings)
 			}
 		}
@@ -103,11 +103,11 @@ func TestHoldout_saysWhatHappenedFirst(t *testing.T) {
 		}
 	}
 	put(experiment.Domain{Holdout: 2000})
-	expect("2025-06-01", "No sure answer: the time range begins before the holdout was created on 2025-06-02")
+	expect("2025-06-01", "Unreliable result: the time range begins before the holdout was created on 2025-06-02")
 	put(experiment.Domain{Holdout: 2000, Description: "changes nobody's treatment"})
 	expect("2025-06-03", "No winner yet")
 	put(experiment.Domain{Holdout: 5000})
-	expect("2025-06-03", "No sure answer: the holdout was changed on 2025-06-06")
+	expect("2025-06-03", "Unreliable result: the holdout was changed on 2025-06-06")
 }
 
 func TestLabels(t *testing.T) {
@@ -121,7 +121,7 @@ func TestLabels(t *testing.T) {
 	s.move(experiment.StateStopped)
 	r, err := s.ReportWith(t.Context(), "button", report.Settings{Days: 1})
 	s.must(err)
-	expectText(t, r, "(35 %). The goals show the analysis at the stop", "(day 1 is the first 24 hours) 1 a 11.4 %")
+	expectText(t, r, "(35 %). The goal metrics show the analysis at the stop", "(day 1 is the first 24 hours) 1 a 11.4 %")
 	if got := r.Metrics[1].Caption("user"); got != "Share of users with an err" {
 		t.Errorf("the caption is %q", got)
 	}

@@ -65,9 +65,9 @@ func TestReport_checks(t *testing.T) {
 		warning  string
 		standing content.Standing
 	}{
-		"all is well":   {2, [2]int{4, 4}, "green is ahead", "", content.Sure},
-		"unlike before": {4, [2]int{4, 4}, "No sure answer: the groups differed before", "The groups differed by conversion", content.Doubtful},
-		"disturbed":     {2, [2]int{2, 7}, "But that depends on what units get in banner.", "The effect on conversion depends on what units get in banner (2,000", content.Doubtful},
+		"all is well":   {2, [2]int{4, 4}, "green beats blue", "", content.Sure},
+		"unlike before": {4, [2]int{4, 4}, "Unreliable result: the groups already differed before", "The pre-experiment balance check failed: the groups differed on conversion", content.Doubtful},
+		"disturbed":     {2, [2]int{2, 7}, "However, the effect depends on the units' treatment in banner (an interaction between experiments).", "The effect on conversion depends on the units' treatment in the experiment banner (2,000", content.Doubtful},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -186,7 +186,7 @@ func TestReport_baselineWithNewUnits(t *testing.T) {
 	f.record(t, events...)
 	for from, r := range map[string]report.Report{"events": f.report(t), "kept sums": f.kept(t)} {
 		a := r.Metrics[0].Results[1].Comparison.Adjusted
-		if want := fmt.Sprintf("which is %+.1f", 100*a.Lift.Estimate.Value); !strings.Contains(r.Answer, want[:len(want)-2]) {
+		if want := fmt.Sprintf("(%+.1f", 100*a.Lift.Estimate.Value); !strings.Contains(r.Answer, want[:len(want)-2]) || !strings.Contains(r.Answer, "after CUPED adjustment") {
 			t.Errorf("from %s: %q, want %q in it: the p-value is of that", from, r.Answer, want)
 		}
 		if math.Abs(a.Reduction.Value-0.245) > 0.04 || a.Difference.Interval.Low > 1 || a.Difference.Interval.High < 1 {
@@ -273,7 +273,7 @@ func TestReport_checksOutliveTheirEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	for from, r := range map[string]report.Report{"events": f.report(t), "kept sums": f.kept(t)} {
-		if !strings.HasPrefix(r.Answer, "No sure answer") || !strings.HasPrefix(r.Metrics[0].Answer, string(content.Untrusted)) {
+		if !strings.HasPrefix(r.Answer, "Unreliable result") || !strings.HasPrefix(r.Metrics[0].Answer, string(content.Untrusted)) {
 			t.Errorf("from %s: %s %s", from, r.Answer, r.Metrics[0].Answer)
 		}
 	}

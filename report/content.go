@@ -34,7 +34,7 @@ type (
 	Watched = content.Watched
 	// Method describes how the results are tested.
 	Method = content.Method
-	// Segment holds the results for the units that have one value of a property.
+	// Segment holds the results for the units that have one value of the property in a breakdown.
 	Segment = content.Segment
 	// Differing tests whether an effect differs between segments.
 	Differing = content.Differing

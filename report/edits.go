@@ -17,30 +17,30 @@ type targetHistory interface {
 // targetEdits returns the biasing changes to the domains and audience segments that e uses. Repeated changes to one
 // field, such as a list that is replaced every night, are merged into one edit.
 func targetEdits(ctx context.Context, past Past, e experiment.Experiment) ([]Edit, error) {
-	known, ok := past.(targetHistory)
+	history, ok := past.(targetHistory)
 	if !ok {
 		return nil, nil
 	}
-	all, err := known.TargetEdits(ctx, e)
+	versions, err := history.TargetEdits(ctx, e)
 	if err != nil {
 		return nil, err
 	}
 	var out []Edit
-	first, again := map[string]int{}, map[string]int{}
-	for _, v := range all {
+	firstIndex, repeats := map[string]int{}, map[string]int{}
+	for _, v := range versions {
 		for _, c := range v.Changes {
 			field := fmt.Sprintf("%ss.%s.%s", v.Kind, v.Key, c.Field)
-			if _, ok := first[field]; ok {
-				again[field]++
+			if _, ok := firstIndex[field]; ok {
+				repeats[field]++
 				continue
 			}
-			first[field] = len(out)
+			firstIndex[field] = len(out)
 			out = append(out, Edit{Version: v.Version, At: v.At, Author: v.Author, Field: field, Why: c.Why})
 		}
 	}
-	for field, times := range again {
-		e := &out[first[field]]
-		e.Why = fmt.Sprintf("changed again since, %d times; %s", times, e.Why)
+	for field, count := range repeats {
+		e := &out[firstIndex[field]]
+		e.Why = fmt.Sprintf("later changes to the same field: %d; %s", count, e.Why)
 	}
 	return out, nil
 }
@@ -50,12 +50,12 @@ func (r *Reporter) biasingEdits(ctx context.Context, e experiment.Experiment) ([
 	if r.o.Past == nil {
 		return nil, nil
 	}
-	all, err := r.o.Past.Versions(ctx, e.Key)
+	versions, err := r.o.Past.Versions(ctx, e.Key)
 	if err != nil {
 		return nil, err
 	}
 	var out []Edit
-	for _, v := range all {
+	for _, v := range versions {
 		if v.Run == nil || v.Run.ID != e.Run.ID || v.Version > e.Version {
 			continue
 		}
@@ -68,18 +68,19 @@ func (r *Reporter) biasingEdits(ctx context.Context, e experiment.Experiment) ([
 			})
 		}
 	}
-	around, err := targetEdits(ctx, r.o.Past, e)
-	return append(out, around...), err
+	targetChanges, err := targetEdits(ctx, r.o.Past, e)
+	return append(out, targetChanges...), err
 }
 
-// unstratifiedEdits returns the first change of the weights as a biasing edit. It is used for aggregates that an
-// earlier release computed without strata.
+// unstratifiedEdits returns the first change of the weights as a biasing edit. It is used for incremental aggregates
+// that an earlier release computed without strata (periods of constant weights).
 func unstratifiedEdits(strata analysis.Strata, weights []analysis.Weight) []Edit {
 	for _, w := range weights {
 		if len(strata) > 0 && w.Version == strata[0] {
 			return []Edit{{
-				Version: w.Version, At: w.At, Field: "the split",
-				Why: "the sums that an earlier release kept mix the units before and after it, so that a good day looks like a good treatment",
+				Version: w.Version, At: w.At, Field: "the traffic split",
+				Why: "the incremental aggregates of an earlier release mix the units from before and after the change, " +
+					"so a difference between those periods can look like a treatment effect",
 			}}
 		}
 	}

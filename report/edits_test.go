@@ -37,7 +37,7 @@ func TestReport_edits(t *testing.T) {
 		t.Fatalf("edits = %+v, want that of the values", r.Edits)
 	}
 	var text strings.Builder
-	if err := r.WriteText(&text); err != nil || !strings.Contains(text.String(), "biased: treatments.blue.values was changed") {
+	if err := r.WriteText(&text); err != nil || !strings.Contains(text.String(), "possible bias: treatments.blue.values was changed") {
 		t.Errorf("the text does not tell of it: %v\n%s", err, text.String())
 	}
 	if _, err := f.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0); err != nil {
@@ -79,7 +79,7 @@ func TestReport_edits(t *testing.T) {
 		fields = append(fields, e.Field+" "+strings.Split(e.Why, ";")[0])
 	}
 	if len(fields) != 3 || !strings.HasPrefix(fields[0], "segments.staff.rule who is enrolled stays") ||
-		fields[1] != "segments.staff.units changed again since, 2 times" || !strings.HasPrefix(fields[2], "domains.everyone.holdout ") {
+		fields[1] != "segments.staff.units later changes to the same field: 2" || !strings.HasPrefix(fields[2], "domains.everyone.holdout ") {
 		t.Errorf("edits of targets: %q", fields)
 	}
 }

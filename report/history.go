@@ -41,20 +41,20 @@ func (r *Reporter) History(ctx context.Context, key string, q content.HistoryQue
 		if sums, err := aggregates.Read(ctx, v, e, nil, q.Settings); err != nil {
 			return err
 		} else if sums != nil && sums.Gone {
-			return sums.RefuseWithoutEvents(ctx, e, "experiment", "has a report, but no history")
+			return sums.RefuseWithoutEvents(ctx, e, "experiment", "has a report, but no daily history")
 		}
 		return fillHistory(ctx, eventsql.NewScope(v, *e.Run, q.Settings, now), e, metrics, c, &out)
 	})
 	if err != nil {
-		return content.History{}, fmt.Errorf("tell the history of experiment %q: %w", key, err)
+		return content.History{}, fmt.Errorf("compute the daily history of experiment %q: %w", key, err)
 	}
 	if e.PlannedUnits > 0 {
 		q.Settings.By, q.Settings.Days = "", 0
-		whole, err := r.ReportWith(ctx, key, q.Settings)
+		fullReport, err := r.ReportWith(ctx, key, q.Settings)
 		if err != nil {
 			return content.History{}, err
 		}
-		out.Analyses = whole.AnalysisSummaries(q.Metrics...)
+		out.Analyses = fullReport.AnalysisSummaries(q.Metrics...)
 	}
 	return out, nil
 }
@@ -73,14 +73,14 @@ func fillHistory(ctx context.Context, s eventsql.Scope, e experiment.Experiment,
 	if err != nil {
 		return err
 	}
-	past := analysis.History{Design: analysis.NewDesign(e, weights), Source: s.Stratified(analysis.StrataOf(e, weights)), Metrics: metrics}
-	return past.Fill(ctx, days, c.midnights(days), out)
+	history := analysis.History{Design: analysis.NewDesign(e, weights), Source: s.Stratified(analysis.StrataOf(e, weights)), Metrics: metrics}
+	return history.Fill(ctx, days, c.midnights(days), out)
 }
 
 // chooseMetrics returns the metrics with the given keys, or all metrics if keys is empty. Goals come first, then
 // guardrails.
 func chooseMetrics(e experiment.Experiment, keys []string) ([]experiment.Metric, error) {
-	all := slices.Clone(analysis.MetricsOf(e))
+	metrics := slices.Clone(analysis.MetricsOf(e))
 	role := func(m experiment.Metric) int {
 		switch {
 		case m.IsGoal():
@@ -90,18 +90,18 @@ func chooseMetrics(e experiment.Experiment, keys []string) ([]experiment.Metric,
 		}
 		return 2
 	}
-	slices.SortStableFunc(all, func(a, b experiment.Metric) int { return cmp.Compare(role(a), role(b)) })
-	names := make([]string, len(all))
-	for i, m := range all {
+	slices.SortStableFunc(metrics, func(a, b experiment.Metric) int { return cmp.Compare(role(a), role(b)) })
+	names := make([]string, len(metrics))
+	for i, m := range metrics {
 		names[i] = m.Key
 	}
 	for _, key := range keys {
 		if !slices.Contains(names, key) {
-			return nil, &experiment.InvalidError{Field: "metric", Reason: fmt.Sprintf("there is no %q: the experiment has %s", key, strings.Join(names, ", "))}
+			return nil, analysis.Invalid("metric", "unknown metric %q: the experiment's metrics are %s", key, strings.Join(names, ", "))
 		}
 	}
 	if len(keys) == 0 {
-		return all, nil
+		return metrics, nil
 	}
-	return slices.DeleteFunc(all, func(m experiment.Metric) bool { return !slices.Contains(keys, m.Key) }), nil
+	return slices.DeleteFunc(metrics, func(m experiment.Metric) bool { return !slices.Contains(keys, m.Key) }), nil
 }

@@ -26,11 +26,11 @@ func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report,
 	if r.o.Domains == nil {
 		return Report{}, experiment.ErrNotFound
 	}
-	all, err := r.o.Domains.Domains(ctx)
+	domains, err := r.o.Domains.Domains(ctx)
 	if err != nil {
 		return Report{}, err
 	}
-	path, err := domainPath(q.Domain, all)
+	path, err := domainPath(q.Domain, domains)
 	if err != nil {
 		return Report{}, err
 	}
@@ -61,14 +61,15 @@ func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report,
 	}
 	err = r.read(ctx, func(ctx context.Context, v eventsql.View) (err error) {
 		s := eventsql.NewScope(v, *e.Run, Settings{Tolerance: new(time.Duration(0))}, now).OfDomain(path, cmp.Or(q.UnitType, "user"), span)
-		enrolled, err := s.Enrolled(ctx, subtreeKeys(d.Key, all))
+		enrolled, err := s.Enrolled(ctx, subtreeKeys(d.Key, domains))
 		if err != nil {
 			return err
 		}
 		if out.Edits = slices.Clone(edits); enrolled > 0 {
 			out.Edits = append(out.Edits, Edit{
-				Version: d.Version, At: d.UpdatedAt, Field: domainField, What: "the holdout includes " + words.Counted(enrolled, "unit") + " that had come into an experiment before",
-				Why: "that makes the difference look smaller",
+				Version: d.Version, At: d.UpdatedAt, Field: domainField,
+				What: "the holdout includes " + words.Counted(enrolled, "unit") + " that had previously been enrolled in an experiment",
+				Why:  "these units make the difference between the groups look smaller",
 			})
 		}
 		return fillHoldout(ctx, e, s, &out)
@@ -94,17 +95,17 @@ func (r *Reporter) holdoutEdits(ctx context.Context, d experiment.Domain, span e
 		return nil, nil
 	}
 	versions := []experiment.TargetVersion{{Version: d.Version, At: d.UpdatedAt, Definition: d}}
-	if past, ok := r.o.Domains.(domainHistory); ok {
+	if history, ok := r.o.Domains.(domainHistory); ok {
 		var err error
-		if versions, err = past.TargetVersions(ctx, experiment.TargetDomain, d.Key); err != nil {
+		if versions, err = history.TargetVersions(ctx, experiment.TargetDomain, d.Key); err != nil {
 			return nil, err
 		}
 	}
 	created := -1 // unknown, if the first versions were not stored
 	if versions[0].Version == 1 {
 		created = slices.IndexFunc(versions, func(v experiment.TargetVersion) bool {
-			was, _ := v.Definition.(experiment.Domain)
-			return was.Holdout > 0
+			domain, _ := v.Definition.(experiment.Domain)
+			return domain.Holdout > 0
 		})
 	}
 	for i, v := range slices.Backward(versions) {
@@ -113,27 +114,29 @@ func (r *Reporter) holdoutEdits(ctx context.Context, d experiment.Domain, span e
 		switch {
 		case !v.At.After(span.From):
 		case i == created:
-			edit.What, edit.Why = "the time range begins before the holdout was created on "+day, "nobody was held out before: begin with the day after"
+			edit.What = "the time range begins before the holdout was created on " + day
+			edit.Why = "no units were held out before that day, so start the time range on the following day"
 			return []Edit{edit}, nil
 		case i == 0 || slices.ContainsFunc(v.Changes, changesHoldout): // the changes of the first stored version are unknown
-			edit.What, edit.Why = "the holdout was changed on "+day, "other units may have been held out before: begin with the day after"
+			edit.What = "the holdout was changed on " + day
+			edit.Why = "different units may have been held out before the change, so start the time range on the following day"
 			return []Edit{edit}, nil
 		}
 	}
 	return nil, nil
 }
 
-// changesHoldout reports whether a change of a domain affects who is held out, or from what.
+// changesHoldout reports whether a change of a domain affects which units are held out, or from which treatments.
 func changesHoldout(c experiment.Change) bool {
 	return slices.Contains([]string{"holdout", "slots", "parent", "withhold_shipped"}, c.Field)
 }
 
 // subtreeKeys returns the keys of a domain and of all its descendants.
-func subtreeKeys(key string, all []experiment.Domain) []string {
+func subtreeKeys(key string, domains []experiment.Domain) []string {
 	keys := []string{key}
-	for _, d := range all {
+	for _, d := range domains {
 		if d.Parent == key {
-			keys = append(keys, subtreeKeys(d.Key, all)...)
+			keys = append(keys, subtreeKeys(d.Key, domains)...)
 		}
 	}
 	return keys
@@ -141,33 +144,34 @@ func subtreeKeys(key string, all []experiment.Domain) []string {
 
 // domainPath returns a domain followed by its ancestors. It returns an error unless the domain holds out some, but not
 // all, of its units.
-func domainPath(key string, all []experiment.Domain) ([]experiment.Domain, error) {
+func domainPath(key string, domains []experiment.Domain) ([]experiment.Domain, error) {
 	var path []experiment.Domain
 	for at := key; at != ""; {
-		i := slices.IndexFunc(all, func(d experiment.Domain) bool { return d.Key == at })
+		i := slices.IndexFunc(domains, func(d experiment.Domain) bool { return d.Key == at })
 		if i < 0 {
 			break
 		}
-		path = append(path, all[i])
-		at = all[i].Parent
+		path = append(path, domains[i])
+		at = domains[i].Parent
 	}
 	switch {
 	case len(path) == 0 && key != experiment.EveryoneDomain:
 		return nil, experiment.ErrNotFound
 	case len(path) == 0 || path[0].Holdout == 0:
-		return nil, analysis.Invalid("domain", "%s holds nobody out: set its holdout, and come back when people had time to differ", key)
+		return nil, analysis.Invalid("domain", "%s has no holdout: set a holdout for the domain, and request the report after data has accumulated", key)
 	case path[0].Holdout == experiment.SlotCount:
-		return nil, analysis.Invalid("domain", "%s holds everybody out, which leaves nobody to compare with", key)
+		return nil, analysis.Invalid("domain", "%s holds out all of its units, so there is no group to compare with the holdout", key)
 	}
 	return path, nil
 }
 
-func newSpan(q content.HoldoutQuery, changed, now time.Time) (eventsql.Span, error) {
+// newSpan returns the time range that q requests. By default, the range runs from the domain's last change until now.
+func newSpan(q content.HoldoutQuery, domainChangedAt, now time.Time) (eventsql.Span, error) {
 	c, err := newCalendar(content.SeriesQuery{TimeZone: q.TimeZone, From: q.From, To: q.To})
 	if err != nil {
 		return eventsql.Span{}, err
 	}
-	out := eventsql.Span{From: changed, To: now.Add(time.Nanosecond)}
+	out := eventsql.Span{From: domainChangedAt, To: now.Add(time.Nanosecond)}
 	if !c.from.IsZero() {
 		out.From = midnight(c.from, c.zone).UTC()
 	}
@@ -175,7 +179,7 @@ func newSpan(q content.HoldoutQuery, changed, now time.Time) (eventsql.Span, err
 		out.To = midnight(c.to, c.zone).UTC()
 	}
 	if !out.From.Before(out.To) || !out.From.Before(now) {
-		return out, analysis.Invalid("from", "%s is not before the end, %s", out.From.Format(time.RFC3339), out.To.Format(time.RFC3339))
+		return out, analysis.Invalid("from", "the start %s must be in the past and before the end, %s", out.From.Format(time.RFC3339), out.To.Format(time.RFC3339))
 	}
 	return out, nil
 }
@@ -195,9 +199,9 @@ func (r *Reporter) holdoutMetrics(ctx context.Context, q *content.HoldoutQuery) 
 	if errors.Is(err, experiment.ErrNotFound) {
 		return nil, unknownExperimentError(q.Experiment)
 	}
-	if known, ok := r.o.Experiments.(layerStore); ok && err == nil && q.UnitType == "" {
+	if layers, ok := r.o.Experiments.(layerStore); ok && err == nil && q.UnitType == "" {
 		var layer experiment.Layer
-		layer, err = known.Layer(ctx, e.Layer)
+		layer, err = layers.Layer(ctx, e.Layer)
 		q.UnitType = layer.UnitType
 	}
 	metrics := slices.Clone(analysis.MetricsOf(e))
@@ -208,9 +212,9 @@ func (r *Reporter) holdoutMetrics(ctx context.Context, q *content.HoldoutQuery) 
 }
 
 func fillHoldout(ctx context.Context, e experiment.Experiment, s eventsql.Scope, out *Report) error {
-	gone, err := s.MovedMonths(ctx, out.StartedAt, s.Horizon)
-	if err == nil && gone != "" {
-		err = analysis.Invalid("from", "events of %s were moved out of the database: begin later, or bring them back", gone)
+	archivedMonths, err := s.MovedMonths(ctx, out.StartedAt, s.Horizon)
+	if err == nil && archivedMonths != "" {
+		err = analysis.Invalid("from", "the events of %s were archived: start the time range later, or restore the events with xpd import archived", archivedMonths)
 	}
 	if err != nil {
 		return err

@@ -120,7 +120,7 @@ func TestHoldout_refused(t *testing.T) {
 		want string
 	}{
 		{content.HoldoutQuery{Domain: "nothing"}, "not found"},
-		{content.HoldoutQuery{Domain: "everyone"}, "holds nobody out"},
+		{content.HoldoutQuery{Domain: "everyone"}, "has no holdout"},
 	} {
 		if _, err := f.Holdout(t.Context(), tt.q); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%+v = %v, want %q", tt.q, err, tt.want)

@@ -192,6 +192,9 @@ func expectText(t *testing.T, r report.Report, phrases ...string) {
 	if err := r.WriteText(&b); err != nil {
 		t.Fatal(err)
 	}
+	if r.StoppedAt == nil && strings.Contains(r.Answer, "is the winner") {
+		t.Errorf("a running experiment has a winner: %s", r.Answer)
+	}
 	for _, phrase := range phrases {
 		if !strings.Contains(strings.Join(strings.Fields(b.String()), " "), phrase) {
 			t.Errorf("no %q in:\n%s", phrase, b.String())
@@ -211,14 +214,14 @@ func TestInterim_waitsForOutcomes(t *testing.T) {
 	t.Parallel()
 	onBothPaths(t, withPlan(2000), func(s *story) {
 		s.wave(1000, 100, 200)
-		r := s.expect("100/1000 200/1000", "No answer yet: the first verdict comes at 2025-06-02 01:00 UTC", "interim 4 of 4: 2,000 units, waits until")
+		r := s.expect("100/1000 200/1000", "No result yet: the first verdict is due at 2025-06-02 01:00 UTC", "interim 4 of 4: 2,000 units, waiting for outcomes until")
 		if r.Answered() {
 			s.t.Errorf("the run has an answer before the follow-up period has ended: %s", r.Answer)
 		}
 		s.wait(day)
-		s.expect("100/1000 200/1000", "b is ahead by bought: 20 % against 10 %", "The goals show interim analysis 4 of 4")
+		s.expect("100/1000 200/1000", "b beats a on bought: 20 % vs 10 %", "The goal metrics show interim analysis 4 of 4")
 		s.move(experiment.StateStopped)
-		s.expectWinner(s.expect("100/1000 200/1000", "b won"), "b")
+		s.expectWinner(s.expect("100/1000 200/1000", "b is the winner"), "b")
 	})
 }
 
@@ -243,7 +246,7 @@ func TestInterim_stopCountsAllOutcomes(t *testing.T) {
 				s.read()
 				s.buy(s.now(), slices.Concat(a[:100], b[:200])...)
 				s.move(experiment.StateStopped)
-				s.expectWinner(s.expect("100/1000 200/1000", "The goals show the analysis at the stop", "at the stop: 2,000 units"), "b")
+				s.expectWinner(s.expect("100/1000 200/1000", "The goal metrics show the analysis at the stop", "at the stop: 2,000 units"), "b")
 			})
 		})
 	}
@@ -261,9 +264,9 @@ func TestInterim_waitsForTheWindow(t *testing.T) {
 				s.wait(10 * time.Minute)
 				s.buy(s.now(), slices.Concat(s.expose("a", 500)[:50], s.expose("b", 500)[:150])...)
 				s.wait(time.Duration(hours*float64(time.Hour)) - time.Second)
-				expectText(s.t, s.read(), "No answer yet")
+				expectText(s.t, s.read(), "No result yet")
 				s.wait(2 * time.Second)
-				s.expect("50/500 150/500", "b is ahead by bought: 30 % against 10 %")
+				s.expect("50/500 150/500", "b beats a on bought: 30 % vs 10 %")
 			})
 		})
 	}
@@ -276,11 +279,11 @@ func TestInterim_pastThePlan(t *testing.T) {
 		s.wait(day)
 		s.wave(100, 10, 12)
 		s.wave(1000, 100, 50)
-		s.expect("10/100 12/100", "has continued past its plan", "current data: 2,400 units", "b 6.17 % is judged later")
+		s.expect("10/100 12/100", "has continued past its plan", "current data: 2,400 units", "b 6.17 % not tested yet")
 		s.wait(day)
 		s.wave(1000, 100, 50)
-		r := s.expect("220/2200 124/2200", "has continued past its plan", "The goals show the current data", "a, the control, is ahead", "interim 4 of 4: 400 units")
-		if troubles := r.Gist().Troubles; !slices.Contains(troubles, "runs past its plan") {
+		r := s.expect("220/2200 124/2200", "has continued past its plan", "The goal metrics show the current data", "a (control) beats b", "interim 4 of 4: 400 units")
+		if troubles := r.Gist().Troubles; !slices.Contains(troubles, "past its planned sample size") {
 			s.t.Errorf("the overview has the problems %q", troubles)
 		}
 	})
@@ -304,14 +307,14 @@ func TestInterim_verdictStays(t *testing.T) {
 			s.wave(250, 25, 36)
 			s.wait(day)
 		}
-		s.expect("75/750 108/750", "b is ahead by bought") // z is 2.6
+		s.expect("75/750 108/750", "b beats a on bought") // z is 2.6
 		s.wave(250, 50, 15)
 		s.wait(day)
 		history := []string{
-			"14.4 % against 10 % in a at interim analysis 3 of 4", "the later data do not confirm it: 12.3 % in b against 12.5 % in a",
+			"14.4 % vs 10 % at interim analysis 3 of 4", "the later data do not confirm it: 12.3 % in b vs 12.5 % in a",
 			"interim 1 of 4: 500 units", "interim 2 of 4: 1,000 units", "interim 3 of 4: 1,500 units", "interim 4 of 4: 2,000 units",
 		}
-		s.expect("125/1000 123/1000", append(history, "b is ahead")...)
+		s.expect("125/1000 123/1000", append(history, "b beats a")...)
 		s.move(experiment.StateStopped)
 		s.expectWinner(s.expect("125/1000 123/1000", history...), "b")
 		s.move(experiment.StateArchived)
@@ -326,10 +329,10 @@ func TestInterim_isEvaluatedOnce(t *testing.T) {
 		began, a, b := s.now(), s.expose("a", 1000), s.expose("b", 1000)
 		s.buy(began, slices.Concat(a[:100], b[:200])...)
 		s.wait(2 * day)
-		s.expect("100/1000 200/1000", "b is ahead")
+		s.expect("100/1000 200/1000", "b beats a")
 		s.buy(began, a[100:200]...)
 		s.wait(2 * time.Hour)
-		s.expect("100/1000 200/1000", "b is ahead")
+		s.expect("100/1000 200/1000", "b beats a")
 		s.must(s.RebuildSums(s.t.Context(), "button"))
 		s.expect("200/1000 200/1000", "No winner yet")
 	})
@@ -349,6 +352,6 @@ func TestInterim_followsAnImport(t *testing.T) {
 		s.expect("100/1000 0/1000")
 		s.buy(past, b[:200]...)
 		s.wait(2 * time.Hour)
-		s.expect("100/1000 200/1000", "b is ahead")
+		s.expect("100/1000 200/1000", "b beats a")
 	})
 }

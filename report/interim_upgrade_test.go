@@ -44,7 +44,7 @@ func TestUpgrade_keepsAVerdict(t *testing.T) {
 		s.fadingVerdict()
 		s.wait(time.Hour)
 		s.upgrade()
-		s.expect("100/1000 200/1000", "b is ahead")
+		s.expect("100/1000 200/1000", "b beats a")
 		s.wait(2 * day)
 		s.move(experiment.StateStopped)
 		s.expectWinner(s.expect("200/1000 200/1000", "at interim analysis 2 of 4", "the later data do not confirm it"), "b")
@@ -61,7 +61,7 @@ func TestUpgrade_verdictOvertakesAWaitingAnalysis(t *testing.T) {
 		}
 		s.upgrade()
 		for range 2 {
-			s.expect("100/1000 170/1000", "b is ahead", "The next verdict comes at 3,000 units")
+			s.expect("100/1000 170/1000", "b beats a", "The next verdict is due at 3,000 units")
 			s.wait(2 * day)
 		}
 	})
@@ -88,10 +88,10 @@ func TestUpgrade_readsAStoredAnalysis(t *testing.T) {
 	scope := s.storedScope("planned_running")
 	s.exec(`DELETE FROM interim_analysis`)
 	s.exec(`UPDATE kept_run SET scope = $1`, scope)
-	if r := s.report(t); r.Watermark.Equal(r.GeneratedAt) || !strings.HasPrefix(r.Answer, "b is ahead") {
+	if r := s.report(t); r.Watermark.Equal(r.GeneratedAt) || !strings.HasPrefix(r.Answer, "b beats a") {
 		t.Errorf("while the keeper's node has the earlier release: %s", r.Answer)
 	}
-	s.expect("100/1000 200/1000", "b is ahead", "interim 2 of 4: 2,000 units")
+	s.expect("100/1000 200/1000", "b beats a", "interim 2 of 4: 2,000 units")
 	var now string
 	if s.must(s.pool.QueryRow(t.Context(), `SELECT scope FROM kept_run`).Scan(&now)); now != scope {
 		t.Errorf("the keeper has changed the scope to %s", now)
@@ -123,7 +123,7 @@ func TestUpgrade_readsAFrozenAnalysis(t *testing.T) {
 	s.moveEventsOut()
 	s.exec(`DELETE FROM interim_analysis`)
 	s.exec(`UPDATE kept_run SET scope = $1`, s.storedScope("planned_frozen"))
-	s.expectWinner(s.expect("200/1000 200/1000", "moved out", "20 % against 10 % in a at interim analysis 2 of 4"), "b")
+	s.expectWinner(s.expect("200/1000 200/1000", "events were archived", "20 % vs 10 % at interim analysis 2 of 4"), "b")
 }
 
 // All analyses outlive the events, also those of a goal whose sums cannot be kept.
@@ -141,7 +141,7 @@ func TestInterim_withoutEvents(t *testing.T) {
 	s.wait(day)
 	s.move(experiment.StateStopped)
 	s.moveEventsOut()
-	r := s.expect("130/1300 195/1300", "moved out", "interim 1 of 4: 1,200 units", "interim 2 of 4: 2,400 units", "at the stop: 2,600 units")
+	r := s.expect("130/1300 195/1300", "events were archived", "interim 1 of 4: 1,200 units", "interim 2 of 4: 2,400 units", "at the stop: 2,600 units")
 	if s.expectWinner(r, "b"); r.Method.Plan.Shown != content.AnalysisStop {
 		t.Errorf("the goals show the analysis %q", r.Method.Plan.Shown)
 	}

@@ -26,7 +26,7 @@ SET text = excluded.text, first_day = excluded.first_day, last_day = excluded.la
 RETURNING ` + noteColumns
 )
 
-var errNoWriter = errors.New("report: nothing can be written without a Writer")
+var errNoWriter = errors.New("report: cannot change notes because Options.Writer is not set")
 
 // Notes returns the notes of an experiment, newest first, or experiment.ErrNotFound.
 func (r *Reporter) Notes(ctx context.Context, key string) (out content.Notes, err error) {
@@ -61,7 +61,7 @@ func (r *Reporter) PutNote(ctx context.Context, key string, n content.Note) (out
 		return err
 	})
 	if errors.Is(err, pgx.ErrNoRows) {
-		err = analysis.Invalid("text", "an experiment has at most %d notes: remove one", maxNotes)
+		err = analysis.Invalid("text", "the experiment already has the maximum of %d notes: delete a note first", maxNotes)
 	}
 	return out, err
 }

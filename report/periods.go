@@ -30,7 +30,7 @@ func newCalendar(q content.SeriesQuery) (calendar, error) {
 	}
 	var err error
 	if c.zone, err = time.LoadLocation(q.TimeZone); err != nil || q.TimeZone == "Local" {
-		return c, &experiment.InvalidError{Field: "tz", Reason: fmt.Sprintf("there is no time zone %q: want a name such as UTC or Europe/Berlin", q.TimeZone)}
+		return c, &experiment.InvalidError{Field: "tz", Reason: fmt.Sprintf("unknown time zone %q: use an IANA name such as UTC or Europe/Berlin", q.TimeZone)}
 	}
 	for _, d := range []struct {
 		name, text string
@@ -46,9 +46,9 @@ func newCalendar(q content.SeriesQuery) (calendar, error) {
 	return c, nil
 }
 
-// days returns the first day of each period, followed by the first day after the last period. Periods are whole, so the
-// first and the last may extend beyond the requested dates. The start defaults to the day of first, or to defaultStart
-// if first is zero. The last day defaults to the day of last.
+// days returns the first day of each period, followed by the first day after the last period. Periods are never
+// truncated, so the first and the last period may extend beyond the requested dates. The start defaults to the day of
+// the time first, or to defaultStart if first is zero. The last day defaults to the day of the time last.
 func (c calendar) days(first, last time.Time) ([]time.Time, error) {
 	from, to := c.from, c.to
 	if to.IsZero() {
@@ -66,14 +66,14 @@ func (c calendar) days(first, last time.Time) ([]time.Time, error) {
 	}
 	if !from.Before(to) {
 		return nil, &experiment.InvalidError{Field: "from", Reason: fmt.Sprintf(
-			"%s must be before the day at which the series ends, %s: say to=, the first day that is not wanted any more",
+			"%s must be before the end of the series, %s: set to= to the day after the last day that you want",
 			from.Format(time.DateOnly), to.Format(time.DateOnly))}
 	}
 	days := []time.Time{c.periodStart(from)}
 	for day := days[0]; day.Before(to); days = append(days, day) {
 		if len(days) > maxPeriods {
 			return nil, &experiment.InvalidError{Field: "from", Reason: fmt.Sprintf(
-				"there are more than %d periods until %s: ask for fewer, or for longer ones with by=month", maxPeriods, to.Format(time.DateOnly))}
+				"the series has more than %d periods before %s: request a shorter time range, or longer periods with by=month", maxPeriods, to.Format(time.DateOnly))}
 		}
 		day = c.addPeriods(day, 1)
 	}
@@ -134,14 +134,14 @@ func (c calendar) midnights(days []time.Time) []time.Time {
 func midnight(day time.Time, zone *time.Location) time.Time {
 	year, month, date := day.Date()
 	at := time.Date(year, month, date, 0, 0, 0, 0, zone)
-	changed, changes := at.ZoneBounds()
+	zoneStart, zoneEnd := at.ZoneBounds()
 	if dayOf(at, zone).Before(day) { // the clocks go forward at midnight, and the day begins later
-		return changes
+		return zoneEnd
 	}
-	if before := changed.Add(-time.Nanosecond); !changed.IsZero() && dayOf(before, zone).Equal(day) { // the clocks go back, and midnight occurs twice
-		_, now := at.Zone()
-		_, then := before.Zone()
-		return at.Add(time.Duration(now-then) * time.Second)
+	if before := zoneStart.Add(-time.Nanosecond); !zoneStart.IsZero() && dayOf(before, zone).Equal(day) { // the clocks go back, and midnight occurs twice
+		_, offset := at.Zone()
+		_, previousOffset := before.Zone()
+		return at.Add(time.Duration(offset-previousOffset) * time.Second)
 	}
 	return at
 }

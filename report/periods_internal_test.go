@@ -31,9 +31,9 @@ func TestCalendar(t *testing.T) {
 		{"as many as there may be", content.SeriesQuery{From: "2020-01-01", To: "2023-01-05"}, "", "2020-01-01 2023-01-05 1100"},
 		{"too many", content.SeriesQuery{From: "2020-01-01", To: "2023-01-06"}, "", "by=month"},
 		{"no time at all", content.SeriesQuery{From: "2026-02-01", To: "2026-02-01"}, "", "from: 2026-02-01 must be before"},
-		{"the future", content.SeriesQuery{From: "2026-04-01"}, "", "ends, 2026-03-19: say to="},
+		{"the future", content.SeriesQuery{From: "2026-04-01"}, "", "series, 2026-03-19: set to="},
 		{"another period", content.SeriesQuery{By: "hour"}, "", "by: must be day, week or month"},
-		{"no zone", content.SeriesQuery{TimeZone: "Berlin"}, "", `tz: there is no time zone "Berlin"`},
+		{"no zone", content.SeriesQuery{TimeZone: "Berlin"}, "", `tz: unknown time zone "Berlin"`},
 		{"the zone of a node", content.SeriesQuery{TimeZone: "Local"}, "", "such as UTC"},
 		{"no date", content.SeriesQuery{To: "2026-02-30"}, "", "to: must be a date"},
 	}

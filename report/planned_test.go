@@ -45,6 +45,9 @@ func TestReport_planned(t *testing.T) {
 		if !strings.HasPrefix(r.Answer, answer) || 2*goal.Units != judged || r.Method.Plan.Exposed != exposed || 2*guardrail.Units != exposed || !guardrail.Comparison.Decisive.Defined {
 			t.Errorf("with %d units: %s %s Judged are %d", exposed, r.Answer, r.Method.Plan.Text(), 2*goal.Units)
 		}
+		if strings.Contains(r.Answer, "green is the winner") != (r.StoppedAt != nil) {
+			t.Errorf("with %d units: %q, want a winner exactly after the stop", exposed, r.Answer)
+		}
 		if diff := cmp.Diff(r.Metrics, kept.Metrics); diff != "" || kept.Watermark.Equal(kept.GeneratedAt) {
 			t.Errorf("with %d units (-from events +kept):\n%s", exposed, diff)
 		}
@@ -62,17 +65,17 @@ func TestReport_planned(t *testing.T) {
 		f.record(t, events...)
 	}
 	come(1)
-	look("No answer yet: the first verdict comes at 400 units.", 200, 200)
+	look("No result yet: the first verdict is due at 400 units.", 200, 200)
 	come(2)
 	come(3)
 	look("No winner yet", 400, 600) // z is 2.74 at the look, whose bound is 4.33
 	come(4)
-	look("green is ahead", 800, 800) // 3.87 against 2.96
+	look("green beats blue", 800, 800) // 3.87 against 2.96
 	come(5)
 	if _, err := f.MoveExperiment(t.Context(), "button", experiment.StateStopped, 0); err != nil {
 		t.Fatal(err)
 	}
-	look("green won", 1000, 1000) // the analysis at the stop has all units
+	look("green beats blue", 1000, 1000) // the analysis at the stop has all units
 	d.PlannedUnits = 1000
 	if _, err := f.ReviseExperiment(t.Context(), d, 0); !errors.As(err, new(*experiment.BiasError)) {
 		t.Errorf("another plan for the same run: %v", err)

@@ -20,16 +20,17 @@ func (r *Reporter) Power(ctx context.Context, q content.PowerQuery) (content.Pow
 	if err := power.Check(q); err != nil {
 		return content.Power{}, err
 	}
-	var known power.Precedent
+	var precedent power.Precedent
 	if q.Experiment != "" {
 		var err error
-		if known, err = r.loadPrecedent(ctx, q); err != nil {
+		if precedent, err = r.loadPrecedent(ctx, q); err != nil {
 			return content.Power{}, err
 		}
 	}
-	return known.Answer(q)
+	return precedent.Answer(q)
 }
 
+// loadPrecedent reads the past experiment that q names, which supplies the values that q omits.
 func (r *Reporter) loadPrecedent(ctx context.Context, q content.PowerQuery) (power.Precedent, error) {
 	e, err := r.o.Experiments.Experiment(ctx, q.Experiment)
 	if errors.Is(err, experiment.ErrNotFound) {
@@ -39,7 +40,7 @@ func (r *Reporter) loadPrecedent(ctx context.Context, q content.PowerQuery) (pow
 		return power.Precedent{}, err
 	}
 	if e.Run == nil {
-		return power.Precedent{}, &experiment.InvalidError{Field: "experiment", Reason: "has not run yet: name one that has, or say units_per_day and rate"}
+		return power.Precedent{}, analysis.Invalid("experiment", "%q has not run yet: choose an experiment that has run, or set units_per_day and rate", e.Key)
 	}
 	m, err := power.ChooseMetric(e, q)
 	if err != nil {
@@ -55,12 +56,13 @@ func (r *Reporter) loadPrecedent(ctx context.Context, q content.PowerQuery) (pow
 		err = r.read(ctx, func(ctx context.Context, v eventsql.View) error { return r.measurePrecedent(ctx, v, q, m, &out) })
 	}
 	if err != nil {
-		return out, fmt.Errorf("plan after experiment %q: %w", q.Experiment, err)
+		return out, fmt.Errorf("read experiment %q for the power analysis: %w", q.Experiment, err)
 	}
 	return out, nil
 }
 
-// measurePrecedent reads from the past experiment the traffic and the baseline that q omits. It is safe to retry.
+// measurePrecedent reads from the past experiment the traffic and the baseline (the metric's rate, or its mean and
+// standard deviation) that q omits. m is nil if q needs no baseline. It is safe to retry.
 func (r *Reporter) measurePrecedent(ctx context.Context, v eventsql.View, q content.PowerQuery, m *experiment.Metric, out *power.Precedent) (err error) {
 	s := eventsql.NewScope(v, *out.Run, Settings{}, r.o.Now())
 	if q.UnitsPerDay == 0 {

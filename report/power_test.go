@@ -196,18 +196,18 @@ func TestPower_text(t *testing.T) {
 		return q
 	}
 	for want, q := range map[string]content.PowerQuery{
-		"To see a lift of 50 %, let it run for up to":        with(0.5, 0),
-		"judge it once, when the run is over (fixed_horizon": with(0.17, 0),
-		"Not within a year: a lift of 1 % asks for":          with(0.01, 0),
-		"can be seen after 8 weeks. Or give it more of":      with(0.01, 0),
-		"In 28 days you can see a lift of":                   with(0, 28),
+		"To detect a lift of 50 %, run the experiment for up to":       with(0.5, 0),
+		"fixed-horizon test (fixed_horizon), which is evaluated once":  with(0.17, 0),
+		"more than a year: detecting a lift of 1 % needs":              with(0.01, 0),
+		"is detectable after 8 weeks. Or give the experiment more":     with(0.01, 0),
+		"In 28 days, the default sequential test can detect a lift of": with(0, 28),
 	} {
 		if got := planned(t, q).Answer; !strings.Contains(got, want) {
 			t.Errorf("%s: want %q", got, want)
 		}
 	}
 	few := content.PowerQuery{UnitsPerDay: 1, Rate: new(0.5), Days: 2}
-	if got := planned(t, few).Answer; !strings.Contains(got, "In 2 days nothing can be seen: 2 units are too few") {
+	if got := planned(t, few).Answer; !strings.Contains(got, "In 2 days, no lift is detectable: 2 units are too few") {
 		t.Error(got)
 	}
 }

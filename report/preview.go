@@ -45,7 +45,7 @@ func (r *Reporter) Preview(ctx context.Context, key string, s Settings) (out con
 	}
 	passes := len(analysis.MetricsOf(e)) * (1 + s.Days)
 	if s.By != "" {
-		passes *= 3
+		passes *= 3 // a rough factor for the extra work of a breakdown
 	}
 	out.Seconds = float64(rows) * float64(passes) * timePerRow.Seconds()
 	return out, nil

@@ -54,12 +54,12 @@ func (r *Reporter) read(ctx context.Context, fill func(context.Context, eventsql
 		return ctx.Err()
 	}
 	err := r.readLong(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return outbox.At(ctx, c, pgx.ReadOnly, r.o.Writer, func(tx pgx.Tx, place *pipeline.Place) error {
+		return outbox.At(ctx, c, pgx.ReadOnly, r.o.Writer, func(tx pgx.Tx, offset *pipeline.Place) error {
 			v, err := eventsql.Limit(ctx, tx, r.o.Timeout)
 			if err != nil {
 				return err
 			}
-			v.Place = place
+			v.Place = offset
 			return fill(ctx, v)
 		})
 	})

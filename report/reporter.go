@@ -102,14 +102,14 @@ func (r *Reporter) ReportWith(ctx context.Context, key string, s Settings) (Repo
 }
 
 // loadRun returns an experiment as it was in the run with the given number. 0 means the latest run.
-func (r *Reporter) loadRun(ctx context.Context, key string, no int) (experiment.Experiment, error) {
+func (r *Reporter) loadRun(ctx context.Context, key string, runNumber int) (experiment.Experiment, error) {
 	e, err := r.o.Experiments.Experiment(ctx, key)
 	switch {
 	case err != nil:
 		return e, err
 	case e.Run == nil:
-		return e, analysis.Invalid("experiment", "has not run yet: start it to have something to report")
-	case no == 0 || no == e.Run.No:
+		return e, analysis.Invalid("experiment", "%q has not run yet, so there are no results: start the experiment first", key)
+	case runNumber == 0 || runNumber == e.Run.No:
 		return e, nil
 	}
 	earlier, err := aggregates.EarlierRuns(ctx, r.o.Past, e)
@@ -117,16 +117,16 @@ func (r *Reporter) loadRun(ctx context.Context, key string, no int) (experiment.
 		return e, err
 	}
 	for _, run := range earlier {
-		if run.Run.No == no {
+		if run.Run.No == runNumber {
 			return run, nil
 		}
 	}
-	return e, analysis.Invalid("run", "there is no run %d: the latest is %d", no, e.Run.No)
+	return e, analysis.Invalid("run", "run %d was not found: the latest run is %d", runNumber, e.Run.No)
 }
 
 // buildReport reads the results, from incremental aggregates or from raw events, and evaluates them.
-func (r *Reporter) buildReport(ctx context.Context, e experiment.Experiment, by Settings, out *Report) error {
-	var found readResult
+func (r *Reporter) buildReport(ctx context.Context, e experiment.Experiment, settings Settings, out *Report) error {
+	var result readResult
 	var pace power.Pace
 	sink, err := r.findWarehouse(ctx)
 	if err != nil {
@@ -136,27 +136,27 @@ func (r *Reporter) buildReport(ctx context.Context, e experiment.Experiment, by 
 	attempt := func(ctx context.Context, v eventsql.View) error {
 		*out = blank // discard the results of an abandoned attempt
 		weights, err := v.Weights(ctx, e.ID)
-		if err == nil && by.Outlook {
+		if err == nil && settings.Outlook {
 			pace, err = eventsql.Pace(ctx, v, e.Run.ID, out.GeneratedAt)
 		}
 		if err != nil {
 			return err
 		}
-		events := eventsql.NewScope(v, *e.Run, by, out.GeneratedAt).Stratified(analysis.StrataOf(e, weights))
-		found, err = r.readResults(ctx, reportRequest{e, weights, by, events, sink}, out)
+		events := eventsql.NewScope(v, *e.Run, settings, out.GeneratedAt).Stratified(analysis.StrataOf(e, weights))
+		result, err = r.readResults(ctx, reportRequest{e, weights, settings, events, sink}, out)
 		return err
 	}
-	if err := r.runWithAggregateFallback(ctx, e.Run.ID, by, func(ctx context.Context) error { return r.read(ctx, attempt) }); err != nil {
+	if err := r.runWithAggregateFallback(ctx, e.Run.ID, settings, func(ctx context.Context) error { return r.read(ctx, attempt) }); err != nil {
 		return err
 	}
 	// A report needs no working primary. If this write fails, the next report evaluates the same data.
-	_ = aggregates.StoreLooks(ctx, r.o.Writer, e, found.newLooks)
+	_ = aggregates.StoreLooks(ctx, r.o.Writer, e, result.newAnalyses)
 	edits, err := r.biasingEdits(ctx, e)
 	if err != nil {
 		return err
 	}
-	out.Edits = append(edits, found.weightEdits...)
-	if err = found.design.Judge(out, found.lost); err == nil && by.Outlook {
+	out.Edits = append(edits, result.weightEdits...)
+	if err = result.design.Judge(out, result.archivedPValues); err == nil && settings.Outlook {
 		out.Outlook = power.Outlook(e, *out, pace)
 	}
 	return err
@@ -164,10 +164,10 @@ func (r *Reporter) buildReport(ctx context.Context, e experiment.Experiment, by 
 
 // readResult holds the state that is needed to finish a report after its data have been read.
 type readResult struct {
-	design      *analysis.Design
-	lost        []stats.Number  // p-values of goals whose events were archived
-	weightEdits []Edit          // changes of the weights that the aggregates do not account for
-	newLooks    []analysis.Look // interim analyses to be stored
+	design          *analysis.Design
+	archivedPValues []stats.Number  // p-values of goals whose events were archived
+	weightEdits     []Edit          // changes of the weights that the aggregates do not account for
+	newAnalyses     []analysis.Look // interim analyses to be stored
 }
 
 // reportRequest holds the inputs of one attempt to read a report.
@@ -180,62 +180,62 @@ type reportRequest struct {
 }
 
 // readResults fills a report from the incremental aggregates if they can serve it, and otherwise from raw events.
-func (r *Reporter) readResults(ctx context.Context, a reportRequest, out *Report) (found readResult, err error) {
-	sums, err := aggregates.Read(ctx, a.events.View, a.e, a.events.Strata(), a.settings)
+func (r *Reporter) readResults(ctx context.Context, req reportRequest, out *Report) (result readResult, err error) {
+	sums, err := aggregates.Read(ctx, req.events.View, req.e, req.events.Strata(), req.settings)
 	switch {
 	case err != nil:
 	case sums == nil:
-		found, err = r.fromEvents(ctx, a, out)
+		result, err = r.fillFromEvents(ctx, req, out)
 	default:
-		found, err = fromAggregates(ctx, a, sums, out)
+		result, err = fillFromAggregates(ctx, req, sums, out)
 	}
-	if err == nil && a.settings.By != "" {
-		out.Breakdown, err = a.events.CheckBreakdown(ctx, a.e, a.settings.By, out.Exposed())
+	if err == nil && req.settings.By != "" {
+		out.Breakdown, err = req.events.CheckBreakdown(ctx, req.e, req.settings.By, out.Exposed())
 	}
 	if err != nil {
-		return found, err
+		return result, err
 	}
-	return found, splitOverridden(ctx, a.events, &out.LeftOut)
+	return result, splitOverridden(ctx, req.events, &out.LeftOut)
 }
 
-func fromAggregates(ctx context.Context, a reportRequest, sums *aggregates.Sums, out *Report) (found readResult, err error) {
+func fillFromAggregates(ctx context.Context, req reportRequest, sums *aggregates.Sums, out *Report) (result readResult, err error) {
 	if sums.Unstratified() {
-		found.weightEdits = unstratifiedEdits(a.events.Strata(), a.weights)
+		result.weightEdits = unstratifiedEdits(req.events.Strata(), req.weights)
 	}
-	out.Watermark, out.MovedOut, out.Place, a.e.Metrics = sums.Through.UTC(), sums.Gone, sums.Place, sums.Metrics()
-	found.design, found.lost = analysis.NewDesign(a.e, a.weights), sums.Lost()
-	interim, err := sums.Interim(ctx, a.e)
+	out.Watermark, out.MovedOut, out.Place, req.e.Metrics = sums.Through.UTC(), sums.Gone, sums.Place, sums.Metrics()
+	result.design, result.archivedPValues = analysis.NewDesign(req.e, req.weights), sums.Lost()
+	interim, err := sums.Interim(ctx, req.e)
 	if err != nil {
-		return found, err
+		return result, err
 	}
-	if err := found.design.Fill(ctx, sums, interim, a.settings, out); err != nil {
-		return found, err
+	if err := result.design.Fill(ctx, sums, interim, req.settings, out); err != nil {
+		return result, err
 	}
 	out.Checks, err = sums.Checks(ctx)
-	return found, err
+	return result, err
 }
 
-func (r *Reporter) fromEvents(ctx context.Context, a reportRequest, out *Report) (found readResult, err error) {
-	out.Watermark, out.Place = out.GeneratedAt, a.events.Place
-	interim, fresh, err := aggregates.TakeLooks(ctx, a.events, a.e, a.settings, out.GeneratedAt)
+func (r *Reporter) fillFromEvents(ctx context.Context, req reportRequest, out *Report) (result readResult, err error) {
+	out.Watermark, out.Place = out.GeneratedAt, req.events.Place
+	interim, newAnalyses, err := aggregates.TakeLooks(ctx, req.events, req.e, req.settings, out.GeneratedAt)
 	if err != nil {
-		return found, err
+		return result, err
 	}
 	blank := *out
 	fill := func(s analysis.Source) error {
-		*out, found.design = blank, analysis.NewDesign(a.e, a.weights)
-		return found.design.Fill(ctx, s, interim, a.settings, out)
+		*out, result.design = blank, analysis.NewDesign(req.e, req.weights)
+		return result.design.Fill(ctx, s, interim, req.settings, out)
 	}
-	source, err := r.fromWarehouse(ctx, a, fill)
+	source, err := r.fillFromWarehouse(ctx, req, fill)
 	if err == nil && (source == nil || source.From == content.FromPostgreSQL) {
-		err = fill(a.events)
+		err = fill(req.events)
 	}
 	if err != nil {
-		return found, err
+		return result, err
 	}
-	out.Source, found.newLooks = source, fresh
-	out.Checks, err = a.events.Check(ctx, a.e, out.Exposed())
-	return found, err
+	out.Source, result.newAnalyses = source, newAnalyses
+	out.Checks, err = req.events.Check(ctx, req.e, out.Exposed())
+	return result, err
 }
 
 // splitOverridden moves the units that were shown another experiment's value from out.Conflicting to out.Overridden.
@@ -251,5 +251,5 @@ func splitOverridden(ctx context.Context, events eventsql.Scope, out *content.Le
 
 // unknownExperimentError returns the error for a parameter that names an unknown experiment.
 func unknownExperimentError(key string) error {
-	return analysis.Invalid("experiment", "there is no %q: GET /v1/experiments lists all", key)
+	return analysis.Invalid("experiment", "unknown experiment %q: GET /v1/experiments lists all experiments", key)
 }

@@ -235,7 +235,7 @@ func TestReport_problems(t *testing.T) {
 	}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
 
 	_, err := f.Report(t.Context(), "button")
-	if invalid, ok := errors.AsType[*experiment.InvalidError](err); !ok || !strings.Contains(invalid.Reason, "start it") {
+	if invalid, ok := errors.AsType[*experiment.InvalidError](err); !ok || !strings.Contains(invalid.Reason, "start the experiment") {
 		t.Errorf("report on a draft = %v, want an InvalidError that says what to do", err)
 	}
 	if _, err := f.Report(t.Context(), "nothing"); !errors.Is(err, experiment.ErrNotFound) {

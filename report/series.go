@@ -47,7 +47,7 @@ func (r *Reporter) Series(ctx context.Context, q content.SeriesQuery) (content.S
 		return seriesBuilder{scope: s, periods: periods, event: q.Event, treatments: treatments}.fill(ctx, &out)
 	})
 	if err != nil {
-		return content.Series{}, fmt.Errorf("make a series: %w", err)
+		return content.Series{}, fmt.Errorf("compute the time series: %w", err)
 	}
 	return out, nil
 }
@@ -87,9 +87,9 @@ func (b seriesBuilder) fill(ctx context.Context, out *content.Series) (err error
 		return err
 	}
 	out.Problems = append(out.Problems, outOfRangeProblems(orders)...)
-	gone, err := b.scope.MovedMonths(ctx, begins[0], begins[len(begins)-1])
-	if gone != "" {
-		out.Problems = append(out.Problems, "events of "+gone+" were moved out of the database, and count nowhere")
+	archivedMonths, err := b.scope.MovedMonths(ctx, begins[0], begins[len(begins)-1])
+	if archivedMonths != "" {
+		out.Problems = append(out.Problems, "the events of "+archivedMonths+" were archived and are not included in the series")
 	}
 	return err
 }
@@ -110,7 +110,7 @@ func (b seriesBuilder) points(days []time.Time, visits []eventsql.VisitsRow, ord
 			points = append(points, p)
 		}
 	}
-	at := func(treatment, period int32) *content.SeriesPoint {
+	pointAt := func(treatment, period int32) *content.SeriesPoint {
 		i := slices.IndexFunc(b.treatments, func(t experiment.Treatment) bool { return int32(t.No) == treatment })
 		if i < 0 { // the treatment was added after the experiment was loaded
 			return new(content.SeriesPoint{Money: make([]content.SeriesMoney, len(names))})
@@ -118,14 +118,14 @@ func (b seriesBuilder) points(days []time.Time, visits []eventsql.VisitsRow, ord
 		return &points[int(period-1)*len(b.treatments)+i]
 	}
 	for _, v := range visits {
-		p := at(v.Treatment, v.Period)
+		p := pointAt(v.Treatment, v.Period)
 		p.Units, p.Sessions = v.Units, v.Sessions
 		if p.Events != nil {
 			*p.Events = v.Events
 		}
 	}
 	for _, o := range orders {
-		p := at(o.Treatment, o.Period)
+		p := pointAt(o.Treatment, o.Period)
 		if o.Every {
 			p.Orders, p.Buyers = o.Orders, o.Buyers
 			continue
@@ -167,14 +167,14 @@ func (b seriesBuilder) missingTypeProblems(ctx context.Context, rows []eventsql.
 		events += r.Events
 	}
 	var out []string
-	for _, asked := range []struct {
+	for _, requested := range []struct {
 		event string
 		found int64
 	}{{experiment.EventSession, sessions}, {b.event, events}} {
-		if asked.event == "" || asked.found > 0 {
+		if requested.event == "" || requested.found > 0 {
 			continue
 		}
-		problem, err := b.scope.MissingType(ctx, asked.event)
+		problem, err := b.scope.MissingType(ctx, requested.event)
 		if err != nil {
 			return nil, err
 		}
@@ -188,18 +188,18 @@ func (b seriesBuilder) missingTypeProblems(ctx context.Context, rows []eventsql.
 // outOfRangeProblems returns problems for purchases that were excluded as out of range, and for sums that were clamped.
 func outOfRangeProblems(rows []eventsql.OrdersRow) (problems []string) {
 	var purchases int64
-	cut := false
+	clamped := false
 	for _, r := range rows {
 		if !r.Every {
 			purchases += r.OutOfRange
-			cut = cut || max(r.ItemsTotal, r.Discounts, r.Sales, -r.ItemsTotal, -r.Discounts, -r.Sales) == analysis.MaxSum
+			clamped = clamped || max(r.ItemsTotal, r.Discounts, r.Sales, -r.ItemsTotal, -r.Discounts, -r.Sales) == analysis.MaxSum
 		}
 	}
 	if purchases > 0 {
-		problems = append(problems, "the figures leave out "+words.Counted(purchases, "purchase")+" with absurd amounts: "+content.OutlierAdvice)
+		problems = append(problems, "the series excludes "+words.Counted(purchases, "purchase")+" with out-of-range amounts: "+content.OutlierAdvice)
 	}
-	if cut {
-		problems = append(problems, "some sums are too large to be told, and are cut off: find the purchases with xpd outliers --amount")
+	if clamped {
+		problems = append(problems, "some sums are too large to represent and were capped: find the purchases with xpd outliers --amount")
 	}
 	return problems
 }

@@ -174,7 +174,7 @@ func TestSeries_problems(t *testing.T) {
 		}
 	}
 	refused(content.SeriesQuery{Experiment: "buton"}, "experiment", "GET /v1/experiments")
-	refused(content.SeriesQuery{Experiment: "button"}, "experiment", "start it")
+	refused(content.SeriesQuery{Experiment: "button"}, "experiment", "start the experiment")
 	refused(content.SeriesQuery{From: "2026-03-10", To: "2026-03-09"}, "from", "must be before")
 	f.start(t)
 	c := f.serve(t)
@@ -210,7 +210,7 @@ SELECT gen_random_uuid(), gen_random_uuid(), $1, $1, 'purchase', 'EUR', $2 FROM 
 		at, experiment.MaxAmount, math.MaxInt64/experiment.MaxAmount); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := f.Series(t.Context(), content.SeriesQuery{}); err != nil || !strings.Contains(strings.Join(got.Problems, ""), "cut off") {
+	if got, err := f.Series(t.Context(), content.SeriesQuery{}); err != nil || !strings.Contains(strings.Join(got.Problems, ""), "were capped") {
 		t.Errorf("more sales than an int64 holds: %q, %v", got.Problems, err)
 	}
 }

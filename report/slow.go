@@ -38,18 +38,18 @@ func (s *slowRuns) timedOutRecently(run int32, now time.Time) bool {
 	return now.Sub(s.at[run]) < timeoutCooldown
 }
 
-var errAggregatesReady = errors.New("the sums are there now")
+var errAggregatesReady = errors.New("the report was canceled because its incremental aggregates became ready")
 
 // runWithAggregateFallback runs fill, which may have to read all raw events. If fill is slow, it requests incremental
 // aggregates. If they are ready before fill finishes, it cancels fill and runs it again.
-func (r *Reporter) runWithAggregateFallback(ctx context.Context, run int32, by Settings, fill func(context.Context) error) error {
+func (r *Reporter) runWithAggregateFallback(ctx context.Context, run int32, settings Settings, fill func(context.Context) error) error {
 	if r.o.Writer == nil {
 		return fill(ctx)
 	}
 	began := r.o.Now()
 	ctx, cancel := context.WithTimeout(ctx, r.o.Timeout)
 	defer cancel()
-	if r.slow.timedOutRecently(run, began) && aggregates.Serves(by) {
+	if r.slow.timedOutRecently(run, began) && aggregates.Serves(settings) {
 		if err := r.awaitAggregates(ctx, run); err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ func (r *Reporter) runWithAggregateFallback(ctx context.Context, run int32, by S
 	reading, stop := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		if r.requestAggregatesIfSlow(reading, run, by) {
+		if r.requestAggregatesIfSlow(reading, run, settings) {
 			stop(errAggregatesReady)
 		}
 	})
@@ -71,8 +71,8 @@ func (r *Reporter) runWithAggregateFallback(ctx context.Context, run int32, by S
 	if r.o.Now().Sub(began) <= slowThreshold || (err != nil && !timedOut) {
 		return err
 	}
-	requestErr := aggregates.Request(ctx, r.o.Writer, run, by)
-	if timedOut && requestErr == nil && aggregates.Serves(by) {
+	requestErr := aggregates.Request(ctx, r.o.Writer, run, settings)
+	if timedOut && requestErr == nil && aggregates.Serves(settings) {
 		r.slow.recordTimeout(run, r.o.Now())
 	}
 	return errors.Join(err, requestErr)
@@ -80,17 +80,17 @@ func (r *Reporter) runWithAggregateFallback(ctx context.Context, run int32, by S
 
 // requestAggregatesIfSlow requests aggregates once a report has become slow. It reports whether new aggregates that can
 // serve the report became ready before ctx ended.
-func (r *Reporter) requestAggregatesIfSlow(ctx context.Context, run int32, by Settings) bool {
+func (r *Reporter) requestAggregatesIfSlow(ctx context.Context, run int32, settings Settings) bool {
 	select {
 	case <-ctx.Done():
 		return false
-	case <-time.After(r.o.Timeout / (DefaultTimeout / slowThreshold)):
+	case <-time.After(r.o.Timeout / (DefaultTimeout / slowThreshold)): // slowThreshold, scaled to the configured timeout
 	}
 	had, err := r.hasAggregates(ctx, run)
-	if aggregates.Request(ctx, r.o.Writer, run, by) != nil { // the request is repeated when the report ends
+	if aggregates.Request(ctx, r.o.Writer, run, settings) != nil { // the request is repeated when the report ends
 		return false
 	}
-	return err == nil && !had && aggregates.Serves(by) && r.awaitAggregates(ctx, run) == nil
+	return err == nil && !had && aggregates.Serves(settings) && r.awaitAggregates(ctx, run) == nil
 }
 
 func (r *Reporter) hasAggregates(ctx context.Context, run int32) (has bool, err error) {

@@ -137,7 +137,7 @@ func (l *sqlLog) checkComplete(t *testing.T) {
 	below, _ := filepath.Glob("internal/*/*.go")
 	shown := strings.Join(l.shown, "\n")
 	for _, file := range slices.Concat(here, below) {
-		if strings.HasSuffix(file, "_test.go") || strings.HasPrefix(file, "internal/house/") { // whose SQL simulation/warehouse sends
+		if strings.HasSuffix(file, "_test.go") || strings.HasPrefix(file, "internal/warehouse/") { // whose SQL simulation/warehouse sends
 			continue
 		}
 		for _, piece := range piecesOfSQL(t, file) {

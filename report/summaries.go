@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// storeGistSQL does not wait for a standby, because a summary can be recomputed.
-const storeGistSQL = `
+// storeSummarySQL does not wait for a standby, because a summary can be recomputed.
+const storeSummarySQL = `
 INSERT INTO report_gist (experiment_id, at, gist)
 SELECT id, $2, $3 FROM experiment, set_config('synchronous_commit', 'local', true) WHERE key = $1
 ON CONFLICT (experiment_id) DO UPDATE SET at = excluded.at, gist = excluded.gist WHERE report_gist.at <= excluded.at`
@@ -22,21 +22,21 @@ func (r *Reporter) Gist(ctx context.Context, key string) (content.Gist, error) {
 	if err != nil {
 		return content.Gist{}, err
 	}
-	found, err := r.ReportWith(ctx, key, Settings{Outlook: true})
+	result, err := r.ReportWith(ctx, key, Settings{Outlook: true})
 	if err != nil {
 		return content.Gist{}, err
 	}
-	content.NamesOf(e.Definition).Put(&found)
-	g := found.Gist()
+	content.NamesOf(e.Definition).Put(&result)
+	g := result.Gist()
 	if r.o.Writer == nil {
 		return g, nil
 	}
 	err = r.o.Writer.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		_, err := c.Exec(ctx, storeGistSQL, key, g.At, g)
+		_, err := c.Exec(ctx, storeSummarySQL, key, g.At, g)
 		return err
 	})
 	if err != nil {
-		return g, fmt.Errorf("keep the gist of experiment %q: %w", key, err)
+		return g, fmt.Errorf("store the report summary of experiment %q: %w", key, err)
 	}
 	return g, nil
 }
@@ -51,7 +51,7 @@ func (r *Reporter) Gists(ctx context.Context) (out content.Gists, err error) {
 		return err
 	})
 	if err != nil {
-		return out, fmt.Errorf("list the gists of reports: %w", err)
+		return out, fmt.Errorf("list the report summaries: %w", err)
 	}
 	return out, nil
 }

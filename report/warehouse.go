@@ -22,12 +22,12 @@ func (r *Reporter) findWarehouse(ctx context.Context) (*pipeline.Status, error) 
 	if r.o.SinkKeys == nil {
 		return nil, nil //nolint:nilnil // nil means that there is no such sink
 	}
-	all, err := outbox.Store{DB: struct {
+	list, err := outbox.Store{DB: struct {
 		DB
 		outbox.Writer
 	}{r.o.DB, r.o.Writer}}.List(ctx)
 	var found *pipeline.Status
-	for _, s := range slices.Backward(all.Sinks) {
+	for _, s := range slices.Backward(list.Sinks) {
 		if s.Reports && (found == nil || unusableReason(s) == "") {
 			found = &s
 		}
@@ -35,46 +35,47 @@ func (r *Reporter) findWarehouse(ctx context.Context) (*pipeline.Status, error) 
 	return found, err
 }
 
+// unusableReason returns why a sink cannot compute reports at present, or "" if it can.
 func unusableReason(s pipeline.Status) string {
 	switch {
 	case s.Paused || s.Error != "":
-		return "it is " + s.State()
-	case !s.Whole:
-		return "it does not have all rows"
+		return "the sink is " + s.State()
+	case !s.Whole: // Whole means that the backfill is complete
+		return "the sink does not have all rows"
 	}
 	return ""
 }
 
 // shouldUseWarehouse reports whether to compute the report in ClickHouse. Default reports of small runs stay in
 // PostgreSQL, because waiting for the sink would only slow them down.
-func (a reportRequest) shouldUseWarehouse(ctx context.Context) (bool, error) {
-	if a.sink == nil || a.settings.By != "" || a.settings.Days > 0 || !aggregates.Serves(a.settings) {
-		return a.sink != nil, nil
+func (req reportRequest) shouldUseWarehouse(ctx context.Context) (bool, error) {
+	if req.sink == nil || req.settings.By != "" || req.settings.Days > 0 || !aggregates.Serves(req.settings) {
+		return req.sink != nil, nil
 	}
-	return aggregates.IsAskedFor(ctx, a.events.Tx.Conn(), a.e.Run.ID)
+	return aggregates.IsAskedFor(ctx, req.events.Tx.Conn(), req.e.Run.ID)
 }
 
-// fromWarehouse calls fill with a source that reads from the ClickHouse sink, and returns which database served the
+// fillFromWarehouse calls fill with a source that reads from the ClickHouse sink, and returns which database served the
 // report. If the result is nil or names PostgreSQL, the caller must still fill the report from PostgreSQL.
-func (r *Reporter) fromWarehouse(ctx context.Context, a reportRequest, fill func(analysis.Source) error) (*content.Source, error) {
-	if ok, err := a.shouldUseWarehouse(ctx); !ok {
+func (r *Reporter) fillFromWarehouse(ctx context.Context, req reportRequest, fill func(analysis.Source) error) (*content.Source, error) {
+	if ok, err := req.shouldUseWarehouse(ctx); !ok {
 		return nil, err
 	}
-	sink, q := *a.sink, warehouse.Question{Events: a.events, Metrics: analysis.MetricsOf(a.e), By: a.settings.By}
-	fallBack := func(why string) (*content.Source, error) {
-		return &content.Source{From: content.FromPostgreSQL, Sink: sink.Name, Why: why}, nil
+	sink, q := *req.sink, warehouse.Question{Events: req.events, Metrics: analysis.MetricsOf(req.e), By: req.settings.By}
+	fallBack := func(reason string) (*content.Source, error) {
+		return &content.Source{From: content.FromPostgreSQL, Sink: sink.Name, Why: reason}, nil
 	}
-	switch fed, err := eventsql.IsAttribute(ctx, a.events.View, q.By); {
+	switch isFeedAttribute, err := eventsql.IsAttribute(ctx, req.events.View, q.By); {
 	case err != nil:
 		return nil, err
-	case fed:
-		return fallBack("it does not have the attributes of feeds")
+	case isFeedAttribute:
+		return fallBack("the sink does not have the attributes that feeds import")
 	case unusableReason(sink) != "":
 		return fallBack(unusableReason(sink))
-	case a.e.PlannedUnits > 0:
-		return fallBack("it cannot take the looks of a planned run")
+	case req.e.PlannedUnits > 0:
+		return fallBack("the sink cannot compute the interim analyses of a group sequential test")
 	case q.Events.Place == nil:
-		return fallBack("this moment has no place")
+		return fallBack("the report's snapshot has no offset in the export stream")
 	}
 	keys, err := r.o.SinkKeys(sink.Sink)
 	if err != nil {
@@ -86,11 +87,13 @@ func (r *Reporter) fromWarehouse(ctx context.Context, a reportRequest, fill func
 	}
 	defer c.Close()
 	end, _ := ctx.Deadline() // Reporter.read has set a deadline
-	left := time.Until(end)
-	q.Reached, q.Done = end.Add(-left*5/6), end.Add(-left/6) // leave time to compute a small report in PostgreSQL if the sink hangs
+	remaining := time.Until(end)
+	// The sink gets a sixth of the remaining time to reach the report's offset, and five sixths to finish. The last sixth
+	// is left to compute a small report in PostgreSQL if the sink hangs.
+	q.Reached, q.Done = end.Add(-remaining*5/6), end.Add(-remaining/6)
 	except, err := warehouse.Read(ctx, c, q, fill)
-	if unfit, ok := errors.AsType[*warehouse.UnfitError](err); ok && ctx.Err() == nil {
-		return fallBack(unfit.Why)
+	if ineligible, ok := errors.AsType[*warehouse.UnfitError](err); ok && ctx.Err() == nil {
+		return fallBack(ineligible.Why)
 	} else if ok {
 		return nil, ctx.Err()
 	}

@@ -22,8 +22,8 @@ func TestWinner_treatmentAddedLater(t *testing.T) {
 			before, after []int
 			winner, note  string
 		}{
-			"high season": {[]int{100, 150}, []int{600, 900, 780}, "b", "b against c, while both enrolled units: 45 % against 39 %"},
-			"low season":  {[]int{600, 900}, []int{100, 150, 250}, "c", "c against b, while both enrolled units: 12.5 % against 7.5 %"},
+			"high season": {[]int{100, 150}, []int{600, 900, 780}, "b", "b vs c, while both were enrolling units: 45 % vs 39 %"},
+			"low season":  {[]int{600, 900}, []int{100, 150, 250}, "c", "c vs b, while both were enrolling units: 12.5 % vs 7.5 %"},
 		} {
 			t.Run(method+"/"+name, func(t *testing.T) {
 				t.Parallel()
@@ -49,7 +49,7 @@ func TestWinner_needsEvidenceAgainstTheOthers(t *testing.T) {
 		winner, answer string
 		beatControl    []string
 	}{
-		"two alike":      {[]int{200, 320, 330}, "", "b and c beat the control by bought", []string{"b", "c"}},
+		"two alike":      {[]int{200, 320, 330}, "", "b and c beat a on bought", []string{"b", "c"}},
 		"one in between": {[]int{200, 290, 250}, "", "the data do not show that b is better than c", []string{"b"}},
 		"one far ahead":  {[]int{200, 320, 480}, "c", "c also beats b", []string{"b", "c"}},
 	} {
