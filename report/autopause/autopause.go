@@ -44,14 +44,14 @@ type Options struct {
 	Experiments Experiments
 	Versions    func(ctx context.Context, key string) ([]experiment.Version, error)
 	Report      func(ctx context.Context, key string) (content.Report, error)
-	Here        func() bool // Here reports whether this node has the primary.
-	Every       time.Duration
+	Here        func() bool   // Here reports whether this node runs the PostgreSQL primary. The task runs only there.
+	Every       time.Duration // Every is the interval between checks.
 	Logger      *slog.Logger
 }
 
 // NewTask returns the background task that checks the guardrails and limits of experiments.
 func NewTask(o Options) task.Task {
-	const restFactor = 20 // The reports of large experiments are expensive.
+	const restFactor = 20 // The reports of large experiments are expensive, so the task idles for 20 times as long as a check took.
 	return task.Task{Name: "guardrails", Interval: o.Every, RestFactor: restFactor, Step: o.checkExperiments}
 }
 
@@ -59,18 +59,20 @@ func NewTask(o Options) task.Task {
 func Run(ctx context.Context, o Options) error { return task.Run(ctx, NewTask(o), o.Here, o.Logger) }
 
 func (o Options) checkExperiments(ctx context.Context) error {
-	all, err := o.Experiments.Experiments(ctx)
+	experiments, err := o.Experiments.Experiments(ctx)
 	if err != nil {
 		return err
 	}
 	var errs []error // a failed check must not prevent the checks of other experiments
-	for _, e := range all {
-		bounded := e.State == experiment.StateRunning && (len(e.Ramp) > 0 || e.MaxUnits > 0)
-		if ctx.Err() != nil || !bounded && !slices.ContainsFunc(e.Metrics, func(m experiment.Metric) bool { return onHarm(e, m) != "" }) {
+	for _, e := range experiments {
+		hasRampOrLimit := e.State == experiment.StateRunning && (len(e.Ramp) > 0 || e.MaxUnits > 0)
+		isMonitored := func(m experiment.Metric) bool { return onHarm(e, m) != "" }
+		if ctx.Err() != nil || !hasRampOrLimit && !slices.ContainsFunc(e.Metrics, isMonitored) {
 			continue
 		}
-		if err := o.checkExperiment(ctx, e); err != nil && !errors.Is(err, experiment.ErrConflict) { // a conflict means that someone else changed the experiment first
-			errs = append(errs, fmt.Errorf("%s: %w", e.Key, err))
+		// A conflict means that someone else changed the experiment first.
+		if err := o.checkExperiment(ctx, e); err != nil && !errors.Is(err, experiment.ErrConflict) {
+			errs = append(errs, fmt.Errorf("check the guardrails and limits of experiment %q: %w", e.Key, err))
 		}
 	}
 	return errors.Join(errs...)
@@ -89,21 +91,21 @@ func (o Options) checkExperiment(ctx context.Context, e experiment.Experiment) e
 		}
 		harms = slices.DeleteFunc(harms, func(h Harm) bool { return isOverruled(h, e.Run, versions) })
 	}
-	step, why := experiment.Step{To: experiment.StatePaused}, cmp.Or(reasonOf(harms), Why(e, r))
+	step, reason := experiment.Step{To: experiment.StatePaused}, cmp.Or(reasonOf(harms), Why(e, r))
 	if slices.ContainsFunc(harms, func(h Harm) bool { return h.Then == experiment.OnHarmSwitchOff }) {
 		step = experiment.Step{SwitchOff: true}
 	}
-	if why == "" {
+	if reason == "" {
 		return nil
 	}
-	noted := experiment.WithNote(ctx, experiment.Note{Author: Author, Reason: why})
+	noted := experiment.WithNote(ctx, experiment.Note{Author: Author, Reason: reason})
 	if _, err := o.Experiments.StepExperiment(noted, e.Key, step, e.Version); err != nil {
 		return err
 	}
 	if step.SwitchOff {
-		o.Logger.WarnContext(ctx, "switched an experiment off", "experiment", e.Key, "reason", why)
+		o.Logger.WarnContext(ctx, "automatically switched off an experiment (kill switch)", "experiment", e.Key, "reason", reason)
 	} else {
-		o.Logger.WarnContext(ctx, "paused an experiment", "experiment", e.Key, "reason", why)
+		o.Logger.WarnContext(ctx, "automatically paused an experiment", "experiment", e.Key, "reason", reason)
 	}
 	return nil
 }
@@ -118,9 +120,9 @@ func Why(e experiment.Experiment, r content.Report) string {
 	switch s := r.SRM; {
 	case e.State != experiment.StateRunning:
 	case e.MaxUnits > 0 && assigned >= e.MaxUnits:
-		return fmt.Sprintf("it has %d units, and was to have %d", assigned, e.MaxUnits)
+		return fmt.Sprintf("the experiment has %d units and has reached its enrollment limit of %d (max_units)", assigned, e.MaxUnits)
 	case len(e.Ramp) > 0 && s.Statistic.Defined && stats.Watched(s.Statistic.Value, s.DF, assigned) < srmAlpha:
-		return "its split does not match the weights (sample ratio mismatch)"
+		return "the group sizes do not match the weights: sample ratio mismatch (SRM)"
 	}
 	return ""
 }

@@ -27,6 +27,8 @@ type Harm struct {
 	Then              experiment.OnHarm
 }
 
+// String describes the violation. The wording must not change: the text is stored in the version history, where
+// isOverruled and content.Names.Reason look for it.
 func (h Harm) String() string {
 	return fmt.Sprintf("%s is worse in %s than in the control", h.Metric, h.Treatment)
 }
@@ -49,11 +51,11 @@ func Harms(e experiment.Experiment, r content.Report) []Harm {
 	guardrails := slices.DeleteFunc(slices.Clone(e.Metrics), func(m experiment.Metric) bool { return onHarm(e, m) == "" })
 	var harms []Harm
 	for _, g := range guardrails {
-		at := slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return m.Metric == g.Key && m.Problem == "" })
-		if at < 0 {
+		index := slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return m.Metric == g.Key && m.Problem == "" })
+		if index < 0 {
 			continue
 		}
-		results := r.Metrics[at].Results
+		results := r.Metrics[index].Results
 		control := slices.IndexFunc(results, func(r content.Result) bool { return r.Treatment == controlOf(e) })
 		bound := guardrailAlpha / float64(len(guardrails)*max(1, len(results)-1))
 		for _, result := range results {
@@ -103,7 +105,7 @@ func harmPValue(g experiment.Metric, control, treated content.Result) float64 {
 	if !p.Defined || (difference.Value > 0) != g.LowerIsBetter || converted < minConverted {
 		return 1
 	}
-	z := -mathext.NormalQuantile(max(p.Value, 1e-300) / 2)
+	z := -mathext.NormalQuantile(max(p.Value, 1e-300) / 2) // the lower bound keeps z finite if p has underflowed to 0
 	if c.Test == content.TestWelchT && c.Adjusted == nil {
 		// A small arm that has had no large order yet underestimates its variance, so also test with the pooled
 		// variance and take the smaller z.
