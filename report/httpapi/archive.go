@@ -18,15 +18,15 @@ const maxArchiveBody = 1 << 20
 func archiveRoutes(a report.Archive) []route.Route {
 	s, dba := archiveServer{a}, route.Roles(access.RoleDBA)
 	before := route.Query[string]("before", "Select the events before this month in UTC, such as 2026-06.").Require()
-	part := route.Query[int]("part", "The part of the event table, counted from 0.").Require().Constrain("minimum=0")
+	part := route.Query[int]("part", "The number of a part of the event table, counted from 0. A part is a range of the table's blocks.").Require().Constrain("minimum=0")
 	return []route.Route{{
 		Pattern: "GET /v1/archive", ID: "planArchive", Summary: "List the work that is needed before old events can be archived",
 		Access: dba, Handler: route.NoBody(s.plan), Params: []route.Param{before},
 	}, {
-		Pattern: "GET /v1/archive/sums", ID: "getArchiveSums", Summary: "Get the counts and checksums of the old events in a part of the table",
+		Pattern: "GET /v1/archive/sums", ID: "getArchiveSums", Summary: "Get the counts and checksums of the old events in a part of the event table",
 		Access: dba, Handler: route.NoBody(s.sumEvents), Params: []route.Param{before, part},
 	}, {
-		Pattern: "GET /v1/archive/events", ID: "getArchiveEvents", Summary: "Get the events of the given months in a part of the table",
+		Pattern: "GET /v1/archive/events", ID: "getArchiveEvents", Summary: "Get the events of the given months in a part of the event table",
 		Access: dba, Handler: route.NoBody(s.listEvents),
 		Params: []route.Param{route.Query[string]("months", "A comma-separated list, such as 2026-04,2026-05.").Require(), part},
 	}, {
@@ -37,7 +37,7 @@ func archiveRoutes(a report.Archive) []route.Route {
 		Description: "Repeat the request until no experiment is left.",
 		Access:      dba, Handler: route.JSON(s.prepare), MaxBody: maxArchiveBody,
 	}, {
-		Pattern: "POST /v1/archive/remove", ID: "removeEvents", Summary: "Remove events from a part of the table if they match the caller's checksums",
+		Pattern: "POST /v1/archive/remove", ID: "removeEvents", Summary: "Remove events from a part of the event table if they match the caller's checksums",
 		Access: dba, Handler: route.Raw[months.Found, months.Removed](s.remove), Params: []route.Param{part},
 	}}
 }

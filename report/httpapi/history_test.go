@@ -19,7 +19,7 @@ func TestHistory(t *testing.T) {
 	}
 	for query, want := range map[string]string{
 		"format=xml":             "must be json or csv",
-		"by=device":              "is for the report alone",
+		"by=device":              "is supported only by the report",
 		"as_of=yesterday":        "must be a time",
 		"metric=sales&metric=no": "none of that name",
 	} {

@@ -24,7 +24,7 @@ func reportRoutes(b reportBuilder) []route.Route {
 			return b.ReportWith(r.Context(), key, settings)
 		}),
 		Params: slices.Concat(attributionParams(), breakdownParams(), []route.Param{
-			route.Query[bool]("afresh", "Compute the report from the events, even if it has incremental aggregates.").Constrain("default=false"),
+			route.Query[bool]("afresh", "Recompute the report from raw events, even if the run has incremental aggregates.").Constrain("default=false"),
 			route.Query[bool]("outlook", "Add an estimate of the run's power and of the time until a verdict.").Constrain("default=false"),
 		}),
 	}}

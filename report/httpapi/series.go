@@ -50,7 +50,7 @@ func writerFor(r *http.Request) (seriesWriter, error) {
 // negotiateFormat returns the writer for the supported media type with the highest quality in an Accept header. The
 // default is JSON.
 func negotiateFormat(header string) seriesWriter {
-	best, most := seriesWriter(writeJSON), 0.0
+	best, bestQuality := seriesWriter(writeJSON), 0.0
 	for part := range strings.SplitSeq(header, ",") {
 		media, parameters, err := mime.ParseMediaType(part)
 		if err != nil {
@@ -63,8 +63,8 @@ func negotiateFormat(header string) seriesWriter {
 		write := map[string]seriesWriter{
 			"application/json": writeJSON, "*/*": writeJSON, "text/csv": writeCSV, "application/x-ndjson": writeNDJSON,
 		}[media]
-		if write != nil && quality > most {
-			best, most = write, quality
+		if write != nil && quality > bestQuality {
+			best, bestQuality = write, quality
 		}
 	}
 	return best

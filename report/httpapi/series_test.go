@@ -49,7 +49,7 @@ func TestSeries_refuses(t *testing.T) {
 	for query, want := range map[string]string{
 		"format=xml":                             "must be json, csv or ndjson",
 		"tz=Mars":                                "no such time zone",
-		"tolerance_seconds=0":                    "name one, as in experiment=button",
+		"tolerance_seconds=0":                    "add a parameter such as experiment=button",
 		"as_of=yesterday":                        "must be a time",
 		"experiment=button&tolerance_seconds=-1": "must be a number from 0 to 86400",
 	} {
