@@ -28,7 +28,7 @@ const adoptStopTimeout = time.Minute
 // adopter takes over a foreign data directory, that is, one that xpd did not create.
 type adopter struct {
 	binDir     func() string
-	adopt      bool
+	adopt      bool // Options.Adopt: the operator has allowed the adoption
 	paths      paths
 	owner      userfs.Owner
 	data       datadir.Dir
@@ -42,10 +42,12 @@ type adopter struct {
 	log        *slog.Logger
 }
 
-// isForeign reports whether the data directory is still waiting to be adopted by the first lead or follow order.
+// isForeign reports whether the data directory is still waiting to be adopted. Adoption happens when the controller
+// first orders the node to lead (become the primary) or to follow (become a standby).
 func (t *adopter) isForeign() bool {
 	st := t.state.get()
-	return t.adopt && st.Adopted == nil && st.Led == 0 && st.Followed == 0 && exists(t.paths.data)
+	neverUsed := st.Adopted == nil && st.Led == 0 && st.Followed == 0
+	return t.adopt && neverUsed && exists(t.paths.data)
 }
 
 // disableUnitAdvice returns the command that keeps a systemd unit from starting PostgreSQL. Debian's units start at
@@ -63,7 +65,7 @@ func disableUnitAdvice(unit string) string {
 func (t *adopter) checkDataDir(ctx context.Context) error {
 	if !t.data.Exists() {
 		if err := t.data.OwnMount(); err != nil {
-			return fmt.Errorf("use the disk of the data: %w", err)
+			return fmt.Errorf("give PostgreSQL's OS user ownership of the data directory's mount point: %w", err)
 		}
 	}
 	if err := t.checkWALBlockSize(ctx); err != nil {
@@ -73,7 +75,7 @@ func (t *adopter) checkDataDir(ctx context.Context) error {
 		return nil
 	}
 	if err := t.checkCloneDir(ctx); err != nil {
-		return fmt.Errorf("no room for clones beside %s: %w", t.paths.data, err)
+		return fmt.Errorf("cannot create a directory for clones next to the data directory %s: %w", t.paths.data, err)
 	}
 	if !t.data.Exists() {
 		return nil
@@ -87,17 +89,17 @@ func (t *adopter) checkDataDir(ctx context.Context) error {
 		want = t.owner.Credential.Uid
 	}
 	if got, ok := info.Sys().(*syscall.Stat_t); ok && got.Uid != want {
-		return fmt.Errorf("%s belongs to the OS user with id %d, PostgreSQL would run as %d", t.paths.data, got.Uid, want)
+		return fmt.Errorf("data directory %s belongs to OS user ID %d, but PostgreSQL would run as user ID %d", t.paths.data, got.Uid, want)
 	}
 	if _, err := t.owner.ReadFile(filepath.Join(t.paths.data, "PG_VERSION")); err != nil {
-		return fmt.Errorf("%s is no data directory: %w", t.paths.data, err)
+		return fmt.Errorf("%s is not a PostgreSQL data directory: %w", t.paths.data, err)
 	}
 	if !t.isForeign() {
 		return nil
 	}
-	if fixed, err := disk.Mounted(t.paths.data); err != nil || fixed {
-		return cmp.Or(err, fmt.Errorf("a disk is mounted at %s itself, where no clone could take its place: "+
-			"stop PostgreSQL, move the data into a folder on that disk, and adopt that", t.paths.data))
+	if mounted, err := disk.Mounted(t.paths.data); err != nil || mounted {
+		return cmp.Or(err, fmt.Errorf("cannot adopt %s because it is a mount point, which a clone could not replace: "+
+			"stop PostgreSQL, move the data into a subdirectory on that disk, and adopt the subdirectory", t.paths.data))
 	}
 	t.warnAboutData(ctx)
 	return nil
@@ -111,8 +113,8 @@ func (t *adopter) checkWALBlockSize(ctx context.Context) error {
 	}
 	fields, _ := wal.ControlData(ctx, t.owner, t.binDir(), t.paths.data)
 	if size := fields["WAL block size"]; size != "" && size != "8192" {
-		return fmt.Errorf("%s has WAL in blocks of %s bytes, and xpd reads only the usual 8192: "+
-			"move the data to an ordinary build of PostgreSQL first, by pg_dumpall or logical replication", t.paths.data, size)
+		return fmt.Errorf("data directory %s has WAL blocks of %s bytes, but xpd supports only the default of 8192 bytes: "+
+			"first migrate the data to a standard build of PostgreSQL with pg_dumpall or logical replication", t.paths.data, size)
 	}
 	return nil
 }
@@ -128,7 +130,8 @@ func (t *adopter) checkCloneDir(ctx context.Context) error {
 	case t.owner.Credential == nil || !errors.Is(err, os.ErrPermission):
 		return err
 	}
-	t.log.WarnContext(ctx, "no clone can be made beside the data: give the folder to PostgreSQL's user", "folder", t.data.Above())
+	t.log.WarnContext(ctx, "cannot create clones next to the data directory: make PostgreSQL's OS user the owner of this directory",
+		"folder", t.data.Above())
 	return nil
 }
 
@@ -136,28 +139,30 @@ func (t *adopter) checkCloneDir(ctx context.Context) error {
 func (t *adopter) warnAboutData(ctx context.Context) {
 	out, err := wal.ControlData(ctx, t.owner, t.binDir(), t.paths.data)
 	if err != nil {
-		t.log.WarnContext(ctx, "data directory not readable", "error", err)
+		t.log.WarnContext(ctx, "cannot read the data directory", "error", err)
 		return
 	}
 	if out["Data page checksum version"] == "0" {
-		t.log.WarnContext(ctx, "the data to adopt has no checksums: a broken disk may go unnoticed; pg_checksums adds them while PostgreSQL is stopped")
+		t.log.WarnContext(ctx, "the data directory to adopt has no data checksums, so disk corruption may go unnoticed; "+
+			"enable checksums with pg_checksums while PostgreSQL is stopped")
 	}
 	if out["wal_level setting"] == "minimal" {
-		t.log.WarnContext(ctx, "the data to adopt was written with wal_level minimal; xpd starts it with replica, and its standbys are cloned")
+		t.log.WarnContext(ctx, "the data directory to adopt uses wal_level=minimal; xpd will start the server with wal_level=replica and clone its standbys")
 	}
 	if spaces, err := t.owner.ReadDir(filepath.Join(t.paths.data, "pg_tblspc")); err == nil && len(spaces) > 0 {
-		t.log.WarnContext(ctx, "the data to adopt has tablespaces: copies go into folders of their own in the same paths on the other hosts")
+		t.log.WarnContext(ctx, "the data directory to adopt has tablespaces; other hosts will clone each tablespace into a subdirectory of the same path")
 	}
 }
 
 // handleForeignServer handles a running server that xpd did not start. If the data is waiting for adoption, it reports
-// the server. If the data already belongs to xpd, it stops the server, which would ignore epochs.
+// the server. If the data already belongs to xpd, it stops the server, which could otherwise accept writes without the
+// cluster's consent.
 func (t *adopter) handleForeignServer(ctx context.Context) error {
 	if !t.isForeign() {
-		t.log.ErrorContext(ctx, "stopped a PostgreSQL on xpd's data", "error", t.server.stopForeign(ctx))
+		t.log.ErrorContext(ctx, "stopping a PostgreSQL server that was started outside xpd on xpd's data directory", "error", t.server.stopForeign(ctx))
 		return nil
 	}
-	t.log.InfoContext(ctx, "found a PostgreSQL to adopt", "pid", t.postmaster.Server().PID, "unit", t.postmaster.Server().Unit())
+	t.log.InfoContext(ctx, "found a running PostgreSQL server to adopt", "pid", t.postmaster.Server().PID, "unit", t.postmaster.Server().Unit())
 	t.warnAboutPort(ctx)
 	return t.reportForeign(ctx)
 }
@@ -165,12 +170,12 @@ func (t *adopter) handleForeignServer(ctx context.Context) error {
 // warnAboutPort logs a warning if adoption will change the server's port. Debian gives a non-default port to every
 // cluster after the first.
 func (t *adopter) warnAboutPort(ctx context.Context) {
-	const portLine = 3
+	const portLine = 3                                                         // the zero-based line of postmaster.pid that holds the port
 	text, _ := t.owner.ReadFile(filepath.Join(t.paths.data, "postmaster.pid")) // the server may have exited
-	lines, will := strings.Split(string(text), "\n"), strconv.Itoa(t.choices.Node().Listen.PGPort)
-	if len(lines) > portLine && lines[portLine] != will {
-		t.log.WarnContext(ctx, "the PostgreSQL to adopt will get another port, where its applications do not find it; "+
-			"to keep it, name it in --cluster: NAME=HOST:8300:8400:PORT", "has", lines[portLine], "gets", will)
+	lines, newPort := strings.Split(string(text), "\n"), strconv.Itoa(t.choices.Node().Listen.PGPort)
+	if len(lines) > portLine && lines[portLine] != newPort {
+		t.log.WarnContext(ctx, "adoption will change PostgreSQL's port, so existing applications will fail to connect; "+
+			"to keep the port, specify it in --cluster as NAME=HOST:8300:8400:PORT", "has", lines[portLine], "gets", newPort)
 	}
 }
 
@@ -205,14 +210,14 @@ func (sv *server) stopForeign(ctx context.Context) error {
 	if s == nil {
 		return postmaster.ErrGone
 	}
-	how := "find out who did"
+	advice := "find out which user or program started the server"
 	if unit := s.Unit(); unit != "" {
-		how = disableUnitAdvice(unit)
+		advice = disableUnitAdvice(unit)
 	}
 	if err := sv.stop(ctx, fastStopTimeout); err != nil {
 		return err
 	}
-	return fmt.Errorf("somebody else had started PostgreSQL on %s, stopped it; %s", sv.paths.data, how)
+	return fmt.Errorf("xpd stopped a PostgreSQL server on %s because xpd had not started it; %s", sv.paths.data, advice)
 }
 
 // adoptIfNeeded adopts a foreign data directory when the first order arrives. It is idempotent.
@@ -232,6 +237,8 @@ func (t *adopter) adoptIfNeeded(ctx context.Context, o pgcluster.Order) error {
 	return nil
 }
 
+// adoptData stops the foreign server and saves its configuration in the agent's state. Afterwards, the data directory
+// belongs to xpd.
 func (t *adopter) adoptData(ctx context.Context, o pgcluster.Order) error {
 	d, err := t.storage.inspect(ctx)
 	if err != nil {
@@ -239,34 +246,37 @@ func (t *adopter) adoptData(ctx context.Context, o pgcluster.Order) error {
 	}
 	switch {
 	case o.Kind != pgcluster.OrderLead && o.Kind != pgcluster.OrderFollow:
-		return errors.New("the first order must be to lead or to follow")
+		return fmt.Errorf("the first order for an adopted node must be lead or follow, but is %q", o.Kind)
 	case o.Kind == pgcluster.OrderLead && d.role != pgcluster.RolePrimary:
-		return errors.New("a standby is adopted after its primary")
+		return errors.New("the data directory belongs to a standby: adopt its primary first")
 	case o.SystemID != "" && d.control.SystemID != o.SystemID:
-		return fmt.Errorf("%w: system id %s, ordered %s", pgcluster.ErrWrongSystem, d.control.SystemID, o.SystemID)
+		return fmt.Errorf("%w: this node has system identifier %s, but the cluster has %s", pgcluster.ErrWrongSystem, d.control.SystemID, o.SystemID)
 	}
-	theirs := pgconf.Foreign{Data: t.paths.data, Version: t.choices.Node().Version, Owner: t.owner}
+	foreign := pgconf.Foreign{Data: t.paths.data, Version: t.choices.Node().Version, Owner: t.owner}
 	if s := t.postmaster.Server(); s != nil {
-		theirs.PID = s.PID
-		theirs.Command, _ = s.CommandLine() // without the command line, Read relies on the files
+		foreign.PID = s.PID
+		foreign.Command, _ = s.CommandLine() // without the command line, Read relies on the files
 	}
-	ad := theirs.Read(ctx, t.log)
+	ad := foreign.Read(ctx, t.log)
 	ad.Roles = o.Kind == pgcluster.OrderFollow // a standby replicates the roles from the primary
-	t.publisher.setStep("stopping the PostgreSQL to adopt")
+	t.publisher.setStep("stopping PostgreSQL for adoption")
 	if err := t.checkOrphans(ctx); err != nil {
 		return err
 	}
-	if err := ad.LeaveForClones(t.owner); err != nil { // also proves that the disk has free space
+	// Store the adopted configuration in the data directory, so that clones inherit it. The write also proves that the
+	// disk has free space.
+	if err := ad.LeaveForClones(t.owner); err != nil {
 		return err
 	}
-	if len(t.choices.ClusterPrograms()) == 0 { // otherwise the node joins a cluster that relies on program settings
+	// Do not forbid settings that run programs if the node joins a cluster that already relies on such settings.
+	if len(t.choices.ClusterPrograms()) == 0 {
 		if err := t.choices.MarkPrograms(t.paths.data); err != nil {
 			return err
 		}
 	}
 	if s := t.postmaster.Server(); s != nil {
 		if unit := s.Unit(); unit != "" {
-			t.log.WarnContext(ctx, "a unit manager may start PostgreSQL again, unless told not to", "unit", unit, "how", disableUnitAdvice(unit))
+			t.log.WarnContext(ctx, "systemd may start PostgreSQL again unless you disable its unit", "unit", unit, "how", disableUnitAdvice(unit))
 		}
 	}
 	if err := t.server.stop(ctx, adoptStopTimeout); err != nil {
@@ -302,12 +312,13 @@ func (t *adopter) checkOrphans(ctx context.Context) error {
 	}
 	for _, pid := range pids {
 		if t.postmaster.UsesData(pid) {
-			return fmt.Errorf("process %d of PostgreSQL works on it, and postmaster.pid names no server: end it first", pid)
+			return fmt.Errorf("PostgreSQL process %d uses the data directory, but postmaster.pid names no running server: stop the process first", pid)
 		}
 	}
 	return nil
 }
 
+// isForeign reports whether the running server was started by something other than xpd.
 func (sv *server) isForeign() bool {
 	s := sv.postmaster.Server()
 	return s != nil && s.Foreign

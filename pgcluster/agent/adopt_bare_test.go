@@ -65,7 +65,7 @@ func TestAgent_adoptsUnusualInstallation(t *testing.T) {
 	n.await("data", func(r pgcluster.Report) bool { return r.Process != pgcluster.ProcessStarting && r.SystemID != "" })
 	lead := pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(1, 1), Barrier: true, Open: true}
 	n.submit(lead)
-	n.await("refusal", func(r pgcluster.Report) bool { return strings.Contains(r.Order.Error, "end it first") })
+	n.await("refusal", func(r pgcluster.Report) bool { return strings.Contains(r.Order.Error, "stop the process first") })
 	if err := in.Close(); err != nil { // which ends the session
 		t.Fatal(err)
 	}

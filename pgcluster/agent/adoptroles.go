@@ -33,7 +33,7 @@ func (t *adopter) createAdminRole(ctx context.Context) error {
 	if err != nil || strings.Contains(found, "open to sessions") {
 		return err
 	}
-	t.log.InfoContext(ctx, "the adopted PostgreSQL has no database postgres, making it")
+	t.log.InfoContext(ctx, "creating the database postgres, because the adopted server has no database that xpd can connect to")
 	_, err = t.runSingleUser(ctx, "CREATE DATABASE postgres TEMPLATE template0")
 	return err
 }
@@ -55,7 +55,7 @@ func (t *adopter) runSingleUser(ctx context.Context, statements ...string) (stri
 		err = fmt.Errorf("%w: %s", err, lastLines(string(exit.Stderr)))
 	}
 	if err != nil {
-		return "", fmt.Errorf("prepare the data in PostgreSQL's single-user mode: %w", err)
+		return "", fmt.Errorf("prepare the adopted data directory in PostgreSQL's single-user mode: %w", err)
 	}
 	return string(out), nil
 }

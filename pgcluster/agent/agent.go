@@ -21,11 +21,10 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// Agent runs the PostgreSQL server of one node. Its methods are safe for concurrent use at any time, but orders are
-// executed only while Run is running.
+// Agent runs the PostgreSQL server of one node. It accepts orders, in which the cluster's controller describes the
+// node's desired state, and delegates each order to one of several independent components.
 //
-// Agent accepts orders and supervises the server. It delegates the execution of each order to one of several
-// independent components.
+// Its methods are safe for concurrent use at any time, but orders are executed only while Run is running.
 type Agent struct {
 	self        pgcluster.NodeID
 	binaries    *binaries
@@ -60,10 +59,10 @@ type Agent struct {
 	log         *slog.Logger
 
 	// The following fields are used only by the reconcile loop.
-	lastError    string
+	lastError    string        // the error of the last attempt, so that a repeated error is logged once
 	failures     failureStreak // consecutive failures of the order numbered failingOrder
 	failingOrder uint64
-	lastReview   string // error of the last review
+	lastReview   string // the error of the last reviewOrder call
 }
 
 // New creates an agent. It reads the agent's saved state and changes nothing. Until Run has inspected the server, the
@@ -100,8 +99,8 @@ func New(o Options) (*Agent, error) {
 	if o.lookup == nil {
 		o.lookup = net.DefaultResolver.LookupNetIP
 	}
-	all := &components{paths: p, owner: owner, state: state}
-	return all.assemble(o), nil
+	parts := &components{paths: p, owner: owner, state: state}
+	return parts.assemble(o), nil
 }
 
 // Run attaches to a running PostgreSQL server or determines how the server exited, and then executes orders until ctx
@@ -159,11 +158,12 @@ func (a *Agent) startUp(ctx context.Context) error {
 	}
 	for _, dir := range []string{a.paths.pg, string(a.paths.conf), a.paths.run, a.paths.log, a.paths.diverged} {
 		if err := a.owner.Provide(dir); err != nil {
-			return fmt.Errorf("agent: make folder: %w", err)
+			return fmt.Errorf("agent: create directory: %w", err)
 		}
 	}
 	if dir := filepath.Dir(a.paths.pg); a.owner.Credential != nil && a.owner.MayWrite(dir) {
-		a.log.WarnContext(ctx, "PostgreSQL's user can replace the files that xpd writes as root: give the folder to root, or run xpd as that user", "folder", dir)
+		a.log.WarnContext(ctx, "PostgreSQL's OS user can replace files that xpd writes as root: "+
+			"make root the owner of this directory, or run xpd as PostgreSQL's OS user", "folder", dir)
 	}
 	if err := a.upgrader.switcher.finishSwitch(ctx); err != nil {
 		return fmt.Errorf("agent: %w", err)
@@ -172,13 +172,13 @@ func (a *Agent) startUp(ctx context.Context) error {
 		return fmt.Errorf("agent: %w", err)
 	}
 	if err := a.choices.Validate(ctx); err != nil {
-		a.log.WarnContext(ctx, "settings not checked, will retry", "error", err)
+		a.log.WarnContext(ctx, "cannot validate the PostgreSQL settings, will retry", "error", err)
 	}
 	a.hosts.resolveAll(ctx, startupLookupTimeout)
 	a.storage.reportDiverged()
 	found, err := a.server.findServer(ctx)
 	if err != nil {
-		return fmt.Errorf("agent: find PostgreSQL: %w", err)
+		return fmt.Errorf("agent: check for a running PostgreSQL server: %w", err)
 	}
 	if s := a.postmaster.Server(); s != nil && s.Foreign {
 		return a.adopter.handleForeignServer(ctx)
@@ -199,7 +199,7 @@ func (a *Agent) startUp(ctx context.Context) error {
 
 // attachRunning takes control of a server that the previous xpd process started.
 func (a *Agent) attachRunning(ctx context.Context) error {
-	a.log.InfoContext(ctx, "found PostgreSQL running", "pid", a.postmaster.Server().PID)
+	a.log.InfoContext(ctx, "attaching to the running PostgreSQL server", "pid", a.postmaster.Server().PID)
 	damaged := a.storage.damage() != "" // damage is reported, and a clone repairs it
 	if err := a.server.findMinimumSettings(ctx); err != nil && !damaged {
 		return fmt.Errorf("agent: %w", err)
@@ -216,8 +216,9 @@ func (a *Agent) attachRunning(ctx context.Context) error {
 	return nil
 }
 
-// Submit accepts an order. It returns nil once the order's stamp is durable and the order has replaced the previous
-// order. Repeating an order has no effect, except that the agent retries if PostgreSQL has crashed in the meantime.
+// Submit accepts an order. It returns nil once the order's stamp (its fencing token: epoch, Raft term and Raft index) is
+// durable and the order has replaced the previous order. Repeating an order has no effect, except that the agent
+// retries if PostgreSQL has crashed in the meantime.
 //
 // Submit returns [pgcluster.ErrStaleOrder] if the stamp is below the highest accepted stamp, and
 // [pgcluster.ErrWrongSystem] if the data directory belongs to another cluster.
@@ -234,7 +235,7 @@ func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 	a.storage.freeReserveFor(ctx, o)
 	_, err := a.state.update(func(s *savedState) error {
 		if o.Stamp.Before(s.Pledged) {
-			return fmt.Errorf("%w: %v, pledged %v", pgcluster.ErrStaleOrder, o.Stamp, s.Pledged)
+			return fmt.Errorf("%w: the order has stamp %v, but this node has already accepted stamp %v", pgcluster.ErrStaleOrder, o.Stamp, s.Pledged)
 		}
 		s.Pledged = o.Stamp
 		return nil
@@ -245,7 +246,7 @@ func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 	a.publisher.mu.Lock()
 	defer a.publisher.mu.Unlock()
 	if o.Stamp.Before(a.orders.order.Stamp) {
-		return fmt.Errorf("%w: overtaken", pgcluster.ErrStaleOrder)
+		return fmt.Errorf("%w: this node has accepted a newer order in the meantime", pgcluster.ErrStaleOrder)
 	}
 	resume := a.orders.holdAfterCrash
 	a.orders.holdAfterCrash = false
@@ -301,27 +302,29 @@ func sameGoal(x, y pgcluster.Order) bool {
 
 func (a *Agent) checkOrder(o pgcluster.Order) error {
 	if o.Node != a.self {
-		return fmt.Errorf("order is for node %q, this is %q", o.Node, a.self)
+		return fmt.Errorf("the order is for node %q, but this is node %q", o.Node, a.self)
 	}
 	switch o.Kind {
 	case pgcluster.OrderInit, pgcluster.OrderRecruit, pgcluster.OrderLead, pgcluster.OrderCheckpoint, pgcluster.OrderStop,
 		pgcluster.OrderRestart, pgcluster.OrderRest, pgcluster.OrderRestore, pgcluster.OrderUpgrade:
 	case pgcluster.OrderFollow:
 		if _, ok := a.members.member(o.Upstream); !ok || o.Upstream == a.self {
-			return fmt.Errorf("order to follow %q: not another member", o.Upstream)
+			return fmt.Errorf("cannot follow %q: the upstream must be another member of the cluster", o.Upstream)
 		}
 	default:
-		return fmt.Errorf("order kind %q is unknown", o.Kind)
+		return fmt.Errorf("unknown order kind %q", o.Kind)
 	}
-	if own := a.publisher.Report().SystemID; o.SystemID != "" && own != "" && own != o.SystemID && !a.state.get().awaitsReplacement(own, o.Generation) {
-		return fmt.Errorf("%w: system id %s, ordered %s", pgcluster.ErrWrongSystem, own, o.SystemID)
+	own := a.publisher.Report().SystemID
+	otherSystem := o.SystemID != "" && own != "" && own != o.SystemID
+	if otherSystem && !a.state.get().awaitsReplacement(own, o.Generation) {
+		return fmt.Errorf("%w: this node has system identifier %s, but the cluster has %s", pgcluster.ErrWrongSystem, own, o.SystemID)
 	}
 	return nil
 }
 
 const (
-	retryInterval  = 200 * time.Millisecond
-	reviewInterval = time.Second
+	retryInterval  = 200 * time.Millisecond // the delay after a failed attempt
+	reviewInterval = time.Second            // the interval between checks that a completed order is still satisfied
 )
 
 // reconcile executes the current order until ctx ends. It retries after a failure, and whenever the node drifts from
@@ -361,7 +364,7 @@ func (a *Agent) attemptOrder(ctx context.Context) time.Duration {
 	if err == nil {
 		err = a.server.resolveTransientState(ctx)
 	}
-	if err == nil && o.Kind != pgcluster.OrderRest {
+	if err == nil && o.Kind != pgcluster.OrderRest { // a rest order tells the agent to leave the node as it is
 		if err = a.upgrader.switcher.switchGeneration(ctx, o); err == nil {
 			err = a.adopter.adoptIfNeeded(ctx, o)
 		}
@@ -406,7 +409,8 @@ func (a *Agent) reviewOrder(ctx context.Context, o pgcluster.Order) {
 	}
 	if ctx.Err() == nil && text != a.lastReview {
 		a.lastReview = text
-		a.log.WarnContext(ctx, "reviewed", "order", string(o.Kind), "error", text) // the error is empty once the problem is resolved
+		// The error is empty once the problem is resolved.
+		a.log.WarnContext(ctx, "the periodic check of the completed order has a new result", "order", string(o.Kind), "error", text)
 	}
 }
 
@@ -433,7 +437,7 @@ func (a *Agent) executeOrder(ctx context.Context, o pgcluster.Order) error {
 	case pgcluster.OrderRest:
 		return nil
 	default:
-		return fmt.Errorf("order kind %q is unknown", o.Kind)
+		return fmt.Errorf("unknown order kind %q", o.Kind)
 	}
 }
 
@@ -460,7 +464,7 @@ const archiveWait = 5 * time.Second
 
 // checkpoint runs a checkpoint and gives the archiver time to catch up, so that a following fast shutdown is short.
 func (a *Agent) checkpoint(ctx context.Context) error {
-	a.publisher.setStep("checkpoint")
+	a.publisher.setStep("running a checkpoint")
 	began := time.Now()
 	conn, err := a.work.connection(ctx)
 	if err != nil {
@@ -472,9 +476,9 @@ func (a *Agent) checkpoint(ctx context.Context) error {
 	if !a.archive.Behind() {
 		return nil
 	}
-	a.publisher.setStep("letting the archiver finish")
+	a.publisher.setStep("waiting for the WAL archiver to catch up")
 	return a.archive.Await(ctx, began.Add(archiveWait))
 }
 
 // errNoData is returned for orders that need a data directory when the node has none.
-var errNoData = errors.New("there are no data here, or those of a rewind that was broken off: they are copied once a primary is open")
+var errNoData = errors.New("this node's data directory is missing or was left unusable by an interrupted rewind: xpd clones the data once a primary accepts writes")

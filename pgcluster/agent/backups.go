@@ -14,25 +14,25 @@ import (
 
 // Backups is the agent's interface to the cluster's backup repositories.
 type Backups interface {
-	// ArchiveCommand returns the archive_command for the server whose files are in folder.
-	ArchiveCommand(folder string) string
+	// ArchiveCommand returns the archive_command for the server whose files are in dir (see [Site].Folder).
+	ArchiveCommand(dir string) string
 	// Keep archives the WAL file at path, and returns once the repositories have stored it.
 	Keep(ctx context.Context, path string) error
-	// Clone restores a backup into the directory data, for a standby on lineage l. It returns errors.ErrUnsupported if
-	// the cluster has no backups.
+	// Clone restores a backup into the directory data, for a standby whose primary has the timeline history l. It returns
+	// errors.ErrUnsupported if the cluster has no backups.
 	Clone(ctx context.Context, data string, l pgcluster.Lineage, progress func(step string)) error
 }
 
 // Site tells the backup code where the node's PostgreSQL server is and how to connect to it.
 type Site struct {
-	Folder  string
-	Data    string
-	Sockets string
+	Folder  string // the node's pg directory, which holds PostgreSQL's configuration, log and socket
+	Data    string // PGDATA
+	Sockets string // the directory of the server's Unix socket
 	Port    int
 	BinDir  func() string // BinDir and Version change with a major upgrade
 	Version func() pgcluster.Version
-	User    *syscall.Credential
-	Beside  func(name string) string
+	User    *syscall.Credential      // the OS user that runs PostgreSQL; nil for the current user
+	Beside  func(name string) string // returns a path for a temporary data directory on the filesystem of Data
 	Connect func(ctx context.Context, node pgcluster.NodeID, database string) (*pgx.Conn, error)
 	Report  func() pgcluster.Report
 }
@@ -51,26 +51,27 @@ func (a *Agent) Site() Site {
 	}
 }
 
-// archiveSettings returns the operator's chosen settings plus the settings that backups need. Only an open primary
-// archives, because two failed promotions can give their timelines the same number.
+// archiveSettings returns the operator's chosen settings plus the settings that backups need. The parameter open is
+// true on a primary that accepts client writes. Only such a primary archives, because two failed promotions can give
+// their timelines the same number.
 func archiveSettings(chosen map[string]string, a pgcluster.Archiving, command string, open bool) map[string]string {
-	all := map[string]string{}
+	merged := map[string]string{}
 	switch a {
 	case pgcluster.ArchivingOn:
-		all["archive_timeout"] = "1min"
+		merged["archive_timeout"] = "1min"
 	case pgcluster.ArchivingEnded:
-		all["archive_command"] = "true" // until the next restart, PostgreSQL would retain WAL if there were no command
+		merged["archive_command"] = "true" // until the next restart, PostgreSQL would retain WAL if there were no command
 	default:
 		return chosen
 	}
-	maps.Copy(all, chosen)
+	maps.Copy(merged, chosen)
 	if a == pgcluster.ArchivingOn {
-		all["archive_mode"], all["archive_library"], all["archive_command"] = "on", "", ""
+		merged["archive_mode"], merged["archive_library"], merged["archive_command"] = "on", "", ""
 		if open {
-			all["archive_command"] = command
+			merged["archive_command"] = command
 		}
 	}
-	return all
+	return merged
 }
 
 // cloneFromBackup restores a new node's first data directory from a backup, which spares the primary, and reports
@@ -86,7 +87,7 @@ func (j *joiner) cloneFromBackup(ctx context.Context, o pgcluster.Order, temp st
 		return true
 	}
 	if j.triedBackup {
-		j.log.WarnContext(ctx, "no copy from a backup, taking one of the primary", "error", err)
+		j.log.WarnContext(ctx, "cannot restore the data from a backup, cloning the primary instead", "error", err)
 	}
 	_ = j.owner.RemoveAll(temp) // if removal fails, the next clone reports the error
 	return false
@@ -94,7 +95,7 @@ func (j *joiner) cloneFromBackup(ctx context.Context, o pgcluster.Order, temp st
 
 // installRestored replaces the data directory with the copy that a restore job created.
 func (j *joiner) installRestored(ctx context.Context, o pgcluster.Order) error {
-	j.publisher.setStep("taking the restored data")
+	j.publisher.setStep("installing the restored data directory")
 	if err := j.server.stop(ctx, fastStopTimeout); err != nil {
 		return err
 	}
@@ -112,7 +113,7 @@ func (j *joiner) installRestored(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	if d.role != pgcluster.RolePrimary || d.lineage.Current() != o.Lineage.Current() {
-		return fmt.Errorf("the restored data of timeline %d are gone: begin anew by xpd restore", o.Lineage.Current())
+		return fmt.Errorf("the restored data directory for timeline %d no longer exists: run xpd restore again", o.Lineage.Current())
 	}
 	return j.data.RemoveOld(0)
 }

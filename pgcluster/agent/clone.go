@@ -30,7 +30,7 @@ func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	if err := j.data.OwnMount(); err != nil {
-		return fmt.Errorf("use the disk of the data: %w", err)
+		return fmt.Errorf("give PostgreSQL's OS user ownership of the data directory's mount point: %w", err)
 	}
 	spaces, err := j.tablespacesOf(ctx, o.Upstream)
 	if err == nil {
@@ -53,7 +53,7 @@ func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 	if err := j.installClone(ctx, o, temp); err != nil {
 		return err
 	}
-	// The epochs that the node led or followed do not apply to the new copy.
+	// The epochs (terms of a primary) that the node led or followed do not apply to the new copy.
 	if _, err := j.state.save(func(s *savedState) { s.Led, s.Followed, s.Cloned = 0, 0, max(s.Cloned, o.Clone) }); err != nil {
 		return err
 	}
@@ -64,6 +64,7 @@ func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 	return nil
 }
 
+// baseBackup copies the upstream's data directory into temp with pg_basebackup.
 func (j *joiner) baseBackup(ctx context.Context, o pgcluster.Order, temp string, spaces []datadir.Tablespace) error {
 	m, _ := j.members.member(o.Upstream) // checkOrder has verified the member
 	j.publisher.setStep("cloning " + string(o.Upstream))
@@ -89,13 +90,13 @@ func (j *joiner) installClone(ctx context.Context, o pgcluster.Order, temp strin
 		return err
 	}
 	if o.SystemID != "" && c.SystemID != o.SystemID {
-		return fmt.Errorf("%w: %s has system id %s, ordered %s", pgcluster.ErrWrongSystem, o.Upstream, c.SystemID, o.SystemID)
+		return fmt.Errorf("%w: %s has system identifier %s, but the cluster has %s", pgcluster.ErrWrongSystem, o.Upstream, c.SystemID, o.SystemID)
 	}
 	// Create standby.signal before the rename, so that the copy can never start as a primary.
 	if err := j.owner.Replace(filepath.Join(temp, "standby.signal"), nil); err != nil {
-		return fmt.Errorf("mark as standby: %w", err)
+		return fmt.Errorf("create standby.signal in the clone: %w", err)
 	}
-	if j.data.Whole() {
+	if j.data.Whole() { // the old data exists, and no rewind was interrupted
 		if err := j.storage.saveDiverged(ctx, o); err != nil {
 			return j.copyFailed(ctx, o, err)
 		}
@@ -108,7 +109,7 @@ func (j *joiner) installClone(ctx context.Context, o pgcluster.Order, temp strin
 }
 
 // discardData deletes a standby's data to free disk space for a clone. It first checks that the upstream is available,
-// and saves any diverged WAL.
+// and saves any diverged WAL, that is, WAL that only this node has.
 func (j *joiner) discardData(ctx context.Context, o pgcluster.Order) error {
 	if !j.data.Exists() {
 		return nil
@@ -119,7 +120,7 @@ func (j *joiner) discardData(ctx context.Context, o pgcluster.Order) error {
 	if err := j.server.stop(ctx, fastStopTimeout); err != nil {
 		return err
 	}
-	j.publisher.setStep("deleting the data that is there")
+	j.publisher.setStep("deleting the existing data directory")
 	if err := j.postmaster.KillOrphans(ctx); err != nil {
 		return err
 	}

@@ -86,7 +86,7 @@ func (p *components) assemble(o Options) *Agent {
 	p.mover = &environmentMover{
 		owner: p.owner, state: p.state, publisher: p.publisher, members: p.members, dialer: p.dialer, choices: p.choices, log: o.Logger,
 	}
-	clearer := &replayUnblocker{
+	unblocker := &replayUnblocker{
 		publisher: p.publisher, orders: p.orders, members: p.members, dialer: p.dialer, log: o.Logger,
 		work: &workSession{open: p.dialer.connect, server: p.postmaster.Server},
 	}
@@ -95,27 +95,28 @@ func (p *components) assemble(o Options) *Agent {
 		publisher: p.publisher, orders: p.orders, members: p.members, dialer: p.dialer, work: p.work, rules: p.rules,
 		choices: p.choices, conf: p.conf, postmaster: p.postmaster, storage: p.storage, archive: p.archive,
 		slotManager: p.slotManager, observer: p.observer, server: p.server, leader: p.leader, recruiter: p.recruiter,
-		joiner: p.joiner, adopter: p.adopter, maintainer: p.maintainer, monitor: p.monitor, mover: p.mover, unblocker: clearer, log: o.Logger,
+		joiner: p.joiner, adopter: p.adopter, maintainer: p.maintainer, monitor: p.monitor, mover: p.mover, unblocker: unblocker, log: o.Logger,
 		hosts: &hostResolver{lookup: o.lookup, choices: p.choices, conf: p.conf, log: o.Logger}, upgrader: p.makeUpgrader(o),
 	}
 }
 
 func (p *components) makeUpgrader(o Options) *upgrader {
-	at := upgradePaths{data: p.data, pg: p.paths.pg}
-	back := &rollbackManager{
-		self: o.Node, password: o.Secrets.Admin, binarySearch: o.binarySearch, dirs: at, state: p.state, publisher: p.publisher, dialer: p.dialer,
+	dirs := upgradePaths{data: p.data, pg: p.paths.pg}
+	rollback := &rollbackManager{
+		self: o.Node, password: o.Secrets.Admin, binarySearch: o.binarySearch, dirs: dirs, state: p.state, publisher: p.publisher, dialer: p.dialer,
 		choices: p.choices, peer: o.Peer, log: o.Logger, changed: make(chan struct{}, 1),
 	}
 	return &upgrader{
-		self: o.Node, binarySearch: o.binarySearch, binaries: p.binaries, dirs: at, state: p.state, publisher: p.publisher, dialer: p.dialer, work: p.work,
-		choices: p.choices, conf: p.conf, server: p.server, recruiter: p.recruiter, peer: o.Peer, rollback: back,
+		self: o.Node, binarySearch: o.binarySearch, binaries: p.binaries, dirs: dirs, state: p.state, publisher: p.publisher, dialer: p.dialer, work: p.work,
+		choices: p.choices, conf: p.conf, server: p.server, recruiter: p.recruiter, peer: o.Peer, rollback: rollback,
 		switcher: &generationSwitcher{
-			self: o.Node, binarySearch: o.binarySearch, binaries: p.binaries, dirs: at, state: p.state, publisher: p.publisher, choices: p.choices,
-			postmaster: p.postmaster, storage: p.storage, server: p.server, rollback: back, log: o.Logger,
+			self: o.Node, binarySearch: o.binarySearch, binaries: p.binaries, dirs: dirs, state: p.state, publisher: p.publisher, choices: p.choices,
+			postmaster: p.postmaster, storage: p.storage, server: p.server, rollback: rollback, log: o.Logger,
 		},
 	}
 }
 
+// makeBase builds the components that hold the agent's state and give access to its files and processes.
 func (p *components) makeBase(o Options) {
 	p.binaries = &binaries{}
 	p.binaries.Store(&installed.PostgreSQL{Version: o.version, Dir: o.BinDir})
@@ -125,9 +126,9 @@ func (p *components) makeBase(o Options) {
 	p.state.onSave = func() { p.publisher.publish(func(r *pgcluster.Report) { p.state.get().fillReport(r) }) }
 	p.orders = &orders{state: p.state, publisher: p.publisher, wake: make(chan struct{}, 1)}
 	p.data = datadir.Dir{Path: p.paths.data, Mark: filepath.Join(p.paths.pg, "rewind.in-progress"), Node: o.Node, Owner: p.owner}
-	place, upgrades := p.paths.postmasterPlace(o, p.owner.Credential), upgradePaths{data: p.data, pg: p.paths.pg}
-	place.Others = []string{upgrades.rollbackData(), upgrades.rollbackSockets()} // the rollback server must survive the exit of the node's main server
-	p.postmaster = postmaster.New(place, o.Logger)
+	location, upgrades := p.paths.postmasterLocation(o, p.owner.Credential), upgradePaths{data: p.data, pg: p.paths.pg}
+	location.Others = []string{upgrades.rollbackData(), upgrades.rollbackSockets()} // the rollback server must survive the exit of the node's main server
+	p.postmaster = postmaster.New(location, o.Logger)
 	p.wal = wal.In(p.paths.data, p.owner)
 	p.diverged = wal.Diverged{Dir: p.paths.diverged, Owner: p.owner, Log: o.Logger}
 	p.storage = &storage{
@@ -136,10 +137,11 @@ func (p *components) makeBase(o Options) {
 	}
 }
 
+// makeConfiguration builds the components that manage PostgreSQL's settings, roles and connections.
 func (p *components) makeConfiguration(o Options) {
 	n := o.nodeConfig(p.paths)
 	p.choices = pgconf.New(pgconf.Options{
-		Node: n, Data: p.paths.data, BinDir: o.BinDir, Trial: p.paths.trial(), Files: p.owner, Log: o.Logger,
+		Node: n, Data: p.paths.data, BinDir: o.BinDir, Trial: p.paths.trialDir(), Files: p.owner, Log: o.Logger,
 		ForbidPrograms: o.ForbidPrograms, BeginForbidding: o.BeginForbidding,
 		Saved: func() pgconf.Saved { return p.state.get().Saved },
 		Program: func(ctx context.Context, name string, args ...string) error {
@@ -163,7 +165,7 @@ func (p *components) makeConfiguration(o Options) {
 		Reload: func(withoutRule bool) error {
 			return p.conf.apply(func(s *settings) { s.Arming = s.Arming || withoutRule })
 		},
-		Detour: func() {
+		Detour: func() { // ALTER SYSTEM has changed primary_conninfo
 			if srv := p.postmaster.Server(); srv != nil {
 				p.recruiter.tampered.Store(srv)
 			}
@@ -172,6 +174,7 @@ func (p *components) makeConfiguration(o Options) {
 	p.roles = newRoles(o, p.guard.Changes)
 }
 
+// makeServer builds the components that start and observe the server, and that maintain its slots and WAL archive.
 func (p *components) makeServer(o Options) {
 	p.work = &workSession{open: p.dialer.connect, server: p.postmaster.Server, reloadRequested: &p.conf.reloadRequested}
 	p.rules = &ruleSessions{dialer: p.dialer, postmaster: p.postmaster, undone: p.guard.Undone}

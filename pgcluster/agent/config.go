@@ -16,11 +16,11 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
 
-// settings are the parts of PostgreSQL's configuration that orders change.
+// settings are the parts of PostgreSQL's configuration that the controller's orders change.
 type settings = pgconf.Ordered
 
-// configuration writes the chosen and saved settings to the configuration files, and makes the running server reload
-// them.
+// configuration writes the operator's settings and the ordered settings to the configuration files, and makes the
+// running server reload them.
 type configuration struct {
 	dialer          *dialer
 	publisher       *publisher
@@ -30,8 +30,8 @@ type configuration struct {
 	certs           *certs.Store // nil without TLS
 	disks           func() []pgcluster.Disk
 	state           *stateFile
-	initial         func(data string, chosen map[string]string) (map[string]string, error)
-	invalidateProof func() // called when synchronous_standby_names changes
+	initial         func(data string, chosen map[string]string) (map[string]string, error) // Options.Initial
+	invalidateProof func()                                                                 // called when synchronous_standby_names changes
 	log             *slog.Logger
 
 	archiveCommand string // used while the cluster has backups
@@ -46,7 +46,7 @@ type configuration struct {
 
 // Configure sets the members and the cluster-wide settings. It returns immediately, and Report.Config shows when the
 // files have been updated. It ignores a version older than the known version, and a configuration without members,
-// which the cluster has not agreed on yet. The caller must not modify the slices and maps in c.
+// which the cluster has not committed to Raft yet. The caller must not modify the slices and maps in c.
 func (a *Agent) Configure(c pgcluster.Config) {
 	if a.choices.Agree(c) {
 		a.conf.requestRewrite()
@@ -64,20 +64,20 @@ func (c *configuration) requestRewrite() {
 // run applies each new configuration until ctx ends.
 func (c *configuration) run(ctx context.Context) {
 	for {
-		var again <-chan time.Time
+		var retry <-chan time.Time
 		if err := c.configure(ctx); err != nil && ctx.Err() == nil {
 			level := slog.LevelError
 			if errors.Is(err, errUnconfirmed) {
 				level = slog.LevelDebug // the server is starting or hanging, which the report already shows
 			}
-			c.log.Log(ctx, level, "configuration not applied, will retry", "error", err)
-			again = time.After(reviewInterval)
+			c.log.Log(ctx, level, "cannot apply the PostgreSQL configuration, will retry", "error", err)
+			retry = time.After(reviewInterval)
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-c.rewrite:
-		case <-again:
+		case <-retry:
 		}
 	}
 }
@@ -99,8 +99,7 @@ func (c *configuration) watchCerts(ctx context.Context) {
 	}
 }
 
-// configure checks the agreed configuration, saves it and brings the files and the
-// server up to date.
+// configure saves and validates the cluster-wide configuration, and brings the files and the server up to date.
 func (c *configuration) configure(ctx context.Context) error {
 	agreed := c.choices.Agreed()
 	if known := c.state.get().Config; agreed.Version > 0 || len(agreed.Members) > 0 {
@@ -124,10 +123,10 @@ func (c *configuration) configure(ctx context.Context) error {
 }
 
 // errUnconfirmed means that the files were written, but the server may not have reloaded them.
-var errUnconfirmed = errors.New("configuration not read by PostgreSQL yet")
+var errUnconfirmed = errors.New("PostgreSQL has not reloaded its configuration files yet")
 
-// confirmReload waits until the server has reloaded its files. It then publishes the configuration version, together
-// with the settings that need a restart.
+// confirmReload waits until the server has reloaded its files at or after the time before. It then publishes the
+// configuration version, together with the settings that need a restart.
 func (c *configuration) confirmReload(ctx context.Context, before time.Time, version uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()

@@ -24,7 +24,7 @@ ORDER BY n DESC, who, place LIMIT 5`
 func (mt *maintainer) checkConnections(ctx context.Context, conn *pgx.Conn) error {
 	holders, err := queryStrings(ctx, conn, connectionHoldersSQL)
 	if err != nil {
-		return fmt.Errorf("look at who is connected: %w", err)
+		return fmt.Errorf("list the clients that hold connections: %w", err)
 	}
 	mt.publisher.publish(func(r *pgcluster.Report) { r.Crowd = holders })
 	return nil

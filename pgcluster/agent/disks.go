@@ -34,8 +34,9 @@ type storage struct {
 
 const diskInterval = 2 * time.Second
 
-// watchDisks reports disk usage and damaged data, maintains the reserve file and limits the size of the server's log,
-// until ctx ends. It runs in its own goroutine, so that a hanging filesystem blocks nothing else.
+// watchDisks reports disk usage and damaged data, maintains the reserve file (space that is freed when the disk is
+// full) and limits the size of the server's log, until ctx ends. It runs in its own goroutine, so that a hanging
+// filesystem blocks nothing else.
 func (sg *storage) watchDisks(ctx context.Context) {
 	trends, bursts := map[string]*diskTrend{}, map[string]*diskBurst{}
 	for {
@@ -49,10 +50,10 @@ func (sg *storage) watchDisks(ctx context.Context) {
 		sg.publisher.publish(func(r *pgcluster.Report) { r.Disks = disks })
 		sg.reportDamage()
 		if err := sg.ensureReserve(ctx, disks); err != nil {
-			sg.log.WarnContext(ctx, "disk not well", "error", err)
+			sg.log.WarnContext(ctx, "cannot reserve emergency space on the data disk", "error", err)
 		}
 		if err := sg.postmaster.TrimLog(); err != nil {
-			sg.log.WarnContext(ctx, "PostgreSQL's log was cut", "error", err)
+			sg.log.WarnContext(ctx, "cannot rotate PostgreSQL's log, log lines may be lost", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -73,7 +74,7 @@ func (sg *storage) disks() []pgcluster.Disk {
 	if dir, err := filepath.EvalSymlinks(sg.wal.Path); err == nil && deviceOf(dir) != deviceOf(data) {
 		uses = append(uses, pgcluster.Disk{Use: "wal", Path: dir})
 	}
-	var all []pgcluster.Disk
+	var measured []pgcluster.Disk
 	for _, d := range uses {
 		var s unix.Statfs_t
 		if err := unix.Statfs(d.Path, &s); err != nil {
@@ -81,9 +82,9 @@ func (sg *storage) disks() []pgcluster.Disk {
 		}
 		block := uint64(s.Bsize) //nolint:gosec // a block size is never negative
 		d.Free, d.Total = s.Bavail*block, s.Blocks*block
-		all = append(all, d)
+		measured = append(measured, d)
 	}
-	return all
+	return measured
 }
 
 // dataDisk returns the data disk, or false if disks does not contain it.

@@ -42,8 +42,8 @@ func (b *copyBackoff) check(key string) error {
 	return nil
 }
 
-// recordFailure records a failure and returns err. Repeated similar failures of an expensive attempt lead to longer
-// delays.
+// recordFailure records a failure and returns err. The parameter expensive is true if the attempt may have put load on
+// the upstream. Repeated similar failures of such an attempt lead to longer delays.
 func (b *copyBackoff) recordFailure(key string, err error, expensive bool) error {
 	b.streak = b.streak.add(key+err.Error(), time.Now())
 	switch {
@@ -58,21 +58,21 @@ func (b *copyBackoff) recordFailure(key string, err error, expensive bool) error
 	return err
 }
 
-// spareBytes is the free space that must remain after a rewind or clone, so that the server can start.
-const spareBytes = 64 << 20
+// headroomBytes is the free space that must remain after a rewind or clone, so that the server can start.
+const headroomBytes = 64 << 20
 
-// checkDiskSpace verifies that the data to copy from the upstream fits on the disks. It runs before the server is
-// stopped or its data is changed.
-func (j *joiner) checkDiskSpace(ctx context.Context, way wal.Way, o pgcluster.Order) error {
+// checkDiskSpace verifies that the data to copy from the upstream fits on the disks. The method is wal.Rewind or
+// wal.Clone. The check runs before the server is stopped or its data is changed.
+func (j *joiner) checkDiskSpace(ctx context.Context, method wal.Way, o pgcluster.Order) error {
 	key := copyKey(o)
 	if err := j.copyBackoff.check(key); err != nil {
 		return err
 	}
-	name := "a copy"
-	if way == wal.Rewind {
+	name := "a clone"
+	if method == wal.Rewind {
 		name = "a rewind"
 	}
-	needs, err := j.requiredSpace(ctx, way, o)
+	needs, err := j.requiredSpace(ctx, method, o)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (j *joiner) checkDiskSpace(ctx context.Context, way wal.Way, o pgcluster.Or
 			return err
 		}
 		if free < need {
-			return j.copyBackoff.recordFailure(key, fmt.Errorf("%s of %s needs %d MB in %s, %d MB are free: %s",
+			return j.copyBackoff.recordFailure(key, fmt.Errorf("%s from %s needs %d MB in %s, but only %d MB are free: %s",
 				name, o.Upstream, need>>20, dir, free>>20, j.diskFullAdvice()), false)
 		}
 	}
@@ -100,12 +100,12 @@ func (j *joiner) checkDiskSpace(ctx context.Context, way wal.Way, o pgcluster.Or
 }
 
 // requiredSpace returns the required free bytes by directory, with one directory per filesystem.
-func (j *joiner) requiredSpace(ctx context.Context, way wal.Way, o pgcluster.Order) (map[string]uint64, error) {
+func (j *joiner) requiredSpace(ctx context.Context, method wal.Way, o pgcluster.Order) (map[string]uint64, error) {
 	dir := j.data.Above()
-	if way == wal.Rewind {
+	if method == wal.Rewind {
 		// A rewind copies all of the upstream's WAL, but adds hardly any data.
 		need, err := j.querySize(ctx, o.Upstream, "SELECT coalesce(sum(size), 0)::int8 FROM pg_ls_waldir()")
-		return map[string]uint64{dir: need + spareBytes}, err
+		return map[string]uint64{dir: need + headroomBytes}, err
 	}
 	need, err := j.querySize(ctx, o.Upstream, sizeSQL)
 	if err != nil {
@@ -115,19 +115,19 @@ func (j *joiner) requiredSpace(ctx context.Context, way wal.Way, o pgcluster.Ord
 	if err != nil {
 		return nil, err
 	}
-	needs := map[string]uint64{dir: need + spareBytes}
-	on := map[uint64]string{deviceOf(dir): dir}
+	needs := map[string]uint64{dir: need + headroomBytes}
+	dirByDevice := map[uint64]string{deviceOf(dir): dir}
 	for _, t := range spaces {
-		there := filepath.Dir(t.To)
-		for !exists(there) {
-			there = filepath.Dir(there)
+		existingDir := filepath.Dir(t.To)
+		for !exists(existingDir) {
+			existingDir = filepath.Dir(existingDir)
 		}
-		dev := deviceOf(there)
-		if on[dev] == "" {
-			on[dev] = there
+		dev := deviceOf(existingDir)
+		if dirByDevice[dev] == "" {
+			dirByDevice[dev] = existingDir
 		}
 		needs[dir] -= min(t.Bytes, needs[dir])
-		needs[on[dev]] += t.Bytes
+		needs[dirByDevice[dev]] += t.Bytes
 	}
 	return needs, nil
 }
@@ -142,13 +142,13 @@ func (j *joiner) querySize(ctx context.Context, upstream pgcluster.NodeID, sql s
 	}
 	defer closeConn(ctx, conn)
 	if err := conn.QueryRow(ctx, sql).Scan(&bytes); err != nil {
-		return 0, fmt.Errorf("ask %s for its size: %w", upstream, err)
+		return 0, fmt.Errorf("query the size of the data to copy from %s: %w", upstream, err)
 	}
 	return bytes, nil
 }
 
 // removePartialData deletes unusable data that could permanently take the space of a clone: a partial clone, and the
-// result of an interrupted rewind. The diverged WAL was saved before the rewind began.
+// result of an interrupted rewind. The diverged WAL, which only this node has, was saved before the rewind began.
 func (j *joiner) removePartialData(ctx context.Context) error {
 	if err := j.data.Remove(j.data.Beside("clone")); err != nil {
 		return err
@@ -157,9 +157,9 @@ func (j *joiner) removePartialData(ctx context.Context) error {
 		if err := j.postmaster.KillOrphans(ctx); err != nil { // no server can be running on partly rewound data
 			return err
 		}
-		j.log.WarnContext(ctx, "deleting half a rewind to make room for a copy", "data", j.paths.data)
-		// Rename before deleting, so that a partly deleted directory is not mistaken for valid data once the marker is
-		// gone.
+		j.log.WarnContext(ctx, "deleting the partly rewound data directory to free disk space for a clone", "data", j.paths.data)
+		// Rename before deleting, so that a partly deleted directory is not mistaken for valid data once the marker file
+		// of the rewind is gone.
 		if err := j.data.TakeAway(j.data.Half()); err != nil {
 			return err
 		}
@@ -167,11 +167,12 @@ func (j *joiner) removePartialData(ctx context.Context) error {
 	return j.data.Remove(j.data.Half())
 }
 
-// diskFullAdvice returns the advice for an error about a full disk.
+// diskFullAdvice returns the advice for an error about a full disk. The function explain.Remedy recognizes the error by
+// the words "make room".
 func (j *joiner) diskFullAdvice() string {
-	advice := fmt.Sprintf("make room, it then goes on by itself; WAL that was set aside in %s may be moved away", j.paths.diverged)
+	advice := fmt.Sprintf("make room on the disk, and xpd will retry automatically; you may move the diverged WAL in %s to another disk", j.paths.diverged)
 	if j.data.Whole() {
-		advice += "; the data that is there was not touched"
+		advice += "; the existing data directory was not modified"
 	}
 	return advice
 }
@@ -194,14 +195,14 @@ func copyKey(o pgcluster.Order) string {
 }
 
 // tablespacesOf returns the tablespaces that a copy of the upstream will have.
-func (j *joiner) tablespacesOf(ctx context.Context, upstream pgcluster.NodeID) (all []datadir.Tablespace, err error) {
+func (j *joiner) tablespacesOf(ctx context.Context, upstream pgcluster.NodeID) (spaces []datadir.Tablespace, err error) {
 	err = j.dialer.withMember(ctx, upstream, func(ctx context.Context, conn *pgx.Conn) error {
-		all, err = datadir.Tablespaces(ctx, conn)
+		spaces, err = datadir.Tablespaces(ctx, conn)
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("ask for tablespaces: %w", err)
+		return nil, fmt.Errorf("list the upstream's tablespaces: %w", err)
 	}
-	j.data.PlaceCopies(all)
-	return all, nil
+	j.data.PlaceCopies(spaces)
+	return spaces, nil
 }

@@ -7,6 +7,18 @@
 // exception is a crashed server, which stays down until an order arrives, because restarting a primary without the
 // cluster's consent risks split brain.
 //
+// # Terms
+//
+//   - The epoch is a fencing token that increases whenever a node becomes primary.
+//   - A stamp determines which of two orders is newer. It consists of the epoch, the Raft term and the Raft index.
+//   - A pledge is a node's durable promise to reject orders and WAL from older epochs. A recruit order asks for it.
+//   - The rule is the value of synchronous_standby_names.
+//   - The barrier is a small commit that a new primary must get acknowledged by its standbys before it admits clients.
+//   - A primary is open once ordinary clients can write.
+//   - A standby is detached if it has no upstream.
+//   - A lineage is a timeline history. Diverged WAL is WAL that a node has, but that the current primary never received.
+//   - A generation is the cluster's data between two major upgrades or rollbacks.
+//
 // # Components
 //
 // [Agent] accepts orders and passes each to one component: leader, joiner (follow, rewind, clone) or recruiter. The
@@ -64,7 +76,7 @@
 // agent.json. If anything else later starts a server on the data, the agent stops that server, because it would ignore
 // epochs.
 //
-// # Why a pledge holds
+// # Why a node that has pledged acknowledges no more commits
 //
 // A standby logs in to its upstream with a password that libpq reads from upstream.pgpass on every attempt. Recruiting
 // first removes that file and then terminates the walreceiver. A walreceiver that is not yet visible at that moment has

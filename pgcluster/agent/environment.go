@@ -13,11 +13,12 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// saveEnvironment saves the environment variables of the adopted server on a cloned node. A node that was itself
-// adopted keeps its own variables.
+// saveEnvironment saves, on a cloned node, the environment variables of the server that xpd adopted (took over from an
+// existing installation). A node that was itself adopted keeps its own variables.
 func (f *stateFile) saveEnvironment(variables map[string]string) error {
 	st := f.get()
-	if st.Adopted != nil || len(variables) == 0 || st.Environment != nil && maps.Equal(*st.Environment, variables) {
+	unchanged := st.Environment != nil && maps.Equal(*st.Environment, variables)
+	if st.Adopted != nil || len(variables) == 0 || unchanged {
 		return nil
 	}
 	_, err := f.save(func(s *savedState) { s.Environment = &variables })
@@ -62,13 +63,14 @@ func (m *environmentMover) run(ctx context.Context) {
 		}
 		err := m.state.saveEnvironment(ad.Environment)
 		if err == nil {
-			err = ad.LeaveForClones(m.owner)
+			err = ad.LeaveForClones(m.owner) // rewrites the adopted configuration in the data directory without the variables
 		}
 		if err != nil {
-			m.log.WarnContext(ctx, "adopted environment not moved out of the data directory, will retry", "error", err)
+			m.log.WarnContext(ctx, "cannot move the adopted server's environment variables out of the data directory, will retry", "error", err)
 			continue
 		}
-		m.log.WarnContext(ctx, "moved the adopted environment out of the data directory; earlier base backups hold it: replace the keys in it")
+		m.log.WarnContext(ctx, "moved the adopted server's environment variables out of the data directory; "+
+			"earlier base backups still contain the variables, so rotate any credentials among them")
 	}
 }
 

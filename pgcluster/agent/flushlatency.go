@@ -11,7 +11,7 @@ import (
 const confirmWindow = 10 * time.Second
 
 // flushLatency measures how long standbys take to confirm WAL. PostgreSQL's flush_lag is unsuitable, because it is a
-// single sample and freezes while a standby is silent. The zero value is ready to use.
+// single sample and freezes while a standby does not respond. The zero value is ready to use.
 type flushLatency struct{ samples []flushSample } // oldest first
 
 type flushSample struct {
@@ -20,7 +20,7 @@ type flushSample struct {
 	unconfirmed map[pgcluster.NodeID]time.Duration // per standby, the age of the oldest unconfirmed WAL
 }
 
-// record adds a sample and sets Slow of each sender to the median of the window, which ignores outliers.
+// record adds a sample, and sets each sender's Slow field to its median latency in the window. The median ignores outliers.
 func (c *flushLatency) record(now time.Time, flushed pgcluster.LSN, senders []pgcluster.Sender) {
 	// A flush position that moved backwards means that the data was replaced, for example by a rollback.
 	c.samples = slices.DeleteFunc(c.samples, func(l flushSample) bool { return now.Sub(l.at) > confirmWindow || l.flushed > flushed })

@@ -46,14 +46,14 @@ type joiner struct {
 	server      *server
 	log         *slog.Logger
 
-	binarySearch installed.Wish
-	otherVersion chan *VersionError
+	binarySearch installed.Wish     // the criteria for finding PostgreSQL's binaries
+	otherVersion chan *VersionError // tells Run that the cluster needs another PostgreSQL version
 
 	backups Backups
 
 	// The following fields are used only by the reconcile loop.
 	copyBackoff copyBackoff // delays the retry of a failed clone or rewind
-	triedBackup bool
+	triedBackup bool        // cloneFromBackup has made its only attempt
 }
 
 // follow makes the node a standby of the order's upstream. Depending on the local WAL, it repoints the running server,
@@ -85,7 +85,7 @@ func (j *joiner) follow(ctx context.Context, o pgcluster.Order) error {
 	if err := j.followFromRunning(ctx, o); err != nil {
 		return err
 	}
-	if o.Sync.K > 0 {
+	if o.Sync.K > 0 { // the order carries a synchronous replication rule only if this node is about to be promoted
 		if err := j.server.prepareForPromotion(ctx, o.Sync.Names()); err != nil {
 			return err
 		}
@@ -98,19 +98,19 @@ func (j *joiner) follow(ctx context.Context, o pgcluster.Order) error {
 func (j *joiner) recloneIfOrdered(ctx context.Context, o pgcluster.Order) error {
 	// A repeated order must not clone again, because the node may have acknowledged commits since.
 	st := j.state.get()
-	asked := o.Clone > st.Cloned
-	if asked && o.Void {
-		asked = false
+	requested := o.Clone > st.Cloned
+	if requested && o.Void { // the clone request was cancelled, so record it as done
+		requested = false
 		if _, err := j.state.save(func(s *savedState) { s.Cloned = o.Clone }); err != nil {
 			return err
 		}
 	}
-	if asked && o.Discard {
+	if requested && o.Discard {
 		if err := j.discardData(ctx, o); err != nil {
 			return err
 		}
 	}
-	if asked || (o.Reclone && max(st.Led, st.Followed) != o.Stamp.Epoch) {
+	if requested || (o.Reclone && max(st.Led, st.Followed) != o.Stamp.Epoch) {
 		return j.rewindOrClone(ctx, o, wal.Clone)
 	}
 	return nil
@@ -127,7 +127,7 @@ func (j *joiner) followFromStopped(ctx context.Context, o pgcluster.Order) error
 		return j.clone(ctx, o)
 	}
 	if o.SystemID != "" && d.control.SystemID != o.SystemID {
-		return fmt.Errorf("%w: system id %s, ordered %s", pgcluster.ErrWrongSystem, d.control.SystemID, o.SystemID)
+		return fmt.Errorf("%w: this node has system identifier %s, but the cluster has %s", pgcluster.ErrWrongSystem, d.control.SystemID, o.SystemID)
 	}
 	if d.role == pgcluster.RolePrimary {
 		return j.followAsFormerPrimary(ctx, o, d)
@@ -136,6 +136,8 @@ func (j *joiner) followFromStopped(ctx context.Context, o pgcluster.Order) error
 	return j.startAttached(ctx, o)
 }
 
+// followAsFormerPrimary turns a stopped primary into a standby. It rewinds or clones unless all of the node's WAL is
+// known to be part of the upstream's lineage (timeline history).
 func (j *joiner) followAsFormerPrimary(ctx context.Context, o pgcluster.Order, d stoppedData) error {
 	if err := j.slotManager.forgetCopies(); err != nil {
 		return err
@@ -144,30 +146,31 @@ func (j *joiner) followAsFormerPrimary(ctx context.Context, o pgcluster.Order, d
 		d.position.LSN, d.known = j.wal.FindEnd(d.control, d.lineage)
 	}
 	end := d.position
-	way := wal.WayTo(o.Lineage, d.lineage, end)
+	method := wal.WayTo(o.Lineage, d.lineage, end)
 	if end.Timeline == o.Lineage.Current() {
 		// Two primaries with the same timeline number share at most the start of that timeline.
-		way = wal.Clone
+		method = wal.Clone
 	}
-	if way == wal.Follow && !d.known {
-		way = wal.Rewind
+	if method == wal.Follow && !d.known {
+		method = wal.Rewind
 	}
-	if way == wal.Follow {
+	if method == wal.Follow {
 		// The logical slots have no consumers here, and may be ahead of the upstream's slots.
 		if err := j.slotManager.slots.RemoveCopies(ctx); err != nil {
 			return err
 		}
 		return j.startAttached(ctx, o)
 	}
-	return j.rewindOrClone(ctx, o, way)
+	return j.rewindOrClone(ctx, o, method)
 }
 
-// rewindOrClone stops the server, then rewinds or clones as way says. Both need an upstream that has been promoted.
-func (j *joiner) rewindOrClone(ctx context.Context, o pgcluster.Order, way wal.Way) error {
+// rewindOrClone stops the server, then rewinds if method is wal.Rewind and clones otherwise. Both need an upstream that
+// has been promoted.
+func (j *joiner) rewindOrClone(ctx context.Context, o pgcluster.Order, method wal.Way) error {
 	if err := j.checkUpstream(ctx, o); err != nil {
 		return err
 	}
-	if err := j.checkDiskSpace(ctx, way, o); err != nil {
+	if err := j.checkDiskSpace(ctx, method, o); err != nil {
 		return err
 	}
 	if err := j.server.stop(ctx, fastStopTimeout); err != nil {
@@ -176,7 +179,7 @@ func (j *joiner) rewindOrClone(ctx context.Context, o pgcluster.Order, way wal.W
 	if err := j.slotManager.forgetCopies(); err != nil {
 		return err
 	}
-	if way == wal.Rewind {
+	if method == wal.Rewind {
 		return j.rewind(ctx, o)
 	}
 	return j.clone(ctx, o)
@@ -196,13 +199,13 @@ func (j *joiner) checkUpstream(ctx context.Context, o pgcluster.Order) error {
 	err = conn.QueryRow(ctx, "SELECT system_identifier::text, pg_is_in_recovery() FROM pg_control_system()").
 		Scan(&system, &recovering)
 	if err != nil {
-		return fmt.Errorf("look at %s: %w", o.Upstream, err)
+		return fmt.Errorf("query the system identifier and role of %s: %w", o.Upstream, err)
 	}
 	if o.SystemID != "" && system != o.SystemID {
-		return fmt.Errorf("%w: %s has system id %s, ordered %s", pgcluster.ErrWrongSystem, o.Upstream, system, o.SystemID)
+		return fmt.Errorf("%w: %s has system identifier %s, but the cluster has %s", pgcluster.ErrWrongSystem, o.Upstream, system, o.SystemID)
 	}
 	if recovering {
-		return fmt.Errorf("%s is not promoted yet", o.Upstream)
+		return fmt.Errorf("upstream %s has not been promoted to primary yet", o.Upstream)
 	}
 	return nil
 }
@@ -272,12 +275,12 @@ func (j *joiner) followFromRunning(ctx context.Context, o pgcluster.Order) error
 	if err := j.server.awaitRunning(ctx); err != nil {
 		return err
 	}
-	way, err := j.chooseRejoinMethod(ctx, o)
+	method, err := j.chooseRejoinMethod(ctx, o)
 	if err != nil {
 		return err
 	}
-	if way != wal.Follow {
-		return j.rewindOrClone(ctx, o, way)
+	if method != wal.Follow {
+		return j.rewindOrClone(ctx, o, method)
 	}
 	mark := j.postmaster.MarkLog()
 	if err := j.attach(o); err != nil {
@@ -294,12 +297,14 @@ func (j *joiner) followFromRunning(ctx context.Context, o pgcluster.Order) error
 		if slices.ContainsFunc(j.dialer.version().WALGone, mark.Says) {
 			return j.rewindOrClone(ctx, o, wal.Clone)
 		}
-		if way, err := j.chooseRejoinMethod(ctx, o); err != nil || way != wal.Follow {
-			return errors.Join(err, errors.New("the standby replayed past the upstream's lineage"))
+		if method, err := j.chooseRejoinMethod(ctx, o); err != nil || method != wal.Follow {
+			return errors.Join(err, errors.New("the standby has replayed WAL that is not in the upstream's timeline history"))
 		}
 	}
 }
 
+// chooseRejoinMethod compares a running standby's WAL with the upstream's lineage. It returns wal.Follow if the standby
+// can stream as it is, and otherwise wal.Rewind or wal.Clone.
 func (j *joiner) chooseRejoinMethod(ctx context.Context, o pgcluster.Order) (wal.Way, error) {
 	conn, err := j.work.connection(ctx)
 	if err != nil {
@@ -310,7 +315,7 @@ func (j *joiner) chooseRejoinMethod(ctx context.Context, o pgcluster.Order) (wal
 		return 0, err
 	}
 	if now.role == pgcluster.RolePrimary { // its new timeline could be mistaken for one of the upstream's
-		return 0, errors.New("the standby was promoted by somebody else")
+		return 0, errors.New("this standby was promoted outside xpd")
 	}
 	if isAhead(o.Lineage, now.lineage) {
 		return wal.Follow, nil
@@ -325,17 +330,17 @@ func isAhead(ordered, local pgcluster.Lineage) bool {
 	return len(local) > len(ordered) && slices.Equal(ordered, local[:len(ordered)])
 }
 
-// awaitStreaming waits for a walreceiver that streams from this upstream in this epoch, because the receiver of the
-// previous upstream may survive briefly. The receiver must also have received a message, because an upstream that lacks
-// the WAL accepts the request and only then fails. Until the first message, both message timestamps equal the
-// receiver's start time.
+// awaitStreaming waits for a walreceiver that streams from this upstream in this epoch (the upstream's current term as
+// primary), because the receiver of the previous upstream may survive briefly. The receiver must also have received a
+// message, because an upstream that lacks the WAL accepts the request and only then fails. Until the first message,
+// both message timestamps equal the receiver's start time.
 //
 // A standby with a replay delay is not waited for, because PostgreSQL starts a receiver only when nothing is left to
 // replay.
 func (j *joiner) awaitStreaming(ctx context.Context, upstream pgcluster.NodeID, epoch uint64) error {
 	m, ok := j.members.member(upstream)
 	if !ok {
-		return fmt.Errorf("stream from %q: not a member", upstream)
+		return fmt.Errorf("cannot stream from %q: the node is not a member of the cluster", upstream)
 	}
 	sql := fmt.Sprintf(`
 SELECT count(*) = 1 FROM pg_stat_wal_receiver

@@ -15,7 +15,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
 
-// switchStep is the next step of an unfinished switch to another generation. Each step is idempotent.
+// switchStep is the next step of an unfinished switch to another generation. A generation is the cluster's data between
+// two major upgrades or rollbacks. Each step is idempotent.
 type switchStep string
 
 const (
@@ -51,14 +52,15 @@ func (c *generationSwitcher) switchGeneration(ctx context.Context, o pgcluster.O
 	if st.Changing != "" || g.ID <= st.Generation.ID {
 		return c.finishSwitch(ctx)
 	}
-	if g.Made = g.Made && st.Ready == g.ID; !g.Made && c.publisher.Report().SystemID == o.SystemID {
+	g.Made = g.Made && st.Ready == g.ID // Made means that the node must use the data that it built, which must be complete
+	if !g.Made && c.publisher.Report().SystemID == o.SystemID {
 		_, err := c.state.save(func(s *savedState) { s.Generation = g }) // the node missed an upgrade that was rolled back
 		return err
 	}
 	if _, err := findMajor(c.binarySearch, g.Major); err != nil {
 		return err
 	}
-	c.publisher.setStep(fmt.Sprint("changing over to PostgreSQL ", g.Major))
+	c.publisher.setStep(fmt.Sprint("switching to PostgreSQL ", g.Major))
 	if err := errors.Join(c.server.stop(ctx, fastStopTimeout), c.rollback.stop(ctx)); err != nil {
 		return err
 	}
@@ -77,9 +79,9 @@ func (c *generationSwitcher) switchGeneration(ctx context.Context, o pgcluster.O
 // oldDataDir returns the directory to which the data that g replaces is moved.
 func (c *generationSwitcher) oldDataDir(g pgcluster.Generation) string {
 	switch {
-	case g.Keeper == c.self:
+	case g.Keeper == c.self: // this node keeps the old data for a rollback
 		return c.dirs.rollbackData()
-	case g.Made && !g.Undoes:
+	case g.Made && !g.Undoes: // an upgrade, not a rollback
 		return c.dirs.oldData()
 	}
 	return c.dirs.replaced(g.ID)
@@ -133,10 +135,11 @@ func (c *generationSwitcher) finishSwitch(ctx context.Context) error {
 	}
 	c.server.refreshStopped(ctx, false, "")
 	c.publisher.publish(func(r *pgcluster.Report) { r.Version, r.Installed, r.Upgrade.WayBack = "", "", nil })
-	c.log.InfoContext(ctx, "changed over to another PostgreSQL", "version", st.Generation.Major, "role", string(d.role))
+	c.log.InfoContext(ctx, "switched to another major version of PostgreSQL", "version", st.Generation.Major, "role", string(d.role))
 	return nil
 }
 
+// moveIn installs the data that the node built for g, if any, and selects the binaries of g's PostgreSQL version.
 func (c *generationSwitcher) moveIn(g pgcluster.Generation) error {
 	pg, err := findMajor(c.binarySearch, g.Major)
 	if err != nil {
@@ -155,9 +158,9 @@ func (c *generationSwitcher) moveIn(g pgcluster.Generation) error {
 			err = errors.Join(err, data.Owner.RemoveAll(slot))
 		}
 	}
-	if left := c.dirs.unarchived(); exists(left) { // no archive accepts WAL of the previous generation
-		if data.Owner.Remove(left) != nil {
-			err = errors.Join(err, data.Owner.RenameDurably(left, fmt.Sprint(left, ".before-", g.ID)))
+	if unarchived := c.dirs.unarchived(); exists(unarchived) { // no archive accepts WAL of the previous generation
+		if data.Owner.Remove(unarchived) != nil {
+			err = errors.Join(err, data.Owner.RenameDurably(unarchived, fmt.Sprint(unarchived, ".before-", g.ID)))
 		}
 	}
 	if err := errors.Join(err, data.Mend()); err != nil {

@@ -42,14 +42,14 @@ func (sv *server) prepareSettings(ctx context.Context) error {
 		return err
 	}
 	if len(reset) > 0 {
-		sv.log.WarnContext(ctx, "taking back what ALTER SYSTEM set before PostgreSQL starts with it", "settings", strings.Join(reset, ","))
+		sv.log.WarnContext(ctx, "reverting ALTER SYSTEM changes before starting PostgreSQL", "settings", strings.Join(reset, ","))
 		sv.guard.Changes.Note(time.Now(), reset...)
 	}
 	if err := sv.choices.Validate(ctx); err != nil { // a clone may have brought new settings
-		sv.log.WarnContext(ctx, "settings not checked", "error", err)
+		sv.log.WarnContext(ctx, "cannot validate the PostgreSQL settings", "error", err)
 	}
 	if err := sv.choices.FindRejected(ctx); err != nil {
-		sv.log.WarnContext(ctx, "not known why PostgreSQL did not start", "error", err)
+		sv.log.WarnContext(ctx, "cannot determine which setting prevented PostgreSQL from starting", "error", err)
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func (sv *server) stopIfSettingsTooLow(ctx context.Context) (bool, error) {
 	var paused bool
 	err := sv.work.queryRow(ctx, "SELECT CASE WHEN pg_is_in_recovery() THEN pg_get_wal_replay_pause_state() = 'paused' ELSE false END", &paused)
 	if err != nil {
-		return false, fmt.Errorf("ask whether WAL is replayed: %w", err)
+		return false, fmt.Errorf("check whether WAL replay is paused: %w", err)
 	}
 	if !paused {
 		return false, nil
@@ -89,11 +89,12 @@ func (sv *server) stopIfSettingsTooLow(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	lacks, err := sv.choices.Needs().Unmet(ctx, conn)
-	if err != nil || len(lacks) == 0 {
+	tooLow, err := sv.choices.Needs().Unmet(ctx, conn)
+	if err != nil || len(tooLow) == 0 {
 		return false, err // replay was paused manually
 	}
-	sv.log.WarnContext(ctx, "restarting a standby that has less than its primary and cannot replay", "settings", strings.Join(lacks, ","))
-	sv.publisher.setStep("stopping to raise " + strings.Join(lacks, ", "))
+	sv.log.WarnContext(ctx, "restarting the standby, which cannot replay WAL because some settings are lower than on the primary",
+		"settings", strings.Join(tooLow, ","))
+	sv.publisher.setStep("stopping PostgreSQL to raise " + strings.Join(tooLow, ", "))
 	return true, sv.stop(ctx, fastStopTimeout)
 }

@@ -24,7 +24,7 @@ func defaultLimits() limits {
 }
 
 // frozenTime is how long a frozen server stays frozen before it is killed, unless a new order arrives. Killing the
-// server makes its clients reconnect. By then, the successor is open and has served the waiting requests.
+// server makes its clients reconnect. By then, the successor accepts writes and has served the waiting requests.
 const frozenTime = 500 * time.Millisecond
 
 // handover records the final WAL position of a server that can no longer write.
@@ -33,9 +33,10 @@ type handover struct {
 	end    pgcluster.Position
 }
 
-// handOver makes a running primary pledge as soon as its successor, the order's upstream, has all of its WAL. It
-// freezes all server processes, so that they can neither write nor acknowledge anything, and the caller then kills
-// them. A switchover thus avoids the much longer wait for sessions to exit and for a shutdown checkpoint.
+// handOver makes a running primary pledge (durably promise to acknowledge no more commits) as soon as its successor, the
+// order's upstream, has all of its WAL. It freezes all server processes, so that they can neither write nor acknowledge
+// anything, and the caller then kills them. A switchover thus avoids the much longer wait for sessions to exit and for
+// a shutdown checkpoint.
 //
 // It returns false, and the server keeps running, if the handover timed out or the order names no successor.
 func (rc *recruiter) handOver(ctx context.Context, s *postmaster.Server, o pgcluster.Order) (bool, error) {
@@ -50,7 +51,7 @@ func (rc *recruiter) handOver(ctx context.Context, s *postmaster.Server, o pgclu
 	}
 	if !done {
 		if err != nil && ctx.Err() == nil {
-			rc.log.InfoContext(ctx, "the primary is shut down in the ordinary way", "error", err)
+			rc.log.InfoContext(ctx, "fast handover to the next primary failed, using a normal shutdown instead", "error", err)
 		}
 		return false, ctx.Err()
 	}
@@ -96,10 +97,10 @@ func (rc *recruiter) flushToSuccessor(ctx context.Context, successor pgcluster.N
 	sql := strings.Join([]string{"BEGIN", "SELECT pg_logical_emit_message(true, 'xpd.end', '')", "COMMIT"}, "; ")
 	results, err := conn.PgConn().Exec(ctx, sql).ReadAll()
 	if err != nil {
-		return 0, end, fmt.Errorf("write the last commit: %w", err)
+		return 0, end, fmt.Errorf("write the final commit before the handover: %w", err)
 	}
 	if start, err = pgcluster.ParseLSN(string(results[1].Rows[0][0])); err != nil {
-		return 0, end, fmt.Errorf("write the last commit: %w", err)
+		return 0, end, fmt.Errorf("write the final commit before the handover: %w", err)
 	}
 	err = pollUntil(ctx, time.Millisecond, func(ctx context.Context) (bool, error) {
 		o, err := rc.observer.observe(ctx, conn)
@@ -109,7 +110,7 @@ func (rc *recruiter) flushToSuccessor(ctx context.Context, successor pgcluster.N
 		}), err
 	})
 	if err != nil {
-		err = fmt.Errorf("wait until %s has all WAL: %w", successor, err)
+		err = fmt.Errorf("wait until %s has flushed all WAL: %w", successor, err)
 	}
 	return start, end, err
 }

@@ -71,7 +71,7 @@ func TestAgent_callsOffAPromotionThatHangs(t *testing.T) {
 	n2.submit(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 21), Sync: anyOf(1, "n1")})
 	n2.await("promotion", func(r pgcluster.Report) bool { return r.Order.Step == "promoting" })
 	n2.submit(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(3, 22)})
-	n2.await("a stop", func(r pgcluster.Report) bool { return r.Order.Step == "calling the promotion off" })
+	n2.await("a stop", func(r pgcluster.Report) bool { return r.Order.Step == "aborting the promotion" })
 	n2.submit(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(4, 23)}) // it takes over the stop
 	n2.await("recruited", func(r pgcluster.Report) bool { return r.Recruited == 4 })
 	log, err := os.ReadFile(filepath.Join(n2.o.Dir, "pg", "log", "postgres.log"))

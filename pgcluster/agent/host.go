@@ -34,18 +34,18 @@ type hostCheck struct {
 // checkVersion reports the running and the installed PostgreSQL versions.
 func (h *hostCheck) checkVersion(conn *pgx.Conn) error {
 	running := conn.PgConn().ParameterStatus("server_version")
-	there := h.publisher.Report().Installed
-	now, err := os.Stat(filepath.Join(h.binDir(), "postgres"))
-	if err == nil && (!os.SameFile(h.binary, now) || !h.binary.ModTime().Equal(now.ModTime())) {
-		var told string
-		if told, err = installed.Ask(h.binDir(), h.owner.Credential); err == nil {
-			there = told
-			h.binary = now
+	installedVersion := h.publisher.Report().Installed
+	info, err := os.Stat(filepath.Join(h.binDir(), "postgres"))
+	if err == nil && (!os.SameFile(h.binary, info) || !h.binary.ModTime().Equal(info.ModTime())) {
+		var version string
+		if version, err = installed.Ask(h.binDir(), h.owner.Credential); err == nil {
+			installedVersion = version
+			h.binary = info
 		}
 	}
-	h.publisher.publish(func(r *pgcluster.Report) { r.Version, r.Installed = running, there })
+	h.publisher.publish(func(r *pgcluster.Report) { r.Version, r.Installed = running, installedVersion })
 	if err != nil {
-		return fmt.Errorf("ask the installed PostgreSQL for its version: %w", err)
+		return fmt.Errorf("read the version of the installed PostgreSQL binaries: %w", err)
 	}
 	return nil
 }
@@ -61,12 +61,13 @@ type database struct{ Name, Collate, Ctype string }
 
 // databaseNeeds is the result of inspecting one database.
 type databaseNeeds struct {
-	due        time.Time
-	missing    []string
-	collations []string // collations whose version differs from the host's
+	due        time.Time // when to inspect the database again
+	missing    []string  // locales and libraries that the host does not have
+	collations []string  // collations whose version differs from the host's
 }
 
 const (
+	// databasesSQL lists the databases to inspect. A connection limit of -2 marks a database whose DROP was interrupted.
 	databasesSQL = `SELECT datname::text, datcollate, datctype FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2`
 
 	databaseCollationsSQL = `
@@ -74,7 +75,7 @@ SELECT datname::text FROM pg_database
 WHERE datallowconn AND datcollversion IS NOT NULL AND datcollversion IS DISTINCT FROM pg_database_collation_actual_version(oid)`
 
 	// missingLibrariesSQL lists the missing libraries of functions that users or extensions added. It skips bare
-	// library names, which could be anywhere in dynamic_library_path.
+	// library names, which could be anywhere in dynamic_library_path. OIDs below 16384 belong to built-in objects.
 	missingLibrariesSQL = `
 SELECT probin FROM (SELECT DISTINCT probin FROM pg_proc WHERE oid >= 16384 AND probin ~ '^(\$libdir)?/') p,
 	replace(probin, '$libdir', (SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR')) path
@@ -93,32 +94,32 @@ func (h *hostCheck) checkDatabases(ctx context.Context, conn *pgx.Conn, known ma
 	if err != nil {
 		return fmt.Errorf("list databases: %w", err)
 	}
-	all, err := pgx.CollectRows(rows, pgx.RowToStructByPos[database])
+	databases, err := pgx.CollectRows(rows, pgx.RowToStructByPos[database])
 	if err != nil {
 		return fmt.Errorf("list databases: %w", err)
 	}
-	maps.DeleteFunc(known, func(d database, _ databaseNeeds) bool { return !slices.Contains(all, d) })
-	if len(known) < len(all) { // a new database suggests changes in other databases too, so all become due
-		for _, d := range all {
+	maps.DeleteFunc(known, func(d database, _ databaseNeeds) bool { return !slices.Contains(databases, d) })
+	if len(known) < len(databases) { // a new database suggests changes in other databases too, so all become due
+		for _, d := range databases {
 			known[d] = databaseNeeds{missing: known[d].missing, collations: known[d].collations}
 		}
 	}
-	slices.SortFunc(all, func(a, b database) int { return known[a].due.Compare(known[b].due) })
+	slices.SortFunc(databases, func(a, b database) int { return known[a].due.Compare(known[b].due) })
 	var errs []error
-	for _, d := range all[:min(len(all), databasesPerRound)] {
+	for _, d := range databases[:min(len(databases), databasesPerRound)] {
 		if time.Now().After(known[d].due) {
 			known[d], err = h.inspectDatabase(ctx, d, known[d])
 			errs = append(errs, err)
 		}
 	}
 	changed, err := queryStrings(ctx, conn, databaseCollationsSQL)
-	var lacks []string
+	var missing []string
 	for _, n := range known {
-		lacks, changed = append(lacks, n.missing...), append(changed, n.collations...)
+		missing, changed = append(missing, n.missing...), append(changed, n.collations...)
 	}
-	slices.Sort(lacks)
+	slices.Sort(missing)
 	slices.Sort(changed)
-	h.publisher.publish(func(r *pgcluster.Report) { r.Lacks, r.Collations = slices.Compact(lacks), changed })
+	h.publisher.publish(func(r *pgcluster.Report) { r.Lacks, r.Collations = slices.Compact(missing), changed })
 	return errors.Join(append(errs, err)...)
 }
 
@@ -133,7 +134,7 @@ func (h *hostCheck) inspectDatabase(ctx context.Context, d database, before data
 		}
 	}
 	if err != nil {
-		n, err = before, fmt.Errorf("look into database %s: %w", d.Name, err)
+		n, err = before, fmt.Errorf("check the locales and libraries of database %s: %w", d.Name, err)
 	}
 	n.due = time.Now().Add(healthyDatabaseInterval)
 	if len(n.missing)+len(n.collations) > 0 {
@@ -142,10 +143,13 @@ func (h *hostCheck) inspectDatabase(ctx context.Context, d database, before data
 	return n, err
 }
 
+// addMissing records a missing dependency, whose kind is "locale" or "library". The controller compares these texts
+// between nodes, so the format must not change.
 func (n *databaseNeeds) addMissing(kind, name, database string) {
 	n.missing = append(n.missing, fmt.Sprintf("%s %s (database %s)", kind, name, database))
 }
 
+// collect adds the missing libraries and locales and the changed collations of the database that conn is connected to.
 func (n *databaseNeeds) collect(ctx context.Context, conn *pgx.Conn, database string) error {
 	libraries, err := queryStrings(ctx, conn, missingLibrariesSQL)
 	if err != nil {
@@ -182,8 +186,8 @@ func (n *databaseNeeds) collect(ctx context.Context, conn *pgx.Conn, database st
 
 // isMissingLocale reports whether err says that the host lacks the locale. It works for messages in any language.
 func isMissingLocale(err error, locale string) bool {
-	answer, ok := errors.AsType[*pgconn.PgError](err)
+	pgErr, ok := errors.AsType[*pgconn.PgError](err)
 	// During login, the error has no specific code.
-	return ok && (answer.Code == pgerrcode.InvalidParameterValue || answer.Code == pgerrcode.InternalError) &&
-		len(locale) > len("C") && strings.Contains(answer.Message+answer.Detail, locale)
+	codeMatches := ok && (pgErr.Code == pgerrcode.InvalidParameterValue || pgErr.Code == pgerrcode.InternalError)
+	return codeMatches && len(locale) > len("C") && strings.Contains(pgErr.Message+pgErr.Detail, locale)
 }

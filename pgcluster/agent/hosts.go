@@ -50,16 +50,16 @@ func (h *hostResolver) resolveAll(ctx context.Context, timeout time.Duration) bo
 	defer cancel()
 	names := pgconf.HostNames(h.choices.Members())
 	found := make([][]netip.Addr, len(names))
-	var asking sync.WaitGroup
+	var lookups sync.WaitGroup
 	for i, name := range names {
-		asking.Go(func() {
+		lookups.Go(func() {
 			var err error
 			if found[i], err = h.lookup(ctx, "ip", name); err != nil {
-				h.log.DebugContext(ctx, "host not found, will retry", "host", name, "error", err)
+				h.log.DebugContext(ctx, "cannot resolve a member's host name, will retry", "host", name, "error", err)
 			}
 		})
 	}
-	asking.Wait()
+	lookups.Wait()
 	hosts, changed := map[string][]netip.Addr{}, false
 	if known := h.conf.hosts.Load(); known != nil {
 		maps.Copy(hosts, *known)
@@ -68,7 +68,7 @@ func (h *hostResolver) resolveAll(ctx context.Context, timeout time.Duration) bo
 		slices.SortFunc(found[i], netip.Addr.Compare)
 		if len(found[i]) > 0 && !slices.Equal(found[i], hosts[name]) {
 			hosts[name], changed = found[i], true
-			h.log.InfoContext(ctx, "a member's host is let in at these addresses", "host", name, "addresses", found[i])
+			h.log.InfoContext(ctx, "allowing connections from the resolved addresses of a member's host name", "host", name, "addresses", found[i])
 		}
 	}
 	h.conf.hosts.Store(&hosts)

@@ -10,16 +10,18 @@ import (
 // An idle server, which has no state changes and no writes, is probed less often.
 const (
 	idleProbeInterval = 250 * time.Millisecond
-	idleAfter         = 2 * time.Second        // the time without activity after which a server is idle
-	idleWALBytes      = 1024                   // WAL bytes between two probes; heartbeats and test writes produce less
-	recentContact     = 750 * time.Millisecond // a standby that has not heard from its primary for this long needs frequent probes, as evidence for a failover
+	idleAfter         = 2 * time.Second // the time without activity after which a server is idle
+	idleWALBytes      = 1024            // more WAL than this between two probes counts as activity; heartbeats and test writes produce less
+	// A standby that has received no message from its primary for recentContact is probed frequently, because the
+	// controller needs fresh evidence for a failover.
+	recentContact = 750 * time.Millisecond
 )
 
 // isIdle reports whether the server may be probed less often. The caller must hold p.mu.
 func (p *publisher) isIdle() bool {
 	r := &p.report
-	hears := r.Role == pgcluster.RolePrimary || r.Receiver.Streaming && r.Receiver.HeardAgo < recentContact
-	return hears && r.Running() && r.Order.Done && time.Since(p.lastActivity) > idleAfter
+	inContact := r.Role == pgcluster.RolePrimary || r.Receiver.Streaming && r.Receiver.HeardAgo < recentContact
+	return inContact && r.Running() && r.Order.Done && time.Since(p.lastActivity) > idleAfter
 }
 
 // nextProbe returns a channel that fires when the next probe is due: after interval, or later if the server is idle.

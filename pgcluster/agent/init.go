@@ -15,7 +15,7 @@ import (
 )
 
 // initialize creates the cluster's first data directory and starts the server. Once the directory has been renamed into
-// place, only an order of the same epoch may continue the initialization.
+// place, only an order of the same epoch (term of a primary) may continue the initialization.
 func (l *leader) initialize(ctx context.Context, o pgcluster.Order) error {
 	if !l.data.Whole() {
 		if err := l.initdb(ctx, o.Stamp.Epoch); err != nil {
@@ -24,7 +24,7 @@ func (l *leader) initialize(ctx context.Context, o pgcluster.Order) error {
 	}
 	st := l.state.get()
 	if st.Led != o.Stamp.Epoch || st.Open != 0 {
-		return errors.New("there is a data directory already: initdb refused")
+		return errors.New("refusing to run initdb: this node already has a data directory")
 	}
 	if err := l.server.start(ctx); err != nil {
 		return err
@@ -37,6 +37,7 @@ func (l *leader) initialize(ctx context.Context, o pgcluster.Order) error {
 	return l.allowStreaming(ctx, o.Stamp.Epoch)
 }
 
+// initdb creates a data directory in a temporary location, and then renames it into place.
 func (l *leader) initdb(ctx context.Context, epoch uint64) error {
 	l.publisher.setStep("running initdb")
 	temp := l.data.Beside("init")
@@ -88,11 +89,11 @@ func (l *leader) createRoles(ctx context.Context) error {
 	if err := l.roles.write(ctx, conn); err != nil {
 		return err
 	}
-	known, err := queryBool(ctx, conn, "SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1)", Database)
+	dbExists, err := queryBool(ctx, conn, "SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1)", Database)
 	if err != nil {
 		return fmt.Errorf("create database: %w", err)
 	}
-	if known {
+	if dbExists {
 		return nil
 	}
 	// Explicit options make the database independent of an adopted server's template.
@@ -111,14 +112,14 @@ func (l *leader) createRoles(ctx context.Context) error {
 // statistics of all databases. The extension is optional, so a failure is only logged.
 func (l *leader) createStatStatements(ctx context.Context) {
 	err := l.dialer.withDatabase(ctx, Database, func(conn *pgx.Conn) error {
-		there, err := queryBool(ctx, conn, "SELECT EXISTS (SELECT FROM pg_available_extensions WHERE name = $1)", pgconf.StatementsLibrary)
-		if err == nil && there {
+		available, err := queryBool(ctx, conn, "SELECT EXISTS (SELECT FROM pg_available_extensions WHERE name = $1)", pgconf.StatementsLibrary)
+		if err == nil && available {
 			_, err = conn.Exec(ctx, "CREATE EXTENSION IF NOT EXISTS "+pgconf.StatementsLibrary+" SCHEMA public")
 		}
 		return err
 	})
 	if err != nil {
-		l.log.WarnContext(ctx, "no statistics of statements", "error", err)
+		l.log.WarnContext(ctx, "cannot create the pg_stat_statements extension, so query statistics are unavailable", "error", err)
 	}
 }
 

@@ -19,12 +19,12 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// errLedBefore prevents a crashed primary from restarting in the same epoch. After a crash, commits that were still
-// waiting for a standby become visible.
-var errLedBefore = errors.New("this node's primary has ended in this epoch: leading again takes a new one")
+// errEpochAlreadyUsed prevents a crashed primary from restarting in the same epoch. An epoch is one term of a node as primary.
+// After a crash, commits that were still waiting for a standby become visible.
+var errEpochAlreadyUsed = errors.New("this node's primary has already stopped in this epoch: the node can become primary again only in a new epoch")
 
-// leader executes init and lead orders: it makes the node the primary and opens it to clients. It is unrelated to the
-// Raft leader.
+// leader executes init and lead orders: it makes the node the primary and opens it, that is, lets clients write. It is
+// unrelated to the Raft leader.
 type leader struct {
 	owner      userfs.Owner
 	data       datadir.Dir
@@ -48,12 +48,12 @@ type leader struct {
 	barriers chan barrier // requests to commitBarriers
 }
 
-// lead makes the node the primary of the order's epoch. The synchronous replication rule takes effect before any client
-// can commit.
+// lead makes the node the primary of the order's epoch. The synchronous replication rule (synchronous_standby_names)
+// takes effect before any client can commit. The barrier, a small commit that standbys must acknowledge, proves that.
 func (l *leader) lead(ctx context.Context, o pgcluster.Order) error {
 	epoch := o.Stamp.Epoch
 	defer l.rules.reserveFresh(ctx, nil)
-	if err := l.conf.files.TakeKeyAway(); err != nil {
+	if err := l.conf.files.TakeKeyAway(); err != nil { // without the replication password, the node cannot reconnect to an upstream
 		return err
 	}
 	if l.postmaster.Server() == nil {
@@ -108,7 +108,7 @@ func (l *leader) lead(ctx context.Context, o pgcluster.Order) error {
 }
 
 // leadFromStopped starts a stopped node. A former primary starts in place, closed to clients. A standby starts
-// detached, ready for promotion.
+// detached (without an upstream), ready for promotion.
 func (l *leader) leadFromStopped(ctx context.Context, o pgcluster.Order) error {
 	d, err := l.storage.inspect(ctx)
 	if err != nil {
@@ -117,9 +117,9 @@ func (l *leader) leadFromStopped(ctx context.Context, o pgcluster.Order) error {
 	switch d.role {
 	case pgcluster.RolePrimary:
 		if l.state.get().Led == o.Stamp.Epoch {
-			return errLedBefore
+			return errEpochAlreadyUsed
 		}
-		l.publisher.setStep("starting in place")
+		l.publisher.setStep("restarting as the primary")
 		_, err = l.state.save(func(s *savedState) {
 			s.Led, s.Recruited, s.Barrier, s.Open = o.Stamp.Epoch, 0, 0, 0
 			// Clients must not read commits that a crash made visible until the barrier proves that they are
@@ -127,7 +127,7 @@ func (l *leader) leadFromStopped(ctx context.Context, o pgcluster.Order) error {
 			s.Settings = settings{Sync: o.Sync.Names(), Locked: true}
 		})
 	case pgcluster.RoleStandby:
-		l.publisher.setStep("starting the standby to be promoted")
+		l.publisher.setStep("starting the standby for promotion")
 		if _, err = l.state.save(func(s *savedState) { s.Settings = pgconf.Detached() }); err == nil {
 			err = l.data.MarkStandby()
 		}
@@ -148,10 +148,11 @@ func (l *leader) enterEpoch(epoch uint64) error {
 	return err
 }
 
-// prepareForPromotion does work on a standby that would otherwise delay clients during its promotion. Once the standby
-// has loaded the rule names, it opens the session that proves the rule, and warms up the promotion's queries.
+// prepareForPromotion does work on a standby that would otherwise delay clients during its promotion. The parameter
+// names is the value of synchronous_standby_names. Once the standby has loaded that value, the function opens the
+// session that proves the rule, and warms up the promotion's queries.
 func (sv *server) prepareForPromotion(ctx context.Context, names string) error {
-	sv.publisher.setStep("getting ready to lead")
+	sv.publisher.setStep("preparing for promotion")
 	if err := sv.work.awaitRule(ctx, names); err != nil {
 		return err
 	}
@@ -163,17 +164,17 @@ func (sv *server) prepareForPromotion(ctx context.Context, names string) error {
 	return sv.warmUp(ctx)
 }
 
-// isPrepared reports whether prepareForPromotion was run for the rule names, and nothing has changed since.
+// isPrepared reports whether prepareForPromotion was run with the same names, and nothing has changed since.
 func (l *leader) isPrepared(names string) bool {
 	s, f := l.state.get().Settings, l.rules.fresh
-	return s.Sync == names && s.Serving && !l.conf.dirty.Load() &&
-		f != nil && f.server == l.postmaster.Server() && f.names == names && f.undone == l.guard.Undone()
+	configured := s.Sync == names && s.Serving && !l.conf.dirty.Load()
+	return configured && f != nil && f.matches(l.postmaster.Server(), names, l.guard.Undone())
 }
 
 // promote turns a running standby into the primary. Its sessions survive.
 func (l *leader) promote(ctx context.Context, o pgcluster.Order) error {
 	names := o.Sync.Names()
-	l.publisher.setStep("making slots")
+	l.publisher.setStep("creating replication slots")
 	// Create the slots before the promotion, whose checkpoint could recycle WAL that a standby still needs.
 	if err := l.prepareSlots(ctx, o.Stamp.Epoch); err != nil {
 		return err
@@ -212,9 +213,9 @@ func (l *leader) promote(ctx context.Context, o pgcluster.Order) error {
 		defer func() { l.rules.reserveFresh(ctx, <-opened) }()
 	}
 	if err := l.endRecovery(ctx); err != nil {
-		return fmt.Errorf("promote: %w", err)
+		return fmt.Errorf("promote the standby: %w", err)
 	}
-	l.log.InfoContext(ctx, "promoted", "epoch", o.Stamp.Epoch, "sync", names)
+	l.log.InfoContext(ctx, "promoted this node to primary", "epoch", o.Stamp.Epoch, "sync", names)
 	if l.choices.Need(nil) { // raised settings stay in effect until the next start, which the report must show
 		l.conf.requestRewrite()
 	}
@@ -228,27 +229,27 @@ func (l *leader) promote(ctx context.Context, o pgcluster.Order) error {
 // endRecovery promotes a standby and waits until recovery has ended. It repeats the request, because a standby that has
 // just lost its upstream sleeps for wal_retrieve_retry_interval even if it has seen the first request.
 func (l *leader) endRecovery(ctx context.Context) error {
-	var asked time.Time
+	var lastRequest time.Time
 	return pollUntil(ctx, 3*time.Millisecond, func(ctx context.Context) (bool, error) {
 		recovering, err := l.work.isInRecovery(ctx)
-		if err != nil || !recovering || time.Since(asked) < 10*time.Millisecond {
+		if err != nil || !recovering || time.Since(lastRequest) < 10*time.Millisecond {
 			return !recovering, err
 		}
-		asked = time.Now()
+		lastRequest = time.Now()
 		var ok bool
 		err = l.work.queryRow(ctx, "SELECT pg_promote(false)", &ok)
-		if pgErr, is := errors.AsType[*pgconn.PgError](err); is && pgErr.Code == pgerrcode.ObjectNotInPrerequisiteState {
+		if pgErr, isPgErr := errors.AsType[*pgconn.PgError](err); isPgErr && pgErr.Code == pgerrcode.ObjectNotInPrerequisiteState {
 			return true, nil // recovery has just ended
 		}
 		if err == nil && !ok {
-			err = errors.New("PostgreSQL refused")
+			err = errors.New("pg_promote returned false")
 		}
 		return false, err
 	})
 }
 
 // enforceSyncRule sets synchronous_standby_names to names, and waits until the postmaster has loaded the value. Each
-// walsender may load the value later.
+// walsender may load the value later. It then reports seq, the controller's sequence number for this change of the rule.
 func (l *leader) enforceSyncRule(ctx context.Context, names string, seq uint64) error {
 	if l.state.get().Settings.Sync != names {
 		l.publisher.setStep("changing synchronous_standby_names")
@@ -286,7 +287,7 @@ func (l *leader) enforceSyncRule(ctx context.Context, names string, seq uint64) 
 // reload to all of its children before it forks again.
 //
 // If the previous rule was empty, the checkpointer must also update the flag in shared memory that the package comment
-// describes. The checkpointer does so before any checkpoint that is requested after the signal.
+// describes; Settings.Arming is true until then. The checkpointer does so before any checkpoint requested after the signal.
 func (l *leader) confirmSync(ctx context.Context, names string) error {
 	if l.rules.isProven(names) && !l.state.get().Settings.Arming {
 		return nil
@@ -303,7 +304,7 @@ func (l *leader) confirmSync(ctx context.Context, names string) error {
 		return fmt.Errorf("confirm synchronous_standby_names: %w", err)
 	}
 	if got != names {
-		return fmt.Errorf("confirm synchronous_standby_names: %q is in force instead of %q", got, names)
+		return fmt.Errorf("confirm synchronous_standby_names: the value in effect is %q, expected %q", got, names)
 	}
 	if !l.state.get().Settings.Arming {
 		l.rules.setProof(ruleProof{f.server, names, f.undone})
@@ -313,7 +314,7 @@ func (l *leader) confirmSync(ctx context.Context, names string) error {
 	// before it checks for requests.
 	for range 2 {
 		if _, err := f.conn.Exec(ctx, "CHECKPOINT"); err != nil {
-			return fmt.Errorf("arm synchronous commit: %w", err)
+			return fmt.Errorf("run a checkpoint to activate synchronous replication: %w", err)
 		}
 	}
 	// The rule remains unconfirmed if an override was reverted since the session was opened.
@@ -321,7 +322,7 @@ func (l *leader) confirmSync(ctx context.Context, names string) error {
 	return err
 }
 
-// setWritable allows or forbids writes by ordinary sessions.
+// setWritable allows writes by ordinary sessions if open is true, and forbids them otherwise.
 func (l *leader) setWritable(ctx context.Context, epoch uint64, open bool) error {
 	if !open {
 		if l.state.get().Open == 0 && !l.state.get().Settings.Writable {
@@ -364,7 +365,7 @@ func (l *leader) awaitBarrier(ctx context.Context, epoch uint64) error {
 	if l.state.get().Barrier == epoch {
 		return nil
 	}
-	l.publisher.setStep("waiting for a standby to acknowledge the barrier")
+	l.publisher.setStep("waiting for a standby to acknowledge the barrier commit")
 	for {
 		select {
 		case l.barriers <- barrier{epoch: epoch, server: s, session: l.rules.fresh}:
@@ -399,7 +400,7 @@ func (l *leader) commitBarriers(ctx context.Context) {
 				continue
 			}
 			if err := l.commitBarrier(ctx, b); err != nil && ctx.Err() == nil {
-				l.log.WarnContext(ctx, "barrier not acknowledged, will retry", "epoch", b.epoch, "error", err)
+				l.log.WarnContext(ctx, "the new primary's barrier commit was not acknowledged, will retry", "epoch", b.epoch, "error", err)
 			}
 		}
 	}
@@ -418,7 +419,7 @@ func (l *leader) commitBarrier(ctx context.Context, b barrier) error {
 	conn := f.conn
 	defer closeConn(ctx, conn)
 	if len(l.state.get().validCopies()) > 0 {
-		if err := slots.OutrunReaders(ctx, conn); err != nil {
+		if err := slots.OutrunReaders(ctx, conn); err != nil { // advances the WAL past any position that logical consumers have seen
 			return err
 		}
 	}
@@ -432,7 +433,7 @@ func (l *leader) commitBarrier(ctx context.Context, b barrier) error {
 		return fmt.Errorf("commit the barrier: %w", err)
 	}
 	if f.warned.Load() {
-		return errors.New("commit the barrier: the wait was cancelled")
+		return errors.New("commit the barrier: the wait for synchronous replication was cancelled")
 	}
 	// Probe first, so that the report that announces the barrier also shows which standbys have flushed it. The
 	// controller waits for both.
@@ -440,7 +441,7 @@ func (l *leader) commitBarrier(ctx context.Context, b barrier) error {
 		l.publisher.probeNow() // fall back to the background probe
 	}
 	if l.postmaster.Server() != b.server || l.state.get().Led != b.epoch {
-		return errors.New("commit the barrier: the epoch has passed")
+		return errors.New("commit the barrier: the server was stopped or the epoch changed during the commit")
 	}
 	_, err = l.state.save(func(s *savedState) {
 		s.Barrier, s.BarrierAt = b.epoch, at

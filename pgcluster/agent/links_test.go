@@ -71,7 +71,7 @@ func TestAgent_handsOverADiskButNotThroughALink(t *testing.T) {
 	n := newNodes(t, 1)[0]
 	n.end(false)
 	n.o.DataDir = link
-	if _, err := agent.New(n.o); err == nil || !strings.Contains(err.Error(), "by a link") {
+	if _, err := agent.New(n.o); err == nil || !strings.Contains(err.Error(), "is a symbolic link to the root-owned mount point") {
 		t.Errorf("New() with a link to root's disk = %v, want a refusal", err)
 	}
 	n.o.DataDir, n.o.StopOnExit = mount, true

@@ -38,7 +38,7 @@ func (mt *maintainer) checkLocks(ctx context.Context, conn *pgx.Conn, role pgclu
 	if role == pgcluster.RolePrimary {
 		var err error
 		if queues, err = lockQueues(ctx, conn); err != nil {
-			return fmt.Errorf("look at who waits for locks: %w", err)
+			return fmt.Errorf("list the sessions that wait for locks: %w", err)
 		}
 	}
 	mt.publisher.publish(func(r *pgcluster.Report) { r.Locks = queues })

@@ -12,6 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
 )
 
+// logicalSlotState returns the saved summary of the server's logical replication slots, or the zero value.
 func (s savedState) logicalSlotState() pgconf.Feeds {
 	if s.Feeds == nil {
 		return pgconf.Feeds{}
@@ -32,7 +33,7 @@ FROM (
 
 func readLogicalSlots(ctx context.Context, conn *pgx.Conn, f *pgconf.Feeds) error {
 	if err := conn.QueryRow(ctx, logicalSlotsSQL).Scan(&f.Failover, &f.Own, &f.Synced); err != nil {
-		return fmt.Errorf("look for logical slots: %w", err)
+		return fmt.Errorf("list logical replication slots: %w", err)
 	}
 	return nil
 }
@@ -42,34 +43,36 @@ func readLogicalSlots(ctx context.Context, conn *pgx.Conn, f *pgconf.Feeds) erro
 // drop the copy.
 func (k *slotManager) configureForLogicalSlots(ctx context.Context) error {
 	n, r, st := k.choices.Node(), k.publisher.Report(), k.state.get()
-	var now pgconf.Feeds
+	var current pgconf.Feeds
 	if n.Version.DecodesOnStandby && n.Decodes() {
 		ctx, cancel := context.WithTimeout(ctx, slots.Timeout)
 		defer cancel()
-		if err := k.local.run(ctx, k.dialer, "", func(ctx context.Context, conn *pgx.Conn) error { return readLogicalSlots(ctx, conn, &now) }); err != nil {
+		if err := k.local.run(ctx, k.dialer, "", func(ctx context.Context, conn *pgx.Conn) error { return readLogicalSlots(ctx, conn, &current) }); err != nil {
 			return err
 		}
-		if st.Settings.Upstream != "" && !now.Failover {
-			var theirs pgconf.Feeds
-			if err := k.upstream.run(ctx, k.dialer, st.Settings.Upstream, func(ctx context.Context, conn *pgx.Conn) error { return readLogicalSlots(ctx, conn, &theirs) }); err != nil {
+		if st.Settings.Upstream != "" && !current.Failover {
+			var upstreamSlots pgconf.Feeds
+			readUpstream := func(ctx context.Context, conn *pgx.Conn) error { return readLogicalSlots(ctx, conn, &upstreamSlots) }
+			if err := k.upstream.run(ctx, k.dialer, st.Settings.Upstream, readUpstream); err != nil {
 				return err
 			}
-			now.Failover = theirs.Failover
+			current.Failover = upstreamSlots.Failover
 		}
 	}
+	// On a primary with failover slots, record the members that do not stream.
 	for _, m := range n.Members {
-		if s, _ := r.Sender(m.ID); now.Failover && st.Settings.Upstream == "" && m.ID != n.ID && !s.Streaming {
-			now.Away = append(now.Away, m.ID)
+		if s, _ := r.Sender(m.ID); current.Failover && st.Settings.Upstream == "" && m.ID != n.ID && !s.Streaming {
+			current.Away = append(current.Away, m.ID)
 		}
 	}
-	was := st.logicalSlotState()
-	if reflect.DeepEqual(now, was) {
+	previous := st.logicalSlotState()
+	if reflect.DeepEqual(current, previous) {
 		return nil
 	}
-	if _, err := k.state.save(func(s *savedState) { s.Feeds = &now }); err != nil {
+	if _, err := k.state.save(func(s *savedState) { s.Feeds = &current }); err != nil {
 		return err
 	}
-	if now.Failover != was.Failover || now.Own != was.Own || !slices.Equal(now.Away, was.Away) {
+	if current.Failover != previous.Failover || current.Own != previous.Own || !slices.Equal(current.Away, previous.Away) {
 		k.conf.requestRewrite()
 	}
 	return nil

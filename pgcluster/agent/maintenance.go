@@ -57,7 +57,7 @@ func (mt *maintainer) run(ctx context.Context) {
 		mt.conf.revertEdits()
 		err := mt.runChecks(ctx, &l)
 		if err != nil && ctx.Err() == nil {
-			mt.log.DebugContext(ctx, "settings not looked at, will retry", "error", err)
+			mt.log.DebugContext(ctx, "periodic PostgreSQL checks failed, will retry", "error", err)
 		}
 	}
 }
@@ -65,10 +65,10 @@ func (mt *maintainer) run(ctx context.Context) {
 // maintenanceState is the connection and the state that the maintainer keeps between rounds.
 type maintenanceState struct {
 	conn             *pgx.Conn
-	connServer       *postmaster.Server
-	rolesChecked     time.Time // when the roles were last checked
-	sizeChecked      time.Time // when the databases were last measured
-	promotionChecked time.Time // when the promotion queries were last tested
+	connServer       *postmaster.Server // the server that conn is connected to
+	rolesChecked     time.Time          // when the roles were last checked
+	sizeChecked      time.Time          // when the databases were last measured
+	promotionChecked time.Time          // when the promotion queries were last tested
 
 	databases map[database]databaseNeeds
 }
@@ -80,6 +80,7 @@ func (l *maintenanceState) close(ctx context.Context) {
 	}
 }
 
+// runChecks runs one round of checks. Expensive checks run only when their interval has passed.
 func (mt *maintainer) runChecks(ctx context.Context, l *maintenanceState) error {
 	if mt.adopter.isForeign() {
 		return mt.adopter.reportForeign(ctx)
@@ -126,8 +127,9 @@ func (mt *maintainer) runChecks(ctx context.Context, l *maintenanceState) error 
 		return nil
 	}
 	l.rolesChecked = time.Now()
+	// Revert manual changes to xpd's roles. The result lists the roles and databases whose commits wait for no standby.
 	weak, err := mt.guard.UndoRoles(ctx, l.conn, func() bool {
-		st := mt.state.get() // the agent must not write WAL before the primary is open
+		st := mt.state.get() // the agent must not write WAL before the primary accepts client writes
 		return st.Open != 0 && st.Open == st.Led
 	})
 	if err != nil {
@@ -142,10 +144,11 @@ func (mt *maintainer) checkSettingsAndSlots(ctx context.Context, conn *pgx.Conn)
 	if err := mt.guard.Undo(ctx, conn); err != nil {
 		return err
 	}
-	if served, err := mt.choices.Prove(ctx, conn); err != nil {
+	// The server responds, so save its settings as the last known good settings.
+	if knownGood, err := mt.choices.Prove(ctx, conn); err != nil {
 		return err
-	} else if served != nil {
-		if _, err := mt.state.save(func(s *savedState) { s.Proven = served }); err != nil {
+	} else if knownGood != nil {
+		if _, err := mt.state.save(func(s *savedState) { s.Proven = knownGood }); err != nil {
 			return err
 		}
 	}
@@ -158,7 +161,7 @@ func (mt *maintainer) checkSettingsAndSlots(ctx context.Context, conn *pgx.Conn)
 	logical, err := queryStrings(ctx, conn, "SELECT slot_name::text FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary AND NOT pg_is_in_recovery() "+
 		"AND NOT starts_with(slot_name, '"+rollbackSlotPrefix+"') ORDER BY slot_name")
 	if err != nil {
-		return fmt.Errorf("look for logical slots: %w", err)
+		return fmt.Errorf("list logical replication slots: %w", err)
 	}
 	holding, err := slots.Holding(ctx, conn)
 	if err != nil {
@@ -178,7 +181,7 @@ func (mt *maintainer) checkSettingsAndSlots(ctx context.Context, conn *pgx.Conn)
 // checkHost checks the host's dependencies. It runs last, so that a slow database does not delay the other checks.
 func (mt *maintainer) checkHost(ctx context.Context, l *maintenanceState) {
 	if err := errors.Join(mt.host.checkVersion(l.conn), mt.host.checkDatabases(ctx, l.conn, l.databases)); err != nil {
-		mt.log.DebugContext(ctx, "host not checked, will retry", "error", err)
+		mt.log.DebugContext(ctx, "cannot check the host's PostgreSQL version, locales and libraries, will retry", "error", err)
 	}
 }
 
@@ -188,11 +191,11 @@ const sizeSQL = "SELECT sum(pg_database_size(oid))::int8 FROM pg_database"
 func (mt *maintainer) measureData(ctx context.Context, conn *pgx.Conn) error {
 	var size int64
 	if err := conn.QueryRow(ctx, sizeSQL).Scan(&size); err != nil {
-		return fmt.Errorf("measure the databases: %w", err)
+		return fmt.Errorf("measure the size of the databases: %w", err)
 	}
 	spaces, err := datadir.Tablespaces(ctx, conn)
 	if err != nil {
-		return fmt.Errorf("measure the databases: %w", err)
+		return fmt.Errorf("measure the size of the databases: %w", err)
 	}
 	for _, t := range spaces {
 		if deviceOf(t.From) != deviceOf(mt.paths.data) {

@@ -14,8 +14,8 @@ func maintenanceDBs() []string { return []string{"postgres", Database} }
 
 // maintenanceDB returns the maintenance database that last accepted a connection.
 func (d *dialer) maintenanceDB() string {
-	all := maintenanceDBs()
-	return all[int(d.refused.Load())%len(all)]
+	names := maintenanceDBs()
+	return names[int(d.refused.Load())%len(names)]
 }
 
 // dial connects to the maintenance database. If that database is missing or disallows connections, dial tries the next
@@ -25,8 +25,8 @@ func (d *dialer) dial(ctx context.Context, c *pgx.ConnConfig) (*pgx.Conn, error)
 		before := d.refused.Load()
 		c.Database = d.maintenanceDB()
 		conn, err := pgx.ConnectConfig(ctx, c)
-		answer, refused := errors.AsType[*pgconn.PgError](err)
-		if !refused || (answer.Code != "3D000" && answer.Code != "55000") { // the database does not exist, or does not accept connections
+		pgErr, refused := errors.AsType[*pgconn.PgError](err)
+		if !refused || (pgErr.Code != "3D000" && pgErr.Code != "55000") { // the database does not exist, or does not accept connections
 			return conn, err
 		}
 		d.refused.CompareAndSwap(before, before+1)

@@ -15,12 +15,12 @@ type memberList struct {
 
 // member returns the member called id.
 func (ro *memberList) member(id pgcluster.NodeID) (pgcluster.Member, bool) {
-	all := ro.choices.Members()
-	i := slices.IndexFunc(all, func(m pgcluster.Member) bool { return m.ID == id })
+	members := ro.choices.Members()
+	i := slices.IndexFunc(members, func(m pgcluster.Member) bool { return m.ID == id })
 	if i < 0 {
 		return pgcluster.Member{}, false
 	}
-	return all[i], true
+	return members[i], true
 }
 
 // peers returns the other members that run PostgreSQL.

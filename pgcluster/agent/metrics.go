@@ -27,23 +27,23 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	return &metrics{
 		up: f.NewGauge(prometheus.GaugeOpts{
 			Name: "xpd_postgres_up",
-			Help: "1 while the node's PostgreSQL answers queries.",
+			Help: "1 if this node's PostgreSQL server responds to queries, otherwise 0.",
 		}),
 		primary: f.NewGauge(prometheus.GaugeOpts{
 			Name: "xpd_postgres_primary",
-			Help: "1 while the node's PostgreSQL is a primary.",
+			Help: "1 if this node's PostgreSQL server is running as a primary, otherwise 0.",
 		}),
 		refused: f.NewGauge(prometheus.GaugeOpts{
 			Name: "xpd_postgres_refuses_writes",
-			Help: "1 if the node refused writes as an open primary and has not been able to write since.",
+			Help: "1 if a test write failed while this node was the writable primary and no write has succeeded since, otherwise 0.",
 		}),
 		archiving: f.NewGauge(prometheus.GaugeOpts{
 			Name: "xpd_postgres_archive_waiting_files",
-			Help: "WAL files that wait to be archived.",
+			Help: "Number of WAL files waiting to be archived.",
 		}),
 		lag: f.NewGauge(prometheus.GaugeOpts{
 			Name: "xpd_postgres_replay_lag_seconds",
-			Help: "Replication lag of the standby that is furthest behind in replay; on a primary.",
+			Help: "Replay lag of the standby that is furthest behind. Only a primary reports a lag.",
 		}),
 		free: f.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "xpd_postgres_disk_free_bytes",
@@ -55,15 +55,16 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		}, []string{"use"}),
 		settings: f.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "xpd_postgres_settings",
-			Help: "Settings that are not what somebody wanted them to be.",
+			Help: "Number of PostgreSQL settings that need attention, by state: refused (rejected by PostgreSQL), pending_restart, " +
+				"overridden (a manual change that xpd reverted) or weak (a role or database whose commits wait for no standby).",
 		}, []string{"state"}),
 		exits: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "xpd_postgres_exits_total",
-			Help: "Ends of the PostgreSQL server process.",
+			Help: "Exits of the PostgreSQL server process. The label asked is yes if xpd requested the shutdown, otherwise no.",
 		}, []string{"asked"}),
 		attempts: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "xpd_postgres_order_attempts_total",
-			Help: "Attempts to carry out an order.",
+			Help: "Attempts to execute an order from the cluster's controller, by order kind and result (ok or error).",
 		}, []string{"kind", "result"}),
 	}
 }
@@ -92,9 +93,10 @@ func (m *metrics) observe(r pgcluster.Report) {
 	}
 }
 
-func (m *metrics) countExit(asked bool) {
+// countExit counts an exit of the server. The parameter requested is true if xpd stopped the server on purpose.
+func (m *metrics) countExit(requested bool) {
 	label := "no"
-	if asked {
+	if requested {
 		label = "yes"
 	}
 	m.exits.WithLabelValues(label).Inc()

@@ -23,9 +23,9 @@ type monitor struct {
 	log        *slog.Logger
 }
 
-// heartbeat periodically writes a little WAL on a primary, so that standbys hear from an idle primary. The message is
-// non-transactional: it uses no transaction ID and waits for neither the disk nor a standby, and the WAL writer flushes
-// it shortly afterwards. The loop has its own connection, so that probes continue if a heartbeat hangs.
+// heartbeat periodically writes a little WAL on a primary, so that standbys can tell that an idle primary is alive. The
+// message is non-transactional: it uses no transaction ID and waits for neither the disk nor a standby, and the WAL
+// writer flushes it shortly afterwards. The loop has its own connection, so that probes continue if a heartbeat hangs.
 func (m *monitor) heartbeat(ctx context.Context) {
 	var conn *pgx.Conn
 	var connServer *postmaster.Server

@@ -55,9 +55,10 @@ type Options struct {
 	// precedence. It is called once, when the node's first data directory is created.
 	Initial func(data string, chosen map[string]string) (map[string]string, error)
 
-	// ForbidPrograms omits the cluster-wide settings for which [pgcluster.RunsCode] is true. If it is nil,
+	// ForbidPrograms, if true, omits the cluster-wide settings for which [pgcluster.RunsCode] is true. If it is nil,
 	// BeginForbidding of the node that created the cluster decides.
-	ForbidPrograms  *bool
+	ForbidPrograms *bool
+	// BeginForbidding makes a cluster that this node creates or adopts omit those settings by default.
 	BeginForbidding bool
 
 	// Major is the PostgreSQL version to use while the node has no data, or 0 for the newest. See [VersionError].
@@ -86,14 +87,14 @@ const maxSocketDir = 90
 
 func (o Options) validate() error {
 	if _, ok := o.member(o.Node); !ok {
-		return fmt.Errorf("agent: node %q is not among the members", o.Node)
+		return fmt.Errorf("agent: node %q is not among the members of the cluster", o.Node)
 	}
 	if o.Logger == nil || o.Registry == nil {
-		return errors.New("agent: a logger and a registry are required")
+		return errors.New("agent: Options.Logger and Options.Registry are required")
 	}
 	for _, secret := range []string{o.Secrets.Admin, o.Secrets.Replication, o.Secrets.Service} {
 		if secret == "" || strings.ContainsAny(secret, "\r\n\x00") {
-			return errors.New("agent: every secret must be set and be a single line")
+			return errors.New("agent: the admin, replication and service secrets must each be set, without line breaks or NUL bytes")
 		}
 	}
 	for name := range o.Settings {
@@ -101,7 +102,7 @@ func (o Options) validate() error {
 			return fmt.Errorf("agent: setting %q is not a PostgreSQL setting name", name)
 		}
 		if pgcluster.OwnedSetting(name) {
-			return fmt.Errorf("agent: setting %q is managed by the agent", name)
+			return fmt.Errorf("agent: setting %q is managed by xpd and cannot be changed", name)
 		}
 	}
 	return nil
@@ -136,10 +137,10 @@ type paths struct {
 func newPaths(dir string) (paths, error) {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
-		return paths{}, fmt.Errorf("agent: folder %q: %w", dir, err)
+		return paths{}, fmt.Errorf("agent: resolve directory %q: %w", dir, err)
 	}
 	if abs, err = filepath.EvalSymlinks(abs); err != nil {
-		return paths{}, fmt.Errorf("agent: folder %q: %w", dir, err)
+		return paths{}, fmt.Errorf("agent: resolve directory %q: %w", dir, err)
 	}
 	pg := filepath.Join(abs, "pg")
 	p := paths{
@@ -152,14 +153,14 @@ func newPaths(dir string) (paths, error) {
 		diverged: filepath.Join(pg, "diverged"),
 	}
 	if len(p.run) > maxSocketDir {
-		return paths{}, fmt.Errorf("agent: folder %q makes the socket's path too long: shorten it by %d bytes",
+		return paths{}, fmt.Errorf("agent: directory %q makes the path of PostgreSQL's socket too long: choose a path that is at least %d bytes shorter",
 			dir, len(p.run)-maxSocketDir)
 	}
 	return p, nil
 }
 
-// postmasterPlace returns the locations that the postmaster package needs to run the server.
-func (p paths) postmasterPlace(o Options, cred *syscall.Credential) postmaster.Place {
+// postmasterLocation returns the locations that the postmaster package needs to run the server.
+func (p paths) postmasterLocation(o Options, cred *syscall.Credential) postmaster.Place {
 	return postmaster.Place{
 		BinDir: o.BinDir, Folder: p.pg, Data: p.data, Config: p.conf.Config(), Sockets: p.run, Port: o.self().PGPort,
 		Log: p.serverLog(), Credential: cred,
@@ -167,22 +168,23 @@ func (p paths) postmasterPlace(o Options, cred *syscall.Credential) postmaster.P
 }
 
 // dataDir returns PGDATA. An adopted directory keeps its location even if the DataDir option is later omitted.
-func (o Options) dataDir(usual string, st savedState) (string, error) {
+func (o Options) dataDir(defaultDir string, st savedState) (string, error) {
 	if o.DataDir == "" {
 		if st.Adopted != nil {
 			return st.Adopted.DataDir, nil
 		}
-		return usual, nil
+		return defaultDir, nil
 	}
 	dir, err := resolvePath(o.DataDir)
 	if err != nil {
 		return "", err
 	}
 	if st.Adopted != nil && st.Adopted.DataDir != dir {
-		return "", fmt.Errorf("agent: this node's data is in %s, not in %s", st.Adopted.DataDir, dir)
+		return "", fmt.Errorf("agent: this node's adopted data directory is %s, but %s was specified", st.Adopted.DataDir, dir)
 	}
 	if named, _ := filepath.Abs(o.DataDir); named != dir && isRootOwnedMount(dir) { // the PostgreSQL user may have created the link
-		return "", fmt.Errorf("agent: %s leads by a link to the disk %s: name that itself, or give it to PostgreSQL's user", o.DataDir, dir)
+		return "", fmt.Errorf("agent: %s is a symbolic link to the root-owned mount point %s: "+
+			"specify the mount point directly, or make PostgreSQL's OS user its owner", o.DataDir, dir)
 	}
 	return dir, nil
 }
@@ -190,27 +192,27 @@ func (o Options) dataDir(usual string, st savedState) (string, error) {
 // isRootOwnedMount reports whether dir is a mount point that root owns, and that the agent would therefore chown to the
 // PostgreSQL user.
 func isRootOwnedMount(dir string) bool {
-	var is syscall.Stat_t
+	var stat syscall.Stat_t
 	mounted, err := disk.Mounted(dir)
-	return err == nil && mounted && syscall.Stat(dir, &is) == nil && is.Uid == 0
+	return err == nil && mounted && syscall.Stat(dir, &stat) == nil && stat.Uid == 0
 }
 
 // resolvePath returns the absolute path of dir with symbolic links resolved. Only the parent of dir must exist.
 func resolvePath(dir string) (string, error) {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
-		return "", fmt.Errorf("agent: folder %q: %w", dir, err)
+		return "", fmt.Errorf("agent: resolve directory %q: %w", dir, err)
 	}
 	if target, err := filepath.EvalSymlinks(abs); err == nil {
 		return target, nil
 	}
 	parent, err := filepath.EvalSymlinks(filepath.Dir(abs))
 	if err != nil {
-		return "", fmt.Errorf("agent: folder %q: %w", dir, err)
+		return "", fmt.Errorf("agent: resolve directory %q: %w", dir, err)
 	}
 	return filepath.Join(parent, filepath.Base(abs)), nil
 }
 
 func (p paths) standbySignal() string { return filepath.Join(p.data, "standby.signal") }
-func (p paths) trial() string         { return filepath.Join(p.pg, "try") } // as short as "run", because it holds a socket
+func (p paths) trialDir() string      { return filepath.Join(p.pg, "try") } // as short as "run", because it holds a socket
 func (p paths) serverLog() string     { return filepath.Join(p.log, "postgres.log") }

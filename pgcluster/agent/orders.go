@@ -6,7 +6,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// orders holds the current order.
+// orders holds the current order, which is the node's desired state as last sent by the cluster's controller.
 type orders struct {
 	state     *stateFile
 	publisher *publisher
@@ -32,11 +32,14 @@ func (q *orders) isOrderedPrimary() bool {
 	o, role := q.order, q.publisher.report.Role
 	q.publisher.mu.Unlock()
 	st := q.state.get()
-	return role == pgcluster.RolePrimary && o.Kind == pgcluster.OrderLead && st.Led == o.Stamp.Epoch && (st.Adopted == nil || st.Adopted.Roles)
+	leadsEpoch := o.Kind == pgcluster.OrderLead && st.Led == o.Stamp.Epoch
+	rolesExist := st.Adopted == nil || st.Adopted.Roles // an adopted server lacks xpd's roles at first
+	return role == pgcluster.RolePrimary && leadsEpoch && rolesExist
 }
 
-// isOrderedStandby reports whether the node is a streaming standby under a follow, restart or rest order. Rest orders
-// count, because the slots must keep advancing during host maintenance, or WAL would fill the disk.
+// isOrderedStandby reports whether the node is a streaming standby under a follow, restart or rest order. A rest order
+// tells the agent to leave the node as it is. It is included because the slots must keep advancing during host
+// maintenance, or WAL would fill the disk.
 func (q *orders) isOrderedStandby() bool {
 	q.publisher.mu.Lock()
 	defer q.publisher.mu.Unlock()

@@ -33,7 +33,7 @@ func (o Options) ownRoles() []ownRole {
 
 // roles verifies and repairs the PostgreSQL roles that the agent manages.
 type roles struct {
-	all     []ownRole
+	managed []ownRole
 	changes *pgconf.Changes
 	log     *slog.Logger
 
@@ -42,7 +42,7 @@ type roles struct {
 }
 
 func newRoles(o Options, changes *pgconf.Changes) *roles {
-	return &roles{all: o.ownRoles(), changes: changes, log: o.Logger, verified: map[ownRole]string{}}
+	return &roles{managed: o.ownRoles(), changes: changes, log: o.Logger, verified: map[ownRole]string{}}
 }
 
 // ensureRoles creates the remaining roles on an adopted primary, and makes sure that the members and the service can
@@ -65,7 +65,7 @@ type roleRepairError struct {
 }
 
 func (e *roleRepairError) Error() string {
-	return fmt.Sprintf("%s cannot log in with the cluster's secret, and that cannot be set right: %v", strings.Join(e.roles, ", "), e.cause)
+	return fmt.Sprintf("%s cannot log in with the cluster's secret, and xpd failed to repair the roles: %v", strings.Join(e.roles, ", "), e.cause)
 }
 
 func (e *roleRepairError) Unwrap() error { return e.cause }
@@ -78,7 +78,7 @@ func (r *roles) repair(ctx context.Context, conn *pgx.Conn) error {
 	defer cancel()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	known := len(r.verified) > 0
+	verifiedBefore := len(r.verified) > 0
 	changed, err := r.findBroken(ctx, conn)
 	if err != nil || len(changed) == 0 {
 		return err
@@ -86,13 +86,13 @@ func (r *roles) repair(ctx context.Context, conn *pgx.Conn) error {
 	if err := r.write(ctx, conn); err != nil {
 		return &roleRepairError{changed, err}
 	}
-	cause := "changed by hand"
-	if !known {
-		cause = "changed by hand while xpd did not run here, or this node has another secret"
+	cause := "the roles were changed manually"
+	if !verifiedBefore {
+		cause = "the roles were changed manually while xpd was not running on this node, or this node has a different secret"
 	}
-	r.log.WarnContext(ctx, "xpd's roles can log in with the cluster's secret again",
+	r.log.WarnContext(ctx, "repaired xpd's PostgreSQL roles, which could not log in with the cluster's secret",
 		"roles", strings.Join(changed, ","), "cause", cause)
-	if known {
+	if verifiedBefore {
 		for _, role := range changed {
 			r.changes.Note(time.Now(), "role "+role+": password, rights or connection limit")
 		}
@@ -103,7 +103,7 @@ func (r *roles) repair(ctx context.Context, conn *pgx.Conn) error {
 // foundRole is a role as stored in pg_authid.
 type foundRole struct {
 	Name, Verifier string
-	Able           bool // the role can log in and has the privileges that it needs
+	Usable         bool // the role can log in and has the privileges that it needs
 }
 
 const rolesSQL = `
@@ -114,26 +114,26 @@ FROM pg_authid WHERE rolname = ANY ($1)`
 
 // findBroken lists the roles that are missing, have a wrong password or lack a privilege. The caller must hold r.mu.
 func (r *roles) findBroken(ctx context.Context, conn *pgx.Conn) ([]string, error) {
-	left, names := map[string]ownRole{}, []string{}
-	for _, role := range r.all {
-		left[role.name], names = role, append(names, role.name)
+	broken, names := map[string]ownRole{}, []string{}
+	for _, role := range r.managed {
+		broken[role.name], names = role, append(names, role.name)
 	}
 	rows, err := conn.Query(ctx, rolesSQL, names, AdminRole, ReplicationRole)
 	if err != nil {
-		return nil, fmt.Errorf("look at the roles: %w", err)
+		return nil, fmt.Errorf("read xpd's roles from pg_authid: %w", err)
 	}
 	found, err := pgx.CollectRows(rows, pgx.RowToStructByPos[foundRole])
 	if err != nil {
-		return nil, fmt.Errorf("look at the roles: %w", err)
+		return nil, fmt.Errorf("read xpd's roles from pg_authid: %w", err)
 	}
 	for _, f := range found {
-		role := left[f.Name]
-		if f.Able && (r.verified[role] == f.Verifier || matchesVerifier(f.Verifier, role.secret)) {
+		role := broken[f.Name]
+		if f.Usable && (r.verified[role] == f.Verifier || matchesVerifier(f.Verifier, role.secret)) {
 			r.verified[role] = f.Verifier
-			delete(left, f.Name)
+			delete(broken, f.Name)
 		}
 	}
-	return slices.Sorted(maps.Keys(left)), nil
+	return slices.Sorted(maps.Keys(broken)), nil
 }
 
 // write creates the roles, or resets their passwords and attributes.
@@ -145,13 +145,13 @@ func (r *roles) write(ctx context.Context, conn *pgx.Conn) error {
 		"SET pg_stat_statements.track = none", "SET auto_explain.log_min_duration = -1",
 		"SET lock_timeout = '2s'", "SET password_encryption = 'scram-sha-256'",
 	}
-	for _, role := range r.all {
-		known, err := queryBool(ctx, conn, "SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = $1)", role.name)
+	for _, role := range r.managed {
+		roleExists, err := queryBool(ctx, conn, "SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = $1)", role.name)
 		if err != nil {
 			return fmt.Errorf("create roles: %w", err)
 		}
 		verb := "CREATE"
-		if known {
+		if roleExists {
 			verb = "ALTER"
 		}
 		statements = append(statements, fmt.Sprintf("%s ROLE %s %s VALID UNTIL 'infinity' PASSWORD %s", verb, role.name, role.options, quoteLiteral(role.secret)))
@@ -176,13 +176,14 @@ func (r *roles) verify(ctx context.Context, conn *pgx.Conn) error {
 // SCRAM-SHA-256$ITERATIONS:SALT$STORED:SERVER.
 func matchesVerifier(verifier, password string) bool {
 	rest, ok := strings.CutPrefix(verifier, "SCRAM-SHA-256$")
-	how, keys, found := strings.Cut(rest, "$")
-	rounds, salt64, _ := strings.Cut(how, ":")
+	params, keys, found := strings.Cut(rest, "$")
+	rounds, salt64, _ := strings.Cut(params, ":")
 	stored64, _, _ := strings.Cut(keys, ":")
 	iterations, err := strconv.Atoi(rounds)
 	salt, saltErr := base64.StdEncoding.DecodeString(salt64)
 	stored, storedErr := base64.StdEncoding.DecodeString(stored64)
-	if !ok || !found || err != nil || saltErr != nil || storedErr != nil || iterations < 1 || iterations > 1<<20 {
+	wellFormed := ok && found && err == nil && saltErr == nil && storedErr == nil
+	if !wellFormed || iterations < 1 || iterations > 1<<20 { // the upper limit bounds the CPU time of the check
 		return false
 	}
 	salted, err := pbkdf2.Key(sha256.New, password, salt, iterations, sha256.Size)

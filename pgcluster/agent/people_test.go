@@ -67,7 +67,7 @@ func TestAgent_reportsManualChanges(t *testing.T) {
 
 	asPostgres(t, "pg_ctl", "-D", filepath.Join(n.o.Dir, "pg", "data"), "-w", "-m", "fast", "stop")
 	r := n.await("the end", func(r pgcluster.Report) bool { return r.Down() })
-	if !r.ByOthers || !strings.Contains(r.LastError, "not by xpd") {
+	if !r.ByOthers || !strings.Contains(r.LastError, "shut down outside xpd") {
 		t.Errorf("a stop by hand is reported as %s, by others %v: %s", r.Process, r.ByOthers, r.LastError)
 	}
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/preflight"
 )
 
-// Survey runs the preflight check for a major upgrade on this node, and changes nothing. Only one check may run at a
-// time.
+// Survey runs the preflight check for a major upgrade on this node, and changes nothing. It calls step with a description
+// of each step. The Snags of the result are the problems that block the upgrade. Only one check may run at a time.
 func (a *Agent) Survey(ctx context.Context, q pgcluster.SurveyRequest, step func(string)) (pgcluster.Survey, error) {
 	r := a.Report()
 	running, err := pgcluster.ParseVersion(r.Version)
 	if err != nil || !r.Running() {
-		return pgcluster.Survey{}, fmt.Errorf("its PostgreSQL is %s", r.Process)
+		return pgcluster.Survey{}, fmt.Errorf("the preflight check needs a running PostgreSQL server, but the server's state is %s", r.Process)
 	}
 	if q.To <= running.Major {
 		return pgcluster.Survey{Node: a.self, From: running.Major, Snags: []pgcluster.Snag{}}, nil
@@ -32,13 +32,13 @@ func (a *Agent) Survey(ctx context.Context, q pgcluster.SurveyRequest, step func
 	if site.Old, err = findMajor(a.joiner.binarySearch, running.Major); err != nil {
 		return pgcluster.Survey{}, err
 	}
-	wish := a.joiner.binarySearch
-	wish.Whose = "the upgraded cluster"
-	var lacks error
-	site.New, lacks = findMajor(wish, q.To)
+	search := a.joiner.binarySearch
+	search.Whose = "the upgraded cluster" // the subject of the error if the version is not installed
+	var findErr error
+	site.New, findErr = findMajor(search, q.To)
 	found, err := preflight.Take(ctx, site, q.Rehearse)
-	if found.Node = a.self; lacks != nil {
-		found.Snags = append(found.Snags, pgcluster.Snag{Kind: pgcluster.SnagPrograms, Detail: lacks.Error()})
+	if found.Node = a.self; findErr != nil {
+		found.Snags = append(found.Snags, pgcluster.Snag{Kind: pgcluster.SnagPrograms, Detail: findErr.Error()})
 	}
 	return found, err
 }

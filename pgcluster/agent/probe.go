@@ -16,20 +16,20 @@ import (
 const (
 	probeInterval    = 100 * time.Millisecond
 	minProbeInterval = 20 * time.Millisecond // the minimum interval between probes that waiting callers trigger
-	startingInterval = 10 * time.Millisecond
+	startingInterval = 10 * time.Millisecond // the interval between probes while the server starts
 )
 
 // observation is the result of one probe of the server.
 type observation struct {
 	role      pgcluster.Role
 	position  pgcluster.Position
-	known     bool
+	known     bool // position is valid
 	replayed  pgcluster.LSN
-	lineage   pgcluster.Lineage
+	lineage   pgcluster.Lineage  // the timeline history
 	receiver  pgcluster.Receiver // without Upstream
 	senders   []pgcluster.Sender
-	syncNames string
-	delaying  bool
+	syncNames string // synchronous_standby_names on a primary, also called the rule
+	delaying  bool   // a configured replay delay is holding back replay
 
 	written, flushed pgcluster.LSN // the walreceiver's positions
 }
@@ -59,7 +59,7 @@ func (ob *observer) probe(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ob.publisher.nextProbe(interval):
-		case <-ob.publisher.kick:
+		case <-ob.publisher.probeRequests:
 		}
 		s := ob.postmaster.Server()
 		interval = probeInterval
@@ -195,7 +195,7 @@ func (ob *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, e
 		recovering                          bool
 		flushed, timeline, received, replay string
 		written                             string
-		heard                               float64
+		secondsSinceMessage                 float64
 	)
 	// Read the senders first. A sender that is no longer synchronous has then acknowledged nothing beyond the position
 	// that is read afterwards. Shrinking the sync set relies on this.
@@ -208,7 +208,7 @@ func (ob *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, e
 	self, _ := ob.members.member(ob.members.self)
 	b.Queue(observeSQL, self.Delay > 0).QueryRow(func(row pgx.Row) error {
 		return row.Scan(&recovering, &flushed, &timeline, &received, &replay,
-			&o.syncNames, &o.receiver.Streaming, &heard, &written, &o.delaying)
+			&o.syncNames, &o.receiver.Streaming, &secondsSinceMessage, &written, &o.delaying)
 	})
 	err := conn.SendBatch(ctx, &b).Close()
 	if err != nil {
@@ -218,7 +218,7 @@ func (ob *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, e
 	if recovering {
 		o.role = pgcluster.RoleStandby
 		o.syncNames = "" // the rule applies only on a primary
-		o.receiver.HeardAgo = max(0, time.Duration(heard*float64(time.Second)))
+		o.receiver.HeardAgo = max(0, time.Duration(secondsSinceMessage*float64(time.Second)))
 		if o.written, err = pgcluster.ParseLSN(written); err == nil {
 			err = ob.locateStandby(&o, received, replay)
 		}
@@ -233,6 +233,7 @@ func (ob *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, e
 	return o, err
 }
 
+// locatePrimary sets o.position from a primary's flush LSN and hexadecimal timeline.
 func locatePrimary(o *observation, flushed, timeline string) error {
 	var err error
 	if o.position.LSN, err = pgcluster.ParseLSN(flushed); err != nil {
@@ -242,6 +243,7 @@ func locatePrimary(o *observation, flushed, timeline string) error {
 	return err
 }
 
+// locateStandby sets the positions in o from a standby's receive and replay LSNs.
 func (ob *observer) locateStandby(o *observation, received, replay string) error {
 	r, err := pgcluster.ParseLSN(received)
 	if err != nil {
@@ -294,16 +296,16 @@ type senderRow struct {
 	Slot      string  `db:"slot"`
 }
 
-// scanSenders returns the members that stream from this node, excluding running clones. A member that does not hold its
-// slot of the current epoch is reported as not streaming and without flushed WAL, because its walsender is about to be
-// terminated.
+// scanSenders returns the members that stream from this node, excluding running clones. Slots are named after the epoch,
+// which is the current term of the primary. A member that does not hold its slot of the current epoch is reported as
+// not streaming and without flushed WAL, because its walsender is about to be terminated.
 func (ob *observer) scanSenders(rows pgx.Rows) ([]pgcluster.Sender, error) {
 	found, err := pgx.CollectRows(rows, pgx.RowToStructByName[senderRow])
 	if err != nil {
-		return nil, fmt.Errorf("list senders: %w", err)
+		return nil, fmt.Errorf("read pg_stat_replication: %w", err)
 	}
 	led := ob.state.get().Led
-	var all []pgcluster.Sender
+	var senders []pgcluster.Sender
 	for _, row := range found {
 		s := pgcluster.Sender{
 			Node:         pgcluster.NodeID(row.Name),
@@ -317,15 +319,15 @@ func (ob *observer) scanSenders(rows pgx.Rows) ([]pgcluster.Sender, error) {
 		}
 		s.ReplayLag = max(0, s.ReplayLag-m.Delay) // an intentional delay is not lag
 		if s.Flushed, err = pgcluster.ParseLSN(row.Flushed); err != nil {
-			return nil, fmt.Errorf("list senders: %w", err)
+			return nil, fmt.Errorf("read pg_stat_replication: %w", err)
 		}
 		if s.Replayed, err = pgcluster.ParseLSN(row.Replayed); err != nil {
-			return nil, fmt.Errorf("list senders: %w", err)
+			return nil, fmt.Errorf("read pg_stat_replication: %w", err)
 		}
 		if row.Slot != pgcluster.SlotName(led, s.Node) {
 			s.Streaming, s.Flushed = false, 0
 		}
-		all = append(all, s)
+		senders = append(senders, s)
 	}
-	return all, nil
+	return senders, nil
 }

@@ -61,33 +61,33 @@ func (sv *server) watch(ctx context.Context, s *postmaster.Server) {
 
 // handleExit cleans up after a server that has exited, and reports the exit.
 func (sv *server) handleExit(ctx context.Context, s *postmaster.Server) {
-	asked := s.Stopping()
+	requested := s.Stopping()
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if s.Foreign && !asked {
+	if s.Foreign && !requested { // xpd neither started nor stopped this server
 		sv.handleForeignExit(ctx)
 		return
 	}
-	if !asked {
+	if !requested {
 		if sv.publisher.Report().Process == pgcluster.ProcessStarting {
 			sv.choices.StartFailed()
 		}
 		sv.publishCrash(s) // report before the cleanup, because clients are waiting for a failover
 	}
 	if err := sv.postmaster.KillOrphans(ctx); err != nil {
-		sv.log.ErrorContext(ctx, "orphaned backends remain", "error", err)
+		sv.log.ErrorContext(ctx, "cannot kill the backends that survived the postmaster", "error", err)
 	}
 	lastError := ""
-	if !asked {
+	if !requested {
 		lastError = s.LastError()
 		if sv.publisher.Report().ByOthers {
-			lastError = "somebody has shut it down, and not by xpd: pgctl restart and pgctl fence do that in order"
+			lastError = "PostgreSQL was shut down outside xpd: use pgctl restart or pgctl fence to restart or stop PostgreSQL safely"
 		}
-		sv.log.WarnContext(ctx, "PostgreSQL died", "pid", s.PID, "last_error", lastError)
+		sv.log.WarnContext(ctx, "PostgreSQL exited unexpectedly", "pid", s.PID, "last_error", lastError)
 	}
-	sv.publisher.metrics.countExit(asked)
+	sv.publisher.metrics.countExit(requested)
 
-	sv.refreshStopped(ctx, !asked, lastError)
+	sv.refreshStopped(ctx, !requested, lastError)
 }
 
 // publishCrash reports that the postmaster of s has died, while its backends may still be running.
@@ -103,7 +103,7 @@ func (sv *server) publishCrash(s *postmaster.Server) {
 	sv.publisher.publishLocked(func(r *pgcluster.Report) { r.Process, r.Ending, r.ByOthers = pgcluster.ProcessCrashed, true, byOthers })
 }
 
-// findServer looks for a server that is already running on the data directory, and watches it.
+// findServer looks for a server that is already running on the data directory, watches it, and reports whether it exists.
 func (sv *server) findServer(ctx context.Context) (bool, error) {
 	sv.finding.Lock()
 	defer sv.finding.Unlock()
@@ -118,8 +118,8 @@ func (sv *server) findServer(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// start starts PostgreSQL with the saved settings and returns once it responds. The caller selects the role by creating
-// or omitting standby.signal.
+// start starts PostgreSQL with the saved settings and returns once it responds. If the start fails, it may try once
+// more with the last known good settings. The caller selects the role by creating or omitting standby.signal.
 func (sv *server) start(ctx context.Context) error {
 	for {
 		lastGood := sv.choices.LastGood()
@@ -127,12 +127,13 @@ func (sv *server) start(ctx context.Context) error {
 			return err
 		}
 		err := sv.awaitRunning(ctx)
-		if again := errors.Is(err, postmaster.ErrGone) && !lastGood && sv.choices.LastGood(); !again {
+		if retry := errors.Is(err, postmaster.ErrGone) && !lastGood && sv.choices.LastGood(); !retry {
 			return err
 		}
 	}
 }
 
+// launch starts the postmaster, unless one is already running, and does not wait for it to accept connections.
 func (sv *server) launch(ctx context.Context) error {
 	if found, err := sv.findServer(ctx); found || err != nil {
 		if found && sv.isForeign() {
@@ -185,18 +186,19 @@ func (sv *server) awaitRunning(ctx context.Context) error {
 // fastStopTimeout is how long a fast shutdown may take.
 const fastStopTimeout = 10 * time.Second
 
-// stop shuts the server down within a time limit, and returns once all of its processes have exited.
+// stop shuts the server down, allowing fastTimeout for a fast shutdown. It returns once all server processes have exited.
 //
 // A server in the middle of a promotion gets very little time. It has not acknowledged anything since the promotion
 // began, and a hanging promotion ignores both fast and immediate shutdowns. The next primary may need this node as its
 // only standby.
-func (sv *server) stop(ctx context.Context, fast time.Duration) error {
+func (sv *server) stop(ctx context.Context, fastTimeout time.Duration) error {
 	if sv.state.get().Promoting {
 		return sv.postmaster.Abandon(ctx)
 	}
-	return sv.postmaster.Stop(ctx, fast)
+	return sv.postmaster.Stop(ctx, fastTimeout)
 }
 
+// inspectStopped publishes the state of a stopped server, and uses the control file to decide whether it crashed.
 func (sv *server) inspectStopped(ctx context.Context) {
 	d, err := sv.storage.inspect(ctx)
 	// Damaged data is reported, but is no reason to leave the cluster.
@@ -217,23 +219,23 @@ func (sv *server) resolveTransientState(ctx context.Context) error {
 	return nil
 }
 
-// refreshStopped publishes the state of the data directory after the server has exited. A new server may be started
-// only after this call.
+// refreshStopped publishes the state of the data directory after the server has exited. The report shows the server as
+// crashed if crashed is true, and as stopped otherwise. A new server may be started only after this call.
 func (sv *server) refreshStopped(ctx context.Context, crashed bool, lastError string) {
 	d, err := sv.storage.inspect(ctx)
 	if err != nil {
-		sv.log.WarnContext(ctx, "data directory not readable", "error", err)
+		sv.log.WarnContext(ctx, "cannot read the data directory", "error", err)
 		lastError, d.role = err.Error(), sv.storage.lastRole()
 	}
 	sv.storage.reportDamage()
-	// A stopped server is not open, and the next server starts closed. If saving fails, the next start saves this
-	// state.
-	_, unsaved := sv.state.save(func(s *savedState) {
+	// A stopped server accepts no client writes, and the next server must start read-only. If saving fails, the next start
+	// saves this state.
+	_, saveErr := sv.state.save(func(s *savedState) {
 		s.Barrier, s.Open, s.Promoting = 0, 0, false
 		s.Settings.Writable, s.Settings.Arming, s.Settings.Serving = false, false, false
 	})
-	if unsaved != nil {
-		sv.log.WarnContext(ctx, "end of PostgreSQL not saved", "error", unsaved)
+	if saveErr != nil {
+		sv.log.WarnContext(ctx, "cannot save the agent's state after PostgreSQL exited", "error", saveErr)
 	}
 	sv.publisher.mu.Lock()
 	defer sv.publisher.mu.Unlock()

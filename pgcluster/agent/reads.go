@@ -27,31 +27,31 @@ type diskReads struct{ stalled atomic.Int64 }
 //
 // The time is counted in polling intervals, so time during which the host was suspended does not count.
 func (r *diskReads) watch(ctx context.Context, owner userfs.Owner, data string) {
-	answers := make(chan uint64, 1)
-	asked := false
+	results := make(chan uint64, 1)
+	pending := false
 	var disk, before uint64
 	for {
 		select {
 		case <-ctx.Done():
-			if asked {
+			if pending {
 				select { // a read from a dead disk cannot be interrupted, so wait only briefly
-				case <-answers:
+				case <-results:
 				case <-time.After(readInterval):
 				}
 			}
 			return
-		case disk = <-answers:
-			asked = false
+		case disk = <-results:
+			pending = false
 			r.stalled.Store(0)
 			continue
 		case <-poll.Tick(readInterval):
 		}
-		now, counts := completedRequests(disk)
+		now, hasCounters := completedRequests(disk)
 		switch {
-		case !asked:
-			asked = true
-			go func() { answers <- readBlock(owner, filepath.Join(data, "PG_VERSION")) }()
-		case !counts || now != before:
+		case !pending:
+			pending = true
+			go func() { results <- readBlock(owner, filepath.Join(data, "PG_VERSION")) }()
+		case !hasCounters || now != before:
 			r.stalled.Store(0)
 		default:
 			r.stalled.Add(int64(readInterval))

@@ -19,7 +19,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// recruiter executes recruit and stop orders, after which the node acknowledges nothing more in the old epoch.
+// recruiter executes recruit and stop orders. Both make the node pledge, that is, durably promise to acknowledge nothing
+// more in the old epoch. An epoch is one term of a node as primary.
 type recruiter struct {
 	limits     limits
 	paths      paths
@@ -41,10 +42,10 @@ type recruiter struct {
 // recruit takes the node out of the previous epoch. When it returns, the node is not a primary and acknowledges nothing
 // to an old primary. The package comment explains why.
 func (rc *recruiter) recruit(ctx context.Context, o pgcluster.Order) error {
-	if err := rc.conf.files.TakeKeyAway(); err != nil {
+	if err := rc.conf.files.TakeKeyAway(); err != nil { // without the replication password, the node cannot reconnect to its upstream
 		return err
 	}
-	rc.publisher.setStep("detaching")
+	rc.publisher.setStep("detaching from the old primary")
 	if err := rc.server.fence(ctx); err != nil {
 		return err
 	}
@@ -84,17 +85,17 @@ func (sv *server) fence(ctx context.Context) error {
 	if sv.postmaster.Server() == nil {
 		return nil
 	}
-	leads, err := sv.mayBePrimary(ctx)
-	if err != nil || !leads {
+	isPrimary, err := sv.mayBePrimary(ctx)
+	if err != nil || !isPrimary {
 		return err
 	}
 	if sv.state.get().Promoting {
-		sv.publisher.setStep("calling the promotion off")
+		sv.publisher.setStep("aborting the promotion")
 		return sv.stop(ctx, fastStopTimeout)
 	}
 	sv.publisher.setStep("stopping the primary")
 	if err := sv.terminateLogicalConsumers(ctx); err != nil { // the server may be hanging, and must be stopped anyway
-		sv.log.WarnContext(ctx, "the stop may not be a clean one", "error", err)
+		sv.log.WarnContext(ctx, "cannot terminate the consumers of logical slots, so the shutdown may not be clean", "error", err)
 	}
 	return sv.stop(ctx, fastStopTimeout)
 }
@@ -112,10 +113,11 @@ func (rc *recruiter) stopTampered(ctx context.Context) error {
 	if s == nil || rc.tampered.Load() != s {
 		return nil
 	}
-	rc.publisher.setStep("stopping a standby whose upstream was changed by hand")
+	rc.publisher.setStep("stopping a standby whose upstream was changed manually")
 	return rc.server.stop(ctx, fastStopTimeout)
 }
 
+// mayBePrimary reports whether the server is a primary, is being promoted, or has damaged data and an unknown role.
 func (sv *server) mayBePrimary(ctx context.Context) (bool, error) {
 	if sv.state.get().Promoting {
 		return true, nil
@@ -133,8 +135,8 @@ func (sv *server) mayBePrimary(ctx context.Context) (bool, error) {
 	return d.role == pgcluster.RolePrimary, err
 }
 
-// recruitStopped recruits a stopped node. A former primary is recruited without a start. A standby is started detached,
-// so that it finds the end of its WAL. The result reports whether a standby was started.
+// recruitStopped recruits a stopped node. A former primary is recruited without a start. A standby is started detached
+// (without an upstream), so that it finds the end of its WAL. The result reports whether a standby was started.
 func (rc *recruiter) recruitStopped(ctx context.Context, epoch uint64) (bool, error) {
 	if err := rc.postmaster.KillOrphans(ctx); err != nil {
 		return false, err
@@ -148,7 +150,7 @@ func (rc *recruiter) recruitStopped(ctx context.Context, epoch uint64) (bool, er
 		_, err = rc.state.save(func(s *savedState) { s.Recruited = epoch })
 		return false, err
 	case pgcluster.RoleStandby:
-		rc.publisher.setStep("starting detached")
+		rc.publisher.setStep("starting as a standby without an upstream")
 		if _, err := rc.state.save(func(s *savedState) { s.Settings = pgconf.Detached() }); err != nil {
 			return false, err
 		}
@@ -169,7 +171,7 @@ func (rc *recruiter) terminateReceivers(ctx context.Context) error {
 		var pid int
 		err := rc.work.queryRow(ctx, "SELECT coalesce(max(pid), 0) FROM pg_stat_activity WHERE backend_type IN ('walreceiver', 'slotsync worker')", &pid)
 		if err != nil {
-			return false, fmt.Errorf("look for a walreceiver: %w", err)
+			return false, fmt.Errorf("check for a running walreceiver: %w", err)
 		}
 		if pid == 0 {
 			return true, nil
@@ -178,16 +180,17 @@ func (rc *recruiter) terminateReceivers(ctx context.Context) error {
 			return false, nil // the process is exiting
 		}
 		if err := syscall.Kill(pid, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
-			return false, fmt.Errorf("end walreceiver: %w", err)
+			return false, fmt.Errorf("terminate the walreceiver: %w", err)
 		}
 		return false, nil
 	})
 }
 
 // errSettingsTooLow means that a standby was stopped, and must restart with higher settings.
-var errSettingsTooLow = errors.New("stopped to raise settings, starting again")
+var errSettingsTooLow = errors.New("the standby was stopped because some settings are lower than on the primary, and will restart with higher values")
 
-const stepEndOfWAL = "looking for the end of its WAL"
+// stepEndOfWAL is the step that awaitEndOfWAL reports. replayUnblocker recognizes the step by this text.
+const stepEndOfWAL = "replaying its local WAL to the end"
 
 // awaitEndOfWAL waits until a standby that has not streamed since its start has replayed all of its local WAL. A
 // standby that has streamed already knows its receive position.
@@ -199,7 +202,7 @@ SELECT pg_last_wal_receive_lsn() IS NOT NULL OR EXISTS (
 	SELECT FROM pg_stat_activity
 	WHERE backend_type = 'startup' AND wait_event IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream'))`, &atEnd)
 		if err != nil {
-			return false, fmt.Errorf("look for the end of WAL: %w", err)
+			return false, fmt.Errorf("check whether the standby has replayed all local WAL: %w", err)
 		}
 		if atEnd {
 			return true, nil
@@ -217,7 +220,7 @@ SELECT pg_last_wal_receive_lsn() IS NOT NULL OR EXISTS (
 func (rc *recruiter) publishFinalPosition(ctx context.Context) error {
 	o, err := rc.observer.observeNow(ctx)
 	if err == nil && o.role != pgcluster.RoleStandby {
-		err = errors.New("the server is a primary")
+		err = errors.New("expected a standby, but the local PostgreSQL server is a primary")
 	}
 	return err
 }
@@ -247,7 +250,7 @@ func (ob *observer) observePosition(ctx context.Context, conn *pgx.Conn) (observ
 	defer cancel()
 	o, err := ob.observe(ctx, conn)
 	if err == nil && !o.known {
-		err = fmt.Errorf("no WAL file holds %v", o.position.LSN)
+		err = fmt.Errorf("cannot determine the standby's timeline: no WAL file contains LSN %v", o.position.LSN)
 	}
 	return o, err
 }

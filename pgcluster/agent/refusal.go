@@ -67,7 +67,7 @@ func (f *refusalTracker) current() *pgcluster.Refusal {
 	return &r
 }
 
-// checkWrites runs periodic test writes on a primary that is open to clients, until ctx ends.
+// checkWrites runs periodic test writes on a primary that accepts client writes, until ctx ends.
 func (m *monitor) checkWrites(ctx context.Context) {
 	var conn *pgx.Conn
 	var connServer *postmaster.Server
@@ -86,11 +86,12 @@ func (m *monitor) checkWrites(ctx context.Context) {
 		case <-poll.Tick(testWriteInterval):
 		}
 		s, r := m.postmaster.Server(), m.publisher.Report()
-		open := s != nil && !s.Stopping() && r.Running() && r.Role == pgcluster.RolePrimary && r.Open != 0
-		if !open || s != connServer || time.Since(opened) > testWriteSessionAge {
+		running := s != nil && !s.Stopping() && r.Running()
+		writable := running && r.Role == pgcluster.RolePrimary && r.Open != 0
+		if !writable || s != connServer || time.Since(opened) > testWriteSessionAge {
 			drop()
 		}
-		if !open {
+		if !writable {
 			continue
 		}
 		var err error
@@ -129,20 +130,20 @@ func (m *monitor) recordTestWrite(ctx context.Context, err error) {
 		}
 	case err == nil && before != nil:
 		m.publisher.health.refusals.reset()
-		m.log.InfoContext(ctx, "PostgreSQL takes writes again", "refused_for", before.For)
+		m.log.InfoContext(ctx, "PostgreSQL accepts writes again", "refused_for", before.For)
 	}
 	m.publisher.metrics.refused.Set(boolToFloat(m.publisher.health.refusals.current() != nil))
 }
 
 // refusalOf converts err to a Refusal, and reports whether the error is of a kind that would affect every write.
 func refusalOf(err error) (pgcluster.Refusal, bool) {
-	answer, ok := errors.AsType[*pgconn.PgError](err)
+	pgErr, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
 		return pgcluster.Refusal{}, false
 	}
-	r := pgcluster.Refusal{Error: answer.Message}
+	r := pgcluster.Refusal{Error: pgErr.Message}
 	// PostgreSQL reports a read-only filesystem as insufficient privilege, and an exceeded quota as an internal error.
-	r.Disk = answer.Code == pgerrcode.DiskFull || pgerrcode.IsSystemError(answer.Code) ||
-		answer.Code == pgerrcode.InsufficientPrivilege || strings.HasPrefix(answer.Message, "could not extend file")
-	return r, r.Disk || pgerrcode.IsInternalError(answer.Code) || pgerrcode.IsProgramLimitExceeded(answer.Code)
+	r.Disk = pgErr.Code == pgerrcode.DiskFull || pgerrcode.IsSystemError(pgErr.Code) ||
+		pgErr.Code == pgerrcode.InsufficientPrivilege || strings.HasPrefix(pgErr.Message, "could not extend file")
+	return r, r.Disk || pgerrcode.IsInternalError(pgErr.Code) || pgerrcode.IsProgramLimitExceeded(pgErr.Code)
 }

@@ -100,7 +100,7 @@ func TestAgent_clonesOnlyWhatItMay(t *testing.T) { //nolint:tparallel // the ste
 	t.Run("init refuses a node that has data", func(*testing.T) { //nolint:paralleltest // a step
 		n2.submit(pgcluster.Order{Kind: pgcluster.OrderInit, Stamp: stamp(1, 4)})
 		n2.await("refusal", func(r pgcluster.Report) bool {
-			return r.Order.Kind == pgcluster.OrderInit && strings.Contains(r.Order.Error, "initdb refused")
+			return r.Order.Kind == pgcluster.OrderInit && strings.Contains(r.Order.Error, "refusing to run initdb")
 		})
 	})
 	t.Run("another cluster's data is not touched", func(t *testing.T) { //nolint:paralleltest // a step
@@ -207,7 +207,7 @@ func TestAgent_rewindsOnlyWithinTheEpoch(t *testing.T) {
 	n3.submit(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 23), Upstream: "n2", Lineage: r.Lineage})
 	// It may also find that it cannot rewind, or try a clone next: there is no slot for one.
 	refused := n3.await("refusal of another epoch's WAL", func(r pgcluster.Report) bool {
-		return strings.Contains(r.Order.Error, "not the primary of epoch 2 any more") || strings.Contains(r.Order.Error, `slot "xpd_2_n3" does not exist`)
+		return strings.Contains(r.Order.Error, "in epoch 2: the node is no longer the primary") || strings.Contains(r.Order.Error, `slot "xpd_2_n3" does not exist`)
 	})
 	if refused.Followed >= 2 {
 		t.Errorf("it says that it has followed epoch %d", refused.Followed)

@@ -21,9 +21,9 @@ type health struct {
 
 // publisher holds the node's report, and notifies waiters of each change.
 type publisher struct {
-	health  health
-	metrics *metrics
-	kick    chan struct{} // requests an immediate probe
+	health        health
+	metrics       *metrics
+	probeRequests chan struct{} // requests an immediate probe
 
 	mu           sync.Mutex // acquired before the postmaster's mutex
 	report       pgcluster.Report
@@ -35,7 +35,7 @@ type publisher struct {
 
 func newPublisher(node pgcluster.NodeID, m *metrics) *publisher {
 	return &publisher{
-		metrics: m, kick: make(chan struct{}, 1), changed: make(chan struct{}), lastResponse: time.Now(),
+		metrics: m, probeRequests: make(chan struct{}, 1), changed: make(chan struct{}), lastResponse: time.Now(),
 		report: pgcluster.Report{Node: node, Process: pgcluster.ProcessStarting, Role: pgcluster.RoleNone},
 	}
 }
@@ -147,22 +147,23 @@ func withoutVolatile(r pgcluster.Report) pgcluster.Report {
 	return r
 }
 
-// setStep publishes a description of the current step of the order, for operators.
-func (p *publisher) setStep(what string) {
+// setStep publishes a description of the current step of the order, for operators. The text completes "node X is ...".
+func (p *publisher) setStep(step string) {
 	p.publish(func(r *pgcluster.Report) {
-		r.Order.Step = what
+		r.Order.Step = step
 		r.Order.Done = false
 	})
 }
 
 func (p *publisher) probeNow() {
 	select {
-	case p.kick <- struct{}{}:
+	case p.probeRequests <- struct{}{}:
 	default:
 	}
 }
 
-// fillReport copies the saved state into r. Barrier and Open are meaningful only while the server runs.
+// fillReport copies the saved state into r; savedState explains the fields. Barrier and Open are meaningful only while
+// the server runs.
 func (s savedState) fillReport(r *pgcluster.Report) {
 	r.Pledged = s.Pledged
 	r.Led = s.Led

@@ -43,16 +43,16 @@ func (sg *storage) freeReserve(ctx context.Context) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		sg.log.WarnContext(ctx, "reserve not removed", "error", err)
+		sg.log.WarnContext(ctx, "cannot delete the reserve file to free disk space", "error", err)
 	default:
-		sg.log.InfoContext(ctx, "removed the reserve: the disk is full", "file", sg.reservePath())
+		sg.log.InfoContext(ctx, "deleted the reserve file to free space, because the disk is full", "file", sg.reservePath())
 	}
 }
 
-// freeReserveFor frees the reserve before a stop or recruit order if the disk rejects writes. A clean shutdown and
-// rejoining as a standby both need disk space.
+// freeReserveFor frees the reserve if the disk rejects writes and o takes the primary role away (a stop or recruit
+// order). A clean shutdown and rejoining as a standby both need disk space.
 func (sg *storage) freeReserveFor(ctx context.Context, o pgcluster.Order) {
-	if no := sg.publisher.health.refusals.current(); no != nil && no.Disk && (o.Kind == pgcluster.OrderStop || o.Kind == pgcluster.OrderRecruit) {
+	if refusal := sg.publisher.health.refusals.current(); refusal != nil && refusal.Disk && (o.Kind == pgcluster.OrderStop || o.Kind == pgcluster.OrderRecruit) {
 		sg.freeReserve(ctx)
 	}
 }
@@ -77,12 +77,12 @@ func (sg *storage) ensureReserve(ctx context.Context, disks []pgcluster.Disk) er
 		return nil
 	}
 	if err := sg.makeReserve(int64(size)); err != nil {
-		return fmt.Errorf("make a reserve on the disk: %w", errors.Join(err, sg.owner.Remove(sg.reservePath())))
+		return fmt.Errorf("create the reserve file on the data disk: %w", errors.Join(err, sg.owner.Remove(sg.reservePath())))
 	}
 	if refused {
 		sg.publisher.health.refusals.reset()
 		sg.publisher.metrics.refused.Set(0)
-		sg.log.InfoContext(ctx, "the disk takes writes again")
+		sg.log.InfoContext(ctx, "the data disk accepts writes again")
 	}
 	return nil
 }

@@ -8,25 +8,25 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
 )
 
-var errRestartPrimary = errors.New("this node is no standby: a primary is restarted by a change of primary only")
+var errRestartPrimary = errors.New("cannot restart this node because it is not a standby: a primary is restarted only through a switchover or failover")
 
 // restart restarts a standby with the same upstream, once for each restart number. It returns once the standby streams
 // again.
 func (j *joiner) restart(ctx context.Context, o pgcluster.Order) error {
-	leads, err := j.isOrMayBePrimary(ctx)
+	isPrimary, err := j.isOrMayBePrimary(ctx)
 	if err != nil {
 		return err
 	}
-	if leads {
+	if isPrimary {
 		return errRestartPrimary
 	}
 	if j.postmaster.Server() != nil && j.state.get().Restarted != o.Restart {
-		j.publisher.setStep("stopping to restart")
+		j.publisher.setStep("stopping PostgreSQL for a restart")
 		if err := j.server.stop(ctx, fastStopTimeout); err != nil {
 			return err
 		}
 	}
-	j.publisher.setStep("starting again")
+	j.publisher.setStep("starting PostgreSQL again")
 	if err := j.server.start(ctx); err != nil {
 		return err
 	}

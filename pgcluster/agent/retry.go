@@ -36,7 +36,8 @@ func (r failureStreak) isStuck(now time.Time) bool {
 	return r.count > maxTransientFailures && now.Sub(r.since) >= fastRetryPeriod
 }
 
-// retryDelay returns the delay until the next attempt. The delay grows once the streak is stuck.
+// retryDelay returns the delay until the next attempt. Once the streak is stuck, the delay grows to an eighth of the time
+// since the end of fastRetryPeriod.
 func (r failureStreak) retryDelay(now time.Time) time.Duration {
 	if !r.isStuck(now) {
 		return retryInterval
@@ -55,7 +56,8 @@ func stripDigits(text string) string {
 	}, text)
 }
 
-// finishAttempt publishes the result of an attempt, and returns the delay until the next attempt or review.
+// finishAttempt publishes the result of an attempt, unless a newer order has replaced the order with the given number.
+// It returns the delay until the next attempt or the next check of the completed order.
 func (a *Agent) finishAttempt(ctx context.Context, kind pgcluster.OrderKind, number uint64, err error) time.Duration {
 	text, pause, stuck := "", reviewInterval, false
 	if err == nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 )
 
-// rewind saves the diverged WAL, and runs pg_rewind so that the data directory can follow the upstream. If the rewind
-// fails, it clones instead.
+// rewind saves the diverged WAL, which only this node has, and runs pg_rewind so that the data directory can follow the
+// upstream. If the rewind fails, it clones instead.
 //
 // The data directory is inconsistent while pg_rewind runs, and an interrupted rewind cannot be resumed. A marker file
 // records that state.
@@ -22,7 +22,7 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	if err := j.postmaster.RemoveLocks(); err != nil { // pg_rewind first runs crash recovery
-		return fmt.Errorf("begin rewind: %w", err)
+		return fmt.Errorf("prepare for pg_rewind: %w", err)
 	}
 	standby := exists(j.paths.standbySignal())
 	// pg_rewind reads the upstream's control file, which shows the new timeline only after a checkpoint.
@@ -32,8 +32,8 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 	if err := j.storage.saveDiverged(ctx, o); err != nil {
 		return j.copyFailed(ctx, o, err)
 	}
-	if err := j.data.Tear(); err != nil {
-		return fmt.Errorf("begin rewind: %w", err)
+	if err := j.data.Tear(); err != nil { // creates the marker file
+		return fmt.Errorf("prepare for pg_rewind: %w", err)
 	}
 	j.storage.reportDamage()
 	if err := j.conf.write(); err != nil {
@@ -48,7 +48,7 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	if err != nil && isRewindConnectError(err) {
-		return errors.Join(err, j.data.Mend())
+		return errors.Join(err, j.data.Mend()) // the data is unchanged, so remove the marker file
 	}
 	if err != nil {
 		j.log.WarnContext(ctx, "rewind failed, cloning instead", "error", err)
@@ -57,7 +57,7 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 	if err := j.awaitEpoch(ctx, o); err != nil {
 		return err // the marker stays, because the copied data is unusable
 	}
-	if standby {
+	if standby { // a standby may have the start of a WAL record that the upstream never completed
 		if err := j.wal.DropTorn(o.Lineage); err != nil {
 			return err
 		}
@@ -72,18 +72,19 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 	return j.startAttached(ctx, o)
 }
 
-// errEpochPassed means that the upstream is no longer the primary of the order's epoch.
-var errEpochPassed = errors.New("not the primary of its epoch any more")
+// errEpochEnded means that the upstream is no longer the primary of the order's epoch. An epoch is one term of a node as
+// primary.
+var errEpochEnded = errors.New("the node is no longer the primary of that epoch")
 
 // awaitEpoch retries checkEpoch until the upstream gives a definite result, so that one failed connection does not
 // waste a completed rewind.
 func (j *joiner) awaitEpoch(ctx context.Context, o pgcluster.Order) error {
 	for {
 		err := j.checkEpoch(ctx, o)
-		if err == nil || errors.Is(err, errEpochPassed) {
+		if err == nil || errors.Is(err, errEpochEnded) {
 			return err
 		}
-		j.publisher.setStep("rewound, waiting to hear that this is still the primary's epoch: " + err.Error())
+		j.publisher.setStep("verifying after the rewind that the upstream is still the primary of the same epoch: " + err.Error())
 		select {
 		case <-ctx.Done():
 			return err
@@ -93,8 +94,9 @@ func (j *joiner) awaitEpoch(ctx context.Context, o pgcluster.Order) error {
 }
 
 // checkEpoch verifies that everything read from the upstream so far was written in the order's epoch or earlier. The
-// upstream may have lost the primary role and regained it in a later epoch. That epoch may never open, and its timeline
-// number may collide with another. The check relies on the fact that only an epoch's primary has that epoch's slots.
+// upstream may have lost the primary role and regained it in a later epoch. That epoch may never accept client writes,
+// and its timeline number may collide with another. The check relies on the fact that only an epoch's primary has that
+// epoch's slots.
 func (j *joiner) checkEpoch(ctx context.Context, o pgcluster.Order) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout)
 	defer cancel()
@@ -103,14 +105,14 @@ func (j *joiner) checkEpoch(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	defer closeConn(ctx, conn)
-	var has, recovering bool
+	var hasSlot, recovering bool
 	err = conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1), pg_is_in_recovery()",
-		pgcluster.SlotName(o.Stamp.Epoch, j.self)).Scan(&has, &recovering)
+		pgcluster.SlotName(o.Stamp.Epoch, j.self)).Scan(&hasSlot, &recovering)
 	if err != nil {
-		return fmt.Errorf("look at the slots of %s: %w", o.Upstream, err)
+		return fmt.Errorf("query the replication slots of %s: %w", o.Upstream, err)
 	}
-	if !has || recovering {
-		return fmt.Errorf("%s, epoch %d: %w", o.Upstream, o.Stamp.Epoch, errEpochPassed)
+	if !hasSlot || recovering {
+		return fmt.Errorf("rewind from %s in epoch %d: %w", o.Upstream, o.Stamp.Epoch, errEpochEnded)
 	}
 	return nil
 }

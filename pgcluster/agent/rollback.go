@@ -32,10 +32,10 @@ const (
 	rollbackProgressTimeout = 20 * time.Second // long enough for a change that cannot be applied to fail several times
 )
 
-// rollbackManager does the background work after a major upgrade, driven by the cluster's UpgradeGoal. On the keeper
-// node, it runs the rollback server: the old PostgreSQL version, which subscribes to the new primary. When a rollback
-// is requested, it runs a standby of the rollback server on each other node. It also deletes files that are no longer
-// needed.
+// rollbackManager does the background work after a major upgrade, driven by the cluster's UpgradeGoal. One node, the
+// keeper, retains the old data. There, rollbackManager runs the rollback server: the old PostgreSQL version, which
+// subscribes to the new primary. When a rollback is requested (UpgradeGoal.Undo is not 0), it runs a standby of the
+// rollback server on each other node. It also deletes files that are no longer needed.
 type rollbackManager struct {
 	self         pgcluster.NodeID
 	password     string
@@ -53,13 +53,13 @@ type rollbackManager struct {
 	interrupt context.CancelFunc // cancels the running reconcile call
 	changed   chan struct{}
 
-	mu           sync.Mutex // held during reconcile, and during a step of an upgrade order
-	server       *major.Side
-	serverDialer *dialer // connects to the rollback server
+	mu           sync.Mutex  // held during reconcile, and during a step of an upgrade order
+	server       *major.Side // the rollback server or its standby; nil until initServer has run
+	serverDialer *dialer     // connects to the rollback server
 	pg           installed.PostgreSQL
 	source       pgcluster.NodeID // the primary to which the rollback server is known to subscribe
 	closeTunnel  func()
-	cleanedEpoch uint64 // the epoch in which this primary last looked for leftovers of rollback replication
+	cleanedEpoch uint64 // the epoch (term as primary) in which this node last checked for leftovers of rollback replication
 }
 
 // Upgrading passes the cluster's current upgrade state to the agent. It returns immediately.
@@ -67,7 +67,7 @@ func (a *Agent) Upgrading(g pgcluster.UpgradeGoal) {
 	w := a.upgrader.rollback
 	w.goalMu.Lock()
 	defer w.goalMu.Unlock()
-	w.goal.Ops = g.Ops // a change of Ops alone does not trigger a reconcile
+	w.goal.Ops = g.Ops // a change of only the highest operation ID does not trigger a reconcile
 	if w.goal == g {
 		return
 	}
@@ -95,7 +95,7 @@ func (rm *rollbackManager) run(ctx context.Context) {
 		idle, err := rm.reconcile(roundCtx, g)
 		if err != nil && roundCtx.Err() == nil && err.Error() != lastError {
 			lastError = err.Error()
-			rm.log.WarnContext(ctx, "work after an upgrade not done, will retry", "error", err)
+			rm.log.WarnContext(ctx, "background work after a major upgrade failed, will retry", "error", err)
 		}
 		cancel()
 		pause := rollbackBusyInterval
@@ -115,7 +115,7 @@ func (rm *rollbackManager) reconcile(ctx context.Context, g pgcluster.UpgradeGoa
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
 	// The goal may be stale. Act only on a goal from after the end of the last operation in which this node took part,
-	// and only if the node's data is already of the goal's generation.
+	// and only if the node's data is already of the goal's generation, that is, from the same upgrade or rollback.
 	st := rm.state.get()
 	if g.Op != 0 || st.Prepared > g.Ops || st.Generation.ID != g.Generation || st.Changing != "" {
 		return false, nil
@@ -149,27 +149,29 @@ func (rm *rollbackManager) reconcileStandby(ctx context.Context, g pgcluster.Upg
 	if g.Keeper == "" || g.Primary == "" {
 		return true
 	}
-	var here, there int
-	err := rm.dialer.withLocal(ctx, func(ctx context.Context, conn *pgx.Conn) error { return conn.QueryRow(ctx, sql).Scan(&here) })
+	var localSlots, primarySlots int
+	err := rm.dialer.withLocal(ctx, func(ctx context.Context, conn *pgx.Conn) error { return conn.QueryRow(ctx, sql).Scan(&localSlots) })
 	if err == nil {
 		err = rm.dialer.withMember(ctx, g.Primary, func(ctx context.Context, conn *pgx.Conn) error {
-			err := conn.QueryRow(ctx, sql).Scan(&there)
-			if err == nil && here < there {
+			err := conn.QueryRow(ctx, sql).Scan(&primarySlots)
+			if err == nil && localSlots < primarySlots {
 				_, err = conn.Exec(ctx, "SELECT pg_log_standby_snapshot()")
 			}
 			return err
 		})
 	}
-	synced := err == nil && here >= there
+	synced := err == nil && localSlots >= primarySlots
 	rm.publisher.publish(func(r *pgcluster.Report) { r.Upgrade.Synced = map[bool]uint64{true: g.Generation}[synced] })
 	return synced
 }
 
+// removeUnusedFiles deletes the temporary directories of the last upgrade or rollback, and the rollback server's data if
+// this node no longer needs it.
 func (rm *rollbackManager) removeUnusedFiles(ctx context.Context, g pgcluster.UpgradeGoal) error {
 	if _, err := rm.state.update(func(s *savedState) error { s.Ready = 0; return nil }); err != nil {
 		return err
 	}
-	dirs := []string{rm.dirs.twinData(), rm.dirs.newData(), rm.dirs.oldData(), rm.dirs.upgradeSockets()}
+	dirs := []string{rm.dirs.workingCopyData(), rm.dirs.newData(), rm.dirs.oldData(), rm.dirs.upgradeSockets()}
 	if g.Primary == rm.self { // a standby deletes the replaced data once it streams
 		dirs = append(dirs, rm.dirs.replaced(g.Generation))
 	}
@@ -178,7 +180,8 @@ func (rm *rollbackManager) removeUnusedFiles(ctx context.Context, g pgcluster.Up
 			return err
 		}
 		if exists(rm.dirs.rollbackData()) { // rename first, so that partly deleted data is not mistaken for complete data
-			if err := errors.Join(major.Remove(ctx, rm.dirs.data.Owner, rm.dirs.rollbackTemp()), rm.dirs.data.Owner.RenameDurably(rm.dirs.rollbackData(), rm.dirs.rollbackTemp())); err != nil {
+			owner, temp := rm.dirs.data.Owner, rm.dirs.rollbackTemp()
+			if err := errors.Join(major.Remove(ctx, owner, temp), owner.RenameDurably(rm.dirs.rollbackData(), temp)); err != nil {
 				return err
 			}
 		}
@@ -187,6 +190,7 @@ func (rm *rollbackManager) removeUnusedFiles(ctx context.Context, g pgcluster.Up
 	return major.Remove(ctx, rm.dirs.data.Owner, dirs...)
 }
 
+// reconcilePrimary removes the publications of rollback replication and runs ANALYZE, as far as the goal asks for it.
 func (rm *rollbackManager) reconcilePrimary(ctx context.Context, g pgcluster.UpgradeGoal) error {
 	done := rm.publisher.Report().Upgrade
 	if g.Unpublish && done.Unpublished != g.Generation {
@@ -198,7 +202,7 @@ func (rm *rollbackManager) reconcilePrimary(ctx context.Context, g pgcluster.Upg
 	rm.removeLeftovers(ctx, g)
 	if g.Analyze && g.Undo == 0 && done.Analyzed != g.Generation {
 		if err := major.Analyze(ctx, rm.dialer.withDatabase, Database, false); errors.Is(err, major.ErrTables) {
-			rm.log.WarnContext(ctx, "some tables have no statistics for the planner", "error", err)
+			rm.log.WarnContext(ctx, "ANALYZE failed for some tables, which therefore lack planner statistics", "error", err)
 		} else if err != nil {
 			return err
 		}
@@ -253,7 +257,7 @@ func (rm *rollbackManager) start(ctx context.Context, settings map[string]string
 	}
 	return pollUntil(ctx, 50*time.Millisecond, func(ctx context.Context) (bool, error) {
 		if !rm.server.Runs() {
-			return false, fmt.Errorf("PostgreSQL %d has ended: %s", rm.pg.Major, rm.server.LastWords())
+			return false, fmt.Errorf("the rollback server (PostgreSQL %d) has exited: %s", rm.pg.Major, rm.server.LastWords())
 		}
 		return rm.serverDialer.withDatabase(ctx, Database, func(*pgx.Conn) error { return nil }) == nil, nil
 	})
@@ -267,7 +271,7 @@ func (rm *rollbackManager) subscribe(ctx context.Context, version int, primary p
 		return rm.choices.Node().SubscriberSource(m, database, passfile)
 	}}
 	if !exists(rm.dirs.rollbackData()) {
-		return stream, fmt.Errorf("%w: %s is gone", logical.ErrBroken, rm.dirs.rollbackData())
+		return stream, fmt.Errorf("%w: the rollback server's data directory %s no longer exists", logical.ErrBroken, rm.dirs.rollbackData())
 	}
 	databases, err := owner.ReadDir(filepath.Join(rm.dirs.rollbackData(), "base"))
 	if err = errors.Join(err, rm.initServer(version)); err == nil {
@@ -291,7 +295,7 @@ func (rm *rollbackManager) subscribe(ctx context.Context, version int, primary p
 func (rm *rollbackManager) reconcileKeeper(ctx context.Context, g pgcluster.UpgradeGoal) *pgcluster.WayBack {
 	out := &pgcluster.WayBack{Undo: g.Undo}
 	if g.Primary == "" {
-		out.Trouble = "no primary is open"
+		out.Trouble = "no primary accepts writes"
 		return out
 	}
 	stream, err := rm.subscribe(ctx, g.Major, g.Primary)
@@ -299,6 +303,7 @@ func (rm *rollbackManager) reconcileKeeper(ctx context.Context, g pgcluster.Upgr
 	if err == nil {
 		status, err = stream.Check(ctx)
 	}
+	// A gap is a change on the primary that logical replication cannot carry to the rollback server.
 	if err == nil && len(status.Gaps) > 0 {
 		err = &logical.GapError{Gaps: status.Gaps}
 		if g.Undo == 0 { // The stream must keep moving, because the gap may be reverted. The gap is the problem to report.
@@ -311,8 +316,8 @@ func (rm *rollbackManager) reconcileKeeper(ctx context.Context, g pgcluster.Upgr
 	_, gap := errors.AsType[*logical.GapError](err)
 	switch {
 	case gap || errors.Is(err, logical.ErrBroken) || errors.Is(err, logical.ErrStuck):
-		out.Broken, out.Lost = err.Error(), -1
-		if g.Undo != 0 { // only for a rollback, because counting reads every table
+		out.Broken, out.Lost = err.Error(), -1 // -1 means that the number of rows that a rollback would lose is unknown
+		if g.Undo != 0 {                       // only for a rollback, because counting reads every table
 			if rows, err := stream.Written(ctx); err == nil {
 				out.Lost = rows
 			}
@@ -325,11 +330,11 @@ func (rm *rollbackManager) reconcileKeeper(ctx context.Context, g pgcluster.Upgr
 	return out
 }
 
-// checkProgress checks that the rollback server applies changes. It waits for all changes only if a rollback is
-// requested.
-func (rm *rollbackManager) checkProgress(ctx context.Context, stream logical.Stream, undoing bool) error {
+// checkProgress checks that the rollback server applies changes. It waits for all changes only if rollingBack is true,
+// which means that a rollback is requested.
+func (rm *rollbackManager) checkProgress(ctx context.Context, stream logical.Stream, rollingBack bool) error {
 	watch, cancel := ctx, context.CancelFunc(func() {})
-	if !undoing {
+	if !rollingBack {
 		watch, cancel = context.WithTimeout(ctx, rollbackProgressTimeout)
 	}
 	defer cancel()
@@ -338,7 +343,7 @@ func (rm *rollbackManager) checkProgress(ctx context.Context, stream logical.Str
 		return fmt.Errorf("%w: %s", err, rm.server.LastError())
 	case err != nil && watch.Err() != nil:
 		return ctx.Err() // the subscriber is only lagging
-	case err != nil || !undoing:
+	case err != nil || !rollingBack:
 		return err
 	}
 	return rm.serverDialer.withDatabase(ctx, Database, func(conn *pgx.Conn) error { // a checkpoint shortens the coming shutdown
@@ -364,7 +369,8 @@ FROM pg_stat_wal_receiver WHERE status = 'streaming'`
 		err = rm.serverDialer.withDatabase(ctx, Database, func(conn *pgx.Conn) error { return conn.QueryRow(ctx, sql).Scan(&out.Follows, &out.Behind) })
 	}
 	if err == nil && !out.Follows && slices.ContainsFunc(rm.pg.WALGone, func(s string) bool { return strings.Contains(rm.server.LastWords(), s) }) {
-		err = errors.Join(errors.New("its copy fell behind, and is made anew"), rm.server.Stop(ctx, 0), rm.dirs.data.Owner.RenameDurably(rm.dirs.rollbackData(), rm.dirs.rollbackTemp()))
+		err = errors.Join(errors.New("this node's standby of the rollback server fell too far behind, and will be cloned again"),
+			rm.server.Stop(ctx, 0), rm.dirs.data.Owner.RenameDurably(rm.dirs.rollbackData(), rm.dirs.rollbackTemp()))
 	}
 	if err != nil {
 		out.Trouble = err.Error()
@@ -387,14 +393,14 @@ func (rm *rollbackManager) openTunnel(ctx context.Context, keeper pgcluster.Node
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	var all sync.WaitGroup
-	all.Go(func() {
+	var goroutines sync.WaitGroup
+	goroutines.Go(func() {
 		for {
 			conn, err := l.Accept()
 			if err != nil {
 				return
 			}
-			all.Go(func() {
+			goroutines.Go(func() {
 				defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 				defer conn.Close()
 				_ = rm.peer(ctx, keeper, rollbackResource, io.NopCloser(conn), conn) // PostgreSQL logs the failure and reconnects
@@ -404,7 +410,7 @@ func (rm *rollbackManager) openTunnel(ctx context.Context, keeper pgcluster.Node
 	rm.closeTunnel = func() {
 		cancel()
 		_ = l.Close() // Accept fails afterwards in any case
-		all.Wait()
+		goroutines.Wait()
 	}
 	return nil
 }
@@ -426,10 +432,10 @@ func proxySocket(ctx context.Context, socket string, in io.Reader, out io.Writer
 	return nil
 }
 
-// drain applies all remaining changes from the sealed primary, the order's source, to the rollback server, and then
-// shuts that server down.
+// drain applies all remaining changes from the order's source, a primary that no longer admits clients, to the rollback
+// server, and then shuts that server down.
 func (rm *rollbackManager) drain(ctx context.Context, o pgcluster.UpgradeOrder) error {
-	rm.publisher.setStep(fmt.Sprintf("bringing PostgreSQL %d up to the last write", o.Major))
+	rm.publisher.setStep(fmt.Sprintf("applying the last writes to the rollback server (PostgreSQL %d)", o.Major))
 	stream, err := rm.subscribe(ctx, o.Major, o.Source)
 	if err == nil {
 		err = stream.Settle(ctx)
@@ -443,7 +449,7 @@ func (rm *rollbackManager) drain(ctx context.Context, o pgcluster.UpgradeOrder) 
 // halt stops this node's standby of the rollback server at the rollback server's shutdown position.
 func (rm *rollbackManager) halt(ctx context.Context, o pgcluster.UpgradeOrder) error {
 	if rm.server == nil || !rm.server.Runs() {
-		return errors.New("its copy of the way back does not run")
+		return errors.New("this node's standby of the rollback server is not running")
 	}
 	if err := rm.serverDialer.withDatabase(ctx, Database, func(conn *pgx.Conn) error { return awaitReplay(ctx, conn, o.End.LSN) }); err != nil {
 		return err

@@ -23,7 +23,7 @@ func (rm *rollbackManager) yieldDatabases(ctx context.Context) {
 	})
 }
 
-// isRollbackSource reports whether this node is the open primary of a cluster that has a rollback copy.
+// isRollbackSource reports whether this node is the writable primary of a cluster that has a rollback copy.
 func (rm *rollbackManager) isRollbackSource() bool {
 	rm.goalMu.Lock()
 	defer rm.goalMu.Unlock()
@@ -31,7 +31,7 @@ func (rm *rollbackManager) isRollbackSource() bool {
 }
 
 // removeLeftovers drops the objects of rollback replication from a primary that has no rollback
-// copy. A restored backup can contain them, and pg_upgrade would fail on them. It tries once per epoch.
+// copy. A restored backup can contain them, and pg_upgrade would fail on them. It tries once per epoch (term as primary).
 func (rm *rollbackManager) removeLeftovers(ctx context.Context, g pgcluster.UpgradeGoal) {
 	epoch := rm.state.get().Led
 	if g.Keeper != "" || rm.cleanedEpoch == epoch || !rm.dialer.version().SyncsSlots { // Only such versions are upgrade targets.

@@ -21,7 +21,7 @@ func (k *slotManager) forgetCopies() error {
 	k.publisher.publish(func(r *pgcluster.Report) { r.UncopiedSlots = nil })
 	_, err := k.state.save(func(s *savedState) { s.Copies = nil })
 	if err != nil {
-		return fmt.Errorf("forget copies of logical slots: %w", err)
+		return fmt.Errorf("invalidate the copies of logical replication slots: %w", err)
 	}
 	return nil
 }
@@ -55,9 +55,9 @@ func (k *slotManager) syncCopies(ctx context.Context) error {
 	}
 	defer closeConn(ctx, conn)
 	st := k.state.get()
-	had := slots.Copies{Good: st.validCopies()}
+	previous := slots.Copies{Good: st.validCopies()}
 	if st.Copies != nil {
-		had.Since = st.Copies.Since
+		previous.Since = st.Copies.Since
 	}
 	var originals slots.Originals
 	err = k.dialer.withMember(ctx, st.Settings.Upstream, func(ctx context.Context, primary *pgx.Conn) error {
@@ -67,12 +67,12 @@ func (k *slotManager) syncCopies(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	good, missing, err := k.slots.Follow(ctx, conn, originals, had)
+	good, missing, err := k.slots.Follow(ctx, conn, originals, previous)
 	if err != nil {
 		return err
 	}
 	k.publisher.publish(func(r *pgcluster.Report) { r.UncopiedSlots = missing })
-	if slices.Equal(had.Good, good) {
+	if slices.Equal(previous.Good, good) {
 		return nil
 	}
 	_, err = k.state.save(func(now *savedState) {
@@ -96,19 +96,19 @@ func (k *slotManager) fetchCopies(ctx context.Context) {
 	case n.Version.DecodesOnStandby && n.Decodes(): // the slots belong to PostgreSQL's slot synchronization or to a client
 	case !n.CopiesSlots():
 		err = k.slots.RemoveCopies(ctx)
-	case st.Settings.Upstream != "": // a detached standby may be promoted, and promote drops the invalid copies
-		had := slots.Copies{Good: st.validCopies(), Epoch: st.Settings.Stream}
+	case st.Settings.Upstream != "": // a standby without an upstream may be promoted, and promote drops the invalid copies
+		previous := slots.Copies{Good: st.validCopies(), Epoch: st.Settings.Stream}
 		if st.Copies != nil {
-			had.Since = st.Copies.Since
+			previous.Since = st.Copies.Since
 		}
 		err = k.dialer.withMember(ctx, st.Settings.Upstream, func(ctx context.Context, upstream *pgx.Conn) error {
-			return k.slots.Fetch(ctx, upstream, had, k.choices.Node().FreeSlots(), func(c slots.Copies) error {
+			return k.slots.Fetch(ctx, upstream, previous, k.choices.Node().FreeSlots(), func(c slots.Copies) error {
 				_, err := k.state.save(func(s *savedState) { s.Copies = &c })
 				return err
 			})
 		})
 	}
 	if err != nil {
-		k.log.WarnContext(ctx, "logical slots not copied", "error", err)
+		k.log.WarnContext(ctx, "cannot update this standby's copies of the primary's logical replication slots", "error", err)
 	}
 }

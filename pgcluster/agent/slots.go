@@ -29,9 +29,9 @@ type slotManager struct {
 	local, upstream persistentSession // used only by run
 }
 
-// allowStreaming lets standbys stream from this node under orders of the given epoch only. It creates the epoch's
-// slots, drops the slots of other epochs and terminates their walsenders, and only then allows replication logins. It
-// is idempotent, and repairs later changes.
+// allowStreaming lets standbys stream from this node only under orders of the given epoch, which is the node's current
+// term as primary. It creates the epoch's slots, drops the slots of other epochs and terminates their walsenders, and
+// only then allows replication logins. It is idempotent, and repairs later changes.
 func (l *leader) allowStreaming(ctx context.Context, epoch uint64) error {
 	if err := l.prepareSlots(ctx, epoch); err != nil {
 		return err
@@ -74,7 +74,7 @@ func (k *slotManager) run(ctx context.Context) {
 			text = err.Error()
 		}
 		if text != "" && text != last {
-			k.log.WarnContext(ctx, "slots are not kept up, will retry", "error", text)
+			k.log.WarnContext(ctx, "cannot maintain the replication slots, will retry", "error", text)
 		}
 		last = text
 	}
@@ -98,6 +98,7 @@ func (k *slotManager) syncSlots(ctx context.Context) error {
 	return nil
 }
 
+// retainWAL creates a standby's slots for the next epoch, and advances them as the other members make progress.
 func (k *slotManager) retainWAL(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*slots.Timeout)
 	defer cancel()
@@ -111,16 +112,16 @@ func (k *slotManager) retainWAL(ctx context.Context) error {
 	if err != nil || s.Upstream == "" {
 		return err
 	}
-	var on slots.Progress
+	var progress slots.Progress
 	err = k.upstream.run(ctx, k.dialer, s.Upstream, func(ctx context.Context, primary *pgx.Conn) (err error) {
-		on, err = slots.ReadProgress(ctx, primary, s.Stream)
+		progress, err = slots.ReadProgress(ctx, primary, s.Stream)
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	return k.local.run(ctx, k.dialer, "", func(ctx context.Context, conn *pgx.Conn) error {
-		return k.slots.Release(ctx, conn, s.Stream+1, on, k.publisher.Report().Replayed)
+		return k.slots.Release(ctx, conn, s.Stream+1, progress, k.publisher.Report().Replayed)
 	})
 }
 

@@ -79,7 +79,7 @@ func (d *dialer) connect(ctx context.Context) (*pgx.Conn, error) {
 func (d *dialer) memberConfig(id pgcluster.NodeID) (*pgx.ConnConfig, error) {
 	m, ok := d.findMember(id)
 	if !ok {
-		return nil, fmt.Errorf("node %q is not among the members", id)
+		return nil, fmt.Errorf("node %q is not among the members of the cluster", id)
 	}
 	c, err := d.config(m.Host, m.PGPort)
 	if err != nil {
@@ -117,7 +117,8 @@ func (d *dialer) connectTo(ctx context.Context, id pgcluster.NodeID) (*pgx.Conn,
 		return nil, err
 	}
 	conn, err := d.dial(ctx, c)
-	if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && refusal.Code == pgerrcode.UndefinedObject { // an older version rejects newer settings, and callers need a connection to detect that version
+	// An older PostgreSQL version rejects newer settings, and callers need a connection to detect that version.
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.Code == pgerrcode.UndefinedObject {
 		c.RuntimeParams = pgcluster.AdminSessionSettings("xpd_agent")
 		conn, err = d.dial(ctx, c)
 	}
@@ -148,7 +149,7 @@ func onceDialer() pgconn.DialFunc {
 	used := false
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if used {
-			return nil, errors.New("this connection is not cancelled")
+			return nil, errors.New("queries on this connection must not be cancelled")
 		}
 		used = true
 		return new(net.Dialer).DialContext(ctx, network, addr)

@@ -65,11 +65,11 @@ func (s *stallTimer) stalledFor() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	slow := !s.since.IsZero() && time.Since(s.since) > stallAfter
-	lasts := time.Since(s.lastSuccess)
-	if !slow && (!s.failed || lasts <= stallAfter) {
+	sinceSuccess := time.Since(s.lastSuccess)
+	if !slow && (!s.failed || sinceSuccess <= stallAfter) {
 		return 0
 	}
-	return lasts
+	return sinceSuccess
 }
 
 // checkConnects checks periodically whether the server accepts new connections, until ctx ends. Existing sessions prove
@@ -105,8 +105,8 @@ func (m *monitor) checkConnects(ctx context.Context) {
 	}
 }
 
-// timeConnect makes a connection attempt under the stall timer. It returns the time of success, or the zero time after
-// a failure.
+// timeConnect makes a connection attempt under the stall timer. If wasResponsive is true, the postmaster looked healthy
+// until now, so a stall is measured from now. It returns the time of success, or the zero time after a failure.
 func (m *monitor) timeConnect(ctx context.Context, wasResponsive bool) time.Time {
 	if wasResponsive {
 		m.publisher.health.connects.end(true)
@@ -124,8 +124,8 @@ func (m *monitor) tryConnection(ctx context.Context) bool {
 	defer cancel()
 	conn, err := m.dialer.connect(ctx)
 	if err != nil {
-		var answer *pgconn.PgError
-		return errors.As(err, &answer) && answer.Code != ""
+		var pgErr *pgconn.PgError
+		return errors.As(err, &pgErr) && pgErr.Code != ""
 	}
 	closeConn(ctx, conn)
 	return true

@@ -18,19 +18,22 @@ import (
 )
 
 // savedState is the agent's durable state. Every change is on disk before the agent acts on it or reports it.
+//
+// An epoch is one term of a node as primary, and 0 means none. The barrier is the commit that a new primary must get
+// acknowledged by its standbys before it admits clients.
 type savedState struct {
-	Pledged   pgcluster.Stamp `json:"pledged"`
-	Led       uint64          `json:"led"`
-	Followed  uint64          `json:"followed"`
-	Recruited uint64          `json:"recruited"`
-	Barrier   uint64          `json:"barrier"`
-	BarrierAt pgcluster.LSN   `json:"barrier_at"`
-	Open      uint64          `json:"open"`
-	Restarted uint64          `json:"restarted"` // the number of the last completed restart order
-	Cloned    uint64          `json:"cloned"`    // the number of the last requested clone that was completed or cancelled
-	Promoting bool            `json:"promoting"` // pg_promote was called, and the promotion has not been seen to finish
+	Pledged   pgcluster.Stamp `json:"pledged"`    // the stamp of the newest accepted order; older orders are rejected
+	Led       uint64          `json:"led"`        // the last epoch in which the node became primary
+	Followed  uint64          `json:"followed"`   // the last epoch whose primary the node was configured to stream from
+	Recruited uint64          `json:"recruited"`  // the epoch for which the node has stopped streaming and is not a primary
+	Barrier   uint64          `json:"barrier"`    // the epoch whose barrier was acknowledged
+	BarrierAt pgcluster.LSN   `json:"barrier_at"` // a position within that barrier commit
+	Open      uint64          `json:"open"`       // the epoch in which ordinary clients can write
+	Restarted uint64          `json:"restarted"`  // the number of the last completed restart order
+	Cloned    uint64          `json:"cloned"`     // the number of the last requested clone that was completed or cancelled
+	Promoting bool            `json:"promoting"`  // pg_promote was called, and the promotion has not been seen to finish
 
-	Generation pgcluster.Generation `json:"generation,omitzero"` // the generation of the data; see switchGeneration
+	Generation pgcluster.Generation `json:"generation,omitzero"` // the major upgrade or rollback that produced the data; see switchGeneration
 	Changing   switchStep           `json:"changing,omitempty"`  // the next step of an unfinished switch to Generation
 	Prepared   uint64               `json:"prepared,omitempty"`  // the last upgrade or rollback for which the node ran a step
 	Ready      uint64               `json:"ready,omitempty"`     // the upgrade or rollback for which the node has built complete data

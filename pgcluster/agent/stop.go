@@ -14,37 +14,38 @@ import (
 
 // The timeouts of a stop order, for which a switchover waits.
 const (
-	shortDrain       = 50 * time.Millisecond
-	stopOrderTimeout = 5 * time.Second
+	shortDrain       = 50 * time.Millisecond // for writing transactions to finish before new writes are forbidden
+	stopOrderTimeout = 5 * time.Second       // for the shutdown
 )
 
 // stopGracefully stops the server so that the standbys, or at least the successor, have all of its WAL. A former
-// primary that stopped this way counts as recruited.
+// primary that stopped this way pledges: it saves the order's epoch as Recruited, which durably promises that it
+// acknowledges no more commits.
 func (rc *recruiter) stopGracefully(ctx context.Context, o pgcluster.Order) error {
-	leads := false
+	isPrimary := false
 	if rc.postmaster.Server() != nil && rc.publisher.Report().Running() {
 		recovering, err := rc.work.isInRecovery(ctx)
 		if err != nil {
 			return err
 		}
-		leads = !recovering
+		isPrimary = !recovering
 	}
-	if leads {
+	if isPrimary {
 		if err := rc.drain(ctx); err != nil {
 			return err
 		}
 	}
-	if err := rc.conf.files.TakeKeyAway(); err != nil {
+	if err := rc.conf.files.TakeKeyAway(); err != nil { // without the replication password, the node cannot reconnect to an upstream
 		return err
 	}
-	if leads { // as late as possible, so that few consumers reconnect before the shutdown
+	if isPrimary { // as late as possible, so that few consumers reconnect before the shutdown
 		if err := rc.server.terminateLogicalConsumers(ctx); err != nil {
 			return err
 		}
 	}
-	rc.publisher.setStep("stopping")
+	rc.publisher.setStep("stopping PostgreSQL")
 	deadline := time.Now().Add(stopOrderTimeout)
-	if leads {
+	if isPrimary {
 		if err := rc.shutDownPrimary(ctx, o); err != nil {
 			return err
 		}
@@ -137,7 +138,7 @@ func (rc *recruiter) stoppedRole(ctx context.Context) (pgcluster.Role, error) {
 // drain gives writing transactions a moment to finish. It forbids new writes only if the transactions take unusually
 // long, because that requires a reload in every session.
 func (rc *recruiter) drain(ctx context.Context) error {
-	rc.publisher.setStep("letting transactions end")
+	rc.publisher.setStep("waiting for writing transactions to finish")
 	if ended, err := rc.awaitNoWriters(ctx, shortDrain); err != nil || ended {
 		return err
 	}
@@ -162,7 +163,7 @@ WHERE backend_type = 'client backend' AND backend_xid IS NOT NULL AND pid <> pg_
 		return writers == 0, err
 	})
 	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
-		return false, fmt.Errorf("drain: %w", err)
+		return false, fmt.Errorf("wait for writing transactions to finish: %w", err)
 	}
 	return err == nil, ctx.Err()
 }
@@ -181,7 +182,7 @@ WHERE slot_type = 'logical' AND active_pid IS NOT NULL`, &readers)
 		return readers == 0, err
 	})
 	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("end readers of logical slots: %w", err)
+		return fmt.Errorf("terminate the consumers of logical replication slots: %w", err)
 	}
 	return ctx.Err()
 }

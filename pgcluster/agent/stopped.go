@@ -16,7 +16,7 @@ type stoppedData struct {
 	control  wal.Control
 	position pgcluster.Position // valid only if known is true
 	known    bool
-	lineage  pgcluster.Lineage
+	lineage  pgcluster.Lineage // the timeline history
 }
 
 // damage returns the reason why an existing data directory is unreadable, or "".
@@ -76,21 +76,21 @@ func (sg *storage) roleOf(c wal.Control) pgcluster.Role {
 
 // saveDiverged saves the WAL that only this node has.
 func (sg *storage) saveDiverged(ctx context.Context, o pgcluster.Order) error {
-	if o.Superseded {
+	if o.Superseded { // the node's data predates a restore from a backup
 		return nil
 	}
 	d, err := sg.inspect(ctx)
 	if err != nil && sg.damage() != "" {
 		d, err = sg.inspectDamaged()
 		if err != nil {
-			sg.log.WarnContext(ctx, "nothing is kept of the WAL of damaged data", "error", err)
+			sg.log.WarnContext(ctx, "cannot save the diverged WAL of the damaged data directory", "error", err)
 			return nil
 		}
 	}
 	if err != nil {
 		return err
 	}
-	// A standby that already follows this epoch's primary received all of its WAL from there.
+	// A standby that already follows the current primary received all of its WAL from there.
 	if st := sg.state.get(); d.role == pgcluster.RoleStandby && !o.Reclone && st.Followed == o.Stamp.Epoch && slices.Equal(d.lineage, o.Lineage) {
 		return nil
 	}
@@ -103,17 +103,17 @@ func (sg *storage) saveDiverged(ctx context.Context, o pgcluster.Order) error {
 
 // inspectDamaged derives the timeline and lineage of damaged data from its WAL files.
 func (sg *storage) inspectDamaged() (stoppedData, error) {
-	all, err := sg.wal.Segments()
-	if err != nil || len(all) == 0 {
-		return stoppedData{}, cmp.Or(err, errors.New("there is no WAL"))
+	segments, err := sg.wal.Segments()
+	if err != nil || len(segments) == 0 {
+		return stoppedData{}, cmp.Or(err, errors.New("the data directory contains no WAL segments"))
 	}
-	newest := slices.MaxFunc(all, func(a, b wal.Segment) int { return cmp.Compare(a.Timeline, b.Timeline) }).Timeline
+	newest := slices.MaxFunc(segments, func(a, b wal.Segment) int { return cmp.Compare(a.Timeline, b.Timeline) }).Timeline
 	d := stoppedData{role: sg.lastRole(), control: wal.Control{Timeline: newest}}
 	d.lineage, err = sg.wal.Lineage(newest)
 	return d, err
 }
 
 func (sg *storage) reportDiverged() {
-	kept := sg.diverged.Kept()
-	sg.publisher.publish(func(r *pgcluster.Report) { r.SetAside = kept })
+	saved := sg.diverged.Kept()
+	sg.publisher.publish(func(r *pgcluster.Report) { r.SetAside = saved })
 }

@@ -14,14 +14,20 @@ import (
 )
 
 // freshSession is a session whose backend was forked after the postmaster had loaded a value of
-// synchronous_standby_names. See confirmSync for what that proves. The barrier commit reuses the session, so that
-// clients do not wait for a second connection.
+// synchronous_standby_names, called the rule. See confirmSync for what that proves. The barrier commit, which a new
+// primary runs before it admits clients, reuses the session, so that clients do not wait for a second connection.
 type freshSession struct {
 	conn   *pgx.Conn
 	server *postmaster.Server
 	names  string      // the value of synchronous_standby_names
-	undone uint64      // the number of reverted overrides when the session was opened
+	undone uint64      // the number of ALTER SYSTEM overrides that had been reverted when the session was opened
 	warned atomic.Bool // a commit's wait for replication was cancelled
+}
+
+// matches reports whether f was opened on server under the rule names, and no override has been reverted since. The
+// parameter undone is the current number of reverted overrides.
+func (f *freshSession) matches(server *postmaster.Server, names string, undone uint64) bool {
+	return f.server == server && f.names == names && f.undone == undone
 }
 
 // ruleProof records that confirmSync has verified a synchronous replication rule on a server. It is valid until the
@@ -95,7 +101,7 @@ func (r *ruleSessions) openInBackground(ctx context.Context, names string) <-cha
 // takeFresh returns a session that was opened under the rule names. It reuses the reserved session if that session
 // matches and the rule has not been overridden since.
 func (r *ruleSessions) takeFresh(ctx context.Context, names string) (*freshSession, error) {
-	if f := r.fresh; f != nil && f.server == r.postmaster.Server() && f.names == names && f.undone == r.undone() {
+	if f := r.fresh; f != nil && f.matches(r.postmaster.Server(), names, r.undone()) {
 		r.fresh = nil
 		return f, nil
 	}

@@ -26,11 +26,11 @@ func (t *diskTrend) fullIn(now time.Time, free uint64) time.Duration {
 	case now.Sub(t.next.at) >= maxTrendWindow/2:
 		t.from, t.next = t.next, s
 	}
-	took := now.Sub(t.from.at)
-	if took < minTrendWindow || free >= t.from.free {
+	elapsed := now.Sub(t.from.at)
+	if elapsed < minTrendWindow || free >= t.from.free {
 		return 0
 	}
-	return time.Duration(float64(took) * float64(free) / float64(t.from.free-free)).Round(time.Minute)
+	return time.Duration(float64(elapsed) * float64(free) / float64(t.from.free-free)).Round(time.Minute)
 }
 
 // A burst is measured over burstSteps intervals, and is reported only if it fills the disk within burstHorizon.
@@ -53,16 +53,16 @@ func (r *diskBurst) fullIn(now time.Time, free uint64) time.Duration {
 	if len(r.samples) <= burstSteps {
 		return 0
 	}
-	lasts := 0.0
+	untilFull := 0.0
 	for i, to := range r.samples[1:] {
 		from := r.samples[i]
 		if to.free >= from.free {
 			return 0
 		}
-		lasts = max(lasts, float64(to.at.Sub(from.at))*float64(free)/float64(from.free-to.free))
+		untilFull = max(untilFull, float64(to.at.Sub(from.at))*float64(free)/float64(from.free-to.free))
 	}
-	if lasts > float64(burstHorizon) {
+	if untilFull > float64(burstHorizon) {
 		return 0
 	}
-	return max(time.Minute, time.Duration(lasts).Round(time.Minute))
+	return max(time.Minute, time.Duration(untilFull).Round(time.Minute))
 }

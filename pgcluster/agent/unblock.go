@@ -59,7 +59,7 @@ func (w *replayUnblocker) run(ctx context.Context) {
 			ended, err = w.terminateBlockers(ctx, ended)
 		}
 		if err != nil && ctx.Err() == nil {
-			w.log.DebugContext(ctx, "not known whether writes wait for a query, will retry", "error", err)
+			w.log.DebugContext(ctx, "cannot check for or terminate standby queries that block WAL replay, will retry", "error", err)
 		}
 		if waited = waits; !waits && o.Kind == pgcluster.OrderFollow {
 			pause = unblockRecheckInterval
@@ -67,8 +67,8 @@ func (w *replayUnblocker) run(ctx context.Context) {
 	}
 }
 
-// orderAwaitingReplay returns the current order, and whether this node is a standby that must finish replay before it
-// can complete the order.
+// orderAwaitingReplay returns the controller's current order, and whether this node is a standby that must finish replay
+// before it can complete the order.
 func (w *replayUnblocker) orderAwaitingReplay() (pgcluster.Order, bool) {
 	w.publisher.mu.Lock()
 	defer w.publisher.mu.Unlock()
@@ -93,9 +93,9 @@ SELECT pg_is_in_recovery(), current_setting('synchronous_standby_names'),
 // blocksWrites reports whether a query blocks replay and thereby blocks writes. Under a follow order, it returns false
 // as long as the primary has enough other synchronous standbys.
 func (w *replayUnblocker) blocksWrites(ctx context.Context, o pgcluster.Order) (bool, error) {
-	var held bool
-	if err := w.work.queryRow(ctx, "SELECT "+replayBlockedSQL, &held); err != nil || !held || o.Kind != pgcluster.OrderFollow {
-		return held, err
+	var blocked bool
+	if err := w.work.queryRow(ctx, "SELECT "+replayBlockedSQL, &blocked); err != nil || !blocked || o.Kind != pgcluster.OrderFollow {
+		return blocked, err
 	}
 	if self, _ := w.members.member(w.members.self); self.NoSync {
 		return false, nil
@@ -136,10 +136,10 @@ func (w *replayUnblocker) terminateBlockers(ctx context.Context, ended pgcluster
 	if err != nil || len(sessions) == 0 {
 		return ended, err
 	}
-	w.log.InfoContext(ctx, "ended sessions, because writes waited for the replay", "sessions", sessions)
-	all := slices.Concat(ended.Sessions, sessions)
-	named := min(len(all), maxListedSessions)
-	next := pgcluster.Ended{At: time.Now().UTC(), Sessions: all[:named], More: ended.More + len(all) - named}
+	w.log.InfoContext(ctx, "terminated sessions on this standby, because a query blocked WAL replay and writes were waiting for the replay", "sessions", sessions)
+	terminated := slices.Concat(ended.Sessions, sessions)
+	listed := min(len(terminated), maxListedSessions)
+	next := pgcluster.Ended{At: time.Now().UTC(), Sessions: terminated[:listed], More: ended.More + len(terminated) - listed}
 	w.publisher.publish(func(r *pgcluster.Report) { r.Ended = &next })
 	return next, nil
 }

@@ -22,8 +22,8 @@ import (
 )
 
 // Peer connects in and out to [Agent.AnswerPeer] on another node, and copies data until either side closes. The
-// parameter what names the requested resource.
-type Peer func(ctx context.Context, node pgcluster.NodeID, what string, in io.Reader, out io.Writer) error
+// parameter resource is the ID of an upgrade or the name of the rollback server; see [Agent.AnswerPeer].
+type Peer func(ctx context.Context, node pgcluster.NodeID, resource string, in io.Reader, out io.Writer) error
 
 // upgradePaths holds the locations of the files of a major upgrade.
 type upgradePaths struct {
@@ -31,16 +31,17 @@ type upgradePaths struct {
 	pg   string
 }
 
-func (p upgradePaths) twinData() string     { return p.data.Beside("twin") }
-func (p upgradePaths) newData() string      { return p.data.Beside("new") }
-func (p upgradePaths) oldData() string      { return p.data.Beside("left") } // old data whose table files now belong to the new data
-func (p upgradePaths) rollbackData() string { return p.data.Beside("back") }
-func (p upgradePaths) rollbackTemp() string { return p.data.Beside("back-copy") }
+func (p upgradePaths) workingCopyData() string { return p.data.Beside("twin") }      // the hard-linked copy of the old data on which pg_upgrade runs
+func (p upgradePaths) newData() string         { return p.data.Beside("new") }       // the upgraded data, until it is moved into place
+func (p upgradePaths) oldData() string         { return p.data.Beside("left") }      // old data whose table files now belong to the new data
+func (p upgradePaths) rollbackData() string    { return p.data.Beside("back") }      // the data of the rollback server, which runs the old version
+func (p upgradePaths) rollbackTemp() string    { return p.data.Beside("back-copy") } // rollback data that is being cloned or deleted
 
+// unarchived returns the directory of WAL that the node has saved because it was not archived yet.
 func (p upgradePaths) unarchived() string { return filepath.Join(p.pg, "unarchived") }
 
-// replaced returns the directory for data that a generation no longer needs. It is deleted like the data that a clone
-// replaces.
+// replaced returns the directory for data that a generation no longer needs. A generation is the cluster's data between
+// two major upgrades or rollbacks. The directory is deleted like the data that a clone replaces.
 func (p upgradePaths) replaced(generation uint64) string {
 	return p.data.Beside(fmt.Sprint("old-before-", generation))
 }
@@ -70,9 +71,9 @@ type upgrader struct {
 	switcher     *generationSwitcher
 
 	// The following fields are used only by the reconcile loop.
-	conversion *major.Conversion // set by the prepare step
-	failed     pgcluster.UpgradeOrder
-	failure    error
+	conversion *major.Conversion      // set by the prepare step
+	failed     pgcluster.UpgradeOrder // the last step that failed
+	failure    error                  // the error of that step
 }
 
 // executeOrder runs a step only once. After a failure it keeps returning the first error, because the cluster aborts
@@ -114,18 +115,20 @@ func (u *upgrader) runStep(ctx context.Context, o pgcluster.UpgradeOrder) error 
 		}
 		return u.markReady(o)
 	}
-	return fmt.Errorf("step %q of an upgrade is unknown", o.Step)
+	return fmt.Errorf("unknown upgrade step %q", o.Step)
 }
 
+// prepare checks that the new version is installed. On the source node, which will run pg_upgrade, it also creates an
+// empty data directory of the new version.
 func (u *upgrader) prepare(ctx context.Context, o pgcluster.UpgradeOrder) error {
 	next, err := findMajor(u.binarySearch, o.Major)
 	if err != nil || o.Source != u.self {
 		return err
 	}
-	u.publisher.setStep(fmt.Sprint("making empty data of PostgreSQL ", o.Major))
+	u.publisher.setStep(fmt.Sprint("creating an empty data directory for PostgreSQL ", o.Major))
 	u.conversion = &major.Conversion{
 		Shop: major.Shop{Owner: u.dirs.data.Owner, Dir: u.dirs.upgradeSockets(), Env: u.choices.Adopted().Variables()},
-		Old:  *u.binaries.Load(), New: next, Data: u.dirs.data.Path, Twin: u.dirs.twinData(), Fresh: u.dirs.newData(),
+		Old:  *u.binaries.Load(), New: next, Data: u.dirs.data.Path, Twin: u.dirs.workingCopyData(), Fresh: u.dirs.newData(),
 	}
 	return u.conversion.Prepare(ctx, u.dialer.withDatabase, Database)
 }
@@ -152,9 +155,9 @@ func (u *upgrader) convert(ctx context.Context, o pgcluster.UpgradeOrder) error 
 	}
 	c := u.conversion
 	if u.conversion = nil; c == nil {
-		return errors.New("its xpd was restarted")
+		return errors.New("xpd on this node was restarted after the prepare step of the upgrade")
 	}
-	u.publisher.setStep("making a twin of the data")
+	u.publisher.setStep("creating a hard-linked copy of the data directory for pg_upgrade")
 	if err := c.Convert(ctx, control, o.End.LSN, u.publisher.setStep); err != nil {
 		return err
 	}
@@ -166,10 +169,10 @@ func awaitReplay(ctx context.Context, conn *pgx.Conn, end pgcluster.LSN) error {
 	const sql = `SELECT pg_last_wal_replay_lsn() >= $1::text::pg_lsn,
 	EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming') OR coalesce(pg_last_wal_receive_lsn() >= $1::text::pg_lsn, false)`
 	return pollUntil(ctx, 2*time.Millisecond, func(ctx context.Context) (bool, error) {
-		var replayed, comes bool
-		err := conn.QueryRow(ctx, sql, end.String()).Scan(&replayed, &comes)
-		if err == nil && !replayed && !comes {
-			err = errors.New("the end of the primary's WAL has not arrived")
+		var replayed, willArrive bool
+		err := conn.QueryRow(ctx, sql, end.String()).Scan(&replayed, &willArrive)
+		if err == nil && !replayed && !willArrive {
+			err = errors.New("the standby is not streaming and has not received the end of the primary's WAL")
 		}
 		return replayed, err
 	})
@@ -180,7 +183,7 @@ func awaitReplay(ctx context.Context, conn *pgx.Conn, end pgcluster.LSN) error {
 func checkStoppedAt(ctx context.Context, data datadir.Dir, binDir, dir string, end pgcluster.Position) (wal.Control, error) {
 	c, err := wal.ReadControl(ctx, data.Owner, binDir, dir)
 	if err == nil && !wal.In(dir, data.Owner).StoppedAt(c, end) {
-		err = fmt.Errorf("its PostgreSQL was not shut down in order at %v", end)
+		err = fmt.Errorf("this node's standby was not shut down cleanly at the primary's final WAL position %v", end)
 	}
 	return c, err
 }
@@ -198,7 +201,7 @@ func (u *upgrader) publishBuiltData(ctx context.Context, o pgcluster.UpgradeOrde
 	log, made := wal.In(dir, u.dirs.data.Owner), pgcluster.MadeData{ID: o.ID, SystemID: c.SystemID}
 	var known bool
 	if made.End, known, err = log.End(c); err == nil && !known {
-		err = fmt.Errorf("PostgreSQL %d was not shut down in order", o.Major)
+		err = fmt.Errorf("PostgreSQL %d was not shut down cleanly", o.Major)
 	}
 	if err == nil {
 		made.Lineage, err = log.Lineage(c.Timeline)
@@ -248,31 +251,31 @@ func (u *upgrader) link(ctx context.Context, o pgcluster.UpgradeOrder) error {
 // rollbackResource is the resource that a peer requests to connect to the rollback server.
 const rollbackResource = "way-back"
 
-// AnswerPeer serves a [Peer] call from another node. If what is the ID of an upgrade, it sends that upgrade's new
-// catalogs. If what names the rollback server, it connects the peer to that server.
-func (a *Agent) AnswerPeer(ctx context.Context, what string, in io.Reader, out io.Writer) error {
-	at, st := a.upgrader.dirs, a.state.get()
+// AnswerPeer serves a [Peer] call from another node. If resource is the ID of an upgrade, it sends that upgrade's new
+// catalogs. If resource names the rollback server, it connects the peer to that server.
+func (a *Agent) AnswerPeer(ctx context.Context, resource string, in io.Reader, out io.Writer) error {
+	dirs, st := a.upgrader.dirs, a.state.get()
 	switch {
-	case what == rollbackResource:
-		return proxySocket(ctx, major.Socket(at.rollbackSockets()), in, out)
-	case what == strconv.FormatUint(st.Ready, 10) && st.Ready > st.Generation.ID:
-		return major.Pack(a.owner, at.data.Path, at.newData(), out)
+	case resource == rollbackResource:
+		return proxySocket(ctx, major.Socket(dirs.rollbackSockets()), in, out)
+	case resource == strconv.FormatUint(st.Ready, 10) && st.Ready > st.Generation.ID:
+		return major.Pack(a.owner, dirs.data.Path, dirs.newData(), out)
 	}
-	return fmt.Errorf("this node has nothing called %q", what)
+	return fmt.Errorf("this node has no upgrade resource named %q", resource)
 }
 
-// seal keeps a primary running for the agents only. It sets a rule that cannot be met, so that a client that still gets
-// in has no commit acknowledged.
+// seal keeps a primary running for the agents only. It sets a synchronous_standby_names that cannot be satisfied, so
+// that no commit is acknowledged even if a client still manages to connect.
 func (u *upgrader) seal(ctx context.Context) error {
 	if err := u.recruiter.drain(ctx); err != nil {
 		return err
 	}
-	u.publisher.setStep("ending the sessions of clients")
+	u.publisher.setStep("terminating client sessions")
 	// Keep the same standbys, so that the rollback server receives only WAL that they have, in case the rollback is
 	// aborted.
 	unmet, ok := pgcluster.ParseSyncSet(u.state.get().Settings.Sync)
 	if !ok || len(unmet.Members) == 0 {
-		return errors.New("commits wait for no standby")
+		return errors.New("cannot block commits for the rollback: synchronous_standby_names on the primary lists no standby")
 	}
 	unmet.K = len(unmet.Members) + 1
 	if err := u.conf.apply(func(s *settings) { s.Writable, s.Locked, s.Sync = false, true, unmet.Names() }); err != nil {
@@ -298,35 +301,35 @@ WHERE backend_type = 'client backend' AND usename <> '`+AdminRole+`'`, &clients)
 // for a few seconds.
 func (l *leader) prepareGeneration(orderCtx context.Context, o pgcluster.Order) error {
 	g := o.Generation
-	if !g.Fresh || l.state.get().Barrier == o.Stamp.Epoch {
+	if !g.Fresh || l.state.get().Barrier == o.Stamp.Epoch { // Fresh means that the generation has not admitted clients yet
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(orderCtx, 30*time.Second)
 	defer cancel()
 	stream := logical.Stream{Name: rollbackStreamName, From: l.dialer.connector(""), To: l.dialer.connector(""), Failover: true}
 	var err error
-	if g.Undoes {
-		l.publisher.setStep("ending the subscriptions of the way back")
+	if g.Undoes { // the generation results from a rollback
+		l.publisher.setStep("dropping the subscriptions of rollback replication")
 		err = stream.Unsubscribe(ctx)
 	} else {
-		l.publisher.setStep("publishing for the way back")
+		l.publisher.setStep("creating the publications for rollback replication")
 		err = errors.Join(l.updateStatStatements(ctx), publishForRollback(ctx, stream))
 		// From the first write on, the rollback server must receive only WAL that a standby has.
-		_, unsaved := l.state.save(func(s *savedState) { s.Feeds = &pgconf.Feeds{Failover: true} })
-		err = errors.Join(err, unsaved)
+		_, saveErr := l.state.save(func(s *savedState) { s.Feeds = &pgconf.Feeds{Failover: true} })
+		err = errors.Join(err, saveErr)
 		if !l.dialer.version().KeepsStatistics {
-			l.publisher.setStep("making statistics for the planner")
+			l.publisher.setStep("collecting planner statistics")
 			err = errors.Join(err, major.Analyze(ctx, l.dialer.withDatabase, Database, true))
 		}
 	}
 	if err != nil && orderCtx.Err() == nil {
-		l.log.WarnContext(ctx, "not all is ready for clients of this version, opening all the same", "error", err)
+		l.log.WarnContext(ctx, "some preparations after the change of PostgreSQL version failed, accepting clients anyway", "error", err)
 	}
 	return orderCtx.Err()
 }
 
 // publishForRollback sets up the publications for rollback replication. It replaces broken publications that an earlier
-// primary left when it failed before opening.
+// primary left when it failed before it admitted clients.
 func publishForRollback(ctx context.Context, stream logical.Stream) error {
 	_, err := stream.Publish(ctx)
 	if errors.Is(err, logical.ErrBroken) {
@@ -340,8 +343,8 @@ func publishForRollback(ctx context.Context, stream logical.Stream) error {
 // updateStatStatements updates the pg_stat_statements extension to the running PostgreSQL version.
 func (l *leader) updateStatStatements(ctx context.Context) error {
 	return l.dialer.withDatabase(ctx, Database, func(conn *pgx.Conn) error {
-		there, err := queryBool(ctx, conn, "SELECT EXISTS (SELECT FROM pg_extension WHERE extname = $1)", pgconf.StatementsLibrary)
-		if err == nil && there {
+		isInstalled, err := queryBool(ctx, conn, "SELECT EXISTS (SELECT FROM pg_extension WHERE extname = $1)", pgconf.StatementsLibrary)
+		if err == nil && isInstalled {
 			_, err = conn.Exec(ctx, "ALTER EXTENSION "+pgconf.StatementsLibrary+" UPDATE")
 		}
 		return err

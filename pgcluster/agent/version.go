@@ -19,7 +19,7 @@ import (
 type VersionError struct{ Major int }
 
 func (e *VersionError) Error() string {
-	return fmt.Sprintf("the cluster runs PostgreSQL %d: beginning again with that", e.Major)
+	return fmt.Sprintf("the cluster runs PostgreSQL %d: restarting the agent with that version", e.Major)
 }
 
 // Wish holds the search criteria for an installed PostgreSQL version. It lets callers find the binaries in the same way
@@ -50,13 +50,13 @@ func findMajor(w installed.Wish, major int) (installed.PostgreSQL, error) {
 func (o Options) withBinaries(owner userfs.Owner, data string, st savedState) (Options, error) {
 	o.binarySearch = installed.Wish{Dir: o.BinDir, Major: o.Major, Whose: "the cluster", Untried: o.Untried, User: owner.Credential}
 	version, _ := owner.ReadFile(filepath.Join(data, "PG_VERSION")) // if the file is unreadable, there is no data or a later check reports the problem
-	wish, err := o.binarySearch.ForData(data, version)
+	search, err := o.binarySearch.ForData(data, version)
 	if err != nil {
 		return o, err
 	}
-	find := wish.Find
+	find := search.Find
 	if major := st.Generation.Major; major != 0 {
-		find = func() (installed.PostgreSQL, error) { return findMajor(wish, cmp.Or(wish.Major, major)) }
+		find = func() (installed.PostgreSQL, error) { return findMajor(search, cmp.Or(search.Major, major)) }
 	}
 	found, err := find()
 	o.BinDir, o.version = found.Dir, found.Version
@@ -65,23 +65,25 @@ func (o Options) withBinaries(owner userfs.Owner, data string, st savedState) (O
 
 // checkVersion returns an error unless the upstream runs the same major version as this node.
 func (j *joiner) checkVersion(ctx context.Context, upstream pgcluster.NodeID) error {
-	var theirs pgcluster.Version
+	var upstreamVersion pgcluster.Version
 	err := j.dialer.withMember(ctx, upstream, func(_ context.Context, conn *pgx.Conn) (err error) {
-		theirs, err = pgcluster.ParseVersion(conn.PgConn().ParameterStatus("server_version"))
+		upstreamVersion, err = pgcluster.ParseVersion(conn.PgConn().ParameterStatus("server_version"))
 		return err
 	})
-	if err != nil || theirs.Major == j.dialer.version().Major {
+	if err != nil || upstreamVersion.Major == j.dialer.version().Major {
 		return err
 	}
 	if j.data.Exists() {
-		return fmt.Errorf("the cluster is of PostgreSQL %d, and %s of %d: stop xpd, move that away and start it again", theirs.Major, j.paths.data, j.dialer.version().Major)
+		// explain.Remedy recognizes this error by the words "is of PostgreSQL".
+		return fmt.Errorf("the cluster's data is of PostgreSQL version %d, but the data directory %s is of version %d: "+
+			"stop xpd, move the data directory away, and start xpd again", upstreamVersion.Major, j.paths.data, j.dialer.version().Major)
 	}
-	wish := j.binarySearch
-	wish.Major = theirs.Major
-	if _, err := wish.Find(); err != nil {
+	search := j.binarySearch
+	search.Major = upstreamVersion.Major
+	if _, err := search.Find(); err != nil {
 		return err
 	}
-	other := &VersionError{theirs.Major}
+	other := &VersionError{upstreamVersion.Major}
 	select {
 	case j.otherVersion <- other:
 	default: // Run has already been notified

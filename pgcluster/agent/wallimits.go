@@ -36,13 +36,13 @@ func (k *slotManager) checkpointIfLowOnSpace(ctx context.Context, conn *pgx.Conn
 		return err
 	}
 	r := k.publisher.Report()
-	held := r.Replayed - min(r.Replayed, redo)
-	tight := func(d pgcluster.Disk) bool { return d.Use != "state" && pgcluster.LSN(d.Free) < held }
-	if !slices.ContainsFunc(k.storage.disks(), tight) {
+	retained := r.Replayed - min(r.Replayed, redo)
+	lowOnSpace := func(d pgcluster.Disk) bool { return d.Use != "state" && pgcluster.LSN(d.Free) < retained }
+	if !slices.ContainsFunc(k.storage.disks(), lowOnSpace) {
 		return nil
 	}
 	if _, err := conn.Exec(ctx, "CHECKPOINT"); err != nil {
-		return fmt.Errorf("let go of WAL: %w", err)
+		return fmt.Errorf("run a restartpoint to recycle WAL: %w", err)
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func (mt *maintainer) checkFailoverReadiness(ctx context.Context, l *maintenance
 	switch {
 	case mt.orders.isOrderedPrimary():
 		err := mt.roles.repair(ctx, l.conn)
-		if failed, is := errors.AsType[*roleRepairError](err); is {
+		if failed, ok := errors.AsType[*roleRepairError](err); ok {
 			unready = failed.Error()
 		} else if err != nil {
 			return err
@@ -66,8 +66,8 @@ func (mt *maintainer) checkFailoverReadiness(ctx context.Context, l *maintenance
 	case role == pgcluster.RoleStandby:
 		l.promotionChecked = time.Now()
 		err := mt.testPromotionQueries(ctx)
-		if refusal, is := errors.AsType[*pgconn.PgError](err); is && isPersistentError(refusal.Code) {
-			unready = "its promotion would fail: " + err.Error()
+		if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && isPersistentError(pgErr.Code) {
+			unready = "promoting this standby would fail: " + err.Error()
 		} else if err != nil {
 			return err
 		}

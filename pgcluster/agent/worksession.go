@@ -71,7 +71,7 @@ func (w *workSession) awaitRule(ctx context.Context, want string) error {
 		return got == want, err
 	})
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("setting %s: %q is in force instead of %q (ALTER SYSTEM overrides the agent)", name, got, want)
+		return fmt.Errorf("setting %s: the value in effect is %q, expected %q (ALTER SYSTEM takes precedence over xpd's configuration)", name, got, want)
 	}
 	if err != nil {
 		return fmt.Errorf("setting %s: %w", name, err)
@@ -90,7 +90,7 @@ func (w *workSession) awaitReload(ctx context.Context) error {
 		return loaded.UnixMicro() >= w.reloadRequested.Load(), err
 	})
 	if err != nil {
-		return fmt.Errorf("wait until PostgreSQL has read its files: %w", err)
+		return fmt.Errorf("wait for PostgreSQL to reload its configuration files: %w", err)
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func (w *workSession) awaitReload(ctx context.Context) error {
 func (w *workSession) isInRecovery(ctx context.Context) (bool, error) {
 	var b bool
 	if err := w.queryRow(ctx, "SELECT pg_is_in_recovery()", &b); err != nil {
-		return false, fmt.Errorf("ask for the role: %w", err)
+		return false, fmt.Errorf("check whether PostgreSQL is in recovery: %w", err)
 	}
 	return b, nil
 }
