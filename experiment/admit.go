@@ -18,7 +18,7 @@ func AdmitUnit(unitType, id string) (Unit, error) {
 		return u, err
 	}
 	if strings.ContainsRune(id, utf8.RuneError) { // JSON decoders produce this rune for an unpaired surrogate.
-		return Unit{}, invalid("unit.id", "must not hold U+FFFD, the mark of a broken character")
+		return Unit{}, invalid("unit.id", "must not contain U+FFFD, the replacement for an invalid character")
 	}
 	if isPlaceholderID(id) {
 		return Unit{}, invalid("unit.id", "%s", placeholderIDMessage(id))
@@ -36,13 +36,14 @@ func isPlaceholderID(id string) bool {
 	return false
 }
 
-// AdmitOrder returns the order ID to store with a purchase. It drops a placeholder ID and returns the reason, because
-// unrelated orders that share an ID would overwrite each other's totals.
-func AdmitOrder(id string) (kept string, dropped []*InvalidError) {
+// AdmitOrder returns the order ID to store with a purchase. For a placeholder ID it returns "" and the reason in
+// dropped, because unrelated orders that share an ID would overwrite each other's totals.
+func AdmitOrder(id string) (orderID string, dropped []*InvalidError) {
 	if id == "" || !isPlaceholderID(id) {
 		return id, nil
 	}
-	return "", []*InvalidError{{Field: "order_id", Reason: fmt.Sprintf("%q is what programs send when they have no id: the purchase is an order of its own", id)}}
+	reason := fmt.Sprintf("%q is a placeholder for a missing ID, so the purchase counts as a separate order", id)
+	return "", []*InvalidError{{Field: "order_id", Reason: reason}}
 }
 
 // Doubt returns a warning if the ID of u looks like a placeholder that many users share, and "" otherwise. Such an ID
@@ -57,20 +58,20 @@ func (u Unit) Doubt() string {
 }
 
 func placeholderIDMessage(id string) string {
-	return fmt.Sprintf("%q is what programs send when they have no id: give each visitor one, such as a random cookie", id)
+	return fmt.Sprintf("%q is a placeholder for a missing ID: give each visitor a unique ID, such as a random cookie value", id)
 }
 
 // CheckJoin returns an *InvalidError if from and to must not be merged into one identity. A suspected placeholder ID is
 // enough: it would merge all users of a faulty page, and a merge cannot be undone.
 func CheckJoin(from, to Unit) error {
-	if doubt := from.Doubt(); doubt != "" {
-		return invalid("from.id", "%s", doubt)
+	if warning := from.Doubt(); warning != "" {
+		return invalid("from.id", "%s", warning)
 	}
-	if doubt := to.Doubt(); doubt != "" {
-		return invalid("to.id", "%s", doubt)
+	if warning := to.Doubt(); warning != "" {
+		return invalid("to.id", "%s", warning)
 	}
 	if from.Type != to.Type {
-		return invalid("to.type", "must be %q, as that of the other id", from.Type)
+		return invalid("to.type", "must be %q, the unit type of the other ID", from.Type)
 	}
 	return nil
 }
@@ -78,19 +79,20 @@ func CheckJoin(from, to Unit) error {
 // AdmitProperties returns the valid properties of an event and an error for each dropped property. An invalid property
 // is dropped so that the event, which may be a purchase, is not lost. If there are more than MaxProperties, the first
 // ones by name are kept.
-func AdmitProperties(all map[string]Value) (kept map[string]Value, dropped []*InvalidError) {
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		bad, _ := errors.AsType[*InvalidError](ValidateProperty(name, all[name]))
+func AdmitProperties(properties map[string]Value) (valid map[string]Value, dropped []*InvalidError) {
+	for _, name := range slices.Sorted(maps.Keys(properties)) {
+		problem, _ := errors.AsType[*InvalidError](ValidateProperty(name, properties[name]))
 		switch {
-		case bad != nil:
-			dropped = append(dropped, bad)
-		case len(kept) == MaxProperties:
-			dropped = append(dropped, &InvalidError{Field: "properties." + name, Reason: fmt.Sprintf("is beyond the %d that an event may have", MaxProperties)})
-		case kept == nil:
-			kept = map[string]Value{name: all[name]}
+		case problem != nil:
+			dropped = append(dropped, problem)
+		case len(valid) == MaxProperties:
+			reason := fmt.Sprintf("exceeds the limit of %d properties per event", MaxProperties)
+			dropped = append(dropped, &InvalidError{Field: "properties." + name, Reason: reason})
+		case valid == nil:
+			valid = map[string]Value{name: properties[name]}
 		default:
-			kept[name] = all[name]
+			valid[name] = properties[name]
 		}
 	}
-	return kept, dropped
+	return valid, dropped
 }

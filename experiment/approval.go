@@ -8,33 +8,33 @@ import (
 
 // ApprovalRule says why changes to an experiment need approval. The zero value means that none do.
 //
-// A domain with SecondPerson guards the experiments in it, and also the values that the domain and
-// those experiments set. Otherwise an experiment in any other layer could override such a value.
+// A domain that requires approval (Domain.SecondPerson) guards the experiments in it, and also the parameters ("values")
+// that the domain and those experiments set. Otherwise an experiment in any other layer could override such a parameter.
 type ApprovalRule struct {
 	Domain string // the domain that requires approval
-	Value  string // the guarded value, if the experiment is outside Domain
+	Value  string // the name of the guarded parameter, if the experiment is outside Domain
 
-	// ShippingOnly means that the experiment has other units than Domain has. The experiment can then
+	// ShippingOnly means that the experiment and Domain have no units in common. The experiment can then
 	// override Value only by shipping to everyone, and nothing else needs approval.
 	ShippingOnly bool
 }
 
-// valueGuard is an experiment or a domain whose values are guarded.
+// valueGuard is an experiment or a domain whose parameters other experiments may only override with approval.
 type valueGuard struct {
-	guardedBy string // the domain that requires approval
-	values    []string
-	draft     bool
+	guardedBy string   // the domain that requires approval
+	values    []string // the names of the parameters
+	draft     bool     // the guard is a draft experiment, so enrolled units do not get the parameters yet
 
-	domain   string // the domain whose units get the values
-	unitType string // empty: every type
+	domain   string // the domain whose units get the parameters
+	unitType string // the type of those units; empty means every type
 }
 
 // valueGuards returns all guards except the experiment with the given key.
 func (d Definitions) valueGuards(except string) []valueGuard {
 	var guards []valueGuard
 	for _, domain := range d.Domains {
-		if by := SecondPersonFor(domain.Key, d.Domains); by != "" {
-			g := valueGuard{guardedBy: by, domain: domain.Key}
+		if guardedBy := SecondPersonFor(domain.Key, d.Domains); guardedBy != "" {
+			g := valueGuard{guardedBy: guardedBy, domain: domain.Key}
 			for name := range domain.Values {
 				g.values = append(g.values, name)
 			}
@@ -42,10 +42,10 @@ func (d Definitions) valueGuards(except string) []valueGuard {
 		}
 	}
 	for _, e := range d.Experiments {
-		by := SecondPersonFor(domainOf(e.Layer, d.Layers), d.Domains)
+		guardedBy := SecondPersonFor(domainOf(e.Layer, d.Layers), d.Domains)
 		ended := e.State == StateArchived || e.State == StateStopped && e.Outcome == Outcome{}
-		if by != "" && e.Key != except && !ended {
-			guards = append(guards, valueGuard{by, e.valueNames(), e.State == StateDraft, d.servedDomain(e), findLayer(e.Layer, d.Layers).UnitType})
+		if guardedBy != "" && e.Key != except && !ended {
+			guards = append(guards, valueGuard{guardedBy, e.valueNames(), e.State == StateDraft, d.servedDomain(e), findLayer(e.Layer, d.Layers).UnitType})
 		}
 	}
 	return guards
@@ -61,8 +61,8 @@ func (d Definitions) servedDomain(e Experiment) string {
 
 // ApprovalRule returns the rule for e, which replaces the experiment of the same key in d.
 func (d Definitions) ApprovalRule(e Experiment) ApprovalRule {
-	if by := SecondPersonFor(domainOf(e.Layer, d.Layers), d.Domains); by != "" {
-		return ApprovalRule{Domain: by}
+	if guardedBy := SecondPersonFor(domainOf(e.Layer, d.Layers), d.Domains); guardedBy != "" {
+		return ApprovalRule{Domain: guardedBy}
 	}
 	var rule ApprovalRule
 	names, served, unitType := e.valueNames(), d.servedDomain(e), findLayer(e.Layer, d.Layers).UnitType
@@ -71,7 +71,7 @@ func (d Definitions) ApprovalRule(e Experiment) ApprovalRule {
 		if i < 0 {
 			continue
 		}
-		// Domains divide each unit type separately, and one person is a unit of several types.
+		// Domains divide each unit type separately, and one user is a unit of several types.
 		otherType := g.unitType != "" && g.unitType != unitType
 		if otherType || d.contains(served, g.domain) || d.contains(g.domain, served) {
 			return ApprovalRule{Domain: g.guardedBy, Value: names[i]}
@@ -92,24 +92,25 @@ func (d Definitions) contains(outer, inner string) bool {
 func (d Definitions) CheckNewKey(key string) error {
 	for _, g := range d.valueGuards(key) {
 		if !g.draft && slices.Contains(g.values, key) {
-			return invalid("key", "%s is a value that the domain %s guards, and an experiment with this key would replace it as an OpenFeature flag: choose another key", key, g.guardedBy)
+			return invalid("key", "%s is a value that the domain %s guards, and an experiment with this key would replace it as an OpenFeature flag: "+
+				"choose another key", key, g.guardedBy)
 		}
 	}
 	return nil
 }
 
 // CheckApproved returns an *AgreementError if the change to next lacks an approval that the rule
-// requires. versions and others are as in CheckAgreed.
-func (d Definitions) CheckApproved(rule ApprovalRule, versions []Version, next Experiment, others []Agreement) error {
+// requires. versions holds all earlier versions, oldest first. approvals holds the approvals of everyone except the caller.
+func (d Definitions) CheckApproved(rule ApprovalRule, versions []Version, next Experiment, approvals []Agreement) error {
 	if rule.Domain == "" || rule.ShippingOnly {
 		return nil
 	}
-	err := CheckAgreed(rule.Domain, versions, next, others)
+	err := CheckAgreed(rule.Domain, versions, next, approvals)
 	if err == nil {
-		err = checkWiderAudience(rule.Domain, versions, next, next.OutsideAudience(d.Layers, d.Domains), others)
+		err = checkWiderAudience(rule.Domain, versions, next, next.OutsideAudience(d.Layers, d.Domains), approvals)
 	}
 	if err == nil {
-		err = checkShipsWithdrawn(rule.Domain, versions[len(versions)-1].Experiment, next, others)
+		err = checkShipsWithdrawn(rule.Domain, versions[len(versions)-1].Experiment, next, approvals)
 	}
 	if err != nil && rule.Value != "" {
 		return &AgreementError{fmt.Sprintf("%s sets the value %s, which the domain %s guards: %s", next.Key, rule.Value, rule.Domain, err)}
@@ -118,33 +119,35 @@ func (d Definitions) CheckApproved(rule ApprovalRule, versions []Version, next E
 }
 
 // checkShipsWithdrawn requires an approval of the current version before a withdrawn treatment is shipped.
-func checkShipsWithdrawn(domain string, was, next Experiment, others []Agreement) error {
-	if !next.ShipsWithdrawnTreatment() || next.Outcome.Ship == was.Outcome.Ship || isApproved(others, was.Version) {
+func checkShipsWithdrawn(domain string, current, next Experiment, approvals []Agreement) error {
+	if !next.ShipsWithdrawnTreatment() || next.Outcome.Ship == current.Outcome.Ship || isApproved(approvals, current.Version) {
 		return nil
 	}
 	return &AgreementError{fmt.Sprintf("the treatment %s was withdrawn, and shipping it needs approval in the domain %s: "+
-		"ask a colleague to run xpd experiment agree %s %d; "+ownApproval, next.Outcome.Ship, domain, was.Key, was.Version)}
+		"ask a colleague to run xpd experiment agree %s %d; "+ownApprovalHint, next.Outcome.Ship, domain, current.Key, current.Version)}
 }
 
 // checkWiderAudience requires an approval of the current version before a treatment is shipped to units
-// outside the tested audience. An approval that was given for pending edits does not count, because the
-// approver was shown those edits. For the same reason, an approval covers only the treatment that the
+// outside the tested audience, which outside describes. An approval that was given for pending edits does not count,
+// because the approver was shown those edits. For the same reason, an approval covers only the treatment that the
 // approved version ships to the tested audience.
-func checkWiderAudience(domain string, versions []Version, next Experiment, outside []string, others []Agreement) error {
-	was := versions[len(versions)-1]
-	if !next.Outcome.ShipsToEveryone() || next.Outcome == was.Outcome || len(outside) == 0 {
+func checkWiderAudience(domain string, versions []Version, next Experiment, outside []string, approvals []Agreement) error {
+	current := versions[len(versions)-1]
+	if !next.Outcome.ShipsToEveryone() || next.Outcome == current.Outcome || len(outside) == 0 {
 		return nil
 	}
-	earlier := slices.DeleteFunc(slices.Clone(others), func(a Agreement) bool { return a.Version == was.Version })
-	remedy := fmt.Sprintf("ship to the tested audience instead (tested_audience), or ask a colleague to agree to version %d on its page, or with xpd experiment agree %s %[1]d",
-		was.Version, was.Key)
+	earlier := slices.DeleteFunc(slices.Clone(approvals), func(a Agreement) bool { return a.Version == current.Version })
+	remedy := fmt.Sprintf("ship to the tested audience instead (tested_audience), "+
+		"or ask a colleague to approve version %d on the experiment's page, or with xpd experiment agree %s %[1]d", current.Version, current.Key)
 	if _, edited := unapprovedChanges(versions, earlier); edited {
-		remedy = "an approval of the current version only covers its edits, so ship to the tested audience first (tested_audience), and then ask a colleague to agree again"
-	} else if was.Outcome.TestedAudience && was.Outcome.Ship != next.Outcome.Ship {
-		remedy = fmt.Sprintf("an approval of the current version only covers %s, so ship %s to the tested audience first (tested_audience), and then ask a colleague to agree",
-			was.Outcome.Ship, next.Outcome.Ship)
-	} else if isApproved(others, was.Version) {
+		remedy = "an approval of the current version only covers its edits, so ship to the tested audience first (tested_audience), " +
+			"and then ask a colleague to approve again"
+	} else if current.Outcome.TestedAudience && current.Outcome.Ship != next.Outcome.Ship {
+		remedy = fmt.Sprintf("an approval of the current version only covers %s, so ship %s to the tested audience first (tested_audience), "+
+			"and then ask a colleague to approve", current.Outcome.Ship, next.Outcome.Ship)
+	} else if isApproved(approvals, current.Version) {
 		return nil
 	}
-	return &AgreementError{fmt.Sprintf("shipping to everyone newly includes %s, which needs approval in the domain %s: %s", strings.Join(outside, "; "), domain, remedy)}
+	return &AgreementError{fmt.Sprintf("shipping to everyone newly includes %s, which needs approval in the domain %s: %s",
+		strings.Join(outside, "; "), domain, remedy)}
 }

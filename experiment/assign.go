@@ -14,9 +14,9 @@ func (s *Snapshot) Assign(u Unit, existing []Assignment, keys []string, now time
 	return s.Decide(Question{Unit: u, Experiments: keys}, Known{Assignments: existing}, now)
 }
 
-// Decide evaluates q for a unit whose stored data is known, and returns new assignments as fresh. The decisions based
-// on fresh are valid only once those rows are stored, and a stored row takes precedence over a computed row. A decision
-// not to enroll is never stored.
+// Decide evaluates the assignment request q, given the unit's stored data in known. It returns the new assignments in
+// fresh. The decisions based on fresh are valid only once the caller has stored those rows, and a stored row takes
+// precedence over a computed row. A decision not to enroll is never stored.
 func (s *Snapshot) Decide(q Question, known Known, now time.Time) (decisions []Decision, fresh []Assignment) {
 	q.Unit = known.Speaker(q.Unit)
 	a := evaluation{question: q, known: known, now: now}
@@ -48,10 +48,10 @@ func (s *Snapshot) decideAll(a *evaluation) []Decision {
 
 // evaluation holds the state of one call of Decide.
 type evaluation struct {
-	question    Question
-	known       Known
+	question    Question // the assignment request
+	known       Known    // the unit's stored data
 	now         time.Time
-	fresh       []Assignment
+	fresh       []Assignment     // the assignments made by this call, which are not stored yet
 	cachedFacts Facts            // the input of targeting rules, built on first use
 	local       *localEvaluation // nil except in local evaluation
 }
@@ -94,24 +94,25 @@ func (a *evaluation) runChecks(e *entry) Decision {
 	if refusal := a.checkEnrollment(e); refusal.Reason != "" {
 		return refusal
 	}
-	drawn := e.pickTreatment(a.question.Unit)
-	a.addTrace(e, "draw", func() string { return e.describeBucketing(a.question.Unit, drawn) })
-	if drawn == nil {
+	picked := e.pickTreatment(a.question.Unit)
+	a.addTrace(e, "draw", func() string { return e.describeBucketing(a.question.Unit, picked) })
+	if picked == nil {
 		return e.refuse(ReasonTraffic) // The imported bucketing excludes the unit.
 	}
 	if a.local != nil {
-		a.local.enroll(e, drawn)
+		a.local.enroll(e, picked)
 	} else {
-		a.fresh = append(a.fresh, Assignment{RunID: e.Run.ID, Treatment: drawn.No, Version: e.Version, At: a.now})
+		a.fresh = append(a.fresh, Assignment{RunID: e.Run.ID, Treatment: picked.No, Version: e.Version, At: a.now})
 	}
-	return e.grant(drawn, ReasonAssigned)
+	return e.grant(picked, ReasonAssigned)
 }
 
 // checkEnrollment returns a refusal if the unit may not enroll, and the zero Decision otherwise.
 //
-// Both the slot and the layer claim must allow enrollment. The slot is checked first, so that the reason does not
-// depend on earlier requests. Targeting comes last: an ineligible unit in this experiment's slots is not offered to
-// another experiment of the layer, which would get a biased sample.
+// The experiment must own the unit's slot, and no other experiment of the layer may have enrolled the unit (the layer
+// claim). The slot is checked first, so that the reason does not depend on earlier requests. Targeting comes last: an
+// ineligible unit in this experiment's slots is not offered to another experiment of the layer, which would get a
+// biased sample.
 func (a *evaluation) checkEnrollment(e *entry) Decision {
 	u, domain := a.question.Unit, e.layer.domain
 	if e.State == StatePaused {
@@ -132,13 +133,13 @@ func (a *evaluation) checkEnrollment(e *entry) Decision {
 	if d := domain.findHoldout(u); d != nil {
 		return e.refuse(ReasonHoldout)
 	}
-	slot, open := e.layer.slot(u), e.openSlots(a.now)
-	owner, place := e.layer.owner(slot)
-	a.addTrace(e, "slot", func() string { return e.describeSlot(slot, owner, place, open) })
-	if owner != e || place >= open {
+	slot, enrolling := e.layer.slot(u), e.openSlots(a.now)
+	owner, index := e.layer.owner(slot)
+	a.addTrace(e, "slot", func() string { return e.describeSlot(slot, owner, index, enrolling) })
+	if owner != e || index >= enrolling {
 		return e.refuse(ReasonTraffic)
 	}
-	other := a.claimant(e)
+	other := a.findLayerConflict(e)
 	a.addTrace(e, "claim", func() string { return describeClaim(other) })
 	if other != nil {
 		return e.refuse(ReasonLayerClaimed)
@@ -173,9 +174,9 @@ func (a *evaluation) forcedTreatment(e *entry) *Treatment {
 	return nil
 }
 
-// claimant returns another live experiment of the layer in which the unit is enrolled, or nil. Fresh assignments never
-// conflict: slots are disjoint, so one call enrolls a unit at most once per layer.
-func (a *evaluation) claimant(e *entry) *entry {
+// findLayerConflict returns another experiment of the layer in which the unit has a sticky assignment, or nil. New
+// assignments never conflict: slots are disjoint, so one call enrolls a unit at most once per layer.
+func (a *evaluation) findLayerConflict(e *entry) *entry {
 	for _, other := range e.layer.claiming {
 		if other != e && a.findAssignment(other.Run.ID) != nil {
 			return other
@@ -200,7 +201,7 @@ func (a *evaluation) hasEarlierClaim(e *entry, row *Assignment) bool {
 }
 
 // hasLaterClaim reports whether the unit entered another live experiment of the layer after e. That happens if e was
-// stopped and released its units, and its outcome was later changed to Keep.
+// stopped and released its units, and its outcome was later changed to Keep. For merged identities, see hasEarlierClaim.
 func (a *evaluation) hasLaterClaim(e *entry, row *Assignment) bool {
 	return a.known.Person == nil && slices.ContainsFunc(e.layer.claiming, func(other *entry) bool {
 		r := a.findAssignment(other.Run.ID)
@@ -214,7 +215,8 @@ func (a *evaluation) meetsPrerequisites(e *entry) bool {
 	for _, r := range e.requires {
 		d := a.decide(r.entry)
 		a.addTrace(e, "requires", func() string {
-			return fmt.Sprintf("%s of %s; the unit has %s (%s)", cmp.Or(strings.Join(r.treatments, " or "), "any treatment"), r.entry.Key, cmp.Or(d.Treatment, "none"), d.Reason)
+			return fmt.Sprintf("%s of %s; the unit has %s (%s)",
+				cmp.Or(strings.Join(r.treatments, " or "), "any treatment"), r.entry.Key, cmp.Or(d.Treatment, "none"), d.Reason)
 		})
 		if d.Reason != ReasonAssigned && d.Reason != ReasonShipped {
 			return false
@@ -310,9 +312,10 @@ func (e *entry) pickTreatment(u Unit) *Treatment {
 		}
 		point -= weight
 	}
-	panic("experiment: draw is not below the total weight")
+	panic("experiment: the hash bucket is not below the total weight of the treatments")
 }
 
+// refuse returns a decision without a treatment.
 func (e *entry) refuse(reason Reason) Decision {
 	return Decision{Experiment: e.Key, Reason: reason, Version: e.Version}
 }
@@ -326,6 +329,7 @@ func (e *entry) decideFromRow(row *Assignment) Decision {
 	return e.grant(t, ReasonAssigned)
 }
 
+// grant returns a decision that gives the unit the treatment t.
 func (e *entry) grant(t *Treatment, reason Reason) Decision {
 	d := Decision{Experiment: e.Key, Treatment: t.Key, Values: t.Values, Reason: reason, Version: e.Version}
 	if reason == ReasonAssigned {

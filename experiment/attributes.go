@@ -10,7 +10,7 @@ import (
 type UnitAttributes struct {
 	Unit   Unit
 	Values map[string]Value
-	AsOf   time.Time // a late update does not replace values that changed after this time
+	AsOf   time.Time // when the values were current; the update does not replace values that changed after this time
 }
 
 // StoredAttributes provides the attributes that a rule needs and the request lacks.
@@ -28,14 +28,14 @@ func (f Facts) Attribute(name string) (any, bool) {
 
 // attributesFor returns the attributes of the request, plus the stored attributes that r uses.
 func (f Facts) attributesFor(r Rule) map[string]any {
-	all := map[string]any{}
-	maps.Copy(all, f.Attributes)
+	attributes := map[string]any{}
+	maps.Copy(attributes, f.Attributes)
 	if named, ok := r.(interface{ Attributes() []string }); ok {
 		for _, name := range named.Attributes() {
 			if v, ok := f.Attribute(name); ok {
-				all[name] = v
+				attributes[name] = v
 			}
 		}
 	}
-	return all
+	return attributes
 }

@@ -16,8 +16,8 @@ import (
 func (d Definition) OutsideAudience(layers []Layer, domains []Domain) []string {
 	var groups []string
 	domain, share := domainOf(d.Layer, layers), 1.0
-	for _, around := range domainPath(domain, domains) {
-		share *= around.shareOfParent()
+	for _, ancestor := range domainPath(domain, domains) {
+		share *= ancestor.shareOfParent()
 	}
 	if share < 1 {
 		groups = append(groups, fmt.Sprintf("the %.6g %% of units outside the domain %s", 100*(1-share), domain))
@@ -41,6 +41,7 @@ func EnrollableShare(key string, domains []Domain) float64 {
 	return share
 }
 
+// shareOfParent returns the fraction of the parent domain's units that belong to d.
 func (d Domain) shareOfParent() float64 {
 	if d.Key == EveryoneDomain {
 		return 1
@@ -103,8 +104,8 @@ func (a *evaluation) decideShipped(e *entry) Decision {
 	return e.grant(e.shipped, ReasonShipped)
 }
 
-// shipsByAttributes reports whether the same unit may get the shipped treatment in one request and
-// not in another.
+// shipsByAttributes reports whether the shipped treatment depends on a targeting rule or on prerequisites. The same unit
+// may then get the treatment in one request and not in another.
 func (e *entry) shipsByAttributes() bool {
 	return e.shipped != nil && e.Outcome.TestedAudience && (e.rule != nil || len(e.requires) > 0)
 }
@@ -115,13 +116,14 @@ func (s *Snapshot) Ships(key string) bool {
 	return e != nil && e.shipped != nil
 }
 
-// RestrictGrant removes from g what a client of the given LeaseForm would evaluate wrongly.
+// RestrictGrant removes from the SDK lease g everything that a client would evaluate wrongly, given the client's version
+// of the local evaluation protocol (see LeaseForm).
 //
-// A client of form 1 ignores Outcome.TestedAudience and would ship to everyone. It loses the layer and
-// the Catalogue, so that it asks a node. Its definitions lose the outcome too, because a client that
-// is offline evaluates layers that it does not hold.
-func (s *Snapshot) RestrictGrant(g *Grant, form int) {
-	if form >= testedAudienceForm {
+// A client of version 1 ignores Outcome.TestedAudience and would ship to everyone. Its lease loses the layer and
+// the list of experiments (Catalogue), so that the client sends the request to a node. Its definitions lose the outcome
+// too, because an offline client also evaluates layers that its lease does not cover.
+func (s *Snapshot) RestrictGrant(g *Grant, protocolVersion int) {
+	if protocolVersion >= testedAudienceForm {
 		return
 	}
 	for _, e := range s.entries {

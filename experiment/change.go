@@ -17,7 +17,7 @@ const (
 	EffectNothing  Effect = "nothing"   // no unit is affected
 	EffectNewUnits Effect = "new_units" // only units that enroll later are affected
 	EffectBias     Effect = "bias"      // units from before and after the change cannot be compared
-	EffectUnits    Effect = "units"     // enrolled units get something else, or nothing
+	EffectUnits    Effect = "units"     // enrolled units get another treatment, other values or no treatment
 )
 
 // Change is a difference between two versions of a definition.
@@ -33,7 +33,7 @@ type Change struct {
 	refused bool // the change is rejected unless the caller accepts the bias
 }
 
-// IsOfMethod reports whether c changes the statistical method.
+// IsOfMethod reports whether c changes the statistical method, such as the kind of test or the planned sample size.
 func (c Change) IsOfMethod() bool {
 	return c.Field == "fixed_horizon" || c.Field == "planned_units" || c.Field == "follow_up_hours" || c.Field == "expected_units"
 }
@@ -52,7 +52,7 @@ type diffField struct {
 type impact struct {
 	effect  Effect
 	why     string
-	refused bool // rejected by default; biased changes that earlier releases allowed stay allowed
+	refused bool // rejected unless the caller accepts the bias; biased changes that earlier releases allowed stay allowed
 }
 
 // diffFields lists the fields of an experiment and the impact of changing each, in the order in which changes are
@@ -60,9 +60,10 @@ type impact struct {
 func diffFields() []diffField {
 	return []diffField{
 		{"state", func(e *Experiment) any { return e.State }, stateChange},
-		{"outcome", func(e *Experiment) any { return e.Outcome }, constantImpact(EffectUnits, "it says what units get from now on")},
-		{"switched_off", func(e *Experiment) any { return e.SwitchedOff }, constantImpact(EffectUnits, "it takes all treatments away for a while, or gives them back")},
-		{"run", func(e *Experiment) any { return runNo(e) }, constantImpact(EffectUnits, "all units are drawn anew")},
+		{"outcome", func(e *Experiment) any { return e.Outcome }, constantImpact(EffectUnits, "the outcome determines which treatment units get from now on")},
+		{"switched_off", func(e *Experiment) any { return e.SwitchedOff }, constantImpact(EffectUnits,
+			"the kill switch temporarily removes all treatments, and switching the experiment on restores them")},
+		{"run", func(e *Experiment) any { return runNo(e) }, constantImpact(EffectUnits, "a new run randomizes all units again")},
 
 		{"name", func(e *Experiment) any { return e.Name }, constantImpact(EffectNothing, "")},
 		{"description", func(e *Experiment) any { return e.Description }, constantImpact(EffectNothing, "")},
@@ -83,7 +84,7 @@ func diffFields() []diffField {
 		{"requires", func(e *Experiment) any { return e.Requires }, audienceChange},
 		{"max_units", func(e *Experiment) any { return e.MaxUnits }, constantImpact(EffectNewUnits, "")},
 		{"bucketing", func(e *Experiment) any { return e.Bucketing }, func(_, _ *Experiment) impact {
-			return impact{EffectBias, "people who come back for the first time since the import may get another treatment than the old system gave them: begin a new run", true}
+			return impact{EffectBias, "users who return for the first time since the import may get a different treatment than in the old system: start a new run", true}
 		}},
 	}
 }
@@ -95,9 +96,10 @@ func treatmentDiffFields(key string) []diffField {
 		{field + "name", func(e *Experiment) any { return findTreatment(e, key).Name }, constantImpact(EffectNothing, "")},
 		{field + "control", func(e *Experiment) any { return findTreatment(e, key).Control }, constantImpact(EffectNothing, "")},
 		{field + "weight", func(e *Experiment) any { return findTreatment(e, key).Weight }, weightChange},
-		{field + "emptied", func(e *Experiment) any { return findTreatment(e, key).Emptied }, constantImpact(EffectUnits, "it takes the treatment away from its units, or gives it back")},
+		{field + "emptied", func(e *Experiment) any { return findTreatment(e, key).Emptied }, constantImpact(EffectUnits,
+			"the treatment is withdrawn from its units, or restored to them")},
 		{field + "values", func(e *Experiment) any { return findTreatment(e, key).Values }, constantImpact(EffectBias,
-			"its units have seen other values before, and the result mixes both: add a treatment with the new values, or begin a new run")},
+			"the treatment's units have already seen the old values, so the result mixes old and new: add a treatment with the new values, or start a new run")},
 	}
 }
 
@@ -139,7 +141,7 @@ func Changes(old, next *Experiment, units int64) []Change {
 		if findTreatment(old, t.Key) == nil {
 			out = append(out, Change{
 				Field: "treatments." + t.Key, To: t, Effect: EffectNewUnits,
-				Why: "it has none of the units that came before: reports compare it with those of the control that come from now on",
+				Why: "the new treatment has no earlier units, so reports compare it only with control units that enroll from now on",
 			})
 		}
 	}
@@ -160,9 +162,9 @@ func commonTreatmentKeys(e, other *Experiment) []string {
 func stateChange(_, next *Experiment) impact {
 	switch next.State {
 	case StateStopped:
-		return impact{effect: EffectUnits, why: "the outcome says what units get from now on"}
+		return impact{effect: EffectUnits, why: "the outcome determines which treatment units get from now on"}
 	case StateArchived:
-		return impact{effect: EffectUnits, why: "what units still had ends"}
+		return impact{effect: EffectUnits, why: "units lose any treatment that they still had"}
 	case StateDraft, StateRunning, StatePaused:
 	}
 	return impact{effect: EffectNewUnits}
@@ -200,16 +202,17 @@ func rampChange(old, next *Experiment) impact {
 	return impact{effect: EffectNewUnits}
 }
 
+// reducedTrafficImpact is the impact of enrolling from fewer slots. If refused is true, the caller must accept the bias.
 func reducedTrafficImpact(refused bool) impact {
-	return impact{EffectBias, "units of the slots that it gives up stay, and nobody joins them, so that those who come often count for more: " +
-		"pause it to enrol nobody at all, or begin a new run", refused}
+	return impact{EffectBias, "units in the removed slots stay enrolled but no new units enroll there, so frequent visitors are overrepresented: " +
+		"pause the experiment to stop all enrollment, or start a new run", refused}
 }
 
 func methodChange(_, _ *Experiment) impact {
-	return impact{EffectBias, "when a result counts must be settled before anybody has seen one: begin a new run", true}
+	return impact{EffectBias, "the statistical method must be chosen before anyone has seen a result: start a new run", true}
 }
 
-// followUpChange allows writing out the default period, which changes no result.
+// followUpChange reports no effect if the follow-up period stays the same, as when the default is set explicitly.
 func followUpChange(old, next *Experiment) impact {
 	if old.FollowUp() == next.FollowUp() {
 		return impact{effect: EffectNothing}
@@ -227,24 +230,27 @@ func nilIfZero(units int64) *int64 {
 
 func audienceChange(_, next *Experiment) impact {
 	if next.Outcome.TestedAudience {
-		return impact{EffectBias, "the shipped treatment follows the audience, so this also changes who gets the treatment now", true}
+		return impact{EffectBias, "the treatment is shipped to the tested audience, so this change also affects which units get the treatment now", true}
 	}
-	return impact{EffectBias, "who is enrolled stays, so that the result is about two groups of people: begin a new run for the new one", true}
+	return impact{EffectBias, "enrolled units stay enrolled, so the result would mix two audiences: start a new run for the new audience", true}
 }
 
 // weightChange never reports bias, because reports compare units that enrolled under the same weights. The change also
-// costs no precision if the open treatments keep their proportions, as when another treatment is closed.
+// costs no precision if the treatments with a positive weight keep their proportions, as when another weight is set to 0.
 func weightChange(old, next *Experiment) impact {
-	var was, is int
+	var oldWeight, newWeight int
 	for _, t := range old.Treatments {
 		n := findTreatment(next, t.Key)
 		if n == nil || t.Weight == 0 || n.Weight == 0 {
 			continue
 		}
-		if was != 0 && t.Weight*is != n.Weight*was {
-			return impact{effect: EffectNewUnits, why: "units before and after it are split differently: reports compare them apart, which costs some precision"}
+		if oldWeight != 0 && t.Weight*newWeight != n.Weight*oldWeight {
+			return impact{
+				effect: EffectNewUnits,
+				why:    "the traffic split changes, so reports compare units from before and after the change separately, which costs some precision",
+			}
 		}
-		was, is = t.Weight, n.Weight
+		oldWeight, newWeight = t.Weight, n.Weight
 	}
 	return impact{effect: EffectNewUnits}
 }
@@ -274,6 +280,7 @@ func jsonOf(v any) json.RawMessage {
 	return text
 }
 
+// displayValue converts the JSON of an empty field to an untyped nil, so that Change omits the value.
 func displayValue(text json.RawMessage) any {
 	if text == nil {
 		return nil
@@ -300,13 +307,13 @@ func (e *BiasError) Error() string {
 	case e.Units > 1:
 		units = fmt.Sprintf("%d units are", e.Units)
 	}
-	var why []string
+	var reasons []string
 	for _, c := range e.Changes {
-		if !slices.Contains(why, c.Why) {
-			why = append(why, c.Why)
+		if !slices.Contains(reasons, c.Why) {
+			reasons = append(reasons, c.Why)
 		}
 	}
-	return units + " enrolled; " + strings.Join(why, "; ")
+	return units + " enrolled; " + strings.Join(reasons, "; ")
 }
 
 // CheckBias returns a *BiasError if any of the changes requires the caller to accept bias explicitly.

@@ -5,7 +5,7 @@ import "time"
 // Assignment is the stored record of a unit's treatment in a run. It is written once.
 type Assignment struct {
 	RunID     int32
-	Treatment int16
+	Treatment int16 // Treatment.No
 	Version   int64 // the version of the definition that made the assignment
 	At        time.Time
 }
@@ -20,7 +20,7 @@ type Forced struct {
 type Known struct {
 	Assignments []Assignment
 	Forced      []Forced
-	Lists       []int32 // the segment lists that contain the unit
+	Lists       []int32 // the IDs of the segment lists that contain the unit
 
 	// Person is the canonical unit of a merged identity. It is nil if the unit has only one ID.
 	Person *Unit
@@ -31,8 +31,8 @@ type Known struct {
 type Question struct {
 	Unit        Unit
 	Experiments []string
-	Attributes  map[string]any   // as in Facts
-	Stored      StoredAttributes // as in Facts
+	Attributes  map[string]any   // the request's attributes for targeting rules; see Facts for the types
+	Stored      StoredAttributes // provides attributes that the request lacks; may be nil
 	Previews    []string         // tokens from Snapshot.Preview
 	Forced      []Forced         // for this request only; takes precedence over stored data
 
@@ -42,8 +42,8 @@ type Question struct {
 // Reason says why a unit has, or does not have, a treatment.
 type Reason string
 
-// Reasons. ReasonAssigned, ReasonForced and ReasonShipped come with a treatment; only units that
-// were assigned are counted.
+// Reasons. ReasonAssigned, ReasonForced and ReasonShipped come with a treatment. Reports count only units with
+// ReasonAssigned.
 const (
 	ReasonAssigned          Reason = "assigned"
 	ReasonUnknownExperiment Reason = "unknown_experiment"
@@ -55,7 +55,7 @@ const (
 	ReasonNotStarted        Reason = "not_started"
 	ReasonEnded             Reason = "ended"
 	ReasonLayerClaimed      Reason = "layer_claimed" // the unit is in another experiment of the layer
-	ReasonTraffic           Reason = "traffic"       // the experiment does not own the unit's slot
+	ReasonTraffic           Reason = "traffic"       // the unit is outside the experiment's share of the traffic
 
 	ReasonForced       Reason = "forced"            // a tester or a preview forces the treatment
 	ReasonShipped      Reason = "shipped"           // the experiment has ended, and the treatment was shipped
@@ -75,7 +75,7 @@ type Decision struct {
 	Values     map[string]Value
 	Reason     Reason
 	Detail     string // a human-readable addition to Reason, if needed
-	Run        int
+	Run        int    // the run's number, from 1
 	RunID      int32
 	Version    int64 // the version of the definition that gave Values; 0 if the experiment is unknown
 }

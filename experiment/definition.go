@@ -43,7 +43,7 @@ type Treatment struct {
 	Control bool   `json:"control,omitempty"`
 	// With weight 0, the treatment keeps its units but gets no new units.
 	Weight  int              `json:"weight" jsonschema:"minimum=0,maximum=1000000"`
-	Emptied bool             `json:"emptied,omitempty"` // The units stay assigned to the treatment, but get no treatment.
+	Emptied bool             `json:"emptied,omitempty"` // The treatment is withdrawn: its units stay assigned to it, but get no treatment.
 	Values  map[string]Value `json:"values,omitempty" jsonschema:"maxProperties=32"`
 }
 
@@ -66,7 +66,7 @@ type Definition struct {
 
 	Start *time.Time `json:"start,omitempty"` // Enrollment begins at this time.
 	End   *time.Time `json:"end,omitempty"`   // Enrollment ends at this time.
-	// Steps sorted by time. Without a ramp, all slots enroll units from the start.
+	// The schedule of a percentage rollout, sorted by time. Without a ramp, all slots enroll units from the start.
 	Ramp []RampStep `json:"ramp,omitempty" jsonschema:"maxItems=50"`
 
 	// The targeting rule that new units must match, such as country == "DE".
@@ -96,7 +96,7 @@ type Definition struct {
 	ExpectedUnits int64 `json:"expected_units,omitempty" jsonschema:"minimum=0"`
 }
 
-// DefaultFollowUp is the follow-up period of a plan that does not set one.
+// DefaultFollowUp is the follow-up period of a group sequential test that does not set FollowUpHours.
 const DefaultFollowUp = 24 * time.Hour
 
 // FollowUp returns how long an interim analysis waits for the outcomes of a goal without a window.
@@ -147,19 +147,20 @@ func (d Definition) Validate() error {
 	return validateMetrics(d.Metrics)
 }
 
+// validateSize checks the sample sizes and the follow-up period of the statistical method.
 func (d Definition) validateSize() error {
-	const least, most = 100, 1_000_000_000_000
+	const minSampleSize, maxSampleSize = 100, 1_000_000_000_000
 	switch {
-	case d.PlannedUnits != 0 && (d.PlannedUnits < least || d.PlannedUnits > most):
-		return invalid("planned_units", "must be at least %d, and no more than there are: xpd power says how many it takes", least)
-	case d.ExpectedUnits != 0 && (d.ExpectedUnits < least || d.ExpectedUnits > most):
-		return invalid("expected_units", "must be at least %d, and no more than there are", least)
+	case d.PlannedUnits != 0 && (d.PlannedUnits < minSampleSize || d.PlannedUnits > maxSampleSize):
+		return invalid("planned_units", "must be between %d and %d: run xpd power to calculate the required sample size", minSampleSize, int64(maxSampleSize))
+	case d.ExpectedUnits != 0 && (d.ExpectedUnits < minSampleSize || d.ExpectedUnits > maxSampleSize):
+		return invalid("expected_units", "must be between %d and %d", minSampleSize, int64(maxSampleSize))
 	case d.PlannedUnits != 0 && d.FixedHorizon:
-		return invalid("planned_units", "contradicts fixed_horizon, which has one look: choose one")
+		return invalid("planned_units", "cannot be combined with fixed_horizon, which has no interim analyses: remove one of the two fields")
 	case d.MaxUnits > 0 && d.PlannedUnits > d.MaxUnits:
-		return invalid("planned_units", "would never be reached, as max_units is less")
+		return invalid("planned_units", "must not exceed max_units (%d), or the planned sample size is never reached", d.MaxUnits)
 	case d.FollowUpHours != nil && d.PlannedUnits == 0:
-		return invalid("follow_up_hours", "applies only to the interim analyses of a plan: set planned_units, or remove follow_up_hours")
+		return invalid("follow_up_hours", "applies only to the interim analyses of a group sequential test: set planned_units, or remove follow_up_hours")
 	case d.FollowUpHours != nil && !(*d.FollowUpHours >= 0 && *d.FollowUpHours <= maxWindowHours):
 		return invalid("follow_up_hours", "must be between 0 and %d", maxWindowHours)
 	}
@@ -177,25 +178,25 @@ func (d Definition) validateAA() error {
 
 func validateSlots(ranges []SlotRange) error {
 	if len(ranges) > maxSlotRanges {
-		return invalid("slots", "must be at most %d ranges", maxSlotRanges)
+		return invalid("slots", "must have at most %d ranges", maxSlotRanges)
 	}
-	free := 0
+	previousEnd := 0
 	for i, r := range ranges {
 		field := "slots[" + strconv.Itoa(i) + "]"
 		switch {
 		case r.From < 0 || r.To > SlotCount || r.From >= r.To:
-			return invalid(field, "must be a range from < to within 0 and %d", SlotCount)
-		case r.From < free:
-			return invalid(field, "must come after the range before it and not overlap it")
+			return invalid(field, "must be a range with 0 <= from < to <= %d", SlotCount)
+		case r.From < previousEnd:
+			return invalid(field, "must come after the previous range and must not overlap it")
 		}
-		free = r.To
+		previousEnd = r.To
 	}
 	return nil
 }
 
 func validateTreatments(ts []Treatment) error {
 	if len(ts) == 0 || len(ts) > maxTreatments {
-		return invalid("treatments", "must be 1 to %d", maxTreatments)
+		return invalid("treatments", "must have 1 to %d treatments", maxTreatments)
 	}
 	sum, controls := 0, 0
 	keys := map[string]bool{}
@@ -209,7 +210,7 @@ func validateTreatments(ts []Treatment) error {
 		}
 		keys[t.Key] = true
 		if slices.ContainsFunc(ts[:i], func(o Treatment) bool { return o.Title() == t.Title() }) {
-			return invalid(field+".name", "is what another treatment is called")
+			return invalid(field+".name", "is already the name of another treatment")
 		}
 		sum += t.Weight
 		if t.Control {
@@ -220,7 +221,7 @@ func validateTreatments(ts []Treatment) error {
 		return invalid("treatments", "weights must not all be zero")
 	}
 	if controls != 1 {
-		return invalid("treatments", "exactly one must be the control")
+		return invalid("treatments", "exactly one treatment must be the control")
 	}
 	return nil
 }
@@ -236,18 +237,18 @@ func (t Treatment) validate(field string) error {
 		return invalid(field+".weight", "must be between 0 and %d", maxWeight)
 	}
 	if t.Emptied && t.Weight != 0 {
-		return invalid(field+".weight", "must be 0, as an emptied treatment takes no new units")
+		return invalid(field+".weight", "must be 0, because a withdrawn (emptied) treatment gets no new units")
 	}
 	return validateValues(field+".values", t.Values)
 }
 
 func validateValues(field string, values map[string]Value) error {
 	if len(values) > maxValues {
-		return invalid(field, "must be at most %d", maxValues)
+		return invalid(field, "must have at most %d values", maxValues)
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if !isValueName(name) {
-			return invalid(field, "name %q must be 1 to %d of a-z, A-Z, 0-9, _, - and .", name, valueNameLength)
+			return invalid(field, "the name %q must be 1 to %d characters from a-z, A-Z, 0-9, _, - and .", name, valueNameLength)
 		}
 		if reason := values[name].check(); reason != "" {
 			return invalid(field+"."+name, "%s", reason)
@@ -265,7 +266,8 @@ func isValueName(name string) bool {
 	for _, c := range []byte(name) {
 		letter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 		digit := c >= '0' && c <= '9'
-		if !letter && !digit && c != '_' && c != '-' && c != '.' {
+		punctuation := c == '_' || c == '-' || c == '.'
+		if !letter && !digit && !punctuation {
 			return false
 		}
 	}

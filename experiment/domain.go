@@ -29,7 +29,7 @@ type Domain struct {
 	// The holdout does not get shipped treatments either, so it measures the combined effect of all experiments.
 	Withhold bool `json:"withhold_shipped,omitempty" jsonschema:"default=false"`
 
-	SecondPerson bool `json:"second_person,omitempty"` // Experiments in the domain need approval before they start.
+	SecondPerson bool `json:"second_person,omitempty"` // Experiments in the domain need another user's approval before they start.
 
 	Version   int64     `json:"version,omitempty"`
 	CreatedAt time.Time `json:"created_at,omitzero"`
@@ -50,18 +50,18 @@ func (d Domain) Validate() error {
 	}
 	if d.Key == EveryoneDomain {
 		if d.Parent != "" || len(d.Slots) > 0 {
-			return invalid("parent", "%s is everybody, and part of no other domain", EveryoneDomain)
+			return invalid("parent", "the root domain %s contains all units, so it cannot have a parent or slots", EveryoneDomain)
 		}
 	} else {
 		if reason := checkKey(d.Parent); reason != "" {
-			return invalid("parent", "%s; %s is everybody", reason, EveryoneDomain)
+			return invalid("parent", "%s; the root domain is %s", reason, EveryoneDomain)
 		}
 		if err := validateSlots(d.Slots); err != nil {
 			return err
 		}
 	}
 	if d.Holdout < 0 || d.Holdout > SlotCount {
-		return invalid("holdout", "must be how many of %d units are held out", SlotCount)
+		return invalid("holdout", "must be between 0 and %[1]d, the number of held-out units per %[1]d", SlotCount)
 	}
 	return validateValues("values", d.Values)
 }
@@ -78,21 +78,21 @@ func (d Domain) CheckDomain(others []Domain) error {
 	}
 	byKey[d.Key] = d
 	seen := []string{d.Key}
-	for at := d.Parent; at != ""; at = byKey[at].Parent {
-		if _, ok := byKey[at]; !ok {
-			return invalid("parent", "there is no domain %q", at)
+	for ancestor := d.Parent; ancestor != ""; ancestor = byKey[ancestor].Parent {
+		if _, ok := byKey[ancestor]; !ok {
+			return invalid("parent", "domain %q does not exist", ancestor)
 		}
-		if slices.Contains(seen, at) {
-			return invalid("parent", "%q would be part of itself", at)
+		if slices.Contains(seen, ancestor) {
+			return invalid("parent", "would create a cycle: domain %q would be its own ancestor", ancestor)
 		}
-		seen = append(seen, at)
+		seen = append(seen, ancestor)
 	}
 	for _, o := range others {
 		if o.Key == d.Key || o.Parent != d.Parent {
 			continue
 		}
 		if shared, ok := overlap(d.Slots, o.Slots); ok {
-			return invalid("slots", "[%d, %d) belong to domain %q", shared.From, shared.To, o.Key)
+			return invalid("slots", "slots [%d, %d) belong to domain %q", shared.From, shared.To, o.Key)
 		}
 	}
 	return nil
@@ -100,17 +100,17 @@ func (d Domain) CheckDomain(others []Domain) error {
 
 // SecondPersonFor returns the key of the domain that requires approval for experiments in the given domain. That is the
 // domain itself or its nearest such ancestor, or "" if there is none. The empty key stands for EveryoneDomain.
-func SecondPersonFor(key string, all []Domain) string {
-	for range len(all) + 1 {
+func SecondPersonFor(key string, domains []Domain) string {
+	for range len(domains) + 1 {
 		key = cmp.Or(key, EveryoneDomain)
-		i := slices.IndexFunc(all, func(d Domain) bool { return d.Key == key })
+		i := slices.IndexFunc(domains, func(d Domain) bool { return d.Key == key })
 		if i < 0 {
 			break
 		}
-		if all[i].SecondPerson {
+		if domains[i].SecondPerson {
 			return key
 		}
-		key = all[i].Parent
+		key = domains[i].Parent
 	}
 	return ""
 }
@@ -203,10 +203,10 @@ type Answer struct {
 	Warnings  []string         // warnings about the request
 }
 
-// Merge adds the answer for another unit of the same user. all says whether the request was for all experiments.
-func (a *Answer) Merge(other Answer, all bool) {
+// Merge adds the response for another unit of the same user. allExperiments is true if the request named no experiments.
+func (a *Answer) Merge(other Answer, allExperiments bool) {
 	a.Warnings = append(a.Warnings, other.Warnings...)
-	a.Decisions = mergeDecisions(a.Decisions, other.Decisions, all)
+	a.Decisions = mergeDecisions(a.Decisions, other.Decisions, allExperiments)
 	maps.Copy(a.Values, other.Values)
 	Overlay(a.Values, a.Decisions) // Treatments override the domain defaults of both units.
 }
@@ -214,8 +214,8 @@ func (a *Answer) Merge(other Answer, all bool) {
 // mergeDecisions combines the decisions for two units of one user. If all experiments were requested, each experiment
 // appears in only one list. Otherwise both lists have every named experiment, and the decision for the matching unit
 // type is used.
-func mergeDecisions(a, b []Decision, all bool) []Decision {
-	if all {
+func mergeDecisions(a, b []Decision, allExperiments bool) []Decision {
+	if allExperiments {
 		out := slices.Concat(a, b)
 		slices.SortFunc(out, func(x, y Decision) int { return cmp.Compare(x.Experiment, y.Experiment) })
 		return out
@@ -258,6 +258,7 @@ func Overlay(values map[string]Value, decisions []Decision) {
 	}
 }
 
+// addValues copies the default values of d into out, followed by those of each subdomain that contains u.
 func (d *domainNode) addValues(u Unit, out map[string]Value) {
 	maps.Copy(out, d.Values)
 	for _, c := range d.children {

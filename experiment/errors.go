@@ -7,9 +7,9 @@ import (
 // Errors that callers may match with errors.Is.
 var (
 	ErrNotFound   = newSentinel("not found", "not-found", "", "")
-	ErrExists     = newSentinel("already exists", "exists", "it exists with another definition", "key")
-	ErrConflict   = newSentinel("changed by someone else", "stale-etag", "read it again and repeat the change", "")
-	ErrOverloaded = newSentinel("too much work is waiting", "overloaded", "nothing was done; try again, or at another node", "")
+	ErrExists     = newSentinel("already exists", "exists", "this key already exists with a different definition", "key")
+	ErrConflict   = newSentinel("changed by someone else", "stale-etag", "read the current version and repeat the change", "")
+	ErrOverloaded = newSentinel("too many requests are waiting", "overloaded", "the request was not processed: retry later or on another node", "")
 )
 
 // InvalidError reports invalid input, for which a retry cannot succeed. Field is the JSON path of the offending value,

@@ -15,8 +15,8 @@ const (
 	EventSession  = "session"  // a visit has begun
 )
 
-// maxAhead limits how far a client's clock may be ahead of the node's clock.
-const maxAhead = 5 * time.Minute
+// maxClockAhead limits how far a client's clock may be ahead of the node's clock.
+const maxClockAhead = 5 * time.Minute
 
 // EventID is a client-generated UUID. It is the idempotency key, so an event that is sent twice counts once.
 type EventID [16]byte
@@ -24,12 +24,13 @@ type EventID [16]byte
 // ParseEventID parses the 36-character form of a UUID. It rejects the nil UUID.
 func ParseEventID(s string) (EventID, error) {
 	var id EventID
-	if len(s) != 36 || s[8] != '-' || s[13] != '-' || s[18] != '-' || s[23] != '-' {
+	hasUUIDShape := len(s) == 36 && s[8] == '-' && s[13] == '-' && s[18] == '-' && s[23] == '-'
+	if !hasUUIDShape {
 		return id, invalid("id", "must be a UUID")
 	}
 	digits := s[:8] + s[9:13] + s[14:18] + s[19:23] + s[24:]
 	if _, err := hex.Decode(id[:], []byte(digits)); err != nil || id == (EventID{}) {
-		return EventID{}, invalid("id", "must be a UUID other than the nil one")
+		return EventID{}, invalid("id", "must be a UUID other than the nil UUID")
 	}
 	return id, nil
 }
@@ -55,8 +56,8 @@ const (
 	MaxValue  = 1e19                // any int64, such as a time in nanoseconds
 )
 
-// Sender is the kind of token that sent an event, which determines how far the event can be trusted. The numeric values
-// are stored.
+// Sender is the kind of client and token that sent an event, which determines how far the event can be trusted. The
+// numeric values are stored.
 type Sender int16
 
 // Senders, from the most trusted to the least.
@@ -83,8 +84,8 @@ func (s Sender) String() string {
 
 // Event is something that a unit did. Money is in minor units of Currency.
 //
-// A unit's purchases with the same Order form one order, and one of them determines the order's total (see Standing).
-// Purchases with a negative total are refunds and are subtracted from that total.
+// A unit's purchases with the same Order form one order. The function Standing picks the purchase that determines the
+// order's total. Purchases with a negative total are refunds and are subtracted from that total.
 type Event struct {
 	ID         EventID
 	Unit       Unit
@@ -112,8 +113,8 @@ func (e Event) Validate(now time.Time) error {
 	if e.OccurredAt.IsZero() {
 		return invalid("occurred_at", "is required")
 	}
-	if e.OccurredAt.After(now.Add(maxAhead)) {
-		return invalid("occurred_at", "is more than %s in the future", maxAhead)
+	if e.OccurredAt.After(now.Add(maxClockAhead)) {
+		return invalid("occurred_at", "is more than %s in the future", maxClockAhead)
 	}
 	if e.OccurredAt.Year() < 1970 {
 		return invalid("occurred_at", "is before 1970")
@@ -125,7 +126,7 @@ func (e Event) Validate(now time.Time) error {
 		return invalid("value", "must be between -%[1]g and %[1]g", MaxValue)
 	}
 	if len(e.Properties) > MaxProperties {
-		return invalid("properties", "must be at most %d", MaxProperties)
+		return invalid("properties", "must have at most %d properties", MaxProperties)
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.Properties)) {
 		if err := ValidateProperty(name, e.Properties[name]); err != nil {
@@ -139,7 +140,7 @@ func (e Event) Validate(now time.Time) error {
 func ValidateProperty(name string, v Value) error {
 	field := "properties." + name
 	if !isValueName(name) {
-		return invalid(field, "has a name that is not 1 to %d of a-z, A-Z, 0-9, _, - and .", valueNameLength)
+		return invalid(field, "the name must be 1 to %d characters from a-z, A-Z, 0-9, _, - and .", valueNameLength)
 	}
 	reason := v.check()
 	if text, ok := v.v.(string); ok {
@@ -155,13 +156,13 @@ func (e Event) validateMoney() error {
 	if e.Type != EventPurchase {
 		switch {
 		case e.ItemsTotal != nil:
-			return invalid("items_total", "belongs to a %s only", EventPurchase)
+			return invalid("items_total", "is only allowed in a %s event", EventPurchase)
 		case e.Discounts != nil:
-			return invalid("discounts", "belongs to a %s only", EventPurchase)
+			return invalid("discounts", "is only allowed in a %s event", EventPurchase)
 		case e.Currency != "":
-			return invalid("currency", "belongs to a %s only", EventPurchase)
+			return invalid("currency", "is only allowed in a %s event", EventPurchase)
 		case e.Order != "":
-			return invalid("order_id", "belongs to a %s only", EventPurchase)
+			return invalid("order_id", "is only allowed in a %s event", EventPurchase)
 		}
 		return nil
 	}
@@ -169,11 +170,11 @@ func (e Event) validateMoney() error {
 	case e.ItemsTotal == nil:
 		return invalid("items_total", "is required")
 	case e.Discounts != nil && *e.ItemsTotal >= 0 && *e.Discounts < 0:
-		return invalid("discounts", "must not be negative, but for a refund")
+		return invalid("discounts", "must not be negative, except in a refund")
 	case e.Discounts != nil && *e.ItemsTotal < 0 && *e.Discounts > 0:
-		return invalid("discounts", "must not be positive in a refund, which takes them back")
+		return invalid("discounts", "must not be positive in a refund, which reverses the discounts")
 	case !IsCurrency(e.Currency):
-		return invalid("currency", "must be a currency of ISO 4217, such as EUR")
+		return invalid("currency", "must be an ISO 4217 currency code, such as EUR")
 	}
 	if reason := checkText(e.Order, maxOrderBytes); reason != "" {
 		return invalid("order_id", "%s", reason)

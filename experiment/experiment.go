@@ -12,7 +12,7 @@ type Layer struct {
 	ID        int32     `json:"-"`
 	Key       string    `json:"key"`
 	UnitType  string    `json:"unit_type"`
-	Domain    string    `json:"domain,omitempty"` // the domain whose units the layer divides; empty means everyone
+	Domain    string    `json:"domain,omitempty"` // The domain whose units the layer divides. The default is everyone.
 	Salt      []byte    `json:"-"`
 	CreatedAt time.Time `json:"created_at"`
 }
@@ -88,7 +88,7 @@ func (e *Experiment) MoveTo(to State, now time.Time) error {
 //
 // The key and the layer can never change, because the slots of another layer contain other units. After an experiment
 // has run, treatments cannot be removed and the control cannot change: assignments refer to the treatments, and a
-// report compares with one control. A treatment can be added, or closed with weight 0. Weights, slots and the schedule
+// report compares with one control. A treatment can be added, or get weight 0. Weights, slots and the schedule
 // can change, because stored assignments take precedence over them. Values can change too, and the version in each
 // response identifies the values that were returned.
 func (e *Experiment) Revise(d Definition, now time.Time) (Experiment, error) {
@@ -108,7 +108,7 @@ func (e *Experiment) Revise(d Definition, now time.Time) (Experiment, error) {
 	if e.Run == nil {
 		d.Treatments = numberTreatments(d.Treatments, nil)
 	} else {
-		if err := checkTreatmentsKept(e.Treatments, d.Treatments); err != nil {
+		if err := checkTreatmentsPreserved(e.Treatments, d.Treatments); err != nil {
 			return Experiment{}, err
 		}
 		d.Treatments = numberTreatments(d.Treatments, e.Treatments)
@@ -120,11 +120,12 @@ func (e *Experiment) Revise(d Definition, now time.Time) (Experiment, error) {
 	return next, nil
 }
 
-func checkTreatmentsKept(old, revised []Treatment) error {
+// checkTreatmentsPreserved returns an *InvalidError if revised removes a treatment of old or changes the control.
+func checkTreatmentsPreserved(old, revised []Treatment) error {
 	for _, o := range old {
 		i := slices.IndexFunc(revised, func(t Treatment) bool { return t.Key == o.Key })
 		if i < 0 {
-			return invalid("treatments", "%q has run and cannot be removed; a weight of 0 closes it", o.Key)
+			return invalid("treatments", "treatment %q has run and cannot be removed: set its weight to 0 to stop assigning new units", o.Key)
 		}
 		if revised[i].Control != o.Control {
 			return invalid("treatments["+strconv.Itoa(i)+"].control", "cannot be changed once the experiment has run")
@@ -137,12 +138,12 @@ func checkTreatmentsKept(old, revised []Treatment) error {
 // have no gaps, because treatments that have run are never removed.
 func numberTreatments(ts, old []Treatment) []Treatment {
 	next := int16(len(old)) //nolint:gosec // at most maxTreatments
-	nos := map[string]int16{}
+	numbers := map[string]int16{}
 	for _, o := range old {
-		nos[o.Key] = o.No
+		numbers[o.Key] = o.No
 	}
 	for i := range ts {
-		no, known := nos[ts[i].Key]
+		no, known := numbers[ts[i].Key]
 		if !known {
 			no = next
 			next++
@@ -175,11 +176,11 @@ func (r SlotRange) intersect(o SlotRange) SlotRange {
 // CheckDelete returns an *InvalidError if e has run or is a prerequisite of another experiment.
 func (e *Experiment) CheckDelete(others []Experiment) error {
 	if e.Run != nil {
-		return invalid("key", "%s has run, and what units were given is never lost: stop and archive it instead", e.Key)
+		return invalid("key", "experiment %s has run and cannot be deleted, because its assignments must be kept: stop and archive it instead", e.Key)
 	}
 	for _, o := range others {
 		if slices.ContainsFunc(o.Requires, func(r Requirement) bool { return r.Experiment == e.Key }) {
-			return invalid("key", "experiment %s requires %s: change or delete that first", o.Key, e.Key)
+			return invalid("key", "experiment %s has %s as a prerequisite: change or delete %[1]s first", o.Key, e.Key)
 		}
 	}
 	return nil

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// Account is the decision about one experiment, with a human-readable explanation.
+// Account explains the decision about one unit and one experiment in human-readable form.
 type Account struct {
 	Decision
 
 	Name          string // the experiment's display name, if set
 	TreatmentName string
 	State         State
-	Pending       bool // the treatment is not stored yet; the next request assigns it
-	Why           string
+	Pending       bool   // the treatment is not stored yet; the next request assigns it
+	Why           string // the explanation, in full sentences
 }
 
 // Accounts explains what Decide would return for each experiment with the unit type of q, sorted by key. Drafts and
@@ -58,42 +58,42 @@ func (t explainer) explain(a Account) string {
 	switch a.Reason { //nolint:exhaustive // the other reasons have fixed texts
 	case ReasonAssigned:
 		if a.Pending {
-			return "Is not in it yet, and will be drawn into this treatment when the shop next asks."
+			return "The unit is not enrolled yet. The next request from your application will assign this treatment."
 		}
-		return "Was drawn into it by chance, unless a file brought it, and keeps it."
+		return "The unit was randomly assigned to this treatment, or the assignment was imported. The assignment is sticky."
 	case ReasonShipped:
 		if e.Outcome.TestedAudience {
 			return "The experiment has ended, and this treatment was shipped to the tested audience."
 		}
 	case ReasonNotStarted:
-		return "It takes people in from " + e.Start.UTC().Format(explainTimeLayout) + " on."
+		return "Enrollment starts on " + e.Start.UTC().Format(explainTimeLayout) + "."
 	case ReasonEnded:
-		return "Was not in it when it ceased to take people in, on " + e.End.UTC().Format(explainTimeLayout) + "."
+		return "The unit was not enrolled when enrollment ended on " + e.End.UTC().Format(explainTimeLayout) + "."
 	case ReasonTraffic:
 		return t.explainTraffic()
 	case ReasonHoldout:
 		return t.explainHoldout()
 	case ReasonLayerClaimed:
-		if other := t.a.claimant(e); other != nil {
-			return fmt.Sprintf("Is in “%s”, and nobody is in both.", other.Title())
+		if other := t.a.findLayerConflict(e); other != nil {
+			return fmt.Sprintf("The unit is in “%s”, and the two experiments are mutually exclusive.", other.Title())
 		}
-		return "Is in another experiment of its layer, and nobody is in both."
+		return "The unit is in another experiment of the same layer, and the two experiments are mutually exclusive."
 	case ReasonPrerequisite:
 		return t.explainPrerequisite()
 	case ReasonNotEligible:
-		return "Does not match its rule" + t.describeFailedConditions()
+		return "The unit does not match the targeting rule" + t.describeFailedConditions()
 	case ReasonRuleFailed:
-		return fmt.Sprintf("Its rule %s cannot tell: %s. Without an answer nobody takes part.", e.Eligible, a.Detail)
+		return fmt.Sprintf("The targeting rule %s cannot be evaluated: %s. The unit therefore gets no treatment.", e.Eligible, a.Detail)
 	}
 	return map[Reason]string{ //nolint:exhaustive // see above
-		ReasonDraft:       "It is a draft, which nobody has started yet.",
-		ReasonPaused:      "It is paused, and takes nobody new.",
-		ReasonStopped:     "It was stopped.",
-		ReasonArchived:    "It is archived.",
-		ReasonForced:      "Is a tester who tries it out, and is not counted.",
-		ReasonShipped:     "It is over, and this was shipped to everybody.",
-		ReasonSwitchedOff: "It is switched off: nobody gets a treatment for now.",
-		ReasonEmptied:     "Was drawn into a treatment that has been withdrawn.",
+		ReasonDraft:       "The experiment is a draft and has not started yet.",
+		ReasonPaused:      "The experiment is paused and enrolls no new units.",
+		ReasonStopped:     "The experiment was stopped.",
+		ReasonArchived:    "The experiment is archived.",
+		ReasonForced:      "The unit is a tester with a forced treatment. Reports do not count testers.",
+		ReasonShipped:     "The experiment has ended, and this treatment was shipped to everyone.",
+		ReasonSwitchedOff: "The experiment is switched off (kill switch), so no unit gets a treatment for now.",
+		ReasonEmptied:     "The unit was assigned to a treatment that has been withdrawn.",
 	}[a.Reason]
 }
 
@@ -101,30 +101,31 @@ func (t explainer) explainTraffic() string {
 	e := t.e
 	switch t.last.Check {
 	case "domain":
-		return fmt.Sprintf("It is for the domain %s, and chance has put this customer outside of that.", e.layer.domain.Key)
+		return fmt.Sprintf("The experiment runs in the domain %s, and the unit was randomly placed outside that domain.", e.layer.domain.Key)
 	case "draw":
-		return "The system that it came from leaves this customer out, and xpd draws as that one did."
+		return "The experiment uses the bucketing of the system from which it was migrated, and that bucketing excludes the unit."
 	}
 	owner, _ := e.layer.owner(e.layer.slot(t.unit()))
 	switch {
 	case owner == e:
-		return "It opens step by step, and has not come to this customer yet."
+		return "The percentage rollout has not reached the unit yet."
 	case owner != nil:
-		return fmt.Sprintf("It shares its layer with “%s”, to which chance has given this customer.", owner.Title())
+		return fmt.Sprintf("The experiment shares its layer with “%s”, which owns the unit's randomly chosen slot.", owner.Title())
 	}
 	owned := 0
 	for _, r := range e.Slots {
 		owned += r.To - r.From
 	}
-	return fmt.Sprintf("Only %g %% take part, and chance has left this customer out.", float64(owned)/100)
+	return fmt.Sprintf("The experiment gets only %g %% of its layer's traffic, and the unit was randomly placed outside that share.", float64(owned)/100)
 }
 
 func (t explainer) explainHoldout() string {
 	d := t.e.layer.domain.findHoldout(t.unit())
 	if t.e.State == StateStopped {
-		return fmt.Sprintf("Is held out by the domain %s, also from what is shipped: so it shows what all experiments bring.", d.Key)
+		return fmt.Sprintf("The unit is in a holdout of the domain %s. "+
+			"The holdout gets no shipped treatments, so it measures the combined effect of all experiments.", d.Key)
 	}
-	return fmt.Sprintf("Is among the %g %% whom the domain %s holds out of all its experiments.", float64(d.Holdout)/100, d.Key)
+	return fmt.Sprintf("The unit is in the %g %% holdout of the domain %s, which no experiment in that domain enrolls.", float64(d.Holdout)/100, d.Key)
 }
 
 func (t explainer) explainPrerequisite() string {
@@ -140,11 +141,11 @@ func (t explainer) explainPrerequisite() string {
 		}
 		needs = append(needs, need)
 	}
-	return "It is only for those who are " + strings.Join(needs, " and ") + ", and this customer is not."
+	return "The unit does not meet the prerequisites. The experiment is only for units that are " + strings.Join(needs, " and ") + "."
 }
 
-// describeFailedConditions returns the conditions of the rule that do not match, or the whole rule if none or all of
-// them fail.
+// describeFailedConditions returns the end of a sentence that names the conditions of the rule that do not match, or
+// the entire rule if none or all of them fail. It finds the conditions in the text that describeRule wrote to the trace.
 func (t explainer) describeFailedConditions() string {
 	var failed []string
 	parts := splitConditions(t.e.Eligible)

@@ -14,7 +14,7 @@ type AssignmentRow struct {
 	Treatment  string
 	Version    int64 // the version of the definition that made the assignment
 	AssignedAt time.Time
-	ExposedAt  *time.Time // nil until confirmed
+	ExposedAt  *time.Time // nil until an exposure is recorded
 }
 
 // EventRow is an exported event. Its Unit is empty if the unit was erased.

@@ -13,8 +13,8 @@ type ExposureOutcome string
 
 // Outcomes of confirming an exposure.
 const (
-	ExposureConfirmed         ExposureOutcome = "confirmed"
-	ExposureAlready           ExposureOutcome = "already"
+	ExposureConfirmed         ExposureOutcome = "confirmed" // the unit's first exposure was recorded
+	ExposureAlready           ExposureOutcome = "already"   // the unit already had an exposure
 	ExposureNotAssigned       ExposureOutcome = "not_assigned"
 	ExposureUnknownExperiment ExposureOutcome = "unknown_experiment"
 )
@@ -31,8 +31,8 @@ type ExposureResult struct {
 type History struct {
 	Unit        Unit
 	Assignments []PastAssignment // newest first
-	Events      []Event          // newest first, bounded
-	MoreEvents  bool             // older events exist beyond the bound
+	Events      []Event          // newest first, up to a limit
+	MoreEvents  bool             // older events exist beyond the limit
 	Excluded    string           // why reports exclude the unit; empty if they include it
 
 	// IDs lists all IDs of a merged identity, with the canonical ID first. The history then covers all of these IDs.
@@ -41,7 +41,7 @@ type History struct {
 	// Received holds the arrival time of each event that has an order ID. It is nil if no event has an order ID.
 	Received map[EventID]time.Time
 
-	Attributes map[string]Value // attributes loaded by feeds
+	Attributes map[string]Value // the attributes that feeds (scheduled imports) have loaded
 }
 
 // PastAssignment is an assignment of a unit, regardless of the experiment's state.
@@ -51,6 +51,6 @@ type PastAssignment struct {
 	Run        int
 	Version    int64 // the version of the definition that made the assignment
 	AssignedAt time.Time
-	ExposedAt  *time.Time // nil until confirmed
+	ExposedAt  *time.Time // nil until an exposure is recorded
 	Unit       Unit       // the ID for which the assignment was made
 }

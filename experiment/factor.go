@@ -16,25 +16,25 @@ type Factor struct {
 	Levels []Value `json:"levels" jsonschema:"minItems=2"`
 }
 
-// validateFactors checks the factors. It accepts designs that omit cells or weight them unequally.
+// validateFactors checks the factors. It accepts designs that omit cells (combinations of levels) or weight them unequally.
 func (d Definition) validateFactors() error {
 	for i, f := range d.Factors {
 		field := "factors[" + strconv.Itoa(i) + "]"
 		if !isValueName(f.Name) {
-			return invalid(field+".name", "must be the name of a value, 1 to %d of a-z, A-Z, 0-9, _, - and .", valueNameLength)
+			return invalid(field+".name", "must be a value name of 1 to %d characters from a-z, A-Z, 0-9, _, - and .", valueNameLength)
 		}
 		if slices.ContainsFunc(d.Factors[:i], func(o Factor) bool { return o.Name == f.Name }) {
 			return invalid(field+".name", "is used twice")
 		}
 		if len(f.Levels) < 2 {
-			return invalid(field+".levels", "must be at least 2")
+			return invalid(field+".levels", "must have at least 2 levels")
 		}
 		for j, level := range f.Levels {
 			if reason := level.check(); reason != "" {
 				return invalid(field+".levels["+strconv.Itoa(j)+"]", "%s", reason)
 			}
 			if slices.Contains(f.Levels[:j], level) {
-				return invalid(field+".levels["+strconv.Itoa(j)+"]", "is given twice")
+				return invalid(field+".levels["+strconv.Itoa(j)+"]", "is listed twice")
 			}
 		}
 	}
@@ -54,7 +54,7 @@ func (d Definition) validateCells() error {
 		}
 		for _, o := range d.Treatments[:i] {
 			if !slices.ContainsFunc(d.Factors, func(f Factor) bool { return o.Values[f.Name] != t.Values[f.Name] }) {
-				return invalid(field, "are those of %q: each cell is one treatment", o.Key)
+				return invalid(field, "have the same levels as treatment %q: use each combination of levels in only one treatment", o.Key)
 			}
 		}
 	}
@@ -68,7 +68,7 @@ func Cross(factors []Factor) ([]Treatment, error) {
 	for i, f := range factors {
 		if len(f.Levels) < 2 || len(cells)*len(f.Levels) > maxTreatments {
 			return nil, invalid("factors["+strconv.Itoa(i)+"].levels",
-				"must be at least 2, and all combinations at most %d treatments; name those that you want", maxTreatments)
+				"must have at least 2 levels, and all factors together at most %d combinations: to test only some, list the treatments explicitly", maxTreatments)
 		}
 		var next []Treatment
 		for _, c := range cells {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Print is the fingerprint of a unit in a Filter: the first four bytes of the unit's key, big-endian.
+// Print is the fingerprint of a unit in a Filter: the first four bytes of its UnitKey, big-endian.
 type Print uint32
 
 // PrintBytes is the size of a Print in bytes.
@@ -26,30 +26,32 @@ func ParsePrints(b []byte) []Print {
 // Filter is an approximate set of units. It has no false negatives, and its false positive rate is its size divided by
 // 2³². Unlike a Bloom filter, it grows without being rebuilt, and additions can be sent incrementally. A Filter is
 // immutable, and its zero value is empty.
-type Filter struct{ old, young []Print } // both sorted; young stays small, so that small additions copy little
+type Filter struct{ base, recent []Print } // both sorted; recent stays small, so that small additions copy little
 
 // Has reports whether the unit with the fingerprint p may be in f.
 func (f Filter) Has(p Print) bool {
-	if _, found := slices.BinarySearch(f.young, p); found {
+	if _, found := slices.BinarySearch(f.recent, p); found {
 		return true
 	}
-	_, found := slices.BinarySearch(f.old, p)
+	_, found := slices.BinarySearch(f.base, p)
 	return found
 }
 
 // With returns f with the fingerprints in more added. It may reorder more.
 func (f Filter) With(more []Print) Filter {
-	const few = 4096
+	// Merging copies all of base, so it waits until recent exceeds this size plus 1/64 of base.
+	const minMergeSize = 4096
 	if len(more) == 0 {
 		return f
 	}
 	slices.Sort(more)
-	if f.young = union(f.young, more); len(f.young) > few+len(f.old)/64 {
-		return Filter{old: union(f.old, f.young)}
+	if f.recent = union(f.recent, more); len(f.recent) > minMergeSize+len(f.base)/64 {
+		return Filter{base: union(f.base, f.recent)}
 	}
 	return f
 }
 
+// union merges two sorted slices into a new sorted slice without duplicates.
 func union(a, b []Print) []Print {
 	out := make([]Print, 0, len(a)+len(b))
 	for len(a) > 0 && len(b) > 0 {
@@ -61,7 +63,8 @@ func union(a, b []Print) []Print {
 	return slices.Compact(append(append(out, a...), b...))
 }
 
-// LayerFilter identifies the units of a layer whose decision may differ from the decision for a new unit.
+// LayerFilter identifies the units of a layer whose decision may differ from the decision for a new unit. Local
+// evaluation in an SDK leaves the decisions about these units to a node.
 type LayerFilter struct {
 	// Strays contains the units whose assignment differs from what the current slots and weights would give them.
 	Strays Filter

@@ -10,7 +10,7 @@ import (
 // treatment, or a parameter that treatments and domains set. If a name is both, it refers to the experiment.
 type Flag struct {
 	Key        string
-	Experiment bool
+	Experiment bool // the flag is an experiment rather than a parameter
 	Draft      bool // only testers and previews get the flag so far
 
 	// Deciders holds the sorted keys of the experiments to evaluate, by unit type. If a domain sets the parameter, the
@@ -31,14 +31,16 @@ func (s *Snapshot) Flag(key string) (Flag, bool) {
 // Flags returns the flags that units may get now or later, sorted by key. The result must not be modified.
 func (s *Snapshot) Flags() []Flag { return s.activeFlags }
 
-// Giving returns, by experiment key, the names of the parameters that have the value v for some unit, now or later.
+// Giving returns, by experiment key, the names of the parameters that the experiment sets to v for some unit, now or
+// later. A name appears once for each treatment that sets it to v.
 func Giving(s *Snapshot, v Value) map[string][]string {
 	found := map[string][]string{}
 	for _, e := range s.entries {
 		for _, t := range e.Treatments {
-			given := e.State == StateDraft || e.State.Live() || e.keepsUnits() || e.shipped != nil && e.shipped.Key == t.Key
-			for name, is := range t.Values {
-				if given && is == v {
+			anyTreatmentServed := e.State == StateDraft || e.State.Live() || e.keepsUnits()
+			served := anyTreatmentServed || e.shipped != nil && e.shipped.Key == t.Key
+			for name, value := range t.Values {
+				if served && value == v {
 					found[e.Key] = append(found[e.Key], name)
 				}
 			}
@@ -59,7 +61,7 @@ func (s *Snapshot) indexFlags() {
 	}
 	for _, d := range s.domains {
 		for name := range d.Values {
-			f := s.valueFlag(name)
+			f := s.ensureValueFlag(name)
 			f.Draft, f.Deciders[s.domainUnits] = false, nil
 		}
 	}
@@ -68,7 +70,7 @@ func (s *Snapshot) indexFlags() {
 		e := s.entries[key]
 		for _, t := range e.Treatments {
 			for name := range t.Values {
-				s.valueFlag(name).addDecider(e)
+				s.ensureValueFlag(name).addDecider(e)
 			}
 		}
 	}
@@ -87,14 +89,15 @@ func (s *Snapshot) indexFlags() {
 	}
 }
 
-func (s *Snapshot) valueFlag(name string) *Flag {
+// ensureValueFlag returns the flag of the named parameter, and creates the flag if it does not exist yet.
+func (s *Snapshot) ensureValueFlag(name string) *Flag {
 	if s.flags[name] == nil {
 		s.flags[name] = &Flag{Key: name, Draft: true, Deciders: map[string][]string{}}
 	}
 	return s.flags[name]
 }
 
-// addDecider adds e, which sets the flag's parameter, unless e is archived.
+// addDecider adds e, which sets the flag's parameter, to the experiments to evaluate, unless e is archived.
 func (f *Flag) addDecider(e *entry) {
 	keys := f.Deciders[e.layer.UnitType]
 	if e.State == StateArchived || slices.Contains(keys, e.Key) {

@@ -12,21 +12,24 @@ const MaxIDs = 500
 // Errors of People.Join, which callers may match with errors.Is.
 var (
 	// ErrOtherPerson means that the ID is already merged into another identity.
-	ErrOtherPerson = newSentinel("belongs to another person", "not-joined", "it belongs to another person, who signed in with it before", "from")
+	ErrOtherPerson = newSentinel("the ID is already merged with another user", "not-joined",
+		"the ID is already merged with another user, who signed in with it earlier", "from")
 	// ErrTooManyIDs means that the merged identity would have more than MaxIDs IDs.
 	ErrTooManyIDs = newSentinel(describeIDLimit(), "not-joined", describeIDLimit(), "from")
 )
 
-func describeIDLimit() string { return fmt.Sprintf("one person has at most %d ids", MaxIDs) }
+func describeIDLimit() string {
+	return fmt.Sprintf("a merged identity can have at most %d IDs", MaxIDs)
+}
 
-// People maps each ID of a merged identity to the canonical ID, which maps to itself. An ID that is not in the map is
-// not merged.
+// People holds merged identities, which are sets of IDs that belong to one user. It maps each ID to the canonical ID of
+// its identity, and the canonical ID to itself. An ID that is not in the map is not merged.
 type People map[UnitKey]UnitKey
 
 // Of returns the canonical ID for id.
 func (p People) Of(id UnitKey) UnitKey {
-	if person, ok := p[id]; ok {
-		return person
+	if canonical, ok := p[id]; ok {
+		return canonical
 	}
 	return id
 }
@@ -38,20 +41,20 @@ func (p People) Of(id UnitKey) UnitKey {
 // every user who signs in. Merging those users would turn two customers into one. Moving the ID between them would take
 // away treatments that they have seen, and move their events between reports.
 func (p People) Join(from, to UnitKey) (joined bool, err error) {
-	old, person := p.Of(from), p.Of(to)
+	fromCanonical, toCanonical := p.Of(from), p.Of(to)
 	switch {
-	case old == person:
+	case fromCanonical == toCanonical:
 		return false, nil
-	case old != from:
+	case fromCanonical != from:
 		return false, ErrOtherPerson
 	}
-	if p.size(old)+p.size(person) > MaxIDs {
+	if p.size(fromCanonical)+p.size(toCanonical) > MaxIDs {
 		return false, ErrTooManyIDs
 	}
-	p[old], p[person] = old, person
-	for id, of := range p {
-		if of == old {
-			p[id] = person
+	p[fromCanonical], p[toCanonical] = fromCanonical, toCanonical
+	for id, canonical := range p {
+		if canonical == fromCanonical {
+			p[id] = toCanonical
 		}
 	}
 	return true, nil
@@ -60,30 +63,30 @@ func (p People) Join(from, to UnitKey) (joined bool, err error) {
 // size returns the number of IDs in the identity with the given canonical ID.
 func (p People) size(canonical UnitKey) int {
 	n := 0
-	for _, of := range p {
-		if of == canonical {
+	for _, mapped := range p {
+		if mapped == canonical {
 			n++
 		}
 	}
 	return max(n, 1)
 }
 
-// KnownOf combines the stored data of all IDs of a merged identity. For each run, the earliest assignment wins.
-func KnownOf(person Unit, ids []Known) Known {
-	all := Known{Person: &person}
+// KnownOf combines the stored data of all IDs of the merged identity with the given canonical unit. For each run, the earliest assignment wins.
+func KnownOf(canonical Unit, ids []Known) Known {
+	merged := Known{Person: &canonical}
 	for _, k := range ids {
-		all.Assignments = append(all.Assignments, k.Assignments...)
-		all.Forced = append(all.Forced, k.Forced...)
-		all.Lists = append(all.Lists, k.Lists...)
+		merged.Assignments = append(merged.Assignments, k.Assignments...)
+		merged.Forced = append(merged.Forced, k.Forced...)
+		merged.Lists = append(merged.Lists, k.Lists...)
 	}
-	slices.SortFunc(all.Assignments, func(a, b Assignment) int {
+	slices.SortFunc(merged.Assignments, func(a, b Assignment) int {
 		return cmp.Or(cmp.Compare(a.RunID, b.RunID), CompareAge(a, b))
 	})
-	all.Assignments = slices.CompactFunc(all.Assignments, func(a, b Assignment) bool { return a.RunID == b.RunID })
-	slices.SortFunc(all.Forced, func(a, b Forced) int {
+	merged.Assignments = slices.CompactFunc(merged.Assignments, func(a, b Assignment) bool { return a.RunID == b.RunID })
+	slices.SortFunc(merged.Forced, func(a, b Forced) int {
 		return cmp.Or(cmp.Compare(a.Experiment, b.Experiment), cmp.Compare(a.Treatment, b.Treatment))
 	})
-	return all
+	return merged
 }
 
 // CompareAge orders assignments from oldest to newest, so the winning assignment of a merged identity comes first. Ties

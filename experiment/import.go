@@ -2,7 +2,7 @@ package experiment
 
 import "time"
 
-// ImportedAssignment is an assignment that was made elsewhere.
+// ImportedAssignment is an assignment that another system made.
 type ImportedAssignment struct {
 	Unit      Unit
 	Treatment string    // key of a treatment
@@ -16,8 +16,8 @@ func (a ImportedAssignment) Validate(now time.Time) error {
 	}
 	switch {
 	case a.At.IsZero():
-	case a.At.After(now.Add(maxAhead)):
-		return invalid("assigned_at", "is more than %s in the future", maxAhead)
+	case a.At.After(now.Add(maxClockAhead)):
+		return invalid("assigned_at", "is more than %s in the future", maxClockAhead)
 	case a.At.Year() < 1970:
 		return invalid("assigned_at", "is before 1970")
 	}
@@ -35,12 +35,12 @@ type AssignmentImport struct {
 // ImportResult counts every row of a batch exactly once: as inserted, as already present, or as rejected.
 type ImportResult struct {
 	Inserted int
-	Present  int
+	Present  int         // rows that were already stored
 	Rejected []Rejection // sorted by row
 
 	Corrected int      // orders whose total changed
 	Moved     int      // orders whose buyer changed
-	Remarks   []string // warnings about stored rows that may not count as the sender expects
+	Remarks   []string // warnings about stored rows that reports may count differently than the sender expects
 }
 
 // IDOrigin says how the IDs of imported events were made, which decides whether a row can correct an order.
@@ -64,6 +64,6 @@ type Rejection struct {
 type ImportPart struct {
 	Import [16]byte // a UUID
 	No     int      // from 1; parts are sent in this order
-	Last   bool
+	Last   bool     // this part is the last one of the import
 	IDs    IDOrigin // only for events
 }

@@ -30,7 +30,7 @@ type RampInput struct {
 type TreatmentInput struct {
 	Treatment
 
-	Weight *int                       `json:"weight"` // required; 0 closes the treatment
+	Weight *int                       `json:"weight"` // required; with 0, the treatment gets no new units
 	Values map[string]json.RawMessage `json:"values"`
 }
 
@@ -38,7 +38,7 @@ type TreatmentInput struct {
 func (in DefinitionInput) Parse() (Definition, error) {
 	d := in.Definition
 	if strings.ContainsRune(d.Description, 0) {
-		return d, invalid("description", "must not hold the character NUL, which PostgreSQL cannot store")
+		return d, invalid("description", "must not contain the NUL character, which PostgreSQL cannot store")
 	}
 	d.Treatments = make([]Treatment, len(in.Treatments))
 	for i, t := range in.Treatments {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Bounds of a lease.
+// Limits of the duration of an SDK lease, and versions of the local evaluation protocol.
 const (
 	MinLease = time.Second
 	MaxLease = time.Hour
@@ -22,18 +22,18 @@ const (
 // without the holder's knowledge.
 const Catalogue = "*"
 
-// Lease allows an SDK process to evaluate the layers that it holds locally.
+// Lease is a time-limited permission for an SDK process to assign units by local evaluation, in the layers that the lease holds.
 //
 //openapi:name ShopLease
 //openapi:closed
 type Lease struct {
 	ID        string    `json:"id"`
-	Name      string    `json:"name"`
-	Seconds   float64   `json:"seconds"`
+	Name      string    `json:"name"`    // The name of the SDK process.
+	Seconds   float64   `json:"seconds"` // The duration of the lease.
 	RenewedAt time.Time `json:"renewed_at"`
 	EndsAt    time.Time `json:"ends_at"`
 	Holds     []string  `json:"holds"`      // The keys of the layers. * stands for the list of experiments.
-	WaitedFor bool      `json:"waited_for"` // A change is waiting for this lease.
+	WaitedFor bool      `json:"waited_for"` // A change of the definitions is waiting until this lease releases a layer or expires.
 }
 
 // Renewal acquires, extends or releases a lease. The sender must have stored all its decisions about the layers that it
@@ -42,15 +42,15 @@ type Lease struct {
 //openapi:name LeaseRenewal
 //openapi:closed
 type Renewal struct {
-	Form    int     `json:"form"` // 2 if the client evaluates outcome.tested_audience, otherwise 1.
-	Name    string  `json:"name"`
-	Seconds float64 `json:"seconds" jsonschema:"minimum=1,maximum=3600"`
-	No      int64   `json:"no"` // A sequence number from 1. A renewal is rejected if a later renewal has already arrived.
-	End     bool    `json:"end,omitempty"`
+	Form    int     `json:"form"`                                        // The protocol version: 2 if the client evaluates outcome.tested_audience, otherwise 1.
+	Name    string  `json:"name"`                                        // The name of the SDK process.
+	Seconds float64 `json:"seconds" jsonschema:"minimum=1,maximum=3600"` // The duration of the lease.
+	No      int64   `json:"no"`                                          // A sequence number from 1. A renewal is rejected if a later renewal has already arrived.
+	End     bool    `json:"end,omitempty"`                               // Release the lease.
 
-	Holds   map[string]int64 `json:"holds,omitempty"`   // As in the last grant.
-	Version int64            `json:"version,omitempty"` // As in the last grant.
-	Cursor  string           `json:"cursor,omitempty"`  // As in the last grant.
+	Holds   map[string]int64 `json:"holds,omitempty"`   // The layers that the client still holds, with the filter numbers from the last grant.
+	Version int64            `json:"version,omitempty"` // The version of the definitions from the last grant.
+	Cursor  string           `json:"cursor,omitempty"`  // The cursor from the last grant.
 }
 
 // Validate returns an *InvalidError for the first invalid field.
@@ -59,37 +59,40 @@ func (r Renewal) Validate() error {
 	case r.Form < 1:
 		return invalid("form", "must be 1 or more")
 	case r.Name == "":
-		return invalid("name", "must say which process it is")
+		return invalid("name", "is required: set a name that identifies the SDK process")
 	case checkText(r.Name, maxOwner) != "":
 		return invalid("name", "%s", checkText(r.Name, maxOwner))
 	case r.Seconds < MinLease.Seconds() || r.Seconds > MaxLease.Seconds():
-		return invalid("seconds", "must be %.0f to %.0f", MinLease.Seconds(), MaxLease.Seconds())
+		return invalid("seconds", "must be between %.0f and %.0f", MinLease.Seconds(), MaxLease.Seconds())
 	case r.No < 1:
 		return invalid("no", "must be 1 or more")
 	}
 	for layer := range r.Holds {
 		if layer != Catalogue && checkKey(layer) != "" {
-			return invalid("holds", "%.70q is no layer", layer)
+			return invalid("holds", "%.70q is not a valid layer key", layer)
 		}
 	}
 	return nil
 }
 
-// Grant is the response to a renewal. Its fingerprints add to those of the previous grant. They replace those of a layer
-// whose filter number has changed, and they replace all fingerprints if whole is true.
+// Grant is the response to a renewal. It carries filters: sets of 4-byte fingerprints of the units for which the client may
+// need a node's decision. The fingerprints add to those of the previous grant. They replace those of a layer whose filter
+// number has changed, and they replace all fingerprints if whole is true.
 //
 //openapi:name LeaseGrant
 //openapi:closed
 type Grant struct {
 	Now         time.Time        `json:"now"`
-	Version     int64            `json:"version"`
+	Version     int64            `json:"version"`               // The current version of the definitions.
 	Definitions *Portable        `json:"definitions,omitempty"` // Absent if the client's version is current.
-	Holds       map[string]int64 `json:"holds"`                 // The filter number of each layer.
-	Cursor      string           `json:"cursor"`
-	Whole       bool             `json:"whole,omitempty"`
+	Holds       map[string]int64 `json:"holds"`                 // The layers that the lease holds, each with its filter number.
+	Cursor      string           `json:"cursor"`                // Send this value in the next renewal to get only newer fingerprints.
+	Whole       bool             `json:"whole,omitempty"`       // The fingerprints are complete and replace all earlier fingerprints.
 
-	People  []byte            `json:"people,omitempty"` // The fingerprints of testers and of merged identities.
-	Strays  map[string][]byte `json:"strays,omitempty"` // Fingerprints by layer.
+	People []byte `json:"people,omitempty"` // The fingerprints of testers and of merged identities.
+	// By layer, the fingerprints of units whose assignment differs from the treatment that the current slots and weights give.
+	Strays map[string][]byte `json:"strays,omitempty"`
+	// By layer, the fingerprints of enrolled units that a targeting rule, a prerequisite, a pause or an end time might now exclude.
 	Members map[string][]byte `json:"members,omitempty"`
 }
 
@@ -101,15 +104,16 @@ type LeasedError struct {
 }
 
 func (e *LeasedError) Error() string {
-	const most = 5
+	const maxNames = 5
 	var names []string
-	for _, l := range e.Leases[:min(most, len(e.Leases))] {
+	for _, l := range e.Leases[:min(maxNames, len(e.Leases))] {
 		names = append(names, l.Name)
 	}
-	if more := len(e.Leases) - most; more > 0 {
+	if more := len(e.Leases) - maxNames; more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
-	return fmt.Sprintf("the change waits for %s, whose lease lasts %s more at most", strings.Join(names, ", "), (e.Left + time.Second - 1).Truncate(time.Second))
+	remaining := (e.Left + time.Second - 1).Truncate(time.Second) // Round up to a full second.
+	return fmt.Sprintf("the change must wait for the SDK leases of %s, which expire in at most %s", strings.Join(names, ", "), remaining)
 }
 
 // Decided holds the treatments that an SDK process assigned to one unit by local evaluation.
@@ -119,7 +123,7 @@ type Decided struct {
 	Treatments []Given
 }
 
-// Given is one treatment that an SDK process assigned.
+// Given is one treatment that an SDK process assigned by local evaluation.
 //
 //openapi:inline
 //openapi:closed
@@ -135,8 +139,8 @@ type Given struct {
 //openapi:name LeaseWritten
 //openapi:closed
 type Written struct {
-	Stored    int      `json:"stored"`
-	Present   int      `json:"present"`
+	Stored    int      `json:"stored"`             // The assignments that were newly stored.
+	Present   int      `json:"present"`            // The assignments that were already stored.
 	Conflicts int      `json:"conflicts"`          // Another treatment was stored first. That treatment stays, and reports exclude the unit.
 	Rejected  []string `json:"rejected,omitempty"` // The reason for each treatment that can never be stored.
 }

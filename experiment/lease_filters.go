@@ -8,21 +8,22 @@ import (
 	"time"
 )
 
-// Redrawn returns the sorted keys of the layers in which next may enroll a new unit differently than s. The result
-// includes Catalogue if an experiment has started. The kill switch does not count as a difference.
+// Redrawn returns the sorted keys of the layers in which next may enroll a new unit differently than s. If an experiment
+// has started, the result includes Catalogue, the pseudo-layer for the list of experiments. The kill switch does not
+// count as a difference.
 func (s *Snapshot) Redrawn(next *Snapshot) []string {
 	changed := map[string]bool{}
-	was, is := enrollmentSignatures(s), enrollmentSignatures(next)
-	for key, shape := range is {
-		if was[key] == "" {
+	before, after := enrollmentSignatures(s), enrollmentSignatures(next)
+	for key, signature := range after {
+		if before[key] == "" {
 			changed[Catalogue] = true
 		}
-		if was[key] != shape {
+		if before[key] != signature {
 			changed[next.entries[key].Layer] = true
 		}
 	}
-	for key := range was {
-		if is[key] == "" {
+	for key := range before {
+		if after[key] == "" {
 			changed[s.entries[key].Layer] = true
 		}
 	}
@@ -42,9 +43,9 @@ func enrollmentSignatures(s *Snapshot) map[string]string {
 			}
 			parts := []any{p}
 			for d := e.layer.domain; d != nil; d = d.parent {
-				around := portableDomain(d.Domain)
-				around.Values, around.Withhold = nil, false
-				parts = append(parts, around)
+				ancestor := portableDomain(d.Domain)
+				ancestor.Values, ancestor.Withhold = nil, false
+				parts = append(parts, ancestor)
 			}
 			for _, key := range s.source.Asked(e.Experiment).Segments {
 				if g := s.segments[key]; g != nil {
@@ -74,7 +75,8 @@ func (s *Snapshot) LayerRuns() []LayerRuns {
 		out := LayerRuns{Layer: l.Key}
 		for _, e := range l.claiming {
 			out.All = append(out.All, e.Run.ID)
-			if e.State.Live() && (e.rule != nil || len(e.Requires) > 0 || e.State == StatePaused || e.End != nil) {
+			checksEnrollment := e.rule != nil || len(e.Requires) > 0 || e.State == StatePaused || e.End != nil
+			if e.State.Live() && checksEnrollment {
 				out.Members = append(out.Members, e.Run.ID)
 			}
 		}
@@ -91,7 +93,7 @@ func (s *Snapshot) LayerOf(key string) string {
 }
 
 // Stray reports whether u has a sticky assignment that the current slots and weights would not give it. A schedule only
-// opens slots, so a unit becomes a stray only through an edit.
+// ever adds slots, so the result changes to true only through an edit.
 func (s *Snapshot) Stray(u Unit, row Assignment, now time.Time) bool {
 	e := s.byRun[row.RunID]
 	if e == nil {
@@ -101,11 +103,11 @@ func (s *Snapshot) Stray(u Unit, row Assignment, now time.Time) bool {
 	if e.Start != nil && now.Before(*e.Start) || !domain.contains(u) || domain.findHoldout(u) != nil {
 		return true
 	}
-	if owner, place := e.layer.owner(e.layer.slot(u)); owner != e || place >= e.openSlots(now) {
+	if owner, index := e.layer.owner(e.layer.slot(u)); owner != e || index >= e.openSlots(now) {
 		return true
 	}
-	drawn := e.pickTreatment(u)
-	return drawn == nil || drawn.No != row.Treatment
+	picked := e.pickTreatment(u)
+	return picked == nil || picked.No != row.Treatment
 }
 
 // RunOf identifies a run by its experiment's ID and its number.
@@ -115,20 +117,20 @@ type RunOf struct {
 }
 
 // Row converts the locally evaluated treatment g to an assignment, or returns an *InvalidError. If g belongs to an
-// earlier run, RunID is 0 and the result in identifies that run.
-func (s *Snapshot) Row(u Unit, g Given, at time.Time) (row Assignment, in RunOf, err error) {
+// earlier run, row.RunID is 0, and the caller must look the ID up with the result run.
+func (s *Snapshot) Row(u Unit, g Given, at time.Time) (row Assignment, run RunOf, err error) {
 	e := s.entries[g.Experiment]
 	switch {
 	case e == nil:
-		return row, in, invalid("experiment", "there is none called %.70q", g.Experiment)
+		return row, run, invalid("experiment", "experiment %.70q does not exist", g.Experiment)
 	case e.layer.UnitType != u.Type:
-		return row, in, invalid("unit.type", "%s has units of type %s", e.Key, e.layer.UnitType)
+		return row, run, invalid("unit.type", "experiment %s has units of type %s", e.Key, e.layer.UnitType)
 	case e.Run == nil || g.Run < 1 || g.Run > e.Run.No:
-		return row, in, invalid("run", "%s has had no run %d", e.Key, g.Run)
+		return row, run, invalid("run", "experiment %s has no run %d", e.Key, g.Run)
 	case g.Version < 1 || g.Version > e.Version:
-		return row, in, invalid("version", "%s has had no version %d", e.Key, g.Version)
+		return row, run, invalid("version", "experiment %s has no version %d", e.Key, g.Version)
 	case e.treatment(g.Treatment) == nil:
-		return row, in, invalid("treatment", "%s has none called %.70q", e.Key, g.Treatment)
+		return row, run, invalid("treatment", "experiment %s has no treatment %.70q", e.Key, g.Treatment)
 	}
 	row = Assignment{Treatment: e.treatment(g.Treatment).No, Version: g.Version, At: at}
 	if g.Run == e.Run.No {
@@ -146,7 +148,7 @@ type Fit struct {
 	// Late means that a node would not make the assignment now, so storing it makes the nodes' cached data about the
 	// unit stale.
 	Late  bool
-	Stray bool
+	Stray bool // the current slots and weights would not give the unit this assignment
 }
 
 // Fit compares a locally evaluated assignment of u with the stored data.
@@ -166,7 +168,7 @@ func (s *Snapshot) Fit(u Unit, experiment int32, row Assignment, known Known, no
 	if e == nil { // The run no longer gives treatments.
 		return f
 	}
-	if other := a.claimant(e); other != nil {
+	if other := a.findLayerConflict(e); other != nil {
 		return Fit{Beaten: true, Spoils: []int32{other.Run.ID}}
 	}
 	f.Stray = s.Stray(u, row, now)

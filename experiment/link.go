@@ -16,7 +16,7 @@ type Link struct {
 	Experiment string    `json:"experiment"`
 	Run        int       `json:"run"`
 	For        string    `json:"for,omitempty"` // A note about the recipient.
-	By         string    `json:"by,omitempty"`
+	By         string    `json:"by,omitempty"`  // The creator of the link.
 	CreatedAt  time.Time `json:"created_at"`
 	ExpiresAt  time.Time `json:"expires_at"`
 

@@ -54,7 +54,7 @@ type Metric struct {
 	Steps *Steps `json:"steps,omitempty" jsonschema:"maxItems=10,pattern=^[a-z0-9_-]{1\\,64}$"`
 	// Count only events in these hours after the exposure, or after the first step of a funnel.
 	Window *Window `json:"window,omitempty"`
-	// Reduce the variance with each unit's events from this number of days before its exposure.
+	// CUPED: reduce the variance with each unit's events from this number of days before its exposure.
 	BaselineDays int `json:"baseline_days,omitempty" jsonschema:"minimum=0,maximum=90"`
 	// For the kind quantile. Must be above 0 and below 1.
 	Quantile     float64 `json:"quantile,omitempty" jsonschema:"minimum=0,maximum=1"`
@@ -77,8 +77,8 @@ type Conditions map[string]Value
 // Steps lists the event types that must precede the Event of a funnel, in order.
 type Steps []string
 
-// Window is a period after a unit's exposure, or after the first step of a funnel. Units whose window is still open are
-// excluded, because they may still act.
+// Window is a period after a unit's exposure, or after the first step of a funnel. Units whose window has not ended yet
+// are excluded, because they may still act.
 //
 //openapi:inline
 //openapi:closed
@@ -110,7 +110,7 @@ func (m Metric) WithRole(o Metric) Metric {
 
 func validateMetrics(ms []Metric) error {
 	if len(ms) > maxMetrics {
-		return invalid("metrics", "must be at most %d", maxMetrics)
+		return invalid("metrics", "must have at most %d metrics", maxMetrics)
 	}
 	seen := map[string]bool{}
 	for i, m := range ms {
@@ -154,11 +154,11 @@ func (m Metric) validateKind(field string) error {
 	case !m.Kind.Traits().Known():
 		return invalid(field+".kind", "unknown value %q", m.Kind)
 	case m.Kind.Traits().Money && m.Event != EventPurchase:
-		return invalid(field+".event", "must be %s: no other event has %s", EventPurchase, m.Kind)
+		return invalid(field+".event", "must be %s for the kind %s, because no other event has amounts of money", EventPurchase, m.Kind)
 	case m.Kind.Traits().Quantile && !(m.Quantile > 0 && m.Quantile < 1):
 		return invalid(field+".quantile", "must be between 0 and 1, such as 0.95")
 	case !m.Kind.Traits().Quantile && m.Quantile != 0:
-		return invalid(field+".quantile", "belongs to the kind %s only", MetricQuantile)
+		return invalid(field+".quantile", "is only allowed for the kind %s", MetricQuantile)
 	}
 	return nil
 }
@@ -166,15 +166,15 @@ func (m Metric) validateKind(field string) error {
 func (m Metric) validateRole(field string) error {
 	switch {
 	case m.Guardrail && m.Observed:
-		return invalid(field+".observed", "contradicts guardrail, which can stop a ramp")
+		return invalid(field+".observed", "cannot be combined with guardrail: a guardrail can stop a ramp, but an observed metric is only reported")
 	case m.Margin != 0 && !m.Guardrail:
-		return invalid(field+".margin", "belongs to a guardrail only")
+		return invalid(field+".margin", "is only allowed for a guardrail")
 	case m.OnHarm != "" && m.OnHarm != OnHarmPause && m.OnHarm != OnHarmSwitchOff:
 		return invalid(field+".on_harm", "must be %s or %s", OnHarmPause, OnHarmSwitchOff)
 	case m.OnHarm != "" && !m.Guardrail:
-		return invalid(field+".on_harm", "belongs to a guardrail only")
+		return invalid(field+".on_harm", "is only allowed for a guardrail")
 	case !(m.Margin >= 0 && m.Margin < 1):
-		return invalid(field+".margin", "must be a share of the control's value from 0 to below 1, such as 0.02")
+		return invalid(field+".margin", "must be a fraction of the control's value, at least 0 and below 1, such as 0.02")
 	}
 	return nil
 }
@@ -183,7 +183,7 @@ func (m Metric) validateCap(field string) error {
 	if m.Cap != nil {
 		switch {
 		case !m.Kind.Traits().Additive:
-			return invalid(field+".cap", "is for money and numbers: a unit has converted or not")
+			return invalid(field+".cap", "is only allowed for kinds that sum values per unit, not for %s", m.Kind)
 		case !(*m.Cap > 0) || math.IsInf(*m.Cap, 0):
 			return invalid(field+".cap", "must be a number above 0")
 		}
@@ -192,9 +192,9 @@ func (m Metric) validateCap(field string) error {
 	case m.CapQuantile == 0:
 		return nil
 	case !m.Kind.Traits().Additive:
-		return invalid(field+".cap_quantile", "is for money and numbers: a unit has converted or not")
+		return invalid(field+".cap_quantile", "is only allowed for kinds that sum values per unit, not for %s", m.Kind)
 	case m.Cap != nil:
-		return invalid(field+".cap_quantile", "contradicts cap: choose one")
+		return invalid(field+".cap_quantile", "cannot be combined with cap: remove one of the two fields")
 	case !(m.CapQuantile > 0.5 && m.CapQuantile < 1):
 		return invalid(field+".cap_quantile", "must be between 0.5 and 1, such as 0.99")
 	}
@@ -206,7 +206,7 @@ func (m Metric) validateWhere(field string) error {
 		return nil
 	}
 	if len(*m.Where) > maxConditions {
-		return invalid(field+".where", "must be at most %d properties", maxConditions)
+		return invalid(field+".where", "must have at most %d properties", maxConditions)
 	}
 	return validateValues(field+".where", maps.Clone(*m.Where))
 }
@@ -216,7 +216,7 @@ func (m Metric) validatePer(field string) error {
 		return nil
 	}
 	if !m.Kind.Traits().Additive {
-		return invalid(field+".per", "is for kinds that add something up, not for %s", m.Kind)
+		return invalid(field+".per", "is only allowed for kinds that sum values per unit, not for %s", m.Kind)
 	}
 	if reason := checkKey(m.Per); reason != "" {
 		return invalid(field+".per", "%s", reason)
@@ -227,12 +227,12 @@ func (m Metric) validatePer(field string) error {
 func (m Metric) validateSteps(field string) error {
 	if !m.Kind.Traits().Steps {
 		if m.Steps != nil {
-			return invalid(field+".steps", "belong to the kind %s only", MetricFunnel)
+			return invalid(field+".steps", "are only allowed for the kind %s", MetricFunnel)
 		}
 		return nil
 	}
 	if m.Steps == nil || len(*m.Steps) == 0 || len(*m.Steps) > maxSteps {
-		return invalid(field+".steps", "must be 1 to %d types of event that come before %s", maxSteps, m.Event)
+		return invalid(field+".steps", "must list 1 to %d event types that precede %s", maxSteps, m.Event)
 	}
 	for i, step := range *m.Steps {
 		if reason := checkKey(step); reason != "" {
@@ -245,22 +245,22 @@ func (m Metric) validateSteps(field string) error {
 func (m Metric) validateWindow(field string) error {
 	if m.Window == nil {
 		if m.Kind.Traits().LaterWindow {
-			return invalid(field+".window", "is required: when units should have come back, such as from_hours 168 to_hours 192")
+			return invalid(field+".window", "is required: set the period in which units should return, such as from_hours 168 and to_hours 192")
 		}
 		return nil
 	}
 	w := *m.Window
 	switch {
 	case m.Kind.Traits().Quantile:
-		return invalid(field+".window", "is not for the kind %s", m.Kind)
+		return invalid(field+".window", "is not allowed for the kind %s", m.Kind)
 	case !(w.ToHours > 0 && w.ToHours <= maxWindowHours):
 		return invalid(field+".window.to_hours", "must be above 0 and at most %d", maxWindowHours)
 	case !(w.FromHours >= 0 && w.FromHours < w.ToHours):
-		return invalid(field+".window.from_hours", "must be from 0 to below to_hours")
+		return invalid(field+".window.from_hours", "must be at least 0 and below to_hours")
 	case m.Kind.Traits().LaterWindow && w.FromHours == 0:
-		return invalid(field+".window.from_hours", "must be above 0: a unit is there at its exposure")
+		return invalid(field+".window.from_hours", "must be above 0, because every unit is active at the time of its exposure")
 	case m.Kind.Traits().Steps && w.FromHours != 0:
-		return invalid(field+".window.from_hours", "must be 0: a funnel's window begins with its first step")
+		return invalid(field+".window.from_hours", "must be 0, because a funnel's window begins with its first step")
 	}
 	return nil
 }
@@ -270,11 +270,11 @@ func (m Metric) validateBaseline(field string) error {
 	case m.BaselineDays == 0:
 		return nil
 	case !m.Kind.Traits().Additive:
-		return invalid(field+".baseline_days", "is for kinds that add something up, not for %s", m.Kind)
+		return invalid(field+".baseline_days", "is only allowed for kinds that sum values per unit, not for %s", m.Kind)
 	case m.Per != "":
 		return invalid(field+".baseline_days", "cannot be combined with per")
 	case m.BaselineDays < 0 || m.BaselineDays > maxBaselineDays:
-		return invalid(field+".baseline_days", "must be 1 to %d", maxBaselineDays)
+		return invalid(field+".baseline_days", "must be between 1 and %d", maxBaselineDays)
 	}
 	return nil
 }

@@ -1,18 +1,18 @@
 package experiment
 
-// MetricKind is how a metric is computed from the events of a unit.
+// MetricKind says how a metric is computed from a unit's matching events: those with the metric's event type and properties.
 type MetricKind string
 
 // Kinds of metric.
 const (
-	MetricConversion MetricKind = "conversion" // whether the unit has such an event
-	MetricMean       MetricKind = "mean"       // sum of the values of such events
-	MetricSales      MetricKind = "sales"      // sum of items total − discounts of such events
-	MetricCount      MetricKind = "count"      // number of such events; of purchases, the orders
-	MetricDiscounts  MetricKind = "discounts"  // sum of the discounts of such events
-	MetricRetention  MetricKind = "retention"  // whether the unit has such an event in a later window
-	MetricFunnel     MetricKind = "funnel"     // whether the unit took all steps in their order
-	MetricQuantile   MetricKind = "quantile"   // a quantile of the values of such events, pooled over all units
+	MetricConversion MetricKind = "conversion" // whether the unit has a matching event
+	MetricMean       MetricKind = "mean"       // the sum of the values of the matching events
+	MetricSales      MetricKind = "sales"      // the sum of items total − discounts of the matching events
+	MetricCount      MetricKind = "count"      // the number of matching events; for purchases, the number of orders
+	MetricDiscounts  MetricKind = "discounts"  // the sum of the discounts of the matching events
+	MetricRetention  MetricKind = "retention"  // whether the unit has a matching event in a later window
+	MetricFunnel     MetricKind = "funnel"     // whether the unit completed all steps in order
+	MetricQuantile   MetricKind = "quantile"   // a quantile of the values of the matching events, pooled over all units
 )
 
 // MetricTraits holds everything that is specific to a kind of metric. Definitions, reports and the console use the
@@ -23,7 +23,7 @@ type MetricTraits struct {
 	// Exactly one of these three fields is set. It determines the value of a treatment and how treatments are compared.
 	Share    bool // the proportion of units with a matching event; shown in percent
 	Additive bool // the mean of the per-unit sums; supports cap, per and baseline_days
-	Quantile bool // a quantile of all event values; has no sums, so no window, history or plan
+	Quantile bool // a quantile of all event values; has no sums, so it supports no window, history or interim analyses
 
 	Steps       bool // other events must come first, and the window begins with the first of them
 	LaterWindow bool // needs a window that begins after the exposure
@@ -32,8 +32,10 @@ type MetricTraits struct {
 
 	// Adds is the SQL expression for the amount that a matching event adds to its unit's value. It may use the column
 	// value and, if Money is set, the purchase columns.
-	Adds      string
-	AddsOrder string // replaces Adds for purchases, if set
+	Adds string
+	// AddsOrder replaces Adds for purchases, if set. The column stands is true for the purchase that determines its
+	// order's total.
+	AddsOrder string
 
 	Choice  string // the label of the kind in a form
 	Caption string // the caption in the console, with the placeholders {units}, {event}, {events}, {per} and {where}
@@ -46,11 +48,11 @@ type MetricTraits struct {
 func MetricKinds() []MetricTraits {
 	return []MetricTraits{{
 		Kind: MetricConversion, Share: true, Adds: "0::numeric",
-		Choice: "how many do it", Caption: "Share of {units} with a {event}{where}",
+		Choice: "conversion rate", Caption: "Share of {units} with a {event}{where}",
 		Heading: "rate", What: "share of units", From: " with an event ",
 	}, {
 		Kind: MetricCount, Additive: true, Adds: "1::numeric", AddsOrder: "(stands AND NOT cancelled)::int::numeric",
-		Choice: "how often they do it", Caption: "Number of {events}{where} per {per}",
+		Choice: "event count", Caption: "Number of {events}{where} per {per}",
 		Heading: "mean", What: "number per unit", From: " of events ",
 	}, {
 		Kind: MetricSales, Additive: true, Money: true, Adds: "items_total::numeric - coalesce(discounts, 0)",
@@ -62,19 +64,19 @@ func MetricKinds() []MetricTraits {
 		Heading: "mean", What: "discounts per unit", From: ", from events ",
 	}, {
 		Kind: MetricMean, Additive: true, NeedsValue: true, Adds: "value::text::numeric",
-		Choice: "sum of its values", Caption: "Value of {events}{where} per {per}",
+		Choice: "sum of event values", Caption: "Value of {events}{where} per {per}",
 		Heading: "mean", What: "mean per unit of the values", From: " of events ",
 	}, {
 		Kind: MetricRetention, Share: true, LaterWindow: true, Adds: "0::numeric",
-		Choice: "how many come back", Caption: "Share of {units} that came back, with a {event}{where}",
-		Heading: "rate", What: "share of units that came back", From: " with an event ",
+		Choice: "retention", Caption: "Share of {units} that returned, with a {event}{where}",
+		Heading: "rate", What: "share of units that returned", From: " with an event ",
 	}, {
 		Kind: MetricFunnel, Share: true, Steps: true, Adds: "0::numeric",
-		Choice: "how many take all steps", Caption: "Share of {units} that took all steps up to {event}{where}",
-		Heading: "rate", What: "share of units that took all steps", From: " up to ",
+		Choice: "funnel completion", Caption: "Share of {units} that completed all steps up to {event}{where}",
+		Heading: "rate", What: "share of units that completed all steps", From: " up to ",
 	}, {
 		Kind: MetricQuantile, Quantile: true, NeedsValue: true, Adds: "value::text::numeric",
-		Choice: "a quantile of its values", Caption: "Quantile of the values of {events}{where}",
+		Choice: "quantile of event values", Caption: "Quantile of the values of {events}{where}",
 		Heading: "value", What: "quantile of the values", From: " of events ",
 	}}
 }

@@ -15,7 +15,7 @@ func validateName(field, name string) error {
 		return invalid(field, "must be one line of at most %d characters", maxName)
 	}
 	if name != "" && strings.TrimSpace(name) == "" {
-		return invalid(field, "must not be blank: leave it out, and the key stands for it")
+		return invalid(field, "must not be blank: omit the name to use the key instead")
 	}
 	return nil
 }

@@ -2,7 +2,7 @@ package experiment
 
 import "context"
 
-// Note holds the metadata and options of a change request.
+// Note holds the audit data and the options of a request that changes a definition.
 type Note struct {
 	Author string
 	Reason string

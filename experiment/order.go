@@ -8,7 +8,7 @@ import (
 
 // ClockSkew is the assumed maximum difference between the clocks of an application's servers. For order totals that are
 // no further apart, the order of arrival is more reliable than the timestamps.
-const ClockSkew = maxAhead
+const ClockSkew = maxClockAhead
 
 // OrderTotal is the total of an order according to one purchase event that is not a refund.
 type OrderTotal struct {
@@ -24,8 +24,9 @@ func byArrival(a, b OrderTotal) int {
 
 // Standing returns the effective total of an order. totals must not be empty.
 //
-// A cancellation wins if it is last by timestamp or by arrival. Otherwise the result is the last to arrive among the
-// totals within ClockSkew of the latest timestamp. Older totals are late arrivals, such as imported history.
+// A cancellation, which has an ItemsTotal of 0, wins if it is last by timestamp or by arrival. Otherwise the result is the
+// last to arrive among the totals within ClockSkew of the latest timestamp. Older totals are late arrivals, such as
+// imported history.
 func Standing(totals []OrderTotal) OrderTotal {
 	latest, last := slices.MaxFunc(totals, byOccurrence).OccurredAt, slices.MaxFunc(totals, byArrival).ReceivedAt
 	var recent []OrderTotal
@@ -40,7 +41,8 @@ func Standing(totals []OrderTotal) OrderTotal {
 	return slices.MaxFunc(recent, byArrival)
 }
 
-// Placed returns when the order with these totals was placed.
+// Placed returns when the order with these totals was placed. That is the timestamp of the first total to arrive, unless the
+// earliest timestamp is more than ClockSkew older. totals must not be empty.
 func Placed(totals []OrderTotal) time.Time {
 	earliest, first := slices.MinFunc(totals, byOccurrence).OccurredAt, slices.MinFunc(totals, byArrival).OccurredAt
 	if first.Sub(earliest) <= ClockSkew {

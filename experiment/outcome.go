@@ -17,7 +17,7 @@ type Outcome struct {
 // ShipsToEveryone reports whether a treatment is shipped regardless of the experiment's audience.
 func (o Outcome) ShipsToEveryone() bool { return o.Ship != "" && !o.TestedAudience }
 
-// ShipsWithdrawnTreatment reports whether the experiment ships a treatment that is marked as emptied.
+// ShipsWithdrawnTreatment reports whether the experiment ships a treatment that was withdrawn (Treatment.Emptied).
 func (e *Experiment) ShipsWithdrawnTreatment() bool {
 	return slices.ContainsFunc(e.Treatments, func(t Treatment) bool { return t.Emptied && t.Key == e.Outcome.Ship })
 }
@@ -30,12 +30,12 @@ func (o Outcome) validate(treatments []Treatment) error {
 		return nil
 	}
 	if o.Keep {
-		return invalid("keep", "cannot go with ship: everybody gets that treatment")
+		return invalid("keep", "cannot be combined with ship, which replaces the units' treatments with the shipped treatment")
 	}
 	for _, t := range treatments {
 		if t.Key == o.Ship {
 			return nil
 		}
 	}
-	return invalid("ship", "there is no treatment %q", o.Ship)
+	return invalid("ship", "the experiment has no treatment %q", o.Ship)
 }

@@ -23,8 +23,9 @@ func (e *Experiment) Clashes(others []Experiment, layers []Layer) []string {
 	}
 	var out []string
 	for _, o := range others {
-		mine, theirs := domain(e.Layer), domain(o.Layer)
-		if !o.State.Live() || o.Layer == e.Layer || mine != "" && theirs != "" && mine != theirs {
+		ownDomain, otherDomain := domain(e.Layer), domain(o.Layer)
+		separateDomains := ownDomain != "" && otherDomain != "" && ownDomain != otherDomain
+		if !o.State.Live() || o.Layer == e.Layer || separateDomains {
 			continue
 		}
 		names := slices.DeleteFunc(e.valueNames(), func(name string) bool { return !slices.Contains(o.valueNames(), name) })
@@ -35,8 +36,12 @@ func (e *Experiment) Clashes(others []Experiment, layers []Layer) []string {
 		if len(names) == 0 || slots == 0 {
 			continue
 		}
-		out = append(out, fmt.Sprintf("treatments: %s sets %s too, for up to %s %% of the units of %s; they are shown the value of %s, and %s does not count them: put the two in one layer",
-			o.Key, strings.Join(names, ", "), strconv.FormatFloat(100*float64(slots)/SlotCount, 'f', -1, 64), e.Key, max(e.Key, o.Key), min(e.Key, o.Key)))
+		// Overlay applies the experiments in the order of their keys, so the greater key wins.
+		winner, loser := max(e.Key, o.Key), min(e.Key, o.Key)
+		percent := strconv.FormatFloat(100*float64(slots)/SlotCount, 'f', -1, 64)
+		out = append(out, fmt.Sprintf("treatments: experiment %s also sets %s, for up to %s %% of the units of %s; "+
+			"these units get the value from %s, and the report of %s excludes them: put both experiments in one layer",
+			o.Key, strings.Join(names, ", "), percent, e.Key, winner, loser))
 	}
 	slices.Sort(out)
 	return out
@@ -54,8 +59,8 @@ func (d Definition) valueNames() []string {
 	return slices.Compact(names)
 }
 
-// indexOverrides records, for each experiment, the experiments whose values Overlay applies over its own. An experiment
-// that has it as a prerequisite refines its treatments and does not count as overriding it.
+// indexOverrides records, for each experiment, the experiments whose values Overlay applies over its own. If B has A as
+// a prerequisite, B refines the treatments of A and does not count as overriding A.
 func (s *Snapshot) indexOverrides() {
 	for _, entries := range s.byUnitType {
 		setters := map[string][]*entry{}
@@ -72,6 +77,7 @@ func (s *Snapshot) indexOverrides() {
 	}
 }
 
+// dependsOn reports whether other is a direct or indirect prerequisite of e.
 func (e *entry) dependsOn(other *entry) bool {
 	return slices.ContainsFunc(e.requires, func(r prerequisite) bool { return r.entry == other || r.entry.dependsOn(other) })
 }
@@ -90,10 +96,10 @@ func (s *Snapshot) Overridden(key string, u Unit, known Known, now time.Time) bo
 		return false
 	}
 	e := s.entries[key]
-	return slices.ContainsFunc(e.overriders, func(rival *entry) bool {
+	return slices.ContainsFunc(e.overriders, func(overrider *entry) bool {
 		a := evaluation{question: Question{Unit: known.Speaker(u)}, known: known, now: now}
-		d := a.decide(rival)
-		return len(a.fresh) == 0 && d.Reason != ReasonShipped && // A fresh assignment was never requested, so it was never shown.
+		d := a.decide(overrider)
+		return len(a.fresh) == 0 && d.Reason != ReasonShipped && // An assignment that is not stored was never requested or shown.
 			slices.ContainsFunc(e.valueNames(), func(name string) bool { _, sets := d.Values[name]; return sets })
 	})
 }

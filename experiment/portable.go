@@ -15,10 +15,10 @@ type Portable struct {
 	Layers      []PortableLayer      `json:"layers"`
 	Segments    []PortableSegment    `json:"segments"`
 	Experiments []PortableExperiment `json:"experiments"`
-	Fed         []string             `json:"fed,omitempty"` // The names of the attributes that feeds have loaded.
+	Fed         []string             `json:"fed,omitempty"` // The names of the attributes that feeds have loaded. Only the nodes have their values.
 }
 
-// PortableDomain is a Domain of Portable.
+// PortableDomain is a domain in the form that an SDK needs for local evaluation.
 //
 //openapi:inline
 //openapi:closed
@@ -33,7 +33,7 @@ type PortableDomain struct {
 	HoldoutSalt []byte           `json:"holdout_salt,omitempty"`
 }
 
-// PortableLayer is a Layer of Portable.
+// PortableLayer is a layer in the form that an SDK needs for local evaluation.
 //
 //openapi:inline
 //openapi:closed
@@ -45,7 +45,7 @@ type PortableLayer struct {
 	Salt     []byte `json:"salt"`
 }
 
-// PortableSegment is a Segment of Portable.
+// PortableSegment is a segment in the form that an SDK needs for local evaluation.
 //
 //openapi:inline
 //openapi:closed
@@ -79,7 +79,7 @@ type PortableExperiment struct {
 	Bucketing   *Bucketing          `json:"bucketing,omitempty"`
 }
 
-// PortableRun is a Run of Portable.
+// PortableRun is a run in the form that an SDK needs for local evaluation.
 //
 //openapi:inline
 //openapi:closed
@@ -89,7 +89,7 @@ type PortableRun struct {
 	Salt []byte `json:"salt"`
 }
 
-// PortableTreatment is a Treatment of Portable.
+// PortableTreatment is a treatment in the form that an SDK needs for local evaluation.
 //
 //openapi:inline
 //openapi:closed
@@ -131,7 +131,7 @@ func portableExperiment(e Experiment) PortableExperiment {
 	return p
 }
 
-// Snapshot builds a snapshot of p for DecideAlone.
+// Snapshot builds a snapshot of p for local evaluation with DecideAlone.
 func (p *Portable) Snapshot(version int64, compile func(text string) (Rule, error)) (*Snapshot, error) {
 	s, err := Definitions{
 		Version: version, Compile: compile, Experiments: mapSlice(p.Experiments, PortableExperiment.experiment),
@@ -172,9 +172,9 @@ func (p PortableExperiment) experiment() Experiment {
 	return e
 }
 
-func mapSlice[A, B any](all []A, f func(A) B) []B {
-	out := make([]B, len(all))
-	for i, a := range all {
+func mapSlice[A, B any](items []A, f func(A) B) []B {
+	out := make([]B, len(items))
+	for i, a := range items {
 		out[i] = f(a)
 	}
 	return out

@@ -37,10 +37,10 @@ func TestPreview(t *testing.T) {
 		want    string
 	}{
 		"old":                 {text, 2, "has expired"},
-		"for another one":     {strings.Replace(text, "green", "control", 1), 1, "was not made here"},
-		"for another key":     {strings.Replace(text, "button", "price", 1), 1, "was not made here"},
-		"longer than allowed": {longer, 1, "was not made here"},
-		"nonsense":            {"button", 1, "is none"},
+		"for another one":     {strings.Replace(text, "green", "control", 1), 1, "was not issued by this cluster"},
+		"for another key":     {strings.Replace(text, "button", "price", 1), 1, "was not issued by this cluster"},
+		"longer than allowed": {longer, 1, "was not issued by this cluster"},
+		"nonsense":            {"button", 1, "is not a valid preview token"},
 	} {
 		if got, warnings := ask(tt.preview, tt.after); got != "" || !strings.Contains(warnings, tt.want) {
 			t.Errorf("%s: gives %q with %q, want nothing and %q", name, got, warnings, tt.want)

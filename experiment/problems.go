@@ -2,7 +2,7 @@ package experiment
 
 // The Problem methods in this file tell internal/problem how the HTTP API reports each error.
 
-// sentinelError is an error value with a fixed problem.
+// sentinelError is an error value with a fixed HTTP problem response. text is the Go error text, and slug is the problem type.
 type sentinelError struct{ text, slug, detail, field string }
 
 func newSentinel(text, slug, detail, field string) error {
@@ -27,6 +27,7 @@ func (e *SlotsError) Problem() (slug, detail, field string) { return "slots-take
 
 // Problem returns the problem type, detail and field of the HTTP response.
 func (e *BiasError) Problem() (slug, detail, field string) {
+	// The console matches the last sentence literally, to remove it.
 	return "bias", e.Error() + ". To change it all the same, say accept_bias=1", e.Changes[0].Field
 }
 

@@ -7,7 +7,7 @@ import (
 
 const maxRampSteps = 50
 
-// RampStep opens an experiment to more units at a given time.
+// RampStep is one step of a percentage rollout, which lets an experiment enroll more units from a given time.
 //
 //openapi:closed
 type RampStep struct {
@@ -20,7 +20,7 @@ type RampStep struct {
 // distort the sample.
 func (d Definition) validateRamp() error {
 	if len(d.Ramp) > maxRampSteps {
-		return invalid("ramp", "must be at most %d steps", maxRampSteps)
+		return invalid("ramp", "must have at most %d steps", maxRampSteps)
 	}
 	owned := 0
 	for _, r := range d.Slots {
@@ -32,17 +32,17 @@ func (d Definition) validateRamp() error {
 		case step.At.IsZero():
 			return invalid(field+".at", "is required")
 		case i > 0 && !step.At.After(d.Ramp[i-1].At):
-			return invalid(field+".at", "must come after the step before it")
+			return invalid(field+".at", "must be later than the previous step")
 		case step.Slots < 1 || step.Slots > owned:
-			return invalid(field+".slots", "must be 1 to %d, the number of slots that the experiment has", owned)
+			return invalid(field+".slots", "must be between 1 and %d, the number of slots that the experiment owns", owned)
 		case i > 0 && step.Slots <= d.Ramp[i-1].Slots:
-			return invalid(field+".slots", "must be more than in the step before it")
+			return invalid(field+".slots", "must be greater than in the previous step")
 		}
 	}
 	return nil
 }
 
-// openSlots returns how many of the definition's slots enroll units at the given time.
+// openSlots returns how many of the definition's slots enroll units at the given time. Without a ramp, it returns SlotCount.
 func (d Definition) openSlots(now time.Time) int {
 	if len(d.Ramp) == 0 {
 		return SlotCount

@@ -18,7 +18,7 @@ type Requirement struct {
 
 func (d Definition) validateRequires() error {
 	if len(d.Requires) > maxRequirements {
-		return invalid("requires", "must be at most %d", maxRequirements)
+		return invalid("requires", "must have at most %d prerequisites", maxRequirements)
 	}
 	for i, r := range d.Requires {
 		field := "requires[" + strconv.Itoa(i) + "]"
@@ -26,9 +26,9 @@ func (d Definition) validateRequires() error {
 		case checkKey(r.Experiment) != "":
 			return invalid(field+".experiment", "%s", checkKey(r.Experiment))
 		case r.Experiment == d.Key:
-			return invalid(field+".experiment", "is the experiment itself")
+			return invalid(field+".experiment", "an experiment cannot be its own prerequisite")
 		case slices.ContainsFunc(d.Requires[:i], func(o Requirement) bool { return o.Experiment == r.Experiment }):
-			return invalid(field+".experiment", "is named twice")
+			return invalid(field+".experiment", "is listed twice")
 		}
 	}
 	return nil
@@ -52,33 +52,33 @@ func (e *Experiment) CheckRequires(others []Experiment, layers []Layer) error {
 		other, ok := byKey[r.Experiment]
 		switch {
 		case !ok:
-			return invalid(field+".experiment", "there is no experiment %q", r.Experiment)
+			return invalid(field+".experiment", "experiment %q does not exist", r.Experiment)
 		case other.Layer == e.Layer:
-			return invalid(field+".experiment", "shares the layer %q, so that no unit is in both", e.Layer)
+			return invalid(field+".experiment", "the prerequisite is in the same layer %q, so no unit can be in both experiments", e.Layer)
 		case unitType[other.Layer] != unitType[e.Layer]:
-			return invalid(field+".experiment", "has units of type %q, not %q", unitType[other.Layer], unitType[e.Layer])
+			return invalid(field+".experiment", "the prerequisite has units of type %q, not %q", unitType[other.Layer], unitType[e.Layer])
 		}
 		for _, key := range r.Treatments {
 			if !slices.ContainsFunc(other.Treatments, func(t Treatment) bool { return t.Key == key }) {
-				return invalid(field+".treatments", "%s has no treatment %q", r.Experiment, key)
+				return invalid(field+".treatments", "experiment %s has no treatment %q", r.Experiment, key)
 			}
 		}
-		if circle := findCycle(byKey, []string{e.Key}, r.Experiment); circle != nil {
-			return invalid(field+".experiment", "requires itself: %s", strings.Join(circle, " → "))
+		if cycle := findCycle(byKey, []string{e.Key}, r.Experiment); cycle != nil {
+			return invalid(field+".experiment", "the prerequisites form a cycle: %s", strings.Join(cycle, " → "))
 		}
 	}
 	return nil
 }
 
-// findCycle returns a chain of prerequisites that extends path through at and returns to path[0], or nil if there is
-// none.
-func findCycle(byKey map[string]*Experiment, path []string, at string) []string {
-	if at == path[0] {
-		return append(path, at)
+// findCycle returns a chain of prerequisites that extends path through the experiment key and returns to path[0], or
+// nil if no such chain exists.
+func findCycle(byKey map[string]*Experiment, path []string, key string) []string {
+	if key == path[0] {
+		return append(path, key)
 	}
-	if e := byKey[at]; e != nil && !slices.Contains(path, at) {
+	if e := byKey[key]; e != nil && !slices.Contains(path, key) {
 		for _, r := range e.Requires {
-			if found := findCycle(byKey, append(slices.Clone(path), at), r.Experiment); found != nil {
+			if found := findCycle(byKey, append(slices.Clone(path), key), r.Experiment); found != nil {
 				return found
 			}
 		}

@@ -34,23 +34,24 @@ type Review struct {
 	Agreements []Agreement `json:"agreements"`        // The approvals of all versions. The oldest approval is first.
 
 	Value string `json:"value,omitempty"` // The guarded value that the experiment sets, if the experiment is outside the domain.
-	// Only shipping to everyone needs approval, because the experiment has other units than the domain.
+	// Only shipping to everyone needs approval, because the experiment and the domain have no units in common.
 	ShippingOnly bool `json:"shipping_only,omitempty"`
 }
 
-// NewReview returns the approval status of an experiment, given all its versions, oldest first.
+// NewReview returns the approval status of an experiment, given all its versions, oldest first. domain is the key of the
+// domain that requires approval, or "" if no approval is required.
 func NewReview(domain string, versions []Version, agreements []Agreement) Review {
-	now := versions[len(versions)-1]
-	r := Review{Domain: domain, Version: now.Version, Agreements: append([]Agreement{}, agreements...)}
-	if domain == "" || now.State == StateArchived {
+	current := versions[len(versions)-1]
+	r := Review{Domain: domain, Version: current.Version, Agreements: append([]Agreement{}, agreements...)}
+	if domain == "" || current.State == StateArchived {
 		return r
 	}
-	r.Author = now.Author
+	r.Author = current.Author
 	if i := strings.LastIndex(r.Author, " ("); i > 0 { // Strip the author's roles.
 		r.Author = r.Author[:i]
 	}
-	if now.Run == nil {
-		r.Waits = !isApproved(agreements, now.Version)
+	if current.Run == nil {
+		r.Waits = !isApproved(agreements, current.Version)
 	} else {
 		r.Changes, r.Waits = unapprovedChanges(versions, agreements)
 	}
@@ -72,7 +73,7 @@ func isApproved(agreements []Agreement, version int64) bool {
 
 // unapprovedChanges returns the edits since the last version that was live or approved, and whether the experiment
 // needs approval.
-func unapprovedChanges(versions []Version, agreements []Agreement) (changes []Change, waits bool) {
+func unapprovedChanges(versions []Version, agreements []Agreement) (changes []Change, needsApproval bool) {
 	for _, v := range slices.Backward(versions) {
 		if v.State == StateRunning && !v.SwitchedOff || isApproved(agreements, v.Version) {
 			changes = changesNeedingApproval(&v.Experiment, &versions[len(versions)-1].Experiment)
@@ -96,13 +97,14 @@ func changesNeedingApproval(old, next *Experiment) []Change {
 	})
 }
 
-// isWithdrawal reports whether a change of the field is part of withdrawing t, which must not wait for an approver. An
-// emptied treatment must have weight 0, so that change of weight is included. The control's weight is not included,
+// isWithdrawal reports whether a change of the field is part of withdrawing t, which must not wait for an approver. A
+// withdrawn treatment must have weight 0, so that change of weight is included. The control's weight is not included,
 // because setting it to 0 gives all new units to the other treatments.
 func isWithdrawal(field string, t *Treatment) bool {
 	return field == "emptied" && t.Emptied || field == "weight" && t.Emptied && !t.Control
 }
 
+// keepsGuardrails reports whether next still has every guardrail of old, with the same definition and action.
 func keepsGuardrails(old, next []Metric) bool {
 	return !slices.ContainsFunc(old, func(m Metric) bool {
 		return m.Guardrail && !slices.ContainsFunc(next, func(o Metric) bool {
@@ -112,58 +114,62 @@ func keepsGuardrails(old, next []Metric) bool {
 }
 
 // CheckAgreed returns an *AgreementError if an experiment in a domain that requires approval may not change to next.
-// versions holds all earlier versions, and others holds the approvals of everyone except the caller.
+// versions holds all earlier versions, oldest first. approvals holds the approvals of everyone except the caller.
 //
 // A start and a new run need an approval of the exact version from which they begin. A live experiment cannot be
 // edited, and edits made while it was not live need approval before it goes live again. Pausing, switching off and
 // stopping need no approval.
-func CheckAgreed(domain string, versions []Version, next Experiment, others []Agreement) error {
-	was := versions[len(versions)-1].Experiment
-	if err := checkLiveEdit(domain, &was, &next); err != nil {
+func CheckAgreed(domain string, versions []Version, next Experiment, approvals []Agreement) error {
+	current := versions[len(versions)-1].Experiment
+	if err := checkLiveEdit(domain, &current, &next); err != nil {
 		return err
 	}
-	what := ""
-	switch _, waits := unapprovedChanges(versions, others); {
-	case was.Run == nil && next.Run != nil:
-		what = "starts"
-	case runNo(&was) != runNo(&next):
-		what = "begins a new run"
-	case waits && was.Run != nil && goesLive(&was, &next):
-		what = "goes live with what was edited"
+	action := ""
+	switch _, needsApproval := unapprovedChanges(versions, approvals); {
+	case current.Run == nil && next.Run != nil:
+		action = "starts"
+	case runNo(&current) != runNo(&next):
+		action = "starts a new run"
+	case needsApproval && current.Run != nil && goesLive(&current, &next):
+		action = "goes live with edits"
 	}
-	if what == "" || isApproved(others, was.Version) {
+	if action == "" || isApproved(approvals, current.Version) {
 		return nil
 	}
-	return &AgreementError{fmt.Sprintf("in the domain %s an experiment %s only once another person than you has agreed: "+
-		"ask a colleague to agree to version %d on its page, or with xpd experiment agree %s %d; "+ownApproval, domain, what, was.Version, was.Key, was.Version)}
+	return &AgreementError{fmt.Sprintf("the domain %s requires another user's approval before an experiment %s: "+
+		"ask a colleague to approve version %d on the experiment's page, or with xpd experiment agree %s %d; "+ownApprovalHint,
+		domain, action, current.Version, current.Key, current.Version)}
 }
 
-// ownApproval ends the errors that an approver gets for taking the approved step.
-const ownApproval = "your own approval does not count, so if you have approved this version, ask a colleague to take this step"
+// ownApprovalHint ends an error about a missing approval, in case the caller is the only approver of the version.
+const ownApprovalHint = "your own approval does not count, so if you have approved this version, ask a colleague to take this step"
 
 // goesLive reports whether the change gives units treatments that they did not get before.
-func goesLive(was, next *Experiment) bool {
-	starts := next.State == StateRunning && was.State != StateRunning
-	switchesOn := was.SwitchedOff && !next.SwitchedOff
-	ships := next.Outcome.Ship != "" && next.Outcome != was.Outcome
-	restoresTreatments := next.Outcome.Keep && was.State == StateStopped && !was.Outcome.Keep
+func goesLive(current, next *Experiment) bool {
+	starts := next.State == StateRunning && current.State != StateRunning
+	switchesOn := current.SwitchedOff && !next.SwitchedOff
+	ships := next.Outcome.Ship != "" && next.Outcome != current.Outcome
+	restoresTreatments := next.Outcome.Keep && current.State == StateStopped && !current.Outcome.Keep
 	return starts || switchesOn || ships || restoresTreatments
 }
 
-func checkLiveEdit(domain string, was, next *Experiment) error {
-	if was.Run == nil || was.SwitchedOff || was.State == StateStopped && was.Outcome == (Outcome{}) || runNo(was) != runNo(next) {
+// checkLiveEdit returns an *AgreementError if an edit that needs approval would reach units immediately.
+func checkLiveEdit(domain string, current, next *Experiment) error {
+	givesNoTreatments := current.Run == nil || current.SwitchedOff || current.State == StateStopped && current.Outcome == (Outcome{})
+	if givesNoTreatments || runNo(current) != runNo(next) {
 		return nil
 	}
-	changes := changesNeedingApproval(was, next)
-	remedy := "switch it off, edit it, have a colleague agree, and switch it on"
+	changes := changesNeedingApproval(current, next)
+	remedy := "switch the experiment off, edit it, ask a colleague to approve it, and switch it on"
 	i := slices.IndexFunc(changes, func(c Change) bool {
-		return was.State == StateStopped || strings.HasPrefix(c.Field, "treatments.") && (strings.HasSuffix(c.Field, ".values") || strings.HasSuffix(c.Field, ".emptied"))
+		affectsEnrolled := strings.HasPrefix(c.Field, "treatments.") && (strings.HasSuffix(c.Field, ".values") || strings.HasSuffix(c.Field, ".emptied"))
+		return current.State == StateStopped || affectsEnrolled
 	})
 	if i < 0 { // The changes affect only new units.
-		if was.State == StatePaused || len(changes) == 0 {
+		if current.State == StatePaused || len(changes) == 0 {
 			return nil
 		}
-		i, remedy = 0, "pause it, edit it, have a colleague agree, and resume it"
+		i, remedy = 0, "pause the experiment, edit it, ask a colleague to approve it, and resume it"
 	}
-	return &AgreementError{fmt.Sprintf("the domain %s wants a second person, and the change of %s would go live without one: %s", domain, changes[i].Field, remedy)}
+	return &AgreementError{fmt.Sprintf("the domain %s requires approval, and the change of %s would go live unapproved: %s", domain, changes[i].Field, remedy)}
 }

@@ -55,42 +55,42 @@ type segmentResult struct {
 }
 
 // segmentMatcher returns the Facts.InSegment function for a rule. within lists the segments whose rules are being
-// evaluated, to detect cycles. answers memoizes the results below the outermost segment, because segments that name
-// another segment twice would otherwise double the work at each level.
-func (a *evaluation) segmentMatcher(all map[string]*compiledSegment, within []string, answers map[string]segmentResult) func(key string) (bool, error) {
+// evaluated, to detect cycles. cache memoizes the results below the outermost segment, because segments that name
+// another segment twice would otherwise double the work at each level. The outermost call passes nil for both.
+func (a *evaluation) segmentMatcher(segments map[string]*compiledSegment, within []string, cache map[string]segmentResult) func(key string) (bool, error) {
 	return func(key string) (bool, error) {
-		s, ok := all[key]
+		s, ok := segments[key]
 		if ok && a.local != nil {
 			a.local.checkSegment(s)
 		}
 		switch {
 		case !ok:
-			return false, fmt.Errorf("there is no segment %q", key)
+			return false, fmt.Errorf("segment %q does not exist", key)
 		case s.List != 0 && slices.Contains(a.known.Lists, s.List):
 			return true, nil
 		case s.rule == nil:
 			return false, nil
 		case slices.Contains(within, key):
-			return false, fmt.Errorf("segment %q asks for itself", key)
+			return false, fmt.Errorf("segment %q refers to itself", key)
 		}
-		if known, ok := answers[key]; ok {
-			return known.in, known.err
+		if cached, ok := cache[key]; ok {
+			return cached.in, cached.err
 		}
-		below := answers
-		if below == nil {
-			below = map[string]segmentResult{}
+		nestedCache := cache
+		if nestedCache == nil {
+			nestedCache = map[string]segmentResult{}
 		}
 		in, err := s.rule.Match(Facts{
 			Unit:       a.question.Unit,
 			Attributes: a.question.Attributes,
 			Stored:     a.question.Stored,
-			InSegment:  a.segmentMatcher(all, append(slices.Clip(within), key), below),
+			InSegment:  a.segmentMatcher(segments, append(slices.Clip(within), key), nestedCache),
 		})
 		if err != nil {
 			in, err = false, fmt.Errorf("segment %q: %w", key, err)
 		}
-		if answers != nil {
-			answers[key] = segmentResult{in, err}
+		if cache != nil {
+			cache[key] = segmentResult{in, err}
 		}
 		return in, err
 	}
@@ -103,7 +103,7 @@ func compileWith(compile func(string) (Rule, error), text string) Rule {
 		return nil
 	}
 	if compile == nil {
-		return failingRule{errors.New("this program has no rules")}
+		return failingRule{errors.New("this program does not support targeting rules")}
 	}
 	rule, err := compile(text)
 	if err != nil {
@@ -112,6 +112,7 @@ func compileWith(compile func(string) (Rule, error), text string) Rule {
 	return rule
 }
 
+// failingRule replaces a rule that could not be compiled. Match always returns the compile error.
 type failingRule struct{ err error }
 
 func (f failingRule) Match(Facts) (bool, error) { return false, f.err }

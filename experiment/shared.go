@@ -25,7 +25,7 @@ type SharedMetric struct {
 	UpdatedAt time.Time `json:"updated_at,omitzero"`
 }
 
-// UsualMetrics returns the metrics of an experiment that defines none.
+// UsualMetrics returns the built-in metrics of an experiment that defines no metrics.
 func UsualMetrics() []Metric {
 	return []Metric{
 		{Key: "conversion", Kind: MetricConversion, Event: EventPurchase},
@@ -40,11 +40,11 @@ func (s SharedMetric) Validate() error {
 	}
 	switch {
 	case len(s.Description) > maxDescription || strings.ContainsRune(s.Description, 0):
-		return invalid("description", "must be a text of at most %d bytes", maxDescription)
+		return invalid("description", "must be at most %d bytes long and must not contain the NUL character", maxDescription)
 	case s.Shared || s.SharedVersion != 0:
-		return invalid("shared", "is for the metrics of an experiment: leave it out here")
+		return invalid("shared", "is only allowed in an experiment's metrics: remove shared and shared_version from the shared metric")
 	case !s.Default && !s.IsGoal():
-		return invalid("default", "must be true where a role is given: otherwise each experiment says what the metric counts as")
+		return invalid("default", "must be true if guardrail or observed is set: for other shared metrics, each experiment chooses the role")
 	}
 	err := s.validate("")
 	if e, ok := errors.AsType[*InvalidError](err); ok {
@@ -62,7 +62,7 @@ func (s SharedMetric) CheckDefaults(others []SharedMetric) error {
 		}
 	}
 	if s.Default && n >= maxDefaults {
-		return invalid("default", "new experiments begin with %d metrics already, which is the most", maxDefaults)
+		return invalid("default", "the limit of %d default metrics is already reached", maxDefaults)
 	}
 	return nil
 }
@@ -76,17 +76,17 @@ func (s SharedMetric) Taken() Metric {
 
 // Newer returns the current version of the shared metric that m was copied from, and reports whether that version
 // measures something different.
-func (m Metric) Newer(all []SharedMetric) (SharedMetric, bool) {
-	s, ok := findShared(all, m.Key)
+func (m Metric) Newer(shared []SharedMetric) (SharedMetric, bool) {
+	s, ok := findShared(shared, m.Key)
 	return s, ok && m.Shared && !m.Measures(s.Metric)
 }
 
-func findShared(all []SharedMetric, key string) (SharedMetric, bool) {
-	i := slices.IndexFunc(all, func(s SharedMetric) bool { return s.Key == key })
+func findShared(shared []SharedMetric, key string) (SharedMetric, bool) {
+	i := slices.IndexFunc(shared, func(s SharedMetric) bool { return s.Key == key })
 	if i < 0 {
 		return SharedMetric{}, false
 	}
-	return all[i], true
+	return shared[i], true
 }
 
 // isReference reports whether m is an unresolved reference to a shared metric.
@@ -94,9 +94,9 @@ func (m Metric) isReference() bool { return m.Shared && m.Kind == "" }
 
 // WithDefaults returns d with the default metrics added, except where d has its own metric with the same key. If d has
 // no metrics and no default is a goal, the goals of UsualMetrics are added too.
-func (d Definition) WithDefaults(all []SharedMetric) Definition {
+func (d Definition) WithDefaults(shared []SharedMetric) Definition {
 	var defaults []Metric
-	for _, s := range all {
+	for _, s := range shared {
 		if s.Default && findMetric(d.Metrics, s.Key) == nil {
 			defaults = append(defaults, s.Taken())
 		}
@@ -111,10 +111,10 @@ func (d Definition) WithDefaults(all []SharedMetric) Definition {
 	return d
 }
 
-// WithShared returns d with its references to shared metrics resolved, or an *InvalidError. was is the previous
-// version, or nil for a new experiment. References resolve to the newest shared version. If was has run, it keeps its
-// copies, except where d names the newest version.
-func (d Definition) WithShared(all []SharedMetric, was *Experiment) (Definition, error) {
+// WithShared returns d with its references to shared metrics resolved, or an *InvalidError. previous is the previous
+// version, or nil for a new experiment. References resolve to the newest shared version. If previous has run, its copies
+// are kept, except where d names the newest version.
+func (d Definition) WithShared(shared []SharedMetric, previous *Experiment) (Definition, error) {
 	d.Metrics = slices.Clone(d.Metrics)
 	for i, m := range d.Metrics {
 		if !m.Shared {
@@ -122,43 +122,46 @@ func (d Definition) WithShared(all []SharedMetric, was *Experiment) (Definition,
 			continue
 		}
 		var err error
-		if d.Metrics[i], err = m.resolveShared(fmt.Sprintf("metrics[%d]", i), all, was); err != nil {
+		if d.Metrics[i], err = m.resolveShared(fmt.Sprintf("metrics[%d]", i), shared, previous); err != nil {
 			return d, err
 		}
 	}
 	return d, nil
 }
 
-func (m Metric) resolveShared(field string, all []SharedMetric, was *Experiment) (Metric, error) {
-	var known []Metric // the candidates for m; the first is used
-	if s, ok := findShared(all, m.Key); ok {
-		known = append(known, s.Taken())
+// resolveShared returns the copy of a shared metric that replaces m, with the role of m. It returns an *InvalidError if no
+// such metric exists, or if m contains edits that the copy would discard.
+func (m Metric) resolveShared(field string, shared []SharedMetric, previous *Experiment) (Metric, error) {
+	var candidates []Metric // The first candidate is used.
+	if s, ok := findShared(shared, m.Key); ok {
+		candidates = append(candidates, s.Taken())
 	}
-	if was != nil {
-		if had := findMetric(was.Metrics, m.Key); had != nil && had.Shared {
-			known = append(known, *had)
-			if was.Run != nil && m.SharedVersion != known[0].SharedVersion {
-				slices.Reverse(known)
+	if previous != nil {
+		if stored := findMetric(previous.Metrics, m.Key); stored != nil && stored.Shared {
+			candidates = append(candidates, *stored)
+			if previous.Run != nil && m.SharedVersion != candidates[0].SharedVersion {
+				slices.Reverse(candidates)
 			}
 		}
 	}
-	if len(known) == 0 {
-		return m, invalid(field+".shared", "there is no shared metric %q: define it first, or leave this out", m.Key)
+	if len(candidates) == 0 {
+		return m, invalid(field+".shared", "shared metric %q does not exist: define the shared metric first, or remove the field shared", m.Key)
 	}
 	unchanged := func(o Metric) bool { return m.Measures(o) && (m.Name == "" || m.Name == o.Name) }
 	// A copy of an unknown version cannot be compared, and replacing it loses nothing.
-	other := m.SharedVersion != 0 && !slices.ContainsFunc(known, func(o Metric) bool { return o.SharedVersion == m.SharedVersion })
-	if !other && !unchanged(Metric{Key: m.Key}) && !slices.ContainsFunc(known, unchanged) {
-		return m, invalid(field+".shared", "%s differs from the shared metric: change that one, or leave this out to make it the experiment's own", m.Key)
+	unknownVersion := m.SharedVersion != 0 && !slices.ContainsFunc(candidates, func(o Metric) bool { return o.SharedVersion == m.SharedVersion })
+	if !unknownVersion && !unchanged(Metric{Key: m.Key}) && !slices.ContainsFunc(candidates, unchanged) {
+		return m, invalid(field+".shared", "metric %s differs from the shared metric: "+
+			"change the shared metric, or remove the field shared to define the metric for this experiment only", m.Key)
 	}
-	return known[0].WithRole(m), nil
+	return candidates[0].WithRole(m), nil
 }
 
 // WithNewest returns d with each shared metric updated to its current version, as at the start of a run.
-func (d Definition) WithNewest(all []SharedMetric) Definition {
+func (d Definition) WithNewest(shared []SharedMetric) Definition {
 	d.Metrics = slices.Clone(d.Metrics)
 	for i, m := range d.Metrics {
-		if s, ok := findShared(all, m.Key); ok && m.Shared {
+		if s, ok := findShared(shared, m.Key); ok && m.Shared {
 			d.Metrics[i] = s.Taken().WithRole(m)
 		}
 	}
@@ -168,23 +171,23 @@ func (d Definition) WithNewest(all []SharedMetric) Definition {
 // StoredAs returns d as it would have been stored, for comparison with stored. It resolves shared metrics from the
 // copies in stored and, if isNew is true, adds those copies as defaults.
 func (d Definition) StoredAs(stored Definition, isNew bool) Definition {
-	var all []SharedMetric
+	var shared []SharedMetric
 	for _, m := range stored.Metrics {
 		if m.Shared {
-			all = append(all, SharedMetric{Metric: m, Version: m.SharedVersion, Default: isNew})
+			shared = append(shared, SharedMetric{Metric: m, Version: m.SharedVersion, Default: isNew})
 		}
 	}
-	filled, err := d.WithDefaults(all).WithShared(all, nil)
+	filled, err := d.WithDefaults(shared).WithShared(shared, nil)
 	if err != nil {
 		return d
 	}
 	return filled
 }
 
-func findMetric(all []Metric, key string) *Metric {
-	i := slices.IndexFunc(all, func(m Metric) bool { return m.Key == key })
+func findMetric(metrics []Metric, key string) *Metric {
+	i := slices.IndexFunc(metrics, func(m Metric) bool { return m.Key == key })
 	if i < 0 {
 		return nil
 	}
-	return &all[i]
+	return &metrics[i]
 }

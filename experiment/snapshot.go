@@ -34,15 +34,15 @@ type Snapshot struct {
 	unitTypes   []string            // sorted, distinct
 	lists       []int32             // the IDs of the segments' lists
 	hasTesters  bool
-	aliased     bool
+	aliased     bool             // at least one merged identity exists
 	flags       map[string]*Flag // by key
 	activeFlags []Flag           // the flags that units may get
 
-	domainUnits string
+	domainUnits string // the unit type by which a user's domain defaults are chosen
 
-	source      Definitions
-	byRun       map[int32]*entry // the experiments whose units keep their treatments
-	storedNames []string         // Portable.Fed
+	source      Definitions      // the definitions from which the snapshot was built
+	byRun       map[int32]*entry // by run ID, the experiments whose units keep their treatments
+	storedNames []string         // for local evaluation, the attributes whose values only nodes have (Portable.Fed)
 }
 
 // entry is an experiment together with the indexes that Decide uses.
@@ -50,9 +50,9 @@ type entry struct {
 	Experiment
 	layer       *layerTable
 	totalWeight uint64
-	weights     []int // in the order of Treatments
-	byNo        map[int16]*Treatment
-	rule        Rule // nil if every unit is eligible
+	weights     []int                // in the order of Treatments
+	byNo        map[int16]*Treatment // by Treatment.No
+	rule        Rule                 // nil if every unit is eligible
 	compile     func(string) (Rule, error)
 	segments    map[string]*compiledSegment
 	requires    []prerequisite
@@ -74,6 +74,7 @@ type layerTable struct {
 	claiming []*entry     // the experiments whose units are excluded from the rest of the layer
 }
 
+// ownedSlots is a range of slots together with the live experiment that owns it.
 type ownedSlots struct {
 	SlotRange
 	owner  *entry
@@ -150,7 +151,7 @@ func (s *Snapshot) addExperiment(e Experiment, layer *layerTable, compile func(s
 		en.shipped = en.treatment(e.Outcome.Ship)
 	}
 	if e.State.Live() && e.Run == nil {
-		return fmt.Errorf("experiment %q is %s without a run", e.Key, e.State)
+		return fmt.Errorf("experiment %q is %s but has no run", e.Key, e.State)
 	}
 	if e.State.Live() || en.keepsUnits() {
 		layer.claiming = append(layer.claiming, en)
@@ -232,7 +233,7 @@ func (s *Snapshot) Version() int64 { return s.version }
 func (s *Snapshot) UnitTypes() []string { return s.unitTypes }
 
 // Lists returns the IDs of the segment lists in use, and whether any testers exist.
-func (s *Snapshot) Lists() (lists []int32, forced bool) { return s.lists, s.hasTesters }
+func (s *Snapshot) Lists() (lists []int32, hasTesters bool) { return s.lists, s.hasTesters }
 
 // Aliased reports whether any merged identity exists.
 func (s *Snapshot) Aliased() bool { return s.aliased }
@@ -245,8 +246,8 @@ func (s *Snapshot) Boundary(now time.Time) time.Time {
 	return time.Time{}
 }
 
-// Generation counts the schedule boundaries up to now. While the generation and the version are unchanged, Decide
-// returns the same result for the same request and rows.
+// Generation counts the scheduled starts, ends and ramp steps up to now. While the generation and the version are
+// unchanged, Decide returns the same result for the same request and stored data.
 func (s *Snapshot) Generation(now time.Time) int {
 	i, found := slices.BinarySearchFunc(s.boundaries, now, time.Time.Compare)
 	if found {
@@ -267,18 +268,18 @@ func (s *Snapshot) Run(experimentKey string) (runID int32, ok bool) {
 
 // Running returns the running experiments, sorted by key. They belong to the snapshot and must not be modified.
 func (s *Snapshot) Running() []*Experiment {
-	var all []*Experiment
+	var running []*Experiment
 	for _, key := range slices.Sorted(maps.Keys(s.entries)) {
 		if e := s.entries[key]; e.State == StateRunning {
-			all = append(all, &e.Experiment)
+			running = append(running, &e.Experiment)
 		}
 	}
-	return all
+	return running
 }
 
 // owner returns the live experiment that owns the slot, or nil, and the slot's zero-based index among that experiment's
 // slots.
-func (l *layerTable) owner(slot int) (e *entry, place int) {
+func (l *layerTable) owner(slot int) (e *entry, index int) {
 	i, found := slices.BinarySearchFunc(l.owned, slot, func(o ownedSlots, slot int) int {
 		switch {
 		case o.To <= slot:

@@ -22,10 +22,10 @@ func ParseState(s string) (State, error) {
 	}
 }
 
-// Live reports whether the state is running or paused. In these states, assigned units keep their treatment and their
-// claim on the layer.
+// Live reports whether the state is running or paused. In these states, enrolled units keep their treatment and cannot
+// enter another experiment of the layer.
 func (s State) Live() bool { return s == StateRunning || s == StatePaused }
 
-// OwnsSlots reports whether the slots of an experiment are closed to others. A
+// OwnsSlots reports whether the slots of an experiment in this state are unavailable to other experiments. A
 // draft reserves its slots, so that starting it cannot fail.
 func (s State) OwnsSlots() bool { return s == StateDraft || s.Live() }

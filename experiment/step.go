@@ -7,7 +7,7 @@ type Step struct {
 	To      State   // the target state; empty leaves the state unchanged
 	Outcome Outcome // used when To is StateStopped
 
-	SwitchOff, SwitchOn bool // the kill switch
+	SwitchOff, SwitchOn bool // activate or release the kill switch
 
 	// NewRun randomizes all units again. The assignments of the previous run stay with that run.
 	NewRun bool

@@ -40,7 +40,7 @@ type ListChange struct {
 
 // DomainChanges returns how next differs from the previous version old, and the effects on the domain's experiments.
 func DomainChanges(old, next Domain) []Change {
-	moved := impact{effect: EffectBias, why: "who is enrolled stays, so that results are about two groups of people: begin new runs"}
+	moved := impact{effect: EffectBias, why: "enrolled units stay enrolled, so the results would mix two audiences: start new runs"}
 	slots, holdout := impact{effect: EffectNewUnits}, impact{effect: EffectNewUnits}
 	if losesSlots(old.Slots, next.Slots) {
 		slots = reducedDomainImpact()
@@ -52,46 +52,51 @@ func DomainChanges(old, next Domain) []Change {
 	for _, p := range []struct {
 		field    string
 		from, to any
-		verdict  impact
+		impact   impact
 	}{
 		{"description", old.Description, next.Description, impact{effect: EffectNothing}},
 		{"parent", old.Parent, next.Parent, moved},
 		{"slots", old.Slots, next.Slots, slots},
 		{"holdout", old.Holdout, next.Holdout, holdout},
-		{"withhold_shipped", old.Withhold, next.Withhold, impact{effect: EffectUnits, why: "it takes what was shipped from the units held out, or gives it to them"}},
+		{"withhold_shipped", old.Withhold, next.Withhold, impact{effect: EffectUnits, why: "units in the holdout lose or gain the shipped treatments"}},
 		{"second_person", old.SecondPerson, next.SecondPerson, impact{effect: EffectNothing}},
-		{"values", old.Values, next.Values, impact{effect: EffectUnits, why: "all of its units get these, unless an experiment says otherwise"}},
+		{"values", old.Values, next.Values, impact{effect: EffectUnits, why: "all units of the domain get these values, unless an experiment overrides them"}},
 	} {
-		out = appendChange(out, p.field, p.from, p.to, p.verdict)
+		out = appendChange(out, p.field, p.from, p.to, p.impact)
 	}
 	return out
 }
 
+// reducedDomainImpact is the impact of removing slots from a domain or of enlarging its holdout.
 func reducedDomainImpact() impact {
-	return impact{effect: EffectBias, why: "units that it gives up stay enrolled, and nobody joins them, so that those who come often count for more: begin new runs"}
+	return impact{
+		effect: EffectBias,
+		why:    "units in the removed traffic stay enrolled but no new units enroll there, so frequent visitors are overrepresented: start new runs",
+	}
 }
 
 // SegmentChanges returns how next differs from the previous version old, and the effects on the experiments that use
 // the segment.
 func SegmentChanges(old, next Segment, list ListChange) []Change {
-	others := impact{
+	audienceImpact := impact{
 		effect: EffectBias,
-		why:    "who is enrolled stays, so that results of experiments that ask for the segment are about two groups of people: begin new runs",
+		why:    "enrolled units stay enrolled, so the results of experiments that use the segment would mix two audiences: start new runs",
 	}
 	out := appendChange(nil, "description", old.Description, next.Description, impact{effect: EffectNothing})
-	out = appendChange(out, "rule", old.Rule, next.Rule, others)
+	out = appendChange(out, "rule", old.Rule, next.Rule, audienceImpact)
 	if list != (ListChange{}) {
-		out = appendChange(out, "units", nil, list, others)
+		out = appendChange(out, "units", nil, list, audienceImpact)
 	}
 	return out
 }
 
-func appendChange(all []Change, field string, from, to any, v impact) []Change {
-	was, is := jsonOf(from), jsonOf(to)
-	if bytes.Equal(was, is) {
-		return all
+// appendChange appends a Change of the field, unless from and to have the same JSON form.
+func appendChange(changes []Change, field string, from, to any, v impact) []Change {
+	fromJSON, toJSON := jsonOf(from), jsonOf(to)
+	if bytes.Equal(fromJSON, toJSON) {
+		return changes
 	}
-	return append(all, Change{Field: field, From: displayValue(was), To: displayValue(is), Effect: v.effect, Why: v.why})
+	return append(changes, Change{Field: field, From: displayValue(fromJSON), To: displayValue(toJSON), Effect: v.effect, Why: v.why})
 }
 
 // Asked lists the domains and segments on which an experiment's enrollment depends.
@@ -104,17 +109,17 @@ type Asked struct {
 // rule's optional Segments method.
 func (d Definitions) Asked(e Experiment) Asked {
 	var out Asked
-	around, rules := map[string]string{}, map[string]string{}
+	parents, rules := map[string]string{}, map[string]string{}
 	for _, l := range d.Layers {
 		if l.Key == e.Layer {
 			out.Domains = []string{cmp.Or(l.Domain, EveryoneDomain)}
 		}
 	}
 	for _, o := range d.Domains {
-		around[o.Key] = o.Parent
+		parents[o.Key] = o.Parent
 	}
 	for i := 0; i < len(out.Domains); i++ {
-		if next := around[out.Domains[i]]; next != "" && !slices.Contains(out.Domains, next) {
+		if next := parents[out.Domains[i]]; next != "" && !slices.Contains(out.Domains, next) {
 			out.Domains = append(out.Domains, next)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Finding is one check on the way to a decision.
+// Finding is one of the checks that led to a decision about a unit's treatment.
 //
 //openapi:name ExplanationStep
 type Finding struct {
@@ -21,21 +21,21 @@ type Finding struct {
 // decision.
 type Trace struct {
 	Findings []Finding
-	subject  *entry
+	subject  *entry // the experiment that is explained, as opposed to its prerequisites
 }
 
-// addTrace adds a finding if tracing is on. It calls found only in that case.
-func (a *evaluation) addTrace(e *entry, check string, found func() string) {
+// addTrace adds a finding if tracing is on. It calls describe only in that case.
+func (a *evaluation) addTrace(e *entry, check string, describe func() string) {
 	if a.question.Trace != nil {
-		a.question.Trace.add(e, check, found())
+		a.question.Trace.add(e, check, describe())
 	}
 }
 
-func (t *Trace) add(e *entry, check, found string) {
+func (t *Trace) add(e *entry, check, result string) {
 	if t.subject == nil {
 		t.subject = e
 	}
-	f := Finding{Check: check, Found: found}
+	f := Finding{Check: check, Found: result}
 	if e != t.subject {
 		f.Experiment = e.Key
 	}
@@ -54,7 +54,7 @@ func (e *entry) describeAssignment(row *Assignment) string {
 	if row == nil {
 		return fmt.Sprintf("none in run %d", e.Run.No)
 	}
-	return fmt.Sprintf("%s, by version %d on %s", e.byNo[row.Treatment].Key, row.Version, row.At.UTC().Format(time.RFC3339))
+	return fmt.Sprintf("%s, assigned by version %d on %s", e.byNo[row.Treatment].Key, row.Version, row.At.UTC().Format(time.RFC3339))
 }
 
 func (e *entry) describeOutcome() string {
@@ -62,11 +62,11 @@ func (e *entry) describeOutcome() string {
 	case e.shipped != nil && e.Outcome.TestedAudience:
 		return "the tested audience gets " + e.shipped.Key
 	case e.shipped != nil:
-		return "everybody gets " + e.shipped.Key
+		return "everyone gets " + e.shipped.Key
 	case e.keepsUnits():
-		return "units keep what they have"
+		return "units keep their treatments"
 	}
-	return "nobody gets a treatment"
+	return "no unit gets a treatment"
 }
 
 func (e *entry) describeSchedule(now time.Time) string {
@@ -77,29 +77,29 @@ func (e *entry) describeSchedule(now time.Time) string {
 	if e.End != nil {
 		until = e.End.UTC().Format(time.RFC3339)
 	}
-	return fmt.Sprintf("from %s until %s; it is %s", from, until, now.UTC().Format(time.RFC3339))
+	return fmt.Sprintf("from %s until %s; the current time is %s", from, until, now.UTC().Format(time.RFC3339))
 }
 
 // describeDomain describes the slot of u in d and in each ancestor.
 func (d *domainNode) describeDomain(u Unit) string {
-	way := []string{d.Key}
+	parts := []string{d.Key}
 	for ; d.parent != nil; d = d.parent {
-		way = append(way, fmt.Sprintf("which has the slots %s of %s; the unit is in slot %d", describeSlotRanges(d.Slots), d.parent.Key, d.parentSlot(u)))
+		parts = append(parts, fmt.Sprintf("which has the slots %s of %s; the unit is in slot %d", describeSlotRanges(d.Slots), d.parent.Key, d.parentSlot(u)))
 	}
-	return strings.Join(way, ", ")
+	return strings.Join(parts, ", ")
 }
 
 func (d *domainNode) describeHoldout(u Unit) string {
-	var of []string
+	var parts []string
 	for ; d != nil; d = d.parent {
 		if d.Holdout > 0 {
-			of = append(of, fmt.Sprintf("%s holds out places below %d; the unit has place %d", d.Key, d.Holdout, d.holdoutSlot(u)))
+			parts = append(parts, fmt.Sprintf("domain %s holds out the buckets below %d; the unit is in bucket %d", d.Key, d.Holdout, d.holdoutSlot(u)))
 		}
 	}
-	if of == nil {
+	if parts == nil {
 		return "none"
 	}
-	return strings.Join(of, "; ")
+	return strings.Join(parts, "; ")
 }
 
 func describeSlotRanges(ranges []SlotRange) string {
@@ -113,41 +113,44 @@ func describeSlotRanges(ranges []SlotRange) string {
 	return strings.Join(out, ", ")
 }
 
-func (e *entry) describeSlot(slot int, owner *entry, place, open int) string {
+// describeSlot describes who owns the unit's slot. index is the slot's zero-based position among the owner's slots, and
+// enrolling is how many slots of e the ramp currently lets enroll units.
+func (e *entry) describeSlot(slot int, owner *entry, index, enrolling int) string {
 	text := fmt.Sprintf("slot %d of layer %s, which ", slot, e.Layer)
 	switch {
 	case owner == nil:
-		return text + "nobody owns"
+		return text + "no experiment owns"
 	case owner != e:
-		return text + owner.Key + " owns"
+		return text + "experiment " + owner.Key + " owns"
 	case len(e.Ramp) > 0:
-		return text + fmt.Sprintf("it owns; of its slots %d are open, and this is number %d", open, place+1)
+		return text + fmt.Sprintf("this experiment owns; the rollout covers the experiment's first %d slots, and this slot is number %d", enrolling, index+1)
 	}
-	return text + "it owns"
+	return text + "this experiment owns"
 }
 
+// describeClaim describes the result of the mutual exclusion check. other is the conflicting experiment, or nil.
 func describeClaim(other *entry) string {
 	if other == nil {
-		return "by no other experiment of the layer"
+		return "the unit is in no other experiment of the layer"
 	}
-	return "by " + other.Key + ", which the unit is in"
+	return "the unit is already in experiment " + other.Key
 }
 
 // describeRule describes the result of the targeting rule. If the rule does not match, it adds the result of each
-// condition.
+// condition, in a form that describeFailedConditions searches.
 func (a *evaluation) describeRule(e *entry, match bool, err error) string {
-	said := func(match bool, err error) string {
+	formatResult := func(match bool, err error) string {
 		if err != nil {
-			return "cannot tell: " + err.Error()
+			return "cannot be evaluated: " + err.Error()
 		}
 		return fmt.Sprint(match)
 	}
-	told := a.facts(e).attributesFor(e.rule)
-	attributes, failed := json.Marshal(told)
-	if failed != nil || len(told) == 0 {
+	values := a.facts(e).attributesFor(e.rule)
+	attributes, marshalErr := json.Marshal(values)
+	if marshalErr != nil || len(values) == 0 {
 		attributes = []byte("none")
 	}
-	text := fmt.Sprintf("%s: %s, with the attributes %s", e.Eligible, said(match, err), attributes)
+	text := fmt.Sprintf("%s: %s, with the attributes %s", e.Eligible, formatResult(match, err), attributes)
 	if match || e.compile == nil {
 		return text
 	}
@@ -156,13 +159,13 @@ func (a *evaluation) describeRule(e *entry, match bool, err error) string {
 		if err != nil {
 			return text
 		}
-		text += "; " + part + ": " + said(rule.Match(a.facts(e)))
+		text += "; " + part + ": " + formatResult(rule.Match(a.facts(e)))
 	}
 	return text
 }
 
 // splitConditions splits a rule at its top-level || operators or, if there are none, at its top-level && operators. It
-// ignores operators in brackets and string literals, and returns nil for a single condition.
+// ignores operators in brackets and string literals. It returns nil for a single condition and for a top-level ?: operator.
 func splitConditions(rule string) []string {
 	var quote rune
 	depth, begin := 0, 0
@@ -191,15 +194,15 @@ func splitConditions(rule string) []string {
 			return nil
 		}
 	}
-	at := or // || has the lower precedence.
+	operators := or // || has the lower precedence.
 	if len(or) == 0 {
-		at = and
+		operators = and
 	}
-	if len(at) == 0 {
+	if len(operators) == 0 {
 		return nil
 	}
 	var out []string
-	for _, i := range slices.Concat(at, []int{len(rule)}) {
+	for _, i := range slices.Concat(operators, []int{len(rule)}) {
 		out = append(out, strings.TrimSpace(rule[begin:i]))
 		begin = i + 2
 	}
@@ -211,9 +214,9 @@ func (e *entry) describeBucketing(u Unit, t *Treatment) string {
 	for _, t := range e.Treatments {
 		weights = append(weights, fmt.Sprintf("%s %d", t.Key, t.Weight))
 	}
-	of := "among the weights " + strings.Join(weights, ", ")
+	weightsText := "chosen with the weights " + strings.Join(weights, ", ")
 	if e.Bucketing != nil {
-		return fmt.Sprintf("%s, %s as %s draws", keyOrNone(t), of, e.Bucketing.Method)
+		return fmt.Sprintf("%s, %s by the imported bucketing method %s", keyOrNone(t), weightsText, e.Bucketing.Method)
 	}
-	return fmt.Sprintf("%s, %s: point %d of %d", keyOrNone(t), of, hashToBucket(e.Run.Salt, u, e.totalWeight), e.totalWeight)
+	return fmt.Sprintf("%s, %s: hash bucket %d of %d", keyOrNone(t), weightsText, hashToBucket(e.Run.Salt, u, e.totalWeight), e.totalWeight)
 }

@@ -76,7 +76,7 @@ func TestTrace(t *testing.T) {
 func TestTrace_ruleConditions(t *testing.T) {
 	t.Parallel()
 	for rule, want := range map[string]string{
-		"a && b":                `a && b: cannot tell: needs the attribute a && b, with the attributes {"a":true,"b":false}; a: true; b: false`,
+		"a && b":                `a && b: cannot be evaluated: needs the attribute a && b, with the attributes {"a":true,"b":false}; a: true; b: false`,
 		"b":                     `b: false, with the attributes {"a":true,"b":false}`,
 		`b || (a && b)`:         `b: false; (a && b): `,
 		`b && x == "p && \" q"`: `b: false; x == "p && \" q": `,

@@ -50,7 +50,7 @@ func checkKey(key string) string {
 	for _, c := range []byte(key) {
 		letter, digit := c >= 'a' && c <= 'z', c >= '0' && c <= '9'
 		if !letter && !digit && c != '_' && c != '-' {
-			return "may hold a-z, 0-9, _ and - only"
+			return "must contain only a-z, 0-9, _ and -"
 		}
 	}
 	return ""
@@ -66,7 +66,7 @@ func checkText(text string, maxBytes int) string {
 	}
 	for _, r := range text {
 		if unicode.IsControl(r) {
-			return "must not hold control characters"
+			return "must not contain control characters"
 		}
 	}
 	return ""

@@ -72,7 +72,7 @@ func (v *Value) UnmarshalJSON(text []byte) error {
 		v.v = raw
 		return nil
 	default:
-		return errors.New("a value is a string, a bool or a number")
+		return errors.New("a value must be a string, a boolean or a number")
 	}
 }
 
@@ -85,7 +85,7 @@ func parseNumber(text string) (Value, error) {
 	}
 	f, err := strconv.ParseFloat(text, 64)
 	if err != nil {
-		return Value{}, errors.New("a number must fit 64 bits")
+		return Value{}, errors.New("a number must fit in 64 bits")
 	}
 	return FloatValue(f), nil
 }

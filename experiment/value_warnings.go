@@ -15,14 +15,16 @@ func (d Definition) ValueWarnings() []string {
 				continue
 			}
 			if f, isFloat := v.Any().(float64); isFloat && (f >= 1<<63 || f <= -1<<63) {
-				warnings = append(warnings, fmt.Sprintf("treatments: the value %s in %s is too large for an integer and is rounded to %g: write an id as a string", name, t.Key, f))
+				warnings = append(warnings, fmt.Sprintf("treatments: the value %s in %s is too large for an integer and is rounded to %g: "+
+					"write an ID as a string", name, t.Key, f))
 			}
 			if first == nil {
 				first = &d.Treatments[i]
 			}
 			if want := first.Values[name].typeName(); v.typeName() != want && !mixed {
 				mixed = true
-				warnings = append(warnings, fmt.Sprintf("treatments: the value %s is a %s in %s and a %s in %s: use one type in all treatments", name, want, first.Key, v.typeName(), t.Key))
+				warnings = append(warnings, fmt.Sprintf("treatments: the value %s is a %s in %s and a %s in %s: use one type in all treatments",
+					name, want, first.Key, v.typeName(), t.Key))
 			}
 		}
 	}

@@ -17,17 +17,17 @@ type Drawn struct {
 	Units   int64
 }
 
-// Enrolled returns how many units the run of e enrolled before the given version. A nil drawn means that there were too
-// many units to count, and gives AnyUnits.
-func (e *Experiment) Enrolled(drawn []Drawn, version int64) int64 {
+// Enrolled returns how many units the run of e enrolled before the given version. If counts is nil, there were too many
+// units to count, and the result is AnyUnits.
+func (e *Experiment) Enrolled(counts []Drawn, version int64) int64 {
 	if e.Run == nil {
 		return 0
 	}
-	if drawn == nil {
+	if counts == nil {
 		return AnyUnits
 	}
 	units := int64(0)
-	for _, d := range drawn {
+	for _, d := range counts {
 		if d.Run == e.Run.ID && d.Version < version {
 			units += d.Units
 		}

@@ -5,23 +5,24 @@ import (
 	"time"
 )
 
-// ReasonLeaseEnded means that the SDK lease has expired and the process has no cached decision for the unit.
+// ReasonLeaseEnded means that the SDK lease has expired and the process has no cached decision for the unit. An SDK
+// lease is a time-limited permission for a process to assign units by local evaluation, without a request to a node.
 const ReasonLeaseEnded Reason = "lease_ended"
 
-// ScheduleMargin is the time around a scheduled step during which only nodes decide. Clocks differ, and assignments
-// made elsewhere take a moment to reach an SDK process.
+// ScheduleMargin is the time around an experiment's start, end or ramp step during which only nodes decide. Clocks
+// differ, and assignments made elsewhere take a moment to reach an SDK process.
 const ScheduleMargin = 2 * time.Second
 
-// Alone is the state that local evaluation uses instead of the database.
+// Alone is the state that local evaluation uses instead of the database to decide about one unit.
 type Alone struct {
-	Layers    map[string]*LayerFilter // the layers that the lease holds
-	Catalogue bool                    // whether the lease holds the Catalogue
-	Heard     time.Time               // when the filters were last complete
-	Ended     bool                    // the lease has expired: no unit is enrolled, and no node is reachable
+	Layers    map[string]*LayerFilter // the filters of the layers that the lease covers, by layer key
+	Catalogue bool                    // the lease covers the list of experiments, so that list is known to be complete
+	Heard     time.Time               // when the filters were last known to be complete
+	Ended     bool                    // the lease has expired and no node is reachable, so no new unit is enrolled
 
-	Print  Print // the unit's fingerprint
-	Person bool  // the unit may be a merged identity or a tester
-	Memos  []Memo
+	Print  Print  // the unit's fingerprint, which is looked up in the filters
+	Person bool   // the unit may be a tester or part of a merged identity, whose data only nodes have
+	Memos  []Memo // the cached decisions about the unit
 }
 
 // Trust says how reliable a cached decision (Memo) is.
@@ -29,15 +30,15 @@ type Trust uint8
 
 // Trust levels.
 const (
-	TrustStale Trust = iota // possibly based on other definitions; used only when no node is reachable
+	TrustStale Trust = iota // possibly based on outdated definitions; used only when no node is reachable
 	TrustDrawn              // assigned by this process; valid unless a filter contains the unit
-	TrustTold               // returned by a node
+	TrustTold               // returned by a node, and therefore authoritative
 )
 
 // Memo is a compact cached decision for local evaluation.
 type Memo struct {
-	experiment, run int32
-	treatment       int16
+	experiment, run int32 // the IDs of the experiment and its run
+	treatment       int16 // Treatment.No
 	reason          uint8 // index into cacheableReasons
 	Trust           Trust
 }
@@ -52,7 +53,10 @@ var cacheableReasons = [...]Reason{ //nolint:gochecknoglobals // a constant tabl
 // cached.
 func (s *Snapshot) Memo(unitType string, d Decision, trust Trust) (Memo, bool) {
 	e, reason := s.entries[d.Experiment], slices.Index(cacheableReasons[:], d.Reason)
-	if e == nil || reason < 0 || e.layer.UnitType != unitType || d.Reason == ReasonShipped && e.shipsByAttributes() {
+	if e == nil || reason < 0 || e.layer.UnitType != unitType {
+		return Memo{}, false
+	}
+	if d.Reason == ReasonShipped && e.shipsByAttributes() {
 		return Memo{}, false
 	}
 	if e.Version != d.Version { // Only an assignment outlives its version.
@@ -70,42 +74,43 @@ func (s *Snapshot) Memo(unitType string, d Decision, trust Trust) (Memo, bool) {
 	return m, true
 }
 
-// WithMemos merges more into a copy of old. An entry in more replaces the entry for the same experiment.
-func WithMemos(old, more []Memo) []Memo {
-	out := append(make([]Memo, 0, len(old)+len(more)), more...)
-	for _, m := range old {
-		if !slices.ContainsFunc(more, func(o Memo) bool { return o.experiment == m.experiment }) {
+// WithMemos returns a new slice with the entries of cached and updates. An update replaces the entry for the same experiment.
+func WithMemos(cached, updates []Memo) []Memo {
+	out := append(make([]Memo, 0, len(cached)+len(updates)), updates...)
+	for _, m := range cached {
+		if !slices.ContainsFunc(updates, func(o Memo) bool { return o.experiment == m.experiment }) {
 			out = append(out, m)
 		}
 	}
 	return out
 }
 
-// Enrolled holds the assignments made by local evaluation: Given is sent to the nodes, and Memos is cached.
+// Enrolled holds the assignments made by local evaluation in two forms: Given is sent to the nodes, and Memos is cached.
 type Enrolled struct {
 	Given []Given
 	Memos []Memo
 }
 
-// DecideAlone is Decide for local evaluation under an SDK lease. If sure is true, the decisions equal those of a node
-// with access to the database, and the caller must store drawn, which includes assignments in prerequisite experiments.
-// Otherwise the caller must ask a node.
-func (s *Snapshot) DecideAlone(q Question, with Alone, now time.Time) (decisions []Decision, drawn Enrolled, sure bool) {
-	a := &localEvaluation{Alone: with, storedNames: s.storedNames}
+// DecideAlone is Decide for local evaluation under an SDK lease. If ok is true, the decisions equal those of a node with
+// access to the database, and the caller must store enrolled, which includes assignments in prerequisite experiments.
+// If ok is false, the caller must request the decisions from a node. After the lease has expired, ok is always true, and
+// the decisions are the best that the cached data allows.
+func (s *Snapshot) DecideAlone(q Question, state Alone, now time.Time) (decisions []Decision, enrolled Enrolled, ok bool) {
+	a := &localEvaluation{Alone: state, storedNames: s.storedNames}
 	a.evaluation = evaluation{question: q, now: now, local: a}
 	a.question.Stored = a
 	if a.capacity = len(q.Experiments); a.capacity == 0 {
 		a.capacity = len(s.byUnitType[q.Unit.Type])
 	}
 	decisions = s.decideAll(&a.evaluation)
-	if with.Ended {
+	if state.Ended {
 		return decisions, Enrolled{}, true
 	}
 	unknown := func(d Decision) bool { return d.Reason == ReasonUnknownExperiment }
-	if a.needsNode || !with.Catalogue && (q.Experiments == nil || slices.ContainsFunc(decisions, unknown)) {
+	if a.needsNode || !state.Catalogue && (q.Experiments == nil || slices.ContainsFunc(decisions, unknown)) {
 		return nil, Enrolled{}, false
 	}
-	return decisions, a.drawn, true
+	return decisions, a.enrolled, true
 }
 
 // ValuesByUnit reports whether the default values of domains differ between units.
@@ -118,10 +123,10 @@ type localEvaluation struct {
 	Alone
 	evaluation
 
-	storedNames []string
-	needsNode   bool
-	drawn       Enrolled
-	capacity    int // initial capacity of the slices in drawn
+	storedNames []string // the names of the attributes whose values only nodes have
+	needsNode   bool     // local data is not enough for at least one decision
+	enrolled    Enrolled // the assignments made so far
+	capacity    int      // the initial capacity of the slices in enrolled
 }
 
 // Attribute implements StoredAttributes. Only the names of stored attributes are known locally, so reading a stored
@@ -131,17 +136,18 @@ func (a *localEvaluation) Attribute(name string) (any, bool) {
 	return nil, false
 }
 
+// decide returns the decision about e from the cache or from the checks. It sets needsNode if neither is reliable.
 func (a *localEvaluation) decide(e *entry) Decision {
 	if e.layer.UnitType != a.question.Unit.Type || e.SwitchedOff {
 		return a.runChecks(e)
 	}
-	memo, remembered := a.findMemo(e)
-	keeps := e.State.Live() || e.keepsUnits()
+	memo, cached := a.findMemo(e)
+	sticky := e.State.Live() || e.keepsUnits()
 	if a.Ended {
 		switch {
-		case remembered && (memo.Trust == TrustTold || keeps && cacheableReasons[memo.reason] == ReasonAssigned):
+		case cached && (memo.Trust == TrustTold || sticky && cacheableReasons[memo.reason] == ReasonAssigned):
 			return decideFromMemo(e, memo)
-		case keeps:
+		case sticky:
 			return e.refuse(ReasonLeaseEnded)
 		case e.shipsByAttributes():
 			return a.shipOffline(e)
@@ -154,40 +160,42 @@ func (a *localEvaluation) decide(e *entry) Decision {
 		return a.deferToNode()
 	case memo.Trust == TrustTold:
 		return decideFromMemo(e, memo)
-	case a.Person || keeps && filter.Strays.Has(a.Print):
+	case a.Person || sticky && filter.Strays.Has(a.Print):
 		return a.deferToNode()
 	case memo.Trust == TrustDrawn:
 		return decideFromMemo(e, memo)
 	}
 	d := a.decideAsNew(e, filter)
-	if keeps && remembered && cacheableReasons[memo.reason] == ReasonAssigned && d.Treatment != decideFromMemo(e, memo).Treatment {
+	if sticky && cached && cacheableReasons[memo.reason] == ReasonAssigned && d.Treatment != decideFromMemo(e, memo).Treatment {
 		return a.deferToNode() // This process gave the unit another treatment, which the filters may not show yet.
 	}
 	return d
 }
 
-// shipOffline ships nothing if the audience depends on data that only nodes have, such as the list of a segment.
+// shipOffline decides about a treatment that is shipped to the tested audience, after the lease has expired. The unit
+// gets no treatment if the audience depends on data that only nodes have, such as the list of a segment.
 func (a *localEvaluation) shipOffline(e *entry) Decision {
-	before := a.needsNode
+	neededNode := a.needsNode
 	a.needsNode = false
 	d := a.runChecks(e)
 	if a.needsNode {
 		d = e.refuse(ReasonLeaseEnded)
 	}
-	a.needsNode = a.needsNode || before
+	a.needsNode = a.needsNode || neededNode
 	return d
 }
 
-// decideAsNew decides about a unit that is not in the Strays filter. If such a unit is enrolled, its assignment matches
-// the current bucketing.
+// decideAsNew decides about a unit as if it had no stored assignment. That is safe outside the Strays filter, because a
+// stored assignment of such a unit matches the current bucketing. A node must still decide if the experiment has an
+// enrollment limit, or if a refused unit may have enrolled earlier (the Members filter).
 func (a *localEvaluation) decideAsNew(e *entry, filter *LayerFilter) Decision {
 	d := a.runChecks(e)
 	switch d.Reason { //nolint:exhaustive // the other reasons are correct for every unit outside the Strays filter
 	case ReasonAssigned:
 		a.needsNode = a.needsNode || e.MaxUnits > 0
 	case ReasonPaused, ReasonEnded, ReasonPrerequisite, ReasonNotEligible, ReasonRuleFailed:
-		_, foreign := e.rule.(failingRule)
-		a.needsNode = a.needsNode || foreign || filter.Members.Has(a.Print)
+		_, uncompiled := e.rule.(failingRule)
+		a.needsNode = a.needsNode || uncompiled || filter.Members.Has(a.Print)
 	}
 	return d
 }
@@ -200,22 +208,23 @@ func (a *localEvaluation) deferToNode() Decision {
 // enroll records a local assignment. It adds no Assignment row, because decide finds the memo before it evaluates the
 // checks.
 func (a *localEvaluation) enroll(e *entry, t *Treatment) {
-	if a.drawn.Given == nil {
-		a.drawn = Enrolled{make([]Given, 0, a.capacity), make([]Memo, 0, a.capacity)}
+	if a.enrolled.Given == nil {
+		a.enrolled = Enrolled{make([]Given, 0, a.capacity), make([]Memo, 0, a.capacity)}
 	}
-	a.drawn.Given = append(a.drawn.Given, Given{e.Key, e.Run.No, t.Key, e.Version})
-	a.drawn.Memos = append(a.drawn.Memos, Memo{experiment: e.ID, run: e.Run.ID, treatment: t.No, Trust: TrustDrawn}) // Reason 0 is ReasonAssigned.
+	a.enrolled.Given = append(a.enrolled.Given, Given{e.Key, e.Run.No, t.Key, e.Version})
+	a.enrolled.Memos = append(a.enrolled.Memos, Memo{experiment: e.ID, run: e.Run.ID, treatment: t.No, Trust: TrustDrawn}) // Reason 0 is ReasonAssigned.
 }
 
 // checkSegment defers the decision to a node if the segment has a list, or a rule that this version cannot compile.
 func (a *localEvaluation) checkSegment(s *compiledSegment) {
-	if _, foreign := s.rule.(failingRule); foreign || s.List != 0 {
+	if _, uncompiled := s.rule.(failingRule); uncompiled || s.List != 0 {
 		a.needsNode = true
 	}
 }
 
+// findMemo returns the cached decision for the current run of e. Assignments from this evaluation take precedence.
 func (a *localEvaluation) findMemo(e *entry) (Memo, bool) {
-	for _, memos := range [...][]Memo{a.drawn.Memos, a.Memos} {
+	for _, memos := range [...][]Memo{a.enrolled.Memos, a.Memos} {
 		for _, m := range memos {
 			if m.experiment == e.ID && (e.Run == nil || m.run == e.Run.ID) {
 				return m, true
@@ -237,10 +246,10 @@ func decideFromMemo(e *entry, m Memo) Decision {
 }
 
 // isNearScheduleStep reports whether now is within ScheduleMargin of the start, the end or a ramp step of e. The end
-// counts as near until the filters contain all units that enrolled before it.
-func isNearScheduleStep(e *entry, heard, now time.Time) bool {
+// counts as near until the filters, last complete at syncedAt, contain all units that enrolled before the end.
+func isNearScheduleStep(e *entry, syncedAt, now time.Time) bool {
 	near := func(at time.Time) bool { return now.Sub(at).Abs() < ScheduleMargin }
 	nearStart := e.Start != nil && near(*e.Start)
-	nearEnd := e.End != nil && e.End.Sub(now) < ScheduleMargin && heard.Sub(*e.End) < ScheduleMargin
+	nearEnd := e.End != nil && e.End.Sub(now) < ScheduleMargin && syncedAt.Sub(*e.End) < ScheduleMargin
 	return nearStart || nearEnd || slices.ContainsFunc(e.Ramp, func(s RampStep) bool { return near(s.At) })
 }
