@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// The reasons that OFREP allows, which are a subset of OpenFeature's reasons.
+// The reasons that the OpenFeature Remote Evaluation Protocol (OFREP) allows, which are a subset of OpenFeature's reasons.
 const (
 	reasonStatic   = "STATIC"          // a shipped treatment or a domain default
 	reasonMatch    = "TARGETING_MATCH" // the treatment is forced for this unit
@@ -33,38 +33,38 @@ type Evaluation struct {
 //openapi:name FlagMetadata
 type Metadata struct {
 	Experiment string            `json:"experiment,omitempty"`
-	Reason     experiment.Reason `json:"reason,omitempty"` // As in Decision.
+	Reason     experiment.Reason `json:"reason,omitempty"` // Why the unit has or lacks a treatment, as in Decision.
 	Detail     string            `json:"detail,omitempty"`
 	Run        int               `json:"run,omitempty"`
 	Version    int64             `json:"version,omitempty,string" jsonschema:"format="`
-	Warning    string            `json:"warning,omitempty"` // Set if many users may share the ID.
+	Warning    string            `json:"warning,omitempty"` // Set if the ID looks like a placeholder that many users share.
 }
 
-// Found holds the decisions for one evaluation context.
+// Found is the result of Decide: the decisions of all relevant experiments for one evaluation context.
 type Found struct {
 	decisions []experiment.Decision       // sorted by experiment
 	units     map[string]experiment.Unit  // the evaluated unit, by experiment key
 	domains   map[string]experiment.Value // the values to use where no treatment sets one
 }
 
-// Decide calls ask to evaluate all experiments that determine the flags. The user is evaluated as one unit of each
-// type, and gets the domain defaults of the unit whose type is domainUnits.
-func Decide(p Person, domainUnits string, flags []experiment.Flag, ask func(experiment.Question) (experiment.Answer, error)) (Found, error) {
-	questions := map[string][]string{}
+// Decide calls assign once per unit type to evaluate all experiments that determine the flags. The user is evaluated as
+// one unit of each type, and gets the domain defaults of the unit whose type is domainUnits.
+func Decide(p Person, domainUnits string, flags []experiment.Flag, assign func(experiment.Question) (experiment.Answer, error)) (Found, error) {
+	keysByUnitType := map[string][]string{}
 	for _, f := range flags {
 		for unitType, keys := range f.Deciders {
-			questions[unitType] = append(questions[unitType], keys...)
+			keysByUnitType[unitType] = append(keysByUnitType[unitType], keys...)
 		}
 	}
 	out := Found{units: map[string]experiment.Unit{}}
-	for _, unitType := range slices.Sorted(maps.Keys(questions)) {
+	for _, unitType := range slices.Sorted(maps.Keys(keysByUnitType)) {
 		u, err := p.Unit(unitType)
 		if err != nil {
 			return out, err
 		}
-		keys := append([]string{}, questions[unitType]...) // A nil slice would request all experiments.
+		keys := append([]string{}, keysByUnitType[unitType]...) // A nil slice would request all experiments.
 		slices.Sort(keys)
-		a, err := ask(experiment.Question{Unit: u, Experiments: slices.Compact(keys), Attributes: p.attributes})
+		a, err := assign(experiment.Question{Unit: u, Experiments: slices.Compact(keys), Attributes: p.attributes})
 		if err != nil {
 			return out, err
 		}
@@ -122,9 +122,9 @@ func (a Found) Evaluate(f experiment.Flag) Evaluation {
 	return e
 }
 
-// winningDecision returns the decision that determines f. If several decisions set the value, it is the one that
-// experiment.Overlay applies last. If none does, a decision with a treatment is preferred.
-func (a Found) winningDecision(f experiment.Flag) (by experiment.Decision) {
+// winningDecision returns the decision that determines f. If several decisions set the value, the winner is the decision
+// that experiment.Overlay applies last. If no decision sets the value, a decision with a treatment is preferred.
+func (a Found) winningDecision(f experiment.Flag) (winner experiment.Decision) {
 	rank := func(d experiment.Decision) int {
 		_, sets := d.Values[f.Key]
 		switch {
@@ -143,10 +143,10 @@ func (a Found) winningDecision(f experiment.Flag) (by experiment.Decision) {
 			if !ok {
 				continue
 			}
-			if d := a.decisions[i]; cmp.Or(cmp.Compare(rank(d), rank(by)), cmp.Compare(d.Experiment, by.Experiment)) > 0 {
-				by = d
+			if d := a.decisions[i]; cmp.Or(cmp.Compare(rank(d), rank(winner)), cmp.Compare(d.Experiment, winner.Experiment)) > 0 {
+				winner = d
 			}
 		}
 	}
-	return by
+	return winner
 }

@@ -24,14 +24,14 @@ const (
 
 // Errors for which OpenFeature has error codes. Any other invalid context gives an *experiment.InvalidError.
 var (
-	ErrNoTarget = errors.New("the context needs a " + TargetingKey + ": the id of the user, device or session")
-	ErrNoFlag   = errors.New("no experiment, treatment or domain has this name")
+	ErrNoTarget = errors.New("the context needs a " + TargetingKey + ": the ID of the user, device or session")
+	ErrNoFlag   = errors.New("no experiment has this key, and no treatment or domain sets a value with this name")
 )
 
 // Person is the user that an evaluation context describes.
 type Person struct {
 	ID      string
-	Exposes bool // evaluating a single flag records an exposure
+	Exposes bool // evaluating a single flag records an exposure; true unless the context sets xpd.exposure to false
 
 	context    map[string]json.RawMessage
 	attributes map[string]any
@@ -63,11 +63,12 @@ func parseTargetingKey(raw json.RawMessage) (string, error) {
 	case len(raw) == 0 || string(raw) == "null" || ok && id == "":
 		return "", ErrNoTarget
 	case !ok:
-		return "", invalid(TargetingKey, "must be a text")
+		return "", invalid(TargetingKey, "must be a string")
 	}
 	return id, nil
 }
 
+// parseID decodes a unit ID from a context entry. It returns false if the entry is absent or cannot be decoded.
 func parseID(raw json.RawMessage) (string, bool) {
 	if len(raw) == 0 {
 		return "", false
