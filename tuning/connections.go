@@ -8,7 +8,7 @@ func connectionRules(ruleInput) []proposal {
 	return []proposal{
 		{
 			"client_connection_check_interval", duration(5 * time.Second), "p99", //nolint:mnd // the recommended value
-			"statements of clients that are gone are cancelled", "PostgreSQL's manual, 20.3", Documented,
+			"cancels running statements whose client has disconnected", "PostgreSQL's manual, 20.3", Documented,
 		},
 	}
 }

@@ -20,17 +20,17 @@ func recommendDisks(h Host) []Recommendation {
 
 func (d Disk) recommendMountOptions() []Recommendation {
 	var out []Recommendation
-	add := func(name, have, want, reason string) {
-		out = append(out, Recommendation{Name: name, Current: have, Proposed: want, Takes: Remount, Reason: reason, Source: "mount(8), ext4(5)"})
+	add := func(name, current, proposed, reason string) {
+		out = append(out, Recommendation{Name: name, Current: current, Proposed: proposed, Takes: Remount, Reason: reason, Source: "mount(8), ext4(5)"})
 	}
 	if !slices.Contains(d.Options, "noatime") {
-		add("atime", "on", "noatime", "without it reads write")
+		add("atime", "on", "noatime", "without noatime, reading a file causes a write to update the file's access time")
 	}
 	if slices.Contains(d.Options, "discard") {
-		add("discard", "on", "off, with fstrim.timer", "each deleted file makes the disk busy at once, instead of once a week")
+		add("discard", "on", "off, with fstrim.timer", "with discard, every file deletion sends a TRIM to the disk immediately; fstrim.timer trims only once a week")
 	}
 	if slices.Contains(d.Options, "nobarrier") || slices.Contains(d.Options, "barrier=0") {
-		add("barrier", "off", "on", "after a power cut commits are missing that were acknowledged")
+		add("barrier", "off", "on", "without write barriers, a power failure can lose acknowledged commits")
 	}
 	return out
 }
@@ -38,19 +38,20 @@ func (d Disk) recommendMountOptions() []Recommendation {
 func (d Disk) recommendQueueSettings() []Recommendation {
 	const maxReadAhead, defaultReadAhead = 512, 128 // kB
 	var out []Recommendation
-	add := func(name, have, want, reason string) {
-		out = append(out, Recommendation{Name: name, Current: have, Proposed: want, Takes: Udev, Reason: reason, Source: "the kernel's manual, block"})
+	add := func(name, current, proposed, reason string) {
+		out = append(out, Recommendation{Name: name, Current: current, Proposed: proposed, Takes: Udev, Reason: reason, Source: "the kernel's manual, block"})
 	}
 	switch {
 	case d.Kind == DiskRotating && d.Scheduler == "none":
-		add("scheduler", d.Scheduler, "mq-deadline", "its head moves less, and no read waits for long behind writes")
+		add("scheduler", d.Scheduler, "mq-deadline", "mq-deadline reduces seeks on a rotating disk, and limits how long a read waits behind writes")
 	case d.Kind == DiskRotating && d.Scheduler == "bfq":
-		add("scheduler", d.Scheduler, "mq-deadline", "a fair share for each process makes commits wait for the others")
+		add("scheduler", d.Scheduler, "mq-deadline", "bfq gives every process a fair share of the disk, so commits wait for the I/O of other processes")
 	case d.Scheduler == "bfq":
-		add("scheduler", d.Scheduler, "none", "the disk itself knows better what to do first")
+		add("scheduler", d.Scheduler, "none", "the device orders its requests better than the bfq scheduler does")
 	}
 	if d.Kind == DiskFlash && d.ReadAhead > maxReadAhead {
-		add("read_ahead_kb", strconv.Itoa(d.ReadAhead), strconv.Itoa(defaultReadAhead), "each random read brings that much read-ahead, which evicts pages that are in use")
+		add("read_ahead_kb", strconv.Itoa(d.ReadAhead), strconv.Itoa(defaultReadAhead),
+			"a large read-ahead makes random reads load unneeded data, which evicts useful pages from the cache")
 	}
 	return out
 }

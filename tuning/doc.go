@@ -6,7 +6,7 @@
 //
 // TestRecommend_invariants checks these invariants:
 //
-//   - no recommendation touches a setting that xpd owns, according to pgcluster.Settings;
+//   - no recommendation changes a setting that xpd manages itself, according to pgcluster.Settings;
 //   - every value is within PostgreSQL's limits;
 //   - PostgreSQL can use at most 90 % of the host's memory;
 //   - more memory or CPUs never lower a value for which higher is better.

@@ -22,7 +22,7 @@ var recordedReport []byte
 // benchmarkResult is the outcome of one benchmark experiment.
 type benchmarkResult struct {
 	Name    string `json:"name"`
-	Helps   bool   `json:"helps"`
+	Helps   bool   `json:"helps"` // the change reduced latency significantly
 	Summary string `json:"summary"`
 }
 
@@ -32,17 +32,17 @@ func parseBenchmarkResults(report []byte) map[string]benchmarkResult {
 		Results []benchmarkResult `json:"results"`
 	}
 	_ = json.Unmarshal(report, &r) // A test verifies that the embedded report parses.
-	found := map[string]benchmarkResult{}
+	results := map[string]benchmarkResult{}
 	for _, f := range r.Results {
-		found[f.Name] = f
+		results[f.Name] = f
 	}
-	return found
+	return results
 }
 
 // citeBenchmark adds the benchmark result for r's setting to r, even if the benchmark showed no effect.
-func (r *Recommendation) citeBenchmark(found map[string]benchmarkResult) {
+func (r *Recommendation) citeBenchmark(results map[string]benchmarkResult) {
 	r.Experiment = benchmarkBySetting[r.Name]
-	f, ok := found[r.Experiment]
+	f, ok := results[r.Experiment]
 	if !ok {
 		return
 	}

@@ -12,14 +12,14 @@ type ruleInput struct {
 	Host
 
 	workload    Workload
-	connections int
-	walSpace    int64
+	connections int   // max_connections
+	walSpace    int64 // the largest max_wal_size that fits on the disk, in bytes
 }
 
 // Parameters of the memory budget. Shares are fractions of the host's memory.
 const (
-	// usableShare leaves at least 10 % to the kernel and xpd, even if some settings exceed their recommendation by the
-	// tolerance.
+	// usableShare is the share that PostgreSQL may use. It leaves at least 10 % to the kernel and xpd, even if some
+	// settings exceed their recommendation by the 5 % that Recommend tolerates.
 	usableShare        = 0.85
 	sharedBuffersShare = 1.0 / 4
 	maintenanceShare   = 1.0 / 16
@@ -37,35 +37,36 @@ const (
 func memoryRules(s ruleInput) []proposal {
 	total := float64(s.Memory)
 	shared := total * sharedBuffersShare
-	maintain := min(total*maintenanceShare, float64(2*GiB))
+	maintenance := min(total*maintenanceShare, float64(2*GiB))
 	vacuum := min(total*autovacuumShare/autovacuumWorkers, float64(GiB))
-	left := total*usableShare - shared - maintenanceJobs*maintain - autovacuumWorkers*vacuum
-	workMem := min(left/((float64(s.connections)*busySessionShare+float64(s.parallelWorkers()))*hashMemMultiplier), float64(s.maxWorkMem()))
-	workMemReason := fmt.Sprintf("%s are left for %d connections, of which three in ten sort or hash at one time", words.Size(int64(left)), s.connections)
+	remaining := total*usableShare - shared - maintenanceJobs*maintenance - autovacuumWorkers*vacuum
+	workMem := min(remaining/((float64(s.connections)*busySessionShare+float64(s.parallelWorkers()))*hashMemMultiplier), float64(s.maxWorkMem()))
+	workMemReason := fmt.Sprintf("%s of memory remains for %d connections, assuming that 30 %% of them sort or hash at the same time",
+		words.Size(int64(remaining)), s.connections)
 	if workMem < float64(minWorkMem) {
 		workMem = float64(minWorkMem)
-		workMemReason = fmt.Sprintf("with less than PostgreSQL's default even small sorts go to disk; but the %s that are left are too little for %d busy connections: "+
-			"have fewer, through a pooler", words.Size(int64(left)), s.connections)
+		workMemReason = fmt.Sprintf("below PostgreSQL's default, even small sorts spill to disk; however, the remaining %s of memory is too little for "+
+			"%d busy connections: use a connection pooler to reduce their number", words.Size(int64(remaining)), s.connections)
 	}
 	return []proposal{
 		{
 			"shared_buffers", size(roundDownSize(shared)), "p95",
-			fmt.Sprintf("a quarter of the %s that PostgreSQL's host has: what is read often stays in memory", words.Size(s.Memory)),
+			fmt.Sprintf("a quarter of the host's %s of memory, so that frequently read pages stay cached", words.Size(s.Memory)),
 			"PostgreSQL's manual, 20.4", Documented,
 		},
 		{
 			"effective_cache_size", size(roundDownSize(total * 3 / 4)), "p95",
-			fmt.Sprintf("three quarters of %s hold data, here or in the kernel's cache; the planner then trusts in indexes", words.Size(s.Memory)),
+			fmt.Sprintf("shared buffers and the kernel's page cache hold three quarters of %s; knowing this, the planner favors index scans", words.Size(s.Memory)),
 			"PostgreSQL's manual, 20.7", Documented,
 		},
 		{
-			"maintenance_work_mem", size(roundDownSize(maintain)), "",
-			fmt.Sprintf("a sixteenth of %s, at most 2 GB: indexes are built in fewer passes", words.Size(s.Memory)),
+			"maintenance_work_mem", size(roundDownSize(maintenance)), "",
+			fmt.Sprintf("a sixteenth of %s of memory, up to 2 GB, so that index builds need fewer passes", words.Size(s.Memory)),
 			"pgtune", Documented,
 		},
 		{
 			"autovacuum_work_mem", size(roundDownSize(vacuum)), "p99",
-			fmt.Sprintf("a twentieth of %s for %d workers: more than 1 GB each is not used", words.Size(s.Memory), autovacuumWorkers),
+			fmt.Sprintf("a twentieth of %s of memory, divided among %d autovacuum workers; a worker uses at most 1 GB", words.Size(s.Memory), autovacuumWorkers),
 			"PostgreSQL's manual, 20.4", Documented,
 		},
 		{
@@ -87,7 +88,7 @@ func (s ruleInput) maxWorkMem() int64 {
 	return 2 * GiB
 }
 
-// roundDownSize rounds a size down to a value that a person would write.
+// roundDownSize rounds a size down to a round value, such as 272MB, that is easy to read in a configuration file.
 func roundDownSize(bytes float64) int64 {
 	const minUnits = 16 // use a unit only if the size has at least this many of them
 	n := int64(bytes)

@@ -10,35 +10,35 @@ const (
 
 // parallelRules lets long statements use several CPUs. Short statements do not benefit from parallel workers.
 func parallelRules(s ruleInput) []proposal {
-	why := fmt.Sprintf("of %d processors one statement must not take those of the others", s.CPUs)
+	reason := fmt.Sprintf("with %d CPUs, one parallel query must not starve the other statements", s.CPUs)
 	if s.workload == Analysis {
-		why = fmt.Sprintf("a long statement may use half of the %d processors", s.CPUs)
+		reason = fmt.Sprintf("a long statement may use half of the %d CPUs", s.CPUs)
 	}
-	out := []proposal{{"max_parallel_workers_per_gather", number(s.workersPerGather()), "p99", why, "pgtune", Heuristic}}
+	out := []proposal{{"max_parallel_workers_per_gather", number(s.workersPerGather()), "p99", reason, "pgtune", Heuristic}}
 	if s.parallelWorkers() == 0 {
 		return out
 	}
 	out = append(out, proposal{
 		"max_parallel_workers", atLeast(number(float64(s.parallelWorkers()))), "p95",
-		fmt.Sprintf("all statements together may keep the %d processors busy", s.CPUs), "pgtune", Heuristic,
+		fmt.Sprintf("all parallel queries together may use all %d CPUs", s.CPUs), "pgtune", Heuristic,
 	}, proposal{
 		"max_parallel_maintenance_workers", atLeast(number(float64(min(maxMaintenanceWorkers, s.CPUs/2)))), "",
-		"an index is built by several processors", "pgtune", Heuristic,
+		"an index build can use several CPUs", "pgtune", Heuristic,
 	})
 	if s.parallelWorkers() < defaultWorkers {
 		return out // The gain is not worth a restart.
 	}
 	return append(out, proposal{
 		"max_worker_processes", atLeast(number(float64(s.parallelWorkers() + defaultWorkers))), "p95",
-		fmt.Sprintf("the %d helpers of statements are taken from these, and so are the workers of logical replication and extensions", s.parallelWorkers()),
+		fmt.Sprintf("this limit must cover %d parallel query workers, plus the workers of logical replication and extensions", s.parallelWorkers()),
 		"PostgreSQL's manual, 20.4.6", Documented,
 	})
 }
 
 // parallelWorkers returns the desired total number of parallel workers, or 0 if the current number is enough.
 func (s ruleInput) parallelWorkers() int {
-	const few = 4
-	if s.workload == Transactions || s.CPUs < few {
+	const minCPUs = 4
+	if s.workload == Transactions || s.CPUs < minCPUs {
 		return 0
 	}
 	return s.CPUs
@@ -46,14 +46,14 @@ func (s ruleInput) parallelWorkers() int {
 
 // workersPerGather returns the number of parallel workers that one statement may use.
 func (s ruleInput) workersPerGather() float64 {
-	const few, most = 4, 2
+	const minCPUs, cpusPerWorker, maxMixedWorkers, maxTransactionWorkers = 4, 4, 4, 2
 	switch {
 	case s.workload == Analysis:
 		return float64(s.CPUs / 2)
-	case s.CPUs < few:
+	case s.CPUs < minCPUs:
 		return 0
 	case s.workload == Mixed:
-		return float64(min(few, (s.CPUs+1)/2)) //nolint:mnd // half of the CPUs
+		return float64(min(maxMixedWorkers, (s.CPUs+1)/2)) //nolint:mnd // half of the CPUs
 	}
-	return float64(min(most, s.CPUs/few))
+	return float64(min(maxTransactionWorkers, s.CPUs/cpusPerWorker))
 }

@@ -3,25 +3,26 @@ package tuning
 func plannerRules(s ruleInput) []proposal {
 	out := []proposal{{
 		"default_statistics_target", number(s.statisticsTarget()), "p99",
-		"more samples make better plans, and planning takes longer", "pgtune", Heuristic,
+		"a larger statistics sample gives better query plans, but makes planning slower", "pgtune", Heuristic,
 	}}
 	out = append(out, parallelRules(s)...)
 	if s.workload != Analysis {
 		out = append(out, proposal{
 			"jit", word("off"), "p99",
-			"JIT compilation costs more than it saves in short statements, and begins when the planner overrates one", "pgtune, timescaledb-tune", Documented,
+			"JIT compilation costs more than it saves in short statements, and is triggered when the planner overestimates their cost",
+			"pgtune, timescaledb-tune", Documented,
 		})
 	}
 	if !s.allDiskKindsKnown() {
 		return out // The remaining rules depend on the kind of disk.
 	}
-	cost, ioConcurrency, why := 1.1, 200.0, "no data are on rotating disks: random reads are as fast as sequential ones"
+	cost, ioConcurrency, reason := 1.1, 200.0, "all data is on SSDs, where random reads are as fast as sequential reads"
 	if s.hasRotatingDisk() {
-		cost, ioConcurrency, why = 4, 2, "some data are on rotating disks, where random reads are slow"
+		cost, ioConcurrency, reason = 4, 2, "some data is on rotating disks, where random reads are slow"
 	}
 	return append(out,
-		proposal{"random_page_cost", number(cost), "p95", why, "PostgreSQL's manual, 20.7", Documented},
-		proposal{"effective_io_concurrency", number(ioConcurrency), "p95", why, "PostgreSQL's manual, 20.4", Documented},
+		proposal{"random_page_cost", number(cost), "p95", reason, "PostgreSQL's manual, 20.7", Documented},
+		proposal{"effective_io_concurrency", number(ioConcurrency), "p95", reason, "PostgreSQL's manual, 20.4", Documented},
 	)
 }
 

@@ -15,7 +15,7 @@ type Recommendation struct {
 	Current  string `json:"current"`
 	Proposed string `json:"proposed"`
 
-	Takes      Takes      `json:"takes"`
+	Takes      Takes      `json:"takes"`      // the action that makes the new value take effect, such as a reload
 	Percentile string     `json:"percentile"` // the latency percentile that should improve, such as p99
 	Reason     string     `json:"reason"`
 	Source     string     `json:"source"`
@@ -44,10 +44,10 @@ type Takes string
 
 // Required actions, from least to most disruptive.
 const (
-	Reload  Takes = "reload"
+	Reload  Takes = "reload"  // reload PostgreSQL's configuration
 	Restart Takes = "restart" // restart PostgreSQL
-	Sysctl  Takes = "sysctl"
-	Remount Takes = "remount"
+	Sysctl  Takes = "sysctl"  // change a kernel setting
+	Remount Takes = "remount" // remount the filesystem
 	Udev    Takes = "udev"    // add a udev rule, so that the value survives a reboot
 	Service Takes = "service" // edit the systemd unit and restart xpd
 )
@@ -57,16 +57,16 @@ type Confidence string
 
 // Confidence levels, from strongest to weakest.
 const (
-	Measured   Confidence = "measured here"
-	Documented Confidence = "documented"
-	Heuristic  Confidence = "heuristic"
+	Measured   Confidence = "measured here" // xpd's own benchmark, make bench-tuning, showed an improvement
+	Documented Confidence = "documented"    // the cited source documents the effect
+	Heuristic  Confidence = "heuristic"     // a rule of thumb
 )
 
 // proposal is the value that a rule wants, regardless of the current value.
 type proposal struct {
 	name       string
 	value      value
-	percentile string
+	percentile string // the latency percentile that should improve, such as p99; empty if none
 	reason     string
 	source     string
 	confidence Confidence
@@ -104,7 +104,14 @@ type ruleGroup struct {
 }
 
 func ruleGroups() []ruleGroup {
-	return []ruleGroup{{Memory, memoryRules}, {WAL, walRules}, {Planner, plannerRules}, {Vacuum, vacuumRules}, {Connections, connectionRules}, {Replication, replicationRules}}
+	return []ruleGroup{
+		{Memory, memoryRules},
+		{WAL, walRules},
+		{Planner, plannerRules},
+		{Vacuum, vacuumRules},
+		{Connections, connectionRules},
+		{Replication, replicationRules},
+	}
 }
 
 // findMistunedSettings returns the names of the settings that do not suit the host of at least one node.
@@ -137,10 +144,10 @@ func Settings() []string {
 
 // maxConnectionsOf returns max_connections, or a default if the setting is missing or invalid.
 func maxConnectionsOf(settings map[string]Setting) int {
-	const usual = 200
+	const fallback = 200
 	n, err := strconv.Atoi(settings["max_connections"].Value)
 	if err != nil || n < 1 {
-		return usual
+		return fallback
 	}
 	return n
 }
@@ -164,8 +171,8 @@ func (h Host) hasRotatingDisk() bool {
 
 // toRecommendation compares p with the current settings. It returns false if no change is needed or allowed.
 func (p proposal) toRecommendation(settings map[string]Setting) (Recommendation, bool) {
-	s, there := settings[p.name]
-	if !there || pgcluster.OwnedSetting(p.name) || pgcluster.SettingNamed(p.name).Guarded {
+	s, exists := settings[p.name]
+	if !exists || pgcluster.OwnedSetting(p.name) || pgcluster.SettingNamed(p.name).Guarded {
 		return Recommendation{}, false
 	}
 	proposed := p.value.clampTo(s)

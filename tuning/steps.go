@@ -12,12 +12,12 @@ type Change struct {
 	Name  string `json:"name"`
 	From  string `json:"from"`
 	To    string `json:"to"`
-	Takes Takes  `json:"takes,omitempty"` // empty if unknown until PostgreSQL applies the change
+	Takes Takes  `json:"takes,omitempty"` // reload or restart; empty if unknown until PostgreSQL applies the change
 }
 
 // Order is the order in which a change is rolled out to the nodes.
 type Order struct {
-	Canary   pgcluster.NodeID   // empty in a single-node cluster
+	Canary   pgcluster.NodeID   // the standby that gets the change first; empty in a single-node cluster
 	Standbys []pgcluster.NodeID // in rollout order, including the canary
 	Primary  pgcluster.NodeID
 }
@@ -46,7 +46,7 @@ const (
 func ChangeOf(nodes []Facts, name, to string) Change {
 	c := Change{Name: name, To: to}
 	for _, n := range nodes {
-		if s, there := n.Settings[name]; there {
+		if s, exists := n.Settings[name]; exists {
 			c.From, c.Takes = formatCurrent(s), Reload
 			if s.Context == "postmaster" {
 				c.Takes = Restart
@@ -60,17 +60,17 @@ func ChangeOf(nodes []Facts, name, to string) Change {
 // Steps returns the rollout plan for changes. Some settings must be at least as high on a standby as on the primary, so
 // these are lowered on the primary first.
 func Steps(changes []Change, o Order) []Step {
-	var all, restart, first, lower []string
+	var names, restart, standbysFirst, primaryFirst []string
 	for _, c := range changes {
-		all = append(all, c.Name)
+		names = append(names, c.Name)
 		if c.Takes != Restart {
 			continue
 		}
 		restart = append(restart, c.Name)
 		if c.lowersStandbyMinimum() {
-			lower = append(lower, c.Name)
+			primaryFirst = append(primaryFirst, c.Name)
 		} else {
-			first = append(first, c.Name)
+			standbysFirst = append(standbysFirst, c.Name)
 		}
 	}
 	var out []Step
@@ -82,18 +82,18 @@ func Steps(changes []Change, o Order) []Step {
 	others := slices.Clone(o.Standbys)
 	if o.Canary != "" {
 		others = slices.DeleteFunc(others, func(id pgcluster.NodeID) bool { return id == o.Canary })
-		add(StepCanary, all, o.Canary)
-		add(StepRestart, first, o.Canary)
-		add(StepWatch, all, o.Canary)
+		add(StepCanary, names, o.Canary)
+		add(StepRestart, standbysFirst, o.Canary)
+		add(StepWatch, names, o.Canary)
 	}
-	add(StepReload, all, append(slices.Clone(others), o.Primary)...)
+	add(StepReload, names, append(slices.Clone(others), o.Primary)...)
 	switch {
-	case len(lower) > 0:
-		if len(first) > 0 {
-			add(StepRestart, first, o.Standbys...)
+	case len(primaryFirst) > 0:
+		if len(standbysFirst) > 0 {
+			add(StepRestart, standbysFirst, o.Standbys...)
 		}
 		add(StepInPlace, restart, o.Primary)
-		add(StepRestart, lower, o.Standbys...)
+		add(StepRestart, primaryFirst, o.Standbys...)
 	case len(o.Standbys) == 0:
 		add(StepInPlace, restart, o.Primary)
 	default:
@@ -103,7 +103,7 @@ func Steps(changes []Change, o Order) []Step {
 	return out
 }
 
-// lowersStandbyMinimum reports whether c lowers a setting that standbys cannot lower before their primary has.
+// lowersStandbyMinimum reports whether c lowers a setting that must be at least as high on a standby as on the primary.
 func (c Change) lowersStandbyMinimum() bool {
 	from, err1 := strconv.Atoi(c.From)
 	to, err2 := strconv.Atoi(c.To)

@@ -40,8 +40,8 @@ var units = map[string]float64{ //nolint:gochecknoglobals // a constant table
 	"": 1,
 }
 
-// toBaseUnit converts a number in the setting's unit to bytes or seconds.
-func (s Setting) toBaseUnit(text string) (float64, bool) {
+// toBaseUnit converts a number in the setting's unit to bytes or seconds. ok is false if text is not a number.
+func (s Setting) toBaseUnit(text string) (converted float64, ok bool) {
 	n, err := strconv.ParseFloat(text, 64)
 	return n * units[s.Unit], err == nil
 }
@@ -51,11 +51,11 @@ func (v value) clampTo(s Setting) value {
 	if v.kind == kindWord {
 		return v
 	}
-	if least, ok := s.toBaseUnit(s.Min); ok {
-		v.number = max(v.number, least)
+	if lower, ok := s.toBaseUnit(s.Min); ok {
+		v.number = max(v.number, lower)
 	}
-	if most, ok := s.toBaseUnit(s.Max); ok {
-		v.number = min(v.number, most)
+	if upper, ok := s.toBaseUnit(s.Max); ok {
+		v.number = min(v.number, upper)
 	}
 	return v
 }
@@ -68,14 +68,14 @@ func (v value) isSatisfiedBy(s Setting) bool {
 	if v.kind == kindWord {
 		return v.word == s.Value || (len(s.Enum) > 0 && !slices.Contains(s.Enum, v.word))
 	}
-	have, ok := s.toBaseUnit(s.Value)
-	if v.isMax && have >= 0 && have <= v.number { // A negative value means unlimited.
+	current, ok := s.toBaseUnit(s.Value)
+	if v.isMax && current >= 0 && current <= v.number { // A negative value means unlimited.
 		return ok
 	}
-	if v.isMin && (!ok || have >= v.number) { // An unknown value may be higher.
+	if v.isMin && (!ok || current >= v.number) { // An unknown value may be higher.
 		return true
 	}
-	return ok && math.Abs(have-v.number) <= tolerance*math.Abs(v.number)
+	return ok && math.Abs(current-v.number) <= tolerance*math.Abs(v.number)
 }
 
 // text formats v for PostgreSQL, in the largest unit that needs no fraction.
