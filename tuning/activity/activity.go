@@ -1,10 +1,10 @@
-// Package activity finds the current bottleneck for requests. For a short window, each node repeatedly samples where
-// its requests are and what its PostgreSQL sessions wait for. Sampling captures hanging requests as well as completed
-// ones. [Judge] combines the samples of all nodes and names the bottleneck, a [Limit].
+// Package activity finds the current bottleneck for requests. For a short window, each node repeatedly samples which
+// stage its requests are in and what its PostgreSQL sessions wait for. Sampling captures hanging requests as well as
+// completed requests. [Judge] combines the samples of all nodes and names the bottleneck, a [Limit].
 //
 // Numbers of requests and sessions are averages over the window, which equal the seconds spent per second.
 //
-// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package activity
 
 import (
@@ -23,20 +23,20 @@ const (
 	Patience = 2*Window + time.Second
 )
 
-// Part is a category of the time that requests take.
+// Part is a category in the breakdown of the time that requests take.
 type Part = string
 
 // Parts.
 const (
 	Connection Part = "connection" // waiting for a connection to the primary
-	Lookup     Part = "lookup"
-	Insert     Part = "insert"
-	Flush      Part = "flush"   // flushing WAL to the primary's disk
-	Standby    Part = "standby" // waiting for a standby to confirm a commit
-	Locks      Part = "locks"
-	Disk       Part = "disk"      // reading and writing table pages
-	Network    Part = "network"   // between xpd and PostgreSQL
-	Processor  Part = "processor" // CPU time in xpd
+	Lookup     Part = "lookup"     // executing xpd's lookup statements in PostgreSQL
+	Insert     Part = "insert"     // executing xpd's insert statements in PostgreSQL
+	Flush      Part = "flush"      // flushing WAL to the primary's disk
+	Standby    Part = "standby"    // waiting for a standby to confirm a commit
+	Locks      Part = "locks"      // waiting for a lock in PostgreSQL
+	Disk       Part = "disk"       // reading and writing table pages
+	Network    Part = "network"    // between xpd and PostgreSQL
+	Processor  Part = "processor"  // CPU time in xpd
 )
 
 // Parts returns all parts in display order.
@@ -47,13 +47,13 @@ func Parts() []Part {
 // Label returns the display name of a part.
 func Label(p Part) string {
 	return map[Part]string{
-		Connection: "waiting for a connection", Lookup: "look-up", Insert: "insert", Flush: "flush",
-		Standby: "standby's answer", Locks: "locks", Disk: "disk", Network: "network", Processor: "processor",
+		Connection: "connection wait", Lookup: "lookup", Insert: "insert", Flush: "WAL flush",
+		Standby: "standby acknowledgement", Locks: "locks", Disk: "disk", Network: "network", Processor: "CPU",
 	}[p]
 }
 
-// PartOf maps a wait event to a part. It returns work if the event belongs to the statement's own execution. The case
-// of event names differs between PostgreSQL versions.
+// PartOf maps a PostgreSQL wait event, given by its type (kind) and name, to a part. It returns the argument work if the
+// event belongs to the statement's own execution. The case of event names differs between PostgreSQL versions.
 func PartOf(kind, event string, work Part) Part {
 	event = strings.ToLower(event)
 	switch {
@@ -77,15 +77,15 @@ func PartOf(kind, event string, work Part) Part {
 type Node struct {
 	Node     pgcluster.NodeID  `json:"node"`
 	Requests Requests          `json:"requests"`
-	Lookups  Queues            `json:"lookups"`
-	Writes   Queues            `json:"writes"`
+	Lookups  Queues            `json:"lookups"` // The requests in the node's queues for batched reads.
+	Writes   Queues            `json:"writes"`  // The requests in the node's queues for batched writes.
 	Pool     pgcluster.PoolUse `json:"pool"`
-	Busy     float64           `json:"processors_busy"`    // The utilization of the host's CPUs, as a share.
-	Postgres *Server           `json:"postgres,omitempty"` // Absent if the node has no PostgreSQL, or if postgres_error is set.
-	Unseen   string            `json:"postgres_error,omitempty"`
+	Busy     float64           `json:"processors_busy"`          // The utilization of the host's CPUs, from 0 to 1.
+	Postgres *Server           `json:"postgres,omitempty"`       // Absent if the node has no PostgreSQL, or if postgres_error is set.
+	Unseen   string            `json:"postgres_error,omitempty"` // The reason why PostgreSQL could not be sampled.
 }
 
-// Requests holds the rate and the latency of requests about units.
+// Requests holds the rate and the latency of requests for treatments, exposures, events and feature flags.
 //
 //openapi:inline
 type Requests struct {
@@ -94,26 +94,26 @@ type Requests struct {
 	P50       time.Duration `json:"p50_ns"`
 	P95       time.Duration `json:"p95_ns"`
 	P99       time.Duration `json:"p99_ns"`
-	UnderWay  float64       `json:"under_way"`
+	UnderWay  float64       `json:"under_way"` // The average number of requests in flight.
 }
 
-// Queues shows where the requests of group commits are waiting.
+// Queues shows where batched requests are waiting. A node sends queued requests to PostgreSQL in batches (group commit).
 //
 //openapi:name ActivityQueues
 type Queues struct {
-	Carried  Steps   `json:"carried"`  // Requests that are in a flush, by the stage of the flush.
-	Behind   Steps   `json:"behind"`   // Queued requests, by the stage of the flush ahead of them.
-	Sessions float64 `json:"sessions"` // The database sessions that the flushes used.
+	Carried  Steps   `json:"carried"`  // Requests that are in a running batch, by the stage of the batch.
+	Behind   Steps   `json:"behind"`   // Queued requests, by the stage of the batch ahead of them.
+	Sessions float64 `json:"sessions"` // The average number of database sessions that the batches used.
 }
 
-// Steps counts requests by the stage of a flush.
+// Steps counts requests by the stage that their batch is in.
 //
 //openapi:name ActivitySteps
 type Steps struct {
-	Here       float64 `json:"in_xpd"`
-	Primary    float64 `json:"primary"`
-	Connection float64 `json:"connection"`
-	Database   float64 `json:"database"`
+	Here       float64 `json:"in_xpd"`     // The batch is being processed in xpd.
+	Primary    float64 `json:"primary"`    // The batch waits for a primary to become available.
+	Connection float64 `json:"connection"` // The batch waits for a connection to the primary.
+	Database   float64 `json:"database"`   // The batch waits for PostgreSQL's response.
 }
 
 func (s Steps) sum() float64 { return s.Here + s.Primary + s.Connection + s.Database }
@@ -129,9 +129,9 @@ type Server struct {
 	Writes  map[Part]float64 `json:"writes"`  // Sessions that served the write queues of any node, by what they spent time on.
 
 	Standbys   []Sender    `json:"standbys"`
-	Statements []Statement `json:"statements"` // The statements, busiest first.
-	Sessions   []Session   `json:"sessions"`   // The sessions at the end of the sample, except idle ones that block no other session.
-	More       int         `json:"more_sessions"`
+	Statements []Statement `json:"statements"`    // The statements, busiest first.
+	Sessions   []Session   `json:"sessions"`      // The sessions at the end of the sample, except idle ones that block no other session.
+	More       int         `json:"more_sessions"` // The number of sessions that were omitted because the list is limited.
 }
 
 // Sender is the WAL sender of a standby that commits may wait for.
@@ -183,10 +183,10 @@ type Session struct {
 	PID       int           `json:"pid"` // 0 stands for a prepared transaction.
 	State     string        `json:"state"`
 	Wait      string        `json:"wait"`
-	Table     string        `json:"table,omitempty"` // The table whose lock the session waits for.
-	For       time.Duration `json:"for_ns"`          // The age of the transaction.
-	Text      string        `json:"text"`            // The latest statement, without its constants.
-	BlockedBy []int         `json:"blocked_by,omitempty"`
+	Table     string        `json:"table,omitempty"`      // The table whose lock the session waits for.
+	For       time.Duration `json:"for_ns"`               // The age of the transaction.
+	Text      string        `json:"text"`                 // The latest statement, without its constants.
+	BlockedBy []int         `json:"blocked_by,omitempty"` // The PIDs of the sessions that block this session.
 }
 
 // String describes the session's client and state.
@@ -197,7 +197,7 @@ func (s Session) String() string {
 	case s.State == "":
 		return fmt.Sprintf("%d %s", s.PID, s.Who)
 	case len(s.BlockedBy) > 0:
-		return fmt.Sprintf("%d %s, waits, %s", s.PID, s.Who, words.Elapsed(s.For))
+		return fmt.Sprintf("%d %s, waiting, %s", s.PID, s.Who, words.Elapsed(s.For))
 	}
 	return fmt.Sprintf("%d %s, %s, %s", s.PID, s.Who, s.State, words.Elapsed(s.For))
 }

@@ -17,8 +17,8 @@ import (
 type Limit struct {
 	Kind Kind             `json:"kind"`
 	Node pgcluster.NodeID `json:"node,omitempty"` // the node to investigate
-	Says string           `json:"says"`
-	Do   string           `json:"do,omitempty"`
+	Says string           `json:"says"`           // the description of the bottleneck
+	Do   string           `json:"do,omitempty"`   // the suggested fix; empty if Kind is None
 }
 
 // Kind is the machine-readable type of a bottleneck.
@@ -26,18 +26,18 @@ type Kind string
 
 // Kinds of bottlenecks.
 const (
-	None          Kind = "none"
-	NoPrimary     Kind = "primary"
-	LockQueue     Kind = "locks"
-	FullPool      Kind = "pool"
-	NoConnections Kind = "connections"
-	SlowStandby   Kind = "standby"
-	SlowDisk      Kind = "disk"
-	SlowNetwork   Kind = "network"
-	BusyHost      Kind = "processor"
-	SlowWork      Kind = "statements"
-	InService     Kind = "service"
-	Silent        Kind = "silent"
+	None          Kind = "none"        // there is no bottleneck
+	NoPrimary     Kind = "primary"     // no primary accepts writes
+	LockQueue     Kind = "locks"       // sessions wait for locks
+	FullPool      Kind = "pool"        // a node's connection pool is exhausted
+	NoConnections Kind = "connections" // max_connections is reached, or connecting is slow
+	SlowStandby   Kind = "standby"     // commits wait for a synchronous standby
+	SlowDisk      Kind = "disk"        // the primary's disk is slow
+	SlowNetwork   Kind = "network"     // the network between a node and the primary is slow
+	BusyHost      Kind = "processor"   // a host's CPUs are saturated
+	SlowWork      Kind = "statements"  // xpd's own lookups or inserts are slow in PostgreSQL
+	InService     Kind = "service"     // requests spend their time in xpd, although CPUs are idle
+	Silent        Kind = "silent"      // unknown, because a node or its PostgreSQL does not respond
 )
 
 const (
@@ -65,7 +65,10 @@ func (p Picture) findBottleneck() Limit {
 	}
 	if i := slices.IndexFunc(p.Unanswered, func(u Unanswered) bool { return !slices.Contains(p.absent, u.Node) }); i >= 0 {
 		u := p.Unanswered[i]
-		return Limit{Silent, u.Node, fmt.Sprintf("%s does not say what it does with requests: %s", u.Node, u.Why), "look at its host, and at the log of its xpd; pgctl doctor shows who still reaches it"}
+		return Limit{
+			Silent, u.Node, fmt.Sprintf("%s did not report its activity: %s", u.Node, u.Why),
+			"check the node's host and its xpd log; pgctl doctor shows which nodes can still reach the node",
+		}
 	}
 	if l, ok := p.diagnoseLockQueue(func(b Block) bool { return b.longestWait() >= longLockWait && !b.isAdvisoryOnly() }); ok {
 		return l
@@ -83,27 +86,27 @@ func (p Picture) describeNoBottleneck() Limit {
 		rate, p95 = rate+n.Requests.PerSecond, max(p95, n.Requests.P95)
 	}
 	if rate == 0 {
-		return Limit{Kind: None, Says: "no requests come in"}
+		return Limit{Kind: None, Says: "no requests are arriving"}
 	}
-	says := fmt.Sprintf("nothing holds requests up: of %s a second, 95 %% take at most %s", Rate(rate), words.Brief(p95))
+	description := fmt.Sprintf("no bottleneck: %s requests per second, with a p95 latency of at most %s", Rate(rate), words.Brief(p95))
 	if part, _ := largestPart(p.Nodes...); part != "" {
-		says += "; the largest part of that is " + Label(part)
+		description += "; the largest share of the request time is " + Label(part)
 	}
-	return Limit{Kind: None, Says: says}
+	return Limit{Kind: None, Says: description}
 }
 
 // diagnoseSlowNodes names the main wait on the node with the most waiting requests.
 func (p Picture) diagnoseSlowNodes(slow []Judged) Limit {
 	worst := slices.MaxFunc(slow, func(a, b Judged) int { return cmp.Compare(sum(a.requestsByPart), sum(b.requestsByPart)) })
 	part, _ := largestPart(worst)
-	alike := slices.DeleteFunc(slow, func(n Judged) bool { own, _ := largestPart(n); return own != part })
+	sameCause := slices.DeleteFunc(slow, func(n Judged) bool { own, _ := largestPart(n); return own != part })
 	var ids []pgcluster.NodeID
-	for _, n := range alike {
+	for _, n := range sameCause {
 		ids = append(ids, n.Node.Node)
 	}
-	_, share := largestPart(alike...)
+	_, share := largestPart(sameCause...)
 	l := p.diagnosePart(part, worst)
-	l.Says += fmt.Sprintf("; that is %.0f %% of the time of requests on %s", 100*share, explain.List(ids))
+	l.Says += fmt.Sprintf("; this accounts for %.0f %% of the request time on %s", 100*share, explain.List(ids))
 	return l
 }
 
@@ -115,34 +118,55 @@ func (p Picture) diagnosePart(part Part, n Judged) Limit {
 		if l, ok := p.diagnoseLockQueue(Block.blocksService); ok {
 			return l
 		}
-		return Limit{LockQueue, p.Primary, "many short waits for locks on " + string(p.Primary), "see which statements run beside xpd's, and have them lock less or run at another time"}
+		return Limit{
+			LockQueue, p.Primary, "many short lock waits on " + string(p.Primary),
+			"find the statements that run concurrently with xpd's statements, and make them take fewer locks or run at another time",
+		}
 	case Connection:
 		return p.diagnoseConnectionWait(n)
 	case Standby:
 		return p.diagnoseSlowStandbys()
 	case Flush:
-		return Limit{SlowDisk, p.Primary, "the disk of " + string(p.Primary) + " is slow to flush WAL", "see what else writes to it; pgctl switchover moves the primary to another host"}
+		return Limit{
+			SlowDisk, p.Primary, "the disk of " + string(p.Primary) + " is slow to flush WAL",
+			"check which other processes write to the disk, or move the primary to another host with pgctl switchover",
+		}
 	case Disk:
-		return Limit{SlowDisk, p.Primary, "PostgreSQL on " + string(p.Primary) + " waits for pages from its disk", "see which statements read much; pgctl tune says whether more memory would help"}
+		return Limit{
+			SlowDisk, p.Primary, "PostgreSQL on " + string(p.Primary) + " waits for pages from its disk",
+			"find the statements that read the most data; pgctl tune shows whether more memory would help",
+		}
 	case Lookup, Insert:
 		switch {
 		case primary.Postgres == nil:
-			return Limit{Silent, p.Primary, "PostgreSQL on " + string(p.Primary) + " is slow, and does not say what it waits for", "look at that host; pgctl why says whether a failover is near"}
+			return Limit{
+				Silent, p.Primary, "PostgreSQL on " + string(p.Primary) + " is slow, and its wait events could not be sampled",
+				"check the primary's host; pgctl why shows whether a failover is imminent",
+			}
 		case primary.Busy >= busyHostThreshold:
 			return p.diagnoseBusyHost(primary)
 		}
-		return Limit{SlowWork, p.Primary, fmt.Sprintf("each %s takes long in PostgreSQL on %s", Label(part), p.Primary), "pgctl tune checks and pgctl tune queries look for bloat and for missing indexes"}
+		return Limit{
+			SlowWork, p.Primary, fmt.Sprintf("each %s is slow in PostgreSQL on %s", Label(part), p.Primary),
+			"run pgctl tune checks and pgctl tune queries to find bloat and missing indexes",
+		}
 	case Network, Processor:
 	}
 	switch {
 	case n.Busy >= busyHostThreshold:
 		return p.diagnoseBusyHost(n)
 	case part != Network:
-		return Limit{InService, id, "xpd on " + string(id) + " itself, though its host has processors free", "look for callers that send their bodies slowly, and for a CPU quota of xpd's service or container"}
+		return Limit{
+			InService, id, "requests are slow inside xpd on " + string(id) + ", although the host has idle CPUs",
+			"check for clients that send their request bodies slowly, and for a CPU quota on xpd's service or container",
+		}
 	case primary.Busy >= busyHostThreshold:
 		return p.diagnoseBusyHost(primary)
 	}
-	return Limit{SlowNetwork, id, fmt.Sprintf("the way from xpd on %s to PostgreSQL on %s", id, p.Primary), "look at the network between them; pgctl tune checks counts packets that were sent again"}
+	return Limit{
+		SlowNetwork, id, fmt.Sprintf("the network from xpd on %s to PostgreSQL on %s is slow", id, p.Primary),
+		"check the network between the two hosts; pgctl tune checks reports TCP retransmissions",
+	}
 }
 
 // primaryNode returns the primary's activity, or the zero value if the primary did not respond.
@@ -154,10 +178,14 @@ func (p Picture) primaryNode() Judged {
 }
 
 func (p Picture) diagnoseBusyHost(n Judged) Limit {
-	l := Limit{BusyHost, n.Node.Node, fmt.Sprintf("the processors of %s are %.0f %% busy", n.Node.Node, 100*n.Busy), "see with top on that host what uses them; spread requests over more nodes, or give it more processors"}
+	l := Limit{
+		BusyHost, n.Node.Node, fmt.Sprintf("the CPUs of %s are %.0f %% busy", n.Node.Node, 100*n.Busy),
+		"run top on that host to see which processes use the CPUs; spread the requests over more nodes, or add CPUs to the host",
+	}
 	if n.Postgres != nil {
+		// Look for another application's statement that mostly runs without a wait event and is active at least half of the time.
 		if i := slices.IndexFunc(n.Postgres.Statements, func(s Statement) bool { return !s.Service && s.Wait == "" && s.Sessions >= 0.5 }); i >= 0 {
-			l.Do = fmt.Sprintf("a statement of %s keeps them busy: have it run on a standby, or at another time", n.Postgres.Statements[i].Who)
+			l.Do = fmt.Sprintf("a statement of %s keeps the CPUs busy: run the statement on a standby, or at another time", n.Postgres.Statements[i].Who)
 		}
 	}
 	return l
@@ -166,36 +194,40 @@ func (p Picture) diagnoseBusyHost(n Judged) Limit {
 func (p Picture) diagnoseConnectionWait(n Judged) Limit {
 	id, l, w := n.Node.Node, n.Lookups, n.Writes
 	if l.Carried.Primary+w.Carried.Primary > l.Carried.Connection+w.Carried.Connection {
-		return Limit{NoPrimary, id, string(id) + " finds no primary that takes its work", "pgctl why says what is missing"}
+		return Limit{NoPrimary, id, string(id) + " finds no primary that accepts its requests", "run pgctl why to see why no primary is available"}
 	}
-	poolHasRoom := n.Pool.InUse < n.Pool.Size-1 // One connection may be in transit between two users.
-	if l, ok := p.diagnoseConnectionLimit(); ok && poolHasRoom {
+	poolHasCapacity := n.Pool.InUse < n.Pool.Size-1 // One connection may be in transit between two users.
+	if l, ok := p.diagnoseConnectionLimit(); ok && poolHasCapacity {
 		return l
 	}
-	if poolHasRoom && !n.Pool.Exhausted {
-		return Limit{NoConnections, id, fmt.Sprintf("%s is slow to get new connections to PostgreSQL on %s", id, p.Primary), "read PostgreSQL's log there, and look at the network between them"}
+	if poolHasCapacity && !n.Pool.Exhausted {
+		return Limit{
+			NoConnections, id, fmt.Sprintf("%s is slow to open new connections to PostgreSQL on %s", id, p.Primary),
+			"check PostgreSQL's log on the primary, and the network between the two hosts",
+		}
 	}
-	says := fmt.Sprintf("the pool of %s is exhausted: %s", id, explain.Exhausted(n.Pool))
+	description := fmt.Sprintf("the connection pool of %s is exhausted: %s", id, explain.Exhausted(n.Pool))
 	if l, ok := p.diagnoseLockQueue(func(b Block) bool { return b.blocksService() && len(b.Waiting) >= n.Pool.Size/2 }); ok {
-		l.Says += ", and so " + says
+		l.Says += ", and as a result " + description
 		return l
 	}
-	return Limit{FullPool, id, says, explain.MendPool(n.Pool)}
+	return Limit{FullPool, id, description, explain.MendPool(n.Pool)}
 }
 
+// diagnoseConnectionLimit returns a bottleneck and true if all connections of the primary are in use.
 func (p Picture) diagnoseConnectionLimit() (Limit, bool) {
 	s := p.primaryNode().Postgres
 	if s == nil || s.Connections < s.Allowed {
 		return Limit{}, false
 	}
 	return Limit{
-		NoConnections, p.Primary, fmt.Sprintf("PostgreSQL on %s has no connection left: all %d are taken", p.Primary, s.Allowed),
-		"end sessions that are left open, or lower the pools of applications; pgctl doctor names who has most",
+		NoConnections, p.Primary, fmt.Sprintf("PostgreSQL on %s has no free connections: all %d are in use", p.Primary, s.Allowed),
+		"close unused sessions, or reduce the connection pools of applications; pgctl doctor shows which clients have the most connections",
 	}, true
 }
 
 func (p Picture) diagnoseSlowStandbys() Limit {
-	l := Limit{Kind: SlowStandby, Says: "commits wait for a slow standby", Do: "pgctl status shows the standbys; look at their disks and network"}
+	l := Limit{Kind: SlowStandby, Says: "commits wait for a slow standby", Do: "check the disks and the network of the standbys, which pgctl status lists"}
 	s := p.primaryNode().Postgres
 	if s == nil || len(s.Standbys) == 0 {
 		return l
@@ -209,7 +241,8 @@ func (p Picture) diagnoseSlowStandbys() Limit {
 	return l
 }
 
-// diagnoseLockQueue describes the first lock queue that matches, starting with the primary's queues.
+// diagnoseLockQueue describes the first lock queue that matches, starting with the primary's queues. It returns false if
+// no queue matches.
 func (p Picture) diagnoseLockQueue(matches func(Block) bool) (Limit, bool) {
 	for _, n := range append([]Judged{p.primaryNode()}, p.Nodes...) {
 		i := slices.IndexFunc(n.Blocks, matches)
@@ -218,23 +251,23 @@ func (p Picture) diagnoseLockQueue(matches func(Block) bool) (Limit, bool) {
 		}
 		b, id := n.Blocks[i], n.Node.Node
 		h := b.Holder
-		holder, do := fmt.Sprintf("session %d of %s, %s for %s,", h.PID, h.Who, h.State, words.Elapsed(h.For)), explain.MendLock(id, h.PID)
+		holder, remedy := fmt.Sprintf("session %d of %s, %s for %s,", h.PID, h.Who, h.State, words.Elapsed(h.For)), explain.MendLock(id, h.PID)
 		switch {
 		case h.PID == 0:
 			holder = "a prepared transaction"
 		case h.State == "": // This is not a client session, but the WAL replay of a standby.
-			holder, do = fmt.Sprintf("PostgreSQL's %s process", h.User), "end the transaction on the primary that has the lock"
+			holder, remedy = fmt.Sprintf("PostgreSQL's %s process", h.User), "end the transaction that holds the lock on the primary"
 		case h.Service:
-			do = "wait for that work of xpd's to end, or stop the import or change that it is for"
+			remedy = "wait for xpd's own operation to finish, or stop the import or change that started the operation"
 		}
-		says := fmt.Sprintf("a lock queue on %s: %s holds up %s", id, holder, words.Counted(len(b.Waiting), "session"))
+		description := fmt.Sprintf("a lock queue on %s: %s blocks %s", id, holder, words.Counted(len(b.Waiting), "session"))
 		if !b.blocksService() {
-			says += ", none of them xpd's"
+			description += ", none of which belong to xpd"
 		}
 		if table := b.Waiting[0].Table; table != "" {
-			says += ", at table " + table
+			description += ", on table " + table
 		}
-		return Limit{LockQueue, id, says, do}, true
+		return Limit{LockQueue, id, description, remedy}, true
 	}
 	return Limit{}, false
 }
@@ -250,7 +283,7 @@ func (p Picture) Headline() string {
 		return "limit: " + p.Limit.Says
 	case len(p.Findings) > 0:
 		f := p.Findings[0]
-		return fmt.Sprintf("%s: %s; as yet, %s", p.Level(), strings.TrimPrefix(string(f.Node)+": "+f.Problem, ": "), p.Limit.Says)
+		return fmt.Sprintf("%s: %s; so far, %s", p.Level(), strings.TrimPrefix(string(f.Node)+": "+f.Problem, ": "), p.Limit.Says)
 	}
 	return "ok: " + p.Limit.Says
 }

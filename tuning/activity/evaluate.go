@@ -18,7 +18,7 @@ type Picture struct {
 	Nodes      []Judged          `json:"nodes"`
 	Unanswered []Unanswered      `json:"unanswered"`
 
-	absent []pgcluster.NodeID // nodes that are absent on purpose
+	absent []pgcluster.NodeID // nodes that are expected to be down, for example for maintenance
 }
 
 // Unanswered is a node that did not respond.
@@ -27,15 +27,15 @@ type Unanswered struct {
 	Why  string           `json:"error"`
 }
 
-// Judged is a node's activity with a breakdown of its request time.
+// Judged is a node's evaluated activity: its sample, with a breakdown of its request time.
 type Judged struct {
 	Node
 
 	// Time is each part's share of the request time, and is empty without requests. Queued requests are attributed to
-	// the stage of the flush ahead of them, because a long queue would otherwise hide its own cause.
+	// the stage of the batch ahead of them, because a long queue would otherwise hide its own cause.
 	Time   map[Part]float64 `json:"time"`
-	Turn   float64          `json:"turn"` // the share of the request time that was spent queued
-	Slow   bool             `json:"slow"`
+	Turn   float64          `json:"turn"`   // the share of the request time that was spent queued
+	Slow   bool             `json:"slow"`   // the node's requests take about 50 ms or longer, or are stuck
 	Blocks []Block          `json:"blocks"` // the lock queues in the node's PostgreSQL
 
 	requestsByPart map[Part]float64 // like Time, but as average numbers of requests
@@ -72,19 +72,20 @@ func Judge(primary pgcluster.NodeID, findings []finding.Finding, nodes []Node, u
 }
 
 // splitDatabaseTime divides the time for which xpd's queues held database sessions into shares per part. The argument
-// held is the average number of these sessions, and seen is what PostgreSQL observed. The time that PostgreSQL did not
-// observe is attributed to the network.
-func splitDatabaseTime(seen map[Part]float64, held float64, work Part) map[Part]float64 {
-	if seen == nil {
+// held is the average number of these sessions, and observed is the number that PostgreSQL reported for each part. The
+// time that PostgreSQL did not observe is attributed to the network. If PostgreSQL was not sampled, all time is
+// attributed to the part work.
+func splitDatabaseTime(observed map[Part]float64, held float64, work Part) map[Part]float64 {
+	if observed == nil {
 		return map[Part]float64{work: 1}
 	}
-	whole := max(held, sum(seen))
-	if whole == 0 {
+	total := max(held, sum(observed))
+	if total == 0 {
 		return nil
 	}
-	shares := map[Part]float64{Network: 1 - sum(seen)/whole}
-	for part, n := range seen {
-		shares[part] += n / whole
+	shares := map[Part]float64{Network: 1 - sum(observed)/total}
+	for part, n := range observed {
+		shares[part] += n / total
 	}
 	return shares
 }
@@ -97,6 +98,8 @@ func sum(parts map[Part]float64) float64 {
 	return total
 }
 
+// evaluateNode computes a node's time breakdown and lock queues. inLookups and inWrites are the shares per part of the
+// time that lookups and writes spent in the database.
 func evaluateNode(n Node, inLookups, inWrites map[Part]float64) Judged {
 	j := Judged{Node: n, Time: map[Part]float64{}, Blocks: []Block{}, requestsByPart: map[Part]float64{}}
 	add := func(q Queues, inDatabase map[Part]float64) {
@@ -111,10 +114,10 @@ func evaluateNode(n Node, inLookups, inWrites map[Part]float64) Judged {
 	add(n.Lookups, inLookups)
 	add(n.Writes, inWrites)
 	j.requestsByPart[Processor] += max(0, n.Requests.UnderWay-sum(j.requestsByPart))
-	if whole := sum(j.requestsByPart); whole > 0 {
-		j.Turn = (n.Lookups.Behind.sum() + n.Writes.Behind.sum()) / whole
+	if total := sum(j.requestsByPart); total > 0 {
+		j.Turn = (n.Lookups.Behind.sum() + n.Writes.Behind.sum()) / total
 		for _, part := range Parts() {
-			j.Time[part] = j.requestsByPart[part] / whole
+			j.Time[part] = j.requestsByPart[part] / total
 		}
 	}
 
@@ -132,17 +135,17 @@ func evaluateNode(n Node, inLookups, inWrites map[Part]float64) Judged {
 
 // largestPart returns the part that takes the most time on these nodes, and its share.
 func largestPart(nodes ...Judged) (Part, float64) {
-	all := map[Part]float64{}
+	totals := map[Part]float64{}
 	for _, n := range nodes {
 		for part, requests := range n.requestsByPart {
-			all[part] += requests
+			totals[part] += requests
 		}
 	}
-	part := slices.MaxFunc(Parts(), func(a, b Part) int { return cmp.Compare(all[a], all[b]) })
-	if all[part] == 0 {
+	part := slices.MaxFunc(Parts(), func(a, b Part) int { return cmp.Compare(totals[a], totals[b]) })
+	if totals[part] == 0 {
 		return "", 0
 	}
-	return part, all[part] / sum(all)
+	return part, totals[part] / sum(totals)
 }
 
 // Level returns the overall status: ok, warning or critical.
@@ -156,22 +159,22 @@ func (p Picture) Level() string {
 
 // Running returns the statements of all nodes, the busiest first.
 func (p Picture) Running() []On[Statement] {
-	var all []On[Statement]
+	var statements []On[Statement]
 	for _, n := range p.Nodes {
 		if n.Postgres != nil {
 			for _, s := range n.Postgres.Statements {
-				all = append(all, On[Statement]{n.Node.Node, s})
+				statements = append(statements, On[Statement]{n.Node.Node, s})
 			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b On[Statement]) int { return cmp.Compare(b.It.Sessions, a.It.Sessions) })
-	return all
+	slices.SortStableFunc(statements, func(a, b On[Statement]) int { return cmp.Compare(b.It.Sessions, a.It.Sessions) })
+	return statements
 }
 
 // Lasting returns the sessions of all nodes that have been in a transaction for at least a second and are not part of a
 // lock queue, oldest first.
 func (p Picture) Lasting() []On[Session] {
-	var all []On[Session]
+	var sessions []On[Session]
 	for _, n := range p.Nodes {
 		if n.Postgres == nil {
 			continue
@@ -179,12 +182,12 @@ func (p Picture) Lasting() []On[Session] {
 		for _, s := range n.Postgres.Sessions {
 			holds := func(b Block) bool { return b.Holder.PID == s.PID }
 			if s.For >= time.Second && len(s.BlockedBy) == 0 && !slices.ContainsFunc(n.Blocks, holds) {
-				all = append(all, On[Session]{n.Node.Node, s})
+				sessions = append(sessions, On[Session]{n.Node.Node, s})
 			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b On[Session]) int { return cmp.Compare(b.It.For, a.It.For) })
-	return all
+	slices.SortStableFunc(sessions, func(a, b On[Session]) int { return cmp.Compare(b.It.For, a.It.For) })
+	return sessions
 }
 
 // On pairs a statement or a session with the node on which it runs.

@@ -78,22 +78,22 @@ func TestLimit(t *testing.T) {
 		says   string // in the headline or what to do
 		level  string
 	}{
-		{"all is well", func(*scene) {}, activity.None, "ok: nothing holds requests up: of 200 a second, 95 % take at most 4 ms; the largest part of that is standby's answer", "ok"},
-		{"no requests", func(s *scene) { s.n1.Requests, s.n2.Requests = activity.Requests{}, activity.Requests{} }, activity.None, "no requests come in", "ok"},
-		{"many fast requests", func(s *scene) { s.n2.Requests.PerSecond, s.n2.Requests.UnderWay = 20000, 60 }, activity.None, "20,100 a second", "ok"},
+		{"all is well", func(*scene) {}, activity.None, "ok: no bottleneck: 200 requests per second, with a p95 latency of at most 4 ms; the largest share of the request time is standby acknowledgement", "ok"},
+		{"no requests", func(s *scene) { s.n1.Requests, s.n2.Requests = activity.Requests{}, activity.Requests{} }, activity.None, "no requests are arriving", "ok"},
+		{"many fast requests", func(s *scene) { s.n2.Requests.PerSecond, s.n2.Requests.UnderWay = 20000, 60 }, activity.None, "20,100 requests per second", "ok"},
 		{"busy processors alone", func(s *scene) { s.n1.Busy = 1 }, activity.None, "ok:", "ok"},
 		{"a notice", func(s *scene) { s.findings = []finding.Finding{{Severity: finding.SeverityNotice}} }, activity.None, "ok:", "ok"},
 		{
 			"a disk fills", func(s *scene) {
 				s.findings = []finding.Finding{{Severity: finding.SeverityCritical, Node: "n3", Problem: "it is full"}}
 			},
-			activity.None, "critical: n3: it is full; as yet", "critical",
+			activity.None, "critical: n3: it is full; so far", "critical",
 		},
 		{"no primary", func(s *scene) { s.findings = noWrites }, activity.NoPrimary, "n1 is silent start it", "critical"},
 		{"one node finds none", func(s *scene) { s.stall(activity.Steps{Primary: 1}, parts{}) }, activity.NoPrimary, "n2 finds no primary", "warning"},
 		{
 			"a lock", func(s *scene) { s.stallOn(activity.Locks); s.lock(3, true, time.Second) }, activity.LockQueue,
-			"session 7 of ann (psql), idle in transaction for 1 minute, holds up 3 sessions, at table public.event; that is 100 % of the time of requests on n2", "warning",
+			"session 7 of ann (psql), idle in transaction for 1 minute, blocks 3 sessions, on table public.event; this accounts for 100 % of the request time on n2", "warning",
 		},
 		{"a lock that stops writes", func(s *scene) { s.findings = noWrites; s.lock(3, true, time.Minute) }, activity.LockQueue, "pg_terminate_backend(7)", "critical"},
 		{"another's lock while no primary is there", func(s *scene) { s.findings = noWrites; s.lock(3, false, time.Minute) }, activity.NoPrimary, "silent", "critical"},
@@ -101,8 +101,8 @@ func TestLimit(t *testing.T) {
 			s.lock(1, true, time.Minute)
 			s.n1.Postgres.Sessions[0], s.n1.Postgres.Sessions[1].BlockedBy = activity.Session{}, []int{0}
 		}, activity.LockQueue, "ROLLBACK PREPARED", "warning"},
-		{"short locks", func(s *scene) { s.stallOn(activity.Locks) }, activity.LockQueue, "many short waits", "warning"},
-		{"others wait for a lock", func(s *scene) { s.lock(2, false, time.Minute) }, activity.LockQueue, "none of them xpd's", "warning"},
+		{"short locks", func(s *scene) { s.stallOn(activity.Locks) }, activity.LockQueue, "many short lock waits", "warning"},
+		{"others wait for a lock", func(s *scene) { s.lock(2, false, time.Minute) }, activity.LockQueue, "none of which belong to xpd", "warning"},
 		{"on purpose", func(s *scene) {
 			s.lock(1, false, time.Hour)
 			s.n1.Postgres.Sessions[1].Wait = "Lock:advisory"
@@ -116,33 +116,33 @@ func TestLimit(t *testing.T) {
 		{"slow answers, few under way", func(s *scene) { s.n2.Requests.P95 = time.Second }, activity.SlowStandby, "slow standby", "warning"},
 		{"one slow answer of few", func(s *scene) { s.n2.Requests.PerSecond, s.n2.Requests.P95 = 5, time.Second }, activity.None, "ok:", "ok"},
 		{"few, all slow", func(s *scene) { s.n2.Requests.PerSecond, s.n2.Requests.P50 = 1, time.Second }, activity.SlowStandby, "slow standby", "warning"},
-		{"the pool", func(s *scene) { s.exhaust() }, activity.FullPool, "the pool of n2 is exhausted: all 16 connections to the primary are in use, 16 by GET /v1/units/… (for up to 2.0 s)", "warning"},
-		{"the pool, while others are a little slow", func(s *scene) { s.exhaust(); s.n1.Requests.P95 = time.Second }, activity.FullPool, "100 % of the time of requests on n2", "warning"},
-		{"the pool, by a lock", func(s *scene) { s.exhaust(); s.lock(16, true, time.Second) }, activity.LockQueue, "and so the pool of n2 is exhausted", "warning"},
+		{"the pool", func(s *scene) { s.exhaust() }, activity.FullPool, "the connection pool of n2 is exhausted: all 16 connections to the primary are in use, 16 by GET /v1/units/… (for up to 2.0 s)", "warning"},
+		{"the pool, while others are a little slow", func(s *scene) { s.exhaust(); s.n1.Requests.P95 = time.Second }, activity.FullPool, "100 % of the request time on n2", "warning"},
+		{"the pool, by a lock", func(s *scene) { s.exhaust(); s.lock(16, true, time.Second) }, activity.LockQueue, "and as a result the connection pool of n2 is exhausted", "warning"},
 		{"no connection left", func(s *scene) {
 			s.stall(activity.Steps{Connection: 1}, parts{})
 			s.n1.Postgres.Connections = 193
-		}, activity.NoConnections, "all 190 are taken", "warning"},
-		{"none for others", func(s *scene) { s.n1.Postgres.Connections = 190 }, activity.NoConnections, "all 190 are taken", "warning"},
-		{"slow to connect", func(s *scene) { s.stall(activity.Steps{Connection: 1}, parts{}) }, activity.NoConnections, "n2 is slow to get new connections", "warning"},
+		}, activity.NoConnections, "all 190 are in use", "warning"},
+		{"none for others", func(s *scene) { s.n1.Postgres.Connections = 190 }, activity.NoConnections, "all 190 are in use", "warning"},
+		{"slow to connect", func(s *scene) { s.stall(activity.Steps{Connection: 1}, parts{}) }, activity.NoConnections, "n2 is slow to open new connections", "warning"},
 		{"WAL", func(s *scene) { s.stallOn(activity.Flush) }, activity.SlowDisk, "slow to flush", "warning"},
 		{"pages", func(s *scene) { s.stallOn(activity.Disk) }, activity.SlowDisk, "waits for pages", "warning"},
-		{"inserts", func(s *scene) { s.stallOn(activity.Insert) }, activity.SlowWork, "each insert takes long", "warning"},
+		{"inserts", func(s *scene) { s.stallOn(activity.Insert) }, activity.SlowWork, "each insert is slow", "warning"},
 		{"another's statement takes the processors", func(s *scene) {
 			s.stallOn(activity.Insert)
 			s.n1.Busy, s.n1.Postgres.Statements = 0.99, []activity.Statement{{Who: activity.Who{User: "bi"}, Sessions: 4}}
-		}, activity.BusyHost, "a statement of bi keeps them busy", "warning"},
+		}, activity.BusyHost, "a statement of bi keeps the CPUs busy", "warning"},
 		{"PostgreSQL has nothing to do", func(s *scene) { s.stall(activity.Steps{Database: 1}, parts{activity.Standby: 0.1}) }, activity.SlowNetwork, "from xpd on n2 to PostgreSQL on n1", "warning"},
-		{"PostgreSQL says nothing", func(s *scene) { s.stallOn(activity.Insert); s.n1.Postgres = nil }, activity.Silent, "does not say what it waits for", "warning"},
+		{"PostgreSQL says nothing", func(s *scene) { s.stallOn(activity.Insert); s.n1.Postgres = nil }, activity.Silent, "its wait events could not be sampled", "warning"},
 		{"xpd lacks processors", func(s *scene) { s.n2.Requests.UnderWay, s.n2.Busy = 80, 0.97 }, activity.BusyHost, "of n2 are 97 % busy", "warning"},
-		{"slow callers", func(s *scene) { s.n2.Requests.UnderWay = 80 }, activity.InService, "send their bodies slowly", "warning"},
+		{"slow callers", func(s *scene) { s.n2.Requests.UnderWay = 80 }, activity.InService, "send their request bodies slowly", "warning"},
 		{"a node hangs, and another is busy", func(s *scene) {
 			s.n2.Requests.UnderWay, s.n2.Busy, s.unanswered = 80, 1, []activity.Unanswered{{Node: "n3"}}
-		}, activity.Silent, "n3 does not say", "warning"},
+		}, activity.Silent, "n3 did not report its activity", "warning"},
 		{"one in maintenance is off", func(s *scene) {
 			s.unanswered, s.findings = []activity.Unanswered{{Node: "n3"}}, []finding.Finding{{Code: explain.CodeAbsent, Severity: finding.SeverityNotice, Node: "n3"}}
-		}, activity.None, "nothing holds requests up", "ok"},
-		{"a node hangs", func(s *scene) { s.unanswered = []activity.Unanswered{{Node: "n3", Why: "no answer"}} }, activity.Silent, "n3 does not say", "warning"},
+		}, activity.None, "no bottleneck", "ok"},
+		{"a node hangs", func(s *scene) { s.unanswered = []activity.Unanswered{{Node: "n3", Why: "no answer"}} }, activity.Silent, "n3 did not report its activity", "warning"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()

@@ -38,13 +38,13 @@ func (b Block) longestWait() time.Duration {
 // findLockQueues returns the lock queues, those with xpd's sessions first, and then by length. Deadlocked sessions are
 // omitted, because PostgreSQL resolves deadlocks itself.
 func findLockQueues(sessions []Session) []Block {
-	all := []Block{}
+	queues := []Block{}
 	for _, s := range sessions {
 		if len(s.BlockedBy) > 0 {
 			continue
 		}
 		if waiting := findWaiters(sessions, s.PID, 1, map[int]bool{}); len(waiting) > 0 {
-			all = append(all, Block{s, waiting})
+			queues = append(queues, Block{s, waiting})
 		}
 	}
 	rank := func(b Block) int {
@@ -53,8 +53,8 @@ func findLockQueues(sessions []Session) []Block {
 		}
 		return len(b.Waiting)
 	}
-	slices.SortStableFunc(all, func(a, b Block) int { return cmp.Compare(rank(b), rank(a)) })
-	return all
+	slices.SortStableFunc(queues, func(a, b Block) int { return cmp.Compare(rank(b), rank(a)) })
+	return queues
 }
 
 func findWaiters(sessions []Session, pid, depth int, seen map[int]bool) []Waiter {
@@ -64,9 +64,9 @@ func findWaiters(sessions []Session, pid, depth int, seen map[int]bool) []Waiter
 			seen[s.PID], next = true, append(next, s)
 		}
 	}
-	var all []Waiter
+	var waiters []Waiter
 	for _, s := range next {
-		all = append(append(all, Waiter{s, depth}), findWaiters(sessions, s.PID, depth+1, seen)...)
+		waiters = append(append(waiters, Waiter{s, depth}), findWaiters(sessions, s.PID, depth+1, seen)...)
 	}
-	return all
+	return waiters
 }
