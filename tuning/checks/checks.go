@@ -28,8 +28,8 @@ type Finding struct {
 	Node     pgcluster.NodeID `json:"node,omitempty"`     // empty for the whole cluster
 	Database string           `json:"database,omitempty"` // the database in which to run SQL; empty for any
 	Problem  string           `json:"problem"`            // the description, with the measured values
-	Do       string           `json:"do"`
-	SQL      []string         `json:"sql"` // statements to run one by one, on Node or else on the primary
+	Do       string           `json:"do"`                 // the suggested fix
+	SQL      []string         `json:"sql"`                // statements to run one by one, on Node or else on the primary
 }
 
 // Unjudged is a check that could not be evaluated, with the reason.
@@ -55,9 +55,9 @@ type Check struct {
 	minAge          time.Duration // how long statistics must have been collected to be meaningful
 	needsStatements bool          // the check needs pg_stat_statements
 
-	cluster  func(*collector, Cluster) // called once, with all nodes
-	node     func(*collector, Facts)   // called for each node
-	primary  func(*collector, Facts)
+	cluster  func(*collector, Cluster)         // called once, with all nodes
+	node     func(*collector, Facts)           // called for each node
+	primary  func(*collector, Facts)           // called once, with the primary
 	database func(*collector, Facts, Database) // called for each database of the primary
 }
 
@@ -81,18 +81,18 @@ func All() []Check {
 
 // Select returns the checks whose codes are in only, or all checks if only is empty, except those in skip.
 func Select(only, skip []string) ([]Check, error) {
-	all := All()
+	checks := All()
 	for _, code := range slices.Concat(only, skip) {
-		if !slices.ContainsFunc(all, func(c Check) bool { return c.Code == code }) {
-			return nil, fmt.Errorf("there is no check %q", code)
+		if !slices.ContainsFunc(checks, func(c Check) bool { return c.Code == code }) {
+			return nil, fmt.Errorf("unknown check %q", code)
 		}
 	}
-	return slices.DeleteFunc(all, func(c Check) bool {
+	return slices.DeleteFunc(checks, func(c Check) bool {
 		return len(only) > 0 && !slices.Contains(only, c.Code) || slices.Contains(skip, c.Code)
 	}), nil
 }
 
-// Judge runs the checks.
+// Judge runs the checks on the cluster's facts and returns their findings.
 func (c Cluster) Judge(checks []Check) Result {
 	f := &collector{result: Result{Findings: []Finding{}, Unjudged: []Unjudged{}, Checked: []string{}}}
 	for _, check := range checks {
@@ -111,7 +111,7 @@ func (c Cluster) runCheck(f *collector) {
 	if f.check.cluster != nil || f.check.node != nil {
 		for _, id := range c.Silent {
 			f.node = id
-			f.skip("it did not answer")
+			f.skip("the node did not respond")
 		}
 	}
 	f.node = ""
@@ -133,7 +133,7 @@ func (c Cluster) runCheck(f *collector) {
 	p, ok := c.primary()
 	switch {
 	case !ok:
-		f.skip("no primary answers")
+		f.skip(noPrimaryReason)
 	case !f.requireStatistics(p):
 	case f.check.primary != nil:
 		f.check.primary(f, p)
@@ -164,8 +164,8 @@ func (f *collector) requireStatistics(n Facts) bool {
 		if !slices.Contains(libraries, "pg_stat_statements") {
 			libraries = append(libraries, "pg_stat_statements")
 		}
-		f.skip("statements are not counted: pgctl settings set shared_preload_libraries=" + strings.Join(libraries, ",") +
-			", pgctl restart --all, and in a database: CREATE EXTENSION pg_stat_statements")
+		f.skip("pg_stat_statements is not enabled; run pgctl settings set shared_preload_libraries=" + strings.Join(libraries, ",") +
+			", then pgctl restart --all, then in any database: CREATE EXTENSION pg_stat_statements")
 		return false
 	}
 	return f.requireAge(n.Server.At, n.Server.Writer.Since)
@@ -174,7 +174,7 @@ func (f *collector) requireStatistics(n Facts) bool {
 // requireAge reports whether statistics have been collected for long enough. If not, it records the check as skipped.
 func (f *collector) requireAge(now, since time.Time) bool {
 	if now.Sub(since) < f.check.minAge {
-		f.skip("it rests on what PostgreSQL has counted in " + words.Span(f.check.minAge) + ", and it has counted for less")
+		f.skip("at least " + words.Span(f.check.minAge) + " of statistics is required, and PostgreSQL has collected less")
 		return false
 	}
 	return true
@@ -188,6 +188,10 @@ func (d Database) statsSince(n Facts) time.Time {
 	return n.Server.Writer.Since
 }
 
+// noPrimaryReason is the reason for skipping a check that needs the primary's facts.
+const noPrimaryReason = "no primary responded"
+
+// primary returns the primary's facts, or false if no primary responded.
 func (c Cluster) primary() (Facts, bool) {
 	i := slices.IndexFunc(c.Nodes, func(n Facts) bool { return !n.Server.Standby })
 	if i < 0 {
@@ -206,15 +210,15 @@ type collector struct {
 }
 
 // add records a finding, with the SQL statements that fix it.
-func (f *collector) add(s Severity, problem, do string, sql ...string) {
+func (f *collector) add(s Severity, problem, remedy string, sql ...string) {
 	f.result.Findings = append(f.result.Findings, Finding{
-		Code: f.check.Code, Severity: s, Node: f.node, Database: f.database, Problem: problem, Do: do, SQL: append([]string{}, sql...),
+		Code: f.check.Code, Severity: s, Node: f.node, Database: f.database, Problem: problem, Do: remedy, SQL: append([]string{}, sql...),
 	})
 }
 
 // skip records why the current check cannot be evaluated. Duplicates are dropped.
-func (f *collector) skip(why string) {
-	u := Unjudged{f.check.Code, f.node, f.database, why}
+func (f *collector) skip(reason string) {
+	u := Unjudged{f.check.Code, f.node, f.database, reason}
 	if !slices.Contains(f.result.Unjudged, u) {
 		f.result.Unjudged = append(f.result.Unjudged, u)
 	}
@@ -222,10 +226,10 @@ func (f *collector) skip(why string) {
 
 func formatSeconds(s float64) string { return words.Span(time.Duration(s * float64(time.Second))) }
 
-// share returns part divided by whole, or 0 if whole is not positive.
-func share(part, whole float64) float64 {
-	if whole <= 0 {
+// share returns part divided by total, or 0 if total is not positive.
+func share(part, total float64) float64 {
+	if total <= 0 {
 		return 0
 	}
-	return part / whole
+	return part / total
 }

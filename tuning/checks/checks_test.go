@@ -48,10 +48,10 @@ func TestJudge(t *testing.T) {
 		"vacuum-blocked": {func(f *checks.Facts, _ *checks.Database) {
 			f.Server.Receivers = []checks.Receiver{{Name: "n2", Horizon: 5_000_000}}
 			f.Server.Slots = []checks.Slot{{Name: "old", Active: true, Horizon: 9_000_000}}
-		}, checks.Warning, "slot old keeps the dead tuples of 9,000,000"},
+		}, checks.Warning, "slot old prevents vacuum from removing the dead tuples of 9,000,000"},
 		"slot-wal": {func(f *checks.Facts, _ *checks.Database) {
 			f.Server.Slots = []checks.Slot{{Name: "old", Retained: 3 * gib}, {Name: pgcluster.SlotName(1, "n2"), Retained: 3 * gib}, {Name: "new", Retained: 3 * gib, Active: true}}
-		}, checks.Warning, "slot old keeps 3 GB"},
+		}, checks.Warning, "slot old retains 3 GB"},
 		"replica-lag": {func(f *checks.Facts, _ *checks.Database) {
 			f.Server.Receivers = []checks.Receiver{{Name: "n2", Behind: gib, Lag: 90}, {Name: "n3", Behind: 10, Lag: 90}}
 		}, checks.Warning, "n2 has a replication lag of 1 minute"},
@@ -74,22 +74,22 @@ func TestJudge(t *testing.T) {
 		"temporary-files": {func(f *checks.Facts, d *checks.Database) {
 			d.TempFiles, d.TempBytes = 9000, 5000*gib
 			f.Statements = []checks.Statement{{Database: "shop", Text: "SELECT small", Temp: 5}, {Database: "shop", Text: "SELECT large", Temp: 50}}
-		}, checks.Notice, "the most by: SELECT large"},
+		}, checks.Notice, "the statement that wrote the most: SELECT large"},
 		"transaction-caches": {func(f *checks.Facts, _ *checks.Database) {
 			f.Server.Caches = []checks.Cache{{Name: "Subtrans", Since: now.Add(-time.Hour), Read: 360_000}}
-		}, checks.Warning, "Subtrans from disk 100 times a second"},
+		}, checks.Warning, "Subtrans from disk 100 times per second"},
 		"bloated-index": {func(_ *checks.Facts, d *checks.Database) {
 			i := index
 			i.Size, i.Rows, i.Width = 300*mib, 1_000_000, 8
 			d.Indexes = []checks.Index{i}
-		}, checks.Notice, "300 MB, of which about 278.8 MB are bloat"},
+		}, checks.Notice, "300 MB, of which about 278.8 MB is bloat"},
 		"bloated-table": {func(_ *checks.Facts, d *checks.Database) {
 			d.Tables[0].Size, d.Tables[0].Rows, d.Tables[0].Width = gib, 1_000_000, 100
 		}, checks.Notice, "of which about"},
-		"slow-statements":    {counted(checks.Statement{Text: "SELECT 1", Calls: 200, Mean: 30, Total: 6000}), checks.Notice, "takes 30 ms, 200 times, 6 seconds together"},
+		"slow-statements":    {counted(checks.Statement{Text: "SELECT 1", Calls: 200, Mean: 30, Total: 6000}), checks.Notice, "takes 30 ms on average and ran 200 times, for 6 seconds in total"},
 		"erratic-statements": {counted(checks.Statement{Text: "SELECT 1", Calls: 100_000, Mean: 1, Deviation: 20, Longest: 900}), checks.Notice, "at least 49 of 100,000 calls took far longer, up to 900 ms"},
-		"chatty-statements":  {counted(checks.Statement{Text: "SELECT 1", Calls: 2_000_000, Rows: 2_000_000, Mean: 0.1, Since: 1000}), checks.Notice, "2000 times a second"},
-		"planning":           {counted(checks.Statement{Text: "SELECT 1", Calls: 200, Planning: 20_000, Total: 1000}), checks.Notice, "planned for 20 seconds"},
+		"chatty-statements":  {counted(checks.Statement{Text: "SELECT 1", Calls: 2_000_000, Rows: 2_000_000, Mean: 0.1, Since: 1000}), checks.Notice, "2000 times per second"},
+		"planning":           {counted(checks.Statement{Text: "SELECT 1", Calls: 200, Planning: 20_000, Total: 1000}), checks.Notice, "spent 20 seconds in planning"},
 		"compilation":        {counted(checks.Statement{Text: "SELECT 1", Calls: 200, Compiling: 2000, Total: 4000}), checks.Notice, "50 %"},
 	} {
 		t.Run(code, func(t *testing.T) {

@@ -19,25 +19,27 @@ func checkChecksumFailures(f *collector, n Facts) {
 		if d.Corrupt == 0 {
 			continue
 		}
-		do := "replace its data by a copy: pgctl reclone " + string(n.Node)
+		remedy := "replace the node's data with a fresh copy: pgctl reclone " + string(n.Node)
 		if !n.Server.Standby {
-			do = "make another node primary, pgctl switchover, and then replace the data here by a copy: pgctl reclone " + string(n.Node)
+			remedy = "make another node the primary with pgctl switchover, then replace this node's data with a fresh copy: pgctl reclone " + string(n.Node)
 		}
 		f.database = d.Name
-		f.add(Critical, fmt.Sprintf("%s had a wrong checksum: the disk, its controller or the memory is broken", words.Counted(d.Corrupt, "page")), do+"; and have the host looked at")
+		f.add(Critical, fmt.Sprintf("%s had a wrong checksum: the disk, the disk controller or the memory is faulty", words.Counted(d.Corrupt, "page")),
+			remedy+"; also check the host's hardware")
 	}
 }
 
 func checkDeadlocks(f *collector, p Facts, d Database) {
 	if d.Deadlocks > 0 {
-		f.add(Notice, fmt.Sprintf("%s in %s, each of which ended a transaction", words.Counted(d.Deadlocks, "deadlock"), words.Span(p.Server.At.Sub(d.statsSince(p)))),
-			"PostgreSQL's log names the statements; have all transactions lock rows in the same order, and repeat those that fail")
+		f.add(Notice, fmt.Sprintf("%s in %s; each deadlock aborted a transaction", words.Counted(d.Deadlocks, "deadlock"), words.Span(p.Server.At.Sub(d.statsSince(p)))),
+			"find the statements in PostgreSQL's log; make all transactions lock rows in the same order, and retry transactions that fail")
 	}
 }
 
 func checkRollbacks(f *collector, _ Facts, d Database) {
-	all := d.Commits + d.Rollbacks
-	if part := share(float64(d.Rollbacks), float64(all)); all >= 10_000 && part > 0.1 {
-		f.add(Notice, fmt.Sprintf("%s of %s transactions were rolled back", words.Percent(part), words.Count(all)), "PostgreSQL's log shows the errors that caused it, unless the application does so on purpose")
+	total := d.Commits + d.Rollbacks
+	if rollbackShare := share(float64(d.Rollbacks), float64(total)); total >= 10_000 && rollbackShare > 0.1 {
+		f.add(Notice, fmt.Sprintf("%s of %s transactions were rolled back", words.Percent(rollbackShare), words.Count(total)),
+			"unless the application rolls back on purpose, check PostgreSQL's log for the errors that caused the rollbacks")
 	}
 }

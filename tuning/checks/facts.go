@@ -16,8 +16,8 @@ type Facts struct {
 	Server     Server           `json:"server"`
 	Databases  []Database       `json:"databases"`
 	Statements []Statement      `json:"statements"` // The statements with the highest total time.
-	Counted    bool             `json:"counted"`    // Statement statistics are available.
-	Unread     []Unread         `json:"unread"`
+	Counted    bool             `json:"counted"`    // True if statement statistics from pg_stat_statements are available.
+	Unread     []Unread         `json:"unread"`     // The databases whose statistics could not be read.
 }
 
 // Host holds kernel counters since the host was started.
@@ -26,8 +26,8 @@ type Facts struct {
 type Host struct {
 	HugePages     int64 `json:"huge_pages"` // The number of reserved huge pages.
 	HugePagesFree int64 `json:"huge_pages_free"`
-	Sent          int64 `json:"sent"` // The number of TCP segments sent.
-	Resent        int64 `json:"resent"`
+	Sent          int64 `json:"sent"`      // The number of TCP segments sent.
+	Resent        int64 `json:"resent"`    // The number of TCP segments retransmitted.
 	Overflows     int64 `json:"overflows"` // Connections that were refused because the accept queue was full.
 }
 
@@ -43,7 +43,7 @@ type Unread struct {
 //
 //openapi:name ServerStatistics
 type Server struct {
-	At       time.Time         `json:"at"`
+	At       time.Time         `json:"at"` // When the statistics were read.
 	Standby  bool              `json:"standby"`
 	Settings map[string]string `json:"settings"` // The settings that the checks use.
 	Pending  []string          `json:"pending"`  // Settings that are pending a restart.
@@ -54,10 +54,10 @@ type Server struct {
 	Writer    Writer       `json:"writer"`
 	WAL       WAL          `json:"wal"`
 	Archive   Archive      `json:"archive"`
-	Caches    []Cache      `json:"caches"` // The caches of transaction state.
-	Sessions  int64        `json:"sessions"`
-	Open      []Session    `json:"open"`  // Sessions with an open transaction, oldest first.
-	Waits     []Wait       `json:"waits"` // Sessions that wait for a lock, longest first.
+	Caches    []Cache      `json:"caches"`   // The SLRU caches, which hold transaction state.
+	Sessions  int64        `json:"sessions"` // The number of client connections.
+	Open      []Session    `json:"open"`     // Sessions with an open transaction, oldest first.
+	Waits     []Wait       `json:"waits"`    // Sessions that wait for a lock, longest first.
 	Prepared  []Prepared   `json:"prepared"`
 	Slots     []Slot       `json:"slots"`
 	Receivers []Receiver   `json:"receivers"`
@@ -78,14 +78,14 @@ type Chosen struct {
 //
 //openapi:name StatisticsWriter
 type Writer struct {
-	Since     time.Time `json:"since"`
+	Since     time.Time `json:"since"`     // When the statistics were reset.
 	Timed     int64     `json:"timed"`     // Checkpoints that started on schedule.
 	Requested int64     `json:"requested"` // Checkpoints that started early, because of WAL volume or a command.
 	Written   int64     `json:"written"`   // Pages written by checkpoints.
 	Cleaned   int64     `json:"cleaned"`   // Pages written by the background writer.
 	Stopped   int64     `json:"stopped"`   // How often the background writer reached its limit.
 	Backends  int64     `json:"backends"`  // Pages written by sessions.
-	Synced    int64     `json:"synced"`    // Files that sessions had to flush themselves.
+	Synced    int64     `json:"synced"`    // How often sessions had to call fsync themselves.
 }
 
 // WAL holds the counters of pg_stat_wal.
@@ -103,12 +103,12 @@ type WAL struct {
 //
 //openapi:name StatisticsArchive
 type Archive struct {
-	Done     int64      `json:"done"`
-	Failed   int64      `json:"failed"`
+	Done     int64      `json:"done"`   // The number of archived WAL files.
+	Failed   int64      `json:"failed"` // The number of failed attempts.
 	LastDone *time.Time `json:"last_done" jsonschema:"nullable"`
 	LastFail *time.Time `json:"last_fail" jsonschema:"nullable"`
-	File     string     `json:"file"` // The last file that could not be archived.
-	Ready    int64      `json:"ready"`
+	File     string     `json:"file"`  // The last file that could not be archived.
+	Ready    int64      `json:"ready"` // The number of WAL files that wait to be archived.
 }
 
 // Cache is a row of pg_stat_slru.
@@ -141,9 +141,9 @@ type Session struct {
 type Wait struct {
 	PID      int     `json:"pid"`
 	Database string  `json:"database"`
-	Mode     string  `json:"mode"`
-	Age      float64 `json:"age"`
-	Blockers []int   `json:"blockers"`
+	Mode     string  `json:"mode"`     // The requested lock mode.
+	Age      float64 `json:"age"`      // How long the session has waited.
+	Blockers []int   `json:"blockers"` // The PIDs of the blocking sessions. 0 stands for a prepared transaction.
 }
 
 // Prepared is a prepared transaction that is still open.
@@ -153,8 +153,8 @@ type Prepared struct {
 	Name     string  `json:"name"` // The name, quoted as a literal.
 	Database string  `json:"database"`
 	Owner    string  `json:"owner"`
-	Age      float64 `json:"age"`
-	Horizon  int64   `json:"horizon"`
+	Age      float64 `json:"age"`     // The time since the transaction was prepared.
+	Horizon  int64   `json:"horizon"` // The number of transactions by which the prepared transaction holds back VACUUM.
 }
 
 // Slot is a replication slot.
@@ -162,11 +162,11 @@ type Prepared struct {
 //openapi:name StatisticsSlot
 type Slot struct {
 	Name     string `json:"name"`
-	Kind     string `json:"kind"`
+	Kind     string `json:"kind"` // Either physical or logical.
 	Active   bool   `json:"active"`
-	Status   string `json:"status"` // The availability of the WAL that the slot needs.
-	Retained int64  `json:"retained"`
-	Horizon  int64  `json:"horizon"`
+	Status   string `json:"status"`   // The slot's wal_status: reserved, extended, unreserved or lost. Empty if the slot has never reserved WAL.
+	Retained int64  `json:"retained"` // The size of the WAL that the slot retains.
+	Horizon  int64  `json:"horizon"`  // The number of transactions by which the slot holds back VACUUM.
 }
 
 // Receiver is a client that streams WAL from the node.
@@ -174,9 +174,9 @@ type Slot struct {
 //openapi:name StatisticsReceiver
 type Receiver struct {
 	Name    string  `json:"name"`
-	Behind  int64   `json:"behind"`
-	Lag     float64 `json:"lag"` // The replay lag.
-	Horizon int64   `json:"horizon"`
+	Behind  int64   `json:"behind"`  // The size of the WAL that was sent but not yet replayed.
+	Lag     float64 `json:"lag"`     // The replay lag.
+	Horizon int64   `json:"horizon"` // The number of transactions by which the client holds back VACUUM.
 }
 
 // Connection is a role that has a connection limit.

@@ -33,19 +33,20 @@ func checkInvalidIndexes(f *collector, _ Facts, d Database) {
 		if i.Valid || i.Building {
 			continue
 		}
-		problem := fmt.Sprintf("building the index %s on %s failed: no statement uses it, and writes may still update it", i.Name, i.Table)
+		problem := fmt.Sprintf("the build of the index %s on %s failed: no statement uses the index, but writes may still update it", i.Name, i.Table)
 		if i.Needed {
-			f.add(Warning, problem, "rebuild it", "REINDEX INDEX CONCURRENTLY "+i.Name)
+			f.add(Warning, problem, "rebuild the index", "REINDEX INDEX CONCURRENTLY "+i.Name)
 			continue
 		}
-		f.add(Warning, problem, "drop it, and make it again if it is needed; a unique one fails while there are equal rows", "DROP INDEX CONCURRENTLY "+i.Name)
+		f.add(Warning, problem, "drop the index, and create it again if it is needed; building a unique index fails while the table has duplicates",
+			"DROP INDEX CONCURRENTLY "+i.Name)
 	}
 }
 
 // sumAcrossNodes sums per-object counters of database d over all nodes. It returns false if a node lacks sufficiently
 // old statistics.
 func (f *collector) sumAcrossNodes(c Cluster, d Database, counters func(Database) map[uint32]int64) (map[uint32]int64, bool) {
-	all := map[uint32]int64{}
+	totals := map[uint32]int64{}
 	for _, n := range c.Nodes {
 		f.node, f.database = n.Node, ""
 		if !f.requireStatistics(n) {
@@ -64,19 +65,19 @@ func (f *collector) sumAcrossNodes(c Cluster, d Database, counters func(Database
 		case !f.requireAge(n.Server.At, n.Databases[i].statsSince(n)):
 			return nil, false
 		}
-		for id, times := range counters(n.Databases[i]) {
-			all[id] += times
+		for id, count := range counters(n.Databases[i]) {
+			totals[id] += count
 		}
 	}
 	f.node = ""
-	return all, true
+	return totals, true
 }
 
 // forEachDatabaseTotal calls check for each database of the primary, with the counters summed over all nodes.
 func (f *collector) forEachDatabaseTotal(c Cluster, counters func(Database) map[uint32]int64, check func(Facts, Database, map[uint32]int64)) {
 	p, ok := c.primary()
 	if !ok {
-		f.skip("no primary answers")
+		f.skip(noPrimaryReason)
 		return
 	}
 	for _, d := range p.Databases {
@@ -97,19 +98,21 @@ func indexScans(d Database) map[uint32]int64 {
 func checkUnusedIndexes(f *collector, c Cluster) {
 	f.forEachDatabaseTotal(c, indexScans, func(p Facts, d Database, scans map[uint32]int64) {
 		for _, i := range d.Indexes {
-			if i.Size < minRelevantSize || i.Unique || i.Needed || i.Serves || !i.Valid || scans[i.ID] > 0 {
+			required := i.Unique || i.Needed || i.Serves
+			if i.Size < minRelevantSize || required || !i.Valid || scans[i.ID] > 0 {
 				continue
 			}
-			f.add(Notice, fmt.Sprintf("no node has used the index %s on %s since %s; it has %s, and each write has to update it", i.Name, i.Table, d.statsSince(p).UTC().Format(time.DateOnly), words.Size(i.Size)),
-				"unless it is new, was rebuilt, or is for what happens once a year, drop it", "DROP INDEX CONCURRENTLY "+i.Name)
+			f.add(Notice, fmt.Sprintf("no node has used the index %s on %s since %s; the index takes %s, and every write has to update it",
+				i.Name, i.Table, d.statsSince(p).UTC().Format(time.DateOnly), words.Size(i.Size)),
+				"drop the index, unless it is new, was rebuilt recently, or serves a rare job such as a yearly report", "DROP INDEX CONCURRENTLY "+i.Name)
 		}
 	})
 }
 
 // Thresholds from which sequential scans justify an index.
 const (
-	manyRows        = 10_000
-	manyScans       = 100
+	minRows         = 10_000
+	minSeqScans     = 100
 	maxSeqScanShare = 0.05 // sequential scans as a share of all scans
 )
 
@@ -120,35 +123,37 @@ func checkMissingIndexes(f *collector, c Cluster) {
 		lookups, _ := f.sumAcrossNodes(c, d, func(d Database) map[uint32]int64 { return tableCounts(d, func(t Table) int64 { return t.Lookups }) })
 		for _, t := range d.Tables {
 			n := scans[t.ID]
-			if t.Rows < manyRows || n < manyScans || rows[t.ID]/n < manyRows || share(float64(n), float64(n+lookups[t.ID])) <= maxSeqScanShare {
+			if t.Rows < minRows || n < minSeqScans || rows[t.ID]/n < minRows || share(float64(n), float64(n+lookups[t.ID])) <= maxSeqScanShare {
 				continue
 			}
-			f.add(Notice, fmt.Sprintf("%s was scanned sequentially %s, %s rows each time; %s used an index", t.Name, words.Counted(n, "time"), words.Count(rows[t.ID]/n), words.Counted(lookups[t.ID], "other read")),
-				"find the statements that read it, and index what they look for: EXPLAIN shows Seq Scan where no index serves")
+			f.add(Notice, fmt.Sprintf("%s was scanned sequentially %s, reading %s rows on average, compared with %s",
+				t.Name, words.Counted(n, "time"), words.Count(rows[t.ID]/n), words.Counted(lookups[t.ID], "index scan")),
+				"find the statements that read the table, and index the columns that they filter on; EXPLAIN shows Seq Scan where no index is used")
 		}
 	})
 }
 
-func tableCounts(d Database, of func(Table) int64) map[uint32]int64 {
-	all := map[uint32]int64{}
+func tableCounts(d Database, counter func(Table) int64) map[uint32]int64 {
+	counts := map[uint32]int64{}
 	for _, t := range d.Tables {
-		all[t.ID] = of(t)
+		counts[t.ID] = counter(t)
 	}
-	return all
+	return counts
 }
 
 func checkDuplicateIndexes(f *collector, _ Facts, d Database) {
-	var all []redundant.Index
+	var candidates []redundant.Index
 	valid := slices.DeleteFunc(slices.Clone(d.Indexes), func(i Index) bool { return !i.Valid })
 	for _, i := range valid {
-		all = append(all, redundant.Index{
+		candidates = append(candidates, redundant.Index{
 			Table: i.Table, Name: i.Name, Method: i.Method, Predicate: i.Predicate, Keys: i.Keys, Included: i.Included, Unique: i.Unique, Needed: i.Needed,
 		})
 	}
 	for n, i := range valid {
-		if other := all[n].Instead(all); other >= 0 && i.Size >= mib {
-			f.add(Notice, fmt.Sprintf("the index %s on %s (%s) has nothing that %s does not have, which begins with the same columns", i.Name, i.Table, words.Size(i.Size), all[other].Name),
-				"drop it", "DROP INDEX CONCURRENTLY "+i.Name)
+		if other := candidates[n].Instead(candidates); other >= 0 && i.Size >= mib {
+			f.add(Notice, fmt.Sprintf("the index %s on %s (%s) is redundant, because the index %s starts with the same columns",
+				i.Name, i.Table, words.Size(i.Size), candidates[other].Name),
+				"drop the redundant index", "DROP INDEX CONCURRENTLY "+i.Name)
 		}
 	}
 }
@@ -158,19 +163,21 @@ func checkUnindexedForeignKeys(f *collector, _ Facts, d Database) {
 		if k.Size < minRelevantSize || k.Deletes == 0 {
 			continue
 		}
-		f.add(Notice, fmt.Sprintf("each delete in %s reads the whole of %s (%s), because no index begins with the columns of its foreign key %s; there were %s",
+		f.add(Notice, fmt.Sprintf("each delete from %s scans all of %s (%s), because no index starts with the columns of the foreign key %s; rows deleted so far: %s",
 			k.Parent, k.Table, words.Size(k.Size), k.Name, words.Count(k.Deletes)),
-			"make an index", fmt.Sprintf("CREATE INDEX CONCURRENTLY ON %s (%s)", k.Table, k.Columns))
+			"create an index on the foreign key's columns", fmt.Sprintf("CREATE INDEX CONCURRENTLY ON %s (%s)", k.Table, k.Columns))
 	}
 }
 
 func checkNullIndexes(f *collector, _ Facts, d Database) {
 	for _, i := range d.Indexes {
-		if i.Size < minRelevantSize || i.Unique || i.Needed || !i.Valid || i.Method != "btree" || i.Predicate != "" || i.Nulls <= 0.5 {
+		required := i.Unique || i.Needed
+		plainBtree := i.Valid && i.Method == "btree" && i.Predicate == ""
+		if i.Size < minRelevantSize || required || !plainBtree || i.Nulls <= 0.5 {
 			continue
 		}
-		f.add(Notice, fmt.Sprintf("%s of what the index %s (%s) holds are nulls", words.Percent(i.Nulls), i.Name, words.Size(i.Size)),
-			"unless statements look for nulls, make one without them, and drop this one",
+		f.add(Notice, fmt.Sprintf("%s of the entries in the index %s (%s) are NULL", words.Percent(i.Nulls), i.Name, words.Size(i.Size)),
+			"unless statements search for NULL, replace the index with a partial index that excludes NULL",
 			fmt.Sprintf("CREATE INDEX CONCURRENTLY ON %s (%s) WHERE %s IS NOT NULL", i.Table, i.Column, i.Column), "DROP INDEX CONCURRENTLY "+i.Name)
 	}
 }
@@ -186,8 +193,8 @@ func checkBloatedIndexes(f *collector, _ Facts, d Database) {
 	for _, i := range d.Indexes {
 		compact := i.estimateCompactSize()
 		if waste := i.Size - compact; compact > 0 && i.Valid && waste >= minIndexBloat && share(float64(waste), float64(i.Size)) >= minBloatShare {
-			f.add(Notice, fmt.Sprintf("the index %s has %s, of which about %s are bloat", i.Name, words.Size(i.Size), words.Size(waste)),
-				"rebuild it, which needs disk space for a second copy", "REINDEX INDEX CONCURRENTLY "+i.Name)
+			f.add(Notice, fmt.Sprintf("the index %s takes %s, of which about %s is bloat", i.Name, words.Size(i.Size), words.Size(waste)),
+				"rebuild the index, which needs disk space for a second copy", "REINDEX INDEX CONCURRENTLY "+i.Name)
 		}
 	}
 }
@@ -197,7 +204,7 @@ func (i Index) estimateCompactSize() int64 {
 	if i.Method != "btree" || i.Width <= 0 || i.Rows <= 0 {
 		return 0
 	}
-	const header, pointer = 8, 4
+	const header, pointer = 8, 4 // the sizes of an index tuple's header and line pointer, in bytes
 	return int64(i.Rows * (alignWidth(i.Width+header) + pointer) * 100 / float64(i.Fill))
 }
 

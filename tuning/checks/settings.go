@@ -27,14 +27,14 @@ func settingChecks() []Check {
 
 // unsafeValues maps settings to the values that must not stay in production.
 func unsafeValues() map[string]string {
-	all := map[string]string{
+	values := map[string]string{
 		"autovacuum": "off", "track_counts": "off", "fsync": "off", "full_page_writes": "off",
 		"ignore_checksum_failure": "on", "ignore_invalid_pages": "on", "zero_damaged_pages": "on", "ignore_system_indexes": "on",
 	}
 	for _, name := range plannerSwitches() {
-		all[name] = "off"
+		values[name] = "off"
 	}
-	return all
+	return values
 }
 
 func plannerSwitches() []string {
@@ -51,21 +51,24 @@ func uniformSettings() []string {
 
 // Settings returns the sorted names of the PostgreSQL settings that the checks read.
 func Settings() []string {
-	all := append(uniformSettings(), "bgwriter_lru_maxpages", "huge_pages", "max_connections", "max_wal_size", "pg_stat_statements.track_planning", "shared_preload_libraries",
-		"superuser_reserved_connections", "track_io_timing", "wal_buffers", "wal_compression")
-	all = slices.AppendSeq(all, maps.Keys(unsafeValues()))
-	slices.Sort(all)
-	return slices.Compact(all)
+	names := append(uniformSettings(), "bgwriter_lru_maxpages", "huge_pages", "max_connections", "max_wal_size", "pg_stat_statements.track_planning",
+		"shared_preload_libraries", "superuser_reserved_connections", "track_io_timing", "wal_buffers", "wal_compression")
+	names = slices.AppendSeq(names, maps.Keys(unsafeValues()))
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func checkCollations(f *collector, _ Facts, d Database) {
 	if d.Collation != "" && d.CollationIs != "" && d.Collation != d.CollationIs {
-		f.add(Warning, fmt.Sprintf("the host has collation version %s, and indexes were built with %s: they may not find rows, or hold some twice", d.CollationIs, d.Collation),
-			"rebuild the indexes on text, then refresh the collation version", "REINDEX DATABASE CONCURRENTLY "+d.Quoted, fmt.Sprintf("ALTER DATABASE %s REFRESH COLLATION VERSION", d.Quoted))
+		f.add(Warning, fmt.Sprintf("the host has collation version %s, but indexes were built with version %s: the indexes may miss rows or contain duplicates",
+			d.CollationIs, d.Collation),
+			"rebuild the indexes on text columns, then refresh the collation version",
+			"REINDEX DATABASE CONCURRENTLY "+d.Quoted, fmt.Sprintf("ALTER DATABASE %s REFRESH COLLATION VERSION", d.Quoted))
 	}
 	for _, c := range d.Collations {
 		f.add(Warning, fmt.Sprintf("the version of the collation %s has changed since its indexes were built", c),
-			"rebuild those indexes, then refresh the collation version", "REINDEX DATABASE CONCURRENTLY "+d.Quoted, fmt.Sprintf("ALTER COLLATION %s REFRESH VERSION", c))
+			"rebuild the indexes that use the collation, then refresh the collation version",
+			"REINDEX DATABASE CONCURRENTLY "+d.Quoted, fmt.Sprintf("ALTER COLLATION %s REFRESH VERSION", c))
 	}
 }
 
@@ -75,8 +78,9 @@ func checkAsynchronousCommits(f *collector, p Facts) {
 		if name != "synchronous_commit" || !pgcluster.WeakCommits(value) {
 			continue
 		}
-		f.add(Warning, fmt.Sprintf("%s commits with synchronous_commit=%s, which waits for no standby's disk: a failover can lose what was committed last", c.describeScope(), value),
-			"unless that is acceptable, reset it", c.resetSQL(name))
+		f.add(Warning, fmt.Sprintf("%s commits with synchronous_commit=%s, which does not wait for a standby to flush the WAL: a failover can lose the latest commits",
+			c.describeScope(), value),
+			"reset the setting, unless such a loss is acceptable", c.resetSQL(name))
 	}
 }
 
@@ -105,30 +109,33 @@ func (c Chosen) resetSQL(name string) string {
 
 func checkConfigurationErrors(f *collector, n Facts) {
 	for _, fault := range n.Server.Faults {
-		f.add(Warning, "PostgreSQL does not take a setting: "+fault, "set another value: pgctl settings set NAME=VALUE; pgctl settings diff "+string(n.Node)+" shows where it was set")
+		f.add(Warning, "PostgreSQL rejects a setting: "+fault,
+			"set a valid value with pgctl settings set NAME=VALUE; pgctl settings diff "+string(n.Node)+" shows where the value was set")
 	}
 }
 
 func checkTrustedHosts(f *collector, n Facts) {
 	if len(n.Server.Trusted) > 0 {
 		f.add(Warning, fmt.Sprintf("any client from %s can log in as any role, without a password", strings.Join(n.Server.Trusted, ", ")),
-			"the rule came with the PostgreSQL that was adopted, and no command changes it: keep other hosts out with a firewall, and roles that nobody needs from logging in (ALTER ROLE name NOLOGIN)")
+			"the trust rule comes from the pg_hba.conf of the adopted PostgreSQL, and no command changes the rule: "+
+				"block other hosts with a firewall, and disable logins for unused roles (ALTER ROLE name NOLOGIN)")
 	}
 }
 
 func checkUnsafeSettings(f *collector, n Facts) {
-	bad := unsafeValues()
-	for _, name := range slices.Sorted(maps.Keys(bad)) {
-		if n.Server.Settings[name] == bad[name] {
-			f.add(Warning, fmt.Sprintf("%s=%s %s", name, bad[name], describeRisk(name)), fmt.Sprintf("pgctl settings set %s= takes it back; pgctl settings diff %s shows what was set on the node alone", name, n.Node))
+	unsafeByName := unsafeValues()
+	for _, name := range slices.Sorted(maps.Keys(unsafeByName)) {
+		if n.Server.Settings[name] == unsafeByName[name] {
+			f.add(Warning, fmt.Sprintf("%s=%s %s", name, unsafeByName[name], describeRisk(name)),
+				fmt.Sprintf("reset the setting with pgctl settings set %s= (an empty value); pgctl settings diff %s shows the settings of this node only", name, n.Node))
 		}
 	}
 	if n.Server.Standby {
 		return // Role settings are the same on all nodes, so only the primary reports them.
 	}
 	for _, c := range n.Server.Chosen {
-		if name, value, _ := strings.Cut(c.Setting, "="); bad[name] != "" && bad[name] == pgcluster.PlainSwitch(value) {
-			f.add(Warning, fmt.Sprintf("%s has %s, which %s", c.describeScope(), c.Setting, describeRisk(name)), "reset it", c.resetSQL(name))
+		if name, value, _ := strings.Cut(c.Setting, "="); unsafeByName[name] != "" && unsafeByName[name] == pgcluster.PlainSwitch(value) {
+			f.add(Warning, fmt.Sprintf("%s has %s, which %s", c.describeScope(), c.Setting, describeRisk(name)), "reset the setting", c.resetSQL(name))
 		}
 	}
 }
@@ -136,51 +143,58 @@ func checkUnsafeSettings(f *collector, n Facts) {
 func describeRisk(name string) string {
 	switch {
 	case strings.HasPrefix(name, "enable_"):
-		return "keeps the planner from what is often the best plan"
+		return "prevents the planner from choosing what is often the best plan"
 	case name == "autovacuum" || name == "track_counts":
-		return "lets dead tuples pile up until the database takes no more writes"
+		return "lets dead tuples accumulate until the database stops accepting writes"
 	}
-	return "risks the data"
+	return "risks data loss or corruption"
 }
 
 func checkPendingRestart(f *collector, n Facts) {
 	if len(n.Server.Pending) > 0 {
-		f.add(Warning, "not in force before a restart: "+strings.Join(n.Server.Pending, ", "), "pgctl restart "+string(n.Node)+", or --all")
+		f.add(Warning, "these settings take effect only after a restart: "+strings.Join(n.Server.Pending, ", "),
+			"run pgctl restart "+string(n.Node)+", or pgctl restart --all")
 	}
 }
 
 func checkUnequalSettings(f *collector, c Cluster) {
 	for _, name := range uniformSettings() {
-		var values, all []string
+		var values, descriptions []string
 		for _, n := range c.Nodes {
 			values = append(values, n.Server.Settings[name])
-			all = append(all, fmt.Sprintf("%s on %s", n.Server.Settings[name], n.Node))
+			descriptions = append(descriptions, fmt.Sprintf("%s on %s", n.Server.Settings[name], n.Node))
 		}
 		slices.Sort(values)
 		if len(slices.Compact(values)) > 1 {
-			f.add(Notice, fmt.Sprintf("%s is %s: after a failover statements may have other plans", name, strings.Join(all, ", ")), "pgctl settings diff shows where it was set; pgctl settings set "+name+"=VALUE is for all nodes")
+			f.add(Notice, fmt.Sprintf("%s is %s: statements may get different plans after a failover", name, strings.Join(descriptions, ", ")),
+				"run pgctl settings diff to see where the values were set; pgctl settings set "+name+"=VALUE sets one value for all nodes")
 		}
 	}
 }
 
 func checkHugePages(f *collector, n Facts) {
 	if h := n.Host; h.HugePages > 0 && h.HugePages == h.HugePagesFree {
-		f.add(Warning, fmt.Sprintf("%s huge pages are reserved, and PostgreSQL uses none (huge_pages=%s): that memory is lost", words.Count(h.HugePages), n.Server.Settings["huge_pages"]),
-			"reserve as many as SHOW shared_memory_size_in_huge_pages says, and pgctl restart "+string(n.Node)+"; or none: sysctl vm.nr_hugepages=0")
+		f.add(Warning, fmt.Sprintf("%s huge pages are reserved, but PostgreSQL uses none of them (huge_pages=%s), so this memory is wasted",
+			words.Count(h.HugePages), n.Server.Settings["huge_pages"]),
+			"reserve the number of huge pages that SHOW shared_memory_size_in_huge_pages returns, then run pgctl restart "+string(n.Node)+
+				"; or release the huge pages with sysctl vm.nr_hugepages=0")
 	}
 }
 
 func checkNetwork(f *collector, n Facts) {
 	if h := n.Host; h.Overflows > 0 {
-		f.add(Notice, fmt.Sprintf("%s refused since the host was started, because too many came at once", words.Counted(h.Overflows, "connection")), "sysctl net.core.somaxconn=4096, and have clients keep their connections")
+		f.add(Notice, fmt.Sprintf("the host has refused %s since it booted, because a listen queue overflowed", words.Counted(h.Overflows, "connection")),
+			"run sysctl net.core.somaxconn=4096, and make clients reuse their connections")
 	}
 	if lost := share(float64(n.Host.Resent), float64(n.Host.Sent)); n.Host.Sent >= 1_000_000 && lost > 0.01 {
-		f.add(Warning, fmt.Sprintf("%s of the host's TCP segments were retransmitted: each time a client waited for 200 ms or more", words.Percent(lost)), "have cables, switches and the load of the network looked at")
+		f.add(Warning, fmt.Sprintf("%s of the host's TCP segments were retransmitted; each retransmission delayed a client by 200 ms or more", words.Percent(lost)),
+			"check the cables, the switches and the network load")
 	}
 }
 
 func checkOldExtensions(f *collector, _ Facts, d Database) {
 	for _, e := range d.Extensions {
-		f.add(Notice, fmt.Sprintf("the extension %s is of version %s, and the host has %s", e.Name, e.Installed, e.Available), "read its notes, then upgrade it", fmt.Sprintf("ALTER EXTENSION %s UPDATE", e.Name))
+		f.add(Notice, fmt.Sprintf("the extension %s is at version %s, but the host provides version %s", e.Name, e.Installed, e.Available),
+			"read the extension's release notes, then update the extension", fmt.Sprintf("ALTER EXTENSION %s UPDATE", e.Name))
 	}
 }

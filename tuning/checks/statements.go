@@ -22,18 +22,18 @@ func statementChecks() []Check {
 const minCalls = 100
 
 // reportStatements adds a finding for each of the first few statements that match.
-func (n Facts) reportStatements(f *collector, matches func(Statement) bool, problem func(Statement) string, do string) {
-	const most = 5
-	left := most
+func (n Facts) reportStatements(f *collector, matches func(Statement) bool, problem func(Statement) string, remedy string) {
+	const maxFindings = 5
+	remaining := maxFindings
 	for _, s := range n.Statements {
 		if s.Calls < minCalls || s.isUtility() || !matches(s) {
 			continue
 		}
-		if left--; left < 0 {
+		if remaining--; remaining < 0 {
 			return
 		}
 		f.database = s.Database
-		f.add(Notice, problem(s)+": "+s.shortText(), do)
+		f.add(Notice, problem(s)+": "+s.shortText(), remedy)
 	}
 }
 
@@ -45,20 +45,20 @@ func (s Statement) isUtility() bool {
 
 // shortText returns the statement's text, truncated for display.
 func (s Statement) shortText() string {
-	const most = 160
-	if r := []rune(s.Text); len(r) > most {
-		return string(r[:most]) + "…"
+	const maxRunes = 160
+	if r := []rune(s.Text); len(r) > maxRunes {
+		return string(r[:maxRunes]) + "…"
 	}
 	return s.Text
 }
 
 func checkSlowStatements(f *collector, n Facts) {
-	const slow = 20 // ms
-	n.reportStatements(f, func(s Statement) bool { return s.Mean >= slow },
+	const minMeanMillis = 20 // ms
+	n.reportStatements(f, func(s Statement) bool { return s.Mean >= minMeanMillis },
 		func(s Statement) string {
-			return fmt.Sprintf("takes %.0f ms, %s, %s together", s.Mean, words.Counted(s.Calls, "time"), formatSeconds(s.Total/1000))
+			return fmt.Sprintf("a statement takes %.0f ms on average and ran %s, for %s in total", s.Mean, words.Counted(s.Calls, "time"), formatSeconds(s.Total/1000))
 		},
-		"EXPLAIN (ANALYZE, BUFFERS) says where its time goes")
+		"run EXPLAIN (ANALYZE, BUFFERS) to see where the statement spends its time")
 }
 
 func checkErraticStatements(f *collector, n Facts) {
@@ -66,8 +66,9 @@ func checkErraticStatements(f *collector, n Facts) {
 	n.reportStatements(f, func(s Statement) bool {
 		return s.Longest >= minLongestMillis && s.Longest > 50*s.Mean && s.minSlowCalls() >= minOutliers
 	}, func(s Statement) string {
-		return fmt.Sprintf("takes %.2f ms, but at least %s of %s took far longer, up to %.0f ms", s.Mean, words.Count(s.minSlowCalls()), words.Counted(s.Calls, "call"), s.Longest)
-	}, "it waited for a lock, for the disk, or had another plan: pgctl settings set log_lock_waits=on, and auto_explain, tell which")
+		return fmt.Sprintf("a statement takes %.2f ms on average, but at least %s of %s took far longer, up to %.0f ms",
+			s.Mean, words.Count(s.minSlowCalls()), words.Counted(s.Calls, "call"), s.Longest)
+	}, "the slow calls waited for a lock or the disk, or had a different plan; to find the cause, run pgctl settings set log_lock_waits=on and use auto_explain")
 }
 
 // minSlowCalls returns a lower bound for the number of outlier calls. Fewer calls could not produce the observed
@@ -80,24 +81,24 @@ func checkChattyStatements(f *collector, n Facts) {
 	n.reportStatements(f, func(s Statement) bool {
 		return share(float64(s.Calls), s.Since) >= 1000 && s.Rows <= s.Calls && strings.HasPrefix(strings.ToUpper(s.Text), "SELECT")
 	}, func(s Statement) string {
-		return fmt.Sprintf("comes %.0f times a second, for one row at most", share(float64(s.Calls), s.Since))
-	}, "ask for all rows at once: WHERE id = ANY ($1), or a join")
+		return fmt.Sprintf("a statement runs %.0f times per second and returns at most one row on average", share(float64(s.Calls), s.Since))
+	}, "fetch all rows with one statement, using WHERE id = ANY ($1) or a join")
 }
 
 func checkPlanningTime(f *collector, n Facts) {
 	if n.Server.Settings["pg_stat_statements.track_planning"] != "on" {
-		f.skip("planning is not timed: while you look into it, pgctl settings set pg_stat_statements.track_planning=on")
+		f.skip("planning time is not tracked; to track it while you investigate, run pgctl settings set pg_stat_statements.track_planning=on")
 		return
 	}
 	n.reportStatements(f, func(s Statement) bool { return s.Planning > s.Total && s.Planning >= 10_000 },
 		func(s Statement) string {
-			return fmt.Sprintf("was planned for %s, and ran for %s", formatSeconds(s.Planning/1000), formatSeconds(s.Total/1000))
-		}, "prepare it once for each connection, as most drivers can")
+			return fmt.Sprintf("a statement spent %s in planning and %s in execution", formatSeconds(s.Planning/1000), formatSeconds(s.Total/1000))
+		}, "prepare the statement once per connection, which most drivers can do")
 }
 
 func checkJITTime(f *collector, n Facts) {
 	n.reportStatements(f, func(s Statement) bool { return s.Compiling > 0.1*s.Total && s.Compiling >= 1000 },
 		func(s Statement) string {
-			return fmt.Sprintf("was JIT-compiled for %s of its time (%s)", words.Percent(share(s.Compiling, s.Total)), formatSeconds(s.Compiling/1000))
-		}, "pgctl settings set jit=off")
+			return fmt.Sprintf("a statement spent %s of its time (%s) on JIT compilation", words.Percent(share(s.Compiling, s.Total)), formatSeconds(s.Compiling/1000))
+		}, "disable JIT compilation with pgctl settings set jit=off")
 }

@@ -17,40 +17,43 @@ func tableChecks() []Check {
 	}
 }
 
-const manyDead = 10_000
+// minDeadTuples is the number of dead tuples from which a table is reported.
+const minDeadTuples = 10_000
 
 func checkDeadTuples(f *collector, _ Facts, d Database) {
 	for _, t := range d.Tables {
 		// Autovacuum visits each database once a minute and processes tables in turn, so allow it some time.
 		late := t.Vacuumed == nil || *t.Vacuumed > (30*60)
-		if t.Dead < manyDead || float64(t.Dead) < 2*t.Threshold || !late || t.Manual {
+		if t.Dead < minDeadTuples || float64(t.Dead) < 2*t.Threshold || !late || t.Manual {
 			continue
 		}
-		f.add(Warning, fmt.Sprintf("%s has %s dead tuples beside %s live ones; autovacuum should have begun at %s", t.Name, words.Count(t.Dead), words.Count(t.Live), words.Count(int64(t.Threshold))),
-			"vacuum it; if they stay, pgctl tune checks vacuum-blocked says what holds them back", "VACUUM (ANALYZE) "+t.Name)
+		f.add(Warning, fmt.Sprintf("%s has %s dead tuples and %s live tuples; autovacuum should have started at %s dead tuples",
+			t.Name, words.Count(t.Dead), words.Count(t.Live), words.Count(int64(t.Threshold))),
+			"vacuum the table; if the dead tuples remain, run pgctl tune checks vacuum-blocked to see what prevents their removal", "VACUUM (ANALYZE) "+t.Name)
 	}
 }
 
 func checkAutovacuumOff(f *collector, _ Facts, d Database) {
 	for _, t := range d.Tables {
 		if t.Manual && t.Size >= minRelevantSize {
-			f.add(Warning, fmt.Sprintf("autovacuum is off for %s, which has %s and %s dead tuples", t.Name, words.Size(t.Size), words.Count(t.Dead)),
-				"turn it on again", fmt.Sprintf("ALTER TABLE %s RESET (autovacuum_enabled)", t.Name))
+			f.add(Warning, fmt.Sprintf("autovacuum is off for %s, which takes %s and has %s dead tuples", t.Name, words.Size(t.Size), words.Count(t.Dead)),
+				"enable autovacuum for the table again", fmt.Sprintf("ALTER TABLE %s RESET (autovacuum_enabled)", t.Name))
 		}
 	}
 }
 
 func checkStaleStatistics(f *collector, _ Facts, d Database) {
 	for _, t := range d.Tables {
-		if t.Live < manyRows || share(float64(t.Modified), float64(t.Live)) <= 0.1 || t.Analyzed != nil && *t.Analyzed < week.Seconds() {
+		if t.Live < minRows || share(float64(t.Modified), float64(t.Live)) <= 0.1 || t.Analyzed != nil && *t.Analyzed < week.Seconds() {
 			continue
 		}
 		when := "never"
 		if t.Analyzed != nil {
 			when = formatSeconds(*t.Analyzed) + " ago"
 		}
-		f.add(Notice, fmt.Sprintf("%s rows of %s have changed since it was last analyzed (%s), of %s", words.Count(t.Modified), t.Name, when, words.Count(t.Live)),
-			"tell the planner", "ANALYZE "+t.Name)
+		f.add(Notice, fmt.Sprintf("%s rows of %s have changed since the table was last analyzed (%s); the table has %s rows",
+			words.Count(t.Modified), t.Name, when, words.Count(t.Live)),
+			"update the table's planner statistics", "ANALYZE "+t.Name)
 	}
 }
 
@@ -58,8 +61,9 @@ func checkBloatedTables(f *collector, _ Facts, d Database) {
 	for _, t := range d.Tables {
 		compact := t.estimateCompactSize()
 		if waste := t.Size - compact; compact > 0 && waste >= minTableBloat && share(float64(waste), float64(t.Size)) >= minBloatShare {
-			f.add(Notice, fmt.Sprintf("%s has %s, of which about %s are bloat", t.Name, words.Size(t.Size), words.Size(waste)),
-				"new rows will fill it; if there will be none, rewrite it at a quiet time, as that takes an exclusive lock", "VACUUM (FULL, ANALYZE) "+t.Name)
+			f.add(Notice, fmt.Sprintf("%s takes %s, of which about %s is bloat", t.Name, words.Size(t.Size), words.Size(waste)),
+				"new rows will reuse the space; if you expect no new rows, rewrite the table at a quiet time, because the rewrite takes an exclusive lock",
+				"VACUUM (FULL, ANALYZE) "+t.Name)
 		}
 	}
 }
@@ -69,18 +73,20 @@ func (t Table) estimateCompactSize() int64 {
 	if t.Width <= 0 || t.Rows <= 0 {
 		return 0
 	}
-	const header, pointer = 24, 4
+	const header, pointer = 24, 4 // the sizes of a heap tuple's header and line pointer, in bytes
 	return int64(t.Rows * (alignWidth(t.Width+header) + pointer) * 100 / float64(t.Fill))
 }
 
 func checkHOTUpdates(f *collector, _ Facts, d Database) {
 	for _, t := range d.Tables {
 		hot := share(float64(t.HotUpdates), float64(t.Updates))
-		if t.Updates < manyRows || hot >= 0.8 || t.Fill < 100 || t.Size < mib {
+		if t.Updates < minRows || hot >= 0.8 || t.Fill < 100 || t.Size < mib {
 			continue
 		}
-		f.add(Notice, fmt.Sprintf("%s of the %s updates of %s were not HOT, and wrote to all of its indexes", words.Percent(1-hot), words.Count(t.Updates), t.Name),
-			"unless they change indexed columns, lower its fillfactor, which applies to new pages", fmt.Sprintf("ALTER TABLE %s SET (fillfactor = 85)", t.Name))
+		f.add(Notice, fmt.Sprintf("%s of the %s updates of %s were not HOT updates, and wrote to all of the table's indexes",
+			words.Percent(1-hot), words.Count(t.Updates), t.Name),
+			"unless the updates change indexed columns, lower the table's fillfactor, which applies to new pages",
+			fmt.Sprintf("ALTER TABLE %s SET (fillfactor = 85)", t.Name))
 	}
 }
 
@@ -89,8 +95,9 @@ func checkPrimaryKeys(f *collector, _ Facts, d Database) {
 		if t.Identified || t.Size < mib {
 			continue
 		}
-		f.add(Notice, fmt.Sprintf("%s (%s) has no primary key: equal rows cannot be told apart, and logical replication refuses its updates", t.Name, words.Size(t.Size)),
-			"make unique columns its primary key, or add one, which rewrites the table under an exclusive lock",
+		f.add(Notice, fmt.Sprintf("%s (%s) has no primary key: duplicate rows cannot be distinguished, and logical replication rejects updates of the table",
+			t.Name, words.Size(t.Size)),
+			"make existing unique columns the primary key, or add a key column, which rewrites the table under an exclusive lock",
 			fmt.Sprintf("ALTER TABLE %s ADD COLUMN row_id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY", t.Name))
 	}
 }

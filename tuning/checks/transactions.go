@@ -21,12 +21,12 @@ func transactionChecks() []Check {
 }
 
 func checkWraparound(f *collector, _ Facts, d Database) {
-	const all = 1 << 31
+	const wraparoundLimit = 1 << 31 // the age at which 32-bit IDs wrap around
 	for _, n := range []struct {
-		what string
+		name string
 		age  int64
 	}{{"transaction IDs", d.XIDAge}, {"multixact IDs", d.MXIDAge}} {
-		used := share(float64(n.age), all)
+		used := share(float64(n.age), wraparoundLimit)
 		s := Warning
 		switch {
 		case used < 0.5:
@@ -38,8 +38,8 @@ func checkWraparound(f *collector, _ Facts, d Database) {
 		if oldest := slices.MaxFunc(append(d.Tables, Table{}), func(a, b Table) int { return int(a.XIDAge - b.XIDAge) }); oldest.XIDAge > 0 {
 			sql = []string{"VACUUM " + oldest.Name, sql[0]}
 		}
-		f.add(s, fmt.Sprintf("%s of the %s are used; at 100 %% the database takes no more writes", words.Percent(used), n.what),
-			"vacuum it; if that frees none, pgctl tune checks vacuum-blocked says why", sql...)
+		f.add(s, fmt.Sprintf("%s of the %s are used; at 100 %%, the database stops accepting writes to prevent wraparound", words.Percent(used), n.name),
+			"vacuum the database; if that frees no IDs, run pgctl tune checks vacuum-blocked to see why", sql...)
 	}
 }
 
@@ -66,12 +66,12 @@ func checkLockQueue(f *collector, p Facts) {
 		if w.Age < longWait {
 			continue
 		}
-		for _, first := range findRootBlockers(waits, w.PID) {
-			q := queues[first]
+		for _, blocker := range findRootBlockers(waits, w.PID) {
+			q := queues[blocker]
 			if q.n++; w.Age > q.oldest.Age {
 				q.oldest = w
 			}
-			queues[first] = q
+			queues[blocker] = q
 		}
 	}
 	var pids []int
@@ -83,12 +83,13 @@ func checkLockQueue(f *collector, p Facts) {
 		q := queues[pid]
 		f.database = q.oldest.Database
 		if pid == 0 { // pg_blocking_pids returns 0 for any prepared transaction.
-			f.add(Warning, fmt.Sprintf("%s in line behind a prepared transaction, for up to %s (%s)", words.Counted(q.n, "session"), formatSeconds(q.oldest.Age), q.oldest.Mode),
-				"check with the transaction manager, then COMMIT PREPARED or ROLLBACK PREPARED; there are: "+p.listPrepared(f.database))
+			f.add(Warning, fmt.Sprintf("a prepared transaction has blocked %s for up to %s (%s)", words.Counted(q.n, "session"), formatSeconds(q.oldest.Age), q.oldest.Mode),
+				"check with the transaction manager, then run COMMIT PREPARED or ROLLBACK PREPARED; the prepared transactions are: "+p.listPrepared(f.database))
 			continue
 		}
-		f.add(Warning, fmt.Sprintf("%s in line behind the session %d, for up to %s (%s)%s", words.Counted(q.n, "session"), pid, formatSeconds(q.oldest.Age), q.oldest.Mode, p.describeSession(pid)),
-			"have it end its transaction, or end it", fmt.Sprintf("SELECT pg_terminate_backend(%d)", pid))
+		f.add(Warning, fmt.Sprintf("session %d has blocked %s for up to %s (%s)%s",
+			pid, words.Counted(q.n, "session"), formatSeconds(q.oldest.Age), q.oldest.Mode, p.describeSession(pid)),
+			"make the blocking client end its transaction, or terminate its session", fmt.Sprintf("SELECT pg_terminate_backend(%d)", pid))
 	}
 }
 
@@ -105,12 +106,12 @@ func (n Facts) listPrepared(database string) string {
 
 // findRootBlockers returns the PIDs at the head of the lock queues in which a session waits.
 func findRootBlockers(waits map[int]Wait, pid int) []int {
-	var all []int
+	var roots []int
 	seen := map[int]bool{pid: true}
 	for next := []int{pid}; len(next) > 0; next = next[1:] {
 		w, waiting := waits[next[0]]
 		if !waiting {
-			all = append(all, next[0])
+			roots = append(roots, next[0])
 			continue
 		}
 		for _, b := range w.Blockers {
@@ -120,14 +121,14 @@ func findRootBlockers(waits map[int]Wait, pid int) []int {
 			}
 		}
 	}
-	return all
+	return roots
 }
 
 // describeSession returns a clause with the state and client of a session that has an open transaction, or "".
 func (n Facts) describeSession(pid int) string {
 	for _, s := range n.Server.Open {
 		if s.PID == pid {
-			return fmt.Sprintf(", which is %s, of %s", s.State, s.describeClient())
+			return fmt.Sprintf("; the blocking session is %s and belongs to %s", s.State, s.describeClient())
 		}
 	}
 	return ""
@@ -146,8 +147,9 @@ func checkIdleTransactions(f *collector, n Facts) {
 			continue
 		}
 		f.database = s.Database
-		f.add(Warning, fmt.Sprintf("the session %d of %s has been idle in transaction for %s, and keeps its locks and dead tuples", s.PID, s.describeClient(), formatSeconds(s.Idle)),
-			"end it, and have PostgreSQL end the next one", fmt.Sprintf("SELECT pg_terminate_backend(%d)", s.PID),
+		f.add(Warning, fmt.Sprintf("session %d of %s has been idle in transaction for %s; the session holds its locks and prevents the removal of dead tuples",
+			s.PID, s.describeClient(), formatSeconds(s.Idle)),
+			"terminate the session, and set a timeout so that PostgreSQL terminates such sessions in the future", fmt.Sprintf("SELECT pg_terminate_backend(%d)", s.PID),
 			fmt.Sprintf("ALTER ROLE %s SET idle_in_transaction_session_timeout = '1min'", s.User))
 	}
 }
@@ -158,8 +160,9 @@ func checkLongTransactions(f *collector, n Facts) {
 			continue
 		}
 		f.database = s.Database
-		f.add(Notice, fmt.Sprintf("the session %d of %s has had a transaction open for %s: vacuum removes nothing that was deleted since", s.PID, s.describeClient(), formatSeconds(s.Age)),
-			"if it is no backup or report that is to take so long, cancel its statement", fmt.Sprintf("SELECT pg_cancel_backend(%d)", s.PID))
+		f.add(Notice, fmt.Sprintf("session %d of %s has had a transaction open for %s: vacuum cannot remove rows that were deleted during that time",
+			s.PID, s.describeClient(), formatSeconds(s.Age)),
+			"cancel the session's statement, unless it is a backup or report that is expected to take this long", fmt.Sprintf("SELECT pg_cancel_backend(%d)", s.PID))
 	}
 }
 
@@ -169,45 +172,59 @@ func checkPreparedTransactions(f *collector, p Facts) {
 			continue
 		}
 		f.database = t.Database
-		f.add(Warning, fmt.Sprintf("the transaction %s of %s was prepared %s ago, and keeps its locks and dead tuples for ever", t.Name, t.Owner, formatSeconds(t.Age)),
-			"check with its transaction manager, then end it", "ROLLBACK PREPARED "+t.Name)
+		f.add(Warning, fmt.Sprintf("the transaction %s of %s was prepared %s ago; until it ends, it holds its locks and prevents the removal of dead tuples",
+			t.Name, t.Owner, formatSeconds(t.Age)),
+			"check with the transaction manager, then end the prepared transaction", "ROLLBACK PREPARED "+t.Name)
 	}
 }
 
 // checkVacuumBlocked reports the session, prepared transaction, slot or standby that holds back the xmin horizon the
 // most.
 func checkVacuumBlocked(f *collector, p Facts) {
-	const many = 1_000_000
+	const minHorizon = 1_000_000 // the xmin age, in transactions, from which a finding is reported
 	type holder struct {
-		who, do string
-		horizon int64
-		sql     []string
+		name, remedy string
+		horizon      int64
+		sql          []string
 	}
-	worst := holder{horizon: many - 1}
+	worst := holder{horizon: minHorizon - 1}
 	for _, s := range p.Server.Open {
 		if s.Horizon > worst.horizon {
-			worst = holder{fmt.Sprintf("the session %d of %s", s.PID, s.describeClient()), "end it", s.Horizon, []string{fmt.Sprintf("SELECT pg_terminate_backend(%d)", s.PID)}}
+			worst = holder{
+				fmt.Sprintf("session %d of %s", s.PID, s.describeClient()), "terminate the session",
+				s.Horizon, []string{fmt.Sprintf("SELECT pg_terminate_backend(%d)", s.PID)},
+			}
 		}
 	}
 	for _, t := range p.Server.Prepared {
 		if t.Horizon > worst.horizon {
-			worst = holder{"the prepared transaction " + t.Name, "in " + t.Database + ", end it", t.Horizon, []string{"ROLLBACK PREPARED " + t.Name}}
+			worst = holder{
+				"the prepared transaction " + t.Name, "end the prepared transaction in the database " + t.Database,
+				t.Horizon, []string{"ROLLBACK PREPARED " + t.Name},
+			}
 		}
 	}
 	standbys := slices.Clone(p.Server.Receivers)
 	for _, s := range p.Server.Slots {
-		if _, node, own := pgcluster.ParseSlotName(s.Name); own { // A standby's hot_standby_feedback is stored in its slot.
+		if _, node, managedByXPD := pgcluster.ParseSlotName(s.Name); managedByXPD { // A standby's hot_standby_feedback is stored in its slot.
 			standbys = append(standbys, Receiver{Name: string(node), Horizon: s.Horizon})
 		} else if s.Horizon > worst.horizon {
-			worst = holder{"the replication slot " + s.Name, "resume its consumer or, if it has none any more, drop it", s.Horizon, []string{fmt.Sprintf("SELECT pg_drop_replication_slot('%s')", s.Name)}}
+			worst = holder{
+				"the replication slot " + s.Name, "resume the slot's consumer, or drop the slot if the consumer no longer exists",
+				s.Horizon, []string{fmt.Sprintf("SELECT pg_drop_replication_slot('%s')", s.Name)},
+			}
 		}
 	}
 	for _, r := range standbys {
 		if r.Horizon > worst.horizon {
-			worst = holder{"a statement on the standby " + r.Name, "look for it there: pgctl tune checks long-transaction; or pgctl settings set hot_standby_feedback=off", r.Horizon, nil}
+			worst = holder{
+				"a statement on the standby " + r.Name,
+				"find the statement with pgctl tune checks long-transaction, or run pgctl settings set hot_standby_feedback=off", r.Horizon, nil,
+			}
 		}
 	}
-	if worst.horizon >= many {
-		f.add(Warning, fmt.Sprintf("%s keeps the dead tuples of %s transactions from being vacuumed", worst.who, words.Count(worst.horizon)), worst.do, worst.sql...)
+	if worst.horizon >= minHorizon {
+		f.add(Warning, fmt.Sprintf("%s prevents vacuum from removing the dead tuples of %s transactions", worst.name, words.Count(worst.horizon)),
+			worst.remedy, worst.sql...)
 	}
 }
