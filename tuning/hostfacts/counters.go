@@ -18,20 +18,19 @@ func readCounters(root string) checks.Host {
 			pages[name], _ = strconv.ParseInt(fields[0], 10, 64)
 		}
 	}
-	tcp, more := parseCounterTable(readText(root, "proc/net/snmp"), "Tcp:"), parseCounterTable(readText(root, "proc/net/netstat"), "TcpExt:")
+	tcp, tcpExt := parseCounterTable(readText(root, "proc/net/snmp"), "Tcp:"), parseCounterTable(readText(root, "proc/net/netstat"), "TcpExt:")
 	return checks.Host{
 		HugePages: pages["HugePages_Total"], HugePagesFree: pages["HugePages_Free"],
-		Sent: tcp["OutSegs"], Resent: tcp["RetransSegs"], Overflows: more["ListenOverflows"],
+		Sent: tcp["OutSegs"], Resent: tcp["RetransSegs"], Overflows: tcpExt["ListenOverflows"],
 	}
 }
 
-// parseCounterTable parses a header line and the line of numbers that follows it. Both lines start with the prefix
-// kind.
-func parseCounterTable(text, kind string) map[string]int64 {
+// parseCounterTable parses a header line and the line of numbers that follows it. Both lines start with prefix.
+func parseCounterTable(text, prefix string) map[string]int64 {
 	var names []string
 	out := map[string]int64{}
 	for line := range strings.Lines(text) {
-		rest, ok := strings.CutPrefix(line, kind)
+		rest, ok := strings.CutPrefix(line, prefix)
 		switch fields := strings.Fields(rest); {
 		case !ok:
 		case names == nil:

@@ -6,7 +6,7 @@ import (
 )
 
 // Ticks is the host's cumulative CPU time since boot.
-type Ticks struct{ idle, all int64 }
+type Ticks struct{ idle, total int64 }
 
 // ReadTicks returns this host's CPU time, or the zero value if /proc/stat is unavailable.
 func ReadTicks() Ticks { return parseTicks(readText("/", "proc/stat")) }
@@ -17,7 +17,7 @@ func parseTicks(stat string) Ticks {
 	var t Ticks
 	for i, f := range fields[:min(len(fields), 8)] { // The remaining fields are guest time, which user time already includes.
 		n, _ := strconv.ParseInt(f, 10, 64)
-		if t.all += n; i == 3 || i == 4 { // idle and iowait
+		if t.total += n; i == 3 || i == 4 { // idle and iowait
 			t.idle += n
 		}
 	}
@@ -26,8 +26,8 @@ func parseTicks(stat string) Ticks {
 
 // BusySince returns the CPU utilization since before, from 0 to 1.
 func (t Ticks) BusySince(before Ticks) float64 {
-	if t.all <= before.all {
+	if t.total <= before.total {
 		return 0
 	}
-	return min(1, max(0, 1-float64(t.idle-before.idle)/float64(t.all-before.all)))
+	return min(1, max(0, 1-float64(t.idle-before.idle)/float64(t.total-before.total)))
 }

@@ -20,7 +20,7 @@ func readDisk(root, dir string) (tuning.Disk, error) {
 	}
 	var size syscall.Statfs_t
 	if err := syscall.Statfs(dir, &size); err != nil {
-		return tuning.Disk{}, fmt.Errorf("statfs: %w", err)
+		return tuning.Disk{}, fmt.Errorf("read the size of the filesystem (statfs): %w", err)
 	}
 	d := findMount(readText(root, "proc/self/mountinfo"), dir)
 	d.Size = int64(size.Blocks) * size.Bsize //nolint:gosec // no disk has 8 EiB
@@ -53,7 +53,8 @@ func isVirtual(root, device string) bool {
 		return true
 	}
 	names := strings.ToLower(strings.Join([]string{
-		readText(device, "device/vendor"), readText(device, "device/model"), readText(root, "sys/class/dmi/id/sys_vendor"), readText(root, "sys/class/dmi/id/product_name"),
+		readText(device, "device/vendor"), readText(device, "device/model"),
+		readText(root, "sys/class/dmi/id/sys_vendor"), readText(root, "sys/class/dmi/id/product_name"),
 	}, " "))
 	signs := []string{"qemu", "kvm", "vmware", "vbox", "virtual machine", "openstack", "compute engine", "msft"}
 	return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(names, sign) })
@@ -66,19 +67,19 @@ func findMount(mountinfo, dir string) tuning.Disk {
 	deepest := -1
 	for line := range strings.Lines(mountinfo) {
 		left, right, ok := strings.Cut(line, " - ")
-		at, what := strings.Fields(left), strings.Fields(right)
+		mountFields, fsFields := strings.Fields(left), strings.Fields(right)
 		const device, point, options = 2, 4, 5
-		if !ok || len(at) <= options || len(what) == 0 {
+		if !ok || len(mountFields) <= options || len(fsFields) == 0 {
 			continue
 		}
-		mount := unescape(at[point])
+		mount := unescape(mountFields[point])
 		if !isWithin(dir, mount) || len(mount) < deepest {
 			continue
 		}
 		deepest = len(mount)
-		found = tuning.Disk{Device: at[device], Filesystem: what[0], Options: strings.Split(at[options], ",")}
-		if len(what) > 2 { //nolint:mnd // the fields are type, source and superblock options
-			found.Options = append(found.Options, strings.Split(what[2], ",")...)
+		found = tuning.Disk{Device: mountFields[device], Filesystem: fsFields[0], Options: strings.Split(mountFields[options], ",")}
+		if len(fsFields) > 2 { //nolint:mnd // the fields are type, source and superblock options
+			found.Options = append(found.Options, strings.Split(fsFields[2], ",")...)
 		}
 	}
 	return found

@@ -1,6 +1,6 @@
 // Package hostfacts collects the facts about the local host that package tuning needs.
 //
-// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package hostfacts
 
 import (
@@ -27,7 +27,7 @@ func Read(data, wal string) (tuning.Host, error) {
 	for _, use := range []struct{ name, dir string }{{"data", data}, {"wal", wal}} {
 		d, err := readDisk(root, use.dir)
 		if err != nil {
-			return tuning.Host{}, fmt.Errorf("disk of %s: %w", use.dir, err)
+			return tuning.Host{}, fmt.Errorf("inspect the disk of directory %s: %w", use.dir, err)
 		}
 		if len(h.Disks) == 0 || h.Disks[0].Device != d.Device {
 			d.Use = use.name
@@ -37,6 +37,8 @@ func Read(data, wal string) (tuning.Host, error) {
 	return h, nil
 }
 
+// readHost returns the facts of the host, except its disks. root is the directory that contains /proc and /sys, which
+// tests replace.
 func readHost(root string, cpus int) (tuning.Host, error) {
 	memory, err := readMemTotal(root)
 	if err != nil {
@@ -76,7 +78,7 @@ func readMemTotal(root string) (int64, error) {
 			return kb * tuning.KiB, err
 		}
 	}
-	return 0, fmt.Errorf("/proc/meminfo has no MemTotal")
+	return 0, fmt.Errorf("cannot determine the host's memory size: /proc/meminfo has no MemTotal line")
 }
 
 // readText returns the trimmed content of a file, or "" if the file is unreadable.
@@ -137,27 +139,27 @@ func findCgroups(root string) cgroupLimits {
 // cgroupAncestors returns the directory of a cgroup and those of its ancestors. In a container, the path may be the
 // host's, and then only the top directory exists.
 func cgroupAncestors(top, group string) []string {
-	all := []string{}
+	dirs := []string{}
 	for dir := path.Join(top, group); len(dir) > len(top); dir = path.Dir(dir) {
-		all = append(all, dir)
+		dirs = append(dirs, dir)
 	}
-	return append(all, top)
+	return append(dirs, top)
 }
 
 func (l cgroupLimits) memoryLimit() int64 {
-	least := int64(math.MaxInt64)
+	limit := int64(math.MaxInt64)
 	for _, dir := range l.memoryGroups {
 		for _, name := range []string{"memory.max", "memory.limit_in_bytes"} {
 			if n, err := strconv.ParseInt(readText(l.root, path.Join(dir, name)), 10, 64); err == nil && n > 0 {
-				least = min(least, n)
+				limit = min(limit, n)
 			}
 		}
 	}
-	return least
+	return limit
 }
 
 func (l cgroupLimits) cpuLimit() int {
-	least := math.MaxInt
+	limit := math.MaxInt
 	for _, dir := range l.cpuGroups {
 		quota, period, _ := strings.Cut(readText(l.root, path.Join(dir, "cpu.max")), " ")
 		if quota == "" {
@@ -166,8 +168,8 @@ func (l cgroupLimits) cpuLimit() int {
 		q, err := strconv.Atoi(quota)
 		p, err2 := strconv.Atoi(period)
 		if err == nil && err2 == nil && q > 0 && p > 0 {
-			least = min(least, q/p)
+			limit = min(limit, q/p)
 		}
 	}
-	return least
+	return limit
 }
