@@ -79,6 +79,6 @@ func serializeCalls[T any](read func(context.Context) (T, error)) func(context.C
 // classify reports every error as a temporary failure of PostgreSQL.
 func classify(err error) *problem.Problem {
 	kind := problem.Unavailable()
-	kind.Title = "This cannot be done now"
+	kind.Title = "The node cannot collect this data right now"
 	return &problem.Problem{Kind: kind, Detail: err.Error()}
 }
