@@ -14,12 +14,12 @@ type Index struct {
 	Needed   bool // required regardless of other indexes, for example by a constraint
 }
 
-// Instead returns the position in all of an index that makes i redundant, or -1.
-func (i Index) Instead(all []Index) int {
+// Instead returns the position in indexes of an index that makes i redundant, or -1.
+func (i Index) Instead(indexes []Index) int {
 	if i.Needed {
 		return -1
 	}
-	return slices.IndexFunc(all, func(o Index) bool {
+	return slices.IndexFunc(indexes, func(o Index) bool {
 		// Of two identical indexes, one must stay.
 		return o.covers(i) && (!i.covers(o) || o.Needed || o.Name < i.Name)
 	})
@@ -27,7 +27,8 @@ func (i Index) Instead(all []Index) int {
 
 // covers reports whether i serves every query that o serves and enforces the same uniqueness.
 func (i Index) covers(o Index) bool {
-	if i.Name == o.Name || i.Table != o.Table || i.Method != o.Method || i.Predicate != o.Predicate || o.Included > 0 {
+	sameKind := i.Table == o.Table && i.Method == o.Method && i.Predicate == o.Predicate
+	if i.Name == o.Name || !sameKind || o.Included > 0 {
 		return false
 	}
 	if slices.Equal(i.Keys, o.Keys) {
