@@ -1,7 +1,7 @@
 // Package pgactivity samples the sessions of one PostgreSQL server for package activity. It reads only statistics
 // views, so table locks cannot block it.
 //
-// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package pgactivity
 
 import (
@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	minPause    = 20 * time.Millisecond
+	minPause    = 20 * time.Millisecond // between two samples
 	maxPause    = 100 * time.Millisecond
 	pauseFactor = 10 // the pause as a multiple of a sample's duration, which is long with thousands of sessions
 
@@ -33,8 +33,8 @@ const (
 // Reader samples sessions and identifies those that belong to xpd.
 type Reader struct {
 	Admin, Service string // xpd's admin role and service role
-	// OfQueues reports whether a statement comes from one of the service's queues (ok), and whether it is a lookup
-	// (reads).
+	// OfQueues classifies a statement. ok is true if the statement comes from one of the queues in which xpd batches
+	// requests. reads is then true for a lookup and false for a write.
 	OfQueues func(sql string) (reads, ok bool)
 }
 
@@ -124,7 +124,7 @@ func (r Reader) Read(ctx context.Context, c *pgx.Conn, until time.Time) (*activi
 	for t.samples == 0 || time.Now().Before(until) {
 		began := time.Now()
 		if err := r.takeSample(ctx, c, &t); err != nil {
-			return nil, fmt.Errorf("look at sessions: %w", err)
+			return nil, fmt.Errorf("sample PostgreSQL's sessions: %w", err)
 		}
 		select {
 		case <-ctx.Done(): // The next query returns the error.
@@ -133,10 +133,10 @@ func (r Reader) Read(ctx context.Context, c *pgx.Conn, until time.Time) (*activi
 	}
 	s := r.summarize(t)
 	if err := c.QueryRow(ctx, connectionsSQL).Scan(&s.Connections, &s.Allowed); err != nil {
-		return nil, fmt.Errorf("count connections: %w", err)
+		return nil, fmt.Errorf("count PostgreSQL's connections: %w", err)
 	}
 	if err := r.readSessions(ctx, c, s); err != nil {
-		return nil, fmt.Errorf("look at who blocks whom: %w", err)
+		return nil, fmt.Errorf("read PostgreSQL's sessions and lock waits: %w", err)
 	}
 	return s, nil
 }
@@ -196,39 +196,40 @@ func (r Reader) summarize(t tally) *activity.Server {
 }
 
 func topStatements(byStatement map[statementKey]map[waitEvent]int, samples int) []activity.Statement {
-	all := []activity.Statement{}
+	statements := []activity.Statement{}
 	for key, waits := range byStatement {
-		most := slices.MaxFunc(slices.Collect(maps.Keys(waits)), func(a, b waitEvent) int {
+		commonestWait := slices.MaxFunc(slices.Collect(maps.Keys(waits)), func(a, b waitEvent) int {
 			return cmp.Or(cmp.Compare(waits[a], waits[b]), cmp.Compare(a.String(), b.String()))
 		})
-		s := activity.Statement{Who: key.Who, Text: key.text, Wait: most.String()}
+		s := activity.Statement{Who: key.Who, Text: key.text, Wait: commonestWait.String()}
 		for _, n := range waits {
 			s.Sessions += float64(n) / float64(samples)
 		}
-		all = append(all, s)
+		statements = append(statements, s)
 	}
-	slices.SortFunc(all, func(a, b activity.Statement) int {
+	slices.SortFunc(statements, func(a, b activity.Statement) int {
 		return cmp.Or(cmp.Compare(b.Sessions, a.Sessions), cmp.Compare(a.Text, b.Text))
 	})
-	return all[:min(len(all), maxStatements)]
+	return statements[:min(len(statements), maxStatements)]
 }
 
-func (r Reader) readSessions(ctx context.Context, c *pgx.Conn, to *activity.Server) error {
+func (r Reader) readSessions(ctx context.Context, c *pgx.Conn, server *activity.Server) error {
 	rows, err := c.Query(ctx, sessionsSQL, r.Admin, r.Service, maxSessions)
 	if err != nil {
 		return err
 	}
-	all := 0
-	to.Sessions, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (s activity.Session, err error) {
+	total := 0
+	server.Sessions, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (s activity.Session, err error) {
 		var w waitEvent
-		err = row.Scan(&s.User, &s.Program, &s.Database, &w.kind, &w.event, &s.Text, &s.PID, &s.State, &s.Table, &s.BlockedBy, &all, (*int64)(&s.For))
+		err = row.Scan(&s.User, &s.Program, &s.Database, &w.kind, &w.event, &s.Text, &s.PID, &s.State, &s.Table, &s.BlockedBy, &total, (*int64)(&s.For))
 		s.Who, s.Wait, s.Text = r.markService(s.Who), w.String(), maskAndTruncate(s.Text)
 		return s, err
 	})
-	to.More = all - len(to.Sessions)
+	server.More = total - len(server.Sessions)
 	return err
 }
 
+// markService sets w.Service if the session uses xpd's service role.
 func (r Reader) markService(w activity.Who) activity.Who {
 	w.Service = w.User == r.Service
 	return w
