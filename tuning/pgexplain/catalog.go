@@ -19,7 +19,7 @@ const statementsLibrary = "pg_stat_statements"
 type statsUnavailableError struct{ remedy string }
 
 func (e *statsUnavailableError) Error() string {
-	return "PostgreSQL does not count its statements here: " + e.remedy
+	return "statement statistics (pg_stat_statements) are unavailable on this node: " + e.remedy
 }
 
 const statementsSQL = `
@@ -35,7 +35,7 @@ ORDER BY s.total_exec_time DESC`
 // pg_stat_statements, because the extension covers all databases.
 func (r Reader) readTopStatements(ctx context.Context, databases []string) ([]queries.Statement, error) {
 	var found []queries.Statement
-	there := false
+	installed := false
 	for _, database := range databases {
 		err := r.withConn(ctx, database, r.Admin, func(c *pgx.Conn) error {
 			var schema string
@@ -46,11 +46,11 @@ func (r Reader) readTopStatements(ctx context.Context, databases []string) ([]qu
 			if err != nil {
 				return err
 			}
-			there = true
+			installed = true
 			found, err = r.queryStatementStats(ctx, c, schema)
 			return err
 		})
-		if err != nil || there {
+		if err != nil || installed {
 			return found, err
 		}
 	}
@@ -68,7 +68,7 @@ func (r Reader) diagnoseMissingStats(ctx context.Context) error {
 		return err
 	}
 	if strings.Contains(loaded, statementsLibrary) {
-		return &statsUnavailableError{"CREATE EXTENSION " + statementsLibrary + " in database " + r.AnyDatabase + ", on the primary, as a superuser"}
+		return &statsUnavailableError{"run CREATE EXTENSION " + statementsLibrary + " in database " + r.AnyDatabase + ", on the primary, as a superuser"}
 	}
 	return libraryNotLoadedError(loaded)
 }
@@ -78,7 +78,7 @@ func libraryNotLoadedError(others string) error {
 	if others != "" {
 		libraries = fmt.Sprintf("'%s, %s'", others, statementsLibrary)
 	}
-	return &statsUnavailableError{"pgctl settings set shared_preload_libraries=" + libraries + ", then pgctl restart --all, then ask again"}
+	return &statsUnavailableError{"run pgctl settings set shared_preload_libraries=" + libraries + ", then pgctl restart --all, then try again"}
 }
 
 func (r Reader) queryStatementStats(ctx context.Context, c *pgx.Conn, schema string) ([]queries.Statement, error) {
@@ -93,14 +93,14 @@ func (r Reader) queryStatementStats(ctx context.Context, c *pgx.Conn, schema str
 			return nil
 		})
 	}
-	refused, ok := errors.AsType[*pgconn.PgError](err)
+	pgErr, ok := errors.AsType[*pgconn.PgError](err)
 	switch {
 	case err == nil:
 		return out, nil
-	case ok && refused.Code == pgerrcode.ObjectNotInPrerequisiteState:
+	case ok && pgErr.Code == pgerrcode.ObjectNotInPrerequisiteState:
 		return nil, r.diagnoseMissingStats(ctx)
-	case ok && (refused.Code == pgerrcode.UndefinedColumn || refused.Code == pgerrcode.UndefinedTable):
-		return nil, &statsUnavailableError{"ALTER EXTENSION " + statementsLibrary + " UPDATE, on the primary"}
+	case ok && (pgErr.Code == pgerrcode.UndefinedColumn || pgErr.Code == pgerrcode.UndefinedTable):
+		return nil, &statsUnavailableError{"run ALTER EXTENSION " + statementsLibrary + " UPDATE on the primary"}
 	}
 	return nil, fmt.Errorf("read %s: %w", statementsLibrary, err)
 }
@@ -134,17 +134,17 @@ WHERE i.indisvalid AND i.indisready AND ` + userSchemasSQL + ` ORDER BY 1, 2, 3`
 func readCatalog(ctx context.Context, conn *pgx.Conn) (c queries.Catalog, err error) {
 	rows, err := conn.Query(ctx, tablesSQL)
 	if err != nil {
-		return c, fmt.Errorf("read the tables: %w", err)
+		return c, fmt.Errorf("read the tables from the system catalog: %w", err)
 	}
 	if c.Tables, err = pgx.CollectRows(rows, pgx.RowToStructByPos[queries.Table]); err != nil {
-		return c, fmt.Errorf("read the tables: %w", err)
+		return c, fmt.Errorf("read the tables from the system catalog: %w", err)
 	}
 	rows, err = conn.Query(ctx, indexesSQL)
 	if err != nil {
-		return c, fmt.Errorf("read the indexes: %w", err)
+		return c, fmt.Errorf("read the indexes from the system catalog: %w", err)
 	}
 	if c.Indexes, err = pgx.CollectRows(rows, pgx.RowToStructByPos[queries.Index]); err != nil {
-		return c, fmt.Errorf("read the indexes: %w", err)
+		return c, fmt.Errorf("read the indexes from the system catalog: %w", err)
 	}
 	for i, index := range c.Indexes {
 		c.Indexes[i].Definition = strings.TrimSuffix(index.Definition, " WHERE "+index.Predicate)

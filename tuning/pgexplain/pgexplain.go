@@ -4,7 +4,7 @@
 // Planning can call functions that a statement uses. Each statement is therefore planned in a session of the role that
 // ran it, and so with that role's privileges.
 //
-// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package pgexplain
 
 import (
@@ -51,13 +51,13 @@ func (r Reader) Read(ctx context.Context) (queries.Report, error) {
 	}
 	report.Statements = len(statements)
 	for _, database := range databases {
-		of := slices.DeleteFunc(slices.Clone(statements), func(s queries.Statement) bool { return s.Database != database })
-		if err := r.readDatabase(ctx, database, of, &report); err != nil {
+		inDatabase := slices.DeleteFunc(slices.Clone(statements), func(s queries.Statement) bool { return s.Database != database })
+		if err := r.readDatabase(ctx, database, inDatabase, &report); err != nil {
 			if ctx.Err() != nil {
-				report.Notes = append(report.Notes, "there was no time for all databases: ask again, with a longer --timeout")
+				report.Notes = append(report.Notes, "the request timed out before all databases were examined: try again with a longer --timeout")
 				break
 			}
-			report.Notes = append(report.Notes, fmt.Sprintf("database %s was left out: %v", database, err))
+			report.Notes = append(report.Notes, fmt.Sprintf("database %s was skipped: %v", database, err))
 		}
 	}
 	return report, nil
@@ -77,19 +77,19 @@ func (r Reader) withConn(ctx context.Context, database, role string, do func(*pg
 	return do(conn)
 }
 
-func (r Reader) listDatabases(ctx context.Context) (all []string, err error) {
+func (r Reader) listDatabases(ctx context.Context) (names []string, err error) {
 	err = r.withConn(ctx, r.AnyDatabase, r.Admin, func(c *pgx.Conn) error {
 		rows, err := c.Query(ctx, "SELECT datname::text FROM pg_database WHERE datallowconn AND NOT datistemplate AND $2::text IN ('', datname::text) ORDER BY datname <> $1::text, datname", r.AnyDatabase, r.Only)
 		if err != nil {
 			return err
 		}
-		all, err = pgx.CollectRows(rows, pgx.RowTo[string])
+		names, err = pgx.CollectRows(rows, pgx.RowTo[string])
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list the databases: %w", err)
 	}
-	return all, nil
+	return names, nil
 }
 
 // readDatabase plans the statements of one database.
@@ -107,10 +107,10 @@ func (r Reader) readDatabase(ctx context.Context, database string, statements []
 	for _, s := range statements {
 		byRole[s.Role] = append(byRole[s.Role], s)
 	}
-	for role, of := range byRole {
+	for role, roleStatements := range byRole {
 		unplanned := 0
 		err := r.withConn(ctx, database, role, func(conn *pgx.Conn) error {
-			for _, s := range of {
+			for _, s := range roleStatements {
 				found, err := analyzeStatement(ctx, conn, c, s)
 				if _, refused := errors.AsType[*pgconn.PgError](err); refused {
 					unplanned++
@@ -125,10 +125,11 @@ func (r Reader) readDatabase(ctx context.Context, database string, statements []
 			return ctx.Err()
 		}
 		if err != nil {
-			report.Notes = append(report.Notes, fmt.Sprintf("statements of %s in %s were left out: %v", role, database, err))
+			report.Notes = append(report.Notes, fmt.Sprintf("the statements of role %s in database %s were skipped: %v", role, database, err))
 		}
 		if unplanned > 0 {
-			report.Notes = append(report.Notes, fmt.Sprintf("%d of %d statements of %s in %s cannot be planned without their constants", unplanned, len(of), role, database))
+			report.Notes = append(report.Notes,
+				fmt.Sprintf("%d of %d statements of role %s in database %s cannot be planned without their constants", unplanned, len(roleStatements), role, database))
 		}
 	}
 	return nil

@@ -212,7 +212,7 @@ CREATE INDEX kept ON orders (ref) INCLUDE (pad)`, "VACUUM (FULL, ANALYZE) orders
 	}
 	want := map[string]string{
 		"redundant index again": "DROP INDEX CONCURRENTLY public.again", "redundant index narrow": "DROP INDEX CONCURRENTLY public.narrow",
-		"missing index ": "CREATE INDEX CONCURRENTLY ON public.orders (customer, status), and see with EXPLAIN whether it is used",
+		"missing index ": "CREATE INDEX CONCURRENTLY ON public.orders (customer, status), and check with EXPLAIN that the statement uses the index",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
@@ -266,7 +266,7 @@ func TestRead_missingIndexes(t *testing.T) {
 		b.run(sql)
 		var proposed string
 		for _, f := range b.report().Findings {
-			proposed, _, _ = strings.Cut(f.Do[0], ", and see ")
+			proposed, _, _ = strings.Cut(f.Do[0], ", and check ")
 		}
 		if want := "CREATE INDEX CONCURRENTLY ON public.people (" + keys + ")"; keys == "" && proposed != "" || keys != "" && proposed != want {
 			t.Errorf("for %s: %q, want an index on %q", condition, proposed, keys)

@@ -18,7 +18,8 @@ type genericPlan struct {
 }
 
 // explainGeneric returns the generic plan of a statement without executing it. PostgreSQL 15 can explain a generic plan
-// only for a prepared statement. Everything runs in a read-only transaction.
+// only for a prepared statement. Everything runs in a read-only transaction. If types is empty, PostgreSQL infers the
+// parameter types.
 func explainGeneric(ctx context.Context, conn *pgx.Conn, statement string, types []string) (p genericPlan, err error) {
 	tx, err := conn.BeginTx(ctx, pgx.TxOptions{AccessMode: pgx.ReadOnly})
 	if err != nil {
@@ -50,20 +51,20 @@ func explainGeneric(ctx context.Context, conn *pgx.Conn, statement string, types
 	if n := len(p.types); n > 0 {
 		arguments = "(" + strings.Repeat("NULL, ", n-1) + "NULL)"
 	}
-	answer, err := execSingle(ctx, conn, "EXPLAIN (FORMAT JSON, VERBOSE) EXECUTE xpd_tune"+arguments)
+	output, err := execSingle(ctx, conn, "EXPLAIN (FORMAT JSON, VERBOSE) EXECUTE xpd_tune"+arguments)
 	if err != nil {
 		return p, err
 	}
-	p.Plan, err = queries.ParsePlan(answer)
+	p.Plan, err = queries.ParsePlan(output)
 	return p, err
 }
 
 // execSingle runs sql and returns the first value of the result. It uses the extended protocol, which rejects a text
 // with several statements.
 func execSingle(ctx context.Context, conn *pgx.Conn, sql string) ([]byte, error) {
-	answer := conn.PgConn().ExecParams(ctx, sql, nil, nil, nil, nil).Read()
-	if answer.Err != nil || len(answer.Rows) == 0 {
-		return nil, answer.Err
+	result := conn.PgConn().ExecParams(ctx, sql, nil, nil, nil, nil).Read()
+	if result.Err != nil || len(result.Rows) == 0 {
+		return nil, result.Err
 	}
-	return answer.Rows[0][0], nil
+	return result.Rows[0][0], nil
 }
