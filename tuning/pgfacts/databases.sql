@@ -1,4 +1,4 @@
--- All databases that take connections, as one row of JSON.
+-- Returns the statistics of all databases that allow connections, as one JSON value.
 SELECT coalesce(json_agg(d), '[]') FROM (
 SELECT d.datname AS name, quote_ident(d.datname) AS quoted, s.stats_reset AS since, age(d.datfrozenxid) AS xid_age, mxid_age(d.datminmxid) AS mxid_age,
 	coalesce(d.datcollversion, '') AS collation, coalesce(pg_database_collation_actual_version(d.oid), '') AS collation_is,

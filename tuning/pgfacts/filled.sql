@@ -1,5 +1,5 @@
--- Keys of two or four bytes that no sequence of their own fills, with the largest value that ANALYZE saw in them, or in the
--- key that they refer to where that is wider.
+-- Returns the smallint and integer keys without their own sequence that have used more than half of their range. The used range is the
+-- largest value that ANALYZE saw in the key or, for a foreign key that references a wider key, in the referenced key.
 WITH narrow AS MATERIALIZED (
 	SELECT a.attrelid, a.attnum, a.attname, a.atttypid, a.attlen
 	FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid
@@ -8,7 +8,7 @@ WITH narrow AS MATERIALIZED (
 		AND NOT EXISTS (
 			SELECT FROM pg_attrdef f JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass AND d.objid = f.oid JOIN pg_sequence q ON q.seqrelid = d.refobjid
 			WHERE f.adrelid = a.attrelid AND f.adnum = a.attnum AND d.refclassid = 'pg_class'::regclass)
-), source AS MATERIALIZED ( -- the column whose values each of them must hold
+), source AS MATERIALIZED ( -- for each narrow column, the column whose values it must be able to hold
 	SELECT n.*, n.attrelid AS relid, n.attname AS name, false AS refers FROM narrow n
 	WHERE EXISTS (SELECT FROM pg_index i WHERE i.indrelid = n.attrelid AND i.indisunique AND n.attnum = ANY (i.indkey))
 	UNION
@@ -23,7 +23,7 @@ WITH narrow AS MATERIALIZED (
 				unnest(string_to_array(btrim(concat_ws(',', t.histogram_bounds, t.most_common_vals), '{}'), ',')) AS written,
 				LATERAL (SELECT btrim(written, '{}')::bigint AS v) one
 			WHERE c.oid = ANY (ARRAY(SELECT relid::oid FROM pg_partition_tree(s.relid)) || s.relid)
-				AND (s.refers OR t.correlation > 0.1)), -- hashes and random numbers fill their range from the first day
+				AND (s.refers OR t.correlation > 0.1)), -- Skip hashes and random numbers, which span their full range from the start.
 		CASE WHEN s.refers THEN (
 			SELECT pg_sequence_last_value(q.oid) FROM pg_class q
 			WHERE q.oid = to_regclass(pg_get_serial_sequence(s.relid::regclass::text, s.name)) AND q.relpersistence = 'p') END) AS last

@@ -1,4 +1,4 @@
--- The largest indexes of a database, and all that are not valid. $1: how many.
+-- Returns the invalid indexes and the largest indexes of a database. $1 is the maximum number of indexes.
 WITH large AS (
 	SELECT i.*, c.relname, c.relnamespace, c.relpages, c.reltuples, c.reloptions, c.relam, c.relkind, t.relname AS tablename
 	FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid JOIN pg_class t ON t.oid = i.indrelid

@@ -1,7 +1,7 @@
 // Package pgfacts collects the input of package checks from a node's PostgreSQL. It reads only catalogs and statistics,
 // never user tables.
 //
-// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package pgfacts
 
 import (
@@ -36,9 +36,9 @@ var (
 	//go:embed indexes.sql
 	indexesSQL string
 	//go:embed rest.sql
-	restSQL string
+	restSQL string // unindexed foreign keys, sequences, and outdated extensions and collations
 	//go:embed filled.sql
-	filledSQL string
+	filledSQL string // integer keys without a sequence that are close to overflow
 	//go:embed statements.sql
 	statementsSQL string
 )
@@ -117,16 +117,17 @@ func (r Reader) readStatements(ctx context.Context, c *pgx.Conn, f *checks.Facts
 	return err
 }
 
-// queryJSON runs a query that returns one JSON value, and decodes the value into to. It retries once if the query fails
-// because an object was dropped during a lookup by OID.
-func queryJSON(ctx context.Context, c *pgx.Conn, to any, sql string, args ...any) error {
+// queryJSON runs a query that returns one JSON value, and decodes the value into dest. It retries once if the query fails
+// because an object was dropped during a lookup by OID, which causes SQLSTATE XX000 (internal_error) or 42P01
+// (undefined_table).
+func queryJSON(ctx context.Context, c *pgx.Conn, dest any, sql string, args ...any) error {
 	var text []byte
 	err := c.QueryRow(ctx, sql, args...).Scan(&text)
-	if gone, ok := errors.AsType[*pgconn.PgError](err); ok && (gone.Code == "XX000" || gone.Code == "42P01") {
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && (pgErr.Code == "XX000" || pgErr.Code == "42P01") {
 		err = c.QueryRow(ctx, sql, args...).Scan(&text)
 	}
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(text, to)
+	return json.Unmarshal(text, dest)
 }

@@ -1,5 +1,5 @@
--- Foreign keys without an index, columns that number rows, and versions that an upgrade of the host has left behind.
-WITH sequence AS MATERIALIZED ( -- the last value may only be asked of these
+-- Returns a database's size, its foreign keys without an index, its sequences, and the extensions and collations that a host upgrade has outdated.
+WITH sequence AS MATERIALIZED ( -- Call pg_sequence_last_value only for permanent, ascending sequences.
 	SELECT q.*, c.relname, n.nspname FROM pg_sequence q JOIN pg_class c ON c.oid = q.seqrelid JOIN pg_namespace n ON n.oid = c.relnamespace
 	WHERE c.relpersistence = 'p' AND q.seqincrement > 0
 ), counted AS MATERIALIZED (SELECT *, pg_sequence_last_value(seqrelid) AS last FROM sequence)

@@ -1,4 +1,4 @@
--- What concerns all databases, as one row of JSON. $1: names of settings, $2: the agent's own user.
+-- Returns the server-wide statistics as one JSON value. $1 lists the settings to read. $2 is xpd's admin role, whose transactions are excluded.
 SELECT row_to_json(s) FROM (
 SELECT
 	now() AS at,
@@ -7,7 +7,7 @@ SELECT
 	(SELECT coalesce(json_agg(name ORDER BY name), '[]') FROM pg_settings WHERE pending_restart) AS pending,
 	(SELECT coalesce(json_agg(format('%s line %s: %s', regexp_replace(sourcefile, '.*/', ''), sourceline,
 			CASE WHEN error = 'setting could not be applied' THEN format('invalid value for %s: %L', name, setting) ELSE error END)), '[]')
-		FROM pg_file_settings f WHERE error IS NOT NULL -- also of a good value that waits for a restart
+		FROM pg_file_settings f WHERE error IS NOT NULL -- A valid value that is pending a restart also has an error, so exclude it.
 			AND NOT EXISTS (SELECT FROM pg_settings s WHERE lower(s.name) = lower(f.name) AND s.pending_restart OFFSET 0)) AS faults,
 	(SELECT coalesce(json_agg(coalesce(address || coalesce('/' || netmask, ''), type)), '[]') FROM pg_hba_file_rules
 		WHERE auth_method = 'trust' AND type <> 'local' AND address NOT IN ('127.0.0.1', '::1', 'localhost')) AS trusted,

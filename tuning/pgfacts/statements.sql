@@ -1,7 +1,7 @@
--- The statements that took the most time together. Older versions of the extension do not count
--- compiling. $1: how many, $2: the agent's own user, whose statements nobody can change.
--- Only queries are read, whose constants PostgreSQL leaves out. It keeps utility statements as
--- they were typed, such as ALTER ROLE with its password.
+-- Returns the statements with the highest total time. Older versions of pg_stat_statements do not track JIT time.
+-- $1 is the maximum number of statements. $2 is xpd's admin role, which is excluded because users cannot change its statements.
+-- Only queries and DML are read, because PostgreSQL removes their constants. PostgreSQL stores utility statements
+-- verbatim, such as ALTER ROLE with its password.
 WITH most AS (
 	SELECT * FROM {schema}.pg_stat_statements
 	WHERE userid IS DISTINCT FROM (SELECT oid FROM pg_roles WHERE rolname = $2)

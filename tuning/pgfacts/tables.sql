@@ -1,4 +1,4 @@
--- The largest tables of a database. $1: how many.
+-- Returns the largest tables of a database. $1 is the maximum number of tables.
 WITH setting AS (
 	SELECT current_setting('autovacuum_vacuum_threshold')::float8 AS threshold, current_setting('autovacuum_vacuum_scale_factor')::float8 AS scale
 ), large AS (
