@@ -11,7 +11,7 @@ type Catalog struct {
 // Table describes a table that has indexes or may need one.
 type Table struct {
 	Schema, Name string
-	Rows, Pages  float64
+	Rows, Pages  float64  // the planner's estimates
 	NotNull      []string // the NOT NULL columns
 	Distinct     []string // the indexable columns, by descending number of distinct values
 
@@ -32,8 +32,8 @@ type Index struct {
 	Included   int      // number of INCLUDE columns
 
 	Unique bool
-	Needed bool // required by a constraint, the replica identity or CLUSTER
-	Size   int64
+	Needed bool  // required by a constraint, the replica identity or CLUSTER
+	Size   int64 // bytes
 }
 
 func (c Catalog) findTable(schema, name string) Table {
@@ -47,7 +47,7 @@ func (c Catalog) findTable(schema, name string) Table {
 // possibleValues returns the values that a boolean column can hold.
 func (t Table) possibleValues(column string) []truth {
 	if slices.Contains(t.NotNull, column) {
-		return []truth{yes, no}
+		return []truth{sqlTrue, sqlFalse}
 	}
-	return []truth{yes, no, null}
+	return []truth{sqlTrue, sqlFalse, sqlNull}
 }

@@ -15,22 +15,23 @@ type condition struct {
 // splitConditions splits an expression at its top-level ANDs.
 func splitConditions(sql string) []condition {
 	var out []condition
-	all := stripParens(tokenize(sql))
+	tokens := stripParens(tokenize(sql))
 	depth, from := 0, 0
-	for i := range len(all) + 1 {
+	for i := range len(tokens) + 1 {
 		switch {
-		case i == len(all) || depth == 0 && all[i].is("AND"):
-			if part := stripParens(all[from:i]); len(part) > 0 {
+		case i == len(tokens) || depth == 0 && tokens[i].is("AND"):
+			if part := stripParens(tokens[from:i]); len(part) > 0 {
 				out = append(out, condition{sql[part[0].start:part[len(part)-1].end], part})
 			}
 			from = i + 1
 		default:
-			depth += depthChange(all[i])
+			depth += depthChange(tokens[i])
 		}
 	}
 	return out
 }
 
+// depthChange returns 1 for an opening bracket, -1 for a closing bracket, and 0 for any other token.
 func depthChange(t token) int {
 	switch t.text {
 	case "(", "[":
@@ -42,48 +43,48 @@ func depthChange(t token) int {
 }
 
 // stripParens removes the parentheses that enclose a whole expression.
-func stripParens(all []token) []token {
-	for len(all) > 1 && all[0].text == "(" && findClosingParen(all) == len(all)-1 {
-		all = all[1 : len(all)-1]
+func stripParens(tokens []token) []token {
+	for len(tokens) > 1 && tokens[0].text == "(" && findClosingParen(tokens) == len(tokens)-1 {
+		tokens = tokens[1 : len(tokens)-1]
 	}
-	return all
+	return tokens
 }
 
-// findClosingParen returns the index of the parenthesis that closes all[0].
-func findClosingParen(all []token) int {
+// findClosingParen returns the index of the parenthesis that closes tokens[0].
+func findClosingParen(tokens []token) int {
 	depth := 0
-	for i, t := range all {
+	for i, t := range tokens {
 		if depth += depthChange(t); depth == 0 {
 			return i
 		}
 	}
-	return len(all)
+	return len(tokens)
 }
 
 // columnName returns the column in an expression such as x, "T".x or (x)::text, and "" for other expressions.
-func columnName(all []token) string {
-	all = stripCast(all)
-	if n := len(all); n == 0 || n%2 == 0 || n > 5 { //nolint:mnd // schema.table.column
+func columnName(tokens []token) string {
+	tokens = stripCast(tokens)
+	if n := len(tokens); n == 0 || n%2 == 0 || n > 5 { //nolint:mnd // schema.table.column
 		return ""
 	}
-	for i, t := range all {
+	for i, t := range tokens {
 		if i%2 == 0 && t.name() == "" || i%2 == 1 && t.text != "." {
 			return ""
 		}
 	}
-	return all[len(all)-1].name()
+	return tokens[len(tokens)-1].name()
 }
 
 // stripCast removes the trailing type casts of an expression, which do not matter when both sides use the same type.
-func stripCast(all []token) []token {
-	all = stripParens(all)
+func stripCast(tokens []token) []token {
+	tokens = stripParens(tokens)
 	depth := 0
-	for i, t := range all {
+	for i, t := range tokens {
 		if depth += depthChange(t); depth == 0 && t.text == "::" {
-			return stripParens(all[:i])
+			return stripParens(tokens[:i])
 		}
 	}
-	return all
+	return tokens
 }
 
 // comparison compares a column with a constant or a parameter.
@@ -92,6 +93,7 @@ type comparison struct {
 	operand          token
 }
 
+// parseComparison returns c as a comparison, or false if c has another form.
 func (c condition) parseComparison() (comparison, bool) {
 	i := slices.IndexFunc(c.tokens, func(t token) bool { return strings.Contains(operators, t.text[:1]) })
 	if i < 0 {

@@ -44,7 +44,7 @@ func (t Table) chooseIndexKeys(s Scan) []indexKey {
 }
 
 // keyOf extracts the key from a condition that compares an expression on the row with a value that is the same for all
-// rows.
+// rows. It returns false if the condition has another form, or if the column is not indexable.
 func (t Table) keyOf(c condition, alias string) (indexKey, bool) {
 	left, operator, right := c.splitAtOperator()
 	if len(left) == 0 || len(right) == 0 || right[0].is("ALL") || slices.ContainsFunc(c.tokens, func(t token) bool { return t.is("SubPlan") }) {
@@ -76,30 +76,30 @@ func (c condition) splitAtOperator() (left []token, operator string, right []tok
 }
 
 // findColumnsOf returns the indexes of the tokens that name columns of the table with the given alias.
-func findColumnsOf(all []token, alias string) []int {
-	var at []int
-	for i := 2; i < len(all); i++ {
-		function := i+1 < len(all) && all[i+1].text == "("
-		if all[i-1].text == "." && all[i-2].name() == alias && !function {
-			at = append(at, i)
+func findColumnsOf(tokens []token, alias string) []int {
+	var positions []int
+	for i := 2; i < len(tokens); i++ {
+		function := i+1 < len(tokens) && tokens[i+1].text == "("
+		if tokens[i-1].text == "." && tokens[i-2].name() == alias && !function {
+			positions = append(positions, i)
 		}
 	}
-	return at
+	return positions
 }
 
 // castOf returns the type that an expression is cast to, or "".
-func castOf(all []token) string {
-	all = stripParens(all)
-	if len(stripCast(all)) == len(all) {
+func castOf(tokens []token) string {
+	tokens = stripParens(tokens)
+	if len(stripCast(tokens)) == len(tokens) {
 		return ""
 	}
-	return joinTokens(all[min(len(all), findClosingParen(all)+2):]) // PostgreSQL parenthesizes a column before a cast.
+	return joinTokens(tokens[min(len(tokens), findClosingParen(tokens)+2):]) // PostgreSQL parenthesizes a column before a cast.
 }
 
 // joinTokens joins tokens with single spaces.
-func joinTokens(all []token) string {
-	texts := make([]string, len(all))
-	for i, t := range all {
+func joinTokens(tokens []token) string {
+	texts := make([]string, len(tokens))
+	for i, t := range tokens {
 		texts[i] = t.text
 	}
 	return strings.Join(texts, " ")

@@ -41,5 +41,6 @@ func Merge(reports []Report) []Found {
 }
 
 func (f Finding) isSameAs(o Finding) bool {
-	return f.Kind == o.Kind && f.Route == o.Route && f.Database == o.Database && f.Role == o.Role && f.Table == o.Table && f.Index == o.Index && f.Statement == o.Statement
+	sameObject := f.Route == o.Route && f.Database == o.Database && f.Table == o.Table && f.Index == o.Index
+	return f.Kind == o.Kind && sameObject && f.Role == o.Role && f.Statement == o.Statement
 }

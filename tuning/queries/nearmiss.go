@@ -13,22 +13,22 @@ type Miss struct {
 	Index   Index
 	Changes []Change // rewrites of the scan's conditions that let PostgreSQL match the index predicate
 
-	pages float64 // size of the table
+	pages float64 // size of the table, in pages
 }
 
 // Change is a rewrite of one condition.
 type Change struct {
 	Column string
-	From   string // the condition as PostgreSQL prints it
-	To     string
-	Means  Meaning
+	From   string  // the condition as PostgreSQL prints it
+	To     string  // the new condition, with columnPlaceholder in place of the column
+	Means  Meaning // the effect on the statement's result
 
-	predicatePart     string // the conjunct of the index predicate that the rewrite matches
-	keepsOriginal     bool   // the rewrite keeps the original condition and adds to it
-	originalTruth     truthTable
-	matchingPredicate string // the predicate of an index that would match the original condition
-	parameter         string // the parameter that constant replaces
-	constant          string
+	predicatePart     string     // the conjunct of the index predicate that the rewrite matches
+	keepsOriginal     bool       // the rewrite keeps the original condition and adds to it
+	originalTruth     truthTable // the truth table of the original condition, if its column is boolean
+	matchingPredicate string     // the predicate of an index that would match the original condition
+	parameter         string     // for OneValue, the parameter to replace, such as $1
+	constant          string     // for OneValue, the constant that replaces the parameter
 }
 
 // Meaning says how a rewrite affects a statement's result.
@@ -64,10 +64,10 @@ func (c Catalog) findChanges(s Scan, index Index) []Change {
 	var out []Change
 	for _, part := range splitConditions(index.Predicate) {
 		for _, sql := range s.Conditions {
-			asked := splitConditions(sql)[0]
-			change, ok := rewriteBoolean(table, part, asked)
+			original := splitConditions(sql)[0]
+			change, ok := rewriteBoolean(table, part, original)
 			if !ok {
-				change, ok = inlineConstant(part, asked)
+				change, ok = inlineConstant(part, original)
 			}
 			if ok {
 				change.predicatePart = part.sql
@@ -79,21 +79,22 @@ func (c Catalog) findChanges(s Scan, index Index) []Change {
 	return out
 }
 
-// rewriteBoolean rewrites the condition asked, on a boolean column, into the form of the index predicate part.
-func rewriteBoolean(t Table, part, asked condition) (Change, bool) {
-	has, column, ok := parseBoolean(part.tokens)
-	wants, other, ok2 := parseBoolean(asked.tokens)
-	if !ok || !ok2 || column != other || has == wants {
+// rewriteBoolean rewrites a statement's condition on a boolean column into the form of part, a conjunct of the index
+// predicate. It returns false if no rewrite is needed or possible.
+func rewriteBoolean(t Table, part, original condition) (Change, bool) {
+	indexTruth, column, ok := parseBoolean(part.tokens)
+	originalTruth, other, ok2 := parseBoolean(original.tokens)
+	if !ok || !ok2 || column != other || indexTruth == originalTruth {
 		return Change{}, false
 	}
-	change := Change{Column: column, From: asked.sql, To: formatWithPlaceholder(part, has), Means: Same, originalTruth: wants}
-	change.matchingPredicate = strings.ReplaceAll(formatWithPlaceholder(asked, wants), columnPlaceholder, quotedName(part.tokens, column))
+	change := Change{Column: column, From: original.sql, To: formatWithPlaceholder(part, indexTruth), Means: Same, originalTruth: originalTruth}
+	change.matchingPredicate = strings.ReplaceAll(formatWithPlaceholder(original, originalTruth), columnPlaceholder, quotedName(part.tokens, column))
 	values := t.possibleValues(column)
 	switch {
-	case selectSameRows(wants, has, values...):
-	case implies(wants, has, values...):
-		change.To, change.keepsOriginal = fmt.Sprintf("(%s AND %s)", formatWithPlaceholder(asked, wants), change.To), true
-	case selectSameRows(wants, has, yes, no):
+	case selectSameRows(originalTruth, indexTruth, values...):
+	case implies(originalTruth, indexTruth, values...):
+		change.To, change.keepsOriginal = fmt.Sprintf("(%s AND %s)", formatWithPlaceholder(original, originalTruth), change.To), true
+	case selectSameRows(originalTruth, indexTruth, sqlTrue, sqlFalse):
 		change.Means = NullsDiffer
 	default:
 		return Change{}, false
@@ -102,15 +103,17 @@ func rewriteBoolean(t Table, part, asked condition) (Change, bool) {
 }
 
 // quotedName returns a column's name as it appears in the tokens, including any quotes.
-func quotedName(all []token, column string) string {
-	i := slices.IndexFunc(all, func(t token) bool { return t.name() == column })
-	return all[i].text
+func quotedName(tokens []token, column string) string {
+	i := slices.IndexFunc(tokens, func(t token) bool { return t.name() == column })
+	return tokens[i].text
 }
 
 // columnPlaceholder stands for the column in a rewrite, because the statement may qualify the column differently than
 // the plan does.
 const columnPlaceholder = "\x00"
 
+// formatWithPlaceholder returns the text of the boolean condition c, whose truth table is t, with columnPlaceholder in
+// place of the column.
 func formatWithPlaceholder(c condition, t truthTable) string {
 	switch t {
 	case identityTable:
@@ -140,29 +143,30 @@ func isKeyword(t token) bool {
 	return isTruthWord(t) || slices.ContainsFunc([]string{"IS", "NOT", "COALESCE"}, t.is)
 }
 
-// inlineConstant replaces the parameter in the condition asked with the constant from the index predicate part.
-func inlineConstant(part, asked condition) (Change, bool) {
-	compares, ok := asked.parseComparison()
-	if !ok || !compares.operand.isParameter() {
+// inlineConstant replaces the parameter in a statement's condition with the constant from part, a conjunct of the index
+// predicate. It returns false if the two conditions do not compare the same column in the same way.
+func inlineConstant(part, original condition) (Change, bool) {
+	compared, ok := original.parseComparison()
+	if !ok || !compared.operand.isParameter() {
 		return Change{}, false
 	}
 	constant := ""
-	if has, column, ok := parseBoolean(part.tokens); ok && column == compares.column && compares.operator == "=" {
+	if predicate, column, ok := parseBoolean(part.tokens); ok && column == compared.column && compared.operator == "=" {
 		switch {
-		case has.matches(yes) && !has.matches(no):
+		case predicate.matches(sqlTrue) && !predicate.matches(sqlFalse):
 			constant = "true"
-		case has.matches(no) && !has.matches(yes):
+		case predicate.matches(sqlFalse) && !predicate.matches(sqlTrue):
 			constant = "false"
 		}
 	}
-	if has, ok := part.parseComparison(); ok && has.column == compares.column && has.operator == compares.operator && has.operand.isLiteral() {
-		constant = has.operand.text
+	if predicate, ok := part.parseComparison(); ok && predicate.column == compared.column && predicate.operator == compared.operator && predicate.operand.isLiteral() {
+		constant = predicate.operand.text
 	}
 	if constant == "" {
 		return Change{}, false
 	}
 	return Change{
-		Column: compares.column, From: asked.sql, To: columnPlaceholder + " " + compares.operator + " " + constant, Means: OneValue,
-		parameter: compares.operand.text, constant: constant,
+		Column: compared.column, From: original.sql, To: columnPlaceholder + " " + compared.operator + " " + constant, Means: OneValue,
+		parameter: compared.operand.text, constant: constant,
 	}, true
 }

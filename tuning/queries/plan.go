@@ -38,18 +38,18 @@ type planNode struct {
 }
 
 // ParsePlan parses the output of EXPLAIN (FORMAT JSON, VERBOSE).
-func ParsePlan(answer []byte) (Plan, error) {
-	var all []struct {
+func ParsePlan(output []byte) (Plan, error) {
+	var plans []struct {
 		Plan planNode `json:"Plan"`
 	}
-	if err := json.Unmarshal(answer, &all); err != nil {
-		return Plan{}, fmt.Errorf("read a plan: %w", err)
+	if err := json.Unmarshal(output, &plans); err != nil {
+		return Plan{}, fmt.Errorf("parse the output of EXPLAIN: %w", err)
 	}
-	if len(all) != 1 {
-		return Plan{}, errors.New("read a plan: there is not one")
+	if len(plans) != 1 {
+		return Plan{}, errors.New("parse the output of EXPLAIN: expected exactly one plan")
 	}
-	p := Plan{Cost: all[0].Plan.Cost}
-	all[0].Plan.collectScans(&p.Scans)
+	p := Plan{Cost: plans[0].Plan.Cost}
+	plans[0].Plan.collectScans(&p.Scans)
 	return p, nil
 }
 
@@ -89,8 +89,8 @@ func (s Scan) readsSameTable(o Scan) bool {
 
 // usesIndex reports whether p reads the table of s through the index, and applies none of the conditions in without.
 func (p Plan) usesIndex(s Scan, index string, without []string) bool {
-	return slices.ContainsFunc(p.Scans, func(now Scan) bool {
-		return s.readsSameTable(now) && slices.Contains(now.Indexes, index) &&
-			!slices.ContainsFunc(now.Conditions, func(c string) bool { return slices.Contains(without, c) })
+	return slices.ContainsFunc(p.Scans, func(scan Scan) bool {
+		return s.readsSameTable(scan) && slices.Contains(scan.Indexes, index) &&
+			!slices.ContainsFunc(scan.Conditions, func(c string) bool { return slices.Contains(without, c) })
 	})
 }

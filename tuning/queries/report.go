@@ -47,9 +47,9 @@ type Finding struct {
 	Meaning   Meaning `json:"meaning,omitempty"`   // How the rewritten statement compares: same, nulls differ, or one value.
 	Calls     float64 `json:"calls_per_day,omitempty"`
 	Mean      float64 `json:"mean_ms,omitempty"`
-	Saved     float64 `json:"saved_ms_per_day,omitempty"`
-	Cost      float64 `json:"cost,omitempty"` // The cost of the plan according to EXPLAIN.
-	NewCost   float64 `json:"new_cost,omitempty"`
+	Saved     float64 `json:"saved_ms_per_day,omitempty"` // The estimated execution time that the fix would save.
+	Cost      float64 `json:"cost,omitempty"`             // The cost of the plan according to EXPLAIN.
+	NewCost   float64 `json:"new_cost,omitempty"`         // The cost of the rewritten statement's plan.
 
 	Problem string   `json:"problem"`
 	Do      []string `json:"do"` // Alternative fixes. Any one of them is enough.
@@ -58,16 +58,16 @@ type Finding struct {
 // minCostRatio is the factor by which a new plan must be cheaper. Cost estimates are too imprecise for smaller factors.
 const minCostRatio = 2
 
-// Worthwhile reports whether p is enough cheaper than another plan to be reported.
-func (p Plan) Worthwhile(than Plan) bool { return p.Cost*minCostRatio <= than.Cost }
+// Worthwhile reports whether p is so much cheaper than the original plan that the difference is worth reporting.
+func (p Plan) Worthwhile(original Plan) bool { return p.Cost*minCostRatio <= original.Cost }
 
-// Finding returns the finding for a near miss, given the plans of the original statement (now) and the rewritten
-// statement (then).
-func (m Miss) Finding(s Statement, rewritten string, now, then Plan) Finding {
+// Finding returns the finding for a partial index that a statement almost uses, given the plans of the original
+// statement (oldPlan) and of the rewritten statement (newPlan).
+func (m Miss) Finding(s Statement, rewritten string, oldPlan, newPlan Plan) Finding {
 	f := Finding{
 		Kind: Spelling, Database: s.Database, Role: s.Role, Table: m.Index.Schema + "." + m.Index.Table, Index: m.Index.Name,
 		Statement: s.Text, Rewritten: rewritten, Meaning: m.worstMeaning(), Calls: s.CallsPerDay, Mean: s.Mean,
-		Saved: s.CallsPerDay * s.Mean * (1 - then.Cost/now.Cost), Cost: now.Cost, NewCost: then.Cost,
+		Saved: s.CallsPerDay * s.Mean * (1 - newPlan.Cost/oldPlan.Cost), Cost: oldPlan.Cost, NewCost: newPlan.Cost,
 	}
 	if f.Meaning == OneValue {
 		f.Kind = Constant
@@ -77,21 +77,23 @@ func (m Miss) Finding(s Statement, rewritten string, now, then Plan) Finding {
 		from = append(from, c.From)
 		to = append(to, strings.ReplaceAll(c.To, columnPlaceholder, c.Column))
 	}
-	was, is := strings.Join(from, " and "), strings.Join(to, " and ")
+	oldCondition, newCondition := strings.Join(from, " and "), strings.Join(to, " and ")
 	switch f.Meaning {
 	case Same:
-		f.Problem = fmt.Sprintf("the index has only rows WHERE %s, and PostgreSQL does not see that %s asks for those", m.Index.Predicate, was)
-		f.Do = []string{fmt.Sprintf("write %s, which means the same", is), m.matchingIndexSQL()}
+		f.Problem = fmt.Sprintf("the partial index contains only rows WHERE %s, and the planner cannot prove that %s implies this", m.Index.Predicate, oldCondition)
+		f.Do = []string{fmt.Sprintf("rewrite the condition as %s, which returns the same result", newCondition), m.matchingIndexSQL()}
 	case NullsDiffer:
-		f.Problem = fmt.Sprintf("the index has only rows WHERE %s, which is not %s where %s is NULL", m.Index.Predicate, was, m.nullableColumn())
+		f.Problem = fmt.Sprintf("the partial index contains only rows WHERE %s, which differs from the condition %s for rows in which %s is NULL",
+			m.Index.Predicate, oldCondition, m.nullableColumn())
 		f.Do = []string{
-			fmt.Sprintf("write %s, if the statement should treat NULL so: this changes what it means, and only you can say whether that is right", is),
+			fmt.Sprintf("rewrite the condition as %s; this changes the result for rows with NULL, so decide first whether that is acceptable", newCondition),
 			m.matchingIndexSQL(),
 		}
 	case OneValue:
-		f.Problem = fmt.Sprintf("the index has only rows WHERE %s. After five runs of a prepared statement PostgreSQL may plan for any value of %s, and then leaves the index out", m.Index.Predicate, m.parameters())
+		f.Problem = fmt.Sprintf("the partial index contains only rows WHERE %s. After five executions of a prepared statement, "+
+			"PostgreSQL may switch to a generic plan for any value of %s, which cannot use the index", m.Index.Predicate, m.parameters())
 		f.Do = []string{
-			fmt.Sprintf("write %s where the value is always that", is),
+			fmt.Sprintf("rewrite the condition as %s wherever the parameter always has this value", newCondition),
 			fmt.Sprintf("ALTER ROLE %s IN DATABASE %s SET plan_cache_mode = force_custom_plan", quoteIdentifier(s.Role), quoteIdentifier(s.Database)),
 		}
 	}
@@ -104,7 +106,7 @@ const fullScanShare = 0.8
 
 // Likely reports whether real calls probably miss the index. pg_stat_statements shows constants and parameters alike,
 // so Likely decides by the number of blocks that the calls read.
-func (m Miss) Likely(s Statement, then Plan) bool {
+func (m Miss) Likely(s Statement, newPlan Plan) bool {
 	if m.worstMeaning() != OneValue {
 		return true
 	}
@@ -112,8 +114,8 @@ func (m Miss) Likely(s Statement, then Plan) bool {
 		return s.Blocks >= fullScanShare*m.pages
 	}
 	const slack = 10 // allows for row estimates that are ten times too low, and for index blocks
-	i := slices.IndexFunc(then.Scans, m.Scan.readsSameTable)
-	return i >= 0 && s.Blocks > slack*(then.Scans[i].Rows+1)
+	i := slices.IndexFunc(newPlan.Scans, m.Scan.readsSameTable)
+	return i >= 0 && s.Blocks > slack*(newPlan.Scans[i].Rows+1)
 }
 
 // worstMeaning returns the most significant effect that any of the changes has on the result.

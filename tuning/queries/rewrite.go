@@ -28,21 +28,22 @@ func (m Miss) Rewrites(statement string) []string {
 // Proven reports whether the plan of a rewritten statement uses the index and no longer contains the replaced
 // conditions.
 func (m Miss) Proven(p Plan) bool {
-	var gone []string
+	var replaced []string
 	for _, c := range m.Changes {
 		if !c.keepsOriginal {
-			gone = append(gone, c.From)
+			replaced = append(replaced, c.From)
 		}
 	}
-	return p.usesIndex(m.Scan, m.Index.Name, gone)
+	return p.usesIndex(m.Scan, m.Index.Name, replaced)
 }
 
+// applyTo returns one rewritten statement for each place in statement where c can be applied.
 func (c Change) applyTo(statement string) []string {
-	all := tokenize(statement)
+	tokens := tokenize(statement)
 	if c.parameter != "" {
 		var b strings.Builder
 		at := 0
-		for _, t := range all {
+		for _, t := range tokens {
 			if t.text == c.parameter {
 				b.WriteString(statement[at:t.start] + c.constant)
 				at = t.end
@@ -51,28 +52,28 @@ func (c Change) applyTo(statement string) []string {
 		return []string{b.String() + statement[at:]}
 	}
 	var out []string
-	for i, t := range all {
-		if t.name() != c.Column || i+1 < len(all) && all[i+1].text == "." {
+	for i, t := range tokens {
+		if t.name() != c.Column || i+1 < len(tokens) && tokens[i+1].text == "." {
 			continue
 		}
 		first := i
-		for first >= 2 && all[first-1].text == "." {
+		for first >= 2 && tokens[first-1].text == "." {
 			first -= 2
 		}
-		if from, to, ok := c.findEquivalentSpan(all, first, i+1); ok {
-			column := statement[all[first].start:t.end]
-			out = append(out, statement[:all[from].start]+strings.ReplaceAll(c.To, columnPlaceholder, column)+statement[all[to-1].end:])
+		if from, to, ok := c.findEquivalentSpan(tokens, first, i+1); ok {
+			column := statement[tokens[first].start:t.end]
+			out = append(out, statement[:tokens[from].start]+strings.ReplaceAll(c.To, columnPlaceholder, column)+statement[tokens[to-1].end:])
 		}
 	}
 	return out
 }
 
-// findEquivalentSpan finds the shortest expression around the column in all[first:end] that is equivalent to the
+// findEquivalentSpan finds the shortest expression around the column in tokens[first:end] that is equivalent to the
 // original condition.
-func (c Change) findEquivalentSpan(all []token, first, end int) (from, to int, ok bool) {
+func (c Change) findEquivalentSpan(tokens []token, first, end int) (from, to int, ok bool) {
 	for size := end - first; size <= maxWindow; size++ {
-		for from := max(0, end-size); from <= first && from+size <= len(all); from++ {
-			window := all[from : from+size]
+		for from := max(0, end-size); from <= first && from+size <= len(tokens); from++ {
+			window := tokens[from : from+size]
 			if hasUnbalancedParens(window) {
 				continue
 			}
@@ -84,7 +85,7 @@ func (c Change) findEquivalentSpan(all []token, first, end int) (from, to int, o
 	return 0, 0, false
 }
 
-func hasUnbalancedParens(all []token) bool {
+func hasUnbalancedParens(tokens []token) bool {
 	depth := 0
-	return slices.ContainsFunc(all, func(t token) bool { depth += depthChange(t); return depth < 0 }) || depth != 0
+	return slices.ContainsFunc(tokens, func(t token) bool { depth += depthChange(t); return depth < 0 }) || depth != 0
 }

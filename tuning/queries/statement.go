@@ -17,39 +17,39 @@ type Statement struct {
 // Planned returns the part of a statement that PostgreSQL can plan, or "". It strips the leading clause of PREPARE and
 // DECLARE.
 func Planned(text string) string {
-	all := tokenize(text)
+	tokens := tokenize(text)
 	begin := 0
 	for name, last := range map[string]string{"PREPARE": "AS", "DECLARE": "FOR"} {
-		if len(all) > 0 && all[0].is(name) {
-			begin = 1 + slices.IndexFunc(all, func(t token) bool { return t.is(last) })
+		if len(tokens) > 0 && tokens[0].is(name) {
+			begin = 1 + slices.IndexFunc(tokens, func(t token) bool { return t.is(last) })
 		}
 	}
-	i := slices.IndexFunc(all[begin:], func(t token) bool { return t.text != "(" })
-	if i < 0 || !slices.ContainsFunc([]string{"SELECT", "WITH", "INSERT", "UPDATE", "DELETE", "MERGE", "VALUES", "TABLE"}, all[begin+i].is) {
+	i := slices.IndexFunc(tokens[begin:], func(t token) bool { return t.text != "(" })
+	if i < 0 || !slices.ContainsFunc([]string{"SELECT", "WITH", "INSERT", "UPDATE", "DELETE", "MERGE", "VALUES", "TABLE"}, tokens[begin+i].is) {
 		return ""
 	}
-	return text[all[begin].start:]
+	return text[tokens[begin].start:]
 }
 
 // Preparable returns the statement in a form that PREPARE accepts. pg_stat_statements puts parameters in some places
 // where the grammar allows only constants.
 func (s Statement) Preparable() string {
-	all := tokenize(s.Text)
+	tokens := tokenize(s.Text)
 	var b strings.Builder
 	at := 0
-	put := func(from, to int, text string) {
-		b.WriteString(s.Text[at:all[from].start] + text)
-		at = all[to].end
+	replace := func(from, to int, text string) {
+		b.WriteString(s.Text[at:tokens[from].start] + text)
+		at = tokens[to].end
 	}
-	for i := 1; i < len(all); i++ {
+	for i := 1; i < len(tokens); i++ {
 		switch {
-		case !all[i].isParameter():
-		case i > 1 && i+1 < len(all) && all[i-2].is("extract") && all[i+1].is("from"):
-			put(i-2, i+1, "date_part("+all[i].text+", ")
-		case slices.ContainsFunc([]string{"interval", "date", "timestamp", "timestamptz", "time"}, all[i-1].is):
-			put(i-1, i, "CAST("+all[i].text+" AS "+all[i-1].text+")")
-		case i > 3 && all[i-1].is("zone") && all[i-2].is("time"):
-			put(i-4, i, "CAST("+all[i].text+" AS timestamptz)")
+		case !tokens[i].isParameter():
+		case i > 1 && i+1 < len(tokens) && tokens[i-2].is("extract") && tokens[i+1].is("from"):
+			replace(i-2, i+1, "date_part("+tokens[i].text+", ")
+		case slices.ContainsFunc([]string{"interval", "date", "timestamp", "timestamptz", "time"}, tokens[i-1].is):
+			replace(i-1, i, "CAST("+tokens[i].text+" AS "+tokens[i-1].text+")")
+		case i > 3 && tokens[i-1].is("zone") && tokens[i-2].is("time"):
+			replace(i-4, i, "CAST("+tokens[i].text+" AS timestamptz)")
 		}
 	}
 	return b.String() + s.Text[at:]
