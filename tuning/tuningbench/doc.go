@@ -8,5 +8,5 @@
 //
 // The experiments are defined in experiments.go, and verdict.go evaluates them.
 //
-// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package tuningbench

@@ -20,14 +20,14 @@ type Experiment struct {
 	SQL  string
 	Args func(*rand.Rand) []any
 
-	A, B Way
+	A, B Way // the baseline, and the change under test
 
 	Rate   float64 // requests per second; both variants can sustain almost twice this rate
 	Judged float64 // the percentile that decides the verdict
 	Long   bool    // measure for twice as long, because the effect is intermittent
 }
 
-// Way is one variant of an experiment.
+// Way is one variant of an experiment: A or B.
 type Way struct {
 	Name string
 
@@ -45,17 +45,17 @@ type Way struct {
 
 // statementClient is a client that runs one SQL statement, which is prepared on first use.
 type statementClient struct {
-	conn  *pgx.Conn
-	sql   string
-	args  func(*rand.Rand) []any
-	first func() []any
+	conn       *pgx.Conn
+	sql        string
+	args       func(*rand.Rand) []any
+	warmupArgs func() []any // if set, replaces args for warm-up requests
 }
 
 func (s statementClient) do(ctx context.Context, n int) error {
 	var args []any
 	switch {
-	case n < 0 && s.first != nil:
-		args = s.first()
+	case n < 0 && s.warmupArgs != nil:
+		args = s.warmupArgs()
 	case s.args != nil:
 		args = s.args(rand.New(rand.NewPCG(0, uint64(n)))) //nolint:gosec // A and B must get the same arguments
 	}

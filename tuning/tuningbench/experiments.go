@@ -22,11 +22,11 @@ func Names() []string {
 // Experiments returns all experiments. The last experiment tests the recommended settings.
 func Experiments(recommended []string) []Experiment {
 	return []Experiment{
-		partialIndex(), genericPlan(),
-		checkpointDistance(), checkpointTarget(), walCompression(), fillfactor(),
-		jit(), workMem(),
-		nagleKept(), nagleNew(),
-		recommendation(recommended),
+		partialIndexExperiment(), genericPlanExperiment(),
+		maxWALSizeExperiment(), checkpointTargetExperiment(), walCompressionExperiment(), fillfactorExperiment(),
+		jitExperiment(), workMemExperiment(),
+		naglePersistentExperiment(), nagleNewConnectionExperiment(),
+		recommendedSettingsExperiment(recommended),
 	}
 }
 
@@ -39,9 +39,9 @@ INSERT INTO jobs SELECT i, i % 1000 = 0, CASE WHEN i % 1000 = 0 THEN 'pending' E
 // noParallelism disables parallel query, which would hide a statement's cost by using all CPUs.
 func noParallelism() []string { return []string{"max_parallel_workers_per_gather=0"} }
 
-func partialIndex() Experiment {
+func partialIndexExperiment() Experiment {
 	return Experiment{
-		Name: "partial-index", Asks: "Does a partial index serve a statement only if that spells its condition alike",
+		Name: "partial-index", Asks: "Is a partial index used only if the statement's condition has the same form as the predicate",
 		Settings: noParallelism(), Setup: jobsSQL + `CREATE INDEX ON jobs (created) WHERE active`,
 		A:    Way{Name: "WHERE active IS TRUE", SQL: `SELECT id FROM jobs WHERE active IS TRUE ORDER BY created LIMIT 10`},
 		B:    Way{Name: "WHERE active", SQL: `SELECT id FROM jobs WHERE active ORDER BY created LIMIT 10`},
@@ -49,12 +49,12 @@ func partialIndex() Experiment {
 	}
 }
 
-// genericPlan tests the loss of a partial index. PostgreSQL plans a prepared statement for its arguments five times. If
+// genericPlanExperiment tests the loss of a partial index. PostgreSQL plans a prepared statement for its arguments five times. If
 // a generic plan is no worse, PostgreSQL keeps the generic plan, which cannot use the partial index.
-func genericPlan() Experiment {
+func genericPlanExperiment() Experiment {
 	first := func() []any { return []any{"done"} }
 	return Experiment{
-		Name: "generic-plan", Asks: "Does a prepared statement lose a partial index to a plan for any arguments",
+		Name: "generic-plan", Asks: "Does a generic plan stop a prepared statement from using a partial index",
 		Settings: noParallelism(), Setup: jobsSQL + `CREATE INDEX ON jobs (created) WHERE status = 'pending'`,
 		SQL:  `SELECT id FROM jobs WHERE status = $1 ORDER BY created LIMIT 10`,
 		Args: func(*rand.Rand) []any { return []any{"pending"} },
@@ -75,12 +75,12 @@ INSERT INTO accounts SELECT i, 0, md5(i::text) || repeat(' account', 8) FROM gen
 
 func randomAccount(rnd *rand.Rand) []any { return []any{1 + rnd.IntN(accountCount)} }
 
-// checkpointDistance tests max_wal_size. The setup writes enough WAL that both variants can recycle segments, as a
+// maxWALSizeExperiment tests max_wal_size. The setup writes enough WAL that both variants can recycle segments, as a
 // long-running server does. Creating new segments is slow.
-func checkpointDistance() Experiment {
+func maxWALSizeExperiment() Experiment {
 	const files = `CREATE TABLE once AS SELECT repeat(md5(i::text), 30) AS text FROM generate_series(1, 300000) i; DROP TABLE once;`
 	return Experiment{
-		Name: "max-wal-size", Asks: "Do checkpoints that are further apart shorten the longest updates",
+		Name: "max-wal-size", Asks: "Do less frequent checkpoints reduce the tail latency of updates",
 		Settings: []string{"min_wal_size=2GB"}, Setup: accountsSQL + files, SQL: updateAccountSQL, Args: randomAccount,
 		A:    Way{Name: "max_wal_size = 32MB", Settings: []string{"max_wal_size=32MB"}, After: "CHECKPOINT"},
 		B:    Way{Name: "max_wal_size = 8GB", Settings: []string{"max_wal_size=8GB"}},
@@ -88,9 +88,9 @@ func checkpointDistance() Experiment {
 	}
 }
 
-func checkpointTarget() Experiment {
+func checkpointTargetExperiment() Experiment {
 	return Experiment{
-		Name: "checkpoint-completion-target", Asks: "Do checkpoints that are spread out shorten the longest updates",
+		Name: "checkpoint-completion-target", Asks: "Do spread checkpoints reduce the tail latency of updates",
 		Settings: []string{"max_wal_size=64MB"}, Setup: accountsSQL, SQL: updateAccountSQL, Args: randomAccount,
 		A:    Way{Name: "checkpoint_completion_target = 0.1", Settings: []string{"checkpoint_completion_target=0.1"}, After: "CHECKPOINT"},
 		B:    Way{Name: "checkpoint_completion_target = 0.9", Settings: []string{"checkpoint_completion_target=0.9"}, After: "CHECKPOINT"},
@@ -98,10 +98,10 @@ func checkpointTarget() Experiment {
 	}
 }
 
-// walCompression tests the compression of full-page writes, which occur once per page after each checkpoint.
-func walCompression() Experiment {
+// walCompressionExperiment tests the compression of full-page writes, which occur once per page after each checkpoint.
+func walCompressionExperiment() Experiment {
 	return Experiment{
-		Name: "wal-compression", Asks: "Does compressed WAL shorten updates",
+		Name: "wal-compression", Asks: "Does WAL compression reduce the latency of updates",
 		Settings: []string{"max_wal_size=64MB"}, Setup: accountsSQL, SQL: updateAccountSQL, Args: randomAccount,
 		A:    Way{Name: "wal_compression = off", Session: "SET wal_compression = off"},
 		B:    Way{Name: "wal_compression = lz4", Session: "SET wal_compression = lz4"},
@@ -109,12 +109,12 @@ func walCompression() Experiment {
 	}
 }
 
-// fillfactor tests HOT updates: if the page has free space, a new row version needs no new index entries.
-func fillfactor() Experiment {
+// fillfactorExperiment tests HOT updates: if the page has free space, a new row version needs no new index entries.
+func fillfactorExperiment() Experiment {
 	const table = `(id int PRIMARY KEY, owner int NOT NULL, kind int NOT NULL, seen bigint NOT NULL, note text NOT NULL)`
 	const rows = ` SELECT i, i % 1000, i % 77, 0, repeat('x', 60) FROM generate_series(1, 400000) i;`
 	return Experiment{
-		Name: "fillfactor", Asks: "Does room in the pages of a table shorten its updates",
+		Name: "fillfactor", Asks: "Does free space in a table's pages reduce the latency of updates",
 		Setup: `CREATE TABLE full_pages ` + table + `; CREATE TABLE with_room ` + table + ` WITH (fillfactor = 70);
 			INSERT INTO full_pages` + rows + `INSERT INTO with_room` + rows + `
 			CREATE INDEX ON full_pages (owner); CREATE INDEX ON full_pages (kind, id);
@@ -126,10 +126,10 @@ func fillfactor() Experiment {
 	}
 }
 
-// jit uses a statement whose cost is overestimated, because the planner expects 1000 rows from each generate_series.
-func jit() Experiment {
+// jitExperiment uses a statement whose cost is overestimated, because the planner expects 1000 rows from each generate_series.
+func jitExperiment() Experiment {
 	return Experiment{
-		Name: "jit", Asks: "Does compiling cost more than it saves where the planner overrates a statement",
+		Name: "jit", Asks: "Does JIT compilation cost more than it saves if the planner overestimates a statement's cost",
 		Setup: `CREATE TABLE shops AS SELECT i AS id, 'shop ' || i AS name FROM generate_series(1, 10) i`,
 		SQL: `SELECT s.name, count(*), max(h) FROM shops s, generate_series(now() - interval '6 days', now(), '1 day') d,
 			generate_series(d, d + interval '7 hours', '1 hour') h GROUP BY s.name`,
@@ -139,9 +139,9 @@ func jit() Experiment {
 	}
 }
 
-func workMem() Experiment {
+func workMemExperiment() Experiment {
 	return Experiment{
-		Name: "work-mem", Asks: "Does memory to sort in shorten a statement that would sort on disk",
+		Name: "work-mem", Asks: "Does more work_mem speed up a sort that would spill to disk",
 		Setup: `CREATE TABLE visits (id int PRIMARY KEY, page text NOT NULL);
 			INSERT INTO visits SELECT i, md5(i::text) || repeat('x', 40) FROM generate_series(1, 50000) i;`,
 		SQL:  `SELECT id FROM visits ORDER BY page COLLATE "C" OFFSET 49990`,
@@ -151,28 +151,28 @@ func workMem() Experiment {
 	}
 }
 
-func nagleKept() Experiment {
+func naglePersistentExperiment() Experiment {
 	return Experiment{
-		Name: "nagle-kept-connection", Asks: "Does TCP_NODELAY shorten requests of two writes on a connection that is kept",
+		Name: "nagle-kept-connection", Asks: "Does TCP_NODELAY speed up requests that are sent in two writes on a persistent connection",
 		A:    Way{Name: "Nagle's algorithm", dial: socketDialer(true, true, false)},
 		B:    Way{Name: "TCP_NODELAY", dial: socketDialer(false, true, false)},
 		Rate: 100, Judged: p50,
 	}
 }
 
-func nagleNew() Experiment {
+func nagleNewConnectionExperiment() Experiment {
 	return Experiment{
-		Name: "nagle-new-connection", Asks: "Does TCP_NODELAY shorten requests of two writes, each on a new connection",
+		Name: "nagle-new-connection", Asks: "Does TCP_NODELAY speed up requests that are sent in two writes on a new connection",
 		A:    Way{Name: "Nagle's algorithm", dial: socketDialer(true, false, false)},
 		B:    Way{Name: "TCP_NODELAY", dial: socketDialer(false, false, false)},
 		Rate: 100, Judged: p50,
 	}
 }
 
-// recommendation tests the recommended settings with short transactions like xpd's own.
-func recommendation(settings []string) Experiment {
+// recommendedSettingsExperiment tests the recommended settings with short transactions like xpd's own.
+func recommendedSettingsExperiment(settings []string) Experiment {
 	return Experiment{
-		Name: "recommended", Asks: "Is PostgreSQL faster with all that pgctl tune recommends for this host than by default",
+		Name: "recommended", Asks: "Is PostgreSQL faster with the settings that pgctl tune recommends for this host than with its defaults",
 		Setup: accountsSQL + `
 			CREATE TABLE payments (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, account int NOT NULL, amount int NOT NULL, at timestamptz NOT NULL DEFAULT now());
 			CREATE INDEX ON payments (account);
@@ -185,7 +185,7 @@ func recommendation(settings []string) Experiment {
 		SQL:  `SELECT pay($1, $2)`,
 		Args: func(rnd *rand.Rand) []any { return append(randomAccount(rnd), randomAccount(rnd)...) },
 		A:    Way{Name: "PostgreSQL's defaults", After: "CHECKPOINT"},
-		B:    Way{Name: "all that is recommended", Settings: settings, After: "CHECKPOINT"},
+		B:    Way{Name: "recommended settings", Settings: settings, After: "CHECKPOINT"},
 		Rate: 400, Judged: p99, Long: true,
 	}
 }

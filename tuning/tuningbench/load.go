@@ -23,23 +23,23 @@ type client interface {
 	close() error
 }
 
-// measurement is the result of a phase.
+// measurement is the result of a phase, which is one period of load on a single variant.
 type measurement struct {
-	took []time.Duration
+	latencies []time.Duration // the latency of each request, from its scheduled time
 	// late is the time from the scheduled end of the phase until the last response.
 	late time.Duration
 }
 
 // measure sends requests on the schedule a, each on the first free client.
 func measure(ctx context.Context, clients []client, a arrivals) (measurement, error) {
-	took := make([]time.Duration, a.count())
+	latencies := make([]time.Duration, a.count())
 	var next atomic.Int64
 	start := time.Now()
 	until := start.Add(cutoffPhases * a.duration)
 	g, ctx := errgroup.WithContext(ctx)
 	for _, c := range clients {
 		g.Go(func() error {
-			for n := int(next.Add(1)) - 1; n < len(took); n = int(next.Add(1)) - 1 {
+			for n := int(next.Add(1)) - 1; n < len(latencies); n = int(next.Add(1)) - 1 {
 				due := start.Add(a.due(n))
 				sleepUntil(due)
 				if ctx.Err() != nil {
@@ -47,17 +47,17 @@ func measure(ctx context.Context, clients []client, a arrivals) (measurement, er
 				}
 				if time.Now().Before(until) { // After the cutoff, only the waiting time is recorded.
 					// Requests are short, and watching ctx would add measurable overhead.
-					if err := c.do(context.WithoutCancel(ctx), a.batch*len(took)+n); err != nil {
+					if err := c.do(context.WithoutCancel(ctx), a.batch*len(latencies)+n); err != nil {
 						return err
 					}
 				}
-				took[n] = time.Since(due)
+				latencies[n] = time.Since(due)
 			}
 			return nil
 		})
 	}
 	err := g.Wait()
-	return measurement{took, time.Since(start) - a.due(len(took))}, err
+	return measurement{latencies, time.Since(start) - a.due(len(latencies))}, err
 }
 
 // sleepUntil is accurate to tens of microseconds, while Go's timers are accurate only to a millisecond.

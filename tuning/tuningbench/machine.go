@@ -11,7 +11,7 @@ import (
 
 // inspectMachine describes this machine and returns the settings that package tuning recommends for it.
 func (b bench) inspectMachine(ctx context.Context) (m Machine, recommended []string, err error) {
-	s, err := b.installation.startServer(ctx, "look", nil)
+	s, err := b.installation.startServer(ctx, "inspect", nil)
 	if err != nil {
 		return m, nil, err
 	}

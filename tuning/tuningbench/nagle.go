@@ -17,13 +17,15 @@ const (
 // Nagle's algorithm, but proxies and other programs may not.
 type socketClient struct {
 	addr        string
-	nagle       bool
+	nagle       bool     // leave Nagle's algorithm enabled instead of setting TCP_NODELAY
 	singleWrite bool     // send the request in one write
 	conn        net.Conn // if nil, each request opens a new connection
 	stop        func() error
 }
 
-// socketDialer returns a dialer that starts a separate server for each client, on an ephemeral port.
+// socketDialer returns a dialer that starts a separate server for each client, on an ephemeral port. nagle leaves
+// Nagle's algorithm enabled, keepAlive reuses one connection for all requests, and singleWrite sends each request in one
+// write instead of two.
 func socketDialer(nagle, keepAlive, singleWrite bool) dialer {
 	return func(ctx context.Context) (client, error) {
 		ln, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")

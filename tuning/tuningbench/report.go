@@ -34,7 +34,7 @@ func (m Machine) String() string {
 // Result is the outcome of one experiment.
 type Result struct {
 	Name     string   `json:"name"`
-	Asks     string   `json:"asks"`
+	Asks     string   `json:"asks"` // the question that the experiment answers
 	A        string   `json:"a"`
 	B        string   `json:"b"`
 	Rate     float64  `json:"rate"`     // requests per second
@@ -44,7 +44,7 @@ type Result struct {
 	Effects  []Effect `json:"effects"`
 	UsedA    Usage    `json:"used_a"`
 	UsedB    Usage    `json:"used_b"`
-	// Helps and Summary are cited by the recommendations of package tuning.
+	// Helps is true if B is significantly faster. The recommendations of package tuning cite Helps and Summary.
 	Helps   bool   `json:"helps"`
 	Summary string `json:"summary"`
 }
@@ -94,24 +94,24 @@ func (r *Result) setVerdict(rounds int) {
 
 // resourceNotes describes the differences between A and B other than latency.
 func (r *Result) resourceNotes() []string {
-	const kib, percent, tolerated = 1024, 100, 0.25
+	const kib, percent, tolerated = 1024, 100, 0.25 // Differences of up to 25 % are not reported.
 	var out []string
-	differ := func(format string, a, b, least float64) {
-		if max(a, b) >= least && math.Abs(a-b) > tolerated*max(a, b) {
+	noteDifference := func(format string, a, b, minimum float64) {
+		if max(a, b) >= minimum && math.Abs(a-b) > tolerated*max(a, b) {
 			out = append(out, fmt.Sprintf(format, a, b))
 		}
 	}
 	a, b := r.UsedA, r.UsedB
-	differ("%.1f → %.1f kB of WAL a request", float64(a.WALBytes)/kib, float64(b.WALBytes)/kib, 1)
-	differ("%.0f → %.0f kB of temporary files a request", float64(a.TempBytes)/kib, float64(b.TempBytes)/kib, 1)
-	differ("%.0f → %.0f %% HOT updates", a.HOT*percent, b.HOT*percent, 1)
-	differ("%.0f → %.0f checkpoints", float64(a.Checkpoints), float64(b.Checkpoints), 2) //nolint:mnd // a single checkpoint may be chance
+	noteDifference("%.1f → %.1f kB of WAL per request", float64(a.WALBytes)/kib, float64(b.WALBytes)/kib, 1)
+	noteDifference("%.0f → %.0f kB of temporary files per request", float64(a.TempBytes)/kib, float64(b.TempBytes)/kib, 1)
+	noteDifference("%.0f → %.0f %% HOT updates", a.HOT*percent, b.HOT*percent, 1)
+	noteDifference("%.0f → %.0f checkpoints", float64(a.Checkpoints), float64(b.Checkpoints), 2) //nolint:mnd // a single checkpoint may be chance
 	for _, w := range []struct {
 		name   string
 		behind bool
 	}{{"A", a.Behind}, {"B", b.Behind}} {
 		if w.behind {
-			out = append(out, w.name+" could not keep up with the rate, so that its latencies grow with time")
+			out = append(out, w.name+" could not sustain the request rate, so its latencies grow with the duration of the run")
 		}
 	}
 	return out

@@ -45,9 +45,9 @@ setting    p50  0.10   2.00   2.02  1.01   0.90 to 1.10   no measurable effect
   B: on
 
 index: Does it?
-  p50 80 times shorter; 8.0 → 2.0 kB of WAL a request
+  p50 80 times shorter; 8.0 → 2.0 kB of WAL per request
 setting: Or this?
-  no measurable effect (p50 0.90 to 1.10 times as long); B could not keep up with the rate, so that its latencies grow with time
+  no measurable effect (p50 0.90 to 1.10 times as long); B could not sustain the request rate, so its latencies grow with the duration of the run
 `
 	if diff := cmp.Diff(want, table); diff != "" {
 		t.Errorf("%s\n%s", diff, table)
@@ -60,8 +60,8 @@ setting: Or this?
 func TestReport_markdown(t *testing.T) {
 	t.Parallel()
 	_, table, _ := strings.Cut(sampleReport().Markdown(), "|---|\n")
-	want := `| index | none | one | 0.10 | 20.00 → 0.25 |  |  | p50 80 times shorter; 8.0 → 2.0 kB of WAL a request |
-| setting | off | on | 0.10 | 2.00 → 2.02 |  |  | no measurable effect (p50 0.90 to 1.10 times as long); B could not keep up with the rate, so that its latencies grow with time |
+	want := `| index | none | one | 0.10 | 20.00 → 0.25 |  |  | p50 80 times shorter; 8.0 → 2.0 kB of WAL per request |
+| setting | off | on | 0.10 | 2.00 → 2.02 |  |  | no measurable effect (p50 0.90 to 1.10 times as long); B could not sustain the request rate, so its latencies grow with the duration of the run |
 `
 	if diff := cmp.Diff(want, table); diff != "" {
 		t.Error(diff)

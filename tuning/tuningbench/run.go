@@ -19,7 +19,7 @@ type Options struct {
 
 	Seed     uint64 // seed for the bootstrap confidence intervals
 	Dir      string // parent of the servers' data directories; empty for the temporary directory
-	PGBin    string
+	PGBin    string // the directory of the PostgreSQL binaries
 	PGUser   string // the user that runs PostgreSQL if this process is root
 	Progress io.Writer
 }
@@ -39,7 +39,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 // run is Run with a custom list of experiments.
 func run(ctx context.Context, o Options, experiments func(recommended []string) []Experiment) (report Report, err error) {
 	if o.Rounds < 1 || o.Each <= 0 {
-		return report, fmt.Errorf("%d rounds in %s: want more than 0", o.Rounds, o.Each)
+		return report, fmt.Errorf("the number of rounds (%d) and the duration of each experiment (%s) must both be greater than 0", o.Rounds, o.Each)
 	}
 	in, err := install(o.Dir, o.PGBin, o.PGUser)
 	if err != nil {
@@ -51,27 +51,27 @@ func run(ctx context.Context, o Options, experiments func(recommended []string) 
 	if err != nil {
 		return report, err
 	}
-	chosen := slices.DeleteFunc(experiments(recommended), func(e Experiment) bool { return !strings.Contains(e.Name, o.Only) })
-	if len(chosen) == 0 {
-		return report, fmt.Errorf("no experiment is called %q; there are %s", o.Only, strings.Join(Names(), ", "))
+	selected := slices.DeleteFunc(experiments(recommended), func(e Experiment) bool { return !strings.Contains(e.Name, o.Only) })
+	if len(selected) == 0 {
+		return report, fmt.Errorf("no experiment name contains %q; the experiments are: %s", o.Only, strings.Join(Names(), ", "))
 	}
 	report = Report{Machine: machine, Seed: o.Seed, Rounds: o.Rounds, Seconds: o.Each.Seconds()}
-	for i, e := range chosen {
-		fmt.Fprintf(o.Progress, "%d of %d, %s: %s?\n", i+1, len(chosen), e.Name, e.Asks)
+	for i, e := range selected {
+		fmt.Fprintf(o.Progress, "%d of %d, %s: %s?\n", i+1, len(selected), e.Name, e.Asks)
 		result, err := b.runExperiment(ctx, e)
 		if ctx.Err() != nil {
 			return report, ctx.Err()
 		}
 		if err != nil {
-			return report, fmt.Errorf("%s: %w", e.Name, err)
+			return report, fmt.Errorf("run experiment %s: %w", e.Name, err)
 		}
 		report.Results = append(report.Results, result)
 	}
 	return report, nil
 }
 
-// lane is a variant with its server and dialer.
-type lane struct {
+// target is a variant with the server and the dialer through which it is measured.
+type target struct {
 	Way
 
 	server *server
@@ -80,56 +80,56 @@ type lane struct {
 
 // runExperiment prepares the servers that e needs, and measures e.
 func (b bench) runExperiment(ctx context.Context, e Experiment) (result Result, err error) {
-	lanes := [sides]lane{floor: {Way: Way{SQL: "SELECT"}}, sideA: {Way: e.A}, sideB: {Way: e.B}}
+	targets := [sides]target{floor: {Way: Way{SQL: "SELECT"}}, sideA: {Way: e.A}, sideB: {Way: e.B}}
 	var last *server
 	for _, side := range []side{sideA, sideB} {
 		if e.A.dial != nil {
-			lanes[floor].Way.dial = socketDialer(false, true, true)
+			targets[floor].Way.dial = socketDialer(false, true, true)
 			break // This experiment needs no PostgreSQL.
 		}
-		if last == nil || len(lanes[side].Settings) > 0 {
-			last, err = b.installation.startServer(ctx, fmt.Sprintf("%s-%d", e.Name, side), slices.Concat(e.Settings, lanes[side].Settings))
+		if last == nil || len(targets[side].Settings) > 0 {
+			last, err = b.installation.startServer(ctx, fmt.Sprintf("%s-%d", e.Name, side), slices.Concat(e.Settings, targets[side].Settings))
 			if err != nil {
 				return result, err
 			}
 			defer func(s *server) { err = errors.Join(s.withLogTail(err), s.stop()) }(last)
 			for _, sql := range []string{e.Setup, "VACUUM ANALYZE", "CHECKPOINT"} {
 				if err := last.exec(ctx, sql); err != nil {
-					return result, fmt.Errorf("prepare: %w", err)
+					return result, fmt.Errorf("prepare the test data: %w", err)
 				}
 			}
 		}
-		lanes[side].server = last
+		targets[side].server = last
 	}
-	lanes[floor].server = lanes[sideA].server
-	for i := range lanes {
-		lanes[i].dial = e.newDialer(lanes[i].Way, lanes[i].server)
+	targets[floor].server = targets[sideA].server
+	for i := range targets {
+		targets[i].dial = e.newDialer(targets[i].Way, targets[i].server)
 	}
-	lanes[floor].dial = Experiment{}.newDialer(lanes[floor].Way, lanes[floor].server)
-	return b.runRounds(ctx, e, lanes)
+	targets[floor].dial = Experiment{}.newDialer(targets[floor].Way, targets[floor].server)
+	return b.runRounds(ctx, e, targets)
 }
 
-// runRounds measures the floor, A and B in turn, and evaluates the samples.
-func (b bench) runRounds(ctx context.Context, e Experiment, lanes [sides]lane) (Result, error) {
+// runRounds measures an empty request, A and B in turn, and evaluates the samples.
+func (b bench) runRounds(ctx context.Context, e Experiment, targets [sides]target) (Result, error) {
 	total := b.Each
 	if e.Long {
 		total *= 2
 	}
 	a := arrivals{rate: e.Rate, duration: phaseLength(total, b.Rounds)}
 	for _, side := range []side{sideA, sideB} { // warm up
-		if _, _, err := lanes[side].measurePhase(ctx, a); err != nil {
+		if _, _, err := targets[side].measurePhase(ctx, a); err != nil {
 			return Result{}, err
 		}
 	}
 	var samples [sides][]sample
 	var used [sides]usageTotals
 	for i, p := range phases(b.Rounds) {
-		m, u, err := lanes[p.side].measurePhase(ctx, a.withBatch(1+2*p.round+p.half))
+		m, u, err := targets[p.side].measurePhase(ctx, a.withBatch(1+2*p.round+p.half))
 		if err != nil {
 			return Result{}, err
 		}
-		for _, took := range m.took {
-			samples[p.side] = append(samples[p.side], sample{took, p.round})
+		for _, latency := range m.latencies {
+			samples[p.side] = append(samples[p.side], sample{latency, p.round})
 		}
 		used[p.side].add(u, m, a)
 		if i%phasesPerRound == phasesPerRound-1 {

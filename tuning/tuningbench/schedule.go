@@ -2,14 +2,14 @@ package tuningbench
 
 import "time"
 
-// side identifies what a phase measures: the floor, A or B.
+// side identifies what a phase measures: an empty request (the latency floor), variant A or variant B.
 type side int
 
 const (
 	floor side = iota // the baseline: an empty request
 	sideA
 	sideB
-	sides int = iota
+	sides int = iota // the number of sides
 )
 
 // phase is a period in which one side is measured.
@@ -26,19 +26,19 @@ const phasesPerRound = 5
 
 // phases returns all phases in the order in which they run.
 func phases(rounds int) []phase {
-	var all []phase
+	var sequence []phase
 	for r := range rounds {
 		for i, s := range [phasesPerRound]side{floor, sideA, sideB, sideB, sideA} {
-			all = append(all, phase{r, s, i / 3}) //nolint:mnd // the first half consists of the floor, A and B
+			sequence = append(sequence, phase{r, s, i / 3}) //nolint:mnd // the first half consists of the floor, A and B
 		}
 	}
-	return all
+	return sequence
 }
 
 // warmups is the number of unmeasured phases before the first round, one each for A and B.
 const warmups = 2
 
-// phaseLength returns how long each phase lasts if all of them take total.
+// phaseLength returns the duration of one phase, so that all phases and warm-ups together take total.
 func phaseLength(total time.Duration, rounds int) time.Duration {
 	return total / time.Duration(len(phases(rounds))+warmups)
 }

@@ -47,12 +47,12 @@ func install(dir, bin, user string) (*installation, error) {
 			"--encoding=UTF8", "--locale=C.UTF-8", "--no-sync", "--no-instructions", "--data-checksums")
 	}
 	if err != nil {
-		who := "you"
+		runsAs := "the current user"
 		if cred != nil {
-			who = "user " + user
+			runsAs = "user " + user
 		}
-		return nil, errors.Join(fmt.Errorf("%w\nPostgreSQL runs as %s, who must be able to enter %s: --dir names another folder",
-			err, who, filepath.Dir(in.dir)), in.remove())
+		return nil, errors.Join(fmt.Errorf("%w\nPostgreSQL runs as %s, which needs access to the directory %s; use --dir to choose another directory",
+			err, runsAs, filepath.Dir(in.dir)), in.remove())
 	}
 	return in, nil
 }
@@ -73,9 +73,9 @@ func (in *installation) runProgram(program string, args ...string) error {
 
 // server is a temporary PostgreSQL server that listens only on a private Unix socket.
 type server struct {
-	data  string
-	ended chan struct{} // closed when the process has exited
-	cmd   *exec.Cmd
+	data   string
+	exited chan struct{} // closed when the process has exited
+	cmd    *exec.Cmd
 }
 
 // startServer starts a new server and waits until it responds.
@@ -83,7 +83,7 @@ func (in *installation) startServer(ctx context.Context, name string, settings [
 	if err := in.runProgram("cp", "-a", template, name); err != nil {
 		return nil, err
 	}
-	s := &server{data: filepath.Join(in.dir, name), ended: make(chan struct{})}
+	s := &server{data: filepath.Join(in.dir, name), exited: make(chan struct{})}
 	args := []string{"-D", s.data}
 	for _, set := range append([]string{"listen_addresses=", "port=5432", "unix_socket_permissions=0700", "unix_socket_directories=" + s.data}, settings...) {
 		args = append(args, "-c", set)
@@ -104,7 +104,7 @@ func (in *installation) startServer(ctx context.Context, name string, settings [
 	}
 	go func() {
 		_ = s.cmd.Wait() // The server log has the reason for the exit.
-		close(s.ended)
+		close(s.exited)
 	}()
 	if err := s.waitUntilReady(ctx); err != nil {
 		return nil, errors.Join(s.withLogTail(err), s.stop())
@@ -120,10 +120,10 @@ func (s *server) withLogTail(err error) error {
 		return nil
 	}
 	select {
-	case <-s.ended:
-		const most = 2000
+	case <-s.exited:
+		const maxLogBytes = 2000
 		text, _ := os.ReadFile(s.logPath()) // Return err even if the log is unreadable.
-		return fmt.Errorf("%w; PostgreSQL ended and logged last:\n%s", err, text[max(0, len(text)-most):])
+		return fmt.Errorf("%w; PostgreSQL exited, and its log ends with:\n%s", err, text[max(0, len(text)-maxLogBytes):])
 	default:
 		return err
 	}
@@ -143,7 +143,7 @@ func (s *server) waitUntilReady(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return errors.Join(ctx.Err(), err)
-		case <-s.ended:
+		case <-s.exited:
 			return err
 		case <-tick.C:
 		}
@@ -156,7 +156,7 @@ func (s *server) stop() error {
 	if err := s.cmd.Process.Signal(syscall.SIGQUIT); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("stop PostgreSQL: %w", err)
 	}
-	<-s.ended
+	<-s.exited
 	return os.RemoveAll(s.data)
 }
 

@@ -33,27 +33,28 @@ func formatRatio(x float64) string {
 	return fmt.Sprintf("%.2f", x)
 }
 
-const verdictExplanation = `A request that does nothing is the floor. The verdict rests on one percentile, chosen before: B helps or harms
-if the whole 95 % interval of B/A is more than 5 % away from 1.`
+const verdictExplanation = `The floor is the latency of an empty request. The verdict uses one percentile, chosen in advance: B helps or harms
+if the entire 95 % confidence interval of the latency ratio B/A is more than 5 % away from 1.`
 
 // WriteText writes the report as a human-readable table.
 func (r Report) WriteText(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "\n%s\n%d rounds, seed %d; milliseconds from when a request was due.\n%s\n\n", r.Machine, r.Rounds, r.Seed, verdictExplanation)
+	fmt.Fprintf(&b, "\n%s\n%d rounds, seed %d; latencies in milliseconds, from each request's scheduled time.\n%s\n\n", r.Machine, r.Rounds, r.Seed, verdictExplanation)
 	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0) //nolint:mnd // column padding
 	fmt.Fprintln(t, "\t\tfloor\tA\tB\tB/A\t95 % interval\tverdict")
 	for _, x := range r.Results {
-		left := []string{x.Name, "  A: " + x.A, "  B: " + x.B, ""}
-		for i := range max(len(x.Effects), len(left)-1) {
+		labels := []string{x.Name, "  A: " + x.A, "  B: " + x.B, ""}
+		for i := range max(len(x.Effects), len(labels)-1) {
 			if i >= len(x.Effects) {
-				fmt.Fprintf(t, "%s\t\t\t\t\t\t\t\n", left[i])
+				fmt.Fprintf(t, "%s\t\t\t\t\t\t\t\n", labels[i])
 				continue
 			}
 			e, verdict := x.Effects[i], ""
 			if e.Percentile == x.Judged {
 				verdict = string(x.Verdict)
 			}
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", left[i], percentileName(e.Percentile), e.Floor, e.A, e.B, formatRatio(e.Ratio), e.formatInterval(), verdict)
+			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+				labels[i], percentileName(e.Percentile), e.Floor, e.A, e.B, formatRatio(e.Ratio), e.formatInterval(), verdict)
 		}
 	}
 	_ = t.Flush() // Writing to a strings.Builder cannot fail.
@@ -74,7 +75,7 @@ func (r Report) WriteText(w io.Writer) error {
 // Markdown returns the report as a table for docs/reference/benchmarks.md.
 func (r Report) Markdown() string {
 	if len(r.Results) == 0 {
-		return "Nothing is recorded yet.\n"
+		return "No results are recorded yet.\n"
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "Measured on %s.\n"+

@@ -11,10 +11,10 @@ import (
 
 // usageTotals sums the resources that requests used in PostgreSQL, and how far they ran behind schedule.
 type usageTotals struct {
-	wal, temp, updates, hot, checkpoints int64
+	wal, temp, updates, hot, checkpoints int64 // WAL bytes, temporary file bytes, updates, HOT updates, checkpoints
 
 	requests        int
-	late, scheduled time.Duration
+	late, scheduled time.Duration // the time by which the phases overran, and their scheduled duration
 }
 
 func (u *usageTotals) add(more usageTotals, m measurement, a arrivals) {
@@ -23,7 +23,7 @@ func (u *usageTotals) add(more usageTotals, m measurement, a arrivals) {
 	u.updates += more.updates
 	u.hot += more.hot
 	u.checkpoints += more.checkpoints
-	u.requests += len(m.took) + connections*warmupRequests
+	u.requests += len(m.latencies) + connections*warmupRequests
 	u.late += max(0, m.late)
 	u.scheduled += a.duration
 }
@@ -86,7 +86,7 @@ func (s *server) readUsage(ctx context.Context) (u usageTotals, err error) {
 }
 
 // measurePhase measures one phase on new connections.
-func (l lane) measurePhase(ctx context.Context, a arrivals) (m measurement, u usageTotals, err error) {
+func (l target) measurePhase(ctx context.Context, a arrivals) (m measurement, u usageTotals, err error) {
 	var before usageTotals
 	if l.server != nil {
 		if before, err = l.server.readUsage(ctx); err != nil {

@@ -28,7 +28,7 @@ const (
 	Helps     Verdict = "B helps"
 	Harms     Verdict = "B harms"
 	NoEffect  Verdict = "no measurable effect"
-	TooLittle Verdict = "measured for too short a time to tell"
+	TooLittle Verdict = "measured for too short a time to tell" // too few rounds or requests for a verdict
 )
 
 // Effect compares A and B at one percentile of latency.
@@ -58,8 +58,8 @@ func (e Effect) verdict(rounds int) Verdict {
 
 // sample is the latency of one request and the round in which it ran.
 type sample struct {
-	took  time.Duration
-	round int
+	latency time.Duration
+	round   int
 }
 
 // percentiles returns the reported percentiles in ascending order.
@@ -83,7 +83,7 @@ func quantiles(sorted []sample, weight []int) []time.Duration {
 			continue
 		}
 		for seen += w; float64(seen) >= ranks[len(out)]; {
-			if out = append(out, s.took); len(out) == len(ranks) {
+			if out = append(out, s.latency); len(out) == len(ranks) {
 				return out
 			}
 		}
@@ -104,10 +104,10 @@ func rank(p float64, total int) int {
 // requests within a round are not independent.
 func estimateEffects(samples [sides][]sample, rounds int, rnd *rand.Rand) []Effect {
 	for _, s := range samples {
-		slices.SortFunc(s, func(a, b sample) int { return cmp.Compare(a.took, b.took) })
+		slices.SortFunc(s, func(a, b sample) int { return cmp.Compare(a.latency, b.latency) })
 	}
-	once := slices.Repeat([]int{1}, rounds)
-	low, a, b := quantiles(samples[floor], once), quantiles(samples[sideA], once), quantiles(samples[sideB], once)
+	unitWeights := slices.Repeat([]int{1}, rounds)
+	floors, a, b := quantiles(samples[floor], unitWeights), quantiles(samples[sideA], unitWeights), quantiles(samples[sideB], unitWeights)
 	ratios := make([][]float64, len(a))
 	weight := make([]int, rounds)
 	for range resamples {
@@ -127,10 +127,10 @@ func estimateEffects(samples [sides][]sample, rounds int, rnd *rand.Rand) []Effe
 			break // The percentile would be the maximum.
 		}
 		slices.Sort(ratios[i])
-		most := float64(resamples - 1)
+		lastIndex := float64(resamples - 1)
 		out = append(out, Effect{
-			Percentile: p, Floor: Millis(low[i]), A: Millis(a[i]), B: Millis(b[i]), Ratio: ratio(b[i], a[i]),
-			Low: ratios[i][int(math.Floor(tail*most))], High: ratios[i][int(math.Ceil((1-tail)*most))],
+			Percentile: p, Floor: Millis(floors[i]), A: Millis(a[i]), B: Millis(b[i]), Ratio: ratio(b[i], a[i]),
+			Low: ratios[i][int(math.Floor(tail*lastIndex))], High: ratios[i][int(math.Ceil((1-tail)*lastIndex))],
 		})
 	}
 	return out
