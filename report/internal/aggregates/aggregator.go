@@ -12,15 +12,16 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
-// aggregator updates the incremental aggregates of one run within a transaction.
+// aggregator updates the incremental aggregates of one run within a transaction. The tables kept_unit and kept_total
+// have each unit's assignment and metric totals. The tables kept_count and kept_sum add these rows up by treatment.
 type aggregator struct {
 	breakdown
 
-	events  eventsql.Scope
+	events  eventsql.Scope // the units and raw events to aggregate
 	metrics []experiment.Metric
 }
 
-const keptUnitColumns = `unit_key, treatment, version, exposed_at, excluded, conflicting, segments`
+const unitColumns = `unit_key, treatment, version, exposed_at, excluded, conflicting, segments`
 
 // segmentedSQL extends eventsql.MembersSQL with each unit's segment for each property.
 func (a aggregator) segmentedSQL(q *eventsql.Query) string {
@@ -42,8 +43,8 @@ func (a aggregator) addMembers(ctx context.Context) error {
 	members := a.segmentedSQL(q)
 	sql := `
 WITH changed AS (
-	INSERT INTO kept_unit (run_id, ` + keptUnitColumns + `)
-	SELECT $1::integer, ` + keptUnitColumns + ` FROM (` + members + `) found
+	INSERT INTO kept_unit (run_id, ` + unitColumns + `)
+	SELECT $1::integer, ` + unitColumns + ` FROM (` + members + `) found
 	RETURNING *
 )` + a.applyCountsSQL(q, "")
 	return q.Exec(ctx, sql)
@@ -59,7 +60,7 @@ WITH changed AS (
 	return q.Exec(ctx, sql)
 }
 
-// groupsSQL returns a lateral subquery with a row for each group that a row of the CTE "changed" belongs to: the whole
+// groupsSQL returns a lateral subquery with a row for each group that a row of the CTE "changed" belongs to: the entire
 // run, which has an empty property, and each of the unit's segments.
 func (a aggregator) groupsSQL() string {
 	sql := `SELECT '' AS property, '' AS segment`
@@ -71,20 +72,22 @@ func (a aggregator) groupsSQL() string {
 
 // applyCountsSQL adds the units in the CTE "changed" to kept_count, or subtracts them if sign is "-".
 func (a aggregator) applyCountsSQL(q *eventsql.Query, sign string) string {
-	const by = "property, segment, hour, "
+	const groupBy = "property, segment, hour, "
 	columns := []string{"assigned", "exposed", "late", "conflicting", "excluded"}
 	parts := `SELECT changed.*, part.*, coalesce(` + a.events.HourSQL(q, "exposed_at") + `, '-infinity') AS hour FROM changed, ` + a.groupsSQL()
 	return `
-INSERT INTO kept_count AS k (run_id, ` + by + `treatment, version, ` + strings.Join(columns, ", ") + `)
-SELECT $1::integer, ` + by + `treatment, version, ` + signedColumnsSQL(sign, columns) + `
-FROM (` + eventsql.CountsSQL(q, a.events, parts, by) + `) difference
-ON CONFLICT (run_id, ` + by + `treatment, version) DO UPDATE SET ` + incrementColumnsSQL(columns)
+INSERT INTO kept_count AS k (run_id, ` + groupBy + `treatment, version, ` + strings.Join(columns, ", ") + `)
+SELECT $1::integer, ` + groupBy + `treatment, version, ` + signedColumnsSQL(sign, columns) + `
+FROM (` + eventsql.CountsSQL(q, a.events, parts, groupBy) + `) difference
+ON CONFLICT (run_id, ` + groupBy + `treatment, version) DO UPDATE SET ` + incrementColumnsSQL(columns)
 }
 
+// signedColumnsSQL returns a comma-separated list of the columns, each prefixed with sign, which is "" or "-".
 func signedColumnsSQL(sign string, columns []string) string {
 	return sign + strings.Join(columns, ", "+sign)
 }
 
+// incrementColumnsSQL returns the SET list of an upsert that adds the new values to those of the existing row k.
 func incrementColumnsSQL(columns []string) string {
 	set := make([]string, len(columns))
 	for i, c := range columns {
@@ -106,10 +109,11 @@ func totalColumns(m experiment.Metric) string {
 	return columns
 }
 
-// totalsSQL selects each unit's totals for metric number no, and the daily totals if the run has a breakdown by days.
-func (a aggregator) totalsSQL(q *eventsql.Query, no int, m experiment.Metric) string {
+// totalsSQL selects each unit's totals for the metric at metricIndex, and the daily totals if the run has a breakdown by
+// days. The totals of day d, counted from 0, get the metric number metricIndex + (d+1) * len(a.metrics).
+func (a aggregator) totalsSQL(q *eventsql.Query, metricIndex int, m experiment.Metric) string {
 	columns := totalColumns(m)
-	sql := `SELECT ` + q.Arg(no, "integer") + ` AS metric, ` + columns + ` FROM (` + eventsql.UnitsSQL(q, a.events, m) + `) unit`
+	sql := `SELECT ` + q.Arg(metricIndex, "integer") + ` AS metric, ` + columns + ` FROM (` + eventsql.UnitsSQL(q, a.events, m) + `) unit`
 	if a.Days == 0 || !analysis.HasDailySums(m) {
 		return sql
 	}
@@ -120,21 +124,21 @@ func (a aggregator) totalsSQL(q *eventsql.Query, no int, m experiment.Metric) st
 	days.Daily = true
 	return sql + `
 	UNION ALL
-	SELECT ` + q.Arg(no, "integer") + ` + (day + 1) * ` + q.Arg(len(a.metrics), "integer") + `, ` + columns + `
+	SELECT ` + q.Arg(metricIndex, "integer") + ` + (day + 1) * ` + q.Arg(len(a.metrics), "integer") + `, ` + columns + `
 	FROM (` + eventsql.UnitsSQL(q, days, analysis.OnDays(m, 0, a.Days)) + `) unit`
 }
 
-// addTotals inserts the units' totals for metric number no into kept_total and adds them to kept_sum. Totals that count
-// only after a window has closed are grouped by the hour of exposure.
-func (a aggregator) addTotals(ctx context.Context, no int, m experiment.Metric) error {
+// addTotals inserts the units' totals for the metric at metricIndex into kept_total and adds them to kept_sum. Daily
+// totals, and totals that count only after the metric's window has closed, are grouped by the hour of exposure.
+func (a aggregator) addTotals(ctx context.Context, metricIndex int, m experiment.Metric) error {
 	q := a.events.Query()
-	totals := a.totalsSQL(q, no, m)
-	single := `total.metric <> ` + q.Arg(no, "integer")
+	totals := a.totalsSQL(q, metricIndex, m)
+	isDaily := `total.metric <> ` + q.Arg(metricIndex, "integer")
 	sql := `
 WITH changed AS (
 	INSERT INTO kept_total (run_id, segments, hour, metric, ` + totalColumns(m) + `)
-	SELECT $1::integer, CASE WHEN NOT ` + single + ` THEN segments END,
-		CASE WHEN ` + single + ` OR ` + q.Arg(analysis.WaitsForWindow(m), "boolean") + ` THEN ` + a.events.HourSQL(q, "exposed_at") + ` ELSE '-infinity' END, total.*
+	SELECT $1::integer, CASE WHEN NOT ` + isDaily + ` THEN segments END,
+		CASE WHEN ` + isDaily + ` OR ` + q.Arg(analysis.WaitsForWindow(m), "boolean") + ` THEN ` + a.events.HourSQL(q, "exposed_at") + ` ELSE '-infinity' END, total.*
 	FROM (` + totals + `) total
 	JOIN kept_unit u ON u.run_id = $1::integer AND u.unit_key = total.unit_key
 	RETURNING *
@@ -143,11 +147,11 @@ WITH changed AS (
 }
 
 // removeTotals undoes addTotals.
-func (a aggregator) removeTotals(ctx context.Context, no int, m experiment.Metric) error {
+func (a aggregator) removeTotals(ctx context.Context, metricIndex int, m experiment.Metric) error {
 	q := a.events.Query()
-	numbers := []int{no}
+	numbers := []int{metricIndex}
 	for day := range a.Days {
-		numbers = append(numbers, no+(day+1)*len(a.metrics))
+		numbers = append(numbers, metricIndex+(day+1)*len(a.metrics))
 	}
 	sql := `
 WITH changed AS (
@@ -160,28 +164,28 @@ WITH changed AS (
 
 // applySumsSQL adds the totals in the CTE "changed" to kept_sum, or subtracts them if sign is "-".
 func (a aggregator) applySumsSQL(q *eventsql.Query, m experiment.Metric, sign string) string {
-	const by = "metric, property, segment, hour, "
+	const groupBy = "metric, property, segment, hour, "
 	counts := append([]string{"counted", "converted", "capped"}, eventsql.Tallies()...)
 	numbers := []string{"sum", "squares"}
 	columns := []string{"others", "alone", "other", "other_squares", "products", "paired"}
-	second := "0, 0, 0, 0, 0, 0"
+	secondaryValues := "0, 0, 0, 0, 0, 0"
 	if analysis.HasSecondAmount(m) {
-		second = sign + "others, " + sign + "alone, " + sign + "other::numeric, " + sign + "other_squares::numeric, " + sign + "products::numeric, " + sign + "paired::numeric"
+		secondaryValues = sign + "others, " + sign + "alone, " + sign + "other::numeric, " + sign + "other_squares::numeric, " + sign + "products::numeric, " + sign + "paired::numeric"
 	}
-	all := append(append(append([]string{}, counts...), numbers...), columns...)
+	allColumns := append(append(append([]string{}, counts...), numbers...), columns...)
 	return `
-INSERT INTO kept_sum AS k (run_id, ` + by + `treatment, currency, ` + strings.Join(all, ", ") + `)
-SELECT $1::integer, ` + by + `treatment, coalesce(currency, ''), ` + signedColumnsSQL(sign, counts) + `,
-	` + sign + `sum::numeric, ` + sign + `squares::numeric, ` + second + `
-FROM (` + eventsql.SumsSQL(`SELECT * FROM changed, `+a.groupsSQL(), eventsql.CapSQL(q, analysis.FixedCaps(m)), m, by) + `) difference
-ON CONFLICT (run_id, ` + by + `treatment, currency) DO UPDATE SET ` + incrementColumnsSQL(all)
+INSERT INTO kept_sum AS k (run_id, ` + groupBy + `treatment, currency, ` + strings.Join(allColumns, ", ") + `)
+SELECT $1::integer, ` + groupBy + `treatment, coalesce(currency, ''), ` + signedColumnsSQL(sign, counts) + `,
+	` + sign + `sum::numeric, ` + sign + `squares::numeric, ` + secondaryValues + `
+FROM (` + eventsql.SumsSQL(`SELECT * FROM changed, `+a.groupsSQL(), eventsql.CapSQL(q, analysis.FixedCaps(m)), m, groupBy) + `) difference
+ON CONFLICT (run_id, ` + groupBy + `treatment, currency) DO UPDATE SET ` + incrementColumnsSQL(allColumns)
 }
 
 // newAggregator returns the aggregator for e's run. Aggregates always use the default report settings.
-func newAggregator(e experiment.Experiment, by breakdown, v eventsql.View) aggregator {
-	s := eventsql.NewScope(v, *e.Run, content.Settings{}, time.Time{}).Stratified(by.Strata)
-	s.Open = true
-	return aggregator{by, s, analysis.MetricsOf(e)}
+func newAggregator(e experiment.Experiment, dimensions breakdown, v eventsql.View) aggregator {
+	s := eventsql.NewScope(v, *e.Run, content.Settings{}, time.Time{}).Stratified(dimensions.Strata)
+	s.Open = true // units whose metric window has not closed are stored too, and are filtered out when a report reads them
+	return aggregator{dimensions, s, analysis.MetricsOf(e)}
 }
 
 // rebuildAll replaces all aggregates of the run with values computed from raw events.
@@ -198,11 +202,11 @@ func (a aggregator) rebuildAll(ctx context.Context) error {
 	if err := a.addMembers(ctx); err != nil {
 		return err
 	}
-	for no, m := range a.metrics {
+	for metricIndex, m := range a.metrics {
 		if !isAggregatable(m) {
 			continue
 		}
-		if err := a.addTotals(ctx, no, m); err != nil {
+		if err := a.addTotals(ctx, metricIndex, m); err != nil {
 			return fmt.Errorf("metric %q: %w", m.Key, err)
 		}
 	}

@@ -1,5 +1,5 @@
-// Package aggregates maintains incremental aggregates ("kept sums") for large runs, so that their reports need not read raw
-// events.
+// Package aggregates maintains incremental aggregates for large runs, so that their reports need not read raw events.
+// The names of its tables start with "kept_", and Keeper is the background task that updates them.
 //
 // Every result can be computed on two paths, which give the same numbers:
 //
@@ -19,14 +19,16 @@
 // A run uses the left path until one of its reports is slow. Request then registers the run in kept_run and
 // kept_breakdown. Read returns the run's Sums if they match the current metrics and the requested settings. For metrics
 // that cannot be aggregated incrementally, such as quantiles, Sums falls back to the left path. Freeze computes a run's
-// aggregates one last time: when a run with aggregates is archived or superseded, and before the events of any run are
-// moved to the event archive.
+// aggregates one last time: when a run with aggregates is archived or superseded by a later run, and before the events
+// of any run are moved to the event archive.
 //
-// The checks of a report are not incremental. The Keeper computes them on the left path, from a sample, and caches them
-// in kept_check until the run's size has changed by 5 %. Only the checks may differ between the two paths.
+// The checks for pre-exposure bias and for interactions are not incremental. The Keeper computes them on the left path,
+// from a sample, and caches them in kept_check until the run's size has changed by 5 %. Only the checks may differ
+// between the two paths.
 //
-// On both paths, the interim analyses of planned runs are stored in interim_analysis. A report from raw events stores
-// each analysis once it is final, and the Keeper stores the analyses of the runs that it maintains.
+// A planned run is a run with a group sequential test. On both paths, its interim analyses are stored in
+// interim_analysis. A report from raw events stores each analysis once it is final, and the Keeper stores the analyses
+// of the runs that it maintains.
 //
 // migrations/00009_totals.sql creates the tables and the trigger, and later migrations extend them.
 package aggregates

@@ -17,35 +17,37 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// findRawSetting returns the name of a setting that a frozen run cannot answer without its events, or "".
-func findRawSetting(by content.Settings) string {
-	setting := unsupportedSetting(by)
+// findRawSetting returns the name of a report setting that needs the raw events of a frozen run, or "". A run is frozen
+// once Freeze has stored its final aggregates.
+func findRawSetting(settings content.Settings) string {
+	setting := unsupportedSetting(settings)
 	switch {
-	case by.By != "":
+	case settings.By != "":
 		setting = "by"
-	case by.Days != 0:
+	case settings.Days != 0:
 		setting = "days"
 	}
 	return setting
 }
 
 // RefuseWithoutEvents returns the *experiment.InvalidError for a request that needs the archived events of a frozen run.
+// field is the request field at fault, and problem is the start of the error's reason.
 func (k *Sums) RefuseWithoutEvents(ctx context.Context, e experiment.Experiment, field, problem string) error {
 	if k.spec.Since.IsZero() {
 		return &experiment.InvalidError{Field: field, Reason: problem +
-			": the run's events were moved out of the database by an earlier release, so only the default report is available, even after a restore"}
+			": an earlier release of xpd archived the run's events, so only the default report is available, even after the events are restored"}
 	}
 	return refuseUntilRestored(ctx, k.events.View, e, k.spec.Since, field, problem)
 }
 
 // refuseUntilRestored returns an *experiment.InvalidError that names the archived months between since and the end of the run.
 func refuseUntilRestored(ctx context.Context, v eventsql.View, e experiment.Experiment, since time.Time, field, problem string) error {
-	names, err := v.MovedMonths(ctx, since, e.Run.StoppedAt.Add(time.Nanosecond)) // MovedMonths excludes its end
+	names, err := v.MovedMonths(ctx, since, e.Run.StoppedAt.Add(time.Nanosecond)) // the end of the range is exclusive
 	if err != nil {
 		return err
 	}
 	return &experiment.InvalidError{Field: field, Reason: fmt.Sprintf(
-		"%s: the events of %s were moved out of the database. The run needs every month from %s to %s. Restore all files of the missing months with xpd import archived",
+		"%s: the events of %s are archived. The run needs every month from %s to %s. Restore all files of the missing months with xpd import archived",
 		problem, names, months.Name(since), months.Name(e.Run.StoppedAt))}
 }
 
@@ -57,9 +59,9 @@ func (k *Sums) Lost() []stats.Number {
 	return k.spec.Lost
 }
 
-// Lacks implements analysis.Source.
+// Lacks implements analysis.Source. A metric is missing if the raw events are archived and the metric has no aggregates.
 func (k *Sums) Lacks(m experiment.Metric) bool {
-	return k.Gone && (!isAggregatable(m) || k.spec.Form == 1 && analysis.WaitsForWindow(m)) // form 1 had no aggregates for metrics with a window
+	return k.Gone && (!isAggregatable(m) || k.spec.Form == 1 && analysis.WaitsForWindow(m)) // format version 1 omitted metrics with a window
 }
 
 // NeverReceived implements analysis.Source. After the events are archived, it returns the result that was stored when
@@ -71,19 +73,19 @@ func (k *Sums) NeverReceived(ctx context.Context, m experiment.Metric) (string, 
 	return k.events.NeverReceived(ctx, m)
 }
 
-// checkEventsPresent returns an *experiment.InvalidError if the run is closed and its events have been archived. It is
-// called when no aggregates can serve a report, for example because an earlier release stored none.
+// checkEventsPresent returns an *experiment.InvalidError if the run is archived or superseded, and its events have been
+// archived. It is called when no aggregates can serve a report, for example because an earlier release stored none.
 func checkEventsPresent(ctx context.Context, v eventsql.View, e experiment.Experiment) error {
 	if !IsClosed(e) {
 		return nil
 	}
 	missing, err := LacksEvents(ctx, v.Tx, e, e.Run.StartedAt)
 	if err == nil && missing {
-		what := "is archived"
+		state := "is archived"
 		if e.Run.Superseded {
-			what = "has a later run"
+			state = "has a later run"
 		}
-		err = refuseUntilRestored(ctx, v, e, e.Run.StartedAt, "experiment", what+", and its report needs raw events")
+		err = refuseUntilRestored(ctx, v, e, e.Run.StartedAt, "experiment", state+", and its report needs raw events")
 	}
 	return err
 }
@@ -92,20 +94,20 @@ func checkEventsPresent(ctx context.Context, v eventsql.View, e experiment.Exper
 func LacksEvents(ctx context.Context, tx pgx.Tx, e experiment.Experiment, since time.Time) (missing bool, err error) {
 	err = tx.QueryRow(ctx, `SELECT $1::integer IS NOT NULL AND `+eventsArchivedSQL, e.Run.ID, months.Name(since), months.Name(e.Run.StoppedAt)).Scan(&missing)
 	if err != nil {
-		return false, fmt.Errorf("look for events that were moved out: %w", err)
+		return false, fmt.Errorf("check whether the run's events are archived: %w", err)
 	}
 	return missing, nil
 }
 
-// readFrozen implements Read for a frozen run. While the raw events still exist, they serve the requests that the
-// aggregates cannot.
-func (k *Sums) readFrozen(ctx context.Context, e experiment.Experiment, by content.Settings) (_ *Sums, err error) {
+// readFrozen implements Read for a frozen run. It returns nil if the aggregates cannot serve the request and the raw
+// events still exist.
+func (k *Sums) readFrozen(ctx context.Context, e experiment.Experiment, settings content.Settings) (_ *Sums, err error) {
 	if k.Gone = k.spec.Since.IsZero(); !k.Gone { // earlier releases froze a run only when they archived its events
 		if k.Gone, err = LacksEvents(ctx, k.events.Tx, e, k.spec.Since); err != nil {
 			return nil, err
 		}
 	}
-	setting := findRawSetting(by)
+	setting := findRawSetting(settings)
 	if !k.Gone && (setting != "" || !reflect.DeepEqual(k.spec.Metrics, bareMetrics(e))) {
 		return nil, nil //nolint:nilnil // as in Read, nil means that the caller reads raw events
 	}
@@ -115,14 +117,14 @@ func (k *Sums) readFrozen(ctx context.Context, e experiment.Experiment, by conte
 	return k, nil
 }
 
-// IsFrozen reports whether the finished run of e, which started at began, has up-to-date frozen aggregates. While the
+// IsFrozen reports whether the finished run of e, which began at start, has up-to-date frozen aggregates. While the
 // raw events still exist, frozen aggregates expire after an hour, because late events may have arrived.
-func IsFrozen(ctx context.Context, tx pgx.Tx, e experiment.Experiment, began time.Time) (frozen bool, err error) {
+func IsFrozen(ctx context.Context, tx pgx.Tx, e experiment.Experiment, start time.Time) (frozen bool, err error) {
 	err = tx.QueryRow(ctx, `
 SELECT EXISTS (SELECT FROM kept_run WHERE run_id = $1 AND frozen AND (through > now() - interval '1 hour' OR `+eventsArchivedSQL+`))`,
-		e.Run.ID, months.Name(NeededSince(e, began)), months.Name(e.Run.StoppedAt)).Scan(&frozen)
+		e.Run.ID, months.Name(NeededSince(e, start)), months.Name(e.Run.StoppedAt)).Scan(&frozen)
 	if err != nil {
-		return false, fmt.Errorf("look for kept sums: %w", err)
+		return false, fmt.Errorf("check whether the run's incremental aggregates are frozen: %w", err)
 	}
 	return frozen, nil
 }
@@ -130,62 +132,64 @@ SELECT EXISTS (SELECT FROM kept_run WHERE run_id = $1 AND frozen AND (through > 
 // eventsArchivedSQL is true if events of the months from $2 to $3 have been archived.
 const eventsArchivedSQL = `EXISTS (SELECT FROM moved_month WHERE events > 0 AND month BETWEEN $2 AND $3)`
 
-// NeededSince returns the time of the earliest events that the metrics of e can use, for a run that started at began.
-func NeededSince(e experiment.Experiment, began time.Time) time.Time {
+// NeededSince returns the time of the earliest events that the metrics of e can use, for a run that began at start. The
+// time includes the pre-exposure days that CUPED uses.
+func NeededSince(e experiment.Experiment, start time.Time) time.Time {
 	days := 0
 	for _, m := range analysis.MetricsOf(e) {
 		days = max(days, m.BaselineDays)
 	}
-	return began.Add(-content.DefaultTolerance).AddDate(0, 0, -days)
+	return start.Add(-content.DefaultTolerance).AddDate(0, 0, -days)
 }
 
 // Freeze stores the final aggregates of a run, computed from a single snapshot. The run's default report then no longer
 // needs raw events.
-func Freeze(ctx context.Context, db Writer, e experiment.Experiment, began time.Time) error {
+func Freeze(ctx context.Context, db Writer, e experiment.Experiment, start time.Time) error {
 	return withSessionLock(ctx, db, func(ctx context.Context, c *pgx.Conn) error {
 		return pgx.BeginTxFunc(ctx, c, pgx.TxOptions{IsoLevel: pgx.RepeatableRead}, func(tx pgx.Tx) error {
 			state, err := lockAndReadState(ctx, tx)
 			if err != nil {
 				return err
 			}
-			if kept, err := IsFrozen(ctx, tx, e, began); kept || err != nil {
+			if frozen, err := IsFrozen(ctx, tx, e, start); frozen || err != nil {
 				return err // another process has frozen the run
 			}
-			return freezeNow(ctx, state.View, e, began)
+			return computeAndStoreFrozen(ctx, state.View, e, start)
 		})
 	})
 }
 
-func freezeNow(ctx context.Context, v eventsql.View, e experiment.Experiment, began time.Time) error {
+// computeAndStoreFrozen implements Freeze inside a transaction that holds the aggregates lock.
+func computeAndStoreFrozen(ctx context.Context, v eventsql.View, e experiment.Experiment, start time.Time) error {
 	weights, err := v.Weights(ctx, e.ID)
 	if err != nil {
 		return err
 	}
-	u := newAggregator(e, breakdown{Strata: analysis.StrataOf(e, weights)}, v)
-	if err := u.rebuildAll(ctx); err != nil {
+	agg := newAggregator(e, breakdown{Strata: analysis.StrataOf(e, weights)}, v)
+	if err := agg.rebuildAll(ctx); err != nil {
 		return err
 	}
-	if err := refreshChecks(ctx, v, e, u.Strata); err != nil {
+	if err := refreshChecks(ctx, v, e, agg.Strata); err != nil {
 		return err
 	}
-	s := u.events
-	s.Open, s.Horizon = false, e.Run.StoppedAt
-	spec := newSpec(e, u.breakdown)
+	s := agg.events
+	s.Open, s.Horizon = false, e.Run.StoppedAt // count only the units whose metric window had closed by the stop
+	spec := newSpec(e, agg.breakdown)
 	first, err := s.FirstExposure(ctx) // imported exposures may precede the run's start
 	if err != nil {
 		return err
 	}
-	if first.Before(began) {
-		began = first
+	if first.Before(start) {
+		start = first
 	}
-	spec.Since = NeededSince(e, began).UTC()
+	spec.Since = NeededSince(e, start).UTC()
 	if spec.Lost, err = unaggregatedGoalPValues(ctx, s, e); err != nil {
 		return err
 	}
-	if err := freezeLooks(ctx, s, e, &spec); err != nil {
+	if err := freezeInterimAnalyses(ctx, s, e, &spec); err != nil {
 		return err
 	}
-	if spec.Problems, err = missingEventProblems(ctx, &Sums{events: s, spec: spec}, u.metrics); err != nil {
+	if spec.Problems, err = missingEventProblems(ctx, &Sums{events: s, spec: spec}, agg.metrics); err != nil {
 		return err
 	}
 	text, err := spec.encode()
@@ -219,10 +223,10 @@ func missingEventProblems(ctx context.Context, sums *Sums, metrics []experiment.
 	return problems, nil
 }
 
-// freezeLooks stores all analyses of a planned run, including the analysis at the stop, while the raw events still
-// exist.
-func freezeLooks(ctx context.Context, events eventsql.Scope, e experiment.Experiment, frozen *aggregateSpec) error {
-	known, err := readLooks(ctx, events.Tx, e)
+// freezeInterimAnalyses stores all analyses of a planned run (a group sequential test) while the raw events still exist.
+// It writes the analysis at the stop into frozen.
+func freezeInterimAnalyses(ctx context.Context, events eventsql.Scope, e experiment.Experiment, frozen *aggregateSpec) error {
+	known, err := readInterimAnalyses(ctx, events.Tx, e)
 	if err != nil || e.PlannedUnits == 0 {
 		return err
 	}
@@ -235,10 +239,10 @@ func freezeLooks(ctx context.Context, events eventsql.Scope, e experiment.Experi
 	if err != nil {
 		return err
 	}
-	if err := refreshLooks(ctx, events, e, known, now); err != nil {
+	if err := refreshInterimAnalyses(ctx, events, e, known, now); err != nil {
 		return err
 	}
-	frozen.Look, frozen.Stop = stored.legacyLook(e), &analysis.Look{No: analysis.Looks, At: e.Run.StoppedAt.UTC()}
+	frozen.Look, frozen.Stop = stored.legacyAnalysis(e), &analysis.Look{No: analysis.Looks, At: e.Run.StoppedAt.UTC()}
 	frozen.Stop.Counts, frozen.Stop.Goals, err = analysis.ReadGoals(ctx, events, e)
 	return err
 }
@@ -254,14 +258,14 @@ func unaggregatedGoalPValues(ctx context.Context, s analysis.Source, e experimen
 	}
 	var out []stats.Number
 	for _, m := range analysis.MetricsOf(e) {
-		if isAggregatable(m) || !m.IsGoal() || e.PlannedUnits != 0 { // freezeLooks stores all goals of a planned run
+		if isAggregatable(m) || !m.IsGoal() || e.PlannedUnits != 0 { // freezeInterimAnalyses stores all goals of a planned run
 			continue
 		}
-		found, err := d.Measure(ctx, s, m, arms)
+		result, err := d.Measure(ctx, s, m, arms)
 		if err != nil {
 			return nil, fmt.Errorf("metric %q: %w", m.Key, err)
 		}
-		out = append(out, d.Uncorrected(found)...)
+		out = append(out, d.Uncorrected(result)...)
 	}
 	return out, nil
 }

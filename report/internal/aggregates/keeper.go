@@ -20,7 +20,8 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
-// Writer runs a function on a read-write connection. It may run the function again if the outcome was lost.
+// Writer runs a function on a read-write connection. It may run the function again if the outcome of an attempt is
+// unknown.
 type Writer interface {
 	Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error
 }
@@ -33,9 +34,9 @@ type Keeper struct {
 	Experiments interface {
 		Experiments(ctx context.Context) ([]experiment.Experiment, error)
 	}
-	Past   Past        // if nil, a run's aggregates are dropped when the next run starts
-	Here   func() bool // reports whether this node is the primary; only Run needs it
-	Every  time.Duration
+	Past   Past          // provides earlier versions of experiments; if nil, a run's aggregates are dropped when the next run starts
+	Here   func() bool   // reports whether this node is the primary; only Run needs it
+	Every  time.Duration // the interval between two updates
 	Logger *slog.Logger
 	Now    func() time.Time // decides when interim analyses are due; nil means time.Now
 }
@@ -60,7 +61,7 @@ func (k Keeper) Step(ctx context.Context) error {
 		}
 		more, err := k.catchUp(ctx, runs, current)
 		if err != nil {
-			return fmt.Errorf("add up what units did since: %w", err)
+			return fmt.Errorf("update the incremental aggregates with recent changes: %w", err)
 		}
 		if !more {
 			return nil
@@ -68,18 +69,18 @@ func (k Keeper) Step(ctx context.Context) error {
 	}
 }
 
-// prepareRuns returns the runs to maintain, and the current experiments by run ID. It first freezes the runs that are
-// closed and rebuilds outdated aggregates.
+// prepareRuns returns the runs to maintain, and the current experiments by run ID. It first stores the final aggregates
+// of the runs that are archived or superseded, and rebuilds outdated aggregates.
 func (k Keeper) prepareRuns(ctx context.Context) (runs map[int32]trackedRun, current map[int32]experiment.Experiment, err error) {
 	if runs, err = k.listRuns(ctx); err != nil || len(runs) == 0 {
 		return nil, nil, err
 	}
-	all, err := k.Experiments.Experiments(ctx)
+	experiments, err := k.Experiments.Experiments(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	current = map[int32]experiment.Experiment{}
-	for _, e := range all {
+	for _, e := range experiments {
 		if e.Run != nil && e.State != experiment.StateArchived {
 			current[e.Run.ID] = e
 		}
@@ -87,12 +88,12 @@ func (k Keeper) prepareRuns(ctx context.Context) (runs map[int32]trackedRun, cur
 	for _, run := range slices.Sorted(maps.Keys(runs)) {
 		e, ok := current[run]
 		if !ok {
-			if err := k.retireRun(ctx, run, all); err != nil {
-				return nil, nil, fmt.Errorf("freeze the sums of a run that is over: %w", err)
+			if err := k.retireRun(ctx, run, experiments); err != nil {
+				return nil, nil, fmt.Errorf("store the final aggregates of an archived or superseded run: %w", err)
 			}
 			delete(runs, run)
 		} else if runs[run], err = k.rebuildIfOutdated(ctx, e, runs[run]); err != nil {
-			return nil, nil, fmt.Errorf("add up what the units of experiment %q did: %w", e.Key, err)
+			return nil, nil, fmt.Errorf("build the incremental aggregates of experiment %q: %w", e.Key, err)
 		}
 	}
 	return runs, current, nil
@@ -105,7 +106,7 @@ func (k Keeper) rebuildIfOutdated(ctx context.Context, e experiment.Experiment, 
 	if err != nil {
 		return run, err
 	}
-	run.Look = stored.legacyLook(e)
+	run.Look = stored.legacyAnalysis(e)
 	var want string
 	err = k.inLockedTx(ctx, func(ctx context.Context, _ pgx.Tx, state txState) error {
 		weights, err := state.Weights(ctx, e.ID)
@@ -116,23 +117,23 @@ func (k Keeper) rebuildIfOutdated(ctx context.Context, e experiment.Experiment, 
 		if want, err = newSpec(e, run.breakdown).encode(); err != nil {
 			return err
 		}
-		return k.storeDueLooks(ctx, newAggregator(e, run.breakdown, state.View).events, e, run.spec == want)
+		return k.storeDueAnalyses(ctx, newAggregator(e, run.breakdown, state.View).events, e, run.spec == want)
 	})
 	if err != nil || run.spec == want {
 		return run, err
 	}
-	if err := k.build(ctx, e, run.breakdown, want); err != nil {
+	if err := k.buildAggregates(ctx, e, run.breakdown, want); err != nil {
 		return run, err
 	}
-	k.Logger.InfoContext(ctx, "reports of an experiment are kept up from now on", "experiment", e.Key)
+	k.Logger.InfoContext(ctx, "built the incremental aggregates of an experiment", "experiment", e.Key)
 	run.spec = want
 	return run, nil
 }
 
-// storeDueLooks stores the interim analyses of a planned run that are due. counted is true if the aggregates already
-// have the run's unit counts.
-func (k Keeper) storeDueLooks(ctx context.Context, events eventsql.Scope, e experiment.Experiment, counted bool) error {
-	known, err := readLooks(ctx, events.Tx, e)
+// storeDueAnalyses stores the due interim analyses of a run with a group sequential test. hasCounts is true if the
+// aggregates already have the run's unit counts.
+func (k Keeper) storeDueAnalyses(ctx context.Context, events eventsql.Scope, e experiment.Experiment, hasCounts bool) error {
+	known, err := readInterimAnalyses(ctx, events.Tx, e)
 	if err != nil || e.PlannedUnits == 0 {
 		return err
 	}
@@ -140,18 +141,18 @@ func (k Keeper) storeDueLooks(ctx context.Context, events eventsql.Scope, e expe
 	if k.Now != nil {
 		now = k.Now()
 	}
-	if counted {
+	if hasCounts {
 		counts, err := (&Sums{events: events}).Counts(ctx)
-		if err != nil || !looksAreDue(e, known, counts, now) {
+		if err != nil || !isAnalysisDue(e, known, counts, now) {
 			return err
 		}
 	}
-	return refreshLooks(ctx, events, e, known, now)
+	return refreshInterimAnalyses(ctx, events, e, known, now)
 }
 
 // trackedRun is a run with incremental aggregates: their stored spec, and the breakdown that is requested.
 type trackedRun struct {
-	spec string
+	spec string // the encoded aggregateSpec; empty until the aggregates have been built
 	breakdown
 }
 
@@ -170,20 +171,20 @@ func (k Keeper) listRuns(ctx context.Context) (map[int32]trackedRun, error) {
 		if err != nil {
 			return err
 		}
-		type found struct {
+		type runRow struct {
 			Run   int32
 			Scope string
 			By    []string
 			Days  int
 		}
-		all, err := pgx.CollectRows(rows, pgx.RowToStructByPos[found])
-		for _, f := range all {
+		listed, err := pgx.CollectRows(rows, pgx.RowToStructByPos[runRow])
+		for _, f := range listed {
 			runs[f.Run] = trackedRun{f.Scope, breakdown{By: f.By, Days: f.Days}}
 		}
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("list the runs whose sums are kept: %w", err)
+		return nil, fmt.Errorf("list the runs with incremental aggregates: %w", err)
 	}
 	return runs, nil
 }
@@ -198,7 +199,7 @@ SELECT pg_advisory_xact_lock(` + dblock.Sums + `), set_config('synchronous_commi
 type txState struct {
 	eventsql.View
 
-	frozen []int32 // IDs of the frozen runs, which may have been frozen since the runs were listed
+	frozen []int32 // IDs of the runs whose aggregates are final (see Freeze); a run may have been frozen since the runs were listed
 }
 
 func lockAndReadState(ctx context.Context, tx pgx.Tx) (state txState, err error) {
@@ -223,8 +224,8 @@ func (k Keeper) inLockedTx(ctx context.Context, fn func(ctx context.Context, tx 
 
 // retireRun freezes the aggregates of a run that is archived or superseded, so that they need no more maintenance. It
 // drops the aggregates of a run that it cannot find.
-func (k Keeper) retireRun(ctx context.Context, run int32, all []experiment.Experiment) error {
-	runs, err := AllRuns(ctx, k.Past, all)
+func (k Keeper) retireRun(ctx context.Context, run int32, experiments []experiment.Experiment) error {
+	runs, err := AllRuns(ctx, k.Past, experiments)
 	if err != nil {
 		return err
 	}
@@ -243,9 +244,9 @@ func (k Keeper) dropRun(ctx context.Context, run int32) error {
 	})
 }
 
-// deleteAggregates deletes the aggregates of a run, and the run's rows in the additional tables.
-func deleteAggregates(ctx context.Context, tx pgx.Tx, run int32, also ...string) error {
-	for _, table := range append(also, "kept_unit", "kept_total", "kept_count", "kept_sum", "kept_check") {
+// deleteAggregates deletes the aggregates of a run, and the run's rows in extraTables.
+func deleteAggregates(ctx context.Context, tx pgx.Tx, run int32, extraTables ...string) error {
+	for _, table := range append(extraTables, "kept_unit", "kept_total", "kept_count", "kept_sum", "kept_check") {
 		if _, err := tx.Exec(ctx, `DELETE FROM `+table+` WHERE run_id = $1`, run); err != nil {
 			return err
 		}
@@ -253,8 +254,8 @@ func deleteAggregates(ctx context.Context, tx pgx.Tx, run int32, also ...string)
 	return nil
 }
 
-// build computes all aggregates of a run from raw events.
-func (k Keeper) build(ctx context.Context, e experiment.Experiment, by breakdown, wanted string) error {
+// buildAggregates computes all aggregates of a run from raw events, and stores encodedSpec as their description.
+func (k Keeper) buildAggregates(ctx context.Context, e experiment.Experiment, dimensions breakdown, encodedSpec string) error {
 	if err := k.waitForOpenTransactions(ctx); err != nil {
 		return err
 	}
@@ -266,39 +267,39 @@ func (k Keeper) build(ctx context.Context, e experiment.Experiment, by breakdown
 		if err := tx.QueryRow(ctx, `SELECT clock_timestamp()`).Scan(&through); err != nil {
 			return err
 		}
-		if _, err := tx.Exec(ctx, forgetTouchedSQL, e.Run.ID); err != nil {
+		if _, err := tx.Exec(ctx, discardTouchedSQL, e.Run.ID); err != nil {
 			return err
 		}
-		if err := newAggregator(e, by, state.View).rebuildAll(ctx); err != nil {
+		if err := newAggregator(e, dimensions, state.View).rebuildAll(ctx); err != nil {
 			return err
 		}
 		if _, err := tx.Exec(ctx, `ANALYZE kept_unit, kept_total`); err != nil { // autovacuum would do this only up to a minute later
 			return err
 		}
-		if err := refreshChecks(ctx, state.View, e, by.Strata); err != nil {
+		if err := refreshChecks(ctx, state.View, e, dimensions.Strata); err != nil {
 			return err
 		}
-		_, err := tx.Exec(ctx, `UPDATE kept_run SET scope = $2, through = $3 WHERE run_id = $1`, e.Run.ID, wanted, through)
+		_, err := tx.Exec(ctx, `UPDATE kept_run SET scope = $2, through = $3 WHERE run_id = $1`, e.Run.ID, encodedSpec, through)
 		return err
 	})
 }
 
 // waitForOpenTransactions waits for the transactions that are in progress to end. They may have started before the run
-// was registered, in which case their writes are not recorded in the touched table.
+// was registered, in which case their writes are not recorded in the table "touched", which queues the changed units.
 func (k Keeper) waitForOpenTransactions(ctx context.Context) error {
-	var next string
-	return poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (over bool, err error) {
+	var nextXID string
+	return poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (ended bool, err error) {
 		err = k.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-			if next == "" {
-				return c.QueryRow(ctx, `SELECT pg_snapshot_xmax(pg_current_snapshot())::text`).Scan(&next)
+			if nextXID == "" {
+				return c.QueryRow(ctx, `SELECT pg_snapshot_xmax(pg_current_snapshot())::text`).Scan(&nextXID)
 			}
-			return c.QueryRow(ctx, `SELECT pg_snapshot_xmin(pg_current_snapshot()) >= $1::text::xid8`, next).Scan(&over)
+			return c.QueryRow(ctx, `SELECT pg_snapshot_xmin(pg_current_snapshot()) >= $1::text::xid8`, nextXID).Scan(&ended)
 		})
-		return over, err
+		return ended, err
 	})
 }
 
-// catchUp updates the aggregates for one batch of touched units. It reports whether more changes are waiting.
+// catchUp updates the aggregates for one batch of units whose data changed. It reports whether more changes are waiting.
 func (k Keeper) catchUp(ctx context.Context, runs map[int32]trackedRun, current map[int32]experiment.Experiment) (more bool, err error) {
 	err = k.inLockedTxAtOffset(ctx, func(ctx context.Context, tx pgx.Tx, state txState) error {
 		var through time.Time
@@ -348,12 +349,12 @@ func checkRunsUnchanged(ctx context.Context, tx pgx.Tx, runs map[int32]trackedRu
 	for id, l := range runs {
 		ids, scopes = append(ids, id), append(scopes, l.spec)
 	}
-	var other bool
+	var hasUnlistedRun bool
 	err := tx.QueryRow(ctx, `
 SELECT EXISTS (SELECT run_id, scope FROM kept_run WHERE scope <> '' AND NOT frozen EXCEPT SELECT * FROM unnest($1::integer[], $2::text[]))`,
-		ids, scopes).Scan(&other)
-	if err == nil && other {
-		err = errors.New("another node works on the same sums")
+		ids, scopes).Scan(&hasUnlistedRun)
+	if err == nil && hasUnlistedRun {
+		err = errors.New("another node has built incremental aggregates since this node listed the runs")
 	}
 	return err
 }

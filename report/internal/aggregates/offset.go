@@ -20,15 +20,15 @@ func withSessionLock(ctx context.Context, db Writer, fn func(ctx context.Context
 			return err
 		}
 		defer func() {
-			_, unlocked := c.Exec(ctx, `SELECT pg_advisory_unlock(`+dblock.Sums+`)`)
-			err = errors.Join(err, unlocked)
+			_, unlockErr := c.Exec(ctx, `SELECT pg_advisory_unlock(`+dblock.Sums+`)`)
+			err = errors.Join(err, unlockErr)
 		}()
 		return fn(ctx, c)
 	})
 }
 
-// inLockedTxAtOffset is like inLockedTx, for work that changes aggregates. If sinks exist, the transaction uses a
-// single snapshot, so that aggregates that have caught up correspond to exactly one export offset.
+// inLockedTxAtOffset is like inLockedTx, for work that changes aggregates. If export sinks exist, the transaction uses a
+// single snapshot, so that aggregates that have caught up correspond to exactly one offset in the export stream.
 func (k Keeper) inLockedTxAtOffset(ctx context.Context, fn func(ctx context.Context, tx pgx.Tx, state txState) error) error {
 	sinks, err := outbox.Any(ctx, k.DB)
 	if err != nil {
@@ -38,7 +38,7 @@ func (k Keeper) inLockedTxAtOffset(ctx context.Context, fn func(ctx context.Cont
 		return k.inLockedTx(ctx, fn)
 	}
 	return withSessionLock(ctx, k.DB, func(ctx context.Context, c *pgx.Conn) error {
-		return outbox.At(ctx, c, pgx.ReadWrite, k.DB, func(tx pgx.Tx, place *pipeline.Place) error {
+		return outbox.At(ctx, c, pgx.ReadWrite, k.DB, func(tx pgx.Tx, offset *pipeline.Place) error {
 			state, err := lockAndReadState(ctx, tx)
 			if err != nil {
 				return err
@@ -46,17 +46,18 @@ func (k Keeper) inLockedTxAtOffset(ctx context.Context, fn func(ctx context.Cont
 			if _, err := tx.Exec(ctx, `DELETE FROM kept_place`); err != nil {
 				return err
 			}
-			state.Place = place
+			state.Place = offset
 			return fn(ctx, tx, state)
 		})
 	})
 }
 
-func storeOffset(ctx context.Context, tx pgx.Tx, through time.Time, place *pipeline.Place) error {
-	if place == nil {
+// storeOffset records that the aggregates as of through match an export offset. It does nothing if offset is nil.
+func storeOffset(ctx context.Context, tx pgx.Tx, through time.Time, offset *pipeline.Place) error {
+	if offset == nil {
 		return nil
 	}
-	_, err := tx.Exec(ctx, `INSERT INTO kept_place (through, generation, position) VALUES ($1, $2, $3)`, through, place.Generation, place.Position)
+	_, err := tx.Exec(ctx, `INSERT INTO kept_place (through, generation, position) VALUES ($1, $2, $3)`, through, offset.Generation, offset.Position)
 	return err
 }
 

@@ -28,13 +28,13 @@ WITH forgotten AS (DELETE FROM kept_breakdown WHERE run_id = $1),
 UPDATE kept_run SET scope = '' WHERE run_id = $1 AND NOT frozen`
 )
 
-// Request registers a run for incremental aggregation, with the breakdown that by specifies.
-func Request(ctx context.Context, db Writer, run int32, by content.Settings) error {
-	return execDetached(ctx, db, registerRunSQL, run, by.By, by.Days, maxBreakdowns)
+// Request registers a run for incremental aggregation, with the breakdown that settings specifies.
+func Request(ctx context.Context, db Writer, run int32, settings content.Settings) error {
+	return execDetached(ctx, db, registerRunSQL, run, settings.By, settings.Days, maxBreakdowns)
 }
 
 // Serves reports whether aggregates can serve a report with these settings.
-func Serves(by content.Settings) bool { return unsupportedSetting(by) == "" }
+func Serves(settings content.Settings) bool { return unsupportedSetting(settings) == "" }
 
 // Has reports whether a run's aggregates have been built.
 func Has(ctx context.Context, c *pgx.Conn, run int32) (has bool, err error) {
@@ -43,9 +43,9 @@ func Has(ctx context.Context, c *pgx.Conn, run int32) (has bool, err error) {
 }
 
 // IsAskedFor reports whether a run is registered for incremental aggregation, which happens once the run is large.
-func IsAskedFor(ctx context.Context, c *pgx.Conn, run int32) (asked bool, err error) {
-	err = c.QueryRow(ctx, `SELECT EXISTS (SELECT FROM kept_run WHERE run_id = $1)`, run).Scan(&asked)
-	return asked, err
+func IsAskedFor(ctx context.Context, c *pgx.Conn, run int32) (requested bool, err error) {
+	err = c.QueryRow(ctx, `SELECT EXISTS (SELECT FROM kept_run WHERE run_id = $1)`, run).Scan(&requested)
+	return requested, err
 }
 
 // Rebuild requests that a run's aggregates be recomputed, without breakdowns, and that its interim analyses be
@@ -67,29 +67,30 @@ func execDetached(ctx context.Context, db Writer, sql string, args ...any) error
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("ask for the sums of the run: %w", err)
+		return fmt.Errorf("store the run's aggregation request or interim analyses: %w", err)
 	}
 	return nil
 }
 
 // Preview reports whether the aggregates for a report with these settings exist, are being built, or could be built.
-func Preview(ctx context.Context, c *pgx.Conn, run int32, by content.Settings) (out content.Preview, err error) {
+func Preview(ctx context.Context, c *pgx.Conn, run int32, settings content.Settings) (out content.Preview, err error) {
 	var text string
 	var frozen bool
-	var asked int
+	var breakdowns int
 	err = c.QueryRow(ctx, `
 SELECT k.scope, k.frozen, count(b.*), ($2 = '' OR count(*) FILTER (WHERE b.property = $2) > 0) AND coalesce(max(b.days), 0) >= $3
 FROM kept_run k LEFT JOIN kept_breakdown b USING (run_id)
 WHERE run_id = $1
-GROUP BY k.run_id`, run, by.By, by.Days).Scan(&text, &frozen, &asked, &out.Asked)
+GROUP BY k.run_id`, run, settings.By, settings.Days).Scan(&text, &frozen, &breakdowns, &out.Asked)
 	if errors.Is(err, pgx.ErrNoRows) {
-		return content.Preview{Keepable: Serves(by)}, nil
+		return content.Preview{Keepable: Serves(settings)}, nil
 	} else if err != nil {
-		return out, fmt.Errorf("look for kept sums: %w", err)
+		return out, fmt.Errorf("read the state of the run's incremental aggregates: %w", err)
 	}
-	has, err := parseSpec(text)
-	out.Large, out.Keepable = true, Serves(by) && !frozen && (out.Asked || asked < maxBreakdowns)
-	out.Kept = Serves(by) && text != "" && (by.By == "" || slices.Contains(has.By, by.By)) && by.Days <= has.Days
+	// Asked means that the aggregates are being built, Kept that they exist, and Keepable that they exist or could be built.
+	spec, err := parseSpec(text)
+	out.Large, out.Keepable = true, Serves(settings) && !frozen && (out.Asked || breakdowns < maxBreakdowns)
+	out.Kept = Serves(settings) && text != "" && (settings.By == "" || slices.Contains(spec.By, settings.By)) && settings.Days <= spec.Days
 	out.Asked = out.Asked && out.Keepable && !out.Kept
 	out.Keepable = out.Keepable || out.Kept
 	return out, err

@@ -6,25 +6,25 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Past returns the version history of an experiment, oldest first.
+// Past provides the version history of an experiment, oldest first.
 type Past interface {
 	Versions(ctx context.Context, key string) ([]experiment.Version, error)
 }
 
-// EarlierRuns returns e as it was at the end of each of its earlier runs. It returns nil if past is nil.
-func EarlierRuns(ctx context.Context, past Past, e experiment.Experiment) ([]experiment.Experiment, error) {
-	if past == nil || e.Run == nil || e.Run.No == 1 {
+// EarlierRuns returns e as it was at the end of each of its earlier runs. It returns nil if history is nil.
+func EarlierRuns(ctx context.Context, history Past, e experiment.Experiment) ([]experiment.Experiment, error) {
+	if history == nil || e.Run == nil || e.Run.No == 1 {
 		return nil, nil
 	}
-	versions, err := past.Versions(ctx, e.Key)
+	versions, err := history.Versions(ctx, e.Key)
 	return experiment.EarlierRuns(versions), err
 }
 
 // AllRuns returns one Experiment for each run, past or current, of the given experiments.
-func AllRuns(ctx context.Context, past Past, all []experiment.Experiment) ([]experiment.Experiment, error) {
+func AllRuns(ctx context.Context, history Past, experiments []experiment.Experiment) ([]experiment.Experiment, error) {
 	var out []experiment.Experiment
-	for _, e := range all {
-		earlier, err := EarlierRuns(ctx, past, e)
+	for _, e := range experiments {
+		earlier, err := EarlierRuns(ctx, history, e)
 		if err != nil {
 			return nil, err
 		}

@@ -28,40 +28,41 @@ type Sums struct {
 	values   []string // the property's values in the segment
 	day      int      // day after exposure, counted from 1; 0 means all days
 
-	Gone    bool // the raw events were archived, and the aggregates are frozen
+	Gone    bool // the raw events were archived, and the aggregates are final (see Freeze)
 	spec    aggregateSpec
 	defined []experiment.Metric // the experiment's current metric definitions
 }
 
 // Read returns the aggregates of e's run, or nil if they cannot serve these settings and the caller must read raw
 // events. It returns an *experiment.InvalidError if those raw events have been archived.
-func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, strata analysis.Strata, by content.Settings) (*Sums, error) {
+func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, strata analysis.Strata, settings content.Settings) (*Sums, error) {
 	k := Sums{defined: analysis.MetricsOf(e)}
-	var has string
+	var storedSpec string
 	var frozen bool
-	err := v.Tx.QueryRow(ctx, `SELECT scope, through, frozen FROM kept_run WHERE run_id = $1`, e.Run.ID).Scan(&has, &k.Through, &frozen)
+	err := v.Tx.QueryRow(ctx, `SELECT scope, through, frozen FROM kept_run WHERE run_id = $1`, e.Run.ID).Scan(&storedSpec, &k.Through, &frozen)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, checkEventsPresent(ctx, v, e)
 	} else if err != nil {
-		return nil, fmt.Errorf("look for kept sums: %w", err)
+		return nil, fmt.Errorf("read the state of the run's incremental aggregates: %w", err)
 	}
-	if k.spec, err = parseSpec(has); err != nil {
+	if k.spec, err = parseSpec(storedSpec); err != nil {
 		return nil, err
 	}
-	k.events = eventsql.NewScope(v, *e.Run, by, k.Through).Stratified(k.spec.Strata)
+	k.events = eventsql.NewScope(v, *e.Run, settings, k.Through).Stratified(k.spec.Strata)
 	if frozen {
-		return k.readFrozen(ctx, e, by)
+		return k.readFrozen(ctx, e, settings)
 	}
 	wanted := newSpec(e, k.spec.breakdown)
 	wanted.Strata = strata
-	if k.spec.Form > 1 && k.spec.Form < currentForm { // older aggregates stay in use until the Keeper's node is upgraded and rebuilds them
+	if k.spec.Form > 1 && k.spec.Form < currentFormat { // older aggregates stay in use until the Keeper's node is upgraded and rebuilds them
 		wanted.Form = k.spec.Form
 	}
-	want, err := wanted.encode()
+	wantedSpec, err := wanted.encode()
 	if err != nil {
 		return nil, err
 	}
-	if has != want || unsupportedSetting(by) != "" || by.By != "" && !slices.Contains(k.spec.By, by.By) || by.Days > k.spec.Days {
+	lacksBreakdown := settings.By != "" && !slices.Contains(k.spec.By, settings.By) || settings.Days > k.spec.Days
+	if storedSpec != wantedSpec || unsupportedSetting(settings) != "" || lacksBreakdown {
 		return nil, checkEventsPresent(ctx, v, e)
 	}
 	if v.Place != nil {
@@ -97,9 +98,9 @@ WHERE run_id = $1 AND property = `+q.Arg(property, "text")+` GROUP BY segment HA
 }
 
 // OfSegment implements analysis.Source.
-func (k *Sums) OfSegment(property string, of analysis.Segment) analysis.Source {
+func (k *Sums) OfSegment(property string, segment analysis.Segment) analysis.Source {
 	part := *k
-	part.property, part.values = property, of.Values
+	part.property, part.values = property, segment.Values
 	part.events.Among = func(q *eventsql.Query) string {
 		return `SELECT unit_key FROM kept_unit WHERE run_id = $1 AND ` + part.segmentSQL(q)
 	}
@@ -144,7 +145,7 @@ func (k *Sums) Mature(ctx context.Context, window time.Duration) ([]analysis.Cou
 		return k.events.Mature(ctx, window)
 	}
 	q := k.events.Query()
-	return eventsql.Collect[analysis.Count](ctx, q, "count units whose window has ended", `
+	return eventsql.Collect[analysis.Count](ctx, q, "count the units whose metric window has ended", `
 SELECT treatment, version, sum(exposed)::bigint AS exposed FROM kept_count
 WHERE `+k.subsetSQL(q)+` AND hour < `+q.Arg(k.events.Closed(window), "timestamptz")+`
 GROUP BY treatment, version`)
@@ -190,14 +191,14 @@ func (k *Sums) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps
 	}
 	q := k.events.Query()
 	paired := `sum(paired)::text`
-	if k.spec.Form < 5 {
+	if k.spec.Form < 5 { // earlier format versions did not store this column
 		paired = `''`
 	}
 	var before *time.Time // nil means no cutoff
 	if analysis.WaitsForWindow(m) {
 		before = new(k.events.Closed(analysis.Hours(m.Window.ToHours)))
 	}
-	return eventsql.Collect[analysis.SumsRow](ctx, q, "sum up", `
+	return eventsql.Collect[analysis.SumsRow](ctx, q, "read the metric's incremental aggregates", `
 SELECT treatment, nullif(currency, '') AS currency, sum(counted)::bigint AS counted, sum(converted)::bigint AS converted,
 	sum(capped)::bigint AS capped, sum(sum)::text AS sum, sum(squares)::text AS squares,
 	sum(others)::bigint AS others, sum(alone)::bigint AS alone, sum(other)::text AS other,
@@ -213,17 +214,17 @@ FROM (
 GROUP BY treatment, currency`)
 }
 
-// capCorrectionSQL returns a UNION ALL branch for Sums that subtracts the amounts by which units exceed their quantile
-// cap.
+// capCorrectionSQL returns a UNION ALL branch for Sums that subtracts the excess of each unit whose value is above the
+// quantile cap. It returns "" if m has no such cap.
 func (k *Sums) capCorrectionSQL(q *eventsql.Query, m experiment.Metric, caps analysis.Caps) string {
 	if m.CapQuantile == 0 || len(caps) == 0 {
 		return ""
 	}
-	cut, capped := eventsql.CutSQL(m, "cap")
+	cappedValue, capped := eventsql.CutSQL(m, "cap")
 	return `
 	UNION ALL
 	SELECT treatment, coalesce(currency, ''), 0, 0, 1, cut - value, cut * cut - value * value, 0, 0, 0, 0, (cut - value) * coalesce(` + eventsql.PairSQL(m) + `, 0),
 		CASE WHEN ` + eventsql.PairSQL(m) + ` <> 0 THEN cut - value ELSE 0 END, ` + eventsql.EachTally(`0`) + `
-	FROM (SELECT *, ` + eventsql.CapSQL(q, caps) + ` AS cap FROM (` + k.totalsSQL(q, m) + `) unit) unit, LATERAL (SELECT ` + cut + ` AS cut) cut
+	FROM (SELECT *, ` + eventsql.CapSQL(q, caps) + ` AS cap FROM (` + k.totalsSQL(q, m) + `) unit) unit, LATERAL (SELECT ` + cappedValue + ` AS cut) cut
 	WHERE ` + capped
 }

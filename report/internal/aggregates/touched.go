@@ -11,17 +11,18 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// touchedBatchSize is the maximum number of rows of the touched table that one transaction processes.
+// touchedBatchSize is the maximum number of rows of the table "touched" that one transaction processes. A trigger adds a
+// row to that table for each unit whose data change.
 const touchedBatchSize = 20_000
 
 // touchedUnits holds the keys of the units whose data changed, by event type. The empty type stands for changes other
 // than events, such as assignments.
 type touchedUnits map[string][][16]byte
 
-// forgetTouchedSQL runs before a full build of a run's aggregates, which includes all pending changes. It deletes the
+// discardTouchedSQL runs before a full build of a run's aggregates, which includes all pending changes. It deletes the
 // pending changes that affect no other run. Otherwise they would be processed again, which can take half an hour after
 // an import.
-const forgetTouchedSQL = `
+const discardTouchedSQL = `
 WITH other AS (SELECT run_id FROM kept_run WHERE run_id <> $1 AND scope <> '' AND NOT frozen)
 DELETE FROM touched t
 WHERE NOT EXISTS (SELECT FROM kept_unit k WHERE k.unit_key = t.unit_key AND k.run_id IN (TABLE other))
@@ -40,19 +41,19 @@ SELECT t.unit_key, t.type, m.person FROM taken t LEFT JOIN alias m ON m.unit_key
 	if err != nil {
 		return nil, 0, err
 	}
-	type found struct {
+	type touchedRow struct {
 		Unit   [16]byte
 		Event  string
 		Person *[16]byte
 	}
-	all, err := pgx.CollectRows(rows, pgx.RowToStructByPos[found])
-	for _, f := range all {
+	batch, err := pgx.CollectRows(rows, pgx.RowToStructByPos[touchedRow])
+	for _, f := range batch {
 		touched[f.Event] = append(touched[f.Event], f.Unit)
 		if f.Person != nil {
 			touched[f.Event] = append(touched[f.Event], *f.Person)
 		}
 	}
-	return touched, len(all), err
+	return touched, len(batch), err
 }
 
 // forMetric returns the distinct units whose value of m may have changed.
@@ -97,36 +98,36 @@ func (a aggregator) update(ctx context.Context, touched touchedUnits) error {
 			return err
 		}
 	}
-	for no, m := range a.metrics {
+	for metricIndex, m := range a.metrics {
 		if a.events.Only = touched.forMetric(m); len(a.events.Only) == 0 || !isAggregatable(m) {
 			continue
 		}
-		if err := a.removeTotals(ctx, no, m); err != nil {
+		if err := a.removeTotals(ctx, metricIndex, m); err != nil {
 			return fmt.Errorf("metric %q: %w", m.Key, err)
 		}
-		if err := a.addTotals(ctx, no, m); err != nil {
+		if err := a.addTotals(ctx, metricIndex, m); err != nil {
 			return fmt.Errorf("metric %q: %w", m.Key, err)
 		}
 	}
 	return nil
 }
 
-// filterTouched drops the units that only have new events and are not enrolled in the run. After a large import, that
-// is nearly all units.
+// filterTouched drops the units that only have new events and are not enrolled in the run. After a large import, this
+// drops nearly all units.
 func (a aggregator) filterTouched(ctx context.Context, touched touchedUnits) (touchedUnits, error) {
-	all, out := touched.distinct(slices.Collect(maps.Keys(touched))...), touchedUnits{"": touched[""]}
-	if len(all) == 0 {
+	keys, out := touched.distinct(slices.Collect(maps.Keys(touched))...), touchedUnits{"": touched[""]}
+	if len(keys) == 0 {
 		return out, nil
 	}
 	var members [][16]byte
-	err := a.events.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT unit_key FROM kept_unit WHERE run_id = $1 AND unit_key = ANY ($2::uuid[]))`, a.events.Run, all).Scan(&members)
-	in := make(map[[16]byte]bool, len(members))
+	err := a.events.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT unit_key FROM kept_unit WHERE run_id = $1 AND unit_key = ANY ($2::uuid[]))`, a.events.Run, keys).Scan(&members)
+	enrolled := make(map[[16]byte]bool, len(members))
 	for _, unit := range members {
-		in[unit] = true
+		enrolled[unit] = true
 	}
 	for event, units := range touched {
 		if event != "" {
-			out[event] = slices.DeleteFunc(slices.Clone(units), func(unit [16]byte) bool { return !in[unit] })
+			out[event] = slices.DeleteFunc(slices.Clone(units), func(unit [16]byte) bool { return !enrolled[unit] })
 		}
 	}
 	return out, err
