@@ -23,11 +23,11 @@ type CheckSource interface {
 	Shares(ctx context.Context, m experiment.Metric) ([]Share, error)
 }
 
-// Share holds the aggregates of the units that have a particular treatment in a run of another experiment.
+// Share holds the aggregates of the units that overlap with one treatment in a run of another experiment.
 type Share struct {
 	Experiment string
 	Run        int32
-	Stratum    int // stratum of the other run; its treatments are comparable only within a stratum
+	Stratum    int // period of constant weights in the other run; its treatments are comparable only within a stratum
 	Counts     []Count
 	Rows       []SumsRow
 }
@@ -104,7 +104,7 @@ func checkableEffect(d *Design, m content.Metric, r content.Result) (stats.Estim
 }
 
 // bonferroniCheck returns the result of one of several checks: the smallest p-value, corrected for the number of
-// p-values and of checks. The alarm threshold is that of the SRM check.
+// p-values and of checks. The alarm threshold is that of the sample ratio mismatch (SRM) check.
 func bonferroniCheck(ps []float64, checks int) content.Check {
 	if len(ps) == 0 {
 		return content.Check{}
@@ -116,32 +116,32 @@ func bonferroniCheck(ps []float64, checks int) content.Check {
 // checkInteractions tests, for each concurrent run, whether each treatment has the same effect in all treatments of
 // that run.
 func checkInteractions(ctx context.Context, d *Design, s Source, m experiment.Metric, shares []Share) ([]content.Overlap, error) {
-	var all []SumsRow
+	var rows []SumsRow
 	runs := map[int32][]Share{}
 	for _, share := range shares {
-		all, runs[share.Run] = append(all, share.Rows...), append(runs[share.Run], share)
+		rows, runs[share.Run] = append(rows, share.Rows...), append(runs[share.Run], share)
 	}
-	currency := currencies(m, all)[0]
+	currency := currencies(m, rows)[0]
 	var out []content.Overlap
 	for _, run := range slices.Sorted(maps.Keys(runs)) {
 		o := content.Overlap{Experiment: runs[run][0].Experiment}
 		effects := map[string]*overlapEffects{}
 		for _, share := range runs[run] {
 			arms := d.arms(s.Strata(), share.Counts)
-			found, err := d.Measure(ctx, replaySource{s, Goal{Mature: share.Counts, Rows: share.Rows}}, m, arms)
+			measured, err := d.Measure(ctx, replaySource{s, Goal{Mature: share.Counts, Rows: share.Rows}}, m, arms)
 			if err != nil {
 				return nil, err
 			}
-			o.Units, found = o.Units+ExposedOf(arms), found.In(currency)
-			for _, r := range found.Results {
-				if e, n := checkableEffect(d, found, r); n > 0 {
+			o.Units, measured = o.Units+ExposedOf(arms), measured.In(currency)
+			for _, r := range measured.Results {
+				if e, n := checkableEffect(d, measured, r); n > 0 {
 					effects[r.Treatment] = effects[r.Treatment].add(share.Stratum, e, n)
 				}
 			}
 		}
 		var ps []float64
-		for _, of := range effects {
-			ps = append(ps, of.pValues()...)
+		for _, byTreatment := range effects {
+			ps = append(ps, byTreatment.pValues()...)
 		}
 		o.Check = bonferroniCheck(ps, len(runs))
 		out = append(out, o)
@@ -170,8 +170,8 @@ func (s *overlapEffects) add(stratum int, e stats.Estimate, units int64) *overla
 // stratum, or nil if no test is possible.
 func (s *overlapEffects) pValues() []float64 {
 	statistic, df := 0.0, 0
-	for _, of := range s.effects {
-		if q := stats.Heterogeneous(of).Test; q.Statistic.Defined {
+	for _, estimates := range s.effects {
+		if q := stats.Heterogeneous(estimates).Test; q.Statistic.Defined {
 			statistic, df = statistic+q.Statistic.Value, df+q.DF
 		}
 	}

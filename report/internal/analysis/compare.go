@@ -15,8 +15,8 @@ type sums struct {
 	converted int64
 	capped    int64
 	summary   stats.Summary
-	joint     stats.Joint // joint sums with the secondary amount (see HasSecondAmount), if the metric has one
-	known     stats.Known // the units whose secondary amount is not 0
+	joint     stats.Joint // joint sums with the secondary value (a ratio's denominator or the CUPED covariate), if the metric has one
+	known     stats.Known // the units whose secondary value is not 0
 	steps     []int64     // for a funnel, the number of units that reached each step
 	points    stats.QuantilePoints
 }
@@ -43,23 +43,23 @@ func (s sums) merge(o sums) sums {
 	return out
 }
 
-// compare returns the results of all treatments, including each treatment's comparison with the control. found has the
-// sums by stratum and treatment number.
-func (d *Design) compare(by method, m experiment.Metric, arms []Arm, found []map[int16]sums) ([]content.Result, error) {
-	all, control := map[int16]sums{}, 0
+// compare returns the results of all treatments, including each treatment's comparison with the control. byStratum has
+// the sums by stratum (a period of constant treatment weights) and treatment number.
+func (d *Design) compare(metricMethod method, m experiment.Metric, arms []Arm, byStratum []map[int16]sums) ([]content.Result, error) {
+	pooled, control := map[int16]sums{}, 0
 	results := make([]content.Result, len(arms))
 	for i, t := range arms {
-		for _, stratum := range found {
-			all[t.No] = all[t.No].merge(stratum[t.No])
+		for _, stratum := range byStratum {
+			pooled[t.No] = pooled[t.No].merge(stratum[t.No])
 		}
-		s := all[t.No]
-		results[i] = content.Result{Treatment: t.Key, Units: by.units(s), Converted: s.converted, Capped: s.capped, Steps: s.steps}
-		results[i].Value, results[i].Variance = by.value(s)
+		s := pooled[t.No]
+		results[i] = content.Result{Treatment: t.Key, Units: metricMethod.units(s), Converted: s.converted, Capped: s.capped, Steps: s.steps}
+		results[i].Value, results[i].Variance = metricMethod.value(s)
 		if t.Control {
 			control = i
 		}
 	}
-	strata := stratify(by, m, arms, control, found)
+	strata := stratify(metricMethod, m, arms, control, byStratum)
 	for i, t := range arms {
 		if strata != nil {
 			weighted := strata.estimate(i)
@@ -72,9 +72,9 @@ func (d *Design) compare(by method, m experiment.Metric, arms []Arm, found []map
 		if strata != nil {
 			spec = strata.compareWithControl(i)
 		} else {
-			spec = comparePooled(by, m, arms, all, arms[control], t)
+			spec = comparePooled(metricMethod, m, arms, pooled, arms[control], t)
 		}
-		spec.versus = func(other int) testSpec { return comparePair(by, m, arms[other], t, all, found) }
+		spec.versus = func(other int) testSpec { return comparePair(metricMethod, m, arms[other], t, pooled, byStratum) }
 		var err error
 		if results[i].Comparison, err = d.runComparison(spec); err != nil {
 			return nil, fmt.Errorf("compare treatment %q: %w", t.Key, err)
@@ -83,37 +83,37 @@ func (d *Design) compare(by method, m experiment.Metric, arms []Arm, found []map
 	return results, nil
 }
 
-// comparePair compares a treatment with another one, over the strata in which both have units.
-func comparePair(by method, m experiment.Metric, baseline, of Arm, all map[int16]sums, found []map[int16]sums) testSpec {
+// comparePair compares treatment with baseline, which takes the role of the control, over the strata in which both have units.
+func comparePair(metricMethod method, m experiment.Metric, baseline, treatment Arm, pooled map[int16]sums, byStratum []map[int16]sums) testSpec {
 	baseline.Control = true
-	pair := []Arm{baseline, of}
-	if strata := stratify(by, m, pair, 0, found); strata != nil {
+	pair := []Arm{baseline, treatment}
+	if strata := stratify(metricMethod, m, pair, 0, byStratum); strata != nil {
 		return strata.compareWithControl(1)
 	}
-	return comparePooled(by, m, pair, all, baseline, of)
+	return comparePooled(metricMethod, m, pair, pooled, baseline, treatment)
 }
 
 // sumVariance returns the variance of the sum over the units of two treatments. A quantile has no variance per unit, so
 // each of its units counts as 1.
-func sumVariance(by method, m experiment.Metric, a, b sums) float64 {
+func sumVariance(metricMethod method, m experiment.Metric, a, b sums) float64 {
 	if m.Kind.Traits().Quantile {
-		return float64(by.units(a) + by.units(b))
+		return float64(metricMethod.units(a) + metricMethod.units(b))
 	}
-	_, first := by.value(a)
-	_, second := by.value(b)
-	return float64(by.units(a))*first.Value + float64(by.units(b))*second.Value
+	_, first := metricMethod.value(a)
+	_, second := metricMethod.value(b)
+	return float64(metricMethod.units(a))*first.Value + float64(metricMethod.units(b))*second.Value
 }
 
 // comparePooled compares a treatment with the control over all of their units, without stratification.
-func comparePooled(by method, m experiment.Metric, arms []Arm, all map[int16]sums, control, of Arm) testSpec {
-	c, t := all[control.No], all[of.No]
-	spec := testSpec{units: by.units(c) + by.units(t), minArmUnits: min(by.units(c), by.units(t)), inAllStrata: true}
-	spec.test = func(alpha float64) (*content.Comparison, error) { return by.compare(c, t, alpha) }
-	spec.values[0], _ = by.value(c)
-	spec.values[1], _ = by.value(t)
-	spec.information = sumVariance(by, m, c, t)
+func comparePooled(metricMethod method, m experiment.Metric, arms []Arm, pooled map[int16]sums, control, treatment Arm) testSpec {
+	c, t := pooled[control.No], pooled[treatment.No]
+	spec := testSpec{units: metricMethod.units(c) + metricMethod.units(t), minArmUnits: min(metricMethod.units(c), metricMethod.units(t)), inAllStrata: true}
+	spec.test = func(alpha float64) (*content.Comparison, error) { return metricMethod.compare(c, t, alpha) }
+	spec.values[0], _ = metricMethod.value(c)
+	spec.values[1], _ = metricMethod.value(t)
+	spec.information = sumVariance(metricMethod, m, c, t)
 	if m.BaselineDays != 0 {
-		spec.test = withCUPED(spec.test, arms, all, of)
+		spec.test = withCUPED(spec.test, arms, pooled, treatment)
 	}
 	if m.Per != "" {
 		spec.intervalTest = func(alpha float64) (*content.Comparison, error) { return fiellerRatios(c, t, alpha) }
@@ -133,8 +133,9 @@ func comparePooled(by method, m experiment.Metric, arms []Arm, all map[int16]sum
 // testFunc compares a treatment with the control, and computes intervals at significance level alpha.
 type testFunc func(alpha float64) (*content.Comparison, error)
 
-// runComparison runs a test, records its spec in d.tests, and adds the always-valid p-value and intervals. Those
-// intervals are the test's own intervals at a smaller alpha, so they stay consistent with the p-value.
+// runComparison runs a test, records its spec in d.tests, and sets the comparison's Watched field to the always-valid
+// p-value and intervals. Those intervals are the test's own intervals at a smaller alpha, so they stay consistent with
+// the p-value.
 func (d *Design) runComparison(spec testSpec) (*content.Comparison, error) {
 	c, err := spec.test(Alpha)
 	if err != nil {
@@ -148,12 +149,12 @@ func (d *Design) runComparison(spec testSpec) (*content.Comparison, error) {
 	if !p.Defined || spec.units == 0 {
 		return c, nil
 	}
-	by := d.alwaysValidRule()
-	wide, err := spec.intervals(by.alpha(Alpha, spec.units))
+	metricMethod := d.alwaysValidRule()
+	wide, err := spec.intervals(metricMethod.alpha(Alpha, spec.units))
 	if err != nil {
 		return nil, err
 	}
-	c.Watched = &content.Watched{Difference: wide.Difference, Lift: wide.Lift, P: figure.Of(by.p(p.Value, spec.units))}
+	c.Watched = &content.Watched{Difference: wide.Difference, Lift: wide.Lift, P: figure.Of(metricMethod.p(p.Value, spec.units))}
 	return c, nil
 }
 
@@ -182,20 +183,20 @@ func (t testSpec) intervals(alpha float64) (content.Intervals, error) {
 }
 
 // withCUPED wraps the test of a treatment so that the result also has the CUPED-adjusted effect.
-func withCUPED(compare testFunc, arms []Arm, found map[int16]sums, of Arm) testFunc {
-	all, index := make([]sums, 1, len(arms)), 0
+func withCUPED(compare testFunc, arms []Arm, pooled map[int16]sums, treatment Arm) testFunc {
+	controlFirst, index := make([]sums, 1, len(arms)), 0
 	for _, t := range arms {
 		switch {
 		case t.Control:
-			all[0] = found[t.No]
+			controlFirst[0] = pooled[t.No]
 		default:
-			if t.No == of.No {
-				index = len(all) - 1
+			if t.No == treatment.No {
+				index = len(controlFirst) - 1
 			}
-			all = append(all, found[t.No])
+			controlFirst = append(controlFirst, pooled[t.No])
 		}
 	}
-	joints := cupedInputs(all...)
+	joints := cupedInputs(controlFirst...)
 	return func(alpha float64) (*content.Comparison, error) {
 		c, err := compare(alpha)
 		if err != nil {
@@ -212,9 +213,9 @@ func withCUPED(compare testFunc, arms []Arm, found map[int16]sums, of Arm) testF
 }
 
 // cupedInputs converts the sums of treatments to the input of stats.Adjusted.
-func cupedInputs(of ...sums) []stats.Joint {
-	joints, known := make([]stats.Joint, len(of)), make([]stats.Known, len(of))
-	for i, s := range of {
+func cupedInputs(arms ...sums) []stats.Joint {
+	joints, known := make([]stats.Joint, len(arms)), make([]stats.Known, len(arms))
+	for i, s := range arms {
 		joints[i], known[i] = s.joint, s.known
 	}
 	return stats.WithNewcomers(joints, known)

@@ -8,12 +8,12 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// Design holds the statistical design of a run and compares its treatments. It keeps state between Measure and Judge,
-// so each report needs its own Design.
+// Design holds the statistical design of a run and compares its treatments. It keeps state between measuring and
+// evaluating the metrics, so each report needs its own Design.
 type Design struct {
 	e          experiment.Experiment
 	weights    []Weight
-	plan       *content.Plan      // progress of a planned run; nil until applyPlan has run
+	plan       *content.Plan      // progress of a planned run (a group sequential test); nil until applyPlan has run
 	analyses   []content.Analysis // analyses of a planned run
 	tests      map[*content.Comparison]testSpec
 	weightedSE map[*stats.Number]stats.Number // standard errors of the results' weighted values
@@ -32,11 +32,11 @@ type testSpec struct {
 	intervalTest testFunc                // computes the displayed intervals; nil means test
 	units        int64                   // units in both arms
 	minArmUnits  int64                   // units in the smaller arm
-	inAllStrata  bool                    // the treatment ran in all strata that have a weight
+	inAllStrata  bool                    // the treatment ran in all strata (periods of constant traffic weights) that the estimate uses
 	probHigher   func() (float64, error) // probability that the treatment has the higher value; nil means derive it from the test
 
-	values      [2]stats.Number        // values of the baseline and the treatment, over the periods that they share
-	information float64                // the variance of the sum over the units, which measures the information
+	values      [2]stats.Number        // values of the reference arm and the treatment, over the periods that they share
+	information float64                // the variance of the sum over the units; interim analyses use it as the statistical information
 	versus      func(arm int) testSpec // compares the same treatment with another treatment
 
 	// The following fields are set only for a goal of a planned run.
@@ -60,11 +60,11 @@ func (d *Design) defaultRule() rule {
 }
 
 // setRule replaces the decision rule of all comparisons of a metric that d has measured.
-func (d *Design) setRule(m content.Metric, by rule) {
+func (d *Design) setRule(m content.Metric, decisionRule rule) {
 	for _, in := range m.Currencies() {
 		for _, c := range in.Comparisons() {
 			spec := d.tests[c]
-			spec.rule = by
+			spec.rule = decisionRule
 			d.tests[c] = spec
 		}
 	}

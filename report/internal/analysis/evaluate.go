@@ -9,13 +9,13 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// Judge evaluates a report that d has filled: it sets the deciding p-values, the verdicts and the answer. lost has the
-// p-values of goals whose events were archived. Those goals have no results, but still count in the multiple comparison
-// correction.
-func (d *Design) Judge(r *content.Report, lost []stats.Number) (err error) {
+// Judge evaluates a report that d has filled: it sets the deciding p-values, each metric's verdict, and the overall
+// conclusion (Answer). archivedPValues has the p-values of goals whose events were archived. Those goals have no results,
+// but still count in the multiple comparison correction.
+func (d *Design) Judge(r *content.Report, archivedPValues []stats.Number) (err error) {
 	r.Method = content.Method{FixedHorizon: d.e.FixedHorizon, Correction: "holm", Plan: d.plan}
 	r.Analyses = d.analyses
-	if r.Method.Comparisons, err = d.evaluateGoals(r.Metrics, lost); err != nil {
+	if r.Method.Comparisons, err = d.evaluateGoals(r.Metrics, archivedPValues); err != nil {
 		return err
 	}
 	if first := slices.IndexFunc(r.Metrics, isGoal); first >= 0 {
@@ -50,8 +50,8 @@ func (d *Design) Judge(r *content.Report, lost []stats.Number) (err error) {
 
 // evaluateGoals corrects the comparisons of all treatments on all goals as one family, and returns the family's size.
 // Guardrails and informational metrics cannot produce a winner, so they are not part of the family.
-func (d *Design) evaluateGoals(metrics []content.Metric, lost []stats.Number) (comparisons int, err error) {
-	if comparisons, err = d.evaluateFamily(metrics, isGoal, lost, holmCorrection); err == nil {
+func (d *Design) evaluateGoals(metrics []content.Metric, extraPValues []stats.Number) (comparisons int, err error) {
+	if comparisons, err = d.evaluateFamily(metrics, isGoal, extraPValues, holmCorrection); err == nil {
 		d.attachEarlierVerdicts(metrics)
 	}
 	return comparisons, err
@@ -63,31 +63,36 @@ func isGoal(m content.Metric) bool { return m.DefinedAs.IsGoal() }
 type correction struct {
 	correct func([]stats.Number) []stats.Number
 	// level returns the significance level at which intervals exclude 0 exactly when the corrected p-value is below
-	// Alpha.
-	level func(found, of int) float64
+	// Alpha, given the number of significant comparisons and the total number.
+	level func(significant, total int) float64
 }
 
 // holmCorrection limits the family-wise error rate to Alpha.
 func holmCorrection() correction {
-	return correction{stats.Holm, func(found, of int) float64 { return Alpha / float64(max(1, of-found)) }}
+	return correction{stats.Holm, func(significant, total int) float64 { return Alpha / float64(max(1, total-significant)) }}
 }
 
 // fdrCorrection limits the false discovery rate to Alpha. Its intervals follow Benjamini and Yekutieli 2005, JASA
 // 100:71.
 func fdrCorrection() correction {
-	return correction{stats.BenjaminiHochberg, func(found, of int) float64 { return Alpha * float64(max(1, found)) / float64(max(1, of)) }}
+	return correction{stats.BenjaminiHochberg, func(significant, total int) float64 {
+		return Alpha * float64(max(1, significant)) / float64(max(1, total))
+	}}
 }
 
 // evaluateFamily sets the deciding p-value and the matching intervals of all comparisons of metrics. The comparisons of
-// the metrics that member selects, in their main currency, are corrected as one family. It returns the family's size.
-func (d *Design) evaluateFamily(metrics []content.Metric, member func(content.Metric) bool, lost []stats.Number, by func() correction) (int, error) {
+// the metrics that isMember selects, in their main currency, are corrected as one family, together with extraPValues.
+// It returns the family's size.
+func (d *Design) evaluateFamily(
+	metrics []content.Metric, isMember func(content.Metric) bool, extraPValues []stats.Number, newCorrection func() correction,
+) (int, error) {
 	var members []*content.Comparison
 	var family []stats.Number
 	for _, m := range metrics {
 		for i, in := range m.Currencies() {
 			for _, c := range in.Comparisons() {
 				p := d.uncorrectedP(c)
-				if i == 0 && member(m) {
+				if i == 0 && isMember(m) {
 					members, family = append(members, c), append(family, p)
 				} else if err := d.finalizeComparison(c, p, Alpha); err != nil {
 					return 0, err
@@ -95,10 +100,10 @@ func (d *Design) evaluateFamily(metrics []content.Metric, member func(content.Me
 			}
 		}
 	}
-	corrected := by().correct(append(family, lost...))
-	found, of := countSignificant(corrected)
+	corrected := newCorrection().correct(append(family, extraPValues...))
+	significant, total := countSignificant(corrected)
 	for i, c := range members {
-		if err := d.finalizeComparison(c, corrected[i], by().level(found, of)); err != nil {
+		if err := d.finalizeComparison(c, corrected[i], newCorrection().level(significant, total)); err != nil {
 			return 0, err
 		}
 	}
@@ -136,8 +141,9 @@ func (d *Design) uncorrectedP(c *content.Comparison) stats.Number {
 	if p.Defined {
 		p.Value = spec.rule.p(p.Value, spec.units)
 	}
-	_, watched := spec.rule.(sequentialRule)
-	if spec.minArmUnits < minUnitsPerArm || watched && p.Defined && p.Value >= Alpha && isUninformative(*c, spec.rule.alpha(Alpha, spec.units)) {
+	_, alwaysValid := spec.rule.(sequentialRule)
+	inconclusive := alwaysValid && p.Defined && p.Value >= Alpha
+	if spec.minArmUnits < minUnitsPerArm || inconclusive && isUninformative(*c, spec.rule.alpha(Alpha, spec.units)) {
 		c.Withheld, p.Value = content.TooFew, 1
 		if !p.Defined {
 			return stats.Number{}
@@ -160,8 +166,8 @@ func (d *Design) finalizeComparison(c *content.Comparison, p stats.Number, level
 		return nil
 	}
 	spec := d.tests[c]
-	within, err := spec.intervals(spec.rule.alpha(level, spec.units))
-	c.Decisive, c.Intervals = p, &within
+	intervals, err := spec.intervals(spec.rule.alpha(level, spec.units))
+	c.Decisive, c.Intervals = p, &intervals
 	return err
 }
 
@@ -188,25 +194,26 @@ func (d *Design) addChanceToBeat(m content.Metric) (err error) {
 	return nil
 }
 
-// aaTestAnswer returns the answer for an A/A test, which states whether the test found a spurious difference.
+// aaTestAnswer returns the conclusion of an A/A test, which states whether the test found a spurious difference.
 func aaTestAnswer(r content.Report) string {
-	judged := false
+	tested := false
 	for _, m := range r.Metrics {
 		for _, c := range m.Comparisons() {
-			judged = judged || c.Decided()
+			tested = tested || c.Decided()
 			if !r.SRM.Mismatch && m.Direction(*c, r.Alpha) != 0 {
-				return "Something is wrong: the treatments are the same, and " + m.Metric + " differs between them. Look at how events and exposures are sent."
+				return "The A/A test failed: the treatments are identical, but " + m.Metric + " differs significantly between them. " +
+					"Check how events and exposures are sent."
 			}
 		}
 	}
-	if r.SRM.Mismatch || !judged {
+	if r.SRM.Mismatch || !tested {
 		return r.Answer
 	}
-	return "The treatments are the same, and nothing differs between them: all is well so far."
+	return "The A/A test passes so far: no metric differs significantly between the identical treatments."
 }
 
-// Uncorrected returns the p-values of a metric that d has measured, before the multiple comparison correction. Judge
-// accepts them in its lost argument.
+// Uncorrected returns the p-values of a metric that d has measured, before the multiple comparison correction. Callers
+// store them before the events are archived, so that later reports can still correct for them.
 func (d *Design) Uncorrected(m content.Metric) []stats.Number {
 	var out []stats.Number
 	for _, c := range m.Comparisons() {

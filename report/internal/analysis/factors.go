@@ -10,26 +10,27 @@ import (
 )
 
 // factorEffects returns the main effects and interactions of a factorial experiment on one metric. It returns nil if a
-// combination of levels is missing or did not run in all strata, because the other combinations cannot stand in for it.
+// combination of levels is missing or did not run in all strata (periods of constant treatment weights), because the
+// other combinations cannot replace it.
 func (d *Design) factorEffects(results []content.Result) ([]content.FactorEffect, error) {
 	e := d.e
 	cells, levels, units := d.factorialCells(results)
 	if len(cells) < 2 {
 		return nil, nil
 	}
-	by := d.tests[content.Metric{Results: results}.Comparisons()[0]].rule
-	found, err := stats.Factorial(levels, cells, by.alpha(Alpha, units))
+	decisionRule := d.tests[content.Metric{Results: results}.Comparisons()[0]].rule
+	effects, err := stats.Factorial(levels, cells, decisionRule.alpha(Alpha, units))
 	if err != nil {
-		return nil, fmt.Errorf("tell the factors apart: %w", err)
+		return nil, fmt.Errorf("estimate the effects of the factors: %w", err)
 	}
 	p := func(nominal stats.Number) stats.Number {
 		if nominal.Defined {
-			nominal.Value = by.p(nominal.Value, units)
+			nominal.Value = decisionRule.p(nominal.Value, units)
 		}
 		return nominal
 	}
-	out := make([]content.FactorEffect, 0, len(found))
-	for _, f := range found {
+	out := make([]content.FactorEffect, 0, len(effects))
+	for _, f := range effects {
 		effect := content.FactorEffect{P: p(f.Test.P)}
 		for _, i := range f.Factors {
 			effect.Factors = append(effect.Factors, e.Factors[i].Name)
@@ -53,30 +54,30 @@ func (d *Design) factorialCells(results []content.Result) (cells []stats.Estimat
 	if len(e.Factors) == 0 {
 		return nil, nil, 0
 	}
-	all := 1
+	combinations := 1
 	for _, f := range e.Factors {
 		levels = append(levels, len(f.Levels))
-		all *= len(f.Levels)
+		combinations *= len(f.Levels)
 	}
-	if all != len(e.Treatments) || all != len(results) {
+	if combinations != len(e.Treatments) || combinations != len(results) {
 		return nil, nil, 0
 	}
-	cells = make([]stats.Estimate, all)
+	cells = make([]stats.Estimate, combinations)
 	for i, t := range e.Treatments {
-		place := 0
+		index := 0
 		for _, f := range e.Factors {
-			place = place*len(f.Levels) + slices.Index(f.Levels, t.Values[f.Name])
+			index = index*len(f.Levels) + slices.Index(f.Levels, t.Values[f.Name])
 		}
 		r := results[i]
 		if c := r.Comparison; c != nil && (c.Withheld != "" || !d.tests[c].inAllStrata) {
 			return nil, nil, 0
 		}
-		cells[place].Value = r.Shown()
+		cells[index].Value = r.Shown()
 		if r.Variance.Defined && r.Units > 0 {
-			cells[place].SE = stats.Number{Value: math.Sqrt(r.Variance.Value / float64(r.Units)), Defined: true}
+			cells[index].SE = stats.Number{Value: math.Sqrt(r.Variance.Value / float64(r.Units)), Defined: true}
 		}
 		if r.Weighted != nil {
-			cells[place].SE = d.weightedSE[r.Weighted]
+			cells[index].SE = d.weightedSE[r.Weighted]
 		}
 		units += r.Units
 	}

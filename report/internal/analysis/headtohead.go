@@ -8,13 +8,13 @@ import (
 )
 
 // headToHead compares the leading treatment of an evaluated metric with every other non-control treatment that has
-// units. The leader is the treatment that wins most of these comparisons, among those that beat the control.
+// units. The leader is the treatment that wins most of these comparisons, among the treatments that beat the control.
 //
 // A single winner has to win all of its comparisons. That is an intersection-union test, so the comparisons need no
 // correction for their number.
 func (d *Design) headToHead(m content.Metric) ([]content.HeadToHead, error) {
 	var best []matchup
-	most := -1
+	bestScore := -1
 	for i, r := range m.Results {
 		if r.Comparison == nil || m.Direction(*r.Comparison, Alpha) <= 0 {
 			continue
@@ -23,16 +23,16 @@ func (d *Design) headToHead(m content.Metric) ([]content.HeadToHead, error) {
 		if err != nil {
 			return nil, err
 		}
-		if score := scoreMatchups(m, matchups); score > most {
-			best, most = matchups, score
+		if score := scoreMatchups(m, matchups); score > bestScore {
+			best, bestScore = matchups, score
 		}
 	}
 	var out []content.HeadToHead
-	for _, one := range best {
-		if p := nominalP(*one.comparison); p.Defined && one.spec.minArmUnits >= minUnitsPerArm {
-			one.P = figure.Of(one.spec.rule.p(p.Value, one.spec.units))
+	for _, pair := range best {
+		if p := nominalP(*pair.comparison); p.Defined && pair.spec.minArmUnits >= minUnitsPerArm {
+			pair.P = figure.Of(pair.spec.rule.p(p.Value, pair.spec.units))
 		}
-		out = append(out, one.HeadToHead)
+		out = append(out, pair.HeadToHead)
 	}
 	return out, nil
 }
@@ -48,11 +48,11 @@ type matchup struct {
 // scoreMatchups scores a treatment by the number of matchups that it wins. Ties are broken by the number in which its
 // estimate is ahead.
 func scoreMatchups(m content.Metric, matchups []matchup) (score int) {
-	for _, one := range matchups {
-		if one.Better {
-			score += CellsPerStratum
+	for _, pair := range matchups {
+		if pair.Better {
+			score += CellsPerStratum // more than the number of treatments, so a win outweighs all tie-breakers
 		}
-		if isAhead(m, one.comparison) {
+		if isAhead(m, pair.comparison) {
 			score++
 		}
 	}
@@ -70,21 +70,22 @@ func (d *Design) matchupsOf(m content.Metric, index int) (out []matchup, err err
 		if i == index || other.Comparison == nil || other.Units == 0 {
 			continue
 		}
-		one, decided, err := d.compareHeadToHead(m.Results[index].Comparison, i)
+		pair, significant, err := d.compareHeadToHead(m.Results[index].Comparison, i)
 		if err != nil {
 			return nil, err
 		}
-		// A treatment that beats the control also beats one that is worse than the control.
-		one.Better = decided && isAhead(m, one.comparison) || !decided && m.Direction(*other.Comparison, Alpha) < 0
-		one.Treatment, one.Against, one.Value, one.Other = m.Results[index].Treatment, other.Treatment, one.spec.values[1], one.spec.values[0]
-		out = append(out, one)
+		// If the direct comparison is not significant, a treatment that beats the control still beats a treatment that is
+		// worse than the control.
+		pair.Better = significant && isAhead(m, pair.comparison) || !significant && m.Direction(*other.Comparison, Alpha) < 0
+		pair.Treatment, pair.Against, pair.Value, pair.Other = m.Results[index].Treatment, other.Treatment, pair.spec.values[1], pair.spec.values[0]
+		out = append(out, pair)
 	}
 	return out, nil
 }
 
-// compareHeadToHead compares the treatment of c with another treatment, by the run's test method. In a planned run it
-// returns the latest analysis with a significant difference, or else the latest analysis.
-func (d *Design) compareHeadToHead(c *content.Comparison, other int) (out matchup, decided bool, err error) {
+// compareHeadToHead compares the treatment of c with the treatment at index other, by the run's test method. In a group
+// sequential test it returns the latest analysis with a significant difference, or else the latest analysis.
+func (d *Design) compareHeadToHead(c *content.Comparison, other int) (out matchup, significant bool, err error) {
 	var analyses, earlier []testSpec
 	for p := c; p != nil; p = d.tests[p].previous {
 		analyses = append(analyses, d.tests[p])
@@ -94,19 +95,19 @@ func (d *Design) compareHeadToHead(c *content.Comparison, other int) (out matchu
 		if spec.rule, spec.stage = own.rule, own.stage; d.plan != nil {
 			spec.rule = d.ruleAt(spec, earlier)
 		}
-		found, err := spec.test(Alpha)
+		comparison, err := spec.test(Alpha)
 		if err != nil {
 			return out, false, err
 		}
-		p := nominalP(*found)
+		p := nominalP(*comparison)
 		testable := p.Defined && spec.minArmUnits >= minUnitsPerArm
 		if testable {
 			earlier = append(earlier, spec)
 		}
 		crossed := testable && p.Value < Alpha && p.Value < spec.rule.alpha(Alpha, spec.units)
-		if crossed || !decided {
-			out, decided = matchup{spec: spec, comparison: found}, crossed
+		if crossed || !significant {
+			out, significant = matchup{spec: spec, comparison: comparison}, crossed
 		}
 	}
-	return out, decided, nil
+	return out, significant, nil
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// historySource is a Source that also returns cumulative aggregates at the end of each past period. begins has the
+// historySource is a Source that also returns cumulative aggregates at the end of each past period. starts has the
 // start times of all periods except the first.
 type historySource interface {
 	Source
-	CountsSoFar(ctx context.Context, begins []time.Time) ([][]Count, error)
-	MatureSoFar(ctx context.Context, window time.Duration, begins []time.Time) ([][]Count, error)
-	SumsSoFar(ctx context.Context, m experiment.Metric, caps Caps, begins []time.Time) ([][]SumsRow, error)
+	CountsSoFar(ctx context.Context, starts []time.Time) ([][]Count, error)
+	MatureSoFar(ctx context.Context, window time.Duration, starts []time.Time) ([][]Count, error)
+	SumsSoFar(ctx context.Context, m experiment.Metric, caps Caps, starts []time.Time) ([][]SumsRow, error)
 }
 
 // History computes the cumulative daily results of a run.
@@ -38,19 +38,19 @@ type point struct {
 	arms []Arm // with the units that were exposed by the end of the day
 }
 
-// Fill computes the history into out. days has the dates, and begins has the time at which each of those days starts.
-func (p History) Fill(ctx context.Context, days, begins []time.Time, out *content.History) error {
-	points, periodStarts, err := p.countUnits(ctx, days, begins, out)
+// Fill computes the history into out. days has the dates, and starts has the time at which each of those days starts.
+func (p History) Fill(ctx context.Context, days, starts []time.Time, out *content.History) error {
+	points, periodStarts, err := p.countUnits(ctx, days, starts, out)
 	if err != nil {
 		return err
 	}
 	// The multiple comparison correction covers all goals, including goals that were not requested.
-	past, quantilePs := map[string]dailyMetric{}, []stats.Number(nil)
+	byMetric, quantilePs := map[string]dailyMetric{}, []stats.Number(nil)
 	for _, m := range MetricsOf(p.e) {
 		if !m.IsGoal() && !slices.ContainsFunc(p.Metrics, func(o experiment.Metric) bool { return o.Key == m.Key }) {
 			continue
 		}
-		if past[m.Key], err = p.measure(ctx, m, points, periodStarts); err != nil {
+		if byMetric[m.Key], err = p.measure(ctx, m, points, periodStarts); err != nil {
 			return fmt.Errorf("metric %q: %w", m.Key, err)
 		}
 		if m.IsGoal() && m.Kind.Traits().Quantile {
@@ -58,22 +58,22 @@ func (p History) Fill(ctx context.Context, days, begins []time.Time, out *conten
 		}
 	}
 	for i := range points {
-		if _, err := p.evaluateGoals(p.metricsOnDay(past, i), quantilePs); err != nil {
+		if _, err := p.evaluateGoals(p.metricsOnDay(byMetric, i), quantilePs); err != nil {
 			return err
 		}
 	}
 	out.Metrics = make([]content.MetricHistory, 0, len(p.Metrics))
 	for _, m := range p.Metrics {
-		out.Metrics = append(out.Metrics, past[m.Key].histories(m, points)...)
+		out.Metrics = append(out.Metrics, byMetric[m.Key].histories(m, points)...)
 	}
 	return nil
 }
 
 // metricsOnDay returns all metrics as of the end of the ith reported day.
-func (p History) metricsOnDay(past map[string]dailyMetric, i int) []content.Metric {
+func (p History) metricsOnDay(byMetric map[string]dailyMetric, i int) []content.Metric {
 	var day []content.Metric
 	for _, m := range MetricsOf(p.e) {
-		if days := past[m.Key].days; days != nil {
+		if days := byMetric[m.Key].days; days != nil {
 			day = append(day, days[i])
 			if p.e.PlannedUnits != 0 && m.IsGoal() { // the end of a day is not a planned analysis
 				p.setRule(days[i], nil)
@@ -83,10 +83,10 @@ func (p History) metricsOnDay(past map[string]dailyMetric, i int) []content.Metr
 	return day
 }
 
-// countUnits runs the SRM check for the end of every day and fills out.Days. It returns the reported days, and the
-// start times of all reported periods except the first.
-func (p History) countUnits(ctx context.Context, days, begins []time.Time, out *content.History) (points []point, periodStarts []time.Time, err error) {
-	counts, err := p.Source.CountsSoFar(ctx, begins[1:])
+// countUnits runs the sample ratio mismatch (SRM) check for the end of every day and fills out.Days. It returns the
+// reported days, and the start times of all reported periods except the first.
+func (p History) countUnits(ctx context.Context, days, starts []time.Time, out *content.History) (points []point, periodStarts []time.Time, err error) {
+	counts, err := p.Source.CountsSoFar(ctx, starts[1:])
 	if err != nil {
 		return nil, nil, err
 	}
@@ -94,26 +94,26 @@ func (p History) countUnits(ctx context.Context, days, begins []time.Time, out *
 	periodStarts = []time.Time{} // nil would be NULL in PostgreSQL, and a single day would then have no period
 	before := make([]int64, len(p.e.Treatments))
 	for i, day := range days {
-		split, err := checkSRM(p.e.Treatments, counts[i], p.weights)
+		srm, err := checkSRM(p.e.Treatments, counts[i], p.weights)
 		if err != nil {
 			return nil, nil, err
 		}
 		date := day.Format(time.DateOnly)
-		if split.Mismatch && out.SplitBroke == "" {
+		if srm.Mismatch && out.SplitBroke == "" {
 			out.SplitBroke = date
 		}
 		if (len(days)-1-i)%out.EveryDays != 0 {
 			continue
 		}
-		now := content.HistoryDay{Date: date, Split: split.Watched, Mismatch: split.Mismatch}
+		entry := content.HistoryDay{Date: date, Split: srm.Watched, Mismatch: srm.Mismatch}
 		for j, t := range p.countTreatments(counts[i]) {
-			now.Treatments = append(now.Treatments, content.HistoryUnits{Treatment: t.Treatment, New: t.Exposed - before[j], Exposed: t.Exposed})
+			entry.Treatments = append(entry.Treatments, content.HistoryUnits{Treatment: t.Treatment, New: t.Exposed - before[j], Exposed: t.Exposed})
 			before[j] = t.Exposed
 		}
-		out.Days = append(out.Days, now)
+		out.Days = append(out.Days, entry)
 		points = append(points, point{date, p.arms(p.Source.Strata(), counts[i])})
 		if i+1 < len(days) {
-			periodStarts = append(periodStarts, begins[i+1])
+			periodStarts = append(periodStarts, starts[i+1])
 		}
 	}
 	return points, periodStarts, nil
@@ -133,25 +133,25 @@ func reportingInterval(days int) int {
 
 // dailyMetric holds a metric as the report would have shown it at the end of each reported day.
 type dailyMetric struct {
-	problem    string
+	problem    string   // why the metric has no history; empty if it has one
 	currencies []string // the currencies on the last day
 	days       []content.Metric
 }
 
 // measure computes a metric at the end of each period, in every currency, in the same way as a report.
-func (p History) measure(ctx context.Context, m experiment.Metric, points []point, begins []time.Time) (dailyMetric, error) {
+func (p History) measure(ctx context.Context, m experiment.Metric, points []point, starts []time.Time) (dailyMetric, error) {
 	out := dailyMetric{currencies: []string{""}}
-	by, known := methodOf(m)
+	metricMethod, known := methodOf(m)
 	switch {
 	case !known:
 		out.problem = unknownKindProblem(m)
 	case m.Kind.Traits().Quantile:
-		out.problem = "a quantile is told as it is now, in the report, and not for past days"
+		out.problem = "quantile metrics have no daily history; the report shows the current value"
 	}
 	if out.problem != "" {
 		return out, nil
 	}
-	points, err := p.maturePoints(ctx, m, points, begins)
+	points, err := p.maturePoints(ctx, m, points, starts)
 	if err != nil {
 		return out, err
 	}
@@ -160,7 +160,7 @@ func (p History) measure(ctx context.Context, m experiment.Metric, points []poin
 	if err != nil {
 		return out, err
 	}
-	rows, err := p.Source.SumsSoFar(ctx, m, caps, begins)
+	rows, err := p.Source.SumsSoFar(ctx, m, caps, starts)
 	if err != nil {
 		return out, err
 	}
@@ -173,13 +173,13 @@ func (p History) measure(ctx context.Context, m experiment.Metric, points []poin
 	}
 	out.currencies = currencies(m, rows[last])
 	for i, point := range points {
-		day, in := newMetric(m), currencies(m, rows[i])
+		day, dayCurrencies := newMetric(m), currencies(m, rows[i])
 		for _, later := range out.currencies {
-			if !slices.Contains(in, later) {
-				in = append(in, later)
+			if !slices.Contains(dayCurrencies, later) {
+				dayCurrencies = append(dayCurrencies, later)
 			}
 		}
-		if err := p.addResults(&day, by, in, rows[i], caps, point.arms); err != nil || day.Problem != "" {
+		if err := p.addResults(&day, metricMethod, dayCurrencies, rows[i], caps, point.arms); err != nil || day.Problem != "" {
 			return dailyMetric{problem: day.Problem, currencies: out.currencies}, err
 		}
 		out.days = append(out.days, day)
@@ -189,7 +189,7 @@ func (p History) measure(ctx context.Context, m experiment.Metric, points []poin
 
 // histories returns one history per currency. The days must already have been evaluated.
 func (p dailyMetric) histories(m experiment.Metric, points []point) []content.MetricHistory {
-	var all []content.MetricHistory
+	var histories []content.MetricHistory
 	for _, currency := range p.currencies {
 		out := content.MetricHistory{
 			Metric: m.Key, Kind: m.Kind, LowerIsBetter: m.LowerIsBetter, Currency: currency, Problem: p.problem, Days: []content.MetricDay{},
@@ -201,17 +201,17 @@ func (p dailyMetric) histories(m experiment.Metric, points []point) []content.Me
 			}
 			out.Days = append(out.Days, entry)
 		}
-		all = append(all, out)
+		histories = append(histories, out)
 	}
-	return all
+	return histories
 }
 
-// maturePoints returns the points without the units whose metric window was still open on that day.
-func (p History) maturePoints(ctx context.Context, m experiment.Metric, points []point, begins []time.Time) ([]point, error) {
+// maturePoints returns the points without the units whose metric window had not ended by that day.
+func (p History) maturePoints(ctx context.Context, m experiment.Metric, points []point, starts []time.Time) ([]point, error) {
 	if !WaitsForWindow(m) {
 		return points, nil
 	}
-	units, err := p.Source.MatureSoFar(ctx, Hours(m.Window.ToHours), begins)
+	units, err := p.Source.MatureSoFar(ctx, Hours(m.Window.ToHours), starts)
 	if err != nil {
 		return nil, err
 	}

@@ -10,32 +10,33 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// Look is an interim analysis of a planned run. It fixes its units when the run reaches a quarter
-// of its planned size, waits for the outcomes of those units, and is then evaluated once.
+// Look is an interim analysis of a planned run, which is a run with a group sequential test. The analysis fixes its
+// units when the run reaches another quarter of its planned size, waits for the outcomes of those units during the
+// follow-up period, and is then evaluated once.
 //
-// Its JSON form is stored. A look that an earlier release stored must encode to the same text again,
-// because that text identifies the incremental aggregates of the run.
+// Its JSON form is stored. A legacy analysis, which a release without follow-up periods stored, must encode to the same
+// text again, because that text identifies the incremental aggregates of the run.
 type Look struct {
-	No     int             `json:"no"`
-	At     time.Time       `json:"at"` // the units that were exposed by this time count
+	No     int             `json:"no"` // the number of the analysis, from 1
+	At     time.Time       `json:"at"` // the analysis includes the units that were exposed by this time
 	Counts []Count         `json:"counts"`
-	Goals  map[string]Goal `json:"goals"` // nil while the look waits
+	Goals  map[string]Goal `json:"goals"` // by metric key; nil until the analysis has been evaluated
 
-	// Until is the end of the follow-up period. It is zero in a legacy look, whose events end at At.
+	// Until is the end of the follow-up period. It is zero in a legacy analysis, whose events end at At.
 	Until time.Time `json:"until,omitzero"`
-	// Final is set once the look is never evaluated again. Until then, its data may be incomplete.
+	// Final is set once the analysis will never be evaluated again. Until then, its data may be incomplete.
 	Final bool `json:"final,omitempty"`
-	// The first and the latest time at which the look was evaluated.
+	// The first and the latest time at which the analysis was evaluated.
 	FirstEvaluated time.Time `json:"first_evaluated,omitzero"`
 	LastEvaluated  time.Time `json:"last_evaluated,omitzero"`
 }
 
-// Waits reports whether the look has not been evaluated yet.
+// Waits reports whether the analysis has not been evaluated yet.
 func (l Look) Waits() bool { return l.Goals == nil }
 
 func (l Look) isLegacy() bool { return l.Until.IsZero() }
 
-// eventsEnd returns up to when the look counts events.
+// eventsEnd returns the time of the latest events that the analysis includes.
 func (l Look) eventsEnd() time.Time {
 	if l.isLegacy() {
 		return l.At
@@ -43,9 +44,9 @@ func (l Look) eventsEnd() time.Time {
 	return l.Until
 }
 
-// Interim holds the known interim analyses (looks) of a planned run.
+// Interim holds the known interim analyses of a planned run.
 type Interim struct {
-	Looks []Look // ordered by number; looks that are still waiting come last
+	Looks []Look // ordered by number; analyses that have not been evaluated yet come last
 
 	// Upgraded is when the run was upgraded from a release without follow-up periods, or zero.
 	Upgraded time.Time
@@ -53,7 +54,7 @@ type Interim struct {
 	Stop *Look
 }
 
-// Final returns the looks that are never evaluated again.
+// Final returns the analyses that will never be evaluated again.
 func (in Interim) Final() []Look {
 	return slices.DeleteFunc(slices.Clone(in.Looks), func(l Look) bool { return !l.Final })
 }
@@ -67,15 +68,16 @@ type Cut struct {
 
 // LookSource provides the data for the interim analyses of a planned run.
 type LookSource interface {
-	// Cuts returns when the run reached each of the sizes. Sizes that were reached at the same time share one Cut.
+	// Cuts returns when the run reached each of the sizes. Sizes that were reached at the same time share one element.
 	Cuts(ctx context.Context, sizes []int64) ([]Cut, error)
-	// Through returns a Source with the units that were exposed by exposures, and their events up to events.
-	Through(exposures, events time.Time) Source
+	// Through returns a Source with the units that were exposed by exposedUntil, and their events up to eventsUntil.
+	Through(exposedUntil, eventsUntil time.Time) Source
 	// ReceivedSince reports whether any of the data that Through returns was received after since.
-	ReceivedSince(ctx context.Context, exposures, events, since time.Time) (bool, error)
+	ReceivedSince(ctx context.Context, exposedUntil, eventsUntil, since time.Time) (bool, error)
 }
 
-// LookDue returns the number of the last look that the counted units have reached, 0 if none or if e has no plan.
+// LookDue returns the number of the last interim analysis whose sample size the counted units have reached. It returns 0
+// if they have reached none, or if e has no planned size.
 func LookDue(e experiment.Experiment, counts []Count) int {
 	exposed := int64(0)
 	for _, c := range counts {
@@ -89,11 +91,11 @@ func LookDue(e experiment.Experiment, counts []Count) int {
 }
 
 // UnitsAt returns the number of units at which e has the given interim analysis.
-func UnitsAt(e experiment.Experiment, look int) int64 {
-	return (e.PlannedUnits*int64(look) + Looks - 1) / Looks
+func UnitsAt(e experiment.Experiment, analysis int) int64 {
+	return (e.PlannedUnits*int64(analysis) + Looks - 1) / Looks
 }
 
-// FollowUp returns how long each look of e waits for outcomes: as long as its slowest goal needs.
+// FollowUp returns how long each interim analysis of e waits for outcomes: as long as the slowest goal needs.
 func FollowUp(e experiment.Experiment) (longest time.Duration) {
 	for _, m := range GoalsOf(e) {
 		if m.Window != nil {
@@ -111,102 +113,104 @@ func GoalsOf(e experiment.Experiment) []experiment.Metric {
 	return slices.DeleteFunc(slices.Clone(MetricsOf(e)), func(m experiment.Metric) bool { return !m.IsGoal() })
 }
 
-// TakeLooks returns the final looks of known, followed by the looks that the run has reached since.
-// It evaluates those whose follow-up period has ended by now. A look that waits at the stop waits forever.
+// TakeLooks returns the final analyses of known, followed by the analyses whose sample size the run has reached since. It
+// evaluates the analyses whose follow-up period has ended by now. If the run stops during the follow-up period of an
+// analysis, that analysis is never evaluated.
 func TakeLooks(ctx context.Context, s LookSource, e experiment.Experiment, known Interim, now time.Time) (Interim, error) {
 	out := Interim{Looks: known.Final(), Upgraded: known.Upgraded}
 	var sizes []int64
-	for no := lastLookNo(out.Looks) + 1; e.PlannedUnits > 0 && no <= Looks; no++ {
+	for no := lastAnalysisNumber(out.Looks) + 1; e.PlannedUnits > 0 && no <= Looks; no++ {
 		sizes = append(sizes, UnitsAt(e, no))
 	}
 	if sizes == nil {
 		return out, nil
 	}
-	cuts, err := s.Cuts(ctx, sizes)
+	milestones, err := s.Cuts(ctx, sizes)
 	if err != nil {
 		return out, err
 	}
-	for _, cut := range cuts {
-		look, err := evaluateCut(ctx, s, e, cut, known.Upgraded, now)
+	for _, milestone := range milestones {
+		analysis, err := evaluateMilestone(ctx, s, e, milestone, known.Upgraded, now)
 		if err != nil {
 			return out, err
 		}
-		if i := slices.IndexFunc(known.Looks, func(l Look) bool { return l.No == look.No && !l.Waits() }); i >= 0 {
-			look.FirstEvaluated = known.Looks[i].FirstEvaluated
+		if i := slices.IndexFunc(known.Looks, func(l Look) bool { return l.No == analysis.No && !l.Waits() }); i >= 0 {
+			analysis.FirstEvaluated = known.Looks[i].FirstEvaluated
 		}
-		out.Looks = appendLook(out.Looks, look)
+		out.Looks = appendAnalysis(out.Looks, analysis)
 	}
 	return out, nil
 }
 
-// appendLook adds the next look. A final look also makes the earlier looks final, because its boundaries depend on
-// them.
-func appendLook(looks []Look, next Look) []Look {
-	if !next.Waits() { // a legacy look never waits, and replaces earlier looks that are waiting
-		looks = slices.DeleteFunc(looks, Look.Waits)
+// appendAnalysis adds the next interim analysis. A final analysis also makes the earlier analyses final, because its
+// boundaries depend on them.
+func appendAnalysis(analyses []Look, next Look) []Look {
+	if !next.Waits() { // a legacy analysis has no follow-up period, and replaces earlier analyses that are still waiting
+		analyses = slices.DeleteFunc(analyses, Look.Waits)
 	}
-	for i := range looks {
-		looks[i].Final = looks[i].Final || next.Final
+	for i := range analyses {
+		analyses[i].Final = analyses[i].Final || next.Final
 	}
-	return append(looks, next)
+	return append(analyses, next)
 }
 
-func lastLookNo(looks []Look) int {
-	if len(looks) == 0 {
+func lastAnalysisNumber(analyses []Look) int {
+	if len(analyses) == 0 {
 		return 0
 	}
-	return looks[len(looks)-1].No
+	return analyses[len(analyses)-1].No
 }
 
-// evaluateCut returns the look of a cut, which waits unless its follow-up period has ended. A cut
-// from before an upgrade is first evaluated as the earlier release did, to keep a verdict that it gave.
-func evaluateCut(ctx context.Context, s LookSource, e experiment.Experiment, cut Cut, upgraded, now time.Time) (Look, error) {
-	look := Look{No: LookDue(e, []Count{{Exposed: cut.Units}}), At: cut.At.UTC()}
-	if !cut.At.After(upgraded) {
-		legacy, err := evaluateLook(ctx, s, e, look, now)
+// evaluateMilestone returns the interim analysis for a sample size that the run has reached. The analysis is evaluated
+// only if its follow-up period has ended. A milestone from before an upgrade is first evaluated as the earlier release
+// did, to keep a significant result that the release reported.
+func evaluateMilestone(ctx context.Context, s LookSource, e experiment.Experiment, milestone Cut, upgraded, now time.Time) (Look, error) {
+	analysis := Look{No: LookDue(e, []Count{{Exposed: milestone.Units}}), At: milestone.At.UTC()}
+	if !milestone.At.After(upgraded) {
+		legacy, err := evaluateInterimAnalysis(ctx, s, e, analysis, now)
 		if err != nil {
-			return look, err
+			return analysis, err
 		}
-		if decided, err := HasVerdict(ctx, s.Through(look.At, look.At), e, legacy); err != nil || decided {
+		if decided, err := HasVerdict(ctx, s.Through(analysis.At, analysis.At), e, legacy); err != nil || decided {
 			return legacy, err
 		}
 	}
-	if look.Until = cut.LastExposure.Add(FollowUp(e)).UTC(); look.Until.Before(look.At) {
-		look.Until = look.At
+	if analysis.Until = milestone.LastExposure.Add(FollowUp(e)).UTC(); analysis.Until.Before(analysis.At) {
+		analysis.Until = analysis.At
 	}
-	if stop := e.Run.StoppedAt; look.Until.After(now) || !stop.IsZero() && look.Until.After(stop) {
-		look.Counts = []Count{{Exposed: cut.Units}}
-		return look, nil
+	if stop := e.Run.StoppedAt; analysis.Until.After(now) || !stop.IsZero() && analysis.Until.After(stop) {
+		analysis.Counts = []Count{{Exposed: milestone.Units}}
+		return analysis, nil
 	}
-	return evaluateLook(ctx, s, e, look, now)
+	return evaluateInterimAnalysis(ctx, s, e, analysis, now)
 }
 
-// quietPeriod is how long late data must have stopped arriving before a look is final.
+// quietPeriod is how long late data must have stopped arriving before an interim analysis is final.
 const quietPeriod = time.Hour
 
-// evaluateLook reads the goals of a look. The look is final unless its data look incomplete: a goal has
-// no events at all, or an import is delivering late data. Half an import would give a false verdict.
-func evaluateLook(ctx context.Context, s LookSource, e experiment.Experiment, look Look, now time.Time) (_ Look, err error) {
-	end := look.eventsEnd()
-	if look.Counts, look.Goals, err = ReadGoals(ctx, s.Through(look.At, end), e); err != nil {
-		return look, fmt.Errorf("interim analysis %d: %w", look.No, err)
+// evaluateInterimAnalysis reads the goals of an analysis. The analysis is final unless its data seem incomplete: a goal
+// has no events at all, or an import is delivering late data. A partial import could give a false result.
+func evaluateInterimAnalysis(ctx context.Context, s LookSource, e experiment.Experiment, analysis Look, now time.Time) (_ Look, err error) {
+	end := analysis.eventsEnd()
+	if analysis.Counts, analysis.Goals, err = ReadGoals(ctx, s.Through(analysis.At, end), e); err != nil {
+		return analysis, fmt.Errorf("interim analysis %d: %w", analysis.No, err)
 	}
-	look.FirstEvaluated, look.LastEvaluated = now.UTC(), now.UTC()
-	for _, goal := range look.Goals {
+	analysis.FirstEvaluated, analysis.LastEvaluated = now.UTC(), now.UTC()
+	for _, goal := range analysis.Goals {
 		if !slices.ContainsFunc(goal.Rows, func(r SumsRow) bool { return r.Counted > 0 }) {
-			return look, nil
+			return analysis, nil
 		}
 	}
 	since := end.Add(content.DefaultTolerance)
 	if recent := now.Add(-quietPeriod); recent.After(since) {
 		since = recent
 	}
-	arriving, err := s.ReceivedSince(ctx, look.At, end, since)
-	look.Final = !arriving
-	return look, err
+	arriving, err := s.ReceivedSince(ctx, analysis.At, end, since)
+	analysis.Final = !arriving
+	return analysis, err
 }
 
-// ReadGoals reads the counts and the aggregates of all goals of e, in the form that a Look stores.
+// ReadGoals reads the counts and the aggregates of all goals of e, in the form that an interim analysis stores.
 func ReadGoals(ctx context.Context, s Source, e experiment.Experiment) ([]Count, map[string]Goal, error) {
 	counts, err := s.Counts(ctx)
 	if err != nil {
@@ -223,14 +227,14 @@ func ReadGoals(ctx context.Context, s Source, e experiment.Experiment) ([]Count,
 	return counts, goals, nil
 }
 
-// HasVerdict reports whether any treatment differs significantly from the control on the first goal in a legacy look.
+// HasVerdict reports whether any treatment differs significantly from the control on the first goal in a legacy analysis.
 func HasVerdict(ctx context.Context, s Source, e experiment.Experiment, legacy Look) (bool, error) {
 	d := NewDesign(e, nil)
 	goals, err := d.replay(ctx, s, legacy)
 	if err != nil || len(goals) == 0 {
 		return false, err
 	}
-	if err := d.evaluateStage(goals, nil, stage{look: legacy.No, legacy: true}); err != nil {
+	if err := d.evaluateStage(goals, nil, stage{number: legacy.No, legacy: true}); err != nil {
 		return false, err
 	}
 	return slices.ContainsFunc(goals[0].Comparisons(), func(c *content.Comparison) bool { return goals[0].Direction(*c, Alpha) != 0 }), nil

@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// Fill computes all results of a report into out. interim is empty unless the run is planned.
-func (d *Design) Fill(ctx context.Context, s Source, interim Interim, by content.Settings, out *content.Report) error {
+// Fill computes all results of a report into out. interim is empty unless the run has a group sequential test.
+func (d *Design) Fill(ctx context.Context, s Source, interim Interim, settings content.Settings, out *content.Report) error {
 	counts, err := s.Counts(ctx)
 	if err != nil {
 		return err
@@ -29,12 +29,12 @@ func (d *Design) Fill(ctx context.Context, s Source, interim Interim, by content
 	if err := d.applyPlan(ctx, s, interim, out); err != nil {
 		return err
 	}
-	if by.By != "" {
-		if out.Segments, err = d.measureSegments(ctx, s, by.By); err != nil {
+	if settings.By != "" {
+		if out.Segments, err = d.measureSegments(ctx, s, settings.By); err != nil {
 			return err
 		}
 	}
-	out.Days, err = d.measureDays(ctx, s, by.Days, arms)
+	out.Days, err = d.measureDays(ctx, s, settings.Days, arms)
 	return err
 }
 
@@ -59,16 +59,16 @@ func newMetric(m experiment.Metric) content.Metric {
 // the metric's Problem and returns no error.
 func (d *Design) Measure(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (content.Metric, error) {
 	out := newMetric(m)
-	by, ok := methodOf(m)
+	metricMethod, ok := methodOf(m)
 	if !ok { // the metric was defined by a later version of xpd
 		out.Problem = unknownKindProblem(m)
 		return out, nil
 	}
 	if s.Lacks(m) {
-		out.Problem = "its sums cannot be kept, and the events were moved out of the database"
+		out.Problem = "the metric has no incremental aggregates, and its events are archived"
 		return out, nil
 	}
-	arms, open, err := d.matureArms(ctx, s, m, arms)
+	arms, immature, err := d.matureArms(ctx, s, m, arms)
 	if err != nil {
 		return out, err
 	}
@@ -91,29 +91,29 @@ func (d *Design) Measure(ctx context.Context, s Source, m experiment.Metric, arm
 		out.Problem = zeroCapProblem(m)
 	}
 	out.LeftOut = excludedEvents(m.Kind.Traits(), rows)
-	out.LeftOut.OpenWindow = open
-	err = d.addResults(&out, by, currencies(m, rows), rows, caps, arms)
+	out.LeftOut.OpenWindow = immature
+	err = d.addResults(&out, metricMethod, currencies(m, rows), rows, caps, arms)
 	return out, err
 }
 
 func unknownKindProblem(m experiment.Metric) string {
-	return fmt.Sprintf("this version of xpd does not know metrics of kind %q", m.Kind)
+	return fmt.Sprintf("this version of xpd does not support metrics of kind %q", m.Kind)
 }
 
 func zeroCapProblem(m experiment.Metric) string {
-	return fmt.Sprintf("less than %g %% of the units come to anything, so that cap_quantile would cut it all: choose a higher one", 100*(1-m.CapQuantile))
+	return fmt.Sprintf("less than %g %% of the units have a value above 0, so the cap would be 0; choose a higher cap_quantile", 100*(1-m.CapQuantile))
 }
 
 // addResults adds the results for each currency to out.
-func (d *Design) addResults(out *content.Metric, by method, currencies []string, rows []SumsRow, caps Caps, arms []Arm) error {
+func (d *Design) addResults(out *content.Metric, metricMethod method, currencies []string, rows []SumsRow, caps Caps, arms []Arm) error {
 	m := *out.DefinedAs
 	for i, currency := range currencies {
-		found, ok := sumsByStratum(currency, m, rows, arms)
+		byStratum, ok := sumsByStratum(currency, m, rows, arms)
 		if !ok {
-			out.Problem = "the values are too large to be added up"
+			out.Problem = "the metric's values are too large: their sum or sum of squares overflows"
 			return nil
 		}
-		results, err := d.compare(by, m, arms, found)
+		results, err := d.compare(metricMethod, m, arms, byStratum)
 		if err != nil {
 			return err
 		}
@@ -130,27 +130,27 @@ func (d *Design) addResults(out *content.Metric, by method, currencies []string,
 // unsignedShare returns how much of a metric came from browser clients without a signed user token, or nil if nothing
 // did. If currency is empty, all rows count.
 func unsignedShare(currency string, rows []SumsRow) *content.Unsigned {
-	var unsigned, all float64
+	var unsigned, total float64
 	// Sort the rows, because sources return them in any order and a floating-point sum depends on the order.
 	for _, r := range slices.SortedFunc(slices.Values(rows), func(a, b SumsRow) int {
 		return cmp.Or(cmp.Compare(a.Treatment, b.Treatment), cmp.Compare(a.CurrencyCode(), b.CurrencyCode()))
 	}) {
 		if currency == "" || r.CurrencyCode() == currency {
-			unsigned, all = unsigned+r.Unsigned, all+r.Volume
+			unsigned, total = unsigned+r.Unsigned, total+r.Volume
 		}
 	}
 	if unsigned == 0 {
 		return nil
 	}
-	out := &content.Unsigned{Share: unsigned / all}
+	out := &content.Unsigned{Share: unsigned / total}
 	if currency != "" {
 		out.Amount = int64(min(unsigned, MaxSum))
 	}
 	return out
 }
 
-// matureArms excludes the units whose metric window is still open, and returns their number.
-func (d *Design) matureArms(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (mature []Arm, open int64, err error) {
+// matureArms excludes the units whose metric window has not ended yet, and returns their number as immature.
+func (d *Design) matureArms(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (mature []Arm, immature int64, err error) {
 	if !WaitsForWindow(m) {
 		return arms, 0, nil
 	}
@@ -177,8 +177,8 @@ func excludedEvents(kind experiment.MetricTraits, rows []SumsRow) (out content.L
 	return out
 }
 
-// sumsByStratum returns the sums in one currency by stratum and treatment number, including the units without events.
-// It returns false if a sum overflows float64.
+// sumsByStratum returns the sums in one currency by stratum (a period of constant treatment weights) and treatment number,
+// including the units without events. It returns false if a sum overflows float64.
 func sumsByStratum(currency string, m experiment.Metric, rows []SumsRow, arms []Arm) ([]map[int16]sums, bool) {
 	out := make([]map[int16]sums, len(arms[0].unitsByStratum))
 	for stratum := range out {
@@ -191,36 +191,37 @@ func sumsByStratum(currency string, m experiment.Metric, rows []SumsRow, arms []
 }
 
 func sumsOfStratum(stratum int, currency string, m experiment.Metric, rows []SumsRow, arms []Arm) (map[int16]sums, bool) {
-	found := make(map[int16]sums, len(arms))
+	byTreatment := make(map[int16]sums, len(arms))
 	for _, a := range arms {
-		var own, other SumsRow
+		var primary, secondary SumsRow
 		for _, r := range rows {
 			if r.Treatment != cell(stratum, a.No) {
 				continue
 			}
 			if r.CurrencyCode() == currency {
-				own = r
+				primary = r
 			}
 			if r.CurrencyCode() == "" && IsMoneyPerCount(m) || r.CurrencyCode() == currency && !IsMoneyPerCount(m) {
-				other = r
+				secondary = r
 			}
 		}
-		sum, ok := own.parseSums(a.unitsByStratum[stratum], other, m.Per != "")
+		sum, ok := primary.parseSums(a.unitsByStratum[stratum], secondary, m.Per != "")
 		if !ok {
 			return nil, false
 		}
-		found[a.No] = sum
+		byTreatment[a.No] = sum
 	}
 	if m.Kind.Traits().Steps {
-		addSteps(found, stratum, m, rows)
+		addSteps(byTreatment, stratum, m, rows)
 	}
-	return found, true
+	return byTreatment, true
 }
 
-// addSteps adds how many units took each step of a funnel.
-func addSteps(found map[int16]sums, stratum int, m experiment.Metric, rows []SumsRow) {
+// addSteps adds how many units reached each step of a funnel. The currency of a funnel's row holds the number of the last
+// step that the row's units reached.
+func addSteps(byTreatment map[int16]sums, stratum int, m experiment.Metric, rows []SumsRow) {
 	steps := len(StepsOf(m))
-	for no, s := range found {
+	for no, s := range byTreatment {
 		s.steps = make([]int64, steps)
 		for _, r := range rows {
 			last, err := strconv.Atoi(r.CurrencyCode())
@@ -232,7 +233,7 @@ func addSteps(found map[int16]sums, stratum int, m experiment.Metric, rows []Sum
 			}
 		}
 		s.converted = s.steps[steps-1]
-		found[no] = s
+		byTreatment[no] = s
 	}
 }
 

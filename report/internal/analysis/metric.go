@@ -28,7 +28,7 @@ func WaitsForWindow(m experiment.Metric) bool {
 	return m.Window != nil && !m.Kind.Traits().Steps
 }
 
-// HasSecondAmount reports whether m has a secondary amount for each unit: the denominator of a ratio, or the
+// HasSecondAmount reports whether m has a secondary value for each unit: the denominator of a ratio, or the
 // pre-exposure covariate for CUPED.
 func HasSecondAmount(m experiment.Metric) bool { return m.Per != "" || m.BaselineDays != 0 }
 

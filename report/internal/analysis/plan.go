@@ -9,30 +9,30 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// applyPlan evaluates the goals of a planned run at each of its analyses. It then replaces the goals in r, which d has
-// filled with the current data, with the goals of the latest analysis.
-func (d *Design) applyPlan(ctx context.Context, s Source, in Interim, r *content.Report) error {
+// applyPlan evaluates the goals of a planned run (a run with a group sequential test) at each of its analyses. It then
+// replaces the goals in r, which d has filled with the current data, with the goals of the latest analysis.
+func (d *Design) applyPlan(ctx context.Context, s Source, interim Interim, r *content.Report) error {
 	if d.e.PlannedUnits == 0 {
 		return nil
 	}
 	d.plan = &content.Plan{Units: d.e.PlannedUnits, Exposed: r.Exposed(), Looks: Looks, FollowUp: FollowUp(d.e).Seconds()}
-	if reached := max(LookDue(d.e, []Count{{Exposed: r.Exposed()}}), lastLookNo(in.Looks)); !d.isStopped() && reached < Looks {
+	if reached := max(LookDue(d.e, []Count{{Exposed: r.Exposed()}}), lastAnalysisNumber(interim.Looks)); !d.isStopped() && reached < Looks {
 		d.plan.Next = UnitsAt(d.e, reached+1)
 	}
-	latest, err := d.evaluateLooks(ctx, s, in.Looks)
+	latest, err := d.evaluateInterimAnalyses(ctx, s, interim.Looks)
 	if err != nil {
 		return err
 	}
 	current := slices.DeleteFunc(slices.Clone(r.Metrics), func(m content.Metric) bool { return !isGoal(m) })
-	if in.Stop != nil {
-		if current, err = d.replay(ctx, s, *in.Stop); err != nil {
+	if interim.Stop != nil {
+		if current, err = d.replay(ctx, s, *interim.Stop); err != nil {
 			return err
 		}
 	}
 	// For a goal without incremental aggregates, earlier releases stored only the last interim analysis.
-	onlyLooks := in.Stop == nil && latest != nil && slices.ContainsFunc(GoalsOf(d.e), s.Lacks)
-	if !onlyLooks && (d.plan.Look < Looks || d.hasNewData(current, latest)) {
-		if latest, err = d.evaluateCurrent(current, latest, d.currentAnalysis(*r), in.Upgraded); err != nil {
+	onlyInterim := interim.Stop == nil && latest != nil && slices.ContainsFunc(GoalsOf(d.e), s.Lacks)
+	if !onlyInterim && (d.plan.Look < Looks || d.hasNewData(current, latest)) {
+		if latest, err = d.evaluateCurrent(current, latest, d.currentAnalysis(*r), interim.Upgraded); err != nil {
 			return err
 		}
 	}
@@ -64,7 +64,7 @@ func (d *Design) evaluateCurrent(current, latest []content.Metric, entry content
 		}
 		return latest, err
 	}
-	err := d.evaluateStage(current, latest, stage{look: Looks, legacy: d.isStopped() && !entry.At.After(upgraded), afterPlan: complete})
+	err := d.evaluateStage(current, latest, stage{number: Looks, legacy: d.isStopped() && !entry.At.After(upgraded), afterPlan: complete})
 	if !complete {
 		plan.Look, plan.At = Looks, &entry.At
 	}
@@ -79,56 +79,56 @@ func (d *Design) evaluateCurrent(current, latest []content.Metric, entry content
 	return current, err
 }
 
-// evaluateLooks evaluates the interim analyses and records them in d. It returns the goals of the last analysis that is
-// not waiting.
-func (d *Design) evaluateLooks(ctx context.Context, s Source, looks []Look) (latest []content.Metric, err error) {
-	for _, look := range looks {
-		entry := content.Analysis{Kind: content.AnalysisInterim, Look: look.No, At: look.At, Until: look.eventsEnd(), Waiting: look.Waits()}
-		for _, c := range look.Counts {
+// evaluateInterimAnalyses evaluates the interim analyses and records them in d. It returns the goals of the last analysis
+// that no longer waits for its follow-up period.
+func (d *Design) evaluateInterimAnalyses(ctx context.Context, s Source, analyses []Look) (latest []content.Metric, err error) {
+	for _, analysis := range analyses {
+		entry := content.Analysis{Kind: content.AnalysisInterim, Look: analysis.No, At: analysis.At, Until: analysis.eventsEnd(), Waiting: analysis.Waits()}
+		for _, c := range analysis.Counts {
 			entry.Units += c.Exposed
 		}
-		if look.Waits() {
-			if !d.isStopped() { // otherwise the analysis at the stop replaces this look
+		if analysis.Waits() {
+			if !d.isStopped() { // otherwise the analysis at the stop replaces this interim analysis
 				d.plan.Pending, d.analyses = cmp.Or(d.plan.Pending, &entry), append(d.analyses, entry)
 			}
 			continue
 		}
-		goals, err := d.replay(ctx, s, look)
+		goals, err := d.replay(ctx, s, analysis)
 		if err == nil {
-			err = d.evaluateStage(goals, latest, stage{look: look.No, legacy: look.isLegacy()})
+			err = d.evaluateStage(goals, latest, stage{number: analysis.No, legacy: analysis.isLegacy()})
 		}
 		if err != nil {
 			return nil, err
 		}
 		latest, entry.Metrics = goals, copyForAnalysisList(goals)
-		d.plan.Look, d.plan.At, d.plan.Shown, d.plan.Analyzed = look.No, &look.At, entry.Kind, entry.Units
+		d.plan.Look, d.plan.At, d.plan.Shown, d.plan.Analyzed = analysis.No, &analysis.At, entry.Kind, entry.Units
 		d.analyses = append(d.analyses, entry)
 	}
 	return latest, nil
 }
 
-// replay recomputes the goals from the aggregates that a look stored.
-func (d *Design) replay(ctx context.Context, s Source, look Look) (goals []content.Metric, err error) {
+// replay recomputes the goals from the aggregates that an interim analysis stored.
+func (d *Design) replay(ctx context.Context, s Source, analysis Look) (goals []content.Metric, err error) {
 	for _, m := range GoalsOf(d.e) {
-		goal, err := d.Measure(ctx, replaySource{s, look.Goals[m.Key]}, m, d.arms(s.Strata(), look.Counts))
+		goal, err := d.Measure(ctx, replaySource{s, analysis.Goals[m.Key]}, m, d.arms(s.Strata(), analysis.Counts))
 		if err != nil {
 			return nil, err
 		}
-		goal.LeftOut.AfterStop = 0 // events after a look are not excluded; later analyses count them
+		goal.LeftOut.AfterStop = 0 // events after an interim analysis are not excluded; later analyses count them
 		goals = append(goals, goal)
 	}
 	return goals, nil
 }
 
-// hasNewData reports whether the current goals differ from the goals of a look and do not lag behind them. They can lag
-// by up to an hour, because in the current data of a running experiment, windows close only on the hour.
-func (d *Design) hasNewData(current, look []content.Metric) (differs bool) {
+// hasNewData reports whether the current goals differ from the goals of an interim analysis and do not lag behind them.
+// They can lag by up to an hour, because in the current data of a running experiment, metric windows end only on the hour.
+func (d *Design) hasNewData(current, analyzed []content.Metric) (differs bool) {
 	for i, m := range current {
 		var gained int64
-		for j, r := range m.Results[:min(len(m.Results), len(look[i].Results))] {
-			was := look[i].Results[j]
-			gained += r.Units - was.Units
-			differs = differs || r.Units != was.Units || r.Converted != was.Converted || r.Value != was.Value
+		for j, r := range m.Results[:min(len(m.Results), len(analyzed[i].Results))] {
+			previous := analyzed[i].Results[j]
+			gained += r.Units - previous.Units
+			differs = differs || r.Units != previous.Units || r.Converted != previous.Converted || r.Value != previous.Value
 		}
 		if gained < 0 && m.LeftOut.OpenWindow > 0 && !d.isStopped() {
 			return false

@@ -19,10 +19,10 @@ func (d *Design) measureQuantile(ctx context.Context, s Source, m experiment.Met
 		return out, err
 	}
 	out.LeftOut.OutOfRange, out.Unsigned = excludedEvents(m.Kind.Traits(), rows).OutOfRange, unsignedShare("", rows)
-	found := make([]map[int16]sums, len(arms[0].unitsByStratum))
+	byStratum := make([]map[int16]sums, len(arms[0].unitsByStratum))
 	values := int64(0)
-	for stratum := range found {
-		found[stratum] = map[int16]sums{}
+	for stratum := range byStratum {
+		byStratum[stratum] = map[int16]sums{}
 		for _, a := range arms {
 			if a.unitsByStratum[stratum] == 0 {
 				continue
@@ -32,7 +32,7 @@ func (d *Design) measureQuantile(ctx context.Context, s Source, m experiment.Met
 				return out, err
 			}
 			values += points.N
-			found[stratum][a.No] = sums{summary: stats.Summary{N: points.N}, points: points, converted: unitsWithValue}
+			byStratum[stratum][a.No] = sums{summary: stats.Summary{N: points.N}, points: points, converted: unitsWithValue}
 		}
 	}
 	if values == 0 {
@@ -40,8 +40,8 @@ func (d *Design) measureQuantile(ctx context.Context, s Source, m experiment.Met
 			return out, err
 		}
 	}
-	by, _ := methodOf(m)
-	out.Results, err = d.compare(by, m, arms, found)
+	metricMethod, _ := methodOf(m)
+	out.Results, err = d.compare(metricMethod, m, arms, byStratum)
 	for i, r := range out.Results {
 		if r.Weighted != nil { // the quantiles of strata cannot be merged into an overall quantile
 			out.Results[i].Value = *r.Weighted

@@ -8,7 +8,8 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// Goal records everything that a Source returned for one goal metric.
+// Goal records everything that a Source returned for one goal metric, so that an interim analysis can be recomputed
+// without events. Problem is the result of Source.NeverReceived.
 type Goal struct {
 	Mature    []Count                 `json:"mature,omitempty"`
 	Caps      Caps                    `json:"caps,omitempty"`

@@ -33,11 +33,11 @@ func (fixedHorizonRule) p(nominal float64, _ int64) float64 { return nominal }
 func (fixedHorizonRule) alpha(level float64, _ int64) float64 { return level }
 
 // sequentialRule is the always-valid rule, for any number of analyses. It uses a confidence sequence that is optimized
-// for tuned units.
-type sequentialRule struct{ tuned int64 }
+// for a sample size of tunedUnits.
+type sequentialRule struct{ tunedUnits int64 }
 
 func (a sequentialRule) p(nominal float64, units int64) float64 {
-	_, p, err := stats.Sequence(zFromP(nominal), 1, max(units, 1), a.tuned, Alpha)
+	_, p, err := stats.Sequence(zFromP(nominal), 1, max(units, 1), a.tunedUnits, Alpha)
 	if err != nil {
 		return 1 // unreachable: all arguments are valid
 	}
@@ -45,22 +45,22 @@ func (a sequentialRule) p(nominal float64, units int64) float64 {
 }
 
 func (a sequentialRule) alpha(level float64, units int64) float64 {
-	return pFromZ(stats.SequenceBound(units, a.tuned, Alpha, level))
+	return pFromZ(stats.SequenceBound(units, a.tunedUnits, Alpha, level))
 }
 
 // Looks is the number of equally spaced analyses in a planned run (a group sequential test).
 const Looks = 4
 
-// equalLooksRule is the rule for the given analysis, counted from 1, of a group sequential test with four equally
-// informative analyses. Releases without a follow-up period used this rule for their verdicts.
-type equalLooksRule struct{ look int }
+// equalInformationRule is the rule for the given analysis, counted from 1, of a group sequential test with four equally
+// informative analyses. Releases without a follow-up period used this rule.
+type equalInformationRule struct{ number int }
 
-func (l equalLooksRule) p(nominal float64, units int64) float64 {
+func (l equalInformationRule) p(nominal float64, units int64) float64 {
 	return smallestLevel(l, nominal, units)
 }
 
-func (l equalLooksRule) alpha(level float64, units int64) float64 {
-	shares := make([]float64, l.look)
+func (l equalInformationRule) alpha(level float64, units int64) float64 {
+	shares := make([]float64, l.number)
 	for i := range shares {
 		shares[i] = float64(i+1) / Looks
 	}
@@ -84,22 +84,22 @@ func (s spendingRule) alpha(level float64, _ int64) float64 {
 
 // smallestLevel returns the smallest significance level at which a nominal p-value crosses the boundary of a rule, with
 // a relative precision of 0.001.
-func smallestLevel(by rule, nominal float64, units int64) float64 {
-	low, high := math.Log(1e-12), 0.0
+func smallestLevel(decisionRule rule, nominal float64, units int64) float64 {
+	low, high := math.Log(1e-12), 0.0 // bisect the logarithm of the level
 	for range 15 {
-		if middle := (low + high) / 2; nominal < by.alpha(math.Exp(middle), units) {
+		if middle := (low + high) / 2; nominal < decisionRule.alpha(math.Exp(middle), units) {
 			high = middle
 		} else {
 			low = middle
 		}
 	}
-	if nominal < by.alpha(Alpha, units) { // agree exactly with the intervals about significance at Alpha
+	if nominal < decisionRule.alpha(Alpha, units) { // agree exactly with the intervals about significance at Alpha
 		return min(math.Exp(high), math.Nextafter(Alpha, 0))
 	}
 	return max(math.Exp(high), Alpha)
 }
 
-// overrunShare is the share of Alpha that a run may add to its error rate after its last look.
+// overrunShare is the share of Alpha that a run may add to its error rate after its last planned analysis.
 const overrunShare = 0.02
 
 // overrunRule evaluates the data that arrive after the last planned analysis, which has spent all of Alpha. It is an

@@ -24,8 +24,8 @@ type Segment struct {
 }
 
 // SortSegments sorts segments by descending number of units.
-func SortSegments(all []Segment) {
-	slices.SortFunc(all, func(a, b Segment) int {
+func SortSegments(segments []Segment) {
+	slices.SortFunc(segments, func(a, b Segment) int {
 		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Values[0], b.Values[0]))
 	})
 }
@@ -35,7 +35,7 @@ func SortSegments(all []Segment) {
 func readSegments(ctx context.Context, s Source, property string) ([]Segment, error) {
 	out, err := s.Segments(ctx, property)
 	if err != nil {
-		return nil, fmt.Errorf("tell units apart by %q: %w", property, err)
+		return nil, fmt.Errorf("group the units by the property %q: %w", property, err)
 	}
 	if len(out) == 0 || len(out) == 1 && out[0].Values[0] == "" {
 		return nil, &experiment.InvalidError{Field: "by", Reason: fmt.Sprintf("no event of the exposed units has the property %q", property)}
@@ -58,14 +58,14 @@ type subsetSource struct{ Source }
 func (subsetSource) NeverReceived(context.Context, experiment.Metric) (string, error) { return "", nil }
 
 // measureSegments measures all metrics in each segment of a property.
-func (d *Design) measureSegments(ctx context.Context, s Source, by string) ([]content.Segment, error) {
-	found, err := readSegments(ctx, s, by)
+func (d *Design) measureSegments(ctx context.Context, s Source, property string) ([]content.Segment, error) {
+	segments, err := readSegments(ctx, s, property)
 	if err != nil {
 		return nil, err
 	}
-	out := make([]content.Segment, 0, len(found))
-	for _, f := range found {
-		s := subsetSource{s.OfSegment(by, f)}
+	out := make([]content.Segment, 0, len(segments))
+	for _, f := range segments {
+		s := subsetSource{s.OfSegment(property, f)}
 		counts, err := s.Counts(ctx)
 		if err != nil {
 			return nil, err
@@ -93,12 +93,12 @@ func (d *Design) checkHeterogeneity(r content.Report) []content.Differing {
 				continue
 			}
 			effects, units := segmentEffects(d, r, i, j)
-			found := stats.Heterogeneous(effects)
-			p := found.Test.P
+			heterogeneity := stats.Heterogeneous(effects)
+			p := heterogeneity.Test.P
 			if p.Defined && !d.e.FixedHorizon {
-				p.Value = stats.Watched(found.Test.Statistic.Value, found.Test.DF, units)
+				p.Value = stats.Watched(heterogeneity.Test.Statistic.Value, heterogeneity.Test.DF, units)
 			}
-			out, family = append(out, content.Differing{Metric: m.Metric, Treatment: result.Treatment, Share: found.Share}), append(family, p)
+			out, family = append(out, content.Differing{Metric: m.Metric, Treatment: result.Treatment, Share: heterogeneity.Share}), append(family, p)
 		}
 	}
 	for i, p := range stats.Holm(family) {
@@ -107,15 +107,15 @@ func (d *Design) checkHeterogeneity(r content.Report) []content.Differing {
 	return out
 }
 
-// segmentEffects returns the effect of treatment j on metric i in each segment that has enough units, and the total
+// segmentEffects returns the effect of one treatment on one metric in each segment that has enough units, and the total
 // number of units in those segments.
-func segmentEffects(d *Design, r content.Report, i, j int) (effects []stats.Estimate, units int64) {
+func segmentEffects(d *Design, r content.Report, metricIndex, treatmentIndex int) (effects []stats.Estimate, units int64) {
 	for _, s := range r.Segments {
-		results := s.Metrics[i].In(r.Metrics[i].Currency).Results
-		if j >= len(results) {
+		results := s.Metrics[metricIndex].In(r.Metrics[metricIndex].Currency).Results
+		if treatmentIndex >= len(results) {
 			continue
 		}
-		if c := results[j].Comparison; c.Withheld != content.NotYet && d.tests[c].minArmUnits >= minUnitsPerArm {
+		if c := results[treatmentIndex].Comparison; c.Withheld != content.NotYet && d.tests[c].minArmUnits >= minUnitsPerArm {
 			effects, units = append(effects, estimateOf(*c)), units+d.tests[c].units
 		}
 	}
@@ -156,11 +156,11 @@ func (d *Design) measureDays(ctx context.Context, s Source, days int, arms []Arm
 // evaluateSegments evaluates the comparisons in all segments as one family. Segment results are exploratory, so the
 // correction controls the false discovery rate.
 func (d *Design) evaluateSegments(r *content.Report) error {
-	var all []content.Metric
+	var metrics []content.Metric
 	for _, s := range r.Segments {
-		all = append(all, s.Metrics...)
+		metrics = append(metrics, s.Metrics...)
 	}
-	if _, err := d.evaluateFamily(all, func(content.Metric) bool { return true }, nil, fdrCorrection); err != nil {
+	if _, err := d.evaluateFamily(metrics, func(content.Metric) bool { return true }, nil, fdrCorrection); err != nil {
 		return err
 	}
 	for _, s := range r.Segments {

@@ -13,8 +13,8 @@ import (
 )
 
 // Source provides the aggregates of a set of units: a run, one of its segments or days, or a holdout. The aggregates
-// come from raw events (eventsql.Scope, or ClickHouse in package house) or from incremental aggregates (kept.Sums). All
-// implementations return the same values.
+// come from raw events (eventsql.Scope, or ClickHouse in package warehouse) or from incremental aggregates
+// (aggregates.Sums). All implementations return the same values.
 type Source interface {
 	unitSource
 	breakdownSource
@@ -27,7 +27,7 @@ type unitSource interface {
 	Strata() Strata
 	// Counts counts the units by treatment and version.
 	Counts(ctx context.Context) ([]Count, error)
-	// Mature counts the exposed units of each treatment and version whose window has ended.
+	// Mature counts the exposed units of each treatment and version whose metric window, of the given length, has ended.
 	Mature(ctx context.Context, window time.Duration) ([]Count, error)
 }
 
@@ -69,23 +69,24 @@ type SumsRow struct {
 	Sum       string
 	Squares   string
 
-	// The following fields aggregate the secondary amount (see HasSecondAmount).
-	Others       int64 // number of units with a secondary amount
-	Alone        int64 // number of units with only a primary amount
-	Other        string
-	OtherSquares string
-	Products     string // sum of the products of both amounts
-	Paired       string // sum of the primary amounts of units with a secondary amount; empty if an earlier release did not store it
+	// The following fields aggregate the secondary value: the denominator of a ratio, or the CUPED covariate.
+	Others       int64  // number of units with a secondary value
+	Alone        int64  // number of units with only a primary value
+	Other        string // sum of the secondary values
+	OtherSquares string // sum of the squared secondary values
+	Products     string // sum of the products of both values
+	Paired       string // sum of the primary values of units with a secondary value; empty if an earlier release did not store it
 
+	// The following fields count the events that were excluded or superseded, by reason.
 	BeforeExposure int64
 	AfterStop      int64
 	WithoutValue   int64
-	Corrected      int64
-	Cancelled      int64
-	WithoutOrder   int64
+	Corrected      int64 // purchase events that another event of the same order supersedes
+	Cancelled      int64 // orders that were cancelled or refunded in full
+	WithoutOrder   int64 // refunds whose order is unknown
 	OutOfRange     int64
 
-	// Volume is the sum of the absolute counted amounts. Unsigned is the part of Volume that came from browser clients
+	// Volume is the sum of the absolute counted values. Unsigned is the part of Volume that came from browser clients
 	// without a signed user token.
 	Volume, Unsigned float64
 }
@@ -103,12 +104,12 @@ func (r SumsRow) Found() bool {
 	return r.Counted+r.BeforeExposure+r.AfterStop+r.Corrected+r.WithoutOrder+r.OutOfRange > 0
 }
 
-// parseSums converts the row to the sufficient statistics of the given number of units. The secondary amounts come from
-// the row other. For a ratio, the joint statistics include only the units with a nonzero amount. It returns false if a
+// parseSums converts the row to the sufficient statistics of the given number of units. The secondary values come from
+// the row secondary. For a ratio, the joint statistics include only the units with a nonzero value. It returns false if a
 // sum overflows float64.
-func (r SumsRow) parseSums(units int64, other SumsRow, isRatio bool) (sums, bool) {
+func (r SumsRow) parseSums(units int64, secondary SumsRow, isRatio bool) (sums, bool) {
 	var exact [6]*big.Rat
-	for i, text := range []string{r.Sum, r.Squares, other.Other, other.OtherSquares, r.Products, r.Paired} {
+	for i, text := range []string{r.Sum, r.Squares, secondary.Other, secondary.OtherSquares, r.Products, r.Paired} {
 		var ok bool
 		if exact[i], ok = new(big.Rat).SetString(cmp.Or(text, "0")); !ok {
 			return sums{}, false // NaN, which no event can contain
@@ -117,7 +118,7 @@ func (r SumsRow) parseSums(units int64, other SumsRow, isRatio bool) (sums, bool
 	s := stats.Exactly(units, exact[0], exact[1])
 	pairs := units
 	if isRatio {
-		pairs = other.Others + r.Alone
+		pairs = secondary.Others + r.Alone
 	}
 	joint := stats.ExactJoint(pairs, exact[0], exact[2], exact[1], exact[4], exact[3])
 	out := sums{converted: r.Converted, capped: r.Capped, summary: s, joint: joint}

@@ -8,7 +8,7 @@ import (
 
 // stage is the position of an analysis in a group sequential plan. The zero value means that no test is run.
 type stage struct {
-	look      int  // the analysis number, which determines how much of Alpha is spent; Looks at the stop
+	number    int  // the analysis number, which determines how much of Alpha is spent; the stop counts as the last analysis
 	legacy    bool // evaluated by an earlier release, which assumed equally informative analyses
 	afterPlan bool // the last planned analysis has already been evaluated
 }
@@ -29,10 +29,10 @@ func (d *Design) evaluateStage(goals, previous []content.Metric, at stage) error
 }
 
 // chooseRules links the comparisons of one goal to those of the previous analysis, and sets their decision rules.
-func (d *Design) chooseRules(all, before []*content.Comparison, at stage) {
-	// If the last look could test nothing, it spent no alpha, and the analysis at the stop may spend it.
+func (d *Design) chooseRules(comparisons, before []*content.Comparison, at stage) {
+	// If the last planned analysis could test nothing, it spent no alpha, and the analysis at the stop may spend it.
 	at.afterPlan = at.afterPlan && (!d.isStopped() || slices.ContainsFunc(before, (*content.Comparison).Decided))
-	for i, c := range all {
+	for i, c := range comparisons {
 		spec := d.tests[c]
 		if spec.stage = at; i < len(before) {
 			spec.previous = before[i]
@@ -44,8 +44,12 @@ func (d *Design) chooseRules(all, before []*content.Comparison, at stage) {
 			}
 		}
 		spec.rule = d.ruleAt(spec, earlier)
-		if p := spec.previous; at.afterPlan && p != nil && (p.Earlier != nil || p.Decided() && p.Decisive.Value < Alpha) {
-			spec.rule = d.tests[p].rule // the verdict already stands, so testing it again adds no error
+		p := spec.previous
+		if at.afterPlan && p != nil {
+			wasSignificant := p.Earlier != nil || p.Decided() && p.Decisive.Value < Alpha
+			if wasSignificant {
+				spec.rule = d.tests[p].rule // the result was already significant, so testing it again adds no error
+			}
 		}
 		d.tests[c] = spec
 	}
@@ -60,25 +64,25 @@ const minInformationStep = 0.02
 // because delayed outcomes, seasons and late treatments make their information uneven.
 func (d *Design) ruleAt(spec testSpec, earlier []testSpec) rule {
 	switch {
-	case spec.stage.look == 0:
+	case spec.stage.number == 0:
 		return nil
 	case spec.stage.afterPlan:
 		return overrunRule{d.alwaysValidRule()}
 	case spec.stage.legacy || spec.information == 0:
-		return equalLooksRule{spec.stage.look}
+		return equalInformationRule{spec.stage.number}
 	}
 	last := len(earlier)
-	by := spendingRule{make([]float64, last+1), make([]float64, last+1)}
-	by.schedule[last], by.information[last] = float64(spec.stage.look)/Looks, 1
-	for i, look := range slices.Backward(earlier) {
-		by.schedule[i] = float64(look.stage.look) / Looks
-		by.information[i] = max(min(look.information/spec.information, by.information[i+1]-minInformationStep), minInformationStep*float64(i+1))
+	spending := spendingRule{make([]float64, last+1), make([]float64, last+1)}
+	spending.schedule[last], spending.information[last] = float64(spec.stage.number)/Looks, 1
+	for i, previous := range slices.Backward(earlier) {
+		spending.schedule[i] = float64(previous.stage.number) / Looks
+		spending.information[i] = max(min(previous.information/spec.information, spending.information[i+1]-minInformationStep), minInformationStep*float64(i+1))
 	}
-	return by
+	return spending
 }
 
-// attachEarlierVerdicts sets each comparison's Earlier field to the first verdict of the previous analyses, if there
-// was a verdict.
+// attachEarlierVerdicts sets each comparison's Earlier field to the first verdict (significant result) of the previous
+// analyses, if there was one.
 func (d *Design) attachEarlierVerdicts(metrics []content.Metric) {
 	for _, m := range metrics {
 		for _, in := range m.Currencies() {
@@ -100,6 +104,6 @@ func (d *Design) firstVerdict(m content.Metric, c *content.Comparison) *content.
 	spec := d.tests[c]
 	difference, lift, p := c.Shown(content.Method{})
 	return &content.EarlierVerdict{
-		Look: spec.stage.look, Better: direction > 0, Value: spec.values[1], Control: spec.values[0], Difference: difference, Lift: lift, P: p,
+		Look: spec.stage.number, Better: direction > 0, Value: spec.values[1], Control: spec.values[0], Difference: difference, Lift: lift, P: p,
 	}
 }

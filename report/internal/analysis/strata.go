@@ -50,6 +50,7 @@ func StrataOf(e experiment.Experiment, weights []Weight) Strata {
 	return out
 }
 
+// sameShares reports whether two sets of weights give every treatment the same share of the traffic.
 func sameShares(a, b map[int16]int64) bool {
 	var sumA, sumB int64
 	for no := range a {
@@ -77,10 +78,10 @@ type stratifiedSums struct {
 // stratify computes the weights of the strata, or returns nil if fewer than two strata have units. All treatments use
 // the same weights, so the control has the same value in all comparisons that cover the same strata. With two arms,
 // these are Cochran's weights.
-func stratify(by method, m experiment.Metric, arms []Arm, control int, found []map[int16]sums) *stratifiedSums {
-	w := &stratifiedSums{method: by, metric: m, arms: arms, control: control, byStratum: found, weights: make([]float64, len(found))}
+func stratify(metricMethod method, m experiment.Metric, arms []Arm, control int, byStratum []map[int16]sums) *stratifiedSums {
+	w := &stratifiedSums{method: metricMethod, metric: m, arms: arms, control: control, byStratum: byStratum, weights: make([]float64, len(byStratum))}
 	populated := 0
-	for s := range found {
+	for s := range byStratum {
 		if slices.ContainsFunc(arms, func(a Arm) bool { return a.unitsByStratum[s] > 0 }) {
 			populated++
 		}
@@ -124,16 +125,16 @@ func (w *stratifiedSums) sharedStrata(arm int) []int {
 // pooled rate, as the pooled z test does, because a small group may have no conversions.
 func (w *stratifiedSums) stratum(s, arm int) stats.Stratum {
 	c, t := w.sums(s, w.control), w.sums(s, arm)
-	estimate := func(of sums) stats.Estimate {
-		value, variance := w.method.value(of)
+	estimate := func(armSums sums) stats.Estimate {
+		value, variance := w.method.value(armSums)
 		switch kind := w.metric.Kind.Traits(); {
 		case kind.Quantile:
-			return stats.Estimate{Value: value, SE: figure.Of((of.points.High - of.points.Low) / 2 / zFromP(Alpha))}
+			return stats.Estimate{Value: value, SE: figure.Of((armSums.points.High - armSums.points.Low) / 2 / zFromP(Alpha))}
 		case kind.Share:
 			rate := float64(c.converted+t.converted) / float64(c.summary.N+t.summary.N)
 			variance = figure.Of(rate * (1 - rate))
 		}
-		return stats.Estimate{Value: value, SE: figure.Of(math.Sqrt(variance.Value / float64(w.method.units(of))))}
+		return stats.Estimate{Value: value, SE: figure.Of(math.Sqrt(variance.Value / float64(w.method.units(armSums))))}
 	}
 	return stats.Stratum{Weight: w.weights[s], Control: estimate(c), Treatment: estimate(t)}
 }
@@ -154,17 +155,17 @@ func (w *stratifiedSums) estimate(arm int) stats.Estimate {
 
 // compareWithControl returns the stratified test of a treatment against the control.
 func (w *stratifiedSums) compareWithControl(arm int) testSpec {
-	var own, control int64
-	var spread float64
+	var treatment, control int64
+	var information float64
 	for _, s := range w.sharedStrata(arm) {
-		spread += sumVariance(w.method, w.metric, w.sums(s, w.control), w.sums(s, arm))
-		own, control = own+w.method.units(w.sums(s, arm)), control+w.method.units(w.sums(s, w.control))
+		information += sumVariance(w.method, w.metric, w.sums(s, w.control), w.sums(s, arm))
+		treatment, control = treatment+w.method.units(w.sums(s, arm)), control+w.method.units(w.sums(s, w.control))
 	}
 	strata := w.strata(arm)
 	both, _ := stats.Stratified(strata, Alpha) // sharedStrata excludes the strata that would cause an error
 	spec := testSpec{
-		units: own + control, minArmUnits: min(own, control), inAllStrata: len(strata) == len(w.sharedStrata(w.control)),
-		values: [2]stats.Number{both.Control.Value, both.Treatment.Value}, information: spread,
+		units: treatment + control, minArmUnits: min(treatment, control), inAllStrata: len(strata) == len(w.sharedStrata(w.control)),
+		values: [2]stats.Number{both.Control.Value, both.Treatment.Value}, information: information,
 	}
 	spec.test = func(alpha float64) (*content.Comparison, error) {
 		t, err := stats.Stratified(strata, alpha)
@@ -186,21 +187,21 @@ func (w *stratifiedSums) compareWithControl(arm int) testSpec {
 	return spec
 }
 
-// adjustWithCUPED returns the stratified effect of a treatment, with CUPED applied within each stratum. plain is the
-// standard error without CUPED.
-func (w *stratifiedSums) adjustWithCUPED(arm int, plain stats.Number, alpha float64) (*content.Adjusted, error) {
+// adjustWithCUPED returns the stratified effect of a treatment, with CUPED applied within each stratum. unadjustedSE is
+// the standard error without CUPED.
+func (w *stratifiedSums) adjustWithCUPED(arm int, unadjustedSE stats.Number, alpha float64) (*content.Adjusted, error) {
 	var strata []stats.Stratum
 	for _, s := range w.sharedStrata(arm) {
 		tests, err := stats.Adjusted(cupedInputs(w.sums(s, w.control), w.sums(s, arm)), alpha)
 		if err != nil {
 			return nil, err
 		}
-		one, left := w.stratum(s, arm), math.Sqrt(1-tests[0].Reduction.Value)
-		one.Treatment.Value = figure.Of(one.Control.Value.Value + tests[0].Difference.Estimate.Value)
-		one.Control.SE.Value, one.Treatment.SE.Value = left*one.Control.SE.Value, left*one.Treatment.SE.Value
-		strata = append(strata, one)
+		stratum, seRatio := w.stratum(s, arm), math.Sqrt(1-tests[0].Reduction.Value)
+		stratum.Treatment.Value = figure.Of(stratum.Control.Value.Value + tests[0].Difference.Estimate.Value)
+		stratum.Control.SE.Value, stratum.Treatment.SE.Value = seRatio*stratum.Control.SE.Value, seRatio*stratum.Treatment.SE.Value
+		strata = append(strata, stratum)
 	}
 	t, err := stats.Stratified(strata, alpha)
-	left := t.SE.Value / plain.Value
-	return &content.Adjusted{Difference: t.Difference, Lift: t.Lift, P: t.P, Reduction: figure.Of(1 - left*left)}, err
+	seRatio := t.SE.Value / unadjustedSE.Value
+	return &content.Adjusted{Difference: t.Difference, Lift: t.Lift, P: t.P, Reduction: figure.Of(1 - seRatio*seRatio)}, err
 }

@@ -37,12 +37,12 @@ type Weight struct {
 // countTreatments returns the unit counts of each treatment, in the order of the definition.
 func (d *Design) countTreatments(counts []Count) []content.Treatment {
 	out := make([]content.Treatment, len(d.e.Treatments))
-	expected, all := expectedCounts(d.e.Treatments, counts, d.weights, func(c Count) int64 { return c.Assigned }), 0.0
+	expected, total := expectedCounts(d.e.Treatments, counts, d.weights, func(c Count) int64 { return c.Assigned }), 0.0
 	for _, units := range expected {
-		all += units
+		total += units
 	}
 	for i, t := range d.e.Treatments {
-		out[i] = content.Treatment{Treatment: t.Key, Control: t.Control, Weight: t.Weight, Meant: figure.Of(expected[i] / all)}
+		out[i] = content.Treatment{Treatment: t.Key, Control: t.Control, Weight: t.Weight, Meant: figure.Of(expected[i] / total)}
 		for _, c := range counts {
 			if c.Treatment == t.No {
 				out[i].Assigned += c.Assigned
@@ -67,18 +67,18 @@ func excludedUnits(counts []Count) (out content.LeftOutUnits) {
 // exposed units, and one treatment may lose more units before exposure than another. The always-valid p-value decides
 // whether there is a mismatch.
 func checkSRM(defined []experiment.Treatment, counts []Count, weights []Weight) (content.SRM, error) {
-	assigned, always, err := srmTest(defined, counts, weights, func(c Count) int64 { return c.Assigned })
+	assigned, alwaysValidP, err := srmTest(defined, counts, weights, func(c Count) int64 { return c.Assigned })
 	if err != nil {
-		return content.SRM{}, fmt.Errorf("check the split of assigned units: %w", err)
+		return content.SRM{}, fmt.Errorf("run the sample ratio mismatch check on the assigned units: %w", err)
 	}
-	exposed, alwaysExposed, err := srmTest(defined, counts, weights, func(c Count) int64 { return c.Exposed })
+	exposed, exposedP, err := srmTest(defined, counts, weights, func(c Count) int64 { return c.Exposed })
 	if err != nil {
-		return content.SRM{}, fmt.Errorf("check the split of exposed units: %w", err)
+		return content.SRM{}, fmt.Errorf("run the sample ratio mismatch check on the exposed units: %w", err)
 	}
-	if !always.Defined || alwaysExposed.Defined && alwaysExposed.Value < always.Value {
-		always = alwaysExposed
+	if !alwaysValidP.Defined || exposedP.Defined && exposedP.Value < alwaysValidP.Value {
+		alwaysValidP = exposedP
 	}
-	return content.SRM{ChiSquare: assigned, Exposed: exposed, Watched: always, Mismatch: always.Defined && always.Value < stats.SRMThreshold}, nil
+	return content.SRM{ChiSquare: assigned, Exposed: exposed, Watched: alwaysValidP, Mismatch: alwaysValidP.Defined && alwaysValidP.Value < stats.SRMThreshold}, nil
 }
 
 // expectedCounts returns the expected number of units in each treatment. The weights may have changed during the run,
@@ -89,10 +89,10 @@ func expectedCounts(defined []experiment.Treatment, counts []Count, weights []We
 	for _, w := range weights {
 		totals[w.Version] += w.Weight
 	}
-	units, anybody := map[int64]int64{}, false // by version
+	units, hasUnits := map[int64]int64{}, false // by version
 	for _, c := range counts {
 		units[c.Version] += count(c)
-		anybody = anybody || count(c) > 0
+		hasUnits = hasUnits || count(c) > 0
 	}
 	expected := map[int16]float64{}
 	for _, w := range weights {
@@ -102,7 +102,7 @@ func expectedCounts(defined []experiment.Treatment, counts []Count, weights []We
 	}
 	out := make([]float64, len(defined))
 	for i, t := range defined {
-		if out[i] = expected[t.No]; !anybody {
+		if out[i] = expected[t.No]; !hasUnits {
 			out[i] = float64(t.Weight)
 		}
 	}
@@ -111,7 +111,7 @@ func expectedCounts(defined []experiment.Treatment, counts []Count, weights []We
 
 // srmTest tests counts against the expected counts, and returns the fixed-horizon test and the always-valid p-value. If
 // the weights have changed, the counts vary less than the test assumes, which makes the test conservative.
-func srmTest(defined []experiment.Treatment, counts []Count, weights []Weight, count func(Count) int64) (fixed stats.ChiSquare, always stats.Number, err error) {
+func srmTest(defined []experiment.Treatment, counts []Count, weights []Weight, count func(Count) int64) (fixed stats.ChiSquare, alwaysValidP stats.Number, err error) {
 	observed, units := make([]int64, len(defined)), int64(0)
 	for i, t := range defined {
 		for _, c := range counts {
@@ -122,7 +122,7 @@ func srmTest(defined []experiment.Treatment, counts []Count, weights []Weight, c
 		units += observed[i]
 	}
 	if fixed, err = stats.ChiSquareGOF(observed, expectedCounts(defined, counts, weights, count)); err != nil {
-		return fixed, always, err
+		return fixed, alwaysValidP, err
 	}
 	if fixed.Statistic.Defined {
 		return fixed, figure.Of(stats.Watched(fixed.Statistic.Value, fixed.DF, units)), nil
@@ -134,7 +134,7 @@ func srmTest(defined []experiment.Treatment, counts []Count, weights []Weight, c
 type Arm struct {
 	experiment.Treatment
 
-	unitsByStratum []int64
+	unitsByStratum []int64 // a stratum is a period of constant treatment weights
 }
 
 // arms returns the treatments with their numbers of exposed units in each stratum.
