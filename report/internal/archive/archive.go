@@ -30,30 +30,30 @@ type Archive struct {
 	Experiments interface {
 		Experiments(ctx context.Context) ([]experiment.Experiment, error)
 	}
-	Past aggregates.Past // if nil, only the latest run of each experiment keeps its results
+	Past aggregates.Past // provides earlier versions of experiments; if nil, only the latest run of each experiment keeps its results
 	Now  func() time.Time
 }
 
 const (
-	prepareBudget   = 10 * time.Second // after this time, a call of Prepare freezes no further runs
-	prepareValidity = "1 day"          // after this interval, Prepare must verify again that no report needs the events
-	partBlocks      = 256              // 2 MB
-	maxPart         = 1<<32/partBlocks - 2
+	prepareBudget   = 10 * time.Second     // after this time, a call of Prepare saves the aggregates of no further runs
+	prepareValidity = "1 day"              // after this interval, Prepare must verify again that no report needs the events
+	partBlocks      = 256                  // 2 MB
+	maxPart         = 1<<32/partBlocks - 2 // the last part whose end fits into a 32-bit block number
 )
 
 // Plan returns the work that is needed before the events that precede the given month can be archived.
 func (a Archive) Plan(ctx context.Context, before string) (months.Plan, error) {
-	cut, err := a.parseCutoff("before", before)
+	cutoff, err := a.parseCutoff("before", before)
 	if err != nil {
 		return months.Plan{}, err
 	}
-	needs, _, err := a.findDependentRuns(ctx, cut)
+	runs, _, err := a.findDependentRuns(ctx, cutoff)
 	if err != nil {
 		return months.Plan{}, err
 	}
 	out := months.Plan{Experiments: []months.Need{}}
-	for _, n := range needs {
-		out.Experiments = append(out.Experiments, months.Need{Experiment: n.name(), Since: n.since.UTC(), Do: n.requiredAction()})
+	for _, run := range runs {
+		out.Experiments = append(out.Experiments, months.Need{Experiment: run.name(), Since: run.since.UTC(), Do: run.requiredAction()})
 	}
 	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		size := `SELECT ceil(pg_relation_size('event') / current_setting('block_size')::float8 / $1)::bigint`
@@ -64,108 +64,110 @@ func (a Archive) Plan(ctx context.Context, before string) (months.Plan, error) {
 		return err
 	})
 	if err != nil {
-		return months.Plan{}, fmt.Errorf("plan to move events out: %w", err)
+		return months.Plan{}, fmt.Errorf("plan the archiving of events: %w", err)
 	}
 	return out, nil
 }
 
 // parseCutoff returns the start of a month. All earlier months must be over, so the month must not be in the future.
 func (a Archive) parseCutoff(field, month string) (time.Time, error) {
-	cut, err := months.Parse(month)
+	cutoff, err := months.Parse(month)
 	if err != nil {
-		return cut, &experiment.InvalidError{Field: field, Reason: err.Error()}
+		return cutoff, &experiment.InvalidError{Field: field, Reason: err.Error()}
 	}
 	if now := months.Name(a.Now()); month > now {
-		return cut, &experiment.InvalidError{Field: field, Reason: "only months that are over can leave the database, so that it is " + now + " at the latest"}
+		return cutoff, &experiment.InvalidError{Field: field, Reason: "only months that have ended can be archived, so the cutoff month must be " + now + " or earlier"}
 	}
-	return cut, nil
+	return cutoff, nil
 }
 
 // dependentRun is a run whose report needs raw events from the time since on.
 type dependentRun struct {
-	exp          experiment.Experiment
-	began, since time.Time
+	exp   experiment.Experiment
+	began time.Time // the run's start, or its first assignment if that is earlier
+	since time.Time // the time of the earliest events that the report needs
 }
 
-func (n dependentRun) name() string {
-	if n.exp.Run.Superseded {
-		return fmt.Sprintf("%s (run %d)", n.exp.Key, n.exp.Run.No)
+func (run dependentRun) name() string {
+	if run.exp.Run.Superseded {
+		return fmt.Sprintf("%s (run %d)", run.exp.Key, run.exp.Run.No)
 	}
-	return n.exp.Key
+	return run.exp.Key
 }
 
 // requiredAction returns what a user must do before the run's events can be archived, or "" if the run has stopped.
-func (n dependentRun) requiredAction() string {
-	if !n.exp.Run.StoppedAt.IsZero() {
+// Callers put the experiment's name in front of the text.
+func (run dependentRun) requiredAction() string {
+	if !run.exp.Run.StoppedAt.IsZero() {
 		return ""
 	}
-	return fmt.Sprintf("is %s: stop it, or move out only what was before %s", n.exp.State, months.Name(n.since))
+	return fmt.Sprintf("is %s: stop the experiment, or archive only the months before %s", run.exp.State, months.Name(run.since))
 }
 
-// findDependentRuns returns the runs that still need events from before cut, ordered by experiment key. checked has the
-// runs for which only the pre-exposure check needs such events.
-func (a Archive) findDependentRuns(ctx context.Context, cut time.Time) (out, checked []dependentRun, err error) {
-	all, err := a.Experiments.Experiments(ctx)
+// findDependentRuns returns the runs that still need events from before cutoff, ordered by experiment key.
+// preExposureOnly has the runs for which only the check for pre-exposure bias needs such events.
+func (a Archive) findDependentRuns(ctx context.Context, cutoff time.Time) (out, preExposureOnly []dependentRun, err error) {
+	experiments, err := a.Experiments.Experiments(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	if all, err = aggregates.AllRuns(ctx, a.Past, all); err != nil {
+	if experiments, err = aggregates.AllRuns(ctx, a.Past, experiments); err != nil {
 		return nil, nil, err
 	}
 	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		out, checked = nil, nil
+		out, preExposureOnly = nil, nil
 		first, err := collectRunTimes(tx.Query(ctx, `SELECT run_id, min(assigned_at) FROM assignment GROUP BY run_id`)) // imported assignments may precede the run's start
 		if err != nil {
 			return err
 		}
-		for _, e := range all {
-			n := dependentRun{exp: e, began: e.Run.StartedAt}
-			if at, ok := first[e.Run.ID]; ok && at.Before(n.began) {
-				n.began = at
+		for _, e := range experiments {
+			run := dependentRun{exp: e, began: e.Run.StartedAt}
+			if at, ok := first[e.Run.ID]; ok && at.Before(run.began) {
+				run.began = at
 			}
-			n.since = aggregates.NeededSince(e, n.began)
-			if !n.since.Before(cut) && n.began.AddDate(0, 0, -content.BeforeDays).Before(cut) {
-				checked = append(checked, n)
+			run.since = aggregates.NeededSince(e, run.began)
+			if !run.since.Before(cutoff) && run.began.AddDate(0, 0, -content.BeforeDays).Before(cutoff) {
+				preExposureOnly = append(preExposureOnly, run)
 			}
-			if met, err := n.allowsArchiving(ctx, tx, cut); err != nil {
+			if allowed, err := run.allowsArchiving(ctx, tx, cutoff); err != nil {
 				return err
-			} else if !met {
-				out = append(out, n)
+			} else if !allowed {
+				out = append(out, run)
 			}
 		}
 		return nil
 	})
 	if err != nil {
-		return nil, nil, fmt.Errorf("look for experiments that need events: %w", err)
+		return nil, nil, fmt.Errorf("find the experiments that still need the events: %w", err)
 	}
-	return out, checked, nil
+	return out, preExposureOnly, nil
 }
 
-// allowsArchiving reports whether the run no longer needs the events from before cut.
-func (n dependentRun) allowsArchiving(ctx context.Context, tx pgx.Tx, cut time.Time) (bool, error) {
-	if !n.since.Before(cut) {
+// allowsArchiving reports whether the run no longer needs the events from before cutoff.
+func (run dependentRun) allowsArchiving(ctx context.Context, tx pgx.Tx, cutoff time.Time) (bool, error) {
+	if !run.since.Before(cutoff) {
 		return true, nil
 	}
-	if n.exp.Run.StoppedAt.IsZero() {
+	if run.exp.Run.StoppedAt.IsZero() {
 		return false, nil
 	}
-	if aggregates.IsClosed(n.exp) { // an earlier release may have archived some of the run's events, and the rest cannot give a valid result
-		if lost, err := aggregates.LacksEvents(ctx, tx, n.exp, n.began); lost || err != nil {
-			return lost, err
+	if aggregates.IsClosed(run.exp) { // an earlier release may have archived some of the run's events, and the rest cannot give a valid result
+		if archived, err := aggregates.LacksEvents(ctx, tx, run.exp, run.began); archived || err != nil {
+			return archived, err
 		}
 	}
-	return aggregates.IsFrozen(ctx, tx, n.exp, n.began)
+	return aggregates.IsFrozen(ctx, tx, run.exp, run.began)
 }
 
 // storeAlarm stores the run's pre-exposure bias alarm, if there is one, so that the alarm survives the archiving of the
 // events that caused it.
-func (n dependentRun) storeAlarm(ctx context.Context, c *pgx.Conn, now time.Time) error {
+func (run dependentRun) storeAlarm(ctx context.Context, c *pgx.Conn, now time.Time) error {
 	return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
 		v, err := eventsql.Limit(ctx, tx, time.Minute)
 		if err != nil {
 			return err
 		}
-		return eventsql.NewScope(v, *n.exp.Run, content.Settings{}, now).KeepAlarm(ctx, n.exp)
+		return eventsql.NewScope(v, *run.exp.Run, content.Settings{}, now).KeepAlarm(ctx, run.exp)
 	})
 }
 
@@ -183,38 +185,38 @@ func collectRunTimes(rows pgx.Rows, err error) (map[int32]time.Time, error) {
 	return out, err
 }
 
-// Prepare freezes the aggregates of stopped runs that need the events of the named months, as many as fit into its time
-// budget. Once no run is left, it allows Remove for those months. If a run that has not stopped needs the events,
-// Prepare returns an *experiment.InvalidError.
+// Prepare saves the final aggregates of stopped runs that need the events of the named months, for as many runs as fit
+// into its time budget. Once no run is left, it allows Remove for those months. If a run that has not stopped needs the
+// events, Prepare returns an *experiment.InvalidError.
 func (a Archive) Prepare(ctx context.Context, names []string) (months.Prepared, error) {
-	begun := a.Now()
-	cut, err := a.endOfMonths(names)
+	started := a.Now()
+	cutoff, err := a.endOfMonths(names)
 	if err != nil {
 		return months.Prepared{}, err
 	}
-	needs, checked, err := a.findDependentRuns(ctx, cut)
+	runs, preExposureOnly, err := a.findDependentRuns(ctx, cutoff)
 	if err != nil {
 		return months.Prepared{}, err
 	}
-	for _, n := range needs {
-		if action := n.requiredAction(); action != "" {
-			return months.Prepared{}, &experiment.InvalidError{Field: "months", Reason: fmt.Sprintf("experiment %q needs the events, and %s", n.exp.Key, action)}
+	for _, run := range runs {
+		if action := run.requiredAction(); action != "" {
+			return months.Prepared{}, &experiment.InvalidError{Field: "months", Reason: fmt.Sprintf("experiment %q needs the events, and %s", run.exp.Key, action)}
 		}
 	}
-	out := months.Prepared{Kept: []string{}, Left: len(needs)}
-	for _, n := range needs {
-		if err := aggregates.Freeze(ctx, a.DB, n.exp, n.began); err != nil {
-			return months.Prepared{}, fmt.Errorf("keep the sums of experiment %q: %w", n.exp.Key, err)
+	out := months.Prepared{Kept: []string{}, Left: len(runs)}
+	for _, run := range runs {
+		if err := aggregates.Freeze(ctx, a.DB, run.exp, run.began); err != nil {
+			return months.Prepared{}, fmt.Errorf("save the final aggregates of experiment %q: %w", run.exp.Key, err)
 		}
-		out.Kept = append(out.Kept, n.name())
-		if out.Left--; out.Left > 0 && a.Now().Sub(begun) > prepareBudget {
+		out.Kept = append(out.Kept, run.name())
+		if out.Left--; out.Left > 0 && a.Now().Sub(started) > prepareBudget {
 			return out, nil
 		}
 	}
 	err = a.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		for _, n := range checked {
-			if err := n.storeAlarm(ctx, c, a.Now()); err != nil {
-				return fmt.Errorf("experiment %q: %w", n.exp.Key, err)
+		for _, run := range preExposureOnly {
+			if err := run.storeAlarm(ctx, c, a.Now()); err != nil {
+				return fmt.Errorf("experiment %q: %w", run.exp.Key, err)
 			}
 		}
 		_, err := c.Exec(ctx, `
@@ -223,7 +225,7 @@ ON CONFLICT (month) DO UPDATE SET opened = excluded.opened`, names)
 		return err
 	})
 	if err != nil {
-		return months.Prepared{}, fmt.Errorf("let events of %v go: %w", names, err)
+		return months.Prepared{}, fmt.Errorf("mark the months %v as ready for archiving: %w", names, err)
 	}
 	return out, nil
 }
@@ -231,7 +233,7 @@ ON CONFLICT (month) DO UPDATE SET opened = excluded.opened`, names)
 // endOfMonths validates the month names and returns the end of the latest month, which must be over.
 func (a Archive) endOfMonths(names []string) (end time.Time, err error) {
 	if len(names) == 0 {
-		return end, &experiment.InvalidError{Field: "months", Reason: "must name one at least"}
+		return end, &experiment.InvalidError{Field: "months", Reason: "must list at least one month"}
 	}
 	begin, err := months.Parse(slices.Max(names))
 	if err != nil {
@@ -255,7 +257,7 @@ func (a Archive) read(ctx context.Context, fn func(context.Context, pgx.Tx) erro
 	})
 }
 
-// collectMonths reads a name, a number and a checksum from each row.
+// collectMonths reads a month, an event count and a checksum from each row.
 func collectMonths(rows pgx.Rows, err error) ([]months.Month, error) {
 	if err != nil {
 		return nil, err

@@ -44,6 +44,7 @@ const (
 	// hashSQL computes the same checksum as months.Of.
 	hashSQL = `('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, ` + eventColumnsSQL + `], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint`
 
+	// tallySQL counts the events and adds up their hashes modulo 2^60, which gives a month's checksum.
 	tallySQL = `count(*), mod(sum(hash), 1152921504606846976)::bigint`
 
 	sumsOfPartSQL = `
@@ -70,42 +71,42 @@ FROM unnest($1::text[], $2::bigint[], $3::bigint[]) moved (month, events, checks
 WHERE m.month = moved.month AND m.opened > now() - $4::text::interval`
 )
 
-// partBounds returns the arguments of inPartSQL for a part of the event table.
-func partBounds(no int) (from, to string, err error) {
-	if no < 0 || no > maxPart {
+// partBounds returns the arguments of inPartSQL for a part, which is a range of partBlocks blocks of the event table.
+func partBounds(part int) (from, to string, err error) {
+	if part < 0 || part > maxPart {
 		return "", "", &experiment.InvalidError{Field: "part", Reason: fmt.Sprintf("must be a number from 0 to %d", maxPart)}
 	}
 	tid := func(block int) string { return "(" + strconv.Itoa(block) + ",0)" }
-	return tid(no * partBlocks), tid((no + 1) * partBlocks), nil
+	return tid(part * partBlocks), tid((part + 1) * partBlocks), nil
 }
 
-// Sums returns the monthly counts and checksums of the events in part no that precede the given month.
-func (a Archive) Sums(ctx context.Context, before string, no int) (months.Found, error) {
-	cut, err := a.parseCutoff("before", before)
+// Sums returns the monthly counts and checksums of the events that precede the given month, in one part of the event table.
+func (a Archive) Sums(ctx context.Context, before string, part int) (months.Found, error) {
+	cutoff, err := a.parseCutoff("before", before)
 	if err != nil {
 		return months.Found{}, err
 	}
-	from, to, err := partBounds(no)
+	from, to, err := partBounds(part)
 	if err != nil {
 		return months.Found{}, err
 	}
 	var out months.Found
 	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		out.Months, err = collectMonths(tx.Query(ctx, sumsOfPartSQL, from, to, cut))
+		out.Months, err = collectMonths(tx.Query(ctx, sumsOfPartSQL, from, to, cutoff))
 		return err
 	})
 	if err != nil {
-		return months.Found{}, fmt.Errorf("add up events: %w", err)
+		return months.Found{}, fmt.Errorf("compute the monthly event counts and checksums: %w", err)
 	}
 	return out, nil
 }
 
-// Events returns the events of the named months in part no of the event table.
-func (a Archive) Events(ctx context.Context, names []string, no int) (months.Rows, error) {
+// Events returns the events of the named months in one part of the event table.
+func (a Archive) Events(ctx context.Context, names []string, part int) (months.Rows, error) {
 	if _, err := a.endOfMonths(names); err != nil {
 		return months.Rows{}, err
 	}
-	from, to, err := partBounds(no)
+	from, to, err := partBounds(part)
 	if err != nil {
 		return months.Rows{}, err
 	}
@@ -125,24 +126,24 @@ func (a Archive) Events(ctx context.Context, names []string, no int) (months.Row
 }
 
 // errChecksumMismatch rolls back a removal.
-var errChecksumMismatch = errors.New("the events are others")
+var errChecksumMismatch = errors.New("the stored events do not match the caller's counts and checksums")
 
-// Remove deletes the events of some months from part no of the event table, if they match the caller's counts and
-// checksums in has exactly. Otherwise it deletes nothing and sets Changed. It succeeds if the events are already gone,
-// so a retry is safe.
-func (a Archive) Remove(ctx context.Context, no int, has []months.Month) (months.Removed, error) {
-	names := make([]string, len(has))
-	for i, m := range has {
+// Remove deletes the events of some months from one part of the event table, if they match the counts and checksums in
+// expected exactly. Otherwise it deletes nothing and sets Changed. It succeeds if the events are already gone, so a retry
+// is safe.
+func (a Archive) Remove(ctx context.Context, part int, expected []months.Month) (months.Removed, error) {
+	names := make([]string, len(expected))
+	for i, m := range expected {
 		names[i] = m.Month
 	}
 	if _, err := a.endOfMonths(names); err != nil {
 		return months.Removed{}, err
 	}
-	from, to, err := partBounds(no)
+	from, to, err := partBounds(part)
 	if err != nil {
 		return months.Removed{}, err
 	}
-	has = slices.SortedFunc(slices.Values(has), func(a, b months.Month) int { return cmp.Compare(a.Month, b.Month) })
+	expected = slices.SortedFunc(slices.Values(expected), func(a, b months.Month) int { return cmp.Compare(a.Month, b.Month) })
 	var out months.Removed
 	err = a.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		out = months.Removed{}
@@ -150,17 +151,17 @@ func (a Archive) Remove(ctx context.Context, no int, has []months.Month) (months
 			if _, err := tx.Exec(ctx, plannerSettingsSQL+`, set_config('xpd.moves_out', 'on', true)`); err != nil {
 				return err
 			}
-			found, err := collectMonths(tx.Query(ctx, removePartSQL, from, to, names))
-			if err != nil || len(found) == 0 {
+			removed, err := collectMonths(tx.Query(ctx, removePartSQL, from, to, names))
+			if err != nil || len(removed) == 0 {
 				return err
 			}
-			if !slices.Equal(found, has) {
+			if !slices.Equal(removed, expected) {
 				return errChecksumMismatch
 			}
-			for _, m := range found {
+			for _, m := range removed {
 				out.Events += m.Events
 			}
-			return addMoved(ctx, tx, found)
+			return addMoved(ctx, tx, removed)
 		})
 		if errors.Is(err, errChecksumMismatch) {
 			out.Changed = true
@@ -175,14 +176,16 @@ func (a Archive) Remove(ctx context.Context, no int, has []months.Month) (months
 }
 
 // columnsOf converts months to parallel slices, for use as SQL array arguments.
-func columnsOf(all []months.Month) (names []string, events, checksums []int64) {
-	for _, m := range all {
+func columnsOf(tallies []months.Month) (names []string, events, checksums []int64) {
+	for _, m := range tallies {
 		names, events = append(names, m.Month), append(events, m.Events)
 		checksums = append(checksums, int64(m.Checksum)) //nolint:gosec // a checksum has 60 bits
 	}
 	return names, events, checksums
 }
 
+// addMoved adds removed events to the counts and checksums in moved_month. It fails unless Prepare has allowed the removal
+// of each month within prepareValidity.
 func addMoved(ctx context.Context, tx pgx.Tx, moved []months.Month) error {
 	names, events, checksums := columnsOf(moved)
 	tag, err := tx.Exec(ctx, addMovedSQL, names, events, checksums, prepareValidity)
@@ -190,7 +193,7 @@ func addMoved(ctx context.Context, tx pgx.Tx, moved []months.Month) error {
 		return err
 	}
 	if int(tag.RowsAffected()) < len(moved) {
-		return &experiment.InvalidError{Field: "months", Reason: "reports may need the events: POST /v1/archive/prepare makes sure that none does"}
+		return &experiment.InvalidError{Field: "months", Reason: "reports may still need the events of these months; call POST /v1/archive/prepare first"}
 	}
 	return nil
 }
@@ -245,14 +248,14 @@ func (a Archive) Restore(ctx context.Context, rows []months.Row) (months.Restore
 		if _, err := tx.Exec(ctx, restoreUnitsSQL, string(text)); err != nil {
 			return err
 		}
-		back, err := collectMonths(tx.Query(ctx, restoreEventsSQL, string(text)))
+		restored, err := collectMonths(tx.Query(ctx, restoreEventsSQL, string(text)))
 		if err != nil {
 			return err
 		}
-		for _, m := range back {
+		for _, m := range restored {
 			inserted += int(m.Events)
 		}
-		names, events, checksums := columnsOf(back)
+		names, events, checksums := columnsOf(restored)
 		_, err = tx.Exec(ctx, subtractMovedSQL, names, events, checksums)
 		return err
 	})
@@ -260,7 +263,7 @@ func (a Archive) Restore(ctx context.Context, rows []months.Row) (months.Restore
 		return months.Restored{}, &experiment.InvalidError{Field: "rows", Reason: pgErr.Message}
 	}
 	if err != nil {
-		return months.Restored{}, fmt.Errorf("bring events back: %w", err)
+		return months.Restored{}, fmt.Errorf("restore archived events: %w", err)
 	}
 	return months.Restored{Inserted: inserted, Present: len(rows) - inserted}, nil
 }
@@ -279,7 +282,7 @@ func checkRow(r months.Row) error {
 		return err
 	}
 	if experiment.EventID(unit.Key()).String() != r.Key() {
-		return errors.New("has the key of another unit")
+		return errors.New("the unit key does not match the row's unit type and unit ID")
 	}
 	return nil
 }
