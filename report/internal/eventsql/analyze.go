@@ -21,11 +21,11 @@ WHERE schemaname = current_schema() AND relname IN ('alias', 'assignment', 'assi
 func Analyze(ctx context.Context, c *pgx.Conn) error {
 	rows, err := c.Query(ctx, outdatedSQL)
 	if err != nil {
-		return fmt.Errorf("look for outdated statistics: %w", err)
+		return fmt.Errorf("list the tables with outdated planner statistics: %w", err)
 	}
 	tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err != nil {
-		return fmt.Errorf("look for outdated statistics: %w", err)
+		return fmt.Errorf("list the tables with outdated planner statistics: %w", err)
 	}
 	if len(tables) == 0 {
 		return nil
@@ -38,7 +38,7 @@ func Analyze(ctx context.Context, c *pgx.Conn) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("analyse %s: %w", strings.Join(tables, ", "), err)
+		return fmt.Errorf("run ANALYZE on %s: %w", strings.Join(tables, ", "), err)
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// CapSQL returns an SQL expression for the cap in a row's currency, or "" if there are no caps.
+// CapSQL returns an SQL expression for the winsorization cap in a row's currency, or "" if there are no caps.
 func CapSQL(q *Query, c analysis.Caps) string {
 	if len(c) == 0 {
 		return ""
@@ -73,9 +73,9 @@ GROUP BY currency`
 }
 
 func collectCaps(ctx context.Context, q *Query, sql string) (analysis.Caps, error) {
-	all, err := Collect[struct{ Currency, Value string }](ctx, q, "find the cap", sql)
+	rows, err := Collect[struct{ Currency, Value string }](ctx, q, "compute the metric's quantile cap", sql)
 	out := analysis.Caps{}
-	for _, f := range all {
+	for _, f := range rows {
 		out[f.Currency] = f.Value
 	}
 	return out, err

@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// checkedUnits is the sample size of the checks.
+// checkedUnits is the sample size of the checks for pre-exposure bias and for interactions between experiments.
 const checkedUnits = 100_000
 
 // sample restricts s to about size of the run's exposed units. Unit keys are hashes, so the lowest keys are a random
@@ -28,24 +28,24 @@ func (s Scope) sample(exposed int64, size uint64) Scope {
 }
 
 // Check runs analysis.Check on a sample of the run's exposed units. If events have been archived, a pre-exposure alarm
-// that KeepAlarm stored still applies.
+// that was stored before the archiving still applies.
 func (s Scope) Check(ctx context.Context, e experiment.Experiment, exposed int64) (*content.Checks, error) {
 	s = s.sample(exposed, checkedUnits)
-	found, err := analysis.Check(ctx, s, e)
+	checks, err := analysis.Check(ctx, s, e)
 	if err != nil {
-		return nil, fmt.Errorf("check the groups: %w", err)
+		return nil, fmt.Errorf("check for pre-exposure bias and interactions: %w", err)
 	}
-	if found == nil || found.Before.Alarm || s.asOf != nil {
-		return found, nil
+	if checks == nil || checks.Before.Alarm || s.asOf != nil {
+		return checks, nil
 	}
 	var p *float64
 	if err := s.Tx.QueryRow(ctx, storedAlarmSQL, s.Run).Scan(&p); err != nil {
-		return nil, fmt.Errorf("look for an earlier alarm: %w", err)
+		return nil, fmt.Errorf("read the stored pre-exposure bias alarm: %w", err)
 	}
 	if p != nil {
-		found.Before = content.Check{P: figure.Of(*p), Alarm: true}
+		checks.Before = content.Check{P: figure.Of(*p), Alarm: true}
 	}
-	return found, nil
+	return checks, nil
 }
 
 const storedAlarmSQL = `SELECT min(p) FROM unlike_run WHERE run_id = $1 AND EXISTS (SELECT FROM moved_month WHERE events > 0)`
@@ -61,11 +61,11 @@ func (s Scope) KeepAlarm(ctx context.Context, e experiment.Experiment) error {
 	if err != nil {
 		return err
 	}
-	found, err := s.Stratified(analysis.StrataOf(e, weights)).Check(ctx, e, exposed)
-	if err != nil || found == nil {
+	checks, err := s.Stratified(analysis.StrataOf(e, weights)).Check(ctx, e, exposed)
+	if err != nil || checks == nil {
 		return err
 	}
-	_, err = s.Tx.Exec(ctx, `INSERT INTO unlike_run SELECT $1, $2 WHERE $3 ON CONFLICT DO NOTHING`, s.Run, found.Before.P.Value, found.Before.Alarm)
+	_, err = s.Tx.Exec(ctx, `INSERT INTO unlike_run SELECT $1, $2 WHERE $3 ON CONFLICT DO NOTHING`, s.Run, checks.Before.P.Value, checks.Before.Alarm)
 	return err
 }
 
@@ -90,8 +90,8 @@ type concurrentRuns struct {
 	ids  []int32
 	keys map[int32]string
 
-	// These parallel slices have an entry for each stratum except a run's first: the run's ID, and the version with
-	// which the stratum begins.
+	// A stratum is a period between two changes of the treatment weights. These parallel slices have an entry for each
+	// stratum except a run's first: the run's ID, and the version with which the stratum begins.
 	stratumRuns     []int32
 	stratumVersions []int64
 }
@@ -103,7 +103,7 @@ func listConcurrentRuns(ctx context.Context, s Scope) (concurrentRuns, error) {
 		StartedAt      time.Time
 	}
 	out := concurrentRuns{keys: map[int32]string{}}
-	runs, err := Collect[run](ctx, &Query{s.Tx, []any{s.Run, s.Horizon}}, "list the runs of the same time", concurrentRunsSQL)
+	runs, err := Collect[run](ctx, &Query{s.Tx, []any{s.Run, s.Horizon}}, "list the concurrent runs of other experiments", concurrentRunsSQL)
 	for _, r := range runs {
 		weights, err := s.Weights(ctx, r.Experiment)
 		if err != nil {
@@ -123,27 +123,28 @@ func (s Scope) Shares(ctx context.Context, m experiment.Metric) ([]analysis.Shar
 	if err != nil || len(runs.ids) == 0 {
 		return nil, err
 	}
-	counts, err := countShares(ctx, s, m, runs)
+	counts, err := countOverlapUnits(ctx, s, m, runs)
 	if err != nil || len(counts) == 0 {
 		return nil, err
 	}
 	q := s.Query()
-	type sumsOf struct {
+	type overlapSums struct {
 		analysis.SumsRow
 		Other
 	}
 	sql := SumsSQL(joinConcurrentRunsSQL(q, s, UnitsSQL(q, s, m), runs), CapSQL(q, analysis.FixedCaps(m)), m, otherColumns)
-	rows, err := Collect[sumsOf](ctx, q, "sum up by the treatments of other runs", sql)
+	rows, err := Collect[overlapSums](ctx, q, "aggregate the metric by the treatments of concurrent runs", sql)
 	var out []analysis.Share
-	places := map[Other]int{}
+	indexByCell := map[Other]int{}
 	for _, c := range counts {
-		if _, ok := places[c.Other]; !ok {
-			places[c.Other], out = len(out), append(out, analysis.Share{Experiment: runs.keys[c.OtherRun], Run: c.OtherRun, Stratum: int(c.OtherCell) / analysis.CellsPerStratum})
+		if _, ok := indexByCell[c.Other]; !ok {
+			indexByCell[c.Other] = len(out)
+			out = append(out, analysis.Share{Experiment: runs.keys[c.OtherRun], Run: c.OtherRun, Stratum: int(c.OtherCell) / analysis.CellsPerStratum})
 		}
-		out[places[c.Other]].Counts = append(out[places[c.Other]].Counts, c.Count)
+		out[indexByCell[c.Other]].Counts = append(out[indexByCell[c.Other]].Counts, c.Count)
 	}
 	for _, r := range rows {
-		if i, ok := places[r.Other]; ok {
+		if i, ok := indexByCell[r.Other]; ok {
 			out[i].Rows = append(out[i].Rows, r.SumsRow)
 		}
 	}
@@ -161,17 +162,17 @@ const otherColumns = "other_run, other_cell, "
 // joinConcurrentRunsSQL repeats each row of units once for each concurrent run in which the unit is enrolled, and adds
 // that run and the unit's cell in it. A merged identity has the earliest treatment of any of its IDs.
 func joinConcurrentRunsSQL(q *Query, s Scope, units string, runs concurrentRuns) string {
-	cell, assignment, among := `o.treatment`, tablesAsOf(s.asOf).assignment, q.Arg(runs.ids, "integer[]")
+	cell, assignment, runIDs := `o.treatment`, tablesAsOf(s.asOf).assignment, q.Arg(runs.ids, "integer[]")
 	if runs.stratumVersions != nil {
 		cell = `(o.treatment + ` + strconv.Itoa(analysis.CellsPerStratum) + ` * (
 		SELECT count(*) FROM unnest(` + q.Arg(runs.stratumRuns, "integer[]") + `, ` + q.Arg(runs.stratumVersions, "bigint[]") + `) stratum (run_id, begins)
 		WHERE stratum.run_id = o.run_id AND begins <= o.version))::smallint`
 	}
-	join := `JOIN ` + assignment + ` o ON o.unit_key = unit.unit_key AND o.run_id = ANY (` + among + `)`
+	join := `JOIN ` + assignment + ` o ON o.unit_key = unit.unit_key AND o.run_id = ANY (` + runIDs + `)`
 	if s.Aliased {
 		join = `CROSS JOIN LATERAL (
 		SELECT DISTINCT ON (run_id) run_id, treatment, version FROM ` + assignment + ` o
-		WHERE o.unit_key = ANY (ARRAY(SELECT m.unit_key FROM alias m WHERE m.person = unit.unit_key) || unit.unit_key) AND run_id = ANY (` + among + `)
+		WHERE o.unit_key = ANY (ARRAY(SELECT m.unit_key FROM alias m WHERE m.person = unit.unit_key) || unit.unit_key) AND run_id = ANY (` + runIDs + `)
 		ORDER BY run_id, assigned_at, treatment
 	) o`
 	}
@@ -186,16 +187,16 @@ type overlapCount struct {
 	Other
 }
 
-// countShares counts the units that m includes, grouped by their cells in the concurrent runs.
-func countShares(ctx context.Context, s Scope, m experiment.Metric, runs concurrentRuns) ([]overlapCount, error) {
-	q, of := s.Query(), s.population()
+// countOverlapUnits counts the units that m includes, grouped by their cells in the concurrent runs.
+func countOverlapUnits(ctx context.Context, s Scope, m experiment.Metric, runs concurrentRuns) ([]overlapCount, error) {
+	q, pop := s.Query(), s.population()
 	var from string
 	if analysis.WaitsForWindow(m) {
 		_, from = matureSQL(q, s, analysis.Hours(m.Window.ToHours))
 	} else {
-		from = `FROM ` + of.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, of)
+		from = `FROM ` + pop.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, pop)
 	}
-	return Collect[overlapCount](ctx, q, "count units by the treatments of other runs", `
+	return Collect[overlapCount](ctx, q, "count units by the treatments of concurrent runs", `
 SELECT `+otherColumns+`treatment, version, count(*) AS exposed
 FROM (`+joinConcurrentRunsSQL(q, s, `SELECT a.unit_key, a.treatment, a.version `+from, runs)+`) shared
 GROUP BY 1, 2, 3, 4
@@ -211,7 +212,7 @@ FROM assignment_conflict c
 LEFT JOIN alias m USING (unit_key)
 WHERE c.run_id = $1 AND c.overridden AND coalesce(m.person, c.unit_key) NOT IN (` + s.population().excluded + `)`
 	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&n); err != nil {
-		return 0, fmt.Errorf("count the units that were shown other values: %w", err)
+		return 0, fmt.Errorf("count the units whose parameter values another experiment overrode: %w", err)
 	}
 	return n, nil
 }

@@ -34,28 +34,28 @@ func (v View) NeverReceived(ctx context.Context, m experiment.Metric) (string, e
 // an event.
 func (v View) MissingType(ctx context.Context, eventType string) (string, error) {
 	var types []string
-	var all bool
-	if err := v.Tx.QueryRow(ctx, typesSQL).Scan(&types, &all); err != nil {
-		return "", fmt.Errorf("list the types of events: %w", err)
+	var readAllEvents bool
+	if err := v.Tx.QueryRow(ctx, typesSQL).Scan(&types, &readAllEvents); err != nil {
+		return "", fmt.Errorf("list the event types: %w", err)
 	}
 	if slices.Contains(types, eventType) {
 		return "", nil
 	}
 	text := fmt.Sprintf("no event %q was ever received", eventType)
-	if !all {
-		text = fmt.Sprintf("no exposed unit had an event %q, and hardly any other can have had one", eventType)
+	if !readAllEvents {
+		text = fmt.Sprintf("no exposed unit had an event %q, and a sample of a million events contains no event of that type", eventType)
 	}
 	if len(types) == 0 {
-		return text + ", nor any other", nil
+		return text + "; the database has no events of any type", nil
 	}
 	slices.SortFunc(types, func(a, b string) int {
 		return cmp.Or(cmp.Compare(editDistance(eventType, a), editDistance(eventType, b)), cmp.Compare(a, b))
 	})
 	const shown = 5
 	if len(types) > shown {
-		return text + "; the most similar ones are " + strings.Join(types[:shown], ", "), nil
+		return text + "; the most similar event types are " + strings.Join(types[:shown], ", "), nil
 	}
-	return text + ", only " + strings.Join(types, ", "), nil
+	return text + "; the known event types are " + strings.Join(types, ", "), nil
 }
 
 // editDistance returns the Levenshtein distance between a and b (Levenshtein 1966).
@@ -85,7 +85,7 @@ func (v View) MovedMonths(ctx context.Context, from, to time.Time) (string, erro
 	err := v.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT month FROM moved_month WHERE events > 0 AND month BETWEEN $1 AND $2 ORDER BY month)`,
 		months.Name(from), months.Name(to.Add(-1))).Scan(&names)
 	if err != nil {
-		return "", fmt.Errorf("look for events that were moved out: %w", err)
+		return "", fmt.Errorf("list the archived months: %w", err)
 	}
 	return strings.Join(names, ", "), nil
 }

@@ -27,10 +27,10 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 	if m.Window != nil {
 		window = ` AND e.occurred_at < s.began + ` + q.Arg(analysis.Hours(m.Window.ToHours), "interval")
 	}
-	var with, taken []string
+	var with, reached []string
 	steps := analysis.StepsOf(m)
 	for i, event := range steps {
-		c := eventFilter{event: event, from: -s.tolerance, earlyFate: "before", skipUnsigned: m.SkipUnsigned}
+		c := eventFilter{event: event, from: -s.tolerance, statusBeforeWindow: "before", skipUnsigned: m.SkipUnsigned}
 		if i == len(steps)-1 {
 			c.where = m.Where
 		}
@@ -55,13 +55,13 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 		WHERE e.occurred_at >= s.at%s
 		GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used)`, i+1, used, i, stepEventsSQL(q, s, c), window+unused))
 		}
-		taken = append(taken, fmt.Sprintf(`SELECT unit_key, treatment, %d AS step, greatest(exposed, at) AS entered, unsigned FROM step%d`, i+1, i+1))
+		reached = append(reached, fmt.Sprintf(`SELECT unit_key, treatment, %d AS step, greatest(exposed, at) AS entered, unsigned FROM step%d`, i+1, i+1))
 	}
-	return `WITH ` + strings.Join(with, ", ") + " " + strings.Join(taken, " UNION ALL ")
+	return `WITH ` + strings.Join(with, ", ") + " " + strings.Join(reached, " UNION ALL ")
 }
 
-// stepEventsSQL selects the events that can complete a step. For purchases, these are the orders that were not
-// cancelled.
+// stepEventsSQL selects the events that can complete a step. For purchases, it selects the event with the effective
+// total (the column stands) of each order that was not cancelled.
 func stepEventsSQL(q *Query, s Scope, c eventFilter) string {
 	if c.event == experiment.EventPurchase {
 		return `

@@ -23,18 +23,18 @@ func (m periodStarts) periodSQL(at string) string {
 
 // cumulativeTotalsSQL selects a row for each unit, currency and period in which the unit's total changed. The row has
 // the cumulative total, and the range of periods [begins, ends) for which that total applies.
-func cumulativeTotalsSQL(q *Query, s Scope, m experiment.Metric, by periodStarts) string {
-	nothingElse := EachTally(`0 AS @`) + `, period AS begins, lead(period) OVER past AS ends`
+func cumulativeTotalsSQL(q *Query, s Scope, m experiment.Metric, periods periodStarts) string {
+	trailingColumns := EachTally(`0 AS @`) + `, period AS begins, lead(period) OVER past AS ends`
 	if m.Kind.Traits().Steps {
 		return `
-	SELECT treatment, step::text AS currency, true AS acted, 1::bigint AS counted, 0::numeric AS value, ` + nothingElse + `
-	FROM (SELECT *, ` + by.periodSQL(`entered`) + ` AS period FROM (` + stepsSQL(q, s, m) + `) taken) taken
+	SELECT treatment, step::text AS currency, true AS acted, 1::bigint AS counted, 0::numeric AS value, ` + trailingColumns + `
+	FROM (SELECT *, ` + periods.periodSQL(`entered`) + ` AS period FROM (` + stepsSQL(q, s, m) + `) taken) taken
 	WINDOW past AS (PARTITION BY unit_key, treatment ORDER BY step)`
 	}
-	events, other := amountsSQL(q, s, m)
-	others, soFar := "", ""
-	if other != "" {
-		others, soFar = `, `+other+` AS other`, `sum(other) OVER past AS other, `
+	events, secondary := metricEventsSQL(q, s, m)
+	secondaryColumns, cumulativeColumns := "", ""
+	if secondary != "" {
+		secondaryColumns, cumulativeColumns = `, `+secondary+` AS other`, `sum(other) OVER past AS other, `
 	}
 	if analysis.IsMoneyPerCount(m) {
 		// A denominator without a currency applies to the amounts in every currency.
@@ -46,15 +46,15 @@ func cumulativeTotalsSQL(q *Query, s Scope, m experiment.Metric, by periodStarts
 		FROM act o
 		JOIN (SELECT DISTINCT unit_key, treatment, currency FROM act WHERE currency IS NOT NULL) c USING (unit_key, treatment)
 		WHERE o.fate = 'other'`
-		others += `, coalesce(sum(value) FILTER (WHERE fate IN ('other', 'pair')), 0) AS pair`
-		soFar += `sum(pair) OVER past AS pair, `
+		secondaryColumns += `, coalesce(sum(value) FILTER (WHERE fate IN ('other', 'pair')), 0) AS pair`
+		cumulativeColumns += `sum(pair) OVER past AS pair, `
 	}
 	return `
 	SELECT treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
-		` + soFar + nothingElse + `
+		` + cumulativeColumns + trailingColumns + `
 	FROM (
-		SELECT unit_key, treatment, currency, ` + by.periodSQL(`entered`) + ` AS period, bool_or(acted) AS acted,
-			count(*) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value` + others + `
+		SELECT unit_key, treatment, currency, ` + periods.periodSQL(`entered`) + ` AS period, bool_or(acted) AS acted,
+			count(*) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value` + secondaryColumns + `
 		FROM (` + events + `) act
 		WHERE fate IN ('counts', 'other', 'pair')
 		GROUP BY unit_key, treatment, currency, period
@@ -64,9 +64,9 @@ func cumulativeTotalsSQL(q *Query, s Scope, m experiment.Metric, by periodStarts
 
 // cumulativeSumsSQL selects the sums of a report as of the end of each period in which they changed. A unit's total is
 // added in the period in which it starts to apply, and subtracted in the period in which a new total replaces it.
-func cumulativeSumsSQL(q *Query, s Scope, m experiment.Metric, caps analysis.Caps, by periodStarts) string {
+func cumulativeSumsSQL(q *Query, s Scope, m experiment.Metric, caps analysis.Caps, periods periodStarts) string {
 	units := `
-	SELECT did.*, change.* FROM (` + cumulativeTotalsSQL(q, s, m, by) + `) did
+	SELECT did.*, change.* FROM (` + cumulativeTotalsSQL(q, s, m, periods) + `) did
 	CROSS JOIN LATERAL (VALUES (begins, 1), (ends, -1)) change (period, sign)
 	WHERE period IS NOT NULL AND begins IS DISTINCT FROM ends`
 	counts, sums := []string{"counted", "converted", "capped"}, []string{"sum", "squares"}
@@ -87,18 +87,18 @@ GROUP BY period, treatment, currency
 WINDOW past AS (PARTITION BY treatment, currency ORDER BY period)`
 }
 
-// SumsSoFar returns the result of Sums as of the end of each period. begins has the start times of all periods except
+// SumsSoFar returns the result of Sums as of the end of each period. starts has the start times of all periods except
 // the first.
-func (s Scope) SumsSoFar(ctx context.Context, m experiment.Metric, caps analysis.Caps, begins []time.Time) ([][]analysis.SumsRow, error) {
+func (s Scope) SumsSoFar(ctx context.Context, m experiment.Metric, caps analysis.Caps, starts []time.Time) ([][]analysis.SumsRow, error) {
 	q := s.Query()
-	by := periodStarts(q.Arg(begins, "timestamptz[]"))
-	sql := cumulativeSumsSQL(q, s, m, caps, by)
-	type sumsOf struct {
+	periods := periodStarts(q.Arg(starts, "timestamptz[]"))
+	sql := cumulativeSumsSQL(q, s, m, caps, periods)
+	type periodSums struct {
 		analysis.SumsRow
 
 		Period int
 	}
-	found, err := Collect[sumsOf](ctx, q, "sum up by day", sql)
+	rows, err := Collect[periodSums](ctx, q, "aggregate the metric by day", sql)
 	if err != nil {
 		return nil, err
 	}
@@ -106,13 +106,13 @@ func (s Scope) SumsSoFar(ctx context.Context, m experiment.Metric, caps analysis
 		treatment int16
 		currency  string
 	}
-	out, now := make([][]analysis.SumsRow, len(begins)+1), map[key]analysis.SumsRow{}
-	slices.SortFunc(found, func(a, b sumsOf) int { return cmp.Compare(a.Period, b.Period) })
+	out, current := make([][]analysis.SumsRow, len(starts)+1), map[key]analysis.SumsRow{}
+	slices.SortFunc(rows, func(a, b periodSums) int { return cmp.Compare(a.Period, b.Period) })
 	for i := range out {
-		for ; len(found) > 0 && found[0].Period == i; found = found[1:] {
-			now[key{found[0].Treatment, found[0].CurrencyCode()}] = found[0].SumsRow
+		for ; len(rows) > 0 && rows[0].Period == i; rows = rows[1:] {
+			current[key{rows[0].Treatment, rows[0].CurrencyCode()}] = rows[0].SumsRow
 		}
-		out[i] = slices.Collect(maps.Values(now))
+		out[i] = slices.Collect(maps.Values(current))
 	}
 	return out, nil
 }
@@ -124,53 +124,53 @@ type countsRow struct {
 }
 
 // newUnitsSQL counts the units that were assigned and the units that were exposed in each period.
-func newUnitsSQL(q *Query, s Scope, by periodStarts) string {
+func newUnitsSQL(q *Query, s Scope, periods periodStarts) string {
 	return `
 SELECT period, treatment, version, sum(assigned)::bigint AS assigned, sum(exposed)::bigint AS exposed
 FROM (` + MembersSQL(q, s) + `) member
 CROSS JOIN LATERAL (VALUES
-	(` + by.periodSQL(`assigned_at`) + `, 1, 0),
-	(CASE WHEN exposed_at <= coalesce(` + q.Arg(s.exposedUntil, "timestamptz") + `, 'infinity') THEN ` + by.periodSQL(`exposed_at`) + ` END, 0, 1)
+	(` + periods.periodSQL(`assigned_at`) + `, 1, 0),
+	(CASE WHEN exposed_at <= coalesce(` + q.Arg(s.exposedUntil, "timestamptz") + `, 'infinity') THEN ` + periods.periodSQL(`exposed_at`) + ` END, 0, 1)
 ) came (period, assigned, exposed)
 WHERE period IS NOT NULL AND NOT excluded AND (` + q.Arg(s.conflicting, "boolean") + ` OR NOT conflicting)
 GROUP BY period, treatment, version`
 }
 
 // CountsSoFar returns the result of Counts as of the end of each period.
-func (s Scope) CountsSoFar(ctx context.Context, begins []time.Time) ([][]analysis.Count, error) {
+func (s Scope) CountsSoFar(ctx context.Context, starts []time.Time) ([][]analysis.Count, error) {
 	q := s.Query()
-	by := periodStarts(q.Arg(begins, "timestamptz[]"))
-	sql := newUnitsSQL(q, s, by)
-	found, err := Collect[countsRow](ctx, q, "count units by day", sql)
-	return accumulateCounts(found, len(begins)+1), err
+	periods := periodStarts(q.Arg(starts, "timestamptz[]"))
+	sql := newUnitsSQL(q, s, periods)
+	rows, err := Collect[countsRow](ctx, q, "count units by day", sql)
+	return accumulateCounts(rows, len(starts)+1), err
 }
 
 // accumulateCounts converts per-period counts to cumulative counts at the end of each period.
-func accumulateCounts(found []countsRow, periods int) [][]analysis.Count {
+func accumulateCounts(rows []countsRow, periods int) [][]analysis.Count {
 	type key struct {
 		treatment int16
 		version   int64
 	}
-	out, now := make([][]analysis.Count, periods), map[key]analysis.Count{}
-	slices.SortFunc(found, func(a, b countsRow) int { return cmp.Compare(a.Period, b.Period) })
+	out, current := make([][]analysis.Count, periods), map[key]analysis.Count{}
+	slices.SortFunc(rows, func(a, b countsRow) int { return cmp.Compare(a.Period, b.Period) })
 	for i := range out {
-		for ; len(found) > 0 && found[0].Period == i; found = found[1:] {
-			f := found[0]
-			sum := now[key{f.Treatment, f.Version}]
+		for ; len(rows) > 0 && rows[0].Period == i; rows = rows[1:] {
+			f := rows[0]
+			sum := current[key{f.Treatment, f.Version}]
 			f.Assigned, f.Exposed = f.Assigned+sum.Assigned, f.Exposed+sum.Exposed
-			now[key{f.Treatment, f.Version}] = f.Count
+			current[key{f.Treatment, f.Version}] = f.Count
 		}
-		out[i] = slices.Collect(maps.Values(now))
+		out[i] = slices.Collect(maps.Values(current))
 	}
 	return out
 }
 
 // MatureSoFar returns the result of Mature as of the end of each period.
-func (s Scope) MatureSoFar(ctx context.Context, window time.Duration, begins []time.Time) ([][]analysis.Count, error) {
+func (s Scope) MatureSoFar(ctx context.Context, window time.Duration, starts []time.Time) ([][]analysis.Count, error) {
 	q := s.Query()
-	by := periodStarts(q.Arg(begins, "timestamptz[]"))
+	periods := periodStarts(q.Arg(starts, "timestamptz[]"))
 	closed, from := matureSQL(q, s, window)
-	sql := `SELECT ` + by.periodSQL(closed) + ` AS period, a.treatment, a.version, count(*) AS exposed ` + from + ` GROUP BY period, a.treatment, a.version`
-	found, err := Collect[countsRow](ctx, q, "count units by the end of their window", sql)
-	return accumulateCounts(found, len(begins)+1), err
+	sql := `SELECT ` + periods.periodSQL(closed) + ` AS period, a.treatment, a.version, count(*) AS exposed ` + from + ` GROUP BY period, a.treatment, a.version`
+	rows, err := Collect[countsRow](ctx, q, "count units by the day on which their metric window ended", sql)
+	return accumulateCounts(rows, len(starts)+1), err
 }

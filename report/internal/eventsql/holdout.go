@@ -23,8 +23,8 @@ type Span struct{ From, To time.Time }
 
 // OfDomain returns a scope with the units of a domain instead of the units of a run. path has the domain, followed by
 // its ancestors.
-func (s Scope) OfDomain(path []experiment.Domain, unitType string, in Span) Scope {
-	s.domain = domainUnitsSQL(path, unitType, in)
+func (s Scope) OfDomain(path []experiment.Domain, unitType string, span Span) Scope {
+	s.domain = domainUnitsSQL(path, unitType, span)
 	return s
 }
 
@@ -32,7 +32,7 @@ func (s Scope) OfDomain(path []experiment.Domain, unitType string, in Span) Scop
 // holdout group, and the exposure is its first event in the span. Units that an ancestor domain holds out are in
 // neither group. A merged identity is bucketed by its canonical ID. Units whose ID was deleted cannot be bucketed and
 // are omitted.
-func domainUnitsSQL(path []experiment.Domain, unitType string, in Span) string {
+func domainUnitsSQL(path []experiment.Domain, unitType string, span Span) string {
 	conditions := []string{`u.type = ` + quote(unitType)}
 	for i, d := range path[1:] {
 		hash := bucketHashSQL(d.Salt, unitType)
@@ -42,31 +42,31 @@ func domainUnitsSQL(path []experiment.Domain, unitType string, in Span) string {
 		}
 		conditions = append(conditions, `(`+strings.Join(slots, ` OR `)+`)`, bucketHashSQL(d.HoldoutSalt, unitType)+` >= `+slotStartSQL(d.Holdout))
 	}
-	side := fmt.Sprintf(`CASE WHEN %s < %s THEN %d ELSE %d END::smallint`, bucketHashSQL(path[0].HoldoutSalt, unitType), slotStartSQL(path[0].Holdout), HeldOut, Treated)
+	group := fmt.Sprintf(`CASE WHEN %s < %s THEN %d ELSE %d END::smallint`, bucketHashSQL(path[0].HoldoutSalt, unitType), slotStartSQL(path[0].Holdout), HeldOut, Treated)
 	return `
-		SELECT seen.unit_key, ` + side + ` AS treatment, 0::bigint AS version, first AS assigned_at, first AS exposed_at
+		SELECT seen.unit_key, ` + group + ` AS treatment, 0::bigint AS version, first AS assigned_at, first AS exposed_at
 		FROM (
 			SELECT coalesce(m.person, e.unit_key) AS unit_key, min(e.occurred_at) AS first
 			FROM event e
 			LEFT JOIN alias m ON m.unit_key = e.unit_key
-			WHERE e.type NOT LIKE '(%' AND e.occurred_at >= ` + timeSQL(in.From) + ` AND e.occurred_at < ` + timeSQL(in.To) + `
+			WHERE e.type NOT LIKE '(%' AND e.occurred_at >= ` + timeSQL(span.From) + ` AND e.occurred_at < ` + timeSQL(span.To) + `
 			GROUP BY 1
 		) seen
 		JOIN unit u ON u.key = seen.unit_key
 		WHERE ` + strings.Join(conditions, ` AND `)
 }
 
-// populationOfDomain returns a population whose assigned units are the result of the domainUnitsSQL query seen.
-func populationOfDomain(seen string) population {
-	of := populationOf(true, tablesAsOf(nil))
+// populationOfDomain returns a population whose assigned units are the rows of unitsSQL, a query from domainUnitsSQL.
+func populationOfDomain(unitsSQL string) population {
+	pop := populationOf(true, tablesAsOf(nil))
 	const run = ` WHERE $1::integer IS NOT NULL`
-	of.assigned = `(` + seen + `) a CROSS JOIN LATERAL (SELECT a.exposed_at) x` + run
-	of.exposed = `(` + seen + `) a
+	pop.assigned = `(` + unitsSQL + `) a CROSS JOIN LATERAL (SELECT a.exposed_at) x` + run
+	pop.exposed = `(` + unitsSQL + `) a
 		CROSS JOIN LATERAL (SELECT a.exposed_at) x
 		LEFT JOIN alias m ON m.person = a.unit_key
 		JOIN event e ON e.unit_key = coalesce(m.unit_key, a.unit_key)` + run
-	of.conflicting = `SELECT NULL::uuid WHERE false`
-	return of
+	pop.conflicting = `SELECT NULL::uuid WHERE false`
+	return pop
 }
 
 // Enrolled counts the held-out units that nevertheless have a treatment in one of the given domains.

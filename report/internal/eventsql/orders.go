@@ -23,11 +23,11 @@ func overruledSQL(purchases, order string) string {
 }
 
 // resolveOrdersSQL adds the state of its order to each purchase event: when the order was placed, the sum of its
-// refunds, and whether the event is the effective total (stands) or a refund to subtract (comes_off). It is the SQL
-// equivalent of experiment.Standing and experiment.Placed.
+// refunds, and whether the event is the effective total (the column stands) or a refund to subtract (the column
+// comes_off). It is the SQL equivalent of experiment.Standing and experiment.Placed.
 func resolveOrdersSQL(purchases, order string) string {
 	skew := fmt.Sprintf(`interval '%g seconds'`, experiment.ClockSkew.Seconds())
-	judged := `
+	ranked := `
 		SELECT *, CASE WHEN first_at <= earliest + ` + skew + ` THEN first_at
 				ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
 			items_total >= 0 AND 1 = row_number() OVER (
@@ -47,7 +47,7 @@ func resolveOrdersSQL(purchases, order string) string {
 	// Refunds of a cancelled order are not subtracted, because its total is already zero.
 	return `
 		SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY ` + order + `) IS NOT TRUE AS comes_off
-		FROM (` + judged + `) ranked`
+		FROM (` + ranked + `) ranked`
 }
 
 // purchasesSQL is the equivalent of classifiedEventsSQL for purchases, which count per order. If an order was placed
@@ -64,6 +64,9 @@ func purchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits
 	FROM (` + classifiedPurchasesSQL(q, s, c, kind) + `) judged`
 }
 
+// classifiedPurchasesSQL selects the purchase events with their status in the column fate. In addition to the statuses of
+// classifiedEventsSQL, 'stray' marks a refund whose order is unknown, and 'corrected' marks an event that another event
+// of the order supersedes.
 func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits) string {
 	const order = `unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END`
 	columns := `, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender,
@@ -78,7 +81,7 @@ func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.Me
 	}
 	return `
 		SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-			WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN '` + c.earlyFate + `'
+			WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN '` + c.statusBeforeWindow + `'
 			WHEN placed_at >= till THEN 'outside' WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
 			stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
 		FROM (` + purchases + `) purchase`

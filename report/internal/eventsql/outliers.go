@@ -29,17 +29,18 @@ func outOfRangeSQL(kind experiment.MetricTraits) string {
 	return `false`
 }
 
-// Outliers returns up to limit events whose amount or value is too large, excluding voided events.
-func (v View) Outliers(ctx context.Context, of content.OutlierQuery, limit int) ([]content.Outlier, error) {
+// Outliers returns up to limit events whose amount or value is too large. It skips voided events, whose type is in
+// parentheses.
+func (v View) Outliers(ctx context.Context, query content.OutlierQuery, limit int) ([]content.Outlier, error) {
 	q := &Query{tx: v.Tx}
-	event, currency := q.Arg(of.Event, "text"), q.Arg(of.Currency, "text")
+	event, currency := q.Arg(query.Event, "text"), q.Arg(query.Currency, "text")
 	senders := []string{experiment.SenderServer.String(), experiment.SenderSignedPage.String(), experiment.SenderUnsignedPage.String()}
-	return Collect[content.Outlier](ctx, q, "look for outliers", `
+	return Collect[content.Outlier](ctx, q, "list the events with outlier values", `
 SELECT id::text, type, occurred_at, value, items_total, discounts, coalesce(currency::text, '') AS currency,
 	coalesce(order_id, '') AS order_id, coalesce((`+q.Arg(senders, "text[]")+`)[sender], '') AS sender
 FROM event
 WHERE type NOT LIKE '(%' AND `+event+` IN ('', type) AND `+currency+` IN ('', currency::text)
-	AND (`+amountAboveSQL(cmp.Or(of.Amount, experiment.MaxAmount))+` OR `+valueAboveSQL(cmp.Or(of.Value, experiment.MaxValue))+`)
+	AND (`+amountAboveSQL(cmp.Or(query.Amount, experiment.MaxAmount))+` OR `+valueAboveSQL(cmp.Or(query.Value, experiment.MaxValue))+`)
 ORDER BY occurred_at, id
 LIMIT `+q.Arg(limit, "bigint"))
 }

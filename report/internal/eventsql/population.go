@@ -28,13 +28,13 @@ type tables struct{ assignment, exposure, conflict, event string }
 // tablesAsOf returns the tables without the rows that were imported after at. If at is nil, it returns the plain
 // tables.
 func tablesAsOf(at *time.Time) tables {
-	known := func(table string) string {
+	withoutLaterImports := func(table string) string {
 		if at == nil {
 			return table
 		}
 		return `(SELECT * FROM ` + table + ` WHERE imported_at IS NULL OR imported_at <= ` + timeSQL(*at) + `)`
 	}
-	return tables{known("assignment"), known("exposure"), known("assignment_conflict"), "event"}
+	return tables{withoutLaterImports("assignment"), withoutLaterImports("exposure"), withoutLaterImports("assignment_conflict"), "event"}
 }
 
 // populationOf returns the population of a run. If aliases exist, each merged identity counts as one unit, with the

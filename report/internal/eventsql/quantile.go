@@ -23,7 +23,7 @@ func (s Scope) Quantile(ctx context.Context, m experiment.Metric, treatment int1
 	var at *float64
 	sql := `SELECT count(*), percentile_cont(` + q.Arg(m.Quantile, "float8") + `) WITHIN GROUP (ORDER BY value::float8) FROM (` + valuesSQL(q, s, m, treatment) + `) v`
 	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&points.N, &at); err != nil {
-		return points, 0, fmt.Errorf("find the quantile: %w", err)
+		return points, 0, fmt.Errorf("compute the quantile: %w", err)
 	}
 	if at == nil {
 		return points, 0, nil
@@ -43,7 +43,7 @@ func (s Scope) Quantile(ctx context.Context, m experiment.Metric, treatment int1
 	sql = `SELECT percentile_disc(` + q.Arg(low, "float8") + `) WITHIN GROUP (ORDER BY value::float8),
 	percentile_disc(` + q.Arg(high, "float8") + `) WITHIN GROUP (ORDER BY value::float8) FROM (` + valuesSQL(q, s, m, treatment) + `) v`
 	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&points.Low, &points.High); err != nil {
-		return points, units, fmt.Errorf("find what bounds the quantile: %w", err)
+		return points, units, fmt.Errorf("compute the confidence interval of the quantile: %w", err)
 	}
 	points.Low, points.High = min(points.Low, points.At), max(points.High, points.At)
 	return points, units, nil
@@ -57,16 +57,16 @@ func (s Scope) readEffectiveSize(ctx context.Context, m experiment.Metric, treat
 		SELECT count(*) AS of, count(*) FILTER (WHERE value::float8 <= ` + q.Arg(points.At, "float8") + `) AS below
 		FROM (` + valuesSQL(q, s, m, treatment) + `) v GROUP BY unit_key
 	) unit`
-	var below, belowSquared, products, of, ofSquared int64
-	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&units, &below, &belowSquared, &products, &of, &ofSquared); err != nil {
-		return 0, 0, fmt.Errorf("count the values of units: %w", err)
+	var below, belowSquared, products, values, valuesSquared int64
+	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&units, &below, &belowSquared, &products, &values, &valuesSquared); err != nil {
+		return 0, 0, fmt.Errorf("compute the effective sample size of the quantile: %w", err)
 	}
-	whole := func(n int64) *big.Rat { return new(big.Rat).SetInt64(n) }
-	joint := stats.ExactJoint(units, whole(below), whole(of), whole(belowSquared), whole(products), whole(ofSquared))
+	toRat := func(n int64) *big.Rat { return new(big.Rat).SetInt64(n) }
+	joint := stats.ExactJoint(units, toRat(below), toRat(values), toRat(belowSquared), toRat(products), toRat(valuesSquared))
 	share, variance := joint.Ratio()
 	if !variance.Defined || variance.Value == 0 {
 		return units, units, nil
 	}
-	single := share.Value * (1 - share.Value)
-	return units, min(points.N, int64(single*float64(units)/variance.Value)), nil
+	bernoulliVariance := share.Value * (1 - share.Value)
+	return units, min(points.N, int64(bernoulliVariance*float64(units)/variance.Value)), nil
 }

@@ -30,16 +30,16 @@ func (q *Query) Exec(ctx context.Context, sql string) error {
 	return err
 }
 
-// Collect runs sql with the arguments of q, and scans the rows into structs by column name. what describes the
-// operation in errors.
-func Collect[Row any](ctx context.Context, q *Query, what, sql string) ([]Row, error) {
+// Collect runs sql with the arguments of q, and scans the rows into structs by column name. operation is the prefix of
+// any error, such as "count units".
+func Collect[Row any](ctx context.Context, q *Query, operation, sql string) ([]Row, error) {
 	rows, err := q.tx.Query(ctx, sql, q.Args...)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", what, err)
+		return nil, fmt.Errorf("%s: %w", operation, err)
 	}
 	found, err := pgx.CollectRows(rows, pgx.RowToStructByNameLax[Row])
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", what, err)
+		return nil, fmt.Errorf("%s: %w", operation, err)
 	}
 	return found, nil
 }

@@ -23,13 +23,13 @@ FROM (
 // Pace estimates from a sample when the units of a run were exposed.
 func Pace(ctx context.Context, v View, run int32, now time.Time) (p power.Pace, err error) {
 	if err := v.Tx.QueryRow(ctx, paceSQL, run, now.Add(-power.PaceSpan)).Scan(&p.First, &p.Units, &p.Recent); err != nil {
-		return p, fmt.Errorf("see how fast units come: %w", err)
+		return p, fmt.Errorf("estimate the rate of new exposures: %w", err)
 	}
 	return p, nil
 }
 
 // PropertiesSQL selects the event properties that are suitable for a breakdown, most common first, from a sample of
-// table pages. It also selects the attributes that feeds have imported.
+// about 60 table pages. It also selects the attributes that feeds (scheduled imports) have imported.
 const PropertiesSQL = `
 SELECT ARRAY(
 	SELECT p.key
@@ -39,5 +39,5 @@ SELECT ARRAY(
 	ORDER BY count(*) DESC, p.key
 	LIMIT 12), ARRAY(SELECT name FROM attribute_name ORDER BY name LIMIT 8)`
 
-// RowsSQL estimates how many rows a report has to read for each metric.
+// RowsSQL estimates how many rows a report has to read for each metric. The divisors convert table sizes in bytes to rows.
 const RowsSQL = `SELECT pg_relation_size('event') / 110 + pg_relation_size('exposure') / 30`

@@ -33,7 +33,7 @@ SELECT set_config('statement_timeout', $1, true) || set_config('client_connectio
 func Limit(ctx context.Context, tx pgx.Tx, timeout time.Duration) (View, error) {
 	v := View{Tx: tx}
 	if err := tx.QueryRow(ctx, limitsSQL, strconv.FormatInt(timeout.Milliseconds(), 10)).Scan(nil, nil, nil, &v.Aliased); err != nil {
-		return v, fmt.Errorf("limit the queries: %w", err)
+		return v, fmt.Errorf("set the timeout and planner settings for the report's queries: %w", err)
 	}
 	return v, nil
 }
@@ -43,17 +43,17 @@ type Scope struct {
 	View
 
 	Run          int32
-	conflicting  bool       // include units seen in two treatments
-	exposedUntil *time.Time // the latest exposure time that counts; nil means no limit
-	until        *time.Time // the latest event time that counts; nil means no limit
-	asOf         *time.Time // include only data received by this time; nil means all data
-	Horizon      time.Time  // the time up to which the data are complete
-	tolerance    time.Duration
-	Only         [][16]byte // restricts the scope to these unit keys; nil means all units
-	domain       string     // if set, a query for a domain's units, which replace the run's units
-	events       string     // if set, an SQL expression that replaces the event table
-	Open         bool       // include units whose metric window is still open
-	Daily        bool       // group each unit's totals by days since exposure
+	conflicting  bool          // include units seen in two treatments
+	exposedUntil *time.Time    // the latest exposure time that counts; nil means no limit
+	until        *time.Time    // the latest event time that counts; nil means no limit
+	asOf         *time.Time    // include only data received by this time; nil means all data
+	Horizon      time.Time     // the time up to which the data are complete
+	tolerance    time.Duration // how long before the exposure an event may occur and still count
+	Only         [][16]byte    // restricts the scope to these unit keys; nil means all units
+	domain       string        // if set, a query for a domain's units, which replace the run's units
+	events       string        // if set, an SQL expression that replaces the event table
+	Open         bool          // include units whose metric window has not ended yet
+	Daily        bool          // group each unit's totals by days since exposure
 
 	strata      analysis.Strata
 	maxKey      *[16]byte // restricts the scope to lower unit keys, for sampling; nil means all units
@@ -81,9 +81,10 @@ func NewScope(v View, run experiment.Run, s content.Settings, now time.Time) Sco
 	return out
 }
 
-// Stratified returns a copy of s whose sums are also grouped by strata.
-func (s Scope) Stratified(by analysis.Strata) Scope {
-	s.strata = by
+// Stratified returns a copy of s whose sums are also grouped by strata, the periods between changes of the treatment
+// weights.
+func (s Scope) Stratified(strata analysis.Strata) Scope {
+	s.strata = strata
 	return s
 }
 
@@ -100,18 +101,18 @@ func cellSQL(q *Query, s Scope) string {
 }
 
 // Closed returns the cutoff for a window of the given length: the window has closed for the units that were exposed
-// before the cutoff. While a run continues, a window of whole hours closes only at the next full hour, so that
-// incremental aggregates can be stored by hour.
+// before the cutoff. While a run continues, a window whose length is a multiple of an hour closes only at the next full
+// hour, so that incremental aggregates can be stored by hour.
 func (s Scope) Closed(window time.Duration) time.Time {
-	over := s.Horizon
+	end := s.Horizon
 	if s.until == nil && s.asOf == nil && window%time.Hour == 0 {
-		over = over.Truncate(time.Hour)
+		end = end.Truncate(time.Hour)
 	}
-	return over.Add(-window)
+	return end.Add(-window)
 }
 
 // HourSQL returns an SQL expression for the hourly bucket of a time. The buckets are aligned so that the cutoff from
-// Closed falls on a bucket boundary.
+// WindowCutoff falls on a bucket boundary.
 func (s Scope) HourSQL(q *Query, at string) string {
 	begin := time.Unix(0, 0)
 	if s.until != nil {

@@ -14,26 +14,26 @@ import (
 const (
 	MaxSegmentUnits = 2_000_000 // maximum number of units without incremental aggregates
 	maxValues       = 1000      // maximum number of values of a property among sampledUnits units
-	sampledUnits    = 10_000
-	timingUnits     = 2000 // sample size of CheckBreakdown, which also runs for reports from incremental aggregates
+	sampledUnits    = 10_000    // sample size of CheckValues
+	timingUnits     = 2000      // sample size of CheckBreakdown, which also runs for reports from incremental aggregates
 )
 
 // SegmentsSQL selects each exposed unit's value of each property. It uses the last value before the exposure, which no
 // treatment can have changed, or else the first value after the exposure. If no event has the property, attributes from
-// feeds are used in the same way, including attributes that arrived after the run. The value is empty for a unit that
-// has neither.
+// feeds (scheduled imports) are used in the same way, including attributes that arrived after the run. The value is empty
+// for a unit that has neither.
 func SegmentsSQL(q *Query, s Scope, properties []string) string {
-	of, names := s.population(), q.Arg(properties, "text[]")
-	fed := s
-	fed.events, fed.until = attributesAsEventsSQL, nil
+	pop, names := s.population(), q.Arg(properties, "text[]")
+	attributes := s
+	attributes.events, attributes.until = attributesAsEventsSQL, nil
 	return `
 	SELECT unit_key, property, coalesce(found.value, fed.value, '') AS value
-	FROM (SELECT a.unit_key FROM ` + of.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, of) + `) unit
+	FROM (SELECT a.unit_key FROM ` + pop.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, pop) + `) unit
 	CROSS JOIN unnest(` + names + `) property
 	LEFT JOIN (` + nearestValuesSQL(q, s, names) + `
 	) found USING (unit_key, property)
 	LEFT JOIN (
-		SELECT * FROM (` + nearestValuesSQL(q, fed, names) + `
+		SELECT * FROM (` + nearestValuesSQL(q, attributes, names) + `
 		) nearest WHERE EXISTS (SELECT FROM attribute_name WHERE name = ANY (` + names + `))
 	) fed USING (unit_key, property)`
 }
@@ -58,8 +58,8 @@ func (s Scope) CheckBreakdown(ctx context.Context, e experiment.Experiment, prop
 	for _, m := range analysis.MetricsOf(e) {
 		outcomes = append(outcomes, m.Event)
 	}
-	q, of, fed := s.Query(), s.population(), s
-	fed.events, fed.until = attributesAsEventsSQL, nil
+	q, pop, attributes := s.Query(), s.population(), s
+	attributes.events, attributes.until = attributesAsEventsSQL, nil
 	name := q.Arg(property, "text")
 	firstKnown := func(s Scope, isOutcome string) string {
 		return `
@@ -70,10 +70,10 @@ func (s Scope) CheckBreakdown(ctx context.Context, e experiment.Experiment, prop
 	}
 	sql := `
 SELECT count(*), count(coalesce(found.afterwards, fed.afterwards)), count(*) FILTER (WHERE coalesce(found.afterwards, fed.afterwards))
-FROM (SELECT a.unit_key FROM ` + of.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, of) + `) unit
+FROM (SELECT a.unit_key FROM ` + pop.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, pop) + `) unit
 LEFT JOIN (` + firstKnown(s, `e.type = ANY (`+q.Arg(outcomes, "text[]")+`)`) + `) found USING (unit_key)
 LEFT JOIN (
-	SELECT * FROM (` + firstKnown(fed, `false`) + `) known WHERE EXISTS (SELECT FROM attribute_name WHERE name = ` + name + `)
+	SELECT * FROM (` + firstKnown(attributes, `false`) + `) known WHERE EXISTS (SELECT FROM attribute_name WHERE name = ` + name + `)
 ) fed USING (unit_key)`
 	out := content.Breakdown{Property: property}
 	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&out.Units, &out.Known, &out.AfterExposure); err != nil {
@@ -97,8 +97,8 @@ func (s Scope) Segments(ctx context.Context, property string) ([]analysis.Segmen
 }
 
 // OfSegment implements analysis.Source.
-func (s Scope) OfSegment(_ string, of analysis.Segment) analysis.Source {
-	s.Only = of.Units
+func (s Scope) OfSegment(_ string, segment analysis.Segment) analysis.Source {
+	s.Only = segment.Units
 	return s
 }
 
@@ -112,10 +112,14 @@ func (s Scope) CheckValues(ctx context.Context, property string) error {
 	if err := s.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT unit_key FROM exposure WHERE run_id = $1 LIMIT $2)`, s.Run, sampledUnits).Scan(&s.Only); err != nil {
 		return err
 	}
-	found, err := readSegments(ctx, s, property)
-	common := func(of analysis.Segment) bool { return of.Values[0] != "" && 100*of.Count >= len(s.Only) }
-	if err == nil && len(found) > maxValues && !slices.ContainsFunc(found, common) {
-		err = &experiment.InvalidError{Field: "by", Reason: fmt.Sprintf("the property %q has more than %d values, and none that 1 %% of the units share", property, maxValues)}
+	segments, err := readSegments(ctx, s, property)
+	common := func(segment analysis.Segment) bool {
+		return segment.Values[0] != "" && 100*segment.Count >= len(s.Only)
+	}
+	if err == nil && len(segments) > maxValues && !slices.ContainsFunc(segments, common) {
+		err = &experiment.InvalidError{Field: "by", Reason: fmt.Sprintf(
+			"the property %q has more than %d distinct values, and no value is shared by 1 %% of the units; choose a property with fewer values",
+			property, maxValues)}
 	}
 	return err
 }
@@ -123,24 +127,25 @@ func (s Scope) CheckValues(ctx context.Context, property string) error {
 func readSegments(ctx context.Context, s Scope, property string) ([]analysis.Segment, error) {
 	q := s.Query()
 	sql := `SELECT unit_key, value FROM (` + SegmentsSQL(q, s, []string{property}) + `) found LIMIT ` + q.Arg(MaxSegmentUnits+1, "bigint")
-	type found struct {
+	type unitRow struct {
 		UnitKey [16]byte
 		Value   string
 	}
-	all, err := Collect[found](ctx, q, "list units", sql)
+	rows, err := Collect[unitRow](ctx, q, "list the segment of each unit", sql)
 	if err != nil {
 		return nil, err
 	}
 	units := map[string][][16]byte{}
-	for _, f := range all {
+	for _, f := range rows {
 		units[f.Value] = append(units[f.Value], f.UnitKey)
 	}
-	if len(all) > MaxSegmentUnits {
-		return nil, fmt.Errorf("more than %d units: %w", MaxSegmentUnits, context.DeadlineExceeded) // a timeout makes the caller request incremental aggregates
+	if len(rows) > MaxSegmentUnits {
+		// A timeout makes the caller request incremental aggregates.
+		return nil, fmt.Errorf("the run has more than %d units, too many for a breakdown from raw events: %w", MaxSegmentUnits, context.DeadlineExceeded)
 	}
 	out := make([]analysis.Segment, 0, len(units))
-	for value, of := range units {
-		out = append(out, analysis.Segment{Values: []string{value}, Count: len(of), Units: of})
+	for value, keys := range units {
+		out = append(out, analysis.Segment{Values: []string{value}, Count: len(keys), Units: keys})
 	}
 	return out, nil
 }

@@ -14,12 +14,12 @@ import (
 func seriesEventsSQL(q *Query, s Scope) string {
 	columns := amountAboveSQL(experiment.MaxAmount) + ` AS out_of_range,
 			e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender`
-	of := s.population()
+	pop := s.population()
 	var sql string
 	if s.Run != 0 {
 		sql = `
 		SELECT a.treatment::integer AS treatment, a.unit_key, ` + exposedSQL + ` - ` + q.Arg(s.tolerance, "interval") + ` AS since, ` + columns + `
-		FROM ` + of.exposed + countedUnitsSQL(q, s, of) + ` AND e.occurred_at <= coalesce(` + q.Arg(s.until, "timestamptz") + `, 'infinity')`
+		FROM ` + pop.exposed + countedUnitsSQL(q, s, pop) + ` AND e.occurred_at <= coalesce(` + q.Arg(s.until, "timestamptz") + `, 'infinity')`
 	} else {
 		unit, from := `e.unit_key`, `event e`
 		if s.Aliased {
@@ -28,7 +28,7 @@ func seriesEventsSQL(q *Query, s Scope) string {
 		sql = `
 		SELECT $1::integer AS treatment, ` + unit + ` AS unit_key, '-infinity'::timestamptz AS since, ` + columns + `
 		FROM ` + from + `
-		WHERE ` + unit + ` NOT IN (` + of.excluded + `)`
+		WHERE ` + unit + ` NOT IN (` + pop.excluded + `)`
 	}
 	if s.asOf != nil {
 		sql += ` AND e.received_at <= ` + q.Arg(*s.asOf, "timestamptz")
@@ -47,13 +47,13 @@ func (b periodBounds) periodSQL(at string) string {
 
 // containsSQL returns a condition that is true if a time lies in any of the periods.
 func (b periodBounds) containsSQL(at string) string {
-	all := `(` + string(b) + `)`
-	return at + ` >= ` + all + `[1] AND ` + at + ` < ` + all + `[cardinality(` + all + `)]`
+	array := `(` + string(b) + `)`
+	return at + ` >= ` + array + `[1] AND ` + at + ` < ` + array + `[cardinality(` + array + `)]`
 }
 
 // visitsSQL counts units and events per period. It skips voided events, whose type is in parentheses.
-func visitsSQL(q *Query, s Scope, begins []time.Time, event string) string {
-	b := periodBounds(q.Arg(begins, "timestamptz[]"))
+func visitsSQL(q *Query, s Scope, boundaries []time.Time, event string) string {
+	b := periodBounds(q.Arg(boundaries, "timestamptz[]"))
 	return `
 SELECT treatment, period, count(*) AS units, sum(sessions)::bigint AS sessions, sum(events)::bigint AS events
 FROM (
@@ -76,8 +76,8 @@ func moneySQL(amount string) string {
 // total minus its refunds, and an order that was cancelled or refunded in full is not counted. Each period has a row
 // per currency, and a row for all currencies whose amounts are meaningless. A purchase without an order ID does not
 // depend on other events, so it can be filtered by time early.
-func ordersSQL(q *Query, s Scope, begins []time.Time) string {
-	b := periodBounds(q.Arg(begins, "timestamptz[]"))
+func ordersSQL(q *Query, s Scope, boundaries []time.Time) string {
+	b := periodBounds(q.Arg(boundaries, "timestamptz[]"))
 	const order = `unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END`
 	purchases := seriesEventsSQL(q, s) + `
 			AND e.type = '` + experiment.EventPurchase + `' AND (e.order_id IS NOT NULL OR ` + b.containsSQL(`e.occurred_at`) + `)`
@@ -122,14 +122,14 @@ type OrdersRow struct {
 	OutOfRange int64 // purchases with out-of-range amounts, which the other fields exclude
 }
 
-// Visits counts units and events per period. begins has the period boundaries.
-func (s Scope) Visits(ctx context.Context, begins []time.Time, event string) ([]VisitsRow, error) {
+// Visits counts units and events per period. boundaries has the start of each period and the end of the last period.
+func (s Scope) Visits(ctx context.Context, boundaries []time.Time, event string) ([]VisitsRow, error) {
 	q := s.Query()
-	return Collect[VisitsRow](ctx, q, "count units and events", visitsSQL(q, s, begins, event))
+	return Collect[VisitsRow](ctx, q, "count units and events", visitsSQL(q, s, boundaries, event))
 }
 
-// Orders sums the orders per period. begins has the period boundaries.
-func (s Scope) Orders(ctx context.Context, begins []time.Time) ([]OrdersRow, error) {
+// Orders sums the orders per period. boundaries has the start of each period and the end of the last period.
+func (s Scope) Orders(ctx context.Context, boundaries []time.Time) ([]OrdersRow, error) {
 	q := s.Query()
-	return Collect[OrdersRow](ctx, q, "add up orders", ordersSQL(q, s, begins))
+	return Collect[OrdersRow](ctx, q, "aggregate orders", ordersSQL(q, s, boundaries))
 }

@@ -11,7 +11,7 @@ import (
 // Sums implements analysis.Source. It aggregates events by unit, and then units by treatment.
 func (s Scope) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps) ([]analysis.SumsRow, error) {
 	q := s.Query()
-	return Collect[analysis.SumsRow](ctx, q, "sum up", SumsSQL(UnitsSQL(q, s, m), CapSQL(q, caps), m, ""))
+	return Collect[analysis.SumsRow](ctx, q, "aggregate the metric", SumsSQL(UnitsSQL(q, s, m), CapSQL(q, caps), m, ""))
 }
 
 // Lacks implements analysis.Source. Every metric can be computed from raw events.
@@ -24,9 +24,9 @@ func UnitsSQL(q *Query, s Scope, m experiment.Metric) string {
 	if m.Kind.Traits().Steps {
 		return funnelSQL(q, s, m)
 	}
-	events, other := amountsSQL(q, s, m)
-	if other != "" {
-		other += ` AS other,`
+	events, secondary := metricEventsSQL(q, s, m)
+	if secondary != "" {
+		secondary += ` AS other,`
 	}
 	unit := "unit_key, treatment"
 	if s.Daily {
@@ -37,31 +37,31 @@ func UnitsSQL(q *Query, s Scope, m experiment.Metric) string {
 	SELECT ` + unit + `, currency, bool_or(acted) AS acted,
 		count(*) FILTER (WHERE fate = 'counts') AS counted,
 		coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-		` + other + talliesSQL(m.Kind.Traits()) + `
+		` + secondary + talliesSQL(m.Kind.Traits()) + `
 	FROM (` + events + `) act
 	GROUP BY ` + unit + `, currency`
 	if analysis.IsMoneyPerCount(m) {
-		// What has no currency belongs to the amounts in each.
+		// The denominator has no currency, so it applies to the unit's amount in every currency.
 		return `SELECT *, max(other) OVER (PARTITION BY ` + unit + `) AS pair FROM (` + sql + `) unit`
 	}
 	return sql
 }
 
-// amountsSQL returns the query for the classified events of m, and an aggregate expression for a unit's secondary
-// amount, or "" if m has none.
-func amountsSQL(q *Query, s Scope, m experiment.Metric) (events, other string) {
+// metricEventsSQL returns the query for the classified events of m, and an aggregate expression for a unit's secondary
+// value, or "" if m has none. The secondary value is the denominator of a ratio or the CUPED covariate.
+func metricEventsSQL(q *Query, s Scope, m experiment.Metric) (events, secondary string) {
 	events = classifiedEventsSQL(q, s, s.filterFor(m), m.Kind.Traits())
 	switch {
 	case m.Per == m.Event: // the numerator and the denominator use the same events
-		other = `count(*) FILTER (WHERE acted)::numeric`
+		secondary = `count(*) FILTER (WHERE acted)::numeric`
 	case analysis.HasSecondAmount(m):
 		events += secondaryEventsSQL(q, s, m)
-		other = `coalesce(sum(value) FILTER (WHERE fate = 'other'), 0)`
+		secondary = `coalesce(sum(value) FILTER (WHERE fate = 'other'), 0)`
 	}
-	return events, other
+	return events, secondary
 }
 
-// secondaryFilter returns the event filter and the traits of m's secondary amount. For a ratio, that amount is the
+// secondaryFilter returns the event filter and the traits of m's secondary value. For a ratio, that value is the
 // number of orders or of events of another type. For CUPED, it is the metric's value before exposure.
 func secondaryFilter(s Scope, m experiment.Metric) (eventFilter, experiment.MetricTraits) {
 	c, kind := s.filterFor(m), m.Kind.Traits()
@@ -76,7 +76,8 @@ func secondaryFilter(s Scope, m experiment.Metric) (eventFilter, experiment.Metr
 	return c, kind
 }
 
-// secondaryEventsSQL returns a UNION ALL branch that selects the events of the secondary amount, with the fate 'other'.
+// secondaryEventsSQL returns a UNION ALL branch that selects the events of the secondary value, with 'other' in the status
+// column fate.
 func secondaryEventsSQL(q *Query, s Scope, m experiment.Metric) string {
 	c, kind := secondaryFilter(s, m)
 	return `
@@ -84,7 +85,7 @@ func secondaryEventsSQL(q *Query, s Scope, m experiment.Metric) string {
 	SELECT unit_key, treatment, currency, 'other', false, false, value, exposed, entered, unsigned FROM (` + classifiedEventsSQL(q, s, c, kind) + `) other WHERE fate = 'counts'`
 }
 
-// PairSQL returns the name of the UnitsSQL column that has the secondary amount for the row's value.
+// PairSQL returns the name of the UnitsSQL column that has the secondary value that belongs to the row's value.
 func PairSQL(m experiment.Metric) string {
 	if analysis.IsMoneyPerCount(m) {
 		return "pair"
@@ -92,9 +93,9 @@ func PairSQL(m experiment.Metric) string {
 	return "other"
 }
 
-// SumsSQL aggregates per-unit rows into one row per treatment and currency. by lists additional grouping columns, each
-// followed by a comma. Each unit's value is capped at ceiling, unless ceiling is empty.
-func SumsSQL(units, ceiling string, m experiment.Metric, by string) string {
+// SumsSQL aggregates per-unit rows into one row per treatment and currency. groupBy lists additional grouping columns,
+// each followed by a comma. Each unit's value is capped at the SQL expression ceiling, unless ceiling is empty.
+func SumsSQL(units, ceiling string, m experiment.Metric, groupBy string) string {
 	value, capped := "value", "false"
 	if ceiling != "" {
 		value, capped = CutSQL(m, ceiling)
@@ -108,14 +109,14 @@ func SumsSQL(units, ceiling string, m experiment.Metric, by string) string {
 	coalesce(sum(value) FILTER (WHERE pair <> 0), 0)::text AS paired`
 	}
 	return `
-SELECT ` + by + `treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+SELECT ` + groupBy + `treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
 	coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
 	count(*) FILTER (WHERE capped) AS capped,
 	` + EachTally(`sum(@) AS @`) + sums + `
 FROM (
-	SELECT ` + by + `treatment, currency, counted, acted, ` + value + ` AS value, ` + capped + ` AS capped,
+	SELECT ` + groupBy + `treatment, currency, counted, acted, ` + value + ` AS value, ` + capped + ` AS capped,
 		` + EachTally(`@`) + columns + `
 	FROM (` + units + `) unit
 ) unit
-GROUP BY ` + by + `treatment, currency`
+GROUP BY ` + groupBy + `treatment, currency`
 }

@@ -28,8 +28,8 @@ func EachTally(expression string) string {
 	return list.String()
 }
 
-// talliesSQL computes the tally columns from a unit's classified events. Volume uses absolute values, so that unsigned
-// purchases and refunds cannot cancel each other out.
+// talliesSQL computes the tally columns from a unit's classified events, whose status is in the column fate. The column
+// volume uses absolute values, so that purchases and refunds cannot cancel each other out.
 func talliesSQL(kind experiment.MetricTraits) string {
 	weight := `1`
 	if kind.Additive {
