@@ -29,7 +29,7 @@ func BelieveRates(arms []Proportion, a, b, alpha float64) ([]Belief, error) {
 		return nil, err
 	}
 	if !(a > 0 && b > 0) || math.IsInf(a+b, 1) {
-		return nil, &InvalidError{Field: "prior", Reason: fmt.Sprintf("there is no beta distribution with %g and %g", a, b)}
+		return nil, &InvalidError{Field: "prior", Reason: fmt.Sprintf("the parameters of the beta distribution must be positive and finite, but are %g and %g", a, b)}
 	}
 	beliefs := make([]Belief, len(arms))
 	posteriors := make([]posterior, len(arms))
@@ -60,7 +60,7 @@ func BelieveMeans(arms []Estimate, prior Estimate, alpha float64) ([]Belief, err
 		return nil, err
 	}
 	critical := normalCritical(alpha)
-	believed := make([]Belief, 0, len(arms))
+	usableBeliefs := make([]Belief, 0, len(arms))
 	posteriors := make([]posterior, 0, len(arms))
 	for _, arm := range arms {
 		if !arm.usable() {
@@ -72,14 +72,14 @@ func BelieveMeans(arms []Estimate, prior Estimate, alpha float64) ([]Belief, err
 			mean = weight*mean + (1-weight)*prior.Value.Value
 			sd *= math.Sqrt(weight)
 		}
-		believed = append(believed, Belief{Mean: number(mean), SD: number(sd), Interval: interval(mean-critical*sd, mean+critical*sd)})
+		usableBeliefs = append(usableBeliefs, Belief{Mean: number(mean), SD: number(sd), Interval: interval(mean-critical*sd, mean+critical*sd)})
 		posteriors = append(posteriors, newPosterior(mean, sd, func(x float64) float64 { return -x / sd * x / sd / 2 }))
 	}
-	setBestAndLoss(believed, posteriors, func(float64) float64 { return 1 })
+	setBestAndLoss(usableBeliefs, posteriors, func(float64) float64 { return 1 })
 	beliefs := make([]Belief, len(arms))
 	for i, arm := range arms {
 		if arm.usable() {
-			beliefs[i], believed = believed[0], believed[1:]
+			beliefs[i], usableBeliefs = usableBeliefs[0], usableBeliefs[1:]
 		}
 	}
 	return beliefs, nil
@@ -89,16 +89,16 @@ func BelieveMeans(arms []Estimate, prior Estimate, alpha float64) ([]Belief, err
 type posterior struct {
 	center         float64
 	logDensity     func(distance float64) float64 // log density, relative to the density at the center
-	ends           []float64                      // boundaries of the panels, within which the density is nearly polynomial
+	ends           []float64                      // boundaries of the integration panels, within which the density is nearly polynomial
 	left, right    []float64                      // integrals of the density to the left and right of each boundary
-	total          float64
-	nodes, weights []float64 // quadrature nodes and weights on [0, 1], cached because they are slow to compute
+	total          float64                        // integral of the density over all panels
+	nodes, weights []float64                      // quadrature nodes and weights on [0, 1], cached because they are slow to compute
 }
 
 // newPosterior returns the distribution with the given log density. The center and the scale should approximate its
 // mean and standard deviation.
-func newPosterior(center, scale float64, log func(distance float64) float64) posterior {
-	p := posterior{center: center, logDensity: log, ends: []float64{center}}
+func newPosterior(center, scale float64, logDensity func(distance float64) float64) posterior {
+	p := posterior{center: center, logDensity: logDensity, ends: []float64{center}}
 	p.nodes, p.weights = make([]float64, quadraturePoints), make([]float64, quadraturePoints)
 	quad.Legendre{}.FixedLocations(p.nodes, p.weights, 0, 1)
 	// The widest spans cover the long tail that the log odds have when no unit converted.
@@ -201,19 +201,19 @@ func setBestAndLoss(beliefs []Belief, posteriors []posterior, slope func(x float
 	}
 	slices.Sort(ends)
 	ends = slices.Compact(ends)
-	var at, weights [quadraturePoints]float64
+	var nodes, weights [quadraturePoints]float64
 	best, loss := make([]float64, len(beliefs)), make([]float64, len(beliefs))
-	below := make([]float64, len(beliefs)) // log CDF of each arm
+	logCDFs := make([]float64, len(beliefs)) // log CDF of each arm
 	for panel := 1; panel < len(ends); panel++ {
-		quad.Legendre{}.FixedLocations(at[:], weights[:], ends[panel-1], ends[panel])
-		for k, x := range at {
+		quad.Legendre{}.FixedLocations(nodes[:], weights[:], ends[panel-1], ends[panel])
+		for k, x := range nodes {
 			for i, p := range posteriors {
-				below[i] = p.logCDF(x)
+				logCDFs[i] = p.logCDF(x)
 			}
 			for i, p := range posteriors {
-				others := sumWithout(below, i)
+				others := sumWithout(logCDFs, i)
 				best[i] += weights[k] * math.Exp(p.logDensity(x-p.center)+others) / p.total
-				loss[i] -= weights[k] * slope(x) * math.Exp(below[i]) * math.Expm1(others)
+				loss[i] -= weights[k] * slope(x) * math.Exp(logCDFs[i]) * math.Expm1(others)
 			}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 const minInformationStep = 1. / 500
 
 // Bounds returns the boundaries of a group sequential test: the |z| above which an experiment may stop at each planned
-// interim analysis ("look"). It uses the O'Brien-Fleming spending function (Lan and DeMets 1983, Biometrika 70:659) and
+// interim analysis. It uses the O'Brien-Fleming spending function (Lan and DeMets 1983, Biometrika 70:659) and
 // spends alpha/2 on each side. Early analyses spend little alpha, so the last boundary is close to that of a
 // fixed-horizon test. The test has more power than [Sequence], but needs the sample size in advance.
 //
@@ -24,10 +24,10 @@ func Bounds(information []float64, alpha float64) ([]Number, error) {
 	return SpendingBounds(information, information, alpha)
 }
 
-// SpendingBounds is [Bounds] for looks whose information differs from the plan, as it does when
-// outcomes are delayed or a treatment starts late. Schedule is the planned share at each look and
-// decides how much of alpha the look may spend. Information decides how the looks are correlated;
-// only its ratios matter. Both follow the rules of [Bounds] and must have the same length.
+// SpendingBounds is like [Bounds] for interim analyses whose information differs from the plan, as it does when outcomes
+// are delayed or a treatment starts late. schedule is the planned information fraction at each analysis, and determines
+// how much of alpha the analysis may spend. information determines how the analyses are correlated; only its ratios
+// matter. Both slices follow the rules of [Bounds] and must have the same length.
 func SpendingBounds(schedule, information []float64, alpha float64) ([]Number, error) {
 	if err := validateAlpha(alpha); err != nil {
 		return nil, err
@@ -39,7 +39,8 @@ func SpendingBounds(schedule, information []float64, alpha float64) ([]Number, e
 		return nil, err
 	}
 	if len(schedule) != len(information) {
-		return nil, &InvalidError{Field: "schedule", Reason: fmt.Sprintf("has %d looks, but the information has %d", len(schedule), len(information))}
+		reason := fmt.Sprintf("has %d interim analyses, but information has %d; the lengths must be equal", len(schedule), len(information))
+		return nil, &InvalidError{Field: "schedule", Reason: reason}
 	}
 	bounds := make([]Number, len(information))
 	var score scoreDensity
@@ -58,12 +59,14 @@ func SpendingBounds(schedule, information []float64, alpha float64) ([]Number, e
 
 // validateShares checks that shares grow by at least minInformationStep at a time and do not exceed 1.
 func validateShares(field string, shares []float64) error {
-	before := 0.0
+	previous := 0.0
 	for i, t := range shares {
-		if !(t-before >= minInformationStep*(1-1e-9) && t <= 1) {
-			return &InvalidError{Field: field, Reason: fmt.Sprintf("%g at look %d after %g", t, i+1, before)}
+		if !(t-previous >= minInformationStep*(1-1e-9) && t <= 1) {
+			reason := fmt.Sprintf("the fraction %g at analysis %d must be at most 1 and exceed the previous fraction %g by at least %g",
+				t, i+1, previous, minInformationStep)
+			return &InvalidError{Field: field, Reason: reason}
 		}
-		before = t
+		previous = t
 	}
 	return nil
 }

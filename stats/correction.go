@@ -10,10 +10,10 @@ import (
 // input. Undefined p-values stay undefined and do not count as tests.
 func Holm(p []Number) []Number {
 	adjusted, order := rankPValues(p)
-	least := 0.0
+	runningMax := 0.0
 	for rank, i := range order {
-		least = max(least, min(1, float64(len(order)-rank)*p[i].Value))
-		adjusted[i] = number(least)
+		runningMax = max(runningMax, min(1, float64(len(order)-rank)*p[i].Value))
+		adjusted[i] = number(runningMax)
 	}
 	return adjusted
 }
@@ -23,10 +23,10 @@ func Holm(p []Number) []Number {
 // and undefined p-values are handled as in [Holm].
 func BenjaminiHochberg(p []Number) []Number {
 	adjusted, order := rankPValues(p)
-	most := 1.0
+	runningMin := 1.0
 	for rank, i := range slices.Backward(order) {
-		most = min(most, float64(len(order))/float64(rank+1)*p[i].Value)
-		adjusted[i] = number(most)
+		runningMin = min(runningMin, float64(len(order))/float64(rank+1)*p[i].Value)
+		adjusted[i] = number(runningMin)
 	}
 	return adjusted
 }

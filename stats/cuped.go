@@ -32,22 +32,22 @@ type AdjustedTest struct {
 // no arms, inconsistent sums or an alpha outside (0, 1).
 func Adjusted(arms []Joint, alpha float64) ([]AdjustedTest, error) {
 	if len(arms) == 0 {
-		return nil, &InvalidError{Field: "arms", Reason: "there is no control"}
+		return nil, &InvalidError{Field: "arms", Reason: "must not be empty: the first arm is the control"}
 	}
-	var all Joint
+	var pooled Joint
 	for i, arm := range arms {
 		if err := arm.validate(fmt.Sprintf("arms[%d]", i)); err != nil {
 			return nil, err
 		}
-		all = all.Merge(arm)
+		pooled = pooled.Merge(arm)
 	}
 	if err := validateAlpha(alpha); err != nil {
 		return nil, err
 	}
 	var theta Number
 	slope := new(big.Rat)
-	if spread := scatter(all.N, all.yy, all.y, all.y); spread.Sign() > 0 {
-		slope.Quo(scatter(all.N, all.xy, all.x, all.y), spread)
+	if spread := scatter(pooled.N, pooled.yy, pooled.y, pooled.y); spread.Sign() > 0 {
+		slope.Quo(scatter(pooled.N, pooled.xy, pooled.x, pooled.y), spread)
 		theta = number(float(slope))
 	}
 	tests := make([]AdjustedTest, 0, len(arms)-1)
@@ -71,8 +71,8 @@ func adjustedTest(control, treatment Joint, theta *big.Rat, alpha float64) Adjus
 	if control.N > 1 && treatment.N > 1 {
 		squaredT := squaredError(treatment, one(), negTheta)
 		compared.se = math.Sqrt(squaredError(control, one(), negTheta) + squaredT)
-		plain := squaredError(control, one(), new(big.Rat)) + squaredError(treatment, one(), new(big.Rat))
-		reduction = number(1 - compared.se*compared.se/plain)
+		unadjusted := squaredError(control, one(), new(big.Rat)) + squaredError(treatment, one(), new(big.Rat))
+		reduction = number(1 - compared.se*compared.se/unadjusted)
 		if compared.base.Sign() != 0 {
 			// The control mean appears in both the numerator and the denominator of the lift.
 			part := new(big.Rat).Quo(difference, compared.base)

@@ -20,23 +20,24 @@ const minGroupSize = 50
 // x from y and from an indicator of whether the unit has pre-experiment data. No treatment can have changed that
 // indicator either (Deng, Xu, Kohavi and Walker 2013, section 4.2).
 //
-// The arms are returned unchanged unless the replacement removes at least another 5 % of the variance.
+// known has one element per arm. The arms are returned unchanged unless the replacement removes at least another 5 % of
+// the variance.
 func WithNewcomers(arms []Joint, known []Known) []Joint {
-	var all Joint
-	var allKnown Known
+	var pooled Joint
+	var pooledKnown Known
 	for i, arm := range arms {
-		if known[i].N == 0 && arm.yy != nil && arm.yy.Sign() != 0 { // the known units were not counted
+		if known[i].N == 0 && arm.yy != nil && arm.yy.Sign() != 0 { // the caller did not count the units with pre-experiment data
 			return arms
 		}
-		all, allKnown = all.Merge(arm), allKnown.Merge(known[i])
+		pooled, pooledKnown = pooled.Merge(arm), pooledKnown.Merge(known[i])
 	}
-	if min(allKnown.N, all.N-allKnown.N) < minGroupSize {
+	if min(pooledKnown.N, pooled.N-pooledKnown.N) < minGroupSize {
 		return arms
 	}
-	// z is the indicator, 1 for a known unit and 0 otherwise, so z·z = z and y·z = y.
-	z := big.NewRat(allKnown.N, 1)
-	xx, xy, yy := scatter(all.N, all.xx, all.x, all.x), scatter(all.N, all.xy, all.x, all.y), scatter(all.N, all.yy, all.y, all.y)
-	xz, yz, zz := scatter(all.N, allKnown.X, all.x, z), scatter(all.N, all.y, all.y, z), scatter(all.N, z, z, z)
+	// z is the indicator, 1 for a unit with pre-experiment data and 0 otherwise, so z·z = z and y·z = y.
+	z := big.NewRat(pooledKnown.N, 1)
+	xx, xy, yy := scatter(pooled.N, pooled.xx, pooled.x, pooled.x), scatter(pooled.N, pooled.xy, pooled.x, pooled.y), scatter(pooled.N, pooled.yy, pooled.y, pooled.y)
+	xz, yz, zz := scatter(pooled.N, pooledKnown.X, pooled.x, z), scatter(pooled.N, pooled.y, pooled.y, z), scatter(pooled.N, z, z, z)
 	negYZ := new(big.Rat).Neg(yz)
 	determinant := dot(yy, zz, negYZ, yz)
 	if determinant.Sign() <= 0 {
@@ -45,6 +46,7 @@ func WithNewcomers(arms []Joint, known []Known) []Joint {
 	slope, step := dot(xy, zz, negYZ, xz), dot(xz, yy, negYZ, xy)
 	slope.Quo(slope, determinant)
 	step.Quo(step, determinant)
+	// gain is the variance that the indicator explains in addition to y. It must be at least 1/20 of the variance of x.
 	gain := dot(slope, xy, step, xz)
 	if gain.Sub(gain, new(big.Rat).Quo(dot(xy, xy), yy)); dot(gain, big.NewRat(20, 1)).Cmp(xx) < 0 {
 		return arms

@@ -4,7 +4,7 @@
 // The package is pure: it reads no data, keeps no state and does no I/O. Its inputs are counts and sums, never
 // individual values, so a report over millions of units costs one aggregate query. By default, a result is valid for a
 // single comparison that is evaluated once. [Holm] and [BenjaminiHochberg] correct for multiple comparisons.
-// [Sequence], [Bounds], [Watched] and [WatchedSplit] allow repeated checks of a running experiment.
+// The sequential tests [Sequence], [Bounds], [Watched] and [WatchedSplit] allow repeated checks of a running experiment.
 //
 // All functions follow these conventions:
 //

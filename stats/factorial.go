@@ -45,14 +45,15 @@ func Factorial(levels []int, cells []Estimate, alpha float64) ([]FactorialEffect
 	want := 1
 	for i, n := range levels {
 		if n < 2 || n > len(cells) {
-			return nil, &InvalidError{Field: "levels", Reason: fmt.Sprintf("factor %d has %d levels with %d cells", i, n, len(cells))}
+			reason := fmt.Sprintf("factor %d has %d levels, but must have at least 2 and no more than the number of cells (%d)", i, n, len(cells))
+			return nil, &InvalidError{Field: "levels", Reason: reason}
 		}
 		if want *= n; want > len(cells) {
 			break
 		}
 	}
 	if len(levels) == 0 || want != len(cells) {
-		return nil, &InvalidError{Field: "cells", Reason: fmt.Sprintf("%d cells do not fit the levels %v", len(cells), levels)}
+		return nil, &InvalidError{Field: "cells", Reason: fmt.Sprintf("got %d cells, but need exactly one for each combination of the levels %v", len(cells), levels)}
 	}
 	effects := make([]FactorialEffect, 0, 1<<len(levels)-1)
 	for set := 1; set < 1<<len(levels); set++ {
@@ -100,8 +101,8 @@ func combinations(levels, factors []int) [][]int {
 	return chosen
 }
 
-// contrastWeights returns the weight of each cell in a contrast: the difference between the
-// chosen and the first level for factors that take part, the average over the others.
+// contrastWeights returns the weight of each cell in a contrast. For each of the given factors, the contrast takes the
+// difference between the chosen level and the first level. It averages over all other factors.
 func contrastWeights(levels, factors, chosen []int) []float64 {
 	weights := []float64{1}
 	for f, n := range levels {

@@ -9,7 +9,7 @@ import (
 // Joint holds the sufficient statistics of two values x and y per unit of one treatment.
 // The zero value has no units.
 type Joint struct {
-	N int64 // units, those with values of zero included
+	N int64 // number of units, including units whose values are zero
 
 	x, y, xx, xy, yy *big.Rat // exact sums; nil is 0
 }
@@ -75,19 +75,19 @@ func (j Joint) validate(field string) error {
 		return &InvalidError{Field: field, Reason: fmt.Sprintf(format, args...)}
 	}
 	if j.N < 0 {
-		return invalid("%d units", j.N)
+		return invalid("the number of units (%d) must not be negative", j.N)
 	}
 	if j.N == 0 {
 		for _, sum := range []*big.Rat{j.x, j.y, j.xx, j.xy, j.yy} {
 			if sum != nil && sum.Sign() != 0 {
-				return invalid("sums without units")
+				return invalid("the sums must be 0 if the number of units is 0")
 			}
 		}
 		return nil
 	}
 	xx, yy, xy := scatter(j.N, j.xx, j.x, j.x), scatter(j.N, j.yy, j.y, j.y), scatter(j.N, j.xy, j.x, j.y)
 	if xx.Sign() < 0 || yy.Sign() < 0 || dot(xy, xy).Cmp(dot(xx, yy)) > 0 {
-		return invalid("sums of %d units are too large for the sums of their products", j.N)
+		return invalid("the sums of %d units are inconsistent: they imply a negative variance or a correlation beyond ±1", j.N)
 	}
 	return nil
 }

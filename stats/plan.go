@@ -80,28 +80,28 @@ func Detectable(d Design, b Baseline, units int64) (difference, lift Number, err
 		return Number{}, Number{}, nil
 	}
 	root := math.Sqrt(float64(units))
-	missed := func(rise float64) bool {
-		null, alternative := d.standardErrors(b, rise)
-		return rise*root < d.critical()*null+d.powerQuantile()*alternative
+	isUndetected := func(increase float64) bool {
+		null, alternative := d.standardErrors(b, increase)
+		return increase*root < d.critical()*null+d.powerQuantile()*alternative
 	}
-	most := 1 - b.Mean
+	upperBound := 1 - b.Mean
 	if !b.Converts {
 		// The standard errors do not depend on the difference.
 		null, alternative := d.standardErrors(b, 0)
-		most = 2 * (d.critical()*null + d.powerQuantile()*alternative) / root
+		upperBound = 2 * (d.critical()*null + d.powerQuantile()*alternative) / root
 	}
-	if missed(most) || most <= 0 {
+	if isUndetected(upperBound) || upperBound <= 0 {
 		return Number{}, Number{}, nil
 	}
-	rise := bisect(0, most, missed)
-	return number(rise), number(rise / math.Abs(b.Mean)), nil
+	increase := bisect(0, upperBound, isUndetected)
+	return number(increase), number(increase / math.Abs(b.Mean)), nil
 }
 
-// Runtime returns the day, counted from 1, on which an experiment reaches the given number of units. seen has the
-// cumulative number of distinct units at the end of each day. The counts are cumulative because units return, so a week
-// has fewer than seven times the units of a day. ok is false if seen never reaches the number.
-func Runtime(units float64, seen []int64) (days int, ok bool) {
-	day := slices.IndexFunc(seen, func(n int64) bool { return float64(n) >= units })
+// Runtime returns the day, counted from 1, on which an experiment reaches the given number of units. cumulativeUnits has
+// the number of distinct units up to the end of each day. The counts are cumulative because units return, so a week has
+// fewer than seven times the units of a day. ok is false if cumulativeUnits never reaches the number.
+func Runtime(units float64, cumulativeUnits []int64) (days int, ok bool) {
+	day := slices.IndexFunc(cumulativeUnits, func(n int64) bool { return float64(n) >= units })
 	return day + 1, day >= 0
 }
 
@@ -112,18 +112,18 @@ func Runtime(units float64, seen []int64) (days int, ok bool) {
 // section 5). The result applies to main effects with equal shares, and is undefined unless some factor has at least
 // two levels.
 func FactorialShare(levels ...int) Number {
-	arms, most := 1, 1
+	arms, maxLevels := 1, 1
 	for _, n := range levels {
 		if n < 1 {
 			return Number{}
 		}
 		arms += n - 1
-		most = max(most, n)
+		maxLevels = max(maxLevels, n)
 	}
-	if most < 2 {
+	if maxLevels < 2 {
 		return Number{}
 	}
-	return number(float64(most) / float64(arms))
+	return number(float64(maxLevels) / float64(arms))
 }
 
 // standardErrors returns the standard error of the difference under the null hypothesis and under the alternative, each
@@ -157,14 +157,14 @@ func (d Design) validate(b Baseline) error {
 		return &InvalidError{Field: "power", Reason: fmt.Sprintf("%g is not between 0 and 1", d.Power)}
 	}
 	if d.Tests < 0 {
-		return &InvalidError{Field: "tests", Reason: fmt.Sprintf("%d tests", d.Tests)}
+		return &InvalidError{Field: "tests", Reason: fmt.Sprintf("the number of tests (%d) must not be negative", d.Tests)}
 	}
 	if len(d.Shares) < 2 {
-		return &InvalidError{Field: "shares", Reason: "there is nothing to compare"}
+		return &InvalidError{Field: "shares", Reason: "must list at least two arms: the control and a treatment"}
 	}
 	for i, share := range d.Shares {
 		if !(share > 0) || math.IsInf(share, 1) {
-			return &InvalidError{Field: "shares", Reason: fmt.Sprintf("share %g of arm %d", share, i)}
+			return &InvalidError{Field: "shares", Reason: fmt.Sprintf("the share %g of arm %d must be positive and finite", share, i)}
 		}
 	}
 	return b.validate()
@@ -175,9 +175,9 @@ func (b Baseline) validate() error {
 	case !(math.Abs(b.Correlation) < 1):
 		return &InvalidError{Field: "correlation", Reason: fmt.Sprintf("%g is not between -1 and 1", b.Correlation)}
 	case !number(b.Mean).Defined, b.Converts && (b.Mean < 0 || b.Mean > 1):
-		return &InvalidError{Field: "mean", Reason: fmt.Sprintf("the baseline cannot be %g", b.Mean)}
+		return &InvalidError{Field: "mean", Reason: fmt.Sprintf("the baseline mean %g must be finite, and between 0 and 1 for a conversion rate", b.Mean)}
 	case !b.Converts && (!number(b.Variance).Defined || b.Variance < 0):
-		return &InvalidError{Field: "variance", Reason: fmt.Sprintf("%g is no variance", b.Variance)}
+		return &InvalidError{Field: "variance", Reason: fmt.Sprintf("%g must be finite and not negative", b.Variance)}
 	}
 	return nil
 }
@@ -185,7 +185,8 @@ func (b Baseline) validate() error {
 func (b Baseline) validateDifference(difference float64) error {
 	changed := b.Mean + difference
 	if !number(changed).Defined || b.Converts && (changed < 0 || changed > 1) {
-		return &InvalidError{Field: "difference", Reason: fmt.Sprintf("%g from %g is impossible", difference, b.Mean)}
+		reason := fmt.Sprintf("adding %g to the baseline mean %g must give a finite value, between 0 and 1 for a conversion rate", difference, b.Mean)
+		return &InvalidError{Field: "difference", Reason: reason}
 	}
 	return nil
 }

@@ -93,6 +93,7 @@ func wilson(p Proportion, z float64) (low, high float64) {
 	return min(max(center-half, 0), rate), max(min(center+half, 1), rate)
 }
 
+// ratioLift returns the lift of t over c with Katz's log interval, for the critical value z.
 func ratioLift(c, t Proportion, z float64) Effect {
 	if c.Successes == 0 {
 		return Effect{}

@@ -48,7 +48,8 @@ func Quantiles(control, treatment QuantilePoints, alpha float64) (MeanTest, erro
 		return MeanTest{}, err
 	}
 	if control.Q != treatment.Q {
-		return MeanTest{}, &InvalidError{Field: "treatment", Reason: fmt.Sprintf("quantile %g, but %g in control", treatment.Q, control.Q)}
+		reason := fmt.Sprintf("has the quantile %g, but the control has %g; both must be the same", treatment.Q, control.Q)
+		return MeanTest{}, &InvalidError{Field: "treatment", Reason: reason}
 	}
 	if control.N == 0 || treatment.N == 0 {
 		return MeanTest{}, nil
@@ -78,13 +79,13 @@ func (p QuantilePoints) validate(field string, alpha float64) error {
 	}
 	switch _, _, ranked := QuantileRanks(p.N, p.Q, alpha); {
 	case p.N < 0:
-		return invalid("%d units", p.N)
+		return invalid("the number of units (%d) must not be negative", p.N)
 	case !(p.Q > 0 && p.Q < 1):
 		return invalid("quantile %g is not between 0 and 1", p.Q)
 	case p.N > 0 && !number(p.At).Defined:
-		return invalid("%g is not finite", p.At)
+		return invalid("the value %g at the quantile is not finite", p.At)
 	case ranked && (!interval(p.Low, p.High).Defined || p.Low > p.At || p.At > p.High):
-		return invalid("%g is not between %g and %g", p.At, p.Low, p.High)
+		return invalid("the value %g at the quantile must lie within a finite interval, but the interval is %g to %g", p.At, p.Low, p.High)
 	}
 	return nil
 }

@@ -58,11 +58,11 @@ func RatiosFieller(control, treatment Joint, alpha float64) (RatioTest, error) {
 	if err != nil || !test.Lift.Interval.Defined {
 		return test, err
 	}
-	of := func(j Joint) armEstimate {
+	estimateOf := func(j Joint) armEstimate {
 		value, variance := j.Ratio()
 		return armEstimate{value.Value, variance.Value / float64(j.N)}
 	}
-	test.Lift.Interval = compareArms(of(control), of(treatment), normalCritical(alpha)).Lift.Interval
+	test.Lift.Interval = compareArms(estimateOf(control), estimateOf(treatment), normalCritical(alpha)).Lift.Interval
 	return test, nil
 }
 

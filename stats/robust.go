@@ -26,7 +26,7 @@ const (
 // fewer than two units. Inconsistent sums and a cluster-robust kind are an [*InvalidError].
 func RobustCells(cells []Summary, kind Robust) ([]Estimate, error) {
 	if kind < HC0 || kind > HC3 {
-		return nil, &InvalidError{Field: "kind", Reason: fmt.Sprintf("%d is not for single units", kind)}
+		return nil, &InvalidError{Field: "kind", Reason: fmt.Sprintf("estimator %d is not supported for independent units; use HC0, HC1, HC2 or HC3", kind)}
 	}
 	var units float64
 	for i, cell := range cells {
@@ -67,7 +67,7 @@ func (r Robust) correction(n, unitsPerDF float64) float64 {
 // Biometrika 73:13). kind must be CR0 or CR1.
 func ClusteredCells(cells []Joint, kind Robust) ([]Estimate, error) {
 	if kind != CR0 && kind != CR1 {
-		return nil, &InvalidError{Field: "kind", Reason: fmt.Sprintf("%d is not for clusters", kind)}
+		return nil, &InvalidError{Field: "kind", Reason: fmt.Sprintf("estimator %d is not cluster-robust; use CR0 or CR1", kind)}
 	}
 	var clusters, values float64
 	for i, cell := range cells {

@@ -26,28 +26,28 @@ func (h rateHypothesis) controlRateMLE(c, t Proportion) float64 {
 	})
 }
 
-// bisect returns the last number on the way from yes to no for which holds is true. The predicate must be true up to
-// some point and false after it.
-func bisect(yes, no float64, holds func(float64) bool) float64 {
+// bisect returns the last number on the way from trueAt to falseAt for which predicate is true. The predicate must be true
+// up to some point and false after that point.
+func bisect(trueAt, falseAt float64, predicate func(float64) bool) float64 {
 	for range 100 {
-		middle := yes + (no-yes)/2
-		if middle == yes || middle == no {
+		middle := trueAt + (falseAt-trueAt)/2
+		if middle == trueAt || middle == falseAt {
 			break
 		}
-		if holds(middle) {
-			yes = middle
+		if predicate(middle) {
+			trueAt = middle
 		} else {
-			no = middle
+			falseAt = middle
 		}
 	}
-	return yes
+	return trueAt
 }
 
 // alignWithTest makes the confidence interval i consistent with the score test. If the two disagree about significance,
 // the interval's end nearest to zero is replaced with the last effect that the test does not reject. Effects are on a
-// scale where 0 means no effect and far exceeds every possible effect. score returns the test statistic for a
+// scale where 0 means no effect and limit is larger than every possible effect. score returns the test statistic for a
 // hypothesized effect.
-func alignWithTest(i Interval, estimate, critical, far float64, score func(effect float64) float64) Interval {
+func alignWithTest(i Interval, estimate, critical, limit float64, score func(effect float64) float64) Interval {
 	excludes := i.Low > 0 || i.High < 0
 	significant := math.Abs(score(0)) > critical
 	if !i.Defined || excludes == significant || estimate == 0 {
@@ -58,7 +58,7 @@ func alignWithTest(i Interval, estimate, critical, far float64, score func(effec
 	if significant {
 		end = bisect(estimate, 0, accepted)
 	} else {
-		end = bisect(0, math.Copysign(far, -estimate), accepted)
+		end = bisect(0, math.Copysign(limit, -estimate), accepted)
 	}
 	if estimate > 0 {
 		i.Low = end

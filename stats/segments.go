@@ -78,7 +78,8 @@ func PostStratified(control, treatment []Summary, alpha float64) (MeanTest, erro
 		return MeanTest{}, err
 	}
 	if len(control) != len(treatment) {
-		return MeanTest{}, &InvalidError{Field: "treatment", Reason: fmt.Sprintf("%d segments, but %d in control", len(treatment), len(control))}
+		reason := fmt.Sprintf("has %d segments, but the control has %d; the numbers must be equal", len(treatment), len(control))
+		return MeanTest{}, &InvalidError{Field: "treatment", Reason: reason}
 	}
 	var units float64
 	for i := range control {
@@ -94,7 +95,7 @@ func PostStratified(control, treatment []Summary, alpha float64) (MeanTest, erro
 		return MeanTest{}, nil
 	}
 	var c, t armEstimate
-	tested := true
+	testable := true
 	for i := range control {
 		size := float64(control[i].N) + float64(treatment[i].N)
 		if size == 0 {
@@ -103,11 +104,11 @@ func PostStratified(control, treatment []Summary, alpha float64) (MeanTest, erro
 		if control[i].N == 0 || treatment[i].N == 0 {
 			return MeanTest{}, nil
 		}
-		tested = tested && control[i].N > 1 && treatment[i].N > 1
+		testable = testable && control[i].N > 1 && treatment[i].N > 1
 		c.addSegment(size/units, control[i])
 		t.addSegment(size/units, treatment[i])
 	}
-	if !tested || c.squaredSE+t.squaredSE == 0 {
+	if !testable || c.squaredSE+t.squaredSE == 0 {
 		return compareArms(armEstimate{value: c.value}, armEstimate{value: t.value}, 0), nil
 	}
 	test := compareArms(c, t, normalCritical(alpha))

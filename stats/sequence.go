@@ -20,10 +20,10 @@ func Sequence(estimate, se float64, units, tuned int64, alpha float64) (Interval
 		return Interval{}, Number{}, err
 	}
 	if units < 0 {
-		return Interval{}, Number{}, &InvalidError{Field: "units", Reason: fmt.Sprintf("%d units", units)}
+		return Interval{}, Number{}, &InvalidError{Field: "units", Reason: fmt.Sprintf("the number of units (%d) must not be negative", units)}
 	}
 	if tuned < 1 {
-		return Interval{}, Number{}, &InvalidError{Field: "tuned", Reason: fmt.Sprintf("%d units", tuned)}
+		return Interval{}, Number{}, &InvalidError{Field: "tuned", Reason: fmt.Sprintf("the sample size to optimize for (%d) must be at least 1", tuned)}
 	}
 	if err := validateAlpha(alpha); err != nil {
 		return Interval{}, Number{}, err
@@ -31,23 +31,23 @@ func Sequence(estimate, se float64, units, tuned int64, alpha float64) (Interval
 	if units == 0 || se == 0 {
 		return Interval{}, Number{}, nil
 	}
-	spread, half := mixtureVariance(units, tuned, alpha), se*SequenceBound(units, tuned, alpha, alpha)
+	mixture, half := mixtureVariance(units, tuned, alpha), se*SequenceBound(units, tuned, alpha, alpha)
 	z := estimate / se
-	log := math.Log1p(spread)/2 - z*z/2*spread/(1+spread)
-	return interval(estimate-half, estimate+half), number(math.Min(1, math.Exp(log))), nil
+	logP := math.Log1p(mixture)/2 - z*z/2*mixture/(1+mixture)
+	return interval(estimate-half, estimate+half), number(math.Min(1, math.Exp(logP))), nil
 }
 
 // SequenceBound returns the |z| above which the p-value of [Sequence] is below level. level may be smaller than the
 // alpha that the sequence is tuned to. The result is infinite without units.
 func SequenceBound(units, tuned int64, alpha, level float64) float64 {
-	spread := mixtureVariance(units, tuned, alpha)
-	return math.Sqrt((1 + 1/spread) * (math.Log1p(spread) - 2*math.Log(level)))
+	mixture := mixtureVariance(units, tuned, alpha)
+	return math.Sqrt((1 + 1/mixture) * (math.Log1p(mixture) - 2*math.Log(level)))
 }
 
 // mixtureVariance returns n·rho², where rho is the tuning parameter of the confidence sequence (see [Sequence]).
 func mixtureVariance(units, tuned int64, alpha float64) float64 {
-	most := -2 * math.Log(alpha)
-	return float64(units) * (most + math.Log1p(most)) / float64(tuned)
+	logTerm := -2 * math.Log(alpha)
+	return float64(units) * (logTerm + math.Log1p(logTerm)) / float64(tuned)
 }
 
 func validateEstimate(estimate, se float64) error {
@@ -55,7 +55,7 @@ func validateEstimate(estimate, se float64) error {
 		return &InvalidError{Field: "estimate", Reason: fmt.Sprintf("%g is not finite", estimate)}
 	}
 	if !number(se).Defined || se < 0 {
-		return &InvalidError{Field: "se", Reason: fmt.Sprintf("%g is no standard error", se)}
+		return &InvalidError{Field: "se", Reason: fmt.Sprintf("the standard error %g must be finite and not negative", se)}
 	}
 	return nil
 }

@@ -8,10 +8,10 @@ import (
 	"gonum.org/v1/gonum/mathext"
 )
 
-// ChiSquareGOF tests whether observed counts follow the weights, which need not
-// add up to 1 (Pearson 1900, Philosophical Magazine 50:157). The weights must have
-// been in force while all of the counted units were assigned. The p-value is an
-// approximation that asks for about five expected units per category.
+// ChiSquareGOF is the chi-square goodness-of-fit test, which the sample ratio mismatch (SRM) check uses. It tests whether
+// observed counts follow the weights, which need not add up to 1 (Pearson 1900, Philosophical Magazine 50:157). The
+// weights must have been constant while all of the counted units were assigned. The p-value is an approximation that
+// needs about five expected units per category.
 //
 // A category of weight zero must stay empty and does not count in DF. If it has
 // units, the counts are impossible under the weights: P is 0 and the statistic,
@@ -21,7 +21,7 @@ import (
 // Slices of different length, negative counts, negative or non-finite weights and
 // a lack of positive weights are an [*InvalidError].
 func ChiSquareGOF(observed []int64, weights []float64) (ChiSquare, error) {
-	if err := validateSplit(observed, weights); err != nil {
+	if err := validateCountsAndWeights(observed, weights); err != nil {
 		return ChiSquare{}, err
 	}
 	shares := normalize(weights)
@@ -70,9 +70,9 @@ func normalize(weights []float64) []float64 {
 	return shares
 }
 
-func validateSplit(observed []int64, weights []float64) error {
+func validateCountsAndWeights(observed []int64, weights []float64) error {
 	if len(observed) != len(weights) {
-		return &InvalidError{Field: "weights", Reason: fmt.Sprintf("%d for %d counts", len(weights), len(observed))}
+		return &InvalidError{Field: "weights", Reason: fmt.Sprintf("got %d weights for %d counts; the numbers must be equal", len(weights), len(observed))}
 	}
 	for i, o := range observed {
 		if o < 0 {
@@ -82,12 +82,12 @@ func validateSplit(observed []int64, weights []float64) error {
 	positive := false
 	for i, w := range weights {
 		if !(w >= 0) || math.IsInf(w, 1) {
-			return &InvalidError{Field: "weights", Reason: fmt.Sprintf("weight %g of category %d", w, i)}
+			return &InvalidError{Field: "weights", Reason: fmt.Sprintf("the weight %g of category %d must be finite and not negative", w, i)}
 		}
 		positive = positive || w > 0
 	}
 	if !positive {
-		return &InvalidError{Field: "weights", Reason: "none is positive"}
+		return &InvalidError{Field: "weights", Reason: "at least one weight must be positive"}
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ const priorUnits = 10_000
 // The p-value is 0 if a category of weight zero has units. It is undefined if nothing was observed or only one category
 // has a weight. Errors are as in ChiSquareGOF.
 func WatchedSplit(observed []int64, weights []float64) (Number, error) {
-	if err := validateSplit(observed, weights); err != nil {
+	if err := validateCountsAndWeights(observed, weights); err != nil {
 		return Number{}, err
 	}
 	shares := normalize(weights)
@@ -35,7 +35,7 @@ func WatchedSplit(observed []int64, weights []float64) (Number, error) {
 	// The Bayes factor is a quotient of gamma functions whose logarithms are about units·log(units), so computing it
 	// directly would lose most digits. By Stirling's formula, the large terms add up to the Kullback-Leibler divergence
 	// of the posterior shares from the weights, which avoids that cancellation.
-	log := math.Log1p(units/priorUnits)/2 - stirling(priorUnits+units) + stirling(priorUnits)
+	logBayesFactor := math.Log1p(units/priorUnits)/2 - stirling(priorUnits+units) + stirling(priorUnits)
 	for i, share := range shares {
 		if share == 0 {
 			continue
@@ -46,10 +46,10 @@ func WatchedSplit(observed []int64, weights []float64) (Number, error) {
 		if math.IsInf(surplus, 1) {                                     // possible for a share close to 0
 			return number(0), nil
 		}
-		log += (priorUnits + units) * share * ((1+surplus)*math.Log1p(surplus) - surplus)
-		log += stirling(prior+count) - stirling(prior) - math.Log1p(count/prior)/2
+		logBayesFactor += (priorUnits + units) * share * ((1+surplus)*math.Log1p(surplus) - surplus)
+		logBayesFactor += stirling(prior+count) - stirling(prior) - math.Log1p(count/prior)/2
 	}
-	return number(math.Min(1, math.Exp(-log))), nil
+	return number(math.Min(1, math.Exp(-logBayesFactor))), nil
 }
 
 // stirling returns the remainder of Stirling's approximation of the log-gamma function (Abramowitz and Stegun 1964,

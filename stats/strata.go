@@ -25,8 +25,8 @@ type StratifiedTest struct {
 // Biometrics 10:417). The estimates may be of any kind. The test uses the normal approximation, so DF is undefined. The
 // lift is as in [WelchT].
 //
-// All results are undefined without strata. A non-positive weight, an estimate without a value and an alpha outside (0,
-// 1) are an [*InvalidError].
+// All results are undefined without strata. A non-positive weight, an estimate without a value and an alpha outside
+// (0, 1) are an [*InvalidError].
 func Stratified(strata []Stratum, alpha float64) (StratifiedTest, error) {
 	if err := validateAlpha(alpha); err != nil || len(strata) == 0 {
 		return StratifiedTest{}, err
@@ -34,7 +34,7 @@ func Stratified(strata []Stratum, alpha float64) (StratifiedTest, error) {
 	var weights float64
 	for i, s := range strata {
 		if !(s.Weight > 0) || math.IsInf(s.Weight, 1) || !s.Control.Value.Defined || !s.Treatment.Value.Defined {
-			return StratifiedTest{}, &InvalidError{Field: fmt.Sprintf("strata[%d]", i), Reason: "needs a weight above 0 and two values"}
+			return StratifiedTest{}, &InvalidError{Field: fmt.Sprintf("strata[%d]", i), Reason: "needs a positive, finite weight and a defined value for both control and treatment"}
 		}
 		weights += s.Weight
 	}

@@ -12,7 +12,7 @@ import (
 // rounding errors of a long float8 addition would appear as variance. If the values are large and differ little,
 // float64 precision is not enough: use [Exactly].
 type Summary struct {
-	N          int64   // units, those with value zero included
+	N          int64   // number of units, including units whose value is zero
 	Sum        float64 // sum of the units' values
 	SumSquares float64 // sum of the squares of the units' values
 
@@ -49,8 +49,8 @@ const (
 func (s Summary) Merge(o Summary) Summary {
 	merged := Summary{N: s.N + o.N, Sum: s.Sum + o.Sum, SumSquares: s.SumSquares + o.SumSquares}
 	if s.exactDeviations.Defined && o.exactDeviations.Defined {
-		apart := s.Sum/float64(s.N) - o.Sum/float64(o.N)
-		merged.exactDeviations = number(s.exactDeviations.Value + o.exactDeviations.Value + apart*apart*float64(s.N)*(float64(o.N)/float64(merged.N)))
+		meanDifference := s.Sum/float64(s.N) - o.Sum/float64(o.N)
+		merged.exactDeviations = number(s.exactDeviations.Value + o.exactDeviations.Value + meanDifference*meanDifference*float64(s.N)*(float64(o.N)/float64(merged.N)))
 	}
 	return merged
 }
@@ -86,8 +86,8 @@ func (s Summary) Variance() Number {
 func (s Summary) deviations() float64 {
 	n := float64(s.N)
 	scaled, squared := n*s.SumSquares, s.Sum*s.Sum
-	lost := math.FMA(n, s.SumSquares, -scaled) - math.FMA(s.Sum, s.Sum, -squared)
-	return (scaled - squared + lost) / n
+	roundingError := math.FMA(n, s.SumSquares, -scaled) - math.FMA(s.Sum, s.Sum, -squared)
+	return (scaled - squared + roundingError) / n
 }
 
 func (s Summary) validate(field string) error {
@@ -96,20 +96,20 @@ func (s Summary) validate(field string) error {
 	}
 	switch {
 	case s.N < 0:
-		return invalid("%d units", s.N)
+		return invalid("the number of units (%d) must not be negative", s.N)
 	case !number(s.Sum).Defined || !number(s.SumSquares).Defined:
-		return invalid("sums %g and %g are not finite", s.Sum, s.SumSquares)
+		return invalid("the sum %g and the sum of squares %g must be finite", s.Sum, s.SumSquares)
 	case s.SumSquares < 0:
 		return invalid("sum of squares %g is negative", s.SumSquares)
 	case s.N == 0 && (s.Sum != 0 || s.SumSquares != 0):
-		return invalid("sums %g and %g without units", s.Sum, s.SumSquares)
+		return invalid("the sum %g and the sum of squares %g must be 0 if the number of units is 0", s.Sum, s.SumSquares)
 	case s.exactDeviations.Defined && s.exactDeviations.Value < 0, s.N > 0 && s.deviations() < -maxDeficit*s.SumSquares:
-		return invalid("sum %g of %d units is too large for sum of squares %g", s.Sum, s.N, s.SumSquares)
+		return invalid("the sum %g of %d units is too large for the sum of squares %g: the variance would be negative", s.Sum, s.N, s.SumSquares)
 	}
 	return nil
 }
 
-// Proportion counts the units of one treatment and those that converted.
+// Proportion counts the units of one treatment (N) and the units that converted (Successes).
 type Proportion struct {
 	Successes int64
 	N         int64
@@ -138,11 +138,11 @@ func (p Proportion) complement() float64 { return float64(p.N-p.Successes) / flo
 func (p Proportion) validate(field string) error {
 	switch {
 	case p.N < 0:
-		return &InvalidError{Field: field, Reason: fmt.Sprintf("%d units", p.N)}
+		return &InvalidError{Field: field, Reason: fmt.Sprintf("the number of units (%d) must not be negative", p.N)}
 	case p.Successes < 0:
-		return &InvalidError{Field: field, Reason: fmt.Sprintf("%d successes", p.Successes)}
+		return &InvalidError{Field: field, Reason: fmt.Sprintf("the number of successes (%d) must not be negative", p.Successes)}
 	case p.Successes > p.N:
-		return &InvalidError{Field: field, Reason: fmt.Sprintf("%d successes of %d units", p.Successes, p.N)}
+		return &InvalidError{Field: field, Reason: fmt.Sprintf("the number of successes (%d) exceeds the number of units (%d)", p.Successes, p.N)}
 	}
 	return nil
 }
