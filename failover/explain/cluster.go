@@ -13,21 +13,21 @@ import (
 // Cluster is one node's knowledge of the cluster, and the input of Findings.
 type Cluster struct {
 	Primary  pgcluster.NodeID
-	Open     bool          // True if the cluster state says that the primary is open.
+	Open     bool          // True if the cluster state records that the primary accepts writes.
 	K        int           // The number of standbys that must confirm a commit.
 	Obstacle Fact          // The reason why writes are blocked, or nil.
 	Rescue   Rescue        // The ways to unblock writes.
 	Planned  *PlannedPause // Nil unless Obstacle is a planned pause.
-	Held     *Held
-	Pause    *Pause
-	IfDies   []Loss
+	Held     *Held         // A needed failover that does not start, or nil.
+	Pause    *Pause        // Nil unless automatic failover is paused.
+	IfDies   []Loss        // The predicted outcome of each reachable node's failure.
 	Group    Group
 	Nodes    []Node
 	Bounds   Bounds
 
 	LostSlots []LostSlot
-	Backups   *Backups // Nil if backups are disabled.
-	Upgraded  *Upgraded
+	Backups   *Backups  // Nil if backups are disabled.
+	Upgraded  *Upgraded // Nil unless a major upgrade still keeps the old version for a rollback.
 	Now       time.Time
 }
 
@@ -35,8 +35,8 @@ type Cluster struct {
 type Rescue struct {
 	Missing   []pgcluster.NodeID // Unreachable nodes. The return of one may be enough.
 	Forbidden []pgcluster.NodeID // Reachable nodes that only the nofailover tag keeps from promotion.
-	Command   string             // The last-resort command. Loss describes the data that it would lose.
-	Loss      string
+	Command   string             // The command for a forced failover, which is the last resort, or "".
+	Loss      string             // A description of the data that Command would lose.
 }
 
 // Loss is the predicted outcome of one node's failure.
@@ -51,7 +51,7 @@ type Group struct {
 	Leader    pgcluster.NodeID   // "" if unknown
 	Voters    int                // The total number of voters.
 	Silent    []pgcluster.NodeID // Unreachable voters.
-	Removed   bool               // True if all of Silent are former members, which Raft drops automatically.
+	Removed   bool               // True if all nodes in Silent are former members, which Raft drops automatically.
 	Joining   []pgcluster.NodeID // Servers that do not vote yet.
 }
 
@@ -62,51 +62,58 @@ type Bounds struct {
 	Refused time.Duration // How long PostgreSQL may refuse connections.
 }
 
+// Thresholds for the findings about disks, replication lag and clocks.
 const (
-	diskWarning  = 10 // Percent of the disk that is free.
-	diskCritical = 5
-	diskWatched  = 30 // The fill rate counts only below this percentage. Above it, a copy or an import may end in time.
-	fullWarning  = 4 * time.Hour
-	fullCritical = 30 * time.Minute
-	maxReplayLag = 10 * time.Second
-	maxClockSkew = time.Second
+	diskFreeWarning  = 10 // Percent of the disk that is free.
+	diskFreeCritical = 5
+	// The fill rate is considered only below this percentage of free space. With more space, a copy or an import may end
+	// before the disk is full.
+	diskFreeWatched = 30
+
+	timeToFullWarning  = 4 * time.Hour
+	timeToFullCritical = 30 * time.Minute
+	maxReplayLag       = 10 * time.Second
+	maxClockSkew       = time.Second
 )
 
 // Findings returns the cluster's current and upcoming problems, most severe first.
 func Findings(c Cluster) []finding.Finding {
-	x := checker{Cluster: c}
-	x.checkRaftGroup()
-	x.checkCluster()
+	ck := checker{Cluster: c}
+	ck.checkRaftGroup()
+	ck.checkCluster()
 	for _, n := range c.Nodes {
-		x.checkCertificate(n)
-		if x.checkNode(n); n.Seen() {
-			x.checkReport(n)
+		ck.checkCertificate(n)
+		if ck.checkNode(n); n.Seen() {
+			ck.checkReport(n)
 		}
 	}
-	x.checkClocks()
-	x.checkLinks()
-	x.checkLostSlots()
-	x.checkBackups()
-	x.checkUpgrade()
+	ck.checkClocks()
+	ck.checkLinks()
+	ck.checkLostSlots()
+	ck.checkBackups()
+	ck.checkUpgrade()
 	if c.Planned != nil {
-		x.found = slices.DeleteFunc(x.found, x.followsFromPause)
+		ck.findings = slices.DeleteFunc(ck.findings, ck.isExpectedDuringPause)
 	}
-	SortFindings(x.found)
-	return x.found
+	SortFindings(ck.findings)
+	return ck.findings
 }
 
+// checker collects the findings about one Cluster.
 type checker struct {
 	Cluster
 
-	found []finding.Finding
+	findings []finding.Finding
 }
 
-func (ck *checker) add(c finding.Code, sev finding.Severity, id pgcluster.NodeID, problem, do string) {
-	ck.found = append(ck.found, finding.Finding{Code: c, Severity: sev, Node: id, Problem: problem, Do: do})
+// add records a finding about node id, or about the whole cluster if id is "".
+func (ck *checker) add(c finding.Code, sev finding.Severity, id pgcluster.NodeID, problem, remedy string) {
+	ck.findings = append(ck.findings, finding.Finding{Code: c, Severity: sev, Node: id, Problem: problem, Do: remedy})
 }
 
-// startRemedy returns the advice for bringing back the unreachable nodes ids. It joins their names with between.
-func (ck *checker) startRemedy(ids []pgcluster.NodeID, between string) string {
+// startRemedy returns the advice for bringing back the unreachable nodes ids. It joins their names with separator, which
+// is " or " if one node is enough and " and " if all are needed.
+func (ck *checker) startRemedy(ids []pgcluster.NodeID, separator string) string {
 	if expired := ck.expiredCertificates(ids); len(expired) > 0 {
 		return "renew the certificate of " + List(expired)
 	}
@@ -118,84 +125,86 @@ func (ck *checker) startRemedy(ids []pgcluster.NodeID, between string) string {
 	}
 	switch {
 	case len(names) == 0:
-		return List(ids) + " is in maintenance: have whoever works on it start its xpd again"
+		return List(ids) + " is in maintenance: ask the operator who works on the node to start xpd again"
 	case len(names) < len(ids):
-		return strings.Join(names, between) + ": systemctl start xpd, or fix the host or its network; another is in maintenance"
+		return strings.Join(names, separator) + ": run systemctl start xpd, or fix the host or its network; another node is in maintenance"
 	}
-	return strings.Join(names, between) + ": systemctl start xpd, or fix the host or its network"
+	return strings.Join(names, separator) + ": run systemctl start xpd, or fix the host or its network"
 }
 
 // checkRaftGroup reports problems with the Raft majority and the leader.
 func (ck *checker) checkRaftGroup() {
 	g := ck.Group
 	reachable, majority := g.Voters-len(g.Silent), g.Voters/2+1
-	restart := "add a node, or a witness: pgctl node add NAME=HOST/witness"
+	voterRemedy := "add a node, or add a witness with pgctl node add NAME=HOST/witness"
 	if len(g.Silent) > 0 {
-		restart = ck.startRemedy(g.Silent, " or ")
+		voterRemedy = ck.startRemedy(g.Silent, " or ")
 	}
 	if !g.Confirmed {
-		do := "wait: enough voters are there, and elect a leader within seconds; if none is, fix the network between them: pgctl doctor shows which node reaches which"
+		remedy := "wait: enough voters are reachable to elect a leader within seconds; " +
+			"if no leader is elected, fix the network between the voters (pgctl doctor shows which node reaches which)"
 		if reachable < majority {
-			do = restart + "; the cluster then goes on by itself"
+			remedy = voterRemedy + "; the cluster then recovers automatically"
 		}
-		ck.add(CodeNoLeader, finding.SeverityCritical, "", "no Raft leader is heard: no failover can begin, and no change be made", do)
+		ck.add(CodeNoLeader, finding.SeverityCritical, "", "no Raft leader is reachable: no failover can start, and the cluster cannot be reconfigured", remedy)
 	}
 	for _, id := range g.Joining {
-		ck.add(CodeNotVoting, finding.SeverityWarning, id, "does not vote in Raft",
-			"wait: a new node votes once it is stable; if it stays so, see the log of its xpd")
+		ck.add(CodeNotVoting, finding.SeverityWarning, id, "the node is not a Raft voter",
+			"wait: a new node becomes a voter once it is stable; if the finding persists, read the node's xpd log")
 	}
 	switch {
 	case g.Voters == 0:
 	case reachable < majority:
-		ck.add(CodeFewVoters, finding.SeverityCritical, "", fmt.Sprintf("%d of %d votes are there, and a majority needs %d", reachable, g.Voters, majority),
-			restart+"; only if they never return: xpd recover on a node that is left makes a new group")
+		ck.add(CodeFewVoters, finding.SeverityCritical, "", fmt.Sprintf("%d of %d Raft voters are reachable, and a majority needs %d", reachable, g.Voters, majority),
+			voterRemedy+"; only if the missing nodes will never return, run xpd recover on a remaining node to create a new Raft group")
 	case reachable == majority && g.Removed:
-		ck.add(CodeFewVoters, finding.SeverityWarning, "", describeBareMajority(reachable, g.Voters), "wait: "+List(g.Silent)+" was removed, and Raft lets it go by itself")
+		ck.add(CodeFewVoters, finding.SeverityWarning, "", describeBareMajority(reachable, g.Voters),
+			"wait: "+List(g.Silent)+" was removed from the cluster, and leaves the Raft group automatically")
 	case reachable == majority:
-		ck.add(CodeFewVoters, finding.SeverityWarning, "", describeBareMajority(reachable, g.Voters), restart)
+		ck.add(CodeFewVoters, finding.SeverityWarning, "", describeBareMajority(reachable, g.Voters), voterRemedy)
 	}
 	if g.Leader != "" && g.Leader == ck.Primary && g.Voters > 1 {
-		ck.add(CodeLeaderPlace, finding.SeverityWarning, g.Leader, "leads the Raft group and is the primary: the loss of one host would take both",
-			"wait: leadership is moved away by itself; if it stays, no other node is well enough: see the findings about them")
+		ck.add(CodeLeaderPlace, finding.SeverityWarning, g.Leader, "the node is both the Raft leader and the primary: one host failure would lose both",
+			"wait: xpd moves the Raft leadership automatically; if it does not, no other node is healthy enough: see the findings about the other nodes")
 	}
 }
 
 func describeBareMajority(reachable, voters int) string {
-	return fmt.Sprintf("only as many votes are there as a majority needs: %d of %d", reachable, voters)
+	return fmt.Sprintf("Raft has only a bare majority: %d of %d voters are reachable", reachable, voters)
 }
 
 // checkCluster reports cluster-wide problems.
 func (ck *checker) checkCluster() {
 	ck.reportBlockedWrites()
 	if ck.Held != nil {
-		ck.add(CodeHeld, finding.SeverityCritical, "", "a failover is held back: "+ck.Held.String(), ck.heldFailoverRemedy())
+		ck.add(CodeHeld, finding.SeverityCritical, "", "a failover is needed but has not started: "+ck.Held.String(), ck.heldFailoverRemedy())
 	}
 	if p := ck.Pause; p != nil {
-		ck.add(CodePaused, finding.SeverityWarning, "", fmt.Sprintf("paused until %s: %s", Time(p.Until), p.Reason),
-			"pgctl resume, once what it was for is done; it ends by itself then")
+		ck.add(CodePaused, finding.SeverityWarning, "", fmt.Sprintf("automatic failover is paused until %s: %s", Time(p.Until), p.Reason),
+			"run pgctl resume when the work is done; otherwise the pause ends automatically at that time")
 	}
 	for _, loss := range ck.IfDies {
 		if !loss.Outcome.Safe() && ck.Pause == nil {
-			do := "bring back the nodes that are missing, or add one: pgctl node add"
-			if o, is := loss.Outcome.(TakeOver); is && len(o.Unready) > 0 {
-				do = "see the findings about " + List(o.Candidates)
+			remedy := "bring back the missing nodes, or add a node with pgctl node add"
+			if o, ok := loss.Outcome.(TakeOver); ok && len(o.Unready) > 0 {
+				remedy = "see the findings about " + List(o.Candidates)
 			}
-			ck.add(CodeNotSpare, finding.SeverityWarning, loss.Node, "if it dies now: "+loss.Outcome.String(), do)
+			ck.add(CodeNotSpare, finding.SeverityWarning, loss.Node, "if this node fails now: "+loss.Outcome.String(), remedy)
 		}
 	}
 }
 
-// heldFailoverRemedy returns the advice for starting a failover that is held back.
+// heldFailoverRemedy returns the advice for a needed failover that has not started.
 func (ck *checker) heldFailoverRemedy() string {
 	switch h := *ck.Held; {
 	case h.Fenced:
-		return "pgctl switchover, and a standby takes over; or, once it may serve again: pgctl unfence " + string(ck.Primary)
+		return "run pgctl switchover to promote a standby; or, once the primary may serve again, run pgctl unfence " + string(ck.Primary)
 	case h.Pause != nil:
-		return "pgctl resume, and a failover begins"
+		return "run pgctl resume to let the failover start"
 	case h.Wait > 0:
-		return "wait: it begins by itself"
+		return "wait: the failover starts automatically"
 	}
-	return "fix what keeps the standbys from taking over, or the primary"
+	return "fix the problem that prevents the standbys from taking over, or fix the primary"
 }
 
 // blockedWritesRemedy returns the advice for unblocking writes.
@@ -204,41 +213,41 @@ func (ck *checker) blockedWritesRemedy() string {
 		return ck.heldFailoverRemedy()
 	}
 	if full := ck.fullDiskNodes(); slices.Contains(full, ck.Primary) && len(full) > 1 {
-		return "make room on the disk of " + List(full) + ": make it larger, or delete what is not PostgreSQL's; writes then go on by themselves"
+		return "free disk space on " + List(full) + ": enlarge the disk, or delete files that do not belong to PostgreSQL; writes then resume automatically"
 	}
 	switch o := ck.Obstacle.(type) {
 	case Locked:
 		return o.remedy()
 	case RefusesWrites:
 		if o.Disk {
-			return "make room on the disk of " + string(o.Node) + "; a standby that has room takes over by itself"
+			return "free disk space on " + string(o.Node) + "; a standby with enough disk space takes over automatically"
 		}
 	case AwaitsBarrier, InPhase:
 		if len(ck.Rescue.Missing) == 0 {
-			return "wait: pgctl status -w shows how far it is"
+			return "wait: pgctl status -w shows the progress"
 		}
 	}
-	var do []string
+	var steps []string
 	if len(ck.Rescue.Missing) > 0 {
-		between := " or "
-		if _, all := ck.Obstacle.(NotStarted); all {
-			between = " and "
+		separator := " or "
+		if _, needsAllNodes := ck.Obstacle.(NotStarted); needsAllNodes {
+			separator = " and "
 		}
-		do = append(do, ck.startRemedy(ck.Rescue.Missing, between)+"; writes then go on by themselves")
+		steps = append(steps, ck.startRemedy(ck.Rescue.Missing, separator)+"; writes then resume automatically")
 	}
-	if down := ck.downNodes(); len(do) == 0 && len(down) > 0 {
-		do = append(do, "read pg/log/postgres.log on "+List(down)+"; xpd starts PostgreSQL again by itself")
+	if down := ck.downNodes(); len(steps) == 0 && len(down) > 0 {
+		steps = append(steps, "read pg/log/postgres.log on "+List(down)+"; xpd restarts PostgreSQL automatically")
 	}
 	for _, id := range ck.Rescue.Forbidden {
-		do = append(do, fmt.Sprintf("pgctl node set %s nofailover=false lets it be promoted", id))
+		steps = append(steps, fmt.Sprintf("run pgctl node set %s nofailover=false to allow that node's promotion", id))
 	}
 	if ck.Rescue.Command != "" {
-		do = append(do, fmt.Sprintf("only if nobody can: pgctl plan failover, then %s (%s)", ck.Rescue.Command, ck.Rescue.Loss))
+		steps = append(steps, fmt.Sprintf("only as a last resort, run pgctl plan failover, then %s (%s)", ck.Rescue.Command, ck.Rescue.Loss))
 	}
-	if len(do) == 0 {
-		return "watch pgctl status -w; if nothing moves, see the findings about nodes, and the log of xpd there"
+	if len(steps) == 0 {
+		return "watch pgctl status -w; if there is no progress, see the findings about nodes, and read the xpd log on those nodes"
 	}
-	return strings.Join(do, "; ")
+	return strings.Join(steps, "; ")
 }
 
 // downNodes returns the nodes whose PostgreSQL is down although it should run.
@@ -252,31 +261,31 @@ func (ck *checker) downNodes() []pgcluster.NodeID {
 	return out
 }
 
-// checkClocks reports clock skew between the reachable nodes.
+// checkClocks reports the reachable nodes whose clocks differ from the median clock by more than maxClockSkew.
 func (ck *checker) checkClocks() {
-	var all []time.Duration
+	var offsets []time.Duration
 	for _, n := range ck.Nodes {
 		if n.Clock != nil {
-			all = append(all, *n.Clock)
+			offsets = append(offsets, *n.Clock)
 		}
 	}
-	if len(all) < 2 {
+	if len(offsets) < 2 {
 		return
 	}
-	slices.Sort(all)
-	if all[len(all)-1]-all[0] <= maxClockSkew {
+	slices.Sort(offsets)
+	if offsets[len(offsets)-1]-offsets[0] <= maxClockSkew {
 		return
 	}
-	median := all[(len(all)-1)/2]
+	median := offsets[(len(offsets)-1)/2]
 	for _, n := range ck.Nodes {
 		if n.Clock == nil || (*n.Clock-median).Abs() <= maxClockSkew {
 			continue
 		}
-		word := "ahead of"
+		direction := "ahead of"
 		if *n.Clock < median {
-			word = "behind"
+			direction = "behind"
 		}
-		ck.add(CodeClock, finding.SeverityWarning, n.ID, fmt.Sprintf("its clock is %s %s those of other nodes", Tenths((*n.Clock-median).Abs()), word),
-			"start time synchronisation there (chrony, systemd-timesyncd); safety does not rest on it, times in the history do")
+		ck.add(CodeClock, finding.SeverityWarning, n.ID, fmt.Sprintf("the node's clock is %s %s the clocks of other nodes", Tenths((*n.Clock-median).Abs()), direction),
+			"start time synchronization on the node (chrony or systemd-timesyncd); clock skew does not endanger data, but makes times in the history wrong")
 	}
 }

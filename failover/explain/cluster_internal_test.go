@@ -10,7 +10,7 @@ import (
 func TestStartRemedy_skipsNodeInMaintenance(t *testing.T) {
 	t.Parallel()
 	x := checker{Cluster: Cluster{Nodes: []Node{{ID: "n2"}, {ID: "n3", Absent: &Absence{Maintenance: true}}}}}
-	for want, ids := range map[string][]pgcluster.NodeID{"n3 is in maintenance": {"n3"}, "on n2: systemctl start": {"n2", "n3"}} {
+	for want, ids := range map[string][]pgcluster.NodeID{"n3 is in maintenance": {"n3"}, "on n2: run systemctl start": {"n2", "n3"}} {
 		if got := x.startRemedy(ids, " or "); !strings.HasPrefix(got, want) {
 			t.Errorf("%v: %q, want %q", ids, got, want)
 		}

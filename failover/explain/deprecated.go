@@ -33,9 +33,9 @@ const (
 //
 // Deprecated: Use the codes in docs/reference/doctor-codes.md, which never change.
 const (
-	CodeUntold Code = "XPD-D049"
-	CodeSink   Code = "XPD-D050"
-	CodeFeed   Code = "XPD-D053"
+	CodeUntold Code = "XPD-D049" // A notification receiver is unreachable.
+	CodeSink   Code = "XPD-D050" // An export sink needs attention.
+	CodeFeed   Code = "XPD-D053" // A scheduled import needs attention.
 )
 
 // Verdict returns ok, warning or critical for sorted findings.

@@ -21,7 +21,7 @@ type Fact interface{ String() string }
 // Absentee is a node that is in maintenance, fenced or being recloned.
 type Absentee struct {
 	Node pgcluster.NodeID
-	Kind string
+	Kind string // The kind of absence: maintenance, fence or reclone.
 	Ends string // The command that ends the absence.
 }
 
@@ -32,7 +32,7 @@ type Absentees []Absentee
 func (as Absentees) String() string {
 	out := make([]string, len(as))
 	for i, a := range as {
-		out[i] = fmt.Sprintf("%s is left out (%s): %s ends that", a.Node, a.Kind, a.Ends)
+		out[i] = fmt.Sprintf("%s is out of service (%s): run %s to bring it back", a.Node, a.Kind, a.Ends)
 	}
 	return strings.Join(out, "; ")
 }
@@ -44,7 +44,7 @@ type Needs struct {
 	Alone   bool               // True if commits had no synchronous standby.
 	Count   int                // The number of nodes from Of that would be enough.
 	Of      []pgcluster.NodeID // The missing nodes.
-	Barred  bool               // True if enough nodes are reachable but none may be promoted.
+	Barred  bool               // True if enough nodes are reachable but none of them may be promoted.
 	Absent  Absentees
 }
 
@@ -52,9 +52,9 @@ type Needs struct {
 func (n Needs) String() string {
 	switch {
 	case n.Alone:
-		return fmt.Sprintf("no commit waited for another node, so only %s has everything", n.Primary)
+		return fmt.Sprintf("commits had no synchronous standby, so only %s has every acknowledged commit", n.Primary)
 	case n.Barred:
-		return appendFacts("no other node that is there may be promoted (nofailover)", n.Absent)
+		return appendFacts("no other reachable node may be promoted (nofailover)", n.Absent)
 	case n.Count > 1 && n.Primary != "":
 		return fmt.Sprintf("a failover needs %s, or %d of: %s", n.Primary, n.Count, List(n.Of))
 	case n.Count > 1:
@@ -70,8 +70,8 @@ func (n Needs) String() string {
 // appendFacts appends the non-empty texts of others to text, separated by semicolons.
 func appendFacts(text string, others ...Fact) string {
 	for _, o := range others {
-		if more := o.String(); more != "" {
-			text += "; " + more
+		if factText := o.String(); factText != "" {
+			text += "; " + factText
 		}
 	}
 	return text

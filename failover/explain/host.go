@@ -16,24 +16,27 @@ const (
 	certificateCritical = 3 * 24 * time.Hour
 )
 
-const renewCertificate = "xpd certs --dir DIR --renew, with the folder that has ca.key, and copy to each host its files, which count without a restart; or Ansible's rotate-certificates.yml"
+const certificateRemedy = "run xpd certs --dir DIR --renew with the directory that contains ca.key, and copy each host's files to that host " +
+	"(no restart is needed); or run the Ansible playbook rotate-certificates.yml"
 
 // checkCertificate reports an expiring or expired node certificate. It uses the node's last report, however old,
 // because a node with an expired certificate cannot report.
 func (ck *checker) checkCertificate(n Node) {
-	end := n.Report.CertificateEnds
-	left := end.Sub(ck.Now)
+	expiry := n.Report.CertificateEnds
+	remaining := expiry.Sub(ck.Now)
 	switch {
-	case end.IsZero() || left > certificateWarning:
-	case left <= 0:
+	case expiry.IsZero() || remaining > certificateWarning:
+	case remaining <= 0:
 		ck.add(CodeCertificate, finding.SeverityCritical, n.ID,
-			fmt.Sprintf("its certificate ended at %s: it is cut off from the other nodes, and takes no part in a failover", Time(end)), renewCertificate)
+			fmt.Sprintf("the node's certificate expired at %s: the node cannot communicate with the other nodes or take part in a failover", Time(expiry)),
+			certificateRemedy)
 	default:
 		sev := finding.SeverityWarning
-		if left <= certificateCritical {
+		if remaining <= certificateCritical {
 			sev = finding.SeverityCritical
 		}
-		ck.add(CodeCertificate, sev, n.ID, fmt.Sprintf("its certificate ends at %s, and it is cut off from the other nodes then", Time(end)), renewCertificate)
+		ck.add(CodeCertificate, sev, n.ID,
+			fmt.Sprintf("the node's certificate expires at %s; after that, the node cannot communicate with the other nodes", Time(expiry)), certificateRemedy)
 	}
 }
 
@@ -42,8 +45,8 @@ func (ck *checker) checkCertificate(n Node) {
 func (ck *checker) expiredCertificates(ids []pgcluster.NodeID) []pgcluster.NodeID {
 	var out []pgcluster.NodeID
 	for _, n := range ck.Nodes {
-		end := n.Report.CertificateEnds
-		if !end.IsZero() && !end.After(ck.Now) && (n.Seen() || slices.Contains(ids, n.ID)) {
+		expiry := n.Report.CertificateEnds
+		if !expiry.IsZero() && !expiry.After(ck.Now) && (n.Seen() || slices.Contains(ids, n.ID)) {
 			out = append(out, n.ID)
 		}
 	}
@@ -53,23 +56,25 @@ func (ck *checker) expiredCertificates(ids []pgcluster.NodeID) []pgcluster.NodeI
 // checkHost reports problems with a node's data and with the software on its host.
 func (ck *checker) checkHost(r pgcluster.Report) {
 	if r.Damaged != "" {
-		do := "if the file cannot be given back to PostgreSQL's user as it was: pgctl reclone " + string(r.Node)
+		remedy := "if you cannot make the original file readable for PostgreSQL's OS user again, run pgctl reclone " + string(r.Node)
 		if r.Node == ck.Primary && r.Running() {
-			do = "pgctl switchover, before PostgreSQL ends at its next checkpoint; then pgctl reclone " + string(r.Node)
+			remedy = "run pgctl switchover before PostgreSQL exits at its next checkpoint, then run pgctl reclone " + string(r.Node)
 		}
-		ck.add(CodeDamaged, finding.SeverityCritical, r.Node, "PostgreSQL cannot start with its data: "+r.Damaged, do)
+		ck.add(CodeDamaged, finding.SeverityCritical, r.Node, "PostgreSQL cannot start because its data directory is damaged: "+r.Damaged, remedy)
 	}
 	if len(r.Lacks) > 0 {
-		ck.add(CodeLacks, finding.SeverityWarning, r.Node, "its host lacks what databases need: "+words.ShortList(r.Lacks),
-			"install it there: a locale by /etc/locale.gen and locale-gen, then pgctl restart "+string(r.Node)+"; a library by its extension's package")
+		ck.add(CodeLacks, finding.SeverityWarning, r.Node, "the host is missing locales or libraries that databases need: "+words.ShortList(r.Lacks),
+			"for a locale, edit /etc/locale.gen and run locale-gen on the host, then run pgctl restart "+string(r.Node)+
+				"; for a library, install the extension's package")
 	}
 	if len(r.MD5Roles) > 0 {
-		ck.add(CodeMD5Password, finding.SeverityWarning, r.Node, "these roles cannot log in, because their passwords are MD5 hashes and the cluster requires SCRAM: "+words.ShortList(r.MD5Roles),
+		ck.add(CodeMD5Password, finding.SeverityWarning, r.Node,
+			"these roles cannot log in, because their passwords are MD5 hashes and the cluster requires SCRAM: "+words.ShortList(r.MD5Roles),
 			`set each password again on the primary, with \password NAME in psql and password_encryption = scram-sha-256; the password itself can stay the same`)
 	}
 	if r.Outdated() {
-		ck.add(CodeOutdated, finding.SeverityWarning, r.Node, fmt.Sprintf("runs PostgreSQL %s, and %s is installed", r.Version, r.Installed),
-			"pgctl restart --all, once it is installed on every host")
+		ck.add(CodeOutdated, finding.SeverityWarning, r.Node, fmt.Sprintf("the node runs PostgreSQL %s, but %s is installed", r.Version, r.Installed),
+			"once the new version is installed on every host, run pgctl restart --all")
 	}
 }
 

@@ -19,7 +19,7 @@ const (
 
 // MendStandby returns the remedy for standbys that are slow to confirm commits.
 func MendStandby(ids []pgcluster.NodeID) string {
-	return "look at the disk and the processors of " + List(ids) + ", and at the network between there and the primary"
+	return "check the disk and CPU load of " + List(ids) + ", and the network connection to the primary"
 }
 
 // checkSlowStandbys reports slow standbys that delay commits now, or would after the loss of another standby.
@@ -29,19 +29,19 @@ func (ck *checker) checkSlowStandbys(primary pgcluster.Report) {
 		return
 	}
 	slices.SortStableFunc(senders, func(a, b pgcluster.Sender) int { return cmp.Compare(a.Slow, b.Slow) })
-	commits := senders[ck.K-1].Slow
+	commitLatency := senders[ck.K-1].Slow // A commit waits for the K fastest standbys.
 	for _, s := range senders {
-		problem := "is a slow standby: it takes " + words.Elapsed(s.Slow) + " to confirm what the primary has written"
-		do := MendStandby([]pgcluster.NodeID{s.Node}) + "; pgctl top shows what requests wait for"
+		problem := "the standby is slow: it takes " + words.Elapsed(s.Slow) + " to confirm the primary's WAL"
+		remedy := MendStandby([]pgcluster.NodeID{s.Node}) + "; pgctl top shows what requests wait for"
 		switch {
-		case commits >= slowCommit && s.Slow >= slowCommit:
+		case commitLatency >= slowCommit && s.Slow >= slowCommit:
 			sev := finding.SeverityWarning
-			if commits >= criticalLatency {
+			if commitLatency >= criticalLatency {
 				sev = finding.SeverityCritical
 			}
-			ck.add(CodeSlowStandby, sev, s.Node, problem+", and every commit waits "+words.Elapsed(commits)+" for a standby", do)
+			ck.add(CodeSlowStandby, sev, s.Node, problem+", and every commit waits "+words.Elapsed(commitLatency)+" for a standby", remedy)
 		case s.Slow >= criticalLatency:
-			ck.add(CodeSlowStandby, finding.SeverityWarning, s.Node, problem+"; commits do not wait for it as long as others are faster", do)
+			ck.add(CodeSlowStandby, finding.SeverityWarning, s.Node, problem+"; commits do not wait for this standby while other standbys are faster", remedy)
 		}
 	}
 }
@@ -63,23 +63,24 @@ func Exhausted(u pgcluster.PoolUse) string {
 // MendPool returns the remedy for an exhausted pool.
 func MendPool(u pgcluster.PoolUse) string {
 	if len(u.Holders) > 0 && strings.Contains(u.Holders[0].Name, " /") { // The holder is an HTTP route: a method and a path.
-		return "have callers send fewer " + u.Holders[0].Name + " at a time, or find out why their statements take long"
+		return "make clients send fewer concurrent " + u.Holders[0].Name + " requests, or find out why their statements are slow"
 	}
-	return "find out why the statements that have them take long"
+	return "find out why the statements that hold the connections are slow"
 }
 
+// checkPool reports an exhausted connection pool. The report has a Pool only while the pool is exhausted.
 func (ck *checker) checkPool(r pgcluster.Report) {
 	if r.Pool == nil {
 		return
 	}
 	sev := finding.SeverityWarning
-	problem := "its pool is exhausted: " + Exhausted(*r.Pool)
+	problem := "the node's connection pool is exhausted: " + Exhausted(*r.Pool)
 	if q := r.Requests; q != nil && (q.P95 >= criticalLatency || q.Failed > 0) {
 		sev = finding.SeverityCritical
-		problem += "; requests for treatments and events take " + words.Brief(q.P95)
+		problem += "; the p95 latency of assignment and event requests is " + words.Brief(q.P95)
 		if q.Failed > 0 {
-			problem += fmt.Sprintf(", and %d of %d fail", q.Failed, q.Count)
+			problem += fmt.Sprintf(", and %d of %d requests failed", q.Failed, q.Count)
 		}
 	}
-	ck.add(CodePool, sev, r.Node, problem, MendPool(*r.Pool)+": pgctl top shows them")
+	ck.add(CodePool, sev, r.Node, problem, MendPool(*r.Pool)+"; pgctl top shows the statements")
 }

@@ -9,23 +9,25 @@ import (
 func logicalSlotRemedy(r pgcluster.Report) string {
 	switch v, _ := pgcluster.ParseVersion(r.Version); { // An older xpd reports no version, and runs the oldest supported PostgreSQL.
 	case v.SyncsSlots:
-		return "make them failover slots (ALTER SUBSCRIPTION … SET (failover = true), or the consumer's option of that name), " +
-			"which standbys have once their consumers have read on"
+		return "make the slots failover slots (ALTER SUBSCRIPTION … SET (failover = true), or the consumer's failover option), " +
+			"which the standbys receive once the consumers have advanced"
 	case v.DecodesOnStandby:
-		return "upgrade PostgreSQL, which cannot keep them in this version"
+		return "upgrade PostgreSQL, because this version cannot preserve logical slots in a failover"
 	}
-	return "have standbys copy them (pgctl settings set xpd.copy_logical_slots=on)"
+	return "make the standbys copy the slots (pgctl settings set xpd.copy_logical_slots=on)"
 }
 
 // reportSlotCosts reports the side effects of the settings that xpd has turned on for logical slots.
 func (ck *checker) reportSlotCosts(r pgcluster.Report) {
-	const vacuum = "hot_standby_feedback is on, so that long queries there keep the primary from vacuuming"
+	const vacuumCost = "hot_standby_feedback is on, so long queries on a standby delay vacuum on the primary"
 	switch {
 	case r.FailoverSlots && r.Node == ck.Primary:
-		ck.add(CodeFeedCosts, finding.SeverityNotice, r.Node, "failover slots are synchronised to the standbys: their consumers wait for the slowest one that streams, and "+vacuum,
-			"nothing; it ends with the last such slot")
+		ck.add(CodeFeedCosts, finding.SeverityNotice, r.Node,
+			"failover slots are synchronized to the standbys: the slots' consumers wait for the slowest streaming standby, and "+vacuumCost,
+			"no action is needed; this notice ends when the last failover slot is dropped")
 	case r.OwnSlots && r.Role == pgcluster.RoleStandby:
-		ck.add(CodeFeedCosts, finding.SeverityNotice, r.Node, "somebody has a logical slot on this standby, which ends if that is rewound or cloned: "+vacuum,
-			"nothing; drop the slot there if nobody reads it")
+		ck.add(CodeFeedCosts, finding.SeverityNotice, r.Node,
+			"a client has a logical slot on this standby, and the slot is lost if the standby is rewound or cloned; "+vacuumCost,
+			"no action is needed; drop the slot on the standby if it has no consumer")
 	}
 }

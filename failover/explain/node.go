@@ -16,21 +16,21 @@ import (
 type Node struct {
 	ID     pgcluster.NodeID
 	State  State
-	Well   bool
-	Data   bool          // True if the node runs PostgreSQL.
-	Age    time.Duration // The age of the node's report, or -1 if there has been none.
-	Gap    int64         // Bytes of WAL behind the primary, or -1 if unknown.
-	Lag    time.Duration // The replay lag, or -1 if unknown.
-	Lease  time.Duration // The remaining time of the node lease.
-	Clock  *time.Duration
-	Absent *Absence
-	Report pgcluster.Report
-	Feeds  []string // Logical slots that would be lost with this node.
+	Well   bool             // True if the node is healthy in its role.
+	Data   bool             // True if the node runs PostgreSQL.
+	Age    time.Duration    // The age of the node's report, or -1 if there has been none.
+	Gap    int64            // Bytes of WAL behind the primary, or -1 if unknown.
+	Lag    time.Duration    // The replay lag, or -1 if unknown.
+	Lease  time.Duration    // The remaining time of the node lease.
+	Clock  *time.Duration   // How far the node's clock is ahead of the observing node's clock, or nil if unknown.
+	Absent *Absence         // Nil unless the node is out of service.
+	Report pgcluster.Report // The node's last report, however old.
+	Feeds  []string         // Logical slots that would be lost with this node.
 }
 
-// Absence describes a node's maintenance, fence or reclone.
+// Absence describes why a node is out of service: maintenance, a fence or, if both flags are false, a reclone.
 type Absence struct {
-	What        Fact
+	What        Fact   // The description of the absence.
 	Ends        string // The command that ends the absence.
 	Maintenance bool
 	Fenced      bool
@@ -54,28 +54,28 @@ const (
 // Seen reports whether the node has reported recently.
 func (n Node) Seen() bool { return n.Age >= 0 && n.State != StateSilent }
 
-// checkNode reports a node that is absent, unreachable or unhealthy.
+// checkNode reports a node that is out of service, unreachable or unhealthy.
 func (ck *checker) checkNode(n Node) {
 	if a := n.Absent; a != nil {
 		if a.Fenced {
-			ck.add(CodeFenced, finding.SeverityWarning, n.ID, a.What.String(), "once it may serve again: "+a.Ends)
+			ck.add(CodeFenced, finding.SeverityWarning, n.ID, a.What.String(), "once the node may serve again, run "+a.Ends)
 		} else {
-			ck.add(CodeAbsent, finding.SeverityNotice, n.ID, a.What.String(), "nothing: it ends by itself; or "+a.Ends)
+			ck.add(CodeAbsent, finding.SeverityNotice, n.ID, a.What.String(), "no action is needed: the node returns to service automatically; or run "+a.Ends)
 		}
 	}
 	switch {
 	case n.inMaintenance():
 	case !n.Seen():
-		heard := "was never heard"
+		problem := "the node has never been reachable"
 		if n.Age >= 0 {
-			heard = "was not heard for " + Lasted(n.Age)
+			problem = "the node has been unreachable for " + Lasted(n.Age)
 		}
-		ck.add(CodeNode, finding.SeverityWarning, n.ID, heard,
-			ck.startRemedy([]pgcluster.NodeID{n.ID}, "")+"; if it never returns: pgctl node replace "+string(n.ID)+" NAME=HOST")
+		ck.add(CodeNode, finding.SeverityWarning, n.ID, problem,
+			ck.startRemedy([]pgcluster.NodeID{n.ID}, "")+"; if the node will never return, run pgctl node replace "+string(n.ID)+" NAME=HOST")
 	case !n.Well && n.Absent == nil:
-		problem := "is " + n.State
-		if why := cmp.Or(n.Report.Order.Error, n.Report.LastError); why != "" {
-			problem += ": " + why
+		problem := "the node's state is " + n.State
+		if cause := cmp.Or(n.Report.Order.Error, n.Report.LastError); cause != "" {
+			problem += ": " + cause
 		}
 		ck.add(CodeNode, finding.SeverityWarning, n.ID, problem, cmp.Or(Remedy(n.Report), ck.nodeRemedy(n)))
 	}
@@ -93,15 +93,15 @@ func (n Node) inMaintenance() bool { return n.Absent != nil && n.Absent.Maintena
 func (ck *checker) nodeRemedy(n Node) string {
 	switch {
 	case n.isDown() && n.Report.OutOfRoom():
-		return "make room on its disk; xpd starts PostgreSQL again by itself"
+		return "free disk space on the node; xpd restarts PostgreSQL automatically"
 	case n.isDown():
-		return "read pg/log/postgres.log there; xpd starts PostgreSQL again by itself"
+		return "read pg/log/postgres.log on the node; xpd restarts PostgreSQL automatically"
 	case n.State == string(pgcluster.ProcessForeign):
-		return "nothing there: its PostgreSQL is adopted once xpd runs on every host"
+		return "no action is needed on this node: xpd adopts its PostgreSQL once xpd runs on every host"
 	case n.State == StateCutOff && ck.Open && ck.Obstacle == nil:
-		return fmt.Sprintf("fix the network between %s and %s; if it is well, read pg/log/postgres.log there", n.ID, ck.Primary)
+		return fmt.Sprintf("fix the network between %[1]s and %[2]s; if the network works, read pg/log/postgres.log on %[1]s", n.ID, ck.Primary)
 	}
-	return "wait: xpd fixes what it can by itself; if it stays so, see the log of xpd there"
+	return "wait: xpd repairs the node automatically if it can; if the finding persists, read the node's xpd log"
 }
 
 // checkReport derives findings from the node's own report.
@@ -119,48 +119,80 @@ func (ck *checker) checkReport(n Node) {
 	ck.checkSlowStandbys(n.Report)
 	ck.checkPool(n.Report)
 	r := n.Report
-	restart := "pgctl restart " + string(r.Node)
+	ck.checkReportedLists(n)
+	ck.reportSlotCosts(r)
+	ck.findings = append(ck.findings, finding.ReadReport(r)...)
+	if r.UnusedTLS != "" {
+		ck.add(CodeTLS, finding.SeverityWarning, n.ID, "the node rejected the files in its TLS directory, and still uses the previous files: "+r.UnusedTLS,
+			"copy the correct files to the TLS directory; xpd loads them within seconds, without a restart")
+	}
+}
+
+// checkReportedLists adds a warning for each non-empty list of problems in the node's report.
+func (ck *checker) checkReportedLists(n Node) {
+	r := n.Report
+	restart := "run pgctl restart " + string(r.Node)
 	for _, l := range []struct {
-		code  finding.Code
-		items []string
-		lead  string
-		do    string
+		code    finding.Code
+		items   []string
+		problem string
+		remedy  string
 	}{
-		{CodePending, r.Pending, "waits for a restart", restart + ", or pgctl restart --all"},
-		{CodeRefused, r.Refused, "PostgreSQL refuses settings and runs without them", "correct them: pgctl settings set NAME=VALUE, or NAME= to take one back; --pg-setting of that xpd if it is not in pgctl settings"},
-		{CodeOverridden, r.Overrides, "settings or roles of xpd's own were changed by hand, and are again what they were", "find out who did it; pgctl settings set is the way for what may be changed"},
-		{CodeWeak, r.Weak, "commits do not wait for a standby, and may be lost", "ALTER ROLE or ALTER DATABASE … RESET synchronous_commit, unless it is meant so"},
-		{CodeLogicalSlot, n.Feeds, "logical slots that the loss of this node would end", logicalSlotRemedy(r) + ", or be ready to make them anew after a failover; drop them if nobody reads them"},
-		{CodeCrowd, r.Crowd, "all connections are taken, and applications are refused", "end sessions that are left open, or lower the pools of applications; pgctl settings set max_connections=NUMBER, then pgctl restart, allows more"},
-		{CodeCollation, r.Collations, "the collation version has changed, and indexes on text may miss rows in these databases", "once all hosts have the same system libraries, in each on the primary: REINDEX DATABASE CONCURRENTLY name; ALTER DATABASE name REFRESH COLLATION VERSION, or ALTER COLLATION name REFRESH VERSION"},
-		{CodeUnready, r.Unready, "a change of primary would fail", "fix what it says, in PostgreSQL there; xpd looks again every few seconds"},
-		{CodeUncopied, r.UncopiedSlots, "copies logical slots of the primary when it is restarted", restart},
+		{CodePending, r.Pending, "these settings are pending a restart", restart + ", or pgctl restart --all"},
+		{
+			CodeRefused, r.Refused, "PostgreSQL rejected these settings and runs without them",
+			"correct a setting with pgctl settings set NAME=VALUE, or reset it with NAME=; " +
+				"if pgctl settings does not list the setting, correct --pg-setting of the node's xpd",
+		},
+		{
+			CodeOverridden, r.Overrides, "xpd reverted manual changes to settings or roles that it manages",
+			"find out who made the changes; use pgctl settings set for the settings that may be changed",
+		},
+		{
+			CodeWeak, r.Weak, "commits of these roles or databases do not wait for a standby, and may be lost",
+			"unless this is intended, run ALTER ROLE or ALTER DATABASE … RESET synchronous_commit",
+		},
+		{
+			CodeLogicalSlot, n.Feeds, "these logical slots would be lost if this node failed",
+			logicalSlotRemedy(r) + ", or be ready to recreate the slots after a failover; drop slots that have no consumer",
+		},
+		{
+			CodeCrowd, r.Crowd, "all connections are in use, so PostgreSQL rejects new application connections",
+			"end sessions that were left open, or reduce the applications' pool sizes; " +
+				"to allow more connections, run pgctl settings set max_connections=NUMBER, then pgctl restart",
+		},
+		{
+			CodeCollation, r.Collations, "the collation version has changed, and indexes on text may miss rows in these databases",
+			"once all hosts have the same system libraries, run in each of these databases on the primary: REINDEX DATABASE CONCURRENTLY name; " +
+				"ALTER DATABASE name REFRESH COLLATION VERSION, or ALTER COLLATION name REFRESH VERSION",
+		},
+		{
+			CodeUnready, r.Unready, "a failover or switchover would fail on this node",
+			"fix the listed problems in the node's PostgreSQL; xpd checks again every few seconds",
+		},
+		{CodeUncopied, r.UncopiedSlots, "the standby needs a restart to copy these logical slots from the primary", restart},
 	} {
 		if len(l.items) > 0 {
-			ck.add(l.code, finding.SeverityWarning, r.Node, l.lead+": "+words.ShortList(l.items), l.do)
+			ck.add(l.code, finding.SeverityWarning, r.Node, l.problem+": "+words.ShortList(l.items), l.remedy)
 		}
-	}
-	ck.reportSlotCosts(r)
-	ck.found = append(ck.found, finding.ReadReport(r)...)
-	if r.UnusedTLS != "" {
-		ck.add(CodeTLS, finding.SeverityWarning, n.ID, "the files in its TLS folder are not taken, and those of before stay in use: "+r.UnusedTLS,
-			"copy the right files; they are taken within seconds, without a restart")
 	}
 }
 
 // checkReplication reports a missing lease and replication lag.
 func (ck *checker) checkReplication(n Node) {
 	if n.Data && n.Lease <= 0 && ck.Open {
-		ck.add(CodeLease, finding.SeverityWarning, n.ID, "holds no lease: it answers no requests",
-			"see whether it hears the Raft leader; a node that has just started gets one by itself")
+		ck.add(CodeLease, finding.SeverityWarning, n.ID, "the node has no node lease, so it serves no requests",
+			"check that the node can reach the Raft leader; a node that has just started gets a lease automatically")
 	}
 	if n.Gap > int64(ck.Bounds.Gap) && n.State != StateDelayed { //nolint:gosec // The threshold is only a few megabytes.
-		ck.add(CodeBehind, finding.SeverityWarning, n.ID, fmt.Sprintf("is %d MB of WAL behind: too far for commits to wait for it, and its slot keeps them on the primary", n.Gap>>20),
-			"see whether the replication lag in pgctl status -w gets smaller; if not, look at the network and at the disk of the node")
+		ck.add(CodeBehind, finding.SeverityWarning, n.ID,
+			fmt.Sprintf("the standby is %d MB of WAL behind: too far to be a synchronous standby, and its replication slot retains that WAL on the primary", n.Gap>>20),
+			"check whether the replication lag in pgctl status -w decreases; if not, check the network and the node's disk")
 	}
 	if n.Lag > maxReplayLag {
-		ck.add(CodeReplay, finding.SeverityWarning, n.ID, "replays what it was sent "+Tenths(n.Lag).String()+" ago: reads there are old, and a promotion takes longer",
-			"end long queries on it, or look at its disk and processors")
+		ck.add(CodeReplay, finding.SeverityWarning, n.ID,
+			"the standby's replay lag is "+Tenths(n.Lag).String()+": reads on the standby are stale, and a promotion takes longer",
+			"end long queries on the standby, or check its disk and CPU load")
 	}
 }
 
@@ -168,9 +200,9 @@ func (ck *checker) checkReplication(n Node) {
 func (ck *checker) checkStalls(r pgcluster.Report) {
 	if r.ConnectStalled >= ck.Bounds.Refused {
 		ck.add(CodeNoConnection, finding.SeverityCritical, r.Node, NoConnections{r.Node, r.ConnectStalled}.String(),
-			"see PostgreSQL's log there; if its postmaster was stopped by a signal, continue it (kill -CONT)")
+			"read PostgreSQL's log on the node; if a signal has stopped the postmaster, resume it with kill -CONT")
 	}
-	const diskRemedy = "look at the disk, and at the kernel's log, of that host"
+	const diskRemedy = "check the host's disk and its kernel log"
 	if r.WriteStalled >= ck.Bounds.Hung {
 		ck.add(CodeNoWAL, finding.SeverityCritical, r.Node, StalledWAL{r.Node, r.WriteStalled}.String(), diskRemedy)
 	}
@@ -178,14 +210,14 @@ func (ck *checker) checkStalls(r pgcluster.Report) {
 		ck.add(CodeNoWAL, finding.SeverityCritical, r.Node, StalledData{r.Node, r.DataStalled}.String(), diskRemedy)
 	}
 	if r.WriteRefused != nil && r.WriteRefused.Disk {
-		ck.add(CodeNoWAL, finding.SeverityCritical, r.Node, "its disk refuses writes: "+r.WriteRefused.Error,
-			"make room on the disk; if there is some, look at the kernel's log of that host")
+		ck.add(CodeNoWAL, finding.SeverityCritical, r.Node, "the node's disk rejects writes: "+r.WriteRefused.Error,
+			"free disk space on the node; if the disk is not full, check the host's kernel log")
 	}
 	// Waiting WAL files are normal unless the archiver fails.
 	if a := r.Archive; a != nil && a.Failed != "" {
 		ck.add(CodeArchive, finding.SeverityWarning, r.Node,
-			fmt.Sprintf("WAL is not archived: the archiver fails at %s, and has archived nothing for %s; %d files wait", a.Failed, a.For, a.Waiting),
-			"see PostgreSQL's log there for what archive_command says; a backup cannot be rolled forward past that file, and pg_wal grows")
+			fmt.Sprintf("WAL archiving is failing at file %s: nothing has been archived for %s, and %d files are waiting", a.Failed, a.For, a.Waiting),
+			"read the output of archive_command in PostgreSQL's log on the node; until archiving works, a backup cannot be recovered past that file, and pg_wal grows")
 	}
 }
 
@@ -193,22 +225,24 @@ func (ck *checker) checkStalls(r pgcluster.Report) {
 func (ck *checker) checkDisks(r pgcluster.Report) {
 	var reported []pgcluster.Disk
 	for _, d := range r.Disks {
-		same := func(o pgcluster.Disk) bool { return o.Free == d.Free && o.Total == d.Total }
+		sameFilesystem := func(o pgcluster.Disk) bool { return o.Free == d.Free && o.Total == d.Total }
 		free := float64(d.Free) / float64(max(d.Total, 1)) * 100
-		fullWithin := func(t time.Duration) bool { return free < diskWatched && d.FullIn > 0 && d.FullIn <= t }
-		if d.Total == 0 || (free >= diskWarning && !fullWithin(fullWarning)) || slices.ContainsFunc(reported, same) {
+		fullWithin := func(t time.Duration) bool { return free < diskFreeWatched && d.FullIn > 0 && d.FullIn <= t }
+		hasEnoughSpace := free >= diskFreeWarning && !fullWithin(timeToFullWarning)
+		if d.Total == 0 || hasEnoughSpace || slices.ContainsFunc(reported, sameFilesystem) {
 			continue
 		}
 		reported = append(reported, d)
 		sev := finding.SeverityWarning
-		if free < diskCritical || fullWithin(fullCritical) {
+		if free < diskFreeCritical || fullWithin(timeToFullCritical) {
 			sev = finding.SeverityCritical
 		}
-		do := "make the filesystem larger, or delete what is not PostgreSQL's; never delete in pg_wal"
+		remedy := "enlarge the filesystem, or delete files that do not belong to PostgreSQL; never delete files in pg_wal"
 		if len(r.SetAside) > 0 {
-			do += "; WAL set aside may be deleted once nobody wants it"
+			remedy += "; you can delete the saved diverged WAL if nobody needs it"
 		}
-		ck.add(CodeDisk, sev, r.Node, fmt.Sprintf("%.1f %% of %s (%s) is free: %d of %d MB%s", free, d.Path, d.Use, d.Free>>20, d.Total>>20, describeTimeToFull(d)), do)
+		problem := fmt.Sprintf("%.1f %% of %s (%s) is free: %d of %d MB%s", free, d.Path, d.Use, d.Free>>20, d.Total>>20, describeTimeToFull(d))
+		ck.add(CodeDisk, sev, r.Node, problem, remedy)
 	}
 }
 
@@ -223,19 +257,20 @@ func describeTimeToFull(d pgcluster.Disk) string {
 // checkSlots reports replication slots that retain WAL or have lost it.
 func (ck *checker) checkSlots(r pgcluster.Report) {
 	for _, s := range r.Slots {
-		_, id, ours := pgcluster.ParseSlotName(s.Slot)
-		problem := fmt.Sprintf("slot %s holds %d MB of WAL", s.Slot, s.Bytes>>20)
-		var do string
+		_, id, managed := pgcluster.ParseSlotName(s.Slot) // A managed slot is one that xpd has created for the standby id.
+		problem := fmt.Sprintf("replication slot %s retains %d MB of WAL", s.Slot, s.Bytes>>20)
+		var remedy string
 		switch {
-		case ours && s.Lost:
+		case managed && s.Lost:
 			continue // xpd recreates the slot and reclones its node.
-		case ours:
-			do = fmt.Sprintf("bring back %[1]s, or remove it: pgctl node remove %[1]s; past max_slot_wal_keep_size it is let go, and copied when it is back", id)
+		case managed:
+			remedy = fmt.Sprintf("bring back %[1]s, or remove it with pgctl node remove %[1]s; "+
+				"beyond max_slot_wal_keep_size, the WAL is released, and xpd reclones %[1]s when it returns", id)
 		case s.Lost:
-			problem = fmt.Sprintf("slot %s has lost the WAL that it held: its consumer cannot go on", s.Slot)
-			do = fmt.Sprintf("start again there with another slot, and drop this one: SELECT pg_drop_replication_slot('%s')", s.Slot)
+			problem = fmt.Sprintf("replication slot %s has lost the WAL that it retained, so its consumer cannot continue", s.Slot)
+			remedy = fmt.Sprintf("restart the consumer with a new slot, and drop this slot: SELECT pg_drop_replication_slot('%s')", s.Slot)
 		default:
-			do = fmt.Sprintf("start its consumer; if there is none: SELECT pg_drop_replication_slot('%s')", s.Slot)
+			remedy = fmt.Sprintf("start the slot's consumer; if the slot has no consumer, drop it: SELECT pg_drop_replication_slot('%s')", s.Slot)
 		}
 		for _, use := range []string{"wal", "data"} {
 			if i := slices.IndexFunc(r.Disks, func(d pgcluster.Disk) bool { return d.Use == use }); i >= 0 && !s.Lost {
@@ -243,7 +278,7 @@ func (ck *checker) checkSlots(r pgcluster.Report) {
 				break
 			}
 		}
-		ck.add(CodeSlotWAL, finding.SeverityWarning, r.Node, problem, do)
+		ck.add(CodeSlotWAL, finding.SeverityWarning, r.Node, problem, remedy)
 	}
 }
 
@@ -258,17 +293,17 @@ func (ck *checker) checkDivergedWAL(r pgcluster.Report) {
 	}
 	last := r.SetAside[len(r.SetAside)-1]
 	ck.add(CodeSetAside, finding.SeverityNotice, r.Node,
-		fmt.Sprintf("keeps %d MB of WAL that was never acknowledged, the newest of %s", (size+1<<20-1)>>20, Time(last.At)),
-		"look into it with pg_waldump if somebody misses something; then delete "+last.Path)
+		fmt.Sprintf("the node has saved %d MB of diverged WAL that was never acknowledged, most recently at %s", (size+1<<20-1)>>20, Time(last.At)),
+		"if somebody reports missing data, inspect the WAL with pg_waldump; then delete "+last.Path)
 }
 
 // Remarks are notable facts about a node that are not necessarily problems.
 type Remarks struct {
-	Absence Fact // Nil if the node is not absent.
-	Leaving bool
-	Spare   bool // True if the node is not needed in the sync set because of its zone.
+	Absence Fact // Nil unless the node is out of service.
+	Leaving bool // True if the node is being removed from the cluster.
+	Spare   bool // True if the node is not needed in the sync set because it is in the primary's zone.
 	Zone    string
-	Delay   time.Duration
+	Delay   time.Duration // The configured replay delay of a delayed standby, or 0.
 }
 
 // Notes returns one line for each remark in m and for each message in the node's report r.
@@ -287,13 +322,13 @@ func Notes(m Remarks, r pgcluster.Report) []string {
 		out = append(out, "xpd is stopping")
 	}
 	if m.Leaving {
-		out = append(out, "is being removed, once no commit waits for it")
+		out = append(out, "will be removed once no commit waits for this node")
 	}
 	if m.Delay > 0 {
-		out = append(out, fmt.Sprintf("replays %s late on purpose; its lag is what comes on top", Lasted(m.Delay)))
+		out = append(out, fmt.Sprintf("has a configured replay delay of %s; the lag shown is in addition to that delay", Lasted(m.Delay)))
 	}
 	if m.Spare {
-		out = append(out, fmt.Sprintf("streams; commits need not wait for it: it is in zone %s, like the primary, and enough others are not", m.Zone))
+		out = append(out, fmt.Sprintf("streams asynchronously: the node is in the primary's zone %s, and enough standbys are in other zones", m.Zone))
 	}
 	return out
 }

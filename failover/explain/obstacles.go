@@ -11,15 +11,15 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// UpgradePlan is the dry run of a major upgrade: its steps, its expected pause and its obstacles.
+// UpgradePlan is the dry run of a major upgrade: its steps, its expected pause, and its blockers and warnings.
 type UpgradePlan struct {
 	From      int                `json:"from"`
 	To        int                `json:"to"`
-	Possible  bool               `json:"possible"`
+	Possible  bool               `json:"possible"` // True if nothing blocks the upgrade.
 	Pause     time.Duration      `json:"pause_ns"` // The expected pause of writes, or 0 if pg_upgrade was not tested on a copy of the schema.
 	Steps     []string           `json:"steps"`
 	Obstacles []Obstacle         `json:"obstacles"` // The blockers, followed by the warnings.
-	Surveys   []pgcluster.Survey `json:"surveys"`
+	Surveys   []pgcluster.Survey `json:"surveys"`   // The preflight check of each data node.
 
 	// Restrictions are the effects of rollback replication on applications, until the upgrade is finished.
 	Restrictions []string `json:"restrictions"`
@@ -28,53 +28,73 @@ type UpgradePlan struct {
 // Obstacle groups the preflight problems of one kind, with their remedy.
 type Obstacle struct {
 	Kind   pgcluster.SnagKind `json:"kind"`
-	Blocks bool               `json:"blocks"`
-	What   string             `json:"what"`
-	Items  []string           `json:"items"`
-	Do     string             `json:"do"`
+	Blocks bool               `json:"blocks"` // True for a blocker, and false for a warning.
+	What   string             `json:"what"`   // A description of the problem.
+	Items  []string           `json:"items"`  // The affected objects or nodes.
+	Do     string             `json:"do"`     // The remedy.
 }
 
-// obstacleTemplates returns the text for each kind of preflight problem. {from} and {to} are placeholders for the
-// versions.
-func obstacleTemplates() []Obstacle {
-	blocks := func(kind pgcluster.SnagKind, what, do string) Obstacle {
-		return Obstacle{Kind: kind, Blocks: true, What: what, Do: do}
-	}
-	warns := func(kind pgcluster.SnagKind, what, do string) Obstacle {
-		return Obstacle{Kind: kind, What: what, Do: do}
+// blockerTemplates returns the text for each kind of preflight problem that blocks an upgrade. {from} and {to} are
+// placeholders for the major versions.
+func blockerTemplates() []Obstacle {
+	blocker := func(kind pgcluster.SnagKind, problem, remedy string) Obstacle {
+		return Obstacle{Kind: kind, Blocks: true, What: problem, Do: remedy}
 	}
 	return []Obstacle{
-		blocks(pgcluster.SnagUnanswered, "Not every node could be looked at", "bring it back, or upgrade its xpd; pgctl doctor says what is wrong"),
-		blocks(pgcluster.SnagRefused, "The cluster would refuse it now", "see to that first"),
-		blocks(pgcluster.SnagPrograms, "PostgreSQL {to} is not ready on every node", "install it beside {from}, host by host (docs/operations/major-upgrade.md)"),
-		blocks(pgcluster.SnagExtension, "Extensions are not installed for {to}", "apt-get install postgresql-{to}-NAME on these nodes, or DROP EXTENSION"),
-		blocks(pgcluster.SnagLibrary, "Libraries are not installed for {to}", "install them on these nodes, or drop the functions and settings that name them"),
-		blocks(pgcluster.SnagSystemSetting, "{to} would not start with what ALTER SYSTEM has set", "on these nodes: ALTER SYSTEM RESET name"),
-		blocks(pgcluster.SnagRoleSetting, "{to} does not take settings of roles or databases", "on the primary: ALTER ROLE or ALTER DATABASE … RESET name"),
-		blocks(pgcluster.SnagRoom, "There is too little disk space", "make room or enlarge the disk; the primary keeps {from} beside a copy of {to}, so a switchover to a larger disk helps too"),
-		blocks(pgcluster.SnagTablespace, "xpd upgrades no cluster with tablespaces", "ALTER TABLE ALL IN TABLESPACE name SET TABLESPACE pg_default, likewise INDEX, then DROP TABLESPACE"),
-		blocks(pgcluster.SnagSlot, "Logical slots would be lost", "let their readers catch up, drop the slots by pg_drop_replication_slot, and make them again afterwards"),
-		blocks(pgcluster.SnagSubscription, "Subscriptions would lose their place", "DROP SUBSCRIPTION, and subscribe again afterwards"),
-		blocks(pgcluster.SnagPrepared, "Transactions are prepared", "COMMIT PREPARED or ROLLBACK PREPARED"),
-		blocks(pgcluster.SnagClosedDatabase, "pg_upgrade must get into every database but template0, and not into that", "ALTER DATABASE name ALLOW_CONNECTIONS, or DROP DATABASE"),
-		blocks(pgcluster.SnagBackupTool, "pgBackRest is too old to back {to} up", "install a newer one on all nodes"),
-		blocks(pgcluster.SnagRehearsal, "pg_upgrade fails on a copy of the schema", "change or drop what it names, on the primary"),
-		warns(pgcluster.SnagIndex, "The order of text has changed with the system's libraries, or will if {to} brings another ICU, so that these indexes may miss rows",
-			"once all hosts have the same system, and before the upgrade, which forgets the old order's version: REINDEX INDEX CONCURRENTLY each, "+
-				"then ALTER DATABASE name REFRESH COLLATION VERSION or ALTER COLLATION name REFRESH VERSION. Those of ICU right after the upgrade"),
-		warns(pgcluster.SnagSearchPath, "These materialized views and indexes use functions that depend on search_path, so REFRESH, REINDEX and ANALYZE can fail on {to}",
+		blocker(pgcluster.SnagUnanswered, "Some nodes could not be checked", "bring these nodes back, or upgrade their xpd; pgctl doctor shows what is wrong"),
+		blocker(pgcluster.SnagRefused, "The cluster's current state does not allow an upgrade", "resolve this problem first"),
+		blocker(pgcluster.SnagPrograms, "PostgreSQL {to} is not ready on every node",
+			"install PostgreSQL {to} alongside {from}, one host at a time (docs/operations/major-upgrade.md)"),
+		blocker(pgcluster.SnagExtension, "Extensions are not installed for PostgreSQL {to}",
+			"run apt-get install postgresql-{to}-NAME on these nodes, or DROP EXTENSION"),
+		blocker(pgcluster.SnagLibrary, "Libraries are not installed for PostgreSQL {to}",
+			"install the libraries on these nodes, or drop the functions and settings that refer to them"),
+		blocker(pgcluster.SnagSystemSetting, "PostgreSQL {to} would not start with these ALTER SYSTEM settings", "run ALTER SYSTEM RESET name on these nodes"),
+		blocker(pgcluster.SnagRoleSetting, "PostgreSQL {to} rejects these settings of roles or databases",
+			"run ALTER ROLE or ALTER DATABASE … RESET name on the primary"),
+		blocker(pgcluster.SnagRoom, "Disk space is insufficient",
+			"free disk space or enlarge the disk; the primary keeps the data of {from} next to a copy of {to}, so a switchover to a node with a larger disk also helps"),
+		blocker(pgcluster.SnagTablespace, "xpd cannot upgrade a cluster with tablespaces",
+			"run ALTER TABLE ALL IN TABLESPACE name SET TABLESPACE pg_default, and the same with ALTER INDEX, then DROP TABLESPACE"),
+		blocker(pgcluster.SnagSlot, "Logical slots would be lost",
+			"let the consumers catch up, drop the slots with pg_drop_replication_slot, and recreate the slots after the upgrade"),
+		blocker(pgcluster.SnagSubscription, "Subscriptions would lose their replication position", "run DROP SUBSCRIPTION, and subscribe again after the upgrade"),
+		blocker(pgcluster.SnagPrepared, "Prepared transactions exist", "run COMMIT PREPARED or ROLLBACK PREPARED"),
+		blocker(pgcluster.SnagClosedDatabase, "pg_upgrade requires that template0 rejects connections and that all other databases accept them",
+			"run ALTER DATABASE name ALLOW_CONNECTIONS, or DROP DATABASE"),
+		blocker(pgcluster.SnagBackupTool, "pgBackRest is too old to back up PostgreSQL {to}", "install a newer pgBackRest on all nodes"),
+		blocker(pgcluster.SnagRehearsal, "pg_upgrade fails on a copy of the schema", "on the primary, change or drop the objects that pg_upgrade names"),
+	}
+}
+
+// warningTemplates is like blockerTemplates, for the problems that do not block an upgrade.
+func warningTemplates() []Obstacle {
+	warning := func(kind pgcluster.SnagKind, problem, remedy string) Obstacle {
+		return Obstacle{Kind: kind, What: problem, Do: remedy}
+	}
+	return []Obstacle{
+		warning(pgcluster.SnagIndex,
+			"These indexes may miss rows, because the collation has changed with the system libraries, or will change if PostgreSQL {to} uses another ICU version",
+			"once all hosts have the same system libraries, run REINDEX INDEX CONCURRENTLY for each index, "+
+				"then ALTER DATABASE name REFRESH COLLATION VERSION or ALTER COLLATION name REFRESH VERSION. "+
+				"Do this before the upgrade, which discards the old collation version. Reindex ICU indexes right after the upgrade"),
+		warning(pgcluster.SnagSearchPath,
+			"These materialized views and indexes use functions that depend on search_path, so REFRESH, REINDEX and ANALYZE can fail on {to}",
 			"before the upgrade, run ALTER FUNCTION name SET search_path = public (or the schemas that the function needs)"),
-		warns(pgcluster.SnagArchive, "Timelines begin at 1 again, so that files of WAL get names which your own archive has already",
-			"have it archive to a new place from the upgrade on, and take a new base backup; likewise after --undo"),
-		warns(pgcluster.SnagUnlogged, "Unlogged tables will be empty, as after a switchover", "to keep their rows: ALTER TABLE name SET LOGGED"),
-		warns(pgcluster.SnagSetting, "{to} will run without these settings", "pgctl settings set name=, or take it out of xpd.yaml"),
-		warns(pgcluster.SnagCopy, "The copy of the schema is not complete, so the rehearsal may have missed something", "if pg_upgrade fails, the upgrade is given up and {from} opens again"),
-		warns(pgcluster.SnagKeyless, "Tables without a usable key are copied in full while --undo pauses writes",
+		warning(pgcluster.SnagArchive, "Timelines restart at 1, so new WAL files get names that already exist in your own WAL archive",
+			"archive to a new location from the upgrade on, and take a new base backup; do the same after --undo"),
+		warning(pgcluster.SnagUnlogged, "Unlogged tables will be empty, as after a switchover", "to keep their rows, run ALTER TABLE name SET LOGGED"),
+		warning(pgcluster.SnagSetting, "PostgreSQL {to} will run without these settings", "run pgctl settings set name=, or remove the setting from xpd.yaml"),
+		warning(pgcluster.SnagCopy, "The copy of the schema is incomplete, so the dry run may have missed a problem",
+			"if pg_upgrade fails, xpd aborts the upgrade and PostgreSQL {from} accepts writes again"),
+		warning(pgcluster.SnagKeyless, "Tables without a usable key are copied in full while --undo pauses writes",
 			"for a shorter pause, give large tables a primary key without generated columns and the default replica identity before the upgrade. "+
-				"xpd's own kept_total can have none: allow a second of --max-pause for each 8 MB"),
-		warns(pgcluster.SnagLargeObjects, "Large objects come along, but --undo is refused once one has changed", "keep them as they are until --finish, or do without the way back"),
-		warns(pgcluster.SnagRoomToUndo, "--undo would lack room for a copy of {from} on a standby", "make room, or do without the way back"),
-		warns(pgcluster.SnagOldExtension, "Extensions stay at their version", "after --finish: ALTER EXTENSION name UPDATE"),
+				"xpd's own table kept_total cannot have a key: allow one second of --max-pause for each 8 MB"),
+		warning(pgcluster.SnagLargeObjects, "Large objects are upgraded, but --undo is refused once a large object has changed",
+			"do not change large objects until --finish, or accept that you cannot roll back"),
+		warning(pgcluster.SnagRoomToUndo, "A standby has too little disk space for the copy of PostgreSQL {from} that --undo needs",
+			"free disk space, or accept that you cannot roll back"),
+		warning(pgcluster.SnagOldExtension, "Extensions stay at their current version", "after --finish, run ALTER EXTENSION name UPDATE"),
 	}
 }
 
@@ -89,7 +109,7 @@ func rollbackRestrictions() []string {
 	}
 }
 
-// PlanUpgrade builds the upgrade plan from the preflight checks of the data nodes.
+// PlanUpgrade builds the plan for an upgrade to major version to, from the preflight checks (surveys) of the data nodes.
 func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
 	p := UpgradePlan{To: to, Possible: true, Surveys: surveys, Steps: []string{}, Obstacles: []Obstacle{}, Restrictions: rollbackRestrictions()}
 	var primary pgcluster.Survey
@@ -102,7 +122,7 @@ func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
 		}
 	}
 	versions := strings.NewReplacer("{from}", fmt.Sprint(p.From), "{to}", fmt.Sprint(to))
-	for _, o := range obstacleTemplates() {
+	for _, o := range slices.Concat(blockerTemplates(), warningTemplates()) {
 		if o.Items = problemItems(o.Kind, surveys); len(o.Items) > 0 {
 			o.What, o.Do = versions.Replace(o.What), versions.Replace(o.Do)
 			p.Obstacles, p.Possible = append(p.Obstacles, o), p.Possible && !o.Blocks
@@ -110,11 +130,14 @@ func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
 	}
 	if primary.Primary {
 		p.Steps = []string{
-			fmt.Sprintf("While clients are served, a standby prepares PostgreSQL %d beside its data.", to),
-			fmt.Sprintf("Writes wait: %s stops, that standby runs pg_upgrade --link, and the others take its new catalogs (%s). Its %s, with %s in %s, are not copied.",
-				primary.Node, words.Size(primary.CatalogBytes), words.Size(primary.DataBytes), words.Counted(primary.Tables, "table"), words.Counted(primary.Databases, "database")),
-			fmt.Sprintf("%d opens, with rough statistics for the planner; full ones follow.", to),
-			fmt.Sprintf("%s copies the new primary, and keeps %d up to date beside it for pgctl upgrade --undo, until pgctl upgrade --finish.", primary.Node, p.From),
+			fmt.Sprintf("While the cluster serves clients, a standby prepares PostgreSQL %d next to its current data.", to),
+			fmt.Sprintf("Writes pause: %s stops, that standby runs pg_upgrade --link, and the other standbys copy its new catalogs (%s). "+
+				"The data (%s, with %s in %s) is not copied.",
+				primary.Node, words.Size(primary.CatalogBytes), words.Size(primary.DataBytes),
+				words.Counted(primary.Tables, "table"), words.Counted(primary.Databases, "database")),
+			fmt.Sprintf("PostgreSQL %d accepts writes, at first with rough planner statistics; full statistics follow.", to),
+			fmt.Sprintf("%s clones the new primary, and also keeps PostgreSQL %d up to date for pgctl upgrade --undo, until you run pgctl upgrade --finish.",
+				primary.Node, p.From),
 		}
 	}
 	return p
@@ -124,38 +147,39 @@ func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
 // bench-upgrade to check their accuracy.
 func expectedPause(s pgcluster.Survey) time.Duration {
 	const (
-		stopAndStart    = 2500 * time.Millisecond
-		perDatabase     = 100 * time.Millisecond
-		perTable        = 2 * time.Millisecond
-		perPage         = 70 * time.Microsecond
-		perLargeObject  = 100 * time.Microsecond
-		catalogsASecond = 50 << 20
+		stopAndStart          = 2500 * time.Millisecond
+		perDatabase           = 100 * time.Millisecond
+		perTable              = 2 * time.Millisecond
+		perPage               = 70 * time.Microsecond
+		perLargeObject        = 100 * time.Microsecond
+		catalogBytesPerSecond = 50 << 20
 	)
 	return (s.Rehearsal + stopAndStart + time.Duration(s.Databases)*perDatabase + time.Duration(s.Tables)*perTable +
 		time.Duration(s.SampledPages)*perPage + time.Duration(s.LargeObjects)*perLargeObject +
-		time.Duration(s.CatalogBytes/(catalogsASecond/1000))*time.Millisecond).Round(100 * time.Millisecond)
+		time.Duration(s.CatalogBytes/(catalogBytesPerSecond/1000))*time.Millisecond).Round(100 * time.Millisecond)
 }
 
 // problemItems describes the preflight problems of one kind, largest first and without duplicates. A node-specific
 // problem names its nodes unless it affects all nodes.
 func problemItems(kind pgcluster.SnagKind, surveys []pgcluster.Survey) []string {
-	var all []pgcluster.Snag
+	var problems []pgcluster.Snag
 	nodes, sizes := map[pgcluster.Snag][]string{}, map[pgcluster.Snag]int64{}
 	for _, s := range surveys {
 		for _, n := range append(diskSpaceProblems(s), s.Snags...) {
 			size := n.Bytes
-			if n.Bytes = 0; n.Kind != kind || slices.Contains(nodes[n], string(s.Node)) || isNegligible(n, size) {
+			n.Bytes = 0 // The size differs between nodes, so it must not be part of the map key.
+			if n.Kind != kind || slices.Contains(nodes[n], string(s.Node)) || isNegligible(n, size) {
 				continue
 			}
 			if nodes[n] == nil {
-				all = append(all, n)
+				problems = append(problems, n)
 			}
 			nodes[n], sizes[n] = append(nodes[n], string(s.Node)), max(sizes[n], size)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b pgcluster.Snag) int { return cmp.Compare(sizes[b], sizes[a]) })
-	items := make([]string, len(all))
-	for i, n := range all {
+	slices.SortStableFunc(problems, func(a, b pgcluster.Snag) int { return cmp.Compare(sizes[b], sizes[a]) })
+	items := make([]string, len(problems))
+	for i, n := range problems {
 		items[i] = describeProblem(n, sizes[n])
 		if isNodeSpecific(kind) && len(nodes[n]) < len(surveys) {
 			items[i] = strings.Join(nodes[n], ", ") + ": " + items[i]
@@ -177,33 +201,36 @@ func isNodeSpecific(kind pgcluster.SnagKind) bool {
 	}, kind)
 }
 
+// describeProblem describes one affected object, followed by its database and its size if they are known.
 func describeProblem(n pgcluster.Snag, bytes int64) string {
-	var more []string
+	var details []string
 	switch {
 	case n.Kind == pgcluster.SnagRoleSetting:
-		more = append(more, "of "+n.Database)
+		details = append(details, "of "+n.Database)
 	case n.Database != "":
-		more = append(more, "database "+n.Database)
+		details = append(details, "database "+n.Database)
 	}
 	if bytes > 0 {
-		more = append(more, words.Size(bytes))
+		details = append(details, words.Size(bytes))
 	}
 	text := strings.Trim(n.Name+" "+n.Detail, " ")
-	if len(more) > 0 {
-		text += " (" + strings.Join(more, ", ") + ")"
+	if len(details) > 0 {
+		text += " (" + strings.Join(details, ", ") + ")"
 	}
 	return text
 }
 
 // diskSpaceProblems compares the disk space that a node needs for the upgrade and for a rollback with its free space.
+// The primary needs space for a full copy of the data. A standby needs space for the new catalogs, and for a full copy
+// only in a rollback.
 func diskSpaceProblems(s pgcluster.Survey) []pgcluster.Snag {
 	if s.DataBytes == 0 {
 		return nil
 	}
-	const forWAL = 256 << 20
-	catalogs := 3*s.CatalogBytes + forWAL
-	whole := int64(pgcluster.RoomToRestore(uint64(s.DataBytes))) + forWAL //nolint:gosec // Data sizes are non-negative and fit in an int64.
-	lacks := func(kind pgcluster.SnagKind, needs int64) []pgcluster.Snag {
+	const walReserve = 256 << 20
+	catalogs := 3*s.CatalogBytes + walReserve
+	fullCopy := int64(pgcluster.RoomToRestore(uint64(s.DataBytes))) + walReserve //nolint:gosec // Data sizes are non-negative and fit in an int64.
+	checkSpace := func(kind pgcluster.SnagKind, needs int64) []pgcluster.Snag {
 		if s.FreeBytes >= needs {
 			return nil
 		}
@@ -211,9 +238,9 @@ func diskSpaceProblems(s pgcluster.Survey) []pgcluster.Snag {
 	}
 	switch {
 	case s.Primary:
-		return lacks(pgcluster.SnagRoom, whole)
+		return checkSpace(pgcluster.SnagRoom, fullCopy)
 	case s.FreeBytes < catalogs:
-		return lacks(pgcluster.SnagRoom, catalogs)
+		return checkSpace(pgcluster.SnagRoom, catalogs)
 	}
-	return lacks(pgcluster.SnagRoomToUndo, whole)
+	return checkSpace(pgcluster.SnagRoomToUndo, fullCopy)
 }

@@ -24,9 +24,9 @@ func (GoOn) Safe() bool { return true }
 
 func (o GoOn) String() string {
 	if o.After > 0 {
-		return fmt.Sprintf("writes wait for %s and go on with fewer standbys", o.After)
+		return fmt.Sprintf("writes wait for %s and then continue with fewer standbys", o.After)
 	}
-	return "writes go on"
+	return "writes continue"
 }
 
 // AwaitStandbys is the outcome in which writes block until K standbys stream.
@@ -49,9 +49,9 @@ func (o StayPaused) String() string {
 
 // AwaitPrimary is the outcome in which the primary is lost and no standby can replace it.
 type AwaitPrimary struct {
-	Alone  bool // True if commits have no synchronous standby.
-	Needed int  // How many more nodes of Of would allow a failover. If it is 0 and Alone is false, no node may be promoted.
-	Of     []pgcluster.NodeID
+	Alone  bool               // True if commits have no synchronous standby.
+	Needed int                // How many more nodes of Of would allow a failover. If it is 0 and Alone is false, no node may be promoted.
+	Of     []pgcluster.NodeID // The sync set.
 }
 
 // Safe is false.
@@ -60,18 +60,18 @@ func (AwaitPrimary) Safe() bool { return false }
 func (o AwaitPrimary) String() string {
 	switch {
 	case o.Alone:
-		return "writes wait until it returns: no commit waits for another node at present"
+		return "writes wait until the primary returns: commits currently have no synchronous standby"
 	case o.Needed == 0:
-		return "writes wait until it returns: no other node may be promoted"
+		return "writes wait until the primary returns: no other node may be promoted"
 	}
-	return fmt.Sprintf("writes wait until it or %d more of %s return", o.Needed, List(o.Of))
+	return fmt.Sprintf("writes wait until the primary or %d more of %s return", o.Needed, List(o.Of))
 }
 
 // TakeOver is the outcome in which one of Candidates replaces the lost primary.
 type TakeOver struct {
 	Candidates []pgcluster.NodeID
 	Lonely     bool     // True if the new primary would have no synchronous standby, so that writes would block.
-	Unready    []string // The first candidate's readiness problems, set only if all candidates have some.
+	Unready    []string // The first candidate's readiness problems. It is set only if no candidate is ready.
 }
 
 // Safe reports whether the new primary could serve.

@@ -12,56 +12,57 @@ type Plain string
 
 func (p Plain) String() string { return string(p) }
 
-// Reasons that a plan gives for its verdict on a node.
+// The reasons that a failover or switchover plan gives for choosing or rejecting a node. Each text is shown after the
+// node's name, which is its subject.
 const (
-	Unheard      Plain = "silent"
+	Unheard      Plain = "is unreachable"
 	NoData       Plain = "has no data"
-	HalfRewound  Plain = "its data are half rewound, and of no use until a primary is open"
-	Damaged      Plain = "its data are damaged"
-	AsFull       Plain = "has as little room on its disk as the primary"
+	HalfRewound  Plain = "has a partly rewound data directory, unusable until a primary accepts writes"
+	Damaged      Plain = "has a damaged data directory"
+	AsFull       Plain = "has as little disk space as the primary"
 	OtherCluster Plain = "has the data of another cluster"
 	NoFailover   Plain = "must not be promoted (nofailover)"
 	NotRejoined  Plain = "was primary, and has not rejoined"
-	EndUnknown   Plain = "does not know its WAL's end"
-	ForeignWAL   Plain = "has WAL that is not the cluster's"
-	Unsure       Plain = "it is not known to have everything"
+	EndUnknown   Plain = "has an unknown WAL position"
+	ForeignWAL   Plain = "has WAL that diverges from the cluster's history"
+	Unsure       Plain = "is not known to have every acknowledged commit"
 	NotNeeded    Plain = "not needed"
-	OnlyOne      Plain = "the only one that has everything and may be promoted"
-	InPlace      Plain = "it has everything, and is started again where it is"
-	HasMost      Plain = "it has most, and data loss is accepted"
-	AskedFor     Plain = "asked for"
-	OnlyAtOnce   Plain = "the only one that can take over at once"
-	AtOnce       Plain = "could take over at once"
-	OnlyIfAsked  Plain = "nosync: only if it is asked for"
+	OnlyOne      Plain = "the only promotable node with every acknowledged commit"
+	InPlace      Plain = "has every acknowledged commit, and restarts as primary"
+	HasMost      Plain = "has the most WAL, and data loss is accepted"
+	AskedFor     Plain = "the requested node"
+	OnlyAtOnce   Plain = "the only node that can take over immediately"
+	AtOnce       Plain = "could take over immediately"
+	OnlyIfAsked  Plain = "is promoted only on request (nosync)"
 	Removing     Plain = "is being removed"
 	NotInSyncSet Plain = "is not in the sync set"
-	Irrelevant   Plain = "-"
+	Irrelevant   Plain = "-" // The plan has no reason to give for this node.
 )
 
 // LeftOut describes a node that is in maintenance, fenced or being recloned.
 type LeftOut struct{ Absence Fact }
 
-func (f LeftOut) String() string { return "is left out: " + f.Absence.String() }
+func (f LeftOut) String() string { return "is out of service: " + f.Absence.String() }
 
 // NotRunning describes a node whose WAL position is unknown until its PostgreSQL starts.
 type NotRunning struct{ Process pgcluster.Process }
 
 func (f NotRunning) String() string {
-	return fmt.Sprintf("%s: its WAL's end is known once it runs", f.Process)
+	return fmt.Sprintf("%s: the WAL position is unknown until PostgreSQL runs", f.Process)
 }
 
 // LacksWAL describes a node that may lack acknowledged commits.
 type LacksWAL struct{ Bytes int64 }
 
 func (f LacksWAL) String() string {
-	return fmt.Sprintf("lacks %d bytes that may be acknowledged", f.Bytes)
+	return fmt.Sprintf("is missing %d bytes of WAL that may contain acknowledged commits", f.Bytes)
 }
 
 // PassesBy describes a node whose WAL diverged before Position.
 type PassesBy struct{ Position pgcluster.Position }
 
 func (f PassesBy) String() string {
-	return fmt.Sprintf("its WAL does not pass through %s, which may be acknowledged", f.Position)
+	return fmt.Sprintf("has WAL that diverges before %s, and commits up to that position may be acknowledged", f.Position)
 }
 
 // NotStreaming describes a standby that cannot be a switchover target, because it does not stream or lags too far.
@@ -81,33 +82,33 @@ type Trait int
 
 // Criteria, in order of precedence.
 const (
-	BySync Trait = iota
-	ByRoom
-	ByReadiness
-	ByTimeline
-	ByWAL
-	ByZone
-	ByPriority
-	ByReplay
-	ByName
+	BySync      Trait = iota // A node without the nosync tag is better.
+	ByRoom                   // A node that is not low on disk space is better.
+	ByReadiness              // A node without readiness problems is better.
+	ByTimeline               // A higher timeline is better.
+	ByWAL                    // More WAL is better.
+	ByZone                   // A node outside the old primary's zone is better.
+	ByPriority               // A higher priority tag is better.
+	ByReplay                 // Less WAL to replay is better.
+	ByName                   // The node name breaks ties.
 )
 
 // Better is the reason why a node ranks above the node Than.
 type Better struct {
 	By      Trait
 	Than    pgcluster.NodeID
-	Have    int64 // The better node's timeline or priority, or its lead in bytes. Other is the value of Than.
-	Other   int64
-	Unready []string         // Set for ByReadiness.
+	Have    int64            // The better node's timeline or priority or, for ByWAL and ByReplay, its lead in bytes.
+	Other   int64            // The timeline or priority of Than.
+	Unready []string         // The readiness problems of Than, for ByReadiness.
 	From    pgcluster.NodeID // The old primary, for ByZone.
 }
 
 func (f Better) String() string {
 	switch f.By {
 	case BySync:
-		return fmt.Sprintf("%s is promoted only if no other can be (nosync)", f.Than)
+		return fmt.Sprintf("%s is promoted only if no other node can be (nosync)", f.Than)
 	case ByRoom:
-		return fmt.Sprintf("%s has no room on its disk", f.Than)
+		return fmt.Sprintf("%s is low on disk space", f.Than)
 	case ByReadiness:
 		return fmt.Sprintf("%s %s", f.Than, NotReady{f.Unready})
 	case ByTimeline:
@@ -115,14 +116,14 @@ func (f Better) String() string {
 	case ByWAL:
 		return fmt.Sprintf("%d bytes more WAL than %s", f.Have, f.Than)
 	case ByZone:
-		return fmt.Sprintf("%s is in the zone of %s", f.Than, f.From)
+		return fmt.Sprintf("%s is in the same zone as %s", f.Than, f.From)
 	case ByPriority:
 		return fmt.Sprintf("priority %d, %s has %d", f.Have, f.Than, f.Other)
 	case ByReplay:
 		return fmt.Sprintf("%d bytes less to replay than %s", f.Have, f.Than)
 	case ByName:
 	}
-	return fmt.Sprintf("like %s in all, and first by name", f.Than)
+	return fmt.Sprintf("tied with %s, and first by name", f.Than)
 }
 
 // Behind describes an eligible node that ranks below Best.
@@ -136,18 +137,18 @@ func (f Behind) String() string { return fmt.Sprintf("%s is better: %s", f.Best,
 // Lost is a plan's assumption that the currently healthy primary is lost.
 type Lost struct{ Node pgcluster.NodeID }
 
-func (f Lost) String() string { return fmt.Sprintf("%s is lost with its host", f.Node) }
+func (f Lost) String() string { return fmt.Sprintf("%s fails together with its host", f.Node) }
 
 // UnderWay describes a running operation that must end first.
 type UnderWay struct{ Kind, Phase string }
 
 func (f UnderWay) String() string {
-	return fmt.Sprintf("%s is under way (phase %s)", A(f.Kind), f.Phase)
+	return fmt.Sprintf("%s is in progress (phase %s)", A(f.Kind), f.Phase)
 }
 
 // Unread describes something that is unknown until PostgreSQL runs on Nodes.
 type Unread struct {
-	What  string
+	What  string // The start of the sentence, up to and including a conjunction such as "before".
 	Nodes []pgcluster.NodeID
 }
 

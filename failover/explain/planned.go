@@ -23,20 +23,22 @@ func FindPlannedPause(fs []finding.Finding) (finding.Finding, bool) {
 	return fs[i], true
 }
 
-// reportBlockedWrites adds the finding about writes that wait, which is critical unless the pause is planned.
+// reportBlockedWrites adds the finding about blocked writes, which is critical unless the pause is planned. The first
+// line of pgctl status starts with this text, so scripts rely on the prefixes "no writes" and "planned pause".
 func (ck *checker) reportBlockedWrites() {
 	switch p := ck.Planned; {
 	case ck.Obstacle == nil:
 	case p == nil:
 		ck.add(CodeNoWrites, finding.SeverityCritical, "", "no writes: "+ck.Obstacle.String(), ck.blockedWritesRemedy())
 	default:
-		ck.add(CodePlannedPause, finding.SeverityNotice, "", fmt.Sprintf("planned pause: writes wait for the %s that an operator started (%s)", p.Operation, ck.Obstacle),
+		ck.add(CodePlannedPause, finding.SeverityNotice, "",
+			fmt.Sprintf("planned pause: writes wait for the %s that an operator started (%s)", p.Operation, ck.Obstacle),
 			fmt.Sprintf("wait; pgctl status -w shows the progress. If writes still wait at %s, xpd reports an outage", Time(p.Until)))
 	}
 }
 
-// followsFromPause reports whether a finding is expected while xpd stops PostgreSQL and replaces its data.
-func (ck *checker) followsFromPause(f finding.Finding) bool {
+// isExpectedDuringPause reports whether a finding is expected while xpd stops PostgreSQL and replaces its data.
+func (ck *checker) isExpectedDuringPause(f finding.Finding) bool {
 	if f.Code == CodeNode {
 		return slices.ContainsFunc(ck.Nodes, func(n Node) bool { return n.ID == f.Node && n.Seen() && n.Report.Order.Error == "" })
 	}

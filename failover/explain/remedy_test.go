@@ -11,7 +11,7 @@ import (
 func TestRemedy(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"pg_basebackup: No space left on device":                      "make room",
+		"pg_basebackup: No space left on device":                      "free disk space",
 		"could not open directory: Permission denied":                 "OS user",
 		"requested WAL segment 0001 has already been removed":         "pgctl reclone n2",
 		"PostgreSQL died: could not load library \"pg_strange\"":      "postgres.log",

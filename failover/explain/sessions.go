@@ -30,7 +30,7 @@ func (f Locked) String() string {
 	if q.State != "" {
 		holder += ", which is " + q.State + ","
 	}
-	return fmt.Sprintf("%s has held up %s in database %s on %s by a lock, for %s",
+	return fmt.Sprintf("%s holds a lock that has blocked %s in database %s on %s for %s",
 		holder, words.Counted(int64(q.Waiting), "session"), q.Database, f.Node, Lasted(q.For.Truncate(time.Second)))
 }
 
@@ -39,16 +39,16 @@ func (f Locked) remedy() string { return MendLock(f.Node, f.Queue.PID) }
 // MendLock returns the remedy for locks that session pid holds, or that a prepared transaction holds if pid is 0.
 func MendLock(id pgcluster.NodeID, pid int) string {
 	if pid == 0 {
-		return fmt.Sprintf("find it in pg_prepared_xacts on %s, ask its transaction manager, then COMMIT PREPARED or ROLLBACK PREPARED", id)
+		return fmt.Sprintf("find the transaction in pg_prepared_xacts on %s, check with its transaction manager, then run COMMIT PREPARED or ROLLBACK PREPARED", id)
 	}
-	return fmt.Sprintf("have it end its transaction, or end it in psql on %s: SELECT pg_terminate_backend(%d)", id, pid)
+	return fmt.Sprintf("make the client end its transaction, or terminate the session in psql on %s: SELECT pg_terminate_backend(%d)", id, pid)
 }
 
 // checkLocks reports long lock waits, except the wait that is already reported as blocking writes.
 func (ck *checker) checkLocks(r pgcluster.Report) {
 	for _, q := range r.Locks {
 		f := Locked{r.Node, q}
-		if blocking, is := ck.Obstacle.(Locked); q.For >= longLock && (!is || blocking != f) {
+		if blocking, ok := ck.Obstacle.(Locked); q.For >= longLock && (!ok || blocking != f) {
 			ck.add(CodeLock, finding.SeverityWarning, r.Node, f.String(), f.remedy())
 		}
 	}
@@ -67,7 +67,9 @@ type LostSlot struct {
 func (ck *checker) checkLostSlots() {
 	for _, s := range ck.LostSlots {
 		ck.add(CodeSlotLost, finding.SeverityWarning, "",
-			fmt.Sprintf("logical slot %s was lost with the change of primary to epoch %d, at %s: its reader cannot go on, and misses what was written since", s.Name, s.Epoch, Time(s.At)),
-			"make a slot of that name on the primary, and have its reader begin again with a copy of the data; if nobody reads it, this ends after a week")
+			fmt.Sprintf("logical slot %s was lost when the primary changed (epoch %d, at %s): the slot's consumer cannot continue, and misses all later changes",
+				s.Name, s.Epoch, Time(s.At)),
+			"recreate the slot with the same name on the primary, and resynchronize the consumer from a copy of the data; "+
+				"if the slot has no consumer, this warning ends after a week")
 	}
 }

@@ -12,14 +12,14 @@ import (
 // Upgrade describes the progress of a major version upgrade.
 type Upgrade struct {
 	From, To  int
-	Stage     string // Empty if there has been no upgrade.
-	Phase     string // The phase of the running operation, if any.
-	Step      string
-	Committed bool // True if the operation has passed its point of no return.
-	Keeper    pgcluster.NodeID
-	WayBack   *pgcluster.WayBack
-	Fragile   bool   // True if a change of primary could make a rollback impossible.
-	Reason    string // The reason why the upgrade or the rollback was aborted.
+	Stage     string             // A value of failover.UpgradeStage, such as "upgrading". It is empty if there has been no upgrade.
+	Phase     string             // The phase of the running operation, if any.
+	Step      string             // The step that the upgrade is waiting for, if any.
+	Committed bool               // True if the operation has passed its point of no return.
+	Keeper    pgcluster.NodeID   // The node that keeps the old version for a rollback.
+	WayBack   *pgcluster.WayBack // The status of rollback replication, which keeps the old version up to date. It is nil while that starts.
+	Fragile   bool               // True if a change of primary could make a rollback impossible.
+	Reason    string             // The reason why the upgrade or the rollback was aborted.
 }
 
 func (u Upgrade) String() string {
@@ -27,54 +27,60 @@ func (u Upgrade) String() string {
 	case "upgrading":
 		return fmt.Sprintf("PostgreSQL is being upgraded from %d to %d%s", u.From, u.To, u.describeProgress(u.From))
 	case "undoing":
-		return fmt.Sprintf("PostgreSQL is being taken back from %d to %d%s", u.To, u.From, u.describeProgress(u.To))
+		return fmt.Sprintf("PostgreSQL is being rolled back from %d to %d%s", u.To, u.From, u.describeProgress(u.To))
 	case "given up":
-		return fmt.Sprintf("the upgrade to PostgreSQL %d was given up, and the cluster stays with %d: %s", u.To, u.From, u.Reason)
+		return fmt.Sprintf("the upgrade to PostgreSQL %d was aborted, and the cluster stays on %d: %s", u.To, u.From, u.Reason)
 	case "upgraded":
 		return fmt.Sprintf("PostgreSQL was upgraded from %d to %d; %s", u.From, u.To, u.describeRollback())
 	case "undone":
-		return fmt.Sprintf("the upgrade to PostgreSQL %d was undone: the cluster runs %d, with all that was written", u.To, u.From)
+		return fmt.Sprintf("the upgrade to PostgreSQL %d was rolled back: the cluster runs %d, including the writes made since the upgrade", u.To, u.From)
 	case "finishing":
 		return fmt.Sprintf("the upgrade to PostgreSQL %d is being finished%s", u.To, withPrefix("; ", u.Step))
 	case "finished":
-		return fmt.Sprintf("the upgrade to PostgreSQL %d is finished, and %d is not needed any more", u.To, u.From)
+		return fmt.Sprintf("the upgrade to PostgreSQL %d is finished, and PostgreSQL %d is no longer needed", u.To, u.From)
 	}
-	return "this cluster was never upgraded: pgctl upgrade --to VERSION --dry-run says what that would take"
+	return "this cluster was never upgraded: pgctl upgrade --to VERSION --dry-run shows what an upgrade requires"
 }
 
-func (u Upgrade) describeProgress(back int) string {
+// describeProgress describes the running operation. fallbackVersion is the major version that the cluster keeps if the
+// operation fails.
+func (u Upgrade) describeProgress(fallbackVersion int) string {
 	text := withPrefix(", in phase ", u.Phase) + withPrefix("; ", u.Step)
 	if u.Committed {
-		return text + ". It goes on whatever fails"
+		return text + ". The operation is past its point of no return, and continues after any failure"
 	}
-	return fmt.Sprintf("%s. After any failure, or pgctl upgrade --cancel, the cluster stays with %d", text, back)
+	return fmt.Sprintf("%s. After any failure, or pgctl upgrade --cancel, the cluster stays on %d", text, fallbackVersion)
 }
 
+// describeRollback describes whether a rollback is possible, and what the operator can do next.
 func (u Upgrade) describeRollback() string {
-	const finish = "pgctl upgrade --finish deletes it"
-	const either = "see \"Rolling back\" in docs/operations/major-upgrade.md for the remedy, or " + finish
-	undone := withPrefix(". An undoing was given up: ", u.Reason)
+	const (
+		finish         = "pgctl upgrade --finish deletes the old version"
+		undoOrFinish   = "pgctl upgrade --undo rolls back, and " + finish
+		repairOrFinish = "see \"Rolling back\" in docs/operations/major-upgrade.md for the remedy; " + finish
+	)
+	notes := withPrefix(". A rollback was aborted: ", u.Reason)
 	if u.Fragile {
-		undone += ". Not every standby has its slots yet: a failover now may end the way back"
+		notes += ". Some standbys do not have the rollback's replication slots yet, so a failover now may make a rollback impossible"
 	}
 	switch w := u.WayBack; {
 	case w == nil:
-		return fmt.Sprintf("%s is starting %d as the way back: pgctl upgrade --undo goes back to it, %s%s", u.Keeper, u.From, finish, undone)
-	case w.Broken != "" && strings.Contains(u.Reason, w.Broken):
-		return fmt.Sprintf("%d on %s is no way back as it is: %s%s", u.From, u.Keeper, either, undone)
+		return fmt.Sprintf("%s is starting PostgreSQL %d for a possible rollback: %s%s", u.Keeper, u.From, undoOrFinish, notes)
+	case w.Broken != "" && strings.Contains(u.Reason, w.Broken): // The notes already give the reason.
+		return fmt.Sprintf("a rollback to PostgreSQL %d on %s is currently not possible: %s%s", u.From, u.Keeper, repairOrFinish, notes)
 	case w.Broken != "":
-		return fmt.Sprintf("%d on %s is no way back as it is (%s): %s%s", u.From, u.Keeper, w.Broken, either, undone)
+		return fmt.Sprintf("a rollback to PostgreSQL %d on %s is currently not possible (%s): %s%s", u.From, u.Keeper, w.Broken, repairOrFinish, notes)
 	case !w.Follows:
-		return fmt.Sprintf("%d on %s, the way back, does not follow now (%s): %s%s", u.From, u.Keeper, w.Trouble, finish, undone)
+		return fmt.Sprintf("rollback replication to PostgreSQL %d on %s is interrupted (%s): %s%s", u.From, u.Keeper, w.Trouble, finish, notes)
 	}
-	return fmt.Sprintf("%d follows on %s: pgctl upgrade --undo goes back to it, %s%s", u.From, u.Keeper, finish, undone)
+	return fmt.Sprintf("rollback replication keeps PostgreSQL %d on %s up to date: %s%s", u.From, u.Keeper, undoOrFinish, notes)
 }
 
 // Upgraded is an upgrade that runs the new version and still keeps the old version for a rollback.
 type Upgraded struct {
 	Upgrade
 
-	Since time.Time
+	Since time.Time // When the upgrade entered its current stage.
 }
 
 // rollbackStartGrace is how long rollback replication may take to start before it causes a warning.
@@ -89,14 +95,17 @@ func (ck *checker) checkUpgrade() {
 	}
 	switch w := u.WayBack; {
 	case w != nil && w.Broken != "":
-		ck.add(CodeWayBack, finding.SeverityWarning, u.Keeper, fmt.Sprintf("there is no way back to PostgreSQL %d: %s", u.From, w.Broken),
-			"see \"Rolling back\" in docs/operations/major-upgrade.md for the remedy; or stay with the new version: pgctl upgrade --finish")
+		ck.add(CodeWayBack, finding.SeverityWarning, u.Keeper, fmt.Sprintf("a rollback to PostgreSQL %d is not possible: %s", u.From, w.Broken),
+			"see \"Rolling back\" in docs/operations/major-upgrade.md for the remedy; or run pgctl upgrade --finish to stay on the new version")
 	case w != nil && !w.Follows && ck.Now.Sub(u.Since) > rollbackStartGrace:
-		ck.add(CodeWayBack, finding.SeverityWarning, u.Keeper, fmt.Sprintf("PostgreSQL %d, the way back, does not follow%s. The primary keeps WAL for it, up to a bound", u.From, withPrefix(": ", w.Trouble)),
-			"mend that; or stay with the new version: pgctl upgrade --finish")
+		ck.add(CodeWayBack, finding.SeverityWarning, u.Keeper,
+			fmt.Sprintf("rollback replication to PostgreSQL %d is interrupted%s. The primary retains WAL for the rollback, up to a limit",
+				u.From, withPrefix(": ", w.Trouble)),
+			"fix the cause of the interruption; or run pgctl upgrade --finish to stay on the new version")
 	default:
-		ck.add(CodeWayBack, finding.SeverityNotice, u.Keeper, fmt.Sprintf("PostgreSQL %d is kept as the way back, and takes every write a second time", u.From),
-			fmt.Sprintf("pgctl upgrade --finish, once you trust %d", u.To))
+		ck.add(CodeWayBack, finding.SeverityNotice, u.Keeper,
+			fmt.Sprintf("PostgreSQL %d is kept for a possible rollback, so every write is applied a second time", u.From),
+			fmt.Sprintf("run pgctl upgrade --finish once you trust PostgreSQL %d", u.To))
 	}
 }
 

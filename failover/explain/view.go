@@ -46,8 +46,8 @@ func (p Peer) Reaches() bool { return p.Lost < postgresUnreachableAfter }
 // NoAnswer returns the finding for the case that no node returns its view.
 func NoAnswer() finding.Finding {
 	return finding.Finding{
-		Code: CodeNoAnswer, Severity: finding.SeverityCritical, Problem: "no node answers at the address that the cluster knows it by",
-		Do: "run pgctl doctor where the nodes can be reached; pgctl node set changes tags, not addresses",
+		Code: CodeNoAnswer, Severity: finding.SeverityCritical, Problem: "no node responds at its address in the cluster's member list",
+		Do: "run pgctl doctor on a host that can reach the nodes; pgctl node set changes tags, not addresses",
 	}
 }
 
@@ -55,8 +55,8 @@ func NoAnswer() finding.Finding {
 // not respond.
 func Compare(members []pgcluster.NodeID, views []NodeView) []finding.Finding {
 	var out []finding.Finding
-	add := func(c finding.Code, id pgcluster.NodeID, problem, do string) {
-		out = append(out, finding.Finding{Code: c, Severity: finding.SeverityWarning, Node: id, Problem: problem, Do: do})
+	add := func(c finding.Code, id pgcluster.NodeID, problem, remedy string) {
+		out = append(out, finding.Finding{Code: c, Severity: finding.SeverityWarning, Node: id, Problem: problem, Do: remedy})
 	}
 	epoch, paused := uint64(0), false
 	for _, v := range views {
@@ -69,23 +69,25 @@ func Compare(members []pgcluster.NodeID, views []NodeView) []finding.Finding {
 		}
 		i := slices.IndexFunc(views, func(v NodeView) bool { return v.Node == id })
 		if i >= 0 && views[i].Epoch < epoch {
-			add(CodeOldState, id, fmt.Sprintf("knows of epoch %d, others of %d", views[i].Epoch, epoch), "mend its link to the Raft leader; it catches up by itself")
+			add(CodeOldState, id, fmt.Sprintf("the node is on epoch %d, but other nodes are on epoch %d", views[i].Epoch, epoch),
+				"fix the node's connection to the Raft leader; the node then catches up automatically")
 		}
-		noXPD, nobody := nodesNotReaching(views, id, Peer.Hears)
+		noXPD, fromAll := nodesNotReaching(views, id, Peer.Hears)
 		switch {
-		case nobody:
-			add(CodeUnheard, id, "its xpd is heard by no node that answers pgctl", "start its host and xpd, or mend its network")
+		case fromAll:
+			add(CodeUnheard, id, "the node's xpd is unreachable from every node that responds to pgctl", "start the host and its xpd, or fix the host's network")
 		case i < 0:
-			add(CodeNoAnswer, id, "its xpd does not answer pgctl", "start xpd there, or run pgctl where every node can be reached")
+			add(CodeNoAnswer, id, "the node's xpd does not respond to pgctl", "start xpd on the node, or run pgctl on a host that can reach every node")
 		}
-		if !nobody && len(noXPD) > 0 {
+		if !fromAll && len(noXPD) > 0 {
 			out = append(out, xpdUnreachableFinding(id, noXPD))
 		}
-		noPostgres, nobody := nodesNotReaching(views, id, Peer.Reaches)
+		noPostgres, fromAll := nodesNotReaching(views, id, Peer.Reaches)
 		switch {
 		case paused: // xpd has stopped PostgreSQL on purpose.
-		case nobody:
-			add(CodeUnreached, id, "no node that answers pgctl can connect to its PostgreSQL", "see pgctl status for its state, and PostgreSQL's log there")
+		case fromAll:
+			add(CodeUnreached, id, "the node's PostgreSQL is unreachable from every node that responds to pgctl",
+				"check the node's state in pgctl status, and read PostgreSQL's log on the node")
 		case len(noPostgres) > 0:
 			out = append(out, postgresUnreachableFinding(id, noPostgres))
 		}
@@ -95,15 +97,15 @@ func Compare(members []pgcluster.NodeID, views []NodeView) []finding.Finding {
 
 func xpdUnreachableFinding(id pgcluster.NodeID, from []pgcluster.NodeID) finding.Finding {
 	return finding.Finding{
-		Code: CodeUnheard, Severity: finding.SeverityWarning, Node: id, Problem: "its xpd is not heard by " + List(from),
-		Do: "fix the network between them (HTTP port); other nodes hear it",
+		Code: CodeUnheard, Severity: finding.SeverityWarning, Node: id, Problem: "the node's xpd is unreachable from " + List(from),
+		Do: "fix the network between these nodes (HTTP port); other nodes can reach the node",
 	}
 }
 
 func postgresUnreachableFinding(id pgcluster.NodeID, from []pgcluster.NodeID) finding.Finding {
 	return finding.Finding{
-		Code: CodeUnreached, Severity: finding.SeverityWarning, Node: id, Problem: "its PostgreSQL cannot be connected to from " + List(from),
-		Do: "fix the network between them (PostgreSQL's port); if that is well, PostgreSQL's log there says why",
+		Code: CodeUnreached, Severity: finding.SeverityWarning, Node: id, Problem: "the node's PostgreSQL is unreachable from " + List(from),
+		Do: "fix the network between these nodes (PostgreSQL's port); if the network works, PostgreSQL's log on the node shows the cause",
 	}
 }
 
@@ -112,8 +114,9 @@ func postgresUnreachableFinding(id pgcluster.NodeID, from []pgcluster.NodeID) fi
 func (ck *checker) checkLinks() {
 	for _, n := range ck.Nodes {
 		var noXPD, noPostgres []pgcluster.NodeID
+		targetIsHealthy := n.Seen() && n.Well && !n.inMaintenance()
 		for _, from := range ck.Nodes {
-			if !n.Seen() || !n.Well || n.inMaintenance() || !from.Seen() || from.inMaintenance() {
+			if !targetIsHealthy || !from.Seen() || from.inMaintenance() {
 				continue
 			}
 			if slices.Contains(from.Report.Unheard, n.ID) {
@@ -124,10 +127,10 @@ func (ck *checker) checkLinks() {
 			}
 		}
 		if len(noXPD) > 0 {
-			ck.found = append(ck.found, xpdUnreachableFinding(n.ID, noXPD))
+			ck.findings = append(ck.findings, xpdUnreachableFinding(n.ID, noXPD))
 		}
 		if len(noPostgres) > 0 {
-			ck.found = append(ck.found, postgresUnreachableFinding(n.ID, noPostgres))
+			ck.findings = append(ck.findings, postgresUnreachableFinding(n.ID, noPostgres))
 		}
 	}
 }
@@ -137,19 +140,19 @@ func justStarted(r pgcluster.Report) bool {
 	return !r.RunsSince.IsZero() && r.Wall.Sub(r.RunsSince) < 2*postgresUnreachableAfter
 }
 
-// nodesNotReaching returns the nodes whose views show peer id as not reached, and whether that applies to every view of
-// the peer.
-func nodesNotReaching(views []NodeView, id pgcluster.NodeID, reached func(Peer) bool) (ids []pgcluster.NodeID, nobody bool) {
-	asked := 0
+// nodesNotReaching returns the nodes for whose view of peer id the function reached is false. fromAll is true if at
+// least one view includes the peer, and no such view reaches it.
+func nodesNotReaching(views []NodeView, id pgcluster.NodeID, reached func(Peer) bool) (ids []pgcluster.NodeID, fromAll bool) {
+	observers := 0
 	for _, v := range views {
 		i := slices.IndexFunc(v.Peers, func(p Peer) bool { return p.Node == id })
 		if i < 0 {
 			continue
 		}
-		asked++
+		observers++
 		if !reached(v.Peers[i]) {
 			ids = append(ids, v.Node)
 		}
 	}
-	return ids, asked > 0 && len(ids) == asked
+	return ids, observers > 0 && len(ids) == observers
 }

@@ -25,7 +25,7 @@ type NotStarted struct {
 func (f NotStarted) String() string {
 	text := "the cluster has not started yet"
 	if len(f.Foreign) > 0 {
-		text = "not adopted yet (PostgreSQL on " + List(f.Foreign) + " is foreign, and serves its applications as before)"
+		text = "the cluster is not adopted yet (xpd does not manage PostgreSQL on " + List(f.Foreign) + ", which serves its applications as before)"
 	}
 	if f.Refusal != "" {
 		text += ": " + f.Refusal
@@ -54,11 +54,11 @@ func (f LostPrimary) String() string { return f.Reason }
 // SilentPrimary is a primary whose xpd is unreachable and whose PostgreSQL no standby reaches.
 type SilentPrimary struct {
 	Node  pgcluster.NodeID
-	Needs Needs
+	Needs Needs // The nodes that a failover is waiting for.
 }
 
 func (f SilentPrimary) String() string {
-	return appendFacts(fmt.Sprintf("the primary %s is silent", f.Node), f.Needs)
+	return appendFacts(fmt.Sprintf("the primary %s is unreachable", f.Node), f.Needs)
 }
 
 // DeadPostgres is a primary whose PostgreSQL does not run.
@@ -78,7 +78,7 @@ type HungPostgres struct {
 }
 
 func (f HungPostgres) String() string {
-	return appendFacts(fmt.Sprintf("PostgreSQL on %s does not answer", f.Node), f.Needs)
+	return appendFacts(fmt.Sprintf("PostgreSQL on %s does not respond", f.Node), f.Needs)
 }
 
 // RunsAsStandby is a recorded primary whose PostgreSQL runs as a standby.
@@ -92,7 +92,7 @@ func (f RunsAsStandby) String() string {
 type NotOpen struct{ Node pgcluster.NodeID }
 
 func (f NotOpen) String() string {
-	return fmt.Sprintf("PostgreSQL on %s is not open to clients", f.Node)
+	return fmt.Sprintf("PostgreSQL on %s does not accept clients yet", f.Node)
 }
 
 // NoConnections is a PostgreSQL server that accepts no new connections. Existing sessions may still work.
@@ -102,7 +102,7 @@ type NoConnections struct {
 }
 
 func (f NoConnections) String() string {
-	return fmt.Sprintf("PostgreSQL on %s has let nobody connect for %s", f.Node, Tenths(f.For))
+	return fmt.Sprintf("PostgreSQL on %s has accepted no connections for %s", f.Node, Tenths(f.For))
 }
 
 // StalledWAL is a node whose WAL writes do not complete.
@@ -112,7 +112,7 @@ type StalledWAL struct {
 }
 
 func (f StalledWAL) String() string {
-	return fmt.Sprintf("the disk of %s has not taken any WAL for %s", f.Node, Tenths(f.For))
+	return fmt.Sprintf("WAL writes on %s have been stalled for %s", f.Node, Tenths(f.For))
 }
 
 // StalledData is a node whose data disk does not respond at all.
@@ -122,7 +122,7 @@ type StalledData struct {
 }
 
 func (f StalledData) String() string {
-	return fmt.Sprintf("the disk with the data of %s has not answered anything for %s", f.Node, Tenths(f.For))
+	return fmt.Sprintf("the data disk of %s has not responded for %s", f.Node, Tenths(f.For))
 }
 
 // RefusesWrites is a primary on which every write fails with an error.
@@ -138,7 +138,7 @@ func (f RefusesWrites) String() string { return fmt.Sprintf("%s refuses writes: 
 type TooFewStream struct {
 	Primary pgcluster.NodeID
 	K       int
-	Of      []pgcluster.NodeID
+	Of      []pgcluster.NodeID // The sync set.
 	Absent  Absentees
 }
 
@@ -154,23 +154,24 @@ type MayBeDead struct {
 }
 
 func (f MayBeDead) String() string {
-	return fmt.Sprintf("%s may have died: by what they say themselves, nothing streams from it to %s", f.Primary, List(f.Deny))
+	return fmt.Sprintf("the primary %s may have failed: these standbys report that they do not stream from it: %s", f.Primary, List(f.Deny))
 }
 
-// Recruiting is an operation that is looking for a node with every acknowledged commit.
+// Recruiting is an operation that asks standbys to stop streaming from the old primary, in order to find a node with
+// every acknowledged commit.
 type Recruiting struct {
-	Kind   string
+	Kind   string // The kind of operation, such as "failover".
 	Epoch  uint64
 	Vain   int    // The number of consecutive failed promotions, or 0 if there were only a few.
 	Last   string // The reason why the last promotion failed.
 	Lacks  Lacks
-	Forced *Forced
+	Forced *Forced // Nil unless an operator has accepted data loss.
 }
 
 func (f Recruiting) String() string {
-	text := fmt.Sprintf("%s to epoch %d recruits", f.Kind, f.Epoch)
+	text := fmt.Sprintf("%s to epoch %d is recruiting standbys", f.Kind, f.Epoch)
 	if f.Vain > 0 {
-		text += fmt.Sprintf(" after %d promotions in vain, the last because %s", f.Vain, f.Last)
+		text += fmt.Sprintf(" after %d failed promotions (last failure: %s)", f.Vain, f.Last)
 	}
 	text = appendFacts(text, f.Lacks)
 	if f.Forced != nil {
@@ -188,14 +189,14 @@ type Lacks struct {
 
 func (f Lacks) String() string {
 	text := f.Needs.String()
-	more := f.Absent.String()
+	cause := f.Absent.String()
 	if len(f.Forbidden) > 0 {
-		more = "no other node has all of the WAL of " + List(f.Forbidden) + ", which must not be promoted (nofailover)"
+		cause = "no other node has all of the WAL of " + List(f.Forbidden) + ", which must not be promoted (nofailover)"
 	}
-	if text == "" || more == "" {
-		return text + more
+	if text == "" || cause == "" {
+		return text + cause
 	}
-	return text + "; " + more
+	return text + "; " + cause
 }
 
 // Forced describes a failover with accepted data loss. Wait is the time until it may promote a node.
@@ -203,23 +204,24 @@ type Forced struct{ Wait time.Duration }
 
 func (f Forced) String() string {
 	if f.Wait > 0 {
-		return fmt.Sprintf("data loss is accepted, in %s", max(Tenths(f.Wait), 100*time.Millisecond))
+		return fmt.Sprintf("data loss is accepted, and a standby may be promoted in %s", max(Tenths(f.Wait), 100*time.Millisecond))
 	}
-	return "data loss is accepted, and no standby is there to promote"
+	return "data loss is accepted, but no standby is available for promotion"
 }
 
-// AwaitsBarrier is a new primary whose first commit is not acknowledged yet.
+// AwaitsBarrier is a new primary whose barrier is not acknowledged yet. The barrier is a small commit that K standbys
+// must confirm before the primary accepts clients.
 type AwaitsBarrier struct {
-	Kind   string
-	To     pgcluster.NodeID
+	Kind   string           // The kind of operation, such as "failover".
+	To     pgcluster.NodeID // The new primary.
 	K      int
-	Silent []pgcluster.NodeID
+	Silent []pgcluster.NodeID // The unreachable data nodes.
 }
 
 func (f AwaitsBarrier) String() string {
-	text := fmt.Sprintf("%s of %s waits until %s", f.Kind, f.To, standbysStream(f.K))
+	text := fmt.Sprintf("%s waits until %s from the primary %s", f.Kind, standbysStream(f.K), f.To)
 	if len(f.Silent) > 0 {
-		text += "; silent: " + List(f.Silent)
+		text += "; unreachable: " + List(f.Silent)
 	}
 	return text
 }
@@ -237,9 +239,9 @@ func (f InPhase) String() string {
 
 // Held is a needed failover that does not start.
 type Held struct {
-	Reason string // The reason why the failover is needed.
-	Fenced bool
-	Pause  *Pause
+	Reason string        // The reason why the failover is needed.
+	Fenced bool          // True if an operator has fenced the primary, which prevents a failover.
+	Pause  *Pause        // Nil unless automatic failover is paused.
 	Wait   time.Duration // The remaining cooldown after recent failovers.
 	Alone  string        // The reason why no standby can take over.
 }
@@ -253,11 +255,11 @@ type Pause struct {
 func (f Held) String() string {
 	switch {
 	case f.Fenced:
-		return f.Reason + "; nothing is done, because it is fenced"
+		return f.Reason + "; xpd takes no action, because the primary is fenced"
 	case f.Pause != nil:
-		return fmt.Sprintf("%s; nothing is done, because the cluster is paused until %s: %s", f.Reason, Time(f.Pause.Until), f.Pause.Reason)
+		return fmt.Sprintf("%s; xpd takes no action, because the cluster is paused until %s: %s", f.Reason, Time(f.Pause.Until), f.Pause.Reason)
 	case f.Wait > 0:
-		return fmt.Sprintf("%s; failovers follow each other quickly, so the next one waits for %s more", f.Reason, max(Tenths(f.Wait), 100*time.Millisecond))
+		return fmt.Sprintf("%s; recent failovers were frequent, so the next failover waits another %s", f.Reason, max(Tenths(f.Wait), 100*time.Millisecond))
 	}
-	return f.Reason + "; no standby takes over: " + f.Alone
+	return f.Reason + "; no standby can take over: " + f.Alone
 }
