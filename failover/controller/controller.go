@@ -29,9 +29,11 @@ type Log interface {
 	Changed(after uint64) <-chan struct{}
 }
 
-// Leadership reports and transfers Raft leadership. LeaderCh can deliver true twice in a row if leadership was lost and
-// regained in between. Barrier waits until this node has applied all committed entries, and returns the term in which
-// it leads.
+// Leadership reports and transfers Raft leadership.
+//
+// LeaderCh delivers true when this node becomes the leader, and false when it stops being the leader. It can deliver true
+// twice in a row if leadership was lost and regained in between. Barrier waits until this node has applied all committed
+// entries, and returns the term in which it leads.
 type Leadership interface {
 	LeaderCh() <-chan bool
 	Barrier(ctx context.Context) (term uint64, err error)
@@ -59,11 +61,11 @@ type Options struct {
 }
 
 const (
-	interval       = 100 * time.Millisecond // Time between decisions when no event wakes the loop.
-	saveTimeout    = 2 * time.Second
-	barrierTimeout = 5 * time.Second
-	moveInterval   = 5 * time.Second // Time between attempts to transfer leadership.
-	moveTimeout    = 2 * time.Second
+	decisionInterval = 100 * time.Millisecond // Time between decisions when no event wakes the loop.
+	saveTimeout      = 2 * time.Second
+	barrierTimeout   = 5 * time.Second
+	moveInterval     = 5 * time.Second // Time between attempts to transfer leadership.
+	moveTimeout      = 2 * time.Second
 )
 
 // Controller observes all nodes continuously, and makes decisions while this node is the Raft leader.
@@ -73,8 +75,9 @@ type Controller struct {
 	metrics  *metrics
 	term     atomic.Uint64 // The Raft term in which this node decides, or 0.
 
-	movedAt time.Time // Only the decision loop uses this field and the next two.
-	moves   int
+	// Only the decision loop uses the following fields.
+	movedAt time.Time // The last attempt to transfer leadership.
+	moves   int       // The number of such attempts.
 	group   groupReconciler
 }
 
@@ -96,35 +99,36 @@ func (c *Controller) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case leads := <-c.o.Leadership.LeaderCh():
-			if leads {
+		case isLeader := <-c.o.Leadership.LeaderCh():
+			if isLeader {
 				c.leadUntilLost(ctx)
 			}
 		}
 	}
 }
 
+// leadUntilLost runs the decision loop until this node loses leadership or ctx ends.
 func (c *Controller) leadUntilLost(ctx context.Context) {
 	leadCtx, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { c.lead(leadCtx) })
+	wg.Go(func() { c.runLeaderTerms(leadCtx) })
 	defer wg.Wait()
 	defer stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case leads := <-c.o.Leadership.LeaderCh():
-			if !leads {
+		case isLeader := <-c.o.Leadership.LeaderCh():
+			if !isLeader {
 				return
 			}
 		}
 	}
 }
 
-// lead runs the decision loop once per Raft term. If leadership was lost and regained unnoticed, the new term needs a
-// new barrier and new order stamps.
-func (c *Controller) lead(ctx context.Context) {
+// runLeaderTerms runs the decision loop once per Raft term. If leadership was lost and regained unnoticed, the new term
+// needs a new Raft barrier, and its orders must carry the new term.
+func (c *Controller) runLeaderTerms(ctx context.Context) {
 	for ctx.Err() == nil {
 		barrierCtx, cancel := context.WithTimeout(ctx, barrierTimeout)
 		term, err := c.o.Leadership.Barrier(barrierCtx)
@@ -134,9 +138,9 @@ func (c *Controller) lead(ctx context.Context) {
 			continue
 		}
 		if !errors.Is(err, failover.ErrNotLeader) && ctx.Err() == nil {
-			c.o.Logger.WarnContext(ctx, "barrier failed, will retry", "error", err)
+			c.o.Logger.WarnContext(ctx, "Raft barrier failed, so this node cannot act as leader yet; retrying", "error", err)
 		}
-		sleep(ctx, interval)
+		sleep(ctx, decisionInterval)
 	}
 }
 
@@ -146,26 +150,26 @@ func (c *Controller) runTerm(ctx context.Context, term uint64) {
 	orders := newDispatcher(ctx, c.o, c.metrics)
 	defer orders.wait()
 	defer stop()
-	c.o.Logger.InfoContext(ctx, "this node leads", "term", term)
+	c.o.Logger.InfoContext(ctx, "this node is now the Raft leader", "term", term)
 	c.group = newGroupReconciler(c.o)
 	c.term.Store(term)
-	c.observer.leads.Store(true)
+	c.observer.isLeader.Store(true)
 	c.metrics.leading.Set(1)
 	defer func() {
 		c.term.Store(0)
-		c.observer.leads.Store(false)
+		c.observer.isLeader.Store(false)
 		c.metrics.leading.Set(0)
-		c.o.Logger.InfoContext(ctx, "this node leads no more", "term", term)
+		c.o.Logger.InfoContext(ctx, "this node is no longer the Raft leader", "term", term)
 	}()
 	for ctx.Err() == nil && c.o.Leadership.Term() == term {
-		index, changed, err := c.step(ctx, term, orders)
+		index, changed, err := c.runStep(ctx, term, orders)
 		switch {
 		case errors.Is(err, failover.ErrNotLeader):
 			return
 		case changed, errors.Is(err, failover.ErrStale):
 			continue
 		case err != nil && ctx.Err() == nil:
-			c.o.Logger.WarnContext(ctx, "decision not saved, will decide again", "error", err)
+			c.o.Logger.WarnContext(ctx, "failed to save the cluster state in Raft; retrying with a new decision", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -176,26 +180,27 @@ func (c *Controller) runTerm(ctx context.Context, term uint64) {
 	}
 }
 
+// nextTick returns a channel that fires when the next periodic decision is due.
 func (c *Controller) nextTick() <-chan time.Time {
 	if s, _ := c.o.Log.State(); c.observer.isIdle(s) {
 		return poll.Tick(idleInterval)
 	}
-	return time.After(interval)
+	return time.After(decisionInterval)
 }
 
-// step observes, decides, saves and then sends orders, in that order. It returns the index of the resulting state and
-// whether the state changed.
-func (c *Controller) step(ctx context.Context, term uint64, orders *dispatcher) (index uint64, changed bool, err error) {
+// runStep observes, decides, saves and then sends orders, in that order. It returns the index of the resulting state
+// and whether the state changed.
+func (c *Controller) runStep(ctx context.Context, term uint64, orders *dispatcher) (index uint64, changed bool, err error) {
 	prev, index := c.o.Log.State()
 	view := c.View()
-	next, todo := c.decide(prev, view)
+	next, toSend := c.decide(prev, view)
 	if !reflect.DeepEqual(prev, next) {
 		if index, err = c.save(ctx, index, prev, next); err != nil {
 			return index, false, err
 		}
 		changed = true
 	}
-	for _, o := range todo {
+	for _, o := range toSend {
 		o.Stamp.Term, o.Stamp.Index = term, index
 		orders.send(o)
 	}
@@ -204,6 +209,8 @@ func (c *Controller) step(ctx context.Context, term uint64, orders *dispatcher) 
 	return index, changed, nil
 }
 
+// decide returns the next state and the orders to send. At the cluster's first start, it only records the initial
+// members.
 func (c *Controller) decide(prev failover.State, view failover.View) (failover.State, []pgcluster.Order) {
 	if len(prev.Members) == 0 {
 		prev.Members = c.o.Members
@@ -222,21 +229,21 @@ func (c *Controller) save(ctx context.Context, base uint64, prev, next failover.
 	if err != nil {
 		return base, err
 	}
-	c.record(ctx, prev, next)
+	c.recordChange(ctx, prev, next)
 	return index, nil
 }
 
-// moveLeadership transfers Raft leadership to a better placed node, if there is one; see failover.MoveLeadership.
+// moveLeadership transfers Raft leadership to a more suitable node, if there is one; see failover.MoveLeadership.
 func (c *Controller) moveLeadership(ctx context.Context, s failover.State, v failover.View, orders *dispatcher) {
 	if time.Since(c.movedAt) < moveInterval {
 		return
 	}
-	better, reason := failover.MoveLeadership(s, v, c.o.Policy, c.o.Self)
-	better = c.filterVoters(better)
-	if len(better) == 0 {
+	candidates, reason := failover.MoveLeadership(s, v, c.o.Policy, c.o.Self)
+	candidates = c.filterVoters(candidates)
+	if len(candidates) == 0 {
 		return
 	}
-	to := better[c.moves%len(better)] // Rotate through the candidates, in case the last transfer failed.
+	to := candidates[c.moves%len(candidates)] // Rotate through the candidates, in case the last transfer failed.
 	c.moves++
 	c.movedAt = time.Now()
 	orders.wg.Go(func() {
@@ -245,9 +252,9 @@ func (c *Controller) moveLeadership(ctx context.Context, s failover.State, v fai
 		err := c.o.Leadership.TransferLeadership(moveCtx, to)
 		if err == nil {
 			c.observer.recordLeadershipMove()
-			c.o.Logger.InfoContext(ctx, "leadership moves", "to", to, "reason", reason)
+			c.o.Logger.InfoContext(ctx, "transferred Raft leadership to another node", "to", to, "reason", reason)
 		} else if ctx.Err() == nil {
-			c.o.Logger.WarnContext(ctx, "leadership stays here for now", "to", to, "reason", reason, "error", err)
+			c.o.Logger.WarnContext(ctx, "failed to transfer Raft leadership; this node remains the leader", "to", to, "reason", reason, "error", err)
 		}
 	})
 }
@@ -269,11 +276,11 @@ func (c *Controller) filterVoters(ids []pgcluster.NodeID) []pgcluster.NodeID {
 func (c *Controller) Change(ctx context.Context, f func(failover.State, failover.View) (failover.State, error)) (failover.State, error) {
 	for {
 		if c.term.Load() == 0 {
-			return failover.State{}, fmt.Errorf("change the cluster: %w", failover.ErrNotLeader)
+			return failover.State{}, fmt.Errorf("change the cluster state: %w", failover.ErrNotLeader)
 		}
 		prev, base := c.o.Log.State()
 		if len(prev.Members) == 0 {
-			return failover.State{}, fmt.Errorf("change the cluster: %w", failover.ErrNotLeader)
+			return failover.State{}, fmt.Errorf("change the cluster state: %w", failover.ErrNotLeader)
 		}
 		next, err := f(prev, c.View())
 		if err != nil {
@@ -287,7 +294,7 @@ func (c *Controller) Change(ctx context.Context, f func(failover.State, failover
 		case err == nil:
 			return next, nil
 		case !errors.Is(err, failover.ErrStale):
-			return failover.State{}, fmt.Errorf("change the cluster: %w", err)
+			return failover.State{}, fmt.Errorf("change the cluster state: %w", err)
 		}
 	}
 }

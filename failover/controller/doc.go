@@ -1,6 +1,6 @@
 // Package controller drives the state machine of package failover. It observes the nodes, calls failover.Decide,
 // failover.AdvanceTrial and failover.AdvanceBackups, saves the new state in Raft, and only then sends the resulting
-// orders.
+// orders. An order is a command to the agent that manages a node's PostgreSQL.
 //
 // Every node observes continuously, so that a new leader has evidence immediately. A node decides and sends orders only
 // after it has won leadership and passed a Raft barrier, and only until the term changes. Each order carries the epoch,

@@ -24,8 +24,8 @@ const (
 // term and calls it from one goroutine.
 type groupReconciler struct {
 	o         Options
-	checkedAt time.Time // The time of the last check.
-	busy      *atomic.Bool
+	checkedAt time.Time                      // The time of the last check.
+	busy      *atomic.Bool                   // True while a background poll or change is running.
 	removed   map[pgcluster.NodeID]time.Time // When each server was first seen to be a non-member.
 	reachable map[pgcluster.NodeID]bool      // Whether each node was reachable at its last check as a member.
 
@@ -35,9 +35,9 @@ type groupReconciler struct {
 
 // catchUp is a non-voter's progress in replicating the log.
 type catchUp struct {
-	since   time.Time
-	target  uint64 // The log index that the server must apply.
-	applied uint64 // The log index that the server has applied.
+	since   time.Time // The start of the period in which the server has kept up.
+	target  uint64    // The log index that the server must apply.
+	applied uint64    // The log index that the server has applied.
 }
 
 func newGroupReconciler(o Options) groupReconciler {
@@ -58,12 +58,12 @@ func (g *groupReconciler) reconcile(ctx context.Context, s failover.State, index
 	servers := g.o.Group.Servers()
 	g.trackRemoved(servers, s, now)
 	for _, m := range s.Members {
-		o, reports := v.Reports[m.ID]
-		g.reachable[m.ID] = reports && v.Now-o.At < g.o.Policy.Silence
+		o, reported := v.Reports[m.ID]
+		g.reachable[m.ID] = reported && v.Now-o.At < g.o.Policy.Silence
 	}
-	isReachable := func(id pgcluster.NodeID) bool { up, asked := g.reachable[id]; return up || !asked }
-	notified := func(id pgcluster.NodeID) bool { return now.Sub(g.removed[id]) >= removalDelay }
-	change, found := failover.NextGroupChange(servers, s.Members, g.o.Self, g.stablePredicate(now, v), notified, isReachable)
+	isReachable := func(id pgcluster.NodeID) bool { up, checked := g.reachable[id]; return up || !checked }
+	knowsOfRemoval := func(id pgcluster.NodeID) bool { return now.Sub(g.removed[id]) >= removalDelay }
+	change, found := failover.NextGroupChange(servers, s.Members, g.o.Self, g.stablePredicate(now, v), knowsOfRemoval, isReachable)
 	wg.Go(func() {
 		defer g.busy.Store(false)
 		g.pollNonvoters(ctx, servers, index)
@@ -80,7 +80,7 @@ func (g *groupReconciler) trackRemoved(servers []failover.Server, s failover.Sta
 	for _, srv := range servers {
 		if _, member := s.Member(srv.ID); member {
 			delete(g.removed, srv.ID)
-		} else if _, noted := g.removed[srv.ID]; !noted {
+		} else if _, tracked := g.removed[srv.ID]; !tracked {
 			g.removed[srv.ID] = now
 		}
 	}
@@ -93,8 +93,9 @@ func (g *groupReconciler) stablePredicate(now time.Time, v failover.View) func(p
 	defer g.mu.Unlock()
 	stable := map[pgcluster.NodeID]bool{}
 	for id, f := range g.nonvoters {
-		o, reports := v.Reports[id]
-		stable[id] = reports && v.Now-o.At < g.o.Policy.Silence && f.applied >= f.target && now.Sub(f.since) >= stableFor
+		o, reported := v.Reports[id]
+		reachable := reported && v.Now-o.At < g.o.Policy.Silence
+		stable[id] = reachable && f.applied >= f.target && now.Sub(f.since) >= stableFor
 	}
 	return func(id pgcluster.NodeID) bool { return stable[id] }
 }
@@ -111,20 +112,20 @@ func (g *groupReconciler) pollNonvoters(ctx context.Context, servers []failover.
 			continue
 		}
 		wg.Go(func() {
-			who, err := g.o.Nodes.Identity(ctx, srv.ID)
-			g.recordCatchUp(srv.ID, index, who.Applied, err == nil && who.Node == srv.ID)
+			identity, err := g.o.Nodes.Identity(ctx, srv.ID)
+			g.recordCatchUp(srv.ID, index, identity.Applied, err == nil && identity.Node == srv.ID)
 		})
 	}
 }
 
-// recordCatchUp records a non-voter's applied index. The stability period restarts if the server does not respond, or
-// has not reached the index that the log had at its first response.
-func (g *groupReconciler) recordCatchUp(id pgcluster.NodeID, index, applied uint64, answered bool) {
+// recordCatchUp records a non-voter's applied index; index is the leader's current log index. The stability period
+// restarts if the server has not responded, or has not reached the index that the log had at its first response.
+func (g *groupReconciler) recordCatchUp(id pgcluster.NodeID, index, applied uint64, responded bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	f, known := g.nonvoters[id]
 	switch {
-	case !answered:
+	case !responded:
 		delete(g.nonvoters, id)
 		return
 	case !known:
@@ -136,6 +137,7 @@ func (g *groupReconciler) recordCatchUp(id pgcluster.NodeID, index, applied uint
 	g.nonvoters[id] = f
 }
 
+// applyChange applies and logs one change. A leader that is no longer a member transfers its leadership instead.
 func (g *groupReconciler) applyChange(ctx context.Context, c failover.GroupChange, servers []failover.Server, s failover.State) {
 	var err error
 	if c.Step == failover.GroupLeave {

@@ -8,15 +8,15 @@ import (
 )
 
 // While the cluster is idle and healthy, the controller polls and decides less often. Nodes still report every change
-// immediately. A value that merely grows, such as a silence or a stall, ends the idle mode long before it can cause a
-// failover (TestCalm_endsInTime).
+// immediately. A value that merely grows, such as the time without a response or the duration of a disk stall, ends the
+// idle mode long before it can cause a failover (TestCalm_endsInTime).
 const (
-	idlePoll          = 500 * time.Millisecond // Replaces longPoll while idle.
-	idleInterval      = 250 * time.Millisecond // Replaces interval while idle.
-	alertPoll         = 100 * time.Millisecond // Used while a failover may depend on the standbys' next reports.
-	alertWindow       = 3 * time.Second
-	overdueAfter      = idlePoll + 150*time.Millisecond
-	maxHealthySilence = 750 * time.Millisecond // A healthy primary with a running xpd responds more often than this.
+	idlePoll          = 500 * time.Millisecond          // Replaces longPoll while idle.
+	idleInterval      = 250 * time.Millisecond          // Replaces interval while idle.
+	alertPoll         = 100 * time.Millisecond          // Used while a failover may depend on the standbys' next reports.
+	alertWindow       = 3 * time.Second                 // alertPoll applies until the primary's last report is this old.
+	overdueAfter      = idlePoll + 150*time.Millisecond // A report this old is overdue.
+	maxHealthySilence = 750 * time.Millisecond          // A healthy primary with a running xpd responds more often than this.
 )
 
 // isIdle reports whether no change is in progress and every node has recently reported that it is healthy.
@@ -28,8 +28,8 @@ func (o *observer) isIdle(s failover.State) bool {
 	defer o.mu.Unlock()
 	now := time.Since(o.start)
 	for _, m := range s.Members {
-		seen, ok := o.reports[m.ID]
-		if !ok || now-seen.At > overdueAfter || !m.Witness && !isHealthy(seen.Report) {
+		observation, ok := o.reports[m.ID]
+		if !ok || now-observation.At > overdueAfter || !m.Witness && !isHealthy(observation.Report) {
 			return false
 		}
 	}
@@ -40,13 +40,15 @@ func (o *observer) isIdle(s failover.State) bool {
 func (o *observer) isNewlyOverdue(id pgcluster.NodeID) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	seen, ok := o.reports[id]
-	age := time.Since(o.start) - seen.At
+	observation, ok := o.reports[id]
+	age := time.Since(o.start) - observation.At
 	return ok && age > overdueAfter && age < alertWindow
 }
 
+// isHealthy reports whether a data node's report shows a responsive server with no unfinished order and no stall.
 func isHealthy(r pgcluster.Report) bool {
-	hears := r.Role == pgcluster.RolePrimary || r.Receiver.Streaming && r.Receiver.HeardAgo < maxHealthySilence
-	return hears && r.Running() && r.Order.Done && r.WriteRefused == nil && r.AnsweredAgo < maxHealthySilence &&
-		max(r.ConnectStalled, r.WriteStalled, r.DataStalled) == 0
+	replicates := r.Role == pgcluster.RolePrimary || r.Receiver.Streaming && r.Receiver.HeardAgo < maxHealthySilence
+	responds := r.Running() && r.AnsweredAgo < maxHealthySilence
+	writable := r.WriteRefused == nil && max(r.ConnectStalled, r.WriteStalled, r.DataStalled) == 0
+	return replicates && responds && r.Order.Done && writable
 }

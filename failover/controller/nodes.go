@@ -20,6 +20,7 @@ type Nodes interface {
 
 // Agent is this node's in-process agent.
 type Agent interface {
+	// Submit returns nil once the agent has accepted the order o.
 	Submit(ctx context.Context, o pgcluster.Order) error
 	// Changed returns the report as soon as its Seq exceeds after or ctx ends.
 	Changed(ctx context.Context, after uint64) pgcluster.Report
@@ -33,7 +34,7 @@ type Reach struct {
 	others Nodes
 }
 
-// ShortCut returns a Reach that calls local for node self and others for the rest.
+// ShortCut returns a Reach that calls the agent local for node self, and the network client others for all other nodes.
 func ShortCut(self pgcluster.NodeID, local Agent, others Nodes) Reach {
 	return Reach{self: self, local: local, others: others}
 }

@@ -21,7 +21,7 @@ const (
 	pollGrace      = 750 * time.Millisecond // Added to the poll duration, or at least to longPoll, to give the request's timeout.
 	pollRetryDelay = 50 * time.Millisecond  // The wait after a failed poll.
 	heartbeat      = 250 * time.Millisecond // The observer's own tick, which detects process stalls.
-	maxOpened      = 30                     // The number of failovers to remember.
+	maxFailovers   = 30                     // The number of failovers to remember.
 	maxFailoverAge = time.Hour              // Caps a failover's age, far beyond any cooldown.
 	stallThreshold = 700 * time.Millisecond // A gap this long between ticks means that this process was not running.
 )
@@ -34,20 +34,20 @@ type observer struct {
 	logger         *slog.Logger
 	start          time.Time     // The origin of all durations, with a monotonic clock reading.
 	wake           chan struct{} // Wakes the decision loop. Holds at most one signal.
-	leads          atomic.Bool   // True while this node makes decisions.
+	isLeader       atomic.Bool   // True while this node makes decisions.
 
-	mu          sync.Mutex
-	lastTick    time.Duration // When this process was last seen running.
-	since       time.Duration
-	reports     map[pgcluster.NodeID]failover.Observation
-	streamed    map[pgcluster.NodeID]time.Duration
-	epoch       uint64 // The epoch to which streamed refers.
-	phase       phaseKey
-	phaseAt     time.Duration
-	known       map[pgcluster.NodeID]bool // The current members.
-	newestEpoch uint64                    // The highest epoch seen.
-	opened      []time.Duration           // When recent failovers opened their epochs, oldest first.
-	movedAt     time.Duration             // When this node last transferred leadership.
+	mu           sync.Mutex
+	lastTick     time.Duration // When this process was last seen running.
+	since        time.Duration // The start of uninterrupted observation.
+	reports      map[pgcluster.NodeID]failover.Observation
+	streamed     map[pgcluster.NodeID]time.Duration // When the primary last reported streaming to each node.
+	epoch        uint64                             // The epoch to which streamed refers.
+	phase        phaseKey
+	phaseAt      time.Duration             // When this node first saw the current phase.
+	members      map[pgcluster.NodeID]bool // The current members.
+	newestEpoch  uint64                    // The highest epoch seen.
+	failoverEnds []time.Duration           // When recent failovers ended, oldest first.
+	movedAt      time.Duration             // When this node last transferred leadership.
 }
 
 // phaseKey identifies one phase of one operation.
@@ -67,7 +67,7 @@ func newObserver(o Options) *observer {
 		start: time.Now(), wake: make(chan struct{}, 1),
 		reports:  map[pgcluster.NodeID]failover.Observation{},
 		streamed: map[pgcluster.NodeID]time.Duration{},
-		known:    known,
+		members:  known,
 	}
 }
 
@@ -75,7 +75,7 @@ func newObserver(o Options) *observer {
 func (o *observer) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	following := map[pgcluster.NodeID]context.CancelFunc{}
+	pollers := map[pgcluster.NodeID]context.CancelFunc{}
 	for {
 		s, index := o.log.State()
 		members := s.Members
@@ -84,21 +84,21 @@ func (o *observer) run(ctx context.Context) {
 		}
 		o.setMembers(members)
 		for _, m := range members {
-			if following[m.ID] == nil {
-				followCtx, stop := context.WithCancel(ctx)
-				following[m.ID] = stop
-				wg.Go(func() { o.pollNode(followCtx, m.ID) })
+			if pollers[m.ID] == nil {
+				pollCtx, stop := context.WithCancel(ctx)
+				pollers[m.ID] = stop
+				wg.Go(func() { o.pollNode(pollCtx, m.ID) })
 			}
 		}
-		for id, stop := range following {
+		for id, stop := range pollers {
 			if !slices.ContainsFunc(members, func(m pgcluster.Member) bool { return m.ID == id }) {
 				stop()
-				delete(following, id)
+				delete(pollers, id)
 			}
 		}
 		select {
 		case <-ctx.Done():
-			for _, stop := range following {
+			for _, stop := range pollers {
 				stop()
 			}
 			return
@@ -107,7 +107,7 @@ func (o *observer) run(ctx context.Context) {
 		}
 		s, _ = o.log.State()
 		o.mu.Lock()
-		o.advance(s)
+		o.advanceTimers(s)
 		o.mu.Unlock()
 	}
 }
@@ -118,16 +118,16 @@ func (o *observer) setMembers(members []pgcluster.Member) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := time.Since(o.start)
-	old := o.known
-	o.known = make(map[pgcluster.NodeID]bool, len(members))
+	old := o.members
+	o.members = make(map[pgcluster.NodeID]bool, len(members))
 	for _, m := range members {
-		o.known[m.ID] = true
+		o.members[m.ID] = true
 		if !old[m.ID] {
 			o.streamed[m.ID] = now
 		}
 	}
 	for id := range old {
-		if !o.known[id] {
+		if !o.members[id] {
 			delete(o.reports, id)
 			delete(o.streamed, id)
 		}
@@ -137,11 +137,11 @@ func (o *observer) setMembers(members []pgcluster.Member) {
 // pollDuration returns how long a node may hold a report request open.
 func (o *observer) pollDuration(s failover.State) time.Duration {
 	switch {
-	case s.Op != nil && o.leads.Load():
+	case s.Op != nil && o.isLeader.Load():
 		return shortPoll
 	case o.isIdle(s):
 		return idlePoll
-	case o.leads.Load() && o.isNewlyOverdue(s.Primary.Node):
+	case o.isLeader.Load() && o.isNewlyOverdue(s.Primary.Node):
 		return alertPoll
 	}
 	return longPoll
@@ -154,19 +154,19 @@ func (o *observer) pollNode(ctx context.Context, id pgcluster.NodeID) {
 	for ctx.Err() == nil {
 		s, _ := o.log.State()
 		wait := o.pollDuration(s)
-		askCtx, cancel := context.WithTimeout(ctx, max(wait, longPoll)+pollGrace)
-		r, err := o.nodes.Report(askCtx, id, seq, wait)
+		requestCtx, cancel := context.WithTimeout(ctx, max(wait, longPoll)+pollGrace)
+		r, err := o.nodes.Report(requestCtx, id, seq, wait)
 		cancel()
 		if err != nil {
 			if reachable && ctx.Err() == nil {
-				o.logger.WarnContext(ctx, "node does not report", "node", id, "error", err)
+				o.logger.WarnContext(ctx, "failed to get a status report from a node", "node", id, "error", err)
 			}
 			reachable, seq = false, 0 // A restarted agent resets its sequence number.
 			sleep(ctx, pollRetryDelay)
 			continue
 		}
 		if !reachable {
-			o.logger.InfoContext(ctx, "node reports again", "node", id)
+			o.logger.InfoContext(ctx, "node is reachable again", "node", id)
 		}
 		important := !reachable || r.Seq != seq || s.Op != nil
 		reachable, seq = true, r.Seq
@@ -180,12 +180,13 @@ func (o *observer) pollNode(ctx context.Context, id pgcluster.NodeID) {
 	}
 }
 
+// storeReport stores the report of node id. From the primary's report, it also records which standbys stream.
 func (o *observer) storeReport(id pgcluster.NodeID, r pgcluster.Report) {
 	s, _ := o.log.State()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	now := o.advance(s)
-	if !o.known[id] {
+	now := o.advanceTimers(s)
+	if !o.members[id] {
 		return // The node was removed during the request.
 	}
 	o.reports[id] = failover.Observation{Report: r, At: now}
@@ -199,12 +200,12 @@ func (o *observer) storeReport(id pgcluster.NodeID, r pgcluster.Report) {
 	}
 }
 
-// advance updates the observer's timers for the current time and state s, and returns the current time. The caller
-// holds o.mu.
-func (o *observer) advance(s failover.State) time.Duration {
+// advanceTimers updates the observer's timers for the current time and state s, and returns the current time. The
+// caller holds o.mu.
+func (o *observer) advanceTimers(s failover.State) time.Duration {
 	now := time.Since(o.start)
 	if now-o.lastTick > stallThreshold {
-		// This process was stalled, so the silence of other nodes proves nothing. Restart the timers.
+		// This process was stalled, so missing reports do not prove that other nodes have failed. Restart the timers.
 		o.since, o.phaseAt = now, now
 	}
 	o.lastTick = now
@@ -215,16 +216,16 @@ func (o *observer) advance(s failover.State) time.Duration {
 	if s.Primary.Epoch != o.epoch {
 		// No standby has had time to stream from the new primary yet.
 		o.epoch = s.Primary.Epoch
-		for id := range o.known {
+		for id := range o.members {
 			o.streamed[id] = now
 		}
 	}
 	return now
 }
 
-// recordFailovers records when failovers ended, for the cooldown. A newly started process sees all past failovers at
-// once, so their ages come from the timestamps in the history. The age is clamped, so a wrong clock can make a failover
-// seem older but never puts it in the future.
+// recordFailovers records when failovers ended, for the cooldown that delays frequent failovers. A newly started
+// process sees all past failovers at once, so their ages come from the timestamps in the history. The age is clamped,
+// so a wrong clock can make a failover seem older but never puts it in the future.
 func (o *observer) recordFailovers(s failover.State, now time.Duration) {
 	if s.Primary.Epoch <= o.newestEpoch {
 		return
@@ -234,14 +235,14 @@ func (o *observer) recordFailovers(s failover.State, now time.Duration) {
 			continue
 		}
 		at := now - min(max(0, time.Since(e.At)), maxFailoverAge)
-		if n := len(o.opened); n > 0 {
-			at = max(at, o.opened[n-1])
+		if n := len(o.failoverEnds); n > 0 {
+			at = max(at, o.failoverEnds[n-1])
 		}
-		o.opened = append(o.opened, at)
+		o.failoverEnds = append(o.failoverEnds, at)
 	}
 	o.newestEpoch = s.Primary.Epoch
-	if over := len(o.opened) - maxOpened; over > 0 {
-		o.opened = slices.Delete(o.opened, 0, over)
+	if excess := len(o.failoverEnds) - maxFailovers; excess > 0 {
+		o.failoverEnds = slices.Delete(o.failoverEnds, 0, excess)
 	}
 }
 
@@ -264,7 +265,7 @@ func (o *observer) view() failover.View {
 	s, _ := o.log.State()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	now := o.advance(s)
+	now := o.advanceTimers(s)
 	return failover.View{
 		Now:        now,
 		Wall:       time.Now().UTC().Round(0), // Normalized so that it is unchanged when read back from the Raft log.
@@ -272,7 +273,7 @@ func (o *observer) view() failover.View {
 		Reports:    maps.Clone(o.reports),
 		PhaseSince: o.phaseAt,
 		Streamed:   maps.Clone(o.streamed),
-		Opened:     slices.Clone(o.opened),
+		Opened:     slices.Clone(o.failoverEnds),
 		Moved:      o.movedAt,
 	}
 }

@@ -132,8 +132,8 @@ func TestObserver_remembersFailovers(t *testing.T) {
 		for epoch := range uint64(50) {
 			open(11+epoch, failover.KindFailover, 0)
 		}
-		if got := o.view().Opened; len(got) != maxOpened {
-			t.Errorf("%d failovers are remembered, want %d", len(got), maxOpened)
+		if got := o.view().Opened; len(got) != maxFailovers {
+			t.Errorf("%d failovers are remembered, want %d", len(got), maxFailovers)
 		}
 	})
 }

@@ -13,9 +13,9 @@ import (
 
 const (
 	orderTimeout = time.Second
-	// orderRepeat is the delay before an accepted order is sent again while no report shows its effect. The agent needs
+	// orderResendDelay is the delay before an accepted order is sent again while no report shows its effect. The agent needs
 	// the repetition only if it has restarted.
-	orderRepeat = 250 * time.Millisecond
+	orderResendDelay = 250 * time.Millisecond
 )
 
 // dispatcher sends orders through one queue per node, so that a slow node delays no other node. Each queue keeps only
@@ -61,7 +61,7 @@ type sender struct {
 	logger  *slog.Logger
 	metrics *metrics
 
-	accepted   pgcluster.Order
+	accepted   pgcluster.Order // The last order that the node accepted.
 	acceptedAt time.Time
 	lastError  string // The last error, kept so that it is logged only once.
 }
@@ -79,8 +79,9 @@ func (s *sender) run(ctx context.Context, queue <-chan pgcluster.Order) {
 	}
 }
 
+// deliver sends o once, unless the node has just accepted the same order. The decision loop resends a failed order.
 func (s *sender) deliver(ctx context.Context, o pgcluster.Order) {
-	if time.Since(s.acceptedAt) < orderRepeat && reflect.DeepEqual(o, s.accepted) {
+	if time.Since(s.acceptedAt) < orderResendDelay && reflect.DeepEqual(o, s.accepted) {
 		return
 	}
 	orderCtx, cancel := context.WithTimeout(ctx, orderTimeout)
@@ -98,7 +99,7 @@ func (s *sender) deliver(ctx context.Context, o pgcluster.Order) {
 	}
 	if text := err.Error(); text != s.lastError && ctx.Err() == nil {
 		s.lastError = text
-		s.logger.WarnContext(ctx, "order not accepted, will repeat it",
+		s.logger.WarnContext(ctx, "node did not accept an order from the Raft leader; retrying",
 			"node", o.Node, "order", o.Kind, "epoch", o.Stamp.Epoch, "error", err)
 	}
 }

@@ -26,7 +26,7 @@ func newMetrics(reg prometheus.Registerer, log Log) *metrics {
 	durations := []float64{0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2, 3, 5, 10, 30, 60}
 	f.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "xpd_failover_epoch",
-		Help: "Epoch of the primary that this node knows of.",
+		Help: "Epoch of the current primary, as known to this node.",
 	}, func() float64 {
 		s, _ := log.State()
 		return float64(s.Primary.Epoch)
@@ -34,33 +34,33 @@ func newMetrics(reg prometheus.Registerer, log Log) *metrics {
 	m := &metrics{
 		leading: f.NewGauge(prometheus.GaugeOpts{
 			Name: "xpd_failover_leading",
-			Help: "1 while this node decides on failovers.",
+			Help: "1 while this node is the Raft leader and makes failover decisions, otherwise 0.",
 		}),
 		phases: f.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "xpd_failover_phase_duration_seconds",
-			Help:    "Time that operations decided on by this node spent in each phase.",
+			Help:    "Duration of each phase of the cluster operations, such as failovers, that this node ran as Raft leader.",
 			Buckets: durations,
 		}, []string{"kind", "phase"}),
 		completed: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "xpd_failover_operations_total",
-			Help: "Operations that this node saw to their end, by kind; aborted ones are a kind of their own.",
+			Help: "Cluster operations that ended while this node was the Raft leader, by kind. Aborted operations are a separate kind.",
 		}, []string{"kind"}),
 		pause: f.NewHistogram(prometheus.HistogramOpts{
 			Name:    "xpd_failover_pause_seconds",
-			Help:    "Time from the decision to close a primary until one was opened.",
+			Help:    "Time from the decision to stop writes on the primary until a primary accepted writes again.",
 			Buckets: durations,
 		}),
 		orders: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "xpd_failover_orders_total",
-			Help: "Orders sent to nodes.",
+			Help: "Orders (commands to a node's agent) that this node sent as Raft leader, by kind and result.",
 		}, []string{"kind", "result"}),
 	}
 	m.completed.WithLabelValues(string(failover.KindFailover)) // Start at 0, so that Prometheus sees the first failover as an increase.
 	return m
 }
 
-// record logs the changes from prev to next, which this node decided, and updates the metrics.
-func (c *Controller) record(ctx context.Context, prev, next failover.State) {
+// recordChange logs the changes from prev to next, which this node decided, and updates the metrics.
+func (c *Controller) recordChange(ctx context.Context, prev, next failover.State) {
 	if op := next.Op; op != nil {
 		c.recordSteps(ctx, prev.Op, *op)
 	}
@@ -100,7 +100,7 @@ func (c *Controller) recordSteps(ctx context.Context, prev *failover.Operation, 
 	}
 }
 
-// newEvents returns the events of next that follow the last one of prev.
+// newEvents returns the events of next that follow the last event of prev.
 func newEvents(prev, next []failover.Event) []failover.Event {
 	if len(prev) == 0 {
 		return next
@@ -114,9 +114,9 @@ func newEvents(prev, next []failover.Event) []failover.Event {
 	return next
 }
 
-// writePause returns how long the operation that ended with e blocked clients, from the first phase that closed the
-// primary. It returns false unless the operation is a failover, switchover or restart that closed the primary.
-func writePause(e failover.Event) (time.Duration, bool) {
+// writePause returns how long the operation that ended with e blocked writes, from the first phase in which the primary
+// accepted no clients. paused is false unless the operation is a failover, switchover or restart with such a phase.
+func writePause(e failover.Event) (duration time.Duration, paused bool) {
 	if !slices.Contains([]string{string(failover.KindFailover), string(failover.KindSwitchover), string(failover.KindRestart)}, e.Kind) {
 		return 0, false
 	}

@@ -41,7 +41,7 @@ func TestRecord(t *testing.T) {
 		{History: history(failover.Event{Kind: "switchover", At: at(2400), Steps: steps})},
 	}
 	for i := 1; i < len(states); i++ {
-		c.record(t.Context(), states[i-1], states[i])
+		c.recordChange(t.Context(), states[i-1], states[i])
 	}
 
 	if got := testutil.ToFloat64(c.metrics.completed.WithLabelValues("switchover")); got != 1 {
