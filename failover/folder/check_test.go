@@ -33,7 +33,7 @@ func TestEvaluate(t *testing.T) {
 		"the others wrote no names":          {q: dirCheck{identity: mine}, answers: []pgcluster.Identity{{Node: "n2", Cluster: "7", Members: all}}, want: verdictKnown},
 		"of another cluster":                 {q: dirCheck{identity: mine}, answers: []pgcluster.Identity{{Node: "n2", Cluster: "8", Members: all}}, refused: "another cluster"},
 		"one neighbour is another cluster's": {q: dirCheck{identity: mine}, answers: []pgcluster.Identity{{Node: "n9", Cluster: "8"}, knows("a")}, want: verdictKnown},
-		"it was replaced":                    {q: dirCheck{identity: mine}, answers: []pgcluster.Identity{knows("b")}, refused: "an older one"},
+		"it was replaced":                    {q: dirCheck{identity: mine}, answers: []pgcluster.Identity{knows("b")}, refused: "an older directory"},
 		"who answers has fallen behind": {
 			q:       dirCheck{identity: mine},
 			answers: []pgcluster.Identity{{Node: "n2", Cluster: "7", Members: all, Applied: 9, Folders: folders{"n1": "before"}}},
@@ -41,8 +41,8 @@ func TestEvaluate(t *testing.T) {
 		},
 
 		"first start, alone":              {q: dirCheck{identity: empty, voters: 3}, want: verdictWait},
-		"first start":                     {q: dirCheck{identity: empty, voters: 3}, answers: []pgcluster.Identity{starts}, want: verdictFirst},
-		"first start, later than others":  {q: dirCheck{identity: empty, voters: 3}, answers: []pgcluster.Identity{knows("")}, want: verdictFirst},
+		"first start":                     {q: dirCheck{identity: empty, voters: 3}, answers: []pgcluster.Identity{starts}, want: verdictBootstrap},
+		"first start, later than others":  {q: dirCheck{identity: empty, voters: 3}, answers: []pgcluster.Identity{knows("")}, want: verdictBootstrap},
 		"emptied":                         {q: dirCheck{identity: empty, voters: 3}, answers: []pgcluster.Identity{knows("a")}, refused: "--replaced a"},
 		"emptied, as people said":         {q: dirCheck{identity: empty, voters: 3, replaced: "a"}, answers: []pgcluster.Identity{knows("a")}, want: verdictReplaces},
 		"emptied again since":             {q: dirCheck{identity: empty, voters: 3, replaced: "a"}, answers: []pgcluster.Identity{knows("c")}, refused: "--replaced c"},
@@ -50,13 +50,13 @@ func TestEvaluate(t *testing.T) {
 		"no member":                       {q: dirCheck{identity: empty, voters: 3}, answers: []pgcluster.Identity{{Node: "n2", Cluster: "7", Members: all[1:]}}, refused: "--join"},
 		"joins, and was not added yet":    {q: dirCheck{identity: empty, voters: 1, join: true}, want: verdictWait},
 		"joins":                           {q: dirCheck{identity: empty, voters: 1, join: true}, answers: []pgcluster.Identity{knows("")}, want: verdictKnown},
-		"joined once, and was emptied":    {q: dirCheck{identity: empty, voters: 1, join: true}, answers: []pgcluster.Identity{knows("a")}, refused: "is its disk mounted"},
+		"joined once, and was emptied":    {q: dirCheck{identity: empty, voters: 1, join: true}, answers: []pgcluster.Identity{knows("a")}, refused: "check that the right disk is mounted"},
 		"restarted before it was settled": {q: dirCheck{identity: empty, voters: 3}, answers: []pgcluster.Identity{knows("b")}, want: verdictReplaces},
 	} {
 		c.q.dir = "/d"
 		got, err := c.q.evaluate(c.answers)
 		if got != c.want || (err != nil) != (c.refused != "") || (err != nil && !strings.Contains(err.Error(), c.refused)) {
-			t.Errorf("%s: judge() = %q, %v; want %q, %q", name, got, err, c.want, c.refused)
+			t.Errorf("%s: evaluate() = %q, %v; want %q, %q", name, got, err, c.want, c.refused)
 		}
 	}
 }
@@ -66,19 +66,19 @@ func TestReadIdentity(t *testing.T) {
 	dir := t.TempDir()
 	m, err := readIdentity(dir, "n1")
 	if err != nil || !m.New || m.ID == "" {
-		t.Fatalf("readMark() of an empty folder = %+v, %v; want a new one", m, err)
+		t.Fatalf("readIdentity() of an empty folder = %+v, %v; want a new one", m, err)
 	}
 	if again, err := readIdentity(dir, "n1"); again != m || err != nil {
-		t.Errorf("readMark() = %+v, %v the second time, want %+v", again, err, m)
+		t.Errorf("readIdentity() = %+v, %v the second time, want %+v", again, err, m)
 	}
-	if _, err := readIdentity(dir, "n2"); err == nil || !strings.Contains(err.Error(), "is the folder of node n1") {
-		t.Errorf("readMark() by n2 = %v, want that it is n1's", err)
+	if _, err := readIdentity(dir, "n2"); err == nil || !strings.Contains(err.Error(), "belongs to node n1") {
+		t.Errorf("readIdentity() by n2 = %v, want that it is n1's", err)
 	}
 	if err := os.Truncate(filepath.Join(dir, identityFile), 3); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := readIdentity(dir, "n1"); err == nil {
-		t.Error("readMark() of half a file = nil")
+		t.Error("readIdentity() of half a file = nil")
 	}
 
 	old := t.TempDir() // of an xpd that wrote no marks
@@ -86,6 +86,6 @@ func TestReadIdentity(t *testing.T) {
 		t.Fatal(err)
 	}
 	if m, err := readIdentity(old, "n1"); err != nil || m.New {
-		t.Errorf("readMark() of a folder in use = %+v, %v; want that it is not new", m, err)
+		t.Errorf("readIdentity() of a folder in use = %+v, %v; want that it is not new", m, err)
 	}
 }

@@ -1,6 +1,6 @@
-// Package folder ensures that a node runs with its own data directory. An identity file in the directory records the
-// node, the cluster and a unique directory ID, and the cluster records each node's latest directory ID. A node with the
-// wrong directory neither votes nor accepts orders.
+// Package folder ensures that a node runs with its own node directory (--dir). An identity file in the directory
+// records the node, the cluster and a unique directory ID, and the cluster records each node's latest directory ID. A
+// node with the wrong directory neither votes in Raft nor accepts orders from the Raft leader.
 //
 // The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package folder
@@ -38,30 +38,30 @@ func readIdentity(dir string, node pgcluster.NodeID) (identity, error) {
 	path := filepath.Join(dir, identityFile)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		m := identity{Node: node, ID: newID(), New: !inUse(dir)}
-		if err := m.write(dir); err != nil {
-			if m.New || !errors.Is(err, syscall.ENOSPC) {
+		id := identity{Node: node, ID: newID(), New: !inUse(dir)}
+		if err := id.write(dir); err != nil {
+			if id.New || !errors.Is(err, syscall.ENOSPC) {
 				return identity{}, err
 			}
-			m.ID = "" // The disk is full. Keep an existing node running, and assign an ID once there is space.
+			id.ID = "" // The disk is full. Keep an existing node running, and assign an ID once there is space.
 		}
-		return m, nil
+		return id, nil
 	}
 	if err != nil {
-		return identity{}, fmt.Errorf("read whose folder this is: %w", err)
+		return identity{}, fmt.Errorf("read the identity file of the node directory: %w", err)
 	}
-	var m identity
-	if err = json.Unmarshal(b, &m); err == nil && m.ID == "" {
-		err = errors.New("the ID is missing")
+	var id identity
+	if err = json.Unmarshal(b, &id); err == nil && id.ID == "" {
+		err = errors.New("the directory ID is missing")
 	}
 	if err != nil {
-		return identity{}, fmt.Errorf("%s does not say whose folder this is (%w): delete it if %s is the folder of %s", path, err, dir, node)
+		return identity{}, fmt.Errorf("identity file %s is invalid (%w): delete the file if directory %s belongs to node %s", path, err, dir, node)
 	}
-	if m.Node != node {
-		return identity{}, fmt.Errorf("%s is the folder of node %s, and this is %s: start it with the folder of %s (--dir), or as %s (--node)",
-			dir, m.Node, node, node, m.Node)
+	if id.Node != node {
+		return identity{}, fmt.Errorf("directory %s belongs to node %s, but this node is %s: start xpd with the directory of %s (--dir), or as %s (--node)",
+			dir, id.Node, node, node, id.Node)
 	}
-	return m, nil
+	return id, nil
 }
 
 // inUse reports whether an xpd has run in dir.
@@ -80,14 +80,14 @@ func newID() string {
 	return hex.EncodeToString(b)
 }
 
-// write stores m durably and atomically.
-func (m identity) write(dir string) error {
-	b, err := json.Marshal(m)
+// write stores id durably and atomically.
+func (id identity) write(dir string) error {
+	b, err := json.Marshal(id)
 	if err == nil {
 		err = atomicfile.Replace(filepath.Join(dir, identityFile), append(b, '\n'), 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("write whose folder this is: %w", err)
+		return fmt.Errorf("write the identity file of the node directory: %w", err)
 	}
 	return nil
 }

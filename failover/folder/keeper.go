@@ -20,9 +20,10 @@ const (
 type Raft interface {
 	State() (failover.State, uint64)
 	Changed(after uint64) <-chan struct{}
-	// Enter connects the node to the Raft group, and bootstraps the group if first is true. The node does not vote
+	// Enter connects the node to the Raft group, and bootstraps the group if bootstrap is true. The node does not vote
 	// until Trust is called.
-	Enter(first bool) error
+	Enter(bootstrap bool) error
+	// Trust allows the node to vote.
 	Trust()
 }
 
@@ -31,9 +32,10 @@ type Options struct {
 	Dir      string
 	Self     pgcluster.Member
 	Members  []pgcluster.Member // The cluster's initial members.
-	Join     bool
-	Replaced string // The ID of a directory that an operator has declared permanently lost.
+	Join     bool               // True if the node is to be added to an existing cluster.
+	Replaced string             // The ID of a directory that an operator has declared permanently lost.
 
+	// Ask requests the identity of another node.
 	Ask    func(ctx context.Context, m pgcluster.Member) (pgcluster.Identity, error)
 	Logger *slog.Logger
 }
@@ -41,39 +43,41 @@ type Options struct {
 // Keeper admits a node to its cluster only if the node runs with the correct data directory.
 type Keeper struct {
 	o          Options
-	name       string   // The directory's ID, which is immutable. It is "" if the disk was too full to store one.
-	identity   identity // Only Run accesses this field.
-	loggedWait bool     // True once the wait for other nodes has been logged.
-	accepted   atomic.Bool
+	dirID      string      // The directory's ID, which is immutable. It is "" if the disk was too full to store one.
+	identity   identity    // Only Run accesses this field.
+	loggedWait bool        // True once the wait for other nodes has been logged.
+	accepted   atomic.Bool // True once the directory has passed the check at startup.
 	known      atomic.Bool // True if the cluster has recorded this directory.
 }
 
 // Open reads or creates the directory's identity file. Call it before anything else writes to the directory. It fails
 // if the directory belongs to another node.
 func Open(o Options) (*Keeper, error) {
-	m, err := readIdentity(o.Dir, o.Self.ID)
+	id, err := readIdentity(o.Dir, o.Self.ID)
 	if err != nil {
 		return nil, err
 	}
-	k := &Keeper{o: o, name: m.ID, identity: m}
-	k.known.Store(!m.New)
+	k := &Keeper{o: o, dirID: id.ID, identity: id}
+	k.known.Store(!id.New)
 	return k, nil
 }
 
-// Taken reports whether the directory has been accepted. Until then, the node makes no pledges and sends no reports.
+// Taken reports whether the directory has been accepted. Until then, the node sends no status reports and makes no
+// pledges (promises to reject older epochs).
 func (k *Keeper) Taken() bool { return k.accepted.Load() }
 
 // Name returns the directory's ID once the directory is accepted, and "" before that.
-func (k *Keeper) Name() string { return k.nameIf(&k.accepted) }
+func (k *Keeper) Name() string { return k.idIf(&k.accepted) }
 
 // Known returns the directory's ID if the directory has been part of a cluster, or "" if it is new.
-func (k *Keeper) Known() string { return k.nameIf(&k.known) }
+func (k *Keeper) Known() string { return k.idIf(&k.known) }
 
-func (k *Keeper) nameIf(b *atomic.Bool) string {
-	if !b.Load() {
+// idIf returns the directory's ID if condition is true, and otherwise "".
+func (k *Keeper) idIf(condition *atomic.Bool) string {
+	if !condition.Load() {
 		return ""
 	}
-	return k.name
+	return k.dirID
 }
 
 // Run admits the node and then keeps verifying that its directory is the one that the cluster has recorded. It returns
@@ -94,15 +98,15 @@ func (k *Keeper) Run(ctx context.Context, r Raft) error {
 		if err := k.checkDir(ctx, s, index, r); err != nil {
 			return err
 		}
-		var again <-chan time.Time
+		var retry <-chan time.Time
 		if !k.accepted.Load() {
-			again = time.After(queryRetryDelay)
+			retry = time.After(queryRetryDelay)
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
-		case <-again:
+		case <-retry:
 		}
 	}
 }
@@ -117,7 +121,7 @@ func (k *Keeper) checkDir(ctx context.Context, s failover.State, index uint64, r
 	if err != nil || v == verdictWait || ctx.Err() != nil {
 		if err == nil && v == verdictWait && !k.loggedWait {
 			k.loggedWait = true
-			k.o.Logger.InfoContext(ctx, "the folder is new: the other nodes must say whether this one had another before", "folder", k.o.Dir)
+			k.o.Logger.InfoContext(ctx, "node directory is new; waiting for other nodes to report whether this node had an earlier directory", "folder", k.o.Dir)
 		}
 		return err
 	}
@@ -125,16 +129,16 @@ func (k *Keeper) checkDir(ctx context.Context, s failover.State, index uint64, r
 		r.Trust()
 	}
 	k.accepted.Store(true)
-	return r.Enter(v == verdictFirst)
+	return r.Enter(v == verdictBootstrap)
 }
 
 // compareWithState checks the directory against this node's copy of the cluster state. Once the state records the
 // directory, it lets the node vote and updates the identity file.
 func (k *Keeper) compareWithState(ctx context.Context, s failover.State, index uint64, r Raft) error {
-	known := s.Folders[k.identity.Node]
-	if known != k.name || known == "" {
-		if q := k.newDirCheck(); !k.identity.New && q.isSuperseded(known, index) {
-			return q.mismatchError(known)
+	recordedID := s.Folders[k.identity.Node]
+	if recordedID != k.dirID || recordedID == "" {
+		if q := k.newDirCheck(); !k.identity.New && q.isSuperseded(recordedID, index) {
+			return q.mismatchError(recordedID)
 		}
 		return nil
 	}
@@ -145,7 +149,7 @@ func (k *Keeper) compareWithState(ctx context.Context, s failover.State, index u
 	next := k.identity
 	next.New, next.Cluster, next.Since = false, s.Cluster(), index
 	if err := next.write(k.o.Dir); err != nil { // The next change of the state retries the write.
-		k.o.Logger.WarnContext(ctx, "not recorded that the cluster knows this folder", "error", err)
+		k.o.Logger.WarnContext(ctx, "failed to record in the identity file that the cluster has registered the node directory", "error", err)
 		return nil
 	}
 	k.identity = next
@@ -160,13 +164,13 @@ func (k *Keeper) newDirCheck() dirCheck {
 // peers returns the nodes to query: the members from the command line, plus the members in s if s lists this node at
 // its current address.
 func (k *Keeper) peers(s failover.State) []pgcluster.Member {
-	var all []pgcluster.Member
+	var peers []pgcluster.Member
 	seen := map[string]bool{k.o.Self.HTTPAddr(): true}
 	add := func(members []pgcluster.Member) {
 		for _, m := range members {
 			if !seen[m.HTTPAddr()] {
 				seen[m.HTTPAddr()] = true
-				all = append(all, m)
+				peers = append(peers, m)
 			}
 		}
 	}
@@ -174,34 +178,34 @@ func (k *Keeper) peers(s failover.State) []pgcluster.Member {
 		add(s.Members)
 	}
 	add(k.o.Members)
-	return all
+	return peers
 }
 
 // queryPeers returns the identities of the peers that respond in time. It stops early once a peer confirms this
 // directory.
-func (k *Keeper) queryPeers(ctx context.Context, others []pgcluster.Member) []pgcluster.Identity {
+func (k *Keeper) queryPeers(ctx context.Context, peers []pgcluster.Member) []pgcluster.Identity {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	var asking sync.WaitGroup
-	answers := make(chan pgcluster.Identity, len(others))
-	for _, m := range others {
-		asking.Go(func() {
-			who, err := k.o.Ask(ctx, m)
+	var wg sync.WaitGroup
+	responses := make(chan pgcluster.Identity, len(peers))
+	for _, m := range peers {
+		wg.Go(func() {
+			peer, err := k.o.Ask(ctx, m)
 			if err != nil {
-				k.o.Logger.DebugContext(ctx, "does not say who it is", "node", m.ID, "error", err)
+				k.o.Logger.DebugContext(ctx, "failed to query the identity of a node", "node", m.ID, "error", err)
 				return
 			}
-			answers <- who
-			if who.Folders[k.identity.Node] == k.name {
+			responses <- peer
+			if peer.Folders[k.identity.Node] == k.dirID {
 				cancel()
 			}
 		})
 	}
-	asking.Wait()
-	close(answers)
-	var all []pgcluster.Identity
-	for a := range answers {
-		all = append(all, a)
+	wg.Wait()
+	close(responses)
+	var identities []pgcluster.Identity
+	for a := range responses {
+		identities = append(identities, a)
 	}
-	return all
+	return identities
 }
