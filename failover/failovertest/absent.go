@@ -10,11 +10,11 @@ import (
 // requestMaintenance puts n into maintenance. Once n has left the sync set, the operator stops its PostgreSQL or,
 // sometimes, the whole host.
 func (c *cluster) requestMaintenance(n *node) {
-	until := time.Unix(0, 0).Add(c.now + c.between(time.Second, 10*time.Second))
-	c.request("maintenance of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
-		return failover.SetMaintenance(s, v, c.policy, n.id, until, "asked for")
+	until := time.Unix(0, 0).Add(c.now + c.randomDuration(time.Second, 10*time.Second))
+	c.submitRequest("maintenance of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+		return failover.SetMaintenance(s, v, c.policy, n.id, until, "operator request")
 	})
-	c.after(c.between(500*time.Millisecond, 3*time.Second), func() {
+	c.after(c.randomDuration(500*time.Millisecond, 3*time.Second), func() {
 		if a := c.raft.state.Absent[n.id]; a.Kind != failover.AbsenceMaintenance || c.raft.state.Sync.Durable.Has(n.id) || c.faultsEnded {
 			return
 		}
@@ -27,9 +27,9 @@ func (c *cluster) requestMaintenance(n *node) {
 		}
 	})
 	if c.chance(2) {
-		c.after(c.between(time.Second, 6*time.Second), func() {
-			c.request("the end of maintenance of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
-				return failover.EndMaintenance(s, v, c.policy, n.id, "asked for")
+		c.after(c.randomDuration(time.Second, 6*time.Second), func() {
+			c.submitRequest("the end of maintenance of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+				return failover.EndMaintenance(s, v, c.policy, n.id, "operator request")
 			})
 		})
 	}
@@ -38,13 +38,13 @@ func (c *cluster) requestMaintenance(n *node) {
 // requestReclone requests a reclone of n, and sometimes cancels it.
 func (c *cluster) requestReclone(n *node) {
 	discard := c.chance(2)
-	c.request("reclone of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
-		return failover.Reclone(s, v, c.policy, n.id, discard, "asked for")
+	c.submitRequest("reclone of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+		return failover.Reclone(s, v, c.policy, n.id, discard, "operator request")
 	})
 	if c.chance(2) {
-		c.after(c.between(0, 2*time.Second), func() {
-			c.request("no reclone of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
-				return failover.CancelReclone(s, v, c.policy, n.id, "asked for")
+		c.after(c.randomDuration(0, 2*time.Second), func() {
+			c.submitRequest("cancellation of the reclone of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+				return failover.CancelReclone(s, v, c.policy, n.id, "operator request")
 			})
 		})
 	}
@@ -53,37 +53,37 @@ func (c *cluster) requestReclone(n *node) {
 // requestFence fences n, and later retries the unfence request until it succeeds. Sometimes it requests a switchover in
 // between, which matters if n is the primary.
 func (c *cluster) requestFence(n *node) {
-	c.request("fence of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
-		return failover.Fence(s, v, c.policy, n.id, "asked for")
+	c.submitRequest("fence of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+		return failover.Fence(s, v, c.policy, n.id, "operator request")
 	})
 	if c.chance(2) {
-		c.after(c.between(500*time.Millisecond, 3*time.Second), c.switchover)
+		c.after(c.randomDuration(500*time.Millisecond, 3*time.Second), c.requestSwitchover)
 	}
-	c.after(c.between(time.Second, 8*time.Second), func() { c.unfence(n) })
+	c.after(c.randomDuration(time.Second, 8*time.Second), func() { c.unfence(n) })
 }
 
 func (c *cluster) unfence(n *node) {
 	if c.raft.state.Absent[n.id].Kind != failover.AbsenceFence {
 		return
 	}
-	c.request("unfence of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
-		return failover.Unfence(s, v, c.policy, n.id, "asked for")
+	c.submitRequest("unfence of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+		return failover.Unfence(s, v, c.policy, n.id, "operator request")
 	})
-	c.after(c.between(500*time.Millisecond, 2*time.Second), func() { c.unfence(n) })
+	c.after(c.randomDuration(500*time.Millisecond, 2*time.Second), func() { c.unfence(n) })
 }
 
-// checkAbsentOrders checks the orders for absent nodes on which no commit depends. A node in maintenance may only be
-// ordered to rest, and a fenced node only to stop.
+// checkAbsentOrders checks the orders for absent (out-of-service) nodes on which no commit and no operation depends. A
+// node in maintenance may only get OrderRest, which leaves its PostgreSQL alone, and a fenced node only OrderStop.
 func (c *cluster) checkAbsentOrders(s failover.State, orders []pgcluster.Order) {
 	for _, o := range orders {
 		a, absent := s.Absent[o.Node]
-		relied := s.Sync.Durable.Has(o.Node) || (s.Sync.Pending != nil && s.Sync.Pending.Has(o.Node)) || (s.Op != nil && s.Op.Sync.Has(o.Node))
-		named := s.Op != nil && (s.Op.From == o.Node || s.Op.To == o.Node)
+		inSyncSet := s.Sync.Durable.Has(o.Node) || (s.Sync.Pending != nil && s.Sync.Pending.Has(o.Node)) || (s.Op != nil && s.Op.Sync.Has(o.Node))
+		inOperation := s.Op != nil && (s.Op.From == o.Node || s.Op.To == o.Node)
 		switch {
-		case !absent || relied || named:
+		case !absent || inSyncSet || inOperation:
 		case a.Kind == failover.AbsenceMaintenance && o.Kind != pgcluster.OrderRest,
 			a.Kind == failover.AbsenceFence && o.Kind != pgcluster.OrderStop:
-			c.fail("people: %s is ordered to %s, though it is left out: %s", o.Node, o.Kind, a)
+			c.fail("operator: %s gets a %s order, although the node is out of service: %s", o.Node, o.Kind, a)
 		}
 	}
 }
@@ -92,6 +92,6 @@ func (c *cluster) checkAbsentOrders(s failover.State, orders []pgcluster.Order) 
 func (c *cluster) checkChosenNotAbsent(s failover.State) {
 	op := s.Op
 	if a, absent := s.Absent[op.To]; absent && (op.Forced == nil || op.Forced.To != op.To) {
-		c.fail("people: %s is chosen for epoch %d, though it is left out: %s", op.To, op.Epoch, a)
+		c.fail("operator: %s is chosen for epoch %d, although the node is out of service: %s", op.To, op.Epoch, a)
 	}
 }

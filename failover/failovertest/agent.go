@@ -7,8 +7,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// accept handles an order that arrives from the network.
-func (n *node) accept(o pgcluster.Order) {
+// acceptOrder handles an order that arrives from the network. The agent rejects an order whose stamp is older than its
+// pledge, which is the highest stamp that it has stored.
+func (n *node) acceptOrder(o pgcluster.Order) {
 	if !n.alive() || !n.isAwake() || o.Stamp.Before(n.pledged) {
 		return
 	}
@@ -17,9 +18,9 @@ func (n *node) accept(o pgcluster.Order) {
 	}
 	n.pledged = o.Stamp
 	n.heldDown = false
-	same := n.order
-	same.Stamp.Term, same.Stamp.Index = o.Stamp.Term, o.Stamp.Index
-	if equalOrders(same, o) {
+	current := n.order
+	current.Stamp.Term, current.Stamp.Index = o.Stamp.Term, o.Stamp.Index
+	if equalOrders(current, o) {
 		n.order.Stamp = o.Stamp
 		return
 	}
@@ -31,7 +32,7 @@ func (n *node) accept(o pgcluster.Order) {
 	n.order, n.done, n.busy, n.recloned, n.refused = o, false, false, false, false
 	n.attempt = attempt{}
 	n.accepted++
-	n.act()
+	n.advanceOrder()
 }
 
 func equalOrders(a, b pgcluster.Order) bool {
@@ -41,13 +42,14 @@ func equalOrders(a, b pgcluster.Order) bool {
 		a.Upgrade == b.Upgrade && a.Generation == b.Generation && a.Superseded == b.Superseded
 }
 
-// act takes the agent's next step toward its current order.
-func (n *node) act() {
-	if !n.alive() || !n.isAwake() || n.busy || n.heldDown || n.pg.dying {
+// advanceOrder takes the agent's next step toward its current order.
+func (n *node) advanceOrder() {
+	agentRuns := n.alive() && n.isAwake()
+	if !agentRuns || n.busy || n.heldDown || n.pg.dying {
 		return
 	}
 	if n.pg.stopping > 0 {
-		n.shutDown() // nothing takes that back
+		n.shutDown() // A shutdown cannot be cancelled.
 		return
 	}
 	if n.changeGeneration() {
@@ -59,9 +61,9 @@ func (n *node) act() {
 	case pgcluster.OrderRecruit:
 		n.recruit()
 	case pgcluster.OrderLead:
-		n.lead()
+		n.leadAsPrimary()
 	case pgcluster.OrderFollow:
-		n.follow()
+		n.followUpstream()
 	case pgcluster.OrderCheckpoint:
 		if !n.done {
 			n.startTask(50*time.Millisecond, 500*time.Millisecond, n.finishOrder)
@@ -70,7 +72,7 @@ func (n *node) act() {
 		if n.c.replacing != nil {
 			n.stopAnyRole()
 		} else {
-			n.stop()
+			n.stopPrimary()
 		}
 	case pgcluster.OrderRestart:
 		n.restart()
@@ -87,7 +89,7 @@ func (n *node) act() {
 func (n *node) startTask(lo, hi time.Duration, f func()) {
 	n.busy = true
 	accepted := n.accepted
-	n.c.after(n.c.between(lo, hi), func() {
+	n.c.after(n.c.randomDuration(lo, hi), func() {
 		if n.accepted != accepted || !n.alive() {
 			return
 		}
@@ -97,38 +99,40 @@ func (n *node) startTask(lo, hi time.Duration, f func()) {
 		}
 		n.busy = false
 		f()
-		n.act()
+		n.advanceOrder()
 	})
 }
 
 func (n *node) finishOrder() {
 	if !n.done {
 		n.done = true
-		n.publish()
+		n.publishReport()
 	}
 }
 
+// initdb carries out OrderInit. Invariant I7 allows initdb only once per cluster.
 func (n *node) initdb() {
 	p := &n.pg
 	switch {
 	case p.systemID == "":
 		n.startTask(100*time.Millisecond, time.Second, func() {
 			if n.c.inits++; n.c.inits > 1 {
-				n.c.fail("I7: %s runs initdb, though the cluster exists", n.id)
+				n.c.fail("I7: %s runs initdb, although the cluster already exists", n.id)
 			}
 			p.systemID = "system"
 			p.wal = []*record{{timeline: 1, lsn: 1, node: n.id}}
 			p.newest = 1
 			n.led = n.order.Stamp.Epoch
-			n.start()
+			n.startPostgres()
 		})
 	case !p.alive() && !p.standby:
-		n.start()
+		n.startPostgres()
 	case p.running() && !p.standby:
 		n.finishOrder()
 	}
 }
 
+// recruit carries out OrderRecruit: the node stops streaming or acting as a primary, and then pledges to the new epoch.
 func (n *node) recruit() {
 	p := &n.pg
 	switch {
@@ -140,7 +144,7 @@ func (n *node) recruit() {
 	case p.hasPassword || p.upstream != "" || p.serving:
 		n.startTask(time.Millisecond, 20*time.Millisecond, func() { p.hasPassword, p.upstream, p.serving = false, "", false })
 	case !p.alive():
-		n.start()
+		n.startPostgres()
 	case p.receiver != nil:
 		n.startTask(time.Millisecond, 30*time.Millisecond, func() {
 			if p.receiver != nil {
@@ -152,6 +156,7 @@ func (n *node) recruit() {
 	}
 }
 
+// fence stops a server that is a primary or may become one.
 func (n *node) fence() {
 	n.startTask(10*time.Millisecond, 200*time.Millisecond, func() {
 		if n.pg.mayBePrimary() {
@@ -160,13 +165,15 @@ func (n *node) fence() {
 	})
 }
 
+// recordPledge reports that the node has detached from all epochs before the order's epoch.
 func (n *node) recordPledge() {
 	n.recruited = n.order.Stamp.Epoch
 	n.done = true
-	n.publish()
+	n.publishReport()
 }
 
-func (n *node) stop() {
+// stopPrimary carries out OrderStop on a primary: it shuts the server down cleanly, and then pledges.
+func (n *node) stopPrimary() {
 	p := &n.pg
 	switch {
 	case p.systemID == "" || p.standby:
@@ -180,7 +187,7 @@ func (n *node) stop() {
 		n.startTask(0, 300*time.Millisecond, func() {
 			if p.running() && p.stopping == 0 {
 				p.stopping, p.waiting = n.c.now, nil // All sessions end.
-				n.append(0)                          // Write the shutdown checkpoint.
+				n.appendRecord(0)                    // Write the shutdown checkpoint.
 			}
 		})
 	}
@@ -195,7 +202,7 @@ func (n *node) shutDown() {
 		n.startTask(0, 50*time.Millisecond, func() { // The agent finds the shutdown checkpoint on disk.
 			if p.stopping > 0 {
 				n.recruited = n.order.Stamp.Epoch
-				n.publish()
+				n.publishReport()
 			}
 		})
 	case n.standbysHaveAllWAL():
@@ -215,7 +222,8 @@ func (n *node) standbysHaveAllWAL() bool {
 	return !slices.ContainsFunc(n.pg.senders, func(l *link) bool { return l.flushed < n.pg.end() })
 }
 
-func (n *node) lead() {
+// leadAsPrimary carries out OrderLead: it starts or promotes the server, and then applies the order to the primary.
+func (n *node) leadAsPrimary() {
 	p, o := &n.pg, n.order
 	switch {
 	case p.systemID == "" || (n.refusesConnections() && p.running()):
@@ -223,36 +231,36 @@ func (n *node) lead() {
 		n.adoptPromotion(o) // The promotion was requested in an earlier epoch.
 	case p.standby && !p.alive():
 		p.hasPassword, p.upstream = false, ""
-		n.start()
+		n.startPostgres()
 	case p.standby && p.running():
 		n.presetAndPromote(o)
 	case !p.standby && !p.alive():
 		if n.led < o.Stamp.Epoch { // A primary is started only once per epoch.
 			n.led, n.recruited = o.Stamp.Epoch, 0
 			p.names = o.Sync
-			n.start()
-			n.publish()
+			n.startPostgres()
+			n.publishReport()
 		} else if !n.refused {
 			n.refused = true
-			n.publish()
+			n.publishReport()
 		}
 	case !p.standby && p.running():
 		n.reconcilePrimary(o)
 	}
 }
 
-// presetAndPromote applies the sync rule on a standby and then promotes the standby.
+// presetAndPromote applies the sync rule (synchronous_standby_names) on a standby and then promotes the standby.
 func (n *node) presetAndPromote(o pgcluster.Order) {
 	p := &n.pg
 	switch {
 	case p.slots != o.Stamp.Epoch:
-		n.makeSlots(o.Stamp.Epoch, p.serving)
+		n.createSlots(o.Stamp.Epoch, p.serving)
 	case !p.names.Equal(o.Sync):
-		n.reload(o.Sync)
+		n.reloadSyncRule(o.Sync)
 	case !p.loaded.Equal(o.Sync):
 	case !p.serving:
 		p.serving = true // The same reload enables replication logins.
-		n.act()
+		n.advanceOrder()
 	default:
 		n.startTask(time.Millisecond, 30*time.Millisecond, func() {
 			if p.standby && p.running() {
@@ -263,21 +271,21 @@ func (n *node) presetAndPromote(o pgcluster.Order) {
 	}
 }
 
-// makeSlots creates this epoch's replication slot for every other member and drops all other slots, which ends their
-// walsenders. Only then may replication connections log in.
-func (n *node) makeSlots(epoch uint64, serve bool) {
-	p, life := &n.pg, n.pg.incarnation
+// createSlots creates this epoch's replication slot for every other member and drops all other slots, which ends their
+// walsenders. Only then may replication connections log in, and only if allowReplication is true.
+func (n *node) createSlots(epoch uint64, allowReplication bool) {
+	p, incarnation := &n.pg, n.pg.incarnation
 	n.startTask(time.Millisecond, 50*time.Millisecond, func() {
-		if p.incarnation != life || !p.running() {
+		if p.incarnation != incarnation || !p.running() {
 			return
 		}
-		p.slots, p.serving = epoch, serve
-		n.endStrayWalsenders()
+		p.slots, p.serving = epoch, allowReplication
+		n.endStaleWalsenders()
 	})
 }
 
-// endStrayWalsenders ends walsenders that stream through a slot that the node should not have.
-func (n *node) endStrayWalsenders() {
+// endStaleWalsenders ends walsenders that stream through a slot that the node should not have.
+func (n *node) endStaleWalsenders() {
 	for _, l := range slices.Clone(n.pg.senders) {
 		if l.slot != n.pg.slots || !n.knowsMember(l.down) {
 			l.loseSender()
@@ -296,11 +304,12 @@ func (n *node) knowsMember(o *node) bool {
 func (n *node) adoptPromotion(o pgcluster.Order) {
 	if n.led < o.Stamp.Epoch {
 		n.led, n.recruited = o.Stamp.Epoch, 0
-		n.publish()
+		n.publishReport()
 	}
 }
 
-// reconcilePrimary brings a running primary in line with its order.
+// reconcilePrimary brings a running primary in line with its order. If the order asks for it, the primary writes the
+// barrier: a commit that the standbys must confirm before clients may connect.
 func (n *node) reconcilePrimary(o pgcluster.Order) {
 	p, epoch := &n.pg, o.Stamp.Epoch
 	if n.led < epoch && p.open != 0 {
@@ -308,15 +317,15 @@ func (n *node) reconcilePrimary(o pgcluster.Order) {
 	}
 	n.adoptPromotion(o)
 	if p.slots != epoch || !p.serving {
-		n.makeSlots(epoch, true)
+		n.createSlots(epoch, true)
 		return
 	}
-	n.endStrayWalsenders()
+	n.endStaleWalsenders()
 	if o.Open && o.Barrier && n.barrier == epoch {
 		n.openToClients(epoch) // The rule that passed the barrier is safe until the order's rule is loaded.
 	}
 	if !p.names.Equal(o.Sync) {
-		n.reload(o.Sync)
+		n.reloadSyncRule(o.Sync)
 	}
 	if !p.loaded.Equal(o.Sync) || n.isWALStalled() {
 		return
@@ -324,11 +333,11 @@ func (n *node) reconcilePrimary(o pgcluster.Order) {
 	n.createRollbackSlot(o.Generation)
 	if o.Barrier && n.barrier != epoch && n.barrierPending != epoch {
 		n.barrierPending = epoch
-		life, life2 := n.incarnation, p.incarnation
+		xpdIncarnation, pgIncarnation := n.incarnation, p.incarnation
 		n.commit(0, func() {
-			if n.incarnation == life && p.incarnation == life2 {
+			if n.incarnation == xpdIncarnation && p.incarnation == pgIncarnation {
 				n.barrier, n.barrierAt = epoch, p.end()
-				n.publish()
+				n.publishReport()
 			}
 		})
 	}
@@ -338,7 +347,7 @@ func (n *node) reconcilePrimary(o pgcluster.Order) {
 	n.done = !o.Open || p.open == epoch
 }
 
-// openToClients opens a primary to clients.
+// openToClients makes a primary accept clients in the given epoch.
 func (n *node) openToClients(epoch uint64) {
 	p := &n.pg
 	if p.open == epoch {
@@ -348,5 +357,5 @@ func (n *node) openToClients(epoch uint64) {
 	p.open, p.locked = epoch, false
 	n.c.checkRules()
 	n.c.logf("%s is open in epoch %d", n.id, epoch)
-	n.publish()
+	n.publishReport()
 }

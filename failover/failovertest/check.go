@@ -10,7 +10,8 @@ import (
 )
 
 // recordAck records an acknowledged commit, and checks that it conflicts with no other acknowledged commit and that no
-// later primary lacks it.
+// later primary lacks it. The invariants I1 to I12 that this file names are defined in the doc comment of package
+// failover.
 func (c *cluster) recordAck(n *node, epoch uint64, r *record) {
 	if epoch < c.forcedEpoch || c.isReplaced(n, epoch, r) {
 		return
@@ -19,7 +20,7 @@ func (c *cluster) recordAck(n *node, epoch uint64, r *record) {
 		c.fail("diverged: %s acknowledged commit %d at %s in epoch %d, where %s had acknowledged commit %d in epoch %d",
 			n.id, r.commit, r.lsn, epoch, other.node, other.commit, other.epoch)
 	}
-	for e, o := range c.opened {
+	for e, o := range c.epochStarts {
 		if e > epoch && (r.lsn > pgcluster.LSN(len(o.wal)) || o.wal[r.lsn-1] != r) {
 			c.fail("lost: %s acknowledged commit %d at %s in epoch %d, which %s did not have when it opened epoch %d",
 				n.id, r.commit, r.lsn, epoch, o.node.id, e)
@@ -33,15 +34,15 @@ func (c *cluster) recordAck(n *node, epoch uint64, r *record) {
 	}
 }
 
-// isCoveredByFloor reports whether an operation has chosen a node and set a floor that includes r. No node without r
-// can then be promoted. This case is needed because an old primary may learn late that a member flushed r before
-// pledging, and that member may have been recloned since.
+// isCoveredByFloor reports whether an operation has chosen a node and set a floor (the lowest WAL position that may be
+// promoted) that includes r. No node without r can then be promoted. This case is needed because an old primary may
+// learn late that a member flushed r before pledging, and that member may have been recloned since.
 func isCoveredByFloor(s failover.State, r *record) bool {
 	op := s.Op
 	return op != nil && (op.To != "" || len(op.Tried) > 0) && r.lsn <= s.Floor.LSN
 }
 
-// checkAcked checks that the WAL of n contains every acknowledged commit.
+// checkAcked checks that the WAL of n contains every acknowledged commit. when names the occasion, for the error.
 func (c *cluster) checkAcked(when string, n *node) {
 	if n == nil {
 		return
@@ -49,7 +50,7 @@ func (c *cluster) checkAcked(when string, n *node) {
 	data := c.dataOf(n)
 	for _, r := range c.acked {
 		if !data.has(r) {
-			c.fail("lost: %s, %s (WAL to %s) has not commit %d that %s acknowledged at %d:%s in epoch %d",
+			c.fail("lost: %s, %s (WAL up to %s) is missing commit %d that %s acknowledged at %d:%s in epoch %d",
 				when, n.id, data.position(), r.commit, r.node, r.timeline, r.lsn, r.epoch)
 			return
 		}
@@ -63,7 +64,7 @@ func (c *cluster) onCommit(prev, next failover.State) {
 	}
 	c.excuseAcceptedLoss(prev, next)
 	if next.Primary.Epoch < prev.Primary.Epoch || (next.Op != nil && next.Op.Epoch <= next.Primary.Epoch) {
-		c.fail("I1: from epoch %d to %d, operation %+v", prev.Primary.Epoch, next.Primary.Epoch, next.Op)
+		c.fail("I1: the primary's epoch went from %d to %d with operation %+v, but epochs must only grow", prev.Primary.Epoch, next.Primary.Epoch, next.Op)
 	}
 	if prev.Op != nil && next.Op != nil && prev.Op.ID == next.Op.ID && next.Op.Epoch < prev.Op.Epoch {
 		c.fail("I1: operation went back from epoch %d to %d", prev.Op.Epoch, next.Op.Epoch)
@@ -71,7 +72,7 @@ func (c *cluster) onCommit(prev, next failover.State) {
 	becameAsync := len(next.Epochs) > 0 && next.Sync.Durable.K == 0 && prev.Sync.Durable.K > 0
 	asyncAllowed := next.Settings.Mode == failover.ModeAvailable || (prev.Op != nil && prev.Op.Forced != nil)
 	if becameAsync && !asyncAllowed {
-		c.fail("I5: k becomes 0, and the mode does not allow it")
+		c.fail("I5: commits became asynchronous (k = 0), although the durability mode does not allow that")
 	}
 	if next.Op != nil && next.Op.Phase == failover.PhasePromote && !isAlreadyChosen(prev, next.Op) {
 		c.checkChoice(prev, c.nodeOf(next.Op.To), next.Op.Epoch)
@@ -104,21 +105,25 @@ func (c *cluster) countCoverage(prev, next failover.State) {
 	}
 }
 
+// isAlreadyChosen reports whether the state s had already chosen the node that op promotes, in the same epoch.
 func isAlreadyChosen(s failover.State, op *failover.Operation) bool {
 	return s.Op != nil && s.Op.Epoch == op.Epoch && s.Op.To == op.To && s.Op.Phase == failover.PhasePromote
 }
 
+// checkChoice checks that the node to, which is chosen for promotion, has every acknowledged commit and is not below
+// the floor (I6).
 func (c *cluster) checkChoice(prev failover.State, to *node, epoch uint64) {
 	c.checkAcked(fmt.Sprintf("chosen for epoch %d", epoch), to)
-	if o := c.opened[prev.Primary.Epoch]; o != nil && c.dataOf(to).end() < prev.Floor.LSN && len(prev.Op.Tried) == 0 && epoch != c.forcedEpoch {
+	if o := c.epochStarts[prev.Primary.Epoch]; o != nil && c.dataOf(to).end() < prev.Floor.LSN && len(prev.Op.Tried) == 0 && epoch != c.forcedEpoch {
 		c.fail("I6: %s is chosen at %s, below the floor %s", to.id, to.pg.position(), prev.Floor)
 	}
 }
 
+// checkOpenedEpoch records the WAL of a new epoch's primary, and checks that no acknowledged commit is lost.
 func (c *cluster) checkOpenedEpoch(prev, next failover.State) {
 	n := c.nodeOf(next.Primary.Node)
 	closed := next.Generation.ID != prev.Generation.ID
-	c.opened[next.Primary.Epoch] = &opening{node: n, wal: c.dataOf(n).wal, closed: closed}
+	c.epochStarts[next.Primary.Epoch] = &epochStart{node: n, wal: c.dataOf(n).wal, closed: closed}
 	if prev.Op != nil && !closed {
 		c.result.Operations[prev.Op.Kind]++
 	}
@@ -136,23 +141,24 @@ func (c *cluster) checkDurability(when string, s failover.State) {
 	}
 }
 
+// checkCommitDurability checks that K members of the recorded sync set have r, and returns true if they do.
 func (c *cluster) checkCommitDurability(when string, s failover.State, r *record) bool {
-	held := 0
+	copies := 0
 	for _, id := range s.Sync.Durable.Members {
 		if c.dataOf(c.nodeOf(id)).has(r) {
-			held++
+			copies++
 		}
 	}
-	if held < s.Sync.Durable.K {
-		c.fail("lost: %s, only %d of %s have commit %d that %s acknowledged at %s", when, held, s.Sync.Durable, r.commit, r.node, r.lsn)
+	if copies < s.Sync.Durable.K {
+		c.fail("lost: %s, only %d of %s have commit %d that %s acknowledged at %s", when, copies, s.Sync.Durable, r.commit, r.node, r.lsn)
 	}
-	return held >= s.Sync.Durable.K
+	return copies >= s.Sync.Durable.K
 }
 
-// checkOpen checks I2 when an agent opens its primary to clients.
+// checkOpen checks that a primary accepts clients only in an epoch that the cluster state has given to it (I2).
 func (c *cluster) checkOpen(n *node, epoch uint64) {
-	if o := c.opened[epoch]; o == nil || o.node != n || o.closed {
-		c.fail("I2: %s lets clients in for epoch %d, which it does not hold", n.id, epoch)
+	if o := c.epochStarts[epoch]; o == nil || o.node != n || o.closed {
+		c.fail("I2: %s accepts clients in epoch %d, although the cluster state does not allow that", n.id, epoch)
 	}
 }
 
@@ -167,10 +173,10 @@ func (c *cluster) checkRules() {
 	}
 	p := &n.pg
 	if !p.syncRequired {
-		c.checkRule(n, "in force", pgcluster.SyncSet{})
+		c.checkRule(n, "in effect", pgcluster.SyncSet{})
 		return
 	}
-	c.checkRule(n, "in force", p.loaded)
+	c.checkRule(n, "in effect", p.loaded)
 	counting := pgcluster.SyncSet{K: p.loaded.K}
 	for _, l := range p.senders {
 		if l.rule.Has(l.down.id) && l.rule.K > 0 {
@@ -179,7 +185,7 @@ func (c *cluster) checkRules() {
 		}
 	}
 	if len(counting.Members) > 0 {
-		c.checkRule(n, "that walsenders apply", counting)
+		c.checkRule(n, "in its walsenders", counting)
 	}
 }
 
@@ -188,26 +194,26 @@ func (n *node) isCurrentPrimary(s failover.State) bool {
 	return n.led == s.Primary.Epoch && n.pg.running() && !n.pg.standby
 }
 
-// checkRule checks that every failover quorum overlaps every K members of the applied rule. It also allows an applied K
-// = 0 only while Raft records K = 0 (I5).
-func (c *cluster) checkRule(n *node, what string, in pgcluster.SyncSet) {
+// checkRule checks that every failover quorum overlaps every K members of the applied rule. It also allows an applied
+// K = 0 only while Raft records K = 0 (I5). location says where the rule applies, for the error.
+func (c *cluster) checkRule(n *node, location string, applied pgcluster.SyncSet) {
 	durable := c.raft.state.Sync.Durable
 	if durable.K == 0 {
 		return
 	}
 	union := durable
-	for _, id := range in.Members {
+	for _, id := range applied.Members {
 		union = union.With(id)
 	}
-	if in.K+durable.Quorum() <= len(union.Members) || (!durable.Contains(in) && !in.Contains(durable)) {
-		c.fail("I3: %s has %s %s while failovers recruit %d of %s", n.id, in, what, durable.Quorum(), durable)
+	if applied.K+durable.Quorum() <= len(union.Members) || (!durable.Contains(applied) && !applied.Contains(durable)) {
+		c.fail("I3: %s has the sync rule %s %s, while a failover recruits %d of %s", n.id, applied, location, durable.Quorum(), durable)
 	}
 }
 
 // checkPledge checks I4: a node that has pledged to an epoch receives no WAL from the primary of an earlier epoch.
 func (c *cluster) checkPledge(l *link, b batch) {
 	if !b.cascaded && b.epoch < l.down.detached {
-		c.fail("I4: %s streams from %s of epoch %d though detached for %d", l.down.id, l.up.id, b.epoch, l.down.detached)
+		c.fail("I4: %s streams from %s of epoch %d, although it has pledged to epoch %d", l.down.id, l.up.id, b.epoch, l.down.detached)
 	}
 }
 
@@ -229,6 +235,7 @@ func (c *cluster) checkPrefix(l *link) {
 // isRecovered reports whether the faults have ended, the cluster accepts writes, and every node is back in its role.
 func (c *cluster) isRecovered() bool { return c.faultsEnded && c.recoveryBlocker() == "" }
 
+// recoveryBlocker describes why the cluster has not recovered yet, or returns "".
 func (c *cluster) recoveryBlocker() string {
 	s := c.raft.state
 	p := c.nodeOf(s.Primary.Node)
@@ -236,17 +243,17 @@ func (c *cluster) recoveryBlocker() string {
 	case s.Op != nil || p == nil || s.Primary.Access != failover.AccessOpen:
 		return describeState(s)
 	case p.pg.open != s.Primary.Epoch:
-		return fmt.Sprintf("%s is not open", p.id)
+		return fmt.Sprintf("the primary %s does not accept clients", p.id)
 	case len(c.acked) < c.ackedAtHeal+10:
-		return "nothing is acknowledged"
+		return "fewer than 10 commits were acknowledged after the last fault"
 	case s.Sync.Pending != nil || s.Sync.Durable.K != s.K() || !c.isSyncSetComplete(s):
 		return fmt.Sprintf("sync set is %d of %v, pending %v, want k = %d", s.Sync.Durable.K, s.Sync.Durable.Members, s.Sync.Pending, s.K())
 	case c.findDisconnected(s) != "":
 		return string(c.findDisconnected(s)) + " receives nothing from the primary"
 	case len(s.Absent) > 0:
-		return fmt.Sprintf("nodes are left out: %v", s.Absent)
+		return fmt.Sprintf("nodes are out of service: %v", s.Absent)
 	case slices.ContainsFunc(s.Members, func(m pgcluster.Member) bool { return m.Leaving }):
-		return "a member has not left"
+		return "the removal of a member has not finished"
 	case describeTrialMismatch(s) != "":
 		return describeTrialMismatch(s)
 	}
@@ -272,24 +279,24 @@ func (c *cluster) findDisconnected(s failover.State) pgcluster.NodeID {
 // against it.
 func (c *cluster) isSyncSetComplete(s failover.State) bool {
 	p, _ := s.Member(s.Primary.Node)
-	near, far := 0, 0
+	sameZone, otherZones := 0, 0
 	for _, m := range s.Members {
 		switch {
 		case m.ID == p.ID || m.Witness || m.NoSync || m.Leaving:
 		case m.Zone != "" && m.Zone == p.Zone:
-			near++
+			sameZone++
 		default:
-			far++
+			otherZones++
 		}
 	}
 	size, k := len(s.Sync.Durable.Members), s.K()
 	switch {
 	case k == 0:
-		return far <= size && size <= near+far
-	case far < k:
-		return size == near+far
+		return otherZones <= size && size <= sameZone+otherZones
+	case otherZones < k:
+		return size == sameZone+otherZones
 	default:
-		return size == far+min(near, k-1)
+		return size == otherZones+min(sameZone, k-1)
 	}
 }
 

@@ -8,23 +8,23 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// dataOf returns a node's effective data. Between the commit of a generation and the node's next order, that is the
-// data which the node is about to move into place.
+// dataOf returns a node's effective data. Each major upgrade or rollback creates a new generation of the data. Between
+// the commit of a generation and the node's next order, the effective data is the data that the node is about to install.
 func (c *cluster) dataOf(n *node) *postgres {
 	s := &c.raft.state
 	switch g := s.Generation; {
 	case g.ID <= n.files.generation.ID:
 		return &n.pg
-	case n.files.ready == g.ID && n.files.made != nil && slices.Contains(s.Upgrade.Holders, n.id):
-		return n.files.made
+	case n.files.ready == g.ID && n.files.nextData != nil && slices.Contains(s.Upgrade.Holders, n.id):
+		return n.files.nextData
 	case n.pg.systemID == s.SystemID:
 		return &n.pg
 	}
 	return &postgres{}
 }
 
-// checkReplacement checks a change of state against I9 to I11. It runs before the other checks,
-// because a restore changes which commits must exist.
+// checkReplacement checks that a restore, an upgrade or a rollback loses no commit that it must keep (invariants I9 to
+// I11 of package failover). It runs before the other checks, because a restore changes which commits must exist.
 func (c *cluster) checkReplacement(prev, next failover.State) {
 	switch {
 	case next.Restored != prev.Restored:
@@ -39,7 +39,7 @@ func (c *cluster) checkReplacement(prev, next failover.State) {
 	}
 	c.checkWALLevel(next)
 	c.countMilestones(prev, next)
-	c.aimAtReplacement(prev, next)
+	c.scheduleReplacementFault(prev, next)
 }
 
 // checkCommit runs at the point of no return. The old primary must be unable to accept writes (I11),
@@ -50,7 +50,7 @@ func (c *cluster) checkCommit(prev, next failover.State) {
 		c.fail("I11: the %s is committed while the old primary %s accepts writes", op.Kind, old.id)
 	}
 	if m, member := next.Member(op.To); !member || m.NoFailover {
-		c.fail("people: the %s makes %s primary, which is not a member or is tagged nofailover", op.Kind, op.To)
+		c.fail("operator: the %s makes %s primary, although the node is not a member or is tagged nofailover", op.Kind, op.To)
 	}
 	c.checkChosenNotAbsent(next)
 	if last := c.replacing.last; last != "" {
@@ -90,8 +90,8 @@ func (c *cluster) discardAfterTarget(prev, next failover.State) {
 	}
 }
 
-// checkRestored is I10, whenever an epoch opens: no discarded commit returns, and a restore opens
-// with exactly the commits up to its target.
+// checkRestored checks I10 whenever an epoch starts: no discarded commit returns, and a restored primary starts with
+// exactly the commits up to the restore's target.
 func (c *cluster) checkRestored(prev failover.State, n *node) {
 	r, p := c.replacing, &n.pg
 	if i := slices.IndexFunc(r.discarded, p.has); i >= 0 {
@@ -102,11 +102,11 @@ func (c *cluster) checkRestored(prev failover.State, n *node) {
 	}
 	end := len(r.target)
 	if len(p.wal) < end || !slices.Equal(p.wal[:end], r.target) || slices.ContainsFunc(p.wal[end:], func(r *record) bool { return r.commit != 0 }) {
-		c.fail("I10: %s opens at %s with other commits than those up to the target %s", n.id, p.position(), pgcluster.LSN(end))
+		c.fail("I10: %s opens at %s with commits that differ from the commits up to the restore target %s", n.id, p.position(), pgcluster.LSN(end))
 	}
 }
 
-// checkWALLevel requires wal_level = logical for exactly as long as an undo may need it.
+// checkWALLevel requires wal_level = logical for exactly as long as a rollback may need it.
 func (c *cluster) checkWALLevel(s failover.State) {
 	if s.Upgrade == nil {
 		return
@@ -138,29 +138,30 @@ func describeUnfinished(s failover.State) string {
 	return ""
 }
 
+// reachMilestone counts a notable situation in Result.Milestones. Tests look the names up.
 func (c *cluster) reachMilestone(name string) { c.result.Milestones[name]++ }
 
 // countMilestones records the phases that an operation enters, and how the operation ends.
 func (c *cluster) countMilestones(prev, next failover.State) {
-	was, op := prev.Op, next.Op
-	if op != nil && replacesData(op.Kind) && (was == nil || was.Phase != op.Phase) {
+	prevOp, op := prev.Op, next.Op
+	if op != nil && replacesData(op.Kind) && (prevOp == nil || prevOp.Phase != op.Phase) {
 		c.reachMilestone(fmt.Sprintf("%s in phase %s", op.Kind, op.Phase))
 	}
 	if up := next.Upgrade; up != nil && (prev.Upgrade == nil || prev.Upgrade.Stage != up.Stage) {
 		c.reachMilestone("stage " + string(up.Stage))
 	}
-	if was == nil || !replacesData(was.Kind) {
+	if prevOp == nil || !replacesData(prevOp.Kind) {
 		return
 	}
-	switch same := op != nil && op.Kind == was.Kind; {
-	case same && was.Kind == failover.KindRestore && op.Epoch > was.Epoch:
+	switch same := op != nil && op.Kind == prevOp.Kind; {
+	case same && prevOp.Kind == failover.KindRestore && op.Epoch > prevOp.Epoch:
 		c.reachMilestone("restore restarted its primary")
 	case same:
 	case next.Primary.Epoch > prev.Primary.Epoch:
-		c.reachMilestone(fmt.Sprintf("%s opened", was.Kind))
+		c.reachMilestone(fmt.Sprintf("%s opened", prevOp.Kind))
 	case prev.Generation.Fresh:
-		c.reachMilestone(fmt.Sprintf("%s failed over after its commit", was.Kind))
+		c.reachMilestone(fmt.Sprintf("%s failed over after its commit", prevOp.Kind))
 	default:
-		c.reachMilestone(fmt.Sprintf("%s abandoned in phase %s", was.Kind, was.Phase))
+		c.reachMilestone(fmt.Sprintf("%s abandoned in phase %s", prevOp.Kind, prevOp.Phase))
 	}
 }

@@ -49,9 +49,9 @@ func (c *cluster) runClient() {
 		return
 	}
 	c.commits++
-	epoch, life, lsn, seen := n.led, p.incarnation, p.end()+1, p.visibleUnacked()
+	epoch, incarnation, lsn, seen := n.led, p.incarnation, p.end()+1, p.visibleUnacked()
 	n.commit(c.commits, func() {
-		if p.incarnation != life || s.closed {
+		if p.incarnation != incarnation || s.closed {
 			return
 		}
 		for _, r := range seen {
@@ -87,7 +87,8 @@ func (n *node) sessionTo(to *node) *session {
 	n.sessions[to.i] = nil
 	p := &to.pg
 	reachable := n == to || n.c.canConnect(n, to)
-	if !reachable || to.refusesConnections() || !p.running() || p.stopping > 0 || p.locked {
+	acceptsLogins := !to.refusesConnections() && p.running() && p.stopping == 0 && !p.locked
+	if !reachable || !acceptsLogins {
 		return nil
 	}
 	s = &session{incarnation: p.incarnation}
@@ -109,11 +110,11 @@ func (n *node) maintainPool() {
 }
 
 // retargetPool closes the pool's session to the old primary when the primary or its epoch changes.
-func (n *node) retargetPool(old, now failover.Primary) {
-	if was := n.c.nodeOf(old.Node); was != nil && (old.Node != now.Node || old.Epoch != now.Epoch) {
-		if s := n.sessions[was.i]; s != nil {
+func (n *node) retargetPool(old, current failover.Primary) {
+	if oldPrimary := n.c.nodeOf(old.Node); oldPrimary != nil && (old.Node != current.Node || old.Epoch != current.Epoch) {
+		if s := n.sessions[oldPrimary.i]; s != nil {
 			s.closed = true
-			n.sessions[was.i] = nil
+			n.sessions[oldPrimary.i] = nil
 		}
 	}
 }
@@ -128,10 +129,10 @@ func (n *node) closePool() {
 	}
 }
 
-// lag returns the extra network delay for WAL that is sent to n and for n's replies.
-func (n *node) lag() time.Duration {
+// extraDelay returns the extra network delay for WAL that is sent to n and for n's replies.
+func (n *node) extraDelay() time.Duration {
 	if n.c.now >= n.lagUntil {
 		return 0
 	}
-	return n.c.between(0, n.maxLag)
+	return n.c.randomDuration(0, n.maxLag)
 }

@@ -1,5 +1,5 @@
 // Package failovertest runs failover.Decide against a simulated cluster. The simulation is seeded, single-threaded and
-// runs in virtual time, so a failing history can be replayed.
+// runs in virtual time, so a failing history (one simulated run) can be replayed.
 //
 // The model replaces everything around the rules, and is at least as hostile as reality:
 //
@@ -10,7 +10,8 @@
 //     acknowledged. Each standby has one slot, and so at most one walsender. Waiting
 //     commits survive a crash. A standby checks only timeline numbers and LSNs.
 //   - The agent follows the contract of pgcluster.OrderKind, one slow step at a time.
-//     It can die between any two steps. Its pledge and its Led and Followed epochs survive.
+//     It can die between any two steps. Its pledge (the promise to reject older epochs)
+//     and the epochs in which it was last a primary and a standby survive.
 //   - Raft is an atomic register with a changing leader. A deposed leader keeps sending
 //     orders for a while. Its saves appear to fail, but may still be committed.
 //   - The network delays, duplicates, drops and reorders messages, and partitions links
@@ -24,6 +25,7 @@
 // its logical subscription. The work that needs no order follows each node's own copy of the cluster state, which may
 // be stale.
 //
-// The model tracks every acknowledged commit by identity. A failed check names the invariant of package failover, or
-// says "lost", "diverged" or "stuck".
+// The model tracks every acknowledged commit by identity. A failed check names the invariant of package failover (I1 to
+// I12), or starts with "lost" (an acknowledged commit is missing), "diverged" (two nodes have conflicting WAL),
+// "operator" (an operator's restriction was ignored) or "stuck" (the cluster did not recover).
 package failovertest

@@ -6,19 +6,20 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// nextFault injects a random fault and schedules the next fault.
-func (c *cluster) nextFault() {
+// injectNextFault injects a random fault and schedules the next fault.
+func (c *cluster) injectNextFault() {
 	if c.faultsEnded {
 		return
 	}
 	c.injectFault(c.randomNode())
 	if c.chance(4) {
-		c.after(c.between(0, 300*time.Millisecond), c.nextFault) // Sometimes two faults nearly coincide.
+		c.after(c.randomDuration(0, 300*time.Millisecond), c.injectNextFault) // Sometimes two faults nearly coincide.
 		return
 	}
-	c.after(c.between(300*time.Millisecond, c.faultGap), c.nextFault)
+	c.after(c.randomDuration(300*time.Millisecond, c.faultGap), c.injectNextFault)
 }
 
+// injectFault injects one random fault, usually on n. The number of values in a case sets the fault's probability.
 func (c *cluster) injectFault(n *node) {
 	switch c.rng.IntN(29) {
 	case 0, 1:
@@ -30,11 +31,11 @@ func (c *cluster) injectFault(n *node) {
 	case 5:
 		c.partition(n, c.chance(3))
 	case 6, 7:
-		c.cutLink(n, c.randomNode(), c.between(300*time.Millisecond, 6*time.Second))
+		c.cutLink(n, c.randomNode(), c.randomDuration(300*time.Millisecond, 6*time.Second))
 	case 8:
-		c.elect()
+		c.electLeader()
 	case 9, 10, 28:
-		c.randomRequest()
+		c.submitRandomRequest()
 	case 11:
 		c.logf("%s reloads slowly", n.id)
 		n.slowUntil = c.now + 5*time.Second
@@ -47,11 +48,11 @@ func (c *cluster) injectFault(n *node) {
 			c.injectSevereFault(p)
 		}
 	case 16, 17, 18:
-		n.lagUntil, n.maxLag = c.now+c.between(time.Second, 10*time.Second), c.between(20*time.Millisecond, 2*time.Second)
+		n.lagUntil, n.maxLag = c.now+c.randomDuration(time.Second, 10*time.Second), c.randomDuration(20*time.Millisecond, 2*time.Second)
 		c.logf("%s gets WAL up to %s late until %s", n.id, n.maxLag.Round(time.Millisecond), n.lagUntil.Round(time.Millisecond))
 	case 19:
-		n.raftLagUntil = c.now + c.between(time.Second, 8*time.Second)
-		c.logf("%s hears nothing of Raft's log until %s", n.id, n.raftLagUntil.Round(time.Millisecond))
+		n.raftLagUntil = c.now + c.randomDuration(time.Second, 8*time.Second)
+		c.logf("%s receives no Raft entries until %s", n.id, n.raftLagUntil.Round(time.Millisecond))
 	case 21, 22, 23:
 		if c.chance(2) {
 			if p := c.nodeOf(c.raft.state.Primary.Node); p != nil {
@@ -60,12 +61,12 @@ func (c *cluster) injectFault(n *node) {
 		}
 		n.injectGrayFailure()
 	case 24:
-		n.wallOffset = c.between(0, 20*time.Minute) - 10*time.Minute
+		n.wallOffset = c.randomDuration(0, 20*time.Minute) - 10*time.Minute
 		c.logf("%s: the wall clock is off by %s", n.id, n.wallOffset.Round(time.Second))
 	case 25:
-		c.flapLink(n, c.randomNode(), c.now+c.between(time.Second, 8*time.Second))
+		c.flapLink(n, c.randomNode(), c.now+c.randomDuration(time.Second, 8*time.Second))
 	case 26:
-		c.lossyUntil = c.now + c.between(time.Second, 8*time.Second)
+		c.lossyUntil = c.now + c.randomDuration(time.Second, 8*time.Second)
 		c.logf("messages get lost until %s", c.lossyUntil.Round(time.Millisecond))
 	case 27:
 		if p := c.nodeOf(c.raft.state.Primary.Node); p != nil {
@@ -89,33 +90,34 @@ func (c *cluster) scheduleTargetedFault(prev, next failover.State) {
 	if c.faultsEnded || c.now < 3*time.Second || c.sparesOperation(next) {
 		return
 	}
-	var at *node
+	var victim *node
 	switch {
 	case next.Op != nil && (prev.Op == nil || prev.Op.Phase != next.Op.Phase || prev.Op.Epoch != next.Op.Epoch):
-		at = c.nodeOf(next.Op.To)
-		if at == nil || c.chance(3) {
-			at = c.randomNode()
+		victim = c.nodeOf(next.Op.To)
+		if victim == nil || c.chance(3) {
+			victim = c.randomNode()
 		}
 		if !c.chance(5) {
 			return
 		}
 	case next.Sync.Pending != nil, prev.Sync.Pending != nil:
-		at = c.nodeOf(next.Primary.Node)
+		victim = c.nodeOf(next.Primary.Node)
 		if !c.chance(4) {
 			return
 		}
 	case next.Primary.Epoch > prev.Primary.Epoch && c.chance(5):
-		at = c.nodeOf(next.Primary.Node)
+		victim = c.nodeOf(next.Primary.Node)
 	default:
 		return
 	}
-	c.after(c.between(0, 400*time.Millisecond), func() {
+	c.after(c.randomDuration(0, 400*time.Millisecond), func() {
 		if !c.faultsEnded {
-			c.injectSevereFault(at)
+			c.injectSevereFault(victim)
 		}
 	})
 }
 
+// injectSevereFault kills PostgreSQL, xpd or the host of n, partitions n, or forces a Raft election.
 func (c *cluster) injectSevereFault(n *node) {
 	switch c.rng.IntN(6) {
 	case 0, 1:
@@ -127,18 +129,20 @@ func (c *cluster) injectSevereFault(n *node) {
 	case 4:
 		c.partition(n, false)
 	case 5:
-		c.elect()
+		c.electLeader()
 	}
 }
 
+// loseHost kills the host of n, and starts it again later.
 func (c *cluster) loseHost(n *node) {
 	n.killHost()
-	c.after(c.between(200*time.Millisecond, 10*time.Second), n.startHost)
+	c.after(c.randomDuration(200*time.Millisecond, 10*time.Second), n.startHost)
 }
 
+// loseXpd kills the xpd of n, and starts it again later.
 func (c *cluster) loseXpd(n *node) {
 	n.killXpd()
-	c.after(c.between(100*time.Millisecond, 5*time.Second), n.startXpd)
+	c.after(c.randomDuration(100*time.Millisecond, 5*time.Second), n.startXpd)
 }
 
 func (c *cluster) powerCycle() {
@@ -166,7 +170,7 @@ func (c *cluster) flapLink(a, b *node, until time.Duration) {
 	if c.faultsEnded || c.now >= until {
 		return
 	}
-	d := c.between(20*time.Millisecond, time.Second)
+	d := c.randomDuration(20*time.Millisecond, time.Second)
 	c.cutLink(a, b, d)
 	c.after(2*d, func() { c.flapLink(a, b, until) })
 }
@@ -176,30 +180,31 @@ func (c *cluster) cutOneWay(a, b *node, d time.Duration) {
 	c.after(d, func() { c.cut[a.i][b.i]-- })
 }
 
-// partition isolates n from all other nodes for a while. If halves is true, a second random node stays on n's side.
-func (c *cluster) partition(n *node, halves bool) {
-	d := c.between(500*time.Millisecond, 8*time.Second)
-	c.logf("%s is cut off for %s, with others %t", n.id, d.Round(time.Millisecond), halves)
-	friend := n
-	if halves {
-		friend = c.randomNode()
+// partition isolates n from all other nodes for a while. If withCompanion is true, a second random node stays on n's
+// side.
+func (c *cluster) partition(n *node, withCompanion bool) {
+	d := c.randomDuration(500*time.Millisecond, 8*time.Second)
+	c.logf("%s is partitioned for %s, with a second node: %t", n.id, d.Round(time.Millisecond), withCompanion)
+	companion := n
+	if withCompanion {
+		companion = c.randomNode()
 	}
 	for _, o := range c.nodes {
-		if o == n || o == friend {
+		if o == n || o == companion {
 			continue
 		}
-		for _, in := range []*node{n, friend} {
-			c.cutOneWay(in, o, d)
-			c.cutOneWay(o, in, d)
-			if friend == n {
+		for _, isolated := range []*node{n, companion} {
+			c.cutOneWay(isolated, o, d)
+			c.cutOneWay(o, isolated, d)
+			if companion == n {
 				break
 			}
 		}
 	}
 }
 
-// heal stops injecting faults. Current partitions and outages end at their scheduled times.
-func (c *cluster) heal() {
+// endFaults stops injecting faults. Current partitions and outages end at their scheduled times.
+func (c *cluster) endFaults() {
 	c.faultsEnded, c.lossyUntil = true, 0
 	c.ackedAtHeal = len(c.acked)
 	c.logf("no more faults")

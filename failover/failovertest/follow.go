@@ -7,10 +7,11 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// follow takes the next step toward streaming from the ordered upstream: directly, after a rewind, or after a clone.
-func (n *node) follow() {
+// followUpstream takes the next step toward streaming from the ordered upstream: directly, after a rewind, or after a
+// clone.
+func (n *node) followUpstream() {
 	p, o := &n.pg, &n.order
-	n.voidCancelledClone()
+	n.skipCancelledClone()
 	switch {
 	case p.broken || (p.systemID != "" && n.mustClone()):
 		n.startTask(10*time.Millisecond, 200*time.Millisecond, func() {
@@ -37,26 +38,26 @@ func (n *node) follow() {
 	case p.upstream != o.Upstream || !p.hasPassword || n.followed != o.Stamp.Epoch || p.slot != o.Stamp.Epoch:
 		n.startTask(time.Millisecond, 30*time.Millisecond, n.pointToUpstream)
 	case !p.alive():
-		n.start()
+		n.startPostgres()
 	case p.receiver == nil || p.receiver.up.id != o.Upstream:
 	case o.Sync.K == 0:
 		p.serving = false
 		n.finishOrder()
 	case !p.names.Equal(o.Sync):
-		n.reload(o.Sync)
+		n.reloadSyncRule(o.Sync)
 	case !p.loaded.Equal(o.Sync):
 	case p.slots != o.Stamp.Epoch+1 || !p.serving:
-		n.makeSlots(o.Stamp.Epoch+1, true)
+		n.createSlots(o.Stamp.Epoch+1, true)
 	default:
 		n.finishOrder()
 	}
 }
 
-// voidCancelledClone marks a cancelled reclone as handled, so that it never runs.
-func (n *node) voidCancelledClone() {
+// skipCancelledClone marks a cancelled reclone as handled, so that it never runs.
+func (n *node) skipCancelledClone() {
 	if o := &n.order; o.Void && n.cloned < o.Clone {
 		n.cloned = o.Clone
-		n.publish()
+		n.publishReport()
 	}
 }
 
@@ -68,8 +69,9 @@ func (n *node) mustClone() bool {
 		(o.Clone > n.cloned || (o.Reclone && n.followed != o.Stamp.Epoch) || lineagesConflict(n.pg.lineage, o.Lineage))
 }
 
-// canFollow reports whether WAL that ends at pos needs no rewind to follow lineage l. A timeline that is newer than the
-// order's must come from a promotion of the upstream after the order, because a node on any other timeline is recloned.
+// canFollow reports whether WAL that ends at pos needs no rewind to follow the timeline history l. A timeline that is
+// newer than the order's must come from a promotion of the upstream after the order, because a node on any other
+// timeline is recloned.
 func canFollow(l pgcluster.Lineage, pos pgcluster.Position) bool {
 	return l.Holds(pos) || pos.Timeline > l.Current()
 }
@@ -99,9 +101,9 @@ func (n *node) clone(up *node) {
 	if !n.canCopy(up) {
 		return
 	}
-	life := up.pg.incarnation
+	incarnation := up.pg.incarnation
 	n.startTask(300*time.Millisecond, 2*time.Second, func() {
-		if !n.canCopy(up) || up.pg.incarnation != life {
+		if !n.canCopy(up) || up.pg.incarnation != incarnation {
 			return
 		}
 		n.copyFrom(up, nil)
@@ -114,10 +116,10 @@ func (n *node) rewind(up *node) {
 	if !n.canCopy(up) {
 		return
 	}
-	life := up.pg.incarnation
+	incarnation := up.pg.incarnation
 	n.pg.broken = true
 	n.startTask(200*time.Millisecond, 1500*time.Millisecond, func() {
-		if !n.canCopy(up) || up.pg.incarnation != life {
+		if !n.canCopy(up) || up.pg.incarnation != incarnation {
 			n.loseData()
 			return
 		}
@@ -130,28 +132,33 @@ func (n *node) rewind(up *node) {
 // canCopy reports whether n can copy from up and be sure that the data belongs to its order's epoch. A primary of
 // another epoch has different slots.
 func (n *node) canCopy(up *node) bool {
-	return up != nil && up != n && n.c.canConnect(n, up) && !up.refusesConnections() && !n.isWALStalled() && !n.isDiskFull() && up.pg.running() && !up.pg.standby && up.pg.stopping == 0 &&
-		up.pg.slots == n.order.Stamp.Epoch && up.knowsMember(n)
+	if up == nil || up == n {
+		return false
+	}
+	connects := n.c.canConnect(n, up) && !up.refusesConnections()
+	canWrite := !n.isWALStalled() && !n.isDiskFull()
+	upIsPrimary := up.pg.running() && !up.pg.standby && up.pg.stopping == 0
+	return connects && canWrite && upIsPrimary && up.pg.slots == n.order.Stamp.Epoch && up.knowsMember(n)
 }
 
-// copyFrom makes n a standby with up's data. After a rewind, kept is n's own WAL up to the fork point. The node streams
-// the rest, and accepts queries only once it has all WAL that up had.
-func (n *node) copyFrom(up *node, kept []*record) {
+// copyFrom makes n a standby with up's data. For a clone, ownWAL is nil. After a rewind, ownWAL is n's own WAL up to the
+// fork point. The node streams the rest, and accepts queries only once it has all WAL that up had.
+func (n *node) copyFrom(up *node, ownWAL []*record) {
 	n.pg = postgres{
 		systemID: up.pg.systemID, major: up.pg.major, newest: up.pg.newest, standby: true, names: up.pg.names,
 		proc: pgcluster.ProcessStopped, incarnation: n.pg.incarnation + 1, consistent: len(up.pg.wal),
 	}
 	n.led, n.followed = 0, n.order.Stamp.Epoch
-	if kept == nil {
+	if ownWAL == nil {
 		n.cloned = max(n.cloned, n.order.Clone)
 		n.pg.wal, n.pg.lineage = slices.Clone(up.pg.wal), up.pg.lineage
 		return
 	}
-	n.pg.wal = slices.Clone(kept)
+	n.pg.wal = slices.Clone(ownWAL)
 	n.adoptLineage(up.pg.lineage)
 }
 
-// forkPoint returns the LSN at which a node's history diverged from src, judged by timeline numbers alone.
+// forkPoint returns the LSN at which a node's history diverged from src, based on timeline numbers alone.
 func forkPoint(pos pgcluster.Position, own, src pgcluster.Lineage) pgcluster.LSN {
 	chain := []pgcluster.Timeline{1}
 	for _, s := range own {

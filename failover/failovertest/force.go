@@ -14,7 +14,7 @@ func (c *cluster) maybeEnableForcedFailovers() {
 		return
 	}
 	c.every(500*time.Millisecond, 2*time.Second, c.requestForcedFailover)
-	c.after(c.between(6*time.Second, 15*time.Second), c.breakQuorum)
+	c.after(c.randomDuration(6*time.Second, 15*time.Second), c.breakQuorum)
 }
 
 // breakQuorum takes down the primary's host, and PostgreSQL on enough standbys to break the failover quorum, for longer
@@ -24,7 +24,7 @@ func (c *cluster) breakQuorum() {
 	if c.faultsEnded || p == nil {
 		return
 	}
-	d := c.between(8*time.Second, 15*time.Second)
+	d := c.randomDuration(8*time.Second, 15*time.Second)
 	p.killHost()
 	c.after(d, p.startHost)
 	set := c.raft.state.Sync.Durable
@@ -46,17 +46,21 @@ func (c *cluster) requestForcedFailover() {
 	if c.faultsEnded {
 		return
 	}
-	c.request("failover with data loss", func(s failover.State, v failover.View) (failover.State, error) {
-		return failover.ForceFailover(s, v, c.policy, "", "asked for")
+	c.submitRequest("failover with data loss", func(s failover.State, v failover.View) (failover.State, error) {
+		return failover.ForceFailover(s, v, c.policy, "", "operator request")
 	})
 }
 
-// excuseAcceptedLoss exempts from the checks the commits that a forced failover gives up: those that the promoted node
+// excuseAcceptedLoss exempts from the checks the commits that a forced failover discards: those that the promoted node
 // lacks, and those that an older epoch acknowledges later. All other checks continue to apply.
 func (c *cluster) excuseAcceptedLoss(prev, next failover.State) {
 	op := next.Op
-	if op == nil || op.Phase != failover.PhasePromote || isAlreadyChosen(prev, op) ||
-		op.Forced == nil || op.Forced.Loss == nil || (prev.Op != nil && prev.Op.Forced == op.Forced) {
+	isNewChoice := op != nil && op.Phase == failover.PhasePromote && !isAlreadyChosen(prev, op)
+	if !isNewChoice {
+		return
+	}
+	acceptsNewLoss := op.Forced != nil && op.Forced.Loss != nil && (prev.Op == nil || prev.Op.Forced != op.Forced)
+	if !acceptsNewLoss {
 		return
 	}
 	to := c.nodeOf(op.To)
@@ -73,5 +77,5 @@ func (c *cluster) excuseAcceptedLoss(prev, next failover.State) {
 	c.ackedAtHeal = max(0, c.ackedAtHeal-lost)
 	c.result.Forced++
 	c.result.Lost += lost
-	c.logf("%d commits are given up: %s", lost, op.Forced.Loss)
+	c.logf("the forced failover discards %d commits: %s", lost, op.Forced.Loss)
 }

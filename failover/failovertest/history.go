@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Options selects one simulated history.
+// Options selects one history, which is one simulated run of a cluster under random faults.
 type Options struct {
 	Seed  uint64
 	Nodes int
@@ -22,19 +22,19 @@ type Options struct {
 
 // Result counts the events of a history, so that a test can verify that the faults exercised the rules.
 type Result struct {
-	Forced     int    // Failovers with accepted data loss.
-	Lost       int    // Commits that those failovers lost.
-	Acked      int    // Commits that were acknowledged to clients.
-	Shown      int    // The part of Acked that only readers saw.
-	Epochs     uint64 // The epoch of the last primary.
-	Retries    int    // Promotions that were abandoned.
-	Shrinks    int
-	Raises     int
-	Changes    int // Operator requests that the rules accepted.
-	Orphans    int // States that were committed without their leader's knowledge.
-	Alone      int // Committed states in which the open primary had no synchronous standby.
-	Virtual    time.Duration
-	Operations map[failover.Kind]int // Operations that opened a primary, by kind.
+	Forced     int                   // Failovers with accepted data loss.
+	Lost       int                   // Commits that those failovers lost.
+	Acked      int                   // Commits that were acknowledged to clients.
+	Shown      int                   // The part of Acked that only readers saw.
+	Epochs     uint64                // The epoch of the last primary.
+	Retries    int                   // Promotions that were abandoned.
+	Shrinks    int                   // Completed sync set changes that did not raise k, the number of standbys that must confirm a commit.
+	Raises     int                   // Completed sync set changes that raised k.
+	Changes    int                   // Operator requests that the rules accepted.
+	Orphans    int                   // States that were committed without their leader's knowledge.
+	Alone      int                   // Committed states in which the primary accepted writes without a synchronous standby.
+	Virtual    time.Duration         // The simulated time.
+	Operations map[failover.Kind]int // Operations that ended with a primary that accepts writes, by kind.
 
 	// Milestones counts the phases and outcomes of restores and upgrades, by name. It is nil
 	// without Options.ReplaceData.
@@ -58,12 +58,12 @@ func Run(o Options) (Result, error) {
 	c := newCluster(o)
 	c.bootstrap()
 	c.every(30*time.Millisecond, 90*time.Millisecond, c.runClient)
-	c.after(3*time.Second, c.nextFault)
+	c.after(3*time.Second, c.injectNextFault)
 	c.runUntil(c.faultTime, func() bool { return false })
-	c.heal()
+	c.endFaults()
 	c.runUntil(c.faultTime+c.healTime, c.isRecovered)
 	if c.err == nil && !c.isRecovered() {
-		c.fail("stuck: not whole %s after the last fault: %s", c.healTime, c.recoveryBlocker())
+		c.fail("stuck: the cluster has not recovered %s after the last fault: %s", c.healTime, c.recoveryBlocker())
 	}
 	c.checkAcked("at the end", c.nodeOf(c.raft.state.Primary.Node))
 	c.result.Acked = len(c.acked)
@@ -77,7 +77,7 @@ type cluster struct {
 	rng    *rand.Rand
 	now    time.Duration
 	queue  queue
-	events uint64
+	events uint64 // The number of events that have been scheduled.
 	trace  io.Writer
 	err    error
 	result Result
@@ -90,40 +90,40 @@ type cluster struct {
 	policy      failover.Policy
 	nodes       []*node
 	cut         [][]int // If cut[a][b] > 0, no message gets from a to b.
-	raft        register
+	raft        raftState
 	faultsEnded bool          // True once fault injection has ended.
 	lossyUntil  time.Duration // The network drops messages until this time.
 
-	commits     uint64
-	acked       []*record
+	commits     uint64                    // The ID of the last client commit.
+	acked       []*record                 // The acknowledged commits, which must never be lost.
 	byLSN       map[pgcluster.LSN]*record // Acknowledged commits by LSN, to detect divergence.
-	opened      map[uint64]*opening
-	ackedAtHeal int // The length of acked when the faults ended.
-	inits       int
-	forcedEpoch uint64 // Commits of earlier epochs may be lost, because an operator accepted data loss.
+	epochStarts map[uint64]*epochStart    // The start of each epoch.
+	ackedAtHeal int                       // The length of acked when the faults ended.
+	inits       int                       // How often initdb has run.
+	forcedEpoch uint64                    // Commits of earlier epochs may be lost, because an operator accepted data loss.
 
 	// Whether a setting was raised or lowered, and when. Servers that started before that time need a restart.
-	higher, lower bool
-	changed       time.Duration
+	settingRaised, settingLowered bool
+	settingChangedAt              time.Duration
 }
 
-// opening is a primary's WAL at the time when its epoch opened.
-type opening struct {
+// epochStart is a primary's WAL at the start of its epoch.
+type epochStart struct {
 	node   *node
 	wal    []*record
-	closed bool // True if the epoch is the commit of a generation, which accepts no clients.
+	closed bool // True if the epoch only commits an upgrade or a rollback, and accepts no clients.
 }
 
 func newCluster(o Options) *cluster {
 	c := &cluster{
-		rng:    rand.New(rand.NewPCG(o.Seed, 0)),
-		trace:  o.Trace,
-		policy: failover.DefaultPolicy(),
-		byLSN:  map[pgcluster.LSN]*record{},
-		opened: map[uint64]*opening{},
-		result: Result{Operations: make(map[failover.Kind]int)},
+		rng:         rand.New(rand.NewPCG(o.Seed, 0)),
+		trace:       o.Trace,
+		policy:      failover.DefaultPolicy(),
+		byLSN:       map[pgcluster.LSN]*record{},
+		epochStarts: map[uint64]*epochStart{},
+		result:      Result{Operations: make(map[failover.Kind]int)},
 	}
-	c.policy.MaxGap = 40
+	c.policy.MaxGap = 40 // In the model, an LSN counts records and not bytes.
 	c.faultTime, c.healTime, c.faultGap = faultTime, healTime, 5*time.Second
 	for i := range o.Nodes {
 		n := c.newNode(i)
@@ -147,7 +147,7 @@ func (c *cluster) newNode(i int) *node {
 		Streamed: map[pgcluster.NodeID]time.Duration{},
 	}
 	n.drift = (c.rng.Float64()*2 - 1) * maxDrift
-	if c.chance(8) {
+	if c.chance(8) { // Some clocks are far worse than normal, because safety must not depend on clocks.
 		n.drift *= 50
 	}
 	n.pg.proc = pgcluster.ProcessStopped
@@ -159,15 +159,15 @@ func (c *cluster) bootstrap() {
 	c.raft.leader = -1
 	for _, n := range c.nodes {
 		n.replica, n.index = c.raft.state, 0
-		c.every(40*time.Millisecond, 120*time.Millisecond, n.act)
-		c.every(100*time.Millisecond, 250*time.Millisecond, n.publish)
-		c.every(90*time.Millisecond, 110*time.Millisecond, n.tick)
-		c.every(300*time.Millisecond, 600*time.Millisecond, n.heartbeat)
+		c.every(40*time.Millisecond, 120*time.Millisecond, n.advanceOrder)
+		c.every(100*time.Millisecond, 250*time.Millisecond, n.publishReport)
+		c.every(90*time.Millisecond, 110*time.Millisecond, n.runController)
+		c.every(300*time.Millisecond, 600*time.Millisecond, n.writeHeartbeat)
 		c.every(100*time.Millisecond, 300*time.Millisecond, n.catchUp)
 		c.every(250*time.Millisecond, time.Second, n.maintainPool)
 	}
 	c.every(200*time.Millisecond, 400*time.Millisecond, c.checkLeader)
-	c.elect()
+	c.electLeader()
 	c.maybeEnableForcedFailovers()
 }
 
@@ -189,7 +189,8 @@ func (c *cluster) canConnect(a, b *node) bool { return c.canSend(a, b) && c.canS
 // dropsMessage randomly decides whether the network loses a message.
 func (c *cluster) dropsMessage() bool { return c.now < c.lossyUntil && c.chance(10) }
 
-func (c *cluster) between(lo, hi time.Duration) time.Duration {
+// randomDuration returns a duration from lo to hi, inclusive.
+func (c *cluster) randomDuration(lo, hi time.Duration) time.Duration {
 	return lo + time.Duration(c.rng.Int64N(int64(hi-lo)+1))
 }
 
@@ -198,29 +199,31 @@ func (c *cluster) chance(n int) bool { return c.rng.IntN(n) == 0 }
 
 func (c *cluster) randomNode() *node { return c.nodes[c.rng.IntN(len(c.nodes))] }
 
+// after schedules f to run after the virtual duration d.
 func (c *cluster) after(d time.Duration, f func()) {
 	c.events++
 	c.queue.push(c.now+d, c.events, f)
 }
 
+// every runs f repeatedly, at random intervals between lo and hi.
 func (c *cluster) every(lo, hi time.Duration, f func()) {
-	var again func()
-	again = func() {
+	var repeat func()
+	repeat = func() {
 		f()
-		c.after(c.between(lo, hi), again)
+		c.after(c.randomDuration(lo, hi), repeat)
 	}
-	c.after(c.between(0, hi), again)
+	c.after(c.randomDuration(0, hi), repeat)
 }
 
 // runUntil runs events until the time end, or until done returns true. It calls done every 500 ms of virtual time.
 func (c *cluster) runUntil(end time.Duration, done func() bool) {
-	asked := c.now
+	checkedAt := c.now
 	for c.err == nil && len(c.queue) > 0 && c.queue.next().at() <= end {
 		e := c.queue.pop()
 		c.now = e.at()
 		e.run()
-		if c.now-asked >= 500*time.Millisecond {
-			asked = c.now
+		if c.now-checkedAt >= 500*time.Millisecond {
+			checkedAt = c.now
 			if done() {
 				return
 			}

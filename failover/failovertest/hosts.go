@@ -8,11 +8,11 @@ import (
 
 // grayFailures holds the end times of the faults that leave a host neither healthy nor dead.
 type grayFailures struct {
-	suspended time.Duration // Nothing on the host runs.
-	stopped   time.Duration // PostgreSQL neither responds nor sends.
-	refusing  time.Duration // The postmaster is stopped, but existing sessions continue.
-	stuck     time.Duration // WAL writes hang.
-	filled    time.Duration // The disk is full, so PostgreSQL panics when it writes WAL.
+	suspended  time.Duration // Nothing on the host runs.
+	stopped    time.Duration // PostgreSQL neither responds nor sends.
+	refusing   time.Duration // The postmaster is stopped, but existing sessions continue.
+	walStalled time.Duration // WAL writes hang.
+	diskFull   time.Duration // The disk is full, so PostgreSQL panics when it writes WAL.
 
 	lowOnDisk time.Duration // The disk has space for WAL but not for data, so client writes fail.
 	refused   bool          // True if a client write has failed during the current lowOnDisk fault.
@@ -32,10 +32,10 @@ func (n *node) isFrozen() bool { return n.suspended() || n.c.now < n.gray.stoppe
 func (n *node) refusesConnections() bool { return n.isFrozen() || n.c.now < n.gray.refusing }
 
 // isWALStalled reports whether WAL cannot be flushed.
-func (n *node) isWALStalled() bool { return n.isFrozen() || n.c.now < n.gray.stuck }
+func (n *node) isWALStalled() bool { return n.isFrozen() || n.c.now < n.gray.walStalled }
 
 // isDiskFull reports whether the next WAL write crashes PostgreSQL.
-func (n *node) isDiskFull() bool { return n.c.now < n.gray.filled }
+func (n *node) isDiskFull() bool { return n.c.now < n.gray.diskFull }
 
 // lowOnDisk reports whether client writes fail for lack of disk space.
 func (n *node) lowOnDisk() bool { return n.c.now < n.gray.lowOnDisk }
@@ -44,37 +44,37 @@ func (n *node) lowOnDisk() bool { return n.c.now < n.gray.lowOnDisk }
 func (n *node) isAwake() bool { return n.up && !n.suspended() }
 
 func (n *node) injectGrayFailure() {
-	d := n.c.between(500*time.Millisecond, 12*time.Second)
+	d := n.c.randomDuration(500*time.Millisecond, 12*time.Second)
 	n.gray.since = n.c.now
-	what := "host is suspended"
+	description := "host is suspended"
 	switch n.c.rng.IntN(6) {
 	case 0:
 		n.gray.suspended = n.c.now + d
 		n.c.after(d, n.resume)
 	case 1:
-		what = "PostgreSQL is stopped by a signal"
+		description = "PostgreSQL is stopped by a signal"
 		n.gray.stopped = n.c.now + d
 	case 2:
-		what = "the postmaster is stopped by a signal"
+		description = "the postmaster is stopped by a signal"
 		n.gray.refusing = n.c.now + d
 	case 3:
-		what = "the disk takes no WAL"
-		n.gray.stuck = n.c.now + d
+		description = "WAL writes hang"
+		n.gray.walStalled = n.c.now + d
 	case 4:
-		what = "the disk is full"
-		n.gray.filled = n.c.now + d
+		description = "the disk is full"
+		n.gray.diskFull = n.c.now + d
 		if !n.pg.standby {
 			n.killPostgres()
 		}
 	case 5:
-		what = "the disk has no room for data"
+		description = "the disk has no space for data"
 		n.gray.lowOnDisk = n.c.now + d
 	}
-	n.c.logf("%s: %s for %s", n.id, what, d.Round(time.Millisecond))
+	n.c.logf("%s: %s for %s", n.id, description, d.Round(time.Millisecond))
 }
 
-// resume models an observer that detects a clock jump after a suspension. The missed time does not count as silence of
-// the other nodes.
+// resume models an observer that detects a clock jump after a suspension. The missed time does not count as time in
+// which the other nodes were unreachable.
 func (n *node) resume() {
 	if n.alive() && !n.suspended() {
 		n.view.Since = n.clock()

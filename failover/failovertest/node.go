@@ -14,9 +14,9 @@ type node struct {
 	id pgcluster.NodeID
 	up bool // True while the host is powered on.
 
-	voter      bool // True if the node votes in Raft.
-	wallOffset time.Duration
-	drift      float64 // The relative drift of the node's clock.
+	voter      bool          // True if the node votes in Raft.
+	wallOffset time.Duration // The error of the node's wall clock.
+	drift      float64       // The relative drift of the node's clock.
 	gray       grayFailures
 
 	pg           postgres
@@ -27,32 +27,32 @@ type node struct {
 	raftLagUntil time.Duration // As a follower, the node receives no Raft entries until this time.
 
 	// Durable state of the agent.
-	pledged   pgcluster.Stamp
-	led       uint64
-	followed  uint64
-	restarted uint64 // The ID of the last restart order that was carried out.
-	cloned    uint64 // The ID of the last reclone that was completed or cancelled.
+	pledged   pgcluster.Stamp // The highest order stamp that the agent has accepted. The agent rejects older orders.
+	led       uint64          // The last epoch in which the node was the primary.
+	followed  uint64          // The last epoch whose primary the node was configured to stream from.
+	restarted uint64          // The ID of the last restart order that was carried out.
+	cloned    uint64          // The ID of the last reclone that was completed or cancelled.
 	files     upgradeFiles
 	copies    []*restoredCopy
 
 	// Volatile state of the agent, which is lost when xpd dies.
-	xpd            bool
-	incarnation    int
-	died           time.Duration // When xpd last died.
-	order          pgcluster.Order
-	accepted       int  // Counts the accepted orders, so that tasks of older orders are dropped.
-	busy           bool // True while a task is running.
-	done           bool
-	recloned       bool // True once the current order has discarded the data.
-	refused        bool // True if the agent refused to start a primary twice in one epoch.
-	heldDown       bool // True if PostgreSQL crashed and stays down until the next order.
-	recruited      uint64
-	barrier        uint64
-	barrierAt      pgcluster.LSN
-	barrierPending uint64 // The epoch of the running barrier commit.
-	seq            uint64
-	reportPool     []pgcluster.Report // Preallocated reports.
-	last           *pgcluster.Report  // The last report from while PostgreSQL responded.
+	xpd                  bool          // True while the xpd process exists.
+	incarnation          int           // Increases whenever xpd dies, so that callbacks of the dead process are dropped.
+	died                 time.Duration // When xpd last died.
+	order                pgcluster.Order
+	accepted             int    // Counts the accepted orders, so that tasks of older orders are dropped.
+	busy                 bool   // True while a task is running.
+	done                 bool   // True once the current order is carried out.
+	recloned             bool   // True once the current order has discarded the data.
+	refused              bool   // True if the agent refused to start a primary twice in one epoch.
+	heldDown             bool   // True if PostgreSQL crashed and stays down until the next order.
+	recruited            uint64 // The epoch for which the node has detached from the old primary, or 0.
+	barrier              uint64 // The epoch whose barrier (the first synchronous commit of a new primary) is acknowledged.
+	barrierAt            pgcluster.LSN
+	barrierPending       uint64             // The epoch of the running barrier commit.
+	seq                  uint64             // The sequence number of the last report.
+	reportPool           []pgcluster.Report // Preallocated reports.
+	lastResponsiveReport *pgcluster.Report  // The last report from while PostgreSQL responded.
 
 	attempt    attempt
 	canConvert bool // True if an upgrade's prepare step ran in this incarnation of xpd.
@@ -65,10 +65,10 @@ type node struct {
 	view     failover.View
 	received []receivedReport // The last report of each node, which refreshView copies into view.
 	phase    phaseKey
-	replica  failover.State
-	index    uint64
-	leading  uint64 // The term in which this node believes that it leads, or 0.
-	saving   bool
+	replica  failover.State // The node's copy of the cluster state, which may be stale.
+	index    uint64         // The Raft index of replica.
+	leading  uint64         // The term in which this node believes that it leads, or 0.
+	saving   bool           // True while the node waits for Raft to commit a state.
 
 	// The pool's sessions, indexed by the number of the target node.
 	sessions []*session
@@ -81,6 +81,7 @@ type receivedReport struct {
 	fresh  bool // True until refreshView has copied the report.
 }
 
+// phaseKey identifies one phase of one operation.
 type phaseKey struct {
 	op, epoch uint64
 	phase     failover.Phase
@@ -159,14 +160,14 @@ func (n *node) killPostgres() {
 	if !n.pg.alive() || n.pg.dying {
 		return
 	}
-	life := n.pg.incarnation
+	incarnation := n.pg.incarnation
 	n.pg.dying = true
 	n.c.logf("%s: the postmaster dies", n.id)
-	n.publish()
-	n.c.after(n.c.between(0, 100*time.Millisecond), func() {
-		if n.pg.incarnation == life {
+	n.publishReport()
+	n.c.after(n.c.randomDuration(0, 100*time.Millisecond), func() {
+		if n.pg.incarnation == incarnation {
 			n.terminate(pgcluster.ProcessCrashed)
-			n.act()
+			n.advanceOrder()
 		}
 	})
 }
@@ -181,9 +182,10 @@ func (n *node) loseData() {
 	n.led, n.followed = 0, 0
 }
 
-func (n *node) heartbeat() {
+// writeHeartbeat writes a WAL record on a primary, so that WAL flows even without client writes.
+func (n *node) writeHeartbeat() {
 	if n.pg.running() && !n.pg.standby && n.pg.stopping == 0 && !n.isWALStalled() {
-		n.append(0)
+		n.appendRecord(0)
 	}
 }
 
@@ -198,8 +200,8 @@ func (n *node) orderStatus() pgcluster.OrderStatus {
 	return s
 }
 
-// report returns the agent's current report.
-func (n *node) report() *pgcluster.Report {
+// buildReport returns the agent's current report.
+func (n *node) buildReport() *pgcluster.Report {
 	p := &n.pg
 	n.seq++
 	if len(n.reportPool) == 0 {
@@ -214,7 +216,7 @@ func (n *node) report() *pgcluster.Report {
 	reportConfig(n, r)
 	n.reportReplacements(r)
 	if n.refused {
-		r.Order.Error = "led in this epoch already"
+		r.Order.Error = "the node has already been primary in this epoch"
 	}
 	if p.systemID == "" || p.broken {
 		r.SystemID = ""
@@ -227,7 +229,8 @@ func (n *node) report() *pgcluster.Report {
 	if p.running() || (!p.alive() && p.clean) {
 		r.Position, r.PositionKnown, r.Lineage = p.position(), true, p.lineage
 	}
-	if n.recruited != 0 && p.receiver == nil && (!p.alive() || p.standby || p.stopping > 0) {
+	isDetached := p.receiver == nil && (!p.alive() || p.standby || p.stopping > 0)
+	if n.recruited != 0 && isDetached {
 		r.Recruited = n.recruited
 		n.detached = max(n.detached, n.recruited)
 	}
@@ -254,36 +257,37 @@ func (n *node) report() *pgcluster.Report {
 	return r
 }
 
-// publish sends a report to every observer, subject to network faults.
-func (n *node) publish() {
+// publishReport sends a report to every observer, subject to network faults.
+func (n *node) publishReport() {
 	if !n.alive() || !n.isAwake() {
 		return
 	}
 	r := n.lastReport()
 	for _, o := range n.c.nodes {
-		d := n.c.between(time.Millisecond, 15*time.Millisecond)
+		d := n.c.randomDuration(time.Millisecond, 15*time.Millisecond)
 		if o == n {
 			d = time.Millisecond
 		} else if n.c.chance(30) {
-			d += n.c.between(0, 400*time.Millisecond)
+			d += n.c.randomDuration(0, 400*time.Millisecond)
 		}
-		n.c.after(d, func() { o.observe(n, r) })
+		n.c.after(d, func() { o.receiveReport(n, r) })
 	}
 }
 
 // lastReport returns the current report. If PostgreSQL is unresponsive, its part of the report dates from its last
 // response.
 func (n *node) lastReport() *pgcluster.Report {
-	r := n.report()
-	if n.isFrozen() && n.pg.running() && !n.pg.dying && n.last != nil && n.last.Process == pgcluster.ProcessRunning {
-		last := *n.last
+	r := n.buildReport()
+	isUnresponsive := n.isFrozen() && n.pg.running() && !n.pg.dying
+	if isUnresponsive && n.lastResponsiveReport != nil && n.lastResponsiveReport.Process == pgcluster.ProcessRunning {
+		last := *n.lastResponsiveReport
 		last.Seq, last.Pledged, last.Led, last.Followed, last.Order = r.Seq, r.Pledged, r.Led, r.Followed, r.Order
-		last.Order.SyncSeq = n.last.Order.SyncSeq
+		last.Order.SyncSeq = n.lastResponsiveReport.Order.SyncSeq
 		last.Recruited, last.Backups, last.Upgrade = r.Recruited, r.Backups, r.Upgrade
 		n.reportHealth(&last)
 		return &last
 	}
-	n.last = r
+	n.lastResponsiveReport = r
 	return r
 }
 
@@ -292,9 +296,12 @@ func (n *node) forgetReports() {
 	clear(n.received)
 }
 
-// observe stores a received report, unless a newer report is already known.
-func (n *node) observe(from *node, r *pgcluster.Report) {
-	if !n.alive() || !n.isAwake() || (from != n && (!n.c.canConnect(from, n) || n.c.dropsMessage())) {
+// receiveReport stores a received report, unless a newer report is already known.
+func (n *node) receiveReport(from *node, r *pgcluster.Report) {
+	if !n.alive() || !n.isAwake() {
+		return
+	}
+	if from != n && (!n.c.canConnect(from, n) || n.c.dropsMessage()) {
 		return
 	}
 	if last := n.received[from.i].report; last != nil && last.Seq > r.Seq {

@@ -40,7 +40,7 @@ type postgres struct {
 	dying            bool          // True while backends outlive the dead postmaster.
 	stopping         time.Duration // When a fast shutdown began, or 0.
 
-	names        pgcluster.SyncSet // The sync rule in the configuration file.
+	names        pgcluster.SyncSet // The sync rule (synchronous_standby_names) in the configuration file.
 	loaded       pgcluster.SyncSet // The rule that the postmaster has loaded and new processes inherit.
 	shown        string            // The loaded rule, as SHOW synchronous_standby_names prints it.
 	syncRequired bool              // True once the checkpointer has told the backends that commits must wait.
@@ -91,8 +91,9 @@ func (p *postgres) has(r *record) bool {
 	return r.lsn <= p.end() && p.wal[r.lsn-1] == r
 }
 
-// append writes a record on a primary and wakes the walsenders.
-func (n *node) append(commit uint64) pgcluster.LSN {
+// appendRecord writes a record on a primary and wakes the walsenders. commit is the ID of a client's commit, or 0 for any
+// other record.
+func (n *node) appendRecord(commit uint64) pgcluster.LSN {
 	p := &n.pg
 	r := &record{timeline: p.lineage.Current(), lsn: p.end() + 1, commit: commit, epoch: n.led, node: n.id}
 	p.wal = append(p.wal, r)
@@ -104,7 +105,7 @@ func (n *node) append(commit uint64) pgcluster.LSN {
 
 // commit writes a record and calls released when PostgreSQL would return.
 func (n *node) commit(id uint64, released func()) {
-	lsn := n.append(id)
+	lsn := n.appendRecord(id)
 	if !n.pg.syncRequired {
 		released()
 		return
@@ -154,50 +155,50 @@ func (n *node) releaseWaiters(l *link) {
 	}
 }
 
-// reload writes a sync rule to the configuration file. The postmaster applies the rule first, and then each walsender,
+// reloadSyncRule writes a sync rule to the configuration file. The postmaster applies the rule first, and then each walsender,
 // each after its own delay.
-func (n *node) reload(names pgcluster.SyncSet) {
+func (n *node) reloadSyncRule(names pgcluster.SyncSet) {
 	n.pg.names = names
 	n.c.logf("%s writes sync names %q", n.id, names.Names())
-	life := n.pg.incarnation
+	incarnation := n.pg.incarnation
 	n.c.after(n.reloadDelay(), func() {
-		n.reloadPostmaster(life)
+		n.reloadPostmaster(incarnation)
 	})
 }
 
 // reloadPostmaster models the postmaster's reload. It signals the other processes immediately, and they act after a
-// delay.
-func (n *node) reloadPostmaster(life int) {
+// delay. The reload is dropped if the server has restarted since the given incarnation.
+func (n *node) reloadPostmaster(incarnation int) {
 	switch {
-	case n.pg.incarnation != life || !n.pg.alive():
+	case n.pg.incarnation != incarnation || !n.pg.alive():
 		return
 	case n.refusesConnections(): // The postmaster is stopped, so retry later.
-		n.c.after(n.c.between(100*time.Millisecond, 200*time.Millisecond), func() { n.reloadPostmaster(life) })
+		n.c.after(n.c.randomDuration(100*time.Millisecond, 200*time.Millisecond), func() { n.reloadPostmaster(incarnation) })
 		return
 	}
-	n.pg.load()
+	n.pg.loadSyncRule()
 	n.pg.reloads++
 	n.c.checkRules()
-	n.c.after(n.reloadDelay(), func() { n.reloadCheckpointer(life) })
+	n.c.after(n.reloadDelay(), func() { n.reloadCheckpointer(incarnation) })
 	for _, l := range n.pg.senders {
 		n.c.after(n.reloadDelay(), func() { l.reload() })
 	}
-	n.publish()
+	n.publishReport()
 }
 
-// load applies the sync rule from the configuration file.
-func (p *postgres) load() { p.loaded, p.shown = p.names, p.names.Names() }
+// loadSyncRule applies the sync rule from the configuration file.
+func (p *postgres) loadSyncRule() { p.loaded, p.shown = p.names, p.names.Names() }
 
 // reloadCheckpointer models the checkpointer's reload. Backends decide whether to wait by the checkpointer's flag and
 // not by the rule. If no standby is required any longer, all waiting commits are released.
-func (n *node) reloadCheckpointer(life int) {
+func (n *node) reloadCheckpointer(incarnation int) {
 	p := &n.pg
-	if p.incarnation != life || !p.alive() {
+	if p.incarnation != incarnation || !p.alive() {
 		return
 	}
 	p.syncRequired = p.loaded.K > 0
 	n.c.checkRules()
-	n.publish()
+	n.publishReport()
 	if p.syncRequired {
 		return
 	}
@@ -210,28 +211,28 @@ func (n *node) reloadCheckpointer(life int) {
 
 func (n *node) reloadDelay() time.Duration {
 	if n.c.now < n.slowUntil {
-		return n.c.between(0, 4*time.Second)
+		return n.c.randomDuration(0, 4*time.Second)
 	}
-	return n.c.between(0, 40*time.Millisecond)
+	return n.c.randomDuration(0, 40*time.Millisecond)
 }
 
-// start starts the server. Once a primary runs, it has finished crash recovery, and all commits that were waiting are
+// startPostgres starts the server. Once a primary runs, it has finished crash recovery, and all commits that were waiting are
 // visible.
-func (n *node) start() {
+func (n *node) startPostgres() {
 	p := &n.pg
 	p.proc, p.clean, p.promoting, p.stopping, p.open = pgcluster.ProcessStarting, false, false, 0, 0
 	p.incarnation++
 	p.started = n.c.now
 	loadBuffers(n)
 	n.heldDown = false
-	p.load()
+	p.loadSyncRule()
 	p.locked = !p.standby
 	p.syncRequired = p.loaded.K > 0
 	p.serving = false // Replication stays disabled until the slots belong to the current epoch.
-	life := p.incarnation
+	incarnation := p.incarnation
 	n.c.logf("%s starts PostgreSQL at %s, standby %t", n.id, p.position(), p.standby)
-	n.c.after(n.c.between(50*time.Millisecond, 600*time.Millisecond), func() {
-		if p.incarnation != life {
+	n.c.after(n.c.randomDuration(50*time.Millisecond, 600*time.Millisecond), func() {
+		if p.incarnation != incarnation {
 			return
 		}
 		if !p.standby && n.isDiskFull() {
@@ -241,8 +242,8 @@ func (n *node) start() {
 		if !p.standby {
 			p.proc = pgcluster.ProcessRunning
 			n.c.checkRules()
-			n.append(0) // The start has already handled a full disk.
-			n.publish()
+			n.appendRecord(0) // The start has already handled a full disk.
+			n.publishReport()
 			return
 		}
 		n.markRunningIfConsistent()
@@ -253,11 +254,11 @@ func (n *node) start() {
 func (n *node) markRunningIfConsistent() {
 	if n.pg.proc == pgcluster.ProcessStarting && n.pg.standby && len(n.pg.wal) >= n.pg.consistent {
 		n.pg.proc = pgcluster.ProcessRunning
-		n.publish()
+		n.publishReport()
 	}
 }
 
-// terminate stops the server. Its replication peers notice if the network allows.
+// terminate stops the server and leaves it in the state proc. Its replication peers notice if the network allows.
 func (n *node) terminate(proc pgcluster.Process) {
 	p := &n.pg
 	if p.alive() {
@@ -272,22 +273,22 @@ func (n *node) terminate(proc pgcluster.Process) {
 	if p.receiver != nil {
 		p.receiver.loseReceiver()
 	}
-	n.publish()
+	n.publishReport()
 }
 
 // promote turns a standby into a primary, on the timeline after the highest that it knows.
 func (n *node) promote() {
 	p := &n.pg
 	p.promoting = true
-	life := p.incarnation
-	d := n.c.between(20*time.Millisecond, 300*time.Millisecond)
+	incarnation := p.incarnation
+	d := n.c.randomDuration(20*time.Millisecond, 300*time.Millisecond)
 	if n.hang {
 		n.hang = false
-		d = n.c.between(10*time.Second, 30*time.Second)
+		d = n.c.randomDuration(10*time.Second, 30*time.Second)
 		n.c.logf("%s: promotion hangs", n.id)
 	}
 	n.c.after(d, func() {
-		if p.incarnation != life || !p.standby || !p.promoting {
+		if p.incarnation != incarnation || !p.standby || !p.promoting {
 			return
 		}
 		if n.isDiskFull() {
@@ -308,7 +309,7 @@ func (n *node) promote() {
 		for _, l := range p.senders {
 			n.c.checkPrefix(l)
 		}
-		n.append(0)
-		n.publish()
+		n.appendRecord(0)
+		n.publishReport()
 	})
 }

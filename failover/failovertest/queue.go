@@ -2,10 +2,10 @@ package failovertest
 
 import "time"
 
-// event is a scheduled action. The field when packs the time and a sequence number, which orders simultaneous events.
+// event is a scheduled action. The field key packs the time and a sequence number, which orders simultaneous events.
 type event struct {
-	when uint64
-	run  func()
+	key uint64
+	run func()
 }
 
 // numberBits is the width of an event's sequence number. The blank constant fails to compile if the remaining bits
@@ -15,7 +15,7 @@ const (
 	_          = uint(1<<(64-numberBits) - 1 - (max(faultTime+healTime, replacementFaultTime+replacementHealTime) + time.Minute))
 )
 
-func (e *event) at() time.Duration { return time.Duration(e.when >> numberBits) }
+func (e *event) at() time.Duration { return time.Duration(e.key >> numberBits) }
 
 // queue is a sorted slice with the next event last. It is faster than a heap, because it holds few events and most new
 // events are due soon.
@@ -24,10 +24,10 @@ type queue []event
 func (q *queue) next() *event { return &(*q)[len(*q)-1] }
 
 func (q *queue) push(at time.Duration, number uint64, run func()) {
-	e := event{when: uint64(at)<<numberBits | number, run: run} //nolint:gosec // Times are never negative.
+	e := event{key: uint64(at)<<numberBits | number, run: run} //nolint:gosec // Times are never negative.
 	h := append(*q, e)
 	i := len(h) - 1
-	for ; i > 0 && h[i-1].when < e.when; i-- {
+	for ; i > 0 && h[i-1].key < e.key; i-- {
 		h[i] = h[i-1]
 	}
 	h[i] = e

@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// register is Raft's committed state. Nodes see it only through their own replicas.
-type register struct {
+// raftState is Raft's committed state. Nodes see it only through their own replicas.
+type raftState struct {
 	index, term uint64
 	barrierTerm uint64 // The last term whose leader has committed its barrier.
 	state       failover.State
@@ -43,46 +43,47 @@ func (c *cluster) checkLeader() {
 		}
 	}
 	if c.chance(3) {
-		c.elect()
+		c.electLeader()
 	}
 }
 
-// elect makes a random node the leader. The previous leader still believes for a while that it leads.
-func (c *cluster) elect() {
+// electLeader makes a random node the leader, if that node can lead. The previous leader still believes for a while that
+// it leads.
+func (c *cluster) electLeader() {
 	n := c.randomNode()
 	if !c.canLead(n) {
 		return
 	}
 	if c.raft.leader >= 0 {
-		old, life := c.nodes[c.raft.leader], c.nodes[c.raft.leader].incarnation
+		old, incarnation := c.nodes[c.raft.leader], c.nodes[c.raft.leader].incarnation
 		term := old.leading
-		c.after(c.between(0, 1500*time.Millisecond), func() {
-			if old.incarnation == life && old.leading == term {
+		c.after(c.randomDuration(0, 1500*time.Millisecond), func() {
+			if old.incarnation == incarnation && old.leading == term {
 				old.leading = 0
 			}
 		})
 	}
 	c.raft.term++
 	c.raft.leader, c.raft.incarnation = n.i, n.incarnation
-	term, life := c.raft.term, n.incarnation
+	term, incarnation := c.raft.term, n.incarnation
 	c.logf("%s leads term %d", n.id, term)
-	c.after(c.between(5*time.Millisecond, 60*time.Millisecond), func() { n.barrierRaft(term, life) })
+	c.after(c.randomDuration(5*time.Millisecond, 60*time.Millisecond), func() { n.passRaftBarrier(term, incarnation) })
 }
 
-// barrierRaft lets n act as leader once it has applied all committed entries.
-func (n *node) barrierRaft(term uint64, life int) {
+// passRaftBarrier lets n act as leader once it has applied all committed entries.
+func (n *node) passRaftBarrier(term uint64, incarnation int) {
 	switch {
-	case n.c.raft.term != term || n.incarnation != life:
+	case n.c.raft.term != term || n.incarnation != incarnation:
 	case !n.c.canLead(n):
-		n.c.after(100*time.Millisecond, func() { n.barrierRaft(term, life) })
+		n.c.after(100*time.Millisecond, func() { n.passRaftBarrier(term, incarnation) })
 	default:
 		n.leading, n.saving, n.c.raft.barrierTerm = term, false, term
-		n.apply()
+		n.applyCommitted()
 	}
 }
 
-// apply updates n's replica to the committed state.
-func (n *node) apply() {
+// applyCommitted updates n's replica to the committed state.
+func (n *node) applyCommitted() {
 	old := n.replica.Primary
 	n.replica, n.index = n.c.raft.state, n.c.raft.index
 	n.retargetPool(old, n.replica.Primary)
@@ -90,15 +91,15 @@ func (n *node) apply() {
 	n.trackFailovers(old)
 }
 
-// trackFailovers remembers when this node saw failovers open a primary.
+// trackFailovers remembers when this node saw the last 30 failovers end, as the real observer does.
 func (n *node) trackFailovers(old failover.Primary) {
 	h := n.replica.History
 	if n.replica.Primary.Epoch <= old.Epoch || len(h) == 0 || h[len(h)-1].Kind != string(failover.KindFailover) {
 		return
 	}
 	n.view.Opened = append(slices.Clone(n.view.Opened), n.clock())
-	if over := len(n.view.Opened) - 30; over > 0 {
-		n.view.Opened = n.view.Opened[over:]
+	if excess := len(n.view.Opened) - 30; excess > 0 {
+		n.view.Opened = n.view.Opened[excess:]
 	}
 }
 
@@ -115,8 +116,9 @@ func (n *node) trackPhase() {
 // replicateFrom applies the committed state if the leader is reachable and n is not lagging. A leader never lags,
 // because it has passed its barrier.
 func (n *node) replicateFrom(leader *node) {
-	if n.alive() && n.isAwake() && n.c.canConnect(leader, n) && (n.c.now >= n.raftLagUntil || n.leading != 0) {
-		n.apply()
+	isLagging := n.c.now < n.raftLagUntil && n.leading == 0
+	if n.alive() && n.isAwake() && n.c.canConnect(leader, n) && !isLagging {
+		n.applyCommitted()
 	}
 }
 
@@ -139,8 +141,8 @@ func (n *node) catchUp() {
 	}
 }
 
-// tick runs one round of the controller on a node that believes that it leads.
-func (n *node) tick() {
+// runController runs one round of the controller on a node that believes that it leads.
+func (n *node) runController() {
 	if !n.alive() || !n.isAwake() || n.leading == 0 || n.saving {
 		return
 	}
@@ -150,10 +152,10 @@ func (n *node) tick() {
 	next = failover.AdvanceBackups(next, n.view, n.c.policy)
 	n.c.checkAbsentOrders(next, orders)
 	if unchanged(&n.replica, &next) {
-		n.send(orders, pgcluster.Stamp{Term: n.leading, Index: n.index})
+		n.sendOrders(orders, pgcluster.Stamp{Term: n.leading, Index: n.index})
 		return
 	}
-	n.save(next, orders)
+	n.saveState(next, orders)
 }
 
 // unchanged reports whether two states are equal. It avoids reflection where possible, because it runs after every
@@ -191,30 +193,30 @@ func (n *node) refreshView() {
 	}
 }
 
-// save commits next with a compare-and-set, and sends the orders only after that succeeds.
-func (n *node) save(next failover.State, orders []pgcluster.Order) {
+// saveState commits next with a compare-and-set, and sends the orders only after that succeeds.
+func (n *node) saveState(next failover.State, orders []pgcluster.Order) {
 	n.saving = true
-	base, term, life := n.index, n.leading, n.incarnation
-	n.c.after(n.c.between(2*time.Millisecond, 30*time.Millisecond), func() {
-		if n.incarnation == life {
+	base, term, incarnation := n.index, n.leading, n.incarnation
+	n.c.after(n.c.randomDuration(2*time.Millisecond, 30*time.Millisecond), func() {
+		if n.incarnation == incarnation {
 			n.saving = false
 		}
-		if n.incarnation != life || n.leading != term || !n.isLeaderOf(term) {
+		if n.incarnation != incarnation || n.leading != term || !n.isLeaderOf(term) {
 			n.maybeCommitOrphan(base, term, next)
 			return
 		}
 		if n.c.raft.index != base {
-			n.apply()
+			n.applyCommitted()
 			return
 		}
 		n.c.commitState(n, next)
-		n.apply()
+		n.applyCommitted()
 		if !n.c.faultsEnded && n.c.chance(200) {
 			n.c.loseXpd(n) // xpd dies after the commit and before it sends the orders.
 			return
 		}
-		n.send(orders, pgcluster.Stamp{Term: term, Index: n.index})
-		n.c.after(time.Millisecond, n.tick)
+		n.sendOrders(orders, pgcluster.Stamp{Term: term, Index: n.index})
+		n.c.after(time.Millisecond, n.runController)
 	})
 }
 
@@ -231,7 +233,7 @@ func (n *node) maybeCommitOrphan(base, term uint64, next failover.State) {
 	if c.chance(2) {
 		return
 	}
-	c.after(c.between(0, time.Second), func() {
+	c.after(c.randomDuration(0, time.Second), func() {
 		if c.raft.index != base || c.raft.barrierTerm > term {
 			return
 		}
@@ -252,32 +254,33 @@ func (c *cluster) commitState(by *node, next failover.State) {
 	c.onCommit(prev, next)
 	leader := c.nodes[c.raft.leader]
 	for _, o := range c.nodes {
-		c.after(c.between(time.Millisecond, 40*time.Millisecond), func() {
+		c.after(c.randomDuration(time.Millisecond, 40*time.Millisecond), func() {
 			o.replicateFrom(leader)
 		})
 	}
 }
 
-// send sends orders over the simulated network.
-func (n *node) send(orders []pgcluster.Order, s pgcluster.Stamp) {
+// sendOrders sends orders over the simulated network, with the term and the index of s.
+func (n *node) sendOrders(orders []pgcluster.Order, s pgcluster.Stamp) {
 	for _, o := range orders {
 		s.Epoch = o.Stamp.Epoch
 		o.Stamp = s
-		n.sendOne(o, n.c.between(time.Millisecond, 20*time.Millisecond))
+		n.sendOrder(o, n.c.randomDuration(time.Millisecond, 20*time.Millisecond))
 		if n.c.chance(25) {
-			n.sendOne(o, n.c.between(0, 3*time.Second)) // Send a late duplicate.
+			n.sendOrder(o, n.c.randomDuration(0, 3*time.Second)) // Send a late duplicate.
 		}
 	}
 }
 
-func (n *node) sendOne(o pgcluster.Order, d time.Duration) {
-	to, life, leaves := n.c.nodeOf(o.Node), n.incarnation, n.c.now+n.c.between(0, min(d, 10*time.Millisecond))
+// sendOrder delivers o after the delay d. The order is lost if the sender's xpd dies before the order leaves the host.
+func (n *node) sendOrder(o pgcluster.Order, d time.Duration) {
+	to, incarnation, departure := n.c.nodeOf(o.Node), n.incarnation, n.c.now+n.c.randomDuration(0, min(d, 10*time.Millisecond))
 	n.c.after(d, func() {
-		if (n.incarnation != life && n.died < leaves) || (to != n && n.c.dropsMessage()) {
+		if (n.incarnation != incarnation && n.died < departure) || (to != n && n.c.dropsMessage()) {
 			return
 		}
 		if to == n || n.c.canSend(n, to) {
-			to.accept(o)
+			to.acceptOrder(o)
 		}
 	})
 }

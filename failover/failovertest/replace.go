@@ -12,7 +12,8 @@ import (
 // firstMajor is the PostgreSQL version that every cluster starts with.
 const firstMajor = 15
 
-// replacements is the part of a history that only restores and major upgrades use.
+// replacements is the part of a history that only restores and major upgrades use. Both replace the cluster's data, and
+// each upgrade or rollback starts a new generation of that data.
 type replacements struct {
 	archive   map[pgcluster.Timeline]*postgres // The WAL archive of the current generation.
 	firstLSN  pgcluster.LSN                    // The earliest restore target in the archive.
@@ -62,27 +63,27 @@ func (c *cluster) requestReplacement() {
 		return
 	}
 	up := c.raft.state.Upgrade
-	kept := up != nil && up.Stage == failover.StageUpgraded
+	canRollBack := up != nil && up.Stage == failover.StageUpgraded
 	switch choice := c.rng.IntN(24); {
 	case choice < 3:
 		c.requestRestore()
 	case choice == 3:
 		c.requestCancellation()
 	case choice < 7:
-		c.randomRequest()
+		c.submitRandomRequest()
 	case choice == 7:
-		c.request("finish", func(s failover.State, v failover.View) (failover.State, error) {
-			return failover.FinishUpgrade(s, v, c.policy, "asked for")
+		c.submitRequest("the end of the upgrade", func(s failover.State, v failover.View) (failover.State, error) {
+			return failover.FinishUpgrade(s, v, c.policy, "operator request")
 		})
-	case choice < 14 && kept, choice == 8:
+	case choice < 14 && canRollBack, choice == 8:
 		pause := c.chooseMaxPause()
-		c.request("undo", func(s failover.State, v failover.View) (failover.State, error) {
-			return failover.UndoUpgrade(s, v, c.policy, pause, "asked for")
+		c.submitRequest("rollback", func(s failover.State, v failover.View) (failover.State, error) {
+			return failover.UndoUpgrade(s, v, c.policy, pause, "operator request")
 		})
 	case choice < 18:
 		pause := c.chooseMaxPause()
-		c.request("upgrade", func(s failover.State, v failover.View) (failover.State, error) {
-			return failover.BeginUpgrade(s, v, c.policy, max(firstMajor, s.Generation.Major)+2, pause, "asked for")
+		c.submitRequest("upgrade", func(s failover.State, v failover.View) (failover.State, error) {
+			return failover.BeginUpgrade(s, v, c.policy, max(firstMajor, s.Generation.Major)+2, pause, "operator request")
 		})
 	}
 }
@@ -92,10 +93,10 @@ func (c *cluster) chooseMaxPause() time.Duration {
 	if c.chance(4) {
 		return 0
 	}
-	return c.between(time.Second, 8*time.Second)
+	return c.randomDuration(time.Second, 8*time.Second)
 }
 
-// requestRestore asks for any point in the archive, including points on abandoned timelines.
+// requestRestore requests a restore to a random point in the archive, including points on abandoned timelines.
 func (c *cluster) requestRestore() {
 	timelines := slices.Sorted(maps.Keys(c.replacing.archive))
 	if len(timelines) == 0 {
@@ -104,11 +105,11 @@ func (c *cluster) requestRestore() {
 	timeline, first := timelines[c.rng.IntN(len(timelines))], c.replacing.firstLSN
 	last := first + pgcluster.LSN(c.rng.Uint64N(uint64(c.replacing.archive[timeline].end()-first)+1))
 	job := pgcluster.BackupJob{
-		Kind: pgcluster.JobRestore, Repository: 1, Reason: "asked for",
+		Kind: pgcluster.JobRestore, Repository: 1, Reason: "operator request",
 		Target: pgcluster.RestoreTarget{Timeline: timeline, Before: last + 1},
 	}
 	generation := c.raft.state.Generation.ID
-	c.request("restore to "+job.Target.String(), func(s failover.State, v failover.View) (failover.State, error) {
+	c.submitRequest("restore to "+job.Target.String(), func(s failover.State, v failover.View) (failover.State, error) {
 		if s.Generation.ID != generation {
 			return s, &failover.RefusedError{Reason: "the target belongs to another generation"}
 		}
@@ -116,21 +117,21 @@ func (c *cluster) requestRestore() {
 	})
 }
 
-// requestCancellation cancels the backup job if there is one, and otherwise the upgrade or undo.
+// requestCancellation cancels the backup job if there is one, and otherwise the upgrade or rollback.
 func (c *cluster) requestCancellation() {
-	c.request("cancellation", func(s failover.State, v failover.View) (failover.State, error) {
+	c.submitRequest("cancellation", func(s failover.State, v failover.View) (failover.State, error) {
 		if s.Backups != nil && s.Backups.Job != nil {
-			return failover.CancelBackupJob(s, v, c.policy, "asked for")
+			return failover.CancelBackupJob(s, v, c.policy, "operator request")
 		}
-		return failover.CancelUpgrade(s, v, c.policy, "asked for")
+		return failover.CancelUpgrade(s, v, c.policy, "operator request")
 	})
 }
 
-// aimAtReplacement injects a fault of any kind, or a cancellation, shortly after a restore, an upgrade
-// or an undo has entered a phase.
-func (c *cluster) aimAtReplacement(prev, next failover.State) {
+// scheduleReplacementFault sometimes injects a fault of any kind, or a cancellation, shortly after a restore, an upgrade
+// or a rollback has entered a phase.
+func (c *cluster) scheduleReplacementFault(prev, next failover.State) {
 	if prev.Generation.Fresh && !next.Generation.Fresh && c.chance(8) {
-		c.after(c.between(time.Second, 4*time.Second), c.forceFailoverToStaleStandby)
+		c.after(c.randomDuration(time.Second, 4*time.Second), c.forceFailoverToStaleStandby)
 	}
 	op := next.Op
 	enteredPhase := op != nil && replacesData(op.Kind) && (prev.Op == nil || prev.Op.Phase != op.Phase)
@@ -138,7 +139,7 @@ func (c *cluster) aimAtReplacement(prev, next failover.State) {
 		return
 	}
 	victim := []*node{c.nodeOf(op.From), c.nodeOf(op.To), c.randomNode()}[c.rng.IntN(3)]
-	c.after(c.between(0, 300*time.Millisecond), func() {
+	c.after(c.randomDuration(0, 300*time.Millisecond), func() {
 		switch {
 		case c.faultsEnded:
 		case c.chance(5):
@@ -159,7 +160,7 @@ func (c *cluster) forceFailoverToStaleStandby() {
 	stale := c.nodeOf(members[len(members)-1])
 	stale.killReceiver()
 	c.cutOneWay(stale, c.nodeOf(c.raft.state.Primary.Node), 2*time.Second)
-	c.after(c.between(500*time.Millisecond, 1500*time.Millisecond), c.breakQuorum)
+	c.after(c.randomDuration(500*time.Millisecond, 1500*time.Millisecond), c.breakQuorum)
 	for wait := 3 * time.Second; wait < 8*time.Second; wait += time.Second {
 		c.after(wait, c.requestForcedFailover)
 	}

@@ -13,9 +13,9 @@ type link struct {
 	c        *cluster
 	up, down *node
 	slot     uint64            // The epoch in the name of the walsender's slot.
-	rule     pgcluster.SyncSet // The sync rule that the walsender has loaded.
+	rule     pgcluster.SyncSet // The sync rule (synchronous_standby_names) that the walsender has loaded.
 
-	streaming bool
+	streaming bool          // True once the standby has caught up.
 	flushed   pgcluster.LSN // The flush position last reported to the walsender.
 	heard     time.Duration // When the walreceiver last received a message.
 	timeout   time.Duration // How long either end tolerates silence.
@@ -28,29 +28,30 @@ type link struct {
 // isSync reports whether the walsender counts toward acknowledging commits.
 func (l *link) isSync() bool { return !l.senderGone && l.streaming && l.rule.Has(l.down.id) }
 
+// reload makes the walsender apply the postmaster's sync rule, as soon as the server makes progress.
 func (l *link) reload() {
 	if l.senderGone {
 		return
 	}
 	if l.up.isFrozen() {
-		l.c.after(l.c.between(100*time.Millisecond, 200*time.Millisecond), l.reload)
+		l.c.after(l.c.randomDuration(100*time.Millisecond, 200*time.Millisecond), l.reload)
 		return
 	}
-	l.load()
+	l.loadSyncRule()
 	l.up.releaseWaiters(l)
 }
 
-// load copies the postmaster's rule to the walsender.
-func (l *link) load() {
+// loadSyncRule copies the postmaster's rule to the walsender.
+func (l *link) loadSyncRule() {
 	l.rule, l.reloads = l.up.pg.loaded, l.up.pg.reloads
 	l.c.checkRules()
 }
 
 // connectLater keeps trying to connect a standby to its upstream.
 func (n *node) connectLater() {
-	life := n.pg.incarnation
-	n.c.after(n.c.between(20*time.Millisecond, 200*time.Millisecond), func() {
-		if n.pg.incarnation != life || !n.pg.alive() || !n.pg.standby {
+	incarnation := n.pg.incarnation
+	n.c.after(n.c.randomDuration(20*time.Millisecond, 200*time.Millisecond), func() {
+		if n.pg.incarnation != incarnation || !n.pg.alive() || !n.pg.standby {
 			return
 		}
 		n.connect()
@@ -63,7 +64,11 @@ func (n *node) connectLater() {
 func (n *node) connect() {
 	p := &n.pg
 	up := n.c.nodeOf(p.upstream)
-	if up == nil || up == n || !p.hasPassword || p.receiver != nil || !n.c.canConnect(n, up) || up.refusesConnections() || n.isFrozen() {
+	if up == nil || up == n {
+		return
+	}
+	wantsToStream := p.hasPassword && p.receiver == nil
+	if !wantsToStream || !n.c.canConnect(n, up) || up.refusesConnections() || n.isFrozen() {
 		return
 	}
 	if !up.pg.running() || up.pg.stopping > 0 || up.pg.systemID != p.systemID || up.streamsFrom(n) {
@@ -76,7 +81,10 @@ func (n *node) connect() {
 	if !up.pg.lineage.Holds(p.position()) || p.end() > up.pg.end() {
 		return
 	}
-	l := &link{c: n.c, up: up, down: n, slot: p.slot, rule: up.pg.loaded, reloads: up.pg.reloads, heard: n.c.now, timeout: n.c.between(2*time.Second, 6*time.Second)}
+	l := &link{
+		c: n.c, up: up, down: n, slot: p.slot, rule: up.pg.loaded, reloads: up.pg.reloads,
+		heard: n.c.now, timeout: n.c.randomDuration(2*time.Second, 6*time.Second),
+	}
 	p.receiver = l
 	up.pg.senders = append(up.pg.senders, l)
 	n.c.logf("%s streams from %s at %s", n.id, up.id, p.position())
@@ -114,16 +122,16 @@ func (l *link) sendWAL() {
 
 // delay returns a random latency for one message on the link.
 func (l *link) delay() time.Duration {
-	return l.c.between(500*time.Microsecond, 12*time.Millisecond) + l.down.lag()
+	return l.c.randomDuration(500*time.Microsecond, 12*time.Millisecond) + l.down.extraDelay()
 }
 
 // batch is WAL in flight, with the sending node's state at the time of sending.
 type batch struct {
 	wal      []*record
 	lineage  pgcluster.Lineage
-	epoch    uint64
-	cascaded bool
-	reloads  int // The number of reloads that had been signaled to the walsender.
+	epoch    uint64 // The last epoch in which the sender was the primary.
+	cascaded bool   // True if the sender is a standby.
+	reloads  int    // The number of reloads that had been signaled to the walsender.
 }
 
 func (l *link) deliverBatch(b batch) {
@@ -177,10 +185,10 @@ func (l *link) deliverReply(flushed pgcluster.LSN, reloads int) {
 	}
 	l.busy = false
 	if l.reloads < reloads {
-		l.load()
+		l.loadSyncRule()
 	}
 	l.flushed = flushed
-	l.streaming = l.streaming || flushed+5 >= l.up.pg.end()
+	l.streaming = l.streaming || flushed+5 >= l.up.pg.end() // A standby within five records of the end has caught up.
 	l.up.releaseWaiters(l)
 	if l.up.pg.end() > flushed {
 		l.sendWAL()
@@ -194,7 +202,7 @@ func (l *link) retry(f func()) {
 		l.loseSender()
 		return
 	}
-	l.c.after(l.c.between(50*time.Millisecond, 150*time.Millisecond), f)
+	l.c.after(l.c.randomDuration(50*time.Millisecond, 150*time.Millisecond), f)
 }
 
 // loseSender ends the walsender. The walreceiver notices later.
@@ -207,6 +215,7 @@ func (l *link) loseSender() {
 	l.notifyPeer(l.up, l.down, l.loseReceiver)
 }
 
+// loseReceiver ends the walreceiver. The walsender notices later.
 func (l *link) loseReceiver() {
 	if l.receiverGone {
 		return
@@ -221,7 +230,7 @@ func (l *link) loseReceiver() {
 // notifyPeer runs f when the other end notices the disconnect: promptly if the network works, and otherwise after the
 // timeout.
 func (l *link) notifyPeer(from, to *node, f func()) {
-	d := l.c.between(time.Millisecond, 20*time.Millisecond)
+	d := l.c.randomDuration(time.Millisecond, 20*time.Millisecond)
 	if !l.c.canSend(from, to) {
 		d = l.timeout
 	}

@@ -10,12 +10,12 @@ import (
 // requestRestart requests a restart of one node or all nodes. It often also changes settings that must not be lower on
 // a standby than on the primary. It may raise one, lower one (which restarts the primary in place), or do both.
 func (c *cluster) requestRestart() {
-	c.higher, c.lower, c.changed = c.chance(2), c.chance(2), c.now
+	c.settingRaised, c.settingLowered, c.settingChangedAt = c.chance(2), c.chance(2), c.now
 	var id pgcluster.NodeID
 	if c.chance(3) {
 		id = c.randomNode().id
 	}
-	c.request("restart of "+string(id), func(s failover.State, v failover.View) (failover.State, error) {
+	c.submitRequest("restart of "+string(id), func(s failover.State, v failover.View) (failover.State, error) {
 		return failover.Restart(s, v, c.policy, id, "")
 	})
 }
@@ -23,13 +23,13 @@ func (c *cluster) requestRestart() {
 // reportPendingSettings adds the changed settings that need a restart to r. Only a primary reports a lowered setting,
 // because a standby keeps the higher value that it needs.
 func (n *node) reportPendingSettings(r *pgcluster.Report) {
-	if !n.pg.running() || n.pg.started > n.c.changed {
+	if !n.pg.running() || n.pg.started > n.c.settingChangedAt {
 		return
 	}
-	if n.c.higher {
+	if n.c.settingRaised {
 		r.Higher = []string{"max_connections"}
 	}
-	if n.c.lower && !n.pg.standby {
+	if n.c.settingLowered && !n.pg.standby {
 		r.Lower = []string{"max_worker_processes"}
 	}
 }
@@ -37,8 +37,9 @@ func (n *node) reportPendingSettings(r *pgcluster.Report) {
 // restart carries out OrderRestart, once per restart ID.
 func (n *node) restart() {
 	p, o := &n.pg, n.order
+	isStandby := p.systemID != "" && !p.broken && p.standby
 	switch {
-	case p.systemID == "" || p.broken || !p.standby || n.followed != o.Stamp.Epoch || p.upstream != o.Upstream:
+	case !isStandby || n.followed != o.Stamp.Epoch || p.upstream != o.Upstream:
 		// The node is not a standby of this upstream, and will get a different order.
 	case n.restarted < o.Restart && p.alive():
 		n.startTask(10*time.Millisecond, 300*time.Millisecond, func() {
@@ -48,8 +49,8 @@ func (n *node) restart() {
 		})
 	case !p.alive():
 		n.restarted = max(n.restarted, o.Restart)
-		n.start()
-		n.publish()
+		n.startPostgres()
+		n.publishReport()
 	case p.receiver != nil:
 		n.finishOrder()
 	}

@@ -17,7 +17,7 @@ type restoredCopy struct {
 	data *postgres // Nil while the copy is incomplete.
 }
 
-// archiveWAL is the archiver of an open primary. The archive rejects WAL that differs from the WAL
+// archiveWAL is the archiver of a primary that accepts clients. The archive rejects WAL that differs from the WAL
 // that it already has for a timeline.
 func (n *node) archiveWAL() {
 	p, archive := &n.pg, n.c.replacing.archive
@@ -25,18 +25,18 @@ func (n *node) archiveWAL() {
 		return
 	}
 	timeline := p.lineage.Current()
-	if kept := archive[timeline]; kept == nil || p.has(kept.wal[len(kept.wal)-1]) {
+	if archived := archive[timeline]; archived == nil || p.has(archived.wal[len(archived.wal)-1]) {
 		archive[timeline] = &postgres{systemID: p.systemID, major: p.major, wal: p.wal, lineage: p.lineage}
 	}
 }
 
 // recoverTo returns the archived data up to a target, or nil if the archive does not reach the target.
 func (r *replacements) recoverTo(target pgcluster.RestoreTarget) *postgres {
-	kept := r.archive[target.Timeline]
-	if kept == nil || kept.end() < target.Before-1 {
+	archived := r.archive[target.Timeline]
+	if archived == nil || archived.end() < target.Before-1 {
 		return nil
 	}
-	data := *kept
+	data := *archived
 	data.wal = data.wal[:target.Before-1]
 	timeline := data.position().Timeline
 	data.lineage = data.lineage[:1+slices.IndexFunc(data.lineage, func(s pgcluster.Switch) bool { return s.Child == timeline })]
@@ -94,8 +94,8 @@ func (n *node) startJob(job pgcluster.BackupJob) {
 	n.updateBackupReport(func(r *pgcluster.BackupReport) { r.Job, r.Result = job.ID, nil })
 	dir := &restoredCopy{job: job.ID}
 	if job.Kind == pgcluster.JobRestore {
-		// A stopped server may mean that the cluster is installing this job's copy. I10 depends on
-		// backup.Runner leaving the directory alone in that case.
+		// A stopped server may mean that the cluster is installing this job's copy. A correct restore (invariant I10)
+		// depends on backup.Runner leaving the directory alone in that case.
 		if !n.pg.running() {
 			n.updateBackupReport(func(r *pgcluster.BackupReport) { r.Result = &pgcluster.JobResult{Error: "PostgreSQL is not running"} })
 			return
@@ -103,9 +103,9 @@ func (n *node) startJob(job pgcluster.BackupJob) {
 		n.deleteCopy(job.ID)
 		n.copies = append(n.copies, dir)
 	}
-	life := n.incarnation
-	n.c.after(n.c.between(100*time.Millisecond, 1500*time.Millisecond), func() {
-		if now := n.currentJob(); n.incarnation != life || now == nil || now.ID != job.ID {
+	incarnation := n.incarnation
+	n.c.after(n.c.randomDuration(100*time.Millisecond, 1500*time.Millisecond), func() {
+		if current := n.currentJob(); n.incarnation != incarnation || current == nil || current.ID != job.ID {
 			return
 		}
 		var result pgcluster.JobResult
@@ -141,7 +141,7 @@ func (n *node) stopAnyRole() {
 	case p.standby && p.alive():
 		n.stopServer()
 	case p.alive() || (!p.standby && p.systemID != "" && n.recruited != n.order.Stamp.Epoch):
-		n.stop()
+		n.stopPrimary()
 	default:
 		n.finishOrder()
 	}

@@ -7,15 +7,16 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// This file models rollback.go of package agent, and the logical replication that it sets up.
+// This file models rollback.go of package agent, and the logical replication that keeps the old PostgreSQL version up
+// to date after a major upgrade. pgcluster.WayBack is the status of that rollback replication.
 
 // rollbackServer is the server of the old version. On the node that keeps the old version (the keeper), it subscribes
 // to the primary. On other nodes, it is a physical standby of the keeper's server during a rollback.
 type rollbackServer struct {
 	data    postgres
 	running bool
-	source  *node     // the primary that the keeper's server subscribes to
-	final   *postgres // the keeper's data after a drain, once this standby has received all of it
+	source  *node     // The primary that the keeper's server subscribes to.
+	final   *postgres // The keeper's data after drainChanges, once this standby has received all of it.
 }
 
 // createRollbackSlot creates the failover slot on a new version's primary, before any client may write.
@@ -43,7 +44,7 @@ func (n *node) applyChanges() {
 	for lsn, last := s.data.end()+1, s.source.decodableEnd(); lsn <= last; lsn++ {
 		r := from.wal[lsn-1]
 		if r.commit != 0 && lsn <= from.rollbackSlot {
-			r = &record{lsn: lsn} // the commit is older than the slot
+			r = &record{lsn: lsn} // The commit is older than the slot, so the subscriber never receives it.
 		}
 		s.data.wal = append(s.data.wal, r)
 	}
@@ -78,7 +79,7 @@ func (n *node) reconcileRollback() {
 	if g.Op != 0 || files.prepared > g.Ops || files.generation.ID != g.Generation {
 		return
 	}
-	files.ready, files.made, n.upgrade.Made, n.upgrade.WayBack = 0, nil, nil, nil
+	files.ready, files.nextData, n.upgrade.Made, n.upgrade.WayBack = 0, nil, nil, nil
 	switch {
 	case g.Keeper == n.id:
 		n.upgrade.WayBack = n.keepOldVersion(g)
@@ -104,7 +105,7 @@ func (n *node) reconcileRollback() {
 // keepOldVersion subscribes the keeper's old version to the primary, and returns its status.
 func (n *node) keepOldVersion(g pgcluster.UpgradeGoal) *pgcluster.WayBack {
 	if g.Primary == "" {
-		return &pgcluster.WayBack{Undo: g.Undo, Trouble: "no primary is open"}
+		return &pgcluster.WayBack{Undo: g.Undo, Trouble: "no primary accepts writes"}
 	}
 	status := n.subscribeTo(n.c.nodeOf(g.Primary))
 	status.Undo = g.Undo
@@ -119,7 +120,7 @@ func (n *node) subscribeTo(source *node) pgcluster.WayBack {
 	s.running, s.source = true, source
 	switch {
 	case !n.reachesPrimary(source):
-		return pgcluster.WayBack{Trouble: "the primary does not answer"}
+		return pgcluster.WayBack{Trouble: "the primary does not respond"}
 	case source.pg.rollbackSlot == 0:
 		return pgcluster.WayBack{Broken: "the slot is gone", Lost: -1}
 	}
@@ -142,8 +143,8 @@ func (n *node) copyOldVersion(g pgcluster.UpgradeGoal) *pgcluster.WayBack {
 	return status
 }
 
-// drainChanges writes a mark on the sealed primary, waits until the old version has applied the
-// mark, and shuts the old version down.
+// drainChanges writes a marker record on the sealed primary, which accepts no more commits. It waits until the old
+// version has applied the marker, and then shuts the old version down.
 func (n *node) drainChanges(o pgcluster.UpgradeOrder) {
 	source := n.c.nodeOf(o.Source)
 	if status := n.subscribeTo(source); !status.Follows {
@@ -154,7 +155,7 @@ func (n *node) drainChanges(o pgcluster.UpgradeOrder) {
 		if source.isWALStalled() {
 			return
 		}
-		lsn := source.append(0)
+		lsn := source.appendRecord(0)
 		n.attempt.mark = source.pg.wal[lsn-1]
 	}
 	n.applyChanges()
@@ -164,13 +165,13 @@ func (n *node) drainChanges(o pgcluster.UpgradeOrder) {
 	}
 	n.startTask(20*time.Millisecond, 400*time.Millisecond, func() {
 		s.running = false
-		made := s.data.cloneWithCheckpoint(n, slices.Clone(s.data.lineage))
+		newData := s.data.cloneWithCheckpoint(n, slices.Clone(s.data.lineage))
 		for _, other := range n.c.nodes {
 			if standby := other.files.rollback; other != n && standby != nil && standby.running && n.reachesXpd(other) {
-				standby.final = made
+				standby.final = newData
 			}
 		}
-		n.offerData(o, made)
+		n.offerData(o, newData)
 	})
 }
 
@@ -184,6 +185,6 @@ func (n *node) haltRollbackCopy(o pgcluster.UpgradeOrder) {
 	final := s.final
 	n.startTask(10*time.Millisecond, 300*time.Millisecond, func() {
 		s.running = false
-		n.keepData(o, final.cloneAsStandby())
+		n.storeData(o, final.cloneAsStandby())
 	})
 }

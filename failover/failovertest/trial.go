@@ -9,9 +9,10 @@ import (
 )
 
 // The model has one PostgreSQL setting. It requires a restart, and one of its values prevents PostgreSQL from starting.
+// A trial is a change of settings that xpd reverts unless an operator confirms it.
 const (
-	buffers = "shared_buffers"
-	tooMuch = "too much"
+	buffersSetting   = "shared_buffers"
+	oversizedBuffers = "too much"
 )
 
 // configuredBuffers returns the setting's value in the node's configuration files.
@@ -19,13 +20,13 @@ func configuredBuffers(n *node) string {
 	if n.replica.Trial == nil && n.replica.Settings.Postgres == nil {
 		return "" // Fast path: every report calls this function, and the setting is rarely set.
 	}
-	return n.replica.ConfigOf(n.id).Settings[buffers]
+	return n.replica.ConfigOf(n.id).Settings[buffersSetting]
 }
 
 // loadBuffers applies the configured value at a start, unless PostgreSQL cannot start with that value.
 func loadBuffers(n *node) {
 	n.pg.requestedBuffers = configuredBuffers(n)
-	if n.pg.requestedBuffers != tooMuch {
+	if n.pg.requestedBuffers != oversizedBuffers {
 		n.pg.buffers = n.pg.requestedBuffers
 	}
 }
@@ -36,10 +37,10 @@ func reportConfig(n *node, r *pgcluster.Report) {
 	want := configuredBuffers(n)
 	switch {
 	case !n.pg.running():
-	case want == tooMuch && n.pg.requestedBuffers == tooMuch:
-		r.Refused = []string{buffers + "=" + tooMuch + ": out of memory"}
+	case want == oversizedBuffers && n.pg.requestedBuffers == oversizedBuffers:
+		r.Refused = []string{buffersSetting + "=" + oversizedBuffers + ": out of memory"}
 	case want != n.pg.buffers:
-		r.Pending = []string{buffers}
+		r.Pending = []string{buffersSetting}
 	}
 }
 
@@ -48,19 +49,19 @@ func requestTrial(c *cluster) {
 	switch {
 	case c.raft.state.Trial == nil && !c.chance(4):
 		w := failover.Wish{
-			Set:   map[string]string{buffers: []string{"1GB", "2GB", tooMuch}[c.rng.IntN(3)]},
-			Watch: c.between(0, 2*time.Second), Within: c.between(time.Second, 8*time.Second),
+			Set:   map[string]string{buffersSetting: []string{"1GB", "2GB", oversizedBuffers}[c.rng.IntN(3)]},
+			Watch: c.randomDuration(0, 2*time.Second), Within: c.randomDuration(time.Second, 8*time.Second),
 		}
-		c.request("trial of "+w.Set[buffers], func(s failover.State, v failover.View) (failover.State, error) {
+		c.submitRequest("trial of "+w.Set[buffersSetting], func(s failover.State, v failover.View) (failover.State, error) {
 			return failover.Try(s, v, c.policy, w)
 		})
 	case c.chance(3):
-		c.request("undoing", func(s failover.State, v failover.View) (failover.State, error) {
-			return failover.UndoTrial(s, v, c.policy, "asked for")
+		c.submitRequest("revert of the trial", func(s failover.State, v failover.View) (failover.State, error) {
+			return failover.UndoTrial(s, v, c.policy, "operator request")
 		})
 	default:
-		c.request("confirming", func(s failover.State, v failover.View) (failover.State, error) {
-			return failover.ConfirmTrial(s, v, c.policy, "asked for")
+		c.submitRequest("confirmation of the trial", func(s failover.State, v failover.View) (failover.State, error) {
+			return failover.ConfirmTrial(s, v, c.policy, "operator request")
 		})
 	}
 }
@@ -69,20 +70,20 @@ func requestTrial(c *cluster) {
 // "" if there is neither.
 func describeTrialMismatch(s failover.State) string {
 	if s.Trial != nil {
-		return fmt.Sprintf("settings are tried: %v", s.Trial)
+		return fmt.Sprintf("a trial of settings is still running: %v", s.Trial)
 	}
 	confirmed := ""
 	for _, e := range s.History {
 		switch {
 		case e.Trial == nil:
 		case e.Kind == failover.EventConfirmed:
-			confirmed = e.Trial.Set[buffers]
+			confirmed = e.Trial.Set[buffersSetting]
 		case e.Kind == failover.EventTakenBack && e.Trial.Undo != 0:
-			confirmed = e.Trial.Was[buffers]
+			confirmed = e.Trial.Was[buffersSetting]
 		}
 	}
-	if now := s.Settings.Postgres[buffers]; now != confirmed || now == tooMuch {
-		return fmt.Sprintf("%s is %q, and %q was confirmed", buffers, now, confirmed)
+	if current := s.Settings.Postgres[buffersSetting]; current != confirmed || current == oversizedBuffers {
+		return fmt.Sprintf("%s is %q, but the last confirmed value is %q", buffersSetting, current, confirmed)
 	}
 	return ""
 }

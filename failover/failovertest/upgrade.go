@@ -11,25 +11,25 @@ import (
 
 // This file models upgrade.go and generation.go of package agent.
 //
-// The data of a new generation starts with the WAL records of the old generation, followed by one
-// checkpoint. The old records stand for the rows, so a commit keeps its identity and its LSN.
+// Each major upgrade or rollback creates a new generation of the data. That data starts with the WAL records of the old
+// generation, followed by one checkpoint. The old records represent the rows, so a commit keeps its identity and its LSN.
 
 // upgradeFiles is the upgrade state that survives a restart of xpd.
 type upgradeFiles struct {
 	generation        pgcluster.Generation
 	prepared          uint64    // The last operation for which the node ran a step.
-	ready             uint64    // The operation for which made is complete.
-	made              *postgres // The data of the next generation.
-	madeInIncarnation int       // The incarnation of the old data whose table files made links to.
+	ready             uint64    // The operation for which nextData is complete.
+	nextData          *postgres // The data of the next generation.
+	linkedIncarnation int       // The incarnation of the old data whose table files nextData links to.
 	rollback          *rollbackServer
 }
 
 // attempt is the agent's progress on the current order.
 type attempt struct {
 	begun   bool
-	hangs   bool // True if the step hangs until another order interrupts it.
-	failure string
-	mark    *record // The last record that a drain must apply.
+	hangs   bool    // True if the step hangs until another order interrupts it.
+	failure string  // The error with which the step failed, or "".
+	mark    *record // The last record that the old version must apply before a rollback.
 }
 
 func (p *postgres) version() string { return strconv.Itoa(max(p.major, firstMajor)) }
@@ -91,11 +91,11 @@ func (n *node) injectStepFault() {
 	}
 }
 
-func (n *node) failOrder(why string) {
-	if n.attempt.failure != why {
-		n.attempt.failure = why
-		n.c.logf("%s: %s %s fails: %s", n.id, n.order.Kind, n.order.Upgrade.Step, why)
-		n.publish()
+func (n *node) failOrder(reason string) {
+	if n.attempt.failure != reason {
+		n.attempt.failure = reason
+		n.c.logf("%s: %s %s fails: %s", n.id, n.order.Kind, n.order.Upgrade.Step, reason)
+		n.publishReport()
 	}
 }
 
@@ -104,10 +104,10 @@ func (n *node) prepareUpgrade(o pgcluster.UpgradeOrder) {
 		n.finishOrder()
 		return
 	}
-	n.files.made = nil
+	n.files.nextData = nil
 	n.startTask(50*time.Millisecond, 500*time.Millisecond, func() {
 		if !n.pg.running() || n.refusesConnections() {
-			n.failOrder("PostgreSQL does not answer")
+			n.failOrder("PostgreSQL does not respond")
 			return
 		}
 		n.canConvert = true
@@ -131,9 +131,9 @@ func (n *node) convertData(o pgcluster.UpgradeOrder) {
 	default:
 		n.canConvert = false
 		n.startTask(100*time.Millisecond, 1200*time.Millisecond, func() {
-			made := p.cloneWithCheckpoint(n, nil)
-			made.systemID, made.major, made.newest = fmt.Sprint("system-", o.ID), o.Major, 1
-			n.offerData(o, made)
+			newData := p.cloneWithCheckpoint(n, nil)
+			newData.systemID, newData.major, newData.newest = fmt.Sprint("system-", o.ID), o.Major, 1
+			n.offerData(o, newData)
 		})
 	}
 }
@@ -155,15 +155,16 @@ func (n *node) stopServer() {
 	})
 }
 
-// offerData reports made as the data of the next generation.
-func (n *node) offerData(o pgcluster.UpgradeOrder, made *postgres) {
-	n.upgrade.Made = &pgcluster.MadeData{ID: o.ID, SystemID: made.systemID, End: made.position(), Lineage: made.lineage}
-	n.keepData(o, made)
+// offerData stores newData as the data of the next generation, and reports it to the controller.
+func (n *node) offerData(o pgcluster.UpgradeOrder, newData *postgres) {
+	n.upgrade.Made = &pgcluster.MadeData{ID: o.ID, SystemID: newData.systemID, End: newData.position(), Lineage: newData.lineage}
+	n.storeData(o, newData)
 }
 
-func (n *node) keepData(o pgcluster.UpgradeOrder, made *postgres) {
-	n.files.ready, n.files.made, n.files.madeInIncarnation = o.ID, made, n.pg.incarnation
-	n.c.logf("%s has the data of operation %d, up to %s", n.id, o.ID, made.position())
+// storeData stores newData as the data of the next generation, and finishes the order.
+func (n *node) storeData(o pgcluster.UpgradeOrder, newData *postgres) {
+	n.files.ready, n.files.nextData, n.files.linkedIncarnation = o.ID, newData, n.pg.incarnation
+	n.c.logf("%s has the data of operation %d, up to %s", n.id, o.ID, newData.position())
 	n.finishOrder()
 }
 
@@ -177,15 +178,15 @@ func (n *node) linkData(o pgcluster.UpgradeOrder) {
 		n.finishOrder()
 		return
 	}
-	n.files.made = nil
+	n.files.nextData = nil
 	source := n.c.nodeOf(o.Source)
 	n.startTask(20*time.Millisecond, 500*time.Millisecond, func() {
 		files := &source.files
-		if !n.reachesXpd(source) || files.ready != o.ID || files.ready <= files.generation.ID || files.made == nil {
+		if !n.reachesXpd(source) || files.ready != o.ID || files.ready <= files.generation.ID || files.nextData == nil {
 			n.failOrder("the source did not send its catalogs")
 			return
 		}
-		n.keepData(o, files.made.cloneAsStandby())
+		n.storeData(o, files.nextData.cloneAsStandby())
 	})
 }
 
@@ -202,7 +203,7 @@ func (n *node) sealPrimary() {
 		n.failOrder("PostgreSQL is down, or commits wait for no standby")
 	case !p.names.Equal(unmet):
 		p.open = 0
-		n.reload(unmet)
+		n.reloadSyncRule(unmet)
 	case p.loaded.Equal(unmet):
 		p.locked, p.waiting = true, nil
 		for _, client := range n.c.nodes {
@@ -242,11 +243,13 @@ func (n *node) changeGeneration() bool {
 	return true
 }
 
+// swapData replaces the node's data directory with generation g. g.Made is true if the node has prepared that data
+// itself. Otherwise the node is left without data, and must clone. The node g.Keeper keeps its old data for a rollback.
 func (n *node) swapData(g pgcluster.Generation) {
 	old, files := n.pg, &n.files
 	n.c.logf("%s changes to generation %d, with its own data %t", n.id, g.ID, g.Made)
-	if g.Made && (files.made == nil || (!g.Undoes && files.madeInIncarnation != old.incarnation)) {
-		n.c.fail("I9: %s takes data of generation %d that was deleted, or whose linked files were modified", n.id, g.ID)
+	if g.Made && (files.nextData == nil || (!g.Undoes && files.linkedIncarnation != old.incarnation)) {
+		n.c.fail("I9: %s installs data of generation %d that was deleted, or whose linked files were modified", n.id, g.ID)
 		return
 	}
 	n.loseData()
@@ -261,19 +264,19 @@ func (n *node) swapData(g pgcluster.Generation) {
 		files.rollback.running = false
 	}
 	if g.Made {
-		n.installData(files.made)
-		files.made = nil
+		n.installData(files.nextData)
+		files.nextData = nil
 		if n.pg.standby {
 			n.followed = g.Epoch
 		} else {
 			n.led = g.Epoch
 		}
 	}
-	n.publish()
+	n.publishReport()
 }
 
 func (n *node) installData(data *postgres) {
-	life := n.pg.incarnation + 1
+	incarnation := n.pg.incarnation + 1
 	n.pg = *data
-	n.pg.incarnation = life
+	n.pg.incarnation = incarnation
 }

@@ -44,8 +44,8 @@ func (c *cluster) randomizeTags(m *pgcluster.Member) {
 	m.NoFailover, m.NoSync = c.chance(8), c.chance(8)
 }
 
-// request submits an operator's change to every node that believes that it leads.
-func (c *cluster) request(what string, change func(failover.State, failover.View) (failover.State, error)) {
+// submitRequest submits an operator's change to every node that believes that it leads. description is for the trace.
+func (c *cluster) submitRequest(description string, change func(failover.State, failover.View) (failover.State, error)) {
 	for _, n := range c.nodes {
 		if !n.alive() || n.leading == 0 || n.saving {
 			continue
@@ -53,43 +53,43 @@ func (c *cluster) request(what string, change func(failover.State, failover.View
 		n.refreshView()
 		next, err := change(n.replica, n.view)
 		if err != nil {
-			c.logf("%s asked of %s: %v", what, n.id, err)
+			c.logf("%s refuses the request for %s: %v", n.id, description, err)
 			continue
 		}
-		c.logf("%s asked of %s", what, n.id)
+		c.logf("%s accepts the request for %s", n.id, description)
 		c.result.Changes++
-		n.save(next, nil)
+		n.saveState(next, nil)
 	}
 }
 
-// randomRequest submits a random operator request.
-func (c *cluster) randomRequest() {
+// submitRandomRequest submits a random operator request.
+func (c *cluster) submitRandomRequest() {
 	switch c.rng.IntN(17) {
 	case 0, 1, 2:
-		c.switchover()
+		c.requestSwitchover()
 	case 3, 4:
-		c.reconfigure()
+		c.requestSettingsChange()
 	case 5:
-		until := time.Unix(0, 0).Add(c.now + c.between(time.Second, 5*time.Second))
-		c.request("pause", func(s failover.State, v failover.View) (failover.State, error) {
-			return failover.SetPause(s, v, c.policy, until, "asked for")
+		until := time.Unix(0, 0).Add(c.now + c.randomDuration(time.Second, 5*time.Second))
+		c.submitRequest("pause", func(s failover.State, v failover.View) (failover.State, error) {
+			return failover.SetPause(s, v, c.policy, until, "operator request")
 		})
 	case 6:
 		n := c.randomNode()
-		c.request("removal of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+		c.submitRequest("removal of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
 			return failover.RemoveMember(s, v, c.policy, n.id)
 		})
 	case 7:
 		for _, n := range c.nodes {
 			if _, ok := c.raft.state.Member(n.id); !ok && !c.raft.state.Removed(n.id) {
-				c.request("adding "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+				c.submitRequest("addition of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
 					return failover.AddMember(s, v, c.policy, n.asMember())
 				})
 				return
 			}
 		}
 	case 8:
-		c.retag()
+		c.requestTagChange()
 	case 9:
 		c.requestRestart()
 	case 10, 11:
@@ -103,17 +103,17 @@ func (c *cluster) randomRequest() {
 	}
 }
 
-func (c *cluster) switchover() {
+func (c *cluster) requestSwitchover() {
 	var to pgcluster.NodeID
 	if c.chance(2) {
 		to = c.randomNode().id
 	}
-	c.request("switchover to "+string(to), func(s failover.State, v failover.View) (failover.State, error) {
-		return failover.Switchover(s, v, c.policy, to, "asked for")
+	c.submitRequest("switchover to "+string(to), func(s failover.State, v failover.View) (failover.State, error) {
+		return failover.Switchover(s, v, c.policy, to, "operator request")
 	})
 }
 
-func (c *cluster) reconfigure() {
+func (c *cluster) requestSettingsChange() {
 	mode, k := failover.ModeProtect, 0
 	if c.chance(2) {
 		mode = failover.ModeAvailable
@@ -121,7 +121,7 @@ func (c *cluster) reconfigure() {
 	if c.chance(2) {
 		k = 1 + c.rng.IntN(3)
 	}
-	c.request("settings", func(s failover.State, v failover.View) (failover.State, error) {
+	c.submitRequest("settings", func(s failover.State, v failover.View) (failover.State, error) {
 		var postgres map[string]string
 		if c.replacing != nil {
 			postgres = s.Settings.Postgres // Keep the wal_level that an upgrade needs.
@@ -130,13 +130,13 @@ func (c *cluster) reconfigure() {
 	})
 }
 
-func (c *cluster) retag() {
+func (c *cluster) requestTagChange() {
 	m, ok := c.raft.state.Member(c.randomNode().id)
 	if !ok {
 		return
 	}
 	c.randomizeTags(&m)
-	c.request("tags of "+string(m.ID), func(s failover.State, v failover.View) (failover.State, error) {
+	c.submitRequest("tags of "+string(m.ID), func(s failover.State, v failover.View) (failover.State, error) {
 		return failover.ChangeMember(s, v, c.policy, m)
 	})
 }
