@@ -49,13 +49,13 @@ func TestClock(t *testing.T) {
 		{cells.Clock{Zone: time.UTC, Workbook: true, Date1904: true}, "44895.333333333336", want},
 		{cells.Clock{Zone: time.UTC}, "46357.333333", want},
 
-		{cells.Clock{}, "2026-12-01 08:00:00", "in UTC or in another time zone: say --time-zone"},
-		{cells.Clock{}, "2026-12-01", "say --time-zone"},
+		{cells.Clock{}, "2026-12-01 08:00:00", "in UTC or in another time zone: specify --time-zone"},
+		{cells.Clock{}, "2026-12-01", "specify --time-zone"},
 		{cells.Clock{}, "46357.333333", "may be 2026-12-01 08:00 in UTC"},
-		{in, "03/04/2026", "03/04/2026 may be 3 April or 4 March: say --date-order"},
-		{in, "03/04/26", "say --date-order"},
+		{in, "03/04/2026", "03/04/2026 is ambiguous and may be 3 April or 4 March: specify --date-order"},
+		{in, "03/04/26", "specify --date-order"},
 		{in, "2026-12-01 08:00 CET", "write the offset"},
-		{in, "31.2.2026", "is no date"},
+		{in, "31.2.2026", "is not a valid date"},
 		{in, "2026-12-01 25:00", "must be a time"},
 		{in, "yesterday", "must be a time"},
 		{in, "17", "must be a time"},
@@ -100,14 +100,14 @@ func TestParseAmount(t *testing.T) {
 		{cell: "1.234", currency: "KWD", mark: cells.Point, want: "1.234 KWD"},
 
 		{cell: "1.234", currency: "KWD", want: "--decimal-mark"},
-		{cell: "19.999", currency: "EUR", mark: cells.Point, want: "has 2 digits"},
-		{cell: "19.99", currency: "JPY", want: "has 0 digits"},
+		{cell: "19.999", currency: "EUR", mark: cells.Point, want: "at most 2 decimal places"},
+		{cell: "19.99", currency: "JPY", want: "at most 0 decimal places"},
 		{cell: "$5", want: "--currency"},
-		{cell: "£5", currency: "EUR", want: "is in GBP, not in EUR"},
-		{cell: "12,34,5", currency: "EUR", want: "is no number"},
-		{cell: "#REF!", currency: "EUR", want: "is no number"},
-		{cell: "about 5", currency: "EUR", want: "is no number"},
-		{cell: "99999999999999999999", currency: "EUR", want: "is no amount"},
+		{cell: "£5", currency: "EUR", want: "is in GBP, but the expected currency is EUR"},
+		{cell: "12,34,5", currency: "EUR", want: "is not a number"},
+		{cell: "#REF!", currency: "EUR", want: "is not a number"},
+		{cell: "about 5", currency: "EUR", want: "is not a number"},
+		{cell: "99999999999999999999", currency: "EUR", want: "is too large or has too many decimal places"},
 	}
 	for _, tt := range tests {
 		got := ""
@@ -138,7 +138,7 @@ func TestParseDecimal(t *testing.T) {
 			t.Errorf("ParseDecimal(%q) = %s, %v, want %s", cell, d, err, want)
 		}
 	}
-	if _, err := cells.ParseDecimal("1,234", cells.MarkUnknown); err == nil || !strings.Contains(err.Error(), "1,234 may be 1.234 or 1234") {
+	if _, err := cells.ParseDecimal("1,234", cells.MarkUnknown); err == nil || !strings.Contains(err.Error(), "1,234 is ambiguous and may be 1.234 or 1234") {
 		t.Errorf("1,234 = %v, want both readings", err)
 	}
 	for _, cell := range []string{"", "-", "1,23.4", "0x10", "5%", "NaN", "1e", "1e99999", "--5", "1.2.3"} {

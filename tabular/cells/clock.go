@@ -40,8 +40,8 @@ func (c Clock) Parse(cell string) (time.Time, error) {
 	if cell == "" {
 		return time.Time{}, ErrNotTime
 	}
-	if whole, rest := cutDigits(cell); whole != "" && (rest == "" || rest[0] == '.' && isDigits(rest[1:])) {
-		return c.parseNumeric(cell, whole)
+	if integer, rest := cutDigits(cell); integer != "" && (rest == "" || rest[0] == '.' && isDigits(rest[1:])) {
+		return c.parseNumeric(cell, integer)
 	}
 	body, zone, err := cutZone(strings.Map(func(r rune) rune {
 		if unicode.IsSpace(r) {
@@ -95,13 +95,13 @@ const maxSerial = 2_958_465
 
 // parseNumeric parses a Unix time, whose unit follows from the number of digits, a date without separators, or a
 // spreadsheet's serial date.
-func (c Clock) parseNumeric(cell, whole string) (time.Time, error) {
-	n, err := strconv.ParseInt(whole, 10, 64)
+func (c Clock) parseNumeric(cell, integer string) (time.Time, error) {
+	n, err := strconv.ParseInt(integer, 10, 64)
 	if err != nil {
 		return time.Time{}, ErrNotTime
 	}
-	fraction := cell[len(whole):]
-	switch len(whole) {
+	fraction := cell[len(integer):]
+	switch len(integer) {
 	case 9, 10:
 		nanos, _ := strconv.ParseFloat("0"+fraction, 64) // The caller has checked the digits.
 		return time.Unix(n, int64(math.Round(nanos*1e6))*1e3).UTC(), nil
@@ -110,13 +110,14 @@ func (c Clock) parseNumeric(cell, whole string) (time.Time, error) {
 	case 16:
 		return time.UnixMicro(n).UTC(), nil
 	case 8, 14:
-		layout := "20060102150405"[:len(whole)]
-		wall, err := time.Parse(layout, whole)
+		layout := "20060102150405"[:len(integer)]
+		wall, err := time.Parse(layout, integer)
 		if err != nil || fraction != "" {
 			return time.Time{}, ErrNotTime
 		}
 		return c.applyZone(nil, wall, cell)
 	}
+	// Outside a workbook, only serial dates from about 1954 to 2119 are plausible.
 	if n < 1 || n > maxSerial || !c.Workbook && (n < 20_000 || n > 80_000) {
 		return time.Time{}, ErrNotTime
 	}
@@ -136,7 +137,7 @@ func (c Clock) parseNumeric(cell, whole string) (time.Time, error) {
 	return c.applyZone(nil, epoch.AddDate(0, 0, int(n)).Add(sinceMidnight), cell)
 }
 
-// cutZone removes a trailing offset or UTC designator. The location is nil if there is none.
+// cutZone removes a trailing offset or UTC designator. The location is nil if the cell has neither.
 func cutZone(cell string) (string, *time.Location, error) {
 	s := strings.TrimSpace(cell)
 	if i := strings.LastIndexAny(s, "+-"); i > 0 && strings.Contains(s[:i], ":") {
@@ -168,7 +169,7 @@ func cutZone(cell string) (string, *time.Location, error) {
 		if !strings.Contains(word, ":") {
 			return s, nil, nil
 		}
-		return "", nil, fmt.Errorf("%s has the time zone %s, which several places use for different offsets: write the offset, such as +01:00", cell, name)
+		return "", nil, fmt.Errorf("%s has the time zone abbreviation %s, which can mean different offsets: write the offset instead, such as +01:00", cell, name)
 	}
 }
 
@@ -228,16 +229,16 @@ func (c Clock) parseDate(cell, text string) (time.Time, error) {
 	}
 	t := time.Date(year, time.Month(month), day, 0, 0, 0, 0, time.UTC)
 	if int(t.Month()) != month || t.Day() != day {
-		return time.Time{}, fmt.Errorf("%s is no date", cell)
+		return time.Time{}, fmt.Errorf("%s is not a valid date", cell)
 	}
 	return t, nil
 }
 
 // inferOrder determines the order of a date that does not start with a four-digit year. Dates with dots have the day
 // first, and a number above 12 cannot be the month.
-func (c Clock) inferOrder(cell string, parts [3]int, points, fullYear bool) (Order, error) {
+func (c Clock) inferOrder(cell string, parts [3]int, hasDots, fullYear bool) (Order, error) {
 	switch {
-	case fullYear && parts[0] > 12, fullYear && points:
+	case fullYear && parts[0] > 12, fullYear && hasDots:
 		return DayFirst, nil
 	case fullYear && parts[1] > 12:
 		return MonthFirst, nil
@@ -259,7 +260,7 @@ func (c Clock) inferOrder(cell string, parts [3]int, points, fullYear bool) (Ord
 	}
 }
 
-// OrderShown returns the date order that a cell proves through a number above 12, or "".
+// OrderShown returns the date order that a cell reveals by having a day above 12, or "" if the cell does not reveal it.
 func OrderShown(cell string) Order {
 	numbers := strings.FieldsFunc(cell, func(r rune) bool { return r < '0' || r > '9' })
 	if len(numbers) < 3 || len(numbers[0]) > 2 || len(numbers[1]) > 2 || len(numbers[2]) != 4 {
@@ -300,7 +301,7 @@ func Zone(name string) (*time.Location, error) {
 	}
 	zone, err := time.LoadLocation(name)
 	if err != nil {
-		return nil, fmt.Errorf("there is no %q; want a name such as UTC or Europe/Berlin, or an offset such as +01:00", name)
+		return nil, fmt.Errorf("unknown time zone %q; use a name such as UTC or Europe/Berlin, or an offset such as +01:00", name)
 	}
 	return zone, nil
 }

@@ -2,7 +2,7 @@
 // of money and times. An unambiguous value is parsed exactly. An ambiguous value is rejected with a *DoubtError that
 // names both interpretations, unless the caller has chosen one.
 //
-// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package cells
 
 // DoubtError reports an ambiguous cell, and how to resolve the ambiguity.
@@ -13,5 +13,5 @@ type DoubtError struct {
 }
 
 func (e *DoubtError) Error() string {
-	return e.Text + " may be " + e.Readings + ": say " + e.Decide
+	return e.Text + " is ambiguous and may be " + e.Readings + ": specify " + e.Decide
 }

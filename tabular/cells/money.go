@@ -66,7 +66,7 @@ func ParseAmount(cell string, mark Mark, currency string) (Amount, error) {
 		case len(named) != 3:
 			return Amount{}, ErrNotNumber
 		case currency != "" && named != currency:
-			return Amount{}, fmt.Errorf("is in %s, not in %s", named, currency)
+			return Amount{}, fmt.Errorf("is in %s, but the expected currency is %s", named, currency)
 		default:
 			currency = named
 		}
@@ -123,7 +123,7 @@ func (a Amount) Minor(currency string, major bool) (int64, error) {
 	}
 	n, ok := a.scaleToInt(places)
 	if !ok {
-		return 0, fmt.Errorf("is no amount of %s, which has %d digits after the point", currency, places)
+		return 0, fmt.Errorf("is too large or has too many decimal places for an amount in %s (at most %d decimal places)", currency, places)
 	}
 	return n, nil
 }

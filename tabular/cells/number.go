@@ -17,7 +17,7 @@ const (
 )
 
 // ErrNotNumber is returned for a cell that is not a number.
-var ErrNotNumber = errors.New("is no number")
+var ErrNotNumber = errors.New("is not a number")
 
 // Decimal is an exact decimal number.
 type Decimal struct {
@@ -61,18 +61,18 @@ func ParseDecimal(cell string, mark Mark) (Decimal, error) {
 	if err != nil {
 		return d, &DoubtError{Text: cell, Readings: err.Error(), Decide: "--decimal-mark point or comma"}
 	}
-	whole, fraction, _ := strings.Cut(mantissa, string(found))
+	integer, fraction, _ := strings.Cut(mantissa, string(found))
 	if found == MarkUnknown {
-		whole, fraction = mantissa, ""
+		integer, fraction = mantissa, ""
 	}
-	whole, group := stripThousands(whole)
-	isEmpty := whole == "" && fraction == ""
+	integer, group := stripThousands(integer)
+	isEmpty := integer == "" && fraction == ""
 	marksConflict := group != MarkUnknown && group == found
-	if isEmpty || !isDigits(whole) || !isDigits(fraction) || marksConflict {
+	if isEmpty || !isDigits(integer) || !isDigits(fraction) || marksConflict {
 		return d, ErrNotNumber
 	}
-	d.Digits, d.Scale, d.Mark = whole+fraction, len(fraction), found
-	if group != MarkUnknown {
+	d.Digits, d.Scale, d.Mark = integer+fraction, len(fraction), found
+	if group != MarkUnknown { // The decimal mark is the mark that does not separate the thousands.
 		d.Mark = Point + Comma - group
 	}
 	if hasExponent {
@@ -84,8 +84,8 @@ func ParseDecimal(cell string, mark Mark) (Decimal, error) {
 // Disambiguate respells a number that has a point as its decimal mark, so that ParseDecimal reads
 // the same value with every Mark: 1.125 becomes 1.1250. Other numbers stay unchanged.
 func Disambiguate(number string) string {
-	whole, rest := cutDigits(strings.TrimPrefix(number, "-"))
-	if len(rest) == len(".125") && rest[0] == '.' && isDigits(rest[1:]) && whole != "" && len(whole) <= 3 && whole[0] != '0' {
+	integer, rest := cutDigits(strings.TrimPrefix(number, "-"))
+	if len(rest) == len(".125") && rest[0] == '.' && isDigits(rest[1:]) && integer != "" && len(integer) <= 3 && integer[0] != '0' {
 		return number + "0"
 	}
 	return number
@@ -143,7 +143,7 @@ func isDigits(s string) bool {
 // applyExponent multiplies d by 10 to the power of exponent.
 func (d Decimal) applyExponent(exponent string) (Decimal, error) {
 	n, err := strconv.Atoi(exponent)
-	if err != nil || n > 400 || n < -400 {
+	if err != nil || n > 400 || n < -400 { // This is beyond the range of a float64.
 		return d, ErrNotNumber
 	}
 	d.Scale -= n
@@ -180,13 +180,13 @@ func (d Decimal) Zero() bool { return strings.Trim(d.Digits, "0") == "" }
 // scaleToInt returns d times 10 to the power of places, if the result is an integer that fits an int64.
 func (d Decimal) scaleToInt(places int) (int64, bool) {
 	digits := d.Digits
-	if cut := d.Scale - places; cut > 0 {
-		if strings.Trim(digits[len(digits)-cut:], "0") != "" {
+	if excess := d.Scale - places; excess > 0 {
+		if strings.Trim(digits[len(digits)-excess:], "0") != "" {
 			return 0, false
 		}
-		digits = digits[:len(digits)-cut]
+		digits = digits[:len(digits)-excess]
 	} else {
-		digits += strings.Repeat("0", -cut)
+		digits += strings.Repeat("0", -excess)
 	}
 	if digits == "" {
 		digits = "0"

@@ -31,7 +31,7 @@ func ID(cell string) (string, error) {
 	}
 	switch strings.ToUpper(id) {
 	case "NULL", `\N`, "N/A", "#N/A":
-		return "", fmt.Errorf("%s stands for no id", id)
+		return "", fmt.Errorf("%s is a placeholder for a missing value, not an ID", id)
 	}
 	if err := checkIntactID(id); err != nil {
 		return "", err
@@ -40,13 +40,13 @@ func ID(cell string) (string, error) {
 		return id, nil
 	}
 	if plain := ungroupedID(id); plain != "" {
-		return "", errors.New(id + " is " + plain + " after a spreadsheet has parted its thousands: export it again with the column as text")
+		return "", errors.New(id + " is the ID " + plain + " with thousands separators added by a spreadsheet: export the file again with the column as text")
 	}
 	if !strings.ContainsAny(id, ".,eE") {
 		return id, nil
 	}
-	whole, rest := cutDigits(id)
-	if whole == "" {
+	integer, rest := cutDigits(id)
+	if integer == "" {
 		return id, nil
 	}
 	fraction := ""
@@ -55,11 +55,12 @@ func ID(cell string) (string, error) {
 	}
 	if exponent, ok := strings.CutPrefix(strings.ToUpper(rest), "E+"); ok {
 		if _, rest := cutDigits(exponent); rest == "" {
-			return "", fmt.Errorf("%s was an id before a spreadsheet made a rounded number of it: export it again with the column as text", id)
+			return "", fmt.Errorf("%s is an ID that a spreadsheet converted to a rounded number: export the file again with the column as text", id)
 		}
 	}
 	if rest == "" && fraction == "0" {
-		return "", errors.New(id + " is " + whole + " after a data frame made a number with a fraction of it: export it again with the column as text")
+		// Package feed/convert matches "after a data frame" and the suffix "as text".
+		return "", errors.New(id + " is the ID " + integer + " after a data frame converted it to a decimal number: export the file again with the column as text")
 	}
 	return id, nil
 }
@@ -93,9 +94,9 @@ func cutDigits(s string) (string, string) {
 	return s[:i], s[i:]
 }
 
-// Bool parses a boolean, including the words that spreadsheets use in other languages. It does not accept 1 and 0,
-// which are numbers.
-func Bool(cell string) (yes, ok bool) {
+// Bool parses a boolean, including the words that spreadsheets use in other languages. ok is false if the cell is not a
+// boolean. Bool does not accept 1 and 0, which are numbers.
+func Bool(cell string) (value, ok bool) {
 	if len(cell) > len("verdadeiro") {
 		return false, false
 	}
