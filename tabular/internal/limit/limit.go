@@ -59,7 +59,8 @@ func EmptyRowsError() error {
 	return &Error{"consecutive empty lines", fmt.Sprint(EmptyRows), "remove the empty lines"}
 }
 
-// CheckUnpacked returns an error if packed bytes of input must not expand to unpacked bytes.
+// CheckUnpacked returns an error if the decompressed size, or its ratio to the compressed size, exceeds its limit. Both
+// sizes are in bytes.
 func CheckUnpacked(unpacked, packed int64) error {
 	switch {
 	case unpacked > RatioAbove && unpacked/Ratio > packed:
