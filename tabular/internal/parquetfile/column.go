@@ -165,25 +165,25 @@ func (c *Column) readPage() error {
 	return errors.New("a page has an unknown type")
 }
 
-// unpackPage decompresses the page that was just read. The first plain bytes are not compressed.
-func (c *Column) unpackPage(into *[]byte, codec format.CompressionCodec, size, plain int) error {
+// decompressPage decompresses the page that was just read. Its first uncompressedPrefix bytes are stored uncompressed.
+func (c *Column) decompressPage(into *[]byte, codec format.CompressionCodec, size, uncompressedPrefix int) error {
 	f := c.file
 	if codec == format.Uncompressed {
 		size = len(f.compressed)
 	}
-	if plain > size || plain > len(f.compressed) {
+	if uncompressedPrefix > size || uncompressedPrefix > len(f.compressed) {
 		return errPageSize
 	}
 	if err := f.resize(into, size); err != nil {
 		return err
 	}
-	copy(*into, f.compressed[:plain])
-	return f.codecs.decompress(codec, (*into)[plain:], f.compressed[plain:])
+	copy(*into, f.compressed[:uncompressedPrefix])
+	return f.codecs.decompress(codec, (*into)[uncompressedPrefix:], f.compressed[uncompressedPrefix:])
 }
 
 func (c *Column) loadDictionary(h format.PageHeader) error {
 	d, count := &c.dictionary, int(h.DictionaryPageHeader.V.NumValues)
-	if err := c.unpackPage(&d.data, c.codec, int(h.UncompressedPageSize), 0); err != nil {
+	if err := c.decompressPage(&d.data, c.codec, int(h.UncompressedPageSize), 0); err != nil {
 		return err
 	}
 	if c.leaf.Type == format.Boolean {
@@ -207,7 +207,7 @@ func (c *Column) loadDictionary(h format.PageHeader) error {
 }
 
 func (c *Column) loadPageV1(h format.PageHeader) (err error) {
-	if err := c.unpackPage(&c.page, c.codec, int(h.UncompressedPageSize), 0); err != nil {
+	if err := c.decompressPage(&c.page, c.codec, int(h.UncompressedPageSize), 0); err != nil {
 		return err
 	}
 	v1, page := h.DataPageHeader.V, cursor{data: c.page}
@@ -245,7 +245,7 @@ func (c *Column) loadPageV2(h format.PageHeader) (err error) {
 	if v2.IsCompressed.Valid && !v2.IsCompressed.V {
 		codec = format.Uncompressed
 	}
-	if err := c.unpackPage(&c.page, codec, int(h.UncompressedPageSize), repetitions+definitions); err != nil {
+	if err := c.decompressPage(&c.page, codec, int(h.UncompressedPageSize), repetitions+definitions); err != nil {
 		return err
 	}
 	c.pageLeft = int64(v2.NumValues)

@@ -16,7 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/tabular/internal/limit"
 )
 
-// ErrUnsupported marks a valid file that uses a feature that this package lacks.
+// ErrUnsupported marks a valid file that uses a feature that this package does not implement.
 var ErrUnsupported = errors.New("is not supported")
 
 // File is an open Parquet file.

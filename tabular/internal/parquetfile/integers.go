@@ -72,7 +72,9 @@ func newDeltaDecoder(data []byte) *deltaDecoder {
 	d := &deltaDecoder{cursor: cursor{data: data}}
 	blockSize := d.readVarint()
 	d.miniblocks, d.left, d.value = d.readVarint(), d.readVarint(), d.readZigzag()
-	if d.miniblocks == 0 || blockSize == 0 || blockSize > math.MaxInt32 || blockSize%d.miniblocks != 0 || blockSize/d.miniblocks%8 != 0 {
+	// A block must consist of equal miniblocks, each with a multiple of 8 values.
+	invalidBlock := d.miniblocks == 0 || blockSize == 0 || blockSize > math.MaxInt32
+	if invalidBlock || blockSize%d.miniblocks != 0 || blockSize/d.miniblocks%8 != 0 {
 		d.fail(errEncoding)
 		return d
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/tabular/internal/limit"
 )
 
-var errTruncated = errors.New("data ends too early")
+var errTruncated = errors.New("unexpected end of data")
 
 // Bounds on metadata, whose lists the Thrift decoder allocates before it reads their elements.
 const (

@@ -35,7 +35,7 @@ func (c *Column) newValueDecoder(encoding format.Encoding, data []byte) (valueDe
 	return nil, fmt.Errorf("the encoding %s (%d) for the type %s %w", encoding, int32(encoding), c.leaf.Type, ErrUnsupported)
 }
 
-// readPlain reads a value of a width, or a value with a length prefix if width is 0.
+// readPlain reads a value of the given width in bytes, or a value with a length prefix if width is 0.
 func (c *cursor) readPlain(width uint64) []byte {
 	if width == 0 {
 		width = c.readFixed(4)
