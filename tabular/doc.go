@@ -4,7 +4,9 @@
 // above the header are skipped.
 //
 // The readers stream, so memory does not grow with the file. A file that exceeds one of the limits in
-// docs/data/file-formats.md is refused with an error that names the limit. The caller interprets the cells.
+// docs/data/file-formats.md is rejected with an error that names the limit. The caller interprets the cells.
 //
-// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
+// Many errors, and Row.Bad, start with a verb ("is empty"), because the caller puts the name of the file or row first.
+//
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package tabular

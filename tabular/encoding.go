@@ -15,12 +15,11 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// charsetReader converts text to UTF-8. Its name is that of the source encoding, and stays empty while no conversion is
-// needed.
+// charsetReader converts text to UTF-8.
 type charsetReader struct {
 	in   *bufio.Reader
 	out  io.Reader // nil while all input has been ASCII
-	name string
+	name string    // the source encoding; empty while no conversion is needed
 }
 
 const windowBytes = 16 << 10
@@ -30,16 +29,16 @@ func Text(in io.Reader) (io.Reader, error) {
 	return newCharsetReader(bufio.NewReaderSize(in, windowBytes), "")
 }
 
-// newCharsetReader uses the given encoding, or detects the encoding if given is empty.
-func newCharsetReader(in *bufio.Reader, given string) (*charsetReader, error) {
+// newCharsetReader uses the named encoding, or detects the encoding if encodingName is empty.
+func newCharsetReader(in *bufio.Reader, encodingName string) (*charsetReader, error) {
 	d := &charsetReader{in: in}
 	head, err := in.Peek(4)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
 	switch {
-	case given != "":
-		return d, d.useEncoding(given)
+	case encodingName != "":
+		return d, d.useEncoding(encodingName)
 	case bytes.HasPrefix(head, []byte("\xef\xbb\xbf")):
 		_, _ = in.Discard(3) // Discarding peeked bytes cannot fail.
 		d.out = in
@@ -64,7 +63,7 @@ func (d *charsetReader) useEncoding(name string) error {
 	}
 	e, err := htmlindex.Get(name)
 	if err != nil {
-		return fmt.Errorf("there is no encoding %q; known are utf-8, utf-16, windows-1252, iso-8859-2, shift_jis and others", name)
+		return fmt.Errorf("unknown encoding %q; supported encodings include utf-8, utf-16, windows-1252, iso-8859-2 and shift_jis", name)
 	}
 	if e == unicode.UTF8 {
 		d.out = transform.NewReader(d.in, unicode.BOMOverride(transform.Nop))
@@ -102,17 +101,18 @@ func (d *charsetReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// isMostlyUTF8 tolerates occasional invalid bytes, which then affect only their own row.
+// isMostlyUTF8 reports whether text is probably UTF-8. It tolerates occasional invalid bytes, which then affect only their
+// own row.
 func isMostlyUTF8(text []byte) bool {
-	good, bad := 0, 0
+	valid, invalid := 0, 0
 	for len(text) > 0 && utf8.FullRune(text) { // The window may end in the middle of a character.
 		r, size := utf8.DecodeRune(text)
 		if r == utf8.RuneError && size == 1 {
-			bad++
+			invalid++
 		} else {
-			good += min(size-1, 1)
+			valid += min(size-1, 1)
 		}
 		text = text[size:]
 	}
-	return good > bad || bad == 0
+	return valid > invalid || invalid == 0
 }

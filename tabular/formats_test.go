@@ -41,7 +41,7 @@ func TestOpen_rowsAtPath(t *testing.T) {
 	const soap = `<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body>%s</s:Body></s:Envelope>`
 	for _, tt := range []struct{ name, rows, file, want string }{
 		{"JSON", "data.orders", `{"n":[1],"data":{"orders":[{"id":1},{"id":2,"a":{"b":3}}]},"next":1}`, "id|a.b\n1 1|\n2 2|3"},
-		{"a wrong path", "orders", `{"error":"no","code":1}`, "has nothing called orders, but: error, code"},
+		{"a wrong path", "orders", `{"error":"no","code":1}`, "has no member named orders; the members are: error, code"},
 		{"an empty list", "orders", `{"orders":[]}`, "is empty"},
 		{"no list", "orders", `{"orders":{}}`, "has no list at orders"},
 		{"XML", "order", "<all>\n<order id='1'><to><city> A &amp; B </city></to></order>\n<order id='2'/></all>", "id|to.city\n2 1|A & B\n3 2|"},
@@ -55,10 +55,10 @@ func TestOpen_rowsAtPath(t *testing.T) {
 		{"an XML row that starts where another ends", "o", "<os><o>\n<id>1</id>\n</o><o>\n<id>2</id>\n</o></os>", "id\n1 1\n3 2"},
 		{"declared encoding", "a", "<?xml version='1.0' encoding='ISO-8859-2'?><r><a><n>\xa3\xf3d\xbc</n></a></r>", "n\n1 Łódź"},
 		{"SOAP", "m:Item", fmt.Sprintf(soap, `<m:Item xmlns:m="x"><m:id>7</m:id></m:Item>`), "id\n1 7"},
-		{"a fault", "Item", fmt.Sprintf(soap, `<s:Fault><faultstring>wrong password</faultstring></s:Fault>`), "is a fault of SOAP: wrong password"},
-		{"another element", "Item", `<all><order id="1"/></all>`, "is empty: it has no element Item, but: order, all"},
+		{"a fault", "Item", fmt.Sprintf(soap, `<s:Fault><faultstring>wrong password</faultstring></s:Fault>`), "is a SOAP fault: wrong password"},
+		{"another element", "Item", `<all><order id="1"/></all>`, "is empty: the document has no element Item; the elements with values include: order, all"},
 		{"cut off", "a", `<r><a n="1"/><a n=`, "n\n1 1\nXML syntax error on line 1: unexpected EOF"},
-		{"a page", "a", `<!DOCTYPE html><html><a href="x"/></html>`, "is a web page, such as one to sign in, and no data"},
+		{"a page", "a", `<!DOCTYPE html><html><a href="x"/></html>`, "is a web page, such as a sign-in page, instead of data"},
 	} {
 		if got := allOf([]byte(tt.file), tabular.Options{Rows: tt.rows}); got != tt.want {
 			t.Errorf("%s:\n%s\nwant\n%s", tt.name, got, tt.want)
@@ -130,7 +130,7 @@ func TestOpen_corruptParquetIsAnError(t *testing.T) {
 	for range 300 {
 		spoilt := bytes.Clone(file)
 		spoilt[4+r.IntN(len(file)-12)] ^= 1 << r.IntN(8)
-		if strings.Contains(allOf(spoilt, tabular.Options{}), "spoilt") {
+		if strings.Contains(allOf(spoilt, tabular.Options{}), "truncated or corrupt") {
 			refused++
 		}
 	}

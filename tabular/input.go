@@ -84,7 +84,7 @@ func (r *unpackedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// boundedReader fails when a decoder reads beyond end. Decoders buffer a whole value, so the owner
+// boundedReader fails when a decoder reads beyond the offset end. Decoders buffer an entire value, so the reader's owner
 // moves end forward before each value.
 type boundedReader struct {
 	in          io.Reader
@@ -105,16 +105,16 @@ func (r *boundedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// budgetedFile fails when more than left bytes are read.
+// budgetedFile returns err once more than remaining bytes are read.
 type budgetedFile struct {
-	in   io.ReaderAt
-	left int64
-	err  error
+	in        io.ReaderAt
+	remaining int64
+	err       error
 }
 
 // ReadAt implements io.ReaderAt.
 func (f *budgetedFile) ReadAt(p []byte, offset int64) (int, error) {
-	if f.left -= int64(len(p)); f.left < 0 {
+	if f.remaining -= int64(len(p)); f.remaining < 0 {
 		return 0, f.err
 	}
 	return f.in.ReadAt(p, offset)
@@ -135,7 +135,7 @@ func (t *Table) createTemp() (*os.File, error) {
 }
 
 func copyLimitError() error {
-	return limit.SizeError("the unpacked size in a temporary file", limit.Copy, "unpack or split the file")
+	return limit.SizeError("the unpacked size in a temporary file", limit.Copy, "decompress or split the file")
 }
 
 // recoverPanic turns a panic into an error, because readers of untrusted files run inside the daemon.

@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/tabular/internal/limit"
 )
 
-const notObject = "is no JSON object"
+const notObject = "is not a JSON object"
 
 // openJSON reads JSON Lines, a list of objects, or consecutive objects.
 func (t *Table) openJSON(text *bufio.Reader, head string, o Options) error {
@@ -55,7 +55,8 @@ func (r *jsonLinesReader) read() (object, error) {
 	return o, nil
 }
 
-// record is a JSON value that is read into memory as a whole: a row, or a parent of rows.
+// record is a JSON value that is read into memory completely: a row, or a parent, which is an object that contains a list
+// of rows.
 type record struct {
 	text   string
 	prefix string // the prefix for its column names, if the record is a parent
@@ -71,7 +72,7 @@ type jsonRecords struct {
 	inList bool
 	list   record // the prefix and path for the elements of the open list
 	found  bool   // a document had the path
-	absent error  // why the first document lacked the path
+	absent error  // why the first document did not have the path
 }
 
 func (r *jsonRecords) read() (record, error) {
@@ -128,24 +129,25 @@ func (r *jsonRecords) openList() error {
 
 // flattener turns JSON objects into columns. A member of an inner object becomes a column such as customer.id.
 type flattener struct {
-	whole []string // Options.Objects, normalized with normalizeSpelling
-	seen  map[string]struct{}
-	bytes int // total length of the names in seen
+	objectColumns []string // the objects that are also a column themselves: Options.Objects, normalized with normalizeSpelling
+	seen          map[string]struct{}
+	bytes         int // total length of the names in seen
 }
 
 func newFlattener(o Options) *flattener {
 	f := &flattener{seen: map[string]struct{}{}}
 	for _, name := range o.Objects {
-		f.whole = append(f.whole, normalizeSpelling(name))
+		f.objectColumns = append(f.objectColumns, normalizeSpelling(name))
 	}
 	return f
 }
 
-// keepsWhole reports whether an object with this name is a column by itself.
-func (f *flattener) keepsWhole(name string) bool {
-	return len(f.whole) > 0 && slices.Contains(f.whole, normalizeSpelling(name))
+// isObjectColumn reports whether an object with this name is a column by itself.
+func (f *flattener) isObjectColumn(name string) bool {
+	return len(f.objectColumns) > 0 && slices.Contains(f.objectColumns, normalizeSpelling(name))
 }
 
+// errDuplicateName is the end of the message for an object that has two members with the same name.
 var errDuplicateName = errors.New("occurs twice")
 
 // fillRow sets the columns of a row from valid JSON and from its parents. A row that is not an object or has a
@@ -168,6 +170,7 @@ func (f *flattener) fillRow(o *object, text string, parents []parent) error {
 	return markDuplicate(o, err)
 }
 
+// markDuplicate marks o as bad and returns nil if err is errDuplicateName. Otherwise it returns err.
 func markDuplicate(o *object, err error) error {
 	if errors.Is(err, errDuplicateName) {
 		o.Bad, err = err.Error(), nil
@@ -199,7 +202,7 @@ func (f *flattener) addMembers(o *object, text, prefix, omit string) error {
 				return err
 			}
 		}
-		if omit != "" && name == omit || value[0] == '{' && !f.keepsWhole(name) {
+		if omit != "" && name == omit || value[0] == '{' && !f.isObjectColumn(name) {
 			continue
 		}
 		if err := f.addColumn(o, name, cellOfJSON(value), isJSONNumber(value)); err != nil {

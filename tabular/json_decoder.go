@@ -23,6 +23,7 @@ func newJSONDecoder(text io.Reader) *jsonDecoder {
 	return &jsonDecoder{decoder: d, input: input}
 }
 
+// allowValue lets the decoder read one more value of the maximum size.
 func (d *jsonDecoder) allowValue() { d.input.end = d.decoder.InputOffset() + limit.Value }
 
 // readToken returns the next token. It returns io.EOF only between two documents.
@@ -30,7 +31,7 @@ func (d *jsonDecoder) readToken() (json.Token, error) {
 	d.allowValue()
 	token, err := d.decoder.Token()
 	if err != nil {
-		return nil, d.explain(err)
+		return nil, d.translateError(err)
 	}
 	switch token {
 	case json.Delim('{'), json.Delim('['):
@@ -55,7 +56,7 @@ func (d *jsonDecoder) readValue() (string, error) {
 	d.allowValue()
 	var raw json.RawMessage
 	if err := d.decoder.Decode(&raw); err != nil {
-		return "", d.explain(err)
+		return "", d.translateError(err)
 	}
 	text := string(raw)
 	return text, checkDepth(text, d.depth)
@@ -80,7 +81,8 @@ func (d *jsonDecoder) skipTo(depth int) error {
 	return nil
 }
 
-func (d *jsonDecoder) explain(err error) error {
+// translateError turns an io.EOF inside a document into io.ErrUnexpectedEOF, and the decoder's depth error into a limit error.
+func (d *jsonDecoder) translateError(err error) error {
 	if errors.Is(err, io.EOF) && d.depth > 0 {
 		return io.ErrUnexpectedEOF
 	}
@@ -90,7 +92,8 @@ func (d *jsonDecoder) explain(err error) error {
 	return err
 }
 
-// checkDepth returns an error if text, which lies at a depth, nests too deeply. The text need not be valid.
+// checkDepth returns an error if text, which is already nested depth levels deep, exceeds the nesting limit. The text need
+// not be valid JSON.
 func checkDepth(text string, depth int) error {
 	for i := 0; i < len(text); i++ {
 		switch text[i] {

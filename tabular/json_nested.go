@@ -22,7 +22,7 @@ type recordRows struct {
 	parents []parent // the outermost first
 	line    int64
 	found   bool   // a parent had the path
-	missing string // the first path that a parent lacked
+	missing string // the first path that a parent did not have
 }
 
 // parent is an object whose nested list is being read.
@@ -65,8 +65,8 @@ func (r *recordRows) read() (object, error) {
 
 // addPosition adds the object's number to errors that concern one object.
 func (r *recordRows) addPosition(err error) error {
-	if _, wrong := errors.AsType[*json.SyntaxError](err); wrong {
-		return fmt.Errorf("object %d is no JSON: %w%s", r.line+1, err, explainSyntax(err))
+	if _, isSyntaxError := errors.AsType[*json.SyntaxError](err); isSyntaxError {
+		return fmt.Errorf("object %d is not valid JSON: %w%s", r.line+1, err, explainSyntax(err))
 	}
 	if _, exceeded := errors.AsType[*limit.Error](err); exceeded {
 		return fmt.Errorf("at object %d, the file %w", r.line+1, err)

@@ -134,7 +134,7 @@ func TestOpen_readsLargeFilesBelowTheLimits(t *testing.T) {
 		"a small file that packs well": {"", gzipped("id\n1\n" + strings.Repeat("\n", 1_048_576) + "2\n")},
 	} {
 		got := allOf([]byte(tt.file), tabular.Options{Rows: tt.rows})
-		if strings.Count(got, "\n") != 2 || strings.Contains(got, "limit") || strings.Contains(got, "no JSON") {
+		if strings.Count(got, "\n") != 2 || strings.Contains(got, "limit") || strings.Contains(got, "not a JSON") || strings.Contains(got, "not valid JSON") {
 			t.Errorf("%s: %.200s", name, got)
 		}
 	}

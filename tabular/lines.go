@@ -14,7 +14,7 @@ import (
 // maxRecord is the maximum size in bytes of a record, which may span several lines.
 const maxRecord = 64 << 10
 
-const badQuote = "has a quote that is open or misplaced"
+const badQuote = "has an unclosed or misplaced quote"
 
 // recordReader splits text into records. A record is one line, or several if a quoted field spans them. Unlike
 // encoding/csv, it limits the size of a record, so an unclosed quote invalidates only its own line and not the rest of
@@ -24,7 +24,7 @@ type recordReader struct {
 	separator rune
 	ahead     []physicalLine // lines that were read ahead in search of a closing quote
 	line      int64
-	maxLine   int // longer lines are cut off and marked
+	maxLine   int // longer lines are truncated and marked as tooLong
 }
 
 type physicalLine struct {

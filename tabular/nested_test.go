@@ -18,7 +18,7 @@ func TestOpen_nestedRows(t *testing.T) {
 		},
 		{
 			"three levels", "orders.cart.items.taxes", "", `{"orders":[{"id":1,"cart":{"n":2,"items":[{"sku":"a","taxes":[{"rate":7},3]}]}}]}`,
-			"rate|orders.id|orders.cart.n|items.sku\n1 7|1|2|a\n2 is no JSON object",
+			"rate|orders.id|orders.cart.n|items.sku\n1 7|1|2|a\n2 is not a JSON object",
 		},
 		{"parents in a list", "items", "", `[{"id":1,"items":[{"n":"a"}]},{"id":2,"items":[{"n":"b"}]}]`, "n|_parent.id\n1 a|1\n2 b|2"},
 		{"parents in lines", "items", "_parent.id", `{"id":1,"items":[{"n":"a"}]}` + "\n" + `{"id":2,"items":[{"n":"b"}]}`, "n|_parent.id\n1 a|1\n2 b|2"},

@@ -19,16 +19,16 @@ const (
 
 // objectReader converts objects to rows. The names in the objects become the columns.
 type objectReader struct {
-	read    func() (object, error)
-	indexes map[string]int
-	names   []string
-	bytes   int            // total length of names
-	later   map[string]int // indexes of the columns that the sample lacks, by foldName
-	sample  []object       // sampled objects that have not been returned yet
-	err     error          // the error that ended the sample
+	read        func() (object, error)
+	indexes     map[string]int
+	names       []string
+	bytes       int            // total length of names
+	lateColumns map[string]int // indexes of the expected columns that are missing from the sample, by foldName
+	sample      []object       // sampled objects that have not been returned yet
+	err         error          // the error that ended the sample
 
-	spellings map[string]int // indexes of the columns that accept other spellings, by normalizeSpelling
-	watched   []int          // indexes of the columns in Options.Later
+	spellings       map[string]int // indexes of the columns that accept other spellings, by normalizeSpelling
+	optionalColumns []int          // indexes of the optional columns (Options.Later), for which rows report Omitted
 }
 
 // object is a flattened JSON object or XML element, with its names in file order.
@@ -49,7 +49,7 @@ func (o *object) size() int {
 
 // openObjects infers the header from a sample of the first objects.
 func (t *Table) openObjects(read func() (object, error), o Options) error {
-	r := &objectReader{read: read, indexes: map[string]int{}, later: map[string]int{}}
+	r := &objectReader{read: read, indexes: map[string]int{}, lateColumns: map[string]int{}}
 	for bytes := 0; len(r.sample) < sampleObjects && bytes < sampleBytes; {
 		next, err := r.read()
 		if _, exceeded := errors.AsType[*limit.Error](err); exceeded {
@@ -67,17 +67,17 @@ func (t *Table) openObjects(read func() (object, error), o Options) error {
 	case len(r.sample) == 0:
 		return errOr(r.err, ErrNoRows)
 	case len(r.names) == 0:
-		return fmt.Errorf("has no objects with values in them: %w", errOr(r.err, io.ErrUnexpectedEOF))
+		return fmt.Errorf("contains no objects with values: %w", errOr(r.err, io.ErrUnexpectedEOF))
 	}
 	r.addColumns(o.Objects) // These columns may first occur after the sample.
 	r.mergeSpellings(o)
 	for _, name := range slices.Concat(o.Later, r.listNullColumns(o.Columns)) {
 		if !hasColumn(r.names, name) {
-			r.later[foldName(name)] = len(r.names)
+			r.lateColumns[foldName(name)] = len(r.names)
 			r.addColumns([]string{name})
 		}
 	}
-	r.watchColumns(o.Later)
+	r.trackOmittedColumns(o.Later)
 	t.Header, t.rows = r.names, r
 	return nil
 }
@@ -95,9 +95,10 @@ func (r *objectReader) addColumns(names []string) {
 	}
 }
 
-func errOr(err, other error) error {
+// errOr returns err, or fallback if err is nil or io.EOF.
+func errOr(err, fallback error) error {
 	if err == nil || errors.Is(err, io.EOF) {
-		return other
+		return fallback
 	}
 	return err
 }
@@ -128,8 +129,8 @@ func (r *objectReader) next() (Row, error) {
 		if !known {
 			index, known = r.findSpelling(&o, name)
 		}
-		if !known && len(r.later) > 0 {
-			index, known = r.later[foldName(name)]
+		if !known && len(r.lateColumns) > 0 {
+			index, known = r.lateColumns[foldName(name)]
 		}
 		if !known {
 			continue

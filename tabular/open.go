@@ -25,7 +25,7 @@ import (
 const maxArchiveDepth = 3
 
 // ErrMarkup is returned for HTML or XML if Options.Rows does not name the row element.
-var ErrMarkup = errors.New("is a web page or XML: save the table as CSV")
+var ErrMarkup = errors.New("is an HTML or XML document: save the table as CSV")
 
 // File is an input with random access, from which Open reads ZIP archives, workbooks and Parquet files directly. Its
 // offset must be 0. For other inputs in these formats, Open makes a temporary copy on disk.
@@ -49,7 +49,7 @@ func Open(in io.Reader, o Options) (*Table, error) {
 func (t *Table) open(in io.Reader, o Options, depth int) (err error) {
 	defer recoverPanic(&err)
 	if depth > maxArchiveDepth {
-		return &limit.Error{Name: "nested archives", Value: fmt.Sprintf("%d levels", maxArchiveDepth), Advice: "unpack the file first"}
+		return &limit.Error{Name: "nested archives", Value: fmt.Sprintf("%d levels", maxArchiveDepth), Advice: "extract the file first"}
 	}
 	stream := t.limitUnpacked(in)
 	if depth == 0 {
@@ -62,20 +62,20 @@ func (t *Table) open(in io.Reader, o Options, depth int) (err error) {
 	}
 	switch {
 	case bytes.HasPrefix(head, []byte("\x1f\x8b")):
-		plain, err := gzip.NewReader(buffered)
+		decompressed, err := gzip.NewReader(buffered)
 		if err != nil {
 			return err
 		}
-		return t.open(plain, o, depth+1)
+		return t.open(decompressed, o, depth+1)
 	case bytes.HasPrefix(head, []byte("BZh")):
 		return t.open(bzip2.NewReader(buffered), o, depth+1)
 	case bytes.HasPrefix(head, []byte("\x28\xb5\x2f\xfd")):
-		plain, err := zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(limit.Window))
+		decompressed, err := zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(limit.Window))
 		if err != nil {
 			return err
 		}
-		t.closers = append(t.closers, plain.IOReadCloser().Close)
-		return t.open(plain, o, depth+1)
+		t.closers = append(t.closers, decompressed.IOReadCloser().Close)
+		return t.open(decompressed, o, depth+1)
 	case bytes.HasPrefix(head, []byte("PAR1")):
 		f, err := t.ensureRandomAccess(in, buffered, depth)
 		if err != nil {
@@ -95,12 +95,12 @@ func (t *Table) open(in io.Reader, o Options, depth int) (err error) {
 // "" for other input.
 func describeUnsupported(head []byte) string {
 	for _, f := range []struct{ magic, name string }{
-		{"\xd0\xcf\x11\xe0", "an old Excel workbook (.xls), or one with a password: save it as .xlsx without a password, or as CSV"},
+		{"\xd0\xcf\x11\xe0", "a legacy (.xls) or password-protected Excel workbook: save it as .xlsx without a password, or as CSV"},
 		{"PARE\x15", "an encrypted Parquet file: export it without encryption"},
 		{"%PDF", "a PDF: export the table as CSV"},
-		{"\xfd7zXZ", "packed by xz: unpack it first"},
-		{"7z\xbc\xaf", "packed by 7-Zip: unpack it first"},
-		{"Rar!", "packed by RAR: unpack it first"},
+		{"\xfd7zXZ", "compressed with xz, which is not supported: decompress the file first"},
+		{"7z\xbc\xaf", "a 7-Zip archive, which is not supported: extract the file first"},
+		{"Rar!", "a RAR archive, which is not supported: extract the file first"},
 	} {
 		if bytes.HasPrefix(head, []byte(f.magic)) {
 			return f.name
@@ -127,7 +127,7 @@ func (t *Table) openZip(in io.Reader, buffered io.Reader, o Options, depth int) 
 	if err != nil {
 		return err
 	}
-	budget.left = math.MaxInt64
+	budget.remaining = math.MaxInt64
 	var files []*zip.File
 	for _, entry := range archive.File {
 		switch {
@@ -145,17 +145,18 @@ func (t *Table) openZip(in io.Reader, buffered io.Reader, o Options, depth int) 
 		for _, entry := range files[:min(len(files), 5)] {
 			names = append(names, entry.Name)
 		}
-		return fmt.Errorf("holds %d files, not one: unpack it and import each by itself (%s)", len(files), strings.Join(names, ", "))
+		return fmt.Errorf("is a ZIP archive with %d files instead of one: extract the files and import each separately (%s)",
+			len(files), strings.Join(names, ", "))
 	}
-	if files[0].Flags&1 != 0 {
-		return errors.New("has a password: unpack it first")
+	if files[0].Flags&1 != 0 { // Bit 0 marks an encrypted entry.
+		return errors.New("is a password-protected ZIP archive: extract the file first")
 	}
-	plain, err := files[0].Open()
+	decompressed, err := files[0].Open()
 	if err != nil {
 		return err
 	}
-	t.closers = append(t.closers, plain.Close)
-	return t.open(plain, o, depth+1)
+	t.closers = append(t.closers, decompressed.Close)
+	return t.open(decompressed, o, depth+1)
 }
 
 // ensureRandomAccess returns in if it is a regular file. Otherwise it copies buffered to a temporary file, which Close
@@ -279,26 +280,26 @@ func (t *Table) openDelimited(text *bufio.Reader, head string, o Options) error 
 }
 
 // separatorCandidates returns the possible separators, most likely first, and the number of lines to skip, which is 1
-// for a "sep=" line.
-func separatorCandidates(head, given string) (all []rune, skip int, err error) {
+// for a "sep=" line. requested is Options.Separator.
+func separatorCandidates(head, requested string) (candidates []rune, skip int, err error) {
 	if line, _, _ := strings.Cut(head, "\n"); len(line) > len("sep=") && strings.EqualFold(line[:len("sep=")], "sep=") {
 		skip = 1
-		all = []rune{[]rune(line[len("sep="):])[0]}
+		candidates = []rune{[]rune(line[len("sep="):])[0]}
 	}
 	usual := []rune{',', ';', '\t', '|'}
 	switch {
-	case given != "":
+	case requested != "":
 		for _, s := range usual {
-			if given == separatorName(s) {
+			if requested == separatorName(s) {
 				return []rune{s}, skip, nil
 			}
 		}
-		if r := []rune(given); len(r) == 1 && r[0] != '"' && r[0] != '\n' && r[0] != '\r' && r[0] != '\ufffd' {
+		if r := []rune(requested); len(r) == 1 && r[0] != '"' && r[0] != '\n' && r[0] != '\r' && r[0] != '\ufffd' {
 			return r, skip, nil
 		}
-		return nil, 0, fmt.Errorf("%q is no separator: want comma, semicolon, tab or one character", given)
+		return nil, 0, fmt.Errorf("invalid separator %q: use comma, semicolon, tab or a single character", requested)
 	case skip > 0:
-		return all, skip, nil
+		return candidates, skip, nil
 	}
 	return usual, 0, nil
 }

@@ -13,13 +13,13 @@ import (
 
 // parquetReader reads the rows of a Parquet file as the text that a CSV file would hold. Lists and maps become JSON.
 type parquetReader struct {
-	root   *parquetNode
-	groups []parquetfile.RowGroup // row groups that have not been started
-	left   int64                  // rows that remain in the current group
-	line   int64
-	width  int
-	bytes  int64 // total size of the rows read so far
-	meter  *meter
+	root      *parquetNode
+	groups    []parquetfile.RowGroup // row groups that have not been started
+	remaining int64                  // rows that remain in the current group
+	line      int64
+	width     int
+	bytes     int64 // total size of the rows read so far
+	meter     *meter
 
 	row      Row
 	rowBytes int
@@ -27,7 +27,7 @@ type parquetReader struct {
 	nested   int    // number of open elements that are JSON columns
 }
 
-var errLevels = errors.New("its columns do not have the same rows")
+var errLevels = errors.New("the columns disagree about the number or the nesting of the rows")
 
 func (t *Table) openParquet(f sizedFile, o Options) error {
 	file, err := parquetfile.Open(f, f.size)
@@ -48,7 +48,7 @@ func (t *Table) openParquet(f sizedFile, o Options) error {
 	return nil
 }
 
-// explainParquet says whether an error means that the file is damaged.
+// explainParquet wraps err to say whether the file is unsupported or damaged. Limit errors and cancellations stay unchanged.
 func (m *meter) explainParquet(err error) error {
 	if _, exceeded := errors.AsType[*limit.Error](err); exceeded || m.checkCanceled() != nil {
 		return err
@@ -56,7 +56,7 @@ func (m *meter) explainParquet(err error) error {
 	if errors.Is(err, parquetfile.ErrUnsupported) {
 		return fmt.Errorf("is a Parquet file that xpd cannot read: %w; export it again with standard types and options", err)
 	}
-	return fmt.Errorf("is a Parquet file that is cut off or spoilt: %w", err)
+	return fmt.Errorf("is a Parquet file that is truncated or corrupt: %w", err)
 }
 
 // prepare checks the metadata, selects the columns and creates their cursors.
@@ -82,7 +82,7 @@ func (r *parquetReader) prepare(file *parquetfile.File, o Options, size int64) (
 	}
 	r.root.keepChildren(func(n *parquetNode) bool { return !slices.ContainsFunc(n.leaves, isUnreadable) })
 	if len(r.root.leaves) == 0 {
-		return fmt.Errorf("the logical type of its columns %w", parquetfile.ErrUnsupported)
+		return fmt.Errorf("the logical type of every column %w", parquetfile.ErrUnsupported)
 	}
 	for _, n := range r.root.leaves {
 		if n.column, err = file.NewColumn(n.leaf); err != nil {
@@ -132,7 +132,7 @@ func (r *parquetReader) readRecord(path string) (record, error) {
 
 func (r *parquetReader) next() (Row, error) {
 	err := r.startGroup()
-	if err == nil && r.left == 0 {
+	if err == nil && r.remaining == 0 {
 		return Row{}, io.EOF
 	}
 	if err == nil {
@@ -144,10 +144,10 @@ func (r *parquetReader) next() (Row, error) {
 	return r.row, nil
 }
 
-// startGroup starts the next row group with rows, if the present one is finished.
+// startGroup starts the next row group that has rows, if the current row group is finished.
 func (r *parquetReader) startGroup() error {
-	for ; r.left == 0 && len(r.groups) > 0; r.groups = r.groups[1:] {
-		if r.left = r.groups[0].Rows; r.left == 0 {
+	for ; r.remaining == 0 && len(r.groups) > 0; r.groups = r.groups[1:] {
+		if r.remaining = r.groups[0].Rows; r.remaining == 0 {
 			continue
 		}
 		for _, n := range r.root.leaves {
@@ -160,13 +160,13 @@ func (r *parquetReader) startGroup() error {
 }
 
 func (r *parquetReader) readRow() error {
-	r.line, r.left, r.rowBytes = r.line+1, r.left-1, 0
+	r.line, r.remaining, r.rowBytes = r.line+1, r.remaining-1, 0
 	r.row = Row{Line: r.line, Last: r.line, Fields: make([]string, r.width), Numeric: make([]bool, r.width)}
 	if err := r.readNode(r.root); err != nil {
 		return err
 	}
 	for _, n := range r.root.leaves {
-		if n.column.Repetition != 0 || n.column.Done != (r.left == 0) {
+		if n.column.Repetition != 0 || n.column.Done != (r.remaining == 0) {
 			return errLevels
 		}
 		if len(n.list) > 0 {
@@ -300,7 +300,7 @@ func (r *parquetReader) readLeaf(n *parquetNode) error {
 	return r.advanceLeaf(n, len(text))
 }
 
-// advanceLeaf moves past an entry whose text has a length, and enforces the limit on the size of a row.
+// advanceLeaf moves past an entry whose text has the given length, and enforces the limit on the size of a row.
 func (r *parquetReader) advanceLeaf(n *parquetNode, length int) error {
 	if r.rowBytes += length + 1; r.rowBytes > limit.Value || len(r.json) > limit.Value {
 		return n.wrapError(limit.ValueError())

@@ -159,12 +159,12 @@ func listParquetBombs(tb testing.TB) map[string][]byte {
 	return map[string][]byte{
 		"limit on Parquet pages":          rawParquet{column: integer, codec: format.Snappy, page: []byte{1}, unpacked: math.MaxInt32}.build(tb),
 		"does not have its declared size": rawParquet{column: integer, codec: format.Snappy, page: append(huge, snappy.Encode(nil, []byte("x"))...), unpacked: 8}.build(tb),
-		"spoilt: column v: lz4":           rawParquet{column: integer, codec: format.Lz4Raw, page: []byte{0xff, 0xff, 0xff}, unpacked: 8}.build(tb),
+		"corrupt: column v: lz4":          rawParquet{column: integer, codec: format.Lz4Raw, page: []byte{0xff, 0xff, 0xff}, unpacked: 8}.build(tb),
 		"limit on the compression ratio":  rawParquet{column: optional, page: levels(append(longRun, 0)...), rows: math.MaxInt32}.build(tb),
 		"limit on the size of a value":    oneRow.build(tb),
 		"v\n1 7":                          rawParquet{column: optional, page: append(levels(append(longRun, 1)...), encodeInt64(7)...)}.build(tb),
 		"v\n1 0":                          rawParquet{column: integer, encoding: format.DeltaBinaryPacked, page: deltas}.build(tb),
-		"footer: data ends too early":     frameParquet(nil, slices.Concat([]byte{0x29, 0xfc}, huge, []byte{0})),
+		"footer: unexpected end of data":  frameParquet(nil, slices.Concat([]byte{0x29, 0xfc}, huge, []byte{0})),
 		"nested too deeply":               frameParquet(nil, bytes.Repeat([]byte{0xfc}, 1<<20)),
 	}
 }

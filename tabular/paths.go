@@ -10,7 +10,7 @@ import (
 )
 
 // errAbsent means that a document has no value at a path.
-var errAbsent = errors.New("has nothing called")
+var errAbsent = errors.New("has no member named")
 
 // cutPath returns the rest of a path that starts with name. A name may contain dots, as @odata.nextLink does.
 func cutPath(path, name string) (below string, ok bool) {
@@ -31,7 +31,7 @@ func seekMember(d *jsonDecoder, path string) (name, below string, err error) {
 		}
 		name, more := token.(string)
 		if !more {
-			return "", "", fmt.Errorf("%w %s, but: %s", errAbsent, path, strings.Join(others, ", "))
+			return "", "", fmt.Errorf("%w %s; the members are: %s", errAbsent, path, strings.Join(others, ", "))
 		}
 		if below, ok := cutPath(path, name); ok {
 			return name, below, nil
@@ -62,7 +62,7 @@ func seekPath(d *jsonDecoder, path string) error {
 }
 
 // Find returns the value at a JSON path, such as meta.next, or the text of the first XML element with that name. It
-// returns "" if there is none.
+// returns "" if the document has no such value.
 func Find(in io.Reader, path string) (string, error) {
 	decoded, err := newCharsetReader(bufio.NewReaderSize(in, maxRecord), "")
 	if err != nil {

@@ -22,7 +22,7 @@ func isInside(column, parent string) bool {
 	return false
 }
 
-// listNullColumns returns the columns that the sample lacks only because their parent is always null,
+// listNullColumns returns the columns that are missing from the sample only because their parent is always null,
 // as customer.id in a file of guest orders.
 func (r *objectReader) listNullColumns(columns []string) []string {
 	isAlwaysNull := func(name string) bool {
@@ -37,18 +37,18 @@ func (r *objectReader) listNullColumns(columns []string) []string {
 	})
 }
 
-// watchColumns makes the reader report in Row.Omitted which of these columns each object lacks.
-func (r *objectReader) watchColumns(columns []string) {
+// trackOmittedColumns makes the reader report in Row.Omitted which of these columns are missing from each object.
+func (r *objectReader) trackOmittedColumns(columns []string) {
 	for _, column := range columns {
 		if index, err := findColumn(r.names, column); err == nil {
-			r.watched = append(r.watched, index)
+			r.optionalColumns = append(r.optionalColumns, index)
 		}
 	}
 }
 
 // findOmitted returns Row.Omitted for an object whose fields are set.
 func (r *objectReader) findOmitted(o object) (omitted []bool) {
-	for _, index := range r.watched {
+	for _, index := range r.optionalColumns {
 		if o.Fields[index] != "" || o.hasEmptyValueFor(r.names[index]) {
 			continue
 		}
@@ -86,8 +86,8 @@ func isNestedIn(column, parent string) bool {
 	return false
 }
 
-// SearchColumns returns those of the columns that the file has, even if they first occur after the rows
-// from which the header was learned. Pass the result as Options.Later to read such columns.
+// SearchColumns returns the given columns that the file has, even if they first occur after the rows from which the
+// header was inferred. Pass the result as Options.Later to read such columns.
 //
 // Call SearchColumns instead of Next. It may read the file to its end.
 func (t *Table) SearchColumns(columns []string) (found []string, err error) {

@@ -58,7 +58,7 @@ func (r *objectReader) chooseSpellings(o Options) map[string]string {
 	return chosen
 }
 
-// separateSpellings deletes from chosen each key of which names has two spellings. variants maps spellings to keys.
+// separateSpellings deletes a key from chosen if names contains two spellings of that key. variants maps spellings to keys.
 func separateSpellings(chosen, variants map[string]string, names []string) {
 	if len(variants) == 0 {
 		return
@@ -81,8 +81,8 @@ func (r *objectReader) mergeSpellings(o Options) {
 	chosen, names := r.chooseSpellings(o), r.names
 	r.names, r.bytes, r.indexes, r.spellings = nil, 0, map[string]int{}, map[string]int{}
 	r.addColumns(slices.DeleteFunc(names, func(name string) bool {
-		kept, merged := chosen[normalizeSpelling(name)]
-		return merged && kept != name
+		headerName, merged := chosen[normalizeSpelling(name)]
+		return merged && headerName != name
 	}))
 	for key, name := range chosen {
 		r.spellings[key] = r.indexes[name]

@@ -14,8 +14,8 @@ import (
 // Options names the expected columns and overrides the automatic detection.
 type Options struct {
 	Columns   []string // columns that identify the header row
-	Later     []string // optional columns, which may first occur late in a JSON or XML file
-	Objects   []string // JSON members that become a column as a whole object, in addition to being flattened
+	Later     []string // optional columns, which may first occur after the rows from which a JSON or XML header is inferred
+	Objects   []string // JSON members whose entire object becomes a column, in addition to being flattened
 	Separator string   // field separator; "" to detect it
 	Encoding  string   // such as windows-1252 or utf-16; "" to detect it
 	Sheet     string   // workbook sheet; "" for the first sheet with the columns, preferring visible sheets
@@ -23,8 +23,8 @@ type Options struct {
 
 	// Canceled is called regularly if it is set. An error stops the reading. Pass a context's Err method.
 	Canceled func() error
-	// Needed reports whether the caller reads a column besides those named above. If Needed is set,
-	// a Parquet file with large row groups is read without its other columns.
+	// Needed reports whether the caller reads a column in addition to the columns named above. If Needed is set, a Parquet
+	// file with large row groups is read without its other columns.
 	Needed func(column string) bool
 }
 
@@ -46,7 +46,7 @@ type Row struct {
 	// decimal mark in every locale. Numeric may be shorter than Fields; use IsNumeric.
 	Numeric []bool
 	// Omitted marks the columns of Options.Later that a JSON or XML row does not have at all, as opposed to
-	// having them null or empty. Omitted is nil if there are none.
+	// having them null or empty. Omitted is nil if the row omits no such column.
 	Omitted []bool
 }
 
@@ -75,7 +75,7 @@ type Table struct {
 	rows      rowReader
 	ahead     []Row // rows that Peek has read ahead
 	blankRows int64
-	remarks   []string
+	remarks   []string // notes for Remarks
 	charset   *charsetReader
 	closers   []func() error
 	firstLine int64
@@ -140,24 +140,24 @@ func (t *Table) Column(name string) (int, error) { return findColumn(t.Header, n
 
 // Remarks returns notes and warnings about anything unusual in the file so far, such as its encoding or skipped rows.
 func (t *Table) Remarks() []string {
-	all := slices.Clone(t.remarks)
+	notes := slices.Clone(t.remarks)
 	if t.charset != nil && t.charset.name != "" {
-		all = append(all, "text is "+t.charset.name)
+		notes = append(notes, "the text encoding is "+t.charset.name)
 	}
 	if t.firstLine > 1 {
-		all = append(all, fmt.Sprintf("the header is line %d", t.firstLine))
+		notes = append(notes, fmt.Sprintf("the header is on line %d", t.firstLine))
 	}
 	if t.blankRows > 0 {
-		all = append(all, fmt.Sprintf("empty rows were skipped (%d)", t.blankRows))
+		notes = append(notes, fmt.Sprintf("empty rows were skipped (%d)", t.blankRows))
 	}
 	if s, ok := t.rows.(*sheetReader); ok && s.uncalculated > 0 {
-		all = append(all, fmt.Sprintf("formulas have no saved result (%d): open the workbook in a spreadsheet program and save it again", s.uncalculated))
+		notes = append(notes, fmt.Sprintf("formulas have no saved result (%d): open the workbook in a spreadsheet program and save it again", s.uncalculated))
 	}
 	if q := t.quoted; q.lines > 0 {
-		all = append(all, fmt.Sprintf("quoted fields contain lines that look like rows (%d), first in lines %d to %d: "+
+		notes = append(notes, fmt.Sprintf("quoted fields contain lines that look like rows (%d), first in lines %d to %d: "+
 			"if these lines are rows, remove the stray quotes and load the file again", q.lines, q.first, q.last))
 	}
-	return all
+	return notes
 }
 
 // Close releases the decompressors and temporary files. It does not close the caller's input.
@@ -201,11 +201,11 @@ func findColumn(header []string, name string) (int, error) {
 		case i < 0:
 			continue
 		case slices.ContainsFunc(header[i+1:], same):
-			return 0, fmt.Errorf("the column %q occurs twice", name)
+			return 0, fmt.Errorf("the column %q occurs twice", name) // Package feed/convert matches the last word.
 		}
 		return i, nil
 	}
-	return 0, fmt.Errorf("there is no column %q, but: %s", name, strings.Join(header, ", "))
+	return 0, fmt.Errorf("the column %q does not exist; the columns are: %s", name, strings.Join(header, ", "))
 }
 
 // hasColumn reports whether findColumn would match name in a header, once or several times.

@@ -68,12 +68,12 @@ func (t *Table) openWorkbook(archive *zip.Reader, o Options) error {
 		}
 	}
 	if best.found < 0 {
-		return errors.New("has no sheet with rows in it")
+		return errors.New("has no sheet that contains rows")
 	}
 	return t.beginSheet(b, chosen, best)
 }
 
-// selectSheets returns the sheet with a name, or all sheets if the name is empty, the visible ones first.
+// selectSheets returns the named sheet. If name is empty, it returns all sheets, with the visible sheets first.
 func (b *workbook) selectSheets(name string) ([]sheetEntry, error) {
 	if name == "" {
 		visible := slices.DeleteFunc(slices.Clone(b.sheets), func(s sheetEntry) bool { return s.hidden })
@@ -108,7 +108,7 @@ func (t *Table) beginSheet(b *workbook, entry sheetEntry, h headerCandidate) err
 	}
 	t.Header, t.firstLine, sheet.width = first.Fields, first.Line, len(first.Fields)
 	sheet.exact = IsExport(t.Header)
-	remark := fmt.Sprintf("the sheet is %q", entry.name)
+	remark := fmt.Sprintf("the rows are read from the sheet %q", entry.name)
 	if entry.hidden {
 		remark += ", which is hidden"
 	}

@@ -22,7 +22,7 @@ type sheetReader struct {
 
 	book  *workbook
 	line  int64 // number of the last returned row
-	ahead Row   // the next row in the file, which omits empty rows; Line is 0 until it is read
+	ahead Row   // the next row in the file, which may follow empty rows that the file omits; Line is 0 until the row is read
 	width int   // number of header columns; 0 during the search for the header
 	exact bool  // the file is an xpd export, so numbers are not rounded; a long number may be an ID
 
@@ -138,8 +138,8 @@ func (s *sheetReader) readCell(cell xml.StartElement) (text string, numeric bool
 	case "s":
 		text, err = s.book.strings.get(strings.TrimSpace(text))
 	case "b":
-		if yes, err := strconv.ParseBool(strings.TrimSpace(text)); err == nil {
-			text = strings.ToUpper(strconv.FormatBool(yes))
+		if value, err := strconv.ParseBool(strings.TrimSpace(text)); err == nil {
+			text = strings.ToUpper(strconv.FormatBool(value))
 		}
 	default:
 		text = unescapeCellText(text)

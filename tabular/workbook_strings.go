@@ -60,7 +60,7 @@ func (s *sharedStrings) get(number string) (string, error) {
 
 // readRichText returns the text of the open string element, without formatting and phonetic hints.
 func readRichText(d *xmlDecoder) (string, error) {
-	var all strings.Builder
+	var joined strings.Builder
 	var visit func(xml.StartElement) error
 	visit = func(e xml.StartElement) error {
 		switch e.Name.Local {
@@ -68,7 +68,7 @@ func readRichText(d *xmlDecoder) (string, error) {
 			return d.eachChild(visit)
 		case "t":
 			text, err := d.readText()
-			if all.WriteString(text); all.Len() > limit.Value {
+			if joined.WriteString(text); joined.Len() > limit.Value {
 				return limit.ValueError()
 			}
 			return err
@@ -76,7 +76,7 @@ func readRichText(d *xmlDecoder) (string, error) {
 		return nil
 	}
 	err := d.eachChild(visit)
-	return all.String(), err
+	return joined.String(), err
 }
 
 // spoolMemory is the size above which a spool moves its data to a temporary file.
@@ -86,8 +86,8 @@ const spoolMemory = 4 << 20
 type spool struct {
 	create  func() (*os.File, error)
 	file    *os.File
-	flushed int64
-	recent  []byte
+	flushed int64  // bytes in the file
+	recent  []byte // the records that follow, which are still in memory
 }
 
 func (s *spool) size() int64 { return s.flushed + int64(len(s.recent)) }

@@ -10,21 +10,22 @@ import (
 )
 
 // isDateFormat reports whether a number format shows a date or time. It uses the format code or, for a built-in format,
-// the ID (ECMA-376, part 1, 18.8.30). Bracketed units such as [h] indicate a duration, not a time.
+// the ID (ECMA-376, part 1, 18.8.30). Bracketed units such as [h] indicate a duration, not a time. literal matches the
+// parts of a format code that are displayed verbatim.
 func isDateFormat(id int, code string, literal *regexp.Regexp) bool {
 	if code == "" {
 		isCommonDate := id >= 14 && id <= 22 || id == 45 || id == 47
 		isAsianDate := id >= 27 && id <= 36 || id >= 50 && id <= 58
 		return isCommonDate || isAsianDate
 	}
-	span := strings.Contains(code, "[h") || strings.Contains(code, "[m]") || strings.Contains(code, "[mm]") || strings.Contains(code, "[s")
-	return !span && code != "standard" && strings.ContainsAny(literal.ReplaceAllString(code, ""), "ymdhs")
+	isDuration := strings.Contains(code, "[h") || strings.Contains(code, "[m]") || strings.Contains(code, "[mm]") || strings.Contains(code, "[s")
+	return !isDuration && code != "standard" && strings.ContainsAny(literal.ReplaceAllString(code, ""), "ymdhs")
 }
 
 // formatSerialDate returns the date or time that a workbook stores as a number of days, or "" if
 // the number is out of range.
 func formatSerialDate(stored string, from1904 bool) string {
-	const pastLastDay = 2_958_466
+	const pastLastDay = 2_958_466 // the day after 9999-12-31
 	days, err := strconv.ParseFloat(stored, 64)
 	if err != nil || !(days >= 0 && days < pastLastDay) {
 		return ""
@@ -33,14 +34,14 @@ func formatSerialDate(stored string, from1904 bool) string {
 	if from1904 {
 		epoch = time.Date(1904, 1, 1, 0, 0, 0, 0, time.UTC)
 	}
-	whole, part := math.Modf(days)
-	seconds := part * 24 * 60 * 60
+	fullDays, fraction := math.Modf(days)
+	seconds := fraction * 24 * 60 * 60
 	if near := math.Round(seconds); math.Abs(near-seconds) < 0.1 { // Compensate for truncated digits.
 		seconds = near
 	}
-	at := epoch.AddDate(0, 0, int(whole)).Add(time.Duration(math.Round(seconds*1000)) * time.Millisecond)
+	at := epoch.AddDate(0, 0, int(fullDays)).Add(time.Duration(math.Round(seconds*1000)) * time.Millisecond)
 	switch {
-	case whole == 0:
+	case fullDays == 0:
 		return at.Format("15:04:05.999")
 	case seconds == 0:
 		return at.Format(time.DateOnly)
@@ -48,7 +49,7 @@ func formatSerialDate(stored string, from1904 bool) string {
 	return at.Format("2006-01-02 15:04:05.999")
 }
 
-// roundToDisplayed returns a number as people see it: with 15 digits, where the file has the 17
+// roundToDisplayed returns a number as a spreadsheet displays it: with 15 digits, where the file has the 17
 // digits of its binary form, such as 19.989999999999998 for 19.99.
 func roundToDisplayed(cell string) string {
 	if len(cell) < 17 || !strings.Contains(cell, ".") || strings.Contains(cell, "+") {

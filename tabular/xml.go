@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// Bounds on the columns that one element collects. A row that is affected is rejected.
+// Limits on the columns that one element collects. A row that exceeds a limit is rejected.
 const (
 	maxElementNames = 1000
 	maxElementBytes = 4 * maxRecord
@@ -23,10 +23,10 @@ const (
 type xmlReader struct {
 	in       *xmlDecoder
 	name     string
-	open     []element
-	rowDepth int      // depth of the open row element, or 0
-	seen     []string // the first few names of elements with values, for error messages
-	last     int64    // the position of the previous row
+	open     []element // the elements that have started and not ended, outermost first
+	rowDepth int       // depth of the open row element, or 0
+	seen     []string  // the first few names of elements with values, for error messages
+	last     int64     // the position of the previous row
 }
 
 type element struct {
@@ -49,7 +49,10 @@ func (t *Table) openXML(text io.Reader, o Options) error {
 	x := &xmlReader{in: newXMLDecoder(text), name: localName(o.Rows)}
 	err := t.openObjects(x.read, o)
 	if errors.Is(err, ErrNoRows) {
-		return fmt.Errorf("%w: it has no element %s, but: %s", err, x.name, strings.Join(x.seen, ", "))
+		if len(x.seen) == 0 { // Package feed/convert recognizes a document without values by the suffix "but: ".
+			return fmt.Errorf("%w: it has no element %s, but: ", err, x.name)
+		}
+		return fmt.Errorf("%w: the document has no element %s; the elements with values include: %s", err, x.name, strings.Join(x.seen, ", "))
 	}
 	return err
 }
@@ -84,7 +87,7 @@ func (x *xmlReader) startElement(start xml.StartElement) error {
 	e := element{name: start.Name.Local, line: x.in.line()}
 	switch n := len(x.open); {
 	case n == 0 && strings.EqualFold(e.name, "html"):
-		return errors.New("is a web page, such as one to sign in, and no data")
+		return errors.New("is a web page, such as a sign-in page, instead of data")
 	case n > 0:
 		x.open[n-1].hasChildren = true
 	}
@@ -117,14 +120,14 @@ func (e *element) addValue(name, value string) {
 	}
 }
 
-// addAttributes adds attributes by their local names. Beside an attribute type, xsi:type becomes @type.
-func (e *element) addAttributes(all []xml.Attr) {
-	for _, a := range all {
+// addAttributes adds attributes by their local names. If an element has both type and xsi:type, xsi:type becomes @type.
+func (e *element) addAttributes(attrs []xml.Attr) {
+	for _, a := range attrs {
 		if a.Name.Space == "xmlns" || a.Name.Local == "xmlns" || a.Name.Local == "nil" {
 			continue
 		}
 		name := a.Name.Local
-		if a.Name.Space != "" && slices.ContainsFunc(all, func(b xml.Attr) bool { return b.Name == xml.Name{Local: name} }) {
+		if a.Name.Space != "" && slices.ContainsFunc(attrs, func(b xml.Attr) bool { return b.Name == xml.Name{Local: name} }) {
 			name = "@" + name
 		}
 		e.addValue(name, a.Value)
@@ -152,7 +155,7 @@ func (x *xmlReader) endElement() (_ object, isRow bool, err error) {
 		x.rowDepth = 0
 		return x.buildRow(e), true, nil
 	case e.name == "Fault" && depth == 3 && x.open[0].name == "Envelope":
-		return object{}, false, fmt.Errorf("is a fault of SOAP: %.300s", strings.Join(e.values, " "))
+		return object{}, false, fmt.Errorf("is a SOAP fault: %.300s", strings.Join(e.values, " "))
 	case depth == 1:
 		return object{}, false, nil
 	}

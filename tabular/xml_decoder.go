@@ -57,7 +57,7 @@ func (d *xmlDecoder) line() int64 {
 	return int64(line)
 }
 
-// readText reads to the end of the open element, and returns its text without that of its children.
+// readText reads to the end of the open element, and returns the element's text without the text of its children.
 func (d *xmlDecoder) readText() (string, error) {
 	var text strings.Builder
 	for depth := len(d.tags); len(d.tags) >= depth; {
