@@ -25,16 +25,16 @@ const (
 // Ended returns the kind of the history event that records the end of such an absence.
 func (k AbsenceKind) Ended() string { return string(k) + " ended" }
 
-// Absence is a period in which the cluster runs without a node. The node is not a failover candidate, and no commit waits
-// for it. The node first leaves the sync set, and is treated like any other node until it has left. The number of standbys
-// that a commit waits for does not change.
+// Absence is a period in which a node is out of service. The node is not a failover candidate, and no commit waits for it.
+// The node first leaves the sync set (the standbys that confirm commits), and is treated like any other node until it has
+// left. The number of standbys that a commit waits for does not change.
 type Absence struct {
 	Kind    AbsenceKind `json:"kind"`
-	ID      uint64      `json:"id"` // The ID comes from the same sequence as operation IDs.
+	ID      uint64      `json:"id"` // The ID of the absence, from the same sequence as operation IDs.
 	Since   time.Time   `json:"since"`
 	Until   time.Time   `json:"until,omitzero"`    // The end of maintenance.
 	Discard bool        `json:"discard,omitempty"` // If true, a reclone deletes the old data before the copy is made.
-	// True if the reclone was cancelled. It ends once the node reports that no delayed earlier order can delete its data.
+	// True if the reclone was cancelled. The absence ends once the node confirms that no delayed reclone order can delete its data.
 	Cancelled bool   `json:"cancelled,omitempty"`
 	Reason    string `json:"reason"`
 }
@@ -48,9 +48,9 @@ func (a Absence) String() string {
 		return fmt.Sprintf("fenced since %s: %s", explain.Time(a.Since), a.Reason)
 	case AbsenceReclone:
 		if a.Cancelled {
-			return "it keeps its data, once it says so: " + a.Reason
+			return "reclone cancelled, waiting for the node to confirm that it keeps its data: " + a.Reason
 		}
-		return fmt.Sprintf("its data are made anew since %s: %s", explain.Time(a.Since), a.Reason)
+		return fmt.Sprintf("recloning since %s: %s", explain.Time(a.Since), a.Reason)
 	}
 	return string(a.Kind)
 }
@@ -82,7 +82,7 @@ func (s State) absentNodes() []pgcluster.NodeID {
 // isFenced reports whether an operator has fenced node id, so that its PostgreSQL must not run.
 func (s State) isFenced(id pgcluster.NodeID) bool { return s.Absent[id].Kind == AbsenceFence }
 
-// notPromotable reports whether id must not be promoted.
+// notPromotable reports whether node id must not be promoted, because it is absent or tagged nofailover.
 func (s State) notPromotable(id pgcluster.NodeID) bool {
 	m, _ := s.Member(id)
 	return m.NoFailover || s.isAbsent(id)
@@ -90,13 +90,13 @@ func (s State) notPromotable(id pgcluster.NodeID) bool {
 
 // setAbsence returns a shallow copy of s in which node id has absence a. It records no event.
 func (s State) setAbsence(id pgcluster.NodeID, a Absence) State {
-	all := map[pgcluster.NodeID]Absence{id: a}
-	for o, was := range s.Absent {
+	absences := map[pgcluster.NodeID]Absence{id: a}
+	for o, existing := range s.Absent {
 		if o != id {
-			all[o] = was
+			absences[o] = existing
 		}
 	}
-	s.Absent = all
+	s.Absent = absences
 	return s
 }
 
@@ -104,7 +104,7 @@ func (s State) setAbsence(id pgcluster.NodeID, a Absence) State {
 func (s State) withAbsence(v View, id pgcluster.NodeID, a Absence) State {
 	d := newDraft(s.clone(), v)
 	if a.Reason == "" {
-		a.Reason = "asked for"
+		a.Reason = defaultReason
 	}
 	if a.ID == 0 {
 		a.ID, a.Since = d.nextID(), v.Wall.UTC().Round(0)
@@ -131,12 +131,12 @@ func (d *draft) endAbsence(id pgcluster.NodeID, reason string) {
 // dropAbsence removes the absence of node id. An empty map becomes nil, so that the state is unchanged by a JSON round
 // trip.
 func (d *draft) dropAbsence(id pgcluster.NodeID) {
-	left := maps.Clone(d.s.Absent)
-	delete(left, id)
-	if len(left) == 0 {
-		left = nil
+	remaining := maps.Clone(d.s.Absent)
+	delete(remaining, id)
+	if len(remaining) == 0 {
+		remaining = nil
 	}
-	d.s.Absent = left
+	d.s.Absent = remaining
 }
 
 // expireAbsences ends maintenance that has expired by the wall clock (see expirePause), and drops the absences of nodes
@@ -147,21 +147,21 @@ func (d *draft) expireAbsences() {
 		if _, member := d.s.Member(id); !member {
 			d.dropAbsence(id)
 		} else if a.Kind == AbsenceMaintenance && !d.v.Wall.Before(a.Until) {
-			d.endAbsence(id, "it ended as it was meant to")
+			d.endAbsence(id, "the maintenance window expired")
 		}
 	}
 }
 
-// commitsDependOn reports whether node id is in the durable sync set, the pending sync set, or the sync set of the
-// epoch that is being opened.
+// commitsDependOn reports whether node id is in the sync set that Raft has recorded (Sync.Durable), in the set that
+// PostgreSQL is switching to (Sync.Pending), or in the set with which a new primary is starting.
 func (d *snapshot) commitsDependOn(id pgcluster.NodeID) bool {
 	sync, op := d.s.Sync, d.s.Op
 	return sync.Durable.Has(id) || (sync.Pending != nil && sync.Pending.Has(id)) || (op != nil && op.Sync.Has(id))
 }
 
-// orderAbsent gives an absent node the order that its absence requires, and reports whether the node needs no other
-// order. It returns false while commits depend on the node and during a reclone, because the node must then follow the
-// primary.
+// orderAbsent orders the agent of an absent node to leave PostgreSQL alone (maintenance) or to stop it (fence), and
+// reports whether the node needs no other order. It returns false while commits depend on the node and during a reclone,
+// because the node must then follow the primary.
 func (d *reconciler) orderAbsent(r pgcluster.Report) bool {
 	a, absent := d.s.Absent[r.Node]
 	if !absent || d.commitsDependOn(r.Node) {

@@ -269,11 +269,11 @@ func TestSwitchover_fromAFencedPrimary(t *testing.T) {
 		v    failover.View
 		want string
 	}{
-		"by name":         {"n2", v, "n1 is fenced, so that the standby takes over that has everything: name none"},
+		"by name":         {"n2", v, "n1 is fenced, so xpd must choose the standby that has all acknowledged commits: do not name a target node"},
 		"not stopped yet": {"", see(primary(), standby("n2"), standby("n3")), "n1 is fenced, and its PostgreSQL has not stopped yet: try again"},
 		"too few": {
 			"", see(primary(stopped), standby("n2", deaf)),
-			"n1 is fenced, and too few standbys are there to tell which one has everything; a failover needs one of: n3",
+			"n1 is fenced, and too few standbys are reachable to determine which has all acknowledged commits; a failover needs one of: n3",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -332,72 +332,72 @@ func TestAbsences(t *testing.T) {
 		{name: "maintenance, with another end", state: steadyWith(maintenance()), request: begin("n3", noon.Add(2*time.Hour)), want: failover.AbsenceMaintenance},
 		{name: "maintenance ends", state: steadyWith(maintenance()), request: end},
 		{name: "maintenance ends twice", state: steady(), request: end, refused: "n3 is not in maintenance"},
-		{name: "maintenance of the primary", state: steady(), request: begin("n1", hour), refused: "n1 is primary: switch over first: pgctl switchover"},
-		{name: "maintenance of nobody", state: steady(), request: begin("n9", hour), refused: `there is no node "n9"`},
-		{name: "maintenance that is over", state: steady(), request: begin("n3", noon), refused: "a maintenance until 2026-11-21T12:00:00Z would be over already"},
-		{name: "maintenance for ever", state: steady(), request: begin("n3", hour.AddDate(0, 1, 0)), refused: "a maintenance may last for 168h0m0s at most"},
+		{name: "maintenance of the primary", state: steady(), request: begin("n1", hour), refused: "n1 is the primary: run pgctl switchover first"},
+		{name: "maintenance of nobody", state: steady(), request: begin("n9", hour), refused: `the cluster has no node "n9"`},
+		{name: "maintenance that is over", state: steady(), request: begin("n3", noon), refused: "the maintenance would end at 2026-11-21T12:00:00Z, which is in the past"},
+		{name: "maintenance for ever", state: steady(), request: begin("n3", hour.AddDate(0, 1, 0)), refused: "the maintenance can last at most 168h0m0s"},
 		{
 			name: "maintenance while paused", state: until(hour, steady()), request: begin("n3", hour),
-			refused: "the cluster is paused, so that no node can leave the sync set: pgctl resume first",
+			refused: "the cluster is paused, so no node can leave the sync set: run pgctl resume first",
 		},
 		{
 			name: "maintenance while the primary changes", state: failing(failover.PhaseRecruit), request: begin("n3", hour),
-			refused: "a failover is under way (phase recruit)",
+			refused: "a failover is in progress (phase recruit)",
 		},
 		{
 			name: "maintenance of whom commits need", state: steady(), request: begin("n3", hour),
 			view:    see(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[1:] }), standby("n2"), standby("n3")),
-			refused: "commits wait for n3, and of the others (n2) only 0 of the 1 that are needed stream: bring one back or add one first",
+			refused: "commits wait for n3, and too few other standbys (n2) are streaming (0 of 1 required): first bring a standby back or add a standby",
 		},
 		{
 			name: "maintenance of whom Raft needs", state: steadyWith(durable(1, "n2")), request: begin("n3", hour),
 			view:    silent(see(only(), standby("n3")), standby("n2"), time.Minute),
-			refused: "Raft needs 2 of 3 nodes, and only 1 would be sure to be there without n3: bring one back, or add a node or a witness first (pgctl node add)",
+			refused: "Raft needs 2 of 3 nodes, and only 1 would be reachable and not in maintenance without n3: bring a node back, or add a node or a witness first (pgctl node add)",
 		},
 		{
 			name: "maintenance of a third of five", state: with(five, func(s *failover.State) {
 				s.Absent = map[pgcluster.NodeID]failover.Absence{"n4": {Kind: failover.AbsenceMaintenance}, "n5": {Kind: failover.AbsenceMaintenance}}
 				s.Sync.Durable = anyOne("n2")
 			}), request: begin("n3", hour), view: see(primary(), standby("n2"), standby("n3"), standby("n4"), standby("n5")),
-			refused: "Raft needs 3 of 5 nodes, and only 2 would be sure to be there without n3: bring one back, or add a node or a witness first (pgctl node add)",
+			refused: "Raft needs 3 of 5 nodes, and only 2 would be reachable and not in maintenance without n3: bring a node back, or add a node or a witness first (pgctl node add)",
 		},
 		{name: "reclone", state: steady(), request: anew("n3", false), want: failover.AbsenceReclone},
 		{
 			name: "reclone during maintenance", state: steadyWith(maintenance()), request: anew("n3", false),
-			refused: "n3 is left out already (maintenance until 2026-11-21T13:00:00Z: kernel update): pgctl maintenance n3 --end ends that",
+			refused: "n3 is already out of service (maintenance until 2026-11-21T13:00:00Z: kernel update): run pgctl maintenance n3 --end first",
 		},
-		{name: "reclone of the primary", state: steady(), request: anew("n1", false), refused: "n1 is primary: switch over first: pgctl switchover"},
+		{name: "reclone of the primary", state: steady(), request: anew("n1", false), refused: "n1 is the primary: run pgctl switchover first"},
 		{
 			name: "reclone of an empty node", state: steadyWith(durable(1, "n2")), request: anew("n3", false), view: see(only(), standby("n2"), standby("n3", empty)),
-			refused: "n3 has no data: it is cloned by itself",
+			refused: "n3 has no data and is cloned automatically",
 		},
 		{
 			name: "reclone of a silent node", state: steadyWith(durable(1, "n2")), request: anew("n3", false), view: see(only(), standby("n2")),
-			refused: "the xpd of n3 does not report: start it first",
+			refused: "xpd on n3 is unreachable: start xpd on that node first",
 		},
 		{name: "reclone with room for both", state: steady(), request: anew("n3", false), view: cloning(1064), want: failover.AbsenceReclone},
 		{
 			name: "reclone without room for both", state: steady(), request: anew("n3", false), view: cloning(1063),
-			refused: "a copy of n1 needs 1064 MB on n3, and 1063 MB are free beside the data that is there: make room, or let that be deleted first (--discard)",
+			refused: "a copy of n1 needs 1064 MB on n3, and only 1063 MB are free beside the existing data: free disk space, or use --discard to delete the existing data first",
 		},
 		{name: "reclone in place of what is there", state: steady(), request: anew("n3", true), view: cloning(664), want: failover.AbsenceReclone},
 		{
 			name: "reclone without room at all", state: steady(), request: anew("n3", true), view: cloning(663),
-			refused: "a copy of n1 needs 1064 MB on n3, and there would be 1063 MB even without the data that is there: make room",
+			refused: "a copy of n1 needs 1064 MB on n3, and only 1063 MB would be free even without the existing data: free disk space",
 		},
 		{name: "fence a standby", state: steady(), request: fence("n3"), want: failover.AbsenceFence},
 		{name: "fence the primary", state: steady(), request: fence("n1"), want: failover.AbsenceFence},
 		{
 			name: "fence the primary twice", state: steadyWith(away("n1", failover.Absence{Kind: failover.AbsenceFence})), request: fence("n1"),
-			refused: "n1 is fenced already: pgctl unfence n1 ends that",
+			refused: "n1 is already fenced: to remove the fence, run pgctl unfence n1",
 		},
 		{
 			name: "fence a primary that is silent", state: steady(), request: fence("n1"), view: see(standby("n2"), standby("n3")),
-			refused: "the xpd of n1 does not report, so that nobody would stop its PostgreSQL",
+			refused: "xpd on n1 is unreachable, so it cannot stop its PostgreSQL",
 		},
 		{
 			name: "fence a witness", state: steadyWith(tagged(map[int]pgcluster.Member{3: {Witness: true}})), request: fence("n3"),
-			refused: "n3 is a witness: it has no PostgreSQL to stop",
+			refused: "n3 is a witness and has no PostgreSQL to stop",
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -480,7 +480,7 @@ func TestPlanReclone(t *testing.T) {
 		t.Errorf("PlanReclone() = %+v", got)
 	}
 	got = failover.PlanReclone(steady(), v, policy, "n1", false)
-	if got.Refused != "n1 is primary: switch over first: pgctl switchover" || len(got.IfDies) != 0 {
+	if got.Refused != "n1 is the primary: run pgctl switchover first" || len(got.IfDies) != 0 {
 		t.Errorf("PlanReclone() of the primary = %+v", got)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // report, because an unreachable node may hold any data. The existing primary and the standbys with the same history
 // keep their data, and nodes without data are cloned.
 //
-// It reports whether the operation started. If it is unclear which data to keep, adoptionSource gives the reason.
+// It reports whether the operation started. If it is unclear which data to keep, nothing starts; see adoptionSource.
 func (d *decision) beginAdopt() bool {
 	r, refusal := d.adoptionSource()
 	if refusal != "" || r.Node == "" {
@@ -19,7 +19,8 @@ func (d *decision) beginAdopt() bool {
 	}
 	d.s.SystemID = r.SystemID // Once the system ID is recorded, initdb never runs.
 	d.s.Primary.Access = AccessClosed
-	d.beginOperation(Operation{Kind: KindAdopt, To: r.Node, Reason: fmt.Sprintf("first start of the cluster, on the data of %s", r.Node)}, PhaseAdopt)
+	reason := fmt.Sprintf("first start of the cluster, adopting the existing data on %s", r.Node)
+	d.beginOperation(Operation{Kind: KindAdopt, To: r.Node, Reason: reason}, PhaseAdopt)
 	op := d.s.Op
 	// Nodes from a cluster that lost its Raft state reject orders from epochs that they have already seen.
 	for _, o := range d.v.Reports {
@@ -34,7 +35,7 @@ func (d *decision) beginAdopt() bool {
 // impossible. Both results are empty if no member has data.
 func (d *snapshot) adoptionSource() (pgcluster.Report, string) {
 	var primary pgcluster.Report
-	var all []pgcluster.Report
+	var withData []pgcluster.Report
 	for _, m := range d.s.dataMembers() {
 		r, ok := d.v.report(m.ID, d.p)
 		switch {
@@ -43,35 +44,38 @@ func (d *snapshot) adoptionSource() (pgcluster.Report, string) {
 		case r.Role == pgcluster.RoleNone:
 			continue
 		case r.SystemID == "":
-			return primary, fmt.Sprintf("the data of %s cannot be identified", m.ID)
+			return primary, fmt.Sprintf("the system identifier of the data on %s cannot be read", m.ID)
 		case r.Role == pgcluster.RolePrimary && primary.Node != "":
-			return primary, fmt.Sprintf("both %s and %s have the data of a primary: which is to be kept? Move the other one away", primary.Node, m.ID)
+			return primary, fmt.Sprintf("both %s and %s have a primary's data directory: choose which to keep, and move the other directory away", primary.Node, m.ID)
 		case r.Role == pgcluster.RolePrimary:
 			primary = r
 		}
-		all = append(all, r)
+		withData = append(withData, r)
 	}
 	switch {
-	case len(all) == 0:
+	case len(withData) == 0:
 		return primary, ""
 	case primary.Node == "":
-		return primary, fmt.Sprintf("%s has the data of a standby, and no node that of a primary: promote it first", all[0].Node)
+		return primary, fmt.Sprintf("%s has a standby's data directory, and no node has a primary's: promote the standby first", withData[0].Node)
 	}
-	for _, r := range all {
+	for _, r := range withData {
 		switch {
 		case r.SystemID != primary.SystemID:
-			return primary, fmt.Sprintf("%s has data of another PostgreSQL (system identifier %s) than %s (%s): move one away", r.Node, r.SystemID, primary.Node, primary.SystemID)
+			return primary, fmt.Sprintf("%s belongs to a different PostgreSQL cluster (system identifier %s) than %s (%s): move one of the data directories away",
+				r.Node, r.SystemID, primary.Node, primary.SystemID)
 		case lastEpoch(r) > lastEpoch(primary):
-			return primary, fmt.Sprintf("%s has seen epoch %d, and the primary %s only epoch %d: move its data away", r.Node, lastEpoch(r), primary.Node, lastEpoch(primary))
+			return primary, fmt.Sprintf("%s has seen epoch %d, but the primary %s only epoch %d: move the data directory of %[1]s away",
+				r.Node, lastEpoch(r), primary.Node, lastEpoch(primary))
 		case r.PositionKnown && primary.PositionKnown && r.Position.Timeline > primary.Lineage.Current():
-			return primary, fmt.Sprintf("%s is on timeline %d, and the primary %s only on %d: move its data away", r.Node, r.Position.Timeline, primary.Node, primary.Lineage.Current())
+			return primary, fmt.Sprintf("%s is on timeline %d, but the primary %s only on timeline %d: move the data directory of %[1]s away",
+				r.Node, r.Position.Timeline, primary.Node, primary.Lineage.Current())
 		}
 	}
 	return primary, ""
 }
 
-// adopt starts the adopted primary, closed to clients. The primary then passes the barrier and opens like a primary
-// that initdb created.
+// adopt runs the adopt phase, which starts the adopted primary without admitting clients. Like any new primary, it
+// admits clients only after its standbys have acknowledged a first commit (the barrier).
 func (d *decision) adopt() {
 	op := d.s.Op
 	r, ok := d.v.report(op.To, d.p)
@@ -96,14 +100,14 @@ func (d *decision) restartFirstPrimary(r pgcluster.Report) {
 	op.enterPhase(op.Phase, d.v)
 }
 
-// opensFirstEpoch reports whether op opens the first epoch of the cluster's data. Only the chosen node has that data,
-// so the operation never switches to another node.
+// opensFirstEpoch reports whether op starts the first primary on new, adopted or restored data. Only the chosen node has
+// that data, so the operation never switches to another node.
 func (op *Operation) opensFirstEpoch() bool {
 	return op.Kind == KindBootstrap || op.Kind == KindAdopt || op.Kind == KindRestore
 }
 
-// hasSilentDataNode reports whether any member that runs PostgreSQL has no recent report.
-func (d *snapshot) hasSilentDataNode() bool {
+// hasUnreachableDataNode reports whether any member that runs PostgreSQL has no recent report.
+func (d *snapshot) hasUnreachableDataNode() bool {
 	return slices.ContainsFunc(d.s.dataMembers(), func(m pgcluster.Member) bool {
 		_, ok := d.v.report(m.ID, d.p)
 		return !ok

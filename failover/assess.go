@@ -20,20 +20,20 @@ func (d *assessment) writeBlocker() explain.Fact {
 		return d.operationBlocker()
 	case d.s.Op == nil && d.s.SystemID == "":
 		refusal := ""
-		if !d.hasSilentDataNode() {
+		if !d.hasUnreachableDataNode() {
 			_, refusal = d.adoptionSource()
 		}
 		foreign := d.dataNodesExcept(func(id pgcluster.NodeID) bool {
 			r, ok := d.v.report(id, d.p)
 			return !ok || r.Process != pgcluster.ProcessForeign
 		})
-		return explain.NotStarted{Refusal: refusal, Waiting: d.silentNodes(), Foreign: foreign}
+		return explain.NotStarted{Refusal: refusal, Waiting: d.unreachableNodes(), Foreign: foreign}
 	}
 	return d.openPrimaryBlocker()
 }
 
-// silentNodes returns the data nodes that have no recent report.
-func (d *assessment) silentNodes() []pgcluster.NodeID {
+// unreachableNodes returns the data nodes (members that run PostgreSQL) that have no recent report.
+func (d *assessment) unreachableNodes() []pgcluster.NodeID {
 	return d.dataNodesExcept(func(id pgcluster.NodeID) bool { _, ok := d.v.report(id, d.p); return ok })
 }
 
@@ -48,7 +48,8 @@ func (d *assessment) dataNodesExcept(exclude func(pgcluster.NodeID) bool) []pgcl
 	return ids
 }
 
-// openPrimaryBlocker returns the reason why an open primary cannot acknowledge commits, or nil.
+// openPrimaryBlocker returns the reason why a primary that the state records as open (accepting clients) cannot
+// acknowledge commits, or nil.
 func (d *assessment) openPrimaryBlocker() explain.Fact {
 	id := d.s.Primary.Node
 	if d.s.isFenced(id) {
@@ -93,7 +94,8 @@ func (d *assessment) disconnectedStandbys(r pgcluster.Report, sync pgcluster.Syn
 	for _, id := range sync.Members {
 		s, _ := r.Sender(id)
 		f, ok := d.v.report(id, d.p)
-		if s.Streaming && ok && (!f.Running() || !f.Receiver.Streaming || f.Receiver.Upstream != r.Node) {
+		standbyDisagrees := !f.Running() || !f.Receiver.Streaming || f.Receiver.Upstream != r.Node
+		if s.Streaming && ok && standbyDisagrees {
 			out = append(out, id)
 		}
 	}
@@ -120,7 +122,7 @@ func (d *assessment) failoverNeeds() explain.Needs {
 	durable, primary := d.s.Sync.Durable, d.s.Primary.Node
 	isAvailable := func(id pgcluster.NodeID) bool {
 		r, ok := d.v.report(id, d.p)
-		// Recruiting needs the standby's WAL position, so a report from its xpd alone is not enough.
+		// A failover needs the standby's WAL position, so a report from its xpd alone is not enough.
 		return ok && !hasUnusableData(r) && (d.s.Op == nil || id == primary || isPositionedStandby(r))
 	}
 	hasLostData := func(id pgcluster.NodeID) bool { // The node is back, but with an empty disk or an interrupted rewind.
@@ -160,7 +162,7 @@ func (d *assessment) failoverNeeds() explain.Needs {
 	})}
 }
 
-// operationBlocker returns the reason why the running operation has not opened a primary yet.
+// operationBlocker returns the reason why the running operation has not produced a primary that accepts clients yet.
 func (d *assessment) operationBlocker() explain.Fact {
 	op := d.s.Op
 	switch op.Phase {
@@ -174,14 +176,15 @@ func (d *assessment) operationBlocker() explain.Fact {
 		}
 		return out
 	case PhaseBarrier:
-		return explain.AwaitsBarrier{Kind: string(op.Kind), To: op.To, K: max(op.Sync.K, d.nextK()), Silent: d.silentNodes()}
+		return explain.AwaitsBarrier{Kind: string(op.Kind), To: op.To, K: max(op.Sync.K, d.nextK()), Silent: d.unreachableNodes()}
 	case PhaseInit, PhaseAdopt, PhaseCheckpoint, PhaseRepoint, PhaseStop, PhasePromote, PhaseRestart, PhaseClose, PhaseRestore,
 		PhasePrepare, PhaseConvert, PhaseLink, PhaseSeal, PhaseDrain:
 	}
 	return explain.InPhase{Kind: string(op.Kind), To: op.To, Phase: string(op.Phase)}
 }
 
-// recruitBlocker returns the reason why an operation in the recruit phase has not chosen a node.
+// recruitBlocker returns the reason why no node has been chosen in the recruit phase, in which a failover detaches the
+// standbys from the old primary and compares their WAL positions.
 func (d *assessment) recruitBlocker() explain.Lacks {
 	out := explain.Lacks{Needs: d.failoverNeeds()}
 	pledged := d.pledgedReports()
@@ -190,7 +193,7 @@ func (d *assessment) recruitBlocker() explain.Lacks {
 		return out
 	}
 	for _, m := range d.s.Members {
-		if r, there := pledged[m.ID]; there && m.NoFailover && isPositionedStandby(r) && reachesFloor(r, floor) && d.onLineage(r) {
+		if r, hasPledged := pledged[m.ID]; hasPledged && m.NoFailover && d.hasRequiredWAL(r, floor) {
 			out.Forbidden = append(out.Forbidden, m.ID)
 		}
 	}
@@ -200,7 +203,7 @@ func (d *assessment) recruitBlocker() explain.Lacks {
 	return out
 }
 
-// absentees describes the absent nodes for package explain.
+// absentees describes the nodes that are in maintenance, fenced or being recloned, for package explain.
 func (d *assessment) absentees() explain.Absentees {
 	var out explain.Absentees
 	for _, id := range d.s.absentNodes() {
@@ -210,25 +213,25 @@ func (d *assessment) absentees() explain.Absentees {
 	return out
 }
 
-// heldFailover returns the reason why a needed failover does not start, or nil.
-func (d *assessment) heldFailover() *explain.Held {
+// blockedFailover returns the reason why a needed failover does not start, or nil.
+func (d *assessment) blockedFailover() *explain.Held {
 	if d.s.Op != nil || d.s.Primary.Access != AccessOpen {
 		return nil
 	}
 	f, lost := d.primaryLost()
-	alone := "" // The reason why no standby can take over from a primary whose disk refuses writes.
+	noTarget := "" // The reason why no standby can take over from a primary whose disk refuses writes.
 	if r, ok := d.v.report(d.s.Primary.Node, d.p); ok && !lost {
 		if f, lost = d.diskFailure(r); lost {
-			_, alone = d.diskSwitchoverTarget(r)
+			_, noTarget = d.diskSwitchoverTarget(r)
 		}
 	}
 	if !lost {
 		return nil
 	}
 	out := explain.Held{
-		Reason: f.reason, Fenced: d.s.isFenced(d.s.Primary.Node), Pause: d.s.Paused.fact(), Wait: d.cooldown(f), Alone: alone,
+		Reason: f.reason, Fenced: d.s.isFenced(d.s.Primary.Node), Pause: d.s.Paused.fact(), Wait: d.cooldown(f), Alone: noTarget,
 	}
-	if !out.Fenced && out.Pause == nil && out.Wait == 0 && alone == "" {
+	if !out.Fenced && out.Pause == nil && out.Wait == 0 && noTarget == "" {
 		return nil
 	}
 	return &out
@@ -283,7 +286,7 @@ func (d *assessment) outcomeOfLosing(id pgcluster.NodeID) explain.Outcome {
 	case needed > 0:
 		return explain.AwaitPrimary{Needed: needed, Of: durable.Members}
 	case len(candidates) == 0:
-		return explain.AwaitPrimary{}
+		return explain.AwaitPrimary{} // No reachable standby may be promoted.
 	}
 	out := explain.TakeOver{Lonely: len(alive) == 1 && d.s.Settings.Mode != ModeAvailable}
 	out.Candidates = slices.DeleteFunc(slices.Clone(candidates), func(id pgcluster.NodeID) bool { return len(d.readinessProblems(id)) > 0 })

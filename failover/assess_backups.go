@@ -63,7 +63,7 @@ func DescribeBackups(s State, v View) BackupStatus {
 }
 
 // RestorableSince returns the start of the repository's current point-in-time recovery window. It returns the zero time
-// if the repository cannot restore the present.
+// if the repository cannot restore the current state of the database. Repositories are numbered from 1.
 func (b Backups) RestorableSince(repository int) time.Time {
 	since, check := b.restorableSinceByRuns(repository), b.lastCheck(repository)
 	_, good := b.Last(repository, pgcluster.JobFull, pgcluster.JobIncremental)
@@ -78,7 +78,8 @@ func (b Backups) RestorableSince(repository int) time.Time {
 	return since
 }
 
-// restorableSinceByRuns considers only the jobs and the gaps that the cluster has recorded.
+// restorableSinceByRuns is like RestorableSince, but ignores the archive checks. It uses only the finished backup jobs
+// and the recorded WAL gaps.
 func (b Backups) restorableSinceByRuns(repository int) time.Time {
 	_, good := b.Last(repository, pgcluster.JobFull, pgcluster.JobIncremental)
 	gap := b.LastGap(repository)

@@ -8,6 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
+// nodeStatus returns the status of node id according to its last report, however old. Unknown values are -1.
 func (d *assessment) nodeStatus(id pgcluster.NodeID) NodeStatus {
 	o, seen := d.v.Reports[id]
 	m, _ := d.s.Member(id)
@@ -19,12 +20,12 @@ func (d *assessment) nodeStatus(id pgcluster.NodeID) NodeStatus {
 		n.Absent = &a
 		n.Released = d.isReleased(id, a)
 	}
-	remarks := explain.Remarks{Leaving: m.Leaving, Zone: m.Zone, Delay: m.Delay}
+	notes := explain.Remarks{Leaving: m.Leaving, Zone: m.Zone, Delay: m.Delay}
 	if n.Absent != nil {
-		remarks.Absence = n.Absent
+		notes.Absence = n.Absent
 	}
 	if !seen {
-		n.Notes = explain.Notes(remarks, o.Report)
+		n.Notes = explain.Notes(notes, o.Report)
 		return n
 	}
 	r := o.Report
@@ -59,16 +60,18 @@ func (d *assessment) nodeStatus(id pgcluster.NodeID) NodeStatus {
 	if m.Witness {
 		n.Sync = SyncNone
 	}
-	remarks.Spare = n.Spare
-	n.Notes = explain.Notes(remarks, r)
+	notes.Spare = n.Spare
+	n.Notes = explain.Notes(notes, r)
 	return n
 }
 
 // isZoneSpare reports whether node id stays out of the sync set only because it is in the same zone as the primary.
 func (d *assessment) isZoneSpare(primary pgcluster.Report, id pgcluster.NodeID) bool {
-	return id != primary.Node && !d.s.Sync.target().Has(id) && d.s.mayJoinSyncSet(id) && d.isCaughtUp(primary, id) && !d.zoneHasRoom(primary, id)
+	outsideSyncSet := id != primary.Node && !d.s.Sync.target().Has(id)
+	return outsideSyncSet && d.s.mayJoinSyncSet(id) && d.isCaughtUp(primary, id) && !d.zoneHasRoom(primary, id)
 }
 
+// nodeState summarizes the recent report r in one word. The argument primary is the primary's last report.
 func (d *assessment) nodeState(r, primary pgcluster.Report) NodeState {
 	m, _ := d.s.Member(r.Node)
 	switch {
@@ -111,7 +114,7 @@ func (d *assessment) slotsAtRisk(r pgcluster.Report) []string {
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(r.LogicalSlots), func(slot string) bool {
-		lacks := func(f pgcluster.Report) bool { return !slices.Contains(f.CopiedSlots, slot) }
-		return len(candidates) > 0 && !slices.ContainsFunc(candidates, lacks)
+		hasNoCopy := func(f pgcluster.Report) bool { return !slices.Contains(f.CopiedSlots, slot) }
+		return len(candidates) > 0 && !slices.ContainsFunc(candidates, hasNoCopy)
 	})
 }

@@ -13,11 +13,11 @@ import (
 type UpgradeStatus struct {
 	Upgrade
 
-	Phase   Phase              `json:"phase,omitempty"` // The phase of the upgrade's operation, or of the operation that reopens the cluster.
-	Step    string             `json:"step,omitempty"`  // The step that the upgrade is waiting for.
-	WayBack *pgcluster.WayBack `json:"way_back,omitempty"`
-	Fragile bool               `json:"fragile,omitempty"` // True if a change of the primary could now make a rollback impossible.
-	Text    string             `json:"text"`              // A readable summary with the possible next actions.
+	Phase   Phase              `json:"phase,omitempty"`    // The phase of the upgrade's operation, or of the operation that lets writes resume.
+	Step    string             `json:"step,omitempty"`     // The step that the upgrade is waiting for.
+	WayBack *pgcluster.WayBack `json:"way_back,omitempty"` // The status of rollback replication, which keeps the old version up to date.
+	Fragile bool               `json:"fragile,omitempty"`  // True if a change of the primary could now make a rollback impossible.
+	Text    string             `json:"text"`               // A readable summary with the possible next actions.
 }
 
 // Busy reports whether the cluster is running, rolling back or finishing the upgrade.
@@ -33,7 +33,9 @@ func DescribeUpgrade(s State, v View, p Policy) UpgradeStatus {
 	out := UpgradeStatus{Upgrade: *s.Upgrade}
 	if op := s.Op; op != nil && (s.isConverting() || !out.Closed.IsZero()) {
 		out.Phase = op.Phase
-		if r, ok := v.report(op.To, p); ok && !r.Order.Done && r.Order.Step != "" && r.Order.Step != "accepted" && op.Phase != PhaseCheckpoint {
+		r, ok := v.report(op.To, p)
+		inProgress := ok && !r.Order.Done && r.Order.Step != "" && r.Order.Step != "accepted"
+		if inProgress && op.Phase != PhaseCheckpoint {
 			out.Step = fmt.Sprintf("%s is %s", op.To, r.Order.Step)
 		}
 	} else {
@@ -46,7 +48,7 @@ func DescribeUpgrade(s State, v View, p Policy) UpgradeStatus {
 	case ok:
 		out.WayBack = r.Upgrade.WayBack
 	default:
-		out.WayBack = &pgcluster.WayBack{Trouble: "its node is silent"}
+		out.WayBack = &pgcluster.WayBack{Trouble: "the node with the old version is unreachable"}
 	}
 	out.Fragile = s.Generation.Keeper != "" && (out.WayBack == nil || out.WayBack.Broken == "") &&
 		slices.ContainsFunc(s.Sync.Durable.Members, func(id pgcluster.NodeID) bool { return v.Reports[id].Report.Upgrade.Synced != s.Generation.ID })
@@ -61,8 +63,8 @@ func DescribeUpgrade(s State, v View, p Policy) UpgradeStatus {
 // node has not yet synchronized the rollback's replication slots.
 func breaksRollback(s State, v View, p Policy, id pgcluster.NodeID) bool {
 	keeper, ok := v.report(s.Generation.Keeper, p)
-	way := keeper.Upgrade.WayBack
-	return ok && (way == nil || way.Follows) && v.Reports[id].Report.Upgrade.Synced != s.Generation.ID
+	rollback := keeper.Upgrade.WayBack
+	return ok && (rollback == nil || rollback.Follows) && v.Reports[id].Report.Upgrade.Synced != s.Generation.ID
 }
 
 // upgradeWaitReason describes what a requested rollback or the finishing of an upgrade is waiting for, or returns "".
@@ -73,18 +75,18 @@ func upgradeWaitReason(s State, v View, p Policy) string {
 	}
 	for _, m := range s.dataMembers() {
 		r, ok := v.report(m.ID, p)
-		way := r.Upgrade.WayBack
+		rollback := r.Upgrade.WayBack
 		switch {
 		case !ok:
-			return fmt.Sprintf("%s is silent", m.ID)
+			return fmt.Sprintf("%s is unreachable", m.ID)
 		case up.Stage == StageFinishing:
-		case way != nil && way.Undo == up.Undo && way.Trouble != "":
-			return fmt.Sprintf("on %s: %s", m.ID, way.Trouble)
-		case way != nil && way.Undo == up.Undo && way.Follows && way.Behind <= uint64(p.MaxGap):
+		case rollback != nil && rollback.Undo == up.Undo && rollback.Trouble != "":
+			return fmt.Sprintf("on %s: %s", m.ID, rollback.Trouble)
+		case rollback != nil && rollback.Undo == up.Undo && rollback.Follows && rollback.Behind <= uint64(p.MaxGap):
 		case m.ID == up.Keeper:
-			return fmt.Sprintf("the old version on %s catches up", m.ID)
+			return fmt.Sprintf("the old version on %s is catching up", m.ID)
 		default:
-			return fmt.Sprintf("%s copies the old version", m.ID)
+			return fmt.Sprintf("%s is copying the old version's data", m.ID)
 		}
 	}
 	if up.Stage == StageUndoing {
@@ -93,15 +95,15 @@ func upgradeWaitReason(s State, v View, p Policy) string {
 	return ""
 }
 
-// The time that a planned pause may take before it counts as an outage.
+// Limits on how long a planned pause of writes may last before it is reported as an outage.
 const (
-	upgradeOpeningTime = time.Minute      // beyond MaxPause, which bounds only the phases before the commit
-	restoreBaseTime    = 10 * time.Minute // plus the time to clone a standby
-	restoreCloneRate   = 10 << 20         // bytes per second
+	upgradeOpeningTime = time.Minute      // Added to Upgrade.MaxPause, which limits only the phases before the upgrade is committed.
+	restoreBaseTime    = 10 * time.Minute // The limit for a restore, to which the time to clone a standby is added.
+	restoreCloneRate   = 10 << 20         // The assumed speed of that clone, in bytes per second.
 )
 
-// plannedPause returns the pause of an upgrade, a rollback or a restore. It returns nil if there is
-// none, if the pause takes too long, or if the operation cannot finish without an operator.
+// plannedPause returns the expected pause of writes during an upgrade, a rollback or a restore. It returns nil if no
+// such operation blocks writes, if the pause has taken too long, or if the operation cannot finish without an operator.
 func (d *assessment) plannedPause() *explain.PlannedPause {
 	op := d.s.Op
 	if op == nil || d.s.Primary.Access == AccessOpen || op.Phase == PhaseRecruit {
@@ -110,8 +112,8 @@ func (d *assessment) plannedPause() *explain.PlannedPause {
 	var size uint64
 	stuck := false
 	for _, m := range d.s.dataMembers() {
-		r, heard := d.v.report(m.ID, d.p)
-		size, stuck = max(size, r.DataBytes), stuck || heard && r.Order.Stuck
+		r, reachable := d.v.report(m.ID, d.p)
+		size, stuck = max(size, r.DataBytes), stuck || reachable && r.Order.Stuck
 	}
 	var pause explain.PlannedPause
 	switch up := d.s.Upgrade; {
@@ -125,9 +127,9 @@ func (d *assessment) plannedPause() *explain.PlannedPause {
 	default:
 		return nil
 	}
-	silent := d.silentNodes()
-	lacksNodes := slices.Contains(silent, op.To) || len(d.s.dataMembers())-len(silent) <= op.Sync.K
-	if stuck || lacksNodes || !d.v.Wall.Before(pause.Until) {
+	unreachable := d.unreachableNodes()
+	tooFewNodes := slices.Contains(unreachable, op.To) || len(d.s.dataMembers())-len(unreachable) <= op.Sync.K
+	if stuck || tooFewNodes || !d.v.Wall.Before(pause.Until) {
 		return nil
 	}
 	return &pause

@@ -11,7 +11,7 @@ import (
 //
 //openapi:inline
 type AuditEntry struct {
-	At time.Time `json:"at"` // The time by the clock of the leader at that time.
+	At time.Time `json:"at"` // The time of the request, by the Raft leader's clock.
 
 	Asker
 
@@ -42,8 +42,8 @@ func WithAudit(s, next State, v View, e AuditEntry) State {
 	}
 	e.Name, e.Operator, e.From = truncate(e.Name, maxAuditName), truncate(e.Operator, maxAuditName), truncate(e.From, maxAuditName)
 	e.Action, e.Reason, e.Refused = truncate(e.Action, maxAuditText), truncate(e.Reason, maxAuditText), ""
-	kept := next.Audit[max(0, len(next.Audit)+1-maxAudit):]
-	next.Audit = append(slices.Clone(kept), e) // Clone, because other states share the existing slice.
+	retained := next.Audit[max(0, len(next.Audit)+1-maxAudit):]
+	next.Audit = append(slices.Clone(retained), e) // Clone, because other states share the existing slice.
 	return next
 }
 
@@ -53,9 +53,9 @@ func truncate(text string, limit int) string {
 	if len(text) <= limit {
 		return text
 	}
-	cut := limit - len(dots)
-	for cut > 0 && !utf8.RuneStart(text[cut]) {
-		cut--
+	end := limit - len(dots)
+	for end > 0 && !utf8.RuneStart(text[end]) {
+		end--
 	}
-	return text[:cut] + dots
+	return text[:end] + dots
 }

@@ -23,9 +23,9 @@ type Backups struct {
 	Job  *pgcluster.BackupJob `json:"job,omitempty"`
 	Runs []BackupRun          `json:"runs,omitempty"` // The finished jobs, oldest first.
 
-	Gaps      []pgcluster.Gap       `json:"gaps,omitempty"`
-	Unused    []pgcluster.Gap       `json:"unused,omitempty"` // For each former repository, the period since it stopped receiving data.
-	Abandoned []pgcluster.Abandoned `json:"abandoned,omitempty"`
+	Gaps      []pgcluster.Gap       `json:"gaps,omitempty"`      // The periods whose WAL is missing from a repository.
+	Unused    []pgcluster.Gap       `json:"unused,omitempty"`    // For each former repository, the period since it stopped receiving data.
+	Abandoned []pgcluster.Abandoned `json:"abandoned,omitempty"` // The timelines that a restore, an upgrade or a rollback has ended.
 
 	Checks []pgcluster.ArchiveCheck `json:"checks,omitempty"` // The latest archive check of each repository.
 }
@@ -61,13 +61,13 @@ func (r BackupRun) Failure() string {
 }
 
 const (
-	maxRuns = 30
-	maxGaps = 50
+	maxRuns = 30 // The limit of Backups.Runs.
+	maxGaps = 50 // The limit of Backups.Gaps, Backups.Unused and Backups.Abandoned.
 
-	proposalTimeout   = 2 * time.Minute
-	jobSilenceTimeout = 15 * time.Second // Longer than a restart of xpd, after which the node starts the job again.
-	minRetryDelay     = 5 * time.Second
-	maxRetryDelay     = 30 * time.Minute
+	proposalTimeout       = 2 * time.Minute  // The time that the nodes have to validate a proposed plan.
+	jobUnreachableTimeout = 15 * time.Second // Longer than a restart of xpd, after which the node starts the job again.
+	minRetryDelay         = 5 * time.Second
+	maxRetryDelay         = 30 * time.Minute
 )
 
 // backupsOf returns a copy of s.Backups that the caller may modify. Appending to Runs, Gaps or Abandoned does not
@@ -81,6 +81,7 @@ func backupsOf(s State) Backups {
 	return b
 }
 
+// archivingMode returns whether WAL archiving is on or has been turned off. It returns "" if backups were never enabled.
 func archivingMode(s State) pgcluster.Archiving {
 	switch b := s.Backups; {
 	case b == nil || b.Since.IsZero():
@@ -103,7 +104,7 @@ func HeritageOf(s State) pgcluster.Heritage {
 }
 
 // requireFullBackup records that no WAL connects the current data to the data that is about to replace it. The next
-// backup is then a full one.
+// backup is then a full backup. The argument closed is the time at which writes to the current data stopped.
 func requireFullBackup(d *draft, closed time.Time) {
 	if d.s.Backups == nil {
 		return
@@ -136,15 +137,15 @@ type scheduler struct {
 
 // AdvanceBackups returns the next backup state: it evaluates a proposed plan, finishes the running job, or starts the
 // job that is due. It sends no orders, because nodes read their jobs from the state. The schedule uses the leader's
-// wall clock, as a pause does, and no safety property depends on that clock.
+// wall clock, and no safety property depends on that clock.
 func AdvanceBackups(s State, v View, p Policy) State {
 	if s.Backups == nil || s.SystemID == "" {
 		return s
 	}
 	x := scheduler{d: draft{evaluator: newEvaluator(s.clone(), v, p)}, b: backupsOf(s)}
 	x.evaluateProposal()
-	x.noteGaps()
-	x.noteChecks()
+	x.recordGaps()
+	x.recordChecks()
 	if x.b.Job != nil {
 		x.pollJob()
 	} else {
@@ -193,18 +194,18 @@ func (x *scheduler) evaluateProposal() {
 		x.b.Proposed = nil
 		x.setPlan(&p.Plan, p.Reason)
 	case x.d.v.Wall.Sub(p.At) > proposalTimeout:
-		p.Refusal = fmt.Sprintf("%s did not reach it within %s", explain.List(waiting), explain.Lasted(proposalTimeout))
+		p.Refusal = fmt.Sprintf("%s did not reach the repository within %s", explain.List(waiting), explain.Lasted(proposalTimeout))
 	}
 }
 
 // setPlan replaces the plan, and drops the runs and the job of each repository whose location has changed.
 func (x *scheduler) setPlan(plan *pgcluster.BackupPlan, reason string) {
 	old := x.b.Plan
-	stays := func(n int) bool {
+	unchanged := func(n int) bool {
 		return old != nil && plan != nil && n <= min(len(old.Repositories), len(plan.Repositories)) && old.Repositories[n-1].SamePlace(plan.Repositories[n-1])
 	}
-	x.b.Runs = slices.DeleteFunc(slices.Clone(x.b.Runs), func(r BackupRun) bool { return !stays(r.Repository) })
-	if j := x.b.Job; j != nil && !stays(j.Repository) {
+	x.b.Runs = slices.DeleteFunc(slices.Clone(x.b.Runs), func(r BackupRun) bool { return !unchanged(r.Repository) })
+	if j := x.b.Job; j != nil && !unchanged(j.Repository) {
 		x.b.Job = nil
 	}
 	x.trackUnusedRepositories(old, plan)
@@ -212,11 +213,11 @@ func (x *scheduler) setPlan(plan *pgcluster.BackupPlan, reason string) {
 	if (old == nil) != (plan == nil) {
 		x.d.s.Settings.Version = x.d.highestConfigVersion() + 1
 	}
-	what := "no more are taken"
+	summary := "backups are disabled"
 	if plan != nil {
-		what = fmt.Sprintf("to %v, kept for %d days", plan.Repositories, plan.KeepDays)
+		summary = fmt.Sprintf("to %v, with a retention of %d days", plan.Repositories, plan.KeepDays)
 	}
-	x.recordEvent("backups", "", what+": "+reason)
+	x.recordEvent("backups", "", summary+": "+reason)
 }
 
 // trackUnusedRepositories remembers when a repository leaves the plan. If the repository returns, the unused period
@@ -224,8 +225,8 @@ func (x *scheduler) setPlan(plan *pgcluster.BackupPlan, reason string) {
 func (x *scheduler) trackUnusedRepositories(old, next *pgcluster.BackupPlan) {
 	const lastFlush = 5 * time.Second // pgctl makes the primary archive its WAL shortly before pgctl sends the request.
 	now, unused := x.d.v.Wall.UTC(), slices.Clone(x.b.Unused)
-	used := func(place string) bool {
-		return next != nil && slices.ContainsFunc(next.Repositories, func(r pgcluster.Repository) bool { return r.Place() == place })
+	used := func(location string) bool {
+		return next != nil && slices.ContainsFunc(next.Repositories, func(r pgcluster.Repository) bool { return r.Place() == location })
 	}
 	for _, gap := range unused {
 		if gap.To = now; used(gap.Only) {
@@ -250,22 +251,25 @@ func (b Backups) LastGap(repository int) pgcluster.Gap {
 	return gaps[len(gaps)-1]
 }
 
+// pollJob finishes the running job if its node reports a result or is unreachable. After a successful restore job, it
+// starts the operation that installs the restored copy.
 func (x *scheduler) pollJob() {
 	job := *x.b.Job
 	r, ok := x.report(job.Node)
+	hasResult := ok && r.Job == job.ID && r.Result != nil
 	switch {
-	case ok && r.Job == job.ID && r.Result != nil && job.Kind == pgcluster.JobRestore && r.Result.Error == "":
+	case hasResult && job.Kind == pgcluster.JobRestore && r.Result.Error == "":
 		if x.d.s.Op == nil {
 			result := *r.Result
 			result.Error = beginRestore(&x.d, job, result.Lineage)
 			x.finishJob(result)
 		}
-	case ok && r.Job == job.ID && r.Result != nil:
+	case hasResult:
 		x.finishJob(*r.Result)
-	case x.d.v.silentFor(job.Node) >= jobSilenceTimeout:
-		x.finishJob(pgcluster.JobResult{Error: fmt.Sprintf("%s fell silent", job.Node)})
-	case job.Kind.BacksUp() && x.d.s.Primary.Access != AccessOpen: // A hung backup would otherwise delay the closed primary.
-		x.finishJob(pgcluster.JobResult{Error: "the primary was closed meanwhile"})
+	case x.d.v.timeSinceReport(job.Node) >= jobUnreachableTimeout:
+		x.finishJob(pgcluster.JobResult{Error: fmt.Sprintf("%s became unreachable", job.Node)})
+	case job.Kind.BacksUp() && x.d.s.Primary.Access != AccessOpen: // A hung backup would otherwise delay the change of primary.
+		x.finishJob(pgcluster.JobResult{Error: "the primary stopped accepting writes during the backup"})
 	}
 }
 
@@ -303,13 +307,13 @@ func (x *scheduler) jobBlocker() string {
 	case s.Op != nil:
 		return s.Op.busyReason()
 	case !ok || s.Primary.Access != AccessOpen:
-		return "the cluster has no open primary"
+		return noOpenPrimary
 	case r.Open != s.Primary.Epoch || r.Config < s.Settings.Version:
 		return NotYet
 	case s.Generation.ID != 0 && (r.Backups == nil || r.Backups.System != s.SystemID && r.Backups.Problem == ""):
 		return NotYet // After an upgrade, the repositories must switch to the new system ID first.
 	case slices.Contains(r.Pending, "archive_mode"):
-		return "the primary archives no WAL before it is restarted: pgctl restart --all"
+		return "the primary does not archive WAL until it is restarted: run pgctl restart --all"
 	}
 	return ""
 }
@@ -360,10 +364,11 @@ func (x *scheduler) inBackoff(repository int, kinds ...pgcluster.JobKind) bool {
 	return since >= 0 && since < pause
 }
 
-// startJob assigns job to a node. It returns the reason if no node can run the job, and otherwise "".
-func (x *scheduler) startJob(job pgcluster.BackupJob) string {
-	able := x.eligibleNodes(job.Kind, x.b.Plan.Repositories[job.Repository-1])
-	if len(able) == 0 {
+// startJob assigns job to a node, or returns the reason why no node can run the job. It prefers a node on which such a
+// job has not failed recently, then a standby, then a node outside the sync set.
+func (x *scheduler) startJob(job pgcluster.BackupJob) (refusal string) {
+	eligible := x.eligibleNodes(job.Kind, x.b.Plan.Repositories[job.Repository-1])
+	if len(eligible) == 0 {
 		return x.explainNoNode(job.Kind)
 	}
 	failed := func(id pgcluster.NodeID) uint64 { // The ID of the node's last failed run since any node succeeded, or 0.
@@ -375,7 +380,7 @@ func (x *scheduler) startJob(job pgcluster.BackupJob) string {
 		return 0
 	}
 	s := x.d.s
-	job.Node = slices.MinFunc(able, func(a, b pgcluster.NodeID) int {
+	job.Node = slices.MinFunc(eligible, func(a, b pgcluster.NodeID) int {
 		return cmp.Or(cmp.Compare(failed(a), failed(b)), compareBools(a == s.Primary.Node, b == s.Primary.Node),
 			compareBools(s.Sync.Durable.Has(a), s.Sync.Durable.Has(b)), cmp.Compare(a, b))
 	})
@@ -390,8 +395,9 @@ func (x *scheduler) eligibleNodes(kind pgcluster.JobKind, repository pgcluster.R
 	var out []pgcluster.NodeID
 	for _, m := range x.d.s.dataMembers() {
 		r, ok := x.d.v.report(m.ID, x.d.p)
+		usable := ok && r.Backups != nil && up.Backups != nil && r.Backups.CanUse(repository)
 		switch primary := m.ID == up.Node; {
-		case !ok || r.Backups == nil || up.Backups == nil || !r.Backups.CanUse(repository) || x.d.s.isAbsent(m.ID) || m.Delay > 0 || m.Leaving:
+		case !usable || x.d.s.isAbsent(m.ID) || m.Delay > 0 || m.Leaving:
 		case !primary && !x.d.isCaughtUp(up, m.ID):
 		case kind.BacksUp() && r.Backups.Tool != up.Backups.Tool: // Different pgBackRest versions cannot talk to each other.
 		case !kind.BacksUp() && !hasRoomForCopy(r, up):
@@ -407,12 +413,12 @@ func (x *scheduler) eligibleNodes(kind pgcluster.JobKind, repository pgcluster.R
 func (x *scheduler) explainNoNode(kind pgcluster.JobKind) string {
 	switch kind {
 	case pgcluster.JobTest:
-		return "no standby that streams and reaches the repository has room for a copy of the data"
+		return "no streaming standby with access to the repository has enough disk space for a copy of the data"
 	case pgcluster.JobRestore:
-		return "no node that reaches the repository has room for a second copy of the data: see xpd restore"
+		return "no node with access to the repository has enough disk space for a second copy of the data: see xpd restore"
 	case pgcluster.JobFull, pgcluster.JobIncremental:
 	}
-	return "no node reaches the repository: see pgctl doctor"
+	return "no node can reach the repository: run pgctl doctor for the cause"
 }
 
 // hasRoomForCopy reports whether the data disk of r's node has space for another copy of the data of the primary, whose

@@ -10,28 +10,30 @@ import (
 )
 
 const (
-	// repairReason marks the backups that the scheduler starts because a check found missing files.
+	// repairReason marks the backups that the scheduler starts because a check found missing files. It is compared with
+	// stored jobs, so the text must not change.
 	repairReason = "files are missing from the repository"
 	// maxRepairsPerHour keeps a program that deletes WAL continuously from causing continuous full backups.
 	maxRepairsPerHour = 3
 )
 
-// noteGaps records the WAL that nodes have discarded or could not supply.
-func (x *scheduler) noteGaps() {
+// recordGaps records the periods whose WAL the nodes have discarded or could not supply to a repository.
+func (x *scheduler) recordGaps() {
 	if x.b.Plan == nil {
 		return
 	}
 	for _, m := range x.d.s.dataMembers() {
 		r, _ := x.report(m.ID)
 		for _, repository := range r.Repositories {
-			x.noteGap(m.ID, repository.Gap)
+			x.recordGap(m.ID, repository.Gap)
 		}
-		x.noteGap(m.ID, r.Gap) // Nodes of older releases report only this gap.
+		x.recordGap(m.ID, r.Gap) // Nodes of older releases report only this gap.
 	}
 }
 
-// noteGap records a gap unless it is known, and extends a gap that is still growing.
-func (x *scheduler) noteGap(node pgcluster.NodeID, gap pgcluster.Gap) {
+// recordGap records a gap unless it is known, and extends a gap that is still growing. Gap.Only is the location of the
+// affected repository, or "" if all repositories are affected.
+func (x *scheduler) recordGap(node pgcluster.NodeID, gap pgcluster.Gap) {
 	known := slices.ContainsFunc(x.b.Gaps, func(g pgcluster.Gap) bool { return (g.Only == "" || g.Only == gap.Only) && !gap.To.After(g.To) })
 	repository := 1 + slices.IndexFunc(x.b.Plan.Repositories, func(r pgcluster.Repository) bool { return r.Place() == gap.Only })
 	if gap.To.IsZero() || known || (gap.Only != "" && repository == 0) {
@@ -48,28 +50,28 @@ func (x *scheduler) noteGap(node pgcluster.NodeID, gap pgcluster.Gap) {
 		gap.From = gaps[i].From
 		gaps = slices.Delete(gaps, i, i+1)
 	} else {
-		where := "the repository"
+		location := "the repository"
 		if repository > 0 {
-			where = x.b.Plan.Repositories[repository-1].String()
+			location = x.b.Plan.Repositories[repository-1].String()
 		}
-		x.recordEvent("WAL gap", node, fmt.Sprintf("%s lacks WAL of the time after %s", where, explain.Time(gap.From)))
+		x.recordEvent("WAL gap", node, fmt.Sprintf("%s is missing WAL written after %s", location, explain.Time(gap.From)))
 	}
 	gaps = append(gaps, gap)
 	x.b.Gaps = gaps[max(0, len(gaps)-maxGaps):]
 }
 
-// noteChecks keeps the newest check of each repository's WAL archive, whichever node made it.
-func (x *scheduler) noteChecks() {
+// recordChecks stores the newest check of each repository's WAL archive, whichever node ran the check.
+func (x *scheduler) recordChecks() {
 	if x.b.Plan == nil {
 		x.b.Checks = nil
 		return
 	}
 	var checks []pgcluster.ArchiveCheck
-	for i, where := range x.b.Plan.Repositories {
+	for i, location := range x.b.Plan.Repositories {
 		previous := x.b.lastCheck(i + 1)
 		check, node := previous, pgcluster.NodeID("")
 		for _, m := range x.d.s.dataMembers() {
-			if r, _ := x.report(m.ID); r.Repositories[i].Check.Place == where.Place() && r.Repositories[i].Check.At.After(check.At) {
+			if r, _ := x.report(m.ID); r.Repositories[i].Check.Place == location.Place() && r.Repositories[i].Check.At.After(check.At) {
 				check, node = r.Repositories[i].Check, m.ID
 			}
 		}
@@ -80,7 +82,7 @@ func (x *scheduler) noteChecks() {
 		_, good := x.b.Last(i+1, pgcluster.JobFull, pgcluster.JobIncremental)
 		recorded := x.b.LastGap(i + 1).To.After(good.Began)
 		if check.Broken() && check.Missing.File != previous.Missing.File && !recorded {
-			x.recordEvent("WAL gap", node, fmt.Sprintf("%s: %s", where, explain.DescribeMissing(check.Missing)))
+			x.recordEvent("WAL gap", node, fmt.Sprintf("%s: %s", location, explain.DescribeMissing(check.Missing)))
 		}
 	}
 	x.b.Checks = checks
@@ -96,16 +98,16 @@ func (b Backups) lastCheck(repository int) pgcluster.ArchiveCheck {
 	return pgcluster.ArchiveCheck{}
 }
 
-// isBroken reports whether no backup in a repository leads to the present, according to a check
-// that started after the last successful backup.
+// isBroken reports whether missing files prevent every backup in a repository from being recovered up to the present,
+// according to a check that started after the last successful backup.
 func (b Backups) isBroken(repository int) bool {
 	_, good := b.Last(repository, pgcluster.JobFull, pgcluster.JobIncremental)
 	check := b.lastCheck(repository)
 	return check.Broken() && !good.Ended.After(check.At)
 }
 
-// needsRepair reports whether to take a backup now because files are missing. That backup is a full
-// one, because whatever removed WAL may also have removed files that an incremental backup relies on.
+// needsRepair reports whether to take a backup now because files are missing. That backup is a full backup, because
+// whatever removed WAL may also have removed files that an incremental backup relies on.
 func (x *scheduler) needsRepair(repository int) bool {
 	recent := 0
 	for _, r := range x.b.Runs {

@@ -7,14 +7,14 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// chooseCandidate returns the node to promote, once enough nodes have pledged to this epoch. Any of the following is
-// enough:
+// chooseCandidate returns the node to promote, and reports whether enough nodes have pledged to choose that node. A
+// pledge is a durable promise to reject orders and WAL from older epochs. Any of the following is enough:
 //   - A quorum of the durable sync set has pledged. One of these nodes has every
 //     acknowledged commit, and so does any node with as much WAL as each of them.
-//   - The last opened primary has pledged and is down. It has every acknowledged commit.
-//     A fenced primary also has unacknowledged commits, so a quorum is preferred then.
-//   - This operation has chosen a node before. That node was at the floor that the earlier
-//     quorum set, so every node at or above the floor has every acknowledged commit.
+//   - The last primary that accepted clients has pledged and is down. It has every acknowledged
+//     commit. A fenced primary also has unacknowledged commits, so a quorum is preferred then.
+//   - This operation has chosen a node before. The earlier quorum set the floor (State.Floor, the lowest
+//     position to promote), so every node at or above the floor has every acknowledged commit.
 //
 // The chosen node must itself have pledged.
 func (d *evaluator) chooseCandidate() (pgcluster.NodeID, bool) {
@@ -38,9 +38,9 @@ func (d *evaluator) chooseCandidate() (pgcluster.NodeID, bool) {
 func (d *evaluator) safePosition(pledged map[pgcluster.NodeID]pgcluster.Report) (pgcluster.Position, bool) {
 	floor := d.s.Floor
 	from, ok := pledged[d.s.Op.From]
-	ended := ok && from.Shut() && from.PositionKnown && d.onLineage(from)
+	shutDownCleanly := ok && from.Shut() && from.PositionKnown && d.onLineage(from)
 	// WAL that only a fenced primary has was never acknowledged, and the primary is not restarted to provide it.
-	if ended && !d.s.isFenced(from.Node) {
+	if shutDownCleanly && !d.s.isFenced(from.Node) {
 		return maxPosition(floor, from.Position), true
 	}
 	if len(d.s.Op.Tried) > 0 {
@@ -59,7 +59,7 @@ func (d *evaluator) safePosition(pledged map[pgcluster.NodeID]pgcluster.Report) 
 		// With more pledges than a quorum, the nodes with the least WAL also form a quorum.
 		slices.SortFunc(held, pgcluster.Position.Compare)
 		return maxPosition(floor, held[quorum-1]), true
-	case ended:
+	case shutDownCleanly:
 		return maxPosition(floor, from.Position), true
 	}
 	return floor, false
@@ -74,8 +74,8 @@ func maxPosition(a, b pgcluster.Position) pgcluster.Position {
 
 // restartCandidate returns a stopped former primary that is certain to have every acknowledged commit. Once the
 // standbys have had time to pledge, restarting that node in place is better than waiting. The wait is longer if the
-// node's disk refused writes. A node that has just failed, perhaps with a full disk, is chosen only if there is no
-// other.
+// node's disk refused writes. A node whose promotion has just failed, perhaps because of a full disk, is chosen only if
+// there is no other node. The boolean result is false if no node qualifies yet.
 func (d *evaluator) restartCandidate(pledged map[pgcluster.NodeID]pgcluster.Report) (pgcluster.NodeID, bool) {
 	if !d.waitedForStandbys() {
 		return "", false
@@ -109,9 +109,9 @@ func (d *evaluator) pledgedReports() map[pgcluster.NodeID]pgcluster.Report {
 	return out
 }
 
-// bestStandby returns the best pledged standby that is on the lineage and not below floor. It prefers nodes with free
-// disk space and no readiness problems, and then the most WAL. Ties go to a node outside the lost primary's zone, then
-// to the higher priority, then to the least WAL left to replay.
+// bestStandby returns the best pledged standby that has the cluster's WAL up to floor, or false if there is none. It
+// prefers nodes with free disk space and no readiness problems, and then the most WAL. Ties go to a node outside the
+// lost primary's zone, then to the higher priority, then to the least WAL left to replay.
 //
 // A node that cannot be synchronous is a last resort. A node that is absent or tagged nofailover is never chosen.
 func (d *evaluator) bestStandby(pledged map[pgcluster.NodeID]pgcluster.Report, floor pgcluster.Position) (pgcluster.NodeID, bool) {
@@ -121,7 +121,7 @@ func (d *evaluator) bestStandby(pledged map[pgcluster.NodeID]pgcluster.Report, f
 		if !ok || d.s.notPromotable(m.ID) || (!canBeSync(m) && !d.waitedForStandbys()) {
 			continue
 		}
-		if isPositionedStandby(r) && reachesFloor(r, floor) && d.onLineage(r) && !isFullLikePrimary(d.s, d.v, d.p, r) {
+		if d.hasRequiredWAL(r, floor) && !isFullLikePrimary(d.s, d.v, d.p, r) {
 			candidates = append(candidates, r)
 		}
 	}
@@ -131,6 +131,13 @@ func (d *evaluator) bestStandby(pledged map[pgcluster.NodeID]pgcluster.Report, f
 	return slices.MinFunc(candidates, d.comparePromotable).Node, true
 }
 
+// hasRequiredWAL reports whether r comes from a running standby whose WAL belongs to the cluster's history and includes
+// floor.
+func (d *evaluator) hasRequiredWAL(r pgcluster.Report, floor pgcluster.Position) bool {
+	return isPositionedStandby(r) && reachesFloor(r, floor) && d.onLineage(r)
+}
+
+// comparePromotable orders failover candidates as bestStandby describes, best first.
 func (d *evaluator) comparePromotable(a, b pgcluster.Report) int {
 	m, _ := d.s.Member(a.Node)
 	o, _ := d.s.Member(b.Node)
@@ -171,7 +178,8 @@ func isPositionedStandby(r pgcluster.Report) bool {
 	return r.Running() && r.Role == pgcluster.RoleStandby && r.PositionKnown
 }
 
-// hasUnusableData reports whether r's PostgreSQL is down and cannot start from its data directory.
+// hasUnusableData reports whether r's PostgreSQL is down and cannot start, because a rewind was interrupted (Torn) or
+// the control file is unreadable (Damaged).
 func hasUnusableData(r pgcluster.Report) bool { return r.Down() && (r.Torn || r.Damaged != "") }
 
 // reachesFloor reports whether the WAL of r includes floor: r's lineage stays on floor's timeline at least up to floor,
@@ -180,8 +188,8 @@ func reachesFloor(r pgcluster.Report, floor pgcluster.Position) bool {
 	return floor.Timeline == 0 || (r.Position.LSN >= floor.LSN && r.Lineage.Holds(floor))
 }
 
-// onLineage reports whether r's WAL belongs to the recorded history: it could
-// follow the last opened primary, or it is that history's continuation.
+// onLineage reports whether r's WAL belongs to the cluster's recorded history. That is the case if the node could
+// follow the last primary that accepted clients, or if the node's WAL continues that primary's WAL.
 func (d *evaluator) onLineage(r pgcluster.Report) bool {
 	if r.Led > d.s.Primary.Epoch && !slices.Contains(d.s.Op.Tried, r.Node) {
 		return false

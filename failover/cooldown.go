@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	seriesResetFactor = 10              // A series of failovers ends after a quiet period of this many cooldowns.
+	seriesResetFactor = 10              // A series of failovers ends after no failover has occurred for this many cooldowns.
 	shortEpoch        = 5 * time.Second // An epoch that ends sooner counts as short-lived.
 	maxShortEpochs    = 4               // This many short-lived epochs in a row cause no cooldown.
 )
@@ -41,7 +41,8 @@ func (d *evaluator) cooldown(f primaryLoss) time.Duration {
 	return max(0, d.p.cooldown(level)-since)
 }
 
-// seriesEnded reports whether a quiet period without failovers is long enough to end a series of level failovers.
+// seriesEnded reports whether a period of length quiet without failovers ends the series. The argument level is the
+// number of failovers in the series.
 func (d *evaluator) seriesEnded(level int, quiet time.Duration, f primaryLoss) bool {
 	limit := seriesResetFactor * d.p.cooldown(level)
 	if f.certain {

@@ -9,8 +9,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// recordDivergedWAL adds a history event for each batch of diverged WAL that a node has saved. State.Aside holds the
-// newest recorded batch of each node, so that no batch is recorded twice.
+// recordDivergedWAL adds a history event for each batch of diverged WAL (pgcluster.SetAside) that a node has saved.
+// Diverged WAL is WAL that a former primary wrote but that the cluster never received. State.Aside holds the time of
+// each node's newest recorded batch, so that no batch is recorded twice.
 func (d *draft) recordDivergedWAL() {
 	for _, m := range d.s.Members {
 		r, ok := d.v.report(m.ID, d.p)
@@ -23,16 +24,16 @@ func (d *draft) recordDivergedWAL() {
 	}
 }
 
-// unrecordedWAL returns the batches in kept that have not been recorded yet, oldest first. Timestamps serve only as
+// unrecordedWAL returns the batches in saved that have not been recorded yet, oldest first. Timestamps serve only as
 // identifiers, because the node's clock may have stepped back. If the node no longer has the newest recorded batch, the
 // function checks the history instead, and batches that have left the history are recorded again.
-func (d *snapshot) unrecordedWAL(id pgcluster.NodeID, kept []pgcluster.SetAside) []pgcluster.SetAside {
+func (d *snapshot) unrecordedWAL(id pgcluster.NodeID, saved []pgcluster.SetAside) []pgcluster.SetAside {
 	newest := func(a pgcluster.SetAside) bool { return a.At.Equal(d.s.Aside[id]) }
-	if i := slices.IndexFunc(kept, newest); i >= 0 {
-		return kept[i+1:]
+	if i := slices.IndexFunc(saved, newest); i >= 0 {
+		return saved[i+1:]
 	}
 	var out []pgcluster.SetAside
-	for _, a := range kept {
+	for _, a := range saved {
 		matches := func(e Event) bool { return e.Node == id && e.SetAside != nil && e.SetAside.At.Equal(a.At) }
 		if !slices.ContainsFunc(d.s.History, matches) {
 			out = append(out, a)
@@ -48,12 +49,12 @@ func (d *draft) recordDivergedBatch(id pgcluster.NodeID, a pgcluster.SetAside) {
 	known[id] = a.At
 	maps.DeleteFunc(known, func(id pgcluster.NodeID, _ time.Time) bool { _, member := d.s.Member(id); return !member })
 	d.s.Aside = known
-	end := "an end that is not known"
+	end := "an unknown LSN"
 	if a.To != 0 {
 		end = a.To.String()
 	}
 	d.record(Event{
 		At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: "set aside", Node: id, SetAside: &a,
-		Reason: fmt.Sprintf("%d bytes of WAL from %s to %s that the cluster never had are kept in %s", a.Bytes, a.From, end, a.Path),
+		Reason: fmt.Sprintf("%d bytes of diverged WAL, from %s to %s, are saved in %s", a.Bytes, a.From, end, a.Path),
 	})
 }

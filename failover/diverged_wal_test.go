@@ -24,7 +24,7 @@ func TestStep_recordsDivergedWAL(t *testing.T) {
 		t.Fatalf("%d events, and %d when it is reported again, want 1", len(s.History), len(again.History))
 	}
 	e := s.History[0]
-	if want := "10 bytes of WAL from 1:0/5A to 0/64 that the cluster never had are kept in /a"; e.Kind != "set aside" || e.Node != "n2" || e.Reason != want || e.SetAside == nil {
+	if want := "10 bytes of diverged WAL, from 1:0/5A to 0/64, are saved in /a"; e.Kind != "set aside" || e.Node != "n2" || e.Reason != want || e.SetAside == nil {
 		t.Errorf("event %+v, want that %s", e, want)
 	}
 	s, _ = failover.Decide(again, see(older, newer), policy)

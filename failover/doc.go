@@ -6,6 +6,20 @@
 // drive every path. The driver (failover/controller) saves a changed state before it sends the orders that depend on
 // that state.
 //
+// # Terms
+//
+//   - The epoch is a fencing token that increases whenever a node becomes primary.
+//   - A primary is open if it accepts clients, and closed otherwise. An epoch has opened once its primary was open.
+//   - The agent is the part of each node's xpd that manages PostgreSQL. It sends reports and carries out orders.
+//   - The sync set is the set of standbys whose confirmations count toward a commit, and k of them must confirm. The
+//     set and k together are the sync rule.
+//   - A pledge is a node's durable promise to reject orders and WAL from older epochs. To recruit a node is to ask it
+//     for a pledge.
+//   - The barrier is a small commit that the standbys of a new primary must acknowledge before the primary opens.
+//   - The floor is the lowest WAL position that a standby must have reached to be promoted.
+//   - The lineage is the record of the timelines and epochs that wrote a node's WAL.
+//   - A stamp is the sequence number of an order: its epoch, Raft term and Raft index.
+//
 // # Files
 //
 //	step.go        Decide, and the phases that most operations share
@@ -51,7 +65,7 @@
 //	I11 The old primary accepts no writes once a restore, upgrade or rollback is committed.
 //	I12 Once the faults stop, every restore, upgrade and rollback ends.
 //
-// # Operations
+// # Phases of the operations
 //
 //	bootstrap   init ──────────────────────► barrier ─► open
 //	failover    recruit ─────► promote ────► barrier ─► open

@@ -25,6 +25,7 @@ func recordEndedSessions(d *draft) {
 		if !ok || r.Ended == nil || r.Wall.Sub(r.Ended.At).Abs() > endedMaxAge {
 			continue
 		}
+		// The text identifies the event in the history, also if an older release recorded it, so the text must not change.
 		reason := fmt.Sprintf("writes waited for its replay, which a query held up; ended at %s: %s",
 			r.Ended.At.UTC().Format("15:04:05Z"), strings.Join(r.Ended.Sessions, ", "))
 		if r.Ended.More > 0 {

@@ -26,23 +26,24 @@ type primaryLoss struct {
 // not reach the primary or be healthy while the primary is not. Without that confirmation, the cause may be this node's
 // link, the primary's xpd alone, or load on all hosts.
 //
-// Recruiting can start while the backends of a dead postmaster are still being terminated, because no commit can pass a
-// quorum that has pledged. With k = 0, only the primary itself may be promoted, so the standbys never confirm a loss.
+// A failover can start while the backends of a dead postmaster are still being terminated, because no commit can be
+// acknowledged once a quorum has stopped streaming. If commits wait for no standby (k = 0), only the primary itself may
+// be promoted, so the standbys never confirm a loss.
 func (d *evaluator) primaryLost() (primaryLoss, bool) {
 	id := d.s.Primary.Node
 	r, ok := d.v.report(id, d.p)
 	var reason string
 	var since time.Duration
-	switch silence := d.v.silentFor(id); {
-	case !ok && silence >= d.p.Silence && d.quorumLostPrimary():
-		reason = fmt.Sprintf("%s silent for %s and no standby hears its PostgreSQL", id, explain.Tenths(silence))
-		since = silence + d.v.Reports[id].Report.AnsweredAgo // The time since PostgreSQL last responded.
+	switch sinceReport := d.v.timeSinceReport(id); {
+	case !ok && sinceReport >= d.p.Silence && d.quorumLostPrimary():
+		reason = fmt.Sprintf("%s has been unreachable for %s, and no standby receives from its PostgreSQL", id, explain.Tenths(sinceReport))
+		since = sinceReport + d.v.Reports[id].Report.AnsweredAgo // The time since PostgreSQL last responded.
 	case !ok:
 	case r.Down(), r.Ending && d.standbysRunning() >= d.s.Sync.Durable.Quorum():
 		return primaryLoss{reason: fmt.Sprintf("PostgreSQL on %s %s", id, describeExit(r)), certain: true, evidence: d.collectEvidence()}, true
 	case r.AnsweredAgo >= d.p.Hung && d.quorumLostPrimary():
 		// This includes a server that has never responded, because it already hung when xpd restarted.
-		reason = fmt.Sprintf("PostgreSQL on %s hangs and no standby hears it", id)
+		reason = fmt.Sprintf("PostgreSQL on %s is not responding, and no standby receives from it", id)
 		since = r.AnsweredAgo
 	case !r.Running():
 	case r.Role == pgcluster.RoleStandby:
@@ -57,7 +58,7 @@ func (d *evaluator) primaryLost() (primaryLoss, bool) {
 		reason = explain.StalledData{Node: id, For: r.DataStalled}.String()
 		since = r.DataStalled
 	case d.isPrimaryIsolated(r):
-		reason = fmt.Sprintf("PostgreSQL on %s reaches too few standbys to acknowledge anything, and enough to replace it are well", id)
+		reason = fmt.Sprintf("PostgreSQL on %s reaches too few standbys to acknowledge commits, and enough standbys are healthy for a failover", id)
 		since = d.unacknowledgedFor()
 	}
 	if reason == "" {
@@ -69,13 +70,13 @@ func (d *evaluator) primaryLost() (primaryLoss, bool) {
 // describeExit describes how the PostgreSQL in report r stopped.
 func describeExit(r pgcluster.Report) string {
 	if r.ByOthers {
-		return "was shut down, and not by xpd"
+		return "was shut down by something other than xpd"
 	}
 	return string(r.Process)
 }
 
-// hasQuorum reports whether a failover quorum of the sync set satisfies match and includes a promotable node. A
-// failover without a candidate could never finish.
+// hasQuorum reports whether a failover quorum (n-k+1 of the n members of the sync set) satisfies match and includes a
+// promotable node. A failover without a candidate could never finish.
 func (d *evaluator) hasQuorum(match func(pgcluster.Report) bool) bool {
 	count, candidate := 0, false
 	for _, id := range d.s.Sync.Durable.Members {
@@ -149,10 +150,11 @@ func (d *evaluator) unacknowledgedFor() time.Duration {
 // Policy.CutOff. A standby that is being repointed, rewound or cloned, or that has just received its order, does not
 // count, because it will reconnect by itself.
 func (d *evaluator) isStandbyCutOff(r pgcluster.Report) bool {
-	return r.Order.Kind == pgcluster.OrderFollow && r.Order.Stamp.Epoch == d.s.Primary.Epoch &&
-		r.Followed == d.s.Primary.Epoch && r.Receiver.Upstream == d.s.Primary.Node &&
-		isPositionedStandby(r) && reachesFloor(r, d.s.Floor) && !d.reachesPrimary(r) &&
-		d.v.Now-max(d.v.Streamed[r.Node], d.v.Since) >= d.p.CutOff
+	epoch := d.s.Primary.Epoch
+	ordered := r.Order.Kind == pgcluster.OrderFollow && r.Order.Stamp.Epoch == epoch
+	following := ordered && r.Followed == epoch && r.Receiver.Upstream == d.s.Primary.Node
+	candidate := following && isPositionedStandby(r) && reachesFloor(r, d.s.Floor)
+	return candidate && !d.reachesPrimary(r) && d.v.Now-max(d.v.Streamed[r.Node], d.v.Since) >= d.p.CutOff
 }
 
 // collectEvidence returns one line per data node with that node's observations of the primary.
@@ -163,15 +165,15 @@ func (d *evaluator) collectEvidence() []string {
 		r, ok := d.v.report(m.ID, d.p)
 		switch {
 		case !ok:
-			out = append(out, fmt.Sprintf("%s: no report for %s", m.ID, explain.Tenths(d.v.silentFor(m.ID))))
+			out = append(out, fmt.Sprintf("%s: no report for %s", m.ID, explain.Tenths(d.v.timeSinceReport(m.ID))))
 		case m.ID == id:
-			out = append(out, fmt.Sprintf("%s: %s as %s, answered %s ago, connections stalled %s, WAL stalled %s, %d of %s stream",
+			out = append(out, fmt.Sprintf("%s: %s as %s, last response %s ago, connections stalled %s, WAL stalled %s, %d of %s streaming",
 				id, r.Process, r.Role, explain.Tenths(r.AnsweredAgo), explain.Tenths(r.ConnectStalled), explain.Tenths(r.WriteStalled),
 				countStreaming(r, d.s.Sync.target()), d.s.Sync.target()))
 		case !r.Receiver.Streaming || r.Receiver.Upstream != id:
-			out = append(out, fmt.Sprintf("%s: %s as %s, does not stream from %s", m.ID, r.Process, r.Role, id))
+			out = append(out, fmt.Sprintf("%s: %s as %s, not streaming from %s", m.ID, r.Process, r.Role, id))
 		default:
-			out = append(out, fmt.Sprintf("%s: heard %s %s ago", m.ID, id, explain.Tenths(r.Receiver.HeardAgo)))
+			out = append(out, fmt.Sprintf("%s: last message from %s %s ago", m.ID, id, explain.Tenths(r.Receiver.HeardAgo)))
 		}
 	}
 	return out

@@ -163,7 +163,7 @@ func TestStep_evidence(t *testing.T) {
 func TestStep_keepsTheEvidence(t *testing.T) {
 	t.Parallel()
 	s, _ := failover.Decide(steady(), silent(see(standby("n2", deaf), standby("n3", cut)), primary(), 2*time.Second), policy)
-	want := []string{"n1: no report for 2s", "n2: heard n1 5s ago", "n3: running as standby, does not stream from n1"}
+	want := []string{"n1: no report for 2s", "n2: last message from n1 5s ago", "n3: running as standby, not streaming from n1"}
 	if diff := cmp.Diff(want, s.Op.Evidence); diff != "" {
 		t.Errorf("evidence (-want +got):\n%s", diff)
 	}

@@ -15,8 +15,8 @@ func (d *decision) holdFencedPrimary() bool {
 	return true
 }
 
-// canReplacePrimary reports whether a failover quorum of standbys is reachable. A standby whose PostgreSQL is down
-// counts, because it is started when it pledges.
+// canReplacePrimary reports whether enough standbys for a failover are reachable. A standby whose PostgreSQL is down is
+// included, because the failover starts that PostgreSQL.
 func (d *evaluator) canReplacePrimary() bool {
 	return d.hasQuorum(func(r pgcluster.Report) bool { return r.Role == pgcluster.RoleStandby })
 }

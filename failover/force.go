@@ -16,10 +16,10 @@ import (
 type Forced struct {
 	To     pgcluster.NodeID `json:"to,omitempty"` // The node to promote. The default is the node that has the most WAL.
 	Reason string           `json:"reason"`
-	Loss   *DataLoss        `json:"loss,omitempty"` // The field is set once a node that may lack data is chosen.
+	Loss   *DataLoss        `json:"loss,omitempty"` // The minimum loss. It is set once a node that may be missing commits is chosen.
 }
 
-// DataLoss is the WAL that a node was known to lack when it was promoted without a quorum. The real loss can be larger,
+// DataLoss is the WAL that a node was known to be missing when it was promoted without a quorum. The real loss can be larger,
 // because the lost primary may have written after its last report.
 type DataLoss struct {
 	Has   pgcluster.Position `json:"has"`    // The end of the node's WAL.
@@ -37,8 +37,8 @@ func (l DataLoss) String() string {
 	return out
 }
 
-// chooseOrForce returns the node to promote. It prefers a node that is certain to have every acknowledged commit. If
-// there is none and an operator has accepted data loss, it returns the best available standby.
+// chooseOrForce returns the node to promote, or false if no node can be chosen yet. It prefers a node that is certain to
+// have every acknowledged commit. Otherwise, if an operator has accepted data loss, it returns the best available standby.
 //
 // Without a quorum, a surviving old primary may still acknowledge commits with the unreachable standbys. That cannot be
 // ruled out. However, a node that has lost contact stops trusting the old primary when its lease expires, so a forced
@@ -61,27 +61,29 @@ func (d *decision) chooseOrForce() (pgcluster.NodeID, bool) {
 	return best.Node, ok
 }
 
-// bestForcedCandidate returns the pledged standby with the most WAL. It excludes standbys with WAL from an epoch that
-// never opened, because such WAL cannot be distinguished from the cluster's WAL.
+// bestForcedCandidate returns the standby with the most WAL among the standbys that have pledged to reject the old
+// primary, or false if there is none. It excludes standbys with WAL from an epoch whose primary never accepted clients,
+// because such WAL cannot be distinguished from the cluster's WAL.
 func (d *evaluator) bestForcedCandidate(f Forced) (pgcluster.Report, bool) {
-	var all []pgcluster.Report
+	var candidates []pgcluster.Report
 	for id, r := range d.pledgedReports() {
-		if isPositionedStandby(r) && d.onLineage(r) && (id == f.To || (f.To == "" && !d.s.notPromotable(id))) {
-			all = append(all, r)
+		allowed := id == f.To || (f.To == "" && !d.s.notPromotable(id))
+		if isPositionedStandby(r) && d.onLineage(r) && allowed {
+			candidates = append(candidates, r)
 		}
 	}
-	if len(all) == 0 {
+	if len(candidates) == 0 {
 		return pgcluster.Report{}, false
 	}
-	return slices.MinFunc(all, func(a, b pgcluster.Report) int {
+	return slices.MinFunc(candidates, func(a, b pgcluster.Report) int {
 		return cmp.Or(b.Position.Compare(a.Position), cmp.Compare(a.Node, b.Node))
 	}), true
 }
 
-// acceptDataLoss moves the floor to the end of r's WAL and records the loss. Later WAL on other nodes counts as
-// diverged from now on. Diverged WAL on r's own timeline is recognized by its position and rewound. Timelines that r
-// never had cannot be recognized, because r's promotion may reuse their numbers. Their epochs are therefore dropped, so
-// that they count as never opened and their followers are recloned.
+// acceptDataLoss moves the floor (the lowest position to promote) to the end of r's WAL and records the loss. Later WAL
+// on other nodes is diverged WAL from now on. Diverged WAL on r's own timeline is recognized by its position and rewound.
+// Timelines that r never had cannot be recognized, because r's promotion may reuse their numbers. Their epochs are
+// therefore dropped from State.Epochs, which causes the nodes that followed those epochs to be recloned.
 func (d *decision) acceptDataLoss(r pgcluster.Report) {
 	known := d.lastKnownPosition()
 	if before := d.s.Op.Forced.Loss; before != nil {
@@ -89,7 +91,7 @@ func (d *decision) acceptDataLoss(r pgcluster.Report) {
 	}
 	loss := DataLoss{Has: r.Position, Known: known, For: -1}
 	if known.LSN > r.Position.LSN {
-		loss.Bytes = int64(min(known.LSN-r.Position.LSN, 1<<62))
+		loss.Bytes = int64(min(known.LSN-r.Position.LSN, 1<<62)) // The limit prevents an overflow.
 	}
 	from, seen := d.v.Reports[d.s.Op.From]
 	if streamed, ok := d.v.Streamed[r.Node]; ok && seen {
@@ -105,13 +107,14 @@ func (d *decision) acceptDataLoss(r pgcluster.Report) {
 	})
 }
 
-// lastKnownPosition returns the highest WAL position on the cluster's lineage that any node has reported, including
+// lastKnownPosition returns the highest WAL position in the cluster's history that any node has reported, including
 // nodes that are now unreachable.
 func (d *evaluator) lastKnownPosition() pgcluster.Position {
 	end := d.s.Floor
 	for _, m := range d.s.Members {
 		o, seen := d.v.Reports[m.ID]
-		if seen && o.Report.PositionKnown && o.Report.SystemID == d.s.SystemID && d.onLineage(o.Report) && o.Report.Position.Compare(end) > 0 {
+		hasPosition := seen && o.Report.PositionKnown && o.Report.SystemID == d.s.SystemID
+		if hasPosition && d.onLineage(o.Report) && o.Report.Position.Compare(end) > 0 {
 			end = o.Report.Position
 		}
 	}

@@ -22,8 +22,8 @@ const (
 	GroupAdd     GroupStep = "add"     // Add the server as a non-voter, which only replicates the log.
 	GroupPromote GroupStep = "promote" // Make the server a voter.
 	GroupMove    GroupStep = "move"    // Change the server's address.
-	GroupRemove  GroupStep = "remove"
-	GroupLeave   GroupStep = "leave" // Transfer leadership, because this node leads but is no longer a member.
+	GroupRemove  GroupStep = "remove"  // Remove the server.
+	GroupLeave   GroupStep = "leave"   // Transfer leadership, because this node leads but is no longer a member.
 )
 
 // GroupChange is one step applied to one server.
@@ -36,10 +36,12 @@ type GroupChange struct {
 // possible now. The argument self is the leader. Changing one server at a time keeps any two majorities overlapping.
 //
 // A new member becomes a voter once stable reports true, because an earlier vote would only endanger the majority.
-// Former members are removed first, because a dead voter counts against the majority. A removal waits until the server
-// has had time to learn of it (notified). It also waits while the reachable voters would not form a majority
-// afterwards, because that could not be reverted.
-func NextGroupChange(servers []Server, members []pgcluster.Member, self pgcluster.NodeID, stable, notified, reachable func(pgcluster.NodeID) bool) (GroupChange, bool) {
+// Former members are removed first, because a dead voter counts against the majority. A removal waits until notified
+// reports that the server has had time to learn of its removal. A removal also waits while the voters for which
+// reachable reports true would not form a majority afterwards, because that could not be reverted.
+func NextGroupChange(
+	servers []Server, members []pgcluster.Member, self pgcluster.NodeID, stable, notified, reachable func(pgcluster.NodeID) bool,
+) (GroupChange, bool) {
 	isMember := func(id pgcluster.NodeID) bool {
 		return slices.ContainsFunc(members, func(m pgcluster.Member) bool { return m.ID == id })
 	}
@@ -70,9 +72,9 @@ func NextGroupChange(servers []Server, members []pgcluster.Member, self pgcluste
 	return GroupChange{}, false
 }
 
-// nextMove returns the step that updates a server's address to its member's address. Raft rejects two servers with the
-// same address. If hosts have swapped addresses, one server therefore first gets an equivalent address, with a leading
-// zero in the port.
+// nextMove returns the step that updates a server's address to its member's address, or false if no such step is needed
+// or possible. Raft rejects two servers with the same address. If hosts have swapped addresses, one server therefore
+// first gets an equivalent address, with a leading zero in the port.
 func nextMove(servers []Server, members []pgcluster.Member) (GroupChange, bool) {
 	taken := func(addr string) bool {
 		return slices.ContainsFunc(servers, func(s Server) bool { return s.Addr == addr })

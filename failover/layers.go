@@ -3,7 +3,7 @@ package failover
 import "github.com/xpd-platform/xpd/pgcluster"
 
 // The rules are divided into layers. Each type in this file can use the types above it, but not those below it. A query
-// therefore cannot change the state, and the code that maintains an open primary cannot start a failover.
+// therefore cannot change the state, and the code that maintains a running primary cannot start a failover.
 
 // snapshot is the replicated state together with one node's observations. Its methods are read-only queries about
 // nodes, their WAL and the sync set.
@@ -24,7 +24,7 @@ type draft struct {
 	orders []pgcluster.Order
 }
 
-// reconciler makes the standbys follow an open primary and maintains the sync set.
+// reconciler makes the standbys follow the primary and maintains the set of synchronous standbys (the sync set).
 type reconciler struct{ draft }
 
 // decision is one call of Decide. Its methods start operations and advance them through their phases.

@@ -14,27 +14,28 @@ import (
 // Leadership is kept off the primary's host, so that one host failure never takes both roles. That transfer waits for
 // Policy.Settled after a change of primary, while the waiting clients return. Leadership also moves if the primary is
 // unreachable from self while a standby still receives from it, because self's link may be at fault. The cause may
-// equally be a dead xpd on the primary, so a node transfers leadership only once per period of silence (View.Moved).
+// equally be a dead xpd on the primary, so a node transfers leadership only once per loss of contact (View.Moved).
 func MoveLeadership(s State, v View, p Policy, self pgcluster.NodeID) (to []pgcluster.NodeID, reason string) {
 	d := newDecision(s, v, p)
 	primary := s.Primary.Node
-	switch silence := v.silentFor(primary); {
+	switch sinceReport := v.timeSinceReport(primary); {
 	case s.Op != nil || primary == "":
 		return nil, ""
 	case primary == self && v.Now-v.PhaseSince >= p.Settled:
-		reason = fmt.Sprintf("%s is on the primary's host", self)
+		reason = fmt.Sprintf("the Raft leader %s is on the primary's host", self)
 	case s.Absent[self].Kind == AbsenceMaintenance:
 		reason = fmt.Sprintf("%s is in maintenance", self)
-	case silence >= p.LinkBad && d.anyStandbyReachesPrimary() && v.Moved <= v.Now-silence:
-		reason = fmt.Sprintf("the primary %s is silent on %s for %s, and not to its standbys", primary, self, explain.Tenths(silence))
+	case sinceReport >= p.LinkBad && d.anyStandbyReachesPrimary() && v.Moved <= v.Now-sinceReport:
+		reason = fmt.Sprintf("the primary %s has been unreachable from %s for %s, but its standbys still reach it", primary, self, explain.Tenths(sinceReport))
 	default:
 		return nil, ""
 	}
 	var others []pgcluster.Member
 	for _, m := range s.Members {
 		// Only a node that has just reported can be expected to take over immediately.
-		if seen, ok := v.Reports[m.ID]; ok && m.ID != self && m.ID != primary && !m.Leaving && s.Absent[m.ID].Kind != AbsenceMaintenance &&
-			!seen.Report.Stopping && v.Now-seen.At < p.Silence/2 {
+		seen, ok := v.Reports[m.ID]
+		eligible := m.ID != self && m.ID != primary && !m.Leaving && s.Absent[m.ID].Kind != AbsenceMaintenance
+		if ok && eligible && !seen.Report.Stopping && v.Now-seen.At < p.Silence/2 {
 			others = append(others, m)
 		}
 	}

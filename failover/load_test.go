@@ -31,10 +31,10 @@ func TestExamine_load(t *testing.T) {
 		says   string
 	}{
 		"one standby is a little slow": {slow(0, 500*ms), nil, ""},
-		"one is slow":                  {slow(0, time.Second), []string{"XPD-D051 warning n3"}, "commits do not wait for it"},
+		"one is slow":                  {slow(0, time.Second), []string{"XPD-D051 warning n3"}, "commits do not wait for this standby"},
 		"both are a little":            {slow(300*ms, 500*ms), []string{"XPD-D051 warning n2", "XPD-D051 warning n3"}, "every commit waits 0.3 s"},
-		"both are":                     {slow(time.Second, time.Second), []string{"XPD-D051 critical n2", "XPD-D051 critical n3"}, "the processors of n3"},
-		"the pool":                     {exhausted(20 * ms), []string{"XPD-D052 warning n1"}, "send fewer GET /v1/series"},
+		"both are":                     {slow(time.Second, time.Second), []string{"XPD-D051 critical n2", "XPD-D051 critical n3"}, "CPU load of n3"},
+		"the pool":                     {exhausted(20 * ms), []string{"XPD-D052 warning n1"}, "send fewer concurrent GET /v1/series"},
 		"the pool, and pages wait":     {exhausted(time.Second), []string{"XPD-D052 critical n1"}, "15 by GET /v1/series"},
 		"a large disk is copied to":    {fills(60, 10*time.Minute), nil, ""},
 		"a disk lasts":                 {fills(20, 9*time.Hour), nil, ""},

@@ -19,35 +19,35 @@ type LogicalSlots struct {
 // LostSlot is a logical slot that a new primary did not have.
 type LostSlot = explain.LostSlot
 
-// recordLogicalSlots records the logical slots that the open primary has reported. A lost slot is forgotten when it is
-// recreated, or after explain.LostSlotTold.
+// recordLogicalSlots records the logical slots that the current primary has reported. A lost slot is forgotten when it
+// is recreated, or after the reporting period explain.LostSlotTold.
 func recordLogicalSlots(d *draft) {
 	epoch := d.s.Primary.Epoch
 	r, ok := d.v.report(d.s.Primary.Node, d.p)
 	if !ok || epoch == 0 || r.LogicalSlotsIn != epoch {
 		return
 	}
-	var was LogicalSlots
+	var previous LogicalSlots
 	if d.s.LogicalSlots != nil {
-		was = *d.s.LogicalSlots
+		previous = *d.s.LogicalSlots
 	}
-	now := LogicalSlots{Epoch: epoch, Names: append([]string(nil), r.LogicalSlots...)}
-	for _, lost := range was.Lost {
-		if !slices.Contains(now.Names, lost.Name) && d.v.Wall.Sub(lost.At) < explain.LostSlotTold {
-			now.Lost = append(now.Lost, lost)
+	current := LogicalSlots{Epoch: epoch, Names: append([]string(nil), r.LogicalSlots...)}
+	for _, lost := range previous.Lost {
+		if !slices.Contains(current.Names, lost.Name) && d.v.Wall.Sub(lost.At) < explain.LostSlotTold {
+			current.Lost = append(current.Lost, lost)
 		}
 	}
-	for _, name := range was.Names {
-		if was.Epoch == epoch || slices.Contains(now.Names, name) {
+	for _, name := range previous.Names {
+		if previous.Epoch == epoch || slices.Contains(current.Names, name) {
 			continue // The slot was dropped deliberately, or still exists.
 		}
-		now.Lost = append(now.Lost, LostSlot{Name: name, Epoch: epoch, At: d.v.Wall.UTC().Truncate(time.Second)})
+		current.Lost = append(current.Lost, LostSlot{Name: name, Epoch: epoch, At: d.v.Wall.UTC().Truncate(time.Second)})
 		d.record(Event{
 			At: d.v.Wall, Epoch: epoch, Kind: "slot lost", Node: r.Node,
-			Reason: fmt.Sprintf("logical slot %s of epoch %d is not there: its reader cannot go on", name, was.Epoch),
+			Reason: fmt.Sprintf("logical slot %s of epoch %d is missing on the new primary, so its consumer cannot continue", name, previous.Epoch),
 		})
 	}
-	if d.s.LogicalSlots = nil; len(now.Names)+len(now.Lost) > 0 {
-		d.s.LogicalSlots = &now
+	if d.s.LogicalSlots = nil; len(current.Names)+len(current.Lost) > 0 {
+		d.s.LogicalSlots = &current
 	}
 }

@@ -27,7 +27,7 @@ func (s State) K() int {
 	return max(min(k, n-1), s.minK())
 }
 
-// minK returns the lowest k that the cluster's mode allows.
+// minK returns the lowest number of confirming standbys that the cluster's mode allows.
 func (s State) minK() int {
 	if s.Settings.Mode == ModeAvailable {
 		return 0
@@ -43,7 +43,7 @@ func (s State) dataMembers() []pgcluster.Member {
 	return slices.DeleteFunc(slices.Clone(s.Members), func(m pgcluster.Member) bool { return m.Witness })
 }
 
-// mayJoinSyncSet reports whether node id can be synchronous and is not absent.
+// mayJoinSyncSet reports whether node id can be a synchronous standby and is not in maintenance, fenced or being recloned.
 func (s State) mayJoinSyncSet(id pgcluster.NodeID) bool {
 	m, ok := s.Member(id)
 	return ok && canBeSync(m) && !s.isAbsent(id)
@@ -57,7 +57,7 @@ func (s State) sameZone(a, b pgcluster.NodeID) bool {
 }
 
 // withMembers returns s with a new member list. It raises the configuration version so that every node applies the
-// list, and records an event.
+// list, and records an event of the given kind about node id.
 func (s State) withMembers(v View, members []pgcluster.Member, kind string, id pgcluster.NodeID, reason string) State {
 	d := newDraft(s.clone(), v)
 	d.s.Gone = appendFormerMembers(s.Gone, s.Members, members)
@@ -67,15 +67,15 @@ func (s State) withMembers(v View, members []pgcluster.Member, kind string, id p
 	return d.s
 }
 
-// dropLeavingMember removes one leaving member on which no commit depends any longer. The caller ensures that no
+// dropLeavingMember completes the requested removal of one member on which no commit depends. The caller ensures that no
 // operation is running, so no operation refers to the member.
 func (d *draft) dropLeavingMember() {
 	for _, m := range d.s.Members {
 		sync := d.s.Sync
-		waited := sync.Durable.Has(m.ID) || (sync.Pending != nil && sync.Pending.Has(m.ID))
+		waited := sync.Durable.Has(m.ID) || (sync.Pending != nil && sync.Pending.Has(m.ID)) // Commits may still wait for m.
 		if m.Leaving && !waited && m.ID != d.s.Primary.Node {
 			d.s = d.s.withMembers(d.v, slices.DeleteFunc(slices.Clone(d.s.Members), func(o pgcluster.Member) bool { return o.ID == m.ID }),
-				"removed", m.ID, "no commit waits for it")
+				"removed", m.ID, "no commit waits for the node any more")
 			return
 		}
 	}
@@ -84,13 +84,13 @@ func (d *draft) dropLeavingMember() {
 // reinstate cancels the removal or the absence of a node that had to become primary.
 func (d *draft) reinstate(id pgcluster.NodeID) {
 	if d.s.isAbsent(id) {
-		d.endAbsence(id, "it is primary now")
+		d.endAbsence(id, "the node became the primary")
 	}
 	for i, m := range d.s.Members {
 		if m.ID == id && m.Leaving {
 			members := slices.Clone(d.s.Members)
 			members[i].Leaving = false
-			d.s = d.s.withMembers(d.v, members, "changed", id, "it is primary now, so it is not removed")
+			d.s = d.s.withMembers(d.v, members, "changed", id, "the node became the primary, so its removal was cancelled")
 		}
 	}
 }

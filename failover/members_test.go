@@ -62,10 +62,10 @@ func TestChangesOfMembers(t *testing.T) {
 		{name: "add", state: steady(), request: add(n4), want: []pgcluster.Member{{ID: "n2"}, {ID: "n3"}, {ID: "n4"}}},
 		{
 			name: "add a name that is taken", state: steady(), request: add(pgcluster.Member{ID: "n2", Host: "x"}),
-			refused: "refused: there is a node n2 already",
+			refused: "refused: the cluster already has a node n2",
 		},
 		{
-			name: "add an address that is taken", state: steady(), refused: "refused: n2 uses address n2:3 already",
+			name: "add an address that is taken", state: steady(), refused: "refused: n2 already uses address n2:3",
 			request: add(pgcluster.Member{ID: "n4", Host: "n2", HTTPPort: 3, RaftPort: 4, PGPort: 5}),
 		},
 		{
@@ -74,7 +74,7 @@ func TestChangesOfMembers(t *testing.T) {
 		},
 		{
 			name: "add a name that PostgreSQL cannot tell from another", state: steady(), request: add(pgcluster.Member{ID: "N2", Host: "x"}),
-			view: see(upgraded), refused: "refused: there is a node n2 already",
+			view: see(upgraded), refused: "refused: the cluster already has a node n2",
 		},
 		{
 			name: "add a hyphen", state: steady(), view: see(upgraded), request: add(hyphen),
@@ -82,7 +82,7 @@ func TestChangesOfMembers(t *testing.T) {
 		},
 		{
 			name: "add a hyphen during an upgrade", state: steady(), view: see(upgraded, standby("n2")), request: add(hyphen),
-			refused: "refused: the xpd of n2 knows no names with capitals or hyphens: upgrade it first, or take another name",
+			refused: "refused: xpd on n2 does not support node names with capitals or hyphens: upgrade xpd first, or choose another name",
 		},
 		{
 			name: "add an eighth", request: add(pgcluster.Member{ID: "n9", Host: "n9"}),
@@ -91,21 +91,21 @@ func TestChangesOfMembers(t *testing.T) {
 					s.Members = append(s.Members, pgcluster.Member{ID: id})
 				}
 			}),
-			refused: "refused: there are 7 nodes with a PostgreSQL already",
+			refused: "refused: the cluster already has 7 nodes that run PostgreSQL, which is the maximum",
 		},
 		{
 			name: "add while the primary changes", state: failing(failover.PhaseRecruit), request: add(n4),
-			refused: "refused: a failover is under way (phase recruit)",
+			refused: "refused: a failover is in progress (phase recruit)",
 		},
 		{name: "remove", state: steady(), request: remove("n3"), want: []pgcluster.Member{{ID: "n2"}, {ID: "n3", Leaving: true}}},
 		{
 			name: "remove the primary", state: steady(), request: remove("n1"),
-			refused: "refused: n1 is primary: switch over to another node first",
+			refused: "refused: n1 is the primary: switch over to another node first",
 		},
-		{name: "remove nobody", state: steady(), request: remove("n8"), refused: `refused: there is no node "n8"`},
+		{name: "remove nobody", state: steady(), request: remove("n8"), refused: `refused: the cluster has no node "n8"`},
 		{
 			name: "remove the last standby", state: steadyWith(pair), request: remove("n2"),
-			refused: "refused: a commit must be on 2 nodes, and only 1 would be left for that",
+			refused: "refused: each commit must be stored on 2 nodes, and only 1 would remain eligible",
 		},
 		{
 			name: "remove the last standby, which need not be waited for", state: steadyWith(pair, available), request: remove("n2"),
@@ -114,18 +114,18 @@ func TestChangesOfMembers(t *testing.T) {
 		{
 			name: "remove whom commits wait for, while nobody else streams", state: steadyWith(durable(1, "n2")), request: remove("n2"),
 			view:    see(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2")),
-			refused: "refused: commits wait for n2, and of the others (n3) only 0 of the 1 that are needed stream: bring one back or add one first",
+			refused: "refused: commits wait for n2, and too few other standbys (n3) are streaming (0 of 1 required): first bring a standby back or add a standby",
 		},
 		{
 			name: "let no commit wait for it: the same", state: steadyWith(durable(1, "n2")),
 			view:    see(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2")),
 			request: change("n2", func(m *pgcluster.Member) { m.NoSync = true }),
-			refused: "refused: commits wait for n2, and of the others (n3) only 0 of the 1 that are needed stream: bring one back or add one first",
+			refused: "refused: commits wait for n2, and too few other standbys (n3) are streaming (0 of 1 required): first bring a standby back or add a standby",
 		},
 		{
 			name: "remove it while the primary is silent", state: steadyWith(durable(1, "n2")), request: remove("n2"),
 			view:    silent(see(standby("n2")), primary(), 2*time.Second),
-			refused: "refused: commits wait for n2, and the primary n1 does not report which others stream",
+			refused: "refused: commits wait for n2, and the primary n1 is unreachable, so it is unknown which other standbys are streaming",
 		},
 		{
 			name: "remove who is lost and not waited for", state: steadyWith(durable(1, "n2")), request: remove("n3"),
@@ -134,16 +134,16 @@ func TestChangesOfMembers(t *testing.T) {
 		},
 		{
 			name: "a paused cluster: nobody would let it go", state: paused, request: remove("n3"),
-			refused: "refused: the cluster is paused, so that no node is taken in or let go: pgctl resume first",
+			refused: "refused: the cluster is paused, so no node can be added or removed: run pgctl resume first",
 		},
 		{
 			name: "a paused cluster: nobody would take it in", state: paused, request: add(n4),
-			refused: "refused: the cluster is paused, so that no node is taken in or let go: pgctl resume first",
+			refused: "refused: the cluster is paused, so no node can be added or removed: run pgctl resume first",
 		},
 		{
 			name: "remove a witness that the majority rests on", state: witnessed, view: see(primary(), witness), request: remove("n3"),
-			refused: "refused: Raft would need 2 of the 2 nodes that are left without n3, and 1 of them answer (silent: n2): " +
-				"bring one of those back or remove it first, or add a node or a witness (pgctl node add)",
+			refused: "refused: Raft would need 2 of the 2 nodes that remain without n3, and only 1 would respond (unreachable: n2): " +
+				"bring an unreachable node back or remove it first, or add a node or a witness (pgctl node add)",
 		},
 		{
 			name: "remove a witness that is dead", state: witnessed, view: see(primary(), standby("n2")), request: remove("n3"),
@@ -151,8 +151,8 @@ func TestChangesOfMembers(t *testing.T) {
 		},
 		{
 			name: "remove one of three that answer, of five", state: five, request: remove("n3"),
-			refused: "refused: Raft would need 3 of the 4 nodes that are left without n3, and 2 of them answer (silent: n4, n5): " +
-				"bring one of those back or remove it first, or add a node or a witness (pgctl node add)",
+			refused: "refused: Raft would need 3 of the 4 nodes that remain without n3, and only 2 would respond (unreachable: n4, n5): " +
+				"bring an unreachable node back or remove it first, or add a node or a witness (pgctl node add)",
 		},
 		{
 			name: "remove one of two that are dead, of five", state: five, request: remove("n4"),
@@ -171,7 +171,7 @@ func TestChangesOfMembers(t *testing.T) {
 			want: []pgcluster.Member{{ID: "n2"}, {ID: "n3", Leaving: true}, {ID: "n4", Leaving: true}, {ID: "n5", Leaving: true}},
 		},
 		{
-			name: "remove again", request: remove("n3"), refused: "refused: n3 is being removed already",
+			name: "remove again", request: remove("n3"), refused: "refused: n3 is already being removed",
 			state: steadyWith(tagged(map[int]pgcluster.Member{3: {Leaving: true}})),
 		},
 		{
@@ -179,18 +179,18 @@ func TestChangesOfMembers(t *testing.T) {
 			request: change("n2", func(m *pgcluster.Member) { m.Zone, m.Priority, m.NoFailover = "a", 3, true }),
 		},
 		{
-			name: "change an address", state: steady(), refused: "refused: only the tags of n2 can change: a node tells new addresses itself, when it is started with them",
+			name: "change an address", state: steady(), refused: "refused: only the tags of n2 can be changed: to change its addresses, start the node with the new addresses",
 			request: change("n2", func(m *pgcluster.Member) { m.Host = "elsewhere" }),
 		},
 		{
 			name: "let no commit wait for the last", state: steadyWith(pair),
 			request: change("n2", func(m *pgcluster.Member) { m.NoSync = true }),
-			refused: "refused: a commit must be on 2 nodes, and only 1 would be left for that",
+			refused: "refused: each commit must be stored on 2 nodes, and only 1 would remain eligible",
 		},
 		{
 			name: "let nobody be promoted", state: steadyWith(tagged(map[int]pgcluster.Member{1: {NoFailover: true}, 3: {NoFailover: true}})),
 			request: change("n2", func(m *pgcluster.Member) { m.NoFailover = true }),
-			refused: "refused: no node would be left that may be promoted",
+			refused: "refused: no remaining node could be promoted",
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -16,8 +16,8 @@ type Sight = NodeView
 // Peer is the reachability of another node, as seen from one node.
 type Peer = explain.Peer
 
-// Look returns the NodeView of node self. The map lost gives, for each node, how long connections to its PostgreSQL
-// have been failing.
+// Look builds the NodeView of node self, which holds the reachability of its peers and its findings. The map lost gives,
+// for each node, how long connections to its PostgreSQL have been failing.
 func Look(self pgcluster.NodeID, s State, v View, p Policy, g Group, lost map[pgcluster.NodeID]time.Duration) NodeView {
 	out := NodeView{
 		Node: self, Leader: g.Leader, Confirmed: g.Confirmed, Epoch: s.Primary.Epoch, Peers: Peers(self, s, v, lost),
@@ -31,7 +31,7 @@ func Look(self pgcluster.NodeID, s State, v View, p Policy, g Group, lost map[pg
 	return out
 }
 
-// Peers returns the reachability of the other members from self; see [Look].
+// Peers returns the reachability of the other members from self, with -1 for unknown durations. [Look] describes lost.
 func Peers(self pgcluster.NodeID, s State, v View, lost map[pgcluster.NodeID]time.Duration) []Peer {
 	out := []Peer{}
 	for _, m := range s.Members {

@@ -21,7 +21,7 @@ func TestExplain_notes(t *testing.T) {
 	want := [][]string{
 		nil,
 		{"follow: no room for a copy", "FATAL: out of memory", "xpd is stopping"},
-		{"is being removed, once no commit waits for it"},
+		{"will be removed once no commit waits for this node"},
 	}
 	for i, n := range st.Nodes {
 		if diff := cmp.Diff(want[i], n.Notes); diff != "" {
@@ -50,13 +50,13 @@ func TestExamine_problems(t *testing.T) {
 	}
 	want := []string{
 		"n2: 2.0 % of /d (data) is free: 2 of 100 MB",
-		"n3: PostgreSQL on n3 has let nobody connect for 2s",
-		"n2: the disk with the data of n2 has not answered anything for 5s",
-		"n2: waits for a restart: max_connections, wal_buffers",
-		"n2: PostgreSQL refuses settings and runs without them: s0=x, s1=x, s2=x, s3=x, s4=x, s5=x, s6=x, s7=x, s8=x, s9=x and 2 more",
-		"n2: settings or roles of xpd's own were changed by hand, and are again what they were: fsync=off at noon",
-		"n2: commits do not wait for a standby, and may be lost: role batch: synchronous_commit=off",
-		"n2: logical slots that the loss of this node would end: cdc",
+		"n3: PostgreSQL on n3 has accepted no connections for 2s",
+		"n2: the data disk of n2 has not responded for 5s",
+		"n2: these settings are pending a restart: max_connections, wal_buffers",
+		"n2: PostgreSQL rejected these settings and runs without them: s0=x, s1=x, s2=x, s3=x, s4=x, s5=x, s6=x, s7=x, s8=x, s9=x and 2 more",
+		"n2: xpd reverted manual changes to settings or roles that it manages: fsync=off at noon",
+		"n2: commits of these roles or databases do not wait for a standby, and may be lost: role batch: synchronous_commit=off",
+		"n2: these logical slots would be lost if this node failed: cdc",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("findings (-want +got):\n%s", diff)
@@ -86,7 +86,7 @@ func TestExamine_logicalSlots(t *testing.T) {
 		return func(r *pgcluster.Report) { r.CopiedSlots = slots }
 	}
 	reads := primary(func(r *pgcluster.Report) { r.LogicalSlots = []string{"cdc", "feed"} })
-	const lead = "logical slots that the loss of this node would end: "
+	const lead = "these logical slots would be lost if this node failed: "
 	for _, tt := range []struct {
 		name  string
 		state failover.State

@@ -20,21 +20,21 @@ const (
 
 // recordLeaderOutage records a long period without a Raft leader. It can do so only afterwards, because nothing can be
 // committed without a leader. Each node reports when it had contact with a leader, and the outage is the period in
-// which no node had. The other reports thus overrule a single partitioned node, and a newly started node contributes no
-// start time.
+// which no node had contact. The other reports thus overrule a single partitioned node, and a newly started node
+// contributes no start time.
 func (d *draft) recordLeaderOutage() {
 	var reachable []pgcluster.NodeID
-	var ended time.Duration // How long ago the first node regained contact with a leader.
-	began := time.Duration(-1)
+	var ended time.Duration    // How long ago the first node regained contact with a leader.
+	began := time.Duration(-1) // How long ago the last node lost contact, or -1 if no node reports a loss.
 	for _, m := range d.s.Members {
 		r, ok := d.v.report(m.ID, d.p)
 		if !ok || r.LeaderFor <= 0 {
 			continue
 		}
 		reachable = append(reachable, m.ID)
-		heard := r.LeaderFor + d.v.Now - d.v.Reports[m.ID].At
-		ended = max(ended, heard)
-		if ago := heard + r.Leaderless; r.Leaderless > 0 && (began < 0 || ago < began) {
+		regainedAgo := r.LeaderFor + d.v.Now - d.v.Reports[m.ID].At
+		ended = max(ended, regainedAgo)
+		if ago := regainedAgo + r.Leaderless; r.Leaderless > 0 && (began < 0 || ago < began) {
 			began = ago
 		}
 	}
@@ -48,7 +48,7 @@ func (d *draft) recordLeaderOutage() {
 	}
 	d.record(Event{
 		At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: outageKind, Took: lasted,
-		Reason: fmt.Sprintf("no Raft leader for %s, until %s: nothing could be decided, and no failover could begin; then there: %s",
+		Reason: fmt.Sprintf("no Raft leader for %s, until %s: no cluster change or failover was possible; reachable afterwards: %s",
 			lasted, explain.Time(end), explain.List(reachable)),
 	})
 }

@@ -7,17 +7,17 @@ func (d *draft) resume(reason string) {
 	d.record(Event{At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: "resume", Node: d.s.Primary.Node, Reason: reason})
 }
 
-// expirePause ends a pause whose time is up. Like the end of maintenance, this depends on the wall clock, which affects
+// expirePause ends an expired pause. Like the end of maintenance, the expiry depends on the wall clock, which affects
 // only convenience and never safety.
 func (d *draft) expirePause() {
 	if p := d.s.Paused; p != nil && !d.v.Wall.Before(p.Until) {
-		d.resume("the pause ended as it was meant to")
+		d.resume("the pause expired")
 	}
 }
 
 // reconcilePaused runs instead of reconcileOpen while the cluster is paused. It only tells the current primary again to
 // accept clients, if necessary. No failover starts, no standby rejoins, and the sync set stays unchanged. A pending
-// change of the sync set can be suspended at any point, because a failover relies only on the durable sync set.
+// change of the sync set can be suspended at any point, because a failover relies only on the set that Raft has recorded.
 //
 // Running operations and operator requests still complete during a pause, because a half-finished change of primary is
 // not a state to wait in.

@@ -22,23 +22,25 @@ type Plan struct {
 	Supposed string `json:"supposed,omitempty"` // The plan's assumptions that are false or unverified.
 	Held     string `json:"held,omitempty"`     // The reason why the operation would not start automatically, although it is possible.
 
-	Recruits []pgcluster.NodeID `json:"recruits,omitempty"` // The nodes that would pledge to the new epoch.
-	Quorum   int                `json:"quorum,omitempty"`   // The number of nodes in "of" that must pledge, unless the old primary pledges. It is 0 if none must.
-	Of       []pgcluster.NodeID `json:"of,omitempty"`       // The nodes that hold the acknowledged writes.
+	// The nodes that would pledge to the new epoch, that is, durably promise to reject the old primary.
+	Recruits []pgcluster.NodeID `json:"recruits,omitempty"`
+	Quorum   int                `json:"quorum,omitempty"` // The number of nodes in "of" that must pledge, unless the old primary pledges. It is 0 if no node must.
+	Of       []pgcluster.NodeID `json:"of,omitempty"`     // The nodes that hold the acknowledged writes.
 
 	To      pgcluster.NodeID   `json:"to,omitempty"`      // The node that would be promoted. It is empty if the operation is refused.
 	Why     string             `json:"why,omitempty"`     // The reason for choosing this node.
 	Refused string             `json:"refused,omitempty"` // The reason why the operation is impossible.
 	Missing []pgcluster.NodeID `json:"missing,omitempty"` // If the operation is refused, the unreachable nodes whose return could make it possible.
 
-	Sync     string        `json:"sync,omitempty"`   // The synchronous replication rule that the new primary would start with.
-	After    string        `json:"after,omitempty"`  // The reason why writes would still be blocked afterwards. It is empty if writes would continue.
-	SetAside int64         `json:"set_aside_bytes"`  // The old primary's unacknowledged WAL that the new primary lacks, according to the last reports, or -1 if unknown.
+	Sync  string `json:"sync,omitempty"`  // The synchronous replication rule that the new primary would start with.
+	After string `json:"after,omitempty"` // The reason why writes would still be blocked afterwards. It is empty if writes would continue.
+	// The bytes of unacknowledged WAL that only the old primary has, according to the last reports, or -1 if unknown.
+	SetAside int64         `json:"set_aside_bytes"`
 	Forced   *PlanForced   `json:"forced,omitempty"` // The plan that applies if the operator accepts data loss.
 	Nodes    []PlannedNode `json:"nodes"`
 }
 
-// PlanForced is what ForceFailover would do.
+// PlanForced is the dry run of a forced failover, in which the operator accepts data loss.
 //
 //openapi:inline
 type PlanForced struct {
@@ -48,7 +50,7 @@ type PlanForced struct {
 	Refused string           `json:"refused,omitempty"` // The reason why a forced failover is currently refused.
 }
 
-// WhyNone is the placeholder for a choice that needs no reason.
+// WhyNone is the value of PlannedNode.Why if the choice needs no reason.
 const WhyNone = string(explain.Irrelevant)
 
 // PlannedNode describes one data node in a Plan.
@@ -65,17 +67,17 @@ type PlannedNode struct {
 	Age      time.Duration      `json:"age_ns"`    // The age of the node's report, or -1 if there has been no report.
 }
 
-// Choice is a plan's verdict on a node.
+// Choice says whether a plan would promote a node.
 //
 //openapi:schema {"enum": ["chosen", "possible", "no", "primary"]}
 type Choice string
 
-// Choices.
+// Values of Choice.
 const (
-	ChoiceChosen   Choice = "chosen"
+	ChoiceChosen   Choice = "chosen"   // The node would be promoted.
 	ChoicePossible Choice = "possible" // The node is eligible, but another node is better.
-	ChoiceNo       Choice = "no"
-	ChoicePrimary  Choice = "primary" // The node is the current primary.
+	ChoiceNo       Choice = "no"       // The node would not be promoted.
+	ChoicePrimary  Choice = "primary"  // The node is the current primary.
 )
 
 // planner runs the rules on a copy of the state to predict their outcome.
@@ -102,7 +104,7 @@ func PlanFailover(s State, v View, p Policy, to pgcluster.NodeID) Plan {
 		out.Nodes = d.plannedNodes(func(pgcluster.NodeID) (Choice, explain.Fact) { return ChoiceNo, explain.Irrelevant })
 		return out
 	}
-	if held := d.asAssessment().heldFailover(); held != nil {
+	if held := d.asAssessment().blockedFailover(); held != nil {
 		out.Held = held.String()
 	}
 	if d.s.Op == nil {
@@ -146,16 +148,16 @@ func PlanFailover(s State, v View, p Policy, to pgcluster.NodeID) Plan {
 // primary's loss and returns that assumption as text.
 func (d *planner) simulateFailover() string {
 	f, lost := d.primaryLost()
-	supposed := ""
+	assumption := ""
 	if !lost {
 		id := d.s.Primary.Node
-		supposed = explain.Lost{Node: id}.String()
-		d.v = d.v.withSilentNode(id, d.p)
-		f = primaryLoss{reason: supposed}
+		assumption = explain.Lost{Node: id}.String()
+		d.v = d.v.withUnreachableNode(id, d.p)
+		f = primaryLoss{reason: assumption}
 	}
 	d.v.PhaseSince = d.v.Now
 	d.beginFailover(f)
-	return supposed
+	return assumption
 }
 
 // expectedRecruits returns the nodes that have pledged or would pledge.
@@ -194,12 +196,12 @@ func (d *planner) explainNoCandidate() (string, []pgcluster.NodeID) {
 			missing = append(missing, m.ID)
 		}
 	}
-	later, unread := d.v.withStartedStandbys(d.expectedRecruits())
+	later, unknownPosition := d.v.withStartedStandbys(d.expectedRecruits())
 	running := newAssessment(d.s, later, d.p)
-	if _, sure := running.safePosition(running.pledgedReports()); sure && len(unread) > 0 {
-		return explain.Unread{What: "no node is known to have everything before", Nodes: unread}.String(), missing
+	if _, sure := running.safePosition(running.pledgedReports()); sure && len(unknownPosition) > 0 {
+		return explain.Unread{What: "no node is known to have all acknowledged commits until", Nodes: unknownPosition}.String(), missing
 	}
-	return cmp.Or(running.recruitBlocker().String(), "no node that would pledge is known to have everything"), missing
+	return cmp.Or(running.recruitBlocker().String(), "no available node is known to have all acknowledged commits"), missing
 }
 
 // blockerAfterwards returns the reason why writes would be blocked after the operation, or "".
@@ -207,8 +209,8 @@ func (d *planner) blockerAfterwards() string {
 	op, n := d.s.Op, 0
 	for _, m := range d.s.dataMembers() {
 		_, ok := d.v.standby(m.ID, d.p)
-		back := op.Kind == KindSwitchover && m.ID == op.From
-		if (ok || back) && m.ID != op.To && d.s.mayJoinSyncSet(m.ID) {
+		rejoins := op.Kind == KindSwitchover && m.ID == op.From
+		if (ok || rejoins) && m.ID != op.To && d.s.mayJoinSyncSet(m.ID) {
 			n++
 		}
 	}
@@ -221,6 +223,7 @@ func (d *planner) blockerAfterwards() string {
 	return explain.AwaitStandbys{K: op.Sync.K}.String()
 }
 
+// divergedBytes returns how much WAL the old primary has beyond the chosen node's position, or -1 if unknown.
 func (d *planner) divergedBytes() int64 {
 	from, seen := d.v.Reports[d.s.Op.From]
 	to, ok := d.v.report(d.s.Op.To, d.p)
@@ -233,15 +236,15 @@ func (d *planner) divergedBytes() int64 {
 	return walGap(from.Report.Position.LSN, to.Position.LSN)
 }
 
-// walGap returns the bytes of WAL by which b is behind a, or 0 if b is ahead.
+// walGap returns the bytes of WAL by which b is behind a, or 0 if b is ahead. The result is capped to fit an int64.
 func walGap(a, b pgcluster.LSN) int64 { return int64(min(max(a, b)-b, 1<<62)) }
 
 // planForced simulates a forced failover on top of the plan. It also checks whether the real state s and view v would
 // refuse the request.
 func (d *planner) planForced(s State, v View, to pgcluster.NodeID) *PlanForced {
 	out := &PlanForced{}
-	_, now := ForceFailover(s, v, d.p, to, "")
-	out.Refused = refusalReason(now)
+	_, currentErr := ForceFailover(s, v, d.p, to, "")
+	out.Refused = refusalReason(currentErr)
 	next, err := ForceFailover(d.s, d.v, d.p, to, "")
 	if err != nil {
 		if out.Refused == "" {
@@ -249,17 +252,17 @@ func (d *planner) planForced(s State, v View, to pgcluster.NodeID) *PlanForced {
 		}
 		return out
 	}
-	later, unread := d.v.withStartedStandbys(d.expectedRecruits())
+	later, unknownPosition := d.v.withStartedStandbys(d.expectedRecruits())
 	later.PhaseSince = d.v.Now - max(d.p.Lease, d.p.RecruitWait)
 	if next, _ = Decide(next, later, d.p); next.Op.To == "" {
 		if out.Refused == "" {
-			out.Refused = "no node that is there could be promoted"
+			out.Refused = "no reachable node can be promoted"
 		}
 		return out
 	}
 	out.To, out.Loss = next.Op.To, next.Op.dataLoss()
-	if len(unread) > 0 {
-		out.Loss, out.Unknown = nil, explain.Unread{What: "how much is lost is known once", Nodes: unread}.String()
+	if len(unknownPosition) > 0 {
+		out.Loss, out.Unknown = nil, explain.Unread{What: "the amount of data loss is unknown until", Nodes: unknownPosition}.String()
 	}
 	return out
 }
@@ -284,7 +287,7 @@ func (p Plan) LastResort() (command, loss string) {
 	return p.ForceCommand(), f.Lacks()
 }
 
-// Lacks describes the data that would be lost.
+// Lacks returns a description of the data that the forced failover would lose.
 func (f PlanForced) Lacks() string {
 	switch {
 	case f.Loss != nil:
@@ -292,7 +295,7 @@ func (f PlanForced) Lacks() string {
 	case f.Unknown != "":
 		return f.Unknown
 	}
-	return "nothing is lost by what is known"
+	return "no data loss is known"
 }
 
 // refusalReason returns the reason of a *RefusedError, or "" for any other error and for nil.
@@ -303,8 +306,8 @@ func refusalReason(err error) string {
 	return ""
 }
 
-// withSilentNode returns v as it would be after Policy.Silence in which no node had contact with node id.
-func (v View) withSilentNode(id pgcluster.NodeID, p Policy) View {
+// withUnreachableNode returns v as it would be after Policy.Silence in which no node had contact with node id.
+func (v View) withUnreachableNode(id pgcluster.NodeID, p Policy) View {
 	reports := make(map[pgcluster.NodeID]Observation, len(v.Reports))
 	for n, o := range v.Reports {
 		if n != id {
@@ -341,17 +344,17 @@ func (v View) withPledges(ids []pgcluster.NodeID, epoch uint64) View {
 // standbys whose real WAL position is still unknown.
 func (v View) withStartedStandbys(ids []pgcluster.NodeID) (View, []pgcluster.NodeID) {
 	reports := maps.Clone(v.Reports)
-	var unread []pgcluster.NodeID
+	var unknownPosition []pgcluster.NodeID
 	for _, id := range ids {
 		o := reports[id]
 		if o.Report.Role == pgcluster.RoleStandby && !isPositionedStandby(o.Report) {
 			o.Report.Process, o.Report.PositionKnown = pgcluster.ProcessRunning, true
 			reports[id] = o
-			unread = append(unread, id)
+			unknownPosition = append(unknownPosition, id)
 		}
 	}
 	v.Reports = reports
-	return v, unread
+	return v, unknownPosition
 }
 
 // PlanSwitchover returns what Switchover would do.

@@ -25,7 +25,8 @@ func (d *assessment) plannedNode(id pgcluster.NodeID, c Choice, why string) Plan
 	return PlannedNode{ID: id, Choice: c, Why: why, State: n.State, Timeline: n.Timeline, LSN: n.LSN, Gap: n.Gap, Age: n.Age}
 }
 
-// explainChoices fills in the verdict and the reason for every node, assuming that all recruits have pledged.
+// explainChoices fills in the verdict and the reason for every node, assuming that all nodes in Plan.Recruits have
+// detached from the old primary.
 func (d *planner) explainChoices(out *Plan) {
 	ranked := d.rankCandidates()
 	out.Nodes = d.plannedNodes(func(id pgcluster.NodeID) (Choice, explain.Fact) {
@@ -68,7 +69,7 @@ func (d *planner) rankCandidates() []pgcluster.Report {
 	var out []pgcluster.Report
 	for _, m := range d.s.dataMembers() {
 		r, ok := pledged[m.ID]
-		if ok && !d.s.notPromotable(m.ID) && isPositionedStandby(r) && reachesFloor(r, floor) && d.onLineage(r) && !isFullLikePrimary(d.s, d.v, d.p, r) {
+		if ok && !d.s.notPromotable(m.ID) && d.hasRequiredWAL(r, floor) && !isFullLikePrimary(d.s, d.v, d.p, r) {
 			out = append(out, r)
 		}
 	}
@@ -142,11 +143,11 @@ func (d *planner) failoverPreference(a, b pgcluster.Report) explain.Fact {
 
 // switchoverChoice returns a switchover's verdict on node id. The argument r is the primary's report.
 func (d *planner) switchoverChoice(r pgcluster.Report, id pgcluster.NodeID, plan Plan) (Choice, explain.Fact) {
-	asked := plan.Asked
-	if asked != id {
-		asked = ""
+	requested := plan.Asked
+	if requested != id {
+		requested = ""
 	}
-	if !d.canSwitchTo(r, id, asked) {
+	if !d.canSwitchTo(r, id, requested) {
 		_, refusals := d.switchoverTarget(r, id)
 		if len(refusals) == 0 {
 			return ChoiceNo, explain.OnlyIfAsked
@@ -173,12 +174,12 @@ func (d *planner) switchoverChoice(r pgcluster.Report, id pgcluster.NodeID, plan
 	return ChoicePossible, explain.AtOnce
 }
 
-// canSwitchTo reports whether a switchover to node id is possible. The argument asked equals id if the operator named
-// the node.
-func (d *planner) canSwitchTo(r pgcluster.Report, id, asked pgcluster.NodeID) bool {
+// canSwitchTo reports whether a switchover to node id is possible. The argument requested equals id if the operator
+// named the node, and is "" otherwise. A node that is tagged nosync is chosen only by name.
+func (d *planner) canSwitchTo(r pgcluster.Report, id, requested pgcluster.NodeID) bool {
 	m, _ := d.s.Member(id)
 	best, _ := d.switchoverTarget(r, id)
-	return best == id && (asked == id || d.s.Sync.Durable.Has(id) || !m.NoSync)
+	return best == id && (requested == id || d.s.Sync.Durable.Has(id) || !m.NoSync)
 }
 
 // withoutSender returns r without the walsender for node id.

@@ -60,17 +60,17 @@ func TestPlanFailover(t *testing.T) {
 			name: "all is well: as if the primary's host were lost", state: steady(),
 			view: see(primary(at(108)), standby("n2", at(100)), standby("n3", at(104))),
 			want: []string{
-				`failover e2 n1 -> "n3" sync ANY 1 (n2)`, "supposed: n1 is lost with its host", "recruits: [n2 n3]", "set aside: 4",
-				"n1: primary, -", "n2: no, lacks 4 bytes that may be acknowledged", "n3: chosen, the only one that has everything and may be promoted",
+				`failover e2 n1 -> "n3" sync ANY 1 (n2)`, "supposed: n1 fails together with its host", "recruits: [n2 n3]", "set aside: 4",
+				"n1: primary, -", "n2: no, is missing 4 bytes of WAL that may contain acknowledged commits", "n3: chosen, the only promotable node with every acknowledged commit",
 			},
 		},
 		{
 			name: "somebody else is asked for", state: steady(), to: "n2",
 			view: see(primary(at(108)), standby("n2", at(100)), standby("n3", at(104))),
 			want: []string{
-				`failover e2 n1 -> "n3" sync ANY 1 (n2)`, "supposed: n1 is lost with its host", "recruits: [n2 n3]", "set aside: 4",
-				`forced: to "" refused "a standby still hears PostgreSQL on n1"`,
-				"n1: primary, -", "n2: no, lacks 4 bytes that may be acknowledged", "n3: chosen, the only one that has everything and may be promoted",
+				`failover e2 n1 -> "n3" sync ANY 1 (n2)`, "supposed: n1 fails together with its host", "recruits: [n2 n3]", "set aside: 4",
+				`forced: to "" refused "a standby still receives from PostgreSQL on n1"`,
+				"n1: primary, -", "n2: no, is missing 4 bytes of WAL that may contain acknowledged commits", "n3: chosen, the only promotable node with every acknowledged commit",
 			},
 		},
 		{
@@ -86,10 +86,10 @@ func TestPlanFailover(t *testing.T) {
 			name: "F19 a standby is silent: its return or the primary's is needed", state: steady(),
 			view: silent(see(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }, at(150)), standby("n2")), standby("n3"), time.Minute/2),
 			want: []string{
-				`failover e2 n1 -> "" sync `, "supposed: n1 is lost with its host", "recruits: [n2]",
+				`failover e2 n1 -> "" sync `, "supposed: n1 fails together with its host", "recruits: [n2]",
 				"refused: a failover needs one of: n1, n3", "missing: [n1 n3]",
-				`forced: to "n2" loses 50 within 0s refused "a standby still hears PostgreSQL on n1"`,
-				"n1: primary, -", "n2: no, it is not known to have everything", "n3: no, silent",
+				`forced: to "n2" loses 50 within 0s refused "a standby still receives from PostgreSQL on n1"`,
+				"n1: primary, -", "n2: no, is not known to have every acknowledged commit", "n3: no, is unreachable",
 			},
 		},
 		{
@@ -99,17 +99,17 @@ func TestPlanFailover(t *testing.T) {
 				`failover e2 n1 -> "" sync `, "recruits: [n2]",
 				"refused: a failover needs one of: n1, n3", "missing: [n1 n3]",
 				`forced: to "n2" loses 30 within 0s refused ""`,
-				"n1: primary, -", "n2: no, it is not known to have everything", "n3: no, silent",
+				"n1: primary, -", "n2: no, is not known to have every acknowledged commit", "n3: no, is unreachable",
 			},
 		},
 		{
 			name: "F20 power was gone, the primary's host for good, and another's disk: who is left is started first", state: steady(),
 			view: waited(see(standby("n2", crashed, unread), standby("n3", empty)), time.Minute),
 			want: []string{
-				`failover e2 n1 -> "" sync `, "supposed: n1 is lost with its host", "recruits: [n2]",
+				`failover e2 n1 -> "" sync `, "supposed: n1 fails together with its host", "recruits: [n2]",
 				"refused: a failover needs n1", "missing: [n1]",
-				`forced: to "n2", how much is lost is known once PostgreSQL runs on n2, refused ""`,
-				"n1: primary, -", "n2: no, crashed: its WAL's end is known once it runs", "n3: no, has no data",
+				`forced: to "n2", the amount of data loss is unknown until PostgreSQL runs on n2, refused ""`,
+				"n1: primary, -", "n2: no, crashed: the WAL position is unknown until PostgreSQL runs", "n3: no, has no data",
 			},
 		},
 		{
@@ -117,9 +117,9 @@ func TestPlanFailover(t *testing.T) {
 			view: see(primary(crashed), standby("n2"), standby("n3", at(90))),
 			want: []string{
 				`failover e2 n1 -> "n2" sync ANY 1 (n3)`,
-				"held: PostgreSQL on n1 crashed; nothing is done, because the cluster is paused until 1970-01-01T00:01:39Z: cables",
+				"held: PostgreSQL on n1 crashed; xpd takes no action, because the cluster is paused until 1970-01-01T00:01:39Z: cables",
 				"recruits: [n1 n2 n3]",
-				"n1: primary, -", "n2: chosen, the only one that has everything and may be promoted", "n3: no, lacks 10 bytes that may be acknowledged",
+				"n1: primary, -", "n2: chosen, the only promotable node with every acknowledged commit", "n3: no, is missing 10 bytes of WAL that may contain acknowledged commits",
 			},
 		},
 		{
@@ -127,37 +127,37 @@ func TestPlanFailover(t *testing.T) {
 			view: see(primary(crashed), standby("n2", crashed), standby("n3", crashed)),
 			want: []string{
 				`failover e2 n1 -> "n1" sync ANY 1 (n2, n3)`, "recruits: [n1]", "after: writes wait until a standby streams",
-				"n1: chosen, it has everything, and is started again where it is",
-				"n2: no, crashed: its WAL's end is known once it runs", "n3: no, crashed: its WAL's end is known once it runs",
+				"n1: chosen, has every acknowledged commit, and restarts as primary",
+				"n2: no, crashed: the WAL position is unknown until PostgreSQL runs", "n3: no, crashed: the WAL position is unknown until PostgreSQL runs",
 			},
 		},
 		{
 			name: "the last standby: writes wait afterwards", state: steadyWith(durable(1, "n2")),
 			view: see(primary(), standby("n2"), standby("n3", crashed)),
 			want: []string{
-				`failover e2 n1 -> "n2" sync ANY 1 (n1, n3)`, "supposed: n1 is lost with its host", "recruits: [n2 n3]",
+				`failover e2 n1 -> "n2" sync ANY 1 (n1, n3)`, "supposed: n1 fails together with its host", "recruits: [n2 n3]",
 				"after: writes wait until a standby streams",
-				"n1: primary, -", "n2: chosen, the only one that has everything and may be promoted",
-				"n3: no, crashed: its WAL's end is known once it runs",
+				"n1: primary, -", "n2: chosen, the only promotable node with every acknowledged commit",
+				"n3: no, crashed: the WAL position is unknown until PostgreSQL runs",
 			},
 		},
 		{
 			name: "nobody may be promoted", state: steadyWith(durable(1, "n2"), tagged(map[int]pgcluster.Member{2: {NoFailover: true}})),
 			view: see(primary(), standby("n2")),
 			want: []string{
-				`failover e2 n1 -> "" sync `, "supposed: n1 is lost with its host", "recruits: [n2]",
+				`failover e2 n1 -> "" sync `, "supposed: n1 fails together with its host", "recruits: [n2]",
 				"refused: a failover needs one of: n1; no other node has all of the WAL of n2, which must not be promoted (nofailover)",
-				"missing: [n1]", `forced: to "" refused "a standby still hears PostgreSQL on n1"`,
-				"n1: primary, -", "n2: no, must not be promoted (nofailover)", "n3: no, silent",
+				"missing: [n1]", `forced: to "" refused "a standby still receives from PostgreSQL on n1"`,
+				"n1: primary, -", "n2: no, must not be promoted (nofailover)", "n3: no, is unreachable",
 			},
 		},
 		{
 			name: "no commit waited", state: steadyWith(available, durable(0, "n2", "n3")), view: see(primary(func(r *pgcluster.Report) { r.Senders = nil }), standby("n2"), standby("n3")),
 			want: []string{
-				`failover e2 n1 -> "" sync `, "supposed: n1 is lost with its host", "recruits: [n2 n3]",
-				"refused: no commit waited for another node, so only n1 has everything", "missing: [n1]",
-				`forced: to "n2" loses 0 within 0s refused "a standby still hears PostgreSQL on n1"`,
-				"n1: primary, -", "n2: no, it is not known to have everything", "n3: no, it is not known to have everything",
+				`failover e2 n1 -> "" sync `, "supposed: n1 fails together with its host", "recruits: [n2 n3]",
+				"refused: commits had no synchronous standby, so only n1 has every acknowledged commit", "missing: [n1]",
+				`forced: to "n2" loses 0 within 0s refused "a standby still receives from PostgreSQL on n1"`,
+				"n1: primary, -", "n2: no, is not known to have every acknowledged commit", "n3: no, is not known to have every acknowledged commit",
 			},
 		},
 		{
@@ -167,7 +167,7 @@ func TestPlanFailover(t *testing.T) {
 			want: []string{
 				`failover e2 n1 -> "n2" sync ANY 1 (n1, n3)`, "recruits: [n2]", "after: writes wait until a standby streams", "set aside: 30",
 				`forced: to "n2" loses 30 within 0s refused ""`,
-				"n1: primary, -", "n2: chosen, it has most, and data loss is accepted", "n3: no, silent",
+				"n1: primary, -", "n2: chosen, has the most WAL, and data loss is accepted", "n3: no, is unreachable",
 			},
 		},
 		{
@@ -178,7 +178,7 @@ func TestPlanFailover(t *testing.T) {
 				standby("n4", at(110), func(r *pgcluster.Report) { r.Replayed = 105 }), standby("n5", at(120))),
 			want: []string{
 				`failover e2 n1 -> "n5" sync ANY 2 (n2, n3, n4)`, "recruits: [n1 n2 n3 n4 n5]",
-				"n1: primary, -", "n2: no, lacks 20 bytes that may be acknowledged", "n3: possible, n5 is better: 10 bytes more WAL than n3",
+				"n1: primary, -", "n2: no, is missing 20 bytes of WAL that may contain acknowledged commits", "n3: possible, n5 is better: 10 bytes more WAL than n3",
 				"n4: possible, n5 is better: 10 bytes more WAL than n4", "n5: chosen, 10 bytes more WAL than n3",
 			},
 		},
@@ -188,15 +188,15 @@ func TestPlanFailover(t *testing.T) {
 			}),
 			view: see(primary(), standby("n2"), standby("n3", onTimeline2(1))),
 			want: []string{
-				`failover e2 n1 -> "n3" sync ANY 1 (n2)`, "supposed: n1 is lost with its host", "recruits: [n2 n3]",
-				"n1: primary, -", "n2: no, its WAL does not pass through 2:0/64, which may be acknowledged",
-				"n3: chosen, the only one that has everything and may be promoted",
+				`failover e2 n1 -> "n3" sync ANY 1 (n2)`, "supposed: n1 fails together with its host", "recruits: [n2 n3]",
+				"n1: primary, -", "n2: no, has WAL that diverges before 2:0/64, and commits up to that position may be acknowledged",
+				"n3: chosen, the only promotable node with every acknowledged commit",
 			},
 		},
 		{
 			name: "another operation is under way", state: switching(failover.PhaseStop), view: see(primary(), standby("n2"), standby("n3")),
 			want: []string{
-				`failover e0 n1 -> "" sync `, "refused: a switchover is under way (phase stop)",
+				`failover e0 n1 -> "" sync `, "refused: a switchover is in progress (phase stop)",
 				"n1: primary, -", "n2: no, -", "n3: no, -",
 			},
 		},
@@ -261,14 +261,14 @@ func TestPlanSwitchover(t *testing.T) {
 			name: "the first of equals", state: steady(), view: whole,
 			want: []string{
 				`switchover e2 n1 -> "n2" sync ANY 1 (n3)`, "n1: primary, -",
-				"n2: chosen, like n3 in all, and first by name", "n3: possible, n2 is better: like n3 in all, and first by name",
+				"n2: chosen, tied with n3, and first by name", "n3: possible, n2 is better: tied with n3, and first by name",
 			},
 		},
 		{
 			name: "asked for", state: steady(), view: whole, to: "n3",
 			want: []string{
 				`switchover e2 n1 -> "n3" sync ANY 1 (n2)`, "n1: primary, -",
-				"n2: possible, could take over at once", "n3: chosen, asked for",
+				"n2: possible, could take over immediately", "n3: chosen, the requested node",
 			},
 		},
 		{
@@ -282,7 +282,7 @@ func TestPlanSwitchover(t *testing.T) {
 			name: "nosync: only by name", state: with(steadyWith(durable(1, "n2")), tagged(map[int]pgcluster.Member{3: {NoSync: true}})), view: whole,
 			want: []string{
 				`switchover e2 n1 -> "n2" sync ANY 1 (n1, n3)`, "n1: primary, -",
-				"n2: chosen, the only one that can take over at once", "n3: no, nosync: only if it is asked for",
+				"n2: chosen, the only node that can take over immediately", "n3: no, is promoted only on request (nosync)",
 			},
 		},
 		{
@@ -299,7 +299,7 @@ func TestPlanSwitchover(t *testing.T) {
 			}), standby("n2"), standby("n3")), state: steady(),
 			want: []string{
 				`switchover e2 n1 -> "n3" sync ANY 1 (n2)`, "n1: primary, -",
-				"n2: no, has 39 MiB to replay before it could take writes", "n3: chosen, the only one that can take over at once",
+				"n2: no, has 39 MiB of WAL to replay before it could accept writes", "n3: chosen, the only node that can take over immediately",
 			},
 		},
 		{
@@ -311,7 +311,7 @@ func TestPlanSwitchover(t *testing.T) {
 		},
 		{
 			name: "the primary is silent", state: steady(), view: see(standby("n2"), standby("n3")),
-			want: []string{`switchover e0 n1 -> "" sync `, "refused: the primary n1 does not report", "n1: primary, -", "n2: no, -", "n3: no, -"},
+			want: []string{`switchover e0 n1 -> "" sync `, "refused: the primary n1 is unreachable or not running", "n1: primary, -", "n2: no, -", "n3: no, -"},
 		},
 	}
 	for _, tt := range tests {

@@ -17,7 +17,7 @@ func (d *reconciler) finishReclones(up pgcluster.Report) {
 		case a.Cancelled:
 			d.endAbsence(id, "cancelled: "+a.Reason)
 		case d.isCaughtUpInEpoch(up, id, d.epoch()):
-			d.endAbsence(id, fmt.Sprintf("its data are a copy of %s's: %s", up.Node, a.Reason))
+			d.endAbsence(id, fmt.Sprintf("recloned from %s: %s", up.Node, a.Reason))
 		}
 	}
 }

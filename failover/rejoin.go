@@ -7,8 +7,8 @@ import (
 )
 
 // reconcileStandbys orders every other data node to follow the primary, whose report is up. After a change of primary,
-// stopped nodes wait for Policy.Settled if commits do not need them. A rewind forces a checkpoint and a clone reads all
-// data, which would slow the primary just when it serves the waiting clients.
+// stopped nodes wait for the delay Policy.Settled if commits do not need them. A rewind forces a checkpoint and a clone
+// reads all data, which would slow the primary just when it serves the waiting clients.
 func (d *reconciler) reconcileStandbys(up pgcluster.Report) {
 	sync := d.s.Sync.target()
 	busy := d.v.Now-d.v.PhaseSince < d.p.Settled && sync.K > 0 && countStreaming(up, sync) >= sync.K
@@ -19,10 +19,10 @@ func (d *reconciler) reconcileStandbys(up pgcluster.Report) {
 	}
 }
 
-// followNewPrimary orders the other nodes to follow the new primary, whose report is up, while the primary is still
-// closed. Stopped nodes wait if the barrier does not need them, because a rewind or a clone would load the primary's
-// disk. A standby that was repointed before the promotion gets no new order, because an order with the new timeline
-// would make the standby start over.
+// followNewPrimary orders the other nodes to follow the new primary, whose report is up, before that primary accepts
+// clients. Stopped nodes wait if the primary's first commit (the barrier) does not need them, because a rewind or a
+// clone would load the primary's disk. A standby that was ordered to follow before the promotion gets no new order,
+// because an order with the new timeline would make the standby start over.
 func (d *reconciler) followNewPrimary(up pgcluster.Report) {
 	running := 0
 	for _, m := range d.s.dataMembers() {
@@ -30,12 +30,12 @@ func (d *reconciler) followNewPrimary(up pgcluster.Report) {
 			running++
 		}
 	}
-	all := running < d.nextK() || d.v.Now-d.v.PhaseSince >= d.p.RecruitWait
+	includeStopped := running < d.nextK() || d.v.Now-d.v.PhaseSince >= d.p.RecruitWait
 	for _, m := range d.s.dataMembers() {
 		if shouldDeferClone(&d.snapshot, m.ID) {
 			continue
 		}
-		if r, ok := d.v.report(m.ID, d.p); ok && m.ID != up.Node && (all || (r.Running() && !d.isRepointed(r, up))) {
+		if r, ok := d.v.report(m.ID, d.p); ok && m.ID != up.Node && (includeStopped || (r.Running() && !d.isRepointed(r, up))) {
 			d.follow(r, up)
 		}
 	}
@@ -44,8 +44,8 @@ func (d *reconciler) followNewPrimary(up pgcluster.Report) {
 // isRepointed reports whether the running standby r was ordered to follow up in this epoch.
 func (d *snapshot) isRepointed(r, up pgcluster.Report) bool {
 	o := r.Order
-	return o.Kind == pgcluster.OrderFollow && o.Stamp.Epoch == d.epoch() && o.Upstream == up.Node &&
-		r.Running() && r.Role == pgcluster.RoleStandby
+	ordered := o.Kind == pgcluster.OrderFollow && o.Stamp.Epoch == d.epoch() && o.Upstream == up.Node
+	return ordered && r.Running() && r.Role == pgcluster.RoleStandby
 }
 
 // follow orders r's node to follow up, unless the node has already accepted the same order.
@@ -53,8 +53,8 @@ func (d *reconciler) follow(r, up pgcluster.Report) {
 	if d.orderAbsent(r) {
 		return
 	}
-	// This also applies to a node without data, because a clone for an epoch that never opened may finish at any
-	// moment.
+	// A node without data may need a reclone too, because a clone from an epoch that never opened (whose primary never
+	// accepted clients) may finish at any moment.
 	old := predatesRestore(d.s, r)
 	reclone := old || (lastEpoch(r) != d.epoch() && d.hasUnopenedWAL(r) && !d.sharesHistory(r))
 	if d.s.mayInstallNewData(r) && d.epoch() == d.s.Generation.Epoch+1 {
@@ -64,21 +64,21 @@ func (d *reconciler) follow(r, up pgcluster.Report) {
 		d.order(pgcluster.Order{Node: r.Node, Kind: pgcluster.OrderRecruit})
 		return
 	}
-	copied, recloneOrdered := d.recloneFor(r)
-	// A crashed server stays down until its agent receives the order again.
+	recloneRequest, recloneOrdered := d.recloneFor(r)
 	next := d.presetSync(r.Node)
-	upToDate := r.Process != pgcluster.ProcessCrashed && r.Order.Kind == pgcluster.OrderFollow && r.Order.Stamp.Epoch == d.epoch() &&
-		r.Order.Upstream == up.Node && r.Order.Timeline == up.Lineage.Current() && r.Order.Reclone == reclone && recloneOrdered &&
-		r.Order.Sync == next.Names()
-	if !upToDate {
+	sameUpstream := r.Order.Kind == pgcluster.OrderFollow && r.Order.Stamp.Epoch == d.epoch() && r.Order.Upstream == up.Node
+	sameOrder := sameUpstream && r.Order.Timeline == up.Lineage.Current() && r.Order.Reclone == reclone && r.Order.Sync == next.Names()
+	// A crashed server stays down until its agent receives the order again.
+	if r.Process == pgcluster.ProcessCrashed || !sameOrder || !recloneOrdered {
 		d.order(pgcluster.Order{
 			Node: r.Node, Kind: pgcluster.OrderFollow, Upstream: up.Node, Lineage: up.Lineage, Reclone: reclone,
-			Clone: copied.ID, Discard: copied.Discard, Void: copied.Cancelled, Sync: next, Superseded: old,
+			Clone: recloneRequest.ID, Discard: recloneRequest.Discard, Void: recloneRequest.Cancelled, Sync: next, Superseded: old,
 		})
 	}
 }
 
-// epoch returns the epoch that is being opened, or is open.
+// epoch returns the epoch for new orders: the epoch that the running operation will open, or the current primary's epoch
+// if no operation has started to replace the primary.
 func (d *snapshot) epoch() uint64 {
 	if op := d.s.Op; op != nil && op.Phase != PhasePrepare && op.Phase != PhaseCheckpoint && op.Phase != PhaseRestart {
 		return op.Epoch
@@ -100,21 +100,23 @@ func (d *snapshot) hasUnopenedWAL(r pgcluster.Report) bool {
 	return promotionPending(r) || !r.PositionKnown || r.Position.Timeline > d.s.timelineBefore(epoch)
 }
 
-// promotionPending reports whether a standby was ordered to lead and may yet be promoted.
+// promotionPending reports whether a standby was ordered to become primary and may yet be promoted.
 func promotionPending(r pgcluster.Report) bool {
 	return r.Role == pgcluster.RoleStandby && r.Led > r.Followed
 }
 
 // isPositionUncertain reports whether a standby may still write WAL from an epoch that never opened, as a hung server
-// can when it resumes. A pledge guarantees that no WAL follows the reported position. A node with a follow order of
-// this epoch has pledged earlier, and withdraws the pledge when it starts to follow.
+// can when it resumes. A pledge (the node's durable promise to reject older epochs) guarantees that no WAL follows the
+// reported position. A node with a follow order of this epoch has pledged earlier, and withdraws the pledge when it
+// starts to follow.
 func (d *snapshot) isPositionUncertain(r pgcluster.Report) bool {
 	epoch := lastEpoch(r)
 	ordered := r.Order.Kind == pgcluster.OrderFollow && r.Order.Stamp.Epoch == d.epoch()
-	return r.Role == pgcluster.RoleStandby && epoch != 0 && epoch != d.epoch() && !d.s.wasOpened(epoch) && r.Recruited != d.epoch() && !ordered
+	followedUnopened := r.Role == pgcluster.RoleStandby && epoch != 0 && epoch != d.epoch() && !d.s.wasOpened(epoch)
+	return followedUnopened && r.Recruited != d.epoch() && !ordered
 }
 
-// baseOf returns the origin of the WAL of the chosen node to.
+// baseOf returns the epoch and the timeline from which the WAL of node to, the future primary, descends.
 func (d *snapshot) baseOf(to pgcluster.NodeID) Base {
 	r, ok := d.v.report(to, d.p)
 	switch {

@@ -6,8 +6,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// maxFormerMembers limits the names in State.Gone. Once a name drops out, it can be reused, and only a new CA keeps the
-// former host out.
+// maxFormerMembers limits the names of former members in State.Gone. Once a name drops out of the list, the name can be
+// reused, and only a new certificate authority keeps the former host out.
 const maxFormerMembers = 200
 
 // Removed reports whether id is a former member. It returns false for an unknown name, because a lagging node may be

@@ -37,18 +37,18 @@ func EndMaintenance(s State, v View, _ Policy, id pgcluster.NodeID, reason strin
 	return s.withoutAbsence(v, id, AbsenceMaintenance, "is not in maintenance", reason)
 }
 
-// refuseUntil returns the reason why until is invalid as the end of a pause or maintenance, or "".
-func refuseUntil(what string, until time.Time, v View) string {
+// refuseUntil returns the reason why until is an invalid end time, or "". The argument period is "pause" or "maintenance".
+func refuseUntil(period string, until time.Time, v View) string {
 	switch left := until.Sub(v.Wall); {
 	case left <= 0:
-		return fmt.Sprintf("a %s until %s would be over already", what, explain.Time(until))
+		return fmt.Sprintf("the %s would end at %s, which is in the past", period, explain.Time(until))
 	case left > maxPause:
-		return fmt.Sprintf("a %s may last for %s at most", what, maxPause)
+		return fmt.Sprintf("the %s can last at most %s", period, maxPause)
 	}
 	return ""
 }
 
-// refuseAbsence returns a *RefusedError if node id cannot be made absent now.
+// refuseAbsence returns a *RefusedError if node id cannot be taken out of service now.
 func (d *request) refuseAbsence(id pgcluster.NodeID) error {
 	if err := d.s.requireStable(); err != nil {
 		return err
@@ -57,15 +57,15 @@ func (d *request) refuseAbsence(id pgcluster.NodeID) error {
 	a, absent := d.s.Absent[id]
 	switch {
 	case !known:
-		return &RefusedError{fmt.Sprintf("there is no node %q", id)}
+		return &RefusedError{fmt.Sprintf("the cluster has no node %q", id)}
 	case absent:
-		return &RefusedError{fmt.Sprintf("%s is left out already (%s): %s ends that", id, a, a.Ends(id))}
+		return &RefusedError{fmt.Sprintf("%s is already out of service (%s): run %s first", id, a, a.Ends(id))}
 	case m.Leaving:
 		return &RefusedError{fmt.Sprintf("%s is being removed", id)}
 	case d.s.Paused != nil:
-		return &RefusedError{"the cluster is paused, so that no node can leave the sync set: pgctl resume first"}
+		return &RefusedError{"the cluster is paused, so no node can leave the sync set: run pgctl resume first"}
 	case id == d.s.Primary.Node:
-		return &RefusedError{fmt.Sprintf("%s is primary: switch over first: pgctl switchover", id)}
+		return &RefusedError{fmt.Sprintf("%s is the primary: run pgctl switchover first", id)}
 	}
 	without := d.s.setAbsence(id, Absence{})
 	if refusal := without.refuseSyncRemoval(d.v, d.p, id); refusal != "" {
@@ -85,7 +85,7 @@ func (d *request) refuseMajorityLoss(id pgcluster.NodeID) string {
 		}
 	}
 	if majority := len(d.s.Members)/2 + 1; reachable < majority {
-		return fmt.Sprintf("Raft needs %d of %d nodes, and only %d would be sure to be there without %s: bring one back, "+
+		return fmt.Sprintf("Raft needs %d of %d nodes, and only %d would be reachable and not in maintenance without %s: bring a node back, "+
 			"or add a node or a witness first (pgctl node add)", majority, len(d.s.Members), reachable, id)
 	}
 	return ""
@@ -98,7 +98,7 @@ func (s State) withoutAbsence(v View, id pgcluster.NodeID, kind AbsenceKind, mis
 		return s, &RefusedError{fmt.Sprintf("%s %s", id, mismatch)}
 	}
 	if reason == "" {
-		reason = "asked for"
+		reason = defaultReason
 	}
 	d := newDraft(s.clone(), v)
 	d.endAbsence(id, reason)
@@ -113,15 +113,15 @@ func Fence(s State, v View, p Policy, id pgcluster.NodeID, reason string) (State
 	m, known := s.Member(id)
 	switch _, ok := v.report(id, p); {
 	case known && m.Witness:
-		return s, &RefusedError{fmt.Sprintf("%s is a witness: it has no PostgreSQL to stop", id)}
+		return s, &RefusedError{fmt.Sprintf("%s is a witness and has no PostgreSQL to stop", id)}
 	case id != s.Primary.Node || !known:
 		if err := d.refuseAbsence(id); err != nil {
 			return s, err
 		}
 	case s.isAbsent(id):
-		return s, &RefusedError{fmt.Sprintf("%s is fenced already: %s ends that", id, s.Absent[id].Ends(id))}
+		return s, &RefusedError{fmt.Sprintf("%s is already fenced: to remove the fence, run %s", id, s.Absent[id].Ends(id))}
 	case !ok:
-		return s, &RefusedError{fmt.Sprintf("the xpd of %s does not report, so that nobody would stop its PostgreSQL", id)}
+		return s, &RefusedError{fmt.Sprintf("xpd on %s is unreachable, so it cannot stop its PostgreSQL", id)}
 	default:
 		if err := s.requireStable(); err != nil {
 			return s, err

@@ -8,8 +8,8 @@ import (
 )
 
 // ForceFailover starts or continues a failover without a quorum. It promotes node to, or the best reachable standby if
-// to is empty, although that node may lack acknowledged commits. WAL that only unreachable nodes have is abandoned, and
-// is saved as diverged WAL when they return. It returns a *RefusedError if a lossless failover is possible or the
+// to is empty, although that node may be missing acknowledged commits. WAL that only unreachable nodes have is abandoned, and
+// is saved as diverged WAL when those nodes return. It returns a *RefusedError if a lossless failover is possible or the
 // primary may still be working.
 func ForceFailover(s State, v View, p Policy, to pgcluster.NodeID, reason string) (State, error) {
 	d := newRequest(s.clone(), v, p)
@@ -17,7 +17,7 @@ func ForceFailover(s State, v View, p Policy, to pgcluster.NodeID, reason string
 		return s, &RefusedError{refusal}
 	}
 	if reason == "" {
-		reason = "asked for"
+		reason = defaultReason
 	}
 	if d.s.Op == nil {
 		d.s.Primary.Access = AccessClosed
@@ -26,7 +26,7 @@ func ForceFailover(s State, v View, p Policy, to pgcluster.NodeID, reason string
 	d.s.Op.InPlace = false
 	forced := Forced{To: to, Reason: reason}
 	if before := d.s.Op.Forced; before != nil {
-		forced.Loss = before.Loss // The floor has been lowered permanently.
+		forced.Loss = before.Loss // The earlier forced choice has permanently lowered State.Floor, so its loss remains.
 	}
 	d.s.Op.Forced = &forced
 	d.record(Event{
@@ -36,55 +36,56 @@ func ForceFailover(s State, v View, p Policy, to pgcluster.NodeID, reason string
 	return d.s, nil
 }
 
+// refuseForce returns the reason why a forced failover to node to (or to any standby, if to is empty) is refused, or "".
 func (d *request) refuseForce(to pgcluster.NodeID) string {
 	m, known := d.s.Member(to)
 	switch op := d.s.Op; {
 	case to != "" && (!known || !m.Data()):
-		return fmt.Sprintf("there is no node %q with a PostgreSQL", to)
+		return fmt.Sprintf("the cluster has no node %q that runs PostgreSQL", to)
 	case len(d.s.Epochs) == 0:
 		return "the cluster has not started yet"
 	case op != nil && op.Phase != PhaseRecruit:
-		return op.busyReason() + ", which lacks no data"
+		return op.busyReason() + ", and does not need to be forced"
 	case op != nil && op.Forced != nil && op.Forced.To == to:
-		return "data loss is accepted already"
+		return "data loss has already been accepted"
 	case op != nil:
-		if sure, ok := d.chooseCandidate(); ok {
-			return fmt.Sprintf("nothing need be lost: %s has everything", sure)
+		if candidate, ok := d.chooseCandidate(); ok {
+			return fmt.Sprintf("no data loss is necessary: %s has all acknowledged commits", candidate)
 		}
 	default:
-		if refusal := d.refuseDeposing(); refusal != "" {
+		if refusal := d.refuseReplacingPrimary(); refusal != "" {
 			return refusal
 		}
 	}
 	for _, m := range d.s.dataMembers() {
-		// A standby whose PostgreSQL is down counts, because it is started when it pledges.
+		// A standby whose PostgreSQL is down is accepted, because the failover starts that PostgreSQL.
 		if r, ok := d.v.report(m.ID, d.p); ok && r.Role == pgcluster.RoleStandby && (to == "" || to == m.ID) {
 			return ""
 		}
 	}
-	return "no standby is there to be promoted"
+	return "no standby is available for promotion"
 }
 
-// refuseDeposing returns the reason why a forced failover must not replace the primary, or "".
-func (d *request) refuseDeposing() string {
+// refuseReplacingPrimary returns the reason why a forced failover must not replace the primary, or "".
+func (d *request) refuseReplacingPrimary() string {
 	id := d.s.Primary.Node
 	f, lost := d.primaryLost()
 	r, ok := d.v.report(id, d.p)
 	switch {
 	case d.s.isFenced(id) && d.canReplacePrimary():
-		return "nothing need be lost: pgctl switchover lets a standby take over from the fenced primary"
+		return "no data loss is necessary: run pgctl switchover to promote a standby in place of the fenced primary"
 	case d.s.isFenced(id) && ok && r.Down():
 		return ""
 	case lost && d.s.Paused != nil:
-		return "nothing need be lost: end the pause, and a failover begins"
+		return "no data loss is necessary: run pgctl resume, and a failover starts automatically"
 	case lost:
-		return "nothing need be lost: a failover begins by itself: " + f.reason
+		return "no data loss is necessary, because a failover starts automatically: " + f.reason
 	case d.anyStandbyReachesPrimary():
-		return fmt.Sprintf("a standby still hears PostgreSQL on %s", id)
+		return fmt.Sprintf("a standby still receives from PostgreSQL on %s", id)
 	case ok && r.AnsweredAgo < d.p.Hung:
-		return fmt.Sprintf("the primary %s is there", id)
-	case !ok && d.v.silentFor(id) < d.p.Silence:
-		return fmt.Sprintf("the primary %s was heard of %s ago", id, explain.Tenths(d.v.silentFor(id)))
+		return fmt.Sprintf("the primary %s is reachable", id)
+	case !ok && d.v.timeSinceReport(id) < d.p.Silence:
+		return fmt.Sprintf("the primary %s was still reachable %s ago", id, explain.Tenths(d.v.timeSinceReport(id)))
 	}
 	return ""
 }

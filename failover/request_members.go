@@ -24,31 +24,32 @@ func AddMember(s State, v View, p Policy, m pgcluster.Member) (State, error) {
 		return s, &RefusedError{err.Error()}
 	}
 	if slices.ContainsFunc(s.Gone, m.ID.Like) {
-		return s, &RefusedError{fmt.Sprintf("%s was removed before: what it pledged and voted is forgotten, and may still be "+
-			"counted on, so take a name that is new", m.ID)}
+		return s, &RefusedError{fmt.Sprintf("%s is the name of a removed node, whose pledges and Raft votes are lost but may still be "+
+			"relied on: choose a new name", m.ID)}
 	}
 	data := 0
 	for _, o := range s.Members {
 		if o.ID.Like(m.ID) {
-			return s, &RefusedError{fmt.Sprintf("there is a node %s already", o.ID)}
+			return s, &RefusedError{fmt.Sprintf("the cluster already has a node %s", o.ID)}
 		}
-		if r, ok := v.report(o.ID, p); ok && !r.AnyName && !m.ID.Plain() { // As primary, this older xpd could not create the new node's slot and would never open.
-			return s, &RefusedError{fmt.Sprintf("the xpd of %s knows no names with capitals or hyphens: upgrade it first, or take another name", o.ID)}
+		// As primary, an older xpd could not create the new node's replication slot and would never accept clients.
+		if r, ok := v.report(o.ID, p); ok && !r.AnyName && !m.ID.Plain() {
+			return s, &RefusedError{fmt.Sprintf("xpd on %s does not support node names with capitals or hyphens: upgrade xpd first, or choose another name", o.ID)}
 		}
 		if addr, taken := sharedAddr(o, m); taken {
-			return s, &RefusedError{fmt.Sprintf("%s uses address %s already", o.ID, addr)}
+			return s, &RefusedError{fmt.Sprintf("%s already uses address %s", o.ID, addr)}
 		}
 		if o.Data() {
 			data++
 		}
 	}
 	if m.Data() && data >= maxDataMembers {
-		return s, &RefusedError{fmt.Sprintf("there are %d nodes with a PostgreSQL already", data)}
+		return s, &RefusedError{fmt.Sprintf("the cluster already has %d nodes that run PostgreSQL, which is the maximum", data)}
 	}
 	m.Leaving = false
 	members := append(slices.Clone(s.Members), m)
 	slices.SortFunc(members, func(a, b pgcluster.Member) int { return cmp.Compare(a.ID, b.ID) })
-	return s.withMembers(v, members, "added", m.ID, "asked for"), nil
+	return s.withMembers(v, members, "added", m.ID, defaultReason), nil
 }
 
 // RemoveMember marks node id as leaving. The node leaves the sync set, whether or not it is reachable, and Decide then
@@ -61,11 +62,11 @@ func RemoveMember(s State, v View, p Policy, id pgcluster.NodeID) (State, error)
 	m, known := s.Member(id)
 	switch {
 	case !known:
-		return s, &RefusedError{fmt.Sprintf("there is no node %q", id)}
+		return s, &RefusedError{fmt.Sprintf("the cluster has no node %q", id)}
 	case m.Leaving:
-		return s, &RefusedError{fmt.Sprintf("%s is being removed already", id)}
+		return s, &RefusedError{fmt.Sprintf("%s is already being removed", id)}
 	case id == s.Primary.Node:
-		return s, &RefusedError{fmt.Sprintf("%s is primary: switch over to another node first", id)}
+		return s, &RefusedError{fmt.Sprintf("%s is the primary: switch over to another node first", id)}
 	}
 	m.Leaving = true
 	next, err := s.changeMember(v, p, m, "leaving")
@@ -80,24 +81,25 @@ func RemoveMember(s State, v View, p Policy, id pgcluster.NodeID) (State, error)
 
 // refuseQuorumLoss returns a refusal if Raft would lose its majority once id and the other leaving members are gone,
 // and otherwise "". Without a majority, the removal could not be reverted. Removing an unreachable node is always
-// allowed, because it costs no vote. After a recovery, none of the lost nodes is a voter.
+// allowed, because it costs no vote. After Raft is recovered from a lost majority, none of the lost nodes is a voter.
 func (s State) refuseQuorumLoss(v View, p Policy, id pgcluster.NodeID) string {
 	if _, ok := v.report(id, p); !ok {
 		return ""
 	}
-	left, dead := 0, []pgcluster.NodeID(nil)
+	remaining, unreachable := 0, []pgcluster.NodeID(nil)
 	for _, m := range s.Members {
 		if m.Leaving {
 			continue
 		}
-		left++
+		remaining++
 		if _, ok := v.report(m.ID, p); !ok {
-			dead = append(dead, m.ID)
+			unreachable = append(unreachable, m.ID)
 		}
 	}
-	if majority := left/2 + 1; left-len(dead) < majority {
-		return fmt.Sprintf("Raft would need %d of the %d nodes that are left without %s, and %d of them answer (silent: %s): "+
-			"bring one of those back or remove it first, or add a node or a witness (pgctl node add)", majority, left, id, left-len(dead), explain.List(dead))
+	if majority := remaining/2 + 1; remaining-len(unreachable) < majority {
+		return fmt.Sprintf("Raft would need %d of the %d nodes that remain without %s, and only %d would respond (unreachable: %s): "+
+			"bring an unreachable node back or remove it first, or add a node or a witness (pgctl node add)",
+			majority, remaining, id, remaining-len(unreachable), explain.List(unreachable))
 	}
 	return ""
 }
@@ -110,44 +112,45 @@ func ChangeMember(s State, v View, p Policy, m pgcluster.Member) (State, error) 
 	}
 	old, known := s.Member(m.ID)
 	if !known {
-		return s, &RefusedError{fmt.Sprintf("there is no node %q", m.ID)}
+		return s, &RefusedError{fmt.Sprintf("the cluster has no node %q", m.ID)}
 	}
 	tags := old
 	tags.Zone, tags.Priority, tags.NoFailover, tags.NoSync = m.Zone, m.Priority, m.NoFailover, m.NoSync
 	tags.Delay = m.Delay
 	switch {
 	case m.Delay > 0 && m.ID == s.Primary.Node:
-		return s, &RefusedError{fmt.Sprintf("%s is the primary, and only a standby can have a delay: pgctl switchover first", m.ID)}
+		return s, &RefusedError{fmt.Sprintf("%s is the primary, and only a standby can have a delay: run pgctl switchover first", m.ID)}
 	case tags != m:
-		return s, &RefusedError{fmt.Sprintf("only the tags of %s can change: a node tells new addresses itself, when it is started with them", m.ID)}
+		return s, &RefusedError{fmt.Sprintf("only the tags of %s can be changed: to change its addresses, start the node with the new addresses", m.ID)}
 	case m == old:
 		return s, nil
 	}
 	return s.changeMember(v, p, m, "changed")
 }
 
-// changeMember replaces member m.ID with m, if enough nodes remain for commits and failovers.
+// changeMember replaces member m.ID with m and records an event of the given kind, if enough nodes remain for commits
+// and failovers.
 func (s State) changeMember(v View, p Policy, m pgcluster.Member, kind string) (State, error) {
 	members := slices.Clone(s.Members)
-	waited, promotable := 0, 0
+	syncCapable, promotable := 0, 0
 	for i, o := range members {
 		if o.ID == m.ID {
 			members[i], o = m, m
 		}
 		if canBeSync(o) {
-			waited++
+			syncCapable++
 		}
 		if canBeSync(o) && !o.NoFailover {
 			promotable++
 		}
 	}
-	if least := s.minK() + 1; waited < least && m.Data() {
-		return s, &RefusedError{fmt.Sprintf("a commit must be on %d nodes, and only %d would be left for that", least, waited)}
+	if least := s.minK() + 1; syncCapable < least && m.Data() {
+		return s, &RefusedError{fmt.Sprintf("each commit must be stored on %d nodes, and only %d would remain eligible", least, syncCapable)}
 	}
 	if promotable == 0 && m.Data() {
-		return s, &RefusedError{"no node would be left that may be promoted"}
+		return s, &RefusedError{"no remaining node could be promoted"}
 	}
-	next := s.withMembers(v, members, kind, m.ID, "asked for")
+	next := s.withMembers(v, members, kind, m.ID, defaultReason)
 	if refusal := next.refuseSyncRemoval(v, p, m.ID); refusal != "" {
 		return s, &RefusedError{refusal}
 	}
@@ -163,7 +166,7 @@ func (s State) refuseSyncRemoval(v View, p Policy, id pgcluster.NodeID) string {
 	}
 	r, ok := v.report(s.Primary.Node, p)
 	if !ok {
-		return fmt.Sprintf("commits wait for %s, and the primary %s does not report which others stream", id, s.Primary.Node)
+		return fmt.Sprintf("commits wait for %s, and the primary %s is unreachable, so it is unknown which other standbys are streaming", id, s.Primary.Node)
 	}
 	var others pgcluster.SyncSet
 	for _, m := range s.Members {
@@ -172,22 +175,25 @@ func (s State) refuseSyncRemoval(v View, p Policy, id pgcluster.NodeID) string {
 		}
 	}
 	if len(others.Members) == 0 && k > 0 {
-		return fmt.Sprintf("commits wait for %s, and no other standby may be waited for: bring one back, end its maintenance or add one first", id)
+		return fmt.Sprintf("commits wait for %s, and no other standby can be synchronous: first bring a standby back, end its maintenance or add a standby", id)
 	}
 	if n := countStreaming(r, others); n < k {
-		return fmt.Sprintf("commits wait for %s, and of the others (%s) only %d of the %d that are needed stream: bring one back or add one first",
+		return fmt.Sprintf("commits wait for %s, and too few other standbys (%s) are streaming (%d of %d required): first bring a standby back or add a standby",
 			id, explain.List(others.Members), n, k)
 	}
 	return ""
 }
 
-// requireStable returns a *RefusedError during an operation or while no primary is open.
+// noOpenPrimary is the refusal for requests that need a primary that accepts clients.
+const noOpenPrimary = "the cluster has no primary that accepts writes"
+
+// requireStable returns a *RefusedError during an operation or while no primary accepts clients.
 func (s State) requireStable() error {
 	if s.Op != nil {
 		return &RefusedError{s.Op.busyReason()}
 	}
 	if s.Primary.Access != AccessOpen {
-		return &RefusedError{"the cluster has no open primary"}
+		return &RefusedError{noOpenPrimary}
 	}
 	return nil
 }
@@ -198,7 +204,7 @@ func (s State) requireActive() error {
 		return err
 	}
 	if s.Paused != nil {
-		return &RefusedError{"the cluster is paused, so that no node is taken in or let go: pgctl resume first"}
+		return &RefusedError{"the cluster is paused, so no node can be added or removed: run pgctl resume first"}
 	}
 	return nil
 }

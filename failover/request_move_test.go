@@ -16,9 +16,9 @@ func TestMoveMember(t *testing.T) {
 	s.Members[1].Zone, s.Folders, s.Paused = "b", map[pgcluster.NodeID]string{"n2": "f2"}, &failover.Pause{}
 	to := pgcluster.Member{ID: "n2", Host: "10.1.0.2", HTTPPort: 1, RaftPort: 2, PGPort: 3}
 	for want, who := range map[string]pgcluster.Identity{
-		"n3 answers at":             {Node: "n3", Folder: "f2"},
-		"another PostgreSQL system": {Node: "n2", Folder: "f2", SystemID: "other"},
-		"with folder f2":            {Node: "n2", Folder: "older"},
+		"n3 responds at":             {Node: "n3", Folder: "f2"},
+		"another PostgreSQL cluster": {Node: "n2", Folder: "f2", SystemID: "other"},
+		"with node directory f2":     {Node: "n2", Folder: "older"},
 	} {
 		if _, err := failover.MoveMember(s, see(), to, who); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("MoveMember() to %+v = %v, want a refusal with %q", who, err, want)

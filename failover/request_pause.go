@@ -23,7 +23,7 @@ func SetPause(s State, v View, _ Policy, until time.Time, reason string) (State,
 		return s, &RefusedError{refusal}
 	}
 	if reason == "" {
-		reason = "asked for"
+		reason = defaultReason
 	}
 	d.s.Paused = &Pause{Until: until, Reason: reason}
 	d.record(Event{
@@ -39,7 +39,7 @@ func Resume(s State, v View, _ Policy, reason string) (State, error) {
 		return s, &RefusedError{"the cluster is not paused"}
 	}
 	if reason == "" {
-		reason = "asked for"
+		reason = defaultReason
 	}
 	d := newDraft(s.clone(), v)
 	d.resume(reason)

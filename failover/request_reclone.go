@@ -27,11 +27,11 @@ func CancelReclone(s State, v View, _ Policy, id pgcluster.NodeID, reason string
 	a := s.Absent[id]
 	switch {
 	case a.Kind != AbsenceReclone:
-		return s, &RefusedError{fmt.Sprintf("%s is not being cloned", id)}
+		return s, &RefusedError{fmt.Sprintf("%s is not being recloned", id)}
 	case a.Cancelled:
 		return s, nil
 	}
-	a.Cancelled, a.Reason = true, cmp.Or(reason, "asked for")
+	a.Cancelled, a.Reason = true, cmp.Or(reason, defaultReason)
 	d := newDraft(s.clone().setAbsence(id, a), v)
 	d.record(Event{At: v.Wall, Epoch: s.Primary.Epoch, Kind: "reclone cancelled", Node: id, Reason: a.Reason})
 	return d.s, nil
@@ -39,7 +39,7 @@ func CancelReclone(s State, v View, _ Policy, id pgcluster.NodeID, reason string
 
 func (d *request) refuseReclone(id pgcluster.NodeID, discard bool) error {
 	r, ok := d.v.report(id, d.p)
-	failing := r.Order.Error != "" // A failing reclone backs off, but a new request gets a new number and starts immediately.
+	failing := r.Order.Error != "" // A failing reclone backs off, but a new request gets a new ID and starts immediately.
 	if a := d.s.Absent[id]; a.Kind != AbsenceReclone || !failing {
 		if err := d.refuseAbsence(id); err != nil {
 			return err
@@ -51,13 +51,13 @@ func (d *request) refuseReclone(id pgcluster.NodeID, discard bool) error {
 	up, primary := d.v.report(d.s.Primary.Node, d.p)
 	switch {
 	case m.Witness:
-		return &RefusedError{fmt.Sprintf("%s is a witness: it has no data", id)}
+		return &RefusedError{fmt.Sprintf("%s is a witness and has no data to reclone", id)}
 	case !ok:
-		return &RefusedError{fmt.Sprintf("the xpd of %s does not report: start it first", id)}
+		return &RefusedError{fmt.Sprintf("xpd on %s is unreachable: start xpd on that node first", id)}
 	case r.Role == pgcluster.RoleNone && !failing:
-		return &RefusedError{fmt.Sprintf("%s has no data: it is cloned by itself", id)}
+		return &RefusedError{fmt.Sprintf("%s has no data and is cloned automatically", id)}
 	case !primary || !up.Running():
-		return &RefusedError{fmt.Sprintf("the primary %s does not report, and the copy is made from it", d.s.Primary.Node)}
+		return &RefusedError{fmt.Sprintf("the primary %s is unreachable or not running, so its data cannot be copied", d.s.Primary.Node)}
 	}
 	return d.refuseDiskSpace(r, up, discard)
 }
@@ -79,12 +79,12 @@ func (d *request) refuseDiskSpace(r, up pgcluster.Report, discard bool) error {
 	case free >= need:
 		return nil
 	case !discard:
-		return &RefusedError{fmt.Sprintf("a copy of %s needs %d MB on %s, and %d MB are free beside the data that is there: make room, "+
-			"or let that be deleted first (--discard)", up.Node, need/mega, r.Node, free/mega)}
+		return &RefusedError{fmt.Sprintf("a copy of %s needs %d MB on %s, and only %d MB are free beside the existing data: free disk space, "+
+			"or use --discard to delete the existing data first", up.Node, need/mega, r.Node, free/mega)}
 	case free+r.DataBytes >= need:
 		return nil
 	}
-	return &RefusedError{fmt.Sprintf("a copy of %s needs %d MB on %s, and there would be %d MB even without the data that is there: make room",
+	return &RefusedError{fmt.Sprintf("a copy of %s needs %d MB on %s, and only %d MB would be free even without the existing data: free disk space",
 		up.Node, need/mega, r.Node, (free+r.DataBytes)/mega)}
 }
 
@@ -130,7 +130,8 @@ func PlanReclone(s State, v View, p Policy, id pgcluster.NodeID, discard bool) R
 	return out
 }
 
-func freeForData(r pgcluster.Report) (uint64, bool) {
+// freeForData returns the free bytes on the data disk of r's node, and whether the node reported that disk.
+func freeForData(r pgcluster.Report) (free uint64, known bool) {
 	i := slices.IndexFunc(r.Disks, func(d pgcluster.Disk) bool { return d.Use == "data" })
 	if i < 0 {
 		return 0, false

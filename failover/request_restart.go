@@ -12,16 +12,16 @@ import (
 // It returns a *RefusedError during another operation, or if a node cannot be restarted now.
 //
 // Standbys restart first, each as soon as the others can acknowledge commits without it. The primary is last: it
-// switches over to a standby and restarts as it rejoins. Some settings must not be lower on a standby than on the
-// primary. If such a setting decreases, the primary restarts first, in place. If another one increases at the same
-// time, the standbys restart both before and after the primary.
+// switches over to a standby and restarts as it rejoins. Some settings, such as max_connections, must not be lower on a
+// standby than on the primary. If such a setting decreases, the primary restarts first, without a switchover. If another
+// such setting increases at the same time, the standbys restart both before and after the primary.
 func Restart(s State, v View, p Policy, id pgcluster.NodeID, reason string) (State, error) {
 	d := newRequest(s.clone(), v, p)
 	if refusal := d.refuseRestart(id); refusal != "" {
 		return s, &RefusedError{refusal}
 	}
 	if reason == "" {
-		reason = "asked for"
+		reason = defaultReason
 	}
 	op := Operation{Kind: KindRestart, From: s.Primary.Node, Todo: []pgcluster.NodeID{id}, Reason: reason}
 	if id == "" {
@@ -31,6 +31,7 @@ func Restart(s State, v View, p Policy, id pgcluster.NodeID, reason string) (Sta
 	return d.s, nil
 }
 
+// refuseRestart returns the reason why node id, or all nodes if id is empty, cannot be restarted now, or "".
 func (d *request) refuseRestart(id pgcluster.NodeID) string {
 	primary := d.s.Primary.Node
 	r, ok := d.v.report(primary, d.p)
@@ -39,23 +40,24 @@ func (d *request) refuseRestart(id pgcluster.NodeID) string {
 	case d.s.Op != nil:
 		return d.s.Op.busyReason()
 	case d.s.isFenced(primary):
-		return fmt.Sprintf("the primary %s is fenced: %s ends that", primary, d.s.Absent[primary].Ends(primary))
+		return fmt.Sprintf("the primary %s is fenced: run %s first", primary, d.s.Absent[primary].Ends(primary))
 	case d.s.Primary.Access != AccessOpen:
-		return "the cluster has no open primary"
+		return noOpenPrimary
 	case !ok || !r.Running():
-		return fmt.Sprintf("the primary %s does not report", primary)
+		return fmt.Sprintf("the primary %s is unreachable or not running", primary)
 	case id != "" && (!known || !m.Data()):
-		return fmt.Sprintf("there is no node %q with a PostgreSQL", id)
+		return fmt.Sprintf("the cluster has no node %q that runs PostgreSQL", id)
 	case len(r.Unready) > 0:
 		return fmt.Sprintf("%s: %s", primary, words.ShortList(r.Unready))
 	case d.s.isAbsent(id):
-		return fmt.Sprintf("%s is left out: %s", id, d.s.Absent[id])
+		return fmt.Sprintf("%s is out of service: %s", id, d.s.Absent[id])
 	case id != "" && id != primary && !d.isCaughtUp(r, id) && !d.v.Reports[id].Report.Delaying:
-		return fmt.Sprintf("%s does not stream from %s", id, primary)
+		return fmt.Sprintf("%s is not streaming from %s", id, primary)
 	case id != "" && id != primary && len(r.Lower) > 0:
-		return fmt.Sprintf("%s gets lower: restart %s before its standbys, or all nodes", words.ShortList(r.Lower), primary)
+		return fmt.Sprintf("%s is being lowered: restart the primary %s before its standbys, or restart all nodes", words.ShortList(r.Lower), primary)
 	case id == primary && len(r.Lower) > 0 && len(r.Higher) > 0:
-		return fmt.Sprintf("%s gets lower and %s higher, which standbys must have first: restart all nodes", words.ShortList(r.Lower), words.ShortList(r.Higher))
+		return fmt.Sprintf("%s is being lowered and %s raised, and the standbys must get the raised value first: restart all nodes",
+			words.ShortList(r.Lower), words.ShortList(r.Higher))
 	}
 	for _, m := range d.s.dataMembers() {
 		f, ok := d.v.report(m.ID, d.p)
@@ -66,8 +68,8 @@ func (d *request) refuseRestart(id pgcluster.NodeID) string {
 	return ""
 }
 
-// SettingsPending reports whether an idle cluster has a reporting node that has not loaded the latest
-// settings. Restart and Try refuse such a cluster, but the condition normally ends within a second.
+// SettingsPending reports whether a reachable node has not loaded the latest settings, while no operation or trial is
+// running. Restart and Try refuse requests in that condition, which normally ends within a second.
 func SettingsPending(s State, v View, p Policy) bool {
 	if s.Op != nil || s.Trial != nil {
 		return false

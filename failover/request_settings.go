@@ -17,21 +17,21 @@ const maxSettings = 200
 // the default), and the PostgreSQL settings. Settings that are not given are unset. Each node writes and reloads its
 // settings by itself, and k moves to its new value step by step.
 //
-// It returns a *RefusedError for invalid settings, for settings that the agent owns, and during an operation. However,
-// the mode can change at any time, and PostgreSQL settings can change while no primary is open, because the operation
-// may need that change to finish.
+// It returns a *RefusedError for invalid settings, for settings that xpd manages itself, and during an operation. However,
+// the mode can change at any time, and PostgreSQL settings can change while no primary accepts clients, because the
+// operation may need that change to finish.
 func Configure(s State, v View, _ Policy, mode Mode, k int, postgres map[string]string) (State, error) {
 	if mode == "" {
 		mode = ModeProtect
 	}
 	if mode != ModeProtect && mode != ModeAvailable {
-		return s, &RefusedError{fmt.Sprintf("there is no mode %q: want %s or %s", mode, ModeProtect, ModeAvailable)}
+		return s, &RefusedError{fmt.Sprintf("unknown mode %q: use %s or %s", mode, ModeProtect, ModeAvailable)}
 	}
-	switch most := s.countSyncCapable() - 1; {
-	case k < 0 || (k > 0 && k > most):
-		return s, &RefusedError{fmt.Sprintf("k = %d: want 0 for the default, or 1 to %d standbys to wait for", k, most)}
-	case mode == ModeProtect && s.Settings.Mode == ModeAvailable && most < 1:
-		return s, &RefusedError{"no standby is there that a commit could wait for: add a node, or take nosync from one, first"}
+	switch maxK := s.countSyncCapable() - 1; {
+	case k < 0 || (k > 0 && k > maxK):
+		return s, &RefusedError{fmt.Sprintf("k = %d is out of range: use 0 for the default, or 1 to %d standbys that must confirm a commit", k, maxK)}
+	case mode == ModeProtect && s.Settings.Mode == ModeAvailable && maxK < 1:
+		return s, &RefusedError{"mode protect needs a standby that can confirm commits: first add a node, or remove a node's nosync tag"}
 	}
 	if refusal := cmp.Or(refuseSettings(postgres), refusePrograms(s, v, postgres), refuseChange(s, postgres)); refusal != "" {
 		return s, &RefusedError{refusal}
@@ -58,24 +58,26 @@ func Configure(s State, v View, _ Policy, mode Mode, k int, postgres map[string]
 	return d.s, nil
 }
 
+// countSyncCapable counts the members whose role and tags allow them to be synchronous standbys, including the primary.
 func (s State) countSyncCapable() int {
 	return len(slices.DeleteFunc(slices.Clone(s.Members), func(m pgcluster.Member) bool { return !canBeSync(m) }))
 }
 
+// refuseSettings returns the reason why the PostgreSQL settings are invalid, or "".
 func refuseSettings(postgres map[string]string) string {
 	if len(postgres) > maxSettings {
-		return fmt.Sprintf("%d settings: want %d at most", len(postgres), maxSettings)
+		return fmt.Sprintf("%d settings are too many: the maximum is %d", len(postgres), maxSettings)
 	}
 	for _, name := range slices.Sorted(maps.Keys(postgres)) {
 		switch value := postgres[name]; {
 		case !pgcluster.ValidSettingName(name):
-			return fmt.Sprintf("%q is no name of a setting", name)
+			return fmt.Sprintf("%q is not a valid setting name", name)
 		case pgcluster.OwnedSetting(name):
-			return fmt.Sprintf("%s is set by xpd alone", name)
+			return fmt.Sprintf("%s is managed by xpd and cannot be set", name)
 		case !pgcluster.ValidSettingValue(value):
-			return fmt.Sprintf("%s: want a value of one line and up to 1024 bytes", name)
+			return fmt.Sprintf("%s: the value must be a single line of at most 1024 bytes", name)
 		case pgcluster.NamesCommand(name) && strings.Contains(value, pgcluster.Hidden):
-			return fmt.Sprintf("%s: write the key itself in the place of %s", name, pgcluster.Hidden)
+			return fmt.Sprintf("%s: replace the placeholder %s with the real secret", name, pgcluster.Hidden)
 		case pgcluster.OutOfBounds(name, value) != "":
 			return fmt.Sprintf("%s: %s", name, pgcluster.OutOfBounds(name, value))
 		}
@@ -90,9 +92,9 @@ func refuseChange(s State, postgres map[string]string) string {
 		switch value := postgres[name]; {
 		case value == s.Settings.Postgres[name]:
 		case name == "recovery_min_apply_delay" && strings.Trim(value, "0") != "":
-			return name + " on all nodes would hold up every failover: give one standby a delay, by pgctl node set NAME delay=1h"
+			return name + " on all nodes would delay every failover: to delay a single standby, run pgctl node set NAME delay=1h"
 		case archivingMode(s) == pgcluster.ArchivingOn && slices.Contains([]string{"archive_mode", "archive_command", "archive_library"}, name):
-			return name + " is set by xpd while it takes backups: pgctl backup off ends that"
+			return name + " is managed by xpd while backups are enabled: to disable backups, run pgctl backup off"
 		}
 	}
 	return ""
@@ -108,7 +110,7 @@ func refusePrograms(s State, v View, postgres map[string]string) string {
 	}
 	for _, name := range slices.Sorted(maps.Keys(postgres)) {
 		if value := postgres[name]; value != s.Settings.Postgres[name] && pgcluster.RunsCode(name, value) {
-			return fmt.Sprintf("%s can run code on the hosts, and %s forbids setting it by the API: %s", name, s.Members[i].ID, pgcluster.ProgramsRemedy)
+			return fmt.Sprintf("%s can run code on the hosts, and %s forbids setting it through the API: %s", name, s.Members[i].ID, pgcluster.ProgramsRemedy)
 		}
 	}
 	return ""
@@ -133,12 +135,12 @@ func (set Settings) describeChanges(mode Mode, k int, postgres map[string]string
 	if set.K != k {
 		out = append(out, fmt.Sprintf("k %s, was %s", number(k), number(set.K)))
 	}
-	all := maps.Clone(set.Postgres)
-	if all == nil {
-		all = map[string]string{}
+	merged := maps.Clone(set.Postgres)
+	if merged == nil {
+		merged = map[string]string{}
 	}
-	maps.Copy(all, postgres)
-	for _, name := range slices.Sorted(maps.Keys(all)) {
+	maps.Copy(merged, postgres)
+	for _, name := range slices.Sorted(maps.Keys(merged)) {
 		if now, was := quoteSetting(postgres, name), quoteSetting(set.Postgres, name); now != was {
 			out = append(out, fmt.Sprintf("%s %s, was %s", name, now, was))
 		}
@@ -146,6 +148,7 @@ func (set Settings) describeChanges(mode Mode, k int, postgres map[string]string
 	return out
 }
 
+// quoteSetting returns the quoted value of a setting, or "by default" if the setting is not in values.
 func quoteSetting(values map[string]string, name string) string {
 	if v, ok := values[name]; ok {
 		return fmt.Sprintf("%q", v)

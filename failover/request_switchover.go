@@ -11,7 +11,7 @@ import (
 // RefusedError reports that the cluster's state does not allow a request, and gives the reason.
 type RefusedError struct{ Reason string }
 
-// Error returns the reason.
+// Error returns the reason, prefixed with "refused: ".
 func (e *RefusedError) Error() string { return "refused: " + e.Reason }
 
 // Switchover starts to move the primary role to node to. If to is empty, it chooses the standby with the highest
@@ -24,36 +24,36 @@ func Switchover(s State, v View, p Policy, to pgcluster.NodeID, reason string) (
 		return s, &RefusedError{s.Op.busyReason()}
 	}
 	if s.Primary.Access != AccessOpen {
-		return s, &RefusedError{"the cluster has no open primary"}
+		return s, &RefusedError{noOpenPrimary}
 	}
 	if s.isFenced(s.Primary.Node) {
-		if err := d.replaceFenced(to, cmp.Or(reason, "asked for")); err != nil {
+		if err := d.replaceFenced(to, cmp.Or(reason, defaultReason)); err != nil {
 			return s, err
 		}
 		return d.s, nil
 	}
 	r, ok := v.report(s.Primary.Node, p)
 	if !ok || !r.Running() {
-		return s, &RefusedError{fmt.Sprintf("the primary %s does not report", s.Primary.Node)}
+		return s, &RefusedError{fmt.Sprintf("the primary %s is unreachable or not running", s.Primary.Node)}
 	}
 	if len(r.Unready) > 0 {
 		return s, &RefusedError{fmt.Sprintf("%s: %s", r.Node, words.ShortList(r.Unready))}
 	}
 	if to == s.Primary.Node {
-		return s, &RefusedError{fmt.Sprintf("%s is primary already", to)}
+		return s, &RefusedError{fmt.Sprintf("%s is already the primary", to)}
 	}
 	if m, known := s.Member(to); to != "" && (!known || m.Witness) {
-		return s, &RefusedError{fmt.Sprintf("there is no node %q", to)}
+		return s, &RefusedError{fmt.Sprintf("the cluster has no node %q that runs PostgreSQL", to)}
 	}
-	best, unable := d.switchoverTarget(r, to)
+	best, refusals := d.switchoverTarget(r, to)
 	if best == "" {
-		return s, &RefusedError{formatRefusals(unable)}
+		return s, &RefusedError{formatRefusals(refusals)}
 	}
 	if breaksRollback(s, v, p, best) {
-		return s, &RefusedError{fmt.Sprintf("%s does not have the slots yet by which the upgrade can be undone: try again in some seconds", best)}
+		return s, &RefusedError{fmt.Sprintf("%s has not yet synchronized the replication slots that a rollback of the upgrade needs: try again in a few seconds", best)}
 	}
 	if reason == "" {
-		reason = "asked for"
+		reason = defaultReason
 	}
 	d.beginOperation(Operation{Kind: KindSwitchover, From: s.Primary.Node, To: best, Reason: reason}, PhaseCheckpoint)
 	return d.s, nil
@@ -66,14 +66,16 @@ func (d *request) replaceFenced(to pgcluster.NodeID, reason string) error {
 	status := assessment{d.evaluator}
 	switch {
 	case to != "":
-		return &RefusedError{fmt.Sprintf("%s is fenced, so that the standby takes over that has everything: name none", id)}
+		return &RefusedError{fmt.Sprintf("%s is fenced, so xpd must choose the standby that has all acknowledged commits: do not name a target node", id)}
 	case ok && !r.Down():
 		return &RefusedError{fmt.Sprintf("%s is fenced, and its PostgreSQL has not stopped yet: try again", id)}
 	case !d.canReplacePrimary():
-		return &RefusedError{fmt.Sprintf("%s is fenced, and too few standbys are there to tell which one has everything; %s", id, status.failoverNeeds())}
+		return &RefusedError{fmt.Sprintf("%s is fenced, and too few standbys are reachable to determine which has all acknowledged commits; %s",
+			id, status.failoverNeeds())}
 	}
 	if least := d.nextK() + 1; d.countSyncCandidates(id) < least {
-		return &RefusedError{fmt.Sprintf("%s is fenced, and commits of the next primary would wait for it: %d other nodes are needed, and %d may be waited for: pgctl node add, or pgctl unfence %s",
+		return &RefusedError{fmt.Sprintf("%s is fenced, and commits on the next primary would wait for it: %d other nodes that can be synchronous are needed, "+
+			"and the cluster has %d: run pgctl node add or pgctl unfence %s",
 			id, least, d.countSyncCandidates(id), id)}
 	}
 	d.beginFailover(primaryLoss{reason: fmt.Sprintf("%s is fenced; %s", id, reason), evidence: d.collectEvidence()})

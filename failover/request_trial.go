@@ -26,30 +26,30 @@ func newTrialRunner(s State, v View, p Policy) trialRunner {
 
 // Try starts a trial of settings; see Trial. It returns a *RefusedError if the settings are invalid or already
 // configured, and unless every node streams and supports trials.
-func Try(s State, v View, p Policy, w Wish) (State, error) {
+func Try(s State, v View, p Policy, spec Wish) (State, error) {
 	q := newTrialRunner(s.clone(), v, p)
 	set := map[string]string{}
-	for name, value := range w.Set {
-		if now, chosen := s.Settings.Postgres[name]; !chosen || now != value {
+	for name, value := range spec.Set {
+		if now, configured := s.Settings.Postgres[name]; !configured || now != value {
 			set[name] = value
 		}
 	}
 	canary, refusal := q.chooseCanary()
-	switch all := mergeSettings(s.Settings.Postgres, set); {
+	switch merged := mergeSettings(s.Settings.Postgres, set); {
 	case refusal != "":
-	case w.Watch < 0 || w.Watch > maxWatch:
-		refusal = fmt.Sprintf("watch %s: want up to %s", w.Watch, maxWatch)
-	case w.Within < time.Second || w.Within > maxWithin:
-		refusal = fmt.Sprintf("to be confirmed within %s: want 1s to %s", w.Within, maxWithin)
+	case spec.Watch < 0 || spec.Watch > maxWatch:
+		refusal = fmt.Sprintf("the watch period %s is out of range: use 0s to %s", spec.Watch, maxWatch)
+	case spec.Within < time.Second || spec.Within > maxWithin:
+		refusal = fmt.Sprintf("the confirmation timeout %s is out of range: use 1s to %s", spec.Within, maxWithin)
 	case len(set) == 0:
-		refusal = "all of it is set so already"
+		refusal = "all settings already have the requested values"
 	default:
-		refusal = cmp.Or(refuseSettings(all), refuseChange(s, all), refusePrograms(s, v, all))
+		refusal = cmp.Or(refuseSettings(merged), refuseChange(s, merged), refusePrograms(s, v, merged))
 	}
 	if refusal != "" {
 		return s, &RefusedError{refusal}
 	}
-	t := Trial{Set: set, Canary: canary, Watch: w.Watch, Within: w.Within, Reason: w.Reason, Usual: q.baselineLatency()}
+	t := Trial{Set: set, Canary: canary, Watch: spec.Watch, Within: spec.Within, Reason: spec.Reason, Usual: q.baselineLatency()}
 	q.beginTrial(t)
 	if canary == "" {
 		q.applyToAllNodes()
@@ -63,14 +63,14 @@ func Try(s State, v View, p Policy, w Wish) (State, error) {
 func (d trialRunner) beginTrial(t Trial) {
 	t.ID, t.Began = d.nextID(), d.v.Wall.UTC().Round(0)
 	if t.Reason == "" {
-		t.Reason = "asked for"
+		t.Reason = defaultReason
 	}
 	verb := ""
 	if t.Undo != 0 {
-		verb = "take back "
+		verb = "revert "
 	} else {
 		for name := range t.Set {
-			if was, chosen := d.s.Settings.Postgres[name]; chosen {
+			if was, configured := d.s.Settings.Postgres[name]; configured {
 				t.Was = mergeSettings(t.Was, map[string]string{name: was})
 			}
 		}
@@ -82,15 +82,15 @@ func (d trialRunner) beginTrial(t Trial) {
 	})
 }
 
-// baselineLatency returns the highest p95 request latency of any node, for Trial.Usual.
+// baselineLatency returns the highest current p95 request latency of any node. A trial compares later latencies with it.
 func (d trialRunner) baselineLatency() time.Duration {
-	var most time.Duration
+	var highest time.Duration
 	for _, m := range d.s.Members {
 		if r, ok := d.v.report(m.ID, d.p); ok && r.Requests != nil {
-			most = max(most, r.Requests.P95)
+			highest = max(highest, r.Requests.P95)
 		}
 	}
-	return most
+	return highest
 }
 
 // chooseCanary returns the standby that gets the settings first, or the reason why no trial can start. Both results are
@@ -99,9 +99,9 @@ func (d trialRunner) chooseCanary() (pgcluster.NodeID, string) {
 	primary := d.s.Primary.Node
 	switch {
 	case d.s.Trial != nil:
-		return "", "settings are being tried already: pgctl tune confirm, or pgctl tune undo"
+		return "", "a settings trial is already running: run pgctl tune confirm or pgctl tune undo first"
 	case d.s.Paused != nil:
-		return "", "the cluster is paused: pgctl resume first"
+		return "", "the cluster is paused: run pgctl resume first"
 	}
 	if refusal := d.refuseRestart(""); refusal != "" {
 		return "", refusal
@@ -111,11 +111,11 @@ func (d trialRunner) chooseCanary() (pgcluster.NodeID, string) {
 		f, ok := d.v.report(m.ID, d.p)
 		switch {
 		case !ok:
-			return "", fmt.Sprintf("%s does not report, and settings are tried on a cluster that is well: bring it back or remove it first", m.ID)
+			return "", fmt.Sprintf("%s is unreachable, and a settings trial needs a healthy cluster: bring the node back or remove it first", m.ID)
 		case !f.Tries:
-			return "", fmt.Sprintf("%s runs an older xpd that cannot undo a trial: upgrade it first", m.ID)
-		case m.Data() && m.ID != primary && !d.s.isAbsent(m.ID) && m.Delay == 0 && !d.isCaughtUp(r, m.ID):
-			return "", fmt.Sprintf("%s does not stream from %s", m.ID, primary)
+			return "", fmt.Sprintf("%s runs an older xpd that cannot revert a trial: upgrade xpd on that node first", m.ID)
+		case m.ID != primary && d.shouldStream(m) && !d.isCaughtUp(r, m.ID):
+			return "", fmt.Sprintf("%s is not streaming from %s", m.ID, primary)
 		}
 	}
 	for _, id := range d.restartOrder() {
@@ -124,18 +124,23 @@ func (d trialRunner) chooseCanary() (pgcluster.NodeID, string) {
 		}
 	}
 	if len(d.s.dataMembers()) > 1 {
-		return "", "there is no standby to try it on that commits do not need"
+		return "", "no standby can run the trial without blocking commits"
 	}
 	return "", ""
+}
+
+// shouldStream reports whether m, as a standby, is expected to keep up with the primary.
+func (d trialRunner) shouldStream(m pgcluster.Member) bool {
+	return m.Data() && !d.s.isAbsent(m.ID) && m.Delay == 0
 }
 
 // ConfirmTrial makes the trial's settings permanent. It returns a *RefusedError unless all nodes have applied them.
 func ConfirmTrial(s State, v View, _ Policy, reason string) (State, error) {
 	switch t := s.Trial; {
 	case t == nil:
-		return s, &RefusedError{"no settings are being tried"}
+		return s, &RefusedError{"no settings trial is running"}
 	case t.Phase != TrialConfirm:
-		return s, &RefusedError{fmt.Sprintf("not all nodes have what is tried: %s", *t)}
+		return s, &RefusedError{fmt.Sprintf("the trial's settings are not in effect on all nodes: %s", *t)}
 	}
 	d := newTrialRunner(s.clone(), v, Policy{})
 	d.endTrial(EventConfirmed, d.s.Trial.record().Changes()+": "+reason)
@@ -156,9 +161,9 @@ func UndoTrial(s State, v View, p Policy, reason string) (State, error) {
 	last := LastConfirmed(s.History)
 	switch {
 	case last == nil:
-		return s, &RefusedError{"the history has nothing that was applied and not taken back"}
+		return s, &RefusedError{"the history has no confirmed settings trial that can be reverted"}
 	case !last.anyStillSet(s.Settings.Postgres):
-		return s, &RefusedError{fmt.Sprintf("all of it was changed since, and stays: %s", last.Changes())}
+		return s, &RefusedError{fmt.Sprintf("all settings of the last trial have been changed since, so nothing is reverted: %s", last.Changes())}
 	}
 	if refusal := q.refuseRestart(""); refusal != "" {
 		return s, &RefusedError{refusal}

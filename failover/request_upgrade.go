@@ -10,9 +10,10 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// The default and the limits of the write pause after which an upgrade or a rollback is aborted.
+// An upgrade or a rollback is aborted if it pauses writes for longer than a maximum. These are the default and the
+// limits of that maximum.
 const (
-	UsualMaxPause   = 30 * time.Second
+	UsualMaxPause   = 30 * time.Second // The default.
 	minUpgradePause = time.Second
 	maxUpgradePause = time.Hour
 )
@@ -28,9 +29,9 @@ func BeginUpgrade(s State, v View, p Policy, major int, maxPause time.Duration, 
 	if why := cmp.Or(refuseMaxPause(maxPause), refuseUpgrade(&d.evaluator, from.Major, major)); why != "" {
 		return s, &RefusedError{why}
 	}
-	to, unable := d.switchoverTarget(r, "")
+	to, refusals := d.switchoverTarget(r, "")
 	if to == "" {
-		return s, &RefusedError{formatRefusals(unable)}
+		return s, &RefusedError{formatRefusals(refusals)}
 	}
 	var others []pgcluster.NodeID
 	for _, m := range s.dataMembers() {
@@ -41,12 +42,12 @@ func BeginUpgrade(s State, v View, p Policy, major int, maxPause time.Duration, 
 	u := upgrader{&d.decision}
 	if !u.hasEnoughStandbys(others) {
 		k := u.syncRuleFor(nil).K
-		return s, &RefusedError{fmt.Sprintf("the primary keeps the old version, one standby becomes the new primary, and its commits wait for %d more: "+
-			"%d standbys must stream that commits may wait for. pgctl node add lends the cluster a node", k, k+1)}
+		return s, &RefusedError{fmt.Sprintf("the upgrade needs %d streaming standbys that can be synchronous, because the primary keeps the old version, "+
+			"one standby becomes the new primary, and its commits wait for %d more: add a temporary node with pgctl node add", k+1, k)}
 	}
 	d.beginOperation(Operation{
 		Kind: KindUpgrade, From: r.Node, To: to, Todo: others,
-		Reason: fmt.Sprintf("from PostgreSQL %d to %d: %s", from.Major, major, cmp.Or(reason, "asked for")),
+		Reason: fmt.Sprintf("from PostgreSQL %d to %d: %s", from.Major, major, cmp.Or(reason, defaultReason)),
 	}, PhasePrepare)
 	d.s.Upgrade = &Upgrade{ID: d.s.Op.ID, From: from.Major, To: major, Keeper: r.Node, MaxPause: cmp.Or(maxPause, UsualMaxPause)}
 	u.setStage(StageUpgrading)
@@ -57,9 +58,10 @@ func BeginUpgrade(s State, v View, p Policy, major int, maxPause time.Duration, 
 	return d.s, nil
 }
 
+// refuseMaxPause returns the reason why d is invalid as the maximum pause of writes, or "". Zero selects the default.
 func refuseMaxPause(d time.Duration) string {
 	if d != 0 && (d < minUpgradePause || d > maxUpgradePause) {
-		return fmt.Sprintf("a pause of at most %s: want %s to %s", d, minUpgradePause, maxUpgradePause)
+		return fmt.Sprintf("the maximum pause %s is out of range: use %s to %s", d, minUpgradePause, maxUpgradePause)
 	}
 	return ""
 }
@@ -72,24 +74,26 @@ func refuseBusy(d *evaluator) string {
 	case s.Op != nil:
 		return s.Op.busyReason()
 	case s.Primary.Access != AccessOpen || !ok || !r.Running():
-		return "the cluster has no open primary"
+		return noOpenPrimary
 	case s.Paused != nil:
-		return "the cluster is paused: pgctl resume first"
+		return "the cluster is paused: run pgctl resume first"
 	case s.Trial != nil:
-		return "settings are being tried: wait for the end of that"
+		return "a settings trial is running: wait until the trial ends"
 	case s.Backups != nil && s.Backups.Job != nil && s.Backups.Job.Kind == pgcluster.JobRestore:
-		return "a restore is under way: wait for its end, or pgctl backup cancel"
+		return "a restore is running: wait until it ends, or run pgctl backup cancel"
 	case s.Sync.Pending != nil || s.Sync.Durable.K == 0 || countStreaming(r, s.Sync.Durable) < len(s.Sync.Durable.Members):
-		return "not every standby that commits wait for streams, or they wait for none: see pgctl status"
+		return "a synchronous standby is not streaming, the sync set is changing, or commits wait for no standby: see pgctl status"
 	case len(r.Unready) > 0:
 		return fmt.Sprintf("%s: %s", r.Node, words.ShortList(r.Unready))
 	case len(r.LogicalSlots) > 0:
-		return fmt.Sprintf("logical slots do not outlive a change of version, and their readers would miss changes: "+
-			"let them read to the end and drop %s", words.ShortList(r.LogicalSlots))
+		return fmt.Sprintf("logical slots do not survive a change of the major version, so their consumers would miss changes: "+
+			"let the consumers catch up, then drop %s", words.ShortList(r.LogicalSlots))
 	}
 	return ""
 }
 
+// refuseUpgrade returns the reason why an upgrade between two major versions cannot start, or "". The argument from is
+// 0 if the running version is unknown.
 func refuseUpgrade(d *evaluator, from, to int) string {
 	s := d.s
 	if s.Upgrade.isUnfinished() && s.Op == nil {
@@ -101,23 +105,23 @@ func refuseUpgrade(d *evaluator, from, to int) string {
 	next, err := pgcluster.ParseVersion(fmt.Sprint(to))
 	switch {
 	case from == 0:
-		return fmt.Sprintf("%s has not told its version yet: try again", s.Primary.Node)
+		return fmt.Sprintf("%s has not reported its PostgreSQL version yet: try again", s.Primary.Node)
 	case to <= from || err != nil:
-		return fmt.Sprintf("the cluster runs PostgreSQL %d: name a newer major version", from)
+		return fmt.Sprintf("the cluster runs PostgreSQL %d: specify a newer major version", from)
 	case !next.SyncsSlots:
-		return fmt.Sprintf("with PostgreSQL %d the way back would not outlive a failover: xpd runs %s", to, pgcluster.TriedVersions())
+		return fmt.Sprintf("with PostgreSQL %d, rollback replication would not survive a failover: xpd supports %s", to, pgcluster.TriedVersions())
 	case s.Backups != nil && s.Backups.Job != nil:
-		return fmt.Sprintf("a backup job (%s) is under way: wait for its end, or pgctl backup cancel", s.Backups.Job.Kind)
+		return fmt.Sprintf("a backup job (%s) is running: wait until it ends, or run pgctl backup cancel", s.Backups.Job.Kind)
 	}
 	for _, m := range s.Members {
 		r, ok := d.v.report(m.ID, d.p)
 		switch a, absent := s.Absent[m.ID]; {
 		case !ok:
-			return fmt.Sprintf("%s is silent: bring it back, or pgctl node remove %[1]s", m.ID)
+			return fmt.Sprintf("%s is unreachable: bring the node back, or run pgctl node remove %[1]s", m.ID)
 		case !r.Upgrades:
-			return fmt.Sprintf("the xpd of %s knows no upgrades of PostgreSQL: update xpd on all nodes first", m.ID)
+			return fmt.Sprintf("xpd on %s is too old to support major upgrades of PostgreSQL: update xpd on all nodes first", m.ID)
 		case absent:
-			return fmt.Sprintf("%s is left out (%s): %s ends that", m.ID, a, a.Ends(m.ID))
+			return fmt.Sprintf("%s is out of service (%s): run %s first", m.ID, a, a.Ends(m.ID))
 		case m.Leaving:
 			return fmt.Sprintf("%s is being removed", m.ID)
 		}
@@ -130,7 +134,7 @@ func refuseStage(s State, v View, p Policy) string {
 	if s.Upgrade != nil && s.Upgrade.Stage == StageUpgraded {
 		return ""
 	}
-	return "no old version is kept; " + DescribeUpgrade(s, v, p).Text
+	return "no old version is available for a rollback; " + DescribeUpgrade(s, v, p).Text
 }
 
 // FinishUpgrade starts to delete the old version's data. It returns a *RefusedError unless that data is being kept and
@@ -150,7 +154,7 @@ func FinishUpgrade(s State, v View, p Policy, reason string) (State, error) {
 	d.s.Generation.Keeper, d.s.Upgrade.Reason = "", ""
 	d.record(Event{
 		At: v.Wall, Epoch: s.Primary.Epoch, Kind: "upgrade finished", Node: s.Upgrade.Keeper,
-		Reason: fmt.Sprintf("the data of PostgreSQL %d are deleted: %s", s.Upgrade.From, cmp.Or(reason, "asked for")),
+		Reason: fmt.Sprintf("deleting the data of PostgreSQL %d: %s", s.Upgrade.From, cmp.Or(reason, defaultReason)),
 	})
 	return d.s, nil
 }
@@ -166,19 +170,19 @@ func UndoUpgrade(s State, v View, p Policy, maxPause time.Duration, reason strin
 	_, member := s.Member(up.Keeper)
 	switch _, ok := v.report(up.Keeper, p); {
 	case up.Diverged:
-		return s, &RefusedError{"the upgrade cannot be undone: " + divergedText + ". Run pgctl upgrade --finish"}
+		return s, &RefusedError{"the upgrade cannot be rolled back: " + divergedText + ". Run pgctl upgrade --finish"}
 	case !member:
-		return s, &RefusedError{fmt.Sprintf("%s had the old version, and was removed: pgctl upgrade --finish", up.Keeper)}
+		return s, &RefusedError{fmt.Sprintf("%s had the old version and was removed, so a rollback is impossible: run pgctl upgrade --finish", up.Keeper)}
 	case !ok:
-		return s, &RefusedError{fmt.Sprintf("%s has the old version, and is silent", up.Keeper)}
+		return s, &RefusedError{fmt.Sprintf("%s has the old version and is unreachable", up.Keeper)}
 	case s.notPromotable(up.Keeper):
-		return s, &RefusedError{fmt.Sprintf("%s has the old version and would become primary, but is left out or tagged nofailover", up.Keeper)}
+		return s, &RefusedError{fmt.Sprintf("%s has the old version and would become primary, but is out of service or tagged nofailover", up.Keeper)}
 	}
 	up.Undo, up.MaxPause, up.Reason = d.nextID(), cmp.Or(maxPause, UsualMaxPause), ""
 	upgrader{&d.decision}.setStage(StageUndoing)
 	d.record(Event{
 		At: v.Wall, Epoch: s.Primary.Epoch, Kind: "undo asked", Node: up.Keeper,
-		Reason: fmt.Sprintf("back to PostgreSQL %d: %s", up.From, cmp.Or(reason, "asked for")),
+		Reason: fmt.Sprintf("rollback to PostgreSQL %d: %s", up.From, cmp.Or(reason, defaultReason)),
 	})
 	return d.s, nil
 }
@@ -188,11 +192,11 @@ func UndoUpgrade(s State, v View, p Policy, maxPause time.Duration, reason strin
 func CancelUpgrade(s State, v View, p Policy, reason string) (State, error) {
 	switch up := s.Upgrade; {
 	case s.Generation.Fresh:
-		return s, &RefusedError{fmt.Sprintf("the data of PostgreSQL %d count already, and are about to be opened", s.Generation.Major)}
+		return s, &RefusedError{fmt.Sprintf("it is too late to cancel: the cluster has switched to PostgreSQL %d and is about to accept writes", s.Generation.Major)}
 	case up == nil || (up.Stage != StageUpgrading && up.Stage != StageUndoing):
-		return s, &RefusedError{"nothing is under way; " + DescribeUpgrade(s, v, p).Text}
+		return s, &RefusedError{"no upgrade or rollback is running; " + DescribeUpgrade(s, v, p).Text}
 	}
 	d := newRequest(s.clone(), v, p)
-	upgrader{&d.decision}.abort("cancelled: " + cmp.Or(reason, "asked for"))
+	upgrader{&d.decision}.abort("cancelled: " + cmp.Or(reason, defaultReason))
 	return d.s, nil
 }

@@ -1,5 +1,8 @@
 package failover
 
+// defaultReason is recorded in the history if the requester of a change gives no reason.
+const defaultReason = "requested"
+
 // Asker identifies the requester of a change, as far as the requester is known.
 type Asker struct {
 	Name     string `json:"name,omitempty"`     // The name of the token. It is empty if the node requires no tokens.

@@ -9,11 +9,11 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// rollingRestart runs the restart phase, which restarts one node at a time. The primary stays open and is reconciled as
-// usual. If the primary is lost, the restart is aborted in favor of the failover.
+// rollingRestart runs the restart phase, which restarts one node at a time. The primary keeps accepting clients and is
+// reconciled as usual. If the primary is lost, the restart is aborted in favor of the failover.
 func (d *decision) rollingRestart() {
 	if f, lost := d.primaryLost(); lost && (d.s.Paused != nil || d.cooldown(f) == 0) {
-		d.abort("given up: " + f.reason)
+		d.abort("the restart was aborted: " + f.reason)
 	}
 	if d.s.Paused != nil {
 		d.reconcilePaused()
@@ -28,8 +28,10 @@ func (d *decision) rollingRestart() {
 	if !ok || !r.Running() {
 		return
 	}
-	switch f, there := d.v.standby(op.To, d.p); {
-	case op.To != "" && there && f.Restarted == op.ID && (d.isCaughtUp(r, op.To) || f.Delaying):
+	f, running := d.v.standby(op.To, d.p)
+	restarted := op.To != "" && running && f.Restarted == op.ID
+	switch {
+	case restarted && (d.isCaughtUp(r, op.To) || f.Delaying):
 		d.nextRestart(r, false)
 	case d.v.Now-d.v.PhaseSince >= d.p.RestartWait:
 		d.abort(d.restartTimeoutReason())
@@ -49,15 +51,15 @@ func (d *decision) orderRestart() {
 
 func (d *snapshot) restartTimeoutReason() string {
 	if to := d.s.Op.To; to != "" {
-		return fmt.Sprintf("%s does not stream again %s after it was told to restart", to, d.p.RestartWait)
+		return fmt.Sprintf("%s did not resume streaming within %s of the restart order", to, d.p.RestartWait)
 	}
-	return fmt.Sprintf("%s was not restarted: too few others stream", d.s.Op.Todo[0])
+	return fmt.Sprintf("%s was not restarted, because too few other standbys are streaming", d.s.Op.Todo[0])
 }
 
 // nextRestart moves on to the next node, unless too few other standbys stream. It skips a node that is down, which
 // restarts anyway when it returns. It skips a running standby that does not stream, as after a change of primary, only
-// if waited is true.
-func (d *decision) nextRestart(r pgcluster.Report, waited bool) {
+// if timedOut is true. The argument r is the primary's report.
+func (d *decision) nextRestart(r pgcluster.Report, timedOut bool) {
 	op := d.s.Op
 	last := op.To
 	if last != "" {
@@ -77,7 +79,7 @@ func (d *decision) nextRestart(r pgcluster.Report, waited bool) {
 			}
 			return
 		}
-		if _, runs := d.v.standby(next, d.p); runs && !waited {
+		if _, runs := d.v.standby(next, d.p); runs && !timedOut {
 			return
 		}
 		op.Todo, last = op.Todo[1:], next
@@ -92,8 +94,8 @@ func (d *decision) nextRestart(r pgcluster.Report, waited bool) {
 	})
 }
 
-// canSpare reports whether commits can be acknowledged without node id. It also returns true if the cluster is too
-// small ever to spare the node.
+// canSpare reports whether the primary, whose report is r, can acknowledge commits without node id. It also returns true
+// if the cluster is so small that commits always need the node.
 func (d *snapshot) canSpare(r pgcluster.Report, id pgcluster.NodeID) bool {
 	sync := d.s.Sync.target()
 	others := 0
@@ -105,8 +107,8 @@ func (d *snapshot) canSpare(r pgcluster.Report, id pgcluster.NodeID) bool {
 	return !sync.Has(id) || countStreaming(r, sync.Without(id)) >= sync.K || others < sync.K
 }
 
-// restartPrimary starts a switchover to an already restarted standby. It restarts the primary in place if standbys must
-// restart afterwards or if no standby can take over.
+// restartPrimary starts a switchover to an already restarted standby. It restarts the primary in place (without a
+// switchover) if standbys must restart afterwards or if no standby can take over.
 func (d *decision) restartPrimary(r pgcluster.Report) {
 	op := d.s.Op
 	op.Todo = op.Todo[1:]
@@ -129,8 +131,8 @@ func (d *decision) stopInPlace() {
 	case ok && r.Down() && r.Recruited == op.Epoch:
 		op.enterPhase(PhaseRecruit, d.v)
 		d.recruit()
-	case d.v.silentFor(op.From) >= d.p.Silence:
-		d.recruitInstead(fmt.Sprintf("%s fell silent while it was restarted", op.From), false)
+	case d.v.timeSinceReport(op.From) >= d.p.Silence:
+		d.recruitInstead(fmt.Sprintf("%s became unreachable during its restart", op.From), false)
 	case d.v.Now-d.v.PhaseSince >= d.p.StopWait:
 		d.recruitInstead(fmt.Sprintf("%s did not stop in time", op.From), false)
 	default:
@@ -138,8 +140,8 @@ func (d *decision) stopInPlace() {
 	}
 }
 
-// continueRestarts resumes the rolling restart of the remaining nodes after op has opened a primary. If op has turned
-// into a failover, it only records which nodes were not restarted.
+// continueRestarts resumes the rolling restart of the remaining nodes once the primary of op accepts clients. If op has
+// turned into a failover, it only records which nodes were not restarted.
 func (d *decision) continueRestarts(op Operation) {
 	todo := slices.DeleteFunc(slices.Clone(op.Todo), func(id pgcluster.NodeID) bool { return id == op.To })
 	switch {

@@ -7,16 +7,16 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// beginRestore closes the cluster in order to install the copy that job has restored, or returns the reason why it
-// cannot. The copy's timeline must be higher than any node's timeline, so that the floor prevents the promotion of the
-// old data.
+// beginRestore blocks writes and starts the operation that installs the copy that job has restored, or returns the
+// reason why that is impossible. The copy's timeline must be higher than any node's timeline, so that State.Floor (the
+// lowest position to promote) prevents the promotion of the old data.
 func beginRestore(d *draft, job pgcluster.BackupJob, restored pgcluster.Lineage) (refusal string) {
 	why := explainIneligible(d.s, job.Node)
 	if why == "" && d.s.isAbsent(job.Node) {
-		why = fmt.Sprintf("is excluded (%s)", d.s.Absent[job.Node])
+		why = fmt.Sprintf("is out of service (%s)", d.s.Absent[job.Node])
 	}
 	if why != "" {
-		return fmt.Sprintf("%s has the restored copy and cannot become primary, because it %s: nothing was changed, restore again", job.Node, why)
+		return fmt.Sprintf("%s has the restored copy and cannot become primary, because it %s: nothing was changed, so run the restore again", job.Node, why)
 	}
 	if primary := d.s.Primary.Node; d.s.isFenced(primary) {
 		return fmt.Sprintf("the primary %s was fenced during the restore, and nothing was changed: run pgctl switchover or %s, then restore again",
@@ -27,7 +27,8 @@ func beginRestore(d *draft, job pgcluster.BackupJob, restored pgcluster.Lineage)
 		highest = max(highest, o.Report.Position.Timeline)
 	}
 	if restored.Current() <= highest {
-		return fmt.Sprintf("the copy is on timeline %d, and the cluster has reached %d meanwhile: nothing was changed, restore again", restored.Current(), highest)
+		return fmt.Sprintf("the restored copy is on timeline %d, but the cluster has since reached timeline %d: nothing was changed, so run the restore again",
+			restored.Current(), highest)
 	}
 	d.s.Primary.Access = AccessClosed
 	d.beginOperation(Operation{
@@ -43,7 +44,7 @@ func closeAll(d *decision) {
 	for _, id := range []pgcluster.NodeID{op.From, op.To} {
 		if why := restoreAbortReason(d, id); why != "" {
 			op.Copy, op.Lineage = 0, nil
-			d.recruitInstead("the restore was given up: "+why, true)
+			d.recruitInstead("the restore was aborted: "+why, true)
 			return
 		}
 	}
@@ -76,25 +77,25 @@ func closeAll(d *decision) {
 func restoreAbortReason(d *decision, id pgcluster.NodeID) string {
 	r, ok := d.v.report(id, d.p)
 	switch op := d.s.Op; {
-	case d.v.silentFor(id) >= d.p.Silence:
-		return fmt.Sprintf("%s fell silent", id)
+	case d.v.timeSinceReport(id) >= d.p.Silence:
+		return fmt.Sprintf("%s became unreachable", id)
 	case ok && id == op.To && !reportsCopy(r, op):
-		return fmt.Sprintf("the xpd of %s was restarted", id)
+		return fmt.Sprintf("xpd on %s was restarted", id)
 	case d.v.Now-d.v.PhaseSince >= d.p.RestartWait:
-		return "not every PostgreSQL stopped in time"
+		return "PostgreSQL did not stop in time on all nodes"
 	}
 	return ""
 }
 
-// reportsCopy reports whether a node still vouches for the copy that op is about to install. A restarted
+// reportsCopy reports whether r still shows the restored copy that op is about to install. A restarted
 // xpd may delete the copy, or run the job again and overwrite the copy.
 func reportsCopy(r pgcluster.Report, op *Operation) bool {
 	b := r.Backups
 	return b != nil && b.Job == op.Copy && b.Result != nil && slices.Equal(b.Result.Lineage, op.Lineage) && b.Result.Error == ""
 }
 
-// explainIneligible says why a node that has the only copy of some data cannot become primary, or
-// returns "". An operator may change the members between the request and the start of an operation.
+// explainIneligible returns the reason why a node that has the only copy of some data cannot become primary, or "". An
+// operator may change the members between the request and the start of an operation.
 func explainIneligible(s State, id pgcluster.NodeID) string {
 	switch m, member := s.Member(id); {
 	case !member:
@@ -140,7 +141,7 @@ func inheritSettings(d *draft) bool {
 			d.s.Backups.Since = d.v.Wall.UTC()
 		}
 		d.s.Settings = Settings{Mode: Mode(h.Mode), K: min(h.K, max(0, d.s.countSyncCapable()-1)), Postgres: h.Settings, Version: d.highestConfigVersion() + 1}
-		d.record(Event{At: d.v.Wall, Kind: "settings", Node: m.ID, Reason: "taken from the backup of " + h.Members})
+		d.record(Event{At: d.v.Wall, Kind: "settings", Node: m.ID, Reason: "restored from the backup of " + h.Members})
 		return true
 	}
 	return false

@@ -21,7 +21,8 @@ func (op *Operation) failedPromotions() int {
 // cause would probably fail them too.
 const backoffAfterPromotions = 3
 
-// promotionBackoff returns the minimum duration of the recruit phase after the given number of failed promotions.
+// promotionBackoff returns how long a failover waits before it chooses another node, after the given number of failed
+// promotions. The wait doubles from a sixteenth of Policy.PromoteWait up to Policy.PromoteWait.
 func (p Policy) promotionBackoff(promotions int) time.Duration {
 	return backoff.Delay(promotions-backoffAfterPromotions+1, p.PromoteWait/16, p.PromoteWait)
 }

@@ -30,7 +30,7 @@ func TestStep_repeatedFailedPromotions(t *testing.T) {
 	for e := range uint64(4) {
 		op.Steps = append(op.Steps, PhaseTime{Phase: PhaseRecruit, Epoch: 5 + e}, PhaseTime{Phase: PhasePromote, Epoch: 5 + e})
 	}
-	if got := Explain(State{Op: op}, View{}, DefaultPolicy()).Writes; op.failedPromotions() != 4 || !strings.Contains(got, "4 promotions in vain") || !strings.Contains(got, op.Reason) {
+	if got := Explain(State{Op: op}, View{}, DefaultPolicy()).Writes; op.failedPromotions() != 4 || !strings.Contains(got, "4 failed promotions") || !strings.Contains(got, op.Reason) {
 		t.Errorf("%d promotions, %q", op.failedPromotions(), got)
 	}
 }

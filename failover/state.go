@@ -13,11 +13,11 @@ import (
 type State struct {
 	Members  []pgcluster.Member `json:"members"`
 	SystemID string             `json:"system_id,omitempty"` // PostgreSQL's system identifier. Once set, it changes only in an upgrade or a rollback.
-	Primary  Primary            `json:"primary"`             // The primary that was opened last or is being created.
+	Primary  Primary            `json:"primary"`             // The primary that last accepted clients, or that is being created.
 	Sync     Sync               `json:"sync"`
-	Floor    pgcluster.Position `json:"floor"` // The lowest position to promote.
-	Lineage  pgcluster.Lineage  `json:"lineage,omitempty"`
-	Epochs   []Epoch            `json:"epochs,omitempty"` // The opened epochs, oldest first.
+	Floor    pgcluster.Position `json:"floor"`             // The lowest position to promote.
+	Lineage  pgcluster.Lineage  `json:"lineage,omitempty"` // The timeline switches of the primary's WAL.
+	Epochs   []Epoch            `json:"epochs,omitempty"`  // The epochs whose primary accepted clients, oldest first.
 	Op       *Operation         `json:"op,omitempty"`
 	Ops      uint64             `json:"ops"` // The highest ID given to an operation, absence, job or trial.
 	Settings Settings           `json:"settings"`
@@ -26,7 +26,7 @@ type State struct {
 	Aside   map[pgcluster.NodeID]time.Time `json:"aside,omitempty"`
 	History []Event                        `json:"history,omitempty"`
 	Gone    []pgcluster.NodeID             `json:"gone,omitempty"` // Former members, in the order of their removal.
-	// Folders holds the ID of each member's data directory, as reported by the member.
+	// Folders holds the ID of each member's node directory, as reported by the member.
 	Folders map[pgcluster.NodeID]string `json:"folders,omitempty"`
 	// Absent holds the nodes that are in maintenance, fenced or being recloned.
 	Absent map[pgcluster.NodeID]Absence `json:"absent,omitempty"`
@@ -72,8 +72,8 @@ type Settings struct {
 	Version  uint64            `json:"version"`            // Increases with every change of Postgres or State.Members.
 }
 
-// Pause stops the controller from making new decisions until a given time. Earlier decisions remain in effect, so an open
-// primary stays open.
+// Pause suspends automatic failover and the controller's other automatic actions until a given time. Earlier decisions
+// remain in effect, so the primary keeps accepting writes.
 //
 //openapi:name ClusterPause
 type Pause struct {
@@ -89,10 +89,10 @@ func (s State) Config() pgcluster.Config {
 // Access says whether ordinary clients may write to the primary.
 type Access string
 
-// Access to the primary.
+// Values of Access. This package calls a primary "open" or "closed" accordingly.
 const (
-	AccessClosed Access = "closed"
-	AccessOpen   Access = "open"
+	AccessClosed Access = "closed" // Clients cannot write.
+	AccessOpen   Access = "open"   // Clients can write.
 )
 
 // Primary is a node's term as primary.
@@ -103,7 +103,7 @@ type Primary struct {
 	Base   Base             `json:"base"`
 }
 
-// Base is what a node's WAL came from when the node was chosen to be primary.
+// Base identifies the WAL that a node had when the node was chosen to be primary.
 //
 //openapi:inline
 type Base struct {
@@ -111,7 +111,7 @@ type Base struct {
 	Timeline pgcluster.Timeline `json:"timeline"` // The timeline after which the new primary's timeline is numbered.
 }
 
-// Sync is the synchronous replication rule as recorded.
+// Sync is the synchronous replication rule, ANY k (sync set), as Raft records it.
 type Sync struct {
 	// Durable is the rule from which a failover derives its quorum. It contains every standby that may be the only one
 	// to have confirmed a commit.
@@ -151,7 +151,7 @@ func (s Sync) leavingMember() pgcluster.NodeID {
 	return ""
 }
 
-// Epoch records an opened epoch.
+// Epoch records an epoch (one node's term as primary) in which clients were accepted.
 type Epoch struct {
 	Epoch    uint64             `json:"epoch"`
 	Node     pgcluster.NodeID   `json:"node"`
@@ -178,22 +178,22 @@ type Phase string
 
 // Phases; doc.go shows in which order each kind passes through them.
 const (
-	PhaseInit       Phase = "init"
-	PhaseCheckpoint Phase = "checkpoint"
-	PhaseRepoint    Phase = "repoint" // Other standbys switch to streaming from the candidate, while the primary is open.
-	PhaseStop       Phase = "stop"
-	PhaseRecruit    Phase = "recruit"
-	PhasePromote    Phase = "promote"
-	PhaseBarrier    Phase = "barrier"
-	PhaseRestart    Phase = "restart" // Nodes restart one at a time, while the primary is open.
-	PhaseAdopt      Phase = "adopt"   // An existing primary starts under xpd, closed to clients.
-	PhaseClose      Phase = "close"   // PostgreSQL stops on every node.
-	PhaseRestore    Phase = "restore" // A restored copy replaces one node's data.
-	PhasePrepare    Phase = "prepare" // Nodes prepare for the new version, while the primary is open.
-	PhaseConvert    Phase = "convert" // pg_upgrade runs on a standby
-	PhaseLink       Phase = "link"    // Other standbys get the same converted data.
-	PhaseSeal       Phase = "seal"    // The primary keeps running but accepts no clients.
-	PhaseDrain      Phase = "drain"   // The old version applies the last writes.
+	PhaseInit       Phase = "init"       // initdb creates the cluster's first data directory.
+	PhaseCheckpoint Phase = "checkpoint" // The primary runs a checkpoint so that its shutdown is short.
+	PhaseRepoint    Phase = "repoint"    // Other standbys switch to streaming from the candidate, while the primary is open.
+	PhaseStop       Phase = "stop"       // The old primary shuts down.
+	PhaseRecruit    Phase = "recruit"    // Nodes pledge (durably promise) to reject the old primary, and report their WAL positions.
+	PhasePromote    Phase = "promote"    // The chosen node becomes primary, closed to clients.
+	PhaseBarrier    Phase = "barrier"    // The standbys acknowledge a first commit of the new primary.
+	PhaseRestart    Phase = "restart"    // Nodes restart one at a time, while the primary is open.
+	PhaseAdopt      Phase = "adopt"      // An existing primary starts under xpd, closed to clients.
+	PhaseClose      Phase = "close"      // PostgreSQL stops on every node.
+	PhaseRestore    Phase = "restore"    // A restored copy replaces one node's data.
+	PhasePrepare    Phase = "prepare"    // Nodes prepare for the new version, while the primary is open.
+	PhaseConvert    Phase = "convert"    // pg_upgrade runs on a standby.
+	PhaseLink       Phase = "link"       // Other standbys get the same converted data.
+	PhaseSeal       Phase = "seal"       // The primary keeps running but accepts no clients.
+	PhaseDrain      Phase = "drain"      // The old version applies the last writes.
 )
 
 // PhaseOpen is the last entry in the steps of an operation that opened a primary. Operation.Phase never has this value.
@@ -205,18 +205,19 @@ const PhaseOpen = "open"
 type Operation struct {
 	ID    uint64           `json:"id"`
 	Kind  Kind             `json:"kind" jsonschema:"enum=bootstrap,enum=failover,enum=switchover,enum=restart,enum=adopt,enum=restore,enum=upgrade,enum=undo"`
-	Epoch uint64           `json:"epoch"` // The epoch that the operation will open.
+	Epoch uint64           `json:"epoch"` // The epoch of the primary that the operation will start.
 	Phase Phase            `json:"phase"`
-	From  pgcluster.NodeID `json:"from,omitempty"` // The primary of the last opened epoch.
+	From  pgcluster.NodeID `json:"from,omitempty"` // The last primary that accepted clients.
 	To    pgcluster.NodeID `json:"to,omitempty"`   // The chosen node. The choice is durable from the promote phase on.
-	// If true, the old primary is restarted in preference to a failover for which too few standbys are running.
+	// If true, the old primary is restarted instead of being replaced, for example because too few standbys are running for a
+	// failover.
 	InPlace bool              `json:"in_place,omitempty"`
 	Base    Base              `json:"base"`
 	Sync    pgcluster.SyncSet `json:"sync"` // The synchronous replication rule for the new epoch.
-	// If true, the new primary can open without a synchronous standby, as the mode "available" allows.
+	// If true, the new primary can accept writes without a synchronous standby, as the mode "available" allows.
 	Alone bool `json:"alone,omitempty"`
-	// The nodes that were chosen in earlier epochs of this operation and failed. Each was at or above the floor when it was
-	// chosen.
+	// The nodes that were chosen in earlier epochs of this operation and failed. Each had reached the lowest position to promote
+	// when it was chosen.
 	Tried  []pgcluster.NodeID `json:"tried,omitempty"`
 	Failed pgcluster.NodeID   `json:"failed,omitempty"` // The node that was chosen in the previous epoch and failed.
 	Reason string             `json:"reason"`
@@ -224,7 +225,7 @@ type Operation struct {
 	// the same data as "to".
 	Todo     []pgcluster.NodeID `json:"todo,omitempty"`
 	All      bool               `json:"all,omitempty"`      // True if all nodes are restarted.
-	Forced   *Forced            `json:"forced,omitempty"`   // The field is set if an operator has accepted the loss of acknowledged writes.
+	Forced   *Forced            `json:"forced,omitempty"`   // Present if an operator has accepted the loss of acknowledged writes.
 	Copy     uint64             `json:"copy,omitempty"`     // In a restore, the job that restored the data for the chosen node.
 	Lineage  pgcluster.Lineage  `json:"lineage,omitempty"`  // In a restore, the timeline switches of the restored data, oldest first.
 	Evidence []string           `json:"evidence,omitempty"` // Each node's observations at the start of the operation.
@@ -250,13 +251,13 @@ type PhaseTime struct {
 type Event struct {
 	At    time.Time `json:"at"`
 	Epoch uint64    `json:"epoch"`
-	// The kind of event, such as bootstrap, failover, switchover, aborted, grow, shrink, raise, lower, added, removed or
-	// maintenance.
+	// The kind of event, such as bootstrap, failover, switchover, aborted, added, removed or maintenance. The kinds grow and shrink
+	// change the members of the sync set, and raise and lower change the number of standbys that must confirm a commit.
 	Kind   string           `json:"kind"`
 	Node   pgcluster.NodeID `json:"node,omitempty"`
 	From   pgcluster.NodeID `json:"from,omitempty"`
 	Reason string           `json:"reason"`
-	Took   time.Duration    `json:"took_ns,omitempty"` // The time from the decision until the primary was open.
+	Took   time.Duration    `json:"took_ns,omitempty"` // The time from the decision until the primary accepted writes.
 	Steps  []PhaseTime      `json:"steps,omitempty"`
 	Unwell time.Duration    `json:"unwell_ns,omitempty"` // How long the old primary was known to be unhealthy before the decision.
 
@@ -300,7 +301,7 @@ func (s State) clone() State {
 // Cluster returns the cluster's permanent ID, which is its first system ID.
 func (s State) Cluster() string { return cmp.Or(s.Origin, s.SystemID) }
 
-// Member returns the member called id.
+// Member returns the member called id, and whether that member exists.
 func (s State) Member(id pgcluster.NodeID) (pgcluster.Member, bool) {
 	i := slices.IndexFunc(s.Members, func(m pgcluster.Member) bool { return m.ID == id })
 	if i < 0 {

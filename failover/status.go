@@ -15,8 +15,8 @@ type Level string
 
 // Levels, from good to bad.
 const (
-	LevelOK       Level = "ok"        // Writes are open, and the cluster would survive the loss of any one node.
-	LevelDegraded Level = "degraded"  // Writes are open, but there is a problem.
+	LevelOK       Level = "ok"        // Writes are accepted, and the cluster would survive the loss of any one node.
+	LevelDegraded Level = "degraded"  // Writes are accepted, but the cluster has a problem.
 	LevelNoWrites Level = "no_writes" // Writes are blocked.
 )
 
@@ -33,8 +33,8 @@ type Status struct {
 	Paused  *Pause             `json:"paused,omitempty"`
 	Trial   *Trial             `json:"trial,omitempty"`   // The running trial of settings.
 	Upgrade *UpgradeStatus     `json:"upgrade,omitempty"` // The major upgrade of PostgreSQL, until it needs no further action.
-	IfDies  []Loss             `json:"if_dies"`
-	Floor   pgcluster.Position `json:"floor"`
+	IfDies  []Loss             `json:"if_dies"`           // The effect of losing each reachable node.
+	Floor   pgcluster.Position `json:"floor"`             // The lowest WAL position that a standby must have reached to be promoted.
 }
 
 // NodeState is a node's state in one word.
@@ -42,7 +42,7 @@ type NodeState = explain.State
 
 // States of nodes. If PostgreSQL is not running, the node has the state of the process instead.
 const (
-	StateOpen      = explain.StateOpen      // The primary, open for writes.
+	StateOpen      = explain.StateOpen      // The primary, which accepts writes.
 	StateClosed    = explain.StateClosed    // Runs as a primary but accepts no clients.
 	StateStreaming = explain.StateStreaming // A standby that streams from the primary.
 	StateCutOff    = explain.StateCutOff    // A running standby that does not stream.
@@ -73,12 +73,13 @@ type NodeStatus struct {
 	Gap       int64                  `json:"gap_bytes"` // The WAL that the primary has flushed and this node has not, or -1 if unknown.
 	Lag       time.Duration          `json:"lag_ns"`    // The replay lag, or -1 if unknown.
 	Sync      SyncState              `json:"sync" jsonschema:"enum=sync,enum=async,enum=-"`
-	Spare     bool                   `json:"spare,omitempty"` // True if the node could be a synchronous standby, but is not needed as one because of its zone.
-	Age       time.Duration          `json:"age_ns"`          // The age of the node's report, or -1 if there has been no report.
-	LeaseLeft time.Duration          `json:"lease_left_ns"`   // The remaining time of the node lease. At 0, the node does not trust its view of the cluster.
-	Doing     *pgcluster.OrderStatus `json:"doing,omitempty"`
-	Absent    *Absence               `json:"absent,omitempty"`   // The node's maintenance, fence or reclone.
-	Released  bool                   `json:"released,omitempty"` // True if the absence is in effect: no commit depends on the node, and its PostgreSQL is in the requested state.
+	Spare     bool                   `json:"spare,omitempty"`  // True if the node could be a synchronous standby, but is not needed as one because of its zone.
+	Age       time.Duration          `json:"age_ns"`           // The age of the node's report, or -1 if there has been no report.
+	LeaseLeft time.Duration          `json:"lease_left_ns"`    // The remaining time of the node lease. At 0, the node does not trust its view of the cluster.
+	Doing     *pgcluster.OrderStatus `json:"doing,omitempty"`  // The unfinished order that the node is carrying out.
+	Absent    *Absence               `json:"absent,omitempty"` // The node's maintenance, fence or reclone.
+	// True if the absence is in effect: no commit depends on the node, and its PostgreSQL is in the requested state.
+	Released bool `json:"released,omitempty"`
 	// The error with which the node's disk refused writes while it was the primary. It stays until the node can write again.
 	Refusal string   `json:"refusal,omitempty"`
 	Remedy  string   `json:"remedy,omitempty"` // The suggested fix for a repeated failure.
@@ -97,7 +98,7 @@ func (n NodeStatus) Well() bool {
 // stepDone is the step that an agent reports after it has carried out an order, even while it retries the order.
 const stepDone = "done"
 
-// Busy returns what the node is doing, or "".
+// Busy returns the current step of the node's unfinished order, or "".
 func (n NodeStatus) Busy() string {
 	if n.Doing == nil || n.Doing.Step == stepDone {
 		return ""
@@ -105,7 +106,7 @@ func (n NodeStatus) Busy() string {
 	return n.Doing.Step
 }
 
-// Loss says what would happen if a node died now.
+// Loss is the predicted effect if a node failed now.
 //
 //openapi:inline
 type Loss struct {
@@ -114,7 +115,7 @@ type Loss struct {
 	Outcome string           `json:"outcome"`
 }
 
-// Explain describes the cluster as s and v show it.
+// Explain returns the status of the cluster according to the state s and the observations v.
 func Explain(s State, v View, p Policy) Status {
 	d := newAssessment(s, v, p)
 	obstacle := d.writeBlocker()
@@ -125,13 +126,13 @@ func Explain(s State, v View, p Policy) Status {
 	if s.Upgrade.isUnfinished() {
 		out.Upgrade = new(DescribeUpgrade(s, v, p))
 	}
-	if held := d.heldFailover(); held != nil {
+	if held := d.blockedFailover(); held != nil {
 		out.Held = held.String()
 	}
-	well := out.Held == "" && out.Paused == nil
+	healthy := out.Held == "" && out.Paused == nil
 	for _, m := range s.Members {
 		n := d.nodeStatus(m.ID)
-		well = well && n.Well() && !d.refusesConnections(m.ID)
+		healthy = healthy && n.Well() && !d.refusesConnections(m.ID)
 		out.Nodes = append(out.Nodes, n)
 	}
 	if obstacle != nil {
@@ -139,10 +140,10 @@ func Explain(s State, v View, p Policy) Status {
 		return out
 	}
 	for _, loss := range d.lossOutcomes() {
-		well = well && loss.Outcome.Safe()
+		healthy = healthy && loss.Outcome.Safe()
 		out.IfDies = append(out.IfDies, newLoss(loss))
 	}
-	if !well || finding.Verdict(explain.Findings(clusterFacts(&d, Group{Confirmed: true}))) == string(SeverityCritical) {
+	if !healthy || finding.Verdict(explain.Findings(clusterFacts(&d, Group{Confirmed: true}))) == string(SeverityCritical) {
 		out.Level = LevelDegraded
 	}
 	return out

@@ -32,14 +32,14 @@ func TestExplain(t *testing.T) {
 		{
 			name: "all is well", state: steady(), view: see(primary(), standby("n2"), standby("n3")),
 			want: summary{failover.LevelOK, "open", whole, map[pgcluster.NodeID]string{
-				"n1": "one of n2, n3 becomes primary", "n2": "writes go on", "n3": "writes go on",
+				"n1": "one of n2, n3 becomes primary", "n2": "writes continue", "n3": "writes continue",
 			}},
 		},
 		{
 			name:  "the primary has died, and only its standbys have noticed",
 			state: steady(), view: see(primary(), standby("n2", cut), standby("n3", cut)),
 			want: summary{
-				failover.LevelNoWrites, "blocked: n1 may have died: by what they say themselves, nothing streams from it to n2, n3",
+				failover.LevelNoWrites, "blocked: the primary n1 may have failed: these standbys report that they do not stream from it: n2, n3",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "cut off", "n3": "cut off"},
 				nil,
 			},
@@ -50,7 +50,7 @@ func TestExplain(t *testing.T) {
 			want: summary{
 				failover.LevelDegraded, "open",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "cut off", "n3": "silent"},
-				map[pgcluster.NodeID]string{"n1": "writes wait until it or 1 more of n2, n3 return", "n2": "writes wait until a standby streams"},
+				map[pgcluster.NodeID]string{"n1": "writes wait until the primary or 1 more of n2, n3 return", "n2": "writes wait until a standby streams"},
 			},
 		},
 		{
@@ -61,7 +61,7 @@ func TestExplain(t *testing.T) {
 				failover.LevelOK, "open",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "streaming", "n3": "streaming", "n4": "witness"},
 				map[pgcluster.NodeID]string{
-					"n1": "one of n2, n3 becomes primary", "n2": "writes go on", "n3": "writes go on", "n4": "writes go on",
+					"n1": "one of n2, n3 becomes primary", "n2": "writes continue", "n3": "writes continue", "n4": "writes continue",
 				},
 			},
 		},
@@ -72,8 +72,8 @@ func TestExplain(t *testing.T) {
 				failover.LevelDegraded, "open",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "streaming", "n3": "crashed"},
 				map[pgcluster.NodeID]string{
-					"n1": "writes wait until it returns: no other node may be promoted",
-					"n2": "writes wait until a standby streams", "n3": "writes go on",
+					"n1": "writes wait until the primary returns: no other node may be promoted",
+					"n2": "writes wait until a standby streams", "n3": "writes continue",
 				},
 			},
 		},
@@ -81,7 +81,7 @@ func TestExplain(t *testing.T) {
 			name: "it has pledged: blocked, and why", view: see(standby("n2", pledged(2))),
 			state: with(with(failing(failover.PhaseRecruit), durable(1, "n2")), tagged(map[int]pgcluster.Member{2: {NoFailover: true}})),
 			want: summary{
-				Level: failover.LevelNoWrites, Writes: "blocked: failover to epoch 2 recruits; a failover needs one of: n1" +
+				Level: failover.LevelNoWrites, Writes: "blocked: failover to epoch 2 is recruiting standbys; a failover needs one of: n1" +
 					"; no other node has all of the WAL of n2, which must not be promoted (nofailover)",
 				Nodes: map[pgcluster.NodeID]string{"n1": "silent", "n2": "cut off", "n3": "silent"},
 			},
@@ -93,7 +93,7 @@ func TestExplain(t *testing.T) {
 				failover.LevelDegraded, "open",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "streaming", "n3": "crashed"},
 				map[pgcluster.NodeID]string{
-					"n1": "n2 becomes primary", "n2": "writes wait for 2s and go on with fewer standbys", "n3": "writes go on",
+					"n1": "n2 becomes primary", "n2": "writes wait for 2s and then continue with fewer standbys", "n3": "writes continue",
 				},
 			},
 		},
@@ -102,7 +102,7 @@ func TestExplain(t *testing.T) {
 			want: summary{
 				failover.LevelDegraded, "open",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "silent", "n3": "silent"},
-				map[pgcluster.NodeID]string{"n1": "writes wait until it returns: no commit waits for another node at present"},
+				map[pgcluster.NodeID]string{"n1": "writes wait until the primary returns: commits currently have no synchronous standby"},
 			},
 		},
 		{
@@ -111,7 +111,7 @@ func TestExplain(t *testing.T) {
 				failover.LevelDegraded, "open",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "streaming", "n3": "silent"},
 				map[pgcluster.NodeID]string{
-					"n1": "writes wait until it or 1 more of n2, n3 return",
+					"n1": "writes wait until the primary or 1 more of n2, n3 return",
 					"n2": "writes wait until a standby streams",
 				},
 			},
@@ -125,7 +125,7 @@ func TestExplain(t *testing.T) {
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "streaming", "n3": "crashed"},
 				map[pgcluster.NodeID]string{
 					"n1": "n2 becomes primary, and writes wait for a second node",
-					"n2": "writes wait until a standby streams", "n3": "writes go on",
+					"n2": "writes wait until a standby streams", "n3": "writes continue",
 				},
 			},
 		},
@@ -139,13 +139,13 @@ func TestExplain(t *testing.T) {
 		{
 			name: "F31 the disk takes no WAL, nor those of the others", state: steady(),
 			view: see(primary(stuck), standby("n2", stuck), standby("n3", stuck)),
-			want: summary{Level: failover.LevelNoWrites, Writes: "blocked: the disk of n1 has not taken any WAL for 5s", Nodes: whole},
+			want: summary{Level: failover.LevelNoWrites, Writes: "blocked: WAL writes on n1 have been stalled for 5s", Nodes: whole},
 		},
 		{
 			name: "it is not open yet", state: steady(),
 			view: see(primary(func(r *pgcluster.Report) { r.Open = 0 }), standby("n2"), standby("n3")),
 			want: summary{
-				Level: failover.LevelNoWrites, Writes: "blocked: PostgreSQL on n1 is not open to clients",
+				Level: failover.LevelNoWrites, Writes: "blocked: PostgreSQL on n1 does not accept clients yet",
 				Nodes: map[pgcluster.NodeID]string{"n1": "closed", "n2": "streaming", "n3": "streaming"},
 			},
 		},
@@ -153,7 +153,7 @@ func TestExplain(t *testing.T) {
 			name: "F44 nobody can connect anywhere: degraded at least", state: steady(),
 			view: see(primary(refuses), standby("n2", refuses), standby("n3", refuses)),
 			want: summary{failover.LevelDegraded, "open", whole, map[pgcluster.NodeID]string{
-				"n1": "one of n2, n3 becomes primary", "n2": "writes go on", "n3": "writes go on",
+				"n1": "one of n2, n3 becomes primary", "n2": "writes continue", "n3": "writes continue",
 			}},
 		},
 		{
@@ -162,14 +162,14 @@ func TestExplain(t *testing.T) {
 			want: summary{
 				failover.LevelDegraded, "open",
 				map[pgcluster.NodeID]string{"n1": "silent", "n2": "streaming", "n3": "streaming"},
-				map[pgcluster.NodeID]string{"n2": "writes go on", "n3": "writes go on"},
+				map[pgcluster.NodeID]string{"n2": "writes continue", "n3": "writes continue"},
 			},
 		},
 		{
 			name: "F19 recruiting lacks nodes: they are named", state: failing(failover.PhaseRecruit),
 			view: see(standby("n2", pledged(2))),
 			want: summary{
-				Level: failover.LevelNoWrites, Writes: "blocked: failover to epoch 2 recruits; a failover needs one of: n1, n3",
+				Level: failover.LevelNoWrites, Writes: "blocked: failover to epoch 2 is recruiting standbys; a failover needs one of: n1, n3",
 				Nodes: map[pgcluster.NodeID]string{"n1": "silent", "n2": "cut off", "n3": "silent"},
 			},
 		},
@@ -177,7 +177,7 @@ func TestExplain(t *testing.T) {
 			name:  "F21 who may have everything is there, and its PostgreSQL does not start",
 			state: with(failing(failover.PhaseRecruit), durable(1, "n3")), view: see(standby("n2", pledged(2)), standby("n3", crashed)),
 			want: summary{
-				Level: failover.LevelNoWrites, Writes: "blocked: failover to epoch 2 recruits; a failover needs one of: n1, n3",
+				Level: failover.LevelNoWrites, Writes: "blocked: failover to epoch 2 is recruiting standbys; a failover needs one of: n1, n3",
 				Nodes: map[pgcluster.NodeID]string{"n1": "silent", "n2": "cut off", "n3": "crashed"},
 			},
 		},
@@ -187,7 +187,7 @@ func TestExplain(t *testing.T) {
 			}),
 			view: silent(see(standby("n2", deaf)), primary(), 9*time.Second),
 			want: summary{
-				Level: failover.LevelNoWrites, Writes: "blocked: the primary n1 is silent; a failover needs n1, or 2 of: n3, n4",
+				Level: failover.LevelNoWrites, Writes: "blocked: the primary n1 is unreachable; a failover needs n1, or 2 of: n3, n4",
 				Nodes: map[pgcluster.NodeID]string{"n1": "silent", "n2": "streaming", "n3": "silent", "n4": "silent"},
 			},
 		},
@@ -195,7 +195,7 @@ func TestExplain(t *testing.T) {
 			name: "silent, and nobody waited", state: steadyWith(durable(0, "n2", "n3")),
 			view: silent(see(standby("n2", deaf), standby("n3", deaf)), primary(), 9*time.Second),
 			want: summary{
-				Level: failover.LevelNoWrites, Writes: "blocked: the primary n1 is silent; no commit waited for another node, so only n1 has everything",
+				Level: failover.LevelNoWrites, Writes: "blocked: the primary n1 is unreachable; commits had no synchronous standby, so only n1 has every acknowledged commit",
 				Nodes: map[pgcluster.NodeID]string{"n1": "silent", "n2": "streaming", "n3": "streaming"},
 			},
 		},
@@ -203,7 +203,7 @@ func TestExplain(t *testing.T) {
 			name: "silent, and who is there must not be promoted", state: steadyWith(durable(1, "n2"), tagged(map[int]pgcluster.Member{2: {NoFailover: true}})),
 			view: silent(see(standby("n2", deaf), standby("n3", deaf)), primary(), 9*time.Second),
 			want: summary{
-				Level: failover.LevelNoWrites, Writes: "blocked: the primary n1 is silent; no other node that is there may be promoted (nofailover)",
+				Level: failover.LevelNoWrites, Writes: "blocked: the primary n1 is unreachable; no other reachable node may be promoted (nofailover)",
 				Nodes: map[pgcluster.NodeID]string{"n1": "silent", "n2": "streaming", "n3": "streaming"},
 			},
 		},
@@ -211,7 +211,7 @@ func TestExplain(t *testing.T) {
 			name: "the barrier waits", state: failing(failover.PhaseBarrier, chose("n2", "n3")),
 			view: see(promoted(), primary(crashed)),
 			want: summary{
-				Level: failover.LevelNoWrites, Writes: "blocked: failover of n2 waits until a standby streams; silent: n3",
+				Level: failover.LevelNoWrites, Writes: "blocked: failover waits until a standby streams from the primary n2; unreachable: n3",
 				Nodes: map[pgcluster.NodeID]string{"n1": "crashed", "n2": "closed", "n3": "silent"},
 			},
 		},
@@ -227,7 +227,7 @@ func TestExplain(t *testing.T) {
 			view: see(standby("n1", func(r *pgcluster.Report) { r.Process = pgcluster.ProcessForeign })),
 			want: summary{
 				Level:  failover.LevelNoWrites,
-				Writes: "blocked: not adopted yet (PostgreSQL on n1 is foreign, and serves its applications as before); waiting for n2, n3",
+				Writes: "blocked: the cluster is not adopted yet (xpd does not manage PostgreSQL on n1, which serves its applications as before); waiting for n2, n3",
 				Nodes:  map[pgcluster.NodeID]string{"n1": "foreign", "n2": "silent", "n3": "silent"},
 			},
 		},
@@ -235,7 +235,7 @@ func TestExplain(t *testing.T) {
 			name: "the checkpoint of a switchover stops nobody", state: switching(failover.PhaseCheckpoint),
 			view: see(primary(), standby("n2"), standby("n3")),
 			want: summary{failover.LevelOK, "open", whole, map[pgcluster.NodeID]string{
-				"n1": "one of n2, n3 becomes primary", "n2": "writes go on", "n3": "writes go on",
+				"n1": "one of n2, n3 becomes primary", "n2": "writes continue", "n3": "writes continue",
 			}},
 		},
 	}

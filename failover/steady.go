@@ -6,8 +6,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// reconcileOpen runs while the primary is open. It starts a failover if the primary is lost. Otherwise it adjusts the
-// sync set and makes the other nodes follow the primary.
+// reconcileOpen runs while the primary is open (accepts clients). It starts a failover if the primary is lost. Otherwise
+// it adjusts the sync set and makes the other nodes follow the primary.
 func (d *decision) reconcileOpen() {
 	if f, lost := d.primaryLost(); lost && d.cooldown(f) == 0 {
 		d.beginFailover(f)
@@ -28,17 +28,21 @@ func (d *decision) reconcileOpen() {
 	d.finishReclones(r)
 }
 
-// keepOpen repeats the lead order if the primary's report r does not show the recorded epoch and sync rule.
+// keepOpen orders the primary again to accept clients if its report r does not show the recorded epoch and sync rule.
 func (d *reconciler) keepOpen(r pgcluster.Report) {
 	if target := d.s.Sync.target(); r.Open != d.s.Primary.Epoch || r.SyncNames != target.Names() || r.Order.SyncSeq != d.s.Sync.Seq {
 		d.orderLead(r.Node, target, true, true)
 	}
 }
 
+// beginFailover blocks writes and starts a failover. If too few standbys run for a failover and the old primary can be
+// started again, the operation restarts the old primary instead.
 func (d *decision) beginFailover(f primaryLoss) {
 	from := d.s.Primary.Node
 	op := Operation{Kind: KindFailover, From: from, Reason: f.reason, Evidence: f.evidence, Unwell: f.since.Round(time.Millisecond)}
-	if r, ok := d.v.report(from, d.p); ok && r.Down() && r.Role == pgcluster.RolePrimary && !d.s.isFenced(from) && !refusesForDisk(r) {
+	r, ok := d.v.report(from, d.p)
+	stoppedPrimary := ok && r.Down() && r.Role == pgcluster.RolePrimary
+	if stoppedPrimary && !d.s.isFenced(from) && !refusesForDisk(r) {
 		op.InPlace = d.standbysRunning() < d.s.Sync.Durable.Quorum()
 	}
 	d.s.Primary.Access = AccessClosed

@@ -9,8 +9,8 @@ import (
 )
 
 // Decide returns the state that follows s under v, and the orders to send once that state is durable. Orders describe a
-// desired state, and Decide repeats them until a report shows that they took effect. Their stamps contain only the
-// epoch. The sender adds the Raft term and the index of the state.
+// desired state, and Decide repeats them until a report shows that they took effect. Their stamps (sequence numbers)
+// contain only the epoch. The sender adds the Raft term and the index of the state.
 func Decide(s State, v View, p Policy) (State, []pgcluster.Order) {
 	d := newDecision(s.clone(), v, p)
 	d.expirePause()
@@ -76,7 +76,7 @@ func (d *decision) advanceOperation() {
 	}
 }
 
-// order appends an order for the epoch that is being opened, or is open.
+// order appends an order, stamped with the current epoch or with the epoch of the primary that is being started.
 func (d *draft) order(o pgcluster.Order) {
 	o.Stamp.Epoch = d.epoch()
 	o.SystemID, o.Generation = d.s.SystemID, d.s.generationFor(o.Node)
@@ -124,7 +124,8 @@ func (d *draft) raiseSettingsVersion() {
 	}
 	d.record(Event{
 		At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: "settings",
-		Reason: fmt.Sprintf("a node has version %d, which was lost: version %d is what was version %d", version, version+1, d.s.Settings.Version),
+		Reason: fmt.Sprintf("a node has settings version %d, which the cluster state lost: version %d now has the settings of version %d",
+			version, version+1, d.s.Settings.Version),
 	})
 	d.s.Settings.Version = version + 1
 }
@@ -153,7 +154,8 @@ func (d *decision) beginBootstrap() {
 func (d *decision) initPrimary() {
 	op := d.s.Op
 	r, ok := d.v.report(op.To, d.p)
-	if ok && r.SystemID != "" && r.Running() && r.Role == pgcluster.RolePrimary && r.Order.Done {
+	initialized := ok && r.SystemID != "" && r.Order.Done
+	if initialized && r.Running() && r.Role == pgcluster.RolePrimary {
 		d.s.SystemID = r.SystemID
 		op.enterPhase(PhaseBarrier, d.v)
 		d.barrier()
@@ -162,11 +164,11 @@ func (d *decision) initPrimary() {
 	d.order(pgcluster.Order{Node: op.To, Kind: pgcluster.OrderInit})
 }
 
-// recruit collects pledges until a candidate is certain to have every acknowledged commit and no older epoch can
-// acknowledge another commit.
+// recruit collects pledges (durable promises to reject older epochs) until a candidate is certain to have every
+// acknowledged commit and no older epoch can acknowledge another commit.
 func (d *decision) recruit() {
 	op := d.s.Op
-	if op.InPlace && (d.v.silentFor(op.From) >= d.p.Silence || d.v.Now-d.v.PhaseSince >= d.p.PromoteWait) {
+	if op.InPlace && (d.v.timeSinceReport(op.From) >= d.p.Silence || d.v.Now-d.v.PhaseSince >= d.p.PromoteWait) {
 		op.InPlace = false // Stop waiting for the old primary alone, and recruit the standbys too.
 	}
 	if to, ok := d.chooseOrForce(); ok && (op.Forced != nil || d.v.Now-d.v.PhaseSince >= d.p.promotionBackoff(op.failedPromotions())) {
@@ -175,14 +177,25 @@ func (d *decision) recruit() {
 		return
 	}
 	for _, m := range d.s.dataMembers() {
-		named := op.Forced != nil && op.Forced.To == m.ID // The operator has chosen this node, even if it is absent.
-		if (op.InPlace && m.ID != op.From) || (d.s.isAbsent(m.ID) && !d.s.Sync.Durable.Has(m.ID) && m.ID != op.From && !named) {
+		if !d.takesPartInRecruiting(m.ID) {
 			continue
 		}
 		if r, ok := d.v.report(m.ID, d.p); ok && d.needsRecruitOrder(r) {
 			d.order(pgcluster.Order{Node: m.ID, Kind: pgcluster.OrderRecruit})
 		}
 	}
+}
+
+// takesPartInRecruiting reports whether the operation asks node id for a pledge. An in-place restart asks only the old
+// primary. A node that is out of service is asked only if it is in the sync set, is the old primary, or was named by the
+// operator of a forced failover.
+func (d *snapshot) takesPartInRecruiting(id pgcluster.NodeID) bool {
+	op := d.s.Op
+	if op.InPlace {
+		return id == op.From
+	}
+	named := op.Forced != nil && op.Forced.To == id
+	return !d.s.isAbsent(id) || d.s.Sync.Durable.Has(id) || id == op.From || named
 }
 
 // needsRecruitOrder reports whether the node of report r can pledge to the operation's epoch and has yet to do so.
@@ -196,8 +209,9 @@ func (d *snapshot) needsRecruitOrder(r pgcluster.Report) bool {
 	return r.Recruited != epoch || (r.Role == pgcluster.RoleStandby && r.Down())
 }
 
-// promoteTo records the chosen candidate, and raises the floor to a position that includes every acknowledged commit.
-// The floor may be below the candidate's own position, because the remaining WAL is not needed if the candidate fails.
+// promoteTo records the chosen candidate, and raises the floor (the lowest position to promote) to include every
+// acknowledged commit. The floor may be below the candidate's own position, because the remaining WAL is not needed if
+// the candidate fails.
 func (d *decision) promoteTo(to pgcluster.NodeID) {
 	op := d.s.Op
 	op.To = to
@@ -214,7 +228,7 @@ func (d *decision) promoteTo(to pgcluster.NodeID) {
 }
 
 // nextSync returns the sync rule that the new primary starts with: the running members of the durable set, without the
-// new primary. If those are fewer than K, it uses all other data nodes. barrier corrects the set once standbys stream.
+// new primary. If those members are fewer than K, it uses all other data nodes. barrier corrects the set once standbys stream.
 func (d *snapshot) nextSync(to pgcluster.NodeID) pgcluster.SyncSet {
 	next := pgcluster.SyncSet{K: d.nextK()}
 	for _, id := range d.s.Sync.Durable.Members {
@@ -240,8 +254,8 @@ func (d *snapshot) nextSync(to pgcluster.NodeID) pgcluster.SyncSet {
 	return next
 }
 
-// nextK returns k for a new epoch. A change of primary never raises k. The result also never exceeds a k that this
-// operation ordered earlier, because a walsender may still apply that value.
+// nextK returns k, the number of standbys that must confirm a commit, for a new epoch. A change of primary never raises
+// k. The result also never exceeds a k that this operation ordered earlier, because a walsender may still apply that value.
 func (d *snapshot) nextK() int {
 	k := d.s.K()
 	if len(d.s.Epochs) > 0 {
@@ -253,6 +267,7 @@ func (d *snapshot) nextK() int {
 	return k
 }
 
+// promote runs the promote phase: it orders the chosen node to become primary, and chooses again if that fails.
 func (d *decision) promote() {
 	op := d.s.Op
 	r, ok := d.v.report(op.To, d.p)
@@ -261,11 +276,10 @@ func (d *decision) promote() {
 		op.enterPhase(PhaseBarrier, d.v)
 		d.barrier()
 		return
-	case d.v.silentFor(op.To) >= d.p.Silence:
-		d.retryPromotion(fmt.Sprintf("%s fell silent while it was promoted", op.To))
+	case d.v.timeSinceReport(op.To) >= d.p.Silence:
+		d.retryPromotion(fmt.Sprintf("%s became unreachable during its promotion", op.To))
 		return
-	case ok && r.Led == op.Epoch && r.Down() && r.Order.Kind == pgcluster.OrderLead && r.Order.Error != "":
-		// Led alone does not show that a start failed, because the agent stores Led before the start.
+	case ok && promotionFailed(r, op.Epoch):
 		d.retryPromotion(fmt.Sprintf("PostgreSQL on %s was not promoted: %s", op.To, r.Order.Error))
 		return
 	case ok && r.Role == pgcluster.RoleStandby && d.v.Now-d.v.PhaseSince >= d.p.PromoteWait:
@@ -280,16 +294,22 @@ func (d *decision) promote() {
 	if !ok || r.Role != pgcluster.RoleStandby || r.Led != op.Epoch {
 		return
 	}
-	// A standby that is repointed during the promotion acknowledges the barrier sooner. If it were repointed earlier,
+	// A standby that is ordered to follow during the promotion acknowledges the barrier sooner. With an earlier order,
 	// its connection would be refused and retried after a delay. In a switchover or a restart, the standbys have not
 	// pledged, but their old primary has stopped permanently.
 	for _, id := range op.Sync.Members {
 		f, ok := d.v.standby(id, d.p)
-		free := f.Recruited == op.Epoch || op.Kind == KindSwitchover || op.Kind == KindRestart
-		if ok && free && f.Position.Compare(r.Position) <= 0 && !d.isRepointed(f, r) {
+		detached := f.Recruited == op.Epoch || op.Kind == KindSwitchover || op.Kind == KindRestart
+		if ok && detached && f.Position.Compare(r.Position) <= 0 && !d.isRepointed(f, r) {
 			d.follow(f, r)
 		}
 	}
+}
+
+// promotionFailed reports whether r shows that PostgreSQL could not be started as the primary of epoch. Report.Led alone
+// does not show a failure, because the agent stores Led before the start.
+func promotionFailed(r pgcluster.Report, epoch uint64) bool {
+	return r.Led == epoch && r.Down() && r.Order.Kind == pgcluster.OrderLead && r.Order.Error != ""
 }
 
 // hasRunningQuorumWithout reports whether the running members of the sync set form a failover quorum without node id.
@@ -318,8 +338,8 @@ func (d *decision) retryPromotion(reason string) {
 	d.recruit()
 }
 
-// barrier waits until the sync set has acknowledged a commit of the new primary, and meanwhile orders the other nodes
-// to follow that primary.
+// barrier waits until the sync set has acknowledged a first commit of the new primary (the barrier), and meanwhile orders
+// the other nodes to follow that primary.
 func (d *decision) barrier() {
 	op := d.s.Op
 	r, ok := d.v.report(op.To, d.p)
@@ -328,51 +348,57 @@ func (d *decision) barrier() {
 		d.restartFirstPrimary(r)
 	case op.opensFirstEpoch() && !ok:
 		return
-	case d.v.silentFor(op.To) >= d.p.Silence:
-		d.retryPromotion(fmt.Sprintf("%s fell silent before its barrier", op.To))
+	case d.v.timeSinceReport(op.To) >= d.p.Silence:
+		d.retryPromotion(fmt.Sprintf("%s became unreachable before its barrier commit", op.To))
 		return
 	case ok && r.Down():
-		d.retryPromotion(fmt.Sprintf("PostgreSQL on %s died before its barrier", op.To))
+		d.retryPromotion(fmt.Sprintf("PostgreSQL on %s went down before its barrier commit", op.To))
 		return
 	case !ok:
 		return
 	case op.opensFirstEpoch():
 	case r.AnsweredAgo >= d.p.Hung:
-		d.retryPromotion(fmt.Sprintf("PostgreSQL on %s hangs before its barrier", op.To))
+		d.retryPromotion(fmt.Sprintf("PostgreSQL on %s stopped responding before its barrier commit", op.To))
 		return
 	case d.v.Now-d.v.PhaseSince >= d.p.PromoteWait && d.standbysCannotConnect(r):
-		d.retryPromotion(fmt.Sprintf("no standby reached %s within %s", op.To, d.p.PromoteWait))
+		d.retryPromotion(fmt.Sprintf("no standby connected to %s within %s", op.To, d.p.PromoteWait))
 		return
 	}
 	if next, changed := d.syncFromSenders(r); changed {
 		d.setSync(next)
 	}
-	waits := op.Sync.K > 0 || op.Alone
-	if waits && r.Running() && r.Barrier == op.Epoch && d.isSyncApplied(r, op.Sync) &&
-		countFlushed(r, op.Sync, r.BarrierAt) >= op.Sync.K {
+	runBarrier := op.Sync.K > 0 || op.Alone
+	if runBarrier && r.Running() && d.isBarrierAcknowledged(r) {
 		d.openPrimary(r)
 		return
 	}
-	d.orderLead(op.To, op.Sync, waits, false)
+	d.orderLead(op.To, op.Sync, runBarrier, false)
 	d.followNewPrimary(r)
 	d.finishReclones(r) // The barrier may need a recloned node as its synchronous standby.
+}
+
+// isBarrierAcknowledged reports whether the new primary, whose report is r, has committed this epoch's barrier under the
+// operation's sync rule, and enough standbys have flushed that commit.
+func (d *snapshot) isBarrierAcknowledged(r pgcluster.Report) bool {
+	op := d.s.Op
+	return r.Barrier == op.Epoch && d.isSyncApplied(r, op.Sync) && countFlushed(r, op.Sync, r.BarrierAt) >= op.Sync.K
 }
 
 // standbysCannotConnect reports whether enough standbys run for the barrier, but too few have connected to the new
 // primary, whose report is r. The primary then hangs or has no network. A standby that is still catching up counts as
 // connected.
 func (d *snapshot) standbysCannotConnect(r pgcluster.Report) bool {
-	running, through := 0, 0
+	running, connected := 0, 0
 	for _, m := range d.s.dataMembers() {
 		if _, ok := d.v.standby(m.ID, d.p); ok && m.ID != r.Node && !d.s.isAbsent(m.ID) {
 			running++
 		}
 		if _, ok := r.Sender(m.ID); ok {
-			through++
+			connected++
 		}
 	}
 	k := d.nextK()
-	return through < k && running >= k
+	return connected < k && running >= k
 }
 
 // setSync changes the sync rule of the epoch that is being opened.
@@ -386,27 +412,28 @@ func (d *draft) setSync(sync pgcluster.SyncSet) {
 // of those standbys after Policy.StandbyLost.
 func (d *decision) syncFromSenders(r pgcluster.Report) (pgcluster.SyncSet, bool) {
 	op := d.s.Op
-	fewer := d.s.Settings.Mode == ModeAvailable || op.Forced != nil
+	fewer := d.s.Settings.Mode == ModeAvailable || op.Forced != nil // True if the primary may start with fewer than k standbys.
 	op.Alone = op.Alone && fewer
 	if op.Alone || (op.Sync.K > 0 && countStreaming(r, op.Sync) >= op.Sync.K) {
 		return pgcluster.SyncSet{}, false
 	}
-	now := pgcluster.SyncSet{K: d.nextK()}
+	next := pgcluster.SyncSet{K: d.nextK()}
 	for _, m := range d.s.Members {
 		if s, ok := r.Sender(m.ID); ok && s.Streaming && d.s.mayJoinSyncSet(m.ID) {
-			now = now.With(m.ID)
+			next = next.With(m.ID)
 		}
 	}
 	if fewer && d.v.Now-d.v.PhaseSince >= d.p.StandbyLost {
-		now.K = min(now.K, len(now.Members))
-		op.Alone = now.K == 0
+		next.K = min(next.K, len(next.Members))
+		op.Alone = next.K == 0
 	}
-	if len(now.Members) < now.K {
+	if len(next.Members) < next.K {
 		return pgcluster.SyncSet{}, false
 	}
-	return now, !now.Equal(op.Sync) || op.Alone
+	return next, !next.Equal(op.Sync) || op.Alone
 }
 
+// openPrimary ends the operation: it records the new primary, whose report is r, and orders it to accept clients.
 func (d *decision) openPrimary(r pgcluster.Report) {
 	op := d.s.Op
 	d.s.Primary = Primary{Node: op.To, Epoch: op.Epoch, Access: AccessOpen, Base: op.Base}
@@ -430,7 +457,8 @@ func (d *decision) openPrimary(r pgcluster.Report) {
 	d.orderLead(d.s.Primary.Node, op.Sync, true, true)
 }
 
-// orderLead orders node id to run as primary.
+// orderLead orders node id to run as primary. If barrier is true, the node commits the barrier. If open is true, the
+// node accepts clients.
 func (d *draft) orderLead(id pgcluster.NodeID, sync pgcluster.SyncSet, barrier, open bool) {
 	d.order(pgcluster.Order{Node: id, Kind: pgcluster.OrderLead, Sync: sync, SyncSeq: d.s.Sync.Seq, Barrier: barrier, Open: open})
 }

@@ -29,37 +29,37 @@ func formatRefusals(rs []refusal) string {
 // switchoverTarget returns the best standby for a switchover from the primary r, and the reasons why other standbys are
 // ineligible. If to is not empty, only that node is considered.
 func (d *evaluator) switchoverTarget(r pgcluster.Report, to pgcluster.NodeID) (pgcluster.NodeID, []refusal) {
-	var able []pgcluster.Member
-	var unable []refusal
-	no := func(id pgcluster.NodeID, why explain.Fact) { unable = append(unable, refusal{id, why}) }
+	var eligible []pgcluster.Member
+	var refusals []refusal
+	refuse := func(id pgcluster.NodeID, why explain.Fact) { refusals = append(refusals, refusal{id, why}) }
 	for _, m := range d.s.dataMembers() {
 		if m.ID == d.s.Primary.Node || (to != "" && m.ID != to) {
 			continue
 		}
 		switch {
 		case m.NoFailover:
-			no(m.ID, explain.NoFailover)
+			refuse(m.ID, explain.NoFailover)
 		case d.s.isAbsent(m.ID):
-			no(m.ID, explain.LeftOut{Absence: d.s.Absent[m.ID]})
+			refuse(m.ID, explain.LeftOut{Absence: d.s.Absent[m.ID]})
 		case m.Leaving:
-			no(m.ID, explain.Removing)
+			refuse(m.ID, explain.Removing)
 		case !d.isCaughtUp(r, m.ID):
-			no(m.ID, explain.NotStreaming{Primary: d.s.Primary.Node})
+			refuse(m.ID, explain.NotStreaming{Primary: d.s.Primary.Node})
 		case !d.s.Sync.Durable.Has(m.ID) && (!m.NoSync || to == ""):
-			no(m.ID, explain.NotInSyncSet)
+			refuse(m.ID, explain.NotInSyncSet)
 		case d.replayBacklog(r, m.ID) != "":
-			no(m.ID, explain.Plain(d.replayBacklog(r, m.ID)))
+			refuse(m.ID, explain.Plain(d.replayBacklog(r, m.ID)))
 		case len(d.readinessProblems(m.ID)) > 0:
-			no(m.ID, explain.NotReady{Unready: d.readinessProblems(m.ID)})
+			refuse(m.ID, explain.NotReady{Unready: d.readinessProblems(m.ID)})
 		default:
-			able = append(able, m)
+			eligible = append(eligible, m)
 		}
 	}
-	if len(able) == 0 {
-		return "", unable
+	if len(eligible) == 0 {
+		return "", refusals
 	}
 	flushed := func(id pgcluster.NodeID) pgcluster.LSN { s, _ := r.Sender(id); return s.Flushed }
-	return slices.MaxFunc(able, func(a, b pgcluster.Member) int {
+	return slices.MaxFunc(eligible, func(a, b pgcluster.Member) int {
 		return cmp.Or(
 			compareBools(d.lowOnDisk(b.ID), d.lowOnDisk(a.ID)),
 			cmp.Compare(a.Priority, b.Priority),
@@ -67,23 +67,23 @@ func (d *evaluator) switchoverTarget(r pgcluster.Report, to pgcluster.NodeID) (p
 			cmp.Compare(flushed(a.ID), flushed(b.ID)),
 			cmp.Compare(d.replayedLSN(r, a.ID), d.replayedLSN(r, b.ID)),
 		)
-	}).ID, unable
+	}).ID, refusals
 }
 
 // readinessProblems returns the reasons why node id would be a poor primary, according to its last report. A dependency
 // that the primary's host also lacks does not count.
 func (d *snapshot) readinessProblems(id pgcluster.NodeID) []string {
 	r := d.v.Reports[id].Report
-	why := slices.Clone(r.Unready)
+	problems := slices.Clone(r.Unready)
 	if r.Damaged != "" {
-		why = append(why, "its data are damaged")
+		problems = append(problems, "its data directory is damaged")
 	}
-	for _, what := range r.Lacks {
-		if !slices.Contains(d.v.Reports[d.s.Primary.Node].Report.Lacks, what) {
-			why = append(why, "its host lacks the "+what)
+	for _, dependency := range r.Lacks {
+		if !slices.Contains(d.v.Reports[d.s.Primary.Node].Report.Lacks, dependency) {
+			problems = append(problems, "its host is missing the "+dependency)
 		}
 	}
-	return why
+	return problems
 }
 
 // replayedLSN returns the higher of the replay positions that standby id and the primary r report for that standby. An
@@ -104,27 +104,27 @@ func (d *snapshot) replayBacklog(r pgcluster.Report, id pgcluster.NodeID) string
 	s, _ := r.Sender(id)
 	switch {
 	case behind > d.p.MaxGap:
-		return fmt.Sprintf("has %d MiB to replay before it could take writes", behind>>20)
+		return fmt.Sprintf("has %d MiB of WAL to replay before it could accept writes", behind>>20)
 	case behind > 0 && s.ReplayLag > d.p.MaxReplayLag:
-		return fmt.Sprintf("replays what is %s old: writes would wait for it", explain.Tenths(s.ReplayLag))
+		return fmt.Sprintf("has a replay lag of %s, which would delay writes", explain.Tenths(s.ReplayLag))
 	}
 	return ""
 }
 
 // checkpoint runs a checkpoint on the primary so that the following shutdown is short, for a switchover or an in-place
-// restart. The primary stays open. If it dies, the operation is aborted and reconcileOpen starts a failover.
+// restart. The primary still accepts clients. If it fails, the operation is aborted and reconcileOpen starts a failover.
 func (d *decision) checkpoint() {
 	op := d.s.Op
 	r, ok := d.v.report(op.From, d.p)
 	switch {
 	case !ok || !r.Running():
-		if d.v.silentFor(op.From) >= d.p.Silence || r.Down() {
+		if d.v.timeSinceReport(op.From) >= d.p.Silence || r.Down() {
 			d.abort(fmt.Sprintf("%s was lost before it was stopped", op.From))
 		}
 	case d.v.Now-d.v.PhaseSince >= d.p.StopWait:
-		d.abort("the checkpoint did not end in time")
+		d.abort("the checkpoint did not finish in time")
 	case !op.InPlace && !d.isCaughtUp(r, op.To):
-		d.abort(fmt.Sprintf("%s does not stream any more", op.To))
+		d.abort(fmt.Sprintf("%s is no longer streaming", op.To))
 	case !op.InPlace && d.replayBacklog(r, op.To) != "":
 		d.abort(fmt.Sprintf("%s %s", op.To, d.replayBacklog(r, op.To)))
 	case r.Order.Kind == pgcluster.OrderCheckpoint && r.Order.Done && d.isCandidateReady():
@@ -144,7 +144,8 @@ func (d *decision) checkpoint() {
 func (d *snapshot) isCandidateReady() bool {
 	op := d.s.Op
 	to, ok := d.v.standby(op.To, d.p)
-	return op.InPlace || !ok || to.Order.Sync == d.presetSync(op.To).Names() && to.Order.Done || d.v.Now-d.v.PhaseSince >= d.p.ReadyWait
+	prepared := to.Order.Sync == d.presetSync(op.To).Names() && to.Order.Done
+	return op.InPlace || !ok || prepared || d.v.Now-d.v.PhaseSince >= d.p.ReadyWait
 }
 
 // presetSync returns the sync rule that node id should load before its promotion, or an empty rule if id is not about
@@ -163,13 +164,15 @@ func (d *decision) repoint() {
 	op := d.s.Op
 	from, fromOK := d.v.report(op.From, d.p)
 	to, toOK := d.v.standby(op.To, d.p)
-	late := op.Phase == PhaseRepoint && d.v.Now-d.v.PhaseSince >= d.p.ReadyWait
-	if !late && !op.InPlace && fromOK && from.Running() && toOK && to.Order.Sync != "" && to.Order.Done && d.isCaughtUp(from, op.To) {
-		if tell, wait := d.standbysToRepoint(from, to); wait {
+	timedOut := op.Phase == PhaseRepoint && d.v.Now-d.v.PhaseSince >= d.p.ReadyWait
+	primaryRuns := fromOK && from.Running()
+	candidateReady := toOK && to.Order.Sync != "" && to.Order.Done && d.isCaughtUp(from, op.To)
+	if !timedOut && !op.InPlace && primaryRuns && candidateReady {
+		if toRepoint, wait := d.standbysToRepoint(from, to); wait {
 			if op.Phase != PhaseRepoint {
 				op.enterPhase(PhaseRepoint, d.v)
 			}
-			for _, r := range tell {
+			for _, r := range toRepoint {
 				d.follow(r, to)
 			}
 			return
@@ -182,7 +185,7 @@ func (d *decision) repoint() {
 
 // standbysToRepoint returns the standbys that still need the order to follow the candidate to. It also reports whether
 // to wait, for these standbys or for those that are carrying out the order.
-func (d *snapshot) standbysToRepoint(from, to pgcluster.Report) (tell []pgcluster.Report, wait bool) {
+func (d *snapshot) standbysToRepoint(from, to pgcluster.Report) (toRepoint []pgcluster.Report, wait bool) {
 	rest := d.s.Sync.target()
 	for _, m := range d.s.dataMembers() {
 		if r, ok := d.v.standby(m.ID, d.p); ok && d.isRepointed(r, to) {
@@ -192,12 +195,13 @@ func (d *snapshot) standbysToRepoint(from, to pgcluster.Report) (tell []pgcluste
 	for _, m := range d.s.dataMembers() {
 		if m.ID != to.Node && d.s.mayJoinSyncSet(m.ID) && d.isCaughtUp(from, m.ID) && countStreaming(from, rest.Without(m.ID)) >= rest.K {
 			r, _ := d.v.standby(m.ID, d.p)
-			rest, tell = rest.Without(m.ID), append(tell, r)
+			rest, toRepoint = rest.Without(m.ID), append(toRepoint, r)
 		}
 	}
-	return tell, wait || len(tell) > 0
+	return toRepoint, wait || len(toRepoint) > 0
 }
 
+// abort ends the running operation without a change of primary, and records the reason.
 func (d *decision) abort(reason string) {
 	d.record(Event{
 		At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: "aborted", Node: d.s.Op.To, From: d.s.Op.From,
@@ -223,11 +227,11 @@ func (d *decision) stopPrimary() {
 		d.promoteTo(op.To)
 		d.promote()
 	case stopped && (!from.PositionKnown || !toOK || d.v.Now-d.v.PhaseSince >= d.p.StopWait):
-		d.recruitInstead(fmt.Sprintf("%s did not receive the end of %s's log", op.To, op.From), true)
-	case d.v.silentFor(op.From) >= d.p.Silence:
-		d.recruitInstead(fmt.Sprintf("%s fell silent while it was stopped", op.From), false)
-	case d.v.silentFor(op.To) >= d.p.Silence:
-		d.recruitInstead(fmt.Sprintf("%s fell silent before it was promoted", op.To), true)
+		d.recruitInstead(fmt.Sprintf("%s did not receive the end of %s's WAL", op.To, op.From), true)
+	case d.v.timeSinceReport(op.From) >= d.p.Silence:
+		d.recruitInstead(fmt.Sprintf("%s became unreachable while it was being stopped", op.From), false)
+	case d.v.timeSinceReport(op.To) >= d.p.Silence:
+		d.recruitInstead(fmt.Sprintf("%s became unreachable before it was promoted", op.To), true)
 	case d.v.Now-d.v.PhaseSince >= d.p.StopWait:
 		d.recruitInstead(fmt.Sprintf("%s did not stop in time", op.From), false)
 	case !stopped:
@@ -235,7 +239,8 @@ func (d *decision) stopPrimary() {
 	}
 }
 
-// recruitInstead turns a failed operation into a failover in the same epoch.
+// recruitInstead turns a failed operation into a failover in the same epoch. If inPlace is true, the failover first tries
+// to restart the old primary, unless that primary's disk refuses writes.
 func (d *decision) recruitInstead(reason string, inPlace bool) {
 	op := d.s.Op
 	op.Kind, op.To, op.Reason = KindFailover, "", reason

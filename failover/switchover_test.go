@@ -254,23 +254,23 @@ func TestSwitchover(t *testing.T) {
 		},
 		{
 			name: "to itself", state: steady(), view: all, to: "n1",
-			refused: "refused: n1 is primary already",
+			refused: "refused: n1 is already the primary",
 		},
 		{
 			name: "to nobody known", state: steady(), view: all, to: "n9",
-			refused: `refused: there is no node "n9"`,
+			refused: `refused: the cluster has no node "n9" that runs PostgreSQL`,
 		},
 		{
 			name: "while an operation runs", state: failing(failover.PhaseRecruit), view: all,
-			refused: "refused: a failover is under way (phase recruit)",
+			refused: "refused: a failover is in progress (phase recruit)",
 		},
 		{
-			name: "with nobody open", view: all, refused: "refused: the cluster has no open primary",
+			name: "with nobody open", view: all, refused: "refused: the cluster has no primary that accepts writes",
 			state: with(steady(), func(s *failover.State) { s.Primary.Access = failover.AccessClosed }),
 		},
 		{
 			name: "with the primary silent", state: steady(), view: see(standby("n2"), standby("n3")),
-			refused: "refused: the primary n1 does not report",
+			refused: "refused: the primary n1 is unreachable or not running",
 		},
 		{
 			name: "to one that is too far behind", state: steady(), to: "n2",
@@ -283,7 +283,7 @@ func TestSwitchover(t *testing.T) {
 				r.Position.LSN = 101 + policy.MaxGap
 				r.Senders[0].Flushed, r.Senders[0].Replayed = r.Position.LSN, 100
 			}), standby("n2"), standby("n3")),
-			refused: "refused: n2 has 16 MiB to replay before it could take writes",
+			refused: "refused: n2 has 16 MiB of WAL to replay before it could accept writes",
 		},
 		{
 			name: "to one that says it has replayed it since", state: steady(), to: "n2", want: "n2",
@@ -297,7 +297,7 @@ func TestSwitchover(t *testing.T) {
 			view: see(primary(func(r *pgcluster.Report) {
 				r.Senders[0].ReplayLag = 5*time.Second + time.Millisecond
 			}), standby("n2", func(r *pgcluster.Report) { r.Replayed = 99 }), standby("n3")),
-			refused: "refused: n2 replays what is 5s old: writes would wait for it",
+			refused: "refused: n2 has a replay lag of 5s, which would delay writes",
 		},
 		{
 			name: "an idle primary: the lag is an old one", state: steady(), to: "n2", want: "n2",

@@ -6,9 +6,10 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// reconcileSyncSet starts or continues one change of the sync rule. A change that weakens the rule (addSyncMember,
-// lowerK) is recorded in Raft before PostgreSQL applies it, in one entry. A change that strengthens the rule
-// (removeSyncMember, raiseK) goes through Sync.Pending and is recorded after PostgreSQL applies it.
+// reconcileSyncSet starts or continues one change of the sync rule, ANY k (sync set). A change that weakens the rule
+// (addSyncMember, lowerK) is recorded in Raft before PostgreSQL applies it, in one entry. A change that strengthens the
+// rule (removeSyncMember, raiseK) goes through Sync.Pending and is recorded after PostgreSQL applies it. Throughout this
+// file, r is the primary's report.
 func (d *reconciler) reconcileSyncSet(r pgcluster.Report) {
 	if d.s.Sync.Pending != nil {
 		d.advanceSyncChange(r)
@@ -17,20 +18,21 @@ func (d *reconciler) reconcileSyncSet(r pgcluster.Report) {
 	_ = d.addSyncMember(r) || d.lowerK(r) || d.removeSyncMember(r) || d.raiseK(r)
 }
 
-// setDurableSync records a rule that PostgreSQL must apply from now on.
+// setDurableSync records a rule that PostgreSQL must apply from now on, with a history event of the given kind.
 func (d *reconciler) setDurableSync(set pgcluster.SyncSet, kind string, id pgcluster.NodeID, reason string) {
 	d.s.Sync = Sync{Durable: set, Seq: d.s.Sync.Seq + 1}
 	d.record(Event{At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: kind, Node: id, Reason: fmt.Sprintf("%s: sync set is %s", reason, set)})
 }
 
-// addSyncMember adds one eligible standby to the sync set, and reports whether it did. The larger set requires one more
-// recruit in a failover, whether or not PostgreSQL counts the new member yet. Raft can therefore go first, and no
-// second step is needed.
+// addSyncMember adds one eligible standby to the sync set, and reports whether it did. With the larger set, a failover
+// must detach (recruit) one more standby, whether or not PostgreSQL counts the new member yet. Raft can therefore go
+// first, and no second step is needed.
 func (d *reconciler) addSyncMember(r pgcluster.Report) bool {
 	durable := d.s.Sync.Durable
 	for _, m := range d.s.Members {
-		if m.ID != r.Node && d.s.mayJoinSyncSet(m.ID) && !durable.Has(m.ID) && d.isCaughtUp(r, m.ID) && d.zoneHasRoom(r, m.ID) {
-			d.setDurableSync(durable.With(m.ID), "grow", m.ID, fmt.Sprintf("%s streams", m.ID))
+		eligible := m.ID != r.Node && d.s.mayJoinSyncSet(m.ID) && !durable.Has(m.ID)
+		if eligible && d.isCaughtUp(r, m.ID) && d.zoneHasRoom(r, m.ID) {
+			d.setDurableSync(durable.With(m.ID), "grow", m.ID, fmt.Sprintf("%s is streaming", m.ID))
 			return true
 		}
 	}
@@ -60,12 +62,12 @@ func (d *snapshot) countByZone(available func(pgcluster.NodeID) bool) (near, far
 
 // lowerK reduces k to the desired value or, in ModeAvailable, to the number of available standbys. A lower k requires
 // more recruits in a failover, and k = 0 requires the primary itself, so Raft goes first. A walsender that still
-// applies the higher k is then harmless.
+// applies the higher k is then harmless. The result is true if k was reduced.
 func (d *reconciler) lowerK(r pgcluster.Report) bool {
 	durable := d.s.Sync.Durable
-	k, reason := d.s.K(), "fewer are asked for"
+	k, reason := d.s.K(), "the desired k is lower"
 	if present := d.countAvailable(r, durable); d.s.Settings.Mode == ModeAvailable && present < min(k, durable.K) {
-		k, reason = present, "standbys are lost"
+		k, reason = present, "standbys were lost"
 	}
 	if k >= durable.K {
 		return false
@@ -85,8 +87,8 @@ func (d *snapshot) countAvailable(r pgcluster.Report, set pgcluster.SyncSet) int
 	return n
 }
 
-// raiseK starts to increase k by one. With the default k, it waits until the set has the 2k-1 members for which that k
-// is the default. Commits therefore never wait for a newly added node before it streams.
+// raiseK starts to increase k by one, and reports whether it did. With the default k, it waits until the set has the 2k-1
+// members for which that k is the default. Commits therefore never wait for a newly added node before it streams.
 func (d *reconciler) raiseK(r pgcluster.Report) bool {
 	next := d.s.Sync.Durable
 	next.K++
@@ -112,8 +114,8 @@ func (d *snapshot) withoutLeavers(set pgcluster.SyncSet) pgcluster.SyncSet {
 	return set
 }
 
-// removeSyncMember starts to remove a member that is lost or no longer wanted. It does nothing if too few other members
-// stream, because the first standby that returns must still count.
+// removeSyncMember starts to remove a member that is lost or no longer wanted, and reports whether it did. It does nothing
+// if too few other members stream, because the first standby that returns must still be able to confirm commits.
 func (d *reconciler) removeSyncMember(r pgcluster.Report) bool {
 	durable := d.s.Sync.Durable
 	near, far := d.countByZone(func(id pgcluster.NodeID) bool { s, ok := r.Sender(id); return ok && s.Streaming })
@@ -176,16 +178,16 @@ func (d *reconciler) commitSyncChange() {
 	pending, removed := *d.s.Sync.Pending, d.s.Sync.leavingMember()
 	e := Event{
 		At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: "raise",
-		Reason: fmt.Sprintf("%d standbys stream: sync set is %s", pending.K, pending),
+		Reason: fmt.Sprintf("%d standbys are streaming: sync set is %s", pending.K, pending),
 	}
 	if removed != "" {
-		what := "lost"
+		cause := "was lost"
 		if !d.s.mayJoinSyncSet(removed) {
-			what = "not to be waited for"
+			cause = "can no longer be synchronous"
 		} else if d.s.sameZone(removed, d.s.Primary.Node) {
-			what = "not needed"
+			cause = "is not needed in the primary's zone"
 		}
-		e.Kind, e.Node, e.Reason = "shrink", removed, fmt.Sprintf("%s %s: sync set is %s", removed, what, pending)
+		e.Kind, e.Node, e.Reason = "shrink", removed, fmt.Sprintf("%s %s: sync set is %s", removed, cause, pending)
 	}
 	d.s.Sync = Sync{Durable: pending, Seq: d.s.Sync.Seq}
 	d.record(e)
@@ -201,8 +203,8 @@ func (d *snapshot) isCaughtUp(r pgcluster.Report, id pgcluster.NodeID) bool {
 func (d *snapshot) isCaughtUpInEpoch(r pgcluster.Report, id pgcluster.NodeID, epoch uint64) bool {
 	f, ok := d.v.standby(id, d.p)
 	s, sends := r.Sender(id)
-	return ok && f.Receiver.Upstream == r.Node && f.Followed == epoch &&
-		sends && s.Streaming && s.Flushed+d.p.MaxGap >= r.Position.LSN
+	follows := ok && f.Receiver.Upstream == r.Node && f.Followed == epoch
+	return follows && sends && s.Streaming && s.Flushed+d.p.MaxGap >= r.Position.LSN
 }
 
 // isStandbyLost reports whether node id has not streamed for Policy.StandbyLost, and does not stream according to the

@@ -81,11 +81,11 @@ func (t TrialRecord) Changes() string {
 
 // Limits and timeouts of a trial.
 const (
-	maxWatch             = time.Hour
-	maxWithin            = 24 * time.Hour
+	maxWatch             = time.Hour        // The maximum of Trial.Watch.
+	maxWithin            = 24 * time.Hour   // The maximum of Trial.Within.
 	trialStepTimeout     = 2 * time.Minute  // The timeout for steps that normally take seconds.
 	trialDisconnectLimit = 30 * time.Second // A node that has not streamed for this long fails the trial.
-	trialClosedLimit     = 30 * time.Second // The trial fails if no primary is open for this long.
+	trialClosedLimit     = 30 * time.Second // The trial fails if no primary accepts clients for this long.
 	maxTrialRestarts     = 3                // The maximum attempts to restart nodes with the previous settings.
 )
 
@@ -102,12 +102,12 @@ func (s State) ConfigOf(id pgcluster.NodeID) pgcluster.Config {
 	return c
 }
 
-// mergeSettings returns a new map with settings overridden by others.
-func mergeSettings(settings, others map[string]string) map[string]string {
-	all := map[string]string{}
-	maps.Copy(all, settings)
-	maps.Copy(all, others)
-	return all
+// mergeSettings returns a new map that holds settings, with the values in overrides taking precedence.
+func mergeSettings(settings, overrides map[string]string) map[string]string {
+	merged := map[string]string{}
+	maps.Copy(merged, settings)
+	maps.Copy(merged, overrides)
+	return merged
 }
 
 // rejectionOn describes a trial setting that r's PostgreSQL has rejected, or returns "".
@@ -115,7 +115,7 @@ func (t Trial) rejectionOn(r pgcluster.Report) string {
 	for _, text := range r.Refused {
 		name, _, _ := strings.Cut(text, "=")
 		if value, tried := t.Set[name]; tried && strings.HasPrefix(text, name+"="+value+": ") {
-			return fmt.Sprintf("PostgreSQL on %s does not take %s", r.Node, text)
+			return fmt.Sprintf("PostgreSQL on %s rejected %s", r.Node, text)
 		}
 	}
 	return ""
@@ -130,13 +130,13 @@ func (t Trial) pendingOn(r pgcluster.Report) []string {
 func (t Trial) String() string {
 	switch t.Phase {
 	case TrialCanary:
-		return fmt.Sprintf("%s tries them", t.Canary)
+		return fmt.Sprintf("testing the settings on %s", t.Canary)
 	case TrialAll:
-		return "all nodes get them"
+		return "applying the settings to all nodes"
 	case TrialConfirm:
-		return fmt.Sprintf("all nodes have them, until %s unless that is confirmed", explain.Time(t.Until))
+		return fmt.Sprintf("all nodes have the settings, which are reverted at %s unless confirmed", explain.Time(t.Until))
 	case TrialBack:
-		return "they go back: " + t.Why
+		return "reverting the settings: " + t.Why
 	}
 	return string(t.Phase)
 }

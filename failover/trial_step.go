@@ -11,7 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// trialRunner starts and advances a trial of settings.
+// trialRunner starts and advances a trial of settings, which tests PostgreSQL settings on one standby (the canary) before
+// it applies them to all nodes.
 type trialRunner struct{ *request }
 
 // AdvanceTrial advances or reverts the trial of settings in s. A driver calls it on the result of [Decide], with the
@@ -22,7 +23,7 @@ func AdvanceTrial(s State, v View, p Policy) State {
 	return d.s
 }
 
-// advance runs one step of the trial. It starts nothing during a pause or an operation. However, if no primary opens,
+// advance runs one step of the trial. It starts nothing during a pause or an operation. However, if no primary comes up,
 // the trial's settings may be the cause, so it reverts them.
 func (d trialRunner) advance() {
 	d.recoverDroppedTrial()
@@ -32,7 +33,7 @@ func (d trialRunner) advance() {
 	}
 	if d.s.Op != nil || d.s.Primary.Access != AccessOpen {
 		if t.Phase != TrialBack && t.Phase != TrialCanary && d.closedFor() >= trialClosedLimit {
-			d.revert("no primary opens with it")
+			d.revert("no primary accepted writes with the new settings")
 		}
 		return
 	}
@@ -52,7 +53,7 @@ func (d trialRunner) advance() {
 	}
 }
 
-// closedFor returns how long the running operation has kept the primary closed.
+// closedFor returns how long the running operation has blocked writes.
 func (d trialRunner) closedFor() time.Duration {
 	if d.s.Op == nil {
 		return 0
@@ -77,13 +78,13 @@ func (d trialRunner) recoverDroppedTrial() {
 			continue
 		case e.Kind == EventTrial:
 			d.s.Trial = &Trial{ID: e.Trial.ID, Phase: TrialAll, Set: e.Trial.Set, Was: e.Trial.Was, Undo: e.Trial.Undo, Reason: e.Reason, Began: e.At}
-			d.revert("an older xpd has led meanwhile, which knows no trials")
+			d.revert("an older xpd that does not support trials was the Raft leader during the trial")
 		}
 		return
 	}
 }
 
-// enterTrial begins a phase.
+// enterTrial moves the trial to phase ph.
 func (d trialRunner) enterTrial(ph TrialPhase) {
 	t := d.s.Trial
 	t.Phase, t.Since, t.Epoch = ph, d.v.Wall.UTC().Round(0), d.s.Primary.Epoch
@@ -97,45 +98,47 @@ func (d trialRunner) enterTrial(ph TrialPhase) {
 // meantime.
 func (d trialRunner) revert(why string) {
 	t := d.s.Trial
-	all := mergeSettings(d.s.Settings.Postgres, nil)
+	settings := mergeSettings(d.s.Settings.Postgres, nil)
 	for name, value := range t.Set {
-		if now, chosen := all[name]; !chosen || now != value {
+		if now, configured := settings[name]; !configured || now != value {
 			continue
 		}
-		delete(all, name)
-		if was, chosen := t.Was[name]; chosen {
-			all[name] = was
+		delete(settings, name)
+		if was, configured := t.Was[name]; configured {
+			settings[name] = was
 		}
 	}
-	if d.s.Settings.Postgres = all; len(all) == 0 {
+	if d.s.Settings.Postgres = settings; len(settings) == 0 {
 		d.s.Settings.Postgres = nil
 	}
 	t.Why = why
 	d.enterTrial(TrialBack)
 }
 
+// advanceCanary restarts the canary if necessary and observes it for Trial.Watch. It then applies the settings to all
+// nodes, or reverts them if the canary or the requests have suffered. The argument r is the primary's report.
 func (d trialRunner) advanceCanary(r pgcluster.Report) {
 	t := d.s.Trial
 	f, runs := d.v.standby(t.Canary, d.p)
-	why, late := "", d.idleFor() >= t.Watch+trialStepTimeout
+	why, timedOut := "", d.idleFor() >= t.Watch+trialStepTimeout
 	switch {
 	case !d.canBeCanary(t.Canary):
-		why = fmt.Sprintf("%s is no standby any more that could try it", t.Canary)
+		why = fmt.Sprintf("%s is no longer a standby that can test the settings", t.Canary)
 	case runs && f.Config >= d.s.Settings.Version && t.rejectionOn(f) != "":
 		why = t.rejectionOn(f)
 	case runs && t.Restart > f.Restarted:
-		why = fmt.Sprintf("%s did not restart with it", t.Canary)
+		why = fmt.Sprintf("%s did not restart with the new settings", t.Canary)
 	case d.disconnectedFor(r, t.Canary) >= trialDisconnectLimit:
-		why = fmt.Sprintf("%s does not stream any more", t.Canary)
+		why = fmt.Sprintf("%s is no longer streaming", t.Canary)
 	case !runs || f.Config < d.s.Settings.Version || !d.isCaughtUp(r, t.Canary):
-		if late {
-			why = fmt.Sprintf("%s has not come to run with it", t.Canary)
+		if timedOut {
+			why = fmt.Sprintf("%s did not start streaming with the new settings in time", t.Canary)
 		}
 	case len(t.pendingOn(f)) > 0:
 		if t.Restart == 0 {
-			why = d.restartForTrial([]pgcluster.NodeID{t.Canary}, late)
+			why = d.restartForTrial([]pgcluster.NodeID{t.Canary}, timedOut)
 		} else {
-			why = fmt.Sprintf("%s waits for yet another restart", t.Canary)
+			why = fmt.Sprintf("%s still has settings pending after its restart", t.Canary)
 		}
 	case !t.InForce:
 		t.InForce, t.Since = true, d.v.Wall.UTC().Round(0)
@@ -143,7 +146,7 @@ func (d trialRunner) advanceCanary(r pgcluster.Report) {
 		why = d.requestRegression(0)
 	case d.age(t.Since) < t.Watch:
 	case d.replayBacklog(r, t.Canary) != "":
-		if late {
+		if timedOut {
 			why = fmt.Sprintf("%s %s", t.Canary, d.replayBacklog(r, t.Canary))
 		}
 	default:
@@ -161,7 +164,7 @@ func (d trialRunner) applyToAllNodes() {
 	t, set := d.s.Trial, &d.s.Settings
 	for _, name := range slices.Sorted(maps.Keys(t.Set)) {
 		if quoteSetting(set.Postgres, name) != quoteSetting(t.Was, name) {
-			d.revert(fmt.Sprintf("somebody has changed %s meanwhile", name))
+			d.revert(fmt.Sprintf("%s was changed during the trial", name))
 			return
 		}
 	}
@@ -172,7 +175,8 @@ func (d trialRunner) applyToAllNodes() {
 // canBeCanary reports whether node id is a standby that can serve as the canary.
 func (d trialRunner) canBeCanary(id pgcluster.NodeID) bool {
 	m, member := d.s.Member(id)
-	return member && m.Data() && !m.Leaving && !d.s.isAbsent(id) && id != d.s.Primary.Node
+	isDataNode := member && m.Data()
+	return isDataNode && !m.Leaving && !d.s.isAbsent(id) && id != d.s.Primary.Node
 }
 
 // disconnectedFor returns how long node id has not streamed from the primary, whose report is r.
@@ -184,10 +188,10 @@ func (d trialRunner) disconnectedFor(r pgcluster.Report, id pgcluster.NodeID) ti
 }
 
 // restartForTrial starts a restart of the nodes in todo. If the restart is not possible yet, it returns the reason if
-// late is true, and otherwise "" so that the caller retries.
-func (d trialRunner) restartForTrial(todo []pgcluster.NodeID, late bool) string {
+// timedOut is true, and otherwise "" so that the caller retries.
+func (d trialRunner) restartForTrial(todo []pgcluster.NodeID, timedOut bool) string {
 	if len(todo) == 0 {
-		return "nobody is there to be restarted"
+		return "no node is available to restart"
 	}
 	id := pgcluster.NodeID("")
 	if d.s.Trial.Phase == TrialCanary {
@@ -195,12 +199,12 @@ func (d trialRunner) restartForTrial(todo []pgcluster.NodeID, late bool) string 
 	}
 	refusal := cmp.Or(d.refuseRestart(id), d.refuseNeededStandby(todo))
 	if refusal != "" {
-		if late {
+		if timedOut {
 			return refusal
 		}
 		return ""
 	}
-	d.beginOperation(Operation{Kind: KindRestart, From: d.s.Primary.Node, Todo: todo, All: id == "", Reason: "settings are tried"}, PhaseRestart)
+	d.beginOperation(Operation{Kind: KindRestart, From: d.s.Primary.Node, Todo: todo, All: id == "", Reason: "settings trial"}, PhaseRestart)
 	d.s.Trial.Restart = d.s.Op.ID
 	d.s.Trial.Restarts++
 	return ""
@@ -212,7 +216,7 @@ func (d trialRunner) refuseNeededStandby(nodes []pgcluster.NodeID) string {
 	r, _ := d.v.report(d.s.Primary.Node, d.p)
 	for _, id := range nodes {
 		if id != r.Node && !d.canSpare(r, id) {
-			return fmt.Sprintf("commits need %s", id)
+			return fmt.Sprintf("restarting %s would block commits", id)
 		}
 	}
 	return ""
@@ -222,8 +226,8 @@ func (d trialRunner) refuseNeededStandby(nodes []pgcluster.NodeID) string {
 type trialProgress struct {
 	behind       []pgcluster.NodeID // Nodes that have not written the settings yet.
 	waiting      []pgcluster.NodeID // Nodes that need a restart.
-	refused      string
-	disconnected string
+	refused      string             // A description of a setting that PostgreSQL rejected, or "".
+	disconnected string             // A description of a standby that has stopped streaming, or "".
 }
 
 func (d trialRunner) progress(r pgcluster.Report) trialProgress {
@@ -233,7 +237,7 @@ func (d trialRunner) progress(r pgcluster.Report) trialProgress {
 			continue
 		}
 		if m.ID != r.Node && d.disconnectedFor(r, m.ID) >= trialDisconnectLimit {
-			out.disconnected = fmt.Sprintf("%s does not stream any more", m.ID)
+			out.disconnected = fmt.Sprintf("%s is no longer streaming", m.ID)
 			continue
 		}
 		f, ok := d.v.report(m.ID, d.p)
@@ -249,20 +253,22 @@ func (d trialRunner) progress(r pgcluster.Report) trialProgress {
 	return out
 }
 
+// advanceRollout waits until all nodes run with the trial's settings, restarting them if necessary, and then asks for
+// confirmation.
 func (d trialRunner) advanceRollout(r pgcluster.Report) {
 	t, now := d.s.Trial, d.progress(r)
-	late := d.idleFor() >= trialStepTimeout
+	timedOut := d.idleFor() >= trialStepTimeout
 	why := cmp.Or(now.refused, now.disconnected, d.failoverSince(t.Epoch))
 	switch {
 	case why != "":
 	case len(now.behind) > 0:
-		if late {
-			why = fmt.Sprintf("%s did not take it", explain.List(now.behind))
+		if timedOut {
+			why = fmt.Sprintf("%s did not apply the new settings in time", explain.List(now.behind))
 		}
 	case len(now.waiting) > 0 && t.Restart == 0:
-		why = d.restartForTrial(d.restartsNeeded(r, now.waiting), late)
+		why = d.restartForTrial(d.restartsNeeded(r, now.waiting), timedOut)
 	case len(now.waiting) > 0:
-		why = fmt.Sprintf("%s did not restart with it", explain.List(now.waiting))
+		why = fmt.Sprintf("%s did not restart with the new settings", explain.List(now.waiting))
 	default:
 		d.enterTrial(TrialConfirm)
 		t.Until = t.Since.Add(t.Within)
@@ -286,7 +292,7 @@ func (d trialRunner) awaitConfirmation(r pgcluster.Report) {
 	t, now := d.s.Trial, d.progress(r)
 	why := cmp.Or(now.refused, now.disconnected, d.failoverSince(t.Epoch), d.requestRegression(requestsWindow+requestsWindow/2))
 	if !d.v.Wall.Before(t.Until) || d.age(t.Since) >= t.Within {
-		why = "nobody has confirmed it in time"
+		why = "the settings were not confirmed in time"
 	}
 	if why != "" {
 		d.revert(why)
@@ -300,7 +306,7 @@ func (d trialRunner) failoverSince(epoch uint64) string {
 			break
 		}
 		if e.Kind == string(KindFailover) {
-			return fmt.Sprintf("%s was lost with it: %s", e.From, e.Reason)
+			return fmt.Sprintf("the primary %s failed with the new settings: %s", e.From, e.Reason)
 		}
 	}
 	return ""
@@ -325,8 +331,8 @@ func (d trialRunner) age(at time.Time) time.Duration {
 	return led
 }
 
-// requestRegression describes a rise in request errors or latency, or returns "". It ignores the first part of the
-// phase, given by after, in which a restart may be the cause.
+// requestRegression describes a node on which more than 1 % of the requests fail or the p95 latency has more than doubled,
+// or returns "". It ignores the first part of the phase, given by after, in which a restart may be the cause.
 func (d trialRunner) requestRegression(after time.Duration) string {
 	const latencyMargin, minRequests = 50 * time.Millisecond, 20
 	if d.age(d.s.Trial.Since) < after {
@@ -337,9 +343,10 @@ func (d trialRunner) requestRegression(after time.Duration) string {
 		switch q := r.Requests; {
 		case !ok || q == nil || q.Count < minRequests:
 		case q.Failed*100 > q.Count:
-			return fmt.Sprintf("%d of %d requests failed at %s", q.Failed, q.Count, m.ID)
+			return fmt.Sprintf("%d of %d requests failed on %s", q.Failed, q.Count, m.ID)
 		case d.s.Trial.Usual > 0 && q.P95 > 2*d.s.Trial.Usual+latencyMargin:
-			return fmt.Sprintf("of 100 requests at %s, 95 take up to %s; before, up to %s", m.ID, q.P95.Round(time.Millisecond), d.s.Trial.Usual.Round(time.Millisecond))
+			return fmt.Sprintf("the p95 request latency on %s is %s, and was %s before the trial",
+				m.ID, q.P95.Round(time.Millisecond), d.s.Trial.Usual.Round(time.Millisecond))
 		}
 	}
 	return ""
@@ -348,20 +355,20 @@ func (d trialRunner) requestRegression(after time.Duration) string {
 // finishRevert restarts the nodes that need a restart for the previous settings, and then ends the trial.
 func (d trialRunner) finishRevert(r pgcluster.Report) {
 	t, now := d.s.Trial, d.progress(r)
-	late := d.idleFor() >= trialStepTimeout
+	timedOut := d.idleFor() >= trialStepTimeout
 	switch {
-	case len(now.behind) > 0 && !late:
+	case len(now.behind) > 0 && !timedOut:
 		return
 	case len(now.waiting) > 0 && t.Restarts < maxTrialRestarts:
-		if refusal := d.restartForTrial(d.restartsNeeded(r, now.waiting), late); refusal == "" {
+		if refusal := d.restartForTrial(d.restartsNeeded(r, now.waiting), timedOut); refusal == "" {
 			return
 		}
 	}
-	left := ""
+	pendingNote := ""
 	if nodes := slices.Concat(now.behind, now.waiting); len(nodes) > 0 {
-		left = fmt.Sprintf("; %s takes that once it is restarted", explain.List(nodes))
+		pendingNote = fmt.Sprintf("; the previous settings take effect on %s after a restart", explain.List(nodes))
 	}
-	d.endTrial(EventTakenBack, t.Why+left)
+	d.endTrial(EventTakenBack, t.Why+pendingNote)
 }
 
 func (d trialRunner) endTrial(kind, reason string) {

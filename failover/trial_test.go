@@ -145,7 +145,7 @@ func TestTrial_toItsConfirmation(t *testing.T) {
 		t.Fatalf("operation %+v, want n1 restarted", s.Op)
 	}
 	s = step(t, over(s), all(82*time.Second, 3, nil, nil, nil))
-	if e := s.History[len(s.History)-1]; s.Trial != nil || e.Kind != failover.EventTakenBack || e.Reason != "nobody has confirmed it in time" {
+	if e := s.History[len(s.History)-1]; s.Trial != nil || e.Kind != failover.EventTakenBack || e.Reason != "the settings were not confirmed in time" {
 		t.Errorf("%+v and event %+v, want the end", s.Trial, e)
 	}
 }
@@ -188,23 +188,23 @@ func TestTrial_reverts(t *testing.T) {
 		view  failover.View
 		want  string
 	}{
-		{"PostgreSQL does not take it", on(failover.TrialCanary), all(time.Second, 1, nil, lacks("work_mem=8MB: too much"), nil), "PostgreSQL on n2 does not take work_mem=8MB: too much"},
+		{"PostgreSQL does not take it", on(failover.TrialCanary), all(time.Second, 1, nil, lacks("work_mem=8MB: too much"), nil), "PostgreSQL on n2 rejected work_mem=8MB: too much"},
 		{"it takes no value of before", on(failover.TrialCanary), all(time.Second, 1, nil, lacks("work_mem=1: too little"), nil), ""},
-		{"the canary was not restarted", tried, all(time.Second, 1, nil, nil, nil), "n2 did not restart with it"},
-		{"the canary is gone", on(failover.TrialCanary), gone(all(time.Second, 1, nil, nil, nil)), "n2 does not stream any more"},
-		{"the canary never takes it", on(failover.TrialCanary), all(time.Hour, 0, nil, nil, nil), "n2 has not come to run with it"},
-		{"requests take longer", inForce, all(10*time.Second, 1, nil, answers(100, 0, 71*time.Millisecond), nil), "of 100 requests at n2, 95 take up to 71ms; before, up to 10ms"},
+		{"the canary was not restarted", tried, all(time.Second, 1, nil, nil, nil), "n2 did not restart with the new settings"},
+		{"the canary is gone", on(failover.TrialCanary), gone(all(time.Second, 1, nil, nil, nil)), "n2 is no longer streaming"},
+		{"the canary never takes it", on(failover.TrialCanary), all(time.Hour, 0, nil, nil, nil), "n2 did not start streaming with the new settings in time"},
+		{"requests take longer", inForce, all(10*time.Second, 1, nil, answers(100, 0, 71*time.Millisecond), nil), "the p95 request latency on n2 is 71ms, and was 10ms before the trial"},
 		{"requests take as long", inForce, all(9*time.Second, 1, nil, answers(100, 1, 70*time.Millisecond), nil), ""},
-		{"requests fail", inForce, all(10*time.Second, 1, answers(100, 2, 0), nil, nil), "2 of 100 requests failed at n1"},
-		{"somebody sets it otherwise", changed, all(10*time.Second, 1, nil, nil, nil), "somebody has changed work_mem meanwhile"},
-		{"another node does not take it", on(failover.TrialAll), all(time.Second, 1, lacks("shared_buffers=2GB: no"), nil, nil), "PostgreSQL on n1 does not take shared_buffers=2GB: no"},
-		{"a standby is gone", on(failover.TrialAll), gone(all(time.Second, 1, nil, nil, nil)), "n2 does not stream any more"},
-		{"a node never takes it", on(failover.TrialAll), all(time.Hour, 0, nil, nil, nil), "n1, n2, n3 did not take it"},
-		{"an earlier leader's clock was ahead", on(failover.TrialAll), all(-time.Hour, 0, nil, nil, nil), "n1, n2, n3 did not take it"},
-		{"no primary opens", closed, all(90*time.Second, 1, nil, nil, nil), "no primary opens with it"},
+		{"requests fail", inForce, all(10*time.Second, 1, answers(100, 2, 0), nil, nil), "2 of 100 requests failed on n1"},
+		{"somebody sets it otherwise", changed, all(10*time.Second, 1, nil, nil, nil), "work_mem was changed during the trial"},
+		{"another node does not take it", on(failover.TrialAll), all(time.Second, 1, lacks("shared_buffers=2GB: no"), nil, nil), "PostgreSQL on n1 rejected shared_buffers=2GB: no"},
+		{"a standby is gone", on(failover.TrialAll), gone(all(time.Second, 1, nil, nil, nil)), "n2 is no longer streaming"},
+		{"a node never takes it", on(failover.TrialAll), all(time.Hour, 0, nil, nil, nil), "n1, n2, n3 did not apply the new settings in time"},
+		{"an earlier leader's clock was ahead", on(failover.TrialAll), all(-time.Hour, 0, nil, nil, nil), "n1, n2, n3 did not apply the new settings in time"},
+		{"no primary opens", closed, all(90*time.Second, 1, nil, nil, nil), "no primary accepted writes with the new settings"},
 		{"it takes a while to open one", closed, all(89*time.Second, 1, nil, nil, nil), ""},
-		{"the primary was lost", lost, all(time.Second, 1, nil, nil, nil), "n1 was lost with it: out of memory"},
-		{"a standby is gone later", on(failover.TrialConfirm), gone(all(time.Second, 1, nil, nil, nil)), "n2 does not stream any more"},
+		{"the primary was lost", lost, all(time.Second, 1, nil, nil, nil), "the primary n1 failed with the new settings: out of memory"},
+		{"a standby is gone later", on(failover.TrialConfirm), gone(all(time.Second, 1, nil, nil, nil)), "n2 is no longer streaming"},
 		{"in a pause nothing begins", until(noon.Add(time.Hour), on(failover.TrialConfirm)), gone(all(time.Second, 1, nil, nil, nil)), ""},
 	} {
 		s := step(t, tt.state, tt.view)
@@ -244,15 +244,15 @@ func TestTry_refused(t *testing.T) {
 		wish  failover.Wish
 		want  string
 	}{
-		{"a trial under way", begun(t), all(0, 1, nil, nil, nil), wanted, "being tried already"},
+		{"a trial under way", begun(t), all(0, 1, nil, nil, nil), wanted, "trial is already running"},
 		{"a pause", until(noon.Add(time.Hour), steady()), fine, wanted, "paused"},
 		{"an older xpd", steady(), all(0, 0, nil, nil, func(r *pgcluster.Report) { r.Tries = false }), wanted, "n3 runs an older xpd"},
-		{"a silent node", steady(), see(primary(trying(0)), standby("n2", trying(0))), wanted, "n3 does not report"},
-		{"a standby that does not stream", steady(), all(0, 0, without("n3"), nil, nil), wanted, "n3 does not stream from n1"},
-		{"a setting of xpd's", steady(), fine, set("fsync", "off"), "fsync is set by xpd alone"},
+		{"a silent node", steady(), see(primary(trying(0)), standby("n2", trying(0))), wanted, "n3 is unreachable"},
+		{"a standby that does not stream", steady(), all(0, 0, without("n3"), nil, nil), wanted, "n3 is not streaming from n1"},
+		{"a setting of xpd's", steady(), fine, set("fsync", "off"), "fsync is managed by xpd"},
 		{"a delay on all nodes", steady(), fine, set("recovery_min_apply_delay", "1h"), "pgctl node set NAME delay=1h"},
-		{"nothing new", with(steady(), func(s *failover.State) { s.Settings.Postgres = wanted.Set }), fine, wanted, "all of it is set so already"},
-		{"no time", steady(), fine, failover.Wish{Set: wanted.Set}, "to be confirmed within 0s"},
+		{"nothing new", with(steady(), func(s *failover.State) { s.Settings.Postgres = wanted.Set }), fine, wanted, "all settings already have the requested values"},
+		{"no time", steady(), fine, failover.Wish{Set: wanted.Set}, "the confirmation timeout 0s"},
 	} {
 		if _, err := failover.Try(tt.state, tt.view, policy, tt.wish); !isRefused(err) || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("Try() with %s = %v, want it refused: %s", tt.name, err, tt.want)

@@ -7,9 +7,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// switchOverForDisk starts a switchover to a standby with free disk space if the disk of the open primary r has refused
-// writes for a while. It reports whether the switchover started. It skips the preparation phases of a requested
-// switchover, because clients cannot write anyway.
+// switchOverForDisk starts a switchover to a standby with free disk space if the disk of the primary, whose report is r,
+// has refused writes for Policy.Unwritable. It reports whether the switchover started. It skips the preparation phases of
+// a requested switchover, because clients cannot write anyway.
 func (d *decision) switchOverForDisk(r pgcluster.Report) bool {
 	f, refuses := d.diskFailure(r)
 	if !refuses || d.cooldown(f) > 0 {
@@ -30,11 +30,11 @@ func (d *decision) switchOverForDisk(r pgcluster.Report) bool {
 // diskFailure reports whether the disk of the primary r has refused writes for Policy.Unwritable, and returns the
 // evidence.
 func (d *evaluator) diskFailure(r pgcluster.Report) (primaryLoss, bool) {
-	no := r.WriteRefused
-	if no == nil || !no.Disk || no.For < d.p.Unwritable || r.Open != d.s.Primary.Epoch {
+	refusal := r.WriteRefused
+	if refusal == nil || !refusal.Disk || refusal.For < d.p.Unwritable || r.Open != d.s.Primary.Epoch {
 		return primaryLoss{}, false
 	}
-	return primaryLoss{reason: refusesWrites(r).String(), evidence: d.collectEvidence(), since: no.For}, true
+	return primaryLoss{reason: refusesWrites(r).String(), evidence: d.collectEvidence(), since: refusal.For}, true
 }
 
 func refusesWrites(r pgcluster.Report) explain.RefusesWrites {
@@ -44,12 +44,12 @@ func refusesWrites(r pgcluster.Report) explain.RefusesWrites {
 // diskSwitchoverTarget returns the standby that can take over from the primary r, which is out of disk space, or the
 // reason why no standby can.
 func (d *evaluator) diskSwitchoverTarget(r pgcluster.Report) (pgcluster.NodeID, string) {
-	to, unable := d.switchoverTarget(r, "")
+	to, refusals := d.switchoverTarget(r, "")
 	if to == "" {
-		return "", formatRefusals(unable)
+		return "", formatRefusals(refusals)
 	}
 	if d.lowOnDisk(to) {
-		return "", "no standby has room either"
+		return "", "no standby has enough disk space either"
 	}
 	return to, ""
 }
@@ -64,11 +64,12 @@ func isFullLikePrimary(s State, v View, p Policy, r pgcluster.Report) bool {
 	return restartable && s.Op.Forced == nil && from.OutOfRoom() && r.OutOfRoom()
 }
 
-// lowOnDisk reports whether the disk of r's node refuses writes or is nearly full.
+// lowOnDisk reports whether the disk of r's node refuses writes, or its data or WAL disk is nearly full.
 func lowOnDisk(r pgcluster.Report) bool {
 	return refusesForDisk(r) || slices.ContainsFunc(r.Disks, func(f pgcluster.Disk) bool { return f.Use != "state" && f.Scarce() })
 }
 
 func (d *snapshot) lowOnDisk(id pgcluster.NodeID) bool { return lowOnDisk(d.v.Reports[id].Report) }
 
+// refusesForDisk reports whether r's node rejects writes and its own disk is the cause.
 func refusesForDisk(r pgcluster.Report) bool { return r.WriteRefused != nil && r.WriteRefused.Disk }

@@ -97,7 +97,7 @@ func TestExplain_writesRefused(t *testing.T) {
 		t.Errorf("at the first refusal: %+v", s)
 	}
 	v = see(primary(refusing(time.Minute)), standby("n2", filled), standby("n3", filled))
-	if s = failover.Explain(steady(), v, policy); !strings.HasPrefix(s.Held, why+"; no standby takes over: ") {
+	if s = failover.Explain(steady(), v, policy); !strings.HasPrefix(s.Held, why+"; no standby can take over: ") {
 		t.Errorf("held: %q, want that it begins with %q", s.Held, why)
 	}
 	v = see(primary(), standby("n2", refusing(time.Minute)), standby("n3"))

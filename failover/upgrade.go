@@ -10,25 +10,25 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Upgrade is a major version upgrade of PostgreSQL, from the request until the old version is deleted or rolled back
-// to. docs/internals/decisions/major-upgrade.md describes the procedure.
+// Upgrade is a major version upgrade of PostgreSQL, from the request until the old version is deleted or the upgrade is
+// rolled back. docs/internals/decisions/major-upgrade.md describes the procedure.
 type Upgrade struct {
-	ID   uint64 `json:"id"` // The ID of the upgrade's operation.
-	From int    `json:"from"`
-	To   int    `json:"to"`
+	ID   uint64 `json:"id"`   // The ID of the upgrade's operation.
+	From int    `json:"from"` // The old major version.
+	To   int    `json:"to"`   // The new major version.
 	// One of upgrading, given up, upgraded, undoing, undone, finishing and finished. It is empty if there has been no upgrade.
 	Stage    UpgradeStage     `json:"stage"`
 	Since    time.Time        `json:"since"`            // The start of the current stage.
 	Reason   string           `json:"reason,omitempty"` // The reason why the upgrade or the rollback was aborted.
 	Keeper   pgcluster.NodeID `json:"keeper,omitempty"` // The node that keeps the old version.
-	MaxPause time.Duration    `json:"max_pause_ns"`     // The longest pause of writes before the commit. A longer pause aborts the operation.
+	MaxPause time.Duration    `json:"max_pause_ns"`     // The maximum pause of writes before the switch to the new data. A longer pause aborts the operation.
 	Paused   time.Duration    `json:"paused_ns"`        // The duration of the last pause of writes.
 
 	Undo    uint64             `json:"undo,omitempty"`             // The ID of the rollback, from the same sequence as operation IDs.
 	Closed  time.Time          `json:"closed,omitzero"`            // The time at which writes were paused.
 	End     pgcluster.Position `json:"end,omitzero"`               // The end of the WAL of the primary whose data is used.
-	Holders []pgcluster.NodeID `json:"holders,omitempty"`          // The nodes that had built the generation's data when it was committed.
-	Rough   bool               `json:"rough_statistics,omitempty"` // True while the planner has only rough statistics.
+	Holders []pgcluster.NodeID `json:"holders,omitempty"`          // The nodes that had built the new data when the cluster switched to that data.
+	Rough   bool               `json:"rough_statistics,omitempty"` // True while PostgreSQL's query planner has only rough statistics.
 	// The cluster's earlier wal_level, if rollback replication has changed the setting.
 	Level *string `json:"wal_level_before,omitempty"`
 	// True if a failover lost data while the old version was kept. A rollback is then impossible.
@@ -41,11 +41,11 @@ type UpgradeStage string
 // Stages of an upgrade. An aborted rollback returns to StageUpgraded.
 const (
 	StageUpgrading UpgradeStage = "upgrading"
-	StageGivenUp   UpgradeStage = "given up"
-	StageUpgraded  UpgradeStage = "upgraded" // The old version is kept for a rollback.
-	StageUndoing   UpgradeStage = "undoing"
-	StageUndone    UpgradeStage = "undone"
-	StageFinishing UpgradeStage = "finishing"
+	StageGivenUp   UpgradeStage = "given up"  // The upgrade was aborted.
+	StageUpgraded  UpgradeStage = "upgraded"  // The old version is kept for a rollback.
+	StageUndoing   UpgradeStage = "undoing"   // A rollback is being prepared or is running.
+	StageUndone    UpgradeStage = "undone"    // The upgrade was rolled back.
+	StageFinishing UpgradeStage = "finishing" // The old version is being deleted.
 	StageFinished  UpgradeStage = "finished"
 )
 
@@ -54,7 +54,8 @@ func (u *Upgrade) isUnfinished() bool {
 	return u != nil && u.Stage != StageGivenUp && u.Stage != StageUndone && u.Stage != StageFinished
 }
 
-// isConverting reports whether an upgrade or a rollback is running and has not been committed yet.
+// isConverting reports whether an upgrade or a rollback is running and has not been committed yet, that is, the cluster
+// has not switched to the new data.
 func (s State) isConverting() bool {
 	return s.Op != nil && (s.Op.Kind == KindUpgrade || s.Op.Kind == KindUndo) && s.Generation.ID != s.Op.ID
 }
@@ -67,7 +68,8 @@ func (s State) PlannedPause() time.Duration {
 	return 0
 }
 
-// generationFor returns the generation to put in orders for node id.
+// generationFor returns the generation (the data that the last upgrade or rollback created) to put in orders for node
+// id. Generation.Made is true if the node has built that data itself.
 func (s State) generationFor(id pgcluster.NodeID) pgcluster.Generation {
 	g := s.Generation
 	g.Made = s.Upgrade != nil && slices.Contains(s.Upgrade.Holders, id)
@@ -111,10 +113,11 @@ func (s State) UpgradeGoal() pgcluster.UpgradeGoal {
 // failover rules then handle any failure.
 type upgrader struct{ d *decision }
 
+// step runs the current phase. Each phase's method returns the reason to abort the operation, or "".
 func (u upgrader) step() {
 	d, op := u.d, u.d.s.Op
 	if up := d.s.Upgrade; !up.Closed.IsZero() && max(d.v.Wall.Sub(up.Closed), d.v.Now-d.v.PhaseSince) >= up.MaxPause {
-		u.abort(fmt.Sprintf("writes have waited for %s, and it was only in phase %s", up.MaxPause, op.Phase))
+		u.abort(fmt.Sprintf("writes were paused for the maximum of %s, and the operation had only reached phase %s", up.MaxPause, op.Phase))
 		return
 	}
 	phases := map[Phase]func() string{ //nolint:exhaustive // The other phases do not belong to an upgrade.
@@ -145,8 +148,8 @@ func (u upgrader) runStep(id pgcluster.NodeID, step pgcluster.UpgradeStep) (done
 	}
 	r, ok := d.v.report(id, d.p)
 	switch {
-	case d.v.silentFor(id) >= d.p.Silence:
-		return false, fmt.Sprintf("%s fell silent", id)
+	case d.v.timeSinceReport(id) >= d.p.Silence:
+		return false, fmt.Sprintf("%s became unreachable", id)
 	case !ok:
 	case r.Order.Upgrade != o:
 		d.order(pgcluster.Order{Node: id, Kind: pgcluster.OrderUpgrade, Upgrade: o})
@@ -159,16 +162,16 @@ func (u upgrader) runStep(id pgcluster.NodeID, step pgcluster.UpgradeStep) (done
 }
 
 // runStepOnStandbys runs step on the nodes in Operation.Todo, which build the same data as the chosen node. A node that
-// fails is dropped and recloned later, as long as enough synchronous standbys remain.
+// fails is dropped and recloned later, as long as enough synchronous standbys remain. The results are as for runStep.
 func (u upgrader) runStepOnStandbys(step pgcluster.UpgradeStep) (done bool, trouble string) {
 	op := u.d.s.Op
 	done = true
 	var rest []pgcluster.NodeID
 	for _, id := range op.Todo {
-		if taken, why := u.runStep(id, step); why != "" {
+		if stepDone, why := u.runStep(id, step); why != "" {
 			trouble = why
 		} else {
-			rest, done = append(rest, id), done && taken
+			rest, done = append(rest, id), done && stepDone
 		}
 	}
 	if op.Todo = rest; trouble != "" && !u.hasEnoughStandbys(rest) {
@@ -193,12 +196,12 @@ func (u upgrader) hasEnoughStandbys(ids []pgcluster.NodeID) bool {
 	return len(sync.Members) >= sync.K
 }
 
-// abortReason returns the reason to abort instead of stopping the open primary, or "".
+// abortReason returns the reason to abort the upgrade while the primary still accepts clients, or "".
 func (u upgrader) abortReason() string {
 	d, op := u.d, u.d.s.Op
 	r, ok := d.v.report(op.From, d.p)
 	switch {
-	case d.v.silentFor(op.From) >= d.p.Silence || (ok && !r.Running()):
+	case d.v.timeSinceReport(op.From) >= d.p.Silence || (ok && !r.Running()):
 		return fmt.Sprintf("%s was lost before it was stopped", op.From)
 	case d.v.Now-d.v.PhaseSince >= d.p.RestartWait:
 		return fmt.Sprintf("phase %s took more than %s", op.Phase, d.p.RestartWait)
@@ -207,7 +210,7 @@ func (u upgrader) abortReason() string {
 	}
 	for _, id := range append([]pgcluster.NodeID{op.To}, op.Todo...) {
 		if s, _ := r.Sender(id); !s.Streaming {
-			return fmt.Sprintf("%s does not stream any more", id)
+			return fmt.Sprintf("%s is no longer streaming", id)
 		}
 	}
 	return ""
@@ -239,9 +242,9 @@ func (u upgrader) checkpoint() string {
 	if why := u.abortReason(); why != "" {
 		return why
 	}
-	for _, turn := range [][]pgcluster.NodeID{{op.From}, append([]pgcluster.NodeID{op.To}, op.Todo...)} {
+	for _, group := range [][]pgcluster.NodeID{{op.From}, append([]pgcluster.NodeID{op.To}, op.Todo...)} {
 		done := true
-		for _, id := range turn {
+		for _, id := range group {
 			r, ok := d.v.report(id, d.p)
 			if ok && r.Order.Kind != pgcluster.OrderCheckpoint {
 				d.order(pgcluster.Order{Node: id, Kind: pgcluster.OrderCheckpoint})
@@ -270,15 +273,16 @@ func (u upgrader) stopPrimary() string {
 		d.s.Upgrade.End = from.Position
 		u.enterPhase(PhaseConvert)
 	case stopped:
-		return fmt.Sprintf("%s was not shut down in order", op.From)
-	case d.v.silentFor(op.From) >= d.p.Silence:
-		return fmt.Sprintf("%s fell silent while it was stopped", op.From)
+		return fmt.Sprintf("%s did not shut down cleanly", op.From)
+	case d.v.timeSinceReport(op.From) >= d.p.Silence:
+		return fmt.Sprintf("%s became unreachable while it was being stopped", op.From)
 	default:
 		d.order(pgcluster.Order{Node: op.From, Kind: pgcluster.OrderStop})
 	}
 	return ""
 }
 
+// convert runs pg_upgrade on the chosen node, while the other standbys stop at the same WAL position.
 func (u upgrader) convert() string {
 	converted, trouble := u.runStep(u.d.s.Op.To, pgcluster.StepConvert)
 	if trouble != "" {
@@ -291,6 +295,7 @@ func (u upgrader) convert() string {
 	return trouble
 }
 
+// seal makes the primary reject clients but keep running, so that it can send its last writes to the old version.
 func (u upgrader) seal() string {
 	sealed, trouble := u.runStep(u.d.s.Op.From, pgcluster.StepSeal)
 	if sealed {
@@ -299,6 +304,7 @@ func (u upgrader) seal() string {
 	return trouble
 }
 
+// drain waits until the old version has applied the last writes of the sealed primary.
 func (u upgrader) drain() string {
 	d, op := u.d, u.d.s.Op
 	drained, trouble := u.runStep(op.To, pgcluster.StepDrain)
@@ -307,10 +313,10 @@ func (u upgrader) drain() string {
 	case drained && made != nil && made.ID == op.ID:
 		d.s.Upgrade.End = made.End
 		u.enterPhase(PhaseLink)
-	case d.v.silentFor(op.From) >= d.p.Silence || (ok && !from.Running()):
-		return fmt.Sprintf("%s was lost before the old version had its last writes", op.From)
+	case d.v.timeSinceReport(op.From) >= d.p.Silence || (ok && !from.Running()):
+		return fmt.Sprintf("%s was lost before the old version had received its last writes", op.From)
 	case ok && countStreaming(from, d.s.Sync.Durable) < len(d.s.Sync.Durable.Members):
-		return "a standby was lost, and the old version is sent only what all of them have"
+		return "a standby was lost, and rollback replication sends only the writes that all standbys have"
 	}
 	return trouble
 }
@@ -320,8 +326,8 @@ func (u upgrader) link() string {
 	d, op := u.d, u.d.s.Op
 	r, ok := d.v.report(op.To, d.p)
 	made := r.Upgrade.Made
-	if d.v.silentFor(op.To) >= d.p.Silence || (ok && (made == nil || made.ID != op.ID)) {
-		return fmt.Sprintf("%s was lost with the data that it had made", op.To)
+	if d.v.timeSinceReport(op.To) >= d.p.Silence || (ok && (made == nil || made.ID != op.ID)) {
+		return fmt.Sprintf("%s was lost together with the new data that it had built", op.To)
 	}
 	step := pgcluster.StepLink
 	if op.Kind == KindUndo {
@@ -335,7 +341,7 @@ func (u upgrader) link() string {
 }
 
 // commit makes the new data the cluster's data. The operation's epoch is recorded as the epoch that wrote the data,
-// although it accepted no clients. The next epoch opens the primary.
+// although it accepted no clients. The primary accepts clients in the next epoch.
 func (u upgrader) commit(made pgcluster.MadeData) {
 	d, s, op, up := u.d, &u.d.s, u.d.s.Op, u.d.s.Upgrade
 	requireFullBackup(&d.draft, up.Closed)
@@ -353,7 +359,7 @@ func (u upgrader) commit(made pgcluster.MadeData) {
 	s.Sync = Sync{Durable: u.syncRuleFor(op.Todo), Seq: s.Sync.Seq}
 	d.record(Event{
 		At: d.v.Wall, Epoch: op.Epoch, Kind: "committed", Node: op.To, From: op.From,
-		Reason: fmt.Sprintf("the data of PostgreSQL %d count from now on, with system id %s", s.Generation.Major, made.SystemID),
+		Reason: fmt.Sprintf("the cluster now uses the data of PostgreSQL %d, with system identifier %s", s.Generation.Major, made.SystemID),
 	})
 	op.From, op.Todo, op.Base = op.To, nil, Base{Epoch: op.Epoch, Timeline: math.MaxUint32}
 	op.Epoch++
@@ -376,8 +382,8 @@ func (u upgrader) startHolders() {
 	}
 }
 
-// shouldDeferClone reports whether the clone of node id should wait until the first primary of a generation is open.
-// That is the case if the node lacks the new data and the barrier does not need the node.
+// shouldDeferClone reports whether the clone of node id should wait until the first primary on the new data accepts
+// clients. That is the case if the node lacks the new data and the primary has enough other standbys for its first commit.
 func shouldDeferClone(d *snapshot, id pgcluster.NodeID) bool {
 	op := d.s.Op
 	if !d.s.Generation.Fresh || d.s.generationFor(id).Made || d.v.Now-d.v.PhaseSince >= d.p.PromoteWait {
@@ -385,7 +391,7 @@ func shouldDeferClone(d *snapshot, id pgcluster.NodeID) bool {
 	}
 	available := 0
 	for _, holder := range d.s.Upgrade.Holders {
-		if holder != op.To && d.s.mayJoinSyncSet(holder) && d.v.silentFor(holder) < d.p.Silence {
+		if holder != op.To && d.s.mayJoinSyncSet(holder) && d.v.timeSinceReport(holder) < d.p.Silence {
 			available++
 		}
 	}
@@ -416,19 +422,19 @@ func (u upgrader) setStage(stage UpgradeStage) {
 // abort abandons the upgrade or the rollback and returns to the current data, which no step has changed.
 func (u upgrader) abort(why string) {
 	d, up := u.d, u.d.s.Upgrade
-	what, stage := KindUndo, StageUpgraded
+	kind, name, stage := KindUndo, "rollback", StageUpgraded
 	if up.Stage == StageUpgrading {
-		what, stage = KindUpgrade, StageGivenUp
+		kind, name, stage = KindUpgrade, "upgrade", StageGivenUp
 		u.restoreWALLevel()
 	}
 	u.setStage(stage)
 	up.Reason = why
-	d.record(Event{At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: string(what) + " given up", Reason: why})
+	d.record(Event{At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: string(kind) + " given up", Reason: why})
 	if !d.s.isConverting() {
 		return
 	}
 	d.orders, d.s.Op.Todo = nil, nil
-	if why = fmt.Sprintf("the %s was given up: %s", what, why); d.s.Primary.Access == AccessOpen {
+	if why = fmt.Sprintf("the %s was aborted: %s", name, why); d.s.Primary.Access == AccessOpen {
 		d.abort(why)
 		return
 	}

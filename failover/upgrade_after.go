@@ -7,8 +7,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// reconcile advances the upgrade work that runs while a primary is open: preparing a rollback and finishing the
-// upgrade.
+// reconcile advances the upgrade work that runs while the primary accepts clients: preparing a rollback and finishing
+// the upgrade.
 func (u upgrader) reconcile() {
 	d, up := u.d, u.d.s.Upgrade
 	r, ok := d.v.report(d.s.Primary.Node, d.p)
@@ -24,8 +24,8 @@ func (u upgrader) reconcile() {
 	}
 }
 
-// finish restores the earlier wal_level and ends the upgrade, once no node has a slot that would prevent a start with
-// that level.
+// finish restores the earlier wal_level and ends the upgrade, once no node has a logical replication slot that would
+// prevent PostgreSQL from starting with that level.
 func (u upgrader) finish(primary pgcluster.Report) {
 	d, up := u.d, u.d.s.Upgrade
 	if len(primary.LogicalSlots) > 0 {
@@ -44,7 +44,8 @@ func (u upgrader) finish(primary pgcluster.Report) {
 	u.setStage(StageFinished)
 }
 
-// prepareUndo starts the rollback operation once the old version has nearly caught up on enough nodes.
+// prepareUndo starts the rollback operation once the old version has nearly caught up on enough nodes. Upgrade.Keeper is
+// the node that keeps the old version, and each report's WayBack is the status of the replication into the old version.
 func (u upgrader) prepareUndo(primary pgcluster.Report) {
 	d, up := u.d, u.d.s.Upgrade
 	if why := u.explainImpossibleUndo(); why != "" {
@@ -55,16 +56,16 @@ func (u upgrader) prepareUndo(primary pgcluster.Report) {
 	waits := refuseBusy(&d.evaluator) != ""
 	for _, m := range d.s.dataMembers() {
 		r, ok := d.v.report(m.ID, d.p)
-		switch way := r.Upgrade.WayBack; {
-		case m.ID == up.Keeper && way != nil && way.Undo == up.Undo && way.Broken != "":
-			u.abort(describeRollbackLoss(*way))
+		switch rollback := r.Upgrade.WayBack; {
+		case m.ID == up.Keeper && rollback != nil && rollback.Undo == up.Undo && rollback.Broken != "":
+			u.abort(describeRollbackLoss(*rollback))
 			return
-		case m.ID != up.Keeper && (d.v.silentFor(m.ID) >= d.p.Silence || d.s.isAbsent(m.ID) || m.Delay > 0):
-		case !ok || way == nil || way.Undo != up.Undo:
+		case m.ID != up.Keeper && (d.v.timeSinceReport(m.ID) >= d.p.Silence || d.s.isAbsent(m.ID) || m.Delay > 0):
+		case !ok || rollback == nil || rollback.Undo != up.Undo:
 			waits = true
-		case way.Follows && way.Behind <= uint64(d.p.MaxGap):
+		case rollback.Follows && rollback.Behind <= uint64(d.p.MaxGap):
 			ready = append(ready, m.ID)
-		case way.Trouble == "" || m.ID == up.Keeper:
+		case rollback.Trouble == "" || m.ID == up.Keeper:
 			waits = true
 		}
 	}
@@ -81,10 +82,10 @@ func (u upgrader) prepareUndo(primary pgcluster.Report) {
 	u.step()
 }
 
-// divergedText is why no undo is possible once Upgrade.Diverged is set.
+// divergedText is the reason why no rollback is possible once Upgrade.Diverged is set.
 const divergedText = "after the failover with data loss, the old version may have discarded writes and may lack later writes"
 
-// noteDivergence makes an undo impossible after a failover that discards WAL. The old version may have
+// noteDivergence makes a rollback impossible after a failover that discards WAL. The old version may have
 // applied that WAL already. Its subscription would then skip the new primary's commits at the same LSNs,
 // and PostgreSQL would report no error.
 func noteDivergence(s *State) {
@@ -93,7 +94,7 @@ func noteDivergence(s *State) {
 	}
 }
 
-// explainImpossibleUndo says why waiting will not let a requested undo start, or returns "".
+// explainImpossibleUndo returns the reason why a requested rollback can never start, or "".
 func (u upgrader) explainImpossibleUndo() string {
 	s := u.d.s
 	if s.Upgrade.Diverged {
@@ -109,15 +110,15 @@ func (u upgrader) explainImpossibleUndo() string {
 		}
 	}
 	if others < u.syncRuleFor(nil).K || s.K() == 0 {
-		return "too few nodes can be synchronous standbys: add a node or remove a nosync tag, then undo again"
+		return "too few nodes can be synchronous standbys: add a node or remove a nosync tag, then run pgctl upgrade --undo again"
 	}
 	return ""
 }
 
 // describeRollbackLoss describes the writes that a rollback would lose, and why.
-func describeRollbackLoss(way pgcluster.WayBack) string {
-	if way.Lost < 0 {
-		return "all that was written since the upgrade may be lost: " + way.Broken
+func describeRollbackLoss(rollback pgcluster.WayBack) string {
+	if rollback.Lost < 0 {
+		return "all writes since the upgrade may be lost: " + rollback.Broken
 	}
-	return fmt.Sprintf("writes to up to %d rows would be lost: %s", way.Lost, way.Broken)
+	return fmt.Sprintf("writes to up to %d rows would be lost: %s", rollback.Lost, rollback.Broken)
 }

@@ -286,7 +286,7 @@ func TestUpgrade_upgradeRollbackAndFinish(t *testing.T) {
 		t.Error("the old primary is cloned while clients wait")
 	}
 	c.settle()
-	c.is(failover.StageUpgraded, "15 follows on n1")
+	c.is(failover.StageUpgraded, "PostgreSQL 15 on n1 up to date")
 	if _, err := failover.Switchover(c.s, c.v, policy, "", ""); err == nil || !c.status().Fragile {
 		t.Error("a switchover may end the way back")
 	}
@@ -367,7 +367,7 @@ func TestUpgrade_isAborted(t *testing.T) {
 			c.until(failover.PhaseLink)
 			c.must(failover.CancelUpgrade(c.s, c.v, policy, ""))
 		},
-		"writes have waited for 30s": func(c *stage) {
+		"writes were paused for the maximum of 30s": func(c *stage) {
 			c.until(failover.PhaseConvert)
 			c.v.Now += failover.UsualMaxPause
 			c.look()
@@ -425,16 +425,16 @@ func TestUpgrade_refusals(t *testing.T) {
 		before func(*stage)
 		ask    func(*stage) (failover.State, error)
 	}{
-		"name a newer major version":   {nothing, upgrade(15)},
-		"would not outlive a failover": {nothing, upgrade(16)},
-		"n3 knows no upgrades":         {seen("n3", func(r *pgcluster.Report) { r.Upgrades = false }), upgrade(17)},
-		"drop debezium":                {seen("n1", func(r *pgcluster.Report) { r.LogicalSlots = []string{"debezium"} }), upgrade(17)},
-		"n3 is silent":                 {func(c *stage) { delete(c.v.Reports, "n3") }, upgrade(17)},
-		"2 standbys must stream":       {func(c *stage) { *c = *newStage(c.t, 2) }, upgrade(17)},
-		"an upgrade is under way":      {(*stage).begin, upgrade(17)},
-		"is not finished":              {func(c *stage) { c.begin(); c.settle() }, upgrade(18)},
-		"never upgraded":               {nothing, func(c *stage) (failover.State, error) { return failover.UndoUpgrade(c.s, c.v, policy, 0, "") }},
-		"count already": {
+		"specify a newer major version": {nothing, upgrade(15)},
+		"would not survive a failover":  {nothing, upgrade(16)},
+		"n3 is too old to support":      {seen("n3", func(r *pgcluster.Report) { r.Upgrades = false }), upgrade(17)},
+		"drop debezium":                 {seen("n1", func(r *pgcluster.Report) { r.LogicalSlots = []string{"debezium"} }), upgrade(17)},
+		"n3 is unreachable":             {func(c *stage) { delete(c.v.Reports, "n3") }, upgrade(17)},
+		"needs 2 streaming standbys":    {func(c *stage) { *c = *newStage(c.t, 2) }, upgrade(17)},
+		"an upgrade is in progress":     {(*stage).begin, upgrade(17)},
+		"is not finished":               {func(c *stage) { c.begin(); c.settle() }, upgrade(18)},
+		"never upgraded":                {nothing, func(c *stage) (failover.State, error) { return failover.UndoUpgrade(c.s, c.v, policy, 0, "") }},
+		"too late to cancel": {
 			func(c *stage) { c.begin(); c.until(failover.PhasePromote) },
 			func(c *stage) (failover.State, error) { return failover.CancelUpgrade(c.s, c.v, policy, "") },
 		},

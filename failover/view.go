@@ -17,7 +17,8 @@ type View struct {
 	PhaseSince time.Duration
 	// Streamed holds, for each node, when the primary last reported streaming to that node.
 	Streamed map[pgcluster.NodeID]time.Duration
-	// Opened holds the times at which recent failovers opened their epochs, oldest first. The last thirty are enough.
+	// Opened holds the times at which the primaries of recent failovers started to accept clients, oldest first. The cooldown
+	// needs only the last thirty.
 	Opened []time.Duration
 	// Moved is when this node last transferred leadership as MoveLeadership advised, or 0 if it never has.
 	Moved time.Duration
@@ -31,7 +32,7 @@ type Observation struct {
 
 // Policy holds the timeouts and thresholds that decisions use.
 type Policy struct {
-	Silence     time.Duration // A node without a report for this long is silent (unreachable).
+	Silence     time.Duration // A node without a report for this long is unreachable ("silent" in the status).
 	Heard       time.Duration // A standby that received from the primary within this time confirms that the primary is alive.
 	Hung        time.Duration // PostgreSQL or its disk counts as hung after not responding for this long.
 	Refused     time.Duration // PostgreSQL counts as hung after accepting no connection for this long, even if existing sessions work.
@@ -43,8 +44,8 @@ type Policy struct {
 	Cooldown    time.Duration // The wait between two failovers, which doubles with each consecutive failover.
 	CooldownMax time.Duration // The upper limit of the cooldown.
 	StandbyLost time.Duration // A standby that has not streamed for this long leaves the sync set.
-	RecruitWait time.Duration // The wait for standbys before other nodes are used too: the old primary, or stopped nodes.
-	PromoteWait time.Duration // The timeout of a promotion, and of a barrier that no standby connects to.
+	RecruitWait time.Duration // How long a failover waits for running standbys before it also uses the old primary or stopped nodes.
+	PromoteWait time.Duration // The timeout of a promotion, and of the wait for standbys to connect to the new primary.
 	ReadyWait   time.Duration // How long a switchover waits for the candidate to prepare, while clients are still served.
 	StopWait    time.Duration // The timeout for stopping the primary or catching up in a switchover.
 	RestartWait time.Duration // The timeout for the restart of a standby.
@@ -79,7 +80,7 @@ func DefaultPolicy() Policy {
 	}
 }
 
-// report returns the last report of id if id is not silent.
+// report returns the last report of node id, or false if the node is unreachable.
 func (v View) report(id pgcluster.NodeID, p Policy) (pgcluster.Report, bool) {
 	o, seen := v.Reports[id]
 	if !seen || v.Now-o.At >= p.Silence {
@@ -88,8 +89,8 @@ func (v View) report(id pgcluster.NodeID, p Policy) (pgcluster.Report, bool) {
 	return o.Report, true
 }
 
-// silentFor returns the time since the last report of node id, or since the start of observation if that is later.
-func (v View) silentFor(id pgcluster.NodeID) time.Duration {
+// timeSinceReport returns the time since the last report of node id, or since the start of observation if that is later.
+func (v View) timeSinceReport(id pgcluster.NodeID) time.Duration {
 	o, seen := v.Reports[id]
 	if !seen {
 		return v.Now - v.Since
@@ -97,7 +98,7 @@ func (v View) silentFor(id pgcluster.NodeID) time.Duration {
 	return v.Now - max(o.At, v.Since)
 }
 
-// standby returns the report of id if it is a standby that answers queries.
+// standby returns the report of node id, and whether the node is a reachable standby that responds to queries.
 func (v View) standby(id pgcluster.NodeID, p Policy) (pgcluster.Report, bool) {
 	r, ok := v.report(id, p)
 	return r, ok && r.Running() && r.Role == pgcluster.RoleStandby

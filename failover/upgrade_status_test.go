@@ -35,9 +35,9 @@ func TestUpgrade_rollbackStateIsAFinding(t *testing.T) {
 	c.way = pgcluster.WayBack{Trouble: "the disk is full"}
 	finds(failover.SeverityNotice, "15 is kept") // it may be starting
 	c.v.Now += time.Hour
-	finds(failover.SeverityWarning, "does not follow: the disk is full")
+	finds(failover.SeverityWarning, "is interrupted: the disk is full")
 	c.way = pgcluster.WayBack{Broken: "its WAL is gone"}
-	finds(failover.SeverityWarning, "no way back to PostgreSQL 15: its WAL is gone")
+	finds(failover.SeverityWarning, "a rollback to PostgreSQL 15 is not possible: its WAL is gone")
 }
 
 func TestUpgrade_pauseIsKnownBeforeItBegins(t *testing.T) {

@@ -218,10 +218,10 @@ func TestLookAndCompare(t *testing.T) {
 		got = append(got, string(f.Code)+" "+string(f.Node)+" "+f.Problem)
 	}
 	want := []string{
-		"XPD-D024 n1 no node that answers pgctl can connect to its PostgreSQL",
-		"XPD-D025 n2 knows of epoch 0, others of 1",
-		"XPD-D022 n3 its xpd does not answer pgctl",
-		"XPD-D023 n3 its xpd is not heard by n2",
+		"XPD-D024 n1 the node's PostgreSQL is unreachable from every node that responds to pgctl",
+		"XPD-D025 n2 the node is on epoch 0, but other nodes are on epoch 1",
+		"XPD-D022 n3 the node's xpd does not respond to pgctl",
+		"XPD-D023 n3 the node's xpd is unreachable from n2",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("findings (-want +got):\n%s", diff)

@@ -85,7 +85,7 @@ func TestExamine_saysWhatToDo(t *testing.T) {
 		{
 			name: "it has ended, and the node is not heard any more", level: failover.LevelDegraded,
 			view: silent(three(without("n3"), well, well), standby("n3", well, certificateEnds(-time.Minute)), time.Minute),
-			says: []string{"XPD-D039 critical n3", "ended"}, saysNone: "systemctl start",
+			says: []string{"XPD-D039 critical n3", "expired at"}, saysNone: "systemctl start",
 		},
 		{
 			name: "this node's has ended, and it hears nobody", level: failover.LevelNoWrites,
@@ -113,7 +113,7 @@ func TestExamine_saysWhatToDo(t *testing.T) {
 		{
 			name: "all disks are full", state: failing(failover.PhaseRecruit), level: failover.LevelNoWrites,
 			view: see(primary(well, crashed, pledged(2), full), standby("n2", well, pledged(2), full), standby("n3", well, pledged(2), full)),
-			says: []string{"DO make room on the disk of n1, n2, n3"}, saysNone: "postgres.log",
+			says: []string{"DO free disk space on n1, n2, n3"}, saysNone: "postgres.log",
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
