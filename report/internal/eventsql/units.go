@@ -65,7 +65,8 @@ func matureSQL(q *Query, s Scope, window time.Duration) (ended, from string) {
 func (s Scope) Mature(ctx context.Context, window time.Duration) ([]analysis.Count, error) {
 	q := s.Query()
 	_, from := matureSQL(q, s, window)
-	return Collect[analysis.Count](ctx, q, "count the units whose metric window has ended", `SELECT a.treatment, a.version, count(*) AS exposed `+from+` GROUP BY a.treatment, a.version`)
+	return Collect[analysis.Count](ctx, q, "count the units whose metric window has ended",
+		`SELECT a.treatment, a.version, count(*) AS exposed `+from+` GROUP BY a.treatment, a.version`)
 }
 
 const weightsSQL = `
