@@ -90,7 +90,7 @@ func (i *Interval) UnmarshalJSON(data []byte) error {
 		return nil
 	}
 	if b.Low == nil || b.High == nil {
-		return fmt.Errorf("interval %s lacks an end", data)
+		return fmt.Errorf("the interval %s must have both a low and a high value", data)
 	}
 	*i = Between(*b.Low, *b.High)
 	return nil
@@ -104,12 +104,10 @@ type Effect struct {
 	Interval Interval `json:"interval"`
 }
 
-// SRMThreshold is the p-value below which a split counts as a sample ratio
-// mismatch. It is far stricter than 0.05 because every report of every experiment
-// makes the check, and because real mismatches have p-values far below it (Fabijan
-// et al. 2019, "Diagnosing Sample Ratio Mismatch in Online Controlled
-// Experiments", KDD, who ask for a conservative threshold; Kohavi, Tang and Xu
-// 2020, "Trustworthy Online Controlled Experiments", chapter 21, use 0.001).
+// SRMThreshold is the p-value below which group sizes count as a sample ratio mismatch (SRM). It is far stricter than
+// 0.05 because every report of every experiment runs the check, and because real mismatches have p-values far below it.
+// Fabijan et al. 2019, "Diagnosing Sample Ratio Mismatch in Online Controlled Experiments", KDD, recommend a conservative
+// threshold. Kohavi, Tang and Xu 2020, "Trustworthy Online Controlled Experiments", chapter 21, use 0.001.
 const SRMThreshold = 0.001
 
 // ChiSquare is a chi-square test.
