@@ -23,7 +23,7 @@ const Path = "/v1/node/sign-outs"
 const (
 	exchangeEvery   = 2 * time.Second
 	exchangeTimeout = time.Second
-	maxRecord       = access.MaxTokens * maxPerToken * 24 // bytes
+	maxRecord       = access.MaxTokens * maxPerToken * 24 // the size limit of a request or response; a sign-out takes under 24 bytes of JSON
 )
 
 //go:embed openapi.gen.json
@@ -56,6 +56,7 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 }
 
+// exchange sends this node's sign-outs to all peers, merges their responses and saves the result.
 func (s *Store) exchange(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
@@ -68,7 +69,7 @@ func (s *Store) exchange(ctx context.Context) {
 				err = s.addEncoded(theirs)
 			}
 			if err != nil { // the peer is down, which is reported elsewhere, or too old for sessions
-				s.o.Logger.DebugContext(ctx, "sign-outs not exchanged, will retry", "peer", peer.ID, "error", err)
+				s.o.Logger.DebugContext(ctx, "failed to exchange console sign-outs with a peer, will retry", "peer", peer.ID, "error", err)
 			}
 		})
 	}
@@ -83,7 +84,7 @@ func (s *Store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		err = s.addEncoded(text)
 	}
 	if err != nil {
-		kind := problem.Kind{Slug: "bad-json", Title: "The body is no list of sign-outs", Status: http.StatusBadRequest}
+		kind := problem.Kind{Slug: "bad-json", Title: "The request body is not a list of sign-outs", Status: http.StatusBadRequest}
 		p := problem.Problem{Kind: kind, Detail: err.Error()}
 		_ = p.Write(w) // the peer retries
 		return
@@ -118,9 +119,9 @@ func (c Client) Exchange(ctx context.Context, peer pgcluster.Member, body []byte
 		return nil, err
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxRecord))
+	response, err := io.ReadAll(io.LimitReader(resp.Body, maxRecord))
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("it answers %s", resp.Status)
+		return nil, fmt.Errorf("the peer responded with status %s", resp.Status)
 	}
-	return answer, err
+	return response, err
 }

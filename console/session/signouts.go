@@ -33,20 +33,20 @@ func (s signOuts) isEnded(token string, began int64) bool {
 	return slices.Contains(list, began) || len(list) == maxPerToken && began < list[0]
 }
 
-// union merges two sets of sign-outs and drops expired sessions. The result does not depend on the order in which nodes
-// learn of sign-outs.
-func union(a, b signOuts, expired int64) signOuts {
-	all := signOuts{}
+// union merges two sets of sign-outs and drops the sessions that started at or before cutoff. The result does not depend
+// on the order in which nodes learn of sign-outs.
+func union(a, b signOuts, cutoff int64) signOuts {
+	merged := signOuts{}
 	for _, from := range []signOuts{a, b} {
 		for id, more := range from {
-			list := slices.DeleteFunc(slices.Concat(all[id], more), func(began int64) bool { return began <= expired })
+			list := slices.DeleteFunc(slices.Concat(merged[id], more), func(began int64) bool { return began <= cutoff })
 			slices.Sort(list)
 			if list = slices.Compact(list); len(list) > 0 {
-				all[id] = list[max(0, len(list)-maxPerToken):]
+				merged[id] = list[max(0, len(list)-maxPerToken):]
 			}
 		}
 	}
-	return all
+	return merged
 }
 
 func (s *Store) current() signOuts {
@@ -87,7 +87,7 @@ func (s *Store) load(ctx context.Context) {
 		err = s.addEncoded(text)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.o.Logger.WarnContext(ctx, "sign-outs of the console not read, will get them from the other nodes", "file", s.o.File, "error", err)
+		s.o.Logger.WarnContext(ctx, "failed to read the file of console sign-outs, will fetch them from the other nodes", "file", s.o.File, "error", err)
 	}
 	s.saved = s.ended
 }
@@ -101,7 +101,7 @@ func (s *Store) save(ctx context.Context) {
 		return
 	}
 	if err := atomicfile.Replace(s.o.File, ended.encode(), 0o600); err != nil {
-		s.o.Logger.WarnContext(ctx, "sign-outs of the console not saved, will retry", "error", err)
+		s.o.Logger.WarnContext(ctx, "failed to save console sign-outs, will retry", "error", err)
 		return
 	}
 	s.saved = ended
