@@ -17,27 +17,31 @@ import (
 type accessPage struct {
 	pgcluster.Holders
 
-	OfPeople bool
+	OfPeople bool // true for the page of console users, false for the page of tokens
 	Rows     []holderRow
-	Made     *pgcluster.NewToken
-	Did      string
+	Made     *pgcluster.NewToken // the token that this request created; its secret is shown only once
+	Did      string              // confirms the viewer's last action
 	Problem  string
-	Open     string // why there is nothing to manage, if access control is off
+	Open     string // if access control is off, the explanation that replaces the list
 
-	Name, Person, Owners string
+	Name, Person, Owners string // the form's input; Person is the user to whom a token belongs
 	Choices              []roleChoice
-	MayGiveOwners        bool
-	Spans                []tokenSpan
+	MayGiveOwners        bool        // the viewer may grant owner:NAME roles
+	Spans                []tokenSpan // the token lifetimes to choose from
 }
 
+// holderRow is a token or a console user, formatted for display.
 type holderRow struct {
 	pgcluster.Holder
 
-	May                     string
-	You, Expired, MayChange bool
-	Problem                 string
+	May       string // the roles, separated by commas
+	You       bool   // the row is the viewer's own token or account
+	Expired   bool
+	MayChange bool // the viewer may revoke the token or edit the user
+	Problem   string
 }
 
+// roleChoice is the checkbox for one role.
 type roleChoice struct {
 	Role   access.Role
 	Text   string
@@ -45,6 +49,7 @@ type roleChoice struct {
 	Chosen bool
 }
 
+// tokenSpan is a token lifetime that the form offers. Days is a number, or "never" for a token that does not expire.
 type tokenSpan struct {
 	Days, Text string
 	Chosen     bool
@@ -52,17 +57,18 @@ type tokenSpan struct {
 
 func roleChoices() []roleChoice {
 	return []roleChoice{
-		{Role: access.RoleViewer, Text: "See all results, and change nothing", People: true},
-		{Role: access.RoleExperimenter, Text: "Change all experiments, and see customers", People: true},
-		{Role: access.RoleAssign, Text: "Ask for treatments, as a shop does", People: true},
-		{Role: access.RoleIngest, Text: "Send events, and import files", People: true},
-		{Role: access.RolePage, Text: "Ask and report from visitors' browsers"},
-		{Role: access.RoleMetrics, Text: "Read metrics, as Prometheus does"},
-		{Role: access.RoleDBA, Text: "See and change the cluster", People: true},
-		{Role: access.RoleAdmin, Text: "Let others in, and shut them out", People: true},
+		{Role: access.RoleViewer, Text: "View all results (read-only)", People: true},
+		{Role: access.RoleExperimenter, Text: "Edit all experiments and look up customers", People: true},
+		{Role: access.RoleAssign, Text: "Request treatments, as an application does", People: true},
+		{Role: access.RoleIngest, Text: "Send events and import files", People: true},
+		{Role: access.RolePage, Text: "Request treatments and send events from browser clients"},
+		{Role: access.RoleMetrics, Text: "Read Prometheus metrics"},
+		{Role: access.RoleDBA, Text: "View and manage the cluster", People: true},
+		{Role: access.RoleAdmin, Text: "Grant and revoke access", People: true},
 	}
 }
 
+// newHolderRow formats h, which is a console user if person is true and a token otherwise.
 func newHolderRow(v *visit, h pgcluster.Holder, person bool) holderRow {
 	row := holderRow{
 		Holder: h, You: h.Name == v.name && person == (v.proxyUser != ""), Expired: !h.Expires.IsZero() && !v.c.Now().Before(h.Expires),
@@ -101,18 +107,20 @@ func showAccess(v *visit, status int, page accessPage, roles []string) (err erro
 	} else if err != nil {
 		return err
 	}
-	name, title, all := "tokens", "Tokens", page.Tokens
+	name, title, holders := "tokens", "Tokens", page.Tokens
 	if page.OfPeople {
-		name, title, all = "people", "People", page.People
+		name, title, holders = "people", "Console users", page.People
 	}
-	for _, h := range all {
+	for _, h := range holders {
 		page.Rows = append(page.Rows, newHolderRow(v, h, page.OfPeople))
 		if v.r.Method == http.MethodGet && h.Name == page.Name {
 			roles = h.Roles
 		}
 	}
 	for _, c := range roleChoices() {
-		if c.Chosen = slices.Contains(roles, string(c.Role)); access.MayGrant(v.roles, c.Role) && (c.People || c.Chosen || !page.OfPeople) {
+		c.Chosen = slices.Contains(roles, string(c.Role))
+		relevant := c.People || c.Chosen || !page.OfPeople
+		if access.MayGrant(v.roles, c.Role) && relevant {
 			page.Choices = append(page.Choices, c)
 		}
 	}
@@ -122,7 +130,10 @@ func showAccess(v *visit, status int, page accessPage, roles []string) (err erro
 		}
 	}
 	page.MayGiveOwners = v.may(access.RoleExperimenter, access.RoleOwner)
-	for _, s := range []tokenSpan{{Days: "7", Text: "a week"}, {Days: "30", Text: "30 days"}, {Days: "90", Text: "90 days"}, {Days: "365", Text: "a year"}, {Days: "never", Text: "until it is revoked"}} {
+	spans := []tokenSpan{
+		{Days: "7", Text: "7 days"}, {Days: "30", Text: "30 days"}, {Days: "90", Text: "90 days"}, {Days: "365", Text: "1 year"}, {Days: "never", Text: "until revoked"},
+	}
+	for _, s := range spans {
 		s.Chosen = s.Days == cmp.Or(v.r.PostFormValue("days"), "90")
 		page.Spans = append(page.Spans, s)
 	}
@@ -145,7 +156,7 @@ func accessProblem(err error) (status int, message string) {
 func tokensPage(v *visit) error {
 	var page accessPage
 	if v.r.URL.Query().Has("revoked") {
-		page.Did = "The token is revoked."
+		page.Did = "The token was revoked."
 	}
 	return showAccess(v, http.StatusOK, page, nil)
 }
@@ -158,20 +169,20 @@ func createToken(v *visit) error {
 		days, _ := strconv.ParseInt(span, 10, 16) // the API rejects an expiry that is not in the future
 		want.Expires = v.c.Now().AddDate(0, 0, int(days)).Truncate(time.Second)
 	}
-	again := accessPage{Name: want.Name, Person: want.Person}
+	page := accessPage{Name: want.Name, Person: want.Person}
 	if len(want.Roles) == 0 {
-		again.Problem = "Choose what the token may do."
-		return showAccess(v, http.StatusUnprocessableEntity, again, nil)
+		page.Problem = "Select at least one role for the token."
+		return showAccess(v, http.StatusUnprocessableEntity, page, nil)
 	}
-	made, err := v.api.Access().AddToken(ctx, want)
+	token, err := v.api.Access().AddToken(ctx, want)
 	if status, text := accessProblem(err); text != "" {
-		again.Problem = text
-		return showAccess(v, status, again, want.Roles)
+		page.Problem = text
+		return showAccess(v, status, page, want.Roles)
 	}
 	if err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, "tokens", "The token is made", accessPage{Made: &made}) // no further request may fail before the token is shown
+	return v.show(http.StatusOK, "tokens", "Token created", accessPage{Made: &token}) // no further request may fail before the token is shown
 }
 
 func revokeForm(v *visit) error { return showRevokeForm(v, http.StatusOK, "") }
@@ -179,15 +190,15 @@ func revokeForm(v *visit) error { return showRevokeForm(v, http.StatusOK, "") }
 func showRevokeForm(v *visit, status int, problem string) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	all, err := v.api.Access().Holders(ctx)
+	holders, err := v.api.Access().Holders(ctx)
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(all.Tokens, func(h pgcluster.Holder) bool { return h.Name == v.r.FormValue("name") && !h.Revoked })
+	i := slices.IndexFunc(holders.Tokens, func(h pgcluster.Holder) bool { return h.Name == v.r.FormValue("name") && !h.Revoked })
 	if i < 0 {
-		return &client.Problem{Status: http.StatusNotFound, Detail: "there is no such token: somebody may have revoked it already"}
+		return &client.Problem{Status: http.StatusNotFound, Detail: "the token was not found: another user may have revoked it already"}
 	}
-	row := newHolderRow(v, all.Tokens[i], false)
+	row := newHolderRow(v, holders.Tokens[i], false)
 	row.Problem = problem
 	return v.show(status, "revoke", "Revoke "+row.Name, row)
 }
@@ -209,7 +220,7 @@ func peoplePage(v *visit) error {
 	q := v.r.URL.Query()
 	page := accessPage{OfPeople: true, Name: q.Get("name")}
 	if q.Has("saved") {
-		page.Did = "It is saved, and counts from now on."
+		page.Did = "The change was saved and takes effect immediately."
 	}
 	return showAccess(v, http.StatusOK, page, nil)
 }
@@ -217,18 +228,18 @@ func peoplePage(v *visit) error {
 func changePerson(v *visit) (err error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	again, roles := accessPage{OfPeople: true, Name: strings.TrimSpace(v.r.PostFormValue("name"))}, chosenRoles(v.r)
+	page, roles := accessPage{OfPeople: true, Name: strings.TrimSpace(v.r.PostFormValue("name"))}, chosenRoles(v.r)
 	switch {
-	case again.Name == "":
+	case page.Name == "":
 		err = &client.Problem{Status: http.StatusUnprocessableEntity, Field: "name", Detail: "must not be empty"}
 	case v.r.PostFormValue("do") == "remove":
-		_, err = v.api.Access().RemovePerson(ctx, again.Name)
+		_, err = v.api.Access().RemovePerson(ctx, page.Name)
 	default:
-		_, err = v.api.Access().SetPerson(ctx, again.Name, roles)
+		_, err = v.api.Access().SetPerson(ctx, page.Name, roles)
 	}
 	if status, text := accessProblem(err); text != "" {
-		again.Problem = text
-		return showAccess(v, status, again, roles)
+		page.Problem = text
+		return showAccess(v, status, page, roles)
 	}
 	if err != nil {
 		return err

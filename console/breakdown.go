@@ -18,11 +18,11 @@ type breakdownPage struct {
 	pending
 
 	Experiment client.Experiment
-	Asked      int // the requested run, or 0 for the latest
-	By         string
-	Days       int
-	Properties []string
-	Units      string
+	Asked      int      // the requested run, or 0 for the latest
+	By         string   // the event property to group by, or "" for a breakdown by days
+	Days       int      // the number of days since exposure to group by, or 0
+	Properties []string // the properties that the page suggests
+	Units      string   // the plural of the unit type
 
 	Metrics  []metricTab
 	Metric   metricView // has the rows of all groups
@@ -63,7 +63,7 @@ func serveBreakdown(v *visit) error {
 	}
 	page.pending, page.Properties = found.pending, found.preview.Properties
 	if page.Field == "by" {
-		page.Problem = strings.ReplaceAll(page.Problem, "exposed units", page.Units+" who saw it") + " Your shop sends properties with its events."
+		page.Problem = strings.ReplaceAll(page.Problem, "exposed units", "exposed "+page.Units) + " Your application sends properties with its events."
 	}
 	if r := found.report; r != nil && len(r.Metrics) > 0 {
 		content.NamesOf(e.Definition).Put(r)
@@ -72,7 +72,7 @@ func serveBreakdown(v *visit) error {
 		}
 		page.fill(*r, unit, v.r.FormValue("metric"))
 	}
-	return v.showOrPart("breakdown", e.Title()+" broken down", page)
+	return v.showOrPart("breakdown", "Breakdown of "+e.Title(), page)
 }
 
 // experimentWithUnit returns the experiment that the URL names, and its unit type.
@@ -94,74 +94,80 @@ func keyOfMetric(m content.Metric) string {
 	return m.DefinedAs.Key
 }
 
-func (p *breakdownPage) fill(r content.Report, unit, asked string) {
-	at := slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return keyOfMetric(m) == asked })
-	if at < 0 {
-		at = max(0, slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return m.DefinedAs == nil || m.DefinedAs.IsGoal() }))
+// fill sets the tabs, the table and the findings for the metric with the key metricKey. If r has no such metric, fill uses
+// the first goal.
+func (p *breakdownPage) fill(r content.Report, unit, metricKey string) {
+	selected := slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return keyOfMetric(m) == metricKey })
+	if selected < 0 {
+		selected = max(0, slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return m.DefinedAs == nil || m.DefinedAs.IsGoal() }))
 	}
 	for i, m := range r.Metrics {
-		p.Metrics = append(p.Metrics, metricTab{keyOfMetric(m), m.Metric, i == at})
+		p.Metrics = append(p.Metrics, metricTab{keyOfMetric(m), m.Metric, i == selected})
 	}
-	whole := r.Metrics[at]
-	p.Metric = metricView{Key: keyOfMetric(whole), Name: whole.Metric, What: whole.Caption(unit), Problem: sentence(whole.Problem), Parts: cmp.Or(p.By, "Since the exposure")}
+	overall := r.Metrics[selected]
+	p.Metric = metricView{
+		Key: keyOfMetric(overall), Name: overall.Metric, What: overall.Caption(unit), Problem: sentence(overall.Problem),
+		Parts: cmp.Or(p.By, "Since the exposure"), // also a released header of downloads
+	}
 	var parts []breakdownPart
 	for _, part := range partsOf(r) {
-		if i := slices.IndexFunc(part.metrics, func(m content.Metric) bool { return m.Metric == whole.Metric }); i >= 0 {
-			part.metrics = []content.Metric{inCurrency(part.metrics[i], whole.Currency)}
+		if i := slices.IndexFunc(part.metrics, func(m content.Metric) bool { return m.Metric == overall.Metric }); i >= 0 {
+			part.metrics = []content.Metric{inCurrency(part.metrics[i], overall.Currency)}
 			parts = append(parts, part)
 		}
 	}
-	if parts == nil && whole.Problem == "" {
-		p.Metric.Problem = "This metric has no figures by day: it has a window of its own, or is no sum. Choose another one."
+	if parts == nil && overall.Problem == "" {
+		p.Metric.Problem = "This metric cannot be broken down by day, because it has its own window or is not a sum. Select another metric."
 	}
-	if len(whole.Others) > 0 {
-		p.Metric.Notes = []string{"What was sold in other currencies is not broken down here."}
+	if len(overall.Others) > 0 {
+		p.Metric.Notes = []string{"This breakdown excludes sales in other currencies."}
 	}
-	scale := commonScale(r, whole, parts)
+	scale := commonScale(r, overall, parts)
 	var effects []figure.Effect
 	for _, part := range parts {
-		rows, of := resultRows(r, part.metrics[0], scale, unit)
+		rows, partEffects := resultRows(r, part.metrics[0], scale, unit)
 		for i := range rows {
 			rows[i].Part, rows[i].Order, rows[i].First = part.name, part.order, i == 0
 		}
-		p.Metric.Rows, effects = append(p.Metric.Rows, rows...), append(effects, of...)
+		p.Metric.Rows, effects = append(p.Metric.Rows, rows...), append(effects, partEffects...)
 	}
 	p.Metric.plotEffects(effects, scale)
-	p.addFindings(r, whole)
+	p.addFindings(r, overall)
 }
 
-// inCurrency is like m.In, but keeps the rows of a group that has no sales in the currency.
+// inCurrency returns the results of m in one currency. Unlike m.In, it keeps the rows of a group without sales in it.
 func inCurrency(m content.Metric, currency string) content.Metric {
-	in := m.In(currency)
-	if len(in.Results) > 0 {
-		return in
+	converted := m.In(currency)
+	if len(converted.Results) > 0 {
+		return converted
 	}
 	for _, r := range m.Results {
-		none := content.Result{Treatment: r.Treatment}
+		empty := content.Result{Treatment: r.Treatment}
 		if m.DefinedAs == nil || m.DefinedAs.Per == "" { // a mean per order is undefined without orders
-			none.Units, none.Value = r.Units, figure.Number{Defined: r.Units > 0}
+			empty.Units, empty.Value = r.Units, figure.Number{Defined: r.Units > 0}
 		}
 		if r.Comparison != nil {
-			none.Comparison = &content.Comparison{}
+			empty.Comparison = &content.Comparison{}
 		}
-		in.Results = append(in.Results, none)
+		converted.Results = append(converted.Results, empty)
 	}
-	return in
+	return converted
 }
 
 // cells returns the breakdowns of all metrics as one table, for a download.
 func (p *breakdownPage) cells(r content.Report, unit string) [][]sheetCell {
-	var all result
+	var combined result
 	for _, m := range r.Metrics {
 		p.fill(r, unit, keyOfMetric(m))
-		all.Metrics = append(all.Metrics, p.Metric)
+		combined.Metrics = append(combined.Metrics, p.Metric)
 	}
-	return all.cells(p.Metric.Parts)
+	return combined.cells(p.Metric.Parts)
 }
 
+// partsOf returns the groups of a report's breakdown.
 func partsOf(r content.Report) (out []breakdownPart) {
 	for _, s := range r.Segments {
-		name := cmp.Or(s.Segment, "(not known)")
+		name := cmp.Or(s.Segment, "(unknown)")
 		if s.Others > 0 {
 			name = "(" + words.Counted(s.Others, "other value") + ")"
 		}
@@ -175,8 +181,8 @@ func partsOf(r content.Report) (out []breakdownPart) {
 
 // commonScale returns one scale for all groups, so that they can be compared. The scale is relative if most groups have
 // a lift.
-func commonScale(r content.Report, whole content.Metric, parts []breakdownPart) content.Scale {
-	lead := 0
+func commonScale(r content.Report, overall content.Metric, parts []breakdownPart) content.Scale {
+	lead := 0 // the number of groups that have a lift, minus the number that have only an absolute difference
 	for _, part := range parts {
 		switch m := part.metrics[0]; {
 		case m.Scale(r.Method).Relative:
@@ -185,11 +191,11 @@ func commonScale(r content.Report, whole content.Metric, parts []breakdownPart) 
 			lead--
 		}
 	}
-	return content.Scale{Kind: whole.Kind, Currency: whole.Currency, Relative: lead > 0}
+	return content.Scale{Kind: overall.Kind, Currency: overall.Currency, Relative: lead > 0}
 }
 
 // addFindings adds the findings on whether the effect differs significantly between the groups.
-func (p *breakdownPage) addFindings(r content.Report, whole content.Metric) {
+func (p *breakdownPage) addFindings(r content.Report, overall content.Metric) {
 	if r.Standing() == content.Invalid {
 		p.Findings = []label{{"bad", "⚠", r.Answer}}
 		return
@@ -198,14 +204,14 @@ func (p *breakdownPage) addFindings(r content.Report, whole content.Metric) {
 		p.Findings = append(p.Findings, label{"warn", "⚠", withNoBreakSpaces(warning)})
 	}
 	for _, d := range r.Differing {
-		switch what := fmt.Sprintf("“%s” does to %s", d.Treatment, d.Metric); {
-		case d.Metric != whole.Metric:
+		switch subject := fmt.Sprintf("effect of “%s” on %s", d.Treatment, d.Metric); {
+		case d.Metric != overall.Metric:
 		case !d.P.Defined:
-			p.Findings = append(p.Findings, label{"", "…", fmt.Sprintf("It cannot be told yet whether what %s depends on %s.", what, p.By)})
+			p.Findings = append(p.Findings, label{"", "…", fmt.Sprintf("There is not enough data yet to test whether the %s depends on %s.", subject, p.By)})
 		case d.P.Value < r.Alpha:
-			p.Findings = append(p.Findings, label{"warn", "≠", fmt.Sprintf("What %s depends on %s (p %s).", what, p.By, pValue(d.P))})
+			p.Findings = append(p.Findings, label{"warn", "≠", fmt.Sprintf("The %s depends on %s (p %s).", subject, p.By, pValue(d.P))})
 		default:
-			p.Findings = append(p.Findings, label{"", "=", fmt.Sprintf("There is no sign that what %s depends on %s (p %s).", what, p.By, pValue(d.P))})
+			p.Findings = append(p.Findings, label{"", "=", fmt.Sprintf("There is no evidence that the %s depends on %s (p %s).", subject, p.By, pValue(d.P))})
 		}
 	}
 }

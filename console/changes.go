@@ -14,19 +14,19 @@ import (
 
 // formatChange formats the old and the new value of a change. If both are lists, it omits their common elements.
 func formatChange(c experiment.Change) (from, to string) {
-	was, is := c.From, c.To
+	before, after := c.From, c.To
 	if c.Field == "slots" {
-		return slotsText(was), slotsText(is)
+		return slotsText(before), slotsText(after)
 	}
 	if c.Field == "holdout" {
-		return holdoutText(was), holdoutText(is)
+		return holdoutText(before), holdoutText(after)
 	}
-	a, isList := was.([]any)
-	b, both := is.([]any)
-	if isList && both && c.Field != "treatments" { // for treatments, the change is their order
-		was, is = subtractList(a, b), subtractList(b, a)
+	a, isList := before.([]any)
+	b, alsoList := after.([]any)
+	if isList && alsoList && c.Field != "treatments" { // for treatments, the change is their order
+		before, after = subtractList(a, b), subtractList(b, a)
 	}
-	return formatJSONValue(was), formatJSONValue(is)
+	return formatJSONValue(before), formatJSONValue(after)
 }
 
 // subtractList returns the elements of a that are not in b.
@@ -54,7 +54,7 @@ func slotsText(v any) string {
 func formatJSONValue(v any) string {
 	switch x := v.(type) {
 	case nil:
-		return "nothing"
+		return "none"
 	case string:
 		return x
 	case bool:
@@ -63,11 +63,11 @@ func formatJSONValue(v any) string {
 		return strconv.FormatFloat(x, 'f', -1, 64)
 	case []any:
 		parts := make([]string, len(x))
-		for i, one := range x {
-			parts[i] = formatJSONValue(one)
+		for i, item := range x {
+			parts[i] = formatJSONValue(item)
 		}
 		if len(parts) == 0 {
-			return "nothing"
+			return "none"
 		}
 		return strings.Join(parts, ", ")
 	case map[string]any:

@@ -23,7 +23,7 @@ type chart struct { //nolint:recvcheck // templates receive it by value
 	Name   string
 	Scale  []string // y-axis labels, from top to bottom
 	Grid   string   // SVG path of the grid lines
-	Dates  []string
+	Dates  []string // x-axis labels
 	Lines  []chartLine
 	Points []chartPoint
 	Sum    string // text alternative for screen readers
@@ -31,7 +31,7 @@ type chart struct { //nolint:recvcheck // templates receive it by value
 	Note  string  // shown next to the name
 	Zero  string  // SVG path of the zero line, if values can be negative
 	Band  string  // SVG path of the confidence band
-	Broke float64 // x position of the day on which an SRM began, or 0
+	Broke float64 // x position of the day on which a sample ratio mismatch began, or 0
 
 	Unfinished []chartLine // dots for an incomplete period, where a line would look like a drop
 	Marks      []chartMark
@@ -49,46 +49,49 @@ type chartPoint struct {
 	Text     string
 }
 
-func newChart(name string, show func(float64) string, s content.Series, of func(content.SeriesPoint) float64) chart {
+// newChart draws one quantity of s. The function valueOf reads the quantity from a point, and format formats it. The
+// chart has no lines if the quantity is always 0.
+func newChart(name string, format func(float64) string, s content.Series, valueOf func(content.SeriesPoint) float64) chart {
 	c := chart{Name: name}
 	names := treatmentsOf(s)
 	if len(names) == 0 {
 		return c
 	}
 	periods := len(s.Points) / len(names)
-	least, most, sum := math.Inf(1), math.Inf(-1), 0.0
+	lowest, highest, sum := math.Inf(1), math.Inf(-1), 0.0
 	for _, p := range s.Points {
-		least, most, sum = min(least, of(p)), max(most, of(p)), sum+of(p)
+		lowest, highest, sum = min(lowest, valueOf(p)), max(highest, valueOf(p)), sum+valueOf(p)
 	}
-	if least == 0 && most == 0 {
+	if lowest == 0 && highest == 0 {
 		return c
 	}
-	step := niceStep((max(most, 0) - min(least, 0)) / 2)
-	low, high := step*math.Floor(min(least, 0)/step), step*math.Ceil(max(most, 0)/step)
+	step := niceStep((max(highest, 0) - min(lowest, 0)) / 2)
+	low, high := step*math.Floor(min(lowest, 0)/step), step*math.Ceil(max(highest, 0)/step)
 	y := func(v float64) float64 { return roundPixel(chartHeight * (high - v) / (high - low)) }
 	for n := math.Round(high / step); n*step > low-step/2; n-- {
-		c.Scale = append(c.Scale, show(n*step))
+		c.Scale = append(c.Scale, format(n*step))
 		c.Grid += fmt.Sprintf("M0 %vH%v", y(n*step), chartWidth)
 	}
 	if low < 0 {
 		c.Zero = fmt.Sprintf("M0 %vH%v", y(0), chartWidth)
 	}
 	width := chartWidth / float64(periods)
-	at := func(i int, v float64) string { return fmt.Sprintf("%v %v", roundPixel((float64(i)+.5)*width), y(v)) }
-	whole := periods
+	position := func(i int, v float64) string { return fmt.Sprintf("%v %v", roundPixel((float64(i)+.5)*width), y(v)) }
+	complete := periods
 	if c.lastDay = lastDayOf(s); periods > 1 && !isOver(c.lastDay, s) {
-		whole, c.Note = periods-1, "the dot: "+cmp.Or(map[content.Period]string{content.ByDay: "today", content.ByWeek: "this week", content.ByMonth: "this month"}[s.By], "today")+" so far"
+		period := map[content.Period]string{content.ByDay: "today", content.ByWeek: "this week", content.ByMonth: "this month"}[s.By]
+		complete, c.Note = periods-1, "dot: "+cmp.Or(period, "today")+" so far"
 	}
 	for j, treatment := range names {
 		var path []string
 		for i := range periods {
-			path = append(path, at(i, of(s.Points[i*len(names)+j])))
+			path = append(path, position(i, valueOf(s.Points[i*len(names)+j])))
 		}
-		class := fmt.Sprintf("line%d", j%6+1)
-		if whole < periods {
-			c.Unfinished, path = append(c.Unfinished, chartLine{class, treatment, "M" + path[whole] + "h0"}), path[:whole]
+		class := fmt.Sprintf("line%d", j%6+1) // the style sheet defines six line styles
+		if complete < periods {
+			c.Unfinished, path = append(c.Unfinished, chartLine{class, treatment, "M" + path[complete] + "h0"}), path[:complete]
 		}
-		if whole == 1 {
+		if complete == 1 {
 			path = append(path, path[0])
 		}
 		c.Lines = append(c.Lines, chartLine{class, treatment, "M" + strings.Join(path, "L")})
@@ -97,7 +100,7 @@ func newChart(name string, show func(float64) string, s content.Series, of func(
 		c.days = append(c.days, s.Points[i*len(names)].Date)
 		var texts []string
 		for j, treatment := range names {
-			texts = append(texts, strings.TrimSpace(treatment+" "+show(of(s.Points[i*len(names)+j]))))
+			texts = append(texts, strings.TrimSpace(treatment+" "+format(valueOf(s.Points[i*len(names)+j]))))
 		}
 		c.Points = append(c.Points, chartPoint{roundPixel(float64(i) * width), roundPixel(width), dateText(s.Points[i*len(names)].Date) + ": " + strings.Join(texts, ", ")})
 	}
@@ -108,7 +111,8 @@ func newChart(name string, show func(float64) string, s content.Series, of func(
 	if periods > 1 {
 		c.Dates = append(c.Dates, dateText(s.Points[len(s.Points)-1].Date))
 	}
-	c.Sum = fmt.Sprintf("%s from %s to %s: %s in all, at most %s at a time. The table below has each figure.", name, c.Dates[0], c.Dates[len(c.Dates)-1], show(sum), show(most))
+	c.Sum = fmt.Sprintf("%s from %s to %s: %s in total, with a maximum of %s. The table below lists every value.",
+		name, c.Dates[0], c.Dates[len(c.Dates)-1], format(sum), format(highest))
 	return c
 }
 

@@ -26,8 +26,8 @@ type clusterPage struct {
 	Verdict label
 	Summary string
 	Rows    []nodeRow
-	Phases  string // the phases of the running operation so far
-	Wrong   []failover.Finding
+	Phases  string             // the phases of the running operation so far
+	Wrong   []failover.Finding // the problems that need attention
 	Events  []eventRow
 }
 
@@ -37,18 +37,18 @@ type nodeRow struct {
 
 	Role, Zone string
 	Health     label
-	Seen       string
-	Behind     string
-	Waits      string // whether the node is in the sync set
-	Loss       *failover.Loss
+	Seen       string         // the time since the last contact with the node
+	Behind     string         // the replication lag
+	Waits      string         // whether the node is in the sync set, so that commits wait for it
+	Loss       *failover.Loss // what would happen if the node failed now
 }
 
 // eventRow is an event of the cluster's history.
 type eventRow struct {
 	failover.Event
 
-	What   string
-	Took   string
+	What   string // the kind of event and its nodes
+	Took   string // the duration
 	Phases string
 }
 
@@ -72,7 +72,7 @@ func (c *console) clusterNow(v *visit) error {
 func (v *visit) loadClusterPage() (clusterPage, error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	now, err := v.api.Cluster(ctx)
+	cluster, err := v.api.Cluster(ctx)
 	if err != nil {
 		return clusterPage{}, err
 	}
@@ -80,14 +80,14 @@ func (v *visit) loadClusterPage() (clusterPage, error) {
 	if err != nil {
 		return clusterPage{}, err
 	}
-	page := clusterPage{Cluster: now, Verdict: verdictOf(now), Summary: summaryOf(now)}
-	for _, n := range now.Nodes {
-		page.Rows = append(page.Rows, newNodeRow(now, n))
+	page := clusterPage{Cluster: cluster, Verdict: clusterHealth(cluster), Summary: clusterSummary(cluster)}
+	for _, n := range cluster.Nodes {
+		page.Rows = append(page.Rows, newNodeRow(cluster, n))
 	}
-	if now.Op != nil && len(now.Op.Steps) > 0 {
-		page.Phases = formatPhases(now.Op.Steps, now.Op.Steps[len(now.Op.Steps)-1].At)
+	if cluster.Op != nil && len(cluster.Op.Steps) > 0 {
+		page.Phases = formatPhases(cluster.Op.Steps, cluster.Op.Steps[len(cluster.Op.Steps)-1].At)
 	}
-	page.Wrong = now.Findings
+	page.Wrong = cluster.Findings
 	for _, e := range slices.Backward(events) {
 		row := eventRow{Event: e, What: eventName(e), Phases: formatPhases(e.Steps, e.At)}
 		if e.Took > 0 {
@@ -98,33 +98,34 @@ func (v *visit) loadClusterPage() (clusterPage, error) {
 	return page, nil
 }
 
-func verdictOf(c client.Cluster) label {
+// clusterHealth returns the label for the cluster's overall health.
+func clusterHealth(c client.Cluster) label {
 	_, planned := explain.FindPlannedPause(c.Findings)
 	switch {
 	case !c.Confirmed:
-		return label{"warning", "?", "not sure"}
+		return label{"warning", "?", "status unconfirmed"}
 	case planned:
 		return label{"degraded", "!", "planned pause"}
 	case c.Level == failover.LevelOK && finding.Verdict(c.Findings) == "ok":
-		return label{"ok", "✓", "all is well"}
+		return label{"ok", "✓", "healthy"}
 	case c.Level == failover.LevelOK, c.Level == failover.LevelDegraded:
-		return label{"degraded", "!", "works, but look at it"}
+		return label{"degraded", "!", "working, but needs attention"}
 	case c.Level == failover.LevelNoWrites:
-		return label{"no_writes", "⚠", "nothing can be written"}
+		return label{"no_writes", "⚠", "writes unavailable"}
 	}
 	return label{"", "?", string(c.Level)}
 }
 
-func summaryOf(c client.Cluster) string {
+func clusterSummary(c client.Cluster) string {
 	if !c.Confirmed {
-		return fmt.Sprintf("%s hears no leader of the cluster. By what it sees itself, writes are %s.", c.SeenBy, c.Writes)
+		return fmt.Sprintf("%s cannot reach a Raft leader. According to this node's own view, writes are %s.", c.SeenBy, c.Writes)
 	}
 	text := "Writes are " + c.Writes + "."
 	if c.Primary != "" {
 		text += fmt.Sprintf(" The primary is %s.", c.Primary)
 	}
 	if unsafe := slices.DeleteFunc(slices.Clone(c.IfDies), func(l failover.Loss) bool { return l.Safe }); len(c.IfDies) > 0 && len(unsafe) == 0 {
-		text += " Any one node can be lost."
+		text += " The cluster tolerates the loss of any single node."
 	}
 	return text
 }
@@ -135,7 +136,7 @@ func newNodeRow(c client.Cluster, n failover.NodeStatus) nodeRow {
 	case n.State == failover.StateWitness:
 		row.Role = "witness"
 	case n.Role == pgcluster.RolePrimary && n.ID != c.Primary && (c.Op == nil || n.ID != c.Op.To):
-		row.Role = "was primary"
+		row.Role = "former primary"
 	}
 	if !n.Well() {
 		row.Health = label{"critical", "⚠", n.State}
@@ -218,7 +219,7 @@ func (v *visit) showSwitchoverForm(status int, to pgcluster.NodeID, problem stri
 	}
 	page := switchoverPage{Plan: plan, To: to, Problem: problem, Reason: v.r.PostFormValue("reason")}
 	if plan.Refused != "" && problem == "" {
-		page.Problem = "It cannot be done now: " + sentence(plan.Refused)
+		page.Problem = "A switchover is not possible now: " + sentence(plan.Refused)
 	}
 	for _, n := range plan.Nodes {
 		if n.Choice == failover.ChoicePrimary {
@@ -244,16 +245,17 @@ func (c *console) switchover(v *visit) error {
 		return v.showSwitchoverForm(http.StatusOK, to, "")
 	}
 	_, err := v.api.Switchover(ctx, to, v.r.PostFormValue("reason"))
-	p, answered := asProblem(err)
+	p, isProblem := asProblem(err)
+	rejected := isProblem && p.Status/100 == 4 && p.Status != http.StatusForbidden && p.Status != http.StatusUnauthorized
 	switch {
 	case err == nil:
 		return v.redirect(Root + "cluster?done=switchover")
-	case answered && p.Status/100 == 4 && p.Status != http.StatusForbidden && p.Status != http.StatusUnauthorized:
-		return v.showSwitchoverForm(http.StatusConflict, to, "It was refused, and nothing was done: "+sentence(p.Detail))
+	case rejected:
+		return v.showSwitchoverForm(http.StatusConflict, to, "The switchover was refused, and nothing was changed: "+sentence(p.Detail))
 	case errors.Is(err, failover.ErrUncertain):
-		return v.showSwitchoverForm(http.StatusBadGateway, to, "It is not known whether it has begun: look at the page Cluster before you try again.")
+		return v.showSwitchoverForm(http.StatusBadGateway, to, "The switchover may or may not have started. Check the Cluster page before you try again.")
 	case errors.Is(err, context.DeadlineExceeded):
-		return v.showSwitchoverForm(http.StatusServiceUnavailable, to, "No leader of the cluster is heard, and without one nothing is changed. Nothing was done.")
+		return v.showSwitchoverForm(http.StatusServiceUnavailable, to, "The switchover did not start, because no Raft leader is reachable. Nothing was changed.")
 	}
 	return err
 }

@@ -111,7 +111,7 @@ func (c *console) routes() map[string]handler {
 		"GET experiments/{key}/summary":       c.serveSummary,
 		"GET experiments/{key}/breakdown":     serveBreakdown,
 		"POST experiments/{key}/notes":        changeNotes,
-		"GET domains/{key}/result":            holdoutResult,
+		"GET domains/{key}/result":            serveHoldoutResult,
 		"GET overview":                        serveOverview,
 		"GET overview/lessons":                serveLessons,
 		"GET power":                           servePower,

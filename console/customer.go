@@ -22,9 +22,9 @@ type customerPage struct {
 	Type, ID   string
 	Attributes string // the attributes that the application would send, one per line
 	Types      []string
-	Found      *customerProfile
-	Asked      string   // the key of the experiment to explain
-	Steps      []option // the steps of that explanation
+	Found      *customerProfile // nil until the viewer has looked up an ID
+	Asked      string           // the key of the experiment to explain
+	Steps      []option         // the steps of that explanation
 }
 
 // maxTimelineEntries limits the timeline entries on one page.
@@ -34,10 +34,10 @@ const maxTimelineEntries = 200
 type customerProfile struct {
 	client.History
 
-	Others []client.Unit // merged IDs, other than the requested ID
-	Gets   []currentTreatment
-	Knows  bool // the viewer is allowed to see Gets
-	Offers []client.Recommendations
+	Others []client.Unit            // merged IDs, other than the requested ID
+	Gets   []currentTreatment       // the decision of each experiment for the customer
+	Knows  bool                     // the viewer is allowed to see Gets
+	Offers []client.Recommendations // the items that each model recommends
 	Orders []order
 	Days   []timelineDay
 	Before int // the offset of the next older timeline page, or 0 if there is none
@@ -66,7 +66,7 @@ type timelineDay struct {
 // timelineEntry is one line of a timeline.
 type timelineEntry struct {
 	At     time.Time
-	Sign   string
+	Sign   string // the symbol in front of the text
 	Text   string
 	Detail string
 	Link   string // the key of the experiment to link to
@@ -76,7 +76,10 @@ type timelineEntry struct {
 func (c *console) customer(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	page := &customerPage{formErrors: newFormErrors(), Attributes: normalizeInput(v.r.FormValue("attributes")), Asked: v.r.FormValue("why"), Type: cmp.Or(v.r.FormValue("type"), "user"), ID: strings.TrimSpace(v.r.FormValue("id")), Types: []string{"user"}}
+	page := &customerPage{
+		formErrors: newFormErrors(), Attributes: normalizeInput(v.r.FormValue("attributes")), Asked: v.r.FormValue("why"),
+		Type: cmp.Or(v.r.FormValue("type"), "user"), ID: strings.TrimSpace(v.r.FormValue("id")), Types: []string{"user"},
+	}
 	// Ignore errors: a user who may look up customers may lack access to experiments.
 	if layers, err := v.api.Layers(ctx); err == nil {
 		for _, l := range layers {
@@ -125,63 +128,66 @@ func (p *customerPage) explain(ctx context.Context, v *visit) (err error) {
 	return err
 }
 
+// newCustomerProfile formats a customer's history. The timeline omits the newest skip entries.
 func newCustomerProfile(h client.History, zone *time.Location, skip int) *customerProfile {
-	overruled := overruledIn(h)
-	p := &customerProfile{History: h, Orders: summarizeOrders(slices.DeleteFunc(slices.Clone(h.Events), overruled), h.Received)}
+	superseded := supersededPurchases(h)
+	p := &customerProfile{History: h, Orders: summarizeOrders(slices.DeleteFunc(slices.Clone(h.Events), superseded), h.Received)}
 	for _, id := range h.IDs {
 		if id != h.Unit {
 			p.Others = append(p.Others, id)
 		}
 	}
-	var all []timelineEntry
+	var entries []timelineEntry
 	for _, a := range h.Assignments {
-		who := otherID(h, a.Unit)
+		mergedID := otherID(h, a.Unit)
 		if a.ExposedAt != nil {
-			all = append(all, timelineEntry{At: *a.ExposedAt, Sign: "◆", Text: fmt.Sprintf("Saw “%s” of the experiment", a.Treatment), Link: a.Experiment, Unit: who})
+			text := fmt.Sprintf("Exposed to “%s” in the experiment", a.Treatment)
+			entries = append(entries, timelineEntry{At: *a.ExposedAt, Sign: "◆", Text: text, Link: a.Experiment, Unit: mergedID})
 		}
 		if a.ExposedAt == nil || a.ExposedAt.Sub(a.AssignedAt) > time.Minute {
-			all = append(all, timelineEntry{At: a.AssignedAt, Sign: "◇", Text: fmt.Sprintf("Was given “%s” of the experiment", a.Treatment), Link: a.Experiment, Unit: who})
+			text := fmt.Sprintf("Assigned to “%s” in the experiment", a.Treatment)
+			entries = append(entries, timelineEntry{At: a.AssignedAt, Sign: "◇", Text: text, Link: a.Experiment, Unit: mergedID})
 		}
 	}
 	for _, e := range h.Events {
-		happened := describeEvent(e)
-		if overruled(e) {
-			happened.Text += " (says a page; it does not count, as a more trusted sender reported the order)"
+		entry := describeEvent(e)
+		if superseded(e) {
+			entry.Text += " (sent by a browser client; ignored because a more trusted sender reported the order)"
 		}
-		happened.Unit = otherID(h, e.Unit)
-		all = append(all, happened)
+		entry.Unit = otherID(h, e.Unit)
+		entries = append(entries, entry)
 	}
-	slices.SortStableFunc(all, func(a, b timelineEntry) int { return b.At.Compare(a.At) })
-	if all = all[min(skip, len(all)):]; len(all) > maxTimelineEntries {
-		all, p.Before = all[:maxTimelineEntries], skip+maxTimelineEntries
+	slices.SortStableFunc(entries, func(a, b timelineEntry) int { return b.At.Compare(a.At) })
+	if entries = entries[min(skip, len(entries)):]; len(entries) > maxTimelineEntries {
+		entries, p.Before = entries[:maxTimelineEntries], skip+maxTimelineEntries
 	}
-	for _, one := range all {
-		y, m, d := one.At.In(zone).Date()
+	for _, entry := range entries {
+		y, m, d := entry.At.In(zone).Date()
 		at := time.Date(y, m, d, 0, 0, 0, 0, zone)
 		if n := len(p.Days); n == 0 || !p.Days[n-1].At.Equal(at) {
 			p.Days = append(p.Days, timelineDay{At: at})
 		}
 		last := &p.Days[len(p.Days)-1]
-		last.Moments = append(last.Moments, one)
+		last.Moments = append(last.Moments, entry)
 	}
 	return p
 }
 
-// overruledIn returns a predicate for the purchases that do not count, because a more trusted sender reported the
-// order's total.
-func overruledIn(h client.History) func(client.Event) bool {
-	pages := []string{experiment.SenderSignedPage.String(), experiment.SenderUnsignedPage.String()}
-	rank := func(e client.Event) int { return slices.Index(pages, h.PageEvents[e.ID]) } // -1 for a server
-	owners := map[string]int{}
+// supersededPurchases returns a predicate for the events that reports ignore, because a more trusted sender reported the
+// order's total. A server is trusted most, then a browser client with a signed user token, then one without.
+func supersededPurchases(h client.History) func(client.Event) bool {
+	browserSenders := []string{experiment.SenderSignedPage.String(), experiment.SenderUnsignedPage.String()}
+	rank := func(e client.Event) int { return slices.Index(browserSenders, h.PageEvents[e.ID]) } // -1 for a server
+	bestRanks := map[string]int{}                                                                // the rank of the most trusted sender of a total, by order ID
 	for _, e := range h.Events {
 		isTotal := e.Type == experiment.EventPurchase && e.OrderID != "" && e.ItemsTotal != nil && *e.ItemsTotal >= 0
-		if owner, ok := owners[e.OrderID]; isTotal && (!ok || rank(e) < owner) {
-			owners[e.OrderID] = rank(e)
+		if best, ok := bestRanks[e.OrderID]; isTotal && (!ok || rank(e) < best) {
+			bestRanks[e.OrderID] = rank(e)
 		}
 	}
 	return func(e client.Event) bool {
-		owner, ok := owners[e.OrderID]
-		return ok && rank(e) > owner
+		best, ok := bestRanks[e.OrderID]
+		return ok && rank(e) > best
 	}
 }
 
@@ -195,10 +201,10 @@ func otherID(h client.History, u client.Unit) string {
 
 // describeEvent converts an event to a timeline entry.
 func describeEvent(e client.Event) timelineEntry {
-	out := timelineEntry{At: e.OccurredAt, Sign: "•", Text: "Did “" + e.Type + "”", Detail: describeProperties(e)}
+	out := timelineEntry{At: e.OccurredAt, Sign: "•", Text: "Event “" + e.Type + "”", Detail: describeProperties(e)}
 	switch {
 	case e.Type == experiment.EventSession:
-		out.Sign, out.Text = "→", "Came to the shop"
+		out.Sign, out.Text = "→", "Started a session"
 	case e.Type == experiment.EventPurchase && e.ItemsTotal != nil:
 		out.Sign, out.Text = "€", describePurchase(e)
 		if e.Currency != "EUR" {
@@ -209,24 +215,24 @@ func describeEvent(e client.Event) timelineEntry {
 }
 
 func describePurchase(e client.Event) string {
-	of := ""
+	orderID := ""
 	if e.OrderID != "" {
-		of = " " + e.OrderID
+		orderID = " " + e.OrderID
 	}
-	total, off := *e.ItemsTotal, int64(0)
+	total, discount := *e.ItemsTotal, int64(0)
 	if e.Discounts != nil {
-		off = *e.Discounts
+		discount = *e.Discounts
 	}
-	paid := formatMoney(float64(total-off), e.Currency)
+	paid := formatMoney(float64(total-discount), e.Currency)
 	switch {
 	case total < 0:
-		return fmt.Sprintf("Got %s back for the order%s", formatMoney(float64(off-total), e.Currency), of)
-	case total == 0 && of != "":
-		return "Cancelled the order" + of
-	case off > 0:
-		return fmt.Sprintf("Ordered%s for %s, after %s off", of, paid, formatMoney(float64(off), e.Currency))
+		return fmt.Sprintf("Received a refund of %s for the order%s", formatMoney(float64(discount-total), e.Currency), orderID)
+	case total == 0 && orderID != "":
+		return "Cancelled the order" + orderID
+	case discount > 0:
+		return fmt.Sprintf("Ordered%s for %s, after %s off", orderID, paid, formatMoney(float64(discount), e.Currency))
 	}
-	return fmt.Sprintf("Ordered%s for %s", of, paid)
+	return fmt.Sprintf("Ordered%s for %s", orderID, paid)
 }
 
 func describeProperties(e client.Event) string {
@@ -243,24 +249,24 @@ func describeProperties(e client.Event) string {
 // summarizeOrders groups purchases into orders as reports do, newest first. A purchase without an order ID is its own
 // order.
 func summarizeOrders(events []client.Event, received map[string]time.Time) []order {
-	var all []*orderEvents
+	var orders []*orderEvents
 	for _, e := range events {
 		if e.Type != experiment.EventPurchase || e.ItemsTotal == nil {
 			continue
 		}
-		i := slices.IndexFunc(all, func(p *orderEvents) bool { return e.OrderID != "" && p.id == e.OrderID && p.currency == e.Currency })
+		i := slices.IndexFunc(orders, func(p *orderEvents) bool { return e.OrderID != "" && p.id == e.OrderID && p.currency == e.Currency })
 		if i < 0 {
-			i, all = len(all), append(all, &orderEvents{id: e.OrderID, currency: e.Currency})
+			i, orders = len(orders), append(orders, &orderEvents{id: e.OrderID, currency: e.Currency})
 		}
 		t := experiment.OrderTotal{ItemsTotal: *e.ItemsTotal, Discounts: *cmp.Or(e.Discounts, new(int64)), OccurredAt: e.OccurredAt, ReceivedAt: received[e.ID]}
 		if t.ItemsTotal < 0 {
-			all[i].refunds = append(all[i].refunds, t)
+			orders[i].refunds = append(orders[i].refunds, t)
 		} else {
-			all[i].totals = append(all[i].totals, t)
+			orders[i].totals = append(orders[i].totals, t)
 		}
 	}
-	out := make([]order, len(all))
-	for i, p := range all {
+	out := make([]order, len(orders))
+	for i, p := range orders {
 		out[i] = p.summarize()
 	}
 	slices.SortStableFunc(out, func(a, b order) int { return b.At.Compare(a.At) })
@@ -277,7 +283,7 @@ func (p orderEvents) summarize() order {
 	o := order{ID: p.id}
 	var sum experiment.OrderTotal
 	if len(p.totals) > 0 {
-		sum, o.At = experiment.Standing(p.totals), experiment.Placed(p.totals)
+		sum, o.At = experiment.Standing(p.totals), experiment.Placed(p.totals) // the total in force, and the time of the order
 	} else {
 		o.At = experiment.Placed(p.refunds)
 	}
@@ -290,11 +296,11 @@ func (p orderEvents) summarize() order {
 	o.Total, o.Discounts = formatMoney(float64(sum.ItemsTotal-sum.Discounts), p.currency), formatMoney(float64(sum.Discounts), p.currency)
 	switch refunded := len(p.refunds) > 0; {
 	case sum.ItemsTotal <= 0 && refunded:
-		o.State = "paid back"
+		o.State = "refunded"
 	case sum.ItemsTotal == 0:
 		o.State = "cancelled"
 	case refunded:
-		o.State = "partly paid back"
+		o.State = "partly refunded"
 	}
 	return o
 }

@@ -17,7 +17,7 @@ func TestCustomer_browserCannotCancelOrder(t *testing.T) {
 		Type: "purchase", ItemsTotal: new(int64(0)), Currency: "EUR", Order: "A1", Sender: experiment.SenderUnsignedPage,
 	}})
 	check(t, err)
-	shows(t, newBrowser(t, api).get("/console/customers?type=user&id=ann").Body.String(), "12.99 EUR", "partly paid back", "does not count")
+	shows(t, newBrowser(t, api).get("/console/customers?type=user&id=ann").Body.String(), "12.99 EUR", "partly refunded", "ignored because a more trusted sender")
 }
 
 // A customer's page says what the shop is answered now, once for each experiment.
@@ -33,7 +33,7 @@ func TestCustomer_currentTreatments(t *testing.T) {
 		check(t, err)
 	}
 	s.expose(t, "again", "new", daysAgo(1), "ann")
-	gets, _, _ := strings.Cut(s.read("/console/customers?id=ann"), "What happened")
-	has(t, gets, "again new Was drawn into it by chance", "shipped new It is over, and this was shipped to everybody.", "stopped nothing It was stopped.")
+	gets, _, _ := strings.Cut(s.read("/console/customers?id=ann"), "Timeline")
+	has(t, gets, "again new Was drawn into it by chance", "shipped new It is over, and this was shipped to everybody.", "stopped none It was stopped.")
 	lacks(t, gets, "old")
 }

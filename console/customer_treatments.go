@@ -43,27 +43,27 @@ func (g currentTreatment) rank() int {
 // currentTreatments returns the decisions that the application would get for a customer. It omits archived experiments
 // that never enrolled the customer. It returns false if the viewer lacks permission.
 func currentTreatments(ctx context.Context, api *client.Client, h client.History, attributes map[string]any) (out []currentTreatment, allowed bool, err error) {
-	all, err := api.ExplainAll(ctx, h.Unit, attributes)
+	accounts, err := api.ExplainAll(ctx, h.Unit, attributes)
 	if p, ok := asProblem(err); ok && p.Status == http.StatusForbidden {
 		return nil, false, nil
 	} else if err != nil {
 		return nil, true, err
 	}
-	drawn := map[string][]client.Assignment{}
+	assignments := map[string][]client.Assignment{}
 	for _, a := range h.Assignments {
-		drawn[a.Experiment] = append(drawn[a.Experiment], a)
+		assignments[a.Experiment] = append(assignments[a.Experiment], a)
 	}
-	for _, a := range all {
-		one, d := currentTreatment{Account: a}, a.Decision
-		if a.State == experiment.StateArchived && drawn[d.Experiment] == nil {
+	for _, a := range accounts {
+		current, d := currentTreatment{Account: a}, a.Decision
+		if a.State == experiment.StateArchived && assignments[d.Experiment] == nil {
 			continue
 		}
-		for _, row := range drawn[d.Experiment] { // the earliest assignment comes last and wins
+		for _, row := range assignments[d.Experiment] { // the earliest assignment comes last and wins
 			if d.Reason == experiment.ReasonAssigned && row.Run == d.Run && row.Treatment == d.Treatment {
-				one.Drawn = &row
+				current.Drawn = &row
 			}
 		}
-		out = append(out, one)
+		out = append(out, current)
 	}
 	slices.SortStableFunc(out, func(a, b currentTreatment) int { return a.rank() - b.rank() })
 	return out, true, nil
@@ -72,8 +72,8 @@ func currentTreatments(ctx context.Context, api *client.Client, h client.History
 // stepName returns the label for one step of an explanation.
 func stepName(f experiment.Finding) string {
 	name := cmp.Or(map[string]string{
-		"unit_type": "Kind of id", "switched_off": "Switched off", "tester": "Tries out", "assignment": "Drawn before", "schedule": "Dates",
-		"slot": "Share", "claim": "Taken", "requires": "Required experiment",
+		"unit_type": "Unit type", "switched_off": "Switched off", "tester": "Tester", "assignment": "Stored assignment", "schedule": "Schedule",
+		"slot": "Traffic slot", "claim": "Other experiment in the layer", "requires": "Prerequisite", "draw": "Bucketing", "rule": "Targeting rule",
 	}[f.Check], sentenceCase(strings.ReplaceAll(f.Check, "_", " ")))
 	if f.Experiment != "" {
 		return name + ", in " + f.Experiment

@@ -16,32 +16,32 @@ import (
 type domainRow struct {
 	experiment.Domain
 
-	Share string
-	Users dependents
+	Share string     // the domain's share of its parent's units
+	Users dependents // the experiments in the domain
 }
 
 // domainRows returns all domains. The root domain "everyone" comes first, even if it has never been stored.
 func domainRows(s catalog) []domainRow {
-	all := []experiment.Domain{{Key: experiment.EveryoneDomain}}
-	parents, of := map[string]string{}, map[string]string{}
+	domains := []experiment.Domain{{Key: experiment.EveryoneDomain}}
+	parents, layerDomains := map[string]string{}, map[string]string{}
 	for _, d := range s.domains {
 		if parents[d.Key] = d.Parent; d.Key == experiment.EveryoneDomain {
-			all[0] = d
+			domains[0] = d
 		} else {
-			all = append(all, d)
+			domains = append(domains, d)
 		}
 	}
 	for _, l := range s.layers {
-		of[l.Key] = l.Domain
+		layerDomains[l.Key] = l.Domain
 	}
-	rows := make([]domainRow, len(all))
-	for i, d := range all {
+	rows := make([]domainRow, len(domains))
+	for i, d := range domains {
 		rows[i] = domainRow{Domain: d, Share: percent(shareOf(d.Slots)), Users: findDependents(s.experiments, func(e client.Experiment) bool {
-			at := cmp.Or(of[e.Layer], experiment.EveryoneDomain)
-			for at != "" && at != d.Key {
-				at = parents[at]
+			ancestor := cmp.Or(layerDomains[e.Layer], experiment.EveryoneDomain)
+			for ancestor != "" && ancestor != d.Key {
+				ancestor = parents[ancestor]
 			}
-			return at != ""
+			return ancestor != ""
 		})}
 	}
 	return rows
@@ -63,10 +63,11 @@ type domainPage struct {
 
 	Is   domainRow // the stored domain
 	All  []domainRow
-	Told string
+	Told string // a description of the stored domain
 
-	Key, Description, Parent, Share, Holdout, Values string
-	Withhold, SecondPerson                           bool
+	Key, Description, Parent, Share, Holdout, Values string // the form's input
+	Withhold                                         bool   // units in the holdout do not get shipped treatments
+	SecondPerson                                     bool   // an experiment needs an approval to start
 }
 
 func editDomain(v *visit) error {
@@ -97,12 +98,14 @@ func editDomain(v *visit) error {
 			return v.redirect(Root + "domains/" + url.PathEscape(key) + "?done=saved")
 		}
 	} else if d := p.Is.Domain; !p.New {
-		p.Description, p.Parent, p.Share, p.Holdout, p.Values = d.Description, d.Parent, shareText(slotsIn(d.Slots)), shareText(d.Holdout), valuesText(d.Values)
+		p.Description, p.Parent, p.Values = d.Description, d.Parent, valuesText(d.Values)
+		p.Share, p.Holdout = shareText(slotsIn(d.Slots)), shareText(d.Holdout)
 		p.Withhold, p.SecondPerson, p.Version = d.Withhold, d.SecondPerson, max(1, d.Version) // "everyone" has version 1 before its first change
 	}
 	return v.show(p.status(), "domain", title, p)
 }
 
+// find returns the index of a domain in p.All, or -1.
 func (p *domainPage) find(key string) int {
 	return slices.IndexFunc(p.All, func(d domainRow) bool { return d.Key == key })
 }
@@ -111,7 +114,8 @@ func (p *domainPage) find(key string) int {
 // problems or the preview in p.
 func (p *domainPage) save(ctx context.Context, v *visit) (key string, err error) {
 	p.Key, p.Description, p.Parent, p.Share = v.posted("key"), v.posted("description"), v.posted("parent"), v.posted("slots")
-	p.Holdout, p.Values, p.Withhold, p.SecondPerson = v.posted("holdout"), v.posted("values"), v.r.PostForm.Has("withhold_shipped"), v.r.PostForm.Has("second_person")
+	p.Holdout, p.Values = v.posted("holdout"), v.posted("values")
+	p.Withhold, p.SecondPerson = v.r.PostForm.Has("withhold_shipped"), v.r.PostForm.Has("second_person")
 	d := experiment.Domain{
 		Key: p.Is.Key, Description: p.Description, Holdout: slotsOf(p.Problems.parseNumber("holdout", p.Holdout)), Values: p.Problems.parseValues("values", p.Values),
 		Withhold: p.Withhold, SecondPerson: p.SecondPerson,
@@ -151,9 +155,9 @@ func (p *domainPage) allocateSlots() []experiment.SlotRange {
 			free = subtractSlots(free, o.Slots)
 		}
 	}
-	var has []experiment.SlotRange
+	var owned []experiment.SlotRange
 	if p.Is.Parent == p.Parent {
-		has = p.Is.Slots
+		owned = p.Is.Slots
 	}
 	want := slotsOf(p.Problems.parseNumber("slots", p.Share))
 	switch {
@@ -161,28 +165,28 @@ func (p *domainPage) allocateSlots() []experiment.SlotRange {
 	case want < 0 || want == 0 && p.New || want > experiment.SlotCount:
 		p.Problems["slots"] = "Must be between 0.01 and 100."
 	case want > slotsIn(free):
-		p.Problems["slots"] = fmt.Sprintf("Only %s of %s is free: other domains have the rest.", percent(shareOf(free)), p.Parent)
+		p.Problems["slots"] = fmt.Sprintf("Only %s of %s is free. Other domains use the rest.", percent(shareOf(free)), p.Parent)
 	}
-	return allocateSlots(has, free, max(0, want))
+	return allocateSlots(owned, free, max(0, want))
 }
 
 // describeDomain describes a domain in a few sentences.
 func describeDomain(d experiment.Domain) string {
-	text := "This is everybody."
+	text := "This domain contains all units."
 	if d.Key != experiment.EveryoneDomain {
-		text = fmt.Sprintf("The domain %s is %s of %s.", d.Key, percent(shareOf(d.Slots)), d.Parent)
+		text = fmt.Sprintf("The domain %s contains %s of the units of %s.", d.Key, percent(shareOf(d.Slots)), d.Parent)
 	}
-	held := percent(float64(d.Holdout) / experiment.SlotCount)
+	holdoutShare := percent(float64(d.Holdout) / experiment.SlotCount)
 	switch {
 	case d.Holdout == 0:
-		text += " Nobody is held out."
+		text += " The domain has no holdout."
 	case d.Withhold:
-		text += " " + held + " of them are held out: they join no experiment, and do not get what is shipped."
+		text += " The holdout has " + holdoutShare + " of these units, which are not enrolled in any experiment and do not get shipped treatments."
 	default:
-		text += " " + held + " of them are held out: they join no experiment, but get what is shipped."
+		text += " The holdout has " + holdoutShare + " of these units, which are not enrolled in any experiment but do get shipped treatments."
 	}
 	if d.SecondPerson {
-		text += " A start needs a second person."
+		text += " Starting an experiment requires approval."
 	}
 	return text
 }

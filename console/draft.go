@@ -22,9 +22,9 @@ type draft struct {
 	Treatments                    []treatmentDraft
 	Control                       string // the index of the control treatment
 	Factors                       []factorDraft
-	AA                            bool
+	AA                            bool // the experiment is an A/A test
 	Metrics                       []metricDraft
-	Eligible                      string
+	Eligible                      string // the targeting rule
 	Requires                      []requirementDraft
 	Start, End                    string // in the viewer's time zone
 	Ramp                          []rampStepDraft
@@ -40,13 +40,15 @@ type draft struct {
 	AcceptBias bool
 }
 
+// treatmentDraft holds the raw form input for a treatment. Values has one parameter per line.
 type treatmentDraft struct {
 	Key, Name, Weight, Values string
-	Emptied                   bool
+	Emptied                   bool // the treatment is withdrawn from its units
 }
 
 type factorDraft struct{ Name, Levels string } // one level per line
 
+// requirementDraft holds the raw form input for a prerequisite. Treatments is a list of keys, or empty for any treatment.
 type requirementDraft struct{ Experiment, Treatments string }
 
 // rampStepDraft is one step of a ramp. Share is a percentage of the layer's units.
@@ -137,23 +139,26 @@ func treatmentDraftOf(t experiment.Treatment) treatmentDraft {
 func readDraft(q url.Values) draft {
 	get := func(name string) string { return normalizeInput(q.Get(name)) }
 	d := draft{
-		Key: get("key"), Name: get("name"), Domain: get("domain"), Description: get("description"), Owner: get("owner"), AA: q.Has("aa"), Layer: get("layer"), UnitType: get("unit_type"), Share: get("slots"), Control: get("control"),
+		Key: get("key"), Name: get("name"), Domain: get("domain"), Description: get("description"), Owner: get("owner"), AA: q.Has("aa"),
+		Layer: get("layer"), UnitType: get("unit_type"), Share: get("slots"), Control: get("control"),
 		Eligible: get("eligible"), Start: get("start"), End: get("end"), MaxUnits: get("max_units"), FixedHorizon: q.Has("fixed_horizon"),
 		Planned: get("planned_units"), FollowUp: get("follow_up_hours"), Expected: get("expected_units"), Rate: get("rate"), Lift: get("lift"),
 		More:   strings.TrimRight(strings.ReplaceAll(q.Get("more"), "\r\n", "\n"), " \n"), // leading lines are kept, because errors refer to line numbers
 		Reason: get("reason"), AcceptBias: q.Has("accept_bias"),
 	}
 	d.Version, _ = strconv.ParseInt(get("version"), 10, 64) // the API rejects an invalid version
-	forEachRow(q, "treatments", "key", func(at string) {
-		d.Treatments = append(d.Treatments, treatmentDraft{get(at + "key"), get(at + "name"), get(at + "weight"), get(at + "values"), q.Has(at + "emptied")})
+	forEachRow(q, "treatments", "key", func(prefix string) {
+		d.Treatments = append(d.Treatments, treatmentDraft{get(prefix + "key"), get(prefix + "name"), get(prefix + "weight"), get(prefix + "values"), q.Has(prefix + "emptied")})
 	})
-	forEachRow(q, "factors", "name", func(at string) { d.Factors = append(d.Factors, factorDraft{get(at + "name"), get(at + "levels")}) })
-	forEachRow(q, "requires", "experiment", func(at string) {
-		d.Requires = append(d.Requires, requirementDraft{get(at + "experiment"), get(at + "treatments")})
+	forEachRow(q, "factors", "name", func(prefix string) {
+		d.Factors = append(d.Factors, factorDraft{get(prefix + "name"), get(prefix + "levels")})
 	})
-	forEachRow(q, "ramp", "at", func(at string) { d.Ramp = append(d.Ramp, rampStepDraft{get(at + "at"), get(at + "slots")}) })
-	forEachRow(q, "metrics", "key", func(at string) {
-		d.Metrics = append(d.Metrics, readMetricDraft(q, at))
+	forEachRow(q, "requires", "experiment", func(prefix string) {
+		d.Requires = append(d.Requires, requirementDraft{get(prefix + "experiment"), get(prefix + "treatments")})
+	})
+	forEachRow(q, "ramp", "at", func(prefix string) { d.Ramp = append(d.Ramp, rampStepDraft{get(prefix + "at"), get(prefix + "slots")}) })
+	forEachRow(q, "metrics", "key", func(prefix string) {
+		d.Metrics = append(d.Metrics, readMetricDraft(q, prefix))
 	})
 	return d
 }
@@ -162,21 +167,21 @@ func readDraft(q url.Values) draft {
 const maxRows = 51
 
 // forEachRow calls read for each submitted row of a list, with the prefix of the row's input names. It detects a row by
-// the input named first, which every row has.
-func forEachRow(q url.Values, list, first string, read func(at string)) {
+// requiredInput, the name of an input that every row has.
+func forEachRow(q url.Values, list, requiredInput string, read func(prefix string)) {
 	for i := range maxRows {
-		at := fmt.Sprintf("%s[%d].", list, i)
-		if !q.Has(at + first) {
+		prefix := fmt.Sprintf("%s[%d].", list, i)
+		if !q.Has(prefix + requiredInput) {
 			return
 		}
-		read(at)
+		read(prefix)
 	}
 }
 
 // handleRowButton handles a button that adds or removes a row. It returns false for any other button.
 func (d *draft) handleRowButton(button string) bool {
-	verb, at, _ := strings.Cut(button, " ")
-	i, _ := strconv.Atoi(at) // 0 for a button without an index
+	verb, index, _ := strings.Cut(button, " ")
+	i, _ := strconv.Atoi(index) // 0 for a button without an index
 	switch verb {
 	case "add-treatment":
 		d.Treatments = append(d.Treatments, treatmentDraft{Weight: "1"})

@@ -40,12 +40,12 @@ const maxOptions = 200
 // Ran reports whether the experiment has been started, so that units have sticky assignments.
 func (p *formPage) Ran() bool { return p.Was != nil && p.Was.Run != nil }
 
-// Settled reports whether a treatment has been part of a run, so that its key cannot change.
+// Settled reports whether a treatment's key is read-only, because the treatment has been part of a run.
 func (p *formPage) Settled(key string) bool {
 	return p.Ran() && slices.ContainsFunc(p.Was.Treatments, func(t experiment.Treatment) bool { return t.Key == key })
 }
 
-// ManyPlaces reports whether the list of layers may be truncated.
+// ManyPlaces reports whether the list of layers may be truncated, in which case the user types the layer's key.
 func (p *formPage) ManyPlaces() bool { return len(p.Places) == maxOptions }
 
 // catalog holds all layers, experiments, domains and shared metrics, as context for a form.
@@ -94,7 +94,7 @@ func (c *console) newExperiment(v *visit) error {
 		if err != nil {
 			return err
 		}
-		d, notice = copyOf(e, v.zone, s), "This is a copy of "+e.Title()+", without its dates, its people and its result. Nothing is saved yet."
+		d, notice = copyOf(e, v.zone, s), "This is a copy of "+e.Title()+", without its dates, units and results. The copy is not saved yet."
 	}
 	if owners := v.owners(); len(owners) > 0 && !v.mayChange(d.Owner) {
 		d.Owner = owners[0]
@@ -123,12 +123,14 @@ func (c *console) editExperiment(v *visit) error {
 	return v.showForm(newFormPage(d, &e, s))
 }
 
-func newFormPage(d draft, was *client.Experiment, s catalog) *formPage {
-	p := &formPage{draft: d, Was: was, formErrors: newFormErrors(), shared: s.shared}
+// newFormPage returns the form for d, with the choices that s offers. The experiment stored is nil if d is new.
+func newFormPage(d draft, stored *client.Experiment, s catalog) *formPage {
+	p := &formPage{draft: d, Was: stored, formErrors: newFormErrors(), shared: s.shared}
 	inLayer := map[string][]client.Experiment{}
 	for _, e := range s.experiments {
 		inLayer[e.Layer] = append(inLayer[e.Layer], e)
-		if e.Key != d.Key && e.State != experiment.StateArchived && (was == nil || e.Layer != was.Layer) && len(p.Others) < maxOptions {
+		canBePrerequisite := e.Key != d.Key && e.State != experiment.StateArchived && (stored == nil || e.Layer != stored.Layer)
+		if canBePrerequisite && len(p.Others) < maxOptions {
 			p.Others = append(p.Others, e.Key)
 		}
 	}
@@ -172,19 +174,19 @@ func (c *console) updateExperiment(v *visit) error {
 }
 
 // submitExperiment handles a submitted experiment form. It saves the form, or renders it again with a preview or with
-// errors.
-func (v *visit) submitExperiment(was *client.Experiment) error {
+// errors. The experiment stored is nil if the form creates a new experiment.
+func (v *visit) submitExperiment(stored *client.Experiment) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	d := readDraft(v.r.PostForm)
-	if was != nil {
-		d.Key, d.Layer = was.Key, was.Layer
+	if stored != nil {
+		d.Key, d.Layer = stored.Key, stored.Layer
 	}
 	s, err := v.loadCatalog(ctx)
 	if err != nil {
 		return err
 	}
-	p := newFormPage(d, was, s)
+	p := newFormPage(d, stored, s)
 	switch button := v.r.PostFormValue("do"); {
 	case p.handleRowButton(button), p.handleSharedMetricButton(button, v.posted("shared")):
 	case button == "cross":
@@ -207,7 +209,8 @@ func (v *visit) submitExperiment(was *client.Experiment) error {
 }
 
 // saveOrPreview saves the form and returns the redirect target. After a validation error or a dry run, it returns ""
-// and leaves the problems or the preview in p.
+// and leaves the problems or the preview in p. The button is "save", "insist" (save and accept the bias) or "rerun"
+// (save and start a new run). Any other button requests a dry run.
 func (p *formPage) saveOrPreview(ctx context.Context, v *visit, s catalog, button string) (next string, err error) {
 	def, layer := p.buildDefinition(v, s)
 	if p.hasErrors() {
@@ -229,7 +232,8 @@ func (p *formPage) saveOrPreview(ctx context.Context, v *visit, s catalog, butto
 	if problem, ok := asProblem(err); ok && problem.Type == client.ProblemStaleETag && p.Was != nil {
 		// Preview the form against the current version, so that the user's input is not lost.
 		p.Version, note.DryRun = p.Was.Version, true
-		p.General = append(p.General, "Somebody else has changed the experiment meanwhile. Nothing is saved yet: see below what this form would change now, as it may take back what they did.")
+		p.General = append(p.General, "Another user has changed the experiment in the meantime. Nothing was saved. "+
+			"Review the preview below, because saving this form may revert that user's changes.")
 		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
 	}
 	if problem, ok := asFixableProblem(err); ok {
@@ -264,7 +268,7 @@ func (p *formPage) crossFactors() {
 // crossFactorsIfNeeded calls crossFactors if the user entered factors without editing the treatments, or has added a
 // factor since. It reports whether it did.
 func (p *formPage) crossFactorsIfNeeded() bool {
-	factors, whole := p.parseFactors(), true
+	factors, complete := p.parseFactors(), true
 	if _, err := experiment.Cross(factors); len(factors) == 0 || p.Ran() || err != nil {
 		return false
 	}
@@ -274,13 +278,13 @@ func (p *formPage) crossFactorsIfNeeded() bool {
 				return false // crossing would discard this value
 			}
 		}
-		whole = whole && len(t.Values) == len(factors)
+		complete = complete && len(t.Values) == len(factors)
 	}
-	if whole && len(p.Treatments) > 0 {
+	if complete && len(p.Treatments) > 0 {
 		return false
 	}
 	p.crossFactors()
-	p.Notice = fmt.Sprintf("Each combination of the levels is a treatment now, %d in all. You may name and weigh them below.", len(p.Treatments))
+	p.Notice = fmt.Sprintf("Generated %d treatments, one for each combination of levels. You can edit their names and weights below.", len(p.Treatments))
 	return true
 }
 
@@ -291,30 +295,30 @@ func (p *formPage) buildDefinition(v *visit, s catalog) (experiment.Definition, 
 	if p.Was != nil {
 		base = p.Was.Definition
 	}
-	def, bad := p.definition(base, v.zone)
-	p.Problems = bad
+	def, errs := p.definition(base, v.zone)
+	p.Problems = errs
 	if owners := v.owners(); len(owners) > 0 && !v.mayChange(def.Owner) {
-		bad["owner"] = "You may make and change only the experiments of " + strings.Join(owners, " and ") + "."
+		errs["owner"] = "You can create and edit only experiments owned by " + strings.Join(owners, " and ") + "."
 	}
 	if p.Was == nil && slices.ContainsFunc(s.experiments, func(e client.Experiment) bool { return e.Key == def.Key }) {
-		bad["key"] = fmt.Sprintf("There is an experiment %s already: choose another name, or another key.", def.Key)
+		errs["key"] = fmt.Sprintf("An experiment with the key %s already exists. Enter another name or another key.", def.Key)
 	}
 	var layer *client.Layer
 	if p.Layer == "" {
 		l := dedicatedLayer(client.Layer{Key: cmp.Or(def.Key, "new"), UnitType: keyFrom(p.UnitType), Domain: p.Domain}, s)
 		if layer, def.Layer = &l, l.Key; l.UnitType == "" {
-			bad["unit_type"] = "Say what is treated, such as user."
+			errs["unit_type"] = "Enter the unit type, such as user."
 		}
 	}
 	p.allocateSlots(&def, base.Slots, freeSlots(def.Layer, def.Key, s.experiments))
 	if strings.TrimSpace(p.More) != "" {
 		more, err := manifest.Extend(def, p.More)
-		if at, ok := errors.AsType[manifest.Problem](err); ok {
-			bad["more"] = formatLineError(at.Line, at.Field, at.Reason)
+		if lineProblem, ok := errors.AsType[manifest.Problem](err); ok {
+			errs["more"] = formatLineError(lineProblem.Line, lineProblem.Field, lineProblem.Reason)
 		} else if invalid, ok := errors.AsType[*experiment.InvalidError](err); ok { // a form input is invalid, possibly only in combination with the YAML
 			p.addFieldError(invalid.Field, invalid.Reason)
 		} else if err != nil {
-			bad["more"] = sentence(err.Error())
+			errs["more"] = sentence(err.Error())
 		} else {
 			def = more
 		}
@@ -330,20 +334,22 @@ func (p *formPage) buildDefinition(v *visit, s catalog) (experiment.Definition, 
 	return def, layer
 }
 
-// allocateSlots gives def the slots for the traffic share in the form.
-func (p *formPage) allocateSlots(def *experiment.Definition, has, free []experiment.SlotRange) {
-	bad := p.Problems
-	switch want := slotsOf(bad.parseNumber("slots", p.Share)); {
-	case bad["slots"] != "":
-	case want < 1 && p.Was == nil && p.Share != "0" || want < 0 || want > experiment.SlotCount:
-		bad["slots"] = "Must be between 0.01 and 100."
-	case want > slotsIn(free) && want != slotsIn(has):
-		bad["slots"] = fmt.Sprintf("Only %s of this layer is free: other experiments have the rest.", percent(shareOf(free)))
+// allocateSlots gives def the slots for the traffic share in the form. The experiment keeps its owned slots if possible.
+func (p *formPage) allocateSlots(def *experiment.Definition, owned, free []experiment.SlotRange) {
+	errs := p.Problems
+	want := slotsOf(errs.parseNumber("slots", p.Share))
+	tooSmall := want < 1 && p.Was == nil && p.Share != "0" // a new experiment gets no slots only with an explicit 0
+	switch {
+	case errs["slots"] != "":
+	case tooSmall || want < 0 || want > experiment.SlotCount:
+		errs["slots"] = "Must be between 0.01 and 100."
+	case want > slotsIn(free) && want != slotsIn(owned):
+		errs["slots"] = fmt.Sprintf("Only %s of this layer is free. Other experiments use the rest.", percent(shareOf(free)))
 	default:
-		def.Slots = allocateSlots(has, free, want)
+		def.Slots = allocateSlots(owned, free, want)
 		for i, step := range def.Ramp {
 			if step.Slots < 1 || step.Slots > want { // report it here in percent, as the form shows it
-				bad[fmt.Sprintf("ramp[%d].slots", i)] = fmt.Sprintf("Must be between 0.01 and %s, the share of all who take part.", shareText(want))
+				errs[fmt.Sprintf("ramp[%d].slots", i)] = fmt.Sprintf("Must be between 0.01 and %s, the experiment's traffic share.", shareText(want))
 			}
 		}
 	}
@@ -379,7 +385,8 @@ func dedicatedLayer(want client.Layer, s catalog) client.Layer {
 	}
 }
 
-// save creates or updates the experiment, or does a dry run if ctx asks for one.
+// save creates or updates the experiment, or does a dry run if ctx requests one. If layer is not nil, save also creates
+// that dedicated layer.
 func (p *formPage) save(ctx context.Context, v *visit, def experiment.Definition, layer *client.Layer, s catalog) (client.Experiment, error) {
 	dry := experiment.NoteOf(ctx).DryRun
 	switch {
@@ -393,17 +400,17 @@ func (p *formPage) save(ctx context.Context, v *visit, def experiment.Definition
 	case layer.CreatedAt.IsZero():
 		// Layers cannot be deleted, so a dry run creates none. It uses an existing layer of the same unit type instead,
 		// without taking any slots.
-		tried := def
+		substitute := def
 		i := slices.IndexFunc(s.layers, func(l client.Layer) bool { return l.UnitType == layer.UnitType && !s.hasPrerequisiteOf(def, l.Key) })
 		if i < 0 { // the prerequisites are validated on saving
-			tried.Requires = nil
+			substitute.Requires = nil
 			i = slices.IndexFunc(s.layers, func(l client.Layer) bool { return l.UnitType == layer.UnitType })
 		}
 		if i < 0 {
 			return client.Experiment{Definition: def}, nil
 		}
-		tried.Layer, tried.Slots, tried.Ramp = s.layers[i].Key, []experiment.SlotRange{}, nil
-		e, err := v.api.CreateExperiment(ctx, tried)
+		substitute.Layer, substitute.Slots, substitute.Ramp = s.layers[i].Key, []experiment.SlotRange{}, nil
+		e, err := v.api.CreateExperiment(ctx, substitute)
 		e.Definition, e.Warnings = def, nil // the warnings would refer to the substitute layer
 		return e, err
 	}

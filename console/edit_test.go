@@ -34,25 +34,25 @@ func TestCreate_problems(t *testing.T) {
 		field  string
 		text   string
 	}{
-		"no name":              {url.Values{"key": {""}}, "name", "Give it a name"},
+		"no name":              {url.Values{"key": {""}}, "name", "Enter a name, such as"},
 		"a word as weight":     {url.Values{"treatments[1].weight": {"many"}}, "treatments[1].weight", "Must be a whole number."},
 		"too heavy":            {url.Values{"treatments[1].weight": {"9999999"}}, "treatments[1].weight", "Must be between 0 and 1000000."},
 		"a name twice":         {url.Values{"treatments[1].key": {"old"}}, "treatments[1].key", "Is used twice."},
 		"no control":           {url.Values{"control": {"7"}}, "treatments", "Exactly one must be the control."},
 		"a value's name":       {url.Values{"treatments[0].values": {"a b: 1"}}, "treatments[0].values", "Name"},
 		"no window":            {url.Values{"metrics[0].kind": {"retention"}}, "metrics[0].window.from_hours", "Is required"},
-		"too much":             {url.Values{"layer": {"page"}}, "slots", "Only 50 % of this layer is free: other experiments have the rest."},
+		"too much":             {url.Values{"layer": {"page"}}, "slots", "Only 50 % of this layer is free. Other experiments use the rest."},
 		"no share":             {url.Values{"slots": {""}}, "slots", "Must be between 0.01 and 100."},
-		"thousands or not":     {url.Values{"slots": {"1,000"}}, "slots", "Write it without a comma: 1000"},
+		"thousands or not":     {url.Values{"slots": {"1,000"}}, "slots", "Enter the number without a comma (1000)"},
 		"by the API":           {url.Values{"eligible": {`beta "<script>"`}}, "eligible", "Line 1, column 6: &#34;&lt;script&gt;&#34; does not belong here"},
 		"two lines":            {url.Values{"owner": {"a\x00b"}}, "owner", "Must be one line"},
-		"a long step":          {url.Values{"ramp[0].at": {"2026-05-04T08:00"}, "ramp[0].slots": {"100.5"}}, "ramp[0].slots", "Must be between 0.01 and 100, the share"},
+		"a long step":          {url.Values{"ramp[0].at": {"2026-05-04T08:00"}, "ramp[0].slots": {"100.5"}}, "ramp[0].slots", "Must be between 0.01 and 100, the experiment&#39;s traffic share"},
 		"no time of it":        {url.Values{"ramp[0].at": {""}, "ramp[0].slots": {"5"}}, "ramp[0].at", "Is required."},
 		"itself":               {url.Values{"requires[0].experiment": {"fresh"}}, "requires[0].experiment", "Is the experiment itself."},
 		"one level":            {url.Values{"factors[0].name": {"n"}, "factors[0].levels": {"1"}}, "factors[0].levels", "Must be at least 2."},
 		"no cell":              {url.Values{"factors[0].name": {"button"}, "factors[0].levels": {"1\n2"}}, "factors", "Each treatment must be one combination"},
-		"a key that is taken":  {url.Values{"key": {""}, "name": {"Button"}}, "key", "There is an experiment button already"},
-		"no Latin letter":      {url.Values{"key": {""}, "name": {"按钮"}}, "key", "No key can be made"},
+		"a key that is taken":  {url.Values{"key": {""}, "name": {"Button"}}, "key", "An experiment with the key button already exists"},
+		"no Latin letter":      {url.Values{"key": {""}, "name": {"按钮"}}, "key", "No key can be derived"},
 		"no number":            {url.Values{"slots": {"NaN"}}, "slots", "Must be a number."},
 		"an unknown field":     {url.Values{"more": {"\r\nbucketing:\r\n  method: unleash\r\n  sead: x"}}, "more", "Line 4: sead"},
 		"wrong in the text":    {url.Values{"more": {"aa: false\nmax_units: -1"}}, "more", "Line 2: max_units: must not be below 0."},
@@ -60,7 +60,7 @@ func TestCreate_problems(t *testing.T) {
 		"no YAML":              {url.Values{"more": {"aa: false\n\tmax_units: 1"}}, "more", "Line 2: is indented with a tab"},
 		"the text, by the API": {url.Values{"more": {"aa: false\neligible: a b"}}, "more", "Line 2: eligible:"},
 		"beside the text":      {url.Values{"more": {"aa: false"}, "treatments[1].weight": {"9999999"}}, "treatments[1].weight", "Must be between"},
-		"a strange time":       {url.Values{"start": {"tomorrow"}}, "start", "Must be a day with a time"},
+		"a strange time":       {url.Values{"start": {"tomorrow"}}, "start", "Must be a date and time"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -88,11 +88,11 @@ func TestCreate(t *testing.T) {
 	b := newBrowser(t, api)
 	b.get("/console/new-experiment")
 	w := b.send("/console/new-experiment", filled(url.Values{"do": {"preview"}}))
-	shows(t, w.Body.String(), "Once you start it, 100 % of all users take part. Of those 50 % get old, 50 % get new.")
+	shows(t, w.Body.String(), "After the start, 100 % of all users are enrolled. Of these, 50 % get old, 50 % get new.")
 	w = b.send("/console/new-experiment", filled(url.Values{
 		"do": {"preview"}, "eligible": {"age > 7"}, "requires[0].experiment": {"button"}, "ramp[0].at": {"2026-05-04T08:00"}, "ramp[0].slots": {"1"},
 	}))
-	shows(t, w.Body.String(), "1 % of all users who match the rule and are in button take part.", "from 4 May 2026, 08:00, with 1 % first.")
+	shows(t, w.Body.String(), "1 % of all users who match the targeting rule and are in button are enrolled.", "The ramp starts on 4 May 2026, 08:00 at 1 %.")
 	w = b.send("/console/new-experiment", filled(nil))
 	if to := w.Header().Get("Location"); to != "/console/experiments/fresh?done=created" {
 		t.Errorf("sent to %q: %s", to, w.Body)
@@ -120,7 +120,7 @@ func TestChange_bias(t *testing.T) {
 	form := controls(t, b.get(path).Body.String())
 	maps.Copy(form, url.Values{"do": {"save"}, "eligible": {"age > 7"}, "reason": {"more"}})
 	w := b.send(path, form)
-	shows(t, w.Body.String(), "Change it all the same", "Save it and begin a new run", "7 units are enrolled")
+	shows(t, w.Body.String(), "Save and accept bias", "Save and start new run", "7 units are enrolled")
 	form.Set("do", "insist")
 	if w := b.send(path, form); w.Code != http.StatusSeeOther {
 		t.Errorf("%d: %s", w.Code, w.Body)
@@ -215,7 +215,7 @@ func TestChange_concurrentEdit(t *testing.T) {
 	check(t, err)
 	maps.Copy(form, url.Values{"do": {"save"}, "slots": {"60"}, "accept_bias": {"on"}})
 	w := b.send(path, form)
-	shows(t, w.Body.String(), "Somebody else has changed the experiment meanwhile.", "What this does", `name="version" value="3"`)
+	shows(t, w.Body.String(), "Another user has changed the experiment in the meantime.", "<h2>Preview</h2>", `name="version" value="3"`)
 	want := []string{"PUT /v1/experiments/button?accept_bias=1", "PUT /v1/experiments/button?accept_bias=1&dry_run=1"}
 	if diff := cmp.Diff(want, api.changed()); diff != "" {
 		t.Errorf("asked of the API (-want +got):\n%s", diff)

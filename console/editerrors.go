@@ -32,11 +32,11 @@ func (p *formPage) addFieldError(field, message string) {
 	case strings.HasSuffix(field, "key") && p.Problems[name] != "": // the key is derived from the name, which already has an error
 	case strings.HasPrefix(field, "ramp") && p.Problems["slots"] != "":
 	case strings.Contains(message, "the factor's levels"):
-		way := "Press “Make a treatment of each combination”, or give"
+		remedy := "Click “Generate treatments”, or set"
 		if p.Ran() {
-			way = "Give"
+			remedy = "Set"
 		}
-		p.addError(p.inputNames(), "factors", "Each treatment must be one combination of the levels. "+way+" each a level of every factor among its values")
+		p.addError(p.inputNames(), "factors", "Each treatment must be one combination of levels. "+remedy+" a level of every factor in each treatment's parameters")
 	default:
 		p.addError(p.inputNames(), field, message)
 	}
@@ -44,24 +44,24 @@ func (p *formPage) addFieldError(field, message string) {
 
 // inputNames returns the names of all inputs, in page order.
 func (p *formPage) inputNames() []string {
-	all := []string{"name", "key", "description", "owner", "treatments"}
+	names := []string{"name", "key", "description", "owner", "treatments"}
 	list := func(name string, rows int, fields ...string) {
 		for i := range rows {
 			for _, field := range fields {
-				all = append(all, fmt.Sprintf("%s[%d].%s", name, i, field))
+				names = append(names, fmt.Sprintf("%s[%d].%s", name, i, field))
 			}
 		}
 	}
 	list("treatments", len(p.Treatments), "name", "key", "weight", "values")
-	all = append(all, "aa", "factors")
+	names = append(names, "aa", "factors")
 	list("factors", len(p.Factors), "name", "levels")
-	all = append(all, "slots", "unit_type", "layer", "domain", "eligible", "requires")
+	names = append(names, "slots", "unit_type", "layer", "domain", "eligible", "requires")
 	list("requires", len(p.Requires), "experiment", "treatments")
-	all = append(all, "start", "end", "max_units", "ramp")
+	names = append(names, "start", "end", "max_units", "ramp")
 	list("ramp", len(p.Ramp), "at", "slots")
-	all = append(all, "metrics")
+	names = append(names, "metrics")
 	list("metrics", len(p.Metrics), metricFields()...)
-	return append(all, "fixed_horizon", "planned_units", "rate", "lift", "follow_up_hours", "expected_units", "more", "reason")
+	return append(names, "fixed_horizon", "planned_units", "rate", "lift", "follow_up_hours", "expected_units", "more", "reason")
 }
 
 // Wrong returns the names of the fields that have errors, in page order.

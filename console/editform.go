@@ -31,11 +31,11 @@ func (*formErrors) Where(field string) string {
 	if !inRow {
 		row, rest = "", field
 	}
-	known := map[string]string{"slots": "share", "eligible": "rule", "more": "further fields", "start": "from", "end": "until", "at": "from"}
+	known := map[string]string{"slots": "traffic share", "eligible": "targeting rule", "more": "additional fields", "at": "start", "values": "parameters"}
 	text := strings.NewReplacer("_", " ", ".", " ").Replace(cmp.Or(known[rest], rest))
 	if list, at, ok := strings.Cut(row, "["); ok {
 		i, _ := strconv.Atoi(at) // the form generates valid indexes
-		rows := map[string]string{"ramp": "step", "requires": "required experiment"}
+		rows := map[string]string{"ramp": "ramp step", "requires": "prerequisite"}
 		text = fmt.Sprintf("%s %d, %s", cmp.Or(rows[list], strings.TrimSuffix(list, "s")), i+1, text)
 	}
 	return sentenceCase(text)
@@ -66,15 +66,15 @@ func (m *formErrors) HasProblems(fields ...string) bool {
 // addError attaches a message to the input in names that matches field, or else its nearest parent. Without a match,
 // the message becomes a general error. An input keeps its first error.
 func (m *formErrors) addError(names []string, field, message string) {
-	for at := field; at != ""; {
-		i := slices.IndexFunc(names, func(name string) bool { return name == at || strings.HasPrefix(name, at+".") })
+	for path := field; path != ""; {
+		i := slices.IndexFunc(names, func(name string) bool { return name == path || strings.HasPrefix(name, path+".") })
 		if i >= 0 {
 			if m.Problems[names[i]] == "" {
 				m.Problems[names[i]] = sentence(message)
 			}
 			return
 		}
-		at = at[:max(0, strings.LastIndexAny(at, ".["))]
+		path = path[:max(0, strings.LastIndexAny(path, ".["))]
 	}
 	m.General = append(m.General, sentence(strings.TrimPrefix(field+": "+message, ": ")))
 }
@@ -87,7 +87,7 @@ func (m *formErrors) addAPIError(err error, names ...string) error {
 	case !ok:
 		return err
 	case p.Type == client.ProblemStaleETag:
-		m.General = append(m.General, "Somebody else has changed it meanwhile, and nothing is saved. Load the page anew, and repeat what you did.")
+		m.General = append(m.General, "Another user has made a change in the meantime, so nothing was saved. Reload the page and repeat your edit.")
 	case p.Type == client.ProblemLeased:
 		m.General = append(m.General, leasedText(p))
 	default:
@@ -122,10 +122,10 @@ func normalizeInput(text string) string {
 
 // missingRoleError returns a 403 error, for pages that make no API call that would check the role.
 func missingRoleError(roles string) error {
-	return &client.Problem{Status: http.StatusForbidden, Detail: "it takes the role " + roles}
+	return &client.Problem{Status: http.StatusForbidden, Detail: "this page requires the role " + roles}
 }
 
 // notFoundError returns a 404 error like the API's error for an unknown key.
 func notFoundError(kind, key string) error {
-	return &client.Problem{Status: http.StatusNotFound, Detail: "there is no " + kind + " " + key}
+	return &client.Problem{Status: http.StatusNotFound, Detail: "the " + kind + " " + key + " does not exist"}
 }

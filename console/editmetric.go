@@ -18,7 +18,7 @@ type metricDraft struct {
 	Key, Name, Kind, Event, Role, Margin                                     string
 	LowerIsBetter, SkipUnsigned                                              bool
 	Steps, Per, FromHours, ToHours, Quantile, BaselineDays, Cap, CapQuantile string
-	Where                                                                    string
+	Where                                                                    string // the filter on event properties, one condition per line
 
 	Shared  bool
 	Version int64 // the version of the shared metric
@@ -37,11 +37,11 @@ type option struct{ Key, Text string }
 
 func metricRoles() []option {
 	return []option{
-		{roleGoal, "a goal"},
-		{roleGuardrail, "must not get worse"},
-		{roleGuardrail + ":" + string(experiment.OnHarmPause), "pauses it on harm"},
-		{roleGuardrail + ":" + string(experiment.OnHarmSwitchOff), "switches it off on harm"},
-		{roleObserved, "shown only"},
+		{roleGoal, "goal"},
+		{roleGuardrail, "guardrail"},
+		{roleGuardrail + ":" + string(experiment.OnHarmPause), "guardrail, auto-pause"},
+		{roleGuardrail + ":" + string(experiment.OnHarmSwitchOff), "guardrail, kill switch"},
+		{roleObserved, "observed only"},
 	}
 }
 
@@ -60,7 +60,8 @@ func metricRole(m experiment.Metric) string {
 func metricDraftOf(m experiment.Metric) metricDraft {
 	d := metricDraft{
 		Key: m.Key, Name: m.Name, Kind: string(m.Kind), Event: m.Event, Role: metricRole(m), LowerIsBetter: m.LowerIsBetter, SkipUnsigned: m.SkipUnsigned, Per: m.Per,
-		Margin: numberText(math.Round(1e8*m.Margin) / 1e6), Quantile: numberText(m.Quantile), CapQuantile: numberText(m.CapQuantile), BaselineDays: numberText(float64(m.BaselineDays)),
+		Margin:   numberText(math.Round(1e8*m.Margin) / 1e6), // in percent, rounded to hide floating-point error
+		Quantile: numberText(m.Quantile), CapQuantile: numberText(m.CapQuantile), BaselineDays: numberText(float64(m.BaselineDays)),
 		Shared: m.Shared, Version: m.SharedVersion,
 	}
 	if m.Steps != nil {
@@ -78,12 +79,12 @@ func metricDraftOf(m experiment.Metric) metricDraft {
 	return d
 }
 
-// readMetricDraft reads the inputs whose names start with the prefix at.
-func readMetricDraft(q url.Values, at string) metricDraft {
-	get := func(name string) string { return normalizeInput(q.Get(at + name)) }
+// readMetricDraft reads the inputs whose names start with prefix.
+func readMetricDraft(q url.Values, prefix string) metricDraft {
+	get := func(name string) string { return normalizeInput(q.Get(prefix + name)) }
 	d := metricDraft{
-		Key: get("key"), Name: get("name"), Kind: get("kind"), Event: get("event"), Role: get("role"), LowerIsBetter: q.Has(at + "lower_is_better"),
-		SkipUnsigned: q.Has(at + "skip_unsigned"), Shared: q.Has(at + "shared_version"),
+		Key: get("key"), Name: get("name"), Kind: get("kind"), Event: get("event"), Role: get("role"), LowerIsBetter: q.Has(prefix + "lower_is_better"),
+		SkipUnsigned: q.Has(prefix + "skip_unsigned"), Shared: q.Has(prefix + "shared_version"),
 		Margin: get("margin"), Steps: get("steps"), Per: get("per"), FromHours: get("window.from_hours"), ToHours: get("window.to_hours"),
 		Quantile: get("quantile"), BaselineDays: get("baseline_days"), Cap: get("cap"), CapQuantile: get("cap_quantile"), Where: get("where"),
 	}
@@ -106,10 +107,10 @@ func (m metricDraft) More() bool {
 
 // toMetric converts the input to a metric. For a shared metric it sets only the role and the version, because the API
 // fills in the rest.
-func (m metricDraft) toMetric(bad problems, field string) experiment.Metric {
+func (m metricDraft) toMetric(errs problems, field string) experiment.Metric {
 	role, harm, _ := strings.Cut(m.Role, ":")
 	out := experiment.Metric{
-		Key: m.Key, Guardrail: role == roleGuardrail, OnHarm: experiment.OnHarm(harm), Observed: role == roleObserved, Margin: bad.parseNumber(field+"margin", m.Margin) / 100,
+		Key: m.Key, Guardrail: role == roleGuardrail, OnHarm: experiment.OnHarm(harm), Observed: role == roleObserved, Margin: errs.parseNumber(field+"margin", m.Margin) / 100,
 	}
 	if m.Shared {
 		out.Shared, out.SharedVersion = true, cmp.Or(m.Newest, m.Version)
@@ -117,27 +118,27 @@ func (m metricDraft) toMetric(bad problems, field string) experiment.Metric {
 	}
 	out.Name, out.Kind, out.Event, out.Per = m.Name, experiment.MetricKind(m.Kind), keyFrom(m.Event), keyFrom(m.Per)
 	out.LowerIsBetter, out.SkipUnsigned = m.LowerIsBetter, m.SkipUnsigned
-	out.Quantile, out.CapQuantile = bad.parseNumber(field+"quantile", m.Quantile), bad.parseNumber(field+"cap_quantile", m.CapQuantile)
-	out.BaselineDays = int(bad.parseInt(field+"baseline_days", m.BaselineDays))
+	out.Quantile, out.CapQuantile = errs.parseNumber(field+"quantile", m.Quantile), errs.parseNumber(field+"cap_quantile", m.CapQuantile)
+	out.BaselineDays = int(errs.parseInt(field+"baseline_days", m.BaselineDays))
 	if out.Event == "" && out.Kind.Traits().Money {
 		out.Event = experiment.EventPurchase
 	}
 	if out.Event == "" {
-		bad[field+"event"] = "Say which event it counts, as your shop calls it, such as purchase."
+		errs[field+"event"] = "Enter the name of the event as your application sends it, such as purchase."
 	}
 	if steps := splitList(m.Steps); len(steps) > 0 {
 		out.Steps = (*experiment.Steps)(&steps)
 	}
 	if m.FromHours+m.ToHours != "" {
-		out.Window = &experiment.Window{FromHours: bad.parseNumber(field+"window.from_hours", m.FromHours), ToHours: bad.parseNumber(field+"window.to_hours", m.ToHours)}
+		out.Window = &experiment.Window{FromHours: errs.parseNumber(field+"window.from_hours", m.FromHours), ToHours: errs.parseNumber(field+"window.to_hours", m.ToHours)}
 	}
 	if m.Cap != "" {
-		out.Cap = new(bad.parseNumber(field+"cap", m.Cap))
+		out.Cap = new(errs.parseNumber(field+"cap", m.Cap))
 		if out.Kind.Traits().Money && m.Cap != numberText(*out.Cap) { // a value such as 500.00 is probably meant in major units
-			bad[field+"cap"] = "Write money in cents, in digits alone: 50000 for 500.00."
+			errs[field+"cap"] = "Enter the amount in cents (minor units), using only digits: 50000 for 500.00."
 		}
 	}
-	if where := bad.parseValues(field+"where", m.Where); where != nil {
+	if where := errs.parseValues(field+"where", m.Where); where != nil {
 		out.Where = (*experiment.Conditions)(&where)
 	}
 	return out
@@ -177,9 +178,9 @@ type metricForm struct {
 	Fixed bool   // the metric's key cannot be changed
 
 	// The following fields apply only to a shared metric.
-	Is      experiment.Metric
-	Newer   *experiment.SharedMetric
-	Default bool // every new experiment must have this metric
+	Is      experiment.Metric        // the definition that the form refers to
+	Newer   *experiment.SharedMetric // a newer definition, or nil
+	Default bool                     // every new experiment must have this metric
 }
 
 // Field returns the template data for one of the metric's inputs.
@@ -198,7 +199,8 @@ func (metricForm) Measures(m experiment.Metric) string { return describeMetric(m
 
 // Open reports whether the advanced settings are expanded.
 func (f metricForm) Open() bool {
-	return f.More() || slices.ContainsFunc(metricFields()[4:], func(name string) bool { return f.Problems[f.At+name] != "" })
+	advanced := metricFields()[4:] // the first four inputs are always visible
+	return f.More() || slices.ContainsFunc(advanced, func(name string) bool { return f.Problems[f.At+name] != "" })
 }
 
 // MetricForms returns the metrics of the form.
@@ -220,15 +222,15 @@ func (p *formPage) MetricForms() []metricForm {
 
 // resolveShared returns the definition that a shared metric in the form currently refers to.
 func (p *formPage) resolveShared(m metricDraft) experiment.Metric {
-	var was *experiment.Experiment
+	var stored *experiment.Experiment
 	if p.Was != nil {
-		was = &experiment.Experiment{Definition: p.Was.Definition}
+		stored = &experiment.Experiment{Definition: p.Was.Definition}
 		if p.Ran() {
-			was.Run = &experiment.Run{}
+			stored.Run = &experiment.Run{}
 		}
 	}
 	named := experiment.Metric{Key: m.Key, Shared: true, SharedVersion: m.Version}
-	d, err := experiment.Definition{Metrics: []experiment.Metric{named}}.WithShared(p.shared, was)
+	d, err := experiment.Definition{Metrics: []experiment.Metric{named}}.WithShared(p.shared, stored)
 	if err != nil {
 		return named // the metric was deleted, which saving will report
 	}
@@ -245,13 +247,13 @@ func (p *formPage) Unused() []experiment.SharedMetric {
 // handleSharedMetricButton handles a button that adds a shared metric or makes it private. It returns false for any
 // other button.
 func (p *formPage) handleSharedMetricButton(button, chosen string) bool {
-	verb, at, _ := strings.Cut(button, " ")
-	i, _ := strconv.Atoi(at) // 0 for a button without an index
+	verb, index, _ := strings.Cut(button, " ")
+	i, _ := strconv.Atoi(index) // 0 for a button without an index
 	switch {
 	case verb == "add-shared":
 		for _, s := range p.Unused() {
 			if s.Key == chosen {
-				p.Metrics = append(p.Metrics, metricDraftOf(s.Taken()))
+				p.Metrics = append(p.Metrics, metricDraftOf(s.Taken())) // Taken returns the experiment's copy of the shared metric
 			}
 		}
 	case verb == "own-metric" && i >= 0 && i < len(p.Metrics):

@@ -19,7 +19,7 @@ type preview struct {
 	Text     string
 	Keys     string // the keys that the application uses
 	Changes  []change
-	Units    *int64
+	Units    *int64 // the number of enrolled units, or nil if there are none
 	Warnings []string
 	Biased   bool
 	Values   []treatmentValues
@@ -41,8 +41,8 @@ func newPreview(ctx context.Context, v *visit, p *formPage, def experiment.Defin
 		out.Units = e.Units
 	}
 	for _, w := range e.Warnings {
-		saidByChange := slices.ContainsFunc(e.Changes, func(c experiment.Change) bool { return c.Why != "" && strings.Contains(w, c.Why) })
-		if !saidByChange && !slices.Contains(def.ValueWarnings(), w) { // the launch summary shows the value warnings
+		shownWithChange := slices.ContainsFunc(e.Changes, func(c experiment.Change) bool { return c.Why != "" && strings.Contains(w, c.Why) })
+		if !shownWithChange && !slices.Contains(def.ValueWarnings(), w) { // the launch summary shows the value warnings
 			out.Warnings = append(out.Warnings, sentence(w))
 		}
 	}
@@ -55,9 +55,9 @@ func newPreview(ctx context.Context, v *visit, p *formPage, def experiment.Defin
 	switch {
 	case p.Was == nil:
 		out.Changes = nil // there is no previous version
-		out.Keys = fmt.Sprintf("Your shop asks for it as %s, and is told %s.", def.Key, strings.Join(keys, " or "))
+		out.Keys = fmt.Sprintf("Your application requests the experiment by the key %s and receives %s.", def.Key, strings.Join(keys, " or "))
 	case len(out.Changes) == 0:
-		out.Text = "This is as it was: there is nothing to save."
+		out.Text = "There are no changes to save."
 	}
 	return out
 }
@@ -75,7 +75,7 @@ func jsonValues(values map[string]experiment.Value) string {
 	return strings.Join(parts, ", ")
 }
 
-// enrollmentText says which share of all units a draft will enroll, and how it divides them.
+// enrollmentText describes which share of all units a draft will enroll, and how they are divided among treatments.
 func enrollmentText(def experiment.Definition, layer client.Layer, domains []experiment.Domain, v *visit) string {
 	weights := 0
 	for _, t := range def.Treatments {
@@ -86,12 +86,12 @@ func enrollmentText(def experiment.Definition, layer client.Layer, domains []exp
 		shares = append(shares, fmt.Sprintf("%s get %s", percent(float64(t.Weight)/float64(weights)), t.Title()))
 	}
 	traffic := trafficOf(layer, domains)
-	text := fmt.Sprintf("Once you start it, %s of all %s%s take part%s. Of those %s.",
+	text := fmt.Sprintf("After the start, %s of all %s%s are enrolled%s. Of these, %s.",
 		traffic.At(def, v.c.Now()), words.Plural(layer.UnitType), describeAudience(def), describeSchedule(def, v.zone), strings.Join(shares, ", "))
 	if n := len(def.Ramp); n > 0 {
-		text += fmt.Sprintf(" It opens step by step from %s, with %s first", dayAndTime(def.Ramp[0].At, v.zone), traffic.Of(def.Ramp[0].Slots))
+		text += fmt.Sprintf(" The ramp starts on %s at %s", dayAndTime(def.Ramp[0].At, v.zone), traffic.Of(def.Ramp[0].Slots))
 		if n > 1 {
-			text += fmt.Sprintf(" and %s from %s", traffic.Of(def.Ramp[n-1].Slots), dayAndTime(def.Ramp[n-1].At, v.zone))
+			text += fmt.Sprintf(" and reaches %s on %s", traffic.Of(def.Ramp[n-1].Slots), dayAndTime(def.Ramp[n-1].At, v.zone))
 		}
 		text += "."
 	}
@@ -100,17 +100,17 @@ func enrollmentText(def experiment.Definition, layer client.Layer, domains []exp
 
 // describeAudience returns a clause that describes the targeting, or "" if all units are eligible.
 func describeAudience(d experiment.Definition) string {
-	var must []string
+	var conditions []string
 	if d.Eligible != "" {
-		must = append(must, "match the rule")
+		conditions = append(conditions, "match the targeting rule")
 	}
 	for _, r := range d.Requires {
-		must = append(must, "are in "+r.Experiment)
+		conditions = append(conditions, "are in "+r.Experiment)
 	}
-	if len(must) == 0 {
+	if len(conditions) == 0 {
 		return ""
 	}
-	return " who " + strings.Join(must, " and ")
+	return " who " + strings.Join(conditions, " and ")
 }
 
 // describeSchedule returns a clause that describes the schedule and the enrollment limit, or "" if there are none.
@@ -123,7 +123,7 @@ func describeSchedule(d experiment.Definition, zone *time.Location) string {
 		text += ", until " + dayAndTime(*d.End, zone)
 	}
 	if d.MaxUnits > 0 {
-		text += ", until there are " + words.Count(d.MaxUnits)
+		text += ", up to a limit of " + words.Count(d.MaxUnits)
 	}
 	return text
 }
@@ -133,7 +133,7 @@ func dayAndTime(t time.Time, zone *time.Location) string {
 }
 
 // inZone returns the changes with their times formatted in the viewer's time zone, as in the form.
-func inZone(all []experiment.Change, zone *time.Location) []experiment.Change {
+func inZone(changes []experiment.Change, zone *time.Location) []experiment.Change {
 	var local func(v any) any
 	local = func(v any) any {
 		switch x := v.(type) {
@@ -143,8 +143,8 @@ func inZone(all []experiment.Change, zone *time.Location) []experiment.Change {
 			}
 		case []any:
 			steps := make([]any, len(x))
-			for i, one := range x {
-				step, _ := one.(map[string]any) // only a ramp is a list, and its steps are objects
+			for i, item := range x {
+				step, _ := item.(map[string]any) // only a ramp is a list, and its steps are objects
 				slots, _ := step["slots"].(float64)
 				steps[i] = fmt.Sprintf("%s from %v", percent(slots/experiment.SlotCount), local(step["at"]))
 			}
@@ -152,11 +152,11 @@ func inZone(all []experiment.Change, zone *time.Location) []experiment.Change {
 		}
 		return v
 	}
-	all = slices.Clone(all)
-	for i, c := range all {
+	changes = slices.Clone(changes)
+	for i, c := range changes {
 		if c.Field == "start" || c.Field == "end" || c.Field == "ramp" {
-			all[i].From, all[i].To = local(c.From), local(c.To)
+			changes[i].From, changes[i].To = local(c.From), local(c.To)
 		}
 	}
-	return all
+	return changes
 }

@@ -36,7 +36,8 @@ func (p *formPage) saveAsNewRun(ctx context.Context, v *visit, def experiment.De
 		if problem, ok := asProblem(err); ok {
 			detail = problemText(problem)
 		}
-		p.General = append(p.General, fmt.Sprintf("The run is stopped, but no new one has begun: %s Look at the experiment, and press “New run” there.", sentence(detail)))
+		p.General = append(p.General,
+			fmt.Sprintf("The run was stopped, but the new run did not start: %s Open the experiment and click “Start new run”.", sentence(detail)))
 	}
 	return e, nil
 }

@@ -24,31 +24,31 @@ type experimentPage struct { //nolint:recvcheck // templates receive it by value
 	Share        string // the share of all units that the experiment enrolls
 	Traffic      traffic
 	Launch       *launchSummary // set for a draft, and while an approval is pending
-	Beside       []string
-	Arms         []treatmentRow
-	Values       []string // the names of the treatments' parameters
-	Steps        []stepLink
+	Beside       []string       // the keys of the other experiments that own slots in the layer
+	Arms         []treatmentRow // the treatments
+	Values       []string       // the names of the treatments' parameters
+	Steps        []stepLink     // the available state transitions
 	Result       *result
 	Properties   []string // the properties that are available for a breakdown
 	VersionsLate bool     // the script loads Versions later
 	Notes        notesPart
-	Past         bool // the run has a history of results to show
-	Soon         bool // that history loads about as fast as the report
+	Past         bool // the run has a daily history to show
+	Soon         bool // the daily history loads about as fast as the report, so the script embeds it
 	Versions     []version
-	Asked        int    // the requested run, or 0 for the latest
-	Ask          string // example API requests for the application
-	Alone        bool   // for a share link: only the results, without links to other pages
-	Making       definitionNotices
-	Rights       rightsPart
+	Asked        int               // the requested run, or 0 for the latest
+	Ask          string            // example API requests for the application
+	Alone        bool              // for a share link: only the results, without links to other pages
+	Making       definitionNotices // notices about the schedule and the shared metrics
+	Rights       rightsPart        // the viewer's permissions, and the approvals
 }
 
 // Runs returns all run numbers, or nil if there is at most one run.
 func (p experimentPage) Runs() []int {
-	var all []int
+	var runs []int
 	for no := 1; p.Run != nil && p.Run.No > 1 && no <= p.Run.No; no++ {
-		all = append(all, no)
+		runs = append(runs, no)
 	}
-	return all
+	return runs
 }
 
 // Shown returns the number of the run whose results the page shows.
@@ -134,12 +134,12 @@ func (v *visit) loadExperimentPage() (page experimentPage, err error) {
 func (v *visit) loadVersions(key string, names content.Names) (out []version, err error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	all, err := v.api.Versions().List(ctx, key)
-	for _, one := range all {
-		if one.Author == "xpd" {
-			one.Reason = names.Reason(one.Reason)
+	versions, err := v.api.Versions().List(ctx, key)
+	for _, entry := range versions {
+		if entry.Author == "xpd" {
+			entry.Reason = names.Reason(entry.Reason)
 		}
-		out = append(out, newVersion(one))
+		out = append(out, newVersion(entry))
 	}
 	return out, err
 }
@@ -152,11 +152,11 @@ func (p *experimentPage) addSetup(ctx context.Context, v *visit) error {
 	}
 	p.Unit, p.Traffic = layer.UnitType, trafficOf(layer, domains)
 	p.Units, p.Share = words.Plural(p.Unit), p.Traffic.At(p.Definition, lastEnrolling(p.Experiment, v.c.Now()))
-	all, err := v.api.Experiments(ctx, "")
+	experiments, err := v.api.Experiments(ctx, "")
 	if err != nil {
 		return err
 	}
-	for _, o := range all {
+	for _, o := range experiments {
 		if o.Layer == p.Layer && o.Key != p.Key && o.State.OwnsSlots() {
 			p.Beside = append(p.Beside, o.Key)
 		}
@@ -226,7 +226,7 @@ func newVersion(v client.Version) version {
 	case v.Version == 1:
 		out.Title = "Created"
 	case len(v.Changes) == 0:
-		out.Title = "Saved without a change"
+		out.Title = "Saved without changes"
 	default:
 		out.Title = summarizeChanges(v.Changes)
 	}
@@ -246,7 +246,7 @@ func summarizeChanges(changes []experiment.Change) string {
 			}
 			return "Switched off"
 		case "run":
-			return "Began a new run"
+			return "Started a new run"
 		}
 		if name := fieldName(c.Field); !slices.Contains(names, name) {
 			names = append(names, name)
@@ -255,6 +255,7 @@ func summarizeChanges(changes []experiment.Change) string {
 	return "Changed " + strings.Join(names, ", ")
 }
 
+// stateVerb returns the past participle for a state transition, such as "started".
 func stateVerb(to, from string) string {
 	switch {
 	case to == string(experiment.StateRunning) && from == string(experiment.StatePaused):
@@ -265,6 +266,7 @@ func stateVerb(to, from string) string {
 	return to
 }
 
+// sentenceCase capitalizes s as sentence does, without a final period.
 func sentenceCase(s string) string { return strings.TrimSuffix(sentence(s), ".") }
 
 // fieldName converts the path of an experiment's field to a readable name.
@@ -279,15 +281,16 @@ func fieldName(field string) string {
 		return kind + " " + parts[1]
 	}
 	return cmp.Or(map[string]string{
-		"eligible": "rule for who takes part", "slots": "share of the traffic", "requires": "required experiments", "aa": "A/A test",
-		"withhold_shipped": "keeping back of what is shipped", "max_units": "largest size", "planned_units": "planned size", "follow_up_hours": "follow-up period",
-		"expected_units": "expected size", "fixed_horizon": "way of judging", "emptied": "withdrawal", "start": "start date", "end": "end date",
+		"eligible": "targeting rule", "slots": "traffic share", "requires": "prerequisites", "aa": "A/A test", "values": "parameters", "second_person": "approval requirement",
+		"withhold_shipped": "withholding of shipped treatments", "max_units": "enrollment limit", "planned_units": "planned sample size",
+		"follow_up_hours": "follow-up period", "expected_units": "expected sample size", "fixed_horizon": "fixed-horizon test", "emptied": "withdrawal",
+		"start": "start date", "end": "end date",
 	}[field], strings.ReplaceAll(field, "_", " "))
 }
 
-func newChanges(all []experiment.Change) []change {
-	out := make([]change, 0, len(all))
-	for _, c := range all {
+func newChanges(changes []experiment.Change) []change {
+	out := make([]change, 0, len(changes))
+	for _, c := range changes {
 		from, to := formatChange(c)
 		out = append(out, change{Field: fieldName(c.Field), From: from, To: to, Effect: effectOf(c.Effect), Why: sentence(c.Why)})
 	}
@@ -298,13 +301,13 @@ func newChanges(all []experiment.Change) []change {
 func effectOf(e experiment.Effect) label {
 	switch e {
 	case experiment.EffectNothing:
-		return label{"nothing", "", "changes nothing for anybody"}
+		return label{"nothing", "", "affects no units"}
 	case experiment.EffectNewUnits:
-		return label{"new", "", "only for those who come from now on"}
+		return label{"new", "", "affects only new units"}
 	case experiment.EffectBias:
-		return label{"bias", "⚠", "biases the result"}
+		return label{"bias", "⚠", "biases the results"}
 	case experiment.EffectUnits:
-		return label{"units", "!", "changes what people get who are in it"}
+		return label{"units", "!", "affects enrolled units"}
 	}
 	return label{"", "", string(e)}
 }

@@ -49,7 +49,7 @@ func (l experimentRow) Load() bool { return l.Run != nil && l.State != experimen
 func (c *console) experiments(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	all, err := v.api.Experiments(ctx, "")
+	experiments, err := v.api.Experiments(ctx, "")
 	if err != nil {
 		return err
 	}
@@ -61,22 +61,22 @@ func (c *console) experiments(v *visit) error {
 	if err != nil {
 		return err
 	}
-	page := experimentList{Query: strings.TrimSpace(v.r.FormValue("q")), State: v.r.FormValue("state"), Any: len(all) > 0}
-	all = slices.DeleteFunc(all, func(e client.Experiment) bool { return !matchesQuery(e, page.Query) })
-	page.Tabs = stateTabs(all, page.State)
-	all = slices.DeleteFunc(all, func(e client.Experiment) bool { return !inTab(e, page.State) })
-	var gists map[string]*content.Gist
+	page := experimentList{Query: strings.TrimSpace(v.r.FormValue("q")), State: v.r.FormValue("state"), Any: len(experiments) > 0}
+	experiments = slices.DeleteFunc(experiments, func(e client.Experiment) bool { return !matchesQuery(e, page.Query) })
+	page.Tabs = stateTabs(experiments, page.State)
+	experiments = slices.DeleteFunc(experiments, func(e client.Experiment) bool { return !inTab(e, page.State) })
+	var summaries map[string]*content.Gist
 	if page.File = v.r.URL.Query().Has(downloadParam); page.File {
-		gists, err = v.currentSummaries(all)
+		summaries, err = v.currentSummaries(experiments)
 	} else {
-		gists, err = v.savedSummaries()
+		summaries, err = v.savedSummaries()
 	}
 	if err != nil {
 		return err
 	}
-	for _, e := range all {
+	for _, e := range experiments {
 		traffic := trafficOf(catalog{layers: layers}.layer(e.Layer), domains)
-		page.Rows = append(page.Rows, experimentRow{e, words.Plural(unitType(layers, e.Layer)), traffic.At(e.Definition, lastEnrolling(e, v.c.Now())), gists[e.Key]})
+		page.Rows = append(page.Rows, experimentRow{e, words.Plural(unitType(layers, e.Layer)), traffic.At(e.Definition, lastEnrolling(e, v.c.Now())), summaries[e.Key]})
 	}
 	slices.SortFunc(page.Rows, func(a, b experimentRow) int {
 		return cmp.Or(cmp.Compare(stateRank(a.State), stateRank(b.State)), b.UpdatedAt.Compare(a.UpdatedAt), strings.Compare(a.Key, b.Key))
@@ -102,13 +102,14 @@ func matchesQuery(e client.Experiment, query string) bool {
 	return true
 }
 
+// inTab reports whether e matches a state filter: the name of a state, "all", or "" for all states except archived.
 func inTab(e client.Experiment, state string) bool {
 	return string(e.State) == state || state == "all" || state == "" && e.State != experiment.StateArchived
 }
 
-func stateTabs(all []client.Experiment, current string) []tab {
+func stateTabs(experiments []client.Experiment, current string) []tab {
 	out := []tab{{Name: "All"}}
-	if current == "all" || slices.ContainsFunc(all, func(e client.Experiment) bool { return e.State == experiment.StateArchived }) {
+	if current == "all" || slices.ContainsFunc(experiments, func(e client.Experiment) bool { return e.State == experiment.StateArchived }) {
 		out = []tab{{Name: "All", State: "all"}, {Name: "Not archived"}}
 	}
 	for _, s := range statesInOrder() {
@@ -117,7 +118,7 @@ func stateTabs(all []client.Experiment, current string) []tab {
 	}
 	for i := range out {
 		out[i].Current = out[i].State == current
-		for _, e := range all {
+		for _, e := range experiments {
 			if inTab(e, out[i].State) {
 				out[i].Count++
 			}
@@ -144,7 +145,7 @@ func unitType(layers []client.Layer, key string) string {
 // summaryPart is the summary of a report in the experiment list.
 type summaryPart struct {
 	Report  *content.Report
-	Gist    *content.Gist
+	Gist    *content.Gist // the one-line summary of Report
 	Problem string
 	Units   int64
 	Today   int64 // the number of units that were active today
@@ -162,7 +163,7 @@ func (c *console) serveSummary(v *visit) error {
 	}
 	part := summaryPart{Report: found.report, Problem: found.Problem}
 	if found.Late {
-		part.Problem = "It is being worked out."
+		part.Problem = "The results are being computed."
 	}
 	if r := found.report; r != nil {
 		content.NamesOf(e.Definition).Put(r)

@@ -14,21 +14,22 @@ func (v *visit) currentSummaries(experiments []client.Experiment) (map[string]*c
 	for _, e := range experiments {
 		wanted[e.Key] = true
 	}
-	all, err := v.loadSummariesWithin(maxSummaryBudget, func(e client.Experiment) bool { return wanted[e.Key] })
-	gists := map[string]*content.Gist{}
-	for _, row := range all.Rows {
-		gists[row.Key] = row.Gist
+	list, err := v.loadSummariesWithin(maxSummaryBudget, func(e client.Experiment) bool { return wanted[e.Key] })
+	summaries := map[string]*content.Gist{}
+	for _, row := range list.Rows {
+		summaries[row.Key] = row.Gist
 	}
-	return gists, err
+	return summaries, err
 }
 
-// harmedGuardrails returns the guardrail metrics that a treatment made worse.
+// harmedGuardrails returns the guardrail metrics that a treatment made worse. It reads them from the problems in the
+// report summary g, which have the form "harms METRIC".
 func harmedGuardrails(g *content.Gist) (metrics []string) {
 	if g == nil {
 		return nil
 	}
-	for _, trouble := range g.Troubles {
-		if metric, harmed := strings.CutPrefix(trouble, "harms "); harmed {
+	for _, problem := range g.Troubles {
+		if metric, harmed := strings.CutPrefix(problem, "harms "); harmed {
 			metrics = append(metrics, metric)
 		}
 	}

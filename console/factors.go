@@ -33,11 +33,11 @@ func (v *metricView) addFactors(r content.Report, m content.Metric, defined []ex
 			i := slices.IndexFunc(defined, func(d experiment.Factor) bool { return d.Name == f.Factors[0] })
 			switch {
 			case len(f.Factors) > 1:
-				row.Levels += ", beyond what each does alone"
+				row.Levels += " (interaction effect)"
 			case i >= 0:
-				row.Levels += fmt.Sprint(" against ", defined[i].Levels[0].Any())
+				row.Levels += fmt.Sprint(" vs. ", defined[i].Levels[0].Any())
 			default:
-				row.Levels += " against the first level"
+				row.Levels += " vs. the first level"
 			}
 			v.Factors, effects = append(v.Factors, row), append(effects, c.Difference)
 		}

@@ -35,12 +35,12 @@ func newFeedRow(f client.Feed) feedRow {
 func feedsPage(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	all, err := v.api.Feeds().List(ctx)
+	feeds, err := v.api.Feeds().List(ctx)
 	if err != nil {
 		return err
 	}
 	var rows []feedRow
-	for _, f := range all {
+	for _, f := range feeds {
 		rows = append(rows, newFeedRow(f))
 	}
 	return v.show(http.StatusOK, "feeds", "Feeds", rows)
@@ -63,7 +63,7 @@ func showFeed(v *visit, status int, problem string) error {
 	return v.show(status, "feed", name, struct {
 		feedRow
 
-		First   []client.FeedReject
+		First   []client.FeedReject // the first rejected rows
 		Problem string
 	}{newFeedRow(f), rejects, problem})
 }
@@ -77,13 +77,13 @@ func changeFeed(v *visit) (err error) {
 		_, err = feeds.Pause(v.ctx, name)
 	case "resume", "skip":
 		_, err = feeds.Resume(v.ctx, name, client.FeedResumption{Skip: do == "skip"})
-	case "give-back":
+	case "give-back": // retry the rejected rows
 		_, err = feeds.GiveBack(v.ctx, name, nil)
 	default:
 		return errNoPage
 	}
-	if p, answered := asProblem(err); answered && p.Status == http.StatusUnprocessableEntity {
-		return showFeed(v, p.Status, "Nothing was done: "+p.Detail)
+	if p, isProblem := asProblem(err); isProblem && p.Status == http.StatusUnprocessableEntity {
+		return showFeed(v, p.Status, "Nothing was changed: "+p.Detail)
 	} else if err != nil {
 		return err
 	}

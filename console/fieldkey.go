@@ -50,11 +50,11 @@ func (n keyAndName) normalized() keyAndName {
 	return n
 }
 
-// normalizeAll normalizes the rows of a list. Every key that it derives is unique, even if the names are equal or yield
-// no key.
-func normalizeAll(kind string, all []keyAndName) []keyAndName {
-	out := slices.Clone(all)
-	for i, typed := range all {
+// normalizeAll normalizes the rows of a list. Every key that it derives is unique, even if the names are equal. A name
+// that yields no key gets a key made of kind and the row number, such as treatment_3.
+func normalizeAll(kind string, rows []keyAndName) []keyAndName {
+	out := slices.Clone(rows)
+	for i, typed := range rows {
 		n := typed.normalized()
 		if !validKey.MatchString(typed.Key) && n.Name != "" {
 			base := cmp.Or(n.Key, fmt.Sprintf("%s_%d", kind, i+1))

@@ -24,7 +24,7 @@ func (p problems) parseNumber(field, text string) float64 {
 		return 0
 	}
 	if strings.Contains(text, ",") && groupedDigits.MatchString(text) {
-		p[field] = "Write it without a comma: " + strings.ReplaceAll(text, ",", "") + ", or with a point before its fraction."
+		p[field] = "Enter the number without a comma (" + strings.ReplaceAll(text, ",", "") + "), or use a point as the decimal mark."
 		return 0
 	}
 	n, err := strconv.ParseFloat(withoutPercent(strings.ReplaceAll(text, ",", ".")), 64)
@@ -55,17 +55,17 @@ func (p problems) parseInt(field, text string) int64 {
 	return n
 }
 
-// parseTime parses an optional time. A time that is unchanged from was keeps its seconds.
-func (p problems) parseTime(field, text string, was *time.Time, zone *time.Location) *time.Time {
-	if text == localTime(was, zone) {
-		return was
+// parseTime parses an optional time. The input has no seconds, so a text that equals stored returns stored unchanged.
+func (p problems) parseTime(field, text string, stored *time.Time, zone *time.Location) *time.Time {
+	if text == localTime(stored, zone) {
+		return stored
 	}
 	if text == "" {
 		return nil
 	}
 	at, err := time.ParseInLocation(localLayout, text, zone)
 	if err != nil {
-		p[field] = "Must be a day with a time, such as 2026-05-04T08:00."
+		p[field] = "Must be a date and time, such as 2026-05-04T08:00."
 		return nil
 	}
 	return &at
@@ -82,7 +82,7 @@ func (p problems) parseValues(field, text string) map[string]experiment.Value {
 		}
 		name, value, found := cutValue(line)
 		if !found {
-			p[field] = "Write a line for each, such as: button: green"
+			p[field] = "Enter one name and value per line, such as: button: green"
 			return out
 		}
 		if out == nil {
@@ -102,7 +102,7 @@ func cutValue(line string) (name, value string, found bool) {
 }
 
 // valueFrom reads text as JSON if it can. Digits that do not fit an integer stay a string, because
-// they are an id that a float would round.
+// they are an ID that a float would round.
 func valueFrom(text string) experiment.Value {
 	var v experiment.Value
 	err := json.Unmarshal([]byte(text), &v)
@@ -113,10 +113,10 @@ func valueFrom(text string) experiment.Value {
 }
 
 // valuesText is the inverse of parseValues.
-func valuesText(all map[string]experiment.Value) string {
-	lines := make([]string, 0, len(all))
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		lines = append(lines, name+": "+valueText(all[name]))
+func valuesText(values map[string]experiment.Value) string {
+	lines := make([]string, 0, len(values))
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		lines = append(lines, name+": "+valueText(values[name]))
 	}
 	return strings.Join(lines, "\n")
 }
@@ -146,9 +146,9 @@ func parseLevels(text string) []experiment.Value {
 }
 
 // levelsText is the inverse of parseLevels.
-func levelsText(all []experiment.Value) string {
-	lines := make([]string, len(all))
-	for i, v := range all {
+func levelsText(levels []experiment.Value) string {
+	lines := make([]string, len(levels))
+	for i, v := range levels {
 		lines[i] = valueText(v)
 	}
 	return strings.Join(lines, "\n")
@@ -156,11 +156,11 @@ func levelsText(all []experiment.Value) string {
 
 // splitList splits names at commas and spaces. It returns nil if there are none.
 func splitList(text string) []string {
-	all := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
-	if len(all) == 0 {
+	names := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+	if len(names) == 0 {
 		return nil
 	}
-	return all
+	return names
 }
 
 // localLayout is the format of a datetime-local input.
@@ -173,6 +173,7 @@ func localTime(t *time.Time, zone *time.Location) string {
 	return t.In(zone).Format(localLayout)
 }
 
+// numberText formats a number for an optional input, in which 0 is empty.
 func numberText(v float64) string {
 	if v == 0 {
 		return ""

@@ -78,10 +78,10 @@ func (f frame) Lately(t time.Time) timestamp {
 
 // State returns the label for an experiment's state, taking its schedule into account.
 func (f frame) State(e client.Experiment) label {
-	switch going := e.State == experiment.StateRunning && !e.SwitchedOff; {
-	case going && e.End != nil && !f.Now.Before(*e.End):
+	switch active := e.State == experiment.StateRunning && !e.SwitchedOff; {
+	case active && e.End != nil && !f.Now.Before(*e.End):
 		return label{"paused", "◷", "ended"}
-	case going && e.Start != nil && f.Now.Before(*e.Start):
+	case active && e.Start != nil && f.Now.Before(*e.Start):
 		return label{"draft", "◷", "scheduled"}
 	}
 	return stateOf(e.State, e.SwitchedOff)
@@ -89,14 +89,14 @@ func (f frame) State(e client.Experiment) label {
 
 // truncateText shortens user-written text to a line or two.
 func truncateText(text string) string {
-	const most = 160
-	if all := []rune(text); len(all) > most {
-		return string(all[:most-1]) + "…"
+	const maxRunes = 160
+	if runes := []rune(text); len(runes) > maxRunes {
+		return string(runes[:maxRunes-1]) + "…"
 	}
 	return text
 }
 
-// Since says how long ago t was.
+// Since formats the time that has passed since t.
 func (f frame) Since(t time.Time) string { return words.Span(f.Now.Sub(t)) }
 
 // sentence capitalizes an API message and ends it with a period.
@@ -114,6 +114,7 @@ func sentence(text string) string {
 	return text + "."
 }
 
+// undefined is displayed in place of a missing value.
 const undefined = "–"
 
 // typeset formats a number for display, with a Unicode minus sign and a no-break space before its unit.
@@ -124,6 +125,7 @@ func typeset(text string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text, "-", "−"), " ", nbsp)
 }
 
+// significant formats v with the given number of significant digits.
 func significant(v float64, digits int) string { return typeset(words.Significant(v, digits)) }
 
 // nbsp is the no-break space that keeps a number and its unit on one line.
@@ -132,15 +134,15 @@ const nbsp = "\u00a0"
 func percent(v float64) string { return typeset(words.Percent(v)) }
 
 // formatEffect formats an effect's estimate and confidence interval as a report does.
-func formatEffect(e figure.Effect, s content.Scale) (estimate, within string) {
-	estimate, within = undefined, undefined
+func formatEffect(e figure.Effect, s content.Scale) (estimate, bounds string) {
+	estimate, bounds = undefined, undefined
 	if e.Estimate.Defined {
 		estimate = typeset(s.Change(e.Estimate.Value))
 	}
 	if e.Interval.Defined {
-		within = typeset(s.Change(e.Interval.Low)) + " to " + typeset(s.Change(e.Interval.High))
+		bounds = typeset(s.Change(e.Interval.Low)) + " to " + typeset(s.Change(e.Interval.High))
 	}
-	return estimate, within
+	return estimate, bounds
 }
 
 func pValue(p figure.Number) string {
@@ -156,8 +158,8 @@ func formatMoney(minor float64, currency string) string {
 }
 
 // withNoBreakSpaces keeps the percentages and p-values in a report's text from breaking across lines.
-func withNoBreakSpaces(answer string) string {
-	return strings.ReplaceAll(strings.ReplaceAll(answer, " %", nbsp+"%"), "(p ", "(p"+nbsp)
+func withNoBreakSpaces(text string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(text, " %", nbsp+"%"), "(p ", "(p"+nbsp)
 }
 
 // label is a status text with a CSS class and a symbol, so that it can be recognized without color.

@@ -19,23 +19,26 @@ type historyPage struct {
 
 	Key    string
 	Name   string
-	Dated  []note
-	Called content.Names
-	Asked  int      // the requested run, or 0 for the latest
-	Metric string   // the key of the selected metric
-	Names  []string // the keys of all metrics
-	Split  string   // describes when a sample ratio mismatch began
+	Dated  []note        // the notes that are marked in the charts
+	Called content.Names // the display names of treatments and metrics
+	Asked  int           // the requested run, or 0 for the latest
+	Metric string        // the key of the selected metric
+	Names  []string      // the keys of all metrics
+	Split  string        // describes when a sample ratio mismatch began
 	Notes  []string
 	Charts []chart
-	Head   []historyCell
-	Lines  [][]historyCell
+	Head   []historyCell   // the headings of the table of days
+	Lines  [][]historyCell // the rows of that table
 
 	AnalysisRows []analysisRow // the interim analyses of a group sequential test
 }
 
-// historyCell is a heading or a cell in the table of days. File holds the cell's columns for a download, if they differ
-// from Text.
-type historyCell struct{ Text, File string }
+// historyCell is a heading or a cell in the table of days.
+type historyCell struct {
+	Text   string
+	File   string // the cell's columns in a download, separated by "|", if they differ from Text
+	Header string // for a heading without File: the column's name in a download, if it differs from Text
+}
 
 func (c *console) history(v *visit) error {
 	e, unit, err := v.experimentWithUnit()
@@ -77,16 +80,16 @@ func (c *console) history(v *visit) error {
 	if v.r.FormValue(partParam) == "whole" { // embedded in the experiment page
 		return v.fragment("history", page)
 	}
-	return v.showOrPart("history", "How "+page.Name+" came about", page)
+	return v.showOrPart("history", "Daily history of "+page.Name, page)
 }
 
 // mainMetric returns the key of the first goal, or else of the first metric.
-func mainMetric(all []experiment.Metric) string {
-	if i := slices.IndexFunc(all, experiment.Metric.IsGoal); i >= 0 {
-		return all[i].Key
+func mainMetric(metrics []experiment.Metric) string {
+	if i := slices.IndexFunc(metrics, experiment.Metric.IsGoal); i >= 0 {
+		return metrics[i].Key
 	}
-	if len(all) > 0 {
-		return all[0].Key
+	if len(metrics) > 0 {
+		return metrics[0].Key
 	}
 	return ""
 }
@@ -104,7 +107,7 @@ func (p *historyPage) fill(h content.History, units string) {
 		}
 	}
 	if h.EveryDays > 1 {
-		p.Notes = append(p.Notes, fmt.Sprintf("It is a long run: what you see is each %dth day.", h.EveryDays))
+		p.Notes = append(p.Notes, fmt.Sprintf("Because the run is long, the history shows one day in every %d.", h.EveryDays))
 	}
 	if text := h.MethodText(); text != "" {
 		p.Notes = append(p.Notes, text)
@@ -134,25 +137,26 @@ func (p *historyPage) fill(h content.History, units string) {
 // addNewUnits adds the columns and the chart of new units per day, and marks the start of a sample ratio mismatch.
 func (p *historyPage) addNewUnits(units string) {
 	s := content.Series{TimeZone: p.TimeZone, GeneratedAt: p.GeneratedAt}
-	broke := -1
+	mismatchDay := -1
 	for i, day := range p.Days {
 		for _, t := range day.Treatments {
 			s.Points = append(s.Points, content.SeriesPoint{Date: day.Date, Treatment: p.Called.Treatment(t.Treatment), Units: t.New})
 			p.Lines[i] = append(p.Lines[i], historyCell{Text: words.Count(t.New)})
 			if i == 0 {
-				p.Head = append(p.Head, historyCell{Text: "New in " + p.Called.Treatment(t.Treatment)})
+				name := p.Called.Treatment(t.Treatment)
+				p.Head = append(p.Head, historyCell{Text: "New units: " + name, Header: "New in " + name})
 			}
 		}
-		if broke < 0 && p.SplitBroke != "" && day.Date >= p.SplitBroke {
-			broke = i
+		if mismatchDay < 0 && p.SplitBroke != "" && day.Date >= p.SplitBroke {
+			mismatchDay = i
 		}
 	}
 	c := newChart("New "+units, func(v float64) string { return significant(v, 4) }, s, func(p content.SeriesPoint) float64 { return float64(p.Units) })
 	if c.Lines == nil || len(p.Days) < 2 {
 		return
 	}
-	if broke >= 0 {
-		c.Broke, c.Note = roundPixel((float64(broke)+.5)*chartWidth/float64(len(p.Days))), "⚠ split broken by "+dateText(p.SplitBroke)
+	if mismatchDay >= 0 {
+		c.Broke, c.Note = roundPixel((float64(mismatchDay)+.5)*chartWidth/float64(len(p.Days))), "⚠ sample ratio mismatch detected on "+dateText(p.SplitBroke)
 	}
 	p.Charts = append(p.Charts, c)
 }
@@ -165,18 +169,21 @@ func (p *historyPage) addComparisons(m content.MetricHistory) {
 		if r.Difference == nil {
 			continue
 		}
-		name := p.Called.Metric(m.Metric) + ": " + p.Called.Treatment(r.Treatment) + " against the control"
+		subject, currency := p.Called.Metric(m.Metric)+": "+p.Called.Treatment(r.Treatment), ""
 		if m.Currency != "" {
-			name += ", in " + m.Currency
+			currency = ", in " + m.Currency
 		}
-		p.Head = append(p.Head, historyCell{name, strings.ReplaceAll(name, "|", "/") + "|Change in"}, historyCell{"Interval", "Interval from|Interval to"})
+		name := subject + " vs. control" + currency
+		column := strings.ReplaceAll(subject+" against the control"+currency, "|", "/") // the headers of downloads are a released format
+		p.Head = append(p.Head,
+			historyCell{Text: name, File: column + "|Change in"}, historyCell{Text: "95 % confidence interval", File: "Interval from|Interval to"})
 		t := trend{name: name, scale: scale, sequential: !p.FixedHorizon}
 		for i, day := range m.Days {
 			effect := scale.Effect(*day.Results[j].Difference, *day.Results[j].Lift)
 			var row resultRow
 			row.setEffect(effect, day.Results[j].P, scale)
 			f := row.File
-			p.Lines[i] = append(p.Lines[i], historyCell{row.Change, f.Change + "|" + f.ChangeIn}, historyCell{row.Interval, f.Low + "|" + f.High})
+			p.Lines[i] = append(p.Lines[i], historyCell{Text: row.Change, File: f.Change + "|" + f.ChangeIn}, historyCell{Text: row.Interval, File: f.Low + "|" + f.High})
 			t.dates, t.effects = append(t.dates, day.Date), append(t.effects, effect)
 		}
 		if c, ok := t.toChart(); ok {
@@ -184,7 +191,7 @@ func (p *historyPage) addComparisons(m content.MetricHistory) {
 		}
 	}
 	if len(m.Days) < 2 {
-		p.Notes = append(p.Notes, "There is one day so far: from tomorrow on you see how the result develops.")
+		p.Notes = append(p.Notes, "The run has only one day of data. The trend appears tomorrow.")
 	}
 }
 

@@ -30,25 +30,25 @@ func (p holdoutPage) Ask(name, label, value, kind string) field {
 	return f
 }
 
-func holdoutResult(v *visit) error {
+func serveHoldoutResult(v *visit) error {
 	get := func(name string) string { return strings.TrimSpace(v.r.FormValue(name)) }
 	page := holdoutPage{HoldoutQuery: content.HoldoutQuery{
 		Domain: v.r.PathValue("key"), From: get("from"), To: get("to"), Experiment: get("experiment"), TimeZone: v.zone.String(),
 	}}
-	all, err := v.api.Experiments(v.ctx, "")
+	experiments, err := v.api.Experiments(v.ctx, "")
 	if err != nil {
 		return err
 	}
-	var judged client.Experiment
-	for _, e := range all {
+	var source client.Experiment
+	for _, e := range experiments {
 		if page.Keys = append(page.Keys, e.Key); e.Key == page.Experiment {
-			judged = e
+			source = e
 		}
 	}
 	slices.Sort(page.Keys)
 	unit := "user"
-	if judged.Key != "" {
-		layer, err := v.api.Layer(v.ctx, judged.Layer)
+	if source.Key != "" {
+		layer, err := v.api.Layer(v.ctx, source.Layer)
 		if err != nil {
 			return err
 		}
@@ -57,13 +57,13 @@ func holdoutResult(v *visit) error {
 	page.pending, err = v.runOrDefer(func(ctx context.Context) error {
 		r, err := v.api.Reports().Holdout(ctx, page.HoldoutQuery)
 		if err == nil {
-			judged.Treatments = []client.Arm{{Key: "holdout", Name: "Held out"}, {Key: "experiments", Name: "With experiments"}}
-			if len(judged.Metrics) == 0 {
-				judged.Metrics = experiment.UsualMetrics()
-				judged.Metrics[0].Name, judged.Metrics[1].Name = "Buyers", "Sales"
+			source.Treatments = []client.Arm{{Key: "holdout", Name: "Holdout"}, {Key: "experiments", Name: "With experiments"}}
+			if len(source.Metrics) == 0 {
+				source.Metrics = experiment.UsualMetrics()
+				source.Metrics[0].Name, source.Metrics[1].Name = "Buyers", "Sales"
 			}
-			page.Result = newNamedResult(r, judged.Definition, unit)
-			page.Result.Notes = append(page.Result.Notes, "Here all "+words.Plural(unit)+" count from their first event on, in an experiment or not.")
+			page.Result = newNamedResult(r, source.Definition, unit)
+			page.Result.Notes = append(page.Result.Notes, "This report includes all "+words.Plural(unit)+" from their first event, whether or not they are in an experiment.")
 		}
 		return err
 	})
@@ -75,5 +75,5 @@ func holdoutResult(v *visit) error {
 	case get(partParam) == "brief":
 		return v.render(http.StatusOK, "holdout", "brief", "", page)
 	}
-	return v.showOrPart("holdout", "What experiments brought in "+page.Domain, page)
+	return v.showOrPart("holdout", "Holdout results for "+page.Domain, page)
 }

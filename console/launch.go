@@ -74,8 +74,8 @@ func analysisMethod(d experiment.Definition) string {
 	return "Sequential test: you can check the result at any time."
 }
 
-// unknownEvents warns of each event that a metric needs and that xpd has not received. The check is
-// advice, so a slow or failed request does not fail the page.
+// unknownEvents returns a warning for each event that a metric needs and that xpd has not received. The check is only
+// advisory, so a slow or failed request does not fail the page.
 func (v *visit) unknownEvents(ctx context.Context, metrics []experiment.Metric) (warnings []string) {
 	if len(metrics) == 0 {
 		return nil
@@ -107,8 +107,8 @@ func (v *visit) unknownEvents(ctx context.Context, metrics []experiment.Metric) 
 	return warnings
 }
 
-// rewrittenNumbers warns of each value in the form that is stored as a number with other digits than
-// were typed, such as the version 1.10.
+// rewrittenNumbers returns a warning for each parameter value that is stored as a number with other digits than the
+// user typed, such as the version 1.10.
 func (d *draft) rewrittenNumbers() (warnings []string) {
 	var typed []string
 	for _, t := range d.Treatments {

@@ -17,11 +17,11 @@ func leaseNavEntries() []navEntry {
 func leasesPage(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	all, err := v.api.Leases().List(ctx)
+	leases, err := v.api.Leases().List(ctx)
 	if err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, "leases", "Leases", all)
+	return v.show(http.StatusOK, "leases", "Leases", leases)
 }
 
 func endLease(v *visit) error {
@@ -35,5 +35,6 @@ func endLease(v *visit) error {
 
 // leasedText returns the message for a change that timed out while waiting for SDK leases.
 func leasedText(p *client.Problem) string {
-	return "Nothing is changed yet. " + sentence(p.Detail) + " Send it again then; the page Leases has more. To switch an experiment off never waits."
+	return "Nothing has been changed yet. " + sentence(p.Detail) +
+		" Submit the form again after that. The Leases page has details. The kill switch never waits for leases."
 }

@@ -15,7 +15,7 @@ func TestLeases(t *testing.T) {
 	t.Parallel()
 	f := newService(t)
 	b := newBrowser(t, f)
-	shows(t, b.get("/console/leases").Body.String(), "No process has one")
+	shows(t, b.get("/console/leases").Body.String(), "No process holds a lease")
 	id := uuid.New()
 	if _, err := f.store.Leases().Renew(t.Context(), id, experiment.Renewal{Form: 1, Name: "<b>web-7", Seconds: 3600, No: 1}); err != nil {
 		t.Fatal(err)
@@ -24,11 +24,11 @@ func TestLeases(t *testing.T) {
 	if w := b.send("/console/leases", url.Values{"id": {id.String()}}); w.Code != http.StatusSeeOther {
 		t.Fatalf("status %d: %s", w.Code, w.Body)
 	}
-	shows(t, b.get("/console/leases").Body.String(), "No process has one")
+	shows(t, b.get("/console/leases").Body.String(), "No process holds a lease")
 
 	f.HandleFunc("POST /v1/experiments/{key}/pause", func(w http.ResponseWriter, _ *http.Request) {
 		// With 503 the page would ask again for ten seconds.
 		writeJSON(w, http.StatusConflict, client.Problem{Type: client.ProblemLeased, Title: "Not yet", Detail: "the change waits for web-7"})
 	})
-	shows(t, b.send("/console/experiments/button/steps/pause", url.Values{"reason": {"too slow"}}).Body.String(), "Nothing is changed yet. The change waits for web-7.", "too slow")
+	shows(t, b.send("/console/experiments/button/steps/pause", url.Values{"reason": {"too slow"}}).Body.String(), "Nothing has been changed yet. The change waits for web-7.", "too slow")
 }

@@ -19,9 +19,9 @@ type dependents []client.Experiment
 const maxDependents = 20
 
 // findDependents returns the unarchived experiments for which uses returns true, with the live experiments first.
-func findDependents(all []client.Experiment, uses func(client.Experiment) bool) dependents {
+func findDependents(experiments []client.Experiment, uses func(client.Experiment) bool) dependents {
 	var live, others dependents
-	for _, e := range all {
+	for _, e := range experiments {
 		switch {
 		case e.State == experiment.StateArchived || !uses(e):
 		case e.State.Live():
@@ -47,11 +47,11 @@ type targetForm struct {
 	Version int64
 	Reason  string
 	Preview *preview
-	Users   dependents
+	Users   dependents // the experiments that use the object
 	History []targetVersion
 }
 
-// targetVersion is one change in the history of a domain or a segment.
+// targetVersion is one change in the history of a domain or a segment. The API calls these objects targets.
 type targetVersion struct {
 	Version        int64
 	At             time.Time
@@ -76,9 +76,9 @@ func (f *targetForm) newKey(field, typed string, taken func(key string) bool) st
 	key := keyFrom(typed)
 	switch {
 	case key == "":
-		f.Problems[field] = "Give it a name with Latin letters or digits."
+		f.Problems[field] = "Enter a name that contains Latin letters or digits."
 	case taken(key):
-		f.Problems[field] = fmt.Sprintf("There is one called %s already: choose another name.", key)
+		f.Problems[field] = fmt.Sprintf("The key %s already exists. Enter another name.", key)
 	}
 	return key
 }
@@ -90,7 +90,7 @@ func (f *targetForm) setPreview(text string, changes []experiment.Change) {
 		return
 	}
 	if len(changes) == 0 {
-		f.Preview.Text = "This is as it was: there is nothing to save."
+		f.Preview.Text = "There are no changes to save."
 	}
 	if !slices.ContainsFunc(f.Users, func(e client.Experiment) bool { return e.State.Live() }) {
 		for i, c := range changes { // no experiment is live, so no result can be biased
@@ -99,18 +99,18 @@ func (f *targetForm) setPreview(text string, changes []experiment.Change) {
 			}
 		}
 	}
-	var sent []experiment.Change // newChanges expects values as decoded from JSON
-	if text, err := json.Marshal(changes); err == nil && json.Unmarshal(text, &sent) == nil {
-		f.Preview.Changes, f.Preview.Biased = newChanges(sent), len(experiment.Biased(sent)) > 0
+	var decoded []experiment.Change // newChanges expects values as decoded from JSON
+	if text, err := json.Marshal(changes); err == nil && json.Unmarshal(text, &decoded) == nil {
+		f.Preview.Changes, f.Preview.Biased = newChanges(decoded), len(experiment.Biased(decoded)) > 0
 	}
 }
 
 // loadHistory loads the latest versions into f.History.
 func (f *targetForm) loadHistory(ctx context.Context, v *visit, kind experiment.TargetKind, key string) error {
-	const most = 30
-	all, err := v.api.Targets().Versions(ctx, kind, key)
-	for _, one := range all[:min(len(all), most)] {
-		f.History = append(f.History, targetVersion{one.Version, one.At, one.Author, one.Reason, newChanges(one.Changes)})
+	const maxVersions = 30
+	versions, err := v.api.Targets().Versions(ctx, kind, key)
+	for _, entry := range versions[:min(len(versions), maxVersions)] {
+		f.History = append(f.History, targetVersion{entry.Version, entry.At, entry.Author, entry.Reason, newChanges(entry.Changes)})
 	}
 	return err
 }

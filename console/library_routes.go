@@ -28,8 +28,8 @@ func libraryRoutes(*console) map[string]handler {
 		"GET segments/{key}":             editSegment,
 		"POST segments/{key}":            editSegment,
 		"POST upload/segments/{key}":     withUpload(editSegment),
-		"GET excluded":                   excludedUnits,
-		"POST excluded":                  excludedUnits,
+		"GET excluded":                   serveExcludedUnits,
+		"POST excluded":                  serveExcludedUnits,
 		"GET experiments/{key}/testers":  serveTesters,
 		"POST experiments/{key}/testers": serveTesters,
 		"GET upload":                     files.serveUpload,
@@ -51,17 +51,17 @@ func libraryNavEntries() []navEntry {
 
 // Library returns the tabs of the library section that the viewer may open.
 func (f frame) Library() []link {
-	all := []link{{Path: "metrics", Name: "Metrics"}, {Path: "domains", Name: "Domains and holdouts"}, {Path: "segments", Name: "Segments"}}
+	tabs := []link{{Path: "metrics", Name: "Metrics"}, {Path: "domains", Name: "Domains and holdouts"}, {Path: "segments", Name: "Segments"}}
 	if f.May(access.RoleExperimenter) {
-		all = append(all, link{Path: "excluded", Name: "Left out"}, link{Path: "upload", Name: "Upload data"})
+		tabs = append(tabs, link{Path: "excluded", Name: "Excluded users"}, link{Path: "upload", Name: "Upload data"})
 	}
 	if f.May(access.RoleExperimenter, access.RoleOwner) {
-		all = append(all, link{Path: "upload/definitions", Name: "Upload definitions"})
+		tabs = append(tabs, link{Path: "upload/definitions", Name: "Upload definitions"})
 	}
-	for i := range all {
-		all[i].Current = f.visit.r.URL.Path == Root+all[i].Path
+	for i := range tabs {
+		tabs[i].Current = f.visit.r.URL.Path == Root+tabs[i].Path
 	}
-	return all
+	return tabs
 }
 
 // definitionNotices holds the notices that an experiment's page shows about its schedule and its shared metrics.
@@ -71,7 +71,7 @@ type definitionNotices struct {
 	Waiting bool // the experiment is started, but its start time is in the future
 }
 
-// newerMetric is a shared metric that has changed since an experiment adopted it.
+// newerMetric is a shared metric that has changed. Here describes the experiment's definition, and Now the newest one.
 type newerMetric struct{ Key, Title, Here, Now string }
 
 func newDefinitionNotices(ctx context.Context, v *visit, e client.Experiment) (definitionNotices, error) {

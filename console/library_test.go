@@ -104,7 +104,7 @@ func makingMistakes(t *testing.T, s shop) {
 	w := s.send("/console/new-experiment", filled(url.Values{
 		"key": {""}, "treatments[0].weight": {"x"}, "treatments[1].weight": {"9999999"}, "metrics[0].kind": {"retention"}, "eligible": {`country = "DE"`},
 	}))
-	shows(t, w.Body.String(), "Name: Give it a name", "Treatment 1, weight: Must be a whole", "Treatment 2, weight: Must be between", "Metric 1, window from hours:", "Rule: ")
+	shows(t, w.Body.String(), "Name: Enter a name", "Treatment 1, weight: Must be a whole", "Treatment 2, weight: Must be between", "Metric 1, window from hours:", "Targeting rule: ")
 }
 
 // Who targets an experiment that runs, and begins a new run for it, biases neither of the two.
@@ -135,7 +135,7 @@ func makingDates(t *testing.T, s shop) {
 	w := s.answer(path, s.get(path), url.Values{"do": {"preview"}, "end": {"2026-05-05T09:30"}})
 	shows(t, w.Body.String(), "<ins>5 May 2026, 09:30</ins>")
 	saved(t, s.answer(path, w, url.Values{"do": {"save"}}))
-	has(t, s.read("/console/experiments/dated"), "Its time is over: nobody has joined since 5 May 2026, 09:30")
+	has(t, s.read("/console/experiments/dated"), "Enrollment ended on 5 May 2026, 09:30")
 }
 
 func makingDomains(t *testing.T, s shop) {
@@ -143,12 +143,12 @@ func makingDomains(t *testing.T, s shop) {
 	const everyone = "/console/domains/everyone"
 	before := s.get(everyone)
 	saved(t, s.answer(everyone, before, url.Values{"do": {"save"}, "holdout": {"2.5"}, "second_person": {"on"}, "description": {nasty}}))
-	shows(t, s.answer(everyone, before, url.Values{"do": {"save"}, "holdout": {"9"}}).Body.String(), "Somebody else has changed it meanwhile")
-	has(t, s.read(everyone), "2.5 % of them are held out", "A start needs a second person.", "holdout : 0 % → 2.5 %")
+	shows(t, s.answer(everyone, before, url.Values{"do": {"save"}, "holdout": {"9"}}).Body.String(), "Another user has made a change in the meantime")
+	has(t, s.read(everyone), "The holdout has 2.5 % of these units", "Starting an experiment requires approval.", "holdout : 0 % → 2.5 %")
 	if found := inline.FindString(s.get(everyone).Body.String()); found != "" {
 		t.Errorf("the page has %q", found)
 	}
-	shows(t, s.answer(everyone, s.get(everyone), url.Values{"holdout": {"9"}}).Body.String(), "biases the result")
+	shows(t, s.answer(everyone, s.get(everyone), url.Values{"holdout": {"9"}}).Body.String(), "biases the results")
 	form := controls(t, s.get(everyone).Body.String())
 	form.Del("second_person")
 	form.Set("do", "save")
@@ -158,10 +158,10 @@ func makingDomains(t *testing.T, s shop) {
 		return s.send("/console/new-domain", url.Values{"do": {"save"}, "key": {key}, "parent": {"everyone"}, "slots": {share}})
 	}
 	saved(t, made("Web shop", "70"))
-	shows(t, made("web_shop", "1").Body.String(), "There is one called web_shop already")
+	shows(t, made("web_shop", "1").Body.String(), "The key web_shop already exists")
 	shows(t, made("app", "31").Body.String(), "Only 30 % of everyone is free")
 	saved(t, s.send("/console/new-experiment", filled(url.Values{"key": {"inside"}, "domain": {"web_shop"}})))
-	has(t, s.read("/console/domains/web_shop"), "In it: inside")
+	has(t, s.read("/console/domains/web_shop"), "Experiments: inside")
 	shows(t, s.get("/console/new-experiment?copy=inside").Body.String(), `value="web_shop" selected`, `value="Copy of inside"`)
 }
 
@@ -173,8 +173,8 @@ func makingShared(t *testing.T, s shop) {
 	saved(t, s.answer(edit, s.answer(edit, s.get(edit), url.Values{"do": {"add-shared"}, "shared": {"orders"}}), url.Values{"do": {"save"}, "slots": {"1"}}))
 	saved(t, s.answer(metric, s.get(metric), url.Values{"do": {"save"}, "kind": {"count"}}))
 	saved(t, s.answer(edit, s.get(edit), url.Values{"do": {"save"}, "owner": {"Checkout"}}))
-	has(t, s.read("/console/experiments/sharing"), "has a newer definition", "Here: Share of customers with a purchase Newer: Number of purchases per customer")
-	has(t, s.read(metric), "These keep an older definition, with which their run began: sharing")
+	has(t, s.read("/console/experiments/sharing"), "has a newer definition", "Current: Share of customers with a purchase Newer: Number of purchases per customer")
+	has(t, s.read(metric), "These experiments keep the older definition that their run started with: sharing")
 	saved(t, s.answer(edit, s.get(edit), url.Values{"do": {"save"}, "metrics[0].newest": {"2"}}))
 	lacks(t, s.read("/console/experiments/sharing"), "has a newer definition")
 
@@ -201,17 +201,17 @@ func makingSegments(t *testing.T, s shop) {
 	form := map[string]string{"do": "list", "type": "user", "ids": "cleo"}
 	shows(t, s.sendFile(list, "ids.csv", "anna\r\nbob;Berlin\r\n", form).Body.String(), "Line 2: has several columns")
 	saved(t, s.sendFile(list, "ids.csv", "\ufeffid\r\nanna\r\nbob\r\n", form))
-	has(t, s.read("/console/segments/staff"), "all who match age > 7 , and the 3 on its list")
+	has(t, s.read("/console/segments/staff"), "all units that match age > 7 , and the units on its ID list (3)")
 }
 
 func makingExcluded(t *testing.T, s shop) {
 	t.Helper()
 	const path = "/console/excluded"
-	shows(t, s.send(path, url.Values{"id": {"bot/7"}}).Body.String(), "Say why")
+	shows(t, s.send(path, url.Values{"id": {"bot/7"}}).Body.String(), "Enter a reason")
 	saved(t, s.send(path, url.Values{"id": {" bot/7 "}, "reason": {"a crawler"}}))
 	has(t, s.read(path), "bot/7 user a crawler")
 	saved(t, s.send(path, url.Values{"id": {"bot/7"}, "do": {"include"}}))
-	has(t, s.read(path), "Nobody is left out.")
+	has(t, s.read(path), "No users are excluded.")
 }
 
 func makingAssignments(t *testing.T, s shop) {
@@ -220,11 +220,11 @@ func makingAssignments(t *testing.T, s shop) {
 	const path = "/console/upload"
 	w := s.sendFile(path, "old.csv", "userid,variant\nu1,old\nu2,new\nu3,purple\n", map[string]string{"kind": "assignments"})
 	w = s.answer(path, w, url.Values{"do": {"import"}, "experiment": {"moved"}}) // which nobody has seen like that
-	shows(t, w.Body.String(), "3 lines, of which 0 would be left out", "Nothing is stored yet")
-	lacks(t, s.read("/console/customers?id=u2"), "Saw “new”")
+	shows(t, w.Body.String(), "3 lines, of which 0 would be rejected", "Nothing has been stored yet")
+	lacks(t, s.read("/console/customers?id=u2"), "Exposed to “new”")
 	rejects := path + "/rejects?upload=" + controls(t, w.Body.String()).Get("upload")
-	shows(t, s.answer(path, w, url.Values{"do": {"import"}}).Body.String(), "2 assignments stored", "Left out: 1.")
-	has(t, s.read("/console/customers?id=u2"), "Saw “new”")
+	shows(t, s.answer(path, w, url.Values{"do": {"import"}}).Body.String(), "2 assignments stored", "Rejected: 1.")
+	has(t, s.read("/console/customers?id=u2"), "Exposed to “new”")
 	shows(t, s.get(rejects).Body.String(), "u3", "purple")
 	if w := newBrowser(t, s.service).get(rejects); w.Code != http.StatusNotFound {
 		t.Errorf("another browser gets the rejects: %d", w.Code)
@@ -248,19 +248,19 @@ func makingEvents(t *testing.T, s shop) {
 	t.Helper()
 	const path = "/console/upload"
 	w := s.sendFile(path, "log.csv", "Orders of spring\n\nuser,event,date,total,currency,device\ne1,purchase,03/04/2024,19.99,EUR,"+"<i>\n", nil)
-	shows(t, w.Body.String(), "“Order of dates” dmy or mdy")
+	shows(t, w.Body.String(), "“Date order” dmy or mdy")
 	lacks(t, w.Body.String(), "xpd-upload-", "--date")
 	w = s.answer(path, w, url.Values{"date-order": {"dmy"}, "property": {"device"}})
-	for _, want := range []string{"1 event stored", "1 stored before"} {
+	for _, want := range []string{"1 event stored", "1 already stored"} {
 		shows(t, s.answer(path, w, url.Values{"do": {"import"}, "property": {"device"}}).Body.String(), want)
 	}
 	has(t, s.read("/console/customers?id=e1"), "3 Apr 2024", "Ordered for 19.99 EUR device: <i>")
-	shows(t, s.answer(path, w, url.Values{"upload": {"gone"}}).Body.String(), "choose it again")
+	shows(t, s.answer(path, w, url.Values{"upload": {"gone"}}).Body.String(), "Select the file again")
 	for _, file := range []string{
 		"Customer ID;Total\nc1;19,99\n", "Orders, by day\nCustomer ID\tTotal\nc1\t19.99\n", "Customer ID,Total\nc1,\"19,99\"\n", `[{"Customer ID": "c1", "Total": 19.99}]`,
 	} {
 		w := s.answer(path, s.sendFile(path, "orders", file, nil), url.Values{"currency": {"eur"}})
-		shows(t, w.Body.String(), "1 line, of which 0 would be left out", "19.99")
+		shows(t, w.Body.String(), "1 line, of which 0 would be rejected", "19.99")
 	}
 	shows(t, s.sendFile(path, "empty.csv", "", nil).Body.String(), `id="file-problem"`)
 }
@@ -273,10 +273,10 @@ func makingDefinitions(t *testing.T, s shop) {
 	_, err := s.api.Targets().PutSegment(t.Context(), experiment.Segment{Key: "filed", Rule: "age > 7"}, 0)
 	check(t, err)
 	w = s.answer(path, w, url.Values{"do": {"apply"}})
-	shows(t, w.Body.String(), "is no longer what you saw", "change segment filed")
-	has(t, s.read("/console/segments/filed"), "all who match age > 7")
-	shows(t, s.answer(path, w, url.Values{"do": {"apply"}}).Body.String(), "<h2>Done</h2>")
-	lacks(t, s.read("/console/segments/filed"), "all who match")
+	shows(t, w.Body.String(), "have changed since the preview", "change segment filed")
+	has(t, s.read("/console/segments/filed"), "all units that match age > 7")
+	shows(t, s.answer(path, w, url.Values{"do": {"apply"}}).Body.String(), "<h2>Changes applied</h2>")
+	lacks(t, s.read("/console/segments/filed"), "all units that match")
 }
 
 // An experimenter looks customers up, and no page grows with the number of experiments.

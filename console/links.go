@@ -15,17 +15,19 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-var errNoLink = errors.New("it has ended, or was not copied whole: ask whoever sent it for a new one")
+// errNoLink means that the secret in a share link is unknown, revoked or expired.
+var errNoLink = errors.New("the link has expired, was revoked, or was copied incompletely: ask the sender for a new link")
 
+// resultLinks is the page that manages an experiment's share links, which show results without a sign-in.
 type resultLinks struct {
 	client.Experiment
 
 	Links   []experiment.Link
-	Runs    []int // newest first; empty if there is only one run
-	Made    *experiment.Link
-	Origin  string // the origin as the browser sees it
-	For     string
-	Ended   bool
+	Runs    []int            // newest first; empty if there is only one run
+	Made    *experiment.Link // the link that this request created; its secret is shown only once
+	Origin  string           // the origin as the browser sees it
+	For     string           // the recipient that the user entered
+	Ended   bool             // the viewer has just revoked a link
 	Problem string
 }
 
@@ -63,16 +65,16 @@ func changeLinks(v *visit) error {
 	}
 	days, _ := strconv.ParseInt(v.r.PostFormValue("days"), 10, 16) // the API rejects an expiry that is not in the future
 	page := resultLinks{For: v.r.PostFormValue("for"), Origin: originOf(v.r)}
-	made, err := links.Share(ctx, experiment.Link{Experiment: key, Run: v.requestedRun(), For: page.For, ExpiresAt: v.c.Now().Add(time.Duration(days) * 24 * time.Hour)})
+	link, err := links.Share(ctx, experiment.Link{Experiment: key, Run: v.requestedRun(), For: page.For, ExpiresAt: v.c.Now().Add(time.Duration(days) * 24 * time.Hour)})
 	if p, ok := asProblem(err); ok && p.Status == http.StatusUnprocessableEntity {
-		subject := map[string]string{"experiment": "the experiment", "run": "the run", "for": "for whom it is", "expires_at": "its end"}
+		subject := map[string]string{"experiment": "the experiment", "run": "the run", "for": "the recipient", "expires_at": "the expiry time"}
 		page.Problem = sentence(subject[p.Field] + " " + p.Detail)
 		return showLinks(v, p.Status, page)
 	}
 	if err != nil {
 		return err
 	}
-	page.Made = &made
+	page.Made = &link
 	return showLinks(v, http.StatusOK, page)
 }
 
@@ -94,7 +96,7 @@ func serveSharedResult(v *visit) error {
 	v.w.Header().Set("X-Robots-Tag", "noindex, nofollow")
 	ctx := access.Vouch(v.ctx, access.Principal{Name: "a shared link", Roles: []access.Role{access.RoleViewer}})
 	secret := v.r.URL.Query().Get("link")
-	link, err := v.api.Links().Find(ctx, secret[:min(len(secret), 100)])
+	link, err := v.api.Links().Find(ctx, secret[:min(len(secret), 100)]) // real secrets are shorter
 	if p, ok := asProblem(err); ok && p.Status < http.StatusInternalServerError {
 		return errNoLink
 	}

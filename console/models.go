@@ -30,10 +30,13 @@ type modelRow struct {
 	Versions []versionRow // the serving version comes first
 }
 
+// versionRow is a trained version of a model, with the results of its offline evaluation.
 type versionRow struct {
 	client.ModelVersion
 
-	Checked, Found, Popular string
+	Checked string // describes the evaluation
+	Found   string // the model's hit rate
+	Popular string // the hit rate of the most popular items, as a baseline
 }
 
 func newModelRow(m client.Model) modelRow {
@@ -48,11 +51,11 @@ func newModelRow(m client.Model) modelRow {
 		if v == nil {
 			continue
 		}
-		one := versionRow{ModelVersion: *v, Checked: recommend.SayCheck(*v)}
+		trained := versionRow{ModelVersion: *v, Checked: recommend.SayCheck(*v)}
 		if v.Check != nil {
-			one.Found, one.Popular = recommend.SayShare(v.Check.Found), recommend.SayShare(v.Check.Popular)
+			trained.Found, trained.Popular = recommend.SayShare(v.Check.Found), recommend.SayShare(v.Check.Popular)
 		}
-		row.Versions = append(row.Versions, one)
+		row.Versions = append(row.Versions, trained)
 	}
 	return row
 }
@@ -61,7 +64,7 @@ func showModels(v *visit, status int, problem string) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	models := v.api.Models()
-	all, err := models.List(ctx)
+	stored, err := models.List(ctx)
 	if err != nil {
 		return err
 	}
@@ -76,7 +79,7 @@ func showModels(v *visit, status int, problem string) error {
 		Problem string
 	}{Problem: problem}
 	taken := map[string]bool{}
-	for _, m := range all {
+	for _, m := range stored {
 		page.Models, taken[m.Name] = append(page.Models, newModelRow(m)), true
 	}
 	for _, kind := range []string{client.ModelMostPopular, client.ModelBoughtTogether, client.ModelALS} {
@@ -98,15 +101,16 @@ func addModel(v *visit) error {
 		return errNoPage
 	}
 	_, err := models.Get(v.ctx, name)
-	if p, answered := asProblem(err); answered && p.Status == http.StatusNotFound {
+	if p, isProblem := asProblem(err); isProblem && p.Status == http.StatusNotFound {
 		_, err = models.Apply(v.ctx, name, client.ModelSettings{})
 	}
 	return afterModelChange(v, name, err, showModels)
 }
 
+// afterModelChange responds to a form whose API call returned err. It calls show to display a validation error.
 func afterModelChange(v *visit, name string, err error, show func(*visit, int, string) error) error {
-	if p, answered := asProblem(err); answered && p.Status == http.StatusUnprocessableEntity {
-		return show(v, p.Status, "Nothing was done: the "+p.Field+" "+p.Detail)
+	if p, isProblem := asProblem(err); isProblem && p.Status == http.StatusUnprocessableEntity {
+		return show(v, p.Status, "Nothing was changed: the "+p.Field+" "+p.Detail)
 	} else if err != nil {
 		return err
 	}
@@ -123,7 +127,7 @@ func showModel(v *visit, status int, problem string) error {
 	return v.show(status, "model", m.Name, struct {
 		modelRow
 
-		Told, Problem string
+		Told, Problem string // Told describes the model's settings
 	}{newModelRow(m), recommend.SaySettings(m.Settings), problem})
 }
 
@@ -145,11 +149,11 @@ func changeModel(v *visit) error {
 // customers may lack access to models, and the rest of the page works without them.
 func recommendationsFor(ctx context.Context, api *client.Client, u client.Unit) []client.Recommendations {
 	models, _ := api.Models().List(ctx)
-	var all []client.Recommendations
+	var recommendations []client.Recommendations
 	for _, m := range models {
-		if one, err := api.Models().Recommend(ctx, client.RecommendQuery{Unit: u, Model: m.Name}); err == nil {
-			all = append(all, one)
+		if result, err := api.Models().Recommend(ctx, client.RecommendQuery{Unit: u, Model: m.Name}); err == nil {
+			recommendations = append(recommendations, result)
 		}
 	}
-	return all
+	return recommendations
 }

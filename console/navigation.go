@@ -20,7 +20,7 @@ func navEntries() []navEntry {
 	all := slices.Concat([]navEntry{
 		{Path: "experiments", Name: "Experiments", Roles: readerRoles(), Also: []string{"new-experiment"}, Order: 10},
 		{Path: "overview", Name: "Overview", Roles: readerRoles(), Also: []string{"power"}, Order: 15},
-		{Path: "figures", Name: "Figures", Roles: readerRoles(), Order: 30},
+		{Path: "figures", Name: "Time series", Roles: readerRoles(), Order: 30},
 		{Path: "sinks", Name: "Sinks", Roles: []access.Role{access.RoleDBA, access.RoleExperimenter}, Order: 70},
 		{Path: "cluster", Name: "Cluster", Roles: dba, Order: 80},
 		{Path: "top", Name: "Top", Roles: dba, Order: 81},

@@ -44,10 +44,10 @@ type field struct{ Name, Label, Value, Type, Hint, Problem string }
 
 // loadNotes returns an experiment's notes, newest first. Dated notes are numbered in date order.
 func (v *visit) loadNotes(ctx context.Context, key string) ([]note, error) {
-	all, err := v.api.Notes().List(ctx, key)
-	out := make([]note, len(all))
+	stored, err := v.api.Notes().List(ctx, key)
+	out := make([]note, len(stored))
 	var dated []*note
-	for i, n := range all {
+	for i, n := range stored {
 		if out[i].Note = n; n.FirstDay != "" {
 			dated = append(dated, &out[i])
 		}
@@ -61,10 +61,10 @@ func (v *visit) loadNotes(ctx context.Context, key string) ([]note, error) {
 
 func (v *visit) notesPart(ctx context.Context, key string) (notesPart, error) {
 	const shown = 20
-	all, err := v.loadNotes(ctx, key)
-	p := notesPart{All: all, Draft: content.Note{ID: rand.Text()}}
-	if len(all) > shown && !v.r.URL.Query().Has("notes") {
-		p.All, p.More = all[:shown], len(all)-shown
+	stored, err := v.loadNotes(ctx, key)
+	p := notesPart{All: stored, Draft: content.Note{ID: rand.Text()}}
+	if len(stored) > shown && !v.r.URL.Query().Has("notes") {
+		p.All, p.More = stored[:shown], len(stored)-shown
 	}
 	return p, err
 }
@@ -74,7 +74,10 @@ func changeNotes(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	key, get := v.r.PathValue("key"), v.r.PostFormValue
-	n := content.Note{ID: cmp.Or(get("id"), rand.Text()), Text: strings.TrimSpace(strings.ReplaceAll(get("text"), "\r\n", "\n")), FirstDay: get("first_day"), LastDay: get("last_day")}
+	n := content.Note{
+		ID: cmp.Or(get("id"), rand.Text()), Text: strings.TrimSpace(strings.ReplaceAll(get("text"), "\r\n", "\n")),
+		FirstDay: get("first_day"), LastDay: get("last_day"),
+	}
 	var err error
 	if id := get("remove"); id != "" {
 		err = v.api.Notes().Delete(ctx, key, id)
@@ -108,7 +111,7 @@ func (c *chart) markNotes(notes []note, periodsEnd bool) {
 	if len(c.days) == 0 {
 		return
 	}
-	place := func(day string) int {
+	periodIndex := func(day string) int {
 		i, found := slices.BinarySearch(c.days, day)
 		if !found && !periodsEnd {
 			i--
@@ -122,11 +125,13 @@ func (c *chart) markNotes(notes []note, periodsEnd bool) {
 		if n.No == 0 || last < c.days[0] || n.FirstDay > cmp.Or(c.lastDay, c.days[len(c.days)-1]) {
 			continue
 		}
-		from, to := float64(place(n.FirstDay)), float64(place(last)+1)
+		from, to := float64(periodIndex(n.FirstDay)), float64(periodIndex(last)+1)
 		m := chartMark{roundPixel(from * width), roundPixel((to - from) * width), roundPixel(100 * (from + to) / 2 * width / chartWidth), significant(float64(n.No), 3)}
 		// Merge labels that would overlap.
-		const room = 6
-		if i := slices.IndexFunc(c.Marks, func(o chartMark) bool { return o.Label != "" && max(o.Middle-m.Middle, m.Middle-o.Middle) < room }); i >= 0 {
+		const minLabelGap = 6 // in percent of the chart's width
+		if i := slices.IndexFunc(c.Marks, func(o chartMark) bool {
+			return o.Label != "" && max(o.Middle-m.Middle, m.Middle-o.Middle) < minLabelGap
+		}); i >= 0 {
 			c.Marks[i].Label, m.Label = strings.TrimSuffix(c.Marks[i].Label, "+")+"+", ""
 		}
 		c.Marks = append(c.Marks, m)

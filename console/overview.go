@@ -25,9 +25,9 @@ type summaryRow struct {
 func (s summaryRow) Verdict() label {
 	switch {
 	case s.Gist == nil:
-		return label{"none", "…", "not worked out yet"}
+		return label{"none", "…", "not computed yet"}
 	case s.Gist.Outcome == content.OutcomeUntrusted:
-		return label{"bad", "⚠", "cannot be trusted"}
+		return label{"bad", "⚠", "unreliable"}
 	case s.AA:
 		return label{"none", "=", "A/A test"}
 	case s.Gist.Outcome == content.OutcomeWon:
@@ -37,12 +37,12 @@ func (s summaryRow) Verdict() label {
 	case s.Gist.Outcome == content.OutcomeEven:
 		return label{"same", "=", "no difference"}
 	case s.Run.StoppedAt != nil:
-		return label{"none", "…", "too little for an answer"}
+		return label{"none", "…", "not enough data"}
 	}
-	return label{"none", "…", "no answer yet"}
+	return label{"none", "…", "no conclusion yet"}
 }
 
-// Change returns the effect of the most relevant treatment.
+// Change returns the lift of the best treatment, or else of the most significant treatment.
 func (s summaryRow) Change() string {
 	if s.Gist == nil {
 		return ""
@@ -50,7 +50,7 @@ func (s summaryRow) Change() string {
 	return typeset(s.Gist.Change)
 }
 
-// Shows reports whether that effect is statistically significant.
+// Shows reports whether the lift that Change returns is statistically significant.
 func (s summaryRow) Shows() bool {
 	return !s.AA && (s.Gist.Outcome == content.OutcomeWon || s.Gist.Outcome == content.OutcomeLost)
 }
@@ -58,7 +58,7 @@ func (s summaryRow) Shows() bool {
 // Wait returns the estimated days until the experiment has a result, for sorting. It is 0 if the result is already
 // known.
 func (s summaryRow) Wait() int {
-	const unknown = 1 << 20
+	const unknown = 1 << 20 // sorts after every real estimate
 	switch {
 	case s.Gist == nil:
 	case s.Gist.Outcome != content.OutcomeOpen && s.Gist.Outcome != content.OutcomeUntrusted:
@@ -76,42 +76,42 @@ type summaryList struct {
 	After string // a cursor: the key of the last experiment whose refresh was attempted
 }
 
-// loadSummaries returns the experiments that match about, with their summaries. It computes no report if the script can
+// loadSummaries returns the experiments that match filter, with their summaries. It computes no report if the script can
 // request the refresh afterwards. Otherwise it computes as many reports as the time budget allows.
-func (v *visit) loadSummaries(about func(client.Experiment) bool) (summaryList, error) {
+func (v *visit) loadSummaries(filter func(client.Experiment) bool) (summaryList, error) {
 	switch q := v.r.URL.Query(); {
 	case q.Has(waitParam):
-		return v.loadSummariesWithin(maxSummaryBudget, about)
+		return v.loadSummariesWithin(maxSummaryBudget, filter)
 	case q.Has(downloadParam), v.timeBudget() == budgetWithScript:
-		return v.loadSummariesWithin(0, about)
+		return v.loadSummariesWithin(0, filter)
 	}
-	return v.loadSummariesWithin(budgetWithoutScript, about)
+	return v.loadSummariesWithin(budgetWithoutScript, filter)
 }
 
 // maxSummaryBudget leaves time for the last summary and for the response.
 const maxSummaryBudget = reportTimeout - 2*aggregationTriggerTime
 
 // loadSummariesWithin is like loadSummaries, but starts no new report after the given budget is spent.
-func (v *visit) loadSummariesWithin(budget time.Duration, about func(client.Experiment) bool) (out summaryList, err error) {
-	all, err := v.api.Experiments(v.ctx, "")
+func (v *visit) loadSummariesWithin(budget time.Duration, filter func(client.Experiment) bool) (out summaryList, err error) {
+	experiments, err := v.api.Experiments(v.ctx, "")
 	if err != nil {
 		return out, err
 	}
-	gists, err := v.savedSummaries()
+	summaries, err := v.savedSummaries()
 	if err != nil {
 		return out, err
 	}
-	going, cancel := context.WithTimeout(v.ctx, budget)
+	budgetCtx, cancel := context.WithTimeout(v.ctx, budget)
 	defer cancel()
 	out.After = v.r.URL.Query().Get("after")
-	slices.SortFunc(all, func(a, b client.Experiment) int { return strings.Compare(a.Key, b.Key) })
-	for _, e := range all {
-		if e.Run == nil || !about(e) {
+	slices.SortFunc(experiments, func(a, b client.Experiment) int { return strings.Compare(a.Key, b.Key) })
+	for _, e := range experiments {
+		if e.Run == nil || !filter(e) {
 			continue
 		}
-		row := summaryRow{e, gists[e.Key]}
+		row := summaryRow{e, summaries[e.Key]}
 		switch stale := e.Key > out.After && (row.Gist == nil || row.Gist.Stale(e.Version, e.Run.StoppedAt, v.c.Now())); {
-		case stale && going.Err() != nil:
+		case stale && budgetCtx.Err() != nil:
 			out.Stale++
 		case stale:
 			out.After, row.Gist = e.Key, cmp.Or(v.refreshSummary(e.Key), row.Gist)
@@ -122,10 +122,10 @@ func (v *visit) loadSummariesWithin(budget time.Duration, about func(client.Expe
 }
 
 func (v *visit) savedSummaries() (map[string]*content.Gist, error) {
-	all, err := v.api.Reports().Gists(v.ctx)
-	out := make(map[string]*content.Gist, len(all))
-	for i, g := range all {
-		out[g.Experiment] = &all[i]
+	summaries, err := v.api.Reports().Gists(v.ctx)
+	out := make(map[string]*content.Gist, len(summaries))
+	for i, g := range summaries {
+		out[g.Experiment] = &summaries[i]
 	}
 	return out, err
 }
@@ -146,17 +146,17 @@ func (v *visit) refreshSummary(key string) *content.Gist {
 type overviewPage struct {
 	summaryList
 
-	Troubled, Answered int
-	Common             []overlap
+	Troubled, Answered int               // the numbers of experiments that have problems, and that have a conclusion
+	Common             []overlap         // what the experiments share
 	Titles             map[string]string // by experiment key
 }
 
 // overlap is something that several experiments share, such as a layer, a parameter or a goal.
 type overlap struct {
-	What  label
-	Keys  []string
-	More  int // the number of experiments that Keys omits
-	Means string
+	What  label    // the shared object
+	Keys  []string // the keys of the experiments that share it
+	More  int      // the number of experiments that Keys omits
+	Means string   // the consequence of the overlap
 }
 
 func serveOverview(v *visit) (err error) {
@@ -168,7 +168,7 @@ func serveOverview(v *visit) (err error) {
 	if err != nil {
 		return err
 	}
-	troubled := func(s summaryRow) int {
+	problemRank := func(s summaryRow) int {
 		if s.Gist != nil && len(s.Gist.Troubles) > 0 {
 			return 1
 		}
@@ -177,12 +177,12 @@ func serveOverview(v *visit) (err error) {
 	page.Titles = map[string]string{}
 	for _, row := range page.Rows {
 		page.Titles[row.Key] = row.Title()
-		if page.Troubled += troubled(row); row.Wait() == 0 {
+		if page.Troubled += problemRank(row); row.Wait() == 0 {
 			page.Answered++
 		}
 	}
 	page.Common = findOverlaps(page.Rows, layers)
-	slices.SortStableFunc(page.Rows, func(a, b summaryRow) int { return cmp.Or(troubled(b)-troubled(a), a.Wait()-b.Wait()) })
+	slices.SortStableFunc(page.Rows, func(a, b summaryRow) int { return cmp.Or(problemRank(b)-problemRank(a), a.Wait()-b.Wait()) })
 	return v.showOrPart("overview", "Running experiments", page)
 }
 
@@ -202,43 +202,45 @@ func findOverlaps(rows []summaryRow, layers []client.Layer) (out []overlap) {
 		if s.Gist == nil {
 			continue
 		}
-		for _, other := range s.Gist.Disturbed {
+		for _, other := range s.Gist.Disturbed { // the experiments that have an interaction effect with s
 			pair := []string{min(s.Key, other), max(s.Key, other)}
 			pairs[strings.Join(pair, " ")] = pair
 		}
 		if others := slices.DeleteFunc(slices.Clone(s.Gist.Overlaps), func(key string) bool { return layerOf[key] == "" }); len(others) > 0 {
-			overlaps = append(overlaps, newOverlap(label{"none", "∩", "People with " + s.Title()}, others, "Some who are in it are in these, too."))
+			overlaps = append(overlaps, newOverlap(label{"none", "∩", "Units of " + s.Title()}, others, "Some of its units are also in these experiments."))
 		}
 	}
-	group := func(by map[string][]string, tell func(name string, keys []string) (label, string)) {
+	group := func(by map[string][]string, describe func(name string, keys []string) (label, string)) {
 		for _, name := range slices.Sorted(maps.Keys(by)) {
-			if what, means := tell(name, by[name]); len(by[name]) > 1 && means != "" {
-				out = append(out, newOverlap(what, by[name], means))
+			if shared, consequence := describe(name, by[name]); len(by[name]) > 1 && consequence != "" {
+				out = append(out, newOverlap(shared, by[name], consequence))
 			}
 		}
 	}
 	group(pairs, func(string, []string) (label, string) {
-		return label{"bad", "⚠", "An effect"}, "What one does depends on what people get in the other. Run them in one layer, or as factors of one experiment."
+		return label{"bad", "⚠", "Interaction effect"},
+			"The effect of one experiment depends on the treatment in the other. Run them in one layer, or as factors of one experiment."
 	})
-	group(values, func(of string, keys []string) (label, string) {
+	group(values, func(parameter string, keys []string) (label, string) {
 		if !slices.ContainsFunc(keys, func(key string) bool { return layerOf[key] != layerOf[keys[0]] }) {
 			return label{}, ""
 		}
-		unit, name, _ := strings.Cut(of, " ")
-		return label{"warning", "!", "The value " + name}, sentenceCase(words.Plural(unit)) + " who are in several get that of one, and do not count for the others."
+		unit, name, _ := strings.Cut(parameter, " ")
+		return label{"warning", "!", "Parameter " + name},
+			sentenceCase(words.Plural(unit)) + " who are in several of these experiments get the value from only one, and are not counted in the others."
 	})
 	group(inLayer, func(name string, _ []string) (label, string) {
-		return label{"none", "▤", "The layer " + name}, "They share its traffic: nobody is in two of them."
+		return label{"none", "▤", "Layer " + name}, "These experiments share the layer's traffic and are mutually exclusive."
 	})
 	group(goals, func(name string, _ []string) (label, string) {
-		return label{"none", "◎", "The goal " + name}, "It decides them all."
+		return label{"none", "◎", "Goal " + name}, "This metric decides all of these experiments."
 	})
 	return append(out, overlaps...)
 }
 
-func newOverlap(what label, keys []string, means string) overlap {
-	const named = 8
-	return overlap{what, keys[:min(named, len(keys))], max(0, len(keys)-named), means}
+func newOverlap(shared label, keys []string, consequence string) overlap {
+	const maxKeys = 8 // limits the length of a table cell
+	return overlap{shared, keys[:min(maxKeys, len(keys))], max(0, len(keys)-maxKeys), consequence}
 }
 
 // lessonsPage summarizes the experiments that stopped within the last year.
@@ -247,7 +249,7 @@ type lessonsPage struct {
 
 	Counts   []lessonCount
 	Known    int // the number of experiments that have a summary
-	Answered int
+	Answered int // the number of experiments with a significant result
 	Won      int
 	Harmful  int // the number of winners that harmed a guardrail
 	Shipped  int
@@ -259,7 +261,7 @@ type lessonCount struct {
 	Verdict label
 	N       int
 	Share   string
-	Bar     float64
+	Bar     float64 // the width of the share's bar
 }
 
 // holdoutLink links to a domain's holdout report for the last year.
@@ -287,7 +289,7 @@ func serveLessons(v *visit) (err error) {
 			page.Holdouts = append(page.Holdouts, link)
 		}
 	}
-	return v.showOrPart("lessons", "What last year taught", page)
+	return v.showOrPart("lessons", "Last year's experiments", page)
 }
 
 func (p *lessonsPage) countOutcomes() {
@@ -317,8 +319,8 @@ func (p *lessonsPage) countOutcomes() {
 func indexParameters(values map[string][]string, unit string, s summaryRow) {
 	for _, t := range s.Treatments {
 		for name := range t.Values {
-			if of := unit + " " + name; !slices.Contains(values[of], s.Key) {
-				values[of] = append(values[of], s.Key)
+			if parameter := unit + " " + name; !slices.Contains(values[parameter], s.Key) {
+				values[parameter] = append(values[parameter], s.Key)
 			}
 		}
 	}

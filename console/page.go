@@ -24,12 +24,12 @@ func parsePages(files staticAssets) pages {
 	if err != nil {
 		panic(err) // the files are embedded
 	}
-	all := pages{}
+	parsed := pages{}
 	for _, file := range names {
 		name := file.Name()[:len(file.Name())-len(path.Ext(file.Name()))]
-		all[name] = template.Must(template.Must(shared.Clone()).ParseFS(pageFiles, "pages/"+file.Name()))
+		parsed[name] = template.Must(template.Must(shared.Clone()).ParseFS(pageFiles, "pages/"+file.Name()))
 	}
-	return all
+	return parsed
 }
 
 // frame is the data (the dot) of every page template. It holds the layout's data, and the page's own data in Data.
@@ -37,10 +37,10 @@ type frame struct {
 	Title  string
 	Places []link // the navigation links
 	Done   string // confirms the viewer's last action
-	Form   string
+	Form   string // the CSRF token that forms must include
 	SignIn bool   // the viewer has a session and can sign out
 	Who    string // the name of the signed-in user or token
-	Zone   string
+	Zone   string // the time zone in which the page shows times
 	Wanted string // the browser's time zone; differs from Zone if the server does not know it
 	Again  bool   // the request was a GET, so the page can be reloaded
 	Now    time.Time
@@ -60,6 +60,8 @@ func (v *visit) fragment(name string, data any) error {
 	return v.render(http.StatusOK, name, "main", "", data)
 }
 
+// render executes the template part of the page name. If the request is for a download, render sends one of the page's
+// tables instead of the page.
 func (v *visit) render(status int, name, part, title string, data any) error {
 	f := frame{
 		Title: title, Places: v.navigation(), Done: doneText(v.r.URL.Query().Get("done")), Form: v.csrfToken,
@@ -68,7 +70,7 @@ func (v *visit) render(status int, name, part, title string, data any) error {
 	}
 	var b bytes.Buffer
 	if err := v.c.pages[name].ExecuteTemplate(&b, part, f); err != nil {
-		return fmt.Errorf("page %s: %w", name, err)
+		return fmt.Errorf("render page %s: %w", name, err)
 	}
 	page := b.Bytes()
 	if v.r.Method == http.MethodGet && status == http.StatusOK {
@@ -77,7 +79,7 @@ func (v *visit) render(status int, name, part, title string, data any) error {
 		}
 		var err error
 		if page, err = rewriteTables(page, tableTools{page: pageOf(*v.r.URL), from: *v.r.URL}.write); err != nil {
-			return fmt.Errorf("page %s: %w", name, err)
+			return fmt.Errorf("render page %s: %w", name, err)
 		}
 	}
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -119,23 +121,23 @@ func newStaticAssets() staticAssets {
 	if err != nil {
 		panic(err) // the files are embedded
 	}
-	all := staticAssets{}
+	assets := staticAssets{}
 	for _, file := range names {
 		content, err := staticFiles.ReadFile("static/" + file.Name())
 		if err != nil {
 			panic(err)
 		}
 		sum := sha256.Sum256(content)
-		all[file.Name()] = staticFile{mime.TypeByExtension(path.Ext(file.Name())), content, hex.EncodeToString(sum[:6])}
+		assets[file.Name()] = staticFile{mime.TypeByExtension(path.Ext(file.Name())), content, hex.EncodeToString(sum[:6])}
 	}
-	return all
+	return assets
 }
 
 // url returns a file's URL with a content hash, because browsers cache the files indefinitely.
 func (s staticAssets) url(name string) (string, error) {
 	f, ok := s[name]
 	if !ok {
-		return "", fmt.Errorf("there is no file %s", name)
+		return "", fmt.Errorf("static file %s does not exist", name)
 	}
 	return Root + "static/" + name + "?v=" + f.version, nil
 }

@@ -46,9 +46,9 @@ type intervalPlot struct {
 }
 
 // newAxis returns an axis that includes zero and the confidence intervals of all effects.
-func newAxis(all []figure.Effect, scale content.Scale) axis {
+func newAxis(effects []figure.Effect, scale content.Scale) axis {
 	a := axis{}
-	for _, e := range all {
+	for _, e := range effects {
 		if i := e.Interval; i.Defined {
 			a.low, a.high = min(a.low, i.Low), max(a.high, i.High)
 		}

@@ -21,7 +21,7 @@ type powerPage struct {
 	Keys  []string // the keys of the experiments that have a run
 	Power *content.Power
 
-	typed    url.Values
+	typed    url.Values // the form's input
 	problems problems
 }
 
@@ -65,9 +65,10 @@ func (powerPage) Units(plan content.PowerPlan) string {
 // Plain rewrites an API message to use the form's labels and percentages.
 func (powerPage) Plain(text string) string { return withNoBreakSpaces(toFormWording(text)) }
 
+// toFormWording replaces the API's field names and fractions in text with the form's labels and percentages.
 func toFormWording(text string) string {
 	return strings.NewReplacer(
-		" (fixed_horizon)", "", " (baseline_days)", "", "units_per_day", "the new people a day", "mean and sd", "mean and standard deviation",
+		" (fixed_horizon)", "", " (baseline_days)", "", "units_per_day", "the new units per day", "mean and sd", "mean and standard deviation",
 		"such as 0.05 for 5 %", "such as 5 %", "a share from above -1 to 1", "above −100 % and at most 100 %",
 		"between 0 and 1, such as 0.04 for 4 %", "between 0 and 100 %", "from 0.5 to 0.99, such as 0.8 for a chance of 80 %", "from 50 % to 99 %",
 		"a share above 0 and up to 1, such as 0.2 for 20 %", "above 0 and at most 100 %",
@@ -76,18 +77,18 @@ func toFormWording(text string) string {
 
 func servePower(v *visit) error {
 	page := powerPage{typed: v.r.URL.Query(), problems: problems{}}
-	all, err := v.api.Experiments(v.ctx, "")
+	experiments, err := v.api.Experiments(v.ctx, "")
 	if err != nil {
 		return err
 	}
-	for _, e := range all {
+	for _, e := range experiments {
 		if e.Run != nil {
 			page.Keys = append(page.Keys, e.Key)
 		}
 	}
 	slices.Sort(page.Keys)
 	if q := page.parseQuery(); len(page.problems) == 0 && page.typed.Has("lift") {
-		ask := func(ctx context.Context) error {
+		calculate := func(ctx context.Context) error {
 			found, err := v.api.Reports().Power(ctx, q)
 			if err == nil {
 				page.Power = &found
@@ -95,9 +96,9 @@ func servePower(v *visit) error {
 			return err
 		}
 		if q.Experiment == "" {
-			page.pending, err = v.runWithin(pageTimeout, ask)
+			page.pending, err = v.runWithin(pageTimeout, calculate)
 		} else {
-			page.pending, err = v.runOrDefer(ask)
+			page.pending, err = v.runOrDefer(calculate)
 		}
 	}
 	if err != nil {
@@ -106,15 +107,15 @@ func servePower(v *visit) error {
 	if page.Problem = toFormWording(page.Problem); page.Field != "" && !page.typed.Has(partParam) {
 		page.problems[page.Field], page.Problem = page.Problem, ""
 	}
-	return v.showOrPart("power", "How long to run", page)
+	return v.showOrPart("power", "Sample size calculator", page)
 }
 
 // commaGrouped matches a number with commas as thousands separators. Any other comma is a decimal mark.
 var commaGrouped = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}(,\d{3})+(\.\d*)?$`)
 
-// parseNumber parses a field and divides it by per. It returns nil if the field is empty or invalid, and records an
-// error if it is invalid.
-func (p powerPage) parseNumber(name string, per float64) *float64 {
+// parseNumber parses a field and divides it by divisor, which is 100 for a percentage. It returns nil if the field is
+// empty or invalid, and records an error if it is invalid.
+func (p powerPage) parseNumber(name string, divisor float64) *float64 {
 	text := strings.TrimSuffix(strings.Join(strings.Fields(plainText(p.typed.Get(name))), ""), "%")
 	if text == "" {
 		return nil
@@ -123,16 +124,16 @@ func (p powerPage) parseNumber(name string, per float64) *float64 {
 		text = strings.ReplaceAll(text, ",", "")
 	}
 	n, err := strconv.ParseFloat(strings.Replace(text, ",", ".", 1), 64)
-	if err != nil || !(math.Abs(n) < 1e15) {
-		p.problems[name] = "Write a number, such as 5 or 4.5."
+	if err != nil || !(math.Abs(n) < 1e15) { // also rejects NaN and infinity
+		p.problems[name] = "Enter a number, such as 5 or 4.5."
 		return nil
 	}
-	return new(n / per)
+	return new(n / divisor)
 }
 
 func (p powerPage) parseQuery() content.PowerQuery {
-	orZero := func(name string, per float64) float64 {
-		if n := p.parseNumber(name, per); n != nil {
+	orZero := func(name string, divisor float64) float64 {
+		if n := p.parseNumber(name, divisor); n != nil {
 			return *n
 		}
 		return 0
@@ -145,7 +146,7 @@ func (p powerPage) parseQuery() content.PowerQuery {
 	for text := range strings.FieldsFuncSeq(p.typed.Get("weights"), func(r rune) bool { return strings.ContainsRune(":,/ %", r) }) {
 		n, err := strconv.Atoi(text)
 		if q.Weights = append(q.Weights, n); err != nil {
-			p.problems["weights"] = "Write whole numbers, the control's first, such as 50:50 or 2:1:1."
+			p.problems["weights"] = "Enter whole numbers, with the control's weight first, such as 50:50 or 2:1:1."
 		}
 	}
 	return q

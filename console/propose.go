@@ -13,7 +13,10 @@ import (
 // proposeSampleSize fills in the planned sample size that detects the form's lift at its baseline rate, given its
 // treatments and goals.
 func (p *formPage) proposeSampleSize(ctx context.Context, v *visit) error {
-	q := content.PowerQuery{Rate: new(p.Problems.parseNumber("rate", p.Rate) / 100), Lift: p.Problems.parseNumber("lift", p.Lift) / 100, UnitsPerDay: 1000} // the sample size does not depend on UnitsPerDay
+	q := content.PowerQuery{
+		Rate: new(p.Problems.parseNumber("rate", p.Rate) / 100), Lift: p.Problems.parseNumber("lift", p.Lift) / 100,
+		UnitsPerDay: 1000, // required, but the sample size does not depend on it
+	}
 	if !(*q.Rate > 0 && *q.Rate < 1) {
 		p.Problems["rate"] = "Must be between 0 and 100."
 	}
@@ -37,14 +40,14 @@ func (p *formPage) proposeSampleSize(ctx context.Context, v *visit) error {
 		}
 	}
 	plan, err := v.api.Reports().Power(ctx, q)
-	problem, answered := asProblem(err)
+	problem, isProblem := asProblem(err)
 	switch {
-	case answered && problem.Status == http.StatusUnprocessableEntity:
+	case isProblem && problem.Status == http.StatusUnprocessableEntity:
 		p.Problems["planned_units"] = sentence(problem.Field + " " + problem.Detail)
 	case err != nil:
 		return err
 	case plan.Planned == 0:
-		p.Problems["lift"] = "Is too small to be seen with any number of units."
+		p.Problems["lift"] = "This lift is too small to detect with any sample size."
 	default:
 		p.Planned = strconv.FormatInt(plan.Planned, 10)
 	}

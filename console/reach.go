@@ -19,7 +19,7 @@ const peerTimeout = time.Second
 type reachPage struct {
 	Nodes []pgcluster.NodeID
 	Rows  []reachRow
-	Wrong []failover.Finding
+	Wrong []failover.Finding // the problems that a comparison of the nodes' views reveals
 }
 
 // reachRow shows which other nodes a node can reach.
@@ -33,13 +33,13 @@ type reachRow struct {
 func (c *console) serveReachability(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	now, err := v.api.Cluster(ctx)
+	cluster, err := v.api.Cluster(ctx)
 	if err != nil {
 		return err
 	}
-	views := c.nodeViews(ctx, v, now)
+	views := c.nodeViews(ctx, v, cluster)
 	page := reachPage{}
-	for _, m := range now.Members {
+	for _, m := range cluster.Members {
 		page.Nodes = append(page.Nodes, m.ID)
 	}
 	page.Wrong = failover.Compare(page.Nodes, views)
@@ -51,20 +51,20 @@ func (c *console) serveReachability(v *visit) error {
 		page.Rows = append(page.Rows, row)
 	}
 	if v.r.Header.Get("Sec-Fetch-Dest") == "document" { // opened directly, not fetched by the script
-		return v.show(http.StatusOK, "reach", "Which node reaches which", page)
+		return v.show(http.StatusOK, "reach", "Node connectivity", page)
 	}
 	return v.fragment("reach", page)
 }
 
 // nodeViews queries all members concurrently on behalf of the viewer, and returns the views that arrive in time.
-func (c *console) nodeViews(ctx context.Context, v *visit, now client.Cluster) []failover.NodeView {
+func (c *console) nodeViews(ctx context.Context, v *visit, cluster client.Cluster) []failover.NodeView {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	answers := make([]failover.NodeView, len(now.Members))
+	views := make([]failover.NodeView, len(cluster.Members))
 	var wg sync.WaitGroup
-	for i, m := range now.Members {
+	for i, m := range cluster.Members {
 		api := v.api
-		if m.ID != now.SeenBy {
+		if m.ID != cluster.SeenBy {
 			var err error
 			if api, err = c.peerClient(v, m); err != nil {
 				continue
@@ -73,12 +73,12 @@ func (c *console) nodeViews(ctx context.Context, v *visit, now client.Cluster) [
 		wg.Go(func() {
 			// Ignore a response from a different node at that address.
 			if s, err := api.NodeView(certs.Expect(ctx, m.ID)); err == nil && s.Node == m.ID {
-				answers[i] = s
+				views[i] = s
 			}
 		})
 	}
 	wg.Wait()
-	return slices.DeleteFunc(answers, func(s failover.NodeView) bool { return s.Node == "" })
+	return slices.DeleteFunc(views, func(s failover.NodeView) bool { return s.Node == "" })
 }
 
 // peerClient returns a client for another node, which checks the viewer's credentials itself.
@@ -115,19 +115,19 @@ func reachabilityLabel(views []failover.NodeView, from, to pgcluster.NodeID) lab
 	}
 	i := slices.IndexFunc(views, func(s failover.NodeView) bool { return s.Node == from })
 	if i < 0 {
-		return label{"", "?", "no answer"}
+		return label{"", "?", "no response"}
 	}
 	j := slices.IndexFunc(views[i].Peers, func(p failover.Peer) bool { return p.Node == to })
 	if j < 0 {
 		return label{"", "?", "unknown"}
 	}
-	switch p := views[i].Peers[j]; {
+	switch p := views[i].Peers[j]; { // Hears refers to the peer's xpd process, and Reaches to its PostgreSQL server
 	case p.Hears() && p.Reaches():
 		return label{"ok", "✓", "yes"}
 	case p.Hears():
-		return label{"critical", "⚠", "not its PostgreSQL"}
+		return label{"critical", "⚠", "PostgreSQL unreachable"}
 	case p.Reaches() && p.Lost >= 0:
-		return label{"critical", "⚠", "not its xpd"}
+		return label{"critical", "⚠", "xpd unreachable"}
 	}
 	return label{"critical", "⚠", "no"}
 }

@@ -20,7 +20,8 @@ type fetchedReport struct {
 }
 
 // fetchReport returns a report if it is ready within the page's time budget. It does not start a report that is
-// estimated to take longer.
+// estimated to take longer. In the report's preview, Kept means that incremental aggregates exist, Keepable that the
+// report can use them, and Asked that they are being built.
 func (v *visit) fetchReport(key string, s content.Settings) (out fetchedReport, err error) {
 	out.pending, err = v.runWithin(pageTimeout, func(ctx context.Context) (err error) {
 		out.preview, err = v.api.Reports().Preview(ctx, key, s)
@@ -30,11 +31,11 @@ func (v *visit) fetchReport(key string, s content.Settings) (out fetchedReport, 
 		return out, err
 	}
 	p, budget := out.preview, v.timeBudget()
-	coming := pending{Late: true, Coming: words.Span(max(10*time.Second, time.Duration(p.Seconds*float64(time.Second))))}
+	building := pending{Late: true, Coming: words.Span(max(10*time.Second, time.Duration(p.Seconds*float64(time.Second))))}
 	byScript, needsAggregates := v.r.URL.Query().Has(partParam), p.Large && p.Keepable && !p.Kept
 	switch {
 	case needsAggregates && (!v.waitsForResults() || byScript && p.Asked):
-		out.pending = coming
+		out.pending = building
 		return out, nil
 	case p.Kept: // slow only while the aggregates are being rebuilt
 		budget = max(budget, budgetWithoutScript/4)
@@ -52,7 +53,7 @@ func (v *visit) fetchReport(key string, s content.Settings) (out fetchedReport, 
 		return err
 	})
 	if out.Problem == tooSlow && byScript && p.Keepable && !p.Kept {
-		out.pending = coming
+		out.pending = building
 	}
 	return out, err
 }

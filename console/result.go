@@ -15,11 +15,11 @@ import (
 // result is a report, formatted for display.
 type result struct {
 	Report  content.Report
-	Answer  label
+	Answer  label // the report's conclusion
 	Units   []unitsRow
 	Split   string // the outcome of the sample ratio mismatch check
 	Metrics []metricView
-	Notes   []string // remarks on excluded data and on checks
+	Notes   []string // notes on excluded data and on checks
 	Outlook []string // when a result can be expected
 
 	analyses []analysisRow // the interim analyses of a group sequential test
@@ -38,9 +38,9 @@ type unitsRow struct {
 // metricView is the results table of a metric in one currency.
 type metricView struct {
 	Key        string
-	Name, What string
+	Name, What string // What describes what the metric measures
 	Parts      string // in a breakdown, the heading of the group column
-	Role       string
+	Role       string // empty for a goal in which higher is better
 	Problem    string
 	Currency   string
 	Axis       axis
@@ -61,12 +61,12 @@ type resultRow struct {
 	Value     string
 	Of        string // the sample size, such as "12 of 100"
 	Verdict   label
-	Change    string
-	Interval  string
-	Chance    string
-	Likely    string
-	Plot      *interval // nil if there is no confidence interval
-	File      exportValues
+	Change    string       // the lift, or the absolute difference if the scale is not relative
+	Interval  string       // the confidence interval of Change
+	Chance    string       // the p-value
+	Likely    string       // the chance to beat control
+	Plot      *interval    // nil if there is no confidence interval
+	File      exportValues // the values for downloads
 }
 
 // setEffect fills in an effect and its p-value, for the page and for files.
@@ -93,13 +93,14 @@ type stepUnits struct {
 	Share, NextShare string // for downloads
 }
 
+// stepWidth is the width in pixels of a bar that represents 100 %.
 const stepWidth = 160.0
 
-// newNamedResult formats a report, using the display names from d. The argument units is the unit type.
-func newNamedResult(r content.Report, d experiment.Definition, units string) *result {
+// newNamedResult formats a report, using the display names from d. The argument unit is the unit type.
+func newNamedResult(r content.Report, d experiment.Definition, unit string) *result {
 	names := content.NamesOf(d)
 	names.Put(&r)
-	out := &result{Report: r, Answer: label{"open", "…", withNoBreakSpaces(r.Answer)}, Outlook: r.OutlookText(words.Plural(units)), names: names}
+	out := &result{Report: r, Answer: label{"open", "…", withNoBreakSpaces(r.Answer)}, Outlook: r.OutlookText(words.Plural(unit)), names: names}
 	switch r.Standing() {
 	case content.Invalid:
 		out.Answer.Class, out.Answer.Sign = "bad", "⚠"
@@ -109,7 +110,7 @@ func newNamedResult(r content.Report, d experiment.Definition, units string) *re
 		out.Answer.Class, out.Answer.Sign = "good", "✓"
 	case content.Open:
 	}
-	out.countUnits(units)
+	out.countUnits(unit)
 	out.analyses = analysisRows(r.AnalysisSummaries(), content.Names{}) // the report already has the display names
 	for _, m := range r.Metrics {
 		shown, rest := m.ShownCurrencies()
@@ -117,7 +118,7 @@ func newNamedResult(r content.Report, d experiment.Definition, units string) *re
 			out.Notes = append(out.Notes, rest)
 		}
 		for _, in := range m.Currencies()[:1+len(shown)] {
-			out.Metrics = append(out.Metrics, newMetricView(r, in, d.Factors, units))
+			out.Metrics = append(out.Metrics, newMetricView(r, in, d.Factors, unit))
 		}
 	}
 	for _, line := range append(r.Checks.Quiet(), r.UnitsLeftOut()...) {
@@ -126,31 +127,32 @@ func newNamedResult(r content.Report, d experiment.Definition, units string) *re
 	return out
 }
 
-func (out *result) countUnits(units string) {
+// countUnits fills in the table of units per treatment, and the outcome of the sample ratio mismatch check.
+func (out *result) countUnits(unit string) {
 	r := out.Report
-	var all int64
+	var total int64
 	for _, t := range r.Treatments {
-		all += t.Assigned
+		total += t.Assigned
 	}
 	for _, t := range r.Treatments {
 		row := unitsRow{Treatment: t, Meant: undefined, Got: undefined}
 		if t.Meant.Defined {
 			row.Meant, row.Bar.Mark = percent(t.Meant.Value), barWidth*t.Meant.Value
 		}
-		if all > 0 {
-			row.Got = percent(float64(t.Assigned) / float64(all))
-			row.Bar.Width = barWidth * float64(t.Assigned) / float64(all)
+		if total > 0 {
+			row.Got = percent(float64(t.Assigned) / float64(total))
+			row.Bar.Width = barWidth * float64(t.Assigned) / float64(total)
 		}
 		out.Units = append(out.Units, row)
 	}
 	switch {
 	case r.SRM.Mismatch:
-		out.Split = fmt.Sprintf("The %s are not split as they should be. Something loses or adds %s of one treatment, such as a redirect or an error on one page. "+
-			"Find it before you believe any figure here.", words.Plural(units), words.Plural(units))
+		out.Split = fmt.Sprintf("Sample ratio mismatch (SRM): the numbers of %s do not match the weights. Something, such as a redirect or an error on one page, "+
+			"loses or adds %s in one treatment. Find the cause before you trust these results.", words.Plural(unit), words.Plural(unit))
 	case r.SRM.P.Defined:
-		out.Split = "The split is as it should be."
+		out.Split = "The sample ratio mismatch (SRM) check passed."
 	default:
-		out.Split = "There are too few to judge the split."
+		out.Split = "There are too few units for the sample ratio mismatch (SRM) check."
 	}
 }
 
@@ -159,9 +161,9 @@ func newMetricView(r content.Report, m content.Metric, factors []experiment.Fact
 	if d := m.DefinedAs; d != nil {
 		switch {
 		case d.Guardrail:
-			v.Role = "must not get worse"
+			v.Role = "guardrail"
 		case d.Observed:
-			v.Role = "shown only"
+			v.Role = "observed only"
 		}
 	}
 	if m.LowerIsBetter {
@@ -229,6 +231,7 @@ func (out *result) Earlier() *time.Time {
 	return nil
 }
 
+// labelOf returns the label for the verdict on a comparison with the control.
 func labelOf(f content.Finding) label {
 	out := label{"none", "…", string(f)}
 	switch f {
@@ -247,6 +250,7 @@ func labelOf(f content.Finding) label {
 	return out
 }
 
+// countSteps adds a row for each step of m, if m is a funnel.
 func (v *metricView) countSteps(m content.Metric) {
 	if m.DefinedAs == nil || m.DefinedAs.Steps == nil {
 		return
@@ -262,7 +266,7 @@ func (v *metricView) countSteps(m content.Metric) {
 			units.Count, units.Share = o.Steps[i], words.Percent(share)
 			if i > 0 && o.Steps[i-1] > 0 {
 				units.NextShare = words.Percent(float64(o.Steps[i]) / float64(o.Steps[i-1]))
-				units.Next = typeset(units.NextShare) + " went on"
+				units.Next = typeset(units.NextShare) + " continued"
 			}
 			row.Units = append(row.Units, units)
 		}

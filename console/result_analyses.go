@@ -13,16 +13,16 @@ type analysisRow struct {
 	Name    string
 	Metric  string
 	Units   int64
-	Until   time.Time
-	Waiting bool
+	Until   time.Time // the analysis includes outcomes up to this time
+	Waiting bool      // the follow-up period has not ended, so the analysis has no results yet
 }
 
 // analysisRows converts interim analyses to rows, using the display names of treatments and metrics.
-func analysisRows(all []content.AnalysisSummary, names content.Names) (rows []analysisRow) {
-	for _, a := range all {
+func analysisRows(analyses []content.AnalysisSummary, names content.Names) (rows []analysisRow) {
+	for _, a := range analyses {
 		row := analysisRow{Name: a.Name, Metric: names.Metric(a.Metric), Units: a.Units, Until: a.Until, Waiting: a.Metric == ""}
 		if row.Waiting {
-			row.First, row.Verdict = true, label{"none", "◷", "waits for outcomes"}
+			row.First, row.Verdict = true, label{"none", "◷", "waiting for outcomes"}
 			rows = append(rows, row)
 		}
 		for i, r := range a.Results {

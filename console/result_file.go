@@ -12,9 +12,9 @@ import (
 // columns.
 type exportValues struct {
 	Value, Currency, Units, Converted, Weighted string
-	Change, Low, High, ChangeIn                 string
+	Change, Low, High, ChangeIn                 string // the lift or difference, its confidence interval, and its unit of measurement
 	Baseline                                    string // the control's value in the periods in which the treatment enrolled units
-	P, Likely                                   string
+	P, Likely                                   string // the p-value, and the chance to beat control
 }
 
 func (f *exportValues) setResult(r content.Result, scale content.Scale) {
@@ -66,7 +66,7 @@ func (row *resultRow) StepColumns() string {
 func isResultFile(name string) bool { return name == "result.csv" || name == "result.xlsx" }
 
 // cells returns all metrics as one table for a download. If parts is not empty, it is the heading of an extra first
-// column with the breakdown's groups.
+// column with the breakdown's groups. The column names are a released format, and differ from the page's headings.
 func (out *result) cells(parts string) [][]sheetCell {
 	const columns = "Metric,Measures,Treatment,Control,Value,Currency,Units,Converted,Weighted,Verdict," +
 		"Against the control,Interval from,Interval to,Change in,p,Likely better,Control in the same periods"
@@ -76,19 +76,19 @@ func (out *result) cells(parts string) [][]sheetCell {
 	for name := range strings.SplitSeq(columns, ",") {
 		head = append(head, text(name))
 	}
-	all := [][]sheetCell{head}
+	rows := [][]sheetCell{head}
 	for _, m := range out.Metrics {
 		for _, r := range m.Rows {
 			f := r.File
-			all = append(all, []sheetCell{
+			rows = append(rows, []sheetCell{
 				text(r.Part), text(m.Name), text(m.What), text(r.Treatment), text(map[bool]string{true: "yes"}[r.Control]),
 				number(f.Value), text(f.Currency), number(f.Units), number(f.Converted), text(f.Weighted), text(r.Verdict.Text),
 				number(f.Change), number(f.Low), number(f.High), text(f.ChangeIn), number(f.P), number(f.Likely), number(f.Baseline),
 			})
 		}
 	}
-	for i := 0; parts == "" && i < len(all); i++ {
-		all[i] = all[i][1:]
+	for i := 0; parts == "" && i < len(rows); i++ {
+		rows[i] = rows[i][1:]
 	}
-	return all
+	return rows
 }

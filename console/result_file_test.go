@@ -77,11 +77,11 @@ func TestResult_ofALateTreatment(t *testing.T) {
 	if c.Lift.Interval.Low != -1 || c.Watched.Lift.Low != -1 {
 		t.Errorf("the lift's intervals are %+v and %+v, want both to start at -100 %%", c.Lift.Interval, c.Watched.Lift)
 	}
-	has(t, s.read("/console/experiments/late/steps/stop"), "Everybody gets third")
+	has(t, s.read("/console/experiments/late/steps/stop"), "Ship third to everyone")
 	d.Treatments[2].Weight, d.Treatments[2].Emptied = 0, true
 	_, err = s.store.ReviseExperiment(experiment.WithNote(t.Context(), experiment.Note{AcceptBias: true}), d, 0)
 	check(t, err)
-	has(t, s.read("/console/experiments/late/steps/stop"), "Everybody gets third (withdrawn during the run)")
+	has(t, s.read("/console/experiments/late/steps/stop"), "Ship third to everyone (withdrawn during the run)")
 }
 
 // The result, its history and their files list the analyses of a plan, and a breakdown by an outcome has a warning.
@@ -95,7 +95,7 @@ func TestResult_analysesAndWarnings(t *testing.T) {
 	ids := slices.Concat(s.crowd(t, "plan", "old", daysAgo(3), 500, 50), s.crowd(t, "plan", "new", daysAgo(3), 500, 110))
 	s.come(t, daysAgo(2), "coupon", "yes", ids[:50])
 	for _, path := range []string{"/console/experiments/plan?wait=1", "/console/experiments/plan/history?wait=1"} {
-		has(t, s.read(path), "Analyses of the plan", "interim 2 of 4 1,000", "Customers Green 22 % ▲ better +120 %")
+		has(t, s.read(path), "Planned analyses", "interim 2 of 4 1,000", "Customers Green 22 % ▲ better +120 %")
 		if lines := s.file(t, path+"&download=analyses.csv"); len(lines) != 3 || !slices.Equal(lines[2][3:10], []string{"Customers", "Green", "22%", "", "120%", "%", "better"}) {
 			t.Errorf("the file of %s is %q", path, lines)
 		}
@@ -108,4 +108,24 @@ func TestResult_analysesAndWarnings(t *testing.T) {
 	page := s.read("/console/experiments/plan?wait=1")
 	has(t, page, "Customers is worse in Green than in the control")
 	lacks(t, page, "buyers is worse")
+}
+
+// A download keeps its released header row, although the page has different headings.
+func TestDownloads_keepReleasedHeaders(t *testing.T) {
+	t.Parallel()
+	api := newService(t)
+	s := shop{service: api, browser: newBrowser(t, api)}
+	const page = "/console/experiments/button"
+	has(t, s.read(page+"?wait=1"), "Expected Actual Assigned Exposed", "Lift", "95 % confidence interval p-value Chance to beat control")
+	has(t, s.read(page+"/history?wait=1"), "New units: blue", "buyers: green vs. control 95 % confidence interval")
+	for path, want := range map[string]string{
+		"?download=took-part.csv":    "Treatment,Should be,Is,Assigned,Saw it",
+		"/history?download=days.csv": "Day,New in blue,New in green,buyers: green against the control,Change in,Interval from,Interval to",
+		"?download=buyers.csv": "Treatment,Value,Currency,Units,Converted,Weighted,Control in the same periods," +
+			"Against the control,Change in,Verdict,Interval from,Interval to,p,Likely better",
+	} {
+		if got := strings.Join(s.file(t, page+path)[0], ","); got != want {
+			t.Errorf("%s has the header %q, want %q", path, got, want)
+		}
+	}
 }

@@ -96,11 +96,11 @@ func overviewOfAll(t *testing.T, s shop) {
 	s.crowd(t, "broken", "new", daysAgo(3), 60, 20)
 
 	s.cookies["xpd_zone"] = "UTC" // as the script sets it: the page does not wait for reports
-	has(t, s.read("/console/overview"), "2 results still to be brought up to date", "not worked out yet")
+	has(t, s.read("/console/overview"), "Updating 2 results", "not computed yet")
 	delete(s.cookies, "xpd_zone")
-	has(t, s.read("/console/overview?part=1&after=broken"), "not worked out yet", "+35 points")
-	has(t, s.read("/console/overview?wait=1"), "running or paused 2 with an answer 1 to look into 1", "the split is off 260 ⚠ cannot be trusted not in this run", "400 ▲ better +35 points buyers there is one")
-	has(t, s.read("/console/overview/lessons?wait=1"), "ended in the last 12 months 3 gave an answer 2 won 1", "better 1 33.3 %", "worse 1 33.3 %", "no difference 1 33.3 %")
+	has(t, s.read("/console/overview?part=1&after=broken"), "not computed yet", "+35 points")
+	has(t, s.read("/console/overview?wait=1"), "running or paused 2 with a conclusion 1 need attention 1", "the split is off 260 ⚠ unreliable not in this run", "400 ▲ better +35 points buyers there is one")
+	has(t, s.read("/console/overview/lessons?wait=1"), "ended in the last 12 months 3 had a significant result 2 won 1", "better 1 33.3 %", "worse 1 33.3 %", "no difference 1 33.3 %")
 	if got := column(s.file(t, "/console/overview/lessons?download=ended.csv&sort=ended.4"), 4); !slices.Equal(got, []string{"-77.8%", "4%", "'+35 points"}) {
 		t.Errorf("changes = %q", got)
 	}
@@ -258,10 +258,10 @@ func breakdownOfALargeRun(t *testing.T, s shop, pool *pgxpool.Pool) {
 	}
 	keeper := report.Keeper{DB: pgtest.DB{Pool: pool}, Experiments: s.store, Logger: slog.New(slog.DiscardHandler)}
 	ask(`INSERT INTO kept_run SELECT run_id, '', now()`)
-	has(t, s.read("/console/experiments/large"), "not kept up yet")
+	has(t, s.read("/console/experiments/large"), "no incremental aggregates yet")
 	check(t, keeper.Step(t.Context()))
 	const page = "/console/experiments/large/breakdown?by=device"
-	has(t, s.read(page), "not kept up yet", "takes roughly 10 seconds")
+	has(t, s.read(page), "no incremental aggregates yet", "takes roughly 10 seconds")
 	ask(`INSERT INTO kept_breakdown SELECT run_id, 'device', 0`)
 	has(t, s.get(page+"&part=1").Body.String(), "data-again")
 	check(t, keeper.Step(t.Context()))

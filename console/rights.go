@@ -65,7 +65,7 @@ func checkFormAccess(v *visit) error {
 		return nil
 	}
 	if !v.may(access.RoleOwner) {
-		return &client.Problem{Status: http.StatusForbidden, Detail: "to change experiments you need the role experimenter, or owner: ask an admin for it"}
+		return &client.Problem{Status: http.StatusForbidden, Detail: "editing experiments requires the role experimenter or owner: ask an admin for one of these roles"}
 	}
 	if !changes {
 		return nil
@@ -76,7 +76,7 @@ func checkFormAccess(v *visit) error {
 	if err != nil || v.mayChange(e.Owner) {
 		return err
 	}
-	return &client.Problem{Status: http.StatusForbidden, Detail: "you may change only the experiments of " + strings.Join(v.owners(), " and ")}
+	return &client.Problem{Status: http.StatusForbidden, Detail: "you can edit only experiments owned by " + strings.Join(v.owners(), " and ")}
 }
 
 // rightsPart holds the permissions and approvals that an experiment's page shows.
@@ -87,11 +87,11 @@ type rightsPart struct {
 	Changes    []change               // the changes that are not approved yet
 	Agreed     []experiment.Agreement // the approvals of the current version
 	Mine       bool                   // the viewer has approved the current version
-	MayAgree   bool
-	Definition string
-	Nameless   bool // there is no sign-in, so nobody can approve
+	MayAgree   bool                   // the viewer may approve the current version
+	Definition string                 // the current version as JSON, for the approver
+	Nameless   bool                   // there is no sign-in, so nobody can approve
 
-	started bool
+	started bool // the experiment has a run
 }
 
 func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPart, error) {
@@ -103,11 +103,11 @@ func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPa
 	if p.Review.Domain == "" {
 		return p, nil
 	}
-	whole, err := json.MarshalIndent(e.Definition, "", "  ")
+	definition, err := json.MarshalIndent(e.Definition, "", "  ")
 	if err != nil {
 		return p, err
 	}
-	p.Changes, p.Definition = newChanges(p.Review.Changes), string(whole)
+	p.Changes, p.Definition = newChanges(p.Review.Changes), string(definition)
 	for _, a := range p.Review.Agreements {
 		if a.Version == e.Version && !a.Lapsed {
 			p.Agreed = append(p.Agreed, a)
@@ -119,12 +119,13 @@ func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPa
 	return p, nil
 }
 
-// Allows reports whether the viewer's rights and the approvals permit a step now. A new run is offered even without
-// approval, because its page says whom to ask.
+// Allows reports whether the viewer's rights and the approvals permit a state transition now. A new run is offered even
+// without approval, because its page says whom to ask.
 func (p rightsPart) Allows(step client.Step) bool {
-	alone := p.Review.Waits || step == client.Start && p.Mine && len(p.Agreed) == 1
+	// The only approver of a draft may not also start it.
+	lacksApproval := p.Review.Waits || step == client.Start && p.Mine && len(p.Agreed) == 1
 	goesLive := step == client.Start || step == client.Resume || step == client.SwitchOn && p.started
-	return p.MayChange && (!alone || !goesLive)
+	return p.MayChange && (!lacksApproval || !goesLive)
 }
 
 // HeldBack returns the reason why xpd automatically paused the experiment or switched it off, if that was the latest
@@ -148,7 +149,7 @@ func changeApproval(v *visit) (err error) {
 		_, err = v.api.Approvals().Approve(ctx, key, versionOf(v.r), v.r.PostFormValue("reason"))
 	}
 	if p, ok := asProblem(err); ok && p.Type == client.ProblemStaleETag {
-		return &client.Problem{Status: p.Status, Title: "You have not agreed", Detail: problemText(p)}
+		return &client.Problem{Status: p.Status, Title: "Your approval was not recorded", Detail: problemText(p)}
 	}
 	if err != nil {
 		return err

@@ -120,7 +120,7 @@ func TestSharedResult_showsNothingElse(t *testing.T) {
 	for _, more := range []string{"", "&run=2&by=device"} {
 		w := guest.get(link + more)
 		has(t, flat(w.Body.String()), "buyers", "30 %")
-		lacks(t, flat(w.Body.String()), "a plan of ours", "Search", "History", "Who gets what", "of 77", "Run 2")
+		lacks(t, flat(w.Body.String()), "a plan of ours", "Search", "History", "Audience and treatments", "of 77", "Run 2")
 		lacks(t, w.Body.String(), "<form")
 		for _, found := range addresses.FindAllStringSubmatch(w.Body.String(), -1) {
 			if to := found[1]; !strings.HasPrefix(to, "/console/static/") && !strings.Contains(to, "link=") && to != "/console/" {

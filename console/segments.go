@@ -29,23 +29,23 @@ func segmentRows(ctx context.Context, v *visit) ([]segmentRow, error) {
 	if err != nil || len(segments) == 0 {
 		return nil, err
 	}
-	all, err := v.api.Experiments(ctx, "")
-	rules, asks := map[string]string{}, map[[2]string]bool{}
+	experiments, err := v.api.Experiments(ctx, "")
+	rules, references := map[string]string{}, map[[2]string]bool{}
 	for _, g := range segments {
 		rules[g.Key] = g.Rule
 	}
-	for _, e := range all {
+	for _, e := range experiments {
 		for texts := []string{e.Eligible}; len(texts) > 0; texts = texts[1:] {
 			for _, found := range segmentReference.FindAllStringSubmatch(texts[0], -1) {
-				if pair := [2]string{e.Key, found[1]}; !asks[pair] {
-					asks[pair], texts = true, append(texts, rules[found[1]])
+				if pair := [2]string{e.Key, found[1]}; !references[pair] {
+					references[pair], texts = true, append(texts, rules[found[1]])
 				}
 			}
 		}
 	}
 	rows := make([]segmentRow, len(segments))
 	for i, g := range segments {
-		rows[i] = segmentRow{g, findDependents(all, func(e client.Experiment) bool { return asks[[2]string{e.Key, g.Key}] })}
+		rows[i] = segmentRow{g, findDependents(experiments, func(e client.Experiment) bool { return references[[2]string{e.Key, g.Key}] })}
 	}
 	return rows, err
 }
@@ -125,15 +125,17 @@ func (p *segmentPage) save(v *visit, taken func(string) bool) (done string, err 
 	if !experiment.NoteOf(ctx).DryRun {
 		return "saved", nil
 	}
-	who := "is on its list"
+	criteria := "are on its ID list"
 	if g.Rule != "" {
-		who = "matches its rule or " + who
+		criteria = "match its rule or " + criteria
 	}
-	p.setPreview(fmt.Sprintf("Whoever %s is in the segment. A rule asks for it as segment(%q).", who, g.Key), experiment.SegmentChanges(p.Is.Segment, g, experiment.ListChange{}))
+	text := fmt.Sprintf("The segment contains all units that %s. Targeting rules refer to the segment as segment(%q).", criteria, g.Key)
+	p.setPreview(text, experiment.SegmentChanges(p.Is.Segment, g, experiment.ListChange{}))
 	return "", nil
 }
 
-// replaceList replaces the segment's list with the typed IDs and the IDs in the uploaded file.
+// replaceList replaces the segment's list with the typed IDs and the IDs in the uploaded file, or clears the list if
+// empty is true. It returns a key for doneText, or "" after a validation error.
 func (p *segmentPage) replaceList(v *visit, empty bool) (done string, err error) {
 	p.Type, p.IDs = v.posted("type"), v.posted("ids")
 	text := p.IDs
@@ -147,7 +149,7 @@ func (p *segmentPage) replaceList(v *visit, empty bool) (done string, err error)
 	if empty {
 		text = ""
 	} else if text == "" {
-		p.Problems["ids"] = "Type an id a line, or choose a file that has them."
+		p.Problems["ids"] = "Enter one ID per line, or select a file of IDs."
 		return "", nil
 	}
 	ctx := experiment.WithNote(v.ctx, experiment.Note{Reason: p.Reason})

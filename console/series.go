@@ -20,9 +20,9 @@ type seriesPage struct { //nolint:recvcheck // templates receive it by value
 	Problems problems
 	Series   *content.Series
 	Charts   []chart
-	Head     []string
-	Lines    [][]string
-	Dated    []note
+	Head     []string   // the headings of the table
+	Lines    [][]string // the rows of the table
+	Dated    []note     // the notes that are marked in the charts
 }
 
 // File returns the URL of the full series as CSV, including the currencies that the page omits.
@@ -36,12 +36,12 @@ func (p seriesPage) Ask(name, label, value, kind string) field {
 func (c *console) serveSeries(v *visit) error {
 	q := v.seriesQuery()
 	page := seriesPage{SeriesQuery: q, Problems: problems{}}
-	all, err := v.api.Experiments(v.ctx, "")
+	experiments, err := v.api.Experiments(v.ctx, "")
 	if err != nil {
 		return err
 	}
 	var names content.Names
-	for _, e := range all {
+	for _, e := range experiments {
 		if e.Key == q.Experiment {
 			names = content.NamesOf(e.Definition)
 		}
@@ -62,7 +62,7 @@ func (c *console) serveSeries(v *visit) error {
 	}
 	if page.Field != "" && !v.r.URL.Query().Has(partParam) {
 		page.Problems[page.Field], page.Problem = page.Problem, ""
-		return v.show(http.StatusUnprocessableEntity, "figures", "Figures", page)
+		return v.show(http.StatusUnprocessableEntity, "figures", "Time series", page)
 	}
 	if q.Experiment != "" && page.Charts != nil {
 		notes, err := v.loadNotes(v.ctx, q.Experiment)
@@ -71,7 +71,7 @@ func (c *console) serveSeries(v *visit) error {
 		}
 		page.Dated = markCharts(page.Charts, notes, false)
 	}
-	return v.showOrPart("figures", "Figures", page)
+	return v.showOrPart("figures", "Time series", page)
 }
 
 func (p *seriesPage) fill(s content.Series, names content.Names) {
@@ -119,14 +119,14 @@ func seriesCharts(s content.Series) []chart {
 		show func(float64) string
 		of   func(content.SeriesPoint) float64
 	}
-	whole := func(v float64) string { return significant(v, 4) }
-	all := []figure{
-		{"Sessions", whole, func(p content.SeriesPoint) float64 { return float64(p.Sessions) }},
-		{"People who did anything", whole, func(p content.SeriesPoint) float64 { return float64(p.Units) }},
-		{"Orders", whole, func(p content.SeriesPoint) float64 { return float64(p.Orders) }},
+	formatCount := func(v float64) string { return significant(v, 4) }
+	quantities := []figure{
+		{"Sessions", formatCount, func(p content.SeriesPoint) float64 { return float64(p.Sessions) }},
+		{"Active users", formatCount, func(p content.SeriesPoint) float64 { return float64(p.Units) }},
+		{"Orders", formatCount, func(p content.SeriesPoint) float64 { return float64(p.Orders) }},
 	}
 	if s.Event != "" {
-		all = append(all, figure{"Events “" + s.Event + "”", whole, func(p content.SeriesPoint) float64 {
+		quantities = append(quantities, figure{"Events “" + s.Event + "”", formatCount, func(p content.SeriesPoint) float64 {
 			if p.Events == nil {
 				return 0
 			}
@@ -139,13 +139,13 @@ func seriesCharts(s content.Series) []chart {
 				continue
 			}
 			show := func(v float64) string { return formatMoney(v, m.Currency) }
-			all = append(all,
+			quantities = append(quantities,
 				figure{"Sales in " + m.Currency, show, func(p content.SeriesPoint) float64 { return float64(p.Money[i].Sales) }},
 				figure{"Discounts in " + m.Currency, show, func(p content.SeriesPoint) float64 { return float64(p.Money[i].Discounts) }})
 		}
 	}
 	var out []chart
-	for _, f := range all {
+	for _, f := range quantities {
 		if c := newChart(f.name, f.show, s, f.of); c.Lines != nil {
 			out = append(out, c)
 		}

@@ -24,7 +24,7 @@ const (
 )
 
 // errCSRF means that a form did not come from a console page.
-var errCSRF = errors.New("this form has not come from the console, or is from before you signed in: go back, load the page again, and send it once more")
+var errCSRF = errors.New("the form did not come from the console, or was loaded before you signed in: go back, reload the page and submit the form again")
 
 // newCookie returns an HttpOnly, same-site cookie for the console's paths. An empty value deletes the cookie.
 func newCookie(r *http.Request, name, value string, life time.Duration) *http.Cookie {
@@ -50,18 +50,18 @@ func cookieValue(r *http.Request, name string) string {
 // csrfToken returns the token that this browser's forms must include to prevent cross-site request forgery. It sets the
 // cookie first if the browser has none.
 func csrfToken(w http.ResponseWriter, r *http.Request) string {
-	if had := cookieValue(r, formCookie); len(had) >= len(rand.Text()) {
-		return had
+	if existing := cookieValue(r, formCookie); len(existing) >= len(rand.Text()) {
+		return existing
 	}
-	made := rand.Text()
-	http.SetCookie(w, newCookie(r, formCookie, made, 30*24*time.Hour))
-	return made
+	token := rand.Text()
+	http.SetCookie(w, newCookie(r, formCookie, token, 30*24*time.Hour))
+	return token
 }
 
 // checkCSRF returns errCSRF for a form that did not come from a console page.
 func (c *console) checkCSRF(r *http.Request) error {
-	had := cookieValue(r, formCookie)
-	if c.origins.Check(r) != nil || had == "" || subtle.ConstantTimeCompare([]byte(had), []byte(r.PostFormValue("form"))) != 1 {
+	existing := cookieValue(r, formCookie)
+	if c.origins.Check(r) != nil || existing == "" || subtle.ConstantTimeCompare([]byte(existing), []byte(r.PostFormValue("form"))) != 1 {
 		return errCSRF
 	}
 	return nil
@@ -101,17 +101,17 @@ func (c *console) signIn(v *visit) error {
 // logs invalid tokens.
 func explainRefusedToken(v *visit, token string) string {
 	if token == "" {
-		return "Paste the token that you were given."
+		return "Enter your access token."
 	}
 	api, err := v.c.apiClient(v.r, token)
 	if err != nil {
-		return "This is no token: one begins with xpd_ and has no blanks in it."
+		return "This is not a valid token. A token starts with xpd_ and contains no spaces."
 	}
 	_, err = api.Layers(v.ctx)
 	if p, ok := asProblem(err); ok && p.Status != http.StatusForbidden {
 		return sentence(p.Detail)
 	}
-	return "This token is not for the console: ask for one with the role viewer, experimenter, assign or dba."
+	return "This token does not grant access to the console. Ask for a token with the role viewer, experimenter, assign or dba."
 }
 
 // firstPage returns the first page that roles allow.

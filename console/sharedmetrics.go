@@ -14,11 +14,11 @@ import (
 type sharedRow struct {
 	experiment.SharedMetric
 
-	What, Role   string
-	Users, Older dependents
+	What, Role   string     // What describes what the metric measures
+	Users, Older dependents // the experiments that use the metric, and those whose run has an older definition
 }
 
-func newSharedRow(m experiment.SharedMetric, all []client.Experiment) sharedRow {
+func newSharedRow(m experiment.SharedMetric, experiments []client.Experiment) sharedRow {
 	row := sharedRow{SharedMetric: m, What: describeMetric(m.Metric)}
 	for _, role := range metricRoles() {
 		if role.Key == metricRole(m.Metric) {
@@ -35,28 +35,28 @@ func newSharedRow(m experiment.SharedMetric, all []client.Experiment) sharedRow 
 			})
 		}
 	}
-	row.Users = findDependents(all, has(false))
+	row.Users = findDependents(experiments, has(false))
 	row.Older = findDependents(row.Users, has(true))
 	return row
 }
 
-func loadMetricsAndExperiments(ctx context.Context, v *visit) (shared []experiment.SharedMetric, all []client.Experiment, err error) {
+func loadMetricsAndExperiments(ctx context.Context, v *visit) (shared []experiment.SharedMetric, experiments []client.Experiment, err error) {
 	if shared, err = v.api.SharedMetrics().List(ctx); err == nil && len(shared) > 0 {
-		all, err = v.api.Experiments(ctx, "")
+		experiments, err = v.api.Experiments(ctx, "")
 	}
-	return shared, all, err
+	return shared, experiments, err
 }
 
 func listSharedMetrics(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	shared, all, err := loadMetricsAndExperiments(ctx, v)
+	shared, experiments, err := loadMetricsAndExperiments(ctx, v)
 	if err != nil {
 		return err
 	}
 	rows := make([]sharedRow, len(shared))
 	for i, m := range shared {
-		rows[i] = newSharedRow(m, all)
+		rows[i] = newSharedRow(m, experiments)
 	}
 	return v.show(http.StatusOK, "metrics", "Shared metrics", rows)
 }
@@ -79,7 +79,7 @@ func (p *sharedPage) Form() metricForm {
 func editSharedMetric(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	shared, all, err := loadMetricsAndExperiments(ctx, v)
+	shared, experiments, err := loadMetricsAndExperiments(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func editSharedMetric(v *visit) error {
 		if find(key) < 0 {
 			return notFoundError("shared metric", key)
 		}
-		p.Is = newSharedRow(shared[find(key)], all)
+		p.Is = newSharedRow(shared[find(key)], experiments)
 		p.Users, title = p.Is.Users, p.Is.Title()
 	}
 	done := ""
@@ -120,8 +120,8 @@ func (p *sharedPage) save(ctx context.Context, v *visit, taken func(string) bool
 	p.Draft, p.Description, p.Default = readMetricDraft(v.r.PostForm, ""), v.posted("description"), v.r.PostForm.Has("default")
 	d := p.Draft
 	if d.Shared = false; p.New {
-		called := keyAndName{d.Key, d.Name}.normalized()
-		d.Key, d.Name = p.newKey("name", called.Key, taken), called.Name
+		names := keyAndName{d.Key, d.Name}.normalized()
+		d.Key, d.Name = p.newKey("name", names.Key, taken), names.Name
 	} else {
 		d.Key = p.Is.Key
 	}
@@ -139,12 +139,12 @@ func (p *sharedPage) save(ctx context.Context, v *visit, taken func(string) bool
 	if !experiment.NoteOf(ctx).DryRun {
 		return "saved", nil
 	}
-	p.Preview = &preview{Text: sentence(m.Title() + " is: " + describeMetric(m.Metric))}
+	p.Preview = &preview{Text: sentence(m.Title() + " measures: " + describeMetric(m.Metric))}
 	if m.Default {
-		p.Preview.Text += " Every new experiment begins with it."
+		p.Preview.Text += " The metric is added to every new experiment."
 	}
 	if n := len(findDependents(p.Users, func(e client.Experiment) bool { return e.Run != nil })); n > 0 {
-		p.Preview.Text += fmt.Sprintf(" Experiments that have begun with it, %d now, keep the definition that they have.", n)
+		p.Preview.Text += fmt.Sprintf(" Experiments that have already started with this metric (currently %d) keep their definition.", n)
 	}
 	return "", nil
 }

@@ -10,7 +10,7 @@ import (
 )
 
 type sinksPage struct {
-	Place   *pipeline.Place
+	Place   *pipeline.Place // the offset of the latest change in the export stream, or nil
 	Sinks   []sinkRow
 	Problem string
 	Name    string // the name of a new sink that was refused, to refill the form
@@ -20,7 +20,7 @@ type sinkRow struct {
 	pipeline.Status
 
 	Label label
-	Kept  string
+	Kept  string // the size of the backlog, and its limit
 }
 
 func (c *console) sinks(v *visit) error { return v.showSinks(http.StatusOK, sinksPage{}) }
@@ -28,12 +28,12 @@ func (c *console) sinks(v *visit) error { return v.showSinks(http.StatusOK, sink
 func (v *visit) showSinks(status int, page sinksPage) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	all, err := v.api.Sinks().List(ctx)
+	list, err := v.api.Sinks().List(ctx)
 	if err != nil {
 		return err
 	}
-	page.Place = all.Place
-	for _, s := range all.Sinks {
+	page.Place = list.Place
+	for _, s := range list.Sinks {
 		row := sinkRow{Status: s, Label: label{"ok", "✓", s.State()}, Kept: words.Size(s.Backlog) + " of " + words.Size(s.MaxBacklog)}
 		switch {
 		case s.Error != "":
@@ -48,15 +48,15 @@ func (v *visit) showSinks(status int, page sinksPage) error {
 
 func (c *console) changeSink(v *visit) error {
 	sinks, name, page := v.api.Sinks(), strings.TrimSpace(v.r.PostFormValue("name")), sinksPage{}
-	refuse := func(why string) error {
-		page.Problem = "Nothing was done: " + why
+	refuse := func(reason string) error {
+		page.Problem = "Nothing was changed: " + reason
 		return v.showSinks(http.StatusUnprocessableEntity, page)
 	}
 	var from *time.Time
 	if text := v.r.PostFormValue("from"); text != "" {
 		t, err := time.ParseInLocation("2006-01-02T15:04", text, v.zone)
 		if err != nil {
-			return refuse("the time is none.")
+			return refuse("the start time is not a valid date and time.")
 		}
 		from = &t
 	}
@@ -77,7 +77,7 @@ func (c *console) changeSink(v *visit) error {
 	default:
 		return errNoPage
 	}
-	if p, answered := asProblem(err); answered && (p.Status == http.StatusUnprocessableEntity || p.Status == http.StatusConflict) {
+	if p, isProblem := asProblem(err); isProblem && (p.Status == http.StatusUnprocessableEntity || p.Status == http.StatusConflict) {
 		return refuse(p.Detail)
 	}
 	if err != nil {

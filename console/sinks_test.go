@@ -36,7 +36,7 @@ func TestSinks(t *testing.T) {
 	f.Handle("/v1/sinks", routes)
 	f.Handle("/v1/sinks/", routes)
 	b := newBrowser(t, f)
-	shows(t, b.get("/console/sinks").Body.String(), "There is none yet")
+	shows(t, b.get("/console/sinks").Body.String(), "No sinks yet")
 	for _, step := range []struct {
 		form   url.Values
 		status int
@@ -46,7 +46,7 @@ func TestSinks(t *testing.T) {
 		{url.Values{"do": {"add"}, "to": {"/" + nasty}}, http.StatusSeeOther, "copying definitions"},
 		{url.Values{"do": {"pause"}}, http.StatusSeeOther, "Resume"},
 		{url.Values{"do": {"resume"}}, http.StatusSeeOther, "Pause"},
-		{url.Values{"do": {"replay"}, "from": {"soon"}}, http.StatusUnprocessableEntity, "the time is none"},
+		{url.Values{"do": {"replay"}, "from": {"soon"}}, http.StatusUnprocessableEntity, "the start time is not a valid date and time"},
 		{url.Values{"do": {"replay"}, "from": {"2026-05-04T10:00"}}, http.StatusSeeOther, "0 B of 1 GB"},
 	} {
 		step.form.Set("name", "lake")

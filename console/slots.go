@@ -8,9 +8,9 @@ import (
 )
 
 // freeSlots returns the slots of a layer that are not owned by any experiment other than key.
-func freeSlots(layer, key string, all []client.Experiment) []experiment.SlotRange {
+func freeSlots(layer, key string, experiments []client.Experiment) []experiment.SlotRange {
 	var taken []experiment.SlotRange
-	for _, e := range all {
+	for _, e := range experiments {
 		if e.Layer == layer && e.Key != key && e.State.OwnsSlots() {
 			taken = append(taken, e.Slots...)
 		}
@@ -20,10 +20,10 @@ func freeSlots(layer, key string, all []client.Experiment) []experiment.SlotRang
 
 // subtractSlots returns the slots of a that are not in b, in their original order.
 func subtractSlots(a, b []experiment.SlotRange) []experiment.SlotRange {
-	for _, gone := range b {
+	for _, removed := range b {
 		var left []experiment.SlotRange
 		for _, r := range a {
-			for _, part := range []experiment.SlotRange{{From: r.From, To: min(r.To, gone.From)}, {From: max(r.From, gone.To), To: r.To}} {
+			for _, part := range []experiment.SlotRange{{From: r.From, To: min(r.To, removed.From)}, {From: max(r.From, removed.To), To: r.To}} {
 				if part.From < part.To {
 					left = append(left, part)
 				}
@@ -34,13 +34,13 @@ func subtractSlots(a, b []experiment.SlotRange) []experiment.SlotRange {
 	return a
 }
 
-// allocateSlots returns want slots. It uses the slots in has first, so that as few units as possible join or leave, and
+// allocateSlots returns count slots. It uses the owned slots first, so that as few units as possible join or leave, and
 // then free slots. It returns fewer slots if there are not enough.
-func allocateSlots(has, free []experiment.SlotRange, want int) []experiment.SlotRange {
+func allocateSlots(owned, free []experiment.SlotRange, count int) []experiment.SlotRange {
 	out := []experiment.SlotRange{} // the API distinguishes an empty list from null
-	for _, r := range slices.Concat(has, subtractSlots(free, has)) {
-		r.To = min(r.To, r.From+want)
-		want -= r.To - r.From
+	for _, r := range slices.Concat(owned, subtractSlots(free, owned)) {
+		r.To = min(r.To, r.From+count)
+		count -= r.To - r.From
 		if r.From < r.To {
 			out = append(out, r)
 		}

@@ -52,11 +52,11 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 		{"experiments", "Rows 1 to 50"},
 		{"experiments?state=all&sort=experiments.0.down&rows=experiments.2", "Rows 51 to"},
 		{"experiments?q=team+3", "Team 3"},
-		{"experiments/large", "The split is as it should be"},
-		{"experiments/large/summary?part=1", "took part"},
-		{"experiments/experiment_0", "Who gets what"},
+		{"experiments/large", "The sample ratio mismatch (SRM) check passed"},
+		{"experiments/large/summary?part=1", " exposed"},
+		{"experiments/experiment_0", "Audience and treatments"},
 		{"experiments/large/breakdown", "country"},
-		{"experiments/large/breakdown?by=device", "not kept up yet"},
+		{"experiments/large/breakdown?by=device", "no incremental aggregates yet"},
 		{"experiments/large/history", ""},
 		{"experiments/large/edit", ""},
 		{"experiments/large/steps/stop", ""},
@@ -64,8 +64,8 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 		{"experiments/large/links", ""},
 		{"new-experiment", ""},
 		{"new-experiment?copy=large", ""},
-		{"overview", "In common"},
-		{"overview/lessons", "gave an answer"},
+		{"overview", "Consequence"},
+		{"overview/lessons", "had a significant result"},
 		{"power", ""},
 		{"power?lift=10&rate=4&units_per_day=5000", "78,9"},
 		{"power?lift=1&experiment=large", ""},
@@ -87,7 +87,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 	for _, path := range []string{"experiments/experiment_0?", "experiments/large/history?", "figures?", "power?lift=1&experiment=large&"} {
 		began := time.Now()
 		page := b.get("/console/" + path + "part=1").Body.String()
-		say("%-70s %8s %s", path, time.Since(began).Round(time.Millisecond), map[bool]string{true: "gives up"}[strings.Contains(page, "takes too long")])
+		say("%-70s %8s %s", path, time.Since(began).Round(time.Millisecond), map[bool]string{true: "gives up"}[strings.Contains(page, "timed out")])
 	}
 	b.keep(content.Settings{By: "country"}, `INSERT INTO kept_breakdown SELECT run_id, 'country', 0 FROM experiment WHERE key = 'large'`)
 	b.page("experiments/large/breakdown?by=country", "other values")

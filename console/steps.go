@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -23,37 +24,43 @@ type stepLink struct {
 // stepTexts holds the texts that describe a state transition.
 type stepTexts struct {
 	Button  string
-	Ask     string
-	Explain string
-	Done    string
+	Ask     string // the heading of the confirmation page
+	Explain string // the effect of the transition
+	Done    string // the message after the transition
 }
 
+// textsOf returns the texts of a state transition, and reports whether the transition exists.
 func textsOf(s client.Step) (stepTexts, bool) {
 	texts, ok := map[client.Step]stepTexts{
 		client.Start: {
-			"Start", "Start this experiment?",
-			"From now on everybody who comes and is meant to take part gets a treatment, and keeps it.", "It has started.",
+			"Start experiment", "Start this experiment?",
+			"From now on, eligible units are enrolled. Each enrolled unit gets a treatment and keeps it.", "The experiment has started.",
 		},
 		client.Pause: {
-			"Pause", "Pause this experiment?",
-			"Nobody new joins. Those who have a treatment keep it, and what they do still counts.", "It is paused.",
+			"Pause experiment", "Pause this experiment?",
+			"No new units are enrolled. Enrolled units keep their treatments, and their events are still counted.", "The experiment is paused.",
 		},
-		client.Resume: {"Resume", "Resume this experiment?", "New people join again.", "It goes on."},
-		client.Stop:   {"Stop", "Stop this experiment?", "Outcomes after the stop do not count. To let the last users convert, pause now and stop later. Choose what people get from now on:", "It has stopped."},
+		client.Resume: {"Resume experiment", "Resume this experiment?", "New units are enrolled again.", "The experiment has resumed."},
+		client.Stop: {
+			"Stop experiment", "Stop this experiment?",
+			"Outcomes after the stop are not counted. To let the last users convert, pause now and stop later. Select what users get from now on:",
+			"The experiment has stopped.",
+		},
 		client.Archive: {
-			"Archive", "Archive this experiment?",
-			"Nobody gets anything from it any more, and it cannot be changed again. Its result stays.", "It is archived.",
+			"Archive experiment", "Archive this experiment?",
+			"An archived experiment serves no treatments and cannot be changed. Its results stay available.", "The experiment is archived.",
 		},
 		client.SwitchOff: {
-			"Switch off", "Switch all treatments off?",
-			"At once nobody gets a treatment any more, such as when one does harm. Nothing is lost: switch it on again, and everybody has what they had.",
-			"It is switched off: nobody gets a treatment.",
+			"Switch off", "Switch off all treatments?",
+			"The kill switch immediately stops serving all treatments, for example when a treatment causes harm. " +
+				"Assignments are kept, so every unit gets its previous treatment when you switch the experiment on again.",
+			"The experiment is switched off. No unit gets a treatment.",
 		},
-		client.SwitchOn: {"Switch on", "Switch the treatments on again?", "Everybody gets the treatment again that they had.", "It is switched on again."},
+		client.SwitchOn: {"Switch on", "Switch the treatments on again?", "Every unit gets its previous treatment again.", "The experiment is switched on again."},
 		client.NewRun: {
-			"New run", "Begin a new run?",
-			"Everybody is drawn anew, and may get another treatment than before. The result begins at nothing; that of the run before stays on this page.",
-			"A new run has begun.",
+			"Start new run", "Start a new run?",
+			"All units are randomized again and may get a different treatment. The new run starts with no data. The results of the previous run stay available.",
+			"A new run has started.",
 		},
 	}[s]
 	return texts, ok
@@ -64,7 +71,8 @@ func textsOf(s client.Step) (stepTexts, bool) {
 func textsInState(s client.Step, state experiment.State) stepTexts {
 	if s == client.Stop && state == experiment.StateStopped {
 		return stepTexts{
-			Button: "Ship treatment", Ask: "Ship a treatment?", Explain: "The experiment has stopped, and its result stays as it is. Choose what people get from now on:",
+			Button: "Ship treatment", Ask: "Ship a treatment?",
+			Explain: "The experiment has stopped, and its results do not change. Select what users get from now on:",
 		}
 	}
 	texts, _ := textsOf(s)
@@ -88,6 +96,7 @@ func stepsFrom(e client.Experiment) []stepLink {
 	return links
 }
 
+// stepPage is the confirmation page of a state transition, which the API calls a step.
 type stepPage struct {
 	client.Experiment
 	stepTexts
@@ -96,7 +105,7 @@ type stepPage struct {
 	Reason  string
 	Outcome string // the selected outcome: keep, revert or ship:TREATMENT
 	Better  string // the winning treatment according to the report
-	Answer  string
+	Answer  string // the report's conclusion
 	Preview []change
 	Problem string
 
@@ -129,7 +138,7 @@ func (v *visit) showStepForm(status int, problem string) error {
 		return err
 	}
 	if at := page.Start; page.Step == client.Start && at != nil && at.After(v.c.Now()) {
-		page.Explain = "Nobody gets anything before " + dayAndTime(*at, v.zone) + ". From then on everybody who comes and is meant to take part gets a treatment, and keeps it."
+		page.Explain = "No unit is enrolled before " + dayAndTime(*at, v.zone) + ". From then on, each eligible unit gets a treatment and keeps it."
 	}
 	if page.Step == client.SwitchOn && page.State == experiment.StateStopped && !page.Experiment.Outcome.Keep {
 		page.Explain = explainStoppedSwitchOn(page.Experiment.Outcome)
@@ -137,13 +146,13 @@ func (v *visit) showStepForm(status int, problem string) error {
 	if page.Step == client.Stop {
 		page.addRecommendation(ctx, v)
 	} else if problem == "" {
-		would, err := v.api.MoveExperiment(experiment.WithNote(ctx, experiment.Note{DryRun: true}), page.Key, page.Step, page.Version)
+		dryRun, err := v.api.MoveExperiment(experiment.WithNote(ctx, experiment.Note{DryRun: true}), page.Key, page.Step, page.Version)
 		if p, ok := asProblem(err); ok && p.Status < http.StatusInternalServerError && p.Status != http.StatusForbidden {
 			page.Problem = sentence(p.Detail)
 		} else if err != nil {
 			return err
 		}
-		page.Preview, page.Warnings = newChanges(would.Changes), dependentWarnings(would.Warnings)
+		page.Preview, page.Warnings = newChanges(dryRun.Changes), dependentWarnings(dryRun.Warnings)
 	}
 	return v.show(status, "step", page.Button+" "+page.Title(), page)
 }
@@ -156,7 +165,7 @@ func explainStoppedSwitchOn(o experiment.Outcome) string {
 	case o.Ship != "":
 		return "The experiment has stopped. Switching it on ships " + o.Ship + " to the tested audience."
 	}
-	return "The experiment has stopped and ships nothing, so nobody gets a treatment."
+	return "The experiment has stopped and ships nothing, so no unit gets a treatment."
 }
 
 // dependentWarnings returns the API's warnings about experiments that require this experiment.
@@ -218,6 +227,7 @@ func (p *stepPage) addRecommendation(ctx context.Context, v *visit) {
 	}
 }
 
+// takeStep applies the state transition that the user confirmed.
 func (c *console) takeStep(v *visit) error {
 	key, step := v.r.PathValue("key"), client.Step(v.r.PathValue("step"))
 	if _, known := textsOf(step); !known {
@@ -233,7 +243,8 @@ func (c *console) takeStep(v *visit) error {
 	} else {
 		_, err = v.api.MoveExperiment(ctx, key, step, version)
 	}
-	if p, ok := asProblem(err); ok && (p.Type == client.ProblemLeased || p.Status == http.StatusConflict || p.Status == http.StatusUnprocessableEntity || p.Status == http.StatusPreconditionFailed) {
+	refusals := []int{http.StatusConflict, http.StatusUnprocessableEntity, http.StatusPreconditionFailed}
+	if p, ok := asProblem(err); ok && (p.Type == client.ProblemLeased || slices.Contains(refusals, p.Status)) {
 		return v.showStepForm(http.StatusConflict, problemText(p))
 	}
 	if err != nil {
@@ -261,7 +272,7 @@ func outcomeOf(text, audience string) experiment.Outcome {
 // problemText returns the message to show when the API refuses a change.
 func problemText(p *client.Problem) string {
 	if p.Type == client.ProblemStaleETag {
-		return "Somebody else has changed the experiment meanwhile. Look at it again, and repeat what you did."
+		return "Another user has changed the experiment in the meantime. Review the experiment and try again."
 	}
 	if p.Type == client.ProblemLeased {
 		return leasedText(p)
@@ -274,25 +285,25 @@ func doneText(name string) string {
 	texts, _ := textsOf(client.Step(name))
 	switch name {
 	case "created":
-		return "It is saved as a draft. Nobody gets anything until you start it."
+		return "The experiment was saved as a draft. No unit is enrolled until you start the experiment."
 	case "changed":
-		return "The change is saved."
+		return "The change was saved."
 	case "saved":
-		return "It is saved."
+		return "The definition was saved."
 	case "deleted":
-		return "It is deleted. Experiments that have it keep their copy."
+		return "The shared metric was deleted. Experiments that use the metric keep their copy."
 	case "listed":
-		return "The list is replaced."
+		return "The ID list was replaced."
 	case "tester":
 		return "The tester gets this treatment from now on."
 	case "untester":
-		return "The tester is an ordinary customer again."
+		return "The tester was removed and is an ordinary customer again."
 	case "excluded":
-		return "No report counts this customer any more."
+		return "The customer is now excluded from all reports."
 	case "included":
-		return "Reports count this customer again."
+		return "The customer is included in reports again."
 	case "switchover":
-		return "The switchover has begun. This page shows how far it is."
+		return "The switchover has started. This page shows its progress."
 	}
 	return texts.Done
 }

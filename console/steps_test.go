@@ -87,13 +87,13 @@ func TestShipping(t *testing.T) {
 	// The form's default is the tested audience.
 	saved(t, s.answer(stop, s.get(stop), url.Values{"outcome": {"ship:new"}}))
 	has(t, s.read(page), "new is shipped to the tested audience")
-	lacks(t, s.read(page), "everybody gets", "All users get")
+	lacks(t, s.read(page), "is shipped to everyone", "All users get")
 	if got, err := s.api.Treatment(t.Context(), client.Unit{Type: "user", ID: "no-country"}, "price"); err != nil || got.Treatment != "" {
 		t.Errorf("a unit outside the audience gets %+v, %v", got, err)
 	}
 
 	saved(t, s.answer(stop, s.get(stop), url.Values{"audience": {"everyone"}}))
-	has(t, s.read(page), "everybody gets new")
+	has(t, s.read(page), "new is shipped to everyone")
 
 	// Sending the form unchanged changes nothing.
 	before := s.move(t, "price")
@@ -107,7 +107,7 @@ func TestShipping(t *testing.T) {
 func TestOutcomeNotice(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	claims := []string{"everybody gets", "All users get", "people keep the treatment", "Those who took part keep"}
+	claims := []string{"is shipped to everyone", "All users get", "units keep their treatments", "Enrolled units keep"}
 	for key, c := range map[string]struct {
 		outcome  experiment.Outcome
 		archived string
@@ -139,7 +139,7 @@ func TestSteps_withApproval(t *testing.T) {
 	_, err = s.store.StepExperiment(t.Context(), "outside", experiment.Step{SwitchOff: true}, 0)
 	check(t, err)
 	s.browser = s.signedIn(t, "experimenter")
-	has(t, s.read(page), "sets the value price , which the domain money guards", "There is no goal metric", "Agree to version 2")
+	has(t, s.read(page), "sets the parameter price , which requires approval in the domain money", "There is no goal metric", "Approve version 2")
 
 	// Switching a draft on gives nobody a treatment, so only the start waits for the approval.
 	links := s.get(page).Body.String()
@@ -156,7 +156,7 @@ func TestSwitchOn_namesTheShippedTreatment(t *testing.T) {
 	check(t, err)
 	page := s.read("/console/experiments/price/steps/switch-on")
 	has(t, page, "ships new to everyone")
-	lacks(t, page, "that they had")
+	lacks(t, page, "its previous treatment")
 }
 
 func TestSteps_warnAboutDependentExperiments(t *testing.T) {

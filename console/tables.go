@@ -21,6 +21,7 @@ import (
 //	<table data-name="x">    the table's name in URLs and file names
 //	<table data-rows="50">   the number of rows per page
 //	<table data-plain>       leave the table unchanged; on a <th>, do not sort or export the column
+//	<th data-header="Old">   the column's name in downloads, which must not change when the heading is reworded
 //	<th data-more="Count">   export the <small> in the column's cells as an extra column with this name
 //	<th data-columns="A|B">  export the column as these columns, from data-cells="1|2" on its cells
 //	<td data-value="…">      the value to export and sort by, instead of the text; data-sort only sorts
@@ -39,9 +40,9 @@ type table struct {
 	rows  []*html.Node
 }
 
-// rewriteTables returns the page with each table replaced by the output of do. Searching for the tags as text is safe,
-// because user input is escaped.
-func rewriteTables(page []byte, do func(out *bytes.Buffer, t table) error) ([]byte, error) {
+// rewriteTables returns the page with each table replaced by the output of rewrite. Searching for the tags as text is
+// safe, because user input is escaped.
+func rewriteTables(page []byte, rewrite func(out *bytes.Buffer, t table) error) ([]byte, error) {
 	const begin, end = "<table", "</table>"
 	var out bytes.Buffer
 	seen := map[string]bool{}
@@ -66,7 +67,7 @@ func rewriteTables(page []byte, do func(out *bytes.Buffer, t table) error) ([]by
 			t.name = fmt.Sprintf("%stable-%d", t.name, no)
 		}
 		seen[t.name] = true
-		if err := do(&out, t); err != nil {
+		if err := rewrite(&out, t); err != nil {
 			return nil, err
 		}
 	}
@@ -119,19 +120,19 @@ func (t table) isDataColumn(column int) bool {
 }
 
 // sortColumn returns the sort column and direction that the query requests for t. The column is -1 if there is none.
-func (t table) sortColumn(q url.Values) (column int, down bool) {
-	text, ours := strings.CutPrefix(q.Get(sortParam), t.name+".")
-	text, down = strings.CutSuffix(text, ".down")
+func (t table) sortColumn(q url.Values) (column int, descending bool) {
+	text, matches := strings.CutPrefix(q.Get(sortParam), t.name+".")
+	text, descending = strings.CutSuffix(text, ".down")
 	column, err := strconv.Atoi(text)
-	if !ours || err != nil || !t.isDataColumn(column) {
+	if !matches || err != nil || !t.isDataColumn(column) {
 		return -1, false
 	}
-	return column, down
+	return column, descending
 }
 
 // sort sorts t.rows. It does not reorder the HTML nodes.
 func (t table) sort(q url.Values) {
-	column, down := t.sortColumn(q)
+	column, descending := t.sortColumn(q)
 	if column < 0 {
 		return
 	}
@@ -141,7 +142,7 @@ func (t table) sort(q url.Values) {
 			keys[row] = sortKeyOf(cells[column])
 		}
 	}
-	slices.SortStableFunc(t.rows, func(a, b *html.Node) int { return keys[a].compare(keys[b], down) })
+	slices.SortStableFunc(t.rows, func(a, b *html.Node) int { return keys[a].compare(keys[b], descending) })
 }
 
 // tableTools renders tables with links for sorting, pagination and download.
@@ -156,14 +157,14 @@ func (l tableTools) write(out *bytes.Buffer, t table) error {
 	if len(t.rows) > 1 {
 		l.addSortLinks(t)
 	}
-	each, _ := strconv.Atoi(attribute(t.node, "data-rows"))
-	if each <= 0 {
-		each = len(t.rows)
+	pageSize, _ := strconv.Atoi(attribute(t.node, "data-rows"))
+	if pageSize <= 0 {
+		pageSize = len(t.rows)
 	}
-	asked, _ := strconv.Atoi(strings.TrimPrefix(q.Get(rowsParam), t.name+".")) // an invalid number selects the first page
-	last := (len(t.rows)-1)/each + 1
-	page := min(max(asked, 1), last)
-	from, to, body := (page-1)*each, min(page*each, len(t.rows)), t.rows[0].Parent
+	requested, _ := strconv.Atoi(strings.TrimPrefix(q.Get(rowsParam), t.name+".")) // an invalid number selects the first page
+	last := (len(t.rows)-1)/pageSize + 1
+	page := min(max(requested, 1), last)
+	from, to, body := (page-1)*pageSize, min(page*pageSize, len(t.rows)), t.rows[0].Parent
 	for i, row := range t.rows {
 		if row.Parent.RemoveChild(row); i >= from && i < to {
 			body.AppendChild(row)
@@ -209,18 +210,19 @@ func (l tableTools) tableURL(t table, pairs ...string) string {
 
 // addSortLinks turns each heading into a link that sorts by its column, or reverses the current order.
 func (l tableTools) addSortLinks(t table) {
-	sorted, down := t.sortColumn(l.from.Query())
+	sorted, descending := t.sortColumn(l.from.Query())
 	for i, head := range t.heads {
-		if !t.isDataColumn(i) || textOf(head) == "" || slices.ContainsFunc(slices.Collect(head.Descendants()), func(n *html.Node) bool { return n.DataAtom == atom.A }) {
+		hasLink := slices.ContainsFunc(slices.Collect(head.Descendants()), func(n *html.Node) bool { return n.DataAtom == atom.A })
+		if !t.isDataColumn(i) || textOf(head) == "" || hasLink {
 			continue
 		}
 		next := fmt.Sprint(t.name, ".", i)
 		if i == sorted {
-			way := "descending"
-			if !down {
-				way, next = "ascending", next+".down"
+			direction := "descending"
+			if !descending {
+				direction, next = "ascending", next+".down"
 			}
-			head.Attr = append(head.Attr, html.Attribute{Key: "aria-sort", Val: way})
+			head.Attr = append(head.Attr, html.Attribute{Key: "aria-sort", Val: direction})
 		}
 		a := &html.Node{Type: html.ElementNode, Data: "a", DataAtom: atom.A, Attr: []html.Attribute{
 			{Key: "class", Val: "sort"}, {Key: "href", Val: l.tableURL(t, sortParam, next, rowsParam, "")},

@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -39,7 +40,7 @@ func (c sheetCell) parseNumber() (digits, unit string, decimals int) {
 	return strings.ReplaceAll(found[1], ",", ""), found[3], len(found[2])
 }
 
-// cells returns the headings of t, followed by all its rows.
+// cells returns the column names of t for a download, followed by all its rows.
 func (t table) cells() [][]sheetCell {
 	figures := hasClass(t.node, "figures")
 	out := make([][]sheetCell, 1+len(t.rows))
@@ -49,7 +50,7 @@ func (t table) cells() [][]sheetCell {
 				out[0] = append(out[0], sheetCell{text: name})
 			}
 		} else if t.isDataColumn(i) {
-			out[0] = append(out[0], sheetCell{text: textOf(head)})
+			out[0] = append(out[0], sheetCell{text: cmp.Or(attribute(head, "data-header"), textOf(head))})
 		}
 		if hasAttribute(head, "data-more") {
 			out[0] = append(out[0], sheetCell{text: attribute(head, "data-more")})

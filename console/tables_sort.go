@@ -87,7 +87,7 @@ func unitFactor(unit string) float64 {
 }
 
 // compare orders numbers before text and empty cells last, in both directions.
-func (a sortKey) compare(b sortKey, down bool) int {
+func (a sortKey) compare(b sortKey, descending bool) int {
 	kind := func(k sortKey) int {
 		switch {
 		case k.isNumber:
@@ -98,7 +98,7 @@ func (a sortKey) compare(b sortKey, down bool) int {
 		return 2
 	}
 	order := cmp.Or(cmp.Compare(a.number, b.number), strings.Compare(a.text, b.text))
-	if down {
+	if descending {
 		order = -order
 	}
 	return cmp.Or(cmp.Compare(kind(a), kind(b)), order)

@@ -17,20 +17,21 @@ type testersPage struct {
 	formErrors
 
 	Experiment client.Experiment
-	Unit       string // the unit type of the testers
-	Testers    client.Apart
+	Unit       string       // the unit type of the testers
+	Testers    client.Apart // the units whose treatment is forced
 
-	ID, Treatment        string
-	Address, Shown, Days string
+	ID, Treatment        string // the input of the form that adds a tester
+	Address, Shown, Days string // the input of the form for a preview link; Shown is the key of the treatment
 	Preview              *client.Preview
-	Link                 string
+	Link                 string // the preview link that this request created
 }
 
 func serveTesters(v *visit) (err error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	p := &testersPage{
-		formErrors: newFormErrors(), ID: v.posted("id"), Treatment: v.posted("treatment"), Address: v.posted("address"), Shown: v.posted("shown"), Days: cmp.Or(v.posted("days"), "7"),
+		formErrors: newFormErrors(), ID: v.posted("id"), Treatment: v.posted("treatment"),
+		Address: v.posted("address"), Shown: v.posted("shown"), Days: cmp.Or(v.posted("days"), "7"),
 	}
 	if p.Experiment, err = v.api.Experiment(ctx, v.r.PathValue("key")); err != nil {
 		return err
@@ -54,7 +55,7 @@ func serveTesters(v *visit) (err error) {
 		return err
 	}
 	p.Testers = truncateIfPosted(v, p.Testers)
-	return v.show(p.status(), "testers", "Try out "+p.Experiment.Title(), p)
+	return v.show(p.status(), "testers", "Testers and previews for "+p.Experiment.Title(), p)
 }
 
 // truncateIfPosted shortens the list below a form that is rendered again after a POST, because such responses have no
@@ -79,7 +80,7 @@ func (p *testersPage) handleButton(ctx context.Context, v *visit) (done string, 
 	case button != "add":
 		return "", nil
 	case p.ID == "":
-		p.Problems["id"] = "Type the id by which your shop knows the tester."
+		p.Problems["id"] = "Enter the ID that your application uses for the tester."
 		return "", nil
 	}
 	return "tester", p.addUnitAPIError(targets.TryTreatment(ctx, key, client.Unit{Type: p.Unit, ID: p.ID}, p.Treatment), "treatment")
@@ -95,10 +96,10 @@ func (m *formErrors) addUnitAPIError(err error, names ...string) error {
 
 // createPreviewLink creates a link that shows a treatment to anyone who follows it.
 func (p *testersPage) createPreviewLink(ctx context.Context, targets client.Targets) error {
-	const mostDays = 90
+	const maxDays = 90
 	days := p.Problems.parseInt("days", p.Days)
-	if days < 1 || days > mostDays {
-		p.Problems["days"] = "Must be 1 to 90."
+	if days < 1 || days > maxDays {
+		p.Problems["days"] = "Must be between 1 and 90."
 	}
 	typed := p.Address
 	if !strings.Contains(typed, "://") {
@@ -106,18 +107,18 @@ func (p *testersPage) createPreviewLink(ctx context.Context, targets client.Targ
 	}
 	address, err := url.Parse(typed)
 	if err != nil || address.Host == "" || address.Scheme != "https" && address.Scheme != "http" {
-		p.Problems["address"] = "Must be the address of a page, such as https://shop.example/basket."
+		p.Problems["address"] = "Must be the URL of a page, such as https://shop.example/basket."
 	}
 	if p.hasErrors() {
 		return nil
 	}
-	made, err := targets.Preview(ctx, p.Experiment.Key, p.Shown, 24*int(days))
+	created, err := targets.Preview(ctx, p.Experiment.Key, p.Shown, 24*int(days))
 	if err != nil {
 		return p.addAPIError(err)
 	}
 	// Append to the raw query, which may contain previews of other experiments.
-	address.RawQuery = strings.TrimPrefix(address.RawQuery+"&"+previewParam+"="+url.QueryEscape(made.Text), "&")
-	p.Preview, p.Link = &made, address.String()
+	address.RawQuery = strings.TrimPrefix(address.RawQuery+"&"+previewParam+"="+url.QueryEscape(created.Text), "&")
+	p.Preview, p.Link = &created, address.String()
 	return nil
 }
 
@@ -129,7 +130,7 @@ type excludedPage struct {
 	ID, Type, Reason string
 }
 
-func excludedUnits(v *visit) (err error) {
+func serveExcludedUnits(v *visit) (err error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	p := &excludedPage{formErrors: newFormErrors(), ID: v.r.PostFormValue("id"), Type: cmp.Or(v.posted("type"), "user"), Reason: v.posted("reason")}
@@ -150,19 +151,20 @@ func excludedUnits(v *visit) (err error) {
 		return err
 	}
 	p.Excluded = truncateIfPosted(v, p.Excluded)
-	return v.show(p.status(), "excluded", "Left out of all reports", p)
+	return v.show(p.status(), "excluded", "Excluded users", p)
 }
 
-// setExclusion excludes the form's unit from reports, or includes it again. It leaves validation errors in p.
+// setExclusion excludes the form's unit from reports, or includes it again if include is true. It returns a key for
+// doneText, and leaves validation errors in p.
 func (p *excludedPage) setExclusion(ctx context.Context, targets client.Targets, include bool) (done string, err error) {
 	done, reason := "included", ""
 	if !include {
 		if done, reason, p.ID = "excluded", p.Reason, strings.TrimSpace(p.ID); reason == "" {
-			p.Problems["reason"] = "Say why, such as bot: colleagues will wonder."
+			p.Problems["reason"] = "Enter a reason for your colleagues, such as bot."
 		}
 	}
 	if p.ID == "" {
-		p.Problems["id"] = "Type the id by which your shop knows the customer."
+		p.Problems["id"] = "Enter the ID that your application uses for the customer."
 	}
 	if p.hasErrors() {
 		return "", nil

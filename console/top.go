@@ -17,8 +17,9 @@ import (
 // topRows is the number of rows shown in each list.
 const topRows = 12
 
+// topPage shows the current request bottleneck, as pgctl top does.
 type topPage struct {
-	activity.Picture
+	activity.Picture // a snapshot of the activity of all nodes
 
 	Verdict    label
 	Rows       []topRow
@@ -29,10 +30,10 @@ type topPage struct {
 
 // topRow holds a node's request statistics, formatted for display.
 type topRow struct {
-	activity.Judged
+	activity.Judged // the node's activity, with its evaluation
 
 	P50, P95, P99 string
-	Holders       string
+	Holders       string // describes what holds the pool's connections, if more than half are in use
 }
 
 // partRow is one component of request latency, as a percentage for each node.
@@ -61,57 +62,57 @@ func (c *console) topNow(v *visit) error {
 func (c *console) loadTopPage(v *visit) (topPage, error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	now, err := v.api.Cluster(ctx)
+	cluster, err := v.api.Cluster(ctx)
 	if err != nil {
 		return topPage{}, err
 	}
-	nodes, unanswered := c.sampleActivity(ctx, v, now)
-	return newTopPage(activity.Judge(now.Primary, now.Findings, nodes, unanswered)), nil
+	nodes, unanswered := c.sampleActivity(ctx, v, cluster)
+	return newTopPage(activity.Judge(cluster.Primary, cluster.Findings, nodes, unanswered)), nil
 }
 
 // sampleActivity samples the activity of all members concurrently, on behalf of the viewer.
-func (c *console) sampleActivity(ctx context.Context, v *visit, now client.Cluster) (nodes []activity.Node, unanswered []activity.Unanswered) {
-	ctx, cancel := context.WithTimeout(ctx, activity.Patience)
+func (c *console) sampleActivity(ctx context.Context, v *visit, cluster client.Cluster) (nodes []activity.Node, unanswered []activity.Unanswered) {
+	ctx, cancel := context.WithTimeout(ctx, activity.Patience) // the timeout for one node's sample
 	defer cancel()
-	seen, errs := make([]activity.Node, len(now.Members)), make([]error, len(now.Members))
+	samples, errs := make([]activity.Node, len(cluster.Members)), make([]error, len(cluster.Members))
 	var wg sync.WaitGroup
-	for i, m := range now.Members {
+	for i, m := range cluster.Members {
 		wg.Go(func() {
 			api := v.api
-			if m.ID != now.SeenBy {
+			if m.ID != cluster.SeenBy {
 				api, errs[i] = c.peerClient(v, m)
 			}
 			if errs[i] == nil {
-				seen[i], errs[i] = api.Tuning().Activity(certs.Expect(ctx, m.ID))
+				samples[i], errs[i] = api.Tuning().Activity(certs.Expect(ctx, m.ID))
 			}
 		})
 	}
 	wg.Wait()
-	for i, m := range now.Members {
-		why := fmt.Sprintf("no answer within %s", activity.Patience)
-		switch p, answered := asProblem(errs[i]); {
-		case errs[i] == nil && seen[i].Node == m.ID:
-			nodes = append(nodes, seen[i])
+	for i, m := range cluster.Members {
+		reason := fmt.Sprintf("no response within %s", activity.Patience)
+		switch p, isProblem := asProblem(errs[i]); {
+		case errs[i] == nil && samples[i].Node == m.ID:
+			nodes = append(nodes, samples[i])
 			continue
 		case errs[i] == nil:
-			why = "another node answers at its address"
-		case answered:
-			why = p.Detail
+			reason = "a different node responded at this node's address"
+		case isProblem:
+			reason = p.Detail
 		case !errors.Is(errs[i], context.DeadlineExceeded):
-			why = errs[i].Error()
+			reason = errs[i].Error()
 		}
-		unanswered = append(unanswered, activity.Unanswered{Node: m.ID, Why: why})
+		unanswered = append(unanswered, activity.Unanswered{Node: m.ID, Why: reason})
 	}
 	return nodes, unanswered
 }
 
 func newTopPage(p activity.Picture) topPage {
-	page := topPage{Picture: p, Verdict: label{"good", "✓", "all is well"}, Statements: p.Running(), Sessions: p.Lasting()}
+	page := topPage{Picture: p, Verdict: label{"good", "✓", "healthy"}, Statements: p.Running(), Sessions: p.Lasting()}
 	switch {
 	case p.Limit.Kind != activity.None:
 		page.Verdict = label{"bad", "⚠", ""}
 	case len(p.Findings) > 0:
-		page.Verdict = label{"bad", "!", "something wants you: see below"}
+		page.Verdict = label{"bad", "!", "needs attention: see the problems below"}
 	}
 	page.Statements, page.Sessions = page.Statements[:min(len(page.Statements), topRows)], page.Sessions[:min(len(page.Sessions), topRows)]
 	timed := false

@@ -27,7 +27,7 @@ func (t inProcessTransport) RoundTrip(r *http.Request) (resp *http.Response, err
 	a := &responseBuffer{header: http.Header{}}
 	defer func() {
 		if cause := recover(); cause != nil { // recover from an aborting handler, as net/http does
-			resp, err = nil, fmt.Errorf("the API gave up: %v", cause)
+			resp, err = nil, fmt.Errorf("the API handler aborted the request: %v", cause)
 		}
 	}()
 	t.api.ServeHTTP(a, in)

@@ -59,13 +59,13 @@ func (t trend) toChart() (chart, bool) {
 	var upper, lower, middle []string
 	for i, e := range t.effects {
 		x := roundPixel((float64(i) + .5) * width)
-		text := dateText(t.dates[i]) + ": too little yet"
+		text := dateText(t.dates[i]) + ": not enough data yet"
 		if e.Interval.Defined {
 			upper = append(upper, fmt.Sprintf("%v %v", x, y(e.Interval.High)))
 			lower = append([]string{fmt.Sprintf("%v %v", x, y(e.Interval.Low))}, lower...)
 			middle = append(middle, fmt.Sprintf("%v %v", x, y(e.Estimate.Value)))
-			estimate, within := formatEffect(e, t.scale)
-			text = dateText(t.dates[i]) + ": " + estimate + ", " + within
+			estimate, bounds := formatEffect(e, t.scale)
+			text = dateText(t.dates[i]) + ": " + estimate + ", " + bounds
 		}
 		c.Points = append(c.Points, chartPoint{roundPixel(float64(i) * width), roundPixel(width), text})
 		if i == 0 || i == days-1 || i == days/2 && days > 2 {
@@ -74,6 +74,6 @@ func (t trend) toChart() (chart, bool) {
 	}
 	c.Band = "M" + strings.Join(append(upper, lower...), "L") + "Z"
 	c.Lines = []chartLine{{"line2", "", "M" + strings.Join(middle, "L")}}
-	c.Sum = fmt.Sprintf("%s: the interval at the end of each day. At last: %s. The table below has each day.", t.name, c.Points[days-1].Text)
+	c.Sum = fmt.Sprintf("%s: the confidence interval at the end of each day. Latest: %s. The table below lists every day.", t.name, c.Points[days-1].Text)
 	return c, true
 }

@@ -31,17 +31,17 @@ const (
 type uploadPage struct {
 	formErrors
 
-	Assignments bool // import assignments instead of events
-	ID, File    string
-	Header      []string
-	Settings    url.Values
-	Others      []string // the keys of the started experiments
+	Assignments bool       // import assignments instead of events
+	ID, File    string     // the stored upload's ID and file name
+	Header      []string   // the file's column names
+	Settings    url.Values // the form's input, by the names of the flags of xpd import
+	Others      []string   // the keys of the started experiments
 
 	Seen            string // a hash of the previewed settings; only these settings can be imported
 	Lines, Rejected []csvimport.Line
-	Remarks         []string
+	Remarks         []string // notes on how the file was interpreted
 	Warnings        []string
-	Tried, Imported *csvimport.Result
+	Tried, Imported *csvimport.Result // the result of the dry run, or of the import
 }
 
 // Columns returns the columns that the user can map.
@@ -90,21 +90,21 @@ func (s *uploadStore) fileOf(v *visit, p *uploadPage) (*storedUpload, error) {
 	if id := v.posted("upload"); id != "" {
 		f := s.get(v.csrfToken, id)
 		if f == nil {
-			p.Problems["file"] = "It is kept for an hour, and only by the node that got it: choose it again."
+			p.Problems["file"] = "The upload is no longer available: only the node that received it keeps it, for one hour. Select the file again."
 		}
 		return f, nil
 	}
-	file, about, err := v.r.FormFile("file")
+	file, header, err := v.r.FormFile("file")
 	if err != nil {
-		p.Problems["file"] = "Choose one."
+		p.Problems["file"] = "Select a file."
 		return nil, nil //nolint:nilnil // the page shows the error
 	}
 	defer file.Close()
-	if about.Size > maxStoredUploadBytes {
-		p.Problems["file"] = "It has more than 20 MB. Pack it as .zip or .gz, or load it by xpd import."
+	if header.Size > maxStoredUploadBytes {
+		p.Problems["file"] = "The file is larger than 20 MB. Compress it as .zip or .gz, or use xpd import."
 		return nil, nil //nolint:nilnil // the page shows the error
 	}
-	return s.put(v.csrfToken, about.Filename, file)
+	return s.put(v.csrfToken, header.Filename, file)
 }
 
 // previewOrImport reads the form. It imports the file if the user confirmed the previewed settings, and otherwise does
@@ -147,13 +147,13 @@ func (p *uploadPage) previewOrImport(v *visit, f *storedUpload) error {
 		f.imported = p.Seen
 	}
 	result, err := run(o)
-	_, answered := asProblem(err)
+	_, isProblem := asProblem(err)
 	_, fixable := asFixableProblem(err)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) && !o.DryRun:
-		p.General = append(p.General, words.Count(result.Lines)+" lines are done so far. Press “Import” again for the rest: nothing is stored twice.")
+		p.General = append(p.General, words.Count(result.Lines)+" lines were processed before the timeout. Click “Import file” again to continue. No line is stored twice.")
 		p.Tried = &csvimport.Result{}
-	case answered && !fixable, errors.Is(err, context.DeadlineExceeded):
+	case isProblem && !fixable, errors.Is(err, context.DeadlineExceeded):
 		return err
 	case err != nil:
 		p.General = append(p.General, p.formatError(err, f))
@@ -169,16 +169,17 @@ func (p *uploadPage) previewOrImport(v *visit, f *storedUpload) error {
 func (p *uploadPage) newImportFunc(v *visit) func(csvimport.Options) (csvimport.Result, error) {
 	for _, name := range []string{"unit-column", "treatment-column"} {
 		if p.Settings.Has(name) && p.Settings.Get(name) == "" {
-			p.Problems[name] = "Choose the column that has it."
+			p.Problems[name] = "Select a column."
 		}
 	}
 	if p.Assignments {
 		a := assignmentsOf(p.Settings)
 		if a.Experiment == "" {
-			p.Problems["experiment"] = "Say which one these are of. It must have been started."
+			p.Problems["experiment"] = "Enter the experiment that these assignments belong to. The experiment must have been started."
 		}
 		if a.AssignedAtColumn == "" {
-			p.Warnings = append(p.Warnings, "Without a time they count as having seen their treatment since the run began, and what they did before does not count.")
+			p.Warnings = append(p.Warnings,
+				"Without a time column, all units are treated as exposed at the start of the run, and their earlier events are not counted.")
 		}
 		return func(o csvimport.Options) (csvimport.Result, error) {
 			return csvimport.ImportAssignments(v.ctx, v.api, o, a)
@@ -186,7 +187,7 @@ func (p *uploadPage) newImportFunc(v *visit) func(csvimport.Options) (csvimport.
 	}
 	e := eventsOf(p.Settings, p.Problems)
 	if e.OccurredAtColumn == "" {
-		p.Warnings = append(p.Warnings, "Without a time all events count as having happened now.")
+		p.Warnings = append(p.Warnings, "Without a time column, all events get the current time.")
 	}
 	return func(o csvimport.Options) (csvimport.Result, error) { return csvimport.ImportEvents(v.ctx, v.api, o, e) }
 }
@@ -209,7 +210,7 @@ func (p *uploadPage) checkAgainstCatalog(v *visit) error {
 		p.Problems["experiment"] = "No experiment with this key has been started."
 	}
 	if !slices.ContainsFunc(s.layers, func(l client.Layer) bool { return l.UnitType == unitType }) {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("No experiment is for ids of a “%s”, so none counts these.", unitType))
+		p.Warnings = append(p.Warnings, fmt.Sprintf("No experiment has the unit type “%s”, so no experiment will count these rows.", unitType))
 	}
 	return nil
 }
@@ -221,8 +222,8 @@ func (p *uploadPage) addPreviewLine(l csvimport.Line) {
 	case l.Reason != "" && len(p.Rejected) < shownRejects:
 		p.Rejected = append(p.Rejected, csvimport.Line{Number: l.Number, Reason: fmt.Sprintf("%.*s", longest, p.flagsToLabels(l.Reason))})
 	case l.Reason == "" && len(p.Lines) < shownLines:
-		told := cmp.Or(strings.Join(l.Rows, "; "), "nothing to store")
-		p.Lines = append(p.Lines, csvimport.Line{Number: l.Number, Rows: []string{fmt.Sprintf("%.*s", longest, told)}})
+		text := cmp.Or(strings.Join(l.Rows, "; "), "nothing to store")
+		p.Lines = append(p.Lines, csvimport.Line{Number: l.Number, Rows: []string{fmt.Sprintf("%.*s", longest, text)}})
 	}
 }
 

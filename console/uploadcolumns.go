@@ -17,8 +17,9 @@ type uploadColumn struct {
 	commonNames string // common column names in key form, separated by spaces
 }
 
+// uploadColumns returns the fields of an import of assignments if assignments is true, and of events otherwise.
 func uploadColumns(assignments bool) []uploadColumn {
-	unit := uploadColumn{"unit-column", "Customer's id", "unit_id user_id userid customer_id customerid distinct_id visitor_id user customer unit id"}
+	unit := uploadColumn{"unit-column", "Customer ID", "unit_id user_id userid customer_id customerid distinct_id visitor_id user customer unit id"}
 	times := "timestamp time date datetime created_at"
 	if assignments {
 		return []uploadColumn{
@@ -29,14 +30,14 @@ func uploadColumns(assignments bool) []uploadColumn {
 	}
 	return []uploadColumn{
 		unit,
-		{"type-column", "Kind of event", "event event_type event_name type action"},
+		{"type-column", "Event type", "event event_type event_name type action"},
 		{"occurred-at-column", "Time", "occurred_at event_time order_date " + times},
-		{"items-total-column", "Total of a purchase", "items_total total amount revenue order_total"},
+		{"items-total-column", "Purchase total", "items_total total amount revenue order_total"},
 		{"discounts-column", "Discounts", "discounts discount"},
 		{"currency-column", "Currency", "currency"},
-		{"order-column", "Number of the order", "order_id order order_number"},
-		{"value-column", "Value of other events", "value"},
-		{"event-id-column", "Id of the line", "event_id"},
+		{"order-column", "Order ID", "order_id order order_number"},
+		{"value-column", "Event value", "value"},
+		{"event-id-column", "Event ID", "event_id"},
 	}
 }
 
@@ -44,15 +45,15 @@ func uploadColumns(assignments bool) []uploadColumn {
 func uploadSettings() []option {
 	return []option{
 		{"experiment", "Experiment"},
-		{"unit-type", "They are ids of a"},
-		{"type", "All lines are the event"},
-		{"currency", "All amounts are in"},
-		{"purchase-type", "Purchases are called"},
-		{"event", "Columns that are events"},
+		{"unit-type", "Unit type"},
+		{"type", "Event type of all lines"},
+		{"currency", "Currency of all amounts"},
+		{"purchase-type", "Purchase event name"},
+		{"event", "Event columns"},
 		{"time-zone", "Time zone"},
-		{"date-order", "Order of dates"},
+		{"date-order", "Date order"},
 		{"decimal-mark", "Decimal mark"},
-		{"whole-amounts", "Whole amounts are"},
+		{"whole-amounts", "Unit of whole amounts"},
 		{"separator", "Separator"},
 		{"encoding", "Encoding"},
 		{"sheet", "Sheet"},
@@ -113,13 +114,15 @@ func headerScore(row []string, line int) int {
 	usual := url.Values{}
 	guessColumns(row, false, usual)
 	guessColumns(row, true, usual)
+	// Each criterion has ten bits, so that a later criterion only breaks ties.
 	return max(0, len(usual)-1)<<20 + (maxTitleRows+1-line)<<10 + min(len(row), 1<<10-1)
 }
 
 // maxTitleRows is the number of rows that may precede the header.
 const maxTitleRows = 10
 
-// firstRows returns the nonempty cells of a file's first rows. It returns at least one row.
+// firstRows returns the nonempty cells of a file's first rows, and reports whether the file is an Excel workbook. It
+// returns at least one row.
 func firstRows(path string, o tabular.Options) (rows [][]string, workbook bool, err error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -147,7 +150,7 @@ func assignmentsOf(q url.Values) csvimport.Assignments {
 	}
 }
 
-func eventsOf(q url.Values, bad problems) csvimport.Events {
+func eventsOf(q url.Values, errs problems) csvimport.Events {
 	e := csvimport.Events{
 		UnitType: q.Get("unit-type"), UnitColumn: q.Get("unit-column"), IDColumn: q.Get("event-id-column"), OccurredAtColumn: q.Get("occurred-at-column"),
 		PropertyColumns: q["property"], Type: q.Get("type"), TypeColumn: q.Get("type-column"), PurchaseType: q.Get("purchase-type"), ValueColumn: q.Get("value-column"),
@@ -160,19 +163,19 @@ func eventsOf(q url.Values, bad problems) csvimport.Events {
 		}
 		column, err := csvimport.ParseEventColumn(line)
 		if err != nil {
-			bad["event"] = sentence(err.Error())
+			errs["event"] = sentence(err.Error())
 		}
 		e.Columns = append(e.Columns, column)
 	}
 	switch {
 	case e.Type != "" && e.TypeColumn != "":
-		bad["type"] = "Leave this out, as a column has the kind of event."
+		errs["type"] = "Leave this field empty, because a column provides the event type."
 	case e.Currency != "" && e.CurrencyColumn != "":
-		bad["currency"] = "Leave this out, as a column has the currency."
+		errs["currency"] = "Leave this field empty, because a column provides the currency."
 	case e.ItemsTotalColumn != "" && e.Currency+e.CurrencyColumn == "":
-		bad["currency"] = "Say it, such as EUR, or choose the column that has it."
+		errs["currency"] = "Enter a currency, such as EUR, or select the currency column."
 	case len(e.Columns) == 0 && e.ItemsTotalColumn+e.Type+e.TypeColumn == "":
-		bad["type-column"] = "Choose the column that says what happened, or that with the total of a purchase, or say which event all lines are."
+		errs["type-column"] = "Select the column with the event type or the purchase total, or enter one event type for all lines."
 	}
 	return e
 }

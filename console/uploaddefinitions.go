@@ -27,10 +27,10 @@ type definitionsPage struct {
 	Bias         bool     // a step was refused because it would bias results
 	Lines        []string // further errors in Text
 
-	Planned bool
+	Planned bool // the page shows a preview of Steps, and nothing was applied
 	Steps   []manifest.Step
-	Seen    string // a hash of the previewed text and steps; only these steps can be applied
-	Done    []string
+	Seen    string   // a hash of the previewed text and steps; only these steps can be applied
+	Done    []string // the descriptions of the applied steps
 }
 
 func uploadDefinitions(v *visit) error {
@@ -59,14 +59,14 @@ func (p *definitionsPage) parseInput(v *visit) (manifest.Set, error) {
 	}
 	switch {
 	case len(p.Text) > maxDefinitionsBytes:
-		p.Text, p.Problems["text"] = "", "It has more than 64 kB. Split it, or use xpd apply."
+		p.Text, p.Problems["text"] = "", "The text is larger than 64 kB. Split it, or use xpd apply."
 	case !utf8.ValidString(p.Text):
-		p.Text, p.Problems["text"] = "", "It is no text in UTF-8. A table of orders or events is for “Upload data”."
+		p.Text, p.Problems["text"] = "", "The file is not UTF-8 text. To import a table of orders or events, use “Upload data”."
 	case strings.TrimSpace(p.Text) == "":
-		p.Problems["text"] = "Choose a file, or paste its text."
+		p.Problems["text"] = "Select a file, or paste its contents."
 	default:
-		want, wrong := manifest.Parse("this text", []byte(p.Text), compileRule)
-		for _, w := range wrong[:min(len(wrong), shownRejects)] {
+		want, lineProblems := manifest.Parse("this text", []byte(p.Text), compileRule)
+		for _, w := range lineProblems[:min(len(lineProblems), shownRejects)] {
 			p.Lines = append(p.Lines, formatLineError(w.Line, w.Field, w.Reason))
 		}
 		if len(p.Lines) > 0 {
@@ -94,7 +94,7 @@ func (p *definitionsPage) previewOrApply(v *visit) error {
 	p.Seen = fmt.Sprintf("%x", sha256.Sum256(plan))
 	if p.Planned = v.posted("do") != "apply" || v.posted("seen") != p.Seen; p.Planned {
 		if v.posted("do") == "apply" {
-			p.General = append(p.General, "Nothing is changed yet: the text, or what is stored, is no longer what you saw. Look at the steps again.")
+			p.General = append(p.General, "Nothing was applied, because the text or the stored definitions have changed since the preview. Review the steps again.")
 		}
 		return nil
 	}

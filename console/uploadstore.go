@@ -57,7 +57,7 @@ func (f *storedUpload) rejectsPath() string { return filepath.Join(f.dir, "rejec
 func (s *uploadStore) put(owner, name string, content io.Reader) (*storedUpload, error) {
 	dir, err := os.MkdirTemp("", "xpd-upload-")
 	if err != nil {
-		return nil, fmt.Errorf("keep an upload: %w", err)
+		return nil, fmt.Errorf("store the uploaded file: %w", err)
 	}
 	f := &storedUpload{id: rand.Text(), name: name, dir: dir, owner: owner}
 	file, err := os.OpenFile(f.path(), os.O_WRONLY|os.O_CREATE, 0o600)
@@ -66,7 +66,7 @@ func (s *uploadStore) put(owner, name string, content io.Reader) (*storedUpload,
 		err = errors.Join(err, file.Close())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("keep an upload: %w", errors.Join(err, os.RemoveAll(dir)))
+		return nil, fmt.Errorf("store the uploaded file: %w", errors.Join(err, os.RemoveAll(dir)))
 	}
 	s.mu.Lock()
 	s.files = append(s.files, f)

@@ -276,7 +276,7 @@ func viewsOfRefunds(t *testing.T, s shop) {
 	s.open(t, "refunds")
 	s.expose(t, "refunds", "old", daysAgo(2), "returner")
 	s.record(t, bought("returner", "", daysAgo(1), -5000, "EUR"))
-	has(t, s.read("/console/figures?experiment=refunds"), "Sales in EUR old new the dot: today so far 0.00 EUR -50.00 EUR")
+	has(t, s.read("/console/figures?experiment=refunds"), "Sales in EUR old new dot: today so far 0.00 EUR -50.00 EUR")
 	has(t, s.get("/console/figures/series.csv?experiment=refunds").Body.String(), "EUR,0,-50.00,0.00,-50.00")
 }
 
@@ -288,7 +288,7 @@ func viewsOfAnEarlierRun(t *testing.T, s shop) {
 	_, err := s.store.StepExperiment(t.Context(), "runs", experiment.Step{NewRun: true}, 0)
 	check(t, err)
 	has(t, s.read("/console/experiments/runs?wait=1"), "Run 1 Run 2", "no unit has seen its treatment")
-	has(t, s.read("/console/experiments/runs?wait=1&run=1"), "result of run 1, which is over", "✓ new won by conversion: 30 % against 10 %")
+	has(t, s.read("/console/experiments/runs?wait=1&run=1"), "results of run 1, which has ended", "✓ new won by conversion: 30 % against 10 %")
 	has(t, s.read("/console/experiments/runs/history?run=1"), "+200 %")
 	has(t, s.read("/console/figures?experiment=runs&run=1"), "Sales in EUR")
 	has(t, s.read("/console/experiments/runs?wait=1&run=3"), "There is no run 3: the latest is 2.")

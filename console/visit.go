@@ -34,22 +34,23 @@ type visit struct {
 // handler responds to a console request. It returns an error only if it has written nothing.
 type handler func(v *visit) error
 
+// maxUploadBytes limits a request that includes a file.
 const maxUploadBytes = 64 << 20
 
 // errNoPage means that no page exists at the requested path.
-var errNoPage = errors.New("there is no such page")
+var errNoPage = errors.New("page not found")
 
 // serve adapts h to net/http. It requires a sign-in, checks forms for CSRF, and renders errors as a page.
 func (c *console) serve(h handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		who, named, problem := c.Proxy.Person(r)
+		principal, named, problem := c.Proxy.Person(r)
 		if named {
-			who.Roles = c.Tokens.PersonRoles(c.Proxy, who.Name)
-			r = r.WithContext(access.Vouch(r.Context(), who))
+			principal.Roles = c.Tokens.PersonRoles(c.Proxy, principal.Name)
+			r = r.WithContext(access.Vouch(r.Context(), principal))
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), reportTimeout)
 		defer cancel()
-		v := &visit{c: c, w: w, r: r, ctx: ctx, zone: zoneOf(r), proxyUser: who.Name, name: who.Name, person: who.Name, roles: who.Roles}
+		v := &visit{c: c, w: w, r: r, ctx: ctx, zone: zoneOf(r), proxyUser: principal.Name, name: principal.Name, person: principal.Name, roles: principal.Roles}
 		if problem != nil {
 			v.showError(problem)
 			return
@@ -155,33 +156,35 @@ type errorPage struct {
 
 // showError renders the error page for err.
 func (v *visit) showError(err error) {
-	status, f := http.StatusInternalServerError, errorPage{Text: "This did not work"}
-	p, answered := asProblem(err)
+	status, f := http.StatusInternalServerError, errorPage{Text: "Internal error"}
+	p, isProblem := asProblem(err)
 	switch {
 	case errors.Is(err, errCSRF):
-		status, f = http.StatusForbidden, errorPage{Text: "Nothing was done", Detail: sentence(err.Error())}
+		status, f = http.StatusForbidden, errorPage{Text: "Form rejected", Detail: sentence(err.Error())}
 	case errors.Is(err, access.ErrPerson):
 		status, f = http.StatusUnauthorized, errorPage{Text: "You are not signed in", Detail: sentence(err.Error())}
 	case errors.Is(err, errNoLink):
-		status, f = http.StatusNotFound, errorPage{Text: "This link shows nothing any more", Detail: sentence(err.Error())}
+		status, f = http.StatusNotFound, errorPage{Text: "This link is no longer valid", Detail: sentence(err.Error())}
 	case errors.Is(err, errNoPage):
-		status, f = http.StatusNotFound, errorPage{Text: "There is no such page"}
-	case answered && p.Status == http.StatusUnauthorized && v.c.Tokens != nil:
+		status, f = http.StatusNotFound, errorPage{Text: "Page not found"}
+	case isProblem && p.Status == http.StatusUnauthorized && v.c.Tokens != nil:
 		status, f = p.Status, errorPage{"Please sign in again", sentence(p.Detail), true}
-	case answered && p.Status == http.StatusForbidden:
-		status, f = p.Status, errorPage{"You may not see or do this", sentence(p.Detail), v.token != ""}
-	case answered && p.Status == http.StatusNotFound:
-		status, f = p.Status, errorPage{Text: "There is nothing of that name", Detail: sentence(p.Detail)}
-	case answered:
+	case isProblem && p.Status == http.StatusForbidden:
+		status, f = p.Status, errorPage{"Permission denied", sentence(p.Detail), v.token != ""}
+	case isProblem && p.Status == http.StatusNotFound:
+		status, f = p.Status, errorPage{Text: "Not found", Detail: sentence(p.Detail)}
+	case isProblem:
 		status, f = p.Status, errorPage{Text: sentence(p.Title), Detail: sentence(p.Detail)}
 	case errors.Is(err, context.DeadlineExceeded):
-		status, f = http.StatusServiceUnavailable, errorPage{Text: "The cluster has not answered in time", Detail: "Load the page again in a moment. The page Cluster says what is wrong."}
+		status, f = http.StatusServiceUnavailable, errorPage{
+			Text: "The cluster did not respond in time", Detail: "Reload the page in a moment. The Cluster page shows any problems.",
+		}
 	}
 	if status == http.StatusInternalServerError && v.ctx.Err() == nil {
-		v.c.Logger.ErrorContext(v.ctx, "page not made", "path", v.r.URL.Path, "error", err)
+		v.c.Logger.ErrorContext(v.ctx, "failed to serve a console page", "path", v.r.URL.Path, "error", err)
 	}
 	if err := v.show(status, "failure", f.Text, f); err != nil {
-		v.c.Logger.ErrorContext(v.ctx, "page not made", "path", v.r.URL.Path, "error", err)
-		http.Error(v.w, "This did not work.", http.StatusInternalServerError)
+		v.c.Logger.ErrorContext(v.ctx, "failed to serve a console page", "path", v.r.URL.Path, "error", err)
+		http.Error(v.w, "Internal error.", http.StatusInternalServerError)
 	}
 }

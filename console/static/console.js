@@ -1,6 +1,6 @@
 "use strict";
-// Everything works without this script. It tells the server the time zone, loads what takes
-// long, and repeats what changes by itself.
+// The console works without this script. The script sends the browser's time zone to the server,
+// loads slow page parts, and refreshes live parts.
 
 const page = document.documentElement;
 const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
@@ -10,14 +10,14 @@ if (zone) {
   if (!document.cookie.includes(cookie)) {
     document.cookie = cookie + "; path=/console/; max-age=31536000; samesite=strict" + (location.protocol === "https:" ? "; secure" : "");
   }
-  // Once: not where the browser keeps no cookies.
+  // Reload to show times in the browser's zone. Without cookies, the page would reload forever.
   if ("zone" in page.dataset && page.dataset.zone !== zone && document.cookie.includes(cookie)) {
     location.reload();
   }
 }
 
-// A part is sorted and cut as the address of its page says.
-function addressOf(part) {
+// partURL returns the URL of a page part, with the sorting and pagination of the current page.
+function partURL(part) {
   const to = new URL(part, location.href);
   for (const [name, value] of new URLSearchParams(location.search)) {
     if (name === "sort" || name === "rows") to.searchParams.set(name, value);
@@ -25,51 +25,52 @@ function addressOf(part) {
   return to;
 }
 
-// What comes may say that there is more to come: where, and after how many seconds.
-async function fill(place, from) {
-  place.setAttribute("aria-busy", "true");
+// loadPart loads a URL into a container. The response can request another load, with the URL in
+// data-again and the delay in seconds in data-after.
+async function loadPart(container, url) {
+  container.setAttribute("aria-busy", "true");
   try {
-    const answer = await fetch(addressOf(from));
-    if (answer.ok && !answer.redirected) {
-      const text = await answer.text();
-      const had = place.contains(document.activeElement) && document.activeElement.getAttribute("href");
-      place.innerHTML = text;
-      [...place.querySelectorAll("a")].find((a) => a.getAttribute("href") === had)?.focus();
-      const again = place.querySelector("[data-again]");
-      if (again) setTimeout(() => fill(place, again.dataset.again), 1000 * (again.dataset.after ?? 0));
+    const response = await fetch(partURL(url));
+    if (response.ok && !response.redirected) {
+      const text = await response.text();
+      const focusedLink = container.contains(document.activeElement) && document.activeElement.getAttribute("href");
+      container.innerHTML = text;
+      [...container.querySelectorAll("a")].find((a) => a.getAttribute("href") === focusedLink)?.focus();
+      const again = container.querySelector("[data-again]");
+      if (again) setTimeout(() => loadPart(container, again.dataset.again), 1000 * (again.dataset.after ?? 0));
     }
   } catch {
-    // the link that stands there leads to the same
+    // The container keeps its fallback link, which leads to the same content.
   }
-  place.removeAttribute("aria-busy");
+  container.removeAttribute("aria-busy");
 }
 
-// One after the other, as a report is work for the server.
-async function load() {
-  const places = document.querySelectorAll("[data-load]");
-  for (const place of places) {
-    await fill(place, place.dataset.load);
-    place.removeAttribute("data-load");
-    const meant = document.getElementById(location.hash.slice(1));
-    if (place.contains(meant)) meant.scrollIntoView();
+// loadSlowParts loads the parts one at a time, because reports are expensive for the server.
+async function loadSlowParts() {
+  const containers = document.querySelectorAll("[data-load]");
+  for (const container of containers) {
+    await loadPart(container, container.dataset.load);
+    container.removeAttribute("data-load");
+    const anchor = document.getElementById(location.hash.slice(1));
+    if (container.contains(anchor)) anchor.scrollIntoView();
   }
 }
 
-// A part of a page that changes by itself, until somebody wants it to stand still.
-function follow(part) {
-  const still = document.querySelector("[data-still]");
+// autoRefresh reloads a live part every two seconds, unless the user has paused updates.
+function autoRefresh(part) {
+  const pauseButton = document.querySelector("[data-still]");
   let last = part.innerHTML;
-  still.hidden = false;
-  still.addEventListener("click", () => {
-    const pressed = still.getAttribute("aria-pressed") !== "true";
-    still.setAttribute("aria-pressed", String(pressed));
+  pauseButton.hidden = false;
+  pauseButton.addEventListener("click", () => {
+    const pressed = pauseButton.getAttribute("aria-pressed") !== "true";
+    pauseButton.setAttribute("aria-pressed", String(pressed));
   });
-  const look = async () => {
-    if (!document.hidden && still.getAttribute("aria-pressed") !== "true" && !part.contains(document.activeElement)) {
+  const refresh = async () => {
+    if (!document.hidden && pauseButton.getAttribute("aria-pressed") !== "true" && !part.contains(document.activeElement)) {
       try {
-        const answer = await fetch(addressOf(part.dataset.follow));
-        if (answer.ok && !answer.redirected) {
-          const text = await answer.text();
+        const response = await fetch(partURL(part.dataset.follow));
+        if (response.ok && !response.redirected) {
+          const text = await response.text();
           if (text !== last) {
             part.innerHTML = last = text;
           }
@@ -81,20 +82,20 @@ function follow(part) {
         part.classList.add("stale");
       }
     }
-    setTimeout(look, 2000);
+    setTimeout(refresh, 2000);
   };
-  setTimeout(look, 2000);
+  setTimeout(refresh, 2000);
 }
 
-// What was typed and not sent is not lost by a wrong click.
+// Warn before the user leaves a form that has unsaved input.
 for (const form of document.querySelectorAll(".editor")) {
-  let typed = !("zone" in page.dataset); // shown again as it was sent
-  form.addEventListener("input", () => { typed = true; });
-  form.addEventListener("submit", () => { typed = false; });
+  let unsaved = !("zone" in page.dataset); // The response to a POST shows input that is not saved yet.
+  form.addEventListener("input", () => { unsaved = true; });
+  form.addEventListener("submit", () => { unsaved = false; });
   addEventListener("beforeunload", (event) => {
-    if (typed) event.preventDefault();
+    if (unsaved) event.preventDefault();
   });
 }
 
-load();
-document.querySelectorAll("[data-follow]").forEach(follow);
+loadSlowParts();
+document.querySelectorAll("[data-follow]").forEach(autoRefresh);

@@ -21,7 +21,7 @@ const (
 	budgetWithoutScript = 2 * time.Second       // if the user would have to reload the page
 )
 
-const tooSlow = "This takes too long at the moment: load the page again in a while."
+const tooSlow = "Computing the results timed out. Reload the page later."
 
 // waitsForResults reports whether the request wants the results, however long they take.
 func (v *visit) waitsForResults() bool {
@@ -44,7 +44,7 @@ func (v *visit) timeBudget() time.Duration {
 // pending explains why a page has no results yet. The template "pending" renders it.
 type pending struct {
 	Late    bool   // the results are still loading
-	Coming  string // the estimated time to build the incremental aggregates
+	Coming  string // the estimated time to build the incremental aggregates, if the page is waiting for them
 	Problem string // why the results cannot be computed
 	Field   string // the query field that Problem refers to
 }
@@ -64,19 +64,19 @@ func (v *visit) runWithin(timeout time.Duration, query func(context.Context) err
 	ctx, cancel := context.WithTimeout(v.ctx, timeout)
 	defer cancel()
 	err := query(ctx)
-	p, answered := asProblem(err)
+	p, isProblem := asProblem(err)
 	switch {
 	case err == nil:
 		return pending{}, nil
 	case ctx.Err() != nil && !v.waitsForResults():
 		return pending{Late: true}, nil
-	case answered && p.Status == http.StatusUnprocessableEntity:
+	case isProblem && p.Status == http.StatusUnprocessableEntity:
 		subject := ""
 		if verb, _, _ := strings.Cut(p.Detail, " "); p.Field == "experiment" && (verb == "has" || verb == "is") {
-			subject = "it "
+			subject = "the experiment "
 		}
 		return pending{Problem: sentence(subject + p.Detail), Field: p.Field}, nil
-	case answered && p.Status == http.StatusServiceUnavailable, errors.Is(err, context.DeadlineExceeded):
+	case isProblem && p.Status == http.StatusServiceUnavailable, errors.Is(err, context.DeadlineExceeded):
 		return pending{Problem: tooSlow}, nil
 	}
 	return pending{}, err
@@ -93,7 +93,7 @@ func (v *visit) showOrPart(name, title string, data any) error {
 // With returns the page's URL with some query parameters replaced. The arguments are pairs of name and value.
 func (f frame) With(pairs ...string) string {
 	page := pageOf(*f.visit.r.URL)
-	if !f.Again { // this is the response to a form, whose action is a path below the page
+	if !f.Again { // this is the response to a POST, whose form action is a path below the page
 		page.Path, page.RawPath = path.Dir(page.Path), ""
 	}
 	return withParams(page, pairs...)
