@@ -11,6 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
+// absenceOf returns the maintenance, fence or reclone that keeps node id out of service, if the state has one.
 func absenceOf(st failover.State, id pgcluster.NodeID) wire.AbsenceAnswer {
 	out := wire.AbsenceAnswer{Node: id}
 	if a, ok := st.Absent[id]; ok {
@@ -22,7 +23,7 @@ func absenceOf(st failover.State, id pgcluster.NodeID) wire.AbsenceAnswer {
 func (s *server) beginMaintenance(a changeRequest[wire.PauseRequest]) (wire.AbsenceAnswer, error) {
 	id := memberID(a.Request)
 	if a.in.Seconds < 1 || a.in.Seconds > maxPauseSeconds {
-		return wire.AbsenceAnswer{}, invalid("seconds", fmt.Sprintf("want a number from 1 to %d", maxPauseSeconds))
+		return wire.AbsenceAnswer{}, invalid("seconds", fmt.Sprintf("must be a number from 1 to %d, but is %d", maxPauseSeconds, a.in.Seconds))
 	}
 	duration := time.Duration(a.in.Seconds) * time.Second
 	return s.changeAbsence(a.Request, a.requester, a.in.Reason, fmt.Sprintf("maintenance of %s for %s", id, duration),
@@ -76,11 +77,11 @@ func (s *server) cancelReclone(a changeRequest[wire.ReasonRequest]) (wire.Absenc
 }
 
 // changeAbsence applies f, which starts or ends the maintenance, fence or reclone of the node in the request's path.
-func (s *server) changeAbsence(r *http.Request, who failover.Asker, reason, action string, f rule) (wire.AbsenceAnswer, error) {
+func (s *server) changeAbsence(r *http.Request, requester failover.Asker, reason, action string, f rule) (wire.AbsenceAnswer, error) {
 	if err := checkReason(reason); err != nil {
 		return wire.AbsenceAnswer{}, err
 	}
-	st, err := s.commitChange(r.Context(), failover.AuditEntry{Asker: who, Action: action, Reason: reason}, f)
+	st, err := s.commitChange(r.Context(), failover.AuditEntry{Asker: requester, Action: action, Reason: reason}, f)
 	return absenceOf(st, memberID(r)), err
 }
 
@@ -90,7 +91,7 @@ func (s *server) planReclone(r *http.Request) (wire.ReclonePlan, error) {
 	if raw := r.URL.Query().Get("discard"); raw != "" {
 		var err error
 		if discard, err = strconv.ParseBool(raw); err != nil {
-			return wire.ReclonePlan{}, invalid("discard", "want true or false")
+			return wire.ReclonePlan{}, invalid("discard", fmt.Sprintf("must be true or false, but is %.40q", raw))
 		}
 	}
 	st, _ := s.State()

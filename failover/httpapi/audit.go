@@ -24,7 +24,7 @@ func (s *server) commitChange(ctx context.Context, e failover.AuditEntry, f rule
 		}
 		return failover.WithAudit(st, next, v, e), nil
 	})
-	// pgctl retries a request that came too early, and the retries would evict all other refusals.
+	// NotYet is a temporary refusal that pgctl retries. It is not recorded, because the retries would evict all other refusals.
 	if refused, ok := errors.AsType[*failover.RefusedError](err); ok && refused.Reason != failover.NotYet {
 		s.recordRefusal(ctx, e, refused.Reason)
 	}
@@ -37,11 +37,11 @@ func (a changeRequest[T]) auditEntry(action, reason string) failover.AuditEntry 
 }
 
 // recordRefusal logs a refused request and keeps it for the audit log.
-func (s *server) recordRefusal(ctx context.Context, e failover.AuditEntry, why string) {
+func (s *server) recordRefusal(ctx context.Context, e failover.AuditEntry, refusal string) {
 	st, _ := s.State()
-	e.At, e.Epoch, e.Refused = time.Now().UTC(), st.Primary.Epoch, why
+	e.At, e.Epoch, e.Refused = time.Now().UTC(), st.Primary.Epoch, refusal
 	s.refusals.add(e)
-	s.Logger.WarnContext(ctx, "change refused", "action", e.Action, "reason", e.Reason, "refused", why,
+	s.Logger.WarnContext(ctx, "change refused", "action", e.Action, "reason", e.Reason, "refused", refusal,
 		"name", e.Name, "operator", e.Operator, "from", e.From)
 }
 
@@ -51,23 +51,23 @@ const maxRefusals = 100
 // refusals holds the latest changes that this node refused. They are not replicated, so that a refused client cannot
 // fill the Raft log.
 type refusals struct {
-	mu   sync.Mutex
-	last []failover.AuditEntry
+	mu      sync.Mutex
+	entries []failover.AuditEntry
 }
 
 func (r *refusals) add(e failover.AuditEntry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.last) == maxRefusals {
-		r.last = slices.Delete(r.last, 0, 1)
+	if len(r.entries) == maxRefusals {
+		r.entries = slices.Delete(r.entries, 0, 1)
 	}
-	r.last = append(r.last, e)
+	r.entries = append(r.entries, e)
 }
 
 func (r *refusals) list() []failover.AuditEntry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Clone(r.last)
+	return slices.Clone(r.entries)
 }
 
 // audit serves the audit log: the committed changes, and the requests that this node has refused since it started.
@@ -80,13 +80,13 @@ func (s *server) audit(r *http.Request) (wire.ClusterAudit, error) {
 		limit = defaultHistory
 	}
 	st, _ := s.State()
-	all := append(s.refusals.list(), st.Audit...)
-	slices.SortStableFunc(all, func(a, b failover.AuditEntry) int { return a.At.Compare(b.At) })
-	all = all[max(0, len(all)-int(limit)):]
-	if all == nil {
-		all = []failover.AuditEntry{}
+	entries := append(s.refusals.list(), st.Audit...)
+	slices.SortStableFunc(entries, func(a, b failover.AuditEntry) int { return a.At.Compare(b.At) })
+	entries = entries[max(0, len(entries)-int(limit)):]
+	if entries == nil {
+		entries = []failover.AuditEntry{}
 	}
-	return wire.ClusterAudit{Entries: all, SeenBy: s.Self}, nil
+	return wire.ClusterAudit{Entries: entries, SeenBy: s.Self}, nil
 }
 
 // actionWithNode appends the preposition and the node to action, unless id is empty.

@@ -51,7 +51,7 @@ func TestAudit(t *testing.T) {
 		t.Errorf("ClusterAudit() (-want +got):\n%s", diff)
 	}
 	last, err := leader.ClusterAudit(ctx, 1)
-	if err != nil || len(last) != 1 || last[0].Action != "switchover to n9" || last[0].Operator != "bob" || last[0].Refused != `there is no node "n9"` {
+	if err != nil || len(last) != 1 || last[0].Action != "switchover to n9" || last[0].Operator != "bob" || last[0].Refused != `the cluster has no node "n9" that runs PostgreSQL` {
 		t.Errorf("the leader's last line is %+v, %v; want the refusal", last, err)
 	}
 	if _, err := cl.ClusterAudit(ctx, 201); err == nil {

@@ -15,21 +15,21 @@ func BackupMetrics(state func() (failover.State, uint64)) prometheus.Collector {
 		return prometheus.NewDesc("xpd_backup_"+name, help, append([]string{"repository"}, labels...), nil)
 	}
 	return backupMetrics{
-		state:   state,
-		success: desc("last_success_timestamp_seconds", "When the last job of a kind ended that succeeded; 0 if none did.", "kind"),
-		took:    desc("last_duration_seconds", "How long that job took.", "kind"),
-		failed:  desc("last_failed", "Whether the very last job of a kind failed.", "kind"),
-		since:   desc("restorable_since_timestamp_seconds", "From when on every moment can be restored, as of the last backup."),
+		state:    state,
+		success:  desc("last_success_timestamp_seconds", "Unix time at which the last successful backup job of this kind ended, or 0 if no job has succeeded.", "kind"),
+		duration: desc("last_duration_seconds", "Duration of the last successful backup job of this kind.", "kind"),
+		failed:   desc("last_failed", "1 if the most recent backup job of this kind failed, else 0.", "kind"),
+		since:    desc("restorable_since_timestamp_seconds", "Unix time since which point-in-time recovery is possible without gaps, as of the last backup."),
 	}
 }
 
 type backupMetrics struct {
-	state                        func() (failover.State, uint64)
-	success, took, failed, since *prometheus.Desc
+	state                            func() (failover.State, uint64)
+	success, duration, failed, since *prometheus.Desc
 }
 
 func (m backupMetrics) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{m.success, m.took, m.failed, m.since} {
+	for _, d := range []*prometheus.Desc{m.success, m.duration, m.failed, m.since} {
 		ch <- d
 	}
 }
@@ -45,9 +45,9 @@ func (m backupMetrics) Collect(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, append([]string{strconv.Itoa(i + 1)}, labels...)...)
 		}
 		for _, kind := range []pgcluster.JobKind{pgcluster.JobFull, pgcluster.JobIncremental, pgcluster.JobTest} {
-			last, good := b.Last(i+1, kind)
-			gauge(m.success, float64(max(0, good.Ended.Unix())), string(kind))
-			gauge(m.took, good.Ended.Sub(good.Began).Seconds(), string(kind))
+			last, lastSuccess := b.Last(i+1, kind)
+			gauge(m.success, float64(max(0, lastSuccess.Ended.Unix())), string(kind))
+			gauge(m.duration, lastSuccess.Ended.Sub(lastSuccess.Began).Seconds(), string(kind))
 			gauge(m.failed, float64(min(1, len(last.Failure()))), string(kind))
 		}
 		if since := b.RestorableSince(i + 1); !since.IsZero() {

@@ -16,11 +16,14 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Repositories gives this node access to the backup repositories.
+// Repositories gives this node access to the backup repositories, which are numbered from 1.
 type Repositories interface {
+	// List returns the backups in a repository.
 	List(ctx context.Context, repository int) (pgcluster.Catalog, error)
+	// Preview returns which backup a restore to t would use and which data the restore would discard.
 	Preview(ctx context.Context, repository int, t pgcluster.RestoreTarget) (pgcluster.RestorePreview, error)
-	// Answer runs the remote pgBackRest process for a standby's pgBackRest, until in ends.
+	// Answer runs the remote pgBackRest process for a standby's pgBackRest, until in ends. The arguments process and
+	// run identify the calling process and its pgBackRest run.
 	Answer(ctx context.Context, process, run string, in io.Reader, out io.Writer) error
 }
 
@@ -46,12 +49,13 @@ func (b backups) change(ctx context.Context, e failover.AuditEntry, f rule) (fai
 	return out, err
 }
 
-const maxCA = 8 << 10
+const maxCA = 8 << 10 // The maximum size of a repository's CA certificates, in bytes.
 
 func (b backups) proposePlan(a changeRequest[wire.BackupPlanRequest]) (failover.BackupStatus, error) {
 	for _, r := range a.in.Plan.Repositories {
 		if r.CA != "" && (len(r.CA) > maxCA || strings.Contains(r.CA, "PRIVATE KEY") || !x509.NewCertPool().AppendCertsFromPEM([]byte(r.CA))) {
-			return failover.BackupStatus{}, invalid("plan", fmt.Sprintf("want a CA as up to %d kB of certificates in PEM, without a key", maxCA>>10))
+			return failover.BackupStatus{}, invalid("plan",
+				fmt.Sprintf("the CA of a repository must be at most %d kB of PEM certificates, without a private key", maxCA>>10))
 		}
 	}
 	return b.change(a.Context(), a.auditEntry(fmt.Sprint("backups to ", a.in.Plan.Repositories), a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
@@ -73,7 +77,7 @@ func (b backups) startJob(a changeRequest[wire.BackupJobRequest]) (failover.Back
 	}
 	return b.change(a.Context(), a.auditEntry(action, a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
 		if job.Kind == pgcluster.JobRestore && a.in.Primary != st.Primary.Node {
-			return st, &failover.RefusedError{Reason: fmt.Sprintf("a restore names the primary, and %q is not it", a.in.Primary)}
+			return st, &failover.RefusedError{Reason: fmt.Sprintf("a restore must name the current primary as confirmation, but %q is not the primary", a.in.Primary)}
 		}
 		return failover.BeginBackupJob(st, v, b.s.Policy, job)
 	})
@@ -85,6 +89,7 @@ func (b backups) cancelJob(a changeRequest[wire.ReasonRequest]) (failover.Backup
 	})
 }
 
+// recordBundleExport records that an operator has exported the recovery bundle, which the API calls a kit.
 func (b backups) recordBundleExport(a changeRequest[wire.KitRequest]) (failover.BackupStatus, error) {
 	return b.change(a.Context(), a.auditEntry("backup kit taken", ""), func(st failover.State, v failover.View) (failover.State, error) {
 		return failover.NoteKit(st, v, b.s.Policy, a.in.Digest)
@@ -99,7 +104,7 @@ func (b backups) requireBackups() (*failover.Backups, error) {
 	case st.Backups == nil || st.Backups.Plan == nil:
 		return nil, &failover.RefusedError{Reason: failover.NoBackups}
 	case b.s.Repositories == nil:
-		return nil, kindUnavailable.problem("a witness reaches no repository: ask another node")
+		return nil, kindUnavailable.problem("this node is a witness and has no access to the backup repositories; send the request to another node")
 	}
 	return st.Backups, nil
 }
@@ -112,18 +117,21 @@ func (b backups) list(r *route.Request) (wire.BackupList, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), repositoryTimeout)
 	defer cancel()
 	out := wire.BackupList{Repositories: make([]pgcluster.Holdings, len(state.Plan.Repositories))}
-	var all sync.WaitGroup // A repository that hangs must not use up the time of the other one.
-	for i, where := range state.Plan.Repositories {
-		all.Go(func() {
+	var wg sync.WaitGroup // List in parallel, so that a repository that hangs does not use up the other repository's time.
+	for i, repo := range state.Plan.Repositories {
+		wg.Go(func() {
 			c, err := b.s.Repositories.List(ctx, i+1)
-			h := pgcluster.Holdings{Repository: where.String(), Backups: append(pgcluster.Catalog{}, c...), Windows: append([]pgcluster.Window{}, c.Windows(pgcluster.GapsOf(where, state.Gaps))...)}
+			h := pgcluster.Holdings{
+				Repository: repo.String(), Backups: append(pgcluster.Catalog{}, c...),
+				Windows: append([]pgcluster.Window{}, c.Windows(pgcluster.GapsOf(repo, state.Gaps))...),
+			}
 			if err != nil {
 				h.Error = fmt.Sprintf("on %s: %v", b.s.Self, err)
 			}
 			out.Repositories[i] = h
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return out, nil
 }
 
@@ -155,18 +163,19 @@ func serveDuplex(s *server, w http.ResponseWriter, r *http.Request, serve func(i
 	c := http.NewResponseController(w)
 	for _, err := range []error{c.EnableFullDuplex(), c.SetReadDeadline(time.Time{}), c.SetWriteDeadline(time.Time{})} {
 		if err != nil {
-			return fmt.Errorf("hold the connection: %w", err)
+			return fmt.Errorf("set up a full-duplex stream without deadlines: %w", err)
 		}
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Connection", "close")
 	if err := serve(r.Body, flushWriter{w, c}); err != nil && r.Context().Err() == nil {
-		s.Logger.WarnContext(r.Context(), "another node was not served to the end", "route", r.URL.Path, "error", err)
+		s.Logger.WarnContext(r.Context(), "stream to another node failed", "route", r.URL.Path, "error", err)
 	}
 	_ = c.SetReadDeadline(time.Now()) // Abandon the rest of the request body.
 	return nil
 }
 
+// flushWriter flushes the response after every write.
 type flushWriter struct {
 	w io.Writer
 	c *http.ResponseController

@@ -20,7 +20,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-const maxReason = 200
+const maxReason = 200 // The maximum length of a request's reason, in bytes.
 
 // Headers of a change request. Their values are not verified. Package access decides how far a forwarded request is
 // trusted.
@@ -37,14 +37,14 @@ var operatorName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9@._-]{0,63}$`)
 type changeRequest[T any] struct {
 	*http.Request
 
-	in        T
+	in        T // The decoded request body.
 	requester failover.Asker
 }
 
 // historyReason returns reason, or a default, followed by the requester's name.
 func (a changeRequest[T]) historyReason(reason string) string {
 	if reason == "" {
-		reason = "asked for"
+		reason = "requested"
 	}
 	if a.requester.String() == "" {
 		return reason
@@ -69,11 +69,11 @@ func changeRoute[In, Out any](s *server, do func(changeRequest[In]) (Out, error)
 // handler calls do and responds with status and the result. An empty request body stands for the zero value of In.
 func changeHandler[In, Out any](s *server, status int, do func(changeRequest[In]) (Out, error)) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		who, err := requesterOf(r)
+		requester, err := requesterOf(r)
 		if err != nil {
 			return err
 		}
-		a := changeRequest[In]{Request: r, requester: who}
+		a := changeRequest[In]{Request: r, requester: requester}
 		var raw bytes.Buffer
 		if r.ContentLength != 0 {
 			r.Body = struct {
@@ -100,7 +100,7 @@ func changeHandler[In, Out any](s *server, status int, do func(changeRequest[In]
 func requesterOf(r *http.Request) (failover.Asker, error) {
 	a := failover.Asker{Operator: r.Header.Get(operatorHeader)}
 	if a.Operator != "" && !operatorName.MatchString(a.Operator) {
-		return a, invalid(operatorHeader, "want up to 64 letters, digits, dots, dashes, underscores or @")
+		return a, invalid(operatorHeader, "must be 1 to 64 letters, digits, dots, dashes, underscores or @, and start with a letter or a digit")
 	}
 	if p, ok := access.PrincipalOf(r.Context()); ok {
 		a.Name = p.Name
@@ -122,14 +122,14 @@ func (s *server) forward(w http.ResponseWriter, r *http.Request, leader pgcluste
 	st, _ := s.State()
 	m, known := failover.State{Members: s.members(st)}.Member(leader)
 	if !known {
-		return fmt.Errorf("leader %s has no address here: %w", leader, failover.ErrNotLeader)
+		return fmt.Errorf("cannot forward the request, because this node has no address for the Raft leader %s: %w", leader, failover.ErrNotLeader)
 	}
 	url := s.scheme + m.HTTPAddr() + r.URL.EscapedPath()
 	// Verify the leader's identity, so that no other node at its address receives the tokens.
 	ctx := certs.Expect(r.Context(), leader)
 	req, err := http.NewRequestWithContext(ctx, r.Method, url, bytes.NewReader(body)) //nolint:gosec // The target is a member, and the path matched a local route.
 	if err != nil {
-		return fmt.Errorf("forward to %s: %w", leader, err)
+		return fmt.Errorf("forward the request to the Raft leader %s: %w", leader, err)
 	}
 	for _, name := range []string{"Content-Type", "Content-Encoding", operatorHeader} {
 		if v := r.Header.Get(name); v != "" {
@@ -137,8 +137,8 @@ func (s *server) forward(w http.ResponseWriter, r *http.Request, leader pgcluste
 		}
 	}
 	s.Guard.Forward(req, r)
-	for _, by := range r.Header.Values(forwardedHeader) {
-		req.Header.Add(forwardedHeader, by)
+	for _, node := range r.Header.Values(forwardedHeader) {
+		req.Header.Add(forwardedHeader, node)
 	}
 	req.Header.Add(forwardedHeader, string(s.Self))
 	var connected atomic.Bool // With TLS, a connection also proves that the peer is the leader.
@@ -147,16 +147,16 @@ func (s *server) forward(w http.ResponseWriter, r *http.Request, leader pgcluste
 	}))
 	resp, err := s.leaderHTTP.Do(req) //nolint:gosec // The target is a member, as above.
 	if err != nil {
-		s.Logger.WarnContext(r.Context(), "leader not reached", "leader", leader, "error", err)
+		s.Logger.WarnContext(r.Context(), "cannot forward the request to the Raft leader", "leader", leader, "error", err)
 		if !connected.Load() {
-			return kindNoLeader.problem(fmt.Sprintf("%s leads but cannot be reached; nothing was done", leader))
+			return kindNoLeader.problem(fmt.Sprintf("the Raft leader %s is unreachable; nothing was changed", leader))
 		}
-		return fmt.Errorf("forward to %s: %w", leader, failover.ErrUncertain)
+		return fmt.Errorf("forward the request to the Raft leader %s: %w", leader, failover.ErrUncertain)
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
+	respBody, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	if err != nil {
-		return fmt.Errorf("forward to %s: read answer: %w: %w", leader, failover.ErrUncertain, err)
+		return fmt.Errorf("forward the request to the Raft leader %s: read the response: %w: %w", leader, failover.ErrUncertain, err)
 	}
 	for _, name := range []string{"Content-Type", "Retry-After", "WWW-Authenticate"} {
 		if v := resp.Header.Get(name); v != "" {
@@ -164,21 +164,22 @@ func (s *server) forward(w http.ResponseWriter, r *http.Request, leader pgcluste
 		}
 	}
 	w.WriteHeader(resp.StatusCode)
-	_, _ = w.Write(answer) // A write error means that the client has disconnected.
+	_, _ = w.Write(respBody) // A write error means that the client has disconnected.
 	return nil
 }
 
 // rule is a state transition, such as the request functions of package failover.
 type rule = func(failover.State, failover.View) (failover.State, error)
 
-// withEventReason wraps f so that why rewrites the reason of the event that f records. It adds the requester's reason
-// to rules that have no reason parameter.
-func withEventReason(why func(string) string, f rule) rule {
+// withEventReason wraps f so that rewrite replaces the reason of the history event that f records. It adds the
+// requester's reason to rules that have no reason parameter.
+func withEventReason(rewrite func(string) string, f rule) rule {
 	return func(s failover.State, v failover.View) (failover.State, error) {
 		next, err := f(s, v)
-		was, is := len(s.History), len(next.History)
-		if err == nil && is > 0 && (is != was || !next.History[is-1].At.Equal(s.History[was-1].At)) {
-			next.History[is-1].Reason = why(next.History[is-1].Reason) // The new state is not shared yet, so it can be modified.
+		before, after := len(s.History), len(next.History)
+		// A full history keeps its length, so a new event is also recognized by its time.
+		if err == nil && after > 0 && (after != before || !next.History[after-1].At.Equal(s.History[before-1].At)) {
+			next.History[after-1].Reason = rewrite(next.History[after-1].Reason) // The new state is not shared yet, so it can be modified.
 		}
 		return next, err
 	}
@@ -186,7 +187,7 @@ func withEventReason(why func(string) string, f rule) rule {
 
 func checkReason(reason string) error {
 	if len(reason) > maxReason {
-		return invalid("reason", fmt.Sprintf("at most %d bytes", maxReason))
+		return invalid("reason", fmt.Sprintf("must be at most %d bytes long, but has %d bytes", maxReason, len(reason)))
 	}
 	return nil
 }

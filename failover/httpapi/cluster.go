@@ -15,7 +15,9 @@ func (s *server) cluster(*http.Request) (wire.ClusterStatus, error) {
 	st, _ := s.State()
 	v := s.View()
 	if v.Reports[s.Self].Report.Process == pgcluster.ProcessForeign {
-		st.Members = s.members(st) // The first host of an adoption has no Raft majority, and so no committed members.
+		// xpd is adopting a PostgreSQL server that it did not start. The first host of an adoption has no Raft majority,
+		// and therefore no committed members.
+		st.Members = s.members(st)
 	}
 	g := s.group(v)
 	body := wire.ClusterStatus{
@@ -52,8 +54,8 @@ func describeMember(m pgcluster.Member, servers []failover.Server) wire.ClusterM
 func GroupOf(o Options, v failover.View) failover.Group { return (&server{Options: o}).group(v) }
 
 // group returns this node's view of the Raft group. The node's state counts as confirmed if the leader is reachable and
-// no primary is open in a later epoch. The second check matters when a full disk keeps this node from storing new
-// entries.
+// no node reports that it accepts writes in a later epoch. The second check matters when a full disk keeps this node
+// from storing new Raft entries.
 func (s *server) group(v failover.View) failover.Group {
 	g := failover.Group{Leader: s.Leader(), Servers: s.Servers()}
 	st, _ := s.State()
@@ -76,7 +78,7 @@ func (s *server) history(r *http.Request) (wire.ClusterHistory, error) {
 	if raw := r.URL.Query().Get("limit"); raw != "" {
 		n, err := strconv.Atoi(raw)
 		if err != nil || n < 1 || n > maxHistory {
-			return wire.ClusterHistory{}, invalid("limit", fmt.Sprintf("want a number from 1 to %d", maxHistory))
+			return wire.ClusterHistory{}, invalid("limit", fmt.Sprintf("must be a number from 1 to %d, but is %.40q", maxHistory, raw))
 		}
 		limit = n
 	}

@@ -15,8 +15,8 @@ func New(o Options) func(chi.Router) { return newTable(o, newServer(o).listCoreR
 // BackupRoutes returns a function that adds the routes of backups to a router.
 //
 // Deprecated: Use Table with Options.Repositories.
-func BackupRoutes(o Options, here Repositories) func(chi.Router) {
-	o.Repositories = here
+func BackupRoutes(o Options, repositories Repositories) func(chi.Router) {
+	o.Repositories = repositories
 	return newTable(o, newServer(o).listBackupRoutes()).Mount
 }
 
@@ -25,14 +25,14 @@ func BackupRoutes(o Options, here Repositories) func(chi.Router) {
 // Deprecated: Use Table with Options.Surveyor.
 func SurveyRoutes(o Options, agent any) func(chi.Router) {
 	o.Surveyor, _ = agent.(Surveyor)
-	return newTable(o, newServer(o).listSurveyRoutes()).Mount
+	return newTable(o, newServer(o).listPreflightRoutes()).Mount
 }
 
 // UpgradeRoutes returns a function that adds the routes of major upgrades to a router.
 //
 // Deprecated: Use Table with Options.Upgrades.
-func UpgradeRoutes(o Options, here UpgradeSource) func(chi.Router) {
-	o.Upgrades = here
+func UpgradeRoutes(o Options, source UpgradeSource) func(chi.Router) {
+	o.Upgrades = source
 	return newTable(o, newServer(o).listUpgradeRoutes()).Mount
 }
 

@@ -12,9 +12,9 @@ import (
 // exports the findings about itself. The leader also exports the findings about other nodes and the cluster, and so
 // does any node without contact to a leader.
 func Findings(o Options) prometheus.Collector {
-	desc := prometheus.NewDesc("xpd_finding", "Findings of pgctl doctor, by their code and the node that they are about.",
+	desc := prometheus.NewDesc("xpd_finding", "Number of findings of pgctl doctor, by code, severity and affected node.",
 		[]string{"code", "severity", "node"}, nil)
-	self := prometheus.NewDesc("xpd_node_info", "1, with the name of the node that serves it.", []string{"node"}, nil)
+	self := prometheus.NewDesc("xpd_node_info", "Always 1. The label names the node that exports the metric.", []string{"node"}, nil)
 	maintenance := prometheus.NewDesc("xpd_member_maintenance", "1 while a member is in pgctl maintenance, else 0.", []string{"node"}, nil)
 	pause := prometheus.NewDesc("xpd_planned_pause", "1 while writes wait for a major upgrade, a rollback or a restore that proceeds normally, else 0.", nil, nil)
 	return findingsCollector{&server{Options: o}, desc, self, maintenance, pause}
@@ -43,12 +43,12 @@ func (f findingsCollector) Collect(ch chan<- prometheus.Metric) {
 	g := f.node.group(v)
 	counts := map[series]float64{}
 	paused := 0.0
-	for _, found := range failover.Examine(st, v, f.node.Policy, g) {
-		if found.Code == explain.CodePlannedPause {
+	for _, finding := range failover.Examine(st, v, f.node.Policy, g) {
+		if finding.Code == explain.CodePlannedPause {
 			paused = 1
 		}
-		if found.Node == f.node.Self || g.Leader == f.node.Self || !g.Confirmed {
-			counts[series{found.Code, found.Severity, found.Node}]++
+		if finding.Node == f.node.Self || g.Leader == f.node.Self || !g.Confirmed {
+			counts[series{finding.Code, finding.Severity, finding.Node}]++
 		}
 	}
 	for s, n := range counts {

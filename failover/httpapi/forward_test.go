@@ -67,7 +67,7 @@ func TestForward_toTheLeaderOnly(t *testing.T) {
 		if got := asked.Load(); got != want.asked {
 			t.Errorf("%s leads, and n3 answers at its address: it was sent %d requests, want %d", leader, got, want.asked)
 		}
-		if w.Code != want.status || want.asked == 0 && !strings.Contains(w.Body.String(), "nothing was done") {
+		if w.Code != want.status || want.asked == 0 && !strings.Contains(w.Body.String(), "nothing was changed") {
 			t.Errorf("%s leads: the client is told %d %s, want %d", leader, w.Code, w.Body, want.status)
 		}
 	}

@@ -59,24 +59,24 @@ func (s *server) ready(*http.Request) (string, error) {
 type healthSnapshot struct {
 	state failover.State
 	view  failover.View
-	own   pgcluster.Report
+	own   pgcluster.Report // This node's latest report.
 }
 
-// healthSnapshot returns the current input of the health checks. It fails without a lease or an open primary, and if
-// the local PostgreSQL is down or unresponsive.
+// healthSnapshot returns the current input of the health checks. It fails if this node has no lease, if no primary
+// accepts clients, or if the local PostgreSQL is down or unresponsive.
 func (s *server) healthSnapshot() (healthSnapshot, error) {
 	st, _ := s.State()
 	c := healthSnapshot{state: st, view: s.View()}
 	c.own = c.view.Reports[s.Self].Report
 	switch {
 	case s.Lease.Left() <= 0:
-		return c, checkFailed("%s has no lease: what it knows may be out of date", s.Self)
+		return c, checkFailed("%s has no lease, so its cluster state may be out of date", s.Self)
 	case st.Primary.Access != failover.AccessOpen:
-		return c, checkFailed("no primary is open")
+		return c, checkFailed("no primary accepts clients")
 	case !c.own.Running():
-		return c, checkFailed("PostgreSQL of %s is %s", s.Self, c.own.Process)
+		return c, checkFailed("PostgreSQL on %s is %s", s.Self, c.own.Process)
 	case c.own.AnsweredAgo >= s.Policy.Hung:
-		return c, checkFailed("PostgreSQL of %s does not answer", s.Self)
+		return c, checkFailed("PostgreSQL on %s does not respond", s.Self)
 	}
 	return c, nil
 }
@@ -88,13 +88,14 @@ func (s *server) isPrimary(*http.Request) (string, error) {
 	}
 	p := c.state.Primary
 	if p.Node != s.Self {
-		return "", checkFailed("%s is primary, not %s", p.Node, s.Self)
+		return "", checkFailed("the primary is %s, not %s", p.Node, s.Self)
 	}
+	// Led is the last epoch in which this node became primary, and Open is the epoch in which it admits clients.
 	if c.own.Role != pgcluster.RolePrimary || c.own.Led != p.Epoch || c.own.Open != p.Epoch {
-		return "", checkFailed("%s is not open yet", s.Self)
+		return "", checkFailed("the primary %s does not accept clients yet", s.Self)
 	}
-	if no := c.own.WriteRefused; no != nil {
-		return "", checkFailed("%s refuses writes: %s", s.Self, no.Error)
+	if refusal := c.own.WriteRefused; refusal != nil {
+		return "", checkFailed("%s refuses writes: %s", s.Self, refusal.Error)
 	}
 	return fmt.Sprintf("primary of epoch %d", p.Epoch), nil
 }
@@ -132,7 +133,7 @@ func (s *server) isSync(*http.Request) (string, error) {
 		return "", err
 	}
 	if !c.state.Sync.Durable.Has(s.Self) || sender.SyncPriority == 0 {
-		return "", checkFailed("commits do not wait for %s", s.Self)
+		return "", checkFailed("%s is not a synchronous standby: commits do not wait for this node", s.Self)
 	}
 	return fmt.Sprintf("in the sync set %v", c.state.Sync.Durable), nil
 }
@@ -142,19 +143,19 @@ func (s *server) isSync(*http.Request) (string, error) {
 func (s *server) replicationStatus(c healthSnapshot) (sender pgcluster.Sender, gap int64, lag time.Duration, err error) { //nolint:revive // The three results describe one stream.
 	p := c.state.Primary
 	if p.Node == s.Self || c.own.Role != pgcluster.RoleStandby {
-		return sender, 0, 0, checkFailed("%s is no standby", s.Self)
+		return sender, 0, 0, checkFailed("%s is not a standby", s.Self)
 	}
-	seen, ok := c.view.Reports[p.Node]
-	age := c.view.Now - seen.At
+	primary, ok := c.view.Reports[p.Node]
+	age := c.view.Now - primary.At
 	if !ok || age >= s.Policy.Silence {
-		return sender, 0, 0, checkFailed("the primary %s was not heard for long, so the lag of %s is not known", p.Node, s.Self)
+		return sender, 0, 0, checkFailed("the primary %s is unreachable, so the lag of %s is unknown", p.Node, s.Self)
 	}
-	sender, ok = seen.Report.Sender(s.Self)
+	sender, ok = primary.Report.Sender(s.Self)
 	if !ok || !sender.Streaming || !c.own.Receiver.Streaming || c.own.Followed != p.Epoch {
 		return sender, 0, 0, checkFailed("%s does not stream from the primary %s", s.Self, p.Node)
 	}
-	if ahead := seen.Report.Position.LSN; ahead > c.own.Replayed {
-		gap = int64(ahead - c.own.Replayed) //nolint:gosec // The difference is the size of existing WAL.
+	if primaryLSN := primary.Report.Position.LSN; primaryLSN > c.own.Replayed {
+		gap = int64(primaryLSN - c.own.Replayed) //nolint:gosec // The difference is the size of existing WAL.
 	}
 	return sender, gap, age + sender.ReplayLag, nil
 }
@@ -167,13 +168,13 @@ type lagBound struct {
 
 // parseLag reads a duration such as 10s or a size such as 16MB, in powers of 1024.
 func parseLag(text string) (lagBound, error) {
-	none := lagBound{bytes: -1, time: -1}
+	bound := lagBound{bytes: -1, time: -1}
 	if text == "" {
-		return none, nil
+		return bound, nil
 	}
 	if d, err := time.ParseDuration(text); err == nil && d >= 0 {
-		none.time = d
-		return none, nil
+		bound.time = d
+		return bound, nil
 	}
 	for _, unit := range []struct {
 		name  string
@@ -182,9 +183,9 @@ func parseLag(text string) (lagBound, error) {
 		number, found := strings.CutSuffix(text, unit.name)
 		n, err := strconv.ParseUint(number, 10, 32)
 		if found && err == nil {
-			none.bytes = int64(n) << unit.shift
-			return none, nil
+			bound.bytes = int64(n) << unit.shift
+			return bound, nil
 		}
 	}
-	return none, invalid("lag", "want a duration such as 10s, or a size such as 16MB")
+	return bound, invalid("lag", fmt.Sprintf("must be a duration such as 10s or a size such as 16MB, but is %.40q", text))
 }

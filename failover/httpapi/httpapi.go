@@ -2,8 +2,8 @@
 // change requests, and the routes between nodes.
 //
 // Every node serves reads from its own state. Only changes are forwarded to the leader, in a single hop. The package
-// makes no decisions: package failover computes the status and the refusals, the agent validates orders, and package
-// access authorizes requests.
+// makes no decisions: package failover computes the status and the refusals, the agent validates orders (the leader's
+// commands to a node), and package access authorizes requests.
 package httpapi
 
 import (
@@ -68,7 +68,7 @@ type Options struct {
 	Folder          func() string // Returns the ID of this node's data directory, or "" while the directory is new.
 
 	Repositories Repositories // Nil on a witness.
-	Surveyor     Surveyor     // Nil on a witness.
+	Surveyor     Surveyor     // Runs the preflight check of a major upgrade. Nil on a witness.
 	Upgrades     UpgradeSource
 }
 
@@ -88,7 +88,7 @@ type server struct {
 // Table returns all routes of the cluster.
 func Table(o Options) route.Table {
 	s := newServer(o)
-	return newTable(o, s.listCoreRoutes(), s.listBackupRoutes(), s.listSurveyRoutes(), s.listUpgradeRoutes())
+	return newTable(o, s.listCoreRoutes(), s.listBackupRoutes(), s.listPreflightRoutes(), s.listUpgradeRoutes())
 }
 
 // Health returns a function that adds only the health checks for load balancers to a router. They need no Guard.

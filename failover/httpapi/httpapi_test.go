@@ -279,7 +279,7 @@ func TestSwitchover_isForwardedToLeader(t *testing.T) {
 	}
 
 	_, err := c.client(t, "n3").Switchover(t.Context(), "n1", "")
-	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusConflict || p.Detail != "n1 is primary already" {
+	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusConflict || p.Detail != "n1 is already the primary" {
 		t.Errorf("Switchover() to the primary = %v, want a 409 with the reason", err)
 	}
 }

@@ -129,15 +129,15 @@ func TestHealth(t *testing.T) {
 		{"not ready", "/ready", "n1", broken, 503, "definitions are not loaded"},
 		{"primary", "/primary", "n1", nil, 200, "epoch 4"},
 		{"primary without a lease", "/primary", "n1", over, 503, "no lease"},
-		{"a standby is no primary", "/primary", "n2", nil, 503, "n1 is primary"},
-		{"primary of an earlier epoch", "/primary", "n1", see(change("n1", func(r *pgcluster.Report) { r.Led, r.Open = 3, 3 })), 503, "not open yet"},
-		{"primary that is closed", "/primary", "n1", see(change("n1", func(r *pgcluster.Report) { r.Open = 0 })), 503, "not open yet"},
+		{"a standby is no primary", "/primary", "n2", nil, 503, "the primary is n1"},
+		{"primary of an earlier epoch", "/primary", "n1", see(change("n1", func(r *pgcluster.Report) { r.Led, r.Open = 3, 3 })), 503, "does not accept clients yet"},
+		{"primary that is closed", "/primary", "n1", see(change("n1", func(r *pgcluster.Report) { r.Open = 0 })), 503, "does not accept clients yet"},
 		{"primary that crashed", "/primary", "n1", see(change("n1", func(r *pgcluster.Report) { r.Process = pgcluster.ProcessCrashed })), 503, "crashed"},
-		{"primary that hangs", "/primary", "n1", see(change("n1", func(r *pgcluster.Report) { r.AnsweredAgo = time.Minute })), 503, "does not answer"},
-		{"no primary is open", "/primary", "n1", func(c *cluster) { c.state.Primary.Access = failover.AccessClosed }, 503, "no primary is open"},
+		{"primary that hangs", "/primary", "n1", see(change("n1", func(r *pgcluster.Report) { r.AnsweredAgo = time.Minute })), 503, "does not respond"},
+		{"no primary is open", "/primary", "n1", func(c *cluster) { c.state.Primary.Access = failover.AccessClosed }, 503, "no primary accepts clients"},
 		{"replica", "/replica", "n2", nil, 200, "2048 bytes and 1s behind"},
 		{"replica without a lease", "/replica", "n2", over, 503, "no lease"},
-		{"the primary is no replica", "/replica", "n1", nil, 503, "no standby"},
+		{"the primary is no replica", "/replica", "n1", nil, 503, "not a standby"},
 		{"replica within a time", "/replica?lag=1s", "n2", nil, 200, "replica"},
 		{"replica too old", "/replica?lag=999ms", "n2", nil, 503, "1s behind"},
 		{"replica within a size", "/replica?lag=2kB", "n2", nil, 200, "replica"},
@@ -151,10 +151,10 @@ func TestHealth(t *testing.T) {
 			o := v.Reports["n1"]
 			o.At = v.Now - time.Minute
 			v.Reports["n1"] = o
-		}), 503, "not heard"},
+		}), 503, "is unreachable"},
 		{"in the sync set", "/sync", "n2", nil, 200, "ANY 1 (n2, n3)"},
 		{"nobody waits for it", "/sync", "n3", nil, 503, "do not wait"},
-		{"the primary waits for itself", "/sync", "n1", nil, 503, "no standby"},
+		{"the primary waits for itself", "/sync", "n1", nil, 503, "not a standby"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -30,7 +30,7 @@ func (s *server) addMember(a changeRequest[wire.AddMemberRequest]) (wire.MemberA
 	// cannot be used to scan a network.
 	rules := withEventReason(a.replaceReason(a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
 		if len(st.Members) >= maxMembers {
-			return st, &failover.RefusedError{Reason: fmt.Sprintf("there are %d nodes already", maxMembers)}
+			return st, &failover.RefusedError{Reason: fmt.Sprintf("the cluster already has the maximum of %d nodes", maxMembers)}
 		}
 		return failover.AddMember(st, v, s.Policy, m)
 	})
@@ -56,30 +56,30 @@ func (s *server) checkNewMember(ctx context.Context, m pgcluster.Member, rules r
 	}
 	// The new node has no log yet, and must not inherit a former member's vote.
 	if slices.ContainsFunc(s.Servers(), func(v failover.Server) bool { return v.ID == m.ID }) {
-		return &failover.RefusedError{Reason: fmt.Sprintf("%s is in the Raft group already: take another name", m.ID)}
+		return &failover.RefusedError{Reason: fmt.Sprintf("a node named %s is already in the Raft group: choose another name", m.ID)}
 	}
-	who, err := s.Identify(ctx, m)
+	identity, err := s.Identify(ctx, m)
 	if err != nil {
-		return &failover.RefusedError{Reason: fmt.Sprintf("no xpd with the secret of this cluster answers at %s: "+
-			"start it there with --join first (%v)", m.HTTPAddr(), rootCause(err))}
+		return &failover.RefusedError{Reason: fmt.Sprintf("no xpd with this cluster's secret responds at %s: "+
+			"start xpd on that host with --join first (%v)", m.HTTPAddr(), rootCause(err))}
 	}
-	return checkJoinIdentity(st, m, who)
+	return checkJoinIdentity(st, m, identity)
 }
 
 // checkJoinIdentity refuses a node that has the wrong name, belongs to another cluster, or is too old for the token
 // registry.
-func checkJoinIdentity(st failover.State, m pgcluster.Member, who pgcluster.Identity) error {
+func checkJoinIdentity(st failover.State, m pgcluster.Member, identity pgcluster.Identity) error {
 	switch {
-	case who.Node != m.ID:
-		return &failover.RefusedError{Reason: fmt.Sprintf("%s answers at %s, not %s", who.Node, m.HTTPAddr(), m.ID)}
-	case len(who.Members) > 0 || who.Cluster != "":
-		return &failover.RefusedError{Reason: fmt.Sprintf("%s has belonged to a cluster (PostgreSQL system %s, nodes %v): "+
-			"a node joins with an empty folder and a new name", m.ID, orNone(who.Cluster), who.Members)}
-	case who.SystemID != "" && who.SystemID != st.SystemID:
-		return &failover.RefusedError{Reason: fmt.Sprintf("the data on %s are of another PostgreSQL system: %s, and this cluster is %s",
-			m.ID, who.SystemID, st.SystemID)}
-	case st.Roster != nil && !who.Roster:
-		return &failover.RefusedError{Reason: fmt.Sprintf("the xpd of %s is too old to keep this cluster's tokens and people: upgrade it first", m.ID)}
+	case identity.Node != m.ID:
+		return &failover.RefusedError{Reason: fmt.Sprintf("the node at %s is %s, not %s", m.HTTPAddr(), identity.Node, m.ID)}
+	case len(identity.Members) > 0 || identity.Cluster != "":
+		return &failover.RefusedError{Reason: fmt.Sprintf("%s is or was a member of a cluster (PostgreSQL system %s, nodes %v): "+
+			"a node must join with an empty directory and a new name", m.ID, orNone(identity.Cluster), identity.Members)}
+	case identity.SystemID != "" && identity.SystemID != st.SystemID:
+		return &failover.RefusedError{Reason: fmt.Sprintf("the data on %s belongs to another PostgreSQL system: its system identifier is %s, and this cluster's is %s",
+			m.ID, identity.SystemID, st.SystemID)}
+	case st.Roster != nil && !identity.Roster: // The cluster has a token registry, and the node does not support it.
+		return &failover.RefusedError{Reason: fmt.Sprintf("xpd on %s is too old to store this cluster's tokens and console users: upgrade that xpd first", m.ID)}
 	}
 	return nil
 }

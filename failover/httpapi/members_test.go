@@ -45,12 +45,12 @@ func TestAddMember_refuses(t *testing.T) {
 		want     string
 	}{
 		"syntax":            {"n4", pgcluster.Identity{}, http.StatusUnprocessableEntity, "want NAME=HOST"},
-		"name is taken":     {"n2=127.0.0.9:1:2:3", pgcluster.Identity{Node: "n2"}, http.StatusConflict, "n2 already"},
-		"nobody there":      {"n4=127.0.0.9:1:2:3", pgcluster.Identity{}, http.StatusConflict, "start it there with --join first"},
-		"another name":      {"n4=127.0.0.9:1:2:3", pgcluster.Identity{Node: "n5"}, http.StatusConflict, "n5 answers at 127.0.0.9:1, not n4"},
-		"another system":    {"n4=127.0.0.9:1:2:3", pgcluster.Identity{Node: "n4", SystemID: "other"}, http.StatusConflict, "another PostgreSQL system: other"},
-		"another cluster":   {"n4=127.0.0.9:1:2:3", pgcluster.Identity{Node: "n4", Cluster: "other", Members: other}, http.StatusConflict, "has belonged to a cluster"},
-		"a cluster not yet": {"n4=127.0.0.9:1:2:3", pgcluster.Identity{Node: "n4", Members: other}, http.StatusConflict, "has belonged to a cluster"},
+		"name is taken":     {"n2=127.0.0.9:1:2:3", pgcluster.Identity{Node: "n2"}, http.StatusConflict, "already has a node n2"},
+		"nobody there":      {"n4=127.0.0.9:1:2:3", pgcluster.Identity{}, http.StatusConflict, "start xpd on that host with --join first"},
+		"another name":      {"n4=127.0.0.9:1:2:3", pgcluster.Identity{Node: "n5"}, http.StatusConflict, "the node at 127.0.0.9:1 is n5, not n4"},
+		"another system":    {"n4=127.0.0.9:1:2:3", pgcluster.Identity{Node: "n4", SystemID: "other"}, http.StatusConflict, "another PostgreSQL system: its system identifier is other"},
+		"another cluster":   {"n4=127.0.0.9:1:2:3", pgcluster.Identity{Node: "n4", Cluster: "other", Members: other}, http.StatusConflict, "is or was a member of a cluster"},
+		"a cluster not yet": {"n4=127.0.0.9:1:2:3", pgcluster.Identity{Node: "n4", Members: other}, http.StatusConflict, "is or was a member of a cluster"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestAddMember_whileItIsStillInRaft(t *testing.T) {
 	c.newcomer = pgcluster.Identity{Node: "n4"}
 	c.raft = []failover.Server{{ID: "n4", Addr: "127.0.0.8:2", Voter: true}}
 	_, err := c.client(t, "n2").AddMember(t.Context(), "n4=127.0.0.9:1:2:3", "")
-	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusConflict || !strings.Contains(p.Detail, "in the Raft group already") {
+	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusConflict || !strings.Contains(p.Detail, "already in the Raft group") {
 		t.Errorf("AddMember() = %v, want a refusal", err)
 	}
 }

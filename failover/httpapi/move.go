@@ -15,25 +15,25 @@ import (
 // identifyTimeout limits an identity request to an address that may not respond.
 const identifyTimeout = 1500 * time.Millisecond
 
-// move records the new addresses that a member reports. The request is not forwarded, because this node's address of
+// updateAddresses records the new addresses that a member reports. The request is not forwarded, because this node's address of
 // the leader may be outdated too. The member tries each node in turn.
-func (s *server) move(r *route.Request, in wire.AddressRequest) (route.None, error) {
+func (s *server) updateAddresses(r *route.Request, in wire.AddressRequest) (route.None, error) {
 	to, err := pgcluster.ParseMember(in.Member)
 	if err != nil {
 		return route.None{}, invalid("member", err.Error())
 	}
 	if caller, _ := certs.NodeOf(r.TLS); r.TLS != nil && caller != to.ID {
-		return route.None{}, &failover.RefusedError{Reason: fmt.Sprintf("only %s itself says where it is", to.ID)}
+		return route.None{}, &failover.RefusedError{Reason: fmt.Sprintf("the addresses of %s can be changed only by that node itself", to.ID)}
 	}
 	if s.Leader() != s.Self {
 		return route.None{}, failover.ErrNotLeader
 	}
-	who, err := identifyMovedMember(r.Context(), s, to)
+	identity, err := identifyMovedMember(r.Context(), s, to)
 	if err != nil {
 		return route.None{}, err
 	}
 	_, err = s.Change(r.Context(), func(st failover.State, v failover.View) (failover.State, error) {
-		return failover.MoveMember(st, v, to, who)
+		return failover.MoveMember(st, v, to, identity)
 	})
 	return route.None{}, err
 }
@@ -52,13 +52,13 @@ func identifyMovedMember(ctx context.Context, s *server, to pgcluster.Member) (p
 		return pgcluster.Identity{}, nil // The rules need no identity in these cases.
 	}
 	if old.HTTPAddr() != to.HTTPAddr() {
-		if who, err := identify(old); err == nil && who.Node == to.ID {
-			return who, &failover.RefusedError{Reason: fmt.Sprintf("%s still answers at %s", to.ID, old.HTTPAddr())}
+		if identity, err := identify(old); err == nil && identity.Node == to.ID {
+			return identity, &failover.RefusedError{Reason: fmt.Sprintf("%s still responds at its old address %s", to.ID, old.HTTPAddr())}
 		}
 	}
-	who, err := identify(to)
+	identity, err := identify(to)
 	if err != nil {
-		return who, kindUnavailable.problem(fmt.Sprintf("%s does not reach %s at %s: %v", s.Self, to.ID, to.HTTPAddr(), rootCause(err)))
+		return identity, kindUnavailable.problem(fmt.Sprintf("%s cannot reach %s at the new address %s: %v", s.Self, to.ID, to.HTTPAddr(), rootCause(err)))
 	}
-	return who, nil
+	return identity, nil
 }

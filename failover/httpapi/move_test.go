@@ -29,7 +29,7 @@ func TestTellAddresses(t *testing.T) {
 	c.newcomer = pgcluster.Identity{Node: "n3"} // at every address
 	c.mu.Unlock()
 	err = nodes.TellAddresses(t.Context(), leader, elsewhere)
-	if refused, ok := errors.AsType[*failover.RefusedError](err); !ok || !strings.Contains(refused.Reason, "n3 still answers at") {
+	if refused, ok := errors.AsType[*failover.RefusedError](err); !ok || !strings.Contains(refused.Reason, "n3 still responds at its old address") {
 		t.Errorf("told by a copy of n3: %v", err)
 	}
 	n3.PGPort++

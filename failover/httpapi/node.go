@@ -38,23 +38,26 @@ func (s *server) identity(r *route.Request) (pgcluster.Identity, error) {
 		report = s.Agent.Changed(ctx, report.Seq)
 	}
 	if report.Role == "" {
-		return pgcluster.Identity{}, kindUnavailable.problem("the agent has not looked at its data directory yet")
+		return pgcluster.Identity{}, kindUnavailable.problem("this node has not inspected its data directory yet; try again")
 	}
 	st, index := s.State()
-	who := pgcluster.Identity{
-		Node: s.Self, SystemID: report.SystemID, Role: report.Role, Cluster: st.Cluster(), Applied: index, Folders: st.Folders, Roster: true,
+	identity := pgcluster.Identity{
+		Node: s.Self, SystemID: report.SystemID, Role: report.Role, Cluster: st.Cluster(), Applied: index,
+		Folders: st.Folders, // The IDs of the members' data directories.
+		Roster:  true,       // This release supports the token registry.
 	}
 	if s.Folder != nil {
-		who.Folder = s.Folder()
+		identity.Folder = s.Folder()
 	}
 	for _, m := range st.Members {
-		who.Members = append(who.Members, m.ID)
+		identity.Members = append(identity.Members, m.ID)
 	}
-	return who, nil
+	return identity, nil
 }
 
-// order passes an order to the agent. Decoding rejects unknown fields, so a node never runs an order that it only partly understands.
-func (s *server) order(r *route.Request, o pgcluster.Order) (route.None, error) {
+// submitOrder passes an order, which is a command from the leader, to the agent. Decoding rejects unknown fields, so a node
+// never runs an order that it only partly understands.
+func (s *server) submitOrder(r *route.Request, o pgcluster.Order) (route.None, error) {
 	if err := s.checkReceiver(o.Node); err != nil {
 		return route.None{}, err
 	}
@@ -71,7 +74,7 @@ func (s *server) order(r *route.Request, o pgcluster.Order) (route.None, error) 
 // checkReceiver rejects a request that is meant for another node.
 func (s *server) checkReceiver(id pgcluster.NodeID) error {
 	if id != s.Self {
-		return invalid("node", fmt.Sprintf("this is %s", s.Self))
+		return invalid("node", fmt.Sprintf("the request is for node %.64q, but this node is %s", id, s.Self))
 	}
 	return nil
 }
@@ -84,7 +87,7 @@ func uintParam(r *http.Request, name string, limit uint64) (uint64, error) {
 	}
 	n, err := strconv.ParseUint(raw, 10, 64)
 	if err != nil || n > limit {
-		return 0, invalid(name, fmt.Sprintf("want a number from 0 to %d", limit))
+		return 0, invalid(name, fmt.Sprintf("must be a number from 0 to %d, but is %.40q", limit, raw))
 	}
 	return n, nil
 }

@@ -12,7 +12,7 @@ func (s *server) nodeSettings(r *http.Request) (wire.NodeSettings, error) {
 	report := s.Agent.Changed(r.Context(), 0)
 	settings, err := s.RunningSettings(r.Context())
 	if err != nil {
-		return wire.NodeSettings{}, kindUnavailable.problem("PostgreSQL on " + string(s.Self) + " does not answer: " + err.Error())
+		return wire.NodeSettings{}, kindUnavailable.problem("PostgreSQL on " + string(s.Self) + " does not respond: " + err.Error())
 	}
 	settings = append([]pgcluster.RunningSetting{}, settings...)
 	for i, s := range settings {

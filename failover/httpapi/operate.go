@@ -15,7 +15,8 @@ func (s *server) failover(a changeRequest[wire.FailoverRequest]) (wire.Operation
 		return wire.OperationAnswer{}, err
 	}
 	if !a.in.AcceptDataLoss {
-		return wire.OperationAnswer{}, invalid("accept_data_loss", "must be true: failovers without loss happen by themselves")
+		return wire.OperationAnswer{}, invalid("accept_data_loss",
+			"must be true, because a forced failover can lose acknowledged writes; a failover without data loss starts automatically")
 	}
 	action := actionWithNode("failover with data loss accepted", "to", a.in.To)
 	st, err := s.commitChange(a.Context(), a.auditEntry(action, a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
@@ -44,7 +45,7 @@ func (s *server) pause(a changeRequest[wire.PauseRequest]) (wire.PauseAnswer, er
 		return wire.PauseAnswer{}, err
 	}
 	if a.in.Seconds < 1 || a.in.Seconds > maxPauseSeconds {
-		return wire.PauseAnswer{}, invalid("seconds", fmt.Sprintf("want a number from 1 to %d", maxPauseSeconds))
+		return wire.PauseAnswer{}, invalid("seconds", fmt.Sprintf("must be a number from 1 to %d, but is %d", maxPauseSeconds, a.in.Seconds))
 	}
 	duration := time.Duration(a.in.Seconds) * time.Second
 	st, err := s.commitChange(a.Context(), a.auditEntry(fmt.Sprintf("pause for %s", duration), a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"fmt"
 	"net/http"
 
 	"github.com/xpd-platform/xpd/failover"
@@ -26,7 +27,7 @@ func (s *server) plan(r *http.Request) (wire.ClusterPlan, error) {
 	case failover.KindSwitchover:
 		body.Plan = failover.PlanSwitchover(st, v, s.Policy, to)
 	default:
-		return wire.ClusterPlan{}, invalid("kind", "want failover or switchover")
+		return wire.ClusterPlan{}, invalid("kind", fmt.Sprintf("must be failover or switchover, but is %.40q", kind))
 	}
 	return body, nil
 }

@@ -30,19 +30,19 @@ func (k kind) describe() problem.Kind {
 	var d problem.Kind
 	switch k {
 	case kindRefused:
-		d.Slug, d.Title, d.Status = "refused", "The state of the cluster forbids it", http.StatusConflict
+		d.Slug, d.Title, d.Status = "refused", "The cluster state does not allow the request", http.StatusConflict
 	case kindStaleOrder:
-		d.Slug, d.Title, d.Status = "stale-order", "The node has pledged to a newer order", http.StatusConflict
+		d.Slug, d.Title, d.Status = "stale-order", "The node has already accepted a newer order", http.StatusConflict
 	case kindWrongSystem:
 		d.Slug, d.Title, d.Status = "wrong-system", "The node's data belongs to another cluster", http.StatusConflict
 	case kindOrderFailed:
 		d.Slug, d.Title, d.Status = "order-failed", "The agent could not accept the order", http.StatusInternalServerError
 	case kindNoLeader:
-		d.Slug, d.Title, d.Status = "no-leader", "No node leads the cluster right now", http.StatusServiceUnavailable
+		d.Slug, d.Title, d.Status = "no-leader", "No Raft leader is available", http.StatusServiceUnavailable
 	case kindUncertain:
-		d.Slug, d.Title, d.Status = "uncertain", "It may have been done or not", http.StatusGatewayTimeout
+		d.Slug, d.Title, d.Status = "uncertain", "The outcome of the request is unknown", http.StatusGatewayTimeout
 	case kindUnavailable:
-		d.Slug, d.Title, d.Status = "unavailable", "The node did not answer in time", http.StatusServiceUnavailable
+		d.Slug, d.Title, d.Status = "unavailable", "The node did not respond in time", http.StatusServiceUnavailable
 	case kindEnd:
 		return problem.Internal()
 	}
@@ -64,15 +64,15 @@ func classify(err error) *problem.Problem {
 	}
 	switch {
 	case errors.Is(err, failover.ErrNotLeader):
-		return kindNoLeader.problem("nothing was done; try again")
+		return kindNoLeader.problem("nothing was changed; try again")
 	case errors.Is(err, failover.ErrUncertain):
-		return kindUncertain.problem("look at the status before trying again")
+		return kindUncertain.problem("check the cluster status before you retry")
 	case errors.Is(err, pgcluster.ErrStaleOrder):
 		return kindStaleOrder.problem(err.Error())
 	case errors.Is(err, pgcluster.ErrWrongSystem):
 		return kindWrongSystem.problem(err.Error())
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return kindUnavailable.problem("sending it again is safe")
+		return kindUnavailable.problem("the request can be retried safely")
 	}
 	return nil
 }

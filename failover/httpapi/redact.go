@@ -14,7 +14,8 @@ import (
 
 var jsonString = regexp.MustCompile(`("[\w.]+":)?("(?:[^"\\]|\\.)*")`) // Matches a JSON string, with its member name if it has one.
 
-// serveRedacted returns a handler that responds with the result of read, with the secrets in commands redacted.
+// serveRedacted returns a handler that responds with the result of read. Secrets in PostgreSQL settings that hold a
+// shell command, such as archive_command, are redacted.
 func serveRedacted[Out any](read func(*http.Request) (Out, error)) route.Handler {
 	return route.Raw[route.None, Out](func(w http.ResponseWriter, r *http.Request) error {
 		out, err := read(r)
@@ -30,7 +31,7 @@ func serveRedacted[Out any](read func(*http.Request) (Out, error)) route.Handler
 func writeRedacted(w http.ResponseWriter, status int, v any) error {
 	body, err := json.Marshal(v)
 	if err != nil {
-		return fmt.Errorf("encode answer: %w", err)
+		return fmt.Errorf("encode the response: %w", err)
 	}
 	if pgcluster.NamesCommand(string(body)) {
 		body = jsonString.ReplaceAllFunc(body, redactMember)
@@ -38,6 +39,7 @@ func writeRedacted(w http.ResponseWriter, status int, v any) error {
 	return problem.WriteJSON(w, status, json.RawMessage(body))
 }
 
+// redactMember redacts a match of jsonString if the match mentions a command setting.
 func redactMember(member []byte) []byte {
 	if !pgcluster.NamesCommand(string(member)) {
 		return member

@@ -18,7 +18,7 @@ const (
 func (s *server) listCoreRoutes() []route.Route {
 	return limitRoutes(slices.Concat(
 		s.listHealthRoutes(), s.listStatusRoutes(), s.listOperationRoutes(), s.listSettingsRoutes(), s.listMemberRoutes(),
-		roster{s}.listRoutes(), s.listNodeRoutes(),
+		registry{s}.listRoutes(), s.listNodeRoutes(),
 	))
 }
 
@@ -171,7 +171,7 @@ func (s *server) listMemberRoutes() []route.Route {
 	})}
 }
 
-func (x roster) listRoutes() []route.Route {
+func (x registry) listRoutes() []route.Route {
 	admin, applied := route.Roles(access.RoleAdmin), []route.Middleware{x.awaitApplied}
 	return []route.Route{{
 		Pattern: "GET /v1/access", ID: "listHolders", Summary: "List the tokens and console users, without token hashes",
@@ -184,10 +184,10 @@ func (x roster) listRoutes() []route.Route {
 		Pattern: "DELETE /v1/access/tokens/{id}", ID: "revokeToken", Summary: "Revoke a token, including a token from the token file",
 		Description: "The request is refused for the last token with the role admin or dba.",
 		Access:      admin, After: applied, OptionalBody: true, Params: []route.Param{route.Path("id", "The name of the token.")},
-	}), changeRoute(x.s, x.setPerson, route.Route{
+	}), changeRoute(x.s, x.setUserRoles, route.Route{
 		Pattern: "PUT /v1/access/people/{id}", ID: "setPerson", Summary: "Set the roles of a user whom the sign-in proxy authenticates",
 		Access: admin, After: applied, Params: []route.Param{route.Path("id", "The name of the user.")},
-	}), changeRoute(x.s, x.removePerson, route.Route{
+	}), changeRoute(x.s, x.resetUserRoles, route.Route{
 		Pattern: "DELETE /v1/access/people/{id}", ID: "removePerson", Summary: "Reset a user to the default roles",
 		Access: admin, After: applied, OptionalBody: true, Params: []route.Param{route.Path("id", "The name of the user.")},
 	})}
@@ -207,16 +207,16 @@ func (s *server) listNodeRoutes() []route.Route {
 		},
 	}, {
 		Pattern: "POST /v1/node/orders", ID: "orderNode", Summary: "Send the leader's order to this node (between nodes)",
-		Access: route.Nodes(), Handler: route.JSON(s.order), Returns: "The order is accepted and durable.",
+		Access: route.Nodes(), Handler: route.JSON(s.submitOrder), Returns: "The order is accepted and durable.",
 	}, {
 		Pattern: "POST /v1/node/lease", ID: "askForLease", Summary: "Request a node lease (between nodes)",
-		Access: route.Nodes(), Handler: route.JSON(s.lease),
+		Access: route.Nodes(), Handler: route.JSON(s.grantLease),
 	}, {
 		Pattern: "POST /v1/node/confirm", ID: "confirmEpoch", Summary: "Confirm that this node has not pledged to a later epoch (between nodes)",
-		Access: route.Nodes(), Handler: route.JSON(s.confirm), Returns: "The node has not pledged to a later epoch.",
+		Access: route.Nodes(), Handler: route.JSON(s.confirmEpoch), Returns: "The node has not pledged to a later epoch.",
 	}, {
 		Pattern: "POST /v1/node/address", ID: "tellAddresses", Summary: "Report the caller's new addresses to the leader (between nodes)",
-		Access: route.Nodes(), Handler: route.JSON(s.move), Returns: "The addresses are committed.",
+		Access: route.Nodes(), Handler: route.JSON(s.updateAddresses), Returns: "The addresses are committed.",
 	}}
 }
 
@@ -249,17 +249,20 @@ func (s *server) listBackupRoutes() []route.Route {
 		Access: dba, Before: limit, Handler: route.JSON(b.preview),
 	}, streamRoute(b.servePeer, route.Route{
 		Pattern: "POST /v1/node/backup", ID: "answerBackup", Summary: "Connect a standby's pgBackRest to pgBackRest on the primary (between nodes)",
-		Access: route.Nodes(), Params: []route.Param{route.Query[string]("process", "").Require(), route.Query[string]("run", "").Require()},
+		Access: route.Nodes(), Params: []route.Param{
+			route.Query[string]("process", "The number of the calling pgBackRest process.").Require(),
+			route.Query[string]("run", "The ID of the pgBackRest run.").Require(),
+		},
 	})}
 }
 
-func (s *server) listSurveyRoutes() []route.Route {
-	all := &surveys{s: s}
+func (s *server) listPreflightRoutes() []route.Route {
+	checks := &preflights{s: s}
 	return []route.Route{{
 		Pattern: "POST /v1/node-survey", ID: "surveyNode", Summary: "Run the preflight check for a major upgrade on this node",
-		Description: "Repeat the request until the response contains the survey.",
+		Description: "Repeat the request until the response contains the result in the field survey.",
 		Access:      route.Roles(access.RoleDBA), Before: []route.Middleware{problem.Limit(maxBody)},
-		Handler: route.Raw[pgcluster.SurveyRequest, pgcluster.SurveyAnswer](all.serve),
+		Handler: route.Raw[pgcluster.SurveyRequest, pgcluster.SurveyAnswer](checks.serve),
 	}}
 }
 
@@ -283,7 +286,9 @@ func (s *server) listUpgradeRoutes() []route.Route {
 		Access: dba, Before: limit, After: timeout, Status: http.StatusAccepted, OptionalBody: true,
 	}), streamRoute(u.servePeer, route.Route{
 		Pattern: "POST /v1/node/upgrade", ID: "answerUpgrade", Summary: "Stream the new catalogs, or connect to the old version (between nodes)",
-		Access: route.Nodes(), Params: []route.Param{route.Query[string]("what", "").Require()},
+		Access: route.Nodes(), Params: []route.Param{
+			route.Query[string]("what", "The ID of the upgrade whose catalogs to stream, or way-back for a connection to the old version.").Require(),
+		},
 	})}
 }
 

@@ -63,13 +63,13 @@ func (s *server) changeSettings(a changeRequest[wire.SettingsChange]) (wire.Clus
 	if err := checkReason(a.in.Reason); err != nil {
 		return wire.ClusterSettings{}, err
 	}
-	why := func(changes string) string {
+	describeReason := func(changes string) string {
 		if a.in.Reason == "" && a.requester.String() == "" {
 			return changes
 		}
 		return fmt.Sprintf("%s: %s", changes, a.historyReason(a.in.Reason))
 	}
-	st, err := s.commitChange(a.Context(), a.auditEntry("settings "+describeChange(a.in), a.in.Reason), withEventReason(why, func(st failover.State, v failover.View) (failover.State, error) {
+	st, err := s.commitChange(a.Context(), a.auditEntry("settings "+describeChange(a.in), a.in.Reason), withEventReason(describeReason, func(st failover.State, v failover.View) (failover.State, error) {
 		next := applyChange(a.in, st.Settings)
 		return failover.Configure(st, v, s.Policy, next.Mode, next.K, next.Postgres)
 	}))

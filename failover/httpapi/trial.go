@@ -12,7 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/failover/wire"
 )
 
-// planTrial serves the running trial and the dry run of a new trial.
+// planTrial serves the running trial and the dry run of a new trial. A trial applies PostgreSQL settings to one standby,
+// then to all nodes, and reverts them unless an operator confirms them.
 func (s *server) planTrial(*http.Request) (wire.TrialPlan, error) {
 	st, _ := s.State()
 	return wire.TrialPlan{TrialPlan: failover.PlanTrial(st, s.View(), s.Policy), SeenBy: s.Self}, nil
@@ -36,16 +37,16 @@ func (s *server) startTrial(a changeRequest[wire.TrialRequest]) (wire.TrialAnswe
 	}
 	for name, seconds := range map[string]int64{"watch_seconds": a.in.Watch, "confirm_within_seconds": a.in.Within} {
 		if seconds < 0 || seconds > maxTrialSeconds {
-			return wire.TrialAnswer{}, invalid(name, fmt.Sprintf("want a number from 0 to %d", maxTrialSeconds))
+			return wire.TrialAnswer{}, invalid(name, fmt.Sprintf("must be a number from 0 to %d, but is %d", maxTrialSeconds, seconds))
 		}
 	}
-	w := failover.Wish{
+	spec := failover.Wish{
 		Set: a.in.Postgres, Watch: time.Duration(a.in.Watch) * time.Second, Within: time.Duration(a.in.Within) * time.Second,
 		Reason: a.historyReason(a.in.Reason),
 	}
 	s.awaitSettings(a.Context())
 	st, err := s.commitChange(a.Context(), a.auditEntry("try settings "+describeTrial(a.in), a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
-		return failover.Try(st, v, s.Policy, w)
+		return failover.Try(st, v, s.Policy, spec)
 	})
 	return wire.TrialAnswer{Trial: st.Trial}, err
 }

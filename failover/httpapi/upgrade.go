@@ -13,7 +13,9 @@ import (
 
 // UpgradeSource serves the data that other nodes need from this node during a major upgrade.
 type UpgradeSource interface {
-	AnswerPeer(ctx context.Context, what string, in io.Reader, out io.Writer) error
+	// AnswerPeer streams the named resource, which is either the new version's catalogs or a connection to the old
+	// version's server for a rollback.
+	AnswerPeer(ctx context.Context, resource string, in io.Reader, out io.Writer) error
 }
 
 // upgrades serves the routes of major upgrades.

@@ -21,41 +21,43 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// roster serves the admin routes of the registry of tokens and console users. The routes work without PostgreSQL.
-type roster struct{ s *server }
+// registry serves the admin routes of the registry of tokens and console users. The routes work without PostgreSQL.
+// Other packages call the registry a Roster, and a token or a user in the registry a Holder.
+type registry struct{ s *server }
 
-func (x roster) adminDesk(ctx context.Context) (access.Desk, error) {
+// editorFor returns the editor with which the caller reads and changes the registry, limited to the caller's roles.
+func (x registry) editorFor(ctx context.Context) (access.Desk, error) {
 	admin, _ := access.PrincipalOf(ctx)
 	return x.s.Guard.Desk(admin)
 }
 
-func (x roster) list(r *route.Request) (pgcluster.Holders, error) {
-	desk, err := x.adminDesk(r.Context())
+func (x registry) list(r *route.Request) (pgcluster.Holders, error) {
+	editor, err := x.editorFor(r.Context())
 	if err != nil {
 		return pgcluster.Holders{}, err
 	}
-	return desk.Holders(), nil
+	return editor.Holders(), nil
 }
 
-func rosterOf(st failover.State) pgcluster.Roster {
+func registryOf(st failover.State) pgcluster.Roster {
 	if st.Roster == nil {
 		return pgcluster.Roster{}
 	}
 	return *st.Roster
 }
 
-// change commits the registry that f returns. The argument letsIn is true if the change grants access.
-func (x roster) change(ctx context.Context, e failover.AuditEntry, letsIn bool, f func(access.Desk, pgcluster.Roster) (pgcluster.Roster, error)) error {
-	desk, err := x.adminDesk(ctx)
+// change commits the registry that f returns. The argument grantsAccess is true if the change grants access.
+func (x registry) change(ctx context.Context, e failover.AuditEntry, grantsAccess bool, f func(access.Desk, pgcluster.Roster) (pgcluster.Roster, error)) error {
+	editor, err := x.editorFor(ctx)
 	if err := cmp.Or(err, checkReason(e.Reason)); err != nil {
 		return err
 	}
 	_, err = x.s.commitChange(ctx, e, func(st failover.State, v failover.View) (failover.State, error) {
-		next, err := f(desk, rosterOf(st))
+		next, err := f(editor, registryOf(st))
 		if err != nil {
 			return st, err
 		}
-		return failover.SetRoster(st, v, next, letsIn)
+		return failover.SetRoster(st, v, next, grantsAccess)
 	})
 	if p, ok := errors.AsType[*problem.Problem](err); ok && (p.Kind.Status == http.StatusForbidden || p.Kind.Status == http.StatusConflict) {
 		x.s.recordRefusal(ctx, e, p.Detail)
@@ -63,50 +65,51 @@ func (x roster) change(ctx context.Context, e failover.AuditEntry, letsIn bool, 
 	return err
 }
 
-func (x roster) addToken(a changeRequest[wire.NewTokenRequest]) (pgcluster.NewToken, error) {
-	var made pgcluster.NewToken
+func (x registry) addToken(a changeRequest[wire.NewTokenRequest]) (pgcluster.NewToken, error) {
+	var created pgcluster.NewToken
 	action := fmt.Sprintf("make the token %s with the roles %s", a.in.Name, strings.Join(a.in.Roles, ","))
 	err := x.change(a.Context(), a.auditEntry(action, a.in.Reason), true, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
-		r, made, err = d.AddToken(r, pgcluster.Holder{Name: a.in.Name, Roles: a.in.Roles, Person: a.in.Person, Expires: a.in.Expires})
+		r, created, err = d.AddToken(r, pgcluster.Holder{Name: a.in.Name, Roles: a.in.Roles, Person: a.in.Person, Expires: a.in.Expires})
 		return r, err
 	})
-	return made, err
+	return created, err
 }
 
-func (x roster) revokeToken(a changeRequest[wire.ReasonRequest]) (pgcluster.Holder, error) {
-	var gone pgcluster.Holder
+func (x registry) revokeToken(a changeRequest[wire.ReasonRequest]) (pgcluster.Holder, error) {
+	var revoked pgcluster.Holder
 	name := holderName(a.Request)
 	err := x.change(a.Context(), a.auditEntry("revoke the token "+name, a.in.Reason), false, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
-		r, gone, err = d.RevokeToken(r, name)
+		r, revoked, err = d.RevokeToken(r, name)
 		return r, err
 	})
-	return gone, err
+	return revoked, err
 }
 
-func (x roster) setPerson(a changeRequest[wire.PersonRequest]) (pgcluster.Holder, error) {
+func (x registry) setUserRoles(a changeRequest[wire.PersonRequest]) (pgcluster.Holder, error) {
 	if a.in.Roles == nil {
-		return pgcluster.Holder{}, invalid("roles", "is required; [] shuts the person out")
+		return pgcluster.Holder{}, invalid("roles", "is required; use [] to deny the user all access")
 	}
-	var set pgcluster.Holder
+	var user pgcluster.Holder
 	name := holderName(a.Request)
 	action := fmt.Sprintf("give %s the roles %s", name, cmp.Or(strings.Join(a.in.Roles, ","), "(none)"))
 	err := x.change(a.Context(), a.auditEntry(action, a.in.Reason), len(a.in.Roles) > 0, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
-		r, set, err = d.SetPerson(r, name, a.in.Roles)
+		r, user, err = d.SetPerson(r, name, a.in.Roles)
 		return r, err
 	})
-	return set, err
+	return user, err
 }
 
-func (x roster) removePerson(a changeRequest[wire.ReasonRequest]) (pgcluster.Holder, error) {
-	var left pgcluster.Holder
+func (x registry) resetUserRoles(a changeRequest[wire.ReasonRequest]) (pgcluster.Holder, error) {
+	var user pgcluster.Holder
 	name := holderName(a.Request)
 	err := x.change(a.Context(), a.auditEntry("give "+name+" everybody's roles", a.in.Reason), false, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
-		r, left, err = d.RemovePerson(r, name)
+		r, user, err = d.RemovePerson(r, name)
 		return r, err
 	})
-	return left, err
+	return user, err
 }
 
+// holderName returns the name of the token or user in the request's path.
 func holderName(r *http.Request) string {
 	name := chi.URLParam(r, "id")
 	if plain, err := url.PathUnescape(name); err == nil && r.URL.RawPath != "" { // Without RawPath, the router has already unescaped the name.
@@ -117,14 +120,14 @@ func holderName(r *http.Request) string {
 
 // awaitApplied is middleware that delays a successful response until this node has applied the leader's change. The
 // caller's next request then sees the new or revoked token.
-func (x roster) awaitApplied(next http.Handler) http.Handler {
+func (x registry) awaitApplied(next http.Handler) http.Handler {
 	const timeout, step = time.Second, 2 * time.Millisecond
 	return x.s.handle(func(w http.ResponseWriter, r *http.Request) error {
 		leader := x.s.Leader()
-		if o, heard := x.s.View().Reports[leader]; heard && !o.Report.Roster { // An older leader would respond that the route does not exist.
+		if o, reported := x.s.View().Reports[leader]; reported && !o.Report.Roster { // An older leader would respond that the route does not exist.
 			return failover.TooOldForRoster(leader)
 		}
-		version := func() uint64 { st, _ := x.s.State(); return rosterOf(st).Version }
+		version := func() uint64 { st, _ := x.s.State(); return registryOf(st).Version }
 		before := version()
 		w.Header().Set("Cache-Control", "no-store")
 		next.ServeHTTP(delayedWriter{w, func() {
@@ -159,20 +162,20 @@ func (h delayedWriter) WriteHeader(status int) {
 func DropReplaced(ctx context.Context, o Options) error {
 	poll.Every(ctx, time.Second, 1, func(ctx context.Context) {
 		st, _ := o.State()
-		if _, names := o.Guard.Tokens.WithoutReplaced(rosterOf(st)); len(names) == 0 || o.Leader() != o.Self {
+		if _, names := o.Guard.Tokens.WithoutReplaced(registryOf(st)); len(names) == 0 || o.Leader() != o.Self {
 			return
 		}
 		_, err := o.Change(ctx, func(st failover.State, v failover.View) (failover.State, error) {
-			left, names := o.Guard.Tokens.WithoutReplaced(rosterOf(st))
+			remaining, names := o.Guard.Tokens.WithoutReplaced(registryOf(st))
 			if len(names) == 0 {
 				return st, nil
 			}
-			next, err := failover.SetRoster(st, v, left, false)
-			e := failover.AuditEntry{Action: "revoke the token " + strings.Join(names, ", "), Reason: "the token file has one of that name"}
+			next, err := failover.SetRoster(st, v, remaining, false)
+			e := failover.AuditEntry{Action: "revoke the token " + strings.Join(names, ", "), Reason: "replaced by a token of the same name in the token file"}
 			return failover.WithAudit(st, next, v, e), err
 		})
 		if err != nil && ctx.Err() == nil {
-			o.Logger.DebugContext(ctx, "replaced tokens not dropped yet", "error", err)
+			o.Logger.DebugContext(ctx, "cannot remove the tokens that the token file replaces, will retry", "error", err)
 		}
 	})
 	return nil

@@ -164,7 +164,7 @@ func TestRoster_waitsForOlderNodes(t *testing.T) {
 	const add, body = "POST /v1/access/tokens", `{"name":"more","roles":["dba"]}`
 	g := newGate(t)
 	delete(g.reports, "n2")
-	g.want(409, "root", add, body, "not known whether the xpd of n2")
+	g.want(409, "root", add, body, "xpd on n2 has not reported whether")
 	g.reports["n2"] = failover.Observation{}
 	g.want(409, "root", add, body, "upgrade all nodes")
 	g.want(409, "root", "DELETE /v1/access/tokens/shop", "", "upgrade all nodes")
@@ -199,7 +199,7 @@ func TestRoster_tokenFileTakesPrecedence(t *testing.T) {
 		g.want(401, "dan", audit, "", "")
 		g.want(401, kept, audit, "", "")
 		run(func(ctx context.Context) error { return httpapi.DropReplaced(ctx, g.o) })
-		g.want(200, "root", audit, "", "the token file has one of that name")
+		g.want(200, "root", audit, "", "replaced by a token of the same name in the token file")
 		if left := g.state.Load().Roster.Tokens; len(left) > 0 {
 			t.Errorf("after a restart it would count again: %+v", left)
 		}
