@@ -80,8 +80,8 @@ type RecloneRequest struct {
 //openapi:name ClusterSettingsChange
 //openapi:closed
 type SettingsChange struct {
-	Mode     *failover.Mode     `json:"mode,omitempty"`
-	K        *int               `json:"k,omitempty" jsonschema:"minimum=0,maximum=6"`
+	Mode     *failover.Mode     `json:"mode,omitempty"`                                  // If too few standbys are available, protect blocks writes and available allows them.
+	K        *int               `json:"k,omitempty" jsonschema:"minimum=0,maximum=6"`    // The number of standbys that a commit waits for. The value 0 means half of the nodes.
 	Postgres map[string]*string `json:"postgres,omitempty" jsonschema:"nullable_values"` // PostgreSQL settings by name. The value null resets a setting.
 	Reason   string             `json:"reason,omitempty" jsonschema:"maxLength=200"`     // The reason is recorded in the audit log.
 }
@@ -90,10 +90,10 @@ type SettingsChange struct {
 //
 //openapi:closed
 type TrialRequest struct {
-	Postgres map[string]string `json:"postgres" jsonschema:"required"`
-	Watch    int64             `json:"watch_seconds" jsonschema:"minimum=0,maximum=3600"`
-	Within   int64             `json:"confirm_within_seconds" jsonschema:"minimum=1,maximum=86400"`
-	Reason   string            `json:"reason" jsonschema:"maxLength=200"` // The reason is recorded in the audit log.
+	Postgres map[string]string `json:"postgres" jsonschema:"required"`                              // The PostgreSQL settings to try, by name.
+	Watch    int64             `json:"watch_seconds" jsonschema:"minimum=0,maximum=3600"`           // How long the settings run on one standby before all nodes get them.
+	Within   int64             `json:"confirm_within_seconds" jsonschema:"minimum=1,maximum=86400"` // The settings are reverted unless they are confirmed within this time.
+	Reason   string            `json:"reason" jsonschema:"maxLength=200"`                           // The reason is recorded in the audit log.
 }
 
 // BackupPlanRequest proposes a backup plan.
@@ -120,7 +120,7 @@ type BackupJobRequest struct {
 //openapi:inline
 //openapi:closed
 type KitRequest struct {
-	Digest string `json:"digest"`
+	Digest string `json:"digest"` // The digest that identifies the contents of the exported bundle.
 }
 
 // UpgradeRequest starts a major upgrade of PostgreSQL.

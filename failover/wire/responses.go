@@ -17,7 +17,7 @@ type ClusterStatus struct {
 	Members   []ClusterMember    `json:"members"`
 	Findings  []failover.Finding `json:"findings"` // The responding node's findings, the most severe first.
 
-	// True if PostgreSQL requires TLS for TCP connections. The rules of an adopted cluster can exempt roles other than xpd's.
+	// True if PostgreSQL requires TLS for TCP connections. In an adopted cluster, existing pg_hba.conf rules can exempt roles other than xpd's.
 	PostgresTLS bool `json:"postgres_tls"`
 }
 
@@ -29,9 +29,9 @@ type ClusterMember struct {
 	Raft     string           `json:"raft"`
 	Voter    bool             `json:"voter"` // True if the node votes in Raft, as far as the responding node knows.
 
-	Witness    bool   `json:"witness,omitempty"` // True if the node votes in Raft and runs no PostgreSQL.
-	Zone       string `json:"zone,omitempty"`
-	Priority   int    `json:"priority,omitempty"`
+	Witness    bool   `json:"witness,omitempty"`    // True if the node votes in Raft and runs no PostgreSQL.
+	Zone       string `json:"zone,omitempty"`       // The failure domain, which is shared by hosts that may fail together.
+	Priority   int    `json:"priority,omitempty"`   // Among equal candidates for promotion, the highest priority wins.
 	NoFailover bool   `json:"nofailover,omitempty"` // True if the node is never promoted.
 	NoSync     bool   `json:"nosync,omitempty"`     // True if commits never wait for the node.
 	Leaving    bool   `json:"leaving,omitempty"`    // True if the node is being removed.
