@@ -19,8 +19,8 @@ import (
 type Nodes interface {
 	// Lease requests a grant from node id.
 	Lease(ctx context.Context, id pgcluster.NodeID) (pgcluster.Grant, error)
-	// Confirm returns nil if id has pledged to no epoch above epoch, and
-	// pgcluster.ErrStaleOrder if it has.
+	// Confirm returns pgcluster.ErrStaleOrder if node id has pledged to an epoch above epoch, which means that the node
+	// has promised to reject older epochs. Confirm returns nil if the node has made no such pledge.
 	Confirm(ctx context.Context, id pgcluster.NodeID, epoch uint64) error
 }
 
@@ -47,7 +47,7 @@ const (
 )
 
 // errNoGrant means that this node cannot grant a lease.
-var errNoGrant = errors.New("this node holds no lease that it could pass on")
+var errNoGrant = errors.New("this node is not a primary that can grant a lease")
 
 // Keeper holds and renews the lease of one node. It is safe for concurrent use.
 type Keeper struct {
@@ -76,8 +76,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 		_, index := k.o.State()
 		changed, next := k.o.Changed(index), poll.Tick(Interval)
 		err := k.renew(ctx)
-		if now := k.Left() > 0; now != held && ctx.Err() == nil {
-			held = now
+		if hasLease := k.Left() > 0; hasLease != held && ctx.Err() == nil {
+			held = hasLease
 			k.logStatus(ctx, held, err)
 		}
 		select {
@@ -93,10 +93,10 @@ func (k *Keeper) Run(ctx context.Context) error {
 func (k *Keeper) logStatus(ctx context.Context, held bool, err error) {
 	l := k.current()
 	if held {
-		k.o.Logger.InfoContext(ctx, "lease held", "epoch", l.Epoch, "source", string(l.Source))
+		k.o.Logger.InfoContext(ctx, "node lease acquired", "epoch", l.Epoch, "source", string(l.Source))
 		return
 	}
-	k.o.Logger.WarnContext(ctx, "no lease: what this node knows of the primary may be out of date", "epoch", l.Epoch, "error", err)
+	k.o.Logger.WarnContext(ctx, "this node has no lease, so its knowledge of the primary may be out of date", "epoch", l.Epoch, "error", err)
 }
 
 // current returns a copy of the lease.
@@ -123,21 +123,23 @@ func (k *Keeper) Until() time.Duration {
 	return l.Until
 }
 
-// Awaits returns nil if the node may now respond with the result of work on the primary of epoch. Reads require the
-// lease of that epoch. Writes require it only while the primary has no synchronous standby. Otherwise Awaits returns a
-// channel that is closed when the caller should check again.
+// Awaits returns nil if the node may now respond with the result of work on the primary of epoch. The argument writes is
+// true for a write and false for a read. Reads require the lease of that epoch. Writes require it only while the primary
+// has no synchronous standby. Otherwise Awaits returns a channel that is closed when the caller should check again.
 func (k *Keeper) Awaits(epoch uint64, writes bool) <-chan struct{} {
 	s, _ := k.o.State()
 	now := k.o.Now()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if writes && !commitsAreAsync(s) && !k.lease.Alone || k.lease.Left(now, epoch) > 0 {
+	protectedByStandbys := writes && !commitsAreAsync(s) && !k.lease.Alone
+	if protectedByStandbys || k.lease.Left(now, epoch) > 0 {
 		return nil
 	}
 	return k.renewed
 }
 
-// commitsAreAsync reports whether the open primary in s has k = 0 or is about to.
+// commitsAreAsync reports whether the primary in s accepts clients and its commits wait for no standby (k = 0), now or
+// after a pending change.
 func commitsAreAsync(s failover.State) bool {
 	if s.Primary.Access != failover.AccessOpen {
 		return false
@@ -145,11 +147,11 @@ func commitsAreAsync(s failover.State) bool {
 	return s.Sync.Durable.K == 0 || s.Sync.Pending != nil && s.Sync.Pending.K == 0
 }
 
-// applyGrant renews the lease with a grant that was requested at time asked, and reports whether the lease was
+// applyGrant renews the lease with a grant that was requested at requestedAt, and reports whether the lease was
 // extended.
-func (k *Keeper) applyGrant(asked time.Duration, g pgcluster.Grant) (extended bool) {
+func (k *Keeper) applyGrant(requestedAt time.Duration, g pgcluster.Grant) (extended bool) {
 	k.mu.Lock()
-	next := k.lease.Renewed(asked, g)
+	next := k.lease.Renewed(requestedAt, g)
 	extended = next.Until > k.lease.Until || next.Epoch != k.lease.Epoch
 	k.lease = next
 	k.mu.Unlock()
@@ -183,7 +185,8 @@ func (k *Keeper) Grant(ctx context.Context) (pgcluster.Grant, error) {
 	return pgcluster.Grant{}, fmt.Errorf("%w: %w", failover.ErrNotLeader, errNoGrant)
 }
 
-// isOpenPrimary reports whether r shows a primary that is open in the latest epoch that it has pledged to.
+// isOpenPrimary reports whether r shows a primary that accepts clients in the latest epoch that it has pledged to. In a
+// report, Led is the last epoch in which the node became primary, and Open is the epoch in which it admits clients.
 func isOpenPrimary(r pgcluster.Report) bool {
 	return r.Running() && r.Role == pgcluster.RolePrimary && r.Led > 0 && r.Open == r.Led && r.Pledged.Epoch == r.Led
 }
@@ -192,7 +195,7 @@ func isOpenPrimary(r pgcluster.Report) bool {
 // pgcluster.ErrStaleOrder if it has.
 func (k *Keeper) Confirm(epoch uint64) error {
 	if p := k.o.Report().Pledged.Epoch; p > epoch {
-		return fmt.Errorf("%w: epoch %d is confirmed no more, pledged to %d", pgcluster.ErrStaleOrder, epoch, p)
+		return fmt.Errorf("%w: cannot confirm epoch %d, because this node has pledged to the later epoch %d", pgcluster.ErrStaleOrder, epoch, p)
 	}
 	return nil
 }

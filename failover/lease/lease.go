@@ -22,10 +22,10 @@ type Lease struct {
 	Source pgcluster.GrantSource
 }
 
-// Renewed returns the lease after a grant that was requested at time asked. Grants can arrive out of order, so a grant
+// Renewed returns the lease after a grant that was requested at requestedAt. Grants can arrive out of order, so a grant
 // never shortens a lease of the same epoch, and a grant of an older epoch is ignored.
-func (l Lease) Renewed(asked time.Duration, g pgcluster.Grant) Lease {
-	next := Lease{Epoch: g.Epoch, Until: asked + min(max(g.For, 0), Length), Alone: g.Alone, Source: g.Source}
+func (l Lease) Renewed(requestedAt time.Duration, g pgcluster.Grant) Lease {
+	next := Lease{Epoch: g.Epoch, Until: requestedAt + min(max(g.For, 0), Length), Alone: g.Alone, Source: g.Source}
 	switch {
 	case g.Epoch > l.Epoch:
 		return next

@@ -15,11 +15,11 @@ func newMetrics(reg prometheus.Registerer, left func() float64) *metrics {
 	f := promauto.With(reg)
 	f.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "xpd_lease_left_seconds",
-		Help: "What is left of this node's lease; 0 if it has none.",
+		Help: "Remaining time of this node's lease, or 0 if the node has no lease.",
 	}, left)
 	m := &metrics{renewals: f.NewCounterVec(prometheus.CounterOpts{
 		Name: "xpd_lease_renewals_total",
-		Help: "Attempts to renew this node's lease, by what granted it (none if nothing did).",
+		Help: "Attempts to renew this node's lease, by outcome and by the source of the grant (none for a failed attempt).",
 	}, []string{"source", "outcome"})}
 	for _, s := range []pgcluster.GrantSource{pgcluster.GrantLeader, pgcluster.GrantPrimary, pgcluster.GrantQuorum} {
 		m.renewals.WithLabelValues(string(s), "renewed")

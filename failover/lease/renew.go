@@ -14,27 +14,27 @@ func (k *Keeper) renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
 	leader := k.o.Leader()
-	err := errors.New("no leader is known")
+	err := errors.New("no Raft leader is known")
 	if leader != "" {
 		if err = k.renewFromLeader(ctx, leader); err == nil {
 			return nil
 		}
 	}
-	rest := k.renewFromPeers(ctx, leader)
-	if rest == nil {
+	peersErr := k.renewFromPeers(ctx, leader)
+	if peersErr == nil {
 		return nil
 	}
 	k.metrics.countFailure()
-	return errors.Join(err, rest)
+	return errors.Join(err, peersErr)
 }
 
 func (k *Keeper) renewFromLeader(ctx context.Context, leader pgcluster.NodeID) error {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	asked := k.o.Now()
+	requestedAt := k.o.Now()
 	g, err := k.requestGrant(ctx, leader)
 	if err == nil {
-		k.applyGrant(asked, g)
+		k.applyGrant(requestedAt, g)
 	}
 	return err
 }
@@ -52,19 +52,19 @@ func (k *Keeper) requestGrant(ctx context.Context, id pgcluster.NodeID) (pgclust
 func (k *Keeper) renewFromPeers(ctx context.Context, skip pgcluster.NodeID) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	type answer struct {
+	type response struct {
 		grant pgcluster.Grant
 		err   error
 	}
-	asked := k.o.Now()
+	requestedAt := k.o.Now()
 	s, _ := k.o.State()
-	answers := make(chan answer, len(s.Members)+1) // Buffered for all senders, so that none blocks after an early return.
-	asking := 0
-	start := func(ask func() (pgcluster.Grant, error)) {
-		asking++
+	responses := make(chan response, len(s.Members)+1) // Buffered for all senders, so that none blocks after an early return.
+	pending := 0
+	start := func(request func() (pgcluster.Grant, error)) {
+		pending++
 		go func() {
-			g, err := ask()
-			answers <- answer{g, err}
+			g, err := request()
+			responses <- response{g, err}
 		}()
 	}
 	for _, m := range s.Members {
@@ -75,13 +75,13 @@ func (k *Keeper) renewFromPeers(ctx context.Context, skip pgcluster.NodeID) erro
 	start(func() (pgcluster.Grant, error) { return k.grantByQuorum(ctx) })
 	granted := false
 	var errs []error
-	for range asking {
-		a := <-answers
+	for range pending {
+		a := <-responses
 		if a.err != nil {
 			errs = append(errs, a.err)
 			continue
 		}
-		granted = k.applyGrant(asked, a.grant) || granted
+		granted = k.applyGrant(requestedAt, a.grant) || granted
 		if a.grant.Source == pgcluster.GrantLeader {
 			return nil // The deferred cancel ends the other requests.
 		}
@@ -89,11 +89,11 @@ func (k *Keeper) renewFromPeers(ctx context.Context, skip pgcluster.NodeID) erro
 	if granted {
 		return nil
 	}
-	return errors.Join(append(errs, errors.New("no node granted more"))...)
+	return errors.Join(append(errs, errors.New("no node extended the lease"))...)
 }
 
-// grantByQuorum returns a grant if this node is the primary and k of its synchronous standbys have pledged to no higher
-// epoch. The package comment explains why that is enough.
+// grantByQuorum returns a grant if this node is the primary, and as many synchronous standbys as a commit waits for
+// confirm that they have accepted no higher epoch. The package comment explains why that is enough.
 func (k *Keeper) grantByQuorum(ctx context.Context) (pgcluster.Grant, error) {
 	r := k.o.Report()
 	s, _ := k.o.State()
@@ -102,18 +102,18 @@ func (k *Keeper) grantByQuorum(ctx context.Context) (pgcluster.Grant, error) {
 	}
 	rule, ok := pgcluster.ParseSyncSet(r.SyncNames)
 	if !ok || rule.K == 0 {
-		return pgcluster.Grant{}, errors.New("commits wait for no standby that could confirm the lease")
+		return pgcluster.Grant{}, errors.New("the primary has no synchronous standby that could confirm the lease")
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan error, len(rule.Members))
+	responses := make(chan error, len(rule.Members))
 	for _, id := range rule.Members {
-		go func() { answers <- k.o.Nodes.Confirm(ctx, id, r.Led) }()
+		go func() { responses <- k.o.Nodes.Confirm(ctx, id, r.Led) }()
 	}
 	confirmed := 0
 	var errs []error
 	for range rule.Members {
-		err := <-answers
+		err := <-responses
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -122,5 +122,5 @@ func (k *Keeper) grantByQuorum(ctx context.Context) (pgcluster.Grant, error) {
 			return pgcluster.Grant{Epoch: r.Led, For: Length, Source: pgcluster.GrantQuorum}, nil
 		}
 	}
-	return pgcluster.Grant{}, fmt.Errorf("%d of %d confirmations: %w", confirmed, rule.K, errors.Join(errs...))
+	return pgcluster.Grant{}, fmt.Errorf("only %d of the %d required standbys confirmed the lease: %w", confirmed, rule.K, errors.Join(errs...))
 }
