@@ -37,25 +37,25 @@ func Readdress(dir string, members []pgcluster.Member, logger *slog.Logger) erro
 		if err != nil {
 			return err
 		}
-		var all []addrOverride
+		var overrides []addrOverride
 		for _, m := range members {
 			if old, known := r.State.Member(m.ID); known && old.RaftAddr() != m.RaftAddr() {
-				all = append(all, addrOverride{From: old.RaftAddr(), To: m})
+				overrides = append(overrides, addrOverride{From: old.RaftAddr(), To: m})
 			}
 		}
-		return writeOverrides(dir, all)
+		return writeOverrides(dir, overrides)
 	})
 }
 
-func writeOverrides(dir string, all []addrOverride) error {
+func writeOverrides(dir string, overrides []addrOverride) error {
 	path := filepath.Join(dir, addressesFile)
-	if len(all) == 0 {
+	if len(overrides) == 0 {
 		if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return nil
 	}
-	b, err := json.Marshal(all)
+	b, err := json.Marshal(overrides)
 	if err != nil {
 		return fmt.Errorf("encode addresses: %w", err)
 	}
@@ -66,8 +66,8 @@ func writeOverrides(dir string, all []addrOverride) error {
 type addrOverrides struct {
 	dir string
 
-	mu  sync.Mutex
-	all []addrOverride
+	mu      sync.Mutex
+	entries []addrOverride
 }
 
 func readOverrides(dir string) (*addrOverrides, error) {
@@ -78,7 +78,7 @@ func readOverrides(dir string) (*addrOverrides, error) {
 		return d, nil
 	}
 	if err == nil {
-		err = json.Unmarshal(b, &d.all)
+		err = json.Unmarshal(b, &d.entries)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s, which xpd recover writes: %w", path, err)
@@ -90,7 +90,7 @@ func readOverrides(dir string) (*addrOverrides, error) {
 func (d *addrOverrides) resolve(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, e := range d.all {
+	for _, e := range d.entries {
 		if e.To.ID == pgcluster.NodeID(id) {
 			return raft.ServerAddress(e.To.RaftAddr())
 		}
@@ -103,13 +103,13 @@ func (d *addrOverrides) resolve(id raft.ServerID, target raft.ServerAddress) raf
 func (d *addrOverrides) prune(s failover.State, group func() []failover.Server) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	left := slices.DeleteFunc(slices.Clone(d.all), func(e addrOverride) bool {
+	remaining := slices.DeleteFunc(slices.Clone(d.entries), func(e addrOverride) bool {
 		m, member := s.Member(e.To.ID)
 		matches := func(v failover.Server) bool { return v.ID == m.ID && v.Addr == m.RaftAddr() }
 		return s.Removed(e.To.ID) || member && m.RaftAddr() != e.From && slices.ContainsFunc(group(), matches)
 	})
-	if len(left) < len(d.all) && writeOverrides(d.dir, left) == nil { // If the write fails, the next call retries it.
-		d.all = left
+	if len(remaining) < len(d.entries) && writeOverrides(d.dir, remaining) == nil { // If the write fails, the next call retries it.
+		d.entries = remaining
 	}
 }
 
@@ -118,7 +118,7 @@ func (s *Store) Readdressed() []pgcluster.Member {
 	s.overrides.mu.Lock()
 	defer s.overrides.mu.Unlock()
 	var members []pgcluster.Member
-	for _, e := range s.overrides.all {
+	for _, e := range s.overrides.entries {
 		members = append(members, e.To)
 	}
 	return members
@@ -137,7 +137,7 @@ type addressedTransport struct {
 
 func checkResponder(id raft.ServerID, h raft.RPCHeader, err error) error {
 	if err == nil && len(h.ID) > 0 && raft.ServerID(h.ID) != id {
-		return fmt.Errorf("%s answers at the address of %s", h.ID, id)
+		return fmt.Errorf("node %s responded at the Raft address of node %s", h.ID, id)
 	}
 	return err
 }

@@ -19,24 +19,25 @@ type leaderContact struct {
 	last   time.Time     // The most recent contact.
 }
 
-func (t *leaderContact) observe(now time.Time, leader bool) {
+// observe records whether this node knows a leader at now.
+func (t *leaderContact) observe(now time.Time, hasLeader bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !leader {
+	if !hasLeader {
 		return
 	}
-	switch without := now.Sub(t.last); {
+	switch gap := now.Sub(t.last); {
 	case t.last.IsZero():
 		t.since = now
-	case without >= minOutage:
-		t.since, t.outage = now, without
+	case gap >= minOutage:
+		t.since, t.outage = now, gap
 	}
 	t.last = now
 }
 
 // durations returns how long there has been a leader, ignoring short breaks, and the length of the preceding outage.
 // Both are 0 during an outage.
-func (t *leaderContact) durations(now time.Time) (leader, before time.Duration) {
+func (t *leaderContact) durations(now time.Time) (contact, outage time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.last.IsZero() || now.Sub(t.last) >= minOutage {
@@ -47,4 +48,4 @@ func (t *leaderContact) durations(now time.Time) (leader, before time.Duration) 
 
 // Touch returns how long this node has had contact with a leader, ignoring short breaks, and the length of the
 // preceding outage. The second result is 0 if there has been no outage since the start.
-func (s *Store) Touch() (leader, before time.Duration) { return s.contact.durations(time.Now()) }
+func (s *Store) Touch() (contact, outage time.Duration) { return s.contact.durations(time.Now()) }

@@ -30,8 +30,9 @@ type command struct {
 	Epochs  listDelta[failover.Epoch]      `json:"epochs,omitzero"`
 	Audit   listDelta[failover.AuditEntry] `json:"audit,omitzero"`
 
-	// Roster is set only in entries that change it. It therefore adds no cost to a failover, and survives entries from
-	// an older leader that does not support it. An older node ignores it like any unknown field.
+	// Roster is the registry of tokens and console users. It is set only in entries that change it. It therefore adds no
+	// cost to a failover, and survives entries from an older leader that does not support it. An older node ignores it
+	// like any unknown field.
 	Roster *pgcluster.Roster `json:"roster,omitempty"`
 }
 
@@ -39,40 +40,40 @@ type commandKind uint8
 
 const (
 	kindSaveState  commandKind = 1 // State is complete. Only older releases wrote this kind.
-	kindSaveChange commandKind = 2
+	kindSaveChange commandKind = 2 // The long lists are sent as deltas.
 )
 
 // listDelta is the change to a list that drops elements at the front and appends at the end.
 type listDelta[T any] struct {
-	Drop int `json:"drop,omitempty"`
-	Keep int `json:"keep,omitempty"`
-	Add  []T `json:"add,omitempty"`
+	Drop int `json:"drop,omitempty"` // The number of elements to drop at the front.
+	Keep int `json:"keep,omitempty"` // The number of elements to keep after the dropped elements.
+	Add  []T `json:"add,omitempty"`  // The elements to append.
 }
 
-// diffList returns the delta that turns was into is.
-func diffList[T any](was, is []T) listDelta[T] {
-	c := listDelta[T]{Drop: len(was)}
-	if len(is) > 0 {
-		if i := slices.IndexFunc(was, func(e T) bool { return reflect.DeepEqual(e, is[0]) }); i >= 0 {
+// diffList returns the delta that turns before into after.
+func diffList[T any](before, after []T) listDelta[T] {
+	c := listDelta[T]{Drop: len(before)}
+	if len(after) > 0 {
+		if i := slices.IndexFunc(before, func(e T) bool { return reflect.DeepEqual(e, after[0]) }); i >= 0 {
 			c.Drop = i
 		}
 	}
-	for c.Drop+c.Keep < len(was) && c.Keep < len(is) && reflect.DeepEqual(was[c.Drop+c.Keep], is[c.Keep]) {
+	for c.Drop+c.Keep < len(before) && c.Keep < len(after) && reflect.DeepEqual(before[c.Drop+c.Keep], after[c.Keep]) {
 		c.Keep++
 	}
-	c.Add = is[c.Keep:]
+	c.Add = after[c.Keep:]
 	return c
 }
 
-// apply returns the result of applying the delta to was, as a new slice.
-func (c listDelta[T]) apply(was []T) ([]T, error) {
-	if c.Drop < 0 || c.Keep < 0 || c.Drop+c.Keep > len(was) {
-		return nil, fmt.Errorf("keeps %d elements from %d on of %d", c.Keep, c.Drop, len(was))
+// apply returns the result of applying the delta to base, as a new slice.
+func (c listDelta[T]) apply(base []T) ([]T, error) {
+	if c.Drop < 0 || c.Keep < 0 || c.Drop+c.Keep > len(base) {
+		return nil, fmt.Errorf("invalid list delta: cannot keep %d elements from index %d of a list of %d", c.Keep, c.Drop, len(base))
 	}
 	if c.Keep+len(c.Add) == 0 {
 		return nil, nil
 	}
-	return slices.Concat(was[c.Drop:c.Drop+c.Keep], c.Add), nil
+	return slices.Concat(base[c.Drop:c.Drop+c.Keep], c.Add), nil
 }
 
 // newCommand returns the log entry that replaces base with st.
@@ -125,7 +126,7 @@ type fsm struct {
 	cur     versioned
 	changed chan struct{} // Closed and replaced whenever cur changes.
 
-	roster atomic.Pointer[pgcluster.Roster] // The roster of cur, readable without the lock because every request needs it.
+	registry atomic.Pointer[pgcluster.Roster] // The token registry of cur, readable without the lock because every request needs it.
 }
 
 func newFSM() *fsm { return &fsm{changed: make(chan struct{})} }
@@ -164,7 +165,7 @@ func (f *fsm) saveState(index uint64, c command) any {
 // set replaces the state and wakes all waiters. The caller holds f.mu.
 func (f *fsm) set(v versioned) {
 	f.cur = v
-	f.roster.Store(v.State.Roster)
+	f.registry.Store(v.State.Roster)
 	close(f.changed)
 	f.changed = make(chan struct{})
 }
@@ -180,9 +181,9 @@ func (f *fsm) changedAfter(index uint64) <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.cur.Index > index {
-		past := make(chan struct{})
-		close(past)
-		return past
+		closed := make(chan struct{})
+		close(closed)
+		return closed
 	}
 	return f.changed
 }
@@ -199,7 +200,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	v.State.Roster = cmp.Or(v.Roster, f.cur.State.Roster) // A snapshot from an older release has no roster.
+	v.State.Roster = cmp.Or(v.Roster, f.cur.State.Roster) // A snapshot from an older release has no token registry.
 	f.set(v.versioned)
 	return nil
 }

@@ -35,7 +35,7 @@ func (p gatedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 // RequestPreVote implements raft.WithPreVote.
 func (p gatedTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if p.disk.recentlyFailed() {
-		return errRefused
+		return errLogWrite
 	}
 	return p.NetworkTransport.RequestPreVote(id, target, args, resp)
 }
@@ -54,7 +54,7 @@ type gates struct {
 	removed     map[raft.ServerID]bool // Removed peers that have not responded since. Requests to them are never blocked.
 }
 
-// gate blocks requests to one unreachable peer. Its term is the latest term that tried to reach the peer.
+// gate blocks requests to one unreachable peer until open is closed. Its term is the latest term that tried to reach the peer.
 type gate struct {
 	term uint64
 	open chan struct{}
@@ -67,18 +67,18 @@ func newGates() *gates {
 // await blocks until peer id is reachable, this node replicates to the peer in a later term, or release is called.
 func (g *gates) await(id raft.ServerID, term uint64) {
 	g.mu.Lock()
-	at, away := g.unreachable[id]
-	if away && term > at.term {
-		close(at.open) // Release the waiter from the earlier term, whose leadership has ended.
-		at = gate{term: term, open: make(chan struct{})}
-		g.unreachable[id] = at
+	peerGate, blocked := g.unreachable[id]
+	if blocked && term > peerGate.term {
+		close(peerGate.open) // Release the waiter from the earlier term, whose leadership has ended.
+		peerGate = gate{term: term, open: make(chan struct{})}
+		g.unreachable[id] = peerGate
 	}
 	g.mu.Unlock()
-	if !away {
+	if !blocked {
 		return
 	}
 	select {
-	case <-at.open:
+	case <-peerGate.open:
 	case <-g.done:
 	}
 }
@@ -87,15 +87,15 @@ func (g *gates) await(id raft.ServerID, term uint64) {
 func (g *gates) record(id raft.ServerID, term uint64, responded bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	at, away := g.unreachable[id]
+	peerGate, blocked := g.unreachable[id]
 	if responded {
 		delete(g.removed, id)
 	}
 	switch {
-	case responded && away:
-		close(at.open)
+	case responded && blocked:
+		close(peerGate.open)
 		delete(g.unreachable, id)
-	case !responded && !away && !g.removed[id]:
+	case !responded && !blocked && !g.removed[id]:
 		g.unreachable[id] = gate{term: term, open: make(chan struct{})}
 	}
 }
@@ -106,8 +106,8 @@ func (g *gates) forget(id raft.ServerID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.removed[id] = true
-	if at, away := g.unreachable[id]; away {
-		close(at.open)
+	if peerGate, blocked := g.unreachable[id]; blocked {
+		close(peerGate.open)
 		delete(g.unreachable, id)
 	}
 }

@@ -64,12 +64,12 @@ func (s *Store) TransferLeadership(ctx context.Context, to pgcluster.NodeID) err
 			continue
 		}
 		if !v.Voter {
-			return fmt.Errorf("transfer leadership: %s does not vote yet", to)
+			return fmt.Errorf("transfer leadership: node %s is not a Raft voter yet", to)
 		}
 		if err := awaitFuture(ctx, s.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(v.Addr))); err != nil {
 			return fmt.Errorf("transfer leadership to %s: %w", to, err)
 		}
 		return nil
 	}
-	return fmt.Errorf("transfer leadership: there is no node %q", to)
+	return fmt.Errorf("transfer leadership: the Raft group has no node %q", to)
 }

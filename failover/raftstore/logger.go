@@ -32,14 +32,15 @@ type slogSink struct {
 
 // Accept implements hclog.SinkAdapter. hclog and slog share the key, value form.
 func (s *slogSink) Accept(name string, level hclog.Level, msg string, args ...any) {
-	if level >= hclog.Warn && s.repeated(msg+peerOf(args)) {
+	if level >= hclog.Warn && s.isRepeated(msg+peerOf(args)) {
 		return
 	}
 	args = append(slices.Clip(args), "said", msg, "raft_part", name)
 	s.l.Log(context.Background(), slogLevel(level), "raft", args...)
 }
 
-func (s *slogSink) repeated(key string) bool {
+// isRepeated reports whether a line with this key was logged within repeatAfter. Otherwise it records the current time.
+func (s *slogSink) isRepeated(key string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()

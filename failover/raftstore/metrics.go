@@ -14,19 +14,19 @@ func registerMetrics(reg prometheus.Registerer, r *raft.Raft) {
 	gauge := func(name, help string, value func() float64) {
 		f.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
 	}
-	gauge("xpd_raft_leader", "1 while this node leads the Raft group.", func() float64 {
+	gauge("xpd_raft_leader", "1 while this node is the Raft leader, else 0.", func() float64 {
 		if r.State() == raft.Leader {
 			return 1
 		}
 		return 0
 	})
-	gauge("xpd_raft_term", "Raft term that this node is in.", func() float64 {
+	gauge("xpd_raft_term", "Current Raft term of this node.", func() float64 {
 		return float64(r.CurrentTerm())
 	})
-	gauge("xpd_raft_applied_index", "Last Raft log index that was applied here.", func() float64 {
+	gauge("xpd_raft_applied_index", "Index of the last Raft log entry that this node has applied.", func() float64 {
 		return float64(r.AppliedIndex())
 	})
-	gauge("xpd_raft_last_contact_seconds", "Time since the Raft leader was last heard; -1 if never.", func() float64 {
+	gauge("xpd_raft_last_contact_seconds", "Time since the last contact with the Raft leader: 0 on the leader, and -1 if there has been no contact.", func() float64 {
 		last := r.LastContact()
 		switch {
 		case r.State() == raft.Leader:

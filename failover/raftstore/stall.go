@@ -18,8 +18,8 @@ const diskStallTimeout = 2 * time.Second
 const electionHoldoff = 5 * heartbeat
 
 var (
-	errStalled = errors.New("this node's Raft disk does not answer")
-	errRefused = errors.New("this node's Raft disk refuses entries")
+	errStalled  = errors.New("the disk of this node's Raft log does not respond")
+	errLogWrite = errors.New("cannot write to this node's Raft log")
 )
 
 // diskMonitor tracks the health of the Raft log's disk. Its times are nanoseconds since start.
@@ -58,7 +58,7 @@ func (d *diskMonitor) trackWrite(f func() error) error {
 	err := f()
 	if err != nil {
 		d.failedAt.Store(d.now())
-		return fmt.Errorf("%w: %w", errRefused, err)
+		return fmt.Errorf("%w: %w", errLogWrite, err)
 	}
 	d.failedAt.Store(0)
 	return nil

@@ -91,8 +91,8 @@ func TestGatedTransport_skipsElectionsWhileDiskIsFull(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(electionHoldoff - time.Millisecond)
-			if err := p.RequestPreVote("n2", "", &raft.RequestPreVoteRequest{}, nil); !errors.Is(err, errRefused) {
-				t.Errorf("RequestPreVote() = %v, want %v", err, errRefused)
+			if err := p.RequestPreVote("n2", "", &raft.RequestPreVoteRequest{}, nil); !errors.Is(err, errLogWrite) {
+				t.Errorf("RequestPreVote() = %v, want %v", err, errLogWrite)
 			}
 		}
 		time.Sleep(time.Millisecond)

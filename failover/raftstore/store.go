@@ -47,13 +47,13 @@ const (
 	enqueueTimeout = time.Second
 
 	// Each entry rewrites the state, so a short log is enough.
-	snapshotEvery   = 256
-	snapshotTrail   = 128
-	snapshotCheck   = 30 * time.Second
-	snapshotsKept   = 2
-	cachedEntries   = 256
-	connsPerPeer    = 3
-	fileLockTimeout = 2 * time.Second
+	snapshotEvery     = 256              // The number of entries between snapshots.
+	snapshotTrail     = 128              // The number of entries that stay in the log after a snapshot.
+	snapshotCheck     = 30 * time.Second // How often Raft checks whether a snapshot is due.
+	retainedSnapshots = 2
+	cachedEntries     = 256
+	connsPerPeer      = 3
+	fileLockTimeout   = 2 * time.Second
 )
 
 // Store is this node's member of the Raft group. It is safe for concurrent use.
@@ -61,16 +61,16 @@ type Store struct {
 	raft  *raft.Raft
 	fsm   *fsm
 	gates *gates
-	fresh bool
+	fresh bool               // True if the node had no Raft state at Open.
 	group raft.Configuration // The initial voters.
 	close func() error
 
 	overrides  *addrOverrides
-	remembered []pgcluster.Member
+	remembered []pgcluster.Member      // The members according to the last log entry at Open.
 	logged     atomic.Pointer[Remains] // The log's content at Open, kept until the FSM has caught up with it.
 
 	stream    *streamLayer
-	untrusted *atomic.Bool
+	untrusted *atomic.Bool // While true, this node does not vote.
 
 	barrier atomic.Uint64 // The term of the last successful Barrier.
 	contact leaderContact
@@ -86,7 +86,7 @@ func Open(o Options) (_ *Store, err error) {
 		}
 	}()
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make Raft folder: %w", err)
+		return nil, fmt.Errorf("create Raft directory: %w", err)
 	}
 	conf, self, err := o.configuration()
 	if err != nil {
@@ -105,7 +105,7 @@ func Open(o Options) (_ *Store, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("cache Raft log: %w", err)
 	}
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(o.Dir, snapshotsKept, logger)
+	snaps, err := raft.NewFileSnapshotStoreWithLogger(o.Dir, retainedSnapshots, logger)
 	if err != nil {
 		return nil, fmt.Errorf("open Raft snapshots: %w", err)
 	}
@@ -113,7 +113,7 @@ func Open(o Options) (_ *Store, err error) {
 	if err != nil {
 		return nil, err
 	}
-	remains, _ := replay(db, snaps) // Ignore errors: Raft either tolerates the problem or reports it itself.
+	onDisk, _ := replay(db, snaps) // Ignore errors: Raft either tolerates the problem or reports it itself.
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", o.ListenAddr)
 	if err != nil {
 		return nil, fmt.Errorf("listen for Raft: %w", err)
@@ -139,9 +139,9 @@ func Open(o Options) (_ *Store, err error) {
 	registerMetrics(o.Registry, r)
 	s := &Store{
 		raft: r, fsm: f, gates: trans.gates, fresh: fresh, group: conf, close: opened.close,
-		stream: layer, untrusted: votes.untrusted, overrides: overrides, remembered: remains.State.Members,
+		stream: layer, untrusted: votes.untrusted, overrides: overrides, remembered: onDisk.State.Members,
 	}
-	s.logged.Store(&remains)
+	s.logged.Store(&onDisk)
 	return s, nil
 }
 
@@ -157,7 +157,7 @@ func (o Options) configuration() (raft.Configuration, raft.ServerAddress, error)
 		}
 	}
 	if self == "" {
-		return conf, "", fmt.Errorf("node %s is not a member of its own cluster", o.Node)
+		return conf, "", fmt.Errorf("the list of cluster members does not include this node, %s", o.Node)
 	}
 	return conf, self, nil
 }
@@ -168,7 +168,7 @@ func (o Options) configuration() (raft.Configuration, raft.ServerAddress, error)
 func (o Options) bootstrap(rc *raft.Config, conf raft.Configuration, logs raft.LogStore, stable raft.StableStore, snaps raft.SnapshotStore, trans raft.Transport) (fresh bool, err error) {
 	exists, err := raft.HasExistingState(logs, stable, snaps)
 	if err != nil {
-		return false, fmt.Errorf("read Raft folder: %w", err)
+		return false, fmt.Errorf("read Raft directory: %w", err)
 	}
 	if exists || o.Join || o.Held {
 		return !exists, nil
@@ -241,11 +241,11 @@ func (s *Store) Changed(after uint64) <-chan struct{} { return s.fsm.changedAfte
 // failover.ErrUncertain if leadership or ctx ended first. In the last case, another Save with the same base reveals the
 // outcome.
 func (s *Store) Save(ctx context.Context, base uint64, st failover.State) (uint64, error) {
-	on := s.fsm.current()
-	if on.Index != base {
+	current := s.fsm.current()
+	if current.Index != base {
 		return 0, fmt.Errorf("save state: %w", failover.ErrStale)
 	}
-	entry, err := json.Marshal(newCommand(on, st))
+	entry, err := json.Marshal(newCommand(current, st))
 	if err != nil {
 		return 0, fmt.Errorf("encode state: %w", err)
 	}
@@ -286,7 +286,7 @@ func awaitFuture(ctx context.Context, f raft.Future) error {
 		case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 			return failover.ErrNotLeader
 		case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown),
-			errors.Is(err, errRefused): // The entry may be on disk anyway, and be committed after the next election.
+			errors.Is(err, errLogWrite): // The entry may be on disk anyway, and be committed after the next election.
 			return fmt.Errorf("%w: %w", failover.ErrUncertain, err)
 		}
 		return err

@@ -32,7 +32,9 @@ type idleThrottle struct {
 // position is the content of a request that has no entries and marks all earlier entries as committed.
 type position struct{ term, index uint64 }
 
-func positionOf(a *raft.AppendEntriesRequest) (position, bool) {
+// positionOf returns the position of a request. The result empty is true if the request has no entries and marks all
+// earlier entries as committed.
+func positionOf(a *raft.AppendEntriesRequest) (_ position, empty bool) {
 	return position{a.Term, a.PrevLogEntry}, len(a.Entries) == 0 && a.PrevLogEntry > 0 && a.LeaderCommitIndex == a.PrevLogEntry
 }
 

@@ -137,7 +137,7 @@ func (h *handshakes) logRefusal(from net.Addr, err error) {
 		h.suppressed++
 		return
 	}
-	h.logger.Warn("connection to the Raft port refused: it did not show that a node of this cluster opened it",
+	h.logger.Warn("connection to the Raft port refused: the peer did not authenticate as a node of this cluster",
 		"from", from.String(), "error", err, "more", h.suppressed)
 	h.logged, h.suppressed = time.Now(), 0
 }

@@ -10,15 +10,15 @@ import (
 )
 
 var (
-	errHeld      = errors.New("this node is not let into the Raft group yet")
-	errUntrusted = errors.New("this node does not vote before it knows what the others have agreed on")
+	errHeld      = errors.New("this node has not been admitted to the Raft group yet")
+	errUntrusted = errors.New("this node cannot vote until it has caught up with the Raft log, because it may have lost an earlier vote")
 )
 
 // voteGuard wraps the store in which Raft records its votes. It refuses to record a vote while the node may have voted
 // before and lost the record. Raft casts no vote that it cannot store.
 type voteGuard struct {
 	raft.StableStore
-	untrusted *atomic.Bool
+	untrusted *atomic.Bool // True from Open with Options.Held until Trust is called.
 }
 
 // SetUint64 implements raft.StableStore.
@@ -29,10 +29,10 @@ func (b voteGuard) SetUint64(key []byte, value uint64) error {
 	return b.StableStore.SetUint64(key, value)
 }
 
-// Enter lets a node that was opened with Options.Held communicate with the other nodes. If first is true and the node
-// has no Raft state, Enter bootstraps the group. Every initial member bootstraps the same configuration.
-func (s *Store) Enter(first bool) error {
-	if first && s.fresh {
+// Enter lets a node that was opened with Options.Held communicate with the other nodes. If bootstrap is true and the
+// node has no Raft state, Enter bootstraps the group. Every initial member bootstraps the same configuration.
+func (s *Store) Enter(bootstrap bool) error {
+	if bootstrap && s.fresh {
 		if err := s.raft.BootstrapCluster(s.group).Error(); err != nil {
 			return fmt.Errorf("bootstrap Raft: %w", err)
 		}

@@ -17,5 +17,5 @@ func (s *Store) Roster() *pgcluster.Roster {
 		}
 		s.logged.Store(nil)
 	}
-	return s.fsm.roster.Load()
+	return s.fsm.registry.Load()
 }

@@ -27,7 +27,7 @@ func TestFSM_keepsRosterAcrossEntriesOfOlderNodes(t *testing.T) {
 		if err := f.Apply(&raft.Log{Index: index, Data: []byte(entry)}); err != nil {
 			t.Fatal(err)
 		}
-		if r := f.roster.Load(); r == nil || r.Tokens[0].Hash != hash {
+		if r := f.registry.Load(); r == nil || r.Tokens[0].Hash != hash {
 			t.Fatalf("after %s the roster is %+v", entry, r)
 		}
 	}
