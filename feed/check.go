@@ -29,12 +29,12 @@ var (
 // CheckName returns an error if name is not a valid feed name.
 func CheckName(name string) error {
 	if !feedName.MatchString(name) {
-		return errors.New("the name of a feed is 1 to 40 of a-z, 0-9, _ and -")
+		return errors.New("a feed name must be 1 to 40 characters from a-z, 0-9, _ and -, and start with a letter or a digit")
 	}
 	return nil
 }
 
-// require returns a *Mistake for field unless ok is true.
+// require returns a validation error (*Mistake) for field unless ok is true.
 func (f Feed) require(ok bool, field, format string, args ...any) error {
 	if ok {
 		return nil
@@ -42,8 +42,9 @@ func (f Feed) require(ok bool, field, format string, args ...any) error {
 	return f.Wrong(field, format, args...)
 }
 
+// requireOneOf returns a validation error for field unless value is empty or in known.
 func (f Feed) requireOneOf(field, value string, known ...string) error {
-	return f.require(value == "" || slices.Contains(known, value), field, "want one of %s", strings.Join(known, ", "))
+	return f.require(value == "" || slices.Contains(known, value), field, "must be one of %s", strings.Join(known, ", "))
 }
 
 // check validates the feed and fills in its defaults.
@@ -61,30 +62,35 @@ func (f *Feed) check() error {
 		f.requireOneOf("read.date_order", f.Read.DateOrder, "dmy", "mdy", "ymd"),
 		f.requireOneOf("read.decimal_mark", f.Read.DecimalMark, "point", "comma"),
 		f.checkTo(),
-		f.require(!endsTransaction.MatchString(f.After), "after", "runs in one transaction: leave out BEGIN and COMMIT"),
-		f.require(f.Schedule.text != "", "schedule", "is missing: %v", errSchedule),
-		f.require(*f.Retries >= 0 && *f.Retries <= 100, "retries", "want 0 to 100"),
+		f.require(!endsTransaction.MatchString(f.After), "after", "already runs in one transaction: remove BEGIN, COMMIT and ROLLBACK"),
+		f.require(f.Schedule.text != "", "schedule", "is missing: the schedule %v", errSchedule),
+		f.require(*f.Retries >= 0 && *f.Retries <= 100, "retries", "must be from 0 to 100, but is %d", *f.Retries),
 	)
 }
 
 func (f Feed) checkFrom() error {
 	from, kind := f.From, f.From.Kind()
+	noHTTPSettings := from.Headers == nil && from.Expect == nil && from.Body+from.Next == "" && !Placeholder.MatchString(from.Address)
 	errs := []error{
-		f.require(kind != "", "from", "want /a/folder/*.csv on the cluster's hosts, sftp://USER@HOST/FOLDER, s3://BUCKET/FOLDER or https://…"),
-		f.require(!credentialInAddress.MatchString(from.Address), "from", "keys stand in each host's file of keys, not here: %s for a password, or write {{key.token}} for %s",
+		f.require(kind != "", "from",
+			"must be an absolute path on the cluster's hosts such as /srv/orders/*.csv, sftp://USER@HOST/DIRECTORY, s3://BUCKET/DIRECTORY or https://…"),
+		f.require(!credentialInAddress.MatchString(from.Address), "from",
+			"must not contain credentials, which belong in each host's credentials file: store a password as %s, or write {{key.token}} to use %s",
 			f.KeyName("password"), f.KeyName("token")),
-		f.require(kind == SFTP || from.HostKey == "", "from.host_key", "is for SFTP"),
-		f.require(kind != HTTP || from.Marker == "" && from.Settle == nil, "from", "marker and settle are for files, not for HTTP"),
-		f.require(kind == HTTP || from.Headers == nil && from.Expect == nil && from.Body+from.Next == "" && !Placeholder.MatchString(from.Address), "from", "headers, body, next, expect and {{…}} are for HTTP"),
-		f.require(!from.Uses("cursor") || from.Next != "", "from.next", "is missing: say where an answer has the cursor, such as meta.next"),
-		f.require(from.Uses("since") == !from.Start.IsZero(), "from.start", "goes with {{since}}, and is where the first run begins, such as 2026-01-01"),
-		f.require(from.Overlap == 0 || from.Uses("since") && from.Overlap != Never, "from.overlap", "goes with {{since}}, such as 10m"),
+		f.require(kind == SFTP || from.HostKey == "", "from.host_key", "applies only to SFTP sources"),
+		f.require(kind != HTTP || from.Marker == "" && from.Settle == nil, "from", "marker and settle apply only to file sources, not to HTTP sources"),
+		f.require(kind == HTTP || noHTTPSettings, "from", "headers, body, next, expect and {{…}} placeholders apply only to HTTP sources"),
+		f.require(!from.Uses("cursor") || from.Next != "", "from.next", "is missing: give the path of the cursor in the response, such as meta.next"),
+		f.require(from.Uses("since") == !from.Start.IsZero(), "from.start",
+			"must be set if, and only if, the request has {{since}}: it is the time at which the first run begins, such as 2026-01-01"),
+		f.require(from.Overlap == 0 || from.Uses("since") && from.Overlap != Never, "from.overlap", "requires {{since}} in the request, and must be a duration such as 10m"),
 		f.require(!from.Uses("since") || !f.To.IsSnapshot(), "to.table.snapshot", "cannot be used with {{since}}, which fetches only recent changes: remove one of the two"),
-		f.require(!from.Uses("since") || f.To.Table == nil || len(f.To.Table.Key) > 0, "to.table.key", "is missing: with {{since}} a row may come twice"),
+		f.require(!from.Uses("since") || f.To.Table == nil || len(f.To.Table.Key) > 0, "to.table.key",
+			"is missing: with {{since}} a row can be fetched twice, so the table needs a key"),
 	}
 	for _, h := range from.Headers {
 		errs = append(errs, f.require(!credentialHeader.MatchString(h.Name) || strings.Contains(h.Value, "{{"), "from.headers."+h.Name,
-			"keys stand in each host's file of keys, not here: write {{key.token}} for %s", f.KeyName("token")))
+			"must not contain credentials, which belong in each host's credentials file: write {{key.token}} to use %s", f.KeyName("token")))
 	}
 	for _, m := range Placeholder.FindAllStringSubmatch(strings.Join(from.templates(), "\n"), -1) {
 		name, part := m[1], m[2]
@@ -92,7 +98,8 @@ func (f Feed) checkFrom() error {
 		isPosition := slices.Contains([]string{"page", "offset", "cursor"}, name) && part == ""
 		isTime := (name == "since" || name == "until") && slices.Contains([]string{"", "date", "unix"}, part)
 		known := isCredential || isPosition || isTime
-		errs = append(errs, f.require(known, "from", "there is no %s, but {{key.NAME}}, {{page}}, {{offset}}, {{cursor}}, and {{since}} and {{until}}, also with .date or .unix", m[0]))
+		errs = append(errs, f.require(known, "from",
+			"unknown placeholder %s: use {{key.NAME}}, {{page}}, {{offset}}, {{cursor}}, {{since}} or {{until}}; the last two also accept .date or .unix", m[0]))
 	}
 	return firstError(errs...)
 }
@@ -104,8 +111,8 @@ func (f *Feed) checkTo() error {
 	}
 	if a := f.To.Assignments; a != nil {
 		errs = append(errs, firstError(f.checkUnits("to.assignments", &a.Units),
-			f.require(a.Experiment != "", "to.assignments.experiment", "is missing: its key"),
-			f.require(a.Treatment != "", "to.assignments.treatment", "is missing: name its column")))
+			f.require(a.Experiment != "", "to.assignments.experiment", "is missing: give the key of the experiment"),
+			f.require(a.Treatment != "", "to.assignments.treatment", "is missing: name the column with the treatments")))
 	}
 	if a := f.To.Attributes; a != nil {
 		errs = append(errs, firstError(f.checkUnits("to.attributes", &a.Units),
@@ -113,12 +120,14 @@ func (f *Feed) checkTo() error {
 	}
 	if t := f.To.Table; t != nil {
 		errs = append(errs, firstError(
-			f.require(sqlName.MatchString(t.Name), "to.table.name", "want a-z, 0-9 and _; it will be in the schema %s", Schema),
+			f.require(sqlName.MatchString(t.Name), "to.table.name",
+				"must be 1 to 60 characters from a-z, 0-9 and _, and start with a letter; the table is always in the schema %s", Schema),
 			f.checkTypes("to.table.columns", t.Columns, sqlName, "text", "integer", "number", "bool", "date", "time", "json"),
-			f.require(!slices.ContainsFunc(t.Key, func(k string) bool { return !slices.Contains(t.Columns.Names(), k) }), "to.table.key", "want names of its columns")))
+			f.require(!slices.ContainsFunc(t.Key, func(k string) bool { return !slices.Contains(t.Columns.Names(), k) }),
+				"to.table.key", "must list only names from to.table.columns")))
 	}
 	if len(errs) != 1 {
-		return f.Wrong("to", "want just one of events, assignments, attributes and table")
+		return f.Wrong("to", "must have exactly one of events, assignments, attributes and table")
 	}
 	return errs[0]
 }
@@ -127,26 +136,29 @@ func (f Feed) checkUnits(field string, u *Units) error {
 	u.UnitType = cmp.Or(u.UnitType, "user")
 	_, err := experiment.ParseUnit(u.UnitType, "any")
 	return firstError(
-		f.require(u.Unit != "", field+".unit", "is missing: name the column with the ids"),
-		f.require(err == nil, field+".unit_type", "want a-z, 0-9, _ and -"))
+		f.require(u.Unit != "", field+".unit", "is missing: name the column with the unit IDs"),
+		f.require(err == nil, field+".unit_type", "%q is not a valid unit type: use a-z, 0-9, _ and -", u.UnitType))
 }
 
 func (f Feed) checkEvents(e *Events) error {
-	const at = "to.events."
-	money := e.ItemsTotal != ""
+	const prefix = "to.events."
+	hasTotal := e.ItemsTotal != ""
 	code, err := cells.Currency(e.Currency)
+	noPurchaseSettings := e.Discounts+e.Amounts+e.Currency+e.CurrencyColumn+e.Order == "" && e.Type != experiment.EventPurchase
 	return firstError(
-		f.require(e.OccurredAt != "", at+"occurred_at", "is missing: name the column with the times"),
-		f.require(money || e.Type+e.TypeColumn != "", at+"type", "is missing: say what happened, such as return, or name type_column, or items_total for purchases"),
-		f.require(e.Type == "" || e.TypeColumn == "", at+"type", "cannot stand beside type_column"),
-		f.require(!money || e.Type == "" || e.Type == experiment.EventPurchase, at+"type", "only a purchase has money, and a refund is one with a negative total"),
-		f.require(money || e.Discounts+e.Amounts+e.Currency+e.CurrencyColumn+e.Order == "" && e.Type != experiment.EventPurchase, at+"items_total", "is missing: name its column"),
-		f.require(!money || e.Amounts != "", at+"amounts", "is missing: major if 20 is twenty euros, minor if it is twenty cents"),
-		f.requireOneOf(at+"amounts", e.Amounts, "major", "minor"),
-		f.require(!money || (e.Currency == "") != (e.CurrencyColumn == ""), at+"currency", "want either this, such as EUR, or currency_column"),
-		f.require(e.Currency == "" || err == nil && experiment.IsCurrency(code), at+"currency", "want a code such as EUR; a column is named by currency_column"),
-		f.require(!e.SumLines || e.Order != "" && e.ID == "", at+"sum_lines", "needs order, and no id"),
-		f.require(e.Value == "" || !money || e.TypeColumn != "", at+"value", "is for other events than purchases"),
+		f.require(e.OccurredAt != "", prefix+"occurred_at", "is missing: name the column with the event times"),
+		f.require(hasTotal || e.Type+e.TypeColumn != "", prefix+"type", "is missing: give an event type such as return, or set type_column, or set items_total for purchases"),
+		f.require(e.Type == "" || e.TypeColumn == "", prefix+"type", "cannot be used with type_column: remove one of the two"),
+		f.require(!hasTotal || e.Type == "" || e.Type == experiment.EventPurchase, prefix+"type",
+			"must be purchase if items_total is set; a refund is a purchase with a negative total"),
+		f.require(hasTotal || noPurchaseSettings, prefix+"items_total", "is missing: name the column with the purchase totals"),
+		f.require(!hasTotal || e.Amounts != "", prefix+"amounts", "is missing: write major if 20 means twenty euros, or minor if 20 means twenty cents"),
+		f.requireOneOf(prefix+"amounts", e.Amounts, "major", "minor"),
+		f.require(!hasTotal || (e.Currency == "") != (e.CurrencyColumn == ""), prefix+"currency", "set exactly one of currency, such as EUR, and currency_column"),
+		f.require(e.Currency == "" || err == nil && experiment.IsCurrency(code), prefix+"currency",
+			"must be a currency code such as EUR; to read the currency from a column, use currency_column"),
+		f.require(!e.SumLines || e.Order != "" && e.ID == "", prefix+"sum_lines", "requires order, and cannot be used with id"),
+		f.require(e.Value == "" || !hasTotal || e.TypeColumn != "", prefix+"value", "applies only to events that are not purchases"),
 	)
 }
 
@@ -159,7 +171,7 @@ func suggestColumnName(column string, valid *regexp.Regexp) string {
 }
 
 func (f Feed) checkTypes(field string, columns Pairs, name *regexp.Regexp, types ...string) error {
-	errs := []error{f.require(len(columns) > 0 && len(columns) <= 200, field, "want 1 to 200 lines of NAME: TYPE")}
+	errs := []error{f.require(len(columns) > 0 && len(columns) <= 200, field, "must have 1 to 200 lines of the form NAME: TYPE")}
 	for _, c := range columns {
 		errs = append(errs,
 			f.require(name.MatchString(c.Name), field+"."+c.Name, "is not a valid name in the destination: %s", suggestColumnName(c.Name, name)),

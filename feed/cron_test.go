@@ -54,7 +54,7 @@ func TestCron_nextRuns(t *testing.T) {
 func TestCron_rejectsInvalidSchedules(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"0 3 * * 8": "schedule: want", "'@reboot'": "schedule: want", "'@daily Berlin'": "no time zone", "''": "schedule: want",
+		"0 3 * * 8": "schedule: must be", "'@reboot'": "schedule: must be", "'@daily Berlin'": "not a time zone", "''": "schedule: must be",
 		"@daily": "in 'quotes'", // YAML reserves a leading @.
 	} {
 		if _, err := parseSchedule(text); err == nil || !strings.Contains(err.Error(), want) {

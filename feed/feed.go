@@ -11,14 +11,14 @@ type Feed struct { //nolint:recvcheck // only Parse modifies a Feed
 	From    From   `yaml:"from"`
 	Read    Read   `yaml:"read"`
 	Columns Pairs  `yaml:"columns"` // computed columns: CEL formulas by column name
-	Where   string `yaml:"where"`
+	Where   string `yaml:"where"`   // CEL expression that selects the rows to load
 	To      To     `yaml:"to"`
 	After   string `yaml:"after"` // SQL to run after a load
 
 	Schedule   Schedule `yaml:"schedule"`
 	Retries    *int     `yaml:"retries"`
-	MaxRejects *Share   `yaml:"max_rejects"`
-	Late       Span     `yaml:"late"`
+	MaxRejects *Share   `yaml:"max_rejects"` // the largest share of a file's rows that may be rejected
+	Late       Span     `yaml:"late"`        // how long the feed may go without new data before it is reported as late
 
 	Test Test `yaml:"test"`
 
@@ -29,17 +29,17 @@ type Feed struct { //nolint:recvcheck // only Parse modifies a Feed
 // From describes the source of a feed's data.
 type From struct {
 	Address string `yaml:"address"`
-	CA      string `yaml:"ca"`
-	HostKey string `yaml:"host_key"`
-	Settle  *Span  `yaml:"settle"`
-	Marker  string `yaml:"marker"`
+	CA      string `yaml:"ca"`       // certificate, in PEM format, for a server with a private certificate
+	HostKey string `yaml:"host_key"` // fingerprint or public key of an SFTP server
+	Settle  *Span  `yaml:"settle"`   // how long a file must be unchanged before it is loaded
+	Marker  string `yaml:"marker"`   // suffix or name of a file that marks an upload as complete, such as .done
 
 	Headers Pairs     `yaml:"headers"`
 	Body    string    `yaml:"body"`
-	Next    string    `yaml:"next"`
-	Expect  Pairs     `yaml:"expect"` // values that every page must have, by path
-	Start   time.Time `yaml:"start"`
-	Overlap Span      `yaml:"overlap"`
+	Next    string    `yaml:"next"`    // path of the next page's cursor or URL in a response
+	Expect  Pairs     `yaml:"expect"`  // values that every page must have, by path
+	Start   time.Time `yaml:"start"`   // the value of {{since}} in the first run
+	Overlap Span      `yaml:"overlap"` // subtracted from {{since}}, to catch records that appear late
 
 	Pagination `yaml:",inline"`
 }
@@ -49,7 +49,7 @@ type Kind string
 
 // The supported types of source.
 const (
-	Folder Kind = "folder"
+	Folder Kind = "folder" // a directory that all hosts share
 	SFTP   Kind = "sftp"
 	S3     Kind = "s3"
 	HTTP   Kind = "http"
@@ -78,24 +78,24 @@ func (f From) Uses(name string) bool {
 }
 
 func (f From) templates() []string {
-	all := []string{f.Address, f.Body}
+	templates := []string{f.Address, f.Body}
 	for _, h := range f.Headers {
-		all = append(all, h.Value)
+		templates = append(templates, h.Value)
 	}
-	return all
+	return templates
 }
 
 // Read holds the parsing options that cannot be detected reliably from the files.
 type Read struct {
-	Rows        string   `yaml:"rows"`
+	Rows        string   `yaml:"rows"` // JSON path of the list of rows, or XML element of one row
 	Sheet       string   `yaml:"sheet"`
 	Separator   string   `yaml:"separator"`
 	Encoding    string   `yaml:"encoding"`
 	TimeZone    string   `yaml:"time_zone"`
-	DateOrder   string   `yaml:"date_order"`
-	DecimalMark string   `yaml:"decimal_mark"`
-	ExactIDs    bool     `yaml:"exact_ids"`
-	Optional    []string `yaml:"optional"` // columns that a file may lack
+	DateOrder   string   `yaml:"date_order"`   // dmy, mdy or ymd
+	DecimalMark string   `yaml:"decimal_mark"` // point or comma
+	ExactIDs    bool     `yaml:"exact_ids"`    // accept IDs that look as if a spreadsheet had reformatted them
+	Optional    []string `yaml:"optional"`     // columns that a file may lack
 }
 
 // To is the destination of a feed's rows. Exactly one field is set.
@@ -127,12 +127,12 @@ type Events struct {
 
 	ItemsTotal     string `yaml:"items_total"`
 	Discounts      string `yaml:"discounts"`
-	Amounts        string `yaml:"amounts"`
+	Amounts        string `yaml:"amounts"` // major if 20 means 20 euros, minor if 20 means 20 cents
 	Currency       string `yaml:"currency"`
 	CurrencyColumn string `yaml:"currency_column"`
 	Order          string `yaml:"order"`
-	SumLines       bool   `yaml:"sum_lines"`
-	OwnRefunds     bool   `yaml:"own_refunds"`
+	SumLines       bool   `yaml:"sum_lines"`   // add up the lines of each order within one file
+	OwnRefunds     bool   `yaml:"own_refunds"` // refunds have their own order numbers, and do not name the refunded order
 }
 
 // Assignments maps source columns to assignments. Treatment and AssignedAt are column names, and Experiment is an
@@ -143,7 +143,7 @@ type Assignments struct {
 	Experiment string `yaml:"experiment"`
 	Treatment  string `yaml:"treatment"`
 	AssignedAt string `yaml:"assigned_at"`
-	NoExposure bool   `yaml:"no_exposure"`
+	NoExposure bool   `yaml:"no_exposure"` // do not record an exposure with each assignment
 }
 
 // Attributes maps source columns to unit attributes. Values gives the type of each attribute.
@@ -166,10 +166,10 @@ type Table struct {
 // Test specifies sample files and the results that loading them must produce.
 type Test struct {
 	Files      []string `yaml:"files"`
-	Treatments []string `yaml:"treatments"`
-	Before     string   `yaml:"before"` // SQL to run before the load
-	Rows       *int64   `yaml:"rows"`
-	Rejects    *int64   `yaml:"rejects"`
+	Treatments []string `yaml:"treatments"` // treatments of the test's experiment, for a feed of assignments
+	Before     string   `yaml:"before"`     // SQL to run before the load
+	Rows       *int64   `yaml:"rows"`       // expected number of loaded rows
+	Rejects    *int64   `yaml:"rejects"`    // expected number of rejected rows
 	Checks     []Check  `yaml:"checks"`
 }
 

@@ -34,7 +34,7 @@ func (s *Span) set(text string) error {
 		d, err = time.Duration(n)*map[byte]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': day}[(m[2] + m[3])[0]], nil
 	}
 	if err != nil || d < 0 {
-		return errors.New("want a length of time, such as 30s, 5m, 26h or 8d")
+		return errors.New("must be a duration, such as 30s, 5m, 26h or 8d")
 	}
 	*s = Span(d)
 	return nil
@@ -61,7 +61,8 @@ func (s Schedule) Next(after time.Time) time.Time {
 	return s.next(after).UTC()
 }
 
-// Longest returns the longest interval between two consecutive runs within about a year after from.
+// Longest returns the longest interval between two consecutive runs within about a year after from. It examines at most
+// 2000 runs, so that a frequent schedule stays cheap.
 func (s Schedule) Longest(from time.Time) time.Duration {
 	var longest time.Duration
 	for at, n := s.Next(from), 0; !at.IsZero() && at.Sub(from) < 370*day && n < 2000; n++ {
@@ -71,7 +72,8 @@ func (s Schedule) Longest(from time.Time) time.Duration {
 	return longest
 }
 
-var errSchedule = errors.New(`want "every 5m", a time of each day such as "03:00 Europe/Berlin", five fields of cron such as "0 6 * * 1-5 UTC", a macro such as "@daily", or "manual"`)
+var errSchedule = errors.New(`must be an interval such as "every 5m", a daily time such as "03:00 Europe/Berlin", ` +
+	`a five-field cron expression such as "0 6 * * 1-5 UTC", a macro such as "@daily", or "manual"`)
 
 func (s *Schedule) set(text string) error {
 	s.text = text
@@ -81,7 +83,7 @@ func (s *Schedule) set(text string) error {
 	var every Span
 	if every.set(strings.TrimPrefix(text, "every ")) == nil && every != Never {
 		if every < Span(time.Second) {
-			return errors.New("want a second at least")
+			return errors.New("the interval must be at least one second")
 		}
 		s.next = func(after time.Time) time.Time { return after.Truncate(time.Duration(every)).Add(time.Duration(every)) }
 		return nil
@@ -90,7 +92,7 @@ func (s *Schedule) set(text string) error {
 	if n := len(fields); n == 2 || n == 6 {
 		var err error
 		if zone, err = time.LoadLocation(fields[n-1]); err != nil || zone == time.Local {
-			return fmt.Errorf("%q is no time zone: %w", fields[n-1], errSchedule)
+			return fmt.Errorf("%q is not a time zone: the schedule %w", fields[n-1], errSchedule)
 		}
 		fields = fields[:n-1]
 	}

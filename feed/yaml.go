@@ -35,7 +35,7 @@ func (m *Mistake) Error() string {
 	return text
 }
 
-// Wrong returns a *Mistake for a field. If the definition omits the field, the error has the line of the nearest
+// Wrong returns a validation error (*Mistake) for a field. If the definition omits the field, the error has the line of the nearest
 // enclosing field.
 func (f Feed) Wrong(field, format string, args ...any) error {
 	at := field
@@ -49,23 +49,24 @@ func (f Feed) Wrong(field, format string, args ...any) error {
 // validates the formulas.
 func Parse(text string) (Feed, error) {
 	if len(text) > MaxBytes {
-		return Feed{}, &Mistake{Reason: fmt.Sprintf("the file of a feed has at most %d bytes", MaxBytes)}
+		return Feed{}, &Mistake{Reason: fmt.Sprintf("the feed definition is larger than the maximum of %d bytes", MaxBytes)}
 	}
 	docs, err := yamlfile.ParseAll([]byte(text))
 	switch syntax, isSyntax := errors.AsType[*yamlfile.Error](err); {
 	case len(docs) > 1 && docs[1].Content[0].Tag != "!!null":
-		return Feed{}, &Mistake{Line: docs[1].Line, Reason: "a file has one feed"}
+		return Feed{}, &Mistake{Line: docs[1].Line, Reason: "a file can define only one feed: remove the second YAML document"}
 	case len(docs) > 0: // A syntax error after the feed's document is ignored.
 	case !isSyntax:
-		return Feed{}, &Mistake{Reason: "the file is empty: xpd feed new NAME writes one to begin with"}
+		return Feed{}, &Mistake{Reason: "the feed definition is empty: run xpd feed new NAME to create a template"}
 	case syntax.HasAdvice:
 		return Feed{}, &Mistake{Line: syntax.Line, Reason: syntax.Err.Error()}
 	default:
-		return Feed{}, &Mistake{Line: syntax.Line, Reason: syntax.Err.Error() + `; indent by blanks, and put a text that has ": " or begins with a sign in 'quotes'`}
+		const advice = `; indent with spaces, and put text that contains ": " or starts with a special character in 'quotes'`
+		return Feed{}, &Mistake{Line: syntax.Line, Reason: syntax.Err.Error() + advice}
 	}
 	f := Feed{Text: strings.ToValidUTF8(text, ""), lines: map[string]int{}}
 	if f.Text != text || strings.ContainsRune(text, 0) {
-		return Feed{}, &Mistake{Reason: "save the file as UTF-8"}
+		return Feed{}, &Mistake{Reason: "the feed definition is not valid UTF-8 text: save the file as UTF-8"}
 	}
 	if err := f.decode(docs[0].Content[0], reflect.ValueOf(&f).Elem(), ""); err != nil {
 		return Feed{}, err
@@ -119,7 +120,7 @@ func (f *Feed) decode(n *yaml.Node, v reflect.Value, field string) error {
 	case v.Kind() == reflect.Struct && v.Type() != reflect.TypeFor[time.Time]():
 		return f.decodeFields(n, v, field)
 	case decodeValue(n, v) != nil:
-		return f.Wrong(field, "want %s", describeKind(v.Kind()))
+		return f.Wrong(field, "must be %s", describeKind(v.Kind()))
 	}
 	return nil
 }
@@ -144,8 +145,8 @@ func decodeValue(n *yaml.Node, v reflect.Value) error {
 
 func describeKind(k reflect.Kind) string {
 	if text, ok := map[reflect.Kind]string{ //nolint:exhaustive // only the kinds that Feed uses
-		reflect.String: "a text; put one that begins with { or [ in 'quotes'", reflect.Bool: "true or false",
-		reflect.Slice: "a list, such as [a, b]", reflect.Struct: "a day or a time, such as 2026-01-31",
+		reflect.String: "text; put text that starts with { or [ in 'quotes'", reflect.Bool: "true or false",
+		reflect.Slice: "a list, such as [a, b]", reflect.Struct: "a date or a timestamp, such as 2026-01-31",
 	}[k]; ok {
 		return text
 	}
@@ -163,7 +164,7 @@ func (f *Feed) decodeFields(n *yaml.Node, v reflect.Value, field string) error {
 	return f.forEachField(n, field, func(name string, value *yaml.Node, field string) error {
 		i := slices.Index(names, name)
 		if i < 0 {
-			return f.Wrong(field, "there is no such field here, but: %s", strings.Join(names, ", "))
+			return f.Wrong(field, "unknown field; the valid fields here are: %s", strings.Join(names, ", "))
 		}
 		return f.decode(value, v.FieldByIndex(indexes[i]), field)
 	})
@@ -171,7 +172,7 @@ func (f *Feed) decodeFields(n *yaml.Node, v reflect.Value, field string) error {
 
 func (f *Feed) forEachField(n *yaml.Node, field string, do func(name string, value *yaml.Node, field string) error) error {
 	if n.Kind != yaml.MappingNode {
-		return &Mistake{n.Line, field, "want lines of NAME: VALUE here, with a blank after the colon"}
+		return &Mistake{n.Line, field, "must consist of lines of the form NAME: VALUE, with a space after the colon"}
 	}
 	duplicate := yamlfile.FindDuplicate(n)
 	for key, value := range yamlfile.Fields(n) {
@@ -215,7 +216,7 @@ func (s *Share) set(text string) error {
 	number, percent := strings.CutSuffix(text, "%")
 	v, err := strconv.ParseFloat(strings.Replace(strings.TrimSpace(number), ",", ".", 1), 64)
 	if err != nil || !percent && v != 0 || !(v >= 0 && v <= 100) {
-		return errors.New("want a share with its sign, such as 5%")
+		return errors.New("must be a percentage from 0% to 100% with the percent sign, such as 5%")
 	}
 	*s = Share(v / 100)
 	return nil

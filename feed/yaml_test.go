@@ -37,7 +37,7 @@ func TestParse_quotedNumbersAndBooleans(t *testing.T) {
 		t.Errorf("got %+v, %v", f.Read, err)
 	}
 	for _, text := range []string{"''", "'null'", "'five'"} {
-		if _, err := feed.Parse(orders + "retries: " + text); err == nil || !strings.Contains(err.Error(), "want a whole number") {
+		if _, err := feed.Parse(orders + "retries: " + text); err == nil || !strings.Contains(err.Error(), "must be a whole number") {
 			t.Errorf("retries: %s: got %v, want an error", text, err)
 		}
 	}
