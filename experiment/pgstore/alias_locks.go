@@ -8,20 +8,22 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// While two identities are being merged, neither may be enrolled, because the assignment would ignore the other
-// identity's rows. Enrollment therefore takes the identity's lock in shared mode, and a merge takes both locks
-// exclusively. The locks are striped, because PostgreSQL cannot hold one lock per identity.
+// An identity is the set of IDs that belong to one user. While two identities are being merged, neither may be enrolled,
+// because the assignment would ignore the other identity's rows. Enrollment therefore takes the identity's lock in shared
+// mode, and a merge takes both locks exclusively. The locks are striped, because PostgreSQL cannot hold one lock per
+// identity. The advisory lock key is the pair of an arbitrary namespace, 7300128, and the stripe.
 const (
-	sharePeopleSQL = `SELECT pg_advisory_xact_lock_shared(7300128, part) FROM unnest($1::int4[]) AS p (part)`
-	lockPeopleSQL  = `SELECT pg_advisory_xact_lock(7300128, part) FROM unnest($1::int4[]) AS p (part)`
+	shareIdentitiesSQL = `SELECT pg_advisory_xact_lock_shared(7300128, part) FROM unnest($1::int4[]) AS p (part)`
+	lockIdentitiesSQL  = `SELECT pg_advisory_xact_lock(7300128, part) FROM unnest($1::int4[]) AS p (part)`
 
-	joinedSQL = `
+	// changedIdentitiesSQL returns the keys in $1 whose alias version (the column alias.changed) differs from the version in $2.
+	changedIdentitiesSQL = `
 SELECT u.key
 FROM unnest($1::uuid[], $2::int8[]) AS u (key, changed)
 WHERE u.changed <> coalesce((SELECT p.changed FROM alias p WHERE p.unit_key = u.key), 0)`
 
-	// insertUnjoinedSQL is insertAssignmentsSQL without the units that joinedSQL returns.
-	insertUnjoinedSQL = `
+	// insertIfUnchangedSQL is insertAssignmentsSQL without the units that changedIdentitiesSQL returns.
+	insertIfUnchangedSQL = `
 INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at)
 SELECT unit_key, run_id, treatment, version, assigned_at
 FROM unnest($1::uuid[], $2::int4[], $3::int2[], $4::int8[], $5::timestamptz[], $6::int8[])
@@ -31,24 +33,24 @@ ON CONFLICT DO NOTHING
 RETURNING unit_key, run_id`
 )
 
-// lockStripes returns the lock stripes of the identities, sorted to avoid deadlocks.
+// lockStripes returns the lock stripes of the identities, sorted to avoid deadlocks. The first 10 bits of a key select one of 1,024 stripes.
 func lockStripes(keys [][16]byte) []int32 {
-	parts := make([]int32, len(keys))
+	stripes := make([]int32, len(keys))
 	for i, k := range keys {
-		parts[i] = int32(k[0])<<2 | int32(k[1])>>6
+		stripes[i] = int32(k[0])<<2 | int32(k[1])>>6
 	}
-	slices.Sort(parts)
-	return slices.Compact(parts)
+	slices.Sort(stripes)
+	return slices.Compact(stripes)
 }
 
-// queueAliasCheck blocks merges of the identities until the transaction ends. It records in joined the identities that
-// have changed since their assignments were computed.
-func (e enrollBatch) queueAliasCheck(b *pgx.Batch, keys [][16]byte, joined map[experiment.UnitKey]bool) {
-	b.Queue(sharePeopleSQL, lockStripes(keys))
-	b.Queue(joinedSQL, keys, e.aliasVersionsOf(keys)).Query(func(r pgx.Rows) error {
+// queueAliasCheck queues statements that block merges of the identities until the transaction ends. The statements record
+// in merged the identities that have changed since their assignments were computed.
+func (e enrollBatch) queueAliasCheck(b *pgx.Batch, keys [][16]byte, merged map[experiment.UnitKey]bool) {
+	b.Queue(shareIdentitiesSQL, lockStripes(keys))
+	b.Queue(changedIdentitiesSQL, keys, e.aliasVersionsOf(keys)).Query(func(r pgx.Rows) error {
 		var key [16]byte
 		_, err := pgx.ForEachRow(r, []any{&key}, func() error {
-			joined[key] = true
+			merged[key] = true
 			return nil
 		})
 		return err

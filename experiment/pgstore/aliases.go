@@ -19,78 +19,81 @@ import (
 // aliasRequest is a request to merge two IDs into one identity.
 type aliasRequest struct{ from, to experiment.Unit }
 
-// Alias merges the identities of from and to, as People.Join does. For each run, all their IDs then get the treatment
-// that was assigned first. This node applies the merge immediately. Other nodes apply it when they learn of it, and
-// cannot enroll the identity before then. An identity that had two treatments in a run is recorded as a conflict for
-// reports. Alias is idempotent.
+// Alias merges the identities of from and to, as experiment.People.Join does. An identity is the set of IDs that belong
+// to one user. In each run, all IDs of the merged identity then get the treatment that was assigned first. This node
+// applies the merge immediately. Other nodes apply the merge when they learn of it, and cannot enroll the identity
+// before then. An identity that had two treatments in a run is recorded as a conflict for reports. Alias is idempotent.
 //
 // It returns an *experiment.InvalidError, experiment.ErrOtherPerson or experiment.ErrTooManyIDs.
 func (s *Store) Alias(ctx context.Context, from, to experiment.Unit) error {
 	if from.Type != to.Type {
-		return &experiment.InvalidError{Field: "to.type", Reason: fmt.Sprintf("must be %q, as that of the other id", from.Type)}
+		return &experiment.InvalidError{Field: "to.type", Reason: fmt.Sprintf("must be %q, because only IDs of the same unit type can be merged", from.Type)}
 	}
 	snap, err := s.Definitions(ctx)
 	if err != nil {
 		return err
 	}
-	var refusal error
+	var rejection error
 	if snap.Aliased() {
-		refusal, err = s.aliases.submit(ctx, aliasRequest{from, to}, 1)
+		rejection, err = s.aliases.submit(ctx, aliasRequest{from, to}, 1)
 	} else {
-		refusal, err = s.storeFirstAlias(ctx, aliasRequest{from, to})
+		rejection, err = s.storeFirstAlias(ctx, aliasRequest{from, to})
 	}
-	if err = errors.Join(refusal, err); err != nil {
-		return fmt.Errorf("join ids: %w", err)
+	if err = errors.Join(rejection, err); err != nil {
+		return fmt.Errorf("merge IDs: %w", err)
 	}
 	return nil
 }
 
-// storeFirstAlias also increments the version of the definitions, so that every node starts to look up aliases.
-func (s *Store) storeFirstAlias(ctx context.Context, q aliasRequest) (refusal, err error) {
+// storeFirstAlias stores a merge while no aliases exist. It also increments the version of the definitions, so that every
+// node starts to look up aliases. rejection is the reason why the IDs cannot be merged, and err is any other failure.
+func (s *Store) storeFirstAlias(ctx context.Context, q aliasRequest) (rejection, err error) {
 	err = s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
-		if err := requireForm3(ctx, tx, "from", "one id of each person only"); err != nil {
+		if err := requireForm3(ctx, tx, "from", "merged IDs"); err != nil {
 			return false, err
 		}
 		j := newAliasBatch([]aliasRequest{q})
 		err = j.run(ctx, tx)
-		refusal = j.refusals[0]
+		rejection = j.rejections[0]
 		return false, err
 	})
-	return refusal, err
+	return rejection, err
 }
 
-// flushAliases merges a batch of identities in one transaction.
-func (s *Store) flushAliases(ctx context.Context, qs []aliasRequest) ([]error, error) {
+// flushAliases merges a batch of identities in one transaction. It returns one error per request, which is nil if the
+// request's IDs are now merged.
+func (s *Store) flushAliases(ctx context.Context, requests []aliasRequest) ([]error, error) {
 	var j *aliasBatch
 	err := pgtx.Write(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error {
-		j = newAliasBatch(qs)
+		j = newAliasBatch(requests)
 		return j.run(ctx, tx)
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.cache.invalidate(j.touched)
-	return j.refusals, nil
+	s.cache.invalidate(j.changedIDs)
+	return j.rejections, nil
 }
 
 // aliasBatch holds the state of one attempt to merge a batch of identities.
 type aliasBatch struct {
-	requests []aliasRequest
-	refusals []error // one per request; nil if the IDs are now merged
+	requests   []aliasRequest
+	rejections []error // one per request; nil if the IDs are now merged
 
-	before, people experiment.People
-	touched        [][16]byte // all IDs of the merged identities
+	// Both maps give the canonical ID of each ID. The canonical ID represents the identity, and is stored as alias.person.
+	before, after experiment.People // before and after the merges of this batch
+	changedIDs    [][16]byte        // all IDs of the merged identities
 }
 
-func newAliasBatch(asked []aliasRequest) *aliasBatch {
-	return &aliasBatch{requests: asked, refusals: make([]error, len(asked)), before: experiment.People{}, people: experiment.People{}}
+func newAliasBatch(requests []aliasRequest) *aliasBatch {
+	return &aliasBatch{requests: requests, rejections: make([]error, len(requests)), before: experiment.People{}, after: experiment.People{}}
 }
 
 const (
 	// Merges are serialized across all nodes, so that the aliases that a merge has read stay valid.
 	lockAliasesSQL = `SELECT pg_advisory_xact_lock(` + dblock.Aliases + `)`
 
-	readPeopleSQL = `
+	readIdentitiesSQL = `
 SELECT o.unit_key, o.person
 FROM alias m
 JOIN alias o ON o.person = m.person
@@ -102,8 +105,8 @@ SELECT unit_key, person, pg_current_xact_id()::text::bigint
 FROM unnest($1::uuid[], $2::uuid[]) AS a (unit_key, person)
 ON CONFLICT (unit_key) DO UPDATE SET person = excluded.person, changed = excluded.changed`
 
-	// An identity that had two treatments in a run, or was in two live experiments of a layer, is excluded from the
-	// reports of those runs.
+	// insertAliasConflictsSQL excludes an identity from the reports of a run if the identity had two treatments in the
+	// run, or was also in another running or paused experiment of the layer.
 	insertAliasConflictsSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key)
 SELECT DISTINCT run_id, person
@@ -122,6 +125,7 @@ ORDER BY run_id, person
 ON CONFLICT DO NOTHING`
 )
 
+// run merges the identities of all requests in tx, and sets j.rejections.
 func (j *aliasBatch) run(ctx context.Context, tx pgx.Tx) error {
 	if err := j.read(ctx, tx); err != nil {
 		return err
@@ -129,9 +133,9 @@ func (j *aliasBatch) run(ctx context.Context, tx pgx.Tx) error {
 	var canonicalIDs [][16]byte // the previous canonical IDs, which other transactions may be enrolling
 	for i, q := range j.requests {
 		from, to := q.from.Key(), q.to.Key()
-		old := j.people.Of(to)
-		joined, err := j.people.Join(from, to)
-		if j.refusals[i] = err; joined {
+		old := j.after.Of(to)
+		merged, err := j.after.Join(from, to)
+		if j.rejections[i] = err; merged {
 			canonicalIDs = append(canonicalIDs, from, old)
 		}
 	}
@@ -152,36 +156,37 @@ func (j *aliasBatch) read(ctx context.Context, tx pgx.Tx) error {
 	b.Queue(tables.ByKeySQL)
 	b.Queue(tables.ShareDefinitionsSQL)
 	b.Queue(lockAliasesSQL)
-	b.Queue(readPeopleSQL, keys).Query(func(r pgx.Rows) error {
+	b.Queue(readIdentitiesSQL, keys).Query(func(r pgx.Rows) error {
 		var id, canonical [16]byte
 		_, err := pgx.ForEachRow(r, []any{&id, &canonical}, func() error {
-			j.people[id] = canonical
+			j.after[id] = canonical
 			return nil
 		})
 		return err
 	})
 	err := tx.SendBatch(ctx, &b).Close()
-	maps.Copy(j.before, j.people)
+	maps.Copy(j.before, j.after)
 	return err
 }
 
+// write locks the identities with the given previous canonical IDs, and stores the changed aliases and any conflicts.
 func (j *aliasBatch) write(ctx context.Context, tx pgx.Tx, canonicalIDs [][16]byte) error {
 	changed := map[experiment.UnitKey]bool{} // the changed identities, by new canonical ID
 	for _, s := range canonicalIDs {
-		changed[j.people.Of(s)] = true
+		changed[j.after.Of(s)] = true
 	}
-	var ids, of, people [][16]byte
-	for _, id := range slices.SortedFunc(maps.Keys(j.people), func(a, b experiment.UnitKey) int { return bytes.Compare(a[:], b[:]) }) {
-		person := j.people[id]
-		if !changed[person] {
+	var ids, canonicalOfIDs, identities [][16]byte
+	for _, id := range slices.SortedFunc(maps.Keys(j.after), func(a, b experiment.UnitKey) int { return bytes.Compare(a[:], b[:]) }) {
+		canonical := j.after[id]
+		if !changed[canonical] {
 			continue
 		}
-		j.touched = append(j.touched, id)
-		if id == person {
-			people = append(people, id)
+		j.changedIDs = append(j.changedIDs, id)
+		if id == canonical {
+			identities = append(identities, id)
 		}
-		if id == person || j.before[id] != person {
-			ids, of = append(ids, id), append(of, person)
+		if id == canonical || j.before[id] != canonical {
+			ids, canonicalOfIDs = append(ids, id), append(canonicalOfIDs, canonical)
 		}
 	}
 	units := map[experiment.UnitKey]experiment.Unit{}
@@ -190,9 +195,9 @@ func (j *aliasBatch) write(ctx context.Context, tx pgx.Tx, canonicalIDs [][16]by
 	}
 	u := tables.NewUnits(units)
 	var b pgx.Batch
-	b.Queue(lockPeopleSQL, lockStripes(canonicalIDs))
+	b.Queue(lockIdentitiesSQL, lockStripes(canonicalIDs))
 	b.Queue(tables.InsertUnitsSQL, u.Keys, u.Types, u.IDs)
-	b.Queue(writeAliasesSQL, ids, of)
-	b.Queue(insertAliasConflictsSQL, people)
+	b.Queue(writeAliasesSQL, ids, canonicalOfIDs)
+	b.Queue(insertAliasConflictsSQL, identities)
 	return tx.SendBatch(ctx, &b).Close()
 }

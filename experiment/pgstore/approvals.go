@@ -13,44 +13,45 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// checkRights returns an error if the caller may not store next. It runs in the transaction that stores next, so that
-// the owner and the version cannot change in between.
+// checkRights returns an error if the caller may not store next, because of the experiment's owner or a missing approval.
+// It runs in the transaction that stores next, so that the owner and the version cannot change in between.
 func (s *Store) checkRights(ctx context.Context, tx pgx.Tx, next experiment.Experiment) error {
-	was, err := readExperiment(ctx, tx, next.Key)
+	previous, err := readExperiment(ctx, tx, next.Key)
 	if errors.Is(err, experiment.ErrNotFound) {
 		return checkCreation(ctx, tx, next)
 	}
 	if err != nil {
 		return err
 	}
-	for _, owner := range []string{was.Owner, next.Owner} {
+	for _, owner := range []string{previous.Owner, next.Owner} {
 		if err := access.CheckOwner(ctx, next.Key, owner); err != nil {
 			return err
 		}
 	}
-	definitions, err := readGuarded(ctx, tx)
+	definitions, err := readApprovalDefinitions(ctx, tx)
 	rule := definitions.ApprovalRule(next)
 	if err != nil || rule.Domain == "" {
 		return err
 	}
-	versions, agreements, err := s.readApprovals(ctx, tx, was)
+	versions, approvals, err := s.readApprovals(ctx, tx, previous)
 	if err != nil {
 		return err
 	}
-	asker, _ := access.PrincipalOf(ctx)
-	others := slices.DeleteFunc(agreements, func(a experiment.Agreement) bool { return access.SameName(a.By, asker.Who()) })
-	err = definitions.CheckApproved(rule, versions, next, others)
-	if err != nil && asker.Name == "" {
+	caller, _ := access.PrincipalOf(ctx)
+	approvalsByOthers := slices.DeleteFunc(approvals, func(a experiment.Agreement) bool { return access.SameName(a.By, caller.Who()) })
+	err = definitions.CheckApproved(rule, versions, next, approvalsByOthers)
+	if err != nil && caller.Name == "" {
 		return newNoTokensError(rule.Domain)
 	}
 	return err
 }
 
+// checkCreation returns an error if the caller may not create an experiment with the owner and the key of e.
 func checkCreation(ctx context.Context, tx pgx.Tx, e experiment.Experiment) error {
 	if err := access.CheckOwner(ctx, e.Key, e.Owner); err != nil {
 		return err
 	}
-	definitions, err := readGuarded(ctx, tx)
+	definitions, err := readApprovalDefinitions(ctx, tx)
 	if err != nil {
 		return err
 	}
@@ -58,24 +59,25 @@ func checkCreation(ctx context.Context, tx pgx.Tx, e experiment.Experiment) erro
 }
 
 func newNoTokensError(domain string) error {
-	return &experiment.AgreementError{Reason: "the domain " + domain + " wants a second person, and without tokens nobody can be told from another: " +
-		"start xpd with --tokens, or take second_person off the domain"}
+	return &experiment.AgreementError{Reason: "the domain " + domain + " requires approval by another user, but xpd cannot identify users without tokens: " +
+		"start xpd with --tokens, or remove second_person from the domain"}
 }
 
 // checkDomainRights allows only admins to remove an approval requirement. Otherwise anyone who needs an approval could
 // remove the requirement.
-func checkDomainRights(ctx context.Context, all []experiment.Domain, next experiment.Domain) error {
-	asker, _ := access.PrincipalOf(ctx)
-	wanted := experiment.SecondPersonFor(next.Key, all)
-	after := append([]experiment.Domain{next}, all...) // The first domain with a key takes precedence.
-	if wanted == "" || experiment.SecondPersonFor(next.Key, after) != "" || asker.Name == "" || access.Has(asker.Roles, access.RoleAdmin) {
+func checkDomainRights(ctx context.Context, domains []experiment.Domain, next experiment.Domain) error {
+	caller, _ := access.PrincipalOf(ctx)
+	requiringDomain := experiment.SecondPersonFor(next.Key, domains)
+	after := append([]experiment.Domain{next}, domains...) // The first domain with a key takes precedence.
+	if requiringDomain == "" || experiment.SecondPersonFor(next.Key, after) != "" || caller.Name == "" || access.Has(caller.Roles, access.RoleAdmin) {
 		return nil
 	}
-	return access.Denied("the domain %s wants a second person, and only somebody who also has the role admin may end that for %s: keep its second_person and its parent", wanted, next.Key)
+	return access.Denied("the domain %s requires approval, and removing this requirement from %s also needs the role admin: "+
+		"leave second_person and parent unchanged, or ask an admin", requiringDomain, next.Key)
 }
 
-// readGuarded returns the definitions that approval rules depend on. They are empty if no domain requires approval.
-func readGuarded(ctx context.Context, q tables.Querier) (d experiment.Definitions, err error) {
+// readApprovalDefinitions returns the definitions that approval rules depend on. They are empty if no domain requires approval.
+func readApprovalDefinitions(ctx context.Context, q tables.Querier) (d experiment.Definitions, err error) {
 	domains, err := readDomains(ctx, q)
 	if err != nil || !slices.ContainsFunc(domains, func(d experiment.Domain) bool { return d.SecondPerson }) {
 		return d, err
@@ -88,9 +90,11 @@ func readGuarded(ctx context.Context, q tables.Querier) (d experiment.Definition
 	return d, err
 }
 
-const agreementsSQL = `
+const approvalsSQL = `
 SELECT version, person, at, reason FROM agreement WHERE experiment_id = $1 ORDER BY version, at, person`
 
+// readApprovals returns all versions of e and all approvals of these versions. An approval is marked as Lapsed if its
+// approver may no longer approve the experiments of the owner.
 func (s *Store) readApprovals(ctx context.Context, q tables.Querier, e experiment.Experiment) ([]experiment.Version, []experiment.Agreement, error) {
 	rows, err := q.Query(ctx, versionsSQL, e.Key)
 	if err != nil {
@@ -104,15 +108,15 @@ func (s *Store) readApprovals(ctx context.Context, q tables.Querier, e experimen
 	if err != nil || len(versions) == 0 {
 		return nil, nil, errorOr(err, experiment.ErrNotFound)
 	}
-	if rows, err = q.Query(ctx, agreementsSQL, e.ID); err != nil {
+	if rows, err = q.Query(ctx, approvalsSQL, e.ID); err != nil {
 		return nil, nil, err
 	}
-	agreements, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (a experiment.Agreement, err error) {
+	approvals, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (a experiment.Agreement, err error) {
 		err = r.Scan(&a.Version, &a.By, &a.At, &a.Reason)
 		a.At, a.Lapsed = a.At.UTC(), s.mayApprove != nil && !s.mayApprove(a.By, e.Owner)
 		return a, err
 	})
-	return versions, agreements, err
+	return versions, approvals, err
 }
 
 // Review returns the approval status of an experiment, or experiment.ErrNotFound.
@@ -122,7 +126,7 @@ func (s *Store) Review(ctx context.Context, key string) (review experiment.Revie
 		return err
 	})
 	if err != nil {
-		return review, fmt.Errorf("agreements to %q: %w", key, err)
+		return review, fmt.Errorf("read the approvals of experiment %q: %w", key, err)
 	}
 	return review, nil
 }
@@ -132,70 +136,70 @@ func (s *Store) readReview(ctx context.Context, q tables.Querier, key string) (e
 	if err != nil {
 		return e, experiment.Review{}, err
 	}
-	definitions, err := readGuarded(ctx, q)
+	definitions, err := readApprovalDefinitions(ctx, q)
 	rule := definitions.ApprovalRule(e)
 	if err != nil || rule.Domain == "" || rule.ShippingOnly && e.Run == nil {
 		return e, experiment.NewReview("", []experiment.Version{{Experiment: e}}, nil), err
 	}
-	versions, agreements, err := s.readApprovals(ctx, q, e)
+	versions, approvals, err := s.readApprovals(ctx, q, e)
 	if err != nil {
 		return e, experiment.Review{}, err
 	}
-	return e, rule.Review(versions, agreements), nil
+	return e, rule.Review(versions, approvals), nil
 }
 
-const agreeSQL = `
+const insertApprovalSQL = `
 INSERT INTO agreement (experiment_id, version, person, reason, at) VALUES ($1, $2, $3, $4, $5)
 ON CONFLICT (experiment_id, version, person) DO UPDATE SET reason = excluded.reason`
 
 // Agree records that the principal of ctx approves a version, which must be the current version. It returns
 // experiment.ErrNotFound, experiment.ErrConflict or an *experiment.AgreementError.
 func (s *Store) Agree(ctx context.Context, key string, version int64) (experiment.Review, error) {
-	asker, _ := access.PrincipalOf(ctx)
+	caller, _ := access.PrincipalOf(ctx)
 	reason := experiment.NoteOf(ctx).Reason
-	return s.changeApproval(ctx, key, func(ctx context.Context, c *pgx.Conn, e experiment.Experiment, now experiment.Review) error {
+	return s.changeApproval(ctx, key, func(ctx context.Context, c *pgx.Conn, e experiment.Experiment, status experiment.Review) error {
 		switch {
-		case now.Domain == "" || e.State == experiment.StateArchived:
-			return &experiment.AgreementError{Reason: "there is nothing to agree to: the experiment is archived, or its domain wants no second person"}
-		case asker.Name == "":
-			return newNoTokensError(now.Domain)
-		case version != now.Version:
+		case status.Domain == "" || e.State == experiment.StateArchived:
+			return &experiment.AgreementError{Reason: "the experiment needs no approval: either the experiment is archived, or its domain does not require approval"}
+		case caller.Name == "":
+			return newNoTokensError(status.Domain)
+		case version != status.Version:
 			return experiment.ErrConflict
-		case access.SameName(now.Author, asker.Name) || access.SameName(now.Author, asker.Who()):
-			return &experiment.AgreementError{Reason: fmt.Sprintf("you made version %d yourself: ask a colleague to agree to it", version)}
+		case access.SameName(status.Author, caller.Name) || access.SameName(status.Author, caller.Who()):
+			return &experiment.AgreementError{Reason: fmt.Sprintf("you cannot approve version %d, because you are its author: ask another user to approve it", version)}
 		}
-		_, err := c.Exec(ctx, agreeSQL, e.ID, version, asker.Who(), reason, s.timestamp())
+		_, err := c.Exec(ctx, insertApprovalSQL, e.ID, version, caller.Who(), reason, s.timestamp())
 		return err
 	})
 }
 
 // Withdraw revokes the caller's approval of the current version, if there is one.
 func (s *Store) Withdraw(ctx context.Context, key string) (experiment.Review, error) {
-	asker, _ := access.PrincipalOf(ctx)
+	caller, _ := access.PrincipalOf(ctx)
 	return s.changeApproval(ctx, key, func(ctx context.Context, c *pgx.Conn, e experiment.Experiment, _ experiment.Review) error {
-		_, err := c.Exec(ctx, `DELETE FROM agreement WHERE experiment_id = $1 AND version = $2 AND lower(person) = lower($3)`, e.ID, e.Version, asker.Who())
+		_, err := c.Exec(ctx, `DELETE FROM agreement WHERE experiment_id = $1 AND version = $2 AND lower(person) = lower($3)`, e.ID, e.Version, caller.Who())
 		return err
 	})
 }
 
-// changeApproval runs do and returns the resulting status. It needs no lock, because an approval applies only to its
-// own version, even if that version is replaced concurrently.
+// changeApproval calls apply with the experiment and its current approval status, and returns the resulting status. It
+// needs no lock, because an approval applies only to its own version, even if that version is replaced concurrently.
 func (s *Store) changeApproval(
-	ctx context.Context, key string, do func(context.Context, *pgx.Conn, experiment.Experiment, experiment.Review) error,
+	ctx context.Context, key string, apply func(context.Context, *pgx.Conn, experiment.Experiment, experiment.Review) error,
 ) (review experiment.Review, err error) {
 	err = s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		e, now, err := s.readReview(ctx, c, key)
+		e, status, err := s.readReview(ctx, c, key)
 		if err != nil {
 			return err
 		}
-		if err := do(ctx, c, e, now); err != nil {
+		if err := apply(ctx, c, e, status); err != nil {
 			return err
 		}
 		_, review, err = s.readReview(ctx, c, key)
 		return err
 	})
 	if err != nil {
-		return review, fmt.Errorf("agreement to %q: %w", key, err)
+		return review, fmt.Errorf("change the approval of experiment %q: %w", key, err)
 	}
 	return review, nil
 }

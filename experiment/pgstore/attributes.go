@@ -11,27 +11,30 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// attributeNames lists the names of the attributes that feeds have loaded, as of one version of the definitions.
+// attributeNames lists the names of the attributes that feeds (scheduled imports) have loaded, as of one version of the
+// definitions.
 type attributeNames struct {
 	version int64
 	names   []string
 }
 
-// attributesOfSQL returns the attributes of all IDs of an identity. The requested ID comes last, so its values win.
+// attributesOfSQL returns the attributes of the ID $1 and of all IDs that were merged with it. The requested ID comes
+// last, so its values take precedence.
 const attributesOfSQL = `
 SELECT latest.attributes
 FROM (` + idsOfSQL + `) id
 CROSS JOIN LATERAL (SELECT since, attributes FROM unit_attribute WHERE unit_key = id.unit_key ORDER BY since DESC LIMIT 1) latest
 ORDER BY id.unit_key = $1, latest.since`
 
-func queueAttributes(b *pgx.Batch, u experiment.Unit, all *map[string]experiment.Value) {
+// queueAttributes queues a query that adds the stored attributes of u to *values. It creates the map if necessary.
+func queueAttributes(b *pgx.Batch, u experiment.Unit, values *map[string]experiment.Value) {
 	b.Queue(attributesOfSQL, [16]byte(u.Key())).Query(func(r pgx.Rows) error {
 		found, err := pgx.CollectRows(r, pgx.RowTo[map[string]experiment.Value])
-		for _, some := range found {
-			if *all == nil {
-				*all = map[string]experiment.Value{}
+		for _, attributes := range found {
+			if *values == nil {
+				*values = map[string]experiment.Value{}
 			}
-			maps.Copy(*all, some)
+			maps.Copy(*values, attributes)
 		}
 		return err
 	})
@@ -40,7 +43,7 @@ func queueAttributes(b *pgx.Batch, u experiment.Unit, all *map[string]experiment
 // storedAttributes reads a unit's stored attributes when a rule first uses a name that a feed has loaded. The values
 // are not cached, because nodes are not notified of changes.
 type storedAttributes struct {
-	read    func(queue func(*pgx.Batch)) error
+	read    func(queue func(*pgx.Batch)) error // runs the queued statements in one round trip
 	s       *Store
 	version int64 // of the definitions
 	unit    experiment.Unit
@@ -51,7 +54,7 @@ type storedAttributes struct {
 // withAttributes returns q with lazy access to the unit's stored attributes, and a function that returns any error from
 // reading them.
 func withAttributes(ctx context.Context, s *Store, snap *experiment.Snapshot, q experiment.Question) (experiment.Question, func() error) {
-	if known := s.attributeNames.Load(); known != nil && known.version == snap.Version() && len(known.names) == 0 {
+	if cached := s.attributeNames.Load(); cached != nil && cached.version == snap.Version() && len(cached.names) == 0 {
 		return q, func() error { return nil }
 	}
 	stored := &storedAttributes{s: s, version: snap.Version(), unit: q.Unit, read: func(queue func(*pgx.Batch)) error {
@@ -81,9 +84,10 @@ func (a *storedAttributes) Attribute(name string) (any, bool) {
 	return v.Any(), ok
 }
 
+// names returns the names of the attributes that feeds have loaded. They are cached for each version of the definitions.
 func (a *storedAttributes) names() []string {
-	if known := a.s.attributeNames.Load(); known != nil && known.version == a.version {
-		return known.names
+	if cached := a.s.attributeNames.Load(); cached != nil && cached.version == a.version {
+		return cached.names
 	}
 	found := attributeNames{version: a.version}
 	a.err = a.read(func(b *pgx.Batch) {

@@ -12,7 +12,7 @@ import (
 // schedule boundaries.
 type cachePeriod struct {
 	version    int64
-	generation int
+	generation int // the number of scheduled starts, ends and ramp steps that have passed
 }
 
 // cache is an LRU cache of the stored data of units.
@@ -23,8 +23,8 @@ type cache struct {
 
 // unitState is the stored data of one unit. It is immutable once it is cached.
 type unitState struct {
-	known    experiment.Known
-	identity *identity // nil if the unit has no aliases
+	known    experiment.Known // the unit's assignments, forced treatments and segment lists
+	identity *identity        // nil if the unit's ID was never merged with another ID
 
 	fromCache bool // the state came from the cache, not from a read for this request
 }
@@ -32,7 +32,7 @@ type unitState struct {
 type cacheEntry struct {
 	unitState
 
-	at cachePeriod
+	period cachePeriod
 }
 
 func newCache(units int) (cache, error) {
@@ -41,29 +41,29 @@ func newCache(units int) (cache, error) {
 }
 
 // get returns the state of a unit if it was cached in the given period.
-func (c cache) get(key experiment.UnitKey, at cachePeriod) (unitState, bool) {
+func (c cache) get(key experiment.UnitKey, period cachePeriod) (unitState, bool) {
 	hit, ok := c.units.Get(key)
-	if !ok || hit.at != at {
+	if !ok || hit.period != period {
 		return unitState{}, false
 	}
 	return hit.unitState, true
 }
 
-func (c cache) has(key experiment.UnitKey, at cachePeriod) bool {
+func (c cache) has(key experiment.UnitKey, period cachePeriod) bool {
 	hit, ok := c.units.Peek(key)
-	return ok && hit.at == at
+	return ok && hit.period == period
 }
 
-// put caches a unit's state. since is the value of invalidations from before the state was read. If an invalidation has
-// happened since then, the state may be stale, and put discards it.
-func (c cache) put(key experiment.UnitKey, at cachePeriod, k unitState, since uint64) {
-	c.units.Add(key, cacheEntry{k, at})
-	if c.invalidations.Load() != since {
+// put caches a unit's state. invalidationsBefore is the value that c.invalidations had before the state was read. If an
+// invalidation has happened since then, the state may be stale, and put discards it.
+func (c cache) put(key experiment.UnitKey, period cachePeriod, state unitState, invalidationsBefore uint64) {
+	c.units.Add(key, cacheEntry{state, period})
+	if c.invalidations.Load() != invalidationsBefore {
 		c.units.Remove(key)
 	}
 }
 
-// invalidate removes the units whose identity has gained IDs.
+// invalidate removes the given units from the cache, because they were merged with other IDs.
 func (c cache) invalidate(keys [][16]byte) {
 	if len(keys) == 0 {
 		return

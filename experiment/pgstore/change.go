@@ -12,14 +12,16 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// change applies fn as a change of the definitions.
+// change applies fn as a change of the definitions, which are the layers, domains, segments and experiments. fn returns
+// done if the definitions need no new version. See applyChange.
 func (s *Store) change(ctx context.Context, fn tables.ChangeFunc) error {
 	return s.applyChange(ctx, tables.Change{Apply: fn})
 }
 
-// applyChange runs a change under the exclusive definitions lock and notifies all nodes. This node serves the
-// new definitions before applyChange returns. A dry run is rolled back. If the change affects a layer that
-// SDKs have leased, applyChange recalls the layer, and returns an *experiment.LeasedError if that times out.
+// applyChange runs a change under the exclusive definitions lock and notifies all nodes. This node serves the new
+// definitions before applyChange returns. A dry run is rolled back. If the change affects a layer that SDKs have leased
+// for local evaluation, applyChange waits until the SDKs release the layer, and returns an *experiment.LeasedError if
+// that wait times out.
 func (s *Store) applyChange(ctx context.Context, ch tables.Change) error {
 	return leases.RecallAndRetry(ctx, s.db, ch.WaitForLeases, func() error { return s.tryChange(ctx, ch) })
 }
@@ -33,11 +35,11 @@ func (s *Store) tryChange(ctx context.Context, ch tables.Change) error {
 		return err
 	}
 	defer s.changing.Release(1)
-	dry := experiment.NoteOf(ctx).DryRun
+	dryRun := experiment.NoteOf(ctx).DryRun
 	var version int64
 	err := s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		err := pgx.BeginFunc(ctx, c, func(tx pgx.Tx) (err error) {
-			version, err = s.writeChange(ctx, tx, ch, dry)
+			version, err = s.writeChange(ctx, tx, ch, dryRun)
 			return err
 		})
 		if errors.Is(err, errDryRun) {
@@ -45,7 +47,7 @@ func (s *Store) tryChange(ctx context.Context, ch tables.Change) error {
 		}
 		return err
 	})
-	if err != nil || dry {
+	if err != nil || dryRun {
 		return err
 	}
 	_, err = s.awaitVersion(ctx, version)
@@ -53,7 +55,7 @@ func (s *Store) tryChange(ctx context.Context, ch tables.Change) error {
 }
 
 // writeChange is the transaction of a change. It returns the resulting version of the definitions.
-func (s *Store) writeChange(ctx context.Context, tx pgx.Tx, ch tables.Change, dry bool) (int64, error) {
+func (s *Store) writeChange(ctx context.Context, tx pgx.Tx, ch tables.Change, dryRun bool) (int64, error) {
 	if err := lockExclusive(ctx, tx); err != nil {
 		return 0, err
 	}
@@ -65,10 +67,10 @@ func (s *Store) writeChange(ctx context.Context, tx pgx.Tx, ch tables.Change, dr
 	if err != nil {
 		return 0, err
 	}
-	if dry {
+	if dryRun {
 		return 0, errDryRun
 	}
-	version, err := newVersion(ctx, tx, done)
+	version, err := finishChange(ctx, tx, done)
 	if err != nil || before == nil {
 		return version, err
 	}
@@ -101,18 +103,18 @@ func (s *Store) readSnapshot(ctx context.Context, tx pgx.Tx, version int64) (*ex
 	return s.compiler.snapshot(d)
 }
 
-// lockExclusive takes the exclusive definitions lock, after any running part of an import has ended.
+// lockExclusive waits until no part of a bulk import is being stored, and takes the exclusive definitions lock.
 func lockExclusive(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, tables.LockChangesSQL); err != nil {
-		return fmt.Errorf("wait for an import: %w", err)
+		return fmt.Errorf("wait for a running import: %w", err)
 	}
 	_, err := tx.Exec(ctx, "SELECT lock_definitions()")
 	return err
 }
 
-// newVersion increments the version of the definitions, unless the change is already done, and returns the
-// version.
-func newVersion(ctx context.Context, tx pgx.Tx, done bool) (version int64, err error) {
+// finishChange increments the version of the definitions and returns the new version. If done is set, the change needs
+// no new version. finishChange then returns the current version, and makes the commit wait for the standbys.
+func finishChange(ctx context.Context, tx pgx.Tx, done bool) (version int64, err error) {
 	if !done {
 		err = tx.QueryRow(ctx, "SELECT bump_definitions()").Scan(&version)
 		return version, err

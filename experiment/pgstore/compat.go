@@ -11,8 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// The comment in listenSQL advertises this node's record format and features to other nodes, through pg_stat_activity.
-// A node without such a comment reads forms 1 and 2.
+// The SQL comment in listenSQL advertises this node's features to other nodes, through pg_stat_activity. A "form" is a
+// version of the format in which definitions are stored; see recordForm. A node without such a comment reads forms 1 and 2.
 const listenSQL = `LISTEN xpd_definitions /* form 9, leases, audiences */`
 
 const olderNodesSQL = `
@@ -27,14 +27,14 @@ const (
 	listenOfForm3 = `LISTEN xpd_definitions /* form 3 */` // up to form 7
 	listenOfForm8 = `LISTEN xpd_definitions /* form 8 */` // without leases
 
-	listenWithoutAudiences = `LISTEN xpd_definitions /* form 8, leases */`
+	listenWithoutAudiences = `LISTEN xpd_definitions /* form 8, leases */` // cannot ship to the tested audience
 )
 
 // requireDomainSupport is requireTargetingSupport for a domain. It also rejects nodes that would start experiments
 // without the approval that d requires.
 func requireDomainSupport(ctx context.Context, tx pgx.Tx, d experiment.Domain) error {
 	if d.SecondPerson {
-		return rejectOlderNodes(ctx, tx, "second_person", "no second person", listenOfForm2, listenOfForm3)
+		return rejectOlderNodes(ctx, tx, "second_person", "approvals", listenOfForm2, listenOfForm3)
 	}
 	return requireTargetingSupport(ctx, tx)
 }
@@ -42,27 +42,29 @@ func requireDomainSupport(ctx context.Context, tx pgx.Tx, d experiment.Domain) e
 // requireTargetingSupport returns an *experiment.InvalidError while a node runs an xpd that would enroll units that a
 // definition excludes.
 func requireTargetingSupport(ctx context.Context, tx pgx.Tx) error {
-	return requireForm3(ctx, tx, "eligible", "no rules, ramps and switches")
+	return requireForm3(ctx, tx, "eligible", "targeting rules, ramps or kill switches")
 }
 
 // requireAudienceSupport returns an *experiment.InvalidError while a node runs an xpd that cannot ship to the tested
 // audience.
 func requireAudienceSupport(ctx context.Context, tx pgx.Tx) error {
-	return rejectOlderNodes(ctx, tx, "tested_audience", "only shipping to everyone", listenOfForm2, listenOfForm3, listenOfForm8, listenWithoutAudiences)
+	return rejectOlderNodes(ctx, tx, "tested_audience", "shipping to the tested audience", listenOfForm2, listenOfForm3, listenOfForm8, listenWithoutAudiences)
 }
 
 // requireLeaseSupport returns an *experiment.InvalidError while a node runs an xpd without SDK leases.
 func requireLeaseSupport(ctx context.Context, q tables.Querier) error {
-	return rejectOlderNodes(ctx, q, "leases", "no leases", listenOfForm2, listenOfForm3, listenOfForm8)
+	return rejectOlderNodes(ctx, q, "leases", "SDK leases", listenOfForm2, listenOfForm3, listenOfForm8)
 }
 
-// requireForm3 returns an *experiment.InvalidError for field while a node reads only forms 1 and 2. known describes
-// that node's limitation in the error message.
-func requireForm3(ctx context.Context, tx pgx.Tx, field, known string) error {
-	return rejectOlderNodes(ctx, tx, field, known, listenOfForm2)
+// requireForm3 returns an *experiment.InvalidError for field while a node reads only forms 1 and 2. feature names the
+// unsupported feature in the error message.
+func requireForm3(ctx context.Context, tx pgx.Tx, field, feature string) error {
+	return rejectOlderNodes(ctx, tx, field, feature, listenOfForm2)
 }
 
-func rejectOlderNodes(ctx context.Context, tx tables.Querier, field, known string, listens ...string) error {
+// rejectOlderNodes returns an *experiment.InvalidError for field if any node listens with one of the given statements.
+// feature names the feature that such a node does not support.
+func rejectOlderNodes(ctx context.Context, tx tables.Querier, field, feature string, listens ...string) error {
 	rows, err := tx.Query(ctx, olderNodesSQL, listens)
 	if err != nil {
 		return err
@@ -73,7 +75,7 @@ func rejectOlderNodes(ctx context.Context, tx tables.Querier, field, known strin
 	}
 	return &experiment.InvalidError{
 		Field:  field,
-		Reason: fmt.Sprintf("an older xpd runs at %s, which knows %s: upgrade every node first", strings.Join(older, ", "), known),
+		Reason: fmt.Sprintf("an older version of xpd runs on %s and does not support %s: upgrade every node first", strings.Join(older, ", "), feature),
 	}
 }
 
@@ -85,7 +87,7 @@ func checkEligible(ctx context.Context, s *Store, d experiment.Definition) error
 	})
 }
 
-// checkRequires returns an *experiment.InvalidError for requirements that no unit can meet.
+// checkRequires returns an *experiment.InvalidError if e has prerequisites that no unit can meet.
 func checkRequires(ctx context.Context, tx pgx.Tx, e experiment.Experiment, others []experiment.Experiment) error {
 	if len(e.Requires) == 0 {
 		return nil

@@ -9,25 +9,26 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// spareRules is the extra cache capacity for rules that are in no definition, such as those of dry runs and
+// extraRuleCapacity is the cache capacity for rules that are in no definition, such as the rules of dry runs and
 // explanations.
-const spareRules = 1024
+const extraRuleCapacity = 1024
 
 // compiler compiles targeting rules and caches them by text, because every change reloads all definitions.
 type compiler struct {
-	compile func(text string) (experiment.Rule, error)
-	limit   func(text string) error
+	compile func(text string) (experiment.Rule, error) // Options.Compile; may be nil
+	limit   func(text string) error                    // Options.LimitRule; may be nil
 	rules   *lru.Cache[string, func() (experiment.Rule, error)]
 }
 
 func newCompiler(o Options) (compiler, error) {
-	rules, err := lru.New[string, func() (experiment.Rule, error)](spareRules)
+	rules, err := lru.New[string, func() (experiment.Rule, error)](extraRuleCapacity)
 	return compiler{o.Compile, o.LimitRule, rules}, err
 }
 
+// rule returns the compiled rule for text. Concurrent callers share one compilation.
 func (c compiler) rule(text string) (experiment.Rule, error) {
 	if c.compile == nil {
-		return nil, errors.New("this program has no rules")
+		return nil, errors.New("targeting rules are not supported, because the program has not set pgstore.Options.Compile")
 	}
 	once, ok := c.rules.Get(text)
 	if !ok {
@@ -39,28 +40,28 @@ func (c compiler) rule(text string) (experiment.Rule, error) {
 
 // snapshot builds a snapshot of d with compiled rules.
 func (c compiler) snapshot(d experiment.Definitions) (*experiment.Snapshot, error) {
-	c.rules.Resize(len(d.Experiments) + len(d.Segments) + spareRules)
+	c.rules.Resize(len(d.Experiments) + len(d.Segments) + extraRuleCapacity)
 	d.Compile = c.rule
 	return d.Snapshot()
 }
 
-// check returns an *experiment.InvalidError if a rule is invalid, or if it exceeds the limits and differs from the
-// stored rule. Call check before locking the definitions, because enrollment waits for that lock.
-func (c compiler) check(field, text string, stored func() (string, error)) error {
+// check returns an *experiment.InvalidError for field if a rule is invalid, or if the rule exceeds the limits and differs
+// from the rule that readStored returns. Call check before locking the definitions, because enrollment waits for that lock.
+func (c compiler) check(field, text string, readStored func() (string, error)) error {
 	if text == "" {
 		return nil
 	}
-	var wrong error
+	var ruleErr error
 	if c.limit != nil {
-		wrong = c.limit(text)
+		ruleErr = c.limit(text)
 	}
-	if wrong == nil {
-		_, wrong = c.rule(text)
-	} else if old, err := stored(); old == text || err != nil && !errors.Is(err, experiment.ErrNotFound) {
+	if ruleErr == nil {
+		_, ruleErr = c.rule(text)
+	} else if old, err := readStored(); old == text || err != nil && !errors.Is(err, experiment.ErrNotFound) {
 		return err
 	}
-	if wrong != nil {
-		return &experiment.InvalidError{Field: field, Reason: wrong.Error()}
+	if ruleErr != nil {
+		return &experiment.InvalidError{Field: field, Reason: ruleErr.Error()}
 	}
 	return nil
 }

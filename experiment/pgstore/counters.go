@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// maxLabeled limits the experiments that have their own Prometheus series.
+// maxLabeled limits the number of experiments that have their own Prometheus series.
 const maxLabeled = 200
 
 // experimentCounters holds the per-experiment Prometheus counters. The counters are resolved when the definitions
@@ -37,13 +37,13 @@ type counterSet struct {
 func newExperimentCounters(f promauto.Factory) *experimentCounters {
 	t := &experimentCounters{
 		units: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "xpd_experiment_units_total", Help: "Units that this node has newly assigned.",
+			Name: "xpd_experiment_units_total", Help: "Number of units that this node has enrolled, by experiment and treatment.",
 		}, []string{"experiment", "treatment"}),
 		exposures: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "xpd_experiment_exposures_total", Help: "Exposures that this node was told of, by what it answered.",
+			Name: "xpd_experiment_exposures_total", Help: "Number of exposures that clients reported to this node, by experiment and outcome.",
 		}, []string{"experiment", "outcome"}),
 		ruleFailures: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "xpd_rule_failures_total", Help: "Times that a rule could not tell whether a unit is eligible, so that it was left out.",
+			Name: "xpd_rule_failures_total", Help: "Number of targeting rule evaluations that failed, so that the unit got no treatment.",
 		}, []string{"experiment"}),
 	}
 	t.others = t.newCounterSet("", []experiment.Treatment{{}})
@@ -76,14 +76,14 @@ func (t *experimentCounters) syncSeries(running []*experiment.Experiment) {
 		next.byKey[e.Key] = t.newCounterSet(e.Key, e.Treatments)
 		next.byRun[e.Run.ID] = next.byKey[e.Key]
 	}
-	for key, was := range t.current.Swap(next).byKey {
-		is := next.byKey[key]
-		for treatment := range was.treatments {
-			if is == nil || !is.treatments[treatment] {
+	for key, previous := range t.current.Swap(next).byKey {
+		current := next.byKey[key]
+		for treatment := range previous.treatments {
+			if current == nil || !current.treatments[treatment] {
 				t.units.DeleteLabelValues(key, treatment)
 			}
 		}
-		if is == nil {
+		if current == nil {
 			t.exposures.DeletePartialMatch(prometheus.Labels{"experiment": key})
 			t.ruleFailures.DeleteLabelValues(key)
 		}
@@ -97,8 +97,8 @@ func (t *experimentCounters) forExperiment(key string) *counterSet {
 	return t.others
 }
 
-func (t *experimentCounters) countEnrollments(all ...experiment.Assignment) {
-	for _, a := range all {
+func (t *experimentCounters) countEnrollments(assignments ...experiment.Assignment) {
+	for _, a := range assignments {
 		if e := t.current.Load().byRun[a.RunID]; e != nil && e.units[a.Treatment] != nil {
 			e.units[a.Treatment].Inc()
 		} else {

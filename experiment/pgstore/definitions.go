@@ -13,8 +13,10 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// A run ends at the first stopped version after its start, because continuing requires a new run. For a definition in
-// an older record format, the column fuller holds the latest definition in the newest stored format.
+// experimentsSQL reads the experiment with the key $1, or all experiments if $1 is empty. A run ends at the first stopped
+// version after its start, because continuing requires a new run. If a definition is stored in a record format ("form")
+// older than $2, the column fuller holds the experiment's latest definition in the newest stored format. The older record
+// inherits its missing fields from that definition.
 const experimentsSQL = `
 SELECT e.id, e.key, l.key AS layer, e.state, e.version, v.definition, e.created_at, e.updated_at,
 	CASE WHEN coalesce((v.definition ->> 'form')::int, 1) < $2 THEN (
@@ -67,15 +69,15 @@ func readExperiment(ctx context.Context, q tables.Querier, key string) (experime
 
 // Experiments returns all experiments, sorted by key.
 func (s *Store) Experiments(ctx context.Context) ([]experiment.Experiment, error) {
-	var all []experiment.Experiment
+	var experiments []experiment.Experiment
 	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
-		all, err = readExperiments(ctx, c, "")
+		experiments, err = readExperiments(ctx, c, "")
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list experiments: %w", err)
 	}
-	return all, nil
+	return experiments, nil
 }
 
 // Experiment returns the experiment with the given key, or experiment.ErrNotFound.
@@ -99,7 +101,7 @@ func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (
 		return experiment.Experiment{}, fmt.Errorf("create experiment %q: %w", d.Key, err)
 	}
 	return s.changeExperiment(ctx, "create", d.Key, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
-		filled, err := withShared(ctx, tx, d, nil)
+		filled, err := resolveSharedMetrics(ctx, tx, d, nil)
 		if err != nil {
 			return experiment.Experiment{}, err
 		}
@@ -112,7 +114,7 @@ func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (
 		}
 		layer, err := readLayer(ctx, tx, d.Layer)
 		if errors.Is(err, experiment.ErrNotFound) {
-			return e, &experiment.InvalidError{Field: "layer", Reason: fmt.Sprintf("there is no layer %q", d.Layer)}
+			return e, &experiment.InvalidError{Field: "layer", Reason: fmt.Sprintf("the layer %q does not exist: create the layer first", d.Layer)}
 		}
 		if err != nil {
 			return e, err
@@ -127,18 +129,18 @@ func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (
 // *experiment.BiasError, experiment.ErrNotFound or experiment.ErrConflict.
 func (s *Store) ReviseExperiment(ctx context.Context, d experiment.Definition, version int64) (experiment.Experiment, error) {
 	if err := checkEligible(ctx, s, d); err != nil {
-		return experiment.Experiment{}, fmt.Errorf("revise experiment %q: %w", d.Key, err)
+		return experiment.Experiment{}, fmt.Errorf("update experiment %q: %w", d.Key, err)
 	}
 	ctx, err := checkBias(ctx, s, d, version)
 	if err != nil {
-		return experiment.Experiment{}, fmt.Errorf("revise experiment %q: %w", d.Key, err)
+		return experiment.Experiment{}, fmt.Errorf("update experiment %q: %w", d.Key, err)
 	}
-	return s.changeExperiment(ctx, "revise", d.Key, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
+	return s.changeExperiment(ctx, "update", d.Key, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
 		e, err := readExperimentAtVersion(ctx, tx, d.Key, version)
 		if err != nil {
 			return e, err
 		}
-		filled, err := withShared(ctx, tx, d, &e)
+		filled, err := resolveSharedMetrics(ctx, tx, d, &e)
 		if err != nil {
 			return e, err
 		}
@@ -153,11 +155,11 @@ func (s *Store) MoveExperiment(ctx context.Context, key string, to experiment.St
 	return s.StepExperiment(ctx, key, experiment.Step{To: to}, version)
 }
 
-// StepExperiment is MoveExperiment for any life cycle step. It also returns the errors of experiment.Experiment.Take,
-// and an *experiment.SlotsError if a new run needs slots that another experiment now owns.
+// StepExperiment is MoveExperiment for any life cycle step, such as shipping or the kill switch. It also returns the errors
+// of experiment.Experiment.Take, and an *experiment.SlotsError if a new run needs slots that another experiment now owns.
 func (s *Store) StepExperiment(ctx context.Context, key string, step experiment.Step, version int64) (experiment.Experiment, error) {
 	salt := newSalt()
-	return s.changeExperiment(ctx, "move", key, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
+	return s.changeExperiment(ctx, "change the state of", key, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
 		e, err := readExperimentAtVersion(ctx, tx, key, version)
 		if err != nil {
 			return e, err
@@ -169,10 +171,10 @@ func (s *Store) StepExperiment(ctx context.Context, key string, step experiment.
 		if next.Outcome.TestedAudience && next.Outcome != e.Outcome {
 			return next, requireAudienceSupport(ctx, tx)
 		}
-		if next.Run == nil || next.Run.ID != 0 {
+		if next.Run == nil || next.Run.ID != 0 { // Only a run that this step begins has no ID yet.
 			return next, nil
 		}
-		shared, err := readShared(ctx, tx)
+		shared, err := readSharedMetrics(ctx, tx)
 		if err != nil {
 			return e, err
 		}
@@ -183,9 +185,9 @@ func (s *Store) StepExperiment(ctx context.Context, key string, step experiment.
 }
 
 // changeExperiment calls next to compute the next version of an experiment, then checks and stores that version in the
-// same transaction.
+// same transaction. action names the operation in error messages, such as "create".
 func (s *Store) changeExperiment(
-	ctx context.Context, what, key string, next func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error),
+	ctx context.Context, action, key string, next func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error),
 ) (experiment.Experiment, error) {
 	changeID, note := uuid.New(), experiment.NoteOf(ctx)
 	var changed experiment.Experiment
@@ -217,11 +219,12 @@ func (s *Store) changeExperiment(
 		return false, writeVersion(ctx, tx, e, changeID, note)
 	})
 	if err != nil {
-		return experiment.Experiment{}, fmt.Errorf("%s experiment %q: %w", what, key, err)
+		return experiment.Experiment{}, fmt.Errorf("%s experiment %q: %w", action, key, err)
 	}
 	return changed, nil
 }
 
+// readExperimentAtVersion returns an experiment. It returns experiment.ErrConflict unless version is the current version or 0.
 func readExperimentAtVersion(ctx context.Context, tx pgx.Tx, key string, version int64) (experiment.Experiment, error) {
 	e, err := readExperiment(ctx, tx, key)
 	if err == nil && version != 0 && e.Version != version {
@@ -232,6 +235,7 @@ func readExperimentAtVersion(ctx context.Context, tx pgx.Tx, key string, version
 
 const changeCommittedSQL = `SELECT EXISTS (SELECT FROM experiment_version WHERE change_id = $1)`
 
+// isChangeCommitted reports whether an earlier attempt has already stored the change with the given ID.
 func isChangeCommitted(ctx context.Context, tx pgx.Tx, changeID uuid.UUID) (done bool, err error) {
 	err = tx.QueryRow(ctx, changeCommittedSQL, [16]byte(changeID)).Scan(&done)
 	return done, err

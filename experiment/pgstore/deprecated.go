@@ -15,7 +15,7 @@ import (
 // Deprecated: Use [migrations.Apply].
 func Migrate(ctx context.Context, conf *pgx.ConnConfig) error { return migrations.Apply(ctx, conf) }
 
-// Aliases wraps a Store.
+// Aliases wraps a Store, for callers that merge IDs.
 //
 // Deprecated: Use the Store itself.
 type Aliases struct{ *Store }
@@ -25,7 +25,7 @@ type Aliases struct{ *Store }
 // Deprecated: Use the Store itself.
 func AliasesOf(s *Store) Aliases { return Aliases{s} }
 
-// Drafts wraps a Store.
+// Drafts wraps a Store, for callers that delete drafts.
 //
 // Deprecated: Use the Store itself.
 type Drafts struct{ *Store }
@@ -35,12 +35,12 @@ type Drafts struct{ *Store }
 // Deprecated: Use the Store itself.
 type Flags struct{ *Store }
 
-// Reviews wraps a Store.
+// Reviews wraps a Store, for callers that manage approvals.
 //
 // Deprecated: Use the Store itself.
 type Reviews struct{ *Store }
 
-// Targets wraps a Store.
+// Targets wraps a Store, for callers that manage domains and segments.
 //
 // Deprecated: Use the Store itself.
 type Targets struct{ *Store }
@@ -50,7 +50,7 @@ type Targets struct{ *Store }
 // Deprecated: Use the Store itself.
 func (s *Store) Targets() Targets { return Targets{s} }
 
-// Past wraps a Store.
+// Past wraps a Store, for callers that read the version history.
 //
 // Deprecated: Use the Store itself.
 type Past struct{ *Store }
@@ -67,7 +67,7 @@ func (p Past) Targets(ctx context.Context, e experiment.Experiment) ([]experimen
 	return p.TargetEdits(ctx, e)
 }
 
-// FeedingOf returns the writer for the rows of feeds.
+// FeedingOf returns the writer for the rows of feeds, which are scheduled imports.
 //
 // Deprecated: Use [Store.Feeding].
 func FeedingOf(s *Store) Feeding { return s.Feeding() }

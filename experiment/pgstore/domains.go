@@ -76,18 +76,19 @@ func readDomains(ctx context.Context, q tables.Querier) ([]experiment.Domain, er
 
 // Domains returns all domains, sorted by key.
 func (s *Store) Domains(ctx context.Context) ([]experiment.Domain, error) {
-	var all []experiment.Domain
+	var domains []experiment.Domain
 	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
-		all, err = readDomains(ctx, c)
+		domains, err = readDomains(ctx, c)
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list domains: %w", err)
 	}
-	return all, nil
+	return domains, nil
 }
 
-// The row of the root domain is created with the first domain, because all other domains are shares of the root.
+// insertDomainSQL creates a domain unless it exists. The row of the root domain, experiment.EveryoneDomain, is created
+// with the first domain, because all other domains are shares of the root.
 const insertDomainSQL = `
 INSERT INTO domain (key, definition, version, salt, holdout_salt, created_at, updated_at)
 VALUES (@key, @definition, 1, @salt, @holdout_salt, @at, @at)
@@ -108,11 +109,11 @@ func (s *Store) PutDomain(ctx context.Context, d experiment.Domain, version int6
 	note := experiment.NoteOf(ctx)
 	var stored experiment.Domain
 	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
-		all, err := readDomains(ctx, tx)
+		domains, err := readDomains(ctx, tx)
 		if err != nil {
 			return false, err
 		}
-		old, found := findDomain(all, d.Key)
+		old, found := findDomain(domains, d.Key)
 		stored = old
 		if found && sameDomain(old, d) { // An earlier attempt of this call may have stored it.
 			return true, nil
@@ -120,7 +121,7 @@ func (s *Store) PutDomain(ctx context.Context, d experiment.Domain, version int6
 		if version != 0 && old.Version != version {
 			return false, experiment.ErrConflict
 		}
-		if err := checkDomainChange(ctx, tx, d, all); err != nil {
+		if err := checkDomainChange(ctx, tx, d, domains); err != nil {
 			return false, err
 		}
 		if stored, err = writeDomain(ctx, tx, d, found, salts, s.timestamp()); err != nil {
@@ -132,23 +133,25 @@ func (s *Store) PutDomain(ctx context.Context, d experiment.Domain, version int6
 		return false, saveTargetVersion(ctx, tx, note, domainVersion(old), domainVersion(stored))
 	})
 	if err != nil {
-		return experiment.Domain{}, fmt.Errorf("domain %q: %w", d.Key, err)
+		return experiment.Domain{}, fmt.Errorf("save domain %q: %w", d.Key, err)
 	}
 	return stored, nil
 }
 
 // checkDomainChange returns an error if d conflicts with the other domains, the caller may not store it, or a node is
 // too old to support it.
-func checkDomainChange(ctx context.Context, tx pgx.Tx, d experiment.Domain, all []experiment.Domain) error {
-	if err := d.CheckDomain(all); err != nil {
+func checkDomainChange(ctx context.Context, tx pgx.Tx, d experiment.Domain, domains []experiment.Domain) error {
+	if err := d.CheckDomain(domains); err != nil {
 		return err
 	}
-	if err := checkDomainRights(ctx, all, d); err != nil {
+	if err := checkDomainRights(ctx, domains, d); err != nil {
 		return err
 	}
 	return requireDomainSupport(ctx, tx, d)
 }
 
+// writeDomain creates d, or updates d if exists is set, and returns the stored domain. salts holds the bucketing salt and
+// the holdout salt for d, followed by the same two salts for the root domain. Only a new row uses its salts.
 func writeDomain(ctx context.Context, tx pgx.Tx, d experiment.Domain, exists bool, salts [4][]byte, at time.Time) (experiment.Domain, error) {
 	definition, err := json.Marshal(newDomainRecord(d))
 	if err != nil {
@@ -165,17 +168,17 @@ func writeDomain(ctx context.Context, tx pgx.Tx, d experiment.Domain, exists boo
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
 		return d, err
 	}
-	all, err := readDomains(ctx, tx)
-	stored, _ := findDomain(all, d.Key)
+	domains, err := readDomains(ctx, tx)
+	stored, _ := findDomain(domains, d.Key)
 	return stored, err
 }
 
-func findDomain(all []experiment.Domain, key string) (experiment.Domain, bool) {
-	i := slices.IndexFunc(all, func(d experiment.Domain) bool { return d.Key == key })
+func findDomain(domains []experiment.Domain, key string) (experiment.Domain, bool) {
+	i := slices.IndexFunc(domains, func(d experiment.Domain) bool { return d.Key == key })
 	if i < 0 {
 		return experiment.Domain{}, false
 	}
-	return all[i], true
+	return domains[i], true
 }
 
 func sameDomain(a, b experiment.Domain) bool {
@@ -190,12 +193,12 @@ func checkLayerDomain(ctx context.Context, tx pgx.Tx, l experiment.Layer) error 
 	if l.Domain == "" || l.Domain == experiment.EveryoneDomain {
 		return nil
 	}
-	all, err := readDomains(ctx, tx)
+	domains, err := readDomains(ctx, tx)
 	if err != nil {
 		return err
 	}
-	if _, ok := findDomain(all, l.Domain); !ok {
-		return &experiment.InvalidError{Field: "domain", Reason: fmt.Sprintf("there is no domain %q", l.Domain)}
+	if _, ok := findDomain(domains, l.Domain); !ok {
+		return &experiment.InvalidError{Field: "domain", Reason: fmt.Sprintf("the domain %q does not exist: create the domain first", l.Domain)}
 	}
 	return requireTargetingSupport(ctx, tx)
 }

@@ -20,10 +20,10 @@ DELETE FROM experiment WHERE id = $1`
 // Delete removes a draft experiment with its versions and testers. version must be the current version, or 0 to skip
 // that check. It returns an *experiment.InvalidError, experiment.ErrNotFound or experiment.ErrConflict.
 func (s *Store) Delete(ctx context.Context, key string, version int64) error {
-	var tried int32 // the ID that an earlier attempt with an unknown outcome tried to delete
+	var attemptedID int32 // the ID that an earlier attempt with an unknown outcome tried to delete
 	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
 		e, err := readExperimentAtVersion(ctx, tx, key, version)
-		if tried != 0 && (errors.Is(err, experiment.ErrNotFound) || err == nil && e.ID != tried) {
+		if attemptedID != 0 && (errors.Is(err, experiment.ErrNotFound) || err == nil && e.ID != attemptedID) {
 			return true, nil
 		}
 		if err != nil {
@@ -36,7 +36,7 @@ func (s *Store) Delete(ctx context.Context, key string, version int64) error {
 		if err := e.CheckDelete(others); err != nil {
 			return false, err
 		}
-		tried = e.ID
+		attemptedID = e.ID
 		_, err = tx.Exec(ctx, deleteDraftSQL, e.ID)
 		return false, err
 	})
@@ -44,7 +44,7 @@ func (s *Store) Delete(ctx context.Context, key string, version int64) error {
 		return fmt.Errorf("delete experiment %q: %w", key, err)
 	}
 	if note := experiment.NoteOf(ctx); !note.DryRun { // Log the deletion, because the draft's history is deleted too.
-		s.log.InfoContext(ctx, "a draft was deleted", "experiment", key, "by", note.Author, "reason", note.Reason)
+		s.log.InfoContext(ctx, "deleted a draft experiment", "experiment", key, "by", note.Author, "reason", note.Reason)
 	}
 	return nil
 }

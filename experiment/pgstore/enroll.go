@@ -15,33 +15,33 @@ import (
 
 // enrollRequest is a request to store the new assignments of a unit, computed under one version of the definitions.
 type enrollRequest struct {
-	unit         experiment.Unit
-	key          experiment.UnitKey
-	version      int64
-	fresh        []experiment.Assignment
-	aliasVersion aliasVersion
+	unit           experiment.Unit
+	key            experiment.UnitKey
+	version        int64
+	newAssignments []experiment.Assignment // the assignments to store
+	aliasVersion   aliasVersion
 }
 
-// aliasVersion is the alias.changed value of the unit's identity when the assignments were computed. It is nil while no
-// aliases exist, which skips the check in the database.
+// aliasVersion is the alias.changed value of the unit's identity (the set of its merged IDs) when the assignments were
+// computed. It is nil while no aliases exist, which skips the check in the database.
 type aliasVersion *int64
 
-func newEnrollRequest(u experiment.Unit, key experiment.UnitKey, snap *experiment.Snapshot, p *identity, fresh []experiment.Assignment) enrollRequest {
-	e := enrollRequest{unit: u, key: key, version: snap.Version(), fresh: fresh}
+func newEnrollRequest(u experiment.Unit, key experiment.UnitKey, snap *experiment.Snapshot, p *identity, newAssignments []experiment.Assignment) enrollRequest {
+	e := enrollRequest{unit: u, key: key, version: snap.Version(), newAssignments: newAssignments}
 	if snap.Aliased() {
 		e.aliasVersion = new(int64)
 		if p != nil {
-			e.aliasVersion = &p.changed
+			e.aliasVersion = &p.aliasVersion
 		}
 	}
 	return e
 }
 
-// enrollResult holds the stored rows for the runs of an enrollRequest. Nothing was stored if stale is set (the
-// definitions have changed) or joined is set (the identity has gained an ID).
+// enrollResult is the response to an enrollRequest. Nothing was stored if stale or merged is set.
 type enrollResult struct {
-	rows          []experiment.Assignment
-	stale, joined bool
+	rows   []experiment.Assignment // the stored assignments for the runs of the request
+	stale  bool                    // the definitions have changed
+	merged bool                    // the unit's identity has gained an ID
 }
 
 // rowKey is the primary key of assignments and exposures.
@@ -62,78 +62,78 @@ FROM unnest($1::uuid[], $2::int4[], $3::int2[], $4::int8[], $5::timestamptz[])
 ON CONFLICT DO NOTHING
 RETURNING unit_key, run_id`
 
-// This must be a separate statement, because the insert does not see rows that were committed while it ran.
+// readAssignmentsSQL must be a separate statement, because the insert does not see rows that were committed while it ran.
 const readAssignmentsSQL = `
 SELECT unit_key, run_id, treatment, version, assigned_at
 FROM assignment
 WHERE unit_key = ANY ($1::uuid[])`
 
-// flushEnrollments stores the requests that have the newest version in es. Requests with an older version are stale.
-// Requests for the same unit share its rows.
-func (s *Store) flushEnrollments(ctx context.Context, es []enrollRequest) ([]enrollResult, error) {
+// flushEnrollments stores the requests that were computed under the newest version of the definitions in the batch.
+// Requests with an older version are stale. Requests for the same unit share its rows.
+func (s *Store) flushEnrollments(ctx context.Context, requests []enrollRequest) ([]enrollResult, error) {
 	var newest int64
-	for _, e := range es {
+	for _, e := range requests {
 		newest = max(newest, e.version)
 	}
-	all := newEnrollBatch(es, newest)
-	db, err := all.store(ctx, s.db)
+	batch := newEnrollBatch(requests, newest)
+	written, err := batch.store(ctx, s.db)
 	if err != nil {
 		return nil, err
 	}
-	s.metrics.experiments.countEnrollments(db.inserted...)
-	answers := make([]enrollResult, len(es))
-	for i, e := range es {
+	s.metrics.experiments.countEnrollments(written.inserted...)
+	results := make([]enrollResult, len(requests))
+	for i, e := range requests {
 		switch {
-		case db.stale || e.version != all.version:
-			answers[i].stale = true
+		case written.stale || e.version != batch.version:
+			results[i].stale = true
 			continue
-		case e.aliasVersion != nil && (db.joined[e.key] || *e.aliasVersion != all.aliasVersions[e.key]):
-			answers[i].joined = true
+		case e.aliasVersion != nil && (written.merged[e.key] || *e.aliasVersion != batch.aliasVersions[e.key]):
+			results[i].merged = true
 			continue
 		}
-		for _, a := range e.fresh {
-			answers[i].rows = append(answers[i].rows, db.stored[rowKey{e.key, a.RunID}])
+		for _, a := range e.newAssignments {
+			results[i].rows = append(results[i].rows, written.stored[rowKey{e.key, a.RunID}])
 		}
 	}
-	return answers, nil
+	return results, nil
 }
 
 // enrollBatch holds the rows that one transaction stores.
 type enrollBatch struct {
-	version       int64
+	version       int64 // the version of the definitions under which the rows were computed
 	units         map[experiment.UnitKey]experiment.Unit
-	wanted        map[rowKey]experiment.Assignment
-	aliasVersions map[experiment.UnitKey]int64 // the aliasVersion of each unit; empty while no aliases exist
+	pending       map[rowKey]experiment.Assignment // the rows to insert
+	aliasVersions map[experiment.UnitKey]int64     // the aliasVersion of each unit; empty while no aliases exist
 }
 
-// newEnrollBatch collects the requests in es that have the given version.
-func newEnrollBatch(es []enrollRequest, version int64) enrollBatch {
-	all := enrollBatch{
-		version: version, units: map[experiment.UnitKey]experiment.Unit{}, wanted: map[rowKey]experiment.Assignment{},
+// newEnrollBatch collects the requests that were computed under the given version of the definitions.
+func newEnrollBatch(requests []enrollRequest, version int64) enrollBatch {
+	batch := enrollBatch{
+		version: version, units: map[experiment.UnitKey]experiment.Unit{}, pending: map[rowKey]experiment.Assignment{},
 		aliasVersions: map[experiment.UnitKey]int64{},
 	}
-	for _, e := range es {
+	for _, e := range requests {
 		if e.version != version {
 			continue
 		}
-		all.units[e.key] = e.unit
+		batch.units[e.key] = e.unit
 		if e.aliasVersion != nil {
-			all.aliasVersions[e.key] = max(all.aliasVersions[e.key], *e.aliasVersion)
+			batch.aliasVersions[e.key] = max(batch.aliasVersions[e.key], *e.aliasVersion)
 		}
-		for _, a := range e.fresh {
+		for _, a := range e.newAssignments {
 			k := rowKey{e.key, a.RunID}
-			if _, ok := all.wanted[k]; !ok {
-				all.wanted[k] = a
+			if _, ok := batch.pending[k]; !ok {
+				batch.pending[k] = a
 			}
 		}
 	}
-	return all
+	return batch
 }
 
 // enrollBatchResult describes the stored rows after an enrollBatch has been written.
 type enrollBatchResult struct {
 	stored map[rowKey]experiment.Assignment
-	joined map[experiment.UnitKey]bool // units whose identity has gained an ID; nothing was stored for them
+	merged map[experiment.UnitKey]bool // units whose identity has gained an ID; nothing was stored for them
 	stale  bool                        // the definitions have changed; nothing was stored
 
 	inserted []experiment.Assignment // the rows in stored that this transaction inserted
@@ -141,48 +141,48 @@ type enrollBatchResult struct {
 
 // store inserts the batch in one transaction and one round trip, and returns the stored rows. It needs a second round
 // trip only to read rows that already existed.
-func (e enrollBatch) store(ctx context.Context, on DB) (db enrollBatchResult, err error) {
-	units, rows := tables.NewUnits(e.units), newAssignmentColumns(e.wanted)
-	err = on.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		db = enrollBatchResult{stored: make(map[rowKey]experiment.Assignment, len(e.wanted))}
-		insert, args := insertAssignmentsSQL, []any{rows.units, rows.runs, rows.treatments, rows.versions, rows.ats}
+func (e enrollBatch) store(ctx context.Context, db DB) (written enrollBatchResult, err error) {
+	units, rows := tables.NewUnits(e.units), newAssignmentColumns(e.pending)
+	err = db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		written = enrollBatchResult{stored: make(map[rowKey]experiment.Assignment, len(e.pending))}
+		insert, args := insertAssignmentsSQL, []any{rows.units, rows.runs, rows.treatments, rows.versions, rows.times}
 		// The statements of a batch form one transaction, which commits at the end of the batch.
 		var b pgx.Batch
 		b.Queue(tables.GenericPlanSQL)
 		b.Queue(tables.CheckDefinitionsSQL, e.version)
 		if len(e.aliasVersions) > 0 {
-			db.joined = map[experiment.UnitKey]bool{}
-			e.queueAliasCheck(&b, units.Keys, db.joined)
-			insert, args = insertUnjoinedSQL, append(args, e.aliasVersionsOf(rows.units))
+			written.merged = map[experiment.UnitKey]bool{}
+			e.queueAliasCheck(&b, units.Keys, written.merged)
+			insert, args = insertIfUnchangedSQL, append(args, e.aliasVersionsOf(rows.units))
 		}
 		b.Queue(tables.InsertUnitsSQL, units.Keys, units.Types, units.IDs)
 		b.Queue(insert, args...).Query(func(r pgx.Rows) error {
 			var k rowKey
 			_, err := pgx.ForEachRow(r, []any{(*[16]byte)(&k.unit), &k.run}, func() error {
-				db.stored[k] = e.wanted[k]
-				db.inserted = append(db.inserted, db.stored[k])
+				written.stored[k] = e.pending[k]
+				written.inserted = append(written.inserted, written.stored[k])
 				return nil
 			})
 			return err
 		})
 		err := c.SendBatch(ctx, &b).Close()
 		if tables.HasCode(err, tables.CodeStale) {
-			db.stale = true
+			written.stale = true
 			return nil
 		}
-		if err != nil || len(db.stored) == len(e.wanted) {
+		if err != nil || len(written.stored) == len(e.pending) {
 			return err
 		}
-		return readAssignments(ctx, c, e.wanted, db.stored)
+		return readAssignments(ctx, c, e.pending, written.stored)
 	})
-	return db, err
+	return written, err
 }
 
-// readAssignments reads the rows of wanted that are missing from stored and adds them. Another transaction wrote those
-// rows, so the read also waits until the standbys have them.
-func readAssignments(ctx context.Context, c *pgx.Conn, wanted, stored map[rowKey]experiment.Assignment) error {
+// readAssignments reads the rows of pending that are missing from stored, and adds them to stored. Another transaction
+// wrote those rows, so the read also waits until the standbys have them.
+func readAssignments(ctx context.Context, c *pgx.Conn, pending, stored map[rowKey]experiment.Assignment) error {
 	var units [][16]byte
-	for k := range wanted {
+	for k := range pending {
 		if _, ok := stored[k]; !ok { // This includes identities that gained an ID, whose rows are then ignored.
 			units = append(units, k.unit)
 		}
@@ -209,23 +209,23 @@ type assignmentColumns struct {
 	runs       []int32
 	treatments []int16
 	versions   []int64
-	ats        []time.Time
+	times      []time.Time
 }
 
-func newAssignmentColumns(wanted map[rowKey]experiment.Assignment) assignmentColumns {
-	keys := make([]rowKey, 0, len(wanted))
-	for k := range wanted {
+func newAssignmentColumns(pending map[rowKey]experiment.Assignment) assignmentColumns {
+	keys := make([]rowKey, 0, len(pending))
+	for k := range pending {
 		keys = append(keys, k)
 	}
 	slices.SortFunc(keys, compareRowKeys)
 	var c assignmentColumns
 	for _, k := range keys {
-		a := wanted[k]
+		a := pending[k]
 		c.units = append(c.units, k.unit)
 		c.runs = append(c.runs, k.run)
 		c.treatments = append(c.treatments, a.Treatment)
 		c.versions = append(c.versions, a.Version)
-		c.ats = append(c.ats, a.At)
+		c.times = append(c.times, a.At)
 	}
 	return c
 }

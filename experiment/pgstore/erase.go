@@ -12,9 +12,9 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// ForgetUnit erases all IDs of the identity of u and anonymizes its assignments, exposures and events. Reports stay
-// unchanged, but the rows no longer identify anyone. ForgetUnit runs as a change of the definitions, so that no node
-// serves the identity from its cache or enrolls it concurrently.
+// ForgetUnit erases u and all IDs that were merged with u, and anonymizes their assignments, exposures and events. Reports
+// stay unchanged, but the rows no longer identify anyone. ForgetUnit returns the numbers of anonymized rows. It runs as
+// a change of the definitions, so that no node serves the IDs from its cache or enrolls them concurrently.
 func (s *Store) ForgetUnit(ctx context.Context, u experiment.Unit) (experiment.Forgotten, error) {
 	secret := rand.Text()
 	var out experiment.Forgotten
@@ -33,7 +33,7 @@ func (s *Store) ForgetUnit(ctx context.Context, u experiment.Unit) (experiment.F
 		var found experiment.Forgotten
 		var b pgx.Batch
 		for _, id := range ids {
-			queueForget(&b, id, secret, &found)
+			queueErase(&b, id, secret, &found)
 		}
 		err = tx.SendBatch(ctx, &b).Close()
 		// An earlier attempt with an unknown outcome may already have anonymized the rows.
@@ -43,32 +43,33 @@ func (s *Store) ForgetUnit(ctx context.Context, u experiment.Unit) (experiment.F
 		return false, err
 	})
 	if err != nil {
-		return experiment.Forgotten{}, fmt.Errorf("delete a unit: %w", err)
+		return experiment.Forgotten{}, fmt.Errorf("erase a unit: %w", err)
 	}
 	return out, nil
 }
 
-// queueForget replaces the key of one ID with a random key. Rows of one identity or one order stay linked to each
-// other, because reports aggregate by identity and by order.
-func queueForget(b *pgx.Batch, old [16]byte, secret string, found *experiment.Forgotten) {
+// queueErase queues the statements that replace the key of one ID with a random key, and adds the numbers of changed rows
+// to counts. secret salts the hashes of order IDs. Rows of one merged identity or one order stay linked to each other,
+// because reports aggregate by identity and by order.
+func queueErase(b *pgx.Batch, old [16]byte, secret string, counts *experiment.Forgotten) {
 	var anonymous [16]byte
 	_, _ = rand.Read(anonymous[:]) // documented never to fail
-	for _, part := range []struct {
+	for _, update := range []struct {
 		sql   string
 		count *int64
 	}{
-		{`UPDATE assignment SET unit_key = $2 WHERE unit_key = $1`, &found.Assignments},
-		{`UPDATE exposure SET unit_key = $2 WHERE unit_key = $1`, &found.Exposures},
+		{`UPDATE assignment SET unit_key = $2 WHERE unit_key = $1`, &counts.Assignments},
+		{`UPDATE exposure SET unit_key = $2 WHERE unit_key = $1`, &counts.Exposures},
 	} {
-		b.Queue(part.sql, old, anonymous).Exec(func(tag pgconn.CommandTag) error {
-			*part.count += tag.RowsAffected()
+		b.Queue(update.sql, old, anonymous).Exec(func(tag pgconn.CommandTag) error {
+			*update.count += tag.RowsAffected()
 			return nil
 		})
 	}
 	// The order ID is hashed, because the application can trace it to a user.
 	b.Queue(`UPDATE event SET unit_key = $2, order_id = md5(order_id || $3) WHERE unit_key = $1`, old, anonymous, secret).
 		Exec(func(tag pgconn.CommandTag) error {
-			found.Events += tag.RowsAffected()
+			counts.Events += tag.RowsAffected()
 			return nil
 		})
 	b.Queue(`UPDATE assignment_conflict SET unit_key = $2 WHERE unit_key = $1`, old, anonymous)

@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// translateError maps driver errors to domain errors.
+// translateError maps errors of the PostgreSQL driver to the sentinel errors of package experiment.
 func translateError(err error) error {
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):

@@ -9,8 +9,9 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// No index covers the type, so the query reads a bounded number of events and adds the types that
-// PostgreSQL's statistics know to be frequent.
+// eventTypesSQL returns the event types, and whether the list is complete. No index covers the type, so the query reads at
+// most $1 events and adds the types that PostgreSQL's statistics know to be frequent. It omits the types in parentheses,
+// which mark voided events.
 const eventTypesSQL = `
 WITH sample AS (SELECT type, count(*) AS events FROM (SELECT type FROM event LIMIT $1) limited GROUP BY type)
 SELECT ARRAY(
@@ -23,6 +24,7 @@ SELECT ARRAY(
 	ORDER BY type
 ), (SELECT coalesce(sum(events), 0) < $1 FROM sample)`
 
+// eventTypesSample limits the number of events that EventTypes reads.
 const eventTypesSample = 500_000
 
 // EventTypes returns the types of the stored events.

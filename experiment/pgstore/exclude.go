@@ -29,7 +29,7 @@ func (s *Store) ExcludeUnit(ctx context.Context, u experiment.Unit, reason strin
 	})
 }
 
-// IncludeUnit undoes ExcludeUnit for all IDs of the unit's identity.
+// IncludeUnit undoes ExcludeUnit for u and for all IDs that were merged with u.
 func (s *Store) IncludeUnit(ctx context.Context, u experiment.Unit) error {
 	return changeExclusion(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error {
 		_, err := tx.Exec(ctx, `DELETE FROM exclusion WHERE unit_key IN (`+idsOfSQL+`)`, [16]byte(u.Key()))
@@ -46,7 +46,7 @@ func changeExclusion(ctx context.Context, db DB, change func(context.Context, pg
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("change whether a unit counts: %w", err)
+		return fmt.Errorf("change the exclusion of a unit from reports: %w", err)
 	}
 	return nil
 }

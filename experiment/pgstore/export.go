@@ -89,6 +89,7 @@ func (s *Store) ExportEvents(ctx context.Context, f experiment.EventFilter, writ
 
 // longReader is a DB that can run long reads somewhere other than on the primary.
 type longReader interface {
+	// ReadLong is like DB.Read. tables is a comma-separated list of the tables that fn reads.
 	ReadLong(ctx context.Context, tables string, fn func(ctx context.Context, c *pgx.Conn) error) error
 }
 
@@ -112,7 +113,7 @@ func exportPages[Row any](
 			return err
 		})
 		if err != nil {
-			return fmt.Errorf("export: %w", err)
+			return fmt.Errorf("read rows to export: %w", err)
 		}
 		next()
 		if err := write(page); err != nil {

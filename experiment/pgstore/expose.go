@@ -14,14 +14,14 @@ import (
 
 // exposureRequest is a request to record that a unit saw its treatments in some runs.
 type exposureRequest struct {
-	rows []rowKey // the run is 0 if the experiment has no run in the caller's snapshot
-	ats  []time.Time
+	rows  []rowKey    // the run is 0 if the experiment has no run in the caller's snapshot
+	times []time.Time // the exposure time of each row
 
 	overridden []rowKey // the rows for which another experiment overrides a parameter
 }
 
-func newExposureRequest(u experiment.Unit, k unitState, snap *experiment.Snapshot, requests []experiment.ExposureRequest, now time.Time) exposureRequest {
-	var work exposureRequest
+func newExposureRequest(u experiment.Unit, state unitState, snap *experiment.Snapshot, requests []experiment.ExposureRequest, now time.Time) exposureRequest {
+	var request exposureRequest
 	key := u.Key()
 	for _, r := range requests {
 		run, _ := snap.Run(r.Experiment)
@@ -29,12 +29,12 @@ func newExposureRequest(u experiment.Unit, k unitState, snap *experiment.Snapsho
 		if at.After(now) {
 			at = now
 		}
-		work.rows, work.ats = append(work.rows, rowKey{k.holder(key, run), run}), append(work.ats, at)
-		if snap.Overridden(r.Experiment, u, k.known, now) {
-			work.overridden = append(work.overridden, work.rows[len(work.rows)-1])
+		request.rows, request.times = append(request.rows, rowKey{state.assignmentKey(key, run), run}), append(request.times, at)
+		if snap.Overridden(r.Experiment, u, state.known, now) {
+			request.overridden = append(request.overridden, request.rows[len(request.rows)-1])
 		}
 	}
-	return work
+	return request
 }
 
 // matchesRuns reports whether e names the runs that snap has for the requests.
@@ -67,7 +67,7 @@ func (s *Store) Expose(
 ) ([]experiment.ExposureResult, error) {
 	results, err := s.exposeUnit(ctx, u, requests)
 	if err != nil {
-		return nil, fmt.Errorf("confirm exposures: %w", err)
+		return nil, fmt.Errorf("record exposures: %w", err)
 	}
 	for _, r := range results {
 		s.metrics.experiments.countExposure(r)
@@ -93,7 +93,7 @@ func exposeWithSnapshot(
 	now := s.timestamp()
 	skipCache := false
 	for {
-		k, current, err := stateForExposure(ctx, s, u.Key(), snap, requests, skipCache)
+		state, current, err := stateForExposure(ctx, s, u.Key(), snap, requests, skipCache)
 		if err != nil {
 			return nil, err
 		}
@@ -103,8 +103,8 @@ func exposeWithSnapshot(
 			}
 			continue
 		}
-		work := newExposureRequest(u, k, snap, requests, now)
-		found, err := s.exposures.submit(ctx, work, len(requests))
+		request := newExposureRequest(u, state, snap, requests, now)
+		found, err := s.exposures.submit(ctx, request, len(requests))
 		if err != nil {
 			return nil, err
 		}
@@ -119,13 +119,13 @@ func exposeWithSnapshot(
 		if snap, err = s.refresh(ctx, snap.Version()); err != nil {
 			return nil, err
 		}
-		if work.matchesRuns(snap, requests) {
+		if request.matchesRuns(snap, requests) {
 			return results, nil
 		}
 	}
 }
 
-// fill sets the results, except those that an earlier attempt has confirmed.
+// fill copies the outcomes into results. It keeps the results that an earlier attempt has confirmed.
 func (found exposureResult) fill(results []experiment.ExposureResult, snap *experiment.Snapshot, requests []experiment.ExposureRequest) {
 	for i, r := range requests {
 		if results[i].Outcome == experiment.ExposureConfirmed {
@@ -142,20 +142,22 @@ func isNotAssigned(r experiment.ExposureResult) bool {
 	return r.Outcome == experiment.ExposureNotAssigned
 }
 
-// stateForExposure returns the unit's stored data if the exposure depends on it: an assignment may belong to another ID
-// of the identity, or another experiment may override a parameter. skipCache forces a read from the database.
+// stateForExposure returns the unit's stored data if the exposure depends on that data: an assignment may belong to an ID
+// that was merged with the unit, or another experiment may override a parameter. skipCache forces a read from the
+// database. If current is false, the definitions have changed and the data must not be used.
 func stateForExposure(
 	ctx context.Context, s *Store, key experiment.UnitKey, snap *experiment.Snapshot, requests []experiment.ExposureRequest, skipCache bool,
-) (k unitState, current bool, err error) {
+) (state unitState, current bool, err error) {
 	// Another node may have enrolled the unit in an overriding experiment since the unit was cached.
-	rivals := slices.ContainsFunc(requests, func(r experiment.ExposureRequest) bool { return snap.HasRivals(r.Experiment) })
-	if !snap.Aliased() && !rivals {
+	mayBeOverridden := slices.ContainsFunc(requests, func(r experiment.ExposureRequest) bool { return snap.HasRivals(r.Experiment) })
+	if !snap.Aliased() && !mayBeOverridden {
 		return unitState{}, true, nil
 	}
-	return s.loadUnit(ctx, key, cachePeriod{snap.Version(), snap.Generation(s.now())}, skipCache || rivals)
+	return s.loadUnit(ctx, key, cachePeriod{snap.Version(), snap.Generation(s.now())}, skipCache || mayBeOverridden)
 }
 
-// LIMIT forces one index lookup per row, which a plain join would not guarantee.
+// toExposeSQL selects the requested exposures that have an assignment, with a time no earlier than the assignment. LIMIT
+// forces one index lookup per row, which a plain join would not guarantee.
 const toExposeSQL = `
 SELECT e.unit_key, e.run_id, greatest(e.exposed_at, a.assigned_at)
 FROM unnest($1::uuid[], $2::int4[], $3::timestamptz[]) AS e (unit_key, run_id, exposed_at)
@@ -168,7 +170,9 @@ INSERT INTO exposure (unit_key, run_id, exposed_at)` + toExposeSQL + `
 ON CONFLICT DO NOTHING
 RETURNING unit_key, run_id`
 
-// Only the first exposure decides whether a unit is excluded, because returning may depend on the treatment.
+// insertOverriddenSQL is insertExposuresSQL, and also excludes from reports the units in $4 and $5, for which another
+// experiment overrides a parameter. Only the first exposure decides whether a unit is excluded, because whether a user
+// returns may depend on the treatment.
 const insertOverriddenSQL = `
 WITH exposed AS (` + insertExposuresSQL + `
 ), left_out AS (
@@ -179,7 +183,7 @@ WITH exposed AS (` + insertExposuresSQL + `
 )
 SELECT unit_key, run_id FROM exposed`
 
-// A retry recognizes the rows of the first attempt by their exposure time.
+// readOwnExposuresSQL lets a retry recognize the rows of the first attempt by their exposure time.
 const readOwnExposuresSQL = `
 SELECT unit_key, run_id
 FROM exposure
@@ -193,38 +197,38 @@ WHERE unit_key = ANY ($1::uuid[])`
 // flushExposures stores the exposures in one transaction and reads them all back, because most were already recorded.
 // The result "not assigned" also needs a confirmed commit. Clients do not retry after that result, so it must not come
 // from a primary that has been replaced without noticing.
-func (s *Store) flushExposures(ctx context.Context, es []exposureRequest) ([]exposureResult, error) {
-	first := map[rowKey]time.Time{}
+func (s *Store) flushExposures(ctx context.Context, requests []exposureRequest) ([]exposureResult, error) {
+	earliest := map[rowKey]time.Time{}
 	var overridden []rowKey
-	for _, e := range es {
+	for _, e := range requests {
 		overridden = append(overridden, e.overridden...)
 		for i, k := range e.rows {
-			if at, ok := first[k]; !ok || e.ats[i].Before(at) {
-				first[k] = e.ats[i]
+			if at, ok := earliest[k]; !ok || e.times[i].Before(at) {
+				earliest[k] = e.times[i]
 			}
 		}
 	}
-	db, err := insertExposures(ctx, s.db, first, overridden)
+	written, err := insertExposures(ctx, s.db, earliest, overridden)
 	if err != nil {
 		return nil, err
 	}
-	answers := make([]exposureResult, len(es))
-	for i, e := range es {
-		answers[i].version = db.version
+	results := make([]exposureResult, len(requests))
+	for i, e := range requests {
+		results[i].version = written.version
 		for _, k := range e.rows {
-			at, ok := db.stored[k]
+			at, ok := written.stored[k]
 			o := runExposure{experiment.ExposureNotAssigned, at}
 			switch {
-			case db.inserted[k]:
+			case written.inserted[k]:
 				o.outcome = experiment.ExposureConfirmed
-				delete(db.inserted, k) // Only the first request gets "confirmed", and the others get "already".
+				delete(written.inserted, k) // Only the first request gets "confirmed", and the others get "already".
 			case ok:
 				o.outcome = experiment.ExposureAlready
 			}
-			answers[i].runs = append(answers[i].runs, o)
+			results[i].runs = append(results[i].runs, o)
 		}
 	}
-	return answers, nil
+	return results, nil
 }
 
 // exposureRows holds the stored exposures of some units after an insert.
@@ -234,35 +238,37 @@ type exposureRows struct {
 	stored   map[rowKey]time.Time
 }
 
-func insertExposures(ctx context.Context, on DB, first map[rowKey]time.Time, overridden []rowKey) (exposureRows, error) {
-	keys := make([]rowKey, 0, len(first))
-	for k := range first {
+// insertExposures stores the exposures in earliest, which holds the earliest reported time of each row. Reports exclude
+// the units in overridden, if this exposure is their first.
+func insertExposures(ctx context.Context, db DB, earliest map[rowKey]time.Time, overridden []rowKey) (exposureRows, error) {
+	keys := make([]rowKey, 0, len(earliest))
+	for k := range earliest {
 		keys = append(keys, k)
 	}
 	slices.SortFunc(keys, compareRowKeys)
-	units, runs, ats := make([][16]byte, len(keys)), make([]int32, len(keys)), make([]time.Time, len(keys))
+	units, runs, times := make([][16]byte, len(keys)), make([]int32, len(keys)), make([]time.Time, len(keys))
 	for i, k := range keys {
-		units[i], runs[i], ats[i] = k.unit, k.run, first[k]
+		units[i], runs[i], times[i] = k.unit, k.run, earliest[k]
 	}
-	insert, args := insertExposuresSQL, []any{units, runs, ats}
+	insert, args := insertExposuresSQL, []any{units, runs, times}
 	if len(overridden) > 0 {
-		of, in := make([][16]byte, len(overridden)), make([]int32, len(overridden))
+		overriddenUnits, overriddenRuns := make([][16]byte, len(overridden)), make([]int32, len(overridden))
 		for i, k := range overridden {
-			of[i], in[i] = k.unit, k.run
+			overriddenUnits[i], overriddenRuns[i] = k.unit, k.run
 		}
-		insert, args = insertOverriddenSQL, append(args, of, in)
+		insert, args = insertOverriddenSQL, append(args, overriddenUnits, overriddenRuns)
 	}
-	var db exposureRows
+	var written exposureRows
 	tries := 0
-	err := on.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		db = exposureRows{inserted: map[rowKey]bool{}, stored: map[rowKey]time.Time{}}
+	err := db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		written = exposureRows{inserted: map[rowKey]bool{}, stored: map[rowKey]time.Time{}}
 		var b pgx.Batch
 		b.Queue(tables.GenericPlanSQL)
-		b.Queue(versionSQL).QueryRow(func(r pgx.Row) error { return r.Scan(&db.version) })
+		b.Queue(versionSQL).QueryRow(func(r pgx.Row) error { return r.Scan(&written.version) })
 		inserted := func(r pgx.Rows) error {
 			var k rowKey
 			_, err := pgx.ForEachRow(r, []any{(*[16]byte)(&k.unit), &k.run}, func() error {
-				db.inserted[k] = true
+				written.inserted[k] = true
 				return nil
 			})
 			return err
@@ -270,18 +276,18 @@ func insertExposures(ctx context.Context, on DB, first map[rowKey]time.Time, ove
 		b.Queue(insert, args...).Query(inserted)
 		b.Queue(tables.AwaitStandbysIfUnwrittenSQL)
 		if tries++; tries > 1 {
-			b.Queue(readOwnExposuresSQL, units, runs, ats).Query(inserted)
+			b.Queue(readOwnExposuresSQL, units, runs, times).Query(inserted)
 		}
 		b.Queue(readExposuresSQL, units).Query(func(r pgx.Rows) error {
 			var k rowKey
 			var at time.Time
 			_, err := pgx.ForEachRow(r, []any{(*[16]byte)(&k.unit), &k.run, &at}, func() error {
-				db.stored[k] = at.UTC()
+				written.stored[k] = at.UTC()
 				return nil
 			})
 			return err
 		})
 		return c.SendBatch(ctx, &b).Close()
 	})
-	return db, err
+	return written, err
 }

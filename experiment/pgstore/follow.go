@@ -15,11 +15,11 @@ import (
 
 const (
 	pollInterval   = 500 * time.Millisecond // limits the delay of a change whose notification is lost
-	listenInterval = time.Second            // delay before reconnecting, which spares a newly promoted primary
+	listenInterval = time.Second            // the delay before reconnecting, which limits the load on a newly promoted primary
 )
 
-// Definitions returns the snapshot from which the store currently serves requests. It loads the first
-// snapshot if necessary.
+// Definitions returns the snapshot of the layers, domains, segments and experiments from which the store currently serves
+// requests. It loads the first snapshot if necessary.
 func (s *Store) Definitions(ctx context.Context) (*experiment.Snapshot, error) {
 	if snap := s.snapshot.Load(); snap != nil {
 		return snap, nil
@@ -100,7 +100,7 @@ func (s *Store) loadSnapshot(ctx context.Context) (*experiment.Snapshot, error) 
 		snap, err = s.compiler.snapshot(d)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("load definitions: %w", err)
+		return nil, fmt.Errorf("load the experiment definitions: %w", err)
 	}
 	return snap, nil
 }
@@ -141,9 +141,9 @@ func (s *Store) followDefinitions(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil && !failing:
-			s.log.WarnContext(ctx, "definitions cannot be checked", "error", err)
+			s.log.WarnContext(ctx, "cannot check the experiment definitions for changes; retrying", "error", err)
 		case err == nil && failing:
-			s.log.InfoContext(ctx, "definitions are followed again")
+			s.log.InfoContext(ctx, "checking the experiment definitions for changes works again")
 		}
 		failing = err != nil
 		select {
@@ -155,8 +155,8 @@ func (s *Store) followDefinitions(ctx context.Context) error {
 	}
 }
 
-// pollChanges reloads the definitions if their version has changed, and invalidates the cached identities that have
-// gained an ID.
+// pollChanges reloads the definitions if their version has changed, and invalidates the cached units that were merged
+// with another ID.
 func (s *Store) pollChanges(ctx context.Context) error {
 	snap, err := s.Definitions(ctx)
 	if err != nil {
@@ -167,7 +167,7 @@ func (s *Store) pollChanges(ctx context.Context) error {
 		return c.QueryRow(ctx, versionSQL).Scan(&version)
 	})
 	if err != nil {
-		return fmt.Errorf("read the version of definitions: %w", err)
+		return fmt.Errorf("read the version of the experiment definitions: %w", err)
 	}
 	if version != snap.Version() {
 		if snap, err = s.refresh(ctx, snap.Version()); err != nil {
@@ -195,7 +195,7 @@ func (s *Store) listenUntil(ctx context.Context, notified chan<- struct{}) {
 		if ctx.Err() != nil {
 			return
 		}
-		s.log.DebugContext(ctx, "lost the notifications of definitions", "error", err)
+		s.log.DebugContext(ctx, "lost the connection that listens for changes of the experiment definitions; reconnecting", "error", err)
 		select {
 		case <-ctx.Done():
 		case <-time.After(listenInterval):

@@ -18,7 +18,8 @@ ON CONFLICT (unit_key, experiment_id) DO UPDATE SET treatment = excluded.treatme
 // The unit's ID is stored so that testers can be listed.
 const insertTesterUnitSQL = `INSERT INTO unit (key, type, id) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`
 
-// A unit that has seen two treatments is excluded from reports.
+// excludeForcedSQL excludes a new tester from the reports of the runs in which the tester or a merged ID already has an
+// assignment, because the unit may have seen two treatments.
 const excludeForcedSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key)
 SELECT run_id, unit_key FROM assignment
@@ -40,7 +41,7 @@ func (s *Store) ForceTreatment(ctx context.Context, key string, u experiment.Uni
 			return false, err
 		}
 		if !slices.ContainsFunc(e.Treatments, func(o experiment.Treatment) bool { return o.Key == treatment }) {
-			return false, &experiment.InvalidError{Field: "treatment", Reason: fmt.Sprintf("%s has no treatment %q", key, treatment)}
+			return false, &experiment.InvalidError{Field: "treatment", Reason: fmt.Sprintf("the experiment %s has no treatment %q", key, treatment)}
 		}
 		if err := requireTargetingSupport(ctx, tx); err != nil {
 			return false, err
@@ -52,7 +53,7 @@ func (s *Store) ForceTreatment(ctx context.Context, key string, u experiment.Uni
 		return false, tx.SendBatch(ctx, &b).Close()
 	})
 	if err != nil {
-		return fmt.Errorf("try a treatment of %q: %w", key, err)
+		return fmt.Errorf("change a tester of experiment %q: %w", key, err)
 	}
 	return nil
 }
@@ -78,7 +79,7 @@ func excludePreviewed(ctx context.Context, db DB, u experiment.Unit, runs []int3
 func (s *Store) PreviewTreatment(ctx context.Context, key, treatment string, expires time.Time) (string, error) {
 	snap, err := s.refresh(ctx, 0) // Another node may have just created the experiment.
 	if err != nil {
-		return "", fmt.Errorf("preview %q: %w", key, err)
+		return "", fmt.Errorf("create a preview token for experiment %q: %w", key, err)
 	}
 	return snap.Preview(key, treatment, expires)
 }

@@ -10,14 +10,15 @@ import (
 	"github.com/xpd-platform/xpd/internal/dbtrace"
 )
 
-// maxFlush limits the units or events in one transaction.
+// maxFlush limits the number of units or events in one transaction.
 const maxFlush = 1000
 
-var errStopped = errors.New("the store has stopped")
+var errStopped = errors.New("the experiment store has stopped")
 
-// group is an adaptive group commit. Requests wait in a queue. One goroutine takes all waiting requests, up to
-// maxFlush, and responds to each after flush has returned. Two flushing goroutines were slower at every load, because
-// the flushes got smaller but not faster.
+// group is an adaptive group commit for requests of type Q with results of type A. Requests wait in a queue. One goroutine
+// takes all waiting requests, up to a total cost of maxFlush, and responds to each after flush has returned. The cost of
+// a request is its number of units or events. A second flushing goroutine would be slower at every load, because the
+// flushes get smaller but not faster.
 type group[Q, A any] struct {
 	// flush returns one result per request, in order. An error fails all requests.
 	flush   func(ctx context.Context, qs []Q) ([]A, error)
@@ -30,19 +31,19 @@ type group[Q, A any] struct {
 	stopped chan struct{}
 
 	// These fields are for monitoring only.
-	active   atomic.Int64 // requests that are queued or being flushed
-	flushing atomic.Int64 // requests in the current flush
-	errand   dbtrace.Errand
+	active   atomic.Int64   // requests that are queued or being flushed
+	flushing atomic.Int64   // requests in the current flush
+	span     dbtrace.Errand // traces the database work of the current flush
 }
 
 // queuedRequest is one request in the queue.
 type queuedRequest[Q, A any] struct {
-	request  Q
-	cost     int64 // its number of units or events, at least 1
-	since    time.Time
-	canceled <-chan struct{}     // closed when the caller stops waiting
-	answer   chan flushResult[A] // buffered, so that the flusher never blocks
-	watch    *dbtrace.Stopwatch
+	request   Q
+	cost      int64               // its number of units or events, at least 1
+	queuedAt  time.Time           // when the request was queued
+	canceled  <-chan struct{}     // closed when the caller stops waiting
+	result    chan flushResult[A] // buffered, so that the flusher never blocks
+	stopwatch *dbtrace.Stopwatch  // records the latency breakdown of the request; may be nil
 }
 
 type flushResult[A any] struct {
@@ -60,40 +61,40 @@ func newGroup[Q, A any](s *Store, name string, limit int64, flush func(context.C
 		metrics: s.metrics.group(name),
 		queue:   make(chan *queuedRequest[Q, A], limit),
 		stopped: make(chan struct{}),
-		errand:  dbtrace.Errand{Name: "the " + name + " queue"},
+		span:    dbtrace.Errand{Name: "the " + name + " queue"},
 	}
 }
 
 // submit queues a request and returns its result once that is durable. It returns experiment.ErrOverloaded immediately
 // if the queue is full.
 func (g *group[Q, A]) submit(ctx context.Context, request Q, cost int) (A, error) {
-	var none A
+	var zero A
 	w := &queuedRequest[Q, A]{
-		request: request, cost: int64(cost), since: g.now(), canceled: ctx.Done(), answer: make(chan flushResult[A], 1),
-		watch: dbtrace.StopwatchOf(ctx),
+		request: request, cost: int64(cost), queuedAt: g.now(), canceled: ctx.Done(), result: make(chan flushResult[A], 1),
+		stopwatch: dbtrace.StopwatchOf(ctx),
 	}
 	if g.pending.Add(w.cost) > g.limit {
 		g.pending.Add(-w.cost)
 		g.metrics.overloaded.Inc()
-		return none, experiment.ErrOverloaded
+		return zero, experiment.ErrOverloaded
 	}
 	g.active.Add(1)
 	defer g.active.Add(-1)
 	g.queue <- w
 	select {
-	case a := <-w.answer:
+	case a := <-w.result:
 		return a.value, a.err
 	case <-ctx.Done():
-		return none, ctx.Err()
+		return zero, ctx.Err()
 	case <-g.stopped:
-		return none, errStopped
+		return zero, errStopped
 	}
 }
 
 // run flushes until ctx ends.
 func (g *group[Q, A]) run(ctx context.Context) error {
 	defer close(g.stopped)
-	ctx = dbtrace.With(ctx, &g.errand)
+	ctx = dbtrace.With(ctx, &g.span)
 	for {
 		select {
 		case <-ctx.Done():
@@ -132,7 +133,7 @@ func (g *group[Q, A]) flushBatch(ctx context.Context, batch []*queuedRequest[Q, 
 			continue
 		default:
 		}
-		g.metrics.wait.Observe(start.Sub(w.since).Seconds())
+		g.metrics.wait.Observe(start.Sub(w.queuedAt).Seconds())
 		live = append(live, w)
 		requests = append(requests, w.request)
 		size += w.cost
@@ -141,17 +142,17 @@ func (g *group[Q, A]) flushBatch(ctx context.Context, batch []*queuedRequest[Q, 
 		return
 	}
 	g.flushing.Store(int64(len(live)))
-	answers, err := g.flush(ctx, requests)
+	results, err := g.flush(ctx, requests)
 	g.flushing.Store(0)
 	g.metrics.size.Observe(float64(size))
 	end := g.now()
 	g.metrics.duration.Observe(end.Sub(start).Seconds())
 	for i, w := range live {
-		w.watch.Add(dbtrace.Trip{Queued: w.since, Taken: start, Connected: g.errand.Connected(start), Ended: end})
+		w.stopwatch.Add(dbtrace.Trip{Queued: w.queuedAt, Taken: start, Connected: g.span.Connected(start), Ended: end})
 		if err != nil {
-			w.answer <- flushResult[A]{err: err}
+			w.result <- flushResult[A]{err: err}
 			continue
 		}
-		w.answer <- flushResult[A]{value: answers[i]}
+		w.result <- flushResult[A]{value: results[i]}
 	}
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// maxHistory limits the events that UnitHistory returns.
+// maxHistory limits the number of events that UnitHistory returns.
 const maxHistory = 1000
 
-// maxWholeHistory limits the events that WholeHistory returns. No real user has that many.
-const maxWholeHistory = 100_000
+// maxFullHistory limits the number of events that WholeHistory returns. No real user has that many events.
+const maxFullHistory = 100_000
 
 // assignmentsOfSQL also lists assignments of experiments that have ended long ago.
 const assignmentsOfSQL = `
@@ -43,13 +43,13 @@ func (s *Store) UnitHistory(ctx context.Context, u experiment.Unit) (experiment.
 	return readHistory(ctx, s.db, u, maxHistory)
 }
 
-// WholeHistory is UnitHistory with all events.
+// WholeHistory is UnitHistory with all events instead of the recent events, up to a limit of 100,000.
 func (s *Store) WholeHistory(ctx context.Context, u experiment.Unit) (experiment.History, error) {
-	return readHistory(ctx, s.db, u, maxWholeHistory)
+	return readHistory(ctx, s.db, u, maxFullHistory)
 }
 
-// personOfSQL lists the IDs of a merged identity. It returns no rows for a unit without aliases.
-const personOfSQL = `
+// mergedIDsSQL lists the IDs of a merged identity, with the canonical ID first. It returns no rows for a unit without aliases.
+const mergedIDsSQL = `
 SELECT u.type, u.id
 FROM alias m
 JOIN alias o ON o.person = m.person
@@ -57,17 +57,17 @@ JOIN unit u ON u.key = o.unit_key
 WHERE m.unit_key = $1
 ORDER BY o.unit_key <> o.person, u.id`
 
-func readHistory(ctx context.Context, db DB, u experiment.Unit, events int) (experiment.History, error) {
+func readHistory(ctx context.Context, db DB, u experiment.Unit, maxEvents int) (experiment.History, error) {
 	var h experiment.History
 	err := db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		h = experiment.History{Unit: u, Assignments: []experiment.PastAssignment{}, Events: []experiment.Event{}}
 		var b pgx.Batch
 		b.Queue(tables.ByKeySQL)
-		b.Queue(personOfSQL, [16]byte(u.Key())).Query(func(r pgx.Rows) (err error) {
+		b.Queue(mergedIDsSQL, [16]byte(u.Key())).Query(func(r pgx.Rows) (err error) {
 			h.IDs, err = pgx.AppendRows(h.IDs, r, pgx.RowToStructByPos[experiment.Unit]) // nil for a unit without aliases
 			return err
 		})
-		queueHistory(&b, u, events, &h)
+		queueHistory(&b, u, maxEvents, &h)
 		queueAttributes(&b, u, &h.Attributes)
 		if err := c.SendBatch(ctx, &b).Close(); err != nil || len(h.IDs) == 0 {
 			return err
@@ -76,36 +76,36 @@ func readHistory(ctx context.Context, db DB, u experiment.Unit, events int) (exp
 		b.Queue(tables.ByKeySQL)
 		for _, id := range h.IDs {
 			if id != u {
-				queueHistory(&b, id, events, &h)
+				queueHistory(&b, id, maxEvents, &h)
 			}
 		}
 		return c.SendBatch(ctx, &b).Close()
 	})
 	if err != nil {
-		return experiment.History{}, fmt.Errorf("history of a unit: %w", err)
+		return experiment.History{}, fmt.Errorf("read the history of a unit: %w", err)
 	}
 	if len(h.IDs) > 0 {
 		slices.SortStableFunc(h.Assignments, func(a, b experiment.PastAssignment) int { return b.AssignedAt.Compare(a.AssignedAt) })
 		slices.SortStableFunc(h.Events, func(a, b experiment.Event) int { return b.OccurredAt.Compare(a.OccurredAt) })
 	}
-	if len(h.Events) > events {
-		for _, e := range h.Events[events:] {
+	if len(h.Events) > maxEvents {
+		for _, e := range h.Events[maxEvents:] {
 			delete(h.Received, e.ID)
 		}
-		h.Events, h.MoreEvents = h.Events[:events], true
+		h.Events, h.MoreEvents = h.Events[:maxEvents], true
 	}
 	return h, nil
 }
 
 // queueHistory queues the queries that add the assignments, events and exclusion of one ID to h.
-func queueHistory(b *pgx.Batch, u experiment.Unit, events int, h *experiment.History) {
+func queueHistory(b *pgx.Batch, u experiment.Unit, maxEvents int, h *experiment.History) {
 	key := [16]byte(u.Key())
 	b.Queue(assignmentsOfSQL, key).Query(func(r pgx.Rows) error {
 		found, err := pgx.CollectRows(r, func(r pgx.CollectableRow) (experiment.PastAssignment, error) { return scanAssignment(r, u) })
 		h.Assignments = append(h.Assignments, found...)
 		return err
 	})
-	b.Queue(eventsOfSQL, key, events+1).Query(func(r pgx.Rows) error {
+	b.Queue(eventsOfSQL, key, maxEvents+1).Query(func(r pgx.Rows) error {
 		found, err := pgx.CollectRows(r, func(r pgx.CollectableRow) (experiment.Event, error) { return scanEvent(r, u, h) })
 		h.Events = append(h.Events, found...)
 		return err

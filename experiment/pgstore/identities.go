@@ -11,11 +11,11 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// identity holds the alias data of a merged identity.
+// identity holds the alias data of a merged identity, which is a set of IDs that belong to one user.
 type identity struct {
-	canonical experiment.UnitKey           // the ID under which new rows are written
-	changed   int64                        // changes whenever the identity gains an ID
-	holders   map[int32]experiment.UnitKey // by run, the ID that has the winning assignment
+	canonical      experiment.UnitKey           // the ID under which new rows are written; the column alias.person
+	aliasVersion   int64                        // the ID of the last transaction that changed the identity; the column alias.changed
+	assignmentKeys map[int32]experiment.UnitKey // by run, the ID with the earliest assignment, which applies to all IDs
 }
 
 // idsOfSQL returns all IDs of the identity that includes $1.
@@ -24,7 +24,7 @@ SELECT $1::uuid AS unit_key
 UNION
 SELECT o.unit_key FROM alias m JOIN alias o ON o.person = m.person WHERE m.unit_key = $1`
 
-const lookUpPeopleSQL = `
+const lookUpIdentitiesSQL = `
 SELECT m.unit_key, p.unit_key, p.changed, u.type, u.id, o.unit_key
 FROM alias m
 JOIN alias p ON p.unit_key = m.person
@@ -40,16 +40,17 @@ type foundIdentity struct {
 	ids  []experiment.UnitKey
 }
 
-func queuePeople(b *pgx.Batch, keys []experiment.UnitKey, people map[experiment.UnitKey]*foundIdentity) {
-	b.Queue(lookUpPeopleSQL, tables.UUIDs(keys)).Query(func(r pgx.Rows) error {
-		var asked, canonical, id [16]byte
-		var changed int64
+// queueIdentities queues a query that adds the identity of each key to identities. A key without aliases gets no entry.
+func queueIdentities(b *pgx.Batch, keys []experiment.UnitKey, identities map[experiment.UnitKey]*foundIdentity) {
+	b.Queue(lookUpIdentitiesSQL, tables.UUIDs(keys)).Query(func(r pgx.Rows) error {
+		var requested, canonical, id [16]byte
+		var aliasVersion int64
 		var unit experiment.Unit
-		_, err := pgx.ForEachRow(r, []any{&asked, &canonical, &changed, &unit.Type, &unit.ID, &id}, func() error {
-			p := people[asked]
+		_, err := pgx.ForEachRow(r, []any{&requested, &canonical, &aliasVersion, &unit.Type, &unit.ID, &id}, func() error {
+			p := identities[requested]
 			if p == nil {
-				p = &foundIdentity{identity: identity{canonical: canonical, changed: changed}, unit: unit}
-				people[asked] = p
+				p = &foundIdentity{identity: identity{canonical: canonical, aliasVersion: aliasVersion}, unit: unit}
+				identities[requested] = p
 			}
 			p.ids = append(p.ids, id)
 			return nil
@@ -60,23 +61,23 @@ func queuePeople(b *pgx.Batch, keys []experiment.UnitKey, people map[experiment.
 
 // mergedState combines the stored data of all IDs of the identity.
 func (p *foundIdentity) mergedState(byUnit map[experiment.UnitKey]*experiment.Known) unitState {
-	who := p.identity
-	who.holders = map[int32]experiment.UnitKey{}
-	standing := map[int32]experiment.Assignment{}
-	var all []experiment.Known
+	merged := p.identity
+	merged.assignmentKeys = map[int32]experiment.UnitKey{}
+	earliest := map[int32]experiment.Assignment{}
+	var states []experiment.Known
 	for _, id := range p.ids {
 		k := byUnit[id]
 		if k == nil {
 			continue
 		}
-		all = append(all, *k)
+		states = append(states, *k)
 		for _, a := range k.Assignments {
-			if first, ok := standing[a.RunID]; !ok || experiment.CompareAge(a, first) < 0 {
-				standing[a.RunID], who.holders[a.RunID] = a, id
+			if first, ok := earliest[a.RunID]; !ok || experiment.CompareAge(a, first) < 0 {
+				earliest[a.RunID], merged.assignmentKeys[a.RunID] = a, id
 			}
 		}
 	}
-	return unitState{known: experiment.KnownOf(p.unit, all), identity: &who}
+	return unitState{known: experiment.KnownOf(p.unit, states), identity: &merged}
 }
 
 // canonical returns the key under which new rows of the unit are written.
@@ -87,10 +88,10 @@ func (k unitState) canonical(unit experiment.UnitKey) experiment.UnitKey {
 	return k.identity.canonical
 }
 
-// holder returns the key under which the unit's assignment in a run is stored, or would be stored.
-func (k unitState) holder(unit experiment.UnitKey, run int32) experiment.UnitKey {
+// assignmentKey returns the key under which the unit's assignment in a run is stored, or would be stored.
+func (k unitState) assignmentKey(unit experiment.UnitKey, run int32) experiment.UnitKey {
 	if k.identity != nil {
-		if id, ok := k.identity.holders[run]; ok {
+		if id, ok := k.identity.assignmentKeys[run]; ok {
 			return id
 		}
 	}
@@ -102,18 +103,19 @@ type aliasFollower struct {
 	db    DB
 	cache cache
 
-	// The last poll saw this server start time and this transaction snapshot. Transaction IDs are comparable only
-	// within one server.
-	server time.Time
-	seen   string
+	// These fields hold the server's start time and the transaction snapshot at the last poll. Transaction IDs are
+	// comparable only within one server.
+	serverStart time.Time
+	txSnapshot  string
 }
 
 const (
-	seenSQL = `SELECT pg_postmaster_start_time(), pg_current_snapshot()::text`
+	serverSnapshotSQL = `SELECT pg_postmaster_start_time(), pg_current_snapshot()::text`
 
-	// A transaction may get its ID long before it commits, so the query tests visibility in the previous snapshot. A
-	// restored database may contain IDs from another server that are still in the future here.
-	joinedSinceSQL = seenSQL + `, ARRAY(
+	// mergedSinceSQL also returns the IDs of the identities that have changed since the snapshot $1. A transaction may get
+	// its ID long before it commits, so the query tests visibility in that snapshot. A restored database may contain
+	// transaction IDs from another server that are still in the future here.
+	mergedSinceSQL = serverSnapshotSQL + `, ARRAY(
 	SELECT o.unit_key
 	FROM alias c
 	JOIN alias o ON o.person = c.person
@@ -126,23 +128,23 @@ const (
 // poll invalidates the identities that changed since the last call, or the whole cache if the server has changed. Only
 // one goroutine may call it.
 func (f *aliasFollower) poll(ctx context.Context) error {
-	var server time.Time
-	var seen string
-	var joined [][16]byte
+	var serverStart time.Time
+	var txSnapshot string
+	var mergedIDs [][16]byte
 	err := f.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		if f.seen == "" {
-			return c.QueryRow(ctx, seenSQL).Scan(&server, &seen)
+		if f.txSnapshot == "" {
+			return c.QueryRow(ctx, serverSnapshotSQL).Scan(&serverStart, &txSnapshot)
 		}
-		return c.QueryRow(ctx, joinedSinceSQL, f.seen).Scan(&server, &seen, &joined)
+		return c.QueryRow(ctx, mergedSinceSQL, f.txSnapshot).Scan(&serverStart, &txSnapshot, &mergedIDs)
 	})
 	if err != nil {
-		return fmt.Errorf("look for new ids of people: %w", err)
+		return fmt.Errorf("check for newly merged IDs: %w", err)
 	}
-	if server.Equal(f.server) {
-		f.cache.invalidate(joined)
+	if serverStart.Equal(f.serverStart) {
+		f.cache.invalidate(mergedIDs)
 	} else {
 		f.cache.invalidateAll()
 	}
-	f.server, f.seen = server, seen
+	f.serverStart, f.txSnapshot = serverStart, txSnapshot
 	return nil
 }

@@ -8,10 +8,10 @@ import (
 )
 
 type (
-	// Feeding stores the valid rows of feeds, in transactions that also record the feed's progress.
+	// Feeding stores the valid rows of feeds (scheduled imports), in transactions that also record the feed's progress.
 	Feeding = imports.Feeds
-	// Around runs in the transaction of a feed's part, and calls store unless an earlier attempt has committed.
-	// It must write something, so that the commit waits for the standbys.
+	// Around is a callback that wraps the storing of one part of a feed's file. It runs in the part's transaction, and calls
+	// store unless an earlier attempt has committed. It must write something, so that the commit waits for the standbys.
 	Around = imports.Around
 	// EventFile describes the file that a batch of events comes from.
 	EventFile = imports.EventFile
@@ -21,7 +21,7 @@ type (
 func (s *Store) Feeding() Feeding { return s.imports.Feeds() }
 
 // ImportAssignments stores a batch of assignments that another system made. It rejects a unit that has another
-// treatment or is in another live experiment of the layer. This node serves the imported rows when
+// treatment or is in another running or paused experiment of the layer. This node serves the imported rows when
 // ImportAssignments returns, and the other nodes once they have reloaded the definitions.
 //
 // If a batch is sent again, its rows count as Present. ImportAssignments returns an *experiment.InvalidError if

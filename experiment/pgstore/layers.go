@@ -83,7 +83,7 @@ func (s *Store) Layer(ctx context.Context, key string) (experiment.Layer, error)
 		return err
 	})
 	if err != nil {
-		return experiment.Layer{}, fmt.Errorf("layer %q: %w", key, err)
+		return experiment.Layer{}, fmt.Errorf("read layer %q: %w", key, err)
 	}
 	return layer, nil
 }

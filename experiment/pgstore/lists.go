@@ -13,16 +13,16 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
-// ListUnits is ReviseList without the version check.
+// ListUnits replaces the ID list of a segment with units. It is ReviseList without the version check.
 func (s *Store) ListUnits(ctx context.Context, key string, units []experiment.UnitKey) (experiment.Segment, error) {
 	g, _, err := s.ReviseList(ctx, key, units, 0)
 	return g, err
 }
 
 // errListReplaced means that a segment's list changed after it was compared.
-var errListReplaced = errors.New("the list was replaced meanwhile")
+var errListReplaced = errors.New("another request changed the segment's ID list concurrently")
 
-// ReviseList replaces the list of a segment with units, ignoring duplicates. version must be the segment's current
+// ReviseList replaces the ID list of a segment with units, ignoring duplicates. version must be the segment's current
 // version, or 0 to skip that check. An unchanged list creates no new version. It returns experiment.ErrNotFound or
 // experiment.ErrConflict.
 //
@@ -37,11 +37,11 @@ func (s *Store) ReviseList(
 		old, list, err := s.compareList(ctx, key, units)
 		switch {
 		case err != nil:
-			return old, nil, fmt.Errorf("list of segment %q: %w", key, err)
+			return old, nil, fmt.Errorf("replace the ID list of segment %q: %w", key, err)
 		case list == experiment.ListChange{}: // An earlier attempt of this call may have stored it.
 			return old, nil, nil
 		case version != 0 && old.Version != version:
-			return old, nil, fmt.Errorf("list of segment %q: %w", key, experiment.ErrConflict)
+			return old, nil, fmt.Errorf("replace the ID list of segment %q: %w", key, experiment.ErrConflict)
 		}
 		changes = experiment.SegmentChanges(old, old, list)
 		if experiment.NoteOf(ctx).DryRun {
@@ -53,13 +53,13 @@ func (s *Store) ReviseList(
 			continue
 		}
 		if err != nil {
-			return stored, nil, fmt.Errorf("list of segment %q: %w", key, err)
+			return stored, nil, fmt.Errorf("replace the ID list of segment %q: %w", key, err)
 		}
 		return stored, changes, nil
 	}
 }
 
-const listedBeforeSQL = `
+const countAlreadyListedSQL = `
 SELECT count(*)
 FROM unnest($2::uuid[]) AS given (unit_key)
 JOIN segment_unit u ON u.list = $1 AND u.unit_key = given.unit_key`
@@ -70,17 +70,17 @@ func (s *Store) compareList(ctx context.Context, key string, units []experiment.
 		if g, err = readSegment(ctx, c, key); err != nil {
 			return err
 		}
-		both := int64(0)
+		alreadyListed := int64(0)
 		if g.List != 0 && len(units) > 0 {
 			keys := make([][16]byte, len(units))
 			for i, u := range units {
 				keys[i] = u
 			}
-			if err := c.QueryRow(ctx, listedBeforeSQL, g.List, keys).Scan(&both); err != nil {
+			if err := c.QueryRow(ctx, countAlreadyListedSQL, g.List, keys).Scan(&alreadyListed); err != nil {
 				return err
 			}
 		}
-		d = experiment.ListChange{Added: int64(len(units)) - both, Removed: max(0, g.Listed-both)}
+		d = experiment.ListChange{Added: int64(len(units)) - alreadyListed, Removed: max(0, g.Listed-alreadyListed)}
 		return nil
 	})
 	return g, d, err
@@ -126,7 +126,7 @@ func (s *Store) replaceList(
 		return stored, err // The new list may be in use, so drop neither.
 	}
 	if err := s.dropList(ctx, unused); err != nil {
-		s.log.WarnContext(ctx, "an old list of a segment is left over", "segment", old.Key, "error", err)
+		s.log.WarnContext(ctx, "cannot delete an unused ID list of a segment; its rows remain in the table segment_unit", "segment", old.Key, "error", err)
 	}
 	return stored, err
 }

@@ -18,8 +18,8 @@ type lookupResult struct {
 	listsVersion int64 // the version of the snapshot that determined which segment lists were read
 }
 
-// A single statement reads the version and the rows from the same snapshot. AwaitStandbysSQL runs once, when the first
-// row is found. Most lookups find no rows and therefore cost no commit.
+// lookUpSQL reads the version of the definitions and the assignments in a single statement, and so from the same snapshot.
+// AwaitStandbysSQL runs once, when the first row is found. Most lookups find no rows and therefore cost no commit.
 const lookUpSQL = `
 SELECT d.version, a.unit_key, a.run_id, a.treatment, a.version, a.assigned_at,
 	CASE WHEN a.unit_key IS NOT NULL THEN (` + tables.AwaitStandbysSQL + `) END
@@ -33,12 +33,12 @@ const lookUpForcedSQL = `SELECT unit_key, experiment_id, treatment FROM forced W
 
 // flushLookups reads the stored data of a batch of units.
 func (s *Store) flushLookups(ctx context.Context, keys []experiment.UnitKey) ([]lookupResult, error) {
-	return lookUpAfter(ctx, s.db, s.snapshot.Load(), keys, nil)
+	return lookUpUnits(ctx, s.db, s.snapshot.Load(), keys, nil)
 }
 
-// lookUpAfter reads the stored data of units, in the same transaction as the statements that first queues. Both first
-// and snap may be nil.
-func lookUpAfter(ctx context.Context, db DB, snap *experiment.Snapshot, keys []experiment.UnitKey, first func(*pgx.Batch)) ([]lookupResult, error) {
+// lookUpUnits reads the stored data of units. queueWrites can queue statements that run first, in the same transaction.
+// Both queueWrites and snap may be nil.
+func lookUpUnits(ctx context.Context, db DB, snap *experiment.Snapshot, keys []experiment.UnitKey, queueWrites func(*pgx.Batch)) ([]lookupResult, error) {
 	var template unitLookup
 	var listsVersion int64
 	if snap != nil {
@@ -50,8 +50,8 @@ func lookUpAfter(ctx context.Context, db DB, snap *experiment.Snapshot, keys []e
 	err := db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		found = template
 		found.byUnit = make(map[experiment.UnitKey]*experiment.Known, len(keys))
-		found.people = map[experiment.UnitKey]*foundIdentity{}
-		if err := found.read(ctx, c, keys, first); err != nil {
+		found.identities = map[experiment.UnitKey]*foundIdentity{}
+		if err := found.read(ctx, c, keys, queueWrites); err != nil {
 			return err
 		}
 		others := found.unreadAliases(keys)
@@ -74,12 +74,12 @@ func lookUpAfter(ctx context.Context, db DB, snap *experiment.Snapshot, keys []e
 // unitLookup holds the state of one attempt to look up units.
 type unitLookup struct {
 	lists   []int32 // the segment lists to check
-	forced  bool
-	aliased bool
+	forced  bool    // testers exist, so forced treatments must be read
+	aliased bool    // merged IDs exist, so aliases must be read
 
-	versions []int64 // the versions of the definitions seen before and after each part
-	byUnit   map[experiment.UnitKey]*experiment.Known
-	people   map[experiment.UnitKey]*foundIdentity // by requested ID
+	versions   []int64 // the versions of the definitions at the start and, if necessary, at the end of each round trip
+	byUnit     map[experiment.UnitKey]*experiment.Known
+	identities map[experiment.UnitKey]*foundIdentity // by requested ID
 }
 
 // version returns the version of the definitions, or the invalid version 0 if it changed during the lookup.
@@ -92,7 +92,8 @@ func (r *unitLookup) version() int64 {
 	return r.versions[0]
 }
 
-func (r *unitLookup) known(unit [16]byte) *experiment.Known {
+// entryFor returns the entry of a unit in byUnit, and creates the entry if necessary.
+func (r *unitLookup) entryFor(unit [16]byte) *experiment.Known {
 	k := r.byUnit[unit]
 	if k == nil {
 		k = &experiment.Known{}
@@ -103,7 +104,7 @@ func (r *unitLookup) known(unit [16]byte) *experiment.Known {
 
 // stateOf returns the data found for a unit, combined with that of its aliases.
 func (r *unitLookup) stateOf(key experiment.UnitKey) unitState {
-	if p := r.people[key]; p != nil {
+	if p := r.identities[key]; p != nil {
 		return p.mergedState(r.byUnit)
 	}
 	if k := r.byUnit[key]; k != nil {
@@ -114,7 +115,7 @@ func (r *unitLookup) stateOf(key experiment.UnitKey) unitState {
 
 // unreadAliases returns the IDs of the found identities that are not in keys.
 func (r *unitLookup) unreadAliases(keys []experiment.UnitKey) []experiment.UnitKey {
-	if len(r.people) == 0 {
+	if len(r.identities) == 0 {
 		return nil
 	}
 	read := make(map[experiment.UnitKey]bool, len(keys))
@@ -122,7 +123,7 @@ func (r *unitLookup) unreadAliases(keys []experiment.UnitKey) []experiment.UnitK
 		read[k] = true
 	}
 	var out []experiment.UnitKey
-	for _, p := range r.people {
+	for _, p := range r.identities {
 		for _, id := range p.ids {
 			if !read[id] {
 				read[id] = true
@@ -133,27 +134,28 @@ func (r *unitLookup) unreadAliases(keys []experiment.UnitKey) []experiment.UnitK
 	return out
 }
 
-func (r *unitLookup) read(ctx context.Context, c *pgx.Conn, keys []experiment.UnitKey, first func(*pgx.Batch)) error {
+// read looks up keys in one round trip, after the statements of queueWrites, which may be nil.
+func (r *unitLookup) read(ctx context.Context, c *pgx.Conn, keys []experiment.UnitKey, queueWrites func(*pgx.Batch)) error {
 	var b pgx.Batch
 	var version, after int64
 	b.Queue(tables.GenericPlanSQL)
-	if first != nil {
-		first(&b)
+	if queueWrites != nil {
+		queueWrites(&b)
 	}
 	if r.aliased { // Read aliases before assignments. A later merge is detected when rows are written.
-		queuePeople(&b, keys, r.people)
+		queueIdentities(&b, keys, r.identities)
 	}
-	queueAssignments(&b, keys, &version, r.known)
+	queueAssignments(&b, keys, &version, r.entryFor)
 	if r.lists != nil {
-		queueLists(&b, keys, r.lists, r.known)
+		queueLists(&b, keys, r.lists, r.entryFor)
 	}
 	if r.forced {
-		queueForced(&b, keys, r.known)
+		queueForced(&b, keys, r.entryFor)
 	}
 	if r.lists != nil || r.forced {
 		b.Queue(versionSQL).QueryRow(func(r pgx.Row) error { return r.Scan(&after) })
 	}
-	if first != nil {
+	if queueWrites != nil {
 		b.Queue(uncachedDoneSQL)
 	}
 	if err := c.SendBatch(ctx, &b).Close(); err != nil {
@@ -166,19 +168,19 @@ func (r *unitLookup) read(ctx context.Context, c *pgx.Conn, keys []experiment.Un
 	return nil
 }
 
-func queueAssignments(b *pgx.Batch, keys []experiment.UnitKey, version *int64, known func([16]byte) *experiment.Known) {
+func queueAssignments(b *pgx.Batch, keys []experiment.UnitKey, version *int64, entryFor func([16]byte) *experiment.Known) {
 	b.Queue(lookUpSQL, tables.UUIDs(keys)).Query(func(r pgx.Rows) error {
 		// If no unit has a row, all columns except the version are null.
 		var unit *[16]byte
 		var run *int32
 		var treatment *int16
-		var drawnBy *int64
+		var assignedVersion *int64
 		var assignedAt *time.Time
-		_, err := pgx.ForEachRow(r, []any{version, &unit, &run, &treatment, &drawnBy, &assignedAt, nil}, func() error {
+		_, err := pgx.ForEachRow(r, []any{version, &unit, &run, &treatment, &assignedVersion, &assignedAt, nil}, func() error {
 			if unit != nil {
-				k := known(*unit)
+				k := entryFor(*unit)
 				k.Assignments = append(k.Assignments, experiment.Assignment{
-					RunID: *run, Treatment: *treatment, Version: *drawnBy, At: *assignedAt,
+					RunID: *run, Treatment: *treatment, Version: *assignedVersion, At: *assignedAt,
 				})
 			}
 			return nil
@@ -187,12 +189,12 @@ func queueAssignments(b *pgx.Batch, keys []experiment.UnitKey, version *int64, k
 	})
 }
 
-func queueLists(b *pgx.Batch, keys []experiment.UnitKey, lists []int32, known func([16]byte) *experiment.Known) {
+func queueLists(b *pgx.Batch, keys []experiment.UnitKey, lists []int32, entryFor func([16]byte) *experiment.Known) {
 	b.Queue(lookUpListsSQL, tables.UUIDs(keys), lists).Query(func(r pgx.Rows) error {
 		var unit [16]byte
 		var list int32
 		_, err := pgx.ForEachRow(r, []any{&unit, &list}, func() error {
-			k := known(unit)
+			k := entryFor(unit)
 			k.Lists = append(k.Lists, list)
 			return nil
 		})
@@ -200,12 +202,12 @@ func queueLists(b *pgx.Batch, keys []experiment.UnitKey, lists []int32, known fu
 	})
 }
 
-func queueForced(b *pgx.Batch, keys []experiment.UnitKey, known func([16]byte) *experiment.Known) {
+func queueForced(b *pgx.Batch, keys []experiment.UnitKey, entryFor func([16]byte) *experiment.Known) {
 	b.Queue(lookUpForcedSQL, tables.UUIDs(keys)).Query(func(r pgx.Rows) error {
 		var unit [16]byte
 		var f experiment.Forced
 		_, err := pgx.ForEachRow(r, []any{&unit, &f.Experiment, &f.Treatment}, func() error {
-			k := known(unit)
+			k := entryFor(unit)
 			k.Forced = append(k.Forced, f)
 			return nil
 		})

@@ -7,7 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// The values of the label "group". This list is complete.
+// These constants are all values of the label "group", which names a group commit queue.
 const (
 	groupLookup     = "lookup"
 	groupAssignment = "assignment"
@@ -36,11 +36,11 @@ func newMetrics(s *Store, reg prometheus.Registerer) *metrics {
 	f := promauto.With(reg)
 	f.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "xpd_unit_cache_entries",
-		Help: "Units in the cache.",
+		Help: "Number of units in this node's unit cache.",
 	}, func() float64 { return float64(s.cache.units.Len()) })
 	f.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "xpd_definitions_version",
-		Help: "Version of the definitions that this node serves, 0 before the first load.",
+		Help: "Version of the experiment definitions that this node serves, or 0 before the first load.",
 	}, func() float64 {
 		if snap := s.snapshot.Load(); snap != nil {
 			return float64(snap.Version())
@@ -49,30 +49,30 @@ func newMetrics(s *Store, reg prometheus.Registerer) *metrics {
 	})
 	f.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "xpd_definitions_age_seconds",
-		Help: "Time since the definitions were last known to be current, -1 before the first load.",
+		Help: "Time since this node last confirmed that its experiment definitions are current, or -1 before the first load.",
 	}, s.snapshotAge)
 	seconds := prometheus.ExponentialBuckets(0.0001, 2, 16)
 	return &metrics{
 		groupSize: f.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "xpd_group_size",
-			Help:    "Units or events that one flush carried.",
+			Help:    "Number of units or events in one group commit batch.",
 			Buckets: prometheus.ExponentialBuckets(1, 2, 11),
 		}, []string{"group"}),
 		groupWait: f.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "xpd_group_wait_seconds", Help: "Time that a request waited for its flush to begin.", Buckets: seconds,
+			Name: "xpd_group_wait_seconds", Help: "Time that a request waited in a group commit queue before its batch started.", Buckets: seconds,
 		}, []string{"group"}),
 		groupDuration: f.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "xpd_group_flush_seconds", Help: "Time from the begin of a flush until it was durable.", Buckets: seconds,
+			Name: "xpd_group_flush_seconds", Help: "Time from the start of a group commit batch until the batch was durable.", Buckets: seconds,
 		}, []string{"group"}),
 		overloaded: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "xpd_group_overloaded_total", Help: "Requests refused because too much was waiting.",
+			Name: "xpd_group_overloaded_total", Help: "Number of requests that were rejected because a group commit queue was full.",
 		}, []string{"group"}),
 		experiments: newExperimentCounters(f),
 		cacheHits: f.NewCounter(prometheus.CounterOpts{
-			Name: "xpd_unit_cache_hits_total", Help: "Units answered from the cache.",
+			Name: "xpd_unit_cache_hits_total", Help: "Number of unit lookups that were served from the cache.",
 		}),
 		cacheMisses: f.NewCounter(prometheus.CounterOpts{
-			Name: "xpd_unit_cache_misses_total", Help: "Units whose rows had to be read.",
+			Name: "xpd_unit_cache_misses_total", Help: "Number of unit lookups that had to read from the database.",
 		}),
 	}
 }

@@ -18,13 +18,13 @@ import (
 // prepares on first use. A database that migrations.Apply has not migrated yet is not an error.
 func Prepare(ctx context.Context, c *pgx.Conn) error {
 	var prepared []*pgconn.StatementDescription
-	for _, sql := range slices.Concat(readingSQL(), writingSQL(), []string{assignmentsOfSQL, eventsOfSQL, exclusionOfSQL, personOfSQL, attributesOfSQL}) {
+	for _, sql := range slices.Concat(readingSQL(), writingSQL(), []string{assignmentsOfSQL, eventsOfSQL, exclusionOfSQL, mergedIDsSQL, attributesOfSQL}) {
 		s, err := c.Prepare(ctx, sql, sql)
 		if tables.HasCode(err, pgerrcode.UndefinedTable, pgerrcode.UndefinedFunction, pgerrcode.UndefinedColumn) {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("prepare %.40q: %w", sql, err)
+			return fmt.Errorf("prepare the statement %.40q: %w", sql, err)
 		}
 		prepared = append(prepared, s)
 	}
@@ -47,7 +47,7 @@ func warmPlans(ctx context.Context, c *pgx.Conn, prepared []*pgconn.StatementDes
 		script = append(script, sql)
 	}
 	if _, err := c.PgConn().Exec(ctx, strings.Join(script, "; ")).ReadAll(); err != nil {
-		return fmt.Errorf("plan what was prepared: %w", err)
+		return fmt.Errorf("plan the prepared statements: %w", err)
 	}
 	return nil
 }

@@ -8,40 +8,40 @@ import (
 	"github.com/xpd-platform/xpd/internal/dbtrace"
 )
 
-// Queue is the status of one group commit.
+// Queue is the status of one group commit queue, which batches requests into a single transaction.
 type Queue struct {
-	Reads   bool // true for the lookup queue; all other queues write
-	Waiting int  // queued requests
-	Carried int  // requests in the current flush
-	Step    dbtrace.Step
+	Reads   bool         // true for the lookup queue; all other queues write
+	Waiting int          // the number of queued requests
+	Carried int          // the number of requests in the transaction that is in progress
+	Step    dbtrace.Step // the current phase of that transaction
 }
 
 // Queues returns the status of all group commits. It takes no lock and does no I/O.
 func Queues(s *Store) []Queue {
-	all := []Queue{s.lookups.status(), s.uncached.status(), s.assignments.status(), s.exposures.status(), s.events.status(), s.aliases.status()}
-	all[0].Reads = true
-	return all
+	queues := []Queue{s.lookups.status(), s.uncached.status(), s.assignments.status(), s.exposures.status(), s.events.status(), s.aliases.status()}
+	queues[0].Reads = true
+	return queues
 }
 
 func (g *group[Q, A]) status() Queue {
-	inside := g.active.Load()
-	carried := min(g.flushing.Load(), inside) // Callers may have stopped waiting.
-	return Queue{Waiting: int(inside - carried), Carried: int(carried), Step: g.errand.Step()}
+	active := g.active.Load()
+	flushing := min(g.flushing.Load(), active) // Callers may have stopped waiting.
+	return Queue{Waiting: int(active - flushing), Carried: int(flushing), Step: g.span.Step()}
 }
 
 // OfQueues reports whether sql is a statement of the group commits (ok), and whether it belongs to a lookup (reads).
 // sql may be truncated, as PostgreSQL shows it.
 func OfQueues(sql string) (reads, ok bool) {
-	begins := func(whole string) bool { return sql != "" && strings.HasPrefix(whole, sql) }
-	if slices.ContainsFunc(readingSQL(), begins) {
+	startsWithSQL := func(statement string) bool { return sql != "" && strings.HasPrefix(statement, sql) }
+	if slices.ContainsFunc(readingSQL(), startsWithSQL) {
 		return true, true
 	}
-	return false, slices.ContainsFunc(writingSQL(), begins)
+	return false, slices.ContainsFunc(writingSQL(), startsWithSQL)
 }
 
 // readingSQL and writingSQL list all statements for which requests about units may wait.
 func readingSQL() []string {
-	return []string{lookUpSQL, lookUpListsSQL, lookUpForcedSQL, lookUpPeopleSQL, versionSQL}
+	return []string{lookUpSQL, lookUpListsSQL, lookUpForcedSQL, lookUpIdentitiesSQL, versionSQL}
 }
 
 func writingSQL() []string {
@@ -49,7 +49,7 @@ func writingSQL() []string {
 		tables.GenericPlanSQL, tables.ByKeySQL, tryShareSQL, insertUnknownUnitsSQL, insertOptimisticSQL, uncachedDoneSQL,
 		tables.CheckDefinitionsSQL, tables.InsertUnitsSQL, insertAssignmentsSQL, tables.AwaitStandbysSQL, readAssignmentsSQL,
 		insertExposuresSQL, tables.AwaitStandbysIfUnwrittenSQL, readExposuresSQL, readOwnExposuresSQL, tables.InsertEventsSQL, readOwnEventsSQL, replaceEventsSQL,
-		insertOverriddenSQL, sharePeopleSQL, joinedSQL, insertUnjoinedSQL,
-		tables.ShareDefinitionsSQL, lockAliasesSQL, readPeopleSQL, lockPeopleSQL, writeAliasesSQL, insertAliasConflictsSQL,
+		insertOverriddenSQL, shareIdentitiesSQL, changedIdentitiesSQL, insertIfUnchangedSQL,
+		tables.ShareDefinitionsSQL, lockAliasesSQL, readIdentitiesSQL, lockIdentitiesSQL, writeAliasesSQL, insertAliasConflictsSQL,
 	}
 }

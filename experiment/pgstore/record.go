@@ -26,7 +26,7 @@ func (s *Store) Record(ctx context.Context, events []experiment.Event) ([]experi
 
 const replaceEventsSQL = tables.ReplaceEventsSQL + ` RETURNING old.id`
 
-// A retry recognizes the rows of the first attempt by their arrival time.
+// readOwnEventsSQL lets a retry recognize the rows of the first attempt by their arrival time.
 const readOwnEventsSQL = `
 SELECT id
 FROM event
@@ -34,8 +34,8 @@ WHERE id = ANY ($1::uuid[]) AND received_at = ANY ($2::timestamptz[])`
 
 // flushEvents stores the events and their units in one transaction and one round trip. Only duplicates need a second
 // round trip.
-func (s *Store) flushEvents(ctx context.Context, rs []tables.EventBatch) ([][]experiment.EventResult, error) {
-	columns, units := tables.NewEvents(rs)
+func (s *Store) flushEvents(ctx context.Context, batches []tables.EventBatch) ([][]experiment.EventResult, error) {
+	columns, units := tables.NewEvents(batches)
 	var accepted map[experiment.EventID]bool
 	tries := 0
 	err := s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
@@ -67,16 +67,16 @@ func (s *Store) flushEvents(ctx context.Context, rs []tables.EventBatch) ([][]ex
 	if err != nil {
 		return nil, err
 	}
-	answers := make([][]experiment.EventResult, len(rs))
-	for i, r := range rs {
+	results := make([][]experiment.EventResult, len(batches))
+	for i, r := range batches {
 		for _, e := range r.Events {
 			outcome := experiment.EventDuplicate
 			if accepted[e.ID] && columns.Sender(e.ID) == tables.SenderOf(&e) {
 				outcome = experiment.EventAccepted
 				delete(accepted, e.ID) // Later events with this ID are duplicates.
 			}
-			answers[i] = append(answers[i], experiment.EventResult{ID: e.ID, Outcome: outcome})
+			results[i] = append(results[i], experiment.EventResult{ID: e.ID, Outcome: outcome})
 		}
 	}
-	return answers, nil
+	return results, nil
 }

@@ -10,8 +10,8 @@ import (
 )
 
 // recordForm is the version of the record format ("form"). Increment it whenever definitionRecord gains a field. During
-// a rolling upgrade, older nodes write definitions without the fields that they do not know, and inherit restores those
-// fields.
+// a rolling upgrade, older nodes write definitions without the fields that they do not know, and the method inherit
+// restores those fields.
 const recordForm = 9
 
 // definitionRecord is the stored JSON form of a definition. It is separate from the types of package experiment, so
@@ -34,8 +34,8 @@ type definitionRecord struct {
 	MaxUnits    int64                 `json:"max_units,omitempty"`
 	Bucketing   *experiment.Bucketing `json:"bucketing,omitempty"`
 	SwitchedOff bool                  `json:"switched_off,omitempty"`
-	Ship        string                `json:"ship,omitempty"`
-	Keep        bool                  `json:"keep,omitempty"`
+	Ship        string                `json:"ship,omitempty"` // the treatment that a stopped experiment gives to everyone
+	Keep        bool                  `json:"keep,omitempty"` // the units of a stopped experiment keep their treatments
 
 	// ShipToAudience replaces Ship for Outcome.TestedAudience, from form 9 on. An older node that starts
 	// later ignores the field, and so ships to nobody rather than to everyone. The field is not inherited,
@@ -61,7 +61,7 @@ type treatmentRecord struct {
 	Name    string                      `json:"name,omitempty"` // from form 8 on
 	Control bool                        `json:"control,omitempty"`
 	Weight  int                         `json:"weight"`
-	Emptied bool                        `json:"emptied,omitempty"` // from form 3 on
+	Emptied bool                        `json:"emptied,omitempty"` // the treatment is withdrawn; from form 3 on
 	Values  map[string]experiment.Value `json:"values,omitempty"`
 }
 
@@ -91,7 +91,7 @@ type metricRecord struct {
 
 	LowerIsBetter bool              `json:"lower_is_better,omitempty"` // from form 2 on
 	Guardrail     bool              `json:"guardrail,omitempty"`       // from form 3 on
-	Margin        float64           `json:"margin,omitempty"`          // all others are from form 4 on
+	Margin        float64           `json:"margin,omitempty"`          // from form 4 on, as are all fields below that name no form
 	OnHarm        experiment.OnHarm `json:"on_harm,omitempty"`         // from form 8 on
 	Observed      bool              `json:"observed,omitempty"`
 	Cap           *float64          `json:"cap,omitempty"` // from form 2 on
@@ -106,26 +106,26 @@ type metricRecord struct {
 	SkipUnsigned bool                   `json:"skip_unsigned,omitempty"` // from form 6 on
 }
 
-// inherit copies the fields that the writer of r did not know from fuller, the experiment's latest definition that has
-// them.
-func (r *definitionRecord) inherit(fuller definitionRecord) {
+// inherit copies the fields that the writer of r did not know from donor, the experiment's latest definition that has
+// these fields.
+func (r *definitionRecord) inherit(donor definitionRecord) {
 	if r.Form < 8 {
-		r.inheritNames(fuller)
+		r.inheritNames(donor)
 	}
 	if r.Form < 7 && !r.FixedHorizon {
-		r.PlannedUnits, r.ExpectedUnits = fuller.PlannedUnits, fuller.ExpectedUnits
+		r.PlannedUnits, r.ExpectedUnits = donor.PlannedUnits, donor.ExpectedUnits
 	}
 	if r.Form < 9 && r.PlannedUnits != 0 {
-		r.FollowUpHours = fuller.FollowUpHours
+		r.FollowUpHours = donor.FollowUpHours
 	}
 	if r.Form < 5 {
-		r.Owner = fuller.Owner
+		r.Owner = donor.Owner
 	}
 	if r.Form < 4 {
-		r.FixedHorizon = fuller.FixedHorizon
+		r.FixedHorizon = donor.FixedHorizon
 	}
 	for i, m := range r.Metrics {
-		for _, old := range fuller.Metrics {
+		for _, old := range donor.Metrics {
 			if old.Key == m.Key && old.Kind == m.Kind && old.Event == m.Event {
 				r.Metrics[i] = m.inherit(r.Form, old).inheritLabels(r.Form, old)
 			}
@@ -133,11 +133,11 @@ func (r *definitionRecord) inherit(fuller definitionRecord) {
 	}
 }
 
-func (r *definitionRecord) inheritNames(fuller definitionRecord) {
-	r.Name = fuller.Name
+func (r *definitionRecord) inheritNames(donor definitionRecord) {
+	r.Name = donor.Name
 	for i, t := range r.Treatments {
-		if j := slices.IndexFunc(fuller.Treatments, func(old treatmentRecord) bool { return old.Key == t.Key }); j >= 0 {
-			r.Treatments[i].Name = fuller.Treatments[j].Name
+		if j := slices.IndexFunc(donor.Treatments, func(old treatmentRecord) bool { return old.Key == t.Key }); j >= 0 {
+			r.Treatments[i].Name = donor.Treatments[j].Name
 		}
 	}
 }
@@ -178,7 +178,9 @@ func (m metricRecord) inherit(form int, old metricRecord) metricRecord {
 // usesTargeting reports whether r uses features that nodes of form 2 ignore. Such nodes would give treatments to the
 // wrong users.
 func (r *definitionRecord) usesTargeting() bool {
-	return r.Ramp != nil || r.Bucketing != nil || r.MaxUnits != 0 || r.Eligible != "" || r.Requires != nil || r.SwitchedOff || r.Ship != "" || r.Keep ||
+	limitsEnrollment := r.Ramp != nil || r.MaxUnits != 0 || r.Eligible != "" || r.Requires != nil
+	overridesTreatments := r.SwitchedOff || r.Ship != "" || r.Keep
+	return limitsEnrollment || r.Bucketing != nil || overridesTreatments ||
 		slices.ContainsFunc(r.Treatments, func(t treatmentRecord) bool { return t.Emptied })
 }
 
@@ -215,16 +217,16 @@ func newRecord(e experiment.Experiment) definitionRecord {
 	return r
 }
 
-// decodeDefinition decodes a stored record into e. It inherits missing fields from fuller, which may be nil.
-func decodeDefinition(text, fuller []byte, e *experiment.Experiment) error {
+// decodeDefinition decodes a stored record into e. The record inherits missing fields from the record donor, which may be nil.
+func decodeDefinition(text, donor []byte, e *experiment.Experiment) error {
 	d := &e.Definition
 	var r, earlier definitionRecord
 	if err := json.Unmarshal(text, &r); err != nil {
-		return fmt.Errorf("decode definition of %q: %w", d.Key, err)
+		return fmt.Errorf("decode the definition of experiment %q: %w", d.Key, err)
 	}
-	if fuller != nil {
-		if err := json.Unmarshal(fuller, &earlier); err != nil {
-			return fmt.Errorf("decode an earlier definition of %q: %w", d.Key, err)
+	if donor != nil {
+		if err := json.Unmarshal(donor, &earlier); err != nil {
+			return fmt.Errorf("decode an earlier definition of experiment %q: %w", d.Key, err)
 		}
 		r.inherit(earlier)
 	}
@@ -264,7 +266,7 @@ type experimentRow struct {
 	State      string     `db:"state"`
 	Version    int64      `db:"version"`
 	Definition []byte     `db:"definition"`
-	Fuller     []byte     `db:"fuller"`
+	Donor      []byte     `db:"fuller"` // an earlier definition in a newer form, from which Definition inherits fields; may be nil
 	CreatedAt  time.Time  `db:"created_at"`
 	UpdatedAt  time.Time  `db:"updated_at"`
 	RunID      *int32     `db:"run_id"`
@@ -277,7 +279,7 @@ type experimentRow struct {
 func (r experimentRow) toExperiment() (experiment.Experiment, error) {
 	state, err := experiment.ParseState(r.State)
 	if err != nil {
-		return experiment.Experiment{}, fmt.Errorf("stored experiment %q: %w", r.Key, err)
+		return experiment.Experiment{}, fmt.Errorf("decode the state of experiment %q: %w", r.Key, err)
 	}
 	e := experiment.Experiment{
 		ID:         r.ID,
@@ -293,5 +295,5 @@ func (r experimentRow) toExperiment() (experiment.Experiment, error) {
 			e.Run.StoppedAt = r.RunStopped.UTC()
 		}
 	}
-	return e, decodeDefinition(r.Definition, r.Fuller, &e)
+	return e, decodeDefinition(r.Definition, r.Donor, &e)
 }

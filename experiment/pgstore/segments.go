@@ -24,8 +24,8 @@ type segmentRow struct {
 	Key        string        `db:"key"`
 	Definition segmentRecord `db:"definition"`
 	Version    int64         `db:"version"`
-	List       int32         `db:"list"`
-	Listed     int64         `db:"listed"`
+	List       int32         `db:"list"`   // identifies the segment's ID list in the table segment_unit, or is 0 without a list
+	Listed     int64         `db:"listed"` // the number of units in the list
 	CreatedAt  time.Time     `db:"created_at"`
 	UpdatedAt  time.Time     `db:"updated_at"`
 }
@@ -68,15 +68,15 @@ func readSegment(ctx context.Context, q tables.Querier, key string) (experiment.
 
 // Segments returns all segments, sorted by key.
 func (s *Store) Segments(ctx context.Context) ([]experiment.Segment, error) {
-	var all []experiment.Segment
+	var segments []experiment.Segment
 	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
-		all, err = readSegments(ctx, c)
+		segments, err = readSegments(ctx, c)
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list segments: %w", err)
 	}
-	return all, nil
+	return segments, nil
 }
 
 const putSegmentSQL = `
@@ -131,7 +131,7 @@ func (s *Store) PutSegment(ctx context.Context, g experiment.Segment, version in
 		return false, saveTargetVersion(ctx, tx, note, before, segmentVersion(stored, experiment.ListChange{}))
 	})
 	if err != nil {
-		return experiment.Segment{}, fmt.Errorf("segment %q: %w", g.Key, err)
+		return experiment.Segment{}, fmt.Errorf("save segment %q: %w", g.Key, err)
 	}
 	return stored, nil
 }

@@ -22,7 +22,7 @@ type sharedRecord struct {
 	Default     bool   `json:"default,omitempty"`
 }
 
-func encodeShared(m experiment.SharedMetric) []byte {
+func encodeSharedMetric(m experiment.SharedMetric) []byte {
 	text, _ := json.Marshal(sharedRecord{metricRecord(m.Metric), m.Description, m.Default}) // A valid metric always marshals.
 	return text
 }
@@ -39,7 +39,7 @@ FROM (SELECT DISTINCT ON (key) key, definition, version, at FROM shared_metric O
 WHERE definition IS NOT NULL
 ORDER BY key`
 
-func readShared(ctx context.Context, q tables.Querier) ([]experiment.SharedMetric, error) {
+func readSharedMetrics(ctx context.Context, q tables.Querier) ([]experiment.SharedMetric, error) {
 	rows, err := q.Query(ctx, sharedMetricsSQL)
 	if err != nil {
 		return nil, err
@@ -55,15 +55,15 @@ func readShared(ctx context.Context, q tables.Querier) ([]experiment.SharedMetri
 
 // SharedMetrics returns the metrics that experiments share, sorted by key.
 func (s *Store) SharedMetrics(ctx context.Context) ([]experiment.SharedMetric, error) {
-	var all []experiment.SharedMetric
+	var sharedMetrics []experiment.SharedMetric
 	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
-		all, err = readShared(ctx, c)
+		sharedMetrics, err = readSharedMetrics(ctx, c)
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list shared metrics: %w", err)
 	}
-	return all, nil
+	return sharedMetrics, nil
 }
 
 const insertSharedSQL = `
@@ -77,28 +77,28 @@ func (s *Store) PutSharedMetric(ctx context.Context, m experiment.SharedMetric, 
 	if err := m.Validate(); err != nil {
 		return experiment.SharedMetric{}, err
 	}
-	note, text := experiment.NoteOf(ctx), encodeShared(m)
+	note, text := experiment.NoteOf(ctx), encodeSharedMetric(m)
 	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
-		all, err := readShared(ctx, tx)
+		sharedMetrics, err := readSharedMetrics(ctx, tx)
 		if err != nil {
 			return false, err
 		}
-		old := sharedByKey(all, m.Key)
-		if bytes.Equal(encodeShared(old), text) { // An earlier attempt of this call may have stored it.
+		old := sharedByKey(sharedMetrics, m.Key)
+		if bytes.Equal(encodeSharedMetric(old), text) { // An earlier attempt of this call may have stored it.
 			m = old
 			return true, nil
 		}
 		if version != 0 && old.Version != version {
 			return false, experiment.ErrConflict
 		}
-		if err := m.CheckDefaults(all); err != nil {
+		if err := m.CheckDefaults(sharedMetrics); err != nil {
 			return false, err
 		}
 		m.UpdatedAt = s.timestamp()
 		return false, tx.QueryRow(ctx, insertSharedSQL, m.Key, text, m.UpdatedAt, note.Author, note.Reason).Scan(&m.Version)
 	})
 	if err != nil {
-		return experiment.SharedMetric{}, fmt.Errorf("shared metric %q: %w", m.Key, err)
+		return experiment.SharedMetric{}, fmt.Errorf("save shared metric %q: %w", m.Key, err)
 	}
 	return m, nil
 }
@@ -108,8 +108,8 @@ func (s *Store) PutSharedMetric(ctx context.Context, m experiment.SharedMetric, 
 func (s *Store) DeleteSharedMetric(ctx context.Context, key string, version int64) error {
 	note := experiment.NoteOf(ctx)
 	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
-		all, err := readShared(ctx, tx)
-		switch old := sharedByKey(all, key); {
+		sharedMetrics, err := readSharedMetrics(ctx, tx)
+		switch old := sharedByKey(sharedMetrics, key); {
 		case err != nil || old.Version == 0:
 			return true, err
 		case version != 0 && old.Version != version:
@@ -125,22 +125,22 @@ func (s *Store) DeleteSharedMetric(ctx context.Context, key string, version int6
 }
 
 // sharedByKey returns the metric with the given key, or the zero value.
-func sharedByKey(all []experiment.SharedMetric, key string) experiment.SharedMetric {
-	if i := slices.IndexFunc(all, func(m experiment.SharedMetric) bool { return m.Key == key }); i >= 0 {
-		return all[i]
+func sharedByKey(sharedMetrics []experiment.SharedMetric, key string) experiment.SharedMetric {
+	if i := slices.IndexFunc(sharedMetrics, func(m experiment.SharedMetric) bool { return m.Key == key }); i >= 0 {
+		return sharedMetrics[i]
 	}
 	return experiment.SharedMetric{}
 }
 
-// withShared resolves the shared metrics of d. was is the previous version, or nil for a new experiment, which also
-// gets the default metrics.
-func withShared(ctx context.Context, q tables.Querier, d experiment.Definition, was *experiment.Experiment) (experiment.Definition, error) {
-	all, err := readShared(ctx, q)
+// resolveSharedMetrics fills in the shared metrics that d refers to. previous is the experiment's previous version, or nil
+// for a new experiment, which also gets the default metrics.
+func resolveSharedMetrics(ctx context.Context, q tables.Querier, d experiment.Definition, previous *experiment.Experiment) (experiment.Definition, error) {
+	sharedMetrics, err := readSharedMetrics(ctx, q)
 	if err != nil {
 		return d, err
 	}
-	if was == nil {
-		d = d.WithDefaults(all)
+	if previous == nil {
+		d = d.WithDefaults(sharedMetrics)
 	}
-	return d.WithShared(all, was)
+	return d.WithShared(sharedMetrics, previous)
 }

@@ -45,17 +45,17 @@ type Options struct {
 	Compile func(text string) (experiment.Rule, error)
 	// LimitRule rejects a new rule that would be too expensive to evaluate. It may be nil.
 	LimitRule func(text string) error
-	// MayApprove reports whether a person can still approve the experiments of an owner. If it is nil,
-	// approvals never lapse.
+	// MayApprove reports whether the user named person can still approve the experiments of an owner. If it is nil,
+	// approvals never become invalid.
 	MayApprove func(person, owner string) bool
 
 	CacheUnits int // the capacity of the unit cache; the default is 200,000
-	MaxQueue   int // the units or events that may wait in each queue; the default is 20,000
+	MaxQueue   int // the number of units or events that may wait in each queue; the default is 20,000
 }
 
 func (o *Options) validate() error {
 	if o.DB == nil || o.ListenConn == nil || o.Now == nil || o.Logger == nil || o.Registry == nil {
-		return errors.New("DB, ListenConn, Now, Logger and Registry are required")
+		return errors.New("the fields DB, ListenConn, Now, Logger and Registry are required")
 	}
 	if o.CacheUnits == 0 {
 		o.CacheUnits = 200_000
@@ -64,12 +64,13 @@ func (o *Options) validate() error {
 		o.MaxQueue = 20_000
 	}
 	if o.CacheUnits < 0 || o.MaxQueue < maxFlush {
-		return fmt.Errorf("CacheUnits must be positive and MaxQueue at least %d", maxFlush)
+		return fmt.Errorf("the field CacheUnits must be positive and MaxQueue must be at least %d, but they are %d and %d", maxFlush, o.CacheUnits, o.MaxQueue)
 	}
 	return nil
 }
 
-// Store serves requests about units and stores the definitions. It serves requests only while Run is running.
+// Store serves requests about units, and stores the definitions: layers, domains, segments and experiments. It serves
+// requests only while Run is running.
 type Store struct {
 	db       DB
 	listen   func(ctx context.Context) (*pgx.Conn, error)
@@ -92,6 +93,7 @@ type Store struct {
 	// definitions lock, and could exhaust the pool.
 	changing *semaphore.Weighted
 
+	// Each kind of request has its own group commit queue.
 	lookups     *group[experiment.UnitKey, lookupResult]
 	uncached    *group[enrollRequest, lookupResult]
 	assignments *group[enrollRequest, enrollResult]
@@ -107,15 +109,15 @@ type Store struct {
 // before the first request.
 func New(o Options) (*Store, error) {
 	if err := o.validate(); err != nil {
-		return nil, fmt.Errorf("pgstore options: %w", err)
+		return nil, fmt.Errorf("invalid pgstore options: %w", err)
 	}
 	units, err := newCache(o.CacheUnits)
 	if err != nil {
-		return nil, fmt.Errorf("make the cache of units: %w", err)
+		return nil, fmt.Errorf("create the unit cache: %w", err)
 	}
 	rules, err := newCompiler(o)
 	if err != nil {
-		return nil, fmt.Errorf("make the cache of rules: %w", err)
+		return nil, fmt.Errorf("create the targeting rule cache: %w", err)
 	}
 	s := &Store{
 		db: o.DB, listen: o.ListenConn, now: o.Now, log: o.Logger, cache: units, compiler: rules,
@@ -161,7 +163,7 @@ func (s *Store) Links() links.Store { return links.Store{DB: s.db, Now: s.timest
 // Ready returns nil once the definitions have been loaded.
 func (s *Store) Ready() error {
 	if s.snapshot.Load() == nil {
-		return errors.New("definitions are not loaded yet")
+		return errors.New("the experiment definitions are not loaded yet")
 	}
 	return nil
 }

@@ -20,8 +20,8 @@ FROM target_version
 WHERE kind = 'domain' AND key = ANY ($1::text[]) OR kind = 'segment' AND key = ANY ($2::text[])
 ORDER BY kind, key, version`
 
-// TargetEdits returns the versions of domains and segments that bias the current run of e, oldest
-// first. Each version lists only the changes that cause a bias.
+// TargetEdits returns the versions of domains and segments that bias the current run of e, oldest first. These are edits
+// that were made during the run, after its first unit had enrolled. Each version lists only the changes that cause a bias.
 func (s *Store) TargetEdits(ctx context.Context, e experiment.Experiment) ([]experiment.TargetVersion, error) {
 	var rows []targetRow
 	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
@@ -38,7 +38,8 @@ func (s *Store) TargetEdits(ctx context.Context, e experiment.Experiment) ([]exp
 		versions, err = decodeTargetVersions(rows[:n])
 		for _, v := range versions {
 			v.Changes = experiment.Biased(v.Changes)
-			if len(v.Changes) > 0 && e.Run != nil && v.At.After(e.Run.StartedAt) && (e.Run.StoppedAt.IsZero() || v.At.Before(e.Run.StoppedAt)) {
+			duringRun := e.Run != nil && v.At.After(e.Run.StartedAt) && (e.Run.StoppedAt.IsZero() || v.At.Before(e.Run.StoppedAt))
+			if len(v.Changes) > 0 && duringRun {
 				out = append(out, v)
 			}
 		}
@@ -53,11 +54,12 @@ func (s *Store) TargetEdits(ctx context.Context, e experiment.Experiment) ([]exp
 		out = out[1:]
 	}
 	if err != nil {
-		return nil, fmt.Errorf("what experiment %q asks for: %w", e.Key, err)
+		return nil, fmt.Errorf("read the edits of the domains and segments that experiment %q depends on: %w", e.Key, err)
 	}
 	return out, nil
 }
 
+// readTargetVersionsFor returns all versions of the domains and segments on which the enrollment of e depends.
 func (s *Store) readTargetVersionsFor(ctx context.Context, c *pgx.Conn, e experiment.Experiment) ([]targetRow, error) {
 	d := experiment.Definitions{Compile: s.compiler.rule}
 	var err error
@@ -70,8 +72,8 @@ func (s *Store) readTargetVersionsFor(ctx context.Context, c *pgx.Conn, e experi
 	if d.Segments, err = readSegments(ctx, c); err != nil {
 		return nil, err
 	}
-	asked := d.Asked(e)
-	found, err := c.Query(ctx, targetVersionsForSQL, asked.Domains, asked.Segments)
+	dependencies := d.Asked(e)
+	found, err := c.Query(ctx, targetVersionsForSQL, dependencies.Domains, dependencies.Segments)
 	if err != nil {
 		return nil, err
 	}

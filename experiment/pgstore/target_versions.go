@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// targetRow mirrors the target_version table.
+// targetRow mirrors the target_version table. A target is a domain, a layer or a segment.
 type targetRow struct {
 	Kind       experiment.TargetKind `db:"kind"`
 	Key        string                `db:"key"`
@@ -28,7 +28,7 @@ type listRecord struct {
 	segmentRecord
 	experiment.ListChange
 
-	Listed int64 `json:"listed"`
+	Listed int64 `json:"listed"` // the number of units in the list
 }
 
 type layerRecord struct {
@@ -59,12 +59,12 @@ INSERT INTO target_version (kind, key, version, definition, at, author, reason)
 VALUES (@kind, @key, @version, @definition, @at, @author, @reason)
 ON CONFLICT DO NOTHING`
 
-// saveTargetVersion stores the new version made. It also stores old if that is missing, because an earlier xpd kept no
-// versions. old has version 0 if the target is new.
-func saveTargetVersion(ctx context.Context, tx pgx.Tx, note experiment.Note, old, made targetRow) error {
-	made.Author, made.Reason = note.Author, note.Reason
+// saveTargetVersion stores next, the new version of a target. It also stores old if that version is missing, because
+// earlier releases of xpd kept no versions. old has version 0 if the target is new.
+func saveTargetVersion(ctx context.Context, tx pgx.Tx, note experiment.Note, old, next targetRow) error {
+	next.Author, next.Reason = note.Author, note.Reason
 	var b pgx.Batch
-	for _, r := range []targetRow{old, made} {
+	for _, r := range []targetRow{old, next} {
 		if r.Version > 0 {
 			b.Queue(saveTargetVersionSQL, pgx.NamedArgs{
 				"kind": r.Kind, "key": r.Key, "version": r.Version, "definition": []byte(r.Definition),
@@ -93,14 +93,14 @@ func (s *Store) TargetVersions(ctx context.Context, kind experiment.TargetKind, 
 		versions, err = decodeTargetVersions(rows)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("versions of %s %q: %w", kind, key, err)
+		return nil, fmt.Errorf("read the versions of %s %q: %w", kind, key, err)
 	}
 	return versions, nil
 }
 
 // readTarget returns the stored versions of a target, ending with its current state.
 func readTarget(ctx context.Context, q tables.Querier, kind experiment.TargetKind, key string) ([]targetRow, error) {
-	now, err := currentTarget(ctx, q, kind, key)
+	current, err := currentTarget(ctx, q, kind, key)
 	if err != nil {
 		return nil, err
 	}
@@ -109,8 +109,8 @@ func readTarget(ctx context.Context, q tables.Querier, kind experiment.TargetKin
 		return nil, err
 	}
 	rows, err := pgx.CollectRows(found, pgx.RowToStructByName[targetRow])
-	if err == nil && (len(rows) == 0 || rows[len(rows)-1].Version < now.Version) {
-		rows = append(rows, now)
+	if err == nil && (len(rows) == 0 || rows[len(rows)-1].Version < current.Version) {
+		rows = append(rows, current)
 	}
 	return rows, err
 }
@@ -118,8 +118,8 @@ func readTarget(ctx context.Context, q tables.Querier, kind experiment.TargetKin
 func currentTarget(ctx context.Context, q tables.Querier, kind experiment.TargetKind, key string) (targetRow, error) {
 	switch kind {
 	case experiment.TargetDomain:
-		all, err := readDomains(ctx, q)
-		d, ok := findDomain(all, key)
+		domains, err := readDomains(ctx, q)
+		d, ok := findDomain(domains, key)
 		if err == nil && !ok {
 			err = experiment.ErrNotFound
 		}
@@ -141,7 +141,7 @@ func decodeTargetVersions(rows []targetRow) ([]experiment.TargetVersion, error) 
 		v := experiment.TargetVersion{Kind: r.Kind, Key: r.Key, Version: r.Version, At: r.At.UTC(), Author: r.Author, Reason: r.Reason}
 		var list experiment.ListChange
 		var err error
-		if v.Definition, list, err = r.definition(); err != nil {
+		if v.Definition, list, err = r.decode(); err != nil {
 			return nil, fmt.Errorf("decode version %d: %w", r.Version, err)
 		}
 		if i > 0 {
@@ -159,7 +159,8 @@ func decodeTargetVersions(rows []targetRow) ([]experiment.TargetVersion, error) 
 	return out, nil
 }
 
-func (r targetRow) definition() (definition any, list experiment.ListChange, err error) {
+// decode returns the domain, layer or segment of r and, for a segment, the change of its ID list.
+func (r targetRow) decode() (definition any, list experiment.ListChange, err error) {
 	switch r.Kind {
 	case experiment.TargetDomain:
 		var d domainRecord
@@ -174,5 +175,5 @@ func (r targetRow) definition() (definition any, list experiment.ListChange, err
 		err = json.Unmarshal(r.Definition, &g)
 		return experiment.Segment{Key: r.Key, Description: g.Description, Rule: g.Rule, Listed: g.Listed}, g.ListChange, err
 	}
-	return nil, list, fmt.Errorf("unknown kind %q", r.Kind)
+	return nil, list, fmt.Errorf("unknown kind %q: expected a domain, a layer or a segment", r.Kind)
 }

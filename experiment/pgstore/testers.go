@@ -18,7 +18,7 @@ ORDER BY f.at DESC, u.id
 LIMIT $2`
 
 // Testers returns up to limit testers of an experiment, newest first, or experiment.ErrNotFound.
-func (s *Store) Testers(ctx context.Context, key string, limit int) (all []experiment.Tester, err error) {
+func (s *Store) Testers(ctx context.Context, key string, limit int) (testers []experiment.Tester, err error) {
 	err = s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		e, err := readExperiment(ctx, c, key)
 		if err != nil {
@@ -28,16 +28,16 @@ func (s *Store) Testers(ctx context.Context, key string, limit int) (all []exper
 		if err != nil {
 			return err
 		}
-		all, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (one experiment.Tester, err error) {
-			err = r.Scan(&one.Unit.Type, &one.Unit.ID, &one.Treatment, &one.Since)
-			return one, err
+		testers, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (tester experiment.Tester, err error) {
+			err = r.Scan(&tester.Unit.Type, &tester.Unit.ID, &tester.Treatment, &tester.Since)
+			return tester, err
 		})
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("testers of %q: %w", key, err)
+		return nil, fmt.Errorf("list the testers of experiment %q: %w", key, err)
 	}
-	return all, nil
+	return testers, nil
 }
 
 const latestExclusionsSQL = `
@@ -47,41 +47,41 @@ JOIN unit u ON u.key = x.unit_key
 ORDER BY x.at DESC, u.id`
 
 // Exclusions returns up to limit of the units that all reports exclude, newest first.
-func (s *Store) Exclusions(ctx context.Context, limit int) (all []experiment.Exclusion, err error) {
+func (s *Store) Exclusions(ctx context.Context, limit int) (exclusions []experiment.Exclusion, err error) {
 	err = s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		rows, err := c.Query(ctx, latestExclusionsSQL, limit)
 		if err != nil {
 			return err
 		}
-		all, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (one experiment.Exclusion, err error) {
-			err = r.Scan(&one.Unit.Type, &one.Unit.ID, &one.Reason, &one.Since)
-			return one, err
+		exclusions, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (exclusion experiment.Exclusion, err error) {
+			err = r.Scan(&exclusion.Unit.Type, &exclusion.Unit.ID, &exclusion.Reason, &exclusion.Since)
+			return exclusion, err
 		})
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list exclusions: %w", err)
 	}
-	return all, nil
+	return exclusions, nil
 }
 
-// Accounts explains the unit's decision in every experiment, and stores nothing. It bypasses the cache, because another
-// node may have enrolled the unit with attributes that this request lacks.
+// Accounts returns an explanation of the unit's decision for every experiment, and stores nothing. It bypasses the cache,
+// because another node may have enrolled the unit with attributes that this request lacks.
 func (s *Store) Accounts(ctx context.Context, q experiment.Question) ([]experiment.Account, error) {
 	snap, err := s.Definitions(ctx)
 	for err == nil {
 		now := s.now()
-		k, current, failed := s.loadUnit(ctx, q.Unit.Key(), cachePeriod{snap.Version(), snap.Generation(now)}, true)
-		if err = failed; err != nil {
+		k, current, loadErr := s.loadUnit(ctx, q.Unit.Key(), cachePeriod{snap.Version(), snap.Generation(now)}, true)
+		if err = loadErr; err != nil {
 			break
 		}
 		if current {
 			q, _ = snap.Previewed(q, now)
 			q, attributesErr := withAttributes(ctx, s, snap, q)
-			all := snap.Accounts(q, k.known, now)
-			return all, attributesErr()
+			explanations := snap.Accounts(q, k.known, now)
+			return explanations, attributesErr()
 		}
 		snap, err = s.refresh(ctx, snap.Version())
 	}
-	return nil, fmt.Errorf("explain a unit: %w", err)
+	return nil, fmt.Errorf("explain the treatments of a unit: %w", err)
 }

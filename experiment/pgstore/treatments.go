@@ -11,7 +11,7 @@ import (
 
 // Treatments returns the decisions for u in the experiments named by keys. If keys is nil, it covers all experiments
 // that give treatments to units of that type. Returned assignments are durable and never change while the experiment is
-// live. It returns experiment.ErrOverloaded immediately if too many requests are waiting.
+// running or paused. Treatments returns experiment.ErrOverloaded immediately if too many requests are waiting.
 //
 // A cached unit needs no query. An uncached unit, or one that a targeting rule excludes, costs a read. If the unit is
 // enrolled anywhere or enrolls now, the request costs one commit. Treatments retries whenever the definitions change
@@ -25,7 +25,7 @@ func (s *Store) Treatments(ctx context.Context, u experiment.Unit, keys []string
 func (s *Store) Decide(ctx context.Context, q experiment.Question) (a experiment.Answer, err error) {
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("treatments of a unit: %w", err)
+			err = fmt.Errorf("get the treatments of a unit: %w", err)
 		}
 		if q.Trace == nil {
 			s.metrics.countRuleFailures(a.Decisions)
@@ -55,19 +55,19 @@ func (s *Store) Decide(ctx context.Context, q experiment.Question) (a experiment
 type decideAttempt struct {
 	s    *Store
 	snap *experiment.Snapshot
-	q    experiment.Question
+	q    experiment.Question // the request; its field Trace is set if the request only asks for an explanation
 }
 
-// run returns the answer. done is false if the definitions have changed, and the caller must retry.
+// run returns the response. done is false if the definitions have changed, and the caller must retry.
 func (d decideAttempt) run(ctx context.Context) (a experiment.Answer, done bool, err error) {
 	key, now := d.q.Unit.Key(), d.s.now()
-	at := cachePeriod{d.snap.Version(), d.snap.Generation(now)}
+	period := cachePeriod{d.snap.Version(), d.snap.Generation(now)}
 	var attributesErr func() error
 	d.q, attributesErr = withAttributes(ctx, d.s, d.snap, d.q)
-	guess := func() []experiment.Assignment { return d.assignmentsIfNew(now, attributesErr) }
+	assignmentsIfNew := func() []experiment.Assignment { return d.assignmentsIfNew(now, attributesErr) }
 	for skipCache := false; ; skipCache = true {
-		since := d.s.cache.invalidations.Load()
-		k, current, err := d.loadOrEnroll(ctx, key, at, skipCache, guess)
+		invalidationsBefore := d.s.cache.invalidations.Load()
+		k, current, err := d.loadOrEnroll(ctx, key, period, skipCache, assignmentsIfNew)
 		if err != nil || !current {
 			return a, false, err
 		}
@@ -76,36 +76,36 @@ func (d decideAttempt) run(ctx context.Context) (a experiment.Answer, done bool,
 				return a, false, err
 			}
 		}
-		decisions, fresh := d.snap.Decide(d.q, k.known, now)
+		decisions, newAssignments := d.snap.Decide(d.q, k.known, now)
 		if err := attributesErr(); err != nil {
 			return a, false, err
 		}
 		if d.q.Trace == nil && k.fromCache && slices.ContainsFunc(decisions, d.dependsOnAttributes) {
 			continue
 		}
-		who := k.known.Speaker(d.q.Unit)
-		if len(fresh) == 0 || d.q.Trace != nil {
-			return d.snap.Answer(who, decisions), true, nil
+		canonicalUnit := k.known.Speaker(d.q.Unit) // the canonical ID of a merged identity, or else the requested unit
+		if len(newAssignments) == 0 || d.q.Trace != nil {
+			return d.snap.Answer(canonicalUnit, decisions), true, nil
 		}
-		stored, err := d.s.assignments.submit(ctx, newEnrollRequest(who, k.canonical(key), d.snap, k.identity, fresh), 1)
+		stored, err := d.s.assignments.submit(ctx, newEnrollRequest(canonicalUnit, k.canonical(key), d.snap, k.identity, newAssignments), 1)
 		switch {
 		case err != nil, stored.stale:
 			return a, false, err
-		case stored.joined: // The identity gained an ID, so read it again.
+		case stored.merged: // The identity gained an ID, so read it again.
 			d.s.cache.invalidate([][16]byte{key})
 			continue
 		}
 		k.known.Assignments = append(slices.Clip(k.known.Assignments), stored.rows...)
-		d.s.cache.put(key, at, k, since)
+		d.s.cache.put(key, period, k, invalidationsBefore)
 		decisions, _ = d.snap.Decide(d.q, k.known, now)
-		return d.snap.Answer(who, decisions), true, attributesErr()
+		return d.snap.Answer(canonicalUnit, decisions), true, attributesErr()
 	}
 }
 
 // assignmentsIfNew returns the assignments to store if the unit is new.
 func (d decideAttempt) assignmentsIfNew(now time.Time, attributesErr func() error) []experiment.Assignment {
-	if _, fresh := d.snap.Decide(d.q, experiment.Known{}, now); attributesErr() == nil {
-		return fresh
+	if _, newAssignments := d.snap.Decide(d.q, experiment.Known{}, now); attributesErr() == nil {
+		return newAssignments
 	}
 	return nil
 }
@@ -113,25 +113,25 @@ func (d decideAttempt) assignmentsIfNew(now time.Time, attributesErr func() erro
 // dependsOnAttributes reports whether other attributes might have led to another decision. In that case, another node
 // may have received such attributes and enrolled the unit since it was cached here. An experiment that ships enrolls no
 // units, but its prerequisites may.
-func (d decideAttempt) dependsOnAttributes(made experiment.Decision) bool {
-	byRule := made.Reason == experiment.ReasonNotEligible || made.Reason == experiment.ReasonRuleFailed
-	return byRule && !d.snap.Ships(made.Experiment) || made.Reason == experiment.ReasonPrerequisite
+func (d decideAttempt) dependsOnAttributes(decision experiment.Decision) bool {
+	byRule := decision.Reason == experiment.ReasonNotEligible || decision.Reason == experiment.ReasonRuleFailed
+	return byRule && !d.snap.Ships(decision.Experiment) || decision.Reason == experiment.ReasonPrerequisite
 }
 
 // loadUnit returns the stored data of a unit, from the cache unless skipCache is set. If current is false, the
 // definitions have changed and the data must not be used.
-func (s *Store) loadUnit(ctx context.Context, key experiment.UnitKey, at cachePeriod, skipCache bool) (k unitState, current bool, err error) {
-	if k, ok := s.cache.get(key, at); ok && !skipCache {
+func (s *Store) loadUnit(ctx context.Context, key experiment.UnitKey, period cachePeriod, skipCache bool) (k unitState, current bool, err error) {
+	if k, ok := s.cache.get(key, period); ok && !skipCache {
 		k.fromCache = true
 		s.metrics.cacheHits.Inc()
 		return k, true, nil
 	}
 	s.metrics.cacheMisses.Inc()
-	since := s.cache.invalidations.Load()
+	invalidationsBefore := s.cache.invalidations.Load()
 	found, err := s.lookups.submit(ctx, key, 1)
-	if err != nil || found.version != at.version || found.listsVersion != at.version {
+	if err != nil || found.version != period.version || found.listsVersion != period.version {
 		return unitState{}, false, err
 	}
-	s.cache.put(key, at, found.unitState, since)
+	s.cache.put(key, period, found.unitState, invalidationsBefore)
 	return found.unitState, true, nil
 }

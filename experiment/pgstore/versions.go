@@ -69,7 +69,7 @@ func (s *Store) Versions(ctx context.Context, key string) ([]experiment.Version,
 		err = s.fillChanges(ctx, versions)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("versions of experiment %q: %w", key, err)
+		return nil, fmt.Errorf("read the versions of experiment %q: %w", key, err)
 	}
 	return versions, nil
 }
@@ -77,7 +77,7 @@ func (s *Store) Versions(ctx context.Context, key string) ([]experiment.Version,
 // decodeVersions decodes rows. A version in an older record format than its predecessors was written by a node that did
 // not know all fields, and inherits the missing fields.
 func decodeVersions(rows []versionRow) ([]experiment.Version, error) {
-	var fuller []byte
+	var donor []byte
 	newest := 0
 	versions := make([]experiment.Version, len(rows))
 	for i, r := range rows {
@@ -86,9 +86,9 @@ func decodeVersions(rows []versionRow) ([]experiment.Version, error) {
 			return nil, fmt.Errorf("decode version %d: %w", r.Version, err)
 		}
 		if record.Form >= newest {
-			fuller, newest = r.Definition, record.Form
+			donor, newest = r.Definition, record.Form
 		} else {
-			r.Fuller = fuller
+			r.Donor = donor
 		}
 		e, err := r.toExperiment()
 		if err != nil {
@@ -110,13 +110,13 @@ func (s *Store) fillChanges(ctx context.Context, versions []experiment.Version) 
 	if !biased {
 		return nil
 	}
-	drawn, err := s.countAssignments(ctx, versions[0].ID)
+	counts, err := s.countAssignments(ctx, versions[0].ID)
 	if err != nil {
 		return err
 	}
 	for i := 1; i < len(versions); i++ {
 		old, v := &versions[i-1].Experiment, &versions[i]
-		v.Changes = experiment.Changes(old, &v.Experiment, old.Enrolled(drawn, v.Version))
+		v.Changes = experiment.Changes(old, &v.Experiment, old.Enrolled(counts, v.Version))
 	}
 	return nil
 }
@@ -126,11 +126,11 @@ func (s *Store) Enrolled(ctx context.Context, e experiment.Experiment) (int64, e
 	if e.Run == nil {
 		return 0, nil
 	}
-	drawn, err := s.countAssignments(ctx, e.ID)
+	counts, err := s.countAssignments(ctx, e.ID)
 	if err != nil {
-		return 0, fmt.Errorf("units of experiment %q: %w", e.Key, err)
+		return 0, fmt.Errorf("count the units of experiment %q: %w", e.Key, err)
 	}
-	return e.Enrolled(drawn, e.Version+1), nil
+	return e.Enrolled(counts, e.Version+1), nil
 }
 
 // limitCountSQL limits how long a caller waits for a count of units.
@@ -142,9 +142,9 @@ FROM assignment
 WHERE run_id = ANY (ARRAY(SELECT id FROM run WHERE experiment_id = $1))
 GROUP BY run_id, version`
 
-// countAssignments counts the units of an experiment. It returns nil if that takes too long.
+// countAssignments counts the units that each version of an experiment has enrolled in each run. It returns nil if that takes too long.
 func (s *Store) countAssignments(ctx context.Context, experimentID int32) ([]experiment.Drawn, error) {
-	var drawn []experiment.Drawn
+	var counts []experiment.Drawn
 	err := pgtx.Read(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, limitCountSQL); err != nil {
 			return err
@@ -153,13 +153,13 @@ func (s *Store) countAssignments(ctx context.Context, experimentID int32) ([]exp
 		if err != nil {
 			return err
 		}
-		drawn, err = pgx.AppendRows([]experiment.Drawn{}, rows, pgx.RowToStructByName[experiment.Drawn])
+		counts, err = pgx.AppendRows([]experiment.Drawn{}, rows, pgx.RowToStructByName[experiment.Drawn])
 		return err
 	})
 	if tables.HasCode(err, pgerrcode.QueryCanceled) {
 		return nil, nil
 	}
-	return drawn, err
+	return counts, err
 }
 
 // checkBias returns an *experiment.BiasError if d would bias the experiment's result and the caller has not accepted
@@ -169,17 +169,17 @@ func checkBias(ctx context.Context, s *Store, d experiment.Definition, version i
 	note := experiment.NoteOf(ctx)
 	accept := note.AcceptBias
 	note.AcceptBias = false
-	plain := experiment.WithNote(ctx, note)
+	withoutBias := experiment.WithNote(ctx, note)
 	e, err := s.Experiment(ctx, d.Key)
 	if err != nil {
 		return ctx, err
 	}
 	next, err := e.Revise(d, s.timestamp())
 	if err != nil || version != 0 && version != e.Version {
-		return plain, nil //nolint:nilerr // the change itself reports the error
+		return withoutBias, nil //nolint:nilerr // the change itself reports the error
 	}
 	if experiment.CheckBias(experiment.Changes(&e, &next, e.Enrolled(nil, next.Version)), 0) == nil {
-		return plain, nil
+		return withoutBias, nil
 	}
 	units, err := s.Enrolled(ctx, e)
 	if err != nil {
@@ -188,7 +188,7 @@ func checkBias(ctx context.Context, s *Store, d experiment.Definition, version i
 	err = experiment.CheckBias(experiment.Changes(&e, &next, units), units)
 	switch {
 	case err == nil:
-		return plain, nil
+		return withoutBias, nil
 	case accept:
 		return ctx, nil // The caller accepts the bias.
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
-// A voided event keeps its ID, so that sending it again does not restore it. Its type is put in parentheses, which no
-// valid event type or metric can match.
+// voidSQL marks an event as void by putting its type in parentheses, which no valid event type or metric can match. The
+// event keeps its ID, so that sending the event again does not restore it.
 const voidSQL = `UPDATE event SET type = '(' || type || ')' WHERE id = $1 AND type NOT LIKE '(%'`
 
 // VoidEvent removes an event that was sent by mistake from all results. It is idempotent, and returns

@@ -17,7 +17,8 @@ import (
 // optimistically inserts the assignments of a new unit, on the condition that the unit really is unknown, and then
 // looks the unit up. The response is based only on the lookup.
 
-// While the definitions are being changed, the optimistic insert is skipped, so known units do not wait for the lock.
+// tryShareSQL tries to take the definitions lock in shared mode, and records the result in the setting xpd.shares. While
+// the definitions are being changed, the optimistic insert is skipped, so known units do not wait for the lock.
 const tryShareSQL = `SELECT set_config('xpd.shares', pg_try_advisory_xact_lock_shared(` + dblock.Definitions + `)::text, true)`
 
 // unknownSQL is true for a key without aliases, forced treatments or entries in the lists $2, provided that version $1
@@ -46,57 +47,59 @@ RETURNING unit_key, run_id`
 // wait to a lookup.
 const uncachedDoneSQL = `SELECT 'strangers are stored'`
 
-// loadOrEnroll is loadUnit, except that it also enrolls an uncached unit that turns out to be new. guess returns the
-// assignments to store if the unit is unknown.
+// loadOrEnroll is loadUnit, except that it also enrolls an uncached unit that turns out to be new. assignmentsIfNew returns
+// the assignments to store if the unit is unknown. If current is false, the definitions have changed and the caller must retry.
 func (d decideAttempt) loadOrEnroll(
-	ctx context.Context, key experiment.UnitKey, at cachePeriod, skipCache bool, guess func() []experiment.Assignment,
+	ctx context.Context, key experiment.UnitKey, period cachePeriod, skipCache bool, assignmentsIfNew func() []experiment.Assignment,
 ) (k unitState, current bool, err error) {
 	s := d.s
-	if skipCache || d.q.Trace != nil || len(d.q.Previews) > 0 || s.cache.has(key, at) { // A unit with a preview must be excluded before it is enrolled.
-		return s.loadUnit(ctx, key, at, skipCache)
+	// An explanation request (Trace) must store nothing, and a unit with a preview must be excluded from reports before it is enrolled.
+	if skipCache || d.q.Trace != nil || len(d.q.Previews) > 0 || s.cache.has(key, period) {
+		return s.loadUnit(ctx, key, period, skipCache)
 	}
-	fresh := guess()
-	if len(fresh) == 0 { // A plain lookup may need no commit.
-		return s.loadUnit(ctx, key, at, false)
+	newAssignments := assignmentsIfNew()
+	if len(newAssignments) == 0 { // A plain lookup may need no commit.
+		return s.loadUnit(ctx, key, period, false)
 	}
 	s.metrics.cacheMisses.Inc()
-	since := s.cache.invalidations.Load()
-	found, err := s.uncached.submit(ctx, enrollRequest{unit: d.q.Unit, key: key, version: at.version, fresh: fresh}, 1)
-	if err != nil || found.version != at.version || found.listsVersion != at.version {
+	invalidationsBefore := s.cache.invalidations.Load()
+	found, err := s.uncached.submit(ctx, enrollRequest{unit: d.q.Unit, key: key, version: period.version, newAssignments: newAssignments}, 1)
+	if err != nil || found.version != period.version || found.listsVersion != period.version {
 		return unitState{}, false, err
 	}
-	s.cache.put(key, at, found.unitState, since)
+	s.cache.put(key, period, found.unitState, invalidationsBefore)
 	return found.unitState, true, nil
 }
 
-func (s *Store) flushUncached(ctx context.Context, es []enrollRequest) ([]lookupResult, error) {
+// flushUncached enrolls the new units of a batch and looks up all its units, in one transaction.
+func (s *Store) flushUncached(ctx context.Context, requests []enrollRequest) ([]lookupResult, error) {
 	snap := s.snapshot.Load()
-	keys := make([]experiment.UnitKey, len(es))
-	for i, e := range es {
+	keys := make([]experiment.UnitKey, len(requests))
+	for i, e := range requests {
 		keys[i] = e.key
 	}
-	all := newEnrollBatch(es, snap.Version())
-	units, rows := tables.NewUnits(all.units), newAssignmentColumns(all.wanted)
+	batch := newEnrollBatch(requests, snap.Version())
+	units, rows := tables.NewUnits(batch.units), newAssignmentColumns(batch.pending)
 	lists, _ := snap.Lists()
 	var inserted []experiment.Assignment
-	found, err := lookUpAfter(ctx, s.db, snap, keys, func(b *pgx.Batch) {
+	found, err := lookUpUnits(ctx, s.db, snap, keys, func(b *pgx.Batch) {
 		inserted = nil
 		b.Queue(tryShareSQL)
 		if snap.Aliased() {
-			b.Queue(sharePeopleSQL, lockStripes(units.Keys))
+			b.Queue(shareIdentitiesSQL, lockStripes(units.Keys))
 		}
-		b.Queue(insertUnknownUnitsSQL, all.version, lists, units.Keys, units.Types, units.IDs)
-		b.Queue(insertOptimisticSQL, all.version, lists, rows.units, rows.runs, rows.treatments, rows.versions, rows.ats).Query(func(r pgx.Rows) error {
+		b.Queue(insertUnknownUnitsSQL, batch.version, lists, units.Keys, units.Types, units.IDs)
+		b.Queue(insertOptimisticSQL, batch.version, lists, rows.units, rows.runs, rows.treatments, rows.versions, rows.times).Query(func(r pgx.Rows) error {
 			var k rowKey
 			_, err := pgx.ForEachRow(r, []any{(*[16]byte)(&k.unit), &k.run}, func() error {
-				inserted = append(inserted, all.wanted[k])
+				inserted = append(inserted, batch.pending[k])
 				return nil
 			})
 			return err
 		})
 	})
-	if _, refused := errors.AsType[*pgconn.PgError](err); refused { // The write failed, for example on a full disk. Known units can still be served.
-		return lookUpAfter(ctx, s.db, snap, keys, nil)
+	if _, isServerError := errors.AsType[*pgconn.PgError](err); isServerError { // The write failed, for example on a full disk. Known units can still be served.
+		return lookUpUnits(ctx, s.db, snap, keys, nil)
 	}
 	if err == nil {
 		s.metrics.experiments.countEnrollments(inserted...)

@@ -52,7 +52,7 @@ func TestEnroll_rejectsStaleDefinitions(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	request := func(id string, version int64) enrollRequest {
 		u := experiment.Unit{Type: "user", ID: id}
-		return enrollRequest{unit: u, key: u.Key(), version: version, fresh: []experiment.Assignment{{RunID: 7, Treatment: 1, Version: 1, At: at}}}
+		return enrollRequest{unit: u, key: u.Key(), version: version, newAssignments: []experiment.Assignment{{RunID: 7, Treatment: 1, Version: 1, At: at}}}
 	}
 	rows := func() (n int) {
 		t.Helper()
@@ -80,12 +80,12 @@ func TestEnroll_returnsStoredRows(t *testing.T) {
 	first := experiment.Assignment{RunID: 7, Treatment: 1, Version: 3, At: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	second := experiment.Assignment{RunID: 7, Treatment: 2, Version: 4, At: first.At.Add(time.Hour)}
 	fresh := experiment.Assignment{RunID: 8, Treatment: 0, Version: 4, At: second.At}
-	if _, err := s.flushEnrollments(t.Context(), []enrollRequest{{unit: u, key: u.Key(), version: 1, fresh: []experiment.Assignment{first}}}); err != nil {
+	if _, err := s.flushEnrollments(t.Context(), []enrollRequest{{unit: u, key: u.Key(), version: 1, newAssignments: []experiment.Assignment{first}}}); err != nil {
 		t.Fatal(err)
 	}
 	got, err := s.flushEnrollments(t.Context(), []enrollRequest{
-		{unit: u, key: u.Key(), version: 1, fresh: []experiment.Assignment{second}},
-		{unit: u, key: u.Key(), version: 1, fresh: []experiment.Assignment{fresh, second}},
+		{unit: u, key: u.Key(), version: 1, newAssignments: []experiment.Assignment{second}},
+		{unit: u, key: u.Key(), version: 1, newAssignments: []experiment.Assignment{fresh, second}},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -8,8 +8,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Beside lets other stores share the version and change notifications of the definitions, so that they need no polling
-// query of their own.
+// Beside is an adapter for other stores that keep their data in the same database. It lets them share the version and
+// the change notifications of the experiment definitions, so that they need no polling query of their own.
 type Beside struct{ Store *Store }
 
 // Version returns this node's version of the definitions, or 0 before the first load. Erasing a unit also changes the
@@ -21,7 +21,8 @@ func (b Beside) Version() int64 {
 	return 0
 }
 
-// Giving calls [experiment.Giving] with this node's definitions.
+// Giving returns, by experiment key, the names of the parameters that the experiment sets to v, according to this node's
+// definitions. It returns nil before the first load. See [experiment.Giving].
 func (b Beside) Giving(v experiment.Value) map[string][]string {
 	if snap := b.Store.snapshot.Load(); snap != nil {
 		return experiment.Giving(snap, v)
