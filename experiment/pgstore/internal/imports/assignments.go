@@ -16,8 +16,8 @@ import (
 
 // ImportAssignments stores the acceptable rows of a batch in one transaction.
 //
-// The transaction holds the exclusive definitions lock and increments the version. No node can therefore
-// enroll one of the units concurrently, and all nodes drop their cached units. Enrollment stops while the
+// The transaction holds the exclusive definitions lock and increments the version of the definitions. No node can
+// therefore enroll one of the units concurrently, and all nodes drop their cached units. Enrollment stops while the
 // batch is stored, so the next batch on this node first waits for the same length of time. Otherwise,
 // consecutive batches would block new units until the end of the file.
 func (imp *Importer) ImportAssignments(ctx context.Context, in experiment.AssignmentImport) (experiment.ImportResult, error) {
@@ -53,7 +53,7 @@ func (imp *Importer) importAssignments(ctx context.Context, in experiment.Assign
 			return false, err
 		}
 		result = im.result()
-		// Responses change only if rows were inserted into a live experiment.
+		// Responses change only if rows were inserted into a live (running or paused) experiment.
 		affectsServing = im.inserted > 0 && im.target.State.Live()
 		return !affectsServing, nil
 	}})
@@ -66,11 +66,11 @@ func (imp *Importer) importAssignments(ctx context.Context, in experiment.Assign
 	return result, nil
 }
 
-// assignmentImport is one attempt to store a batch or a part.
+// assignmentImport is one attempt to store a batch of a small import, or one part of a large import.
 type assignmentImport struct {
 	experiment.AssignmentImport
 
-	rows     []loadRow // still to be stored, sorted by unit
+	rows     []loadRow // the rows that are still to be stored, sorted by unit
 	now      time.Time
 	target   importTarget
 	numbers  map[string]int16 // treatment numbers by key
@@ -85,8 +85,8 @@ type importTarget struct {
 	Version   int64
 	LayerID   int32
 	UnitType  string
-	RunID     *int32
-	StartedAt *time.Time
+	RunID     *int32     // nil if the experiment has not run yet
+	StartedAt *time.Time // the start of the run
 }
 
 func (im *assignmentImport) result() experiment.ImportResult {
@@ -102,7 +102,7 @@ func (im *assignmentImport) result() experiment.ImportResult {
 func (im *assignmentImport) run(ctx context.Context, tx pgx.Tx) error {
 	// The rows are looked up by key, whatever the size of the tables.
 	if _, err := tx.Exec(ctx, tables.ByKeySQL); err != nil {
-		return fmt.Errorf("set up the planner: %w", err)
+		return fmt.Errorf("configure the query planner: %w", err)
 	}
 	if err := im.readTarget(ctx, tx); err != nil {
 		return err
@@ -150,15 +150,16 @@ func (im *assignmentImport) readTarget(ctx context.Context, q tables.Querier) er
 	return nil
 }
 
+// check returns an *experiment.InvalidError if the experiment cannot take assignments of the given unit type.
 func (t importTarget) check(unitType string) error {
 	switch {
 	case t.RunID == nil:
 		return &experiment.InvalidError{
 			Field:  "experiment",
-			Reason: "has not run yet; start it, and pause it if it must not enrol units by itself, then import",
+			Reason: "has not run yet: start the experiment before you import, and pause it if it must not enroll units itself",
 		}
 	case t.State == experiment.StateArchived:
-		return &experiment.InvalidError{Field: "experiment", Reason: "is archived and stays as it is"}
+		return &experiment.InvalidError{Field: "experiment", Reason: "is archived, so no assignments can be imported"}
 	case t.UnitType != unitType:
 		return &experiment.InvalidError{
 			Field: "unit_type", Reason: fmt.Sprintf("is %q, but the experiment assigns units of type %q", unitType, t.UnitType),
@@ -181,6 +182,7 @@ func (im *assignmentImport) rejectUnknown() {
 	im.rows = known
 }
 
+// assignedAt returns the time of an imported assignment. The default is the start of the run.
 func (im *assignmentImport) assignedAt(a *experiment.ImportedAssignment) time.Time {
 	if a.At.IsZero() {
 		return *im.target.StartedAt
@@ -199,9 +201,9 @@ CREATE TEMPORARY TABLE import_assignment (
 // stage copies the rows, sorted by unit, into a temporary table.
 func (im *assignmentImport) stage(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, importAssignmentTableSQL); err != nil {
-		return fmt.Errorf("make a table for the rows: %w", err)
+		return fmt.Errorf("create the temporary table import_assignment: %w", err)
 	}
-	out := newCopyBuffer(len(im.rows) * 48)
+	out := newCopyBuffer(len(im.rows) * 48) // the encoded size of a row, in bytes
 	for _, r := range im.rows {
 		a := &im.Rows[r.row]
 		out.beginRow(4)
@@ -216,7 +218,7 @@ func (im *assignmentImport) stage(ctx context.Context, tx pgx.Tx) error {
 	return im.analyze(ctx, tx)
 }
 
-// The rows were staged in sorted order, so the first of two rows for one unit counts.
+// importAssignmentsSQL inserts the staged rows. They were staged in sorted order, so the first of two rows for one unit is stored.
 const importAssignmentsSQL = `
 INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at, imported_at)
 SELECT unit_key, $1::integer, treatment, $2::bigint, assigned_at, $3::timestamptz
@@ -234,7 +236,7 @@ func (im *assignmentImport) unitsOfRows() (u tables.Units) {
 // analyze gives the planner the real size of the batch.
 func (im *assignmentImport) analyze(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, "ANALYZE import_assignment"); err != nil {
-		return fmt.Errorf("analyse the batch: %w", err)
+		return fmt.Errorf("analyze the temporary table import_assignment: %w", err)
 	}
 	return nil
 }
@@ -259,9 +261,10 @@ func readTreatmentNumbers(ctx context.Context, q tables.Querier, experimentID in
 	return numbers, nil
 }
 
+// rejectInOtherExperimentSQL deletes and returns the staged rows whose unit is in another live experiment of the layer.
 // In this and the following statements, OFFSET and LIMIT force one index lookup per unit. After a load, the
 // planner underestimates the table assignment and would otherwise scan the whole table for each unit.
-const rejectClaimedSQL = `
+const rejectInOtherExperimentSQL = `
 DELETE FROM import_assignment i
 USING (
     SELECT a.unit_key, min(o.key) AS experiment
@@ -274,14 +277,14 @@ USING (
 WHERE claim.unit_key = i.unit_key
 RETURNING i.row, claim.experiment`
 
-// rejectClaimed rejects the units that are in another live experiment of the layer.
-func (im *assignmentImport) rejectClaimed(ctx context.Context, tx pgx.Tx) error {
-	rows, err := tx.Query(ctx, rejectClaimedSQL, im.target.LayerID, im.target.ID)
+// rejectInOtherExperiment rejects the units that are in another running or paused experiment of the layer.
+func (im *assignmentImport) rejectInOtherExperiment(ctx context.Context, tx pgx.Tx) error {
+	rows, err := tx.Query(ctx, rejectInOtherExperimentSQL, im.target.LayerID, im.target.ID)
 	if err != nil {
-		return fmt.Errorf("look for claims of the layer: %w", err)
+		return fmt.Errorf("check for assignments in other experiments of the layer: %w", err)
 	}
-	if err := im.rejectAll(rows, "conflict: is in experiment "); err != nil {
-		return fmt.Errorf("look for claims of the layer: %w", err)
+	if err := im.rejectAll(rows, "conflict: the unit is already in another experiment of the layer: "); err != nil {
+		return fmt.Errorf("check for assignments in other experiments of the layer: %w", err)
 	}
 	return nil
 }
@@ -296,7 +299,7 @@ WHERE a.treatment = i.treatment
 ORDER BY a.unit_key
 ON CONFLICT DO NOTHING`
 
-	// This is a separate statement, so that it sees the rows that the insert left in place.
+	// importConflictsSQL returns the staged rows that differ from the stored treatment. It is a separate statement, so that it sees the stored rows.
 	importConflictsSQL = `
 SELECT i.row, t.key
 FROM import_assignment i
@@ -309,7 +312,7 @@ WHERE a.treatment <> i.treatment`
 // the layer.
 func (im *assignmentImport) insert(ctx context.Context, tx pgx.Tx, checkLayer bool) error {
 	if checkLayer {
-		if err := im.rejectClaimed(ctx, tx); err != nil {
+		if err := im.rejectInOtherExperiment(ctx, tx); err != nil {
 			return err
 		}
 	}
@@ -345,7 +348,7 @@ func (im *assignmentImport) reconcileWithStored(ctx context.Context, tx pgx.Tx) 
 			break // no unit was already assigned
 		}
 		if _, err := tx.Exec(ctx, sql, runID, *im.target.StartedAt); err != nil {
-			return fmt.Errorf("correct times: %w", err)
+			return fmt.Errorf("correct the times of assignments and exposures: %w", err)
 		}
 	}
 	if im.Exposed {
@@ -356,22 +359,22 @@ func (im *assignmentImport) reconcileWithStored(ctx context.Context, tx pgx.Tx) 
 	before := len(im.rejected)
 	rows, err := tx.Query(ctx, importConflictsSQL, runID, im.target.ID)
 	if err != nil {
-		return fmt.Errorf("look for conflicts: %w", err)
+		return fmt.Errorf("check for conflicting assignments: %w", err)
 	}
-	if err := im.rejectAll(rows, "conflict: has "); err != nil {
-		return fmt.Errorf("look for conflicts: %w", err)
+	if err := im.rejectAll(rows, "conflict: the unit already has the treatment "); err != nil {
+		return fmt.Errorf("check for conflicting assignments: %w", err)
 	}
 	return im.storeConflicts(ctx, tx, im.rejected[before:])
 }
 
-// rejectAll rejects the rows that a query returns as pairs of row number and cause.
-func (im *assignmentImport) rejectAll(rows pgx.Rows, reason string) error {
+// rejectAll rejects the rows that a query returns as pairs of row number and cause. The reason of each row is prefix followed by the cause.
+func (im *assignmentImport) rejectAll(rows pgx.Rows, prefix string) error {
 	var (
 		row   int
 		cause string
 	)
 	_, err := pgx.ForEachRow(rows, []any{&row, &cause}, func() error {
-		im.reject(row, reason+cause)
+		im.reject(row, prefix+cause)
 		return nil
 	})
 	return err

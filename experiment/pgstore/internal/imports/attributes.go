@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// NameAttributes registers attribute names, so that all nodes look up the stored values when a rule uses these
+// NameAttributes registers attribute names, so that all nodes look up the stored values when a targeting rule uses these
 // names.
 func (f Feeds) NameAttributes(ctx context.Context, names []string) error {
 	var known bool
@@ -30,6 +30,9 @@ func (f Feeds) NameAttributes(ctx context.Context, names []string) error {
 	}})
 }
 
+// mergeAttributesSQL applies a JSON patch ($2) to the latest attributes of each unit ($1), and stores the result as a new
+// row if it differs. A null removes an attribute. If a patch has an as-of time ($4), it is skipped when any of its
+// attributes has changed since that time.
 const mergeAttributesSQL = `
 INSERT INTO unit_attribute (unit_key, since, attributes)
 SELECT told.key, greatest($3, was.since + interval '1 microsecond'), merged
@@ -42,7 +45,7 @@ WHERE merged <> coalesce(was.attributes, '{}') AND (told.as_of IS NULL OR NOT EX
 		(SELECT attributes -> name FROM unit_attribute WHERE unit_key = told.key AND since <= told.as_of ORDER BY since DESC LIMIT 1)))`
 
 // Attributes stores the rows that change a unit's attributes, and counts the other rows as Present. If several
-// rows of one unit have an attribute, the last row counts.
+// rows of one unit set an attribute, the last row wins.
 func (f Feeds) Attributes(ctx context.Context, rows []experiment.UnitAttributes, around Around) error {
 	sorted := make([]loadRow, len(rows))
 	for i, r := range rows {

@@ -27,14 +27,14 @@ func (im *assignmentImport) storeConflicts(ctx context.Context, tx pgx.Tx, confl
 		units[i] = im.Rows[c.Row].Unit.Key()
 	}
 	if _, err := tx.Exec(ctx, insertConflictsSQL, *im.target.RunID, units, im.now); err != nil {
-		return fmt.Errorf("keep conflicts: %w", err)
+		return fmt.Errorf("record conflicting assignments: %w", err)
 	}
 	return nil
 }
 
 const (
-	// A merged identity keeps its treatment, even if the import has an earlier assignment for another of its IDs.
-	// The statement skips IDs that already have an assignment in the run.
+	// A merged identity, which is a set of IDs of one user, keeps its treatment, even if the import has an earlier
+	// assignment for another of its IDs. rejectMergedSQL skips IDs that already have an assignment in the run.
 	rejectMergedSQL = `
 DELETE FROM import_assignment i
 USING (
@@ -53,6 +53,7 @@ USING (
 WHERE person.unit_key = i.unit_key
 RETURNING i.row, person.had`
 
+	// excludeMergedSQL excludes an ID from reports if its merged identity has a treatment other than the imported treatment.
 	excludeMergedSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key, imported_at)
 SELECT DISTINCT $1::integer, i.unit_key, $2::timestamptz
@@ -68,14 +69,14 @@ ON CONFLICT DO NOTHING`
 // rejectMerged rejects the IDs whose merged identity has a treatment under another ID.
 func (im *assignmentImport) rejectMerged(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, excludeMergedSQL, *im.target.RunID, im.now); err != nil {
-		return fmt.Errorf("keep conflicts of people: %w", err)
+		return fmt.Errorf("record conflicting assignments of merged IDs: %w", err)
 	}
 	rows, err := tx.Query(ctx, rejectMergedSQL, *im.target.RunID, im.target.LayerID)
 	if err != nil {
-		return fmt.Errorf("look for other ids: %w", err)
+		return fmt.Errorf("check for assignments of merged IDs: %w", err)
 	}
-	if err := im.rejectAll(rows, "conflict: another id of the person has "); err != nil {
-		return fmt.Errorf("look for other ids: %w", err)
+	if err := im.rejectAll(rows, "conflict: an ID that was merged with the unit is already enrolled (experiment, treatment): "); err != nil {
+		return fmt.Errorf("check for assignments of merged IDs: %w", err)
 	}
 	return nil
 }

@@ -23,10 +23,10 @@ import (
 type copyBuffer struct {
 	b      []byte
 	rows   int
-	chunks []int // the offset of each chunk in b
+	chunks []int // the offset in b of each chunk of chunkRows rows; each chunk is sent as a separate COPY
 }
 
-// The header has no flags and no extension.
+// copyHeader and copyTrailer enclose the rows of a binary COPY. The header has no flags and no extension.
 const copyHeader, copyTrailer = "PGCOPY\n\xff\r\n\x00" + "\x00\x00\x00\x00\x00\x00\x00\x00", "\xff\xff"
 
 func newCopyBuffer(size int) *copyBuffer { return &copyBuffer{b: make([]byte, 0, size)} }
@@ -69,7 +69,7 @@ func (c *copyBuffer) int64(v int64) {
 	c.b = binary.BigEndian.AppendUint64(c.b, uint64(v)) //nolint:gosec // the same bits
 }
 
-// time writes microseconds since 2000.
+// time writes a timestamptz, which PostgreSQL encodes as microseconds since 2000-01-01 UTC.
 func (c *copyBuffer) time(t time.Time) {
 	c.int64(t.UnixMicro() - 946_684_800_000_000)
 }
@@ -112,7 +112,9 @@ func (c *copyBuffer) optionalFloat(v *float64) {
 
 // allNewGuess remembers whether all rows of the previous part of an import were new. If so, the next part
 // skips the lookup of stored rows, which takes a third as long as the COPY.
-type allNewGuess struct{ allNew atomic.Pointer[[16]byte] }
+type allNewGuess struct {
+	allNew atomic.Pointer[[16]byte] // the ID of the import whose previous part had only new rows, or nil
+}
 
 func (h *allNewGuess) expectsAllNew(part experiment.ImportPart) bool {
 	last := h.allNew.Load()
@@ -126,15 +128,16 @@ func (h *allNewGuess) update(part experiment.ImportPart, allNew bool) {
 	}
 }
 
-// copyNew copies the rows that are not stored yet directly into the tables. It passes the stored keys to
-// write. It returns false if another transaction has stored one of the rows in the meantime.
+// copyNew copies the rows that are not stored yet directly into the tables. findStored returns the keys of the rows that
+// already exist, and write returns the function that copies all other rows. copyNew returns false, and copies nothing, if
+// another transaction has stored one of the rows in the meantime.
 func (h *allNewGuess) copyNew(
 	ctx context.Context, tx pgx.Tx, part experiment.ImportPart,
 	findStored func() (stored map[[16]byte]bool, err error), write func(stored map[[16]byte]bool) func(conn *pgx.Conn) error,
 ) (bool, error) {
 	if h.expectsAllNew(part) {
-		if fresh, err := tryCopy(ctx, tx, write(nil)); fresh || err != nil {
-			return fresh, err
+		if copied, err := tryCopy(ctx, tx, write(nil)); copied || err != nil {
+			return copied, err
 		}
 	}
 	stored, err := findStored()
@@ -159,17 +162,17 @@ func tryCopy(ctx context.Context, tx pgx.Tx, write func(conn *pgx.Conn) error) (
 func findStoredKeys(ctx context.Context, q tables.Querier, sql string, keys [][16]byte, args ...any) (map[[16]byte]bool, error) {
 	rows, err := q.Query(ctx, sql, append([]any{keys}, args...)...)
 	if err != nil {
-		return nil, fmt.Errorf("look for what is stored: %w", err)
+		return nil, fmt.Errorf("look up existing rows: %w", err)
 	}
 	stored, err := pgx.CollectRows(rows, pgx.RowTo[[16]byte])
 	if err != nil {
-		return nil, fmt.Errorf("look for what is stored: %w", err)
+		return nil, fmt.Errorf("look up existing rows: %w", err)
 	}
-	all := make(map[[16]byte]bool, len(stored))
+	storedSet := make(map[[16]byte]bool, len(stored))
 	for _, key := range stored {
-		all[key] = true
+		storedSet[key] = true
 	}
-	return all, nil
+	return storedSet, nil
 }
 
 // copyTo copies the rows into a table, named with its columns, in the caller's transaction.
@@ -181,7 +184,7 @@ func (c *copyBuffer) copyTo(ctx context.Context, conn *pgx.Conn, table string) e
 		}
 		chunk := io.MultiReader(strings.NewReader(copyHeader), bytes.NewReader(c.b[from:to]), strings.NewReader(copyTrailer))
 		if _, err := conn.PgConn().CopyFrom(ctx, chunk, "COPY "+table+" FROM STDIN (FORMAT binary)"); err != nil {
-			return fmt.Errorf("copy the rows: %w", err)
+			return fmt.Errorf("copy rows into %s: %w", table, err)
 		}
 		if to < len(c.b) {
 			awaitStandbys(ctx)

@@ -67,7 +67,7 @@ func sortEvents(events []experiment.Event) ([]eventRow, tables.Units) {
 	slices.SortFunc(rows, func(a, b eventRow) int { return bytes.Compare(a.unit[:], b.unit[:]) })
 	columns := unitsOf(rows)
 	slices.SortFunc(rows, compareEventRows)
-	rows = slices.CompactFunc(rows, func(a, b eventRow) bool { return a.id == b.id }) // the first event with each ID counts
+	rows = slices.CompactFunc(rows, func(a, b eventRow) bool { return a.id == b.id }) // keeps the first event with each ID
 	return rows, columns
 }
 
@@ -80,8 +80,8 @@ type eventRow struct {
 	id    experiment.EventID
 	unit  experiment.UnitKey
 	event *experiment.Event
-	row   int
-	delay time.Duration // see tables.Arrivals
+	row   int           // the position of the event in the batch
+	delay time.Duration // added to the arrival time, to preserve the sequence of an order's totals; see tables.Arrivals
 }
 
 // unitsOf returns the distinct units of rows, which must be sorted by unit.
@@ -127,26 +127,26 @@ func loadEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part experim
 
 // insertNewEvents inserts the rows that are not stored yet and returns their number.
 func insertNewEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part experiment.ImportPart, rows []eventRow, now time.Time) (int64, error) {
-	fresh := rows
+	newRows := rows
 	findStored := func() (map[[16]byte]bool, error) {
 		return findStoredKeys(ctx, tx, `SELECT id FROM event WHERE id = ANY ($1::uuid[])`, idsOfEvents(rows))
 	}
 	write := func(stored map[[16]byte]bool) func(conn *pgx.Conn) error {
 		if len(stored) > 0 {
-			fresh = slices.DeleteFunc(slices.Clone(rows), func(r eventRow) bool { return stored[r.id] })
+			newRows = slices.DeleteFunc(slices.Clone(rows), func(r eventRow) bool { return stored[r.id] })
 		}
 		return func(conn *pgx.Conn) error {
-			return encodeEvents(fresh, now).copyTo(ctx, conn, "event ("+tables.EventColumnsSQL+")")
+			return encodeEvents(newRows, now).copyTo(ctx, conn, "event ("+tables.EventColumnsSQL+")")
 		}
 	}
-	done, err := guess.copyNew(ctx, tx, part, findStored, write)
-	if done || err != nil {
-		return int64(len(fresh)), err
+	copied, err := guess.copyNew(ctx, tx, part, findStored, write)
+	if copied || err != nil {
+		return int64(len(newRows)), err
 	}
 	if _, err := tx.Exec(ctx, loadEventTableSQL); err != nil {
-		return 0, fmt.Errorf("make a table for the part: %w", err)
+		return 0, fmt.Errorf("create the temporary table import_event: %w", err)
 	}
-	if err := encodeEvents(fresh, now).copyTo(ctx, tx.Conn(), "import_event ("+tables.EventColumnsSQL+")"); err != nil {
+	if err := encodeEvents(newRows, now).copyTo(ctx, tx.Conn(), "import_event ("+tables.EventColumnsSQL+")"); err != nil {
 		return 0, err
 	}
 	tag, err := tx.Exec(ctx, loadEventsSQL)
@@ -157,7 +157,7 @@ func insertNewEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part ex
 }
 
 func encodeEvents(rows []eventRow, now time.Time) *copyBuffer {
-	out := newCopyBuffer(len(rows) * 128)
+	out := newCopyBuffer(len(rows) * 128) // an estimate of the encoded size of a row, in bytes
 	for _, r := range rows {
 		e := r.event
 		out.beginRow(12)
@@ -178,7 +178,7 @@ func encodeEvents(rows []eventRow, now time.Time) *copyBuffer {
 }
 
 // setArrivalDelays sets the delay of rows, which must be in file order. A file may list the newest row first, so the
-// file order only breaks ties between totals with the same timestamp.
+// file order only breaks ties between order totals with the same timestamp.
 func setArrivalDelays(rows []eventRow) {
 	var totals []*eventRow
 	for i := range rows {
@@ -213,7 +213,7 @@ func replaceImported(ctx context.Context, tx pgx.Tx, rows []eventRow, now time.T
 	columns, _ := tables.NewEvents([]tables.EventBatch{r})
 	tag, err := tx.Exec(ctx, replaceImportedSQL, columns.Args()...)
 	if err != nil {
-		return 0, fmt.Errorf("replace events of pages: %w", err)
+		return 0, fmt.Errorf("replace events that browsers sent: %w", err)
 	}
 	return tag.RowsAffected(), nil
 }

@@ -11,21 +11,22 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
-// Feeds stores the valid rows of feeds. Each transaction also records the feed's progress, through an Around.
+// Feeds stores the valid rows of feeds, which are scheduled imports. Each transaction also records the feed's progress, through an Around.
 type Feeds struct{ imp *Importer }
 
 // Feeds returns the writer for the rows of feeds.
 func (imp *Importer) Feeds() Feeds { return Feeds{imp} }
 
-// Around runs in the transaction of a part, and calls store unless an earlier attempt has committed. It must
-// write something, so that the commit waits for the standbys.
+// Around is a callback that wraps the storing of one part of a feed's file. It runs in the part's transaction, and calls
+// store unless an earlier attempt has committed. It must write something, so that the commit waits for the standbys.
 type Around = func(ctx context.Context, tx pgx.Tx, store func() (experiment.ImportResult, error)) error
 
+// transact passes store to around, in a transaction that holds the cluster-wide import lock.
 func (f Feeds) transact(ctx context.Context, around Around, store func(context.Context, pgx.Tx) (experiment.ImportResult, error)) error {
 	return pgtx.Write(ctx, f.imp.db, func(ctx context.Context, tx pgx.Tx) error {
 		for _, sql := range []string{tables.ByKeySQL, lockImportsSQL} {
 			if _, err := tx.Exec(ctx, sql); err != nil {
-				return fmt.Errorf("wait for imports: %w", err)
+				return fmt.Errorf("wait for other imports: %w", err)
 			}
 		}
 		return around(ctx, tx, func() (experiment.ImportResult, error) { return store(ctx, tx) })

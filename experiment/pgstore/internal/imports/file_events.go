@@ -14,6 +14,7 @@ import (
 
 // EventFile describes the file that a batch of events comes from.
 type EventFile struct {
+	// IDs says how the event IDs were derived. With experiment.IDsFromSender, the events correct no orders.
 	IDs experiment.IDOrigin
 	// Reload is set if an old file is loaded again on request. Rows that are already stored then
 	// correct no order, and archived events stay archived.
@@ -57,7 +58,7 @@ func (b eventBatch) store(ctx context.Context, tx pgx.Tx, now time.Time) (result
 
 // checkArchivedMonths returns a warning if the batch has events of months that xpd archive has
 // removed. For a reload, the returned batch excludes those events. Any other load keeps them, because
-// an event that arrives late cannot be told from an archived one.
+// an event that arrives late cannot be distinguished from an archived event.
 func (b eventBatch) checkArchivedMonths(ctx context.Context, tx pgx.Tx) (eventBatch, string, error) {
 	var months []string
 	if err := tx.QueryRow(ctx, `SELECT ARRAY(SELECT month FROM moved_month WHERE events > 0)`).Scan(&months); err != nil {
@@ -72,10 +73,10 @@ func (b eventBatch) checkArchivedMonths(ctx context.Context, tx pgx.Tx) (eventBa
 	if !b.file.Reload {
 		return b, "some events belong to months that xpd archive has removed, so archived events may be in the database again", nil
 	}
-	kept := slices.DeleteFunc(slices.Clone(b.events), isArchived)
-	warning := "the reload skipped " + words.Counted(len(b.events)-len(kept), "event") +
+	unarchived := slices.DeleteFunc(slices.Clone(b.events), isArchived)
+	warning := "the reload skipped " + words.Counted(len(b.events)-len(unarchived), "event") +
 		" in months that xpd archive has removed; use xpd import archived to restore those months"
-	b.events = kept
-	b.rows, _ = sortEvents(kept)
+	b.events = unarchived
+	b.rows, _ = sortEvents(unarchived)
 	return b, warning, nil
 }

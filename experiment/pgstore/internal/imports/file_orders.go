@@ -41,15 +41,16 @@ func newOrderTotal(e *experiment.Event, received time.Time) orderTotal {
 	return t
 }
 
+// hasSameAmount reports whether both totals have the same items total, discounts and currency.
 func (t orderTotal) hasSameAmount(other orderTotal) bool {
 	return t.ItemsTotal == other.ItemsTotal && t.Discounts == other.Discounts && t.currency == other.currency
 }
 
-// isFromFile reports whether the ID is a version 5 UUID, as fromFileSQL does.
+// isFromFile reports whether the total was loaded from a file, in which case its ID is a version 5 UUID. fromFileSQL is the same test in SQL.
 func (t orderTotal) isFromFile() bool { return uuid.UUID(t.id).Version() == 5 }
 
-// findStandingTotal returns the total that reports count. totals must not be empty.
-func findStandingTotal(totals []orderTotal) orderTotal {
+// findEffectiveTotal returns the total that reports use for the order. totals must not be empty.
+func findEffectiveTotal(totals []orderTotal) orderTotal {
 	plain := make([]experiment.OrderTotal, len(totals))
 	for i, t := range totals {
 		plain[i] = t.OrderTotal
@@ -80,7 +81,7 @@ func (o *fileOrder) findStoredType() string {
 }
 
 // groupOrders returns the orders of a batch, and the order IDs that appear with several units.
-func groupOrders(events []experiment.Event) (orders []*fileOrder, shared []string) {
+func groupOrders(events []experiment.Event) (orders []*fileOrder, duplicateIDs []string) {
 	byKey, units := map[tables.OrderKey]*fileOrder{}, map[string]int{}
 	for i := range events {
 		e := &events[i]
@@ -92,7 +93,7 @@ func groupOrders(events []experiment.Event) (orders []*fileOrder, shared []strin
 			byKey[key] = &fileOrder{OrderKey: key, key: e.Unit.Key()}
 			orders = append(orders, byKey[key])
 			if units[e.Order]++; units[e.Order] == 2 {
-				shared = append(shared, e.Order)
+				duplicateIDs = append(duplicateIDs, e.Order)
 			}
 		}
 		byKey[key].rows = append(byKey[key].rows, e)
@@ -100,7 +101,7 @@ func groupOrders(events []experiment.Event) (orders []*fileOrder, shared []strin
 	for _, o := range orders {
 		slices.SortStableFunc(o.rows, func(a, b *experiment.Event) int { return a.OccurredAt.Compare(b.OccurredAt) })
 	}
-	return orders, shared
+	return orders, duplicateIDs
 }
 
 // matchesOtherUnit reports whether exactly one other unit has the order, with the time and amount of a row, or with the
@@ -119,14 +120,14 @@ func (o *fileOrder) matchesOtherUnit() bool {
 	})
 }
 
-// canTakeOrder reports whether the last row will count for its unit. A row does not count if an
+// canTakeOrder reports whether reports will use the last row for its unit. Reports ignore a row if an
 // operator voided it or if its unit was erased, and the order must then stay with the other unit.
 func (o *fileOrder) canTakeOrder(file EventFile) bool {
-	kind := o.findStoredType()
-	return !o.lastRowStored || !file.Reload && (kind == experiment.EventPurchase || kind == movedType)
+	storedType := o.findStoredType()
+	return !o.lastRowStored || !file.Reload && (storedType == experiment.EventPurchase || storedType == movedType)
 }
 
-// listTotals returns the totals that count before and after the rows of the batch are stored.
+// listTotals returns the order's totals that are not voided, before and after the rows of the batch are stored.
 func (o *fileOrder) listTotals(now time.Time) (before, after []orderTotal) {
 	seen := map[experiment.EventID]bool{}
 	for _, t := range o.stored {
@@ -146,7 +147,7 @@ func (o *fileOrder) listTotals(now time.Time) (before, after []orderTotal) {
 
 // orderCorrection is the effect of a batch on the total of one order.
 type orderCorrection struct {
-	restated  *eventRow // a copy of the last row, if the row would not count without it
+	restated  *eventRow // a copy of the last row under a new ID, if the row would not become the effective total without the copy
 	changed   bool      // the order had another total before the batch
 	cancelled bool      // a cancellation from a file overrules the last row
 }
@@ -158,46 +159,48 @@ func (o *fileOrder) correctTotal(file EventFile, now time.Time) (c orderCorrecti
 	if len(after) == 0 {
 		return c
 	}
-	standing, row := findStandingTotal(after), newOrderTotal(o.lastRow(), now)
-	counts := slices.ContainsFunc(after, func(t orderTotal) bool { return t.id == row.id })
-	isCurrent := file.IDs == experiment.IDsFromContent && (!file.Reload || !o.lastRowStored)
-	if counts && isCurrent && !standing.hasSameAmount(row) && standing.isFromFile() && !row.OccurredAt.Before(standing.OccurredAt) {
+	effective, row := findEffectiveTotal(after), newOrderTotal(o.lastRow(), now)
+	isUnvoided := slices.ContainsFunc(after, func(t orderTotal) bool { return t.id == row.id })
+	// A reloaded row that is already stored is outdated, and must not overrule a later load.
+	mayCorrect := isUnvoided && file.IDs == experiment.IDsFromContent && (!file.Reload || !o.lastRowStored)
+	if mayCorrect && !effective.hasSameAmount(row) && effective.isFromFile() && !row.OccurredAt.Before(effective.OccurredAt) {
 		newest := slices.MaxFunc(after, func(a, b orderTotal) int { return a.ReceivedAt.Compare(b.ReceivedAt) })
 		if !row.ReceivedAt.After(newest.ReceivedAt) {
 			row.ReceivedAt = newest.ReceivedAt.Add(time.Microsecond)
 		}
-		if c.cancelled = !findStandingTotal(append(after, row)).hasSameAmount(row); !c.cancelled {
+		if c.cancelled = !findEffectiveTotal(append(after, row)).hasSameAmount(row); !c.cancelled {
 			event := *o.lastRow()
-			event.ID = experiment.EventID(uuid.NewSHA1(uuid.UUID(standing.id), row.id[:]))
-			c.restated, standing = &eventRow{id: event.ID, unit: o.key, event: &event, delay: row.ReceivedAt.Sub(now)}, row
+			event.ID = experiment.EventID(uuid.NewSHA1(uuid.UUID(effective.id), row.id[:]))
+			c.restated, effective = &eventRow{id: event.ID, unit: o.key, event: &event, delay: row.ReceivedAt.Sub(now)}, row
 		}
 	}
-	c.changed = len(before) > 0 && !findStandingTotal(before).hasSameAmount(standing)
+	c.changed = len(before) > 0 && !findEffectiveTotal(before).hasSameAmount(effective)
 	return c
 }
 
-// correctOrders moves orders to their corrected buyers, and returns the copies to store with the batch.
+// correctOrders moves orders to their corrected buyers. It returns the copies of rows to store with the batch, and a
+// result with the numbers of corrected orders and any warnings.
 func correctOrders(
 	ctx context.Context, tx pgx.Tx, events []experiment.Event, file EventFile, now time.Time,
 ) (copies []eventRow, result experiment.ImportResult, err error) {
-	orders, shared := groupOrders(events)
+	orders, duplicateIDs := groupOrders(events)
 	if len(orders) == 0 {
 		result.Remarks, err = describeRefunds(ctx, tx, events, nil)
 		return nil, result, err
 	}
 	// If the batch itself has an order ID under two units, the ID does not identify an order in this source.
-	if err := readStoredOrders(ctx, tx, orders, len(shared) == 0, file.Reload); err != nil {
+	if err := readStoredOrders(ctx, tx, orders, len(duplicateIDs) == 0, file.Reload); err != nil {
 		return nil, result, err
 	}
 	var moved, changed []*fileOrder
-	var ambiguous, stranded, cancelled []string
+	var ambiguous, unrestorable, cancelled []string
 	for _, o := range orders {
 		switch {
 		case len(o.others) == 0, !o.canTakeOrder(file):
 		case o.matchesOtherUnit():
 			o.moves, moved = true, append(moved, o)
 		case o.findStoredType() == movedType:
-			stranded = append(stranded, o.Order)
+			unrestorable = append(unrestorable, o.Order)
 		default:
 			ambiguous = append(ambiguous, o.Order)
 		}
@@ -219,10 +222,10 @@ func correctOrders(
 	leftBehind, err := moveOrders(ctx, tx, moved)
 	result.Corrected, result.Moved, result.Remarks = len(changed), len(moved), slices.Concat(
 		refundWarnings,
-		describeOrders(stranded, "the row does not count, because an earlier load moved the order to another buyer, and xpd cannot identify that buyer; "+
+		describeOrders(unrestorable, "reports ignore the row, because an earlier load moved the order to another buyer, and xpd cannot identify that buyer; "+
 			"to restore the order, void the other buyer's purchase and give the row a later timestamp"),
-		describeOrders(shared, "the file has the order ID under several units, so each unit has its own order, and xpd corrected no buyers in this batch"),
-		describeOrders(ambiguous, "another unit has the same order ID, and both orders count; if the buyer was corrected, void the earlier purchase"),
+		describeOrders(duplicateIDs, "the file has the order ID under several units, so each unit has its own order, and xpd corrected no buyers in this batch"),
+		describeOrders(ambiguous, "another unit has the same order ID, and reports include both orders; if the buyer was corrected, void the earlier purchase"),
 		describeOrders(cancelled, "a cancellation with the same timestamp still applies; to undo the cancellation, give the row a later timestamp"),
 		describeOrders(leftBehind, "the earlier buyer keeps refunds or purchases that were sent through the API; send the refunds again with the new buyer"),
 	)
@@ -241,8 +244,10 @@ func describeRefunds(ctx context.Context, tx pgx.Tx, events []experiment.Event, 
 		return nil, fmt.Errorf("compare refunds with the stored refunds: %w", err)
 	}
 	return slices.Concat(
-		describeOrders(refunded, "the total changed, and the order's earlier refunds are still subtracted; if the new total already includes a refund, void that refund"),
-		describeOrders(repeated, "another refund with the same timestamp is stored, and both refunds are subtracted; if the new refund includes or corrects the earlier refund, void the earlier refund"),
+		describeOrders(refunded, "the total changed, and the order's earlier refunds are still subtracted; "+
+			"if the new total already includes a refund, void that refund"),
+		describeOrders(repeated, "another refund with the same timestamp is stored, and both refunds are subtracted; "+
+			"if the new refund includes or corrects the earlier refund, void the earlier refund"),
 	), nil
 }
 

@@ -16,7 +16,7 @@ import (
 const movedType = "(moved purchase)"
 
 const (
-	// fromFileSQL repeats the predicate of the index event_file_order.
+	// fromFileSQL is true for an event from a file, whose ID is a version 5 UUID. It repeats the predicate of the index event_file_order.
 	fromFileSQL = `get_byte(uuid_send(e.id), 6) / 16 = 5`
 
 	// trustedTotalSQL excludes refunds, and the events of browsers, which any file overrules.
@@ -24,7 +24,8 @@ const (
 
 	totalColumnsSQL = `e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at`
 
-	// The limit bounds the work for a source that numbers the orders of each customer from 1.
+	// otherUnitsTotalsSQL returns the totals that files have loaded under the same order IDs for other units. The limit
+	// bounds the work for a source that numbers the orders of each customer from 1.
 	otherUnitsTotalsSQL = `
 SELECT found.* FROM unnest($1::text[], $2::uuid[], $3::text[]) batch (order_id, unit_key, unit_type)
 CROSS JOIN LATERAL (
@@ -34,9 +35,9 @@ CROSS JOIN LATERAL (
 	LIMIT 50
 ) found`
 
-	// New and unchanged orders need no scan of their unit's events, so the first step removes them. The
-	// second step reads each remaining unit once, even a guest account with thousands of orders. IS TRUE
-	// keeps the planner from turning that step into a scan for each order.
+	// ownTotalsSQL returns the stored totals of each unit's order. New and unchanged orders need no scan of their unit's
+	// events, so the first step removes them. The second step reads each remaining unit once, even a guest account with
+	// thousands of orders. IS TRUE keeps the planner from turning that step into a scan for each order.
 	ownTotalsSQL = `
 WITH loaded AS MATERIALIZED (
 	SELECT batch.order_id, batch.unit_key FROM unnest($1::text[], $2::uuid[], $3::uuid[]) batch (order_id, unit_key, only_id)
@@ -49,6 +50,7 @@ WITH loaded AS MATERIALIZED (
 SELECT ` + totalColumnsSQL + ` FROM event e
 WHERE e.unit_key = ANY (ARRAY(SELECT unit_key FROM loaded)) AND ` + trustedTotalSQL + ` AND ((e.order_id, e.unit_key) IN (TABLE loaded)) IS TRUE`
 
+	// retypeTotalsSQL changes the type of the given orders' totals from $3 to $4, which voids or restores them.
 	retypeTotalsSQL = `
 UPDATE event SET type = $4
 WHERE id = ANY (ARRAY(
@@ -72,7 +74,8 @@ SELECT ARRAY(
 		AND ((e.order_id, e.unit_key) IN (SELECT * FROM unnest($1::text[], $2))) IS TRUE
 	ORDER BY 1)`
 
-	// A stored refund that the batch lists too is a separate refund.
+	// repeatedRefundsSQL returns the orders for which a new refund has the timestamp of a stored refund. A stored refund
+	// that the batch lists too is a separate refund.
 	repeatedRefundsSQL = `
 SELECT ARRAY(
 	SELECT DISTINCT batch.order_id FROM unnest($1::text[], $2::uuid[], $3::timestamptz[], $4::uuid[]) batch (order_id, unit_key, occurred_at, id)
@@ -115,7 +118,7 @@ func findRepeatedRefunds(ctx context.Context, tx pgx.Tx, events []experiment.Eve
 }
 
 // readStoredOrders sets the fields stored and lastRowStored of each order. If withOthers is set, which requires unique
-// order IDs, it also sets the field others.
+// order IDs, it also sets the field others. reload is EventFile.Reload.
 func readStoredOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder, withOthers, reload bool) error {
 	ids, units, unitTypes := make([]string, len(orders)), make([][16]byte, len(orders)), make([]string, len(orders))
 	type unitOrder struct {

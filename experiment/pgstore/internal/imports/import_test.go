@@ -56,7 +56,7 @@ func TestImportAssignments(t *testing.T) {
 		storetest.Imported(2, "green"),
 		storetest.Imported(4, "green"),
 	}
-	conflicts := []experiment.Rejection{{Row: 2, Reason: "unknown treatment blue"}, {Row: 4, Reason: "conflict: has control"}}
+	conflicts := []experiment.Rejection{{Row: 2, Reason: "unknown treatment blue"}, {Row: 4, Reason: "conflict: the unit already has the treatment control"}}
 	wantResult(t, importInto(t, s, "button", true, rows...), experiment.ImportResult{Inserted: 3, Present: 1, Rejected: conflicts})
 
 	// Sending the batch again, as after a lost response, changes nothing.
@@ -119,7 +119,7 @@ func TestImportAssignments_refused(t *testing.T) {
 	wantResult(t, importInto(t, s, "stopped", true, storetest.Imported(1, "green")), experiment.ImportResult{Inserted: 1})
 	tests := []struct{ experiment, unitType, wantField, wantReason string }{
 		{"nothing", "user", "experiment", "does not exist"},
-		{"draft", "user", "experiment", "start it"},
+		{"draft", "user", "experiment", "start the experiment"},
 		{"archived", "user", "experiment", "archived"},
 		{"running", "device", "unit_type", `assigns units of type "user"`},
 	}
@@ -195,7 +195,7 @@ func TestImportAssignments_exclusive(t *testing.T) {
 		}
 		for _, r := range importInto(t, a, "history", true, rows...).Rejected {
 			conflicts++
-			if r.Reason != "conflict: is in experiment traffic" {
+			if r.Reason != "conflict: the unit is already in another experiment of the layer: traffic" {
 				t.Errorf("row rejected because %q", r.Reason)
 			}
 		}

@@ -1,4 +1,4 @@
-// Package imports loads assignments, events and attributes in bulk, for the import API and for feeds.
+// Package imports loads assignments, events and attributes in bulk, for the import API and for feeds (scheduled imports).
 //
 // A batch is stored in one transaction. A large import consists of numbered parts. Each part is stored
 // exactly once, with COPY, and its result is stored too, so that a retry returns the same result.
@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	maxBatches = 16 // batches of assignments that are waiting or being stored
-	maxParts   = 4  // parts that are in memory
+	maxBatches = 16 // the maximum number of assignment batches that are waiting or being stored
+	maxParts   = 4  // the maximum number of parts in memory
 
 	// invalidateEvery limits how often an import invalidates the unit caches. Each invalidation also delays
 	// new units until all nodes have reloaded the definitions.
@@ -41,7 +41,7 @@ type Importer struct {
 	newUnits, newAssignments, newEvents allNewGuess
 }
 
-// New returns an Importer. The function change applies a change of the definitions.
+// New returns an Importer. The function change applies a change of the experiment definitions, under their exclusive lock.
 func New(db pgtx.DB, now func() time.Time, change func(context.Context, tables.Change) error) *Importer {
 	return &Importer{
 		db: db, now: now, change: change,

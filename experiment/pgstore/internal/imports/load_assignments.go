@@ -72,23 +72,23 @@ func (imp *Importer) loadAssignments(
 // briefly.
 func (imp *Importer) importInBatches(ctx context.Context, in experiment.AssignmentImport) (experiment.ImportResult, error) {
 	const batch = 5000
-	var all experiment.ImportResult
+	var total experiment.ImportResult
 	for from := 0; from < len(in.Rows) || from == 0; from += batch {
 		if err := imp.cooldown.wait(ctx); err != nil {
-			return all, err
+			return total, err
 		}
 		part := in
 		part.Rows = in.Rows[from:min(from+batch, len(in.Rows))]
 		r, err := imp.importAssignments(ctx, part)
 		if err != nil {
-			return all, err
+			return total, err
 		}
-		all.Inserted, all.Present = all.Inserted+r.Inserted, all.Present+r.Present
+		total.Inserted, total.Present = total.Inserted+r.Inserted, total.Present+r.Present
 		for _, x := range r.Rejected {
-			all.Rejected = append(all.Rejected, experiment.Rejection{Row: from + x.Row, Reason: x.Reason})
+			total.Rejected = append(total.Rejected, experiment.Rejection{Row: from + x.Row, Reason: x.Reason})
 		}
 	}
-	return all, nil
+	return total, nil
 }
 
 // assignmentLoad is an assignmentImport that shares the definitions lock and copies new rows directly into the
@@ -108,22 +108,24 @@ func (l *assignmentLoad) readUnits(ctx context.Context, c *pgx.Conn) (tables.Uni
 }
 
 // errNeedsExclusiveLock means that the part cannot be stored under the shared definitions lock.
-var errNeedsExclusiveLock = errors.New("other assignments of the units have to stay as they are")
+var errNeedsExclusiveLock = errors.New("the part needs the exclusive definitions lock, because its units may get other assignments concurrently")
 
 const hasLeaseFilterSQL = `SELECT EXISTS (SELECT FROM lease_filter f JOIN layer l ON l.key = f.layer WHERE l.id = $1)`
 
+// otherExperimentsSQL counts the other running or paused experiments of a layer, and reports whether any of them enrolls units.
 const otherExperimentsSQL = `
 SELECT count(*), coalesce(bool_or(o.state = 'running' AND jsonb_array_length(v.definition -> 'slots') > 0), false)
 FROM experiment o
 JOIN experiment_version v ON v.experiment_id = o.id AND v.version = o.version
 WHERE o.layer_id = $1 AND o.id <> $2 AND o.state IN ('running', 'paused')`
 
+// run stores the part under the shared definitions lock, or returns errNeedsExclusiveLock.
 func (l *assignmentLoad) run(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, tables.LockChangesSQL); err != nil {
-		return fmt.Errorf("wait for changes of definitions: %w", err)
+		return fmt.Errorf("wait for changes of the experiment definitions: %w", err)
 	}
 	if _, err := tx.Exec(ctx, tables.ShareDefinitionsSQL); err != nil {
-		return fmt.Errorf("share the definitions: %w", err)
+		return fmt.Errorf("take the definitions lock in shared mode: %w", err)
 	}
 	if err := l.readTarget(ctx, tx); err != nil {
 		return err
@@ -132,17 +134,17 @@ func (l *assignmentLoad) run(ctx context.Context, tx pgx.Tx) error {
 	var exclusive bool
 	if l.target.State.Live() {
 		if err := tx.QueryRow(ctx, otherExperimentsSQL, l.target.LayerID, l.target.ID).Scan(&others, &exclusive); err != nil {
-			return fmt.Errorf("look for other experiments of the layer: %w", err)
+			return fmt.Errorf("check for other experiments in the layer: %w", err)
 		}
 	}
 	if !exclusive { // a merged identity may have a treatment under another ID
 		if err := tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM alias WHERE unit_key = ANY ($1::uuid[]))`, l.keys()).Scan(&exclusive); err != nil {
-			return fmt.Errorf("look for people with several ids: %w", err)
+			return fmt.Errorf("check for merged IDs: %w", err)
 		}
 	}
 	if !exclusive { // SDKs with a lease may enroll the units locally
 		if err := tx.QueryRow(ctx, hasLeaseFilterSQL, l.target.LayerID).Scan(&exclusive); err != nil {
-			return fmt.Errorf("look for leases: %w", err)
+			return fmt.Errorf("check for SDK leases: %w", err)
 		}
 	}
 	if exclusive {
@@ -184,8 +186,8 @@ func (l *assignmentLoad) copyNew(ctx context.Context, tx pgx.Tx) error {
 			return exposures.copyTo(ctx, conn, "exposure (unit_key, run_id, exposed_at, imported_at)")
 		}
 	}
-	fresh, err := l.guess.copyNew(ctx, tx, l.part, findStored, write)
-	if fresh {
+	copied, err := l.guess.copyNew(ctx, tx, l.part, findStored, write)
+	if copied {
 		l.inserted, l.rows = int64(len(l.rows)-len(rest)), rest
 	}
 	return err
@@ -194,7 +196,7 @@ func (l *assignmentLoad) copyNew(ctx context.Context, tx pgx.Tx) error {
 // encodeNewRows encodes the assignments and exposures of the units that are not stored, and returns the other
 // rows.
 func (l *assignmentLoad) encodeNewRows(stored map[[16]byte]bool) (assignments, exposures *copyBuffer, rest []loadRow) {
-	assignments, exposures = newCopyBuffer(len(l.rows)*74), newCopyBuffer(len(l.rows)*58)
+	assignments, exposures = newCopyBuffer(len(l.rows)*74), newCopyBuffer(len(l.rows)*58) // the encoded row sizes, in bytes
 	for i, r := range l.rows {
 		if stored[r.key] || i > 0 && l.rows[i-1].key == r.key {
 			rest = append(rest, r)

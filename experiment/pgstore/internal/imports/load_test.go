@@ -44,7 +44,7 @@ func TestLoadAssignments(t *testing.T) {
 		storetest.Imported(2, "control"), storetest.Imported(3, "blue"),
 		storetest.Imported(2, "control"), storetest.Imported(2, "green"), storetest.Imported(4, "green"),
 	}
-	conflicts := []experiment.Rejection{{Row: 2, Reason: "unknown treatment blue"}, {Row: 4, Reason: "conflict: has control"}}
+	conflicts := []experiment.Rejection{{Row: 2, Reason: "unknown treatment blue"}, {Row: 4, Reason: "conflict: the unit already has the treatment control"}}
 	want := experiment.ImportResult{Inserted: 3, Present: 1, Rejected: conflicts}
 	wantResult(t, loadInto(t, s, "button", part(1), rows...), want)
 	wantResult(t, loadInto(t, s, "button", part(1), rows...), want) // as after a lost response

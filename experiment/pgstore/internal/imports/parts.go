@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// lockImportsSQL lets only one part in the cluster be stored at a time, because two concurrent parts would
-	// not see each other's assignments. Take this lock before the definitions lock, never after it.
+	// lockImportsSQL lets only one part of a large import be stored at a time in the cluster, because two concurrent parts
+	// would not see each other's assignments. Take this lock before the definitions lock, never after it.
 	lockImportsSQL = `SELECT pg_advisory_xact_lock(` + dblock.Imports + `)`
 
 	readPartSQL = `
@@ -39,7 +39,7 @@ type resultRecord struct {
 
 	Corrected int      `json:"corrected,omitempty"`
 	Moved     int      `json:"moved,omitempty"`
-	Remarks   []string `json:"remarks,omitempty"`
+	Remarks   []string `json:"remarks,omitempty"` // warnings for the user
 }
 
 type rejectionRecord struct {
@@ -88,24 +88,26 @@ type partStatus struct {
 func readPart(ctx context.Context, tx pgx.Tx, part experiment.ImportPart) (partStatus, error) {
 	var found partStatus
 	if _, err := tx.Exec(ctx, tables.ByKeySQL); err != nil {
-		return found, fmt.Errorf("set up the planner: %w", err)
+		return found, fmt.Errorf("configure the query planner: %w", err)
 	}
 	if _, err := tx.Exec(ctx, lockImportsSQL); err != nil {
 		return found, fmt.Errorf("wait for other imports: %w", err)
 	}
 	var text []byte
 	if err := tx.QueryRow(ctx, readPartSQL, part.Import, part.No).Scan(&text, &found.previousStored, &found.started); err != nil {
-		return found, fmt.Errorf("look for an earlier answer: %w", err)
+		return found, fmt.Errorf("read the stored result of the part: %w", err)
 	}
 	if text == nil {
 		return found, nil
 	}
-	var a resultRecord
-	if err := json.Unmarshal(text, &a); err != nil {
-		return found, fmt.Errorf("decode an earlier answer: %w", err)
+	var record resultRecord
+	if err := json.Unmarshal(text, &record); err != nil {
+		return found, fmt.Errorf("decode the stored result of the part: %w", err)
 	}
-	found.result = &experiment.ImportResult{Inserted: a.Inserted, Present: a.Present, Corrected: a.Corrected, Moved: a.Moved, Remarks: a.Remarks}
-	for _, r := range a.Rejected {
+	found.result = &experiment.ImportResult{
+		Inserted: record.Inserted, Present: record.Present, Corrected: record.Corrected, Moved: record.Moved, Remarks: record.Remarks,
+	}
+	for _, r := range record.Rejected {
 		found.result.Rejected = append(found.result.Rejected, experiment.Rejection(r))
 	}
 	return found, nil
@@ -118,10 +120,10 @@ func storeResult(ctx context.Context, tx pgx.Tx, part experiment.ImportPart, res
 	}
 	text, err := json.Marshal(record)
 	if err != nil {
-		return fmt.Errorf("encode the answer: %w", err)
+		return fmt.Errorf("encode the result of the part: %w", err)
 	}
 	if _, err := tx.Exec(ctx, writePartSQL, part.Import, part.No, now, text); err != nil {
-		return fmt.Errorf("keep the answer: %w", err)
+		return fmt.Errorf("store the result of the part: %w", err)
 	}
 	_, err = tx.Exec(ctx, deleteOldPartsSQL, part.Import, part.No, now.Add(-partRetention))
 	return err

@@ -16,7 +16,7 @@ import (
 // standbys.
 const (
 	chunkRows = 2000
-	maxPause  = time.Second // if commits wait longer, the import is not the cause
+	maxPause  = time.Second // limits one wait for the standbys; if commits wait longer, the import is not the cause
 )
 
 // throttle makes an import wait for the standbys. Only the goroutine that stores a part may use it.
@@ -56,6 +56,7 @@ type cooldown struct {
 	until atomic.Pointer[time.Time]
 }
 
+// begin starts a pause of length d, but at most maxCooldown.
 func (b *cooldown) begin(d time.Duration) {
 	until := time.Now().Add(min(d, maxCooldown))
 	b.until.Store(&until)

@@ -60,7 +60,7 @@ func (imp *Importer) storeUnits(
 		}
 		var started time.Time
 		if err := c.QueryRow(ctx, `SELECT pg_postmaster_start_time()`).Scan(&started); err != nil {
-			return fmt.Errorf("ask which server it is: %w", err)
+			return fmt.Errorf("read the start time of the PostgreSQL server: %w", err)
 		}
 		stored = partUnits{u, started}
 		return imp.copyNewUnits(withThrottle(ctx, imp.db), c, part, u)
@@ -68,7 +68,7 @@ func (imp *Importer) storeUnits(
 	return stored, err
 }
 
-// restoreIfLost stores the units again if a failover or a restart may have lost them.
+// restoreIfLost stores the units again if a failover or a restart may have lost them. started is the current server's start time.
 func (u partUnits) restoreIfLost(ctx context.Context, tx pgx.Tx, started time.Time) error {
 	if started.Equal(u.started) {
 		return nil
@@ -85,7 +85,7 @@ func (imp *Importer) copyNewUnits(ctx context.Context, c *pgx.Conn, part experim
 		// Without ByKeySQL, every part would scan the whole table, which grows with each part.
 		err := pgx.BeginFunc(ctx, c, func(tx pgx.Tx) (err error) {
 			if _, err := tx.Exec(ctx, tables.ByKeySQL); err != nil {
-				return fmt.Errorf("set up the planner: %w", err)
+				return fmt.Errorf("configure the query planner: %w", err)
 			}
 			stored, err = findStoredKeys(ctx, tx, `SELECT key FROM unit WHERE key = ANY ($1::uuid[])`, u.Keys)
 			return err
@@ -97,11 +97,11 @@ func (imp *Importer) copyNewUnits(ctx context.Context, c *pgx.Conn, part experim
 	}
 	for from := 0; from < len(u.Keys); from += unitsPerTransaction {
 		to := min(from+unitsPerTransaction, len(u.Keys))
-		some := tables.Units{Keys: u.Keys[from:to], Types: u.Types[from:to], IDs: u.IDs[from:to]}
-		err := copyUnits(ctx, c, some, stored)
+		chunk := tables.Units{Keys: u.Keys[from:to], Types: u.Types[from:to], IDs: u.IDs[from:to]}
+		err := copyUnits(ctx, c, chunk, stored)
 		if tables.HasCode(err, pgerrcode.UniqueViolation) {
 			imp.newUnits.update(part, false)
-			_, err = c.Exec(ctx, tables.InsertUnitsSQL, some.Keys, some.Types, some.IDs)
+			_, err = c.Exec(ctx, tables.InsertUnitsSQL, chunk.Keys, chunk.Types, chunk.IDs)
 		}
 		if err != nil {
 			return fmt.Errorf("insert units: %w", err)
@@ -112,7 +112,7 @@ func (imp *Importer) copyNewUnits(ctx context.Context, c *pgx.Conn, part experim
 
 // copyUnits copies the units of u that are not stored yet, in a separate transaction.
 func copyUnits(ctx context.Context, c *pgx.Conn, u tables.Units, stored map[[16]byte]bool) error {
-	out, n := newCopyBuffer(len(u.Keys)*64), 0
+	out, n := newCopyBuffer(len(u.Keys)*64), 0 // 64 bytes is an estimate of the encoded size of a row
 	for i, key := range u.Keys {
 		if stored[key] || i > 0 && key == u.Keys[i-1] {
 			continue
