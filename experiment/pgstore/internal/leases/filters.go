@@ -15,12 +15,16 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// The node that receives a renewal builds any missing filters. It first registers each filter under the exclusive
-// definitions lock. From then on, a trigger adds newly enrolled units, and only a late SDK decision can add a stray,
-// which is a unit whose stored assignment disagrees with the definitions. The node then scans all assignments once.
+// A layer's filter lists the fingerprints ("prints" in SQL) of the units that an SDK cannot evaluate from the definitions
+// alone. There are two kinds. A stray is a unit whose stored assignment disagrees with the current slots and weights. A
+// member is an enrolled unit that a targeting rule, a prerequisite, a pause or an end time might now exclude.
+//
+// The node that receives a lease renewal builds any missing filters. It first registers each filter under the exclusive
+// definitions lock. From then on, a trigger adds newly enrolled units, and only a late SDK decision can add a stray. The
+// node then scans all assignments once.
 
 const (
-	maxPrints        = 8 << 20 // fingerprints per layer: 32 MB in each SDK, and a false positive for one unit in 500
+	maxFingerprints  = 8 << 20 // fingerprints per layer: 32 MB in each SDK, and a false positive for one unit in 500
 	scanPages        = 500     // pages of assignments per statement: about 60,000 rows
 	cleanUpEvery     = time.Minute
 	minBuildInterval = 100 * time.Millisecond
@@ -49,7 +53,7 @@ func (m *Manager) maintainFilters(ctx context.Context) error {
 			err = m.cleanUp(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
-			m.log.WarnContext(ctx, "filters for leases are not kept up; shops ask the nodes meanwhile", "error", err)
+			m.log.WarnContext(ctx, "cannot maintain the unit filters for SDK leases; SDKs request treatments from the nodes meanwhile", "error", err)
 			if pause = time.Second; errors.As(err, new(*experiment.InvalidError)) { // a rolling upgrade is in progress
 				pause = 10 * time.Second
 			}
@@ -61,7 +65,7 @@ func (m *Manager) maintainFilters(ctx context.Context) error {
 	}
 }
 
-// abandonedSQL matches a filter that is outdated, or whose build has stalled.
+// abandonedSQL matches a filter that is outdated, or whose build has made no progress for 10 seconds.
 const abandonedSQL = `(version <> (SELECT version FROM definitions) OR state = 'making' AND abs(extract(epoch FROM clock_timestamp() - worked_at)) > 10)`
 
 const missingFiltersSQL = `
@@ -92,7 +96,7 @@ func (m *Manager) buildFilters(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fb := filterBuild{manager: m, snap: snap, prints: map[int64]int{}}
+	fb := filterBuild{manager: m, snap: snap, counts: map[int64]int{}}
 	if err := fb.register(ctx, missing); err != nil || len(fb.layers) == 0 {
 		return err
 	}
@@ -104,9 +108,10 @@ type filterBuild struct {
 	manager *Manager
 	snap    *experiment.Snapshot
 	layers  map[int64]experiment.LayerRuns // by filter ID
-	prints  map[int64]int
+	counts  map[int64]int                  // the number of fingerprints so far, by filter ID
 }
 
+// register creates the filters of the missing layers, and sets fb.layers to the filters that this node must build.
 func (fb *filterBuild) register(ctx context.Context, missing []string) error {
 	err := fb.manager.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		fb.layers = map[int64]experiment.LayerRuns{}
@@ -139,7 +144,8 @@ func queueExclusiveLock(b *pgx.Batch) {
 }
 
 const (
-	// Rows keep their physical location, except for rows of deleted units, unless the table is rewritten.
+	// extentSQL returns the number of pages and the file node of the table assignment. Rows keep their physical location,
+	// except for rows of deleted units, unless the table is rewritten, which changes the file node.
 	extentSQL = `SELECT pg_relation_size('assignment') / current_setting('block_size')::int, pg_relation_filenode('assignment')`
 
 	scanSQL = `
@@ -148,8 +154,8 @@ FROM assignment a
 CROSS JOIN LATERAL (SELECT type, id FROM unit WHERE key = a.unit_key OFFSET 0) u
 WHERE a.ctid >= $1 AND a.ctid < $2 AND a.run_id = ANY ($3)`
 
-	addPrintsSQL = `INSERT INTO lease_print (filter, stray, prints) VALUES ($1, $2, $3)`
-	tooLargeSQL  = `UPDATE lease_filter SET state = 'too large', members = '{}' WHERE id `
+	addFingerprintsSQL = `INSERT INTO lease_print (filter, stray, prints) VALUES ($1, $2, $3)`
+	tooLargeSQL        = `UPDATE lease_filter SET state = 'too large', members = '{}' WHERE id `
 )
 
 // scan reads the assignments in ranges of pages, so that it holds no connection or snapshot for long.
@@ -157,13 +163,13 @@ func (fb *filterBuild) scan(ctx context.Context) error {
 	var pages, file uint32
 	err := fb.manager.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { return c.QueryRow(ctx, extentSQL).Scan(&pages, &file) })
 	for from := uint32(0); err == nil && from < pages && len(fb.layers) > 0; from += scanPages {
-		var found map[printSet][]byte
-		if found, err = fb.readPrints(ctx, from); err == nil {
-			err = fb.storePrints(ctx, found)
+		var found map[fingerprintSet][]byte
+		if found, err = fb.readFingerprints(ctx, from); err == nil {
+			err = fb.storeFingerprints(ctx, found)
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("go through the assignments: %w", err)
+		return fmt.Errorf("scan the assignments: %w", err)
 	}
 	return fb.manager.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		_, err := c.Exec(ctx, `UPDATE lease_filter SET state = 'ready' WHERE id = ANY ($1) AND state = 'making' AND pg_relation_filenode('assignment') = $2`,
@@ -172,14 +178,14 @@ func (fb *filterBuild) scan(ctx context.Context) error {
 	})
 }
 
-// printSet identifies the strays or the members of one filter.
-type printSet struct {
+// fingerprintSet identifies the strays or the members of one filter.
+type fingerprintSet struct {
 	filter int64
-	stray  bool
+	stray  bool // true for the strays, false for the members
 }
 
-// readPrints returns the fingerprints of the page range that starts at the given page.
-func (fb *filterBuild) readPrints(ctx context.Context, from uint32) (found map[printSet][]byte, err error) {
+// readFingerprints returns the fingerprints of the page range that starts at the given page.
+func (fb *filterBuild) readFingerprints(ctx context.Context, from uint32) (found map[fingerprintSet][]byte, err error) {
 	filterOf := map[int32]int64{} // by run
 	for id, l := range fb.layers {
 		for _, run := range l.All {
@@ -194,13 +200,13 @@ func (fb *filterBuild) readPrints(ctx context.Context, from uint32) (found map[p
 	var key [16]byte
 	var row experiment.Assignment
 	add := func() {
-		to := printSet{filterOf[row.RunID], fb.snap.Stray(u, row, now)}
-		if to.stray || slices.Contains(fb.layers[to.filter].Members, row.RunID) {
-			found[to] = append(found[to], key[:experiment.PrintBytes]...)
+		set := fingerprintSet{filterOf[row.RunID], fb.snap.Stray(u, row, now)}
+		if set.stray || slices.Contains(fb.layers[set.filter].Members, row.RunID) {
+			found[set] = append(found[set], key[:experiment.PrintBytes]...)
 		}
 	}
 	err = fb.manager.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		found = map[printSet][]byte{}
+		found = map[fingerprintSet][]byte{}
 		var b pgx.Batch
 		b.Queue(tables.ByKeySQL)
 		b.Queue(scanSQL, pgtype.TID{BlockNumber: from, Valid: true}, pgtype.TID{BlockNumber: from + scanPages, Valid: true}, slices.Collect(maps.Keys(filterOf))).
@@ -213,23 +219,23 @@ func (fb *filterBuild) readPrints(ctx context.Context, from uint32) (found map[p
 	return found, err
 }
 
-// storePrints stores fingerprints, and abandons the filters that are too large or were dropped in the meantime.
-func (fb *filterBuild) storePrints(ctx context.Context, found map[printSet][]byte) error {
-	var large, left []int64
-	for of, prints := range found {
-		if fb.prints[of.filter] += len(prints) / experiment.PrintBytes; fb.prints[of.filter] > maxPrints {
-			large = append(large, of.filter)
+// storeFingerprints stores fingerprints, and abandons the filters that are too large or were dropped in the meantime.
+func (fb *filterBuild) storeFingerprints(ctx context.Context, found map[fingerprintSet][]byte) error {
+	var tooLarge, stillBuilding []int64
+	for set, fingerprints := range found {
+		if fb.counts[set.filter] += len(fingerprints) / experiment.PrintBytes; fb.counts[set.filter] > maxFingerprints {
+			tooLarge = append(tooLarge, set.filter)
 		}
 	}
 	ids := slices.Collect(maps.Keys(fb.layers))
 	err := fb.manager.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		var b pgx.Batch
-		for of, prints := range found {
-			b.Queue(addPrintsSQL, of.filter, of.stray, prints)
+		for set, fingerprints := range found {
+			b.Queue(addFingerprintsSQL, set.filter, set.stray, fingerprints)
 		}
-		b.Queue(tooLargeSQL+`= ANY ($1)`, large)
+		b.Queue(tooLargeSQL+`= ANY ($1)`, tooLarge)
 		b.Queue(`UPDATE lease_filter SET worked_at = clock_timestamp() WHERE id = ANY ($1) AND state = 'making' RETURNING id`, ids).Query(func(r pgx.Rows) (err error) {
-			left, err = pgx.CollectRows(r, pgx.RowTo[int64])
+			stillBuilding, err = pgx.CollectRows(r, pgx.RowTo[int64])
 			return err
 		})
 		return c.SendBatch(ctx, &b).Close()
@@ -238,16 +244,17 @@ func (fb *filterBuild) storePrints(ctx context.Context, found map[printSet][]byt
 		return err
 	}
 	maps.DeleteFunc(fb.layers, func(id int64, l experiment.LayerRuns) bool {
-		if slices.Contains(large, id) {
-			fb.manager.log.WarnContext(ctx, "the filter of a layer is too large, so shops ask the nodes about it", "layer", l.Layer, "most_units", maxPrints)
+		if slices.Contains(tooLarge, id) {
+			fb.manager.log.WarnContext(ctx, "the unit filter of a layer is too large for local evaluation, so SDKs request the layer's treatments from the nodes",
+				"layer", l.Layer, "most_units", maxFingerprints)
 		}
-		return !slices.Contains(left, id)
+		return !slices.Contains(stillBuilding, id)
 	})
 	return nil
 }
 
-// Every statement that enrolls units adds a small row to each filter. mergePrintsSQL merges these rows.
-const mergePrintsSQL = `
+// mergeFingerprintsSQL merges the rows below 64 KiB, because every statement that enrolls units adds a small row to each filter.
+const mergeFingerprintsSQL = `
 WITH small AS (
 	SELECT id, count(*) OVER (PARTITION BY filter, stray) AS alike FROM lease_print
 	WHERE octet_length(prints) < 65536 AND xid < pg_snapshot_xmin(pg_current_snapshot())::text::bigint
@@ -267,17 +274,18 @@ func (m *Manager) cleanUp(ctx context.Context) error {
 		return err
 	}
 	return m.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		var leases, prints pgx.Batch // separate transactions, so that renewals do not wait for the merge
+		var leases, fingerprints pgx.Batch // separate transactions, so that renewals do not wait for the merge
 		if !leased {
 			queueExclusiveLock(&leases)
 			leases.Queue(`DELETE FROM lease_filter WHERE NOT EXISTS (SELECT FROM lease)`)
 		}
 		leases.Queue(adoptLeasesSQL)
-		leases.Queue(voidLeasesSQL)
+		leases.Queue(clearExpiredSQL)
 		leases.Queue(`DELETE FROM lease WHERE ends_at < clock_timestamp() - interval '1 hour'`)
-		prints.Queue(`DELETE FROM lease_print WHERE filter NOT IN (SELECT id FROM lease_filter)`)
-		prints.Queue(mergePrintsSQL)
-		prints.Queue(tooLargeSQL+`IN (SELECT filter FROM lease_print GROUP BY filter HAVING sum(octet_length(prints)) > $1) AND state = 'ready'`, maxPrints*experiment.PrintBytes)
-		return errors.Join(c.SendBatch(ctx, &leases).Close(), c.SendBatch(ctx, &prints).Close())
+		fingerprints.Queue(`DELETE FROM lease_print WHERE filter NOT IN (SELECT id FROM lease_filter)`)
+		fingerprints.Queue(mergeFingerprintsSQL)
+		fingerprints.Queue(tooLargeSQL+`IN (SELECT filter FROM lease_print GROUP BY filter HAVING sum(octet_length(prints)) > $1) AND state = 'ready'`,
+			maxFingerprints*experiment.PrintBytes)
+		return errors.Join(c.SendBatch(ctx, &leases).Close(), c.SendBatch(ctx, &fingerprints).Close())
 	})
 }

@@ -1,7 +1,8 @@
 // Package leases manages SDK leases, which allow an SDK to evaluate the experiments of a layer locally.
 //
-// A renewal grants the layers that have a filter. The filter lists fingerprints ("prints") of the units that the SDK
-// cannot evaluate from the definitions alone. A change that affects a layer must recall the layer first.
+// A renewal grants the layers that have a filter. The filter lists fingerprints ("prints" in SQL) of the units that the
+// SDK cannot evaluate from the definitions alone. A change that affects a layer must first recall the layer: renewals stop
+// granting the layer, and the change waits until no lease holds it.
 package leases
 
 import (
@@ -24,12 +25,12 @@ type Store struct {
 	Definitions func(ctx context.Context) (*experiment.Snapshot, error)
 	// Refresh reloads the snapshot if it still has the outdated version.
 	Refresh func(ctx context.Context, outdated int64) (*experiment.Snapshot, error)
-	// Reach returns a snapshot that includes the given version.
+	// Reach returns a snapshot that includes the change that created the given version.
 	Reach func(ctx context.Context, version int64) (*experiment.Snapshot, error)
 	// CheckNodes returns an *experiment.InvalidError while any node runs a version without SDK leases.
 	CheckNodes func(ctx context.Context, q tables.Querier) error
 	// WriteDecisions stores the assignments that SDKs made locally.
-	WriteDecisions func(ctx context.Context, all []experiment.Decided) (experiment.Written, error)
+	WriteDecisions func(ctx context.Context, decisions []experiment.Decided) (experiment.Written, error)
 }
 
 // Manager grants, renews and ends SDK leases.
@@ -60,8 +61,8 @@ func Run(ctx context.Context, m *Manager) error {
 }
 
 // Write stores the assignments that SDKs made locally, even if their leases have ended.
-func (m *Manager) Write(ctx context.Context, all []experiment.Decided) (experiment.Written, error) {
-	return m.store.WriteDecisions(ctx, all)
+func (m *Manager) Write(ctx context.Context, decisions []experiment.Decided) (experiment.Written, error) {
+	return m.store.WriteDecisions(ctx, decisions)
 }
 
 const leasesSQL = `
@@ -73,7 +74,7 @@ WHERE ends_at > clock_timestamp()`
 type leaseRow struct {
 	experiment.Lease
 
-	Left time.Duration
+	Left time.Duration // the time until the lease expires
 }
 
 func leasesOfRows(rows []leaseRow) []experiment.Lease {
@@ -99,7 +100,7 @@ func (m *Manager) Leases(ctx context.Context) ([]experiment.Lease, error) {
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("list leases: %w", err)
+		return nil, fmt.Errorf("list SDK leases: %w", err)
 	}
 	return leasesOfRows(found), nil
 }

@@ -13,35 +13,37 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
-// A change that affects the bucketing of a layer commits only while no lease holds the layer. Renewals share
+// A change that affects the bucketing of a layer commits only while no SDK lease holds the layer. Renewals share
 // the definitions lock, so no lease is granted during a change. If a lease blocks the change, the change rolls
-// back, recalls the layer, waits without holding a lock, and runs again.
+// back, recalls the layer, waits without holding a lock, and runs again. Renewals do not grant a recalled layer.
 
 const (
-	recallTimeout        = 3 * time.Second // per request; the client then receives the list of leases and retries
-	recallEvery          = 50 * time.Millisecond
-	recallDuration       = 3 * time.Second  // longer than the pause between two requests of a client
-	importRecallDuration = 10 * time.Second // so that no filter is built between two parts of an import
+	recallTimeout        = 3 * time.Second       // per request; the client then receives the list of leases and retries
+	recallEvery          = 50 * time.Millisecond // how often a waiting change repeats the recall and checks the leases
+	recallDuration       = 3 * time.Second       // longer than the pause between two requests of a client
+	importRecallDuration = 10 * time.Second      // so that no filter is built between two parts of an import
 )
 
 // heldError means that leases hold some of the layers that a change needs.
 type heldError struct{ layers []string }
 
-func (e *heldError) Error() string { return fmt.Sprint("leases hold one of ", e.layers) }
+func (e *heldError) Error() string {
+	return fmt.Sprint("SDK leases hold at least one of the layers ", e.layers)
+}
 
 // RecallAndRetry calls try. If try fails because Fence found leases, RecallAndRetry recalls the layers and calls
 // try again. Unless wait is set, it returns an *experiment.LeasedError if SDKs keep the layers beyond recallTimeout.
 func RecallAndRetry(ctx context.Context, db pgtx.Writer, wait bool, try func() error) error {
-	for until := (time.Time{}); ; {
+	for deadline := (time.Time{}); ; {
 		err := try()
 		held, ok := errors.AsType[*heldError](err)
 		if !ok {
 			return err
 		}
-		if until.IsZero() {
-			until = time.Now().Add(recallTimeout)
+		if deadline.IsZero() {
+			deadline = time.Now().Add(recallTimeout)
 		}
-		if err := recallLayers(ctx, db, held.layers, wait, until); err != nil {
+		if err := recallLayers(ctx, db, held.layers, wait, deadline); err != nil {
 			return err
 		}
 	}
@@ -51,13 +53,13 @@ const (
 	// InUseSQL is a condition that is true if a change must call Fence.
 	InUseSQL = `EXISTS (SELECT FROM lease) OR EXISTS (SELECT FROM lease_filter)`
 
-	// A new primary has a different clock, so it extends each lease by up to the maximum clock skew.
+	// adoptLeasesSQL extends each lease after a failover by up to the maximum clock skew, because a new primary has a different clock.
 	adoptLeasesSQL = `
 UPDATE lease SET server = pg_postmaster_start_time(), ends_at = least(clock_timestamp() + length, ends_at + interval '5 minutes')
 WHERE server <> pg_postmaster_start_time() AND holds <> '{}'`
 
-	// Expired leases are cleared, so that a new primary does not extend them.
-	voidLeasesSQL = `
+	// clearExpiredSQL clears the layers of expired leases, so that a new primary does not extend these leases.
+	clearExpiredSQL = `
 UPDATE lease SET holds = '{}'
 WHERE id IN (SELECT id FROM lease WHERE ends_at < clock_timestamp() AND server = pg_postmaster_start_time() AND holds <> '{}' FOR UPDATE SKIP LOCKED)`
 
@@ -85,7 +87,7 @@ func Fence(ctx context.Context, tx pgx.Tx, before, after *experiment.Snapshot, i
 	}
 	b.Queue(`UPDATE lease_filter SET version = $2 WHERE version = $1`, before.Version(), after.Version())
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
-		return fmt.Errorf("look for leases: %w", err)
+		return fmt.Errorf("check for SDK leases: %w", err)
 	}
 	if len(holders) > 0 {
 		return &heldError{layers}
@@ -104,8 +106,9 @@ func queueRecall(b *pgx.Batch, layers []string, duration time.Duration, holders 
 	})
 }
 
-// recallLayers returns nil once no lease holds the layers.
-func recallLayers(ctx context.Context, db pgtx.Writer, layers []string, wait bool, until time.Time) error {
+// recallLayers returns nil once no lease holds the layers. Unless wait is set, it returns an *experiment.LeasedError if
+// leases still hold them after the deadline.
+func recallLayers(ctx context.Context, db pgtx.Writer, layers []string, wait bool, deadline time.Time) error {
 	tick := time.NewTicker(recallEvery)
 	defer tick.Stop()
 	for {
@@ -118,7 +121,7 @@ func recallLayers(ctx context.Context, db pgtx.Writer, layers []string, wait boo
 		if err != nil || len(holders) == 0 {
 			return err
 		}
-		if !wait && time.Now().After(until) {
+		if !wait && time.Now().After(deadline) {
 			return &experiment.LeasedError{Leases: leasesOfRows(holders), Left: holders[0].Left}
 		}
 		select {

@@ -11,9 +11,9 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// A lease holds the layers that its SDK reports plus the layers that it is granted. The same renewal can run
-// twice, and the SDK may receive either response, so the second run only adds layers. The statement writes, so
-// its commit waits until the standbys have what it has read.
+// renewSQL stores a renewal. A lease holds the layers that its SDK reports plus the layers that it is granted. The same
+// renewal can run twice, and the SDK may receive either response, so the second run only adds layers. The statement
+// writes, so its commit waits until the standbys have the rows that it has read.
 const renewSQL = `
 WITH free AS (
 	SELECT layer, id FROM lease_filter WHERE state = 'ready' AND version = (SELECT version FROM definitions)
@@ -39,13 +39,13 @@ FROM definitions d`
 
 // renewalResult is the result of renewSQL.
 type renewalResult struct {
-	accepted      bool // no later renewal was stored first
-	version       int64
-	holds         map[string]int64
-	filterMissing bool // a layer has no filter
+	accepted      bool             // no later renewal was stored first
+	version       int64            // the current version of the definitions
+	holds         map[string]int64 // the filter ID of each granted layer
+	filterMissing bool             // a layer has no filter
 
-	previousNo           int64 // the number of the previous renewal
-	systemID, txSnapshot string
+	previousNo           int64  // the number of the previous renewal
+	systemID, txSnapshot string // the database's system identifier and the transaction snapshot, for the cursor
 }
 
 // Renew stores a valid renewal and returns the grant. It returns experiment.ErrConflict if a later renewal is
@@ -56,7 +56,7 @@ func (m *Manager) Renew(ctx context.Context, id [16]byte, r experiment.Renewal) 
 		return experiment.Grant{}, err
 	}
 	found, err := m.storeRenewal(ctx, id, r)
-	earlier := found.previousNo
+	previousNo := found.previousNo
 	for err == nil && found.accepted && found.version != snap.Version() {
 		if snap, err = m.store.Refresh(ctx, snap.Version()); err == nil && found.version != snap.Version() {
 			found, err = m.storeRenewal(ctx, id, r)
@@ -64,7 +64,7 @@ func (m *Manager) Renew(ctx context.Context, id [16]byte, r experiment.Renewal) 
 	}
 	switch {
 	case err != nil:
-		return experiment.Grant{}, fmt.Errorf("renew a lease: %w", err)
+		return experiment.Grant{}, fmt.Errorf("renew an SDK lease: %w", err)
 	case !found.accepted:
 		return experiment.Grant{}, experiment.ErrConflict
 	}
@@ -73,7 +73,8 @@ func (m *Manager) Renew(ctx context.Context, id [16]byte, r experiment.Renewal) 
 		if found.filterMissing {
 			m.requestFilters()
 		}
-		since := parseCursor(r.Cursor, found.systemID, earlier)
+		since := parseCursor(r.Cursor, found.systemID, previousNo)
+		// Without a usable cursor, the SDK gets a full grant (Whole), with all fingerprints and the definitions.
 		if g.Whole = since == ""; g.Whole || r.Version != g.Version {
 			g.Definitions = snap.Portable()
 		}
@@ -101,7 +102,7 @@ func (m *Manager) storeRenewal(ctx context.Context, id [16]byte, r experiment.Re
 		b.Queue(renewSQL, pgx.NamedArgs{"id": id, "name": r.Name, "no": r.No, "length": length, "holds": holds, "end": r.End}).QueryRow(func(row pgx.Row) error {
 			return row.Scan(&found.accepted, &found.version, &found.holds, &found.filterMissing, &found.previousNo, &found.systemID, &found.txSnapshot)
 		})
-		b.Queue(voidLeasesSQL)
+		b.Queue(clearExpiredSQL)
 		return c.SendBatch(ctx, &b).Close()
 	})
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// An SDK whose token was revoked can neither renew its lease nor give it back, so the lease would
+// An SDK whose token was revoked can neither renew its lease nor release it, so the lease would
 // block edits until it expires. The node that accepted the last renewal therefore watches that
 // renewal's token, and ends the lease. If that node restarts first, the lease simply expires.
 
@@ -22,7 +22,7 @@ const (
 	revocationGrace = 5 * time.Second
 )
 
-// leaseTokens holds the last renewal that this node accepted of each lease.
+// leaseTokens holds, by lease ID, the last renewal that this node accepted.
 type leaseTokens struct {
 	mu       sync.Mutex
 	renewals map[[16]byte]*watchedRenewal
@@ -59,7 +59,7 @@ func (m *Manager) watchTokens(ctx context.Context) error {
 			return nil
 		case now := <-tick.C:
 			if err := m.endRevoked(ctx, now); err != nil && ctx.Err() == nil {
-				m.log.WarnContext(ctx, "cannot end the lease of a revoked token, will retry", "error", err)
+				m.log.WarnContext(ctx, "cannot end the SDK lease of a revoked token; retrying", "error", err)
 			}
 		}
 	}
