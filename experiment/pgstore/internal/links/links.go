@@ -37,6 +37,7 @@ INSERT INTO result_link (id, hash, experiment_id, run_no, given_to, made_by, cre
 VALUES ($1, $2, $3, $4, $5, $6, $7, $8)
 ON CONFLICT (id) DO UPDATE SET run_no = excluded.run_no`
 
+// readLinks returns the unexpired links that have the given experiment ID or the given hash of a secret.
 func (s Store) readLinks(ctx context.Context, c *pgx.Conn, experimentID int32, hash []byte) ([]experiment.Link, error) {
 	rows, err := c.Query(ctx, linksSQL, s.Now(), experimentID, hash)
 	if err != nil {
@@ -77,35 +78,35 @@ func (s Store) Share(ctx context.Context, k experiment.Link) (experiment.Link, e
 		case err != nil:
 			return err
 		case latestRun == 0:
-			return &experiment.InvalidError{Field: "experiment", Reason: "has not run yet, and so has no result to show"}
+			return &experiment.InvalidError{Field: "experiment", Reason: "has not run yet, so it has no results to share"}
 		case k.Run < 0 || k.Run > latestRun:
 			return &experiment.InvalidError{Field: "run", Reason: fmt.Sprintf("must be from 1 to %d", latestRun)}
 		case len(others) >= experiment.MaxLinks:
-			return &experiment.InvalidError{Field: "experiment", Reason: fmt.Sprintf("has %d links already: end one first", experiment.MaxLinks)}
+			return &experiment.InvalidError{Field: "experiment", Reason: fmt.Sprintf("has the maximum of %d share links: revoke a link first", experiment.MaxLinks)}
 		}
 		k.Run = cmp.Or(k.Run, latestRun)
 		_, err = c.Exec(ctx, insertLinkSQL, k.ID, hashSecret(k.Secret), experimentID, k.Run, k.For, k.By, k.CreatedAt, k.ExpiresAt)
 		return err
 	})
 	if err != nil {
-		return experiment.Link{}, fmt.Errorf("link to %q: %w", k.Experiment, err)
+		return experiment.Link{}, fmt.Errorf("create a share link for experiment %q: %w", k.Experiment, err)
 	}
 	return k, nil
 }
 
 // Links returns the links of an experiment, oldest first, or experiment.ErrNotFound.
-func (s Store) Links(ctx context.Context, key string) (all []experiment.Link, err error) {
+func (s Store) Links(ctx context.Context, key string) (links []experiment.Link, err error) {
 	err = s.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		experimentID, _, err := readExperiment(ctx, c, key)
 		if err == nil {
-			all, err = s.readLinks(ctx, c, experimentID, nil)
+			links, err = s.readLinks(ctx, c, experimentID, nil)
 		}
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("links to %q: %w", key, err)
+		return nil, fmt.Errorf("list the share links of experiment %q: %w", key, err)
 	}
-	return all, nil
+	return links, nil
 }
 
 // Find returns the link that has the given secret, or experiment.ErrNotFound.
@@ -116,12 +117,12 @@ func (s Store) Find(ctx context.Context, secret string) (experiment.Link, error)
 		return err
 	})
 	if err != nil || len(found) == 0 {
-		return experiment.Link{}, fmt.Errorf("find link: %w", cmp.Or(err, experiment.ErrNotFound))
+		return experiment.Link{}, fmt.Errorf("find a share link: %w", cmp.Or(err, experiment.ErrNotFound))
 	}
 	return found[0], nil
 }
 
-// The row of a revoked link stays until the next link is created, so that a retry still finds the row.
+// endLinkSQL revokes a link. The row stays until the next link is created, so that a retry still finds the row.
 const endLinkSQL = `
 UPDATE result_link SET expires_at = '-infinity'
 WHERE id = $2 AND experiment_id = (SELECT id FROM experiment WHERE key = $1)`
@@ -136,7 +137,7 @@ func (s Store) End(ctx context.Context, key, id string) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("end link to %q: %w", key, err)
+		return fmt.Errorf("revoke a share link of experiment %q: %w", key, err)
 	}
 	return nil
 }
