@@ -57,7 +57,7 @@ func Start(tb testing.TB, o pgstore.Options) *pgstore.Store {
 	return s
 }
 
-// EvenSplit returns a definition with two treatments of equal weight.
+// EvenSplit returns a definition with two treatments of equal weight. from and to give its range of traffic slots.
 func EvenSplit(key, layer string, from, to int) experiment.Definition {
 	return experiment.Definition{
 		Key: key, Layer: layer, Slots: []experiment.SlotRange{{From: from, To: to}},
@@ -102,7 +102,7 @@ func MustMove(tb testing.TB, s *pgstore.Store, key string, to experiment.State) 
 // User returns the user with the number i.
 func User(i int) experiment.Unit { return experiment.Unit{Type: "user", ID: fmt.Sprintf("u%d", i)} }
 
-// MustTreat returns the single decision about key.
+// MustTreat requests the treatment of u in the experiment with the given key, and returns the single decision.
 func MustTreat(tb testing.TB, s *pgstore.Store, u experiment.Unit, key string) experiment.Decision {
 	tb.Helper()
 	d, err := s.Treatments(tb.Context(), u, []string{key})
