@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// ShareDefinitionsSQL takes the definitions lock in shared mode.
+	// ShareDefinitionsSQL takes the definitions lock in shared mode. That advisory lock guards the layers, domains, segments
+	// and experiments: enrollment shares the lock, and a change takes it exclusively.
 	ShareDefinitionsSQL = `SELECT pg_advisory_xact_lock_shared(` + dblock.Definitions + `)`
 
 	// LockChangesSQL must precede a request for the exclusive definitions lock. A part of an import shares the

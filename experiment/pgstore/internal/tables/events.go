@@ -30,8 +30,8 @@ func SenderOf(e *experiment.Event) experiment.Sender {
 	return cmp.Or(e.Sender, experiment.SenderServer)
 }
 
-// ReplaceEventsSQL takes Events.Args and replaces the stored events that came from a less trusted sender. It
-// keeps voided events and events whose sender is unknown.
+// ReplaceEventsSQL takes Events.Args and replaces the stored events that came from a less trusted sender, which has a
+// higher number. It keeps events whose sender is unknown, and voided events, whose type is in parentheses.
 const ReplaceEventsSQL = `
 UPDATE event old
 SET (unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender) =
@@ -70,25 +70,25 @@ func (c Events) Sender(id [16]byte) experiment.Sender {
 
 // NewEvents returns the events of the batches and their units. If several events have the same ID, NewEvents
 // keeps the first event of the most trusted sender.
-func NewEvents(rs []EventBatch) (Events, Units) {
+func NewEvents(batches []EventBatch) (Events, Units) {
 	type received struct {
 		experiment.Event
 		at time.Time
 	}
-	var all []received
+	var events []received
 	units := map[experiment.UnitKey]experiment.Unit{}
-	for _, r := range rs {
+	for _, r := range batches {
 		arrived := Arrivals{}
 		for _, e := range r.Events {
-			all = append(all, received{e, r.ReceivedAt.Add(arrived.NextDelay(&e))})
+			events = append(events, received{e, r.ReceivedAt.Add(arrived.NextDelay(&e))})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b received) int {
+	slices.SortStableFunc(events, func(a, b received) int {
 		return cmp.Or(bytes.Compare(a.ID[:], b.ID[:]), cmp.Compare(SenderOf(&a.Event), SenderOf(&b.Event)))
 	})
-	all = slices.CompactFunc(all, func(a, b received) bool { return a.ID == b.ID })
+	events = slices.CompactFunc(events, func(a, b received) bool { return a.ID == b.ID })
 	var c Events
-	for _, e := range all {
+	for _, e := range events {
 		key := e.Unit.Key()
 		units[key] = e.Unit
 		c.senders = append(c.senders, int16(SenderOf(&e.Event)))

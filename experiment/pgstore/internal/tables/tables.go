@@ -42,5 +42,5 @@ const AwaitStandbysSQL = `SELECT pg_logical_emit_message(true, 'xpd', '')`
 // If the transaction has written, its commit waits anyway.
 const AwaitStandbysIfUnwrittenSQL = AwaitStandbysSQL + ` WHERE pg_current_xact_id_if_assigned() IS NULL`
 
-// AttributeNamesSQL returns the names of the attributes that feeds have loaded.
+// AttributeNamesSQL returns the names of the attributes that feeds (scheduled imports) have loaded.
 const AttributeNamesSQL = `SELECT ARRAY(SELECT name FROM attribute_name)`
