@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/internal/clientinput"
 )
 
-// Attributes normalizes an application's attributes to what a node would decode from their JSON form. It returns false
-// if a node would reject or drop any of them. It does not modify in, but may return it.
+// Attributes normalizes an application's attributes to the values that a node would decode from their JSON form. It
+// returns false if a node would reject or drop any of them. It does not modify the map in, but may return that map.
 func Attributes(in map[string]any) (map[string]any, bool) {
 	if len(in) > clientinput.MaxAttributes {
 		return nil, false
@@ -31,12 +31,12 @@ func Attributes(in map[string]any) (map[string]any, bool) {
 		if err != nil {
 			return nil, false
 		}
-		read, left := clientinput.Attributes(map[string]json.RawMessage{name: text})
-		if len(left) > 0 {
+		decoded, dropped := clientinput.Attributes(map[string]json.RawMessage{name: text})
+		if len(dropped) > 0 {
 			return nil, false
 		}
 		delete(out, name) // A null attribute counts as absent.
-		maps.Copy(out, read)
+		maps.Copy(out, decoded)
 	}
 	return out, true
 }
@@ -49,7 +49,7 @@ func survivesJSON(v any) bool {
 	case string:
 		return len(v) <= clientinput.MaxAttributeBytes && utf8.ValidString(v)
 	case float64:
-		return v != math.Trunc(v) && !math.IsNaN(v) // A whole float is encoded as an integer.
+		return v != math.Trunc(v) && !math.IsNaN(v) // A float without a fraction is encoded as an integer.
 	}
 	return false
 }

@@ -37,11 +37,11 @@ func (n *resolver) checkFunction(e ast.Expr) error {
 	case ok && (name == "size" || strings.Contains(usage, "."+name) == call.IsMemberFunction()) && !isMacro(usage):
 		return nil
 	case ok:
-		return n.fail(e, name+" is not written like this", "write it as in "+usage)
+		return n.fail(e, "the function "+name+" is called in the wrong form", "write the call as in "+usage)
 	case slices.Contains(clockFunctions, lower):
-		return n.fail(e, "a rule has no clock, so that all nodes give the same answer", "let the experiment start and end instead")
+		return n.fail(e, "rules cannot read the current time, because all nodes must get the same result", "set the experiment's start and end instead")
 	default:
-		return n.fail(e, "there is no function "+name, "write "+suggestFunction(lower))
+		return n.fail(e, "unknown function "+name, "write "+suggestFunction(lower))
 	}
 }
 
@@ -59,10 +59,10 @@ func suggestFunction(name string) string {
 		}
 		return known
 	}
-	best, least := "", 3
+	best, minDistance := "", 3 // A name that needs three or more edits is not treated as a typo.
 	for _, known := range slices.Sorted(maps.Keys(functions)) {
-		if d := editDistance(name, strings.ToLower(known)); d < least {
-			best, least = functions[known], d
+		if d := editDistance(name, strings.ToLower(known)); d < minDistance {
+			best, minDistance = functions[known], d
 		}
 	}
 	if best == "" {
@@ -95,7 +95,7 @@ func editDistance(a, b string) int {
 func checkTypes(tree *ast.AST) error {
 	n := resolver{info: tree.SourceInfo()}
 	if t := tree.GetType(tree.Expr().ID()); t.Kind() != types.BoolKind && t.Kind() != types.DynKind {
-		return n.fail(tree.Expr(), fmt.Sprintf("this is %s, never true or false", describeTypes(t.String())), `write a comparison, as in age >= 18`)
+		return n.fail(tree.Expr(), fmt.Sprintf("the rule's result is %s, but must be a boolean", describeTypes(t.String())), `write a comparison, as in age >= 18`)
 	}
 	var first error
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
@@ -124,10 +124,10 @@ func (n *resolver) checkOperands(e ast.Expr, left, right *types.Type) error {
 			continue
 		}
 		switch pair[1].Kind() { //nolint:exhaustive // all others can be compared
-		case types.BytesKind:
-			return n.fail(e, name+" is not a version yet", fmt.Sprintf("write version(%s)", name))
+		case types.BytesKind: // Versions are represented as bytes.
+			return n.fail(e, "the attribute "+name+" must be converted to a version", fmt.Sprintf("write version(%s)", name))
 		case types.TimestampKind:
-			return n.fail(e, name+" is not a timestamp yet", fmt.Sprintf("write timestamp(%s)", name))
+			return n.fail(e, "the attribute "+name+" must be converted to a timestamp", fmt.Sprintf("write timestamp(%s)", name))
 		default:
 		}
 	}
@@ -150,7 +150,7 @@ func (n *resolver) checkOrder(e ast.Expr, symbol string) error {
 		if !strings.Contains(text, ".") {
 			hint = "write " + text + " without quotes"
 		}
-		return n.fail(arg, `texts are in the order of their letters, where "10" comes before "9"`, hint)
+		return n.fail(arg, `strings are compared character by character, so "10" sorts before "9"`, hint)
 	}
 	return nil
 }

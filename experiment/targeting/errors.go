@@ -11,8 +11,8 @@ import (
 // Error is a compile error in a rule. Line and Column start at 1 and count characters.
 type Error struct {
 	Line, Column int
-	Problem      string
-	Hint         string // what to write instead, or ""
+	Problem      string // the description of the error
+	Hint         string // advice on how to fix the rule, or ""
 }
 
 func (e *Error) Error() string {
@@ -37,7 +37,7 @@ func syntaxError(text string, found []*common.Error) *Error {
 	}
 	out := &Error{Line: max(first.Location.Line(), 1), Column: max(first.Location.Column(), 0) + 1}
 	if word, ok := strings.CutPrefix(first.Message, "reserved identifier: "); ok {
-		out.Problem = word + " is a word of the language"
+		out.Problem = word + " is a reserved word"
 		out.Hint = fmt.Sprintf("write attributes[%q] for the attribute", word)
 		return out
 	}
@@ -48,13 +48,13 @@ func syntaxError(text string, found []*common.Error) *Error {
 	}
 	switch next, _, _ := strings.Cut(strings.TrimSpace(rest), " "); {
 	case strings.TrimSpace(text) == "":
-		out.Problem, out.Hint = "there is no rule", "write true for everybody"
+		out.Problem, out.Hint = "the rule is empty", "write true to match every unit"
 	case strings.Contains(first.Message, "recursion"):
-		out.Problem = "there are too many brackets in brackets"
+		out.Problem = "the rule is nested too deeply"
 	case next == "":
-		out.Problem, out.Hint = "the rule stops too early", "write what comes next"
+		out.Problem, out.Hint = "unexpected end of the rule", "add the missing operand or closing bracket"
 	default:
-		out.Problem = fmt.Sprintf("%s does not belong here", next)
+		out.Problem = fmt.Sprintf("unexpected %s", next)
 	}
 	return out
 }
@@ -75,14 +75,14 @@ func typeError(e *common.Error) *Error {
 	}
 	switch usage, ok := functions[operator]; {
 	case ok:
-		out.Hint = "write it as in " + usage
+		out.Hint = "write the call as in " + usage
 	case operator == operators.In:
 		out.Hint = `write a list after in, as in plan in ["pro", "team"]`
 	}
 	if _, ok := functions[operator]; !ok {
 		operator = strings.NewReplacer("_", "", "@", "").Replace(operator)
 	}
-	out.Problem = fmt.Sprintf("%s does not work with %s", operator, describeTypes(operands))
+	out.Problem = fmt.Sprintf("%s cannot be applied to %s", operator, describeTypes(operands))
 	return out
 }
 
@@ -93,11 +93,11 @@ func describeTypes(operands string) string {
 	for i, word := range words {
 		switch word {
 		case "string":
-			words[i] = "text"
+			words[i] = "a string"
 		case "int", "double", "uint":
 			words[i] = "a number"
 		case "bool":
-			words[i] = "true or false"
+			words[i] = "a boolean"
 		case "bytes":
 			words[i] = "a version"
 		case "Timestamp":

@@ -21,7 +21,7 @@ const (
 
 func variableName(prefix byte, name string) string { return string(prefix) + ":" + name }
 
-// activation resolves the variables of a rule from experiment.Facts.
+// activation resolves the variables of a rule from experiment.Facts: the unit, its attributes and its segments.
 type activation struct{ experiment.Facts }
 
 var _ interpreter.Activation = (*activation)(nil)
@@ -63,18 +63,18 @@ func (f *activation) resolveCondition(name string) any {
 		return types.WrapErr(missingAttribute(name))
 	}
 	if _, ok := v.(bool); !ok {
-		return types.WrapErr(evalErrorf("needs true or false as the attribute %s, which is %s in this request", name, kindName(types.DefaultTypeAdapter.NativeToValue(v))))
+		return types.WrapErr(evalErrorf("the attribute %s must be a boolean, but is %s in this request", name, kindName(types.DefaultTypeAdapter.NativeToValue(v))))
 	}
 	return v
 }
 
 func (f *activation) resolveSegment(name string) any {
 	if f.InSegment == nil {
-		return types.WrapErr(evalErrorf("needs the segment %s, and there are no segments here", name))
+		return types.WrapErr(evalErrorf("cannot evaluate the segment %s, because segments are not available in this context", name))
 	}
 	in, err := f.InSegment(name)
 	if err != nil {
-		return types.WrapErr(evalErrorf("needs the segment %s: %w", name, err))
+		return types.WrapErr(evalErrorf("cannot evaluate the segment %s: %w", name, err))
 	}
 	return in
 }
@@ -89,5 +89,5 @@ func evalErrorf(format string, args ...any) *evalError {
 }
 
 func missingAttribute(name string) *evalError {
-	return evalErrorf("needs the attribute %s, which the request does not have", name)
+	return evalErrorf("the attribute %s is missing from the request", name)
 }

@@ -49,24 +49,24 @@ var baseEnv = sync.OnceValues(func() (*cel.Env, error) { //nolint:gochecknogloba
 	} {
 		standard = append(standard, &env.Function{Name: name})
 	}
-	text, anything := []*cel.Type{cel.StringType}, []*cel.Type{cel.DynType}
+	stringArg, dynArg := []*cel.Type{cel.StringType}, []*cel.Type{cel.DynType}
 	return cel.NewCustomEnv(
 		cel.StdLib(cel.StdLibSubset(&env.LibrarySubset{
 			IncludeMacros:    []string{operators.All, operators.Exists, operators.ExistsOne},
 			IncludeFunctions: standard,
 		})),
 		cel.CrossTypeNumericComparisons(true),
-		cel.Function("lowerAscii", cel.MemberOverload("lower_ascii", text, cel.StringType, cel.UnaryBinding(lowerASCII))),
-		cel.Function("timestamp", cel.Overload("to_timestamp", anything, cel.TimestampType, cel.UnaryBinding(toTimestamp))),
+		cel.Function("lowerAscii", cel.MemberOverload("lower_ascii", stringArg, cel.StringType, cel.UnaryBinding(lowerASCII))),
+		cel.Function("timestamp", cel.Overload("to_timestamp", dynArg, cel.TimestampType, cel.UnaryBinding(toTimestamp))),
 		// Versions are bytes, which CEL already knows how to compare.
-		cel.Function("version", cel.Overload("to_version", anything, cel.BytesType, cel.UnaryBinding(toVersion))),
+		cel.Function("version", cel.Overload("to_version", dynArg, cel.BytesType, cel.UnaryBinding(toVersion))),
 	)
 })
 
 func lowerASCII(v ref.Val) ref.Val {
 	text, ok := v.(types.String)
 	if !ok {
-		return types.WrapErr(evalErrorf("needs text for lowerAscii, not %s", kindName(v)))
+		return types.WrapErr(evalErrorf("the function lowerAscii requires a string, but got %s", kindName(v)))
 	}
 	return types.String(strings.Map(func(r rune) rune {
 		if 'A' <= r && r <= 'Z' {
@@ -87,7 +87,7 @@ func toTimestamp(v ref.Val) ref.Val {
 		}
 		return types.Timestamp{Time: t}
 	default:
-		return types.WrapErr(evalErrorf(`needs text such as "2026-01-31" for timestamp, not %s`, kindName(v)))
+		return types.WrapErr(evalErrorf(`the function timestamp requires a string such as "2026-01-31", but got %s`, kindName(v)))
 	}
 }
 
@@ -98,7 +98,7 @@ func parseTime(text string) (time.Time, error) {
 			return t.UTC(), nil
 		}
 	}
-	return time.Time{}, evalErrorf(`needs a timestamp such as 2026-01-31 or 2026-01-31T08:00:00Z, not %q`, text)
+	return time.Time{}, evalErrorf(`invalid timestamp %q: expected a value such as 2026-01-31 or 2026-01-31T08:00:00Z`, text)
 }
 
 func toVersion(v ref.Val) ref.Val {
@@ -112,6 +112,6 @@ func toVersion(v ref.Val) ref.Val {
 		}
 		return key
 	default: // Numbers are rejected too, because 2.10 and 2.1 are the same number.
-		return types.WrapErr(evalErrorf(`needs text such as "2.10" for version, not %s`, kindName(v)))
+		return types.WrapErr(evalErrorf(`the function version requires a string such as "2.10", but got %s`, kindName(v)))
 	}
 }

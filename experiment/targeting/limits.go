@@ -11,7 +11,7 @@ import (
 // the most expensive known rule takes 100 ms, and typical rules take 1 ms.
 const (
 	maxNesting    = 20 // type checking takes cubic time in the depth
-	maxWideRanges = 16 // case folding visits every character of a range
+	maxWideRanges = 16 // case-insensitive ranges beyond Latin-1, because case folding visits every character of a range
 )
 
 var (
@@ -32,7 +32,10 @@ func CheckLimits(text string) error {
 	}
 	root := ast.NavigateAST(tree.NativeRep())
 	if n := nestingDepth(root); n > maxNesting {
-		return &Error{Line: 1, Column: 1, Problem: fmt.Sprintf("lists and loops nest at most %d deep, a loop counted with its list, and here %d", maxNesting, n), Hint: "write one flat list"}
+		return &Error{
+			Line: 1, Column: 1, Hint: "write one flat list",
+			Problem: fmt.Sprintf("lists and loops are nested %d deep, but the limit is %d (a loop adds the depth of its list)", n, maxNesting),
+		}
 	}
 	ranges := 0
 	for _, e := range ast.MatchDescendants(root, ast.KindMatcher(ast.LiteralKind)) {
@@ -41,20 +44,23 @@ func CheckLimits(text string) error {
 		}
 	}
 	if ranges > maxWideRanges {
-		return &Error{Line: 1, Column: 1, Problem: fmt.Sprintf("patterns with (?i) have at most %d ranges of letters beyond Latin-1", maxWideRanges), Hint: `write \pL for any letter`}
+		return &Error{
+			Line: 1, Column: 1, Hint: `write \pL for any letter`,
+			Problem: fmt.Sprintf("the case-insensitive (?i) patterns have %d character ranges beyond Latin-1, but the limit is %d", ranges, maxWideRanges),
+		}
 	}
 	return nil
 }
 
 // nestingDepth returns the maximum depth to which lists can be nested in e.
 func nestingDepth(e ast.NavigableExpr) int {
-	deepest, all := 0, 0
+	deepest, sum := 0, 0
 	for _, child := range e.Children() {
 		n := nestingDepth(child)
-		deepest, all = max(deepest, n), all+n
+		deepest, sum = max(deepest, n), sum+n
 	}
 	if e.Kind() == ast.ComprehensionKind {
-		return 1 + all // The loop variable carries the depth of its list into the body.
+		return 1 + sum // The loop variable carries the depth of its list into the body.
 	}
 	if e.Kind() == ast.ListKind {
 		return 1 + deepest

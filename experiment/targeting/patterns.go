@@ -17,7 +17,8 @@ const maxInstructions = 5000
 // the length of the pattern.
 type patternSizes map[string]int
 
-// CallCost returns the cost of a call of matches. CEL calls it after each function call.
+// CallCost returns the cost of a call of matches, which is proportional to the length of the string times the size of the
+// pattern. It returns nil for other functions, which keep CEL's estimate. CEL calls it after each function call.
 func (p patternSizes) CallCost(function, _ string, args []ref.Val, _ ref.Val) *uint64 {
 	if function != "matches" || len(args) != 2 {
 		return nil
@@ -32,15 +33,16 @@ func (n *resolver) checkPattern(e ast.Expr) error {
 	n.costly = true
 	text, ok := stringLiteral(e)
 	if !ok {
-		return n.fail(e, "the pattern is not in quotes", `write it as in email.matches("@shop[.]")`)
+		return n.fail(e, "the pattern must be a string literal in quotes", `write the call as in email.matches("@shop[.]")`)
 	}
 	parsed, err := syntax.Parse(text, syntax.Perl)
 	if err != nil {
-		return n.fail(e, "the pattern is wrong: "+strings.TrimPrefix(err.Error(), "error parsing regexp: "), "write it in the syntax of RE2, which cannot look ahead or back")
+		return n.fail(e, "invalid regular expression: "+strings.TrimPrefix(err.Error(), "error parsing regexp: "),
+			"use RE2 syntax, which has no lookahead or lookbehind")
 	}
 	program, err := syntax.Compile(parsed.Simplify())
 	if err != nil {
-		return n.fail(e, "the pattern is wrong: "+err.Error(), "")
+		return n.fail(e, "invalid regular expression: "+err.Error(), "")
 	}
 	n.patterns[text] = len(program.Inst)
 	total := 0
@@ -48,7 +50,7 @@ func (n *resolver) checkPattern(e ast.Expr) error {
 		total += instructions
 	}
 	if total > maxInstructions {
-		return n.fail(e, "the patterns of this rule are too large", "write smaller numbers in { }")
+		return n.fail(e, "the regular expressions of the rule are too large", "use smaller repetition counts in { }")
 	}
 	return nil
 }

@@ -60,12 +60,12 @@ func (n *resolver) visit(e ast.Expr) error {
 		return n.visitComprehension(e.AsComprehension())
 	case ast.LiteralKind:
 		if e.AsLiteral() == types.NullValue {
-			return n.fail(e, "there is no null", absentHint)
+			return n.fail(e, "rules do not support null", absentHint)
 		}
 		return nil
 	case ast.MapKind, ast.StructKind, ast.UnspecifiedExprKind:
 	}
-	return n.fail(e, "{ } has no meaning in a rule", `write a list in [ ]`)
+	return n.fail(e, "rules do not support maps or objects in { }", `write a list in [ ]`)
 }
 
 func (n *resolver) visitAll(exprs ...ast.Expr) error {
@@ -96,12 +96,12 @@ func (n *resolver) visitIdent(e ast.Expr) error {
 	case slices.Contains(n.locals, name):
 		return nil
 	case name == "attributes":
-		return n.fail(e, "attributes is all of them", `write attributes["app-version"] for one, or "app-version" in attributes`)
+		return n.fail(e, "attributes cannot be used without a name", `write attributes["app-version"] for a value, or "app-version" in attributes`)
 	case name == "unit":
-		return n.fail(e, "unit has two parts", "write unit.id or unit.type")
+		return n.fail(e, "unit cannot be used without a field", "write unit.id or unit.type")
 	}
 	if hint, ok := foreignLiterals[name]; ok {
-		return n.fail(e, name+" is not a value here", hint)
+		return n.fail(e, name+" is not a valid literal", hint)
 	}
 	n.replaceWithVariable(e, varAttribute, name)
 	return nil
@@ -113,7 +113,7 @@ var foreignLiterals = map[string]string{ //nolint:gochecknoglobals // a constant
 	"None": absentHint, "Null": absentHint, "NULL": absentHint, "nil": absentHint, "undefined": absentHint,
 }
 
-const absentHint = `write !("country" in attributes) to ask whether an attribute is missing`
+const absentHint = `write !("country" in attributes) to test whether an attribute is missing`
 
 func (n *resolver) visitSelect(e ast.Expr) error {
 	s := e.AsSelect()
@@ -126,12 +126,12 @@ func (n *resolver) visitSelect(e ast.Expr) error {
 		n.replaceWithVariable(e, varUnit, field)
 		return nil
 	case n.isBuiltin(s.Operand(), "unit"):
-		return n.fail(e, "a unit has no "+field, "write unit.id or unit.type, or "+field+" for an attribute")
+		return n.fail(e, "unit has no field "+field, "write unit.id or unit.type, or "+field+" for an attribute")
 	}
 	if path, ok := dottedPath(e); ok {
-		return n.fail(e, "attributes have no parts", fmt.Sprintf("write attributes[%q] if that is its name", path))
+		return n.fail(e, "attributes have no nested fields", fmt.Sprintf("write attributes[%q] if the attribute's name contains a dot", path))
 	}
-	return n.fail(e, "there is no "+field+" to ask for here", "")
+	return n.fail(e, "cannot select the field "+field+", because the expression has no fields", "")
 }
 
 // isBuiltin reports whether e is the built-in identifier name, and no loop variable shadows it.
@@ -189,7 +189,7 @@ func (n *resolver) visitCall(e ast.Expr) error {
 	return nil
 }
 
-// visitNamed replaces e with a variable whose name is the string literal quoted.
+// visitNamed replaces e with a variable that has the given prefix. The argument quoted must be a string literal with the name.
 func (n *resolver) visitNamed(e, quoted ast.Expr, prefix byte) error {
 	name, ok := stringLiteral(quoted)
 	if !ok {
@@ -197,7 +197,8 @@ func (n *resolver) visitNamed(e, quoted ast.Expr, prefix byte) error {
 		if prefix == varSegment {
 			kind = "segment"
 		}
-		return n.fail(quoted, fmt.Sprintf("the name of the %s is not in quotes", kind), `write it as in segment("staff") or attributes["app-version"]`)
+		return n.fail(quoted, fmt.Sprintf("the name of the %s must be a string literal in quotes", kind),
+			`write the name as in segment("staff") or attributes["app-version"]`)
 	}
 	n.replaceWithVariable(e, prefix, name)
 	return nil
@@ -239,6 +240,7 @@ func (n *resolver) requireBool(e ast.Expr) {
 	}
 }
 
+// checkConstant returns an error if the function duration, timestamp or version has an invalid string literal as its argument.
 func (n *resolver) checkConstant(function string, args []ast.Expr) error {
 	if len(args) != 1 {
 		return nil // CEL's type checker reports this.
@@ -251,7 +253,7 @@ func (n *resolver) checkConstant(function string, args []ast.Expr) error {
 	switch function {
 	case "duration":
 		if _, err = time.ParseDuration(text); err != nil {
-			err = evalErrorf("needs a duration such as 24h or 1h30m, not %q", text)
+			err = evalErrorf("invalid duration %q: expected a value such as 24h or 1h30m", text)
 		}
 	case "timestamp":
 		_, err = parseTime(text)

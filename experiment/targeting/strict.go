@@ -92,17 +92,18 @@ func (b *comparison) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	return out
 }
 
-func compareEqual(want bool) func(l, r ref.Val) ref.Val {
+// compareEqual returns the comparison == if wantEqual is set, and != otherwise.
+func compareEqual(wantEqual bool) func(l, r ref.Val) ref.Val {
 	return func(l, r ref.Val) ref.Val {
 		same := types.Equal(l, r) == types.True
 		if !same && kindName(l) != kindName(r) {
 			return nil
 		}
-		return types.Bool(same == want)
+		return types.Bool(same == wantEqual)
 	}
 }
 
-func compareOrdered(holds func(sign types.Int) bool) func(l, r ref.Val) ref.Val {
+func compareOrdered(accepts func(sign types.Int) bool) func(l, r ref.Val) ref.Val {
 	return func(l, r ref.Val) ref.Val {
 		comparer, ok := l.(traits.Comparer)
 		if !ok {
@@ -112,7 +113,7 @@ func compareOrdered(holds func(sign types.Int) bool) func(l, r ref.Val) ref.Val 
 		if !ok {
 			return nil
 		}
-		return types.Bool(holds(sign))
+		return types.Bool(accepts(sign))
 	}
 }
 
@@ -123,15 +124,15 @@ func inList(l, r ref.Val) ref.Val {
 	if !ok {
 		return nil
 	}
-	alike := list.Size() == types.IntZero
+	hasSameKind := list.Size() == types.IntZero
 	for it := list.Iterator(); it.HasNext() == types.True; {
 		element := it.Next()
 		if types.Equal(l, element) == types.True {
 			return types.True
 		}
-		alike = alike || kindName(l) == kindName(element)
+		hasSameKind = hasSameKind || kindName(l) == kindName(element)
 	}
-	if !alike {
+	if !hasSameKind {
 		return nil
 	}
 	return types.False
@@ -175,7 +176,7 @@ func describeOperand(node interpreter.InterpretableV2, v ref.Val) string {
 	if source, ok := node.(interpreter.InterpretableAttribute); ok {
 		if named, ok := source.Attr().(interpreter.NamespacedAttribute); ok {
 			if name, ok := strings.CutPrefix(named.CandidateVariableNames()[0], variableName(varAttribute, "")); ok {
-				return fmt.Sprintf("%s, which is %s in this request,", name, kindName(v))
+				return fmt.Sprintf("the attribute %s (%s in this request)", name, kindName(v))
 			}
 		}
 	}
@@ -186,9 +187,9 @@ func describeOperand(node interpreter.InterpretableV2, v ref.Val) string {
 func kindName(v ref.Val) string {
 	switch v.(type) {
 	case types.String:
-		return "text"
+		return "a string"
 	case types.Bool:
-		return "true or false"
+		return "a boolean"
 	case types.Int, types.Uint, types.Double:
 		return "a number"
 	case types.Bytes:
@@ -200,6 +201,6 @@ func kindName(v ref.Val) string {
 	case traits.Lister:
 		return "a list"
 	default:
-		return "something else"
+		return "a value of an unsupported type"
 	}
 }

@@ -6,7 +6,8 @@
 // declaration. Unlike in CEL, comparing an attribute with a value of another kind is an error, because a result of
 // false would silently exclude every unit.
 //
-// A rule depends only on its facts. It has no clock, random numbers or time zone, so every node gets the same result.
+// A rule depends only on the unit, its attributes and its segments. It has no clock, random numbers or time zone, so
+// every node gets the same result.
 package targeting
 
 import (
@@ -23,7 +24,7 @@ import (
 )
 
 const (
-	maxBytes = 4096
+	maxBytes = 4096 // the maximum length of a rule
 
 	// maxCost limits the evaluation of a rule that iterates over lists or matches patterns. It is in CEL cost units,
 	// each a few nanoseconds. The cost of other rules is bounded by the length of their text.
@@ -39,11 +40,14 @@ type Rule struct {
 // Compile compiles a rule. It returns an *Error for an invalid rule.
 func Compile(text string) (*Rule, error) {
 	if len(text) > maxBytes {
-		return nil, &Error{Line: 1, Column: 1, Problem: fmt.Sprintf("a rule has at most %d bytes, and this one has %d", maxBytes, len(text)), Hint: `save a part of it as a segment and write segment("name")`}
+		return nil, &Error{
+			Line: 1, Column: 1, Hint: `save a part of the rule as a segment and write segment("name")`,
+			Problem: fmt.Sprintf("the rule has %d bytes, but the limit is %d", len(text), maxBytes),
+		}
 	}
 	env, err := baseEnv()
 	if err != nil {
-		return nil, fmt.Errorf("set up the language of rules: %w", err)
+		return nil, fmt.Errorf("create the CEL environment for targeting rules: %w", err)
 	}
 	tree, issues := env.Parse(text)
 	if len(issues.Errors()) > 0 {
@@ -55,7 +59,7 @@ func Compile(text string) (*Rule, error) {
 	}
 	env, err = env.Extend(names.declarations()...)
 	if err != nil {
-		return nil, fmt.Errorf("declare the names of a rule: %w", err)
+		return nil, fmt.Errorf("declare the variables of a targeting rule: %w", err)
 	}
 	tree, issues = env.Check(tree)
 	if len(issues.Errors()) > 0 {
@@ -92,11 +96,11 @@ func (r *Rule) Match(f experiment.Facts) (bool, error) {
 	if err != nil {
 		return false, translateEvalError(err)
 	}
-	holds, ok := out.(types.Bool)
+	matches, ok := out.(types.Bool)
 	if !ok {
-		return false, evalErrorf("comes to %s, not to true or false", kindName(out))
+		return false, evalErrorf("the rule's result is %s, but must be a boolean", kindName(out))
 	}
-	return bool(holds), nil
+	return bool(matches), nil
 }
 
 // translateEvalError unwraps this package's errors from CEL's wrapper, and rewords CEL's own errors.
@@ -105,9 +109,9 @@ func translateEvalError(err error) error {
 		return own
 	}
 	if stopped, ok := errors.AsType[interpreter.EvalCancelledError](err); ok && stopped.Cause == interpreter.CostLimitExceeded {
-		return evalErrorf("takes too long with the lists or texts of this request")
+		return evalErrorf("the rule exceeds the evaluation cost limit with the lists or strings of this request")
 	}
-	return evalErrorf("cannot be worked out for this request: %w", err)
+	return evalErrorf("the evaluation failed for this request: %w", err)
 }
 
 // Rules returns Compile with the signature that stores expect.

@@ -113,29 +113,29 @@ func TestMatch(t *testing.T) {
 func TestMatch_evaluationErrors(t *testing.T) {
 	t.Parallel()
 	tests := []struct{ rule, want string }{
-		{`height > 180`, "needs the attribute height, which the request does not have"},
-		{`!(region == "EU")`, "needs the attribute region, which the request does not have"},
-		{`height > 180 && country == "DE"`, "needs the attribute height, which the request does not have"},
-		{`premium`, "needs the attribute premium, which the request does not have"},
-		{`attributes["os-name"] == "x"`, "needs the attribute os-name, which the request does not have"},
-		{`country`, "needs true or false as the attribute country, which is text in this request"},
-		{`country || old`, "needs true or false as the attribute country, which is text in this request"},
-		{`tags[0]`, "comes to text, not to true or false"},
+		{`height > 180`, "the attribute height is missing from the request"},
+		{`!(region == "EU")`, "the attribute region is missing from the request"},
+		{`height > 180 && country == "DE"`, "the attribute height is missing from the request"},
+		{`premium`, "the attribute premium is missing from the request"},
+		{`attributes["os-name"] == "x"`, "the attribute os-name is missing from the request"},
+		{`country`, "the attribute country must be a boolean, but is a string in this request"},
+		{`country || old`, "the attribute country must be a boolean, but is a string in this request"},
+		{`tags[0]`, "the rule's result is a string, but must be a boolean"},
 
-		{`age == "42"`, "cannot compare age, which is a number in this request, with text"},
-		{`age != "42"`, "cannot compare age, which is a number in this request, with text"},
-		{`plan > 5`, "cannot compare plan, which is text in this request, with a number"},
-		{`age in ["42"]`, "cannot compare age, which is a number in this request, with a list"},
-		{`"t" in plan`, "cannot compare text with plan, which is text in this request,"},
-		{`age.matches("4")`, "cannot compare age, which is a number in this request, with text"},
-		{`beta == "true"`, "cannot compare beta, which is true or false in this request, with text"},
+		{`age == "42"`, "cannot compare the attribute age (a number in this request) with a string"},
+		{`age != "42"`, "cannot compare the attribute age (a number in this request) with a string"},
+		{`plan > 5`, "cannot compare the attribute plan (a string in this request) with a number"},
+		{`age in ["42"]`, "cannot compare the attribute age (a number in this request) with a list"},
+		{`"t" in plan`, "cannot compare a string with the attribute plan (a string in this request)"},
+		{`age.matches("4")`, "cannot compare the attribute age (a number in this request) with a string"},
+		{`beta == "true"`, "cannot compare the attribute beta (a boolean in this request) with a string"},
 
-		{`version(score) > version("2")`, `needs text such as "2.10" for version, not a number`},
-		{`version(plan) > version("2")`, `needs a version such as 2.10 or 2.10.3-beta, not "team"`},
-		{`timestamp(plan) > timestamp("2026-01-01")`, `needs a timestamp such as 2026-01-31 or 2026-01-31T08:00:00Z, not "team"`},
-		{`segment("typo")`, "needs the segment typo: not found"},
-		{`segment("broken")`, "needs the segment broken: its own rule failed"},
-		{`age.startsWith("4")`, "cannot be worked out for this request: no such overload"},
+		{`version(score) > version("2")`, `the function version requires a string such as "2.10", but got a number`},
+		{`version(plan) > version("2")`, `invalid version "team": expected a value such as 2.10 or 2.10.3-beta`},
+		{`timestamp(plan) > timestamp("2026-01-01")`, `invalid timestamp "team": expected a value such as 2026-01-31 or 2026-01-31T08:00:00Z`},
+		{`segment("typo")`, "cannot evaluate the segment typo: not found"},
+		{`segment("broken")`, "cannot evaluate the segment broken: its own rule failed"},
+		{`age.startsWith("4")`, "the evaluation failed for this request: no such overload"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.rule, func(t *testing.T) {
@@ -198,7 +198,7 @@ func TestMatch_cost(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = r.Match(f)
-		if want := "takes too long with the lists or texts of this request"; err == nil || err.Error() != want {
+		if want := "the rule exceeds the evaluation cost limit with the lists or strings of this request"; err == nil || err.Error() != want {
 			t.Errorf("Match() of %s returned %v, want %s", rule, err, want)
 		}
 	}

@@ -29,7 +29,7 @@ func versionKey(text string) (types.Bytes, error) {
 	for number := range strings.SplitSeq(dotted, ".") {
 		digits := strings.TrimLeft(number, "0")
 		if number == "" || len(digits) > 64 || !isNumber(number) {
-			return nil, evalErrorf("needs a version such as 2.10 or 2.10.3-beta, not %q", text)
+			return nil, evalErrorf("invalid version %q: expected a value such as 2.10 or 2.10.3-beta", text)
 		}
 		key = append(key, tagNumber+1+byte(len(digits))) //nolint:gosec // at most 64
 		key = append(key, digits...)
