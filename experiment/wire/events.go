@@ -19,7 +19,7 @@ type EventsRequest struct {
 //
 //openapi:closed
 type Event struct {
-	// A UUID that the client generates. An event that is sent twice counts once.
+	// A UUID that the client generates. An event that is sent twice is stored only once.
 	ID string `json:"id" jsonschema:"format=uuid"`
 	// Required in a request. The history of a unit has this field only for a merged identity.
 	Unit Unit   `json:"unit,omitzero" jsonschema:"required"`
@@ -33,10 +33,10 @@ type Event struct {
 	Discounts *int64 `json:"discounts,omitempty" jsonschema:"minimum=-100000000000000,maximum=100000000000000"`
 	// Required for a purchase: an ISO 4217 code.
 	Currency string `json:"currency,omitempty" jsonschema:"pattern=^[A-Z]{3}$"`
-	// Identifies the order of a purchase. The latest total of an order counts, less the refunds of the order.
+	// Identifies the order of a purchase. Reports use the latest total of an order, minus the refunds of the order.
 	OrderID string `json:"order_id,omitempty" jsonschema:"maxLength=256"`
 
-	// Further facts about the event, such as the device. A string has at most 256 bytes, and null counts as absent.
+	// Additional properties of the event, such as the device. A string has at most 256 bytes, and null counts as absent.
 	// Invalid properties are dropped with a warning.
 	Properties map[string]experiment.Value `json:"properties,omitempty" jsonschema:"maxProperties=32"`
 }

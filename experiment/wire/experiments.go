@@ -12,7 +12,7 @@ import (
 type LayerDefinition struct {
 	Key      string `json:"key" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
 	UnitType string `json:"unit_type" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
-	// The domain whose units the layer divides. The default is everyone.
+	// The domain whose units the layer divides. The default is the root domain, everyone.
 	Domain string `json:"domain,omitempty" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
 }
 
@@ -20,7 +20,7 @@ type LayerDefinition struct {
 type Layer struct {
 	Key       string    `json:"key"`
 	UnitType  string    `json:"unit_type"`
-	Domain    string    `json:"domain,omitempty"` // The domain whose units the layer divides. The default is everyone.
+	Domain    string    `json:"domain,omitempty"` // The domain whose units the layer divides. The default is the root domain, everyone.
 	CreatedAt time.Time `json:"created_at"`
 }
 

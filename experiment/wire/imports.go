@@ -58,7 +58,7 @@ type ImportEvent struct {
 	Currency  string `json:"currency,omitempty"`
 	OrderID   string `json:"order_id,omitempty" jsonschema:"maxLength=256"` // Only allowed in a purchase.
 
-	// Further facts about the event, such as the device.
+	// Additional properties of the event, such as the device.
 	Properties map[string]experiment.Value `json:"properties,omitempty" jsonschema:"maxProperties=32"`
 }
 
@@ -73,7 +73,7 @@ type ImportResponse struct {
 
 	Corrected int      `json:"corrected,omitempty"` // The number of orders whose total changed.
 	Moved     int      `json:"moved,omitempty"`     // The number of orders whose buyer changed.
-	Remarks   []string `json:"remarks,omitempty"`   // Notes about stored rows that may not count as the sender expects.
+	Remarks   []string `json:"remarks,omitempty"`   // Warnings about stored rows that may affect reports differently than the sender expects.
 }
 
 // ImportRejection gives the reason why a row was not stored.

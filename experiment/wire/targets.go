@@ -52,7 +52,7 @@ type Tester struct {
 //openapi:closed
 type PreviewRequest struct {
 	Treatment string `json:"treatment"`
-	// The lifetime of the token. The default is 24.
+	// The lifetime of the token in hours. The default is 24.
 	Hours int `json:"hours,omitempty" jsonschema:"minimum=0,maximum=2160"`
 }
 

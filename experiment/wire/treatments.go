@@ -46,37 +46,37 @@ type Decision struct {
 	Version    int64                       `json:"version,omitempty"` // The version of the definition that supplied the values.
 }
 
-// StringOr returns the value with the given name. It returns otherwise if the unit has no treatment, or if the value is
+// StringOr returns the value with the given name. It returns fallback if the unit has no treatment, or if the value is
 // missing or has another type.
-func (d Decision) StringOr(name, otherwise string) string { return valueOr(d, name, otherwise) }
+func (d Decision) StringOr(name, fallback string) string { return valueOr(d, name, fallback) }
 
 // BoolOr is StringOr for a bool.
-func (d Decision) BoolOr(name string, otherwise bool) bool { return valueOr(d, name, otherwise) }
+func (d Decision) BoolOr(name string, fallback bool) bool { return valueOr(d, name, fallback) }
 
 // IntOr is StringOr for an integer. It also accepts a number such as 4.0.
-func (d Decision) IntOr(name string, otherwise int64) int64 {
+func (d Decision) IntOr(name string, fallback int64) int64 {
 	if f, ok := d.Values[name].Any().(float64); ok && f == math.Trunc(f) && math.Abs(f) < 1<<63 {
 		return int64(f)
 	}
-	return valueOr(d, name, otherwise)
+	return valueOr(d, name, fallback)
 }
 
 // FloatOr is StringOr for any number.
-func (d Decision) FloatOr(name string, otherwise float64) float64 {
-	if whole, ok := d.Values[name].Any().(int64); ok {
-		return float64(whole)
+func (d Decision) FloatOr(name string, fallback float64) float64 {
+	if integer, ok := d.Values[name].Any().(int64); ok {
+		return float64(integer)
 	}
-	return valueOr(d, name, otherwise)
+	return valueOr(d, name, fallback)
 }
 
-func valueOr[T any](d Decision, name string, otherwise T) T {
+func valueOr[T any](d Decision, name string, fallback T) T {
 	if v, ok := d.Values[name].Any().(T); ok {
 		return v
 	}
-	return otherwise
+	return fallback
 }
 
-// ExposuresRequest confirms that a unit saw its treatments.
+// ExposuresRequest reports that a unit saw its treatments.
 //
 //openapi:closed
 type ExposuresRequest struct {
@@ -95,9 +95,9 @@ type ExposuresResponse struct {
 	Warnings  []string   `json:"warnings,omitempty"` // Possible mistakes in the request.
 }
 
-// Exposure is the result of confirming one exposure.
+// Exposure is the result of reporting one exposure.
 type Exposure struct {
 	Experiment string                     `json:"experiment"`
 	Result     experiment.ExposureOutcome `json:"result"`
-	ExposedAt  *time.Time                 `json:"exposed_at,omitempty"` // The time of the first exposure, as reports count it.
+	ExposedAt  *time.Time                 `json:"exposed_at,omitempty"` // The time of the first exposure, which reports use.
 }

@@ -35,12 +35,12 @@ type History struct {
 	Excluded    string       `json:"excluded,omitempty"` // The reason why reports exclude the unit, if they do.
 	IDs         []Unit       `json:"ids,omitempty"`      // All IDs of a merged identity.
 
-	// Maps the ID of each event that a browser sent to signed_page or unsigned_page.
+	// Maps the ID of each event from a browser to its sender: signed_page (with a signed user token) or unsigned_page (without).
 	PageEvents map[string]string `json:"page_events,omitempty"`
 	// Maps the ID of each purchase that has an order ID to its arrival time. The arrival time decides between totals of
 	// one order that occurred at nearly the same time.
 	Received map[string]time.Time `json:"received,omitempty"`
-	// The strings, numbers and booleans that feeds have loaded for the unit.
+	// The strings, numbers and booleans that feeds (scheduled imports) have loaded for the unit.
 	Attributes map[string]any `json:"attributes,omitempty"`
 }
 
@@ -51,7 +51,7 @@ type Assignment struct {
 	Run        int        `json:"run"`
 	Version    int64      `json:"version"`
 	AssignedAt time.Time  `json:"assigned_at"`
-	ExposedAt  *time.Time `json:"exposed_at,omitempty"` // Absent until the exposure is confirmed.
+	ExposedAt  *time.Time `json:"exposed_at,omitempty"` // Absent until an exposure is reported.
 	Unit       Unit       `json:"unit,omitzero"`        // The ID that got the treatment. Only set for a merged identity.
 }
 
@@ -64,7 +64,7 @@ type ExportedAssignment struct {
 	Treatment  string     `json:"treatment"`
 	Version    int64      `json:"version"`
 	AssignedAt time.Time  `json:"assigned_at"`
-	ExposedAt  *time.Time `json:"exposed_at,omitempty"` // Absent until the exposure is confirmed.
+	ExposedAt  *time.Time `json:"exposed_at,omitempty"` // Absent until an exposure is reported.
 }
 
 // Exclusion excludes a unit from all reports.
@@ -72,10 +72,10 @@ type Exclusion struct {
 	Reason string `json:"reason" jsonschema:"minLength=1,maxLength=200"` // For example, staff.
 }
 
-// UnitsApart lists testers or excluded units. The newest entry is first.
+// UnitsApart lists units that reports ignore: either testers or excluded units. The newest entry is first.
 type UnitsApart struct {
 	Units []UnitApart `json:"units"`
-	More  bool        `json:"more"` // The list has only the newest 10,000 entries.
+	More  bool        `json:"more"` // The list is truncated to the newest 10,000 entries.
 }
 
 // UnitApart is a tester with the forced treatment, or an excluded unit with the reason.
@@ -93,18 +93,18 @@ type Explanation struct {
 	Decision Decision             `json:"decision"`
 }
 
-// Accounts explains the decisions of all experiments about a unit.
+// Accounts holds an explanation of a unit's treatment for each experiment.
 type Accounts struct {
 	Experiments []Account `json:"experiments"`
 	Warnings    []string  `json:"warnings,omitempty"`
 }
 
-// Account explains the decision of one experiment about a unit.
+// Account explains why a unit gets a treatment, or no treatment, in one experiment.
 type Account struct {
 	Decision      Decision         `json:"decision"`
 	Name          string           `json:"name,omitempty"` // The display name of the experiment.
 	TreatmentName string           `json:"treatment_name,omitempty"`
 	State         experiment.State `json:"state"`
 	Pending       bool             `json:"pending,omitempty"` // The treatment is not stored yet. The next request assigns it.
-	Why           string           `json:"why"`               // An explanation for people. The wording can change.
+	Why           string           `json:"why"`               // A human-readable explanation. The wording can change.
 }
