@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// Aliaser merges two IDs into one identity. Alias is idempotent. It returns experiment.ErrOtherPerson or
-// experiment.ErrTooManyIDs if the IDs cannot be merged.
+// Aliaser merges two IDs into one identity. Alias is idempotent. It returns experiment.ErrOtherPerson if an ID already
+// belongs to another identity, and experiment.ErrTooManyIDs if the identity would have too many IDs.
 type Aliaser interface {
 	Alias(ctx context.Context, from, to experiment.Unit) error
 }

@@ -31,7 +31,7 @@ type batchResponse struct {
 	Results []batchResult `json:"results"` // In the order of the requests.
 }
 
-// batchResult has either an answer or a problem.
+// batchResult is the result of one request. The field answer holds the response, or the field problem holds the error.
 //
 //openapi:name BatchResult
 type batchResult struct {
@@ -47,7 +47,7 @@ func (s *server) getTreatmentsBatch(r *route.Request) (batchResponse, error) {
 		return batchResponse{}, err
 	}
 	if n := len(req.Requests); n == 0 || n > maxRequests {
-		return batchResponse{}, invalid("requests", "must be 1 to %d", maxRequests)
+		return batchResponse{}, invalid("requests", "must have 1 to %d entries, but has %d", maxRequests, n)
 	}
 	results := make([]batchResult, len(req.Requests))
 	errs := make([]error, len(req.Requests))
@@ -60,9 +60,9 @@ func (s *server) getTreatmentsBatch(r *route.Request) (batchResponse, error) {
 					errs[i] = fmt.Errorf("panic: %v\n%s", cause, debug.Stack())
 				}
 			}()
-			var one treatmentsInput
-			if errs[i] = problem.Unmarshal(text, &one); errs[i] == nil {
-				results[i].Answer, errs[i] = s.resolveTreatments(r.Context(), one, false)
+			var input treatmentsInput
+			if errs[i] = problem.Unmarshal(text, &input); errs[i] == nil {
+				results[i].Answer, errs[i] = s.resolveTreatments(r.Context(), input, false)
 			}
 			return nil
 		})

@@ -6,7 +6,7 @@ import (
 )
 
 // allowBeacons wraps the guard of a route that browsers may call with navigator.sendBeacon. A beacon sends its JSON as
-// text/plain and cannot set headers, so the token is in the URL.
+// text/plain and cannot set headers, so OrByAddress also accepts the token from the URL.
 func (s *server) allowBeacons(guard func(http.Handler) http.Handler) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		guarded := s.Guard.OrByAddress(guard)(next)

@@ -25,7 +25,7 @@ func allowBrowsers(origins []string) func(http.Handler) http.Handler {
 		if len(origins) == 0 {
 			return next
 		}
-		shared := cors.Handler(cors.Options{
+		withCORS := cors.Handler(cors.Options{
 			AllowedOrigins: origins,
 			AllowedMethods: []string{http.MethodPost, http.MethodGet},
 			AllowedHeaders: []string{"*"}, // tracing libraries add their own headers
@@ -35,7 +35,7 @@ func allowBrowsers(origins []string) func(http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			path := routedPath(r)
 			if slices.Contains([]string{"/v1/treatments", "/v1/exposures", "/v1/events"}, path) || strings.HasPrefix(path, "/ofrep/") || isRecommendationsPath(path) {
-				shared.ServeHTTP(w, r)
+				withCORS.ServeHTTP(w, r)
 				return
 			}
 			next.ServeHTTP(w, r)
@@ -51,25 +51,29 @@ func isRecommendationsPath(path string) bool {
 
 // checkSigned rejects a browser request for units that its signed user token does not cover.
 func checkSigned(ctx context.Context, units ...experiment.Unit) error {
-	page := access.PageOf(ctx)
+	browser := access.PageOf(ctx)
 	for i, u := range units {
-		if page.SpeaksFor(u.Type, u.ID) {
+		if browser.SpeaksFor(u.Type, u.ID) {
 			continue
 		}
 		field := "unit"
 		if i > 0 {
 			field = fmt.Sprintf("units[%d]", i-1)
 		}
-		return &problem.Problem{Kind: access.Forbidden(), Field: field, Detail: "is not signed for this page: have the shop's server sign it"}
+		return &problem.Problem{
+			Kind: access.Forbidden(), Field: field,
+			Detail: "is not covered by the browser's signed user token: have your server sign a token for this unit",
+		}
 	}
 	return nil
 }
 
+// senderOf returns who sent the request: a server, or a browser client (a "page") with or without a signed user token.
 func senderOf(ctx context.Context) experiment.Sender {
-	switch page := access.PageOf(ctx); {
-	case page == nil:
+	switch browser := access.PageOf(ctx); {
+	case browser == nil:
 		return experiment.SenderServer
-	case page.Signed():
+	case browser.Signed():
 		return experiment.SenderSignedPage
 	}
 	return experiment.SenderUnsignedPage

@@ -6,14 +6,14 @@ import (
 	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// Drafts deletes experiments that never ran. version must be the current version, or 0 to skip that check.
+// Drafts deletes experiments that never ran. The argument version must be the current version, or 0 to skip that check.
 type Drafts interface {
 	Delete(ctx context.Context, key string, version int64) error
 }
 
 func (s *server) deleteDraft(r *route.Request) (route.None, error) {
 	if s.Drafts == nil {
-		return route.None{}, kindNoRoute.problem("this service deletes no experiments")
+		return route.None{}, kindNoRoute.problem("this server does not support deleting experiments")
 	}
 	key, err := KeyParam(r.Request)
 	if err != nil {

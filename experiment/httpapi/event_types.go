@@ -7,7 +7,7 @@ import (
 
 func (s *server) listEventTypes(r *route.Request) (experiment.EventTypes, error) {
 	if s.EventTypes == nil {
-		return experiment.EventTypes{}, kindNoRoute.problem("this service does not list event types")
+		return experiment.EventTypes{}, kindNoRoute.problem("this server does not support listing event types")
 	}
 	return s.EventTypes(r.Context())
 }

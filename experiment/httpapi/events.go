@@ -66,7 +66,7 @@ func (s *server) recordEvents(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if n := len(req.Events); n == 0 || n > maxEvents {
-		return invalid("events", "must be 1 to %d", maxEvents)
+		return invalid("events", "must have 1 to %d entries, but has %d", maxEvents, n)
 	}
 	strict, err := boolParam(r, "strict")
 	if err != nil {
@@ -123,7 +123,7 @@ func (s *server) storeEvents(ctx context.Context, events []experiment.Event, ind
 		return err
 	}
 	if len(results) != len(events) {
-		return fmt.Errorf("record %d events: %d results", len(events), len(results))
+		return fmt.Errorf("record %d events: the store returned %d results", len(events), len(results))
 	}
 	for i, res := range results {
 		into[indexes[i]].ID, into[indexes[i]].Result = res.ID.String(), res.Outcome
@@ -141,8 +141,8 @@ func clockOffset(sentAt *string, now time.Time) (time.Duration, error) {
 	return now.Sub(at), err
 }
 
-// parse decodes and validates an event. It fills in the receiver as far as possible, so that a rejected event can be
-// reported by its ID.
+// parse decodes and validates an event, and also returns the invalid parts that it dropped. The offset corrects the
+// client's clock. The receiver is filled in as far as possible, so that a rejected event can be reported by its ID.
 func (in *eventInput) parse(ctx context.Context, raw json.RawMessage, now time.Time, offset time.Duration) (experiment.Event, clientinput.LeftOut, error) {
 	if err := problem.Unmarshal(raw, in); err != nil {
 		return experiment.Event{}, nil, err

@@ -13,20 +13,20 @@ import (
 )
 
 func (s *server) listExperiments(r *route.Request) (wire.Experiments, error) {
-	var only experiment.State
+	var state experiment.State
 	if text := r.URL.Query().Get("state"); text != "" {
 		var err error
-		if only, err = experiment.ParseState(text); err != nil {
+		if state, err = experiment.ParseState(text); err != nil {
 			return wire.Experiments{}, err
 		}
 	}
-	all, err := s.Experiments.Experiments(r.Context())
+	experiments, err := s.Experiments.Experiments(r.Context())
 	if err != nil {
 		return wire.Experiments{}, err
 	}
-	resp := wire.Experiments{Experiments: make([]wire.Experiment, 0, len(all))}
-	for _, e := range all {
-		if only == "" || e.State == only {
+	resp := wire.Experiments{Experiments: make([]wire.Experiment, 0, len(experiments))}
+	for _, e := range experiments {
+		if state == "" || e.State == state {
 			resp.Experiments = append(resp.Experiments, encodeExperiment(e))
 		}
 	}
@@ -104,7 +104,7 @@ func parseIfMatch(r *http.Request) (int64, error) {
 	tag, opened := strings.CutPrefix(strings.TrimPrefix(tags[0], "W/"), `"`)
 	tag, closed := strings.CutSuffix(tag, `"`)
 	if len(tags) > 1 || !opened || !closed || strings.Contains(tag, `"`) {
-		return 0, kindBadIfMatch.problem(`send one entity tag as it was given, such as "3"`)
+		return 0, kindBadIfMatch.problem(`send exactly one ETag in If-Match, with its quotes, such as "3"`)
 	}
 	version, err := strconv.ParseInt(tag, 10, 64)
 	if err != nil || version < 1 {

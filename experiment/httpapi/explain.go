@@ -18,22 +18,22 @@ func (s *server) explain(r *route.Request, key string) (wire.Explanation, error)
 		return wire.Explanation{}, err
 	}
 	if len(req.Experiments) > 0 && (len(req.Experiments) > 1 || req.Experiments[0] != key) {
-		return wire.Explanation{}, invalid("experiments", "must be left out, as the path names the experiment")
+		return wire.Explanation{}, invalid("experiments", "must be omitted, because the path already names the experiment")
 	}
-	units, q, err := req.toQuestion()
+	units, q, err := req.toAssignmentRequest()
 	if err != nil {
 		return wire.Explanation{}, err
 	}
-	var left clientinput.LeftOut
-	q.Attributes, left = clientinput.Attributes(req.Attributes)
+	var dropped clientinput.LeftOut
+	q.Attributes, dropped = clientinput.Attributes(req.Attributes)
 	var out wire.Explanation
 	for i, u := range units {
 		q.Unit, q.Experiments, q.Trace = u, []string{key}, &experiment.Trace{}
-		answer, err := s.decideForUnit(r.Context(), q)
+		result, err := s.decideForUnit(r.Context(), q)
 		if err != nil {
 			return wire.Explanation{}, err
 		}
-		d := answer.Decisions[0]
+		d := result.Decisions[0]
 		if d.Reason == experiment.ReasonUnknownExperiment {
 			return wire.Explanation{}, experiment.ErrNotFound
 		}
@@ -44,7 +44,7 @@ func (s *server) explain(r *route.Request, key string) (wire.Explanation, error)
 			break
 		}
 	}
-	for _, warning := range slices.Backward(left.Warnings()) {
+	for _, warning := range slices.Backward(dropped.Warnings()) {
 		out.Steps = slices.Insert(out.Steps, 0, experiment.Finding{Check: "request", Found: warning})
 	}
 	return out, nil

@@ -159,8 +159,8 @@ func (s *dataServer) runExport(r *http.Request, out *exportFile, do func() error
 	}
 	out.extendDeadline()
 	err := out.write(do)
-	if err != nil && out.begun {
-		s.logger.WarnContext(r.Context(), "export broken off", "what", out.name, "error", err)
+	if err != nil && out.started {
+		s.logger.WarnContext(r.Context(), "export failed after the response had started; closing the connection", "what", out.name, "error", err)
 		panic(http.ErrAbortHandler)
 	}
 	return err
@@ -168,10 +168,10 @@ func (s *dataServer) runExport(r *http.Request, out *exportFile, do func() error
 
 // exportFile is the response to which an export is written.
 type exportFile struct {
-	w      http.ResponseWriter
-	name   string
-	format string
-	begun  bool
+	w       http.ResponseWriter
+	name    string
+	format  string // ndjson, csv or xlsx
+	started bool   // true once the response has started, so that an error can no longer be reported
 
 	// These fields are for the xlsx format.
 	newBook   func() (Workbook, error)
@@ -182,10 +182,10 @@ type exportFile struct {
 func (s *dataServer) newFile(w http.ResponseWriter, r *http.Request, name string) (*exportFile, error) {
 	format := cmp.Or(r.URL.Query().Get("format"), "ndjson")
 	if exportMediaType(format) == "" {
-		return nil, invalid("format", "must be ndjson, csv or xlsx")
+		return nil, invalid("format", "must be ndjson, csv or xlsx, but is %.40q", format)
 	}
 	if format == "xlsx" && s.newWorkbook == nil {
-		return nil, invalid("format", "must be ndjson or csv")
+		return nil, invalid("format", "must be ndjson or csv, because this server does not support xlsx")
 	}
 	return &exportFile{w: w, name: name, format: format, newBook: s.newWorkbook}, nil
 }
@@ -220,7 +220,7 @@ func (f *exportFile) extendDeadline() {
 }
 
 func (f *exportFile) begin() {
-	f.begun = true
+	f.started = true
 	f.w.Header().Set("Content-Type", exportMediaType(f.format))
 	f.w.Header().Set("Content-Disposition", `attachment; filename="`+f.name+"."+f.format+`"`)
 }
@@ -237,7 +237,7 @@ func writePage[L exportRow](f *exportFile, rows []L) error {
 	if f.book != nil {
 		return addToWorkbook(f, rows)
 	}
-	first := !f.begun
+	first := !f.started
 	if first {
 		f.begin()
 	}

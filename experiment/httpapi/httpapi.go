@@ -69,7 +69,7 @@ type Options struct {
 	Layers      Layers
 	Experiments Experiments
 	Drafts      Drafts // if nil, experiments cannot be deleted
-	Past        Past   // if nil, the version history is not served
+	Past        Past   // the version history of experiments; if nil, the history is not served
 	Guard       *access.Guard
 
 	// Each of these stores enables a group of routes. The OpenAPI document describes all groups.
@@ -105,7 +105,7 @@ type Options struct {
 
 	Now     func() time.Time // default time.Now
 	Timeout time.Duration    // per request; default 10 s
-	// Longer, if set, returns the extra time that a new request gets during a planned pause.
+	// Longer, if set, returns the extra time that a new request gets while writes are paused on purpose, as in a major upgrade.
 	Longer func() time.Duration
 
 	// Tables are the routes of other features. New mounts them and adds their OpenAPI documents.

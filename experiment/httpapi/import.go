@@ -166,15 +166,15 @@ func (r importEventRow) toEvent(unitType string, now time.Time, warns *warnings)
 }
 
 func importedOrder(id string, warns *warnings) string {
-	kept, left := experiment.AdmitOrder(id)
-	warns.add(clientinput.LeftOut(left).Warnings()...)
-	return kept
+	order, dropped := experiment.AdmitOrder(id)
+	warns.add(clientinput.LeftOut(dropped).Warnings()...)
+	return order
 }
 
 func importedProperties(in map[string]json.RawMessage, warns *warnings) map[string]experiment.Value {
-	kept, left := clientinput.Properties(in)
-	warns.add(left.Warnings()...)
-	return kept
+	properties, dropped := clientinput.Properties(in)
+	warns.add(dropped.Warnings()...)
+	return properties
 }
 
 func (s *importServer) importEvents(r *route.Request) (wire.ImportResponse, error) {
@@ -201,7 +201,7 @@ func (s *importServer) importEvents(r *route.Request) (wire.ImportResponse, erro
 
 func checkImportRows(n int) error {
 	if n == 0 || n > wire.MaxImportRows {
-		return invalid("rows", "must be 1 to %d", wire.MaxImportRows)
+		return invalid("rows", "must have 1 to %d entries, but has %d", wire.MaxImportRows, n)
 	}
 	return nil
 }
@@ -228,7 +228,7 @@ func rowReason(err error) string {
 	if e, ok := errors.AsType[*experiment.InvalidError](err); ok {
 		return e.Error()
 	}
-	return "is not valid"
+	return "the row is not valid"
 }
 
 // addResult copies the importer's result to resp. indexes maps the importer's rows to the rows of the request.

@@ -26,17 +26,18 @@ type Loader interface {
 
 // limitBodies limits the size of request bodies. Import parts, unit lists and item rules have higher limits.
 func limitBodies(next http.Handler) http.Handler {
-	usual, part, list := problem.Limit(maxBatchBody)(next), problem.Limit(wire.MaxPartBytes)(next), problem.Limit(maxListBytes)(next)
+	standard, part, list := problem.Limit(maxBatchBody)(next), problem.Limit(wire.MaxPartBytes)(next), problem.Limit(maxListBytes)(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/v1/import/") && strings.HasSuffix(r.URL.Path, "/part") {
 			part.ServeHTTP(w, r)
 			return
 		}
-		if strings.HasPrefix(r.URL.Path, "/v1/segments/") && strings.HasSuffix(r.URL.Path, "/units") || strings.HasPrefix(r.URL.Path, "/v1/item-rules/") {
+		isUnitList := strings.HasPrefix(r.URL.Path, "/v1/segments/") && strings.HasSuffix(r.URL.Path, "/units")
+		if isUnitList || strings.HasPrefix(r.URL.Path, "/v1/item-rules/") {
 			list.ServeHTTP(w, r)
 			return
 		}
-		usual.ServeHTTP(w, r)
+		standard.ServeHTTP(w, r)
 	})
 }
 
@@ -101,6 +102,8 @@ func (s *importServer) importEventsPart(r *route.Request) (wire.ImportResponse, 
 	return resp, nil
 }
 
+// parseEventLine parses a line with the tab-separated values unit, event ID, type, time, value, items total, discounts,
+// currency, order ID and, optionally, properties.
 func parseEventLine(unitType, line string, now time.Time, warns *warnings) (experiment.Event, error) {
 	var e experiment.Event
 	f, err := splitCells(line, 9, 10)
@@ -147,7 +150,7 @@ func parseEventLine(unitType, line string, now time.Time, warns *warnings) (expe
 func (s *importServer) readPart(r *http.Request) (experiment.ImportPart, []string, error) {
 	var part experiment.ImportPart
 	if s.loader == nil {
-		return part, nil, kindNoRoute.problem("this node takes imports in batches only")
+		return part, nil, kindNoRoute.problem("this node does not support imports in parts: use POST /v1/import/assignments or POST /v1/import/events")
 	}
 	q := r.URL.Query()
 	id, err := uuid.Parse(q.Get("import"))
@@ -156,7 +159,7 @@ func (s *importServer) readPart(r *http.Request) (experiment.ImportPart, []strin
 	}
 	part.Import = id
 	if part.No, err = strconv.Atoi(q.Get("part")); err != nil || part.No < 1 {
-		return part, nil, invalid("part", "must be a number from 1")
+		return part, nil, invalid("part", "must be a whole number of at least 1")
 	}
 	if part.Last, err = boolParam(r, "last"); err != nil {
 		return part, nil, err
@@ -164,19 +167,19 @@ func (s *importServer) readPart(r *http.Request) (experiment.ImportPart, []strin
 	var body strings.Builder
 	body.Grow(int(min(max(r.ContentLength, 0), wire.MaxPartBytes)))
 	if _, err := io.Copy(&body, r.Body); err != nil {
-		return part, nil, &problem.Problem{Kind: problem.BadJSON(), Detail: "the body could not be read to its end"}
+		return part, nil, &problem.Problem{Kind: problem.BadJSON(), Detail: "the request body could not be read completely"}
 	}
 	lines := strings.Split(strings.TrimSuffix(body.String(), "\n"), "\n")
 	if body.Len() == 0 || len(lines) > wire.MaxPartRows {
-		return part, nil, invalid("body", "must be 1 to %d lines", wire.MaxPartRows)
+		return part, nil, invalid("body", "must have 1 to %d lines", wire.MaxPartRows)
 	}
 	return part, lines, nil
 }
 
-func splitCells(line string, least, most int) ([]string, error) {
+func splitCells(line string, minCells, maxCells int) ([]string, error) {
 	f := strings.Split(line, "\t")
-	if len(f) < least || len(f) > most {
-		return nil, invalid("row", "has %d values, not %d", len(f), most)
+	if len(f) < minCells || len(f) > maxCells {
+		return nil, invalid("row", "has %d tab-separated values, but must have %d", len(f), maxCells)
 	}
 	return f, nil
 }
@@ -188,7 +191,7 @@ func parseMicroseconds(field, text string) (time.Time, error) {
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
-		return time.Time{}, invalid(field, "must be in microseconds since 1970")
+		return time.Time{}, invalid(field, "must be a Unix time in microseconds")
 	}
 	return time.UnixMicro(n).UTC(), nil
 }

@@ -70,7 +70,7 @@ func TestImportAssignments(t *testing.T) {
 	}
 	want := client.ImportResult{Inserted: 2, Rejected: []client.RejectedImport{
 		{Row: 1, Reason: "unit.id: must not be empty"},
-		{Row: 3, Reason: "treatment: may hold a-z, 0-9, _ and - only"},
+		{Row: 3, Reason: "treatment: must contain only a-z, 0-9, _ and -"},
 		{Row: 4, Reason: "assigned_at: is more than 5m0s in the future"},
 		{Row: 2, Reason: "conflict"},
 	}}
@@ -102,7 +102,7 @@ func TestImportEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := client.ImportResult{Inserted: 1, Present: 1, Rejected: []client.RejectedImport{
-		{Row: 1, Reason: "id: must be a UUID"}, {Row: 2, Reason: "discounts: must not be negative, but for a refund"},
+		{Row: 1, Reason: "id: must be a UUID"}, {Row: 2, Reason: "discounts: must not be negative, except in a refund"},
 	}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("result (-want +got):\n%s", diff)
@@ -148,7 +148,7 @@ func TestImportEvents_properties(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := []string{"properties.device: is left out: must not hold control characters"}
+		want := []string{"properties.device: is ignored: must not contain control characters"}
 		if diff := cmp.Diff(want, got.Warnings); diff != "" {
 			t.Errorf("%s: warnings (-want +got):\n%s", name, diff)
 		}

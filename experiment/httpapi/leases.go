@@ -17,8 +17,9 @@ import (
 	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// Leaser stores the leases of SDK processes that use local evaluation. Renew returns experiment.ErrConflict if a later
-// renewal has already arrived. End returns experiment.ErrNotFound for an unknown lease.
+// Leaser stores the leases of SDK processes that use local evaluation. A lease is a time-limited permission to assign
+// units. Renew returns experiment.ErrConflict if a later renewal has already arrived. End returns
+// experiment.ErrNotFound for an unknown lease. Write stores the assignments that an SDK process has made.
 type Leaser interface {
 	Leases(ctx context.Context) ([]experiment.Lease, error)
 	Renew(ctx context.Context, id [16]byte, r experiment.Renewal) (experiment.Grant, error)
@@ -57,8 +58,8 @@ type leaseServer struct {
 }
 
 func (s *leaseServer) list(r *route.Request) (wire.Leases, error) {
-	all, err := s.leases.Leases(r.Context())
-	return wire.Leases{Leases: all}, err
+	leases, err := s.leases.Leases(r.Context())
+	return wire.Leases{Leases: leases}, err
 }
 
 func leaseID(r *http.Request) (uuid.UUID, error) {
@@ -83,7 +84,7 @@ func (s *leaseServer) renew(r *route.Request) (experiment.Grant, error) {
 	}
 	grant, err := s.leases.Renew(r.Context(), id, req)
 	if errors.Is(err, experiment.ErrConflict) {
-		return experiment.Grant{}, &problem.Problem{Kind: problem.StaleETag(), Detail: "a later renewal has overtaken this one", Field: "no"}
+		return experiment.Grant{}, &problem.Problem{Kind: problem.StaleETag(), Detail: "a later renewal of this lease has already arrived", Field: "no"}
 	}
 	if err != nil {
 		return experiment.Grant{}, err
@@ -102,7 +103,7 @@ func (s *leaseServer) end(r *route.Request) (route.None, error) {
 	if err := s.leases.End(r.Context(), id); err != nil {
 		return route.None{}, err
 	}
-	s.log.WarnContext(r.Context(), "a lease was ended by hand", "lease", id)
+	s.log.WarnContext(r.Context(), "SDK lease ended manually", "lease", id)
 	return route.None{}, nil
 }
 
@@ -126,9 +127,9 @@ type leaseDecision struct {
 // writeDecisions stores the valid decisions and reports the others as rejected.
 func (s *leaseServer) writeDecisions(r *route.Request, req decisionsRequest) (experiment.Written, error) {
 	if n := len(req.Decisions); n == 0 || n > maxRequests {
-		return experiment.Written{}, invalid("decisions", "must be 1 to %d", maxRequests)
+		return experiment.Written{}, invalid("decisions", "must have 1 to %d entries, but has %d", maxRequests, n)
 	}
-	var all []experiment.Decided
+	var decisions []experiment.Decided
 	var rejected []string
 	for _, d := range req.Decisions {
 		unit, err := d.Unit.toUnit()
@@ -140,19 +141,20 @@ func (s *leaseServer) writeDecisions(r *route.Request, req decisionsRequest) (ex
 			err = invalid("at", "is before 1970")
 		}
 		if err == nil {
-			all = append(all, experiment.Decided{Unit: unit, At: at, Treatments: d.Treatments})
+			decisions = append(decisions, experiment.Decided{Unit: unit, At: at, Treatments: d.Treatments})
 			continue
 		}
 		for range d.Treatments {
 			rejected = append(rejected, err.Error())
 		}
 	}
-	written, err := s.leases.Write(r.Context(), all)
+	written, err := s.leases.Write(r.Context(), decisions)
 	if err != nil {
 		return experiment.Written{}, err
 	}
 	if written.Conflicts > 0 {
-		s.log.WarnContext(r.Context(), "decisions of a shop came after others: reports leave their units out", "conflicts", written.Conflicts)
+		s.log.WarnContext(r.Context(), "locally evaluated assignments conflict with stored assignments; reports exclude the affected units",
+			"conflicts", written.Conflicts)
 	}
 	written.Rejected = append(rejected, written.Rejected...)
 	return written, nil

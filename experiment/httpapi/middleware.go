@@ -27,7 +27,7 @@ func newMetrics(reg prometheus.Registerer, served func(string, int, time.Time, t
 		served: served,
 		duration: promauto.With(reg).NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "xpd_http_request_duration_seconds",
-			Help:    "Time from the request's header to the end of the answer.",
+			Help:    "Duration of HTTP requests, from the request header to the end of the response.",
 			Buckets: []float64{0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10},
 		}, []string{"route", "method", "code"}),
 	}
@@ -43,10 +43,10 @@ func (m *metrics) observe(next http.Handler) http.Handler {
 		if code == 0 {
 			code = http.StatusOK
 		}
-		took, route := time.Since(start), problem.Route(r)
-		m.duration.WithLabelValues(route, methodOf(r), strconv.Itoa(code)).Observe(took.Seconds())
+		elapsed, route := time.Since(start), problem.Route(r)
+		m.duration.WithLabelValues(route, methodOf(r), strconv.Itoa(code)).Observe(elapsed.Seconds())
 		if m.served != nil {
-			m.served(route, code, start.Add(took), took)
+			m.served(route, code, start.Add(elapsed), elapsed)
 		}
 	})
 }
@@ -86,8 +86,8 @@ func recoverPanics(logger *slog.Logger) func(http.Handler) http.Handler {
 func deadline(d time.Duration) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			longer, _ := r.Context().Value(deadlineExtensionKey{}).(time.Duration)
-			ctx, cancel := context.WithTimeout(r.Context(), d+longer)
+			extension, _ := r.Context().Value(deadlineExtensionKey{}).(time.Duration)
+			ctx, cancel := context.WithTimeout(r.Context(), d+extension)
 			defer cancel()
 			next.ServeHTTP(w, r.WithContext(ctx))
 		})
@@ -96,14 +96,14 @@ func deadline(d time.Duration) func(http.Handler) http.Handler {
 
 type deadlineExtensionKey struct{}
 
-// extendDeadlines extends every deadline of a request by the duration that longer returns.
-func extendDeadlines(longer func() time.Duration) func(http.Handler) http.Handler {
+// extendDeadlines extends every deadline of a request by the duration that extension returns.
+func extendDeadlines(extension func() time.Duration) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
-		if longer == nil {
+		if extension == nil {
 			return next
 		}
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if d := longer(); d > 0 {
+			if d := extension(); d > 0 {
 				r = r.WithContext(context.WithValue(r.Context(), deadlineExtensionKey{}, d))
 			}
 			next.ServeHTTP(w, r)

@@ -26,11 +26,11 @@ func (k problemKind) describe() problem.Kind {
 	var d problem.Kind
 	switch k {
 	case kindBadIfMatch:
-		d.Slug, d.Title, d.Status = "bad-if-match", "If-Match is not one entity tag", http.StatusBadRequest
+		d.Slug, d.Title, d.Status = "bad-if-match", "The If-Match header is invalid", http.StatusBadRequest
 	case kindNoRoute:
-		d.Slug, d.Title, d.Status = "no-route", "Nothing is served at this path", http.StatusNotFound
+		d.Slug, d.Title, d.Status = "no-route", "No route matches this path", http.StatusNotFound
 	case kindMethod:
-		d.Slug, d.Title, d.Status = "method-not-allowed", "The path does not take this method", http.StatusMethodNotAllowed
+		d.Slug, d.Title, d.Status = "method-not-allowed", "The method is not allowed for this path", http.StatusMethodNotAllowed
 	case kindIfMatchMissing:
 		d.Slug, d.Title, d.Status = "if-match-missing", "The change needs an If-Match header", http.StatusPreconditionRequired
 	case kindEnd:

@@ -36,22 +36,22 @@ func readParameters(doc []byte) (queryParams, error) {
 	if err := json.Unmarshal(doc, &read); err != nil {
 		return nil, fmt.Errorf("read the parameters of routes: %w", err)
 	}
-	all := queryParams{}
+	params := queryParams{}
 	for path, operations := range read.Paths {
 		for method, operation := range operations {
 			route := strings.ToUpper(method) + " " + path
-			all[route] = nil
+			params[route] = nil
 			for _, p := range operation.Parameters {
 				if name, ok := strings.CutPrefix(p.Ref, "#/components/parameters/"); ok {
 					p = read.Components.Parameters[name]
 				}
 				if p.In == "query" {
-					all[route] = append(all[route], p.Name)
+					params[route] = append(params[route], p.Name)
 				}
 			}
 		}
 	}
-	return all, nil
+	return params, nil
 }
 
 // rejectUnknownParams rejects query parameters that the route does not have, because a response that ignores a
@@ -72,19 +72,19 @@ func (s *server) rejectUnknownParams(next http.Handler) http.Handler {
 	})
 }
 
-func (all queryParams) checkQuery(r *http.Request, pattern string) error {
+func (params queryParams) checkQuery(r *http.Request, pattern string) error {
 	method := r.Method
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
-	known := all[method+" "+pattern]
+	known := params[method+" "+pattern]
 	for _, name := range slices.Sorted(maps.Keys(r.URL.Query())) {
 		if slices.Contains(known, name) {
 			continue
 		}
-		detail := "this takes none"
+		detail := "this route has no query parameters"
 		if len(known) > 0 {
-			detail = "this takes " + strings.Join(known, ", ")
+			detail = "this route accepts only " + strings.Join(known, ", ")
 		}
 		return &problem.Problem{Kind: problem.UnknownParameter(), Detail: detail, Field: name}
 	}
@@ -99,7 +99,7 @@ func boolParam(r *http.Request, name string) (bool, error) {
 	}
 	on, err := strconv.ParseBool(text)
 	if err != nil {
-		return false, invalid(name, "must be 1 or 0")
+		return false, invalid(name, "must be 1 or 0, but is %.40q", text)
 	}
 	return on, nil
 }

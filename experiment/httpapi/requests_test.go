@@ -185,10 +185,10 @@ func TestWarnings(t *testing.T) {
 		{"PATCH", "/v1/experiments/x", `{"treatments":[{"key":"a","control":true,"weight":1},{"key":"b","weight":0}],"end":null}`, `"warnings":["treatments: only a`},
 		{"POST", "/v1/experiments/x/stop", "", ""},
 		{"POST", "/v1/treatments", askU2, ""},
-		{"POST", "/v1/treatments", `{"unit":{"type":"usr","id":"u2"}}`, `"warnings":["unit.type: no layer divides units of type \"usr\", but of: user"]`},
-		{"POST", "/v1/events", `{"events":[` + strings.Replace(purchase(1, "u2"), `"type":"user"`, `"type":"usr"`, 1) + `,{}]}`, `{"accepted":0,"duplicate":1,"rejected":1,"warnings":["unit.type: no layer divides`},
-		{"POST", "/v1/treatments", `{"unit":{"type":"user","id":"u2 "}}`, `"warnings":["unit.id: has blanks`},
-		{"POST", "/v1/treatments", `{"unit":{"type":"user","id":"Rene\u0301"}}`, `"warnings":["unit.id: has accents`},
+		{"POST", "/v1/treatments", `{"unit":{"type":"usr","id":"u2"}}`, `"warnings":["unit.type: no layer has the unit type \"usr\"; the layers have these unit types: user"]`},
+		{"POST", "/v1/events", `{"events":[` + strings.Replace(purchase(1, "u2"), `"type":"user"`, `"type":"usr"`, 1) + `,{}]}`, `{"accepted":0,"duplicate":1,"rejected":1,"warnings":["unit.type: no layer has the unit type`},
+		{"POST", "/v1/treatments", `{"unit":{"type":"user","id":"u2 "}}`, `"warnings":["unit.id: has leading or trailing whitespace`},
+		{"POST", "/v1/treatments", `{"unit":{"type":"user","id":"Rene\u0301"}}`, `"warnings":["unit.id: is not in Unicode NFC`},
 	}
 	for _, tt := range tests {
 		got := a.send(t, tt.method, tt.path, tt.body)

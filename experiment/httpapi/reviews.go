@@ -14,7 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// Reviews stores approvals. The caller is the principal of the context.
+// Reviews stores approvals of experiments. Review returns the approval status, Agree approves a version, and Withdraw
+// withdraws an approval. The approver is the principal of the context.
 type Reviews interface {
 	Review(ctx context.Context, key string) (experiment.Review, error)
 	Agree(ctx context.Context, key string, version int64) (experiment.Review, error)
@@ -30,9 +31,9 @@ type Links interface {
 }
 
 const (
-	sharedPath      = "/console/shared?link="
-	defaultLinkLife = 7 * 24 * time.Hour
-	maxLinkFor      = 200
+	sharedPath       = "/console/shared?link="
+	defaultLinkTTL   = 7 * 24 * time.Hour
+	maxLinkNoteBytes = 200 // the maximum length, in bytes, of the note that says whom a link is for
 )
 
 type reviewServer struct {
@@ -80,7 +81,7 @@ func (s reviewServer) approve(r *route.Request, key string) (experiment.Review, 
 		return experiment.Review{}, err
 	}
 	if version == 0 {
-		return experiment.Review{}, kindIfMatchMissing.problem("send the ETag of the version that you have read and agree to")
+		return experiment.Review{}, kindIfMatchMissing.problem("set If-Match to the ETag of the version that you have reviewed and want to approve")
 	}
 	return s.reviews.Agree(r.Context(), key, version)
 }
@@ -90,8 +91,8 @@ func (s reviewServer) withdrawApproval(r *route.Request, key string) (experiment
 }
 
 func (s reviewServer) listLinks(r *route.Request, key string) (wire.ResultLinks, error) {
-	all, err := s.links.Links(r.Context(), key)
-	return wire.ResultLinks{Links: all}, err
+	links, err := s.links.Links(r.Context(), key)
+	return wire.ResultLinks{Links: links}, err
 }
 
 func (s reviewServer) createLink(r *route.Request, key string) (experiment.Link, error) {
@@ -103,17 +104,17 @@ func (s reviewServer) createLink(r *route.Request, key string) (experiment.Link,
 	}
 	now := s.now()
 	if in.ExpiresAt.IsZero() {
-		in.ExpiresAt = now.Add(defaultLinkLife)
+		in.ExpiresAt = now.Add(defaultLinkTTL)
 	}
 	switch {
-	case !in.ExpiresAt.After(now) || in.ExpiresAt.After(now.Add(experiment.MaxLinkLife+maxAhead)):
+	case !in.ExpiresAt.After(now) || in.ExpiresAt.After(now.Add(experiment.MaxLinkLife+maxClockSkew)):
 		return experiment.Link{}, invalid("expires_at", "must be within the next %d days", experiment.MaxLinkLife/(24*time.Hour))
-	case len(in.For) > maxLinkFor || strings.ContainsFunc(in.For, unicode.IsControl):
-		return experiment.Link{}, invalid("for", "must be one line of at most %d bytes", maxLinkFor)
+	case len(in.For) > maxLinkNoteBytes || strings.ContainsFunc(in.For, unicode.IsControl):
+		return experiment.Link{}, invalid("for", "must be one line of at most %d bytes", maxLinkNoteBytes)
 	}
-	by, _ := access.PrincipalOf(r.Context())
+	author, _ := access.PrincipalOf(r.Context())
 	l, err := s.links.Share(r.Context(), experiment.Link{
-		Experiment: key, Run: in.Run, For: strings.TrimSpace(in.For), By: by.Name, ExpiresAt: in.ExpiresAt.UTC().Truncate(time.Second),
+		Experiment: key, Run: in.Run, For: strings.TrimSpace(in.For), By: author.Name, ExpiresAt: in.ExpiresAt.UTC().Truncate(time.Second),
 	})
 	l.Path = sharedPath + l.Secret
 	r.ResponseHeader.Set("Cache-Control", "no-store")

@@ -36,20 +36,20 @@ type revisionRequest struct {
 // checkUnchanged returns an error if the request changes a field that is read-only or has its own route. It ignores
 // informational fields, such as updated_at and warnings.
 func (in revisionRequest) checkUnchanged(e experiment.Experiment) error {
-	const hint = "is not part of the definition: leave it out, or as it was (%v)"
+	const hint = "is not part of the definition: omit the field, or send its current value"
 	switch {
 	case in.State != "" && in.State != e.State:
-		return invalid("state", hint+"; POST …/start, pause, resume, stop and archive change it", e.State)
+		return invalid("state", hint+" (%v); to change the state, use POST …/start, pause, resume, stop or archive", e.State)
 	case in.Version != 0 && in.Version != e.Version:
-		return invalid("version", hint, e.Version)
+		return invalid("version", hint+" (%v)", e.Version)
 	case in.Run != nil && (e.Run == nil || in.Run.No != e.Run.No || !in.Run.StartedAt.Equal(e.Run.StartedAt)):
-		return invalid("run", "is not part of the definition: leave it out, or as it was")
+		return invalid("run", hint)
 	case in.SwitchedOff != nil && *in.SwitchedOff != e.SwitchedOff:
-		return invalid("switched_off", hint+"; POST …/switch-off and switch-on change it", e.SwitchedOff)
+		return invalid("switched_off", hint+" (%v); to change the kill switch, use POST …/switch-off or switch-on", e.SwitchedOff)
 	case in.Outcome != nil && *in.Outcome != e.Outcome:
-		return invalid("outcome", "is not part of the definition: leave it out, or as it was; POST …/stop changes it")
+		return invalid("outcome", hint+"; to change the outcome, use POST …/stop")
 	case in.CreatedAt != nil && !in.CreatedAt.Equal(e.CreatedAt):
-		return invalid("created_at", hint, e.CreatedAt.UTC().Format(time.RFC3339Nano))
+		return invalid("created_at", hint+" (%v)", e.CreatedAt.UTC().Format(time.RFC3339Nano))
 	}
 	return nil
 }
@@ -62,7 +62,7 @@ func (s *server) reviseExperiment(r *route.Request) (wire.Experiment, error) {
 		return wire.Experiment{}, err
 	}
 	if r.Header.Get("If-Match") == "" {
-		return wire.Experiment{}, kindIfMatchMissing.problem("send the ETag of the version that you change")
+		return wire.Experiment{}, kindIfMatchMissing.problem("set If-Match to the ETag of the version that you want to change")
 	}
 	key, err := KeyParam(r.Request)
 	if err != nil {
@@ -76,13 +76,13 @@ func (s *server) reviseExperiment(r *route.Request) (wire.Experiment, error) {
 		req.Key = key
 	}
 	if req.Key != key {
-		return wire.Experiment{}, invalid("key", "must be %q as in the path", key)
+		return wire.Experiment{}, invalid("key", "must be %q, the key in the path", key)
 	}
 	d, err := req.Parse()
 	if err != nil {
 		return wire.Experiment{}, err
 	}
-	was, err := s.checkReadOnly(r.Request, req, version)
+	previous, err := s.checkReadOnly(r.Request, req, version)
 	if err != nil {
 		return wire.Experiment{}, err
 	}
@@ -90,7 +90,7 @@ func (s *server) reviseExperiment(r *route.Request) (wire.Experiment, error) {
 	if err != nil {
 		return wire.Experiment{}, err
 	}
-	return s.describeChange(r, was, e), nil
+	return s.describeChange(r, previous, e), nil
 }
 
 // checkReadOnly returns the current experiment and checks that the request leaves its read-only fields unchanged. It
@@ -130,28 +130,28 @@ func (s *server) patchExperiment(r *route.Request, key string) (wire.Experiment,
 		return wire.Experiment{}, err
 	}
 	for {
-		was, err := s.Experiments.Experiment(r.Context(), key)
+		previous, err := s.Experiments.Experiment(r.Context(), key)
 		if err != nil {
 			return wire.Experiment{}, err
 		}
-		d, err := applyPatch(was, patch)
+		d, err := applyPatch(previous, patch)
 		if err != nil {
 			return wire.Experiment{}, err
 		}
 		switch {
-		case sameDefinition(was.Definition, d):
-			return s.describeChange(r, was, was), nil
-		case version != 0 && version != was.Version:
+		case sameDefinition(previous.Definition, d):
+			return s.describeChange(r, previous, previous), nil
+		case version != 0 && version != previous.Version:
 			return wire.Experiment{}, experiment.ErrConflict
 		}
-		e, err := s.revise(r.Request, d, was.Version)
+		e, err := s.revise(r.Request, d, previous.Version)
 		if errors.Is(err, experiment.ErrConflict) && version == 0 {
 			continue // A concurrent change won, so apply the patch to the new version.
 		}
 		if err != nil {
 			return wire.Experiment{}, err
 		}
-		return s.describeChange(r, was, e), nil
+		return s.describeChange(r, previous, e), nil
 	}
 }
 

@@ -61,7 +61,7 @@ func (s *server) listSystemRoutes() []route.Route {
 
 func (s *server) listUnitRoutes() []route.Route {
 	strict := route.Query[bool]("strict", "Reject the whole request instead of returning a warning.").Named("Strict")
-	token := route.Query[string]("token", "For sendBeacon, which cannot set headers: a signed user token, or a token whose only role is page.").
+	token := route.Query[string]("token", "For sendBeacon, which cannot set headers: a signed user token, or a token whose only role is page (browser client).").
 		Named("BeaconToken")
 	return []route.Route{{
 		Pattern: "POST /v1/treatments", ID: "getTreatments", Summary: "Get the treatments of a unit",
@@ -101,7 +101,10 @@ func (s *server) listDefinitionRoutes() []route.Route {
 	}, {
 		Pattern: "GET /v1/experiments", ID: "listExperiments", Summary: "List experiments",
 		Access: route.Experiments(), Handler: route.NoBody(s.listExperiments),
-		Params: []route.Param{route.Query[string]("state", "").Constrain("enum=draft,enum=running,enum=paused,enum=stopped,enum=archived").Named("InState")},
+		Params: []route.Param{
+			route.Query[string]("state", "List only experiments in this state.").
+				Constrain("enum=draft,enum=running,enum=paused,enum=stopped,enum=archived").Named("InState"),
+		},
 	}, {
 		Pattern: "POST /v1/experiments", ID: "createExperiment", Summary: "Create a draft experiment",
 		Access: route.Experiments(), Handler: route.Decoding[experiment.Definition](s.createExperiment), Params: changeParams(),

@@ -27,23 +27,23 @@ func routedPath(r *http.Request) string {
 
 // noRoute returns 404 and suggests routes with a similar path.
 func (s *server) noRoute(_ http.ResponseWriter, r *http.Request) error {
-	detail := "nothing is served at " + r.URL.Path
+	detail := "no route matches the path " + r.URL.Path
 	if names := s.parameters.similarRoutes(s.router, routedPath(r)); len(names) > 0 {
-		detail += "; in its place there are: " + strings.Join(names, ", ")
+		detail += "; the last path segment can be one of: " + strings.Join(names, ", ")
 	}
 	return kindNoRoute.problem(detail)
 }
 
 // similarRoutes returns the last segments of the mounted routes that differ from path only in that segment.
-func (all queryParams) similarRoutes(mounted chi.Routes, path string) []string {
-	asked := strings.Split(path, "/")
+func (params queryParams) similarRoutes(mounted chi.Routes, path string) []string {
+	requested := strings.Split(path, "/")
 	found := map[string]bool{}
-	for operation := range all {
+	for operation := range params {
 		method, pattern, _ := strings.Cut(operation, " ")
 		parts := strings.Split(pattern, "/")
 		last := len(parts) - 1
-		if len(parts) == len(asked) && !strings.HasPrefix(parts[last], "{") && slices.EqualFunc(parts[:last], asked[:last], matchesSegment) &&
-			mounted.Match(chi.NewRouteContext(), method, pattern) {
+		isSibling := len(parts) == len(requested) && !strings.HasPrefix(parts[last], "{") && slices.EqualFunc(parts[:last], requested[:last], matchesSegment)
+		if isSibling && mounted.Match(chi.NewRouteContext(), method, pattern) {
 			found[parts[last]] = true
 		}
 	}
@@ -71,6 +71,6 @@ func methodNotAllowed(routes chi.Routes) func(http.ResponseWriter, *http.Request
 		}
 		list := strings.Join(allowed, ", ")
 		w.Header().Set("Allow", list)
-		return kindMethod.problem(r.Method + " is not served here, but " + list)
+		return kindMethod.problem(r.Method + " is not allowed for this path; the allowed methods are " + list)
 	}
 }

@@ -32,28 +32,29 @@ func (s *server) handleTransition(r *route.Request, key string, t experiment.Tra
 		return wire.Experiment{}, err
 	}
 	if step.NewRun && r.Header.Get("If-Match") == "" {
-		return wire.Experiment{}, kindIfMatchMissing.problem("send the ETag of the experiment, so that a request that is sent twice begins one run")
+		return wire.Experiment{}, kindIfMatchMissing.problem(
+			"set If-Match to the ETag of the experiment, so that a request that is sent twice starts only one new run")
 	}
 	if step.hasOutcome {
 		if err := r.Decode(&step.Outcome); err != nil {
 			return wire.Experiment{}, err
 		}
 	}
-	was, err := s.Experiments.Experiment(r.Context(), key)
+	previous, err := s.Experiments.Experiment(r.Context(), key)
 	if err != nil {
 		return wire.Experiment{}, err
 	}
-	outside, err := s.newlyIncluded(r.Context(), was, step.Outcome)
+	outside, err := s.newlyIncluded(r.Context(), previous, step.Outcome)
 	if err != nil {
 		return wire.Experiment{}, err
 	}
-	e := was
+	e := previous
 	if !step.isApplied(e, version) {
 		if e, err = s.applyStep(r.Request, step, e, version); err != nil {
 			return wire.Experiment{}, err
 		}
 	}
-	return s.describeChange(r, was, e, outside...), nil
+	return s.describeChange(r, previous, e, outside...), nil
 }
 
 // newlyIncluded describes the units outside the tested audience of e that get a treatment with the outcome o.
@@ -72,14 +73,14 @@ func (s *server) newlyIncluded(ctx context.Context, e experiment.Experiment, o e
 // isApplied reports whether e is already in the step's target state and, if version is not 0, has had no other change
 // since that version.
 func (st stepRequest) isApplied(e experiment.Experiment, version int64) bool {
-	there := e.State == st.To && (!st.hasOutcome || e.Outcome == st.Outcome)
+	inTargetState := e.State == st.To && (!st.hasOutcome || e.Outcome == st.Outcome)
 	switch {
 	case st.NewRun:
 		return e.Run != nil && e.Run.No > 1 && e.Run.StartedAt.Equal(e.UpdatedAt) && version == e.Version-1
 	case st.SwitchOff, st.SwitchOn:
-		there = e.SwitchedOff == st.SwitchOff
+		inTargetState = e.SwitchedOff == st.SwitchOff
 	}
-	return there && (version == 0 || version == e.Version || version == e.Version-1)
+	return inTargetState && (version == 0 || version == e.Version || version == e.Version-1)
 }
 
 // applyStep applies the step to e. After a concurrent change it retries on the new version, unless that change was a
@@ -103,8 +104,8 @@ func (s *server) applyStep(r *http.Request, st stepRequest, e experiment.Experim
 }
 
 func (s *server) storeStep(ctx context.Context, e experiment.Experiment, st experiment.Step) (experiment.Experiment, error) {
-	if all, ok := s.Experiments.(Stepper); ok && st != (experiment.Step{To: st.To}) {
-		return all.StepExperiment(ctx, e.Key, st, e.Version)
+	if stepper, ok := s.Experiments.(Stepper); ok && st != (experiment.Step{To: st.To}) {
+		return stepper.StepExperiment(ctx, e.Key, st, e.Version)
 	}
 	return s.Experiments.MoveExperiment(ctx, e.Key, st.To, e.Version)
 }

@@ -45,7 +45,8 @@ func withDeadline(d time.Duration, rows []route.Route) []route.Route {
 	return rows
 }
 
-// withNote passes the author and the parameters reason, dry_run and accept_bias to the handlers of rows, in the context.
+// withNote passes an experiment.Note to the handlers of rows, in the context. The note holds the author of a change and
+// the parameters reason, dry_run and accept_bias.
 func withNote(logger *slog.Logger, rows []route.Route) []route.Route {
 	for i := range rows {
 		rows[i].After = []route.Middleware{readNote(logger)}

@@ -42,12 +42,12 @@ func encodeTargetVersion(v experiment.TargetVersion) wire.TargetVersion {
 
 func (s *targetServer) listVersions(kind experiment.TargetKind) func(*route.Request) (wire.TargetVersions, error) {
 	return func(r *route.Request) (wire.TargetVersions, error) {
-		all, err := s.loadVersions(r.Request, kind)
+		versions, err := s.loadVersions(r.Request, kind)
 		if err != nil {
 			return wire.TargetVersions{}, err
 		}
-		out := wire.TargetVersions{Versions: make([]wire.TargetVersion, 0, len(all))}
-		for _, v := range slices.Backward(all) {
+		out := wire.TargetVersions{Versions: make([]wire.TargetVersion, 0, len(versions))}
+		for _, v := range slices.Backward(versions) {
 			out.Versions = append(out.Versions, encodeTargetVersion(v))
 		}
 		return out, nil
@@ -56,7 +56,7 @@ func (s *targetServer) listVersions(kind experiment.TargetKind) func(*route.Requ
 
 func (s *targetServer) getVersion(kind experiment.TargetKind) func(*route.Request) (wire.TargetVersion, error) {
 	return func(r *route.Request) (wire.TargetVersion, error) {
-		all, err := s.loadVersions(r.Request, kind)
+		versions, err := s.loadVersions(r.Request, kind)
 		if err != nil {
 			return wire.TargetVersion{}, err
 		}
@@ -64,12 +64,12 @@ func (s *targetServer) getVersion(kind experiment.TargetKind) func(*route.Reques
 		if err != nil {
 			return wire.TargetVersion{}, err
 		}
-		i := slices.IndexFunc(all, func(v experiment.TargetVersion) bool { return strconv.FormatInt(v.Version, 10) == text })
+		i := slices.IndexFunc(versions, func(v experiment.TargetVersion) bool { return strconv.FormatInt(v.Version, 10) == text })
 		if i < 0 {
 			return wire.TargetVersion{}, experiment.ErrNotFound
 		}
-		out := encodeTargetVersion(all[i])
-		definition := all[i].Definition
+		out := encodeTargetVersion(versions[i])
+		definition := versions[i].Definition
 		if l, ok := definition.(experiment.Layer); ok { // Unlike wire.LayerDefinition, this response includes an empty domain.
 			definition = struct {
 				wire.LayerDefinition
@@ -87,11 +87,11 @@ func (s *targetServer) loadVersions(r *http.Request, kind experiment.TargetKind)
 	if err != nil {
 		return nil, err
 	}
-	kept, ok := s.targets.(VersionedTargets)
+	versioned, ok := s.targets.(VersionedTargets)
 	if !ok {
 		return nil, experiment.ErrNotFound
 	}
-	return kept.TargetVersions(r.Context(), kind, key)
+	return versioned.TargetVersions(r.Context(), kind, key)
 }
 
 // domainJSON is a share of the units of its parent domain. Clients can send a response back as a request.
@@ -117,24 +117,24 @@ type segmentJSON struct {
 
 // domainsWithRoot returns all domains, followed by the implicit root domain.
 func (s *targetServer) domainsWithRoot(ctx context.Context) ([]experiment.Domain, error) {
-	all, err := s.targets.Domains(ctx)
-	return append(all, experiment.Domain{Key: experiment.EveryoneDomain}), err
+	domains, err := s.targets.Domains(ctx)
+	return append(domains, experiment.Domain{Key: experiment.EveryoneDomain}), err
 }
 
-// dryRunChanges returns the changes that a dry run would make to the listed element for which same is true. It returns
+// dryRunChanges returns the changes that a dry run would make to the listed element for which matches is true. It returns
 // nil if the request is not a dry run or the element does not exist yet.
 func dryRunChanges[T any](
-	r *http.Request, list func(context.Context) ([]T, error), same func(T) bool, differ func(old T) []experiment.Change,
+	r *http.Request, list func(context.Context) ([]T, error), matches func(T) bool, diff func(old T) []experiment.Change,
 ) ([]experiment.Change, error) {
 	if !experiment.NoteOf(r.Context()).DryRun {
 		return nil, nil
 	}
-	all, err := list(r.Context())
+	items, err := list(r.Context())
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(all, same); i >= 0 {
-		return differ(all[i]), nil
+	if i := slices.IndexFunc(items, matches); i >= 0 {
+		return diff(items[i]), nil
 	}
 	return nil, nil
 }
@@ -145,12 +145,12 @@ func (s *targetServer) replaceList(r *http.Request, key string, units []experime
 	if err != nil {
 		return segmentJSON{}, err
 	}
-	kept, ok := s.targets.(VersionedTargets)
+	versioned, ok := s.targets.(VersionedTargets)
 	if !ok {
 		g, err := s.targets.ListUnits(r.Context(), key, units)
 		return segmentJSON{Segment: g}, err
 	}
-	g, changes, err := kept.ReviseList(r.Context(), key, units, version)
+	g, changes, err := versioned.ReviseList(r.Context(), key, units, version)
 	out := segmentJSON{Segment: g}
 	if experiment.NoteOf(r.Context()).DryRun {
 		out.Changes = changes

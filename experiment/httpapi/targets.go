@@ -83,7 +83,7 @@ func disableUnless(supported bool, rows []route.Route) []route.Route {
 	}
 	for i := range rows {
 		rows[i].Handler = route.NoBody(func(*route.Request) (route.None, error) {
-			return route.None{}, kindNoRoute.problem("this service does not keep that")
+			return route.None{}, kindNoRoute.problem("this server's store does not support this route")
 		})
 	}
 	return rows
@@ -104,19 +104,19 @@ type targetServer struct {
 }
 
 func (s *targetServer) listDomains(r *route.Request) (wire.Domains, error) {
-	all, err := s.targets.Domains(r.Context())
+	domains, err := s.targets.Domains(r.Context())
 	if err != nil {
 		return wire.Domains{}, err
 	}
-	return wire.Domains{Domains: append([]experiment.Domain{}, all...)}, nil
+	return wire.Domains{Domains: append([]experiment.Domain{}, domains...)}, nil
 }
 
 func (s *targetServer) getDomain(r *route.Request) (experiment.Domain, error) {
-	all, err := s.targets.Domains(r.Context())
+	domains, err := s.targets.Domains(r.Context())
 	if err != nil {
 		return experiment.Domain{}, err
 	}
-	return findByPathKey(r, all, func(d experiment.Domain) (string, int64) { return d.Key, d.Version })
+	return findByPathKey(r, domains, func(d experiment.Domain) (string, int64) { return d.Key, d.Version })
 }
 
 // putDomain accepts a domain as the API returned it, and ignores the read-only fields.
@@ -143,19 +143,19 @@ func (s *targetServer) putDomain(r *route.Request) (domainJSON, error) {
 }
 
 func (s *targetServer) listSegments(r *route.Request) (wire.Segments, error) {
-	all, err := s.targets.Segments(r.Context())
+	segments, err := s.targets.Segments(r.Context())
 	if err != nil {
 		return wire.Segments{}, err
 	}
-	return wire.Segments{Segments: append([]experiment.Segment{}, all...)}, nil
+	return wire.Segments{Segments: append([]experiment.Segment{}, segments...)}, nil
 }
 
 func (s *targetServer) getSegment(r *route.Request) (experiment.Segment, error) {
-	all, err := s.targets.Segments(r.Context())
+	segments, err := s.targets.Segments(r.Context())
 	if err != nil {
 		return experiment.Segment{}, err
 	}
-	return findByPathKey(r, all, func(g experiment.Segment) (string, int64) { return g.Key, g.Version })
+	return findByPathKey(r, segments, func(g experiment.Segment) (string, int64) { return g.Key, g.Version })
 }
 
 func (s *targetServer) putSegment(r *route.Request) (segmentJSON, error) {
@@ -183,35 +183,35 @@ func (s *targetServer) putSegment(r *route.Request) (segmentJSON, error) {
 func (s *targetServer) putSegmentUnits(r *route.Request, key string) (segmentJSON, error) {
 	unitType := r.URL.Query().Get("type")
 	if unitType == "" {
-		return segmentJSON{}, invalid("type", "is required: the type of the units, such as user")
+		return segmentJSON{}, invalid("type", "is required: give the type of the units, such as user")
 	}
 	var units []experiment.UnitKey
 	var warns warnings
 	lines := bufio.NewScanner(r.Body) // limitBodies enforces maxListBytes.
-	no := 1
-	for ; lines.Scan(); no++ {
+	lineNumber := 1
+	for ; lines.Scan(); lineNumber++ {
 		id := strings.TrimSpace(strings.TrimPrefix(lines.Text(), "\ufeff"))
 		if id == "" {
 			continue
 		}
 		if strings.ContainsAny(id, ",;\t\"") {
-			return segmentJSON{}, invalid("line "+strconv.Itoa(no), "has several columns, or quotes: the body has one id a line")
+			return segmentJSON{}, invalid("line "+strconv.Itoa(lineNumber), "has several columns or contains quotes: the body must have one ID per line")
 		}
 		if name := strings.ToLower(id); len(units) == 0 && (name == "id" || name == "unit_id" || name == unitType+"_id") {
 			continue // Skip a column heading.
 		}
 		u, err := experiment.AdmitUnit(unitType, id)
 		if err != nil {
-			return segmentJSON{}, renameUnitField("line "+strconv.Itoa(no), err)
+			return segmentJSON{}, renameUnitField("line "+strconv.Itoa(lineNumber), err)
 		}
 		if len(units) == maxListed {
-			return segmentJSON{}, &problem.Problem{Kind: problem.TooLarge(), Detail: "a list has at most 1,000,000 units"}
+			return segmentJSON{}, &problem.Problem{Kind: problem.TooLarge(), Detail: "a segment's list can have at most 1,000,000 units"}
 		}
 		warns.addIfSuspicious(u)
 		units = append(units, u.Key())
 	}
 	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
-		return segmentJSON{}, invalid("line "+strconv.Itoa(no), "is too long: the body has one id a line")
+		return segmentJSON{}, invalid("line "+strconv.Itoa(lineNumber), "is too long: the body must have one ID per line")
 	} else if err != nil {
 		return segmentJSON{}, err
 	}
@@ -256,7 +256,7 @@ func (s *targetServer) createPreview(r *route.Request, key string) (wire.Preview
 		return wire.Preview{}, err
 	}
 	if req.Hours < 0 || req.Hours > maxPreviewHours {
-		return wire.Preview{}, invalid("hours", "must be at most %d", maxPreviewHours)
+		return wire.Preview{}, invalid("hours", "must be from 0 to %d, but is %d", maxPreviewHours, req.Hours)
 	}
 	expires := s.now().Add(time.Duration(cmp.Or(req.Hours, 24)) * time.Hour).UTC().Truncate(time.Second)
 	text, err := s.targets.PreviewTreatment(r.Context(), key, req.Treatment, expires)
@@ -266,19 +266,19 @@ func (s *targetServer) createPreview(r *route.Request, key string) (wire.Preview
 	return wire.Preview{Text: text, Expires: expires}, nil
 }
 
-// findByPathKey returns the element of all whose key is in the path, and sets its ETag.
-func findByPathKey[T any](r *route.Request, all []T, describe func(T) (key string, version int64)) (none T, _ error) {
+// findByPathKey returns the element of items whose key is in the path, and sets its ETag.
+func findByPathKey[T any](r *route.Request, items []T, describe func(T) (key string, version int64)) (zero T, _ error) {
 	key, err := KeyParam(r.Request)
 	if err != nil {
-		return none, err
+		return zero, err
 	}
-	for _, one := range all {
-		if k, version := describe(one); k == key {
+	for _, item := range items {
+		if k, version := describe(item); k == key {
 			setETag(r, version)
-			return one, nil
+			return item, nil
 		}
 	}
-	return none, experiment.ErrNotFound
+	return zero, experiment.ErrNotFound
 }
 
 // readKeyedBody decodes the body of a PUT, sets its key from the path, and returns the version from If-Match.
@@ -286,16 +286,16 @@ func readKeyedBody(r *route.Request, into any, key *string) (version int64, err 
 	if version, err = parseIfMatch(r.Request); err != nil {
 		return 0, err
 	}
-	named, err := KeyParam(r.Request)
+	pathKey, err := KeyParam(r.Request)
 	if err != nil {
 		return 0, err
 	}
 	if err := r.Decode(into); err != nil {
 		return 0, err
 	}
-	if *key != "" && *key != named {
-		return 0, invalid("key", "must be %q as in the path", named)
+	if *key != "" && *key != pathKey {
+		return 0, invalid("key", "must be %q, the key in the path", pathKey)
 	}
-	*key = named
+	*key = pathKey
 	return version, nil
 }

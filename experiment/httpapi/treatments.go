@@ -16,8 +16,8 @@ import (
 // maxIDs limits the additional units of one user in a request.
 const maxIDs = 8
 
-// Decider is an optional interface of Assigner that supports full assignment requests. Without it, attributes are
-// ignored.
+// Decider is an optional interface of Assigner that takes a full assignment request (experiment.Question) and returns
+// the decisions and parameters (experiment.Answer). Without Decider, attributes are ignored.
 type Decider interface {
 	Decide(ctx context.Context, q experiment.Question) (experiment.Answer, error)
 }
@@ -49,33 +49,34 @@ func (s *server) getTreatments(w http.ResponseWriter, r *http.Request) error {
 	return problem.WriteJSON(w, http.StatusOK, resp)
 }
 
+// resolveTreatments handles one request for treatments. If strict is true, a warning fails the request.
 func (s *server) resolveTreatments(ctx context.Context, req treatmentsInput, strict bool) (*wire.TreatmentsResponse, error) {
-	units, q, err := req.toQuestion()
+	units, q, err := req.toAssignmentRequest()
 	if err != nil {
 		return nil, err
 	}
 	if err := checkSigned(ctx, units...); err != nil {
 		return nil, err
 	}
-	var left clientinput.LeftOut
-	q.Attributes, left = clientinput.Attributes(req.Attributes)
-	warns := left.Warnings()
+	var dropped clientinput.LeftOut
+	q.Attributes, dropped = clientinput.Attributes(req.Attributes)
+	warns := dropped.Warnings()
 	for _, u := range units {
 		warns = append(warns, s.unitWarnings(u)...)
 	}
 	if strict && len(warns) > 0 { // Fail before anything is stored.
 		return nil, warningToError(warns[0])
 	}
-	answer, err := s.decideForUnits(ctx, units, q)
+	result, err := s.decideForUnits(ctx, units, q)
 	if err != nil {
 		return nil, err
 	}
-	resp := wire.TreatmentsResponse{Unit: req.Unit.echo(), Treatments: make([]wire.Decision, len(answer.Decisions)), Values: answer.Values}
-	resp.Warnings = slices.Concat(answer.Warnings, warns)
+	resp := wire.TreatmentsResponse{Unit: req.Unit.echo(), Treatments: make([]wire.Decision, len(result.Decisions)), Values: result.Values}
+	resp.Warnings = slices.Concat(result.Warnings, warns)
 	if strict && len(resp.Warnings) > 0 {
 		return nil, warningToError(resp.Warnings[0])
 	}
-	for i, d := range answer.Decisions {
+	for i, d := range result.Decisions {
 		resp.Treatments[i] = encodeDecision(d)
 	}
 	return &resp, nil
@@ -88,16 +89,16 @@ func encodeDecision(d experiment.Decision) wire.Decision {
 	}
 }
 
-// toQuestion returns the request's units and the Question to evaluate for each, without attributes.
-func (in treatmentsInput) toQuestion() (units []experiment.Unit, q experiment.Question, err error) {
+// toAssignmentRequest returns the request's units and the assignment request to evaluate for each, without attributes.
+func (in treatmentsInput) toAssignmentRequest() (units []experiment.Unit, q experiment.Question, err error) {
 	if units, err = in.parseUnits(); err != nil {
 		return nil, q, err
 	}
 	if len(in.Experiments) > maxKeys {
-		return nil, q, invalid("experiments", "must be at most %d", maxKeys)
+		return nil, q, invalid("experiments", "must have at most %d entries, but has %d", maxKeys, len(in.Experiments))
 	}
 	if len(in.Attributes) > clientinput.MaxAttributes {
-		return nil, q, invalid("attributes", "must be at most %d", clientinput.MaxAttributes)
+		return nil, q, invalid("attributes", "must have at most %d entries, but has %d", clientinput.MaxAttributes, len(in.Attributes))
 	}
 	return units, experiment.Question{Experiments: in.Experiments, Previews: in.Previews}, nil
 }
@@ -109,7 +110,7 @@ func (in treatmentsInput) parseUnits() ([]experiment.Unit, error) {
 		return nil, err
 	}
 	if len(in.Units) > maxIDs {
-		return nil, invalid("units", "must be at most %d", maxIDs)
+		return nil, invalid("units", "must have at most %d entries, but has %d", maxIDs, len(in.Units))
 	}
 	units := []experiment.Unit{unit}
 	for i, raw := range in.Units {
@@ -119,7 +120,7 @@ func (in treatmentsInput) parseUnits() ([]experiment.Unit, error) {
 			return nil, renameUnitField(field, err)
 		}
 		if slices.ContainsFunc(units, func(o experiment.Unit) bool { return o.Type == u.Type }) {
-			return nil, invalid(field+".type", "is given twice: an experiment needs one unit")
+			return nil, invalid(field+".type", "is given twice: a request can have only one unit of the type %q", u.Type)
 		}
 		units = append(units, u)
 	}
@@ -128,20 +129,20 @@ func (in treatmentsInput) parseUnits() ([]experiment.Unit, error) {
 
 // decideForUnits evaluates q for each unit of a user and merges the results, because each experiment has one unit type.
 func (s *server) decideForUnits(ctx context.Context, units []experiment.Unit, q experiment.Question) (experiment.Answer, error) {
-	var whole experiment.Answer
+	var merged experiment.Answer
 	for i, u := range units {
 		q.Unit = u
 		a, err := s.decideForUnit(ctx, q)
 		if err != nil {
-			return whole, err
+			return merged, err
 		}
 		if i == 0 {
-			whole = a
+			merged = a
 			continue
 		}
-		whole.Merge(a, q.Experiments == nil)
+		merged.Merge(a, q.Experiments == nil)
 	}
-	return whole, nil
+	return merged, nil
 }
 
 func (s *server) decideForUnit(ctx context.Context, q experiment.Question) (experiment.Answer, error) {

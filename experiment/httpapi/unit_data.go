@@ -20,16 +20,17 @@ type Data interface {
 	Corrector
 }
 
-// Exporter exports stored data. An export calls write until all rows are written or write fails. For an unknown
-// experiment, it returns experiment.ErrNotFound before writing anything.
+// Exporter exports stored data. WholeHistory returns all stored data of a unit, without a limit on its events. An export
+// calls write until all rows are written or write fails. For an unknown experiment, it returns experiment.ErrNotFound
+// before writing anything.
 type Exporter interface {
 	WholeHistory(ctx context.Context, u experiment.Unit) (experiment.History, error)
 	ExportAssignments(ctx context.Context, experimentKey string, write func([]experiment.AssignmentRow) error) error
 	ExportEvents(ctx context.Context, f experiment.EventFilter, write func([]experiment.EventRow) error) error
 }
 
-// Corrector erases units and changes which data reports count. ForgetUnit leaves reports unchanged. VoidEvent returns
-// experiment.ErrNotFound for an unknown event.
+// Corrector erases units and changes which data reports count. ForgetUnit erases a unit's ID and leaves reports
+// unchanged. VoidEvent removes an event from all reports, and returns experiment.ErrNotFound for an unknown event.
 type Corrector interface {
 	ForgetUnit(ctx context.Context, u experiment.Unit) (experiment.Forgotten, error)
 	ExcludeUnit(ctx context.Context, u experiment.Unit, reason string) error
@@ -40,7 +41,7 @@ type Corrector interface {
 func listDataRoutes(data Data, newWorkbook func() (Workbook, error), logger *slog.Logger) []route.Route {
 	s := &dataServer{data: data, newWorkbook: newWorkbook, logger: logger, exports: make(chan struct{}, maxExports)}
 	experimenter := route.Roles(access.RoleExperimenter)
-	rows := withDeadline(forgetTimeout, []route.Route{{
+	rows := withDeadline(correctionTimeout, []route.Route{{
 		Pattern: "DELETE /v1/events/{id}", ID: "voidEvent", Summary: "Void an event, so that no report counts it",
 		Access: route.Roles(access.RoleIngest), Handler: route.NoBody(s.voidEvent), Params: []route.Param{route.Path("id", "").Constrain("format=uuid")},
 	}, {
@@ -49,7 +50,7 @@ func listDataRoutes(data Data, newWorkbook func() (Workbook, error), logger *slo
 	}, {
 		Pattern: "DELETE /v1/units/{type}/{id}", ID: "forgetUnit", Summary: "Delete the ID of a unit",
 		Description: "The unit's assignments and events stay in reports, but no longer identify a user.",
-		Access:      experimenter, Handler: route.NoBody(s.forgetUnit),
+		Access:      experimenter, Handler: route.NoBody(s.eraseUnit),
 	}, {
 		Pattern: "PUT /v1/units/{type}/{id}/exclusion", ID: "excludeUnit", Summary: "Exclude a unit from all reports",
 		Description: "The unit still gets treatments.",
@@ -82,8 +83,8 @@ func describeExport(row any) map[int]route.Response {
 	}}
 }
 
-// forgetTimeout is long enough for a change to outlast a failover.
-const forgetTimeout = 30 * time.Second
+// correctionTimeout is long enough for a change to outlast a failover.
+const correctionTimeout = 30 * time.Second
 
 type dataServer struct {
 	data        Data
@@ -92,27 +93,27 @@ type dataServer struct {
 	exports     chan struct{} // a semaphore for running exports
 }
 
-// forgottenJSON counts the rows that remain without an ID after a unit was deleted.
+// erasedUnitJSON counts the rows that remain without an ID after a unit was deleted.
 //
 //openapi:name Forgotten
-type forgottenJSON struct {
+type erasedUnitJSON struct {
 	Unit        wire.Unit `json:"unit"`
 	Assignments int64     `json:"assignments"`
 	Exposures   int64     `json:"exposures"`
 	Events      int64     `json:"events"`
 }
 
-// forgetUnit erases a user's IDs. A repeated request succeeds with counts of zero.
-func (s *dataServer) forgetUnit(r *route.Request) (forgottenJSON, error) {
+// eraseUnit erases a user's IDs. A repeated request succeeds with counts of zero.
+func (s *dataServer) eraseUnit(r *route.Request) (erasedUnitJSON, error) {
 	unit, raw, err := unitParam(r.Request)
 	if err != nil {
-		return forgottenJSON{}, err
+		return erasedUnitJSON{}, err
 	}
-	left, err := s.data.ForgetUnit(r.Context(), unit)
+	counts, err := s.data.ForgetUnit(r.Context(), unit)
 	if err != nil {
-		return forgottenJSON{}, err
+		return erasedUnitJSON{}, err
 	}
-	return forgottenJSON{raw, left.Assignments, left.Exposures, left.Events}, nil
+	return erasedUnitJSON{raw, counts.Assignments, counts.Exposures, counts.Events}, nil
 }
 
 // getUnitData returns all stored data of a user.
@@ -156,7 +157,7 @@ func (s *dataServer) excludeUnit(r *route.Request) (wire.Exclusion, error) {
 		return wire.Exclusion{}, err
 	}
 	if req.Reason == "" || len(req.Reason) > maxReason || strings.ContainsFunc(req.Reason, unicode.IsControl) {
-		return wire.Exclusion{}, invalid("reason", "must be a line of 1 to %d bytes, such as staff", maxReason)
+		return wire.Exclusion{}, invalid("reason", "must be one line of 1 to %d bytes, such as staff", maxReason)
 	}
 	if err := s.data.ExcludeUnit(r.Context(), unit, req.Reason); err != nil {
 		return wire.Exclusion{}, err

@@ -26,7 +26,7 @@ type UnitStore interface {
 func UnitHandler(store UnitStore) http.Handler {
 	logger, registry := slog.New(slog.DiscardHandler), prometheus.NewRegistry()
 	guard := access.New(access.Options{Logger: logger, Registry: registry})
-	all := New(Options{
+	api := New(Options{
 		Assigner: store, Recorder: store, UnitTypes: store.UnitTypes, Guard: guard, Metrics: http.NotFoundHandler(), Logger: logger, Registry: registry,
 		Aliaser: store, Leaser: emptyLeases{},
 	})
@@ -36,7 +36,7 @@ func UnitHandler(store UnitStore) http.Handler {
 	} {
 		mux.HandleFunc(route, func(w http.ResponseWriter, r *http.Request) {
 			// Without a network between them, the context may be that of the caller's own chi router.
-			all.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), chi.RouteCtxKey, nil)))
+			api.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), chi.RouteCtxKey, nil)))
 		})
 	}
 	return mux

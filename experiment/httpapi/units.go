@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	maxKeys  = 1000            // experiments named in one request
-	maxAhead = 5 * time.Minute // how far the clock of a client may be ahead
+	maxKeys      = 1000            // experiments named in one request
+	maxClockSkew = 5 * time.Minute // how far the clock of a client may be ahead
 )
 
 // unitInput is the input form of wire.Unit, which also accepts an integer as the ID.
@@ -85,7 +85,7 @@ func (s *server) recordExposures(w http.ResponseWriter, r *http.Request) error {
 // toRequests returns one request for each distinct experiment.
 func (req exposuresInput) toRequests(now time.Time) ([]experiment.ExposureRequest, error) {
 	if n := len(req.Experiments); n == 0 || n > maxKeys {
-		return nil, invalid("experiments", "must be 1 to %d", maxKeys)
+		return nil, invalid("experiments", "must have 1 to %d entries, but has %d", maxKeys, n)
 	}
 	offset, err := clockOffset(req.SentAt, now)
 	if err != nil {
@@ -96,8 +96,8 @@ func (req exposuresInput) toRequests(now time.Time) ([]experiment.ExposureReques
 		if at, err = experiment.ParseTime("exposed_at", *req.ExposedAt); err != nil {
 			return nil, err
 		}
-		if at = at.Add(offset); at.After(now.Add(maxAhead)) {
-			return nil, invalid("exposed_at", "is more than %s in the future", maxAhead)
+		if at = at.Add(offset); at.After(now.Add(maxClockSkew)) {
+			return nil, invalid("exposed_at", "is more than %s in the future", maxClockSkew)
 		}
 	}
 	out := make([]experiment.ExposureRequest, 0, len(req.Experiments))
@@ -154,7 +154,7 @@ func encodeHistory(raw wire.Unit, h experiment.History) wire.History {
 	for i, e := range h.Events {
 		resp.Events[i] = encodeEvent(e)
 		resp.Events[i].Unit = named(e.Unit)
-		if e.Sender > experiment.SenderServer {
+		if e.Sender > experiment.SenderServer { // A browser sent the event.
 			resp.PageEvents[e.ID.String()] = e.Sender.String()
 		}
 		if at, ok := h.Received[e.ID]; ok {
@@ -187,7 +187,7 @@ func pathParam(r *http.Request, name string) (string, error) {
 	}
 	plain, err := url.PathUnescape(value)
 	if err != nil {
-		return "", invalid(name, "is not well escaped")
+		return "", invalid(name, "has invalid percent-encoding")
 	}
 	return plain, nil
 }

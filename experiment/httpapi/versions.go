@@ -25,7 +25,8 @@ type Past interface {
 	Enrolled(ctx context.Context, e experiment.Experiment) (int64, error)
 }
 
-// readNote adds the experiment.Note of a request to its context.
+// readNote adds an experiment.Note to the context of a request. The note holds the author and the reason of a change,
+// and the flags dry_run and accept_bias.
 func readNote(logger *slog.Logger) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return problem.Handle(logger, problem.Classify, func(w http.ResponseWriter, r *http.Request) error {
@@ -62,16 +63,16 @@ func authorOf(ctx context.Context) string {
 	return ""
 }
 
-// describeChange returns the response to a change from was to e, with warnings, and sets its ETag.
-func (s *server) describeChange(r *route.Request, was, e experiment.Experiment, newlyIncluded ...string) wire.Experiment {
+// describeChange returns the response to a change from previous to e, with warnings, and sets its ETag.
+func (s *server) describeChange(r *route.Request, previous, e experiment.Experiment, newlyIncluded ...string) wire.Experiment {
 	out := encodeExperiment(e)
 	out.Warnings = append(experimentWarnings(e, s.Now()), crossExperimentWarnings(r.Context(), s, e)...)
 	if out.NewlyIncluded = newlyIncluded; len(newlyIncluded) > 0 {
 		out.Warnings = append(out.Warnings, "ship: shipping to everyone newly includes "+strings.Join(newlyIncluded, "; ")+
-			": to leave them out, ship to the tested audience (tested_audience)")
+			": to exclude these units, ship to the tested audience (tested_audience)")
 	}
 	dry := experiment.NoteOf(r.Context()).DryRun
-	changes, units := s.diffVersions(r.Request, was, e, dry)
+	changes, units := s.diffVersions(r.Request, previous, e, dry)
 	for _, c := range changes {
 		if c.Effect == experiment.EffectBias || c.Why != "" && strings.HasSuffix(c.Field, ".weight") {
 			out.Warnings = append(out.Warnings, c.Field+": "+c.Why)
@@ -84,26 +85,26 @@ func (s *server) describeChange(r *route.Request, was, e experiment.Experiment, 
 	if out.Changes = changes; units != experiment.AnyUnits {
 		out.Units = &units
 	}
-	setETag(r, was.Version) // The client needs this ETag for the real change.
+	setETag(r, previous.Version) // The client needs this ETag for the real change.
 	return out
 }
 
-// diffVersions returns the changes from was to e, and the number of enrolled units. It counts the units only if a
+// diffVersions returns the changes from previous to e, and the number of enrolled units. It counts the units only if a
 // change is biased or alwaysCount is set. It ignores a failure to count, because the change has already been made.
-func (s *server) diffVersions(r *http.Request, was, e experiment.Experiment, alwaysCount bool) ([]experiment.Change, int64) {
-	if was.Version != e.Version-1 {
+func (s *server) diffVersions(r *http.Request, previous, e experiment.Experiment, alwaysCount bool) ([]experiment.Change, int64) {
+	if previous.Version != e.Version-1 {
 		return s.retriedChanges(r, e), experiment.AnyUnits
 	}
-	units := was.Enrolled(nil, e.Version)
-	changes := experiment.Changes(&was, &e, units)
+	units := previous.Enrolled(nil, e.Version)
+	changes := experiment.Changes(&previous, &e, units)
 	if s.Past == nil || units == 0 || !alwaysCount && len(experiment.Biased(changes)) == 0 {
 		return changes, units
 	}
-	units, err := s.Past.Enrolled(r.Context(), was)
+	units, err := s.Past.Enrolled(r.Context(), previous)
 	if err != nil {
 		return changes, experiment.AnyUnits
 	}
-	return experiment.Changes(&was, &e, units), units
+	return experiment.Changes(&previous, &e, units), units
 }
 
 // retriedChanges returns the changes that created e, if this request is a retry of the request that made them.
@@ -111,11 +112,11 @@ func (s *server) retriedChanges(r *http.Request, e experiment.Experiment) []expe
 	if version, err := parseIfMatch(r); err != nil || version != e.Version-1 || version == 0 || s.Past == nil {
 		return nil
 	}
-	all, err := s.Past.Versions(r.Context(), e.Key)
-	if err != nil || all[len(all)-1].Version != e.Version {
+	versions, err := s.Past.Versions(r.Context(), e.Key)
+	if err != nil || versions[len(versions)-1].Version != e.Version {
 		return nil
 	}
-	return all[len(all)-1].Changes
+	return versions[len(versions)-1].Changes
 }
 
 func encodeVersion(v experiment.Version) wire.Version {
@@ -130,19 +131,19 @@ func encodeVersion(v experiment.Version) wire.Version {
 }
 
 func (s *server) listVersions(r *route.Request) (wire.Versions, error) {
-	all, err := s.loadVersions(r.Request)
+	versions, err := s.loadVersions(r.Request)
 	if err != nil {
 		return wire.Versions{}, err
 	}
-	out := wire.Versions{Versions: make([]wire.Version, 0, len(all))}
-	for _, v := range slices.Backward(all) {
+	out := wire.Versions{Versions: make([]wire.Version, 0, len(versions))}
+	for _, v := range slices.Backward(versions) {
 		out.Versions = append(out.Versions, encodeVersion(v))
 	}
 	return out, nil
 }
 
 func (s *server) getVersion(r *route.Request) (wire.Version, error) {
-	all, err := s.loadVersions(r.Request)
+	versions, err := s.loadVersions(r.Request)
 	if err != nil {
 		return wire.Version{}, err
 	}
@@ -150,12 +151,12 @@ func (s *server) getVersion(r *route.Request) (wire.Version, error) {
 	if err != nil {
 		return wire.Version{}, err
 	}
-	i := slices.IndexFunc(all, func(v experiment.Version) bool { return strconv.FormatInt(v.Version, 10) == text })
+	i := slices.IndexFunc(versions, func(v experiment.Version) bool { return strconv.FormatInt(v.Version, 10) == text })
 	if i < 0 {
 		return wire.Version{}, experiment.ErrNotFound
 	}
-	out := encodeVersion(all[i])
-	d := withNonNilSlots(all[i].Definition)
+	out := encodeVersion(versions[i])
+	d := withNonNilSlots(versions[i].Definition)
 	out.Definition = &d
 	return out, nil
 }

@@ -23,14 +23,14 @@ func experimentWarnings(e experiment.Experiment, now time.Time) []string {
 	}
 	var out []string
 	if len(e.Slots) == 0 {
-		out = append(out, "slots: there are none, so that nobody is enrolled")
+		out = append(out, "slots: the experiment has no traffic slots, so no unit is enrolled")
 	}
 	if e.End != nil && !e.End.After(now) {
-		out = append(out, "end: is over, so that nobody new is enrolled")
+		out = append(out, "end: the end time has passed, so no new unit is enrolled")
 	}
-	open := slices.DeleteFunc(slices.Clone(e.Treatments), func(t experiment.Treatment) bool { return t.Weight == 0 })
-	if len(open) == 1 {
-		out = append(out, fmt.Sprintf("treatments: only %s takes new units, so that there is nothing to compare", open[0].Key))
+	weighted := slices.DeleteFunc(slices.Clone(e.Treatments), func(t experiment.Treatment) bool { return t.Weight == 0 })
+	if len(weighted) == 1 {
+		out = append(out, fmt.Sprintf("treatments: only %s has a weight above 0 and gets new units, so there is nothing to compare", weighted[0].Key))
 	}
 	return append(out, e.ValueWarnings()...)
 }
@@ -63,7 +63,7 @@ func warnAboutDependents(e experiment.Experiment, others []experiment.Experiment
 		if o.State == experiment.StateRunning {
 			out = append(out, fmt.Sprintf(cause, o.Key, e.Key, o.Key+" enrolls no new units"))
 		} else if o.State == experiment.StateStopped && o.Outcome.TestedAudience {
-			out = append(out, fmt.Sprintf(cause, o.Key, e.Key, "nobody gets the treatment that "+o.Key+" ships"))
+			out = append(out, fmt.Sprintf(cause, o.Key, e.Key, "no unit gets the treatment that "+o.Key+" ships"))
 		}
 	}
 	return out
@@ -76,14 +76,14 @@ func (s *server) unitWarnings(u experiment.Unit) []string {
 	if unused := s.unusedTypeWarning(u.Type); unused != "" {
 		out = append(out, "unit.type: "+unused)
 	}
-	if doubt := u.Doubt(); doubt != "" {
-		out = append(out, "unit.id: "+doubt)
+	if warning := u.Doubt(); warning != "" {
+		out = append(out, "unit.id: "+warning)
 	}
 	if strings.TrimSpace(u.ID) != u.ID {
-		out = append(out, "unit.id: has blanks around it, and is another unit without them")
+		out = append(out, "unit.id: has leading or trailing whitespace; the same ID without the whitespace is a different unit")
 	}
 	if !norm.NFC.IsNormalString(u.ID) {
-		out = append(out, "unit.id: has accents apart from their letters, and is another unit where they are composed (Unicode NFC)")
+		out = append(out, "unit.id: is not in Unicode NFC, such as with decomposed accents; the same ID in NFC is a different unit")
 	}
 	return out
 }
@@ -91,7 +91,7 @@ func (s *server) unitWarnings(u experiment.Unit) []string {
 // warningToError converts a warning to the error that a strict request gets instead.
 func warningToError(warning string) error {
 	field, reason, _ := strings.Cut(warning, ": ")
-	return invalid(field, "%s", strings.TrimPrefix(reason, "is left out: "))
+	return invalid(field, "%s", strings.TrimPrefix(reason, "is ignored: ")) // Package clientinput adds this prefix for a dropped value.
 }
 
 // maxWarnings limits the warnings of a request with many rows.
@@ -110,8 +110,8 @@ func (ws *warnings) add(texts ...string) {
 
 // addIfSuspicious adds a warning if the ID of u looks like a placeholder.
 func (ws *warnings) addIfSuspicious(u experiment.Unit) {
-	if doubt := u.Doubt(); doubt != "" {
-		ws.add("unit.id: " + doubt)
+	if warning := u.Doubt(); warning != "" {
+		ws.add("unit.id: " + warning)
 	}
 }
 
@@ -125,5 +125,5 @@ func (s *server) unusedTypeWarning(unitType string) string {
 	if len(known) == 0 || slices.Contains(known, unitType) {
 		return ""
 	}
-	return fmt.Sprintf("no layer divides units of type %q, but of: %s", unitType, strings.Join(known, ", "))
+	return fmt.Sprintf("no layer has the unit type %q; the layers have these unit types: %s", unitType, strings.Join(known, ", "))
 }

@@ -1,18 +1,18 @@
-// xpd for pages: asks once, exposes what is seen, and delivers events. See docs/sdks/browser.md.
+// xpd's browser SDK: requests treatments once, and sends exposures and events. See docs/sdks/browser.md.
 // Apache License 2.0.
 
 const MINUTE = 60e3;
-const ROOM = 1000; // events and exposures that wait
-const BATCH = 12e3; // bytes: all that a page sends as it is left must fit into 64 kB
+const MAX_QUEUED = 1000; // events and exposures
+const BATCH = 12e3; // bytes: all requests of a closing page must fit into 64 kB
 const MEMORY = "xpd:memory";
-const QUEUE = "xpd:queue:"; // a key for each item, so that tabs never overwrite each other's
+const QUEUE = "xpd:queue:"; // one key per item, so that tabs never overwrite each other's items
 
 const text = JSON.stringify;
 const bytes = (value) => new Blob([text(value)]).size;
 const uuid = () =>
   "xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx".replace(/x/g, () => (crypto.getRandomValues(new Uint8Array(1))[0] & 15).toString(16));
 
-// Storage may be forbidden, full or spoilt.
+// Storage may be blocked, full or corrupt.
 function attempt(f) {
   try {
     return f();
@@ -24,13 +24,13 @@ function whenVisible(f) {
   document.addEventListener("visibilitychange", () => whenVisible(f), { once: true });
 }
 
-// Options are laid over those in <script type="application/json" id="xpd">.
+// The options override the options in <script type="application/json" id="xpd">.
 export function connect(options) {
-  const written = JSON.parse(document.getElementById("xpd")?.textContent || "{}");
-  if (written.unit && options?.unit && written.unit.id != options.unit.id) {
-    for (const name of ["token", "treatments", "values"]) delete written[name]; // they are another visitor's
+  const embedded = JSON.parse(document.getElementById("xpd")?.textContent || "{}");
+  if (embedded.unit && options?.unit && embedded.unit.id != options.unit.id) {
+    for (const name of ["token", "treatments", "values"]) delete embedded[name]; // these belong to another user
   }
-  const o = { ...written, ...options };
+  const o = { ...embedded, ...options };
   const { unit, token, timeout = 1000, maxAge = MINUTE, onError = (e) => console.warn("xpd:", e) } = o;
   const servers = (o.servers?.length ? o.servers : [new URL(".", import.meta.url).href]).map((s) => s.replace(/\/$/, ""));
   const storage = "storage" in o ? o.storage : attempt(() => localStorage);
@@ -38,19 +38,19 @@ export function connect(options) {
   const save = (key, value) => attempt(() => storage.setItem(key, text(value)));
   const warn = (message) => void attempt(() => onError(message));
 
-  const who = text([unit?.type, unit?.id]);
+  const who = text([unit?.type, unit?.id]); // the unit that owns stored data
   let memory = load(MEMORY);
   if (memory?.who != who) memory = { who, first: 0, seen: {} };
 
-  // A node that hangs looks like a slow one. So the next is asked besides after a while, and the
-  // first answer counts. Resolves to nothing if there is none.
+  // A hung node looks like a slow node, so the request also goes to the next node after wait ms
+  // (immediately if wait is 0). Resolves to the first response, or to undefined if no node responds.
   function post(path, body, token, wait) {
     return new Promise((resolve) => {
       const stop = new AbortController();
       const first = memory.first;
-      const lanes = wait ? Math.max(2, servers.length) : Math.min(2, servers.length);
+      const maxAttempts = wait ? Math.max(2, servers.length) : Math.min(2, servers.length);
       const limit = setTimeout(end, 15e3);
-      let asked = 0, open = 0, timer;
+      let attempts = 0, pending = 0, timer;
       function end(answer) {
         clearTimeout(timer);
         clearTimeout(limit);
@@ -59,20 +59,20 @@ export function connect(options) {
       }
       async function next() {
         clearTimeout(timer);
-        if (stop.signal.aborted || asked == lanes) return open || end();
-        const n = (first + asked++) % servers.length;
+        if (stop.signal.aborted || attempts == maxAttempts) return pending || end();
+        const n = (first + attempts++) % servers.length;
         const request = body();
-        open++;
+        pending++;
         const answer = fetch(servers[n] + path, {
           method: request ? "POST" : "GET", body: text(request), keepalive: bytes(request) < 2 * BATCH, signal: stop.signal, credentials: "omit",
           headers: { "Content-Type": "application/json", ...(token && { Authorization: "Bearer " + token }) },
         });
         if (wait) timer = setTimeout(next, wait);
-        else if (asked < lanes) next();
+        else if (attempts < maxAttempts) next();
         try {
           const response = await answer;
           const { ok, status } = response;
-          const json = status == 413 ? { detail: "too large" } : await response.json();
+          const json = status == 413 ? { detail: "the request is too large" } : await response.json();
           if (ok || [400, 401, 403, 413, 422].includes(status) || (!request && status == 404)) {
             memory.first = n;
             save(MEMORY, memory);
@@ -81,75 +81,75 @@ export function connect(options) {
             return end({ ok, status, json });
           }
         } catch {}
-        open--;
+        pending--;
         next();
       }
       next();
     });
   }
 
-  // What this page shows never changes: an answer that comes late is for the next.
+  // The treatments of this page never change. A late response is cached for the next page.
   let shown;
-  async function ask() {
+  async function loadTreatments() {
     if ("treatments" in o) return (shown = o);
-    const linked = new URLSearchParams(location.search).getAll("xpd_preview"); // as the console's links have them
+    const linked = new URLSearchParams(location.search).getAll("xpd_preview"); // from the console's preview links
     const { units, attributes, experiments, previews = linked.length ? linked : undefined } = o;
     const question = { unit, units, experiments, previews, attributes: { user_agent: navigator.userAgent, ...attributes } };
     const key = text(question);
-    const had = memory.question == key ? memory.answer : null;
+    const cached = memory.question == key ? memory.answer : null;
     const age = Math.abs(Date.now() - memory.at);
-    if (had && age < maxAge) return (shown = had);
-    const asking = post("/v1/treatments", () => question, token, timeout / 3).then((answer) => {
+    if (cached && age < maxAge) return (shown = cached);
+    const pending = post("/v1/treatments", () => question, token, timeout / 3).then((answer) => {
       if (!answer?.ok) return answer;
       save(MEMORY, Object.assign(memory, { question: key, answer: answer.json, at: Date.now() }));
       return answer;
     });
-    const answer = await Promise.race([asking, new Promise((late) => setTimeout(late, timeout))]);
-    if (!answer) warn(`no answer from ${servers}: is it there and well, and does its --allow-origin name ${location.origin}?`);
-    shown = answer?.ok ? answer.json : (age < 10 * MINUTE && had) || {};
+    const answer = await Promise.race([pending, new Promise((late) => setTimeout(late, timeout))]);
+    if (!answer) warn(`no response from ${servers}: check that xpd is reachable and that its --allow-origin includes ${location.origin}`);
+    shown = answer?.ok ? answer.json : (age < 10 * MINUTE && cached) || {};
   }
-  const ready = ask().then(() => xpd);
+  const ready = loadTreatments().then(() => xpd);
   const known = () => shown || warn("await ready first") || {};
   const decision = (experiment) => known().treatments?.find((t) => t.experiment == experiment);
 
-  // An item stays in storage until a node has answered for it. A page that is left hears no
-  // answer, so the next one sends it again, and it counts once.
+  // An item stays in storage until a node acknowledges it. A closing page gets no response,
+  // so the next page sends the item again, and xpd deduplicates it.
   const queue = new Map();
-  let timer, sending, failures = 0, gone;
+  let timer, sending, failures = 0, closing;
   const drop = (key) => queue.delete(key) && attempt(() => storage.removeItem(key));
   for (const key of (attempt(() => Object.keys(storage)) || []).filter((k) => k.startsWith(QUEUE)).sort()) {
     const item = load(key);
     queue.set(key, item);
     if (!(Date.now() - item?.at < 7 * 24 * 60 * MINUTE)) drop(key);
-    else if (item.who == who) item.token = token; // the old one may have expired
+    else if (item.who == who) item.token = token; // the stored token may have expired
   }
 
   let count = 0;
-  function put(item) {
-    if (queue.size >= ROOM) return warn("too many events wait");
+  function enqueue(item) {
+    if (queue.size >= MAX_QUEUED) return warn("event or exposure dropped: the queue is full");
     const key = `${QUEUE}${Date.now()}:${1e6 + count++}:${uuid()}`;
     queue.set(key, Object.assign(item, { who, token, at: Date.now() }));
     save(key, item);
-    if (gone || document.hidden) leave();
+    if (closing || document.hidden) sendOnClose();
     else timer ||= setTimeout(flush, 1000);
   }
 
   function batches(entries) {
-    const all = [];
-    let open;
+    const result = [];
+    let current;
     for (const [key, item] of entries) {
       const size = bytes(item);
-      if (item.event && open && open.token == item.token && (open.size += size) < BATCH) {
-        open.items.set(key, item);
+      if (item.event && current && current.token == item.token && (current.size += size) < BATCH) {
+        current.items.set(key, item);
         continue;
       }
-      all.push({ ...item, size, items: new Map([[key, item]]) });
-      if (item.event) open = all.at(-1);
+      result.push({ ...item, size, items: new Map([[key, item]]) });
+      if (item.event) current = result.at(-1);
     }
-    return all;
+    return result;
   }
 
-  // Reports whether the batch is done with. By sent_at a node corrects the visitor's clock.
+  // Resolves to false if the batch must be retried. The node uses sent_at to correct the browser's clock.
   async function send(batch, wait) {
     const answer = await post(batch.event ? "/v1/events" : "/v1/exposures", () => {
       const now = Date.now();
@@ -181,30 +181,30 @@ export function connect(options) {
     })());
   }
 
-  // There is no time for a second try, so two nodes are asked at once.
-  const parting = new Set();
-  function leave() {
-    for (const batch of batches([...queue].filter(([key]) => !parting.has(key)))) {
-      for (const key of batch.items.keys()) parting.add(key);
+  // A closing page has no time to retry, so each batch goes to two nodes at once.
+  const inFlight = new Set();
+  function sendOnClose() {
+    for (const batch of batches([...queue].filter(([key]) => !inFlight.has(key)))) {
+      for (const key of batch.items.keys()) inFlight.add(key);
       send(batch, 0).then((done) => {
-        for (const key of batch.items.keys()) parting.delete(key);
+        for (const key of batch.items.keys()) inFlight.delete(key);
         if (!done) timer ||= setTimeout(flush, 1000);
       });
     }
   }
-  document.addEventListener("visibilitychange", () => document.hidden && leave());
-  addEventListener("pagehide", () => leave((gone = true)));
-  addEventListener("pageshow", () => (gone = false));
+  document.addEventListener("visibilitychange", () => document.hidden && sendOnClose());
+  addEventListener("pagehide", () => sendOnClose((closing = true)));
+  addEventListener("pageshow", () => (closing = false));
   addEventListener("online", flush);
   if (queue.size) flush();
 
-  function seen({ experiment, run }) {
+  function recordExposure({ experiment, run }) {
     const last = memory.seen[experiment];
     if (last?.run === run && Math.abs(Date.now() - last?.at) < 10 * MINUTE) return;
     memory.seen[experiment] = { run, at: Date.now() };
     save(MEMORY, memory);
-    // The answer does not say which id the experiment goes by; for the others nothing is stored.
-    for (const u of [unit, ...(o.units || [])]) put({ exposure: { unit: u, experiments: [experiment] } });
+    // The response omits the experiment's unit type, so send all units. xpd ignores units of other types.
+    for (const u of [unit, ...(o.units || [])]) enqueue({ exposure: { unit: u, experiments: [experiment] } });
   }
 
   const xpd = {
@@ -220,20 +220,20 @@ export function connect(options) {
       await ready;
       const t = decision(experiment);
       if (t?.reason != "assigned") return;
-      if (!where.length) return whenVisible(() => seen(t));
+      if (!where.length) return whenVisible(() => recordExposure(t));
       const elements = where.flatMap((e) => (typeof e == "string" ? [...document.querySelectorAll(e)] : e || []));
-      if (!elements.length) return warn(`${experiment}: there is no element ${where}`);
+      if (!elements.length) return warn(`${experiment}: no element matches ${where}`);
       const observer = new IntersectionObserver((changes) => {
         if (!changes.some((c) => c.isIntersecting)) return;
         observer.disconnect();
-        whenVisible(() => seen(t));
+        whenVisible(() => recordExposure(t));
       });
       for (const element of elements) observer.observe(element);
     },
     async recommend(model, more) {
       const query = new URLSearchParams(Object.entries({ model, ...more }).flatMap(([name, v]) => [v ?? []].flat().map((one) => [name, one])));
-      const asking = post(`/v1/units/${unit?.type}/${encodeURIComponent(unit?.id)}/recommendations?${query}`, () => {}, token, timeout / 3);
-      const answer = await Promise.race([asking, new Promise((late) => setTimeout(late, timeout))]);
+      const pending = post(`/v1/units/${unit?.type}/${encodeURIComponent(unit?.id)}/recommendations?${query}`, () => {}, token, timeout / 3);
+      const answer = await Promise.race([pending, new Promise((late) => setTimeout(late, timeout))]);
       return answer?.ok ? answer.json : { items: [] };
     },
     shown({ model, version, items }) {
@@ -241,8 +241,8 @@ export function connect(options) {
     },
     track(type, fields) {
       const event = attempt(() => JSON.parse(text({ id: uuid(), unit, type, ...fields }, (_, v) => (typeof v == "bigint" ? Number(v) : v))));
-      if (event) put({ event });
-      else warn(`${type}: the event is no JSON`);
+      if (event) enqueue({ event });
+      else warn(`${type}: the event cannot be encoded as JSON`);
     },
   };
   return xpd;

@@ -16,11 +16,11 @@ type SharedMetrics interface {
 	DeleteSharedMetric(ctx context.Context, key string, version int64) error
 }
 
-type sharedServer struct{ store SharedMetrics }
+type sharedMetricServer struct{ store SharedMetrics }
 
 func listSharedMetricRoutes(targets Targets) []route.Route {
-	kept, ok := targets.(SharedMetrics)
-	s := sharedServer{kept}
+	store, ok := targets.(SharedMetrics)
+	s := sharedMetricServer{store}
 	return disableUnless(ok, []route.Route{{
 		Pattern: "GET /v1/metrics", ID: "listSharedMetrics", Summary: "List shared metrics",
 		Access: route.Experiments(), Handler: route.NoBody(s.list),
@@ -38,23 +38,23 @@ func listSharedMetricRoutes(targets Targets) []route.Route {
 	}})
 }
 
-func (s sharedServer) list(r *route.Request) (wire.SharedMetrics, error) {
-	all, err := s.store.SharedMetrics(r.Context())
+func (s sharedMetricServer) list(r *route.Request) (wire.SharedMetrics, error) {
+	metrics, err := s.store.SharedMetrics(r.Context())
 	if err != nil {
 		return wire.SharedMetrics{}, err
 	}
-	return wire.SharedMetrics{Metrics: append([]experiment.SharedMetric{}, all...)}, nil
+	return wire.SharedMetrics{Metrics: append([]experiment.SharedMetric{}, metrics...)}, nil
 }
 
-func (s sharedServer) get(r *route.Request) (experiment.SharedMetric, error) {
-	all, err := s.store.SharedMetrics(r.Context())
+func (s sharedMetricServer) get(r *route.Request) (experiment.SharedMetric, error) {
+	metrics, err := s.store.SharedMetrics(r.Context())
 	if err != nil {
 		return experiment.SharedMetric{}, err
 	}
-	return findByPathKey(r, all, func(m experiment.SharedMetric) (string, int64) { return m.Key, m.Version })
+	return findByPathKey(r, metrics, func(m experiment.SharedMetric) (string, int64) { return m.Key, m.Version })
 }
 
-func (s sharedServer) put(r *route.Request) (experiment.SharedMetric, error) {
+func (s sharedMetricServer) put(r *route.Request) (experiment.SharedMetric, error) {
 	var m experiment.SharedMetric
 	version, err := readKeyedBody(r, &m, &m.Key)
 	if err != nil {
@@ -67,7 +67,7 @@ func (s sharedServer) put(r *route.Request) (experiment.SharedMetric, error) {
 	return m, nil
 }
 
-func (s sharedServer) remove(r *route.Request, key string) (route.None, error) {
+func (s sharedMetricServer) remove(r *route.Request, key string) (route.None, error) {
 	version, err := parseIfMatch(r.Request)
 	if err != nil {
 		return route.None{}, err
