@@ -37,8 +37,8 @@ const (
 
 // revision identifies the effective definitions. It changes with every edit and at every schedule boundary.
 type revision struct {
-	version    int64
-	generation int
+	version    int64 // the version of the definitions
+	generation int   // changes when a schedule boundary passes
 }
 
 func revisionOf(s *experiment.Snapshot, now time.Time) revision {
@@ -77,8 +77,8 @@ var plainPath = regexp.MustCompile(`^(/[\w~-][\w.~-]*)+$`)
 func streamsFor(r *http.Request, since revision) []eventStream {
 	query := url.Values{"since": {since.String()}}
 	switch p, _ := access.PrincipalOf(r.Context()); {
-	case p.Name == "":
-	case p.Page == nil:
+	case p.Name == "": // The request has no token, so the stream needs none.
+	case p.Page == nil: // The token is a server's token, not a browser's.
 		return nil
 	default:
 		_, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
@@ -119,29 +119,29 @@ type streams struct {
 }
 
 func newStreams(reg prometheus.Registerer) *streams {
-	all := &streams{slots: make(chan struct{}, maxStreams), closing: map[*http.Server]chan struct{}{}}
+	s := &streams{slots: make(chan struct{}, maxStreams), closing: map[*http.Server]chan struct{}{}}
 	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "xpd_ofrep_streams",
-		Help: "Open pages that wait to hear of changes.",
-	}, func() float64 { return float64(len(all.slots)) })
-	return all
+		Help: "Open event streams on which OpenFeature clients wait for flag changes.",
+	}, func() float64 { return float64(len(s.slots)) })
+	return s
 }
 
 // shutdownSignal returns a channel that is closed when the request's HTTP server shuts down. Without it, the shutdown
 // would wait for open streams.
-func (all *streams) shutdownSignal(ctx context.Context) <-chan struct{} {
+func (s *streams) shutdownSignal(ctx context.Context) <-chan struct{} {
 	server, ok := ctx.Value(http.ServerContextKey).(*http.Server)
 	if !ok {
 		return nil
 	}
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if all.closing[server] == nil {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closing[server] == nil {
 		closing := make(chan struct{})
-		all.closing[server] = closing
+		s.closing[server] = closing
 		server.RegisterOnShutdown(sync.OnceFunc(func() { close(closing) }))
 	}
-	return all.closing[server]
+	return s.closing[server]
 }
 
 // serveChanges serves an event stream. The stream starts after the guard has returned, so that it does not count
@@ -210,20 +210,22 @@ func (s *Server) nextEvent(ctx context.Context, l *listener) string {
 	}
 	// An older revision counts as a change too. An extra request costs less than a client that misses all later
 	// changes.
-	now := revisionOf(definitions, s.Now())
-	if now == l.known {
+	current := revisionOf(definitions, s.Now())
+	if current == l.known {
 		return ""
 	}
-	l.known = now
-	return fmt.Sprintf("id: %s\nevent: message\ndata: {\"type\":\"refetchEvaluation\",\"etag\":%q}\n\n", now, now)
+	l.known = current
+	return fmt.Sprintf("id: %s\nevent: message\ndata: {\"type\":\"refetchEvaluation\",\"etag\":%q}\n\n", current, current)
 }
 
-func retryField(in time.Duration) string { return fmt.Sprintf("retry: %d\n\n", in.Milliseconds()) }
+func retryField(delay time.Duration) string {
+	return fmt.Sprintf("retry: %d\n\n", delay.Milliseconds())
+}
 
 // listener is the client of an event stream.
 type listener struct {
 	w         http.ResponseWriter
-	known     revision
+	known     revision // the last revision that the client has received
 	lastWrite time.Time
 }
 

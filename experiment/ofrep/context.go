@@ -16,7 +16,7 @@ import (
 
 const maxBody = 64 << 10
 
-const notSigned = "is not signed for this page: have the shop's server sign it, and name the same id in the context"
+const notSigned = "is not covered by the browser's signed user token: have your server sign a token for this ID, and use the same ID in the context"
 
 // flagRequest asks for the evaluation of flags.
 //
@@ -32,7 +32,7 @@ type flagRequest struct {
 	} `json:"context"`
 }
 
-// readContext reads the evaluation context of a request.
+// readContext reads the evaluation context of a request, which describes the user (flags.Person).
 func readContext(w http.ResponseWriter, r *http.Request) (flags.Person, error) {
 	r.Header.Set("Content-Type", "application/json") // Some clients send no content type, and the body is always JSON.
 	var body map[string]json.RawMessage              // A map tolerates fields from later protocol versions.
@@ -50,6 +50,7 @@ func readContext(w http.ResponseWriter, r *http.Request) (flags.Person, error) {
 	return p, err
 }
 
+// decide returns the decisions that are needed to evaluate the requested flags for the user p.
 func (s *Server) decide(ctx context.Context, p flags.Person, snap *experiment.Snapshot, requested []experiment.Flag) (flags.Found, error) {
 	return flags.Decide(p, snap.DomainUnits(), requested, func(q experiment.Question) (experiment.Answer, error) { return s.decideIfSigned(ctx, q) })
 }

@@ -45,15 +45,15 @@ type exposureRecorder struct {
 }
 
 func newExposureRecorder(store Store, reg prometheus.Registerer) *exposureRecorder {
-	known, err := lru.New[exposureKey, time.Time](dedupCacheSize)
+	recent, err := lru.New[exposureKey, time.Time](dedupCacheSize)
 	if err != nil {
 		panic(err) // lru.New fails only for a size below 1.
 	}
 	return &exposureRecorder{
-		store: store, queue: make(chan exposure, maxQueued), recent: known,
+		store: store, queue: make(chan exposure, maxQueued), recent: recent,
 		counts: promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
 			Name: "xpd_ofrep_exposures_total",
-			Help: "Exposures of evaluated flags, by whether they were stored.",
+			Help: "Exposures from flag evaluations, by result (stored or lost).",
 		}, []string{"result"}),
 	}
 }

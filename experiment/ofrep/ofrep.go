@@ -43,7 +43,7 @@ type Options struct {
 	Registry prometheus.Registerer
 
 	Timeout time.Duration // per request; default 10 s, which leaves time for a failover
-	// Longer, if set, returns the extra time that a new request gets during a planned pause.
+	// Longer, if set, returns the extra time that a new request gets while writes are paused on purpose, as in a major upgrade.
 	Longer func() time.Duration
 }
 
@@ -86,7 +86,7 @@ func (s *Server) Table() route.Table {
 		Params: []route.Param{
 			route.Query[string]("since", "The ID of the last event that the client received. The header Last-Event-ID takes precedence. "+
 				"Without either, the first event is sent immediately."),
-			route.Query[string]("token", "A signed user token or a page token, for browsers, which cannot set headers on this request."),
+			route.Query[string]("token", "For browsers, which cannot set headers on this request: a signed user token, or a token with the role page."),
 		},
 		Responses: map[int]route.Response{http.StatusOK: {
 			Description: "Events of the type refetchEvaluation, until the client disconnects.", Content: route.Content{"text/event-stream": route.Binary("")},
@@ -132,16 +132,16 @@ func (s *Server) evaluate(w http.ResponseWriter, r *http.Request) error {
 	if !ok {
 		return flags.ErrNoFlag
 	}
-	found, err := s.decide(r.Context(), p, definitions, []experiment.Flag{flag})
+	decisions, err := s.decide(r.Context(), p, definitions, []experiment.Flag{flag})
 	if err != nil {
 		return err
 	}
 	if p.Exposes {
-		for u, d := range found.Seen() {
+		for u, d := range decisions.Seen() {
 			s.exposures.enqueue(exposure{u, d.Experiment, d.RunID, s.Now()})
 		}
 	}
-	return problem.WriteJSON(w, http.StatusOK, found.Evaluate(flag))
+	return problem.WriteJSON(w, http.StatusOK, decisions.Evaluate(flag))
 }
 
 // evaluations holds the results of all flags.
@@ -165,19 +165,19 @@ func (s *Server) evaluateAll(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	current, since := definitions.Flags(), revisionOf(definitions, s.Now())
-	found, err := s.decide(r.Context(), p, definitions, current)
+	decisions, err := s.decide(r.Context(), p, definitions, current)
 	if err != nil {
 		return err
 	}
-	all := make([]flags.Evaluation, 0, len(current))
+	results := make([]flags.Evaluation, 0, len(current))
 	for _, flag := range current {
-		if e := found.Evaluate(flag); !flag.Draft || e.Value != nil {
-			all = append(all, e)
+		if e := decisions.Evaluate(flag); !flag.Draft || e.Value != nil {
+			results = append(results, e)
 		}
 	}
-	body, err := json.Marshal(all)
+	body, err := json.Marshal(results)
 	if err != nil {
-		return fmt.Errorf("encode answer: %w", err)
+		return fmt.Errorf("encode flag evaluations: %w", err)
 	}
 	// A client that keeps its cached response also keeps an old revision, which costs only one extra request. The ETag
 	// includes the token, because the cached stream URL would stop working with an old token.

@@ -54,11 +54,11 @@ func toFlagError(err error) *flagError {
 	case errors.Is(err, flags.ErrNoTarget):
 		return &flagError{status: http.StatusBadRequest, Code: codeNoTarget, Details: err.Error()}
 	case errors.Is(err, experiment.ErrOverloaded):
-		return &flagError{status: http.StatusTooManyRequests, Code: codeGeneral, Details: "too many requests are waiting: try again, or at another node"}
+		return &flagError{status: http.StatusTooManyRequests, Code: codeGeneral, Details: "the node is overloaded: retry later or on another node"}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return &flagError{status: http.StatusInternalServerError, Code: codeGeneral, Details: "the database did not answer in time: try again, or at another node"}
+		return &flagError{status: http.StatusInternalServerError, Code: codeGeneral, Details: "the database did not respond in time: retry later or on another node"}
 	}
-	return &flagError{status: http.StatusInternalServerError, Code: codeGeneral, Details: "something broke: the log of the node says what"}
+	return &flagError{status: http.StatusInternalServerError, Code: codeGeneral, Details: "internal error: see the node's log for details"}
 }
 
 // handle adapts h to an http.HandlerFunc that applies Timeout and writes errors in the OFREP format.
@@ -76,10 +76,10 @@ func (s *Server) handle(h func(http.ResponseWriter, *http.Request) error) http.H
 			w.Header().Set("Retry-After", "1")
 		}
 		if f.status == http.StatusInternalServerError && ctx.Err() == nil {
-			s.Logger.ErrorContext(ctx, "flag not evaluated", "error", err)
+			s.Logger.ErrorContext(ctx, "flag evaluation failed", "error", err)
 		}
 		if err := problem.WriteJSON(w, f.status, f); err != nil {
-			s.Logger.ErrorContext(ctx, "failure not encoded", "error", err)
+			s.Logger.ErrorContext(ctx, "cannot encode the OFREP error response", "error", err)
 		}
 	}
 }
@@ -87,8 +87,8 @@ func (s *Server) handle(h func(http.ResponseWriter, *http.Request) error) http.H
 // checkETag sets the ETag of a response and reports whether it matches If-None-Match. The ETag is a hash of the token
 // and all evaluations. It therefore also changes with the context, which is needed because clients keep their ETag when
 // only attributes change.
-func checkETag(w http.ResponseWriter, r *http.Request, all []byte, token string) bool {
-	sum := sha256.Sum256(append([]byte(token), all...))
+func checkETag(w http.ResponseWriter, r *http.Request, body []byte, token string) bool {
+	sum := sha256.Sum256(append([]byte(token), body...))
 	tag := hex.EncodeToString(sum[:16])
 	w.Header().Set("ETag", `"`+tag+`"`)
 	for given := range strings.SplitSeq(r.Header.Get("If-None-Match"), ",") {

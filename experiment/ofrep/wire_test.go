@@ -132,17 +132,17 @@ func TestEvaluate_wire(t *testing.T) {
 			"who is", "german", `{"context":{"targetingKey":"kai","country":"DE","cart":{"items":[{"id":1}]},"nothing":null}}`, 200,
 			`{"key":"german","reason":"SPLIT","variant":"on","value":"on","metadata":{"experiment":"german","reason":"assigned","run":2,"version":"3"}}`,
 		},
-		{"a key that no flag can have", "a%2Fb", ann, 404, failed("a/b", "FLAG_NOT_FOUND", "no experiment, treatment or domain has this name")},
-		{"an unknown flag", "nope", ann, 404, failed("nope", "FLAG_NOT_FOUND", "no experiment, treatment or domain has this name")},
-		{"no context", "button", `{}`, 400, failed("button", "TARGETING_KEY_MISSING", "the context needs a targetingKey: the id of the user, device or session")},
-		{"an empty targeting key", "button", `{"context":{"targetingKey":""}}`, 400, failed("button", "TARGETING_KEY_MISSING", "the context needs a targetingKey: the id of the user, device or session")},
-		{"a targeting key that is none", "button", `{"context":{"targetingKey":{"id":1}}}`, 400, failed("button", "INVALID_CONTEXT", "targetingKey must be a text")},
-		{"a broken one", "button", `{"context":{"targetingKey":"\ud800"}}`, 400, failed("button", "INVALID_CONTEXT", "targetingKey must not hold U+FFFD, the mark of a broken character")},
+		{"a key that no flag can have", "a%2Fb", ann, 404, failed("a/b", "FLAG_NOT_FOUND", "no experiment has this key, and no treatment or domain sets a value with this name")},
+		{"an unknown flag", "nope", ann, 404, failed("nope", "FLAG_NOT_FOUND", "no experiment has this key, and no treatment or domain sets a value with this name")},
+		{"no context", "button", `{}`, 400, failed("button", "TARGETING_KEY_MISSING", "the context needs a targetingKey: the ID of the user, device or session")},
+		{"an empty targeting key", "button", `{"context":{"targetingKey":""}}`, 400, failed("button", "TARGETING_KEY_MISSING", "the context needs a targetingKey: the ID of the user, device or session")},
+		{"a targeting key that is none", "button", `{"context":{"targetingKey":{"id":1}}}`, 400, failed("button", "INVALID_CONTEXT", "targetingKey must be a string")},
+		{"a broken one", "button", `{"context":{"targetingKey":"\ud800"}}`, 400, failed("button", "INVALID_CONTEXT", "targetingKey must not contain U+FFFD, the replacement for an invalid character")},
 		{"a long one", "button", `{"context":{"targetingKey":"` + strings.Repeat("x", 300) + `"}}`, 400, failed("button", "INVALID_CONTEXT", "targetingKey must be at most 256 bytes long")},
 		{"a context that is none", "button", `{"context":[]}`, 400, failed("button", "INVALID_CONTEXT", "context must be an object")},
 		{"an exposure of another sort", "button", `{"context":{"targetingKey":"ann","xpd.exposure":"no"}}`, 400, failed("button", "INVALID_CONTEXT", "xpd.exposure must be true or false")},
 		{"no JSON", "button", `targetingKey=ann`, 400, failed("button", "PARSE_ERROR", "invalid character 'a' in literal true (expecting 'r') at byte 2")},
-		{"too much", "button", `{"context":{"targetingKey":"ann","x":"` + strings.Repeat("x", 70_000) + `"}}`, 400, failed("button", "PARSE_ERROR", "at most 65536 bytes are accepted here")},
+		{"too much", "button", `{"context":{"targetingKey":"ann","x":"` + strings.Repeat("x", 70_000) + `"}}`, 400, failed("button", "PARSE_ERROR", "the body exceeds this route's limit of 65536 bytes")},
 	} {
 		status, text, header := s.post(t, "/"+tt.key, tt.body)
 		if diff := cmp.Diff(tt.want, text); status != tt.status || diff != "" {
@@ -163,9 +163,9 @@ func TestEvaluate_storeFails(t *testing.T) {
 		status int
 		want   string
 	}{
-		{experiment.ErrOverloaded, 429, "too many requests are waiting"},
-		{context.DeadlineExceeded, 500, "did not answer in time"},
-		{errors.New("secret"), 500, "something broke"},
+		{experiment.ErrOverloaded, 429, "the node is overloaded"},
+		{context.DeadlineExceeded, 500, "did not respond in time"},
+		{errors.New("secret"), 500, "internal error"},
 	} {
 		s.store.mu.Lock()
 		s.store.failure = tt.err
