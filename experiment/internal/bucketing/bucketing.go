@@ -8,10 +8,10 @@ import (
 	"strconv"
 )
 
-// Bounds of a scheme.
+// Limits of a scheme.
 const (
-	maxSeed   = 256
-	maxRanges = 10_000
+	maxSeed   = 256    // bytes
+	maxRanges = 10_000 // ranges in one list
 )
 
 // Method identifies the bucketing algorithm of another system.
@@ -127,13 +127,13 @@ func (s Scheme) Validate(weights []int) (field, reason string) {
 	split, traffic, ok := s.rangeLimits()
 	switch {
 	case !ok:
-		return "method", fmt.Sprintf("unknown value %q", s.Method)
+		return "method", fmt.Sprintf("unknown bucketing method %q", s.Method)
 	case s.Method == PlanOutUniform && !hasEqualWeights(weights):
 		return "method", "gives all treatments the same share, so their weights must be equal or 0"
 	case s.Seed == "" || len(s.Seed) > maxSeed:
 		return "seed", fmt.Sprintf("must be 1 to %d bytes long", maxSeed)
 	case s.Coverage != nil && s.Method != GrowthBookV1 && s.Method != GrowthBookV2:
-		return "coverage", "is for GrowthBook: give traffic or ranges"
+		return "coverage", "applies only to GrowthBook: use traffic or ranges instead"
 	case s.Coverage != nil && !(*s.Coverage >= 0 && *s.Coverage <= 1):
 		return "coverage", "must be between 0 and 1"
 	}
@@ -172,9 +172,9 @@ func (s Scheme) validateRanges(end float64, treatments int) (field, reason strin
 	case s.Ranges == nil:
 		return "", ""
 	case end == 0:
-		return "ranges", fmt.Sprintf("%s has none: give weights", s.Method)
+		return "ranges", fmt.Sprintf("are not supported by the method %s: use the treatments' weights instead", s.Method)
 	case len(s.Ranges) != treatments:
-		return "ranges", "must be one list for each treatment"
+		return "ranges", fmt.Sprintf("must have one list for each of the %d treatments, but has %d", treatments, len(s.Ranges))
 	}
 	for i, ranges := range s.Ranges {
 		if field, reason := validateRanges("ranges["+strconv.Itoa(i)+"]", ranges, end); reason != "" {
@@ -188,15 +188,15 @@ func (t Traffic) validate(m Method, end float64) (field, reason string) {
 	planOut := m == PlanOutUniform || m == PlanOutWeighted
 	switch {
 	case m == FlagdV2:
-		return "traffic", "flagd has none"
+		return "traffic", "is not supported by flagd, which has no separate traffic hash"
 	case t.Seed == "" || len(t.Seed) > maxSeed:
 		return "traffic.seed", fmt.Sprintf("must be 1 to %d bytes long", maxSeed)
 	case planOut && t.Segments < 1:
 		return "traffic.segments", "must be above 0"
 	case !planOut && t.Segments != 0:
-		return "traffic.segments", "is for PlanOut"
+		return "traffic.segments", "applies only to PlanOut"
 	case len(t.Ranges) == 0:
-		return "traffic.ranges", "must not be empty: nobody would take part"
+		return "traffic.ranges", "must not be empty, because no unit would be enrolled"
 	}
 	return validateRanges("traffic.ranges", t.Ranges, end)
 }
@@ -205,15 +205,15 @@ func (t Traffic) validate(m Method, end float64) (field, reason string) {
 // is a mistake.
 func validateRanges(path string, ranges []Range, end float64) (field, reason string) {
 	if len(ranges) > maxRanges {
-		return path, fmt.Sprintf("must be at most %d", maxRanges)
+		return path, fmt.Sprintf("must have at most %d ranges, but has %d", maxRanges, len(ranges))
 	}
 	for i, r := range ranges {
 		field := path + "[" + strconv.Itoa(i) + "]"
 		if !(r.From >= 0 && r.From < r.To && r.To <= end) {
-			return field, fmt.Sprintf("must be a range from < to within 0 and %v", end)
+			return field, fmt.Sprintf("must satisfy 0 <= from < to <= %v, but is from %v to %v", end, r.From, r.To)
 		}
 		if end != 1 && (r.From != math.Trunc(r.From) || r.To != math.Trunc(r.To)) {
-			return field, "must be whole numbers"
+			return field, fmt.Sprintf("must have whole numbers as bounds, but is from %v to %v", r.From, r.To)
 		}
 	}
 	return "", ""
@@ -221,12 +221,12 @@ func validateRanges(path string, ranges []Range, end float64) (field, reason str
 
 // hasEqualWeights reports whether all nonzero weights are equal.
 func hasEqualWeights(weights []int) bool {
-	open := 0
+	nonzero := 0
 	for _, w := range weights {
-		if w != 0 && open != 0 && w != open {
+		if w != 0 && nonzero != 0 && w != nonzero {
 			return false
 		}
-		open = max(open, w)
+		nonzero = max(nonzero, w)
 	}
 	return true
 }

@@ -17,7 +17,7 @@ func TestScheme_Validate(t *testing.T) {
 		{name: "least", scheme: `{"method": "unleash", "seed": "a"}`},
 		{
 			name: "unknown method", scheme: `{"method": "dice", "seed": "a"}`,
-			field: "method", reason: `unknown value "dice"`,
+			field: "method", reason: `unknown bucketing method "dice"`,
 		},
 		{
 			name: "uneven weights of an even draw", scheme: `{"method": "planout_uniform", "seed": "a"}`, weights: []int{10, 90},
@@ -36,31 +36,31 @@ func TestScheme_Validate(t *testing.T) {
 		},
 		{
 			name: "coverage elsewhere", scheme: `{"method": "eppo", "seed": "a", "coverage": 0.4}`,
-			field: "coverage", reason: "is for GrowthBook: give traffic or ranges",
+			field: "coverage", reason: "applies only to GrowthBook: use traffic or ranges instead",
 		},
 		{
 			name: "ranges of too few treatments", scheme: `{"method": "eppo", "seed": "a", "ranges": [[{"from": 0, "to": 5000}]]}`,
-			field: "ranges", reason: "must be one list for each treatment",
+			field: "ranges", reason: "must have one list for each of the 2 treatments, but has 1",
 		},
 		{
 			name: "ranges that the system has not", scheme: `{"method": "unleash", "seed": "a", "ranges": [[], []]}`,
-			field: "ranges", reason: "unleash has none: give weights",
+			field: "ranges", reason: "are not supported by the method unleash: use the treatments' weights instead",
 		},
 		{
 			name: "ranges in fractions", scheme: `{"method": "optimizely", "seed": "a", "ranges": [[], [{"from": 0, "to": 0.5}]]}`,
-			field: "ranges[1][0]", reason: "must be whole numbers",
+			field: "ranges[1][0]", reason: "must have whole numbers as bounds, but is from 0 to 0.5",
 		},
 		{
 			name: "ranges in percent", scheme: `{"method": "growthbook_v1", "seed": "a", "ranges": [[{"from": 0, "to": 50}], []]}`,
-			field: "ranges[0][0]", reason: "must be a range from < to within 0 and 1",
+			field: "ranges[0][0]", reason: "must satisfy 0 <= from < to <= 1, but is from 0 to 50",
 		},
 		{
 			name: "traffic of flagd", scheme: `{"method": "flagd_v2", "seed": "a", "traffic": {"seed": "a", "ranges": []}}`,
-			field: "traffic", reason: "flagd has none",
+			field: "traffic", reason: "is not supported by flagd, which has no separate traffic hash",
 		},
 		{
 			name: "nobody takes part", scheme: `{"method": "unleash", "seed": "a", "traffic": {"seed": "a", "ranges": []}}`,
-			field: "traffic.ranges", reason: "must not be empty: nobody would take part",
+			field: "traffic.ranges", reason: "must not be empty, because no unit would be enrolled",
 		},
 		{
 			name: "no segments", scheme: `{"method": "planout_weighted", "seed": "a", "traffic": {"seed": "a", "ranges": [{"from": 0, "to": 1}]}}`,
@@ -68,11 +68,11 @@ func TestScheme_Validate(t *testing.T) {
 		},
 		{
 			name: "segments elsewhere", scheme: `{"method": "eppo", "seed": "a", "traffic": {"seed": "a", "segments": 9, "ranges": [{"from": 0, "to": 1}]}}`,
-			field: "traffic.segments", reason: "is for PlanOut",
+			field: "traffic.segments", reason: "applies only to PlanOut",
 		},
 		{
 			name: "segment that is not there", scheme: `{"method": "planout_weighted", "seed": "a", "traffic": {"seed": "a", "segments": 9, "ranges": [{"from": 0, "to": 10}]}}`,
-			field: "traffic.ranges[0]", reason: "must be a range from < to within 0 and 9",
+			field: "traffic.ranges[0]", reason: "must satisfy 0 <= from < to <= 9, but is from 0 to 10",
 		},
 	}
 	for _, tt := range tests {

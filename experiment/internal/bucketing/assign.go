@@ -2,8 +2,9 @@ package bucketing
 
 import "slices"
 
-// Draw returns the index in weights of the treatment that the other system gives a unit, or -1 if the unit does not
-// take part. A treatment of weight 0 gets no units. The scheme must be valid for weights, which must not be negative.
+// Draw buckets a unit. It returns the index in weights of the treatment that the other system gives the unit, or -1 if
+// the unit does not take part. A treatment of weight 0 gets no units. The scheme must be valid for weights, which must
+// not be negative.
 func (s Scheme) Draw(unitID string, weights []int) int {
 	var total int64
 	for _, w := range weights {
