@@ -16,22 +16,22 @@ const MaxAttributes = 1000
 // MaxAttributeBytes limits a string attribute, so that regular expressions in rules stay fast.
 const MaxAttributeBytes = 1024
 
-const maxList = 100
+const maxList = 100 // the maximum number of values in a list attribute
 
 // Attributes parses targeting attributes: strings, numbers, booleans and lists of these. A null attribute counts as
 // absent, and invalid attributes are dropped and reported.
 func Attributes(in map[string]json.RawMessage) (map[string]any, LeftOut) {
-	var left LeftOut
+	var dropped LeftOut
 	out := make(map[string]any, len(in))
 	for _, name := range slices.Sorted(maps.Keys(in)) { // Sorting makes the warnings deterministic.
 		switch value, err := parseAttribute(in[name]); {
 		case err != nil:
-			left = append(left, &experiment.InvalidError{Field: "attributes." + name, Reason: err.Error()})
+			dropped = append(dropped, &experiment.InvalidError{Field: "attributes." + name, Reason: err.Error()})
 		case value != nil:
 			out[name] = value
 		}
 	}
-	return out, left
+	return out, dropped
 }
 
 // parseAttribute returns an attribute in the form that experiment.Facts uses, or nil for null.
@@ -48,12 +48,12 @@ func parseAttribute(text json.RawMessage) (any, error) {
 	}
 	var values []experiment.Value
 	if json.Unmarshal(text, &values) != nil || len(values) > maxList {
-		return nil, fmt.Errorf("must be a text, a number, true or false, or a list of at most %d of these", maxList)
+		return nil, fmt.Errorf("must be a string, a number, a boolean, or a list of at most %d such values", maxList)
 	}
 	list := make([]any, len(values))
 	for i, v := range values {
 		if isTooLong(v) {
-			return nil, fmt.Errorf("must have no text of more than %d bytes", MaxAttributeBytes)
+			return nil, fmt.Errorf("must not contain a string of more than %d bytes", MaxAttributeBytes)
 		}
 		list[i] = v.Any()
 	}

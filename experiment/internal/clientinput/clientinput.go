@@ -12,11 +12,11 @@ import (
 type LeftOut []*experiment.InvalidError
 
 // Warnings returns one warning for each dropped part.
-func (left LeftOut) Warnings() []string {
-	const longest = 100 // limits the field name, which the client chooses
+func (dropped LeftOut) Warnings() []string {
+	const maxFieldBytes = 100 // limits the field name, which the client chooses
 	var out []string
-	for _, e := range left {
-		out = append(out, strings.ToValidUTF8(e.Field[:min(len(e.Field), longest)], "")+": is left out: "+e.Reason)
+	for _, e := range dropped {
+		out = append(out, strings.ToValidUTF8(e.Field[:min(len(e.Field), maxFieldBytes)], "")+": is ignored: "+e.Reason)
 	}
 	return out
 }

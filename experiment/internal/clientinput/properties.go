@@ -25,20 +25,20 @@ func Properties(in map[string]json.RawMessage) (map[string]experiment.Value, Lef
 	if len(in) == 0 {
 		return nil, nil
 	}
-	var left LeftOut
-	all := make(map[string]experiment.Value, len(in))
+	var invalid LeftOut
+	parsed := make(map[string]experiment.Value, len(in))
 	for _, name := range slices.Sorted(maps.Keys(in)) { // Sorting makes the warnings deterministic.
 		var v experiment.Value
 		switch text := in[name]; {
 		case string(text) == "null":
 		case v.UnmarshalJSON(text) != nil:
-			left = append(left, &experiment.InvalidError{Field: "properties." + name, Reason: "must be a text, a number of 64 bits, true or false"})
+			invalid = append(invalid, &experiment.InvalidError{Field: "properties." + name, Reason: "must be a string, a 64-bit number or a boolean"})
 		case name == itemProperty && isLongID(v, text):
-			all[name] = experiment.StringValue(string(text))
+			parsed[name] = experiment.StringValue(string(text))
 		default:
-			all[name] = v
+			parsed[name] = v
 		}
 	}
-	kept, dropped := experiment.AdmitProperties(all)
-	return kept, append(left, dropped...)
+	accepted, dropped := experiment.AdmitProperties(parsed)
+	return accepted, append(invalid, dropped...)
 }
