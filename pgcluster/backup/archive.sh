@@ -9,10 +9,10 @@
 # Each repository has its own asynchronous pgBackRest process. Only that process touches the
 # repository, so a repository that hangs blocks neither this script nor the other repository.
 
-case $1 in *.partial) exit 0 ;; esac # Recovery never reads it, and a second file of its name would be refused.
+case $1 in *.partial) exit 0 ;; esac # Recovery never reads a partial segment, and pgBackRest would reject a second one of the same name.
 wal=${1%/*} name=${1##*/}
 
-# has_file REPOSITORY NAME
+# has_file REPOSITORY NAME succeeds if pgBackRest has archived the file to the repository.
 has_file() { [ -e "$dir/$1/spool/archive/xpd/out/$2.ok" ]; }
 
 # push_file REPOSITORY NAME starts the process that pushes all queued files, and waits briefly for one file.
@@ -29,7 +29,7 @@ stop_push() {
 	done
 }
 
-# measure_queue FILE... sets newest, size and queued.
+# measure_queue FILE... takes the .ready files, and sets newest (a WAL file's name), size and queued (both in bytes).
 measure_queue() {
 	eval "newest=\${$#}"
 	newest=${newest##*/}
@@ -38,7 +38,7 @@ measure_queue() {
 	queued=$(($# * size))
 }
 
-# discard_queue REPOSITORY gives up all queued files, and records when the gap begins.
+# discard_queue REPOSITORY skips all queued files, and records when the gap in the WAL archive begins.
 discard_queue() {
 	stop_push "$1" # It must not read files that PostgreSQL is about to recycle.
 	mkdir -p "$dir/$1"
@@ -50,8 +50,8 @@ discard_queue() {
 
 is_discarded() { grep -qsxF "$name" "$dir/$1/discarded"; }
 
-# is_settled REPOSITORY succeeds if the repository has the file or will never get it.
-is_settled() {
+# is_done REPOSITORY succeeds if the repository has the file or the file was discarded. The modification time of "kept" marks the last archived WAL.
+is_done() {
 	if has_file "$1" "$name"; then
 		is_discarded "$1" || { rm -f "$dir/$1/discarded" && touch -r "$wal/$name" "$dir/$1/kept"; }
 		return 0
@@ -70,7 +70,7 @@ started=$now
 while :; do
 	healthy= waiting= failed= queued=
 	for repository in $repositories; do
-		if is_settled "$repository"; then
+		if is_done "$repository"; then
 			is_discarded "$repository" || healthy="$healthy $repository"
 			continue
 		fi
@@ -81,7 +81,7 @@ while :; do
 		fi
 		output=$(push_file "$repository" "$name")
 		case $? in
-		0) is_settled "$repository" && healthy="$healthy $repository" ;;
+		0) is_done "$repository" && healthy="$healthy $repository" ;;
 		82) waiting="$waiting $repository" output= ;; # pgBackRest's code for archive-timeout
 		*) failed=yes ;;
 		esac
@@ -89,7 +89,7 @@ while :; do
 	done
 	[ -n "$waiting$failed" ] || exit 0
 
-	# PostgreSQL offers no later file until this one succeeds, so the other repository gets them here.
+	# PostgreSQL offers no later file until this one succeeds, so push the later files to the healthy repositories here.
 	for repository in $healthy; do
 		has_file "$repository" "$newest" || push_file "$repository" "$newest" >/dev/null
 	done
@@ -99,7 +99,7 @@ while :; do
 	if [ $((now - started)) -ge $((timeout + (size >> 20))) ]; then
 		for repository in $waiting; do
 			stop_push "$repository"
-			echo "xpd: the repository in $dir/$repository did not take $name within $((now - started)) s" >&2
+			echo "xpd: the repository in $dir/$repository did not accept WAL file $name within $((now - started)) s" >&2
 		done
 		exit 1
 	fi

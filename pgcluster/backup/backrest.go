@@ -35,12 +35,13 @@ const shortIOTimeout = "--io-timeout=10"
 
 // Exit codes of pgBackRest.
 const (
-	exitMissing   = 1
-	exitDuplicate = 45
+	exitMissing   = 1  // the requested file is not in the repository
+	exitDuplicate = 45 // the repository already has a WAL file with this name and different content
 )
 
 func repoOption(n int) string { return "--repo=" + strconv.Itoa(n) }
 
+// toolError is a failed run of pgBackRest. Its message is the error that pgBackRest printed, or the end of the output.
 type toolError struct {
 	err    error
 	output string
@@ -49,15 +50,15 @@ type toolError struct {
 func (e *toolError) Unwrap() error { return e.err }
 
 func (e *toolError) Error() string {
-	_, why, found := strings.Cut(e.output, "ERROR: ")
+	_, reason, found := strings.Cut(e.output, "ERROR: ")
 	if !found {
 		return fmt.Sprintf("pgBackRest: %v %s", e.err, summarize(e.output[max(0, len(e.output)-maxSummaryBytes):]))
 	}
-	why, _, _ = strings.Cut(why, "\nP00 ")
-	return "pgBackRest: " + summarize(why)
+	reason, _, _ = strings.Cut(reason, "\nP00 ")
+	return "pgBackRest: " + summarize(reason)
 }
 
-const maxSummaryBytes = 400 // bytes
+const maxSummaryBytes = 400 // the maximum length of an error message in a node's report
 
 var (
 	httpDump = regexp.MustCompile(`(?s)\*\*\* Path/Query \*\*\*.*?(<Code>(\w+)</Code>.*|$)`)
@@ -78,7 +79,7 @@ func exitCode(err error) int {
 	return 0
 }
 
-// createStanza initializes the repositories for the local server. It is idempotent.
+// createStanza initializes the repositories for the local server (pgBackRest's stanza-create). It is idempotent.
 func (b *backrest) createStanza(ctx context.Context) error {
 	_, err := b.query(ctx, "--no-online", "stanza-create")
 	return err
@@ -96,7 +97,7 @@ func (b *backrest) upgradeStanza(ctx context.Context, repository int) error {
 	return b.runOn(ctx, repository, callTimeout, shortIOTimeout, "--no-online", "stanza-upgrade")
 }
 
-// Keep implements tool. It pushes synchronously, because asynchronous archiving handles only files in pg_wal that are
+// Keep implements tool by archiving a WAL file. It pushes synchronously, because asynchronous archiving handles only files in pg_wal that are
 // marked as ready.
 func (b *backrest) Keep(ctx context.Context, repository int, path string) error {
 	if strings.HasSuffix(path, ".partial") {
@@ -109,7 +110,7 @@ func (b *backrest) Keep(ctx context.Context, repository int, path string) error 
 	return err
 }
 
-// readArchive runs repo-ls or repo-get, whose output must not be mixed with messages.
+// readArchive runs repo-ls or repo-get on a path in the WAL archive. Console logging is off, so that the output has only the data.
 func (b *backrest) readArchive(ctx context.Context, repository int, timeout time.Duration, path string, args ...string) ([]byte, error) {
 	args = append([]string{repoOption(repository), shortIOTimeout, "--log-level-console=off", "--log-level-stderr=error"}, args...)
 	out, err := b.run(ctx, call{args: append(args, "archive/"+stanza+"/"+path), timeout: timeout})
@@ -174,17 +175,17 @@ func (b *backrest) Fetch(ctx context.Context, repository int, name, to string) (
 	return err
 }
 
-// fetchHistory fetches a timeline history file of the newest series. Unlike archive-get, it needs no data directory,
+// fetchHistory fetches a timeline history file of the newest [series]. Unlike archive-get, it needs no data directory,
 // which matters because the history determines which backup to restore.
 func (b *backrest) fetchHistory(ctx context.Context, repository int, name, to string) error {
-	in, err := b.readInfo(ctx, repoOption(repository))
-	if err != nil || len(in.Archive) == 0 {
+	info, err := b.readInfo(ctx, repoOption(repository))
+	if err != nil || len(info.Archive) == 0 {
 		return cmp.Or(err, errNotArchived)
 	}
-	return b.History(ctx, repository, in.Archive[len(in.Archive)-1].ID, name, to)
+	return b.History(ctx, repository, info.Archive[len(info.Archive)-1].ID, name, to)
 }
 
-// History implements tool.
+// History implements tool by copying a timeline history file to the path to.
 func (b *backrest) History(ctx context.Context, repository int, archive, name, to string) error {
 	text, err := b.readArchive(ctx, repository, callTimeout, archive+"/"+name, "--ignore-missing", "repo-get")
 	if err != nil {
@@ -193,11 +194,11 @@ func (b *backrest) History(ctx context.Context, repository int, archive, name, t
 	return b.owner.ReplaceUnsynced(to, text)
 }
 
-const annotation = "xpd"
+const annotation = "xpd" // the key of the backup annotation that stores the cluster configuration (pgcluster.Heritage)
 
 // Backup implements tool. After the backup, pgBackRest deletes expired backups.
 func (b *backrest) Backup(ctx context.Context, o backupOptions) error {
-	heritage, err := json.Marshal(o.heritage)
+	configJSON, err := json.Marshal(o.clusterConfig)
 	if err != nil {
 		return err
 	}
@@ -209,7 +210,7 @@ func (b *backrest) Backup(ctx context.Context, o backupOptions) error {
 	// A node that hung in an earlier backup may still write to that backup's directory, so it must not be resumed.
 	c.args = []string{
 		repoOption(o.repository), kind, "--no-resume", "--log-level-console=detail",
-		"--annotation=" + annotation + "=" + base64.RawURLEncoding.EncodeToString(heritage), "backup",
+		"--annotation=" + annotation + "=" + base64.RawURLEncoding.EncodeToString(configJSON), "backup",
 	}
 	if o.primary != nil {
 		script, end, err := o.primary.serve(ctx, b.dir, b.owner)
@@ -276,68 +277,69 @@ type backupInfo struct {
 }
 
 func (b *backrest) readInfo(ctx context.Context, args ...string) (repoInfo, error) {
-	const ok, noPath, noBackup, noData = 0, 1, 2, 3
+	const ok, noPath, noBackup, noData = 0, 1, 2, 3 // pgBackRest's status codes of a stanza
 	out, err := b.query(ctx, append(args, "--output=json", "--log-level-console=error", "info")...)
 	if err != nil {
 		return repoInfo{}, err
 	}
 	out = strings.Map(func(r rune) rune { return max(r, ' ') }, out) // with a wrong passphrase, the output quotes garbage that contains control characters
-	var all []repoInfo
-	if err := json.Unmarshal([]byte(out), &all); err != nil || len(all) != 1 || len(all[0].Repo) == 0 {
-		return repoInfo{}, fmt.Errorf("pgBackRest's list is not understood: %s", summarize(out))
+	var stanzas []repoInfo
+	if err := json.Unmarshal([]byte(out), &stanzas); err != nil || len(stanzas) != 1 || len(stanzas[0].Repo) == 0 {
+		return repoInfo{}, fmt.Errorf("cannot parse the output of pgbackrest info: %s", summarize(out))
 	}
-	switch why := all[0].Repo[0].Status.Message; all[0].Status.Code {
+	switch reason := stanzas[0].Repo[0].Status.Message; stanzas[0].Status.Code {
 	case ok, noBackup:
-		return all[0], nil
+		return stanzas[0], nil
 	case noPath, noData:
 		return repoInfo{}, errEmpty
 	default:
-		if strings.Contains(why, "certificate") {
-			return repoInfo{}, fmt.Errorf("%s; --repository-ca names who has signed it", summarize(why))
+		if strings.Contains(reason, "certificate") {
+			return repoInfo{}, fmt.Errorf("%s; pass the certificate authority of the endpoint with --repository-ca", summarize(reason))
 		}
-		if strings.Contains(why, "CryptoError") || strings.Contains(why, "FormatError") {
-			return repoInfo{}, fmt.Errorf("it cannot be read: it was made with another %s, or one of both is not encrypted", pgcluster.Passphrase)
+		if strings.Contains(reason, "CryptoError") || strings.Contains(reason, "FormatError") {
+			return repoInfo{}, fmt.Errorf("cannot read the repository: it was created with a different %s or a different encryption setting", pgcluster.Passphrase)
 		}
-		return repoInfo{}, errors.New(summarize(why))
+		return repoInfo{}, errors.New(summarize(reason))
 	}
 }
 
 // List implements tool.
 func (b *backrest) List(ctx context.Context, repository int) (contents, error) {
-	in, err := b.readInfo(ctx, repoOption(repository))
+	info, err := b.readInfo(ctx, repoOption(repository))
 	if err != nil {
 		return contents{}, err
 	}
 	var out contents
-	majors, all := map[int]int{}, map[int]*series{}
-	for _, db := range in.DB {
+	majors, byID := map[int]int{}, map[int]*series{}
+	for _, db := range info.DB {
 		out.system = strconv.FormatUint(db.System, 10)
 		majors[db.ID], _ = strconv.Atoi(db.Version) // the major version is an integer since PostgreSQL 10
-		all[db.ID] = &series{archive: fmt.Sprintf("%s-%d", db.Version, db.ID), starts: map[string]pgcluster.LSN{}}
-		for _, a := range in.Archive {
-			if a.ID == all[db.ID].archive {
-				all[db.ID].lastWAL = a.Max
+		byID[db.ID] = &series{archive: fmt.Sprintf("%s-%d", db.Version, db.ID), starts: map[string]pgcluster.LSN{}}
+		for _, a := range info.Archive {
+			if a.ID == byID[db.ID].archive {
+				byID[db.ID].lastWAL = a.Max
 			}
 		}
-		out.series = append(out.series, all[db.ID])
+		out.series = append(out.series, byID[db.ID])
 	}
-	for _, l := range in.Backup {
-		timeline, err := wal.ParseTimeline(l.Archive.Stop[:min(8, len(l.Archive.Stop))], 16)
-		of := all[l.Database.ID]
-		if err != nil || of == nil {
+	for _, entry := range info.Backup {
+		timeline, err := wal.ParseTimeline(entry.Archive.Stop[:min(8, len(entry.Archive.Stop))], 16)
+		backupSeries := byID[entry.Database.ID]
+		if err != nil || backupSeries == nil {
 			continue // a manual offline backup
 		}
 		kind := pgcluster.JobIncremental
-		if l.Type == "full" {
+		if entry.Type == "full" {
 			kind = pgcluster.JobFull
 		}
 		out.backups = append(out.backups, pgcluster.Backup{
-			Name: l.Label, Kind: kind, Repository: repository, Major: majors[l.Database.ID], Damaged: l.Error,
-			Began: time.Unix(l.Timestamp.Start, 0).UTC(), Ended: time.Unix(l.Timestamp.Stop+1, 0).UTC(), // pgBackRest truncates to whole seconds
-			End: pgcluster.Position{Timeline: timeline, LSN: l.LSN.Stop}, Bytes: l.Info.Size, Stored: l.Info.Repository.Delta,
+			Name: entry.Label, Kind: kind, Repository: repository, Major: majors[entry.Database.ID], Damaged: entry.Error,
+			Began: time.Unix(entry.Timestamp.Start, 0).UTC(), Ended: time.Unix(entry.Timestamp.Stop+1, 0).UTC(), // pgBackRest truncates to whole seconds
+			End: pgcluster.Position{Timeline: timeline, LSN: entry.LSN.Stop}, Bytes: entry.Info.Size, Stored: entry.Info.Repository.Delta,
 		})
-		of.backups = append(of.backups, out.backups[len(out.backups)-1])
-		of.starts[l.Label], of.segmentSize = l.LSN.Start, cmp.Or(of.segmentSize, inferSegmentSize(l.Archive.Start, l.LSN.Start))
+		backupSeries.backups = append(backupSeries.backups, out.backups[len(out.backups)-1])
+		backupSeries.starts[entry.Label] = entry.LSN.Start
+		backupSeries.segmentSize = cmp.Or(backupSeries.segmentSize, inferSegmentSize(entry.Archive.Start, entry.LSN.Start))
 	}
 	return out, nil
 }
@@ -348,14 +350,14 @@ func (b *backrest) Restore(ctx context.Context, o restoreOptions) (restoreResult
 	// PostgreSQL treats every exit code below 126 as the end of the WAL, even after a network failure. The command
 	// therefore exits with 200 unless the file is really missing.
 	out := restoreResult{restoreCommand: escapePercent(b.shellPrefix()+" "+from+" "+shellQuote("--pg1-path="+o.data)) + " archive-get %f %p || exit $(($? == 1 ? 1 : 200))"}
-	in, err := b.readInfo(ctx, from, set)
+	info, err := b.readInfo(ctx, from, set)
 	if err != nil {
 		return out, err
 	}
-	for _, l := range in.Backup {
-		if text, err := base64.RawURLEncoding.DecodeString(l.Annotation[annotation]); err == nil && len(text) > 0 && l.Label == o.backup.Name {
-			if err := json.Unmarshal(text, &out.heritage); err != nil {
-				return out, fmt.Errorf("read the cluster's settings in backup %s: %w", l.Label, err)
+	for _, entry := range info.Backup {
+		if text, err := base64.RawURLEncoding.DecodeString(entry.Annotation[annotation]); err == nil && len(text) > 0 && entry.Label == o.backup.Name {
+			if err := json.Unmarshal(text, &out.clusterConfig); err != nil {
+				return out, fmt.Errorf("read the cluster configuration that is stored with backup %s: %w", entry.Label, err)
 			}
 		}
 	}
@@ -377,13 +379,13 @@ func (b *backrest) Restore(ctx context.Context, o restoreOptions) (restoreResult
 
 var recoverySetting = regexp.MustCompile(`^(# Recovery settings generated by |(restore_command|recovery_target_timeline) *=)`)
 
-// removeRecoverySettings removes what pgBackRest has added to postgresql.auto.conf. xpd passes its
+// removeRecoverySettings removes the settings that pgBackRest has added to postgresql.auto.conf. xpd passes its
 // own recovery settings as arguments, and a standby must not have a restore_command.
 func (b *backrest) removeRecoverySettings(data string) error {
 	path := filepath.Join(data, "postgresql.auto.conf")
 	content, err := b.owner.ReadFile(path)
 	if err != nil {
-		return fmt.Errorf("read the restored settings: %w", err)
+		return fmt.Errorf("read the restored postgresql.auto.conf: %w", err)
 	}
 	lines := slices.DeleteFunc(strings.Split(string(content), "\n"), recoverySetting.MatchString)
 	return b.owner.Replace(path, []byte(strings.TrimSpace(strings.Join(lines, "\n"))+"\n"))

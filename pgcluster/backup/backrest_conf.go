@@ -23,17 +23,17 @@ const stanza = "xpd"
 // toolConfig holds the inputs for pgBackRest's configuration files.
 type toolConfig struct {
 	plan  pgcluster.BackupPlan
-	keys  credentials.File
-	dir   string // the directory for pgBackRest's files
+	creds credentials.File // the passphrase and the S3 credentials
+	dir   string           // the directory for pgBackRest's files
 	owner userfs.Owner
 
 	// The following fields describe the local server, if there is one.
-	data, sockets string
+	data, sockets string // the data directory and the socket directory
 	port          int
 	version       pgcluster.Version
 }
 
-var errNoTool = errors.New("pgBackRest is not installed: apt-get install pgbackrest")
+var errNoTool = errors.New("pgBackRest is not installed: run apt-get install pgbackrest")
 
 // findTool returns the path and the version of pgBackRest.
 func findTool(ctx context.Context) (path, version string, err error) {
@@ -42,14 +42,14 @@ func findTool(ctx context.Context) (path, version string, err error) {
 	}
 	out, err := exec.CommandContext(ctx, path, "version").Output()
 	if err != nil {
-		return "", "", fmt.Errorf("pgbackrest version: %w", err)
+		return "", "", fmt.Errorf("run pgbackrest version: %w", err)
 	}
 	return path, strings.TrimSpace(strings.TrimPrefix(string(out), "pgBackRest")), nil
 }
 
 // open writes the configuration files that have changed, and returns a pgBackRest that uses them.
 func (s toolConfig) open(program, version string) (*backrest, error) {
-	secrets, err := s.keys.Get(s.plan.Keys()...)
+	secrets, err := s.creds.Get(s.plan.Keys()...)
 	if err != nil {
 		return nil, err
 	}
@@ -80,6 +80,7 @@ func (s toolConfig) writeConfig(secrets map[string]string, version string) error
 
 func caFile(repository int) string { return fmt.Sprintf("ca-%d.crt", repository) }
 
+// render returns the content of pgbackrest.conf. The map secrets holds credentials by name, and version is pgBackRest's.
 func (s toolConfig) render(secrets map[string]string, version string) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -101,7 +102,7 @@ func (s toolConfig) render(secrets map[string]string, version string) string {
 			repo("cipher-pass", secrets[pgcluster.Passphrase])
 		}
 		if r.Bucket != "" {
-			bucketOptions(repo, r, secrets, filepath.Join(s.dir, caFile(i+1)))
+			setBucketOptions(repo, r, secrets, filepath.Join(s.dir, caFile(i+1)))
 		}
 	}
 	line("[global:backup]\nprocess-max=%d\n[global:restore]\nprocess-max=%d", half, half)
@@ -112,7 +113,8 @@ func (s toolConfig) render(secrets map[string]string, version string) string {
 	return b.String()
 }
 
-func bucketOptions(repo func(option string, value any), r pgcluster.Repository, secrets map[string]string, ca string) {
+// setBucketOptions passes the options of an S3 repository to the function repo. The argument caPath is the file that contains r.CA.
+func setBucketOptions(repo func(option string, value any), r pgcluster.Repository, secrets map[string]string, caPath string) {
 	host, port, _ := strings.Cut(cmp.Or(r.Endpoint, "s3."+r.Region+".amazonaws.com"), ":")
 	repo("type", "s3")
 	repo("s3-bucket", r.Bucket)
@@ -129,7 +131,7 @@ func bucketOptions(repo func(option string, value any), r pgcluster.Repository, 
 		repo("s3-uri-style", "path")
 	}
 	if r.CA != "" {
-		repo("storage-ca-file", ca)
+		repo("storage-ca-file", caPath)
 	}
 }
 

@@ -23,7 +23,7 @@ const (
 	killTimeout     = 2 * time.Second  // for a killed process to exit
 )
 
-var errTimeout = errors.New("the repository did not respond in time: check its server, or its mount on this host")
+var errTimeout = errors.New("the backup repository did not respond in time: check the repository's server, or its mount on this host")
 
 // call is one run of pgBackRest.
 type call struct {
@@ -88,6 +88,8 @@ func (b *backrest) run(ctx context.Context, c call) ([]byte, error) {
 
 var progressLine = regexp.MustCompile(` file .* \(.*, (\d+)(?:\.\d+)?%\)`)
 
+// collectOutput runs cmd and returns its standard output. If progress is not nil, collectOutput calls onLine for each
+// line, passes the percentages to progress, and omits progress and detail lines from the result.
 func collectOutput(cmd *exec.Cmd, progress func(percent string), onLine func()) ([]byte, error) {
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
@@ -96,7 +98,7 @@ func collectOutput(cmd *exec.Cmd, progress func(percent string), onLine func()) 
 	var stdout, stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	var readErr error
-	err = runTied(cmd, func() {
+	err = runUntilParentExits(cmd, func() {
 		if progress == nil {
 			_, readErr = stdout.ReadFrom(pipe)
 			return
@@ -113,7 +115,7 @@ func collectOutput(cmd *exec.Cmd, progress func(percent string), onLine func()) 
 		}
 	})
 	if err != nil && strings.Contains(stderr.String(), "ERROR: ") {
-		return nil, &toolError{err, stderr.String()} // The output may be part of a file.
+		return nil, &toolError{err, stderr.String()} // Standard output is omitted, because it may contain part of a file.
 	}
 	if err != nil {
 		return nil, &toolError{err, stdout.String() + stderr.String()}

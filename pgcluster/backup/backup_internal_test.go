@@ -88,7 +88,7 @@ func TestKit(t *testing.T) {
 		}
 		got, keys, err := ReadKit(path)
 		if whole := len(content) == len(kit); !whole {
-			if err == nil || !strings.Contains(err.Error(), "is not a kit") {
+			if err == nil || !strings.Contains(err.Error(), "is not a recovery bundle") {
 				t.Errorf("of %d bytes: %v", len(content), err)
 			}
 			continue

@@ -50,20 +50,20 @@ func (r *Runner) whileJobRuns(ctx context.Context, id uint64) (_ context.Context
 		defer close(ended)
 		defer cancel()
 		_ = poll.Until(ctx, tick, func(context.Context) (bool, error) { // fails only when ctx ends
-			now := r.Goal().Job
-			return now == nil || now.ID != id, nil
+			job := r.Goal().Job
+			return job == nil || job.ID != id, nil
 		})
 	}()
 	return ctx, func() { cancel(); <-ended }
 }
 
-// removeUnusedCopies deletes the restored copies that the cluster no longer needs.
+// removeUnusedCopies deletes the data directories that restore jobs and restore tests have left next to the live data.
 func (r *Runner) removeUnusedCopies(g Goal) {
 	if g.Primary == "" || g.Job != nil {
 		return // the goal may be stale, because Raft may still be replaying its log
 	}
-	left, _ := r.owner.Glob(r.Beside(pgcluster.RestoredCopy(0) + "*")) // after an error, the next call retries
-	for _, dir := range slices.DeleteFunc(left, func(dir string) bool { return dir == r.Beside(pgcluster.RestoredCopy(g.Wanted)) }) {
+	copies, _ := r.owner.Glob(r.Beside(pgcluster.RestoredCopy(0) + "*")) // after an error, the next call retries
+	for _, dir := range slices.DeleteFunc(copies, func(dir string) bool { return dir == r.Beside(pgcluster.RestoredCopy(g.Wanted)) }) {
 		if r.Report().Running() {
 			_ = r.owner.RemoveAll(dir)
 		}
@@ -109,11 +109,11 @@ func (r *Runner) runJob(ctx context.Context, s source, g Goal) (pgcluster.JobRes
 	case pgcluster.JobRestore:
 		return r.restore(ctx, s, g)
 	}
-	return pgcluster.JobResult{}, fmt.Errorf("this xpd knows no job %q", g.Job.Kind)
+	return pgcluster.JobResult{}, fmt.Errorf("this xpd release does not support backup jobs of kind %q", g.Job.Kind)
 }
 
 func (r *Runner) backUp(ctx context.Context, s source, g Goal) (pgcluster.JobResult, error) {
-	o := backupOptions{repository: s.repository, full: g.Job.Kind == pgcluster.JobFull, heritage: g.Heritage, progress: s.progress}
+	o := backupOptions{repository: s.repository, full: g.Job.Kind == pgcluster.JobFull, clusterConfig: g.Heritage, progress: s.progress}
 	if g.Primary != r.Node {
 		o.primary = &remotePrimary{id: g.Primary, data: g.PrimaryData, remote: r.Remote, log: r.Logger}
 	}
@@ -139,18 +139,19 @@ func (r *Runner) backUp(ctx context.Context, s source, g Goal) (pgcluster.JobRes
 	}
 	c, err := s.tool.List(ctx, s.repository)
 	if err != nil || len(c.backups) == 0 {
-		return pgcluster.JobResult{}, errors.Join(errors.New("the backup is not listed"), err)
+		return pgcluster.JobResult{}, errors.Join(errors.New("the backup finished, but was not found in the repository's list of backups"), err)
 	}
 	b := c.backups[len(c.backups)-1]
 	result := pgcluster.JobResult{Backup: b.Name, Bytes: b.Bytes, Oldest: c.backups[0].Ended}
 	if b.Damaged {
-		return result, fmt.Errorf("backup %s has pages with wrong checksums, so the data of %s are damaged: pgctl reclone %[2]s, then pgctl backup now --full", b.Name, r.Node)
+		return result, fmt.Errorf("backup %s has pages with invalid checksums, so the data on node %s is corrupt: "+
+			"run pgctl reclone %[2]s, then pgctl backup now --full", b.Name, r.Node)
 	}
 	return result, nil
 }
 
-func (r *Runner) newServer(data string, w restorePlan, from restoreResult, p progress) server {
-	return server{owner: r.owner, binDir: r.BinDir(), data: data, dir: filepath.Join(r.Folder, "cpy"), settings: recoverySettings(w, from), progress: p}
+func (r *Runner) newServer(data string, plan restorePlan, restored restoreResult, p progress) server {
+	return server{owner: r.owner, binDir: r.BinDir(), data: data, dir: filepath.Join(r.Folder, "cpy"), settings: recoverySettings(plan, restored), progress: p}
 }
 
 // clearRestoredCopy removes the directory of a restore job, but only while the node's PostgreSQL runs.
@@ -171,35 +172,35 @@ func (r *Runner) restore(ctx context.Context, s source, g Goal) (pgcluster.JobRe
 		target.Timeline = g.Lineage.Current()
 	}
 	_ = r.flushWAL(ctx, s, g.Primary) // if this failure makes the target unreachable, the restore reports that
-	w, err := s.planRestore(ctx, target, g.Gaps)
+	plan, err := s.planRestore(ctx, target, g.Gaps)
 	if err != nil {
 		return result, err
 	}
-	if w.endsEarly() != "" {
-		return result, fmt.Errorf("%s. To restore the cluster to that time, use --at", w.endsEarly())
+	if plan.missingWALWarning() != "" {
+		return result, fmt.Errorf("%s. To restore the cluster to that time, use --at", plan.missingWALWarning())
 	}
 	data := r.Beside(pgcluster.RestoredCopy(g.Job.ID))
 	if err := r.clearRestoredCopy(data); err != nil {
 		return result, err
 	}
-	spaces := filepath.Join(data, "pgsql_tmp.tablespaces") // so that no live tablespace is overwritten
-	from, err := s.restore(ctx, w, data, spaces)
+	tablespaceDir := filepath.Join(data, "pgsql_tmp.tablespaces") // restored tablespaces go here, so that no live tablespace is overwritten
+	restored, err := s.restore(ctx, plan, data, tablespaceDir)
 	if err != nil {
 		return result, err
 	}
 	if len(listTablespaces(r.owner, data))+len(listTablespaces(r.owner, r.Data)) > 0 {
-		return result, errors.New("data with tablespaces are not restored in place: restore them on empty hosts, by xpd restore")
+		return result, errors.New("a cluster or a backup with tablespaces cannot be restored in place: restore on empty hosts with xpd restore")
 	}
-	srv := r.newServer(data, w, from, s.progress)
+	srv := r.newServer(data, plan, restored, s.progress)
 	srv.settings["archive_mode"] = "on" // keeps the WAL that the copy writes for the cluster's archiver
 	err = srv.recoverAndRun(ctx, func(ctx context.Context) error {
 		result.Warning = srv.invalidDatabasesWarning(ctx)
-		return errorFromText(srv.incompleteWarning(w))
+		return errorFromText(srv.incompleteWarning(plan))
 	})
 	if err != nil {
 		return result, err
 	}
-	result.Backup, result.Bytes = w.backup.Name, w.backup.Bytes
+	result.Backup, result.Bytes = plan.backup.Name, plan.backup.Bytes
 	control, err := wal.ReadControl(ctx, r.owner, r.BinDir(), data)
 	if err == nil {
 		result.Lineage, err = wal.In(data, r.owner).Lineage(control.Newest())
@@ -207,30 +208,30 @@ func (r *Runner) restore(ctx context.Context, s source, g Goal) (pgcluster.JobRe
 	return result, err
 }
 
-// Clone restores a backup into data for a new standby, and replays the first repository's WAL of lineage l up to the
-// last segment. The standby streams the rest, because a standby with a restore_command could not pledge to stop
-// receiving WAL.
+// Clone restores a backup into the directory data for a new standby, and replays the first repository's WAL along the
+// timeline history l, up to the last segment. The standby streams the rest, because a standby with a restore_command
+// could not promise to stop receiving WAL during a failover. Clone returns [errors.ErrUnsupported] if backups are disabled.
 func (r *Runner) Clone(ctx context.Context, data string, l pgcluster.Lineage, p func(step string)) error {
 	if r.Goal().Plan == nil {
 		return errors.ErrUnsupported
 	}
-	opening, cancel := context.WithTimeout(ctx, 5*time.Second) // a new node has only just received the plan
+	waitCtx, cancel := context.WithTimeout(ctx, 5*time.Second) // a new node has only just received the plan
 	defer cancel()
-	_ = poll.Until(opening, tick, func(context.Context) (bool, error) { return r.currentTool() != nil || r.Status().Problem != "", nil })
+	_ = poll.Until(waitCtx, tick, func(context.Context) (bool, error) { return r.currentTool() != nil || r.Status().Problem != "", nil })
 	s, err := r.source(r.currentTool(), 1, "clone", p)
 	if err != nil {
 		return err
 	}
-	w, err := s.planRestore(ctx, pgcluster.RestoreTarget{Timeline: l.Current()}, nil)
-	if err := cmp.Or(err, errorFromText(w.endsEarly())); err != nil {
+	plan, err := s.planRestore(ctx, pgcluster.RestoreTarget{Timeline: l.Current()}, nil)
+	if err := cmp.Or(err, errorFromText(plan.missingWALWarning())); err != nil {
 		return err
 	}
-	from, err := s.restore(ctx, w, data, filepath.Join(data, "pgsql_tmp.tablespaces"))
+	restored, err := s.restore(ctx, plan, data, filepath.Join(data, "pgsql_tmp.tablespaces"))
 	if err != nil {
 		return err
 	}
 	if len(listTablespaces(r.owner, data)) > 0 {
-		return errors.New("the backup has tablespaces")
+		return errors.New("cannot clone a standby from a backup that has tablespaces")
 	}
 	control, err := wal.ControlData(ctx, r.owner, r.BinDir(), data)
 	if err != nil {
@@ -238,12 +239,12 @@ func (r *Runner) Clone(ctx context.Context, data string, l pgcluster.Lineage, p 
 	}
 	var size uint64
 	_, _ = fmt.Sscan(control["Bytes per WAL segment"], &size) // after an error, size is 0, which is checked below
-	last, ok := wal.ParseSegment(w.lastWAL, max(size, 1))
+	last, ok := wal.ParseSegment(plan.lastWAL, max(size, 1))
 	if !ok || size == 0 || last.Timeline != l.Current() { // recovery could follow an older timeline past the switch point
-		return fmt.Errorf("the repository has no WAL of timeline %d yet", l.Current())
+		return fmt.Errorf("the backup repository has no WAL of timeline %d yet", l.Current())
 	}
-	w.target.Before = max(last.End()-pgcluster.LSN(size), w.backup.End.LSN)
-	srv := r.newServer(data, w, from, p)
+	plan.target.Before = max(last.End()-pgcluster.LSN(size), plan.backup.End.LSN)
+	srv := r.newServer(data, plan, restored, p)
 	srv.settings["recovery_target_action"] = "shutdown"
 	if err := srv.recoverAndRun(ctx, nil); err != nil {
 		return err

@@ -16,9 +16,9 @@ import (
 // previewSearchTime is how long one preview searches for a restore point.
 const previewSearchTime = 10 * time.Second
 
-// Preview reports which backup a restore to t would use, and which data it would discard. It first makes the primary
-// archive its latest WAL, if a primary is open. If the result's target has Searched set, the caller must repeat the
-// call with that target.
+// Preview reports which backup a restore to t would use, and which data the restore would discard. It first makes the
+// primary archive its latest WAL, if a primary accepts clients. If the result's target has Searched set, the search for
+// a named restore point ran out of time, and the caller must repeat the call with that target to continue.
 func (r *Runner) Preview(ctx context.Context, repository int, t pgcluster.RestoreTarget) (pgcluster.RestorePreview, error) {
 	g := r.Goal()
 	out := pgcluster.RestorePreview{Primary: g.Primary, Target: t.On(g.Abandoned)}
@@ -27,34 +27,36 @@ func (r *Runner) Preview(ctx context.Context, repository int, t pgcluster.Restor
 		return out, err
 	}
 	if t.At.After(time.Now()) {
-		return out, fmt.Errorf("%s is in the future: it is %s", t, pgcluster.Moment(time.Now().Truncate(time.Second)))
+		return out, fmt.Errorf("the restore target %s is in the future: the current time is %s", t, pgcluster.Moment(time.Now().Truncate(time.Second)))
 	}
-	flushing, cancel := context.WithTimeout(ctx, 10*time.Second)
+	flushCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	if t.Searched == 0 {
-		out.Warning = errorText(r.flushWAL(flushing, s, g.Primary))
+		out.Warning = errorText(r.flushWAL(flushCtx, s, g.Primary))
 	}
 	s.anyVersion, s.searchDeadline = true, time.Now().Add(previewSearchTime)
-	w, err := s.planRestore(ctx, out.Target, g.Gaps)
+	plan, err := s.planRestore(ctx, out.Target, g.Gaps)
 	if errors.Is(err, errSearchPaused) {
-		out.Target = w.target
+		out.Target = plan.target
 		return out, nil
 	}
 	if err != nil {
 		return out, err
 	}
-	out.Target, out.Backup = w.target, w.backup
-	out.Warning = cmp.Or(w.endsEarly(), out.Warning)
-	if w.versionErr != nil {
-		out.Warning = w.versionErr.Error()
+	out.Target, out.Backup = plan.target, plan.backup
+	out.Warning = cmp.Or(plan.missingWALWarning(), out.Warning)
+	if plan.versionErr != nil {
+		out.Warning = plan.versionErr.Error()
 	}
 	err = r.withNode(ctx, r.Node, func(conn *pgx.Conn) error { return r.collectLaterData(ctx, conn, &out) })
 	if err != nil && out.Warning == "" {
-		out.Warning = "what has happened since is not known: " + errorText(err)
+		out.Warning = "cannot determine which data the restore would discard: " + errorText(err)
 	}
 	return out, nil
 }
 
+// collectLaterData adds the current databases and tablespaces to out. If the target is a time, it also counts the rows
+// of each table that are newer than the target.
 func (r *Runner) collectLaterData(ctx context.Context, conn *pgx.Conn, out *pgcluster.RestorePreview) error {
 	err := conn.QueryRow(ctx, `SELECT (SELECT array_agg(datname::text ORDER BY datname) FROM pg_database WHERE NOT datistemplate),
 		(SELECT jsonb_object_agg(oid::text, pg_tablespace_location(oid)) FROM pg_tablespace WHERE pg_tablespace_location(oid) <> '')`).

@@ -20,16 +20,16 @@ func command(ctx context.Context, owner userfs.Owner, dir, program string, args 
 	return cmd
 }
 
-// runTied runs cmd so that it terminates when this process exits, even after kill -9. It calls meanwhile after the
-// start, and then waits for cmd.
-func runTied(cmd *exec.Cmd, meanwhile func()) error {
+// runUntilParentExits runs cmd so that cmd terminates when this process exits, even after kill -9. It calls afterStart once cmd
+// has started, and then waits for cmd.
+func runUntilParentExits(cmd *exec.Cmd, afterStart func()) error {
 	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
 	defer runtime.UnlockOSThread()
 	cmd.SysProcAttr.Pdeathsig = endSignal
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	meanwhile()
+	afterStart()
 	return cmd.Wait()
 }
 

@@ -19,7 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// Remote calls [Runner.Answer] on another node. It returns when that call ends or in is closed.
+// Remote calls [Runner.Answer] on another node, to run pgBackRest's remote process there. It returns when that call ends or in is closed.
 type Remote func(ctx context.Context, node pgcluster.NodeID, process, run string, in io.Reader, out io.Writer) error
 
 // remotePrimary connects pgBackRest on a standby to the primary, where pgBackRest starts and stops the backup and
@@ -27,11 +27,13 @@ type Remote func(ctx context.Context, node pgcluster.NodeID, process, run string
 // which passes its input and output to xpd through named pipes.
 type remotePrimary struct {
 	id     pgcluster.NodeID
-	data   string
+	data   string // the primary's data directory
 	remote Remote
 	log    *slog.Logger
 }
 
+// sshScript replaces ssh. It announces its PID and the remote command on the named pipe "calls", and then connects its
+// input and output to the pipes PID.in and PID.out.
 const sshScript = `#!/bin/sh
 for command; do :; done
 cd %s && mkfifo $$.in $$.out || exit
@@ -45,36 +47,36 @@ var (
 	validCallIDs = regexp.MustCompile(`^\d{1,4} [0-9a-f-]{1,40}$`)
 )
 
-// serve creates the ssh replacement script, returns its path, and serves its calls until end is called.
-func (p *remotePrimary) serve(ctx context.Context, in string, owner userfs.Owner) (script string, end func(), err error) {
-	dir := filepath.Join(in, "pipes")
+// serve creates the ssh replacement script below parentDir, returns the script's path, and serves its calls until stop is called.
+func (p *remotePrimary) serve(ctx context.Context, parentDir string, owner userfs.Owner) (script string, stop func(), err error) {
+	dir := filepath.Join(parentDir, "pipes")
 	script, pipe := filepath.Join(dir, "ssh"), filepath.Join(dir, "calls")
 	err = errors.Join(owner.RemoveAll(dir), owner.Mkdir(dir), owner.Create(script, fmt.Appendf(nil, sshScript, shellQuote(dir))),
 		owner.Chmod(script, 0o700), command(ctx, owner, dir, "mkfifo", pipe).Run())
 	if err != nil {
-		return "", nil, fmt.Errorf("make the way to the primary: %w", err)
+		return "", nil, fmt.Errorf("create the pipes that connect pgBackRest to the primary: %w", err)
 	}
 	calls, err := owner.OpenFile(pipe, os.O_RDWR, 0) // opened read-write, so that there is no EOF after the first caller
 	if err != nil {
-		return "", nil, fmt.Errorf("make the way to the primary: %w", err)
+		return "", nil, fmt.Errorf("create the pipes that connect pgBackRest to the primary: %w", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	var all sync.WaitGroup
-	all.Go(func() {
+	var workers sync.WaitGroup
+	workers.Go(func() {
 		for lines := bufio.NewScanner(calls); lines.Scan(); {
 			m := callLine.FindStringSubmatch(lines.Text())
 			if m == nil {
-				p.log.ErrorContext(ctx, "pgBackRest's call of the primary is not understood")
+				p.log.ErrorContext(ctx, "cannot parse the remote command that pgBackRest wants to run on the primary")
 				continue
 			}
-			all.Go(func() {
+			workers.Go(func() {
 				if err := p.connect(ctx, filepath.Join(dir, m[1]), owner, m[3], m[2]); err != nil && ctx.Err() == nil {
-					p.log.WarnContext(ctx, "pgBackRest lost the primary", "primary", p.id, "error", err)
+					p.log.WarnContext(ctx, "pgBackRest lost its connection to the primary", "primary", p.id, "error", err)
 				}
 			})
 		}
 	})
-	return script, func() { cancel(); _ = calls.Close(); all.Wait() }, nil
+	return script, func() { cancel(); _ = calls.Close(); workers.Wait() }, nil
 }
 
 // connect connects the named pipes of one call to the primary.
@@ -115,7 +117,7 @@ func (r *Runner) awaitBackupJob(ctx context.Context) (uint64, error) {
 		return job != nil && job.Kind.BacksUp(), nil
 	})
 	if err != nil {
-		return 0, errors.New("a standby asked for the primary's files, but no backup is running")
+		return 0, errors.New("a standby requested the primary's files for a backup, but no backup is running")
 	}
 	return job.ID, nil
 }
@@ -128,7 +130,7 @@ func (r *Runner) Answer(ctx context.Context, process, run string, in io.Reader, 
 		return errNoRepository
 	}
 	if !validCallIDs.MatchString(process + " " + run) {
-		return errors.New("want the numbers of a process and a run of pgBackRest")
+		return errors.New("invalid request for pgBackRest's remote process: expected a process number and a run ID")
 	}
 	job, err := r.awaitBackupJob(ctx)
 	if err != nil {
@@ -146,7 +148,7 @@ func (r *Runner) Answer(ctx context.Context, process, run string, in io.Reader, 
 	if err != nil {
 		return err
 	}
-	err = runTied(cmd, func() {
+	err = runUntilParentExits(cmd, func() {
 		go func() { // exits when the request ends, which may be after the process has exited
 			_, _ = io.Copy(stdin, in)
 			_ = stdin.Close()

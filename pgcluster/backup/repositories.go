@@ -11,14 +11,14 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// repositoryState is what a node knows about one repository of the plan.
+// repositoryState is a node's view of one repository of the backup plan.
 type repositoryState struct {
 	pgcluster.RepositoryReport
 
-	problem      string            // why the node cannot use the repository
-	system       string            // the system identifier of the cluster that the repository belongs to
-	verified     pgcluster.Catalog // the result of the last check of the WAL archive
-	verifyWanted bool
+	problem         string            // why the node cannot use the repository
+	system          string            // the system identifier of the cluster that the repository belongs to
+	verified        pgcluster.Catalog // the result of the last check of the WAL archive
+	verifyRequested bool              // List has requested a background check of the WAL archive
 }
 
 const (
@@ -33,7 +33,7 @@ func (r *Runner) Status() pgcluster.BackupReport {
 	out := r.report
 	out.System = r.repositories[0].system
 	for i, state := range r.repositories {
-		if state.Place == "" {
+		if state.Place == "" { // Place is the repository's location, and is empty if the plan has no repository at this index.
 			continue
 		}
 		out.Repositories[i] = state.RepositoryReport
@@ -50,37 +50,37 @@ func (r *Runner) Status() pgcluster.BackupReport {
 }
 
 // updateRepository changes the state of a repository, unless the plan no longer has the repository.
-func (r *Runner) updateRepository(where pgcluster.Repository, change func(*repositoryState)) {
+func (r *Runner) updateRepository(repo pgcluster.Repository, change func(*repositoryState)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range r.repositories {
-		if r.repositories[i].Place == where.Place() {
+		if r.repositories[i].Place == repo.Place() {
 			change(&r.repositories[i])
 		}
 	}
 }
 
-func (r *Runner) repositoryState(where pgcluster.Repository) (state repositoryState) {
-	r.updateRepository(where, func(s *repositoryState) { state = *s })
+func (r *Runner) repositoryState(repo pgcluster.Repository) (state repositoryState) {
+	r.updateRepository(repo, func(s *repositoryState) { state = *s })
 	return state
 }
 
-// verifyRepository checks the WAL archive for the backups that were listed after started, and reports the result to the cluster.
+// verifyRepository checks the WAL archive for the backups in c, which were listed at started. It adds the result to the node's report.
 func (r *Runner) verifyRepository(ctx context.Context, s source, c contents, started time.Time) (pgcluster.Catalog, error) {
 	verified, err := s.verifyArchive(ctx, c, r.Goal().Abandoned)
 	if err != nil {
 		return nil, err
 	}
-	r.updateRepository(s.where, func(state *repositoryState) {
+	r.updateRepository(s.repo, func(state *repositoryState) {
 		if started.After(state.Check.At) {
-			state.verified, state.Check = verified, verified.SummarizeCheck(s.where, started.UTC())
+			state.verified, state.Check = verified, verified.SummarizeCheck(s.repo, started.UTC())
 		}
 	})
 	return verified, nil
 }
 
-// List returns the backups in a repository, each with the WAL that it lacks. If the WAL archive is
-// too large to check at once, List uses a recent check, and starts another one in the background.
+// List returns the backups in a repository, each with the first WAL file that is missing after its start. If the WAL
+// archive is too large to check quickly, List uses a recent check, and starts another check in the background.
 func (r *Runner) List(ctx context.Context, repository int) (pgcluster.Catalog, error) {
 	s, err := r.source(r.currentTool(), repository, "list-"+strconv.Itoa(repository), nil)
 	if err != nil {
@@ -91,14 +91,14 @@ func (r *Runner) List(ctx context.Context, repository int) (pgcluster.Catalog, e
 	if err != nil {
 		return nil, err
 	}
-	quick, cancel := context.WithTimeout(ctx, listVerifyTimeout)
+	verifyCtx, cancel := context.WithTimeout(ctx, listVerifyTimeout)
 	defer cancel()
-	verified, err := r.verifyRepository(quick, s, c, started)
-	if err == nil || quick.Err() == nil {
+	verified, err := r.verifyRepository(verifyCtx, s, c, started)
+	if err == nil || verifyCtx.Err() == nil {
 		return verified, err
 	}
-	r.updateRepository(s.where, func(state *repositoryState) { state.verifyWanted = true })
-	state := r.repositoryState(s.where)
+	r.updateRepository(s.repo, func(state *repositoryState) { state.verifyRequested = true })
+	state := r.repositoryState(s.repo)
 	if time.Since(state.Check.At) > maxCheckAge {
 		return nil, errors.New("the check of the WAL archive is still running: try again in a few minutes")
 	}

@@ -21,8 +21,8 @@ import (
 // Rescue is a restore on this host that needs no running cluster. It never writes to the repository.
 type Rescue struct {
 	Plan       pgcluster.BackupPlan
-	Keys       credentials.File
-	Repository int
+	Keys       credentials.File // the passphrase and the S3 credentials
+	Repository int              // the number of the repository in Plan, starting at 1
 	Target     pgcluster.RestoreTarget
 	OSUser     string // the user that runs PostgreSQL if this process is root
 	BinDir     string // empty to search for the binaries of the backup's version
@@ -34,8 +34,8 @@ type Rescued struct {
 	Backup   pgcluster.Backup        `json:"backup"`
 	Target   pgcluster.RestoreTarget `json:"target"`
 	Heritage pgcluster.Heritage      `json:"cluster"` // the cluster configuration stored with the backup
-	BinDir   string                  `json:"pg_bin"`
-	Data     string                  `json:"data"`
+	BinDir   string                  `json:"pg_bin"`  // the directory of the PostgreSQL binaries that were used
+	Data     string                  `json:"data"`    // the restored data directory
 
 	LastCommit string `json:"last_commit,omitempty"` // the time of the last replayed commit, as PostgreSQL logs it
 	Warning    string `json:"warning,omitempty"`
@@ -45,7 +45,7 @@ type Rescued struct {
 func (r Rescued) Reached() string {
 	text := fmt.Sprintf("Restored %s, from backup %s.\n", r.Target, r.Backup.Name)
 	if r.LastCommit != "" {
-		text += "Its last commit is of " + r.LastCommit + ".\n"
+		text += "The last restored commit was at " + r.LastCommit + ".\n"
 	}
 	if r.Warning != "" {
 		text += "WARNING: " + r.Warning + ".\n"
@@ -66,59 +66,62 @@ type rescueRun struct {
 // PostgreSQL binaries.
 func (r Rescue) prepare(ctx context.Context, owner userfs.Owner, dir string) (*rescueRun, error) {
 	if r.Repository < 1 || r.Repository > len(r.Plan.Repositories) {
-		return nil, fmt.Errorf("there is no repository %d", r.Repository)
+		return nil, fmt.Errorf("the backup plan has no repository %d", r.Repository)
 	}
 	program, version, err := findTool(ctx)
 	if err != nil {
 		return nil, err
 	}
-	b, err := toolConfig{plan: r.Plan, keys: r.Keys, dir: filepath.Join(dir, backupDir), owner: owner}.open(program, version)
+	b, err := toolConfig{plan: r.Plan, creds: r.Keys, dir: filepath.Join(dir, backupDir), owner: owner}.open(program, version)
 	if err != nil {
 		return nil, err
 	}
-	where := r.Plan.Repositories[r.Repository-1]
-	x := &rescueRun{source: source{tool: b, repository: r.Repository, where: where, owner: owner, scratch: b.dir, progress: r.Progress, anyVersion: true}, dir: dir}
-	r.Progress("reading " + where.String())
+	repo := r.Plan.Repositories[r.Repository-1]
+	run := &rescueRun{source: source{tool: b, repository: r.Repository, repo: repo, owner: owner, scratch: b.dir, progress: r.Progress, anyVersion: true}, dir: dir}
+	r.Progress("reading " + repo.String())
 	c, err := b.List(ctx, r.Repository)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", where, err)
+		return nil, fmt.Errorf("%s: %w", repo, err)
 	}
 	if len(c.backups) > 0 { // the newest backup has the most complete list of gaps and abandoned timelines
 		newest, err := b.Restore(ctx, restoreOptions{backup: c.backups[len(c.backups)-1]})
 		if err != nil {
 			return nil, err
 		}
-		x.Heritage = newest.heritage
+		run.Heritage = newest.clusterConfig
 	}
-	if x.plan, err = x.source.planRestore(ctx, r.Target.On(x.Heritage.Abandoned), x.Heritage.Gaps); err != nil {
+	if run.plan, err = run.source.planRestore(ctx, r.Target.On(run.Heritage.Abandoned), run.Heritage.Gaps); err != nil {
 		return nil, err
 	}
-	pg, err := installed.Wish{Dir: r.BinDir, Major: x.plan.backup.Major, Whose: "the backup", Untried: true, User: owner.Credential}.Find()
-	x.Backup, x.Target, x.BinDir = x.plan.backup, x.plan.target, pg.Dir
-	return x, err
+	pg, err := installed.Wish{Dir: r.BinDir, Major: run.plan.backup.Major, Whose: "the backup", Untried: true, User: owner.Credential}.Find()
+	run.Backup, run.Target, run.BinDir = run.plan.backup, run.plan.target, pg.Dir
+	return run, err
 }
 
-func (x *rescueRun) newServer(from restoreResult) server {
-	return server{owner: x.source.owner, binDir: x.BinDir, data: x.Data, dir: x.dir, settings: recoverySettings(x.plan, from), progress: x.source.progress}
+func (run *rescueRun) newServer(restored restoreResult) server {
+	return server{
+		owner: run.source.owner, binDir: run.BinDir, data: run.Data, dir: run.dir,
+		settings: recoverySettings(run.plan, restored), progress: run.source.progress,
+	}
 }
 
 // createEmptyDir makes sure that dir exists, is empty and belongs to owner.
 func createEmptyDir(owner userfs.Owner, dir string) error {
 	if entries, _ := os.ReadDir(dir); slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" }) {
-		return fmt.Errorf("%s is not empty: choose another folder", dir)
+		return fmt.Errorf("%s is not empty: choose another directory", dir)
 	}
 	if err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o755), owner.Provide(dir)); err != nil { //nolint:gosec // the PostgreSQL user must be able to traverse the parents
 		return err
 	}
 	if err := owner.Chmod(dir, 0o700); err != nil {
-		return fmt.Errorf("PostgreSQL's user cannot reach %s: choose a folder such as one in /var/tmp: %w", dir, err)
+		return fmt.Errorf("the PostgreSQL user cannot access %s: choose another directory, for example in /var/tmp: %w", dir, err)
 	}
 	return nil
 }
 
-// Look restores into an empty directory for inspection, and leaves PostgreSQL running with its socket in that
-// directory. The map live holds the directories of the cluster's tablespaces by OID.
-func (r Rescue) Look(ctx context.Context, dir string, live map[string]string) (_ Rescued, err error) {
+// Look restores into the empty directory dir for inspection, and leaves PostgreSQL running with its socket in dir. The
+// map liveTablespaces holds the directories of the cluster's tablespaces by OID, which the restore must not overwrite.
+func (r Rescue) Look(ctx context.Context, dir string, liveTablespaces map[string]string) (_ Rescued, err error) {
 	cred, err := osuser.Credential(r.OSUser)
 	if err != nil {
 		return Rescued{}, err
@@ -135,87 +138,87 @@ func (r Rescue) Look(ctx context.Context, dir string, live map[string]string) (_
 			}
 		}
 	}()
-	x, err := r.prepare(ctx, owner, dir)
+	run, err := r.prepare(ctx, owner, dir)
 	if err != nil {
 		return Rescued{}, err
 	}
-	x.Data = filepath.Join(dir, "data")
-	from, err := x.source.restore(ctx, x.plan, x.Data, filepath.Join(dir, "tablespaces"))
+	run.Data = filepath.Join(dir, "data")
+	restored, err := run.source.restore(ctx, run.plan, run.Data, filepath.Join(dir, "tablespaces"))
 	if err != nil {
 		return Rescued{}, err
 	}
-	var here []string
-	for oid, folder := range live {
-		if _, err := os.Stat(folder); err == nil {
-			here = append(here, oid)
+	var localOIDs []string
+	for oid, path := range liveTablespaces {
+		if _, err := os.Stat(path); err == nil {
+			localOIDs = append(localOIDs, oid)
 		}
 	}
-	if err := checkLiveTablespaces(owner, x.Data, here); err != nil {
+	if err := checkLiveTablespaces(owner, run.Data, localOIDs); err != nil {
 		return Rescued{}, err
 	}
-	srv := x.newServer(from)
+	srv := run.newServer(restored)
 	if err := srv.recoverAndDetach(ctx); err != nil {
-		return x.Rescued, err
+		return run.Rescued, err
 	}
-	x.LastCommit, x.Warning = srv.lastLogMatch(lastCommit), srv.collectWarnings(ctx, x.plan)
-	return x.Rescued, nil
+	run.LastCommit, run.Warning = srv.lastLogMatch(lastCommit), srv.collectWarnings(ctx, run.plan)
+	return run.Rescued, nil
 }
 
-// heritageFile holds the backup's cluster configuration in a restored data directory, until the new cluster has adopted
-// that configuration.
-const heritageFile = "xpd.heritage.json"
+// clusterConfigFile holds the backup's cluster configuration (a pgcluster.Heritage) in a restored data directory, until
+// the new cluster has adopted that configuration.
+const clusterConfigFile = "xpd.heritage.json"
 
-func readHeritage(owner userfs.Owner, data string) *pgcluster.Heritage {
+func readClusterConfig(owner userfs.Owner, data string) *pgcluster.Heritage {
 	var h pgcluster.Heritage
-	if text, err := owner.ReadFile(filepath.Join(data, heritageFile)); err != nil || json.Unmarshal(text, &h) != nil {
+	if text, err := owner.ReadFile(filepath.Join(data, clusterConfigFile)); err != nil || json.Unmarshal(text, &h) != nil {
 		return nil
 	}
 	return &h
 }
 
-// Found restores the data from which a new cluster is founded. It restores into the directory of the first node, or
+// Found restores the initial data of a new cluster. It restores into nodeDir, the state directory of the first node, or
 // into data if data is not empty. The new cluster keeps using the repositories only if successor is true, because two
 // clusters that archive to one repository would use the same timeline numbers.
-func (r Rescue) Found(ctx context.Context, node, data string, successor bool) (_ Rescued, err error) {
+func (r Rescue) Found(ctx context.Context, nodeDir, data string, successor bool) (_ Rescued, err error) {
 	cred, err := osuser.Credential(r.OSUser)
 	if err != nil {
 		return Rescued{}, err
 	}
-	owner, folder := userfs.Owner{Credential: cred}, filepath.Join(node, "pg")
+	owner, pgDir := userfs.Owner{Credential: cred}, filepath.Join(nodeDir, "pg")
 	if data == "" {
-		data = filepath.Join(folder, "data")
+		data = filepath.Join(pgDir, "data")
 	}
-	place := datadir.Dir{Path: data, Mark: filepath.Join(folder, "rewind.in-progress"), Owner: owner}
-	if _, err := os.Stat(filepath.Join(node, "raft")); err == nil || place.Exists() {
-		return Rescued{}, fmt.Errorf("%s has been a node's: stop xpd on every host, and move what is in its folder away on each", node)
+	dataDir := datadir.Dir{Path: data, Mark: filepath.Join(pgDir, "rewind.in-progress"), Owner: owner}
+	if _, err := os.Stat(filepath.Join(nodeDir, "raft")); err == nil || dataDir.Exists() {
+		return Rescued{}, fmt.Errorf("%s already belongs to a node: on every host, stop xpd and move the contents of the node's directory elsewhere", nodeDir)
 	}
-	if err := errors.Join(os.MkdirAll(node, 0o755), owner.Provide(folder), place.OwnMount()); err != nil { //nolint:gosec // the PostgreSQL user must be able to traverse the directory
+	if err := errors.Join(os.MkdirAll(nodeDir, 0o755), owner.Provide(pgDir), dataDir.OwnMount()); err != nil { //nolint:gosec // the PostgreSQL user must be able to traverse the directory
 		return Rescued{}, err
 	}
-	dir, temp := filepath.Join(folder, "cpy"), place.Beside("rescue")
+	dir, temp := filepath.Join(pgDir, "cpy"), dataDir.Beside("rescue")
 	defer func() { err = errors.Join(err, owner.RemoveAll(dir), owner.RemoveAll(temp)) }()
 	if err := errors.Join(owner.RemoveAll(temp), owner.Mkdir(dir)); err != nil {
 		return Rescued{}, err
 	}
-	x, err := r.prepare(ctx, owner, dir)
+	run, err := r.prepare(ctx, owner, dir)
 	if err != nil {
 		return Rescued{}, err
 	}
-	x.Data = temp
-	if err := x.restoreForNewCluster(ctx, r.Plan, successor); err != nil {
+	run.Data = temp
+	if err := run.restoreForNewCluster(ctx, r.Plan, successor); err != nil {
 		return Rescued{}, err
 	}
-	x.Data = data
-	return x.Rescued, errors.Join(place.Install(temp, place.Half()), owner.RemoveAll(place.Half()))
+	run.Data = data
+	return run.Rescued, errors.Join(dataDir.Install(temp, dataDir.Half()), owner.RemoveAll(dataDir.Half()))
 }
 
-func (x *rescueRun) restoreForNewCluster(ctx context.Context, plan pgcluster.BackupPlan, successor bool) error {
-	from, err := x.source.restore(ctx, x.plan, x.Data, "")
+func (run *rescueRun) restoreForNewCluster(ctx context.Context, plan pgcluster.BackupPlan, successor bool) error {
+	restored, err := run.source.restore(ctx, run.plan, run.Data, "")
 	if err != nil {
 		return err
 	}
-	srv, h := x.newServer(from), x.Heritage
-	h.Settings = from.heritage.Settings // the settings at the time of the restored backup
+	srv, h := run.newServer(restored), run.Heritage
+	h.Settings = restored.clusterConfig.Settings // the settings at the time of the restored backup
 	if successor {
 		srv.settings["archive_mode"] = "on" // keeps the WAL that the server writes for the cluster's archiver
 		if h.Plan != nil {
@@ -224,12 +227,12 @@ func (x *rescueRun) restoreForNewCluster(ctx context.Context, plan pgcluster.Bac
 			plan.Repositories, plan.Unencrypted = repositories, unencrypted
 		}
 		h.Plan = &plan
-		h.Abandoned = append(h.Abandoned, pgcluster.Abandoned{At: time.Now().UTC(), Timeline: x.plan.newestTimeline()})
+		h.Abandoned = append(h.Abandoned, pgcluster.Abandoned{At: time.Now().UTC(), Timeline: run.plan.newestTimeline()})
 	} else {
 		h.Plan, h.Gaps, h.Abandoned = nil, nil, nil
 	}
 	err = srv.recoverAndRun(ctx, func(ctx context.Context) error {
-		x.LastCommit, x.Warning = srv.lastLogMatch(lastCommit), srv.collectWarnings(ctx, x.plan)
+		run.LastCommit, run.Warning = srv.lastLogMatch(lastCommit), srv.collectWarnings(ctx, run.plan)
 		return nil
 	})
 	if err != nil {
@@ -239,5 +242,5 @@ func (x *rescueRun) restoreForNewCluster(ctx context.Context, plan pgcluster.Bac
 	if err != nil {
 		return err
 	}
-	return x.source.owner.Replace(filepath.Join(x.Data, heritageFile), text)
+	return run.source.owner.Replace(filepath.Join(run.Data, clusterConfigFile), text)
 }

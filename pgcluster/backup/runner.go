@@ -23,8 +23,8 @@ import (
 // Site describes where a node's PostgreSQL server is and how to connect to it.
 type Site struct {
 	Folder  string // the directory with all files of the PostgreSQL user
-	Data    string
-	Sockets string
+	Data    string // the data directory
+	Sockets string // the socket directory
 	Port    int
 	BinDir  func() string // BinDir and Version change with a major upgrade
 	Version func() pgcluster.Version
@@ -33,22 +33,22 @@ type Site struct {
 	Beside func(name string) string
 	// Connect opens a superuser session on a node. The database parameter applies only to the local node.
 	Connect func(ctx context.Context, node pgcluster.NodeID, database string) (*pgx.Conn, error)
-	Report  func() pgcluster.Report
+	Report  func() pgcluster.Report // returns the node's current status
 }
 
 // Goal is the part of the cluster state that concerns backups. The values that it points to are never modified.
 type Goal struct {
-	pgcluster.Heritage // backups are disabled if its Plan is nil
+	pgcluster.Heritage // the cluster configuration to store with each backup; backups are disabled if its Plan is nil
 
-	System      string
-	Former      []string         // the system identifiers from before major upgrades
-	Primary     pgcluster.NodeID // empty while no primary is open
-	PrimaryData string
-	Lineage     pgcluster.Lineage
+	System      string                // the system identifier of the cluster's data
+	Former      []string              // the system identifiers from before major upgrades
+	Primary     pgcluster.NodeID      // empty while no primary accepts clients
+	PrimaryData string                // the primary's data directory
+	Lineage     pgcluster.Lineage     // the primary's timeline history
 	Proposed    *pgcluster.BackupPlan // a plan that this node must test
-	Proposal    uint64
-	Job         *pgcluster.BackupJob
-	Wanted      uint64 // the job whose copy is about to become the cluster's data
+	Proposal    uint64                // the ID of Proposed
+	Job         *pgcluster.BackupJob  // the cluster's current job, or nil
+	Wanted      uint64                // the ID of the restore job whose restored directory is about to become the cluster's data
 }
 
 // Table names a table and its timestamp column. A restore test compares the table's latest rows.
@@ -84,17 +84,17 @@ type Runner struct {
 const (
 	backupDir = "backup"
 
-	tick                 = 250 * time.Millisecond
-	healthyCheckInterval = 5 * time.Minute // between two checks of a working repository
+	tick                 = 250 * time.Millisecond // between two iterations of a background loop
+	healthyCheckInterval = 5 * time.Minute        // between two checks of a working repository
 	failedCheckInterval  = 5 * time.Second
 )
 
-var errNoRepository = errors.New("this node has no repository: see pgctl backup list")
+var errNoRepository = errors.New("this node has no usable backup repository: run pgctl backup list for details")
 
 // New returns a Runner that does nothing until Run.
 func New(o Options) *Runner {
 	r := &Runner{Options: o, owner: userfs.Owner{Credential: o.User}, dir: filepath.Join(o.Folder, backupDir)}
-	r.report.Heritage = readHeritage(r.owner, o.Data)
+	r.report.Heritage = readClusterConfig(r.owner, o.Data)
 	return r
 }
 
@@ -135,24 +135,24 @@ func (r *Runner) Run(ctx context.Context) error {
 // toolConfig returns this node's pgBackRest configuration for a plan, with its files in dir.
 func (r *Runner) toolConfig(plan pgcluster.BackupPlan, dir string) (toolConfig, error) {
 	k, err := credentials.Read(r.Keys)
-	return toolConfig{plan: plan, keys: k, dir: dir, owner: r.owner, data: r.Data, sockets: r.Sockets, port: r.Port, version: r.Version()}, err
+	return toolConfig{plan: plan, creds: k, dir: dir, owner: r.owner, data: r.Data, sockets: r.Sockets, port: r.Port, version: r.Version()}, err
 }
 
-// source returns a handle for reading a repository. Concurrent users must pass different scratch directory names.
+// source returns a handle for reading a repository. Concurrent callers must pass different scratch directory names.
 func (r *Runner) source(b *backrest, repository int, scratchName string, p progress) (source, error) {
 	if b == nil {
 		return source{}, errNoRepository
 	}
 	if repository < 1 || repository > len(b.plan.Repositories) {
-		return source{}, fmt.Errorf("there is no repository %d", repository)
+		return source{}, fmt.Errorf("the backup plan has no repository %d", repository)
 	}
-	s := source{tool: b, repository: repository, where: b.plan.Repositories[repository-1], owner: r.owner, scratch: filepath.Join(r.dir, scratchName), progress: p}
+	s := source{tool: b, repository: repository, repo: b.plan.Repositories[repository-1], owner: r.owner, scratch: filepath.Join(r.dir, scratchName), progress: p}
 	return s, r.owner.Mkdir(s.scratch)
 }
 
 func (r *Runner) withNode(ctx context.Context, node pgcluster.NodeID, do func(*pgx.Conn) error) error {
 	if node == "" {
-		return errors.New("no primary is open")
+		return errors.New("no primary is accepting connections")
 	}
 	conn, err := r.Connect(ctx, node, pgconf.Database)
 	if err != nil {
@@ -212,9 +212,10 @@ func (r *Runner) testProposedPlan(ctx context.Context, g Goal) {
 }
 
 // errNotUpgraded means that the primary has not yet switched the repository to the upgraded data.
-var errNotUpgraded = errors.New("it is of the data before the upgrade yet")
+var errNotUpgraded = errors.New("the primary has not yet switched the repository to the upgraded data")
 
-// checkRepositories returns an error if a repository of the plan is unreadable or belongs to another cluster.
+// checkRepositories returns an error if a repository of the plan is unreadable or belongs to another cluster. With
+// mayBeEmpty, it accepts a repository that no cluster has initialized yet.
 func checkRepositories(ctx context.Context, b *backrest, g Goal, isPrimary, mayBeEmpty bool) error {
 	for i := range b.plan.Repositories {
 		if err := checkRepository(ctx, b, i+1, g, isPrimary); err != nil && (!mayBeEmpty || !errors.Is(err, errEmpty)) {
@@ -235,13 +236,13 @@ func checkRepository(ctx context.Context, b *backrest, repository int, g Goal, i
 			}
 		}
 	}
-	switch where := b.plan.Repositories[repository-1]; {
-	case errors.Is(err, errEmpty) && where.Bucket == "":
-		return fmt.Errorf("%s: %w; all hosts must share that folder, as by NFS", where, err)
+	switch repo := b.plan.Repositories[repository-1]; {
+	case errors.Is(err, errEmpty) && repo.Bucket == "":
+		return fmt.Errorf("%s: %w; all hosts must share that directory, for example over NFS", repo, err)
 	case err != nil:
-		return fmt.Errorf("%s: %w", where, err)
+		return fmt.Errorf("%s: %w", repo, err)
 	case c.system != g.System:
-		return fmt.Errorf("%s holds the backups of another cluster: choose another folder in it", where)
+		return fmt.Errorf("%s contains the backups of another cluster: choose another directory or prefix", repo)
 	}
 	return nil
 }

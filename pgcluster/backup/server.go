@@ -44,19 +44,19 @@ const serverPort = 5432
 func (s server) file(name string) string { return filepath.Join(s.dir, name) }
 
 // recoverySettings returns the settings that replay WAL up to the target of a restore plan.
-func recoverySettings(w restorePlan, r restoreResult) map[string]string {
-	all := map[string]string{
-		"restore_command": r.restoreCommand, "recovery_target_timeline": strconv.Itoa(int(w.target.Timeline)), "recovery_target_action": "promote",
+func recoverySettings(plan restorePlan, r restoreResult) map[string]string {
+	settings := map[string]string{
+		"restore_command": r.restoreCommand, "recovery_target_timeline": strconv.Itoa(int(plan.target.Timeline)), "recovery_target_action": "promote",
 	}
-	switch t := w.target; {
+	switch t := plan.target; {
 	case r.stop != 0:
-		all["recovery_target_lsn"], all["recovery_target_inclusive"] = r.stop.String(), "off"
+		settings["recovery_target_lsn"], settings["recovery_target_inclusive"] = r.stop.String(), "off"
 	case !t.At.IsZero():
-		all["recovery_target_time"] = t.At.UTC().Format("2006-01-02 15:04:05.999999+00")
+		settings["recovery_target_time"] = t.At.UTC().Format("2006-01-02 15:04:05.999999+00")
 	case t.Before != 0:
-		all["recovery_target_lsn"], all["recovery_target_inclusive"] = t.Before.String(), "off"
+		settings["recovery_target_lsn"], settings["recovery_target_inclusive"] = t.Before.String(), "off"
 	}
-	return all
+	return settings
 }
 
 // arguments returns the server's command line. Settings are passed as arguments, because those override ALTER SYSTEM
@@ -66,7 +66,7 @@ func (s server) arguments(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := map[string]string{
+	settings := map[string]string{
 		"config_file": s.file("postgresql.conf"), "hba_file": s.file("pg_hba.conf"), "ident_file": s.file("postgresql.conf"),
 		"listen_addresses": "", "unix_socket_directories": s.dir, "port": strconv.Itoa(serverPort), "ssl": "off",
 		"archive_mode": "off", "archive_command": "", "archive_library": "", "archive_cleanup_command": "", "recovery_end_command": "",
@@ -77,16 +77,16 @@ func (s server) arguments(ctx context.Context) ([]string, error) {
 	}
 	for _, setting := range pgcluster.Settings() {
 		if setting.StandbyNeeds != "" {
-			all[setting.Name] = control[setting.StandbyNeeds]
+			settings[setting.Name] = control[setting.StandbyNeeds] // Recovery needs at least the value that the control file records.
 		}
 	}
 	// The control file has the value from the time of the backup, and later WAL may need a higher one.
-	prepared, _ := strconv.Atoi(all["max_prepared_transactions"])
-	all["max_prepared_transactions"] = strconv.Itoa(max(prepared, 2000))
-	maps.Copy(all, s.settings)
+	prepared, _ := strconv.Atoi(settings["max_prepared_transactions"])
+	settings["max_prepared_transactions"] = strconv.Itoa(max(prepared, 2000))
+	maps.Copy(settings, s.settings)
 	args := []string{"-D", s.data}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		args = append(args, "-c", name+"="+all[name])
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		args = append(args, "-c", name+"="+settings[name])
 	}
 	return args, nil
 }
@@ -94,8 +94,8 @@ func (s server) arguments(ctx context.Context) ([]string, error) {
 // command prepares the data for recovery, and returns the server's command and its log file. The caller must close the
 // file.
 func (s server) command(ctx context.Context) (*exec.Cmd, *os.File, error) {
-	if len(s.dir) > 90 || strings.Contains(s.dir, ",") {
-		return nil, nil, fmt.Errorf("no socket can be in %s: choose a folder with a shorter name, and without a comma", s.dir)
+	if len(s.dir) > 90 || strings.Contains(s.dir, ",") { // A socket path is limited to 107 bytes, and a comma separates socket directories.
+		return nil, nil, fmt.Errorf("cannot create a Unix socket in %s: choose a directory with a shorter path that contains no comma", s.dir)
 	}
 	args, err := s.arguments(ctx)
 	if err != nil {
@@ -124,12 +124,12 @@ func (s server) recoverAndRun(ctx context.Context, do func(context.Context) erro
 		return err
 	}
 	defer log.Close()
-	running, ended := context.WithCancel(ctx)
-	defer ended()
+	running, cancel := context.WithCancel(ctx)
+	defer cancel()
 	started, exit := make(chan struct{}), make(chan error, 1)
 	go func() {
-		exit <- runTied(cmd, func() { close(started) })
-		ended()
+		exit <- runUntilParentExits(cmd, func() { close(started) })
+		cancel()
 	}()
 	select {
 	case <-started:
@@ -163,15 +163,15 @@ func (s server) recoverAndDetach(ctx context.Context) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start PostgreSQL: %w", err)
 	}
-	running, ended := context.WithCancel(ctx)
-	defer ended()
-	gone := make(chan struct{})
-	go func() { _ = cmd.Wait(); close(gone); ended() }() // the server's log explains a failure
+	running, cancel := context.WithCancel(ctx)
+	defer cancel()
+	exited := make(chan struct{})
+	go func() { _ = cmd.Wait(); close(exited); cancel() }() // the server's log explains a failure
 	if s.awaitRecovery(running) == nil {
 		return nil
 	}
 	_ = cmd.Process.Signal(syscall.SIGQUIT) // the server may have exited
-	if <-gone; ctx.Err() != nil {
+	if <-exited; ctx.Err() != nil {
 		return ctx.Err()
 	}
 	return s.explainFailure()
@@ -195,8 +195,8 @@ func (s server) lastLogMatch(pattern *regexp.Regexp) string {
 	tail := make([]byte, 16<<10)
 	size, _ := f.Seek(0, io.SeekEnd)
 	n, _ := f.ReadAt(tail, max(0, size-int64(len(tail)))) // a short read is expected
-	if all := pattern.FindAllSubmatch(tail[:n], -1); len(all) > 0 {
-		return string(all[len(all)-1][1])
+	if matches := pattern.FindAllSubmatch(tail[:n], -1); len(matches) > 0 {
+		return string(matches[len(matches)-1][1])
 	}
 	return ""
 }
@@ -214,34 +214,35 @@ func (s server) awaitRecovery(ctx context.Context) error {
 }
 
 // incompleteWarning returns a warning if a restore of the latest state ended before the repository's last segment.
-func (s server) incompleteWarning(w restorePlan) string {
-	if warning := w.endsEarly(); warning != "" {
+func (s server) incompleteWarning(plan restorePlan) string {
+	if warning := plan.missingWALWarning(); warning != "" {
 		return warning
 	}
 	last := s.lastLogMatch(redoDone)
 	lsn, err := pgcluster.ParseLSN(last)
-	all, _ := wal.In(s.data, s.owner).Segments() // without segments, the check is skipped
-	if !w.target.IsLatest() || w.target.Timeline != w.newestTimeline() || err != nil || len(all) == 0 {
+	segments, _ := wal.In(s.data, s.owner).Segments() // without segments, the check is skipped
+	if !plan.target.IsLatest() || plan.target.Timeline != plan.newestTimeline() || err != nil || len(segments) == 0 {
 		return ""
 	}
-	if end, ok := wal.ParseSegment(w.lastWAL, all[0].Size); ok && lsn+2*pgcluster.LSN(end.Size) < end.End() {
-		return fmt.Sprintf("the repository lacks WAL after %s, and has later WAL up to %s that could not be replayed", last, w.lastWAL)
+	if end, ok := wal.ParseSegment(plan.lastWAL, segments[0].Size); ok && lsn+2*pgcluster.LSN(end.Size) < end.End() {
+		return fmt.Sprintf("WAL after %s is missing from the repository, so the later WAL up to %s could not be replayed", last, plan.lastWAL)
 	}
 	return ""
 }
 
+// explainFailure returns the reason for a failed recovery, based on the server's log.
 func (s server) explainFailure() error {
-	why := s.lastLogMatch(fatal)
-	if strings.Contains(why, "could not restore file") {
-		return fmt.Errorf("the repository did not give its WAL: %s", summarize(cmp.Or(s.lastLogMatch(toolFailed), why)))
+	reason := s.lastLogMatch(fatal)
+	if strings.Contains(reason, "could not restore file") {
+		return fmt.Errorf("cannot fetch WAL from the backup repository: %s", summarize(cmp.Or(s.lastLogMatch(toolFailed), reason)))
 	}
-	if !strings.Contains(why, "recovery ended before") {
-		return fmt.Errorf("PostgreSQL failed on the restored data: %s", summarize(why))
+	if !strings.Contains(reason, "recovery ended before") {
+		return fmt.Errorf("PostgreSQL failed on the restored data: %s", summarize(reason))
 	}
 	if at := s.lastLogMatch(lastCommit); at != "" {
-		return fmt.Errorf("the repository's WAL ends before the target: its last commit is of %s; restore to a moment before that, or to the latest", at)
+		return fmt.Errorf("the repository's WAL ends before the target: the last commit was at %s; restore to an earlier time, or use --latest", at)
 	}
-	return errors.New("the repository's WAL ends before the target, with no commit after the backup: restore to the latest moment")
+	return errors.New("the repository's WAL ends before the target, with no commit after the backup: restore with --latest")
 }
 
 func (s server) connect(ctx context.Context, database string) (*pgx.Conn, error) {

@@ -19,8 +19,8 @@ import (
 // source is a handle for restoring from one repository.
 type source struct {
 	tool       tool
-	repository int
-	where      pgcluster.Repository
+	repository int // the number of the repository in the backup plan, starting at 1
+	repo       pgcluster.Repository
 	owner      userfs.Owner
 	scratch    string // a directory for temporary files
 	progress   progress
@@ -55,8 +55,8 @@ func (s source) hasWAL(ctx context.Context, name string) (bool, error) {
 
 func historyFile(t pgcluster.Timeline) string { return fmt.Sprintf("%08X.history", t) }
 
-// newestTimeline returns the timeline of the last archived segment. That is the cluster's timeline, because only an
-// open primary archives WAL.
+// newestTimeline returns the timeline of the last archived segment. That is the cluster's timeline, because only a
+// primary that accepts clients archives WAL.
 func (c *series) newestTimeline() pgcluster.Timeline {
 	t, _ := wal.ParseTimeline(c.lastWAL[:min(8, len(c.lastWAL))], 16) // there may be no WAL
 	return max(t, 1)
@@ -68,44 +68,44 @@ func (s source) planRestore(ctx context.Context, t pgcluster.RestoreTarget, gaps
 	if err != nil {
 		return restorePlan{}, fmt.Errorf("repository %d: %w", s.repository, err)
 	}
-	of := c.seriesFor(t)
-	var former error
-	if of != c.current() {
-		former = fmt.Errorf("that is of PostgreSQL %d, from before the cluster changed its version: "+
-			"it can be restored only into a folder (pgctl restore --to), or as a new cluster (xpd restore)", of.backups[0].Major)
+	backupSeries := c.seriesFor(t)
+	var versionErr error
+	if backupSeries != c.current() {
+		versionErr = fmt.Errorf("the restore target needs a backup of PostgreSQL %d, from before the cluster changed its major version: "+
+			"that backup can be restored only into a directory (pgctl restore --to), or as a new cluster (xpd restore)", backupSeries.backups[0].Major)
 	}
-	if former != nil && !s.anyVersion {
-		return restorePlan{}, former
+	if versionErr != nil && !s.anyVersion {
+		return restorePlan{}, versionErr
 	}
 	if t.Timeline == 0 {
-		t.Timeline = of.newestTimeline()
+		t.Timeline = backupSeries.newestTimeline()
 	}
-	w := restorePlan{series: of, versionErr: former, target: t}
-	if w.lineage, err = s.readLineage(ctx, of, t.Timeline); err != nil {
+	plan := restorePlan{series: backupSeries, versionErr: versionErr, target: t}
+	if plan.lineage, err = s.readLineage(ctx, backupSeries, t.Timeline); err != nil {
 		return restorePlan{}, err
 	}
-	if w.wal, err = s.openArchive(ctx, of, w.lineage); err != nil {
+	if plan.wal, err = s.openArchive(ctx, backupSeries, plan.lineage); err != nil {
 		return restorePlan{}, fmt.Errorf("list the WAL archive of repository %d: %w", s.repository, err)
 	}
 	if t.Name != "" && t.Before == 0 {
-		if err := w.wal.findRestorePoint(ctx, &w.target, s.searchDeadline); err != nil {
-			return w, err
+		if err := plan.wal.findRestorePoint(ctx, &plan.target, s.searchDeadline); err != nil {
+			return plan, err
 		}
 	}
-	w.backup, err = w.chooseBackup(ctx, pgcluster.GapsOf(s.where, gaps))
-	return w, err
+	plan.backup, err = plan.chooseBackup(ctx, pgcluster.GapsOf(s.repo, gaps))
+	return plan, err
 }
 
 // chooseBackup returns the newest backup from which the WAL in the repository leads to the target.
-func (w restorePlan) chooseBackup(ctx context.Context, gaps []pgcluster.Gap) (pgcluster.Backup, error) {
-	backups, v := slices.Clone(w.backups), verifier{archive: w.wal}
+func (plan restorePlan) chooseBackup(ctx context.Context, gaps []pgcluster.Gap) (pgcluster.Backup, error) {
+	backups, v := slices.Clone(plan.backups), verifier{archive: plan.wal}
 	for verified := ""; ; {
-		b, err := backups.For(w.target, w.lineage, gaps)
+		b, err := backups.For(plan.target, plan.lineage, gaps)
 		if err != nil {
 			return b, err
 		}
-		if end := w.wal.segment(w.wal.last).End(); w.target.Before >= end {
-			return b, fmt.Errorf("cannot restore to %s: the archived WAL of timeline %d ends at %s", w.target, w.target.Timeline, end)
+		if end := plan.wal.segment(plan.wal.last).End(); plan.target.Before >= end {
+			return b, fmt.Errorf("cannot restore to %s: the archived WAL of timeline %d ends at %s", plan.target, plan.target.Timeline, end)
 		}
 		if b.Name == verified {
 			return b, nil
@@ -118,32 +118,34 @@ func (w restorePlan) chooseBackup(ctx context.Context, gaps []pgcluster.Gap) (pg
 	}
 }
 
-// endsEarly returns a warning if a restore of the latest state ends at a missing WAL file.
-func (w restorePlan) endsEarly() string {
-	if m := w.backup.Missing; m.File != "" && w.target.IsLatest() {
-		return fmt.Sprintf("the repository lacks WAL file %s, so recovery ends at %s and later commits are not restored", m.File, pgcluster.Moment(m.After))
+// missingWALWarning returns a warning if a restore of the latest state ends at a missing WAL file, and "" otherwise.
+func (plan restorePlan) missingWALWarning() string {
+	if m := plan.backup.Missing; m.File != "" && plan.target.IsLatest() {
+		return fmt.Sprintf("WAL file %s is missing from the repository, so recovery ends at %s and later commits are not restored", m.File, pgcluster.Moment(m.After))
 	}
 	return ""
 }
 
 // errNoSpace means that the restored copy would not fit. It is returned before anything is written.
-var errNoSpace = errors.New("too little room")
+var errNoSpace = errors.New("not enough disk space")
 
-// restore restores the files of the plan's backup into the directory data, which must not exist yet.
-func (s source) restore(ctx context.Context, w restorePlan, data, spaces string) (restoreResult, error) {
+// restore restores the files of the plan's backup into the directory data, which must not exist yet. Tablespaces go
+// into tablespaceDir, or to their original locations if tablespaceDir is empty.
+func (s source) restore(ctx context.Context, plan restorePlan, data, tablespaceDir string) (restoreResult, error) {
 	free, err := disk.Free(filepath.Dir(data))
-	if need := pgcluster.RoomToRestore(uint64(w.backup.Bytes)); err == nil && free < need { //nolint:gosec // a size is never negative
-		return restoreResult{}, fmt.Errorf("%w in %s: a copy takes %s, and %s are free", errNoSpace, filepath.Dir(data), words.Size(int64(need)), words.Size(int64(free))) //nolint:gosec // sizes fit in int64
+	if need := pgcluster.RoomToRestore(uint64(plan.backup.Bytes)); err == nil && free < need { //nolint:gosec // a size is never negative
+		return restoreResult{}, fmt.Errorf("%w in %s: the restore needs %s, but only %s is free",
+			errNoSpace, filepath.Dir(data), words.Size(int64(need)), words.Size(int64(free))) //nolint:gosec // sizes fit in int64
 	}
 	if err := s.owner.Mkdir(data); err != nil {
 		return restoreResult{}, err
 	}
-	s.progress("restoring " + w.backup.Name)
-	out, err := s.tool.Restore(ctx, restoreOptions{backup: w.backup, data: data, tablespaceDir: spaces, progress: s.progress})
-	if err == nil && !w.target.At.IsZero() {
+	s.progress("restoring " + plan.backup.Name)
+	out, err := s.tool.Restore(ctx, restoreOptions{backup: plan.backup, data: data, tablespaceDir: tablespaceDir, progress: s.progress})
+	if err == nil && !plan.target.At.IsZero() {
 		s.progress("locating the target in the WAL")
 		// The search can fail on a damaged segment that recovery does not need. The time then remains the target.
-		out.stop, _ = w.wal.findEarlierStop(ctx, w.backup, w.target.At)
+		out.stop, _ = plan.wal.findEarlierStop(ctx, plan.backup, plan.target.At)
 	}
 	return out, err
 }
@@ -162,9 +164,9 @@ func listTablespaces(owner userfs.Owner, data string) []string {
 // would create that tablespace at its original path, and overwrite the live files.
 func checkLiveTablespaces(owner userfs.Owner, data string, live []string) error {
 	known := listTablespaces(owner, data)
-	if younger := slices.DeleteFunc(slices.Clone(live), func(oid string) bool { return slices.Contains(known, oid) }); len(younger) > 0 {
-		return fmt.Errorf("tablespace %s is younger than the backup, and a copy on this host would write into its files: "+
-			"restore on a host that is no node, or from a later backup", strings.Join(younger, ", "))
+	if newer := slices.DeleteFunc(slices.Clone(live), func(oid string) bool { return slices.Contains(known, oid) }); len(newer) > 0 {
+		return fmt.Errorf("tablespace %s was created after the backup, so a restore on this host would overwrite the tablespace's live files: "+
+			"restore on a host outside the cluster, or from a later backup", strings.Join(newer, ", "))
 	}
 	return nil
 }

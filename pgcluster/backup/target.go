@@ -18,8 +18,8 @@ import (
 // errSearchPaused means that the search for a restore point ran out of time. The target's Searched says where to continue.
 var errSearchPaused = errors.New("the search for the restore point is not finished")
 
-// findRestorePoint sets t.Before to the position of the newest restore point of that name. It
-// reads the WAL backward, because the position also decides which backup to restore.
+// findRestorePoint sets t.Before to the LSN of the newest restore point with the name t.Name. It
+// reads the WAL backward, because the LSN also decides which backup to restore.
 func (a *walArchive) findRestorePoint(ctx context.Context, t *pgcluster.RestoreTarget, deadline time.Time) error {
 	oldest := slices.IndexFunc(a.series.backups, func(b pgcluster.Backup) bool { return a.lineage.Holds(b.End) })
 	if oldest < 0 {
@@ -47,7 +47,8 @@ func (a *walArchive) findRestorePoint(ctx context.Context, t *pgcluster.RestoreT
 			return errSearchPaused
 		}
 	}
-	return fmt.Errorf("there is no %s in the archived WAL of timeline %d: check the name, or use --timeline if a restore has abandoned the restore point's timeline",
+	return fmt.Errorf("%s was not found in the archived WAL of timeline %d: check the name, "+
+		"or use --timeline if a restore has abandoned the restore point's timeline",
 		t, a.lineage.Current())
 }
 
@@ -131,7 +132,7 @@ func (s server) invalidDatabasesWarning(ctx context.Context) string {
 		strings.Join(names, ", "))
 }
 
-// collectWarnings returns what a user should know about the data after recovery has ended.
-func (s server) collectWarnings(ctx context.Context, w restorePlan) string {
-	return strings.Join(slices.DeleteFunc([]string{s.incompleteWarning(w), s.invalidDatabasesWarning(ctx)}, func(text string) bool { return text == "" }), "; ")
+// collectWarnings returns the warnings about the restored data as one string. Call it after recovery has ended.
+func (s server) collectWarnings(ctx context.Context, plan restorePlan) string {
+	return strings.Join(slices.DeleteFunc([]string{s.incompleteWarning(plan), s.invalidDatabasesWarning(ctx)}, func(text string) bool { return text == "" }), "; ")
 }

@@ -10,15 +10,15 @@ import (
 
 // tool is the interface to the backup program. Repositories are numbered from 1.
 type tool interface { //nolint:interfacebloat // one program implements all methods
-	// Keep puts a WAL file into a repository, and returns once the repository has the file.
+	// Keep archives a WAL file to a repository, and returns once the repository has the file.
 	Keep(ctx context.Context, repository int, path string) error
-	// ListWAL returns the names in a directory of the WAL archive. Paths start with the name of a series.
+	// ListWAL returns the names in a directory of the WAL archive. Paths start with the archive ID of a series.
 	ListWAL(ctx context.Context, repository int, path string) ([]string, error)
 	// ReadWAL returns the decrypted and decompressed content of a segment, or errNotArchived.
 	ReadWAL(ctx context.Context, repository int, path string) ([]byte, error)
 	// Fetch copies a WAL file to the path to, or returns errNotArchived.
 	Fetch(ctx context.Context, repository int, name, to string) error
-	// History copies a timeline history file of the series archive to the path to.
+	// History copies a timeline history file from the series with the ID archive to the path to.
 	History(ctx context.Context, repository int, archive, name, to string) error
 	Backup(ctx context.Context, o backupOptions) error
 	// List returns the contents of a repository, or errEmpty if no cluster has used the repository.
@@ -27,21 +27,22 @@ type tool interface { //nolint:interfacebloat // one program implements all meth
 }
 
 var (
-	errNotArchived = errors.New("the repository lacks that file of WAL")
-	errEmpty       = errors.New("nothing of a cluster is there")
+	errNotArchived = errors.New("the WAL file is missing from the backup repository")
+	errEmpty       = errors.New("no cluster has initialized the repository")
 )
 
 // progress receives the current step of a long operation.
 type progress func(step string)
 
 type backupOptions struct {
-	repository int
-	full       bool
-	heritage   pgcluster.Heritage
-	primary    *remotePrimary // nil if this node is the primary
-	progress   progress
+	repository    int
+	full          bool               // false for an incremental backup
+	clusterConfig pgcluster.Heritage // the cluster configuration to store with the backup
+	primary       *remotePrimary     // nil if this node is the primary
+	progress      progress
 }
 
+// contents describes the backups and the WAL in one repository.
 type contents struct {
 	system  string // the system identifier of the cluster that owns the backups
 	backups pgcluster.Catalog
@@ -78,13 +79,13 @@ func (c contents) seriesFor(t pgcluster.RestoreTarget) *series {
 
 type restoreOptions struct {
 	backup        pgcluster.Backup
-	data          string
+	data          string // the directory to restore into; empty to read only the backup's cluster configuration
 	tablespaceDir string // the directory for tablespaces; empty for their original locations
 	progress      progress
 }
 
 type restoreResult struct {
-	restoreCommand string // the restore_command that fetches WAL
-	heritage       pgcluster.Heritage
-	stop           pgcluster.LSN // if set, recovery stops here instead of at the target time
+	restoreCommand string             // the restore_command that fetches WAL
+	clusterConfig  pgcluster.Heritage // the cluster configuration that is stored with the backup
+	stop           pgcluster.LSN      // if set, recovery stops here instead of at the target time
 }

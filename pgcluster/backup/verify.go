@@ -10,19 +10,19 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// verifyArchive returns the backups of a repository, each with the first WAL file that the
-// repository lacks after the start of that backup. It checks that the files exist, and does not read them all.
+// verifyArchive returns the backups of a repository, each with the first WAL file that is missing after the start of
+// that backup. It checks only that the files exist. The list abandoned has the timelines that restores have left behind.
 func (s source) verifyArchive(ctx context.Context, c contents, abandoned []pgcluster.Abandoned) (pgcluster.Catalog, error) {
 	out := slices.Clone(c.backups)
-	for _, of := range c.series {
+	for _, backupSeries := range c.series {
 		verifiers := map[pgcluster.Timeline]*verifier{}
-		for _, b := range slices.Backward(of.backups) {
+		for _, b := range slices.Backward(backupSeries.backups) {
 			// The backup has to lead to the end of the timeline that the cluster followed afterward.
 			timeline := pgcluster.RestoreTarget{At: b.Ended}.On(abandoned).Timeline
 			if timeline == 0 {
-				timeline = max(of.newestTimeline(), b.End.Timeline)
+				timeline = max(backupSeries.newestTimeline(), b.End.Timeline)
 			}
-			missing, err := s.verifyBackup(ctx, verifiers, of, b, timeline)
+			missing, err := s.verifyBackup(ctx, verifiers, backupSeries, b, timeline)
 			if err != nil {
 				return nil, err
 			}
@@ -32,29 +32,31 @@ func (s source) verifyArchive(ctx context.Context, c contents, abandoned []pgclu
 	return out, nil
 }
 
-// verifyBackup checks a backup along a timeline, or along its own timeline if the other one does not descend from the backup.
-func (s source) verifyBackup(ctx context.Context, verifiers map[pgcluster.Timeline]*verifier, of *series, b pgcluster.Backup, t pgcluster.Timeline) (pgcluster.MissingWAL, error) {
+// verifyBackup returns the first missing WAL file from backup b along timeline t, or along b's own timeline if t does not descend from b.
+func (s source) verifyBackup(
+	ctx context.Context, verifiers map[pgcluster.Timeline]*verifier, backupSeries *series, b pgcluster.Backup, t pgcluster.Timeline,
+) (pgcluster.MissingWAL, error) {
 	if verifiers[t] == nil {
-		lineage, err := s.readLineage(ctx, of, t)
+		lineage, err := s.readLineage(ctx, backupSeries, t)
 		if errors.Is(err, errNotArchived) {
 			return pgcluster.MissingWAL{File: historyFile(t)}, nil
 		}
 		if err != nil {
 			return pgcluster.MissingWAL{}, err
 		}
-		archive, err := s.openArchive(ctx, of, lineage)
+		archive, err := s.openArchive(ctx, backupSeries, lineage)
 		if err != nil {
 			return pgcluster.MissingWAL{}, err
 		}
 		verifiers[t] = &verifier{archive: archive}
 	}
 	if t != b.End.Timeline && !verifiers[t].archive.lineage.Holds(b.End) {
-		return s.verifyBackup(ctx, verifiers, of, b, b.End.Timeline)
+		return s.verifyBackup(ctx, verifiers, backupSeries, b, b.End.Timeline)
 	}
 	return verifiers[t].findMissing(ctx, b)
 }
 
-// verifier checks the backups of one lineage from the newest to the oldest, and visits each segment once.
+// verifier checks the backups of one timeline history from the newest to the oldest, and visits each segment once.
 type verifier struct {
 	archive *walArchive
 	checked uint64               // the segments from this number on have been checked; 0 if none

@@ -24,11 +24,11 @@ func (r *Runner) Keep(ctx context.Context, path string) error {
 		return errNoRepository
 	}
 	errs := make([]error, len(b.plan.Repositories))
-	var all sync.WaitGroup
+	var workers sync.WaitGroup
 	for i := range errs {
-		all.Go(func() { errs[i] = b.Keep(ctx, i+1, path) })
+		workers.Go(func() { errs[i] = b.Keep(ctx, i+1, path) })
 	}
-	all.Wait()
+	workers.Wait()
 	return errors.Join(errs...)
 }
 
@@ -38,11 +38,11 @@ func (r *Runner) queuedWALBytes() uint64 {
 	if len(ready) == 0 {
 		return 0
 	}
-	all, _ := wal.In(r.Data, r.owner).Segments()
-	if len(all) == 0 {
+	segments, _ := wal.In(r.Data, r.owner).Segments()
+	if len(segments) == 0 {
 		return 0
 	}
-	return uint64(len(ready)) * all[0].Size
+	return uint64(len(ready)) * segments[0].Size
 }
 
 // consecutiveSegments is how many consecutive segments a repository must have before the earlier segments are assumed
@@ -50,7 +50,7 @@ func (r *Runner) queuedWALBytes() uint64 {
 const consecutiveSegments = 3
 
 // backfillWAL archives the WAL that former primaries failed to archive and that this node has received, because their
-// hosts may never return. It reports whether some WAL is permanently missing.
+// hosts may never return. The result gap is true if some WAL is permanently missing.
 func (r *Runner) backfillWAL(ctx context.Context, s source, l pgcluster.Lineage) (gap bool, err error) {
 	c, err := s.tool.List(ctx, s.repository)
 	if err != nil {
@@ -66,11 +66,11 @@ func (r *Runner) backfillWAL(ctx context.Context, s source, l pgcluster.Lineage)
 		names = append(names, historyFile(t))
 	}
 	if b, err := c.current().backups.For(pgcluster.RestoreTarget{}, l, nil); err == nil { // without a backup, no segments are needed
-		var lacking []string
-		if lacking, gap, err = findUnarchived(ctx, s, l, b.End.LSN, local); err != nil {
+		var unarchived []string
+		if unarchived, gap, err = findUnarchived(ctx, s, l, b.End.LSN, local); err != nil {
 			return false, err
 		}
-		names = append(names, lacking...)
+		names = append(names, unarchived...)
 	}
 	for _, name := range names {
 		path := filepath.Join(dir.Path, name)
@@ -87,8 +87,8 @@ func (r *Runner) backfillWAL(ctx context.Context, s source, l pgcluster.Lineage)
 	return gap, nil
 }
 
-// findUnarchived checks the segments after from that precede a timeline switch. It returns the names of the local
-// segments that the repository lacks, oldest first, and whether the repository also lacks segments that are not local.
+// findUnarchived checks the segments after from that precede a timeline switch. It returns the names of the unarchived
+// local segments, oldest first. The result gap is true if a segment is neither in the repository nor on this node.
 func findUnarchived(ctx context.Context, s source, l pgcluster.Lineage, from pgcluster.LSN, local []wal.Segment) (names []string, gap bool, err error) {
 	size := local[0].Size
 	for _, change := range l {
@@ -139,7 +139,7 @@ func (r *Runner) flushWAL(ctx context.Context, s source, primary pgcluster.NodeI
 		err = poll.Until(ctx, 250*time.Millisecond, func(ctx context.Context) (bool, error) { return s.hasWAL(ctx, name) })
 	}
 	if err != nil {
-		return fmt.Errorf("the primary's latest WAL does not reach repository %d: %w", s.repository, err)
+		return fmt.Errorf("cannot archive the primary's latest WAL to repository %d: %w", s.repository, err)
 	}
 	return nil
 }

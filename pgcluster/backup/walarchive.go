@@ -15,9 +15,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// walArchive reads the WAL of one series along one lineage. It is meant for one operation, and is
-// not safe for concurrent use. The repository has a directory for each timeline and 4 GB of WAL,
-// and walArchive lists a directory only when it needs it.
+// walArchive reads the archived WAL of one [series] along one timeline history (lineage). It is meant for one operation,
+// and is not safe for concurrent use. The repository has one directory per timeline and 4 GB of WAL, and walArchive
+// lists a directory only on demand.
 type walArchive struct {
 	source  source
 	series  *series
@@ -31,8 +31,8 @@ type walArchive struct {
 }
 
 const (
-	dirNameLength = 16
-	cachedEntries = 2
+	dirNameLength = 16 // a directory is named after the first 16 characters of its segments' names
+	cachedEntries = 2  // the number of directory listings to cache
 )
 
 var (
@@ -41,24 +41,27 @@ var (
 )
 
 // readLineage returns the ancestry of a timeline, or errNotArchived if its history file is missing.
-func (s source) readLineage(ctx context.Context, of *series, t pgcluster.Timeline) (pgcluster.Lineage, error) {
+func (s source) readLineage(ctx context.Context, backupSeries *series, t pgcluster.Timeline) (pgcluster.Lineage, error) {
 	if t <= 1 {
 		return nil, nil
 	}
 	name := historyFile(t)
-	if err := s.tool.History(ctx, s.repository, of.archive, name, filepath.Join(s.scratch, name)); err != nil {
+	if err := s.tool.History(ctx, s.repository, backupSeries.archive, name, filepath.Join(s.scratch, name)); err != nil {
 		return nil, fmt.Errorf("timeline %d: %w", t, err)
 	}
 	return wal.Dir{Path: s.scratch, Owner: s.owner}.Lineage(t)
 }
 
 // openArchive returns the WAL of a lineage.
-func (s source) openArchive(ctx context.Context, of *series, l pgcluster.Lineage) (*walArchive, error) {
-	names, err := s.tool.ListWAL(ctx, s.repository, of.archive)
+func (s source) openArchive(ctx context.Context, backupSeries *series, l pgcluster.Lineage) (*walArchive, error) {
+	names, err := s.tool.ListWAL(ctx, s.repository, backupSeries.archive)
 	if err != nil {
 		return nil, err
 	}
-	a := &walArchive{source: s, series: of, lineage: l, size: of.segmentSize, listings: map[string]map[string]string{}, contents: map[uint64][]byte{}}
+	a := &walArchive{
+		source: s, series: backupSeries, lineage: l, size: backupSeries.segmentSize,
+		listings: map[string]map[string]string{}, contents: map[uint64][]byte{},
+	}
 	a.dirs = slices.DeleteFunc(names, func(name string) bool { return !archiveDir.MatchString(name) })
 	slices.Sort(a.dirs)
 	name, err := a.findLastSegment(ctx)
@@ -127,7 +130,7 @@ func (a *walArchive) segment(number uint64) wal.Segment {
 	return wal.Segment{Timeline: timelineAt(a.lineage, pgcluster.LSN((number+1)*a.size-1)), Number: number, Size: a.size}
 }
 
-// findMissing returns the first segment from first to last that the repository lacks.
+// findMissing returns the first segment from first to last that is missing from the repository.
 func (a *walArchive) findMissing(ctx context.Context, first, last uint64) (pgcluster.MissingWAL, error) {
 	for n := first; n <= last; n++ {
 		name := a.segment(n).Name()
@@ -152,7 +155,7 @@ func (a *walArchive) readFile(ctx context.Context, name string) ([]byte, error) 
 	return a.source.tool.ReadWAL(ctx, a.source.repository, a.series.archive+"/"+dir+"/"+files[name])
 }
 
-// readSegment returns the content of a segment, or nil if the repository lacks the segment.
+// readSegment returns the content of a segment, or nil if the segment is missing from the repository.
 func (a *walArchive) readSegment(ctx context.Context, number uint64) ([]byte, error) {
 	if content, ok := a.contents[number]; ok {
 		return content, nil

@@ -18,15 +18,15 @@ import (
 type configurer struct {
 	r *Runner
 
-	plan             *pgcluster.BackupPlan
-	next, nextTool   time.Time
-	program, version string
+	plan                   *pgcluster.BackupPlan // the plan of the last run of configure
+	next, nextVersionCheck time.Time             // when to configure again, and when to check pgBackRest's version again
+	program, version       string                // pgBackRest's path and version
 }
 
 func (c *configurer) step(ctx context.Context, g Goal) {
 	r := c.r
 	if g.System != "" && r.Status().Heritage != nil { // the new cluster has adopted the restored configuration
-		if r.owner.RemoveAll(filepath.Join(r.Data, heritageFile)) == nil {
+		if r.owner.RemoveAll(filepath.Join(r.Data, clusterConfigFile)) == nil {
 			r.updateReport(func(s *pgcluster.BackupReport) { s.Heritage = nil })
 		}
 	}
@@ -52,39 +52,39 @@ func (c *configurer) step(ctx context.Context, g Goal) {
 // configure writes pgBackRest's configuration and the archive script, and reports the state of the WAL queue.
 func (c *configurer) configure(ctx context.Context, plan pgcluster.BackupPlan) {
 	r := c.r
-	waiting := r.queuedWALBytes()
-	bound := plan.Bound(walDisk(r.Report()), waiting)
+	queuedBytes := r.queuedWALBytes()
+	queueLimit := plan.Bound(walDisk(r.Report()), queuedBytes)
 	files, err := r.toolConfig(plan, r.dir)
 	var b *backrest
 	if err == nil {
 		b, err = c.open(ctx, files)
 	}
-	err = errors.Join(err, files.writeArchiveScript(c.program, bound, callTimeout))
+	err = errors.Join(err, files.writeArchiveScript(c.program, queueLimit, callTimeout))
 	var found [pgcluster.MaxRepositories]pgcluster.RepositoryReport
-	for i, where := range plan.Repositories {
-		found[i] = pgcluster.RepositoryReport{Place: where.Place(), Gap: files.readDroppedGap(where)}
+	for i, repo := range plan.Repositories {
+		found[i] = pgcluster.RepositoryReport{Place: repo.Place(), Gap: files.readDroppedGap(repo)}
 	}
 	r.updateReport(func(s *pgcluster.BackupReport) {
-		for i, now := range found {
-			if state := &r.repositories[i]; state.Place != now.Place {
-				*state = repositoryState{RepositoryReport: now}
-			} else if now.Gap.To.After(state.Gap.To) {
-				state.Gap = now.Gap
+		for i, current := range found {
+			if state := &r.repositories[i]; state.Place != current.Place {
+				*state = repositoryState{RepositoryReport: current}
+			} else if current.Gap.To.After(state.Gap.To) {
+				state.Gap = current.Gap
 			}
 		}
-		if r.tool, s.Problem, s.Tool, s.Waiting, s.Bound = b, errorText(err), c.version, waiting, bound; b != nil {
-			s.Kit = kitDigest(b.plan, b.keys, r.Secret)
+		if r.tool, s.Problem, s.Tool, s.Waiting, s.Bound = b, errorText(err), c.version, queuedBytes, queueLimit; b != nil {
+			s.Kit = bundleDigest(b.plan, b.creds, r.Secret)
 		}
 	})
 }
 
 func (c *configurer) open(ctx context.Context, s toolConfig) (*backrest, error) {
-	if time.Now().After(c.nextTool) { // pgBackRest may have been upgraded
+	if time.Now().After(c.nextVersionCheck) { // pgBackRest may have been upgraded
 		var err error
 		if c.program, c.version, err = findTool(ctx); err != nil {
 			return nil, err
 		}
-		c.nextTool = time.Now().Add(time.Minute)
+		c.nextVersionCheck = time.Now().Add(time.Minute)
 	}
 	return s.open(c.program, c.version)
 }
@@ -95,12 +95,12 @@ type watcher struct {
 	r          *Runner
 	repository int
 
-	next, nextVerify time.Time
-	kit              string
-	system           string
-	backfilled       pgcluster.Timeline
-	job              uint64 // the job that was running at the last step
-	failed           bool
+	next, nextVerify time.Time          // when to check the repository again, and when to verify its WAL archive again
+	digest           string             // the digest of the repositories and credentials at the last step
+	system           string             // the cluster's system identifier at the last step
+	backfilled       pgcluster.Timeline // the timeline up to which the WAL of former primaries has been archived
+	job              uint64             // the job that was running at the last step
+	failed           bool               // the last check failed
 }
 
 const (
@@ -113,8 +113,8 @@ func (w *watcher) step(ctx context.Context, g Goal) {
 	if b == nil || g.System == "" || w.repository > len(b.plan.Repositories) {
 		return
 	}
-	where, primary := b.plan.Repositories[w.repository-1], g.Primary == r.Node
-	if !w.isDue(g, kitDigest(b.plan, b.keys, r.Secret), where) {
+	repo, primary := b.plan.Repositories[w.repository-1], g.Primary == r.Node
+	if !w.isDue(g, bundleDigest(b.plan, b.creds, r.Secret), repo) {
 		return
 	}
 	err := checkRepository(ctx, b, w.repository, g, primary && r.Report().SystemID == g.System)
@@ -133,7 +133,7 @@ func (w *watcher) step(ctx context.Context, g Goal) {
 	if err != nil {
 		w.next, w.nextVerify = time.Now().Add(failedCheckInterval), time.Time{}
 	}
-	r.updateRepository(where, func(s *repositoryState) {
+	r.updateRepository(repo, func(s *repositoryState) {
 		if s.Usable = err == nil; s.Usable {
 			s.system = g.System
 		}
@@ -144,10 +144,10 @@ func (w *watcher) step(ctx context.Context, g Goal) {
 }
 
 // isDue reports whether to check the repository now.
-func (w *watcher) isDue(g Goal, kit string, where pgcluster.Repository) bool {
-	state, primary := w.r.repositoryState(where), g.Primary == w.r.Node
-	if kit != w.kit || g.System != w.system || (state.system == "" && !w.failed) { // The repository or the data may have changed.
-		w.kit, w.system, w.backfilled, w.next, w.nextVerify = kit, g.System, 0, time.Time{}, time.Time{}
+func (w *watcher) isDue(g Goal, digest string, repo pgcluster.Repository) bool {
+	state, primary := w.r.repositoryState(repo), g.Primary == w.r.Node
+	if digest != w.digest || g.System != w.system || (state.system == "" && !w.failed) { // The repository or the data may have changed.
+		w.digest, w.system, w.backfilled, w.next, w.nextVerify = digest, g.System, 0, time.Time{}, time.Time{}
 	}
 	var job uint64
 	if g.Job != nil && g.Job.Repository == w.repository {
@@ -157,16 +157,16 @@ func (w *watcher) isDue(g Goal, kit string, where pgcluster.Repository) bool {
 		w.next, w.nextVerify = time.Time{}, time.Time{}
 	}
 	w.job = job
-	return !time.Now().Before(w.next) || (state.verifyWanted && !w.failed)
+	return !time.Now().Before(w.next) || (state.verifyRequested && !w.failed)
 }
 
 // verify checks that the WAL archive is continuous. The primary does so regularly, and any node on request.
 func (w *watcher) verify(ctx context.Context, b *backrest, primary bool) error {
-	where := b.plan.Repositories[w.repository-1]
-	if !w.r.repositoryState(where).verifyWanted && (!primary || time.Now().Before(w.nextVerify)) {
+	repo := b.plan.Repositories[w.repository-1]
+	if !w.r.repositoryState(repo).verifyRequested && (!primary || time.Now().Before(w.nextVerify)) {
 		return nil
 	}
-	w.r.updateRepository(where, func(s *repositoryState) { s.verifyWanted = false })
+	w.r.updateRepository(repo, func(s *repositoryState) { s.verifyRequested = false })
 	started := time.Now()
 	s, err := w.r.source(b, w.repository, "verify-"+strconv.Itoa(w.repository), nil)
 	if err != nil {
@@ -177,7 +177,7 @@ func (w *watcher) verify(ctx context.Context, b *backrest, primary bool) error {
 		_, err = w.r.verifyRepository(ctx, s, c, started)
 	}
 	if err != nil {
-		return fmt.Errorf("check the WAL archive in %s: %w", where, err)
+		return fmt.Errorf("check the WAL archive in %s: %w", repo, err)
 	}
 	w.nextVerify = time.Now().Add(max(verifyInterval, verifyPauseFactor*time.Since(started)))
 	return nil
@@ -196,7 +196,7 @@ func (w *watcher) backfillWAL(ctx context.Context, b *backrest, l pgcluster.Line
 		return fmt.Errorf("archive the WAL of former primaries: %w", err)
 	}
 	if gap {
-		w.r.updateRepository(s.where, func(s *repositoryState) { s.Gap = pgcluster.Gap{To: time.Now().UTC(), Only: s.Place} })
+		w.r.updateRepository(s.repo, func(s *repositoryState) { s.Gap = pgcluster.Gap{To: time.Now().UTC(), Only: s.Place} })
 	}
 	w.backfilled = l.Current()
 	return nil
@@ -204,13 +204,13 @@ func (w *watcher) backfillWAL(ctx context.Context, b *backrest, l pgcluster.Line
 
 // checkArchiveOverrides returns an error if ALTER SYSTEM has overridden an archiving setting.
 func (w *watcher) checkArchiveOverrides(ctx context.Context) error {
-	var other string
+	var setting string
 	_ = w.r.withNode(ctx, w.r.Node, func(conn *pgx.Conn) error { // other checks detect a server that does not respond
 		return conn.QueryRow(ctx, `SELECT name FROM pg_file_settings WHERE name IN ('archive_mode', 'archive_command', 'archive_library')
-			AND sourcefile LIKE '%/postgresql.auto.conf'`).Scan(&other)
+			AND sourcefile LIKE '%/postgresql.auto.conf'`).Scan(&setting)
 	})
-	if other != "" {
-		return fmt.Errorf("ALTER SYSTEM has set %[1]s, which keeps WAL from the repository: ALTER SYSTEM RESET %[1]s", other)
+	if setting != "" {
+		return fmt.Errorf("ALTER SYSTEM has overridden %[1]s, so WAL is not archived to the repository: run ALTER SYSTEM RESET %[1]s", setting)
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func (r *Runner) testRestore(ctx context.Context, s source, g Goal) (result pgcl
 	since := time.Now().Add(-24 * time.Hour)
 	var at pgcluster.LSN
 	var want []tableSummary
-	s.progress("counting on " + string(r.Node))
+	s.progress("counting rows on " + string(r.Node))
 	err = r.withNode(ctx, r.Node, func(conn *pgx.Conn) (err error) {
 		if at, err = beginSnapshot(ctx, conn); err == nil {
 			want, err = summarizeTables(ctx, conn, r.Tables, since)
@@ -41,31 +41,31 @@ func (r *Runner) testRestore(ctx context.Context, s source, g Goal) (result pgcl
 	if err != nil {
 		return result, err
 	}
-	w, err := s.planRestore(ctx, pgcluster.RestoreTarget{Before: at, Timeline: g.Lineage.Current()}, nil)
+	plan, err := s.planRestore(ctx, pgcluster.RestoreTarget{Before: at, Timeline: g.Lineage.Current()}, nil)
 	if err != nil {
 		return result, err
 	}
-	result.Backup, result.Bytes = w.backup.Name, w.backup.Bytes
+	result.Backup, result.Bytes = plan.backup.Name, plan.backup.Bytes
 	dir := r.Beside(pgcluster.RestoredCopy(g.Job.ID))
 	if err := errors.Join(r.owner.RemoveAll(dir), r.owner.Mkdir(dir)); err != nil {
 		return result, err
 	}
 	defer func() { err = errors.Join(err, r.owner.RemoveAll(dir)) }()
 	data := filepath.Join(dir, "data")
-	from, err := s.restore(ctx, w, data, filepath.Join(dir, "tablespaces"))
+	restored, err := s.restore(ctx, plan, data, filepath.Join(dir, "tablespaces"))
 	if err == nil {
 		err = checkLiveTablespaces(r.owner, data, listTablespaces(r.owner, r.Data))
 	}
 	if err != nil {
 		return result, err
 	}
-	srv := r.newServer(data, w, from, s.progress)
+	srv := r.newServer(data, plan, restored, s.progress)
 	srv.settings["fsync"] = "off"
 	err = srv.recoverAndRun(ctx, func(ctx context.Context) (err error) {
 		if result.Found, err = compareCopy(ctx, srv, r.Tables, since, want); err != nil {
 			return fmt.Errorf("at %s: %w", at, err)
 		}
-		return amcheck(ctx, srv)
+		return runAmcheck(ctx, srv)
 	})
 	return result, err
 }
@@ -89,21 +89,21 @@ SELECT pg_wal_replay_resume()`
 func beginSnapshot(ctx context.Context, conn *pgx.Conn) (pgcluster.LSN, error) {
 	var paused bool
 	if err := conn.QueryRow(ctx, "SELECT pg_is_wal_replay_paused()").Scan(&paused); err != nil {
-		return 0, fmt.Errorf("hold replay: %w", err)
+		return 0, fmt.Errorf("pause WAL replay: %w", err)
 	}
 	if paused {
-		return 0, errors.New("somebody has paused this standby's replay")
+		return 0, errors.New("cannot run the restore test, because WAL replay on this standby is already paused")
 	}
-	whole, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	pauseCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
-	results, err := conn.PgConn().Exec(whole, "BEGIN;"+snapshotSQL).ReadAll()
+	results, err := conn.PgConn().Exec(pauseCtx, "BEGIN;"+snapshotSQL).ReadAll()
 	if err != nil {
-		_, _ = conn.Exec(whole, "ROLLBACK; SELECT pg_wal_replay_resume()") // fails only if the server is gone
-		return 0, fmt.Errorf("hold replay: %w", err)
+		_, _ = conn.Exec(pauseCtx, "ROLLBACK; SELECT pg_wal_replay_resume()") // fails only if the server is gone
+		return 0, fmt.Errorf("pause WAL replay: %w", err)
 	}
 	row := results[len(results)-2].Rows[0]
 	if string(row[0]) != "paused" {
-		return 0, errors.New("this standby's replay waits for a query")
+		return 0, errors.New("cannot pause WAL replay on this standby for the restore test, because a query blocks replay")
 	}
 	return pgcluster.ParseLSN(string(row[1]))
 }
@@ -114,7 +114,7 @@ func summarizeTables(ctx context.Context, conn *pgx.Conn, tables []Table, since 
 		sql := fmt.Sprintf("SELECT count(*), coalesce(sum(hashtextextended(t::text, 0)), 0)::text FROM %s t WHERE %s >= $1",
 			pgx.Identifier{"public", t.Name}.Sanitize(), pgx.Identifier{t.Time}.Sanitize())
 		if err := conn.QueryRow(ctx, sql, since).Scan(&out[i].rows, &out[i].sum); err != nil {
-			return nil, fmt.Errorf("count %s: %w", t.Name, err)
+			return nil, fmt.Errorf("count the rows of table %s: %w", t.Name, err)
 		}
 	}
 	return out, nil
@@ -123,7 +123,7 @@ func summarizeTables(ctx context.Context, conn *pgx.Conn, tables []Table, since 
 // compareCopy summarizes the tables in the restored copy and compares them with want. It returns a description of the
 // matching data, or an error that describes a difference.
 func compareCopy(ctx context.Context, srv server, tables []Table, since time.Time, want []tableSummary) (string, error) {
-	srv.progress("counting in the copy")
+	srv.progress("counting rows in the restored copy")
 	conn, err := srv.connect(ctx, pgconf.Database)
 	if err != nil {
 		return "", err
@@ -140,7 +140,7 @@ func compareSummaries(tables []Table, got, want []tableSummary) (string, error) 
 	var found []string
 	for i, t := range tables {
 		if got[i] != want[i] {
-			return "", fmt.Errorf("the last day of %s is not what the standby had: %d rows with the checksum %s, not %d with %s",
+			return "", fmt.Errorf("the last 24 hours of table %s differ: the restored copy has %d rows with checksum %s, but the standby had %d rows with checksum %s",
 				t.Name, got[i].rows, got[i].sum, want[i].rows, want[i].sum)
 		}
 		found = append(found, words.Counted(got[i].rows, t.Name))
@@ -148,9 +148,9 @@ func compareSummaries(tables []Table, got, want []tableSummary) (string, error) 
 	return strings.Join(found, ", "), nil
 }
 
-// amcheck reads every table and B-tree of every database.
-func amcheck(ctx context.Context, srv server) error {
-	srv.progress("reading tables and indexes")
+// runAmcheck checks every table and B-tree index of every database for corruption, with pg_amcheck.
+func runAmcheck(ctx context.Context, srv server) error {
+	srv.progress("checking tables and indexes")
 	cmd := command(ctx, srv.owner, srv.dir, filepath.Join(srv.binDir, "pg_amcheck"),
 		"-h", srv.dir, "-p", strconv.Itoa(serverPort), "-U", pgconf.AdminRole, "--maintenance-db", pgconf.Database, "--all", "--install-missing")
 	cmd.Env = append(cmd.Env, "PGOPTIONS="+pgcluster.StartOptions(pgcluster.AdminSessionSettings("")))
