@@ -9,7 +9,7 @@ import (
 func TestHelper_dueAfterASuspension(t *testing.T) {
 	t.Parallel()
 	const second = time.Second
-	h := &helper{beat: Beat{Fenced: true, Until: 13 * second}, heard: 10 * second, last: 10 * second}
+	h := &helper{beat: Beat{Fenced: true, Until: 13 * second}, lastBeatAt: 10 * second, lastStepAt: 10 * second}
 	ticks := func(from, to time.Duration) (due time.Duration) {
 		for now := from; now <= to; now += tick {
 			if h.isDue(now) {
@@ -24,7 +24,7 @@ func TestHelper_dueAfterASuspension(t *testing.T) {
 	if at, want := ticks(20*second, 30*second), 20*second+minSilence; at != want {
 		t.Errorf("due at %v, want %v: a second after it woke up", at, want)
 	}
-	h.beat.Until, h.heard = 40*second, 30*second
+	h.beat.Until, h.lastBeatAt = 40*second, 30*second
 	if at := ticks(30*second, 41*second); at != 40*second {
 		t.Errorf("due at %v, want it when the next lease ends", at)
 	}

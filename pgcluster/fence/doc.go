@@ -1,5 +1,5 @@
 // Package fence stops PostgreSQL when the xpd that manages it has died or hangs. xpd starts a helper process in a
-// separate session, so the helper survives a kill -9 of xpd.
+// separate Unix session, so the helper survives a kill -9 of xpd.
 //
 // Several times a second, xpd sends the helper a heartbeat ([Beat]) over a pipe. The heartbeat says when xpd's node
 // lease expires, and whether PostgreSQL must be stopped at that point. The helper stops PostgreSQL once the lease has

@@ -17,9 +17,9 @@ type Beat struct {
 	Data    string        `json:"data"`    // PGDATA; empty if there is none
 }
 
-// Due reports whether PostgreSQL must be stopped at time now. The last heartbeat, b, arrived at heard, and the helper
-// has been running without a pause since awake. After a pause, such as a suspend of the host, xpd gets time to send a
-// heartbeat first, because xpd may have been paused too.
-func (b Beat) Due(now, heard, awake time.Duration) bool {
-	return b.Fenced && now >= b.Until && now-max(heard, awake) >= minSilence
+// Due reports whether PostgreSQL must be stopped at time now. The last heartbeat, b, arrived at lastBeatAt, and the helper
+// has been running without a pause since awakeSince. After a pause, such as a suspend of the host, xpd gets time to send
+// a heartbeat first, because xpd may have been paused too.
+func (b Beat) Due(now, lastBeatAt, awakeSince time.Duration) bool {
+	return b.Fenced && now >= b.Until && now-max(lastBeatAt, awakeSince) >= minSilence
 }

@@ -27,17 +27,17 @@ const (
 
 // helper is the state of the loop of Run.
 type helper struct {
-	o         Options
-	beat      Beat
-	heard     time.Duration
-	awake     time.Duration
-	last      time.Duration // when the loop last ran
-	xpdExited bool          // xpd has exited
-	stopped   bool          // PostgreSQL was stopped, and no heartbeat has arrived since
-	stuck     bool          // the last attempt to stop PostgreSQL failed
-	watchdog  watchdog
-	isRunning func(data string) bool  // the function isRunning, except in tests
-	shutDown  func(data string) error // the function shutDown, except in tests
+	o          Options
+	beat       Beat          // the last heartbeat
+	lastBeatAt time.Duration // when the last heartbeat arrived
+	awakeSince time.Duration // when this process started or resumed after a pause
+	lastStepAt time.Duration // when the loop last ran
+	xpdExited  bool          // xpd has exited
+	stopped    bool          // PostgreSQL was stopped, and no heartbeat has arrived since
+	stopFailed bool          // the last attempt to stop PostgreSQL failed
+	watchdog   watchdog
+	isRunning  func(data string) bool  // the function isRunning, except in tests
+	shutDown   func(data string) error // the function shutDown, except in tests
 }
 
 // Run runs the helper until ctx ends, or until both xpd and PostgreSQL are gone. It does not stop PostgreSQL when ctx
@@ -53,26 +53,26 @@ func Run(ctx context.Context, o Options) error {
 	go readBeats(o.Beats, beats) // exits at EOF, or with this process
 	now := o.Now()
 	h := &helper{
-		o: o, heard: now, awake: now, last: now, watchdog: watchdog{path: o.Watchdog, logger: o.Logger},
+		o: o, lastBeatAt: now, awakeSince: now, lastStepAt: now, watchdog: watchdog{path: o.Watchdog, logger: o.Logger},
 		isRunning: isRunning, shutDown: shutDown,
 	}
 	defer h.watchdog.disarm()
-	o.Logger.InfoContext(ctx, "guarding")
+	o.Logger.InfoContext(ctx, "fence helper is monitoring xpd")
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			o.Logger.InfoContext(ctx, "replaced or asked to end: closing nothing")
+			o.Logger.InfoContext(ctx, "fence helper was replaced or terminated; exiting without stopping PostgreSQL")
 			return nil
 		case b, ok := <-beats:
 			if !ok {
 				beats = nil
 				h.xpdExited = true
-				o.Logger.InfoContext(ctx, "xpd has ended", "fenced", h.beat.Fenced, "lease_left", h.beat.Until-o.Now())
+				o.Logger.InfoContext(ctx, "xpd has exited", "fenced", h.beat.Fenced, "lease_left", h.beat.Until-o.Now())
 				continue
 			}
-			h.beat, h.heard, h.stopped, h.stuck = b, o.Now(), false, false
+			h.beat, h.lastBeatAt, h.stopped, h.stopFailed = b, o.Now(), false, false
 			// Fencing cannot be due this soon after a heartbeat, so delay the ticker. While heartbeats arrive, nothing
 			// else wakes this process.
 			h.step(ctx)
@@ -109,13 +109,13 @@ func (h *helper) step(ctx context.Context) (done bool) {
 	if h.isDue(now) {
 		if h.isRunning(h.beat.Data) {
 			h.stopPostgres(ctx)
-			h.last = h.o.Now()
-		} else if h.stuck {
-			h.stopped, h.stuck = true, false // PostgreSQL exited between two attempts
+			h.lastStepAt = h.o.Now()
+		} else if h.stopFailed {
+			h.stopped, h.stopFailed = true, false // PostgreSQL exited between two attempts
 		}
 	}
 	switch {
-	case h.stuck:
+	case h.stopFailed:
 		// Stop feeding the watchdog, if there is one, so that it resets the host.
 	case h.beat.Primary && !h.stopped:
 		h.watchdog.pet(now)
@@ -128,30 +128,30 @@ func (h *helper) step(ctx context.Context) (done bool) {
 // isDue reports whether PostgreSQL must be stopped now, if it is running. A late tick shows that this process was
 // paused, in which case xpd may have been paused too.
 func (h *helper) isDue(now time.Duration) bool {
-	if now-h.last > maxTickGap {
-		h.awake = now
+	if now-h.lastStepAt > maxTickGap {
+		h.awakeSince = now
 	}
-	h.last = now
-	return !h.stopped && h.beat.Due(now, h.heard, h.awake)
+	h.lastStepAt = now
+	return !h.stopped && h.beat.Due(now, h.lastBeatAt, h.awakeSince)
 }
 
 // stopPostgres tries to stop PostgreSQL. It feeds the watchdog only before the first attempt, so that the host is reset
 // if PostgreSQL cannot be stopped.
 func (h *helper) stopPostgres(ctx context.Context) {
-	if !h.stuck {
-		h.o.Logger.WarnContext(ctx, "xpd is dead or hangs and its lease is over: closing PostgreSQL",
-			"dead", h.xpdExited, "silent_for", h.o.Now()-h.heard, "data", h.beat.Data)
+	if !h.stopFailed {
+		h.o.Logger.WarnContext(ctx, "xpd has exited or hangs, and its node lease has expired; stopping PostgreSQL",
+			"dead", h.xpdExited, "silent_for", h.o.Now()-h.lastBeatAt, "data", h.beat.Data)
 		h.watchdog.pet(h.o.Now())
 	}
 	if err := h.shutDown(h.beat.Data); err != nil {
-		if !h.stuck {
-			h.o.Logger.ErrorContext(ctx, "PostgreSQL not closed, will try again", "error", err)
+		if !h.stopFailed {
+			h.o.Logger.ErrorContext(ctx, "failed to stop PostgreSQL; will retry", "error", err)
 		}
-		h.stuck = true
+		h.stopFailed = true
 		return
 	}
-	h.stopped, h.stuck = true, false
-	h.o.Logger.WarnContext(ctx, "PostgreSQL is closed")
+	h.stopped, h.stopFailed = true, false
+	h.o.Logger.WarnContext(ctx, "stopped PostgreSQL")
 }
 
 // protectFromOOM makes the OOM killer prefer other processes, if this process has the permission.
@@ -163,7 +163,7 @@ func protectFromOOM() {
 func (b Beat) encode() ([]byte, error) {
 	line, err := json.Marshal(b)
 	if err != nil {
-		return nil, fmt.Errorf("encode beat: %w", err)
+		return nil, fmt.Errorf("encode heartbeat: %w", err)
 	}
 	return append(line, '\n'), nil
 }

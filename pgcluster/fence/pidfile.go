@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// retireTimeout is how long a replaced helper may take to exit after each signal.
-const retireTimeout = 2 * time.Second
+// helperExitTimeout is how long a replaced helper may take to exit after each signal.
+const helperExitTimeout = 2 * time.Second
 
 // lockPIDFile locks the helper's PID file and writes the process ID to it. The kernel releases the lock when the
 // process exits for any reason.
@@ -22,9 +22,9 @@ func lockPIDFile(path string) (unlock func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("fence: %w", err)
 	}
-	whole := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
-	if err := unix.FcntlFlock(f.Fd(), unix.F_SETLK, &whole); err != nil {
-		return nil, errors.Join(fmt.Errorf("fence: %s belongs to another helper: %w", path, err), f.Close())
+	wholeFile := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
+	if err := unix.FcntlFlock(f.Fd(), unix.F_SETLK, &wholeFile); err != nil {
+		return nil, errors.Join(fmt.Errorf("fence: PID file %s is locked by another helper: %w", path, err), f.Close())
 	}
 	if err := errors.Join(f.Truncate(0), writePID(f)); err != nil {
 		return nil, errors.Join(fmt.Errorf("fence: write %s: %w", path, err), f.Close())
@@ -39,14 +39,14 @@ func writePID(f *os.File) error {
 
 // lockHolder returns the ID of the process that holds the lock on f, or 0.
 func lockHolder(f *os.File) (int, error) {
-	whole := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
-	if err := unix.FcntlFlock(f.Fd(), unix.F_GETLK, &whole); err != nil {
+	wholeFile := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
+	if err := unix.FcntlFlock(f.Fd(), unix.F_GETLK, &wholeFile); err != nil {
 		return 0, err
 	}
-	if whole.Type == unix.F_UNLCK {
+	if wholeFile.Type == unix.F_UNLCK {
 		return 0, nil
 	}
-	return int(whole.Pid), nil
+	return int(wholeFile.Pid), nil
 }
 
 // Retire terminates the helper that has locked the PID file at path, if there is one, and waits until it has exited. A
@@ -77,18 +77,18 @@ func Retire(ctx context.Context, path string) error {
 		err = p.Signal(sig)
 		_ = p.Release() // only frees the handle
 		if err != nil && !errors.Is(err, os.ErrProcessDone) {
-			return fmt.Errorf("fence: end the former helper: %w", err)
+			return fmt.Errorf("fence: terminate the previous helper: %w", err)
 		}
 		if free, err := awaitUnlock(ctx, f); free || err != nil {
 			return err
 		}
 	}
-	return fmt.Errorf("fence: the former helper, which holds %s, survives SIGKILL", path)
+	return fmt.Errorf("fence: the previous helper still holds the lock on %s after SIGKILL", path)
 }
 
-// awaitUnlock waits until the lock on f is released, and reports whether that happened within retireTimeout.
+// awaitUnlock waits until the lock on f is released, and reports whether that happened within helperExitTimeout.
 func awaitUnlock(ctx context.Context, f *os.File) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, retireTimeout)
+	ctx, cancel := context.WithTimeout(ctx, helperExitTimeout)
 	defer cancel()
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()

@@ -42,7 +42,7 @@ func shutDown(data string) error {
 	if awaitExit(data, killTimeout, syscall.SIGKILL) {
 		return nil
 	}
-	return fmt.Errorf("PostgreSQL in %s survives SIGKILL", data)
+	return fmt.Errorf("PostgreSQL in %s is still running after SIGKILL", data)
 }
 
 // awaitExit waits until the data directory has no PostgreSQL processes, and reports whether that happened within wait.
@@ -74,7 +74,7 @@ func awaitExit(data string, wait time.Duration, sig syscall.Signal) bool {
 	}
 }
 
-var errNoServer = errors.New("no PostgreSQL")
+var errNoServer = errors.New("no PostgreSQL process is running in the data directory")
 
 // findPostmaster returns the postmaster process of a data directory.
 func findPostmaster(data string) (*os.Process, error) {

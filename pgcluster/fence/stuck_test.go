@@ -30,7 +30,7 @@ func newBench(t *testing.T) *bench {
 	logger := slog.New(slog.DiscardHandler)
 	b.helper = &helper{
 		o:    Options{Now: func() time.Duration { return b.now }, Logger: logger},
-		beat: Beat{Primary: true, Fenced: true, Until: b.now}, heard: b.now, awake: b.now, last: b.now,
+		beat: Beat{Primary: true, Fenced: true, Until: b.now}, lastBeatAt: b.now, awakeSince: b.now, lastStepAt: b.now,
 		watchdog:  watchdog{path: b.device, logger: logger},
 		isRunning: func(string) bool { return b.runs },
 		shutDown: func(string) error {
@@ -83,7 +83,7 @@ func TestHelper_starvesTheWatchdogOfAStuckServer(t *testing.T) {
 
 	b.outcome = nil
 	b.pass(t, 7)
-	if b.stuck || b.watchdog.f != nil {
+	if b.stopFailed || b.watchdog.f != nil {
 		t.Error("the watchdog is not disarmed though PostgreSQL is closed")
 	}
 

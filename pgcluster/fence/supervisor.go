@@ -21,11 +21,11 @@ const BeatsFD = 3
 
 // Supervisor runs in xpd. It keeps a helper process running and sends it heartbeats. All fields are required.
 type Supervisor struct {
-	Command []string // the command line that starts a helper
-	Dir     string   // the helper's working directory
-	PIDFile string   // the helper's PID file
-	LogFile string   // the helper's log file
-	Beat    func() Beat
+	Command []string    // the command line that starts a helper
+	Dir     string      // the helper's working directory
+	PIDFile string      // the helper's PID file
+	LogFile string      // the helper's log file
+	Beat    func() Beat // returns the heartbeat to send now
 	Logger  *slog.Logger
 }
 
@@ -42,7 +42,7 @@ func (s Supervisor) Run(ctx context.Context) error {
 		pid, err := s.runHelper(ctx)
 		children = append(children, pid)
 		if err != nil && ctx.Err() == nil {
-			s.Logger.ErrorContext(ctx, "no fence: PostgreSQL would outlive this process and its lease", "error", err)
+			s.Logger.ErrorContext(ctx, "fence helper is not running; PostgreSQL would not be stopped if xpd failed", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -68,27 +68,27 @@ func (s Supervisor) runHelper(ctx context.Context) (pid int, err error) {
 	if err := Retire(ctx, s.PIDFile); err != nil {
 		return 0, err
 	}
-	theirs, ours, err := os.Pipe()
+	readEnd, writeEnd, err := os.Pipe()
 	if err != nil {
 		return 0, fmt.Errorf("fence: %w", err)
 	}
-	defer ours.Close()
-	pid, err = s.startHelper(theirs)
-	err = errors.Join(err, theirs.Close())
+	defer writeEnd.Close()
+	pid, err = s.startHelper(readEnd)
+	err = errors.Join(err, readEnd.Close())
 	if err != nil {
 		return pid, err
 	}
-	s.Logger.InfoContext(ctx, "started the fence", "pid", pid)
+	s.Logger.InfoContext(ctx, "started the fence helper", "pid", pid)
 	for {
 		line, err := s.Beat().encode()
 		if err == nil {
-			err = ours.SetWriteDeadline(time.Now().Add(time.Second)) // a helper that hangs is replaced
+			err = writeEnd.SetWriteDeadline(time.Now().Add(time.Second)) // a helper that hangs is replaced
 		}
 		if err == nil {
-			_, err = ours.Write(line)
+			_, err = writeEnd.Write(line)
 		}
 		if err != nil {
-			return pid, fmt.Errorf("fence: speak to the helper: %w", err)
+			return pid, fmt.Errorf("fence: send a heartbeat to the helper: %w", err)
 		}
 		select {
 		case <-ctx.Done():

@@ -18,26 +18,26 @@ const (
 // watchdog controls a watchdog device, which is armed while PostgreSQL may be a primary. Without a path, it does
 // nothing.
 type watchdog struct {
-	path   string
-	logger *slog.Logger
-	f      *os.File
-	petted time.Duration
-	broken bool // the current failure has been logged
+	path      string
+	logger    *slog.Logger
+	f         *os.File
+	lastPetAt time.Duration // when the timeout was last restarted
+	broken    bool          // the current failure has been logged
 }
 
 // pet arms the watchdog, or restarts its timeout.
 func (w *watchdog) pet(now time.Duration) {
-	if w.path == "" || w.f != nil && now-w.petted < petEvery {
+	if w.path == "" || w.f != nil && now-w.lastPetAt < petEvery {
 		return
 	}
 	if err := w.write(); err != nil {
 		if !w.broken {
-			w.logger.Error("watchdog not armed", "path", w.path, "error", err)
+			w.logger.Error("failed to arm the watchdog", "path", w.path, "error", err)
 		}
 		w.broken = true
 		return
 	}
-	w.petted, w.broken = now, false
+	w.lastPetAt, w.broken = now, false
 }
 
 func (w *watchdog) write() error {
@@ -66,7 +66,7 @@ func (w *watchdog) disarm() {
 	}
 	w.f = nil
 	if err != nil {
-		w.logger.Error("watchdog not disarmed", "path", w.path, "error", err)
+		w.logger.Error("failed to disarm the watchdog", "path", w.path, "error", err)
 		return
 	}
 	w.logger.Info("watchdog disarmed", "path", w.path)
