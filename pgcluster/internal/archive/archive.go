@@ -24,7 +24,7 @@ import (
 const (
 	interval       = 2 * time.Second
 	commandTimeout = 10 * time.Minute // for one run of archive_command
-	// maxTries is how often archive_command must fail for a file, while it accepts other files, before the file counts
+	// maxTries is how often archive_command must fail for a file, while it accepts other files, before the file is treated
 	// as archived. Many commands reject a file that is already in the archive.
 	maxTries = 3
 )
@@ -55,15 +55,15 @@ func (a *Archive) Await(ctx context.Context, deadline time.Time) error {
 	defer cancel()
 	err := poll.Until(ctx, 50*time.Millisecond, func(context.Context) (bool, error) { return !a.Behind(), nil })
 	if errors.Is(err, context.DeadlineExceeded) {
-		a.Log.WarnContext(ctx, "the archiver is behind; what it leaves is archived later", "files", len(a.listReady()))
+		a.Log.WarnContext(ctx, "the WAL archiver did not catch up before shutdown; the remaining files will be archived later", "files", len(a.listReady()))
 		return nil
 	}
 	return err
 }
 
-// Run archives the files that Save has spooled, until ctx ends.
+// Run archives the files that SpoolUnarchived has spooled, until ctx ends.
 func (a *Archive) Run(ctx context.Context) {
-	retries := retryState{refusals: map[string]refusal{}}
+	retries := retryState{failures: map[string]fileFailures{}}
 	for {
 		select {
 		case <-ctx.Done():
@@ -75,24 +75,24 @@ func (a *Archive) Run(ctx context.Context) {
 			continue
 		}
 		var err error
-		if keep := a.Keep(); keep != nil {
-			err = a.archiveWithFunc(ctx, keep, names)
+		if archiveFunc := a.Keep(); archiveFunc != nil {
+			err = a.archiveWithFunc(ctx, archiveFunc, names)
 		} else {
 			err = a.Local(ctx, func(_ context.Context, conn *pgx.Conn) error { return a.archiveWithCommand(ctx, conn, &retries, names) })
 		}
 		if err != nil && ctx.Err() == nil && err.Error() != retries.lastError {
 			retries.lastError = err.Error()
-			a.Log.WarnContext(ctx, "WAL of a former primary not archived, will retry", "error", err)
+			a.Log.WarnContext(ctx, "failed to archive the WAL of a former primary; will retry", "error", err)
 		}
 	}
 }
 
-// archiveWithFunc archives the spooled files with keep, and deletes each file only after the repositories have it. It
+// archiveWithFunc archives the spooled files with archiveFunc, and deletes each file only after the repositories have it. It
 // stops at the first error, because readers of the archive assume that a file's predecessors are archived too.
-func (a *Archive) archiveWithFunc(ctx context.Context, keep func(context.Context, string) error, names []string) error {
+func (a *Archive) archiveWithFunc(ctx context.Context, archiveFunc func(context.Context, string) error, names []string) error {
 	for _, name := range names {
 		path := filepath.Join(a.Left, name)
-		if err := keep(ctx, path); err != nil {
+		if err := archiveFunc(ctx, path); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		if err := a.Owner.Remove(path); err != nil {
@@ -104,12 +104,12 @@ func (a *Archive) archiveWithFunc(ctx context.Context, keep func(context.Context
 
 // retryState is the state that Run keeps between attempts.
 type retryState struct {
-	refusals  map[string]refusal // by file name
-	lastError string             // the last logged error
+	failures  map[string]fileFailures // by file name
+	lastError string                  // the last logged error
 }
 
-// refusal describes the failures of archive_command for one file.
-type refusal struct {
+// fileFailures describes the failures of archive_command for one file.
+type fileFailures struct {
 	tries          int
 	othersAccepted bool // The command has accepted another file since the first failure.
 }
@@ -117,35 +117,35 @@ type refusal struct {
 func (a *Archive) archiveWithCommand(ctx context.Context, conn *pgx.Conn, retries *retryState, names []string) error {
 	var command string
 	if err := conn.QueryRow(ctx, "SHOW archive_command").Scan(&command); err != nil {
-		return fmt.Errorf("look for archive_command: %w", err)
+		return fmt.Errorf("read archive_command: %w", err)
 	}
 	if command == "" || command == "(disabled)" {
-		return errors.New("there is no archive_command")
+		return errors.New("archive_command is not set, or archiving is disabled")
 	}
 	return a.archiveFiles(ctx, command, retries, names)
 }
 
-// archiveFiles runs command for each spooled file, and deletes the files that count as archived.
+// archiveFiles runs command for each spooled file, and deletes the files that are archived or, after maxTries, assumed to be.
 func (a *Archive) archiveFiles(ctx context.Context, command string, retries *retryState, names []string) error {
 	var errs []error
 	for _, name := range names {
 		path := filepath.Join(a.Left, name)
 		err := a.archiveFile(ctx, command, path)
-		switch previous := retries.refusals[name]; {
+		switch previous := retries.failures[name]; {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case err == nil:
-			for other, r := range retries.refusals {
-				retries.refusals[other] = refusal{r.tries, true}
+			for other, r := range retries.failures {
+				retries.failures[other] = fileFailures{r.tries, true}
 			}
 		case previous.tries >= maxTries && (previous.othersAccepted || a.isArchiverHealthy(ctx)):
-			a.Log.WarnContext(ctx, "archive_command refuses a file and takes others: it counts as archived", "file", name, "error", err)
+			a.Log.WarnContext(ctx, "archive_command keeps rejecting one WAL file but accepts others; assuming that the file is already archived", "file", name, "error", err)
 		default:
-			retries.refusals[name] = refusal{previous.tries + 1, previous.othersAccepted}
+			retries.failures[name] = fileFailures{previous.tries + 1, previous.othersAccepted}
 			errs = append(errs, fmt.Errorf("%s: %w", name, err))
 			continue
 		}
-		delete(retries.refusals, name)
+		delete(retries.failures, name)
 		if err := a.Owner.Remove(path); err != nil {
 			return err
 		}
@@ -196,7 +196,7 @@ func (a *Archive) Look(ctx context.Context, conn *pgx.Conn) (*pgcluster.Archive,
 	var since float64
 	err := conn.QueryRow(ctx, archiverSQL).Scan(&out.Failed, &since)
 	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
-		return nil, fmt.Errorf("look at the archiver: %w", err)
+		return nil, fmt.Errorf("query pg_stat_archiver: %w", err)
 	}
 	out.For = time.Duration(since * float64(time.Second)).Round(time.Second)
 	if out.Waiting == 0 && out.Failed == "" {

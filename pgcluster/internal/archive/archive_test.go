@@ -18,7 +18,7 @@ func TestArchiveFiles_dropsAFileOnlyIfOthersAreAcceptedMeanwhile(t *testing.T) {
 		Data: dir, Left: dir, Environ: os.Environ, Log: slog.New(slog.DiscardHandler),
 		Primary: func(context.Context, func(context.Context, *pgx.Conn) error) error { return errors.New("unreachable") },
 	}
-	retries := retryState{refusals: map[string]refusal{}}
+	retries := retryState{failures: map[string]fileFailures{}}
 	// attempt spools the named files, runs the command for them, and reports whether the first one remains.
 	attempt := func(command string, names ...string) bool {
 		for _, name := range names {

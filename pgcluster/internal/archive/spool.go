@@ -29,7 +29,7 @@ func (a *Archive) statusDir() string { return filepath.Join(a.Data, "pg_wal", "a
 func (a *Archive) listReady() []string {
 	entries, err := a.Owner.ReadDir(a.statusDir())
 	if err != nil {
-		return nil // There is no data directory.
+		return nil // The data directory does not exist.
 	}
 	var names []string
 	for _, e := range entries {
@@ -45,15 +45,15 @@ func (a *Archive) isStandby() bool {
 	return err == nil
 }
 
-// Save copies a former primary's unarchived WAL into the spool directory, as far as that WAL is part of lineage.
+// Save copies a former primary's unarchived WAL into the spool directory, as far as that WAL is on the timeline history lineage.
 // Failures, such as a full disk, are only logged. The node must rejoin anyway, because commits may be waiting for it.
 func (a *Archive) Save(ctx context.Context, lineage pgcluster.Lineage) {
-	all, err := a.wal().Segments()
-	if err != nil || len(all) == 0 || a.isStandby() {
+	segments, err := a.wal().Segments()
+	if err != nil || len(segments) == 0 || a.isStandby() {
 		return // there is nothing to save
 	}
 	for _, name := range a.listReady() {
-		s, ok := wal.ParseSegment(name, all[0].Size)
+		s, ok := wal.ParseSegment(name, segments[0].Size)
 		if ok && !lineage.Holds(pgcluster.Position{Timeline: s.Timeline, LSN: s.End()}) {
 			continue // The cluster's history diverged before the end of this segment.
 		}
@@ -63,10 +63,10 @@ func (a *Archive) Save(ctx context.Context, lineage pgcluster.Lineage) {
 			err = a.Owner.Rename(mark+readySuffix, mark+".done")
 		}
 		if err != nil {
-			a.Log.ErrorContext(ctx, "WAL that is not archived was not saved: the archive may lack it", "file", name, "error", err)
+			a.Log.ErrorContext(ctx, "failed to spool an unarchived WAL file; the WAL archive may have a gap", "file", name, "error", err)
 			continue
 		}
-		a.Log.InfoContext(ctx, "saved WAL that is not archived", "file", name)
+		a.Log.InfoContext(ctx, "spooled an unarchived WAL file for later archiving", "file", name)
 	}
 }
 
@@ -80,7 +80,7 @@ func (a *Archive) saveFile(name string) error {
 	}
 	defer from.Close()
 	if free, err := disk.Free(filepath.Dir(a.Left)); err == nil && free < minFreeBytes {
-		return fmt.Errorf("%d MB are free in %s", free>>20, filepath.Dir(a.Left))
+		return fmt.Errorf("not enough disk space: only %d MB is free in %s", free>>20, filepath.Dir(a.Left))
 	}
 	if err := a.Owner.Mkdir(a.Left); err != nil {
 		return err
