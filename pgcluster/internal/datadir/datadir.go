@@ -20,7 +20,7 @@ import (
 // Dir is a node's PostgreSQL data directory.
 type Dir struct {
 	Path string
-	// Mark is the path of a marker file that exists while Path is inconsistent (torn).
+	// Mark is the path of a marker file that exists while the data in Path is inconsistent.
 	Mark  string
 	Node  pgcluster.NodeID
 	Owner userfs.Owner
@@ -75,10 +75,10 @@ func (d Dir) Whole() bool { return d.Exists() && !d.Torn() }
 // Tear marks the data as inconsistent, before an operation that rewrites the data in place.
 func (d Dir) Tear() error { return d.Owner.Replace(d.Mark, nil) }
 
-// Mend removes the mark that Tear has set.
+// Mend marks the data as consistent again, by removing the marker file.
 func (d Dir) Mend() error {
 	if err := d.Owner.RemoveDurably(d.Mark); err != nil {
-		return fmt.Errorf("end rewind: %w", err)
+		return fmt.Errorf("mark the data directory as consistent: %w", err)
 	}
 	return nil
 }
@@ -92,20 +92,20 @@ func (d Dir) MarkStandby() error {
 		return nil
 	}
 	if err := d.Owner.Replace(d.StandbySignal(), nil); err != nil {
-		return fmt.Errorf("mark as standby: %w", err)
+		return fmt.Errorf("create standby.signal: %w", err)
 	}
 	return nil
 }
 
-// Install moves the current data directory to old, and moves fresh into its place.
-func (d Dir) Install(fresh, old string) error {
+// Install moves the current data directory to oldPath, and moves the directory newPath into its place.
+func (d Dir) Install(newPath, oldPath string) error {
 	if !d.isMountPoint() {
 		if exists(d.Path) {
-			if err := d.Owner.RenameDurably(d.Path, old); err != nil {
-				return fmt.Errorf("move old data directory aside: %w", err)
+			if err := d.Owner.RenameDurably(d.Path, oldPath); err != nil {
+				return fmt.Errorf("move the old data directory out of the way: %w", err)
 			}
 		}
-		if err := d.Owner.RenameDurably(fresh, d.Path); err != nil {
+		if err := d.Owner.RenameDurably(newPath, d.Path); err != nil {
 			return fmt.Errorf("install data directory: %w", err)
 		}
 		return d.Mend()
@@ -114,12 +114,12 @@ func (d Dir) Install(fresh, old string) error {
 	if err := d.Tear(); err != nil {
 		return fmt.Errorf("install data directory: %w", err)
 	}
-	err := errors.Join(d.Owner.Mkdir(old), d.moveData(d.Path, old))
+	err := errors.Join(d.Owner.Mkdir(oldPath), d.moveData(d.Path, oldPath))
 	if err == nil {
-		err = errors.Join(d.moveData(fresh, d.Path), d.Owner.RemoveAll(fresh))
+		err = errors.Join(d.moveData(newPath, d.Path), d.Owner.RemoveAll(newPath))
 	}
 	if err != nil {
-		return fmt.Errorf("install data directory on the disk that is mounted there: %w", err)
+		return fmt.Errorf("install data directory inside its mount point: %w", err)
 	}
 	return d.Mend()
 }
@@ -133,22 +133,22 @@ func (d Dir) TakeAway(to string) error {
 		err = d.Owner.RenameDurably(d.Path, to)
 	}
 	if err != nil {
-		return fmt.Errorf("move data directory aside: %w", err)
+		return fmt.Errorf("move the data directory for deletion: %w", err)
 	}
 	return nil
 }
 
-// MoveIn makes fresh the data directory, after TakeAway. Unlike Install, it can resume after an interruption.
-func (d Dir) MoveIn(fresh string) error {
+// MoveIn makes newPath the data directory, after MoveOut. Unlike Install, it can resume after an interruption.
+func (d Dir) MoveIn(newPath string) error {
 	var err error
 	switch {
-	case !exists(fresh):
+	case !exists(newPath):
 	case d.isMountPoint():
-		if err = d.moveData(fresh, d.Path); err == nil {
-			err = d.Owner.RemoveAll(fresh)
+		if err = d.moveData(newPath, d.Path); err == nil {
+			err = d.Owner.RemoveAll(newPath)
 		}
 	default:
-		err = d.Owner.RenameDurably(fresh, d.Path)
+		err = d.Owner.RenameDurably(newPath, d.Path)
 	}
 	if err != nil {
 		return fmt.Errorf("install data directory: %w", err)
@@ -197,12 +197,12 @@ func (d Dir) Half() string { return d.Beside("half") }
 func (d Dir) listOld() ([]string, error) {
 	old, err := d.Owner.Glob(d.Beside("old-*")) // Glob sorts the names.
 	if err != nil {
-		return nil, fmt.Errorf("find old data: %w", err)
+		return nil, fmt.Errorf("list replaced data directories: %w", err)
 	}
 	return old, nil
 }
 
-// RemoveOld deletes the replaced data directories, except for the oldest keep of them.
+// RemoveOld deletes the replaced data directories, except for the keep oldest directories.
 func (d Dir) RemoveOld(keep int) error {
 	old, err := d.listOld()
 	if err != nil {

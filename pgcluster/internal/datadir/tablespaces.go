@@ -34,11 +34,11 @@ func Tablespaces(ctx context.Context, conn *pgx.Conn) ([]Tablespace, error) {
 	})
 }
 
-// PlaceCopies sets To for each tablespace.
-func (d Dir) PlaceCopies(all []Tablespace) {
+// PlaceCopies chooses a new directory for the local copy of each tablespace, and stores the path in To.
+func (d Dir) PlaceCopies(tablespaces []Tablespace) {
 	name := fmt.Sprintf("%s%d", d.copyPrefix(), time.Now().UnixNano())
-	for i := range all {
-		all[i].To = filepath.Join(baseLocation(all[i].From), name)
+	for i := range tablespaces {
+		tablespaces[i].To = filepath.Join(baseLocation(tablespaces[i].From), name)
 	}
 }
 
@@ -62,21 +62,21 @@ func (t Tablespace) Mapping() string {
 }
 
 // MakeCopies creates the directories for tablespace copies, and deletes the directories of interrupted copies.
-func (d Dir) MakeCopies(spaces []Tablespace) error {
+func (d Dir) MakeCopies(tablespaces []Tablespace) error {
 	used, err := d.usedTablespaces()
 	if err != nil {
 		return err
 	}
-	for _, t := range spaces {
+	for _, t := range tablespaces {
 		parent := filepath.Dir(t.To)
 		if err := d.prepareLocation(parent); err != nil {
 			return err
 		}
-		before, err := d.Owner.ReadDir(parent)
+		entries, err := d.Owner.ReadDir(parent)
 		if err != nil {
 			return wrapTablespaceError(parent, err)
 		}
-		for _, e := range before {
+		for _, e := range entries {
 			if path := filepath.Join(parent, e.Name()); d.isOwnCopy(path) && !used[path] {
 				if err := d.removeAll(path); err != nil {
 					return err
@@ -84,7 +84,7 @@ func (d Dir) MakeCopies(spaces []Tablespace) error {
 			}
 		}
 	}
-	for _, t := range spaces {
+	for _, t := range tablespaces {
 		if err := d.Owner.Mkdir(t.To); err != nil {
 			return wrapTablespaceError(filepath.Dir(t.To), err)
 		}
@@ -112,9 +112,9 @@ func wrapTablespaceError(path string, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("make a folder for a tablespace: %w: make %s on this host and give it to PostgreSQL's user", err, path)
+		return fmt.Errorf("create a tablespace directory: %w: create %s on this host and make the PostgreSQL user its owner", err, path)
 	}
-	return fmt.Errorf("make a folder for a tablespace: %w", err)
+	return fmt.Errorf("create a tablespace directory: %w", err)
 }
 
 // isOwnCopy reports whether path is the directory of a tablespace copy of this node.
@@ -124,9 +124,9 @@ func (d Dir) isOwnCopy(path string) bool {
 }
 
 // DropCopies deletes the tablespace directories of a failed copy.
-func (d Dir) DropCopies(spaces []Tablespace) error {
+func (d Dir) DropCopies(tablespaces []Tablespace) error {
 	var errs []error
-	for _, t := range spaces {
+	for _, t := range tablespaces {
 		errs = append(errs, d.removeAll(t.To))
 	}
 	return errors.Join(errs...)
@@ -153,21 +153,21 @@ func (d Dir) tablespacesIn(dir string) []string {
 	if err != nil {
 		return nil // The data directory is incomplete.
 	}
-	var all []string
+	var paths []string
 	for _, l := range links {
 		if target, err := d.Owner.Readlink(filepath.Join(dir, "pg_tblspc", l.Name())); err == nil && filepath.IsAbs(target) {
-			all = append(all, target)
+			paths = append(paths, target)
 		}
 	}
-	return all
+	return paths
 }
 
 // Remove deletes a data directory other than the current one, and the tablespaces that only that directory uses.
 func (d Dir) Remove(dir string) error {
-	inPlace := d.tablespacesIn(d.Path)
+	inUse := d.tablespacesIn(d.Path)
 	version, _ := d.Owner.ReadFile(filepath.Join(dir, "PG_VERSION")) // If the version is unknown, the pattern below matches nothing.
 	for _, space := range d.tablespacesIn(dir) {
-		if slices.Contains(inPlace, space) {
+		if slices.Contains(inUse, space) {
 			continue
 		}
 		if d.isOwnCopy(space) {
@@ -193,7 +193,7 @@ func (d Dir) Remove(dir string) error {
 // removeAll deletes a directory that an earlier attempt left behind.
 func (d Dir) removeAll(path string) error {
 	if err := d.Owner.RemoveAll(path); err != nil {
-		return fmt.Errorf("remove leftovers: %w", err)
+		return fmt.Errorf("remove an unused directory: %w", err)
 	}
 	return nil
 }
