@@ -12,7 +12,7 @@ import (
 func Free(dir string) (uint64, error) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
-		return 0, fmt.Errorf("look for free space in %s: %w", dir, err)
+		return 0, fmt.Errorf("measure free disk space in %s: %w", dir, err)
 	}
 	return fs.Bavail * uint64(fs.Bsize), nil //nolint:gosec // a block's size is positive
 }
@@ -22,7 +22,7 @@ func Mounted(dir string) (bool, error) {
 	var self, parent unix.Statx_t
 	for path, to := range map[string]*unix.Statx_t{dir: &self, filepath.Dir(dir): &parent} {
 		if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BASIC_STATS, to); err != nil {
-			return false, fmt.Errorf("look at %s: %w", path, err)
+			return false, fmt.Errorf("stat %s: %w", path, err)
 		}
 	}
 	otherDisk := self.Dev_major != parent.Dev_major || self.Dev_minor != parent.Dev_minor
