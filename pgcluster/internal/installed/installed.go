@@ -29,7 +29,7 @@ type PostgreSQL struct {
 type Wish struct {
 	Dir     string // if set, use only the binaries in this directory
 	Major   int    // required major version; 0 accepts any
-	Whose   string // what requires that version, such as the data directory; used in errors
+	Whose   string // the object that requires that version, such as the data directory; used in errors
 	Untried bool   // also accept versions that xpd was not tested with
 
 	User *syscall.Credential // user that runs the binaries; nil for the user of this process
@@ -60,8 +60,8 @@ func (w Wish) Find() (PostgreSQL, error) {
 		majors = w.candidates()
 	}
 	for _, major := range majors {
-		for _, place := range []string{"/usr/lib/postgresql/%d/bin", "/usr/pgsql-%d/bin"} {
-			dir := w.Root + fmt.Sprintf(place, major)
+		for _, pattern := range []string{"/usr/lib/postgresql/%d/bin", "/usr/pgsql-%d/bin"} {
+			dir := w.Root + fmt.Sprintf(pattern, major)
 			if _, err := os.Stat(filepath.Join(dir, "postgres")); err == nil { // The client package creates the directory too.
 				return w.checkDir(dir)
 			}
@@ -73,33 +73,33 @@ func (w Wish) Find() (PostgreSQL, error) {
 // candidates returns the major versions for a new cluster in order of preference. Untested versions come last, so that
 // the error can name such a version if no other is installed.
 func (w Wish) candidates() []int {
-	const future = 10
-	var tried, others []int
+	const future = 10 // how many major versions beyond the newest known version to consider
+	var accepted, untested []int
 	known := pgcluster.Versions()
 	for major := known[len(known)-1].Major + future; major >= known[0].Major; major-- {
 		if v, _ := pgcluster.ParseVersion(strconv.Itoa(major)); v.Untried && !w.Untried { // ParseVersion fails only for older versions.
-			others = append(others, major)
+			untested = append(untested, major)
 		} else {
-			tried = append(tried, major)
+			accepted = append(accepted, major)
 		}
 	}
-	return append(tried, others...)
+	return append(accepted, untested...)
 }
 
 func (w Wish) checkDir(dir string) (PostgreSQL, error) {
 	text, err := Ask(dir, w.User)
 	if err != nil {
-		return PostgreSQL{}, fmt.Errorf("no PostgreSQL in %q: %w", dir, err)
+		return PostgreSQL{}, fmt.Errorf("cannot run PostgreSQL in %q: %w", dir, err)
 	}
 	v, err := pgcluster.ParseVersion(text)
 	switch {
 	case err != nil:
 		return PostgreSQL{}, fmt.Errorf("%s: %w", dir, err)
 	case w.Major != 0 && v.Major != w.Major:
-		return PostgreSQL{}, fmt.Errorf("%s is of PostgreSQL %d, and the programs in %s are of %d: leave out --pg-bin, or name those of %d",
+		return PostgreSQL{}, fmt.Errorf("%s requires PostgreSQL %d, but the binaries in %s are version %d: omit --pg-bin, or set it to the binaries of version %d",
 			w.Whose, w.Major, dir, v.Major, w.Major)
 	case v.Untried && !w.Untried:
-		return PostgreSQL{}, fmt.Errorf("PostgreSQL %d in %s was never tried with xpd, which runs %s: take one of these, or say --pg-untried",
+		return PostgreSQL{}, fmt.Errorf("PostgreSQL %d in %s has not been tested with xpd, which supports %s: use a supported version, or pass --pg-untried",
 			v.Major, dir, pgcluster.TriedVersions())
 	}
 	return PostgreSQL{v, dir}, nil
@@ -131,23 +131,25 @@ func Ask(dir string, user *syscall.Credential) (string, error) {
 // notInstalledError returns an error that says which package to install and from where.
 func (w Wish) notInstalledError() error {
 	debian, known := w.debianRelease(), pgcluster.Versions()
-	own := slices.IndexFunc(known, func(v pgcluster.Version) bool { return v.Debian == debian && debian != "" })
+	shipped := slices.IndexFunc(known, func(v pgcluster.Version) bool { return v.Debian == debian && debian != "" }) // the version that the host's Debian ships
 	if w.Major == 0 {
 		name := "postgresql"
-		if own >= 0 {
-			name += "-" + strconv.Itoa(known[own].Major)
+		if shipped >= 0 {
+			name += "-" + strconv.Itoa(known[shipped].Major)
 		}
-		return fmt.Errorf("no PostgreSQL is installed, of which xpd runs %s: apt-get install %s, or name its programs by --pg-bin", pgcluster.TriedVersions(), name)
+		return fmt.Errorf("PostgreSQL is not installed (xpd supports %s): run apt-get install %s, or pass the directory of the binaries with --pg-bin",
+			pgcluster.TriedVersions(), name)
 	}
-	text := fmt.Sprintf("%s is of PostgreSQL %d, which this host lacks: apt-get install postgresql-%d", w.Whose, w.Major, w.Major)
+	text := fmt.Sprintf("%s requires PostgreSQL %d, which is not installed on this host: run apt-get install postgresql-%d", w.Whose, w.Major, w.Major)
 	switch wanted, _ := pgcluster.ParseVersion(strconv.Itoa(w.Major)); { // A version that is too old to parse has no Debian release either.
-	case own < 0:
-		text += ", or name its programs by --pg-bin"
+	case shipped < 0:
+		text += ", or pass the directory of the binaries with --pg-bin"
 	case wanted.Debian == debian:
-	case wanted.Debian != "" && w.Major < known[own].Major:
-		text += fmt.Sprintf(", from the packages of Debian %s, as Debian %s has none (docs/operations/install.md, Versions of PostgreSQL)", wanted.Debian, debian)
+	case wanted.Debian != "" && w.Major < known[shipped].Major:
+		text += fmt.Sprintf(", from the packages of Debian %s, because Debian %s does not ship that version (see docs/operations/install.md, Versions of PostgreSQL)",
+			wanted.Debian, debian)
 	default:
-		text += fmt.Sprintf(", from the PostgreSQL project's own packages, as Debian %s has none", debian)
+		text += fmt.Sprintf(", from the PostgreSQL project's own packages, because Debian %s does not ship that version", debian)
 	}
 	return errors.New(text)
 }
