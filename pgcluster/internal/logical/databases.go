@@ -13,19 +13,20 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 )
 
-// DatabasesSQL lists the databases to replicate. It omits templates, because a session in a template blocks CREATE DATABASE.
+// DatabasesSQL lists the databases to replicate. It omits templates, because a session in a template blocks CREATE
+// DATABASE. A datconnlimit of -2 marks a database whose DROP DATABASE was interrupted.
 const DatabasesSQL = `SELECT datname::text FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2 ORDER BY 1`
 
 // database is a row of pg_database.
 type database struct {
-	OID      uint32
-	Name     string
-	Open     bool // The database allows connections.
-	Template bool
-	Invalid  bool // A DROP DATABASE has begun and not finished.
+	OID       uint32
+	Name      string
+	AllowConn bool // The database allows connections.
+	Template  bool
+	Invalid   bool // A DROP DATABASE has begun and not finished.
 }
 
-func (d database) allowsConnections() bool { return d.Open && !d.Invalid }
+func (d database) allowsConnections() bool { return d.AllowConn && !d.Invalid }
 
 // isReplicated is the Go equivalent of the condition in DatabasesSQL.
 func (d database) isReplicated() bool { return d.allowsConnections() && !d.Template }
@@ -44,31 +45,31 @@ func (srv Server) withEitherConn(ctx context.Context, first, second string, do f
 	if connected {
 		return err
 	}
-	if again := srv.withConn(ctx, second, attempt); connected {
-		return again
+	if secondErr := srv.withConn(ctx, second, attempt); connected {
+		return secondErr
 	}
 	return err
 }
 
-func (srv Server) listDatabases(ctx context.Context) (all []database, err error) {
+func (srv Server) listDatabases(ctx context.Context) (databases []database, err error) {
 	err = srv.withEitherConn(ctx, "postgres", "template1", func(conn *pgx.Conn) (err error) {
-		all, err = collectRows[database](ctx, conn, `SELECT oid, datname::text, datallowconn, datistemplate, datconnlimit = -2 FROM pg_database ORDER BY 2`)
+		databases, err = collectRows[database](ctx, conn, `SELECT oid, datname::text, datallowconn, datistemplate, datconnlimit = -2 FROM pg_database ORDER BY 2`)
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list databases: %w", err)
 	}
-	return all, nil
+	return databases, nil
 }
 
-// forEachDatabase runs do sequentially in each database that chosen accepts.
-func (srv Server) forEachDatabase(ctx context.Context, chosen func(database) bool, do func(*pgx.Conn) error) error {
-	all, err := srv.listDatabases(ctx)
+// forEachDatabase runs do sequentially in each database for which include returns true.
+func (srv Server) forEachDatabase(ctx context.Context, include func(database) bool, do func(*pgx.Conn) error) error {
+	databases, err := srv.listDatabases(ctx)
 	if err != nil {
 		return err
 	}
-	for _, d := range all {
-		if !chosen(d) {
+	for _, d := range databases {
+		if !include(d) {
 			continue
 		}
 		if err := srv.withConn(ctx, d.Name, do); err != nil {
@@ -78,8 +79,8 @@ func (srv Server) forEachDatabase(ctx context.Context, chosen func(database) boo
 	return nil
 }
 
-// matchDatabases repeats on To the drops and renames of databases on From. It returns the names of
-// the databases that can stream, and a gap for each of the others.
+// matchDatabases repeats on the target server (To) the drops and renames of databases on the source server (From). It
+// returns the names of the databases that can be replicated, and a gap (see [GapError]) for each other database.
 func (s Stream) matchDatabases(ctx context.Context) (names, gaps []string, err error) {
 	sources, err := s.From.listDatabases(ctx)
 	if err != nil {
@@ -90,7 +91,7 @@ func (s Stream) matchDatabases(ctx context.Context) (names, gaps []string, err e
 		return nil, nil, err
 	}
 	sources = slices.DeleteFunc(sources, func(d database) bool { return d.Invalid })
-	copies = slices.DeleteFunc(copies, func(d database) bool { return !d.Open || d.Template })
+	copies = slices.DeleteFunc(copies, func(d database) bool { return !d.AllowConn || d.Template })
 	renames := map[database]database{}
 	for _, c := range copies {
 		switch source, found := findDatabase(sources, c.OID); {
@@ -105,7 +106,7 @@ func (s Stream) matchDatabases(ctx context.Context) (names, gaps []string, err e
 		case copied && source.isReplicated():
 			names = append(names, source.Name)
 		case copied:
-			gaps = append(gaps, "database "+source.Name+" has become a template or allows no connections")
+			gaps = append(gaps, "database "+source.Name+" has become a template or no longer allows connections")
 		case source.isReplicated():
 			gaps = append(gaps, "database "+source.Name+" is new")
 		}
@@ -116,12 +117,12 @@ func (s Stream) matchDatabases(ctx context.Context) (names, gaps []string, err e
 	return names, gaps, err
 }
 
-func findDatabase(all []database, oid uint32) (database, bool) {
-	i := slices.IndexFunc(all, func(d database) bool { return d.OID == oid })
+func findDatabase(databases []database, oid uint32) (database, bool) {
+	i := slices.IndexFunc(databases, func(d database) bool { return d.OID == oid })
 	if i < 0 {
 		return database{}, false
 	}
-	return all[i], true
+	return databases[i], true
 }
 
 // dropCopy drops a database on To. PostgreSQL refuses that while the database has a subscription.
@@ -144,17 +145,17 @@ func (s Stream) dropCopy(ctx context.Context, d database) (err error) {
 // renameCopies gives each database on To the name of its source, in one transaction. Databases may
 // have swapped names, so each gets a temporary name first.
 func (s Stream) renameCopies(ctx context.Context, renames map[database]database) error {
-	var first, second []string
+	var toTemporary, toFinal []string
 	for c, source := range renames {
 		temporary := fmt.Sprintf("%s_%d", s.name(), c.OID)
-		first = append(first,
+		toTemporary = append(toTemporary,
 			fmt.Sprintf(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datid = '%d'`, c.OID),
 			`ALTER DATABASE `+c.identifier()+` RENAME TO `+temporary)
-		second = append(second, `ALTER DATABASE `+temporary+` RENAME TO `+source.identifier())
+		toFinal = append(toFinal, `ALTER DATABASE `+temporary+` RENAME TO `+source.identifier())
 	}
 	err := s.To.withEitherConn(ctx, "template1", "postgres", func(conn *pgx.Conn) error {
 		return poll.Until(ctx, 10*time.Millisecond, func(ctx context.Context) (bool, error) {
-			_, err := conn.Exec(ctx, strings.Join(slices.Concat(first, second), ";"))
+			_, err := conn.Exec(ctx, strings.Join(slices.Concat(toTemporary, toFinal), ";"))
 			if isObjectInUse(err) { // The apply worker has restarted.
 				return false, nil
 			}

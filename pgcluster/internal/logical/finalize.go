@@ -13,11 +13,11 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Standing is the replication status: what remains to be done before To can take over.
+// Standing is the replication status: the work that remains before the target server (To) can take over from the source (From).
 type Standing struct {
 	Behind uint64   // bytes of WAL that To has not confirmed
-	Copied int64    // bytes of the tables that Settle will copy
-	Gaps   []string // differences that would make Settle fail
+	Copied int64    // bytes of the tables that cannot be streamed and must be copied in full
+	Gaps   []string // differences that cannot be replicated, and that would make the finalization fail
 }
 
 const (
@@ -29,8 +29,8 @@ SELECT c.oid::regclass::text, pg_total_relation_size(c.oid), coalesce((
 	FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND attgenerated = ''), '')
 FROM ` + unstreamedSQL
 
-	// The event triggers call review too, unless a superuser has disabled them. Earlier releases
-	// published some tables that do not meet streamableSQL.
+	// reviewSQL removes the tables whose definition has changed from the publication. The event triggers do the same,
+	// unless a superuser has disabled them. Earlier releases published some tables that do not meet streamableSQL.
 	reviewSQL = `
 UPDATE @@.streamed SET shape = 'cannot stream' FROM pg_class c WHERE c.oid = rel AND NOT ` + streamableSQL + `;
 SELECT @@.review()`
@@ -43,6 +43,7 @@ SELECT format('the transaction %L is prepared, and neither committed nor rolled 
 SELECT format($$SELECT format('SELECT setval(%%L, %%s, %%L)', %1$L, last_value, is_called) FROM %1$s$$, oid::regclass)
 FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't'`
 
+	// refreshedSQL returns a REFRESH statement for each materialized view that was refreshed on From.
 	refreshedSQL = `
 SELECT format('REFRESH MATERIALIZED VIEW %s WITH %sDATA', c.oid::regclass, CASE WHEN NOT relispopulated THEN 'NO ' END)
 FROM @@.refreshed r JOIN pg_class c ON c.oid = r.rel GROUP BY c.oid ORDER BY max(r.at)`
@@ -52,7 +53,7 @@ FROM @@.refreshed r JOIN pg_class c ON c.oid = r.rel GROUP BY c.oid ORDER BY max
 type table struct {
 	Name    string
 	Bytes   int64
-	Columns string
+	Columns string // the parenthesized column list for COPY
 }
 
 // remainingWork lists the schema changes and table copies that To needs in addition to the streamed rows.
@@ -85,11 +86,11 @@ func (p pair) findRemainingWork(ctx context.Context) (remainingWork, error) {
 	if err != nil {
 		return r, err
 	}
-	others, err := queryStrings(ctx, p.from, preparedSQL)
+	otherGaps, err := queryStrings(ctx, p.from, preparedSQL)
 	if changed {
-		others = append(others, "large objects have changed")
+		otherGaps = append(otherGaps, "large objects have changed")
 	}
-	for _, gap := range others {
+	for _, gap := range otherGaps {
 		r.gaps = append(r.gaps, "in database "+p.database+", "+gap)
 	}
 	return r, err
@@ -114,18 +115,18 @@ func (s Stream) Check(ctx context.Context) (Standing, error) {
 		return err
 	})
 	if err != nil {
-		return Standing{}, fmt.Errorf("look at the stream of changes: %w", err)
+		return Standing{}, fmt.Errorf("check logical replication: %w", err)
 	}
-	st.Gaps = distinct(append(st.Gaps, gaps...))
+	st.Gaps = dedupeGaps(append(st.Gaps, gaps...))
 	return st, nil
 }
 
-// distinct sorts the gaps and removes duplicates, which arise because every database reports the gaps of the shared
+// dedupeGaps sorts the gaps and removes duplicates, which arise because every database reports the gaps of the shared
 // roles.
-func distinct(gaps []string) []string { return slices.Compact(slices.Sorted(slices.Values(gaps))) }
+func dedupeGaps(gaps []string) []string { return slices.Compact(slices.Sorted(slices.Values(gaps))) }
 
-// Settle finalizes the replication: it transfers everything that To still lacks and flushes it to To's disk. Writes on
-// From must have stopped. After an error, such as a [GapError], writes on From may resume and the stream continues.
+// Settle finalizes the replication: it transfers everything that is still missing on To and flushes it to To's disk. Writes
+// on From must have stopped. After an error, such as a [GapError], writes on From may resume and the stream continues.
 func (s Stream) Settle(ctx context.Context) error {
 	var mu sync.Mutex
 	var found []string
@@ -145,16 +146,16 @@ func (s Stream) Settle(ctx context.Context) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("carry over the rest: %w", err)
+		return fmt.Errorf("finalize logical replication: %w", err)
 	}
-	if gaps = distinct(append(gaps, found...)); len(gaps) > 0 {
+	if gaps = dedupeGaps(append(gaps, found...)); len(gaps) > 0 {
 		return &GapError{gaps}
 	}
 	return nil
 }
 
-// finalize does the work of Settle for one database. The callback shared applies the changes that affect all databases.
-func (p pair) finalize(ctx context.Context, shared func(roles []step) error) error {
+// finalize finalizes the replication of one database. The callback applyShared applies the changes that affect all databases.
+func (p pair) finalize(ctx context.Context, applyShared func(roles []step) error) error {
 	if err := p.catchUp(ctx); err != nil {
 		return err
 	}
@@ -165,7 +166,7 @@ func (p pair) finalize(ctx context.Context, shared func(roles []step) error) err
 	if len(r.gaps) > 0 {
 		return &GapError{r.gaps}
 	}
-	if err := shared(r.roles); err != nil {
+	if err := applyShared(r.roles); err != nil {
 		return err
 	}
 	last, err := p.finalStatements(ctx)
@@ -215,20 +216,20 @@ func (p pair) prepareSchema(ctx context.Context, r *remainingWork) error {
 	if err := p.applySteps(ctx, r.before); err != nil {
 		return err
 	}
-	again, err := p.diffSchema(ctx, r.from)
+	remaining, err := p.diffSchema(ctx, r.from)
 	if err != nil {
 		return err
 	}
-	for _, s := range again.before {
+	for _, s := range remaining.before {
 		if s.Stage < rowsStage {
-			again.gaps = append(again.gaps, "in database "+p.database+", "+s.Name+" has changed")
+			remaining.gaps = append(remaining.gaps, "in database "+p.database+", "+s.Name+" has changed")
 		}
 	}
-	if len(again.gaps) > 0 {
-		return &GapError{again.gaps}
+	if len(remaining.gaps) > 0 {
+		return &GapError{remaining.gaps}
 	}
-	r.after = again.after                  // This includes objects that were dropped along with another object.
-	return p.applySteps(ctx, again.before) // These steps fix the privileges that new objects received.
+	r.after = remaining.after                  // This includes objects that were dropped along with another object.
+	return p.applySteps(ctx, remaining.before) // These steps fix the privileges that new objects received.
 }
 
 // advanceTransactionID consumes transaction IDs on To until To is ahead of From, because rows may store transaction
@@ -241,11 +242,11 @@ func (p pair) advanceTransactionID(ctx context.Context) error {
 	return err
 }
 
-// finalStatements returns the statements that update sequences, materialized views and the list of muted triggers. The
-// first statement is a dummy write that forces the commit to flush the WAL, including all rows that were applied
-// earlier.
+// finalStatements returns the statements that update sequences, materialized views and the list of triggers to enable
+// again (see usercode.go). The first statement is a dummy write that forces the commit to flush the WAL, including all
+// rows that were applied earlier.
 func (p pair) finalStatements(ctx context.Context) (string, error) {
-	all := []string{p.sql(`UPDATE @@.mark SET n = n; DELETE FROM @@.muted`)}
+	batch := []string{p.sql(`UPDATE @@.mark SET n = n; DELETE FROM @@.muted`)}
 	queries, err := queryStrings(ctx, p.from, sequencesSQL)
 	if err != nil {
 		return "", err
@@ -255,17 +256,17 @@ func (p pair) finalStatements(ctx context.Context) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		all = append(all, statements...)
+		batch = append(batch, statements...)
 	}
-	return strings.Join(all, ";") + ";", nil
+	return strings.Join(batch, ";") + ";", nil
 }
 
 // applySteps runs statements on To. A statement that PostgreSQL rejects is returned as a [GapError].
 func (p pair) applySteps(ctx context.Context, steps []step) error {
 	for _, s := range steps {
 		_, err := p.to.Exec(ctx, s.sql)
-		if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && refusal.Severity == "ERROR" && ctx.Err() == nil {
-			return &GapError{[]string{fmt.Sprintf("in database %s, %s: %s", p.database, s.Name, refusal.Message)}}
+		if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.Severity == "ERROR" && ctx.Err() == nil {
+			return &GapError{[]string{fmt.Sprintf("in database %s, %s: %s", p.database, s.Name, pgErr.Message)}}
 		}
 		if err != nil {
 			return err

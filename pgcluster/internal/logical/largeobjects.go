@@ -2,13 +2,13 @@ package logical
 
 import "context"
 
-// Logical replication does not carry large objects, so the stream detects changes to them.
+// Logical replication does not transfer large objects, so the stream detects changes to them on the source server (From).
 
 // largeObjectListSQL changes when a large object is created or removed, or gets other privileges.
 const largeObjectListSQL = `(SELECT concat_ws(' ', '', count(*), sum(xmin::text::bigint)) FROM pg_largeobject_metadata)`
 
-// largeObjectsAtStartSQL does not read the contents, because clients wait for Publish. Earlier releases
-// stored a checksum of the contents in place of the 0, and expect 0 where there are none.
+// largeObjectsAtStartSQL is the fingerprint that Publish stores. It does not read the contents, because clients wait for
+// Publish. Earlier releases stored a checksum of the contents in place of the 0, and expect 0 without large objects.
 const largeObjectsAtStartSQL = `'0' || ` + largeObjectListSQL
 
 const (

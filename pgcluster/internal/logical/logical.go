@@ -5,7 +5,7 @@
 // PostgreSQL streams the rows of tables that have a key, as long as their columns do not change. A published table
 // without a key would reject updates, and a table whose columns change would block the stream permanently. Tables
 // without a key are therefore not published, and an altered table leaves the publication in the transaction that alters
-// it. [Stream.Settle] copies these tables in full after writes have stopped, and also transfers sequences and schema
+// it. [Stream.Finalize] copies these tables in full after writes have stopped, and also transfers sequences and schema
 // changes. Differences that cannot be transferred are reported as a [GapError]. User-defined triggers and rules do not
 // fire on To until [Stream.Unsubscribe].
 //
@@ -40,23 +40,23 @@ type Stream struct {
 }
 
 // ErrBroken means that the stream has lost changes or will lose changes. The stream cannot be repaired.
-var ErrBroken = errors.New("the stream of changes is broken")
+var ErrBroken = errors.New("logical replication is broken")
 
 // GapError lists the gaps: differences between From and To that cannot be replicated.
 type GapError struct{ Gaps []string }
 
 func (e *GapError) Error() string {
-	return "logical replication does not carry this over: " + strings.Join(e.Gaps, "; ")
+	return "logical replication cannot transfer these changes: " + strings.Join(e.Gaps, "; ")
 }
 
 // Settings returns the minimum settings that both servers need to replicate the given number of databases.
 func Settings(databases int) map[string]string {
-	const others = 8 // PostgreSQL's default number of workers, and xpd's minimum number of walsenders
+	const reserved = 8 // PostgreSQL's default number of workers, and xpd's minimum number of walsenders
 	return map[string]string{
 		"max_logical_replication_workers": strconv.Itoa(max(4, databases)),
-		"max_worker_processes":            strconv.Itoa(max(others, databases+4)),
-		"max_wal_senders":                 strconv.Itoa(databases + others),
-		"max_replication_slots":           strconv.Itoa(databases + 2*others),
+		"max_worker_processes":            strconv.Itoa(max(reserved, databases+4)),
+		"max_wal_senders":                 strconv.Itoa(databases + reserved),
+		"max_replication_slots":           strconv.Itoa(databases + 2*reserved),
 	}
 }
 
@@ -106,9 +106,9 @@ func queryStrings(ctx context.Context, q querier, sql string, args ...any) ([]st
 }
 
 func queryValue[T any](ctx context.Context, conn *pgx.Conn, sql string, args ...any) (T, error) {
-	var answer T
-	err := conn.QueryRow(ctx, sql, args...).Scan(&answer)
-	return answer, err
+	var value T
+	err := conn.QueryRow(ctx, sql, args...).Scan(&value)
+	return value, err
 }
 
 func collectRows[T any](ctx context.Context, q querier, sql string) ([]T, error) {

@@ -29,13 +29,16 @@ const streamableSQL = `(c.relpersistence = 'p' AND EXISTS (
 const majorSQL = `current_setting('server_version_num')::int / 10000`
 
 // UnstreamedSQL returns a query for the names and sizes of the tables that a server of that major
-// version could not stream. [Stream.Settle] copies these tables while writes are paused.
+// version could not stream. [Stream.Finalize] copies these tables while writes are paused.
 func UnstreamedSQL(major int) string {
 	return `SELECT c.oid::regclass::text, pg_total_relation_size(c.oid) FROM ` + tablesSQL +
 		` AND NOT ` + strings.ReplaceAll(streamableSQL, majorSQL, strconv.Itoa(major)) + ` ORDER BY 2 DESC, 1`
 }
 
-// commonSQL creates the bookkeeping objects that both servers need.
+// commonSQL creates the bookkeeping tables that both servers need. Stream.sql replaces @@ with the stream's name.
+//   - mark has one counter row, whose replication shows that the target server (To) has caught up with the source (From).
+//   - muted lists the triggers and rules to enable again when the stream ends.
+//   - baseline has a hash of each schema object from the start of the stream.
 const commonSQL = `
 CREATE SCHEMA @@;
 CREATE TABLE @@.mark (one boolean PRIMARY KEY DEFAULT true, n bigint NOT NULL);
@@ -43,8 +46,12 @@ INSERT INTO @@.mark VALUES (true, 0);
 CREATE TABLE @@.muted (head text NOT NULL, mode text NOT NULL, tail text NOT NULL);
 CREATE TABLE @@.baseline (name text NOT NULL, hash bytea NOT NULL);`
 
-// publishSQL runs in one transaction. The locks of ALTER PUBLICATION block DDL on the tables until the event triggers
-// exist.
+// publishSQL creates the publication on From, in one transaction. The locks of ALTER PUBLICATION block DDL on the tables
+// until the event triggers exist.
+//   - origin records the start of the stream.
+//   - streamed lists the published tables, each with a fingerprint of its definition (shape).
+//   - refreshed logs each REFRESH MATERIALIZED VIEW.
+//   - review() removes the tables whose fingerprint has changed from the publication. The event triggers call it through watch().
 const publishSQL = commonSQL + `
 CREATE TABLE @@.origin AS SELECT pg_snapshot_xmin(pg_current_snapshot()) AS since, false AS has_slot, ` + largeObjectsAtStartSQL + ` AS large_objects;
 CREATE TABLE @@.streamed (rel oid PRIMARY KEY, shape text);
@@ -174,7 +181,7 @@ func (s Stream) publish(ctx context.Context, conn *pgx.Conn) error {
 		return err
 	}
 	// A lost slot is not created again, because the missed changes would go unnoticed.
-	if made, err := queryValue[bool](ctx, conn, s.sql(`SELECT has_slot FROM @@.origin`)); err != nil || made {
+	if hasSlot, err := queryValue[bool](ctx, conn, s.sql(`SELECT has_slot FROM @@.origin`)); err != nil || hasSlot {
 		return err
 	}
 	if err := s.dropSlots(ctx, conn, `slot_name = `+slotSQL); err != nil {
@@ -209,7 +216,7 @@ FROM pg_replication_slots WHERE slot_name = `+slotSQL+` AND wal_status <> 'lost'
 		return found, err
 	}
 	if confirmed == "" {
-		return found, fmt.Errorf("%w: the slot %s is gone with a former primary, or has lost its WAL", ErrBroken, found.name)
+		return found, fmt.Errorf("%w: replication slot %s was lost with a former primary, or its WAL was removed", ErrBroken, found.name)
 	}
 	found.confirmed, err = pgcluster.ParseLSN(confirmed)
 	return found, err
@@ -238,14 +245,14 @@ func (s Stream) Unpublish(ctx context.Context) error {
 		return s.dropObjects(ctx, conn)
 	})
 	if err != nil {
-		return fmt.Errorf("end the publication of changes: %w", err)
+		return fmt.Errorf("remove the publication: %w", err)
 	}
 	return nil
 }
 
 // Written counts the existing rows on From that were inserted or updated since Publish. It scans all tables.
 func (s Stream) Written(ctx context.Context) (int64, error) {
-	var all int64
+	var total int64
 	err := s.From.forEachDatabase(ctx, database.isReplicated, func(conn *pgx.Conn) error {
 		published, err := queryValue[bool](ctx, conn, s.sql(publishedSQL))
 		if err != nil {
@@ -264,12 +271,12 @@ func (s Stream) Written(ctx context.Context) (int64, error) {
 			if err != nil {
 				return err
 			}
-			all += n
+			total += n
 		}
 		return nil
 	})
 	if err != nil {
-		return 0, fmt.Errorf("count what was written: %w", err)
+		return 0, fmt.Errorf("count the rows written since replication started: %w", err)
 	}
-	return all, nil
+	return total, nil
 }

@@ -17,11 +17,11 @@ var schemaSQL string
 
 // object is a schema object, such as a table or an index. See schema.sql.
 type object struct {
-	Stage      int
+	Stage      int // the object's position in the creation order
 	Name       string
 	Table      string // the table that owns the object, if any
 	Definition string
-	Makes      bool   // Definition is a statement that creates the object
+	Creates    bool   // Definition is a statement that creates the object
 	Drop       string // the statement that drops the object; empty if there is none
 }
 
@@ -32,8 +32,8 @@ const (
 	sequencesStage = 20
 	tablesStage    = 30
 	columnsStage   = 31
-	orderStage     = 32
-	rowsStage      = 50
+	orderStage     = 32 // the order of a table's columns
+	rowsStage      = 50 // tables are copied at this point; no object has this stage
 )
 
 // replacesInPlace reports whether Definition also updates an existing object. Such an object is not dropped first,
@@ -55,21 +55,21 @@ func listObjects(ctx context.Context, q querier) ([]object, error) {
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[object])
 }
 
-// saveBaseline stores a hash of each schema object. Two major versions may print the same object differently, so each
-// server's schema is first compared with its own baseline.
+// saveBaseline stores the baseline: a hash of each schema object at the start of the stream. Two major versions may print
+// the same object differently, so each server's schema is first compared with its own baseline.
 func (s Stream) saveBaseline(ctx context.Context, tx pgx.Tx) error {
-	all, err := listObjects(ctx, tx)
+	objects, err := listObjects(ctx, tx)
 	if err != nil {
 		return err
 	}
 	_, err = tx.CopyFrom(ctx, pgx.Identifier{s.name(), "baseline"}, []string{"name", "hash"},
-		pgx.CopyFromSlice(len(all), func(i int) ([]any, error) { return []any{all[i].Name, all[i].hash()}, nil }))
+		pgx.CopyFromSlice(len(objects), func(i int) ([]any, error) { return []any{objects[i].Name, objects[i].hash()}, nil }))
 	return err
 }
 
 // schema is the current schema and the baseline of one database on one server.
 type schema struct {
-	all      []object // in creation order
+	objects  []object // in creation order
 	current  map[string]object
 	baseline map[string][]byte
 }
@@ -85,8 +85,8 @@ func (s Stream) readSchema(ctx context.Context, conn *pgx.Conn) (schema, error) 
 	if _, err := pgx.ForEachRow(rows, []any{&name, &hash}, func() error { sc.baseline[name] = hash; return nil }); err != nil {
 		return sc, err
 	}
-	sc.all, err = listObjects(ctx, conn)
-	for _, o := range sc.all {
+	sc.objects, err = listObjects(ctx, conn)
+	for _, o := range sc.objects {
 		sc.current[o.Name] = o
 	}
 	return sc, err
@@ -94,9 +94,9 @@ func (s Stream) readSchema(ctx context.Context, conn *pgx.Conn) (schema, error) 
 
 // isUnchanged reports whether an object matches the baseline. An object that is absent from both is unchanged.
 func (sc schema) isUnchanged(name string) bool {
-	o, is := sc.current[name]
-	hash, was := sc.baseline[name]
-	return is == was && (!is || bytes.Equal(hash, o.hash()))
+	o, exists := sc.current[name]
+	hash, existed := sc.baseline[name]
+	return exists == existed && (!exists || bytes.Equal(hash, o.hash()))
 }
 
 // step is a statement that creates, alters or drops an object.
@@ -106,12 +106,12 @@ type step struct {
 	sql string
 }
 
-// changes are the statements that make To's schema match From's.
+// changes are the statements that make the schema of the target server (To) match that of the source server (From).
 type changes struct {
 	roles         []step   // shared by all databases
 	before, after []step   // run before and after the tables are copied
 	added         []string // tables that are missing on To
-	gaps          []string
+	gaps          []string // differences that no statement can transfer
 }
 
 // diffSchema compares To's current schema with from, the schema of From.
@@ -121,12 +121,12 @@ func (p pair) diffSchema(ctx context.Context, from schema) (changes, error) {
 		return changes{}, err
 	}
 	d := schemaDiff{database: p.database, from: from, to: to}
-	for _, o := range slices.Backward(to.all) {
+	for _, o := range slices.Backward(to.objects) {
 		if d.differs(o) {
 			d.planDrop(o)
 		}
 	}
-	for _, o := range from.all {
+	for _, o := range from.objects {
 		if d.differs(o) {
 			d.planCreate(o)
 		}
@@ -145,16 +145,16 @@ type schemaDiff struct {
 // object since the baseline.
 func (d *schemaDiff) differs(o object) bool {
 	want, wanted := d.from.current[o.Name]
-	have, there := d.to.current[o.Name]
-	return (wanted != there || want.Definition != have.Definition) && (!d.from.isUnchanged(o.Name) || !d.to.isUnchanged(o.Name))
+	have, exists := d.to.current[o.Name]
+	return (wanted != exists || want.Definition != have.Definition) && (!d.from.isUnchanged(o.Name) || !d.to.isUnchanged(o.Name))
 }
 
-func (d *schemaDiff) addGap(o object, what string) {
-	where := "in database " + d.database + ", "
+func (d *schemaDiff) addGap(o object, change string) {
+	prefix := "in database " + d.database + ", "
 	if o.Stage == rolesStage {
-		where = ""
+		prefix = ""
 	}
-	d.gaps = append(d.gaps, where+o.Name+" "+what)
+	d.gaps = append(d.gaps, prefix+o.Name+" "+change)
 }
 
 // planDrop plans to drop from To an object that From has dropped or redefined. Dropping a column is safe, because its
@@ -162,9 +162,10 @@ func (d *schemaDiff) addGap(o object, what string) {
 func (d *schemaDiff) planDrop(o object) {
 	_, wanted := d.from.current[o.Name]
 	_, tableStays := d.from.current["table "+o.Table]
+	inDroppedTable := o.Table != "" && !tableStays && o.Stage != tablesStage
 	switch {
 	case wanted && (o.replacesInPlace() || o.Stage == tablesStage):
-	case o.Table != "" && !tableStays && o.Stage != tablesStage && (o.Stage < rowsStage || o.Drop == ""): // The object is dropped with its table.
+	case inDroppedTable && (o.Stage < rowsStage || o.Drop == ""): // The object is dropped with its table.
 	case o.Drop == "":
 		d.addGap(o, "was dropped")
 	case o.Stage == rolesStage:
@@ -187,14 +188,14 @@ func canReachColumnOrder(want, have object) bool {
 
 // planCreate plans to create or update an object on To.
 func (d *schemaDiff) planCreate(o object) {
-	have, there := d.to.current[o.Name]
-	if !there && o.Stage == tablesStage {
+	have, exists := d.to.current[o.Name]
+	if !exists && o.Stage == tablesStage {
 		d.added = append(d.added, o.Table)
 	}
 	switch {
-	case there && (!o.Makes || o.Stage == tablesStage || o.Stage == orderStage && !canReachColumnOrder(o, have)):
+	case exists && (!o.Creates || o.Stage == tablesStage || o.Stage == orderStage && !canReachColumnOrder(o, have)):
 		d.addGap(o, "has changed")
-	case !o.Makes:
+	case !o.Creates:
 		d.addGap(o, "is new")
 	case o.Stage == rolesStage:
 		d.roles = append(d.roles, step{o, o.Definition})

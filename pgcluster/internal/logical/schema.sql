@@ -1,6 +1,7 @@
--- The objects of a database that people have made, in an order in which they can be made: the
--- stage, a name for people, the table that it goes with, its definition, whether that is a statement
--- that makes it, and one that drops it. Stage 0 is of all databases. Tables are filled at 50.
+-- Lists the user-defined objects of a database in creation order. The columns are: the stage (position
+-- in that order), a display name, the owning table, the definition, whether the definition is a statement
+-- that creates the object, and the statement that drops it. Stage 0 is shared by all databases. Tables are
+-- copied at stage 50. Display names are also stored as keys in the table baseline, so they must not change.
 WITH member AS (
 	SELECT classid, objid FROM pg_depend WHERE deptype = 'e'
 ), space AS (
@@ -31,7 +32,7 @@ WITH member AS (
 	UNION ALL SELECT oid, 'DATABASE', quote_ident(datname), '', datdba, coalesce(datacl, acldefault('d', datdba)) FROM pg_database WHERE datname = current_database()
 ), granted AS (
 	SELECT kind, name, tab, CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END AS whom, privilege_type AS what, is_grantable
-	FROM owned, aclexplode(acl) WHERE grantee <> owner AND privilege_type <> 'MAINTAIN' -- which came with 17
+	FROM owned, aclexplode(acl) WHERE grantee <> owner AND privilege_type <> 'MAINTAIN' -- new in PostgreSQL 17
 ), objects (stage, oid, name, tab, definition, makes, drop) AS (
 	SELECT 0, 0::oid, 'role ' || oid::regrole, '', 'CREATE ROLE ' || oid::regrole, true, '' FROM pg_authid WHERE rolname !~ '^pg_'
 	UNION ALL

@@ -15,7 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// subscriptionSQL is a FROM and WHERE fragment that selects the current database's subscription on To.
+// subscriptionSQL is a FROM and WHERE fragment that selects the current database's subscription on the target server (To).
 const subscriptionSQL = `pg_subscription WHERE subname = '@@' AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())`
 
 // pair holds connections to the same database on both servers.
@@ -29,7 +29,7 @@ type pair struct {
 // maxConcurrentPairs limits the sessions that a step opens on each server.
 const maxConcurrentPairs = 4
 
-// forEachPair runs do for each database that both servers have, and returns a gap for each other database.
+// forEachPair runs do for each database that both servers have, and returns a gap (see [GapError]) for each other database.
 func (s Stream) forEachPair(ctx context.Context, do func(context.Context, pair) error) (gaps []string, err error) {
 	names, gaps, err := s.matchDatabases(ctx)
 	if err != nil {
@@ -72,10 +72,10 @@ func (p pair) subscribe(ctx context.Context, after pgcluster.LSN) error {
 		return err
 	}
 	if enabled {
-		return p.renewSource(ctx)
+		return p.updateConninfo(ctx)
 	}
 	if after != 0 && after < slot.confirmed {
-		return fmt.Errorf("%w: the copy ends at %s, and changes are kept from %s on", ErrBroken, after, slot.confirmed)
+		return fmt.Errorf("%w: the target server's data ends at LSN %s, but the replication slot retains changes only from LSN %s", ErrBroken, after, slot.confirmed)
 	}
 	if err := p.unsubscribe(ctx, p.to); err != nil { // This also removes the publication objects that To inherited as a copy of From.
 		return err
@@ -103,8 +103,8 @@ WITH (enabled = false, create_slot = false, copy_data = false, streaming = off, 
 	return err
 }
 
-// renewSource updates the subscription's connection string after a change of primary or of the database's name.
-func (p pair) renewSource(ctx context.Context) error {
+// updateConninfo updates the subscription's connection string after a change of primary or of the database's name.
+func (p pair) updateConninfo(ctx context.Context) error {
 	return execGenerated(ctx, p.to, p.sql(`SELECT format('ALTER SUBSCRIPTION @@ CONNECTION %L', $1::text) FROM `+subscriptionSQL+` AND subconninfo <> $1`), p.Source(p.database))
 }
 
@@ -122,7 +122,7 @@ func execGenerated(ctx context.Context, conn *pgx.Conn, query string, args ...an
 // Unsubscribe removes the stream's objects from To. It does not connect to From.
 func (s Stream) Unsubscribe(ctx context.Context) error {
 	if err := s.To.forEachDatabase(ctx, database.isReplicated, func(conn *pgx.Conn) error { return s.unsubscribe(ctx, conn) }); err != nil {
-		return fmt.Errorf("end the subscription to changes: %w", err)
+		return fmt.Errorf("remove the subscription: %w", err)
 	}
 	return nil
 }
@@ -140,8 +140,8 @@ SELECT unnest(ARRAY['ALTER SUBSCRIPTION @@ DISABLE', 'ALTER SUBSCRIPTION @@ SET 
 }
 
 func isObjectInUse(err error) bool {
-	refusal, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && refusal.Code == pgerrcode.ObjectInUse
+	pgErr, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && pgErr.Code == pgerrcode.ObjectInUse
 }
 
 // CatchUp waits until To has applied everything that From had committed at the time of the call.
@@ -150,16 +150,16 @@ func (s Stream) CatchUp(ctx context.Context) error {
 		if err := p.catchUp(ctx); err != nil {
 			return err
 		}
-		return p.advanceTransactionID(ctx) // This leaves Settle few transaction IDs to consume.
+		return p.advanceTransactionID(ctx) // This leaves Finalize few transaction IDs to consume.
 	})
 	if err != nil {
-		return fmt.Errorf("catch up: %w", err)
+		return fmt.Errorf("wait for logical replication to catch up: %w", err)
 	}
 	return nil
 }
 
 // ErrStuck means that a change has failed repeatedly on To. Only To's server log has the reason.
-var ErrStuck = errors.New("a change cannot be applied")
+var ErrStuck = errors.New("a replicated change cannot be applied")
 
 // catchUp increments a marker row on From and waits for the new value on To. Commits are applied in order, so all
 // earlier changes have then arrived.
@@ -195,21 +195,21 @@ func (p pair) catchUp(ctx context.Context) error {
 
 const failuresSQL = `SELECT apply_error_count FROM pg_stat_subscription_stats WHERE subid = (SELECT oid FROM ` + subscriptionSQL + `)`
 
-// checkFailures looks at the apply errors on To beyond a known count. It removes the cause where it
-// can, and returns ErrStuck if the errors continue. It returns the known count for the next call.
+// checkFailures checks whether To's count of apply errors has grown beyond known. It removes the cause where it
+// can, and returns ErrStuck if the errors continue. It returns the value of known for the next call.
 func (p pair) checkFailures(ctx context.Context, known int64) (int64, error) {
 	const repeated, stuck = 2, 5 // A lost connection causes one error.
 	if _, err := p.checkIntact(ctx); err != nil {
 		return known, err
 	}
-	now, err := queryValue[int64](ctx, p.to, p.sql(failuresSQL))
-	if err != nil || now < known+repeated {
+	count, err := queryValue[int64](ctx, p.to, p.sql(failuresSQL))
+	if err != nil || count < known+repeated {
 		return known, err
 	}
 	if dropped, err := p.dropBlockingForeignKeys(ctx); err != nil || dropped {
-		return now, err
+		return count, err
 	}
-	if now >= known+stuck {
+	if count >= known+stuck {
 		return known, ErrStuck
 	}
 	return known, nil
@@ -224,12 +224,12 @@ func (p pair) checkIntact(ctx context.Context) (slot, error) {
 	}
 	enabled, err := queryValue[bool](ctx, p.to, p.sql(`SELECT EXISTS (SELECT FROM `+subscriptionSQL+` AND subenabled)`))
 	if err == nil && !enabled {
-		err = fmt.Errorf("%w: the subscription %s is gone or disabled", ErrBroken, p.name())
+		err = fmt.Errorf("%w: the subscription %s was dropped or disabled", ErrBroken, p.name())
 	}
 	if err != nil {
 		return slot, err
 	}
-	// A superuser's pg_restore --clean replaces the publication with one that lacks the mark.
+	// A superuser's pg_restore --clean replaces the publication with one that omits the marker table.
 	const intactSQL = `SELECT EXISTS (SELECT FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE pubname = '@@' AND prrelid = to_regclass('@@.mark'))`
 	intact, err := queryValue[bool](ctx, p.from, p.sql(intactSQL))
 	if err == nil && !intact {
@@ -238,5 +238,5 @@ func (p pair) checkIntact(ctx context.Context) (slot, error) {
 	if err != nil {
 		return slot, err
 	}
-	return slot, p.renewSource(ctx)
+	return slot, p.updateConninfo(ctx)
 }

@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// Some schema changes on From stop the stream until To has followed them, and cannot be reverted.
+// Some schema changes on the source server (From) stop the stream until the target server (To) has followed them, and cannot be reverted.
 
 // isOldSQL is true of a catalog row on From that has not changed since the stream began.
 const isOldSQL = `age(xmin) NOT BETWEEN 0 AND (SELECT age(since::xid) FROM @@.origin)`
 
 const (
-	// A replicated TRUNCATE includes the table of such a foreign key if it includes the referenced table.
+	// A replicated TRUNCATE of a referenced table also includes the table of these foreign keys, so they cannot block it.
 	harmlessForeignKeysSQL = `
 SELECT format('%s %I', conrelid::regclass, conname) FROM pg_constraint
 WHERE contype = 'f' AND conrelid IN (SELECT rel FROM @@.streamed) AND ` + isOldSQL
@@ -28,7 +28,7 @@ WHERE contype = 'f' AND conparentid = 0 AND format('%s %I', conrelid::regclass, 
 
 // dropBlockingForeignKeys drops the foreign keys on To that may block a replicated TRUNCATE, and
 // reports whether there were any. PostgreSQL applies a TRUNCATE without CASCADE and only to published
-// tables, so a reference from any other table blocks it. Settle creates the foreign keys again, which
+// tables, so a reference from any other table blocks it. Finalize creates the foreign keys again, which
 // reads their tables while writes are paused. For that reason they stay until a change fails.
 func (p pair) dropBlockingForeignKeys(ctx context.Context) (bool, error) {
 	harmless, err := queryStrings(ctx, p.from, p.sql(harmlessForeignKeysSQL))
@@ -56,7 +56,7 @@ type enum struct {
 const enumsSQL = `SELECT enumtypid::regtype::text, array_agg(enumlabel::text ORDER BY enumsortorder) FROM pg_enum GROUP BY enumtypid`
 
 // addEnumValues gives the enum types on To the values that were added on From. It must run outside
-// Settle's transaction, because a transaction cannot use a value that it has added.
+// Finalize's transaction, because a transaction cannot use a value that it has added.
 func (p pair) addEnumValues(ctx context.Context) error {
 	sources, err := collectRows[enum](ctx, p.from, enumsSQL)
 	if err != nil || len(sources) == 0 {
@@ -78,21 +78,21 @@ func (p pair) addEnumValues(ctx context.Context) error {
 	return nil
 }
 
-// extendEnum does nothing if the type is new, or if a value was renamed or removed. Those are gaps.
+// extendEnum does nothing if the type is new, or if a value was renamed or removed. The schema comparison reports those cases.
 func (p pair) extendEnum(ctx context.Context, source enum, have []string) error {
 	isNew := func(value string) bool { return !slices.Contains(have, value) }
 	if len(have) == 0 || !slices.Equal(slices.DeleteFunc(slices.Clone(source.Values), isNew), have) {
 		return nil
 	}
-	place, neighbour := "BEFORE", have[0]
+	position, neighbour := "BEFORE", have[0]
 	for _, value := range source.Values {
 		if isNew(value) {
 			const sql = `SELECT format('ALTER TYPE %s ADD VALUE %L %s %L', $1::text, $2::text, $3::text, $4::text)`
-			if err := execGenerated(ctx, p.to, sql, source.Name, value, place, neighbour); err != nil {
+			if err := execGenerated(ctx, p.to, sql, source.Name, value, position, neighbour); err != nil {
 				return err
 			}
 		}
-		place, neighbour = "AFTER", value
+		position, neighbour = "AFTER", value
 	}
 	return nil
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// User-defined triggers and rules have already run on From, and the stream contains their writes. On To, user code must
-// neither run a second time nor block replication.
+// User-defined triggers and rules have already run on the source server (From), and the stream contains their writes. On
+// the target server (To), user code must neither run a second time nor block replication.
 
 // firingSQL lists triggers and rules, with the firing mode and the parts of the ALTER statement before and after the
 // mode.
@@ -34,7 +34,7 @@ func (s Stream) unmute(ctx context.Context, conn *pgx.Conn) error {
 }
 
 // setSearchPathsSQL sets a search path on the functions that checks, indexes and generated columns use, because
-// PostgreSQL applies replicated rows with an empty search path. Settle reverts the change like any other schema
+// PostgreSQL applies replicated rows with an empty search path. Finalize reverts the change like any other schema
 // difference.
 const setSearchPathsSQL = `
 SELECT format('ALTER FUNCTION %s SET search_path = public, %s', p.oid::regprocedure, pronamespace::regnamespace)
@@ -44,6 +44,6 @@ WHERE p.oid >= 16384 AND lanname NOT IN ('c', 'internal') AND prosqlbody IS NULL
 	AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (p.tableoid, p.oid, 'e'))
 	AND EXISTS (SELECT FROM pg_depend WHERE (refclassid, refobjid) = (p.tableoid, p.oid) AND classid::regclass::text IN ('pg_class', 'pg_constraint', 'pg_attrdef'))`
 
-// defaultSearchPathSQL sets a search path for user functions that run while Settle copies rows and creates objects.
-// Settle's own statements are schema-qualified.
+// defaultSearchPathSQL sets a search path for user functions that run while Finalize copies rows and creates objects.
+// Finalize's own statements are schema-qualified.
 const defaultSearchPathSQL = `SET LOCAL search_path = pg_catalog, public`

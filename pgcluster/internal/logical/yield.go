@@ -17,8 +17,8 @@ import (
 // other sessions 5 seconds.
 const yieldInterval = 500 * time.Millisecond
 
-// yieldSQL ends the stream's sessions in the databases that a command needs for itself. It returns
-// the OIDs of the streamed databases that nobody is about to drop or rename, as an array literal.
+// yieldSQL ends the stream's sessions in the databases that a command needs exclusively. It returns
+// the OIDs of the streamed databases that no command is about to drop or rename, as an array literal.
 // The agent's permanent sessions are in the database postgres, and must stay.
 const yieldSQL = `
 WITH wanted AS MATERIALIZED (
@@ -38,16 +38,16 @@ SELECT (
 const lockDatabasesSQL = `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '100ms';
 SELECT pg_get_object_address('database', ARRAY[datname::text], '{}') FROM pg_database WHERE oid = ANY ('%s'::oid[])`
 
-// YieldDatabases lets users of From drop, rename and copy the streamed databases other than home and
-// postgres, for as long as needed returns true. It keeps two sessions in home.
+// YieldDatabases lets users of the source server drop, rename and copy the streamed databases other than adminDB and
+// postgres, for as long as needed returns true. It keeps two sessions in adminDB.
 //
 // These commands fail while another session is in the database, and the stream always has one. Each
 // command locks the database first, which keeps new sessions out, so YieldDatabases watches for such
 // locks and ends the stream's sessions. DROP DATABASE does not wait for an active replication slot,
 // so YieldDatabases makes it wait, by holding a conflicting lock until the slot is inactive.
-func (s Stream) YieldDatabases(ctx context.Context, home string, needed func() bool) error {
-	return s.From.withConn(ctx, home, func(holder *pgx.Conn) error {
-		return s.From.withConn(ctx, home, func(next *pgx.Conn) error {
+func (s Stream) YieldDatabases(ctx context.Context, adminDB string, needed func() bool) error {
+	return s.From.withConn(ctx, adminDB, func(holder *pgx.Conn) error {
+		return s.From.withConn(ctx, adminDB, func(next *pgx.Conn) error {
 			// The sessions take turns, because a transaction cannot release only one of its locks.
 			return poll.Until(ctx, yieldInterval, func(ctx context.Context) (bool, error) {
 				locked, err := s.yieldAndLock(ctx, next)
@@ -63,7 +63,7 @@ func (s Stream) YieldDatabases(ctx context.Context, home string, needed func() b
 	})
 }
 
-// yieldAndLock leaves the databases that users want, and reports whether conn has locked all others.
+// yieldAndLock ends the stream's sessions in the databases that a command waits for, and reports whether conn has locked all others.
 func (s Stream) yieldAndLock(ctx context.Context, conn *pgx.Conn) (bool, error) {
 	var others string
 	if err := conn.QueryRow(ctx, s.sql(yieldSQL)).Scan(nil, &others); err != nil {
@@ -71,7 +71,7 @@ func (s Stream) yieldAndLock(ctx context.Context, conn *pgx.Conn) (bool, error) 
 	}
 	_, err := conn.Exec(ctx, fmt.Sprintf(lockDatabasesSQL, others))
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && (e.Code == pgerrcode.LockNotAvailable || e.Code == pgerrcode.InvalidCatalogName) {
-		return false, nil // A command has begun since the query. The next round serves it.
+		return false, nil // A command has begun since the query. The next round handles that command.
 	}
 	return err == nil, err
 }
