@@ -25,8 +25,8 @@ import (
 // Within runs do on a superuser's connection to a database of a server.
 type Within func(ctx context.Context, database string, do func(*pgx.Conn) error) error
 
-// Conversion runs pg_upgrade on a standby's data. Data is the current data directory, Twin is a disposable hard-linked
-// copy, and Fresh is the result. Call Prepare before Convert.
+// Conversion runs pg_upgrade on a standby's data. Data is the current data directory, LinkedCopy is a disposable hard-linked
+// copy that pg_upgrade reads, and NewData is the new version's data directory. Call Prepare before Convert.
 type Conversion struct {
 	Shop
 
@@ -55,25 +55,26 @@ WHERE (oid >= 16384 OR oid IN ('pg_catalog.pg_largeobject'::regclass, 'pg_catalo
 )
 
 // Prepare does the work that is possible while the standby still runs. It sends cluster-wide queries to the database
-// home.
-func (c *Conversion) Prepare(ctx context.Context, within Within, home string) error {
+// adminDB.
+func (c *Conversion) Prepare(ctx context.Context, withConn Within, adminDB string) error {
 	if err := errors.Join(Remove(ctx, c.Owner, c.Twin, c.Fresh), c.Owner.Mkdir(c.Dir)); err != nil {
 		return err
 	}
 	var encoding, collate, ctype string
-	var spaces, segment int
+	var tablespaces, segment int
 	var checksums bool
-	err := within(ctx, home, func(conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, initParamsSQL).Scan(&c.superuser, &encoding, &collate, &ctype, &c.settings, &spaces, &checksums, &segment)
+	err := withConn(ctx, adminDB, func(conn *pgx.Conn) error {
+		return conn.QueryRow(ctx, initParamsSQL).Scan(&c.superuser, &encoding, &collate, &ctype, &c.settings, &tablespaces, &checksums, &segment)
 	})
 	if err != nil {
-		return fmt.Errorf("ask how the data were made: %w", err)
+		return fmt.Errorf("query the initdb parameters of the current data: %w", err)
 	}
-	if spaces > 0 {
-		return errors.New("xpd upgrades no cluster with tablespaces of its own: ALTER TABLE ALL IN TABLESPACE … SET TABLESPACE pg_default, and drop them")
+	if tablespaces > 0 {
+		return errors.New("xpd cannot upgrade a cluster that has user-defined tablespaces: " +
+			"run ALTER TABLE ALL IN TABLESPACE … SET TABLESPACE pg_default, then drop the tablespaces")
 	}
 	c.tables = map[string]bool{}
-	err = EachDatabase(ctx, within, home, func(conn *pgx.Conn) error {
+	err = EachDatabase(ctx, withConn, adminDB, func(conn *pgx.Conn) error {
 		paths, err := queryStrings(ctx, conn, tablesSQL)
 		for _, path := range paths {
 			c.tables[path] = true
@@ -103,38 +104,38 @@ const autoConf = "postgresql.auto.conf"
 // checkSettings verifies that the new version accepts the ALTER SYSTEM settings. A rejected setting would otherwise
 // prevent the start after the point of no return.
 func (c *Conversion) checkSettings(ctx context.Context) error {
-	chosen, err := c.Owner.ReadFile(filepath.Join(c.Data, autoConf))
+	content, err := c.Owner.ReadFile(filepath.Join(c.Data, autoConf))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := c.Owner.ReplaceUnsynced(filepath.Join(c.Fresh, autoConf), chosen); err != nil {
+	if err := c.Owner.ReplaceUnsynced(filepath.Join(c.Fresh, autoConf), content); err != nil {
 		return err
 	}
 	if err := c.runProgram(ctx, filepath.Join(c.New.Dir, "postgres"), "-D", c.Fresh, "-C", "port"); err != nil {
-		return fmt.Errorf("PostgreSQL %d does not take what ALTER SYSTEM has set, which ALTER SYSTEM RESET takes back: %w", c.New.Major, err)
+		return fmt.Errorf("PostgreSQL %d rejects a setting that was made with ALTER SYSTEM; remove the setting with ALTER SYSTEM RESET: %w", c.New.Major, err)
 	}
 	return c.Owner.ReplaceUnsynced(filepath.Join(c.Fresh, autoConf), []byte(c.settings))
 }
 
-// Convert builds Fresh from Data and syncs it to disk. The standby must have stopped at its primary's shutdown
-// checkpoint.
-func (c *Conversion) Convert(ctx context.Context, control wal.Control, end pgcluster.LSN, step func(string)) error {
+// Convert builds NewData from Data and syncs it to disk. The standby must have stopped at its primary's shutdown
+// checkpoint. The argument end is the end of the standby's WAL, and progress receives the name of the current step.
+func (c *Conversion) Convert(ctx context.Context, control wal.Control, end pgcluster.LSN, progress func(string)) error {
 	segments, err := wal.In(c.Data, c.Owner).Holding(control, end)
 	if err == nil {
 		err = Remove(ctx, c.Owner, c.Twin)
 	}
 	if err == nil {
-		err = c.makeTwin(segments)
+		err = c.buildLinkedCopy(segments)
 	}
 	if err != nil {
-		return fmt.Errorf("make a twin of the data: %w", err)
+		return fmt.Errorf("create a hard-linked copy of the data directory: %w", err)
 	}
 	// pg_upgrade rejects a standby, so end recovery in single-user mode. No WAL is left to replay, so no table is
 	// written.
 	if err := c.runProgram(ctx, filepath.Join(c.Old.Dir, "postgres"), "--single", "-F", "-D", c.Twin, "template1"); err != nil {
 		return err
 	}
-	step("running pg_upgrade")
+	progress("running pg_upgrade")
 	const quick = "-c fsync=off -c jit=off"
 	err = c.runProgram(ctx, filepath.Join(c.New.Dir, "pg_upgrade"), "--link", "--no-sync", "--jobs="+strconv.Itoa(runtime.NumCPU()),
 		"-b", c.Old.Dir, "-B", c.New.Dir, "-d", c.Twin, "-D", c.Fresh, "-U", c.superuser, "-s", c.Dir, "-p", port, "-P", port, "-o", quick, "-O", quick)
@@ -147,8 +148,8 @@ func (c *Conversion) Convert(ctx context.Context, control wal.Control, end pgclu
 	return syncFileSystem(c.Owner, c.Fresh)
 }
 
-// makeTwin builds Twin. It copies every file that a server on Twin may write to, and hard-links the rest.
-func (c *Conversion) makeTwin(segments []string) error {
+// buildLinkedCopy builds the copy in LinkedCopy. It copies every file that a server on the copy may write to, and hard-links the rest.
+func (c *Conversion) buildLinkedCopy(segments []string) error {
 	needed := []string{"PG_VERSION", "base", "global", "pg_commit_ts", "pg_logical", "pg_multixact", "pg_subtrans", "pg_twophase", "pg_xact"}
 	empty := []string{"", "pg_dynshmem", "pg_notify", "pg_replslot", "pg_serial", "pg_snapshots", "pg_stat", "pg_stat_tmp", "pg_tblspc", "pg_wal"}
 	for _, dir := range empty {
@@ -161,7 +162,7 @@ func (c *Conversion) makeTwin(segments []string) error {
 		needed = append(needed, "pg_wal/"+name)
 	}
 	for _, top := range slices.Concat(needed, histories) {
-		if err := fs.WalkDir(c.Owner.DirFS(c.Data), top, c.addToTwin); err != nil {
+		if err := fs.WalkDir(c.Owner.DirFS(c.Data), top, c.addToLinkedCopy); err != nil {
 			return err
 		}
 	}
@@ -171,7 +172,7 @@ func (c *Conversion) makeTwin(segments []string) error {
 		c.Owner.ReplaceUnsynced(filepath.Join(c.Twin, "pg_ident.conf"), nil))
 }
 
-func (c *Conversion) addToTwin(path string, e fs.DirEntry, err error) error {
+func (c *Conversion) addToLinkedCopy(path string, e fs.DirEntry, err error) error {
 	from, to := filepath.Join(c.Data, path), filepath.Join(c.Twin, path)
 	switch {
 	case err != nil:
@@ -221,7 +222,7 @@ func (c *Conversion) copyExtraFile(path string, e fs.DirEntry, err error) error 
 	return nil
 }
 
-// readFailureDetails returns the errors in pg_upgrade's output files, which are deleted with Fresh.
+// readFailureDetails returns the errors in pg_upgrade's output files, which are deleted with NewData.
 func (c *Conversion) readFailureDetails() (found string) {
 	lists, _ := c.Owner.Glob(filepath.Join(c.Fresh, "pg_upgrade_output.d", "*", "*.txt")) // There may be no such files.
 	logs, _ := c.Owner.Glob(filepath.Join(c.Fresh, "pg_upgrade_output.d", "*", "log", "*.log"))

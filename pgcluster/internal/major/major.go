@@ -4,11 +4,11 @@
 // Table and index files are the same in both versions and make up nearly all of the data. They are therefore
 // hard-linked instead of copied:
 //
-//	source: data ──links, and copies of the catalogs──► twin ──pg_upgrade --link──► fresh
-//	others: data ──links, and the source's new catalogs (Pack, Unpack)────────────► fresh
+//	source node: live data ──links, and copies of the catalogs──► linked copy ──pg_upgrade --link──► new data
+//	other nodes: live data ──links, and the source's new catalogs (Pack, Unpack)───────────────────► new data
 //
-// Until a server starts on fresh, fresh can be deleted and data is unchanged. After that, no server may ever start on
-// data again. docs/internals/decisions/major-upgrade.md describes the whole procedure.
+// Until a server starts on the new data, the new data can be deleted and the live data is unchanged. After that, no server
+// may ever start on the old directory again. docs/internals/decisions/major-upgrade.md describes the whole procedure.
 package major
 
 import (

@@ -18,22 +18,22 @@ import (
 // controlFile is the last entry of the archive, so that a truncated archive yields no usable data directory.
 const controlFile = "global/pg_control"
 
-// Pack writes fresh to w as a compressed tar archive for another standby. For files that are hard links into data, the
-// archive contains only the name, which pg_upgrade preserves.
-func Pack(owner userfs.Owner, data, fresh string, w io.Writer) error {
+// Pack writes the upgraded data directory newData to w, as a compressed tar archive for another standby. For files that
+// are hard links into the old directory data, the archive contains only the name, which pg_upgrade preserves.
+func Pack(owner userfs.Owner, data, newData string, w io.Writer) error {
 	compressed := s2.NewWriter(w)
-	p := packer{owner, data, fresh, tar.NewWriter(compressed)}
+	p := packer{owner, data, newData, tar.NewWriter(compressed)}
 	return errors.Join(p.addAll(), compressed.Close())
 }
 
 type packer struct {
-	owner       userfs.Owner
-	data, fresh string
-	out         *tar.Writer
+	owner         userfs.Owner
+	data, newData string
+	out           *tar.Writer
 }
 
 func (p packer) addAll() error {
-	err := fs.WalkDir(p.owner.DirFS(p.fresh), ".", func(path string, _ fs.DirEntry, err error) error {
+	err := fs.WalkDir(p.owner.DirFS(p.newData), ".", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || path == controlFile {
 			return err
 		}
@@ -46,7 +46,7 @@ func (p packer) addAll() error {
 }
 
 func (p packer) add(path string) error {
-	f, err := p.owner.Open(filepath.Join(p.fresh, path))
+	f, err := p.owner.Open(filepath.Join(p.newData, path))
 	if err != nil {
 		return err
 	}
@@ -68,16 +68,16 @@ func (p packer) add(path string) error {
 	return err
 }
 
-// Unpack builds the standby data directory fresh from the output of Pack and from the local data, and syncs it to disk.
+// Unpack builds the standby data directory newData from the output of Pack and from the local data, and syncs it to disk.
 // The local server must have stopped at the same LSN as the server that ran Pack.
-func Unpack(owner userfs.Owner, data, fresh string, r io.Reader) error {
-	if err := unpackAll(owner, tar.NewReader(s2.NewReader(r)), data, fresh); err != nil {
-		return fmt.Errorf("join the new catalogs to this node's tables: %w", err)
+func Unpack(owner userfs.Owner, data, newData string, r io.Reader) error {
+	if err := unpackAll(owner, tar.NewReader(s2.NewReader(r)), data, newData); err != nil {
+		return fmt.Errorf("combine the upgraded catalogs with this node's table files: %w", err)
 	}
-	return syncFileSystem(owner, fresh)
+	return syncFileSystem(owner, newData)
 }
 
-func unpackAll(owner userfs.Owner, in *tar.Reader, data, fresh string) error {
+func unpackAll(owner userfs.Owner, in *tar.Reader, data, newData string) error {
 	for {
 		h, err := in.Next()
 		if errors.Is(err, io.EOF) {
@@ -86,20 +86,20 @@ func unpackAll(owner userfs.Owner, in *tar.Reader, data, fresh string) error {
 		if err != nil {
 			return err
 		}
-		if err := unpackOne(owner, h.Typeflag, h.Name, in, data, fresh); err != nil {
+		if err := unpackEntry(owner, h.Typeflag, h.Name, in, data, newData); err != nil {
 			return err
 		}
 		if h.Name == controlFile {
-			return owner.ReplaceUnsynced(filepath.Join(fresh, "standby.signal"), nil)
+			return owner.ReplaceUnsynced(filepath.Join(newData, "standby.signal"), nil)
 		}
 	}
 }
 
-func unpackOne(owner userfs.Owner, kind byte, name string, content io.Reader, data, fresh string) error {
+func unpackEntry(owner userfs.Owner, kind byte, name string, content io.Reader, data, newData string) error {
 	if !filepath.IsLocal(name) {
-		return fmt.Errorf("%q is not within the data", name)
+		return fmt.Errorf("archive entry %q is outside the data directory", name)
 	}
-	to := filepath.Join(fresh, name)
+	to := filepath.Join(newData, name)
 	switch kind {
 	case tar.TypeDir:
 		return owner.Mkdir(to)
@@ -111,7 +111,7 @@ func unpackOne(owner userfs.Owner, kind byte, name string, content io.Reader, da
 		return err
 	}
 	if _, err := os.Lstat(to); err == nil { // The existing file may be a hard link into the live data.
-		return fmt.Errorf("%s comes twice", name)
+		return fmt.Errorf("archive entry %s already exists in the new data directory", name)
 	}
 	return writeFile(owner, to, content)
 }

@@ -21,17 +21,17 @@ import (
 )
 
 // Side is the rollback server: a second server on the node, which runs the old version. It listens only on a Unix
-// socket, archives nothing, and exits with this process. Side is not safe for concurrent use.
+// socket, archives nothing, and exits with this process. RollbackServer is not safe for concurrent use.
 type Side struct {
 	Shop
 
-	Data string
+	Data string // the server's data directory
 
 	process *os.Process
 	ended   chan struct{}
 }
 
-// Port is the port number in the socket names of a Side and of its upstream.
+// Port is the port number in the socket names of a RollbackServer and of its upstream.
 const Port = 5432
 
 // Socket returns the path of the PostgreSQL socket in dir.
@@ -47,10 +47,9 @@ func (s *Side) Runs() bool {
 	}
 }
 
-// Start starts the server with the settings in more on top of its fixed settings. It does not wait until the server is
-// ready.
-func (s *Side) Start(ctx context.Context, pg installed.PostgreSQL, more map[string]string) error {
-	args, err := s.prepareArguments(ctx, pg, more)
+// Start starts the server with extraSettings on top of its fixed settings. It does not wait until the server is ready.
+func (s *Side) Start(ctx context.Context, pg installed.PostgreSQL, extraSettings map[string]string) error {
+	args, err := s.prepareArguments(ctx, pg, extraSettings)
 	if err == nil {
 		err = s.cleanUp(ctx)
 	}
@@ -106,7 +105,7 @@ func (s *Side) LastError() string {
 
 // prepareArguments writes minimal configuration files and returns the server's command line. Settings go on the command
 // line, because that overrides ALTER SYSTEM.
-func (s *Side) prepareArguments(ctx context.Context, pg installed.PostgreSQL, more map[string]string) ([]string, error) {
+func (s *Side) prepareArguments(ctx context.Context, pg installed.PostgreSQL, extraSettings map[string]string) ([]string, error) {
 	conf, hba := filepath.Join(s.Dir, "postgresql.conf"), filepath.Join(s.Dir, "pg_hba.conf")
 	err := errors.Join(s.Owner.Mkdir(s.Dir), s.Owner.ReplaceUnsynced(conf, []byte("\n")),
 		s.Owner.ReplaceUnsynced(hba, []byte("local all all trust\nlocal replication all trust\n")))
@@ -121,19 +120,19 @@ func (s *Side) prepareArguments(ctx context.Context, pg installed.PostgreSQL, mo
 	if err != nil {
 		return nil, err
 	}
-	all := map[string]string{
+	settings := map[string]string{
 		"config_file": conf, "hba_file": hba, "ident_file": conf, "unix_socket_directories": s.Dir, "unix_socket_permissions": "0700",
 		"listen_addresses": "", "port": port, "ssl": "off", "archive_mode": "off", "synchronous_standby_names": "",
 		"shared_preload_libraries": "", "shared_buffers": "256MB", "huge_pages": "off", "wal_level": "replica", "wal_log_hints": "on",
 		"wal_keep_size": "256MB", "wal_retrieve_retry_interval": "1s", "logging_collector": "off", "log_checkpoints": "off",
 		"restart_after_crash": "off", "default_transaction_read_only": "off",
 	}
-	for name, least := range needs {
-		all[name] = fmt.Sprint(least)
+	for name, minimum := range needs {
+		settings[name] = fmt.Sprint(minimum)
 	}
-	maps.Copy(all, more)
+	maps.Copy(settings, extraSettings)
 	args := []string{"-D", s.Data}
-	for name, value := range all {
+	for name, value := range settings {
 		args = append(args, "-c", name+"="+value)
 	}
 	return args, nil

@@ -16,8 +16,8 @@ import (
 const (
 	databasesSQL = `SELECT datname::text FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2`
 
-	// A partitioned table is analysed with all its partitions.
-	analysedSQL = `
+	// A partitioned table is analyzed with all its partitions.
+	tablesToAnalyzeSQL = `
 SELECT oid::regclass::text FROM pg_class
 WHERE oid >= 16384 AND relkind IN ('r', 'm', 'p') AND NOT relispartition AND relpersistence <> 't' ORDER BY pg_relation_size(oid) DESC`
 )
@@ -30,22 +30,22 @@ func queryStrings(ctx context.Context, conn *pgx.Conn, sql string) ([]string, er
 	return pgx.CollectRows(rows, pgx.RowTo[string])
 }
 
-func listDatabases(ctx context.Context, within Within, home string) (names []string, err error) {
-	err = within(ctx, home, func(conn *pgx.Conn) error {
+func listDatabases(ctx context.Context, withConn Within, adminDB string) (names []string, err error) {
+	err = withConn(ctx, adminDB, func(conn *pgx.Conn) error {
 		names, err = queryStrings(ctx, conn, databasesSQL)
 		return err
 	})
 	return names, err
 }
 
-// EachDatabase runs do in every user database. It reads the list of databases through the database home.
-func EachDatabase(ctx context.Context, within Within, home string, do func(*pgx.Conn) error) error {
-	names, err := listDatabases(ctx, within, home)
+// EachDatabase runs do in every user database. It reads the list of databases through the database adminDB.
+func EachDatabase(ctx context.Context, withConn Within, adminDB string, do func(*pgx.Conn) error) error {
+	names, err := listDatabases(ctx, withConn, adminDB)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		if err := within(ctx, name, do); err != nil {
+		if err := withConn(ctx, name, do); err != nil {
 			return fmt.Errorf("in database %s: %w", name, err)
 		}
 	}
@@ -53,34 +53,36 @@ func EachDatabase(ctx context.Context, within Within, home string, do func(*pgx.
 }
 
 // ErrTables means that ANALYZE failed for some tables and that a retry would fail too. All other tables were analyzed.
-var ErrTables = errors.New("ANALYZE fails")
+var ErrTables = errors.New("ANALYZE failed")
 
-// Analyze collects planner statistics for all user tables. With rough, it takes a tenth of the default sample and works
-// in parallel, because clients are waiting.
-func Analyze(ctx context.Context, within Within, home string, rough bool) error {
-	names, err := listDatabases(ctx, within, home)
+// Analyze collects planner statistics for all user tables. If quick is true, it takes a tenth of the default sample and
+// works in parallel, because clients are waiting.
+func Analyze(ctx context.Context, withConn Within, adminDB string, quick bool) error {
+	names, err := listDatabases(ctx, withConn, adminDB)
 	if err != nil {
 		return err
 	}
 	jobs, setupSQL := 1, ""
-	if rough {
+	if quick {
 		jobs, setupSQL = min(runtime.NumCPU(), 8), "SET default_statistics_target = 10; SET vacuum_cost_delay = 0"
 	}
-	var refusals []error
+	var allTableErrs []error
 	for _, name := range names {
-		refused, err := analyzeDatabase(ctx, within, name, jobs, setupSQL)
+		tableErrs, err := analyzeDatabase(ctx, withConn, name, jobs, setupSQL)
 		if err != nil {
-			return fmt.Errorf("analyse database %s: %w", name, err)
+			return fmt.Errorf("analyze database %s: %w", name, err)
 		}
-		refusals = append(refusals, refused...)
+		allTableErrs = append(allTableErrs, tableErrs...)
 	}
-	return errors.Join(refusals...)
+	return errors.Join(allTableErrs...)
 }
 
-func analyzeDatabase(ctx context.Context, within Within, database string, jobs int, setupSQL string) (refused []error, err error) {
+// analyzeDatabase analyzes the tables of one database on up to jobs connections. It returns an error in tableErrs for
+// each table that PostgreSQL could not analyze, and continues with the other tables.
+func analyzeDatabase(ctx context.Context, withConn Within, database string, jobs int, setupSQL string) (tableErrs []error, err error) {
 	var tables []string
-	err = within(ctx, database, func(conn *pgx.Conn) (err error) {
-		tables, err = queryStrings(ctx, conn, analysedSQL)
+	err = withConn(ctx, database, func(conn *pgx.Conn) (err error) {
+		tables, err = queryStrings(ctx, conn, tablesToAnalyzeSQL)
 		return err
 	})
 	if err != nil {
@@ -101,16 +103,16 @@ func analyzeDatabase(ctx context.Context, within Within, database string, jobs i
 			// For example, the function of an expression index can fail because it has no search path here.
 			if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.Severity == "ERROR" && pgErr.Code != pgerrcode.QueryCanceled {
 				mu.Lock()
-				refused, err = append(refused, fmt.Errorf("%w for %s in database %s: %s", ErrTables, table, database, pgErr.Message)), nil
+				tableErrs, err = append(tableErrs, fmt.Errorf("%w for %s in database %s: %s", ErrTables, table, database, pgErr.Message)), nil
 				mu.Unlock()
 			}
 		}
 		return err
 	}
-	var all errgroup.Group
+	var workers errgroup.Group
 	for range min(jobs, len(tables)) {
-		all.Go(func() error { return within(ctx, database, work) })
+		workers.Go(func() error { return withConn(ctx, database, work) })
 	}
-	err = all.Wait()
-	return refused, err
+	err = workers.Wait()
+	return tableErrs, err
 }
