@@ -23,13 +23,13 @@ func newAutoConf(data string, files userfs.Owner) autoConf {
 // file either.
 func (f autoConf) read() []Assignment {
 	text, _ := f.files.ReadFile(f.path)
-	var all []Assignment
+	var settings []Assignment
 	for line := range strings.Lines(string(text)) {
 		if name, value, ok := parseSetting(line); ok {
-			all = append(all, Assignment{name, value})
+			settings = append(settings, Assignment{name, value})
 		}
 	}
-	return all
+	return settings
 }
 
 // reset removes the settings for which drop returns true, like ALTER SYSTEM RESET, and returns them.

@@ -31,20 +31,20 @@ func (s Assignment) String() string {
 type Saved struct {
 	Settings Ordered            `json:"settings"`
 	Config   *pgcluster.Config  `json:"config,omitempty"`  // the newest cluster configuration
-	Proven   *map[string]string `json:"proven,omitempty"`  // last known good user settings, with which a server has served
+	Proven   *map[string]string `json:"proven,omitempty"`  // last known good user settings, with which a server has started and responded
 	Adopted  *Adopted           `json:"adopted,omitempty"` // the configuration of the adopted server
 	Initial  *map[string]string `json:"initial,omitempty"` // defaults that were chosen when the node's data was created
-	Feeds    *Feeds             `json:"feeds,omitempty"`
+	Feeds    *Feeds             `json:"feeds,omitempty"`   // the state of the logical replication slots
 
 	Environment *map[string]string `json:"environment,omitempty"` // the adopted server's environment, if this node is a clone of that server
 }
 
-// Options configures [Choices].
+// Options configures [UserSettings].
 type Options struct {
 	Node   Node   // the node's startup configuration, with the settings of this host
 	Data   string // PGDATA
 	BinDir string // directory of PostgreSQL's binaries
-	Trial  string // directory for trial starts; the path must be no longer than Node.Run
+	Trial  string // directory for trial starts; the path must be no longer than that of the node's socket directory
 	Saved  func() Saved
 	// Program runs a PostgreSQL binary to completion. The error includes the program's last output.
 	Program func(ctx context.Context, name string, args ...string) error
@@ -63,18 +63,18 @@ type Choices struct {
 	trials   *trialRunner
 
 	mu            sync.Mutex
-	version       pgcluster.Version // version and binDir come from Options until UsePrograms is called
+	version       pgcluster.Version // version and binDir come from Options until UseBinaries is called
 	binDir        string
-	agreed        pgcluster.Config      // the newest known cluster configuration; its maps and slices are immutable
+	clusterConfig pgcluster.Config      // the newest known cluster configuration; its maps and slices are immutable
 	validated     map[Assignment]string // cached validation results: the rejection reason, or "" if valid
 	invalid       map[Assignment]string // current settings that failed validation, with the reason
 	failedAtStart map[Assignment]string // settings that made a start fail, with the reason
-	lastGood      bool                  // a start failed for an unknown reason, so the next start uses the last known good settings
+	useLastGood   bool                  // a start failed for an unknown reason, so the next start uses the last known good settings
 	launched      map[string]string     // the settings of the last start
-	needs         Needs                 // minimum settings, on a standby
+	minimums      Needs                 // minimum settings, on a standby
 }
 
-// New returns the Choices for a node, starting from the saved cluster configuration.
+// New returns the UserSettings for a node, starting from the saved cluster configuration.
 func New(o Options) *Choices {
 	c := &Choices{
 		opts: o, version: o.Node.Version, binDir: o.BinDir, validated: map[Assignment]string{}, failedAtStart: map[Assignment]string{},
@@ -82,7 +82,7 @@ func New(o Options) *Choices {
 		trials:   &trialRunner{dir: o.Trial, data: o.Data, files: o.Files, program: o.Program},
 	}
 	if saved := o.Saved().Config; saved != nil {
-		c.agreed = *saved
+		c.clusterConfig = *saved
 	}
 	return c
 }
@@ -92,21 +92,21 @@ func (c *Choices) UsePrograms(dir string, v pgcluster.Version) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.binDir, c.version = dir, v
-	c.validated, c.failedAtStart, c.lastGood = map[Assignment]string{}, map[Assignment]string{}, false
+	c.validated, c.failedAtStart, c.useLastGood = map[Assignment]string{}, map[Assignment]string{}, false
 }
 
 // Agree stores next as the cluster configuration and reports whether anything changed. It ignores an older
-// configuration, and a configuration without members, which the cluster has not committed yet.
+// configuration, and a configuration without members, which Raft has not committed yet.
 func (c *Choices) Agree(next pgcluster.Config) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	known := c.agreed
+	known := c.clusterConfig
 	if len(next.Members) == 0 || next.Version < known.Version || (next.Version == known.Version && next.Equal(known)) {
 		return false
 	}
-	c.agreed = next
+	c.clusterConfig = next
 	if !maps.Equal(next.Settings, known.Settings) { // Changed settings give all failed settings another try.
-		c.lastGood, c.failedAtStart = false, map[Assignment]string{}
+		c.useLastGood, c.failedAtStart = false, map[Assignment]string{}
 	}
 	return true
 }
@@ -115,13 +115,13 @@ func (c *Choices) Agree(next pgcluster.Config) bool {
 func (c *Choices) Agreed() pgcluster.Config {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.agreed
+	return c.clusterConfig
 }
 
 // Members returns the members that are known now.
 func (c *Choices) Members() []pgcluster.Member {
-	if agreed := c.Agreed().Members; len(agreed) > 0 {
-		return agreed
+	if members := c.Agreed().Members; len(members) > 0 {
+		return members
 	}
 	return c.opts.Node.Members
 }
@@ -132,8 +132,8 @@ func (c *Choices) Adopted() *Adopted {
 		return ad
 	}
 	ad := readAdopted(c.opts.Files, c.opts.Data)
-	if kept := c.opts.Saved().Environment; ad != nil && len(ad.Environment) == 0 && kept != nil {
-		ad.Environment = *kept
+	if saved := c.opts.Saved().Environment; ad != nil && len(ad.Environment) == 0 && saved != nil {
+		ad.Environment = *saved
 	}
 	return ad
 }
@@ -155,12 +155,12 @@ func (c *Choices) Rules() *Adopted {
 func (c *Choices) Node() Node {
 	n, chosen := c.opts.Node, c.nextStartSettings()
 	n.Members = c.Members()
-	if own, known := c.opts.Node.Member(n.ID); known {
-		n.Listen = own
+	if self, known := c.opts.Node.Member(n.ID); known {
+		n.Listen = self
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n.Version, n.Settings = c.version, c.needs.raiseToMinimum(chosen)
+	n.Version, n.Settings = c.version, c.minimums.raiseToMinimum(chosen)
 	return n
 }
 
@@ -168,15 +168,15 @@ func (c *Choices) Node() Node {
 // libraries, the initial defaults for the host, this host's own settings, and the cluster's settings. Only clusters
 // that xpd initialized have the libraries and the initial defaults.
 func (c *Choices) settingLayers() []map[string]string {
-	all := []map[string]string{c.defaultLibraries(), c.opts.Saved().initialSettings(), c.opts.Node.Settings, c.filterForbidden(c.Agreed().Settings)}
+	layers := []map[string]string{c.defaultLibraries(), c.opts.Saved().initialSettings(), c.opts.Node.Settings, c.filterForbidden(c.Agreed().Settings)}
 	if ad := c.Adopted(); ad != nil {
 		settings := maps.Clone(ad.Settings)
 		for name := range c.opts.Node.tlsSettings() {
 			delete(settings, name) // The adopted server's certificates do not apply.
 		}
-		all = append([]map[string]string{settings}, all...)
+		layers = append([]map[string]string{settings}, layers...)
 	}
-	return all
+	return layers
 }
 
 // Wanted returns the user-chosen settings that PostgreSQL accepts.
@@ -184,16 +184,16 @@ func (c *Choices) Wanted() map[string]string {
 	layers := c.settingLayers()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	all := map[string]string{}
+	settings := map[string]string{}
 	for _, layer := range layers {
 		for name, value := range layer {
 			s := Assignment{name, value}
 			if c.invalid[s] == "" && c.failedAtStart[s] == "" {
-				all[name] = value
+				settings[name] = value
 			}
 		}
 	}
-	return all
+	return settings
 }
 
 // nextStartSettings returns the wanted settings, or the last known good settings if a wanted setting may have caused
@@ -207,11 +207,11 @@ func (c *Choices) nextStartSettings() map[string]string {
 
 // applyAlterSystem returns the effective settings: written, overridden by the ALTER SYSTEM settings.
 func (c *Choices) applyAlterSystem(written map[string]string) map[string]string {
-	all := maps.Clone(written)
+	effective := maps.Clone(written)
 	for _, s := range c.autoConf.read() {
-		all[s.Name] = s.Value
+		effective[s.Name] = s.Value
 	}
-	return all
+	return effective
 }
 
 func (c *Choices) lastGoodSettings() map[string]string {
@@ -223,30 +223,30 @@ func (c *Choices) lastGoodSettings() map[string]string {
 
 // Complaints returns a warning for each ignored setting, with the reason.
 func (c *Choices) Complaints() []string {
-	all := c.forbiddenWarnings()
+	warnings := c.forbiddenWarnings()
 	if c.LastGood() {
 		_, unproven := c.partitionSettings()
 		for _, s := range unproven {
-			all = append(all, s.String()+": "+didNotStart)
+			warnings = append(warnings, s.String()+": "+didNotStart)
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, out := range []map[Assignment]string{c.invalid, c.failedAtStart} {
 		for s, reason := range out {
-			all = append(all, s.String()+": "+reason)
+			warnings = append(warnings, s.String()+": "+reason)
 		}
 	}
-	slices.Sort(all)
-	return slices.Compact(all)
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
 }
 
 // Launching records the settings with which the server is about to start.
 func (c *Choices) Launching() {
-	all := c.applyAlterSystem(c.nextStartSettings())
+	effective := c.applyAlterSystem(c.nextStartSettings())
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.launched = all
+	c.launched = effective
 }
 
 const appliedAlterSystemSQL = `
@@ -254,25 +254,25 @@ SELECT lower(name), coalesce(setting, '') FROM pg_file_settings
 WHERE applied AND sourcefile = current_setting('data_directory') || '/postgresql.auto.conf'`
 
 // Prove returns the settings of a responding server, for the caller to save as last known good. These are the startup
-// settings plus later ALTER SYSTEM changes that need no restart. Prove returns nil if the settings are already saved.
+// settings plus later ALTER SYSTEM changes that need no restart. The result is nil if the settings are already saved.
 func (c *Choices) Prove(ctx context.Context, conn *pgx.Conn) (*map[string]string, error) {
 	c.mu.Lock()
-	served := maps.Clone(c.launched)
+	settings := maps.Clone(c.launched)
 	c.mu.Unlock()
-	if served == nil { // An earlier process started the server.
-		served = maps.Clone(c.lastGoodSettings())
+	if settings == nil { // An earlier process started the server.
+		settings = maps.Clone(c.lastGoodSettings())
 	}
-	bySystem, err := querySettings(ctx, conn, appliedAlterSystemSQL)
+	alterSystem, err := querySettings(ctx, conn, appliedAlterSystemSQL)
 	if err != nil {
-		return nil, fmt.Errorf("look at what ALTER SYSTEM has set: %w", err)
+		return nil, fmt.Errorf("read the ALTER SYSTEM settings: %w", err)
 	}
-	for _, s := range bySystem {
-		served[s.Name] = s.Value
+	for _, s := range alterSystem {
+		settings[s.Name] = s.Value
 	}
-	if maps.Equal(c.lastGoodSettings(), served) {
+	if maps.Equal(c.lastGoodSettings(), settings) {
 		return nil, nil
 	}
-	return &served, nil
+	return &settings, nil
 }
 
 func querySettings(ctx context.Context, conn *pgx.Conn, sql string, args ...any) ([]Assignment, error) {
@@ -283,14 +283,14 @@ func querySettings(ctx context.Context, conn *pgx.Conn, sql string, args ...any)
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[Assignment])
 }
 
-// Need sets the minimum settings for the next start. Pass nil if the server is not a standby. Need reports whether the
+// Need sets the minimum settings for the next start. Pass nil if the server is not a standby. It reports whether the
 // resulting settings change.
 func (c *Choices) Need(next Needs) bool {
 	chosen := c.nextStartSettings()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	before := c.needs
-	c.needs = next
+	before := c.minimums
+	c.minimums = next
 	return !maps.Equal(before.raiseToMinimum(chosen), next.raiseToMinimum(chosen))
 }
 
@@ -298,7 +298,7 @@ func (c *Choices) Need(next Needs) bool {
 func (c *Choices) Needs() Needs {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.needs
+	return c.minimums
 }
 
 // ResetSystem removes unsafe ALTER SYSTEM settings before a start, and returns them. A setting is unsafe if the agent
@@ -318,21 +318,21 @@ func (c *Choices) ResetSystem() ([]string, error) {
 // CleanSystem removes agent-owned settings, such as a standby's primary_conninfo, from postgresql.auto.conf. It keeps a
 // backup of the file.
 func (c *Choices) CleanSystem() error {
-	ours := func(s Assignment) bool { return slices.Contains(c.opts.Node.Owned(), s.Name) || s.Name == "wal_level" }
-	if !slices.ContainsFunc(c.autoConf.read(), ours) {
+	isAgentOwned := func(s Assignment) bool { return slices.Contains(c.opts.Node.Owned(), s.Name) || s.Name == "wal_level" }
+	if !slices.ContainsFunc(c.autoConf.read(), isAgentOwned) {
 		return nil
 	}
 	if err := c.autoConf.backUp(); err != nil {
 		return err
 	}
-	_, err := c.autoConf.reset(ours)
+	_, err := c.autoConf.reset(isAgentOwned)
 	return err
 }
 
 // formatAssignments formats assignments for a log message.
-func formatAssignments(all []Assignment) string {
+func formatAssignments(assignments []Assignment) string {
 	var texts []string
-	for _, s := range all {
+	for _, s := range assignments {
 		texts = append(texts, s.String())
 	}
 	return strings.Join(texts, ",")

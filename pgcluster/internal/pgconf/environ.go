@@ -35,13 +35,13 @@ func (f Foreign) readEnvironment(config string) (map[string]string, error) {
 }
 
 func parseEnvironment(lines func(func(string) bool), parse func(string) (name, value string, ok bool)) map[string]string {
-	all := map[string]string{}
+	variables := map[string]string{}
 	for line := range lines {
 		if name, value, ok := parse(line); ok && isAdoptableVariable(name) {
-			all[name] = value
+			variables[name] = value
 		}
 	}
-	return all
+	return variables
 }
 
 // isAdoptableVariable reports whether an environment variable is adopted. Variables that PostgreSQL and libpq read are
@@ -63,20 +63,20 @@ func isAdoptableVariable(name string) bool {
 
 // Variables returns the environment for PostgreSQL and its tools. ad may be nil.
 func (ad *Adopted) Variables() []string {
-	all := map[string]string{"PATH": "/usr/bin:/bin"}
+	variables := map[string]string{"PATH": "/usr/bin:/bin"}
 	if ad != nil {
-		maps.Copy(all, ad.Environment)
+		maps.Copy(variables, ad.Environment)
 	}
-	all["LC_ALL"], all["PGTZ"] = "C", "UTC"
+	variables["LC_ALL"], variables["PGTZ"] = "C", "UTC"
 	// Without these variables, backends would inherit the OOM protection of xpd's systemd unit.
 	for _, name := range []string{"PG_OOM_ADJUST_FILE", "PG_OOM_ADJUST_VALUE"} {
 		if value, ok := os.LookupEnv(name); ok {
-			all[name] = value
+			variables[name] = value
 		}
 	}
 	var lines []string
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		lines = append(lines, name+"="+all[name])
+	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		lines = append(lines, name+"="+variables[name])
 	}
 	return lines
 }
@@ -114,7 +114,7 @@ func FetchEnvironment(ctx context.Context, conn *pgx.Conn) (variables map[string
 }
 
 // EnvironmentInData returns the adopted configuration if an older xpd has stored the environment in the data directory,
-// and nil otherwise. LeaveForClones removes the environment from there.
+// and nil otherwise. Writing the result back into the data directory removes the environment from there.
 func (c *Choices) EnvironmentInData() *Adopted {
 	ad := readAdopted(c.opts.Files, c.opts.Data)
 	if ad == nil || len(ad.Environment) == 0 {

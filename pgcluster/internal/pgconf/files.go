@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// Files writes the configuration files. Only GiveKey and TakeKeyAway may be called concurrently with another method.
+// Files writes the configuration files. Only the two methods for the passfile may be called concurrently with another method.
 type Files struct {
 	dir     Folder
 	owner   userfs.Owner
@@ -53,7 +53,7 @@ func (f *Files) WriteCerts(ca, own []byte) error {
 // Edited reports whether a file has been changed since Write wrote it.
 func (f *Files) Edited() bool {
 	for path, before := range f.written {
-		if now, err := f.owner.ReadFile(path); err == nil && string(now) != before {
+		if current, err := f.owner.ReadFile(path); err == nil && string(current) != before {
 			return true
 		}
 	}
@@ -61,27 +61,27 @@ func (f *Files) Edited() bool {
 }
 
 // warnIfEdited logs a warning if a file that is about to be overwritten was edited by hand, and names the supported
-// alternative. It records next as the file's content.
-func (f *Files) warnIfEdited(path, next string, settings bool) {
+// alternative. It records next as the file's content. The argument isSettingsFile is true for postgresql.conf.
+func (f *Files) warnIfEdited(path, next string, isSettingsFile bool) {
 	before, known := f.written[path]
 	f.written[path] = next
-	now, err := f.owner.ReadFile(path)
-	if !known || err != nil || string(now) == before || string(now) == next {
+	current, err := f.owner.ReadFile(path)
+	if !known || err != nil || string(current) == before || string(current) == next {
 		return
 	}
-	was := strings.Split(before, "\n")
+	oldLines := strings.Split(before, "\n")
 	var lines []string
-	for line := range strings.SplitSeq(string(now), "\n") {
-		if !slices.Contains(was, line) {
+	for line := range strings.SplitSeq(string(current), "\n") {
+		if !slices.Contains(oldLines, line) {
 			lines = append(lines, line)
 		}
 	}
-	how := "roles with a password are let in over TCP without a rule, where no PostgreSQL was adopted"
-	if settings {
-		how = "pgctl settings set NAME=VALUE for all nodes, or --pg-setting NAME=VALUE of this xpd"
+	advice := "no rule is needed: unless xpd adopted an existing server, every role with a password can connect over TCP"
+	if isSettingsFile {
+		advice = "use pgctl settings set NAME=VALUE for all nodes, or xpd's --pg-setting NAME=VALUE for this node"
 	}
-	f.log.Warn("a file that xpd writes was edited by hand, and is overwritten",
-		"file", filepath.Base(path), "lines", lines[:min(len(lines), 10)], "instead", how)
+	f.log.Warn("overwriting manual edits in a configuration file that xpd manages",
+		"file", filepath.Base(path), "lines", lines[:min(len(lines), 10)], "instead", advice)
 }
 
 // GiveKey writes the passfile with which the node logs in to its upstream.

@@ -33,12 +33,12 @@ func (f Foreign) Read(ctx context.Context, log *slog.Logger) *Adopted {
 	}
 	found := map[string]string{}
 	if err := f.readConfFile(file, found, 0); err != nil {
-		log.WarnContext(ctx, "configuration to adopt not read", "error", err)
+		log.WarnContext(ctx, "failed to read part of the adopted server's configuration; skipping that part", "error", err)
 	}
 	maps.Copy(found, given)
 	var err error
 	if ad.Environment, err = f.readEnvironment(file); err != nil {
-		log.WarnContext(ctx, "environment to adopt not read", "error", err)
+		log.WarnContext(ctx, "failed to read the adopted server's environment; continuing without it", "error", err)
 	}
 	for name, value := range found {
 		if isAdoptableSetting(name, value) {
@@ -62,7 +62,7 @@ func (f Foreign) Read(ctx context.Context, log *slog.Logger) *Adopted {
 		}
 		lines, err := f.readRules(path, 0)
 		if err != nil {
-			log.WarnContext(ctx, "configuration to adopt not read", "error", err)
+			log.WarnContext(ctx, "failed to read part of the adopted server's configuration; skipping that part", "error", err)
 		}
 		*rules.to = slices.DeleteFunc(lines, func(line string) bool { return !rules.keep(line) })
 	}

@@ -32,35 +32,35 @@ type Guard struct {
 	Changes *Changes
 	Log     *slog.Logger
 
-	// Reload reloads the server's configuration. If withoutRule is true, synchronous_standby_names was overridden, and
-	// the caller must arm the synchronous replication rule again before relying on it.
-	Reload func(withoutRule bool) error
+	// Reload reloads the server's configuration. If syncOverridden is true, synchronous_standby_names was overridden, and
+	// the caller must enforce synchronous replication again before relying on it.
+	Reload func(syncOverridden bool) error
 	// Detour is called when ALTER SYSTEM has changed primary_conninfo.
 	Detour func()
 
-	undone  atomic.Uint64
-	undoing atomic.Bool
+	revertCount atomic.Uint64 // the number of reverts so far
+	reverting   atomic.Bool   // a setting was reset in the file, but the server has not been reloaded yet
 }
 
-// Undone returns the number of reverts so far. If the number changes while an order arms the synchronous replication
-// rule, the arming started too early.
-func (g *Guard) Undone() uint64 { return g.undone.Load() }
+// Undone returns the number of reverts so far. If the number changes while the agent enables synchronous
+// replication, the agent started that step too early.
+func (g *Guard) Undone() uint64 { return g.revertCount.Load() }
 
 // Role reports whether a server is in recovery and, for a primary, whether an agent-owned setting is overridden or not
 // yet fully reverted.
 func (g *Guard) Role(ctx context.Context, conn *pgx.Conn) (recovering, overridden bool, err error) {
 	if err := conn.QueryRow(ctx, roleAndOverridesSQL, g.Names).Scan(&recovering, &overridden); err != nil {
-		return false, false, fmt.Errorf("ask for the role: %w", err)
+		return false, false, fmt.Errorf("check whether PostgreSQL is in recovery: %w", err)
 	}
 	// Another session may have just fixed the file without having reloaded the server yet.
-	return recovering, overridden || g.undoing.Load(), nil
+	return recovering, overridden || g.reverting.Load(), nil
 }
 
 // Find returns the agent-owned settings that were overridden with ALTER SYSTEM.
 func (g *Guard) Find(ctx context.Context, conn *pgx.Conn) ([]Assignment, error) {
 	found, err := querySettings(ctx, conn, overridesSQL, g.Names)
 	if err != nil {
-		return nil, fmt.Errorf("look for ALTER SYSTEM: %w", err)
+		return nil, fmt.Errorf("check for ALTER SYSTEM overrides: %w", err)
 	}
 	return found, nil
 }
@@ -68,7 +68,7 @@ func (g *Guard) Find(ctx context.Context, conn *pgx.Conn) ([]Assignment, error) 
 // Undo reverts the overrides that Find returns. With synchronous_standby_names overridden, PostgreSQL could acknowledge
 // commits that no standby has. Clones also inherit overrides.
 //
-// Undo ignores the cancellation of ctx, for example by a new order. An override that was removed from the file without
+// Undo ignores the cancellation of ctx, for example by a new command from the failover controller. An override that was removed from the file without
 // a reload would stay in effect and never be found again.
 func (g *Guard) Undo(ctx context.Context, conn *pgx.Conn) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
@@ -78,7 +78,7 @@ func (g *Guard) Undo(ctx context.Context, conn *pgx.Conn) error {
 		return err
 	}
 	if len(found) == 0 {
-		if !g.undoing.Load() {
+		if !g.reverting.Load() {
 			return nil
 		}
 		return g.applyRevert(true) // An earlier call reset the setting, but did not receive the response.
@@ -87,13 +87,13 @@ func (g *Guard) Undo(ctx context.Context, conn *pgx.Conn) error {
 	for _, f := range found {
 		names, texts = append(names, f.Name), append(texts, f.String())
 	}
-	g.Log.ErrorContext(ctx, "settings that xpd owns were changed by ALTER SYSTEM, taking them back; "+
-		"commits of the meantime may be on this node only", "settings", formatAssignments(found))
+	g.Log.ErrorContext(ctx, "reverting ALTER SYSTEM changes to settings that xpd manages; "+
+		"commits made since the change may exist only on this node", "settings", formatAssignments(found))
 	g.Changes.Note(time.Now(), texts...)
 	if slices.Contains(names, "primary_conninfo") {
 		g.Detour()
 	}
-	g.undoing.Store(true)
+	g.reverting.Store(true)
 	for _, name := range names {
 		if _, err := conn.Exec(ctx, "ALTER SYSTEM RESET "+name); err != nil {
 			return fmt.Errorf("undo ALTER SYSTEM: %w", err)
@@ -103,11 +103,11 @@ func (g *Guard) Undo(ctx context.Context, conn *pgx.Conn) error {
 }
 
 // applyRevert reloads the server so that the reverted settings take effect.
-func (g *Guard) applyRevert(withoutRule bool) error {
-	g.undone.Add(1)
-	if err := g.Reload(withoutRule); err != nil {
+func (g *Guard) applyRevert(syncOverridden bool) error {
+	g.revertCount.Add(1)
+	if err := g.Reload(syncOverridden); err != nil {
 		return err
 	}
-	g.undoing.Store(false)
+	g.reverting.Store(false)
 	return nil
 }

@@ -14,35 +14,35 @@ func Began(data string) bool {
 	return err == nil
 }
 
-// Taken returns the subset of settings that this node's PostgreSQL accepts. Its version or build may lack some
+// Taken returns the subset of settings that this node's PostgreSQL accepts. Its version or build may not support some
 // settings.
 func (c *Choices) Taken(ctx context.Context, settings map[string]string) (map[string]string, error) {
-	var all []Assignment
+	var assignments []Assignment
 	for name, value := range settings {
-		all = append(all, Assignment{name, value})
+		assignments = append(assignments, Assignment{name, value})
 	}
-	answers, err := c.checkAssignments(ctx, all)
+	reasons, err := c.checkAssignments(ctx, assignments)
 	if err != nil {
 		return nil, err
 	}
-	taken := maps.Clone(settings)
-	for s, reason := range answers {
+	accepted := maps.Clone(settings)
+	for s, reason := range reasons {
 		if reason != "" {
-			c.opts.Log.InfoContext(ctx, "not set, for PostgreSQL does not take it", "setting", s.String(), "reason", reason)
-			delete(taken, s.Name)
+			c.opts.Log.InfoContext(ctx, "skipping a default setting that PostgreSQL rejects", "setting", s.String(), "reason", reason)
+			delete(accepted, s.Name)
 		}
 	}
-	return taken, nil
+	return accepted, nil
 }
 
 // initialSettings returns the defaults that were chosen when the node's data was created. It omits wal_keep_size, which
 // earlier releases saved without regard to the disk size.
 func (s Saved) initialSettings() map[string]string {
-	began := s.Initial
-	if began == nil {
+	initial := s.Initial
+	if initial == nil {
 		return nil
 	}
-	settings := maps.Clone(*began)
+	settings := maps.Clone(*initial)
 	delete(settings, "wal_keep_size")
 	return settings
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Feeds is the state of logical slots that affects a node's configuration, on versions that can decode on a standby. A
-// Feeds value is immutable once shared. See docs/internals/decisions/logical-slots.md.
+// LogicalSlotState value is immutable once shared. See docs/internals/decisions/logical-slots.md.
 type Feeds struct {
 	Failover bool               `json:"failover,omitempty"` // the cluster has a failover slot
 	Own      bool               `json:"own,omitempty"`      // a user has created a slot on this standby
@@ -29,15 +29,15 @@ func (n Node) CopiesSlots() bool {
 
 // logicalSlotSettings returns the settings that logical slots need.
 func (n Node) logicalSlotSettings(s Ordered) map[string]string {
-	all := map[string]string{}
+	settings := map[string]string{}
 	syncs := n.Version.SyncsSlots && n.Decodes() && n.Feeds.Failover
 	if syncs || n.Feeds.Own || n.CopiesSlots() {
-		all["hot_standby_feedback"] = "on" // The primary must retain the catalog rows that the slots need.
+		settings["hot_standby_feedback"] = "on" // The primary must retain the catalog rows that the slots need.
 	}
 	if syncs {
-		all["sync_replication_slots"], all["synchronized_standby_slots"] = onOff(s.Upstream != ""), n.synchronizedStandbySlots(s)
+		settings["sync_replication_slots"], settings["synchronized_standby_slots"] = onOff(s.Upstream != ""), n.synchronizedStandbySlots(s)
 	}
-	return all
+	return settings
 }
 
 // synchronizedStandbySlots returns the value of synchronized_standby_slots. PostgreSQL sends a change to the consumer

@@ -16,7 +16,7 @@ import (
 )
 
 // Needs holds the minimum values of settings on a standby, which are the primary's values as recorded in the WAL. A
-// standby with a lower value does not start, and no order could raise the value.
+// standby with a lower value does not start, so the failover controller could not raise the value either.
 type Needs map[string]int
 
 // StandbyNeeds reads the minimum values from the output of pg_controldata.
@@ -37,26 +37,26 @@ func StandbyNeeds(controlData map[string]string) (Needs, error) {
 
 // raiseToMinimum returns a copy of chosen in which values below the minimum are raised.
 func (needs Needs) raiseToMinimum(chosen map[string]string) map[string]string {
-	all := map[string]string{}
-	maps.Copy(all, chosen)
-	for name, least := range needs {
-		value, ok := all[name]
+	raised := map[string]string{}
+	maps.Copy(raised, chosen)
+	for name, minimum := range needs {
+		value, ok := raised[name]
 		if !ok {
 			value = defaultValue(name)
 		}
 		// A value that is not a plain number is left for PostgreSQL to validate.
-		if n, valid := parseInteger(value); valid && n < least {
-			all[name] = strconv.Itoa(least)
+		if n, valid := parseInteger(value); valid && n < minimum {
+			raised[name] = strconv.Itoa(minimum)
 		}
 	}
-	return all
+	return raised
 }
 
 // isBelowMinimum reports whether the value of s is too low for a standby.
 func (needs Needs) isBelowMinimum(s Assignment) bool {
-	least, bounded := needs[s.Name]
+	minimum, bounded := needs[s.Name]
 	n, valid := parseInteger(s.Value)
-	return bounded && valid && n < least
+	return bounded && valid && n < minimum
 }
 
 // Unmet returns the settings whose values on a running server are below the minimum. It resets those that come from
@@ -64,18 +64,18 @@ func (needs Needs) isBelowMinimum(s Assignment) bool {
 func (needs Needs) Unmet(ctx context.Context, conn *pgx.Conn) ([]string, error) {
 	var unmet []string
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
-		var has int
-		var bySystem bool
+		var current int
+		var fromAlterSystem bool
 		err := conn.QueryRow(ctx, "SELECT setting::int, coalesce(sourcefile LIKE '%/postgresql.auto.conf', false) FROM pg_settings WHERE name = $1", name).
-			Scan(&has, &bySystem)
+			Scan(&current, &fromAlterSystem)
 		if err != nil {
-			return nil, fmt.Errorf("look at %s: %w", name, err)
+			return nil, fmt.Errorf("read setting %s: %w", name, err)
 		}
-		if has >= needs[name] {
+		if current >= needs[name] {
 			continue
 		}
 		unmet = append(unmet, name)
-		if !bySystem {
+		if !fromAlterSystem {
 			continue
 		}
 		if _, err := conn.Exec(ctx, "ALTER SYSTEM RESET "+name); err != nil {
@@ -98,8 +98,8 @@ func (n Node) FreeSlots() int {
 	if !chosen {
 		text = defaultValue(name)
 	}
-	all, _ := parseInteger(text) // An unparsable value means no free slots.
-	return max(0, all-pgcluster.SettingNamed(name).Least)
+	total, _ := parseInteger(text) // An unparsable value means no free slots.
+	return max(0, total-pgcluster.SettingNamed(name).Least)
 }
 
 // parseInteger parses an integer as PostgreSQL does in a configuration file. It accepts hexadecimal and octal numbers,

@@ -21,7 +21,7 @@ const (
 // no node can have this name. The package comment of pgcluster/agent gives the reason.
 const Nobody = "ANY 1 (_nobody)"
 
-// Ordered is the part of the configuration that the controller's orders change.
+// Ordered is the part of the configuration that the failover controller changes through its commands to a node (orders).
 type Ordered struct {
 	Sync     string           `json:"sync"`     // synchronous_standby_names
 	Upstream pgcluster.NodeID `json:"upstream"` // the node to stream from; empty if detached
@@ -44,11 +44,11 @@ type Node struct {
 	Hosts    map[string][]netip.Addr // resolved addresses of the members' host names
 	Settings map[string]string       // user-chosen settings
 	Defaults map[string]string       // this node's defaults, which Settings override
-	Feeds    Feeds
-	Led      uint64 // the last epoch in which this node was primary
-	TLS      bool   // the agent's roles must connect over TLS
-	Dir      Folder
-	Run      string // directory of the Unix socket
+	Feeds    Feeds                   // the state of the logical replication slots
+	Led      uint64                  // the last epoch in which this node was primary
+	TLS      bool                    // the agent's roles must connect over TLS
+	Dir      Folder                  // directory of the configuration files
+	Run      string                  // directory of the Unix socket
 }
 
 // Member returns the member called id.
@@ -68,11 +68,12 @@ const maxConninfo = 1023
 // primary_conninfo too long.
 func (n Node) Check() error {
 	if strings.Contains(string(n.Dir), ",") {
-		return fmt.Errorf("the name of the folder %s has a comma, and PostgreSQL would take it for two: choose another --dir", n.Dir)
+		return fmt.Errorf("the directory path %s contains a comma, which PostgreSQL would read as a list separator: choose another --dir", n.Dir)
 	}
 	for _, m := range n.Members {
 		if over := len(n.primaryConninfo(m.ID)) - maxConninfo; over > 0 {
-			return fmt.Errorf("the name of the folder %s is too long by %d characters: it stands several times in PostgreSQL's primary_conninfo", n.Dir, over)
+			return fmt.Errorf("the directory path %s makes PostgreSQL's primary_conninfo too long by %d characters, "+
+				"because the path appears there several times: choose a shorter --dir", n.Dir, over)
 		}
 	}
 	return nil

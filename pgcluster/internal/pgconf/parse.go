@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-const maxIncludes = 10
+const maxIncludes = 10 // the maximum nesting depth of include directives, as in PostgreSQL
 
-// readConfFile reads a configuration file, and what it includes, into found.
+// readConfFile reads the settings of a configuration file and of its included files into found.
 func (f Foreign) readConfFile(path string, found map[string]string, depth int) error {
 	b, err := f.Owner.ReadFile(path)
 	if err != nil {
@@ -33,24 +33,24 @@ func (f Foreign) readConfFile(path string, found map[string]string, depth int) e
 
 // readRules returns the lines of pg_hba.conf or pg_ident.conf, with includes expanded. After an error, it returns only
 // the preceding lines, because a later rule could admit a client that a missing rule would reject.
-func (f Foreign) readRules(path string, depth int) (all []string, err error) {
+func (f Foreign) readRules(path string, depth int) (lines []string, err error) {
 	b, err := f.Owner.ReadFile(path)
 	for _, line := range ruleLines(string(b)) {
 		fields := ruleFields(line)
 		if !f.Version.RuleIncludes || len(fields) != 2 || !isInclude(fields[0][0]) {
-			all = append(all, line)
+			lines = append(lines, line)
 			continue
 		}
 		err := f.readIncluded(path, fields[0][0], strings.Trim(fields[1][0], `"`), depth, func(file string) error {
 			more, err := f.readRules(file, depth+1)
-			all = append(all, more...)
+			lines = append(lines, more...)
 			return err
 		})
 		if err != nil {
-			return all, err
+			return lines, err
 		}
 	}
-	return all, err
+	return lines, err
 }
 
 func isInclude(word string) bool {
@@ -159,14 +159,14 @@ func unquote(s string, unescape unescapeFunc) (string, bool) {
 // ruleLines returns the lines of pg_hba.conf or pg_ident.conf, without blank lines and comments. A trailing backslash
 // continues a line.
 func ruleLines(content string) []string {
-	var all []string
+	var lines []string
 	for line := range strings.Lines(strings.ReplaceAll(content, "\\\n", " ")) {
 		line = strings.TrimSpace(line)
 		if line != "" && !strings.HasPrefix(line, "#") {
-			all = append(all, line)
+			lines = append(lines, line)
 		}
 	}
-	return all
+	return lines
 }
 
 // ruleFields splits a rule into fields as PostgreSQL does. Whitespace ends a field unless it is quoted or follows a

@@ -25,11 +25,11 @@ func FindPending(ctx context.Context, conn *pgx.Conn) (Pending, error) {
 	var p Pending
 	rows, err := conn.Query(ctx, pendingSQL)
 	if err != nil {
-		return p, fmt.Errorf("look for settings that wait for a restart: %w", err)
+		return p, fmt.Errorf("list the settings that need a restart: %w", err)
 	}
 	found, err := pgx.CollectRows(rows, pgx.RowToStructByPos[struct{ Name, Now, Next string }])
 	if err != nil {
-		return p, fmt.Errorf("look for settings that wait for a restart: %w", err)
+		return p, fmt.Errorf("list the settings that need a restart: %w", err)
 	}
 	for _, s := range found {
 		p.all = append(p.all, s.Name)

@@ -12,7 +12,7 @@ import (
 // would archive nothing after a failover.
 const noProgramsFile = "xpd.no-programs"
 
-// MarkPrograms creates noProgramsFile in a new cluster's data directory if Options.BeginForbidding is set.
+// MarkPrograms creates noProgramsFile in a new cluster's data directory if the options forbid such settings at bootstrap.
 func (c *Choices) MarkPrograms(data string) error {
 	if !c.opts.BeginForbidding {
 		return nil
@@ -22,8 +22,8 @@ func (c *Choices) MarkPrograms(data string) error {
 
 // ForbidsPrograms reports whether this host ignores cluster settings that run code.
 func (c *Choices) ForbidsPrograms() bool {
-	if own := c.opts.ForbidPrograms; own != nil {
-		return *own
+	if override := c.opts.ForbidPrograms; override != nil {
+		return *override
 	}
 	return exists(filepath.Join(c.opts.Data, noProgramsFile))
 }
@@ -32,13 +32,13 @@ func (c *Choices) ForbidsPrograms() bool {
 func (c *Choices) ClusterPrograms() []Assignment { return c.programsIn(c.Agreed().Settings) }
 
 func (c *Choices) programsIn(settings map[string]string) []Assignment {
-	var all []Assignment
+	var programs []Assignment
 	for name, value := range settings {
 		if pgcluster.RunsCode(name, value) && value != c.opts.Node.Settings[name] {
-			all = append(all, Assignment{name, value})
+			programs = append(programs, Assignment{name, value})
 		}
 	}
-	return all
+	return programs
 }
 
 // filterForbidden removes the settings that this host forbids from settings that may have come through the API.
@@ -59,13 +59,13 @@ func (c *Choices) filterForbidden(settings map[string]string) map[string]string 
 
 // forbiddenWarnings returns a warning for each cluster setting that this host forbids.
 func (c *Choices) forbiddenWarnings() []string {
-	agreed := c.Agreed().Settings
-	allowed := c.filterForbidden(agreed)
-	var all []string
-	for name, value := range agreed {
+	clusterSettings := c.Agreed().Settings
+	allowed := c.filterForbidden(clusterSettings)
+	var warnings []string
+	for name, value := range clusterSettings {
 		if _, ok := allowed[name]; !ok {
-			all = append(all, Assignment{name, value}.String()+": this host forbids setting it by the API: "+pgcluster.ProgramsRemedy)
+			warnings = append(warnings, Assignment{name, value}.String()+": this host forbids changing this setting through the API: "+pgcluster.ProgramsRemedy)
 		}
 	}
-	return all
+	return warnings
 }

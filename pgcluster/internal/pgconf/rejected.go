@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-const didNotStart = "PostgreSQL did not start with it"
+const didNotStart = "PostgreSQL did not start with this setting"
 
 // StartFailed records that a server never became ready. A user-chosen setting may be the cause, so the next start falls
 // back to the last known good settings (see FindRejected). If that start fails too, the settings were not the cause and
@@ -14,14 +14,14 @@ const didNotStart = "PostgreSQL did not start with it"
 func (c *Choices) StartFailed() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.lastGood = !c.lastGood
+	c.useLastGood = !c.useLastGood
 }
 
 // LastGood reports whether the next start uses the last known good settings.
 func (c *Choices) LastGood() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.lastGood
+	return c.useLastGood
 }
 
 // FindRejected runs before the start that follows a failed start. It uses trial starts to find the settings with which
@@ -40,7 +40,7 @@ func (c *Choices) FindRejected(ctx context.Context) error {
 		if reason == "" {
 			return c.resolveFallback(ctx, found)
 		}
-		c.opts.Log.ErrorContext(ctx, "PostgreSQL does not start with this, leaving it out", "setting", s.String(), "error", reason)
+		c.opts.Log.ErrorContext(ctx, "ignoring a setting that prevents PostgreSQL from starting", "setting", s.String(), "error", reason)
 		if err := c.excludeSettings(reason, s); err != nil {
 			return err
 		}
@@ -65,20 +65,20 @@ func (c *Choices) resolveFallback(ctx context.Context, found bool) error {
 	if found || len(unproven) == 0 {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.lastGood = false
+		c.useLastGood = false
 		return nil
 	}
-	c.opts.Log.ErrorContext(ctx, "PostgreSQL did not start, trying without its new settings", "settings", formatAssignments(unproven))
-	bySystem := c.autoConf.read()
-	return c.excludeSettings(didNotStart, slices.DeleteFunc(unproven, func(s Assignment) bool { return !slices.Contains(bySystem, s) })...)
+	c.opts.Log.ErrorContext(ctx, "PostgreSQL did not start; retrying without the new settings", "settings", formatAssignments(unproven))
+	alterSystem := c.autoConf.read()
+	return c.excludeSettings(didNotStart, slices.DeleteFunc(unproven, func(s Assignment) bool { return !slices.Contains(alterSystem, s) })...)
 }
 
 // partitionSettings splits the effective user settings into last known good settings and new settings.
 func (c *Choices) partitionSettings() (proven, unproven []Assignment) {
-	served, all := c.lastGoodSettings(), c.applyAlterSystem(c.Wanted())
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		s := Assignment{name, all[name]}
-		if value, ok := served[name]; ok && value == s.Value {
+	lastGood, settings := c.lastGoodSettings(), c.applyAlterSystem(c.Wanted())
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		s := Assignment{name, settings[name]}
+		if value, ok := lastGood[name]; ok && value == s.Value {
 			proven = append(proven, s)
 		} else {
 			unproven = append(unproven, s)
@@ -87,38 +87,38 @@ func (c *Choices) partitionSettings() (proven, unproven []Assignment) {
 	return proven, unproven
 }
 
-// bisectFailure returns the first setting in all that, together with its predecessors, prevents a start, and the
+// bisectFailure returns the first of the settings that, together with its predecessors, prevents a start, and the
 // reason. The reason is empty if PostgreSQL starts with all settings, or fails even without any.
-func (c *Choices) bisectFailure(ctx context.Context, all []Assignment) (Assignment, string, error) {
-	why, err := c.tryStart(ctx, all)
-	if err != nil || why == "" {
+func (c *Choices) bisectFailure(ctx context.Context, settings []Assignment) (Assignment, string, error) {
+	failure, err := c.tryStart(ctx, settings)
+	if err != nil || failure == "" {
 		return Assignment{}, "", err
 	}
 	if other, err := c.tryStart(ctx, nil); err != nil || other != "" {
 		return Assignment{}, "", err
 	}
-	good, bad := 0, len(all) // PostgreSQL starts with all[:good] and fails with all[:bad].
+	good, bad := 0, len(settings) // PostgreSQL starts with settings[:good] and fails with settings[:bad].
 	for bad-good > 1 {
 		n := (good + bad) / 2
-		reason, err := c.tryStart(ctx, all[:n])
+		reason, err := c.tryStart(ctx, settings[:n])
 		switch {
 		case err != nil:
 			return Assignment{}, "", err
 		case reason == "":
 			good = n
 		default:
-			bad, why = n, reason
+			bad, failure = n, reason
 		}
 	}
-	return all[bad-1], why, nil
+	return settings[bad-1], failure, nil
 }
 
-// tryStart does a trial start with xpd's own configuration plus all. It returns the reason for a failure, or "".
-func (c *Choices) tryStart(ctx context.Context, all []Assignment) (string, error) {
+// tryStart does a trial start with xpd's own configuration plus the given settings. It returns the reason for a failure, or "".
+func (c *Choices) tryStart(ctx context.Context, settings []Assignment) (string, error) {
 	n, ad := c.opts.Node, &Adopted{}
 	n.Members = c.Members()
 	chosen := map[string]string{}
-	for _, s := range all {
+	for _, s := range settings {
 		if s.Name == hbaRule {
 			ad.HBA = append(ad.HBA, s.Value)
 		} else {

@@ -15,13 +15,13 @@ const header = "# Written by xpd. Changes are overwritten.\n"
 
 // PostgreSQLConf renders postgresql.conf. The result depends only on n and s, so writing the file is idempotent.
 func (n Node) PostgreSQLConf(s Ordered) string {
-	agreed, _ := n.Member(n.ID)
-	self := cmp.Or(n.Listen, agreed)
-	all := staticDefaults(pgcluster.OwnedByPeople)
-	maps.Copy(all, n.Defaults)
-	maps.Copy(all, n.Settings)
-	maps.Copy(all, staticDefaults(pgcluster.OwnedByAgent))
-	maps.Copy(all, map[string]string{
+	member, _ := n.Member(n.ID)
+	self := cmp.Or(n.Listen, member)
+	settings := staticDefaults(pgcluster.OwnedByPeople)
+	maps.Copy(settings, n.Defaults)
+	maps.Copy(settings, n.Settings)
+	maps.Copy(settings, staticDefaults(pgcluster.OwnedByAgent))
+	maps.Copy(settings, map[string]string{
 		"default_transaction_read_only": onOff(!s.Writable),
 		"listen_addresses":              self.Host,
 		"port":                          strconv.Itoa(self.PGPort),
@@ -31,16 +31,16 @@ func (n Node) PostgreSQLConf(s Ordered) string {
 		"synchronous_standby_names":     s.Sync,
 		"unix_socket_directories":       n.Run,
 	})
-	if agreed.Delay > 0 {
-		all["recovery_min_apply_delay"] = strconv.FormatInt(agreed.Delay.Milliseconds(), 10)
+	if member.Delay > 0 {
+		settings["recovery_min_apply_delay"] = strconv.FormatInt(member.Delay.Milliseconds(), 10)
 	}
-	maps.Copy(all, n.logicalSlotSettings(s))
-	maps.Copy(all, n.tlsSettings())
+	maps.Copy(settings, n.logicalSlotSettings(s))
+	maps.Copy(settings, n.tlsSettings())
 	var b strings.Builder
 	b.WriteString(header)
-	for _, name := range slices.Sorted(maps.Keys(all)) {
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		if n.Version.Has(pgcluster.SettingNamed(name)) {
-			fmt.Fprintf(&b, "%s = %s\n", name, quoteSetting(all[name]))
+			fmt.Fprintf(&b, "%s = %s\n", name, quoteSetting(settings[name]))
 		}
 	}
 	return b.String()
@@ -48,13 +48,13 @@ func (n Node) PostgreSQLConf(s Ordered) string {
 
 // staticDefaults returns the defaults of an owner's settings, which are the same on every node.
 func staticDefaults(owner pgcluster.Owner) map[string]string {
-	all := map[string]string{}
+	settings := map[string]string{}
 	for _, s := range pgcluster.Settings() {
 		if s.Owner == owner && s.Default != "" {
-			all[s.Name] = s.Default
+			settings[s.Name] = s.Default
 		}
 	}
-	return all
+	return settings
 }
 
 // tlsSettings returns the settings that the agent owns when TLS is enabled.
@@ -62,13 +62,13 @@ func (n Node) tlsSettings() map[string]string {
 	if !n.TLS {
 		return nil
 	}
-	all := map[string]string{"ssl_ca_file": n.Dir.caCert(), "ssl_cert_file": n.Dir.ownCert(), "ssl_key_file": n.Dir.ownCert()}
+	settings := map[string]string{"ssl_ca_file": n.Dir.caCert(), "ssl_cert_file": n.Dir.ownCert(), "ssl_key_file": n.Dir.ownCert()}
 	for _, s := range pgcluster.Settings() {
-		if _, known := all[s.Name]; s.Owner == pgcluster.OwnedByAgentWithTLS && !known {
-			all[s.Name] = s.Default // Empty defaults count too, for example to disable an adopted certificate revocation list.
+		if _, known := settings[s.Name]; s.Owner == pgcluster.OwnedByAgentWithTLS && !known {
+			settings[s.Name] = s.Default // Empty defaults count too, for example to disable an adopted certificate revocation list.
 		}
 	}
-	return all
+	return settings
 }
 
 // Owned returns the sorted names of the settings that only the agent may change.

@@ -31,13 +31,13 @@ ORDER BY 1, 2, 3`
 func (g *Guard) UndoRoles(ctx context.Context, conn *pgx.Conn, mayWrite func() bool) (weak []string, err error) {
 	rows, err := conn.Query(ctx, roleSettingsSQL)
 	if err != nil {
-		return nil, fmt.Errorf("look at the settings of roles: %w", err)
+		return nil, fmt.Errorf("read the settings of roles and databases: %w", err)
 	}
-	all, err := pgx.CollectRows(rows, pgx.RowToStructByPos[roleSetting])
+	settings, err := pgx.CollectRows(rows, pgx.RowToStructByPos[roleSetting])
 	if err != nil {
-		return nil, fmt.Errorf("look at the settings of roles: %w", err)
+		return nil, fmt.Errorf("read the settings of roles and databases: %w", err)
 	}
-	for _, s := range all {
+	for _, s := range settings {
 		if s.affectsAgentRoles() && pgcluster.OwnedSetting(s.Name) {
 			if !mayWrite() {
 				continue
@@ -53,8 +53,8 @@ func (g *Guard) UndoRoles(ctx context.Context, conn *pgx.Conn, mayWrite func() b
 }
 
 func (g *Guard) resetRole(ctx context.Context, conn *pgx.Conn, s roleSetting) error {
-	g.Log.ErrorContext(ctx, "a setting that xpd owns was given to its sessions, taking it back; "+
-		"it stays with sessions that are open", "setting", s.String())
+	g.Log.ErrorContext(ctx, "reverting a role or database setting that overrides a setting that xpd manages; "+
+		"open sessions keep the override", "setting", s.String())
 	g.Changes.Note(time.Now(), s.String())
 	if _, err := conn.Exec(ctx, s.resetSQL()); err != nil {
 		return fmt.Errorf("reset %s: %w", s, err)
@@ -87,14 +87,14 @@ func (s roleSetting) weakensCommits() bool {
 }
 
 func (s roleSetting) String() string {
-	whose := "all roles"
+	scope := "all roles"
 	switch {
 	case s.Role != "" && s.Database != "":
-		whose = "role " + s.Role + " in database " + s.Database
+		scope = "role " + s.Role + " in database " + s.Database
 	case s.Role != "":
-		whose = "role " + s.Role
+		scope = "role " + s.Role
 	case s.Database != "":
-		whose = "database " + s.Database
+		scope = "database " + s.Database
 	}
-	return whose + ": " + s.Name + "=" + s.Value
+	return scope + ": " + s.Name + "=" + s.Value
 }

@@ -11,7 +11,7 @@ import (
 const StatementsLibrary = "pg_stat_statements"
 
 // statementsFile marks a data directory whose server preloads StatementsLibrary, unless users choose other libraries.
-// The file is in PGDATA, so that clones inherit it. Older and adopted clusters lack the file and load only the
+// The file is in PGDATA, so that clones inherit it. Older and adopted clusters do not have the file and load only the
 // libraries that users configure.
 const statementsFile = "xpd.statements"
 

@@ -25,13 +25,13 @@ type trialRunner struct {
 }
 
 // checkSyntax returns why PostgreSQL rejects the settings, or "".
-func (t *trialRunner) checkSyntax(ctx context.Context, all ...Assignment) (string, error) {
-	if len(all) == 0 {
+func (t *trialRunner) checkSyntax(ctx context.Context, settings ...Assignment) (string, error) {
+	if len(settings) == 0 {
 		return "", nil
 	}
 	// The empty log_line_prefix makes the message identical on all nodes.
 	args := []string{"-C", "port", "-D", filepath.Dir(t.dir), "--config-file=/dev/null", "-c", "log_line_prefix="}
-	for _, s := range all {
+	for _, s := range settings {
 		args = append(args, "-c", s.Name+"="+s.Value)
 	}
 	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
@@ -60,14 +60,14 @@ func (t *trialRunner) tryStart(ctx context.Context, n Node, ad *Adopted) (string
 		"postgresql.conf": n.PostgreSQLConf(Detached()),
 		"pg_hba.conf":     n.HBAConf(Ordered{}, ad),
 	}); err != nil {
-		return "", fmt.Errorf("prepare a trial of settings: %w", err)
+		return "", fmt.Errorf("prepare a trial start of PostgreSQL: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
 	err := t.program(ctx, "postgres", "-D", t.dir, "-c", "listen_addresses=", "-c", "log_min_messages=fatal", "-c", "log_line_prefix=")
 	cleanupErr := t.files.RemoveAll(t.dir)
 	if err == nil || cleanupErr != nil || ctx.Err() != nil {
-		return "", fmt.Errorf("try settings: %w", errors.Join(err, cleanupErr, ctx.Err()))
+		return "", fmt.Errorf("test the settings with a trial start of PostgreSQL: %w", errors.Join(err, cleanupErr, ctx.Err()))
 	}
 	reason := err.Error()
 	if strings.Contains(reason, noWALMessage) {

@@ -20,14 +20,14 @@ const maxCachedResults = 1000
 // Validate determines which user-chosen settings PostgreSQL rejects. Such a setting would prevent a start, and some
 // would make a reload ignore all changes, including synchronous_standby_names.
 func (c *Choices) Validate(ctx context.Context) error {
-	all := c.allAssignments()
+	assignments := c.allAssignments()
 	c.mu.Lock()
 	results, binDir := maps.Clone(c.validated), c.binDir
 	c.mu.Unlock()
 	if len(results) > maxCachedResults {
 		clear(results)
 	}
-	more, err := c.checkAssignments(ctx, slices.DeleteFunc(slices.Clone(all), func(s Assignment) bool {
+	more, err := c.checkAssignments(ctx, slices.DeleteFunc(slices.Clone(assignments), func(s Assignment) bool {
 		_, ok := results[s]
 		return ok
 	}))
@@ -35,47 +35,47 @@ func (c *Choices) Validate(ctx context.Context) error {
 		return err
 	}
 	maps.Copy(results, more)
-	refused := map[Assignment]string{}
-	for _, s := range all {
+	rejected := map[Assignment]string{}
+	for _, s := range assignments {
 		if reason := results[s]; reason != "" {
-			refused[s] = reason
+			rejected[s] = reason
 		}
 	}
 	c.mu.Lock()
-	if c.binDir != binDir { // UsePrograms has switched to another version meanwhile.
+	if c.binDir != binDir { // The node has switched to another PostgreSQL version meanwhile.
 		c.mu.Unlock()
 		return c.Validate(ctx)
 	}
-	changed := !maps.Equal(c.invalid, refused)
-	c.validated, c.invalid = results, refused
+	changed := !maps.Equal(c.invalid, rejected)
+	c.validated, c.invalid = results, rejected
 	c.mu.Unlock()
-	if changed && len(refused) > 0 {
-		c.opts.Log.ErrorContext(ctx, "settings that PostgreSQL does not take are left out", "settings", strings.Join(c.Complaints(), "; "))
+	if changed && len(rejected) > 0 {
+		c.opts.Log.ErrorContext(ctx, "ignoring settings that PostgreSQL rejects", "settings", strings.Join(c.Complaints(), "; "))
 	}
 	return nil
 }
 
 // allAssignments lists the settings of all layers and the adopted pg_hba.conf rules.
 func (c *Choices) allAssignments() []Assignment {
-	var all []Assignment
+	var assignments []Assignment
 	for _, layer := range c.settingLayers() {
 		for name, value := range layer {
-			all = append(all, Assignment{name, value})
+			assignments = append(assignments, Assignment{name, value})
 		}
 	}
 	if ad := c.Adopted(); ad != nil {
 		for _, rule := range ad.HBA {
-			all = append(all, Assignment{hbaRule, rule})
+			assignments = append(assignments, Assignment{hbaRule, rule})
 		}
 	}
-	return all
+	return assignments
 }
 
 // checkAssignments returns the rejection reason for each setting, or "" if the setting is valid.
-func (c *Choices) checkAssignments(ctx context.Context, all []Assignment) (map[Assignment]string, error) {
+func (c *Choices) checkAssignments(ctx context.Context, assignments []Assignment) (map[Assignment]string, error) {
 	results := map[Assignment]string{}
 	var valid, rules []Assignment
-	for _, s := range all {
+	for _, s := range assignments {
 		if s.Name == hbaRule {
 			rules = append(rules, s)
 			continue
@@ -128,11 +128,11 @@ func (s Assignment) policyViolation(tls bool) string {
 	}
 	switch {
 	case !pgcluster.ValidSettingName(s.Name):
-		return "not the name of a setting"
+		return "not a valid setting name"
 	case known.Owner == pgcluster.OwnedByAgent:
-		return "managed by the agent"
+		return "managed by xpd"
 	case known.Owner == pgcluster.OwnedByAgentWithTLS && tls:
-		return "managed by the agent where xpd has --tls-dir"
+		return "managed by xpd when --tls-dir is set"
 	case known.OneOf != nil && !slices.Contains(known.OneOf, s.Value):
 		return "a cluster needs " + strings.Join(known.OneOf, " or ")
 	case !pgcluster.ValidSettingValue(s.Value):
