@@ -29,7 +29,7 @@ func (p *Postmaster) Freeze(ctx context.Context, s *Server) error {
 		return len(running) == 0, signalAll(running, syscall.SIGSTOP)
 	})
 	if err != nil {
-		return fmt.Errorf("stop every process: %w", err)
+		return fmt.Errorf("suspend PostgreSQL's processes: %w", err)
 	}
 	return nil
 }

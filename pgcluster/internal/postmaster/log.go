@@ -19,7 +19,7 @@ const maxLogSize = 64 << 20
 const logMode = 0o640
 
 func (p *Postmaster) openLog() (*os.File, error) {
-	path := p.place.Log
+	path := p.opts.Log
 	if info, err := os.Stat(path); err == nil && info.Size() > maxLogSize {
 		if err := p.owner().Rename(path, path+".1"); err != nil {
 			return nil, err
@@ -33,7 +33,7 @@ func (p *Postmaster) openLog() (*os.File, error) {
 	return f, err
 }
 
-func (p *Postmaster) owner() userfs.Owner { return userfs.Owner{Credential: p.place.Credential} }
+func (p *Postmaster) owner() userfs.Owner { return userfs.Owner{Credential: p.opts.Credential} }
 
 // TrimLog rotates the log of a running server if the log exceeds maxLogSize. The server keeps appending to its open
 // file, so TrimLog copies and truncates the file. Lines written between these two steps are lost. Rotation matters
@@ -41,14 +41,14 @@ func (p *Postmaster) owner() userfs.Owner { return userfs.Owner{Credential: p.pl
 func (p *Postmaster) TrimLog() error { return p.trimLog(maxLogSize) }
 
 func (p *Postmaster) trimLog(limit int64) error {
-	path := p.place.Log
+	path := p.opts.Log
 	info, err := os.Stat(path)
 	if err != nil || info.Size() <= limit {
 		return nil // The log is small or does not exist yet.
 	}
 	log, err := p.owner().OpenFile(path, os.O_RDWR|unix.O_NOFOLLOW, 0)
 	if err != nil {
-		return fmt.Errorf("set log aside: %w", err)
+		return fmt.Errorf("rotate the PostgreSQL log: %w", err)
 	}
 	defer log.Close()
 	// Truncate even if the copy fails. The disk is then probably full, and PostgreSQL needs the space more than anybody
@@ -62,11 +62,11 @@ func (p *Postmaster) copyLog(log io.Reader, to string) error {
 	}
 	rotated, err := p.owner().OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, logMode)
 	if err != nil {
-		return fmt.Errorf("set log aside: %w", err)
+		return fmt.Errorf("rotate the PostgreSQL log: %w", err)
 	}
 	_, err = io.Copy(rotated, log)
 	if err = errors.Join(err, rotated.Close()); err != nil {
-		return errors.Join(fmt.Errorf("set log aside: %w", err), p.owner().Remove(to))
+		return errors.Join(fmt.Errorf("rotate the PostgreSQL log: %w", err), p.owner().Remove(to))
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ type Mark struct {
 
 // MarkLog returns the current end of the log.
 func (p *Postmaster) MarkLog() Mark {
-	m := Mark{owner: p.owner(), path: p.place.Log}
+	m := Mark{owner: p.owner(), path: p.opts.Log}
 	if info, err := os.Stat(m.path); err == nil {
 		m.offset = info.Size()
 	}
@@ -119,7 +119,7 @@ func (m Mark) lastError() string {
 
 // read returns the log since the mark, limited to the last megabyte.
 func (m Mark) read() []byte {
-	const most = 1 << 20
+	const maxBytes = 1 << 20
 	f, err := m.owner.Open(m.path)
 	if err != nil {
 		return nil
@@ -132,7 +132,7 @@ func (m Mark) read() []byte {
 	if info.Size() < m.offset {
 		m.offset = 0 // The log was rotated.
 	}
-	b, err := io.ReadAll(io.NewSectionReader(f, max(m.offset, info.Size()-most), most))
+	b, err := io.ReadAll(io.NewSectionReader(f, max(m.offset, info.Size()-maxBytes), maxBytes))
 	if err != nil {
 		return nil
 	}

@@ -15,7 +15,7 @@ func loggingTo(dir string) *Postmaster {
 func TestTrimLog(t *testing.T) {
 	t.Parallel()
 	p := loggingTo(t.TempDir())
-	path := p.place.Log
+	path := p.opts.Log
 	if err := p.trimLog(8); err != nil {
 		t.Errorf("without a log: %v", err)
 	}

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openPID returns a pidfd, a process handle that is immune to PID reuse. It returns ErrGone if the process does not
+// openPID returns a pidfd, a process handle that is immune to PID reuse. It returns ErrExited if the process does not
 // exist. After any other error, the state of the process is unknown.
 func openPID(pid int) (*os.File, error) {
 	fd, err := unix.PidfdOpen(pid, 0)
@@ -30,9 +30,9 @@ func openPID(pid int) (*os.File, error) {
 func (p *Postmaster) CheckHost() error {
 	self, err := openPID(os.Getpid())
 	if err != nil {
-		return fmt.Errorf("this host does not let xpd watch PostgreSQL, which takes Linux 5.3 and pidfd_open: %w", err)
+		return fmt.Errorf("cannot monitor PostgreSQL on this host: xpd needs Linux 5.3 or later and the pidfd_open system call: %w", err)
 	}
-	if err := self.Close(); err != nil || p.place.Credential == nil {
+	if err := self.Close(); err != nil || p.opts.Credential == nil {
 		return err
 	}
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
@@ -41,7 +41,7 @@ func (p *Postmaster) CheckHost() error {
 		return fmt.Errorf("read the capabilities of this process: %w", err)
 	}
 	if sets[0].Effective&(1<<unix.CAP_SYS_PTRACE) == 0 {
-		return errors.New("root without CAP_SYS_PTRACE cannot see which processes are PostgreSQL's: " +
+		return errors.New("xpd runs as root without CAP_SYS_PTRACE, so it cannot identify PostgreSQL's processes: " +
 			"add that capability (docker run --cap-add SYS_PTRACE), or run xpd as PostgreSQL's user")
 	}
 	return nil

@@ -18,7 +18,7 @@ type Place struct {
 	BinDir     string              // directory of PostgreSQL's binaries
 	Folder     string              // working directory of PostgreSQL's tools
 	Data       string              // PGDATA, the working directory of the server and its backends
-	Others     []string            // subdirectories of Folder or Data whose processes are managed elsewhere
+	Others     []string            // subdirectories of the two directories above whose processes are managed elsewhere
 	Config     string              // postgresql.conf; a server that was started with another file is foreign
 	Sockets    string              // directory of the Unix socket
 	Port       int                 // port number in the socket's name
@@ -28,23 +28,23 @@ type Place struct {
 
 // Postmaster supervises the single PostgreSQL server of a node. It is safe for concurrent use.
 type Postmaster struct {
-	place    Place
+	opts     Place
 	logger   *slog.Logger
 	watchers sync.WaitGroup // the goroutine that Watch starts
 
 	mu         sync.Mutex // never held while waiting for another lock
 	server     *Server    // nil while no server runs
-	generation uint64     // see Outdate
+	generation uint64     // increases whenever observations of the server that are in progress become invalid
 }
 
 // New returns a Postmaster that does not watch any server yet.
-func New(at Place, logger *slog.Logger) *Postmaster { return &Postmaster{place: at, logger: logger} }
+func New(opts Place, logger *slog.Logger) *Postmaster { return &Postmaster{opts: opts, logger: logger} }
 
 // UsePrograms sets the directory of the binaries for the next start.
 func (p *Postmaster) UsePrograms(dir string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.place.BinDir = dir
+	p.opts.BinDir = dir
 }
 
 // Server returns the server that is watched, or nil.
@@ -54,9 +54,9 @@ func (p *Postmaster) Server() *Server {
 	return p.server
 }
 
-// Watch makes s the current server and calls ended when its process exits. [Server.Gone] is closed after ended returns.
-// The watcher goroutine runs until the server exits or Leave is called.
-func (p *Postmaster) Watch(s *Server, ended func()) {
+// Watch makes s the current server and calls onExit when its process exits. The server's exit channel is closed after
+// onExit returns. The watcher goroutine runs until the server exits or Detach is called.
+func (p *Postmaster) Watch(s *Server, onExit func()) {
 	p.mu.Lock()
 	p.server = s
 	p.mu.Unlock()
@@ -65,8 +65,8 @@ func (p *Postmaster) Watch(s *Server, ended func()) {
 			return
 		}
 		s.reap()
-		ended()
-		close(s.gone)
+		onExit()
+		close(s.exited)
 	})
 }
 
@@ -109,8 +109,8 @@ func (p *Postmaster) Holds(generation uint64) bool {
 	return p.generation == generation && p.server != nil
 }
 
-func (p *Postmaster) pidFile() string { return filepath.Join(p.place.Data, "postmaster.pid") }
+func (p *Postmaster) pidFile() string { return filepath.Join(p.opts.Data, "postmaster.pid") }
 
 func (p *Postmaster) socket() string {
-	return filepath.Join(p.place.Sockets, ".s.PGSQL."+strconv.Itoa(p.place.Port))
+	return filepath.Join(p.opts.Sockets, ".s.PGSQL."+strconv.Itoa(p.opts.Port))
 }

@@ -20,8 +20,8 @@ import (
 // xpd. Other processes there, such as an administrator's shell, are never touched.
 var postgresPrograms = []string{"postgres", "pg_basebackup", "pg_rewind", "initdb"} //nolint:gochecknoglobals // a constant list
 
-// Processes returns the PIDs of the node's PostgreSQL processes, identified by their working directory: Place.Data for
-// the server and its backends, and Place.Folder for tools.
+// Processes returns the PIDs of the node's PostgreSQL processes, identified by their working directory: PGDATA for
+// the server and its backends, and the tools' working directory for tools.
 func (p *Postmaster) Processes() ([]int, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
@@ -38,17 +38,17 @@ func (p *Postmaster) Processes() ([]int, error) {
 }
 
 // Owns reports whether pid is alive and one of Processes.
-func (p *Postmaster) Owns(pid int) bool { return p.runsIn(pid, p.place.Folder) || p.UsesData(pid) }
+func (p *Postmaster) Owns(pid int) bool { return p.runsIn(pid, p.opts.Folder) || p.UsesData(pid) }
 
 // UsesData reports whether pid is a live PostgreSQL process whose working directory is in PGDATA.
-func (p *Postmaster) UsesData(pid int) bool { return p.runsIn(pid, p.place.Data) }
+func (p *Postmaster) UsesData(pid int) bool { return p.runsIn(pid, p.opts.Data) }
 
-// runsIn reports whether pid runs one of postgresPrograms with a working directory in folder. It is false for a zombie,
+// runsIn reports whether pid runs one of postgresPrograms with a working directory in dir. It is false for a zombie,
 // which has no working directory.
-func (p *Postmaster) runsIn(pid int, folder string) bool {
+func (p *Postmaster) runsIn(pid int, dir string) bool {
 	proc := filepath.Join("/proc", strconv.Itoa(pid))
 	cwd, err := os.Readlink(filepath.Join(proc, "cwd"))
-	if err != nil || !isWithin(cwd, folder) || slices.ContainsFunc(p.place.Others, func(other string) bool { return isWithin(cwd, other) }) {
+	if err != nil || !isWithin(cwd, dir) || slices.ContainsFunc(p.opts.Others, func(other string) bool { return isWithin(cwd, other) }) {
 		return false
 	}
 	exe, err := os.Readlink(filepath.Join(proc, "exe"))
@@ -72,8 +72,8 @@ func processState(pid int) string {
 	return string(stat[name+2])
 }
 
-func isWithin(path, folder string) bool {
-	return path == folder || strings.HasPrefix(path, folder+"/")
+func isWithin(path, dir string) bool {
+	return path == dir || strings.HasPrefix(path, dir+"/")
 }
 
 // KillOrphans kills all [Postmaster.Processes] and waits until they have exited. Call it only when no server should be

@@ -15,7 +15,7 @@ import (
 )
 
 // ErrGone means that the server exited before or during an operation.
-var ErrGone = errors.New("PostgreSQL ended")
+var ErrGone = errors.New("PostgreSQL has exited")
 
 // Server is one postmaster process, from the time when it is started or found until its exit has been handled.
 type Server struct {
@@ -25,18 +25,18 @@ type Server struct {
 	pidfd    *os.File
 	log      Mark          // where this server's log lines begin
 	stopping atomic.Bool   // xpd has requested the shutdown
-	gone     chan struct{} // closed once the exit has been handled
+	exited   chan struct{} // closed once the exit has been handled
 
 	status *unix.WaitStatus // exit status; nil while running, or if the server is not a child of this process
 }
 
-// newServer returns a Server for pid, or ErrGone if the process does not exist.
+// newServer returns a Server for pid, or ErrExited if the process does not exist.
 func newServer(pid int, log Mark) (*Server, error) {
 	fd, err := openPID(pid)
 	if err != nil {
 		return nil, err
 	}
-	return &Server{PID: pid, log: log, pidfd: fd, gone: make(chan struct{})}, nil
+	return &Server{PID: pid, log: log, pidfd: fd, exited: make(chan struct{})}, nil
 }
 
 // awaitExit blocks until the process exits. It returns an error if the pidfd is closed first.
@@ -63,23 +63,23 @@ func (s *Server) reap() {
 }
 
 // Gone returns a channel that is closed once the server has exited and the callback of Watch has returned.
-func (s *Server) Gone() <-chan struct{} { return s.gone }
+func (s *Server) Gone() <-chan struct{} { return s.exited }
 
-// Signal sends sig through the pidfd, so it never reaches another process that reuses the PID. It returns ErrGone if
+// Signal sends sig through the pidfd, so it never reaches another process that reuses the PID. It returns ErrExited if
 // the server has exited.
 func (s *Server) Signal(sig syscall.Signal) error {
 	raw, err := s.pidfd.SyscallConn()
 	if err != nil {
 		return err
 	}
-	var sent error
-	if err := raw.Control(func(fd uintptr) { sent = unix.PidfdSendSignal(int(fd), sig, nil, 0) }); err != nil {
+	var sendErr error
+	if err := raw.Control(func(fd uintptr) { sendErr = unix.PidfdSendSignal(int(fd), sig, nil, 0) }); err != nil {
 		return fmt.Errorf("%w: %w", ErrGone, err) // reap has closed the pidfd.
 	}
-	if errors.Is(sent, unix.ESRCH) {
+	if errors.Is(sendErr, unix.ESRCH) {
 		return ErrGone
 	}
-	return sent
+	return sendErr
 }
 
 // Reload has the server read its configuration again.
@@ -104,7 +104,7 @@ func (s *Server) Responsive() bool { return strings.Contains("RS", processState(
 func (s *Server) CommandLine() ([]string, error) {
 	b, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(s.PID), "cmdline"))
 	if err != nil {
-		return nil, fmt.Errorf("find out who started process %d: %w", s.PID, err)
+		return nil, fmt.Errorf("read the command line of process %d: %w", s.PID, err)
 	}
 	return strings.Split(strings.TrimRight(string(b), "\x00"), "\x00"), nil
 }

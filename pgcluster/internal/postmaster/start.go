@@ -32,22 +32,22 @@ func (p *Postmaster) Find() (*Server, error) {
 		return nil, err
 	}
 	// The pidfd was opened before this check, so if pid is this node's server now, the pidfd refers to that server.
-	var ours bool
+	var startedByXPD bool
 	found := p.Owns(pid)
 	if found {
-		ours, err = s.wasStartedWith(p.place.Config)
+		startedByXPD, err = s.wasStartedWith(p.opts.Config)
 	}
 	if !found || err != nil {
 		_ = s.pidfd.Close()
 		return nil, err
 	}
-	s.Foreign = !ours
+	s.Foreign = !startedByXPD
 	return s, nil
 }
 
 // errNoPID means that the PID file contains no PID, because PostgreSQL crashed or the power failed before the file was
 // written. A server that was just about to write the file is treated as an orphan.
-var errNoPID = errors.New("names no process")
+var errNoPID = errors.New("the PID file contains no process ID")
 
 func (p *Postmaster) readPID(path string) (int, error) {
 	content, err := p.owner().ReadFile(path)
@@ -72,16 +72,16 @@ func (p *Postmaster) Start(env []string, args ...string) (*Server, error) {
 	defer log.Close()
 
 	p.mu.Lock()
-	program := filepath.Join(p.place.BinDir, "postgres")
+	program := filepath.Join(p.opts.BinDir, "postgres")
 	p.mu.Unlock()
 	// CommandContext is not used, because the server outlives the request and possibly xpd.
 	cmd := exec.Command(program, //nolint:noctx // the server outlives any context
-		append([]string{"-D", p.place.Data, "-c", "config_file=" + p.place.Config}, args...)...)
-	cmd.Dir = p.place.Folder
+		append([]string{"-D", p.opts.Data, "-c", "config_file=" + p.opts.Config}, args...)...)
+	cmd.Dir = p.opts.Folder
 	cmd.Env = env
 	cmd.Stdout, cmd.Stderr = log, log
 	mark := p.MarkLog()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: p.place.Credential}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: p.opts.Credential}
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 // Timeouts for the stages of a shutdown.
 const (
 	immediateStopTimeout = 5 * time.Second
-	abandonTimeout       = time.Second
+	forceStopTimeout     = time.Second
 )
 
 // stopAttempt is a shutdown signal and the time to wait for the server to exit.
@@ -29,7 +29,7 @@ func (p *Postmaster) Stop(ctx context.Context, fast time.Duration) error {
 // Abandon is a quicker Stop for a server that may hang while the caller is waiting. The server must not have
 // acknowledged anything that only a clean shutdown would preserve.
 func (p *Postmaster) Abandon(ctx context.Context) error {
-	return p.stopWith(ctx, stopAttempt{syscall.SIGINT, abandonTimeout}, stopAttempt{syscall.SIGKILL, immediateStopTimeout})
+	return p.stopWith(ctx, stopAttempt{syscall.SIGINT, forceStopTimeout}, stopAttempt{syscall.SIGKILL, immediateStopTimeout})
 }
 
 func (p *Postmaster) stopWith(ctx context.Context, attempts ...stopAttempt) error {
@@ -46,7 +46,7 @@ func (p *Postmaster) stopWith(ctx context.Context, attempts ...stopAttempt) erro
 			return fmt.Errorf("stop PostgreSQL: %w", err)
 		}
 		select {
-		case <-s.gone:
+		case <-s.exited:
 			return nil
 		case <-ctx.Done():
 			return fmt.Errorf("stop PostgreSQL: %w", ctx.Err())
@@ -54,5 +54,5 @@ func (p *Postmaster) stopWith(ctx context.Context, attempts ...stopAttempt) erro
 			p.logger.WarnContext(ctx, "PostgreSQL did not stop in time", "signal", try.signal.String())
 		}
 	}
-	return errors.New("stop PostgreSQL: it survives SIGKILL")
+	return errors.New("stop PostgreSQL: the server is still running after SIGKILL")
 }
