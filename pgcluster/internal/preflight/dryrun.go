@@ -34,8 +34,8 @@ SELECT (SELECT rolname::text FROM pg_authid WHERE oid = 10), pg_encoding_to_char
 	(SELECT string_agg(format(E'%s = %L\n', name, setting), '') FROM pg_settings WHERE name IN ('shared_preload_libraries', 'max_locks_per_transaction'))
 FROM pg_database WHERE datname = 'template0'`
 
-// dryRun runs pg_upgrade on a copy of the schema. pg_upgrade does not look at rows, and restoring the schema finds more
-// problems than its --check does, such as a view on a removed catalog column.
+// dryRun runs pg_upgrade on a copy of the schema, and adds a finding (a Snag) if that fails. pg_upgrade does not read rows,
+// and restoring the schema finds more problems than its --check does, such as a view on a removed catalog column.
 func (s *checker) dryRun(ctx context.Context) (err error) {
 	var o initParams
 	err = s.Within(ctx, s.Home, func(conn *pgx.Conn) error {
@@ -51,31 +51,31 @@ func (s *checker) dryRun(ctx context.Context) (err error) {
 	if err := errors.Join(s.Owner.Mkdir(s.Scratch), s.Owner.Mkdir(s.Sockets)); err != nil {
 		return err
 	}
-	old, fresh := filepath.Join(s.Scratch, "old"), filepath.Join(s.Scratch, "new")
+	oldData, newData := filepath.Join(s.Scratch, "old"), filepath.Join(s.Scratch, "new")
 	s.Step("copying the schema")
-	var both errgroup.Group
-	both.Go(func() error { return s.initdb(ctx, s.New, fresh, o) })
-	both.Go(func() error { return s.copySchema(ctx, old, o) })
-	if err := both.Wait(); err != nil {
+	var group errgroup.Group
+	group.Go(func() error { return s.initdb(ctx, s.New, newData, o) })
+	group.Go(func() error { return s.copySchema(ctx, oldData, o) })
+	if err := group.Wait(); err != nil {
 		return fmt.Errorf("copy the schema: %w", err)
 	}
 	args := []string{
-		"--link", "--no-sync", "--jobs=" + strconv.Itoa(runtime.NumCPU()), "-b", s.Old.Dir, "-B", s.New.Dir, "-d", old, "-D", fresh,
+		"--link", "--no-sync", "--jobs=" + strconv.Itoa(runtime.NumCPU()), "-b", s.Old.Dir, "-B", s.New.Dir, "-d", oldData, "-D", newData,
 		"-U", o.Superuser, "-s", s.Sockets, "-p", port, "-P", port,
 	}
-	s.Step("pg_upgrade --check on the copy")
+	s.Step("running pg_upgrade --check on the schema copy")
 	out, err := s.runProgram(ctx, s.New, "pg_upgrade", append(args, "--check")...)
 	began := time.Now()
 	if err == nil {
-		s.Step("pg_upgrade on the copy")
+		s.Step("running pg_upgrade on the schema copy")
 		out, err = s.runProgram(ctx, s.New, "pg_upgrade", args...)
 	}
 	if err != nil {
-		s.Snags = append(s.Snags, pgcluster.Snag{Kind: pgcluster.SnagRehearsal, Detail: s.describeFailure(out, fresh, err)})
+		s.Snags = append(s.Snags, pgcluster.Snag{Kind: pgcluster.SnagRehearsal, Detail: s.describeFailure(out, newData, err)})
 		return ctx.Err()
 	}
 	s.Rehearsal = time.Since(began)
-	return s.checkSearchPaths(ctx, fresh, o.Superuser)
+	return s.checkSearchPaths(ctx, newData, o.Superuser)
 }
 
 // removeScratch removes the copy, including a copy that a killed xpd left behind.
@@ -139,13 +139,13 @@ var (
 
 // describeFailure summarizes why pg_upgrade failed. It includes the contents of pg_upgrade's output files, which are
 // deleted with the copy.
-func (s *checker) describeFailure(out, fresh string, err error) string {
+func (s *checker) describeFailure(out, newData string, err error) string {
 	// With parallel jobs, pg_upgrade may blame a job that was merely terminated, so search all logs.
-	logs, _ := s.Owner.Glob(filepath.Join(fresh, "pg_upgrade_output.d", "*", "log", "pg_upgrade_dump_*.log")) // On an error, fall back to the output.
+	logs, _ := s.Owner.Glob(filepath.Join(newData, "pg_upgrade_output.d", "*", "log", "pg_upgrade_dump_*.log")) // On an error, fall back to the output.
 	for _, path := range logs {
 		log, _ := s.Owner.ReadFile(path) // An unreadable log is skipped.
-		if refused := lastSubmatch(errorPattern, log); refused != "" {
-			return fmt.Sprintf("%s in database %s: %s", lastSubmatch(creatingPattern, log), lastSubmatch(databasePattern, log), refused)
+		if message := lastSubmatch(errorPattern, log); message != "" {
+			return fmt.Sprintf("%s in database %s: %s", lastSubmatch(creatingPattern, log), lastSubmatch(databasePattern, log), message)
 		}
 	}
 	var lines []string
@@ -167,11 +167,11 @@ func (s *checker) describeFailure(out, fresh string, err error) string {
 
 // lastSubmatch returns the first group of the last match of re in text, or "".
 func lastSubmatch(re *regexp.Regexp, text []byte) string {
-	all := re.FindAllSubmatch(text, -1)
-	if len(all) == 0 {
+	matches := re.FindAllSubmatch(text, -1)
+	if len(matches) == 0 {
 		return ""
 	}
-	return string(all[len(all)-1][1])
+	return string(matches[len(matches)-1][1])
 }
 
 // runProgram runs a PostgreSQL binary and returns its combined output. The program is killed if ctx ends or this

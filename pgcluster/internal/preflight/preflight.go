@@ -22,25 +22,25 @@ import (
 type Site struct {
 	Old, New installed.PostgreSQL // New is zero if the new version is not installed
 	Owner    userfs.Owner
-	Env      []string // environment for PostgreSQL's binaries
-	Within   func(ctx context.Context, database string, do func(*pgx.Conn) error) error
-	Home     string // the database for cluster-wide queries
-	Source   string // conninfo with which PostgreSQL's tools connect to the server
-	Sockets  string // temporary directory for sockets; the path must be short
-	Scratch  string // temporary directory on the same disk as the data
-	Step     func(string)
+	Env      []string                                                                   // environment for PostgreSQL's binaries
+	Within   func(ctx context.Context, database string, do func(*pgx.Conn) error) error // runs do on a connection to a database
+	Home     string                                                                     // the database for cluster-wide queries
+	Source   string                                                                     // conninfo with which PostgreSQL's tools connect to the server
+	Sockets  string                                                                     // temporary directory for sockets; the path must be short
+	Scratch  string                                                                     // temporary directory on the same disk as the data
+	Step     func(string)                                                               // receives the name of the current step
 }
 
 type checker struct {
 	Site
-	pgcluster.Survey
+	pgcluster.Survey // the result, with the findings in Snags
 
 	libraries, extensions string // the library and share directories of New
 }
 
-// Take runs all preflight checks. If rehearse is true and the new version has everything that the schema needs, Take
-// also does the dry run.
-func Take(ctx context.Context, site Site, rehearse bool) (pgcluster.Survey, error) {
+// Take runs all preflight checks. If dryRun is true and the new version has everything that the schema needs, it also
+// runs pg_upgrade on a copy of the schema.
+func Take(ctx context.Context, site Site, dryRun bool) (pgcluster.Survey, error) {
 	s := &checker{Site: site}
 	s.From, s.Snags = s.Old.Major, []pgcluster.Snag{}
 	free, err := disk.Free(filepath.Dir(s.Scratch))
@@ -58,29 +58,29 @@ func Take(ctx context.Context, site Site, rehearse bool) (pgcluster.Survey, erro
 	}
 	var databases []string
 	err = s.Within(ctx, s.Home, func(conn *pgx.Conn) error {
-		if databases, err = collect(ctx, conn, pgx.RowTo[string], logical.DatabasesSQL); err != nil {
+		if databases, err = collectRows(ctx, conn, pgx.RowTo[string], logical.DatabasesSQL); err != nil {
 			return err
 		}
 		return s.checkServer(ctx, conn)
 	})
 	if err != nil {
-		return s.Survey, fmt.Errorf("look at the server: %w", err)
+		return s.Survey, fmt.Errorf("check the server for upgrade blockers: %w", err)
 	}
 	for _, name := range databases {
 		if err := s.Within(ctx, name, func(conn *pgx.Conn) error { return s.checkDatabase(ctx, conn, name) }); err != nil {
-			return s.Survey, fmt.Errorf("look into database %s: %w", name, err)
+			return s.Survey, fmt.Errorf("check database %s for upgrade blockers: %w", name, err)
 		}
 	}
 	hasMissing := slices.ContainsFunc(s.Snags, func(n pgcluster.Snag) bool {
 		return n.Kind == pgcluster.SnagExtension || n.Kind == pgcluster.SnagLibrary || n.Kind == pgcluster.SnagRoleSetting
 	})
-	if rehearse && s.New.Dir != "" && !hasMissing {
+	if dryRun && s.New.Dir != "" && !hasMissing {
 		err = s.dryRun(ctx)
 	}
 	return s.Survey, err
 }
 
-func collect[T any](ctx context.Context, conn *pgx.Conn, to pgx.RowToFunc[T], sql string) ([]T, error) {
+func collectRows[T any](ctx context.Context, conn *pgx.Conn, to pgx.RowToFunc[T], sql string) ([]T, error) {
 	rows, err := conn.Query(ctx, sql)
 	if err != nil {
 		return nil, err
@@ -154,7 +154,7 @@ WHERE p.oid >= 16384 AND prolang = (SELECT oid FROM pg_language WHERE lanname = 
 )
 
 func queryFindings(ctx context.Context, conn *pgx.Conn, sql string) ([]pgcluster.Snag, error) {
-	return collect(ctx, conn, pgx.RowToStructByPos[pgcluster.Snag], sql)
+	return collectRows(ctx, conn, pgx.RowToStructByPos[pgcluster.Snag], sql)
 }
 
 func (s *checker) checkServer(ctx context.Context, conn *pgx.Conn) error {
@@ -184,8 +184,8 @@ func (s *checker) checkDatabase(ctx context.Context, conn *pgx.Conn, name string
 	if s.Snags = append(s.Snags, found...); err != nil || s.New.Dir == "" {
 		return err
 	}
-	needs, err := queryFindings(ctx, conn, dependenciesSQL)
-	for _, n := range needs {
+	dependencies, err := queryFindings(ctx, conn, dependenciesSQL)
+	for _, n := range dependencies {
 		if n.Kind == pgcluster.SnagExtension {
 			s.checkExtension(n)
 		} else {

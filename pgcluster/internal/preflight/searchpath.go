@@ -47,11 +47,11 @@ DROP EXTENSION IF EXISTS dblink CASCADE`
 // checkSearchPaths starts the upgraded copy of the schema, and adds a preflight finding for each materialized view
 // and index that the new version cannot rebuild.
 func (s *checker) checkSearchPaths(ctx context.Context, data, superuser string) error {
-	s.Step("refreshing materialized views on the copy")
+	s.Step("refreshing materialized views on the schema copy")
 	if _, err := s.runProgram(ctx, s.New, "pg_ctl", "start", "-D", data, "-l", filepath.Join(s.Scratch, "new.log"), "-o", "-p "+port); err != nil {
 		return err
 	}
-	within := func(database string, do func(*pgx.Conn) error) error {
+	withConn := func(database string, do func(*pgx.Conn) error) error {
 		conn, err := pgx.Connect(ctx, pgconf.Conninfo(map[string]string{
 			"host": s.Sockets, "port": port, "user": superuser, "dbname": database, "sslmode": "disable", "target_session_attrs": "any",
 		}))
@@ -62,8 +62,8 @@ func (s *checker) checkSearchPaths(ctx context.Context, data, superuser string) 
 		return do(conn)
 	}
 	var databases []string
-	err := within("template1", func(conn *pgx.Conn) (err error) {
-		databases, err = collect(ctx, conn, pgx.RowTo[string], logical.DatabasesSQL)
+	err := withConn("template1", func(conn *pgx.Conn) (err error) {
+		databases, err = collectRows(ctx, conn, pgx.RowTo[string], logical.DatabasesSQL)
 		return err
 	})
 	if err != nil {
@@ -71,7 +71,7 @@ func (s *checker) checkSearchPaths(ctx context.Context, data, superuser string) 
 	}
 	for _, name := range databases {
 		// This check only gives warnings, so its failure must not block the upgrade.
-		if err := within(name, func(conn *pgx.Conn) error { return s.checkDatabaseSearchPaths(ctx, conn, name) }); err != nil {
+		if err := withConn(name, func(conn *pgx.Conn) error { return s.checkDatabaseSearchPaths(ctx, conn, name) }); err != nil {
 			s.Snags = append(s.Snags, pgcluster.Snag{Kind: pgcluster.SnagCopy, Database: name, Detail: "cannot check materialized views: " + err.Error()})
 		}
 	}
@@ -80,7 +80,7 @@ func (s *checker) checkSearchPaths(ctx context.Context, data, superuser string) 
 }
 
 // checkDatabaseSearchPaths refreshes each materialized view. The copy has no rows, so a refresh fails
-// only for functions that the planner inlines or evaluates. The source of the others is searched.
+// only for functions that the planner inlines or evaluates. For other functions, searchpath.sql searches the source text.
 func (s *checker) checkDatabaseSearchPaths(ctx context.Context, conn *pgx.Conn, database string) error {
 	if _, err := conn.Exec(ctx, "SET search_path = pg_catalog"); err != nil {
 		return err
@@ -93,7 +93,7 @@ func (s *checker) checkDatabaseSearchPaths(ctx context.Context, conn *pgx.Conn, 
 	if _, err := conn.Exec(ctx, isolateCopySQL+";"+refreshTimeoutSQL); err != nil {
 		return err
 	}
-	views, err := collect(ctx, conn, pgx.RowTo[string], materializedViewsSQL)
+	views, err := collectRows(ctx, conn, pgx.RowTo[string], materializedViewsSQL)
 	if err != nil {
 		return err
 	}
@@ -102,13 +102,13 @@ func (s *checker) checkDatabaseSearchPaths(ctx context.Context, conn *pgx.Conn, 
 			continue
 		}
 		_, err := conn.Exec(ctx, "REFRESH MATERIALIZED VIEW "+view)
-		refusal, refused := errors.AsType[*pgconn.PgError](err)
-		if err != nil && !refused {
+		pgErr, isPgErr := errors.AsType[*pgconn.PgError](err)
+		if err != nil && !isPgErr {
 			return err
 		}
 		// Other errors come from the missing rows, from the timeout, or from a view that is already reported.
-		if refused && slices.Contains([]string{pgerrcode.UndefinedFunction, pgerrcode.UndefinedTable, pgerrcode.UndefinedObject}, refusal.Code) {
-			s.Snags = append(s.Snags, pgcluster.Snag{Kind: pgcluster.SnagSearchPath, Database: database, Name: view, Detail: "cannot be refreshed: " + refusal.Message})
+		if isPgErr && slices.Contains([]string{pgerrcode.UndefinedFunction, pgerrcode.UndefinedTable, pgerrcode.UndefinedObject}, pgErr.Code) {
+			s.Snags = append(s.Snags, pgcluster.Snag{Kind: pgcluster.SnagSearchPath, Database: database, Name: view, Detail: "cannot be refreshed: " + pgErr.Message})
 		}
 	}
 	return nil

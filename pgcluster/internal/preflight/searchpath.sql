@@ -1,4 +1,4 @@
--- Lists, as snags, the materialized views and indexes that call a function which has no search_path of
+-- Lists, as findings, the materialized views and indexes that call a function which has no search_path of
 -- its own and names a function or a table outside pg_catalog without a schema. PostgreSQL records no
 -- dependencies for a function body that is a string, so the query searches the text of such bodies.
 WITH RECURSIVE routine AS (
