@@ -16,7 +16,7 @@ import (
 // once shared.
 type Copies struct {
 	Since map[string]pgcluster.LSN `json:"since"`          // by slot name: the LSN from which all WAL was replayed while the copy existed
-	Good  []string                 `json:"good,omitempty"` // sorted names of the copies from which consumers could safely resume
+	Good  []string                 `json:"good,omitempty"` // sorted names of the resumable copies, from which consumers would miss no changes
 	Epoch uint64                   `json:"epoch"`          // epoch of the primary against which Good was verified
 }
 
@@ -41,7 +41,7 @@ func OutrunReaders(ctx context.Context, conn *pgx.Conn) error {
 	// The transaction is rolled back, so no consumer receives the message.
 	_, err := conn.PgConn().Exec(ctx, fmt.Sprintf("BEGIN; SELECT pg_logical_emit_message(true, 'xpd', repeat('.', %d)); ROLLBACK", maxConsumerLead)).ReadAll()
 	if err != nil {
-		return fmt.Errorf("outrun the readers of logical slots: %w", err)
+		return fmt.Errorf("advance the WAL past the consumers of logical slots: %w", err)
 	}
 	return nil
 }
@@ -67,25 +67,25 @@ func listLogical(ctx context.Context, conn *pgx.Conn) (map[string]logicalSlot, e
 	if err != nil {
 		return nil, fmt.Errorf("list logical slots: %w", err)
 	}
-	have := map[string]logicalSlot{}
-	all, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (logicalSlot, error) {
+	existing := map[string]logicalSlot{}
+	slots, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (logicalSlot, error) {
 		var s logicalSlot
 		var restart, confirmed string
 		if err := row.Scan(&s.Name, &s.Database, &s.Plugin, &s.Xmin, &restart, &confirmed, &s.Lost); err != nil {
 			return s, err
 		}
-		var broken [2]error
-		s.Restart, broken[0] = pgcluster.ParseLSN(restart)
-		s.Confirmed, broken[1] = pgcluster.ParseLSN(confirmed)
-		return s, errors.Join(broken[:]...)
+		var parseErrs [2]error
+		s.Restart, parseErrs[0] = pgcluster.ParseLSN(restart)
+		s.Confirmed, parseErrs[1] = pgcluster.ParseLSN(confirmed)
+		return s, errors.Join(parseErrs[:]...)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list logical slots: %w", err)
 	}
-	for _, s := range all {
-		have[s.Name] = s
+	for _, s := range slots {
+		existing[s.Name] = s
 	}
-	return have, nil
+	return existing, nil
 }
 
 // Originals are the logical slots of a primary.
@@ -106,45 +106,45 @@ func (m *Slots) ReadOriginals(ctx context.Context, primary *pgx.Conn, epoch uint
 		err = errNotPromoted
 	}
 	if err != nil {
-		return o, fmt.Errorf("look at the slots: %w", err)
+		return o, fmt.Errorf("read the primary's replication slots: %w", err)
 	}
 	o.slots, err = listLogical(ctx, primary)
 	return o, err
 }
 
-var errNotPromoted = errors.New("it is not promoted yet")
+var errNotPromoted = errors.New("the new primary has not been promoted yet")
 
 // Follow advances a standby's copies to the positions of their originals, and drops the copies that are lost or no
-// longer match an original. It returns the good copies, from which consumers could resume, and the originals that have
-// no copy. had.Good lists the copies that were already verified.
-func (m *Slots) Follow(ctx context.Context, conn *pgx.Conn, o Originals, had Copies) (good, missing []string, err error) {
+// longer match an original. It returns the copies from which consumers could resume, and the originals that have
+// no copy. previous.Good lists the copies that were already verified.
+func (m *Slots) Follow(ctx context.Context, conn *pgx.Conn, o Originals, previous Copies) (resumable, missing []string, err error) {
 	err = m.dropOnStandby(ctx, conn, func(s logicalSlot) bool {
-		_, ours := had.Since[s.Name]
-		original, there := o.slots[s.Name]
-		return ours && there && !s.Lost && original.Database == s.Database && original.Plugin == s.Plugin
+		_, isCopy := previous.Since[s.Name]
+		original, exists := o.slots[s.Name]
+		return isCopy && exists && !s.Lost && original.Database == s.Database && original.Plugin == s.Plugin
 	})
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := m.advanceCopies(ctx, conn, o.slots, had.Good); err != nil {
+	if err := m.advanceCopies(ctx, conn, o.slots, previous.Good); err != nil {
 		return nil, nil, err
 	}
 	// The copies must be read after the originals. See canResume.
-	have, err := listLogical(ctx, conn)
+	existing, err := listLogical(ctx, conn)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.slots)) {
-		s, ok := have[name]
-		switch since, ours := had.Since[name]; {
-		case !ok || !ours:
+		s, ok := existing[name]
+		switch since, isCopy := previous.Since[name]; {
+		case !ok || !isCopy:
 			missing = append(missing, name)
 		case o.retainedXmin == 0 || !xidAtMost(o.retainedXmin, s.Xmin):
-		case slices.Contains(had.Good, name) || s.canResume(since, o.slots[name]):
-			good = append(good, name)
+		case slices.Contains(previous.Good, name) || s.canResume(since, o.slots[name]):
+			resumable = append(resumable, name)
 		}
 	}
-	return good, missing, nil
+	return resumable, missing, nil
 }
 
 // canResume reports whether decoding could safely resume from the copy s. There are two conditions.
@@ -170,12 +170,12 @@ func (m *Slots) DropCopies(ctx context.Context, conn *pgx.Conn) error {
 	return m.dropOnStandby(ctx, conn, func(logicalSlot) bool { return false })
 }
 
-// KeepCopies drops the logical slots that are not in good from a standby that is about to be promoted. These slots
+// KeepCopies drops the logical slots that are not in resumable from a standby that is about to be promoted. These slots
 // would resume with a gap.
-func (m *Slots) KeepCopies(ctx context.Context, conn *pgx.Conn, good []string) error {
+func (m *Slots) KeepCopies(ctx context.Context, conn *pgx.Conn, resumable []string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.dropLogical(ctx, conn, func(s logicalSlot) bool { return slices.Contains(good, s.Name) })
+	return m.dropLogical(ctx, conn, func(s logicalSlot) bool { return slices.Contains(resumable, s.Name) })
 }
 
 func (m *Slots) dropOnStandby(ctx context.Context, conn *pgx.Conn, keep func(logicalSlot) bool) error {
@@ -187,18 +187,19 @@ func (m *Slots) dropOnStandby(ctx context.Context, conn *pgx.Conn, keep func(log
 	return m.dropLogical(ctx, conn, keep)
 }
 
-const droppedSlotMessage = "dropped a logical slot from which its consumer could not go on here; make it anew on the primary if it is gone there and still read"
+const droppedSlotMessage = "dropped a logical slot that its consumer could not safely resume from on this node; " +
+	"if the slot is still needed and is missing on the primary, recreate it there"
 
 func (m *Slots) dropLogical(ctx context.Context, conn *pgx.Conn, keep func(logicalSlot) bool) error {
 	if m.Version().DecodesOnStandby { // These versions prevent gaps themselves.
 		return nil
 	}
-	have, err := listLogical(ctx, conn)
+	existing, err := listLogical(ctx, conn)
 	if err != nil {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(have)) {
-		if keep(have[name]) {
+	for _, name := range slices.Sorted(maps.Keys(existing)) {
+		if keep(existing[name]) {
 			continue
 		}
 		if err := dropSlot(ctx, conn, slot{name: name}); err != nil {
@@ -210,22 +211,22 @@ func (m *Slots) dropLogical(ctx context.Context, conn *pgx.Conn, keep func(logic
 }
 
 // advanceCopies advances the copies to the positions that the consumers of the originals have confirmed. A copy that is
-// not yet good is advanced twice, because in previously unconfirmed WAL, PostgreSQL records only the first candidate
+// not yet resumable is advanced twice, because in previously unconfirmed WAL, PostgreSQL records only the first candidate
 // for the restart LSN.
-func (m *Slots) advanceCopies(ctx context.Context, conn *pgx.Conn, originals map[string]logicalSlot, good []string) error {
-	have, err := listLogical(ctx, conn)
+func (m *Slots) advanceCopies(ctx context.Context, conn *pgx.Conn, originals map[string]logicalSlot, resumable []string) error {
+	existing, err := listLogical(ctx, conn)
 	if err != nil {
 		return err
 	}
 	databases := map[string][]logicalSlot{}
-	for name, s := range have {
-		original, there := originals[name]
-		if !there || original.Confirmed <= s.Confirmed {
+	for name, s := range existing {
+		original, exists := originals[name]
+		if !exists || original.Confirmed <= s.Confirmed {
 			continue
 		}
 		s.Confirmed = original.Confirmed
 		databases[s.Database] = append(databases[s.Database], s)
-		if !slices.Contains(good, name) {
+		if !slices.Contains(resumable, name) {
 			databases[s.Database] = append(databases[s.Database], s)
 		}
 	}

@@ -31,9 +31,9 @@ func (m *Slots) isLogicalState(b []byte) bool {
 func (m *Slots) dir() string { return filepath.Join(m.Data, "pg_replslot") }
 
 // Fetch copies the upstream's logical slots into the data directory of a stopped standby. PostgreSQL 15 cannot create a
-// logical slot on a standby, but loads existing slot files at startup. Fetch keeps the copies in had.Good and allows at
-// most limit copies. It calls record with the new state before it writes any copy.
-func (m *Slots) Fetch(ctx context.Context, upstream *pgx.Conn, had Copies, limit int, record func(Copies) error) error {
+// logical slot on a standby, but loads existing slot files at startup. Fetch keeps the verified copies in previous.Good and
+// allows at most limit copies. It calls record with the new state before it writes any copy.
+func (m *Slots) Fetch(ctx context.Context, upstream *pgx.Conn, previous Copies, limit int, record func(Copies) error) error {
 	images, end, err := m.readImages(ctx, upstream)
 	if err != nil {
 		return fmt.Errorf("read logical slots: %w", err)
@@ -44,9 +44,9 @@ func (m *Slots) Fetch(ctx context.Context, upstream *pgx.Conn, had Copies, limit
 		switch {
 		case len(since) == limit:
 			excess = append(excess, image.name)
-		case slices.Contains(had.Good, image.name):
+		case slices.Contains(previous.Good, image.name):
 			keep = append(keep, image.name)
-			since[image.name] = had.Since[image.name]
+			since[image.name] = previous.Since[image.name]
 		case !m.hasWALAt(image.restart):
 			withoutWAL = append(withoutWAL, image.name)
 		default:
@@ -54,7 +54,7 @@ func (m *Slots) Fetch(ctx context.Context, upstream *pgx.Conn, had Copies, limit
 		}
 	}
 	// Record first, because a slot that was not recorded is not recognized as a copy.
-	if err := record(Copies{Since: since, Good: keep, Epoch: had.Epoch}); err != nil {
+	if err := record(Copies{Since: since, Good: keep, Epoch: previous.Epoch}); err != nil {
 		return err
 	}
 	if err := m.removeCopies(ctx, keep, since); err != nil {
@@ -69,10 +69,10 @@ func (m *Slots) Fetch(ctx context.Context, upstream *pgx.Conn, had Copies, limit
 	}
 	var errs []error
 	if len(withoutWAL) > 0 {
-		errs = append(errs, fmt.Errorf("WAL that %v would need is not here: they can be copied once their readers have got on", withoutWAL))
+		errs = append(errs, fmt.Errorf("cannot copy logical slots %v until their consumers advance: this node does not have the WAL that they need", withoutWAL))
 	}
 	if len(excess) > 0 {
-		errs = append(errs, fmt.Errorf("no room for %v: raise max_replication_slots, of which all but %d are xpd's", excess, limit))
+		errs = append(errs, fmt.Errorf("cannot copy logical slots %v: xpd reserves all but %d replication slots; raise max_replication_slots", excess, limit))
 	}
 	return errors.Join(errs...)
 }
@@ -118,7 +118,7 @@ ORDER BY slot_name`)
 	images = slices.DeleteFunc(images, func(image slotImage) bool { return image.state == nil }) // These slots were dropped during the query.
 	for _, image := range images {
 		if !m.isLogicalState(image.state) {
-			return nil, 0, fmt.Errorf("slot %s: its state file is not one of PostgreSQL %d", image.name, m.Version().Major)
+			return nil, 0, fmt.Errorf("the state file of slot %s does not have the format of PostgreSQL %d", image.name, m.Version().Major)
 		}
 	}
 	var text string
@@ -146,7 +146,7 @@ func (m *Slots) removeCopies(ctx context.Context, keep []string, recreated map[s
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("look for slots: %w", err)
+		return fmt.Errorf("list the slot directories: %w", err)
 	}
 	removed := false
 	for _, e := range entries {

@@ -68,7 +68,7 @@ func (s slot) isUsable() bool { return !s.lost || s.pid != 0 }
 // their walsenders. Prepare is idempotent, and repairs changes made since the last call.
 func (m *Slots) Prepare(ctx context.Context, conn *pgx.Conn, epoch uint64) error {
 	if err := m.reconcileSlots(ctx, conn, epoch, func() bool { return true }); err != nil {
-		return fmt.Errorf("slots of epoch %d: %w", epoch, err)
+		return fmt.Errorf("prepare the replication slots of epoch %d: %w", epoch, err)
 	}
 	return m.terminateRogueWalsenders(ctx, conn, epoch)
 }
@@ -83,7 +83,7 @@ func (m *Slots) reconcileSlots(ctx context.Context, conn *pgx.Conn, epoch uint64
 	if !wanted() {
 		return nil
 	}
-	have, err := listPhysical(ctx, conn)
+	existing, err := listPhysical(ctx, conn)
 	if err != nil {
 		return err
 	}
@@ -91,14 +91,14 @@ func (m *Slots) reconcileSlots(ctx context.Context, conn *pgx.Conn, epoch uint64
 	for _, id := range m.Peers() {
 		want := pgcluster.SlotName(epoch, id)
 		stays[want] = true
-		if s, ok := have[want]; ok && s.isUsable() {
+		if s, ok := existing[want]; ok && s.isUsable() {
 			continue
 		}
-		if err := createSlot(ctx, conn, want, have, oldestSlotOf(have, id)); err != nil {
+		if err := createSlot(ctx, conn, want, existing, oldestSlotOf(existing, id)); err != nil {
 			return err
 		}
 	}
-	for _, s := range have {
+	for _, s := range existing {
 		if stays[s.name] {
 			continue
 		}
@@ -110,9 +110,9 @@ func (m *Slots) reconcileSlots(ctx context.Context, conn *pgx.Conn, epoch uint64
 }
 
 // oldestSlotOf returns the name of the member's slot that retains the most WAL, or "".
-func oldestSlotOf(have map[string]slot, id pgcluster.NodeID) string {
+func oldestSlotOf(existing map[string]slot, id pgcluster.NodeID) string {
 	best := slot{}
-	for _, s := range have {
+	for _, s := range existing {
 		if s.node() == id && !s.lost && s.restart != 0 && (best.name == "" || s.restart < best.restart) {
 			best = s
 		}
@@ -122,8 +122,8 @@ func oldestSlotOf(have map[string]slot, id pgcluster.NodeID) string {
 
 // createSlot creates a slot that reserves WAL immediately. The slot is a copy of the slot source or, if source is
 // empty, starts at the latest checkpoint.
-func createSlot(ctx context.Context, conn *pgx.Conn, name string, have map[string]slot, source string) error {
-	if s, ok := have[name]; ok {
+func createSlot(ctx context.Context, conn *pgx.Conn, name string, existing map[string]slot, source string) error {
+	if s, ok := existing[name]; ok {
 		if err := dropSlot(ctx, conn, s); err != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func createSlot(ctx context.Context, conn *pgx.Conn, name string, have map[strin
 		sql, args = "SELECT pg_copy_physical_replication_slot($2, $1, false)", []any{name, source}
 	}
 	if _, err := conn.Exec(ctx, sql, args...); err != nil {
-		return fmt.Errorf("make slot %s: %w", name, err)
+		return fmt.Errorf("create replication slot %s: %w", name, err)
 	}
 	return nil
 }
@@ -147,13 +147,13 @@ func dropSlot(ctx context.Context, conn *pgx.Conn, s slot) error {
 			return false, err
 		}
 		_, err = conn.Exec(ctx, "SELECT pg_drop_replication_slot($1)", s.name)
-		var refused *pgconn.PgError
+		var pgErr *pgconn.PgError
 		switch {
 		case err == nil:
 			return true, nil
-		case errors.As(err, &refused) && refused.Code == "42704": // undefined_object
+		case errors.As(err, &pgErr) && pgErr.Code == "42704": // undefined_object
 			return true, nil
-		case errors.As(err, &refused) && refused.Code == "55006": // object_in_use
+		case errors.As(err, &pgErr) && pgErr.Code == "55006": // object_in_use
 			return false, nil
 		default:
 			return false, err
@@ -176,7 +176,7 @@ func listPhysical(ctx context.Context, conn *pgx.Conn) (map[string]slot, error) 
 	if err != nil {
 		return nil, fmt.Errorf("list slots: %w", err)
 	}
-	all, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (slot, error) {
+	slots, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (slot, error) {
 		var s slot
 		var restart string
 		if err := row.Scan(&s.name, &s.pid, &s.lost, &restart); err != nil {
@@ -189,13 +189,13 @@ func listPhysical(ctx context.Context, conn *pgx.Conn) (map[string]slot, error) 
 	if err != nil {
 		return nil, fmt.Errorf("list slots: %w", err)
 	}
-	have := map[string]slot{}
-	for _, s := range all {
+	existing := map[string]slot{}
+	for _, s := range slots {
 		if s.node() != "" {
-			have[s.name] = s
+			existing[s.name] = s
 		}
 	}
-	return have, nil
+	return existing, nil
 }
 
 // A walsender acquires its slot before it leaves the startup state. PostgreSQL matches the names of synchronous
@@ -223,10 +223,10 @@ func (m *Slots) terminateRogueWalsenders(ctx context.Context, conn *pgx.Conn, ep
 	}
 	tag, err := conn.Exec(ctx, terminateRogueWalsendersSQL, ids, slotNames)
 	if err != nil {
-		return fmt.Errorf("look for walsenders without a slot: %w", err)
+		return fmt.Errorf("check for walsenders without a replication slot: %w", err)
 	}
 	if n := tag.RowsAffected(); n > 0 {
-		m.Log.WarnContext(ctx, "ended walsenders that streamed past the slots", "count", n)
+		m.Log.WarnContext(ctx, "terminated walsenders that used a member's name without holding that member's replication slot", "count", n)
 	}
 	return nil
 }
@@ -240,7 +240,7 @@ func Rehearse(ctx context.Context, conn *pgx.Conn) error {
 		return err
 	}
 	if _, err := conn.Exec(ctx, terminateRogueWalsendersSQL, []string{}, []string{}); err != nil {
-		return fmt.Errorf("look for walsenders without a slot: %w", err)
+		return fmt.Errorf("check for walsenders without a replication slot: %w", err)
 	}
 	return nil
 }

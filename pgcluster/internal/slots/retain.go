@@ -13,7 +13,7 @@ import (
 // is promoted. Creating them in advance also shortens the failover.
 func (m *Slots) Retain(ctx context.Context, conn *pgx.Conn, epoch uint64) error {
 	if err := m.reconcileSlots(ctx, conn, epoch, m.Standby); err != nil {
-		return fmt.Errorf("slots of a standby: %w", err)
+		return fmt.Errorf("prepare the replication slots of a standby: %w", err)
 	}
 	return nil
 }
@@ -28,11 +28,11 @@ type Progress struct {
 // ReadProgress reads the replication progress from the primary of epoch.
 func ReadProgress(ctx context.Context, primary *pgx.Conn, epoch uint64) (Progress, error) {
 	progress := Progress{needed: map[pgcluster.NodeID]pgcluster.LSN{}}
-	all, err := listPhysical(ctx, primary)
+	slots, err := listPhysical(ctx, primary)
 	if err != nil {
 		return progress, err
 	}
-	for name, s := range all {
+	for name, s := range slots {
 		if e, id, ok := pgcluster.ParseSlotName(name); ok && e == epoch && s.restart != 0 {
 			progress.needed[id] = s.restart
 		}
@@ -52,7 +52,7 @@ func LatestCheckpoint(ctx context.Context, conn *pgx.Conn) (at, redo pgcluster.L
 		redo, err = pgcluster.ParseLSN(texts[1])
 	}
 	if err != nil {
-		return 0, 0, fmt.Errorf("look for the latest checkpoint: %w", err)
+		return 0, 0, fmt.Errorf("read the latest checkpoint: %w", err)
 	}
 	return at, redo, nil
 }
@@ -76,12 +76,12 @@ func (m *Slots) Release(ctx context.Context, conn *pgx.Conn, epoch uint64, progr
 	if !m.Standby() {
 		return nil // The node was promoted, and standbys may now stream through the slots.
 	}
-	have, err := listPhysical(ctx, conn)
+	existing, err := listPhysical(ctx, conn)
 	if err != nil {
 		return err
 	}
 	for _, id := range m.Peers() {
-		s, ok := have[pgcluster.SlotName(epoch, id)]
+		s, ok := existing[pgcluster.SlotName(epoch, id)]
 		to := common
 		if lsn, known := progress.needed[id]; known {
 			to = min(common, lsn)
@@ -97,7 +97,7 @@ func (m *Slots) Release(ctx context.Context, conn *pgx.Conn, epoch uint64, progr
 }
 
 // A slot that is consumed continuously, or that a standby keeps in reserve, retains less than 1.5 times max_wal_size.
-const holdingSQL = `
+const excessiveRetentionSQL = `
 SELECT slot_name::text, greatest(0, coalesce(latest - restart_lsn, 0))::int8, coalesce(wal_status = 'lost', false)
 FROM pg_replication_slots,
      (SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END AS latest) AS wal
@@ -106,13 +106,13 @@ ORDER BY 2 DESC, 1`
 
 // Holding lists the slots that retain excessive WAL or have lost their WAL, largest first.
 func Holding(ctx context.Context, conn *pgx.Conn) ([]pgcluster.SlotWAL, error) {
-	rows, err := conn.Query(ctx, holdingSQL)
+	rows, err := conn.Query(ctx, excessiveRetentionSQL)
 	if err != nil {
-		return nil, fmt.Errorf("look for slots that hold WAL: %w", err)
+		return nil, fmt.Errorf("list the replication slots that retain too much WAL: %w", err)
 	}
 	found, err := pgx.CollectRows(rows, pgx.RowToStructByPos[pgcluster.SlotWAL])
 	if err != nil {
-		return nil, fmt.Errorf("look for slots that hold WAL: %w", err)
+		return nil, fmt.Errorf("list the replication slots that retain too much WAL: %w", err)
 	}
 	return found, nil
 }
