@@ -39,19 +39,19 @@ func (o Owner) runAs(f func() error) error {
 		go func() { done <- o.runAs(f) }()
 		return <-done
 	}
-	ours, err := unix.Getgroups()
+	processGroups, err := unix.Getgroups()
 	if err != nil {
 		return err
 	}
-	var theirs []int
+	var ownerGroups []int
 	for _, g := range o.Credential.Groups {
-		theirs = append(theirs, int(g))
+		ownerGroups = append(ownerGroups, int(g))
 	}
-	if err := unix.Setgroups(theirs); err != nil { // Unlike syscall.Setgroups, this affects only the current thread.
-		return fmt.Errorf("take the groups of PostgreSQL's user: %w", err)
+	if err := unix.Setgroups(ownerGroups); err != nil { // Unlike syscall.Setgroups, this affects only the current thread.
+		return fmt.Errorf("switch to the groups of the PostgreSQL user: %w", err)
 	}
 	defer func() {
-		if err := errors.Join(setFSIDs(unix.Geteuid(), unix.Getegid()), unix.Setgroups(ours)); err != nil {
+		if err := errors.Join(setFSIDs(unix.Geteuid(), unix.Getegid()), unix.Setgroups(processGroups)); err != nil {
 			panic(fmt.Sprintf("userfs: a thread cannot become root again: %v", err))
 		}
 	}()
@@ -65,16 +65,16 @@ func (o Owner) runAs(f func() error) error {
 // IDs back.
 func setFSIDs(uid, gid int) error {
 	_, _ = unix.Setfsgid(gid), unix.Setfsuid(uid)
-	isGID, _ := unix.SetfsgidRetGid(-1)
-	isUID, _ := unix.SetfsuidRetUid(-1)
-	if isUID != uid || isGID != gid {
-		return fmt.Errorf("cannot work on files as user %d: give xpd CAP_SETUID and CAP_SETGID, or run it as that user", uid)
+	actualGID, _ := unix.SetfsgidRetGid(-1)
+	actualUID, _ := unix.SetfsuidRetUid(-1)
+	if actualUID != uid || actualGID != gid {
+		return fmt.Errorf("cannot access files as user %d: give xpd CAP_SETUID and CAP_SETGID, or run xpd as that user", uid)
 	}
 	return nil
 }
 
-func callAs[T any](w Owner, f func(string) (T, error), path string) (v T, err error) {
-	err = w.runAs(func() (err error) {
+func callAs[T any](owner Owner, f func(string) (T, error), path string) (v T, err error) {
+	err = owner.runAs(func() (err error) {
 		v, err = f(path)
 		return err
 	})
@@ -110,11 +110,11 @@ func (o Owner) Link(from, to string) error {
 func (o Owner) DirFS(dir string) fs.FS { return dirFS{o, os.DirFS(dir)} }
 
 type dirFS struct {
-	w  Owner
-	fs fs.FS
+	owner Owner
+	fs    fs.FS
 }
 
-func (d dirFS) Open(name string) (fs.File, error) { return callAs(d.w, d.fs.Open, name) }
+func (d dirFS) Open(name string) (fs.File, error) { return callAs(d.owner, d.fs.Open, name) }
 
 // Listen creates a Unix socket that belongs to the owner.
 func (o Owner) Listen(path string) (*net.UnixListener, error) {
@@ -223,13 +223,13 @@ func (o Owner) Provide(path string) error {
 		err = errors.Join(unix.Fchown(dir, int(o.Credential.Uid), int(o.Credential.Gid)), unix.Close(dir))
 	}
 	if err != nil {
-		return fmt.Errorf("give %s to PostgreSQL's user: %w", path, err)
+		return fmt.Errorf("make the PostgreSQL user the owner of %s: %w", path, err)
 	}
 	return nil
 }
 
 // openWithoutLinks opens a directory without following a symbolic link in any path component, and returns the file
-// descriptor.
+// descriptor. If create is true, it first creates the last component if necessary.
 func openWithoutLinks(path string, create bool) (int, error) {
 	const flags = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
 	if filepath.Dir(path) == path {
