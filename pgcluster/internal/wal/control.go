@@ -26,10 +26,10 @@ const (
 type Control struct {
 	SystemID           string
 	State              string
-	Checkpoint         pgcluster.LSN // where the latest checkpoint record begins
-	Timeline           pgcluster.Timeline
-	MinRecovery        pgcluster.LSN
-	MinRecoverTimeline pgcluster.Timeline
+	Checkpoint         pgcluster.LSN      // where the latest checkpoint record begins
+	Timeline           pgcluster.Timeline // the timeline of the latest checkpoint
+	MinRecovery        pgcluster.LSN      // the minimum recovery point
+	MinRecoverTimeline pgcluster.Timeline // the timeline of MinRecovery
 }
 
 // Clean reports whether the server was shut down cleanly.
@@ -84,7 +84,7 @@ func parseControl(fields map[string]string) (Control, error) {
 		State:    fields["Database cluster state"],
 	}
 	if c.SystemID == "" || c.State == "" {
-		return Control{}, errors.New("pg_controldata names no system identifier or state")
+		return Control{}, errors.New("the output of pg_controldata has no system identifier or no cluster state")
 	}
 	var err error
 	if c.Checkpoint, err = pgcluster.ParseLSN(fields["Latest checkpoint location"]); err != nil {

@@ -35,13 +35,13 @@ type Diverged struct {
 
 // manifest describes a directory of diverged WAL. Its file is written last, and so marks the directory as complete.
 type manifest struct {
-	pgcluster.SetAside
+	pgcluster.SetAside // the path, time, WAL range and size of the saved WAL
 
 	Checkpoint pgcluster.LSN `json:"checkpoint"` // the data directory's latest checkpoint, which identifies the data directory
 }
 
-// Save copies the WAL that only this node has, in whole segments, from the point where the local lineage diverges from
-// the upstream's.
+// Save copies the WAL that only this node has, in complete segments, from the point where the local timeline history
+// (lineage) diverges from the upstream's.
 func (d Diverged) Save(ctx context.Context, from Dir, c Control, upstream pgcluster.Lineage) error {
 	local, err := from.Lineage(c.Newest())
 	if err != nil {
@@ -59,33 +59,33 @@ func (d Diverged) Save(ctx context.Context, from Dir, c Control, upstream pgclus
 	if f.To = end.LSN; !known {
 		f.To, _ = from.FindEnd(c, local)
 	}
-	all, err := from.Segments()
+	segments, err := from.Segments()
 	if err != nil {
 		return err
 	}
-	all = slices.DeleteFunc(all, func(s Segment) bool {
+	segments = slices.DeleteFunc(segments, func(s Segment) bool {
 		past := s.Timeline == forkPoint.Timeline && s.Number >= segmentOf(s.Timeline, forkPoint.LSN, s.Size).Number
 		return (!past && !descendsFrom(local, forkPoint.Timeline, s.Timeline)) || !s.hasPage(from, s.start())
 	})
-	if len(all) == 0 || d.isAlreadySaved(f) {
+	if len(segments) == 0 || d.isAlreadySaved(f) {
 		return nil
 	}
-	if err := d.freeDiskSpace(ctx, uint64(len(all))*all[0].Size+reservedBytes); err != nil {
+	if err := d.freeDiskSpace(ctx, uint64(len(segments))*segments[0].Size+reservedBytes); err != nil {
 		return err
 	}
 	f.Path = filepath.Join(d.Dir, divergedDirName(c.Newest(), f.SetAside, d.listManifests()))
-	if err := d.copySegments(ctx, from, all, f); err != nil {
+	if err := d.copySegments(ctx, from, segments, f); err != nil {
 		return fmt.Errorf("save diverged WAL: %w", err)
 	}
-	d.Log.InfoContext(ctx, "saved diverged WAL", "folder", f.Path, "segments", len(all))
+	d.Log.InfoContext(ctx, "saved diverged WAL", "folder", f.Path, "segments", len(segments))
 	return d.prune()
 }
 
-func (d Diverged) copySegments(ctx context.Context, from Dir, all []Segment, f manifest) error {
+func (d Diverged) copySegments(ctx context.Context, from Dir, segments []Segment, f manifest) error {
 	if err := d.Owner.Mkdir(f.Path); err != nil {
 		return err
 	}
-	for _, s := range all {
+	for _, s := range segments {
 		n, err := d.copyDurably(ctx, from.file(s.Name()), filepath.Join(f.Path, s.Name()))
 		if err != nil {
 			return errors.Join(err, d.Owner.RemoveAll(f.Path))
@@ -100,9 +100,9 @@ func (d Diverged) copySegments(ctx context.Context, from Dir, all []Segment, f m
 }
 
 // isAlreadySaved reports whether an earlier, interrupted attempt has saved the same WAL of the same data directory.
-func (d Diverged) isAlreadySaved(now manifest) bool {
+func (d Diverged) isAlreadySaved(candidate manifest) bool {
 	return slices.ContainsFunc(d.listManifests(), func(f manifest) bool {
-		return f.Checkpoint == now.Checkpoint && f.From == now.From && f.To == now.To
+		return f.Checkpoint == candidate.Checkpoint && f.From == candidate.From && f.To == candidate.To
 	})
 }
 
@@ -140,7 +140,7 @@ func (d Diverged) listManifests() []manifest {
 	if err != nil {
 		return nil // The agent creates the directory when it starts.
 	}
-	var all []manifest
+	var manifests []manifest
 	for _, e := range entries {
 		path := filepath.Join(d.Dir, e.Name())
 		var f manifest
@@ -152,10 +152,10 @@ func (d Diverged) listManifests() []manifest {
 			f = manifest{}
 		}
 		f.Path = path
-		all = append(all, f)
+		manifests = append(manifests, f)
 	}
-	slices.SortFunc(all, compareAge)
-	return all
+	slices.SortFunc(manifests, compareAge)
+	return manifests
 }
 
 // compareAge orders directories from oldest to newest. The timestamp matters only for directories without a sequence
@@ -172,18 +172,18 @@ func compareAge(x, y manifest) int {
 
 // Kept lists the complete directories of diverged WAL, oldest first.
 func (d Diverged) Kept() []pgcluster.SetAside {
-	var kept []pgcluster.SetAside
+	var complete []pgcluster.SetAside
 	for _, f := range d.listManifests() {
 		if f.isComplete() {
-			kept = append(kept, f.SetAside)
+			complete = append(complete, f.SetAside)
 		}
 	}
-	return kept
+	return complete
 }
 
 func (d Diverged) prune() error {
-	all := d.listManifests()
-	for _, f := range all[:max(0, len(all)-keepDiverged)] {
+	manifests := d.listManifests()
+	for _, f := range manifests[:max(0, len(manifests)-keepDiverged)] {
 		if err := d.Owner.RemoveAll(f.Path); err != nil {
 			return fmt.Errorf("remove old diverged WAL: %w", err)
 		}
@@ -198,25 +198,25 @@ func (d Diverged) freeDiskSpace(ctx context.Context, need uint64) error {
 	if err != nil || free >= need {
 		return err
 	}
-	all := d.listManifests()
-	for len(all) > 0 && !all[0].isComplete() {
-		if err := d.Owner.RemoveAll(all[0].Path); err != nil {
-			return fmt.Errorf("remove half-saved WAL: %w", err)
+	manifests := d.listManifests()
+	for len(manifests) > 0 && !manifests[0].isComplete() {
+		if err := d.Owner.RemoveAll(manifests[0].Path); err != nil {
+			return fmt.Errorf("remove an incomplete copy of diverged WAL: %w", err)
 		}
-		all = all[1:]
+		manifests = manifests[1:]
 	}
 	if free, err = disk.Free(d.Dir); err != nil {
 		return err
 	}
 	n := 0
-	for ; n < len(all) && free < need; n++ {
-		free += uint64(max(0, all[n].Bytes))
+	for ; n < len(manifests) && free < need; n++ {
+		free += uint64(max(0, manifests[n].Bytes))
 	}
 	if free < need {
 		return nil
 	}
-	for _, f := range all[:n] {
-		d.Log.WarnContext(ctx, "no room to save diverged WAL, deleting what was saved before it", "folder", f.Path, "saved", f.At)
+	for _, f := range manifests[:n] {
+		d.Log.WarnContext(ctx, "not enough disk space to save diverged WAL; deleting an older copy of diverged WAL", "folder", f.Path, "saved", f.At)
 		if err := d.Owner.RemoveAll(f.Path); err != nil {
 			return fmt.Errorf("remove old diverged WAL: %w", err)
 		}

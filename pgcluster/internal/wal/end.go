@@ -109,8 +109,8 @@ func (w *pageReader) hasValidRecord(p uint64, length uint32) bool {
 	return sum == binary.NativeEndian.Uint32(head[recordCRC:])
 }
 
-// endsCleanly reports whether nothing follows end, which is the end of a record. A partial record counts too, because a
-// standby would wait for its remainder.
+// endsCleanly reports whether nothing follows end, which is the end of a record. It is false even if only a partial
+// record follows, because a standby would wait for the remainder.
 func (d Dir) endsCleanly(end pgcluster.Position, size uint64) bool {
 	w := &pageReader{dir: d, timeline: end.Timeline, size: size}
 	defer w.close()
@@ -120,12 +120,12 @@ func (d Dir) endsCleanly(end pgcluster.Position, size uint64) bool {
 
 // EndsAt reports whether the WAL ends exactly at end. The scan begins at start, which must be the start of a record.
 func (d Dir) EndsAt(start pgcluster.LSN, end pgcluster.Position) bool {
-	all, err := d.Segments()
-	if err != nil || len(all) == 0 {
+	segments, err := d.Segments()
+	if err != nil || len(segments) == 0 {
 		return false
 	}
-	last, known := d.scanToEnd(end.Timeline, start, all[0].Size)
-	return known && last == end.LSN && d.endsCleanly(end, all[0].Size)
+	last, known := d.scanToEnd(end.Timeline, start, segments[0].Size)
+	return known && last == end.LSN && d.endsCleanly(end, segments[0].Size)
 }
 
 // StoppedAt reports whether a standby was shut down right after replaying the checkpoint that ends at end. If that was
@@ -137,9 +137,9 @@ func (d Dir) StoppedAt(c Control, end pgcluster.Position) bool {
 
 // Holding returns the names of the segments that contain the WAL from the latest checkpoint up to end.
 func (d Dir) Holding(c Control, end pgcluster.LSN) ([]string, error) {
-	all, err := d.Segments()
+	segments, err := d.Segments()
 	var names []string
-	for _, s := range all {
+	for _, s := range segments {
 		if s.Timeline == c.Timeline && s.End() > c.Checkpoint && s.start() < end {
 			names = append(names, s.Name())
 		}
@@ -161,10 +161,10 @@ func (d Dir) End(c Control) (end pgcluster.Position, known bool, err error) {
 }
 
 // FindEnd scans for the end of the WAL of a crashed server or a standby, and returns 0 if the end cannot be determined.
-// The result whole is true if no partial record follows the end.
-func (d Dir) FindEnd(c Control, lineage pgcluster.Lineage) (end pgcluster.LSN, whole bool) {
-	all, err := d.Segments()
-	if err != nil || len(all) == 0 {
+// The result endsCleanly is true if no partial record follows the end.
+func (d Dir) FindEnd(c Control, lineage pgcluster.Lineage) (end pgcluster.LSN, endsCleanly bool) {
+	segments, err := d.Segments()
+	if err != nil || len(segments) == 0 {
 		return 0, false
 	}
 	start := c.Checkpoint
@@ -174,11 +174,11 @@ func (d Dir) FindEnd(c Control, lineage pgcluster.Lineage) (end pgcluster.LSN, w
 		}
 		start = lineage[len(lineage)-1].At // the first record of the newest timeline
 	}
-	end, known := d.scanToEnd(c.Newest(), start, all[0].Size)
+	end, known := d.scanToEnd(c.Newest(), start, segments[0].Size)
 	if !known || end == 0 {
 		return 0, false
 	}
-	return end, d.endsCleanly(pgcluster.Position{Timeline: c.Newest(), LSN: end}, all[0].Size)
+	return end, d.endsCleanly(pgcluster.Position{Timeline: c.Newest(), LSN: end}, segments[0].Size)
 }
 
 // scanToEnd follows the records of a timeline from start, as recovery does, and returns the end of the last valid

@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Lineage reads the history file of a timeline. If the file does not exist yet, the lineage is empty, as for timeline
-// 1.
+// Lineage reads the history file of a timeline, and returns the timeline switches that lead to that timeline. If the file
+// does not exist yet, the lineage is empty, as for timeline 1.
 func (d Dir) Lineage(t pgcluster.Timeline) (pgcluster.Lineage, error) {
 	if t <= 1 {
 		return nil, nil
@@ -35,7 +35,7 @@ func parseHistory(t pgcluster.Timeline, content string) (pgcluster.Lineage, erro
 			continue
 		}
 		if len(fields) < 2 {
-			return nil, fmt.Errorf("timeline history %d: line %q", t, line)
+			return nil, fmt.Errorf("timeline history %d: invalid line %q", t, line)
 		}
 		parent, err := ParseTimeline(fields[0], 10)
 		if err != nil {

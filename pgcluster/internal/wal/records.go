@@ -60,7 +60,7 @@ const (
 
 // ParseRecords returns the records that start in a complete segment. If the last record continues
 // in the following segment, ParseRecords calls next for the content of that segment. The record is
-// left out if next returns nil, because recovery could not replay the record either.
+// omitted if next returns nil, because recovery could not replay the record either.
 func ParseRecords(s Segment, content []byte, next func() []byte) []Record {
 	body, boundaries := stripPageHeaders(s, content)
 	if len(body) == 0 {

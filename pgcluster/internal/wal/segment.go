@@ -21,7 +21,7 @@ const (
 	// another size. See docs/internals/decisions/wal-segments.md.
 	NewSegmentSize = 4 << 20
 
-	walPage = 8192
+	walPage = 8192 // the size of a WAL page in bytes
 )
 
 // Sizes of headers in WAL files.
@@ -108,13 +108,13 @@ func (d Dir) Segments() ([]Segment, error) {
 	if size == 0 {
 		return nil, nil
 	}
-	var all []Segment
+	var segments []Segment
 	for _, e := range entries {
 		if s, ok := ParseSegment(e.Name(), size); ok {
-			all = append(all, s)
+			segments = append(segments, s)
 		}
 	}
-	return all, nil
+	return segments, nil
 }
 
 // segmentSize returns the segment size from a segment's header, or 0 if the header was never written.
@@ -156,15 +156,15 @@ func (s Segment) hasPage(d Dir, at pgcluster.LSN) bool {
 // sufficient.
 func (d Dir) TimelineAt(end pgcluster.LSN) (pgcluster.Timeline, error) {
 	if end == 0 {
-		return 0, errors.New("no WAL yet")
+		return 0, errors.New("the server has no WAL yet")
 	}
-	all, err := d.Segments()
+	segments, err := d.Segments()
 	if err != nil {
 		return 0, err
 	}
 	last := end - 1
 	var begun, found pgcluster.Timeline
-	for _, s := range all {
+	for _, s := range segments {
 		if s != segmentOf(s.Timeline, last, s.Size) || !s.hasPage(d, s.start()) {
 			continue
 		}
@@ -173,11 +173,11 @@ func (d Dir) TimelineAt(end pgcluster.LSN) (pgcluster.Timeline, error) {
 			found = max(found, s.Timeline)
 		}
 	}
-	if found == 0 && len(all) > 0 && uint64(end)%all[0].Size == 0 {
+	if found == 0 && len(segments) > 0 && uint64(end)%segments[0].Size == 0 {
 		found = begun
 	}
 	if found == 0 {
-		return 0, fmt.Errorf("no WAL file holds %s", end)
+		return 0, fmt.Errorf("no WAL file contains LSN %s", end)
 	}
 	return found, nil
 }
@@ -185,14 +185,14 @@ func (d Dir) TimelineAt(end pgcluster.LSN) (pgcluster.Timeline, error) {
 // endOfRecord returns where the record that begins at start ends, including
 // PostgreSQL's padding and a page header that it may cross.
 func (d Dir) endOfRecord(t pgcluster.Timeline, start pgcluster.LSN) (pgcluster.LSN, error) {
-	all, err := d.Segments()
+	segments, err := d.Segments()
 	if err != nil {
 		return 0, err
 	}
-	if len(all) == 0 {
-		return 0, fmt.Errorf("read WAL record %s: no WAL", start)
+	if len(segments) == 0 {
+		return 0, fmt.Errorf("read WAL record %s: the directory has no WAL segments", start)
 	}
-	size := all[0].Size
+	size := segments[0].Size
 	f, err := d.Owner.Open(d.file(segmentOf(t, start, size).Name()))
 	if err != nil {
 		return 0, fmt.Errorf("read WAL record %s: %w", start, err)
@@ -208,13 +208,13 @@ func (d Dir) endOfRecord(t pgcluster.Timeline, start pgcluster.LSN) (pgcluster.L
 func recordEnd(start pgcluster.LSN, length uint32, size uint64) pgcluster.LSN {
 	at, left := uint64(start), uint64(length)
 	for {
-		room := walPage - at%walPage
-		if left <= room {
+		pageRemainder := walPage - at%walPage
+		if left <= pageRemainder {
 			at += left
 			break
 		}
-		left -= room
-		at += room
+		left -= pageRemainder
+		at += pageRemainder
 		if at%size == 0 {
 			at += longPageHeader
 		} else {
@@ -231,15 +231,15 @@ func recordEnd(start pgcluster.LSN, length uint32, size uint64) pgcluster.LSN {
 // ends before it. pg_rewind then finds nothing to do, but PostgreSQL would keep asking the upstream for the rest of the
 // record, which the upstream does not have.
 func (d Dir) DropTorn(upstream pgcluster.Lineage) error {
-	all, err := d.Segments()
+	segments, err := d.Segments()
 	if err != nil {
 		return err
 	}
-	for _, s := range all {
+	for _, s := range segments {
 		at, left := upstream.Left(s.Timeline)
 		if left && s.Number >= segmentOf(s.Timeline, at, s.Size).Number {
 			if err := d.Owner.RemoveDurably(d.file(s.Name())); err != nil {
-				return fmt.Errorf("drop torn WAL: %w", err)
+				return fmt.Errorf("delete the WAL after a timeline switch point: %w", err)
 			}
 		}
 	}
