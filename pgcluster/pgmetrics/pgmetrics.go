@@ -49,23 +49,23 @@ type Collector struct {
 	wake chan struct{}
 	conn *pgx.Conn // used only by Run
 
-	mu       sync.Mutex
-	round    chan struct{} // closed when the requested round has finished; nil if no round is requested
-	next     time.Time     // the earliest time for the next round
-	reached  *bool         // whether the server responded; nil before the first round
-	readings map[string]reading
+	mu      sync.Mutex
+	round   chan struct{} // closed when the requested round has finished; nil if no round is requested
+	next    time.Time     // the earliest time for the next round
+	reached *bool         // whether the server responded; nil before the first round
+	results map[string]queryResult
 }
 
-// reading is the latest result of one part.
-type reading struct {
+// queryResult is the latest result of one queryGroup.
+type queryResult struct {
 	metrics []prometheus.Metric
 	failed  bool
-	due     time.Time
+	due     time.Time // the earliest time to run the query again
 }
 
 // New returns a Collector. It does not connect to the server.
 func New(o Options) *Collector {
-	return &Collector{o: o, wake: make(chan struct{}, 1), readings: map[string]reading{}}
+	return &Collector{o: o, wake: make(chan struct{}, 1), results: map[string]queryResult{}}
 }
 
 // Describe sends no descriptors, because the set of metrics depends on the server.
@@ -85,7 +85,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 	failed := !*c.reached
-	for name, r := range c.readings {
+	for name, r := range c.results {
 		if time.Since(r.due) > staleAfter {
 			continue
 		}
@@ -93,10 +93,10 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 			ch <- m
 		}
 		failed = failed || r.failed
-		ch <- boolGauge("xpd_postgres_reading_failed", "1 if a part of PostgreSQL's figures could not be read.", prometheus.Labels{"part": name}, r.failed)
+		ch <- boolGauge("xpd_postgres_reading_failed", "1 if the query for this group of PostgreSQL metrics failed.", prometheus.Labels{"part": name}, r.failed)
 	}
-	ch <- boolGauge("pg_up", "1 if PostgreSQL answered when it was last asked for its figures.", nil, *c.reached)
-	ch <- boolGauge("pg_exporter_last_scrape_error", "1 if some of PostgreSQL's figures could not be read.", nil, failed)
+	ch <- boolGauge("pg_up", "1 if PostgreSQL responded to the last metrics collection.", nil, *c.reached)
+	ch <- boolGauge("pg_exporter_last_scrape_error", "1 if some PostgreSQL metrics could not be collected.", nil, failed)
 }
 
 func boolGauge(name, help string, labels prometheus.Labels, set bool) prometheus.Metric {
@@ -129,9 +129,9 @@ func (c *Collector) Run(ctx context.Context) error {
 		case <-time.After(idleTimeout):
 			c.disconnect(ctx)
 		case <-c.wake:
-			old := c.conn != nil
+			wasConnected := c.conn != nil
 			err := c.readAll(ctx)
-			if err != nil && old && !errors.Is(err, context.DeadlineExceeded) { // the server may have been restarted since
+			if err != nil && wasConnected && !errors.Is(err, context.DeadlineExceeded) { // the server may have been restarted since
 				err = c.readAll(ctx)
 			}
 			// Back off after a timeout. An abandoned session may live on in a server whose disk hangs, and each scrape
@@ -148,22 +148,22 @@ func (c *Collector) finishRound(reached bool, wait time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !reached {
-		clear(c.readings)
+		clear(c.results)
 	}
 	close(c.round)
 	c.round, c.reached, c.next = nil, &reached, time.Now().Add(wait)
 }
 
-// readAll reads the parts that are due. It returns an error only if the connection fails.
+// readAll runs the queries that are due. It returns an error only if the connection fails.
 func (c *Collector) readAll(ctx context.Context) error {
 	if err := c.connect(ctx); err != nil {
 		c.disconnect(ctx)
 		return err
 	}
 	version, _ := pgcluster.ParseVersion(c.conn.PgConn().ParameterStatus("server_version")) // the agent runs only versions that parse
-	for _, p := range allParts(version) {
+	for _, p := range allQueryGroups(version) {
 		c.mu.Lock()
-		before := c.readings[p.name]
+		before := c.results[p.name]
 		c.mu.Unlock()
 		if time.Now().Before(before.due) {
 			continue
@@ -174,21 +174,21 @@ func (c *Collector) readAll(ctx context.Context) error {
 			return err
 		}
 		if err != nil && !before.failed {
-			c.o.Logger.WarnContext(ctx, "some of PostgreSQL's figures are left out of the metrics", "part", p.name, "error", err)
+			c.o.Logger.WarnContext(ctx, "failed to collect a group of PostgreSQL metrics; omitting the group", "part", p.name, "error", err)
 		}
 		c.mu.Lock()
-		c.readings[p.name], c.reached = r, new(true)
+		c.results[p.name], c.reached = r, new(true)
 		c.mu.Unlock()
 	}
 	return nil
 }
 
-func (c *Collector) read(ctx context.Context, p part) (reading, error) {
+func (c *Collector) read(ctx context.Context, p queryGroup) (queryResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	began := time.Now()
 	metrics, err := p.read(ctx, c.conn, c.o.Server)
-	r := reading{metrics: metrics, failed: err != nil, due: time.Now()}
+	r := queryResult{metrics: metrics, failed: err != nil, due: time.Now()}
 	switch {
 	case p.every > 0:
 		r.due = r.due.Add(min(max(p.every, pauseFactor*time.Since(began)), maxPause))
@@ -208,7 +208,7 @@ func (c *Collector) connect(ctx context.Context) (err error) {
 		return err
 	}
 	if _, err := c.conn.Exec(ctx, sessionSQL); err != nil {
-		return fmt.Errorf("bound the session: %w", err)
+		return fmt.Errorf("set the timeouts of the metrics session: %w", err)
 	}
 	return nil
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// settingsPart is the name of the only part that returns one metric per row instead of one per column.
-const settingsPart = "settings"
+// settingsGroup is the name of the only query group that returns one metric per row instead of one per column.
+const settingsGroup = "settings"
 
 // sample is one value of one series.
 type sample struct {
@@ -24,7 +24,7 @@ type sample struct {
 }
 
 // read runs the query of p and returns its metrics.
-func (p part) read(ctx context.Context, c *pgx.Conn, server string) ([]prometheus.Metric, error) {
+func (p queryGroup) read(ctx context.Context, c *pgx.Conn, server string) ([]prometheus.Metric, error) {
 	rows, _ := c.Query(ctx, p.sql, pgx.QueryResultFormats{pgx.TextFormatCode}) // CollectRows returns the error
 	counter := regexp.MustCompile(strings.TrimSuffix(`_total$|`+p.counters, "|"))
 	byRow, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) ([]sample, error) { return p.parseRow(row, counter) })
@@ -32,30 +32,30 @@ func (p part) read(ctx context.Context, c *pgx.Conn, server string) ([]prometheu
 		return nil, err
 	}
 	// Merge duplicate series, which would fail the whole scrape. Two walsenders can have identical labels.
-	var all []sample
+	var samples []sample
 	indexByKey := map[string]int{}
 	for _, row := range byRow {
 		for _, s := range row {
-			if p.name == settingsPart {
+			if p.name == settingsGroup {
 				s = settingSample(p.prefix, s)
 			}
 			key := fmt.Sprintf("%s%q", s.name, s.labels)
-			if i, twice := indexByKey[key]; twice {
-				all[i].value = max(all[i].value, s.value)
+			if i, duplicate := indexByKey[key]; duplicate {
+				samples[i].value = max(samples[i].value, s.value)
 				continue
 			}
-			indexByKey[key], all = len(all), append(all, s)
+			indexByKey[key], samples = len(samples), append(samples, s)
 		}
 	}
 	var fixed prometheus.Labels
 	if p.server {
 		fixed = prometheus.Labels{"server": server}
 	}
-	return toMetrics(all, fixed)
+	return toMetrics(samples, fixed)
 }
 
-func (p part) parseRow(row pgx.CollectableRow, counter *regexp.Regexp) ([]sample, error) {
-	var all []sample
+func (p queryGroup) parseRow(row pgx.CollectableRow, counter *regexp.Regexp) ([]sample, error) {
+	var samples []sample
 	labels := prometheus.Labels{}
 	for i, text := range row.RawValues() {
 		column := row.FieldDescriptions()[i]
@@ -77,9 +77,9 @@ func (p part) parseRow(row pgx.CollectableRow, counter *regexp.Regexp) ([]sample
 		if counter.MatchString(column.Name) {
 			s.kind = prometheus.CounterValue
 		}
-		all = append(all, s)
+		samples = append(samples, s)
 	}
-	return all, nil
+	return samples, nil
 }
 
 var invalidNameChars = regexp.MustCompile(`\W`)
@@ -89,22 +89,22 @@ var invalidNameChars = regexp.MustCompile(`\W`)
 func settingSample(prefix string, row sample) sample {
 	s := sample{name: prefix + invalidNameChars.ReplaceAllString(row.labels["name"], "_"), kind: prometheus.GaugeValue, value: row.value}
 	unit := strings.TrimLeft(row.labels["unit"], "0123456789")
-	times, _ := strconv.ParseFloat(strings.TrimSuffix(row.labels["unit"], unit), 64) // the multiplier in a unit such as 8kB; most units have none
-	amount := row.value * max(1, times)
-	if ms, is := map[string]float64{"ms": 1, "s": 1e3, "min": 60e3, "h": 3600e3, "d": 86400e3}[unit]; is {
-		s.name, amount = s.name+"_seconds", amount*ms/1e3
-	} else if bytes, is := map[string]float64{"B": 1, "kB": 1 << 10, "MB": 1 << 20, "GB": 1 << 30, "TB": 1 << 40}[unit]; is {
-		s.name, amount = s.name+"_bytes", amount*bytes
+	multiplier, _ := strconv.ParseFloat(strings.TrimSuffix(row.labels["unit"], unit), 64) // the multiplier in a unit such as 8kB; most units have none
+	scaled := row.value * max(1, multiplier)
+	if ms, ok := map[string]float64{"ms": 1, "s": 1e3, "min": 60e3, "h": 3600e3, "d": 86400e3}[unit]; ok {
+		s.name, scaled = s.name+"_seconds", scaled*ms/1e3
+	} else if bytes, ok := map[string]float64{"B": 1, "kB": 1 << 10, "MB": 1 << 20, "GB": 1 << 30, "TB": 1 << 40}[unit]; ok {
+		s.name, scaled = s.name+"_bytes", scaled*bytes
 	}
 	if row.value != -1 {
-		s.value = amount
+		s.value = scaled
 	}
 	return s
 }
 
-func toMetrics(all []sample, fixed prometheus.Labels) ([]prometheus.Metric, error) {
-	out := make([]prometheus.Metric, len(all))
-	for i, s := range all {
+func toMetrics(samples []sample, fixed prometheus.Labels) ([]prometheus.Metric, error) {
+	out := make([]prometheus.Metric, len(samples))
+	for i, s := range samples {
 		var names, values []string
 		for name, value := range s.labels {
 			names, values = append(names, name), append(values, value)

@@ -11,10 +11,10 @@ import (
 // maxValues limits the number of distinct values of a label.
 const maxValues = 200
 
-// part is one query for a group of metrics. Its text columns become labels. Each other column becomes a metric named
+// queryGroup is one query for a group of metrics. Its text columns become labels. Each other column becomes a metric named
 // prefix plus the column's name. A NULL value produces no sample.
-type part struct {
-	name     string
+type queryGroup struct {
+	name     string // the value of the label "part"
 	prefix   string
 	sql      string
 	counters string        // a pattern for the columns that are counters, in addition to those ending in _total
@@ -28,10 +28,10 @@ const (
 	sizeInterval      = time.Minute // for queries that stat every file
 )
 
-// allParts returns all queries for a PostgreSQL version, the cheap ones first.
-func allParts(v pgcluster.Version) []part {
-	all := append(serverParts(v), replicationParts()...)
-	return append(append(all, databaseParts(v)...), expensiveParts()...)
+// allQueryGroups returns all queries for a PostgreSQL version, the cheap queries first.
+func allQueryGroups(v pgcluster.Version) []queryGroup {
+	groups := append(serverQueries(v), replicationQueries()...)
+	return append(append(groups, databaseQueries(v)...), expensiveQueries()...)
 }
 
 func limitSQL() string { return " LIMIT " + strconv.Itoa(maxValues) }
@@ -56,10 +56,10 @@ const (
 	tableLabelsSQL = `current_database() AS datname, schemaname, relname`
 )
 
-func serverParts(v pgcluster.Version) []part {
+func serverQueries(v pgcluster.Version) []queryGroup {
 	const written = `buffers_clean AS buffers_clean_total, maxwritten_clean AS maxwritten_clean_total, buffers_alloc AS buffers_alloc_total, ` +
 		statsResetSQL + ` AS stats_reset_total`
-	all := []part{
+	groups := []queryGroup{
 		{name: "version", prefix: "pg_", server: true, sql: `
 			SELECT version(), split_part(current_setting('server_version'), ' ', 1) || '.0' AS short_version, 1 AS static`},
 		{name: "postmaster", prefix: "pg_postmaster_", sql: `SELECT extract(epoch FROM pg_postmaster_start_time()) AS start_time_seconds`},
@@ -71,24 +71,24 @@ func serverParts(v pgcluster.Version) []part {
 			SELECT archived_count, failed_count, coalesce(extract(epoch FROM now() - last_archived_time), 'NaN') AS last_archive_age FROM pg_stat_archiver`},
 	}
 	if !v.Checkpointer {
-		return append(all, part{name: "bgwriter", prefix: "pg_stat_bgwriter_", sql: `
+		return append(groups, queryGroup{name: "bgwriter", prefix: "pg_stat_bgwriter_", sql: `
 			SELECT checkpoints_timed AS checkpoints_timed_total, checkpoints_req AS checkpoints_req_total,
 				checkpoint_write_time AS checkpoint_write_time_total, checkpoint_sync_time AS checkpoint_sync_time_total,
 				buffers_checkpoint AS buffers_checkpoint_total, buffers_backend AS buffers_backend_total,
 				buffers_backend_fsync AS buffers_backend_fsync_total, ` + written + ` FROM pg_stat_bgwriter`})
 	}
-	return append(all,
-		part{name: "bgwriter", prefix: "pg_stat_bgwriter_", sql: `SELECT ` + written + ` FROM pg_stat_bgwriter`},
-		part{name: "checkpointer", prefix: "pg_stat_checkpointer_", sql: `
+	return append(groups,
+		queryGroup{name: "bgwriter", prefix: "pg_stat_bgwriter_", sql: `SELECT ` + written + ` FROM pg_stat_bgwriter`},
+		queryGroup{name: "checkpointer", prefix: "pg_stat_checkpointer_", sql: `
 			SELECT num_timed AS num_timed_total, num_requested AS num_requested_total, restartpoints_timed AS restartpoints_timed_total,
 				restartpoints_req AS restartpoints_req_total, restartpoints_done AS restartpoints_done_total, write_time AS write_time_total,
 				sync_time AS sync_time_total, buffers_written AS buffers_written_total, ` + statsResetSQL + ` AS stats_reset_total
 			FROM pg_stat_checkpointer`})
 }
 
-func replicationParts() []part {
+func replicationQueries() []queryGroup {
 	slots := `(SELECT * FROM pg_replication_slots ORDER BY slot_type DESC, slot_name` + limitSQL() + `) s`
-	return []part{
+	return []queryGroup{
 		{name: "replay", prefix: "pg_replication_", sql: `
 			SELECT standby AS is_replica, age AS last_replay_seconds,
 				CASE WHEN standby AND (pg_last_wal_receive_lsn() = pg_last_wal_replay_lsn()) IS NOT TRUE THEN age ELSE 0 END AS lag_seconds
@@ -114,12 +114,12 @@ func replicationParts() []part {
 	}
 }
 
-func databaseParts(v pgcluster.Version) []part {
+func databaseQueries(v pgcluster.Version) []queryGroup {
 	logical := ""
 	if v.DecodesOnStandby {
 		logical = ", confl_active_logicalslot"
 	}
-	return []part{
+	return []queryGroup{
 		{name: "databases", prefix: "pg_stat_database_", counters: `^(xact|blks?|tup|temp)_|^(conflicts|deadlocks|stats_reset)$`, sql: `
 			SELECT datid::text, s.datname, numbackends, xact_commit, xact_rollback, blks_read, blks_hit, tup_returned, tup_fetched,
 				tup_inserted, tup_updated, tup_deleted, conflicts, temp_files, temp_bytes, deadlocks, blk_read_time, blk_write_time,
@@ -153,11 +153,11 @@ func databaseParts(v pgcluster.Version) []part {
 	}
 }
 
-func expensiveParts() []part {
-	last := func(what string) string {
-		return `coalesce(floor(extract(epoch FROM last_` + what + `)), 0) AS last_` + what + `, ` + what + `_count`
+func expensiveQueries() []queryGroup {
+	last := func(operation string) string {
+		return `coalesce(floor(extract(epoch FROM last_` + operation + `)), 0) AS last_` + operation + `, ` + operation + `_count`
 	}
-	return []part{
+	return []queryGroup{
 		// Reading pg_locks briefly blocks all sessions.
 		{name: "locks", prefix: "pg_locks_", every: expensiveInterval, sql: `
 			SELECT datname, m.mode, count(l.database) AS count
@@ -167,7 +167,7 @@ func expensiveParts() []part {
 			LEFT JOIN pg_locks l ON l.database = d.oid AND lower(l.mode) = m.mode
 			GROUP BY 1, 2`},
 		// Exclude the settings that this session has overridden, because they differ from the server's values.
-		{name: settingsPart, prefix: "pg_settings_", server: true, every: expensiveInterval, sql: `
+		{name: settingsGroup, prefix: "pg_settings_", server: true, every: expensiveInterval, sql: `
 			SELECT name, unit, CASE setting WHEN 'on' THEN 1 WHEN 'off' THEN 0 ELSE setting::float8 END AS value FROM pg_settings
 			WHERE vartype IN ('bool', 'integer', 'real') AND source NOT IN ('client', 'session') AND name <> 'transaction_read_only'`},
 		{name: "wal", prefix: "pg_wal_", every: expensiveInterval, sql: `
