@@ -17,8 +17,9 @@ const (
 	maxBackoff   = 200 * time.Millisecond
 )
 
-// Func is a function that runs on a connection to the open primary. It may run several times, so it must be idempotent
-// and must not rely on state from an earlier run. It must not retain the connection or leave a transaction open.
+// Func is a function that runs on a connection to the open primary: the primary while it accepts clients. It may run
+// several times, so it must be idempotent and must not rely on state from an earlier run. It must not retain the
+// connection or leave a transaction open.
 type Func = func(ctx context.Context, c *pgx.Conn) error
 
 // Do runs fn on the open primary until the outcome is certain. It retries after a change of primary, a lost connection,
@@ -62,17 +63,17 @@ type outcome struct {
 	ambiguous bool   // the attempt may have written something
 }
 
-// runWithRetries calls try until its outcome is final.
+// runWithRetries calls try until its outcome is final. The argument writes is true if try may write.
 func (p *Pools) runWithRetries(ctx context.Context, writes bool, try func(attempt) outcome) error {
 	if !p.registerCaller() {
 		return ErrClosed
 	}
 	defer p.active.Done()
-	e := dbtrace.Of(ctx)
-	defer e.Reach(dbtrace.Here)
+	span := dbtrace.Of(ctx)
+	defer span.Reach(dbtrace.Here)
 	var last outcome
 	for tries := 1; ; tries++ {
-		w, err := p.acquire(ctx, e, writes, last.retry != reasonNone)
+		w, err := p.acquire(ctx, span, writes, last.retry != reasonNone)
 		if err != nil {
 			return last.finalError(err)
 		}
@@ -89,7 +90,7 @@ func (p *Pools) runWithRetries(ctx context.Context, writes bool, try func(attemp
 		}
 		p.metrics.retries.WithLabelValues(string(o.retry)).Inc()
 		last = o
-		e.Reach(o.retry.waitStep())
+		span.Reach(o.retry.waitStep())
 		if err := p.awaitRetry(ctx, w.state, backoff.Delay(tries, firstBackoff, maxBackoff)); err != nil {
 			return last.finalError(err)
 		}
@@ -99,7 +100,7 @@ func (p *Pools) runWithRetries(ctx context.Context, writes bool, try func(attemp
 // finalError returns the error for a caller that gives up with err, where o is the outcome of the last attempt.
 func (o outcome) finalError(err error) error {
 	if o.err != nil {
-		err = fmt.Errorf("%w: last try: %w", err, o.err)
+		err = fmt.Errorf("%w: last attempt: %w", err, o.err)
 	}
 	if o.ambiguous {
 		err = fmt.Errorf("%w: %w", ErrUnknown, err)
@@ -107,26 +108,27 @@ func (o outcome) finalError(err error) error {
 	return err
 }
 
-// attempt holds the resources for one run of a Func: a target, its node, a slot and a session.
+// attempt holds the resources for one run of a Func: a target, its node, a slot in the node's connection limit and a session.
 type attempt struct {
 	pools   *Pools
 	state   *state
 	node    *node
 	session *session
 	writes  bool
-	errand  *dbtrace.Errand
+	span    *dbtrace.Errand // the caller's trace span, which records what the caller is waiting for
 }
 
 // acquire waits for an open target and, if required, a lease, and then takes a slot on the target's node. While too
 // many callers are waiting, it rejects first attempts but not retries.
-func (p *Pools) acquire(ctx context.Context, e *dbtrace.Errand, writes, isRetry bool) (attempt, error) {
+func (p *Pools) acquire(ctx context.Context, span *dbtrace.Errand, writes, isRetry bool) (attempt, error) {
 	if err := ctx.Err(); err != nil {
 		return attempt{}, err
 	}
 	st := p.state.Load()
 	n, leased := p.openNode(st), p.leaseWait(st, writes) == nil
-	if n != nil && leased && (isRetry || p.waiting.Load() <= p.maxWaiting) && n.tryAcquireSlot() {
-		return attempt{pools: p, state: st, node: n, writes: writes, errand: e}, nil
+	ready := n != nil && leased
+	if ready && (isRetry || p.waiting.Load() <= p.maxWaiting) && n.tryAcquireSlot() {
+		return attempt{pools: p, state: st, node: n, writes: writes, span: span}, nil
 	}
 	if waiting := p.waiting.Add(1); waiting > p.maxWaiting && !isRetry {
 		p.waiting.Add(-1)
@@ -139,13 +141,13 @@ func (p *Pools) acquire(ctx context.Context, e *dbtrace.Errand, writes, isRetry 
 		var slots chan<- struct{} // a nil channel blocks
 		if n != nil && renewed == nil {
 			slots = n.slots
-			e.Reach(dbtrace.Connection)
+			span.Reach(dbtrace.Connection)
 		} else {
-			e.Reach(dbtrace.Primary)
+			span.Reach(dbtrace.Primary)
 		}
 		select {
 		case slots <- struct{}{}:
-			return attempt{pools: p, state: st, node: n, writes: writes, errand: e}, nil
+			return attempt{pools: p, state: st, node: n, writes: writes, span: span}, nil
 		case <-st.changed:
 		case <-renewed:
 		case <-p.closed:
@@ -175,7 +177,7 @@ func (p *Pools) openNode(st *state) *node {
 
 // runAttempt gets a session for the attempt's slot, and calls try.
 func (p *Pools) runAttempt(ctx context.Context, w attempt, try func(attempt) outcome) outcome {
-	w.errand.Reach(dbtrace.Connection)
+	w.span.Reach(dbtrace.Connection)
 	s, err := w.node.acquireSession(ctx, w.state.changed)
 	if err != nil {
 		w.node.releaseSlot()
@@ -200,7 +202,7 @@ func (p *Pools) runAttempt(ctx context.Context, w attempt, try func(attempt) out
 		return outcome{err: errRetargeted, retry: reasonRetargeted}
 	}
 	w.session = s
-	w.errand.Reach(dbtrace.Database)
+	w.span.Reach(dbtrace.Database)
 	return try(w)
 }
 
@@ -217,8 +219,8 @@ func (a attempt) checkSession(ctx context.Context, s *session) error {
 func (a attempt) run(ctx context.Context, fn Func) outcome {
 	defer a.node.releaseSlot()
 	defer a.node.releaseSession(a.session)
-	a.session.holding.Store(&holding{a.errand, time.Now()})
-	defer a.session.holding.Store(nil)
+	a.session.currentUse.Store(&sessionUse{a.span, time.Now()})
+	defer a.session.currentUse.Store(nil)
 	err := a.callAndConfirm(ctx, fn)
 	if err == nil {
 		return outcome{}

@@ -1,12 +1,13 @@
 // Package pool keeps warm connections with prepared statements to every PostgreSQL server of the cluster, and runs
-// functions on the open primary.
+// functions on the open primary, which is the primary while it accepts clients.
 //
 // A change of primary is one atomic swap ([Pools.Retarget]) that needs no reconnect, no new prepared statements and no
 // DNS lookup. Sessions on a hot standby survive its promotion and become writable, and their prepared statements keep
 // working. Connections to the old primary are closed immediately, so that no caller keeps waiting for it.
 //
 // [Pools.Do] returns nil only if the function's writes are certain: the synchronous standbys acknowledged the commit,
-// and the epoch is still current. In the following cases the outcome is unknown, and the function runs again:
+// and the epoch, which increases whenever a node becomes primary, is still current. In the following cases the outcome is
+// unknown, and the function runs again:
 //
 //   - The connection was lost during a statement, which may have been the commit.
 //   - The commit returned with a warning that its wait for replication was cancelled. Its

@@ -10,10 +10,10 @@ import (
 // Errors that callers can test with errors.Is.
 var (
 	// ErrOverloaded means that too many callers are waiting. The function did not run.
-	ErrOverloaded = errors.New("too many callers wait for the database")
+	ErrOverloaded = errors.New("too many requests are waiting for the database")
 	// ErrUnknown means that the caller's context ended while the outcome was unknown. The function's writes may have
 	// been committed, or may still be committed.
-	ErrUnknown = errors.New("outcome is unknown")
+	ErrUnknown = errors.New("the outcome of the database operation is unknown")
 	// ErrClosed means that the pools are closed.
 	ErrClosed = errors.New("database pools are closed")
 )
@@ -22,8 +22,8 @@ var (
 var (
 	errUnconfirmed = errors.New("commit was not confirmed by a standby")
 	errRetargeted  = errors.New("the primary changed")
-	errOtherEpoch  = errors.New("the node is not the primary of this epoch any more")
-	errNoLease     = errors.New("the lease ended before the answer")
+	errOtherEpoch  = errors.New("the node is no longer the primary of this epoch")
+	errNoLease     = errors.New("the node lease expired before the result was returned")
 )
 
 // reason is the reason for a retry.
@@ -55,13 +55,13 @@ func (r reason) wroteNothing() bool {
 	return false
 }
 
-// transactionTimeout is the SQLSTATE for transaction_timeout, which pgerrcode lacks. A server-wide timeout can abort a
+// transactionTimeout is the SQLSTATE for transaction_timeout, which pgerrcode does not define. A server-wide timeout can abort a
 // slow login. After the login, the pool's sessions disable the timeout.
 const transactionTimeout = "25P04"
 
-// retryReason classifies err, and returns reasonNone if err is not retryable. The parameter lost says that the
+// retryReason classifies err, and returns reasonNone if err is not retryable. The parameter connLost is true if the
 // connection is gone. It is needed because errors from the driver or from the function have no SQLSTATE.
-func retryReason(err error, lost bool) reason {
+func retryReason(err error, connLost bool) reason {
 	switch {
 	case errors.Is(err, errUnconfirmed):
 		return reasonUnconfirmed
@@ -74,7 +74,7 @@ func retryReason(err error, lost bool) reason {
 	}
 	pgErr, fromServer := errors.AsType[*pgconn.PgError](err)
 	if !fromServer {
-		if lost {
+		if connLost {
 			return reasonConnection
 		}
 		return reasonNone

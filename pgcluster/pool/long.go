@@ -48,10 +48,10 @@ func (l longRead) run(ctx context.Context, primary *pgx.Conn) error {
 	done := false
 	if standbys := l.standbys(ctx, st); len(standbys) > 0 {
 		if _, err := primary.PgConn().Exec(ctx, flushSQL).ReadAll(); err != nil {
-			return fmt.Errorf("flush what was committed: %w", err)
+			return fmt.Errorf("flush committed WAL on the primary: %w", err)
 		}
-		keeping := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
-		err := pgx.BeginTxFunc(ctx, primary, keeping, func(tx pgx.Tx) (err error) {
+		snapshotOptions := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
+		err := pgx.BeginTxFunc(ctx, primary, snapshotOptions, func(tx pgx.Tx) (err error) {
 			done, err = l.tryStandbys(ctx, tx, st, standbys)
 			return err
 		})
@@ -67,7 +67,7 @@ func (l longRead) run(ctx context.Context, primary *pgx.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	if _, err := primary.Exec(ctx, barrierSQL); err != nil {
-		return fmt.Errorf("confirm what a standby has shown: %w", err)
+		return fmt.Errorf("confirm that the data read from a standby is replicated: %w", err)
 	}
 	return nil
 }
@@ -88,11 +88,11 @@ func (l longRead) standbys(ctx context.Context, st *state) []*node {
 // tryStandbys runs fn on each standby in turn until one returns a final result, and reports whether one did.
 func (l longRead) tryStandbys(ctx context.Context, tx pgx.Tx, st *state, standbys []*node) (done bool, err error) {
 	if _, err := tx.Exec(ctx, `LOCK TABLE `+l.tables+` IN ACCESS SHARE MODE`); err != nil {
-		return false, fmt.Errorf("keep the tables as they are: %w", err)
+		return false, fmt.Errorf("lock the tables on the primary: %w", err)
 	}
 	var committed string
 	if err := tx.QueryRow(ctx, `SELECT pg_current_wal_flush_lsn()::text`).Scan(&committed); err != nil {
-		return false, fmt.Errorf("ask how far the primary is: %w", err)
+		return false, fmt.Errorf("query the primary's WAL position: %w", err)
 	}
 	epochCtx, end := l.pools.whileCurrent(ctx, st)
 	defer end()
@@ -106,14 +106,14 @@ func (l longRead) tryStandbys(ctx context.Context, tx pgx.Tx, st *state, standby
 		case !errors.Is(err, errStandbyFailed):
 			return true, err
 		}
-		n.logger.InfoContext(ctx, "a long read goes on elsewhere", "error", err)
+		n.logger.InfoContext(ctx, "long read failed on this standby; retrying on another node", "error", err)
 		l.failed[n.id] = true
 	}
 	return false, nil
 }
 
 // errStandbyFailed means that the read failed on this standby but may succeed on another node.
-var errStandbyFailed = errors.New("no answer from this standby")
+var errStandbyFailed = errors.New("the read failed on this standby")
 
 // runOnStandby runs fn on a standby once the standby has replayed up to the position committed.
 func (l longRead) runOnStandby(ctx context.Context, n *node, committed string) error {
@@ -143,17 +143,17 @@ func awaitReplay(ctx context.Context, c *pgx.Conn, position string) error {
 	tick := time.NewTicker(catchUpTimeout / 100)
 	defer tick.Stop()
 	for deadline := time.Now().Add(catchUpTimeout); ; {
-		var standby, there bool
-		if err := c.QueryRow(ctx, sql, position).Scan(&standby, &there); err != nil {
-			return fmt.Errorf("ask how far the standby is: %w", err)
+		var standby, replayed bool
+		if err := c.QueryRow(ctx, sql, position).Scan(&standby, &replayed); err != nil {
+			return fmt.Errorf("query the standby's replay position: %w", err)
 		}
 		switch {
 		case !standby:
-			return errors.New("it is no standby any more")
-		case there:
+			return errors.New("the node is no longer a standby")
+		case replayed:
 			return nil
 		case time.Now().After(deadline):
-			return errors.New("it is too far behind")
+			return errors.New("the standby's replay lag is too high")
 		}
 		select {
 		case <-ctx.Done():

@@ -19,7 +19,7 @@ func (p *Pools) SetMembers(members []pgcluster.Member) {
 	old := *p.nodes.Load()
 	next, err := p.buildNodes(members, old)
 	if err != nil {
-		p.logger.Error("a member is not connected to", "error", err)
+		p.logger.Error("cannot create a connection pool for a member; skipping the member", "error", err)
 	}
 	if maps.Equal(old, next) {
 		return
@@ -43,9 +43,9 @@ func (p *Pools) SetMembers(members []pgcluster.Member) {
 		}
 	}
 	// Wake the waiting callers, because the target's node may have been added.
-	was := p.state.Load()
-	p.state.Store(&state{Target: was.Target, changed: make(chan struct{})})
-	close(was.changed)
+	previous := p.state.Load()
+	p.state.Store(&state{Target: previous.Target, changed: make(chan struct{})})
+	close(previous.changed)
 }
 
 // node returns the node called id, or nil.
@@ -66,7 +66,7 @@ func (p *Pools) buildNodes(members []pgcluster.Member, old map[pgcluster.NodeID]
 		}
 		config, err := connConfig(m, p.o)
 		if err != nil {
-			failed = fmt.Errorf("pool of %s: %w", m.ID, err)
+			failed = fmt.Errorf("configure the connection pool for node %s: %w", m.ID, err)
 			continue
 		}
 		nodes[m.ID] = &node{

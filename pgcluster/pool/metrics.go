@@ -16,7 +16,7 @@ func newMetrics(reg prometheus.Registerer, waiting func() float64) *metrics {
 	f := promauto.With(reg)
 	f.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "xpd_pool_waiting_callers",
-		Help: "Callers that wait for an open primary, for a connection to it or for another try.",
+		Help: "Callers that are waiting for a primary to accept clients, for a free connection, or for a retry.",
 	}, waiting)
 	return &metrics{
 		connections: f.NewGaugeVec(prometheus.GaugeOpts{
@@ -25,15 +25,15 @@ func newMetrics(reg prometheus.Registerer, waiting func() float64) *metrics {
 		}, []string{"node"}),
 		swaps: f.NewCounter(prometheus.CounterOpts{
 			Name: "xpd_pool_swaps_total",
-			Help: "Times that the pools were pointed to an open primary.",
+			Help: "Number of times that the connection pools switched to a primary that accepts clients.",
 		}),
 		retries: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "xpd_pool_retries_total",
-			Help: "Tries that did not give a certain answer and were repeated.",
+			Help: "Database operations that were retried after a transient error or an unknown outcome, by reason.",
 		}, []string{"reason"}),
 		longReads: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "xpd_pool_long_reads_total",
-			Help: "Reports and the like, by where their answer was read: on a standby, or on the primary.",
+			Help: "Long-running reads, such as reports, by where they ran: on a standby or on the primary.",
 		}, []string{"on"}),
 	}
 }

@@ -26,18 +26,18 @@ const (
 	maxOpening = 2
 )
 
-// barrierSQL is a commit that writes WAL, so that it waits for the standbys. Only assigning a transaction ID would not
-// make a commit wait.
+// barrierSQL is a barrier: a commit that writes WAL, so that it waits for the standbys. Only assigning a transaction ID
+// would not make a commit wait.
 const barrierSQL = "SELECT pg_logical_emit_message(true, 'xpd', '')"
 
-// node is the connection pool for one PostgreSQL server. It has at most one session per slot.
+// node is the connection pool for one PostgreSQL server. A slot is a permit to use one session; there are MaxConns slots.
 type node struct {
 	id      pgcluster.NodeID
 	addr    string
 	config  *pgx.ConnConfig
 	tls     func() *tls.Config // may be nil
 	prepare func(ctx context.Context, c *pgx.Conn) error
-	min     int
+	min     int           // the number of sessions to keep open
 	slots   chan struct{} // holds one element for each session that is in use or being opened
 	opening chan struct{} // holds one element for each session that a caller is opening
 	idled   chan struct{} // wakes waiting callers when a session may have become idle
@@ -148,13 +148,13 @@ func (n *node) connect(ctx context.Context) (*session, error) {
 		return nil, err
 	}
 	n.mu.Lock()
-	closed, gone := n.closed, n.removed
+	closed, removed := n.closed, n.removed
 	n.open[s] = struct{}{}
 	n.gauge.Set(float64(len(n.open)))
 	n.mu.Unlock()
 	if closed {
 		n.discard(s)
-		if gone {
+		if removed {
 			return nil, errRetargeted
 		}
 		return nil, ErrClosed
@@ -242,17 +242,17 @@ func (n *node) maintain(ctx context.Context) {
 // refresh repairs or discards the dead and unprepared idle sessions, and then opens the missing sessions. If it has
 // just found dead sessions, it leaves the opening to the next call.
 func (n *node) refresh(ctx context.Context) error {
-	ended := false
+	foundDead := false
 	for _, s := range n.takeUnready() {
 		if !s.isDead() && n.warmUp(ctx, s) == nil {
 			n.releaseSession(s)
 		} else {
-			ended = true
+			foundDead = true
 			n.discard(s)
 		}
 		n.releaseSlot()
 	}
-	if ended {
+	if foundDead {
 		return nil
 	}
 	for n.size() < n.min && n.tryAcquireSlot() {

@@ -18,8 +18,8 @@ import (
 // Target identifies the primary that receives all work. While the target is not open, callers wait.
 type Target struct {
 	Node  pgcluster.NodeID
-	Epoch uint64
-	Open  bool
+	Epoch uint64 // increases whenever a node becomes primary
+	Open  bool   // the primary accepts clients
 	// Timeline is the primary's timeline in that epoch, or 0 if unknown. Work runs only on sessions whose server is a
 	// primary on this timeline.
 	Timeline pgcluster.Timeline
@@ -58,7 +58,7 @@ type Options struct {
 // Lease is the node lease, which limits how long this node may trust its view of the primary.
 type Lease interface {
 	// Awaits returns nil if results from the primary of epoch may be returned now. Otherwise it returns a channel that
-	// is closed when the caller should check again.
+	// is closed when the caller should check again. The argument writes is true for work that may write.
 	Awaits(epoch uint64, writes bool) <-chan struct{}
 }
 
@@ -93,9 +93,9 @@ type Pools struct {
 
 	exhausted atomic.Uint64 // one bit for each recent sample; see sampleUsage
 
-	mu        sync.Mutex  // serializes Retarget, SetMembers, shutdown and the registration of callers
-	startNode func(*node) // starts a node's maintain loop; set while Run is running
-	ended     bool
+	mu        sync.Mutex     // serializes Retarget, SetMembers, shutdown and the registration of callers
+	startNode func(*node)    // starts a node's maintain loop; set while Run is running
+	ended     bool           // Run is shutting down or has returned
 	active    sync.WaitGroup // running callers, and functions whose caller has given up
 }
 
@@ -134,12 +134,12 @@ func New(o Options) (*Pools, error) {
 // Run maintains connections to every member until ctx ends, and reconnects to members that come back. It then closes
 // all connections, including those in use, and returns when all functions have finished. Callers of Do get ErrClosed.
 func (p *Pools) Run(ctx context.Context) error {
-	var keepers sync.WaitGroup
+	var maintainers sync.WaitGroup
 	p.mu.Lock()
 	p.startNode = func(n *node) {
-		keeperCtx, stop := context.WithCancel(ctx)
+		maintainCtx, stop := context.WithCancel(ctx)
 		n.stop = stop
-		keepers.Go(func() { n.maintain(keeperCtx) })
+		maintainers.Go(func() { n.maintain(maintainCtx) })
 	}
 	for _, n := range *p.nodes.Load() {
 		p.startNode(n)
@@ -150,7 +150,7 @@ func (p *Pools) Run(ctx context.Context) error {
 	p.mu.Lock()
 	p.ended, p.startNode = true, nil
 	p.mu.Unlock()
-	keepers.Wait()
+	maintainers.Wait()
 	close(p.closed)
 	for _, n := range *p.nodes.Load() {
 		n.close(false)
@@ -178,7 +178,7 @@ func (p *Pools) Retarget(t Target) {
 	if t.Open {
 		p.metrics.swaps.Inc()
 	}
-	p.logger.Info("pools point to another target", "node", string(t.Node), "epoch", t.Epoch, "open", t.Open)
+	p.logger.Info("connection pool target changed", "node", string(t.Node), "epoch", t.Epoch, "open", t.Open)
 }
 
 // Target returns the current target.

@@ -26,7 +26,7 @@ const (
 	deadPeerTimeout = 3 * time.Second // a connection is closed if data or keepalives go unacknowledged for this long
 )
 
-var errNoCancel = errors.New("this connection is dialled once only, so that no cancel request goes out")
+var errNoCancel = errors.New("refusing to dial this connection again, because the pool never sends cancel requests")
 
 // connConfig is the template of all connections to m.
 func connConfig(m pgcluster.Member, o Options) (*pgx.ConnConfig, error) {
@@ -69,15 +69,15 @@ type session struct {
 	unconfirmed  atomic.Bool // a commit warned that its wait for replication was cancelled
 	socketClosed atomic.Bool // the pool closed the socket deliberately
 
-	holding atomic.Pointer[holding] // nil while the session is not running a Func
+	currentUse atomic.Pointer[sessionUse] // nil while the session is not running a Func
 }
 
-// openSession opens a connection, with TLS unless secure is nil. It returns pgx's errors unwrapped.
-func openSession(ctx context.Context, template *pgx.ConnConfig, secure func() *tls.Config) (*session, error) {
-	s := &session{encrypted: secure != nil}
+// openSession opens a connection, with TLS unless tlsConfig is nil. It returns pgx's errors unwrapped.
+func openSession(ctx context.Context, template *pgx.ConnConfig, tlsConfig func() *tls.Config) (*session, error) {
+	s := &session{encrypted: tlsConfig != nil}
 	config := template.Copy()
 	if s.encrypted {
-		config.TLSConfig = secure() // called for each connection, to get the current certificates
+		config.TLSConfig = tlsConfig() // called for each connection, to get the current certificates
 		config.TLSConfig.ServerName = config.Host
 	}
 	config.DialFunc = s.dial
@@ -101,11 +101,11 @@ func primaryTimeline(ctx context.Context, c *pgx.Conn) (pgcluster.Timeline, erro
 	const sql = "SELECT CASE WHEN pg_is_in_recovery() THEN '0' ELSE left(pg_walfile_name(pg_current_wal_insert_lsn()), 8) END"
 	var name string
 	if err := c.QueryRow(ctx, sql, pgx.QueryExecModeSimpleProtocol).Scan(&name); err != nil {
-		return 0, fmt.Errorf("ask for the timeline: %w", err)
+		return 0, fmt.Errorf("query the server's timeline: %w", err)
 	}
 	t, err := strconv.ParseUint(name, 16, 32)
 	if err != nil {
-		return 0, fmt.Errorf("ask for the timeline: %w", err)
+		return 0, fmt.Errorf("query the server's timeline: %w", err)
 	}
 	return pgcluster.Timeline(t), nil
 }

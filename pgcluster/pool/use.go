@@ -18,13 +18,13 @@ const (
 	usageSamples        = 40
 )
 
-// unnamedHolder is the name reported for a connection whose user has no errand in its context.
-const unnamedHolder = "xpd's own chores"
+// unnamedHolder is the name reported for a connection whose user has no trace span in its context.
+const unnamedHolder = "xpd background tasks"
 
-// holding records which operation is using a session, and since when.
-type holding struct {
-	errand *dbtrace.Errand
-	since  time.Time
+// sessionUse records which operation is using a session, and since when.
+type sessionUse struct {
+	span  *dbtrace.Errand
+	since time.Time
 }
 
 // sampleUsage samples whether callers are waiting for a free connection, until ctx ends.
@@ -53,10 +53,10 @@ func (p *Pools) Use() pgcluster.PoolUse {
 	if n == nil {
 		return u
 	}
-	for _, h := range n.holdings() {
+	for _, h := range n.listUses() {
 		name := unnamedHolder
-		if h.errand != nil {
-			name = h.errand.Name
+		if h.span != nil {
+			name = h.span.Name
 		}
 		i := slices.IndexFunc(u.Holders, func(o pgcluster.PoolHolder) bool { return o.Name == name })
 		if i < 0 {
@@ -72,16 +72,16 @@ func (p *Pools) Use() pgcluster.PoolUse {
 	return u
 }
 
-func (n *node) holdings() []*holding {
+func (n *node) listUses() []*sessionUse {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	var all []*holding
+	var uses []*sessionUse
 	for s := range n.open {
-		if h := s.holding.Load(); h != nil {
-			all = append(all, h)
+		if h := s.currentUse.Load(); h != nil {
+			uses = append(uses, h)
 		}
 	}
-	return all
+	return uses
 }
 
 // waitStep returns the resource that a caller is waiting for when it retries for reason r.
