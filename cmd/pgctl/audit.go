@@ -9,7 +9,7 @@ import (
 )
 
 type auditCmd struct {
-	Limit int `short:"n" default:"50" help:"Show at most this many lines, up to 200."`
+	Limit int `short:"n" default:"50" placeholder:"N" help:"Maximum number of entries to show, up to 200."`
 }
 
 // Run prints the audit log, oldest entry first.

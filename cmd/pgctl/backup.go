@@ -19,13 +19,13 @@ import (
 )
 
 type backupCmd struct {
-	List   backupListCmd   `cmd:"" default:"1" help:"Show the plan, the backups, and what can be restored to when. Exit code: 0 all is well, 1 a backup or test failed or is overdue, 3 unknown."`
-	Set    backupSetCmd    `cmd:"" help:"Say where backups go, how often, and how long they stay. What is not named stays as it is."`
-	Now    backupNowCmd    `cmd:"" help:"Take a backup, and wait for it."`
-	Test   backupTestCmd   `cmd:"" help:"Restore on a standby, compare the copy with it, and throw that away."`
-	Cancel backupCancelCmd `cmd:"" help:"End the backup, test or restore that is under way."`
-	Kit    backupKitCmd    `cmd:"" help:"On a host: write the one file that must lie elsewhere, for the night in which all hosts are lost."`
-	Off    backupOffCmd    `cmd:"" help:"Take no more backups. The repositories keep what they have."`
+	List   backupListCmd   `cmd:"" default:"1" help:"List backups, the backup plan and the restorable periods." detail:"Exit codes: 0 healthy, 1 a backup or restore test failed or is overdue, 3 unknown."`
+	Set    backupSetCmd    `cmd:"" help:"Set the backup repositories, schedule and retention." detail:"Settings that you omit keep their current values."`
+	Now    backupNowCmd    `cmd:"" name:"create" aliases:"now" help:"Create a backup and wait for it to finish."`
+	Test   backupTestCmd   `cmd:"" help:"Test a restore on a standby." detail:"xpd compares the restored copy with the standby, and then deletes the copy."`
+	Cancel backupCancelCmd `cmd:"" help:"Cancel the running backup, restore test or restore."`
+	Kit    backupKitCmd    `cmd:"" help:"Write the recovery bundle for the loss of all hosts." detail:"Run this command on a cluster host, and store the file outside the cluster."`
+	Off    backupOffCmd    `cmd:"" name:"disable" aliases:"off" help:"Disable backups. Existing backups are kept."`
 }
 
 // repositoryTimeout limits a request that reads a backup repository.
@@ -260,13 +260,17 @@ func beginJob(ctx context.Context, env *env, kind pgcluster.JobKind, repository 
 }
 
 type backupNowCmd struct {
-	Full bool `help:"All files; otherwise those that have changed."`
+	Full bool `help:"Create a full backup instead of an incremental backup."`
 	noConfirmFlag
+	dryRunFlag
 	reasonFlag
 }
 
 // Run takes a backup and waits for it to finish.
 func (c *backupNowCmd) Run(ctx context.Context, env *env) error {
+	if c.DryRun {
+		return env.dryRunBackups(ctx, "create a backup in every repository", false)
+	}
 	if c.Full {
 		return runJobs(ctx, env, pgcluster.JobFull, c.Reason)
 	}
@@ -275,21 +279,29 @@ func (c *backupNowCmd) Run(ctx context.Context, env *env) error {
 
 type backupTestCmd struct {
 	noConfirmFlag
+	dryRunFlag
 	reasonFlag
 }
 
 // Run starts a restore test and waits for it to finish.
 func (c *backupTestCmd) Run(ctx context.Context, env *env) error {
+	if c.DryRun {
+		return env.dryRunBackups(ctx, "test a restore from every repository", false)
+	}
 	return runJobs(ctx, env, pgcluster.JobTest, c.Reason)
 }
 
 type backupCancelCmd struct {
 	noConfirmFlag
+	dryRunFlag
 	reasonFlag
 }
 
 // Run cancels the running job.
 func (c *backupCancelCmd) Run(ctx context.Context, env *env) error {
+	if c.DryRun {
+		return env.dryRunBackups(ctx, "cancel the running job", true)
+	}
 	ctx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
 	s, err := env.writer.Backups().Cancel(ctx, c.Reason)
@@ -313,12 +325,16 @@ func archiveLatest(ctx context.Context, env *env) {
 }
 
 type backupOffCmd struct {
-	Yes bool `short:"y" help:"Do not ask."`
+	Yes bool `short:"y" help:"Skip the confirmation prompt."`
+	dryRunFlag
 	reasonFlag
 }
 
 // Run disables backups after a confirmation.
 func (c *backupOffCmd) Run(ctx context.Context, env *env) error {
+	if c.DryRun {
+		return env.dryRunBackups(ctx, "disable backups", false)
+	}
 	if !c.Yes {
 		if err := env.confirm(ctx, "Take no more backups?\nNothing that happens from now on can be restored."); err != nil {
 			return err

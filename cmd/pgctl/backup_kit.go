@@ -20,12 +20,12 @@ import (
 // secretFlag locates the cluster secret and the credentials file next to it. Both must be read from disk, because the
 // API never returns them.
 type secretFlag struct {
-	SecretFile string `default:"/etc/xpd/secret" env:"XPD_SECRET_FILE" type:"path" help:"The cluster's secret on this host; the file keys is beside it."`
+	SecretFile string `default:"/etc/xpd/secret" env:"XPD_SECRET_FILE" type:"path" placeholder:"FILE" help:"File with the cluster secret on this host. The credentials file, keys, is in the same directory."`
 }
 
 type backupKitCmd struct {
-	File      string `arg:"" type:"path" help:"The file to write, a tar archive. Whoever has it can read every backup."`
-	Authority string `type:"existingdir" placeholder:"FOLDER" help:"The folder of xpd certs, with ca.key, if it is here."`
+	File      string `arg:"" type:"path" help:"Tar archive to write. Anyone who has this file can read every backup."`
+	Authority string `type:"existingdir" placeholder:"DIR" help:"Directory of xpd certs, with ca.key, to include if it is on this host."`
 	secretFlag
 }
 

@@ -18,20 +18,21 @@ import (
 )
 
 type backupSetCmd struct {
-	Repository   []string `sep:"none" placeholder:"WHERE" help:"s3://BUCKET/FOLDER, with ?region=NAME or ?endpoint=HOST:PORT; or a folder that all hosts share. Twice for two. Each host has the keys in the file keys beside its secret: backup-passphrase, s3.id and s3.secret."`
-	RepositoryCA string   `name:"repository-ca" type:"existingfile" placeholder:"FILE" help:"Who has signed the certificate of an endpoint, if the hosts do not know."`
-	Unencrypted  bool     `help:"Do not encrypt the repositories that are named."`
+	Repository   []string `sep:"none" placeholder:"LOCATION" help:"Backup repository: s3://BUCKET/PREFIX with ?region=NAME or ?endpoint=HOST:PORT, or a directory that all hosts share. Repeat the flag for a second repository. Each host reads backup-passphrase, s3.id and s3.secret from its credentials file."`
+	RepositoryCA string   `name:"repository-ca" type:"existingfile" placeholder:"FILE" help:"CA certificate of an S3 endpoint that the hosts do not already trust."`
+	Unencrypted  bool     `help:"Do not encrypt the repositories given with --repository."`
 
-	FullEvery  *dayDuration `placeholder:"7d" help:"From one full backup to the next."`
-	Every      *dayDuration `placeholder:"6h" help:"From one incremental backup to the next."`
-	TestEvery  *dayDuration `placeholder:"7d" help:"From one test of a restore to the next; 0 has none."`
-	At         string       `placeholder:"'Sun 02:00'" help:"From when in the week these count, in UTC."`
-	KeepDays   *int         `placeholder:"30" help:"So far back any moment can be restored; what is older is deleted."`
-	MaxWaiting *uint        `name:"max-waiting-mb" placeholder:"MB" help:"So much WAL waits for a repository that is down, and more is dropped; 0 is a fifth of its disk."`
+	FullEvery  *dayDuration `placeholder:"INTERVAL" help:"Interval between full backups, such as 7d."`
+	Every      *dayDuration `placeholder:"INTERVAL" help:"Interval between incremental backups, such as 6h."`
+	TestEvery  *dayDuration `placeholder:"INTERVAL" help:"Interval between restore tests, such as 7d. 0 disables the tests."`
+	At         string       `placeholder:"TIME" help:"Weekday and UTC time from which the intervals count, such as 'Sun 02:00'."`
+	KeepDays   *int         `placeholder:"DAYS" help:"Retention period for point-in-time recovery. Older backups are deleted."`
+	MaxWaiting *uint        `name:"max-waiting-mb" placeholder:"MB" help:"Maximum WAL to queue for an unreachable repository. Beyond this limit, xpd discards WAL. 0 means 20% of the disk."`
 
-	ReplaceArchive bool `help:"Although the cluster has an archive_command, which is then run no more."`
-	IfChanged      bool `help:"Do nothing if that is the plan already; otherwise it is tried again, and a backup follows."`
-	Yes            bool `short:"y" help:"Do not ask before a repository is given up, or PostgreSQL is restarted, as it must be the first time."`
+	ReplaceArchive bool `help:"Replace the cluster's existing archive_command, which then no longer runs."`
+	IfChanged      bool `help:"Do nothing if the plan is unchanged. By default, xpd tests the plan again and creates a backup."`
+	Yes            bool `short:"y" help:"Do not prompt before dropping a repository or restarting PostgreSQL. The first backup plan requires a restart."`
+	dryRunFlag
 	reasonFlag
 }
 
@@ -136,12 +137,20 @@ func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
 		return err
 	}
 	if c.IfChanged && s.Plan != nil && reflect.DeepEqual(*s.Plan, plan) {
+		if c.DryRun {
+			return env.dryRun(ctx, "keep the current backup plan")
+		}
 		return errors.Join(c.restartForArchiving(ctx, env), env.print(s, "that is the plan already\n"))
 	}
 	if s.Plan == nil && !c.ReplaceArchive {
 		if err := checkNoCustomArchiving(ctx, env); err != nil {
 			return err
 		}
+	}
+	if c.DryRun {
+		var b strings.Builder
+		writeBackupPlan(&b, plan)
+		return env.dryRun(ctx, fmt.Sprintf("back up to %v: %s", plan.Repositories, strings.Join(strings.Fields(b.String()), " ")))
 	}
 	if err := c.retireRepositories(ctx, env, s.Plan, plan); err != nil {
 		return err

@@ -18,12 +18,12 @@ import (
 
 // reasonFlag adds --reason to a command that changes the cluster.
 type reasonFlag struct {
-	Reason string `help:"Kept in the history."`
+	Reason string `placeholder:"TEXT" help:"Reason for the change, recorded in the cluster's audit log."`
 }
 
 // noConfirmFlag adds a hidden -y to a harmless command that never prompts, because scripts pass -y to every change.
 type noConfirmFlag struct {
-	Yes bool `short:"y" hidden:"" help:"Nothing is asked."`
+	Yes bool `short:"y" hidden:"" help:"Accepted for consistency. This command never prompts."`
 }
 
 // currentOperator returns the name of the OS user, for the cluster history. Under sudo, that is the user who ran sudo.

@@ -16,12 +16,12 @@ import (
 const serviceRole = "xpd"
 
 type dsnCmd struct {
-	ReadOnly    bool   `help:"Prefer a standby: for reads that may be a moment old."`
-	User        string `default:"xpd" help:"Role that logs in."`
-	Database    string `default:"xpd" help:"Database to connect to."`
-	Format      string `enum:"uri,jdbc,pgpass" default:"uri" help:"uri: for libpq (psql) and drivers that follow it. jdbc: for Java. pgpass: lines for ~/.pgpass with the password, which neither of the others shows."`
-	SecretFile  string `type:"path" help:"The cluster's secret, from which --format pgpass takes the password of role xpd."`
-	SSLRootCert string `name:"ssl-root-cert" type:"path" help:"The cluster's ca.crt: the string then asks for a server that it vouches for, and not only for one that speaks TLS."`
+	ReadOnly    bool   `help:"Prefer a standby, for reads that can be slightly stale."`
+	User        string `default:"xpd" placeholder:"ROLE" help:"PostgreSQL role to connect as."`
+	Database    string `default:"xpd" placeholder:"NAME" help:"Database to connect to."`
+	Format      string `enum:"uri,jdbc,pgpass" default:"uri" placeholder:"FORMAT" help:"Output format: uri (libpq, psql and compatible drivers), jdbc (Java) or pgpass (lines for ~/.pgpass). Only pgpass includes the password."`
+	SecretFile  string `type:"path" placeholder:"FILE" help:"File with the cluster secret, from which --format pgpass derives the password of the xpd role."`
+	SSLRootCert string `name:"ssl-root-cert" type:"path" placeholder:"FILE" help:"CA certificate of the cluster (ca.crt). The connection string then verifies the server's certificate."`
 }
 
 // Run prints a connection string that lists all nodes except witnesses and delayed standbys. libpq and compatible

@@ -11,9 +11,10 @@ import (
 )
 
 type failoverCmd struct {
-	AcceptDataLoss bool   `help:"Required: failovers that lose nothing happen by themselves."`
-	To             string `help:"Node that becomes primary; otherwise the one that has most."`
-	Yes            bool   `short:"y" help:"Do not ask."`
+	AcceptDataLoss bool   `help:"Confirm that acknowledged writes may be lost. Required, because lossless failovers are automatic."`
+	To             string `placeholder:"NODE" help:"Node to promote (default: the node with the most WAL)."`
+	Yes            bool   `short:"y" help:"Skip the confirmation prompt."`
+	dryRunFlag
 	reasonFlag
 }
 
@@ -22,6 +23,9 @@ func (c *failoverCmd) Run(ctx context.Context, env *env) error {
 	if !c.AcceptDataLoss {
 		return errors.New("a failover that loses nothing happens by itself as soon as it can, and pgctl switchover moves " +
 			"the role while all is well\nWith --accept-data-loss what only missing nodes have is given up")
+	}
+	if c.DryRun {
+		return c.preview(ctx, env)
 	}
 	if err := c.confirm(ctx, env); err != nil {
 		return err

@@ -10,9 +10,10 @@ import (
 )
 
 type fenceCmd struct {
-	Node   string `arg:"" help:"Name of the node. Of the primary, writes stop."`
-	Yes    bool   `short:"y" help:"Do not ask."`
+	Node   string `arg:"" help:"Name of the node. Fencing the primary stops all writes."`
+	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
 	NoWait bool   `help:"Do not wait until PostgreSQL is stopped."`
+	dryRunFlag
 	reasonFlag
 }
 
@@ -27,6 +28,13 @@ func (c *fenceCmd) Run(ctx context.Context, env *env) error {
 		return err
 	}
 	primary := now.Primary == id
+	if c.DryRun {
+		action := "stop PostgreSQL on " + c.Node + " and keep it stopped"
+		if primary {
+			action += ", which stops all writes"
+		}
+		return env.dryRun(ctx, action, requireMember(id), requireDataNode(id))
+	}
 	if !c.Yes {
 		if err := c.confirm(ctx, env, primary); err != nil {
 			return err
@@ -79,8 +87,9 @@ func (c *fenceCmd) confirm(ctx context.Context, env *env, primary bool) error {
 
 type unfenceCmd struct {
 	Node   string `arg:"" help:"Name of the node."`
-	NoWait bool   `help:"Do not wait until it is back in its place."`
+	NoWait bool   `help:"Do not wait until the node is back in service."`
 	noConfirmFlag
+	dryRunFlag
 	reasonFlag
 }
 
@@ -89,6 +98,9 @@ func (c *unfenceCmd) Run(ctx context.Context, env *env) error {
 	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
 	id := pgcluster.NodeID(c.Node)
+	if c.DryRun {
+		return env.dryRun(ctx, "unfence "+c.Node, requireAbsence(id, failover.AbsenceFence, "fenced"))
+	}
 	if err := env.writer.Unfence(ctx, id, c.Reason); err != nil {
 		return explainChangeError(err)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/clihelp"
 )
 
 // The help of every command fits a terminal, and says what each flag is for.
@@ -16,15 +16,14 @@ func TestHelp(t *testing.T) {
 	var c cli
 	var out strings.Builder
 	exited := false
-	parser, err := kong.New(&c, kong.Name("pgctl"), kong.Writers(&out, &out), kong.Vars(clientflags.Vars(tokenEnv)),
-		kong.Exit(func(int) { exited = true }))
+	parser, err := newParser(&c, kong.Writers(&out, &out), kong.Exit(func(int) { exited = true }))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, command := range parser.Model.Leaves(true) {
 		out.Reset()
 		exited = false
-		_, _ = parser.Parse(append(strings.Fields(command.Path()), "--help")) // it would have ended the program
+		_, _ = parser.Parse(append(clihelp.CommandWords(command), "--help")) // it would have ended the program
 		if !exited || !strings.HasPrefix(out.String(), "Usage: pgctl "+command.Name) && !strings.HasPrefix(out.String(), "Usage: pgctl "+command.Parent.Name) {
 			t.Errorf("pgctl %s --help shows %s", command.Path(), out.String())
 		}

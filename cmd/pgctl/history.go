@@ -16,10 +16,10 @@ import (
 const maxEvents = 200
 
 type historyCmd struct {
-	Epoch uint64 `arg:"" optional:"" help:"Everything that is known of this epoch, as a report."`
-	Long  bool   `short:"l" help:"What and why in full, with the phases, instead of a line for each event."`
-	Limit int    `short:"n" default:"50" help:"Show at most this many events, up to 200."`
-	Since string `placeholder:"WHEN" help:"Only what happened since then: 2h (ago), 2026-11-21, or 2026-11-21T03:14:15Z."`
+	Epoch uint64 `arg:"" optional:"" help:"Epoch to show a detailed report for."`
+	Long  bool   `short:"l" help:"Show each event's full reason and phases instead of one line."`
+	Limit int    `short:"n" default:"50" placeholder:"N" help:"Maximum number of events to show, up to 200."`
+	Since string `placeholder:"TIME" help:"Show only events since this time: an age (2h), a date (2026-11-21) or a timestamp (2026-11-21T03:14:15Z)."`
 }
 
 // Run prints the cluster's events, oldest first. It prints one line per event, or a full report for one epoch.

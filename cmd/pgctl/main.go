@@ -4,12 +4,14 @@ package main
 
 import (
 	"context"
+	_ "embed" // for examples.txt
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -17,6 +19,8 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/clihelp"
+	"github.com/xpd-platform/xpd/cmd/internal/completion"
 	"github.com/xpd-platform/xpd/cmd/internal/version"
 )
 
@@ -34,40 +38,45 @@ const (
 type cli struct {
 	clientflags.Flags `envprefix:"PGCTL_"`
 
-	Timeout time.Duration `env:"PGCTL_TIMEOUT" placeholder:"DURATION" help:"Give up after this long; otherwise 5s for what only asks and 1m for a switchover."`
-	JSON    bool          `help:"Print JSON for scripts."`
+	Timeout time.Duration `env:"PGCTL_TIMEOUT" placeholder:"DURATION" help:"Maximum time to wait (default: depends on the command, such as 5s for reads and 1m for a switchover)."`
+	JSON    bool          `help:"Print the result as JSON."`
 
-	Version version.Flag `short:"V" help:"Print version, commit and Go version."`
+	Version version.Flag `short:"V" help:"Print the version, commit and Go version."`
 
-	Operator string `env:"PGCTL_OPERATOR" help:"Who asks for a change, for the history; otherwise the user of the operating system."`
+	Operator string `env:"PGCTL_OPERATOR" placeholder:"NAME" help:"Name to record in the history as the author of a change (default: the operating system user)."`
 
-	Status      statusCmd       `cmd:"" help:"Show every node, its role and its replication lag. Exit code: 0 ok, 1 degraded, 2 no writes, 3 unknown. Whatever else pgctl fails to do gives 4."`
-	Why         whyCmd          `cmd:"" help:"Say why writes wait or no failover happens, which node is missing and what to type next. Exit codes as of status."`
-	Plan        planCmd         `cmd:"" help:"Show what a failover or switchover would do, and do nothing. Exit code: 0 it can be done, 4 refused, 3 unknown."`
-	Doctor      doctorCmd       `cmd:"" help:"Look for what is wrong or soon will be, and say what to do. Exit code: 0 nothing, 1 warnings, 2 critical, 3 unknown."`
-	Top         topCmd          `cmd:"" help:"Show what holds requests up right now: live in a terminal, else once. Exit code: 0 nothing, 1 a limit or warnings, 2 critical, 3 unknown."`
-	Node        nodeCmd         `cmd:"" help:"Add, remove, replace or tag nodes."`
-	Settings    settingsCmd     `cmd:"" help:"Show or change settings of the whole cluster."`
-	Tune        tuneCmd         `cmd:"" help:"Recommend settings for PostgreSQL, kernel and disks, and say why."`
-	Backup      backupCmd       `cmd:"" help:"Say where backups go, take one, and see what can be restored."`
-	Restore     restoreCmd      `cmd:"" help:"Bring back the data of an earlier moment: into a folder, or for the whole cluster."`
-	Maintenance maintenanceCmd  `cmd:"" help:"Do without a standby or witness while people work on its host."`
-	Fence       fenceCmd        `cmd:"" help:"Stop PostgreSQL on a node that must not serve, and keep it stopped."`
-	Unfence     unfenceCmd      `cmd:"" help:"Take a fenced node back."`
-	Reclone     recloneCmd      `cmd:"" help:"Replace the data of a standby by a copy of the primary's."`
-	Notify      notifyCmd       `cmd:"" help:"See whom the cluster tells of trouble, and send a test."`
-	Pause       pauseCmd        `cmd:"" help:"Have the cluster begin no failovers for a while."`
-	Resume      resumeCmd       `cmd:"" help:"End a pause."`
-	Switchover  switchoverCmd   `cmd:"" help:"Move the primary role to another node."`
-	Restart     restartCmd      `cmd:"" help:"Restart PostgreSQL on one node, or on all one after the other."`
-	Upgrade     upgradeCmd      `cmd:"" help:"Take the cluster to a newer major version of PostgreSQL, finish or undo that, or see where it stands."`
-	Failover    failoverCmd     `cmd:"" help:"Promote a node although acknowledged writes may be lost, when nothing else helps."`
-	History     historyCmd      `cmd:"" help:"Show what happened to the cluster, newest last."`
-	Audit       auditCmd        `cmd:"" help:"Show who asked for what, from where and why, newest last."`
-	DSN         dsnCmd          `cmd:"" name:"dsn" help:"Print a connection string that finds the primary."`
-	Build       version.Command `cmd:"" name:"version" help:"Print version, commit and Go version."`
-	Completion  completionCmd   `cmd:"" help:"Print what a shell sources to complete commands, flags and node names."`
-	Complete    completeCmd     `cmd:"" name:"__complete" hidden:""`
+	Status  statusCmd  `cmd:"" group:"Monitoring and diagnosis" help:"Show each node's role and replication lag." detail:"Exit codes: 0 healthy, 1 degraded, 2 writes blocked, 3 unknown. Any other pgctl failure exits with 4."`
+	Why     whyCmd     `cmd:"" group:"Monitoring and diagnosis" help:"Explain blocked writes or a stalled failover, and the fix." detail:"Exit codes: 0 healthy, 1 degraded, 2 writes blocked, 3 unknown."`
+	Doctor  doctorCmd  `cmd:"" group:"Monitoring and diagnosis" help:"Check the cluster for current and upcoming problems." detail:"Exit codes: 0 no problems, 1 warnings, 2 critical, 3 unknown."`
+	Top     topCmd     `cmd:"" group:"Monitoring and diagnosis" help:"Show the current bottlenecks." detail:"In a terminal, the display updates continuously. Exit codes: 0 no problems, 1 a bottleneck or warnings, 2 critical, 3 unknown."`
+	History historyCmd `cmd:"" group:"Monitoring and diagnosis" help:"Show the cluster's events, oldest first."`
+	Audit   auditCmd   `cmd:"" group:"Monitoring and diagnosis" help:"Show the audit log of change requests, oldest first."`
+	Notify  notifyCmd  `cmd:"" group:"Monitoring and diagnosis" help:"Show and test notification receivers."`
+	DSN     dsnCmd     `cmd:"" name:"dsn" group:"Monitoring and diagnosis" help:"Print a connection string that finds the primary."`
+
+	Switchover switchoverCmd `cmd:"" group:"Switchover and failover" help:"Move the primary role to another node."`
+	Plan       planCmd       `cmd:"" group:"Switchover and failover" help:"Preview a failover or switchover." detail:"This command changes nothing. Exit codes: 0 possible, 3 unknown, 4 refused."`
+	Pause      pauseCmd      `cmd:"" group:"Switchover and failover" help:"Pause automatic failover."`
+	Resume     resumeCmd     `cmd:"" group:"Switchover and failover" help:"Resume automatic failover."`
+	Failover   failoverCmd   `cmd:"" group:"Switchover and failover" help:"Force a failover that may lose acknowledged writes." detail:"Use this command only as a last resort. Run pgctl why first."`
+
+	Backup  backupCmd  `cmd:"" group:"Backup and restore" help:"Configure, create, list and test backups."`
+	Restore restoreCmd `cmd:"" group:"Backup and restore" help:"Restore data to a point in time." detail:"Restore into a local directory with --to, or replace the whole cluster's data with --cluster."`
+
+	Node        nodeCmd        `cmd:"" group:"Nodes" help:"Add, remove, replace or tag nodes."`
+	Restart     restartCmd     `cmd:"" group:"Nodes" help:"Restart PostgreSQL on one node, or on all nodes in turn."`
+	Maintenance maintenanceCmd `cmd:"" group:"Nodes" help:"Take a standby or witness out of service for host maintenance."`
+	Fence       fenceCmd       `cmd:"" group:"Nodes" help:"Stop PostgreSQL on a node and keep it stopped."`
+	Unfence     unfenceCmd     `cmd:"" group:"Nodes" help:"Return a fenced node to service."`
+	Reclone     recloneCmd     `cmd:"" group:"Nodes" help:"Replace a standby's data with a new copy from the primary."`
+
+	Settings settingsCmd `cmd:"" group:"Configuration and upgrades" help:"Show or change cluster-wide settings."`
+	Tune     tuneCmd     `cmd:"" group:"Configuration and upgrades" help:"Recommend settings for PostgreSQL, the kernel and disks."`
+	Upgrade  upgradeCmd  `cmd:"" group:"Configuration and upgrades" help:"Upgrade PostgreSQL to a newer major version, or roll back." detail:"Without flags, this command shows the status of the last upgrade."`
+
+	Completion completion.Command `cmd:"" group:"Shell and version" help:"Print a completion script for bash, zsh or fish."`
+	Build      version.Command    `cmd:"" name:"version" group:"Shell and version" help:"Print the version, commit and Go version."`
+	Complete   completeCmd        `cmd:"" name:"__complete" hidden:"" group:"Shell and version" help:"Print completions. Called by the completion scripts."`
 }
 
 // tokenEnv is the environment variable that holds the token if no token file is given.
@@ -114,10 +123,20 @@ func exitCode(err error, w io.Writer) int {
 	return exit.code
 }
 
+//go:embed examples.txt
+var examples string
+
+// newParser returns the parser that fills c.
+func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
+	return kong.New(c, slices.Concat(clihelp.Options(examples), []kong.Option{
+		kong.Name("pgctl"), kong.Vars(clientflags.Vars(tokenEnv)),
+		kong.Description("pgctl monitors and manages an xpd PostgreSQL cluster. Start with pgctl status. If something is wrong, pgctl why explains the cause and the fix."),
+	}, options)...)
+}
+
 func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) error {
 	var c cli
-	parser, err := kong.New(&c, kong.Name("pgctl"), kong.Writers(out, errOut),
-		kong.Description("See and steer an xpd PostgreSQL cluster. Begin with pgctl status; where something is wrong, pgctl why says what to type next."), kong.Vars(clientflags.Vars(tokenEnv)))
+	parser, err := newParser(&c, kong.Writers(out, errOut))
 	if err != nil {
 		return err
 	}

@@ -12,11 +12,12 @@ import (
 )
 
 type maintenanceCmd struct {
-	Node   string        `arg:"" help:"Name of the node: not the primary."`
-	For    time.Duration `help:"When it ends by itself, such as 2h."`
-	End    bool          `help:"End it now, and wait until the node is back in its place."`
-	Yes    bool          `short:"y" help:"Do not ask."`
-	NoWait bool          `help:"Do not wait."`
+	Node   string        `arg:"" help:"Name of a standby or witness."`
+	For    time.Duration `placeholder:"DURATION" help:"Time after which maintenance ends automatically, such as 2h."`
+	End    bool          `help:"End maintenance now, and wait until the node is back in service."`
+	Yes    bool          `short:"y" help:"Skip the confirmation prompt."`
+	NoWait bool          `help:"Do not wait for the change to take effect."`
+	dryRunFlag
 	reasonFlag
 }
 
@@ -29,6 +30,9 @@ func (c *maintenanceCmd) Run(ctx context.Context, env *env) error {
 		return errors.New("give --for DURATION, such as --for 2h, or --end")
 	case c.End:
 		return c.end(ctx, env, id)
+	}
+	if c.DryRun {
+		return env.dryRun(ctx, fmt.Sprintf("put %s into maintenance for %s", id, c.For), requireMember(id), requireNotPrimary(id))
 	}
 	if !c.Yes {
 		err := env.confirm(ctx, "Maintenance of %s for %s?\nNo commit waits for it, nobody promotes it, and xpd leaves it alone.", id, c.For)
@@ -54,6 +58,9 @@ func (c *maintenanceCmd) Run(ctx context.Context, env *env) error {
 }
 
 func (c *maintenanceCmd) end(ctx context.Context, env *env, id pgcluster.NodeID) error {
+	if c.DryRun {
+		return env.dryRun(ctx, "end the maintenance of "+c.Node, requireAbsence(id, failover.AbsenceMaintenance, "in maintenance"))
+	}
 	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
 	if err := env.writer.EndMaintenance(ctx, id, c.Reason); err != nil {

@@ -13,16 +13,17 @@ import (
 
 // nodeCmd manages the cluster's membership.
 type nodeCmd struct {
-	Add     nodeAddCmd     `cmd:"" help:"Make a node part of the cluster. Start it first: xpd run --join."`
-	Remove  nodeRemoveCmd  `cmd:"" help:"Take a node, there or dead, out of the cluster."`
-	Replace nodeReplaceCmd `cmd:"" help:"Add a node, wait until it can take the place of another one, and remove that one."`
+	Add     nodeAddCmd     `cmd:"" aliases:"create" help:"Add a node to the cluster." detail:"Start the node first, with xpd run --join."`
+	Remove  nodeRemoveCmd  `cmd:"" aliases:"delete" help:"Remove a running or failed node from the cluster."`
+	Replace nodeReplaceCmd `cmd:"" help:"Replace a node with a new node." detail:"pgctl adds the new node, waits until that node is ready, and then removes the old node."`
 	Set     nodeSetCmd     `cmd:"" help:"Change the tags of a node."`
 }
 
 type nodeAddCmd struct {
-	Node   string `arg:"" complete:"" help:"NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…, as the node's own --cluster says. Tags: witness, zone=NAME, priority=NUMBER, delay=1h, nofailover, nosync."`
-	NoWait bool   `help:"Do not wait until it streams and votes."`
+	Node   string `arg:"" complete:"" help:"New node, as in its own --cluster flag: NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…. The tags are witness, zone=NAME, priority=NUMBER, delay=DURATION, nofailover and nosync."`
+	NoWait bool   `help:"Do not wait until the node replicates and votes."`
 	noConfirmFlag
+	dryRunFlag
 	reasonFlag
 }
 
@@ -31,6 +32,9 @@ func (c *nodeAddCmd) Run(ctx context.Context, env *env) error {
 	m, err := pgcluster.ParseMember(c.Node)
 	if err != nil {
 		return err
+	}
+	if c.DryRun {
+		return env.dryRun(ctx, "add the node "+m.String(), requireNewName(m.ID))
 	}
 	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
@@ -79,13 +83,17 @@ func awaitNode(ctx context.Context, env *env, id pgcluster.NodeID) (m client.Clu
 
 type nodeRemoveCmd struct {
 	Node   string `arg:"" help:"Name of the node."`
-	Yes    bool   `short:"y" help:"Do not ask."`
-	NoWait bool   `help:"Do not wait until it is gone."`
+	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
+	NoWait bool   `help:"Do not wait until the node is removed."`
+	dryRunFlag
 	reasonFlag
 }
 
 // Run removes a node. It asks for confirmation because the node's name can never be reused.
 func (c *nodeRemoveCmd) Run(ctx context.Context, env *env) error {
+	if id := pgcluster.NodeID(c.Node); c.DryRun {
+		return env.dryRun(ctx, "remove "+c.Node+" from the cluster", requireMember(id), requireNotPrimary(id))
+	}
 	if !c.Yes {
 		if err := env.confirm(ctx, "Remove %s from the cluster?\nIts PostgreSQL stops, and its name cannot be used again.", c.Node); err != nil {
 			return err
@@ -117,9 +125,10 @@ func removeNode(ctx context.Context, env *env, id pgcluster.NodeID, reason strin
 }
 
 type nodeReplaceCmd struct {
-	Old string `arg:"" help:"Name of the node that goes, there or dead."`
-	New string `arg:"" help:"Node that comes, as for add."`
-	Yes bool   `short:"y" help:"Do not ask."`
+	Old string `arg:"" help:"Name of the node to remove, which can be running or failed."`
+	New string `arg:"" help:"Node to add, in the format of pgctl node add."`
+	Yes bool   `short:"y" help:"Skip the confirmation prompt."`
+	dryRunFlag
 	reasonFlag
 }
 
@@ -144,6 +153,9 @@ func (c *nodeReplaceCmd) Run(ctx context.Context, env *env) error {
 	case was.Witness != m.Witness:
 		return fmt.Errorf("of %s and %s only one is a witness: add and remove them one by one\nNothing was done", old, m.ID)
 	}
+	if c.DryRun {
+		return env.dryRun(ctx, fmt.Sprintf("add the node %s and then remove %s", m, old))
+	}
 	if !c.Yes {
 		if err := env.confirm(ctx, "Replace %s by %s?\nThe PostgreSQL of %s stops, and its name cannot be used again.", old, m.ID, old); err != nil {
 			return err
@@ -164,13 +176,21 @@ func (c *nodeReplaceCmd) Run(ctx context.Context, env *env) error {
 
 type nodeSetCmd struct {
 	Node string   `arg:"" help:"Name of the node."`
-	Tags []string `arg:"" complete:"zone= priority= delay= nofailover nofailover=false nosync nosync=false" help:"zone=NAME, zone= (none), priority=NUMBER, delay=1h (lags on purpose), delay=0, nofailover, nofailover=false, nosync or nosync=false."`
+	Tags []string `arg:"" complete:"zone= priority= delay= nofailover nofailover=false nosync nosync=false" help:"Tags to set: zone=NAME, priority=NUMBER, delay=DURATION (delayed standby), nofailover or nosync. To clear a tag, use zone=, delay=0, nofailover=false or nosync=false."`
 	noConfirmFlag
+	dryRunFlag
 	reasonFlag
 }
 
 // Run changes the tags.
 func (c *nodeSetCmd) Run(ctx context.Context, env *env) error {
+	if c.DryRun {
+		id := pgcluster.NodeID(c.Node)
+		if _, err := (pgcluster.Member{ID: id}).WithTags(c.Tags...); err != nil {
+			return err
+		}
+		return env.dryRun(ctx, fmt.Sprintf("set %s on %s", strings.Join(c.Tags, ", "), id), requireMember(id))
+	}
 	ctx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
 	m, err := env.writer.ChangeMember(ctx, pgcluster.NodeID(c.Node), c.Tags, c.Reason)

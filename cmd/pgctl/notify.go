@@ -17,14 +17,14 @@ import (
 )
 
 type notifyCmd struct {
-	Show notifyShowCmd `cmd:"" default:"withargs" help:"Show each node's receivers, and the last messages. Exit code: 0 all is well, 1 a receiver is not reached or a node lacks it."`
-	Test notifyTestCmd `cmd:"" help:"Send a test message, and say whether it was taken."`
+	Show notifyShowCmd `cmd:"" default:"withargs" aliases:"list" help:"Show each node's receivers and the latest notifications." detail:"Exit codes: 0 healthy, 1 a receiver is unreachable or missing on a node."`
+	Test notifyTestCmd `cmd:"" help:"Send a test notification and report whether it was accepted."`
 }
 
 const noReceivers = "nobody is told: write notify: into the xpd.yaml of every host, and restart its xpd (docs/operations/notifications.md)"
 
 type notifyShowCmd struct {
-	Limit int `short:"n" default:"10" help:"Show at most this many messages, up to 100."`
+	Limit int `short:"n" default:"10" placeholder:"N" help:"Maximum number of notifications to show, up to 100."`
 }
 
 // notifyOverview is the combined notification status of all nodes.
@@ -151,8 +151,8 @@ func (n notifyOverview) text(members []client.ClusterMember) string {
 }
 
 type notifyTestCmd struct {
-	Receiver string `arg:"" optional:"" help:"Only to this one."`
-	All      bool   `help:"From every node, since any may have to: one message each."`
+	Receiver string `arg:"" optional:"" help:"Receiver to test (default: all receivers)."`
+	All      bool   `help:"Send one test from every node, because any node may have to send notifications."`
 }
 
 // notifyTestTimeout is long enough for a node whose receivers are all slow.

@@ -7,13 +7,17 @@ import (
 )
 
 type pauseCmd struct {
-	For time.Duration `default:"1h" help:"When it ends by itself."`
-	Yes bool          `short:"y" help:"Do not ask."`
+	For time.Duration `default:"1h" placeholder:"DURATION" help:"Time after which automatic failover resumes."`
+	Yes bool          `short:"y" help:"Skip the confirmation prompt."`
+	dryRunFlag
 	reasonFlag
 }
 
 // Run pauses automatic failover after a confirmation.
 func (c *pauseCmd) Run(ctx context.Context, env *env) error {
+	if c.DryRun {
+		return env.dryRun(ctx, fmt.Sprint("pause automatic failover for ", c.For))
+	}
 	if !c.Yes {
 		if err := env.confirm(ctx, "Pause for %s?\nIf the primary dies meanwhile, writes wait until the pause ends.", c.For); err != nil {
 			return err
@@ -33,11 +37,15 @@ const timeLayout = "2006-01-02 15:04:05Z"
 
 type resumeCmd struct {
 	noConfirmFlag
+	dryRunFlag
 	reasonFlag
 }
 
 // Run ends a pause.
 func (c *resumeCmd) Run(ctx context.Context, env *env) error {
+	if c.DryRun {
+		return env.dryRun(ctx, "resume automatic failover", requirePause)
+	}
 	ctx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
 	if err := env.writer.ResumeCluster(ctx, c.Reason); err != nil {

@@ -15,8 +15,8 @@ import (
 )
 
 type planCmd struct {
-	What string `arg:"" enum:"failover,switchover" help:"failover or switchover."`
-	Node string `arg:"" optional:"" help:"Node that should become primary; otherwise the one that the cluster would choose."`
+	What string `arg:"" enum:"failover,switchover" help:"Operation to preview: failover or switchover."`
+	Node string `arg:"" optional:"" help:"Node to promote (default: the node that the cluster would choose)."`
 }
 
 // Run shows what a failover or switchover would do, without changing anything.

@@ -13,11 +13,11 @@ import (
 
 type recloneCmd struct {
 	Node    string `arg:"" help:"Name of the standby."`
-	Discard bool   `help:"Delete its data before the copy is made, where there is no room for both."`
-	DryRun  bool   `help:"Show what would be done, and do nothing. Exit code: 0 it can be done, 4 refused, 3 unknown."`
-	Cancel  bool   `help:"Let it keep its data, if they are there yet."`
-	Yes     bool   `short:"y" help:"Do not ask."`
-	NoWait  bool   `help:"Do not wait until it is back in its place."`
+	Discard bool   `help:"Delete the standby's data before copying, if the disk has no space for both copies."`
+	DryRun  bool   `help:"Show the plan without changing anything. Exit codes: 0 possible, 3 unknown, 4 refused."`
+	Cancel  bool   `help:"Cancel a reclone. The standby keeps its old data if that data still exists."`
+	Yes     bool   `short:"y" help:"Skip the confirmation prompt."`
+	NoWait  bool   `help:"Do not wait until the node is back in service."`
 	reasonFlag
 }
 
@@ -81,6 +81,9 @@ func hasEnded(ctx context.Context, env *env, id pgcluster.NodeID, a failover.Abs
 }
 
 func (c *recloneCmd) cancel(ctx context.Context, env *env, id pgcluster.NodeID) error {
+	if c.DryRun {
+		return env.dryRun(ctx, "cancel the reclone of "+c.Node, requireAbsence(id, failover.AbsenceReclone, "being cloned"))
+	}
 	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
 	if err := env.writer.CancelReclone(ctx, id, c.Reason); err != nil {

@@ -11,8 +11,9 @@ import (
 
 type restartCmd struct {
 	Node string `arg:"" optional:"" help:"Name of the node."`
-	All  bool   `help:"All nodes, one after the other: standbys first, unless a lower setting needs the primary first."`
-	Yes  bool   `short:"y" help:"Do not ask."`
+	All  bool   `help:"Restart all nodes one at a time. Standbys restart first, unless a lowered setting requires the primary to restart first."`
+	Yes  bool   `short:"y" help:"Skip the confirmation prompt."`
+	dryRunFlag
 	reasonFlag
 }
 
@@ -24,6 +25,9 @@ func (c *restartCmd) Run(ctx context.Context, env *env) error {
 	what := c.Node
 	if c.All {
 		what = "all nodes, one after the other"
+	}
+	if c.DryRun {
+		return env.dryRun(ctx, "restart PostgreSQL on "+what, requireDataNode(pgcluster.NodeID(c.Node)))
 	}
 	if !c.Yes {
 		if err := env.confirm(ctx, "Restart PostgreSQL on %s?\nWhen it comes to the primary, writes pause for a moment.", what); err != nil {

@@ -21,13 +21,14 @@ import (
 type restoreCmd struct {
 	restoreflags.Flags
 
-	To  string `xor:"where" type:"path" placeholder:"FOLDER" help:"An empty folder on this host, where a PostgreSQL then answers. The cluster stays as it is."`
-	Kit string `type:"existingfile" placeholder:"FILE" help:"With --to: ask no cluster, and take repositories and keys from this kit."`
+	To  string `xor:"where" type:"path" placeholder:"DIR" help:"Restore into this empty local directory, and start a PostgreSQL server there. The cluster is not changed, and --reason is not recorded."`
+	Kit string `type:"existingfile" placeholder:"FILE" help:"With --to: read the repositories and credentials from this recovery bundle instead of contacting the cluster."`
 	secretFlag
 
-	Cluster bool   `xor:"where" help:"Replace the data of the whole cluster. What was written since is lost, in all databases."`
-	Primary string `placeholder:"NODE" help:"With --cluster: the primary's name, in place of typing it."`
-	DryRun  bool   `help:"Say what would happen, and do nothing."`
+	Cluster bool   `xor:"where" help:"Replace the data of the whole cluster. All later writes are lost, in all databases."`
+	Primary string `placeholder:"NODE" help:"With --cluster: confirm the restore with the primary's name instead of at the prompt."`
+	DryRun  bool   `help:"Show what would be restored, without changing anything."`
+	Yes     bool   `short:"y" help:"Never prompt. With --cluster, you must still confirm the restore with --primary."`
 	reasonFlag
 }
 
@@ -135,7 +136,7 @@ When you are done:
 
 func (c *restoreCmd) restoreCluster(ctx context.Context, env *env, p pgcluster.RestorePreview) error {
 	fmt.Fprint(env.err, previewText(p, true))
-	if c.Primary == "" {
+	if c.Primary == "" && !c.Yes {
 		c.Primary = env.prompt(ctx, "To go on, type the name of the primary (pgctl status): ")
 	}
 	if c.Primary == "" {

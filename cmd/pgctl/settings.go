@@ -15,9 +15,9 @@ import (
 
 // settingsCmd shows and changes the cluster-wide settings.
 type settingsCmd struct {
-	Show settingsShowCmd `cmd:"" default:"1" help:"Show the settings of the whole cluster."`
-	Set  settingsSetCmd  `cmd:"" help:"Change settings of the whole cluster."`
-	Diff settingsDiffCmd `cmd:"" help:"Show where nodes do not run with what is wanted, or two of them not alike. Exit code: 0 no difference, 1 some, 3 unknown."`
+	Show settingsShowCmd `cmd:"" default:"1" aliases:"list" help:"Show the cluster-wide settings."`
+	Set  settingsSetCmd  `cmd:"" help:"Change cluster-wide settings."`
+	Diff settingsDiffCmd `cmd:"" help:"Compare nodes' settings with the configuration or each other." detail:"Exit codes: 0 no differences, 1 differences, 3 unknown."`
 }
 
 type settingsShowCmd struct{}
@@ -52,11 +52,12 @@ func settingsText(s client.ClusterSettings) string {
 }
 
 type settingsSetCmd struct {
-	Mode     string   `enum:"protect,available," default:"" help:"protect: writes wait when too few standbys are there. available: they go on, in the end with none."`
-	K        int      `default:"-1" help:"How many standbys a commit waits for; 0 is half of the nodes."`
-	Settings []string `arg:"" optional:"" name:"NAME=VALUE" help:"Settings of every node's PostgreSQL; NAME= takes one back."`
-	Yes      bool     `short:"y" help:"Do not ask."`
-	NoWait   bool     `help:"Do not wait until every node has taken them."`
+	Mode     string   `enum:"protect,available," default:"" placeholder:"MODE" help:"Behavior when too few standbys are available: protect blocks writes, and available continues with fewer standbys or none."`
+	K        int      `default:"-1" nodefault:"" placeholder:"N" help:"Number of standbys that must confirm a commit. 0 means half of the nodes."`
+	Settings []string `arg:"" optional:"" name:"NAME=VALUE" help:"PostgreSQL settings for all nodes. NAME= resets a setting."`
+	Yes      bool     `short:"y" help:"Skip the confirmation prompt."`
+	NoWait   bool     `help:"Do not wait until every node has applied the settings."`
+	dryRunFlag
 	reasonFlag
 }
 
@@ -66,6 +67,9 @@ func (c *settingsSetCmd) Run(ctx context.Context, env *env) error {
 	change, err := c.buildChange()
 	if err != nil {
 		return err
+	}
+	if c.DryRun {
+		return c.preview(ctx, env)
 	}
 	before, err := c.fetchPrevious(ctx, env)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 )
 
 type settingsDiffCmd struct {
-	Node  string `arg:"" optional:"" help:"One node, against what is wanted; otherwise all of them."`
-	Other string `arg:"" optional:"" help:"Compare the node with this one instead."`
+	Node  string `arg:"" optional:"" help:"Node to compare with the configured settings (default: all nodes)."`
+	Other string `arg:"" optional:"" help:"Second node to compare with, instead of the configured settings."`
 }
 
 // settingsDiff lists where nodes differ from the desired settings.

@@ -14,8 +14,8 @@ import (
 )
 
 type statusCmd struct {
-	Watch bool          `short:"w" help:"Go on looking, until q or Ctrl-C: live in a terminal, else a block for each change."`
-	Every time.Duration `default:"1s" help:"How often to look, with --watch."`
+	Watch bool          `short:"w" help:"Keep updating until you press q or Ctrl-C. Outside a terminal, print the status after each change."`
+	Every time.Duration `default:"1s" placeholder:"DURATION" help:"Refresh interval for --watch."`
 }
 
 // Run prints the cluster status and exits with the code of the cluster's health level.

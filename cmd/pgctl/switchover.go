@@ -13,8 +13,9 @@ import (
 )
 
 type switchoverCmd struct {
-	To  string `help:"Node that becomes primary; otherwise the standby that is furthest."`
-	Yes bool   `short:"y" help:"Do not ask."`
+	To     string `placeholder:"NODE" help:"Node to promote (default: the most up-to-date standby)."`
+	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
+	DryRun bool   `help:"Show the plan without changing anything, like pgctl plan switchover. Exit codes: 0 possible, 3 unknown, 4 refused."`
 	reasonFlag
 }
 
@@ -25,6 +26,9 @@ const (
 
 // Run asks for confirmation, because writes pause, and then performs the switchover and waits for it to finish.
 func (c *switchoverCmd) Run(ctx context.Context, env *env) error {
+	if c.DryRun {
+		return (&planCmd{What: string(failover.KindSwitchover), Node: c.To}).Run(ctx, env)
+	}
 	if err := c.confirm(ctx, env); err != nil {
 		return err
 	}

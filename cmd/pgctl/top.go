@@ -13,7 +13,7 @@ import (
 )
 
 type topCmd struct {
-	Once bool `help:"Look once and print, also in a terminal."`
+	Once bool `help:"Print one snapshot, even in a terminal."`
 }
 
 // Run shows the current bottlenecks, and exits with the code of the last sample.

@@ -16,21 +16,21 @@ import (
 
 // tuneCmd recommends settings and says why.
 type tuneCmd struct {
-	Show    tuneShowCmd    `cmd:"" default:"withargs" help:"Show what should be set otherwise, for the cluster and for each host, and why."`
-	Explain tuneExplainCmd `cmd:"" help:"Say all about one recommendation."`
-	Queries tuneQueriesCmd `cmd:"" help:"Show statements that miss an index they could use, and how to fix them."`
-	Checks  tuneChecksCmd  `cmd:"" help:"Look for what costs time or room, or will soon stop work, and say what fixes it. Exit code: 0 nothing, 1 warnings, 2 critical, 3 unknown."`
-	Facts   tuneFactsCmd   `cmd:"" help:"Print what the nodes have, from which it recommends; --facts takes it."`
-	Apply   tuneApplyCmd   `cmd:"" help:"Try what is recommended: on one standby first, then on all nodes. It goes back by itself unless you confirm it."`
-	Confirm tuneConfirmCmd `cmd:"" help:"Keep the settings that are being tried."`
-	Undo    tuneUndoCmd    `cmd:"" help:"Take back the settings that are being tried, or were applied last."`
-	History tuneHistoryCmd `cmd:"" help:"List the settings that were tried, and what became of them."`
+	Show    tuneShowCmd    `cmd:"" default:"withargs" help:"Show recommended settings for the cluster and each host."`
+	Explain tuneExplainCmd `cmd:"" help:"Explain one recommendation in detail."`
+	Queries tuneQueriesCmd `cmd:"" help:"List queries that miss a usable index, with fixes."`
+	Checks  tuneChecksCmd  `cmd:"" help:"Check for performance, disk space and capacity problems." detail:"Exit codes: 0 no problems, 1 warnings, 2 critical, 3 unknown."`
+	Facts   tuneFactsCmd   `cmd:"" help:"Print the node facts on which recommendations are based." detail:"You can pass the output to --facts."`
+	Apply   tuneApplyCmd   `cmd:"" help:"Apply recommended settings as a trial." detail:"The settings go to one standby first, and then to all nodes. xpd reverts the settings unless you confirm them."`
+	Confirm tuneConfirmCmd `cmd:"" help:"Keep the settings of the current trial."`
+	Undo    tuneUndoCmd    `cmd:"" aliases:"revert" help:"Revert the current trial or the last applied settings."`
+	History tuneHistoryCmd `cmd:"" help:"List past trials and their outcomes."`
 }
 
 // tuneSource holds the flags that select the input for recommendations.
 type tuneSource struct {
-	For  tuning.Workload `enum:"transactions,mixed,analysis" default:"transactions" help:"What the database is for: transactions, mixed or analysis."`
-	File string          `name:"facts" type:"existingfile" placeholder:"FILE" help:"Recommend for the nodes in FILE, as pgctl tune facts printed them; nobody is asked."`
+	For  tuning.Workload `enum:"transactions,mixed,analysis" default:"transactions" aliases:"workload" placeholder:"WORKLOAD" help:"Workload to tune for: transactions, mixed or analysis."`
+	File string          `name:"facts" type:"existingfile" placeholder:"FILE" help:"Use the saved output of pgctl tune facts instead of contacting the cluster."`
 }
 
 // advice holds the recommended changes for the cluster and for each host.
@@ -103,7 +103,7 @@ func (t tuneSource) loadFacts(ctx context.Context, env *env) ([]tuning.Facts, []
 type tuneShowCmd struct {
 	tuneSource
 
-	Format string `enum:"text,conf,sysctl,ansible" default:"text" help:"text, conf (for PostgreSQL), sysctl (for the kernel), or ansible (variables of its roles)."`
+	Format string `enum:"text,conf,sysctl,ansible" default:"text" placeholder:"FORMAT" help:"Output format: text, conf (PostgreSQL), sysctl (kernel) or ansible (variables for xpd's Ansible roles)."`
 }
 
 // Run prints the recommendations.

@@ -15,12 +15,12 @@ import (
 
 // tuneApplyCmd applies the recommended settings as a trial, which reverts unless it is confirmed.
 type tuneApplyCmd struct {
-	For     tuning.Workload `enum:"transactions,mixed,analysis" default:"transactions" help:"What the database is for: transactions, mixed or analysis."`
-	Names   []string        `arg:"" optional:"" name:"NAME[=VALUE]" help:"Only these settings, with another value than recommended if you give one."`
-	Watch   time.Duration   `default:"30s" help:"How long one standby is watched that has them first, and the cluster before --yes confirms them."`
-	Within  time.Duration   `name:"confirm-within" default:"5m" help:"They go back by themselves unless they are confirmed in this time."`
-	DryRun  bool            `help:"Show the steps, and do nothing."`
-	Confirm bool            `short:"y" name:"yes" help:"Do not ask; confirm them if all is well in the end."`
+	For     tuning.Workload `enum:"transactions,mixed,analysis" default:"transactions" aliases:"workload" placeholder:"WORKLOAD" help:"Workload to tune for: transactions, mixed or analysis."`
+	Names   []string        `arg:"" optional:"" name:"NAME[=VALUE]" help:"Apply only these settings. A VALUE overrides the recommendation."`
+	Watch   time.Duration   `default:"30s" placeholder:"DURATION" help:"Time to observe the first standby, and then the cluster before --yes confirms the settings."`
+	Within  time.Duration   `name:"confirm-within" default:"5m" placeholder:"DURATION" help:"Time after which unconfirmed settings are reverted."`
+	DryRun  bool            `help:"Show the steps without changing anything."`
+	Confirm bool            `short:"y" name:"yes" help:"Skip the prompt, and confirm the settings if the cluster stays healthy."`
 	reasonFlag
 }
 

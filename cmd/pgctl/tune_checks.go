@@ -19,9 +19,9 @@ import (
 const checksTimeout = 30 * time.Second
 
 type tuneChecksCmd struct {
-	Codes []string `arg:"" optional:"" name:"CHECK" help:"Make these checks, and show all that they find."`
-	Skip  []string `placeholder:"CHECK" help:"Leave these checks out."`
-	List  bool     `help:"Show which checks there are."`
+	Codes []string `arg:"" optional:"" name:"CHECK" help:"Run only these checks, and show all of their findings."`
+	Skip  []string `placeholder:"CHECK" help:"Checks to skip."`
+	List  bool     `help:"List the available checks."`
 }
 
 // checksReport is the output of pgctl tune checks. Verdict is ok, warning or critical.

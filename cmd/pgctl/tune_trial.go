@@ -13,11 +13,15 @@ import (
 
 type tuneConfirmCmd struct {
 	noConfirmFlag
+	dryRunFlag
 	reasonFlag
 }
 
 // Run makes the settings of the current trial permanent.
 func (c *tuneConfirmCmd) Run(ctx context.Context, env *env) error {
+	if c.DryRun {
+		return env.dryRun(ctx, "keep the settings of the current trial", requireTrialToConfirm)
+	}
 	ctx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
 	if err := env.writer.Trials().Confirm(ctx, c.Reason); err != nil {
@@ -27,7 +31,8 @@ func (c *tuneConfirmCmd) Run(ctx context.Context, env *env) error {
 }
 
 type tuneUndoCmd struct {
-	Yes bool `short:"y" help:"Do not ask."`
+	Yes bool `short:"y" help:"Skip the confirmation prompt."`
+	dryRunFlag
 	reasonFlag
 }
 
@@ -36,6 +41,9 @@ func (c *tuneUndoCmd) Run(ctx context.Context, env *env) error {
 	what, err := c.describeUndo(ctx, env)
 	if err != nil {
 		return err
+	}
+	if c.DryRun {
+		return env.dryRun(ctx, "revert "+what)
 	}
 	if !c.Yes {
 		if err := env.confirm(ctx, "Take this back?\n%s\nWhat needs a restart restarts PostgreSQL, one node after the other.", what); err != nil {

@@ -12,14 +12,14 @@ import (
 )
 
 type upgradeCmd struct {
-	To       int           `xor:"what" placeholder:"VERSION" help:"The major version of PostgreSQL to change to, such as 17."`
-	DryRun   bool          `help:"With --to: say what would happen and what is in the way, and change nothing."`
-	NoCheck  bool          `help:"With --to: do not begin with the dry run, which rehearses on a copy of the schema."`
-	Finish   bool          `xor:"what" help:"Delete the old version's data, and with them the way back."`
-	Undo     bool          `xor:"what" help:"Go back to the old version, with all that was written since."`
-	Cancel   bool          `xor:"what" help:"Give up an upgrade or an undoing that is under way."`
-	MaxPause time.Duration `default:"30s" help:"Give up once writes have waited for so long, if that can still be done."`
-	Yes      bool          `short:"y" help:"Do not ask."`
+	To       int           `xor:"what" placeholder:"VERSION" help:"PostgreSQL major version to upgrade to, such as 17."`
+	DryRun   bool          `help:"Show what would happen without changing anything. With --to, also run the preflight checks and list any blockers."`
+	NoCheck  bool          `help:"With --to: skip the preflight checks, which test the upgrade on a copy of the schema."`
+	Finish   bool          `xor:"what" help:"Delete the old version's data. A rollback is then impossible."`
+	Undo     bool          `xor:"what" help:"Roll back to the old version, keeping all writes since the upgrade."`
+	Cancel   bool          `xor:"what" help:"Cancel a running upgrade or rollback."`
+	MaxPause time.Duration `default:"30s" placeholder:"DURATION" help:"Abort if writes are paused for this long and an abort is still possible."`
+	Yes      bool          `short:"y" help:"Skip the confirmation prompt."`
 	reasonFlag
 }
 
@@ -29,10 +29,11 @@ const upgradeTimeout = 24 * time.Hour
 // Run starts the requested action and waits for it to finish. Without an action, Run prints the status of the last
 // upgrade.
 func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
-	if (c.DryRun || c.NoCheck) && c.To == 0 {
+	followUp := c.Finish || c.Undo || c.Cancel
+	if c.To == 0 && (c.NoCheck || (c.DryRun && !followUp)) {
 		return errors.New("name the version: --to 17")
 	}
-	if c.DryRun {
+	if c.DryRun && !followUp {
 		return upgradeDryRun(ctx, env, c.To)
 	}
 	asking, cancel := env.withTimeout(ctx, readTimeout)
@@ -41,8 +42,11 @@ func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return env.explainReadError(err)
 	}
-	if c.To == 0 && !c.Finish && !c.Undo && !c.Cancel {
+	if c.To == 0 && !followUp {
 		return env.print(now, upgradeText(now))
+	}
+	if c.DryRun {
+		return c.preview(ctx, env, now)
 	}
 	if err := c.confirm(ctx, env, now); err != nil {
 		return err

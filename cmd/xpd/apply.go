@@ -18,8 +18,8 @@ import (
 
 // validateCmd checks definition files without contacting a cluster.
 type validateCmd struct {
-	Files []string `arg:"" help:"Files, or folders with .yaml, .yml and .json files."`
-	JSON  bool     `help:"Print JSON for scripts."`
+	Files []string `arg:"" placeholder:"PATH" help:"Definition files, or directories with .yaml, .yml and .json files."`
+	JSON  bool     `help:"Print the result as JSON."`
 }
 
 // Run prints each problem with its line number, and exits with 1 if there is any.
@@ -45,14 +45,14 @@ func (c *validateCmd) Run(s streams) error {
 
 // applyCmd updates a cluster to match definition files.
 type applyCmd struct {
-	Files   []string      `short:"f" name:"file" required:"" sep:"none" help:"A file, or a folder with .yaml, .yml and .json files; may be given again."`
-	Yes     bool          `short:"y" help:"Do not ask."`
-	DryRun  bool          `help:"Show what would change, and exit with 2 if anything would; with 1 if it would be refused."`
-	JSON    bool          `help:"Print JSON for scripts; asks nothing."`
-	Timeout time.Duration `default:"5m" help:"Give up after this long."`
+	Files   []string      `short:"f" name:"file" required:"" sep:"none" placeholder:"PATH" help:"Definition file, or directory with .yaml, .yml and .json files. Repeatable."`
+	Yes     bool          `short:"y" help:"Skip the confirmation prompt."`
+	DryRun  bool          `help:"Show the changes without applying them. Exits with 2 if there are changes, and with 1 if the changes would be rejected."`
+	JSON    bool          `help:"Print the result as JSON, and never prompt."`
+	Timeout time.Duration `default:"5m" placeholder:"DURATION" help:"Maximum time to wait."`
 
-	AcceptBias bool   `help:"Make changes, too, after which units cannot be compared with those before. Every report will say so."`
-	Reason     string `help:"Why; it stands in the history of each that is changed."`
+	AcceptBias bool   `help:"Allow changes that make new units incomparable with earlier units. Every report then shows a warning."`
+	Reason     string `placeholder:"TEXT" help:"Reason for the change, recorded in the version history of each changed object."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }

@@ -11,9 +11,9 @@ import (
 
 type approveCmd struct {
 	Key      string `arg:"" help:"Key of the experiment."`
-	Number   int64  `arg:"" optional:"" name:"version" help:"The version that you have read; it must be the current one."`
-	Reason   string `xor:"how" help:"What you have checked, for the record."`
-	Withdraw bool   `xor:"how" help:"Take your agreement to the current version back."`
+	Number   int64  `arg:"" optional:"" name:"version" help:"Version that you reviewed, which must be the current version. Omit the version to show the approval status."`
+	Reason   string `xor:"how" placeholder:"TEXT" help:"Review comment, recorded with the approval."`
+	Withdraw bool   `xor:"how" help:"Withdraw your approval of the current version."`
 
 	serviceFlags
 }

@@ -14,13 +14,13 @@ import (
 
 // archiveCmd moves old events out of the database.
 type archiveCmd struct {
-	Folder  string        `arg:"" optional:"" help:"Folder for the files, one for each month."`
+	Folder  string        `arg:"" placeholder:"PATH" optional:"" help:"Directory for the archive files. xpd writes one file per month."`
 	Sink    string        `placeholder:"NAME" help:"Remove events only after xpd has verified that this sink stores them. Without a directory, xpd writes no files."`
-	Before  string        `required:"" placeholder:"MONTH" help:"Move out what happened before this month, such as 2026-06, in UTC."`
-	Yes     bool          `short:"y" help:"Do not ask before events are removed from the database."`
-	DryRun  bool          `help:"Show which months have events and which experiments need them, and do nothing."`
-	Timeout time.Duration `default:"2m" help:"Give up when a step cannot be done for this long."`
-	JSON    bool          `help:"Print JSON for scripts. Only with --yes events are removed."`
+	Before  string        `required:"" placeholder:"MONTH" help:"Archive the events from before this month (UTC), such as 2026-06."`
+	Yes     bool          `short:"y" help:"Remove the archived events from the database without a confirmation prompt."`
+	DryRun  bool          `help:"Show which months have events and which experiments need those events, without changing anything."`
+	Timeout time.Duration `default:"2m" placeholder:"DURATION" help:"Maximum time to retry a failing step."`
+	JSON    bool          `help:"Print the result as JSON. Events are then removed only with --yes."`
 
 	AllowUnverified bool `help:"Remove events although xpd cannot read them back from the sink: Kafka, a webhook, or S3 without read access. This can lose data."`
 

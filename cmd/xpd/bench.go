@@ -16,12 +16,12 @@ import (
 
 // benchCmd measures latency, throughput and the pauses that faults cause.
 type benchCmd struct {
-	Only []string `default:"idle,runs,tail,table,curves,statements,bytes,pauses,import" enum:"idle,runs,tail,table,curves,statements,bytes,growth,pauses,import" help:"What to measure, of ${enum}."`
+	Only []string `default:"idle,runs,tail,table,curves,statements,bytes,pauses,import" enum:"idle,runs,tail,table,curves,statements,bytes,growth,pauses,import" placeholder:"NAME" help:"Benchmarks to run: ${enum}."`
 
 	speedFlags
-	Rounds int           `default:"5" help:"How often each disturbance is repeated."`
-	Steady time.Duration `default:"30s" help:"How long latencies are measured before that."`
-	Lines  int           `default:"1000000" help:"Of the file that is imported in the end; 0 leaves that out."`
+	Rounds int           `default:"5" placeholder:"N" help:"Number of times to repeat each fault."`
+	Steady time.Duration `default:"30s" placeholder:"DURATION" help:"Time to measure latency before the first fault."`
+	Lines  int           `default:"1000000" placeholder:"N" help:"Number of lines in the import benchmark. 0 skips that benchmark."`
 	loadFlags
 }
 

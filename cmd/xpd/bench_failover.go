@@ -17,13 +17,13 @@ import (
 
 // benchFailoverCmd measures the write pause of failovers, with each node in its own network namespace.
 type benchFailoverCmd struct {
-	Rounds int           `default:"20" help:"How often each scenario is played."`
-	Only   string        `help:"Play the scenarios whose names contain this; several with commas between them."`
-	Soak   time.Duration `help:"Instead, load all processors for so long and see that nothing fails over."`
-	Rate   float64       `default:"200" help:"Requests for treatments per second; exposures and purchases come on top."`
-	Seed   uint64        `help:"Of the load, to repeat one. Default: a new one each time."`
+	Rounds int           `default:"20" placeholder:"N" help:"Number of times to run each scenario."`
+	Only   string        `placeholder:"TEXT" help:"Run only the scenarios whose names contain this text. Separate alternatives with commas."`
+	Soak   time.Duration `placeholder:"DURATION" help:"Instead of the scenarios, load all CPUs for this long and check that no failover happens."`
+	Rate   float64       `default:"200" placeholder:"N" help:"Assignment requests per second. Exposures and purchases are additional."`
+	Seed   uint64        `placeholder:"N" help:"Random seed for the load (default: a new seed)."`
 	JSON   bool          `name:"json" help:"Print the report as JSON."`
-	Keep   bool          `help:"Keep the cluster's folder, with its logs."`
+	Keep   bool          `help:"Keep the cluster's directory and logs afterward."`
 	pgFlags
 	secureFlag
 }

@@ -16,16 +16,16 @@ import (
 
 // speedFlags configure the latency and throughput benchmarks.
 type speedFlags struct {
-	Each        time.Duration `default:"20s" help:"How long one figure is measured."`
-	Runs        int           `default:"10" help:"How many runs in a row, each beside as many empty requests."`
-	New         float64       `default:"0.5" help:"Share of requests that ask for the treatments of a new unit."`
-	Exposures   float64       `help:"Share of requests that confirm an exposure."`
-	Events      float64       `help:"Share of requests that report a purchase. What the three leave asks for units that come back."`
-	Assignments int           `default:"20000000" help:"That growth compares with a twentieth of them; a million need 1 GB of disk."`
-	Peers       string        `type:"existingfile" help:"The program of simulation/peers, to measure the disk, a plain INSERT and flagd's evaluator as well."`
-	SVG         string        `name:"svg" type:"path" help:"Draw the curves, latency against throughput, into this file."`
-	Young       bool          `help:"Measure a cluster as it is in its first hour, while PostgreSQL still makes new files for its WAL."`
-	PGSetting   []string      `name:"pg-setting" sep:"none" placeholder:"NAME=VALUE" help:"Try a setting of PostgreSQL, but for pauses and import."`
+	Each        time.Duration `default:"20s" placeholder:"DURATION" help:"Duration of each measurement."`
+	Runs        int           `default:"10" placeholder:"N" help:"Number of consecutive runs. Each run is paired with a baseline of empty requests."`
+	New         float64       `default:"0.5" placeholder:"FRACTION" help:"Fraction of requests that assign a new unit."`
+	Exposures   float64       `placeholder:"FRACTION" help:"Fraction of requests that record an exposure."`
+	Events      float64       `placeholder:"FRACTION" help:"Fraction of requests that record a purchase. The remaining requests are for returning units."`
+	Assignments int           `default:"20000000" placeholder:"N" help:"Number of assignments in the growth benchmark, which compares this size with a twentieth of it. A million assignments need 1 GB of disk space."`
+	Peers       string        `type:"existingfile" placeholder:"FILE" help:"Binary built from simulation/peers. Adds measurements of the disk, a plain INSERT and flagd's evaluator."`
+	SVG         string        `name:"svg" type:"path" placeholder:"FILE" help:"Write a chart of latency against throughput to this file."`
+	Young       bool          `help:"Measure a cluster as in its first hour, while PostgreSQL still creates new WAL files."`
+	PGSetting   []string      `name:"pg-setting" sep:"none" placeholder:"NAME=VALUE" help:"PostgreSQL setting to test. Does not apply to the pauses and import benchmarks."`
 }
 
 func (f speedFlags) mix() speed.Mix {

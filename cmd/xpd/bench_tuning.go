@@ -12,11 +12,11 @@ import (
 
 // benchTuningCmd measures the effect of PostgreSQL settings.
 type benchTuningCmd struct {
-	Only   string        `help:"Run the experiments whose names contain this."`
-	Rounds int           `default:"6" help:"How often A, B, B, A are measured; an interval needs 5."`
-	Each   time.Duration `default:"45s" help:"How long each experiment is measured; some need twice as long."`
-	Seed   uint64        `help:"Of the intervals, to repeat them. Default: a new one each time."`
-	Dir    string        `type:"existingdir" help:"Folder for the servers' data, on the disk to measure. Default: that of temporary files."`
+	Only   string        `placeholder:"TEXT" help:"Run only the benchmarks whose names contain this text."`
+	Rounds int           `default:"6" placeholder:"N" help:"Number of A, B, B, A measurement rounds. A confidence interval needs at least 5."`
+	Each   time.Duration `default:"45s" placeholder:"DURATION" help:"Duration of each benchmark. Some benchmarks take twice as long."`
+	Seed   uint64        `placeholder:"N" help:"Random seed for the confidence intervals (default: a new seed)."`
+	Dir    string        `type:"existingdir" placeholder:"DIR" help:"Directory for the servers' data, on the disk to measure (default: the temporary directory)."`
 	JSON   bool          `name:"json" help:"Print the report as JSON."`
 	pgFlags
 }

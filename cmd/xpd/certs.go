@@ -15,16 +15,16 @@ import (
 
 // certsCmd manages the private CA and the node certificates of a cluster.
 type certsCmd struct {
-	Dir       string   `required:"" type:"path" help:"Folder of the CA and of what it issues; not on a host of the cluster."`
-	Cluster   string   `help:"The nodes, as xpd run takes them: NAME=HOST[:…],…. Nodes whose certificates are here already need not be named."`
-	San       []string `name:"san" help:"Another name or address that nodes are reached by: of all of them, or NAME=HOST of one; repeat for more."`
-	Name      string   `default:"xpd" help:"What a new CA is called."`
-	Days      int      `default:"365" help:"Life of a node's certificate."`
-	CADays    int      `name:"ca-days" default:"3650" help:"Life of a new CA."`
-	Renew     bool     `xor:"what" help:"Renew every node's certificate, also one that is good for long."`
-	RotateCA  bool     `name:"rotate-ca" xor:"what" help:"Begin to replace the CA: make another, and trust both."`
-	DropOldCA bool     `name:"drop-old-ca" xor:"what" help:"End that: trust the new CA only."`
-	JSON      bool     `help:"Print JSON for scripts."`
+	Dir       string   `required:"" type:"path" placeholder:"DIR" help:"Directory for the certificate authority (CA) and its certificates. Keep this directory off the cluster's hosts."`
+	Cluster   string   `placeholder:"MEMBERS" help:"Nodes in the format of xpd run: NAME=HOST[:…],…. You can omit nodes that already have a certificate in --dir."`
+	San       []string `name:"san" placeholder:"HOST" help:"Additional host name or address (subject alternative name) for all nodes, or NAME=HOST for one node. Repeatable."`
+	Name      string   `default:"xpd" placeholder:"NAME" help:"Name of a new CA."`
+	Days      int      `default:"365" placeholder:"N" help:"Validity of a node certificate, in days."`
+	CADays    int      `name:"ca-days" default:"3650" placeholder:"N" help:"Validity of a new CA, in days."`
+	Renew     bool     `xor:"what" help:"Renew all node certificates, even those that do not expire soon."`
+	RotateCA  bool     `name:"rotate-ca" xor:"what" help:"Start a CA rotation: create a new CA and trust both CAs."`
+	DropOldCA bool     `name:"drop-old-ca" xor:"what" help:"Finish a CA rotation: trust only the new CA."`
+	JSON      bool     `help:"Print the result as JSON."`
 }
 
 // localHosts are the loopback names that every node certificate includes.

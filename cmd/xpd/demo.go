@@ -16,17 +16,17 @@ import (
 
 // loadFlags configure the simulated load on a temporary cluster.
 type loadFlags struct {
-	Rate float64 `default:"300" help:"Requests for treatments per second; exposures and purchases come on top."`
-	Seed uint64  `help:"Of the load, to repeat one. Default: a new one each time."`
+	Rate float64 `default:"300" placeholder:"N" help:"Assignment requests per second. Exposures and purchases are additional."`
+	Seed uint64  `placeholder:"N" help:"Random seed for the load (default: a new seed)."`
 	JSON bool    `name:"json" help:"Print the report as JSON."`
-	Keep bool    `help:"Keep the cluster's folder, with its logs."`
+	Keep bool    `help:"Keep the cluster's directory and logs afterward."`
 	pgFlags
 	secureFlag
 }
 
 // demoCmd injects faults into a cluster under load and counts what was lost.
 type demoCmd struct {
-	Steady time.Duration `default:"15s" help:"How long the load runs before the first disturbance."`
+	Steady time.Duration `default:"15s" placeholder:"DURATION" help:"Time to run the load before the first fault."`
 	loadFlags
 }
 

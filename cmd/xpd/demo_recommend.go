@@ -13,10 +13,10 @@ import (
 
 // demoRecommendCmd trains recommendation models, compares them in an experiment and prints the report.
 type demoRecommendCmd struct {
-	Customers int    `default:"3000" help:"How many have bought before, and come again."`
-	Seed      uint64 `help:"Of their tastes and purchases. Default: a new one each time."`
-	JSON      bool   `name:"json" help:"Print what came of it as JSON."`
-	Keep      bool   `help:"Keep the cluster's folder, with its logs."`
+	Customers int    `default:"3000" placeholder:"N" help:"Number of simulated returning customers."`
+	Seed      uint64 `placeholder:"N" help:"Random seed for preferences and purchases (default: a new seed)."`
+	JSON      bool   `name:"json" help:"Print the result as JSON."`
+	Keep      bool   `help:"Keep the cluster's directory and logs afterward."`
 	pgFlags
 	secureFlag
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -16,34 +17,34 @@ import (
 
 // experimentCmd groups the everyday commands for experiments.
 type experimentCmd struct {
-	List listExperimentsCmd `cmd:"" help:"List all experiments."`
-	Show showExperimentCmd  `cmd:"" help:"Print one as a file that xpd apply takes."`
+	List listExperimentsCmd `cmd:"" help:"List experiments."`
+	Show showExperimentCmd  `cmd:"" help:"Show an experiment's definition in the format of xpd apply."`
 
-	Versions experimentVersionsCmd `cmd:"" help:"Say who changed what, when and why."`
+	Versions experimentVersionsCmd `cmd:"" help:"List an experiment's versions with their authors and reasons."`
 
-	Start     stepCmd `cmd:"" help:"Start a draft."`
-	Pause     stepCmd `cmd:"" help:"Enrol nobody new; units keep their treatments."`
-	Resume    stepCmd `cmd:"" help:"Enrol units again."`
-	Stop      stopCmd `cmd:"" help:"End it."`
-	Archive   stepCmd `cmd:"" help:"Put it away."`
-	SwitchOff stepCmd `cmd:"" help:"Give nobody a treatment, at once."`
-	SwitchOn  stepCmd `cmd:"" help:"Give units their treatments again."`
-	NewRun    stepCmd `cmd:"" help:"Draw all units anew; the run before stays as it is."`
+	Start     stepCmd `cmd:"" help:"Start a draft experiment."`
+	Pause     stepCmd `cmd:"" help:"Pause enrollment. Enrolled units keep their treatments."`
+	Resume    stepCmd `cmd:"" help:"Resume enrollment in a paused experiment."`
+	Stop      stopCmd `cmd:"" help:"Stop an experiment, and optionally ship a treatment."`
+	Archive   stepCmd `cmd:"" help:"Archive an experiment. Its results stay available."`
+	SwitchOff stepCmd `cmd:"" help:"Stop serving all treatments immediately (kill switch)."`
+	SwitchOn  stepCmd `cmd:"" help:"Serve treatments again after switch-off."`
+	NewRun    stepCmd `cmd:"" help:"Start a new run, which assigns all units again." detail:"The results of earlier runs stay available."`
 
-	Agree  approveCmd          `cmd:"" help:"Agree to a version as the second person; without one, say who has."`
-	Delete deleteExperimentCmd `cmd:"" help:"Delete one that never ran, with its versions."`
+	Agree  approveCmd          `cmd:"" name:"approve" aliases:"agree" help:"Approve a version of an experiment, or show its approvals."`
+	Delete deleteExperimentCmd `cmd:"" help:"Delete an experiment that never ran, with its versions."`
 }
 
 // serviceFlags are the common flags of commands that call the cluster's API.
 type serviceFlags struct {
-	Timeout time.Duration `default:"30s" help:"Give up after this long."`
-	JSON    bool          `help:"Print JSON for scripts."`
+	Timeout time.Duration `default:"30s" placeholder:"DURATION" help:"Maximum time to wait."`
+	JSON    bool          `help:"Print the result as JSON."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
 type listExperimentsCmd struct {
-	State string `help:"Only those that are draft, running, paused, stopped or archived."`
+	State string `placeholder:"STATE" help:"List only experiments in this state: draft, running, paused, stopped or archived."`
 
 	serviceFlags
 }
@@ -97,7 +98,7 @@ func (c *showExperimentCmd) Run(ctx context.Context, s streams) error {
 type stepCmd struct {
 	Key string `arg:"" help:"Key of the experiment."`
 
-	serviceFlags
+	stepFlags
 }
 
 // Run performs the step and prints the experiment's new state.
@@ -116,8 +117,8 @@ func (c *stepCmd) Run(ctx context.Context, s streams, called *kong.Context) erro
 	})
 }
 
-func (c *serviceFlags) runStep(ctx context.Context, s streams, step func(context.Context, *client.Client) (client.Experiment, error)) error {
-	e, err := callService(ctx, *c, s, step)
+func (c *stepFlags) runStep(ctx context.Context, s streams, step func(context.Context, *client.Client) (client.Experiment, error)) error {
+	e, err := callService(c.withNote(ctx), c.serviceFlags, s, step)
 	if err != nil {
 		return err
 	}
@@ -127,6 +128,9 @@ func (c *serviceFlags) runStep(ctx context.Context, s streams, step func(context
 	off := ""
 	if e.SwitchedOff {
 		off = ", and switched off"
+	}
+	if c.DryRun {
+		return output.DryRun(s.out, c.JSON, fmt.Sprintf("change the experiment so that %s is %s%s", e.Key, e.State, cmp.Or(off, describeOutcome(e))))
 	}
 	return output.Printf(s.out, c.JSON, e, "%s is %s%s\n", e.Key, e.State, cmp.Or(off, describeOutcome(e)))
 }
@@ -148,13 +152,13 @@ func describeOutcome(e client.Experiment) string {
 
 type stopCmd struct {
 	Key  string `arg:"" help:"Key of the experiment."`
-	Ship string `xor:"then" placeholder:"TREATMENT" help:"Ship this treatment: to everyone, unless --tested-audience is given."`
-	Keep bool   `xor:"then" help:"Units keep the treatments that they have."`
+	Ship string `xor:"then" placeholder:"TREATMENT" help:"Ship this treatment to all units, or only to the tested audience with --tested-audience."`
+	Keep bool   `xor:"then" help:"Let enrolled units keep their treatments."`
 
 	ServeNothing   bool `xor:"then" help:"Stop serving treatments that an earlier stop shipped or kept."`
 	TestedAudience bool `help:"With --ship: keep the experiment's domain, targeting rule and prerequisites."`
 
-	serviceFlags
+	stepFlags
 }
 
 // Run stops the experiment. Without an outcome, no unit gets a treatment.
@@ -171,16 +175,35 @@ func (c *stopCmd) Run(ctx context.Context, s streams) error {
 type deleteExperimentCmd struct {
 	Key string `arg:"" help:"Key of the experiment."`
 
+	Reason string `placeholder:"TEXT" help:"Reason for the deletion, recorded in the node's log."`
+
+	changeFlags
 	serviceFlags
 }
 
 // Run deletes the experiment.
 func (c *deleteExperimentCmd) Run(ctx context.Context, s streams) error {
-	out, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
+	out, err := callWithEdit(ctx, c.serviceFlags, s, c.addParameters, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
 		return map[string]string{"deleted": c.Key}, cl.DeleteExperiment(ctx, c.Key)
 	})
 	if err != nil {
 		return err
 	}
+	if c.DryRun {
+		return output.DryRun(s.out, c.JSON, "delete the experiment "+c.Key+" and its versions")
+	}
 	return output.Printf(s.out, c.JSON, out, "%s is deleted\n", c.Key)
+}
+
+// addParameters adds --dry-run and --reason to the query of a request.
+func (c *deleteExperimentCmd) addParameters(r *http.Request) error { //nolint:unparam // callWithEdit requires this signature.
+	query := r.URL.Query()
+	if c.DryRun {
+		query.Set("dry_run", "1")
+	}
+	if c.Reason != "" {
+		query.Set("reason", c.Reason)
+	}
+	r.URL.RawQuery = query.Encode()
+	return nil
 }

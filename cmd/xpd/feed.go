@@ -18,17 +18,17 @@ import (
 
 // feedCmd groups the commands that create, test and manage feeds, which are scheduled imports.
 type feedCmd struct {
-	List     listFeedsCmd    `cmd:"" default:"withargs" help:"Show last run, rows, rejects and next run of each."`
-	New      newFeedCmd      `cmd:"" help:"Write a commented file, with a sample and a test."`
-	Test     testFeedCmd     `cmd:"" help:"Run a file's test on a temporary database, without a cluster."`
-	Apply    applyFeedCmd    `cmd:"" aliases:"add" help:"Make or change the feed of a file; one with a schedule runs at once."`
-	Show     showFeedCmd     `cmd:"" help:"Show one with the files that it has met last."`
-	Run      runFeedCmd      `cmd:"" help:"Run one now, or a range of it again."`
-	Pause    pauseFeedCmd    `cmd:"" help:"Let one load nothing for now."`
-	Resume   resumeFeedCmd   `cmd:"" help:"Let one go on that is paused, stopped or failing."`
-	Rejects  feedRejectsCmd  `cmd:"" help:"Print the lines that were left out, as CSV."`
-	GiveBack retryRejectsCmd `cmd:"" help:"Load rejects, as they are mended in a file or as they are."`
-	Remove   removeFeedCmd   `cmd:"" help:"Forget one; its rows stay."`
+	List     listFeedsCmd    `cmd:"" default:"withargs" help:"List feeds with their last run, row counts and next run."`
+	New      newFeedCmd      `cmd:"" name:"init" aliases:"new" help:"Write a commented feed file with sample data and a test."`
+	Test     testFeedCmd     `cmd:"" help:"Test a feed file on a temporary database, without a cluster."`
+	Apply    applyFeedCmd    `cmd:"" aliases:"create,add" help:"Create or update a feed from a file." detail:"A feed with a schedule runs immediately."`
+	Show     showFeedCmd     `cmd:"" help:"Show a feed and its most recent source files."`
+	Run      runFeedCmd      `cmd:"" help:"Run a feed now, or reload a time range."`
+	Pause    pauseFeedCmd    `cmd:"" help:"Pause a feed."`
+	Resume   resumeFeedCmd   `cmd:"" help:"Resume a paused, stopped or failing feed."`
+	Rejects  feedRejectsCmd  `cmd:"" help:"Print a feed's rejected rows as CSV."`
+	GiveBack retryRejectsCmd `cmd:"" name:"retry" aliases:"give-back" help:"Retry a feed's rejected rows."`
+	Remove   removeFeedCmd   `cmd:"" name:"delete" aliases:"remove" help:"Delete a feed. The imported rows stay."`
 }
 
 // feedSession bundles the API client, flags and streams of a feed command.
@@ -140,7 +140,7 @@ func (f feedSession) get(ctx context.Context, name string) (client.Feed, error) 
 type showFeedCmd struct {
 	namedFeed
 
-	Text bool `help:"Print its file alone."`
+	Text bool `help:"Print only the feed's definition file."`
 }
 
 // Run prints the status of a feed, or its definition with --text.
@@ -227,8 +227,8 @@ type runFeedCmd struct {
 	namedFeed
 	waitFlags
 
-	From string `placeholder:"TIME" help:"Load again what was changed at the source since: 2026-12-01 (in UTC), '2026-12-01 14:05+01:00', or 36h ago as 36h."`
-	To   string `placeholder:"TIME" help:"And before this."`
+	From string `placeholder:"TIME" help:"Reload the rows that changed at the source since this time: a UTC date (2026-12-01), a timestamp ('2026-12-01 14:05+01:00') or an age (36h)."`
+	To   string `placeholder:"TIME" help:"Reload only the rows that changed before this time. Takes the same formats as --from."`
 }
 
 // Run requests a run of the feed.
@@ -258,7 +258,7 @@ type resumeFeedCmd struct {
 	namedFeed
 	waitFlags
 
-	Skip bool `help:"Pass over the file at which it has failed, until that changes."`
+	Skip bool `help:"Skip the source file that failed, until that file changes."`
 }
 
 // Run resumes the feed.
@@ -270,7 +270,10 @@ func (c *resumeFeedCmd) Run(ctx context.Context, s streams) error {
 	})
 }
 
-type removeFeedCmd struct{ namedFeed }
+type removeFeedCmd struct {
+	namedFeed
+	changeFlags
+}
 
 // Run removes the feed. It fetches the feed first to report a mistyped name, because the API's removal is idempotent
 // and accepts unknown names.
@@ -278,13 +281,16 @@ func (c *removeFeedCmd) Run(ctx context.Context, s streams) error {
 	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
 		e, err := callWithTimeout(ctx, f, func(ctx context.Context) (client.Feed, error) {
 			e, err := f.Get(ctx, c.Name)
-			if err != nil {
+			if err != nil || c.DryRun {
 				return e, err
 			}
 			return e, f.Remove(ctx, c.Name)
 		})
 		if err != nil {
 			return err
+		}
+		if c.DryRun {
+			return output.DryRun(s.out, c.JSON, fmt.Sprintf("delete the feed %s and its %s", e.Name, words.Counted(e.Rejects, "rejected row")))
 		}
 		return output.Printf(s.out, c.JSON, e, "%s is removed, with %s. What it has loaded stays in %s.\n", e.Name, words.Counted(e.Rejects, "reject"), e.To)
 	})

@@ -46,7 +46,7 @@ func readFeed(path string) (f feed.Feed, dir string, err error) {
 
 type newFeedCmd struct {
 	Name string `arg:"" help:"Name of the feed."`
-	To   string `default:"events" enum:"events,assignments,attributes,table" help:"Where its rows go: events, assignments, attributes or table."`
+	To   string `default:"events" enum:"events,assignments,attributes,table" placeholder:"KIND" help:"Destination of the rows: events, assignments, attributes or table."`
 }
 
 // Run writes NAME.feed.yaml and NAME.sample.csv.
@@ -72,10 +72,10 @@ func (c *newFeedCmd) Run(s streams) error {
 }
 
 type testFeedCmd struct {
-	Feed string   `arg:"" help:"The feed's file."`
-	File []string `sep:"none" type:"existingfile" help:"Load this in the place of its samples, and compare with nothing."`
-	Rows int      `default:"10" help:"How many rows and rejects to show."`
-	JSON bool     `help:"Print JSON for scripts."`
+	Feed string   `arg:"" placeholder:"PATH" help:"Path of the feed file."`
+	File []string `sep:"none" type:"existingfile" placeholder:"FILE" help:"Load this file instead of the samples, and skip the comparison with the expected rows. Repeatable."`
+	Rows int      `default:"10" placeholder:"N" help:"Number of loaded and rejected rows to show."`
+	JSON bool     `help:"Print the result as JSON."`
 }
 
 // Run runs the feed's test, and exits with 1 if the test fails.
@@ -126,7 +126,7 @@ func printTrial(out io.Writer, r trial.Result, test feed.Test) error {
 }
 
 type applyFeedCmd struct {
-	Feed string `arg:"" help:"The feed's file."`
+	Feed string `arg:"" placeholder:"PATH" help:"Path of the feed file."`
 
 	waitFlags
 	serviceFlags

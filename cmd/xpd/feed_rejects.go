@@ -42,8 +42,8 @@ type retryRejectsCmd struct {
 	namedFeed
 	waitFlags
 
-	File  string `arg:"" optional:"" type:"existingfile" help:"What xpd feed rejects has printed, mended. Without it: all as they are, for a feed that was mended."`
-	Force bool   `help:"Also if ids have lost their zeros or digits."`
+	File  string `arg:"" optional:"" type:"existingfile" help:"Corrected output of xpd feed rejects. Omit the file to retry all rows unchanged, after you have fixed the feed."`
+	Force bool   `help:"Load the rows even if IDs have lost leading zeros or digits."`
 }
 
 func (c *retryRejectsCmd) readCorrected() ([]client.FeedReject, error) {

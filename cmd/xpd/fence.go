@@ -12,8 +12,8 @@ import (
 
 // fenceCmd runs the fence helper, a process that xpd run starts.
 type fenceCmd struct {
-	PIDFile  string `name:"pid-file" required:"" help:"File that the helper holds."`
-	Watchdog string `help:"Watchdog device to keep from resetting the host."`
+	PIDFile  string `name:"pid-file" required:"" placeholder:"FILE" help:"PID file that the fencing helper holds."`
+	Watchdog string `placeholder:"DEVICE" help:"Watchdog device that the helper keeps from resetting the host."`
 }
 
 // Run runs the fence helper until ctx ends or both xpd and PostgreSQL have exited.

@@ -11,16 +11,16 @@ import (
 
 // holdoutCmd prints the combined effect of all experiments, measured against a domain's holdout.
 type holdoutCmd struct {
-	Domain string `arg:"" default:"everyone" help:"Key of the domain whose holdout is compared with its other units."`
+	Domain string `arg:"" default:"everyone" help:"Key of the domain whose holdout is compared with the domain's other units."`
 
-	From       string `placeholder:"DATE" help:"First day, such as 2026-01-31 (default: since the domain was last changed)."`
-	To         string `placeholder:"DATE" help:"The day after the last one (default: until now)."`
-	TZ         string `name:"tz" default:"UTC" placeholder:"ZONE" help:"Time zone of the days, such as Europe/Berlin."`
-	Experiment string `placeholder:"KEY" help:"Compare by the metrics of this experiment, which may be a draft (default: conversion and sales)."`
-	UnitType   string `placeholder:"TYPE" help:"Which units to compare (default: those of --experiment, or else user)."`
+	From       string `placeholder:"DATE" help:"First day, such as 2026-01-31 (default: the domain's last change)."`
+	To         string `placeholder:"DATE" help:"End date, exclusive (default: now)."`
+	TZ         string `name:"time-zone" default:"UTC" placeholder:"ZONE" aliases:"tz" help:"Time zone for day boundaries, such as Europe/Berlin."`
+	Experiment string `placeholder:"KEY" help:"Use the metrics of this experiment, which can be a draft (default: conversion and sales)."`
+	UnitType   string `placeholder:"TYPE" aliases:"type" help:"Unit type to compare (default: the unit type of --experiment, or user)."`
 
-	Timeout time.Duration `default:"1m" help:"Give up after this long."`
-	JSON    bool          `help:"Print JSON for scripts."`
+	Timeout time.Duration `default:"1m" placeholder:"DURATION" help:"Maximum time to wait."`
+	JSON    bool          `help:"Print the result as JSON."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }

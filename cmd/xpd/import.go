@@ -19,21 +19,21 @@ const exitRejected = 3
 
 // importCmd holds the commands that load files.
 type importCmd struct {
-	Assignments importAssignmentsCmd `cmd:"" help:"Load assignments that were made elsewhere."`
-	Events      importEventsCmd      `cmd:"" help:"Load events that were recorded elsewhere."`
-	Archived    importArchivedCmd    `cmd:"" help:"Bring events back that xpd archive has moved out."`
+	Assignments importAssignmentsCmd `cmd:"" help:"Import assignments from another system."`
+	Events      importEventsCmd      `cmd:"" help:"Import events from another system."`
+	Archived    importArchivedCmd    `cmd:"" help:"Restore events from the files of xpd archive."`
 }
 
 // importFlags are the flags that the imports of assignments and events share.
 type importFlags struct {
-	File      string        `arg:"" help:"File with a header: CSV or the like, JSON, Parquet or .xlsx, plain or in a .gz, .zip, .zst or .bz2; - for standard input."`
+	File      string        `arg:"" placeholder:"PATH" help:"File to import, or - for standard input: delimited text with a header (such as CSV), JSON, Parquet or .xlsx. The file can be compressed as .gz, .zip, .zst or .bz2."`
 	UnitType  string        `placeholder:"TYPE" help:"Type of the units in the file (default: user)."`
-	Rejects   string        `type:"path" help:"File for lines that are left out (default: FILE.rejects.csv)."`
-	BatchRows int           `default:"5000" help:"Rows sent and stored at once, at most 10000. The default leaves it to the service, which takes more where it can."`
-	Restart   bool          `help:"Begin anew instead of where an earlier try stopped."`
-	DryRun    bool          `help:"Show how the first lines are understood and what would be left out, and send nothing."`
-	Timeout   time.Duration `default:"2m" help:"Give up when a batch cannot be stored for this long."`
-	JSON      bool          `help:"Print JSON for scripts."`
+	Rejects   string        `type:"path" placeholder:"FILE" help:"File for rejected rows (default: the input's name plus .rejects.csv)."`
+	BatchRows int           `default:"5000" placeholder:"N" help:"Rows per batch, at most 10000. With the default, the server uses larger batches where possible."`
+	Restart   bool          `help:"Start from the beginning instead of resuming an interrupted import."`
+	DryRun    bool          `help:"Show how the first rows are parsed and which rows would be rejected, without importing anything."`
+	Timeout   time.Duration `default:"2m" placeholder:"DURATION" help:"Maximum time to retry a batch."`
+	JSON      bool          `help:"Print the result as JSON."`
 
 	parsingFlags      `group:"How cells are read, where the file leaves it open:"`
 	clientflags.Flags `envprefix:"XPD_"`
@@ -41,13 +41,13 @@ type importFlags struct {
 
 // parsingFlags set the file and cell formats, which the import otherwise detects or reports as ambiguous.
 type parsingFlags struct {
-	TimeZone     string `placeholder:"ZONE" help:"Time zone of times without an offset, such as UTC, Europe/Berlin or +01:00."`
-	DateOrder    string `placeholder:"ORDER" help:"Order of dates such as 03/04/2026: dmy, mdy or ymd."`
-	DecimalMark  string `placeholder:"MARK" help:"What 1,234 has before its fraction: point or comma."`
-	WholeAmounts string `placeholder:"UNIT" help:"What 20 is beside 19.99: minor units, such as cents, or major ones: minor or major."`
-	ExactIDs     bool   `name:"exact-ids" help:"Take ids as they are, with the blanks around them, and also 17.0 or 1.2E+11."`
-	Separator    string `placeholder:"CHARACTER" help:"Between fields: comma, semicolon, tab or one character."`
-	Encoding     string `placeholder:"NAME" help:"Of the text, such as windows-1252."`
+	TimeZone     string `placeholder:"ZONE" aliases:"tz" help:"Time zone of timestamps without an offset, such as UTC, Europe/Berlin or +01:00."`
+	DateOrder    string `placeholder:"ORDER" help:"Field order in dates such as 03/04/2026: dmy, mdy or ymd."`
+	DecimalMark  string `placeholder:"MARK" help:"Decimal separator in numbers such as 1,234: point or comma."`
+	WholeAmounts string `placeholder:"UNIT" help:"Unit of whole amounts, such as 20, in a file that also has amounts such as 19.99: minor (cents) or major."`
+	ExactIDs     bool   `name:"exact-ids" help:"Import IDs verbatim: keep surrounding spaces, and accept IDs such as 17.0 or 1.2E+11."`
+	Separator    string `placeholder:"CHARACTER" help:"Field separator: comma, semicolon, tab or a single character."`
+	Encoding     string `placeholder:"NAME" help:"Character encoding of the file, such as windows-1252."`
 	Sheet        string `placeholder:"NAME" help:"Sheet of a workbook to read (default: the first visible sheet that has the columns)."`
 }
 
@@ -64,12 +64,12 @@ func (f parsingFlags) format() csvimport.Format {
 type importAssignmentsCmd struct {
 	importFlags
 
-	Experiment       string    `required:"" help:"Key of the experiment, which must have been started."`
-	UnitColumn       string    `required:"" placeholder:"COLUMN" help:"Column with the unit's id."`
+	Experiment       string    `required:"" placeholder:"KEY" help:"Key of the experiment, which must have been started."`
+	UnitColumn       string    `required:"" placeholder:"COLUMN" help:"Column with the unit ID."`
 	TreatmentColumn  string    `required:"" placeholder:"COLUMN" help:"Column with the treatment's key."`
 	AssignedAtColumn string    `xor:"at" placeholder:"COLUMN" help:"Column with the time of assignment, such as 2026-01-31T15:04:05Z."`
-	AssignedAt       time.Time `xor:"at" placeholder:"TIME" help:"Time of assignment of all units (default: when the run started)."`
-	NoExposure       bool      `help:"The units did not see their treatment yet. Reports leave such units out."`
+	AssignedAt       time.Time `xor:"at" placeholder:"TIME" help:"Assignment time for all units (default: the start of the run)."`
+	NoExposure       bool      `help:"Do not record exposures. Reports exclude units until they are exposed."`
 }
 
 // Run imports the assignments in the file.
@@ -91,22 +91,22 @@ func (c *importAssignmentsCmd) Run(ctx context.Context, s streams) error {
 type importEventsCmd struct {
 	importFlags
 
-	UnitColumn       string    `required:"" placeholder:"COLUMN" help:"Column with the unit's id."`
-	Event            []string  `placeholder:"TYPE=COLUMN[:bool]" help:"A type of event and the column that holds it: TRUE is an event, FALSE and an empty cell are none, a number is an event with that value. With :bool, 1 and 0 mean TRUE and FALSE; with :number, 0 is an event even in a column that has nothing else but 1. Repeat for more."`
-	TypeColumn       string    `xor:"type" placeholder:"COLUMN" help:"Of a log with an event in every line: column with its type."`
-	Type             string    `xor:"type" help:"The same, if all lines have one type."`
-	PurchaseType     string    `default:"purchase" help:"What the log calls a purchase, such as order_completed."`
-	ValueColumn      string    `placeholder:"COLUMN" help:"Column with the value of the log's other events."`
-	ItemColumn       string    `placeholder:"COLUMN" help:"Column with the item that was viewed or bought, for recommendations. Lines with different ones are different events."`
-	Property         []string  `placeholder:"COLUMN" help:"Column to keep as a property of the events, such as device. Repeat for more."`
-	EventIDColumn    string    `name:"event-id-column" placeholder:"COLUMN" help:"Column with an id of the line that never changes. Without it, lines that say the same are one event."`
+	UnitColumn       string    `required:"" placeholder:"COLUMN" help:"Column with the unit ID."`
+	Event            []string  `placeholder:"TYPE=COLUMN[:bool]" help:"Event type and the column that holds it. TRUE creates an event, a number creates an event with that value, and FALSE or an empty cell creates no event. With :bool, 1 and 0 mean TRUE and FALSE. With :number, 0 creates an event even if the column has only 0 and 1. Repeatable."`
+	TypeColumn       string    `xor:"type" placeholder:"COLUMN" help:"Column with the event type, for a file with one event per row."`
+	Type             string    `xor:"type" aliases:"event-type" placeholder:"TYPE" help:"Event type of all rows, for a file with one event per row."`
+	PurchaseType     string    `default:"purchase" placeholder:"TYPE" help:"Event type that marks a purchase in the file, such as order_completed."`
+	ValueColumn      string    `placeholder:"COLUMN" help:"Column with the value of events other than purchases."`
+	ItemColumn       string    `placeholder:"COLUMN" help:"Column with the viewed or purchased item, for recommendations. Rows with different items are different events."`
+	Property         []string  `placeholder:"COLUMN" help:"Column to store as an event property, such as device. Repeatable."`
+	EventIDColumn    string    `name:"event-id-column" placeholder:"COLUMN" help:"Column with a stable ID for each row. Without this flag, identical rows count as one event."`
 	OccurredAtColumn string    `xor:"at" placeholder:"COLUMN" help:"Column with the time of the event, such as 2026-01-31T15:04:05Z."`
-	OccurredAt       time.Time `xor:"at" placeholder:"TIME" help:"Time of all events (default: when they are stored)."`
+	OccurredAt       time.Time `xor:"at" placeholder:"TIME" help:"Time of all events (default: the time of the import)."`
 	ItemsTotalColumn string    `placeholder:"COLUMN" help:"Column with the total of a purchase: in whole minor units, such as 1999, or with a fraction, such as 19.99."`
-	DiscountsColumn  string    `placeholder:"COLUMN" help:"Column with the discounts of a purchase, written like the total."`
+	DiscountsColumn  string    `placeholder:"COLUMN" help:"Column with the discounts of a purchase, in the same format as the total."`
 	CurrencyColumn   string    `xor:"currency" placeholder:"COLUMN" help:"Column with the currency of a purchase."`
-	Currency         string    `xor:"currency" help:"Currency of all purchases, such as EUR."`
-	OrderColumn      string    `placeholder:"COLUMN" help:"Column with the id of the order that a purchase belongs to. The latest purchase of an order says what it is worth."`
+	Currency         string    `xor:"currency" placeholder:"CODE" help:"Currency of all purchases, such as EUR."`
+	OrderColumn      string    `placeholder:"COLUMN" help:"Column with the order ID of a purchase. The latest purchase of an order determines the order's value."`
 }
 
 // Run imports the events in the file.

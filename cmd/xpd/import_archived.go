@@ -16,9 +16,9 @@ import (
 
 // importArchivedCmd restores the events that archiveCmd has moved to files.
 type importArchivedCmd struct {
-	Files   []string      `arg:"" help:"Files that xpd archive has written."`
-	Timeout time.Duration `default:"2m" help:"Give up when a batch cannot be stored for this long."`
-	JSON    bool          `help:"Print JSON for scripts."`
+	Files   []string      `arg:"" placeholder:"PATH" help:"Files written by xpd archive."`
+	Timeout time.Duration `default:"2m" placeholder:"DURATION" help:"Maximum time to retry a batch."`
+	JSON    bool          `help:"Print the result as JSON."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }

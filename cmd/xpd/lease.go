@@ -14,8 +14,8 @@ import (
 
 // leaseCmd manages the SDK leases of processes that use local evaluation.
 type leaseCmd struct {
-	List leaseListCmd `cmd:"" default:"withargs" help:"List the processes that have a lease."`
-	End  leaseEndCmd  `cmd:"" help:"End the lease of a process that is dead, so that no edit waits for it."`
+	List leaseListCmd `cmd:"" default:"withargs" help:"List the SDK processes that hold a lease."`
+	End  leaseEndCmd  `cmd:"" name:"delete" aliases:"end" help:"Delete a dead process's lease, so that edits stop waiting." detail:"Warning: make sure that the process has stopped. A process that is only unreachable keeps serving treatments that can conflict with other assignments."`
 }
 
 type leaseListCmd struct{ serviceFlags }
@@ -41,8 +41,9 @@ func (c *leaseListCmd) Run(ctx context.Context, s streams) error {
 }
 
 type leaseEndCmd struct {
-	ID string `arg:"" help:"Of the lease, or the name of its process, as xpd lease shows them. A process that is only cut off would go on to give treatments that others contradict."`
+	ID string `arg:"" help:"Lease ID or process name, as shown by xpd lease list."`
 
+	changeFlags
 	serviceFlags
 }
 
@@ -59,7 +60,11 @@ func (c *leaseEndCmd) Run(ctx context.Context, s streams) error {
 		if found = len(meant); found != 1 {
 			return nil, nil
 		}
-		return map[string]string{"ended": meant[0].ID}, leases.End(ctx, meant[0].ID)
+		ended := map[string]string{"ended": meant[0].ID}
+		if c.DryRun {
+			return ended, nil
+		}
+		return ended, leases.End(ctx, meant[0].ID)
 	})
 	switch {
 	case err != nil:
@@ -68,6 +73,9 @@ func (c *leaseEndCmd) Run(ctx context.Context, s streams) error {
 		return fmt.Errorf("no lease has the id or the name %q: it may have ended by itself, and xpd lease lists the others", c.ID)
 	case found > 1:
 		return fmt.Errorf("%d processes are called %q: give the id that xpd lease shows", found, c.ID)
+	}
+	if c.DryRun {
+		return output.DryRun(s.out, c.JSON, "delete the lease "+out["ended"])
 	}
 	return output.Printf(s.out, c.JSON, out, "the lease %s has ended\n", out["ended"])
 }

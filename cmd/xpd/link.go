@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
@@ -14,16 +15,16 @@ import (
 
 // linkCmd manages share links, which show results to users who have no token.
 type linkCmd struct {
-	New  linkNewCmd  `cmd:"" help:"Make a link to one result, and print it: this is the only time that it is shown."`
-	List linkListCmd `cmd:"" help:"List the links to an experiment that have not ended."`
-	End  linkEndCmd  `cmd:"" help:"End one before its time."`
+	New  linkNewCmd  `cmd:"" name:"create" aliases:"new" help:"Create a share link to an experiment's results." detail:"The link is shown only once."`
+	List linkListCmd `cmd:"" help:"List an experiment's active share links."`
+	End  linkEndCmd  `cmd:"" name:"delete" aliases:"end" help:"Delete a share link before it expires."`
 }
 
 type linkNewCmd struct {
 	Key     string   `arg:"" help:"Key of the experiment."`
-	Of      int      `name:"run" placeholder:"N" help:"The run whose result it shows; default: the latest."`
-	For     string   `help:"Whom it is for, as a reminder."`
-	Expires lifetime `default:"7d" help:"When it ends: in so many days or hours (12h), or at a time; within 90 days."`
+	Of      int      `name:"run" placeholder:"N" help:"Number of the run to share (default: the latest run)."`
+	For     string   `placeholder:"NAME" help:"Recipient of the link, as a note for xpd link list."`
+	Expires lifetime `default:"7d" placeholder:"WHEN" help:"Expiry as a duration (30d, 12h) or a timestamp, at most 90 days from now."`
 
 	serviceFlags
 }
@@ -79,13 +80,17 @@ func (c *linkListCmd) Run(ctx context.Context, s streams) error {
 
 type linkEndCmd struct {
 	Key string `arg:"" help:"Key of the experiment."`
-	ID  string `arg:"" help:"Of the link, as xpd link list shows it."`
+	ID  string `arg:"" help:"ID of the link, as shown by xpd link list."`
 
+	changeFlags
 	serviceFlags
 }
 
 // Run revokes the link.
 func (c *linkEndCmd) Run(ctx context.Context, s streams) error {
+	if c.DryRun {
+		return c.preview(ctx, s)
+	}
 	out, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
 		return map[string]string{"ended": c.ID}, cl.Links().End(ctx, c.Key, c.ID)
 	})
@@ -93,4 +98,18 @@ func (c *linkEndCmd) Run(ctx context.Context, s streams) error {
 		return err
 	}
 	return output.Printf(s.out, c.JSON, out, "the link %s has ended\n", c.ID)
+}
+
+// preview checks that the link exists, and prints what Run would do.
+func (c *linkEndCmd) preview(ctx context.Context, s streams) error {
+	all, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]experiment.Link, error) {
+		return cl.Links().Of(ctx, c.Key)
+	})
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(all, func(l experiment.Link) bool { return l.ID == c.ID }) {
+		return fmt.Errorf("%s has no active link %q: xpd link list %[1]s shows the IDs", c.Key, c.ID)
+	}
+	return output.DryRun(s.out, c.JSON, "delete the link "+c.ID)
 }

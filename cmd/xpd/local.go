@@ -31,20 +31,20 @@ const (
 
 // pgFlags select the PostgreSQL binaries and OS user.
 type pgFlags struct {
-	PGBin     string `name:"pg-bin" env:"XPD_PG_BIN" help:"Folder of PostgreSQL's programs (default: those of the data's version, else the newest)."`
-	PGUntried bool   `name:"pg-untried" env:"XPD_PG_UNTRIED" help:"Also run a version of PostgreSQL that xpd was never tried with."`
-	PGUser    string `name:"pg-user" default:"postgres" env:"XPD_PG_USER" help:"Run PostgreSQL as this user when started by root."`
+	PGBin     string `name:"pg-bin" env:"XPD_PG_BIN" placeholder:"DIR" help:"Directory of the PostgreSQL binaries (default: the version of the existing data, or else the newest version)."`
+	PGUntried bool   `name:"pg-untried" env:"XPD_PG_UNTRIED" help:"Allow a PostgreSQL version that xpd has not been tested with."`
+	PGUser    string `name:"pg-user" default:"postgres" env:"XPD_PG_USER" placeholder:"USER" help:"Run PostgreSQL as this user when xpd runs as root."`
 }
 
 // secureFlag enables TLS and tokens for a local cluster.
 type secureFlag struct {
-	Secure bool `help:"Speak TLS and ask for tokens, as on a network; both are made in the cluster's folder."`
+	Secure bool `help:"Enable TLS and token authentication. xpd creates the certificates and tokens in the cluster's directory."`
 }
 
 // localCmd runs a cluster on this machine for trying out xpd, until Ctrl-C.
 type localCmd struct {
-	Dir      string `default:".local" type:"path" env:"XPD_LOCAL_DIR" help:"Folder of the cluster. A used one resumes."`
-	BasePort int    `default:"8301" env:"XPD_LOCAL_BASE_PORT" help:"HTTP port of the first node; the others count up. Raft is 100 above, PostgreSQL 2800 below."`
+	Dir      string `default:".local" type:"path" env:"XPD_LOCAL_DIR" placeholder:"DIR" help:"Directory of the cluster. An existing cluster in this directory is resumed."`
+	BasePort int    `default:"8301" env:"XPD_LOCAL_BASE_PORT" placeholder:"PORT" help:"HTTP port of the first node. The other nodes use the next ports. Raft ports are 100 higher, and PostgreSQL ports are 2800 lower."`
 	pgFlags
 	secureFlag
 }

@@ -5,60 +5,73 @@ package main
 
 import (
 	"context"
+	_ "embed" // for examples.txt
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 
 	"github.com/alecthomas/kong"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/clihelp"
+	"github.com/xpd-platform/xpd/cmd/internal/completion"
 	"github.com/xpd-platform/xpd/cmd/internal/version"
 )
 
 // cli is the whole command line. Each command is a struct in a file of its own,
 // with a Run method; kong passes Run the values bound in run.
 type cli struct {
-	Version version.Flag `short:"V" help:"Print version, commit and Go version."`
+	Version version.Flag `short:"V" help:"Print the version, commit and Go version."`
 
-	Run           runCmd           `cmd:"" help:"Run the daemon of one node."`
-	Fence         fenceCmd         `cmd:"" hidden:"" help:"Close PostgreSQL when xpd cannot: started by xpd run."`
-	Local         localCmd         `cmd:"" help:"Run a three-node cluster on this machine."`
-	Demo          demoCmd          `cmd:"" help:"Break a loaded cluster on this machine and count what was lost."`
-	DemoRecommend demoRecommendCmd `cmd:"" help:"Train models on a cluster on this machine, try them in an experiment, and print its report."`
-	Simulate      simulateCmd      `cmd:"" help:"Have simulated people use experiments while these are edited and nodes fail, and judge every answer."`
-	SimulateShop  simulateShopCmd  `cmd:"" hidden:"" help:"Be a shop that decides in its own process: started by xpd simulate."`
-	Bench         benchCmd         `cmd:"" help:"Measure pauses and latencies on this machine."`
-	BenchFailover benchFailoverCmd `cmd:"" help:"Measure how long writes pause when the primary goes, on hosts of their own (root)."`
-	BenchTuning   benchTuningCmd   `cmd:"" help:"Measure whether settings of PostgreSQL help, side by side on servers of its own."`
-	Recover       recoverCmd       `cmd:"" help:"Let the survivors go on when most nodes are lost for good, or have new addresses."`
-	Restore       restoreCmd       `cmd:"" help:"Give a new cluster the data of a backup, when all hosts are lost."`
-	Certs         certsCmd         `cmd:"" help:"Make and renew the certificates of a cluster."`
-	Token         tokenCmd         `cmd:"" help:"Make, list and revoke tokens of services and people."`
-	Person        personCmd        `cmd:"" help:"Say what people may do who sign in by a proxy."`
-	Link          linkCmd          `cmd:"" help:"Show a result to somebody without a token, for a while."`
-	Import        importCmd        `cmd:"" help:"Load assignments or events from a file."`
-	Feed          feedCmd          `cmd:"" help:"Load other systems' data on a schedule, as a file says."`
-	Model         modelCmd         `cmd:"" help:"Make, train and take back the models that recommend items."`
-	Recommend     recommendCmd     `cmd:"" help:"Print what a model would recommend to a unit, and why."`
-	Archive       archiveCmd       `cmd:"" help:"Move old events out of the database into files, month by month."`
-	Sink          sinkCmd          `cmd:"" help:"Send all that happens to Parquet files, Kafka, ClickHouse or a webhook."`
-	Report        reportCmd        `cmd:"" help:"Print which treatment of an experiment won."`
-	Series        seriesCmd        `cmd:"" help:"Print sessions, orders and sales by day, week or month."`
-	Outliers      outliersCmd      `cmd:"" help:"List events with absurd amounts or values, and take them back."`
-	Holdout       holdoutCmd       `cmd:"" help:"Print what all experiments have brought together."`
-	Power         powerCmd         `cmd:"" help:"Say how long an experiment must run, or which effect it can show."`
-	Experiment    experimentCmd    `cmd:"" help:"Show experiments, and start, pause, stop and switch them off."`
-	Domain        targetCmd        `cmd:"" help:"Show shares of the traffic, and who changed them."`
-	Layer         targetCmd        `cmd:"" help:"Show layers, and who made them."`
-	Segment       targetCmd        `cmd:"" help:"Show saved groups of units, and who changed them."`
-	Lease         leaseCmd         `cmd:"" help:"Show the shops that decide in their own process, and whom an edit waits for."`
-	Apply         applyCmd         `cmd:"" help:"Make experiments what files say; shows the difference first."`
-	Validate      validateCmd      `cmd:"" help:"Look for mistakes in such files, without a cluster."`
-	Build         version.Command  `cmd:"" name:"version" help:"Print version, commit and Go version."`
+	Experiment experimentCmd `cmd:"" group:"Experiments" help:"List, start, stop and manage experiments."`
+	Apply      applyCmd      `cmd:"" group:"Experiments" help:"Create or update experiments from definition files." detail:"xpd shows the changes and asks for confirmation before it applies them."`
+	Validate   validateCmd   `cmd:"" group:"Experiments" help:"Check definition files for errors, without a cluster."`
+	Layer      targetCmd     `cmd:"" set:"kind=layer" group:"Experiments" help:"Show layers and their version history."`
+	Domain     targetCmd     `cmd:"" set:"kind=domain" group:"Experiments" help:"Show traffic domains and their version history."`
+	Segment    targetCmd     `cmd:"" set:"kind=segment" group:"Experiments" help:"Show audience segments and their version history."`
+	Lease      leaseCmd      `cmd:"" group:"Experiments" help:"Manage the leases of SDKs that use local evaluation."`
+
+	Report   reportCmd   `cmd:"" group:"Results" help:"Show an experiment's results."`
+	Series   seriesCmd   `cmd:"" group:"Results" help:"Show sessions, orders and sales over time."`
+	Power    powerCmd    `cmd:"" group:"Results" help:"Calculate an experiment's duration or detectable effect."`
+	Holdout  holdoutCmd  `cmd:"" group:"Results" help:"Show the combined effect of all experiments."`
+	Outliers outliersCmd `cmd:"" group:"Results" help:"List or void events with extreme amounts or values."`
+	Link     linkCmd     `cmd:"" group:"Results" help:"Share results with people who have no token."`
+
+	Import  importCmd  `cmd:"" group:"Data import and export" help:"Import assignments or events from a file."`
+	Feed    feedCmd    `cmd:"" group:"Data import and export" help:"Manage scheduled imports from other systems."`
+	Sink    sinkCmd    `cmd:"" group:"Data import and export" help:"Export data to Parquet, Kafka, ClickHouse or a webhook."`
+	Archive archiveCmd `cmd:"" group:"Data import and export" help:"Move old events from the database to monthly files."`
+
+	Model     modelCmd     `cmd:"" group:"Recommendations" help:"Manage recommendation models and exclusion rules."`
+	Recommend recommendCmd `cmd:"" group:"Recommendations" help:"Show and explain a model's recommendations for a unit."`
+
+	Token  tokenCmd  `cmd:"" group:"Access control" help:"Create, list and revoke API tokens."`
+	Person personCmd `cmd:"" group:"Access control" help:"Manage the roles of console users." detail:"Console users sign in through the proxy that xpd run --sign-in-proxy names."`
+	Certs  certsCmd  `cmd:"" group:"Access control" help:"Create and renew a cluster's TLS certificates."`
+
+	Run     runCmd     `cmd:"" group:"Nodes and disaster recovery" help:"Run a cluster node."`
+	Local   localCmd   `cmd:"" group:"Nodes and disaster recovery" help:"Run a three-node cluster on this machine."`
+	Recover recoverCmd `cmd:"" group:"Nodes and disaster recovery" help:"Recover a cluster that lost its quorum or its addresses." detail:"Run this command on every surviving node after most nodes are permanently lost, or after the nodes' addresses have changed."`
+	Restore restoreCmd `cmd:"" group:"Nodes and disaster recovery" help:"Restore a backup into a new cluster." detail:"Use this command when all hosts are lost. To restore a running cluster, use pgctl restore."`
+	Fence   fenceCmd   `cmd:"" hidden:"" group:"Nodes and disaster recovery" help:"Fence PostgreSQL when xpd cannot. Started by xpd run."`
+
+	Completion completion.Command `cmd:"" group:"Shell and version" help:"Print a completion script for bash, zsh or fish."`
+	Build      version.Command    `cmd:"" name:"version" group:"Shell and version" help:"Print the version, commit and Go version."`
+	Complete   completeCmd        `cmd:"" name:"__complete" hidden:"" group:"Shell and version" help:"Print completions. Called by the completion scripts."`
+
+	Demo          demoCmd          `cmd:"" group:"Demos and benchmarks" help:"Inject faults into a local cluster and count lost writes."`
+	DemoRecommend demoRecommendCmd `cmd:"" group:"Demos and benchmarks" help:"Compare recommendation models in a local experiment."`
+	Simulate      simulateCmd      `cmd:"" group:"Demos and benchmarks" help:"Simulate users, edits and faults, and verify all responses."`
+	SimulateShop  simulateShopCmd  `cmd:"" hidden:"" group:"Demos and benchmarks" help:"Simulate an application that uses local evaluation. Started by xpd simulate."`
+	Bench         benchCmd         `cmd:"" group:"Demos and benchmarks" help:"Measure latency and write pauses on this machine."`
+	BenchFailover benchFailoverCmd `cmd:"" group:"Demos and benchmarks" help:"Measure write pauses during failovers (requires root)."`
+	BenchTuning   benchTuningCmd   `cmd:"" group:"Demos and benchmarks" help:"Measure the effect of PostgreSQL settings." detail:"The benchmark starts its own PostgreSQL servers and compares them side by side."`
 }
 
 // streams are a command's standard input, output and error.
@@ -86,11 +99,20 @@ func main() {
 	os.Exit(1)
 }
 
+//go:embed examples.txt
+var examples string
+
+// newParser returns the parser that fills c.
+func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
+	return kong.New(c, slices.Concat(clihelp.Options(examples), []kong.Option{
+		kong.Name("xpd"), kong.UsageOnError(), kong.Vars(clientflags.Vars(tokenEnv)),
+		kong.Description("xpd is a self-hosted A/B testing service with its own highly available PostgreSQL cluster. To manage the cluster, use pgctl."),
+	}, options)...)
+}
+
 func run(ctx context.Context, args []string, s streams) error {
 	var c cli
-	parser, err := kong.New(&c, kong.Name("xpd"), kong.Writers(s.out, s.err),
-		kong.Description("Experiments on a PostgreSQL cluster that keeps itself alive."), kong.UsageOnError(),
-		kong.Vars(clientflags.Vars(tokenEnv)))
+	parser, err := newParser(&c, kong.Writers(s.out, s.err))
 	if err != nil {
 		return err
 	}

@@ -18,15 +18,15 @@ import (
 
 // modelCmd manages recommendation models and their exclusion rules.
 type modelCmd struct {
-	List    listModelsCmd  `cmd:"" default:"withargs" help:"Show how each stands, and how it does beside most popular."`
-	Set     setModelCmd    `cmd:"" aliases:"add" help:"Make or change models, and train them."`
-	Show    showModelCmd   `cmd:"" help:"Show one with its settings and both versions."`
-	Train   trainModelCmd  `cmd:"" help:"Train one now."`
-	Back    revertModelCmd `cmd:"" help:"Let the version before answer, and train nothing until somebody asks."`
-	Remove  removeModelCmd `cmd:"" help:"Forget one."`
-	Rules   listRulesCmd   `cmd:"" help:"Show what is not recommended."`
-	Exclude excludeCmd     `cmd:"" help:"Make or replace a rule that keeps items from being recommended."`
-	Include includeCmd     `cmd:"" help:"Remove such a rule."`
+	List    listModelsCmd  `cmd:"" default:"withargs" help:"List models with their state and quality." detail:"Quality is measured against recommending the most popular items."`
+	Set     setModelCmd    `cmd:"" aliases:"create,add" help:"Create or update models, and train them." detail:"Settings that you omit keep their current values."`
+	Show    showModelCmd   `cmd:"" help:"Show a model's settings and its two stored versions."`
+	Train   trainModelCmd  `cmd:"" help:"Train a model now."`
+	Back    revertModelCmd `cmd:"" name:"revert" aliases:"back" help:"Revert a model to its previous version." detail:"Scheduled training stays suspended until you run xpd model train."`
+	Remove  removeModelCmd `cmd:"" name:"delete" aliases:"remove" help:"Delete a model."`
+	Rules   listRulesCmd   `cmd:"" name:"list-rules" aliases:"rules" help:"List the rules that exclude items from recommendations."`
+	Exclude excludeCmd     `cmd:"" aliases:"create-rule" help:"Create or replace a rule that excludes items."`
+	Include includeCmd     `cmd:"" name:"delete-rule" aliases:"include" help:"Delete an exclusion rule."`
 }
 
 // modelSession bundles the API client, flags and streams of a model command.
@@ -168,17 +168,17 @@ func (m modelSession) awaitTraining(ctx context.Context, one client.Model) (clie
 }
 
 type setModelCmd struct {
-	Names []string `arg:"" name:"name" help:"Names of the models. What is not given stays as it is."`
+	Names []string `arg:"" name:"name" help:"Names of the models."`
 
-	Kind           string             `help:"als, bought_together or most_popular (default: the name)."`
-	Days           *int               `help:"Learn from the events of so many days (default: 90)."`
-	Every          string             `placeholder:"6h" help:"Train so often, or never."`
-	Weights        map[string]float64 `mapsep:"," placeholder:"viewed=1,basket=2,bought=4" help:"How much each type of event tells of a unit's taste."`
-	From           []string           `placeholder:"TYPE" help:"Learn from these of them (default: all for als, else bought)."`
-	AgainDays      *int               `placeholder:"N" help:"What was bought may be recommended again after so many days; 0: never."`
-	SkipUnsigned   *bool              `negatable:"" help:"Leave out the events of unsigned pages."`
-	Factors        int                `help:"Of als (default: 32)."`
-	Regularization *float64           `placeholder:"X" help:"Of als; 0: each training looks for the best."`
+	Kind           string             `placeholder:"KIND" help:"Algorithm: als, bought_together or most_popular (default: the model's name)."`
+	Days           *int               `placeholder:"N" help:"Number of days of events to train on (default: 90)."`
+	Every          string             `placeholder:"INTERVAL" help:"Training interval, such as 6h, or never."`
+	Weights        map[string]float64 `mapsep:"," placeholder:"TYPE=WEIGHT,..." help:"Weight of each event type as a signal of preference, such as viewed=1,basket=2,bought=4."`
+	From           []string           `placeholder:"TYPE" help:"Event types to train on (default: all weighted types for als, otherwise bought)."`
+	AgainDays      *int               `placeholder:"N" help:"Days after which a purchased item can be recommended again. 0 means never."`
+	SkipUnsigned   *bool              `negatable:"" help:"Exclude events from browser clients without a signed user token."`
+	Factors        int                `placeholder:"N" help:"Number of latent factors for als (default: 32)."`
+	Regularization *float64           `placeholder:"NUMBER" help:"Regularization for als. With 0, each training searches for the best value."`
 
 	waitFlags
 	serviceFlags
@@ -250,7 +250,7 @@ func (c *trainModelCmd) Run(ctx context.Context, s streams) error {
 type revertModelCmd struct {
 	namedModel
 
-	To int `placeholder:"VERSION" help:"Either of the two that are kept (default: the older one)."`
+	To int `placeholder:"VERSION" help:"Version to serve, one of the two stored versions (default: the older version)."`
 }
 
 // Run reverts the model to its older version, or to --to. It is idempotent.
@@ -271,18 +271,24 @@ func (c *revertModelCmd) Run(ctx context.Context, s streams) error {
 	})
 }
 
-type removeModelCmd struct{ namedModel }
+type removeModelCmd struct {
+	namedModel
+	changeFlags
+}
 
 // Run removes the model. It fetches the model first to report a mistyped name, because the API's removal is idempotent
 // and accepts unknown names.
 func (c *removeModelCmd) Run(ctx context.Context, s streams) error {
 	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
 		one, err := m.Get(ctx, c.Name)
-		if err == nil {
+		if err == nil && !c.DryRun {
 			err = m.Remove(ctx, c.Name)
 		}
 		if err != nil {
 			return err
+		}
+		if c.DryRun {
+			return output.DryRun(s.out, c.JSON, "delete the model "+one.Name)
 		}
 		return output.Printf(s.out, c.JSON, one, "%s is removed. Whoever asks for it now is refused.\n", one.Name)
 	})

@@ -19,22 +19,23 @@ import (
 
 // outliersCmd lists events with implausible amounts or values, and can void them.
 type outliersCmd struct {
-	Amount   *float64 `placeholder:"5000.00" help:"Purchases and refunds above this, in --currency (default: what xpd accepts)."`
-	Currency string   `placeholder:"EUR" help:"Only purchases in this currency."`
-	Value    *float64 `placeholder:"1000" help:"Events of the type --event with a value above this (default: what xpd accepts)."`
-	Event    string   `placeholder:"TYPE" help:"Only events of this type."`
-	Void     bool     `help:"Take them back for good, so that they count nowhere."`
-	Yes      bool     `short:"y" help:"Do not ask before they are taken back."`
+	Amount   *float64 `placeholder:"AMOUNT" help:"Select purchases and refunds above this amount, such as 5000.00. Requires --currency (default: xpd's limit for amounts)."`
+	Currency string   `placeholder:"CODE" help:"Select only purchases in this currency, such as EUR."`
+	Value    *float64 `placeholder:"NUMBER" help:"Select events with a value above this number. Requires --event (default: xpd's limit for values)."`
+	Event    string   `placeholder:"TYPE" help:"Select only events of this type."`
+	Void     bool     `help:"Void the selected events permanently, so that no report counts them."`
+	DryRun   bool     `help:"With --void: list the events without voiding them."`
+	Yes      bool     `short:"y" help:"Void the events without a confirmation prompt."`
 
-	Timeout time.Duration `default:"10m" help:"Give up after this long; run it again to go on."`
-	JSON    bool          `help:"Print JSON for scripts."`
+	Timeout time.Duration `default:"10m" placeholder:"DURATION" help:"Maximum time to wait. Run the command again to continue."`
+	JSON    bool          `help:"Print the result as JSON."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
 func (c *outliersCmd) buildQuery() (content.OutlierQuery, error) {
 	q := content.OutlierQuery{Currency: strings.ToUpper(c.Currency), Event: c.Event}
-	if c.Void && c.JSON && !c.Yes {
+	if c.Void && c.JSON && !c.Yes && !c.DryRun {
 		return q, errors.New("--void with --json cannot ask: say --yes")
 	}
 	if c.Amount != nil {
@@ -69,7 +70,7 @@ func (c *outliersCmd) Run(ctx context.Context, s streams) error {
 	if err == nil && !c.JSON {
 		err = c.print(s, found)
 	}
-	if err == nil && c.Void && len(found.Events) > 0 {
+	if err == nil && c.Void && !c.DryRun && len(found.Events) > 0 {
 		if !c.Yes && !confirm(s, "Take them back for good?") {
 			fmt.Fprintln(s.out, "nothing was taken back")
 			return nil
@@ -111,6 +112,9 @@ func (c *outliersCmd) print(s streams, found content.Outliers) error {
 	}
 	if !c.Void {
 		summary += "; take them back with --void"
+	}
+	if c.Void && c.DryRun {
+		summary += "; dry run: no events were voided"
 	}
 	t.Notes = []string{summary}
 	return t.Write(s.out)

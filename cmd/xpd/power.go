@@ -16,29 +16,29 @@ import (
 
 // powerCmd runs a power analysis, which gives an experiment's required duration or its minimum detectable effect.
 type powerCmd struct {
-	Lift share `placeholder:"5%" help:"The lift that you want to see: how long does it take?"`
-	Days int   `placeholder:"N" help:"The days that you have: which lift can be seen?"`
+	Lift share `placeholder:"PERCENT" help:"Relative lift to detect, such as 5%. xpd calculates the required duration."`
+	Days int   `placeholder:"N" help:"Planned duration in days. xpd calculates the minimum detectable effect."`
 
-	Like       string `arg:"" optional:"" name:"key" help:"As --experiment."`
-	Experiment string `placeholder:"KEY" help:"Plan with the traffic and the control of this experiment, which has run."`
-	Metric     string `placeholder:"KEY" help:"Which of its metrics (default: the first goal)."`
+	Like       string `arg:"" optional:"" name:"key" help:"Key of an experiment. Equivalent to --experiment."`
+	Experiment string `placeholder:"KEY" help:"Use the traffic and the control group of this experiment, which must have run."`
+	Metric     string `placeholder:"KEY" help:"Metric of that experiment to plan for (default: the first goal)."`
 
-	UnitsPerDay float64  `placeholder:"N" help:"By hand: new units a day, in all of the layer."`
-	Rate        *share   `placeholder:"4%" help:"By hand: share of the units that convert."`
-	Mean        *float64 `placeholder:"X" help:"By hand: mean of a metric that adds something up."`
-	SD          *float64 `name:"sd" placeholder:"X" help:"By hand: its standard deviation over units."`
+	UnitsPerDay float64  `placeholder:"N" help:"Manual input: new units per day in the whole layer."`
+	Rate        *share   `placeholder:"PERCENT" help:"Manual input: baseline conversion rate, such as 4%."`
+	Mean        *float64 `placeholder:"NUMBER" help:"Manual input: baseline mean of a metric that sums values."`
+	SD          *float64 `name:"sd" placeholder:"NUMBER" help:"Manual input: standard deviation of that metric across units."`
 
-	Weights []int `placeholder:"1,1" help:"Of the treatments, the control first (default: those of the experiment, or two equal ones)."`
-	Traffic share `placeholder:"100%" help:"Share of the layer that it gets (default: what the experiment had, or all)."`
-	Goals   int   `placeholder:"N" help:"How many metrics decide (default: as in the experiment, or one)."`
-	Power   share `default:"80%" help:"Chance to see an effect that is there."`
+	Weights []int `placeholder:"WEIGHT" help:"Treatment weights, with the control first (default: the experiment's weights, or two equal weights)."`
+	Traffic share `placeholder:"PERCENT" help:"Share of the layer's traffic (default: the experiment's share, or 100%)."`
+	Goals   int   `placeholder:"N" help:"Number of goal metrics (default: as in the experiment, or 1)."`
+	Power   share `default:"80%" placeholder:"PERCENT" help:"Statistical power: the probability of detecting a real effect."`
 
-	BaselineDays int      `placeholder:"N" help:"Take account of what units did in so many days before, to see what it spares."`
-	Correlation  *float64 `placeholder:"X" help:"Of what they do with what they did then (default: as measured, or 0.5)."`
-	Levels       []int    `placeholder:"2,2" help:"Vary several things together, with so many levels each, to see what it spares."`
+	BaselineDays int      `placeholder:"N" help:"Estimate the savings from CUPED with this many days of pre-experiment data."`
+	Correlation  *float64 `placeholder:"NUMBER" help:"Correlation between the metric and its pre-experiment value (default: as measured, or 0.5)."`
+	Levels       []int    `placeholder:"N" help:"Estimate the savings from a factorial design with this many levels per factor, such as 2,2."`
 
-	Timeout time.Duration `default:"1m" help:"Give up after this long."`
-	JSON    bool          `help:"Print JSON for scripts."`
+	Timeout time.Duration `default:"1m" placeholder:"DURATION" help:"Maximum time to wait."`
+	JSON    bool          `help:"Print the result as JSON."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }

@@ -17,11 +17,11 @@ import (
 
 // recommendCmd requests recommendations in the same way as an application.
 type recommendCmd struct {
-	ID    string   `arg:"" help:"Id of the unit."`
-	Type  string   `default:"user" help:"Its type."`
-	Model string   `default:"most_popular" help:"Name of the model."`
-	Limit int      `default:"10" help:"How many items."`
-	Item  []string `sep:"none" help:"Go by this item, not by the unit's events; may be repeated."`
+	ID    string   `arg:"" help:"ID of the unit."`
+	Type  string   `default:"user" name:"unit-type" aliases:"type" placeholder:"TYPE" help:"Type of the unit."`
+	Model string   `default:"most_popular" placeholder:"NAME" help:"Name of the model."`
+	Limit int      `default:"10" placeholder:"N" help:"Number of items to recommend."`
+	Item  []string `sep:"none" placeholder:"ID" help:"Base the recommendations on this item instead of the unit's events. Repeatable."`
 
 	serviceFlags
 }
@@ -85,12 +85,12 @@ func (m modelSession) printRuleTable(all ...client.ItemRule) error {
 
 type excludeCmd struct {
 	Name   string   `arg:"" help:"Name of the rule, such as sold_out."`
-	Items  []string `arg:"" optional:"" sep:"none" help:"Its items."`
-	File   string   `placeholder:"PATH" help:"And those of this file, one a line; - is the standard input."`
-	Column string   `help:"The file is a table or a workbook, and this its column with the items."`
-	Prefix []string `sep:"none" help:"And all that begin so; may be repeated."`
-	Only   bool     `help:"Leave out all other items instead."`
-	Models []string `placeholder:"NAME" help:"For these models only."`
+	Items  []string `arg:"" optional:"" sep:"none" help:"IDs of the items to exclude."`
+	File   string   `placeholder:"FILE" help:"Also exclude the items in this file, one per line. Use - for standard input."`
+	Column string   `placeholder:"COLUMN" help:"Read --file as a table or workbook, and take the items from this column."`
+	Prefix []string `sep:"none" placeholder:"PREFIX" help:"Also exclude all items whose IDs start with this prefix. Repeatable."`
+	Only   bool     `help:"Invert the rule: exclude all other items."`
+	Models []string `placeholder:"NAME" help:"Apply the rule only to these models."`
 
 	AllowEmpty bool `help:"Accept a file without items. Without this flag, an empty file is an error, because it usually comes from a failed export."`
 
@@ -146,6 +146,7 @@ func (c *excludeCmd) readFileItems(in io.Reader) ([]string, error) {
 type includeCmd struct {
 	Name string `arg:"" help:"Name of the rule."`
 
+	changeFlags
 	serviceFlags
 }
 
@@ -159,6 +160,9 @@ func (c *includeCmd) Run(ctx context.Context, s streams) error {
 		if !slices.ContainsFunc(all, func(r client.ItemRule) bool { return r.Name == c.Name }) {
 			fmt.Fprintln(s.err, "xpd: there is no rule "+strconv.Quote(c.Name)+": xpd model rules lists them")
 			return exitError{1}
+		}
+		if c.DryRun {
+			return output.DryRun(s.out, c.JSON, "delete the rule "+c.Name)
 		}
 		if err := m.RemoveRule(ctx, c.Name); err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/failover/raftstore"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -19,10 +20,11 @@ import (
 // recoverCmd restores a Raft quorum in two cases. If most nodes are permanently lost, the survivors have no majority
 // and cannot even remove the lost nodes. If most nodes have new addresses, the nodes cannot find each other.
 type recoverCmd struct {
-	Node    string `required:"" env:"XPD_NODE" help:"Name of this node."`
-	Dir     string `required:"" env:"XPD_DIR" type:"existingdir" help:"Folder of this node's data, whose xpd does not run."`
-	Members string `required:"" help:"The nodes that go on, at the addresses that they have now, the same on each of them: NAME=HOST[:HTTP[:RAFT[:POSTGRES]]],…"`
-	Yes     bool   `short:"y" help:"Do not ask."`
+	Node    string `required:"" env:"XPD_NODE" placeholder:"NAME" help:"Name of this node."`
+	Dir     string `required:"" env:"XPD_DIR" type:"existingdir" placeholder:"DIR" help:"Data directory of this node. The node's xpd must be stopped."`
+	Members string `required:"" placeholder:"MEMBERS" help:"Surviving nodes at their current addresses: NAME=HOST[:HTTP[:RAFT[:POSTGRES]]],…. Use the same list on every survivor."`
+	DryRun  bool   `help:"Show this node's state and the recovery plan, without changing anything."`
+	Yes     bool   `short:"y" help:"Skip the confirmation prompt."`
 }
 
 // Run shows this node's Raft state and, after a confirmation, rewrites the Raft membership on top of that state.
@@ -47,6 +49,9 @@ func (c *recoverCmd) Run(ctx context.Context, s streams) (err error) {
 	}
 	onlyMoved := len(describeMovedVoters(r, voters)) > 0 && len(voters) == len(r.State.Members)
 	c.describe(s, r, voters, onlyMoved)
+	if c.DryRun {
+		return output.DryRun(s.out, false, "continue the cluster with "+joinMemberIDs(voters))
+	}
 	if !c.Yes {
 		if err := requireYes(ctx, s); err != nil {
 			return err

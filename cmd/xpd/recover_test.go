@@ -84,6 +84,9 @@ func TestRecover(t *testing.T) {
 	if err != nil || !strings.Contains(out, "n3 is looked for at 127.0.0.9:2, no longer at 127.0.0.3:2") || !strings.Contains(out, "nothing is forgotten") {
 		t.Errorf("with a new address: %v\n%s", err, out)
 	}
+	if out, err := command("", "--node", "n1", "--members", n1, "--dry-run", "--yes"); err != nil || strings.Contains(out, "Done.") {
+		t.Errorf("dry run: %v\n%s", err, out)
+	}
 	out, err = command("yes\n", "--node", "n1", "--members", n1)
 	if err != nil {
 		t.Fatal(err)

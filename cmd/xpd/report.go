@@ -14,23 +14,23 @@ import (
 // reportCmd prints an experiment's results.
 type reportCmd struct {
 	Experiment string        `arg:"" help:"Key of the experiment."`
-	Timeout    time.Duration `default:"1m" help:"Give up after this long."`
-	JSON       bool          `xor:"format" help:"Print JSON for scripts."`
+	Timeout    time.Duration `default:"1m" placeholder:"DURATION" help:"Maximum time to wait."`
+	JSON       bool          `xor:"format" help:"Print the result as JSON."`
 
-	No          int           `name:"run" placeholder:"N" help:"An earlier run, by its number (default: the latest)."`
-	Tolerance   time.Duration `default:"1m" help:"Count events that are up to this much earlier than the exposure: clocks differ."`
-	AfterStop   time.Duration `default:"0s" help:"Count events for this long after the run was stopped."`
-	Conflicting bool          `help:"Count units that were seen in two treatments, too."`
-	By          string        `help:"Tell units apart by this property of their events, such as device."`
-	Days        int           `help:"Show apart what units did on each of so many days after their exposure: does an effect last?"`
-	AsOf        *time.Time    `placeholder:"2026-03-13T00:00:00Z" help:"Count only what had been received by then."`
-	Afresh      bool          `help:"Recompute the report from all events, rebuild its incremental aggregates, and evaluate its interim analyses again."`
+	No          int           `name:"run" placeholder:"N" help:"Number of the run to report on (default: the latest run)."`
+	Tolerance   time.Duration `default:"1m" placeholder:"DURATION" help:"Count events up to this long before the exposure, to allow for clock skew."`
+	AfterStop   time.Duration `default:"0s" placeholder:"DURATION" help:"Count events for this long after the run stopped."`
+	Conflicting bool          `help:"Include units that were exposed to more than one treatment."`
+	By          string        `placeholder:"PROPERTY" help:"Break down the results by this event property, such as device."`
+	Days        int           `placeholder:"N" help:"Break down the results by day since exposure, for this many days, to show whether an effect lasts."`
+	AsOf        *time.Time    `placeholder:"TIME" help:"Count only data received by this time, such as 2026-03-13T00:00:00Z."`
+	Afresh      bool          `name:"recompute" aliases:"afresh" help:"Recompute the report from all events, rebuild its incremental aggregates, and evaluate its interim analyses again."`
 
-	History bool     `help:"Show how the results came about, day by day."`
-	TZ      string   `name:"tz" placeholder:"ZONE" help:"With --history: time zone of the days, such as Europe/Berlin (default: UTC)."`
-	Metric  []string `placeholder:"KEY" help:"With --history: only these metrics."`
-	CSV     bool     `name:"csv" xor:"format" help:"With --history: print CSV for spreadsheets; amounts are in minor units, such as cents."`
-	Decimal bool     `help:"With --csv: amounts as in the text, such as 19.99."`
+	History bool     `help:"Show how the results developed day by day."`
+	TZ      string   `name:"time-zone" placeholder:"ZONE" aliases:"tz" help:"With --history: time zone for day boundaries, such as Europe/Berlin (default: UTC)."`
+	Metric  []string `placeholder:"KEY" help:"With --history: show only these metrics."`
+	CSV     bool     `name:"csv" xor:"format" help:"With --history: print CSV. Amounts are in minor units, such as cents."`
+	Decimal bool     `help:"With --csv: print amounts as decimals, such as 19.99."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }

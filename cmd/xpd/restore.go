@@ -14,15 +14,15 @@ import (
 
 // restoreCmd seeds a new cluster from a backup, for disaster recovery after the loss of all hosts or for a drill.
 type restoreCmd struct {
-	Kit string `required:"" type:"existingfile" help:"The file that pgctl backup kit has written."`
+	Kit string `required:"" type:"existingfile" placeholder:"FILE" help:"Recovery bundle written by pgctl backup kit."`
 	restoreflags.Flags
 
-	Successor bool `xor:"who" help:"The old cluster is gone for good: the new one goes on with its repositories."`
-	Copy      bool `xor:"who" help:"The old cluster may live, as in a drill: the new one writes nothing to its repositories."`
+	Successor bool `xor:"who" help:"Take over the old cluster's backup repositories. Use this flag only if the old cluster is permanently gone."`
+	Copy      bool `xor:"who" help:"Never write to the old cluster's backup repositories. Use this flag if the old cluster may still run, as in a drill."`
 
-	Dir    string `default:"/var/lib/xpd" env:"XPD_DIR" type:"path" help:"Folder of this node, which has never run."`
-	PGData string `name:"pg-data" env:"XPD_PG_DATA" type:"path" help:"PostgreSQL's data directory, if xpd run is given one."`
-	JSON   bool   `help:"Print JSON for scripts."`
+	Dir    string `default:"/var/lib/xpd" env:"XPD_DIR" type:"path" placeholder:"DIR" help:"Data directory of this node, which must never have run."`
+	PGData string `name:"pg-data" env:"XPD_PG_DATA" type:"path" placeholder:"DIR" help:"PostgreSQL data directory, if you also pass --pg-data to xpd run."`
+	JSON   bool   `help:"Print the result as JSON."`
 }
 
 // Run restores the data directory from which the new cluster starts.

@@ -73,6 +73,8 @@ experiments:
 
 	says("olga", "link new price --expires never", "failed.*ends by itself")
 	id := says("olga", "link new price --for board", `(?s)/console/shared\?link=\w+\n.*xpd link end price (\w+)`)
+	says("eva", "link delete price "+id+" --dry-run", "would delete the link")
+	says("eva", "link delete price nonsense --dry-run", "failed.*no active link")
 	says("eva", "link list price", id+` +1 .* olga +board`)
 	says("eva", "link end price "+id, "has ended")
 	says("eva", "link list price --json", `^\[\]`)

@@ -28,42 +28,42 @@ import (
 // runCmd runs the daemon. The command line takes precedence over the environment, and the environment over the
 // configuration file.
 type runCmd struct {
-	Config       flagfile.Path     `env:"XPD_CONFIG" placeholder:"FILE" help:"File with these flags, a line each: node: n1. The environment and the command line win over it."`
-	Node         string            `required:"" env:"XPD_NODE" help:"Name of this node in --cluster."`
-	Cluster      string            `required:"" env:"XPD_CLUSTER" help:"All nodes at the first start, the same on each: NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…,… with the tags witness, zone=NAME, priority=NUMBER, delay=DURATION, nofailover and nosync. Later only this node's own entry counts."`
-	Join         bool              `env:"XPD_JOIN" help:"Join a cluster that exists: --cluster then names this node only, and pgctl node add makes it a member."`
-	Dir          string            `required:"" env:"XPD_DIR" type:"path" help:"Folder of this node's data."`
-	Replaced     string            `env:"XPD_REPLACED" placeholder:"FOLDER" help:"Start with an empty folder in place of FOLDER, which is lost for good; a refused start says its name. Later it changes nothing."`
-	SecretFile   string            `required:"" env:"XPD_SECRET_FILE" type:"path" help:"File with the cluster's secret, the same on each node: at least 32 random characters. The keys of other systems are in the file keys beside it."`
-	PGBin        string            `name:"pg-bin" env:"XPD_PG_BIN" help:"Folder of PostgreSQL's programs (default: those of the data's version, else of the cluster's, else the newest)."`
-	PGUntried    bool              `name:"pg-untried" env:"XPD_PG_UNTRIED" help:"Also run a version of PostgreSQL that xpd was never tried with."`
-	PGUser       string            `name:"pg-user" default:"postgres" env:"XPD_PG_USER" help:"Run PostgreSQL as this user when xpd runs as root."`
-	PGSetting    map[string]string `name:"pg-setting" help:"A PostgreSQL setting, NAME=VALUE; repeat for more."`
-	Programs     string            `name:"program-settings" default:"auto" enum:"auto,allow,forbid" env:"XPD_PROGRAM_SETTINGS" help:"Whether this host takes PostgreSQL settings by the API that name programs or libraries, such as archive_command: allow, forbid, or as the cluster began (auto)."`
-	NewPrograms  string            `name:"init-program-settings" default:"allow" enum:"allow,forbid" env:"XPD_INIT_PROGRAM_SETTINGS" help:"What auto means in a cluster that begins on this host; later it changes nothing."`
-	HostShare    int               `default:"1" env:"XPD_HOST_SHARE" placeholder:"NODES" help:"How many nodes of the cluster run on this host: PostgreSQL begins with settings for its share of the memory and the processors."`
-	PGData       string            `name:"pg-data" env:"XPD_PG_DATA" type:"path" xor:"data" help:"PostgreSQL's data directory (default: pg/data in --dir)."`
-	Adopt        string            `env:"XPD_ADOPT" type:"path" xor:"data" help:"Take over the data directory of a PostgreSQL that was set up without xpd, running or not; later it changes nothing."`
-	StopPostgres bool              `env:"XPD_STOP_POSTGRES" help:"Stop PostgreSQL on exit. Otherwise it runs on and the next xpd adopts it."`
-	Fence        daemon.FenceMode  `default:"auto" enum:"auto,always,off" env:"XPD_FENCE" help:"Close PostgreSQL when xpd is dead or hangs past its lease: where only the lease protects its commits (auto), whenever it is primary (always), or never (off)."`
-	Watchdog     string            `env:"XPD_WATCHDOG" type:"path" help:"Watchdog device that resets the host if a primary cannot be closed, such as /dev/watchdog."`
-	TLSDir       string            `name:"tls-dir" env:"XPD_TLS_DIR" type:"path" help:"Folder with this node's certificate, as xpd certs makes it: ca.crt, node.crt and node.key. Replaced files are taken without a restart."`
-	Tokens       string            `env:"XPD_TOKENS" type:"path" help:"File with the tokens of services and people, as xpd token makes it. Changes count within a second."`
-	HealthListen string            `env:"XPD_HEALTH_LISTEN" placeholder:"ADDR" help:"Also serve /live, /ready, /primary, /replica, /sync and /metrics at this address, such as 10.0.0.1:8301, in plain HTTP and without tokens: for load balancers and Prometheus. Metrics that name databases or experiments are left out there."`
-	Unprotected  bool              `env:"XPD_UNPROTECTED" help:"Serve addresses other than loopback without --tls-dir or --tokens. Anyone who can reach them controls the cluster."`
-	HostName     []string          `env:"XPD_HOST_NAME" placeholder:"NAME" help:"Without --tokens a request must name this node by an address, as localhost, or by a host of the members or of its certificate; this name will do as well, such as a load balancer's. Repeat for more."`
-	AllowOrigin  []string          `env:"XPD_ALLOW_ORIGIN" placeholder:"ORIGIN" help:"Pages in browsers that may ask for treatments and report, such as https://shop.example; with --tokens they send a signed id, or a token with the role page. Repeat for more."`
-	PageProxy    []string          `env:"XPD_PAGE_PROXY" placeholder:"ADDR" help:"Address or network of a proxy that passes requests of pages on and appends the visitor's address to X-Forwarded-For. Unsigned pages are then limited by that address, too. Repeat for more."`
-	PageRate     int               `default:"1000" env:"XPD_PAGE_RATE" placeholder:"EVENTS" help:"Events a second that this node takes from all unsigned pages together, and as many from signed ones; five times as many requests."`
-	SignInProxy  []string          `env:"XPD_SIGN_IN_PROXY" placeholder:"ADDR" help:"Address or network of a proxy that has people sign in before they come to the console, which then believes whom --sign-in-header names. Needs --tokens. Repeat for more."`
-	SignInHeader string            `default:"X-Forwarded-User" env:"XPD_SIGN_IN_HEADER" placeholder:"NAME" help:"Header by which that proxy says who has signed in. It must remove one that a browser sends."`
-	SignInRole   []string          `sep:";" default:"experimenter" env:"XPD_SIGN_IN_ROLE" placeholder:"ROLES" help:"What people may do who have signed in there: roles for everybody, such as assign,experimenter, and NAME=ROLES for one of them. Repeat, or put a ; between them."`
-	Notify       receivers         `env:"XPD_NOTIFY" placeholder:"YAML" help:"Whom to tell of failovers, trouble and experiments, the same on each node: receivers by name, each with a webhook, slack, mail, command or heartbeat."`
-	NotifyAs     string            `default:"xpd" env:"XPD_NOTIFY_AS" placeholder:"NAME" help:"What messages call this cluster."`
-	Drain        time.Duration     `default:"5s" env:"XPD_DRAIN" help:"Time for requests to finish on exit."`
-	Timeout      time.Duration     `default:"15s" env:"XPD_TIMEOUT" help:"Longest time that a request waits for a primary."`
-	CacheUnits   int               `default:"200000" env:"XPD_CACHE_UNITS" help:"Units whose assignments are kept in memory."`
-	LogLevel     slog.Level        `default:"info" env:"XPD_LOG_LEVEL" help:"debug, info, warn or error."`
+	Config       flagfile.Path     `env:"XPD_CONFIG" placeholder:"FILE" help:"YAML configuration file with one flag per line, such as node: n1. Environment variables and command-line flags take precedence."`
+	Node         string            `required:"" env:"XPD_NODE" placeholder:"NAME" help:"Name of this node in --cluster."`
+	Cluster      string            `required:"" env:"XPD_CLUSTER" placeholder:"MEMBERS" help:"All nodes at the first start, identical on every node: NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…,…. The tags are witness, zone=NAME, priority=NUMBER, delay=DURATION, nofailover and nosync. Later starts use only this node's entry."`
+	Join         bool              `env:"XPD_JOIN" help:"Join an existing cluster. List only this node in --cluster, and then run pgctl node add."`
+	Dir          string            `required:"" env:"XPD_DIR" type:"path" placeholder:"DIR" help:"Data directory of this node."`
+	Replaced     string            `env:"XPD_REPLACED" placeholder:"ID" help:"Start with an empty data directory in place of a permanently lost one. The error of the refused start shows the value to pass. Ignored on later starts."`
+	SecretFile   string            `required:"" env:"XPD_SECRET_FILE" type:"path" placeholder:"FILE" help:"File with the cluster secret: at least 32 random characters, identical on every node. Credentials for other systems are in the file named keys in the same directory."`
+	PGBin        string            `name:"pg-bin" env:"XPD_PG_BIN" placeholder:"DIR" help:"Directory of the PostgreSQL binaries (default: the version of the existing data, or else the cluster's version, or else the newest version)."`
+	PGUntried    bool              `name:"pg-untried" env:"XPD_PG_UNTRIED" help:"Allow a PostgreSQL version that xpd has not been tested with."`
+	PGUser       string            `name:"pg-user" default:"postgres" env:"XPD_PG_USER" placeholder:"USER" help:"Run PostgreSQL as this user when xpd runs as root."`
+	PGSetting    map[string]string `name:"pg-setting" placeholder:"NAME=VALUE" help:"PostgreSQL setting for this node. Repeatable."`
+	Programs     string            `name:"program-settings" default:"auto" enum:"auto,allow,forbid" env:"XPD_PROGRAM_SETTINGS" placeholder:"MODE" help:"Whether this host accepts PostgreSQL settings from the API that name programs or libraries, such as archive_command: allow, forbid, or auto (the cluster's initial choice)."`
+	NewPrograms  string            `name:"init-program-settings" default:"allow" enum:"allow,forbid" env:"XPD_INIT_PROGRAM_SETTINGS" placeholder:"MODE" help:"Meaning of --program-settings=auto in a cluster that is created on this host: allow or forbid. Ignored on later starts."`
+	HostShare    int               `default:"1" env:"XPD_HOST_SHARE" placeholder:"NODES" help:"Number of the cluster's nodes on this host. PostgreSQL's initial settings use the corresponding share of memory and CPUs."`
+	PGData       string            `name:"pg-data" env:"XPD_PG_DATA" type:"path" xor:"data" placeholder:"DIR" help:"PostgreSQL's data directory (default: pg/data in --dir)."`
+	Adopt        string            `env:"XPD_ADOPT" type:"path" xor:"data" placeholder:"DIR" help:"Adopt the data directory of an existing PostgreSQL server, which can be running or stopped. Ignored on later starts."`
+	StopPostgres bool              `env:"XPD_STOP_POSTGRES" help:"Stop PostgreSQL when xpd exits. By default, PostgreSQL keeps running and the next xpd process adopts it."`
+	Fence        daemon.FenceMode  `default:"auto" enum:"auto,always,off" env:"XPD_FENCE" placeholder:"MODE" help:"When to fence PostgreSQL if xpd dies or hangs beyond its node lease: auto (when only the lease protects commits), always (whenever the node is primary) or off."`
+	Watchdog     string            `env:"XPD_WATCHDOG" type:"path" placeholder:"DEVICE" help:"Watchdog device that resets the host if a primary cannot be fenced, such as /dev/watchdog."`
+	TLSDir       string            `name:"tls-dir" env:"XPD_TLS_DIR" type:"path" placeholder:"DIR" help:"Directory with this node's ca.crt, node.crt and node.key from xpd certs. Replaced files are reloaded without a restart."`
+	Tokens       string            `env:"XPD_TOKENS" type:"path" placeholder:"FILE" help:"Token file written by xpd token create. Changes take effect within a second."`
+	HealthListen string            `env:"XPD_HEALTH_LISTEN" placeholder:"ADDR" help:"Additional address for load balancers and Prometheus, such as 10.0.0.1:8301. Serves /live, /ready, /primary, /replica, /sync and /metrics over plain HTTP without authentication. Omits Prometheus metrics that name databases or experiments."`
+	Unprotected  bool              `env:"XPD_UNPROTECTED" help:"Allow listening on non-loopback addresses without --tls-dir or --tokens. Warning: anyone who can reach these addresses controls the cluster."`
+	HostName     []string          `env:"XPD_HOST_NAME" placeholder:"NAME" help:"Additional host name to accept in requests, such as a load balancer's name. Without --tokens, a node accepts only IP addresses, localhost, the members' hosts and the names in its certificate. Repeatable."`
+	AllowOrigin  []string          `env:"XPD_ALLOW_ORIGIN" placeholder:"ORIGIN" help:"Origin from which browser clients can request treatments and send events, such as https://shop.example. With --tokens, browser clients need a signed user token or a token with the page role. Repeatable."`
+	PageProxy    []string          `env:"XPD_PAGE_PROXY" placeholder:"ADDR" help:"Address or network of a trusted proxy that forwards browser requests and appends the visitor's address to X-Forwarded-For. Unsigned browser clients are then also rate-limited by that address. Repeatable."`
+	PageRate     int               `default:"1000" env:"XPD_PAGE_RATE" placeholder:"EVENTS" help:"Events per second that this node accepts from all unsigned browser clients together. Signed clients have a separate limit of the same size. The request limit is five times as high."`
+	SignInProxy  []string          `env:"XPD_SIGN_IN_PROXY" placeholder:"ADDR" help:"Address or network of a trusted proxy that authenticates console users and names them in --sign-in-header. Requires --tokens. Repeatable."`
+	SignInHeader string            `default:"X-Forwarded-User" env:"XPD_SIGN_IN_HEADER" placeholder:"NAME" help:"Header in which the sign-in proxy names the user. The proxy must remove this header from incoming requests."`
+	SignInRole   []string          `sep:";" default:"experimenter" env:"XPD_SIGN_IN_ROLE" placeholder:"ROLES" help:"Roles of users who sign in through the proxy: default roles, such as assign,experimenter, or NAME=ROLES for one user. Repeat the flag, or separate entries with semicolons."`
+	Notify       receivers         `env:"XPD_NOTIFY" placeholder:"YAML" help:"Receivers of notifications about failovers, problems and experiments, identical on every node. Each named receiver has a webhook, slack, mail, command or heartbeat."`
+	NotifyAs     string            `default:"xpd" env:"XPD_NOTIFY_AS" placeholder:"NAME" help:"Name of this cluster in notifications."`
+	Drain        time.Duration     `default:"5s" env:"XPD_DRAIN" placeholder:"DURATION" help:"Time that running requests get to finish at shutdown."`
+	Timeout      time.Duration     `default:"15s" env:"XPD_TIMEOUT" placeholder:"DURATION" help:"Maximum time that a request waits for a primary."`
+	CacheUnits   int               `default:"200000" env:"XPD_CACHE_UNITS" placeholder:"N" help:"Number of units whose assignments are cached in memory."`
+	LogLevel     slog.Level        `default:"info" env:"XPD_LOG_LEVEL" placeholder:"LEVEL" help:"Log level: debug, info, warn or error."`
 }
 
 // BeforeResolve is a kong hook that reads the configuration file.

@@ -15,24 +15,24 @@ import (
 
 // seriesCmd prints a time series of sessions, orders and sales.
 type seriesCmd struct {
-	By         string `default:"day" enum:"day,week,month" help:"A line for each day, week (from Monday) or month."`
-	TZ         string `name:"tz" default:"UTC" placeholder:"ZONE" help:"Time zone of the days, such as Europe/Berlin."`
+	By         string `default:"day" enum:"day,week,month" placeholder:"PERIOD" help:"Period of each row: day, week (starting on Monday) or month."`
+	TZ         string `name:"time-zone" default:"UTC" placeholder:"ZONE" aliases:"tz" help:"Time zone for day boundaries, such as Europe/Berlin."`
 	From       string `placeholder:"DATE" help:"First day, such as 2026-01-31 (default: 30 days ago, or the first exposure)."`
-	To         string `placeholder:"DATE" help:"The day after the last one (default: tomorrow, or the end of the experiment)."`
-	Experiment string `placeholder:"KEY" help:"Only units that were exposed, by treatment, from their exposure on."`
-	Event      string `placeholder:"TYPE" help:"Count events of this type, too."`
+	To         string `placeholder:"DATE" help:"End date, exclusive (default: tomorrow, or the end of the experiment)."`
+	Experiment string `placeholder:"KEY" help:"Count only this experiment's exposed units, by treatment, from their exposure onward."`
+	Event      string `placeholder:"TYPE" help:"Also count events of this type."`
 
-	AsOf *time.Time `placeholder:"2026-03-13T00:00:00Z" help:"Count only what had been received by then."`
+	AsOf *time.Time `placeholder:"TIME" help:"Count only data received by this time, such as 2026-03-13T00:00:00Z."`
 
-	Timeout time.Duration `default:"1m" help:"Give up after this long."`
-	JSON    bool          `xor:"format" help:"Print JSON for scripts."`
-	CSV     bool          `name:"csv" xor:"format" help:"Print CSV for spreadsheets; amounts are in minor units, such as cents."`
-	Decimal bool          `help:"With --csv: amounts as in the table, such as 19.99."`
+	Timeout time.Duration `default:"1m" placeholder:"DURATION" help:"Maximum time to wait."`
+	JSON    bool          `xor:"format" help:"Print the result as JSON."`
+	CSV     bool          `name:"csv" xor:"format" help:"Print CSV. Amounts are in minor units, such as cents."`
+	Decimal bool          `help:"With --csv: print amounts as decimals, such as 19.99."`
 
-	No          int            `name:"run" placeholder:"N" help:"Of an experiment: an earlier run, by its number (default: the latest)."`
-	Tolerance   *time.Duration `help:"Of an experiment: count events that are up to this much earlier than the exposure (default: 1m)."`
-	AfterStop   time.Duration  `help:"Of an experiment: count events for this long after the run was stopped."`
-	Conflicting bool           `help:"Of an experiment: count units that were seen in two treatments, too."`
+	No          int            `name:"run" placeholder:"N" help:"With --experiment: number of the run (default: the latest run)."`
+	Tolerance   *time.Duration `placeholder:"DURATION" help:"With --experiment: count events up to this long before the exposure (default: 1m)."`
+	AfterStop   time.Duration  `placeholder:"DURATION" help:"With --experiment: count events for this long after the run stopped."`
+	Conflicting bool           `help:"With --experiment: include units that were exposed to more than one treatment."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }

@@ -26,19 +26,19 @@ const (
 
 // simulateCmd runs simulated users against a cluster and checks every response with test oracles.
 type simulateCmd struct {
-	Duration time.Duration `default:"10m" help:"How long people come."`
-	People   int           `help:"How many there are. Default: 30 for each second."`
-	Seed     uint64        `help:"Of people and edits, to repeat them. Default: a new one each time."`
-	Shops    int           `default:"3" help:"How many shops decide in their own process, beside those that ask the nodes."`
-	Faults   bool          `default:"true" negatable:"" help:"Kill and hang nodes of the cluster and shops meanwhile, and switch over."`
+	Duration time.Duration `default:"10m" placeholder:"DURATION" help:"Duration of the simulated traffic."`
+	People   int           `placeholder:"N" help:"Number of simulated users (default: 30 per second of --duration)."`
+	Seed     uint64        `placeholder:"N" help:"Random seed for users and edits (default: a new seed)."`
+	Shops    int           `default:"3" placeholder:"N" help:"Number of applications that use local evaluation, in addition to those that call the nodes."`
+	Faults   bool          `default:"true" negatable:"" help:"Kill and hang nodes and applications, and perform switchovers, during the simulation."`
 	JSON     bool          `name:"json" help:"Print the report as JSON."`
-	Keep     bool          `help:"Keep the cluster's folder, with its logs."`
+	Keep     bool          `help:"Keep the cluster's directory and logs afterward."`
 
 	// These flags deliberately ignore the environment, because simulated users and experiments stay in the cluster
 	// permanently.
-	Server    []string `placeholder:"ADDRESS" help:"Use the cluster of this xpd instead of a new one, and break nothing. What is simulated stays there. Separate more nodes by commas."`
-	CA        string   `name:"ca" placeholder:"FILE" help:"With --server: the cluster's ca.crt."`
-	TokenFile string   `placeholder:"FILE" help:"With --server: file with a token that has all roles but dba; otherwise XPD_TOKEN holds it."`
+	Server    []string `placeholder:"ADDRESS" help:"Use the existing cluster at these addresses, and inject no faults. The simulated data stays in that cluster."`
+	CA        string   `name:"ca" placeholder:"FILE" help:"With --server: the cluster's CA certificate (ca.crt)."`
+	TokenFile string   `placeholder:"FILE" help:"With --server: file with a token that has all roles except dba (default: the token in XPD_TOKEN)."`
 	pgFlags
 	secureFlag
 }

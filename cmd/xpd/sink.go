@@ -21,13 +21,13 @@ import (
 
 // sinkCmd manages sinks, the destinations to which xpd continuously exports its data.
 type sinkCmd struct {
-	List   listSinksCmd  `cmd:"" default:"withargs" help:"Show place, lag and last error of each."`
-	Add    addSinkCmd    `cmd:"" help:"Have one get what is there, and all that follows."`
-	Pause  pauseSinkCmd  `cmd:"" help:"Send one nothing for now; its changes are kept."`
-	Resume resumeSinkCmd `cmd:"" help:"Let one go on from its place."`
-	Replay replaySinkCmd `cmd:"" help:"Send one the rows as they are now once more."`
-	Wait   waitSinkCmd   `cmd:"" help:"Wait until one has all that is stored by now."`
-	Remove removeSinkCmd `cmd:"" help:"Forget one; what it has got stays there."`
+	List   listSinksCmd  `cmd:"" default:"withargs" help:"List sinks with their offset, lag and last error."`
+	Add    addSinkCmd    `cmd:"" name:"create" aliases:"add" help:"Create a sink." detail:"xpd backfills existing rows, then streams new changes."`
+	Pause  pauseSinkCmd  `cmd:"" help:"Pause a sink. xpd retains its pending changes."`
+	Resume resumeSinkCmd `cmd:"" help:"Resume a sink from its last offset."`
+	Replay replaySinkCmd `cmd:"" help:"Send the current rows to a sink again."`
+	Wait   waitSinkCmd   `cmd:"" help:"Wait until a sink has received all data stored so far."`
+	Remove removeSinkCmd `cmd:"" name:"delete" aliases:"remove" help:"Delete a sink. Exported data stays at the destination."`
 }
 
 // callAndPrintSinks makes one API call and prints the resulting status of the sinks.
@@ -72,9 +72,23 @@ type namedSink struct {
 	serviceFlags
 }
 
+// preview checks that the sink exists, and prints action as the result of a dry run.
+func (c *namedSink) preview(ctx context.Context, s streams, action string) error {
+	all, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pipeline.Sinks, error) {
+		return cl.Sinks().List(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	if _, err := all.Named(c.Name); err != nil {
+		return err
+	}
+	return output.DryRun(s.out, c.JSON, action)
+}
+
 // sinkSince is the --from flag, which excludes older rows from a backfill.
 type sinkSince struct {
-	From string `placeholder:"TIME" help:"Of assignments, exposures and events only those stored since: 2026-12-01 (in UTC), '2026-12-01 14:05+01:00', or 36h ago as 36h."`
+	From string `placeholder:"TIME" help:"Backfill only the assignments, exposures and events stored since this time: a UTC date (2026-12-01), a timestamp ('2026-12-01 14:05+01:00') or an age (36h)."`
 }
 
 func (f sinkSince) time() (*time.Time, error) { return parseTimeFlag("--from", f.From) }
@@ -98,17 +112,17 @@ func parseTimeFlag(flag, text string) (*time.Time, error) {
 }
 
 type addSinkCmd struct {
-	Name string `arg:"" help:"Its name. Its keys are sink.NAME.… in each host's file of keys."`
-	To   string `arg:"" name:"address" help:"Parquet: /a/folder or s3://BUCKET/FOLDER; kafka://HOST:PORT/TOPIC; clickhouse://HOST:PORT/DATABASE; a webhook: https://…"`
+	Name string `arg:"" help:"Name of the sink. Its credentials are the sink.NAME.… entries in each host's credentials file."`
+	To   string `arg:"" name:"address" help:"Destination: /DIRECTORY or s3://BUCKET/PREFIX for Parquet files, kafka://HOST:PORT/TOPIC, clickhouse://HOST:PORT/DATABASE, or an https:// URL for a webhook."`
 
 	sinkSince
-	Tables     []string      `placeholder:"TABLE" help:"Only these, such as events,exposures; or all."`
-	Every      time.Duration `help:"Time between two batches: 1s, or 1m for Parquet."`
-	MaxBacklog string        `placeholder:"SIZE" help:"What PostgreSQL keeps for it: 1GB. Past that it gets all rows again."`
-	SinkCA     string        `name:"sink-ca" type:"existingfile" placeholder:"FILE" help:"Certificates to believe of the sink, instead of the hosts' own."`
-	Reports    *bool         `negatable:"" help:"Have a ClickHouse answer what kept sums do not have."`
-	Replace    bool          `help:"Change a sink of that name; what is not said stays as it is."`
-	Force      bool          `help:"Also if it does not answer now."`
+	Tables     []string      `placeholder:"TABLE" help:"Tables to export, such as events,exposures, or all."`
+	Every      time.Duration `placeholder:"DURATION" help:"Interval between batches (default: 1s, or 1m for Parquet)."`
+	MaxBacklog string        `placeholder:"SIZE" help:"Maximum backlog that PostgreSQL retains for the sink (default: 1GB). Beyond this limit, xpd backfills all rows again."`
+	SinkCA     string        `name:"sink-ca" type:"existingfile" placeholder:"FILE" help:"CA certificates for verifying the sink, instead of the hosts' trusted certificates."`
+	Reports    *bool         `negatable:"" help:"Use this ClickHouse sink for report queries that incremental aggregates cannot answer."`
+	Replace    bool          `help:"Update an existing sink with this name. Settings that you omit keep their current values."`
+	Force      bool          `help:"Create the sink even if the destination is unreachable."`
 
 	serviceFlags
 }
@@ -179,6 +193,7 @@ func (c *resumeSinkCmd) Run(ctx context.Context, s streams) error {
 type replaySinkCmd struct {
 	namedSink
 	sinkSince
+	changeFlags
 }
 
 // Run starts a new backfill of the sink.
@@ -187,16 +202,25 @@ func (c *replaySinkCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
+	if c.DryRun {
+		return c.preview(ctx, s, "send the current rows to the sink "+c.Name+" again")
+	}
 	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
 		return sinks.Replay(ctx, c.Name, pipeline.Replay{From: from})
 	})
 }
 
-type removeSinkCmd struct{ namedSink }
+type removeSinkCmd struct {
+	namedSink
+	changeFlags
+}
 
 // Run removes the sink. It lists the sinks first to report a mistyped name, because the API's removal is idempotent and
 // accepts unknown names.
 func (c *removeSinkCmd) Run(ctx context.Context, s streams) error {
+	if c.DryRun {
+		return c.preview(ctx, s, "delete the sink "+c.Name)
+	}
 	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
 		all, err := sinks.List(ctx)
 		if err == nil {

@@ -139,6 +139,11 @@ func TestSink(t *testing.T) {
 	if left := s.count(t, `SELECT count(*) FROM event`); left > 0 || l.events() != stored {
 		t.Errorf("of %d events the sink has %d, and the database %d", stored, l.events(), left)
 	}
+	says("sink delete lak --dry-run", true, `no such sink as "lak", but lake`)
+	says("sink replay lak --dry-run", true, `no such sink as "lak", but lake`)
+	says("sink replay lake --dry-run", false, "Nothing was changed")
+	says("sink delete lake --dry-run --yes", false, "would delete the sink lake")
+	says("sink list --json", false, `"whole": true`)
 	says("sink remove lak", true, `no such sink as "lak", but lake`)
 	says("sink remove lake", false, "There is no sink")
 }

@@ -20,9 +20,9 @@ import (
 // targetCmd shows domains, layers or segments, which determine the audience of experiments. The subcommand's name
 // selects the kind.
 type targetCmd struct {
-	List     listTargetsCmd    `cmd:"" help:"List all."`
-	Show     showTargetCmd     `cmd:"" help:"Print one as a file that xpd apply takes."`
-	Versions targetVersionsCmd `cmd:"" help:"Say who changed what, when and why."`
+	List     listTargetsCmd    `cmd:"" help:"List all ${kind}s."`
+	Show     showTargetCmd     `cmd:"" help:"Show a ${kind}'s definition in the format of xpd apply."`
+	Versions targetVersionsCmd `cmd:"" help:"List a ${kind}'s versions with their authors and reasons."`
 }
 
 func targetKind(called *kong.Context) experiment.TargetKind {
@@ -118,7 +118,7 @@ func (c *listTargetsCmd) Run(ctx context.Context, s streams, called *kong.Contex
 }
 
 type showTargetCmd struct {
-	Key string `arg:"" help:"Its key."`
+	Key string `arg:"" help:"Key of the ${kind}."`
 
 	serviceFlags
 }
@@ -152,7 +152,7 @@ func printYAML(w io.Writer, v any) error {
 }
 
 type targetVersionsCmd struct {
-	Key string `arg:"" help:"Its key."`
+	Key string `arg:"" help:"Key of the ${kind}."`
 
 	serviceFlags
 }

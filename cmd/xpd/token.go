@@ -15,33 +15,36 @@ import (
 
 // tokenCmd manages the tokens in the file of xpd run --tokens or, without --file, the tokens that the cluster stores.
 type tokenCmd struct {
-	New    tokenNewCmd    `cmd:"" help:"Make a token, and print it: this is the only time that it is shown."`
-	List   tokenListCmd   `cmd:"" help:"List tokens by name."`
-	Revoke tokenRevokeCmd `cmd:"" help:"Shut a token out."`
+	New    tokenNewCmd    `cmd:"" name:"create" aliases:"new" help:"Create an API token." detail:"The token is shown only once."`
+	List   tokenListCmd   `cmd:"" help:"List API tokens."`
+	Revoke tokenRevokeCmd `cmd:"" aliases:"delete" help:"Revoke an API token."`
 
-	SigningKey tokenSigningKeyCmd `cmd:"" help:"Print the key with which a shop's server signs unit ids for its pages."`
+	SigningKey tokenSigningKeyCmd `cmd:"" help:"Print the key with which your server signs user tokens."`
 }
 
 // tokenFileFlags are the flags of token commands that work only on a file.
 type tokenFileFlags struct {
-	File string `required:"" env:"XPD_TOKENS" type:"path" help:"Token file: the hashes of the tokens, for xpd run --tokens."`
-	JSON bool   `help:"Print JSON for scripts."`
+	File string `required:"" env:"XPD_TOKENS" type:"path" placeholder:"FILE" help:"Token file for xpd run --tokens, which holds the token hashes."`
+	JSON bool   `help:"Print the result as JSON."`
 }
 
 // tokenStoreFlags select a token file or, without --file, the cluster.
 type tokenStoreFlags struct {
-	File string `env:"XPD_TOKENS" type:"path" help:"Token file: the hashes of the tokens, for xpd run --tokens. Without it the cluster is asked, which needs the role admin."`
+	File string `env:"XPD_TOKENS" type:"path" placeholder:"FILE" help:"Token file for xpd run --tokens, which holds the token hashes. Without this flag, the command uses the cluster's token registry and requires the admin role."`
 
 	serviceFlags
 }
 
+var errReasonWithFile = errors.New("--reason: a token file cannot record a reason; omit --reason, or omit --file and XPD_TOKENS to use the cluster")
+
 type tokenNewCmd struct {
+	auditFlag
 	tokenStoreFlags
 
-	Name    string   `arg:"" help:"Whose token it is: a service or a person. Logs and the audit say it."`
-	Roles   []string `required:"" placeholder:"ROLE" help:"What it may do: assign, ingest, experimenter, owner:NAME, viewer, dba, admin, page, metrics."`
-	Expires lifetime `placeholder:"90d" help:"When it ends: in so many days (90d) or hours (12h), at a time like 2027-01-31T12:00:00Z, or never, which is the default."`
-	Person  string   `help:"Whose it is, if not NAME's: tokens of one person are no second person to each other. Not with --file."`
+	Name    string   `arg:"" help:"Name of the service or user that the token is for. The name appears in logs and in the audit log."`
+	Roles   []string `required:"" placeholder:"ROLE" help:"Roles to grant: assign, ingest, experimenter, owner:NAME, viewer, dba, admin, page or metrics."`
+	Expires lifetime `placeholder:"WHEN" help:"Expiry as a duration (90d, 12h), a timestamp (2027-01-31T12:00:00Z) or never (default: never)."`
+	Person  string   `placeholder:"NAME" help:"User who owns the token, if different from the token's name. Tokens of the same user cannot approve each other's changes. Not available with --file."`
 }
 
 // tokenJSON is the JSON output for a token.
@@ -84,6 +87,9 @@ func (c *tokenNewCmd) Run(ctx context.Context, s streams) error {
 	}
 	if c.File == "" {
 		return c.runOnCluster(ctx, s, expires)
+	}
+	if c.Reason != "" {
+		return errReasonWithFile
 	}
 	if c.Person != "" {
 		return errors.New("--person: a token file cannot say that; leave --file out, so that the cluster keeps the token")
@@ -138,13 +144,21 @@ func (c *tokenListCmd) Run(ctx context.Context, s streams) error {
 }
 
 type tokenRevokeCmd struct {
+	changeFlags
+	auditFlag
 	tokenStoreFlags
 
-	Name string `arg:"" help:"Whose token it is."`
+	Name string `arg:"" help:"Name of the token."`
 }
 
 // Run revokes a token. For a token file, it prints the removed line so that a mistake can be undone.
 func (c *tokenRevokeCmd) Run(ctx context.Context, s streams) error {
+	if c.File != "" && c.Reason != "" {
+		return errReasonWithFile
+	}
+	if c.DryRun {
+		return c.preview(ctx, s)
+	}
 	if c.File == "" {
 		return c.runOnCluster(ctx, s)
 	}

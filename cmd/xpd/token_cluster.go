@@ -51,7 +51,7 @@ func describeHolder(h pgcluster.Holder) tokenJSON {
 }
 
 func (c *tokenNewCmd) runOnCluster(ctx context.Context, s streams, expires time.Time) error {
-	made, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pgcluster.NewToken, error) {
+	made, err := callWithEdit(ctx, c.serviceFlags, s, c.addReason, func(ctx context.Context, cl *client.Client) (pgcluster.NewToken, error) {
 		return cl.Access().AddToken(ctx, pgcluster.Holder{Name: c.Name, Roles: c.Roles, Person: c.Person, Expires: expires})
 	})
 	if err != nil {
@@ -98,7 +98,7 @@ func grantedBy(h pgcluster.Holder, onHost string) string {
 }
 
 func (c *tokenRevokeCmd) runOnCluster(ctx context.Context, s streams) error {
-	gone, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
+	gone, err := callWithEdit(ctx, c.serviceFlags, s, c.addReason, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
 		return cl.Access().RevokeToken(ctx, c.Name)
 	})
 	if err != nil {
@@ -116,9 +116,9 @@ func (c *tokenRevokeCmd) runOnCluster(ctx context.Context, s streams) error {
 
 // personCmd manages the roles of console users who sign in through a proxy.
 type personCmd struct {
-	List   personListCmd   `cmd:"" help:"List people by name."`
-	Set    personSetCmd    `cmd:"" help:"Give somebody roles, in the place of those that they had."`
-	Remove personRemoveCmd `cmd:"" help:"Leave somebody the roles that everybody has."`
+	List   personListCmd   `cmd:"" help:"List console users and their roles."`
+	Set    personSetCmd    `cmd:"" aliases:"create" help:"Set a console user's roles, replacing the previous roles."`
+	Remove personRemoveCmd `cmd:"" name:"delete" aliases:"remove" help:"Delete a console user's roles, so that the default roles apply."`
 }
 
 type personListCmd struct{ serviceFlags }
@@ -142,9 +142,11 @@ func (c *personListCmd) Run(ctx context.Context, s streams) error {
 func rolesOrNone(h pgcluster.Holder) string { return cmp.Or(strings.Join(h.Roles, ","), "none") }
 
 type personSetCmd struct {
-	Name  string   `arg:"" help:"As the proxy names them, such as ann@shop.example."`
-	Roles []string `required:"" placeholder:"ROLE" help:"What they may do: viewer, owner:NAME, experimenter, assign, ingest, dba, admin; none shuts them out."`
+	Name  string   `arg:"" help:"User name that the sign-in proxy sends, such as ann@shop.example."`
+	Roles []string `required:"" placeholder:"ROLE" help:"Roles to grant: viewer, owner:NAME, experimenter, assign, ingest, dba or admin. Use none to deny all access."`
 
+	changeFlags
+	auditFlag
 	serviceFlags
 }
 
@@ -153,26 +155,34 @@ func (c *personSetCmd) Run(ctx context.Context, s streams) error {
 	if len(c.Roles) == 1 && c.Roles[0] == "none" {
 		c.Roles = nil
 	}
-	return changePerson(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
+	if c.DryRun {
+		return c.preview(ctx, s)
+	}
+	return changePerson(ctx, c.serviceFlags, c.auditFlag, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
 		return cl.Access().SetPerson(ctx, c.Name, c.Roles)
 	})
 }
 
 type personRemoveCmd struct {
-	Name string `arg:"" help:"As xpd person list shows it."`
+	Name string `arg:"" help:"User name, as shown by xpd person list."`
 
+	changeFlags
+	auditFlag
 	serviceFlags
 }
 
 // Run resets the user to the default roles and prints them.
 func (c *personRemoveCmd) Run(ctx context.Context, s streams) error {
-	return changePerson(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
+	if c.DryRun {
+		return c.preview(ctx, s)
+	}
+	return changePerson(ctx, c.serviceFlags, c.auditFlag, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
 		return cl.Access().RemovePerson(ctx, c.Name)
 	})
 }
 
-func changePerson(ctx context.Context, c serviceFlags, s streams, change func(context.Context, *client.Client) (pgcluster.Holder, error)) error {
-	h, err := callService(ctx, c, s, change)
+func changePerson(ctx context.Context, c serviceFlags, audit auditFlag, s streams, change func(context.Context, *client.Client) (pgcluster.Holder, error)) error {
+	h, err := callWithEdit(ctx, c, s, audit.addReason, change)
 	if err != nil {
 		return err
 	}

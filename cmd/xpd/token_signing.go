@@ -12,8 +12,8 @@ import (
 type tokenSigningKeyCmd struct {
 	tokenFileFlags
 
-	Name       string `arg:"" help:"Token of the shop's server, with the roles assign and ingest. The key ends with it."`
-	SecretFile string `required:"" env:"XPD_SECRET_FILE" type:"path" help:"File with the cluster's secret."`
+	Name       string `arg:"" help:"Name of your server's token, which needs the assign and ingest roles. The signing key is valid only as long as this token."`
+	SecretFile string `required:"" env:"XPD_SECRET_FILE" type:"path" placeholder:"FILE" help:"File with the cluster secret."`
 }
 
 // Run derives the signing key from the token and the secret. It changes nothing, and always prints the same key.

@@ -9,21 +9,32 @@ import (
 	"strings"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/xpd-platform/xpd/cmd/internal/clihelp"
 )
+
+const indexHeader = "\n| Command | Description |\n|---|---|\n"
 
 // Commands renders an index of the application's commands, its global flags, and one section per command.
 // Hidden commands and flags are omitted, as they are in --help.
-func Commands(app *kong.Application) string {
+func Commands(app *kong.Application, examples clihelp.Examples) string {
 	var b strings.Builder
-	b.WriteString("## Commands\n\n| Command | Description |\n|---|---|\n")
-	for _, command := range visibleChildren(app.Node) {
+	b.WriteString("## Commands\n")
+	group := ""
+	for i, command := range visibleChildren(app.Node) {
+		if command.Group != nil && command.Group.Key != group {
+			group = command.Group.Key
+			fmt.Fprintf(&b, "\n### %s\n%s", group, indexHeader)
+		} else if i == 0 {
+			b.WriteString(indexHeader)
+		}
 		name := commandName(command)
 		fmt.Fprintf(&b, "| [`%s`](#%s) | %s |\n", name, strings.ReplaceAll(name, " ", "-"), escapeText(command.Help))
 	}
 	b.WriteString("\n## Global flags\n")
 	writeParameters(&b, app.Node)
 	for _, command := range visibleChildren(app.Node) {
-		writeCommand(&b, command, "##")
+		writeCommand(&b, command, examples, "##")
 	}
 	return b.String()
 }
@@ -43,10 +54,10 @@ func Settings(command *kong.Node, fileFlag string) string {
 	return b.String()
 }
 
-func writeCommand(b *strings.Builder, command *kong.Node, heading string) {
+func writeCommand(b *strings.Builder, command *kong.Node, examples clihelp.Examples, heading string) {
 	fmt.Fprintf(b, "\n%s %s\n\n%s\n", heading, commandName(command), escapeText(command.Help))
 	if command.Detail != "" {
-		fmt.Fprintf(b, "\n```text\n%s\n```\n", strings.TrimSpace(command.Detail))
+		fmt.Fprintf(b, "\n%s\n", escapeText(command.Detail))
 	}
 	// Summary puts aliases in the middle of the usage line, where they would break a copied command.
 	usage := commandName(command) + strings.TrimPrefix(command.Summary(), command.Path())
@@ -61,8 +72,11 @@ func writeCommand(b *strings.Builder, command *kong.Node, heading string) {
 		b.WriteString("\nThese flags apply to every subcommand:\n")
 	}
 	writeParameters(b, command)
+	if own := examples.For(command); len(own) > 0 && len(command.Children) == 0 {
+		fmt.Fprintf(b, "\nExamples:\n\n```sh\n%s\n```\n", own)
+	}
 	for _, child := range visibleChildren(command) {
-		writeCommand(b, child, heading+"#")
+		writeCommand(b, child, examples, heading+"#")
 	}
 }
 
@@ -78,6 +92,9 @@ func writeParameters(b *strings.Builder, command *kong.Node) {
 	}
 	for _, flag := range flags {
 		description := describeValue(flag.Value)
+		for _, alias := range flag.Aliases {
+			description += " Alias: " + formatCode("--"+alias) + "."
+		}
 		if len(flag.Envs) > 0 {
 			description += " Environment: " + formatCode(flag.Envs...) + "."
 		}
@@ -110,7 +127,7 @@ func flagSyntax(flag *kong.Flag) string {
 
 func describeDefault(value *kong.Value) string {
 	switch {
-	case value.Default != "":
+	case clihelp.Default(value) != "":
 		return formatCode(value.Default)
 	case value.Required:
 		return "required"

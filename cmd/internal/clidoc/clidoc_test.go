@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/xpd-platform/xpd/cmd/internal/clihelp"
 )
 
 func sampleModel(t *testing.T) *kong.Application {
@@ -34,12 +36,13 @@ func sampleModel(t *testing.T) *kong.Application {
 
 func TestCommands(t *testing.T) {
 	t.Parallel()
-	got := Commands(sampleModel(t))
+	got := Commands(sampleModel(t), clihelp.ParseExamples("# Add n1.\ntool node add n1\n"))
 	for _, want := range []string{
 		"| [`tool node`](#tool-node) | Manage nodes. |\n",
 		"| `--wait=5s` | `5s` | Time to wait. Environment: `TOOL_WAIT`. |\n",
 		"\n### tool node add\n",
 		"\ntool node add <name> [flags]\n",
+		"```sh\n# Add n1.\ntool node add n1\n```",
 		"Alias: `new`.",
 		"| `<name>` | required | NAME\\|ID of \\<node>. |\n",
 		"Mode. Values: `a`, `b`.",

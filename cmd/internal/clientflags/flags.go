@@ -25,9 +25,9 @@ import (
 // Flags are the connection flags. Embed them in a kong command line with an envprefix such as XPD_, and define the kong
 // variable token_env with Vars.
 type Flags struct {
-	Server    []string `default:"127.0.0.1:8300" env:"SERVER" help:"Where an xpd is: HOST, HOST:PORT or a URL. More, separated by commas, are tried in turn."`
-	CA        string   `name:"ca" env:"CA" placeholder:"FILE" help:"The cluster's ca.crt: speak TLS, and only to nodes whose certificates it has signed."`
-	TokenFile string   `env:"TOKEN_FILE" placeholder:"FILE" help:"File with the token that says what you may do; otherwise ${token_env} holds it."`
+	Server    []string `default:"127.0.0.1:8300" env:"SERVER" placeholder:"ADDRESS" help:"Address of an xpd node: HOST, HOST:PORT or a URL. Several comma-separated addresses are tried in order."`
+	CA        string   `name:"ca" env:"CA" placeholder:"FILE" help:"CA certificate of the cluster (ca.crt). Enables TLS and verifies the nodes' certificates."`
+	TokenFile string   `env:"TOKEN_FILE" placeholder:"FILE" help:"File with your API token (default: the token in ${token_env})."`
 }
 
 // Vars returns the kong variables that the help text of Flags needs. tokenEnv names the environment variable that holds

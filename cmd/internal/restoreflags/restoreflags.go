@@ -15,14 +15,14 @@ import (
 
 // Flags select the recovery target, the backup repository and the PostgreSQL binaries.
 type Flags struct {
-	At         string `xor:"when" placeholder:"TIME" help:"The last moment whose commits are to be there, such as '2026-12-20 14:05:30Z'."`
+	At         string `xor:"when" placeholder:"TIME" help:"Restore all commits up to this time, such as '2026-12-20 14:05:30Z'."`
 	LSN        string `name:"lsn" xor:"when" placeholder:"LSN" help:"Stop just before this WAL position, such as 16/B374D848."`
 	Point      string `name:"restore-point" xor:"when" placeholder:"NAME" help:"Stop at the newest restore point that pg_create_restore_point created with this name."`
-	Latest     bool   `xor:"when" help:"Everything that the repository has."`
-	Repository int    `default:"1" placeholder:"1|2" help:"Which one to read."`
-	Timeline   uint32 `help:"PostgreSQL's timeline; otherwise the one that the cluster was on at that moment."`
-	PGBin      string `name:"pg-bin" placeholder:"FOLDER" help:"PostgreSQL's programs; otherwise those of the backup's version."`
-	PGUser     string `name:"pg-user" default:"postgres" help:"Run PostgreSQL as this user when this command runs as root."`
+	Latest     bool   `xor:"when" help:"Restore everything that the repository contains."`
+	Repository int    `default:"1" placeholder:"N" help:"Number of the backup repository to read: 1 or 2."`
+	Timeline   uint32 `placeholder:"N" help:"PostgreSQL timeline to follow (default: the cluster's timeline at the recovery target)."`
+	PGBin      string `name:"pg-bin" placeholder:"DIR" help:"Directory of the PostgreSQL binaries (default: the backup's version)."`
+	PGUser     string `name:"pg-user" default:"postgres" placeholder:"USER" help:"Run PostgreSQL as this user when this command runs as root."`
 }
 
 // maxPointName is PostgreSQL's limit on the name of a restore point, in bytes.

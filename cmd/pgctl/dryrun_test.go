@@ -1,0 +1,103 @@
+package main
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// serveReadOnly serves n, and fails the test if a request could change something.
+func serveReadOnly(t *testing.T, n *node) string {
+	t.Helper()
+	routes := n.routes()
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet {
+			t.Errorf("a dry run sent %s %s", r.Method, r.URL.Path)
+		}
+		routes.ServeHTTP(w, r)
+	}))
+	t.Cleanup(srv.Close)
+	return srv.URL
+}
+
+func TestDryRun_changesNothing(t *testing.T) {
+	t.Parallel()
+	backedUp := func(n *node) {
+		n.state.Backups = &failover.Backups{Plan: new(pgcluster.UsualBackupPlan()), Job: &pgcluster.BackupJob{Kind: pgcluster.JobFull}}
+	}
+	onTrial := func(n *node) {
+		n.state.Trial = &failover.Trial{Phase: failover.TrialConfirm, Set: map[string]string{"work_mem": "8MB"}}
+	}
+	for command, prepare := range map[string]func(*node){
+		"reclone n3 --cancel --no-wait": left("n3", failover.AbsenceReclone),
+		"maintenance n3 --end":          left("n3", failover.AbsenceMaintenance),
+		"unfence n3":                    left("n3", failover.AbsenceFence),
+		"resume":                        func(n *node) { n.state.Paused = &failover.Pause{Until: wall} },
+		"backup create":                 backedUp, "backup test": backedUp, "backup cancel": backedUp, "backup disable": backedUp,
+		"tune confirm": onTrial, "tune undo": onTrial,
+		"failover --accept-data-loss": nil, "restart --all": nil, "pause": nil, "maintenance n3 --for 1h": nil, "fence n1": nil,
+		"node add n4=127.0.0.1:5:6:7": nil, "node remove n3": nil, "node replace n3 n4=127.0.0.1:5:6:7": nil, "node set n3 nosync": nil,
+		"settings set --k 1 work_mem=8MB": nil, "backup set --repository /srv/backups --replace-archive": nil,
+	} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			n := healthy(t)
+			if prepare != nil {
+				prepare(n)
+			}
+			got := pgctl(t.Context(), serveReadOnly(t, n), strings.NewReader(""), strings.Fields(command+" --dry-run --yes --json")...)
+			var result struct {
+				DryRun bool `json:"dry_run"`
+			}
+			if err := json.Unmarshal([]byte(got.out), &result); err != nil || !result.DryRun || got.code != exitOK {
+				t.Error(got.transcript(command))
+			}
+		})
+	}
+}
+
+func TestDryRun_failsLikeTheRealCommand(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{
+		"reclone n3 --cancel", "reclone n9 --cancel", "maintenance n9 --for 1h", "maintenance n1 --for 1h", "maintenance n3 --end",
+		"fence n9", "unfence n3", "resume", "restart n9", "switchover --to n9", "failover --accept-data-loss --to n9",
+		"node add n3=127.0.0.1:5:6:7", "node remove n9", "node remove n1", "node replace n9 n4=127.0.0.1:5:6:7",
+		"node set n9 nosync", "node set n3 nonsense", "backup create", "backup test", "backup cancel", "backup disable",
+		"tune confirm", "tune undo", "upgrade --finish", "upgrade --undo", "upgrade --cancel",
+	} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			dry := pgctl(t.Context(), serveReadOnly(t, healthy(t)), nil, strings.Fields(command+" --dry-run")...)
+			actual := pgctl(t.Context(), serve(t, healthy(t)), nil, strings.Fields(command+" --yes")...)
+			if dry.code != exitFailed || actual.code != exitFailed {
+				t.Errorf("want exit code 4 twice:\n%s%s", dry.transcript(command, "--dry-run"), actual.transcript(command))
+			}
+		})
+	}
+}
+
+func TestDryRun_switchoverShowsThePlan(t *testing.T) {
+	t.Parallel()
+	url := serveReadOnly(t, healthy(t))
+	got, want := pgctl(t.Context(), url, nil, "switchover", "--to", "n2", "--dry-run"), pgctl(t.Context(), url, nil, "plan", "switchover", "n2")
+	if got != want || got.out == "" {
+		t.Errorf("switchover --dry-run = %+v, want %+v", got, want)
+	}
+}
+
+// The packages install the scripts in the completion directory, which must match the output of pgctl completion.
+func TestCompletion_packagedScripts(t *testing.T) {
+	t.Parallel()
+	for _, shell := range []string{"bash", "zsh", "fish"} {
+		packaged, err := os.ReadFile("completion/pgctl." + shell)
+		if got := pgctl(t.Context(), serve(t, healthy(t)), nil, "completion", shell); err != nil || got.out != string(packaged) {
+			t.Errorf("run pgctl completion %s > cmd/pgctl/completion/pgctl.%[1]s (%v)", shell, err)
+		}
+	}
+}

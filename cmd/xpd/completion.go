@@ -1,0 +1,15 @@
+package main
+
+import (
+	"github.com/alecthomas/kong"
+
+	"github.com/xpd-platform/xpd/cmd/internal/completion"
+)
+
+// completeCmd serves the completion scripts.
+type completeCmd struct{ completion.Request }
+
+// Run prints the completions of the last word. It never contacts a cluster.
+func (c *completeCmd) Run(parsed *kong.Context, s streams) error {
+	return c.Respond(s.out, parsed.Model.Node, nil)
+}

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/xpd-platform/xpd/cmd/internal/output"
+	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// preview checks that the token exists, and prints what Run would do.
+func (c *tokenRevokeCmd) preview(ctx context.Context, s streams) error {
+	if c.File != "" {
+		entries, err := access.ReadFile(c.File)
+		if err == nil && !slices.ContainsFunc(entries, func(e access.Entry) bool { return e.Name == c.Name }) {
+			err = fmt.Errorf("%s: %w", c.Name, access.ErrUnknown)
+		}
+		if err != nil {
+			return explainMissing(err)
+		}
+		return output.DryRun(s.out, c.JSON, fmt.Sprintf("revoke the token %s in %s", c.Name, c.File))
+	}
+	all, err := callService(ctx, c.serviceFlags, s, fetchHolders)
+	if err != nil {
+		return suggestFileFlag(err)
+	}
+	if !slices.ContainsFunc(all.Tokens, func(h pgcluster.Holder) bool { return h.Name == c.Name }) {
+		return fmt.Errorf("there is no token called %q: xpd token list shows the names", c.Name)
+	}
+	return output.DryRun(s.out, c.JSON, fmt.Sprintf("revoke the token %s on all nodes", c.Name))
+}
+
+// preview validates the roles, and prints what Run would do.
+func (c *personSetCmd) preview(ctx context.Context, s streams) error {
+	if len(c.Roles) > 0 {
+		if _, err := access.ParseRoles(c.Roles); err != nil {
+			return fmt.Errorf("--roles: %w", err)
+		}
+	}
+	if _, err := callService(ctx, c.serviceFlags, s, fetchHolders); err != nil {
+		return err
+	}
+	return output.DryRun(s.out, c.JSON, fmt.Sprintf("set the roles of %s to %s", c.Name, rolesOrNone(pgcluster.Holder{Roles: c.Roles})))
+}
+
+// preview checks that the user has individual roles, and prints what Run would do.
+func (c *personRemoveCmd) preview(ctx context.Context, s streams) error {
+	all, err := callService(ctx, c.serviceFlags, s, fetchHolders)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(all.People, func(h pgcluster.Holder) bool { return !h.OnHost && access.SameName(h.Name, c.Name) }) {
+		return fmt.Errorf("the cluster stores no roles for the console user %q: xpd person list shows the names", c.Name)
+	}
+	return output.DryRun(s.out, c.JSON, fmt.Sprintf("reset %s to the default roles", c.Name))
+}
