@@ -17,9 +17,14 @@ import (
 	"github.com/go-chi/chi/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/httpapi"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/pgcluster"
+	recommendapi "github.com/xpd-platform/xpd/recommend/httpapi"
+	"github.com/xpd-platform/xpd/recommend/modelstore"
 )
 
 // failsAlike checks that command fails with the same error with and without --dry-run.
@@ -70,6 +75,7 @@ func serveRegistry(t *testing.T, file string) (url string, stateJSON func() stri
 	r := chi.NewRouter()
 	r.Group(httpapi.Table(httpapi.Options{
 		Self: "n1", Policy: failover.DefaultPolicy(), Logger: quiet, State: current,
+		Leader: func() pgcluster.NodeID { return "n1" }, View: func() failover.View { return failover.View{} },
 		Guard: access.New(access.Options{Tokens: tokens, Logger: quiet, Registry: prometheus.NewRegistry()}),
 		Change: func(_ context.Context, f func(failover.State, failover.View) (failover.State, error)) (failover.State, error) {
 			mu.Lock()
@@ -96,7 +102,7 @@ func serveRegistry(t *testing.T, file string) (url string, stateJSON func() stri
 func TestAccess_dryRunAndReason(t *testing.T) {
 	t.Parallel()
 	file, tokenFile := filepath.Join(t.TempDir(), "tokens"), filepath.Join(t.TempDir(), "token")
-	token, _, err := runToken(t, "create", "root", "--roles", "admin,dba", "--file", file)
+	token, _, err := runToken(t, "create", "root", "--roles", "admin,dba,assign,viewer", "--file", file)
 	if err != nil || os.WriteFile(tokenFile, []byte(token), 0o600) != nil {
 		t.Fatal("cannot create the admin token", err)
 	}
@@ -134,6 +140,17 @@ func TestAccess_dryRunAndReason(t *testing.T) {
 func TestModel_dryRun(t *testing.T) {
 	t.Parallel()
 	s := newRealShop(t)
+	quiet := slog.New(slog.DiscardHandler)
+	guard := access.New(access.Options{Logger: quiet, Registry: prometheus.NewRegistry()})
+	models := modelstore.New(modelstore.Options{
+		DB: pgtest.DB{Pool: s.pool}, Definitions: pgstore.Beside{Store: s.Service.Store}, Ready: s.Service.Store.Ready,
+		Tick: time.Second, Now: time.Now, Logger: quiet, Registry: prometheus.NewRegistry(),
+	})
+	r := chi.NewRouter()
+	r.Group(recommendapi.Table(recommendapi.Options{Models: models.Store(), Rules: models.Rules(), Guard: guard, Logger: quiet}).Mount)
+	server := httptest.NewServer(r)
+	t.Cleanup(server.Close)
+	s.URL = server.URL
 	s.xpd("model set most_popular --no-wait")
 	s.xpd("model exclude sold_out hat")
 	s.xpd("model delete most_popular --dry-run", "would delete the model")

@@ -63,6 +63,7 @@ func TestReport_numbersOutOfRange(t *testing.T) {
 
 	s.xpd("outliers", "92,233,720,368,547,758.07 EUR", "1e+200", "4 events", "--void")
 	s.xpd("outliers --void", "[y/N]", "nothing was taken back")
+	s.xpd("outliers --void --yes --dry-run", "4 events", "no events were voided")
 	s.xpd("outliers --void --yes", "took back 4 events")
 	s.xpd("outliers", "no event")
 	if got := s.xpd("report button --afresh", "blue 10 3", "green 10 3"); strings.Contains(got, "leaves out") {

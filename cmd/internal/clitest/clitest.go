@@ -75,11 +75,11 @@ func CheckLayout(t *testing.T, newParser NewParser) {
 	}
 }
 
-// CheckReleasedNames checks that each command in testdata/released-names.txt selects its current equivalent, and still
+// CheckReleasedNames checks that each command in released-names.txt selects its current equivalent, and still
 // has its released flags.
 func CheckReleasedNames(t *testing.T, newParser NewParser) {
 	t.Helper()
-	text, err := os.ReadFile("testdata/released-names.txt")
+	text, err := os.ReadFile("released-names.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
