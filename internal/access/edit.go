@@ -30,8 +30,8 @@ const (
 
 // Errors that callers may match with errors.Is.
 var (
-	ErrExists  = errors.New("there is a token of that name already")
-	ErrUnknown = errors.New("there is no token of that name")
+	ErrExists  = errors.New("a token with this name already exists")
+	ErrUnknown = errors.New("no token with this name exists")
 )
 
 // Add appends e to the token file at path, and creates the file if necessary. It returns ErrExists if the name is
@@ -45,7 +45,7 @@ func Add(ctx context.Context, path string, e Entry) error {
 	return editFile(ctx, path, func(text []byte, entries []Entry) ([]byte, error) {
 		for _, old := range entries {
 			if old.Name == e.Name {
-				return nil, fmt.Errorf("%s: %w: revoke it first, or take another name", e.Name, ErrExists)
+				return nil, fmt.Errorf("%s: %w: revoke the existing token first, or choose another name", e.Name, ErrExists)
 			}
 		}
 		if len(text) > 0 && !bytes.HasSuffix(text, []byte("\n")) {
@@ -58,25 +58,25 @@ func Add(ctx context.Context, path string, e Entry) error {
 // Revoke removes the named token from the file at path and returns its entry, or ErrUnknown. Running daemons apply the
 // change within about two seconds.
 func Revoke(ctx context.Context, path, name string) (Entry, error) {
-	var gone Entry
+	var revoked Entry
 	err := editFile(ctx, path, func(text []byte, _ []Entry) ([]byte, error) {
-		var left []byte
+		var remaining []byte
 		for line := range bytes.Lines(text) {
 			if e, ok, _ := parseLine(string(line)); ok && e.Name == name {
-				gone = e
+				revoked = e
 				continue
 			}
-			left = append(left, line...)
+			remaining = append(remaining, line...)
 		}
-		if gone.Name == "" {
+		if revoked.Name == "" {
 			return nil, fmt.Errorf("%s: %w", name, ErrUnknown)
 		}
-		if len(bytes.TrimSpace(left)) == 0 {
-			left = []byte(emptyFileHeader)
+		if len(bytes.TrimSpace(remaining)) == 0 {
+			remaining = []byte(emptyFileHeader)
 		}
-		return left, nil
+		return remaining, nil
 	})
-	return gone, err
+	return revoked, err
 }
 
 // editFile replaces the content of the token file at path with the result of change. A lock serializes edits across
@@ -124,7 +124,7 @@ func editFile(ctx context.Context, path string, change func(text []byte, entries
 func lockDir(ctx context.Context, dir string) (unlock func(), err error) {
 	d, err := os.Open(dir)
 	if err != nil {
-		return nil, fmt.Errorf("folder of the token file: %w", err)
+		return nil, fmt.Errorf("open the directory of the token file: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, lockWait)
 	defer cancel()
@@ -140,7 +140,7 @@ func lockDir(ctx context.Context, dir string) (unlock func(), err error) {
 		}
 		select {
 		case <-ctx.Done():
-			return nil, errors.Join(fmt.Errorf("somebody else changes files in %s: try again when it is done: %w", dir, ctx.Err()), d.Close())
+			return nil, errors.Join(fmt.Errorf("another process has locked the directory %s: try again when that process has finished: %w", dir, ctx.Err()), d.Close())
 		case <-tick.C:
 		}
 	}

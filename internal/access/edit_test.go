@@ -151,10 +151,10 @@ func TestOpen_refuses(t *testing.T) {
 		{"no file", os.Remove, "no such file"},
 		{"a folder", func(path string) error { return errors.Join(os.Remove(path), os.Mkdir(path, 0o700)) }, "not a regular file"},
 		{"a named pipe", replaceByPipe, "not a regular file"},
-		{"one that its group can write to", func(path string) error { return os.Chmod(path, 0o660) }, "(mode 0660), and so give themselves any role: run chmod go-w"},
+		{"one that its group can write to", func(path string) error { return os.Chmod(path, 0o660) }, "(mode 0660) and grant themselves any role: run chmod go-w"},
 		{"one that all can write to", func(path string) error { return os.Chmod(path, 0o602) }, "run chmod go-w"},
-		{"one of another user", func(path string) error { return os.Chown(path, 12345, -1) }, "it belongs to user 12345"},
-		{"a broken one", func(path string) error { return os.WriteFile(path, []byte("\nx"), 0o600) }, "line 2: want NAME"},
+		{"one of another user", func(path string) error { return os.Chown(path, 12345, -1) }, "the file is owned by user 12345"},
+		{"a broken one", func(path string) error { return os.WriteFile(path, []byte("\nx"), 0o600) }, "line 2: expected NAME"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -35,7 +35,7 @@ type Entry struct {
 	Roles   []Role
 	Hash    string    // "sha256:" and the token's hash in 64 hexadecimal digits
 	Expires time.Time // zero if the token never expires
-	Person  string    // the user who owns the token; set only for tokens of the cluster's registry
+	Person  string    // the user who owns the token; set only for tokens that are stored in the cluster
 }
 
 // Expired reports whether the token has expired at now.
@@ -55,7 +55,7 @@ func (e Entry) String() string {
 func NewToken() (token, hash string, err error) {
 	var secret [32]byte
 	if _, err := rand.Read(secret[:]); err != nil {
-		return "", "", fmt.Errorf("make a token: %w", err)
+		return "", "", fmt.Errorf("generate a token: %w", err)
 	}
 	token = tokenPrefix + base64.RawURLEncoding.EncodeToString(secret[:])
 	sum := sha256.Sum256([]byte(token))
@@ -67,29 +67,29 @@ func NewToken() (token, hash string, err error) {
 func Parse(data []byte) ([]Entry, error) {
 	switch {
 	case len(data) > maxFile:
-		return nil, fmt.Errorf("more than %d bytes", maxFile)
+		return nil, fmt.Errorf("the file is larger than the limit of %d bytes", maxFile)
 	case !utf8.Valid(data):
-		return nil, errors.New("not UTF-8")
+		return nil, errors.New("the file is not valid UTF-8")
 	}
 	var entries []Entry
 	names, hashes := map[string]int{}, map[string]int{}
-	no := 0
+	lineNumber := 0
 	for line := range bytes.Lines(data) {
-		no++
+		lineNumber++
 		e, ok, err := parseLine(string(line))
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("line %d: %w", no, err)
+			return nil, fmt.Errorf("line %d: %w", lineNumber, err)
 		case !ok:
 			continue
 		case names[e.Name] > 0:
-			return nil, fmt.Errorf("line %d: the name %s is that of line %d: names are said in logs and in the audit, so each may stand once", no, e.Name, names[e.Name])
+			return nil, fmt.Errorf("line %d: the name %s is already used in line %d: token names identify callers in logs and must be unique", lineNumber, e.Name, names[e.Name])
 		case hashes[e.Hash] > 0:
-			return nil, fmt.Errorf("line %d: the hash of %s is that of line %d: each token has one name", no, e.Name, hashes[e.Hash])
+			return nil, fmt.Errorf("line %d: the hash of %s is already used in line %d: a token can have only one name", lineNumber, e.Name, hashes[e.Hash])
 		case len(entries) == MaxTokens:
-			return nil, fmt.Errorf("line %d: more than %d tokens", no, MaxTokens)
+			return nil, fmt.Errorf("line %d: the file has more than %d tokens", lineNumber, MaxTokens)
 		}
-		names[e.Name], hashes[e.Hash] = no, no
+		names[e.Name], hashes[e.Hash] = lineNumber, lineNumber
 		entries = append(entries, e)
 	}
 	return entries, nil
@@ -102,7 +102,7 @@ func parseLine(line string) (e Entry, ok bool, err error) {
 		return Entry{}, false, nil
 	}
 	if len(fields) < 3 || len(fields) > 4 {
-		return Entry{}, false, errors.New("want NAME ROLE[,ROLE…] sha256:HEX [expires=TIME]")
+		return Entry{}, false, errors.New("expected NAME ROLE[,ROLE…] sha256:HEX [expires=TIME]")
 	}
 	if e.Name, err = ParseName(fields[0]); err != nil {
 		return Entry{}, false, err
@@ -124,7 +124,7 @@ func parseLine(line string) (e Entry, ok bool, err error) {
 // ParseName returns s if it is a valid token name.
 func ParseName(s string) (string, error) {
 	if !tokenName.MatchString(s) {
-		return "", errors.New("a name is up to 64 letters, digits, dots, dashes, underscores or @, and begins with a letter or digit")
+		return "", errors.New("a token name must consist of 1 to 64 letters, digits, dots, dashes, underscores or @, and begin with a letter or digit")
 	}
 	return s, nil
 }
@@ -134,7 +134,7 @@ func ParseName(s string) (string, error) {
 func parseHash(s string) (string, error) {
 	digits, ok := strings.CutPrefix(s, hashPrefix)
 	if _, err := hex.DecodeString(digits); !ok || err != nil || len(digits) != hex.EncodedLen(sha256.Size) {
-		return "", fmt.Errorf("want the token's hash: %s and %d hexadecimal digits", hashPrefix, hex.EncodedLen(sha256.Size))
+		return "", fmt.Errorf("expected the token's hash: %s and %d hexadecimal digits", hashPrefix, hex.EncodedLen(sha256.Size))
 	}
 	return strings.ToLower(s), nil
 }
@@ -142,13 +142,13 @@ func parseHash(s string) (string, error) {
 func parseExpiry(s string) (time.Time, error) {
 	text, ok := strings.CutPrefix(s, "expires=")
 	if !ok {
-		return time.Time{}, errors.New("want nothing after the hash but expires=TIME")
+		return time.Time{}, errors.New("only expires=TIME may follow the hash")
 	}
 	at, err := time.Parse(time.RFC3339, text)
 	at = at.UTC().Truncate(time.Second)
 	// RFC 3339 cannot represent later years, and the zero time means that the token never expires.
 	if err != nil || at.Year() < 1970 || at.Year() > 9999 {
-		return time.Time{}, errors.New("want the time after expires= like 2027-01-31T12:00:00Z")
+		return time.Time{}, errors.New("invalid time after expires=: use the format 2027-01-31T12:00:00Z")
 	}
 	return at, nil
 }

@@ -8,8 +8,8 @@ import (
 )
 
 // Headers that identify the original client of a request that a node forwards. They are trusted only together with the
-// node token, which has its own header because Authorization carries the client's token. A client that sets these
-// headers gains nothing.
+// node token, the shared token with which nodes authenticate to each other. The node token has its own header because
+// Authorization carries the client's token. A client that sets these headers gains nothing.
 const (
 	forwardedForHeader = "X-Xpd-Forwarded-For"
 	forwardedAsHeader  = "X-Xpd-Forwarded-As"
@@ -30,17 +30,17 @@ func (g *Guard) Forward(out, in *http.Request) {
 	if from := g.clientAddr(in); from.IsValid() && g.NodeToken != "" {
 		out.Header.Set(forwardedForHeader, from.String())
 		out.Header.Set(nodeTokenHeader, g.NodeToken)
-		if who, ok := g.vouchedPrincipal(in); ok {
-			out.Header.Set(forwardedAsHeader, url.Values{"name": {who.Name}, "roles": {joinRoles(who.Roles, ",")}}.Encode())
+		if caller, ok := g.preauthenticatedPrincipal(in); ok {
+			out.Header.Set(forwardedAsHeader, url.Values{"name": {caller.Name}, "roles": {joinRoles(caller.Roles, ",")}}.Encode())
 		}
 	}
 }
 
-// vouchedPrincipal returns the caller of a request that needs no token, because this process or the forwarding node has
+// preauthenticatedPrincipal returns the caller of a request that needs no token, because this process or the forwarding node has
 // already authenticated the caller.
-func (g *Guard) vouchedPrincipal(r *http.Request) (Principal, bool) {
-	if who, ok := Vouched(r.Context()); ok {
-		return who, true
+func (g *Guard) preauthenticatedPrincipal(r *http.Request) (Principal, bool) {
+	if caller, ok := Vouched(r.Context()); ok {
+		return caller, true
 	}
 	given := r.Header.Get(forwardedAsHeader)
 	if given == "" || !g.Forwarded(r) {
@@ -64,8 +64,8 @@ func (g *Guard) Forwarded(r *http.Request) bool {
 	if d.constantTimeEq(&g.node) == 0 {
 		return false
 	}
-	_, why := g.authenticateMember(r.TLS, netip.Addr{})
-	return why == nil
+	_, rejection := g.authenticateMember(r.TLS, netip.Addr{})
+	return rejection == nil
 }
 
 // clientAddr returns the address of the original client, even if a node has forwarded the request. The result is the

@@ -71,16 +71,16 @@ type Principal struct {
 type Guard struct {
 	Options
 
-	limiter  *limiter
-	metrics  *metrics
-	refusals *refusalLog
-	origins  *http.CrossOriginProtection
-	pages    *http.CrossOriginProtection // for the routes that allow RolePage
-	node     digest                      // hash of the node token, which authorizes orders
-	identity digest                      // hash of the weaker token with which a node requests another node's name
+	limiter        *limiter
+	metrics        *metrics
+	refusals       *refusalLog
+	origins        *http.CrossOriginProtection
+	browserOrigins *http.CrossOriginProtection // for the routes that allow RolePage
+	node           digest                      // hash of the node token, which authorizes commands between nodes
+	identity       digest                      // hash of the weaker token with which a node requests another node's name
 
-	pageLimiter *pageLimiter
-	ownerOf     func(ctx context.Context, key string) (string, error) // if nil, owner roles cannot change any experiment
+	browserLimiter *browserLimiter
+	ownerOf        func(ctx context.Context, key string) (string, error) // if nil, owner roles cannot change any experiment
 }
 
 // New returns a Guard.
@@ -95,7 +95,7 @@ func New(o Options) *Guard {
 		}
 	}
 	return &Guard{
-		Options: o, pages: pages, limiter: newLimiter(), pageLimiter: newPageLimiter(o.PageRate), metrics: newMetrics(o.Registry, o.Tokens),
+		Options: o, browserOrigins: pages, limiter: newLimiter(), browserLimiter: newBrowserLimiter(o.PageRate), metrics: newMetrics(o.Registry, o.Tokens),
 		refusals: &refusalLog{logger: o.Logger}, origins: http.NewCrossOriginProtection(),
 		node: digestOf(o.NodeToken), identity: digestOf(pgcluster.IdentityToken(o.NodeToken)),
 	}
@@ -104,7 +104,7 @@ func New(o Options) *Guard {
 // CheckOrigin returns an error unless origin has the format of a browser's Origin header.
 func CheckOrigin(origin string) error {
 	if err := http.NewCrossOriginProtection().AddTrustedOrigin(origin); err != nil {
-		return fmt.Errorf("%q: want scheme and host as a browser names them, such as https://shop.example", origin)
+		return fmt.Errorf("invalid origin %q: expected a scheme and a host, as in a browser's Origin header, such as https://shop.example", origin)
 	}
 	return nil
 }
@@ -121,22 +121,22 @@ func PrincipalOf(ctx context.Context) (Principal, bool) {
 // needs no Guard.
 func (g *Guard) Require(roles ...Role) func(http.Handler) http.Handler {
 	if len(roles) == 0 {
-		panic("access: a route that requires no role")
+		panic("access: Require needs at least one role")
 	}
 	return func(next http.Handler) http.Handler {
 		return g.protect(roles, next, func(r *http.Request, from netip.Addr) (Principal, *refusal) {
-			p, why := g.authorize(r, from, roles)
-			if why == nil && p.Page == nil && g.isPage(r, p, roles) {
+			p, rejection := g.authorize(r, from, roles)
+			if rejection == nil && p.Page == nil && g.isBrowserClient(r, p, roles) {
 				p.Page = &Page{visitor: g.PageProxy.visitorAddr(r, from)}
 			}
-			return p, why
+			return p, rejection
 		})
 	}
 }
 
-// isPage reports whether a route that allows roles admits p only as a browser client. Without tokens, a browser client
+// isBrowserClient reports whether a route that allows roles admits p only as a browser client. Without tokens, a browser client
 // is recognized by its Origin header.
-func (g *Guard) isPage(r *http.Request, p Principal, roles []Role) bool {
+func (g *Guard) isBrowserClient(r *http.Request, p Principal, roles []Role) bool {
 	if g.Tokens == nil {
 		return slices.Contains(roles, RolePage) && r.Header.Get("Origin") != ""
 	}
@@ -155,14 +155,16 @@ func (g *Guard) Identity(next http.Handler) http.Handler {
 	return g.nodeRoute(g.identity, g.authenticateNode, next)
 }
 
+// nodeRoute returns a handler that calls next if the request's bearer token has the hash token and authenticate accepts
+// the connection.
 func (g *Guard) nodeRoute(token digest, authenticate func(*tls.ConnectionState, netip.Addr) (Principal, *refusal), next http.Handler) http.Handler {
 	return g.protect([]Role{RoleNode}, next, func(r *http.Request, from netip.Addr) (Principal, *refusal) {
-		given, why := bearerToken(r)
-		if why != nil {
-			return Principal{}, why
+		given, rejection := bearerToken(r)
+		if rejection != nil {
+			return Principal{}, rejection
 		}
 		if d := digestOf(given); g.NodeToken == "" || d.constantTimeEq(&token) == 0 {
-			return Principal{}, g.rejectToken(from, "this route is for the cluster's nodes, and this is not what they know each other by: use the same --secret-file everywhere")
+			return Principal{}, g.rejectToken(from, "this route is only for cluster nodes, and the node token is invalid: use the same --secret-file on every node")
 		}
 		return authenticate(r.TLS, from)
 	})
@@ -173,17 +175,17 @@ func (g *Guard) nodeRoute(token digest, authenticate func(*tls.ConnectionState, 
 func (g *Guard) protect(roles []Role, next http.Handler, authorize func(*http.Request, netip.Addr) (Principal, *refusal)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from := g.clientAddr(r)
-		p, why := authorize(r, from)
-		if why == nil && p.Page != nil {
-			if why = g.pageLimiter.acquire(p.Page, g.Now()); why == nil {
-				defer g.pageLimiter.release(p.Page)
+		p, rejection := authorize(r, from)
+		if rejection == nil && p.Page != nil {
+			if rejection = g.browserLimiter.acquire(p.Page, g.Now()); rejection == nil {
+				defer g.browserLimiter.release(p.Page)
 			}
 		}
-		if why == nil && g.Admit != nil && !g.Admit(r.Context(), p) {
-			why = tooManyConnections(p.Name)
+		if rejection == nil && g.Admit != nil && !g.Admit(r.Context(), p) {
+			rejection = tooManyConnections(p.Name)
 		}
-		if why != nil {
-			g.refuse(w, r, roles[0], why)
+		if rejection != nil {
+			g.refuse(w, r, roles[0], rejection)
 			return
 		}
 		g.metrics.requests.WithLabelValues(string(resultAllowed), string(roles[0])).Inc()
@@ -192,40 +194,41 @@ func (g *Guard) protect(roles []Role, next http.Handler, authorize func(*http.Re
 	})
 }
 
-func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, role Role, why *refusal) {
-	g.metrics.requests.WithLabelValues(string(why.result), string(role)).Inc()
-	g.refusals.write(r, g.clientAddr(r), why, g.Now())
-	why.writeResponse(w, g.Logger, r)
+func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, role Role, rejection *refusal) {
+	g.metrics.requests.WithLabelValues(string(rejection.result), string(role)).Inc()
+	g.refusals.write(r, g.clientAddr(r), rejection, g.Now())
+	rejection.writeResponse(w, g.Logger, r)
 }
 
 // authorize identifies the caller of r and checks that the caller has one of roles.
 func (g *Guard) authorize(r *http.Request, from netip.Addr, roles []Role) (Principal, *refusal) {
-	if who, ok := g.vouchedPrincipal(r); ok {
-		return who, checkRoles(who, who.Name, roles)
+	if caller, ok := g.preauthenticatedPrincipal(r); ok {
+		return caller, checkRoles(caller, caller.Name, roles)
 	}
 	if g.Tokens == nil {
 		// Reject cross-origin requests, so that a web page in a browser on this host cannot, for example, move the
 		// primary.
 		origins := g.origins
 		if slices.Contains(roles, RolePage) {
-			origins = g.pages
+			origins = g.browserOrigins
 		}
 		if err := origins.Check(r); err != nil {
-			return Principal{}, forbidden("pages of other sites may not do this from a browser, unless --allow-origin names theirs, and then ask and report only")
+			return Principal{}, forbidden("cross-origin browser requests are denied, except for assignment and event requests from origins that --allow-origin lists")
 		}
 		if !g.isOwnHost(r.Host) {
-			return Principal{}, forbidden("without tokens this node is asked by its address, as localhost, or by a host name of the cluster's members or of its certificate, not as " +
-				strconv.Quote(r.Host[:min(len(r.Host), 100)]) + ": use one of those, or start xpd with --tokens, or with --host-name if that name is the cluster's")
+			return Principal{}, forbidden("the host name " + strconv.Quote(r.Host[:min(len(r.Host), 100)]) + " is not allowed while authentication is disabled: " +
+				"use this node's IP address, localhost, or a host name of a cluster member or of the node's certificate; " +
+				"alternatively, start xpd with --tokens, or with --host-name if the name belongs to the cluster")
 		}
 		return Principal{}, nil
 	}
-	given, why := bearerToken(r)
-	if why != nil {
-		return Principal{}, why
+	given, rejection := bearerToken(r)
+	if rejection != nil {
+		return Principal{}, rejection
 	}
-	p, why := g.authenticate(r, given, from)
-	if why != nil {
-		return Principal{}, why
+	p, rejection := g.authenticate(r, given, from)
+	if rejection != nil {
+		return Principal{}, rejection
 	}
 	return p, checkRoles(p, "the token "+p.Name, roles)
 }
@@ -239,9 +242,9 @@ func checkRoles(p Principal, subject string, roles []Role) *refusal {
 	if len(p.Roles) > 0 {
 		has = " has the roles " + joinRoles(p.Roles, ", ")
 	}
-	why := forbidden(subject + has + "; this needs one of: " + joinRoles(roles, ", "))
-	why.name = p.Name
-	return why
+	rejection := forbidden(subject + has + "; this request requires one of these roles: " + joinRoles(roles, ", "))
+	rejection.name = p.Name
+	return rejection
 }
 
 // isOwnHost reports whether a request's Host header names this node. Any other name could be a DNS rebinding attack.
@@ -270,11 +273,11 @@ func (g *Guard) authenticate(r *http.Request, token string, from netip.Addr) (Pr
 	case !ok && isSigned(token):
 		return g.authenticateSigned(token, from)
 	case !ok:
-		return Principal{}, g.rejectToken(from, "this token is not known here: it is mistyped, or was revoked")
+		return Principal{}, g.rejectToken(from, "unknown token: the token is mistyped or has been revoked")
 	case e.Expired(g.Now()):
-		why := unauthorized(resultExpired, "the token "+e.Name+" expired at "+e.Expires.Format(time.RFC3339)+": ask for a new one")
-		why.name = e.Name
-		return Principal{}, why
+		rejection := unauthorized(resultExpired, "the token "+e.Name+" expired at "+e.Expires.Format(time.RFC3339)+": ask an admin for a new token")
+		rejection.name = e.Name
+		return Principal{}, rejection
 	}
 	return Principal{Name: e.Name, Person: e.Person, Roles: e.Roles}, nil
 }
@@ -282,11 +285,11 @@ func (g *Guard) authenticate(r *http.Request, token string, from netip.Addr) (Pr
 // authenticateMember identifies a caller that has presented the node token on the connection cs. It rejects nodes that
 // were removed from the cluster.
 func (g *Guard) authenticateMember(cs *tls.ConnectionState, from netip.Addr) (Principal, *refusal) {
-	p, why := g.authenticateNode(cs, from)
-	if id, ok := nodeOf(cs); why == nil && ok && g.Banned != nil && g.Banned(id) {
-		return Principal{}, forbidden(string(id) + " does not belong to the cluster any more")
+	p, rejection := g.authenticateNode(cs, from)
+	if id, ok := nodeOf(cs); rejection == nil && ok && g.Banned != nil && g.Banned(id) {
+		return Principal{}, forbidden(string(id) + " is no longer a member of the cluster")
 	}
-	return p, why
+	return p, rejection
 }
 
 // authenticateNode is like authenticateMember, but also accepts former members.
@@ -294,7 +297,7 @@ func (g *Guard) authenticateNode(cs *tls.ConnectionState, from netip.Addr) (Prin
 	id, ok := nodeOf(cs)
 	switch {
 	case !ok && g.RequireNodeCert:
-		return Principal{}, unauthorized(resultNoCertificate, "a node shows a certificate of this cluster: give it --tls-dir with one that xpd certs made")
+		return Principal{}, unauthorized(resultNoCertificate, "a node must present a certificate of this cluster: start the node with --tls-dir and a certificate from xpd certs")
 	case !ok:
 		id = "node"
 	}
@@ -320,11 +323,11 @@ func (g *Guard) rejectToken(from netip.Addr, detail string) *refusal {
 func bearerToken(r *http.Request) (string, *refusal) {
 	given := r.Header.Values("Authorization")
 	if len(given) == 0 {
-		return "", unauthorized(resultMissing, "send the header Authorization: Bearer TOKEN")
+		return "", unauthorized(resultMissing, "the request has no token: send the header Authorization: Bearer TOKEN")
 	}
 	scheme, token, ok := strings.Cut(given[0], " ")
 	if len(given) > 1 || !ok || !strings.EqualFold(scheme, "Bearer") || token == "" {
-		return "", unauthorized(resultMissing, "send one header Authorization: Bearer TOKEN, and no other scheme")
+		return "", unauthorized(resultMissing, "invalid Authorization header: send exactly one header of the form Authorization: Bearer TOKEN")
 	}
 	return token, nil
 }

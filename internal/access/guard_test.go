@@ -127,22 +127,22 @@ func TestGuard(t *testing.T) {
 
 		{name: "no token", path: "/units/1", want: "unauthorized", detail: "send the header", result: "missing"},
 		{name: "no token, for nodes", path: "/orders", want: "unauthorized", detail: "send the header", result: "missing"},
-		{name: "another scheme", path: "/units/1", auth: []string{"Basic " + d.shop.text}, want: "unauthorized", detail: "no other scheme", result: "missing"},
-		{name: "no scheme", path: "/units/1", auth: []string{d.shop.text}, want: "unauthorized", detail: "no other scheme", result: "missing"},
-		{name: "nothing after the scheme", path: "/units/1", auth: []string{"Bearer "}, want: "unauthorized", detail: "no other scheme", result: "missing"},
+		{name: "another scheme", path: "/units/1", auth: []string{"Basic " + d.shop.text}, want: "unauthorized", detail: "invalid Authorization header", result: "missing"},
+		{name: "no scheme", path: "/units/1", auth: []string{d.shop.text}, want: "unauthorized", detail: "invalid Authorization header", result: "missing"},
+		{name: "nothing after the scheme", path: "/units/1", auth: []string{"Bearer "}, want: "unauthorized", detail: "invalid Authorization header", result: "missing"},
 		{name: "two headers", path: "/units/1", auth: []string{"Bearer " + d.shop.text, "Bearer " + d.shop.text}, want: "unauthorized", detail: "one header", result: "missing"},
-		{name: "an unknown token", path: "/units/1", auth: []string{"Bearer " + stranger.text}, want: "unauthorized", detail: "not known here", result: "unknown"},
-		{name: "a hash in place of its token", path: "/units/1", auth: []string{"Bearer " + d.shop.hash}, want: "unauthorized", detail: "not known here", result: "unknown"},
-		{name: "half of a token", path: "/units/1", auth: []string{"Bearer " + d.shop.text[:30]}, want: "unauthorized", detail: "not known here", result: "unknown"},
-		{name: "a token and more", path: "/units/1", auth: []string{"Bearer " + d.shop.text + " "}, want: "unauthorized", detail: "not known here", result: "unknown"},
-		{name: "an expired token", path: "/cluster", auth: []string{"Bearer " + d.old.text}, want: "unauthorized", detail: "the token old expired at 2026-11-22T03:00:00Z: ask for a new one", result: "expired"},
-		{name: "the wrong role", path: "/cluster", auth: []string{"Bearer " + d.shop.text}, want: "forbidden", detail: "the token shop has the roles assign, ingest; this needs one of: dba", result: "forbidden"},
-		{name: "the wrong role for two", path: "/view", auth: []string{"Bearer " + d.shop.text}, want: "forbidden", detail: "this needs one of: dba, node", result: "forbidden"},
+		{name: "an unknown token", path: "/units/1", auth: []string{"Bearer " + stranger.text}, want: "unauthorized", detail: "unknown token", result: "unknown"},
+		{name: "a hash in place of its token", path: "/units/1", auth: []string{"Bearer " + d.shop.hash}, want: "unauthorized", detail: "unknown token", result: "unknown"},
+		{name: "half of a token", path: "/units/1", auth: []string{"Bearer " + d.shop.text[:30]}, want: "unauthorized", detail: "unknown token", result: "unknown"},
+		{name: "a token and more", path: "/units/1", auth: []string{"Bearer " + d.shop.text + " "}, want: "unauthorized", detail: "unknown token", result: "unknown"},
+		{name: "an expired token", path: "/cluster", auth: []string{"Bearer " + d.old.text}, want: "unauthorized", detail: "the token old expired at 2026-11-22T03:00:00Z: ask an admin for a new token", result: "expired"},
+		{name: "the wrong role", path: "/cluster", auth: []string{"Bearer " + d.shop.text}, want: "forbidden", detail: "the token shop has the roles assign, ingest; this request requires one of these roles: dba", result: "forbidden"},
+		{name: "the wrong role for two", path: "/view", auth: []string{"Bearer " + d.shop.text}, want: "forbidden", detail: "this request requires one of these roles: dba, node", result: "forbidden"},
 		{name: "a node where it has no business", path: "/cluster", auth: []string{"Bearer " + nodeToken}, want: "forbidden", detail: "node", result: "forbidden"},
-		{name: "a DBA among nodes", path: "/orders", auth: []string{"Bearer " + d.eva.text}, want: "unauthorized", detail: "for the cluster's nodes", result: "unknown"},
-		{name: "what asks for a name gives no orders", path: "/orders", auth: []string{"Bearer " + identity}, want: "unauthorized", detail: "for the cluster's nodes", result: "unknown"},
-		{name: "what gives orders is not sent to ask for a name", path: "/identity", auth: []string{"Bearer " + nodeToken}, want: "unauthorized", detail: "for the cluster's nodes", result: "unknown"},
-		{name: "what asks for a name sees nothing else", path: "/view", auth: []string{"Bearer " + identity}, want: "unauthorized", detail: "not known here", result: "unknown"},
+		{name: "a DBA among nodes", path: "/orders", auth: []string{"Bearer " + d.eva.text}, want: "unauthorized", detail: "only for cluster nodes", result: "unknown"},
+		{name: "what asks for a name gives no orders", path: "/orders", auth: []string{"Bearer " + identity}, want: "unauthorized", detail: "only for cluster nodes", result: "unknown"},
+		{name: "what gives orders is not sent to ask for a name", path: "/identity", auth: []string{"Bearer " + nodeToken}, want: "unauthorized", detail: "only for cluster nodes", result: "unknown"},
+		{name: "what asks for a name sees nothing else", path: "/view", auth: []string{"Bearer " + identity}, want: "unauthorized", detail: "unknown token", result: "unknown"},
 	}
 	for i, tt := range tests {
 		got := askFor(d.handler, tt.path, "192.0.2.1:1234", tt.auth...)
@@ -180,7 +180,7 @@ func TestGuard(t *testing.T) {
 	if !strings.Contains(d.logged(), "route=/units/{id}") || strings.Contains(d.logged(), "/units/1") {
 		t.Errorf("the log is to name routes, not units:\n%s", d.logged())
 	}
-	want := `# HELP xpd_access_total Requests by how they were judged, and by the first of the roles that their route takes.
+	want := `# HELP xpd_access_total Requests by the result of the access check and by the first role that their route accepts.
 # TYPE xpd_access_total counter
 xpd_access_total{result="allowed",role="assign"} 2
 xpd_access_total{result="allowed",role="dba"} 3

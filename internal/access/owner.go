@@ -28,7 +28,7 @@ const (
 func OwnerRole(owner string) (Role, error) {
 	owner = strings.TrimSpace(owner)
 	if owner == "" || len(owner) > maxOwner || !utf8.ValidString(owner) || strings.ContainsFunc(owner, unicode.IsControl) {
-		return "", errors.New("say after owner: whose experiments, as they name their owner, such as owner:checkout")
+		return "", errors.New("the role owner needs a valid owner name, as in the experiments' owner field, such as owner:checkout")
 	}
 	var b strings.Builder
 	for _, r := range owner {
@@ -95,19 +95,19 @@ func Bound(ctx context.Context) bool {
 	return Has(p.Roles, RoleOwner) && !Has(p.Roles, RoleExperimenter)
 }
 
-// CheckOwner returns an error if the caller is restricted to specific owners (see Bound) and owner, who owns the
+// CheckOwner returns an error if the caller is restricted to specific owners and owner, who owns the
 // experiment key, is not among them.
 func CheckOwner(ctx context.Context, key, owner string) error {
 	p, _ := PrincipalOf(ctx)
 	if !Bound(ctx) || Owns(p.Roles, owner) {
 		return nil
 	}
-	whose := "no owner"
+	ownerPhrase := "no owner"
 	if owner != "" {
-		whose = fmt.Sprintf("the owner %q", owner)
+		ownerPhrase = fmt.Sprintf("the owner %q", owner)
 	}
-	return Denied(`%s may change only experiments with the owner "%s", and not %s with %s: ask somebody with the role experimenter`,
-		p.Name, strings.Join(Owners(p.Roles), `" or "`), key, whose)
+	return Denied(`%s may change only experiments with the owner "%s", but %s has %s: ask a user with the role experimenter`,
+		p.Name, strings.Join(Owners(p.Roles), `" or "`), key, ownerPhrase)
 }
 
 // FindOwners sets the function that looks up an experiment's owner. Call it before g serves requests.
@@ -120,10 +120,10 @@ func (g *Guard) FindOwners(ownerOf func(ctx context.Context, key string) (string
 // experiments and layers. The store checks the owner of a new experiment.
 func (g *Guard) Experiments(next http.Handler) http.Handler {
 	var (
-		all  = g.Require(RoleExperimenter)(next)
-		read = g.Require(RoleExperimenter, RoleViewer)(next)
-		add  = g.Require(RoleExperimenter, RoleOwner)(next)
-		own  = g.Require(RoleExperimenter, RoleOwner)(g.requireOwnership(next))
+		experimentersOnly = g.Require(RoleExperimenter)(next)
+		read              = g.Require(RoleExperimenter, RoleViewer)(next)
+		add               = g.Require(RoleExperimenter, RoleOwner)(next)
+		own               = g.Require(RoleExperimenter, RoleOwner)(g.requireOwnership(next))
 	)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		route := problem.Route(r)
@@ -135,7 +135,7 @@ func (g *Guard) Experiments(next http.Handler) http.Handler {
 		case slices.Contains(roles, RoleOwner):
 			add.ServeHTTP(w, r)
 		default:
-			all.ServeHTTP(w, r)
+			experimentersOnly.ServeHTTP(w, r)
 		}
 	})
 }
@@ -172,7 +172,7 @@ func (g *Guard) CheckExperiment(ctx context.Context, key string) error {
 		return nil
 	}
 	if g.ownerOf == nil || !utf8.ValidString(key) || strings.ContainsRune(key, 0) {
-		return Denied("it is not known whose experiment this is")
+		return Denied("the owner of this experiment cannot be determined")
 	}
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()

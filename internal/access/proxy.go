@@ -15,6 +15,12 @@ import (
 // maxUserName limits the length of a user name in bytes.
 const maxUserName = 200
 
+// isValidUserName reports whether name is one line of 1 to maxUserName bytes of UTF-8, without a comma.
+func isValidUserName(name string) bool {
+	isForbidden := func(r rune) bool { return r == ',' || unicode.IsControl(r) }
+	return name != "" && len(name) <= maxUserName && utf8.ValidString(name) && !strings.ContainsFunc(name, isForbidden)
+}
+
 // Proxy is a trusted reverse proxy that identifies the user or visitor in a request header.
 //
 // Only the console, which has CSRF protection, trusts a sign-in proxy. The API does not, because any website could then
@@ -37,16 +43,16 @@ func ParseProxy(from []string, header string, roles []string) (*Proxy, error) {
 		}
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("%q is no address and no network: want such as 10.0.0.9 or 10.0.0.0/24", text)
+			return nil, fmt.Errorf("%q is not an IP address or a network: expected a value such as 10.0.0.9 or 10.0.0.0/24", text)
 		case network.Bits() == 0:
-			return nil, fmt.Errorf("%s is everybody, and anybody could say who they are: want the proxy's own address", text)
+			return nil, fmt.Errorf("%s matches every address, so any client could forge the proxy's header: specify the proxy's own address", text)
 		}
 		p.from = append(p.from, network)
 	}
 	if header == "" || strings.ContainsFunc(header, func(r rune) bool {
 		return r != '-' && (r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r))
 	}) {
-		return nil, fmt.Errorf("%q is no name of a header", header)
+		return nil, fmt.Errorf("%q is not a valid header name", header)
 	}
 	for _, text := range roles {
 		name, list, perUser := cutLast(text)
@@ -55,7 +61,7 @@ func ParseProxy(from []string, header string, roles []string) (*Proxy, error) {
 		case err != nil:
 			return nil, fmt.Errorf("%q: %w", text, err)
 		case perUser && p.userRoles[name] != nil || !perUser && p.roles != nil:
-			return nil, fmt.Errorf("%q: it was said before what they may do", text)
+			return nil, fmt.Errorf("%q: an earlier value already sets the roles of the same users", text)
 		case perUser:
 			p.userRoles[name] = parsed
 		default:
@@ -75,12 +81,12 @@ func cutLast(text string) (name, list string, found bool) {
 }
 
 // ErrPerson means that the proxy's header does not contain exactly one valid user name.
-var ErrPerson = errors.New("the proxy in front must name who is signed in once, in one line without a comma")
+var ErrPerson = errors.New("the sign-in proxy must send exactly one user name, on one line and without a comma")
 
 // Person returns the signed-in user that the proxy's header names. The result named is false if r does not come from
 // the proxy or lacks the header. The proxy is recognized only by the connection's address, because forwarding headers
 // can be forged.
-func (p *Proxy) Person(r *http.Request) (who Principal, named bool, err error) {
+func (p *Proxy) Person(r *http.Request) (caller Principal, named bool, err error) {
 	if p == nil {
 		return Principal{}, false, nil
 	}
@@ -91,7 +97,7 @@ func (p *Proxy) Person(r *http.Request) (who Principal, named bool, err error) {
 	}
 	// If there are two names, the proxy has passed on a header that the browser set.
 	name := strings.TrimSpace(names[0])
-	if len(names) > 1 || name == "" || len(name) > maxUserName || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r == ',' || unicode.IsControl(r) }) {
+	if len(names) > 1 || !isValidUserName(name) {
 		return Principal{}, false, ErrPerson
 	}
 	return Principal{Name: name, Roles: p.rolesOf(name)}, true, nil
@@ -104,27 +110,27 @@ func (p *Proxy) rolesOf(name string) []Role {
 		return roles
 	}
 	roles, found := p.roles, false
-	for other, theirs := range p.userRoles {
+	for other, otherRoles := range p.userRoles {
 		if !SameName(other, name) {
 			continue
 		}
 		if !found {
-			roles, found = slices.Clone(theirs), true
+			roles, found = slices.Clone(otherRoles), true
 		}
-		roles = slices.DeleteFunc(roles, func(r Role) bool { return !slices.Contains(theirs, r) })
+		roles = slices.DeleteFunc(roles, func(r Role) bool { return !slices.Contains(otherRoles, r) })
 	}
 	return roles
 }
 
-type vouchedKey struct{}
+type preauthenticatedKey struct{}
 
-// Vouch returns a context in which the Guards of this process treat requests as coming from who, without a token.
-func Vouch(ctx context.Context, who Principal) context.Context {
-	return context.WithValue(ctx, vouchedKey{}, who)
+// Vouch returns a context in which the Guards of this process treat requests as coming from caller, without a token.
+func Vouch(ctx context.Context, caller Principal) context.Context {
+	return context.WithValue(ctx, preauthenticatedKey{}, caller)
 }
 
-// Vouched returns the Principal that Vouch has stored in ctx.
+// Vouched returns the caller that this process has already authenticated and stored in ctx, if there is one.
 func Vouched(ctx context.Context) (Principal, bool) {
-	who, ok := ctx.Value(vouchedKey{}).(Principal)
-	return who, ok
+	caller, ok := ctx.Value(preauthenticatedKey{}).(Principal)
+	return caller, ok
 }

@@ -32,17 +32,17 @@ const (
 
 // Unauthorized is the problem kind for a request without valid credentials.
 func Unauthorized() problem.Kind {
-	return problem.Kind{Slug: "unauthorized", Title: "The request does not show that it may do this", Status: http.StatusUnauthorized}
+	return problem.Kind{Slug: "unauthorized", Title: "Authentication required", Status: http.StatusUnauthorized}
 }
 
 // Forbidden is the problem kind for a caller who lacks permission.
 func Forbidden() problem.Kind {
-	return problem.Kind{Slug: "forbidden", Title: "Whoever asks may not do this", Status: http.StatusForbidden}
+	return problem.Kind{Slug: "forbidden", Title: "Permission denied", Status: http.StatusForbidden}
 }
 
 // TooManyFailures is the problem kind for a source that has sent too many invalid tokens.
 func TooManyFailures() problem.Kind {
-	return problem.Kind{Slug: "too-many-failures", Title: "Too many wrong tokens came from this address", Status: http.StatusTooManyRequests}
+	return problem.Kind{Slug: "too-many-failures", Title: "Too many invalid tokens from this address", Status: http.StatusTooManyRequests}
 }
 
 // refusal describes why a request was rejected.
@@ -63,14 +63,15 @@ func forbidden(detail string) *refusal {
 
 func tooManyFailures(wait time.Duration) *refusal {
 	return &refusal{result: resultLimited, wait: wait, problem: problem.Problem{
-		Kind: TooManyFailures(), Detail: "this token is not known here, and too many such came from this address: wait before the next try; right ones still work",
+		Kind:   TooManyFailures(),
+		Detail: "unknown token, and this address has sent too many invalid tokens: wait before you retry; valid tokens are still accepted",
 	}}
 }
 
 func tooManyConnections(name string) *refusal {
 	return &refusal{result: resultCrowded, name: name, problem: problem.Problem{
 		Kind:   problem.Kind{Slug: "too-many-connections", Title: "This node has too many connections", Status: http.StatusServiceUnavailable},
-		Detail: "every connection has a request under way: ask another node, or again in a moment",
+		Detail: "all connections to this node are busy with requests: use another node, or retry shortly",
 	}}
 }
 
@@ -90,7 +91,7 @@ func (f *refusal) writeResponse(w http.ResponseWriter, logger *slog.Logger, r *h
 	case resultAllowed:
 	}
 	if err := f.problem.Write(w); err != nil {
-		logger.ErrorContext(r.Context(), "refusal not answered", "error", err)
+		logger.ErrorContext(r.Context(), "could not write the response to a rejected request", "error", err)
 	}
 }
 
@@ -106,11 +107,11 @@ type refusalLog struct {
 
 	mu      sync.Mutex
 	bucket  bucket
-	skipped int
+	skipped int // refusals that the rate limit has suppressed since the last log entry
 }
 
 // write logs a refusal, without the token.
-func (l *refusalLog) write(r *http.Request, from netip.Addr, why *refusal, now time.Time) {
+func (l *refusalLog) write(r *http.Request, from netip.Addr, rejection *refusal, now time.Time) {
 	l.mu.Lock()
 	if l.bucket.take(now, logBurst, logPeriod) > 0 {
 		l.skipped++
@@ -120,8 +121,8 @@ func (l *refusalLog) write(r *http.Request, from netip.Addr, why *refusal, now t
 	skipped := l.skipped
 	l.skipped = 0
 	l.mu.Unlock()
-	l.logger.WarnContext(r.Context(), "request refused", "result", string(why.result), "source", from.String(),
-		"method", r.Method[:min(len(r.Method), 16)], "route", problem.Route(r), "token_name", why.name, "reason", why.problem.Detail, "not_logged", skipped)
+	l.logger.WarnContext(r.Context(), "request refused", "result", string(rejection.result), "source", from.String(),
+		"method", r.Method[:min(len(r.Method), 16)], "route", problem.Route(r), "token_name", rejection.name, "reason", rejection.problem.Detail, "not_logged", skipped)
 }
 
 type metrics struct {
@@ -133,15 +134,15 @@ func newMetrics(reg prometheus.Registerer, t *Tokens) *metrics {
 	if t != nil {
 		f.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "xpd_access_tokens",
-			Help: "Tokens that count, of the token file and of the cluster, expired ones too.",
+			Help: "Number of tokens in the token file and in the cluster, including expired tokens and excluding revoked tokens.",
 		}, func() float64 { return float64(len(t.effective().entries)) })
 		f.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "xpd_access_token_expiry_timestamp_seconds",
-			Help: "When the next token with the role assign, ingest or page expires; +Inf if none does.",
+			Help: "Unix time at which the next token with the role assign, ingest or page expires, or +Inf if no such token expires.",
 		}, func() float64 { return t.effective().nextExpiry(time.Now()) })
 		f.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "xpd_access_tokens_stale",
-			Help: "1 while the token file cannot be used as it is, and what it was before counts.",
+			Help: "1 while the token file cannot be loaded and the previously loaded tokens stay in effect, otherwise 0.",
 		}, func() float64 {
 			if t.stale.Load() {
 				return 1
@@ -151,6 +152,6 @@ func newMetrics(reg prometheus.Registerer, t *Tokens) *metrics {
 	}
 	return &metrics{requests: f.NewCounterVec(prometheus.CounterOpts{
 		Name: "xpd_access_total",
-		Help: "Requests by how they were judged, and by the first of the roles that their route takes.",
+		Help: "Requests by the result of the access check and by the first role that their route accepts.",
 	}, []string{"result", "role"})}
 }

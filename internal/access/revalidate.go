@@ -11,7 +11,7 @@ import (
 // does not keep r, and it counts no failed attempts.
 func (g *Guard) Revalidator(r *http.Request, roles ...Role) func() bool {
 	token, missing := bearerToken(r)
-	if _, vouched := g.vouchedPrincipal(r); vouched || g.Tokens == nil || missing != nil {
+	if _, preauthenticated := g.preauthenticatedPrincipal(r); preauthenticated || g.Tokens == nil || missing != nil {
 		return func() bool { return true }
 	}
 	if p, _ := PrincipalOf(r.Context()); p.Page.Signed() {
@@ -24,14 +24,14 @@ func (g *Guard) Revalidator(r *http.Request, roles ...Role) func() bool {
 	}
 }
 
-// MayChange reports whether a person, as Principal.Who names them, can currently change the experiments
-// of an owner, either with a valid token or through the sign-in proxy.
+// MayChange reports whether a user can currently change the experiments of an owner, either with a valid token or
+// through the sign-in proxy. The argument person is the user's name, or the token's name if the token has no user.
 func (g *Guard) MayChange(person, owner string) bool {
 	if g.Tokens == nil {
 		return true
 	}
-	suffice := func(roles []Role) bool { return Has(roles, RoleExperimenter) || Owns(roles, owner) }
-	return suffice(g.Tokens.PersonRoles(g.SignIn, person)) || slices.ContainsFunc(g.Tokens.effective().entries, func(e Entry) bool {
-		return SameName(Principal{Name: e.Name, Person: e.Person}.Who(), person) && !e.Expired(g.Now()) && suffice(e.Roles)
+	canChange := func(roles []Role) bool { return Has(roles, RoleExperimenter) || Owns(roles, owner) }
+	return canChange(g.Tokens.PersonRoles(g.SignIn, person)) || slices.ContainsFunc(g.Tokens.effective().entries, func(e Entry) bool {
+		return SameName(Principal{Name: e.Name, Person: e.Person}.Who(), person) && !e.Expired(g.Now()) && canChange(e.Roles)
 	})
 }

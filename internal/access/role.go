@@ -39,9 +39,9 @@ func ParseRole(s string) (Role, error) {
 	case r == RoleOwner || r.isOwner():
 		return OwnerRole(r.Owner())
 	case r == RoleNode:
-		return "", fmt.Errorf("no token has the role %q: nodes know each other by the cluster's secret", r)
+		return "", fmt.Errorf("a token cannot have the role %q: nodes authenticate to each other with the cluster secret", r)
 	}
-	return "", fmt.Errorf("there is no role %q: want one of %s, owner:NAME", s, joinRoles(TokenRoles(), ", "))
+	return "", fmt.Errorf("unknown role %q: expected one of %s, owner:NAME", s, joinRoles(TokenRoles(), ", "))
 }
 
 // ParseRoles returns the roles in a list such as assign,ingest.
@@ -53,12 +53,12 @@ func ParseRoles(list []string) ([]Role, error) {
 			return nil, err
 		}
 		if slices.Contains(roles, r) {
-			return nil, fmt.Errorf("the role %s is named twice", r)
+			return nil, fmt.Errorf("the role %s is listed twice", r)
 		}
 		roles = append(roles, r)
 	}
 	if len(roles) == 0 {
-		return nil, fmt.Errorf("no role: want some of %s", joinRoles(TokenRoles(), ", "))
+		return nil, fmt.Errorf("no role is specified: expected one or more of %s", joinRoles(TokenRoles(), ", "))
 	}
 	return roles, nil
 }

@@ -23,7 +23,7 @@ const maxSignedLife = 31 * 24 * time.Hour
 // because the token's hash is public.
 func SigningKey(secret pgcluster.Secret, e Entry) (string, error) {
 	if !slices.Contains(e.Roles, RoleAssign) || !slices.Contains(e.Roles, RoleIngest) {
-		return "", fmt.Errorf("the token %s cannot sign for pages: use one with the roles assign and ingest", e.Name)
+		return "", fmt.Errorf("the token %s cannot sign user tokens: use a token with the roles assign and ingest", e.Name)
 	}
 	return e.Name + ":" + secret.Password("signing key "+e.Hash), nil
 }
@@ -36,22 +36,23 @@ func isSigned(token string) bool { return strings.Count(token, ":") >= 4 }
 
 // authenticateSigned verifies a signed user token and returns its browser client.
 func (g *Guard) authenticateSigned(token string, from netip.Addr) (Principal, *refusal) {
-	name, fields, authentic := g.openSigned(token)
+	name, fields, authentic := g.parseSigned(token)
 	if !authentic {
-		return Principal{}, g.rejectToken(from, "the signature is wrong, or the token that signed has ended: sign with what xpd token signing-key prints")
+		return Principal{}, g.rejectToken(from, "the signature of the user token is invalid, or the signer's token has expired or been revoked: "+
+			"sign with the key that xpd token signing-key prints")
 	}
 	expires, err := strconv.ParseInt(fields[0], 10, 64)
 	switch now := g.Now(); {
 	case err != nil || expires > now.Add(maxSignedLife).Unix():
-		return Principal{}, unauthorized(resultUnknown, "a signed id must expire within 31 days, given in seconds since 1970")
+		return Principal{}, unauthorized(resultUnknown, "a signed user token must expire within 31 days, and its expiry must be a Unix time in seconds")
 	case expires <= now.Unix():
-		return Principal{}, unauthorized(resultExpired, "the signed id has expired: get a new one from the shop's server")
+		return Principal{}, unauthorized(resultExpired, "the signed user token has expired: get a new token from the application's server")
 	}
 	page := &Page{units: map[string]string{}, visitor: fields[1] + ":" + fields[2]}
 	for unit := range slices.Chunk(fields[1:], 2) {
 		id, err := hex.DecodeString(unit[len(unit)-1])
 		if len(unit) < 2 || err != nil || len(id) == 0 || page.units[unit[0]] != "" {
-			return Principal{}, unauthorized(resultUnknown, "sign each unit as TYPE:ID with the id in hexadecimal, and each type once")
+			return Principal{}, unauthorized(resultUnknown, "malformed signed user token: write each unit as TYPE:ID with a hexadecimal ID, and use each type only once")
 		}
 		page.units[unit[0]] = string(id)
 	}
@@ -59,8 +60,8 @@ func (g *Guard) authenticateSigned(token string, from netip.Addr) (Principal, *r
 	return Principal{Name: "signed by " + name, Roles: []Role{RolePage}, Page: page}, nil
 }
 
-// openSigned returns the signer and the claims of a signed user token, and whether its signature is valid.
-func (g *Guard) openSigned(token string) (signer string, claims []string, authentic bool) {
+// parseSigned returns the signer and the claims of a signed user token, and whether its signature is valid.
+func (g *Guard) parseSigned(token string) (signer string, claims []string, authentic bool) {
 	end := strings.LastIndexByte(token, ':')
 	fields := strings.Split(token[:end], ":")
 	return fields[0], fields[1:], g.isSignedBy(fields[0], token[:end], token[end+1:])
@@ -68,7 +69,7 @@ func (g *Guard) openSigned(token string) (signer string, claims []string, authen
 
 // signedTokenValid reports whether a signed user token that authenticateSigned has accepted is still valid.
 func (g *Guard) signedTokenValid(token string) bool {
-	_, claims, authentic := g.openSigned(token)
+	_, claims, authentic := g.parseSigned(token)
 	expires, err := strconv.ParseInt(claims[0], 10, 64)
 	return authentic && err == nil && expires > g.Now().Unix()
 }

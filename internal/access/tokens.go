@@ -88,8 +88,8 @@ type Tokens struct {
 	cur    atomic.Pointer[tokenSet]
 	stale  atomic.Bool // the last reload failed, so the previous content is in use
 
-	roster func() *pgcluster.Roster // nil if there is no registry
-	merged atomic.Pointer[merged]
+	registry func() *pgcluster.Roster // nil if there is no registry
+	merged   atomic.Pointer[merged]
 
 	mu       sync.Mutex
 	shadowed map[string]bool // the last result of findReplaced; never modified in place
@@ -135,11 +135,11 @@ func (t *Tokens) reload(ctx context.Context) {
 	switch {
 	case err != nil && err.Error() != t.loggedError:
 		t.loggedError = err.Error()
-		t.logger.WarnContext(ctx, "token file not taken, the tokens of before go on to count: correct the file", "error", err)
+		t.logger.WarnContext(ctx, "could not reload the token file, so the previous tokens stay in effect: fix the file", "error", err)
 	case err == nil && (changed || t.loggedError != ""):
 		t.loggedError = ""
 		t.effective() // record replaced registry tokens even if no request arrives
-		t.logger.InfoContext(ctx, "token file read again", "file", t.path, "tokens", len(t.cur.Load().entries), "before", before)
+		t.logger.InfoContext(ctx, "token file reloaded", "file", t.path, "tokens", len(t.cur.Load().entries), "before", before)
 	}
 }
 
@@ -158,7 +158,7 @@ func (t *Tokens) load(now time.Time) (changed bool, err error) {
 		return false, fmt.Errorf("token file %s: %w", t.path, err)
 	}
 	if before := t.cur.Load(); s.blank && before != nil && len(before.entries) > 0 {
-		return false, fmt.Errorf("token file %s: it is empty, as after a copy that failed: a line with # alone says that there are no tokens", t.path)
+		return false, fmt.Errorf("token file %s is empty, which suggests a failed copy: to remove all tokens on purpose, leave a line that contains only #", t.path)
 	}
 	changed = t.lastInfo == nil || !isUnchanged(t.lastInfo, info)
 	// info was taken before the read, so a write during the read is detected as a change.
@@ -227,9 +227,9 @@ func checkFile(info fs.FileInfo) error {
 	case !info.Mode().IsRegular():
 		return errors.New("not a regular file")
 	case info.Mode().Perm()&0o022 != 0:
-		return fmt.Errorf("others than its owner can write to it (mode %04o), and so give themselves any role: run chmod go-w on it", info.Mode().Perm())
+		return fmt.Errorf("users other than the owner can write to the file (mode %04o) and grant themselves any role: run chmod go-w on the file", info.Mode().Perm())
 	case ok && owner.Uid != 0 && int(owner.Uid) != os.Geteuid():
-		return fmt.Errorf("it belongs to user %d, who could change it: run chown root, or chown to the user that xpd runs as", owner.Uid)
+		return fmt.Errorf("the file is owned by user %d, who could modify the tokens: change the owner to root or to the user that runs xpd", owner.Uid)
 	}
 	return nil
 }

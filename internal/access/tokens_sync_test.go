@@ -45,18 +45,18 @@ func TestRun(t *testing.T) {
 			logged string
 		}{
 			{"as it was", func() error { return nil }, 200, 0, ""},
-			{"revoked", func() error { _, err := access.Revoke(ctx, path, "shop"); return err }, 401, 0, "read again"},
-			{"back", func() error { return os.WriteFile(path, []byte(valid), 0o600) }, 200, 0, "read again"},
-			{"empty", func() error { return os.WriteFile(path, nil, 0o600) }, 200, 1, "it is empty"},
-			{"none", func() error { return os.WriteFile(path, []byte("#"), 0o600) }, 401, 0, "read again"},
-			{"back", func() error { return os.WriteFile(path, []byte(valid), 0o600) }, 200, 0, "read again"},
+			{"revoked", func() error { _, err := access.Revoke(ctx, path, "shop"); return err }, 401, 0, "reloaded"},
+			{"back", func() error { return os.WriteFile(path, []byte(valid), 0o600) }, 200, 0, "reloaded"},
+			{"empty", func() error { return os.WriteFile(path, nil, 0o600) }, 200, 1, "is empty"},
+			{"none", func() error { return os.WriteFile(path, []byte("#"), 0o600) }, 401, 0, "reloaded"},
+			{"back", func() error { return os.WriteFile(path, []byte(valid), 0o600) }, 200, 0, "reloaded"},
 			{"broken", func() error { return os.WriteFile(path, []byte("shop"), 0o600) }, 200, 1, "line 1"},
 			{"broken as before", func() error { return nil }, 200, 1, ""},
 			{"gone", func() error { return os.Remove(path) }, 200, 1, "no such file"},
-			{"another file", func() error { return os.WriteFile(path, []byte("eva dba "+hashA), 0o600) }, 401, 0, "read again"},
+			{"another file", func() error { return os.WriteFile(path, []byte("eva dba "+hashA), 0o600) }, 401, 0, "reloaded"},
 			{"for everybody to write", func() error { return os.Chmod(path, 0o666) }, 401, 1, "chmod go-w"},
-			{"in order as it was", func() error { return os.Chmod(path, 0o644) }, 401, 0, "read again"},
-			{"replaced", func() error { return replaceFile(path, valid) }, 200, 0, "read again"},
+			{"in order as it was", func() error { return os.Chmod(path, 0o644) }, 401, 0, "reloaded"},
+			{"replaced", func() error { return replaceFile(path, valid) }, 200, 0, "reloaded"},
 			{"a named pipe", func() error { return replaceByPipe(path) }, 200, 1, "not a regular file"},
 		} {
 			before := len(log.logged())
@@ -71,7 +71,7 @@ func TestRun(t *testing.T) {
 			if got := log.logged()[before:]; (step.logged == "") != (got == "") || !strings.Contains(got, step.logged) || strings.Count(got, "\n") > 1 {
 				t.Errorf("%s: logged %q, want one line with %q", step.name, got, step.logged)
 			}
-			want := strings.NewReader("# HELP xpd_access_tokens_stale 1 while the token file cannot be used as it is, and what it was before counts.\n" +
+			want := strings.NewReader("# HELP xpd_access_tokens_stale 1 while the token file cannot be loaded and the previously loaded tokens stay in effect, otherwise 0.\n" +
 				"# TYPE xpd_access_tokens_stale gauge\nxpd_access_tokens_stale " + map[float64]string{0: "0", 1: "1"}[step.stale] + "\n")
 			if err := testutil.GatherAndCompare(reg, want, "xpd_access_tokens_stale"); err != nil {
 				t.Errorf("%s: %v", step.name, err)

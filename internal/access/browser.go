@@ -39,20 +39,20 @@ func (p *Page) SpeaksFor(unitType, id string) bool {
 	return !p.Signed() || id != "" && p.units[unitType] == id
 }
 
-// SpeaksForID is SpeaksFor for a unit of any type.
+// SpeaksForID reports whether the caller may act for the unit with this ID, regardless of the unit's type.
 func (p *Page) SpeaksForID(id string) bool {
 	return !p.Signed() || slices.Contains(slices.Collect(maps.Values(p.units)), id)
 }
 
 // TooManyRequests is the problem kind for a browser client that exceeds a rate limit.
 func TooManyRequests() problem.Kind {
-	return problem.Kind{Slug: "too-many-requests", Title: "Pages have sent too much", Status: http.StatusTooManyRequests}
+	return problem.Kind{Slug: "too-many-requests", Title: "Rate limit for browser clients exceeded", Status: http.StatusTooManyRequests}
 }
 
 const (
-	defaultPageRate = 1000
-	maxVisitors     = 50_000 // an evicted visitor gets a new quota, but the shared quota still applies
-	largestBatch    = 2500   // exceeds the largest cost of one request's events
+	defaultBrowserRate = 1000
+	maxVisitors        = 50_000 // an evicted visitor gets a new quota, but the shared quota still applies
+	largestBatch       = 2500   // exceeds the largest cost of one request's events
 )
 
 // rate is a rate limit that allows burst events at once, and then perSecond events per second.
@@ -65,11 +65,13 @@ func (r *rate) period() time.Duration { return time.Second / time.Duration(r.per
 
 // quota holds the limits on one node for one visitor, or for all signed or all unsigned browser clients.
 type quota struct {
-	name             string
-	freeSlots        int // how many more concurrent requests are allowed
+	name             string // who shares the quota, for error messages
+	freeSlots        int    // how many more concurrent requests are allowed
 	requests, events rate
 }
 
+// newQuota returns a quota of slots concurrent requests and the given number of events per second. The request rate is
+// five times the event rate, and both rates allow a burst of at least five seconds.
 func newQuota(name string, slots, events int) *quota {
 	return &quota{
 		name: name, freeSlots: slots,
@@ -78,39 +80,41 @@ func newQuota(name string, slots, events int) *quota {
 	}
 }
 
-// pageLimiter enforces the quotas of browser clients. Signed clients have a separate shared quota, so that users of the
+// browserLimiter enforces the quotas of browser clients. Signed clients have a separate shared quota, so that users of the
 // public token cannot exhaust it. Signed clients need a shared limit too, because anyone can obtain signed tokens for
 // many anonymous IDs.
-type pageLimiter struct {
+type browserLimiter struct {
 	mu               sync.Mutex
 	signed, unsigned *quota
 	visitors         *simplelru.LRU[string, *quota]
 }
 
-func newPageLimiter(events int) *pageLimiter {
+func newBrowserLimiter(events int) *browserLimiter {
 	visitors, err := simplelru.NewLRU[string, *quota](maxVisitors, nil)
 	if err != nil {
 		panic(err) // NewLRU fails only if the size is not positive
 	}
-	events = cmp.Or(events, defaultPageRate)
-	return &pageLimiter{
-		signed:   newQuota("all signed pages (see --page-rate)", 768, events),
-		unsigned: newQuota("all unsigned pages (see --page-rate)", 768, events),
+	events = cmp.Or(events, defaultBrowserRate)
+	return &browserLimiter{
+		signed:   newQuota("all browser clients with a signed user token (see --page-rate)", 768, events),
+		unsigned: newQuota("all browser clients without a signed user token (see --page-rate)", 768, events),
 		visitors: visitors,
 	}
 }
 
-func (l *pageLimiter) quotasOf(p *Page) []*quota {
-	common, fresh := l.unsigned, newQuota("this address", 128, 100) // many users can share an address
+// quotasOf returns the visitor's own quota, if the visitor can be identified, and the shared quota. The caller must hold
+// l.mu.
+func (l *browserLimiter) quotasOf(p *Page) []*quota {
+	common, newOwn := l.unsigned, newQuota("this address", 128, 100) // many users can share an address
 	if p.Signed() {
-		common, fresh = l.signed, newQuota("this unit", 32, 10)
+		common, newOwn = l.signed, newQuota("this unit", 32, 10)
 	}
 	if p.visitor == "" {
 		return []*quota{common}
 	}
 	own, ok := l.visitors.Get(p.visitor)
 	if !ok {
-		own = fresh
+		own = newOwn
 		l.visitors.Add(p.visitor, own)
 	}
 	return []*quota{own, common}
@@ -118,17 +122,17 @@ func (l *pageLimiter) quotasOf(p *Page) []*quota {
 
 // acquire counts a request against the quotas of p and takes a concurrency slot. After a success, the caller must call
 // release.
-func (l *pageLimiter) acquire(p *Page, now time.Time) *refusal {
+func (l *browserLimiter) acquire(p *Page, now time.Time) *refusal {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p.quotas = l.quotasOf(p)
 	for _, q := range p.quotas {
 		if q.freeSlots == 0 {
-			return throttled("requests under way", q, time.Second)
+			return throttled("concurrent requests", q, time.Second)
 		}
 	}
-	if why := p.spend("requests", 1, now, func(q *quota) *rate { return &q.requests }); why != nil {
-		return why
+	if rejection := p.spend("requests", 1, now, func(q *quota) *rate { return &q.requests }); rejection != nil {
+		return rejection
 	}
 	for _, q := range p.quotas {
 		q.freeSlots--
@@ -136,7 +140,7 @@ func (l *pageLimiter) acquire(p *Page, now time.Time) *refusal {
 	return nil
 }
 
-func (l *pageLimiter) release(p *Page) {
+func (l *browserLimiter) release(p *Page) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, q := range p.quotas {
@@ -145,23 +149,23 @@ func (l *pageLimiter) release(p *Page) {
 }
 
 // spend charges n to all quotas of p or to none, so that one visitor's rejected requests do not consume the shared
-// quota.
-func (p *Page) spend(what string, n int, now time.Time, of func(*quota) *rate) *refusal {
+// quota. The function rateOf selects the rate to charge, and resource names that rate in the error message.
+func (p *Page) spend(resource string, n int, now time.Time, rateOf func(*quota) *rate) *refusal {
 	for _, q := range p.quotas {
-		r := of(q)
+		r := rateOf(q)
 		if wait := r.used.wait(now, r.burst-n+1, r.period()); wait > 0 {
-			return throttled(what, q, wait)
+			return throttled(resource, q, wait)
 		}
 	}
 	for _, q := range p.quotas {
-		of(q).used.add(now, time.Duration(n)*of(q).period())
+		rateOf(q).used.add(now, time.Duration(n)*rateOf(q).period())
 	}
 	return nil
 }
 
-func throttled(what string, q *quota, wait time.Duration) *refusal {
+func throttled(resource string, q *quota, wait time.Duration) *refusal {
 	return &refusal{result: resultThrottled, wait: wait, problem: problem.Problem{
-		Kind: TooManyRequests(), Detail: "too many " + what + " from " + q.name + ": nothing was done; try again as Retry-After says",
+		Kind: TooManyRequests(), Detail: "too many " + resource + " from " + q.name + ": the request was not processed; retry after the delay in the Retry-After header",
 	}}
 }
 
@@ -172,13 +176,13 @@ func (g *Guard) AllowEvents(w http.ResponseWriter, r *http.Request, n int) bool 
 	if p == nil {
 		return true
 	}
-	g.pageLimiter.mu.Lock()
-	why := p.spend("events", n, g.Now(), func(q *quota) *rate { return &q.events })
-	g.pageLimiter.mu.Unlock()
-	if why != nil {
-		g.refuse(w, r, RoleIngest, why)
+	g.browserLimiter.mu.Lock()
+	rejection := p.spend("events", n, g.Now(), func(q *quota) *rate { return &q.events })
+	g.browserLimiter.mu.Unlock()
+	if rejection != nil {
+		g.refuse(w, r, RoleIngest, rejection)
 	}
-	return why == nil
+	return rejection == nil
 }
 
 // visitorAddr returns the source (see SourceOf) of the visitor for whom the proxy forwards r. It returns "" if r does

@@ -11,34 +11,35 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// merged caches the effective token set, together with the file and the registry from which it was computed.
+// merged caches the effective token set, together with its two sources: the token file, and the token registry
+// (pgcluster.Roster), which holds the tokens and users that are stored in the cluster.
 type merged struct {
 	tokenSet
 
-	file   *tokenSet
-	roster *pgcluster.Roster
+	file     *tokenSet
+	registry *pgcluster.Roster
 }
 
 // Follow makes t accept the tokens of the cluster's token registry in addition to those of the file. Call it before t
-// is used. The function roster is called for every request and may return nil.
-func (t *Tokens) Follow(roster func() *pgcluster.Roster) { t.roster = roster }
+// is used. The function registry is called for every request and may return nil.
+func (t *Tokens) Follow(registry func() *pgcluster.Roster) { t.registry = registry }
 
-func (t *Tokens) currentRoster() *pgcluster.Roster {
-	if t.roster == nil {
+func (t *Tokens) currentRegistry() *pgcluster.Roster {
+	if t.registry == nil {
 		return nil
 	}
-	return t.roster()
+	return t.registry()
 }
 
 // effective returns the tokens of the file merged with those of the registry.
 func (t *Tokens) effective() *tokenSet {
-	file, roster := t.cur.Load(), t.currentRoster()
-	if roster == nil {
+	file, registry := t.cur.Load(), t.currentRegistry()
+	if registry == nil {
 		return file
 	}
 	m := t.merged.Load()
-	if m == nil || m.file != file || m.roster != roster {
-		m = &merged{t.merge(file, *roster), file, roster}
+	if m == nil || m.file != file || m.registry != registry {
+		m = &merged{t.merge(file, *registry), file, registry}
 		t.merged.Store(m)
 	}
 	return &m.tokenSet
@@ -46,10 +47,10 @@ func (t *Tokens) effective() *tokenSet {
 
 // merge combines the file and the registry. It excludes file tokens that the registry has revoked, and registry tokens
 // that the file has replaced.
-func (t *Tokens) merge(file *tokenSet, roster pgcluster.Roster) tokenSet {
+func (t *Tokens) merge(file *tokenSet, registry pgcluster.Roster) tokenSet {
 	var s tokenSet
 	taken := map[string]bool{} // by hash
-	for _, g := range roster.Revoked {
+	for _, g := range registry.Revoked {
 		taken[g.Hash] = true
 	}
 	for i, e := range file.entries {
@@ -58,8 +59,8 @@ func (t *Tokens) merge(file *tokenSet, roster pgcluster.Roster) tokenSet {
 		}
 		taken[e.Hash] = true
 	}
-	replaced := t.findReplaced(file, roster)
-	for _, g := range roster.Tokens {
+	replaced := t.findReplaced(file, registry)
+	for _, g := range registry.Tokens {
 		sum, err := hex.DecodeString(strings.TrimPrefix(g.Hash, hashPrefix))
 		if err == nil && len(sum) == sha256.Size && !taken[g.Hash] && !replaced[g.Hash] {
 			taken[g.Hash] = true
@@ -72,35 +73,35 @@ func (t *Tokens) merge(file *tokenSet, roster pgcluster.Roster) tokenSet {
 
 // findReplaced returns the hashes of the registry tokens whose name is or has been in the file. Replacement is
 // remembered, so that removing a name from the file does not reactivate a registry token with that name.
-func (t *Tokens) findReplaced(file *tokenSet, roster pgcluster.Roster) map[string]bool {
+func (t *Tokens) findReplaced(file *tokenSet, registry pgcluster.Roster) map[string]bool {
 	names := make(map[string]bool, len(file.entries))
 	for _, e := range file.entries {
 		names[e.Name] = true
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := map[string]bool{}
-	for _, g := range roster.Tokens {
+	replaced := map[string]bool{}
+	for _, g := range registry.Tokens {
 		if names[g.Name] || t.shadowed[g.Hash] {
-			now[g.Hash] = true
+			replaced[g.Hash] = true
 		}
 	}
-	t.shadowed = now
-	return now
+	t.shadowed = replaced
+	return replaced
 }
 
 // WithoutReplaced returns a copy of the registry without the tokens that a file token of the same name has replaced. It
 // also returns their names.
-func (t *Tokens) WithoutReplaced(roster pgcluster.Roster) (pgcluster.Roster, []string) {
+func (t *Tokens) WithoutReplaced(registry pgcluster.Roster) (pgcluster.Roster, []string) {
 	var names []string
-	replaced := t.findReplaced(t.cur.Load(), roster)
-	roster.Tokens = slices.DeleteFunc(slices.Clone(roster.Tokens), func(g pgcluster.Admission) bool {
+	replaced := t.findReplaced(t.cur.Load(), registry)
+	registry.Tokens = slices.DeleteFunc(slices.Clone(registry.Tokens), func(g pgcluster.Admission) bool {
 		if replaced[g.Hash] {
 			names = append(names, g.Name)
 		}
 		return replaced[g.Hash]
 	})
-	return roster, names
+	return registry, names
 }
 
 // Holder returns the caller that a token identifies, or the zero Principal if the token is unknown or has expired.
@@ -117,13 +118,15 @@ func (t *Tokens) PersonRoles(p *Proxy, name string) []Role {
 	if t == nil {
 		return p.rolesOf(name)
 	}
-	return p.effectiveRoles(t.currentRoster(), name)
+	return p.effectiveRoles(t.currentRegistry(), name)
 }
 
-func (p *Proxy) effectiveRoles(roster *pgcluster.Roster, name string) []Role {
-	if roster != nil && !p.configuresUser(name) {
-		if i := indexOf(roster.People, name); i >= 0 {
-			return toRoles(roster.People[i].Roles)
+// effectiveRoles returns a user's roles from the first source that has them: the flags for that user, the registry, or
+// the default roles. Both p and registry may be nil.
+func (p *Proxy) effectiveRoles(registry *pgcluster.Roster, name string) []Role {
+	if registry != nil && !p.configuresUser(name) {
+		if i := indexOf(registry.People, name); i >= 0 {
+			return toRoles(registry.People[i].Roles)
 		}
 	}
 	if p == nil {
