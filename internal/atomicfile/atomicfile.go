@@ -30,8 +30,8 @@ func Rewrite(path string, content []byte, mode fs.FileMode) error {
 	switch {
 	case err == nil:
 		mode = old.Mode().Perm()
-		if is, ok := old.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 {
-			owner = is
+		if stat, ok := old.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 {
+			owner = stat
 		}
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
@@ -49,18 +49,18 @@ type createOptions struct {
 	mode        fs.FileMode
 	owner       *syscall.Stat_t // nil for the user of this process
 	ignoreUmask bool            // apply mode regardless of the umask
-	sync        bool
+	sync        bool            // call fsync on the file and, after a rename, on its directory
 }
 
 func replace(path string, content []byte, opts createOptions) error {
-	next := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".new")
-	if err := create(next, content, opts); err != nil {
+	tempPath := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".new")
+	if err := create(tempPath, content, opts); err != nil {
 		return err
 	}
 	if !opts.sync {
-		return os.Rename(next, path)
+		return os.Rename(tempPath, path)
 	}
-	return Rename(next, path)
+	return Rename(tempPath, path)
 }
 
 func create(path string, content []byte, opts createOptions) error {
