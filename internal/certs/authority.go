@@ -20,8 +20,9 @@ const oldCAKeyFile = "ca-old.key"
 
 func (o Order) path(name string) string { return filepath.Join(o.Dir, name) }
 
-// prepareCA loads, creates or rotates the CA, and returns the trust bundle and the issuing CA. The CA is nil if its key
-// is absent, because existing certificates can be checked without the key.
+// prepareCA loads, creates or rotates the CA, records the action in r, and returns the trust bundle and the issuing CA.
+// The CA is nil if its key is absent, because existing certificates can be checked without the key. The map known has
+// the current certificate of each node in the directory.
 func (o Order) prepareCA(known map[pgcluster.NodeID]*x509.Certificate, r *Result) ([]byte, *CA, error) {
 	bundle, certErr := os.ReadFile(o.path(CAFile))
 	key, keyErr := os.ReadFile(o.path(CAKeyFile))
@@ -32,16 +33,16 @@ func (o Order) prepareCA(known map[pgcluster.NodeID]*x509.Certificate, r *Result
 	switch {
 	case certErr != nil && keyErr != nil:
 		if o.RotateCA || o.DropOldCA {
-			return nil, nil, fmt.Errorf("%s has no CA to replace: run it without this flag", o.Dir)
+			return nil, nil, fmt.Errorf("%s has no CA to replace: run xpd certs without --rotate-ca and --drop-old-ca", o.Dir)
 		}
 		r.CA = DidMake
 		return o.createFirstCA()
 	case certErr != nil:
-		return nil, nil, fmt.Errorf("%s is there, but %s is missing: bring it back, any node's TLS folder has a copy",
+		return nil, nil, fmt.Errorf("%s exists, but %s is missing: copy the missing file from any node's TLS directory",
 			o.path(CAKeyFile), o.path(CAFile))
 	case keyErr != nil:
 		if o.RotateCA || o.DropOldCA {
-			return nil, nil, fmt.Errorf("%s is not here: bring it back from where it is kept", o.path(CAKeyFile))
+			return nil, nil, fmt.Errorf("the CA key %s is missing: restore the key from its storage location", o.path(CAKeyFile))
 		}
 		return bundle, nil, nil
 	}
@@ -62,7 +63,7 @@ func (o Order) prepareCA(known map[pgcluster.NodeID]*x509.Certificate, r *Result
 
 func (o Order) createFirstCA() ([]byte, *CA, error) {
 	if len(o.Nodes) == 0 {
-		return nil, nil, errors.New("no certificates are here yet: name the nodes with --cluster")
+		return nil, nil, errors.New("the directory has no certificates yet: specify the nodes with --cluster")
 	}
 	cert, key, err := NewCA(o.Cluster, o.CALife)
 	if err != nil {
@@ -81,12 +82,12 @@ func (o Order) createFirstCA() ([]byte, *CA, error) {
 
 // rotateCA creates a new issuing CA, and a bundle that trusts both the new and the old CA.
 func (o Order) rotateCA(bundle, key []byte) ([]byte, *CA, error) {
-	all, err := parseCerts(bundle)
+	cas, err := parseCerts(bundle)
 	if err != nil {
 		return nil, nil, err
 	}
-	if len(all) > 1 {
-		return nil, nil, fmt.Errorf("%s trusts %d CAs already: end that change with --drop-old-ca first", o.path(CAFile), len(all))
+	if len(cas) > 1 {
+		return nil, nil, fmt.Errorf("%s already trusts %d CAs: finish the current CA rotation with --drop-old-ca first", o.path(CAFile), len(cas))
 	}
 	cert, newKey, err := NewCA(o.Cluster, o.CALife)
 	if err != nil {
@@ -119,18 +120,18 @@ func (o Order) dropOldCAs(ca *CA, bundle []byte, known map[pgcluster.NodeID]*x50
 	}
 	if len(old) > 0 {
 		slices.Sort(old)
-		return nil, nil, fmt.Errorf("%s still have certificates of the old CA: xpd certs --renew first, copy them, and see that every xpd took them",
-			strings.Join(old, ", "))
+		return nil, nil, fmt.Errorf("%s still have certificates from the old CA: first run xpd certs --renew, copy the new certificates to the nodes, "+
+			"and check that every node has loaded them", strings.Join(old, ", "))
 	}
-	alone := encodePEM(pemCert, ca.cert.Raw)
-	if bytes.Equal(alone, bundle) {
-		return nil, nil, fmt.Errorf("%s trusts one CA only: there is none to drop", o.path(CAFile))
+	newBundle := encodePEM(pemCert, ca.cert.Raw)
+	if bytes.Equal(newBundle, bundle) {
+		return nil, nil, fmt.Errorf("%s trusts only one CA, so there is no old CA to drop", o.path(CAFile))
 	}
-	if _, err := replaceIfChanged(o.path(CAFile), alone, 0o644); err != nil {
+	if _, err := replaceIfChanged(o.path(CAFile), newBundle, 0o644); err != nil {
 		return nil, nil, err
 	}
 	if err := os.Remove(o.path(oldCAKeyFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, err
 	}
-	return alone, ca, nil
+	return newBundle, ca, nil
 }

@@ -28,7 +28,7 @@ func (o Order) updateBrowserCA(ca *CA, nodes []NodeResult) (string, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, want, want, ca.key.Public(), ca.key)
 	if err != nil {
-		return "", fmt.Errorf("make %s: %w", path, err)
+		return "", fmt.Errorf("create %s: %w", path, err)
 	}
 	_, err = replaceIfChanged(path, encodePEM(pemCert, der), 0o644)
 	return path, err
@@ -38,6 +38,8 @@ func formatConstraints(c *x509.Certificate) string {
 	return fmt.Sprint(c.PermittedDNSDomains, c.PermittedIPRanges)
 }
 
+// constrainedTemplate returns a template for the CA's certificate whose name constraints permit only the nodes' hosts
+// and localhost.
 func (c *CA) constrainedTemplate(nodes []NodeResult) *x509.Certificate {
 	hosts := []string{"localhost", "127.0.0.1"} // an empty list of names or of addresses would permit all of them
 	for _, n := range nodes {

@@ -55,22 +55,22 @@ type CA struct {
 }
 
 // NewCA creates a self-signed CA with a new key. The cluster name is used only for display.
-func NewCA(cluster string, life time.Duration) (certPEM, keyPEM []byte, err error) {
-	if life <= 0 {
-		return nil, nil, fmt.Errorf("make CA: a life of %v is over before it begins", life)
+func NewCA(cluster string, lifetime time.Duration) (certPEM, keyPEM []byte, err error) {
+	if lifetime <= 0 {
+		return nil, nil, fmt.Errorf("create CA: the lifetime must be positive, but is %v", lifetime)
 	}
 	key, keyPEM, err := newKey()
 	if err != nil {
-		return nil, nil, fmt.Errorf("make CA: %w", err)
+		return nil, nil, fmt.Errorf("create CA: %w", err)
 	}
 	// A random suffix gives each CA of a cluster a unique name, because some verifiers select the CA by name alone.
-	var mark [4]byte
-	_, _ = rand.Read(mark[:]) // never fails
+	var suffix [4]byte
+	_, _ = rand.Read(suffix[:]) // never fails
 	now := time.Now()
 	template := &x509.Certificate{
-		Subject:               pkix.Name{CommonName: fmt.Sprintf("%s CA %s", cluster, hex.EncodeToString(mark[:])), Organization: []string{"xpd"}},
+		Subject:               pkix.Name{CommonName: fmt.Sprintf("%s CA %s", cluster, hex.EncodeToString(suffix[:])), Organization: []string{"xpd"}},
 		NotBefore:             now.Add(-clockSkew),
-		NotAfter:              now.Add(life),
+		NotAfter:              now.Add(lifetime),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,
 		IsCA:                  true,
@@ -78,14 +78,14 @@ func NewCA(cluster string, life time.Duration) (certPEM, keyPEM []byte, err erro
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make CA: %w", err)
+		return nil, nil, fmt.Errorf("create CA: %w", err)
 	}
 	return encodePEM(pemCert, der), keyPEM, nil
 }
 
 // ParseCA parses a CA. If certPEM has several certificates, the one that matches the key becomes the issuer.
 func ParseCA(certPEM, keyPEM []byte) (*CA, error) {
-	all, err := parseCerts(certPEM)
+	certs, err := parseCerts(certPEM)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", CAFile, err)
 	}
@@ -93,19 +93,19 @@ func ParseCA(certPEM, keyPEM []byte) (*CA, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", CAKeyFile, err)
 	}
-	for _, c := range all {
+	for _, c := range certs {
 		if sameKey(c.PublicKey, key.Public()) {
 			return &CA{cert: c, key: key}, nil
 		}
 	}
-	return nil, fmt.Errorf("%s belongs to no certificate in %s: bring back the two that were made together", CAKeyFile, CAFile)
+	return nil, fmt.Errorf("%s does not match any certificate in %s: restore the key and the certificate of the same CA", CAKeyFile, CAFile)
 }
 
 // Request describes the certificate to issue for a node.
 type Request struct {
 	Node  pgcluster.NodeID
-	Hosts []string // the node's host names and IP addresses
-	Life  time.Duration
+	Hosts []string      // the node's host names and IP addresses
+	Life  time.Duration // the validity period
 }
 
 // Issue creates a key and a certificate for a node. The certificate expires no later than the CA.
@@ -114,7 +114,7 @@ func (c *CA) Issue(r Request) (certPEM, keyPEM []byte, err error) {
 		return nil, nil, fmt.Errorf("issue certificate: %w", err)
 	}
 	if r.Life <= 0 || len(r.Hosts) == 0 {
-		return nil, nil, fmt.Errorf("issue certificate of %s: want a life and a host, not %v and %q", r.Node, r.Life, r.Hosts)
+		return nil, nil, fmt.Errorf("issue certificate for %s: expected a positive lifetime and at least one host, got %v and %q", r.Node, r.Life, r.Hosts)
 	}
 	now := time.Now()
 	template := &x509.Certificate{
@@ -135,7 +135,7 @@ func (c *CA) Issue(r Request) (certPEM, keyPEM []byte, err error) {
 	}
 	certPEM, keyPEM, err = c.sign(template)
 	if err != nil {
-		return nil, nil, fmt.Errorf("issue certificate of %s: %w", r.Node, err)
+		return nil, nil, fmt.Errorf("issue certificate for %s: %w", r.Node, err)
 	}
 	return certPEM, keyPEM, nil
 }
@@ -175,7 +175,7 @@ func encodePEM(kind string, der []byte) []byte {
 
 // parseCerts parses the certificates in a PEM file. It fails if there are none.
 func parseCerts(text []byte) ([]*x509.Certificate, error) {
-	var all []*x509.Certificate
+	var certs []*x509.Certificate
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != pemCert {
 			continue
@@ -184,18 +184,18 @@ func parseCerts(text []byte) ([]*x509.Certificate, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read certificate: %w", err)
 		}
-		all = append(all, c)
+		certs = append(certs, c)
 	}
-	if len(all) == 0 {
-		return nil, errors.New("no certificate in it: it must be a PEM file")
+	if len(certs) == 0 {
+		return nil, errors.New("no certificate found: the file must be in PEM format")
 	}
-	return all, nil
+	return certs, nil
 }
 
 func parseKey(text []byte) (crypto.Signer, error) {
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != pemKey {
-		return nil, errors.New("no private key in it: it must be a PEM file of PKCS #8, without a password")
+		return nil, errors.New("no private key found: the file must contain a PKCS #8 key in PEM format, without a password")
 	}
 	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {

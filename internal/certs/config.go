@@ -13,7 +13,7 @@ import (
 )
 
 // errNoNode rejects a certificate that is from the CA but does not identify a node.
-var errNoNode = errors.New("its certificate is no node's: it names no " + nodeURN + "ID")
+var errNoNode = errors.New("the certificate is not a node certificate: it has no URI of the form " + nodeURN + "ID")
 
 // NodeOf returns the node ID in the verified certificate of a connection's peer.
 func NodeOf(cs *tls.ConnectionState) (pgcluster.NodeID, bool) {
@@ -23,7 +23,7 @@ func NodeOf(cs *tls.ConnectionState) (pgcluster.NodeID, bool) {
 	return nodeOf(cs.VerifiedChains[0][0])
 }
 
-// expectedNodeKey is the context key that Expect uses.
+// expectedNodeKey is the context key for the ID of the node that a new connection must lead to.
 type expectedNodeKey struct{}
 
 // Expect returns a context whose new connections must lead to the node id. The dialer enforces this with
@@ -34,9 +34,9 @@ func Expect(ctx context.Context, id pgcluster.NodeID) context.Context {
 
 // CheckExpected returns an error if the verified peer is not the node that ctx expects.
 func CheckExpected(ctx context.Context, cs tls.ConnectionState) error {
-	want, asked := ctx.Value(expectedNodeKey{}).(pgcluster.NodeID)
-	if who, _ := NodeOf(&cs); asked && who != want {
-		return fmt.Errorf("the server at the address of %s shows the certificate of %s", want, who)
+	want, isExpected := ctx.Value(expectedNodeKey{}).(pgcluster.NodeID)
+	if peer, _ := NodeOf(&cs); isExpected && peer != want {
+		return fmt.Errorf("the server at the address of %s presented the certificate of %s", want, peer)
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func (s *Store) NodeServerConfig(allowed func(pgcluster.NodeID) bool) *tls.Confi
 		case !ok:
 			return errNoNode
 		case !allowed(id):
-			return fmt.Errorf("node %s is not expected here", id)
+			return fmt.Errorf("node %s is not allowed to connect to this node", id)
 		}
 		return nil
 	})
@@ -129,11 +129,11 @@ func LoadCA(file string) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("CA certificate: %w", err)
 	}
-	all, err := parseCerts(text)
+	cas, err := parseCerts(text)
 	if err != nil {
 		return nil, fmt.Errorf("CA certificate %s: %w", file, err)
 	}
-	return clientConfig(newCertPool(all)), nil
+	return clientConfig(newCertPool(cas)), nil
 }
 
 func clientConfig(roots *x509.CertPool) *tls.Config {

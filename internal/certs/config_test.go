@@ -45,10 +45,10 @@ func TestHandshake_server(t *testing.T) {
 	}{
 		{name: "another node", client: ca.store("n2").NodeClientConfig(), id: "n2"},
 		{name: "no certificate", client: s.ClientConfig(), node: "didn't provide a certificate"},
-		{name: "a node that is no member", client: ca.store("n9").NodeClientConfig(), id: "n9", node: "node n9 is not expected here"},
-		{name: "a certificate that names no node", client: with(ca.odd(withoutURN)), node: "no node's"},
-		{name: "a certificate that names two nodes", client: with(ca.odd(ofTwoNodes)), node: "no node's"},
-		{name: "a certificate for what is no name of a node", client: with(ca.odd(ofNoNodeID)), node: "no node's"},
+		{name: "a node that is no member", client: ca.store("n9").NodeClientConfig(), id: "n9", node: "node n9 is not allowed to connect"},
+		{name: "a certificate that names no node", client: with(ca.odd(withoutURN)), node: "not a node certificate"},
+		{name: "a certificate that names two nodes", client: with(ca.odd(ofTwoNodes)), node: "not a node certificate"},
+		{name: "a certificate for what is no name of a node", client: with(ca.odd(ofNoNodeID)), node: "not a node certificate"},
 		{name: "a certificate for servers", client: with(ca.odd(serverOnly)), http: "incompatible key usage", node: "incompatible key usage"},
 		{name: "an expired certificate", client: with(ca.odd(expired)), http: "expired", node: "expired"},
 		{name: "a foreign CA", client: with(foreign.node("n2")), http: "unknown authority", node: "unknown authority"},
@@ -93,7 +93,7 @@ func TestHandshake_client(t *testing.T) {
 		{name: "by a wrong name", server: ca.node("n1", "n1.test"), host: "n3.test", node: "not n3.test", person: "not n3.test"},
 		{name: "by a wrong address", server: ca.node("n1", "n1.test"), host: "127.0.0.3", node: "not 127.0.0.3", person: "not 127.0.0.3"},
 		{name: "no names", server: ca.odd(noHostAtAll), host: "n1.test", node: "not valid for any names", person: "not valid for any names"},
-		{name: "no node", server: ca.odd(withoutURN), host: "n1.test", node: "no node's"},
+		{name: "no node", server: ca.odd(withoutURN), host: "n1.test", node: "not a node certificate"},
 		{name: "expired", server: ca.odd(expired), host: "n1.test", node: "expired", person: "expired"},
 		{name: "a foreign CA", server: foreign.node("n1", "n1.test"), host: "n1.test", node: "unknown authority", person: "unknown authority"},
 	}
@@ -145,7 +145,7 @@ func TestLoadCA(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	write(t, dir, "junk", []byte("junk"))
-	for name, want := range map[string]string{"absent": "no such file", "junk": "no certificate in it"} {
+	for name, want := range map[string]string{"absent": "no such file", "junk": "no certificate found"} {
 		_, err := LoadCA(filepath.Join(dir, name))
 		refusal(t, name, err, want)
 	}

@@ -33,9 +33,9 @@ type Order struct {
 	DropOldCA bool // finish the rotation, after all nodes have certificates from the new CA
 }
 
-// Result describes the changes that Make has made. Its texts are for display.
+// Result describes the changes to a certificate directory. Its texts are for display.
 type Result struct {
-	CA       string       `json:"ca"`        // DidMake, DidKeep, DidRotate or DidDrop
+	CA       string       `json:"ca"`        // the action on the CA: "made", "kept", "rotated" or "old one dropped"
 	CAs      int          `json:"cas"`       // the number of trusted CAs, which is 2 during a rotation
 	NotAfter time.Time    `json:"not_after"` // the expiry of the issuing CA
 	Nodes    []NodeResult `json:"nodes"`
@@ -48,20 +48,20 @@ type Result struct {
 type NodeResult struct {
 	Node     pgcluster.NodeID `json:"node"`
 	Dir      string           `json:"dir"`
-	Did      string           `json:"did"` // DidMake, DidRenew, DidKeep or DidCA
-	Why      string           `json:"why,omitempty"`
+	Did      string           `json:"did"`           // the action: "made", "renewed", "kept" or "ca.crt changed"
+	Why      string           `json:"why,omitempty"` // the reason for replacing an existing certificate
 	Hosts    []string         `json:"hosts"`
 	NotAfter time.Time        `json:"not_after"`
 }
 
-// Actions that Make reports for the CA and for nodes.
+// Actions that a Result reports for the CA and for nodes.
 const (
-	DidMake   = "made"
-	DidKeep   = "kept"
-	DidRenew  = "renewed"
-	DidCA     = "ca.crt changed"
-	DidRotate = "rotated"
-	DidDrop   = "old one dropped"
+	DidMake   = "made"            // a new CA or node certificate was created
+	DidKeep   = "kept"            // nothing changed
+	DidRenew  = "renewed"         // the node's certificate was renewed
+	DidCA     = "ca.crt changed"  // only the node's copy of the trust bundle changed
+	DidRotate = "rotated"         // a new CA was created, and the old CA is still trusted
+	DidDrop   = "old one dropped" // the old CA was removed from the trust bundle
 )
 
 // Make updates the certificate directory. It creates missing certificates, and renews node certificates with less than
@@ -79,11 +79,11 @@ func Make(o Order) (Result, error) {
 	if err != nil {
 		return r, err
 	}
-	all, err := parseCerts(bundle)
+	cas, err := parseCerts(bundle)
 	if err != nil {
 		return r, fmt.Errorf("%s: %w", filepath.Join(o.Dir, CAFile), err)
 	}
-	r.CAs, r.NotAfter = len(all), all[0].NotAfter
+	r.CAs, r.NotAfter = len(cas), cas[0].NotAfter
 	if ca != nil {
 		r.NotAfter = ca.cert.NotAfter
 	}
@@ -92,14 +92,14 @@ func Make(o Order) (Result, error) {
 		return r, err
 	}
 	for _, n := range nodes {
-		done, cert, err := o.updateNode(n, known[n.Node], bundle, all, ca)
+		nodeResult, cert, err := o.updateNode(n, known[n.Node], bundle, cas, ca)
 		if err != nil {
 			return r, err
 		}
 		if ca != nil && cert.CheckSignatureFrom(ca.cert) != nil {
 			r.OldCA = append(r.OldCA, string(n.Node))
 		}
-		r.Nodes = append(r.Nodes, done)
+		r.Nodes = append(r.Nodes, nodeResult)
 	}
 	if ca != nil && len(r.OldCA) == 0 { // browsers need the old CA until all nodes are renewed
 		r.BrowserCA, err = o.updateBrowserCA(ca, r.Nodes)
@@ -130,20 +130,20 @@ func (o Order) loadNodeCerts() (map[pgcluster.NodeID]*x509.Certificate, error) {
 
 // listRequests returns the requested nodes, plus the existing nodes with the hosts of their current certificates.
 func (o Order) listRequests(known map[pgcluster.NodeID]*x509.Certificate) ([]Request, error) {
-	all := slices.Clone(o.Nodes)
+	requests := slices.Clone(o.Nodes)
 	for _, id := range slices.Sorted(maps.Keys(known)) {
 		cert := known[id]
 		switch {
-		case slices.ContainsFunc(all, func(r Request) bool { return r.Node == id }):
+		case slices.ContainsFunc(requests, func(r Request) bool { return r.Node == id }):
 		case cert == nil:
-			return nil, fmt.Errorf("%s does not hold a key and its certificate: name the node with --cluster %s=HOST and they are made anew, or delete the folder",
-				filepath.Join(o.Dir, string(id)), id)
+			return nil, fmt.Errorf("%s does not contain a key and a matching certificate: specify the node with --cluster %s=HOST to recreate both files, "+
+				"or delete the directory", filepath.Join(o.Dir, string(id)), id)
 		default:
-			all = append(all, Request{Node: id, Hosts: hostsOf(cert)})
+			requests = append(requests, Request{Node: id, Hosts: hostsOf(cert)})
 		}
 	}
-	slices.SortFunc(all, func(a, b Request) int { return strings.Compare(string(a.Node), string(b.Node)) })
-	return all, nil
+	slices.SortFunc(requests, func(a, b Request) int { return strings.Compare(string(a.Node), string(b.Node)) })
+	return requests, nil
 }
 
 func hostsOf(c *x509.Certificate) []string {
@@ -155,21 +155,22 @@ func hostsOf(c *x509.Certificate) []string {
 }
 
 // updateNode updates one node's directory, and returns the result and the node's certificate.
-func (o Order) updateNode(want Request, cert *x509.Certificate, bundle []byte, cas []*x509.Certificate, ca *CA) (NodeResult, *x509.Certificate, error) {
-	dir := filepath.Join(o.Dir, string(want.Node))
-	r := NodeResult{Node: want.Node, Dir: dir, Did: DidKeep}
+func (o Order) updateNode(request Request, cert *x509.Certificate, bundle []byte, cas []*x509.Certificate, ca *CA) (NodeResult, *x509.Certificate, error) {
+	dir := filepath.Join(o.Dir, string(request.Node))
+	r := NodeResult{Node: request.Node, Dir: dir, Did: DidKeep}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return r, nil, err
 	}
-	if r.Did, r.Why = o.chooseAction(want, cert, cas); r.Did != DidKeep {
+	if r.Did, r.Why = o.chooseAction(request, cert, cas); r.Did != DidKeep {
 		if ca == nil {
-			return r, nil, fmt.Errorf("%s needs a certificate, but %s is not here: bring it back from where it is kept", want.Node, filepath.Join(o.Dir, CAKeyFile))
+			return r, nil, fmt.Errorf("%s needs a certificate, but the CA key %s is missing: restore the key from its storage location",
+				request.Node, filepath.Join(o.Dir, CAKeyFile))
 		}
 		if cert != nil { // a renewal keeps the existing hosts
-			want.Hosts = append(slices.Clone(want.Hosts), hostsOf(cert)...)
+			request.Hosts = append(slices.Clone(request.Hosts), hostsOf(cert)...)
 		}
 		var err error
-		if cert, err = ca.issueInto(dir, want, o.NodeLife); err != nil {
+		if cert, err = ca.issueInto(dir, request, o.NodeLife); err != nil {
 			return r, nil, err
 		}
 	}
@@ -185,26 +186,26 @@ func (o Order) updateNode(want Request, cert *x509.Certificate, bundle []byte, c
 }
 
 // chooseAction returns the action that a node's certificate needs, and the reason.
-func (o Order) chooseAction(want Request, cert *x509.Certificate, cas []*x509.Certificate) (did, why string) {
+func (o Order) chooseAction(request Request, cert *x509.Certificate, cas []*x509.Certificate) (action, reason string) {
 	if cert == nil {
 		return DidMake, ""
 	}
 	now := time.Now()
 	have := hostsOf(cert)
-	missing := slices.DeleteFunc(slices.Clone(want.Hosts), func(h string) bool { return slices.Contains(have, normalizeHost(h)) })
+	missing := slices.DeleteFunc(slices.Clone(request.Hosts), func(h string) bool { return slices.Contains(have, normalizeHost(h)) })
 	id, ok := nodeOf(cert)
-	life, left := cert.NotAfter.Sub(cert.NotBefore), cert.NotAfter.Sub(now)
+	lifetime, left := cert.NotAfter.Sub(cert.NotBefore), cert.NotAfter.Sub(now)
 	switch {
-	case !ok || id != want.Node:
-		return DidMake, "it was not " + string(want.Node) + "'s"
+	case !ok || id != request.Node:
+		return DidMake, "the old certificate was not issued for " + string(request.Node)
 	case !slices.ContainsFunc(cas, func(c *x509.Certificate) bool { return cert.CheckSignatureFrom(c) == nil }):
-		return DidMake, "it was from a CA that is not in " + CAFile
+		return DidMake, "the old certificate was from a CA that is not in " + CAFile
 	case len(missing) > 0:
-		return DidRenew, "it lacked " + strings.Join(missing, ", ")
+		return DidRenew, "the old certificate did not cover " + strings.Join(missing, ", ")
 	case o.Renew:
-		return DidRenew, "asked for"
-	case left < life/3:
-		return DidRenew, fmt.Sprintf("%d of its %d days were left", max(0, left/day), life/day)
+		return DidRenew, "requested with --renew"
+	case left < lifetime/3:
+		return DidRenew, fmt.Sprintf("the old certificate had %d of %d days left", max(0, left/day), lifetime/day)
 	}
 	return DidKeep, ""
 }
@@ -220,16 +221,16 @@ func normalizeHost(host string) string {
 }
 
 // issueInto writes a new key and certificate into a node's directory.
-func (c *CA) issueInto(dir string, want Request, life time.Duration) (*x509.Certificate, error) {
-	want.Life = life
+func (c *CA) issueInto(dir string, request Request, lifetime time.Duration) (*x509.Certificate, error) {
+	request.Life = lifetime
 	var hosts []string
-	for _, h := range want.Hosts {
+	for _, h := range request.Hosts {
 		if h = normalizeHost(h); !slices.Contains(hosts, h) {
 			hosts = append(hosts, h)
 		}
 	}
-	want.Hosts = hosts
-	cert, key, err := c.Issue(want)
+	request.Hosts = hosts
+	cert, key, err := c.Issue(request)
 	if err != nil {
 		return nil, err
 	}
@@ -239,11 +240,11 @@ func (c *CA) issueInto(dir string, want Request, life time.Duration) (*x509.Cert
 	if _, err := replaceIfChanged(filepath.Join(dir, CertFile), cert, 0o644); err != nil {
 		return nil, err
 	}
-	all, err := parseCerts(cert)
+	certs, err := parseCerts(cert)
 	if err != nil {
 		return nil, err
 	}
-	return all[0], nil
+	return certs[0], nil
 }
 
 // replaceIfChanged atomically writes a file unless it already has the content, and reports whether it wrote.

@@ -23,14 +23,14 @@ type trackedConn struct {
 // Hold registers conn for periodic revalidation. Run closes conn when the peer's certificates expire, when their CA is
 // no longer trusted, or when allowed rejects their node. Call release when conn is closed.
 func (s *Store) Hold(conn net.Conn, peer []*x509.Certificate, allowed func(pgcluster.NodeID) bool) (release func()) {
-	h := &trackedConn{conn: conn, peer: peer, allowed: allowed}
+	tracked := &trackedConn{conn: conn, peer: peer, allowed: allowed}
 	s.connsMu.Lock()
 	defer s.connsMu.Unlock()
-	s.conns[h] = struct{}{}
+	s.conns[tracked] = struct{}{}
 	return func() {
 		s.connsMu.Lock()
 		defer s.connsMu.Unlock()
-		delete(s.conns, h)
+		delete(s.conns, tracked)
 	}
 }
 
@@ -40,28 +40,28 @@ func (s *Store) closeInvalidConns() {
 	f, now := s.current.Load(), time.Now()
 	s.connsMu.Lock()
 	defer s.connsMu.Unlock()
-	for h := range s.conns {
-		if err := h.revalidate(f, now); err != nil {
-			delete(s.conns, h)
-			_ = h.conn.Close() // the connection's server notices the close
-			s.logger.Info("connection closed: what let it in does not count any more", "from", h.conn.RemoteAddr().String(), "error", err)
+	for tracked := range s.conns {
+		if err := tracked.revalidate(f, now); err != nil {
+			delete(s.conns, tracked)
+			_ = tracked.conn.Close() // the connection's server notices the close
+			s.logger.Info("closed a connection whose peer certificate is no longer accepted", "from", tracked.conn.RemoteAddr().String(), "error", err)
 		}
 	}
 }
 
-func (h *trackedConn) revalidate(f *files, now time.Time) error {
-	if len(h.peer) == 0 {
-		return errors.New("it shows no certificate")
+func (tracked *trackedConn) revalidate(f *files, now time.Time) error {
+	if len(tracked.peer) == 0 {
+		return errors.New("the peer presented no certificate")
 	}
-	if h.verifiedWith != f || now.After(h.until) {
-		until, err := verifyChain(h.peer, f.roots, now, x509.ExtKeyUsageClientAuth)
+	if tracked.verifiedWith != f || now.After(tracked.until) {
+		until, err := verifyChain(tracked.peer, f.roots, now, x509.ExtKeyUsageClientAuth)
 		if err != nil {
 			return err
 		}
-		h.verifiedWith, h.until = f, until
+		tracked.verifiedWith, tracked.until = f, until
 	}
-	if id, ok := nodeOf(h.peer[0]); ok && !h.allowed(id) {
-		return fmt.Errorf("node %s does not belong to the cluster any more", id)
+	if id, ok := nodeOf(tracked.peer[0]); ok && !tracked.allowed(id) {
+		return fmt.Errorf("node %s is no longer a member of the cluster", id)
 	}
 	return nil
 }

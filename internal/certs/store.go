@@ -61,11 +61,11 @@ type files struct {
 func Open(dir string, logger *slog.Logger) (*Store, error) {
 	c, err := readContent(dir)
 	if err != nil {
-		return nil, fmt.Errorf("TLS folder: %w", err)
+		return nil, fmt.Errorf("TLS directory: %w", err)
 	}
 	f, err := c.parse(time.Now())
 	if err != nil {
-		return nil, fmt.Errorf("TLS folder %s: %w", dir, err)
+		return nil, fmt.Errorf("TLS directory %s: %w", dir, err)
 	}
 	s := &Store{dir: dir, logger: logger, changed: make(chan struct{}), conns: make(map[*trackedConn]struct{})}
 	s.current.Store(f)
@@ -86,8 +86,8 @@ func (s *Store) NotAfter() time.Time { return s.current.Load().notAfter }
 // Unused returns the reason why the files on disk were rejected and the previous files are still in use. It returns ""
 // if the files on disk are in use.
 func (s *Store) Unused() string {
-	if why := s.rejection.Load(); why != nil {
-		return *why
+	if reason := s.rejection.Load(); reason != nil {
+		return *reason
 	}
 	return ""
 }
@@ -127,7 +127,7 @@ func (s *Store) apply(c content) error {
 		return err
 	}
 	if f.node != old.node {
-		return fmt.Errorf("%s is for node %s, this is %s: copy the folder of %s", CertFile, f.node, old.node, old.node)
+		return fmt.Errorf("%s is for node %s, but this node is %s: copy the TLS directory of %s", CertFile, f.node, old.node, old.node)
 	}
 	// Allow an unrelated CA until the first handshake with another node, because this node may have started with the
 	// wrong files.
@@ -143,16 +143,16 @@ func (s *Store) apply(c content) error {
 	return nil
 }
 
-// Run reloads the files when they change, closes connections registered with Hold that are no longer valid, and warns
-// before the certificate expires. It returns when ctx ends.
+// Run reloads the files when they change, closes tracked connections whose peer certificate is no longer valid, and
+// warns before the certificate expires. It returns when ctx ends.
 func (s *Store) Run(ctx context.Context) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	var l watchState
+	var state watchState
 	for {
-		s.pollFiles(ctx, &l)
+		s.pollFiles(ctx, &state)
 		s.closeInvalidConns()
-		s.warnAboutExpiry(ctx, &l)
+		s.warnAboutExpiry(ctx, &state)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -174,48 +174,49 @@ type watchState struct {
 type pollResult struct {
 	content
 
-	why string
+	reason string
 }
 
 // pollFiles reads the files and applies them if they have changed. It always reads the full content, because the files
 // are small and a change can preserve their sizes and timestamps. It retries rejected content on every poll, because a
 // change of permissions or of the clock can make the same content valid.
-func (s *Store) pollFiles(ctx context.Context, l *watchState) {
+func (s *Store) pollFiles(ctx context.Context, state *watchState) {
 	c, err := readContent(s.dir)
 	if err == nil {
 		err = s.apply(c)
 	}
 	found := pollResult{content: c}
 	if err != nil {
-		found.why = err.Error()
+		found.reason = err.Error()
 	}
 	if err == nil {
 		s.rejection.Store(nil)
 	}
 	switch {
-	case found != l.last:
+	case found != state.last:
 		// Report an error only if the next poll repeats it, because the files are copied one at a time.
-		l.last, l.logged = found, false
-	case err != nil && !l.logged:
-		s.rejection.Store(&found.why)
-		s.logger.WarnContext(ctx, "TLS files not taken as they are now, those read before stay in use", "dir", s.dir, "error", err)
-		l.logged = true
+		state.last, state.logged = found, false
+	case err != nil && !state.logged:
+		s.rejection.Store(&found.reason)
+		s.logger.WarnContext(ctx, "could not reload the TLS files, so the previous files stay in use", "dir", s.dir, "error", err)
+		state.logged = true
 	}
 }
 
-func (s *Store) warnAboutExpiry(ctx context.Context, l *watchState) {
-	end := s.NotAfter()
-	left := time.Until(end)
-	ended := left <= 0
-	if left > warnBefore || (time.Since(l.warned) < warnInterval && ended == l.expired) {
+func (s *Store) warnAboutExpiry(ctx context.Context, state *watchState) {
+	expiry := s.NotAfter()
+	left := time.Until(expiry)
+	expired := left <= 0
+	if left > warnBefore || (time.Since(state.warned) < warnInterval && expired == state.expired) {
 		return
 	}
-	l.warned, l.expired = time.Now(), ended
-	if ended {
-		s.logger.ErrorContext(ctx, "TLS certificate has ended, nobody accepts it: make another with xpd certs and copy it here", "dir", s.dir, "not_after", end)
+	state.warned, state.expired = time.Now(), expired
+	if expired {
+		s.logger.ErrorContext(ctx, "TLS certificate has expired, so peers reject it: renew it with xpd certs and copy the files to this node",
+			"dir", s.dir, "not_after", expiry)
 		return
 	}
-	s.logger.WarnContext(ctx, "TLS certificate ends soon: make another with xpd certs and copy it here", "dir", s.dir, "not_after", end)
+	s.logger.WarnContext(ctx, "TLS certificate expires soon: renew it with xpd certs and copy the files to this node", "dir", s.dir, "not_after", expiry)
 }
 
 // readContent reads the files of a TLS directory. An unreadable file yields an empty string and an error.
@@ -233,17 +234,19 @@ func readContent(dir string) (content, error) {
 	return c, errors.Join(errs...)
 }
 
+// readFile reads one file of a TLS directory after checking its size and permissions. If secret is true, the file must
+// not be accessible to users other than its owner and its group.
 func readFile(path string, secret bool) ([]byte, error) {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%s is missing: xpd certs makes it", path)
+		return nil, fmt.Errorf("%s is missing: create the file with xpd certs", path)
 	case err != nil:
 		return nil, err
 	case info.Size() > maxFile:
-		return nil, fmt.Errorf("%s has %d bytes, at most %d", path, info.Size(), maxFile)
+		return nil, fmt.Errorf("%s has %d bytes, which exceeds the limit of %d bytes", path, info.Size(), maxFile)
 	case secret && info.Mode().Perm()&^0o640 != 0:
-		return nil, fmt.Errorf("%s is open to others (%v): chmod 600 it", path, info.Mode().Perm())
+		return nil, fmt.Errorf("%s has permissions that are too open for a private key (%v): run chmod 600 on the file", path, info.Mode().Perm())
 	case info.Mode().Perm()&othersWrite != 0:
 		return nil, newWritableError(path, info)
 	}
@@ -266,7 +269,7 @@ func checkDir(dir string) error {
 }
 
 func newWritableError(path string, info fs.FileInfo) error {
-	return fmt.Errorf("others than its owner can write to %s (%v), and so decide what this node trusts: run chmod go-w %s", path, info.Mode().Perm(), path)
+	return fmt.Errorf("users other than the owner can write to %s (%v) and change which CAs this node trusts: run chmod go-w %s", path, info.Mode().Perm(), path)
 }
 
 // parse checks that the files are consistent and that a peer would accept them at now.
@@ -294,27 +297,28 @@ func (f *files) checkContinuity(old *files) error {
 			return nil
 		}
 	}
-	shown, err := f.chain()
+	chain, err := f.chain()
 	if err != nil {
 		return err
 	}
-	if _, err := verifyChain(shown, old.roots, time.Now(), x509.ExtKeyUsageServerAuth); err != nil {
-		return fmt.Errorf("%s and %s are from another CA than the cluster's: copy the files that its own CA made; xpd certs --rotate-ca begins to replace a CA", CAFile, CertFile)
+	if _, err := verifyChain(chain, old.roots, time.Now(), x509.ExtKeyUsageServerAuth); err != nil {
+		return fmt.Errorf("%s and %s are not from the cluster's CA: copy files that the cluster's CA issued, "+
+			"or start a CA rotation with xpd certs --rotate-ca", CAFile, CertFile)
 	}
 	return nil
 }
 
 // chain returns the node's certificate followed by its intermediates.
 func (f *files) chain() ([]*x509.Certificate, error) {
-	shown := []*x509.Certificate{f.pair.Leaf}
+	chain := []*x509.Certificate{f.pair.Leaf}
 	for _, der := range f.pair.Certificate[1:] {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
 			return nil, fmt.Errorf("read certificate: %w", err)
 		}
-		shown = append(shown, c)
+		chain = append(chain, c)
 	}
-	return shown, nil
+	return chain, nil
 }
 
 // verify checks the certificate as peers do.
@@ -323,13 +327,13 @@ func (f *files) verify(now time.Time) error {
 	if f.node, ok = nodeOf(f.pair.Leaf); !ok {
 		return errNoNode
 	}
-	shown, err := f.chain()
+	chain, err := f.chain()
 	if err != nil {
 		return err
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		var err error
-		if f.notAfter, err = verifyChain(shown, f.roots, now, usage); err != nil {
+		if f.notAfter, err = verifyChain(chain, f.roots, now, usage); err != nil {
 			return explainVerifyError(err, now)
 		}
 	}
@@ -342,15 +346,15 @@ func explainVerifyError(err error, now time.Time) error {
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok {
 		switch {
 		case invalid.Reason == x509.IncompatibleUsage:
-			return fmt.Errorf("must be good for both ends of a connection, server and client: %w", err)
+			return fmt.Errorf("the certificate must be valid for both server and client authentication: %w", err)
 		case invalid.Reason == x509.Expired && now.Before(invalid.Cert.NotBefore):
-			return fmt.Errorf("it or its CA is not valid before %s: set this host's clock", invalid.Cert.NotBefore.Format(time.RFC3339))
+			return fmt.Errorf("the certificate or its CA is not valid before %s: correct this host's clock", invalid.Cert.NotBefore.Format(time.RFC3339))
 		case invalid.Reason == x509.Expired:
-			return fmt.Errorf("it or its CA ended at %s: make another with xpd certs", invalid.Cert.NotAfter.Format(time.RFC3339))
+			return fmt.Errorf("the certificate or its CA expired at %s: renew it with xpd certs", invalid.Cert.NotAfter.Format(time.RFC3339))
 		}
 	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
-		return fmt.Errorf("is not from the CA in %s: copy the files that were made together: %w", CAFile, err)
+		return fmt.Errorf("the certificate is not from the CA in %s: copy all files of the node's TLS directory together: %w", CAFile, err)
 	}
 	return err
 }

@@ -49,7 +49,7 @@ func TestStore_Run(t *testing.T) {
 			t.Errorf("said of new files: %s", got)
 		}
 		write(t, dir, CertFile, []byte("junk"))
-		if got := pass(10 * pollInterval); strings.Count(got, "not taken") != 1 {
+		if got := pass(10 * pollInterval); strings.Count(got, "could not reload") != 1 {
 			t.Errorf("said of bad files: %s", got)
 		}
 		if s.Unused() == "" {
@@ -58,7 +58,7 @@ func TestStore_Run(t *testing.T) {
 		if left := time.Until(s.NotAfter()); left < warnBefore {
 			t.Errorf("%v left after bad files", left)
 		}
-		if got := pass(2 * time.Hour); strings.Count(got, "ends soon") != 1 {
+		if got := pass(2 * time.Hour); strings.Count(got, "expires soon") != 1 {
 			t.Errorf("said of the last month: %s", got)
 		}
 		third := ca.until(10 * time.Minute)
@@ -100,7 +100,7 @@ func TestStore_Run_retriesRejectedFiles(t *testing.T) {
 			}
 			text := log.String()
 			log.Reset()
-			if w, n := strings.Count(text, "not taken"), strings.Count(text, "TLS files replaced"); w != warnings || n != taken {
+			if w, n := strings.Count(text, "could not reload"), strings.Count(text, "TLS files replaced"); w != warnings || n != taken {
 				t.Errorf("%s: %d warnings and taken %d times, want %d and %d: %s", what, w, n, warnings, taken, text)
 			}
 		}

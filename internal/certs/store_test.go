@@ -21,16 +21,16 @@ func TestOpen(t *testing.T) {
 	}{
 		{name: "good", ca: ca.pem, issued: good},
 		{name: "two CAs", ca: append(append([]byte{}, foreign.pem...), ca.pem...), issued: good},
-		{name: "expired", ca: ca.pem, issued: ca.odd(expired), want: "make another with xpd certs"},
-		{name: "not valid yet", ca: ca.pem, issued: ca.odd(notYet), want: "set this host's clock"},
+		{name: "expired", ca: ca.pem, issued: ca.odd(expired), want: "renew it with xpd certs"},
+		{name: "not valid yet", ca: ca.pem, issued: ca.odd(notYet), want: "correct this host's clock"},
 		{name: "of another CA", ca: foreign.pem, issued: good, want: "not from the CA in ca.crt"},
-		{name: "no node's", ca: ca.pem, issued: ca.odd(withoutURN), want: "no node's"},
-		{name: "for servers only", ca: ca.pem, issued: ca.odd(serverOnly), want: "both ends"},
+		{name: "no node's", ca: ca.pem, issued: ca.odd(withoutURN), want: "not a node certificate"},
+		{name: "for servers only", ca: ca.pem, issued: ca.odd(serverOnly), want: "both server and client authentication"},
 		{name: "key of another", ca: ca.pem, issued: issued{good.cert, ca.node("n1").key}, want: "does not match"},
 		{name: "half a certificate", ca: ca.pem, issued: issued{good.cert[:100], good.key}, want: "failed to find any PEM data"},
-		{name: "no CA in ca.crt", ca: []byte("-"), issued: good, want: "no certificate in it"},
+		{name: "no CA in ca.crt", ca: []byte("-"), issued: good, want: "no certificate found"},
 		{
-			name: "no key", ca: ca.pem, issued: good, want: "node.key is missing: xpd certs makes it",
+			name: "no key", ca: ca.pem, issued: good, want: "node.key is missing: create the file with xpd certs",
 			change: func(t *testing.T, dir string) {
 				t.Helper()
 				if err := os.Remove(filepath.Join(dir, KeyFile)); err != nil {
@@ -55,7 +55,7 @@ func TestOpen(t *testing.T) {
 			change: func(t *testing.T, dir string) { t.Helper(); chmod(t, dir, 0o770) },
 		},
 		{
-			name: "a file that is no certificate's size", ca: ca.pem, issued: good, want: "at most",
+			name: "a file that is no certificate's size", ca: ca.pem, issued: good, want: "exceeds the limit",
 			change: func(t *testing.T, dir string) { t.Helper(); write(t, dir, CAFile, make([]byte, maxFile+1)) },
 		},
 	}
@@ -151,7 +151,7 @@ func TestStore_Reload(t *testing.T) { //nolint:tparallel // the steps build on e
 		other := before.node("n3")
 		write(t, n1.dir, CertFile, other.cert)
 		write(t, n1.dir, KeyFile, other.key)
-		refusal(t, "Reload()", n1.Reload(), "copy the folder of n1")
+		refusal(t, "Reload()", n1.Reload(), "copy the TLS directory of n1")
 		meet(t)
 	})
 	t.Run("another CA's files are not taken", func(t *testing.T) { //nolint:paralleltest // a step
@@ -159,7 +159,7 @@ func TestStore_Reload(t *testing.T) { //nolint:tparallel // the steps build on e
 		write(t, n1.dir, CAFile, after.pem)
 		write(t, n1.dir, CertFile, other.cert)
 		write(t, n1.dir, KeyFile, other.key)
-		refusal(t, "Reload()", n1.Reload(), "another CA than the cluster's")
+		refusal(t, "Reload()", n1.Reload(), "are not from the cluster's CA")
 		meet(t)
 		replace(t, n1, before.pem, before.node("n1"))
 		meet(t)
