@@ -22,13 +22,13 @@ type File struct {
 }
 
 // Beside returns the path of the credentials file, which is in the same directory as the cluster's secret file.
-func Beside(secret string) string { return filepath.Join(filepath.Dir(secret), "keys") }
+func Beside(secretPath string) string { return filepath.Join(filepath.Dir(secretPath), "keys") }
 
 // Read reads the credentials file at path. A missing file is treated as empty.
 func Read(path string) (File, error) {
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return File{}, fmt.Errorf("read keys: %w", err)
+		return File{}, fmt.Errorf("read the credentials file: %w", err)
 	}
 	return Parse(path, text)
 }
@@ -45,10 +45,10 @@ func Parse(path string, text []byte) (File, error) {
 		}
 		m := keyLine.FindStringSubmatch(line)
 		if m == nil {
-			return File{}, fmt.Errorf("%s, line %d: want NAME = KEY, in UTF-8", path, i+1)
+			return File{}, fmt.Errorf("%s, line %d: expected NAME = KEY, in UTF-8", path, i+1)
 		}
-		if _, twice := f.values[m[1]]; twice {
-			return File{}, fmt.Errorf("%s, line %d: that name has a key already", path, i+1)
+		if _, duplicate := f.values[m[1]]; duplicate {
+			return File{}, fmt.Errorf("%s, line %d: an earlier line already defines a credential with this name", path, i+1)
 		}
 		f.values[m[1]] = unquote(m[2])
 	}
@@ -64,18 +64,18 @@ func unquote(s string) string {
 
 // Get returns the named credentials, or an error that lists the missing names.
 func (f File) Get(names ...string) (map[string]string, error) {
-	found := map[string]string{}
+	values := map[string]string{}
 	var missing []string
 	for _, name := range names {
-		if found[name] = f.values[name]; found[name] == "" {
+		if values[name] = f.values[name]; values[name] == "" {
 			missing = append(missing, name)
 		}
 	}
 	if len(missing) > 0 && len(f.values) == 0 {
-		return nil, fmt.Errorf("%s is empty or not there, and lacks %s: write a line NAME = KEY for each", f.Path, strings.Join(missing, ", "))
+		return nil, fmt.Errorf("the credentials file %s is empty or missing, but must define %s: add a line NAME = KEY for each name", f.Path, strings.Join(missing, ", "))
 	}
 	if len(missing) > 0 {
-		return nil, fmt.Errorf("%s lacks %s: add a line NAME = KEY for each", f.Path, strings.Join(missing, ", "))
+		return nil, fmt.Errorf("the credentials file %s does not define %s: add a line NAME = KEY for each name", f.Path, strings.Join(missing, ", "))
 	}
-	return found, nil
+	return values, nil
 }

@@ -14,10 +14,10 @@ func TestParse(t *testing.T) {
 		"a = " + key:                            "",
 		"\ufeff# ours\r\n\r\na=" + key + "\r\n": "",
 		"  a: '" + key + "'\t\rb = \"\"":        "",
-		"":                                      "not there, and lacks a",
-		"a =":                                   "keys lacks a",
-		"b = 1\n" + key:                         "line 2: want NAME = KEY",
-		"a = 1\na = " + key:                     "line 2: that name has a key already",
+		"":                                      "empty or missing, but must define a",
+		"a =":                                   "keys does not define a",
+		"b = 1\n" + key:                         "line 2: expected NAME = KEY",
+		"a = 1\na = " + key:                     "line 2: an earlier line already defines a credential with this name",
 		"\xff\xfea\x00=\x00":                    "in UTF-8",
 	} {
 		var got map[string]string
