@@ -1,4 +1,4 @@
-// Package dbtrace traces database operations, to show where requests wait. An Errand is a span: the caller names the
+// Package dbtrace traces database operations, to show where requests wait. The caller creates a span that names the
 // operation, and the connection pools record its current step. Recording a step costs only one or two atomic stores.
 package dbtrace
 
@@ -14,12 +14,12 @@ type Step int32
 // Steps.
 const (
 	Here       Step = iota // running in this process
-	Primary                // waiting for an open primary
+	Primary                // waiting for a primary that accepts clients
 	Connection             // waiting for a connection to the primary
 	Database               // using a connection
 )
 
-// Errand is a span for one named database operation. A nil *Errand represents an untraced operation.
+// Errand is the trace of one named database operation. A nil pointer represents an untraced operation.
 type Errand struct {
 	Name string
 
@@ -32,7 +32,7 @@ type key struct{}
 // With returns a context whose database operations are attributed to e.
 func With(ctx context.Context, e *Errand) context.Context { return context.WithValue(ctx, key{}, e) }
 
-// Of returns the errand of ctx, or nil.
+// Of returns the span of ctx, or nil.
 func Of(ctx context.Context) *Errand {
 	e, _ := ctx.Value(key{}).(*Errand)
 	return e

@@ -27,8 +27,8 @@ func (t Timing) String() string {
 	return fmt.Sprintf(timingFormat, ms(t.Turn), ms(t.Connection), ms(t.Database), ms(t.After), ms(t.Total))
 }
 
-// ParseTiming parses the output of Timing.String.
-func ParseTiming(s string) (Timing, bool) {
+// ParseTiming parses the output of Timing.String. The result ok is false if s has another format.
+func ParseTiming(s string) (timing Timing, ok bool) {
 	var ms [5]float64
 	_, err := fmt.Sscanf(s, timingFormat, &ms[0], &ms[1], &ms[2], &ms[3], &ms[4])
 	d := func(i int) time.Duration { return time.Duration(ms[i] * float64(time.Millisecond)) }
@@ -36,7 +36,12 @@ func ParseTiming(s string) (Timing, bool) {
 }
 
 // Trip holds the timestamps of one pass of a request through a queue and the database.
-type Trip struct{ Queued, Taken, Connected, Ended time.Time }
+type Trip struct {
+	Queued    time.Time // when the request entered the queue
+	Taken     time.Time // when the request left the queue
+	Connected time.Time // when a connection was acquired
+	Ended     time.Time // when the database operation finished
+}
 
 // Stopwatch adds up the trips of one request. Add does nothing on a nil *Stopwatch.
 type Stopwatch struct {
