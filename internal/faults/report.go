@@ -11,10 +11,10 @@ import (
 	"strings"
 )
 
-// The fault scenarios are numbered F1 to F50.
+// The fault scenarios are numbered F1 to F50, and a test named TestF07_… belongs to scenario F7.
 const (
 	faultCount = 50
-	maxSkip    = 5
+	maxSkip    = 5 // the number of scenarios that may be skipped
 )
 
 // maxLine limits the length of a line of go test -json.
@@ -35,14 +35,14 @@ type outcome struct {
 	result     string // pass, fail or skip; "" while it runs
 	skipReason string // the test's last log message, which is the reason if the test was skipped
 
-	pause, failed, lost int
-	rejoin              float64
+	pause, failed, lost int     // the longest write pause in milliseconds, the failed requests, and the lost writes
+	rejoin              float64 // the longest time to rejoin, in seconds
 }
 
 // report collects the outcomes of all fault tests.
 type report struct {
-	tests  map[string]*outcome // by package and name
-	broken []string            // packages that failed
+	tests          map[string]*outcome // by package and name
+	failedPackages []string            // packages that failed
 }
 
 var (
@@ -74,7 +74,7 @@ func (r *report) addEvent(e event, progress io.Writer) {
 	top, _, sub := strings.Cut(e.Test, "/")
 	if e.Test == "" {
 		if e.Action == "fail" {
-			r.broken = append(r.broken, e.Package)
+			r.failedPackages = append(r.failedPackages, e.Package)
 		}
 		return
 	}
@@ -136,9 +136,9 @@ func (r *report) write(w io.Writer) error {
 	case bad > 0:
 		return fmt.Errorf("%d of %d faults failed or have no test", bad, faultCount)
 	case skipped > maxSkip:
-		return fmt.Errorf("%d faults were skipped, at most %d may be", skipped, maxSkip)
-	case len(r.broken) > 0:
-		return fmt.Errorf("failed: %s", strings.Join(r.broken, ", "))
+		return fmt.Errorf("%d faults were skipped, but the limit is %d", skipped, maxSkip)
+	case len(r.failedPackages) > 0:
+		return fmt.Errorf("packages failed: %s", strings.Join(r.failedPackages, ", "))
 	}
 	return nil
 }
@@ -152,7 +152,7 @@ func (r *report) summarizeFault(n int) (text, result string) {
 		}
 	}
 	if len(outcomes) == 0 {
-		return "FAILED: it has no test", "fail"
+		return "FAILED: the scenario has no test", "fail"
 	}
 	slices.SortFunc(outcomes, func(a, b *outcome) int { return strings.Compare(a.name, b.name) })
 	sum := outcome{result: "skip"}
@@ -169,14 +169,14 @@ func (r *report) summarizeFault(n int) (text, result string) {
 		sum.pause, sum.lost, sum.rejoin = max(sum.pause, o.pause), max(sum.lost, o.lost), max(sum.rejoin, o.rejoin)
 		sum.failed += o.failed
 	}
-	figures := fmt.Sprintf("pause %5d ms  failed %d  lost %d  rejoin %4.1f s", sum.pause, sum.failed, sum.lost, sum.rejoin)
+	measurements := fmt.Sprintf("pause %5d ms  failed %d  lost %d  rejoin %4.1f s", sum.pause, sum.failed, sum.lost, sum.rejoin)
 	switch {
 	case len(failed) > 0:
-		return "FAILED   " + figures + "  " + strings.Join(failed, ", "), "fail"
+		return "FAILED   " + measurements + "  " + strings.Join(failed, ", "), "fail"
 	case sum.result == "skip":
 		return "skipped: " + strings.Join(skipped, "; "), "skip"
 	case len(skipped) > 0: // the fault was only partly tested
-		figures += "  (skipped: " + strings.Join(skipped, "; ") + ")"
+		measurements += "  (skipped: " + strings.Join(skipped, "; ") + ")"
 	}
-	return "ok       " + figures, "pass"
+	return "ok       " + measurements, "pass"
 }
