@@ -26,7 +26,7 @@ type Severity string
 const (
 	SeverityCritical Severity = "critical" // The problem needs attention now.
 	SeverityWarning  Severity = "warning"  // The problem needs attention today.
-	SeverityNotice   Severity = "notice"   // Nothing is wrong.
+	SeverityNotice   Severity = "notice"   // The finding is informational and needs no action.
 )
 
 // Finding is a current or upcoming problem, with its remedy.
