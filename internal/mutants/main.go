@@ -28,33 +28,33 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	root := flag.String("root", ".", "folder of the module")
-	only := flag.String("run", "", "only the mutants whose invariant and name match this pattern")
+	root := flag.String("root", ".", "root directory of the module")
+	filter := flag.String("run", "", "test only the mutants whose invariant and name match this pattern")
 	flag.Parse()
-	if err := run(ctx, os.Stdout, *root, *only); err != nil {
+	if err := run(ctx, os.Stdout, *root, *filter); err != nil {
 		fmt.Fprintln(os.Stderr, "mutants:", err)
 		os.Exit(1) //nolint:forbidigo // this is main
 	}
 }
 
-// liveConcurrency is the number of mutants that live suites test concurrently. Such suites wait up to a minute for an
-// expected event, and use no CPU while they wait.
+// liveConcurrency is the number of mutants that are tested concurrently by live suites, which start real processes. Such
+// suites wait up to a minute for an expected event, and use no CPU while they wait.
 const liveConcurrency = 5
 
-// run tests the mutants whose invariant and name match the pattern only.
-func run(ctx context.Context, out io.Writer, root, only string) error {
-	pattern, err := regexp.Compile(only)
+// run tests the mutants whose invariant and name match the regular expression filter.
+func run(ctx context.Context, out io.Writer, root, filter string) error {
+	pattern, err := regexp.Compile(filter)
 	if err != nil {
 		return err
 	}
 	if root, err = filepath.Abs(root); err != nil {
 		return err
 	}
-	all, err := parseMutants(catalogue)
+	mutants, err := parseMutants(catalogue)
 	if err != nil {
 		return err
 	}
-	all = slices.DeleteFunc(all, func(m mutant) bool { return !pattern.MatchString(m.breaks + " " + m.name) })
+	mutants = slices.DeleteFunc(mutants, func(m mutant) bool { return !pattern.MatchString(m.invariant + " " + m.name) })
 	source, err := readModule(root)
 	if err != nil {
 		return err
@@ -69,13 +69,13 @@ func run(ctx context.Context, out io.Writer, root, only string) error {
 	var (
 		began     = time.Now()
 		mu        sync.Mutex
-		decided   int
+		finished  int
 		survivors []verdict
 	)
-	each, ctx := errgroup.WithContext(ctx)
+	group, ctx := errgroup.WithContext(ctx)
 	slots := map[bool]chan struct{}{true: make(chan struct{}, liveConcurrency), false: make(chan struct{}, runtime.GOMAXPROCS(0))}
-	for _, m := range all {
-		each.Go(func() error {
+	for _, m := range mutants {
+		group.Go(func() error {
 			suites, err := j.selectSuites(m)
 			if err != nil {
 				return err
@@ -89,16 +89,16 @@ func run(ctx context.Context, out io.Writer, root, only string) error {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			decided++
+			finished++
 			if v.killer == "" {
 				survivors = append(survivors, v)
 			}
-			fmt.Fprintf(out, "[%2d/%d] %s\n", decided, len(all), v)
+			fmt.Fprintf(out, "[%2d/%d] %s\n", finished, len(mutants), v)
 			return nil
 		})
 	}
-	err = each.Wait()
-	fmt.Fprintf(out, "%d of %d mutants killed in %s\n", decided-len(survivors), len(all), time.Since(began).Round(time.Second))
+	err = group.Wait()
+	fmt.Fprintf(out, "%d of %d mutants killed in %s\n", finished-len(survivors), len(mutants), time.Since(began).Round(time.Second))
 	for _, v := range survivors {
 		fmt.Fprintln(out, v)
 	}

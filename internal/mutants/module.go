@@ -45,5 +45,5 @@ func (m *module) findPackage(test string) (string, error) {
 			return "./" + path.Dir(name), nil
 		}
 	}
-	return "", fmt.Errorf("there is no test %s", test)
+	return "", fmt.Errorf("test %s does not exist", test)
 }

@@ -11,11 +11,11 @@ import (
 // mutant breaks an invariant of package failover by replacing text. The text must occur exactly once in the module's
 // non-test code. Differences in white space are ignored.
 type mutant struct {
-	breaks   string // the invariant: I1 to I12
-	name     string
-	old, new string
-	in       string // restricts the search to this function, if the text also occurs elsewhere
-	by       string // the suite or test that must kill the mutant; if empty, any pure suite
+	invariant string // the ID of the broken invariant, such as I1, from its heading in mutants.txt
+	name      string
+	old, new  string
+	function  string // restricts the search to this function, if the text also occurs elsewhere
+	killedBy  string // the suite or test that must kill the mutant; if empty, any of pureSuites
 }
 
 // catalogue lists the mutants under a heading for each invariant. Each mutant is a paragraph with its name, the
@@ -26,30 +26,30 @@ var catalogue string
 
 func parseMutants(text string) ([]mutant, error) {
 	var (
-		all    []mutant
-		breaks string
+		mutants   []mutant
+		invariant string
 	)
 	for paragraph := range strings.SplitSeq(strings.TrimSpace(text), "\n\n") {
 		if heading, ok := strings.CutPrefix(paragraph, "# "); ok {
-			breaks, _, _ = strings.Cut(heading, " ")
+			invariant, _, _ = strings.Cut(heading, " ")
 			continue
 		}
 		name, rest, _ := strings.Cut(paragraph, "\n")
-		m := mutant{breaks: breaks, name: name}
+		m := mutant{invariant: invariant, name: name}
 		for line := range strings.SplitSeq(rest, "\n") {
 			key, value, _ := strings.Cut(line, " ")
-			field, ok := map[string]*string{"-": &m.old, "+": &m.new, "in": &m.in, "by": &m.by}[key]
+			field, ok := map[string]*string{"-": &m.old, "+": &m.new, "in": &m.function, "by": &m.killedBy}[key]
 			if !ok {
-				return nil, fmt.Errorf("%s: a line begins with %q, want -, +, in or by", name, key)
+				return nil, fmt.Errorf("%s: a line begins with %q: expected -, +, in or by", name, key)
 			}
 			*field = value
 		}
-		if m.old == "" || slices.ContainsFunc(all, func(o mutant) bool { return o.name == name }) {
-			return nil, fmt.Errorf("%s: it changes nothing, or there are two of them", name)
+		if m.old == "" || slices.ContainsFunc(mutants, func(o mutant) bool { return o.name == name }) {
+			return nil, fmt.Errorf("%s: the mutant has no text to replace, or its name is not unique", name)
 		}
-		all = append(all, m)
+		mutants = append(mutants, m)
 	}
-	return all, nil
+	return mutants, nil
 }
 
 // apply finds the file that contains the mutant's text, and returns its path and its mutated content.
@@ -59,11 +59,11 @@ func (m mutant) apply(code map[string]string) (file, changed string, err error) 
 		words[i] = regexp.QuoteMeta(w)
 	}
 	text := regexp.MustCompile(strings.Join(words, `\s+`))
-	function := regexp.MustCompile(`(?ms)^func (\([^)]*\) )?` + regexp.QuoteMeta(m.in) + `\(.*?^}`)
+	function := regexp.MustCompile(`(?ms)^func (\([^)]*\) )?` + regexp.QuoteMeta(m.function) + `\(.*?^}`)
 	var found []string
 	for name, source := range code {
 		areas := [][]int{{0, len(source)}}
-		if m.in != "" {
+		if m.function != "" {
 			areas = function.FindAllStringIndex(source, -1)
 		}
 		for _, area := range areas {
@@ -74,7 +74,7 @@ func (m mutant) apply(code map[string]string) (file, changed string, err error) 
 		}
 	}
 	if len(found) != 1 {
-		return "", "", fmt.Errorf("%s: its text occurs %d times, want once: %q %v", m.name, len(found), m.old, found)
+		return "", "", fmt.Errorf("%s: the text to replace occurs %d times, but must occur exactly once: %q %v", m.name, len(found), m.old, found)
 	}
 	return file, changed, nil
 }

@@ -79,18 +79,18 @@ func TestSum(t *testing.T) {
 		t.Fatal(err)
 	}
 	j := &runner{module: source, dir: t.TempDir()}
-	wrong := mutant{name: "wrong", in: "two", old: "1 + 1", new: "3"}
+	wrong := mutant{name: "wrong", function: "two", old: "1 + 1", new: "3"}
 	endless := mutant{name: "endless", old: "return true", new: "return false"}
 	for _, test := range []struct {
 		mutant mutant
 		suite  suite
 		want   string // the killer
 	}{
-		{wrong, suite{pkg: "./p", run: "^TestSum$", limit: time.Minute}, "TestSum/of_two"},
-		{wrong, suite{pkg: "./p", run: "^TestEnd$", limit: time.Minute}, ""},
-		{wrong, suite{pkg: "./q", run: "^TestBroken$", limit: time.Minute}, ""},
-		{endless, suite{pkg: "./p", run: "^TestEnd$", limit: time.Second}, "TestEnd (no end)"},
-		{endless, suite{pkg: "./q", run: "^TestMachine$", limit: time.Second}, ""},
+		{wrong, suite{pkg: "./p", run: "^TestSum$", timeout: time.Minute}, "TestSum/of_two"},
+		{wrong, suite{pkg: "./p", run: "^TestEnd$", timeout: time.Minute}, ""},
+		{wrong, suite{pkg: "./q", run: "^TestBroken$", timeout: time.Minute}, ""},
+		{endless, suite{pkg: "./p", run: "^TestEnd$", timeout: time.Second}, "TestEnd (timed out)"},
+		{endless, suite{pkg: "./q", run: "^TestMachine$", timeout: time.Second}, ""},
 	} {
 		test.suite.name = test.suite.run
 		v, err := j.testMutant(t.Context(), test.mutant, []suite{test.suite})

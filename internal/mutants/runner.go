@@ -17,24 +17,24 @@ import (
 
 // suite is a selection of tests from one package.
 type suite struct {
-	name  string
-	pkg   string
-	run   string // pattern of test names
-	args  []string
-	limit time.Duration
-	live  bool // starts real processes and spends most of its time waiting for them
+	name    string
+	pkg     string
+	run     string // pattern of test names
+	args    []string
+	timeout time.Duration
+	live    bool // starts real processes and spends most of its time waiting for them
 }
 
 // pureSuites returns the suites that test the failover rules without I/O, the fastest first.
 func pureSuites() []suite {
 	return []suite{
 		{
-			name: "tables", pkg: "./failover", limit: time.Minute,
+			name: "tables", pkg: "./failover", timeout: time.Minute,
 			run: "^TestStep_|^TestSwitchover$|^TestRestart|^TestChangesOfMembers$|^TestRemoveMember|^TestForceFailover|^TestAbsences$",
 		},
-		{name: "histories", pkg: "./failover/failovertest", run: "^TestHistories$", args: []string{"-seeds=1500"}, limit: 3 * time.Minute},
-		{name: "search", pkg: "./failover", run: "^TestSyncSet_exhaustive$", limit: 5 * time.Minute},
-		{name: "replacements", pkg: "./failover/failovertest", run: "^TestRestoresAndUpgrades$", args: []string{"-seeds=3000"}, limit: 5 * time.Minute},
+		{name: "histories", pkg: "./failover/failovertest", run: "^TestHistories$", args: []string{"-seeds=1500"}, timeout: 3 * time.Minute},
+		{name: "search", pkg: "./failover", run: "^TestSyncSet_exhaustive$", timeout: 5 * time.Minute},
+		{name: "replacements", pkg: "./failover/failovertest", run: "^TestRestoresAndUpgrades$", args: []string{"-seeds=3000"}, timeout: 5 * time.Minute},
 	}
 }
 
@@ -47,16 +47,16 @@ type runner struct {
 
 // selectSuites returns the suites that should detect a mutant, in the order in which to run them.
 func (r *runner) selectSuites(m mutant) ([]suite, error) {
-	if m.by == "" {
+	if m.killedBy == "" {
 		return pureSuites(), nil
 	}
 	for _, s := range pureSuites() {
-		if s.name == m.by {
+		if s.name == m.killedBy {
 			return []suite{s}, nil
 		}
 	}
-	pkg, err := r.findPackage(m.by)
-	return []suite{{name: m.by, pkg: pkg, run: "^" + m.by + "$", limit: 2 * time.Minute, live: true}}, err
+	pkg, err := r.findPackage(m.killedBy)
+	return []suite{{name: m.killedBy, pkg: pkg, run: "^" + m.killedBy + "$", timeout: 2 * time.Minute, live: true}}, err
 }
 
 // verdict is the result of testing one mutant.
@@ -69,11 +69,11 @@ type verdict struct {
 
 // String formats v as one line.
 func (v verdict) String() string {
-	fate, detail := "killed", v.killer
+	outcome, detail := "killed", v.killer
 	if v.killer == "" {
-		fate, detail = "SURVIVED", "not noticed by "+strings.Join(v.missedBy, ", ")
+		outcome, detail = "SURVIVED", "not detected by "+strings.Join(v.missedBy, ", ")
 	}
-	return fmt.Sprintf("%-8s  %s  %-55s %5.1f s  %s", fate, v.mutant.breaks, v.mutant.name, v.took.Seconds(), detail)
+	return fmt.Sprintf("%-8s  %s  %-55s %5.1f s  %s", outcome, v.mutant.invariant, v.mutant.name, v.took.Seconds(), detail)
 }
 
 // testMutant runs the suites in order until one kills the mutant. A suite that also fails without the mutant does not
@@ -99,19 +99,19 @@ func (r *runner) testMutant(ctx context.Context, m mutant, suites []suite) (v ve
 			v.missedBy = append(v.missedBy, s.name)
 			continue
 		}
-		var anyway string
-		if anyway, err = r.runBaseline(ctx, s, dir, strings.HasSuffix(v.killer, timeoutSuffix)); anyway != "" {
-			v.killer, v.missedBy = "", append(v.missedBy, fmt.Sprintf("%s (%s fails anyway)", s.name, anyway))
+		var baselineFailure string
+		if baselineFailure, err = r.runBaseline(ctx, s, dir, strings.HasSuffix(v.killer, timeoutSuffix)); baselineFailure != "" {
+			v.killer, v.missedBy = "", append(v.missedBy, fmt.Sprintf("%s (%s also fails without the mutant)", s.name, baselineFailure))
 		}
 	}
 	return v, err
 }
 
 // runBaseline runs a suite without a mutant and returns the failed test, if any. A pass is cached for all mutants,
-// except where machine load can cause failures: live suites are never cached, and again forces a new run after a
+// except where machine load can cause failures: live suites are never cached, and rerun forces a new run after a
 // timeout.
-func (r *runner) runBaseline(ctx context.Context, s suite, dir string, again bool) (failed string, err error) {
-	if _, sound := r.passing.Load(s.name); sound && !again {
+func (r *runner) runBaseline(ctx context.Context, s suite, dir string, rerun bool) (failed string, err error) {
+	if _, passed := r.passing.Load(s.name); passed && !rerun {
 		return "", nil
 	}
 	failed, err = r.runSuite(ctx, s, dir, "")
@@ -141,7 +141,7 @@ func (r *runner) runSuite(ctx context.Context, s suite, dir, overlay string) (st
 	if out, err := compile.CombinedOutput(); err != nil {
 		return "", errors.Join(ctx.Err(), fmt.Errorf("compile tests of %s: %w\n%s", s.pkg, err, out))
 	}
-	args := []string{"-test.run", s.run, "-test.failfast", "-test.timeout", s.limit.String()}
+	args := []string{"-test.run", s.run, "-test.failfast", "-test.timeout", s.timeout.String()}
 	cmd := exec.CommandContext(ctx, binary, append(args, s.args...)...)
 	cmd.Dir = filepath.Join(r.root, s.pkg)
 	var out bytes.Buffer
@@ -154,18 +154,18 @@ func (r *runner) runSuite(ctx context.Context, s suite, dir, overlay string) (st
 }
 
 var (
-	failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: (\S+)`)
-	failedSeed = regexp.MustCompile(`seed \d+, \d nodes: at [0-9.]+s: \w+`)
-	endlessRun = regexp.MustCompile(`(?m)running tests:\n\s+(\S+)`)
+	failedTest   = regexp.MustCompile(`(?m)^\s*--- FAIL: (\S+)`)
+	failedSeed   = regexp.MustCompile(`seed \d+, \d nodes: at [0-9.]+s: \w+`)
+	timedOutTest = regexp.MustCompile(`(?m)running tests:\n\s+(\S+)`)
 )
 
 // timeoutSuffix marks a test that was still running when the suite timed out.
-const timeoutSuffix = " (no end)"
+const timeoutSuffix = " (timed out)"
 
 // findFailedTest extracts the first innermost failed test from the output, with the seed if the test is a simulated
 // history.
 func findFailedTest(s suite, out string) string {
-	if m := endlessRun.FindStringSubmatch(out); m != nil {
+	if m := timedOutTest.FindStringSubmatch(out); m != nil {
 		return m[1] + timeoutSuffix
 	}
 	name := s.name + " (panic)"
