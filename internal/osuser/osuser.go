@@ -17,11 +17,11 @@ func Credential(name string) (*syscall.Credential, error) {
 		return nil, nil
 	}
 	if name == "" {
-		return nil, errors.New("running as root: name an OS user to run PostgreSQL as")
+		return nil, errors.New("PostgreSQL cannot run as root: specify another OS user for PostgreSQL")
 	}
 	u, err := user.Lookup(name)
 	if err != nil {
-		return nil, fmt.Errorf("OS user to run PostgreSQL as: %w", err)
+		return nil, fmt.Errorf("look up the OS user for PostgreSQL: %w", err)
 	}
 	uid, err := strconv.ParseUint(u.Uid, 10, 32)
 	if err != nil {
@@ -32,7 +32,7 @@ func Credential(name string) (*syscall.Credential, error) {
 		return nil, fmt.Errorf("OS user %q: %w", name, err)
 	}
 	if uid == 0 {
-		return nil, fmt.Errorf("OS user %q is root, which PostgreSQL refuses to run as", name)
+		return nil, fmt.Errorf("OS user %q is root, and PostgreSQL refuses to run as root", name)
 	}
 	groups, err := groupsOf(u)
 	if err != nil {
