@@ -23,7 +23,7 @@ while pids=$(inside); [ -n "$pids" ] && [ $i -lt 1000 ]; do
 	i=$((i + 1))
 	sleep 0.02
 done
-rm -rf "$dir" 2>/dev/null || { sleep 1; rm -rf "$dir"; } # somebody who works elsewhere may have added to it
+rm -rf "$dir" 2>/dev/null || { sleep 1; rm -rf "$dir"; } # a process with another working directory may have added files
 `
 
 // Dir is a temporary directory with a watcher process that cleans it up.

@@ -30,7 +30,7 @@ var BinDir = sync.OnceValues(func() (string, error) {
 	if path, err := exec.LookPath("initdb"); err == nil && os.Getenv("XPD_PG") == "" {
 		return filepath.Dir(path), nil
 	}
-	return "", errors.New("PostgreSQL is not installed, or not the one that XPD_PG names: apt install postgresql, or make deps")
+	return "", errors.New("PostgreSQL is not installed, or not in the version that XPD_PG specifies: run apt install postgresql or make deps")
 })
 
 // OSUser returns the OS user that must run PostgreSQL. The result is "postgres" if this process is root, because
@@ -46,7 +46,7 @@ func OSUser() string {
 func Credential() (*syscall.Credential, error) {
 	cred, err := osuser.Credential(OSUser())
 	if err != nil {
-		return nil, fmt.Errorf("%w: as root it takes the user that apt install postgresql makes", err)
+		return nil, fmt.Errorf("%w: a root process needs the user postgres, which apt install postgresql creates", err)
 	}
 	return cred, nil
 }

@@ -56,7 +56,7 @@ func runInDir(dir, program string, args ...string) error {
 // Server is a PostgreSQL server and its data directory.
 type Server struct {
 	bin  string
-	Data string
+	Data string // path of the data directory
 	DSN  string // connection string for the maintenance database
 	pid  int    // the postmaster's PID; 0 while the server is stopped
 }
@@ -110,7 +110,7 @@ func (s *Server) Start(ctx context.Context) error {
 	var last error
 	err = Poll(ctx, func() (bool, error) {
 		if s.hasExited() {
-			return false, errors.New("postgres ended")
+			return false, errors.New("postgres exited")
 		}
 		last = s.Exec(ctx, "")
 		return last == nil, nil
@@ -150,7 +150,7 @@ func (s *Server) Stop(ctx context.Context) error {
 func (s *Server) Hang(context.Context) error {
 	for _, pid := range s.listProcesses() {
 		if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil && !errors.Is(err, syscall.ESRCH) {
-			return fmt.Errorf("have postgres hang: %w", err)
+			return fmt.Errorf("freeze postgres: %w", err)
 		}
 	}
 	return nil
@@ -215,7 +215,7 @@ func (s *Server) sharedMemoryID() (int, error) {
 	}
 	fields := strings.Fields(lines[6])
 	if len(fields) != 2 {
-		return 0, fmt.Errorf("postmaster.pid: shared memory %q: want key and id", lines[6])
+		return 0, fmt.Errorf("postmaster.pid: shared memory %q: expected a key and an ID", lines[6])
 	}
 	return strconv.Atoi(fields[1])
 }
