@@ -76,7 +76,7 @@ func startedServer(tb testing.TB) *shared {
 	BinDir(tb)
 	s, err := sharedServer()
 	if err != nil {
-		tb.Fatalf("start a PostgreSQL for the tests: %v", err)
+		tb.Fatalf("start a PostgreSQL server for the tests: %v", err)
 	}
 	return s
 }

@@ -26,8 +26,8 @@ mkdir -p "$to"
 exec cp -a "$made/." "$to"
 `
 
-// AgentBinDir is like BinDir, but for agents under test. Its initdb copies a cached data directory, which is ten times
-// faster. As a result, clusters with the same initdb arguments have the same system identifier.
+// AgentBinDir is like BinDir, but for tests that run xpd's PostgreSQL agent. Its initdb copies a cached data directory,
+// which is ten times faster. As a result, clusters with the same initdb arguments have the same system identifier.
 func AgentBinDir(tb testing.TB) string {
 	tb.Helper()
 	BinDir(tb)
