@@ -23,10 +23,10 @@ func Until(ctx context.Context, interval time.Duration, check func(context.Conte
 	}
 }
 
-// Every calls work repeatedly until ctx ends. The pause before each call is every, or rest times the duration of the
-// previous call if that is longer. The factor rest thus limits the share of a CPU that work uses.
-func Every(ctx context.Context, every time.Duration, rest int, work func(context.Context)) {
-	timer := time.NewTimer(every)
+// Every calls work repeatedly until ctx ends. The pause before each call is interval, or pauseFactor times the duration
+// of the previous call if that is longer. pauseFactor thus limits the share of a CPU that work uses.
+func Every(ctx context.Context, interval time.Duration, pauseFactor int, work func(context.Context)) {
+	timer := time.NewTimer(interval)
 	defer timer.Stop()
 	for {
 		select {
@@ -34,10 +34,10 @@ func Every(ctx context.Context, every time.Duration, rest int, work func(context
 			return
 		case <-timer.C:
 		}
-		begun := time.Now()
+		start := time.Now()
 		work(ctx)
-		wait := max(every, time.Duration(rest)*time.Since(begun))
-		if wait == every && every >= 2*tickGranularity {
+		wait := max(interval, time.Duration(pauseFactor)*time.Since(start))
+		if wait == interval && interval >= 2*tickGranularity {
 			wait -= sinceLastTick(tickGranularity) // align the wakeup with other loops; see Tick
 		}
 		timer.Reset(wait)
