@@ -29,7 +29,7 @@ func Decode(w http.ResponseWriter, r *http.Request, limit int64, v any) error {
 	media, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	patch := r.Method == http.MethodPatch && media == "application/merge-patch+json"
 	if err != nil || media != "application/json" && !patch {
-		return &Problem{Kind: MediaType(), Detail: "send Content-Type: application/json"}
+		return &Problem{Kind: MediaType(), Detail: "unsupported or missing content type: send Content-Type: application/json"}
 	}
 	body, err := readBody(w, r, limit)
 	if err != nil {
@@ -44,13 +44,13 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, erro
 	switch encoding := strings.ToLower(r.Header.Get("Content-Encoding")); encoding {
 	case "", "identity":
 	case "gzip", "x-gzip":
-		unpacked, err := gzip.NewReader(body)
+		decompressed, err := gzip.NewReader(body)
 		if err != nil {
-			return nil, &Problem{Kind: BadJSON(), Detail: "the body is not packed by gzip, as its Content-Encoding says"}
+			return nil, &Problem{Kind: BadJSON(), Detail: "the body is not gzip-compressed, although the Content-Encoding header specifies gzip"}
 		}
-		body = http.MaxBytesReader(w, unpacked, limit)
+		body = http.MaxBytesReader(w, decompressed, limit)
 	default:
-		return nil, &Problem{Kind: MediaType(), Detail: "send the body as it is, or with Content-Encoding: gzip"}
+		return nil, &Problem{Kind: MediaType(), Detail: "unsupported content encoding: send the body uncompressed, or with Content-Encoding: gzip"}
 	}
 	text, err := io.ReadAll(body)
 	if err == nil {
@@ -60,7 +60,7 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, erro
 		drainBody(w, r)
 		return nil, tooLarge(e.Limit)
 	}
-	return nil, &Problem{Kind: BadJSON(), Detail: "the body could not be read to its end"}
+	return nil, &Problem{Kind: BadJSON(), Detail: "the body could not be read completely"}
 }
 
 // Limit returns middleware that rejects request bodies over limit bytes. A request with a Content-Length is rejected
@@ -89,7 +89,7 @@ func drainBody(w http.ResponseWriter, r *http.Request) {
 }
 
 func tooLarge(limit int64) *Problem {
-	return &Problem{Kind: TooLarge(), Detail: fmt.Sprintf("at most %d bytes are accepted here", limit)}
+	return &Problem{Kind: TooLarge(), Detail: fmt.Sprintf("the body exceeds this route's limit of %d bytes", limit)}
 }
 
 // Unmarshal decodes data, which must be exactly one JSON value in UTF-8 without
@@ -97,7 +97,7 @@ func tooLarge(limit int64) *Problem {
 func Unmarshal(data []byte, v any) error {
 	// encoding/json would replace invalid bytes with U+FFFD, which could make two different IDs equal.
 	if !utf8.Valid(data) {
-		return &Problem{Kind: BadJSON(), Detail: "the body is not UTF-8"}
+		return &Problem{Kind: BadJSON(), Detail: "the body is not valid UTF-8"}
 	}
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
@@ -112,7 +112,7 @@ func Unmarshal(data []byte, v any) error {
 
 func jsonProblem(err error) *Problem {
 	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return &Problem{Kind: Invalid(), Detail: "a JSON " + e.Value + " does not fit here", Field: jsonPath(e.Field)}
+		return &Problem{Kind: Invalid(), Detail: "a JSON " + e.Value + " is not valid for this field", Field: jsonPath(e.Field)}
 	}
 	if e, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return &Problem{Kind: BadJSON(), Detail: fmt.Sprintf("%s at byte %d", e.Error(), e.Offset)}
@@ -123,10 +123,10 @@ func jsonProblem(err error) *Problem {
 		if unquoteErr != nil {
 			field = quoted
 		}
-		return &Problem{Kind: UnknownField(), Detail: "there is no such field", Field: field}
+		return &Problem{Kind: UnknownField(), Detail: "unknown field", Field: field}
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return &Problem{Kind: BadJSON(), Detail: "the body ends before its JSON value does"}
+		return &Problem{Kind: BadJSON(), Detail: "the body ends before the JSON value is complete"}
 	}
 	return &Problem{Kind: BadJSON(), Detail: err.Error()}
 }

@@ -13,7 +13,7 @@ type Classified interface {
 	Problem() (slug, detail, field string)
 }
 
-// Classify maps a Classified error or the end of a context to a problem. It returns nil for all other errors.
+// Classify maps a Classified error, a context cancellation or a timeout to a problem. It returns nil for all other errors.
 func Classify(err error) *Problem {
 	if e, ok := errors.AsType[Classified](err); ok {
 		slug, detail, field := e.Problem()
@@ -24,7 +24,7 @@ func Classify(err error) *Problem {
 		}
 	}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
-		return &Problem{Kind: Unavailable(), Detail: "it may or may not have been done; sending it again is safe"}
+		return &Problem{Kind: Unavailable(), Detail: "the request may or may not have taken effect; it is safe to retry"}
 	}
 	return nil
 }
@@ -33,30 +33,30 @@ func Classify(err error) *Problem {
 func DomainKinds() []Kind {
 	return []Kind{
 		NotFound(), Exists(), StaleETag(), Unavailable(),
-		{"bad-transition", "The state does not allow this step", http.StatusConflict},
+		{"bad-transition", "The current state does not allow this transition", http.StatusConflict},
 		{"slots-taken", "Another experiment of the layer owns the slots", http.StatusConflict},
-		{"not-joined", "The two ids stay two people", http.StatusConflict},
+		{"not-joined", "The two IDs were not merged", http.StatusConflict},
 		{"bias", "The change would bias the result", http.StatusConflict},
-		{"second-person", "A second person must agree first", http.StatusConflict},
+		{"second-person", "Approval by a second person is required", http.StatusConflict},
 		{"overloaded", "Too many requests are waiting", http.StatusServiceUnavailable},
-		{"leased", "Nothing is changed yet, as shops still decide by what would be replaced", http.StatusServiceUnavailable},
+		{"leased", "The change is not applied yet, because SDK leases on the current version are still active", http.StatusServiceUnavailable},
 	}
 }
 
 // NotFound means that the requested object does not exist.
-func NotFound() Kind { return Kind{"not-found", "It does not exist", http.StatusNotFound} }
+func NotFound() Kind { return Kind{"not-found", "Not found", http.StatusNotFound} }
 
 // Exists means that a different object already has the key.
-func Exists() Kind { return Kind{"exists", "The key is taken by something else", http.StatusConflict} }
+func Exists() Kind { return Kind{"exists", "The key is already in use", http.StatusConflict} }
 
 // StaleETag means that the object has changed since the client read it.
 func StaleETag() Kind {
-	return Kind{"stale-etag", "It was changed since it was read", http.StatusPreconditionFailed}
+	return Kind{"stale-etag", "The object has changed since it was read", http.StatusPreconditionFailed}
 }
 
 // Unavailable means that the database did not respond in time.
 func Unavailable() Kind {
-	return Kind{"unavailable", "The database did not answer in time", http.StatusServiceUnavailable}
+	return Kind{"unavailable", "The database did not respond in time", http.StatusServiceUnavailable}
 }
 
 // WrapInvalid returns err as a problem of the kind Invalid, or nil if err is nil.

@@ -30,17 +30,17 @@ func (k Kind) URI() string { return "/problems/" + k.Slug }
 
 // BadJSON means that the request body is not valid JSON.
 func BadJSON() Kind {
-	return Kind{"bad-json", "The body is not one JSON value of the right shape", http.StatusBadRequest}
+	return Kind{"bad-json", "The body is not a single valid JSON value", http.StatusBadRequest}
 }
 
 // UnknownField means that the request body has an unknown field.
 func UnknownField() Kind {
-	return Kind{"unknown-field", "The body has a field that does not exist", http.StatusBadRequest}
+	return Kind{"unknown-field", "The body has an unknown field", http.StatusBadRequest}
 }
 
 // UnknownParameter means that the query has an unknown parameter.
 func UnknownParameter() Kind {
-	return Kind{"unknown-parameter", "The query has a parameter that does not exist", http.StatusBadRequest}
+	return Kind{"unknown-parameter", "The query has an unknown parameter", http.StatusBadRequest}
 }
 
 // TooLarge means that the request body exceeds the size limit.
@@ -55,12 +55,12 @@ func MediaType() Kind {
 
 // Invalid means that a value fails validation, regardless of the server's state.
 func Invalid() Kind {
-	return Kind{"invalid", "A field has a value that cannot be accepted", http.StatusUnprocessableEntity}
+	return Kind{"invalid", "A field has an invalid value", http.StatusUnprocessableEntity}
 }
 
 // Internal means that an unexpected error occurred.
 func Internal() Kind {
-	return Kind{"internal", "Something broke", http.StatusInternalServerError}
+	return Kind{"internal", "Internal server error", http.StatusInternalServerError}
 }
 
 // Problem is an error that can be written as an HTTP response. Clients see its Detail.
@@ -110,7 +110,7 @@ func Handle(logger *slog.Logger, classify func(error) *Problem, h func(http.Resp
 		}
 		p := Of(logger, classify, r, err)
 		if err := p.Write(w); err != nil {
-			logger.ErrorContext(r.Context(), "problem not encoded", "error", err)
+			logger.ErrorContext(r.Context(), "could not encode the error response", "error", err)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func WriteJSON(w http.ResponseWriter, status int, v any) error {
 func writeResponse(w http.ResponseWriter, status int, media string, v any) error {
 	body, err := json.Marshal(v)
 	if err != nil {
-		return fmt.Errorf("encode answer: %w", err)
+		return fmt.Errorf("encode the response: %w", err)
 	}
 	body = append(body, '\n')
 	h := w.Header()

@@ -39,7 +39,7 @@ func TestHandle(t *testing.T) {
 	}{
 		{
 			name: "a mistake of the client", err: fmt.Errorf("read: %w", &problem.Problem{Kind: problem.Invalid(), Detail: "must be <b>", Field: "a.b"}),
-			status: 422, body: `{"type":"/problems/invalid","title":"A field has a value that cannot be accepted","status":422,` +
+			status: 422, body: `{"type":"/problems/invalid","title":"A field has an invalid value","status":422,` +
 				`"detail":"must be \u003cb\u003e","field":"a.b"}`,
 		},
 		{name: "an error of the table", err: fmt.Errorf("do: %w", errBusy), status: 503, logged: "DEBUG"},
@@ -47,7 +47,7 @@ func TestHandle(t *testing.T) {
 		{name: "a client that left", ctx: gone, err: context.Canceled, status: 503},
 		{
 			name: "an error that nobody foresaw", err: errors.New("secret"), status: 500, logged: "ERROR",
-			body: `{"type":"/problems/internal","title":"Something broke","status":500}`,
+			body: `{"type":"/problems/internal","title":"Internal server error","status":500}`,
 		},
 	}
 	for _, tt := range tests {
