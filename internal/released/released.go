@@ -42,7 +42,7 @@ func (r Release) Source(tb testing.TB) string {
 		return cmd
 	}
 	if err := git("cat-file", "-e", r.Commit+"^{commit}").Run(); err != nil {
-		tb.Skipf("this checkout lacks the released commit %s: git fetch --unshallow, or git fetch origin %[1]s", r.Commit)
+		tb.Skipf("this checkout does not contain the released commit %s: run git fetch --unshallow or git fetch origin %[1]s", r.Commit)
 	}
 	dir := tb.TempDir()
 	archive, unpack := git("archive", r.Commit), exec.CommandContext(tb.Context(), "tar", "-x", "-C", dir)
@@ -63,11 +63,11 @@ func moduleRoot(tb testing.TB) (string, error) {
 	return filepath.Dir(strings.TrimSpace(string(out))), err
 }
 
-// Build builds packages from the directory source into the directory into. It uses -trimpath, so the build cache works
+// Build builds packages from the directory source into outputDir. It uses -trimpath, so the build cache works
 // regardless of where the source is.
-func Build(tb testing.TB, source, into string, packages ...string) {
+func Build(tb testing.TB, source, outputDir string, packages ...string) {
 	tb.Helper()
-	cmd := exec.CommandContext(tb.Context(), "go", append([]string{"build", "-trimpath", "-buildvcs=false", "-o", into + "/"}, packages...)...)
+	cmd := exec.CommandContext(tb.Context(), "go", append([]string{"build", "-trimpath", "-buildvcs=false", "-o", outputDir + "/"}, packages...)...)
 	cmd.Dir = source
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
