@@ -26,13 +26,14 @@ var (
 	kmsAction    = regexp.MustCompile(`\bkms:(GenerateDataKey|Decrypt)\b`)
 )
 
-// Bucket is a prefix (Folder) in an S3 bucket.
+// Bucket is a key prefix in an S3 bucket.
 type Bucket struct {
-	Name, Folder string
-	Client       *minio.Client // set by Open
+	Name   string
+	Folder string        // the key prefix, without leading or trailing slashes
+	Client *minio.Client // set by Open
 
 	endpoint, region string
-	noTLS            bool // without TLS
+	noTLS            bool
 	keyName          func(part string) string
 	transport        *http.Transport
 }
@@ -42,11 +43,12 @@ func ParseBucket(address string, keyName func(part string) string) (*Bucket, err
 	u, err := url.Parse(address)
 	switch {
 	case err != nil || u.Scheme != "s3" || u.User != nil || u.Fragment != "":
-		return nil, errors.New("want s3://BUCKET/FOLDER?region=NAME, or a folder's whole path")
+		return nil, errors.New("expected s3://BUCKET/FOLDER?region=NAME, or the absolute path of a directory")
 	case u.Query().Has("key"):
-		return nil, fmt.Errorf("its keys are always %s and %s; %[1]s = %[3]s takes the host's role", keyName("id"), keyName("secret"), instanceRole)
+		return nil, fmt.Errorf("the option key is not supported: the bucket's credentials are always named %s and %s; set %[1]s = %[3]s to use the host's IAM role",
+			keyName("id"), keyName("secret"), instanceRole)
 	case s3utils.CheckValidBucketNameStrict(u.Host) != nil:
-		return nil, errors.New("want a bucket of 3 to 63 small letters, digits, dots or dashes; its server is named by ?endpoint=HOST:PORT")
+		return nil, errors.New("expected a bucket name of 3 to 63 lowercase letters, digits, dots or dashes; specify the server with ?endpoint=HOST:PORT")
 	}
 	options, err := Options(u.RawQuery, "endpoint", "region")
 	if err != nil {
@@ -59,21 +61,22 @@ func ParseBucket(address string, keyName func(part string) string) (*Bucket, err
 	}
 	switch {
 	case !endpointName.MatchString(b.endpoint):
-		return nil, errors.New("want the endpoint as HOST or HOST:PORT, or as http://HOST:PORT for one without TLS")
+		return nil, errors.New("expected the endpoint as HOST or HOST:PORT, or as http://HOST:PORT for a server without TLS")
 	case !plainWord.MatchString(b.region):
-		return nil, errors.New("want a region such as eu-central-1")
+		return nil, errors.New("expected a region such as eu-central-1")
 	}
 	return b, nil
 }
 
-// Open creates the client. It does not contact the server.
-func (b *Bucket) Open(keys func(part string) string, ca string) (err error) {
+// Open creates the client without contacting the server. The function credential returns the values of "id" and
+// "secret". The argument ca has the trusted PEM certificates, or is empty for the system's CAs.
+func (b *Bucket) Open(credential func(part string) string, ca string) (err error) {
 	options := &minio.Options{Secure: !b.noTLS, Region: b.region, MaxRetries: 3}
-	switch id, secret := keys("id"), keys("secret"); {
+	switch id, secret := credential("id"), credential("secret"); {
 	case id == instanceRole:
 		options.Creds = credentials.New(&credentials.IAM{Client: &http.Client{Timeout: 10 * time.Second}})
 	case id == "" || secret == "":
-		return fmt.Errorf("a bucket needs keys: write %s = … and %s = … into each host's file of keys", b.keyName("id"), b.keyName("secret"))
+		return fmt.Errorf("the bucket needs credentials: add %s = … and %s = … to the credentials file on every host", b.keyName("id"), b.keyName("secret"))
 	default:
 		options.Creds = credentials.NewStaticV4(id, secret, "")
 	}
@@ -88,44 +91,44 @@ func (b *Bucket) Open(keys func(part string) string, ca string) (err error) {
 // Explain converts an S3 error to an error with advice. It omits the server's message, which could contain a
 // credential. The action is the attempted IAM action, such as s3:PutObject.
 func (b *Bucket) Explain(err error, action string) error {
-	answer := minio.ToErrorResponse(err)
-	if answer.StatusCode == 0 {
-		if withAddress, ok := errors.AsType[*url.Error](err); ok {
-			err = withAddress.Err
+	response := minio.ToErrorResponse(err)
+	if response.StatusCode == 0 {
+		if urlErr, ok := errors.AsType[*url.Error](err); ok {
+			err = urlErr.Err
 		}
 		if errors.Is(err, http.ErrSchemeMismatch) {
-			return fmt.Errorf("%s speaks no TLS: if that is meant, write endpoint=http://%[1]s", b.endpoint)
+			return fmt.Errorf("%s does not use TLS: if that is intended, set endpoint=http://%[1]s", b.endpoint)
 		}
 		return fmt.Errorf("%s: %w", b.endpoint, Advise(err))
 	}
 	keys := b.keyName("id") + " and " + b.keyName("secret")
-	do := "check that it is a server of S3, and knows " + keys
+	advice := "check that the endpoint is an S3 server and accepts the credentials " + keys
 	switch {
-	case answer.Region != b.region && plainWord.MatchString(answer.Region):
-		do = "write region=" + answer.Region + " into the address"
-	case answer.Code == "AuthorizationHeaderMalformed", answer.Code == "PermanentRedirect":
-		do = "name the bucket's region in the address, as region=NAME"
-	case answer.Code == "NoSuchBucket":
-		do = "make the bucket " + b.Name + ", or correct its name"
-	case answer.Code == "InvalidAccessKeyId", answer.Code == "SignatureDoesNotMatch":
-		do = "correct " + keys + " in each host's file of keys"
-	case answer.Code == "RequestTimeTooSkewed":
-		do = "set this host's clock"
-	case kmsAction.MatchString(answer.Message):
-		do = fmt.Sprintf("the bucket encrypts with a KMS key, so allow %s the action %s on that key", b.keyName("id"), kmsAction.FindString(answer.Message))
-	case strings.HasPrefix(answer.Code, "KMS."):
-		do = "check that the bucket's KMS key exists and is enabled"
-	case answer.StatusCode >= http.StatusInternalServerError:
-		do = "if that lasts, see the server's log"
-	case answer.StatusCode == http.StatusForbidden && action == "s3:ListBucket": // This action applies to the bucket, not to its objects.
-		do = fmt.Sprintf("allow %s the action %s on %s", b.keyName("id"), action, b.Name)
-	case answer.StatusCode == http.StatusForbidden:
-		do = fmt.Sprintf("allow %s the action %s on %s/*", b.keyName("id"), action, path.Join(b.Name, b.Folder))
+	case response.Region != b.region && plainWord.MatchString(response.Region):
+		advice = "set region=" + response.Region + " in the URL"
+	case response.Code == "AuthorizationHeaderMalformed", response.Code == "PermanentRedirect":
+		advice = "specify the bucket's region in the URL, as region=NAME"
+	case response.Code == "NoSuchBucket":
+		advice = "create the bucket " + b.Name + ", or correct its name"
+	case response.Code == "InvalidAccessKeyId", response.Code == "SignatureDoesNotMatch":
+		advice = "correct " + keys + " in the credentials file on every host"
+	case response.Code == "RequestTimeTooSkewed":
+		advice = "correct this host's clock"
+	case kmsAction.MatchString(response.Message):
+		advice = fmt.Sprintf("the bucket encrypts with a KMS key, so allow %s the action %s on that key", b.keyName("id"), kmsAction.FindString(response.Message))
+	case strings.HasPrefix(response.Code, "KMS."):
+		advice = "check that the bucket's KMS key exists and is enabled"
+	case response.StatusCode >= http.StatusInternalServerError:
+		advice = "if the error persists, check the server's log"
+	case response.StatusCode == http.StatusForbidden && action == "s3:ListBucket": // This action applies to the bucket, not to its objects.
+		advice = fmt.Sprintf("allow %s the action %s on %s", b.keyName("id"), action, b.Name)
+	case response.StatusCode == http.StatusForbidden:
+		advice = fmt.Sprintf("allow %s the action %s on %s/*", b.keyName("id"), action, path.Join(b.Name, b.Folder))
 	}
-	if !plainWord.MatchString(answer.Code) {
-		answer.Code = http.StatusText(answer.StatusCode)
+	if !plainWord.MatchString(response.Code) {
+		response.Code = http.StatusText(response.StatusCode)
 	}
-	return fmt.Errorf("%s answers %d %s: %s", b.endpoint, answer.StatusCode, answer.Code, do)
+	return fmt.Errorf("%s returned %d %s: %s", b.endpoint, response.StatusCode, response.Code, advice)
 }
 
 // Close closes the idle connections. It must be called only after Open has succeeded.

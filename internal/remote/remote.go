@@ -20,11 +20,11 @@ import (
 func Options(query string, known ...string) (url.Values, error) {
 	values, err := url.ParseQuery(query)
 	ok := err == nil
-	for name, all := range values {
-		ok = ok && slices.Contains(known, name) && len(all) == 1
+	for name, occurrences := range values {
+		ok = ok && slices.Contains(known, name) && len(occurrences) == 1
 	}
 	if !ok {
-		return nil, fmt.Errorf("after the ? want only %s=…, each once", strings.Join(known, "=…&"))
+		return nil, fmt.Errorf("the URL's query may contain only %s=…, and each option only once", strings.Join(known, "=…&"))
 	}
 	return values, nil
 }
@@ -36,7 +36,7 @@ func TLS(ca string) (*tls.Config, error) {
 		return c, nil
 	}
 	if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM([]byte(ca)) {
-		return nil, errors.New("ca: want certificates in PEM, which begin with -----BEGIN CERTIFICATE-----")
+		return nil, errors.New("ca: expected certificates in PEM format, which begin with -----BEGIN CERTIFICATE-----")
 	}
 	return c, nil
 }
@@ -54,18 +54,18 @@ func Transport(ca string) (*http.Transport, error) {
 
 // Advise appends advice to a connection error whose cause it recognizes.
 func Advise(err error) error {
-	var do string
+	var advice string
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		do = "give it the certificate of who signed it, as its ca (of a sink: --sink-ca FILE)"
+		advice = "provide the certificate of the CA that signed the server's certificate in the option ca (for a sink: --sink-ca FILE)"
 	case errors.As(err, new(x509.HostnameError)):
-		do = "call the server by a name that its certificate has"
+		advice = "use a host name that the server's certificate lists"
 	case errors.As(err, new(*net.DNSError)):
-		do = "every host of the cluster must know that name"
+		advice = "every host of the cluster must be able to resolve this name"
 	case errors.Is(err, syscall.ECONNREFUSED):
-		do = "start the server, or correct host and port"
+		advice = "start the server, or correct the host and port"
 	default:
 		return err
 	}
-	return fmt.Errorf("%w: %s", err, do)
+	return fmt.Errorf("%w: %s", err, advice)
 }
