@@ -4,18 +4,18 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// Access says who may call a route. It selects the guard, and it is the security requirement in OpenAPI.
+// Access defines who may call a route. It selects the authorization middleware (the guard) and the OpenAPI security requirement.
 type Access struct {
 	roles func(Route) []access.Role
 	guard func(*access.Guard) Middleware // It is nil for a public route.
 }
 
 // Public admits every caller, without a token.
-func Public() Access { return Access{roles: fixRoles()} }
+func Public() Access { return Access{roles: fixedRoles()} }
 
 // Roles admits callers that have one of roles.
 func Roles(roles ...access.Role) Access {
-	return Access{fixRoles(roles...), func(g *access.Guard) Middleware { return g.Require(roles...) }}
+	return Access{fixedRoles(roles...), func(g *access.Guard) Middleware { return g.Require(roles...) }}
 }
 
 // Experiments admits experimenters, and also viewers or owners where access.ExperimentRoles allows them.
@@ -29,12 +29,12 @@ func Experiments() Access {
 
 // Nodes admits only the nodes of the cluster.
 func Nodes() Access {
-	return Access{fixRoles(access.RoleNode), func(g *access.Guard) Middleware { return g.Nodes }}
+	return Access{fixedRoles(access.RoleNode), func(g *access.Guard) Middleware { return g.Nodes }}
 }
 
-// NodeIdentity admits nodes that present the weaker identity token.
+// NodeIdentity admits nodes that present the identity token, a weaker token that only permits requesting a node's name.
 func NodeIdentity() Access {
-	return Access{fixRoles(access.RoleNode), func(g *access.Guard) Middleware { return g.Identity }}
+	return Access{fixedRoles(access.RoleNode), func(g *access.Guard) Middleware { return g.Identity }}
 }
 
 // WrapGuard returns an Access with the same roles whose guard is passed through wrap, for example to accept a token in the URL.
@@ -57,6 +57,6 @@ func (a Access) buildGuard(g *access.Guard, r Route) []Middleware {
 	return []Middleware{a.guard(g)}
 }
 
-func fixRoles(roles ...access.Role) func(Route) []access.Role {
+func fixedRoles(roles ...access.Role) func(Route) []access.Role {
 	return func(Route) []access.Role { return roles }
 }

@@ -42,7 +42,7 @@ type Table struct {
 
 	// PathParams describes path parameters, for every route whose path has them.
 	PathParams []Param
-	// Errors documents the error response of all routes that are not public. The default is the component Refusal.
+	// Errors documents the error response of all routes that are not public. The default is the OpenAPI component named Refusal.
 	Errors *Response
 }
 
