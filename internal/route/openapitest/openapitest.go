@@ -89,6 +89,7 @@ func format(v any) ([]byte, error) {
 	return []byte(strings.Join(foldLines(strings.Split(string(text), "\n")), "\n") + "\n"), nil
 }
 
+// foldLines joins the lines of each JSON object or array that fits within the line width.
 func foldLines(lines []string) []string {
 	const width = 140
 	var out []string

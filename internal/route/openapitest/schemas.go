@@ -38,8 +38,9 @@ func (g *generator) referToComponent(t reflect.Type) jsonschema.ID {
 	t = cmp.Or(g.Substitutes[t], t)
 	c := g.lookUpComment(t)
 	name := c.directives["name"]
-	if name == "" && t.Kind() == reflect.Struct && token.IsExported(t.Name()) && token.IsIdentifier(t.Name()) &&
-		isInModule(t) && !c.has("inline") && !encodesAsText(t) {
+	hasExportedName := token.IsExported(t.Name()) && token.IsIdentifier(t.Name()) // The name of a generic type is not an identifier.
+	isModuleStruct := t.Kind() == reflect.Struct && hasExportedName && isInModule(t)
+	if name == "" && isModuleStruct && !c.has("inline") && !encodesAsText(t) {
 		name = t.Name()
 	}
 	if name == "" {
