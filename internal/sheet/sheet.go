@@ -24,14 +24,14 @@ func UnescapeFormulas(cells []string) []string {
 func rewriteFormulaPrefixes(cells []string, change func(string) string) []string {
 	for i, cell := range cells {
 		var changed []byte
-		done, atStart := 0, true
+		copiedUpTo, atStart := 0, true
 		for at, r := range cell {
 			if atStart && strings.ContainsRune("=+-@＝＋－＠", r) && !isNumber(cell) {
-				changed, done = append(changed, change(cell[done:at])...), at
+				changed, copiedUpTo = append(changed, change(cell[copiedUpTo:at])...), at
 			}
 			atStart = strings.ContainsRune(",;|\t\r\n", r) || atStart && (r == '"' || r == '\'' || unicode.IsSpace(r))
 		}
-		cells[i] = string(changed) + cell[done:]
+		cells[i] = string(changed) + cell[copiedUpTo:]
 	}
 	return cells
 }
