@@ -23,14 +23,14 @@ import (
 // File holds the rows in one format and layout.
 type File struct {
 	Name string
-	Rows string // where the rows are, if the reader must be told
+	Rows string // the path or the element name of the rows, if the reader needs that option for this layout
 	Data []byte
 }
 
-// WriteFiles writes the rows in every format and layout. Numbers that are text have the decimal mark "." or ",".
-func WriteFiles(tb testing.TB, rows []Row, mark string) []File {
+// WriteFiles writes the rows in every format and layout. Numbers that are written as text use decimalMark, "." or ",".
+func WriteFiles(tb testing.TB, rows []Row, decimalMark string) []File {
 	tb.Helper()
-	w := writer{tb, rows, mark}
+	w := writer{tb, rows, decimalMark}
 	text, objects := w.writeCSV(',', false), w.writeObjects()
 	lines, list := strings.Join(objects, "\n"), "["+strings.Join(objects, ",")+"]"
 	half := len(objects) / 2
@@ -69,9 +69,9 @@ func WriteFiles(tb testing.TB, rows []Row, mark string) []File {
 }
 
 type writer struct {
-	tb   testing.TB
-	rows []Row
-	mark string
+	tb          testing.TB
+	rows        []Row
+	decimalMark string
 }
 
 func (w writer) check(errs ...error) {
@@ -91,34 +91,35 @@ func (w writer) writeCSV(separator rune, crlf bool) []byte {
 	var out bytes.Buffer
 	c := csv.NewWriter(&out)
 	c.Comma, c.UseCRLF = separator, crlf
-	all := [][]string{listColumns()}
+	records := [][]string{listColumns()}
 	for _, r := range w.rows {
-		all = append(all, r.formatCells(w.mark))
+		records = append(records, r.formatCells(w.decimalMark))
 	}
-	w.check(c.WriteAll(all))
+	w.check(c.WriteAll(records))
 	return out.Bytes()
 }
 
 func (w writer) writeObjects() []string {
-	var all []string
+	var objects []string
 	for _, r := range w.rows {
 		object := map[string]any{
-			"id": r.ID, "name": r.Name, "kg": nil, "price": FormatThousandths(r.Mills, w.mark), "active": r.Active, "at": r.At,
+			"id": r.ID, "name": r.Name, "kg": nil, "price": FormatThousandths(r.Mills, w.decimalMark), "active": r.Active, "at": r.At,
 			"customer": map[string]string{"city": r.City},
 		}
 		if r.Grams != nil {
 			object["kg"] = json.Number(r.formatKilos("."))
 		}
-		all = append(all, string(w.checkBytes(json.Marshal(object))))
+		objects = append(objects, string(w.checkBytes(json.Marshal(object))))
 	}
-	return all
+	return objects
 }
 
+// writeXML writes the values as attributes of each row if attributes is true, and otherwise as child elements.
 func (w writer) writeXML(lineEnd string, attributes bool) []byte {
 	out := []byte(`<?xml version="1.0"?>` + lineEnd + `<rows>` + lineEnd)
 	for _, r := range w.rows {
 		var head, body string
-		for i, cell := range r.formatCells(w.mark) {
+		for i, cell := range r.formatCells(w.decimalMark) {
 			var text strings.Builder
 			w.check(xml.EscapeText(&text, []byte(cell)))
 			switch name := listColumns()[i]; {
@@ -137,12 +138,12 @@ func (w writer) writeXML(lineEnd string, attributes bool) []byte {
 
 // listWorkbookRows returns the header and the rows. An ID is text, because a workbook has only doubles.
 func (w writer) listWorkbookRows() [][]any {
-	all := [][]any{nil}
+	rows := [][]any{nil}
 	for _, name := range listColumns() {
-		all[0] = append(all[0], name)
+		rows[0] = append(rows[0], name)
 	}
 	for _, r := range w.rows {
-		cells := []any{fmt.Sprint(r.ID), nil, nil, FormatThousandths(r.Mills, w.mark), nil, r.At, r.City}
+		cells := []any{fmt.Sprint(r.ID), nil, nil, FormatThousandths(r.Mills, w.decimalMark), nil, r.At, r.City}
 		if r.Name != nil {
 			cells[1] = *r.Name
 		}
@@ -152,11 +153,12 @@ func (w writer) listWorkbookRows() [][]any {
 		if r.Active != nil {
 			cells[4] = *r.Active
 		}
-		all = append(all, cells)
+		rows = append(rows, cells)
 	}
-	return all
+	return rows
 }
 
+// writeWorkbook writes an XLSX file with inline strings if inline is true, and otherwise with shared strings.
 func (w writer) writeWorkbook(inline bool) []byte {
 	book := excelize.NewFile()
 	defer book.Close()
@@ -192,7 +194,7 @@ func (w writer) writeParquet(options ...parquet.WriterOption) []byte {
 	}
 	rows := make([]row, len(w.rows))
 	for i, r := range w.rows {
-		rows[i] = row{r.ID, r.Name, nil, FormatThousandths(r.Mills, w.mark), r.Active, r.At, customer{r.City}}
+		rows[i] = row{r.ID, r.Name, nil, FormatThousandths(r.Mills, w.decimalMark), r.Active, r.At, customer{r.City}}
 		if r.Grams != nil {
 			rows[i].Kilos = new(float64(*r.Grams) / 1000)
 		}
@@ -204,24 +206,24 @@ func (w writer) writeParquet(options ...parquet.WriterOption) []byte {
 
 func (w writer) compressGzip(data []byte) []byte {
 	var out bytes.Buffer
-	packer := gzip.NewWriter(&out)
-	_, err := packer.Write(data)
-	w.check(err, packer.Close())
+	compressor := gzip.NewWriter(&out)
+	_, err := compressor.Write(data)
+	w.check(err, compressor.Close())
 	return out.Bytes()
 }
 
 func (w writer) compressZstd(data []byte) []byte {
-	packer, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
+	compressor, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
 	w.check(err)
-	return packer.EncodeAll(data, nil)
+	return compressor.EncodeAll(data, nil)
 }
 
 func (w writer) compressZip(data []byte) []byte {
 	var out bytes.Buffer
-	packer := zip.NewWriter(&out)
-	entry, err := packer.Create("rows.csv")
+	compressor := zip.NewWriter(&out)
+	entry, err := compressor.Create("rows.csv")
 	w.check(err)
 	_, err = entry.Write(data)
-	w.check(err, packer.Close())
+	w.check(err, compressor.Close())
 	return out.Bytes()
 }

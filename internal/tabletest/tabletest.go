@@ -14,7 +14,7 @@ type Row struct {
 	ID     int64 // often too long for a double
 	Name   *string
 	Grams  *int64 // written as the number kg, with three decimal places
-	Mills  int64  // written as the text price in the file's locale, with three decimal places
+	Mills  int64  // the price in thousandths; written as text in the file's locale, with three decimal places
 	Active *bool
 	At     time.Time
 	City   string // written as customer.city, nested where the format allows
@@ -22,7 +22,7 @@ type Row struct {
 
 // Generate returns n rows that depend only on the seed.
 func Generate(seed uint64, n int) []Row {
-	r := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // A seed must replay.
+	r := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // The same seed must produce the same rows.
 	pieces := []string{"a", "Zoë", "1.125", "007", ",", ";", `"`, "'", `\`, "<b>", "&", "{", "]", "x y", "x\ny", "x\ty", "€", "=1+1", "%41"}
 	rows := make([]Row, n)
 	for i := range rows {
@@ -49,20 +49,20 @@ func Generate(seed uint64, n int) []Row {
 }
 
 // FormatThousandths writes n thousandths with a decimal mark.
-func FormatThousandths(n int64, mark string) string {
+func FormatThousandths(n int64, decimalMark string) string {
 	sign := ""
 	if n < 0 {
 		sign, n = "-", -n
 	}
-	return fmt.Sprintf("%s%d%s%03d", sign, n/1000, mark, n%1000)
+	return fmt.Sprintf("%s%d%s%03d", sign, n/1000, decimalMark, n%1000)
 }
 
 // formatKilos returns the number kg without trailing zeros, or "" for NULL.
-func (r Row) formatKilos(mark string) string {
+func (r Row) formatKilos(decimalMark string) string {
 	if r.Grams == nil {
 		return ""
 	}
-	return strings.TrimSuffix(strings.TrimRight(FormatThousandths(*r.Grams, mark), "0"), mark)
+	return strings.TrimSuffix(strings.TrimRight(FormatThousandths(*r.Grams, decimalMark), "0"), decimalMark)
 }
 
 func listColumns() []string {
@@ -70,8 +70,8 @@ func listColumns() []string {
 }
 
 // formatCells returns the row as text, in the order of listColumns.
-func (r Row) formatCells(mark string) []string {
-	cells := []string{fmt.Sprint(r.ID), "", r.formatKilos(mark), FormatThousandths(r.Mills, mark), "", r.At.Format(time.RFC3339), r.City}
+func (r Row) formatCells(decimalMark string) []string {
+	cells := []string{fmt.Sprint(r.ID), "", r.formatKilos(decimalMark), FormatThousandths(r.Mills, decimalMark), "", r.At.Format(time.RFC3339), r.City}
 	if r.Name != nil {
 		cells[1] = *r.Name
 	}
