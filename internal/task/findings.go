@@ -25,8 +25,10 @@ func (r *Runner) Findings() []finding.Finding {
 		if t.Findings != nil {
 			findings = append(findings, t.Findings()...)
 		}
-		// A long step or pause can delay the reset of a streak after the primary has moved.
-		if s := t.streak.Load(); s != nil && s.count >= reportAfterFailures && s.last.Sub(s.first) >= reportAfter && r.o.IsPrimary() {
+		// Check IsPrimary too, because a long step or pause can delay the reset of a streak after the primary has moved.
+		s := t.streak.Load()
+		keepsFailing := s != nil && s.count >= reportAfterFailures && s.last.Sub(s.first) >= reportAfter
+		if keepsFailing && r.o.IsPrimary() {
 			failing = append(failing, fmt.Sprintf("%s (%.300s)", t.Name, strings.Join(strings.Fields(s.lastError), " ")))
 		}
 	}

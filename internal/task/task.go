@@ -46,7 +46,7 @@ type Task struct {
 
 // Options configures a Runner.
 type Options struct {
-	// IsPrimary reports whether this node has the open primary.
+	// IsPrimary reports whether this node runs the primary and the primary accepts clients.
 	IsPrimary func() bool
 	// IsExpected is optional. It reports whether the state of the cluster explains an error.
 	// Such an error causes neither a longer delay nor a finding.
