@@ -23,16 +23,16 @@ func main() {
 }
 
 func summarize(out io.Writer, paths []string, strict bool) error {
-	var all results
+	var combined results
 	for _, path := range paths {
 		events, err := os.ReadFile(path)
 		if err != nil {
 			return err
 		}
-		all.addRun(string(events))
+		combined.addRun(string(events))
 	}
-	if _, err := io.WriteString(out, all.summary()); err != nil {
+	if _, err := io.WriteString(out, combined.summary()); err != nil {
 		return err
 	}
-	return all.check(strict)
+	return combined.check(strict)
 }
