@@ -29,7 +29,7 @@ type Hook struct {
 }
 
 // ErrTimeout means that the receiver did not respond before the context's deadline.
-var ErrTimeout = errors.New("does not answer in time")
+var ErrTimeout = errors.New("did not respond in time")
 
 // RefusedError is a response with a status other than 2xx.
 type RefusedError struct {
@@ -39,9 +39,9 @@ type RefusedError struct {
 }
 
 func (e *RefusedError) Error() string {
-	text := strings.TrimSpace(fmt.Sprintf("%s answers %d %s", e.Host, e.Status, http.StatusText(e.Status)))
+	text := strings.TrimSpace(fmt.Sprintf("%s returned %d %s", e.Host, e.Status, http.StatusText(e.Status)))
 	if e.Status/100 == 3 {
-		text += ", and is not followed: name the address that it leads to"
+		text += ", but xpd does not follow redirects: configure the URL of the redirect's target"
 	}
 	return text
 }
@@ -50,7 +50,7 @@ func (e *RefusedError) Error() string {
 func CheckURL(address string) error {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
-		return errors.New("want an address that begins with https:// or http://")
+		return errors.New("expected a URL that begins with https:// or http://")
 	}
 	return nil
 }
@@ -62,7 +62,7 @@ func (h Hook) Post(ctx context.Context, id string, body []byte) error {
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, h.URL, bytes.NewReader(body))
 	if err != nil {
-		return errors.New("no request can be made of this address")
+		return errors.New("cannot create an HTTP request for the webhook URL")
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "xpd")
@@ -75,11 +75,11 @@ func (h Hook) Post(ctx context.Context, id string, body []byte) error {
 	// A redirect would turn the POST into a GET, which succeeds and delivers nothing.
 	client := http.Client{Transport: h.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	resp, err := client.Do(req)
-	if withAddress, ok := errors.AsType[*url.Error](err); ok {
-		if withAddress.Timeout() {
+	if urlErr, ok := errors.AsType[*url.Error](err); ok {
+		if urlErr.Timeout() {
 			return fmt.Errorf("%s %w", req.URL.Host, ErrTimeout)
 		}
-		return fmt.Errorf("%s: %w", req.URL.Host, withAddress.Err)
+		return fmt.Errorf("%s: %w", req.URL.Host, urlErr.Err)
 	}
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func (h Hook) Post(ctx context.Context, id string, body []byte) error {
 // secretPrefix marks a secret that is encoded in base64.
 const secretPrefix = "whsec_"
 
-// WarnAboutSecret returns a warning if Standard Webhooks libraries would, by default, derive another key from a secret
+// WarnAboutSecret returns a warning if Standard Webhooks libraries would, by default, derive a different key from a secret
 // than xpd does. Otherwise it returns "". The warning has only the name of the credential.
 func WarnAboutSecret(name, secret string) string {
 	if secret == "" || strings.HasPrefix(secret, secretPrefix) {
@@ -115,7 +115,7 @@ func (h Hook) sign(header http.Header, id string, body []byte) error {
 		signer, err = standard.NewWebhook(h.Secret)
 	}
 	if err != nil {
-		return errors.New("the secret begins with whsec_, and what follows is not base64")
+		return errors.New("the signing secret begins with whsec_, but the rest of the secret is not valid base64")
 	}
 	now := time.Now()
 	signature, err := signer.Sign(id, now, body)
