@@ -15,8 +15,8 @@ func Count[T int | int64](n T) string { return groupDigits(strconv.FormatInt(int
 
 // groupDigits inserts thousands separators into the integer part of a number.
 func groupDigits(number string) string {
-	whole, _, _ := strings.Cut(number, ".")
-	for i := len(whole) - 3; i > 0 && number[i-1] != '-'; i -= 3 {
+	integerPart, _, _ := strings.Cut(number, ".")
+	for i := len(integerPart) - 3; i > 0 && number[i-1] != '-'; i -= 3 {
 		number = number[:i] + "," + number[i:]
 	}
 	return number
@@ -95,7 +95,7 @@ func Span(d time.Duration) string {
 	return Counted(max(0, int64(d/time.Second)), "second")
 }
 
-// Elapsed is like Span, but more precise for short durations: 0.4 s, 12 s, 3 minutes.
+// Elapsed formats a duration in seconds, or from one minute in its largest unit: 0.4 s, 12 s, 3 minutes.
 func Elapsed(d time.Duration) string {
 	switch {
 	case d < 10*time.Second:
