@@ -53,10 +53,10 @@ func (c *aliasChecker) measureAlias(n *yaml.Node) (int, error) {
 		}
 	}
 	if size == 0 {
-		return 0, &Error{n.Line, errors.New("has an alias inside its own anchor: remove the alias"), true}
+		return 0, &Error{n.Line, errors.New("an alias is used inside its own anchor: remove the alias"), true}
 	}
 	if c.expanded += size; c.expanded > maxAliasNodes {
-		return 0, &Error{n.Line, errors.New("has aliases that expand to more than 1,000,000 keys and values: use fewer nested aliases"), true}
+		return 0, &Error{n.Line, errors.New("the aliases expand to more than 1,000,000 keys and values: use fewer nested aliases"), true}
 	}
 	return size, nil
 }

@@ -23,7 +23,7 @@ func ToJSON(n *yaml.Node) (json.RawMessage, error) { return convertNode(n, 0) }
 func convertNode(n *yaml.Node, depth int) ([]byte, error) {
 	switch {
 	case depth > maxDepth:
-		return nil, &Error{Line: n.Line, Err: errors.New("goes too deep")}
+		return nil, &Error{Line: n.Line, Err: fmt.Errorf("the value is nested more than %d levels deep", maxDepth)}
 	case n.Kind == yaml.AliasNode:
 		return convertNode(n.Alias, depth+1)
 	case n.Kind == yaml.SequenceNode:
@@ -40,7 +40,7 @@ func convertNode(n *yaml.Node, depth int) ([]byte, error) {
 		duplicate := FindDuplicate(n)
 		for key, value := range Fields(n) {
 			if key == duplicate {
-				return nil, &Error{Line: key.Line, Err: fmt.Errorf("%s is given twice", key.Value)}
+				return nil, &Error{Line: key.Line, Err: fmt.Errorf("the key %s appears twice", key.Value)}
 			}
 			text, err := convertNode(value, depth+1)
 			if err != nil {
@@ -62,13 +62,13 @@ func convertScalar(n *yaml.Node) ([]byte, error) {
 	case "!!int":
 		var i int64
 		if err := n.Decode(&i); err != nil {
-			return nil, &Error{Line: n.Line, Err: fmt.Errorf("%s is no whole number of 64 bits", n.Value)}
+			return nil, &Error{Line: n.Line, Err: fmt.Errorf("%s is not a 64-bit integer", n.Value)}
 		}
 		return strconv.AppendInt(nil, i, 10), nil
 	case "!!float":
 		var f float64
 		if err := n.Decode(&f); err != nil || math.IsInf(f, 0) || math.IsNaN(f) {
-			return nil, &Error{Line: n.Line, Err: fmt.Errorf("%s is no number", n.Value)}
+			return nil, &Error{Line: n.Line, Err: fmt.Errorf("%s is not a finite number", n.Value)}
 		}
 		text := strconv.FormatFloat(f, 'g', -1, 64)
 		if !strings.ContainsAny(text, ".e") {

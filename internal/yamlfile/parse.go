@@ -80,7 +80,7 @@ var (
 	noBreakSpace = regexp.MustCompile(`^[ -]*(\w+:)?\x{a0}`)
 )
 
-// explainError converts an error of the YAML library to an *Error. The end of the text is no error.
+// explainError converts an error of the YAML library to an *Error. It returns nil for the end of the text.
 func explainError(err error, text []byte) error {
 	if errors.Is(err, io.EOF) {
 		return nil
@@ -91,15 +91,15 @@ func explainError(err error, text []byte) error {
 	// For a tab inside a value, the library reports the line on which the value begins.
 	switch tab := findLine(text, leadingTab, line); {
 	case tab > 0 && strings.Contains(reason, "tab character"), tab == max(line, 1) && strings.Contains(reason, "cannot start any token"):
-		return &Error{tab, errors.New("is indented with a tab: YAML wants blanks"), true}
+		return &Error{tab, errors.New("the line is indented with a tab: YAML requires spaces"), true}
 	case strings.Contains(reason, "mapping values are not allowed"):
-		return &Error{line, errors.New("has a colon where none can be: put a text with one in quotes, and look at the indentation"), true}
+		return &Error{line, errors.New("unexpected colon: put text that contains a colon in quotes, and check the indentation"), true}
 	}
 	return &Error{Line: line, Err: errors.New(reason)}
 }
 
 // FindNoBreakSpace returns the first line that has a no-break space where YAML needs a space, or 0.
-// Such a line is valid YAML, but has another structure than it appears to have.
+// Such a line is valid YAML, but its structure differs from how it looks.
 func FindNoBreakSpace(text []byte) int { return findLine(text, noBreakSpace, 1) }
 
 // findLine returns the first line that matches pattern and is not before the line from, or 0.

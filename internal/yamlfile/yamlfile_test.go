@@ -27,22 +27,22 @@ func convertText(text string) string {
 
 func TestParseAll(t *testing.T) {
 	t.Parallel()
-	const tab = "is indented with a tab: YAML wants blanks"
+	const tab = "the line is indented with a tab: YAML requires spaces"
 	for text, want := range map[string]string{
 		"# only a comment\n":                  "",
 		"\ufeffa: 1\r\nb: [4.0, True, ~]\r\n": `{"a":1,"b":[4.0,true,null]}`,
 		"\xff\xfea\x00:\x00 \x001\x00":        `{"a":1}`,
 		"a: &x {b: 2026-01-31}\nc: *x\n":      `{"a":{"b":"2026-01-31"},"c":{"b":"2026-01-31"}}`,
 		"a: 1\n---\nb: 2\n---\nc: @\n":        `{"a":1} {"b":2} line 5: found character that cannot start any token`,
-		"a: 1\nb: 2\na: 3\n":                  "line 3: a is given twice",
-		"\na: &x [*x]\n":                      "line 2: has an alias inside its own anchor: remove the alias",
-		"a: .inf\n":                           "line 1: .inf is no number",
-		"a: 9223372036854775808\n":            "line 1: 9223372036854775808 is no whole number of 64 bits",
+		"a: 1\nb: 2\na: 3\n":                  "line 3: the key a appears twice",
+		"\na: &x [*x]\n":                      "line 2: an alias is used inside its own anchor: remove the alias",
+		"a: .inf\n":                           "line 1: .inf is not a finite number",
+		"a: 9223372036854775808\n":            "line 1: 9223372036854775808 is not a 64-bit integer",
 		"\ta: 1\n":                            "line 1: " + tab,
 		"a:\n\tb: 1\n":                        "line 2: " + tab,
 		"a: |\n  x\n  \ty\nb: 1\n\tc: 2\n":    "line 5: " + tab,
 		"a: 1\nb: @\nsql: |\n  x\n  \ty\n":    "line 2: found character that cannot start any token",
-		"a: 1\nb: new: better\n":              "line 2: has a colon where none can be: put a text with one in quotes, and look at the indentation",
+		"a: 1\nb: new: better\n":              "line 2: unexpected colon: put text that contains a colon in quotes, and check the indentation",
 	} {
 		if got := convertText(text); got != want {
 			t.Errorf("%q gives %s, want %s", text, got, want)
@@ -99,7 +99,7 @@ func TestParse_limitsAliases(t *testing.T) {
 	for i := range 30 {
 		fmt.Fprintf(&nested, "a%d: &a%[1]d [*a%d, *a%[2]d]\n", i+1, i)
 	}
-	for text, want := range map[string]string{"a: &x [*x]\n": "line 1: has an alias inside its own anchor", nested.String(): "more than 1,000,000"} {
+	for text, want := range map[string]string{"a: &x [*x]\n": "line 1: an alias is used inside its own anchor", nested.String(): "more than 1,000,000"} {
 		if _, err := yamlfile.Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.20q gives %v, want %q", text, err, want)
 		}
