@@ -25,7 +25,7 @@ func Apply(ctx context.Context, conf *pgx.ConnConfig) (err error) {
 			err = fmt.Errorf("migrate: %w", err)
 		}
 	}()
-	locker, err := lock.NewPostgresSessionLocker(lock.WithLockTimeout(1, 300))
+	locker, err := lock.NewPostgresSessionLocker(lock.WithLockTimeout(1, 300)) // Try every second, for five minutes.
 	if err != nil {
 		return err
 	}
