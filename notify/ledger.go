@@ -23,9 +23,9 @@ const (
 type Entry struct {
 	Message
 
-	No   int      `json:"no"`  // The number of the entry among those of its subject.
-	Seq  uint64   `json:"seq"` // The number of the entry among all entries known to the node that wrote it.
-	To   []string `json:"to,omitempty"`
+	No   int      `json:"no"`             // The sequence number of the entry among the entries with the same subject, starting at 1.
+	Seq  uint64   `json:"seq"`            // The sequence number of the entry among all entries known to the node that wrote it.
+	To   []string `json:"to,omitempty"`   // The receivers to which the message is addressed.
 	Sent []string `json:"sent,omitempty"` // The receivers that have received the message.
 }
 
@@ -42,7 +42,7 @@ type Ledger struct {
 	Entries []Entry   `json:"entries,omitempty"` // The entries, oldest first.
 }
 
-// Last returns the latest entry of a subject.
+// Last returns the latest entry of a subject, and whether the ledger has the subject.
 func (l Ledger) Last(subject string) (Entry, bool) {
 	var last Entry
 	for _, e := range l.Entries {
@@ -66,11 +66,11 @@ func (l Ledger) Add(m Message, to []string) Ledger {
 	}
 	// The ID is deterministic, so two nodes that add the same message give it the same ID.
 	e.ID = fmt.Sprintf("msg_%.12x", sha256.Sum256(fmt.Appendf(nil, "%d %s %d", l.Since.UnixNano(), m.Subject, e.No)))
-	e.Summary, e.Do, e.At = oneLine(m.Summary), oneLine(m.Do), m.At.UTC().Truncate(time.Millisecond)
+	e.Summary, e.Do, e.At = toSingleLine(m.Summary), toSingleLine(m.Do), m.At.UTC().Truncate(time.Millisecond)
 	return l.Merge(Ledger{Entries: []Entry{e}})
 }
 
-// Next returns the oldest entry that is pending for a receiver.
+// Next returns the oldest entry that is pending for a receiver, and whether there is such an entry.
 func (l Ledger) Next(receiver string, now time.Time) (Entry, bool) {
 	i := slices.IndexFunc(l.Entries, func(e Entry) bool { return e.Waits(receiver, now) })
 	if i < 0 {
@@ -95,16 +95,16 @@ func (l Ledger) Merge(o Ledger) Ledger {
 		subject string
 		no      int
 	}
-	all, at := slices.Concat(l.Entries, o.Entries), map[identity]int{}
-	slices.SortStableFunc(all, func(a, b Entry) int {
+	entries, indexOf := slices.Concat(l.Entries, o.Entries), map[identity]int{}
+	slices.SortStableFunc(entries, func(a, b Entry) int {
 		return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.No, b.No), cmp.Compare(a.SeenBy, b.SeenBy))
 	})
-	for _, e := range all {
-		if i, twice := at[identity{e.Subject, e.No}]; twice {
+	for _, e := range entries {
+		if i, duplicate := indexOf[identity{e.Subject, e.No}]; duplicate {
 			out.Entries[i].Sent = slices.Compact(slices.Sorted(slices.Values(slices.Concat(out.Entries[i].Sent, e.Sent))))
 			continue
 		}
-		at[identity{e.Subject, e.No}] = len(out.Entries)
+		indexOf[identity{e.Subject, e.No}] = len(out.Entries)
 		out.Entries = append(out.Entries, e)
 	}
 	out.Entries = prune(out.Entries)
@@ -113,18 +113,18 @@ func (l Ledger) Merge(o Ledger) Ledger {
 
 // prune reduces old entries to the fields that prevent duplicate messages, and keeps only the latest old entry of each
 // subject.
-func prune(all []Entry) []Entry {
-	old := max(0, len(all)-maxFullEntries)
+func prune(entries []Entry) []Entry {
+	old := max(0, len(entries)-maxFullEntries)
 	latest := map[string]int{}
-	for _, e := range all {
+	for _, e := range entries {
 		latest[e.Subject] = max(latest[e.Subject], e.No)
 	}
-	var kept []Entry
-	for _, e := range all[:old] {
+	var reduced []Entry
+	for _, e := range entries[:old] {
 		if e.No == latest[e.Subject] {
 			e.ID, e.Cluster, e.Summary, e.Do, e.To, e.Sent = "", "", "", "", nil, nil
-			kept = append(kept, e)
+			reduced = append(reduced, e)
 		}
 	}
-	return append(kept[max(0, len(kept)-maxSubjects):], all[old:]...)
+	return append(reduced[max(0, len(reduced)-maxSubjects):], entries[old:]...)
 }

@@ -27,10 +27,10 @@ const (
 	KindFailover      Kind = "failover"
 	KindWritesBlocked Kind = "writes_blocked"
 	KindFinding       Kind = "finding"
-	KindSplit         Kind = "experiment_split"
-	KindPaused        Kind = "experiment_paused"
-	KindSwitchedOff   Kind = "experiment_switched_off"
-	KindAnswer        Kind = "experiment_answer"
+	KindSplit         Kind = "experiment_split"        // an experiment has a sample ratio mismatch (SRM)
+	KindPaused        Kind = "experiment_paused"       // an experiment was paused automatically
+	KindSwitchedOff   Kind = "experiment_switched_off" // a guardrail triggered an experiment's kill switch
+	KindAnswer        Kind = "experiment_answer"       // a treatment is significantly ahead, or the result is final
 	KindTest          Kind = "test"
 	KindHeartbeat     Kind = "heartbeat"
 )
@@ -40,25 +40,25 @@ type Message struct {
 	ID       string           `json:"id"` // A message that is delivered twice has the same ID.
 	Kind     Kind             `json:"kind"`
 	Severity finding.Severity `json:"severity"`
-	Over     bool             `json:"over"`    // The condition in an earlier message with the same subject has ended.
+	Over     bool             `json:"over"`    // True if the condition in an earlier message with the same subject is resolved.
 	Subject  string           `json:"subject"` // A machine-readable key for the condition.
 	At       time.Time        `json:"at"`
 
 	Cluster    string           `json:"cluster"`
-	SeenBy     pgcluster.NodeID `json:"seen_by"`
-	Node       pgcluster.NodeID `json:"node,omitempty"`
+	SeenBy     pgcluster.NodeID `json:"seen_by"`        // The node that created the message.
+	Node       pgcluster.NodeID `json:"node,omitempty"` // The affected node.
 	Code       finding.Code     `json:"code,omitempty"`
 	Experiment string           `json:"experiment,omitempty"`
 
-	Summary string `json:"summary"` // A one-line summary.
-	Do      string `json:"do,omitempty"`
+	Summary string `json:"summary"`      // A one-line summary.
+	Do      string `json:"do,omitempty"` // The suggested next step.
 }
 
 // maxText limits the length of Summary and Do, in characters.
 const maxText = 600
 
-// oneLine turns arbitrary text into a single line of limited length, which is safe in a header or a log.
-func oneLine(text string) string {
+// toSingleLine turns arbitrary text into a single line of limited length, which is safe in a header or a log.
+func toSingleLine(text string) string {
 	runes := []rune(strings.Join(strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }), " "))
 	if len(runes) > maxText {
 		runes = append(runes[:maxText-1], '…')
@@ -81,14 +81,14 @@ func (m Message) Topic() Topic {
 func (m Message) Title() string {
 	state := string(m.Severity)
 	if m.Over {
-		state = "over"
+		state = "resolved"
 	}
 	return fmt.Sprintf("[%s] %s: %s", m.Cluster, state, m.Summary)
 }
 
 // Details returns the lines that follow the title.
 func (m Message) Details() string {
-	text := fmt.Sprintf("seen by %s at %s", m.SeenBy, explain.Time(m.At))
+	text := fmt.Sprintf("reported by %s at %s", m.SeenBy, explain.Time(m.At))
 	if m.Do != "" {
 		text = "what to do: " + m.Do + "\n" + text
 	}

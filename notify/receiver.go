@@ -38,19 +38,19 @@ const (
 type Receiver struct {
 	Name  string
 	Way   Way
-	About []Topic
+	About []Topic // the topics to which the receiver subscribes
 
 	Address               string // the URL of a webhook or heartbeat, unless AddressKey names a credential that holds the URL
 	AddressKey            string
 	Secret, Authorization string // names of credentials
 
-	To                 []string
+	To                 []string // the recipients of mail; the fields of this group apply only to mail
 	From, Server, User string
 	Password           string // the name of a credential
 	TLS                string // starttls, implicit or off
 	CA                 string // the path of a CA certificate
 
-	Command []string
+	Command []string // the program and its arguments
 }
 
 // Keys returns the names of the credentials that r needs.
@@ -75,24 +75,24 @@ func allowedFields() map[Way][]string {
 func ParseReceivers(value any) ([]Receiver, error) {
 	byName, ok := value.(map[string]any)
 	if !ok || len(byName) > maxReceivers {
-		return nil, fmt.Errorf("want up to %d receivers by their names, such as ops: {slack: NAME-OF-A-KEY}", maxReceivers)
+		return nil, fmt.Errorf("expected a mapping of up to %d receivers by name, such as ops: {slack: CREDENTIAL-NAME}", maxReceivers)
 	}
-	var all []Receiver
+	var receivers []Receiver
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		if !plainName.MatchString(name) {
-			return nil, errors.New("a receiver's name has up to 63 letters, digits, dots, dashes and underscores")
+			return nil, errors.New("a receiver's name must consist of 1 to 63 letters, digits, dots, dashes or underscores, and begin with a letter or digit")
 		}
 		fields, ok := byName[name].(map[string]any)
 		if !ok {
-			return nil, fmt.Errorf("%s: want a name for the receiver, and below it one of webhook, slack, mail, command and heartbeat", name)
+			return nil, fmt.Errorf("%s: expected a name for the receiver, with one of webhook, slack, mail, command or heartbeat nested below the name", name)
 		}
 		r, err := (&receiverParser{fields: fields}).parseReceiver(name)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
-		all = append(all, r)
+		receivers = append(receivers, r)
 	}
-	return all, nil
+	return receivers, nil
 }
 
 // receiverParser parses the fields of one receiver, and remembers the first error.
@@ -101,16 +101,16 @@ type receiverParser struct {
 	err    error
 }
 
-func (p *receiverParser) fail(field, why string) {
+func (p *receiverParser) fail(field, reason string) {
 	if p.err == nil {
-		p.err = fmt.Errorf("%s: %s", field, why)
+		p.err = fmt.Errorf("%s: %s", field, reason)
 	}
 }
 
 func (p *receiverParser) text(field string) string {
 	text, ok := p.fields[field].(string)
 	if !ok && p.fields[field] != nil {
-		p.fail(field, "want one value")
+		p.fail(field, "expected a single string")
 	}
 	return strings.TrimSpace(text)
 }
@@ -125,7 +125,7 @@ func (p *receiverParser) list(field string) []string {
 	for _, item := range items {
 		text, ok := item.(string)
 		if !ok {
-			p.fail(field, "want a list of texts")
+			p.fail(field, "expected a list of strings")
 		}
 		out = append(out, text)
 	}
@@ -135,43 +135,43 @@ func (p *receiverParser) list(field string) []string {
 func (p *receiverParser) credentialName(field string) string {
 	name := p.text(field)
 	if name != "" && (!plainName.MatchString(name) || strings.HasPrefix(name, "whsec_")) {
-		p.fail(field, "want the name of a key, not the key: it belongs in the file keys beside the cluster's secret, as NAME = KEY")
+		p.fail(field, "expected the name of a credential, not its value: add the value as NAME = KEY to the credentials file (keys, next to the cluster secret)")
 	}
 	return name
 }
 
 func (p *receiverParser) parseTransport() (Way, error) {
-	var ways []Way
-	for way := range allowedFields() {
-		if _, ok := p.fields[string(way)]; ok {
-			ways = append(ways, way)
+	var transports []Way
+	for transport := range allowedFields() {
+		if _, ok := p.fields[string(transport)]; ok {
+			transports = append(transports, transport)
 		}
 	}
-	if len(ways) != 1 {
-		return "", errors.New("want just one of webhook, slack, mail, command and heartbeat")
+	if len(transports) != 1 {
+		return "", errors.New("expected exactly one of webhook, slack, mail, command or heartbeat")
 	}
-	known := allowedFields()[ways[0]]
+	known := allowedFields()[transports[0]]
 	for _, field := range slices.Sorted(maps.Keys(p.fields)) {
-		if field != string(ways[0]) && !slices.Contains(known, field) {
-			return "", fmt.Errorf("%.40s: a %s has no such field, only %s", field, ways[0], strings.Join(known, ", "))
+		if field != string(transports[0]) && !slices.Contains(known, field) {
+			return "", fmt.Errorf("%.40s: unknown field for a %s receiver, which accepts only %s", field, transports[0], strings.Join(known, ", "))
 		}
 	}
-	return ways[0], nil
+	return transports[0], nil
 }
 
 func (p *receiverParser) parseReceiver(name string) (Receiver, error) {
-	way, err := p.parseTransport()
+	transport, err := p.parseTransport()
 	if err != nil {
 		return Receiver{}, err
 	}
-	r := Receiver{Name: name, Way: way, About: p.parseTopics(), Secret: p.credentialName("secret"), Authorization: p.credentialName("authorization")}
-	if len(p.list(string(way))) == 0 {
-		p.fail(string(way), "is empty")
+	r := Receiver{Name: name, Way: transport, About: p.parseTopics(), Secret: p.credentialName("secret"), Authorization: p.credentialName("authorization")}
+	if len(p.list(string(transport))) == 0 {
+		p.fail(string(transport), "is empty")
 	}
-	switch way {
+	switch transport {
 	case WayWebhook:
 		if p.parseAddress(&r); r.Secret == "" {
-			p.fail("secret", "is missing: want the name of a key that signs the messages")
+			p.fail("secret", "is missing: specify the name of the credential that signs the messages")
 		}
 	case WayHeartbeat:
 		p.parseAddress(&r)
@@ -182,7 +182,7 @@ func (p *receiverParser) parseReceiver(name string) (Receiver, error) {
 		p.parseMail(&r)
 	case WayCommand:
 		if r.Command = p.list("command"); len(r.Command) == 1 {
-			if _, line := p.fields["command"].(string); line {
+			if _, isShellLine := p.fields["command"].(string); isShellLine {
 				r.Command = []string{"/bin/sh", "-c", r.Command[0]}
 			}
 		}
@@ -191,15 +191,15 @@ func (p *receiverParser) parseReceiver(name string) (Receiver, error) {
 }
 
 func (p *receiverParser) parseTopics() []Topic {
-	all := []Topic{TopicCluster, TopicWarnings, TopicExperiments}
+	topics := []Topic{TopicCluster, TopicWarnings, TopicExperiments}
 	var chosen []Topic
 	for _, name := range strings.FieldsFunc(strings.Join(p.list("about"), ","), func(r rune) bool { return r == ',' || r == ' ' }) {
-		if chosen = append(chosen, Topic(name)); !slices.Contains(all, Topic(name)) {
-			p.fail("about", "want some of cluster, warnings and experiments")
+		if chosen = append(chosen, Topic(name)); !slices.Contains(topics, Topic(name)) {
+			p.fail("about", "expected one or more of cluster, warnings and experiments")
 		}
 	}
 	if len(chosen) == 0 {
-		return all
+		return topics
 	}
 	return chosen
 }
@@ -212,9 +212,9 @@ func (p *receiverParser) parseAddress(r *Receiver) {
 	case !literal && plainName.MatchString(scheme):
 		r.AddressKey = scheme
 	case scheme != "http" && scheme != "https" || host == "":
-		p.fail(field, "want an address that begins with https:// or http://, or the name of a key that holds one")
+		p.fail(field, "expected a URL that begins with https:// or http://, or the name of a credential that holds the URL")
 	case strings.Contains(host, "@"):
-		p.fail(field, "an address with a password belongs in the file keys beside the cluster's secret: name it here")
+		p.fail(field, "a URL with a password belongs in the credentials file (keys, next to the cluster secret): specify the credential's name here")
 	default:
 		r.Address = p.text(field)
 	}
@@ -223,21 +223,21 @@ func (p *receiverParser) parseAddress(r *Receiver) {
 func (p *receiverParser) parseMail(r *Receiver) {
 	to, err := mail.ParseAddressList(strings.Join(p.list("mail"), ", "))
 	if err != nil {
-		p.fail("mail", "want addresses such as ops@example.com")
+		p.fail("mail", "expected email addresses such as ops@example.com")
 	}
 	for _, a := range to {
 		r.To = append(r.To, a.String())
 	}
 	r.From, r.Server, r.User, r.Password, r.TLS, r.CA = p.text("from"), p.text("server"), p.text("user"), p.credentialName("password"), p.text("tls"), p.text("ca")
 	if _, err := mail.ParseAddress(r.From); err != nil {
-		p.fail("from", "want the address that mails come from, such as xpd@example.com")
+		p.fail("from", "expected the sender's email address, such as xpd@example.com")
 	}
 	host, port, err := net.SplitHostPort(r.Server)
 	if err != nil || host == "" || port == "" || strings.Trim(port, "0123456789") != "" {
-		p.fail("server", "want host and port, such as mail.example.com:587 or localhost:25")
+		p.fail("server", "expected a host and a port, such as mail.example.com:587 or localhost:25")
 	}
 	if (r.User == "") != (r.Password == "") {
-		p.fail("user", "want both user and password, or neither")
+		p.fail("user", "specify both user and password, or neither")
 	}
 	local := host == "localhost" || net.ParseIP(host).IsLoopback()
 	switch {
@@ -248,9 +248,9 @@ func (p *receiverParser) parseMail(r *Receiver) {
 	case r.TLS == "":
 		r.TLS = "starttls"
 	case !slices.Contains([]string{"starttls", "implicit", "off"}, r.TLS):
-		p.fail("tls", "want starttls, implicit or off")
+		p.fail("tls", "expected starttls, implicit or off")
 	}
 	if r.TLS == "off" && r.User != "" && !local {
-		p.fail("tls", "no password is sent to another host without it")
+		p.fail("tls", "xpd does not send a password to another host without TLS: use starttls or implicit")
 	}
 }

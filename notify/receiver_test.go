@@ -41,18 +41,18 @@ func TestParseReceivers(t *testing.T) {
 	}
 	for fields, want := range map[string]string{
 		`"https://x.example/SECRET"`:                                          "a name for the receiver",
-		`{"slack":"https://x.example/SECRET"}`:                                "slack: want the name of a key",
-		`{"webhook":"https://u:SECRET@x.example","secret":"s"}`:               "belongs in the file keys",
+		`{"slack":"https://x.example/SECRET"}`:                                "slack: expected the name of a credential",
+		`{"webhook":"https://u:SECRET@x.example","secret":"s"}`:               "belongs in the credentials file",
 		`{"webhook":"x.example/SECRET","secret":"s"}`:                         "begins with https://",
 		`{"webhook":"https://x.example"}`:                                     "secret: is missing",
-		`{"webhook":"https://x.example","secret":"whsec_SECRET"}`:             "secret: want the name of a key",
-		`{"slack":"a","command":"b"}`:                                         "just one of",
+		`{"webhook":"https://x.example","secret":"whsec_SECRET"}`:             "secret: expected the name of a credential",
+		`{"slack":"a","command":"b"}`:                                         "exactly one of",
 		`{"slack":""}`:                                                        "is empty",
-		`{"slack":"a","channel":"b"}`:                                         "channel: a slack has no such field",
-		`{"slack":"a","about":["cluster","failover"]}`:                        "about: want some of",
-		`{` + mail + `"server":"m"}`:                                          "server: want host and port",
+		`{"slack":"a","channel":"b"}`:                                         "channel: unknown field for a slack receiver",
+		`{"slack":"a","about":["cluster","failover"]}`:                        "about: expected one or more of",
+		`{` + mail + `"server":"m"}`:                                          "server: expected a host and a port",
 		`{` + mail + `"server":"m:25","user":"u"}`:                            "both user and password",
-		`{` + mail + `"server":"m:25","user":"u","password":"p","tls":"off"}`: "no password is sent",
+		`{` + mail + `"server":"m:25","user":"u","password":"p","tls":"off"}`: "does not send a password",
 	} {
 		if _, err := parse(t, fields); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "SECRET") {
 			t.Errorf("%s: %v, want %q", fields, err, want)

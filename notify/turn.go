@@ -13,13 +13,13 @@ import (
 //openapi:name NotifyStatus
 type Status struct {
 	Node        pgcluster.NodeID `json:"node"`
-	Leads       bool             `json:"leads"`
-	Confirmed   bool             `json:"confirmed"` // The node is in contact with a Raft leader.
-	Maintenance bool             `json:"maintenance"`
+	Leads       bool             `json:"leads"`       // The node is the Raft leader.
+	Confirmed   bool             `json:"confirmed"`   // The node is in contact with a Raft leader.
+	Maintenance bool             `json:"maintenance"` // The node is in maintenance mode.
 	Receivers   []Standing       `json:"receivers"`
 
-	Digest string  `json:"digest"`           // The digest of the ledger.
-	Ledger *Ledger `json:"ledger,omitempty"` // Absent if the request named the same digest.
+	Digest string  `json:"digest"`           // The digest of the ledger, which records sent and pending messages.
+	Ledger *Ledger `json:"ledger,omitempty"` // The ledger. It is absent if the request had the same digest.
 }
 
 // Standing is the delivery status of one receiver on one node.
@@ -27,10 +27,10 @@ type Status struct {
 //openapi:name NotifyReceiver
 type Standing struct {
 	Name    string        `json:"name"`
-	Way     Way           `json:"way"` // One of webhook, slack, mail, command and heartbeat.
-	About   []Topic       `json:"about,omitempty"`
-	Waiting int           `json:"waiting"`
-	SentAgo time.Duration `json:"sent_ago_ns"`       // The time since this node last reached the receiver, or -1 if it has not since it started.
+	Way     Way           `json:"way"`               // The receiver type: webhook, slack, mail, command or heartbeat.
+	About   []Topic       `json:"about,omitempty"`   // The topics to which the receiver subscribes.
+	Waiting int           `json:"waiting"`           // The number of pending messages.
+	SentAgo time.Duration `json:"sent_ago_ns"`       // The time since this node's last delivery to the receiver, or -1 if there was none since the node started.
 	Error   string        `json:"error,omitempty"`   // The error of this node's last attempt, or the credentials that are missing.
 	Warning string        `json:"warning,omitempty"` // A problem that does not prevent sending.
 }
@@ -55,7 +55,7 @@ type TestResponse struct {
 type Tried struct {
 	Node     pgcluster.NodeID `json:"node"`
 	Receiver string           `json:"receiver"`
-	Way      Way              `json:"way"`
+	Way      Way              `json:"way"` // The receiver type: webhook, slack, mail, command or heartbeat.
 	Error    string           `json:"error,omitempty"`
 	Warning  string           `json:"warning,omitempty"` // A problem that does not prevent sending.
 }
@@ -70,14 +70,22 @@ const (
 // Round holds the statuses of the nodes that responded in one round of polling, including the local node.
 type Round []Status
 
-// ranked returns the nodes that have the named receiver, or any receiver if the name is "". The node with the most
+// rankNodes returns the nodes that have the named receiver, or any receiver if the name is "". The node with the most
 // reliable view of the cluster comes first.
-func (r Round) ranked(receiver string) []Status {
+func (r Round) rankNodes(receiver string) []Status {
 	out := slices.DeleteFunc(slices.Clone(r), func(s Status) bool {
 		return !slices.ContainsFunc(s.Receivers, func(t Standing) bool { return receiver == "" || t.Name == receiver })
 	})
 	rank := func(s Status) int {
-		return slices.Index([]bool{s.Leads && s.Confirmed && !s.Maintenance, s.Confirmed && !s.Maintenance, s.Confirmed, !s.Maintenance, true}, true)
+		// The rank is the index of the first condition that holds.
+		conditions := []bool{
+			s.Leads && s.Confirmed && !s.Maintenance,
+			s.Confirmed && !s.Maintenance,
+			s.Confirmed,
+			!s.Maintenance,
+			true,
+		}
+		return slices.Index(conditions, true)
 	}
 	slices.SortFunc(out, func(a, b Status) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Node, b.Node)) })
 	return out
@@ -86,8 +94,8 @@ func (r Round) ranked(receiver string) []Status {
 // Speaks reports whether self is the node that adds the cluster's problems to the ledger. A node in maintenance that
 // has lost contact with the Raft leader never does.
 func (r Round) Speaks(self pgcluster.NodeID) bool {
-	all := r.ranked("")
-	return len(all) > 0 && all[0].Node == self && (all[0].Confirmed || !all[0].Maintenance)
+	nodes := r.rankNodes("")
+	return len(nodes) > 0 && nodes[0].Node == self && (nodes[0].Confirmed || !nodes[0].Maintenance)
 }
 
 // Wanting returns the names of the receivers that subscribe to a topic on any node.
@@ -107,25 +115,25 @@ func (r Round) Wanting(t Topic) []string {
 // fails to deliver the message, all nodes take turns, because the first node may be the only one that cannot reach the
 // receiver.
 func (r Round) Sends(self pgcluster.NodeID, receiver string, waited time.Duration, now time.Time) bool {
-	all, turn := r.ranked(receiver), 0
-	if waited >= turnTime && len(all) > 0 {
-		turn = int(now.Unix() / int64(turnTime.Seconds()) % int64(len(all)))
+	nodes, turn := r.rankNodes(receiver), 0
+	if waited >= turnTime && len(nodes) > 0 {
+		turn = int(now.Unix() / int64(turnTime.Seconds()) % int64(len(nodes)))
 	}
-	return len(all) > 0 && all[turn].Node == self
+	return len(nodes) > 0 && nodes[turn].Node == self
 }
 
 // Beats reports whether self should send a heartbeat now. The parameter running is how long self has been running.
 func (r Round) Beats(self pgcluster.NodeID, receiver string, running time.Duration) bool {
 	const step = 5 * time.Second // the head start of each node over the next node in the ranking
-	all := r.ranked(receiver)
+	nodes := r.rankNodes(receiver)
 	overdue := running
-	for _, s := range all {
+	for _, s := range nodes {
 		for _, t := range s.Receivers {
 			if t.Name == receiver && t.SentAgo >= 0 {
 				overdue = min(overdue, t.SentAgo-HeartbeatEvery+step)
 			}
 		}
 	}
-	rank := slices.IndexFunc(all, func(s Status) bool { return s.Node == self })
+	rank := slices.IndexFunc(nodes, func(s Status) bool { return s.Node == self })
 	return rank >= 0 && overdue >= time.Duration(rank)*step
 }

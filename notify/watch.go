@@ -28,7 +28,7 @@ type Sight struct {
 	Findings    []finding.Finding
 	History     []failover.Event
 	Silent      []pgcluster.NodeID // unreachable nodes, whose earlier findings may still apply
-	Maintenance []pgcluster.NodeID
+	Maintenance []pgcluster.NodeID // nodes in maintenance mode, whose findings are not reported
 }
 
 // Watch tracks findings over time. Every node runs a Watch, so that another node can take over reporting without
@@ -52,10 +52,11 @@ func (w *Watch) See(s Sight, l Ledger, now time.Time) []Message {
 	due := failoverMessages(s.History, l.Since, now)
 	since := map[string]time.Time{}
 	for _, f := range s.Findings {
-		subject, milder := subjectOf(f), f
-		milder.Severity = finding.SeverityWarning
-		w.last[subject], w.last[subjectOf(milder)] = now, now // a warning that became critical is not resolved
-		if f.Code == explain.CodeNoWrites {                   // Neither is a planned pause that has become an outage.
+		subject, asWarning := subjectOf(f), f
+		asWarning.Severity = finding.SeverityWarning
+		w.last[subject], w.last[subjectOf(asWarning)] = now, now // a warning that became critical is not resolved
+		if f.Code == explain.CodeNoWrites {
+			// A planned pause that has become an outage is not resolved either.
 			w.last[subjectOf(finding.Finding{Code: explain.CodePlannedPause, Severity: finding.SeverityNotice})] = now
 		}
 		if since[subject] = now; !w.since[subject].IsZero() {
@@ -99,21 +100,21 @@ func messageFor(f finding.Finding, s Sight) (Message, time.Duration) {
 		return m, blockedAfter
 	case f.Severity == finding.SeverityCritical:
 		return m, criticalAfter
-	case f.Severity == finding.SeverityWarning && !followsFromOthers(f):
+	case f.Severity == finding.SeverityWarning && !isSecondaryWarning(f):
 		return m, warningAfter
 	}
 	return m, 0
 }
 
-// followsFromOthers reports whether a warning is only a consequence of a lost node or of maintenance.
-func followsFromOthers(f finding.Finding) bool {
+// isSecondaryWarning reports whether a warning is only a consequence of a lost node or of maintenance.
+func isSecondaryWarning(f finding.Finding) bool {
 	return f.Code == explain.CodeFewVoters || f.Code == explain.CodeNotSpare || f.Code == explain.CodeLeaderPlace
 }
 
 func resolvedMessage(m Message, now time.Time) Message {
 	switch {
 	case m.Kind == KindWritesBlocked:
-		m.Summary = "writes are open again"
+		m.Summary = "the cluster accepts writes again"
 	case m.Code == explain.CodePlannedPause:
 		m.Summary = "the planned pause has ended"
 	case m.Summary == "": // the ledger has pruned the original summary
@@ -121,14 +122,14 @@ func resolvedMessage(m Message, now time.Time) Message {
 	case m.Severity == finding.SeverityCritical:
 		m.Summary = "no longer critical: " + m.Summary
 	default:
-		m.Summary = "no longer so: " + m.Summary
+		m.Summary = "no longer applies: " + m.Summary
 	}
 	m.Over, m.At, m.Do = true, now, ""
 	return m
 }
 
 func failoverMessages(history []failover.Event, since, now time.Time) []Message {
-	var all []Message
+	var messages []Message
 	for _, e := range history {
 		if e.Kind != string(failover.KindFailover) || e.At.Before(since) || now.Sub(e.At) >= Stale {
 			continue
@@ -136,15 +137,15 @@ func failoverMessages(history []failover.Event, since, now time.Time) []Message 
 		m := Message{
 			Kind: KindFailover, Severity: finding.SeverityWarning, Subject: fmt.Sprintf("failover/%d/%d", e.Epoch, e.At.Unix()), At: e.At, Node: e.Node,
 			Summary: fmt.Sprintf("failover from %s to %s in %s: %s", e.From, e.Node, words.Elapsed(e.Took), e.Reason),
-			Do:      fmt.Sprintf("nothing acknowledged is lost; pgctl status shows whether %s is back, pgctl history %d what happened", e.From, e.Epoch),
+			Do:      fmt.Sprintf("no acknowledged write was lost; run pgctl status to see whether %s has rejoined, and pgctl history %d for details", e.From, e.Epoch),
 		}
 		if e.From == e.Node {
-			m.Summary = fmt.Sprintf("the primary %s was started again in %s: %s", e.Node, words.Elapsed(e.Took), e.Reason)
+			m.Summary = fmt.Sprintf("the primary %s was restarted in %s: %s", e.Node, words.Elapsed(e.Took), e.Reason)
 		}
 		if e.Lost != nil {
-			m.Severity, m.Do = finding.SeverityCritical, fmt.Sprintf("acknowledged writes may be lost: pgctl history %d says how much", e.Epoch)
+			m.Severity, m.Do = finding.SeverityCritical, fmt.Sprintf("acknowledged writes may be lost: run pgctl history %d to see the extent", e.Epoch)
 		}
-		all = append(all, m)
+		messages = append(messages, m)
 	}
-	return all
+	return messages
 }
