@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	roundInterval = time.Second
-	peerTimeout   = 2 * time.Second // a slower node is left out of the round
+	roundInterval = time.Second     // the interval between rounds, in each of which a node polls the status of all other nodes
+	peerTimeout   = 2 * time.Second // a slower node is excluded from the round
 )
 
 // Options configures a Courier. All fields are required except Receivers and Warn.
@@ -32,7 +32,7 @@ type Options struct {
 	Self      pgcluster.NodeID
 	Cluster   string // the cluster's display name
 	Receivers []notify.Receiver
-	File      string // the file that persists the ledger across restarts
+	File      string // the file that persists the ledger, the record of sent and pending messages, across restarts
 
 	// Sight returns a snapshot of the cluster and the IDs of the other nodes. The result ok is false while this node is
 	// not a member.
@@ -54,11 +54,11 @@ type Courier struct {
 	senders []*sender
 	dirty   chan struct{} // signals that the ledger must be saved
 
-	mu     sync.Mutex
-	ledger notify.Ledger
-	digest string
-	sight  notify.Sight
-	round  notify.Round // the latest round; empty before the first
+	mu       sync.Mutex
+	ledger   notify.Ledger
+	digest   string
+	snapshot notify.Sight
+	round    notify.Round // the latest round; empty before the first
 }
 
 // New returns a Courier, and loads its ledger from Options.File.
@@ -70,16 +70,16 @@ func New(o Options) *Courier {
 	if len(o.Receivers) == 0 {
 		return c
 	}
-	var kept notify.Ledger
+	var saved notify.Ledger
 	text, err := os.ReadFile(o.File)
 	if err == nil {
-		err = json.Unmarshal(text, &kept)
+		err = json.Unmarshal(text, &saved)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		o.Logger.Warn("what people were told is not known here, and is taken from the other nodes", "file", o.File, "error", err)
-		kept = notify.Ledger{}
+		o.Logger.Warn("could not load the record of sent notifications, so this node will fetch it from the other nodes", "file", o.File, "error", err)
+		saved = notify.Ledger{}
 	}
-	c.updateLedger(func(notify.Ledger) notify.Ledger { return kept.Merge(notify.Ledger{Since: time.Now().UTC()}) })
+	c.updateLedger(func(notify.Ledger) notify.Ledger { return saved.Merge(notify.Ledger{Since: time.Now().UTC()}) })
 	return c
 }
 
@@ -92,17 +92,17 @@ func (c *Courier) Run(ctx context.Context) error {
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { c.persistLedger(ctx) })
-	for _, l := range c.senders {
-		wg.Go(func() { l.run(ctx) })
+	for _, sn := range c.senders {
+		wg.Go(func() { sn.run(ctx) })
 	}
 	var watch notify.Watch
 	poll.Every(ctx, roundInterval, 0, func(ctx context.Context) {
-		round, sight := c.syncWithPeers(ctx)
+		round, snapshot := c.syncWithPeers(ctx)
 		if len(round) == 0 {
 			watch = notify.Watch{}
 			return
 		}
-		if due := watch.See(sight, c.currentLedger(), time.Now()); round.Speaks(c.o.Self) {
+		if due := watch.See(snapshot, c.currentLedger(), time.Now()); round.Speaks(c.o.Self) {
 			for _, m := range due {
 				c.Tell(m)
 			}
@@ -129,9 +129,9 @@ func (c *Courier) Tell(m notify.Message) bool {
 // syncWithPeers polls the other nodes and merges their ledgers. It returns the statuses of the nodes that responded,
 // and the current snapshot. The round is empty if this node is not a member.
 func (c *Courier) syncWithPeers(ctx context.Context) (notify.Round, notify.Sight) {
-	sight, others, member := c.o.Sight()
+	snapshot, others, member := c.o.Sight()
 	c.mu.Lock()
-	c.sight = sight
+	c.snapshot = snapshot
 	digest := c.digest
 	c.mu.Unlock()
 	var round notify.Round
@@ -144,25 +144,25 @@ func (c *Courier) syncWithPeers(ctx context.Context) (notify.Round, notify.Sight
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.round = round
-	return round, sight
+	return round, snapshot
 }
 
 func (c *Courier) pollPeers(ctx context.Context, others []pgcluster.NodeID, digest string) notify.Round {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	answers := make(chan notify.Status, len(others))
+	responses := make(chan notify.Status, len(others))
 	var wg sync.WaitGroup
 	for _, id := range others {
 		wg.Go(func() {
 			if s, err := c.o.Ask(ctx, id, digest); err == nil && s.Node == id {
-				answers <- s
+				responses <- s
 			}
 		})
 	}
 	wg.Wait()
-	close(answers)
+	close(responses)
 	var round notify.Round
-	for s := range answers {
+	for s := range responses {
 		if round = append(round, s); s.Ledger != nil {
 			c.updateLedger(func(l notify.Ledger) notify.Ledger { return l.Merge(*s.Ledger) })
 		}
@@ -203,7 +203,7 @@ func (c *Courier) persistLedger(ctx context.Context) {
 			err = atomicfile.Replace(c.o.File, text, 0o600)
 		}
 		if err != nil {
-			c.o.Logger.WarnContext(ctx, "what people were told is not written down, and may be told again after a restart", "error", err)
+			c.o.Logger.WarnContext(ctx, "could not save the record of sent notifications, so they may be sent again after a restart", "error", err)
 		}
 	}
 }
@@ -211,17 +211,17 @@ func (c *Courier) persistLedger(ctx context.Context) {
 // Status returns this node's status. The status includes the ledger unless digest matches the ledger's digest.
 func (c *Courier) Status(digest string) notify.Status {
 	c.mu.Lock()
-	ledger, sight := c.ledger, c.sight
-	s := notify.Status{Node: c.o.Self, Leads: sight.Leads, Confirmed: sight.Confirmed, Digest: c.digest, Receivers: []notify.Standing{}}
+	ledger, snapshot := c.ledger, c.snapshot
+	s := notify.Status{Node: c.o.Self, Leads: snapshot.Leads, Confirmed: snapshot.Confirmed, Digest: c.digest, Receivers: []notify.Standing{}}
 	c.mu.Unlock()
-	for _, id := range sight.Maintenance {
+	for _, id := range snapshot.Maintenance {
 		s.Maintenance = s.Maintenance || id == c.o.Self
 	}
 	if digest != s.Digest {
 		s.Ledger = &ledger
 	}
-	for _, l := range c.senders {
-		s.Receivers = append(s.Receivers, l.status(ledger))
+	for _, sn := range c.senders {
+		s.Receivers = append(s.Receivers, sn.status(ledger))
 	}
 	return s
 }
@@ -230,21 +230,21 @@ func (c *Courier) Status(digest string) notify.Status {
 // the results.
 func (c *Courier) Test(ctx context.Context, receiver string) []notify.Tried {
 	var chosen []*sender
-	for _, l := range c.senders {
-		if receiver == "" || l.Name == receiver {
-			chosen = append(chosen, l)
+	for _, sn := range c.senders {
+		if receiver == "" || sn.Name == receiver {
+			chosen = append(chosen, sn)
 		}
 	}
-	tried := make([]notify.Tried, len(chosen))
+	results := make([]notify.Tried, len(chosen))
 	var wg sync.WaitGroup
-	for i, l := range chosen {
+	for i, sn := range chosen {
 		wg.Go(func() {
-			tried[i] = notify.Tried{Node: c.o.Self, Receiver: l.Name, Way: l.Way, Warning: l.findWarning()}
-			if err := l.send(ctx, l.transientMessage(notify.KindTest, "this is a test: messages from "+string(c.o.Self)+" reach "+l.Name)); err != nil {
-				tried[i].Error = err.Error()
+			results[i] = notify.Tried{Node: c.o.Self, Receiver: sn.Name, Way: sn.Way, Warning: sn.findWarning()}
+			if err := sn.send(ctx, sn.transientMessage(notify.KindTest, "this is a test: messages from "+string(c.o.Self)+" reach "+sn.Name)); err != nil {
+				results[i].Error = err.Error()
 			}
 		})
 	}
 	wg.Wait()
-	return tried
+	return results
 }

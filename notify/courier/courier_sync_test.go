@@ -161,8 +161,8 @@ func TestCourier_notifiesOncePerCluster(t *testing.T) {
 		w.lasts(10 * time.Second)
 		w.lasts(time.Hour, blocked)
 		w.lasts(30 * time.Second)
-		w.expect("ops", "over: writes are open again")
-		w.expect("pager", "critical: no writes", "over:")
+		w.expect("ops", "resolved: the cluster accepts writes again")
+		w.expect("pager", "critical: no writes", "resolved:")
 
 		w.lasts(3*time.Minute, scarce)
 		w.lasts(3*time.Minute, full)
@@ -172,8 +172,8 @@ func TestCourier_notifiesOncePerCluster(t *testing.T) {
 		w.expect("ops", "warning: n3: 9 % is free (XPD-D012)", "critical: n3: 4 %")
 		w.lasts(3*time.Minute, scarce)
 		w.lasts(time.Minute)
-		w.expect("ops", "over: no longer critical: n3", "over: no longer so: n3")
-		w.expect("pager", "critical: n3: 4 %", "over: no longer critical")
+		w.expect("ops", "resolved: no longer critical: n3", "resolved: no longer applies: n3")
+		w.expect("pager", "critical: n3: 4 %", "resolved: no longer critical")
 		w.expect("product")
 	})
 }
@@ -194,7 +194,7 @@ func TestCourier_survivesNodeFailures(t *testing.T) {
 		w.start("n1", "n2") // whose files lack what n3 told alone
 		w.start("n3")
 		w.lasts(5*time.Minute, full)
-		w.expect("pager", "over: writes are open again")
+		w.expect("pager", "resolved: the cluster accepts writes again")
 	})
 }
 
@@ -205,7 +205,7 @@ func TestCourier_keepsOrderForAReceiverThatIsDown(t *testing.T) {
 		w.failsOver(2, "n2")
 		w.lasts(time.Minute, blocked)
 		w.lasts(time.Minute)
-		all := []string{"warning: failover", "critical: no writes", "over: writes"}
+		all := []string{"warning: failover", "critical: no writes", "resolved: the cluster accepts writes"}
 		w.expect("pager", all...)
 		if got := w.running["n2"].Failing(); !cmp.Equal(got, []string{"ops (no way)"}) {
 			t.Errorf("Failing() = %q", got)
@@ -279,6 +279,6 @@ func TestCourier_reportsAPlannedPauseAsANotice(t *testing.T) {
 		w.lasts(time.Minute, blocked)
 		w.expect("ops", "critical: no writes")
 		w.lasts(time.Minute)
-		w.expect("ops", "over: the planned pause has ended", "over: writes are open again")
+		w.expect("ops", "resolved: the planned pause has ended", "resolved: the cluster accepts writes again")
 	})
 }

@@ -13,13 +13,13 @@ func (c *Courier) Findings() []finding.Finding { return WarnAboutReceivers(c.Fai
 
 // Failing lists the receivers that this node cannot reach, each with the reason.
 func (c *Courier) Failing() []string {
-	var all []string
-	for _, l := range c.senders {
-		if why := l.failureReason(); why != "" {
-			all = append(all, fmt.Sprintf("%s (%s)", l.Name, why))
+	var failing []string
+	for _, sn := range c.senders {
+		if reason := sn.failureReason(); reason != "" {
+			failing = append(failing, fmt.Sprintf("%s (%s)", sn.Name, reason))
 		}
 	}
-	return all
+	return failing
 }
 
 // WarnAboutReceivers returns the finding for a result of [Courier.Failing].

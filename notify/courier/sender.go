@@ -44,11 +44,11 @@ func (sn *sender) run(ctx context.Context) {
 		if sn.Way == notify.WayHeartbeat {
 			return notify.Entry{Message: sn.transientMessage(notify.KindHeartbeat, "alive")}, round.Beats(self, sn.Name, now.Sub(began))
 		}
-		e, waits := sn.c.currentLedger().Next(sn.Name, now)
+		e, pending := sn.c.currentLedger().Next(sn.Name, now)
 		if e.ID != head {
 			head, headSince = e.ID, now
 		}
-		return e, waits && round.Sends(self, sn.Name, now.Sub(headSince), now)
+		return e, pending && round.Sends(self, sn.Name, now.Sub(headSince), now)
 	}
 	var pause time.Duration
 	poll.Every(ctx, roundInterval, 0, func(ctx context.Context) {
@@ -75,7 +75,7 @@ func (sn *sender) run(ctx context.Context) {
 				return
 			}
 			sn.c.updateLedger(func(ledger notify.Ledger) notify.Ledger { return ledger.Delivered(e, sn.Name) })
-			sn.c.o.Logger.InfoContext(ctx, "told", "receiver", sn.Name, "subject", e.Subject, "over", e.Over)
+			sn.c.o.Logger.InfoContext(ctx, "notification sent", "receiver", sn.Name, "subject", e.Subject, "over", e.Over)
 		}
 	})
 }
@@ -107,7 +107,7 @@ func (sn *sender) send(ctx context.Context, m notify.Message) error {
 		return err
 	case sn.err == nil:
 		sn.failedAt = time.Now()
-		sn.c.o.Logger.WarnContext(ctx, "a receiver is not reached", "receiver", sn.Name, "error", err)
+		sn.c.o.Logger.WarnContext(ctx, "could not deliver a notification to the receiver", "receiver", sn.Name, "error", err)
 	}
 	sn.err = err
 	return err
@@ -146,8 +146,8 @@ func (sn *sender) isUndelivered() bool {
 	sn.c.mu.Lock()
 	defer sn.c.mu.Unlock()
 	if sn.Way != notify.WayHeartbeat {
-		_, waits := sn.c.ledger.Next(sn.Name, time.Now())
-		return waits
+		_, pending := sn.c.ledger.Next(sn.Name, time.Now())
+		return pending
 	}
 	for _, s := range sn.c.round {
 		for _, r := range s.Receivers {
