@@ -33,13 +33,13 @@ func Table(c Courier, guard *access.Guard, logger *slog.Logger) route.Table {
 		Routes: []route.Route{{
 			Pattern: "GET /v1/notify", ID: "getNotify", Summary: "Show this node's receivers and the notifications that the cluster has sent",
 			Access: route.Roles(access.RoleDBA, access.RoleNode),
-			Params: []route.Param{route.Query[string]("digest", "The digest of the caller's ledger. An identical ledger is omitted.")},
+			Params: []route.Param{route.Query[string]("digest", "The digest of the caller's notification ledger. The response omits a ledger with this digest.")},
 			Handler: route.NoBody(func(r *route.Request) (notify.Status, error) {
 				return c.Status(r.URL.Query().Get("digest")), nil
 			}),
 		}, {
 			Pattern: "POST /v1/notify/test", ID: "testNotify", Summary: "Send a test message from this node to its receivers",
-			Access: route.Roles(access.RoleDBA), OptionalBody: true, Returns: "Every receiver was tried, for up to 10 seconds.",
+			Access: route.Roles(access.RoleDBA), OptionalBody: true, Returns: "The outcome for each receiver. Each attempt takes up to 10 seconds.",
 			Handler: route.JSON(func(r *route.Request, in notify.TestRequest) (notify.TestResponse, error) {
 				return notify.TestResponse{Tried: c.Test(r.Context(), in.Receiver)}, nil
 			}),
