@@ -33,17 +33,17 @@ func Keys(r notify.Receiver, file string) (map[string]string, error) {
 	found, err := f.Get(r.Keys()...)
 	if err == nil && r.AddressKey != "" {
 		if err = webhook.CheckURL(found[r.AddressKey]); err != nil {
-			err = fmt.Errorf("%s, key %s: %w", file, r.AddressKey, err)
+			err = fmt.Errorf("%s, credential %s: %w", file, r.AddressKey, err)
 		}
 	}
 	return found, err
 }
 
 // Send makes one attempt to deliver m to r.
-func Send(ctx context.Context, r notify.Receiver, keyFile string, m notify.Message) error {
+func Send(ctx context.Context, r notify.Receiver, credentialsFile string, m notify.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	key, err := Keys(r, keyFile)
+	secrets, err := Keys(r, credentialsFile)
 	if err != nil {
 		return err
 	}
@@ -55,11 +55,11 @@ func Send(ctx context.Context, r notify.Receiver, keyFile string, m notify.Messa
 	case err != nil:
 		return err
 	case r.Way == notify.WayMail:
-		return sendMail(ctx, r, key[r.Password], m)
+		return sendMail(ctx, r, secrets[r.Password], m)
 	case r.Way == notify.WayCommand:
 		return runCommand(ctx, r.Command, m, body)
 	}
-	return webhook.Hook{URL: r.Address + key[r.AddressKey], Secret: key[r.Secret], Authorization: key[r.Authorization]}.Post(ctx, m.ID, body)
+	return webhook.Hook{URL: r.Address + secrets[r.AddressKey], Secret: secrets[r.Secret], Authorization: secrets[r.Authorization]}.Post(ctx, m.ID, body)
 }
 
 // slackBody returns the JSON body for Slack. It escapes the text, so that the text can neither mention a channel nor
@@ -90,7 +90,7 @@ func runCommand(ctx context.Context, command []string, m notify.Message, body []
 	case err == nil, cmd.ProcessState != nil && cmd.ProcessState.Success(): // a success, even if the command left a background process running
 		return nil
 	case ctx.Err() != nil:
-		return fmt.Errorf("the command was ended after %s", Timeout)
+		return fmt.Errorf("the command timed out after %s and was killed", Timeout)
 	}
 	return fmt.Errorf("%w %s", err, strings.Join(strings.Fields(strings.ToValidUTF8(string(stderr.last), "")), " "))
 }

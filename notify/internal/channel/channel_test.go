@@ -65,7 +65,7 @@ func TestSend_overHTTP(t *testing.T) {
 		t.Errorf("Slack got %s: %v", body, err)
 	}
 
-	for key, want := range map[string]string{"moved": "302 Found, and is not followed", "gone": "refused", "bare": "begins with https://", "other": "lacks other"} {
+	for key, want := range map[string]string{"moved": "302 Found, but xpd does not follow redirects", "gone": "refused", "bare": "begins with https://", "other": "does not define other"} {
 		err := channel.Send(t.Context(), notify.Receiver{Way: notify.WaySlack, AddressKey: key}, keys, message)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "SECRET") {
 			t.Errorf("%s: %v, want %q", key, err, want)

@@ -18,25 +18,25 @@ import (
 const maxSubject = 140 // characters
 
 func sendMail(ctx context.Context, r notify.Receiver, password string, m notify.Message) error {
-	letter := mail.NewMsg(mail.WithNoDefaultUserAgent())
-	if err := errors.Join(letter.From(r.From), letter.To(r.To...)); err != nil {
+	email := mail.NewMsg(mail.WithNoDefaultUserAgent())
+	if err := errors.Join(email.From(r.From), email.To(r.To...)); err != nil {
 		return err
 	}
 	subject := []rune(m.Title())
 	if len(subject) > maxSubject {
 		subject = append(subject[:maxSubject-1], '…')
 	}
-	letter.Subject(string(subject))
-	letter.SetMessageIDWithValue(m.ID + "@xpd.invalid")
-	letter.SetGenHeader("Auto-Submitted", "auto-generated")
-	letter.SetBodyString(mail.TypeTextPlain, m.Title()+"\n\n"+m.Details()+"\n")
+	email.Subject(string(subject))
+	email.SetMessageIDWithValue(m.ID + "@xpd.invalid")
+	email.SetGenHeader("Auto-Submitted", "auto-generated")
+	email.SetBodyString(mail.TypeTextPlain, m.Title()+"\n\n"+m.Details()+"\n")
 
-	client, err := mailClient(ctx, r, password)
+	client, err := newMailClient(ctx, r, password)
 	if err == nil {
-		err = client.DialAndSendWithContext(ctx, letter)
+		err = client.DialAndSendWithContext(ctx, email)
 	}
 	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
-		return fmt.Errorf("%s: %w; ca: FILE names the authority to believe", r.Server, err)
+		return fmt.Errorf("%s: %w; set ca: FILE to the certificate of the server's CA", r.Server, err)
 	}
 	if err != nil {
 		return fmt.Errorf("%s, with tls: %s: %w", r.Server, r.TLS, err)
@@ -44,20 +44,20 @@ func sendMail(ctx context.Context, r notify.Receiver, password string, m notify.
 	return nil
 }
 
-func mailClient(ctx context.Context, r notify.Receiver, password string) (*mail.Client, error) {
+func newMailClient(ctx context.Context, r notify.Receiver, password string) (*mail.Client, error) {
 	host, port, _ := net.SplitHostPort(r.Server) // ParseReceivers has validated the address
 	number, _ := strconv.Atoi(port)
-	trust := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
+	tlsConfig := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
 	if r.CA != "" {
 		pem, err := os.ReadFile(r.CA)
 		if err != nil {
 			return nil, err
 		}
-		if trust.RootCAs = x509.NewCertPool(); !trust.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("%s has no certificate in PEM", r.CA)
+		if tlsConfig.RootCAs = x509.NewCertPool(); !tlsConfig.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("%s contains no certificate in PEM format", r.CA)
 		}
 	}
-	options := []mail.Option{mail.WithPort(number), mail.WithTimeout(Timeout), mail.WithTLSConfig(trust), mail.WithoutNoop(), mail.WithoutRset()}
+	options := []mail.Option{mail.WithPort(number), mail.WithTimeout(Timeout), mail.WithTLSConfig(tlsConfig), mail.WithoutNoop(), mail.WithoutRset()}
 	// Many servers offer CRAM-MD5 or SCRAM but cannot verify them, and the library tries only one mechanism. It chooses
 	// among the others only if the server offers none of these.
 	auth := mail.WithOpportunisticSMTPAuth(mail.SMTPAuthPlain, mail.SMTPAuthLogin)
