@@ -9,7 +9,7 @@ import (
 // MaxRepositories is the number of backup repositories that a cluster can have.
 const MaxRepositories = 2
 
-// MissingWAL is the first WAL file that a repository lacks on the way from a backup to the end of
+// MissingWAL is the first WAL file that is missing from a repository between a backup and the end of
 // the WAL archive. The zero value means that no file is missing.
 type MissingWAL struct {
 	File string `json:"file"`
@@ -25,8 +25,8 @@ func (b Backup) Restorable() bool { return b.Missing.File == "" || b.Missing.Fro
 // of the latest state ends at the missing WAL, which is not an error.
 func (b Backup) checkReachesTarget(t RestoreTarget) error {
 	if m := b.Missing; m.File != "" && (t.At.After(m.After) || t.Before >= m.From) {
-		return fmt.Errorf("cannot restore to %s: the repository lacks WAL file %s. Choose a target up to %s, or after a later backup (see pgctl backup list)",
-			t, m.File, Moment(m.After))
+		return fmt.Errorf("cannot restore to %s: the repository is missing WAL file %s. "+
+			"Choose a target up to %s, or after a later backup (see pgctl backup list)", t, m.File, Moment(m.After))
 	}
 	return nil
 }
@@ -35,12 +35,12 @@ func (b Backup) checkReachesTarget(t RestoreTarget) error {
 type ArchiveCheck struct {
 	Place string    `json:"place"` // The location of the repository.
 	At    time.Time `json:"at"`    // The start of the check.
-	// The start of the period that can be restored up to the present. It is absent if no backup leads to the present.
+	// The start of the period that can be restored up to the present. It is absent if no backup can be restored up to the present.
 	Since   time.Time  `json:"since,omitzero"`
-	Missing MissingWAL `json:"missing_wal,omitzero"` // The first missing WAL file of the newest backup that lacks WAL.
+	Missing MissingWAL `json:"missing_wal,omitzero"` // The first missing WAL file of the newest backup for which WAL is missing.
 }
 
-// Broken reports whether the check found that no backup leads to the present.
+// Broken reports whether the check found that no backup can be restored up to the present.
 func (c ArchiveCheck) Broken() bool { return !c.At.IsZero() && c.Since.IsZero() }
 
 // SummarizeCheck returns the result of a check that has set Missing in each backup of the catalog.
@@ -50,7 +50,7 @@ func (c Catalog) SummarizeCheck(r Repository, started time.Time) ArchiveCheck {
 		check.Since = w[len(w)-1].From
 	}
 	for _, b := range c {
-		// An earlier backup that lacks the same file shows until when a restore is possible.
+		// An earlier backup that is missing the same file shows until when a restore is possible.
 		if b.Missing.File != "" && (b.Restorable() || b.Missing.File != check.Missing.File) {
 			check.Missing = b.Missing
 		}

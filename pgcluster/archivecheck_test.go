@@ -59,11 +59,11 @@ func TestCatalog_refusesTargetsBehindMissingWAL(t *testing.T) {
 	t.Parallel()
 	c := catalogLacking(pgcluster.MissingWAL{File: "wal-01", From: 100}, missingAt(13), pgcluster.MissingWAL{File: "wal-13", From: 1300})
 	for target, want := range map[pgcluster.RestoreTarget]string{
-		{At: atHour(3)}:  "cannot restore backup a: the repository lacks WAL file wal-01",
+		{At: atHour(3)}:  "cannot restore backup a: the repository is missing WAL file wal-01",
 		{At: atHour(13)}: "b",
-		{At: atHour(15)}: "lacks WAL file wal-13",
+		{At: atHour(15)}: "is missing WAL file wal-13",
 		{Before: 1299}:   "b",
-		{Before: 1300}:   "lacks WAL file wal-13",
+		{Before: 1300}:   "is missing WAL file wal-13",
 		{}:               "b",
 	} {
 		b, err := c.For(target, nil, nil)

@@ -68,34 +68,34 @@ type BackupReport struct {
 	// The repositories in the order of the plan. Nodes of older releases leave them empty.
 	Repositories [MaxRepositories]RepositoryReport `json:"repositories,omitzero"`
 
-	Job    uint64     `json:"job,omitempty"` // The ID of the node's current or last job.
-	Step   string     `json:"step,omitempty"`
+	Job    uint64     `json:"job,omitempty"`  // The ID of the node's current or last job.
+	Step   string     `json:"step,omitempty"` // A description of the job's current step.
 	Result *JobResult `json:"result,omitempty"`
 
 	// The cluster configuration from the backup. It is set while restored data waits for its new cluster.
 	Heritage *Heritage `json:"heritage,omitempty"`
 }
 
-// Gap is a period for which the repositories lack WAL. No point from its start until the end of the next backup can be
-// restored.
+// Gap is a period whose WAL is missing from the repositories. No point from its start until the end of the next backup
+// can be restored.
 //
 //openapi:name WALGap
 type Gap struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
-	Only string    `json:"only,omitempty"` // The one repository that lacks the WAL. It is empty if all repositories lack it.
+	Only string    `json:"only,omitempty"` // The only repository that is missing the WAL. It is empty if all repositories are affected.
 }
 
 // GapsOf returns the gaps that affect repository r.
-func GapsOf(r Repository, all []Gap) []Gap {
-	return slices.DeleteFunc(slices.Clone(all), func(g Gap) bool { return g.Only != "" && g.Only != r.Place() })
+func GapsOf(r Repository, gaps []Gap) []Gap {
+	return slices.DeleteFunc(slices.Clone(gaps), func(g Gap) bool { return g.Only != "" && g.Only != r.Place() })
 }
 
 // Abandoned is the timeline that the cluster was on until a restore replaced its data.
 //
 //openapi:name AbandonedTimeline
 type Abandoned struct {
-	At       time.Time `json:"at"`
+	At       time.Time `json:"at"` // The time at which the timeline was abandoned.
 	Timeline Timeline  `json:"timeline"`
 }
 
@@ -103,9 +103,9 @@ type Abandoned struct {
 //
 //openapi:inline
 type Heritage struct {
-	Members   string            `json:"members"` // The members, in the syntax of xpd's command line.
-	Mode      string            `json:"mode,omitempty"`
-	K         int               `json:"k,omitempty"`
+	Members   string            `json:"members"`        // The members, in the syntax of xpd's command line.
+	Mode      string            `json:"mode,omitempty"` // The durability mode.
+	K         int               `json:"k,omitempty"`    // The number of standbys that must confirm a commit.
 	Settings  map[string]string `json:"settings,omitempty"`
 	Plan      *BackupPlan       `json:"plan,omitempty"`
 	Gaps      []Gap             `json:"gaps,omitempty"`
@@ -119,14 +119,14 @@ const (
 	ToolStrongKeys = "2.59.3" // a failure of the system's random source does not produce weak keys
 )
 
-// ToolHas reports whether the pgBackRest version is least or newer.
-func ToolHas(version, least string) bool {
+// ToolHas reports whether the pgBackRest version is minimum or newer.
+func ToolHas(version, minimum string) bool {
 	numbers := func(text string) []int {
 		n := make([]int, 3)
 		_, _ = fmt.Sscanf(text, "%d.%d.%d", &n[0], &n[1], &n[2]) // older versions have only two numbers
 		return n
 	}
-	return slices.Compare(numbers(version), numbers(least)) >= 0
+	return slices.Compare(numbers(version), numbers(minimum)) >= 0
 }
 
 // RestoredCopy returns the name of the directory, next to the node's data directory, into which a job restores. For job

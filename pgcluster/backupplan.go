@@ -12,7 +12,7 @@ type BackupPlan struct {
 	Repositories []Repository `json:"repositories"`          // One or two repositories. Each receives all backups and all WAL.
 	Unencrypted  bool         `json:"unencrypted,omitempty"` // If false, backups are encrypted with the passphrase from the hosts' credentials file.
 
-	FullEvery time.Duration `json:"full_every_ns"`
+	FullEvery time.Duration `json:"full_every_ns"` // The interval between full backups.
 	Every     time.Duration `json:"every_ns"`      // The interval between incremental backups.
 	TestEvery time.Duration `json:"test_every_ns"` // The interval between restore tests. The value 0 disables the tests.
 	At        time.Duration `json:"at_ns"`         // The offset from Sunday 00:00 UTC at which all three intervals start.
@@ -41,19 +41,19 @@ func (p BackupPlan) Check() error {
 	}
 	switch n := len(p.Repositories); {
 	case n < 1 || n > MaxRepositories:
-		return fmt.Errorf("%d repositories: want one or two", n)
+		return fmt.Errorf("the plan has %d repositories: specify one or two", n)
 	case n == 2 && p.Repositories[0].SamePlace(p.Repositories[1]):
-		return errors.New("both repositories are the same")
+		return errors.New("both repositories have the same location: specify two different locations")
 	case p.Every < time.Minute || p.FullEvery < time.Minute || p.FullEvery > 366*day:
-		return errors.New("backups are a minute apart at least, and full ones a year at most")
+		return errors.New("backup intervals must be at least one minute, and the interval between full backups must be at most one year")
 	case p.TestEvery != 0 && p.TestEvery < time.Minute:
-		return errors.New("tests are a minute apart at least; 0 has none")
+		return errors.New("the interval between restore tests must be at least one minute, or 0 to disable the tests")
 	case p.At < 0 || p.At >= 7*day:
-		return errors.New("the schedule begins within a week")
+		return errors.New("the schedule's offset from Sunday 00:00 UTC must be at least 0 and less than one week")
 	case p.KeepDays < 1 || p.KeepDays > 3660:
-		return fmt.Errorf("backups are kept for 1 to 3660 days, not %d", p.KeepDays)
+		return fmt.Errorf("the backup retention period must be 1 to 3660 days, not %d", p.KeepDays)
 	case p.MaxWaiting != 0 && p.MaxWaiting < minWALQueueBytes:
-		return fmt.Errorf("let at least %d MB of WAL wait", minWALQueueBytes>>20)
+		return fmt.Errorf("the limit for queued WAL must be at least %d MB", minWALQueueBytes>>20)
 	}
 	return nil
 }
@@ -73,20 +73,20 @@ func (p BackupPlan) Keys() []string {
 	return slices.Compact(names)
 }
 
-// LastTurn returns the latest scheduled time, up to now, of a job that runs at the interval every.
-func (p BackupPlan) LastTurn(every time.Duration, now time.Time) time.Time {
+// LastTurn returns the latest scheduled time, up to now, of a job that runs at the given interval.
+func (p BackupPlan) LastTurn(interval time.Duration, now time.Time) time.Time {
 	first := time.Date(1969, time.December, 28, 0, 0, 0, 0, time.UTC).Add(p.At) // a Sunday
-	return first.Add(now.Sub(first).Truncate(every))
+	return first.Add(now.Sub(first).Truncate(interval))
 }
 
 // Bound returns the limit in bytes for queued WAL on disk d, where waiting bytes are already queued. The limit is
 // MaxWaiting, or a fifth of the disk by default, and at most half of the space available to the queue. It changes in
 // steps, because each change rewrites configuration files.
 func (p BackupPlan) Bound(d Disk, waiting uint64) uint64 {
-	most := p.MaxWaiting
-	if most == 0 {
-		most = d.Total / 5
+	limit := p.MaxWaiting
+	if limit == 0 {
+		limit = d.Total / 5
 	}
 	const step = minWALQueueBytes / 2
-	return max(minWALQueueBytes, min(most, (d.Free+waiting)/2)/step*step)
+	return max(minWALQueueBytes, min(limit, (d.Free+waiting)/2)/step*step)
 }

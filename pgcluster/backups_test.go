@@ -17,15 +17,15 @@ func TestParseRepository(t *testing.T) {
 		"file:///mnt/b":        "/mnt/b",
 		"s3://shop":            "s3://shop",
 		"s3://shop/a//b/":      "s3://shop/a/b",
-		"backups":              "whole path",
+		"backups":              "absolute path",
 		"/mnt/a\nrepo1-host=x": "one line",
 		"s3://shop/a%0Ab":      "one line",
-		"s3://id:pw@shop/a":    "holds no keys",
+		"s3://id:pw@shop/a":    "must not contain credentials",
 		"s3://minio:9000/shop": "?endpoint=",
-		"s3://shop?secret=pw":  `no "secret"`,
-		"s3://shop?key=a%0Ab":  "want region and key",
+		"s3://shop?secret=pw":  `unknown repository option "secret"`,
+		"s3://shop?key=a%0Ab":  "region and key must be names",
 
-		"s3://shop?endpoint=http://minio":                    "must speak https",
+		"s3://shop?endpoint=http://minio":                    "must use https",
 		"s3://shop/x?region=eu&endpoint=https://minio:9000/": "s3://shop/x?endpoint=minio:9000&region=eu",
 	} {
 		r, err := pgcluster.ParseRepository(text)
@@ -47,9 +47,9 @@ func TestParseMoment(t *testing.T) {
 		"2026-12-20 15:05:30.123456+01": "2026-12-20 14:05:30.123456Z", // psql's
 		"2026-12-20 14:05:30.123 UTC":   "2026-12-20 14:05:30.123Z",    // PostgreSQL's log
 		"2026-12-20 09:05:30 -0500":     "2026-12-20 14:05:30Z",
-		"2026-12-20 14:05":              "which zone? '2026-12-20 14:05+01:00'",
-		"2026-12-20 14:05:30 CET":       "want a time",
-		"2026-12-20":                    "want a time",
+		"2026-12-20 14:05":              "needs a time zone: write '2026-12-20 14:05+01:00'",
+		"2026-12-20 14:05:30 CET":       "expected a time",
+		"2026-12-20":                    "expected a time",
 	} {
 		got, err := pgcluster.ParseMoment(text, berlin)
 		if (err == nil && pgcluster.Moment(got) != want) || (err != nil && !strings.Contains(err.Error(), want)) {
@@ -71,7 +71,7 @@ func TestCatalog(t *testing.T) {
 	c := pgcluster.Catalog{backup("a", 2, 1, 100), backup("b", 5, 1, 300), backup("c", 11, 2, 250), backup("d", 16, 2, 900)}
 	lineages := map[pgcluster.Timeline]pgcluster.Lineage{0: {{Parent: 1, At: 200, Child: 2}}}
 	abandoned, gaps := []pgcluster.Abandoned{{At: hour(8), Timeline: 1}}, []pgcluster.Gap{{From: hour(12), To: hour(14)}}
-	for h, want := range map[int]string{1: "before the oldest", 2: "a", 6: "b", 9: "a", 12: "c", 13: "lacks WAL", 15: "lacks WAL", 17: "d"} {
+	for h, want := range map[int]string{1: "before the oldest", 2: "a", 6: "b", 9: "a", 12: "c", 13: "is missing WAL", 15: "is missing WAL", 17: "d"} {
 		target := pgcluster.RestoreTarget{At: hour(h)}.On(abandoned)
 		b, err := c.For(target, lineages[target.Timeline], gaps)
 		if (err == nil && b.Name != want) || (err != nil && (len(want) == 1 || !strings.Contains(err.Error(), want))) {

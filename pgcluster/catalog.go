@@ -72,14 +72,14 @@ func ParseMoment(text string, local *time.Location) (time.Time, error) {
 			continue
 		}
 		if _, offset := t.Zone(); offset != 0 {
-			return time.Time{}, fmt.Errorf("which zone? '%s%s' is the time of this machine, '%sZ' is UTC", text, t.Format("-07:00"), text)
+			return time.Time{}, fmt.Errorf("the time needs a time zone: write '%s%s' for this machine's local time, or '%sZ' for UTC", text, t.Format("-07:00"), text)
 		}
 		return t.UTC(), nil
 	}
-	return time.Time{}, fmt.Errorf("%q: want a time such as '2026-12-20 14:05', '2026-12-20 14:05:30.25Z' or '2026-12-20 15:05+01:00'", text)
+	return time.Time{}, fmt.Errorf("invalid time %q: expected a time such as '2026-12-20 14:05', '2026-12-20 14:05:30.25Z' or '2026-12-20 15:05+01:00'", text)
 }
 
-// On returns the target with its timeline set, if the cluster was on a since abandoned timeline at the target time.
+// On returns the target with its timeline set, if the cluster's timeline at the target time has since been abandoned.
 func (t RestoreTarget) On(abandoned []Abandoned) RestoreTarget {
 	i := slices.IndexFunc(abandoned, func(a Abandoned) bool { return t.At.Before(a.At) })
 	if t.Timeline == 0 && !t.At.IsZero() && i >= 0 {
@@ -92,7 +92,8 @@ func (t RestoreTarget) On(abandoned []Abandoned) RestoreTarget {
 func (c Catalog) For(t RestoreTarget, l Lineage, gaps []Gap) (Backup, error) {
 	var incomplete Backup
 	for _, b := range slices.Backward(c) {
-		if !l.Holds(b.End) || (!t.At.IsZero() && b.Ended.After(t.At)) || (t.Before != 0 && b.End.LSN > t.Before) {
+		endsAfterTarget := (!t.At.IsZero() && b.Ended.After(t.At)) || (t.Before != 0 && b.End.LSN > t.Before)
+		if !l.Holds(b.End) || endsAfterTarget {
 			continue
 		}
 		if !b.Restorable() {
@@ -101,7 +102,8 @@ func (c Catalog) For(t RestoreTarget, l Lineage, gaps []Gap) (Backup, error) {
 		}
 		for _, g := range gaps {
 			if g.To.After(b.Began) && t.At.After(g.From) {
-				return Backup{}, fmt.Errorf("the repository lacks WAL of the time after %s: restore to that, or to the end of a later backup (pgctl backup list)", Moment(g.From))
+				return Backup{}, fmt.Errorf("the repository is missing WAL after %s: restore to that time, or to the end of a later backup (see pgctl backup list)",
+					Moment(g.From))
 			}
 		}
 		if err := b.checkReachesTarget(t); err != nil {
@@ -111,14 +113,14 @@ func (c Catalog) For(t RestoreTarget, l Lineage, gaps []Gap) (Backup, error) {
 	}
 	switch {
 	case incomplete.Name != "":
-		return Backup{}, fmt.Errorf("cannot restore backup %s: the repository lacks WAL file %s. See pgctl backup list for the periods that you can restore",
+		return Backup{}, fmt.Errorf("cannot restore backup %s: the repository is missing WAL file %s. See pgctl backup list for the periods that you can restore",
 			incomplete.Name, incomplete.Missing.File)
 	case len(c) == 0:
-		return Backup{}, errors.New("the repository holds no backup yet")
+		return Backup{}, errors.New("the repository has no backups yet")
 	case !t.At.IsZero() && c[0].Ended.After(t.At):
 		return Backup{}, fmt.Errorf("%s is before the oldest backup, which ended at %s", t, Moment(c[0].Ended))
 	}
-	return Backup{}, fmt.Errorf("no backup leads to %s on timeline %d", t, l.Current())
+	return Backup{}, fmt.Errorf("no backup can be restored to %s on timeline %d", t, l.Current())
 }
 
 // Window is a period in which point-in-time recovery can reach every moment.

@@ -26,4 +26,4 @@ var codeSetting = regexp.MustCompile(`[._](command|library)$|^plperl\.on_|^pltcl
 	`^(dynamic_library_path|extension_destdir|jit_provider|log_directory|log_filename)$`)
 
 // ProgramsRemedy is the advice to show when a host forbids the settings for which RunsCode is true.
-const ProgramsRemedy = "set it on each host (pg-setting in xpd.yaml), or allow such settings there (program-settings: allow)"
+const ProgramsRemedy = "configure the setting on each host (pg-setting in xpd.yaml), or allow such settings on the hosts (program-settings: allow)"

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// Config is the cluster-wide configuration. Every node applies it as soon as the node receives it, without an order.
+// Config is the cluster-wide configuration. Every node applies the configuration as soon as it arrives, without waiting
+// for an [Order] from the Raft leader.
 type Config struct {
 	Version  uint64            `json:"version"` // increases with every change to the other fields
 	Members  []Member          `json:"members,omitempty"`
@@ -33,7 +34,7 @@ const slotPrefix = "xpd_"
 
 // SlotName returns the name of the physical replication slot through which node streams from the primary of epoch. A
 // primary has only the slots of its own epoch, so a standby that follows an order from another epoch cannot stream from
-// it. A slot serves one walsender at a time, so a reconnecting standby never counts twice toward K.
+// it. A slot serves one walsender at a time, so a reconnecting standby never confirms a commit twice.
 func SlotName(epoch uint64, node NodeID) string {
 	return fmt.Sprintf("%s%d_%s", slotPrefix, epoch, node.encodeForSlot())
 }
@@ -41,8 +42,8 @@ func SlotName(epoch uint64, node NodeID) string {
 // ParseSlotName is the inverse of SlotName.
 func ParseSlotName(name string) (epoch uint64, node NodeID, ok bool) {
 	rest, found := strings.CutPrefix(name, slotPrefix)
-	number, id, cut := strings.Cut(rest, "_")
-	if !found || !cut {
+	number, id, hasNode := strings.Cut(rest, "_")
+	if !found || !hasNode {
 		return 0, "", false
 	}
 	node = decodeSlotNode(id)

@@ -1,14 +1,14 @@
 package pgcluster
 
 // Generation identifies the cluster's current data directories after a major upgrade or a rollback has replaced them
-// with new directories that hold the same rows. Every order carries the generation. A node with an older generation
-// switches its data directory before it carries out the order.
+// with new directories that hold the same rows. Every order (a command from the Raft leader) carries the generation. A
+// node with an older generation switches its data directory before it carries out the order.
 type Generation struct {
 	ID       uint64 `json:"id"` // the operation that created the generation
 	Major    int    `json:"major"`
-	Epoch    uint64 `json:"epoch"`    // the epoch to which the generation's data is attributed
-	Replaces string `json:"replaces"` // the previous system identifier
-	Undoes   bool   `json:"undoes,omitempty"`
+	Epoch    uint64 `json:"epoch"`            // the epoch to which the generation's data is attributed
+	Replaces string `json:"replaces"`         // the previous system identifier
+	Undoes   bool   `json:"undoes,omitempty"` // the generation results from a rollback
 	Keeper   NodeID `json:"keeper,omitempty"` // the node that keeps the previous data for a rollback, until the upgrade is finished
 	Fresh    bool   `json:"fresh,omitempty"`  // no client has been admitted yet
 	Made     bool   `json:"made,omitempty"`   // in an order: the node must use the data that it built for the operation
@@ -18,7 +18,8 @@ type Generation struct {
 // generation.
 type UpgradeStep string
 
-// The steps of an upgrade, followed by the steps of a rollback.
+// The steps of an upgrade, followed by the steps of a rollback. The source node builds the new data. The rollback server
+// runs the old version and receives the new version's writes. End is UpgradeOrder.End.
 const (
 	StepPrepare UpgradeStep = "prepare" // find the new binaries; the source node runs initdb with them
 	StepConvert UpgradeStep = "convert" // stop at End; the source node runs pg_upgrade
@@ -44,7 +45,7 @@ type UpgradeGoal struct {
 	Ops        uint64 // the highest operation ID so far
 	Op         uint64 // the ID of the upgrade or rollback in progress
 	Generation uint64
-	Primary    NodeID // empty while no primary is open
+	Primary    NodeID // empty while no primary accepts clients
 	Keeper     NodeID // the node that runs the rollback server; empty if there is none
 	Major      int    // the major version of the rollback server
 	Undo       uint64 // the rollback being prepared, for which all other nodes clone the rollback server
@@ -78,9 +79,9 @@ type MadeData struct {
 
 // WayBack is the status of rollback replication, which copies writes from the new version to the old version.
 type WayBack struct {
-	Undo    uint64 `json:"undo,omitempty"` // The rollback that had been requested when this status was determined.
-	Follows bool   `json:"follows"`
-	Behind  uint64 `json:"behind_bytes"`
+	Undo    uint64 `json:"undo,omitempty"`    // The rollback that had been requested when this status was determined.
+	Follows bool   `json:"follows"`           // True if the old version is receiving the writes of the new version.
+	Behind  uint64 `json:"behind_bytes"`      // The replication lag in bytes.
 	Trouble string `json:"trouble,omitempty"` // The reason why replication is interrupted. The problem can be temporary.
 	Broken  string `json:"broken,omitempty"`  // The reason why a rollback would lose writes.
 	Lost    int64  `json:"lost,omitempty"`    // The maximum number of rows that a rollback would lose, or -1 if unknown.

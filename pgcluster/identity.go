@@ -12,10 +12,10 @@ type Identity struct {
 	// identifier for each member in the cluster state.
 	Folder  string            `json:"folder,omitempty"`
 	Folders map[NodeID]string `json:"folders,omitempty"`
-	Roster  bool              `json:"roster,omitempty"` // see Report.Roster
+	Roster  bool              `json:"roster,omitempty"` // whether the node's xpd keeps tokens and users in the cluster state
 }
 
 // IdentityToken derives from the node token a weaker token that only permits requesting a node's Identity. A joining
 // node is contacted at an address that an operator typed, and whatever listens there must not learn the token that
-// authorizes orders.
+// authorizes commands to nodes.
 func IdentityToken(nodeToken string) string { return Secret(nodeToken).Password("identity") }

@@ -12,9 +12,9 @@ const (
 	GrantQuorum  GrantSource = "quorum"  // as many standbys as a commit waits for
 )
 
-// Grant is a granted node lease. It certifies that no epoch above Epoch had been opened when the lease was requested.
-// The holder relies on that for the duration For, counted from before its request, so the clocks of two hosts are never
-// compared.
+// Grant is a granted node lease. It certifies that no primary of an epoch above Epoch had accepted clients when the lease
+// was requested. The holder relies on that for the duration For, counted from before its request, so the clocks of two
+// hosts are never compared.
 type Grant struct {
 	Epoch  uint64        `json:"epoch"`
 	For    time.Duration `json:"for_ns"`

@@ -17,7 +17,7 @@ var nodeID = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{0,30}$`)
 // a letter, at most 31 characters.
 func ParseNodeID(s string) (NodeID, error) {
 	if !nodeID.MatchString(s) {
-		return "", fmt.Errorf("node name %q: want a letter, then up to 30 letters, digits, hyphens or underscores", s)
+		return "", fmt.Errorf("invalid node name %q: expected a letter, followed by up to 30 letters, digits, hyphens or underscores", s)
 	}
 	return NodeID(s), nil
 }
@@ -30,6 +30,7 @@ func (id NodeID) Like(other NodeID) bool { return strings.EqualFold(string(id), 
 // or encoding.
 func (id NodeID) Plain() bool { return id.folded() == string(id) }
 
+// folded returns id in lower case, with underscores in place of hyphens.
 func (id NodeID) folded() string { return strings.ReplaceAll(strings.ToLower(string(id)), "-", "_") }
 
 // encodeForSlot encodes id with the characters that replication slot names allow. A name that is not plain is folded,

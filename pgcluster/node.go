@@ -95,7 +95,7 @@ func ParseMembers(s string) ([]Member, error) {
 			addrs[a] = m.ID
 		}
 		if slices.ContainsFunc(members, func(o Member) bool { return o.ID.Like(m.ID) }) {
-			return nil, fmt.Errorf("cluster: node %s is named twice", m.ID)
+			return nil, fmt.Errorf("cluster: node %s is listed twice", m.ID)
 		}
 		members = append(members, m)
 	}
@@ -115,7 +115,7 @@ func (m Member) addrs() []string {
 func ParseMember(s string) (Member, error) {
 	name, rest, ok := strings.Cut(s, "=")
 	if !ok || rest == "" {
-		return Member{}, fmt.Errorf("cluster member %q: want NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…", s)
+		return Member{}, fmt.Errorf("cluster member %q: expected NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…", s)
 	}
 	id, err := ParseNodeID(name)
 	if err != nil {
@@ -131,6 +131,7 @@ func ParseMember(s string) (Member, error) {
 	return m.withAddress(s, addr)
 }
 
+// withAddress returns m with the host and the ports in addr. The whole definition s is for error messages.
 func (m Member) withAddress(s, addr string) (Member, error) {
 	host, rest := addr, ""
 	if strings.HasPrefix(addr, "[") {
@@ -147,7 +148,7 @@ func (m Member) withAddress(s, addr string) (Member, error) {
 		return Member{}, fmt.Errorf("cluster member %q: the host is empty", s)
 	}
 	if strings.ContainsAny(host, " \t\r\n\"'#\\@") {
-		return Member{}, fmt.Errorf("cluster member %q: %q is neither an address nor the name of a host", s, host)
+		return Member{}, fmt.Errorf("cluster member %q: %q is neither an IP address nor a host name", s, host)
 	}
 	if rest == "" {
 		return m, nil

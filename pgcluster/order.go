@@ -2,19 +2,19 @@ package pgcluster
 
 import "errors"
 
-// ErrStaleOrder is returned for an order whose stamp is below the stamp that the node has stored durably. Such an order
-// comes from a deposed leader or from a past epoch.
-var ErrStaleOrder = errors.New("order is older than what this node has pledged")
+// ErrStaleOrder is returned for an order whose stamp (its sequence number) is below the stamp that the node has stored
+// durably. Such an order comes from a deposed leader or from a past epoch.
+var ErrStaleOrder = errors.New("stale order: this node has pledged to a newer epoch or stamp")
 
 // ErrWrongSystem is returned when a node's data directory belongs to another
 // cluster.
 var ErrWrongSystem = errors.New("data directory belongs to another cluster")
 
-// OrderKind is the type of an order. An order describes a desired state, so repeating it has no effect, and a later
-// order replaces it.
+// OrderKind is the type of an order, which is a command from the Raft leader to a node's agent. An order describes a
+// desired state, so repeating it has no effect, and a later order replaces it.
 type OrderKind string
 
-// The complete list of order kinds.
+// The complete list of order kinds. To pledge to an epoch is to promise durably to reject orders and WAL of older epochs.
 const (
 	// OrderInit runs initdb and starts a primary that is closed to clients. The agent refuses the order if a data
 	// directory exists.
@@ -23,8 +23,8 @@ const (
 	// walreceiver has exited. A primary stops. A stopped standby starts detached, so that the end of its WAL is known.
 	OrderRecruit OrderKind = "recruit"
 	// OrderLead makes the node the primary of the epoch. A standby is promoted, and a stopped primary is started in
-	// place, at most once per epoch. The agent then enforces Sync, runs the barrier commit if Barrier is set, and
-	// admits clients if Open is set.
+	// place, at most once per epoch. The agent then enforces Sync. If Barrier is set, the agent runs the barrier commit, a
+	// small commit that the standbys must acknowledge. If Open is set, the agent admits clients.
 	OrderLead OrderKind = "lead"
 	// OrderFollow makes the node a streaming standby of Upstream, whose lineage is Lineage. Depending on the local WAL,
 	// the node follows directly, rewinds or clones.

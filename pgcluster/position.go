@@ -14,15 +14,15 @@ type LSN uint64
 func ParseLSN(s string) (LSN, error) {
 	hi, lo, ok := strings.Cut(s, "/")
 	if !ok || len(hi) > 8 || len(lo) > 8 {
-		return 0, fmt.Errorf("LSN %q: want two hexadecimal numbers such as 16/B374D848", s)
+		return 0, fmt.Errorf("invalid LSN %q: expected two hexadecimal numbers such as 16/B374D848", s)
 	}
 	h, err := strconv.ParseUint(hi, 16, 32)
 	if err != nil {
-		return 0, fmt.Errorf("LSN %q: want two hexadecimal numbers such as 16/B374D848", s)
+		return 0, fmt.Errorf("invalid LSN %q: expected two hexadecimal numbers such as 16/B374D848", s)
 	}
 	l, err := strconv.ParseUint(lo, 16, 32)
 	if err != nil {
-		return 0, fmt.Errorf("LSN %q: want two hexadecimal numbers such as 16/B374D848", s)
+		return 0, fmt.Errorf("invalid LSN %q: expected two hexadecimal numbers such as 16/B374D848", s)
 	}
 	return LSN(h<<32 | l), nil
 }

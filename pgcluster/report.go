@@ -30,8 +30,8 @@ const (
 	ProcessForeign  Process = "foreign" // runs with a configuration that xpd does not manage; the first order adopts it
 )
 
-// Stamp is the sequence number of an order. An agent refuses an order whose stamp is below the highest stamp that it has
-// stored durably.
+// Stamp is the sequence number of an order, which is a command from the Raft leader to a node's agent. An agent refuses an
+// order whose stamp is below the highest stamp that it has stored durably.
 //
 //openapi:name OrderStamp
 type Stamp struct {
@@ -84,9 +84,9 @@ type OrderStatus struct {
 
 	Upstream NodeID   `json:"upstream,omitempty"` // In a follow order, the node to stream from.
 	Timeline Timeline `json:"timeline,omitempty"` // In a follow order, the last timeline of the ordered lineage.
-	Reclone  bool     `json:"reclone,omitempty"`
-	Clone    uint64   `json:"clone,omitempty"`
-	Sync     string   `json:"sync,omitempty"` // In a follow order, the rule with which the standby is ready for promotion once the order is done.
+	Reclone  bool     `json:"reclone,omitempty"`  // In a follow order, true if the node must clone unless it has already followed this epoch.
+	Clone    uint64   `json:"clone,omitempty"`    // In a follow order, the number of the requested clone. In a restore order, the job ID.
+	Sync     string   `json:"sync,omitempty"`     // In a follow order, the rule with which the standby is ready for promotion once the order is done.
 
 	Upgrade UpgradeOrder `json:"upgrade,omitzero"` // In an upgrade order, the step of the major upgrade.
 
@@ -124,7 +124,7 @@ type Report struct {
 	Lineage       Lineage  `json:"lineage,omitempty"` // The timeline switches, oldest first.
 
 	Pledged   Stamp  `json:"pledged"`   // The highest stamp that the node has stored durably.
-	Recruited uint64 `json:"recruited"` // The epoch for which the node is detached: it has pledged, does not stream, and is not the primary.
+	Recruited uint64 `json:"recruited"` // The epoch for which the node is detached: it has promised to reject older epochs, does not stream, and is not the primary.
 	Led       uint64 `json:"led"`       // The last epoch in which the node became the primary. A clone resets it to 0.
 	Followed  uint64 `json:"followed"`  // The last epoch for whose primary the node was given an upstream.
 
@@ -157,7 +157,7 @@ type Report struct {
 	WriteStalled   time.Duration `json:"write_stalled,omitempty"` // The nanoseconds since WAL that waits for the node's own disk last made progress.
 	DataStalled    time.Duration `json:"data_stalled,omitempty"`  // The nanoseconds since the data disk last responded, while a request waits for it.
 
-	WriteRefused *Refusal `json:"write_refused,omitempty"` // The error of a recent test write on an open primary. It stays until the node can write again.
+	WriteRefused *Refusal `json:"write_refused,omitempty"` // The error of a recent test write on a primary that accepts clients. It stays until the node can write again.
 
 	Slots    []SlotWAL  `json:"slots,omitempty"`   // The replication slots that retain much WAL or have lost their WAL.
 	Archive  *Archive   `json:"archive,omitempty"` // The WAL that is waiting to be archived, if there is any.
@@ -188,7 +188,7 @@ type Report struct {
 	OwnSlots      bool `json:"own_slots,omitempty"`      // True if a client uses logical decoding on this standby.
 
 	LogicalSlotsIn uint64      `json:"logical_slots_in,omitempty"` // The epoch in which this node was the primary when it listed its logical slots.
-	Lacks          []string    `json:"lacks,omitempty"`            // The locales and libraries that databases need and this host lacks.
+	Lacks          []string    `json:"lacks,omitempty"`            // The locales and libraries that databases need and that are missing on this host.
 	MD5Roles       []string    `json:"md5_roles,omitempty"`        // The roles that cannot log in because their password is an MD5 hash. Only a primary reports them.
 	Locks          []LockQueue `json:"locks,omitempty"`            // The lock queues on a primary. Queues in which xpd waits come first.
 
@@ -234,7 +234,7 @@ type ReportedFinding struct {
 	Do       string `json:"do"`       // The suggested next step.
 }
 
-// Requests summarizes the requests about units that a node served in the last ten seconds.
+// Requests summarizes the requests about units, such as assignments, that a node served in the last ten seconds.
 //
 //openapi:inline
 type Requests struct {
@@ -243,7 +243,7 @@ type Requests struct {
 	P95    time.Duration `json:"p95_ns"` // The p95 latency.
 }
 
-// Refusal describes a primary that is open to clients but rejects writes. It is reported until the node can write
+// Refusal describes a primary that accepts clients but rejects writes. It is reported until the node can write
 // again, even while the server is down or is a standby.
 //
 //openapi:inline

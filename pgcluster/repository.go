@@ -39,21 +39,21 @@ var (
 
 // ParseRepository reads /FOLDER or s3://BUCKET[/FOLDER][?endpoint=HOST[:PORT]&region=NAME&key=NAME].
 func ParseRepository(text string) (Repository, error) {
-	if folder := strings.TrimPrefix(text, "file://"); strings.HasPrefix(folder, "/") {
-		r := Repository{Path: path.Clean(folder)}
+	if dir := strings.TrimPrefix(text, "file://"); strings.HasPrefix(dir, "/") {
+		r := Repository{Path: path.Clean(dir)}
 		return r, r.check()
 	}
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "s3" || u.Opaque != "" { // the error omits the text, which may contain a key
-		return Repository{}, errors.New("want a repository as s3://BUCKET/FOLDER, or as a folder's whole path")
+		return Repository{}, errors.New("expected a repository as s3://BUCKET/FOLDER, or as the absolute path of a directory")
 	}
 	if u.User != nil {
-		return Repository{}, errors.New("a repository's address holds no keys: write them into each host's file of keys, as s3.id and s3.secret")
+		return Repository{}, errors.New("a repository URL must not contain credentials: add them to the credentials file on every host, as s3.id and s3.secret")
 	}
 	q := u.Query()
 	for name := range q {
 		if name != "endpoint" && name != "region" && name != "key" {
-			return Repository{}, fmt.Errorf("a repository has endpoint, region and key, and no %q", name)
+			return Repository{}, fmt.Errorf("unknown repository option %q: expected endpoint, region or key", name)
 		}
 	}
 	r := Repository{
@@ -66,19 +66,19 @@ func ParseRepository(text string) (Repository, error) {
 func (r Repository) check() error {
 	switch {
 	case !directoryPath.MatchString(r.Path) || r.Path != path.Clean(r.Path) || r.Path != strings.TrimSpace(r.Path):
-		return fmt.Errorf("repository %q: want a whole path of one line", r.Path)
+		return fmt.Errorf("repository %q: expected a normalized absolute path on one line", r.Path)
 	case r.Bucket == "" && r != Repository{Path: r.Path}:
 		return errors.New("a repository on S3 needs a bucket: s3://BUCKET/FOLDER")
 	case r.Bucket == "":
 		return nil
 	case !bucketName.MatchString(r.Bucket):
-		return fmt.Errorf("bucket %q: want 3 to 63 small letters, digits, dots or dashes; its server is named by ?endpoint=HOST:PORT", r.Bucket)
+		return fmt.Errorf("bucket %q: expected 3 to 63 lowercase letters, digits, dots or dashes; specify the server with ?endpoint=HOST:PORT", r.Bucket)
 	case strings.HasPrefix(r.Endpoint, "http://"):
-		return errors.New("the endpoint must speak https: pgBackRest has no other way to a bucket")
+		return errors.New("the endpoint must use https, because pgBackRest cannot access a bucket without TLS")
 	case r.Endpoint != "" && !endpointName.MatchString(r.Endpoint):
-		return errors.New("want the endpoint as HOST or HOST:PORT")
+		return errors.New("expected the endpoint as HOST or HOST:PORT")
 	case !plainWord.MatchString(r.Region) || !plainWord.MatchString(r.Key):
-		return errors.New("want region and key as names of letters, digits, dots, dashes or underscores")
+		return errors.New("the options region and key must be names that consist of letters, digits, dots, dashes or underscores")
 	}
 	return nil
 }
@@ -97,13 +97,13 @@ func (r Repository) String() string {
 	if r.Bucket == "" {
 		return r.Path
 	}
-	var with []string
+	var options []string
 	for _, p := range [][3]string{{"endpoint", r.Endpoint, ""}, {"region", r.Region, "us-east-1"}, {"key", r.Key, "s3"}} {
 		if p[1] != p[2] {
-			with = append(with, p[0]+"="+p[1])
+			options = append(options, p[0]+"="+p[1])
 		}
 	}
-	return (&url.URL{Scheme: "s3", Host: r.Bucket, Path: strings.TrimSuffix(r.Path, "/"), RawQuery: strings.Join(with, "&")}).String()
+	return (&url.URL{Scheme: "s3", Host: r.Bucket, Path: strings.TrimSuffix(r.Path, "/"), RawQuery: strings.Join(options, "&")}).String()
 }
 
 // Place identifies the storage location of r, regardless of the region, credentials and CA that are used to access it.

@@ -19,7 +19,7 @@ const minSecret = 32
 func ParseSecret(b []byte) (Secret, error) {
 	s := bytes.TrimSpace(b)
 	if len(s) < minSecret {
-		return nil, fmt.Errorf("the secret has %d bytes, want at least %d: openssl rand -base64 48 makes some", len(s), minSecret)
+		return nil, fmt.Errorf("the secret has %d bytes, but needs at least %d: generate a secret with openssl rand -base64 48", len(s), minSecret)
 	}
 	return Secret(s), nil
 }

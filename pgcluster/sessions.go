@@ -10,16 +10,16 @@ import (
 // as startup parameters, which override the configuration files, ALTER SYSTEM, ALTER ROLE and ALTER DATABASE. None of
 // those sources may affect the results that xpd reads or the durability of its commits.
 func SessionSettings(application string) map[string]string {
-	all := pinnedSettings(func(s Setting) *string { return s.Session })
-	all["application_name"] = application
-	return all
+	values := pinnedSettings(func(s Setting) *string { return s.Session })
+	values["application_name"] = application
+	return values
 }
 
 // AdminSessionSettings returns SessionSettings plus the settings for superuser sessions.
 func AdminSessionSettings(application string) map[string]string {
-	all := SessionSettings(application)
-	maps.Copy(all, pinnedSettings(func(s Setting) *string { return s.Admin }))
-	return all
+	values := SessionSettings(application)
+	maps.Copy(values, pinnedSettings(func(s Setting) *string { return s.Admin }))
+	return values
 }
 
 // ReceiverSessionSettings returns the settings that keep a standby's replication connection from being refused or
@@ -29,13 +29,13 @@ func ReceiverSessionSettings() map[string]string {
 }
 
 func pinnedSettings(value func(Setting) *string) map[string]string {
-	all := map[string]string{}
+	values := map[string]string{}
 	for _, s := range settings {
 		if v := value(s); v != nil && s.Since == 0 {
-			all[s.Name] = *v
+			values[s.Name] = *v
 		}
 	}
-	return all
+	return values
 }
 
 // StartOptions formats settings for libpq's options parameter. It omits application_name, for which libpq has a

@@ -27,7 +27,7 @@ type Setting struct {
 	Why      string        // the reason for Not, Min, Max and Bounded
 	Guarded  bool          // the agent reverts ALTER SYSTEM; operators must use cluster settings or xpd's options
 
-	// AdoptIf reports whether to keep the value of an adopted server. If AdoptIf is nil, every value is kept.
+	// AdoptIf reports whether to keep an existing server's value when xpd takes that server over. Nil keeps every value.
 	AdoptIf func(value string) bool
 
 	// StandbyNeeds is set if a standby's value must be at least the primary's value. It holds the label under which
@@ -46,9 +46,9 @@ type Owner int
 
 // Owners of settings.
 const (
-	OwnedByPeople Owner = iota
-	OwnedByAgent
-	OwnedByAgentWithTLS // owned by operators if the agent has no certificates
+	OwnedByPeople       Owner = iota // operators may change the setting
+	OwnedByAgent                     // only xpd's agent may change the setting
+	OwnedByAgentWithTLS              // owned by operators if the agent has no certificates
 )
 
 // Settings returns all settings that xpd manages, sorted by name.

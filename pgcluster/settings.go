@@ -36,17 +36,17 @@ func Unbearable(name, value string) string { return OutOfBounds(name, value) }
 func OutOfBounds(name, value string) string {
 	s := SettingNamed(name)
 	if s.Bounded && strings.HasPrefix(strings.TrimSpace(value), "-") {
-		return "want a bound: " + s.Why
+		return "must not be negative (unlimited): " + s.Why
 	}
 	if s.Not != "" && strings.EqualFold(value, s.Not) {
-		return "want another value: " + s.Why
+		return "this value is not allowed: " + s.Why
 	}
 	if !s.isTimer() {
 		return ""
 	}
 	d, ok := parseDuration(value, s.Unit)
 	if !ok || d < s.Min || d > s.Max {
-		return fmt.Sprintf("want %s to %s, such as %dms: %s", s.Min, s.Max, s.Max.Milliseconds(), s.Why)
+		return fmt.Sprintf("must be from %s to %s, such as %dms: %s", s.Min, s.Max, s.Max.Milliseconds(), s.Why)
 	}
 	return ""
 }

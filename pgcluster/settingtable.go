@@ -40,13 +40,13 @@ var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 	{Name: "include_if_exists", Owner: OwnedByAgent},
 	{Name: "intervalstyle", Session: new("postgres")},
 	{Name: "jit", Default: "off"},                                             // compilation takes longer than any statement of a request
-	{Name: "lc_messages", Owner: OwnedByAgent, Default: "C", Admin: new("C")}, // the barrier commit parses warnings
+	{Name: "lc_messages", Owner: OwnedByAgent, Default: "C", Admin: new("C")}, // xpd parses the warnings of a new primary's first commit
 	{Name: "listen_addresses", Owner: OwnedByAgent},
 	{Name: "local_preload_libraries", Session: new(""), Receiver: new("")},
 	{Name: "lock_timeout", Session: new("0")},
 	{Name: "log_destination", Owner: OwnedByAgent, Default: "stderr"},
 	{Name: "log_line_prefix", Default: "%m [%p] %b %q%u@%d/%a "},
-	{Name: "log_min_messages", Not: "panic", Why: "a standby says only in its log that it needs a rewind or a clone"},
+	{Name: "log_min_messages", Not: "panic", Why: "xpd reads a standby's log to detect that the standby needs a rewind or a clone"},
 	{Name: "logging_collector", Owner: OwnedByAgent, Default: "off"},
 	{Name: "max_connections", Default: "200", AdoptIf: atLeast(50), StandbyNeeds: "max_connections setting"},
 	{Name: "max_locks_per_transaction", BuiltIn: "64", StandbyNeeds: "max_locks_per_xact setting"},
@@ -54,7 +54,7 @@ var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 	{Name: "max_replication_slots", Default: "32", Least: 16, AdoptIf: atLeast(32)}, // the slots of a new epoch coexist with the slots that they are copied from
 	{
 		Name: "max_slot_wal_keep_size", Bounded: true, AdoptIf: never,
-		Why: "a standby that is away would fill the disk of the primary with WAL",
+		Why: "a disconnected standby would fill the disk of the primary with WAL",
 	},
 	{Name: "max_wal_senders", Default: "16", Least: 8, AdoptIf: atLeast(16), StandbyNeeds: "max_wal_senders setting"}, // standbys and clones
 	{Name: "max_worker_processes", BuiltIn: "8", StandbyNeeds: "max_worker_processes setting"},
@@ -106,19 +106,19 @@ var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 	{Name: "wal_log_hints", Owner: OwnedByAgent, Default: "on"}, // pg_rewind needs hint logging if checksums are off
 	{
 		Name: "wal_receiver_status_interval", Default: "1s", Min: time.Second, Max: 5 * time.Second, Unit: time.Second, Guarded: true, AdoptIf: never,
-		Why: "that often an idle standby says how far it is, which changes of the sync set and switchovers look at",
+		Why: "an idle standby reports its WAL position at this interval, and sync set changes and switchovers depend on these reports",
 	},
 	{
 		Name: "wal_receiver_timeout", Default: "2s", Min: time.Second, Max: 2 * time.Second, Unit: time.Millisecond, Guarded: true, AdoptIf: never,
-		Why: "after half of it a standby asks for a sign of life, by which it vouches for an idle primary",
+		Why: "a standby requests a keepalive after half of this timeout, and needs the reply to confirm that an idle primary is alive",
 	},
 	{
 		Name: "wal_retrieve_retry_interval", Default: "100ms", Min: time.Millisecond, Max: time.Second, Unit: time.Millisecond, Guarded: true, AdoptIf: never,
-		Why: "a standby waits for so long before it connects to a new primary, and writes with it",
+		Why: "a standby waits this long before it connects to a new primary, and writes are blocked in the meantime",
 	},
 	{ // external consumers get longer than standbys, because they may be silent while they process a large transaction
 		Name: "wal_sender_timeout", Default: "1min", Receiver: new("4s"), Min: time.Second, Max: 5 * time.Second, Unit: time.Millisecond, Guarded: true, AdoptIf: never,
-		Why: "a standby whose host fell silent counts as streaming for so long, and writes wait for it",
+		Why: "an unreachable standby counts as streaming for this long, and writes wait for that standby",
 	},
 	{Name: "xpd.copy_logical_slots", OneOf: []string{"on", "off"}}, // read only by xpd; PostgreSQL just stores the value
 }
@@ -127,9 +127,9 @@ func never(string) bool { return false }
 
 func isLogical(value string) bool { return value == "logical" }
 
-func atLeast(least int) func(string) bool {
+func atLeast(minimum int) func(string) bool {
 	return func(value string) bool {
 		n, err := strconv.Atoi(value)
-		return err == nil && n >= least
+		return err == nil && n >= minimum
 	}
 }

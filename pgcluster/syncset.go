@@ -39,10 +39,10 @@ func ParseSyncSet(names string) (SyncSet, bool) {
 	}
 	var s SyncSet
 	rest, found := strings.CutPrefix(names, "ANY ")
-	number, list, cut := strings.Cut(rest, " (")
+	number, list, hasList := strings.Cut(rest, " (")
 	list, closed := strings.CutSuffix(list, ")")
 	k, err := strconv.Atoi(number)
-	if !found || !cut || !closed || err != nil {
+	if !found || !hasList || !closed || err != nil {
 		return SyncSet{}, false
 	}
 	s.K = k
@@ -52,9 +52,9 @@ func ParseSyncSet(names string) (SyncSet, bool) {
 	return s, s.Names() == names
 }
 
-// Quorum returns n - k + 1, the number of members that a failover must recruit. That many members include one that has
-// every acknowledged commit, and leave fewer than K members to acknowledge new commits. For K = 0 the result exceeds
-// the number of members, so only the primary itself qualifies.
+// Quorum returns n - k + 1, the number of members that a failover must detach from the old primary. That many members
+// include one that has every acknowledged commit, and leave fewer than K members to acknowledge new commits. For K = 0
+// the result exceeds the number of members, so only the primary itself qualifies.
 func (s SyncSet) Quorum() int {
 	return len(s.Members) - s.K + 1
 }

@@ -20,36 +20,36 @@ const maxPriority = 1000
 // sets nofailover and nosync, and clearing the delay clears both.
 func (m Member) WithTags(tags ...string) (Member, error) {
 	for _, tag := range tags {
-		name, value, valued := strings.Cut(tag, "=")
+		name, value, hasValue := strings.Cut(tag, "=")
 		var err error
 		switch name {
 		case "witness":
-			err = setFlag(&m.Witness, tag, value, valued)
+			err = setFlag(&m.Witness, tag, value, hasValue)
 		case "nofailover":
-			err = setFlag(&m.NoFailover, tag, value, valued)
+			err = setFlag(&m.NoFailover, tag, value, hasValue)
 		case "nosync":
-			err = setFlag(&m.NoSync, tag, value, valued)
+			err = setFlag(&m.NoSync, tag, value, hasValue)
 		case "zone":
-			if !valued || (value != "" && !zoneName.MatchString(value)) {
-				err = fmt.Errorf("tag %q: want zone= with letters, digits, dots, dashes or underscores", tag)
+			if !hasValue || (value != "" && !zoneName.MatchString(value)) {
+				err = fmt.Errorf("tag %q: expected zone= with letters, digits, dots, dashes or underscores", tag)
 			}
 			m.Zone = value
 		case "priority":
 			m.Priority, err = strconv.Atoi(value)
 			if err != nil || m.Priority < -maxPriority || m.Priority > maxPriority {
-				err = fmt.Errorf("tag %q: want priority= with a number from -%d to %d", tag, maxPriority, maxPriority)
+				err = fmt.Errorf("tag %q: expected priority= with a number from -%d to %d", tag, maxPriority, maxPriority)
 			}
 		case "delay":
 			err = setDelay(&m, tag, value)
 		default:
-			err = fmt.Errorf("tag %q: want witness, zone=, priority=, delay=, nofailover or nosync", tag)
+			err = fmt.Errorf("unknown tag %q: expected witness, zone=, priority=, delay=, nofailover or nosync", tag)
 		}
 		if err != nil {
 			return Member{}, err
 		}
 	}
 	if m.Delay > 0 && (m.Witness || !m.NoSync || !m.NoFailover) {
-		return Member{}, errors.New("a node with a delay has data, and is neither waited for nor promoted: delay=0 ends that")
+		return Member{}, errors.New("a node with a replay delay cannot be a witness, and must keep the tags nosync and nofailover: set delay=0 to remove the delay")
 	}
 	return m, nil
 }
@@ -60,7 +60,7 @@ const maxDelay = 7 * 24 * time.Hour
 func setDelay(m *Member, tag, value string) error {
 	delay, err := time.ParseDuration(cmp.Or(value, "0"))
 	if err != nil || !strings.Contains(tag, "=") || delay > maxDelay || (delay != 0 && delay < time.Second) {
-		return fmt.Errorf("tag %q: want delay= with a time from 1s to 168h, such as 1h, or 0", tag)
+		return fmt.Errorf("tag %q: expected delay= with a duration from 1s to 168h, such as 1h, or 0", tag)
 	}
 	if delay > 0 || m.Delay > 0 {
 		m.Delay, m.NoSync, m.NoFailover = delay, delay > 0, delay > 0
@@ -68,14 +68,14 @@ func setDelay(m *Member, tag, value string) error {
 	return nil
 }
 
-func setFlag(to *bool, tag, value string, valued bool) error {
-	if !valued {
+func setFlag(to *bool, tag, value string, hasValue bool) error {
+	if !hasValue {
 		*to = true
 		return nil
 	}
 	on, err := strconv.ParseBool(value)
 	if err != nil {
-		return fmt.Errorf("tag %q: want true or false", tag)
+		return fmt.Errorf("tag %q: expected true or false", tag)
 	}
 	*to = on
 	return nil

@@ -50,7 +50,7 @@ func ParseVersion(text string) (Version, error) {
 	text = strings.TrimSpace(text)
 	major, err := strconv.Atoi(strings.TrimSuffix(text, strings.TrimLeft(text, "0123456789")))
 	if err != nil {
-		return Version{}, fmt.Errorf("%q is no version of PostgreSQL", text)
+		return Version{}, fmt.Errorf("%q is not a valid PostgreSQL version", text)
 	}
 	for _, v := range slices.Backward(Versions()) {
 		if v.Major == major {
@@ -61,7 +61,7 @@ func ParseVersion(text string) (Version, error) {
 			return v, nil
 		}
 	}
-	return Version{}, fmt.Errorf("PostgreSQL %d is too old: xpd runs %s", major, TriedVersions())
+	return Version{}, fmt.Errorf("PostgreSQL %d is too old: xpd supports %s", major, TriedVersions())
 }
 
 // TriedVersions lists the tested major versions, for use in messages.
@@ -83,17 +83,17 @@ func (v Version) Has(s Setting) bool {
 // SessionSettings returns the version-specific session settings, which supplement the package-level SessionSettings. An
 // older server would reject a connection that sends them.
 func (v Version) SessionSettings(superuser bool) map[string]string {
-	all := map[string]string{}
+	values := map[string]string{}
 	for _, s := range settings {
 		value := s.Session
 		if superuser && s.Admin != nil {
 			value = s.Admin
 		}
 		if s.Since != 0 && v.Has(s) && value != nil {
-			all[s.Name] = *value
+			values[s.Name] = *value
 		}
 	}
-	return all
+	return values
 }
 
 // SessionSQL returns SET statements for the version-specific session settings, or "" if there are none. It is for

@@ -6,28 +6,28 @@ type WALBounds struct {
 	Checkpoint uint64 // max_wal_size; a standby keeps up to 1.5 times as much
 	Keep       uint64 // wal_keep_size: for consumers without a slot, such as a backup
 
-	// Largest is what Checkpoint could be raised to on this disk.
+	// Largest is the highest value to which Checkpoint could be raised on this disk.
 	Largest uint64
 }
 
 // FitWAL returns the limits for a disk of the given size in bytes, where 0 means unknown. WAL may use half of a disk
-// that it shares with the data, or four fifths of a dedicated disk (own). The limits ignore free space, so that the
-// settings stay stable.
-func FitWAL(disk uint64, own bool) WALBounds {
+// that it shares with the data, or four fifths of a dedicated disk. The limits ignore free space, so that the settings
+// stay stable.
+func FitWAL(disk uint64, dedicated bool) WALBounds {
 	const (
-		slot, checkpoint, keep = 2 << 10, 1 << 10, 512
-		all                    = slot + checkpoint*3/2
-		least                  = 128 // twice the largest segment that is in use
+		slot, checkpoint, keep = 2 << 10, 1 << 10, 512 // the limits on a disk that is large enough
+		needed                 = slot + checkpoint*3/2 // the space that those limits need
+		minimum                = 128                   // twice the largest WAL segment size in common use
 	)
-	room := disk / 2 >> 20
+	available := disk / 2 >> 20
 	switch {
 	case disk == 0:
-		room = all
-	case own:
-		room = disk / 10 * 8 >> 20
+		available = needed
+	case dedicated:
+		available = disk / 10 * 8 >> 20
 	}
-	fit := func(mb uint64) uint64 { return min(mb, max(mb*room/all, least)) }
+	fit := func(mb uint64) uint64 { return min(mb, max(mb*available/needed, minimum)) }
 	b := WALBounds{Slot: fit(slot), Checkpoint: fit(checkpoint), Keep: fit(keep)}
-	b.Largest = max(b.Checkpoint, (room-min(room, b.Slot))*2/3)
+	b.Largest = max(b.Checkpoint, (available-min(available, b.Slot))*2/3)
 	return b
 }
