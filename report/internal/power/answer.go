@@ -24,7 +24,7 @@ func (p *Precedent) Answer(q content.PowerQuery) (content.Power, error) {
 	if err := p.fillDesign(&q); err != nil {
 		return content.Power{}, err
 	}
-	seen, known, err := p.forecastTraffic(&q)
+	cumulative, observedDays, err := p.forecastTraffic(&q)
 	if err != nil {
 		return content.Power{}, err
 	}
@@ -32,34 +32,35 @@ func (p *Precedent) Answer(q content.PowerQuery) (content.Power, error) {
 	if err != nil {
 		return content.Power{}, err
 	}
-	how := p.fillCorrelation(&q)
+	cupedText := p.fillCorrelation(&q)
 	adjusted := plain
 	adjusted.Correlation = *q.Correlation
-	o := calculator{design: designOf(q, q.Weights), baseline: plain, fraction: 1, cumulativeUnits: seen}
+	calc := calculator{design: designOf(q, q.Weights), baseline: plain, fraction: 1, cumulativeUnits: cumulative}
 	if p.metric != nil && p.metric.DefinedAs.BaselineDays > 0 {
-		o.baseline = adjusted
+		calc.baseline = adjusted
 	}
-	out := content.Power{Question: q, Notes: p.notes(q, known)}
+	out := content.Power{Question: q, Notes: p.notes(q, observedDays)}
 	if p.Run != nil {
 		out.Run = p.Run.No
 	}
 	if p.metric != nil {
 		out.Currency = p.metric.Currency
 	}
-	if out.Plan, err = o.plans(q); err != nil {
+	if out.Plan, err = calc.plans(q); err != nil {
 		return content.Power{}, err
 	}
-	if once := out.Plan.FixedHorizon.Units; q.Lift != 0 && once != nil {
-		out.Planned = max(100, int64(math.Ceil(groupSequentialInflation*float64(*once)/100))*100)
+	if fixedUnits := out.Plan.FixedHorizon.Units; q.Lift != 0 && fixedUnits != nil {
+		// Suggest a value for planned_units (a group sequential test), rounded up to a multiple of 100.
+		out.Planned = max(100, int64(math.Ceil(groupSequentialInflation*float64(*fixedUnits)/100))*100)
 	}
 	for _, days := range []int{7, 14, 28, 56} {
-		after, err := o.liftsAfter(days)
+		after, err := calc.liftsAfter(days)
 		if err != nil {
 			return content.Power{}, err
 		}
 		out.After = append(out.After, after)
 	}
-	if out.Savings, err = o.savings(q, plain, adjusted, how); err != nil {
+	if out.Savings, err = calc.savings(q, plain, adjusted, cupedText); err != nil {
 		return content.Power{}, err
 	}
 	out.Answer = content.Advise(out)
@@ -73,7 +74,7 @@ func (p *Precedent) fillDesign(q *content.PowerQuery) error {
 			q.Weights = p.weights()
 		}
 		if len(q.Weights) < 2 {
-			return analysis.Invalid("weights", "the experiment has no control and treatment that get units: say weights, the control's first, such as 1,1")
+			return analysis.Invalid("weights", "the experiment has no control or no treatment with a weight above 0: set weights, control first, such as 1,1")
 		}
 	}
 	goals := 0
@@ -89,12 +90,14 @@ func (p *Precedent) fillDesign(q *content.PowerQuery) error {
 	for _, f := range p.Factors {
 		q.Levels = append(q.Levels, len(f.Levels))
 	}
+	// If the experiment has no factors, illustrate a factorial design with one two-level factor per treatment, and at least two.
 	if changes := max(2, len(q.Weights)-1); q.Levels == nil && 1<<changes <= maxArms {
 		q.Levels = slices.Repeat([]int{2}, changes)
 	}
 	return nil
 }
 
+// designOf returns the fixed-horizon design that compares each treatment with the control on each goal.
 func designOf(q content.PowerQuery, weights []int) stats.Design {
 	d := stats.Design{Alpha: analysis.Alpha, Power: q.Power, Tests: q.Goals * (len(weights) - 1)}
 	for _, w := range weights {
@@ -105,22 +108,23 @@ func designOf(q content.PowerQuery, weights []int) stats.Design {
 
 // forecastTraffic returns the expected cumulative number of distinct units at the end of each day, and the number of
 // days that are observed rather than extrapolated.
-func (p *Precedent) forecastTraffic(q *content.PowerQuery) (seen []int64, known int, err error) {
+func (p *Precedent) forecastTraffic(q *content.PowerQuery) (cumulative []int64, observedDays int, err error) {
 	if q.UnitsPerDay > 0 {
 		q.Traffic = cmp.Or(q.Traffic, 1)
 		return forecast([]float64{q.UnitsPerDay}, q.Traffic), 0, nil
 	}
 	if len(p.Came) == 0 {
-		return nil, 0, analysis.Invalid("experiment", "no unit has seen its treatment, so that nobody knows how many come: confirm exposures, name another experiment, or say units_per_day")
+		return nil, 0, analysis.Invalid("experiment", "has no exposed units, so its traffic is unknown: report exposures, choose another experiment, or set units_per_day")
 	}
-	had := cmp.Or(p.share, 1) // a run without slots has only imported units
-	q.Traffic = cmp.Or(q.Traffic, had)
-	came := p.cumulativeUnits()
-	seen = forecast(came, q.Traffic/had)
-	return slices.Concat(make([]int64, p.windowDays()), seen)[:maxDays], len(came), nil
+	pastShare := cmp.Or(p.share, 1) // a run without traffic slots has only imported units
+	q.Traffic = cmp.Or(q.Traffic, pastShare)
+	observed := p.cumulativeUnits()
+	cumulative = forecast(observed, q.Traffic/pastShare)
+	// Delay the forecast by the metric's window, because a unit is analyzed only after its window has ended.
+	return slices.Concat(make([]int64, p.windowDays()), cumulative)[:maxDays], len(observed), nil
 }
 
-// windowDays returns the number of days after its exposure for which a unit does not count yet.
+// windowDays returns how many days after its exposure a unit is first analyzed. It is 0 unless the metric waits for the end of its window.
 func (p *Precedent) windowDays() int {
 	if p.metric == nil || !analysis.WaitsForWindow(*p.metric.DefinedAs) {
 		return 0
@@ -137,26 +141,29 @@ func (p *Precedent) baseline(q *content.PowerQuery) (stats.Baseline, error) {
 	case q.Mean != nil:
 		return stats.Baseline{Mean: *q.Mean, Variance: *q.SD * *q.SD}, nil
 	}
-	const remedy = "name another metric, or say rate, or mean and sd"
+	const remedy = "choose another metric, or set either rate or mean and sd"
 	m := p.metric
 	q.Metric = m.Metric
 	if m.Problem != "" {
-		return stats.Baseline{}, analysis.Invalid("metric", "%s: %s. Or %s", m.Metric, m.Problem, remedy)
+		return stats.Baseline{}, analysis.Invalid("metric", "%s: %s. Alternatively, %s", m.Metric, m.Problem, remedy)
 	}
 	control := m.Results[slices.IndexFunc(p.Treatments, func(t experiment.Treatment) bool { return t.Control })]
 	value, variance := baselineValue(control), control.Variance.Value
 	switch {
 	case !control.Variance.Defined:
-		return stats.Baseline{}, analysis.Invalid("metric", "%s: the control has %d units that count, which is too few to plan with: wait for more, %s", m.Metric, control.Units, remedy)
+		return stats.Baseline{}, analysis.Invalid("metric",
+			"%s has data for only %d units of the control, too few for a power analysis: wait for more units, %s", m.Metric, control.Units, remedy)
 	case variance == 0:
-		return stats.Baseline{}, analysis.Invalid("metric", "%s is %g for each of the %d units of the control, and what never differs shows no lift: wait for more units, %s", m.Metric, value, control.Units, remedy)
+		return stats.Baseline{}, analysis.Invalid("metric",
+			"%s is %g for all %d units of the control, and a power analysis needs a variance above 0: wait for more units, %s",
+			m.Metric, value, control.Units, remedy)
 	case value == 0:
-		return stats.Baseline{}, analysis.Invalid("metric", "%s is 0 on average, and no lift is relative to nothing: %s", m.Metric, remedy)
+		return stats.Baseline{}, analysis.Invalid("metric", "%s has a mean of 0 in the control, so a relative lift is undefined: %s", m.Metric, remedy)
 	}
 	if m.Kind.Traits().Share {
 		q.Rate = &value
 		if value*(1+q.Lift) > 1 {
-			return stats.Baseline{}, analysis.Invalid("lift", "would make more than all units convert: %s is %.3g already", m.Metric, value)
+			return stats.Baseline{}, analysis.Invalid("lift", "would raise the conversion rate above 100 %%: %s is already %.3g", m.Metric, value)
 		}
 		return stats.Baseline{Mean: value, Converts: true}, nil
 	}
@@ -165,8 +172,8 @@ func (p *Precedent) baseline(q *content.PowerQuery) (stats.Baseline, error) {
 	return stats.Baseline{Mean: value, Variance: variance}, nil
 }
 
-// baselineValue returns the value of the control that reports show. If the control shares no period
-// with a treatment, it has no weighted value, and its plain value serves.
+// baselineValue returns the control's value as reports show it, which is weighted by period if the traffic weights changed during the
+// run. If the control shares no period with a treatment, no weighted value exists, and baselineValue returns the unweighted value.
 func baselineValue(control content.Result) float64 {
 	if shown := control.Shown(); shown.Defined {
 		return shown.Value
@@ -187,9 +194,9 @@ func (p *Precedent) dilution() float64 {
 // fillCorrelation fills in the CUPED correlation and baseline days that q omits. It returns a description that says
 // where the correlation comes from.
 func (p *Precedent) fillCorrelation(q *content.PowerQuery) string {
-	from := "an example: name an experiment with such a metric to have it measured"
+	from := "an example value: to measure it, choose an experiment with a CUPED metric"
 	if q.Correlation != nil {
-		from = "as you said"
+		from = "as specified"
 	}
 	for _, m := range []*content.Metric{p.metric, p.cupedMetric} {
 		if m == nil || m.DefinedAs.BaselineDays == 0 || q.Correlation != nil {
@@ -197,8 +204,8 @@ func (p *Precedent) fillCorrelation(q *content.PowerQuery) string {
 		}
 		for _, r := range m.Results {
 			if c := r.Comparison; c != nil && c.Adjusted != nil && c.Adjusted.Reduction.Defined {
-				const most = 0.999 // a correlation of 1 would make the sample size 0
-				q.Correlation = new(min(most, math.Sqrt(max(0, c.Adjusted.Reduction.Value))))
+				const maxCorrelation = 0.999 // a correlation of 1 would make the sample size 0
+				q.Correlation = new(min(maxCorrelation, math.Sqrt(max(0, c.Adjusted.Reduction.Value))))
 				q.BaselineDays = m.DefinedAs.BaselineDays
 				from = "as measured for " + m.Metric
 				break
@@ -209,36 +216,40 @@ func (p *Precedent) fillCorrelation(q *content.PowerQuery) string {
 		q.Correlation = new(defaultCorrelation)
 	}
 	q.BaselineDays = cmp.Or(q.BaselineDays, defaultBaselineDays)
-	text := fmt.Sprintf("Taking account of what units did in the %d days before their exposure (baseline_days), with a correlation of %.2g (%s).",
+	text := fmt.Sprintf("CUPED: adjusting for each unit's behavior in the %d days before its exposure (baseline_days), with a correlation of %.2g (%s).",
 		q.BaselineDays, *q.Correlation, from)
 	if q.Rate != nil {
-		text += " A metric of kind count with a cap of 1 can do so, and is the same as a conversion."
+		text += " To use CUPED for a conversion, define the equivalent metric of kind count with a cap of 1."
 	}
 	return text
 }
 
 // savings compares the plans with and without CUPED and, if q has factor levels, with and without a factorial design.
-func (c calculator) savings(q content.PowerQuery, plain, adjusted stats.Baseline, how string) ([]content.PowerSaving, error) {
+// plain and adjusted are the metric's distribution without and with CUPED, and cupedText describes the adjustment.
+func (c calculator) savings(q content.PowerQuery, plain, adjusted stats.Baseline, cupedText string) ([]content.PowerSaving, error) {
 	without, with := c, c
 	without.baseline, with.baseline = plain, adjusted
-	before, err := compareSaving(q, how, without, with)
+	cuped, err := compareSaving(q, cupedText, without, with)
 	if err != nil || q.Levels == nil {
-		return []content.PowerSaving{before}, err
+		return []content.PowerSaving{cuped}, err
 	}
 	arms := 1
 	for _, n := range q.Levels {
 		arms += n - 1
 	}
-	apart := c
-	apart.design = designOf(q, slices.Repeat([]int{1}, arms))
-	together := apart
-	together.fraction = stats.FactorialShare(q.Levels...).Value
-	crossed, err := compareSaving(q, fmt.Sprintf("Varying %d things together as factors, instead of a treatment for each change: every unit tells about all of them.", len(q.Levels)), apart, together)
-	return []content.PowerSaving{before, crossed}, err
+	separate := c
+	separate.design = designOf(q, slices.Repeat([]int{1}, arms))
+	combined := separate
+	combined.fraction = stats.FactorialShare(q.Levels...).Value
+	factorialText := fmt.Sprintf("Factorial design: varying %d factors together instead of testing each change as its own treatment. "+
+		"Every unit then contributes to all factors.", len(q.Levels))
+	factorial, err := compareSaving(q, factorialText, separate, combined)
+	return []content.PowerSaving{cuped, factorial}, err
 }
 
-func compareSaving(q content.PowerQuery, how string, without, with calculator) (content.PowerSaving, error) {
-	out := content.PowerSaving{How: how}
+// compareSaving solves q without and with a technique that reduces the sample size. description names the technique.
+func compareSaving(q content.PowerQuery, description string, without, with calculator) (content.PowerSaving, error) {
+	out := content.PowerSaving{How: description}
 	var err error
 	if out.Without, err = without.plans(q); err != nil {
 		return out, err
@@ -247,20 +258,20 @@ func compareSaving(q content.PowerQuery, how string, without, with calculator) (
 	return out, err
 }
 
-// notes returns the assumptions behind the result. known is the number of days with observed traffic.
-func (p *Precedent) notes(q content.PowerQuery, known int) []string {
-	out := []string{"Let it run for whole weeks: people do other things at weekends."}
-	if known == 0 {
-		remedy := "name an experiment that has run to plan with its traffic."
+// notes returns the assumptions behind the result. observedDays is the number of days with observed traffic, or 0 if q sets units_per_day.
+func (p *Precedent) notes(q content.PowerQuery, observedDays int) []string {
+	out := []string{"Run the experiment for full weeks, because users behave differently on weekends."}
+	if observedDays == 0 {
+		remedy := "Choose an experiment that has run to plan with its traffic."
 		if q.Experiment != "" {
-			remedy = "leave out units_per_day to plan with the traffic of " + q.Experiment + "."
+			remedy = "Omit units_per_day to plan with the traffic of " + q.Experiment + "."
 		}
-		out = append(out, "As many new units are expected every day. In fact they become fewer, as who comes back is not new: "+remedy)
-	} else if known < maxDays {
-		out = append(out, fmt.Sprintf("How many units come is known from %d days of %s. What is later is an estimate.", known, q.Experiment))
+		out = append(out, "The plan assumes the same number of new units every day. In practice the number declines, because returning units are not new. "+remedy)
+	} else if observedDays < maxDays {
+		out = append(out, fmt.Sprintf("The traffic was observed for %d days of %s. Later days are extrapolated.", observedDays, q.Experiment))
 	}
 	if wait := p.windowDays(); wait > 0 {
-		out = append(out, fmt.Sprintf("A unit counts %d days after its exposure, when the window of %s has ended.", wait, q.Metric))
+		out = append(out, fmt.Sprintf("A unit is analyzed %d days after its exposure, when the window of %s has ended.", wait, q.Metric))
 	}
 	return out
 }

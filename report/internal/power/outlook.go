@@ -25,8 +25,8 @@ const (
 
 // Pace summarizes the exposure times of a random sample of a run's units.
 type Pace struct {
-	First         *time.Time
-	Units, Recent int64 // the sample size, and the number of sampled units exposed within PaceSpan
+	First         *time.Time // the earliest exposure, or nil if no unit was exposed
+	Units, Recent int64      // the sample size, and the number of sampled units exposed within PaceSpan
 }
 
 // Outlook estimates the power of a run and the time to its verdict, given its evaluated report. It runs a power
@@ -40,12 +40,12 @@ func Outlook(e experiment.Experiment, r content.Report, pace Pace) *content.Outl
 			out.PerDay = figure.Of(float64(out.Units) * float64(pace.Recent) / float64(pace.Units) / min(age, PaceSpan).Hours() * day.Hours())
 		}
 	}
-	open := r.StoppedAt == nil && !r.Answered()
+	undecided := r.StoppedAt == nil && !r.Answered()
 	if first := slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return m.DefinedAs.IsGoal() }); first >= 0 {
-		estimatePower(e, r, r.Metrics[first], open, out)
+		estimatePower(e, r, r.Metrics[first], undecided, out)
 	}
 	switch {
-	case !open:
+	case !undecided:
 	case r.Method.Plan != nil:
 		estimateNextAnalysis(*r.Method.Plan, r.GeneratedAt, out)
 		return out
@@ -58,7 +58,7 @@ func Outlook(e experiment.Experiment, r content.Report, pace Pace) *content.Outl
 	return out
 }
 
-// estimateNextAnalysis estimates when the next interim analysis of a planned run is evaluated.
+// estimateNextAnalysis estimates when the next interim analysis of a group sequential test is evaluated.
 func estimateNextAnalysis(p content.Plan, now time.Time, out *content.Outlook) {
 	if p.Pending != nil {
 		out.Days = max(1, int(math.Ceil(p.Pending.Until.Sub(now).Hours()/day.Hours())))
@@ -70,43 +70,44 @@ func estimateNextAnalysis(p content.Plan, now time.Time, out *content.Outlook) {
 	}
 }
 
-// estimatePower sets the minimum detectable lift in out and, if the result is still open, the observed lift and the
-// units needed to detect it. Fields stay undefined if the metric has too little data.
-func estimatePower(e experiment.Experiment, r content.Report, m content.Metric, open bool, out *content.Outlook) {
-	o, counted, ok := calculatorFor(e, r, m)
+// estimatePower sets the minimum detectable lift in out. If undecided is true (the run has neither stopped nor reached a verdict) and
+// the test is always-valid, it also sets the observed lift and the units needed to detect that lift. Fields stay undefined if the
+// metric has too little data.
+func estimatePower(e experiment.Experiment, r content.Report, m content.Metric, undecided bool, out *content.Outlook) {
+	calc, counted, ok := calculatorFor(e, r, m)
 	if !ok {
 		return
 	}
-	// Not all exposed units count: a ratio omits units without a denominator, and a window omits units for which it is
-	// still open.
+	// Not all exposed units are analyzed: a ratio omits units without a denominator, and a metric with a window omits units whose
+	// window has not ended.
 	measured := r.Exposed()
 	if p := r.Method.Plan; p != nil && p.Analyzed > 0 {
 		measured = p.Analyzed
 	}
-	by, part := rule(o.alwaysValid), float64(counted)/float64(measured)
-	units := float64(out.Units) * part
+	method, analyzedShare := rule(calc.alwaysValid), float64(counted)/float64(measured)
+	units := float64(out.Units) * analyzedShare
 	if p := r.Method.Plan; p != nil {
 		if r.StoppedAt == nil {
 			out.Units = p.Units
 		}
-		units = float64(min(out.Units, p.Units)) * part / groupSequentialInflation
+		units = float64(min(out.Units, p.Units)) * analyzedShare / groupSequentialInflation
 	}
 	if r.Method.Plan != nil || e.FixedHorizon {
-		by = o.fixedHorizon
+		method = calc.fixedHorizon
 	}
-	out.Detectable, _ = o.detectableLift(int64(math.Round(units)), by) // the result is undefined after an error
-	if !open || r.Method.Plan != nil || e.FixedHorizon {
+	out.Detectable, _ = calc.detectableLift(int64(math.Round(units)), method) // the result is undefined after an error
+	if !undecided || r.Method.Plan != nil || e.FixedHorizon {
 		return
 	}
-	const maxGrowth = 100
-	out.Seen = largestLift(m, o.baseline.Mean)
-	if needed, err := o.unitsNeeded(out.Seen.Value*math.Abs(o.baseline.Mean), by); err == nil && needed < maxGrowth*units {
-		out.Needed = max(out.Units+1, int64(needed/part))
+	const maxGrowth = 100 // give no estimate if the run would have to grow by this factor or more
+	out.Seen = largestLift(m, calc.baseline.Mean)
+	if needed, err := calc.unitsNeeded(out.Seen.Value*math.Abs(calc.baseline.Mean), method); err == nil && needed < maxGrowth*units {
+		out.Needed = max(out.Units+1, int64(needed/analyzedShare))
 	}
 }
 
-// largestLift returns the lift of the treatment that is furthest from the control. Each lift is
-// relative to the control in the periods that the two share, or else to the given value.
+// largestLift returns the lift of the treatment that is furthest from the control. In a stratified comparison, the lift is relative
+// to the control's value in the periods that both have in common. Otherwise it is relative to the argument control.
 func largestLift(m content.Metric, control float64) (largest figure.Number) {
 	for _, c := range m.Comparisons() {
 		base := control
@@ -121,26 +122,28 @@ func largestLift(m content.Metric, control float64) (largest figure.Number) {
 	return largest
 }
 
-func calculatorFor(e experiment.Experiment, r content.Report, m content.Metric) (o calculator, units int64, ok bool) {
-	o = calculator{fraction: 1, tuned: cmp.Or(e.ExpectedUnits, analysis.TunedUnits)}
-	o.design = stats.Design{Alpha: r.Alpha, Power: defaultPower, Tests: max(r.Method.Comparisons, len(m.Results)-1), Shares: []float64{0}}
+// calculatorFor returns a calculator for the observed group sizes and control values of m, and the number of units that m analyzes.
+// ok is false if m is a quantile, the control's mean or variance is 0, or no other treatment has units.
+func calculatorFor(e experiment.Experiment, r content.Report, m content.Metric) (calc calculator, units int64, ok bool) {
+	calc = calculator{fraction: 1, tuned: cmp.Or(e.ExpectedUnits, analysis.TunedUnits)}
+	calc.design = stats.Design{Alpha: r.Alpha, Power: defaultPower, Tests: max(r.Method.Comparisons, len(m.Results)-1), Shares: []float64{0}}
 	for _, result := range m.Results {
 		units += result.Units
 		c := result.Comparison
 		if c == nil {
-			o.design.Shares[0] = float64(result.Units)
-			o.baseline.Mean, o.baseline.Converts = baselineValue(result), m.Kind.Traits().Share
-			if ok = result.Variance.Value > 0 && o.baseline.Mean != 0; !o.baseline.Converts {
-				o.baseline.Variance = result.Variance.Value
+			calc.design.Shares[0] = float64(result.Units)
+			calc.baseline.Mean, calc.baseline.Converts = baselineValue(result), m.Kind.Traits().Share
+			if ok = result.Variance.Value > 0 && calc.baseline.Mean != 0; !calc.baseline.Converts {
+				calc.baseline.Variance = result.Variance.Value
 			}
 			continue
 		}
 		if result.Units > 0 {
-			o.design.Shares = append(o.design.Shares, float64(result.Units))
+			calc.design.Shares = append(calc.design.Shares, float64(result.Units))
 		}
 		if c.Adjusted != nil {
-			o.baseline.Correlation = min(0.999, math.Sqrt(max(0, c.Adjusted.Reduction.Value)))
+			calc.baseline.Correlation = min(0.999, math.Sqrt(max(0, c.Adjusted.Reduction.Value)))
 		}
 	}
-	return o, units, ok && len(o.design.Shares) > 1 && !m.Kind.Traits().Quantile
+	return calc, units, ok && len(calc.design.Shares) > 1 && !m.Kind.Traits().Quantile
 }

@@ -17,36 +17,37 @@ const maxDays = 366
 
 // calculator computes sample sizes and minimum detectable lifts for one design.
 type calculator struct {
-	design          stats.Design // the design for a fixed-horizon test
-	baseline        stats.Baseline
-	fraction        float64 // the fraction of the design's sample size that suffices; below 1 for a factorial design
-	tuned           int64   // the sample size to which the always-valid test is tuned
-	cumulativeUnits []int64 // cumulative number of distinct units at the end of each day
+	design          stats.Design   // the design for a fixed-horizon test
+	baseline        stats.Baseline // the metric's distribution in the control
+	fraction        float64        // the fraction of the design's sample size that suffices; below 1 for a factorial design
+	tuned           int64          // the sample size to which the always-valid test is tuned
+	cumulativeUnits []int64        // cumulative number of distinct units at the end of each day
 }
 
 // plans solves q for both an always-valid test and a fixed-horizon test.
 func (c calculator) plans(q content.PowerQuery) (content.PowerPlans, error) {
-	watched, err := c.plan(q, c.alwaysValid)
+	sequential, err := c.plan(q, c.alwaysValid)
 	if err != nil {
 		return content.PowerPlans{}, err
 	}
-	once, err := c.plan(q, c.fixedHorizon)
-	return content.PowerPlans{Watched: watched, FixedHorizon: once}, err
+	fixed, err := c.plan(q, c.fixedHorizon)
+	return content.PowerPlans{Watched: sequential, FixedHorizon: fixed}, err
 }
 
-// rule returns the fixed-horizon design that is equivalent to a test method at the given sample size.
+// rule represents a test method. It returns the fixed-horizon design that is equivalent to the method at the given sample size.
 type rule func(units float64) (stats.Design, error)
 
-func (c calculator) plan(q content.PowerQuery, by rule) (content.PowerPlan, error) {
+// plan computes the minimum detectable lift if q sets a duration, and otherwise the units and days needed to detect q.Lift.
+func (c calculator) plan(q content.PowerQuery, method rule) (content.PowerPlan, error) {
 	if q.Days > 0 {
 		units := c.cumulativeUnits[q.Days-1]
-		lift, err := c.detectableLift(units, by)
+		lift, err := c.detectableLift(units, method)
 		return content.PowerPlan{Lift: lift, Days: &q.Days, Units: &units}, err
 	}
 	out := content.PowerPlan{Lift: figure.Of(q.Lift)}
-	units, err := c.unitsNeeded(q.Lift*math.Abs(c.baseline.Mean), by)
-	const most = 1e15 // larger numbers lose precision in JSON, and are unrealistic
-	if err != nil || !(units < most) {
+	units, err := c.unitsNeeded(q.Lift*math.Abs(c.baseline.Mean), method)
+	const maxUnits = 1e15 // larger numbers lose precision in JSON, and are unrealistic
+	if err != nil || !(units < maxUnits) {
 		return out, err
 	}
 	out.Units = new(int64(math.Ceil(units)))
@@ -67,22 +68,22 @@ func (c calculator) liftsAfter(days int) (content.PowerAfter, error) {
 	return out, err
 }
 
-func (c calculator) detectableLift(units int64, by rule) (stats.Number, error) {
-	whole := float64(units) / c.fraction
-	design, err := by(whole)
+func (c calculator) detectableLift(units int64, method rule) (stats.Number, error) {
+	equivalentUnits := float64(units) / c.fraction
+	design, err := method(equivalentUnits)
 	if err != nil {
 		return stats.Number{}, err
 	}
-	_, lift, err := stats.Detectable(design, c.baseline, int64(whole))
+	_, lift, err := stats.Detectable(design, c.baseline, int64(equivalentUnits))
 	return lift, err
 }
 
 // unitsNeeded returns the sample size that detects a difference. The critical value depends weakly on the sample size,
 // so a damped fixed-point iteration converges to the result.
-func (c calculator) unitsNeeded(difference float64, by rule) (float64, error) {
+func (c calculator) unitsNeeded(difference float64, method rule) (float64, error) {
 	units := float64(analysis.TunedUnits)
 	for range 80 {
-		design, err := by(units)
+		design, err := method(units)
 		if err != nil {
 			return 0, err
 		}
@@ -103,17 +104,17 @@ func (c calculator) fixedHorizon(float64) (stats.Design, error) { return c.desig
 // alwaysValid is the rule for the always-valid test. It returns a design whose critical value is the z at which that
 // test becomes significant with the given number of units.
 func (c calculator) alwaysValid(units float64) (stats.Design, error) {
-	d, all := c.design, 0.0
+	d, totalShare := c.design, 0.0
 	for _, share := range d.Shares {
-		all += share
+		totalShare += share
 	}
-	compared := max(1, int64(units*(d.Shares[0]+slices.Min(d.Shares[1:]))/all))
+	compared := max(1, int64(units*(d.Shares[0]+slices.Min(d.Shares[1:]))/totalShare))
 	low, high := 0.0, 37.0 // beyond z = 37, tail probabilities underflow float64
 	for range 50 {
 		z := (low + high) / 2
 		_, p, err := stats.Sequence(z, 1, compared, cmp.Or(c.tuned, analysis.TunedUnits), d.Alpha)
 		if err != nil {
-			return d, fmt.Errorf("find what is asked of %d units: %w", compared, err)
+			return d, fmt.Errorf("compute the critical value of the always-valid test for %d units: %w", compared, err)
 		}
 		if p.Value > d.Alpha/float64(d.Tests) {
 			low = z
@@ -128,19 +129,19 @@ func (c calculator) alwaysValid(units float64) (stats.Design, error) {
 // forecast extrapolates the cumulative number of distinct units to maxDays, and multiplies it by scale. Frequent
 // visitors appear early, so fewer new units arrive each day, and the total grows as a power of time. The exponent is
 // fitted to the data: 1 means a constant arrival rate, and 0 means that all units have been seen.
-func forecast(seen []float64, scale float64) []int64 {
-	days := len(seen)
-	total, power := seen[days-1], 1.0
-	for i, units := range seen {
+func forecast(observed []float64, scale float64) []int64 {
+	days := len(observed)
+	total, exponent := observed[days-1], 1.0
+	for i, units := range observed {
 		if half := i + 1; half == days/2 && units > 0 {
-			power = min(1, math.Log(total/units)/math.Log(float64(days)/float64(half)))
+			exponent = min(1, math.Log(total/units)/math.Log(float64(days)/float64(half)))
 		}
 	}
 	out := make([]int64, maxDays)
 	for i := range out {
-		units := total * math.Pow(float64(i+1)/float64(days), power)
+		units := total * math.Pow(float64(i+1)/float64(days), exponent)
 		if i < days {
-			units = seen[i]
+			units = observed[i]
 		}
 		out[i] = int64(units * scale)
 	}

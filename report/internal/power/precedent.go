@@ -22,36 +22,37 @@ type Newcomers struct {
 type Precedent struct {
 	experiment.Experiment
 
-	share       float64 // the largest share of its layer that the run had
-	until       time.Time
-	Came        []Newcomers
+	share       float64         // the largest share of its layer that the run had
+	until       time.Time       // when the run stopped enrolling units, or the current time if it still enrolls
+	Came        []Newcomers     // the newly exposed units of each hour, in chronological order
 	exposed     int64           // number of exposed units
 	metric      *content.Metric // the requested metric
 	cupedMetric *content.Metric // the first metric that uses CUPED, if the requested metric does not
 }
 
-// ChooseMetric returns the metric of e that q requests, by default the first goal. It returns nil if q specifies the
-// baseline itself.
+// ChooseMetric returns the metric of e that q requests, by default the first goal. It returns nil if q specifies a
+// rate or a mean, so that no metric is needed.
 func ChooseMetric(e experiment.Experiment, q content.PowerQuery) (*experiment.Metric, error) {
 	if q.Rate != nil || q.Mean != nil {
 		return nil, nil //nolint:nilnil // nil means that no metric is needed
 	}
-	all := analysis.MetricsOf(e)
-	i := max(0, slices.IndexFunc(all, experiment.Metric.IsGoal))
+	metrics := analysis.MetricsOf(e)
+	i := max(0, slices.IndexFunc(metrics, experiment.Metric.IsGoal))
 	if q.Metric != "" {
-		i = slices.IndexFunc(all, func(m experiment.Metric) bool { return m.Key == q.Metric })
+		i = slices.IndexFunc(metrics, func(m experiment.Metric) bool { return m.Key == q.Metric })
 	}
 	if i < 0 {
 		var keys []string
-		for _, m := range all {
+		for _, m := range metrics {
 			keys = append(keys, m.Key)
 		}
-		return nil, &experiment.InvalidError{Field: "metric", Reason: fmt.Sprintf("the experiment has no %q, but %s", q.Metric, strings.Join(keys, ", "))}
+		return nil, &experiment.InvalidError{Field: "metric", Reason: fmt.Sprintf("the experiment has no metric %q: choose one of %s", q.Metric, strings.Join(keys, ", "))}
 	}
-	if all[i].Kind.Traits().Quantile {
-		return nil, &experiment.InvalidError{Field: "metric", Reason: fmt.Sprintf("%s is a quantile, for which nothing can be planned: name another one, or say mean and sd", all[i].Key)}
+	if metrics[i].Kind.Traits().Quantile {
+		reason := fmt.Sprintf("%s is a quantile, which power analysis does not support: choose another metric, or set mean and sd", metrics[i].Key)
+		return nil, &experiment.InvalidError{Field: "metric", Reason: reason}
 	}
-	return &all[i], nil
+	return &metrics[i], nil
 }
 
 // Enrolled records in p the run's share of its layer, and until when the run enrolled units.
@@ -83,43 +84,45 @@ func slotShare(d experiment.Definition, at time.Time) float64 {
 	for _, s := range d.Slots {
 		slots += s.To - s.From
 	}
-	open := slots
+	rolledOut := slots
 	if len(d.Ramp) > 0 {
-		open = 0
+		rolledOut = 0
 	}
 	for _, step := range d.Ramp {
 		if !at.Before(step.At) {
-			open = step.Slots
+			rolledOut = step.Slots
 		}
 	}
-	return float64(min(open, slots)) / experiment.SlotCount
+	return float64(min(rolledOut, slots)) / experiment.SlotCount
 }
 
-// Learn measures the baseline of m, which must be among all, the metrics that s provides. It is safe to retry.
-func (p *Precedent) Learn(ctx context.Context, s analysis.Source, all []experiment.Metric, m experiment.Metric, q content.PowerQuery) error {
+// Learn measures the distribution of m in the past run. metrics lists the metrics that s provides, and must include m. If m does not
+// use CUPED, Learn also measures the first metric that does, to estimate the correlation. It is safe to retry.
+func (p *Precedent) Learn(ctx context.Context, s analysis.Source, metrics []experiment.Metric, m experiment.Metric, q content.PowerQuery) error {
 	d := analysis.NewDesign(p.Experiment, nil)
 	arms, err := d.ReadArms(ctx, s)
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(all, func(o experiment.Metric) bool { return o.Key == m.Key })
+	i := slices.IndexFunc(metrics, func(o experiment.Metric) bool { return o.Key == m.Key })
 	if i < 0 {
-		return analysis.Invalid("metric", "%s is newer than the run, whose events were moved out of the database: name another one, or say rate, or mean and sd", m.Key)
+		return analysis.Invalid("metric",
+			"%s has no data, because it is newer than the run, whose events are archived: choose another metric, or set either rate or mean and sd", m.Key)
 	}
-	found, err := d.Measure(ctx, s, all[i], arms)
+	found, err := d.Measure(ctx, s, metrics[i], arms)
 	if err != nil {
 		return fmt.Errorf("metric %q: %w", m.Key, err)
 	}
 	p.metric, p.cupedMetric, p.exposed = &found, nil, analysis.ExposedOf(arms)
-	other := slices.IndexFunc(all, func(o experiment.Metric) bool { return o.BaselineDays > 0 })
-	if all[i].BaselineDays > 0 || other < 0 || q.Correlation != nil {
+	cupedIndex := slices.IndexFunc(metrics, func(o experiment.Metric) bool { return o.BaselineDays > 0 })
+	if metrics[i].BaselineDays > 0 || cupedIndex < 0 || q.Correlation != nil {
 		return nil
 	}
-	before, err := d.Measure(ctx, s, all[other], arms)
+	cuped, err := d.Measure(ctx, s, metrics[cupedIndex], arms)
 	if err != nil {
-		return fmt.Errorf("metric %q: %w", all[other].Key, err)
+		return fmt.Errorf("metric %q: %w", metrics[cupedIndex].Key, err)
 	}
-	p.cupedMetric = &before
+	p.cupedMetric = &cuped
 	return nil
 }
 
