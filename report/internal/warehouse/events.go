@@ -24,9 +24,10 @@ func (r *session) findDuplicates(ctx context.Context) error {
 	for _, m := range r.Metrics {
 		types = append(types, m.Event, m.Per)
 	}
-	matters := ` AND max(type IN (` + clickhouse.Quote(types...) + `))`
+	// Only the metrics' event types matter, except in a breakdown, where any event can determine a unit's segment.
+	typeFilter := ` AND max(type IN (` + clickhouse.Quote(types...) + `))`
 	if r.By != "" {
-		matters = ``
+		typeFilter = ``
 	}
 	rows, err := r.queryInt(ctx, `SELECT count() `+r.fromVersionsSQL("events"))
 	if err != nil {
@@ -42,7 +43,7 @@ func (r *session) findDuplicates(ctx context.Context) error {
 		statements = append(statements, `
 INSERT INTO xpd_twice
 SELECT key_hash, sipHash128(key) AS name, max(position)
-`+slice+` AND key_hash IN (SELECT key_hash `+slice+` GROUP BY key_hash HAVING count() > 1`+matters+`)
+`+slice+` AND key_hash IN (SELECT key_hash `+slice+` GROUP BY key_hash HAVING count() > 1`+typeFilter+`)
 GROUP BY key_hash, name`)
 	}
 	if err := r.exec(ctx, statements...); err != nil {
@@ -53,8 +54,9 @@ GROUP BY key_hash, name`)
 	return err
 }
 
-// exposedEventsSQL selects the events of the counted units that meet a condition. It has the columns person, cell,
-// part, exposed, t, late and unsigned, plus the given columns, each of which needs an alias.
+// exposedEventsSQL selects the events of the analyzed units that meet a condition. The result has the columns person, cell, part and
+// exposed (see createMemberTables), t (the event's time), late (the event is after the report's cutoff) and unsigned (the event came
+// from a browser client without a signed user token). It also has the given columns, each of which needs an alias.
 func (r *session) exposedEventsSQL(condition, columns string) string {
 	columns = fmt.Sprintf(`%s AS id, assumeNotNull(occurred_at_us) AS t, t > %s AS late, ifNull(sender, 0) = %d AS unsigned, %s`,
 		idSQL, microsSQL(r.bounds.Until), experiment.SenderUnsignedPage, columns)
@@ -87,16 +89,16 @@ func propertySQL(array, name string) string {
 
 // matchesSQL emulates jsonb's @> operator, for which 1.0 equals 1 but "1" does not.
 func matchesSQL(where experiment.Conditions) string {
-	all := []string{`isNotNull(properties)`}
+	conditions := []string{`isNotNull(properties)`}
 	if len(where) > 0 {
-		all = nil
+		conditions = nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(where)) {
 		value, isText := propertySQL("property_values", name), propertySQL("property_is_text", name)
 		text := fmt.Sprint(where[name].Any())
 		switch v := where[name].Any().(type) {
 		case string:
-			all = append(all, isText+` = 1 AND `+value+` = `+clickhouse.Quote(v))
+			conditions = append(conditions, isText+` = 1 AND `+value+` = `+clickhouse.Quote(v))
 			continue
 		case float64:
 			text = strconv.FormatFloat(v+0, 'f', -1, 64) // -0 + 0 is 0
@@ -105,7 +107,7 @@ func matchesSQL(where experiment.Conditions) string {
 		if strings.Contains(text, ".") {
 			zeros = `0*`
 		}
-		all = append(all, isText+` = 0 AND match(`+value+`, `+clickhouse.Quote(`^`+regexp.QuoteMeta(text)+zeros+`$`)+`)`)
+		conditions = append(conditions, isText+` = 0 AND match(`+value+`, `+clickhouse.Quote(`^`+regexp.QuoteMeta(text)+zeros+`$`)+`)`)
 	}
-	return `(` + strings.Join(all, " AND ") + `)`
+	return `(` + strings.Join(conditions, " AND ") + `)`
 }

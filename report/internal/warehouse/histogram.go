@@ -15,10 +15,10 @@ import (
 type histogram struct {
 	rows  []histogramRow
 	scale int64 // the factor by which the values were multiplied to make them integers
-	err   error
+	err   error // the cached error of the query; if it is set, rows is nil
 }
 
-// histogramRow aggregates the units that have identical totals. n is indexed by the col constants.
+// histogramRow aggregates the units that have identical totals. n is indexed by the col constants in sums.go.
 type histogramRow struct {
 	currency string
 	n        [numColumns]int64
@@ -29,21 +29,22 @@ func formatDecimal(r *big.Rat) string {
 	return r.FloatString(digits)
 }
 
-// caps computes the quantile caps, like eventsql.ReadCaps. has selects the parts (segment numbers) to include.
-func (h *histogram) caps(has func(part int64) bool, quantile float64, exposed int64) analysis.Caps {
-	var above []*histogramRow
+// caps computes each currency's winsorization cap at a quantile, like eventsql.ReadCaps. includes selects the parts (segment numbers).
+func (h *histogram) caps(includes func(part int64) bool, quantile float64, exposed int64) analysis.Caps {
+	var positive []*histogramRow
 	for i := range h.rows {
-		if r := &h.rows[i]; has(r.n[colPart]) && r.n[colValue] > 0 {
-			above = append(above, r)
+		if r := &h.rows[i]; includes(r.n[colPart]) && r.n[colValue] > 0 {
+			positive = append(positive, r)
 		}
 	}
-	slices.SortFunc(above, func(x, y *histogramRow) int { return cmp.Compare(y.n[colValue], x.n[colValue]) })
+	slices.SortFunc(positive, func(x, y *histogramRow) int { return cmp.Compare(y.n[colValue], x.n[colValue]) })
+	// The quantile interpolates between two adjacent units. weights is keyed by their positions, counted from the largest value.
 	rank := float64(exposed-1) * quantile
 	last := exposed - int64(math.Floor(rank))
 	share, _ := new(big.Rat).SetString(strconv.FormatFloat(rank-math.Floor(rank), 'f', -1, 64))
 	weights := map[int64]*big.Rat{last: new(big.Rat).Sub(big.NewRat(1, 1), share), last - 1: share}
 	found, passed := map[string]*big.Rat{}, map[string]int64{}
-	for _, r := range above {
+	for _, r := range positive {
 		for at, weight := range weights {
 			if passed[r.currency] < at && at <= passed[r.currency]+r.n[colUnits] && weight.Sign() > 0 {
 				part := new(big.Rat).Mul(weight, big.NewRat(r.n[colValue], h.scale))
@@ -60,7 +61,7 @@ func (h *histogram) caps(has func(part int64) bool, quantile float64, exposed in
 }
 
 // moments accumulates, over units, the sums of a value x, of x², of x·pair, and of x where pair is not 0. pair is the
-// unit's secondary amount.
+// unit's secondary value: the denominator of a ratio, or the CUPED covariate.
 type moments struct{ sum, squares, products, paired, scratch, factor big.Int }
 
 func (m *moments) add(x, pair, units int64) {
@@ -78,14 +79,14 @@ type accumulator struct {
 	row     analysis.SumsRow
 	ceiling *big.Rat // the cap; nil means no cap
 
-	uncapped, secondary moments
+	uncapped, secondary moments // moments of the units below the cap, and of the secondary value
 	capped              moments // moments of the capped units, in multiples of the cap
-	volume, unsigned    big.Int
+	volume, unsigned    big.Int // see Volume and Unsigned in analysis.SumsRow
 }
 
-// sums aggregates the histogram by cell and currency, like eventsql.SumsSQL. has selects the parts (segment numbers) to
-// include.
-func (h *histogram) sums(has func(part int64) bool, m experiment.Metric, caps analysis.Caps) []analysis.SumsRow {
+// sums aggregates the histogram by cell (a treatment within a stratum) and currency, like eventsql.SumsSQL. includes selects the
+// parts (segment numbers).
+func (h *histogram) sums(includes func(part int64) bool, m experiment.Metric, caps analysis.Caps) []analysis.SumsRow {
 	type key struct {
 		cell     int64
 		currency string
@@ -94,7 +95,7 @@ func (h *histogram) sums(has func(part int64) bool, m experiment.Metric, caps an
 	var order []*accumulator
 	for i := range h.rows {
 		r := &h.rows[i]
-		if !has(r.n[colPart]) {
+		if !includes(r.n[colPart]) {
 			continue
 		}
 		k := key{r.n[colCell], r.currency}
@@ -117,6 +118,7 @@ func (h *histogram) sums(has func(part int64) bool, m experiment.Metric, caps an
 	return out
 }
 
+// add adds one histogram row. If ratio is true, the metric is a ratio, and a unit's cap is multiplied by the unit's denominator.
 func (t *accumulator) add(n *[numColumns]int64, scale int64, ratio bool) {
 	value, pair, units, times := n[colValue], n[colPair], n[colUnits], int64(1)
 	if ratio {
@@ -148,31 +150,33 @@ func (t *accumulator) add(n *[numColumns]int64, scale int64, ratio bool) {
 	t.unsigned.Add(&t.unsigned, big.NewInt(n[colUnsigned]))
 }
 
+// finish converts the integer sums back to the metric's scale and returns the completed row.
 func (t *accumulator) finish(m experiment.Metric, scale int64) analysis.SumsRow {
-	one, ceiling := big.NewRat(1, scale), cmp.Or(t.ceiling, new(big.Rat))
-	oneOther := one // a CUPED covariate has the metric's scale, but a ratio's denominator is a plain count
+	unscale, ceiling := big.NewRat(1, scale), cmp.Or(t.ceiling, new(big.Rat))
+	unscaleOther := unscale // a CUPED covariate has the metric's scale, but a ratio's denominator is a plain count
 	if m.Per != "" {
-		oneOther = big.NewRat(1, 1)
+		unscaleOther = big.NewRat(1, 1)
 	}
-	of := func(n *big.Int, factors ...*big.Rat) *big.Rat {
+	multiply := func(n *big.Int, factors ...*big.Rat) *big.Rat {
 		r := new(big.Rat).SetInt(n)
 		for _, f := range factors {
 			r.Mul(r, f)
 		}
 		return r
 	}
-	both := func(free, cut *big.Rat) string { return formatDecimal(free.Add(free, cut)) }
+	formatSum := func(uncapped, capped *big.Rat) string { return formatDecimal(uncapped.Add(uncapped, capped)) }
 	row := t.row
-	row.Sum = both(of(&t.uncapped.sum, one), of(&t.capped.sum, ceiling))
-	row.Squares = both(of(&t.uncapped.squares, one, one), of(&t.capped.squares, ceiling, ceiling))
-	row.Volume, _ = of(&t.volume, one).Float64()
-	row.Unsigned, _ = of(&t.unsigned, one).Float64()
+	row.Sum = formatSum(multiply(&t.uncapped.sum, unscale), multiply(&t.capped.sum, ceiling))
+	row.Squares = formatSum(multiply(&t.uncapped.squares, unscale, unscale), multiply(&t.capped.squares, ceiling, ceiling))
+	row.Volume, _ = multiply(&t.volume, unscale).Float64()
+	row.Unsigned, _ = multiply(&t.unsigned, unscale).Float64()
 	if !analysis.HasSecondAmount(m) {
 		row.Alone = 0
 		return row
 	}
-	row.Other, row.OtherSquares = formatDecimal(of(&t.secondary.sum, oneOther)), formatDecimal(of(&t.secondary.squares, oneOther, oneOther))
-	row.Products = both(of(&t.uncapped.products, one, oneOther), of(&t.capped.products, ceiling, oneOther))
-	row.Paired = both(of(&t.uncapped.paired, one), of(&t.capped.paired, ceiling))
+	row.Other = formatDecimal(multiply(&t.secondary.sum, unscaleOther))
+	row.OtherSquares = formatDecimal(multiply(&t.secondary.squares, unscaleOther, unscaleOther))
+	row.Products = formatSum(multiply(&t.uncapped.products, unscale, unscaleOther), multiply(&t.capped.products, ceiling, unscaleOther))
+	row.Paired = formatSum(multiply(&t.uncapped.paired, unscale), multiply(&t.capped.paired, ceiling))
 	return row
 }

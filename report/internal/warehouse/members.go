@@ -10,16 +10,18 @@ import (
 
 const idSQL = `UUIDStringToNum(assumeNotNull(unit_key))`
 
-// idsSQL selects the state of each unit ID, from the latest row version in each table.
+// idsSQL selects the state of each unit ID, from the latest row version in each table. In the result, had is the assigned treatment,
+// seen is the exposure time (farFuture if the ID was not exposed), and signed_as is the merged identity to which the ID belongs.
 func (r *session) idsSQL() string {
-	of := func(no int, table, at, treatment, version, person string, ofRun bool) string {
-		live, rest := `deleted = 0`, ``
+	// no identifies the table in the column src. ofRun is true for tables whose rows belong to one run.
+	selectTable := func(no int, table, at, treatment, version, person string, ofRun bool) string {
+		live, runFilter := `deleted = 0`, ``
 		if ofRun {
-			live, rest = live+` AND ifNull(imported_at_us, 0) <= `+microsSQL(r.bounds.AsOf), ` AND run_id = `+itoa(int64(r.Events.Run))
+			live, runFilter = live+` AND ifNull(imported_at_us, 0) <= `+microsSQL(r.bounds.AsOf), ` AND run_id = `+itoa(int64(r.Events.Run))
 		}
 		return fmt.Sprintf(`
 	SELECT %s AS id, %d AS src, position, %s AS live, toInt64(ifNull(%s, 0)) AS t, toInt16(ifNull(%s, 0)) AS arm, toInt64(ifNull(%s, 0)) AS ver, ifNull(%s, '') AS whose
-	%s`, idSQL, no, live, at, treatment, version, person, r.fromVersionsSQL(table)+rest)
+	%s`, idSQL, no, live, at, treatment, version, person, r.fromVersionsSQL(table)+runFilter)
 	}
 	return `
 SELECT id, argMaxIf(live, position, src = 1) AS assigned, argMaxIf(t, position, src = 1) AS assigned_at,
@@ -27,19 +29,19 @@ SELECT id, argMaxIf(live, position, src = 1) AS assigned, argMaxIf(t, position, 
 	if(assigned AND argMaxIf(live, position, src = 2), greatest(argMaxIf(t, position, src = 2), assigned_at), toInt64(` + itoa(farFuture) + `)) AS seen,
 	argMaxIf(live, position, src = 3) AS conflict, argMaxIf(live, position, src = 4) AS exclusion,
 	argMaxIf(live, position, src = 5) AS signed_in, argMaxIf(whose, position, src = 5) AS signed_as
-FROM (` + of(1, "assignments", "assigned_at_us", "treatment_no", "version", "''", true) + `
-	UNION ALL` + of(2, "exposures", "exposed_at_us", "0", "0", "''", true) + `
-	UNION ALL` + of(3, "conflicts", "0", "0", "0", "''", true) + `
-	UNION ALL` + of(4, "exclusions", "0", "0", "0", "''", false) + `
-	UNION ALL` + of(5, "sign_ins", "0", "0", "0", "person", false) + `
+FROM (` + selectTable(1, "assignments", "assigned_at_us", "treatment_no", "version", "''", true) + `
+	UNION ALL` + selectTable(2, "exposures", "exposed_at_us", "0", "0", "''", true) + `
+	UNION ALL` + selectTable(3, "conflicts", "0", "0", "0", "''", true) + `
+	UNION ALL` + selectTable(4, "exclusions", "0", "0", "0", "''", false) + `
+	UNION ALL` + selectTable(5, "sign_ins", "0", "0", "0", "person", false) + `
 )
 GROUP BY id
 HAVING assigned OR signed_in`
 }
 
-// membersSQL selects each ID with the state of its merged identity (person). Exactly one ID per identity has own set,
-// for counting. An identity has the earliest assignment of any of its IDs. An exposure counts only if that ID had the
-// identity's treatment.
+// membersSQL selects each ID with the state of its merged identity (the column person). The column own is 1 for exactly one ID per
+// identity, so that identities can be counted. The column mixed marks a unit that was seen in two treatments. An identity has the
+// earliest assignment of any of its IDs. An ID's exposure is used only if that ID had the identity's treatment.
 func (r *session) membersSQL() string {
 	return `
 SELECT id, id AS person, toUInt8(1) AS own, had AS treatment, had_version AS version, seen AS exposed, conflict AS mixed, exclusion AS excluded
@@ -70,6 +72,9 @@ func (r *session) isCountedSQL() string {
 	return `(excluded = 0 AND mixed = 0)`
 }
 
+// createMemberTables creates xpd_members, and xpd_exposed with the IDs that the report analyzes. In xpd_exposed, exposed is the
+// exposure time, cell encodes the stratum and the treatment (see analysis.CellsPerStratum), and part is 0 until findSegments
+// sets it to the unit's segment number.
 func (r *session) createMemberTables(ctx context.Context) error {
 	cell := `treatment`
 	if strata := r.Events.Strata(); len(strata) > 0 {
@@ -87,13 +92,13 @@ func (s source) Counts(ctx context.Context) ([]analysis.Count, error) {
 	if s.parts != nil {
 		return s.queryCounts(ctx, `SELECT treatment, version, count(), count(), 0, 0, 0 `+s.fromUnitsSQL())
 	}
-	counts, until := s.r.isCountedSQL(), microsSQL(s.r.bounds.ExposedUntil)
+	isCounted, until := s.r.isCountedSQL(), microsSQL(s.r.bounds.ExposedUntil)
 	late := `0`
 	if s.r.bounds.TellsLate {
-		late = `countIf(` + counts + ` AND exposed > ` + until + ` AND exposed < ` + itoa(farFuture) + `)`
+		late = `countIf(` + isCounted + ` AND exposed > ` + until + ` AND exposed < ` + itoa(farFuture) + `)`
 	}
 	return s.queryCounts(ctx, `
-SELECT treatment, version, countIf(`+counts+`), countIf(`+counts+` AND exposed <= `+until+`), `+late+`, countIf(NOT `+counts+` AND excluded = 0), countIf(excluded = 1)
+SELECT treatment, version, countIf(`+isCounted+`), countIf(`+isCounted+` AND exposed <= `+until+`), `+late+`, countIf(NOT `+isCounted+` AND excluded = 0), countIf(excluded = 1)
 FROM xpd_members WHERE own`)
 }
 

@@ -24,18 +24,24 @@ func (r *session) findOutOfRange(ctx context.Context) error {
 	return err
 }
 
-// eventsSQL returns a subquery or a table with the events that c selects, regardless of their time. The columns are
-// person, cell, part, exposed, late, unsigned, beyond (out of range), val, placed, stray (refund without an order),
-// corrected, stands (the order's effective total), cancelled and cur. Purchases also have total and discount.
+// eventsSQL returns a subquery or a table with the events that c selects, regardless of their time. The result has the columns
+// person, cell, part, exposed, late and unsigned of exposedEventsSQL, and these columns:
+//
+//   - val and cur are the event's value and currency, and beyond is true if the value or amount is out of range.
+//   - placed is the time of the event or, for a purchase, the time at which its order was placed.
+//   - stray is true for a refund whose order is unknown.
+//   - stands is true if the event is its order's effective total, and corrected is true if another event supersedes it.
+//   - cancelled is true if the order was cancelled or refunded in full.
+//   - total and discount are the amounts of a purchase. Other events do not have these two columns.
 func (r *session) eventsSQL(ctx context.Context, c eventsql.Choice) (string, error) {
-	beyond := `0`
+	outOfRange := `0`
 	switch {
 	case c.Kind.Money && r.hasOutOfRange:
-		beyond = outOfRangeSQL()
+		outOfRange = outOfRangeSQL()
 	case c.Kind.NeedsValue:
-		beyond = fmt.Sprintf(`abs(ifNull(value, 0)) > %g`, experiment.MaxValue)
+		outOfRange = fmt.Sprintf(`abs(ifNull(value, 0)) > %g`, experiment.MaxValue)
 	}
-	condition, columns := eventTypeSQL(c.Event, c.SkipUnsigned), `toUInt8(`+beyond+`) AS beyond, `
+	condition, columns := eventTypeSQL(c.Event, c.SkipUnsigned), `toUInt8(`+outOfRange+`) AS beyond, `
 	if c.Kind.NeedsValue { // NaN represents a missing value, because groupArray skips NULL
 		columns += `ifNull(value, nan) AS val`
 	} else {
@@ -49,13 +55,13 @@ func (r *session) eventsSQL(ctx context.Context, c eventsql.Choice) (string, err
 SELECT person, cell, part, exposed, late, unsigned, beyond, val, t AS placed, 0 AS stray, 0 AS corrected, 1 AS stands, 0 AS cancelled, '' AS cur
 FROM ` + r.exposedEventsSQL(condition, columns) + `)`, nil
 	}
-	tells, matches := `0`, `1`
+	hasProperty, matches := `0`, `1`
 	if c.Where != nil && len(*c.Where) > 0 {
-		tells, matches = `hasAny(property_names, [`+clickhouse.Quote(slices.Sorted(maps.Keys(*c.Where))...)+`])`, matchesSQL(*c.Where)
+		hasProperty, matches = `hasAny(property_names, [`+clickhouse.Quote(slices.Sorted(maps.Keys(*c.Where))...)+`])`, matchesSQL(*c.Where)
 	}
 	sql := ordersSQL(r.exposedEventsSQL(condition, fmt.Sprintf(`%s, key AS name, isNotNull(order_id) AS named, ifNull(order_id, key) AS order_name,
 		assumeNotNull(received_at_us) AS received, assumeNotNull(items_total) AS amount, ifNull(discounts, 0) AS off, ifNull(currency, '') AS code,
-		ifNull(sender, %d) AS trust, materialize(%s) AS tells, materialize(%s) AS matches`, columns, experiment.SenderServer, tells, matches)), tells != `0`)
+		ifNull(sender, %d) AS trust, materialize(%s) AS tells, materialize(%s) AS matches`, columns, experiment.SenderServer, hasProperty, matches)), hasProperty != `0`)
 	if r.orders[sql] == "" {
 		r.orders[sql] = fmt.Sprint("xpd_orders", len(r.orders))
 		if err := r.exec(ctx, createTempTableSQL(r.orders[sql], sql)); err != nil {
@@ -71,8 +77,12 @@ func forceReadSQL(columns string) string { return `NOT ignore(` + columns + `)` 
 
 // ordersSQL is the equivalent of resolveOrdersSQL and filterOrdersSQL in package eventsql, with arrays instead of
 // window functions. Lambdas must not capture arrays, because ClickHouse would copy the captured array for each element.
+//
+// purchases is the subquery with the purchase events. An event is overruled (overs) if a more trusted sender reported a total for
+// the same order. It is accepted (heards) unless it is overruled and arrived later than the order's first total. If filtered is
+// true, the metric has a property filter, and the result has only the orders that match.
 func ordersSQL(purchases string, filtered bool) string {
-	const kept = `person, cell, part, exposed, late, beyond, named, totals, ts, rs, names, amounts, offs, codes, vals, unsigneds, tellings, matchings`
+	const carried = `person, cell, part, exposed, late, beyond, named, totals, ts, rs, names, amounts, offs, codes, vals, unsigneds, tellings, matchings`
 	skew := itoa(experiment.ClockSkew.Microseconds())
 	grouped := `
 	SELECT person, cell, part, exposed, late, beyond, named, groupArray(t) AS ts, groupArray(received) AS rs, groupArray(name) AS names,
@@ -81,20 +91,20 @@ func ordersSQL(purchases string, filtered bool) string {
 		countIf(amount >= 0) AS totals, minIf(trust, amount >= 0) AS best, minIf(received, amount >= 0) AS first_received
 	FROM ` + purchases + `
 	GROUP BY person, cell, part, exposed, late, beyond, named, order_name`
-	heard := `
-	SELECT ` + kept + `, arrayMap(s -> totals > 0 AND s > best, trusts) AS overs,
+	accepted := `
+	SELECT ` + carried + `, arrayMap(s -> totals > 0 AND s > best, trusts) AS overs,
 		arrayMap((s, r) -> totals = 0 OR s <= best OR r = first_received, trusts, rs) AS heards,
 		arrayReduce('min', arrayFilter((x, a, r) -> a >= 0 AND r = first_received, ts, amounts, rs)) AS first_at
 	FROM (` + grouped + `) WHERE ` + forceReadSQL(`totals, best, first_received`)
 	timed := `
-	SELECT ` + kept + `, overs, heards, first_at, arrayCount(h -> h, heards) AS purchases,
+	SELECT ` + carried + `, overs, heards, first_at, arrayCount(h -> h, heards) AS purchases,
 		arraySum(arrayFilter((a, o) -> a < 0 AND NOT o, amounts, overs)) AS refunds,
 		arrayReduce('min', arrayFilter((x, a, h) -> a >= 0 AND h, ts, amounts, heards)) AS earliest,
 		arrayReduce('max', arrayFilter((x, a, o) -> a >= 0 AND NOT o, ts, amounts, overs)) AS latest,
 		arrayReduce('max', arrayFilter((r, a, o) -> a >= 0 AND NOT o, rs, amounts, overs)) AS last_received
-	FROM (` + heard + `)`
+	FROM (` + accepted + `)`
 	ranked := `
-	SELECT ` + kept + `, overs, heards, purchases, refunds, totals = 0 AND named AS stray,
+	SELECT ` + carried + `, overs, heards, purchases, refunds, totals = 0 AND named AS stray,
 		multiIf(totals = 0, ts[1], first_at <= earliest + ` + skew + `, first_at, earliest) AS placed,
 		arraySort((i, o, a, x, r, n) -> (o, a < 0, NOT (a = 0 AND (x = latest OR r = last_received)), x < latest - ` + skew + `, -r, -x, n),
 			arrayEnumerate(ts), overs, amounts, ts, rs, names)[1] AS standing

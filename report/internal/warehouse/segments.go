@@ -20,7 +20,7 @@ func (r *session) findSegments(ctx context.Context) error {
 		return nil
 	}
 	if err := r.Events.CheckValues(ctx, r.By); err != nil {
-		return fmt.Errorf("tell units apart by %q: %w", r.By, err)
+		return fmt.Errorf("break down the report by %q: %w", r.By, err)
 	}
 	// The query prefixes each value with a 19-digit sort key. The minimum is then the last value before the exposure,
 	// or else the first value after it.
@@ -39,7 +39,7 @@ ALL LEFT JOIN (
 	err = r.query(ctx, `SELECT segment, count() FROM xpd_segments WHERE own GROUP BY segment`, func(fields []string) error {
 		n, err := strconv.Atoi(fields[1])
 		if r.segments = append(r.segments, analysis.Segment{Values: fields[:1], Count: n}); len(r.segments) > eventsql.MaxSegmentUnits {
-			return fmt.Errorf("%q has too many values", r.By)
+			return fmt.Errorf("property %q has too many distinct values for a breakdown", r.By)
 		}
 		return err
 	})
@@ -56,7 +56,7 @@ ALL LEFT JOIN (
 		`DROP TEMPORARY TABLE xpd_segments`)
 }
 
-// numberedValues returns the property values that have their own part number.
+// numberedValues returns the property values of the largest segments. The value at index i has the part (segment number) i+1.
 func (r *session) numberedValues() (values []string) {
 	for _, s := range r.segments[:min(len(r.segments), analysis.MaxSegments)] {
 		values = append(values, s.Values[0])
@@ -74,9 +74,9 @@ func (s source) Segments(context.Context, string) ([]analysis.Segment, error) {
 }
 
 // OfSegment implements analysis.Source.
-func (s source) OfSegment(_ string, of analysis.Segment) analysis.Source {
+func (s source) OfSegment(_ string, segment analysis.Segment) analysis.Source {
 	named := s.r.numberedValues()
-	for _, value := range of.Values {
+	for _, value := range segment.Values {
 		if part := int64(slices.Index(named, value) + 1); !slices.Contains(s.parts, part) {
 			s.parts = append(s.parts, part)
 		}
@@ -96,7 +96,7 @@ func (s source) postgresScope(ctx context.Context, metric string) (eventsql.Scop
 	err := s.r.query(ctx, `SELECT UUIDNumToString(person) `+s.fromUnitsSQL(), func(fields []string) error {
 		id, err := uuid.Parse(fields[0])
 		if pg.Only = append(pg.Only, id); len(pg.Only) > eventsql.MaxSegmentUnits {
-			return fmt.Errorf("a segment has too many units for the metric %s", metric)
+			return fmt.Errorf("a segment has too many units to compute metric %s in PostgreSQL", metric)
 		}
 		return err
 	})

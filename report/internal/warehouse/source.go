@@ -22,13 +22,15 @@ type UnfitError struct{ Why string }
 
 func (e *UnfitError) Error() string { return e.Why }
 
-func unfitErrorf(format string, args ...any) error { return &UnfitError{fmt.Sprintf(format, args...)} }
+func ineligibleErrorf(format string, args ...any) error {
+	return &UnfitError{fmt.Sprintf(format, args...)}
+}
 
-func asUnfitError(err error) error {
+func asIneligibleError(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
-		return unfitErrorf("it did not answer in time")
+		return ineligibleErrorf("the sink did not respond in time")
 	}
-	return unfitErrorf("%v", err)
+	return ineligibleErrorf("%v", err)
 }
 
 // Question is a request for the data of one report.
@@ -49,13 +51,13 @@ type session struct {
 	offset pipeline.Place
 	bounds eventsql.Bounds
 
-	exposed         string // name of the temporary table with the counted IDs
-	hasDuplicates   bool   // some events have several rows
-	hasOutOfRange   bool   // some amounts are out of range
-	segments        []analysis.Segment
-	orders          map[string]string // names of the temporary order tables, by their SQL
-	histograms      map[string]*histogram
-	fallbackMetrics []string // keys of the metrics that PostgreSQL computed instead
+	exposed         string                // name of the temporary table with the IDs that the report analyzes
+	hasDuplicates   bool                  // some events have several rows
+	hasOutOfRange   bool                  // some amounts are out of range
+	segments        []analysis.Segment    // the segments of the breakdown, largest first
+	orders          map[string]string     // names of the temporary order tables, by their SQL
+	histograms      map[string]*histogram // cached histograms, by their SQL
+	fallbackMetrics []string              // keys of the metrics that PostgreSQL computed instead
 }
 
 // Read calls fill with a source that reads from ClickHouse, and returns the keys of the metrics that fell back to
@@ -69,7 +71,7 @@ func Read(ctx context.Context, c *clickhouse.Client, q Question, fill func(analy
 	defer cancel()
 	var end func(context.Context)
 	if r.db, end, err = c.Session(opening); err != nil {
-		return nil, asUnfitError(err)
+		return nil, asIneligibleError(err)
 	}
 	defer end(ctx)
 	before, err := r.writeChecksum(ctx)
@@ -86,7 +88,7 @@ func Read(ctx context.Context, c *clickhouse.Client, q Question, fill func(analy
 	}
 	after, err := r.writeChecksum(ctx)
 	if err == nil && after != before {
-		err = unfitErrorf("it got rows again while it was read")
+		err = ineligibleErrorf("rows were redelivered to the sink while the report was reading it")
 	}
 	if err == nil {
 		r.Reached = r.Done
@@ -95,21 +97,22 @@ func Read(ctx context.Context, c *clickhouse.Client, q Question, fill func(analy
 	return r.fallbackMetrics, err
 }
 
+// waitForOffset waits until the sink has reached the report's offset, and fails if the sink's backfill was incomplete at that offset.
 func (r *session) waitForOffset(ctx context.Context) error {
 	ctx, cancel := context.WithDeadline(ctx, r.Reached)
 	defer cancel()
-	var whole bool
+	var backfilled bool
 	err := poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (reached bool, err error) {
-		reached, whole, err = r.db.Shows(ctx, r.offset)
+		reached, backfilled, err = r.db.Shows(ctx, r.offset)
 		return reached, err
 	})
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return unfitErrorf("it did not reach %v in time", r.offset)
+		return ineligibleErrorf("the sink did not reach offset %v in time", r.offset)
 	case err != nil:
-		return asUnfitError(err)
-	case !whole:
-		return unfitErrorf("it is not whole at %v", r.offset)
+		return asIneligibleError(err)
+	case !backfilled:
+		return ineligibleErrorf("the sink's backfill is incomplete at offset %v", r.offset)
 	}
 	return nil
 }
@@ -119,7 +122,7 @@ func (r *session) query(ctx context.Context, sql string, each func([]string) err
 	defer cancel()
 	err := r.db.Query(ctx, sql, each)
 	if err != nil && !errors.Is(err, errInexact) {
-		return asUnfitError(err)
+		return asIneligibleError(err)
 	}
 	return err
 }
@@ -143,7 +146,7 @@ func (r *session) exec(ctx context.Context, statements ...string) error {
 	defer cancel()
 	for _, sql := range statements {
 		if err := r.db.Exec(ctx, sql); err != nil {
-			return asUnfitError(err)
+			return asIneligibleError(err)
 		}
 	}
 	return nil
@@ -168,13 +171,13 @@ func (r *session) writeChecksum(ctx context.Context) (int64, error) {
 // checkBackfill verifies that the sink contains a sample of PostgreSQL's rows. A sink whose tables were truncated is
 // still marked as completely backfilled.
 func (r *session) checkBackfill(ctx context.Context) error {
-	for _, of := range [][2]string{
+	for _, sample := range [][2]string{
 		{"assignments", `SELECT unit_key || '/' || run_id FROM assignment ORDER BY unit_key LIMIT 20`},
 		{"events", `SELECT e.id::text FROM event e ORDER BY e.id LIMIT 20`},
 	} {
 		var keys, hashes []string
-		if err := r.Events.Tx.QueryRow(ctx, `SELECT ARRAY(`+of[1]+`)`).Scan(&keys); err != nil {
-			return fmt.Errorf("pick some %s: %w", of[0], err)
+		if err := r.Events.Tx.QueryRow(ctx, `SELECT ARRAY(`+sample[1]+`)`).Scan(&keys); err != nil {
+			return fmt.Errorf("sample %s to verify the sink: %w", sample[0], err)
 		}
 		if len(keys) == 0 {
 			continue
@@ -182,12 +185,12 @@ func (r *session) checkBackfill(ctx context.Context) error {
 		for _, key := range keys {
 			hashes = append(hashes, `cityHash64(`+clickhouse.Quote(key)+`)`)
 		}
-		found, err := r.queryInt(ctx, `SELECT uniqExact(key_hash) `+r.fromVersionsSQL(of[0])+` AND key_hash IN (`+strings.Join(hashes, ", ")+`)`)
+		found, err := r.queryInt(ctx, `SELECT uniqExact(key_hash) `+r.fromVersionsSQL(sample[0])+` AND key_hash IN (`+strings.Join(hashes, ", ")+`)`)
 		if err != nil {
 			return err
 		}
 		if found < int64(len(keys)) {
-			return unfitErrorf("it lacks %s that it was given: xpd sink replay sends them again", of[0])
+			return ineligibleErrorf("the sink is missing %s that were already exported: run xpd sink replay to send them again", sample[0])
 		}
 	}
 	return nil
@@ -206,7 +209,7 @@ func (s source) includesPart(part int64) bool {
 // Strata implements analysis.Source.
 func (s source) Strata() analysis.Strata { return s.r.Events.Strata() }
 
-// Lacks implements analysis.Source.
+// Lacks implements analysis.Source. It reports whether the data for m are missing.
 func (s source) Lacks(m experiment.Metric) bool { return s.r.Events.Lacks(m) }
 
 // NeverReceived implements analysis.Source.
@@ -214,7 +217,7 @@ func (s source) NeverReceived(ctx context.Context, m experiment.Metric) (string,
 	return s.r.Events.NeverReceived(ctx, m)
 }
 
-// OnDay implements analysis.Source. The window of the metric picks the day's events.
+// OnDay implements analysis.Source. It returns s unchanged, because the metric's window already selects the day's events.
 func (s source) OnDay(int) analysis.Source { return s }
 
 func itoa(n int64) string { return strconv.FormatInt(n, 10) }
@@ -230,9 +233,9 @@ func microsSQL(t *time.Time) string {
 }
 
 func joinInts(numbers []int64) string {
-	var all []string
+	var texts []string
 	for _, n := range numbers {
-		all = append(all, itoa(n))
+		texts = append(texts, itoa(n))
 	}
-	return strings.Join(all, ", ")
+	return strings.Join(texts, ", ")
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // errInexact means that ClickHouse cannot compute a metric exactly, so PostgreSQL must compute it.
-var errInexact = errors.New("the sums would not be exact")
+var errInexact = errors.New("ClickHouse cannot compute the metric's sums exactly")
 
 const (
 	// valueScale converts event values to integers. A value below maxValue that converts without loss has at most 15
@@ -44,33 +44,33 @@ func valueSQL(c eventsql.Choice) (string, bool) {
 	return sql, ok && !c.Kind.Steps && !c.Kind.Quantile
 }
 
-// The fates of an event: whether it counts, or why it does not.
+// The status of an event says whether the metric includes the event, or why it does not. The SQL column is named fate.
 const (
-	fateCounted   = iota + 1
-	fateSecondary // counts for the secondary amount
-	fateBeforeExposure
-	fateAfterStop
-	fateOutsideWindow
-	fateOutOfRange
-	fateWithoutOrder
-	fateCorrected
+	statusCounted   = iota + 1 // included in the metric's primary value
+	statusSecondary            // included in the secondary value: the denominator of a ratio, or the CUPED covariate
+	statusBeforeExposure
+	statusAfterStop
+	statusOutsideWindow
+	statusOutOfRange
+	statusWithoutOrder // a refund whose order is unknown
+	statusCorrected    // superseded by another event of the same order
 )
 
-// classifiedEventsSQL is the equivalent of the function of the same name in package eventsql. Events that count get the
-// fate countedFate. Columns are materialized because ClickHouse 18.16 rejects a union in which a column is constant on
-// only one side.
-func (r *session) classifiedEventsSQL(ctx context.Context, c eventsql.Choice, countedFate int) (string, error) {
+// classifiedEventsSQL is the equivalent of the function of the same name in package eventsql. Events that the metric includes get
+// the status includedStatus, which is statusCounted or statusSecondary. Columns are materialized because ClickHouse 18.16 rejects a
+// union in which a column is constant on only one side.
+func (r *session) classifiedEventsSQL(ctx context.Context, c eventsql.Choice, includedStatus int) (string, error) {
 	adds, ok := valueSQL(c)
 	if !ok {
 		return "", errInexact
 	}
-	acts, err := r.eventsSQL(ctx, c)
-	early, till, currency, exact, rest := fateOutsideWindow, itoa(farFuture), `''`, `1`, `1`
+	events, err := r.eventsSQL(ctx, c)
+	beforeWindowStatus, windowEnd, currency, exact, condition := statusOutsideWindow, itoa(farFuture), `''`, `1`, `1`
 	if c.TellsEarly {
-		early = fateBeforeExposure
+		beforeWindowStatus = statusBeforeExposure
 	}
 	if c.Ends {
-		till = `exposed + ` + itoa(c.To.Microseconds())
+		windowEnd = `exposed + ` + itoa(c.To.Microseconds())
 	}
 	if c.Kind.Money {
 		currency = `cur`
@@ -79,27 +79,29 @@ func (r *session) classifiedEventsSQL(ctx context.Context, c eventsql.Choice, co
 		exact = fmt.Sprintf(`isNaN(val) OR adds / %d = val`, valueScale)
 	}
 	if c.Settled > 0 {
-		rest = `exposed < ` + itoa(r.Events.Closed(c.Settled).UnixMicro())
+		condition = `exposed < ` + itoa(r.Events.Closed(c.Settled).UnixMicro())
 	}
-	if countedFate == fateSecondary {
-		rest += fmt.Sprint(` AND fate = `, fateSecondary)
+	if includedStatus == statusSecondary {
+		condition += fmt.Sprint(` AND fate = `, statusSecondary)
 	}
 	return fmt.Sprintf(`
 	SELECT person, cell, part, materialize(%s) AS money, unsigned, materialize(stands AND NOT cancelled) AS acts, materialize(cancelled) AS undone,
 		materialize(isNaN(val)) AS lacks, materialize(toInt64(%s)) AS adds, materialize(%s) AS exact,
 		multiIf(late, %d, beyond, %d, stray, %d, placed < exposed + (%d), %d, placed >= %s, %d, corrected, %d, %d) AS fate
-	FROM %s WHERE %s`, currency, adds, exact, fateAfterStop, fateOutOfRange, fateWithoutOrder, c.From.Microseconds(), early, till, fateOutsideWindow, fateCorrected, countedFate, acts, rest), err
+	FROM %s WHERE %s`, currency, adds, exact, statusAfterStop, statusOutOfRange, statusWithoutOrder, c.From.Microseconds(),
+		beforeWindowStatus, windowEnd, statusOutsideWindow, statusCorrected, includedStatus, events, condition), err
 }
 
-// The columns of histogramSQL: first the grouping columns, then the sums.
+// The columns of histogramSQL: first the grouping columns, then the sums. The sums from colConverted to colUnsigned correspond to
+// fields of analysis.SumsRow.
 const (
 	colCurrency = iota
-	colPart
-	colCell
-	colValue
-	colOther
-	colPair
-	colUnits
+	colPart     // the segment number
+	colCell     // the stratum and the treatment; see analysis.CellsPerStratum
+	colValue    // the unit's primary value, multiplied by the histogram's scale
+	colOther    // the unit's secondary value
+	colPair     // the secondary value that goes with colValue; it differs from colOther if one denominator serves several currencies
+	colUnits    // the number of units with these values
 	colConverted
 	colCounted
 	colBefore
@@ -111,38 +113,41 @@ const (
 	colOutOfRange
 	colVolume
 	colUnsigned
-	colInexact
+	colInexact // not 0 if a sum may have overflowed or a value lost precision
 	numColumns
 )
 
 // histogramSQL selects the number of units for each distinct per-unit total.
 func (r *session) histogramSQL(ctx context.Context, m experiment.Metric) (string, error) {
-	own, other := eventsql.Choices(r.Events, m)
-	acts, err := r.classifiedEventsSQL(ctx, own, fateCounted)
+	primary, secondary := eventsql.Choices(r.Events, m)
+	events, err := r.classifiedEventsSQL(ctx, primary, statusCounted)
 	if err != nil {
 		return "", err
 	}
-	is := func(fate int) string { return fmt.Sprint(`fate = `, fate) }
-	acted, otherSQL, weight := is(fateCounted)+` AND acts`, `sumIf(adds, `+is(fateSecondary)+`)`, `1`
+	hasStatus := func(status int) string { return fmt.Sprint(`fate = `, status) }
+	converted, otherSQL, weight := hasStatus(statusCounted)+` AND acts`, `sumIf(adds, `+hasStatus(statusSecondary)+`)`, `1`
 	if m.Per == m.Event {
-		otherSQL = `countIf(` + acted + `)`
+		otherSQL = `countIf(` + converted + `)`
 	} else if analysis.HasSecondAmount(m) {
-		more, err := r.classifiedEventsSQL(ctx, other, fateSecondary)
+		secondaryEvents, err := r.classifiedEventsSQL(ctx, secondary, statusSecondary)
 		if err != nil {
 			return "", err
 		}
-		acts += "\n\tUNION ALL" + more
+		events += "\n\tUNION ALL" + secondaryEvents
 	}
-	if own.Kind.Additive {
+	if primary.Kind.Additive {
 		weight = `abs(adds)`
 	}
-	var each, sums, arrays, joins []string
+	var perUnit, sums, arrays, joins []string
 	for i, sql := range []string{
-		`max(` + acted + `)`, `countIf(` + is(fateCounted) + `)`, `countIf(` + is(fateBeforeExposure) + `)`, `countIf(` + is(fateAfterStop) + `)`, `countIf(` + is(fateCounted) + ` AND lacks)`,
-		`countIf(` + is(fateCorrected) + `)`, `countIf(` + is(fateCounted) + ` AND undone)`, `countIf(` + is(fateWithoutOrder) + `)`, `countIf(` + is(fateOutOfRange) + `)`,
-		`sumIf(` + weight + `, ` + is(fateCounted) + `)`, `sumIf(` + weight + `, ` + is(fateCounted) + ` AND unsigned)`,
+		`max(` + converted + `)`, `countIf(` + hasStatus(statusCounted) + `)`,
+		`countIf(` + hasStatus(statusBeforeExposure) + `)`, `countIf(` + hasStatus(statusAfterStop) + `)`,
+		`countIf(` + hasStatus(statusCounted) + ` AND lacks)`,
+		`countIf(` + hasStatus(statusCorrected) + `)`, `countIf(` + hasStatus(statusCounted) + ` AND undone)`,
+		`countIf(` + hasStatus(statusWithoutOrder) + `)`, `countIf(` + hasStatus(statusOutOfRange) + `)`,
+		`sumIf(` + weight + `, ` + hasStatus(statusCounted) + `)`, `sumIf(` + weight + `, ` + hasStatus(statusCounted) + ` AND unsigned)`,
 	} {
-		each, sums = append(each, fmt.Sprintf(`%s AS n%d`, sql, i)), append(sums, fmt.Sprintf(`sum(n%d)`, i))
+		perUnit, sums = append(perUnit, fmt.Sprintf(`%s AS n%d`, sql, i)), append(sums, fmt.Sprintf(`sum(n%d)`, i))
 		arrays, joins = append(arrays, fmt.Sprintf(`groupArray(n%d) AS a%[1]d`, i)), append(joins, fmt.Sprintf(`a%d AS n%[1]d`, i))
 	}
 	// Int64 sums wrap around, so a parallel float sum (size) detects overflow. An inexact value adds 1e19, so that it
@@ -152,7 +157,7 @@ func (r *session) histogramSQL(ctx context.Context, m experiment.Metric) (string
 		sumIf(if(exact, abs(toFloat64(adds)), 1e19), fate <= %d) AS size, %s
 	FROM (%s)
 	GROUP BY money, part, cell, person
-)`, is(fateCounted), otherSQL, fateSecondary, strings.Join(each, ", "), acts)
+)`, hasStatus(statusCounted), otherSQL, statusSecondary, strings.Join(perUnit, ", "), events)
 	pair := `other`
 	if analysis.IsMoneyPerCount(m) { // a denominator without a currency applies to the amounts in every currency
 		pair = `most`
@@ -179,28 +184,28 @@ func (r *session) loadHistogram(ctx context.Context, m experiment.Metric) (*hist
 	if err != nil {
 		return nil, err
 	}
-	a := r.histograms[sql]
-	if a == nil {
-		a = &histogram{scale: 1}
+	h := r.histograms[sql]
+	if h == nil {
+		h = &histogram{scale: 1}
 		if m.Kind.Traits().NeedsValue {
-			a.scale = valueScale
+			h.scale = valueScale
 		}
-		if a.err = r.query(ctx, sql, func(fields []string) error {
+		if h.err = r.query(ctx, sql, func(fields []string) error {
 			n := clickhouse.Numbers(fields)
-			if len(n) != numColumns || n[colInexact] != 0 || len(a.rows) == maxHistogramRows {
+			if len(n) != numColumns || n[colInexact] != 0 || len(h.rows) == maxHistogramRows {
 				return errInexact
 			}
-			a.rows = append(a.rows, histogramRow{strings.Clone(fields[colCurrency]), [numColumns]int64(n)})
+			h.rows = append(h.rows, histogramRow{strings.Clone(fields[colCurrency]), [numColumns]int64(n)})
 			return nil
-		}); a.err != nil {
-			a.rows = nil
+		}); h.err != nil {
+			h.rows = nil
 		}
 		if r.By == "" { // without segments, earlier histograms are not needed again
 			clear(r.histograms)
 		}
-		r.histograms[sql] = a
+		r.histograms[sql] = h
 	}
-	return a, a.err
+	return h, h.err
 }
 
 // Caps implements analysis.Source.
@@ -208,9 +213,9 @@ func (s source) Caps(ctx context.Context, m experiment.Metric, exposed int64) (a
 	if m.CapQuantile == 0 || exposed == 0 {
 		return analysis.FixedCaps(m), nil
 	}
-	a, err := s.r.loadHistogram(ctx, m)
+	h, err := s.r.loadHistogram(ctx, m)
 	if err == nil {
-		return a.caps(s.includesPart, m.CapQuantile, exposed), nil
+		return h.caps(s.includesPart, m.CapQuantile, exposed), nil
 	}
 	pg, err := s.fallback(ctx, m, err)
 	if err != nil {
@@ -221,9 +226,9 @@ func (s source) Caps(ctx context.Context, m experiment.Metric, exposed int64) (a
 
 // Sums implements analysis.Source.
 func (s source) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps) ([]analysis.SumsRow, error) {
-	a, err := s.r.loadHistogram(ctx, m)
+	h, err := s.r.loadHistogram(ctx, m)
 	if err == nil {
-		return a.sums(s.includesPart, m, caps), nil
+		return h.sums(s.includesPart, m, caps), nil
 	}
 	pg, err := s.fallback(ctx, m, err)
 	if err != nil {
