@@ -29,12 +29,12 @@ const (
 	maxGaugeExperiments = 200
 )
 
-// Options configures the task. Only [Run] needs Here and Logger, and all other fields are required.
+// Options configures the task. Only [Run] needs Here and Logger. All other fields are always required.
 type Options struct {
 	Experiments func(ctx context.Context) ([]experiment.Experiment, error)
 	Versions    func(ctx context.Context, key string) ([]experiment.Version, error)
 	Report      func(ctx context.Context, key string) (content.Report, error)
-	Here        func() bool // Here reports whether this node has the primary.
+	Here        func() bool // Here reports whether this node runs the primary.
 	// Tell sends a notification and reports whether the message was accepted. It is called repeatedly with the same
 	// message, and must deduplicate.
 	Tell     func(notify.Message) bool
@@ -58,84 +58,87 @@ type monitor struct {
 
 // NewTask returns the background task that raises alerts about results, and registers its metric.
 func NewTask(o Options) task.Task {
-	l := &monitor{Options: o, srmGauge: promauto.With(o.Registry).NewGaugeVec(prometheus.GaugeOpts{
+	mon := &monitor{Options: o, srmGauge: promauto.With(o.Registry).NewGaugeVec(prometheus.GaugeOpts{
 		Name: "xpd_experiment_split_p_value",
-		Help: "How likely the split of a running experiment's units is by its weights, however often one looks; it is broken below 0.001.",
+		Help: "Always-valid p-value of a running experiment's sample ratio mismatch (SRM) check. A value below 0.001 indicates a mismatch.",
 	}, []string{"experiment"})}
-	return task.Task{Name: "result_alerts", Interval: checkInterval, RestFactor: restFactor, Step: l.checkExperiments, Stop: l.reset}
+	return task.Task{Name: "result_alerts", Interval: checkInterval, RestFactor: restFactor, Step: mon.checkExperiments, Stop: mon.reset}
 }
 
 // Run runs the task by itself until ctx ends.
 func Run(ctx context.Context, o Options) error { return task.Run(ctx, NewTask(o), o.Here, o.Logger) }
 
-func (l *monitor) reset() {
-	l.states = nil
-	l.srmGauge.Reset()
+func (mon *monitor) reset() {
+	mon.states = nil
+	mon.srmGauge.Reset()
 }
 
 // checkExperiments checks the experiments that are due. It fails for as long as the latest check
 // of any experiment has failed.
-func (l *monitor) checkExperiments(ctx context.Context) error {
-	all, err := l.Experiments(ctx)
+func (mon *monitor) checkExperiments(ctx context.Context) error {
+	experiments, err := mon.Experiments(ctx)
 	if err != nil {
 		return err
 	}
 	var errs []error
-	before, running := l.states, 0
-	l.states = map[string]checkState{}
-	for _, e := range all {
+	previous, running := mon.states, 0
+	mon.states = map[string]checkState{}
+	for _, e := range experiments {
 		if e.State == experiment.StateRunning {
 			running++
 		}
-		labelled := e.State == experiment.StateRunning && running <= maxGaugeExperiments
-		if !labelled {
-			l.srmGauge.DeleteLabelValues(e.Key)
+		hasGauge := e.State == experiment.StateRunning && running <= maxGaugeExperiments
+		if !hasGauge {
+			mon.srmGauge.DeleteLabelValues(e.Key)
 		}
-		s := before[e.Key]
+		s := previous[e.Key]
 		if s.version != e.Version || !s.next.IsZero() && !time.Now().Before(s.next) {
-			s, err = l.checkExperiment(ctx, e, labelled)
+			s, err = mon.checkExperiment(ctx, e, hasGauge)
 			s.err = err
 		}
-		if l.states[e.Key] = s; s.err != nil {
+		if mon.states[e.Key] = s; s.err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", e.Key, s.err))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (l *monitor) checkExperiment(ctx context.Context, e experiment.Experiment, labelled bool) (checkState, error) {
+// checkExperiment sends the alerts of one experiment and returns when to check it again. If hasGauge is true, it also exports the
+// p-value of the sample ratio mismatch (SRM) check as a Prometheus metric.
+func (mon *monitor) checkExperiment(ctx context.Context, e experiment.Experiment, hasGauge bool) (checkState, error) {
 	now := time.Now()
 	again, done := checkState{version: e.Version, next: now.Add(reportInterval)}, checkState{version: e.Version}
 	live := e.State == experiment.StateRunning || e.State == experiment.StatePaused // units of a paused experiment still send events
+	// An experiment that stopped recently is still checked, until its alerts would be too old to send (notify.Stale).
 	if e.Run == nil || !live && (e.State != experiment.StateStopped || now.Sub(e.Run.StoppedAt) >= notify.Stale) {
 		return done, nil
 	}
 	var alerts []notify.Message
 	if (e.State == experiment.StatePaused || live && e.SwitchedOff) && now.Sub(e.UpdatedAt) < notify.Stale {
-		versions, err := l.Versions(ctx, e.Key)
+		versions, err := mon.Versions(ctx, e.Key)
 		if err != nil {
 			return again, err
 		}
 		alerts = append(pauseAlerts(e, versions), switchOffAlerts(e, versions)...)
 	}
-	r, err := l.Report(ctx, e.Key)
+	r, err := mon.Report(ctx, e.Key)
 	if err == nil {
 		alerts = append(alerts, resultAlerts(e, r)...)
 	}
-	if labelled && r.SRM.Watched.Defined {
-		l.srmGauge.WithLabelValues(e.Key).Set(r.SRM.Watched.Value)
+	if hasGauge && r.SRM.Watched.Defined {
+		mon.srmGauge.WithLabelValues(e.Key).Set(r.SRM.Watched.Value)
 	} else if err == nil {
-		l.srmGauge.DeleteLabelValues(e.Key)
+		mon.srmGauge.DeleteLabelValues(e.Key)
 	}
-	taken := true
+	accepted := true
 	for _, m := range alerts {
 		m.Experiment, m.At = e.Key, now
-		taken = l.Tell(m) && taken
+		accepted = mon.Tell(m) && accepted
 	}
 	switch {
 	case err != nil:
 		return again, err
-	case !taken || labelled && !r.SRM.Watched.Defined:
+	case !accepted || hasGauge && !r.SRM.Watched.Defined:
 		return checkState{version: e.Version, next: now}, nil
 	case live:
 		return again, nil
@@ -163,8 +166,9 @@ func switchOffAlerts(e experiment.Experiment, versions []experiment.Version) []n
 	}
 	return []notify.Message{{
 		Kind: notify.KindSwitchedOff, Severity: finding.SeverityCritical, Subject: fmt.Sprintf("experiment/%s/switched-off/%d", e.Key, v.Version),
-		Summary: fmt.Sprintf("experiment %s was switched off by itself: %s", e.Key, content.NamesOf(e.Definition).Reason(v.Reason)),
-		Do:      "nobody gets its treatments now; xpd report " + e.Key + ", then stop it, or switch it on: the same harm does not switch this run off again",
+		Summary: fmt.Sprintf("experiment %s was switched off automatically: %s", e.Key, content.NamesOf(e.Definition).Reason(v.Reason)),
+		Do: "no unit gets the experiment's treatments now; run xpd report " + e.Key +
+			", then stop the experiment or switch it on (the same regression does not trigger the kill switch again in this run)",
 	}}
 }
 
@@ -175,8 +179,8 @@ func pauseAlerts(e experiment.Experiment, versions []experiment.Version) []notif
 	}
 	return []notify.Message{{
 		Kind: notify.KindPaused, Severity: finding.SeverityWarning, Subject: fmt.Sprintf("experiment/%s/paused/%d", e.Key, v.Version),
-		Summary: fmt.Sprintf("experiment %s was paused by itself: %s", e.Key, content.NamesOf(e.Definition).Reason(v.Reason)),
-		Do:      "it takes no new units, and the others keep their treatments; xpd report " + e.Key + ", then resume or stop it",
+		Summary: fmt.Sprintf("experiment %s was paused automatically: %s", e.Key, content.NamesOf(e.Definition).Reason(v.Reason)),
+		Do:      "no new units are enrolled, and enrolled units keep their treatments; run xpd report " + e.Key + ", then resume or stop the experiment",
 	}}
 }
 
@@ -187,14 +191,14 @@ func resultAlerts(e experiment.Experiment, r content.Report) []notify.Message {
 	case r.SRM.Mismatch:
 		return []notify.Message{{
 			Kind: notify.KindSplit, Severity: finding.SeverityCritical, Subject: fmt.Sprintf("experiment/%s/split/%d", e.Key, r.Run),
-			Summary: fmt.Sprintf("experiment %s: its units are not split as the weights say (sample ratio mismatch), and no figure can be trusted", e.Key),
-			Do:      "xpd report " + e.Key + " shows the counts; mend what loses or adds units, then begin a new run",
+			Summary: fmt.Sprintf("experiment %s has a sample ratio mismatch: the group sizes do not match the weights, so the results cannot be trusted", e.Key),
+			Do:      "run xpd report " + e.Key + " to see the group sizes; fix the cause of the missing or extra units, then start a new run",
 		}}
 	case r.Answered() && !e.AA:
 		return []notify.Message{{
 			Kind: notify.KindAnswer, Severity: finding.SeverityNotice, Subject: fmt.Sprintf("experiment/%s/answer/%d", e.Key, r.Run),
-			Summary: fmt.Sprintf("experiment %s has an answer: %s", e.Key, r.Answer),
-			Do:      "xpd report " + e.Key + " shows the figures and what speaks against them",
+			Summary: fmt.Sprintf("experiment %s has a result: %s", e.Key, r.Answer),
+			Do:      "run xpd report " + e.Key + " to see the results and their caveats",
 		}}
 	}
 	return nil
