@@ -72,7 +72,7 @@ func Read(path string, each func(Row) error) (err error) {
 		return err
 	}
 	if !slices.Equal(names, Columns()) {
-		return errors.New("is no file of xpd archive: the columns are others")
+		return errors.New("not a file written by xpd archive: the header row has different columns")
 	}
 	for {
 		r, err := in.Read()

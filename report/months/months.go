@@ -58,7 +58,7 @@ func Columns() []string {
 // Check returns an error if r has the wrong number of values or an invalid occurred_at.
 func (r Row) Check() error {
 	if len(r) != numColumns {
-		return fmt.Errorf("has %d values, not %d", len(r), numColumns)
+		return fmt.Errorf("the row has %d values, but must have %d", len(r), numColumns)
 	}
 	if _, err := time.Parse(time.RFC3339Nano, r[occurredColumn]); err != nil {
 		return errors.New("occurred_at must be a time such as 2026-05-31T23:59:59.000000Z")
@@ -94,7 +94,7 @@ func (c Checksum) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "%015x
 func (c *Checksum) UnmarshalText(text []byte) error {
 	n, err := strconv.ParseUint(string(text), 16, Bits)
 	if err != nil {
-		return errors.New("must be 15 hexadecimal digits")
+		return errors.New("a checksum must be 15 hexadecimal digits")
 	}
 	*c = Checksum(n)
 	return nil

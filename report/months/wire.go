@@ -7,20 +7,20 @@ import "time"
 //openapi:name ArchivePlan
 //openapi:open
 type Plan struct {
-	Parts int     `json:"parts"` // The number of parts of the event table. Each part is read and emptied separately.
+	Parts int     `json:"parts"` // The number of parts into which xpd divides the event table for archiving. Each part is read and emptied separately.
 	Moved []Month `json:"moved"` // The months that were archived and have not been restored.
 
 	Experiments []Need `json:"experiments"` // The experiments whose reports need some of the events.
 }
 
-// Need names an experiment that needs some of the events to be archived.
+// Need names an experiment whose reports still need some of the events that would be archived.
 //
 //openapi:name ArchiveNeed
 //openapi:open
 type Need struct {
 	Experiment string    `json:"experiment"`
 	Since      time.Time `json:"since"`        // The time of the earliest events that the experiment needs.
-	Do         string    `json:"do,omitempty"` // What a user must do first. Absent if xpd saves the aggregates automatically.
+	Do         string    `json:"do,omitempty"` // The action that a user must take before archiving. Absent if xpd saves the aggregates automatically.
 }
 
 // Found holds the monthly counts and checksums of one part of the event table.
