@@ -18,7 +18,7 @@ const replayInterval = 10 * time.Millisecond
 // NodeAudit counts the differences between one node's tables and the acknowledged writes.
 type NodeAudit struct {
 	Node               pgcluster.NodeID `json:"node"`
-	Role               string           `json:"role"`
+	Role               string           `json:"role"` // "primary" or "sync standby"
 	MissingAssignments int              `json:"missing_assignments"`
 	MissingExposures   int              `json:"missing_exposures"`
 	MissingEvents      int              `json:"missing_events"`
@@ -32,10 +32,10 @@ func (a NodeAudit) isClean() bool {
 	return a.MissingAssignments+a.MissingExposures+a.MissingEvents+a.Changed+a.TornUnits+a.LayerUnits == 0
 }
 
-// auditCluster compares the journal with the primary and with every synchronous standby. It first waits until each
-// standby has replayed all WAL that the primary has flushed.
+// auditCluster compares the journal of acknowledged writes with the primary and with every synchronous standby. It first waits until
+// each standby has replayed all WAL that the primary has flushed.
 func auditCluster(ctx context.Context, c *localcluster.Cluster, j *journal) ([]NodeAudit, error) {
-	status, err := c.WaitStatus(ctx, "writes are open", func(s failover.Status) bool { return s.Level != failover.LevelNoWrites })
+	status, err := c.WaitStatus(ctx, "the cluster accepts writes", func(s failover.Status) bool { return s.Level != failover.LevelNoWrites })
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +158,7 @@ func (j *journal) auditAssignments(ctx context.Context, conn *pgx.Conn, a *NodeA
 		switch {
 		case !ok:
 			a.MissingAssignments++
-			j.describeViolation("%s: %s in %s is missing", j.unitID(m.unit), want.treatment, m.experiment)
+			j.describeViolation("%s: the assignment to %s in %s is missing", j.unitID(m.unit), want.treatment, m.experiment)
 		case got != want:
 			a.Changed++
 			j.describeViolation("%s: acknowledged %+v in %s, stored %+v", j.unitID(m.unit), want, m.experiment, got)

@@ -22,7 +22,7 @@ type BenchOptions struct {
 // Bench measures the latency of a ready cluster under steady load, and then the write pauses during repeated faults.
 func Bench(ctx context.Context, c *localcluster.Cluster, o BenchOptions) (Report, error) {
 	return Drive(ctx, c, o.Options, func(ctx context.Context, s *Session) error {
-		s.Say("%g requests for treatments per second, and half as many exposures and purchases", o.Rate)
+		s.Say("sending %g assignment requests per second, and half as many exposures and purchases", o.Rate)
 		if err := s.Hold(ctx, warmUp); err != nil {
 			return err
 		}
@@ -31,7 +31,7 @@ func Bench(ctx context.Context, c *localcluster.Cluster, o BenchOptions) (Report
 			return err
 		}
 		for range o.Rounds {
-			for _, disturb := range []func(context.Context, *Session) error{killPostgres, loseNode, switchOver} {
+			for _, disturb := range []func(context.Context, *Session) error{killPostgres, killAndRestartNode, switchOver} {
 				if err := disturb(ctx, s); err != nil {
 					return err
 				}
@@ -73,10 +73,10 @@ func (r Report) WritePauses(w io.Writer) error {
 	rows := []string{"\trounds\tp50\tmax\ttarget"}
 	for _, p := range r.Pauses() {
 		rows = append(rows, fmt.Sprintf("%s\t%d\t%s\t%s\t≤ %s",
-			p.Name, p.Rounds, wholeMillis(p.P50), wholeMillis(p.Max), wholeMillis(targetPause(p.Name))))
+			p.Name, p.Rounds, formatMillis(p.P50), formatMillis(p.Max), formatMillis(targetPause(p.Name))))
 	}
 	var b strings.Builder
-	writeTable(&b, "Pauses in writes", rows...)
+	writeTable(&b, "Write pauses", rows...)
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -24,13 +24,15 @@ type FailoverOptions struct {
 // scenario is one way of losing the primary, with the targets for the write pause.
 type scenario struct {
 	name         string
-	p50, max     time.Duration
+	p50, max     time.Duration // upper bounds for the median and the longest write pause
 	minGap       time.Duration // minimum time since the previous failover, so that its cooldown and recovery do not affect this one
-	primaryLeads bool          // the Raft leader runs on the primary's host
+	primaryLeads bool          // the Raft leader runs on the primary's host, and is lost with it
 	inject       func(context.Context, *failoverBench, pgcluster.NodeID) error
 	repair       func(context.Context, *failoverBench, pgcluster.NodeID) error // optional
 }
 
+// scenarios returns the scenarios in the order in which they run. Each name that starts with a code such as F1 refers to that row
+// of the fault table in docs/internals/testing.md, and users select scenarios by these codes.
 func scenarios() []scenario {
 	const ms = time.Millisecond
 	// Consecutive failovers wait for a cooldown, which grows each time unless the primary is known to be dead; see
@@ -43,9 +45,9 @@ func scenarios() []scenario {
 		{"F1 PostgreSQL killed", 500 * ms, 1000 * ms, gapIfDead, false, injectPostgresKill, nil},
 		{"F3 PostgreSQL stopped by a signal", 3000 * ms, 4000 * ms, gapIfUnreachable, false, injectPostgresFreeze, thawNode},
 		{"F7 xpd and PostgreSQL killed", 2200 * ms, 3000 * ms, gapIfUnreachable, false, injectNodeKill, restartNode},
-		{"F7 likewise, and it led Raft", 4000 * ms, 5000 * ms, gapIfUnreachable, true, injectNodeKill, restartNode},
+		{"F7 crash of a primary that led Raft", 4000 * ms, 5000 * ms, gapIfUnreachable, true, injectNodeKill, restartNode},
 		{"F8 host lost", 2200 * ms, 3000 * ms, gapIfUnreachable, false, injectHostLoss, restartNode},
-		{"F8 likewise, and it led Raft", 4000 * ms, 5000 * ms, gapIfUnreachable, true, injectHostLoss, restartNode},
+		{"F8 loss of a primary that led Raft", 4000 * ms, 5000 * ms, gapIfUnreachable, true, injectHostLoss, restartNode},
 		{"switchover", 400 * ms, 1000 * ms, gapForSwitchover, false, requestSwitchover, nil},
 	}
 }
@@ -128,10 +130,10 @@ func (b *failoverBench) runScenario(ctx context.Context, sc scenario) error {
 	})
 }
 
-// awaitLaterEpoch waits until a surviving node reports that writes are open in a later epoch. It skips the lost node,
+// awaitLaterEpoch waits until a surviving node reports that the cluster accepts writes in a later epoch. It skips the lost node,
 // because a request to that node would block until a timeout.
 func (b *failoverBench) awaitLaterEpoch(ctx context.Context, epoch uint64, lost pgcluster.NodeID) error {
-	return b.await(ctx, "another epoch to open", statusInterval, func() bool {
+	return b.await(ctx, "the cluster to accept writes in a later epoch", statusInterval, func() bool {
 		return slices.ContainsFunc(b.otherNodes(lost), func(id pgcluster.NodeID) bool {
 			st, err := b.Cluster.Status(ctx, id)
 			return err == nil && st.Epoch > epoch && st.Level != failover.LevelNoWrites
@@ -172,7 +174,7 @@ func restartNode(_ context.Context, b *failoverBench, primary pgcluster.NodeID) 
 
 func requestSwitchover(ctx context.Context, b *failoverBench, _ pgcluster.NodeID) error {
 	if _, err := b.Client.Switchover(ctx, "", "bench"); err != nil {
-		return fmt.Errorf("ask for a switchover: %w", err)
+		return fmt.Errorf("request a switchover: %w", err)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ type ScenarioPauses struct {
 	Stayed    int      `json:"stayed"` // rounds in which the primary did not change
 }
 
-// summarizeScenarios groups the disturbances by scenario, in the order in which the scenarios run.
+// summarizeScenarios groups the injected faults by scenario, in the order in which the scenarios run.
 func summarizeScenarios(disturbances []Disturbance) []ScenarioPauses {
 	var out []ScenarioPauses
 	for _, sc := range scenarios() {
@@ -59,11 +59,11 @@ func summarizeScenarios(disturbances []Disturbance) []ScenarioPauses {
 func (p ScenarioPauses) Missed() string {
 	switch {
 	case p.P50 > p.TargetP50:
-		return fmt.Sprintf("p50 %s is above %s", wholeMillis(p.P50), wholeMillis(p.TargetP50))
+		return fmt.Sprintf("p50 %s is above %s", formatMillis(p.P50), formatMillis(p.TargetP50))
 	case p.Max > p.TargetMax:
-		return fmt.Sprintf("max %s is above %s", wholeMillis(p.Max), wholeMillis(p.TargetMax))
+		return fmt.Sprintf("max %s is above %s", formatMillis(p.Max), formatMillis(p.TargetMax))
 	case p.Stayed > 0:
-		return fmt.Sprintf("the primary stayed in %d rounds", p.Stayed)
+		return fmt.Sprintf("the primary did not change in %d rounds", p.Stayed)
 	}
 	return ""
 }
@@ -82,7 +82,7 @@ func (r FailoverReport) Err() error {
 // WriteText writes the report as human-readable text.
 func (r FailoverReport) WriteText(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "\nseed %d, %g requests for treatments per second, %.0f s of load\n", r.Report.Seed, r.Report.Rate, r.Report.Seconds)
+	fmt.Fprintf(&b, "\nseed %d, %g assignment requests per second, %.0f s of load\n", r.Report.Seed, r.Report.Rate, r.Report.Seconds)
 	rows := []string{"\trounds\tp50\ttarget\tp99\tmax\ttarget\t"}
 	for _, p := range r.Scenarios {
 		verdict := "ok"
@@ -90,13 +90,13 @@ func (r FailoverReport) WriteText(w io.Writer) error {
 			verdict = "MISSED"
 		}
 		rows = append(rows, fmt.Sprintf("%s\t%d\t%s\t≤ %s\t%s\t%s\t≤ %s\t%s", p.Name, len(p.Pauses),
-			wholeMillis(p.P50), wholeMillis(p.TargetP50), wholeMillis(p.P99), wholeMillis(p.Max), wholeMillis(p.TargetMax), verdict))
+			formatMillis(p.P50), formatMillis(p.TargetP50), formatMillis(p.P99), formatMillis(p.Max), formatMillis(p.TargetMax), verdict))
 	}
 	writeTable(&b, "Longest time without an acknowledged write", rows...)
 	r.Report.writeCounts(&b)
 	r.Report.writeAudits(&b)
 	if len(r.Report.Complaints) > 0 {
-		fmt.Fprintf(&b, "\nWhat went wrong, the first of it\n  %s\n", strings.Join(r.Report.Complaints, "\n  "))
+		fmt.Fprintf(&b, "\nFirst failures and violations\n  %s\n", strings.Join(r.Report.Complaints, "\n  "))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

@@ -23,7 +23,7 @@ func TestJudge(t *testing.T) {
 		{"at the targets", good, []int{100, 500, 1000}, false, ""},
 		{"the median is above its target", good, []int{100, 501, 600}, false, "p50 501 ms is above 500 ms"},
 		{"one round is above the bound", good, []int{100, 100, 1001}, false, "max 1001 ms is above 1000 ms"},
-		{"nothing moved", good, []int{100}, true, "the primary stayed in 1 rounds"},
+		{"nothing moved", good, []int{100}, true, "the primary did not change in 1 rounds"},
 		{"a request failed", Report{Audits: good.Audits, Requests: Requests{Made: 9, Failed: 1}}, []int{100}, false, "1 of 9 requests failed (seed 0)"},
 	}
 	for _, tt := range tests {

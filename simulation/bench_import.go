@@ -21,7 +21,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// baselineDuration is how long the baseline latency is measured before an import.
+// baselineDuration is how long latency is measured under the background load alone, for comparison with the import.
 const baselineDuration = 10 * time.Second
 
 // ImportOptions configures BenchImport.
@@ -68,8 +68,8 @@ func BenchImport(ctx context.Context, c *localcluster.Cluster, o ImportOptions) 
 			name string
 			do   func() error
 		}{
-			{"nothing else", func() error { return s.Hold(ctx, baselineDuration) }},
-			{"bare COPY", func() error { return s.copyAll(ctx, dir) }},
+			{"no import", func() error { return s.Hold(ctx, baselineDuration) }},
+			{"plain COPY", func() error { return s.copyAll(ctx, dir) }},
 			{"xpd import", func() error { return s.importAll(ctx, dir) }},
 		} {
 			from := time.Now()
@@ -138,7 +138,7 @@ func writeCopies(dir string, lines int) error {
 			case "exposure":
 				fmt.Fprintf(w, "%s\t0\t%s\n", keys[i], at)
 			case "event":
-				fmt.Fprintf(w, "%s\t%s\tpurchase\t%s\t%s\t%d\tEUR\n", keys[i], keys[(i*7919)%lines], at, at, i)
+				fmt.Fprintf(w, "%s\t%s\tpurchase\t%s\t%s\t%d\tEUR\n", keys[i], keys[(i*7919)%lines], at, at, i) // the prime scatters the unit keys
 			}
 		})
 		if err != nil {
@@ -204,7 +204,7 @@ func (s *Session) copyAll(ctx context.Context, dir string) error {
 func (s *Session) importAll(ctx context.Context, dir string) error {
 	self, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("find xpd: %w", err)
+		return fmt.Errorf("find the xpd binary: %w", err)
 	}
 	file := filepath.Join(dir, "import.csv")
 	for _, args := range [][]string{

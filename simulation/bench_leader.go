@@ -15,7 +15,7 @@ import (
 // the leadership there automatically.
 func (s *Session) LeadFromStandby(ctx context.Context) (pgcluster.NodeID, error) {
 	var primary pgcluster.NodeID
-	err := s.await(ctx, "a leader that is not the primary", statusInterval, func() bool {
+	err := s.await(ctx, "a Raft leader that is not on the primary's host", statusInterval, func() bool {
 		st, err := s.Client.Cluster(ctx)
 		primary = st.Primary
 		return err == nil && st.Op == nil && primary != "" && st.Leader != "" && st.Leader != primary
@@ -44,7 +44,7 @@ func (s *Session) LeadFromPrimary(ctx context.Context, network *netns.Network) (
 	if err := errors.Join(errs...); err != nil {
 		return "", err
 	}
-	return primary, s.await(ctx, "the primary to lead", statusInterval, func() bool {
+	return primary, s.await(ctx, "the primary to become the Raft leader", statusInterval, func() bool {
 		return !slices.ContainsFunc(nodes, func(c *client.Client) bool {
 			st, err := c.Cluster(ctx)
 			return err != nil || st.Leader != primary || st.Primary != primary

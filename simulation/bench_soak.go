@@ -26,7 +26,7 @@ const (
 	soakProgressInterval = time.Minute
 )
 
-// SoakReport is the result of Soak.
+// SoakReport is the result of Soak. Loops is the number of processes that each saturated one CPU.
 type SoakReport struct {
 	Seconds float64 `json:"seconds"`
 	Loops   int     `json:"busy_loops"`
@@ -53,7 +53,7 @@ func Soak(ctx context.Context, c *localcluster.Cluster, o SoakOptions) (SoakRepo
 		defer stop()
 		s.Warm()
 		began := time.Now()
-		for said := began; time.Since(began) < o.For; {
+		for lastProgress := began; time.Since(began) < o.For; {
 			if err := s.Hold(ctx, min(soakPollInterval, o.For-time.Since(began))); err != nil {
 				return err
 			}
@@ -61,8 +61,8 @@ func Soak(ctx context.Context, c *localcluster.Cluster, o SoakOptions) (SoakRepo
 			if err != nil {
 				return err
 			}
-			if now-before != out.Epochs || time.Since(said) >= soakProgressInterval {
-				said, out.Epochs = time.Now(), now-before
+			if now-before != out.Epochs || time.Since(lastProgress) >= soakProgressInterval {
+				lastProgress, out.Epochs = time.Now(), now-before
 				s.Say("%d busy loops for %s: %d failovers", out.Loops, time.Since(began).Round(time.Second), out.Epochs)
 			}
 		}
@@ -96,11 +96,11 @@ func startBusyLoops(loops int) (stop func(), err error) {
 
 // Err returns the violated guarantees and spurious failovers, or nil.
 func (r SoakReport) Err() error {
-	kept := r.Report
-	kept.Requests.Failed = 0 // failed requests are acceptable on a saturated machine
-	err := kept.Err()
+	report := r.Report
+	report.Requests.Failed = 0 // failed requests are acceptable on a saturated machine
+	err := report.Err()
 	if r.Epochs > 0 {
-		err = errors.Join(err, fmt.Errorf("%d failovers although nothing was broken", r.Epochs))
+		err = errors.Join(err, fmt.Errorf("%d failovers occurred although no fault was injected", r.Epochs))
 	}
 	return err
 }
@@ -108,7 +108,7 @@ func (r SoakReport) Err() error {
 // WriteText writes the report as human-readable text.
 func (r SoakReport) WriteText(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "\n%d busy loops beside %g requests for treatments per second for %.0f s: %d failovers\n",
+	fmt.Fprintf(&b, "\n%d busy loops and %g assignment requests per second for %.0f s: %d failovers\n",
 		r.Loops, r.Report.Rate, r.Seconds, r.Epochs)
 	r.Report.writeCounts(&b)
 	r.Report.writeAudits(&b)

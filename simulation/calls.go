@@ -46,9 +46,9 @@ func (j *journal) recordExposureCalls(unit int, got []client.Exposure, began, en
 
 // recordRead adds a Call for a value that was read from the tables, or for "" if the row is missing. The caller holds
 // mu.
-func (j *journal) recordRead(place, value string) {
+func (j *journal) recordRead(register, value string) {
 	now := time.Now()
-	j.calls = append(j.calls, Call{Place: place, Value: value, Read: true, Began: now, Ended: now})
+	j.calls = append(j.calls, Call{Place: register, Value: value, Read: true, Began: now, Ended: now})
 }
 
 func (j *journal) treatmentRegister(m membership) string {

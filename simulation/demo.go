@@ -24,7 +24,7 @@ const (
 // restarts the primary's whole node, and performs a switchover.
 func Demo(ctx context.Context, c *localcluster.Cluster, o DemoOptions) (Report, error) {
 	return Drive(ctx, c, o.Options, func(ctx context.Context, s *Session) error {
-		s.Say("%g requests for treatments per second, and half as many exposures and purchases", o.Rate)
+		s.Say("sending %g assignment requests per second, and half as many exposures and purchases", o.Rate)
 		if err := s.Hold(ctx, warmUp); err != nil {
 			return err
 		}
@@ -32,7 +32,7 @@ func Demo(ctx context.Context, c *localcluster.Cluster, o DemoOptions) (Report, 
 		if err := s.Hold(ctx, o.Steady); err != nil {
 			return err
 		}
-		for _, disturb := range []func(context.Context, *Session) error{killPostgres, loseNode, switchOver} {
+		for _, disturb := range []func(context.Context, *Session) error{killPostgres, killAndRestartNode, switchOver} {
 			if err := disturb(ctx, s); err != nil {
 				return err
 			}
@@ -44,9 +44,10 @@ func Demo(ctx context.Context, c *localcluster.Cluster, o DemoOptions) (Report, 
 	})
 }
 
+// The names of the faults, as reports show them.
 const (
 	nameKill       = "kill -9 of the primary's PostgreSQL"
-	nameLoss       = "loss of the primary's node, and its return"
+	nameLoss       = "loss and restart of the primary's node"
 	nameSwitchover = "switchover"
 )
 
@@ -61,8 +62,8 @@ func targetPause(name string) Millis {
 	return 0
 }
 
-// targetAboveFloor is how much the p99.9 latency of treatment requests may exceed that of empty requests, outside of
-// faults.
+// targetAboveFloor is how much the p99.9 latency of assignment requests may exceed the noise floor, which is the p99.9 latency of
+// empty requests. It applies outside of faults.
 const targetAboveFloor = Millis(10 * time.Millisecond)
 
 func killPostgres(ctx context.Context, s *Session) error {
@@ -76,7 +77,7 @@ func killPostgres(ctx context.Context, s *Session) error {
 	})
 }
 
-func loseNode(ctx context.Context, s *Session) error {
+func killAndRestartNode(ctx context.Context, s *Session) error {
 	return s.Disturb(ctx, nameLoss, func(ctx context.Context) error {
 		primary, err := s.Cluster.Primary(ctx)
 		if err != nil {
@@ -89,7 +90,7 @@ func loseNode(ctx context.Context, s *Session) error {
 		if err := s.Hold(ctx, nodeDowntime); err != nil {
 			return err
 		}
-		s.Say("%s comes back", primary)
+		s.Say("restarting %s", primary)
 		s.Repaired()
 		return s.Cluster.StartNode(primary)
 	})
@@ -100,7 +101,7 @@ func switchOver(ctx context.Context, s *Session) error {
 		s.Say("switchover")
 		return s.Failover(ctx, func() error {
 			if _, err := s.Client.Switchover(ctx, "", "xpd demo"); err != nil {
-				return fmt.Errorf("ask for a switchover: %w", err)
+				return fmt.Errorf("request a switchover: %w", err)
 			}
 			return nil
 		})

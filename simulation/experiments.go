@@ -11,7 +11,7 @@ import (
 // unitType is the type of every simulated unit.
 const unitType = "user"
 
-// Samples returns two sample experiments in two layers. Each experiment owns its whole layer, so every user is in both.
+// Samples returns two sample experiments in two layers. Each experiment owns all traffic of its layer, so every user is in both.
 func Samples() []client.Definition {
 	return []client.Definition{
 		{

@@ -11,8 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// maxComplaints limits how many violations are described in a report.
-const maxComplaints = 20
+// maxViolations limits how many violations, and how many failed requests, a report describes.
+const maxViolations = 20
 
 // membership identifies one unit in one experiment.
 type membership struct {
@@ -31,28 +31,28 @@ type assignment struct {
 type journal struct {
 	prefix string // prefix of the unit IDs, which separates several loads on one cluster
 
-	mu         sync.Mutex
-	assigned   map[membership]assignment
-	exposed    map[membership]time.Time
-	events     map[experiment.EventID]struct{}
-	torn       map[int]struct{} // units that saw two treatments of one experiment
-	changed    int              // responses that contradict an earlier response
-	violations []string
-	calls      []Call      // all observations, in order of arrival
-	enrolments []time.Time // when each new unit's first assignment was acknowledged
+	mu                sync.Mutex
+	assigned          map[membership]assignment
+	exposed           map[membership]time.Time
+	events            map[experiment.EventID]struct{}
+	inconsistentUnits map[int]struct{} // units that received two treatments of one experiment
+	changed           int              // responses that contradict an earlier response
+	violations        []string         // descriptions of the first violations
+	calls             []Call           // all observations, in order of arrival
+	enrolments        []time.Time      // when each new unit's first assignment was acknowledged
 }
 
 func newJournal(prefix string) *journal {
 	return &journal{
-		prefix:   prefix,
-		assigned: map[membership]assignment{},
-		exposed:  map[membership]time.Time{},
-		events:   map[experiment.EventID]struct{}{},
-		torn:     map[int]struct{}{},
+		prefix:            prefix,
+		assigned:          map[membership]assignment{},
+		exposed:           map[membership]time.Time{},
+		events:            map[experiment.EventID]struct{}{},
+		inconsistentUnits: map[int]struct{}{},
 	}
 }
 
-// recordTreatments records the treatments that a unit received at now.
+// recordTreatments records the treatments that a unit received at now. isNew is true for the unit's first request.
 func (j *journal) recordTreatments(unit int, got []client.Treatment, isNew bool, now time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -62,15 +62,15 @@ func (j *journal) recordTreatments(unit int, got []client.Treatment, isNew bool,
 		before, known := j.assigned[m]
 		if t.Reason != experiment.ReasonAssigned {
 			if known {
-				j.recordContradiction("%s was %s in %s and is now not assigned: %s", j.unitID(unit), before.treatment, t.Experiment, t.Reason)
+				j.recordContradiction("%s had treatment %s in %s and is now not assigned: %s", j.unitID(unit), before.treatment, t.Experiment, t.Reason)
 			}
 			continue
 		}
 		enrolled = true
 		d := assignment{t.Treatment, t.Run}
 		if known && d != before {
-			j.torn[unit] = struct{}{}
-			j.recordContradiction("%s was %s in %s and is now %s", j.unitID(unit), before.treatment, t.Experiment, d.treatment)
+			j.inconsistentUnits[unit] = struct{}{}
+			j.recordContradiction("%s had treatment %s in %s and now has %s", j.unitID(unit), before.treatment, t.Experiment, d.treatment)
 			continue
 		}
 		j.assigned[m] = d
@@ -101,14 +101,14 @@ func (j *journal) recordExposures(unit int, known []string, got []client.Exposur
 	for _, x := range got {
 		if x.ExposedAt == nil {
 			if slices.Contains(known, x.Experiment) {
-				j.recordContradiction("%s is assigned to %s but its exposure is answered %s", j.unitID(unit), x.Experiment, x.Result)
+				j.recordContradiction("%s is enrolled in %s, but its exposure request returned %s", j.unitID(unit), x.Experiment, x.Result)
 			}
 			continue
 		}
 		m := membership{unit, x.Experiment}
 		at := x.ExposedAt.Truncate(time.Microsecond)
 		if before, ok := j.exposed[m]; ok && !before.Equal(at) {
-			j.recordContradiction("%s was exposed to %s at %s and is now since %s", j.unitID(unit), x.Experiment, before, at)
+			j.recordContradiction("%s was exposed to %s at %s, but a later response says %s", j.unitID(unit), x.Experiment, before, at)
 			continue
 		}
 		j.exposed[m] = at
@@ -129,7 +129,7 @@ func (j *journal) recordContradiction(format string, args ...any) {
 }
 
 func (j *journal) describeViolation(format string, args ...any) {
-	if len(j.violations) < maxComplaints {
+	if len(j.violations) < maxViolations {
 		j.violations = append(j.violations, fmt.Sprintf(format, args...))
 	}
 }

@@ -49,8 +49,8 @@ func TestJournal_noticesContradictions(t *testing.T) {
 			j.recordTreatments(1, assigned("e", "a", 1), true, now)
 			j.recordExposures(1, j.filterAssigned(1, []string{"e", "f"}), exposed(&now, experiment.ExposureConfirmed))
 			tt.answer(j)
-			if j.changed != tt.changed || len(j.torn) != tt.torn {
-				t.Errorf("%d changed answers and %d torn units, want %d and %d: %q", j.changed, len(j.torn), tt.changed, tt.torn, j.violations)
+			if j.changed != tt.changed || len(j.inconsistentUnits) != tt.torn {
+				t.Errorf("%d changed answers and %d torn units, want %d and %d: %q", j.changed, len(j.inconsistentUnits), tt.changed, tt.torn, j.violations)
 			}
 		})
 	}

@@ -11,7 +11,7 @@ import (
 // sample is the latency of one successful request.
 type sample struct {
 	kind kind
-	due  time.Time
+	due  time.Time     // when the request was scheduled to be sent
 	took time.Duration // measured from the scheduled time, not from the send time
 }
 
@@ -36,22 +36,22 @@ func (r *recorder) add(s sample) {
 	r.samples = append(r.samples, s)
 }
 
-// split summarizes the samples of the given kinds in two groups. The result during covers the samples that overlap a
-// disturbance, and outside covers the other samples that were due at or after measured.
-func (r *recorder) split(measured time.Time, disturbances []window, kinds ...kind) (outside, during Latency) {
+// split summarizes the samples of the given kinds in two groups. The result during covers the samples that overlap one of the
+// faults. The result outside covers the other samples that were scheduled at or after warmUpEnd.
+func (r *recorder) split(warmUpEnd time.Time, faults []window, kinds ...kind) (outside, during Latency) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var calm, disturbed []time.Duration
+	var outsideFaults, duringFaults []time.Duration
 	for _, s := range r.samples {
 		switch {
 		case !slices.Contains(kinds, s.kind):
-		case slices.ContainsFunc(disturbances, func(w window) bool { return w.overlaps(s) }):
-			disturbed = append(disturbed, s.took)
-		case !s.due.Before(measured):
-			calm = append(calm, s.took)
+		case slices.ContainsFunc(faults, func(w window) bool { return w.overlaps(s) }):
+			duringFaults = append(duringFaults, s.took)
+		case !s.due.Before(warmUpEnd):
+			outsideFaults = append(outsideFaults, s.took)
 		}
 	}
-	return Summarise(calm), Summarise(disturbed)
+	return Summarise(outsideFaults), Summarise(duringFaults)
 }
 
 // Latency summarizes request latencies, measured from the scheduled time of each request.

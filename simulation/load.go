@@ -38,15 +38,15 @@ type load struct {
 	urls    [][]string // for each node, the URLs of all nodes, starting with that node
 	http    *http.Client
 	token   func() string // returns the current token, because tokens can be renewed during a load
-	turn    atomic.Uint64
-	keys    []string // experiment keys
+	turn    atomic.Uint64 // counts the requests, to choose the first node in round-robin order
+	keys    []string      // experiment keys
 	journal *journal
 	timeout time.Duration // overrides requestTimeout unless it is 0
 	latency recorder
 
-	made, failed, retried, dropped atomic.Int64
+	made, failed, retried, dropped atomic.Int64 // see Requests; dropped requests were never sent, because of maxInFlight
 	mu                             sync.Mutex
-	failures                       []string
+	failures                       []string            // descriptions of the first failed requests
 	inFlight                       map[int64]time.Time // scheduled times of the requests in flight, by request number
 }
 
@@ -113,17 +113,17 @@ func (l *load) run(ctx context.Context, start time.Time, next func() arrival, st
 			l.dropped.Add(1)
 			continue
 		}
-		answered := l.trackRequest(n, due)
+		finished := l.trackRequest(n, due)
 		inFlight.Go(func() {
 			l.send(ctx, a, due)
-			answered()
+			finished()
 			<-slots
 		})
 	}
 }
 
 // trackRequest marks request n as in flight until the returned function is called.
-func (l *load) trackRequest(n int64, due time.Time) (answered func()) {
+func (l *load) trackRequest(n int64, due time.Time) (finished func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.inFlight[n] = due
@@ -134,8 +134,8 @@ func (l *load) trackRequest(n int64, due time.Time) (answered func()) {
 	}
 }
 
-// answeredUntil reports whether all requests that were due before t have finished.
-func (l *load) answeredUntil(t time.Time) bool {
+// finishedUntil reports whether all requests that were scheduled before t have finished.
+func (l *load) finishedUntil(t time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, due := range l.inFlight {
@@ -196,7 +196,7 @@ func (l *load) doRequest(ctx context.Context, c *client.Client, a arrival) error
 	case kindPing:
 		return c.Ping(ctx)
 	}
-	return fmt.Errorf("simulation: invalid kind %d", a.kind)
+	return fmt.Errorf("simulation: invalid request kind %d", a.kind)
 }
 
 func (l *load) sendPurchase(ctx context.Context, c *client.Client, unit client.Unit, a arrival) error {
@@ -223,8 +223,8 @@ func (l *load) recordFailure(a arrival, err error) {
 	l.failed.Add(1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.failures) < maxComplaints {
-		l.failures = append(l.failures, fmt.Sprintf("%s, due %s after the start: %s", a.kind, a.at.Round(time.Millisecond), err))
+	if len(l.failures) < maxViolations {
+		l.failures = append(l.failures, fmt.Sprintf("%s, scheduled %s after the start: %s", a.kind, a.at.Round(time.Millisecond), err))
 	}
 }
 
@@ -241,5 +241,5 @@ type Requests struct {
 	Made       int64 `json:"made"`
 	Failed     int64 `json:"failed"`      // no successful response, even after retries
 	Retried    int64 `json:"retried"`     // succeeded after at least one retry
-	TurnedAway int64 `json:"turned_away"` // failed because of maxInFlight, which means that the load was too high for this machine
+	TurnedAway int64 `json:"turned_away"` // never sent, because too many requests were in flight: the load was too high for this machine
 }

@@ -13,9 +13,9 @@ import (
 // Report is the result of a load test and its injected faults.
 type Report struct {
 	Seed         uint64        `json:"seed"`
-	Rate         float64       `json:"rate"`
-	Seconds      float64       `json:"seconds"`
-	Disturbances []Disturbance `json:"disturbances"`
+	Rate         float64       `json:"rate"`         // assignment requests per second
+	Seconds      float64       `json:"seconds"`      // duration of the load
+	Disturbances []Disturbance `json:"disturbances"` // the injected faults
 	Requests     Requests      `json:"requests"`
 	Acknowledged Acknowledged  `json:"acknowledged"`
 	// Changed counts the responses that contradict an earlier response. TornUnits counts the units that received two
@@ -29,7 +29,7 @@ type Report struct {
 	Allocation []Allocation    `json:"allocation"`
 	Complaints []string        `json:"complaints,omitempty"` // descriptions of the first failures and violations
 	Calls      []Call          `json:"-"`                    // all observations of write-once values
-	MayFail    bool            `json:"-"`                    // see Options
+	MayFail    bool            `json:"-"`                    // failed requests are not a violation
 	History    error           `json:"-"`                    // the result of the checks in package history
 }
 
@@ -68,13 +68,13 @@ func (r Report) Err() error {
 	case lost:
 		return fmt.Errorf("acknowledged data is missing or differs (seed %d)", r.Seed)
 	case r.Changed > 0 || r.TornUnits > 0:
-		return fmt.Errorf("%d answers contradict earlier ones (seed %d)", r.Changed, r.Seed)
+		return fmt.Errorf("%d responses contradict earlier responses (seed %d)", r.Changed, r.Seed)
 	case r.History != nil:
-		return fmt.Errorf("the history of calls is wrong (seed %d): %w", r.Seed, r.History)
+		return fmt.Errorf("the history of client operations is inconsistent (seed %d): %w", r.Seed, r.History)
 	case r.Requests.Failed > 0 && !r.MayFail:
 		return fmt.Errorf("%d of %d requests failed (seed %d)", r.Requests.Failed, r.Requests.Made, r.Seed)
 	case len(r.Audits) < 2:
-		return fmt.Errorf("no synchronous standby was there to be checked (seed %d)", r.Seed)
+		return fmt.Errorf("no synchronous standby was available for the audit (seed %d)", r.Seed)
 	}
 	return nil
 }
@@ -95,7 +95,7 @@ func (s *Session) buildReport(ctx context.Context) (Report, error) {
 		Seed: s.o.Seed, Rate: s.o.Rate, Seconds: ended.Sub(s.start).Seconds(),
 		Disturbances: s.disturbances, Requests: s.load.counts(), Audits: audits, Allocation: allocation,
 		Acknowledged: j.acknowledged(),
-		Changed:      j.changed, TornUnits: len(j.torn),
+		Changed:      j.changed, TornUnits: len(j.inconsistentUnits),
 		Complaints: slices.Concat(s.load.failures, j.violations),
 		Calls:      j.calls, MayFail: s.o.MayFail,
 	}
@@ -112,13 +112,14 @@ func (s *Session) buildReport(ctx context.Context) (Report, error) {
 		{floorStream, s.floor, []kind{kindPing}},
 	} {
 		l := StreamLatency{Stream: stream.name}
-		l.Outside, l.During = stream.from.latency.split(s.measured, s.windows(), stream.kinds...)
+		l.Outside, l.During = stream.from.latency.split(s.warmUpEnd, s.windows(), stream.kinds...)
 		r.Latency = append(r.Latency, l)
 	}
 	r.AboveFloor = r.Latency[0].Outside.P999 - r.Latency[len(r.Latency)-1].Outside.P999
 	return r, nil
 }
 
+// floorStream names the stream of empty requests, whose latency is the machine's noise floor.
 const floorStream = "floor (/healthz)"
 
 func (s *Session) windows() []window {

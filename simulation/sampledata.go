@@ -29,13 +29,13 @@ func Furnish(ctx context.Context, c *client.Client, now time.Time) error {
 	for _, e := range Samples() {
 		for batch := range slices.Chunk(p.assigned[e.Key], client.MaxImportRows) {
 			if _, err := c.ImportAssignments(ctx, client.AssignmentImport{Experiment: e.Key, UnitType: unitType, Exposed: true, Rows: batch}); err != nil {
-				return fmt.Errorf("make up a past: %w", err)
+				return fmt.Errorf("import sample data: %w", err)
 			}
 		}
 	}
 	for batch := range slices.Chunk(p.events, client.MaxImportRows/4) { // smaller batches stay below client.MaxImportBytes
 		if _, err := c.ImportEvents(ctx, client.EventImport{UnitType: unitType, Rows: batch}); err != nil {
-			return fmt.Errorf("make up a past: %w", err)
+			return fmt.Errorf("import sample data: %w", err)
 		}
 	}
 	return nil
@@ -67,24 +67,24 @@ func newSampleData(now time.Time) *sampleData {
 }
 
 // addUser generates one user's first visit and any return visits, each with a possible purchase.
-func (p *sampleData) addUser(who string, at time.Time) {
-	buys := 0.09
+func (p *sampleData) addUser(unitID string, at time.Time) {
+	purchaseRate := 0.09
 	for _, e := range Samples() {
 		t := p.pickTreatment(e.Treatments)
-		p.assigned[e.Key] = append(p.assigned[e.Key], client.ImportedAssignment{Unit: who, Treatment: t, AssignedAt: at})
+		p.assigned[e.Key] = append(p.assigned[e.Key], client.ImportedAssignment{Unit: unitID, Treatment: t, AssignedAt: at})
 		switch t {
 		case "green":
-			buys *= 1.25
+			purchaseRate *= 1.25
 		case "five":
-			buys *= 0.8
+			purchaseRate *= 0.8
 		}
 	}
 	device := experiment.StringValue([]string{"mobile", "mobile", "desktop"}[p.rng.IntN(3)])
 	for at.Before(p.now) {
-		p.addEvent(who, "session", at, device)
-		p.addEvent(who, "view", at.Add(20*time.Second), device)
-		if p.rng.Float64() < buys {
-			p.addPurchase(who, at.Add(time.Duration(3+p.rng.IntN(20))*time.Minute), device)
+		p.addEvent(unitID, "session", at, device)
+		p.addEvent(unitID, "view", at.Add(20*time.Second), device)
+		if p.rng.Float64() < purchaseRate {
+			p.addPurchase(unitID, at.Add(time.Duration(3+p.rng.IntN(20))*time.Minute), device)
 		}
 		if p.rng.Float64() > 0.25 {
 			return
@@ -94,11 +94,11 @@ func (p *sampleData) addUser(who string, at time.Time) {
 }
 
 func (p *sampleData) pickTreatment(treatments []client.Arm) string {
-	all := 0
+	totalWeight := 0
 	for _, t := range treatments {
-		all += t.Weight
+		totalWeight += t.Weight
 	}
-	n := p.rng.IntN(all)
+	n := p.rng.IntN(totalWeight)
 	for _, t := range treatments {
 		if n -= t.Weight; n < 0 {
 			return t.Key
@@ -107,30 +107,30 @@ func (p *sampleData) pickTreatment(treatments []client.Arm) string {
 	return ""
 }
 
-func (p *sampleData) addEvent(who, what string, at time.Time, device experiment.Value) *client.ImportedEvent {
-	id := uuid.NewSHA1(uuid.Nil, fmt.Appendf(nil, "%s %s %d", who, what, len(p.events)))
-	country := experiment.StringValue([]string{"DE", "DE", "DE", "FR", "FR", "PL"}[crc32.ChecksumIEEE([]byte(who))%6])
+func (p *sampleData) addEvent(unitID, eventType string, at time.Time, device experiment.Value) *client.ImportedEvent {
+	id := uuid.NewSHA1(uuid.Nil, fmt.Appendf(nil, "%s %s %d", unitID, eventType, len(p.events)))
+	country := experiment.StringValue([]string{"DE", "DE", "DE", "FR", "FR", "PL"}[crc32.ChecksumIEEE([]byte(unitID))%6])
 	p.events = append(p.events, client.ImportedEvent{
-		ID: id.String(), Unit: who, Type: what, OccurredAt: at, Properties: map[string]experiment.Value{"device": device, "country": country},
+		ID: id.String(), Unit: unitID, Type: eventType, OccurredAt: at, Properties: map[string]experiment.Value{"device": device, "country": country},
 	})
 	return &p.events[len(p.events)-1]
 }
 
 // addPurchase adds a purchase. One in twenty purchases is refunded later.
-func (p *sampleData) addPurchase(who string, at time.Time, device experiment.Value) {
+func (p *sampleData) addPurchase(unitID string, at time.Time, device experiment.Value) {
 	if at.After(p.now) {
 		return
 	}
-	total, off := int64(100*math.Exp(3.6+0.6*p.rng.NormFloat64())), int64(0)
+	total, discount := int64(100*math.Exp(3.6+0.6*p.rng.NormFloat64())), int64(0)
 	if p.rng.IntN(4) == 0 {
-		off = total / 10
+		discount = total / 10
 	}
 	order := fmt.Sprintf("A%d", 50_000+len(p.events))
-	e := p.addEvent(who, experiment.EventPurchase, at, device)
-	e.ItemsTotal, e.Discounts, e.Currency, e.OrderID = &total, &off, "EUR", order
-	if back := at.AddDate(0, 0, 5); p.rng.IntN(20) == 0 && back.Before(p.now) {
-		gone, none := -total, -off
-		e := p.addEvent(who, experiment.EventPurchase, back, device)
-		e.ItemsTotal, e.Discounts, e.Currency, e.OrderID = &gone, &none, "EUR", order
+	e := p.addEvent(unitID, experiment.EventPurchase, at, device)
+	e.ItemsTotal, e.Discounts, e.Currency, e.OrderID = &total, &discount, "EUR", order
+	if refundedAt := at.AddDate(0, 0, 5); p.rng.IntN(20) == 0 && refundedAt.Before(p.now) {
+		refund, refundedDiscount := -total, -discount
+		e := p.addEvent(unitID, experiment.EventPurchase, refundedAt, device)
+		e.ItemsTotal, e.Discounts, e.Currency, e.OrderID = &refund, &refundedDiscount, "EUR", order
 	}
 }

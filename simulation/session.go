@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	ackInterval    = 5 * time.Millisecond
+	ackInterval    = 5 * time.Millisecond   // how often to check the journal for new acknowledgements
 	statusInterval = 100 * time.Millisecond // slow enough not to disturb the nodes whose latency is measured
 	// recoveryMargin is how long latencies still count as disturbed after the cluster has recovered, because restarted
 	// nodes have cold caches and connections.
@@ -41,11 +41,11 @@ type Session struct {
 
 	o       Options
 	start   time.Time
-	journal *journal
-	load    *load
-	floor   *load
+	journal *journal // the acknowledged writes
+	load    *load    // the requests of the simulated users
+	floor   *load    // empty requests, which measure the machine's noise floor
 
-	measured     time.Time // the end of the warm-up
+	warmUpEnd    time.Time // the end of the warm-up; earlier latencies are ignored
 	repaired     time.Time // when the current fault was repaired, or when it began if it needs no repair
 	disturbances []Disturbance
 }
@@ -53,9 +53,9 @@ type Session struct {
 // Disturbance describes one injected fault and its effect.
 type Disturbance struct {
 	Name   string           `json:"name"`
-	At     Millis           `json:"at_ms"`    // start of the fault, relative to the start of the load
-	Pause  Millis           `json:"pause_ms"` // longest time without an acknowledged new assignment
-	Target Millis           `json:"target_ms,omitempty"`
+	At     Millis           `json:"at_ms"`               // start of the fault, relative to the start of the load
+	Pause  Millis           `json:"pause_ms"`            // longest time without an acknowledged new assignment
+	Target Millis           `json:"target_ms,omitempty"` // the longest acceptable Pause; 0 if the fault has no target
 	From   pgcluster.NodeID `json:"primary_before"`
 	To     pgcluster.NodeID `json:"primary_after"`
 	Healed Millis           `json:"healed_after_ms"` // from the fault until the cluster could survive another node failure
@@ -81,18 +81,18 @@ func Drive(ctx context.Context, c *localcluster.Cluster, o Options, script func(
 		Cluster: c, Client: admin, o: o, start: time.Now(), journal: j,
 		load: newLoad(c, j), floor: newLoad(c, j),
 	}
-	s.measured, s.load.timeout = s.start, o.Patience
+	s.warmUpEnd, s.load.timeout = s.start, o.Patience
 
 	stop := make(chan struct{})
-	loadCtx, giveUp := context.WithCancel(ctx)
-	defer giveUp()
+	loadCtx, cancelLoad := context.WithCancel(ctx)
+	defer cancelLoad()
 	var streams sync.WaitGroup
 	streams.Go(func() { s.load.run(loadCtx, s.start, newWorkload(o.Seed, o.Rate).next, stop) })
 	streams.Go(func() { s.floor.run(loadCtx, s.start, newPings(o.Seed, o.Rate).next, stop) })
 	err = script(ctx, s)
 	close(stop)
 	if err != nil {
-		giveUp()
+		cancelLoad()
 	}
 	streams.Wait()
 	if err != nil {
@@ -101,8 +101,8 @@ func Drive(ctx context.Context, c *localcluster.Cluster, o Options, script func(
 	return s.buildReport(ctx)
 }
 
-// Warm ends the warm-up: latencies count from now on.
-func (s *Session) Warm() { s.measured = time.Now() }
+// Warm ends the warm-up. The report ignores the latencies of earlier requests.
+func (s *Session) Warm() { s.warmUpEnd = time.Now() }
 
 // Hold waits for d while the load continues.
 func (s *Session) Hold(ctx context.Context, d time.Duration) error {
@@ -150,7 +150,7 @@ func (s *Session) Disturb(ctx context.Context, name string, steps func(context.C
 		window: window{from: from, to: healed.Add(recoveryMargin)},
 	}
 	s.disturbances = append(s.disturbances, d)
-	s.Say("%s: writes paused %d ms, primary %s, healed after %.1f s",
+	s.Say("%s: writes paused %d ms, primary %s, recovered after %.1f s",
 		name, time.Duration(d.Pause).Milliseconds(), after, time.Duration(d.Healed).Seconds())
 	return nil
 }
@@ -160,7 +160,7 @@ func (s *Session) Repaired() { s.repaired = time.Now() }
 
 // AwaitTraffic waits until at least n assignments, n exposures and n events have been acknowledged.
 func (s *Session) AwaitTraffic(ctx context.Context, n int) error {
-	return s.await(ctx, fmt.Sprintf("%d of everything to be acknowledged", n), ackInterval, func() bool {
+	return s.await(ctx, fmt.Sprintf("%d assignments, exposures and events each to be acknowledged", n), ackInterval, func() bool {
 		a := s.journal.acknowledged()
 		return min(a.Assignments, a.Exposures, a.Events) >= n
 	})
@@ -171,28 +171,28 @@ func (s *Session) AwaitEnrolment(ctx context.Context, t time.Time) error {
 	return s.await(ctx, "a new unit to be assigned", ackInterval, func() bool { return s.journal.enrolledSince(t) })
 }
 
-// AwaitAnswers waits until all requests that were due before t have finished.
+// AwaitAnswers waits until all requests that were scheduled before t have finished.
 func (s *Session) AwaitAnswers(ctx context.Context, t time.Time) error {
-	return s.await(ctx, "requests to be answered", statusInterval, func() bool { return s.load.answeredUntil(t) })
+	return s.await(ctx, "requests to finish", statusInterval, func() bool { return s.load.finishedUntil(t) })
 }
 
-// await polls until ok returns true or ctx ends. The argument what describes the condition in the error.
-func (s *Session) await(ctx context.Context, what string, interval time.Duration, ok func() bool) error {
+// await polls until ok returns true or ctx ends. description completes the error message "wait for ...".
+func (s *Session) await(ctx context.Context, description string, interval time.Duration, ok func() bool) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for !ok() {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("wait for %s: %w", what, context.Cause(ctx))
+			return fmt.Errorf("wait for %s: %w", description, context.Cause(ctx))
 		case <-tick.C:
 		}
 	}
 	return nil
 }
 
-// Epoch returns the epoch that the cluster is in.
+// Epoch waits until the cluster accepts writes, and returns its epoch, which increases whenever a node becomes primary.
 func (s *Session) Epoch(ctx context.Context) (uint64, error) {
-	status, err := s.Cluster.WaitStatus(ctx, "writes are open", func(st failover.Status) bool {
+	status, err := s.Cluster.WaitStatus(ctx, "the cluster accepts writes", func(st failover.Status) bool {
 		return st.Level != failover.LevelNoWrites
 	})
 	return status.Epoch, err
@@ -207,7 +207,7 @@ func (s *Session) Roles(ctx context.Context) (pgcluster.NodeID, []pgcluster.Node
 	return primary, s.otherNodes(primary), nil
 }
 
-// Failover runs fault and returns once writes are open in a later epoch.
+// Failover runs fault and returns once the cluster accepts writes in a later epoch.
 func (s *Session) Failover(ctx context.Context, fault func() error) error {
 	epoch, err := s.Epoch(ctx)
 	if err != nil {
@@ -216,7 +216,7 @@ func (s *Session) Failover(ctx context.Context, fault func() error) error {
 	if err := fault(); err != nil {
 		return err
 	}
-	_, err = s.Cluster.WaitStatus(ctx, "another epoch is open", func(st failover.Status) bool {
+	_, err = s.Cluster.WaitStatus(ctx, "the cluster accepts writes in a later epoch", func(st failover.Status) bool {
 		return st.Epoch > epoch && st.Level != failover.LevelNoWrites
 	})
 	return err

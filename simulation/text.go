@@ -13,14 +13,14 @@ import (
 // WriteText writes the report as human-readable text.
 func (r Report) WriteText(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "\nseed %d, %g requests for treatments per second, %.1f s of load\n", r.Seed, r.Rate, r.Seconds)
+	fmt.Fprintf(&b, "\nseed %d, %g assignment requests per second, %.1f s of load\n", r.Seed, r.Rate, r.Seconds)
 	r.writeDisturbances(&b)
 	r.writeCounts(&b)
 	r.writeAudits(&b)
 	r.writeLatency(&b)
 	r.writeAllocation(&b)
 	if len(r.Complaints) > 0 {
-		fmt.Fprintf(&b, "\nWhat went wrong, the first of it\n")
+		fmt.Fprintf(&b, "\nFirst failures and violations\n")
 		for _, c := range r.Complaints {
 			fmt.Fprintf(&b, "  %s\n", c)
 		}
@@ -40,29 +40,29 @@ func writeTable(b *strings.Builder, title string, rows ...string) {
 }
 
 func (r Report) writeDisturbances(b *strings.Builder) {
-	rows := []string{"\tpause in writes\ttarget\tprimary\thealed after"}
+	rows := []string{"\twrite pause\ttarget\tprimary\trecovered after"}
 	for _, d := range r.Disturbances {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t≤ %s\t%s → %s\t%.1f s",
-			d.Name, wholeMillis(d.Pause), wholeMillis(d.Target), d.From, d.To, time.Duration(d.Healed).Seconds()))
+			d.Name, formatMillis(d.Pause), formatMillis(d.Target), d.From, d.To, time.Duration(d.Healed).Seconds()))
 	}
-	writeTable(b, "Disturbances", rows...)
+	writeTable(b, "Faults", rows...)
 }
 
 func (r Report) writeCounts(b *strings.Builder) {
-	turned := ""
+	unsent := ""
 	if r.Requests.TurnedAway > 0 {
-		turned = fmt.Sprintf(" (%d of them never sent: too many were waiting)", r.Requests.TurnedAway)
+		unsent = fmt.Sprintf(" (%d never sent: too many requests were in flight)", r.Requests.TurnedAway)
 	}
 	writeTable(b, "Requests",
 		fmt.Sprintf("made\t%d", r.Requests.Made),
-		fmt.Sprintf("failed\t%d%s", r.Requests.Failed, turned),
+		fmt.Sprintf("failed\t%d%s", r.Requests.Failed, unsent),
 		fmt.Sprintf("retried\t%d", r.Requests.Retried))
 	writeTable(b, "Acknowledged",
 		fmt.Sprintf("assignments\t%d", r.Acknowledged.Assignments),
 		fmt.Sprintf("exposures\t%d", r.Acknowledged.Exposures),
 		fmt.Sprintf("events\t%d", r.Acknowledged.Events),
-		fmt.Sprintf("answers that contradict an earlier one\t%d", r.Changed),
-		fmt.Sprintf("units that were told two treatments\t%d", r.TornUnits))
+		fmt.Sprintf("contradictory responses\t%d", r.Changed),
+		fmt.Sprintf("units given two treatments\t%d", r.TornUnits))
 }
 
 func (r Report) writeAudits(b *strings.Builder) {
@@ -71,7 +71,7 @@ func (r Report) writeAudits(b *strings.Builder) {
 		rows = append(rows, fmt.Sprintf("%s, %s\t%d\t%d\t%d\t%d\t%d", a.Node, a.Role,
 			a.MissingAssignments, a.MissingExposures, a.MissingEvents, a.Changed, a.TornUnits+a.LayerUnits))
 	}
-	writeTable(b, "Acknowledged, but missing in the tables of", rows...)
+	writeTable(b, "Acknowledged writes that are missing or changed, by node", rows...)
 }
 
 func (r Report) writeLatency(b *strings.Builder) {
@@ -79,8 +79,8 @@ func (r Report) writeLatency(b *strings.Builder) {
 		title string
 		of    func(StreamLatency) Latency
 	}{
-		{"Latency outside the disturbances, in ms from when a request was due", func(l StreamLatency) Latency { return l.Outside }},
-		{"Latency during the disturbances, until a second after the cluster had healed", func(l StreamLatency) Latency { return l.During }},
+		{"Latency outside of faults, in ms from each request's scheduled time", func(l StreamLatency) Latency { return l.Outside }},
+		{"Latency during faults, until one second after the cluster recovered", func(l StreamLatency) Latency { return l.During }},
 	} {
 		rows := []string{"\trequests\tp50\tp99\tp99.9\tmax"}
 		for _, l := range r.Latency {
@@ -89,7 +89,7 @@ func (r Report) writeLatency(b *strings.Builder) {
 		}
 		writeTable(b, part.title, rows...)
 	}
-	fmt.Fprintf(b, "\nOutside the disturbances the p99.9 of treatments is %s ms above the floor; the target is at most %s.\n",
+	fmt.Fprintf(b, "\nOutside of faults, the p99.9 latency of treatments is %s ms above the noise floor. The target is at most %s ms.\n",
 		r.AboveFloor, targetAboveFloor)
 }
 
@@ -114,7 +114,7 @@ func (r Report) FaultLines() []string {
 	return lines
 }
 
-func wholeMillis(m Millis) string { return fmt.Sprintf("%d ms", time.Duration(m).Milliseconds()) }
+func formatMillis(m Millis) string { return fmt.Sprintf("%d ms", time.Duration(m).Milliseconds()) }
 
 // String formats m as milliseconds with one decimal place.
 func (m Millis) String() string {
@@ -142,7 +142,7 @@ func chiSquareText(c stats.ChiSquare) string {
 	}
 	text := fmt.Sprintf("chi-square %.2f (%d df), p %.3f", c.Statistic.Value, c.DF, c.P.Value)
 	if c.Mismatch() {
-		text += ": does not fit the weights"
+		text += ": sample ratio mismatch"
 	}
 	return text
 }

@@ -65,47 +65,47 @@ func TestReport_FaultLines(t *testing.T) {
 }
 
 const wantText = `
-seed 7, 300 requests for treatments per second, 61.2 s of load
+seed 7, 300 assignment requests per second, 61.2 s of load
 
-Disturbances
-                                              pause in writes  target     primary   healed after
-  kill -9 of the primary's PostgreSQL         237 ms           ≤ 1000 ms  n1 → n2   1.9 s
-  loss of the primary's node, and its return  1613 ms          ≤ 3000 ms  n2 → n10  6.3 s
+Faults
+                                          write pause  target     primary   recovered after
+  kill -9 of the primary's PostgreSQL     237 ms       ≤ 1000 ms  n1 → n2   1.9 s
+  loss and restart of the primary's node  1613 ms      ≤ 3000 ms  n2 → n10  6.3 s
 
 Requests
   made     1000
-  failed   3 (2 of them never sent: too many were waiting)
+  failed   3 (2 never sent: too many requests were in flight)
   retried  40
 
 Acknowledged
-  assignments                             600
-  exposures                               300
-  events                                  50
-  answers that contradict an earlier one  1
-  units that were told two treatments     1
+  assignments                 600
+  exposures                   300
+  events                      50
+  contradictory responses     1
+  units given two treatments  1
 
-Acknowledged, but missing in the tables of
+Acknowledged writes that are missing or changed, by node
                     assignments  exposures  events  changed  units with two treatments
   n2, primary       0            0          0       0        0
   n1, sync standby  0            0          4       0        2
 
-Latency outside the disturbances, in ms from when a request was due
+Latency outside of faults, in ms from each request's scheduled time
                     requests  p50  p99  p99.9  max
   treatments        500       1.6  8.0  11.2   84.3
   floor (/healthz)  490       0.7  2.0  4.0    5.0
 
-Latency during the disturbances, until a second after the cluster had healed
+Latency during faults, until one second after the cluster recovered
                     requests  p50  p99  p99.9  max
   treatments        0         0.0  0.0  0.0    0.0
   floor (/healthz)  0         0.0  0.0  0.0    0.0
 
-Outside the disturbances the p99.9 of treatments is 7.2 ms above the floor; the target is at most 10.0.
+Outside of faults, the p99.9 latency of treatments is 7.2 ms above the noise floor. The target is at most 10.0 ms.
 
 Allocation
   checkout_button  blue 310, green 290  weights 1:1  chi-square 0.67 (1 df), p 0.414
   free_shipping    from_50 0            weights 3    no units
 
-What went wrong, the first of it
+First failures and violations
   event x is missing
 `
 

@@ -46,8 +46,8 @@ const (
 type arrival struct {
 	at         time.Duration // the scheduled time, relative to the start of the stream
 	kind       kind
-	unit       int // the unit's number; new units are numbered consecutively from 0
-	event      experiment.EventID
+	unit       int                // the unit's number; new units are numbered consecutively from 0
+	event      experiment.EventID // this field and the next two are set only for a purchase
 	itemsTotal int64
 	discounts  int64
 }
