@@ -58,7 +58,7 @@ const users = `<yandex>
 func Start(tb testing.TB) *Server {
 	tb.Helper()
 	if _, err := exec.LookPath("clickhouse-server"); err != nil {
-		tb.Skip("there is no ClickHouse: scripts/install-deps.sh clickhouse installs that of Debian 12")
+		tb.Skip("ClickHouse is not installed: run scripts/install-deps.sh clickhouse to install Debian 12's package")
 	}
 	s := &Server{tb: tb, dir: tb.TempDir()}
 	web, native := s.listen(), s.listen()
@@ -101,7 +101,7 @@ func (s *Server) Resume() {
 	err := poll.Until(ctx, 20*time.Millisecond, func(ctx context.Context) (bool, error) { return c.Exec(ctx, `SELECT 1`) == nil, nil })
 	if err != nil {
 		log, _ := os.ReadFile(filepath.Join(s.dir, "log")) // the log may not exist
-		s.tb.Fatalf("ClickHouse does not answer: %v\n%s", err, log)
+		s.tb.Fatalf("ClickHouse does not respond: %v\n%s", err, log)
 	}
 }
 
@@ -134,15 +134,15 @@ func (s *Server) Query(sql string) string {
 	return strings.Join(lines, "\n")
 }
 
-// Place returns the offset of the last batch that a database has received, and whether its backfill is complete.
-func (s *Server) Place(database string) (at pipeline.Place, whole bool) {
+// Place returns the export offset of the last batch that a database has received, and whether its backfill is complete.
+func (s *Server) Place(database string) (at pipeline.Place, backfilled bool) {
 	s.tb.Helper()
 	n := append(clickhouse.Numbers(strings.Fields(s.Query(`SELECT generation, position, whole FROM `+database+`.place`))), 0, 0, 0)
 	return pipeline.Place{Generation: n[0], Position: n[1]}, n[2] == 1
 }
 
 // Records returns the rows of all tables of a database, including duplicates that ClickHouse has not merged yet.
-func (s *Server) Records(database string) (all []pipeline.Record) {
+func (s *Server) Records(database string) (records []pipeline.Record) {
 	s.tb.Helper()
 	c := s.Client(database)
 	for _, t := range pipeline.Tables() {
@@ -163,11 +163,11 @@ func (s *Server) Records(database string) (all []pipeline.Record) {
 					return err
 				}
 			}
-			all = append(all, r)
+			records = append(records, r)
 			return nil
 		}))
 	}
-	return all
+	return records
 }
 
 func parseField(typ pipeline.Type, field string) (any, error) {
