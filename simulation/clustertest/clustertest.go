@@ -99,7 +99,7 @@ func WriteCredentials(tb testing.TB, c *localcluster.Cluster, credentials string
 func printLogs(tb testing.TB, c *localcluster.Cluster) {
 	tb.Helper()
 	for _, m := range c.Members() {
-		postgres, _ := os.ReadFile(filepath.Join(c.Dir(), string(m.ID), "pg", "log", "postgres.log")) // a witness has none
+		postgres, _ := os.ReadFile(filepath.Join(c.Dir(), string(m.ID), "pg", "log", "postgres.log")) // a witness has no PostgreSQL log
 		tb.Logf("end of the logs of %s:\n%s\n%s", m.ID, c.Log(m.ID), postgres[max(0, len(postgres)-logTailBytes):])
 	}
 }
