@@ -86,17 +86,17 @@ func Run(t *testing.T, c *localcluster.Cluster, rules Rules, script func(context
 
 func expectNoHang(t *testing.T, r simulation.Report, hung time.Duration) {
 	t.Helper()
-	// Latency that empty requests also had is caused by the machine, so it is added to the limit.
+	// The last stream consists of empty requests. Their latency is caused by the machine, so it is added to the limit.
 	floor := r.Latency[len(r.Latency)-1]
 	bound := hung + time.Duration(max(floor.Outside.Max, floor.During.Max))
 	for _, l := range r.Latency {
 		if slowest := time.Duration(max(l.Outside.Max, l.During.Max)); slowest > bound {
-			t.Errorf("%s: the slowest answer took %s: a request hung until a deadline", l.Stream, slowest)
+			t.Errorf("%s: the slowest response took %s: a request hung until a timeout", l.Stream, slowest)
 		}
 	}
 }
 
-// ExpectMove checks that every disturbance changed the primary if want is true, and that none did otherwise.
+// ExpectMove checks that every injected fault changed the primary if want is true, and that no fault did if want is false.
 func ExpectMove(t *testing.T, r simulation.Report, want bool) {
 	t.Helper()
 	for _, d := range r.Disturbances {
