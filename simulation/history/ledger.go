@@ -41,8 +41,8 @@ type Ack struct {
 // acknowledged commits.
 type Ledger struct {
 	cluster *localcluster.Cluster
-	run     int64 // distinguishes the rows of several ledgers on one cluster
-	last    atomic.Int64
+	run     int64        // distinguishes the rows of several ledgers on one cluster
+	last    atomic.Int64 // the most recently used row ID
 
 	mu   sync.Mutex
 	acks []Ack
@@ -63,7 +63,7 @@ func OpenLedger(ctx context.Context, c *localcluster.Cluster, run int64) (*Ledge
 CREATE TABLE IF NOT EXISTS ledger (run bigint, id bigint, PRIMARY KEY (run, id));
 GRANT SELECT, INSERT ON ledger TO `+role)
 	if err != nil {
-		return nil, fmt.Errorf("make the ledger: %w", err)
+		return nil, fmt.Errorf("create the ledger table: %w", err)
 	}
 	return &Ledger{cluster: c, run: run}, nil
 }
@@ -111,7 +111,7 @@ type writer struct {
 	l            *Ledger
 	member       pgcluster.Member
 	conn         *pgx.Conn
-	system       int64
+	system       int64       // the server's system identifier
 	unreplicated atomic.Bool // the server warned that the commit may not be replicated
 }
 
@@ -165,7 +165,7 @@ RETURNING pg_walfile_name(pg_current_wal_insert_lsn()), pg_current_wal_insert_ls
 	if err != nil || w.unreplicated.Load() {
 		return
 	}
-	timeline, err := strconv.ParseUint(file[:8], 16, 32)
+	timeline, err := strconv.ParseUint(file[:8], 16, 32) // a WAL file's name starts with its timeline, in 8 hexadecimal digits
 	if err == nil {
 		a.LSN, err = pgcluster.ParseLSN(lsn)
 	}
@@ -190,7 +190,7 @@ func (l *Ledger) Acks() []Ack {
 func (l *Ledger) Check(ctx context.Context) error {
 	acks := l.Acks()
 	if len(acks) == 0 {
-		return errors.New("the ledger got nothing acknowledged")
+		return errors.New("no node acknowledged any write to the ledger table")
 	}
 	stored, err := l.readStoredIDs(ctx)
 	if err != nil {
@@ -201,8 +201,8 @@ func (l *Ledger) Check(ctx context.Context) error {
 		systems[a.System] = append(systems[a.System], a)
 	}
 	var errs []error
-	for _, of := range systems {
-		errs = append(errs, InOrder(of))
+	for _, systemAcks := range systems {
+		errs = append(errs, InOrder(systemAcks))
 	}
 	missing := 0
 	for _, a := range acks {

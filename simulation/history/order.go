@@ -22,7 +22,7 @@ func InOrder(acks []Ack) error {
 		if !known {
 			sources[a.Timeline] = a
 		} else if first.Node != a.Node {
-			errs = append(errs, fmt.Errorf("both %s and %s acknowledged on timeline %d", first.Node, a.Node, a.Timeline))
+			errs = append(errs, fmt.Errorf("both %s and %s acknowledged commits on timeline %d", first.Node, a.Node, a.Timeline))
 			break
 		}
 	}
@@ -41,12 +41,12 @@ func InOrder(acks []Ack) error {
 			ended = ended[1:]
 		}
 		if a.LSN <= highest.LSN {
-			errs = append(errs, fmt.Errorf("%s acknowledged %d:%v, although %s had acknowledged %d:%v before it began",
+			errs = append(errs, fmt.Errorf("%s acknowledged %d:%v, although %s had acknowledged %d:%v before that commit began",
 				a.Node, a.Timeline, a.LSN, highest.Node, highest.Timeline, highest.LSN))
 			break
 		}
 		if a.Timeline < latest.Timeline {
-			errs = append(errs, fmt.Errorf("%s acknowledged on timeline %d, although %s had acknowledged on %d before",
+			errs = append(errs, fmt.Errorf("%s acknowledged a commit on timeline %d, although %s had already acknowledged a commit on timeline %d",
 				a.Node, a.Timeline, latest.Node, latest.Timeline))
 			break
 		}

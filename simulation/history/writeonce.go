@@ -19,15 +19,15 @@ const checkTimeout = 30 * time.Second
 // maxViolations limits how many violating registers are described.
 const maxViolations = 5
 
-// WriteOnce returns an error unless the calls for each Call.Place are linearizable as a write-once register.
+// WriteOnce returns an error unless the calls for each register, which Call.Place names, are linearizable as a write-once register.
 func WriteOnce(calls []simulation.Call) error {
-	places := map[string][]simulation.Call{}
+	registers := map[string][]simulation.Call{}
 	for _, c := range calls {
-		places[c.Place] = append(places[c.Place], c)
+		registers[c.Place] = append(registers[c.Place], c)
 	}
 	var errs []error
-	for _, place := range slices.Sorted(maps.Keys(places)) {
-		if err := checkRegister(place, places[place]); err != nil {
+	for _, register := range slices.Sorted(maps.Keys(registers)) {
+		if err := checkRegister(register, registers[register]); err != nil {
 			errs = append(errs, err)
 		}
 		if len(errs) == maxViolations {
@@ -37,7 +37,7 @@ func WriteOnce(calls []simulation.Call) error {
 	return errors.Join(errs...)
 }
 
-func checkRegister(place string, calls []simulation.Call) error {
+func checkRegister(register string, calls []simulation.Call) error {
 	slices.SortFunc(calls, func(a, b simulation.Call) int { return a.Began.Compare(b.Began) })
 	start := calls[0].Began
 	ops := make([]porcupine.Operation, len(calls))
@@ -51,15 +51,15 @@ func checkRegister(place string, calls []simulation.Call) error {
 	case porcupine.Ok:
 		return nil
 	case porcupine.Unknown:
-		return fmt.Errorf("%s: %d calls could not be checked within %s", place, len(calls), checkTimeout)
+		return fmt.Errorf("%s: %d calls could not be checked within %s", register, len(calls), checkTimeout)
 	case porcupine.Illegal:
 	}
 	var text strings.Builder
-	text.WriteString(place + " was not written once:")
+	text.WriteString(register + " is not a write-once value; the observations were:")
 	for _, c := range calls {
-		kind := "answered"
+		kind := "response"
 		if c.Read {
-			kind = "read from a table"
+			kind = "table read"
 		}
 		fmt.Fprintf(&text, "\n  %v to %v %s %q", c.Began.Sub(start), c.Ended.Sub(start), kind, c.Value)
 	}
@@ -67,7 +67,7 @@ func checkRegister(place string, calls []simulation.Call) error {
 }
 
 // writeOnceModel models a register that is "" until the first response writes it. All later responses and reads must
-// return the same value.
+// return the same value. An operation's input is true for a table read, which cannot write the register.
 func writeOnceModel() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return "" },

@@ -20,10 +20,10 @@ func TestWriteOnce(t *testing.T) {
 		want  string // part of the error, "" for none
 	}{
 		{"the same twice", []simulation.Call{call("a", 0, 2, false), call("a", 1, 3, false), call("a", 4, 4, true)}, ""},
-		{"two values, one after the other", []simulation.Call{call("a", 0, 1, false), call("b", 2, 3, false)}, "not written once"},
-		{"two values at the same time", []simulation.Call{call("a", 0, 3, false), call("b", 1, 2, false)}, "not written once"},
-		{"an answer that no table has", []simulation.Call{call("a", 0, 1, false), call("", 2, 2, true)}, "not written once"},
-		{"an answer that a table has otherwise", []simulation.Call{call("a", 0, 1, false), call("b", 2, 2, true)}, "not written once"},
+		{"two values, one after the other", []simulation.Call{call("a", 0, 1, false), call("b", 2, 3, false)}, "not a write-once value"},
+		{"two values at the same time", []simulation.Call{call("a", 0, 3, false), call("b", 1, 2, false)}, "not a write-once value"},
+		{"an answer that no table has", []simulation.Call{call("a", 0, 1, false), call("", 2, 2, true)}, "not a write-once value"},
+		{"an answer that a table has otherwise", []simulation.Call{call("a", 0, 1, false), call("b", 2, 2, true)}, "not a write-once value"},
 		{"nothing answered, nothing there", []simulation.Call{call("", 2, 2, true)}, ""},
 		{"a read that was too early to see it", []simulation.Call{call("", 0, 2, true), call("a", 1, 3, false)}, ""},
 	}
