@@ -63,7 +63,7 @@ func (s *Server) Kill() {
 // Resume restarts killed brokers at the same addresses, with all messages that they had acknowledged.
 func (s *Server) Resume(ctx context.Context) error {
 	if s.cmd != nil {
-		return errors.New("the brokers run")
+		return errors.New("the brokers are already running")
 	}
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), "/proc/self/exe")
 	cmd.Env = append(os.Environ(), dirVariable+"="+s.dir, addrsVariable+"="+strings.Join(s.Brokers, ","))
@@ -111,5 +111,5 @@ func serve(dir string, addrs []string) error {
 	}
 	fmt.Fprintln(os.Stdout, strings.Join(cluster.ListenAddrs(), " "))
 	_, _ = io.Copy(io.Discard, os.Stdin)
-	return errors.New("who started the brokers is gone")
+	return errors.New("the process that started the brokers has exited")
 }
