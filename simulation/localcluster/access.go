@@ -35,8 +35,8 @@ const (
 	certLife = 365 * 24 * time.Hour
 	// ownTokenPrefix starts the names of the tokens that this package creates. Users may add other tokens to the file.
 	ownTokenPrefix = "local-"
-	// renewInterval keeps polling with a token that a node has not loaded yet below the node's rate limit for invalid
-	// tokens.
+	// renewInterval is how often RenewTokens tries a new token. A node rejects the token until the node has loaded it, so the
+	// interval must be long enough to respect the node's rate limit for invalid tokens.
 	renewInterval = 500 * time.Millisecond
 )
 
@@ -61,16 +61,16 @@ func newCredentials(dir string) (*credentials, error) {
 	if err := d.openCA(); err != nil {
 		return nil, err
 	}
-	made, err := d.makeTokens(func(access.Entry) bool { return false })
+	batch, err := d.createTokens(func(access.Entry) bool { return false })
 	if err != nil {
 		return nil, err
 	}
-	return d, d.activate(made)
+	return d, d.activate(batch)
 }
 
 func makePrivateDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("secure the cluster: %w", err)
+		return fmt.Errorf("create a directory for the cluster's credentials: %w", err)
 	}
 	return nil
 }
@@ -90,10 +90,10 @@ func (cr *credentials) openCA() error {
 		cr.caPEM, err = os.ReadFile(cr.caFile())
 	}
 	if err != nil {
-		return fmt.Errorf("CA of the cluster: %w", err)
+		return fmt.Errorf("load or create the cluster's CA: %w", err)
 	}
 	if cr.ca, err = certs.ParseCA(cr.caPEM, keyPEM); err != nil {
-		return fmt.Errorf("CA of the cluster: %w", err)
+		return fmt.Errorf("load or create the cluster's CA: %w", err)
 	}
 	cr.trust, err = certs.LoadCA(cr.caFile())
 	return err
@@ -134,9 +134,9 @@ type tokenBatch struct {
 
 func (m tokenBatch) has(e access.Entry) bool { return strings.HasSuffix(e.Name, m.suffix) }
 
-// makeTokens creates a token for every set of roles and adds the tokens to the nodes' token file. Of the tokens that it
-// created earlier, only those that keep accepts stay in the file.
-func (cr *credentials) makeTokens(keep func(access.Entry) bool) (tokenBatch, error) {
+// createTokens creates a token for every set of roles and adds the tokens to the nodes' token file. A token that this package
+// created earlier stays in the file only if keep returns true for it.
+func (cr *credentials) createTokens(keep func(access.Entry) bool) (tokenBatch, error) {
 	m := tokenBatch{suffix: "-" + strings.ToLower(rand.Text()[:8]), tokens: map[string]string{}}
 	var entries []access.Entry
 	for _, roles := range roleSets() {
@@ -155,7 +155,7 @@ func (cr *credentials) makeTokens(keep func(access.Entry) bool) (tokenBatch, err
 func (cr *credentials) activate(m tokenBatch) error {
 	for set, token := range m.tokens {
 		if err := writePrivateFile(cr.tokenFile(set), []byte(token+"\n")); err != nil {
-			return fmt.Errorf("token file: %w", err)
+			return fmt.Errorf("write a token file: %w", err)
 		}
 	}
 	cr.mu.Lock()
@@ -169,11 +169,11 @@ func (cr *credentials) writeTokens(keep func(access.Entry) bool, entries ...acce
 	path := filepath.Join(cr.dir, tokensFile)
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("tokens of the cluster: %w", err)
+		return fmt.Errorf("read the cluster's tokens: %w", err)
 	}
 	old, err := access.Parse(text)
 	if err != nil {
-		return fmt.Errorf("tokens of the cluster: %s: %w", path, err)
+		return fmt.Errorf("parse the cluster's tokens in %s: %w", path, err)
 	}
 	var b bytes.Buffer
 	for _, e := range old {
@@ -190,11 +190,11 @@ func (cr *credentials) writeTokens(keep func(access.Entry) bool, entries ...acce
 // roleSets returns the non-empty sets of roles for which tokens are created. Viewer and admin occur only alone and in
 // the full set, because combining them would quadruple the number of sets.
 func roleSets() [][]access.Role {
-	all := slices.DeleteFunc(access.TokenRoles(), func(r access.Role) bool { return r == access.RoleViewer || r == access.RoleAdmin })
+	combinable := slices.DeleteFunc(access.TokenRoles(), func(r access.Role) bool { return r == access.RoleViewer || r == access.RoleAdmin })
 	sets := [][]access.Role{{access.RoleViewer}, {access.RoleAdmin}, access.TokenRoles()}
-	for bits := 1; bits < 1<<len(all); bits++ {
+	for bits := 1; bits < 1<<len(combinable); bits++ {
 		var set []access.Role
-		for i, r := range all {
+		for i, r := range combinable {
 			if bits>>i&1 == 1 {
 				set = append(set, r)
 			}
@@ -226,8 +226,8 @@ func (cr *credentials) token(roles []access.Role) string {
 	return cr.tokens[roleSetName(roles)]
 }
 
-// Token returns a token with exactly these roles, or with all if none are named; "" if
-// the cluster is not secured.
+// Token returns a token with exactly the given roles, or with all roles if none are given. It returns "" if the cluster is not
+// secured.
 func (c *Cluster) Token(roles ...access.Role) string {
 	if c.creds == nil {
 		return ""
@@ -289,11 +289,11 @@ func (c *Cluster) RenewCertificates(ctx context.Context) error {
 	members := c.currentMembers()
 	before := map[pgcluster.NodeID][]byte{}
 	for _, m := range members {
-		shown, err := c.fetchCertificate(ctx, m)
+		presented, err := c.fetchCertificate(ctx, m)
 		if err != nil {
 			return err
 		}
-		before[m.ID] = shown
+		before[m.ID] = presented
 	}
 	for _, m := range members {
 		if err := c.creds.issueCertificate(m); err != nil {
@@ -302,9 +302,9 @@ func (c *Cluster) RenewCertificates(ctx context.Context) error {
 	}
 	for _, m := range members {
 		err := poll(ctx, pollInterval, func() error {
-			shown, err := c.fetchCertificate(ctx, m)
-			if err == nil && bytes.Equal(shown, before[m.ID]) {
-				err = fmt.Errorf("%s shows its old certificate", m.ID)
+			presented, err := c.fetchCertificate(ctx, m)
+			if err == nil && bytes.Equal(presented, before[m.ID]) {
+				err = fmt.Errorf("%s still presents its old certificate", m.ID)
 			}
 			return err
 		})
@@ -321,7 +321,7 @@ func (c *Cluster) fetchCertificate(ctx context.Context, m pgcluster.Member) ([]b
 	defer cancel()
 	conn, err := (&tls.Dialer{Config: c.Trust()}).DialContext(ctx, "tcp", m.HTTPAddr())
 	if err != nil {
-		return nil, fmt.Errorf("certificate of %s: %w", m.ID, err)
+		return nil, fmt.Errorf("fetch the certificate of %s: %w", m.ID, err)
 	}
 	defer conn.Close()
 	return conn.(*tls.Conn).ConnectionState().PeerCertificates[0].Raw, nil //nolint:forcetypeassert // documented type
@@ -330,24 +330,24 @@ func (c *Cluster) fetchCertificate(ctx context.Context, m pgcluster.Member) ([]b
 // RenewTokens creates new tokens, waits until all nodes accept them, and makes Token and Client use them. The old
 // tokens stay valid until retire is called.
 func (c *Cluster) RenewTokens(ctx context.Context) (retire func() error, err error) {
-	made, err := c.creds.makeTokens(func(access.Entry) bool { return true })
+	batch, err := c.creds.createTokens(func(access.Entry) bool { return true })
 	if err != nil {
 		return nil, err
 	}
 	for _, url := range c.URLs() {
-		asks, err := client.NewWith([]string{url}, client.Options{TLS: c.Trust(), Token: made.tokens[roleSetName(nil)]})
+		nodeClient, err := client.NewWith([]string{url}, client.Options{TLS: c.Trust(), Token: batch.tokens[roleSetName(nil)]})
 		if err != nil {
 			return nil, err
 		}
 		err = poll(ctx, renewInterval, func() error {
-			_, err := asks.Cluster(ctx)
+			_, err := nodeClient.Cluster(ctx)
 			return err
 		})
 		if err != nil {
 			return nil, fmt.Errorf("renew tokens: %w", err)
 		}
 	}
-	return func() error { return c.creds.writeTokens(made.has) }, c.creds.activate(made)
+	return func() error { return c.creds.writeTokens(batch.has) }, c.creds.activate(batch)
 }
 
 // url returns the base URL of m.

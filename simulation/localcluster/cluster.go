@@ -22,17 +22,17 @@ import (
 // Options configures a Cluster. BasePort and all fields from Settings on are optional. Nodes is not needed if Hosts is
 // set.
 type Options struct {
-	Dir      string // the cluster's directory; created if it is missing
-	Binary   string // path of the xpd binary
-	Nodes    int    // number of nodes; like BasePort, used only for a new directory
-	BasePort int    // HTTP port of the first node (see Ports); 0 selects free ports
-	PGBin    string // directory of the PostgreSQL binaries; if empty, chosen to match the data
-	Untried  bool   // passes --pg-untried to xpd run
-	PGUser   string // the OS user that runs PostgreSQL if this process is root
-	Settings []string
-	Hosts    []Host // hosts of the nodes n1, n2, …; if empty, all nodes run on loopback
+	Dir      string   // the cluster's directory; created if it is missing
+	Binary   string   // path of the xpd binary
+	Nodes    int      // number of nodes; like BasePort, used only for a new directory
+	BasePort int      // HTTP port of the first node (see Ports); 0 selects free ports
+	PGBin    string   // directory of the PostgreSQL binaries; if empty, chosen to match the data
+	Untried  bool     // passes --pg-untried to xpd run, which allows a PostgreSQL version that xpd has not been tested with
+	PGUser   string   // the OS user that runs PostgreSQL if this process is root
+	Settings []string // PostgreSQL settings for all nodes, as NAME=VALUE
+	Hosts    []Host   // hosts of the nodes n1, n2, …; if empty, all nodes run on loopback
 
-	Witnesses int                           // how many of the last nodes are witnesses
+	Witnesses int                           // how many of the last nodes are witnesses, which vote in Raft but run no PostgreSQL
 	Flags     map[pgcluster.NodeID][]string // extra flags of xpd run, by node
 	// Secure enables TLS and token authentication; see Client.
 	Secure bool
@@ -53,9 +53,9 @@ type Cluster struct {
 	dir            string // with symlinks resolved, to match the working directories in /proc
 	lock           *os.File
 	initialMembers []pgcluster.Member // the members at the first start
-	deaths         chan *DeathError
-	creds          *credentials // nil if the cluster is not secured
-	http           *http.Client // for this process's requests to the nodes
+	deaths         chan *DeathError   // unexpected exits of xpd processes
+	creds          *credentials       // nil if the cluster is not secured
+	http           *http.Client       // for this process's requests to the nodes
 
 	mu      sync.Mutex
 	members []pgcluster.Member // never modified in place
@@ -67,10 +67,10 @@ type Cluster struct {
 func Open(o Options) (*Cluster, error) {
 	binary, err := filepath.Abs(o.Binary)
 	if err != nil {
-		return nil, fmt.Errorf("path of xpd: %w", err)
+		return nil, fmt.Errorf("resolve the path of the xpd binary: %w", err)
 	}
 	if _, err := os.Stat(binary); err != nil {
-		return nil, fmt.Errorf("the xpd program: %w", err)
+		return nil, fmt.Errorf("find the xpd binary: %w", err)
 	}
 	o.Binary = binary
 	dir, err := prepareDir(o.Dir, o.PGUser, fallbackDir)
@@ -80,33 +80,33 @@ func Open(o Options) (*Cluster, error) {
 	if o.PGBin, err = findPGBin(dir, o); err != nil {
 		return nil, err
 	}
-	held, err := lock(dir)
+	dirLock, err := lock(dir)
 	if err != nil {
 		return nil, err
 	}
 	members, err := chooseMembers(dir, o)
 	if err != nil {
-		return nil, errors.Join(err, unlock(held))
+		return nil, errors.Join(err, unlock(dirLock))
 	}
 	if err := writeSecret(filepath.Join(dir, secretFile)); err != nil {
-		return nil, errors.Join(err, unlock(held))
+		return nil, errors.Join(err, unlock(dirLock))
 	}
 	c := &Cluster{
-		o: o, dir: dir, lock: held, initialMembers: members, members: members,
+		o: o, dir: dir, lock: dirLock, initialMembers: members, members: members,
 		nodes:  make(map[pgcluster.NodeID]*node, len(members)),
 		deaths: make(chan *DeathError, maxNodes),
 		http:   http.DefaultClient,
 	}
 	if o.Secure {
 		if c.creds, err = newCredentials(dir); err != nil {
-			return nil, errors.Join(err, unlock(held))
+			return nil, errors.Join(err, unlock(dirLock))
 		}
 		c.http = &http.Client{Transport: client.NewTransport(c.Trust())}
 	}
 	for _, m := range members {
 		n, err := c.newNode(m)
 		if err != nil {
-			return nil, errors.Join(err, unlock(held))
+			return nil, errors.Join(err, unlock(dirLock))
 		}
 		c.nodes[m.ID] = n
 	}
@@ -122,11 +122,11 @@ func findPGBin(dir string, o Options) (string, error) {
 	if files, _ := filepath.Glob(filepath.Join(dir, "*", "pg", "data", "PG_VERSION")); len(files) > 0 { // if dir is not a valid pattern, the nodes detect any version mismatch
 		version, _ = os.ReadFile(files[0]) // the same applies if the file is unreadable
 	}
-	wish, err := agent.Wish{Untried: o.Untried}.ForData(dir, version)
+	criteria, err := agent.Wish{Untried: o.Untried}.ForData(dir, version)
 	if err != nil {
 		return "", err
 	}
-	found, err := wish.Find()
+	found, err := criteria.Find()
 	return found.Dir, err
 }
 
@@ -134,17 +134,17 @@ func findPGBin(dir string, o Options) (string, error) {
 func (c *Cluster) newNode(m pgcluster.Member) (*node, error) {
 	n := &node{member: m, dir: filepath.Join(c.dir, string(m.ID)), command: c.o.commandOf(m), keepsPostgres: c.o.KeepPostgres}
 	if err := os.MkdirAll(n.dir, 0o755); err != nil { //nolint:gosec // PostgreSQL's OS user needs access
-		return nil, fmt.Errorf("folder of %s: %w", m.ID, err)
+		return nil, fmt.Errorf("create the directory of %s: %w", m.ID, err)
 	}
 	if c.creds != nil {
 		if err := c.creds.issueCertificate(m); err != nil {
-			return nil, fmt.Errorf("certificate of %s: %w", m.ID, err)
+			return nil, fmt.Errorf("issue the certificate of %s: %w", m.ID, err)
 		}
 	}
 	return n, nil
 }
 
-// commandOf returns the command of the host that m is on.
+// commandOf returns the command prefix that runs a program on m's host, or nil if m runs on loopback.
 func (o Options) commandOf(m pgcluster.Member) []string {
 	for _, h := range o.Hosts {
 		if h.Address == m.Host {
@@ -235,7 +235,7 @@ func (c *Cluster) node(id pgcluster.NodeID) (*node, error) {
 	defer c.mu.Unlock()
 	n, ok := c.nodes[id]
 	if !ok {
-		return nil, fmt.Errorf("there is no node %q", id)
+		return nil, fmt.Errorf("the cluster has no node %q", id)
 	}
 	return n, nil
 }
@@ -256,7 +256,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	errs = append(errs, c.killLeftovers(context.WithoutCancel(ctx)))
 	c.http.CloseIdleConnections()
 	if err := unlock(c.lock); err != nil && !errors.Is(err, os.ErrClosed) {
-		errs = append(errs, fmt.Errorf("unlock: %w", err))
+		errs = append(errs, fmt.Errorf("unlock the cluster's directory: %w", err))
 	}
 	return errors.Join(errs...)
 }

@@ -29,37 +29,36 @@ const fallbackDir = "/var/lib/xpd-local"
 func prepareDir(dir, pgUser, fallback string) (string, error) {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
-		return "", fmt.Errorf("folder %q: %w", dir, err)
+		return "", fmt.Errorf("prepare the cluster's directory %q: %w", dir, err)
 	}
-	who, err := lookUpPGUser(pgUser)
+	user, err := lookUpPGUser(pgUser)
 	if err != nil {
 		return "", err
 	}
 	if err := os.MkdirAll(filepath.Dir(abs), 0o755); err != nil { //nolint:gosec // PostgreSQL's OS user needs access
-		return "", fmt.Errorf("folder %q: %w", dir, err)
+		return "", fmt.Errorf("prepare the cluster's directory %q: %w", dir, err)
 	}
 	if _, err := os.Lstat(abs); errors.Is(err, fs.ErrNotExist) {
-		if err := makeDir(abs, who, fallback); err != nil {
+		if err := makeDir(abs, user, fallback); err != nil {
 			return "", err
 		}
 	}
 	resolved, err := filepath.EvalSymlinks(abs)
 	if err != nil {
-		return "", fmt.Errorf("folder %q: %w", dir, err)
+		return "", fmt.Errorf("prepare the cluster's directory %q: %w", dir, err)
 	}
-	if blocked := who.blockedBy(resolved); blocked != "" {
-		return "", fmt.Errorf("user %s, who runs PostgreSQL for root, cannot enter %s: remove %s if nothing in it is needed "+
-			"(it is then made again below %s), or name another folder with --dir", pgUser, blocked, abs, fallback)
+	if blocked := user.blockedBy(resolved); blocked != "" {
+		return "", fmt.Errorf("OS user %s, which runs PostgreSQL when xpd runs as root, cannot enter %s: remove %s if you do not need its contents "+
+			"(xpd then recreates it under %s), or choose another directory with --dir", pgUser, blocked, abs, fallback)
 	}
 	return resolved, nil
 }
 
-// makeDir creates the directory abs. If the user who could not access it, abs becomes a symlink to a directory under
-// fallback.
-func makeDir(abs string, who identity, fallback string) error {
-	if who.blockedBy(filepath.Dir(abs)) == "" {
+// makeDir creates the directory abs. If user cannot access that location, abs becomes a symlink to a directory under fallback.
+func makeDir(abs string, user identity, fallback string) error {
+	if user.blockedBy(filepath.Dir(abs)) == "" {
 		if err := os.Mkdir(abs, 0o755); err != nil { //nolint:gosec // PostgreSQL's OS user needs access
-			return fmt.Errorf("make the cluster's folder: %w", err)
+			return fmt.Errorf("create the cluster's directory: %w", err)
 		}
 		return os.Chmod(abs, 0o755) //nolint:gosec // overrides the umask
 	}
@@ -67,22 +66,22 @@ func makeDir(abs string, who identity, fallback string) error {
 	target := filepath.Join(fallback, hex.EncodeToString(sum[:6]))
 	for _, d := range []string{fallback, target} {
 		if err := os.Mkdir(d, 0o755); err != nil && !errors.Is(err, fs.ErrExist) { //nolint:gosec // as above
-			return fmt.Errorf("make the cluster's folder: %w", err)
+			return fmt.Errorf("create the cluster's directory: %w", err)
 		}
 		if err := os.Chmod(d, 0o755); err != nil { //nolint:gosec // as above
-			return fmt.Errorf("make the cluster's folder: %w", err)
+			return fmt.Errorf("create the cluster's directory: %w", err)
 		}
 	}
 	if err := os.Symlink(target, abs); err != nil {
-		return fmt.Errorf("make the cluster's folder: %w", err)
+		return fmt.Errorf("create the cluster's directory: %w", err)
 	}
 	return nil
 }
 
-// identity is an OS user. The zero value stands for the user of this process.
+// identity is an OS user. The zero value represents the user of this process.
 type identity struct {
-	other    bool
-	uid, gid uint32
+	isOtherUser bool // the user differs from that of this process, and uid and gid are set
+	uid, gid    uint32
 }
 
 // lookUpPGUser returns the user that runs PostgreSQL: the named user if this process is root, and otherwise the current
@@ -92,13 +91,13 @@ func lookUpPGUser(name string) (identity, error) {
 	if err != nil || cred == nil {
 		return identity{}, err
 	}
-	return identity{other: true, uid: cred.Uid, gid: cred.Gid}, nil
+	return identity{isOtherUser: true, uid: cred.Uid, gid: cred.Gid}, nil
 }
 
 // blockedBy returns the first directory on the path to dir that the user cannot enter, or "". It checks only the
 // permission bits.
 func (w identity) blockedBy(dir string) string {
-	if !w.other {
+	if !w.isOtherUser {
 		return ""
 	}
 	if dir != "/" {
@@ -114,7 +113,7 @@ func (w identity) blockedBy(dir string) string {
 	if !ok {
 		return dir
 	}
-	const enter = 0o1
+	const enter = 0o1 // the execute bit; shift moves the owner's or the group's bits to its position
 	shift := 0
 	switch {
 	case st.Uid == w.uid:
@@ -135,10 +134,10 @@ func writeSecret(path string) error {
 	}
 	secret := make([]byte, 32)
 	if _, err := rand.Read(secret); err != nil {
-		return fmt.Errorf("make the cluster's secret: %w", err)
+		return fmt.Errorf("create the cluster's secret: %w", err)
 	}
 	if err := os.WriteFile(path, []byte(base64.StdEncoding.EncodeToString(secret)+"\n"), 0o600); err != nil {
-		return fmt.Errorf("make the cluster's secret: %w", err)
+		return fmt.Errorf("create the cluster's secret: %w", err)
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ func lock(dir string) (*os.File, error) {
 	}
 	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		err = fmt.Errorf("another process runs the cluster in %s: end it first, or take another folder with --dir", dir)
+		err = fmt.Errorf("another process is running the cluster in %s: stop that process first, or choose another directory with --dir", dir)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())

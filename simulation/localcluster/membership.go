@@ -114,7 +114,7 @@ func (c *Cluster) nextMember(o Newcomer) (pgcluster.Member, error) {
 		number++
 	}
 	if number > maxNodes {
-		return pgcluster.Member{}, fmt.Errorf("there are %d nodes already", maxNodes)
+		return pgcluster.Member{}, fmt.Errorf("the cluster already has the maximum of %d nodes", maxNodes)
 	}
 	m := pgcluster.Member{ID: nodeIDFor(number)}
 	if o.Host != nil {
@@ -130,7 +130,7 @@ func (c *Cluster) nextMember(o Newcomer) (pgcluster.Member, error) {
 			return m.WithTags(o.Tags...)
 		}
 	}
-	return m, errors.New("found no free ports")
+	return m, errors.New("found no free ports for a new node")
 }
 
 func nodeIDFor(n int) pgcluster.NodeID { return pgcluster.NodeID("n" + strconv.Itoa(n)) }
@@ -199,13 +199,13 @@ func (c *Cluster) RemoveNode(ctx context.Context, id pgcluster.NodeID) error {
 		return fmt.Errorf("remove %s: %w", id, err)
 	}
 	n.mu.Lock()
-	runs := n.xpd.running()
+	running := n.xpd.running()
 	n.mu.Unlock()
-	if !runs {
+	if !running {
 		return nil
 	}
 	if err := poll(ctx, pollInterval, func() error { return c.checkRemoved(ctx, n) }); err != nil {
-		return fmt.Errorf("wait until %s knows that it was removed: %w", id, err)
+		return fmt.Errorf("wait until %s reports its removal: %w", id, err)
 	}
 	return c.StopNode(ctx, id)
 }
@@ -222,7 +222,7 @@ func (c *Cluster) checkRemoved(ctx context.Context, n *node) error {
 		return err
 	}
 	if p.Type != client.ProblemRemoved {
-		return fmt.Errorf("%s answers %s: %s", n.member.ID, resp.Status, p.Detail)
+		return fmt.Errorf("%s responded with %s: %s", n.member.ID, resp.Status, p.Detail)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// DefaultBasePort gives HTTP 8301…, Raft 8401…, PostgreSQL 5501….
+// DefaultBasePort is the default HTTP port of the first node. With it, Raft ports start at 8401 and PostgreSQL ports at 5501.
 const DefaultBasePort = 8301
 
 // Offsets of the Raft and PostgreSQL ports from the base port, and the maximum number of nodes.
@@ -42,20 +42,22 @@ type PortError struct {
 
 func (e *PortError) Error() string {
 	if low, high := ephemeralPortRange(); low <= e.Port && e.Port <= high && !hasListener(e.Port) {
-		return fmt.Sprintf("port %d, for %s of %s, is taken by an outgoing connection, for which this system uses %d to %d: try again in a minute, or make a new cluster with --base-port %d or less",
+		return fmt.Sprintf("port %d, the %s port of %s, is in use by an outgoing connection (this system's ephemeral ports are %d to %d): "+
+			"try again in a minute, or create a new cluster with --base-port %d or lower",
 			e.Port, e.Use, e.Node, low, high, (low-raftOffset-maxNodes)/1000*1000)
 	}
-	return fmt.Sprintf("port %d, for %s of %s, is in use by another program: end it, or take other ports for a new cluster with --base-port", e.Port, e.Use, e.Node)
+	return fmt.Sprintf("port %d, the %s port of %s, is in use by another program: stop that program, or create a new cluster with a different --base-port",
+		e.Port, e.Use, e.Node)
 }
 
-// Ports returns the nodes n1, n2, … on loopback: HTTP from base on, Raft from
-// base+100 on, PostgreSQL from base−2800 on.
+// Ports returns the nodes n1, n2, … on loopback. Their HTTP ports start at base, their Raft ports at base+100, and their
+// PostgreSQL ports at base−2800.
 func Ports(base, nodes int) ([]pgcluster.Member, error) {
 	if nodes < 1 || nodes > maxNodes {
-		return nil, fmt.Errorf("%d nodes: want 1 to %d", nodes, maxNodes)
+		return nil, fmt.Errorf("a local cluster must have 1 to %d nodes, not %d", maxNodes, nodes)
 	}
 	if low, high := 1024-pgOffset, 65535-raftOffset-nodes; base < low || base > high {
-		return nil, fmt.Errorf("--base-port %d: want %d to %d, so that all ports of the cluster are valid", base, low, high)
+		return nil, fmt.Errorf("--base-port %d is out of range: use %d to %d, so that all ports of the cluster are valid", base, low, high)
 	}
 	members := make([]pgcluster.Member, nodes)
 	for i := range members {
@@ -93,7 +95,7 @@ func membersOnFreePorts(nodes int) ([]pgcluster.Member, error) {
 			return members, nil
 		}
 	}
-	return nil, errors.New("found no free ports")
+	return nil, errors.New("found no free ports for the cluster")
 }
 
 // chooseMembers returns the recorded nodes of an existing directory, or chooses the nodes of a new directory. Existing
@@ -107,12 +109,12 @@ func chooseMembers(dir string, o Options) ([]pgcluster.Member, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
-		if was := members[0].HTTPPort; o.BasePort != 0 && o.BasePort != was {
-			return nil, fmt.Errorf("the cluster in %s was made with --base-port %d and keeps it: use that, or another folder", dir, was)
+		if recorded := members[0].HTTPPort; o.BasePort != 0 && o.BasePort != recorded {
+			return nil, fmt.Errorf("the cluster in %s was created with --base-port %d, which cannot change: use that port, or choose another directory", dir, recorded)
 		}
 		return members, nil
 	case !errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("the cluster's nodes: %w", err)
+		return nil, fmt.Errorf("read the cluster's node list: %w", err)
 	}
 	var members []pgcluster.Member
 	switch {
@@ -181,7 +183,7 @@ func ephemeralPortRange() (low, high int) {
 
 // hasListener reports whether a socket is listening on a TCP port.
 func hasListener(port int) bool {
-	const listening = "0A"
+	const listening = "0A" // the state TCP_LISTEN in /proc/net/tcp
 	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
 		text, _ := os.ReadFile(table) // the system may have no IPv6
 		for line := range strings.Lines(string(text)) {

@@ -22,7 +22,7 @@ const (
 )
 
 // errNotRunning means that a node's PostgreSQL is not running.
-var errNotRunning = errors.New("PostgreSQL does not run")
+var errNotRunning = errors.New("PostgreSQL is not running")
 
 // KillPostgres kills a node's postmaster with SIGKILL. The backends exit by themselves, or the node's xpd ends them.
 func (c *Cluster) KillPostgres(id pgcluster.NodeID) error {
@@ -79,7 +79,7 @@ func HangNode(c *Cluster, id pgcluster.NodeID) (resume func(), err error) {
 		}
 	}
 	if len(stopped) == 0 {
-		return nil, fmt.Errorf("hang %s: nothing runs there", id)
+		return nil, fmt.Errorf("freeze %s: the node has no running processes", id)
 	}
 	return func() {
 		for pid := range stopped {
@@ -128,7 +128,7 @@ func (c *Cluster) killLeftovers(ctx context.Context) error {
 		return nil // the immediate shutdown has released the shared memory
 	}
 	if err := c.signalAll(ctx, c.dir, syscall.SIGKILL, killTimeout); err != nil {
-		return fmt.Errorf("end what is left of the cluster: %w", err)
+		return fmt.Errorf("kill the cluster's remaining processes: %w", err)
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ func (c *Cluster) signalAll(ctx context.Context, dir string, sig syscall.Signal,
 			}
 		}
 		if len(pids) > 0 {
-			return fmt.Errorf("processes %v still run", pids)
+			return fmt.Errorf("processes %v are still running", pids)
 		}
 		return nil
 	})

@@ -28,7 +28,7 @@ type DeathError struct {
 }
 
 func (e *DeathError) Error() string {
-	return fmt.Sprintf("xpd of %s died: %v; it logged last:\n%s", e.Node, e.Err, e.Log)
+	return fmt.Sprintf("xpd on %s exited unexpectedly: %v; its last log lines:\n%s", e.Node, e.Err, e.Log)
 }
 
 func (e *DeathError) Unwrap() error { return e.Err }
@@ -41,7 +41,7 @@ type node struct {
 	joins   bool     // the node was added to a running cluster
 	flags   []string // extra flags of xpd run
 
-	keepsPostgres bool
+	keepsPostgres bool // PostgreSQL keeps running when xpd stops; see Options.KeepPostgres
 
 	mu  sync.Mutex
 	xpd *process // the most recently started process, or nil
@@ -68,8 +68,7 @@ func (p *process) running() bool {
 	}
 }
 
-// StartNode starts the xpd of a node, which adopts or starts its PostgreSQL as the
-// cluster decides.
+// StartNode starts a node's xpd. That xpd then takes over a running PostgreSQL server or starts one, as the cluster decides.
 func (c *Cluster) StartNode(id pgcluster.NodeID) error {
 	n, err := c.node(id)
 	if err != nil {
@@ -78,11 +77,11 @@ func (c *Cluster) StartNode(id pgcluster.NodeID) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.xpd.running() {
-		return fmt.Errorf("xpd of %s runs already", id)
+		return fmt.Errorf("xpd on %s is already running", id)
 	}
 	log, err := os.OpenFile(n.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644) //nolint:gosec // users read the log
 	if err != nil {
-		return fmt.Errorf("log of %s: %w", id, err)
+		return fmt.Errorf("open the log of %s: %w", id, err)
 	}
 	defer log.Close()
 	p := &process{cmd: c.buildCommand(n), done: make(chan struct{})}
@@ -100,7 +99,7 @@ func (c *Cluster) buildCommand(n *node) *exec.Cmd {
 	if n.joins {
 		cluster = n.member.String()
 	}
-	// Pass the host share as an environment variable, because older releases would reject an unknown flag.
+	// XPD_HOST_SHARE is the number of nodes that share this machine. It is an environment variable, because older releases would reject an unknown flag.
 	args := append(slices.Clone(n.command), "env", fmt.Sprintf("XPD_HOST_SHARE=%d", hostShare(c.initialMembers)), c.o.Binary,
 		"run", "--node", string(n.member.ID), "--cluster", cluster, "--dir", n.dir,
 		"--secret-file", filepath.Join(c.dir, secretFile), "--pg-bin", c.o.PGBin, "--pg-user", c.o.PGUser,
@@ -135,9 +134,9 @@ func (c *Cluster) buildCommand(n *node) *exec.Cmd {
 
 // hostShare returns the number of data nodes that share this machine. It counts only the initial members, so that nodes
 // that join later start with the same settings.
-func hostShare(first []pgcluster.Member) int {
+func hostShare(initial []pgcluster.Member) int {
 	n := 0
-	for _, m := range first {
+	for _, m := range initial {
 		if m.Data() {
 			n++
 		}
@@ -149,10 +148,10 @@ func hostShare(first []pgcluster.Member) int {
 func (c *Cluster) watchProcess(n *node, p *process) {
 	p.err = p.cmd.Wait()
 	n.mu.Lock()
-	asked := p.stopRequested
+	expected := p.stopRequested
 	n.mu.Unlock()
 	close(p.done)
-	if asked {
+	if expected {
 		return
 	}
 	select {
@@ -164,7 +163,7 @@ func (c *Cluster) watchProcess(n *node, p *process) {
 // exitError returns a non-nil error that describes how p exited.
 func (n *node) exitError(p *process) error {
 	if p.err == nil {
-		return errors.New("it ended by itself")
+		return errors.New("exit status 0")
 	}
 	return p.err
 }
@@ -215,7 +214,7 @@ func (n *node) awaitStop(ctx context.Context) error {
 		return fmt.Errorf("xpd of %s: %w\n%s", n.member.ID, p.err, readTail(n.logPath()))
 	}
 	if n.isPostgresRunning() && !n.keepsPostgres {
-		return fmt.Errorf("PostgreSQL of %s outlived its xpd", n.member.ID)
+		return fmt.Errorf("PostgreSQL on %s is still running after xpd stopped", n.member.ID)
 	}
 	return nil
 }

@@ -40,13 +40,13 @@ func (c *Cluster) checkReady(ctx context.Context) error {
 			return err
 		}
 		if missing := c.describeMembershipGap(s); missing != "" {
-			return fmt.Errorf("%s says that %s", m.ID, missing)
+			return fmt.Errorf("%s reports that %s", m.ID, missing)
 		}
 		if s.Level != failover.LevelOK && !c.isHealthyPair(s.Status) && !isOnlyLowOnDisk(s) {
-			return fmt.Errorf("%s says %s: %s", m.ID, s.Level, describeStatus(s.Status))
+			return fmt.Errorf("%s reports the status %s: %s", m.ID, s.Level, describeStatus(s.Status))
 		}
 		if epoch != 0 && s.Epoch != epoch {
-			return fmt.Errorf("%s is in epoch %d, another node in %d", m.ID, s.Epoch, epoch)
+			return fmt.Errorf("%s is in epoch %d, but another node is in epoch %d", m.ID, s.Epoch, epoch)
 		}
 		epoch = s.Epoch
 	}
@@ -80,11 +80,11 @@ func (c *Cluster) isHealthyPair(s failover.Status) bool {
 func (c *Cluster) describeMembershipGap(s client.Cluster) string {
 	members := c.currentMembers()
 	if len(s.Members) != len(members) {
-		return fmt.Sprintf("there are %d nodes, not %d", len(s.Members), len(members))
+		return fmt.Sprintf("the cluster has %d nodes instead of %d", len(s.Members), len(members))
 	}
 	for _, m := range s.Members {
 		if !m.Voter {
-			return fmt.Sprintf("%s does not vote yet", m.ID)
+			return fmt.Sprintf("%s is not a Raft voter yet", m.ID)
 		}
 	}
 	return ""
@@ -113,8 +113,8 @@ func (c *Cluster) Status(ctx context.Context, id pgcluster.NodeID) (failover.Sta
 }
 
 // WaitStatus polls until a node that knows the latest epoch reports a status that satisfies ok, and returns that
-// status.
-func (c *Cluster) WaitStatus(ctx context.Context, what string, ok func(failover.Status) bool) (failover.Status, error) {
+// status. description completes the error message "wait until ...".
+func (c *Cluster) WaitStatus(ctx context.Context, description string, ok func(failover.Status) bool) (failover.Status, error) {
 	var found failover.Status
 	err := poll(ctx, pollInterval, func() error {
 		statuses, err := c.latestStatuses(ctx)
@@ -130,7 +130,7 @@ func (c *Cluster) WaitStatus(ctx context.Context, what string, ok func(failover.
 		return errors.New(describeStatus(statuses[0]))
 	})
 	if err != nil {
-		return failover.Status{}, fmt.Errorf("wait until %s: %w", what, err)
+		return failover.Status{}, fmt.Errorf("wait until %s: %w", description, err)
 	}
 	return found, nil
 }
@@ -153,14 +153,14 @@ func (c *Cluster) latestStatuses(ctx context.Context) ([]failover.Status, error)
 		}
 	}
 	if len(statuses) == 0 {
-		return nil, fmt.Errorf("no node answers: %w", errors.Join(errs...))
+		return nil, fmt.Errorf("no node responds: %w", errors.Join(errs...))
 	}
 	return statuses, nil
 }
 
 // Primary waits until a primary accepts writes, and returns it.
 func (c *Cluster) Primary(ctx context.Context) (pgcluster.NodeID, error) {
-	s, err := c.WaitStatus(ctx, "there is a primary", func(s failover.Status) bool {
+	s, err := c.WaitStatus(ctx, "a primary accepts writes", func(s failover.Status) bool {
 		return s.Primary != "" && s.Level != failover.LevelNoWrites
 	})
 	return s.Primary, err
@@ -181,13 +181,13 @@ func (c *Cluster) getJSON(ctx context.Context, m pgcluster.Member, path string, 
 		return fmt.Errorf("%s: %w", m.ID, err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s answers %s: %.200s", m.ID, path, resp.Status, body)
+		return fmt.Errorf("%s: %s responded with %s: %.200s", m.ID, path, resp.Status, body)
 	}
 	if out == nil {
 		return nil
 	}
 	if err := json.Unmarshal(body, out); err != nil {
-		return fmt.Errorf("%s: answer to %s: %w", m.ID, path, err)
+		return fmt.Errorf("%s: decode the response to %s: %w", m.ID, path, err)
 	}
 	return nil
 }
