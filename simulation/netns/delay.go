@@ -40,7 +40,7 @@ func (n *Network) Delay(ctx context.Context, a pgcluster.NodeID, d time.Duration
 		return err
 	}
 	if n.delayLinks[a] != nil {
-		return fmt.Errorf("what %s sends is delayed already", a)
+		return fmt.Errorf("the packets of %s are already delayed", a)
 	}
 	t := &delayLink{port: h.port, inner: h.port + "i"}
 	lines := []string{
@@ -68,13 +68,13 @@ func (n *Network) Delay(ctx context.Context, a pgcluster.NodeID, d time.Duration
 // awaitForwarding waits until a bridge port is in the forwarding state. The kernel can take up to a second to notice
 // that a link is up.
 func awaitForwarding(ctx context.Context, port string) error {
-	const forwarding = "3"
+	const forwarding = "3" // BR_STATE_FORWARDING
 	tick := time.NewTicker(portPollInterval)
 	defer tick.Stop()
 	for {
 		state, err := os.ReadFile(filepath.Join("/sys/class/net", port, "brport/state"))
 		if err != nil {
-			return fmt.Errorf("state of port %s: %w", port, err)
+			return fmt.Errorf("read the state of bridge port %s: %w", port, err)
 		}
 		if strings.TrimSpace(string(state)) == forwarding {
 			return nil
@@ -129,7 +129,7 @@ func openDevice(name string) (*os.File, error) {
 	}
 	var protocol [2]byte
 	binary.BigEndian.PutUint16(protocol[:], unix.ETH_P_ALL)
-	all := binary.NativeEndian.Uint16(protocol[:])
+	allProtocols := binary.NativeEndian.Uint16(protocol[:])
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", name, err)
@@ -137,7 +137,7 @@ func openDevice(name string) (*os.File, error) {
 	err = errors.Join(
 		unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_VNET_HDR, 1),
 		unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1),
-		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: all, Ifindex: device.Index}),
+		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: allProtocols, Ifindex: device.Index}),
 	)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", name, err), unix.Close(fd))

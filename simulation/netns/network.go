@@ -40,7 +40,7 @@ func Probe(ctx context.Context) error {
 	}
 	// A throw-away namespace shows whether namespaces and their packet filters work.
 	if out, err := exec.CommandContext(ctx, "unshare", "--net", "iptables", "-w", "-S", "INPUT").CombinedOutput(); err != nil {
-		return fmt.Errorf("no packet filter in a network namespace: %w: %s", err, strings.TrimSpace(string(out)))
+		return fmt.Errorf("cannot run iptables in a network namespace: %w: %s", err, strings.TrimSpace(string(out)))
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ type Network struct {
 	hosts      []Host
 	subnet     *subnet
 	delayLinks map[pgcluster.NodeID]*delayLink
-	watcher    *exec.Cmd
+	watcher    *exec.Cmd // the process that removes the network when this process closes it or dies
 	alive      io.Closer // the watcher's standard input; closing it triggers the cleanup
 }
 
@@ -73,7 +73,7 @@ type Network struct {
 // concurrently.
 func New(ctx context.Context, hosts int) (*Network, error) {
 	if hosts < 1 || hosts > maxHosts {
-		return nil, fmt.Errorf("%d hosts: want 1 to %d", hosts, maxHosts)
+		return nil, fmt.Errorf("a network must have 1 to %d hosts, not %d", maxHosts, hosts)
 	}
 	if err := removeOrphans(ctx); err != nil {
 		return nil, err
@@ -203,10 +203,10 @@ func (n *Network) startWatcher() error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	alive, err := cmd.StdinPipe()
 	if err != nil {
-		return fmt.Errorf("watch %s: %w", n.name, err)
+		return fmt.Errorf("start the cleanup process of network %s: %w", n.name, err)
 	}
 	if err := cmd.Start(); err != nil {
-		return errors.Join(fmt.Errorf("watch %s: %w", n.name, err), alive.Close())
+		return errors.Join(fmt.Errorf("start the cleanup process of network %s: %w", n.name, err), alive.Close())
 	}
 	n.watcher, n.alive = cmd, alive
 	return nil
@@ -218,7 +218,7 @@ func removeOrphans(ctx context.Context) error {
 	for _, pattern := range []string{netnsDir + "/" + namePrefix + "*", "/sys/class/net/" + namePrefix + "*"} {
 		paths, err := filepath.Glob(pattern)
 		if err != nil {
-			return fmt.Errorf("look for old networks: %w", err)
+			return fmt.Errorf("list orphaned networks: %w", err)
 		}
 		for _, p := range paths {
 			network, pid, ok := parseName(filepath.Base(p))

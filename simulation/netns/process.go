@@ -34,7 +34,7 @@ func (n *Network) Freeze(ctx context.Context, a pgcluster.NodeID, programs ...st
 				continue
 			}
 			if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil && !errors.Is(err, syscall.ESRCH) {
-				return fmt.Errorf("stop process %d of %s: %w", pid, a, err)
+				return fmt.Errorf("suspend process %d of %s: %w", pid, a, err)
 			}
 			signaled[pid], again = true, true
 		}
@@ -54,7 +54,7 @@ func (n *Network) Thaw(ctx context.Context, a pgcluster.NodeID) error {
 	}
 	for _, pid := range pids {
 		if err := syscall.Kill(pid, syscall.SIGCONT); err != nil && !errors.Is(err, syscall.ESRCH) {
-			return fmt.Errorf("wake process %d of %s: %w", pid, a, err)
+			return fmt.Errorf("resume process %d of %s: %w", pid, a, err)
 		}
 	}
 	return nil
@@ -70,7 +70,7 @@ func (h Host) listProcesses(ctx context.Context) ([]int, error) {
 	for field := range strings.FieldsSeq(text) {
 		pid, err := strconv.Atoi(field)
 		if err != nil {
-			return nil, fmt.Errorf("processes of %s: %w", h.ID, err)
+			return nil, fmt.Errorf("list the processes of %s: %w", h.ID, err)
 		}
 		pids = append(pids, pid)
 	}

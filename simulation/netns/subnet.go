@@ -13,7 +13,7 @@ const subnets = 256 // the number of /24 networks in 10.97.0.0/16
 
 // subnet is a /24 network that is reserved on this machine.
 type subnet struct {
-	no          int
+	no          int          // the x in 10.97.x.0/24
 	reservation net.Listener // holds the reservation until it is closed or this process exits
 }
 
@@ -42,7 +42,7 @@ func freeSubnet(ctx context.Context) (*subnet, error) {
 			return nil, err
 		}
 	}
-	return nil, errors.New("no network 10.97.x.0/24 is free")
+	return nil, errors.New("all subnets 10.97.x.0/24 are in use")
 }
 
 // isUnrouted reports whether no route except a default route overlaps s.

@@ -14,7 +14,7 @@ import (
 
 // filter is an iptables rule that drops matching incoming packets on one host.
 type filter struct {
-	at   Host
+	at   Host // the host that receives and drops the packets
 	args []string
 }
 
@@ -104,13 +104,13 @@ func (n *Network) Unplug(ctx context.Context, a pgcluster.NodeID) error {
 }
 
 // Heal restores all links, and removes all packet filters and delays.
-func (n *Network) Heal(all context.Context) error {
-	g, ctx := errgroup.WithContext(all)
+func (n *Network) Heal(parent context.Context) error {
+	g, ctx := errgroup.WithContext(parent)
 	for _, h := range n.hosts {
 		g.Go(func() error { return run(ctx, nil, "ip", "link", "set", h.port, "up") })
 	}
 	g.Go(func() error { return n.Unblock(ctx) })
-	return errors.Join(g.Wait(), n.removeDelays(all))
+	return errors.Join(g.Wait(), n.removeDelays(parent))
 }
 
 // Unblock removes all packet filters. Links that are down stay down.
@@ -159,7 +159,7 @@ func (h Host) iptables(ctx context.Context, args ...string) error {
 func (n *Network) host(id pgcluster.NodeID) (Host, error) {
 	i := slices.IndexFunc(n.hosts, func(h Host) bool { return h.ID == id })
 	if i < 0 {
-		return Host{}, fmt.Errorf("there is no host %q", id)
+		return Host{}, fmt.Errorf("the network has no host %q", id)
 	}
 	return n.hosts[i], nil
 }
