@@ -11,13 +11,14 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
+// Names of the checks that accepted data is stored. They are JSON keys in the output of xpd simulate, and must not change.
 const (
-	checkEventKept    = "events that were taken are stored"
-	checkExposureKept = "exposures that a Recorder took are stored"
+	checkEventStored    = "events that were taken are stored"
+	checkExposureStored = "exposures that a Recorder took are stored"
 )
 
-// maxDeliveryDelay is how long a Recorder may take to deliver an exposure, even across a fault. If the run is replaced
-// within that time, the exposure may be lost.
+// maxDeliveryDelay is how long the SDK's buffering client.Recorder may take to deliver an exposure, even across a fault. If a new
+// run of the experiment starts within that time, the exposure may be lost.
 const maxDeliveryDelay = 2 * time.Minute
 
 // Saw records that a Recorder accepted a user's exposures. Only treatments with the reason "assigned" are tracked.
@@ -42,8 +43,8 @@ func (j *Judge) checkExposuresStored(u *unit) {
 		if !stored && replaced {
 			continue
 		}
-		if j.Checked[checkExposureKept]++; !stored {
-			j.addViolation(checkExposureKept, u, "it is not", s)
+		if j.Checked[checkExposureStored]++; !stored {
+			j.addViolation(checkExposureStored, u, "the exposure is not stored", s)
 		}
 	}
 }
@@ -53,8 +54,8 @@ func (j *Judge) checkExposuresStored(u *unit) {
 func (j *Judge) StoredEvents(ids map[string]bool) {
 	for _, u := range slices.SortedFunc(maps.Values(j.units), func(a, b *unit) int { return cmp.Compare(a.no, b.no) }) {
 		for _, e := range u.events {
-			if j.Checked[checkEventKept]++; !ids[e.ID] {
-				j.addViolation(checkEventKept, u, fmt.Sprintf("%s %s of %.3f s is not", e.Type, e.ID, e.At.Sub(j.start).Seconds()))
+			if j.Checked[checkEventStored]++; !ids[e.ID] {
+				j.addViolation(checkEventStored, u, fmt.Sprintf("the %s event %s at %.3f s is not stored", e.Type, e.ID, e.At.Sub(j.start).Seconds()))
 			}
 		}
 	}
@@ -62,9 +63,9 @@ func (j *Judge) StoredEvents(ids map[string]bool) {
 
 // Losses returns how many accepted assignments, exposures and events were checked against the stored data, and how many
 // of them were missing.
-func (j *Judge) Losses() (taken, lost int) {
-	for _, check := range []string{checkStored, checkEventKept, checkExposureKept} {
-		taken, lost = taken+j.Checked[check], lost+j.Wrong[check]
+func (j *Judge) Losses() (accepted, lost int) {
+	for _, check := range []string{checkStored, checkEventStored, checkExposureStored} {
+		accepted, lost = accepted+j.Checked[check], lost+j.Wrong[check]
 	}
-	return taken, lost
+	return accepted, lost
 }

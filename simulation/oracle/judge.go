@@ -27,8 +27,8 @@ func (v Violation) String() string {
 
 // Question describes a treatment request and its timing.
 type Question struct {
-	Person     world.Person
-	Device     bool // the request also included the device unit
+	Person     world.Person // the simulated user
+	Device     bool         // the request also included the device unit
 	Attributes world.Attributes
 	All        bool // the request was for all experiments
 	Began      time.Time
@@ -53,6 +53,7 @@ type observation struct {
 	t            client.Treatment
 }
 
+// run identifies one run of an experiment by the experiment's key and the run's number.
 type run struct {
 	experiment string
 	no         int
@@ -62,21 +63,21 @@ type run struct {
 type unit struct {
 	client.Unit
 
-	no                int
-	family            string
-	sentAttributes    []world.Attributes
-	hasRequested      bool
+	no                int                 // the order in which the oracle first saw the unit
+	family            string              // the format of the unit's ID, such as "UUIDs"
+	sentAttributes    []world.Attributes  // the distinct attributes of the unit's requests
+	hasRequested      bool                // the unit has received a response before
 	assigned          map[run]observation // the first response with the unit's treatment in each run
 	assignedBy        map[run]*Shop       // the SDK process that gave that response; nil for a node
 	local             bool                // the unit has used local evaluation
 	rows              []*row              // the assignments that are stored at the end
 	slotsByLayer      map[string]*slotConstraints
 	heldOut           map[string]observation // responses that put the unit in a holdout, by domain
-	claims            []observation          // responses that put the unit in another experiment of the layer
+	claims            []observation          // responses with the reason layer_claimed: the unit is in another experiment of the layer
 	exposures         []exposure
 	bufferedExposures []observation // exposures that were passed to a Recorder
-	events            []Happened
-	exclusionReason   string // why reports must exclude the unit; "" if they must not
+	events            []Happened    // the acknowledged events
+	exclusionReason   string        // why reports must exclude the unit; "" if they must not
 }
 
 type exposure struct {
@@ -88,12 +89,12 @@ type exposure struct {
 type Judge struct {
 	start            time.Time
 	layers           map[string]layer
-	segments         map[string]map[string]bool // users by segment
-	testers          map[string]map[client.Unit]string
+	segments         map[string]map[string]bool        // users by segment
+	testers          map[string]map[client.Unit]string // forced treatments, by experiment and unit
 	histories        map[string]*history
 	units            map[client.Unit]*unit
-	holdouts         map[string]int // holdout size out of SlotCount, by domain
-	draws            *Draws
+	holdouts         map[string]int     // holdout size out of world.SlotCount, by domain
+	draws            *Draws             // the bucketing results, for the statistical tests
 	flushes          map[string][]flush // by Shop.Name
 	maxDefinitionAge time.Duration      // the greatest observed age of an SDK process's definitions
 
@@ -158,22 +159,22 @@ func (j *Judge) addViolation(check string, u *unit, text string, observations ..
 }
 
 func (j *Judge) formatObservation(s observation) string {
-	what := string(s.t.Reason)
+	outcome := string(s.t.Reason)
 	if s.t.Treatment != "" {
-		what = fmt.Sprintf("%s of run %d, %s", s.t.Treatment, s.t.Run, s.t.Reason)
+		outcome = fmt.Sprintf("%s of run %d, %s", s.t.Treatment, s.t.Run, s.t.Reason)
 	}
-	return fmt.Sprintf("%.3f to %.3f s: %s by version %d: %s",
-		s.began.Sub(j.start).Seconds(), s.ended.Sub(j.start).Seconds(), s.t.Experiment, s.t.Version, what)
+	return fmt.Sprintf("%.3f to %.3f s: %s, version %d: %s",
+		s.began.Sub(j.start).Seconds(), s.ended.Sub(j.start).Seconds(), s.t.Experiment, s.t.Version, outcome)
 }
 
-// Edited records the version that an edit created. The edit was sent at asked and acknowledged at known.
-func (j *Judge) Edited(e client.Experiment, asked, known time.Time) {
+// Edited records the experiment version that an edit created. The edit was sent at sentAt and acknowledged at ackedAt.
+func (j *Judge) Edited(e client.Experiment, sentAt, ackedAt time.Time) {
 	s := j.histories[e.Key]
 	if s == nil {
 		s = &history{byVersion: map[int64]*version{}}
 		j.histories[e.Key] = s
 	}
-	s.add(e, asked, known)
+	s.add(e, sentAt, ackedAt)
 }
 
 // Experiments returns the latest version of each experiment.

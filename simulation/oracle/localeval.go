@@ -7,6 +7,8 @@ import (
 	"time"
 )
 
+// checkLease names the check that an edit which changes the bucketing waits for all SDK leases. An SDK lease is a time-limited
+// permission to assign units by local evaluation. The name is a JSON key in the output of xpd simulate, and must not change.
 const checkLease = "edits wait for leases"
 
 // Shop is the self-reported state of an SDK process with local evaluation, at the time of one request.
@@ -22,7 +24,7 @@ type Shop struct {
 // flush records that all assignments that an SDK process made before until were stored by the time by.
 type flush struct{ until, by time.Time }
 
-// freshAsOf returns the time up to which the responder must know the stored data.
+// freshAsOf returns the time up to which the node or SDK process that responds to q must know the stored data.
 func (q Question) freshAsOf() time.Time {
 	if q.Shop != nil && q.Shop.Heard.Before(q.Began) {
 		return q.Shop.Heard
@@ -35,24 +37,24 @@ func (j *Judge) recordSDKState(q Question) {
 		return
 	}
 	j.maxDefinitionAge = max(j.maxDefinitionAge, q.Ended.Sub(q.Shop.Heard))
-	if all := j.flushes[q.Shop.Name]; len(all) == 0 || all[len(all)-1].until.Before(q.Shop.Stored) {
-		j.flushes[q.Shop.Name] = append(all, flush{q.Shop.Stored, q.Ended})
+	if flushes := j.flushes[q.Shop.Name]; len(flushes) == 0 || flushes[len(flushes)-1].until.Before(q.Shop.Stored) {
+		j.flushes[q.Shop.Name] = append(flushes, flush{q.Shop.Stored, q.Ended})
 	}
 }
 
 // mayBeUnaware reports whether the responder of q may not yet know the unit's assignment in a run.
-func (j *Judge) mayBeUnaware(q Question, u *unit, in run) bool {
-	by, stored := u.assignedBy[in], u.assigned[in].ended
+func (j *Judge) mayBeUnaware(q Question, u *unit, runKey run) bool {
+	by, stored := u.assignedBy[runKey], u.assigned[runKey].ended
 	switch {
 	case by == nil && q.Shop == nil, sameProcess(by, q.Shop):
 		return false
 	case by != nil:
-		all := j.flushes[by.Name]
-		i, _ := slices.BinarySearchFunc(all, stored, func(f flush, t time.Time) int { return f.until.Compare(t) })
-		if i == len(all) {
+		flushes := j.flushes[by.Name]
+		i, _ := slices.BinarySearchFunc(flushes, stored, func(f flush, t time.Time) int { return f.until.Compare(t) })
+		if i == len(flushes) {
 			return true
 		}
-		stored = all[i].by
+		stored = flushes[i].by
 	}
 	return !stored.Before(q.freshAsOf())
 }
@@ -65,12 +67,12 @@ func sameProcess(a, b *Shop) bool {
 func (j *Judge) checkLeaseEnded(q Question, u *unit, e *version, s observation) {
 	j.Checked[checkLease]++
 	if q.Shop == nil || !q.Shop.Lapsed || !e.keepsAssignments() && !e.Outcome.TestedAudience {
-		j.addViolation(checkLease, u, "no lease has ended", s)
+		j.addViolation(checkLease, u, "the reason is lease_ended, but no relevant SDK lease has expired", s)
 		return
 	}
-	in := run{e.Key, e.Run.No}
-	if told := u.assigned[in]; e.keepsAssignments() && sameProcess(u.assignedBy[in], q.Shop) && told.ended.Before(q.Began) && told.t.Version <= e.Version {
-		j.addViolation(checkLease, u, "the shop knows the unit", told, s)
+	runKey := run{e.Key, e.Run.No}
+	if earlier := u.assigned[runKey]; e.keepsAssignments() && sameProcess(u.assignedBy[runKey], q.Shop) && earlier.ended.Before(q.Began) && earlier.t.Version <= e.Version {
+		j.addViolation(checkLease, u, "the reason is lease_ended, but this SDK process enrolled the unit earlier", earlier, s)
 	}
 }
 
@@ -118,6 +120,7 @@ func (e *version) nextBucketingChange() *version {
 	return nil
 }
 
+// bucketingInputs returns the parts of the version that determine how a new unit is assigned.
 func (e *version) bucketingInputs() []any {
 	parts := []any{e.State, e.Outcome, e.Slots, e.Eligible, e.Requires, e.Ramp, cmp.Or(e.Start, &time.Time{}).UTC(), cmp.Or(e.End, &time.Time{}).UTC()}
 	if e.Run != nil {

@@ -16,7 +16,7 @@ const exposureTolerance = time.Minute
 
 // totals is the aggregate of a metric for one treatment and currency.
 type totals struct {
-	converted int64
+	converted int64 // the number of units that converted
 	sum       float64
 }
 
@@ -47,7 +47,7 @@ func (j *Judge) Report(r content.Report) {
 		}
 	}
 	j.expectEqual(r, "run", int64(r.Run), int64(e.Run.No))
-	j.expectEqual(r, "units taken out", r.LeftOut.Excluded, excluded)
+	j.expectEqual(r, "excluded units", r.LeftOut.Excluded, excluded)
 	for _, t := range r.Treatments {
 		j.expectEqual(r, "assigned units of "+t.Treatment, t.Assigned, assigned[t.Treatment])
 		j.expectEqual(r, "exposed units of "+t.Treatment, t.Exposed, exposed[t.Treatment])
@@ -57,17 +57,17 @@ func (j *Judge) Report(r content.Report) {
 	}
 }
 
-func (j *Judge) expectEqual(r content.Report, what string, got, want int64) {
+func (j *Judge) expectEqual(r content.Report, label string, got, want int64) {
 	j.Checked[checkReport]++
 	if got != want {
-		j.addViolation(checkReport, nil, fmt.Sprintf("%s, run %d: %s: the report has %d, the loops %d", r.Experiment, r.Run, what, got, want))
+		j.addViolation(checkReport, nil, fmt.Sprintf("%s, run %d: %s: the report has %d, but the oracle computed %d", r.Experiment, r.Run, label, got, want))
 	}
 }
 
 func (j *Judge) checkMetric(r content.Report, m content.Metric, want map[totalsKey]totals) {
-	all := append([]content.InCurrency{{Currency: m.Currency, Results: m.Results}}, m.Others...)
+	currencies := append([]content.InCurrency{{Currency: m.Currency, Results: m.Results}}, m.Others...)
 	reported := map[totalsKey]bool{}
-	for _, in := range all {
+	for _, in := range currencies {
 		for _, t := range in.Results {
 			at := totalsKey{t.Treatment, in.Currency}
 			reported[at] = true
@@ -76,7 +76,7 @@ func (j *Judge) checkMetric(r content.Report, m content.Metric, want map[totalsK
 			if m.Kind == "conversion" {
 				continue
 			}
-			// Values are whole cents or half stars, so twice the sum is an integer and can be compared exactly.
+			// Values are integer cents or ratings in steps of 0.5, so twice the sum is an integer and can be compared exactly.
 			j.expectEqual(r, name+", twice the sum", int64(math.Round(2*t.Value.Value*float64(t.Units))), int64(math.Round(2*want[at].sum)))
 		}
 	}
@@ -87,7 +87,7 @@ func (j *Judge) checkMetric(r content.Report, m content.Metric, want map[totalsK
 	}
 }
 
-// subject is an exposed unit. Only its events at or after since count.
+// subject is an exposed unit. A metric includes only its events at or after since.
 type subject struct {
 	*unit
 

@@ -11,27 +11,27 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// Names of the checks.
+// Names of the checks. They are JSON keys in the output of xpd simulate, and must not change.
 const (
-	checkVersion    = "edits are in force"
-	checkSticky     = "treatments are for ever"
-	checkReason     = "reasons fit the rules"
-	checkLayer      = "one experiment of a layer"
-	checkSlots      = "slots are for ever"
-	checkEnrolled   = "who may be enrolled"
-	checkStored     = "what was told is stored"
-	checkExposure   = "exposures"
-	checkEvents     = "events"
-	checkStatistics = "shares and independence"
-	checkReport     = "reports"
-	checkValues     = "values"
+	checkVersion    = "edits are in force"        // responses use a current version of the experiment
+	checkSticky     = "treatments are for ever"   // a unit keeps its treatment for a run
+	checkReason     = "reasons fit the rules"     // the reason in a response follows from the assignment rules
+	checkLayer      = "one experiment of a layer" // the experiments of a layer are mutually exclusive
+	checkSlots      = "slots are for ever"        // a unit's traffic slot never changes
+	checkEnrolled   = "who may be enrolled"       // only eligible units have stored assignments
+	checkStored     = "what was told is stored"   // acknowledged assignments and exposures are stored
+	checkExposure   = "exposures"                 // responses to exposure requests are correct
+	checkEvents     = "events"                    // events are accepted exactly once
+	checkStatistics = "shares and independence"   // group sizes match the weights, and runs are independent
+	checkReport     = "reports"                   // reports match a naive computation
+	checkValues     = "values"                    // a response's merged parameters are complete
 )
 
 // Answer checks one response. Callers must pass responses in the order in which they finished, and only after reporting
 // every edit that had finished by then.
 func (j *Judge) Answer(q Question, got client.Answer) {
-	taken := map[string]observation{} // by layer
-	first := map[string]bool{}
+	enrolled := map[string]observation{} // by layer
+	isFirstRequest := map[string]bool{}
 	j.recordSDKState(q)
 	for _, t := range got.Treatments {
 		s := j.histories[t.Experiment]
@@ -41,7 +41,7 @@ func (j *Judge) Answer(q Question, got client.Answer) {
 		seen := observation{q.Began, q.Ended, t}
 		e := s.byVersion[t.Version]
 		if e == nil {
-			j.addViolation(checkVersion, nil, "nobody made this version", seen)
+			j.addViolation(checkVersion, nil, "no edit created this version", seen)
 			continue
 		}
 		u := j.resolveUnit(q, j.layers[e.Layer].unitType, seen)
@@ -49,7 +49,7 @@ func (j *Judge) Answer(q Question, got client.Answer) {
 			continue
 		}
 		if !u.hasRequested {
-			first[j.layers[e.Layer].unitType] = true
+			isFirstRequest[j.layers[e.Layer].unitType] = true
 		}
 		j.checkVersionCurrent(q, u, e, seen)
 		j.checkTreatment(q, u, e, seen)
@@ -57,12 +57,12 @@ func (j *Judge) Answer(q Question, got client.Answer) {
 			continue
 		}
 		j.Checked[checkLayer]++
-		if other, both := taken[e.Layer]; both {
-			j.addViolation(checkLayer, u, "it is in two experiments of "+e.Layer, other, seen)
+		if other, both := enrolled[e.Layer]; both {
+			j.addViolation(checkLayer, u, "the unit is in two experiments of layer "+e.Layer, other, seen)
 		}
-		taken[e.Layer] = seen
+		enrolled[e.Layer] = seen
 	}
-	for unitType := range first {
+	for unitType := range isFirstRequest {
 		u := j.units[*q.unit(unitType)]
 		u.hasRequested = true
 		if q.All {
@@ -87,7 +87,7 @@ func (j *Judge) resolveUnit(q Question, unitType string, seen observation) *unit
 	id := q.unit(unitType)
 	if id == nil {
 		if seen.t.Reason != "wrong_unit_type" {
-			j.addViolation(checkReason, nil, "no "+unitType+" was named", seen)
+			j.addViolation(checkReason, nil, "the request has no "+unitType+", but the reason is not wrong_unit_type", seen)
 		}
 		return nil
 	}
@@ -108,15 +108,15 @@ func (j *Judge) recordRequest(q Question, id client.Unit) *unit {
 func (j *Judge) checkVersionCurrent(q Question, u *unit, e *version, s observation) {
 	j.Checked[checkVersion]++
 	if j.usedOutdatedVersion(q, e, s) {
-		j.addViolation(checkLease, u, "an edit that redraws it was made before", s)
+		j.addViolation(checkLease, u, "an SDK process used this version after an edit had changed the bucketing", s)
 	}
 	if late := e.staleness(q.freshAsOf()); late > 0 {
 		if j.Latest = max(j.Latest, late); late > maxLag {
-			j.addViolation(checkVersion, u, fmt.Sprintf("version %d had replaced it %s before", e.next.Version, late), s)
+			j.addViolation(checkVersion, u, fmt.Sprintf("version %d had replaced this version %s earlier", e.next.Version, late), s)
 		}
 	}
 	if s.ended.Add(maxSkew).Before(e.sentAt) {
-		j.addViolation(checkVersion, u, "the version was made later", s)
+		j.addViolation(checkVersion, u, "the version was created after the response", s)
 	}
 }
 
@@ -124,8 +124,8 @@ func (j *Judge) checkVersionCurrent(q Question, u *unit, e *version, s observati
 func (j *Judge) checkTreatment(q Question, u *unit, e *version, s observation) {
 	c := responseCheck{j: j, q: q, unit: u, version: e}
 	if e.Run != nil {
-		if told, ok := u.assigned[run{e.Key, e.Run.No}]; ok {
-			c.previous = &told
+		if earlier, ok := u.assigned[run{e.Key, e.Run.No}]; ok {
+			c.previous = &earlier
 		}
 	}
 	reason := string(s.t.Reason)
@@ -133,6 +133,7 @@ func (j *Judge) checkTreatment(q Question, u *unit, e *version, s observation) {
 		j.checkLeaseEnded(q, u, e, s)
 		return
 	}
+	// A responder that does not know the earlier assignment yet may reject the unit, so that assignment is then ignored.
 	if c.previous != nil && j.mayBeUnaware(q, u, run{e.Key, e.Run.No}) && slices.Contains([]string{"not_eligible", "rule_failed", "prerequisite", "ended"}, reason) {
 		if c.previous.ended.Before(q.Began) {
 			j.Unheard++
@@ -141,20 +142,20 @@ func (j *Judge) checkTreatment(q Question, u *unit, e *version, s observation) {
 	}
 	if reason == "assigned" {
 		j.Checked[checkSticky]++
-		in := run{e.Key, s.t.Run}
-		if told, ok := u.assigned[in]; !ok {
-			u.assigned[in], u.assignedBy[in] = s, q.Shop
-		} else if told.t.Treatment != s.t.Treatment {
-			j.addViolation(checkSticky, u, "two treatments of one run", told, s)
+		runKey := run{e.Key, s.t.Run}
+		if earlier, ok := u.assigned[runKey]; !ok {
+			u.assigned[runKey], u.assignedBy[runKey] = s, q.Shop
+		} else if earlier.t.Treatment != s.t.Treatment {
+			j.addViolation(checkSticky, u, "the unit received two treatments in one run", earlier, s)
 		}
 	}
 	j.Checked[checkReason]++
-	if wrong := c.validate(s.t); wrong != "" {
+	if problem := c.validate(s.t); problem != "" {
 		observations := []observation{s}
 		if c.previous != nil {
 			observations = []observation{*c.previous, s}
 		}
-		j.addViolation(checkReason, u, wrong, observations...)
+		j.addViolation(checkReason, u, problem, observations...)
 		return
 	}
 	switch reason {
@@ -169,13 +170,13 @@ func (j *Judge) checkTreatment(q Question, u *unit, e *version, s observation) {
 }
 
 // checkMergedValues checks that the response's merged parameters include the parameters of every treatment. The
-// simulated experiments use distinct parameter names.
+// simulated experiments use distinct parameter names. The parameters teaser.* of the factorial experiment are not checked.
 func (j *Judge) checkMergedValues(q Question, got client.Answer) {
 	j.Checked[checkValues]++
 	for _, t := range got.Treatments {
 		for _, name := range slices.Sorted(maps.Keys(t.Values)) {
 			if got.Values[name] != t.Values[name] && !strings.HasPrefix(name, "teaser.") {
-				j.addViolation(checkValues, j.units[q.Person.User], "the answer as a whole lacks "+name, observation{q.Began, q.Ended, t})
+				j.addViolation(checkValues, j.units[q.Person.User], "the response's merged parameters are missing or differ in "+name, observation{q.Began, q.Ended, t})
 			}
 		}
 	}
@@ -193,19 +194,19 @@ func (j *Judge) Exposed(q Question, got []client.Exposure) {
 		switch string(x.Result) {
 		case "confirmed", "already":
 			if x.ExposedAt == nil {
-				j.addViolation(checkExposure, u, x.Experiment+" was seen at no time")
+				j.addViolation(checkExposure, u, "the confirmed exposure to "+x.Experiment+" has no time")
 				continue
 			}
 			u.exposures = append(u.exposures, exposure{x.Experiment, *x.ExposedAt})
 		case "not_assigned":
-			for no := range 100 {
-				told, ok := u.assigned[run{x.Experiment, no}]
-				if ok && told.ended.Before(q.Began) && j.wasCurrentRun(s, no, q) {
-					j.addViolation(checkExposure, u, "the exposure was not taken: not_assigned", told)
+			for no := range 100 { // more runs than a simulation starts
+				earlier, ok := u.assigned[run{x.Experiment, no}]
+				if ok && earlier.ended.Before(q.Began) && j.wasCurrentRun(s, no, q) {
+					j.addViolation(checkExposure, u, "the exposure of an enrolled unit was rejected with not_assigned", earlier)
 				}
 			}
 		default:
-			j.addViolation(checkExposure, u, fmt.Sprintf("%s: %s", x.Experiment, x.Result))
+			j.addViolation(checkExposure, u, fmt.Sprintf("the exposure to %s has the unexpected result %s", x.Experiment, x.Result))
 		}
 	}
 }
@@ -231,8 +232,8 @@ func (j *Judge) Acted(p world.Person, e Happened) {
 }
 
 // Excluded records that a unit must not be counted in any report.
-func (j *Judge) Excluded(u client.Unit, why string) {
+func (j *Judge) Excluded(u client.Unit, reason string) {
 	if known := j.units[u]; known != nil {
-		known.exclusionReason = why
+		known.exclusionReason = reason
 	}
 }

@@ -33,7 +33,7 @@ func (j *Judge) Stored(rows []client.ExportedAssignment) {
 		u := j.units[client.Unit{Type: a.UnitType, ID: a.Unit}]
 		r := &row{a, j.histories[a.Experiment].byVersion[a.Version]}
 		if u == nil {
-			j.addViolation(checkEnrolled, nil, fmt.Sprintf("%s %q never asked", a.UnitType, a.Unit), r.toObservation())
+			j.addViolation(checkEnrolled, nil, fmt.Sprintf("%s %q has an assignment, but never requested a treatment", a.UnitType, a.Unit), r.toObservation())
 			continue
 		}
 		u.rows = append(u.rows, r)
@@ -49,8 +49,8 @@ func (j *Judge) Finish() []Test {
 		j.checkExposuresStored(u)
 		for i, r := range u.rows {
 			j.Checked[checkEnrolled]++
-			if wrong := j.validateEnrollment(u, r); wrong != "" {
-				j.addViolation(checkEnrolled, u, wrong, r.toObservation())
+			if problem := j.validateEnrollment(u, r); problem != "" {
+				j.addViolation(checkEnrolled, u, problem, r.toObservation())
 				continue
 			}
 			for _, before := range u.rows[:i] {
@@ -70,14 +70,14 @@ func (j *Judge) Finish() []Test {
 // checkResponsesStored checks that the unit's acknowledged assignments and exposures are stored unchanged, and that a
 // stored row explains each layer_claimed response.
 func (j *Judge) checkResponsesStored(u *unit) {
-	for _, in := range slices.SortedFunc(maps.Keys(u.assigned), func(a, b run) int { return cmp.Or(cmp.Compare(a.experiment, b.experiment), a.no-b.no) }) {
+	for _, runKey := range slices.SortedFunc(maps.Keys(u.assigned), func(a, b run) int { return cmp.Or(cmp.Compare(a.experiment, b.experiment), a.no-b.no) }) {
 		j.Checked[checkStored]++
-		i := slices.IndexFunc(u.rows, func(r *row) bool { return r.run() == in })
+		i := slices.IndexFunc(u.rows, func(r *row) bool { return r.run() == runKey })
 		switch {
 		case i < 0:
-			j.addViolation(checkStored, u, "the assignment is not stored", u.assigned[in])
-		case u.rows[i].Treatment != u.assigned[in].t.Treatment:
-			j.addViolation(checkStored, u, "another treatment is stored", u.assigned[in], u.rows[i].toObservation())
+			j.addViolation(checkStored, u, "the assignment is not stored", u.assigned[runKey])
+		case u.rows[i].Treatment != u.assigned[runKey].t.Treatment:
+			j.addViolation(checkStored, u, "a different treatment is stored", u.assigned[runKey], u.rows[i].toObservation())
 		}
 	}
 	for _, x := range u.exposures {
@@ -93,7 +93,7 @@ func (j *Judge) checkResponsesStored(u *unit) {
 		if !slices.ContainsFunc(u.rows, func(r *row) bool {
 			return r.Experiment != claim.t.Experiment && j.histories[r.Experiment].last.Layer == layer && !r.AssignedAt.After(claim.ended.Add(maxSkew))
 		}) {
-			j.addViolation(checkLayer, u, "it is in no other experiment of the layer", claim)
+			j.addViolation(checkLayer, u, "the reason is layer_claimed, but the unit is in no other experiment of the layer", claim)
 		}
 	}
 }
@@ -102,34 +102,34 @@ func (j *Judge) checkResponsesStored(u *unit) {
 func (j *Judge) validateEnrollment(u *unit, r *row) string {
 	e := r.version
 	if e == nil {
-		return "nobody made the version that drew it"
+		return "no edit created the version that enrolled the unit"
 	}
 	arm := e.findTreatment(r.Treatment)
 	early, late := r.AssignedAt.Add(-maxSkew), r.AssignedAt.Add(maxSkew)
 	eligible := slices.ContainsFunc(u.sentAttributes, func(a world.Attributes) bool {
-		yes, _ := evaluateRule(e.Eligible, a, u.ID, j.segments)
-		return yes
+		matches, _ := evaluateRule(e.Eligible, a, u.ID, j.segments)
+		return matches
 	})
 	held, isHeld := u.heldOut[j.layers[e.Layer].domain]
 	switch {
 	case !e.mayBeCurrent(r.AssignedAt) && !j.mayEnrollUnderLease(u, e, r.AssignedAt):
-		return "the version was not in force then"
+		return "the version was not current when the unit was enrolled"
 	case !e.hasState("running") || e.SwitchedOff:
 		return fmt.Sprintf("the experiment was %s, switched off: %t", e.State, e.SwitchedOff)
 	case e.Run == nil || e.Run.No != r.Run:
-		return "the run was another one"
+		return "the version has a different run"
 	case arm == nil || arm.Weight == 0:
-		return "the treatment took no new units"
+		return "the treatment did not exist or had a weight of 0"
 	case e.Start != nil && late.Before(*e.Start), e.End != nil && early.After(*e.End):
-		return "the experiment enrolled nobody at that time"
+		return "the unit was enrolled outside the experiment's schedule"
 	case !eligible:
-		return "the rule leaves it out: " + e.Eligible
+		return "the targeting rule excludes the unit: " + e.Eligible
 	case j.testers[e.Key][u.Unit] != "":
-		return "it tries a treatment out"
+		return "the unit is a tester with a forced treatment"
 	case isHeld:
-		return "it is held out: " + j.formatObservation(held)
+		return "the unit is in a holdout: " + j.formatObservation(held)
 	case !j.mayMeetPrerequisites(u, e, r.AssignedAt):
-		return "it has not the treatment that the experiment requires"
+		return "the unit does not meet the experiment's prerequisites"
 	}
 	if slots, certain := e.openSlots(r.AssignedAt); certain {
 		j.constrainSlot(u, e, slots, r.toObservation())
@@ -143,8 +143,8 @@ func (j *Judge) mayMeetPrerequisites(u *unit, e *version, at time.Time) bool {
 		ok := slices.ContainsFunc(u.rows, func(r *row) bool {
 			return r.Experiment == need.Experiment && isAllowed(need.Treatments, r.Treatment) && !r.AssignedAt.After(at.Add(maxSkew))
 		})
-		for in, told := range u.assigned { // with local evaluation, the prerequisite's row may have been stored later
-			ok = ok || u.local && in.experiment == need.Experiment && isAllowed(need.Treatments, told.t.Treatment) && !told.began.After(at.Add(maxSkew))
+		for runKey, earlier := range u.assigned { // with local evaluation, the prerequisite's row may have been stored later
+			ok = ok || u.local && runKey.experiment == need.Experiment && isAllowed(need.Treatments, earlier.t.Treatment) && !earlier.began.After(at.Add(maxSkew))
 		}
 		for _, other := range j.histories[need.Experiment].versionsAt(at) {
 			ok = ok || other.Outcome.Ship != "" && isAllowed(need.Treatments, other.Outcome.Ship)
@@ -168,9 +168,10 @@ func (j *Judge) checkMutualExclusion(u *unit, before, r *row) {
 			return
 		}
 	}
-	j.addViolation(checkLayer, u, "it was enrolled although it was in another experiment", before.toObservation(), r.toObservation())
+	j.addViolation(checkLayer, u, "the unit was enrolled while it was in another experiment of the layer", before.toObservation(), r.toObservation())
 }
 
+// recordDraw records the stored treatment as a bucketing result, for the statistical tests.
 func (j *Judge) recordDraw(u *unit, r *row) {
 	d := Draw{Run: fmt.Sprintf("%s, run %d", r.Experiment, r.Run), Unit: u.no, Family: u.family, Version: r.Version}
 	for i, a := range r.version.Treatments {

@@ -29,13 +29,13 @@ func (c responseCheck) validate(t client.Treatment) string {
 	}
 	switch {
 	case reason == "wrong_unit_type" || reason == "unknown_experiment":
-		return "the experiment is for this unit"
+		return "the experiment exists and has this unit's type"
 	case (reason == "switched_off") != (e.SwitchedOff && !e.hasState("archived")):
-		return fmt.Sprintf("switched off: %t", e.SwitchedOff)
+		return fmt.Sprintf("the reason contradicts the kill switch (switched off: %t)", e.SwitchedOff)
 	case reason == "switched_off":
 		return ""
 	case (reason == "forced") != (forced != "") || forced != "" && forced != t.Treatment:
-		return fmt.Sprintf("it tries out %q", forced)
+		return fmt.Sprintf("the response contradicts the unit's forced treatment %q", forced)
 	case reason == "forced":
 		return c.validateTreatment(t)
 	case !e.isLive():
@@ -43,7 +43,7 @@ func (c responseCheck) validate(t client.Treatment) string {
 	case reason == "assigned" || reason == "treatment_emptied":
 		return c.validateTreatment(t)
 	case c.previous != nil && c.previous.ended.Before(c.q.Began):
-		return "it had a treatment before"
+		return "the unit already had a treatment in this run"
 	case e.hasState("paused") != (reason == "paused"):
 		return "the experiment is " + string(e.State)
 	case reason == "paused":
@@ -61,25 +61,26 @@ func (c responseCheck) validateTreatment(t client.Treatment) string {
 				return ""
 			}
 		}
-		return "its treatment is not emptied"
+		return "the unit's treatment is not withdrawn"
 	}
 	arm := e.findTreatment(t.Treatment)
 	switch {
 	case arm == nil:
-		return "there is no such treatment"
+		return "the version has no such treatment"
 	case arm.Emptied && string(t.Reason) == "assigned":
-		return "the treatment is emptied"
+		return "the treatment is withdrawn"
 	case !maps.Equal(arm.Values, t.Values):
-		return fmt.Sprintf("the values of the treatment are %v", arm.Values)
+		return fmt.Sprintf("the treatment's parameters must be %v", arm.Values)
 	case string(t.Reason) == "assigned" && (e.Run == nil || e.Run.No != t.Run):
-		return "the run is another one"
+		return "the version has a different run"
 	}
 	return ""
 }
 
+// validateInactive checks a response for an experiment that is neither running nor paused.
 func (c responseCheck) validateInactive(t client.Treatment) string {
 	e, reason := c.version, string(t.Reason)
-	had := c.previous != nil && c.previous.ended.Before(c.q.Began)
+	wasEnrolled := c.previous != nil && c.previous.ended.Before(c.q.Began)
 	switch {
 	case !e.hasState("stopped"):
 		if !e.hasState(reason) {
@@ -88,11 +89,11 @@ func (c responseCheck) validateInactive(t client.Treatment) string {
 	case e.Outcome.TestedAudience && reason != "shipped":
 		return c.validateExclusion(reason)
 	case e.Outcome.Ship != "":
-		if may, _ := evaluateRule(e.Eligible, c.q.Attributes, c.unit.ID, c.j.segments); e.Outcome.TestedAudience && !may {
-			return "the rule leaves it out: " + e.Eligible
+		if eligible, _ := evaluateRule(e.Eligible, c.q.Attributes, c.unit.ID, c.j.segments); e.Outcome.TestedAudience && !eligible {
+			return "the targeting rule excludes the unit: " + e.Eligible
 		}
 		if reason != "shipped" || t.Treatment != e.Outcome.Ship {
-			return "everybody gets " + e.Outcome.Ship
+			return "every unit must get the shipped treatment " + e.Outcome.Ship
 		}
 		return c.validateTreatment(t)
 	case e.Outcome.Keep && (reason == "assigned" || reason == "treatment_emptied"):
@@ -101,8 +102,8 @@ func (c responseCheck) validateInactive(t client.Treatment) string {
 		return ""
 	case reason != "stopped":
 		return "the experiment is stopped"
-	case e.Outcome.Keep && had:
-		return "units keep what they have"
+	case e.Outcome.Keep && wasEnrolled:
+		return "enrolled units must keep their treatments"
 	}
 	return ""
 }
@@ -117,14 +118,14 @@ func (c responseCheck) validateExclusion(reason string) string {
 			return ""
 		}
 	}
-	return "the tested audience gets " + c.version.Outcome.Ship
+	return "the tested audience must get the shipped treatment " + c.version.Outcome.Ship
 }
 
 // validateRefusal checks the reason why a running experiment did not enroll a unit.
 func (c responseCheck) validateRefusal(reason string) string {
 	e := c.version
 	l := c.j.layers[e.Layer]
-	may, known := evaluateRule(e.Eligible, c.q.Attributes, c.unit.ID, c.j.segments)
+	eligible, known := evaluateRule(e.Eligible, c.q.Attributes, c.unit.ID, c.j.segments)
 	wrong := false
 	switch reason {
 	case "not_started":
@@ -140,14 +141,14 @@ func (c responseCheck) validateRefusal(reason string) string {
 	case "prerequisite":
 		wrong = len(e.Requires) == 0 || c.meetsPrerequisites()
 	case "not_eligible":
-		wrong = may || !known
+		wrong = eligible || !known
 	case "rule_failed":
 		wrong = known
 	default:
-		return "there is no such reason"
+		return "the reason is not valid for a running experiment"
 	}
 	if wrong {
-		return "the experiment does not say so"
+		return "the experiment's definition does not justify this reason"
 	}
 	return ""
 }
@@ -159,8 +160,10 @@ func (c responseCheck) meetsPrerequisites() bool {
 		if e.Run == nil || !e.isLive() || e.SwitchedOff || e.ackedAt.After(c.q.freshAsOf().Add(-maxLag)) {
 			return false
 		}
-		told, ok := c.unit.assigned[run{e.Key, e.Run.No}]
-		if !ok || !told.ended.Before(c.q.Began) || c.j.mayBeUnaware(c.q, c.unit, run{e.Key, e.Run.No}) || e.findTreatment(told.t.Treatment).Emptied || !isAllowed(r.Treatments, told.t.Treatment) {
+		runKey := run{e.Key, e.Run.No}
+		earlier, ok := c.unit.assigned[runKey]
+		responderKnows := ok && earlier.ended.Before(c.q.Began) && !c.j.mayBeUnaware(c.q, c.unit, runKey)
+		if !responderKnows || e.findTreatment(earlier.t.Treatment).Emptied || !isAllowed(r.Treatments, earlier.t.Treatment) {
 			return false
 		}
 	}
@@ -174,10 +177,10 @@ func isAllowed(list []string, key string) bool {
 
 // evaluateRule evaluates a targeting rule, which is a conjunction of conditions. The result known is false if a
 // condition needs missing attributes and no other condition is false.
-func evaluateRule(rule string, a world.Attributes, id string, segments map[string]map[string]bool) (yes, known bool) {
-	yes, known = true, true
+func evaluateRule(rule string, a world.Attributes, id string, segments map[string]map[string]bool) (matches, known bool) {
+	matches, known = true, true
 	if rule == "" {
-		return yes, known
+		return matches, known
 	}
 	texts := map[string]string{"country": a.Country, "plan": a.Plan}
 	for condition := range strings.SplitSeq(rule, " && ") {
@@ -193,17 +196,17 @@ func evaluateRule(rule string, a world.Attributes, id string, segments map[strin
 		}
 		name, rest, _ := strings.Cut(condition, " ")
 		operator, value, _ := strings.Cut(rest, " ")
-		var holds bool
+		var satisfied bool
 		switch operator {
 		case ">=":
 			least, _ := strconv.Atoi(value) // the simulation generates only valid numbers
-			holds = a.Age >= least
+			satisfied = a.Age >= least
 		default: // == and in
-			holds = strings.Contains(value, strconv.Quote(texts[name]))
+			satisfied = strings.Contains(value, strconv.Quote(texts[name]))
 		}
-		if !holds {
+		if !satisfied {
 			return false, true
 		}
 	}
-	return yes && known, known
+	return matches && known, known
 }

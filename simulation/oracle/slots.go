@@ -44,43 +44,45 @@ func (j *Judge) constrainSlot(u *unit, e *version, slots world.Slots, s observat
 		c = &slotConstraints{possible: world.AllSlots()}
 		u.slotsByLayer[e.Layer] = c
 	}
-	left := c.possible.And(slots)
-	if left.Size() == c.possible.Size() {
+	remaining := c.possible.And(slots)
+	if remaining.Size() == c.possible.Size() {
 		return
 	}
 	c.by = append(c.by, s)
-	if left.Size() == 0 {
-		j.addViolation(checkSlots, u, fmt.Sprintf("no slot of %s fits these answers", e.Layer), c.by...)
+	if remaining.Size() == 0 {
+		j.addViolation(checkSlots, u, fmt.Sprintf("no traffic slot of layer %s is consistent with these responses", e.Layer), c.by...)
 		*c = slotConstraints{possible: world.AllSlots()}
 		return
 	}
-	c.possible = left
+	c.possible = remaining
 }
 
 // recordTrafficDraws records, for the statistical tests, whether a new unit fell into each experiment's slots or into a
 // holdout. Returning units are not used, because their history would bias the sample.
 func (j *Judge) recordTrafficDraws(q Question, u *unit, got []client.Treatment) {
-	for _, one := range got {
-		s := j.histories[one.Experiment]
-		if s == nil || s.byVersion[one.Version] == nil {
+	for _, treatment := range got {
+		s := j.histories[treatment.Experiment]
+		if s == nil || s.byVersion[treatment.Version] == nil {
 			continue
 		}
-		e := s.byVersion[one.Version]
+		e := s.byVersion[treatment.Version]
 		l := j.layers[e.Layer]
 		slots, certain := e.openSlots(q.Ended)
 		size := slots.Size()
-		if l.unitType != u.Type || !e.hasState("running") || e.SwitchedOff || !certain || size == 0 || j.testers[e.Key][u.Unit] != "" {
+		isEnrolling := e.hasState("running") && !e.SwitchedOff && certain && size != 0
+		if l.unitType != u.Type || !isEnrolling || j.testers[e.Key][u.Unit] != "" {
 			continue
 		}
+		// Treatment 0 means that the unit is in the experiment's slots. Treatment 1 means that it is outside them, or in the holdout.
 		d := Draw{
 			Run: fmt.Sprintf("%d slots %v of %s", size, slots, e.Layer), Layer: e.Layer,
 			Unit: u.no, Family: u.family, Weights: []int{size, world.SlotCount - size},
 		}
 		if l.domain != "" { // units outside the domain also get the reason "traffic", so only the holdout can be tested
 			held := j.holdouts[l.domain]
-			d.Run, d.Weights = "holdout beside "+d.Run, []int{(world.SlotCount - held) * size, held * world.SlotCount}
+			d.Run, d.Weights = "holdout versus "+d.Run, []int{(world.SlotCount - held) * size, held * world.SlotCount}
 		}
-		switch string(one.Reason) {
+		switch string(treatment.Reason) {
 		case "assigned", "layer_claimed", "prerequisite", "not_eligible", "rule_failed":
 		case "holdout":
 			d.Treatment = 1

@@ -22,7 +22,7 @@ type Test struct {
 	Name  string  `json:"name"`
 	Units int     `json:"units"`
 	P     float64 `json:"p"`
-	Seen  string  `json:"seen"`
+	Seen  string  `json:"seen"` // a description of the observed data
 }
 
 func (t Test) String() string {
@@ -89,6 +89,7 @@ type runDraws struct {
 	expected map[string][]float64 // expected counts, with the same structure
 }
 
+// draw is the bucketing result of one unit for one salt.
 type draw struct {
 	version   int64
 	treatment int
@@ -98,10 +99,10 @@ type draw struct {
 type Draw struct {
 	Run       string // identifies the salt, such as a run of an experiment
 	Layer     string // set for the bucketing of slots; results within one layer are not independent
-	Unit      int
+	Unit      int    // the unit's number
 	Family    string // the format of the unit's ID
 	Version   int64  // the experiment version that defined Weights
-	Treatment int
+	Treatment int    // an index into Weights
 	Weights   []int
 }
 

@@ -57,9 +57,9 @@ func (e *version) findTreatment(key string) *client.Arm {
 	return nil
 }
 
-// openSlots returns the slots that enroll units at the given time. It returns false within a second of a ramp step,
-// when the slots are uncertain.
-func (e *version) openSlots(at time.Time) (world.Slots, bool) {
+// openSlots returns the traffic slots that enroll units at the given time, under the percentage rollout. certain is false within a
+// second of a ramp step.
+func (e *version) openSlots(at time.Time) (slots world.Slots, certain bool) {
 	if len(e.Ramp) == 0 {
 		return e.Slots, true
 	}
@@ -81,11 +81,11 @@ type history struct {
 	last      *version
 }
 
-func (s *history) add(e client.Experiment, asked, known time.Time) {
+func (s *history) add(e client.Experiment, sentAt, ackedAt time.Time) {
 	if s.byVersion[e.Version] != nil {
 		return // the edit changed nothing
 	}
-	next := &version{Experiment: e, sentAt: asked, ackedAt: known}
+	next := &version{Experiment: e, sentAt: sentAt, ackedAt: ackedAt}
 	if s.last != nil {
 		s.last.next = next
 	}
