@@ -38,7 +38,7 @@ func (sim *runner) setUp(ctx context.Context) (*world.Experimenter, error) {
 	return experimenter, sim.applyEdits(ctx, opening.Edits, func(e world.Edit) bool { return !creates(e) })
 }
 
-// createTargets creates the segments, domains and layers that the experiments use.
+// createTargets creates the audience segments, domains and layers that the experiments use.
 func (sim *runner) createTargets(ctx context.Context, targets client.Targets, opening world.Opening) error {
 	for _, s := range opening.Segments {
 		if _, err := targets.PutSegment(ctx, experiment.Segment{Key: s.Key}, 0); err != nil {
@@ -88,7 +88,7 @@ func freeSlots(ctx context.Context, t client.Targets) (world.Slots, error) {
 		}
 	}
 	if free.Size() == 0 {
-		return nil, errors.New("all slots of the domain everyone are taken")
+		return nil, errors.New(`the root domain "everyone" has no free traffic slots for the simulation's domain`)
 	}
 	return free, nil
 }
@@ -101,7 +101,7 @@ func (sim *runner) runEdits(ctx, timeLimit context.Context, e *world.Experimente
 			break
 		}
 		edit := e.Next(at)
-		sim.logf("somebody %s", edit.Text)
+		sim.logf("the experimenter %s", edit.Text)
 		sim.applyEdit(ctx, edit)
 		sim.flushChecks()
 	}
@@ -113,9 +113,9 @@ func (sim *runner) applyEdit(ctx context.Context, e world.Edit) {
 	defer cancel()
 	ctx = experiment.WithNote(ctx, experiment.Note{Reason: e.Text, AcceptBias: e.Do == world.Revise}) // bias is harmless, because the oracle checks each version separately
 	ctx = client.WithWaiting(ctx, func(p *client.Problem) { sim.logf("%s", p.Detail) })
-	asked := time.Now()
+	sentAt := time.Now()
 	got, err := sim.sendEdit(ctx, e)
-	known := time.Now()
+	ackedAt := time.Now()
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return
 	}
@@ -126,19 +126,19 @@ func (sim *runner) applyEdit(ctx context.Context, e world.Edit) {
 		sim.checkUnchanged(ctx, e)
 		return
 	case e.Refused != "":
-		sim.addViolation("edits", fmt.Sprintf("somebody %s: that was to be refused with %s, and the answer is %v", e.Text, e.Refused, err))
+		sim.addViolation("edits", fmt.Sprintf("the edit that %s should have been rejected with %s, but returned %v", e.Text, e.Refused, err))
 	case err != nil:
-		sim.addViolation("edits", fmt.Sprintf("somebody %s: %v", e.Text, err))
+		sim.addViolation("edits", fmt.Sprintf("the edit that %s failed: %v", e.Text, err))
 	case e.Do == world.Create || e.Do == world.Revise:
 		if diff := diffDefinitions(e.Definition, got.Definition); diff != "" {
-			sim.addViolation("edits", fmt.Sprintf("somebody %s: %s", e.Text, diff))
+			sim.addViolation("edits", fmt.Sprintf("the edit that %s stored a different definition: %s", e.Text, diff))
 		}
 	}
 	if err != nil {
 		return
 	}
 	sim.countEdit("made")
-	sim.judge.Edited(got, asked, known)
+	sim.judge.Edited(got, sentAt, ackedAt)
 	sim.mu.Lock()
 	defer sim.mu.Unlock()
 	if sim.versions[e.Key] == 0 {
@@ -148,10 +148,11 @@ func (sim *runner) applyEdit(ctx context.Context, e world.Edit) {
 	sim.versions[e.Key] = got.Version
 }
 
-func (sim *runner) countEdit(what string) {
+// countEdit counts an edit in the report. outcome is "made" or "refused".
+func (sim *runner) countEdit(outcome string) {
 	sim.mu.Lock()
 	defer sim.mu.Unlock()
-	sim.r.Edits[what]++
+	sim.r.Edits[outcome]++
 }
 
 func (sim *runner) sendEdit(ctx context.Context, e world.Edit) (client.Experiment, error) {
@@ -169,7 +170,7 @@ func (sim *runner) sendEdit(ctx context.Context, e world.Edit) (client.Experimen
 	case world.Stop:
 		return sim.admin.StopExperiment(ctx, e.Key, e.Outcome, version)
 	}
-	return client.Experiment{}, fmt.Errorf("simulation: there is no way %d to edit", e.Do)
+	return client.Experiment{}, fmt.Errorf("simulation: unknown kind of edit %d", e.Do)
 }
 
 // checkUnchanged checks that a rejected edit has changed nothing.
@@ -179,7 +180,7 @@ func (sim *runner) checkUnchanged(ctx context.Context, e world.Edit) {
 		return
 	}
 	if err != nil || got.Version != sim.versions[e.Key] {
-		sim.addViolation("edits", fmt.Sprintf("somebody %s: that was refused, but now there is version %d (%v)", e.Text, got.Version, err))
+		sim.addViolation("edits", fmt.Sprintf("the edit that %s was rejected, but the experiment now has version %d (%v)", e.Text, got.Version, err))
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// Display names of the node faults.
+// Names of the node faults. They are JSON keys in Report.Faults, and must not change.
 const (
 	killPostgres = "kill -9 of the primary's PostgreSQL"
 	killXPD      = "kill -9 of an xpd"
@@ -50,7 +50,7 @@ func (sim *runner) runNodeFaults(ctx, timeLimit context.Context) error {
 // injectNodeFault injects one fault and waits until the cluster has recovered.
 func (sim *runner) injectNodeFault(ctx context.Context, name string, rng *rand.Rand) error {
 	c := sim.o.Cluster
-	before, err := c.WaitStatus(ctx, "writes are open", func(s failover.Status) bool {
+	before, err := c.WaitStatus(ctx, "the cluster accepts writes", func(s failover.Status) bool {
 		return s.Primary != "" && s.Level != failover.LevelNoWrites
 	})
 	if err != nil {
@@ -80,7 +80,7 @@ func (sim *runner) injectNodeFault(ctx context.Context, name string, rng *rand.R
 	if err != nil {
 		return err
 	}
-	if _, err := c.WaitStatus(ctx, "another epoch is open", func(s failover.Status) bool {
+	if _, err := c.WaitStatus(ctx, "the cluster accepts writes in a later epoch", func(s failover.Status) bool {
 		return s.Epoch > before.Epoch && s.Level != failover.LevelNoWrites
 	}); err != nil {
 		return err

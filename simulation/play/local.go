@@ -20,13 +20,13 @@ import (
 
 // Shops configures the application processes that use local evaluation. They serve two thirds of the visits.
 type Shops struct {
-	Number  int
-	Command []string // the result of ShopCommand
-	Lease   time.Duration
-	Faults  int // the number of faults, spread evenly over the simulation
+	Number  int           // the number of application processes
+	Command []string      // the result of ShopCommand
+	Lease   time.Duration // the duration of each process's SDK lease, which permits local evaluation
+	Faults  int           // the number of faults, spread evenly over the simulation
 }
 
-// Display names of the faults of application processes.
+// Names of the faults of application processes ("shops"). They are JSON keys in Report.Faults, and must not change.
 const (
 	killShop     = "kill -9 of a shop"
 	hangShop     = "a shop hangs within its lease"
@@ -48,12 +48,13 @@ type localShop struct {
 	process *shopProcess
 }
 
+// shopProcess is one process of a localShop.
 type shopProcess struct {
 	*rpc.Client
 
-	no       int
+	no       int // counts the restarts, from 1
 	cmd      *exec.Cmd
-	replaced chan struct{}
+	replaced chan struct{} // closed when the next process has started
 }
 
 func (sim *runner) openLocalShops(ctx context.Context) error {
@@ -83,7 +84,7 @@ func (sim *runner) startShop(ctx context.Context, s *localShop, no int) error {
 		return err
 	}
 	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("start a shop: %w", err)
+		return fmt.Errorf("start an application process: %w", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -126,7 +127,7 @@ func (s *localShop) callUngated(ctx context.Context, method string, in, out any)
 		select {
 		case <-p.replaced:
 		case <-ctx.Done():
-			return 0, fmt.Errorf("%s has ended: %w", s.name, err)
+			return 0, fmt.Errorf("application process %s has exited: %w", s.name, err)
 		}
 	}
 }
@@ -170,19 +171,19 @@ func (sim *runner) visitLocally(ctx context.Context, v world.Visit) {
 }
 
 func (sim *runner) requestLocalTreatments(ctx context.Context, s *localShop, v world.Visit, a world.Ask) []client.Treatment {
-	q, about := sim.buildRequest(v, a)
+	q, question := sim.buildRequest(v, a)
 	got := new(ShopAnswer)
-	about.Began = time.Now()
+	question.Began = time.Now()
 	process, err := s.call(ctx, "Ask", q, got)
-	about.Ended = time.Now()
-	sim.countRequest("ask a shop for treatments", false, err)
+	question.Ended = time.Now()
+	sim.countRequest("request treatments by local evaluation", false, err)
 	if err != nil {
-		about.Shop = &oracle.Shop{}
-		sim.enqueueCheck(func(j *oracle.Judge) { j.Unanswered(about) })
+		question.Shop = &oracle.Shop{}
+		sim.enqueueCheck(func(j *oracle.Judge) { j.Unanswered(question) })
 		return nil
 	}
-	got.Shop.Name, got.Shop.Process, about.Shop = s.name, process, &got.Shop
-	sim.enqueueCheck(func(j *oracle.Judge) { j.Answer(about, got.Answer) })
+	got.Shop.Name, got.Shop.Process, question.Shop = s.name, process, &got.Shop
+	sim.enqueueCheck(func(j *oracle.Judge) { j.Answer(question, got.Answer) })
 	sim.mu.Lock()
 	defer sim.mu.Unlock()
 	if sim.r.Local.Questions++; !got.Shop.Asked {
@@ -213,13 +214,14 @@ func revisitAllShops(ctx context.Context, sim *runner) {
 	for _, method := range []string{"Flush", "CatchUp"} {
 		for _, s := range sim.local {
 			if _, err := s.call(ctx, method, true, new(bool)); err != nil {
-				sim.addViolation("every request is answered", fmt.Sprintf("%s does not catch up: %v", s.name, err))
+				sim.addViolation("every request is answered", fmt.Sprintf("application process %s did not flush its data and catch up: %v", s.name, err))
 				return
 			}
 		}
 	}
 	for no := 0; no < sim.w.People; no += 1 + sim.w.People/maxRevisits {
 		for _, s := range sim.local {
+			// The mask 0x5555… selects every second experiment, so the requests cover all experiments, the even ones and the odd ones.
 			sim.requestLocalTreatments(ctx, s, world.Visit{Person: sim.w.Person(no)}, world.Ask{Device: no%2 == 0, Some: uint64(no%3) * 0x5555_5555_5555_5555})
 		}
 	}
@@ -237,9 +239,9 @@ func (sim *runner) runShopFaults(ctx, timeLimit context.Context) error {
 			return nil
 		}
 		name, s := faults[i%len(faults)], sim.local[(i+i/len(faults))%len(sim.local)]
-		sim.logf("%s: %s", name, s.name)
+		sim.logf("%s: %s", displayName(name), s.name)
 		if err := sim.injectShopFault(ctx, name, s); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
+			return fmt.Errorf("%s: %w", displayName(name), err)
 		}
 		sim.mu.Lock()
 		sim.r.Faults[name]++
@@ -249,7 +251,7 @@ func (sim *runner) runShopFaults(ctx, timeLimit context.Context) error {
 }
 
 func (sim *runner) injectShopFault(ctx context.Context, name string, s *localShop) error {
-	p, lasts := s.current(), shopHangDuration
+	p, duration := s.current(), shopHangDuration
 	var err error
 	switch name {
 	case killShop:
@@ -262,9 +264,9 @@ func (sim *runner) injectShopFault(ctx context.Context, name string, s *localSho
 			err = p.cmd.Process.Signal(syscall.SIGSTOP)
 		}
 		s.gate.Unlock()
-		lasts += sim.o.Shops.Lease
+		duration += sim.o.Shops.Lease
 	}
-	sleepUntil(ctx, time.Now().Add(lasts))
+	sleepUntil(ctx, time.Now().Add(duration))
 	return errors.Join(err, p.cmd.Process.Signal(syscall.SIGCONT))
 }
 
@@ -282,8 +284,8 @@ func (sim *runner) killShop(ctx context.Context, s *localShop) error {
 		return err
 	}
 	leases := sim.admin.Leases()
-	all, err := leases.List(ctx)
-	for _, lease := range all {
+	active, err := leases.List(ctx)
+	for _, lease := range active {
 		if lease.Name == fmt.Sprintf("%s.%d", s.name, dead.no) {
 			return leases.End(ctx, lease.ID)
 		}

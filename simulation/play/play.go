@@ -28,7 +28,7 @@ const (
 // Options configures a simulation. The same Seed, People and Duration produce the same users and edits.
 type Options struct {
 	Seed     uint64
-	People   int
+	People   int // the number of simulated users
 	Duration time.Duration
 	Progress io.Writer // receives progress messages
 
@@ -44,16 +44,16 @@ type runner struct {
 	s     Service
 	w     world.World
 	admin *client.Client
-	shop  *shop
-	local []*localShop
-	judge *oracle.Judge
+	shop  *shop         // the application that buffers exposures and events, without local evaluation
+	local []*localShop  // the applications with local evaluation
+	judge *oracle.Judge // the test oracle
 
 	mu       sync.Mutex
-	pending  []pendingCheck // not yet passed to the oracle
-	keys     []string
+	pending  []pendingCheck    // not yet passed to the oracle
+	keys     []string          // experiment keys, in order of creation
 	types    map[string]string // unit types, by layer key and by experiment key
-	versions map[string]int64
-	turn     int
+	versions map[string]int64  // the latest version, by experiment key
+	turn     int               // the round-robin counter of nextClient
 	r        Report
 }
 
@@ -80,10 +80,10 @@ func Run(ctx context.Context, s Service, o Options) (Report, error) {
 	}
 	experimenter, err := sim.setUp(ctx)
 	if err != nil {
-		return sim.r, fmt.Errorf("prepare the world: %w", err)
+		return sim.r, fmt.Errorf("create the simulation's experiments: %w", err)
 	}
 	if sim.shop, err = sim.openShop(); err != nil { //nolint:contextcheck // a Recorder is stopped with Close
-		return sim.r, fmt.Errorf("open the shop: %w", err)
+		return sim.r, fmt.Errorf("start the simulated application: %w", err)
 	}
 	if err = sim.openLocalShops(ctx); err == nil {
 		err = sim.simulate(ctx, experimenter)
@@ -95,7 +95,7 @@ func Run(ctx context.Context, s Service, o Options) (Report, error) {
 		return sim.r, err
 	}
 	if err := sim.verify(ctx); err != nil {
-		return sim.r, fmt.Errorf("compare with what is stored: %w", err)
+		return sim.r, fmt.Errorf("compare the responses with the stored data: %w", err)
 	}
 	return sim.r, nil
 }
@@ -112,12 +112,12 @@ func (sim *runner) simulate(ctx context.Context, e *world.Experimenter) error {
 	parts.Go(func() { sim.reportProgress(timeLimit) })
 	parts.Go(func() {
 		if err := sim.runNodeFaults(ctx, timeLimit); err != nil {
-			stop(fmt.Errorf("break the cluster: %w", err))
+			stop(fmt.Errorf("inject a node fault: %w", err))
 		}
 	})
 	parts.Go(func() {
 		if err := sim.runShopFaults(ctx, timeLimit); err != nil {
-			stop(fmt.Errorf("break a shop: %w", err))
+			stop(fmt.Errorf("inject an application fault: %w", err))
 		}
 	})
 	parts.Wait()
@@ -169,10 +169,10 @@ func (sim *runner) enqueueCheck(check func(*oracle.Judge)) {
 // that a response can name.
 func (sim *runner) flushChecks() {
 	sim.mu.Lock()
-	notes := sim.pending
+	checks := sim.pending
 	sim.pending = nil
 	sim.mu.Unlock()
-	for _, n := range notes {
+	for _, n := range checks {
 		n.run(sim.judge)
 	}
 }
@@ -212,7 +212,7 @@ func (sim *runner) reportProgress(timeLimit context.Context) {
 }
 
 // countRequest counts a request and records its failure, if any. A request that this process canceled is not a failure.
-func (sim *runner) countRequest(what string, retried bool, err error) {
+func (sim *runner) countRequest(operation string, retried bool, err error) {
 	sim.mu.Lock()
 	defer sim.mu.Unlock()
 	sim.r.Requests++
@@ -224,8 +224,9 @@ func (sim *runner) countRequest(what string, retried bool, err error) {
 	}
 	sim.r.Failed++
 	if sim.r.Failed <= maxFailures {
-		sim.r.Violations = append(sim.r.Violations, oracle.Violation{Check: "every request is answered", Text: what + ": " + err.Error()})
+		sim.r.Violations = append(sim.r.Violations, oracle.Violation{Check: "every request is answered", Text: operation + ": " + err.Error()})
 	}
 }
 
+// maxFailures limits how many failed requests are described in the report.
 const maxFailures = 5

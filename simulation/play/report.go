@@ -13,7 +13,7 @@ import (
 // Report is the result of a simulation.
 type Report struct {
 	Seed        uint64 `json:"seed"`
-	People      int    `json:"people"`
+	People      int    `json:"people"` // simulated users
 	Visits      int    `json:"visits"`
 	Requests    int    `json:"requests"`
 	Retried     int    `json:"retried"` // requests that were retried on another node
@@ -37,9 +37,9 @@ type Report struct {
 
 // Local holds the results of local evaluation.
 type Local struct {
-	Questions int `json:"questions"`
-	Answered  int `json:"answered"` // requests that were evaluated without a node
-	Unheard   int `json:"unheard"`  // see oracle.Judge.Unheard
+	Questions int `json:"questions"` // assignment requests to applications with local evaluation
+	Answered  int `json:"answered"`  // requests that were evaluated without a node
+	Unheard   int `json:"unheard"`   // requests in which an enrolled unit was rejected by a responder that could not know of the enrollment yet
 }
 
 // Err returns the first violation, or nil.
@@ -47,37 +47,69 @@ func (r Report) Err() error {
 	if len(r.Violations) == 0 {
 		return nil
 	}
-	return fmt.Errorf("seed %d: %s", r.Seed, r.Violations[0])
+	return fmt.Errorf("seed %d: %s", r.Seed, formatViolation(r.Violations[0]))
 }
 
 // WriteText writes the report as human-readable text.
 func (r Report) WriteText(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "\n%d people made %d visits and %d requests; %d asked a second node, %d got no answer.\n",
+	fmt.Fprintf(&b, "\n%d users made %d visits and %d requests; %d requests were retried and %d failed.\n",
 		r.People, r.Visits, r.Requests, r.Retried, r.Failed)
-	fmt.Fprintf(&b, "%d experiments with %d assignments were edited %d times; %d more edits were refused, as they must be.\n",
+	fmt.Fprintf(&b, "%d experiments with %d assignments were edited %d times; %d invalid edits were correctly rejected.\n",
 		r.Experiments, r.Assignments, r.Edits["made"], r.Edits["refused"])
-	fmt.Fprintf(&b, "Of %d assignments, exposures and events that were taken, %d were lost.\n", r.Taken, r.Lost)
-	fmt.Fprintf(&b, "An edit was in force on every node after %.1f s at most.\n", r.Latest)
+	fmt.Fprintf(&b, "Of %d accepted assignments, exposures and events, %d were lost.\n", r.Taken, r.Lost)
+	fmt.Fprintf(&b, "Every edit took effect on all nodes within %.1f s.\n", r.Latest)
 	if l := r.Local; l.Questions > 0 {
-		fmt.Fprintf(&b, "Shops with a lease answered %d of %d questions by themselves; %d came with other attributes before an enrolment could be known.\n",
+		fmt.Fprintf(&b, "Local evaluation served %d of %d requests without a node; %d requests had different attributes before the unit's enrollment had propagated.\n",
 			l.Answered, l.Questions, l.Unheard)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Faults)) {
-		fmt.Fprintf(&b, "%d × %s\n", r.Faults[name], name)
+		fmt.Fprintf(&b, "%d × %s\n", r.Faults[name], displayName(name))
 	}
-	b.WriteString("\n  checked    wrong\n")
+	b.WriteString("\n  checked   failed\n")
 	for _, name := range slices.Sorted(maps.Keys(r.Checked)) {
-		fmt.Fprintf(&b, "%9d  %7d  %s\n", r.Checked[name], r.Wrong[name], name)
+		fmt.Fprintf(&b, "%9d  %7d  %s\n", r.Checked[name], r.Wrong[name], displayName(name))
 	}
 	if len(r.Violations) == 0 {
-		fmt.Fprintf(&b, "\nNo promise was broken. --seed %d makes the same people and edits again.\n", r.Seed)
+		fmt.Fprintf(&b, "\nNo guarantee was violated. Use --seed %d to repeat the same users and edits.\n", r.Seed)
 	} else {
-		fmt.Fprintf(&b, "\nBroken with --seed %d:\n", r.Seed)
+		fmt.Fprintf(&b, "\nViolations with --seed %d:\n", r.Seed)
 	}
 	for _, v := range r.Violations {
-		fmt.Fprintf(&b, "  %s\n", v)
+		fmt.Fprintf(&b, "  %s\n", formatViolation(v))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+func formatViolation(v oracle.Violation) string {
+	v.Check = displayName(v.Check)
+	return v.String()
+}
+
+// displayName returns the label of a check or a fault in text output. The names themselves are JSON keys, which cannot change.
+func displayName(name string) string {
+	labels := map[string]string{
+		"edits are in force":                        "edits take effect in time",
+		"edits wait for leases":                     "edits wait for SDK leases",
+		"events that were taken are stored":         "accepted events are stored",
+		"every request is answered":                 "every request succeeds",
+		"exposures that a Recorder took are stored": "buffered exposures are stored",
+		"one experiment of a layer":                 "experiments of a layer are mutually exclusive",
+		"reasons fit the rules":                     "reasons match the assignment rules",
+		"shares and independence":                   "sample ratios and independence",
+		"slots are for ever":                        "a unit's traffic slot never changes",
+		"treatments are for ever":                   "treatments are sticky",
+		"values":                                    "parameter values",
+		"what was told is stored":                   "acknowledged assignments and exposures are stored",
+		"who may be enrolled":                       "only eligible units are enrolled",
+
+		killShop:     "kill -9 of an application process",
+		hangShop:     "an application process hangs for less than its SDK lease",
+		hangShopLong: "an application process hangs for longer than its SDK lease",
+	}
+	if label, ok := labels[name]; ok {
+		return label
+	}
+	return name
 }

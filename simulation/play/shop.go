@@ -14,8 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// shop is the application server of every second user. As the documentation recommends, it does not wait for exposures
-// and events, but passes them to one disk-backed Recorder. Everything that the Recorder accepts must eventually be
+// shop is the simulated application server of every second user. As the documentation recommends, it does not wait for exposures
+// and events to be stored, but passes them to one disk-backed Recorder. Everything that the Recorder accepts must eventually be
 // stored.
 type shop struct {
 	*client.Recorder
@@ -34,7 +34,9 @@ func (sim *runner) openShop() (*shop, error) {
 	}
 	r, err := client.OpenRecorder(c, dir, client.RecorderOptions{
 		Logger: slog.New(slog.DiscardHandler),
-		Lost:   func(events []client.Event, why error) { sim.logf("%d events are given up: %v", len(events), why) },
+		Lost: func(events []client.Event, cause error) {
+			sim.logf("the Recorder discarded %d events: %v", len(events), cause)
+		},
 	})
 	if err != nil {
 		return nil, errors.Join(err, os.Remove(dir))
@@ -63,18 +65,18 @@ func (sim *runner) recordAsync(to recorder, v world.Visit, got []client.Treatmen
 		keys := sim.seenExperiments(v, got)
 		seen := slices.DeleteFunc(got, func(t client.Treatment) bool { return !slices.Contains(keys, t.Experiment) })
 		if err := to.Expose(v.Person.User, seen...); err != nil {
-			sim.addViolation("exposures", fmt.Sprintf("those of %v were not taken: %v", v.Person.User, err))
+			sim.addViolation("exposures", fmt.Sprintf("the Recorder rejected the exposures of %v: %v", v.Person.User, err))
 		} else {
 			sim.enqueueCheck(func(j *oracle.Judge) { j.Saw(v.Person, seen, now) })
 		}
 	}
-	taken := map[string]bool{}
+	accepted := map[string]bool{}
 	for _, e := range slices.Concat(v.Events...) {
 		event := eventOf(v, e, now)
 		if err := to.Record(event); err != nil {
-			sim.addViolation("events", fmt.Sprintf("%+v was not taken: %v", event, err))
-		} else if !taken[e.ID] {
-			taken[e.ID] = true
+			sim.addViolation("events", fmt.Sprintf("the Recorder rejected the event %+v: %v", event, err))
+		} else if !accepted[e.ID] {
+			accepted[e.ID] = true
 			sim.enqueueCheck(func(j *oracle.Judge) { j.Acted(v.Person, oracle.Happened{Event: e, At: event.OccurredAt}) })
 		}
 	}

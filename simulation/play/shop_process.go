@@ -64,6 +64,7 @@ type ShopExposure struct {
 	Seen []client.Treatment
 }
 
+// Ask assigns treatments by local evaluation, and reports the state of the SDK during the request.
 func (c *shopService) Ask(q client.Question, out *ShopAnswer) (err error) {
 	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
 	defer cancel()

@@ -24,7 +24,7 @@ func (sim *runner) verify(ctx context.Context) error {
 		}
 	}
 	sim.flushChecks()
-	sim.logf("everybody has gone: what was told is compared with what is stored")
+	sim.logf("all visits have finished: comparing the responses with the stored data")
 	if err := sim.excludeUnits(ctx); err != nil {
 		return err
 	}
@@ -50,11 +50,11 @@ func (sim *runner) verify(ctx context.Context) error {
 			continue
 		}
 		report, err := sim.admin.Report(ctx, key)
-		if err == nil && report.Watermark.Before(complete) { // the incremental aggregates lag behind, which happens on a slow machine
+		if err == nil && report.Watermark.Before(complete) { // the incremental aggregates lag behind, as on a slow machine, so recompute the report
 			report, err = sim.admin.ReportWith(ctx, key, content.Settings{Afresh: true})
 		}
 		if err != nil {
-			return fmt.Errorf("report of %s: %w", key, err)
+			return fmt.Errorf("get the report of %s: %w", key, err)
 		}
 		sim.judge.Report(report)
 	}
@@ -99,12 +99,12 @@ func (sim *runner) cleanUp(ctx context.Context) error {
 // excludeUnits excludes some bots and staff members from all reports.
 func (sim *runner) excludeUnits(ctx context.Context) error {
 	targets := sim.admin.Targets()
-	for no, out := 0, 0; no < sim.w.People && out < maxExcluded; no++ {
+	for no, excluded := 0, 0; no < sim.w.People && excluded < maxExcluded; no++ {
 		p := sim.w.Person(no)
 		if p.Kind == world.Customer {
 			continue
 		}
-		out++
+		excluded++
 		if err := targets.Exclude(ctx, p.User, "simulated"); err != nil {
 			return err
 		}

@@ -54,22 +54,23 @@ func (sim *runner) performVisit(ctx context.Context, v world.Visit) {
 
 // requestTreatments requests the user's treatments from a node and queues the response for the oracle.
 func (sim *runner) requestTreatments(ctx context.Context, c *client.Client, v world.Visit, a world.Ask) []client.Treatment {
-	q, about := sim.buildRequest(v, a)
+	q, question := sim.buildRequest(v, a)
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	before := c.Stats().Retries
-	about.Began = time.Now()
+	question.Began = time.Now()
 	got, err := c.Ask(ctx, q)
-	about.Ended = time.Now()
-	sim.countRequest("ask for treatments", c.Stats().Retries > before, err)
+	question.Ended = time.Now()
+	sim.countRequest("request treatments", c.Stats().Retries > before, err)
 	if err != nil {
-		sim.enqueueCheck(func(j *oracle.Judge) { j.Unanswered(about) })
+		sim.enqueueCheck(func(j *oracle.Judge) { j.Unanswered(question) })
 		return nil
 	}
-	sim.enqueueCheck(func(j *oracle.Judge) { j.Answer(about, got) })
+	sim.enqueueCheck(func(j *oracle.Judge) { j.Answer(question, got) })
 	return got.Treatments
 }
 
+// buildRequest returns the request to send, and its description for the oracle.
 func (sim *runner) buildRequest(v world.Visit, a world.Ask) (client.Question, oracle.Question) {
 	q := client.Question{Unit: v.Person.User, Attributes: a.Attributes.Map(), Experiments: sim.selectExperiments(a.Some)}
 	if a.Device {
@@ -104,12 +105,12 @@ func (sim *runner) sendExposures(ctx context.Context, c *client.Client, v world.
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	before := c.Stats().Retries
-	about := oracle.Question{Person: v.Person, Began: time.Now()}
+	question := oracle.Question{Person: v.Person, Began: time.Now()}
 	exposures, err := c.Expose(ctx, v.Person.User, time.Time{}, seen...)
-	about.Ended = time.Now()
-	sim.countRequest("confirm exposures", c.Stats().Retries > before, err)
+	question.Ended = time.Now()
+	sim.countRequest("record exposures", c.Stats().Retries > before, err)
 	if err == nil {
-		sim.enqueueCheck(func(j *oracle.Judge) { j.Exposed(about, exposures) })
+		sim.enqueueCheck(func(j *oracle.Judge) { j.Exposed(question, exposures) })
 	}
 }
 
@@ -146,14 +147,14 @@ func (sim *runner) sendEvents(ctx context.Context, c *client.Client, v world.Vis
 			return
 		}
 		for i, e := range batch {
-			again := stored[e.ID]
+			isRepeat := stored[e.ID]
 			stored[e.ID] = true
 			switch {
 			case i >= len(results) || results[i].ID != e.ID || results[i].Result == client.EventRejected:
-				sim.addViolation("events", fmt.Sprintf("%+v was not stored: %+v", events[i], results))
-			case again && results[i].Result != experiment.EventDuplicate:
-				sim.addViolation("events", fmt.Sprintf("event %s was %s a second time", e.ID, results[i].Result))
-			case !again:
+				sim.addViolation("events", fmt.Sprintf("the event %+v was not stored: %+v", events[i], results))
+			case isRepeat && results[i].Result != experiment.EventDuplicate:
+				sim.addViolation("events", fmt.Sprintf("event %s was sent twice, but the second result is %s instead of duplicate", e.ID, results[i].Result))
+			case !isRepeat:
 				sim.enqueueCheck(func(j *oracle.Judge) { j.Acted(v.Person, oracle.Happened{Event: e, At: events[i].OccurredAt}) })
 			}
 		}
