@@ -15,7 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// Kafka reads a topic from its beginning to its current end. Content.Through is the offset of the partition that is
+// Kafka reads a topic from its beginning to its current end. Content.Through is the export offset of the partition that is
 // furthest behind.
 func Kafka(ctx context.Context, brokers []string, topic string) (Content, error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics(topic))
@@ -25,7 +25,7 @@ func Kafka(ctx context.Context, brokers []string, topic string) (Content, error)
 	defer client.Close()
 	ends, err := fetchEndOffsets(ctx, client, topic)
 	if err != nil {
-		return Content{}, fmt.Errorf("ask where %s ends: %w", topic, err)
+		return Content{}, fmt.Errorf("fetch the end offsets of topic %s: %w", topic, err)
 	}
 	var c Content
 	marks, tables := make([]checkpoint, len(ends)), pipeline.Tables()
@@ -65,7 +65,7 @@ func addMessage(c *Content, tables []*pipeline.Table, m *kgo.Record, progress *c
 		return err
 	}
 	if string(m.Key) != r.Table.Name+"/"+r.Key() {
-		return fmt.Errorf("%s of %s has the key %s", r.Key(), r.Table.Name, m.Key)
+		return fmt.Errorf("record %s of table %s has the wrong message key %s", r.Key(), r.Table.Name, m.Key)
 	}
 	c.Records = append(c.Records, r)
 	return nil
@@ -80,7 +80,7 @@ func fetchEndOffsets(ctx context.Context, client *kgo.Client, topic string) (map
 		return nil, err
 	}
 	if len(described.Topics) != 1 || len(described.Topics[0].Partitions) == 0 {
-		return nil, errors.New("there is no such topic")
+		return nil, errors.New("the topic does not exist")
 	}
 	list := kmsg.NewPtrListOffsetsRequest()
 	list.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic}}

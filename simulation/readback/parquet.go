@@ -17,15 +17,15 @@ import (
 )
 
 // Parquet reads a Parquet sink's directory. The sink may be writing concurrently.
-func Parquet(folder string) (Content, error) {
-	files := os.DirFS(folder)
+func Parquet(dir string) (Content, error) {
+	files := os.DirFS(dir)
 	var m checkpoint
 	text, err := fs.ReadFile(files, "_place.json") // read first, so that all files up to this offset already exist
 	if err == nil {
 		err = json.Unmarshal(text, &m)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return Content{}, fmt.Errorf("read the place of %s: %w", folder, err)
+		return Content{}, fmt.Errorf("read the export offset of %s: %w", dir, err)
 	}
 	c := Content{Through: m.Place, Whole: m.Whole}
 	for _, t := range pipeline.Tables() {
@@ -36,7 +36,7 @@ func Parquet(folder string) (Content, error) {
 				c.Records, err = appendRows(c.Records, t, content)
 			}
 			if err != nil {
-				return Content{}, fmt.Errorf("read %s in %s: %w", name, folder, err)
+				return Content{}, fmt.Errorf("read %s in %s: %w", name, dir, err)
 			}
 		}
 	}
@@ -49,7 +49,7 @@ func appendRows(to []pipeline.Record, t *pipeline.Table, content []byte) ([]pipe
 		return nil, err
 	}
 	if !slices.EqualFunc(file.Schema().Fields(), t.Columns, func(f parquet.Field, c pipeline.Column) bool { return f.Name() == c.Name }) {
-		return nil, fmt.Errorf("its columns are %v", file.Schema().Columns())
+		return nil, fmt.Errorf("the file has the unexpected columns %v", file.Schema().Columns())
 	}
 	reader := parquet.NewReader(file)
 	defer reader.Close()

@@ -16,10 +16,10 @@ import (
 type Content struct {
 	Records []pipeline.Record // includes duplicates, and is complete at least up to Through
 	Through pipeline.Place    // the offset that the sink reports; zero before the first batch
-	Whole   bool
+	Whole   bool              // the sink reports that its backfill is complete
 }
 
-// checkpoint is the progress marker that every kind of sink writes. Whole means that the backfill is complete.
+// checkpoint is the progress marker that every kind of sink writes. Place is the export offset, and Whole means that the backfill is complete.
 type checkpoint struct {
 	pipeline.Place
 
@@ -44,7 +44,7 @@ func decode(tables []*pipeline.Table, text []byte) (pipeline.Record, error) {
 	}
 	i := slices.IndexFunc(tables, func(t *pipeline.Table) bool { return `"`+t.Name+`"` == string(fields["table"]) })
 	if i < 0 {
-		return pipeline.Record{}, fmt.Errorf("there is no table %s", fields["table"])
+		return pipeline.Record{}, fmt.Errorf("the record names the unknown table %s", fields["table"])
 	}
 	r := pipeline.Record{Table: tables[i], Values: make([]any, len(tables[i].Columns))}
 	for i, c := range r.Table.Columns {

@@ -14,7 +14,7 @@ import (
 
 func baseTime() time.Time { return time.Date(2026, 3, 1, 23, 59, 0, 1000, time.UTC) }
 
-// Batch returns a batch of generation 7 with the given records. Its offset is that of the last record.
+// Batch returns a batch with the given records, in an arbitrary generation (7) of the export stream. Its offset is that of the last record.
 func Batch(records ...pipeline.Record) pipeline.Batch {
 	through := pipeline.Place{Generation: 7, Position: records[len(records)-1].Position()}
 	return pipeline.Batch{ID: fmt.Sprintf("7-%013d", through.Position), Day: baseTime(), Records: records, Through: through, Whole: true}
@@ -45,18 +45,18 @@ func Awkward() []pipeline.Record {
 		pipeline.Bool:    {false, true, false},
 		pipeline.JSON:    {`{}`, `{"b": [1.10, 12345678901234567890], "a": "<é>\n"}`, `"text"`},
 	}
-	var all []pipeline.Record
+	var records []pipeline.Record
 	for _, t := range pipeline.Tables() {
 		for n := range 3 {
 			columns := map[string]any{}
 			for _, c := range t.Columns[pipeline.Common:] {
 				columns[c.Name] = values[c.Type][n]
 			}
-			all = append(all, Row(t.Name, int64(len(all)+1), fmt.Sprint("é/", n), columns))
+			records = append(records, Row(t.Name, int64(len(records)+1), fmt.Sprint("é/", n), columns))
 		}
-		all = append(all, Row(t.Name, int64(len(all)+1), "é/0", map[string]any{"deleted": true}))
+		records = append(records, Row(t.Name, int64(len(records)+1), "é/0", map[string]any{"deleted": true}))
 	}
-	return all
+	return records
 }
 
 // Events returns n realistic event records, starting at position after+1.
@@ -66,8 +66,8 @@ func Events(after int64, n int) []pipeline.Record {
 		s := fmt.Sprintf("%016x%016x", random.Uint64(), random.Uint64())
 		return s[:8] + "-" + s[8:12] + "-" + s[12:16] + "-" + s[16:20] + "-" + s[20:]
 	}
-	all, t := make([]pipeline.Record, n), Row("events", 0, "", nil).Table
-	for i := range all {
+	records, t := make([]pipeline.Record, n), Row("events", 0, "", nil).Table
+	for i := range records {
 		position, id := after+int64(i)+1, uuid()
 		at := baseTime().Add(time.Duration(position) * 1234 * time.Microsecond)
 		v := make([]any, len(t.Columns))
@@ -75,9 +75,9 @@ func Events(after int64, n int) []pipeline.Record {
 		if i%10 == 0 {
 			copy(v[7:], []any{"purchase", at, at, float64(random.IntN(400)) / 4, random.Int64N(20000), int64(0), "EUR", fmt.Sprint("order-", position)})
 		}
-		all[i] = pipeline.Record{Table: t, Values: v}
+		records[i] = pipeline.Record{Table: t, Values: v}
 	}
-	return all
+	return records
 }
 
 // Differ describes how c differs from a sink that received each batch exactly once, or returns "".
@@ -96,7 +96,7 @@ func (c Content) Differ(batches ...pipeline.Batch) string {
 		}
 	}
 	if last := batches[len(batches)-1]; c.Through != last.Through || c.Whole != last.Whole {
-		return fmt.Sprintf("through %s, whole: %t; want %s, %t", c.Through, c.Whole, last.Through, last.Whole)
+		return fmt.Sprintf("offset %s, backfill complete: %t; want %s, %t", c.Through, c.Whole, last.Through, last.Whole)
 	}
 	return ""
 }

@@ -33,7 +33,7 @@ func (h *Webhook) Content() Content {
 func (h *Webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err == nil && h.verify(body, r.Header) != nil {
-		http.Error(w, "the signature is wrong", http.StatusUnauthorized)
+		http.Error(w, "the signature is invalid", http.StatusUnauthorized)
 		return
 	}
 	if err == nil {
