@@ -56,7 +56,7 @@ func StartVersioned(t *testing.T, address string) *Server {
 func startServer(t *testing.T, address, versions string) *Server {
 	t.Helper()
 	if _, err := exec.LookPath("versitygw"); err != nil {
-		t.Skip("there is no S3 server: make test-servers builds one")
+		t.Skip("the S3 server versitygw is not installed: make test-servers builds it")
 	}
 	free, err := new(net.ListenConfig).Listen(t.Context(), "tcp", net.JoinHostPort(address, "0"))
 	if err != nil {
@@ -92,8 +92,8 @@ func (s *Server) writeCertificate(address string) error {
 }
 
 // URL returns the s3:// URL of a prefix in the bucket.
-func (s *Server) URL(folder string) string {
-	return "s3://" + Bucket + "/" + folder + "?endpoint=" + s.Endpoint
+func (s *Server) URL(prefix string) string {
+	return "s3://" + Bucket + "/" + prefix + "?endpoint=" + s.Endpoint
 }
 
 // Resume restarts a stopped server with its existing data.
@@ -116,7 +116,7 @@ func (s *Server) Resume() {
 		return err == nil && conn.Close() == nil, nil
 	})
 	if err != nil {
-		s.t.Fatalf("the S3 server does not answer: %v", err)
+		s.t.Fatalf("the S3 server does not respond: %v", err)
 	}
 }
 
