@@ -19,32 +19,32 @@ const AgeSetting = "wal_keep_size=0"
 // segments. Before that state, a commit occasionally waits for a node to create a new segment.
 func (b *Bench) Age(ctx context.Context) error {
 	const files = 32
-	b.logf("Writing WAL until its files are used again …")
+	b.logf("Writing WAL until PostgreSQL recycles its segments …")
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	for range files {
 		if _, err := b.admin.Exec(ctx, `SELECT pg_logical_emit_message(true, 'xpd.bench', ''), pg_switch_wal()`); err != nil {
-			return fmt.Errorf("begin a file of WAL: %w", err)
+			return fmt.Errorf("switch to a new WAL segment: %w", err)
 		}
 	}
-	// spareSQL counts the segments beyond the current LSN. A segment's name consists of its timeline and two parts of
-	// its position.
-	const spareSQL = `
+	// recycledSQL counts the recycled segments, which lie beyond the current LSN. A segment's name consists of its timeline and two
+	// parts of its position.
+	const recycledSQL = `
 SELECT count(*) FROM pg_ls_waldir()
 WHERE CASE WHEN name ~ '^[0-9A-F]{24}$' THEN ('x' || substr(name, 9, 8))::bit(32)::int8 * 4294967296 + ('x' || substr(name, 17))::bit(32)::int8 * size END
 	> CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0'`
 	err := poll.Until(ctx, time.Second, func(ctx context.Context) (bool, error) { // replication slots release WAL within seconds
 		fewest := files
 		err := b.checkpoint(ctx, func(conn *pgx.Conn) error {
-			var spare int
-			err := conn.QueryRow(ctx, spareSQL).Scan(&spare)
-			fewest = min(fewest, spare)
+			var recycled int
+			err := conn.QueryRow(ctx, recycledSQL).Scan(&recycled)
+			fewest = min(fewest, recycled)
 			return err
 		})
 		return fewest >= files*3/4, err
 	})
 	if err != nil {
-		return fmt.Errorf("wait for files of WAL to be used again (--young does without): %w", err)
+		return fmt.Errorf("wait for PostgreSQL to recycle WAL segments (--young skips this step): %w", err)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ import (
 
 // Options configures the load and the duration of the benchmarks.
 type Options struct {
-	Rate     float64
+	Rate     float64 // requests per second
 	Mix      Mix
 	Each     time.Duration // the duration of each measurement
 	Seed     uint64
@@ -54,8 +54,8 @@ type Bench struct {
 	Cluster *localcluster.Cluster
 
 	admin      *pgx.Conn // connection to the primary
-	empty, xpd *caller
-	peers      []*caller
+	empty, xpd *caller   // the load generators for empty requests and for xpd's API
+	peers      []*caller // the load generators for the baseline services with which xpd is compared
 	stopPeers  func() error
 }
 
@@ -112,7 +112,7 @@ func (b *Bench) Close(ctx context.Context) error {
 // Machine describes the hardware and software on which the benchmark runs.
 func (b *Bench) Machine() string {
 	version, _, _ := strings.Cut(b.admin.PgConn().ParameterStatus("server_version"), " ")
-	text := fmt.Sprintf("%d nodes and the caller on %s, PostgreSQL %s", len(b.Cluster.Members()), words.Counted(runtime.NumCPU(), "processor"), version)
+	text := fmt.Sprintf("%d nodes and the load generator on %s, PostgreSQL %s", len(b.Cluster.Members()), words.Counted(runtime.NumCPU(), "CPU"), version)
 	if host, err := hostfacts.Read(b.Cluster.Dir(), b.Cluster.Dir()); err == nil && len(host.Disks) > 0 {
 		text += fmt.Sprintf(", %s of memory, %s", words.Size(host.Memory), host.Disks[0].Filesystem)
 	}
@@ -121,7 +121,7 @@ func (b *Bench) Machine() string {
 
 func (b *Bench) logf(format string, args ...any) { fmt.Fprintf(b.Progress, format+"\n", args...) }
 
-// StartPeers starts the baseline services of simulation/peers, which use the cluster's primary.
+// StartPeers starts the baseline services of simulation/peers, with which xpd is compared. They use the cluster's primary.
 func (b *Bench) StartPeers(ctx context.Context, program string) error {
 	cmd := exec.CommandContext(ctx, program, b.admin.Config().ConnString())
 	cmd.Stderr = b.Progress
@@ -131,7 +131,7 @@ func (b *Bench) StartPeers(ctx context.Context, program string) error {
 		return err
 	}
 	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("start the peers, which make bench builds: %w", err)
+		return fmt.Errorf("start the baseline services (make bench builds their binary): %w", err)
 	}
 	b.stopPeers = func() error { return errors.Join(in.Close(), cmd.Wait()) }
 	var served []struct {
@@ -139,12 +139,12 @@ func (b *Bench) StartPeers(ctx context.Context, program string) error {
 		URL  string `json:"url"`
 	}
 	if err := json.NewDecoder(out).Decode(&served); err != nil {
-		return fmt.Errorf("ask %s what it serves: %w", program, err)
+		return fmt.Errorf("read the list of services from %s: %w", program, err)
 	}
 	for _, s := range served {
-		who := newPopulation(b.Seed)
-		who.peer = true
-		b.peers = append(b.peers, newCaller(s.Name, []string{s.URL}, nil, "", who))
+		users := newPopulation(b.Seed)
+		users.peer = true
+		b.peers = append(b.peers, newCaller(s.Name, []string{s.URL}, nil, "", users))
 	}
 	return nil
 }

@@ -45,8 +45,8 @@ type connection struct {
 	body bytes.Buffer
 }
 
-func newCaller(name string, urls []string, trust *tls.Config, header string, who *population) *caller {
-	c := &caller{name: name, population: who}
+func newCaller(name string, urls []string, trust *tls.Config, header string, users *population) *caller {
+	c := &caller{name: name, population: users}
 	for _, u := range urls {
 		_, addr, _ := strings.Cut(u, "://")
 		c.servers = append(c.servers, &server{addr: addr, tls: trust, header: "Host: " + addr + "\r\n" + header})
@@ -112,17 +112,17 @@ func (c *connection) send(header string, r request) (timing string, err error) {
 	if _, err := c.Write(c.out); err != nil {
 		return "", err
 	}
-	answer, err := http.ReadResponse(c.in, nil)
+	response, err := http.ReadResponse(c.in, nil)
 	if err != nil {
 		return "", err
 	}
-	defer answer.Body.Close()
+	defer response.Body.Close()
 	c.body.Reset()
-	if _, err := c.body.ReadFrom(answer.Body); err != nil {
+	if _, err := c.body.ReadFrom(response.Body); err != nil {
 		return "", err
 	}
-	if answer.StatusCode != http.StatusOK || !bytes.Contains(c.body.Bytes(), []byte(r.want)) {
-		return "", fmt.Errorf("%s: %.300s", answer.Status, c.body.Bytes())
+	if response.StatusCode != http.StatusOK || !bytes.Contains(c.body.Bytes(), []byte(r.want)) {
+		return "", fmt.Errorf("%s: %.300s", response.Status, c.body.Bytes())
 	}
-	return answer.Header.Get("Server-Timing"), nil
+	return response.Header.Get("Server-Timing"), nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation"
 )
 
+// growthRuns is how often each cluster is measured. The result is the median.
 const growthRuns = 9
 
 // Size holds the results for a cluster with a given number of assignments.
@@ -38,7 +39,7 @@ func Growth(ctx context.Context, small, large *Bench, assignments int) ([]Size, 
 			return nil, fmt.Errorf("fill the tables: %w", err)
 		}
 	}
-	small.logf("Measuring both in turn …")
+	small.logf("Measuring both clusters alternately …")
 	for range growthRuns {
 		for i, b := range benches {
 			if err := b.runInto(ctx, &sizes[i]); err != nil {
@@ -59,6 +60,7 @@ func Growth(ctx context.Context, small, large *Bench, assignments int) ([]Size, 
 	return sizes, nil
 }
 
+// runInto measures one run and adds its results to s.
 func (b *Bench) runInto(ctx context.Context, s *Size) error {
 	const writtenSQL = `SELECT (pg_current_wal_lsn() - '0/0')::float8`
 	var before, after float64
@@ -80,13 +82,13 @@ func (b *Bench) fill(ctx context.Context, units int) error {
 		key experiment.UnitKey
 		no  int
 	}
-	who := newPopulation(b.Seed + 1)
-	who.filled, b.xpd.population = units, who
-	all := make([]keyed, units)
-	for i := range all {
-		all[i] = keyed{experiment.Unit{Type: "user", ID: who.id(i)}.Key(), i}
+	users := newPopulation(b.Seed + 1)
+	users.filled, b.xpd.population = units, users
+	sorted := make([]keyed, units)
+	for i := range sorted {
+		sorted[i] = keyed{experiment.Unit{Type: "user", ID: users.id(i)}.Key(), i}
 	}
-	slices.SortFunc(all, func(x, y keyed) int { return bytes.Compare(x.key[:], y.key[:]) }) // COPY is several times faster in key order
+	slices.SortFunc(sorted, func(x, y keyed) int { return bytes.Compare(x.key[:], y.key[:]) }) // COPY is several times faster in key order
 	var runs []int32
 	var treatments []int16
 	const runsSQL = `SELECT array_agg(run_id ORDER BY run_id), array_agg(no ORDER BY run_id) FROM experiment e JOIN treatment ON experiment_id = e.id AND control`
@@ -104,9 +106,9 @@ func (b *Bench) fill(ctx context.Context, units int) error {
 		return err
 	}
 	now := time.Now()
-	for part := range slices.Chunk(all, 100_000) { // one commit per chunk limits the replication lag
+	for part := range slices.Chunk(sorted, 100_000) { // one commit per chunk limits the replication lag
 		_, err := b.admin.CopyFrom(ctx, pgx.Identifier{"unit"}, []string{"key", "type", "id"},
-			pgx.CopyFromSlice(len(part), func(i int) ([]any, error) { return []any{[16]byte(part[i].key), "user", who.id(part[i].no)}, nil }))
+			pgx.CopyFromSlice(len(part), func(i int) ([]any, error) { return []any{[16]byte(part[i].key), "user", users.id(part[i].no)}, nil }))
 		if err != nil {
 			return err
 		}

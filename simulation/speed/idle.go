@@ -35,7 +35,7 @@ const settleTime = 5 * time.Second
 // Idle measures the nodes while they receive no requests. It measures CPU time, which is largely independent of other
 // load on the machine.
 func (b *Bench) Idle(ctx context.Context) ([]Idle, error) {
-	b.logf("Leaving the nodes alone …")
+	b.logf("Measuring the idle nodes …")
 	primary, err := b.Cluster.Primary(ctx)
 	if err != nil {
 		return nil, err
@@ -48,7 +48,8 @@ func (b *Bench) Idle(ctx context.Context) ([]Idle, error) {
 		}
 		defer conns[i].Close(context.WithoutCancel(ctx))
 	}
-	all := make([]Idle, len(members))
+	results := make([]Idle, len(members))
+	// Read the counters twice. Subtracting the first reading (sign -1) from the second gives the usage during b.Each.
 	for _, step := range []struct {
 		wait time.Duration
 		sign float64
@@ -63,12 +64,12 @@ func (b *Bench) Idle(ctx context.Context) ([]Idle, error) {
 			if err := conns[i].QueryRow(ctx, `SELECT sum(sessions) FROM pg_stat_database`).Scan(&sessions); err != nil {
 				return nil, fmt.Errorf("count the sessions of %s: %w", m.ID, err)
 			}
-			u, n, share := b.readUsage(m.ID), &all[i], step.sign/b.Each.Seconds()
+			u, n, share := b.readUsage(m.ID), &results[i], step.sign/b.Each.Seconds()
 			n.Node, n.Primary, n.Memory = m.ID, m.ID == primary, u.memory
 			n.XPD, n.Postgres, n.Connections = n.XPD+share*u.xpd, n.Postgres+share*u.postgres, n.Connections+share*sessions
 		}
 	}
-	return all, nil
+	return results, nil
 }
 
 // floorRate is roughly the number of messages that an idle node sends and receives per second.
@@ -105,11 +106,11 @@ type usage struct {
 
 // readUsage sums the usage of a node's processes, which it identifies by their working directory.
 func (b *Bench) readUsage(node pgcluster.NodeID) (u usage) {
-	folder := filepath.Join(b.Cluster.Dir(), string(node)) + "/"
+	dir := filepath.Join(b.Cluster.Dir(), string(node)) + "/"
 	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
 	for _, p := range processes {
 		cwd, _ := os.Readlink(p + "/cwd") // fails if the process has exited or belongs to another user
-		if !strings.HasPrefix(cwd+"/", folder) {
+		if !strings.HasPrefix(cwd+"/", dir) {
 			continue
 		}
 		stat, _ := os.ReadFile(p + "/stat") // can fail for the same reasons

@@ -28,8 +28,8 @@ const (
 
 // sample is the timing of one successful request.
 type sample struct {
-	due, sent, answered time.Time
-	timing              string // the Server-Timing header
+	due, sent, answered time.Time // when the request was scheduled, was sent, and received its response
+	timing              string    // the Server-Timing header
 }
 
 func (s sample) took() time.Duration { return s.answered.Sub(s.due) }
@@ -53,7 +53,7 @@ type load struct {
 
 // runOpenLoop sends each request at its scheduled time, to the servers in round-robin order. It stops at the first
 // failure.
-func (c *caller) runOpenLoop(ctx context.Context, l load) (all []sample, err error) {
+func (c *caller) runOpenLoop(ctx context.Context, l load) (samples []sample, err error) {
 	defer c.close() // servers would close connections that stay idle between runs
 	if _, err := c.runClosedLoop(ctx, l.mix, func(n int64) bool { return n <= warmUp }); err != nil {
 		return nil, err
@@ -84,23 +84,23 @@ func (c *caller) runOpenLoop(ctx context.Context, l load) (all []sample, err err
 			answered()
 			mu.Lock()
 			defer mu.Unlock()
-			all = append(all, s)
+			samples = append(samples, s)
 			return nil
 		})
 	}
 	err = errors.Join(err, g.Wait(), ctx.Err())
-	return all, err
+	return samples, err
 }
 
 // runClosedLoop sends requests as fast as possible while more returns true for the request's number. It returns the
 // requests per second.
 func (c *caller) runClosedLoop(ctx context.Context, m Mix, more func(n int64) bool) (float64, error) {
-	var asked, done atomic.Int64
+	var started, done atomic.Int64
 	began := time.Now()
 	g, running := errgroup.WithContext(ctx)
 	for i := range concurrency {
 		g.Go(func() error {
-			for running.Err() == nil && more(asked.Add(1)) {
+			for running.Err() == nil && more(started.Add(1)) {
 				r, answered := c.population.nextRequest(m)
 				if _, err := c.servers[i%len(c.servers)].send(running, r); err != nil {
 					return fmt.Errorf("%s: %w", c.name, err)
@@ -139,7 +139,7 @@ type preciseTimer struct {
 func newPreciseTimer() (preciseTimer, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
-		return preciseTimer{}, fmt.Errorf("make a timer: %w", err)
+		return preciseTimer{}, fmt.Errorf("create a timer: %w", err)
 	}
 	return preciseTimer{fd, os.NewFile(uintptr(fd), "timer")}, nil
 }
@@ -152,7 +152,7 @@ func (a preciseTimer) sleepUntil(t time.Time) error {
 	if err := unix.TimerfdSettime(a.fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(d))}, nil); err != nil {
 		return fmt.Errorf("set the timer: %w", err)
 	}
-	var rings [8]byte
-	_, err := a.file.Read(rings[:])
+	var expirations [8]byte
+	_, err := a.file.Read(expirations[:])
 	return err
 }

@@ -17,7 +17,7 @@ type Mix struct {
 	Exposures float64 `json:"exposures"`
 	Events    float64 `json:"events"`
 
-	hotUnits int // limits returning units to the first so many; 0 means no limit
+	hotUnits int // returning units are chosen from this many units; 0 means all units
 }
 
 // Check returns an error if the fractions are invalid.
@@ -26,7 +26,7 @@ func (m Mix) Check() error {
 	if m.New >= 0 && m.Exposures >= 0 && m.Events >= 0 && m.New+m.Exposures+m.Events <= 1+rounding {
 		return nil
 	}
-	return errors.New("these are shares of all requests: want each from 0 to 1, and at most 1 together")
+	return errors.New("each share of the requests must be from 0 to 1, and their sum must be at most 1")
 }
 
 func (m Mix) String() string {
@@ -40,13 +40,13 @@ func (m Mix) String() string {
 // population generates the requests for one service. A unit can return only after its first request has finished.
 type population struct {
 	prefix string
-	peer   bool // a baseline service, which gets treatment requests instead of exposures and events
+	peer   bool // the service is a comparison service of simulation/peers, which gets treatment requests instead of exposures and events
 
 	mu       sync.Mutex
 	rng      *rand.Rand
-	filled   int // the number of preloaded units
-	next     int
-	answered []int
+	filled   int   // the number of preloaded units
+	next     int   // the number of new units so far
+	answered []int // the new units whose first request has finished
 }
 
 func newPopulation(seed uint64) *population {

@@ -39,7 +39,7 @@ FROM pg_stat_statements WHERE userid = '` + agent.ServiceRole + `'::regrole AND 
 
 // Statements sends all kinds of request and returns PostgreSQL's statement statistics.
 func (b *Bench) Statements(ctx context.Context) ([]Statement, error) {
-	b.logf("Counting statements …")
+	b.logf("Collecting statement statistics …")
 	const backgroundRate = 10 // upper bound on the calls per second of a background query
 	mix := b.Mix
 	if mix.Exposures+mix.Events == 0 {
@@ -53,7 +53,7 @@ func (b *Bench) Statements(ctx context.Context) ([]Statement, error) {
 		return nil, err
 	}
 	if _, err := b.admin.Exec(ctx, `SELECT pg_stat_statements_reset()`); err != nil {
-		return nil, fmt.Errorf("begin to count statements: %w", err)
+		return nil, fmt.Errorf("reset pg_stat_statements: %w", err)
 	}
 	log := filepath.Join(b.Cluster.Dir(), string(primary), "pg", "log", "postgres.log")
 	before, err := os.ReadFile(log)
@@ -91,20 +91,20 @@ type Bytes struct {
 // Bytes measures the size of rows. It fills the tables through the API, so that the indexes are as fragmented as in
 // production.
 func (b *Bench) Bytes(ctx context.Context) ([]Bytes, error) {
-	b.logf("Weighing rows …")
+	b.logf("Measuring row sizes …")
 	requests := int(2000 * b.Each.Seconds())
 	for _, m := range []Mix{{New: 1}, {Exposures: 1}, {Events: 1}} {
 		if err := b.xpd.sendN(ctx, m, requests); err != nil {
 			return nil, err
 		}
 	}
-	all := []Bytes{{Table: "unit"}, {Table: "assignment"}, {Table: "exposure"}, {Table: "event"}}
-	for i := range all {
-		t := &all[i]
+	tables := []Bytes{{Table: "unit"}, {Table: "assignment"}, {Table: "exposure"}, {Table: "event"}}
+	for i := range tables {
+		t := &tables[i]
 		sql := `SELECT count(*), pg_table_size($1::text)::float8 / count(*), pg_indexes_size($1::text)::float8 / count(*) FROM ` + t.Table
 		if err := b.admin.QueryRow(ctx, sql, t.Table).Scan(&t.Rows, &t.Heap, &t.Indexes); err != nil {
-			return nil, fmt.Errorf("weigh %s: %w", t.Table, err)
+			return nil, fmt.Errorf("measure the size of table %s: %w", t.Table, err)
 		}
 	}
-	return all, nil
+	return tables, nil
 }

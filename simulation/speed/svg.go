@@ -21,14 +21,14 @@ const (
 // WriteSVG draws latency against throughput.
 func (r *Report) WriteSVG(w io.Writer) error {
 	colours := []string{"#666666", "#cc79a7", "#d55e00", "#009e73", "#0072b2"} // a colorblind-safe palette
-	most := 2.0 * firstRate
+	maxRate := 2.0 * firstRate
 	for _, c := range r.Curves {
 		for _, p := range c.Points {
-			most = max(most, p.Rate)
+			maxRate = max(maxRate, p.Rate)
 		}
 	}
 	x := func(rate float64) float64 {
-		return left + (right-left)*math.Log(rate/firstRate)/math.Log(most/firstRate)
+		return left + (right-left)*math.Log(rate/firstRate)/math.Log(maxRate/firstRate)
 	}
 	y := func(ms float64) float64 {
 		return bottom - (bottom-top)*math.Log(min(max(ms, minMillis), maxMillis)/minMillis)/math.Log(maxMillis/minMillis)
@@ -39,14 +39,14 @@ func (r *Report) WriteSVG(w io.Writer) error {
 	}
 	b.WriteString(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 790 430" font-family="sans-serif" font-size="13" role="img">
 <title>Latency against throughput</title><rect width="790" height="430" fill="#fff"/>` + "\n")
-	text(left, 22, `font-weight="bold"`, "Milliseconds at p99 (line) and p50 (dashes), "+r.Mix.String())
+	text(left, 22, `font-weight="bold"`, "Latency in ms: p99 (solid) and p50 (dashed), "+r.Mix.String())
 	text(left, 42, "", r.Machine)
-	text((left+right)/2, bottom+40, `text-anchor="middle"`, "requests a second")
+	text((left+right)/2, bottom+40, `text-anchor="middle"`, "requests per second")
 	for ms := minMillis; ms < 2*maxMillis; ms *= 10 {
 		fmt.Fprintf(&b, `<path d="M%g %.0fH%g" stroke="#ddd"/>`+"\n", left, y(ms), right)
 		text(left-8, y(ms)+4, `text-anchor="end"`, fmt.Sprintf("%.4g", ms))
 	}
-	for rate := float64(firstRate); rate <= most; rate *= 2 {
+	for rate := float64(firstRate); rate <= maxRate; rate *= 2 {
 		fmt.Fprintf(&b, `<path d="M%.0f %gV%g" stroke="#ddd"/>`+"\n", x(rate), top, bottom)
 		text(x(rate), bottom+18, `text-anchor="middle"`, words.Count(int(rate)))
 	}

@@ -28,11 +28,11 @@ type Row struct {
 
 // Table measures empty requests, the baseline services and xpd in alternating rounds.
 func (b *Bench) Table(ctx context.Context) ([]Row, error) {
-	b.logf("Measuring each service at %g requests a second, and as fast as it can go …", b.Rate)
-	all := b.allCallers()
-	samples := make([][]sample, len(all))
+	b.logf("Measuring each service at %g requests per second, and at its maximum throughput …", b.Rate)
+	callers := b.allCallers()
+	samples := make([][]sample, len(callers))
 	for range turns {
-		for i, c := range all {
+		for i, c := range callers {
 			got, err := c.runOpenLoop(ctx, load{mix: b.Mix, rate: b.Rate, time: b.Each / turns})
 			if err != nil {
 				return nil, err
@@ -51,18 +51,18 @@ func (b *Bench) Table(ctx context.Context) ([]Row, error) {
 	if err != nil {
 		return nil, err
 	}
-	rows := make([]Row, len(all))
-	for i, c := range all {
+	rows := make([]Row, len(callers))
+	for i, c := range callers {
 		rows[i] = Row{Name: c.name, Latency: summarise(samples[i]), New: fresh[i], Returning: returning[i]}
 	}
 	return rows, nil
 }
 
 func (b *Bench) measureThroughputs(ctx context.Context, m Mix) ([]float64, error) {
-	all := b.allCallers()
-	rates := make([][]float64, len(all))
+	callers := b.allCallers()
+	rates := make([][]float64, len(callers))
 	for range turns {
-		for i, c := range all {
+		for i, c := range callers {
 			rate, err := c.measureThroughput(ctx, m, b.Each/(4*turns))
 			if err != nil {
 				return nil, err
@@ -70,8 +70,8 @@ func (b *Bench) measureThroughputs(ctx context.Context, m Mix) ([]float64, error
 			rates[i] = append(rates[i], rate)
 		}
 	}
-	medians := make([]float64, len(all))
-	for i := range all {
+	medians := make([]float64, len(callers))
+	for i := range callers {
 		medians[i] = median(rates[i])
 	}
 	return medians, nil
@@ -88,16 +88,16 @@ func (r Run) Above() simulation.Millis { return r.XPD.P999 - r.Empty.P999 }
 
 // Runs performs n consecutive runs.
 func (b *Bench) Runs(ctx context.Context, n int) ([]Run, error) {
-	var all []Run
+	var runs []Run
 	for i := range n {
 		b.logf("Run %d of %d …", i+1, n)
 		r, err := b.run(ctx, b.Each)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, r)
+		runs = append(runs, r)
 	}
-	return all, nil
+	return runs, nil
 }
 
 func (b *Bench) run(ctx context.Context, d time.Duration) (r Run, err error) {
@@ -127,12 +127,12 @@ type Point struct {
 
 // Curves doubles the rate until no service sustains it.
 func (b *Bench) Curves(ctx context.Context) ([]Curve, error) {
-	const lastRate, behind = 512_000, simulation.Millis(50 * time.Millisecond)
-	b.logf("Doubling the rate until nobody keeps up …")
-	all := b.allCallers()
-	curves := make([]Curve, len(all))
+	const lastRate, maxMedian = 512_000, simulation.Millis(50 * time.Millisecond) // a service sustains a rate if its median latency is below the limit
+	b.logf("Doubling the rate until no service sustains it …")
+	callers := b.allCallers()
+	curves := make([]Curve, len(callers))
 	for step, rate := 0, float64(firstRate); rate <= lastRate; step, rate = step+1, 2*rate {
-		for i, c := range all {
+		for i, c := range callers {
 			if curves[i].Name = c.name; len(curves[i].Points) < step {
 				continue
 			}
@@ -140,7 +140,7 @@ func (b *Bench) Curves(ctx context.Context) ([]Curve, error) {
 			if err != nil {
 				return nil, err
 			}
-			if l := summarise(got); l.P50 < behind {
+			if l := summarise(got); l.P50 < maxMedian {
 				curves[i].Points = append(curves[i].Points, Point{rate, l})
 			}
 		}

@@ -48,7 +48,7 @@ type activitySample struct {
 
 // Tail runs a load with Server-Timing enabled, and samples the primary's sessions while requests are slow.
 func (b *Bench) Tail(ctx context.Context) (*Tail, error) {
-	b.logf("Following the slowest requests …")
+	b.logf("Profiling the slowest requests …")
 	c := newCaller("xpd", b.Cluster.URLs(), b.Cluster.Trust(), b.authHeader()+dbtrace.TimingHeader+": 1\r\n", b.xpd.population)
 	o := sampler{wake: make(chan struct{}, 1)}
 	var samples []sample
@@ -73,22 +73,22 @@ func (b *Bench) Tail(ctx context.Context) (*Tail, error) {
 func analyzeTail(samples []sample, activities []activitySample) (*Tail, error) {
 	samples = slices.DeleteFunc(samples, func(s sample) bool { return s.timing == "" }) // exposures and events have no timing
 	if len(samples) == 0 {
-		return nil, errors.New("only requests for treatments tell where their time went: there was none")
+		return nil, errors.New("the load had no assignment requests, and only those report a latency breakdown")
 	}
 	t := &Tail{Latency: summarise(samples)}
 	slices.SortFunc(samples, func(a, b sample) int { return cmp.Compare(b.took(), a.took()) })
 	for _, s := range samples[:(len(samples)+999)/1000] {
-		told, ok := dbtrace.ParseTiming(s.timing)
+		timing, ok := dbtrace.ParseTiming(s.timing)
 		if !ok {
-			return nil, fmt.Errorf("xpd tells of its time as %q", s.timing)
+			return nil, fmt.Errorf("cannot parse xpd's Server-Timing header %q", s.timing)
 		}
-		slow := Slow{Took: simulation.Millis(s.took()), Turn: simulation.Millis(told.Turn), Parts: map[activity.Part]simulation.Millis{
-			activity.Connection: simulation.Millis(told.Connection),
-			activity.Processor:  simulation.Millis(s.took() - told.Turn - told.Connection - told.Database),
+		slow := Slow{Took: simulation.Millis(s.took()), Turn: simulation.Millis(timing.Turn), Parts: map[activity.Part]simulation.Millis{
+			activity.Connection: simulation.Millis(timing.Connection),
+			activity.Processor:  simulation.Millis(s.took() - timing.Turn - timing.Connection - timing.Database),
 		}}
 		// Assume that the network delay is the same in both directions.
-		until := s.answered.Add(-(s.answered.Sub(s.sent)-told.Total)/2 - told.After)
-		for part, d := range attributeTime(activities, until.Add(-told.Database), until) {
+		until := s.answered.Add(-(s.answered.Sub(s.sent)-timing.Total)/2 - timing.After)
+		for part, d := range attributeTime(activities, until.Add(-timing.Database), until) {
 			slow.Parts[part] += simulation.Millis(d)
 		}
 		t.Slowest = append(t.Slowest, slow)
@@ -100,7 +100,7 @@ func analyzeTail(samples []sample, activities []activitySample) (*Tail, error) {
 // the rest of the interval to the last sample. Time without an active session counts as network time.
 func attributeTime(activities []activitySample, from, until time.Time) map[activity.Part]time.Duration {
 	parts := map[activity.Part]time.Duration{}
-	give := func(seen []activity.Part, d time.Duration) {
+	attribute := func(seen []activity.Part, d time.Duration) {
 		if len(seen) == 0 {
 			parts[activity.Network] += d
 		}
@@ -111,11 +111,11 @@ func attributeTime(activities []activitySample, from, until time.Time) map[activ
 	var last []activity.Part
 	for _, l := range activities {
 		if l.at.After(from) && l.at.Before(until) {
-			give(l.parts, l.at.Sub(from))
+			attribute(l.parts, l.at.Sub(from))
 			from, last = l.at, l.parts
 		}
 	}
-	give(last, until.Sub(from))
+	attribute(last, until.Sub(from))
 	return parts
 }
 
@@ -125,6 +125,7 @@ type sampler struct {
 	wake         chan struct{}
 }
 
+// watch counts a request as slow from slowThreshold after its start until the returned function is called.
 func (o *sampler) watch() (ended func()) {
 	timer := time.AfterFunc(slowThreshold, func() {
 		o.slowRequests.Add(1)
@@ -146,19 +147,19 @@ func (o *sampler) run(ctx context.Context, conn *pgx.Conn, ended <-chan struct{}
 		return nil, err
 	}
 	defer clock.file.Close()
-	var all []activitySample
+	var samples []activitySample
 	for {
 		select {
 		case <-ended:
-			return all, nil
+			return samples, nil
 		case <-o.wake:
 		}
 		for o.slowRequests.Load() > 0 {
 			l, err := sampleActivity(ctx, conn)
 			if err := errors.Join(err, clock.sleepUntil(time.Now().Add(sampleInterval))); err != nil {
-				return nil, fmt.Errorf("look at the primary's sessions: %w", err)
+				return nil, fmt.Errorf("sample the primary's sessions: %w", err)
 			}
-			all = append(all, l)
+			samples = append(samples, l)
 		}
 	}
 }

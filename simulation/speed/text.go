@@ -34,20 +34,22 @@ func (r *Report) WriteText(w io.Writer) error {
 	return err
 }
 
-func (r *Report) describeLoad() string { return fmt.Sprintf("%g requests a second, %s", r.Rate, r.Mix) }
+func (r *Report) describeLoad() string {
+	return fmt.Sprintf("%g requests per second, %s", r.Rate, r.Mix)
+}
 
 func percentiles(l simulation.Latency) string { return fmt.Sprintf("%s\t%s\t%s", l.P50, l.P99, l.P999) }
 
 func (r *Report) formatTable() (title string, rows []string) {
-	rows = []string{"\tp50\tp99\tp99.9\tat most, a second: new units\treturning"}
+	rows = []string{"\tp50\tp99\tp99.9\tmax requests/s: new units\treturning"}
 	for _, s := range r.Table {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s", s.Name, percentiles(s.Latency), words.Count(int(s.New)), words.Count(int(s.Returning))))
 	}
-	return "Milliseconds at " + r.describeLoad(), rows
+	return "Latency in ms at " + r.describeLoad(), rows
 }
 
 func (r *Report) formatRuns() (title string, rows []string) {
-	rows = []string{"run\txpd: p50\tp99\tp99.9\tempty: p50\tp99\tp99.9\tp99.9 above"}
+	rows = []string{"run\txpd: p50\tp99\tp99.9\tempty: p50\tp99\tp99.9\tp99.9 difference"}
 	met := 0
 	for i, run := range r.Runs {
 		if run.Above() <= goal {
@@ -55,14 +57,15 @@ func (r *Report) formatRuns() (title string, rows []string) {
 		}
 		rows = append(rows, fmt.Sprintf("%d\t%s\t%s\t%s", i+1, percentiles(run.XPD), percentiles(run.Empty), run.Above()))
 	}
-	return fmt.Sprintf("Beside as many empty requests, at %s: at most %s ms above them in %d of %d runs", r.describeLoad(), goal, met, len(r.Runs)), rows
+	return fmt.Sprintf("Compared with as many empty requests, at %s: the p99.9 difference was at most %s ms in %d of %d runs",
+		r.describeLoad(), goal, met, len(r.Runs)), rows
 }
 
 func (r *Report) formatTail() (title string, rows []string) {
 	if r.Tail == nil {
 		return "", nil
 	}
-	head := "\ttook\tturn\t" + strings.Join(activity.Parts(), "\t")
+	head := "\ttotal\tqueued\t" + strings.Join(activity.Parts(), "\t")
 	line := func(name string, s Slow) string {
 		name += fmt.Sprintf("\t%s\t%s", s.Took, s.Turn)
 		for _, p := range activity.Parts() {
@@ -81,17 +84,17 @@ func (r *Report) formatTail() (title string, rows []string) {
 			mean.Parts[p] += d / n
 		}
 	}
-	return fmt.Sprintf("Where the milliseconds went in the slowest %d of %d requests", len(r.Tail.Slowest), r.Tail.Latency.Count), append(rows, line("mean", mean))
+	return fmt.Sprintf("Latency breakdown in ms for the slowest %d of %d requests", len(r.Tail.Slowest), r.Tail.Latency.Count), append(rows, line("mean", mean))
 }
 
 func (r *Report) formatCurves() (title string, rows []string) {
-	rows = []string{"\trequests a second\tp50\tp99\tp99.9"}
+	rows = []string{"\trequests per second\tp50\tp99\tp99.9"}
 	for _, c := range r.Curves {
 		for _, p := range c.Points {
 			rows = append(rows, fmt.Sprintf("%s\t%s\t%s", c.Name, words.Count(int(p.Rate)), percentiles(p.Latency)))
 		}
 	}
-	return "Milliseconds at the rates that each keeps up with, " + r.Mix.String(), rows
+	return "Latency in ms at the rates that each service sustains, " + r.Mix.String(), rows
 }
 
 func (r *Report) formatStatements() (title string, rows []string) {
@@ -99,28 +102,28 @@ func (r *Report) formatStatements() (title string, rows []string) {
 	for _, s := range r.Statements {
 		rows = append(rows, fmt.Sprintf("%d\t%d\t%.1f\t%.3f\t%.1f\t%.2f %%\t%.60s", s.Calls, s.Plans, s.Rows, s.Mean, s.Max, 100*float64(s.Longer)/float64(s.Calls), s.Text))
 	}
-	return "Statements without their commit; the goal is at most 1 % above 3 ms", rows
+	return "Statement times, excluding the commit (target: at most 1 % of calls above 3 ms)", rows
 }
 
 func (r *Report) formatBytes() (title string, rows []string) {
-	rows = []string{"\trows\ttable\tindexes\ttogether"}
+	rows = []string{"\trows\ttable\tindexes\ttotal"}
 	for _, t := range r.Bytes {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%.0f\t%.0f\t%.0f", t.Table, words.Count(t.Rows), t.Heap, t.Indexes, t.Heap+t.Indexes))
 	}
-	return "Bytes of a row", rows
+	return "Bytes per row", rows
 }
 
 func (r *Report) formatGrowth() (title string, rows []string) {
-	rows = []string{"assignments\tp99 ms\ttimes\tempty: p99 ms\tWAL bytes a request\txpd's memory"}
+	rows = []string{"assignments\tp99 ms\tratio\tempty: p99 ms\tWAL bytes per request\txpd's memory"}
 	for _, s := range r.Growth {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%.2f\t%s\t%.0f\t%s",
 			words.Count(s.Assignments), s.P99, float64(s.P99)/float64(r.Growth[0].P99), s.EmptyP99, s.WAL, words.Size(s.Memory)))
 	}
-	return fmt.Sprintf("As it grows: the median of %d runs in turn, at %s", growthRuns, r.describeLoad()), rows
+	return fmt.Sprintf("Latency by table size: the median of %d alternating runs, at %s", growthRuns, r.describeLoad()), rows
 }
 
 func (r *Report) formatIdle() (title string, rows []string) {
-	rows = []string{"\txpd\tPostgreSQL\tnew connections a second\txpd's memory"}
+	rows = []string{"\txpd\tPostgreSQL\tnew connections per second\txpd's memory"}
 	for _, n := range r.Idle {
 		name := string(n.Node)
 		if n.Primary {
@@ -129,7 +132,7 @@ func (r *Report) formatIdle() (title string, rows []string) {
 		rows = append(rows, fmt.Sprintf("%s\t%.2f %%\t%.2f %%\t%.2f\t%s", name, 100*n.XPD, 100*n.Postgres, n.Connections, words.Size(n.Memory)))
 	}
 	if len(r.Idle) > 0 {
-		rows = append(rows, fmt.Sprintf("%d empty requests a second\t%.2f %%", floorRate, 100*r.IdleFloor))
+		rows = append(rows, fmt.Sprintf("%d empty requests per second\t%.2f %%", floorRate, 100*r.IdleFloor))
 	}
-	return "What an idle node takes of a processor", rows
+	return "Resource usage of idle nodes (percentages of one CPU)", rows
 }
