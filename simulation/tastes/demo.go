@@ -42,7 +42,8 @@ type Shown struct {
 // Demo loads a shop's purchase history and trains one model of each kind. Every customer then visits again and gets
 // five recommendations from the model that an experiment assigns.
 func Demo(ctx context.Context, c *client.Client, s Shop, progress io.Writer) (shown Shown, err error) {
-	fmt.Fprintf(progress, "Loading what %s have viewed and bought, each of whom likes two of %d shelves …\n", words.Counted(s.Customers, "simulated customer"), s.Shelves)
+	fmt.Fprintf(progress, "Loading the views and purchases of %s, who each prefer two of %d categories …\n",
+		words.Counted(s.Customers, "simulated customer"), s.Shelves)
 	if err := s.Load(ctx, c); err != nil {
 		return shown, err
 	}
@@ -59,7 +60,7 @@ func Demo(ctx context.Context, c *client.Client, s Shop, progress io.Writer) (sh
 	if shown.Sample, err = Fresh(ctx, c, client.RecommendQuery{Unit: first.Unit, Model: client.ModelALS, Limit: 5}); err != nil {
 		return shown, err
 	}
-	fmt.Fprintf(progress, "They come again, in the experiment %s, and buy %s of the items shown from their shelves, %s of others …\n",
+	fmt.Fprintf(progress, "The customers return in experiment %s. They buy %s of the recommended items in their preferred categories, and %s of other items …\n",
 		Experiment, words.Percent(buyRatePreferred), words.Percent(buyRateOther))
 	if err := simulation.Install(ctx, c, []client.Definition{definition()}); err != nil {
 		return shown, err
@@ -80,11 +81,11 @@ func Demo(ctx context.Context, c *client.Client, s Shop, progress io.Writer) (sh
 func (s Shop) Load(ctx context.Context, c *client.Client) error {
 	batch, yesterday := client.EventImport{UnitType: "user"}, time.Now().AddDate(0, 0, -1)
 	for no := range s.Customers {
-		one := s.Customer(no)
-		for eventType, items := range map[string][]string{client.EventBought: one.Bought, client.EventViewed: one.Viewed} {
+		customer := s.Customer(no)
+		for eventType, items := range map[string][]string{client.EventBought: customer.Bought, client.EventViewed: customer.Viewed} {
 			for _, item := range items {
-				e := client.ItemEvent(one.Unit, eventType, item)
-				batch.Rows = append(batch.Rows, client.ImportedEvent{ID: e.ID, Unit: one.Unit.ID, Type: e.Type, OccurredAt: yesterday, Properties: e.Properties})
+				e := client.ItemEvent(customer.Unit, eventType, item)
+				batch.Rows = append(batch.Rows, client.ImportedEvent{ID: e.ID, Unit: customer.Unit.ID, Type: e.Type, OccurredAt: yesterday, Properties: e.Properties})
 			}
 		}
 		if len(batch.Rows) < 4000 && no < s.Customers-1 {
@@ -143,27 +144,27 @@ func definition() client.Definition {
 }
 
 // simulateVisit makes an application's calls for one page view, and sends the customer's resulting purchases.
-func simulateVisit(ctx context.Context, c *client.Client, who Customer) error {
-	treatment, err := c.Treatment(ctx, who.Unit, Experiment)
+func simulateVisit(ctx context.Context, c *client.Client, customer Customer) error {
+	treatment, err := c.Treatment(ctx, customer.Unit, Experiment)
 	if err != nil {
 		return err
 	}
-	answer, err := Fresh(ctx, c, client.RecommendQuery{Unit: who.Unit, Model: treatment.StringOr("model", client.ModelMostPopular), Limit: 5})
+	answer, err := Fresh(ctx, c, client.RecommendQuery{Unit: customer.Unit, Model: treatment.StringOr("model", client.ModelMostPopular), Limit: 5})
 	if err != nil {
 		return err
 	}
-	if _, err := c.Expose(ctx, who.Unit, time.Now(), Experiment); err != nil {
+	if _, err := c.Expose(ctx, customer.Unit, time.Now(), Experiment); err != nil {
 		return err
 	}
 	events := answer.Shown()
 	var total int64
-	for _, one := range answer.Items {
-		if chance := who.Float64(); chance < buyRateOther || chance < buyRatePreferred && who.Wants(one.Item) {
-			events, total = append(events, client.ItemEvent(who.Unit, client.EventBought, one.Item)), total+500+who.Int64N(2500)
+	for _, recommended := range answer.Items {
+		if chance := customer.Float64(); chance < buyRateOther || chance < buyRatePreferred && customer.Wants(recommended.Item) {
+			events, total = append(events, client.ItemEvent(customer.Unit, client.EventBought, recommended.Item)), total+500+customer.Int64N(2500)
 		}
 	}
 	if total > 0 {
-		events = append(events, client.Event{ID: uuid.NewString(), Unit: who.Unit, Type: experiment.EventPurchase, ItemsTotal: &total, Currency: "EUR"})
+		events = append(events, client.Event{ID: uuid.NewString(), Unit: customer.Unit, Type: experiment.EventPurchase, ItemsTotal: &total, Currency: "EUR"})
 	}
 	if len(events) > 0 {
 		_, err = c.Record(ctx, events)

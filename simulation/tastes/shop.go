@@ -41,8 +41,8 @@ func shelfName(i int) string {
 
 // Wants reports whether an item is from one of the customer's preferred shelves.
 func (c Customer) Wants(item string) bool {
-	on, _, _ := strings.Cut(item, "/")
-	return slices.Contains(c.Likes[:], on)
+	shelf, _, _ := strings.Cut(item, "/")
+	return slices.Contains(c.Likes[:], shelf)
 }
 
 // Customer returns the customer with the given number. The result is deterministic.
@@ -63,12 +63,12 @@ func (s Shop) Customer(no int) Customer {
 
 // Pick returns a random item that c would choose without recommendations.
 func (s Shop) Pick(c Customer) string {
-	on := c.Likes[0]
+	shelf := c.Likes[0]
 	switch chance := c.Float64(); {
 	case chance < 0.15:
-		on = shelfName(c.IntN(s.Shelves))
+		shelf = shelfName(c.IntN(s.Shelves))
 	case chance < 0.45:
-		on = c.Likes[1]
+		shelf = c.Likes[1]
 	}
-	return fmt.Sprintf("%s/%d", on, 1+int(float64(s.PerShelf)*math.Pow(c.Float64(), 2)))
+	return fmt.Sprintf("%s/%d", shelf, 1+int(float64(s.PerShelf)*math.Pow(c.Float64(), 2)))
 }
