@@ -10,6 +10,9 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
+// Each method in this file that returns (Edit, bool) generates one kind of edit for the experiment p, and updates the
+// Experimenter's model of p. The bool is false if that kind of edit does not apply to p.
+
 func (e *Experimenter) changeWeights(p *plan, _ time.Duration) (Edit, bool) {
 	if !p.state.Live() || len(p.Factors) > 0 {
 		return Edit{}, false
@@ -20,15 +23,15 @@ func (e *Experimenter) changeWeights(p *plan, _ time.Duration) (Edit, bool) {
 			d.Treatments[i].Weight = 1 + e.rng.IntN(4)
 		}
 	}
-	return e.revise(p, d, "weighs %s anew: %s", p.Key, formatWeights(d.Treatments))
+	return e.revise(p, d, "changes the weights of %s to %s", p.Key, formatWeights(d.Treatments))
 }
 
 func formatWeights(ts []client.Arm) string {
-	all := make([]string, len(ts))
+	weights := make([]string, len(ts))
 	for i, t := range ts {
-		all[i] = fmt.Sprint(t.Weight)
+		weights[i] = fmt.Sprint(t.Weight)
 	}
-	return strings.Join(all, ":")
+	return strings.Join(weights, ":")
 }
 
 func (e *Experimenter) addSlots(p *plan, _ time.Duration) (Edit, bool) {
@@ -49,7 +52,7 @@ func (e *Experimenter) removeSlots(p *plan, _ time.Duration) (Edit, bool) {
 	}
 	d := p.cloneDefinition()
 	d.Slots, d.Ramp = Slots(d.Slots).First(size-size/4), nil
-	return e.revise(p, d, "takes %d slots from %s", size/4, p.Key)
+	return e.revise(p, d, "removes %d slots from %s", size/4, p.Key)
 }
 
 // openTreatments returns the indexes of the treatments that enroll new units.
@@ -71,7 +74,7 @@ func (e *Experimenter) closeTreatment(p *plan, _ time.Duration) (Edit, bool) {
 	d := p.cloneDefinition()
 	t := &d.Treatments[open[e.rng.IntN(len(open))]]
 	t.Weight = 0
-	return e.revise(p, d, "closes treatment %s of %s", t.Key, p.Key)
+	return e.revise(p, d, "sets the weight of treatment %s of %s to 0", t.Key, p.Key)
 }
 
 func (e *Experimenter) withdrawTreatment(p *plan, _ time.Duration) (Edit, bool) {
@@ -82,7 +85,7 @@ func (e *Experimenter) withdrawTreatment(p *plan, _ time.Duration) (Edit, bool) 
 	d := p.cloneDefinition()
 	t := &d.Treatments[open[1+e.rng.IntN(len(open)-1)]]
 	t.Weight, t.Emptied = 0, true
-	return e.revise(p, d, "empties treatment %s of %s", t.Key, p.Key)
+	return e.revise(p, d, "withdraws treatment %s of %s", t.Key, p.Key)
 }
 
 func (e *Experimenter) addTreatment(p *plan, _ time.Duration) (Edit, bool) {
@@ -106,7 +109,7 @@ func (e *Experimenter) retarget(p *plan, _ time.Duration) (Edit, bool) {
 	d := p.cloneDefinition()
 	if d.Eligible != "" {
 		d.Eligible = ""
-		return e.revise(p, d, "opens %s to everybody", p.Key)
+		return e.revise(p, d, "removes the targeting rule of %s", p.Key)
 	}
 	d.Eligible = e.randomRule()
 	return e.revise(p, d, "restricts %s to %s", p.Key, d.Eligible)
@@ -138,12 +141,13 @@ func (e *Experimenter) archive(p *plan, _ time.Duration) (Edit, bool) {
 // newRun starts a new run, which reassigns all units. A stopped experiment can restart only if its slots are still
 // free.
 func (e *Experimenter) newRun(p *plan, _ time.Duration) (Edit, bool) {
-	back := p.state == experiment.StateStopped && Slots(p.Slots).Without(e.freeSlots(p.Layer)).Size() == 0
-	return e.stepIf(p, client.NewRun, p.state.Live() || back)
+	canRestart := p.state == experiment.StateStopped && Slots(p.Slots).Without(e.freeSlots(p.Layer)).Size() == 0
+	return e.stepIf(p, client.NewRun, p.state.Live() || canRestart)
 }
 
-func (e *Experimenter) stepIf(p *plan, s client.Step, may bool) (Edit, bool) {
-	if !may {
+// stepIf returns the edit for the state transition s, or false if the transition is not allowed.
+func (e *Experimenter) stepIf(p *plan, s client.Step, allowed bool) (Edit, bool) {
+	if !allowed {
 		return Edit{}, false
 	}
 	return e.step(p, s), true
@@ -176,12 +180,12 @@ func (e *Experimenter) stopWithOutcome(p *plan) Edit {
 	case 0:
 		edit.Outcome.Ship = p.Treatments[e.rng.IntN(len(p.Treatments))].Key
 		edit.Text += ", and ships " + edit.Outcome.Ship
-		if edit.Outcome.TestedAudience = e.made%2 == 0; edit.Outcome.TestedAudience {
+		if edit.Outcome.TestedAudience = e.generated%2 == 0; edit.Outcome.TestedAudience {
 			edit.Text += " to the tested audience"
 		}
 	case 1:
 		edit.Outcome.Keep = true
-		edit.Text += ", and units keep what they have"
+		edit.Text += ", and lets enrolled units keep their treatments"
 	}
 	p.state = experiment.StateStopped
 	return edit
@@ -193,11 +197,11 @@ func (e *Experimenter) tryTakenSlot(p *plan, _ time.Duration) (Edit, bool) {
 	if !p.ownsSlots() || Slots(p.Slots).Size() == 0 {
 		return Edit{}, false
 	}
-	e.made++
+	e.generated++
 	d := client.Definition{
-		Key: fmt.Sprintf("%s-thief%d", e.w.Name(), e.made), Layer: p.Layer, Slots: Slots(p.Slots).First(1), Treatments: newTreatments("thief", 1, 1),
+		Key: fmt.Sprintf("%s-thief%d", e.w.Name(), e.generated), Layer: p.Layer, Slots: Slots(p.Slots).First(1), Treatments: newTreatments("thief", 1, 1),
 	}
-	return Edit{Do: Create, Key: d.Key, Definition: d, Refused: client.ProblemSlotsTaken, Text: "wants a slot of " + p.Key + " for another"}, true
+	return Edit{Do: Create, Key: d.Key, Definition: d, Refused: client.ProblemSlotsTaken, Text: "creates an experiment in a slot of " + p.Key}, true
 }
 
 // tryCyclicPrerequisite makes an experiment a prerequisite of its own prerequisite.
@@ -205,13 +209,13 @@ func (e *Experimenter) tryCyclicPrerequisite(p *plan, _ time.Duration) (Edit, bo
 	if len(p.Requires) == 0 {
 		return Edit{}, false
 	}
-	on := e.find(p.Requires[0].Experiment)
-	if on.state == experiment.StateArchived {
+	prerequisite := e.find(p.Requires[0].Experiment)
+	if prerequisite.state == experiment.StateArchived {
 		return Edit{}, false
 	}
-	d := on.cloneDefinition()
+	d := prerequisite.cloneDefinition()
 	d.Requires = []experiment.Requirement{{Experiment: p.Key}}
-	return Edit{Do: Revise, Key: d.Key, Definition: d, Refused: client.ProblemInvalid, Text: "has " + on.Key + " require " + p.Key + ", which requires it"}, true
+	return Edit{Do: Revise, Key: d.Key, Definition: d, Refused: client.ProblemInvalid, Text: "makes " + prerequisite.Key + " and " + p.Key + " require each other"}, true
 }
 
 func (e *Experimenter) tryRemoveTreatment(p *plan, _ time.Duration) (Edit, bool) {
@@ -231,12 +235,12 @@ func (e *Experimenter) tryStaleVersion(p *plan, _ time.Duration) (Edit, bool) {
 	}
 	d := p.cloneDefinition()
 	d.Description = fmt.Sprintf("not seen by edit %d", p.edits)
-	return Edit{Do: Revise, Key: d.Key, Definition: d, Stale: true, Refused: client.ProblemStaleETag, Text: "changes a version of " + p.Key + " that is over"}, true
+	return Edit{Do: Revise, Key: d.Key, Definition: d, Stale: true, Refused: client.ProblemStaleETag, Text: "edits an outdated version of " + p.Key}, true
 }
 
 func (e *Experimenter) tryResumeStopped(p *plan, _ time.Duration) (Edit, bool) {
 	if p.state != experiment.StateStopped {
 		return Edit{}, false
 	}
-	return Edit{Do: Move, Key: p.Key, Step: client.Resume, Refused: client.ProblemBadTransition, Text: "resumes " + p.Key + ", which is over"}, true
+	return Edit{Do: Move, Key: p.Key, Step: client.Resume, Refused: client.ProblemBadTransition, Text: "resumes the stopped experiment " + p.Key}, true
 }

@@ -26,7 +26,7 @@ const (
 type Edit struct {
 	Do         Do
 	Key        string
-	Text       string // a description for progress messages
+	Text       string // a verb phrase for messages, such as "pauses s1-button"
 	Definition client.Definition
 	Step       client.Step
 	Outcome    experiment.Outcome
@@ -49,11 +49,11 @@ func (p *plan) ownsSlots() bool { return p.state.OwnsSlots() }
 // Experimenter generates edits of experiments. The edits depend only on the seed, because the Experimenter tracks its
 // own edits and never sees the service's responses.
 type Experimenter struct {
-	w      World
-	rng    *rand.Rand
-	layers []experiment.Layer
-	plans  []*plan
-	made   int
+	w         World
+	rng       *rand.Rand
+	layers    []experiment.Layer
+	plans     []*plan
+	generated int // the number of generated experiment keys
 }
 
 const maxExperiments = 40
@@ -119,6 +119,7 @@ func (p *plan) cloneDefinition() client.Definition {
 	return d
 }
 
+// step applies the state transition s to the model p, and returns the corresponding edit.
 func (e *Experimenter) step(p *plan, s client.Step) Edit {
 	switch s {
 	case client.Start, client.Resume, client.NewRun:
@@ -142,7 +143,7 @@ func describeStep(s client.Step) string {
 	case client.SwitchOff, client.SwitchOn:
 		return strings.Replace(string(s), "switch-", "switches ", 1)
 	case client.NewRun:
-		return "draws everybody anew for"
+		return "starts a new run of"
 	default:
 		return string(s) + "s"
 	}
@@ -155,8 +156,8 @@ func (e *Experimenter) createExperiment(_ *plan, at time.Duration) (Edit, bool) 
 	if free.Size() < 1000 || len(e.plans) >= maxExperiments {
 		return Edit{}, false
 	}
-	e.made++
-	name := fmt.Sprintf("extra%d", e.made)
+	e.generated++
+	name := fmt.Sprintf("extra%d", e.generated)
 	d := client.Definition{
 		Key: e.w.Name() + "-" + name, Layer: l.Key, Slots: free.First(1000 + e.rng.IntN(free.Size()-999)),
 		Treatments: newTreatments(name, []int{1, 1 + e.rng.IntN(3), 1}[:2+e.rng.IntN(2)]...),
@@ -176,8 +177,8 @@ func (e *Experimenter) createExperiment(_ *plan, at time.Duration) (Edit, bool) 
 	case 3:
 		d.Eligible = e.randomRule()
 	case 4:
-		if on := e.plans[e.rng.IntN(len(e.plans))]; on.Layer != l.Key && e.unitType(on.Layer) == l.UnitType {
-			d.Requires = []experiment.Requirement{{Experiment: on.Key, Treatments: []string{on.Treatments[0].Key}}}
+		if prerequisite := e.plans[e.rng.IntN(len(e.plans))]; prerequisite.Layer != l.Key && e.unitType(prerequisite.Layer) == l.UnitType {
+			d.Requires = []experiment.Requirement{{Experiment: prerequisite.Key, Treatments: []string{prerequisite.Treatments[0].Key}}}
 		}
 	}
 	return e.create(d), true

@@ -109,7 +109,7 @@ func (w World) timeAt(d time.Duration) time.Time {
 	return w.Start.Add(d).UTC().Truncate(time.Millisecond)
 }
 
-// newTreatments returns one treatment for each weight. Each treatment sets the parameter name.
+// newTreatments returns one treatment for each weight. Each treatment sets the parameter called name to its own key.
 func newTreatments(name string, weights ...int) []client.Arm {
 	keys := []string{"blue", "green", "red", "grey", "pink", "black", "white", "brown"}
 	out := make([]client.Arm, len(weights))

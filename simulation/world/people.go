@@ -31,6 +31,7 @@ func (w World) rng(stream, no uint64) *rand.Rand {
 	return rand.New(rand.NewPCG(w.Seed<<8|stream, no))
 }
 
+// Identifiers of the independent streams of random numbers.
 const (
 	streamPerson = iota + 1
 	streamVisit

@@ -6,7 +6,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-// SlotCount is how many slots a layer or a domain has.
+// SlotCount is the number of traffic slots in a layer or a domain. A slot is an equal share of all units.
 const SlotCount = 10_000
 
 // Slots is a set of slots, as sorted ranges that neither overlap nor touch.
@@ -15,7 +15,7 @@ type Slots []client.Slots
 // AllSlots returns all slots of a layer.
 func AllSlots() Slots { return Slots{{From: 0, To: SlotCount}} }
 
-// Size returns how many slots there are.
+// Size returns the number of slots in s.
 func (s Slots) Size() int {
 	n := 0
 	for _, r := range s {
@@ -24,7 +24,7 @@ func (s Slots) Size() int {
 	return n
 }
 
-// And returns the slots that are in both.
+// And returns the intersection of s and o.
 func (s Slots) And(o Slots) Slots {
 	var out Slots
 	for _, a := range s {
@@ -37,7 +37,7 @@ func (s Slots) And(o Slots) Slots {
 	return out
 }
 
-// Without returns the slots that are not in o.
+// Without returns the slots of s that are not in o.
 func (s Slots) Without(o Slots) Slots {
 	var rest Slots
 	next := 0
@@ -53,12 +53,12 @@ func (s Slots) Without(o Slots) Slots {
 	return s.And(rest)
 }
 
-// Or returns the slots that are in either.
+// Or returns the union of s and o.
 func (s Slots) Or(o Slots) Slots {
-	all := slices.Concat(s, o)
-	slices.SortFunc(all, func(a, b client.Slots) int { return a.From - b.From })
+	ranges := slices.Concat(s, o)
+	slices.SortFunc(ranges, func(a, b client.Slots) int { return a.From - b.From })
 	var out Slots
-	for _, r := range all {
+	for _, r := range ranges {
 		if last := len(out) - 1; last >= 0 && r.From <= out[last].To {
 			out[last].To = max(out[last].To, r.To)
 		} else {

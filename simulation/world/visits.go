@@ -13,7 +13,7 @@ type Visit struct {
 	Person Person
 	No     int // the index among this person's visits, from 0
 
-	Asks   []Ask
+	Asks   []Ask     // the treatment requests
 	Seen   uint64    // a bit mask that selects the treatments to which the person is exposed
 	Events [][]Event // one batch for each request
 }
@@ -35,7 +35,7 @@ type Event struct {
 	ItemsTotal *int64
 	Discounts  *int64
 	Currency   string
-	Order      string
+	Order      string // the order ID of a purchase; may be empty
 }
 
 // Types of events.
@@ -65,14 +65,14 @@ func (c *Calendar) Next() (Visit, bool) {
 		return Visit{}, false
 	}
 	rng := c.w.rng(streamVisit, uint64(c.no)) //nolint:gosec // not negative
-	who := c.no / 2
+	person := c.no / 2
 	if c.no%2 == 1 {
-		who = rng.IntN(who + 1)
+		person = rng.IntN(person + 1)
 	}
-	v := Visit{Person: c.w.Person(who), No: c.visitCounts[who], Seen: rng.Uint64() | rng.Uint64()}
+	v := Visit{Person: c.w.Person(person), No: c.visitCounts[person], Seen: rng.Uint64() | rng.Uint64()}
 	v.At = time.Duration((float64(c.no) + rng.Float64()) / float64(c.w.Visits()) * float64(c.w.Duration))
 	c.no++
-	c.visitCounts[who]++
+	c.visitCounts[person]++
 	v.generateRequests(rng)
 	if v.Person.Kind != Bot {
 		v.generateEvents(rng)
@@ -101,11 +101,11 @@ func (v *Visit) generateRequests(rng *rand.Rand) {
 // refunded. The events arrive in random order, some late and some twice. The exception is that a correction always
 // follows its order, because only the arrival order distinguishes two totals with nearly the same timestamp.
 func (v *Visit) generateEvents(rng *rand.Rand) {
-	var all []Event
+	var events []Event
 	add := func(e Event) {
 		e.ID = randomUUID(rng)
-		e.After += time.Duration(len(all)+1) * time.Millisecond // keeps timestamps unique
-		all = append(all, e)
+		e.After += time.Duration(len(events)+1) * time.Millisecond // keeps timestamps unique
+		events = append(events, e)
 	}
 	for range rng.IntN(3) {
 		add(Event{Type: Cart})
@@ -119,20 +119,20 @@ func (v *Visit) generateEvents(rng *rand.Rand) {
 	}
 	if rng.IntN(10) == 0 {
 		late := time.Duration(rng.IntN(180)) * time.Second
-		for i := range all {
-			all[i].After -= late
+		for i := range events {
+			events[i].After -= late
 		}
 	}
-	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	sortOrderTotals(all)
-	for i := range all {
+	rng.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
+	sortOrderTotals(events)
+	for i := range events {
 		for j := range i {
-			if a, b := all[j], all[i]; a.Order != "" && a.Order == b.Order && min(*a.ItemsTotal, *b.ItemsTotal) > 0 && a.After > b.After {
-				all[i], all[j] = a, b
+			if a, b := events[j], events[i]; a.Order != "" && a.Order == b.Order && min(*a.ItemsTotal, *b.ItemsTotal) > 0 && a.After > b.After {
+				events[i], events[j] = a, b
 			}
 		}
 	}
-	for batch := range slices.Chunk(all, 3) {
+	for batch := range slices.Chunk(events, 3) {
 		v.Events = append(v.Events, batch)
 		if rng.IntN(5) == 0 {
 			v.Events = append(v.Events, batch)
@@ -142,12 +142,12 @@ func (v *Visit) generateEvents(rng *rand.Rand) {
 
 // sortOrderTotals reorders events so that no correction arrives before its order. The service could not distinguish
 // that case from clock skew.
-func sortOrderTotals(all []Event) {
+func sortOrderTotals(events []Event) {
 	total := func(e Event) bool { return e.Order != "" && *e.ItemsTotal > 0 }
-	for i := range all {
-		for j := i + 1; j < len(all); j++ {
-			if total(all[i]) && total(all[j]) && all[i].Order == all[j].Order && all[j].After < all[i].After {
-				all[i], all[j] = all[j], all[i]
+	for i := range events {
+		for j := i + 1; j < len(events); j++ {
+			if total(events[i]) && total(events[j]) && events[i].Order == events[j].Order && events[j].After < events[i].After {
+				events[i], events[j] = events[j], events[i]
 			}
 		}
 	}
@@ -166,17 +166,17 @@ func (v *Visit) generateOrder(rng *rand.Rand, order string, add func(Event)) {
 		add(Event{Type: Purchase, ItemsTotal: &total, Discounts: &discounts, Currency: currency, Order: order})
 	}
 	total := 100 + rng.Int64N(20_000)
-	off := total / 10 * rng.Int64N(2)
-	pay(total, off)
+	discount := total / 10 * rng.Int64N(2)
+	pay(total, discount)
 	switch rng.IntN(8) {
 	case 0: // corrected
 		pay(total/2, 0)
 	case 1: // cancelled
 		pay(0, 0)
 	case 2: // partly refunded
-		pay(-total/4, -off/4)
+		pay(-total/4, -discount/4)
 	case 3: // fully refunded, in two parts
-		pay(-total/2, -off/2)
-		pay(-(total - total/2), -(off - off/2))
+		pay(-total/2, -discount/2)
+		pay(-(total - total/2), -(discount - discount/2))
 	}
 }
