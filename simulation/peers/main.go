@@ -44,7 +44,7 @@ func main() {
 
 func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error {
 	if len(args) != 1 {
-		return errors.New("want the address of a PostgreSQL; make bench runs this program")
+		return errors.New("expected one argument, a PostgreSQL connection string; use make bench to run this program")
 	}
 	db, err := pgxpool.New(ctx, args[0]+" pool_max_conns=16") // the same pool size as an xpd node
 	if err != nil {
@@ -63,7 +63,7 @@ func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error 
 	if err != nil {
 		return err
 	}
-	peers := []peer{{Name: "two flushes, no database"}, {Name: "one INSERT a request"}, {Name: "flagd's evaluator"}}
+	peers := []peer{{Name: "two flushes, no database"}, {Name: "one INSERT per request"}, {Name: "flagd's evaluator"}}
 	for i, t := range []treat{flushed, stored, evaluated} {
 		l, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 		if err != nil {
@@ -150,6 +150,7 @@ const flags = `{"flags": {
 		"targeting": {"fractional": [["three", 2], ["four", 1], ["five", 1]]}}
 }}`
 
+// evaluating returns a service that evaluates two flags with flagd's evaluator and stores nothing.
 func evaluating() (treat, error) {
 	const source = "bench"
 	log := logger.NewLogger(nil, false)

@@ -14,6 +14,7 @@ import (
 const flagdFlag = `"e%d": {"state": "ENABLED", "defaultVariant": "blue", "variants": {"blue": "blue", "green": "green"}, "targeting":
 	{"if": [{"and": [{"in": [{"var": "country"}, ["DE", "AT"]]}, {">=": [{"var": "age"}, 18]}]}, {"fractional": [["blue", 1], ["green", 1]]}, null]}}`
 
+// flagdSide returns the benchmark cases for flagd's evaluator.
 func flagdSide() (side, error) {
 	const source = "bench"
 	log := logger.NewLogger(nil, false)
@@ -37,14 +38,14 @@ func flagdSide() (side, error) {
 		{name: "20 flags", fresh: true, decide: func(ctx context.Context, unit string) error {
 			values, _, err := flagd.ResolveAllValues(ctx, "", who(unit))
 			if err == nil && (len(values) != experiments || values[0].Reason != drawn) {
-				err = fmt.Errorf("not evaluated: %v", values)
+				err = fmt.Errorf("flagd did not evaluate the targeting rule of every flag: %v", values)
 			}
 			return err
 		}},
 		{name: "one flag", decide: func(ctx context.Context, unit string) error {
 			_, _, reason, _, err := flagd.ResolveStringValue(ctx, "", "e0", who(unit))
 			if err == nil && reason != drawn {
-				err = fmt.Errorf("not evaluated: %s", reason)
+				err = fmt.Errorf("flagd did not evaluate the targeting rule: the reason is %s", reason)
 			}
 			return err
 		}},

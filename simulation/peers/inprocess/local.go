@@ -47,6 +47,7 @@ func define(ctx context.Context, cluster *localcluster.Cluster) (*client.Client,
 	return c, nil
 }
 
+// localSide returns the benchmark cases for xpd's local evaluation, once the SDK can evaluate every layer without a node.
 func localSide(ctx context.Context, c *client.Client) (side, error) {
 	p := provider.New(c, local.Options{})
 	if err := p.InitWithContext(ctx, openfeature.EvaluationContext{}); err != nil {
@@ -64,14 +65,14 @@ func localSide(ctx context.Context, c *client.Client) (side, error) {
 		return func(ctx context.Context, unit string) error {
 			a, err := l.Ask(ctx, client.Question{Unit: client.Unit{Type: "user", ID: unit}, Attributes: attributes(), Experiments: keys})
 			if err == nil && (len(a.Treatments) != count || a.Treatments[0].Treatment == "") {
-				err = fmt.Errorf("not assigned: %v", a)
+				err = fmt.Errorf("the unit was not assigned: %v", a)
 			}
 			return err
 		}
 	}
 	settle := func(ctx context.Context) error {
 		if s := l.Status(); s.Asked > s.Answered/1000 {
-			return fmt.Errorf("nodes were asked %d times beside %d answers of its own: that is not what is to be measured", s.Asked, s.Answered)
+			return fmt.Errorf("the SDK sent %d requests to nodes and evaluated %d locally: too many remote requests to measure local evaluation", s.Asked, s.Answered)
 		}
 		return l.Flush(ctx)
 	}
@@ -84,7 +85,7 @@ func localSide(ctx context.Context, c *client.Client) (side, error) {
 			who := attributes()
 			who["targetingKey"] = unit
 			if got := p.StringEvaluation(ctx, "e0", "", who); got.Reason != openfeature.SplitReason {
-				return fmt.Errorf("not assigned: %v", got)
+				return fmt.Errorf("the unit was not assigned: %v", got)
 			}
 			return nil
 		}},

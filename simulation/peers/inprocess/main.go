@@ -51,7 +51,7 @@ func main() {
 
 func run(ctx context.Context, args []string) (err error) {
 	if len(args) != 1 {
-		return errors.New("want the program xpd; make bench-local runs this one")
+		return errors.New("expected one argument, the path of the xpd binary; use make bench-local to run this program")
 	}
 	dir, err := pgtemp.NewDir()
 	if err != nil {
@@ -68,7 +68,7 @@ func run(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(out, "kept on the heap\tat the start\tafter %d units\n", rounds*perRound)
+	fmt.Fprintf(out, "retained heap\tat the start\tafter %d units\n", rounds*perRound)
 	var sides []side
 	for _, open := range []func() (side, error){flagdSide, func() (side, error) { return localSide(ctx, c) }} {
 		before := heap()
@@ -109,7 +109,7 @@ func compare(ctx context.Context, out *tabwriter.Writer, sides []side) error {
 			}
 		}
 	}
-	fmt.Fprintf(out, "\na call, median of %d rounds\tµs\tfastest to slowest\tbytes\tallocations\n", rounds)
+	fmt.Fprintf(out, "\nper call, median of %d rounds\tµs\tfastest to slowest\tbytes\tallocations\n", rounds)
 	for _, s := range sides {
 		for _, w := range s.ways {
 			all := costs[s.name+w.name]
