@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// The chain accepts by default, so a port that is opened for some and not closed is open to all.
-func TestFirewall_closesWhatItOpens(t *testing.T) {
+// The chain's policy is accept, so a port that is allowed for some addresses is open to everyone unless a final rule drops it.
+func TestFirewall_dropsUnlistedSources(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("ansible"); err != nil {
 		t.Skip("Ansible is not installed: make test-cluster installs it")
@@ -34,7 +34,7 @@ func TestFirewall_closesWhatItOpens(t *testing.T) {
 		"    tcp dport { 8300, 8400, 5433, 8301, 9100 } drop\n",
 	} {
 		if !strings.Contains(string(text), want) {
-			t.Errorf("the rules lack %q:\n%s", want, text)
+			t.Errorf("the rules do not contain %q:\n%s", want, text)
 		}
 	}
 }

@@ -4,7 +4,7 @@ version: 1.0.0
 readme: README.md
 authors:
   - The xpd maintainers
-description: Takes Debian hosts to a secured xpd cluster, and looks after them from then on
+description: Deploys and maintains a secured xpd cluster on Debian hosts
 license:
   - Apache-2.0
 tags: [postgresql, database, experiments]

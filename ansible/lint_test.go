@@ -1,4 +1,4 @@
-// Package ansible_test holds the collection to its linter's strictest profile.
+// Package ansible_test tests the Ansible collection, and checks it against the strictest profile of ansible-lint.
 package ansible_test
 
 import (
@@ -23,11 +23,11 @@ func TestLint(t *testing.T) {
 	}
 }
 
-// TestPlays_stopTogether: what one host refuses or lacks, such as the name of a cluster that is
-// to be destroyed, must keep the play from going on with the others.
+// TestPlays_stopTogether checks that plays set any_errors_fatal. A failure on one host, such as a wrong cluster name in destroy.yml,
+// must stop the play on all hosts. The plays in mayContinue are exempt.
 func TestPlays_stopTogether(t *testing.T) {
 	t.Parallel()
-	goOn := []string{"Destroy the cluster", "Stop xpd on a host that left the cluster", "Check the hosts", "Ask the cluster", "Show the cluster", "Set up Prometheus"}
+	mayContinue := []string{"Destroy the cluster", "Stop xpd on a removed host", "Check the hosts", "Check the cluster", "Show the cluster status", "Set up Prometheus"}
 	files, err := filepath.Glob(filepath.Join("playbooks", "*.yml"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("playbooks: %v, %v", files, err)
@@ -46,8 +46,8 @@ func TestPlays_stopTogether(t *testing.T) {
 			t.Fatalf("%s: %v", f, err)
 		}
 		for _, p := range plays {
-			if p.Hosts != "" && p.Hosts != "localhost" && !p.Fatal && !slices.Contains(goOn, p.Name) {
-				t.Errorf("%s: %q goes on with the other hosts when one fails: set any_errors_fatal", f, p.Name)
+			if p.Hosts != "" && p.Hosts != "localhost" && !p.Fatal && !slices.Contains(mayContinue, p.Name) {
+				t.Errorf("%s: play %q continues with the other hosts when a host fails: set any_errors_fatal", f, p.Name)
 			}
 		}
 	}

@@ -3,4 +3,4 @@ ancestor: null
 releases:
   1.0.0:
     changes:
-      release_summary: From Debian hosts to a cluster, and what it needs later.
+      release_summary: Deploys an xpd cluster on Debian hosts, with playbooks for later maintenance.

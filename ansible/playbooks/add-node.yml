@@ -1,4 +1,5 @@
 ---
-# Put the new host into the inventory first. This is deploy.yml, which takes in whatever is new.
+# Adds nodes to the cluster. Add the new hosts to the inventory first. This playbook only runs deploy.yml, which adds every new
+# host.
 - name: Deploy
   ansible.builtin.import_playbook: deploy.yml

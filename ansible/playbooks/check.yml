@@ -1,6 +1,6 @@
 ---
-# Changes nothing: says what would be in the way, and what the cluster says of itself.
-- name: Find the hosts
+# Runs the preflight checks on the hosts, and shows pgctl status and pgctl doctor. Changes nothing.
+- name: Find the reachable hosts
   ansible.builtin.import_playbook: reach.yml
 
 - name: Check the hosts
@@ -10,21 +10,21 @@
   roles:
     - preflight
 
-- name: Ask the cluster
+- name: Check the cluster
   hosts: xpd_present
   become: true
   gather_facts: false
   tasks:
-    - name: Ask the cluster
+    - name: Show the cluster's status and findings
       ansible.builtin.include_role:
         name: xpd
         tasks_from: report
       run_once: true
 
-    - name: Name the hosts that were left out
+    - name: Report unreachable hosts
       ansible.builtin.fail:
         msg: >-
-          No answer from {{ groups['xpd_absent'] | join(', ') }}; the others are checked. Run this again when all are back,
-          or replace-node.yml for a host that is lost.
+          Cannot reach {{ groups['xpd_absent'] | join(', ') }}; the other hosts were checked. Run this playbook again when all hosts are
+          reachable, or run replace-node.yml for a host that is permanently lost.
       run_once: true
       when: "'xpd_absent' in groups"

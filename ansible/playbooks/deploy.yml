@@ -1,10 +1,10 @@
 ---
-# From hosts to a cluster. Run it again after every change of the inventory: hosts that are
-# new become members, changed configurations are taken by one host after the other.
+# Deploys a cluster on the hosts of the inventory. Run this playbook again after every change to the inventory: new hosts become
+# members, and hosts with a changed configuration restart xpd one at a time.
 - name: Prepare the hosts
   ansible.builtin.import_playbook: hosts.yml
 
-- name: Restart what has another configuration
+- name: Restart nodes whose configuration has changed
   hosts: xpd_present
   become: true
   gather_facts: false
@@ -28,14 +28,14 @@
         tasks_from: cluster
       run_once: true
 
-- name: Take new nodes in
+- name: Add new nodes
   hosts: xpd_present
   become: true
   gather_facts: false
   any_errors_fatal: true
   serial: 1
   tasks:
-    - name: Make it a member
+    - name: Add the node to the cluster
       ansible.builtin.include_role:
         name: xpd
         tasks_from: join
@@ -46,7 +46,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Give the cluster its plan
+    - name: Configure the backup plan
       ansible.builtin.include_role:
         name: backups
         tasks_from: plan
@@ -56,21 +56,21 @@
 - name: Set up Prometheus
   ansible.builtin.import_playbook: prometheus.yml
 
-- name: Show the cluster
+- name: Show the cluster status
   hosts: xpd_present
   become: true
   gather_facts: false
   tasks:
-    - name: Show it
+    - name: Show pgctl status
       ansible.builtin.include_role:
         name: xpd
         tasks_from: show
       run_once: true
 
-    - name: Name the hosts that were left out
+    - name: Report unreachable hosts
       ansible.builtin.fail:
         msg: >-
-          No answer from {{ groups['xpd_absent'] | join(', ') }}; the others are done. Run this again when all are back,
-          or replace-node.yml for a host that is lost.
+          Cannot reach {{ groups['xpd_absent'] | join(', ') }}; the other hosts were deployed. Run this playbook again when all hosts are
+          reachable, or run replace-node.yml for a host that is permanently lost.
       run_once: true
       when: "'xpd_absent' in groups"

@@ -1,6 +1,6 @@
 ---
-# What a host needs, up to an xpd that runs. The other playbooks begin with it.
-- name: Find the hosts
+# Prepares each host, up to starting xpd. deploy.yml and replace-node.yml begin with this playbook.
+- name: Find the reachable hosts
   ansible.builtin.import_playbook: reach.yml
 
 - name: Prepare the hosts

@@ -1,5 +1,5 @@
 ---
-# The part of deploy.yml for the hosts of the group monitoring.
+# Sets up Prometheus on the hosts of the inventory group monitoring. deploy.yml includes this playbook.
 - name: Set up Prometheus
   hosts: monitoring
   become: true

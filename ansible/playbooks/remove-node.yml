@@ -1,29 +1,30 @@
 ---
 # ansible-playbook remove-node.yml -e node=n3
-# Then take the host out of the inventory, and run deploy.yml for the firewalls of the others.
-- name: Check what was asked for
+# Removes a node from the cluster. Afterwards, delete the host from the inventory, and run deploy.yml to update the firewalls of the
+# remaining hosts.
+- name: Check the arguments
   hosts: localhost
   connection: local
   gather_facts: false
   tasks:
-    - name: Check the names
+    - name: Check that the node is in the inventory
       ansible.builtin.assert:
         that: node is defined and node in groups['xpd']
-        fail_msg: "Say which host of the inventory: -e node=n3"
+        fail_msg: Set node to the inventory host that you want to remove, for example -e node=n3
         quiet: true
 
-- name: Find the hosts
+- name: Find the reachable hosts
   ansible.builtin.import_playbook: reach.yml
   vars:
     only: "xpd:!{{ node | default('none') }}"
 
-- name: Take the node out of the cluster
+- name: Remove the node from the cluster
   hosts: xpd_present
   become: true
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Take it out
+    - name: Remove the node
       ansible.builtin.include_role:
         name: xpd
         tasks_from: remove
@@ -32,7 +33,7 @@
         xpd_successor: ""
       run_once: true
 
-- name: Stop what is left on the host
+- name: Stop xpd on the removed host
   ansible.builtin.import_playbook: stop-removed.yml
   vars:
     removed: "{{ node | default('none') }}"

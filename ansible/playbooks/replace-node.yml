@@ -1,22 +1,22 @@
 ---
 # ansible-playbook replace-node.yml -e old=n3 -e new=n5
-# Both are in the inventory. The old host may be dead.
-- name: Check what was asked for
+# Replaces a node with a new node. Both hosts must be in the inventory. The old host may be dead.
+- name: Check the arguments
   hosts: localhost
   connection: local
   gather_facts: false
   tasks:
-    - name: Check the names
+    - name: Check that both nodes are in the inventory
       ansible.builtin.assert:
         that: (old | default('')) in groups['xpd'] and (new | default('')) in groups['xpd'] and old != new
-        fail_msg: "Say which hosts of the inventory: -e old=n3 -e new=n5"
+        fail_msg: Set old and new to two different hosts of the inventory, for example -e old=n3 -e new=n5
         quiet: true
 
 - name: Prepare the hosts
   ansible.builtin.import_playbook: hosts.yml
   vars:
     only: "xpd:!{{ old | default('none') }}"
-    preflight_even: true # the inventory has one host more than the cluster will
+    preflight_even: true # the inventory temporarily has one host more than the cluster will have
 
 - name: Replace the node
   hosts: "{{ new | default('none') }}"
@@ -24,7 +24,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Replace it
+    - name: Replace the old node with the new node
       ansible.builtin.include_role:
         name: xpd
         tasks_from: remove
@@ -32,7 +32,7 @@
         xpd_leaver: "{{ hostvars[old].cluster_node | default(old.split('.')[0]) }}"
         xpd_successor: "{{ cluster_entry }}"
 
-- name: Stop what is left on the old host
+- name: Stop xpd on the old host
   ansible.builtin.import_playbook: stop-removed.yml
   vars:
     removed: "{{ old | default('none') }}"

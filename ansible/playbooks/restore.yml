@@ -1,15 +1,16 @@
 ---
-# From empty hosts to a cluster with the data of the backups: -e restore_as=successor if the old
-# cluster is gone for good, copy if it may live; -e '{"restore_at": "2026-12-20 14:05Z"}' for an earlier moment.
-- name: Ask
+# Deploys a cluster on empty hosts and restores its data from the backups. Pass -e restore_as=successor if the old cluster is
+# permanently gone, or -e restore_as=copy if it may still be running. For point-in-time recovery, add -e '{"restore_at": "2026-12-20
+# 14:05Z"}'.
+- name: Check the arguments
   hosts: xpd
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Know what the new cluster is
+    - name: Check that restore_as is successor or copy
       ansible.builtin.assert:
         that: restore_as | default('') in ['successor', 'copy']
-        fail_msg: Say -e restore_as=successor if the old cluster is gone for good, or restore_as=copy if it may live.
+        fail_msg: Pass -e restore_as=successor if the old cluster is permanently gone, or -e restore_as=copy if the old cluster may still be running.
         quiet: true
       run_once: true
 

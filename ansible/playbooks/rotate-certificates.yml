@@ -1,27 +1,27 @@
 ---
-# New certificates for all nodes. With -e authority=true there is a new authority as well:
-# give people and shops the new ca.crt then, before they are asked for it.
-- name: Trust a new authority beside the old one
+# Issues new certificates for all nodes. With -e authority=true, also replaces the certificate authority (CA). In that case,
+# distribute the new ca.crt to users and applications before they need it to connect.
+- name: Trust a new CA in addition to the old CA
   hosts: "{{ 'xpd' if authority | default(false) | bool else 'none' }}"
   become: true
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Make it, and wait until all trust it
+    - name: Create the new CA, and wait until all nodes trust it
       ansible.builtin.include_role:
         name: certificates
         tasks_from: renew
       vars:
         certificates_how: --rotate-ca
 
-- name: Let Prometheus trust both
+- name: Make Prometheus trust both CAs
   hosts: "{{ 'monitoring' if authority | default(false) | bool else 'none' }}"
   become: true
   gather_facts: false
   any_errors_fatal: true
-  ignore_unreachable: true # prometheus.yml makes up for it
+  ignore_unreachable: true # a later run of prometheus.yml updates a host that is unreachable now
   tasks:
-    - name: Give it ca.crt
+    - name: Copy ca.crt to Prometheus
       ansible.builtin.include_role:
         name: monitoring
         tasks_from: trust
@@ -32,34 +32,34 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Renew them, and wait until all have theirs
+    - name: Renew the certificates, and wait until all nodes have loaded them
       ansible.builtin.include_role:
         name: certificates
         tasks_from: renew
       vars:
         certificates_how: --renew
 
-- name: Trust the old authority no more
+- name: Stop trusting the old CA
   hosts: "{{ 'xpd' if authority | default(false) | bool else 'none' }}"
   become: true
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Drop it
+    - name: Remove the old CA
       ansible.builtin.include_role:
         name: certificates
         tasks_from: renew
       vars:
         certificates_how: --drop-old-ca
 
-- name: Let Prometheus trust the new one alone
+- name: Make Prometheus trust only the new CA
   hosts: "{{ 'monitoring' if authority | default(false) | bool else 'none' }}"
   become: true
   gather_facts: false
   any_errors_fatal: true
-  ignore_unreachable: true # prometheus.yml makes up for it
+  ignore_unreachable: true # a later run of prometheus.yml updates a host that is unreachable now
   tasks:
-    - name: Give it ca.crt
+    - name: Copy ca.crt to Prometheus
       ansible.builtin.include_role:
         name: monitoring
         tasks_from: trust

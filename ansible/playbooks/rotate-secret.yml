@@ -1,7 +1,7 @@
 ---
-# Nodes with different secrets do not hear each other, so every xpd is stopped for the
-# moment of the change: requests wait or fail for some seconds, while PostgreSQL runs on.
-- name: Replace the secret
+# Replaces the cluster secret. Nodes with different secrets cannot communicate, so xpd is stopped on all hosts during the change.
+# Requests wait or fail for a few seconds. PostgreSQL keeps running.
+- name: Rotate the cluster secret
   hosts: xpd
   become: true
   gather_facts: false
@@ -9,18 +9,18 @@
   roles:
     - cluster
   tasks:
-    - name: Wait until the cluster is well, unless an earlier run has left it stopped
+    - name: Wait until the cluster is healthy, unless an interrupted run may have left xpd stopped
       ansible.builtin.include_role:
         name: xpd
         tasks_from: well
       when: (cluster_folder ~ '/secret.new') is not file
 
-    - name: Replace it
+    - name: Replace the cluster secret
       ansible.builtin.include_role:
         name: certificates
         tasks_from: secret
 
-    - name: Wait until the cluster is well again
+    - name: Wait until the cluster is healthy again
       ansible.builtin.include_role:
         name: xpd
         tasks_from: well

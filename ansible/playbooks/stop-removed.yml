@@ -1,6 +1,6 @@
 ---
-# A host that is gone, or was made anew, needs no stopping.
-- name: Stop xpd on a host that left the cluster
+# Stops and disables xpd on the host that the variable "removed" names. The host may be unreachable, or reinstalled without xpd.
+- name: Stop xpd on a removed host
   hosts: "{{ removed | default('none') }}"
   become: true
   gather_facts: false

@@ -1,8 +1,8 @@
 ---
-# Shows what pgctl tune recommends. With -e apply=true PostgreSQL's settings are applied: one
-# standby has them first, and they go back by themselves if it suffers. What is the kernel's
-# goes into the inventory, as shown, and deploy.yml writes it.
-- name: Find the hosts
+# Shows the recommendations of pgctl tune. With -e apply=true, applies the PostgreSQL settings: one standby gets the settings first,
+# and they are reverted automatically if they harm that standby. To apply the kernel settings, copy them from the output into the
+# inventory, and run deploy.yml.
+- name: Find the reachable hosts
   ansible.builtin.import_playbook: reach.yml
 
 - name: Tune the cluster
@@ -11,7 +11,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Tune it
+    - name: Run pgctl tune
       ansible.builtin.include_role:
         name: xpd
         tasks_from: tune

@@ -1,23 +1,23 @@
 ---
-# Installs xpd_package on one host after the other, the primary's last. PostgreSQL runs on
-# meanwhile, and no request fails. With -e postgresql=true PostgreSQL's minor version follows.
+# Performs a rolling upgrade: installs xpd_package on one host at a time, the primary's host last. PostgreSQL keeps running, and no
+# request fails. With -e postgresql=true, then also installs the latest minor version of PostgreSQL.
 - name: Find the primary
   hosts: xpd
   become: true
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Wait until the cluster is well
+    - name: Wait until the cluster is healthy
       ansible.builtin.include_role:
         name: xpd
         tasks_from: well
 
-    - name: Ask for the primary
+    - name: Determine whether this node is the primary
       ansible.builtin.include_role:
         name: xpd
         tasks_from: primary
 
-    - name: Take standbys first
+    - name: Group the hosts into primary and standbys
       ansible.builtin.group_by:
         key: "{{ 'xpd_primary' if xpd_is_primary else 'xpd_standby' }}"
 
@@ -46,7 +46,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Install the minor version, and restart
+    - name: Install the latest minor version, and restart PostgreSQL
       ansible.builtin.include_role:
         name: xpd
         tasks_from: minor

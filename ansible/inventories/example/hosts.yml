@@ -1,6 +1,5 @@
 ---
-# Three hosts in three zones. The names are the nodes' names in the cluster, and are never
-# used again once a node was removed.
+# Three hosts in three zones. Each host's name is also its node name in the cluster. The name of a removed node cannot be reused.
 xpd:
   vars:
     cluster_name: shop
@@ -11,7 +10,7 @@ xpd:
     n2: {ansible_host: 10.0.0.2, cluster_tags: [zone=b]}
     n3: {ansible_host: 10.0.0.3, cluster_tags: [zone=c]}
 
-# A host with Prometheus, if you like.
+# Optional: a host on which to install Prometheus.
 # monitoring:
 #   hosts:
 #     m1: {ansible_host: 10.0.0.9}

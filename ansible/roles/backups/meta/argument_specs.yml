@@ -1,39 +1,41 @@
 ---
 argument_specs:
   main:
-    short_description: Installs pgBackRest and gives the host its keys
+    short_description: Installs pgBackRest and writes the backup credentials to the host
     options:
       backups_repositories:
-        description: One or two, as pgctl backup set --repository takes them. Empty leaves backups as they are.
+        description: One or two backup repositories, in the format of pgctl backup set --repository. An empty list leaves the backup plan unchanged.
         type: list
         elements: str
         default: []
       backups_keys:
         description: >-
-          Keys by their names, such as s3.id and s3.secret; keep them in a vault. Unless backup-passphrase is among them,
-          one is made and kept in cluster_folder.
+          Credentials by name, such as s3.id and s3.secret. Keep them in Ansible Vault. Unless they include backup-passphrase, the role
+          generates a passphrase and stores it in cluster_folder.
         type: dict
         default: {}
       backups_ca:
-        description: A file, on the machine that runs Ansible, with who has signed the certificate of an endpoint. Empty if the hosts know.
+        description: >-
+          Path, on the control node, of the CA certificate that signed the repository endpoint's certificate. Leave empty if the hosts
+          already trust that CA.
         type: str
         default: ""
       backups_flags:
-        description: More for pgctl backup set, such as [--keep-days=14].
+        description: Additional flags for pgctl backup set, such as [--keep-days=14].
         type: list
         elements: str
         default: []
   plan:
-    short_description: Gives the cluster its plan, and fetches the kit into cluster_folder
+    short_description: Configures the cluster's backup plan, and saves the recovery bundle (kit.tar) in cluster_folder
     options: {}
   restore:
-    short_description: Restores on the first host, before xpd has ever run
+    short_description: Restores a backup on the first data node, before xpd starts for the first time
     options:
       restore_as:
-        description: Whether the old cluster is gone for good, or may live.
+        description: Use successor if the old cluster is permanently gone, or copy if the old cluster may still be running.
         type: str
         required: true
         choices: [successor, copy]
       restore_at:
-        description: The moment to go back to; otherwise the latest.
+        description: The point in time to restore. The default is the latest possible time.
         type: str

@@ -5,7 +5,7 @@
     install_recommends: false
   when: not ansible_check_mode
 
-- name: Make the passphrase # noqa: risky-shell-pipe
+- name: Generate the backup passphrase, or read it from the recovery bundle # noqa: risky-shell-pipe
   ansible.builtin.shell: |
     umask 077
     if [ -e kit.tar ]; then tar -xOf kit.tar keys | sed -n 's/^backup-passphrase *= *//p'; else openssl rand -hex 32; fi > unfinished
@@ -18,7 +18,7 @@
   run_once: true
   when: "'backup-passphrase' not in backups_keys"
 
-- name: Give the host its keys, and leave it those of other names
+- name: Write the backup credentials, and keep other entries of the credentials file
   ansible.builtin.lineinfile:
     path: /etc/xpd/keys
     regexp: '^\s*{{ item | regex_escape }}\s*[=:]'
@@ -27,7 +27,7 @@
     owner: postgres
     group: postgres
     mode: "0600"
-  # Names alone: a loop is worked out also where the task is skipped, and no passphrase was made.
+  # The loop lists only names. Ansible evaluates a loop even for a skipped task, and the passphrase file may not exist then.
   loop: "{{ (backups_keys | list + ['backup-passphrase']) | unique }}"
   diff: false
   no_log: true

@@ -1,5 +1,5 @@
 ---
-- name: Copy who has signed the endpoint's certificate
+- name: Copy the CA certificate of the repository endpoint
   ansible.builtin.copy:
     src: "{{ backups_ca }}"
     dest: /etc/xpd/repository-ca.crt
@@ -8,7 +8,7 @@
     mode: "0644"
   when: backups_ca != ''
 
-- name: Set the plan
+- name: Set the backup plan
   ansible.builtin.command:
     argv: >-
       {{ ['pgctl', 'backup', 'set', '--yes', '--reason=Ansible', '--if-changed'] + backups_repositories | map('regex_replace', '^', '--repository=') | list
@@ -17,17 +17,17 @@
   register: backups_set
   changed_when: "'that is the plan already' not in backups_set.stdout"
 
-- name: See whether the kit is wanted
+- name: Check whether the recovery bundle is unsaved or outdated (finding XPD-D047)
   ansible.builtin.command: pgctl --json doctor
   environment: "{{ cluster_pgctl }}"
   register: backups_doctor
   changed_when: false
   failed_when: false
 
-- name: Fetch it # noqa: no-handler
+- name: Fetch the recovery bundle # noqa: no-handler
   when: backups_set is changed or 'XPD-D047' in backups_doctor.stdout or (cluster_folder ~ '/kit.tar') is not file
   block:
-    - name: Write the kit # noqa: deprecated-command-syntax no-handler
+    - name: Create the recovery bundle # noqa: deprecated-command-syntax no-handler
       ansible.builtin.shell: rm -f /etc/xpd/kit.tar && pgctl backup kit /etc/xpd/kit.tar
       environment: "{{ cluster_pgctl }}"
       register: backups_kit
@@ -36,13 +36,13 @@
       retries: 5
       delay: 2
 
-    - name: Read it
+    - name: Read the recovery bundle
       ansible.builtin.slurp:
         src: /etc/xpd/kit.tar
       register: backups_kit_read
       no_log: true
 
-    - name: Keep it with the cluster's other secrets
+    - name: Save the recovery bundle in cluster_folder
       ansible.builtin.shell: umask 077 && base64 -d > unfinished && mv --backup=numbered unfinished kit.tar
       args:
         chdir: "{{ cluster_folder }}"
@@ -52,7 +52,7 @@
       changed_when: true
       no_log: true
   always:
-    - name: Leave none on the host
+    - name: Delete the recovery bundle from the host
       ansible.builtin.file:
         path: /etc/xpd/kit.tar
         state: absent

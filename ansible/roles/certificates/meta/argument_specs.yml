@@ -1,47 +1,48 @@
 ---
 argument_specs:
   main:
-    short_description: Makes what nodes and people know each other by, on the machine that runs Ansible, and gives each host its part
+    short_description: Creates the certificates, the cluster secret and the tokens on the control node, and distributes them to the hosts
     options:
       certificates_program:
-        description: The program xpd on the machine that runs Ansible. Otherwise bin/xpd of the checkout, or the installed one.
+        description: Path of the xpd binary on the control node. The default is bin/xpd in the checkout, or else the installed xpd.
         type: str
       certificates_names:
-        description: Other names that nodes are reached by, such as a load balancer's; NAME=HOST for those of one node.
+        description: >-
+          Additional names for the node certificates, such as the name of a load balancer. Use NAME=HOST to add HOST only for the node NAME.
         type: list
         elements: str
         default: []
       certificates_days:
-        description: Life of a node's certificate. Each run of deploy renews what ends soon.
+        description: Validity of a node certificate, in days. Each run of deploy.yml renews the certificates that expire soon.
         type: int
         default: 365
       certificates_tokens:
         description: >-
-          Services and people, each with the roles that they need (see docs/operations/security.md). The token of each is in a
-          file of its own in cluster_folder, and the one of the operator as well.
+          API tokens to create for applications and users, each with its roles (see docs/operations/security.md). Each token, including the
+          operator token, is saved in a separate file in cluster_folder.
         type: list
         elements: dict
         options:
           name:
-            description: What the history calls them.
+            description: Name of the token, as shown in the history.
             type: str
             required: true
           roles:
-            description: What they may do.
+            description: Roles that the token grants.
             type: list
             elements: str
             required: true
   metrics:
-    short_description: Makes a token for Prometheus, once every host has an xpd that knows its role
+    short_description: Creates a token for Prometheus, if xpd on every host supports the token role metrics
     options: {}
   renew:
-    short_description: Renews certificates or the authority, and waits until each xpd has taken them
+    short_description: Renews the certificates or the certificate authority (CA), and waits until every xpd has loaded the new files
     options:
       certificates_how:
-        description: What xpd certs is to do.
+        description: The flag for xpd certs. --renew renews the node certificates, --rotate-ca adds a new CA, and --drop-old-ca removes the old CA.
         type: str
         required: true
         choices: [--renew, --rotate-ca, --drop-old-ca]
   secret:
-    short_description: Replaces the secret that the nodes share, with every xpd stopped for a moment
+    short_description: Replaces the cluster secret, which briefly stops xpd on all hosts
     options: {}

@@ -1,5 +1,5 @@
 ---
-- name: Make the folders
+- name: Create the configuration directories
   ansible.builtin.file:
     path: "{{ item.path }}"
     state: directory
@@ -21,7 +21,7 @@
   no_log: true
   loop: [ca.crt, node.key, node.crt]
 
-- name: Copy the secret and the tokens' hashes
+- name: Copy the cluster secret and the token hashes
   ansible.builtin.copy:
     src: "{{ cluster_folder }}/{{ item }}"
     dest: /etc/xpd/{{ item }}
@@ -32,7 +32,7 @@
   no_log: true
   loop: [secret, tokens]
 
-- name: Let root use pgctl on the host
+- name: Copy the operator token, so that root can use pgctl on the host
   ansible.builtin.copy:
     src: "{{ cluster_folder }}/operator.token"
     dest: /etc/xpd/operator.token

@@ -1,25 +1,25 @@
 ---
-- name: See whether the host is part of a cluster already
+- name: Check whether the host already has a cluster secret
   ansible.builtin.stat:
     path: /etc/xpd/secret
   register: certificates_host
 
-- name: See whether its secret is here
+- name: Check whether the control node has the cluster secret
   ansible.builtin.stat:
     path: "{{ cluster_folder }}/secret"
   delegate_to: localhost
   become: false
   register: certificates_here
 
-- name: Do not make a second cluster of one
+- name: Refuse to create a second secret for an existing cluster
   ansible.builtin.assert:
     that: certificates_here.stat.exists or not certificates_host.stat.exists
     fail_msg: >-
-      {{ inventory_hostname }} belongs to a cluster whose secret is not in {{ cluster_folder }}. Copy that folder from where the cluster
-      was set up, or set cluster_folder.
+      {{ inventory_hostname }} belongs to a cluster whose secret is not in {{ cluster_folder }}. Copy that directory from the machine that
+      deployed the cluster, or set cluster_folder.
     quiet: true
 
-- name: See whether its cluster has begun, and under which name
+- name: Check whether the node is already initialized, and read its name
   ansible.builtin.shell: |
     {{ cluster_has_begun }} || exit 3
     cat /var/lib/xpd/identity.json 2> /dev/null || echo '{}'
@@ -28,18 +28,19 @@
   failed_when: certificates_begun.rc not in [0, 3]
   check_mode: false
 
-- name: Do not rename a node
+- name: Refuse to rename a node
   ansible.builtin.assert:
     that: certificates_named == cluster_node
     fail_msg: >-
-      {{ inventory_hostname }} is the node {{ certificates_named }} for good, not {{ cluster_node }}: set cluster_node back.
+      {{ inventory_hostname }} is the node {{ certificates_named }} and cannot be renamed to {{ cluster_node }}. Set cluster_node back to
+      {{ certificates_named }}.
     quiet: true
   vars:
     certificates_named: "{{ (certificates_begun.stdout | from_json).node | default(cluster_node) }}"
   when: certificates_begun.rc == 0
 
-- name: Make what is missing
+- name: Create missing certificates, secret and tokens
   ansible.builtin.include_tasks: make.yml
 
-- name: Give the host its part
+- name: Copy the certificates, secret and tokens to the host
   ansible.builtin.include_tasks: give.yml

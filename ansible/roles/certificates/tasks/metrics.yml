@@ -1,11 +1,12 @@
 ---
-# An xpd that does not know the role would take no file of tokens that has it, and would not start with one.
-- name: Ask whether xpd knows the role metrics
+# An older xpd that does not support the token role metrics rejects a token file with that role, and does not start with such a
+# file.
+- name: Check whether xpd supports the token role metrics
   ansible.builtin.command: xpd token new --help
   register: certificates_help
   changed_when: false
 
-- name: Make a token for Prometheus
+- name: Create a token for Prometheus
   ansible.builtin.shell: >-
     umask 077 && "$PROGRAM" token new prometheus-metrics --roles metrics --file tokens > unfinished && mv unfinished prometheus-metrics.token
   args:
@@ -20,7 +21,7 @@
     - "'xpd_absent' not in groups"
     - ansible_play_hosts | map('extract', hostvars) | map(attribute='certificates_help.stdout') | reject('search', 'metrics') | list | length == 0
 
-- name: Copy the tokens' hashes
+- name: Copy the token hashes
   ansible.builtin.copy:
     src: "{{ cluster_folder }}/tokens"
     dest: /etc/xpd/tokens

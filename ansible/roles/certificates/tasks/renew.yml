@@ -1,5 +1,5 @@
 ---
-- name: Renew on the machine that runs Ansible
+- name: Run xpd certs on the control node
   ansible.builtin.command:
     argv: "{{ [certificates_program, 'certs', '--json', '--dir', cluster_folder ~ '/tls', '--days', certificates_days | string, certificates_how] }}"
   delegate_to: localhost
@@ -12,10 +12,10 @@
   register: certificates_clock
   changed_when: false
 
-- name: Give the host its part
+- name: Copy the new certificates to the host
   ansible.builtin.include_tasks: give.yml
 
-- name: Wait until xpd has taken it
+- name: Wait until xpd has loaded the new certificates
   ansible.builtin.command: journalctl --unit xpd --since @{{ certificates_clock.stdout }} --grep 'TLS files replaced' --quiet
   register: certificates_taken
   changed_when: false

@@ -1,7 +1,7 @@
 ---
-# The old one stays beside the new one until all hosts have that: whoever is interrupted
-# here starts the playbook again.
-- name: Make another secret
+# The control node keeps the old secret next to the new secret until all hosts have the new secret. If these tasks are interrupted,
+# run the playbook again.
+- name: Generate a new cluster secret
   ansible.builtin.shell: umask 077 && openssl rand -hex 32 > unfinished && mv unfinished secret.new
   args:
     chdir: "{{ cluster_folder }}"
@@ -10,7 +10,7 @@
   become: false
   run_once: true
 
-- name: Lay it beside the old one
+- name: Copy the new secret to the host, next to the old secret
   ansible.builtin.copy:
     src: "{{ cluster_folder }}/secret.new"
     dest: /etc/xpd/secret.new
@@ -20,21 +20,21 @@
   diff: false
   no_log: true
 
-- name: Stop xpd everywhere, while PostgreSQL runs on
+- name: Stop xpd on all hosts (PostgreSQL keeps running)
   ansible.builtin.systemd:
     name: xpd.service
     state: stopped
 
-- name: Take the new secret
+- name: Activate the new secret
   ansible.builtin.command: mv /etc/xpd/secret.new /etc/xpd/secret
   changed_when: true
 
-- name: Start xpd everywhere
+- name: Start xpd on all hosts
   ansible.builtin.systemd:
     name: xpd.service
     state: started
 
-- name: Forget the old secret
+- name: Replace the old secret on the control node
   ansible.builtin.command: mv secret.new secret
   args:
     chdir: "{{ cluster_folder }}"

@@ -1,20 +1,20 @@
 ---
 argument_specs:
   main:
-    short_description: What the inventory says of the cluster, for all other roles
+    short_description: Validates the inventory, and provides the cluster variables that all other roles use
     options:
       cluster_name:
-        description: Name of the cluster. It stands in its certificates, and must be typed to destroy it.
+        description: Name of the cluster. The name appears in the certificates, and you must type it to destroy the cluster.
         type: str
         default: xpd
       cluster_node:
-        description: Name of this node, never used again once it was removed. The first part of the host's name in the inventory.
+        description: Name of this node. The name of a removed node cannot be reused. The default is the inventory host name, up to the first dot.
         type: str
       cluster_address:
-        description: Where the other nodes and the shops reach this one. Otherwise ansible_host.
+        description: Address at which other nodes and applications reach this node. The default is ansible_host.
         type: str
       cluster_tags:
-        description: "What is special about this node: witness, zone=NAME, priority=NUMBER, nofailover, nosync."
+        description: "Tags of this node: witness, zone=NAME, priority=NUMBER, nofailover, nosync."
         type: list
         elements: str
         default: []
@@ -23,20 +23,22 @@ argument_specs:
         type: int
         default: 8300
       cluster_raft_port:
-        description: Port by which the nodes agree on the primary.
+        description: Port of Raft, the protocol by which the nodes agree on the primary.
         type: int
         default: 8400
       cluster_postgres_port:
-        description: Port of PostgreSQL. Debian's own cluster has 5432.
+        description: Port of PostgreSQL. Debian's default PostgreSQL cluster uses 5432.
         type: int
         default: 5433
       cluster_folder:
-        description: Folder on the machine that runs Ansible, with the authority's key, the secret, tokens and certificates. Keep it safe, and a copy of it.
+        description: >-
+          Directory on the control node that holds the CA's private key, the cluster secret, the tokens and the certificates. Protect the
+          directory and keep a copy.
         type: path
   named:
-    short_description: Fails unless the cluster's name was typed
+    short_description: Fails unless the user typed the cluster's name
     options:
       cluster_typed:
-        description: What was typed.
+        description: The name that the user typed as confirmation.
         type: str
         required: true

@@ -1,5 +1,5 @@
 ---
-# Worked out from the inventory alone, so that hosts that are down count as well.
+# Computed only from the inventory, so that hosts that are down are included.
 cluster_members: >-
   {% for host in groups['xpd'] %}{% set v = hostvars[host] %}{% set at = v.cluster_address | default(v.ansible_host | default(host)) %}
   {{- ',' if not loop.first }}{{ v.cluster_node | default(host.split('.')[0]) }}={{ '[%s]' % at if ':' in at else at
@@ -13,7 +13,7 @@ cluster_addresses: >-
 cluster_entry: "{{ cluster_members | split(',') | select('match', cluster_node ~ '=') | first }}"
 cluster_is_witness: "{{ 'witness' in cluster_tags }}"
 
-# For pgctl on a host of the cluster, which asks itself first and then the others.
+# The environment for pgctl on a cluster host. pgctl tries the local node first, and then the other nodes.
 cluster_pgctl:
   PGCTL_SERVER: "{{ ([cluster_address] + cluster_addresses | split) | unique | map('regex_replace', '^(.*:.*)$', '[\\1]') | map('regex_replace', '$',
     ':%s' % cluster_http_port) | join(',') }}"
@@ -24,7 +24,7 @@ cluster_pgctl:
 cluster_nodes: "{{ cluster_members | split(',') | map('regex_replace', '=.*', '') | list }}"
 cluster_containers: [docker, podman, container, lxc, systemd-nspawn]
 
-# A shell's test of whether this host has, or may have, anything of a cluster's database.
+# A shell condition that is true if the node is initialized: the host has, or may have, data of a cluster's database.
 cluster_has_begun: >-
   grep -qs '"cluster":' /var/lib/xpd/identity.json || [ -n "$(ls -A /var/lib/xpd/pg/data 2> /dev/null)" ]
   || grep -Eqs '^(adopt|pg[-_]data):' /etc/xpd/xpd.yaml

@@ -1,24 +1,24 @@
 ---
 argument_specs:
   main:
-    short_description: Mounts a filesystem of its own for PostgreSQL's data at /var/lib/xpd
+    short_description: Mounts a dedicated filesystem for PostgreSQL's data at /var/lib/xpd
     options:
       disks_data:
-        description: Filesystem, as LABEL=… or UUID=…. Without one, data are on the filesystem of /var/lib.
+        description: The filesystem to mount, as LABEL=… or UUID=…. If empty, the data is stored on the filesystem of /var/lib.
         type: str
         default: ""
       disks_format:
         description: >-
-          Disk to make that filesystem on, by a name that stays: /dev/disk/by-id/…. Only an empty one is taken, and disks_data must name
-          the label it gets.
+          The disk on which to create the filesystem, as a stable path such as /dev/disk/by-id/…. The disk must be empty, and disks_data
+          must give the label for the new filesystem.
         type: str
         default: ""
       disks_fstype:
-        description: Kind of filesystem.
+        description: Filesystem type.
         type: str
         default: ext4
         choices: [ext4, xfs]
       disks_options:
-        description: How it is mounted.
+        description: Mount options.
         type: str
         default: noatime

@@ -1,5 +1,5 @@
 ---
-- name: Forget the rules
+- name: Delete the rules file and its systemd unit
   ansible.builtin.file:
     path: "{{ item }}"
     state: absent

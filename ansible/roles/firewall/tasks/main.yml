@@ -1,3 +1,3 @@
 ---
-- name: Set the rules up, or take them away
+- name: Install or remove the firewall rules
   ansible.builtin.include_tasks: "{{ 'present' if firewall_enabled | bool else 'absent' }}.yml"

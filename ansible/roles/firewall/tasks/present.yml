@@ -5,8 +5,8 @@
     update_cache: true
     cache_valid_time: 3600
 
-# At boot there is nobody to ask yet, and one name that is not found refuses all rules.
-- name: Look up the addresses of names
+# Host names are resolved now, because DNS is not yet available at boot, and one unresolved name makes nft reject all rules.
+- name: Resolve host names
   ansible.builtin.command:
     argv: [getent, ahosts, "{{ item }}"]
   loop: "{{ firewall_names }}"
@@ -15,17 +15,17 @@
   failed_when: false
   check_mode: false
 
-- name: Check that all were found
+- name: Check that all host names were resolved
   ansible.builtin.assert:
     that: firewall_unknown | length == 0
     fail_msg: >-
-      {{ inventory_hostname }} finds no address of {{ firewall_unknown | join(', ') }}, to let it through the firewall. Write the address:
-      for a host of the inventory as its cluster_address.
+      {{ inventory_hostname }} cannot resolve {{ firewall_unknown | join(', ') }} for the firewall rules. Use an IP address instead of the
+      name. For a host of the inventory, set its cluster_address.
     quiet: true
   vars:
     firewall_unknown: "{{ firewall_found.results | rejectattr('rc', 'eq', 0) | map(attribute='item') | list }}"
 
-- name: Make the folder of rules
+- name: Create the rules directory
   ansible.builtin.file:
     path: /etc/nftables.d
     state: directory
@@ -42,7 +42,8 @@
     mode: "0644"
     validate: nft --check --file %s
 
-# In every run: an earlier one may have ended after it wrote them, or somebody flushed them.
+# The rules are loaded in every run, because an earlier run may have been interrupted after writing them, or the rules may have been
+# flushed.
 - name: Load the rules
   ansible.builtin.shell: |
     before=$(nft list table inet xpd 2> /dev/null)
@@ -51,7 +52,7 @@
   register: firewall_loaded
   changed_when: firewall_loaded.stdout == 'loaded'
 
-- name: Keep them when the host's own rules are loaded
+- name: Include the rules in nftables.conf, so that they survive a reload of the host's rules
   ansible.builtin.lineinfile:
     path: /etc/nftables.conf
     line: include "/etc/nftables.d/*.nft"
@@ -60,7 +61,7 @@
     mode: "0755"
     create: true
 
-- name: Write what loads them at boot
+- name: Install the systemd unit that loads the rules at boot
   ansible.builtin.copy:
     src: xpd-firewall.service
     dest: /etc/systemd/system/xpd-firewall.service
@@ -69,7 +70,7 @@
     mode: "0644"
   register: firewall_unit
 
-- name: Turn it on
+- name: Enable the systemd unit
   ansible.builtin.systemd:
     name: xpd-firewall.service
     enabled: true

@@ -3,12 +3,12 @@ firewall_monitoring: >-
   {% for host in groups[firewall_monitoring_group] | default([]) %}{% set v = hostvars[host] %}
   {{- ' ' if not loop.first }}{{ v.cluster_address | default(v.ansible_host | default(host)) }}{% endfor %}
 
-# Who may reach which ports. Nobody else may.
+# The sources that may reach each port. All other traffic to these ports is dropped.
 firewall_rules:
   - {ports: "{{ [cluster_http_port, cluster_raft_port, cluster_postgres_port] }}", from: "{{ cluster_addresses | split }}"}
   - {ports: "{{ [cluster_http_port] }}", from: "{{ firewall_api + firewall_monitoring | split }}"}
   - {ports: "{{ [cluster_postgres_port] }}", from: "{{ firewall_postgres }}"}
   - {ports: "{{ [xpd_health_port | default(8301), 9100] }}", from: "{{ firewall_health + firewall_monitoring | split }}"}
 
-# Of those, what is neither an address nor a network.
+# The sources that are host names, not IP addresses or networks.
 firewall_names: "{{ firewall_rules | map(attribute='from') | flatten | reject('search', '^[0-9./-]+$|:') | unique | list }}"

@@ -1,14 +1,14 @@
 ---
 argument_specs:
   main:
-    short_description: Kernel settings of a host for PostgreSQL; left out in containers, which share their host's
+    short_description: Applies kernel settings for PostgreSQL, except in containers, which share the kernel of their host
     options:
       kernel_settings:
-        description: Names and values for sysctl, beside the usual ones or instead of them; pgctl tune --format ansible prints some.
+        description: Kernel settings (sysctl) that add to or override the role's defaults. pgctl tune --format ansible prints recommended values.
         type: dict
         default: {}
       kernel_huge_pages:
-        description: When the kernel makes huge pages unasked, which stalls PostgreSQL.
+        description: The mode of transparent huge pages. Huge pages that the kernel creates on its own can stall PostgreSQL.
         type: str
         default: madvise
         choices: [madvise, never, always]

@@ -6,6 +6,6 @@ galaxy_info:
   min_ansible_version: "2.14"
   platforms:
     - name: Debian
-      versions: [all] # bookworm and trixie; the linter of bookworm does not know the second
+      versions: [all] # means bookworm and trixie; the ansible-lint of bookworm rejects the name trixie
 dependencies:
   - role: cluster

@@ -1,14 +1,14 @@
 ---
-- name: Gather facts of the host
+- name: Gather host facts
   ansible.builtin.setup:
     gather_subset: [min, virtual]
   when: ansible_virtualization_type is not defined
 
-# Loaded in every run, as an earlier one may have ended after it wrote the files.
+# The settings are loaded in every run, because an earlier run may have been interrupted after writing the files.
 - name: Set up the kernel
   when: ansible_virtualization_type not in cluster_containers
   block:
-    - name: Write the kernel's settings
+    - name: Write the kernel settings
       ansible.builtin.template:
         src: sysctl.conf.j2
         dest: /etc/sysctl.d/60-xpd.conf
@@ -16,7 +16,7 @@
         group: root
         mode: "0644"
 
-    - name: Load the kernel's settings
+    - name: Load the kernel settings
       ansible.builtin.shell: |
         before=$(sysctl --ignore $NAMES)
         sysctl --quiet --load /etc/sysctl.d/60-xpd.conf || exit
@@ -26,7 +26,7 @@
       register: kernel_loaded
       changed_when: kernel_loaded.stdout == 'loaded'
 
-    - name: Choose when huge pages are made
+    - name: Write the transparent huge pages mode
       ansible.builtin.copy:
         content: |
           # Written by Ansible.
@@ -36,7 +36,7 @@
         group: root
         mode: "0644"
 
-    - name: Apply the choice of huge pages
+    - name: Apply the transparent huge pages mode
       ansible.builtin.shell: |
         now() { cat /sys/kernel/mm/transparent_hugepage/enabled 2> /dev/null; }
         before=$(now)

@@ -1,23 +1,25 @@
 ---
 argument_specs:
   main:
-    short_description: Metrics of the host beside those of xpd
+    short_description: Installs the node exporter for host metrics, and creates a token for Prometheus
     options:
       monitoring_node_exporter:
-        description: Install Prometheus' node exporter.
+        description: Whether to install the Prometheus node exporter.
         type: bool
         default: true
       monitoring_group:
-        description: Group of the inventory with the hosts of Prometheus.
+        description: The inventory group that contains the Prometheus hosts.
         type: str
         default: monitoring
   prometheus:
-    short_description: A Prometheus that watches the cluster, with alerts
+    short_description: Installs a Prometheus server that monitors the cluster, with alert rules
     options:
       monitoring_secured:
-        description: Ask the port of the API, with a token. Otherwise the open one, which has no figures of databases and experiments.
+        description: >-
+          If true, Prometheus scrapes the API port with a token. If false, Prometheus scrapes the unauthenticated health port, which has no
+          metrics about databases or experiments.
         type: bool
         default: true
   trust:
-    short_description: Gives Prometheus its token and the cluster's ca.crt
+    short_description: Copies the Prometheus token and the cluster's ca.crt to the Prometheus host
     options: {}

@@ -5,7 +5,7 @@
     install_recommends: false
   when: monitoring_node_exporter | bool
 
-- name: Let Prometheus in
+- name: Authorize Prometheus to scrape xpd
   ansible.builtin.include_role:
     name: certificates
     tasks_from: metrics

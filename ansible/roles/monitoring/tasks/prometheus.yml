@@ -6,7 +6,7 @@
     cache_valid_time: 3600
     install_recommends: false
 
-- name: Write the alerts
+- name: Copy the alert rules
   ansible.builtin.copy:
     src: alerts.yml
     dest: /etc/prometheus/xpd-alerts.yml
@@ -15,7 +15,7 @@
     mode: "0644"
     validate: promtool check rules %s
 
-- name: Copy the dashboards, for a Grafana to take
+- name: Copy the Grafana dashboards
   ansible.builtin.copy:
     src: "{{ item }}.json"
     dest: /usr/local/share/xpd/dashboards/
@@ -26,17 +26,17 @@
   loop: [cluster, node, experiments, latency]
   diff: false
 
-- name: Let it into the secured port
+- name: Give Prometheus access to the API port
   ansible.builtin.include_tasks: trust.yml
 
-- name: Say what it will not see
+- name: Warn that Prometheus has no token
   ansible.builtin.debug:
     msg: >-
-      Prometheus asks the open port, which has no figures of databases and experiments. deploy.yml gives it a token
-      once all hosts answer and have this version of xpd.
+      Prometheus has no token, so it scrapes the unauthenticated health port, which has no metrics about databases or experiments.
+      deploy.yml creates the token when all hosts are reachable and run this version of xpd.
   when: monitoring_secured | bool and not monitoring_with_token | bool
 
-- name: Write what to watch
+- name: Write the Prometheus configuration
   ansible.builtin.template:
     src: prometheus.yml.j2
     dest: /etc/prometheus/prometheus.yml
@@ -52,8 +52,9 @@
     enabled: true
   when: not ansible_check_mode
 
-# An earlier run may have ended after it wrote them. One that listens elsewhere is reloaded each time.
-- name: Ask when it read its files # noqa: ignore-errors
+# Timestamps decide whether to reload, because an earlier run may have been interrupted after writing the files. A Prometheus that
+# does not listen on localhost:9090 is reloaded in every run.
+- name: Read when Prometheus last loaded its configuration # noqa: ignore-errors
   ansible.builtin.uri:
     url: http://localhost:9090/metrics
     return_content: true
@@ -64,7 +65,7 @@
   delay: 1
   ignore_errors: true
 
-- name: See when they were written
+- name: Read when the configuration files last changed
   ansible.builtin.find:
     paths: /etc/prometheus
     patterns: [prometheus.yml, xpd-alerts.yml]

@@ -1,6 +1,6 @@
 ---
-# Prometheus reads both anew by itself.
-- name: Give Prometheus its token, and who has signed the nodes' certificates
+# Prometheus rereads both files automatically, so no reload is needed.
+- name: Copy the token and the cluster's CA certificate to Prometheus
   ansible.builtin.copy:
     src: "{{ item.src }}"
     dest: /etc/prometheus/{{ item.dest }}

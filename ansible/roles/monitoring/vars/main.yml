@@ -1,5 +1,6 @@
 ---
-# The hosts of Prometheus are not in the group xpd, for which an inventory says what the cluster is called.
+# The inventory sets the cluster variables for the group xpd. The Prometheus hosts are not in that group, so they read the variables
+# from the group's first host.
 monitoring_node: "{{ hostvars[groups['xpd'] | first] }}"
 monitoring_cluster: "{{ monitoring_node.cluster_name | default(cluster_name) }}"
 monitoring_folder: "{{ monitoring_node.cluster_folder | default(monitoring_node.inventory_dir ~ '/' ~ monitoring_cluster ~ '.private') }}"

@@ -1,13 +1,15 @@
 ---
 argument_specs:
   main:
-    short_description: Installs PostgreSQL without a cluster of its own, and keeps unattended updates from restarting xpd
+    short_description: Installs PostgreSQL without Debian's default cluster, and prevents unattended upgrades from restarting xpd
     options:
       postgresql_version:
-        description: The major version of a new cluster. Empty, that of the data on any host, or else the one that the oldest Debian among them has.
+        description: >-
+          The major version for a new cluster. If empty, the role uses the version of existing data on any host, or else the version in the
+          oldest Debian release among the hosts.
         type: raw
         default: ""
       postgresql_beside:
-        description: A major version to install as well, for pgctl upgrade. The cluster goes on with that of its data.
+        description: An additional major version to install, for pgctl upgrade. The cluster keeps running the version of its data.
         type: raw
         default: ""

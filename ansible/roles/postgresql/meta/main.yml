@@ -1,11 +1,11 @@
 ---
 galaxy_info:
   author: The xpd maintainers
-  description: The programs of PostgreSQL
+  description: Installs the PostgreSQL binaries
   license: Apache-2.0
   min_ansible_version: "2.14"
   platforms:
     - name: Debian
-      versions: [all] # bookworm and trixie; the linter of bookworm does not know the second
+      versions: [all] # means bookworm and trixie; the ansible-lint of bookworm rejects the name trixie
 dependencies:
   - role: cluster

@@ -1,5 +1,5 @@
 ---
-- name: Ask which version the data are of
+- name: Read the PostgreSQL version of the existing data
   ansible.builtin.command:
     argv: [cat, "{{ (xpd_flags | default({}))['adopt'] | default((xpd_flags | default({}))['pg-data'] | default('/var/lib/xpd/pg/data')) }}/PG_VERSION"]
   register: postgresql_data
@@ -7,20 +7,22 @@
   failed_when: false
   check_mode: false
 
-- name: Check the version
+- name: Check the PostgreSQL version
   ansible.builtin.assert:
     that: postgresql_major | string in ['15', '17', '18'] and postgresql_of_data | difference([postgresql_major | string]) | length == 0
     fail_msg: >-
-      postgresql_version is {{ postgresql_major }}{{ ', and the data are of ' ~ postgresql_of_data | join(' and ') if postgresql_of_data else '' }}:
-      it chooses 15, 17 or 18 for a new cluster, and changes none that exists. After pgctl upgrade it names the new one, or is left out.
+      postgresql_version is
+      {{ postgresql_major }}{{ ', but the existing data has version ' ~ postgresql_of_data | join(' and ') if postgresql_of_data else '' }}.
+      The variable selects 15, 17 or 18 for a new cluster, and does not upgrade an existing cluster. After pgctl upgrade, set the variable
+      to the new version, or remove it.
     quiet: true
 
-- name: See whether PostgreSQL is here already
+- name: Check whether PostgreSQL is already installed
   ansible.builtin.stat:
     path: /usr/lib/postgresql/{{ postgresql_major }}/bin/postgres
   register: postgresql_there
 
-- name: Install what sets up Debian's own clusters
+- name: Install postgresql-common
   ansible.builtin.apt:
     name: postgresql-common
     update_cache: true
@@ -28,30 +30,30 @@
     install_recommends: false
   when: not postgresql_there.stat.exists
 
-- name: Have it set up none
+- name: Disable the creation of Debian's default cluster
   ansible.builtin.lineinfile:
     path: /etc/postgresql-common/createcluster.conf
     regexp: ^#?\s*create_main_cluster\b
     line: create_main_cluster = false
   when: (not postgresql_there.stat.exists or postgresql_beside | string != '') and not ansible_check_mode
 
-- name: Ask whether apt has that version
+- name: Query apt for the PostgreSQL version
   ansible.builtin.command: apt-cache madison postgresql-{{ postgresql_major }}
   register: postgresql_offered
   changed_when: false
-  # One that is left from the Debian before needs its security updates, too.
+  # A version that remains from the previous Debian release also needs an apt source, for its security updates.
   when: postgresql_major | int < postgresql_own | int or (not postgresql_there.stat.exists and postgresql_major | int != postgresql_own | int)
 
-- name: Check that it can be had
+- name: Check that the PostgreSQL version is available
   ansible.builtin.assert:
     that: postgresql_offered.stdout | default('not asked') != '' or postgresql_major | int < postgresql_own | int
     fail_msg: >-
-      Debian {{ ansible_distribution_major_version }} has no postgresql-{{ postgresql_major }}: add the PostgreSQL project's own packages
-      to apt on {{ inventory_hostname }}, or take a newer Debian.
+      Debian {{ ansible_distribution_major_version }} has no package postgresql-{{ postgresql_major }}. Add the PostgreSQL project's apt
+      repository on {{ inventory_hostname }}, or use a newer Debian release.
     quiet: true
   when: not ansible_check_mode
 
-- name: Let apt take it from the Debian before
+- name: Add the previous Debian release as an apt source
   ansible.builtin.script: debian-12-packages.sh
   changed_when: true
   when: not ansible_check_mode and postgresql_offered.stdout | default('not asked') == ''
@@ -62,7 +64,7 @@
     install_recommends: false
   when: not ansible_check_mode or postgresql_there.stat.exists
 
-- name: Install the version to upgrade to beside it
+- name: Install the additional version for a major upgrade
   ansible.builtin.apt:
     name: postgresql-{{ postgresql_beside }}
     update_cache: true
@@ -70,12 +72,12 @@
     install_recommends: false
   when: postgresql_beside | string != ''
 
-- name: See whether updates restart services
+- name: Check whether needrestart is installed
   ansible.builtin.stat:
     path: /etc/needrestart/conf.d
   register: postgresql_needrestart
 
-- name: Keep updates of libraries from restarting xpd on all hosts at once
+- name: Prevent library updates from restarting xpd on all hosts at once
   ansible.builtin.copy:
     content: |
       # Written by Ansible. An update of xpd restarts it, one host after the other.

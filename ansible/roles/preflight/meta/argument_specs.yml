@@ -1,16 +1,16 @@
 ---
 argument_specs:
   main:
-    short_description: Refuses hosts on which the cluster would not work, and changes nothing
+    short_description: Checks that the hosts can run a cluster, without changing them
     options:
       preflight_min_free_gib:
-        description: Least space that must be free for PostgreSQL's data.
+        description: Minimum free disk space for PostgreSQL's data, in GiB.
         type: int
         default: 5
       preflight_even:
-        description: Take an even number of voters. It survives no more losses than one node less.
+        description: Whether to allow an even number of voters. Such a cluster tolerates no more failures than a cluster with one node fewer.
         type: bool
         default: false
   reach:
-    short_description: Puts each host into the group xpd_present or, if it is a dead one of a cluster, xpd_absent
+    short_description: Puts unreachable hosts of an existing cluster into the group xpd_absent, and all other hosts into xpd_present
     options: {}

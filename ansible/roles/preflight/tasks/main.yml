@@ -3,16 +3,16 @@
   ansible.builtin.assert:
     that: preflight_even | bool or groups['xpd'] | length is odd
     fail_msg: >-
-      {{ groups['xpd'] | length }} voters survive no more losses than {{ groups['xpd'] | length - 1 }}: add a node,
-      if need be a small one with cluster_tags [witness], or set preflight_even.
+      The cluster has an even number of voters: {{ groups['xpd'] | length }} voters tolerate no more failures than
+      {{ groups['xpd'] | length - 1 }}. Add a node, which can be a small host with cluster_tags [witness], or set preflight_even to true.
     quiet: true
   run_once: true
 
-- name: Wait for a host that was just made
+- name: Wait until a newly created host accepts connections
   ansible.builtin.wait_for_connection:
     timeout: 180
 
-- name: Gather facts of the host
+- name: Gather host facts
   ansible.builtin.setup:
     gather_subset: [min, hardware, virtual]
   when: ansible_mounts is not defined
@@ -21,10 +21,11 @@
   ansible.builtin.assert:
     that: ansible_distribution == 'Debian' and ansible_distribution_major_version in ['12', '13'] and ansible_architecture in ['x86_64', 'aarch64']
     fail_msg: >-
-      {{ ansible_distribution }} {{ ansible_distribution_version }} on {{ ansible_architecture }}: the package is for Debian 12 and 13 on amd64 and arm64.
+      {{ ansible_distribution }} {{ ansible_distribution_version }} on {{ ansible_architecture }} is not supported. The xpd package requires
+      Debian 12 or 13 on amd64 or arm64.
     quiet: true
 
-- name: Give the clock of a host that has just started a minute
+- name: Wait up to one minute for clock synchronization
   ansible.builtin.command:
     argv: [timeout, "60", sh, -c, 'until [ "$(timedatectl show --property NTPSynchronized --value)" = yes ]; do sleep 1; done']
   register: preflight_clock
@@ -36,16 +37,16 @@
 - name: Check the clock
   ansible.builtin.assert:
     that: preflight_clock.rc | default(0) == 0
-    fail_msg: "The clock is not synchronised, and events carry its time: apt install systemd-timesyncd, or chrony."
+    fail_msg: The host's clock is not synchronized, and xpd uses it to timestamp events. Install systemd-timesyncd or chrony with apt.
     quiet: true
 
-- name: See whether xpd is here already
+- name: Check whether xpd is already deployed
   ansible.builtin.stat:
     path: /var/lib/xpd/pg
   register: preflight_there
 
-# A private network may come some seconds after ssh.
-- name: See whether the host has its address # noqa: risky-shell-pipe
+# A private network interface may come up a few seconds after SSH does.
+- name: Wait until an interface of the host has cluster_address # noqa: risky-shell-pipe
   ansible.builtin.shell: |
     for i in $(seq 20); do
       for address in $(getent ahosts "$ADDRESS" | awk '$2 == "STREAM" { print $1 }'); do
@@ -66,11 +67,11 @@
   ansible.builtin.assert:
     that: preflight_address.rc | default(0) == 0
     fail_msg: >-
-      No interface of {{ inventory_hostname }} has {{ cluster_address }}, so xpd could not listen there. Set cluster_address to an address
-      of its own that the other hosts reach; a public one in front of it goes into ansible_host and certificates_names.
+      No interface of {{ inventory_hostname }} has the address {{ cluster_address }}, so xpd cannot listen on it. Set cluster_address to one
+      of the host's own addresses that the other hosts can reach. Put a public address behind NAT into ansible_host and certificates_names.
     quiet: true
 
-- name: See who listens, unless xpd does
+- name: List the listening ports, unless xpd is running
   ansible.builtin.shell: systemctl is-active --quiet xpd.service || ss -Hltn # noqa: command-instead-of-module
   register: preflight_ports
   changed_when: false
@@ -80,15 +81,15 @@
 - name: Check that the ports are free
   ansible.builtin.assert:
     that: preflight_ports.stdout is not search(':%s\s' % item)
-    fail_msg: "Somebody listens at port {{ item }} already: end that, or choose another port for the whole cluster."
+    fail_msg: Port {{ item }} is already in use. Stop the process that listens on it, or choose another port for the whole cluster.
     quiet: true
   loop: "{{ [cluster_http_port, cluster_raft_port] + ([] if cluster_is_witness else [cluster_postgres_port]) }}"
   when: not preflight_there.stat.exists
 
-- name: Check the space for data
+- name: Check the free disk space
   ansible.builtin.assert:
     that: preflight_free | int >= preflight_min_free_gib | int
-    fail_msg: "{{ preflight_free }} GiB are free below /var/lib, less than preflight_min_free_gib: {{ preflight_min_free_gib }}."
+    fail_msg: Only {{ preflight_free }} GiB are free for /var/lib/xpd, but preflight_min_free_gib requires {{ preflight_min_free_gib }} GiB.
     quiet: true
   vars:
     preflight_mounts: "{{ ansible_mounts | selectattr('mount', 'in', ['/', '/var', '/var/lib', '/var/lib/xpd']) | sort(attribute='mount') }}"

@@ -1,5 +1,5 @@
 ---
-- name: Log in
+- name: Try to log in
   ansible.builtin.raw: "[ ! -d /etc/xpd ] || echo deployed"
   become: false
   register: preflight_login
@@ -9,18 +9,19 @@
   ignore_unreachable: true
   any_errors_fatal: false
 
-- name: Check the host's key
+- name: Check the SSH host key
   ansible.builtin.assert:
     that: "'Host key verification failed' not in preflight_login.msg | default('')"
     fail_msg: >-
-      ssh does not know the key of {{ preflight_at }}, or knows another one. If the host was made anew: ssh-keygen -R {{ preflight_at }}.
-      Then log in once by hand.
+      The SSH host key of {{ preflight_at }} is unknown or has changed. If the host was reinstalled, run ssh-keygen -R {{ preflight_at }}.
+      Then log in once manually.
     quiet: true
   vars:
     preflight_at: "{{ ansible_host | default(inventory_hostname) }}"
 
-# One that has no certificate yet, or whose cluster is nowhere, may just have been made.
-- name: Tell a dead host from one that is starting
+# An unreachable host is treated as dead (xpd_absent) only if it already has a certificate and xpd is deployed on another host.
+# Otherwise, the host may be new and still booting.
+- name: Distinguish dead hosts from hosts that are still booting
   ansible.builtin.group_by:
     key: "{{ 'xpd_absent' if preflight_login.unreachable | default(false) and preflight_known and preflight_others else 'xpd_present' }}"
   changed_when: false
@@ -30,7 +31,7 @@
       {{ ansible_play_hosts | map('extract', hostvars, 'preflight_login') | map(attribute='stdout', default='')
       | select('search', 'deployed') | list | length > 0 }}
 
-- name: Say who does not answer
+- name: Report unreachable hosts
   ansible.builtin.debug:
-    msg: "{{ 'Going on without it' if 'xpd_absent' in group_names else 'Trying for three minutes more' }}. {{ preflight_login.msg }}"
+    msg: "{{ 'Skipping this unreachable host' if 'xpd_absent' in group_names else 'Retrying for three minutes' }}. {{ preflight_login.msg }}"
   when: preflight_login.unreachable | default(false)

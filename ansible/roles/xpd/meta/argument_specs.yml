@@ -5,76 +5,77 @@ argument_specs:
     options:
       xpd_package:
         description: >-
-          The package, as make package builds it, on the machine that runs Ansible. A * may stand for version and architecture.
+          Path, on the control node, of the Debian package that make package builds. The path may contain * for the version and the
+          architecture.
         type: str
       xpd_health_port:
-        description: Port for load balancers and Prometheus, in plain HTTP and without a token. 0 for none.
+        description: The health port for load balancers and Prometheus, which uses plain HTTP and needs no token. 0 disables the port.
         type: int
         default: 8301
       xpd_flags:
-        description: More flags of xpd run, by their names.
+        description: Additional flags of xpd run, by name. The role writes them to xpd.yaml.
         type: dict
         default: {}
       xpd_keys:
         description: >-
-          Keys of other systems by their names, such as slack.url, for /etc/xpd/keys; keep them in a vault. Keys of other names
-          stay there, also one that is taken out of this.
-        type: raw # as a dict, one that is none would be quoted in the error
+          Credentials for external systems by name, such as slack.url, for the credentials file /etc/xpd/keys. Keep them in Ansible Vault.
+          Other entries stay in the file, including a credential that you remove from this variable.
+        type: raw # not dict, because Ansible's type error would print the secret value
         default: {}
       xpd_settings:
         description: >-
-          PostgreSQL's settings for the whole cluster, as pgctl settings set takes them. A new cluster refuses programs and
-          libraries here, such as archive_command; give those to pg-setting in xpd_flags.
+          PostgreSQL settings for the whole cluster, as for pgctl settings set. A new cluster rejects settings that run commands or load
+          libraries, such as archive_command. Put such settings under pg-setting in xpd_flags.
         type: dict
         default: {}
   keys:
-    short_description: Writes xpd_keys into the host's file of keys
+    short_description: Writes xpd_keys to the host's credentials file
     options: {}
   restart:
-    short_description: Restarts xpd if its configuration is newer, and waits until the cluster is well
+    short_description: Restarts xpd if its configuration changed after it started, and waits until the cluster is healthy
     options: {}
   upgrade:
-    short_description: Installs the package over another version, and waits until the cluster is well
+    short_description: Installs the package over the installed version, and waits until the cluster is healthy
     options: {}
   join:
-    short_description: Makes a node that runs part of the cluster
+    short_description: Adds a running node to the cluster
     options: {}
   cluster:
-    short_description: Waits for the cluster, and gives it PostgreSQL's settings
+    short_description: Waits for the cluster, and applies xpd_settings
     options: {}
   leave:
-    short_description: Takes xpd, its data and its rules off a host
+    short_description: Removes xpd, its data and its firewall rules from a host
     options: {}
   remove:
-    short_description: Takes a node, there or dead, out of the cluster, by way of this one
+    short_description: Removes or replaces a running or dead node, by running pgctl on the current host
     options:
       xpd_leaver:
-        description: Name of the node that goes.
+        description: Name of the node to remove.
         type: str
         required: true
       xpd_successor:
-        description: Node that takes its place, as pgctl node replace takes it. Empty for none.
+        description: The replacement node, in the format of pgctl node replace. If empty, the node is removed without a replacement.
         type: str
         required: true
   primary:
-    short_description: Sets xpd_is_primary
+    short_description: Sets xpd_is_primary to whether this node is the primary
     options: {}
   well:
-    short_description: Waits until the cluster is well
+    short_description: Waits until the cluster is healthy
     options: {}
   minor:
-    short_description: Brings PostgreSQL to the latest minor version
+    short_description: Upgrades PostgreSQL to the latest minor version
     options: {}
   tune:
-    short_description: Shows what pgctl tune recommends, and applies it
+    short_description: Shows the recommendations of pgctl tune, and optionally applies them
     options:
       xpd_apply:
-        description: Whether PostgreSQL's settings are applied.
+        description: Whether to apply the recommended PostgreSQL settings.
         type: bool
         default: false
   report:
-    short_description: Shows what pgctl status and pgctl doctor say
+    short_description: Shows the output of pgctl status and pgctl doctor
     options: {}
   show:
-    short_description: Shows what pgctl status says
+    short_description: Shows the output of pgctl status
     options: {}

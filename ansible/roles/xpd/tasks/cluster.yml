@@ -1,9 +1,9 @@
 ---
-# What the cluster itself decides: once, by any node. A cluster that lacks a host goes on.
+# Cluster-wide tasks, which run once, on any node. They also work while a host is down.
 - name: Find the cluster
   ansible.builtin.include_tasks: entrance.yml
 
-- name: Wait until writes are open, and a minute more until nothing is amiss
+- name: Wait until the cluster accepts writes, and up to one minute for it to be healthy
   ansible.builtin.shell: |
     for i in $(seq 180); do
       pgctl status > /dev/null 2>&1 && break
@@ -17,7 +17,7 @@
   failed_when: xpd_cluster.rc > 1
   when: not ansible_check_mode
 
-- name: Ask for PostgreSQL's settings
+- name: Read the current PostgreSQL settings
   ansible.builtin.command: pgctl --json settings
   environment: "{{ xpd_pgctl }}"
   register: xpd_now
@@ -30,7 +30,8 @@
     argv: "{{ ['pgctl', '--json', 'settings', 'set', '--yes', '--reason', 'Ansible'] + xpd_differ }}"
   environment: "{{ xpd_pgctl }}"
   register: xpd_set
-  # A command with a key always seems to differ, because the key is not shown.
+  # A setting whose command contains a credential always appears to differ, because pgctl hides the credential. The version of the
+  # settings shows whether anything really changed.
   changed_when: xpd_set.rc != 0 or (xpd_set.stdout | from_json).version != (xpd_now.stdout | from_json).version
   vars:
     xpd_wanted: "{{ xpd_settings | dictsort | map('join', '=') | list }}"

@@ -1,7 +1,7 @@
 ---
-# A host that is new answers for itself alone: what concerns the cluster is asked of a node
-# that belongs to one.
-- name: Find a node of the cluster
+# Sets xpd_pgctl, an environment in which pgctl first contacts a member of the cluster. A new node that has not joined yet reports
+# only on itself, so cluster-wide commands must go to a member.
+- name: Find a member of the cluster
   ansible.builtin.shell: |
     for server in $SERVERS; do
       case $(PGCTL_SERVER=$server pgctl --json status 2> /dev/null) in
@@ -16,6 +16,6 @@
   retries: 180
   delay: 1
 
-- name: Ask it first
+- name: Make pgctl contact that member first
   ansible.builtin.set_fact:
     xpd_pgctl: "{{ cluster_pgctl | combine({'PGCTL_SERVER': ([xpd_entrance.stdout] + cluster_pgctl.PGCTL_SERVER | split(',')) | unique | join(',')}) }}"

@@ -7,7 +7,7 @@
     group: root
     mode: "0644"
 
-- name: Install it
+- name: Install the package with apt
   ansible.builtin.apt:
     deb: "/var/cache/{{ xpd_found | first | basename }}"
     allow_downgrade: true

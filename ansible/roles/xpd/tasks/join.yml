@@ -2,7 +2,7 @@
 - name: Find the cluster
   ansible.builtin.include_tasks: entrance.yml
 
-- name: Ask who is a member
+- name: List the cluster members
   ansible.builtin.command: pgctl --json status
   environment: "{{ xpd_pgctl }}"
   register: xpd_status
@@ -10,7 +10,7 @@
   failed_when: xpd_status.rc > 2
   check_mode: false
 
-- name: Make the node a member
+- name: Add the node to the cluster
   ansible.builtin.command:
     argv: [pgctl, node, add, "{{ cluster_entry }}", --reason, Ansible]
   environment: "{{ xpd_pgctl }}"

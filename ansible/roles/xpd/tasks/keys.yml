@@ -1,12 +1,12 @@
 ---
-# One line that xpd cannot read would cost it all keys, those of the backups too.
-- name: Check the keys # noqa: jinja[spacing]
+# One invalid line makes xpd reject the whole credentials file, including the backup credentials.
+- name: Validate xpd_keys # noqa: jinja[spacing]
   ansible.builtin.assert:
     that: xpd_keys is mapping and xpd_wrong_keys | length == 0
     fail_msg: >-
-      xpd_keys is names of letters, digits, dots, dashes and underscores, each with one line of text, in quotes if it is a number.
-      A name may not stand in backups_keys with another key, and backup-passphrase belongs there alone.
-      {{ ('Look at: ' ~ xpd_wrong_keys | join(', ')) if xpd_keys is mapping else '' }}
+      xpd_keys must map names to credentials. A name consists of letters, digits, dots, dashes and underscores. A credential is one line of
+      text, in quotes if it is a number. A name must not have a different value in backups_keys, and backup-passphrase is allowed only in
+      backups_keys. {{ ('Invalid entries: ' ~ xpd_wrong_keys | join(', ')) if xpd_keys is mapping else '' }}
     quiet: true
   vars:
     xpd_wrong_keys: >-
@@ -15,7 +15,7 @@
       {%- elif key is not string or key | string | trim is not match('[^\\x00-\\x1f]+\\Z') or name == 'backup-passphrase'
       or (backups_keys | default({})).get(name, key) | string != key | string %}{{ wrong.append(name) or '' }}{% endif %}{% endfor %}{{ wrong }}
 
-- name: Write them, and leave those of other names
+- name: Write the credentials, and keep other entries of the credentials file
   ansible.builtin.lineinfile:
     path: "{{ xpd_keys_file.path }}"
     regexp: '^\s*{{ item | regex_escape }}\s*[=:]'

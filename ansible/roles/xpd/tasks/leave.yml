@@ -1,5 +1,5 @@
 ---
-- name: Keep xpd from starting again
+- name: Stop and disable xpd
   ansible.builtin.systemd:
     name: xpd.service
     state: stopped
@@ -11,7 +11,7 @@
     name: xpd
     state: absent
 
-- name: Remove data, secrets and rules
+- name: Remove the data, the secrets and the firewall rules
   ansible.builtin.shell: |
     found=
     for path in /var/lib/xpd/* /var/lib/xpd/.[!.]* /etc/xpd /etc/profile.d/xpd.sh /etc/nftables.d/xpd.nft /etc/sysctl.d/60-xpd.conf \
@@ -25,7 +25,7 @@
   register: xpd_left
   changed_when: xpd_left.stdout == 'yes'
 
-- name: Forget the package's configuration
+- name: Purge the package's configuration
   ansible.builtin.command: dpkg --purge xpd
   register: xpd_purged
   changed_when: "'Purging' in xpd_purged.stdout"

@@ -1,23 +1,25 @@
 ---
-- name: Look at packages
+- name: Find the package and the installed version
   ansible.builtin.include_tasks: package.yml
 
 - name: Install the package
   ansible.builtin.include_tasks: install.yml
   when: xpd_installed.stdout is not match('installed ')
 
-- name: Name another version
+- name: Report that a different version is installed
   ansible.builtin.debug:
-    msg: "{{ xpd_installed.stdout | split | last }} stays: upgrade.yml installs {{ xpd_found | first | basename }}, one host after the other."
+    msg: >-
+      The installed xpd version {{ xpd_installed.stdout | split | last }} is kept. Run upgrade.yml to install
+      {{ xpd_found | first | basename }} on one host at a time.
   when: xpd_installed.stdout is match('installed ') and '_%s_' % (xpd_installed.stdout | split | last) not in xpd_found | first
 
-- name: Forget members with whom no cluster has begun
+- name: Reset the node's state if the members changed before the cluster was initialized
   ansible.builtin.shell: |
     begun() { {{ cluster_has_begun }}; }
     [ -e /var/lib/xpd/identity.json ] && ! begun || exit 0
     grep -qxF "node: $NODE" /etc/xpd/xpd.yaml && grep -qxF "cluster: \"$CLUSTER\"" /etc/xpd/xpd.yaml && exit 0
     systemctl stop xpd.service || exit
-    ! begun || { echo 'The cluster has begun just now, with the members that it had.' >&2; exit 1; }
+    ! begun || { echo 'Cannot change the initial members: the cluster was just initialized with the previous members.' >&2; exit 1; }
     cd /var/lib/xpd && rm -rf raft agent.json identity.json && echo forgotten
   environment:
     NODE: "{{ cluster_node }}"
@@ -25,7 +27,7 @@
   register: xpd_forgotten
   changed_when: xpd_forgotten.stdout == 'forgotten'
 
-- name: Give the host the keys of other systems
+- name: Write the credentials for external systems
   ansible.builtin.include_tasks: keys.yml
   when: xpd_keys | length > 0
 
@@ -37,7 +39,7 @@
     group: postgres
     mode: "0640"
 
-- name: Let pgctl find the cluster
+- name: Write the pgctl configuration
   ansible.builtin.template:
     src: pgctl.yaml.j2
     dest: /etc/xpd/pgctl.yaml
@@ -45,7 +47,7 @@
     group: root
     mode: "0600"
 
-- name: Let login shells find it
+- name: Set the pgctl environment for login shells
   ansible.builtin.template:
     src: profile.sh.j2
     dest: /etc/profile.d/xpd.sh
@@ -53,7 +55,7 @@
     group: root
     mode: "0644"
 
-- name: Give a new cluster the data of a backup
+- name: Restore a backup into the new cluster
   ansible.builtin.include_role:
     name: backups
     tasks_from: restore

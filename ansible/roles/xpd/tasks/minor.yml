@@ -1,20 +1,20 @@
 ---
-- name: Ask which versions of PostgreSQL are installed
+- name: List the installed PostgreSQL versions
   ansible.builtin.command: dpkg-query --show --showformat '${db:Status-Status} ${Package}\n' 'postgresql-[0-9][0-9]'
   register: xpd_postgresql
   changed_when: false
   check_mode: false
 
-- name: Install their minor versions
+- name: Install the latest minor versions
   ansible.builtin.apt:
     name: "{{ xpd_postgresql.stdout | regex_findall('(?m)^installed (.+)$') }}"
     only_upgrade: true
     state: latest # noqa: package-latest
     update_cache: true
 
-# Whoever installed it, and when: a server runs an old version if its program has been replaced.
-# As postgres, because root may not look into others' processes in a container.
-- name: Compare what runs with what is installed
+# A server runs an old version if its binary has been replaced, no matter who installed the update or when. The command runs as
+# postgres, because root in a container may not inspect the processes of other users.
+- name: Check whether the running binaries have been replaced
   ansible.builtin.command:
     argv:
       - runuser

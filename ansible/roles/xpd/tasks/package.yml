@@ -1,5 +1,5 @@
 ---
-- name: Ask for the architecture
+- name: Read the host's architecture
   ansible.builtin.command: dpkg --print-architecture
   register: xpd_architecture
   changed_when: false
@@ -9,15 +9,16 @@
   ansible.builtin.set_fact:
     xpd_found: "{{ lookup('ansible.builtin.fileglob', xpd_package, wantlist=true) | select('search', '_' ~ xpd_architecture.stdout ~ '\\.deb$') | sort }}"
 
-- name: Check that there is one
+- name: Check that exactly one package matches
   ansible.builtin.assert:
     that: xpd_found | length == 1
     fail_msg: >-
-      {{ 'No package' if not xpd_found else xpd_found | length ~ ' packages' }} for {{ xpd_architecture.stdout }} at {{ xpd_package }}:
-      build one with make package, or name it in xpd_package. {{ xpd_found | join(' ') }}
+      Found {{ 'no package' if not xpd_found else xpd_found | length ~ ' packages' }} for {{ xpd_architecture.stdout }} at
+      {{ xpd_package }}, but exactly one is required. Run make package, or set xpd_package to the path of the package.
+      {{ xpd_found | join(' ') }}
     quiet: true
 
-- name: Ask which version is installed
+- name: Read the installed xpd version
   ansible.builtin.command: dpkg-query --show --showformat '${db:Status-Status} ${Version}' xpd
   register: xpd_installed
   changed_when: false

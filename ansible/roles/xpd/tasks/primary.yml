@@ -1,5 +1,5 @@
 ---
-- name: Ask who is primary
+- name: Read the cluster status
   ansible.builtin.command: pgctl --json status
   environment: "{{ cluster_pgctl }}"
   register: xpd_status
@@ -7,6 +7,6 @@
   failed_when: xpd_status.rc > 2
   check_mode: false
 
-- name: Say whether it is this node
+- name: Record whether this node is the primary
   ansible.builtin.set_fact:
     xpd_is_primary: "{{ (xpd_status.stdout | from_json).primary == cluster_node }}"

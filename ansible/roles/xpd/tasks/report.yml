@@ -1,5 +1,5 @@
 ---
-- name: Ask for status and doctor
+- name: Run pgctl status and pgctl doctor
   ansible.builtin.shell: |
     pgctl status
     status=$?
@@ -13,7 +13,7 @@
   failed_when: false
   check_mode: false
 
-- name: Show what they say
+- name: Show the status and the findings
   ansible.builtin.debug:
     msg: "{{ xpd_said.stdout_lines + xpd_said.stderr_lines }}"
   failed_when: xpd_said.rc > 1

@@ -1,5 +1,5 @@
 ---
-- name: Ask for the status
+- name: Read the cluster status
   ansible.builtin.command: pgctl status
   environment: "{{ cluster_pgctl }}"
   register: xpd_shown
@@ -7,6 +7,6 @@
   failed_when: xpd_shown.rc > 1
   when: not ansible_check_mode
 
-- name: Show the cluster
+- name: Show the cluster status
   ansible.builtin.debug:
     msg: "{{ xpd_shown.stdout_lines | default([]) }}"

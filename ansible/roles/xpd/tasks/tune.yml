@@ -2,7 +2,7 @@
 - name: Find the cluster
   ansible.builtin.include_tasks: entrance.yml
 
-- name: Ask what is recommended
+- name: Get the tuning recommendations
   ansible.builtin.command: pgctl tune {{ item }}
   environment: "{{ xpd_pgctl }}"
   register: xpd_advice
@@ -10,11 +10,11 @@
   check_mode: false
   loop: ["", "--json", "--format=ansible"]
 
-- name: Show why, and how an inventory says it
+- name: Show the recommendations, with reasons and as inventory variables
   ansible.builtin.debug:
     msg: "{{ xpd_advice.results[0].stdout_lines + xpd_advice.results[2].stdout_lines }}"
 
-- name: Apply PostgreSQL's
+- name: Apply the recommended PostgreSQL settings
   ansible.builtin.command: pgctl tune apply --yes --reason Ansible
   environment: "{{ xpd_pgctl }}"
   changed_when: true

@@ -1,9 +1,9 @@
 ---
-- name: Look at packages
+- name: Find the package and the installed version
   ansible.builtin.include_tasks: package.yml
 
 - name: Install the package
   ansible.builtin.include_tasks: install.yml
 
-- name: Wait for it
+- name: Wait for the upgraded node
   ansible.builtin.include_tasks: well.yml

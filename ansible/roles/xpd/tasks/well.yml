@@ -1,6 +1,6 @@
 ---
-# Asks the node itself, so that it has to be back as well.
-- name: Wait until the cluster is well
+# pgctl contacts only the local node, so the task also waits until that node is running again.
+- name: Wait until the cluster is healthy
   ansible.builtin.command: pgctl status
   environment: "{{ cluster_pgctl | combine({'PGCTL_SERVER': cluster_pgctl.PGCTL_SERVER | split(',') | first}) }}"
   register: xpd_well

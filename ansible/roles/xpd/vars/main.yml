@@ -2,7 +2,8 @@
 xpd_founders: "{{ lookup('ansible.builtin.file', cluster_folder ~ '/founders') }}"
 xpd_is_founder: "{{ cluster_node in xpd_founders | split(',') | map('regex_replace', '=.*', '') | list }}"
 
-# A founder that has moved must find its new address there; the others hear of it from the node itself.
+# The founders are the cluster's initial members. If a founder's address has changed, the member list in its own xpd.yaml must have
+# the new address. The other nodes learn the new address from that node.
 xpd_founded_at: "{{ xpd_founders | split(',') | select('match', cluster_node ~ '=') | first | default('') | split('/') | first }}"
 xpd_first_members: "{{ xpd_founders | replace(xpd_founded_at, cluster_entry | split('/') | first) if xpd_is_founder else cluster_entry }}"
 
