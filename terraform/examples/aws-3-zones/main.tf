@@ -15,12 +15,12 @@ variable "vpc_id" {
 }
 
 variable "subnet_ids" {
-  description = "A subnet of it in each of three zones: { eu-central-1a = \"subnet-…\", … }."
+  description = "One subnet of the VPC in each of three availability zones: { eu-central-1a = \"subnet-…\", … }."
   type        = map(string)
 }
 
 variable "ssh_key_file" {
-  description = "Public key that may log in."
+  description = "Path of the SSH public key that may log in to the hosts."
   type        = string
   default     = "~/.ssh/id_ed25519.pub"
 }
@@ -31,7 +31,7 @@ variable "operators" {
 }
 
 variable "shops" {
-  description = "Networks from which services call the API."
+  description = "Networks from which applications call the API."
   type        = list(string)
 }
 
@@ -42,25 +42,25 @@ variable "data_nodes" {
 }
 
 variable "successors" {
-  description = "While nodes are replaced, the new name for each old one: { n2 = \"n4\" }."
+  description = "Nodes that are being replaced, as a map from the old name to the new name: { n2 = \"n4\" }."
   type        = map(string)
   default     = {}
 }
 
 variable "resized" {
-  description = "Other types of machine for nodes that exist, by their names. Add one at a time."
+  description = "New instance types for existing nodes, by node name. Each change restarts the host, so add one node at a time."
   type        = map(string)
   default     = {}
 }
 
 variable "backup_bucket" {
-  description = "Name of a bucket for backups, to be made; empty for none."
+  description = "Name of the S3 bucket to create for backups. If empty, no bucket is created."
   type        = string
   default     = ""
 }
 
 variable "backup_lock_days" {
-  description = "The days for which nobody can destroy a version of an object in that bucket; 0 for no lock."
+  description = "Object Lock retention of the backup bucket: the number of days for which nobody can destroy an object version. 0 disables the lock."
   type        = number
   default     = 0
 }
@@ -107,11 +107,11 @@ data "aws_subnet" "node" {
 }
 
 output "inventory" {
-  description = "For ansible-playbook: terraform output -raw inventory > hosts.yml"
+  description = "The Ansible inventory. Save it with: terraform output -raw inventory > hosts.yml"
   value       = module.inventory.yaml
 }
 
 output "api" {
-  description = "Where services reach the API: https://THIS"
+  description = "DNS name of the load balancer. Applications reach the API at https://NAME."
   value       = module.hosts.api
 }

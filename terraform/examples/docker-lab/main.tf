@@ -10,12 +10,12 @@ terraform {
 }
 
 variable "image" {
-  description = "Image of the hosts; simulation/hosts/image/build.sh builds it and prints its name."
+  description = "Docker image of the hosts. simulation/hosts/image/build.sh builds the image and prints its name."
   type        = string
 }
 
 variable "ssh_key_file" {
-  description = "Public key that may log in."
+  description = "Path of the SSH public key that may log in to the hosts."
   type        = string
   default     = "~/.ssh/id_ed25519.pub"
 }
@@ -27,13 +27,13 @@ variable "data_nodes" {
 }
 
 variable "successors" {
-  description = "While nodes are replaced, the new name for each old one: { n2 = \"n4\" }."
+  description = "Nodes that are being replaced, as a map from the old name to the new name: { n2 = \"n4\" }."
   type        = map(string)
   default     = {}
 }
 
 variable "spare" {
-  description = "Hosts that are made, but are not in the inventory yet."
+  description = "Names of additional hosts to create without adding them to the inventory."
   type        = list(string)
   default     = []
 }
@@ -45,7 +45,7 @@ variable "name" {
 }
 
 variable "subnet" {
-  description = "Network of the hosts, which nothing else on this machine uses."
+  description = "Subnet of the hosts. Nothing else on this machine may use the subnet."
   type        = string
   default     = "10.213.0.0/24"
 }
@@ -73,11 +73,11 @@ module "inventory" {
 }
 
 output "inventory" {
-  description = "For ansible-playbook: terraform output -raw inventory > hosts.yml"
+  description = "The Ansible inventory. Save it with: terraform output -raw inventory > hosts.yml"
   value       = module.inventory.yaml
 }
 
 output "addresses" {
-  description = "Where each host is, the spare ones too."
+  description = "IP address of each host, including the spare hosts."
   value       = { for name, host in module.hosts.hosts : name => host.private }
 }

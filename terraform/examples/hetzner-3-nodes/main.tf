@@ -10,7 +10,7 @@ terraform {
 }
 
 variable "ssh_key_file" {
-  description = "Public key that may log in."
+  description = "Path of the SSH public key that may log in to the hosts."
   type        = string
   default     = "~/.ssh/id_ed25519.pub"
 }
@@ -27,13 +27,13 @@ variable "data_nodes" {
 }
 
 variable "successors" {
-  description = "While nodes are replaced, the new name for each old one: { n2 = \"n4\" }."
+  description = "Nodes that are being replaced, as a map from the old name to the new name: { n2 = \"n4\" }."
   type        = map(string)
   default     = {}
 }
 
 variable "resized" {
-  description = "Other types of machine for nodes that exist, by their names. Add one at a time."
+  description = "New server types for existing nodes, by node name. Each change restarts the host, so add one node at a time."
   type        = map(string)
   default     = {}
 }
@@ -67,11 +67,11 @@ module "inventory" {
 }
 
 output "inventory" {
-  description = "For ansible-playbook: terraform output -raw inventory > hosts.yml"
+  description = "The Ansible inventory. Save it with: terraform output -raw inventory > hosts.yml"
   value       = module.inventory.yaml
 }
 
 output "api" {
-  description = "Where shops reach the API: https://THIS"
+  description = "IP address of the load balancer. Applications reach the API at https://ADDRESS."
   value       = module.hosts.api
 }

@@ -26,7 +26,7 @@ resource "aws_s3_bucket_versioning" "backup" {
   }
 }
 
-# But not for ever: people who were deleted are in there.
+# Old object versions expire after 7 days, because they contain the data of erased users.
 resource "aws_s3_bucket_lifecycle_configuration" "backup" {
   count = length(aws_s3_bucket.backup)
 

@@ -7,7 +7,7 @@ resource "aws_lb" "api" {
   enable_cross_zone_load_balancing = true
 }
 
-# TLS ends at xpd. A node gets requests while it says that it is ready.
+# xpd terminates TLS. A node receives requests while its readiness check passes.
 resource "aws_lb_target_group" "api" {
   name                   = var.name
   vpc_id                 = var.vpc_id

@@ -2,7 +2,7 @@ locals {
   data = { for name, node in var.nodes : name => node if !node.witness }
 }
 
-# Debian's own images.
+# The official Debian images.
 data "aws_ami" "debian" {
   most_recent = true
   owners      = ["136693071363"]
@@ -13,7 +13,7 @@ data "aws_ami" "debian" {
   }
 }
 
-# No two of a zone on one rack.
+# Places the instances of each availability zone on different racks.
 resource "aws_placement_group" "this" {
   name     = var.name
   strategy = "spread"
@@ -107,7 +107,7 @@ resource "aws_instance" "node" {
   }
 
   lifecycle {
-    ignore_changes = [ami, user_data] # they would make a new instance of one with data
+    ignore_changes = [ami, user_data] # a change would replace an instance that holds data
   }
 }
 
@@ -134,5 +134,5 @@ resource "aws_volume_attachment" "data" {
   volume_id   = aws_ebs_volume.data[each.key].id
   instance_id = aws_instance.node[each.key].id
 
-  skip_destroy = true # a mounted volume does not come off; it does with the end of its instance
+  skip_destroy = true # a mounted volume cannot be detached; terminating the instance detaches it
 }

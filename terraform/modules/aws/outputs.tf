@@ -1,5 +1,5 @@
 output "hosts" {
-  description = "Where each host is, and its disk, for the module inventory."
+  description = "The addresses and the data disk of each host, for the inventory module."
   value = { for name, instance in aws_instance.node : name => {
     private = instance.private_ip
     public  = instance.public_ip == "" ? null : instance.public_ip
@@ -8,11 +8,11 @@ output "hosts" {
 }
 
 output "api" {
-  description = "Name of the load balancer."
+  description = "DNS name of the load balancer."
   value       = aws_lb.api.dns_name
 }
 
 output "backups_repositories" {
-  description = "The bucket, for Ansible's variable of this name."
+  description = "The backup bucket, as a value for the Ansible variable backups_repositories."
   value       = [for b in aws_s3_bucket.backup : "s3://${b.bucket}/${var.name}?region=${b.region}&key=instance-role"]
 }

@@ -1,81 +1,81 @@
 variable "name" {
-  description = "Beginning of the names of all that is made."
+  description = "Prefix for the names of all created resources."
   type        = string
 }
 
 variable "nodes" {
-  description = "The nodes, as the module topology returns them; their zones are availability zones, such as eu-central-1a."
+  description = "The nodes, as returned by the topology module. Zones are availability zones, such as eu-central-1a."
   type        = map(object({ zone = string, witness = bool, leaving = optional(bool, false), tags = list(string) }))
 }
 
 variable "vpc_id" {
-  description = "VPC that they are in."
+  description = "ID of the VPC for the nodes."
   type        = string
 }
 
 variable "subnet_ids" {
-  description = "A subnet of it for each zone."
+  description = "ID of one subnet of the VPC for each availability zone."
   type        = map(string)
 }
 
 variable "ssh_keys" {
-  description = "Public keys that may log in as admin."
+  description = "SSH public keys that may log in as admin."
   type        = list(string)
 }
 
 variable "instance_type" {
-  description = "Type of the instances with PostgreSQL that are made from now on."
+  description = "Instance type of new nodes with PostgreSQL. Existing nodes keep their type; use resized to change it."
   type        = string
   default     = "m7i.xlarge"
 }
 
 variable "witness_type" {
-  description = "Type of the witnesses' instances."
+  description = "Instance type of new witnesses."
   type        = string
   default     = "t3.micro"
 }
 
 variable "resized" {
-  description = "Other types for nodes that exist, by their names. Each restarts: add one at a time."
+  description = "New instance types for existing nodes, by node name. Each change restarts the host, so add one node at a time."
   type        = map(string)
   default     = {}
 }
 
 variable "data_gb" {
-  description = "Size of the volume for PostgreSQL's data and WAL."
+  description = "Size of the volume for PostgreSQL's data and WAL, in GiB."
   type        = number
   default     = 100
 }
 
 variable "data_iops" {
-  description = "Operations a second of that volume."
+  description = "Provisioned IOPS of the data volume."
   type        = number
   default     = 6000
 }
 
 variable "data_throughput" {
-  description = "MiB a second of that volume."
+  description = "Provisioned throughput of the data volume, in MiB/s."
   type        = number
   default     = 250
 }
 
 variable "operators" {
-  description = "Networks from which people log in and run Ansible and pgctl."
+  description = "Networks from which operators log in and run Ansible and pgctl."
   type        = list(string)
 
   validation {
     condition     = length(var.operators) > 0 && alltrue([for net in var.operators : can(cidrhost(net, 0)) && try(tonumber(split("/", net)[1]) >= 8, false)])
-    error_message = "Want your own networks, such as [\"192.0.2.7/32\"], none wider than /8: ssh and the API are opened to them."
+    error_message = "The variable operators must list your own networks, such as [\"192.0.2.7/32\"], none wider than /8, because they get access to SSH and the API."
   }
 }
 
 variable "shops" {
-  description = "Networks from which services call the API."
+  description = "Networks from which applications call the API."
   type        = list(string)
 }
 
 variable "backup_bucket" {
-  description = "Name of a bucket for backups, to be made; empty for none."
+  description = "Name of the S3 bucket to create for backups. If empty, no bucket is created."
   type        = string
   default     = ""
 
@@ -86,7 +86,7 @@ variable "backup_bucket" {
 }
 
 variable "backup_lock_days" {
-  description = "The days for which nobody can destroy a version of an object; 0 for no lock. A deletion still hides the object from xpd. Use at least --keep-days plus --full-every. Set this before the bucket is created."
+  description = "Object Lock retention: the number of days for which nobody can destroy an object version. 0 disables the lock. A deletion still hides the object from xpd. Use at least --keep-days plus --full-every. Set this before the bucket is created."
   type        = number
   default     = 0
 }

@@ -1,5 +1,5 @@
 locals {
-  # What Ansible needs to begin; it does all else. Disks too: it formats none that is not empty.
+  # Only the prerequisites of Ansible. Ansible does everything else, including the disks, because it formats only empty disks.
   config = {
     hostname            = var.hostname
     ssh_authorized_keys = var.ssh_keys

@@ -1,4 +1,4 @@
 output "user_data" {
-  description = "What a cloud's user data take."
+  description = "The cloud-init configuration, for the user data of a cloud host."
   value       = "#cloud-config\n${yamlencode(local.config)}"
 }

@@ -1,5 +1,5 @@
 locals {
-  # From the name, so that an address stays when other hosts come and go.
+  # The address is derived from the host's name, so that it does not change when other hosts are added or removed.
   address = { for name in keys(var.nodes) : name => cidrhost(var.subnet, (startswith(name, "w") ? 100 : 10) + tonumber(regex("[0-9]+$", name))) }
 }
 
@@ -22,7 +22,7 @@ resource "docker_container" "node" {
   stop_timeout  = 60
   security_opts = ["seccomp=unconfined"]
 
-  # What systemd needs to mount its cgroups, and the firewall to have rules.
+  # systemd needs CAP_SYS_ADMIN to mount its cgroups, and the firewall needs CAP_NET_ADMIN to load its rules.
   capabilities {
     add = ["CAP_SYS_ADMIN", "CAP_NET_ADMIN"]
   }

@@ -1,4 +1,4 @@
 output "hosts" {
-  description = "Where each host is, for the module inventory."
+  description = "The address of each host, for the inventory module."
   value       = { for name, c in docker_container.node : name => { private = local.address[name] } }
 }

@@ -1,10 +1,10 @@
 variable "name" {
-  description = "Beginning of the names of containers and network."
+  description = "Prefix for the names of the containers, and name of their network."
   type        = string
 }
 
 variable "nodes" {
-  description = "The hosts to make; the module topology returns them."
+  description = "The hosts to create, as returned by the topology module."
   type        = map(any)
 }
 
@@ -14,12 +14,12 @@ variable "image" {
 }
 
 variable "ssh_key" {
-  description = "Public key that may log in as root."
+  description = "SSH public key that may log in as root."
   type        = string
 }
 
 variable "subnet" {
-  description = "Network of the hosts, which nothing else on this machine uses."
+  description = "Subnet of the hosts. Nothing else on this machine may use the subnet."
   type        = string
   default     = "10.213.0.0/24"
 }

@@ -1,6 +1,6 @@
 locals {
   data = { for name, node in var.nodes : name => node if !node.witness }
-  # From the name, so that an address stays when other hosts come and go.
+  # The address is derived from the host's name, so that it does not change when other hosts are added or removed.
   address = { for name, node in var.nodes : name => cidrhost(var.network, (node.witness ? 100 : 10) + tonumber(regex("[0-9]+$", name))) }
 }
 
@@ -16,7 +16,7 @@ resource "hcloud_network_subnet" "this" {
   ip_range     = var.network
 }
 
-# Private traffic passes it; what the nodes let in of that is decided by the role firewall.
+# This firewall does not filter the private network. The Ansible role firewall filters that traffic on the hosts.
 resource "hcloud_firewall" "this" {
   name = var.name
 
@@ -44,14 +44,14 @@ resource "hcloud_firewall" "this" {
   }
 }
 
-# No two of them on one machine.
+# Places the servers on different physical machines.
 resource "hcloud_placement_group" "this" {
   name = var.name
   type = "spread"
 }
 
-# A server that is made without a key of the project gets a password that has expired, and lets
-# nobody in without a terminal. A project refuses a key that it has already.
+# A server that is created without an SSH key of the project gets an expired password, which blocks non-interactive logins. A
+# project rejects a duplicate key, so keys that the project already has are reused.
 data "hcloud_ssh_keys" "project" {}
 
 locals {
@@ -102,7 +102,7 @@ resource "hcloud_server" "node" {
   }
 
   lifecycle {
-    ignore_changes = [user_data, image, ssh_keys] # they would make a new server of one with data
+    ignore_changes = [user_data, image, ssh_keys] # a change would replace a server that holds data
   }
 }
 
@@ -112,7 +112,7 @@ resource "hcloud_volume" "data" {
   name              = "${var.name}-${each.key}-data"
   size              = var.data_gb
   server_id         = hcloud_server.node[each.key].id
-  delete_protection = true # against the console and other programs: the provider lifts it
+  delete_protection = true # protects against the web console and other tools; the Terraform provider lifts the protection
 
   lifecycle {
     prevent_destroy = true
@@ -145,7 +145,7 @@ resource "hcloud_load_balancer_target" "node" {
   depends_on = [hcloud_load_balancer_network.api]
 }
 
-# TLS ends at xpd. A node gets requests while it says that it is ready.
+# xpd terminates TLS. A node receives requests while its readiness check passes.
 resource "hcloud_load_balancer_service" "api" {
   count = length(hcloud_load_balancer.api)
 

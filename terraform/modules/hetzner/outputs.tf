@@ -1,5 +1,5 @@
 output "hosts" {
-  description = "Where each host is, and its disk, for the module inventory."
+  description = "The addresses and the data disk of each host, for the inventory module."
   value = { for name, server in hcloud_server.node : name => {
     private = local.address[name]
     public  = server.ipv4_address
@@ -8,6 +8,6 @@ output "hosts" {
 }
 
 output "api" {
-  description = "Address of the load balancer, or null."
+  description = "IPv4 address of the load balancer, or null without a load balancer."
   value       = one(hcloud_load_balancer.api[*].ipv4)
 }

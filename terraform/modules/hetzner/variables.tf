@@ -1,44 +1,44 @@
 variable "name" {
-  description = "Beginning of the names of all that is made."
+  description = "Prefix for the names of all created resources."
   type        = string
 }
 
 variable "nodes" {
-  description = "The nodes, as the module topology returns them; their zones are Hetzner's locations, such as fsn1."
+  description = "The nodes, as returned by the topology module. Zones are Hetzner locations, such as fsn1."
   type        = map(object({ zone = string, witness = bool, tags = list(string) }))
 }
 
 variable "ssh_keys" {
-  description = "Public keys that may log in as root."
+  description = "SSH public keys that may log in as root."
   type        = list(string)
 }
 
 variable "server_type" {
-  description = "Type of the servers with PostgreSQL that are made from now on."
+  description = "Server type of new nodes with PostgreSQL. Existing nodes keep their type; use resized to change it."
   type        = string
   default     = "ccx23"
 }
 
 variable "witness_type" {
-  description = "Type of the witnesses' servers."
+  description = "Server type of new witnesses."
   type        = string
   default     = "cx23"
 }
 
 variable "resized" {
-  description = "Other types for nodes that exist, by their names. Each restarts: add one at a time."
+  description = "New server types for existing nodes, by node name. Each change restarts the host, so add one node at a time."
   type        = map(string)
   default     = {}
 }
 
 variable "data_gb" {
-  description = "Size of the volume for PostgreSQL's data."
+  description = "Size of the volume for PostgreSQL's data, in GB."
   type        = number
   default     = 100
 }
 
 variable "network_zone" {
-  description = "Network zone of all locations."
+  description = "The Hetzner network zone that contains all locations of the nodes."
   type        = string
   default     = "eu-central"
 }
@@ -50,17 +50,17 @@ variable "network" {
 }
 
 variable "operators" {
-  description = "Networks from which people log in and run Ansible and pgctl."
+  description = "Networks from which operators log in and run Ansible and pgctl."
   type        = list(string)
 
   validation {
     condition     = length(var.operators) > 0 && alltrue([for net in var.operators : can(cidrhost(net, 0)) && try(tonumber(split("/", net)[1]) >= 8, false)])
-    error_message = "Want your own networks, such as [\"192.0.2.7/32\"], none wider than /8: ssh and the API are opened to them."
+    error_message = "The variable operators must list your own networks, such as [\"192.0.2.7/32\"], none wider than /8, because they get access to SSH and the API."
   }
 }
 
 variable "load_balancer_type" {
-  description = "Type of the load balancer for the API; empty for none."
+  description = "Type of the load balancer for the API. If empty, no load balancer is created."
   type        = string
   default     = "lb11"
 }

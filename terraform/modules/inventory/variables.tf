@@ -4,29 +4,29 @@ variable "cluster_name" {
 }
 
 variable "nodes" {
-  description = "The nodes, as the module topology returns them."
+  description = "The nodes, as returned by the topology module."
   type        = map(object({ zone = string, witness = bool, tags = list(string) }))
 }
 
 variable "hosts" {
-  description = "For each node, where the others and the shops reach it (private), where Ansible does, if that is another address (public), and an empty disk for its data, by a name that stays, such as /dev/disk/by-id/…."
+  description = "The host of each node. private is the address for other nodes and applications. public is the address for Ansible, if it differs. disk is the stable path of an empty data disk, such as /dev/disk/by-id/…."
   type        = map(object({ private = string, public = optional(string), disk = optional(string) }))
 }
 
 variable "user" {
-  description = "User whom Ansible logs in as; it may use sudo."
+  description = "The user that Ansible logs in as. The user must be root or be allowed to use sudo."
   type        = string
   default     = "root"
 }
 
 variable "vars" {
-  description = "More variables of the whole cluster, as the collection's roles take them."
+  description = "Additional cluster-wide variables for the roles of the Ansible collection."
   type        = any
   default     = {}
 }
 
 variable "monitoring" {
-  description = "Hosts for Prometheus: their addresses by name."
+  description = "The Prometheus hosts, as a map from name to address."
   type        = map(string)
   default     = {}
 }

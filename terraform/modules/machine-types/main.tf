@@ -1,5 +1,5 @@
-# A cloud restarts a machine whose type changes. So each keeps the one that it was made with
-# until it is named, and one changed variable does not restart the whole cluster.
+# A cloud provider restarts a machine whose type changes. Each node therefore keeps its initial type until var.resized lists the
+# node, so that changing one variable does not restart the whole cluster.
 resource "terraform_data" "first" {
   for_each = var.first
 

@@ -1,10 +1,10 @@
 variable "first" {
-  description = "For each node the type of machine that it gets when it is made."
+  description = "The initial machine type of each node, by node name. Later changes do not affect existing nodes."
   type        = map(string)
 }
 
 variable "resized" {
-  description = "Other types for nodes that exist."
+  description = "New machine types for existing nodes, by node name."
   type        = map(string)
   default     = {}
 }

@@ -1,7 +1,8 @@
 locals {
   names = concat(var.data_nodes, var.witnesses)
 
-  # A successor stands in its predecessor's place already, so that nothing changes when it is written there.
+  # The list index of each node, which determines its zone. A successor (a replacement node) already gets the index of the node that
+  # it replaces, so that nothing changes when its name is written into the list.
   place = merge(
     { for name in distinct(local.names) : name => index(local.names, name) },
     { for old, new in var.successors : new => index(local.names, old) if contains(local.names, old) },

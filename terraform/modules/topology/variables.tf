@@ -1,16 +1,16 @@
 variable "data_nodes" {
-  description = "Names of the nodes with PostgreSQL. The place in the list decides on the zone, unless zone_of does."
+  description = "Names of the nodes with PostgreSQL. A node's position in the list determines its zone, unless zone_of sets the zone."
   type        = list(string)
   default     = ["n1", "n2", "n3"]
 
   validation {
     condition     = length(var.data_nodes) > 0
-    error_message = "At least one node has PostgreSQL."
+    error_message = "The variable data_nodes must contain at least one node."
   }
 }
 
 variable "witnesses" {
-  description = "Names of small nodes without data that vote."
+  description = "Names of the witnesses: small nodes that vote in Raft and run no PostgreSQL."
   type        = list(string)
   default     = []
 }
@@ -22,23 +22,23 @@ variable "zones" {
 
   validation {
     condition     = length(distinct(var.zones)) == length(var.zones)
-    error_message = "Each zone is named once."
+    error_message = "The variable zones must not contain a zone twice."
   }
 
   validation {
     condition     = length(var.zones) != 2
-    error_message = "With two zones the loss of one can take the majority with it: name a third, if only for a witness."
+    error_message = "With two zones, the loss of one zone can cost the cluster its majority. Add a third zone, which may hold only a witness."
   }
 }
 
 variable "zone_of" {
-  description = "Zones of single nodes, by their names, wherever they stand in the lists."
+  description = "Zones of individual nodes, by node name. An entry overrides the zone that results from the node's position in the lists."
   type        = map(string)
   default     = {}
 }
 
 variable "successors" {
-  description = "While nodes are replaced, the new name for each old one: { n2 = \"n4\" }. Both have a host meanwhile, in one zone."
+  description = "Nodes that are being replaced, as a map from the old name to the new name: { n2 = \"n4\" }. Both nodes have a host, in the same zone, during the replacement."
   type        = map(string)
   default     = {}
 }

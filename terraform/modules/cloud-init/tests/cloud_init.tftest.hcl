@@ -3,16 +3,16 @@ variables {
   ssh_keys = ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAA"]
 }
 
-run "a_host" {
+run "valid_host" {
   command = plan
 
   assert {
     condition     = startswith(output.user_data, "#cloud-config\n") && yamldecode(output.user_data).hostname == "n1"
-    error_message = "Want cloud-init's first line, and the name."
+    error_message = "Want the #cloud-config header and the host name."
   }
 }
 
-run "nobody_may_log_in" {
+run "rejects_empty_key_list" {
   command = plan
 
   variables {
@@ -22,7 +22,7 @@ run "nobody_may_log_in" {
   expect_failures = [var.ssh_keys]
 }
 
-run "a_private_key" {
+run "rejects_private_key" {
   command = plan
 
   variables {

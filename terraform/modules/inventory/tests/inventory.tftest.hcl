@@ -25,7 +25,7 @@ run "hosts_with_their_addresses" {
       }
       w1 = { ansible_host = "10.0.0.2", cluster_address = "10.0.0.2", cluster_tags = ["witness"] }
     }
-    error_message = "Want Ansible at the public address, and the nodes at the private one."
+    error_message = "Want the public address as ansible_host, and the private address as cluster_address."
   }
 
   assert {
@@ -35,7 +35,7 @@ run "hosts_with_their_addresses" {
 
   assert {
     condition     = !contains(keys(yamldecode(output.yaml)), "monitoring")
-    error_message = "Want no group without hosts."
+    error_message = "Want no monitoring group without monitoring hosts."
   }
 }
 
@@ -48,6 +48,6 @@ run "prometheus" {
 
   assert {
     condition     = yamldecode(output.yaml).monitoring.hosts.m1.ansible_host == "10.0.0.9"
-    error_message = "Want the host of Prometheus."
+    error_message = "Want the Prometheus host in the monitoring group."
   }
 }

@@ -1,10 +1,10 @@
-run "the_first_machines" {
+run "initial_types" {
   variables {
     first = { n1 = "small", n2 = "small" }
   }
 }
 
-run "a_larger_type_is_for_new_nodes" {
+run "changed_type_applies_only_to_new_nodes" {
   command = plan
 
   variables {
@@ -13,11 +13,11 @@ run "a_larger_type_is_for_new_nodes" {
 
   assert {
     condition     = output.types == { n1 = "small", n2 = "small", n3 = "large" }
-    error_message = "Want no machine that exists restarted."
+    error_message = "Want existing nodes to keep their type."
   }
 }
 
-run "one_node_grows" {
+run "resizes_one_node" {
   command = plan
 
   variables {
@@ -27,11 +27,11 @@ run "one_node_grows" {
 
   assert {
     condition     = output.types == { n1 = "small", n2 = "large" }
-    error_message = "Want n2 restarted, and no other."
+    error_message = "Want only n2 to change its type."
   }
 }
 
-run "a_misspelt_name" {
+run "rejects_unknown_node" {
   command = plan
 
   variables {

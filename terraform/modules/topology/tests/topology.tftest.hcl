@@ -22,11 +22,11 @@ run "the_witness_gets_the_third_zone" {
 
   assert {
     condition     = join(" ", output.nodes["w1"].tags) == "witness zone=c"
-    error_message = "Want the witness where no data are."
+    error_message = "Want the witness in the zone without a data node."
   }
 }
 
-run "a_successor_is_made_beside_the_old_node" {
+run "successor_is_created_in_the_old_zone" {
   command = plan
 
   variables {
@@ -40,7 +40,7 @@ run "a_successor_is_made_beside_the_old_node" {
   }
 }
 
-run "a_successor_takes_the_zone" {
+run "successor_keeps_the_zone" {
   command = plan
 
   variables {
@@ -50,16 +50,16 @@ run "a_successor_takes_the_zone" {
 
   assert {
     condition     = join(" ", [for name, n in output.nodes : "${name}:${n.zone}"]) == "n1:a n3:c n4:b"
-    error_message = "Want n4 in the zone of n2, and all others where they were."
+    error_message = "Want n4 in the zone of n2, and the other nodes in their previous zones."
   }
 
   assert {
-    condition     = alltrue([for name, n in output.nodes : n == run.a_successor_is_made_beside_the_old_node.nodes[name]])
-    error_message = "Want nothing to change but that n2 goes."
+    condition     = alltrue([for name, n in output.nodes : n == run.successor_is_created_in_the_old_zone.nodes[name]])
+    error_message = "Want the removal of n2 to be the only change."
   }
 }
 
-run "a_witness_is_followed_by_one_in_another_zone" {
+run "witness_is_replaced_in_another_zone" {
   command = plan
 
   variables {
@@ -72,11 +72,11 @@ run "a_witness_is_followed_by_one_in_another_zone" {
 
   assert {
     condition     = join(" ", output.nodes["w2"].tags) == "witness zone=d"
-    error_message = "Want a witness in the zone that was named."
+    error_message = "Want the new witness in the zone from zone_of."
   }
 }
 
-run "a_successor_of_nobody" {
+run "rejects_successor_of_unknown_node" {
   command = plan
 
   variables {
@@ -86,7 +86,7 @@ run "a_successor_of_nobody" {
   expect_failures = [output.nodes]
 }
 
-run "a_successor_that_is_there" {
+run "rejects_existing_node_as_successor" {
   command = plan
 
   variables {
@@ -96,7 +96,7 @@ run "a_successor_that_is_there" {
   expect_failures = [output.nodes]
 }
 
-run "an_even_number_of_voters" {
+run "rejects_even_number_of_voters" {
   command = plan
 
   variables {
@@ -106,7 +106,7 @@ run "an_even_number_of_voters" {
   expect_failures = [output.nodes]
 }
 
-run "two_zones" {
+run "rejects_two_zones" {
   command = plan
 
   variables {
@@ -116,7 +116,7 @@ run "two_zones" {
   expect_failures = [var.zones]
 }
 
-run "one_name_twice" {
+run "rejects_duplicate_name" {
   command = plan
 
   variables {
