@@ -1,10 +1,10 @@
 ---
-# Alerts for xpd: docs/operations/alerts.md says what to do about each. The job must be called xpd. Where one
-# Prometheus watches several clusters, give the targets of each a label cluster.
+# Prometheus alert rules for xpd. docs/operations/alerts.md has a runbook for each alert. The scrape job must be named xpd. If one
+# Prometheus monitors several clusters, give the targets of each cluster a "cluster" label.
 groups:
   - name: xpd
     rules:
-      # Which node a target is, also while it is down, for as long as it is a member.
+      # Maps each scrape target to its node name. The mapping persists while the target is down, as long as the node is a member.
       - record: instance:xpd_node:known
         expr: |
           max by (cluster, instance, node) (
@@ -20,14 +20,14 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "No node answers Prometheus. pgctl status"
+          summary: "Prometheus cannot scrape any xpd node. Run pgctl status."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdclusterdown
       - alert: XpdNodeDown
         expr: up{job="xpd"} == 0 unless on (cluster, instance) instance:xpd_maintenance:on
         for: 30s
         labels: {severity: warning}
         annotations:
-          summary: "xpd or its host is down at {{ $labels.instance }}. pgctl status"
+          summary: "Prometheus cannot scrape {{ $labels.instance }}: xpd or its host may be down. Run pgctl status."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdnodedown
       - alert: XpdCriticalFinding
         expr: |
@@ -36,9 +36,10 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.code }} is critical {{ with $labels.node }}on {{ . }}{{ else }}for the cluster{{ end }}. pgctl why"
+          summary: "Critical finding {{ $labels.code }} {{ with $labels.node }}on {{ . }}{{ else }}for the cluster{{ end }}. Run pgctl why."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdcriticalfinding
-      # That no further node can be spared is what a maintenance is known to cost.
+      # Reduced redundancy is expected during maintenance, so this rule then ignores XPD-D003 (bare Raft majority), XPD-D005 (Raft
+      # leader on the primary's host) and XPD-D009 (one more node failure would block writes).
       - alert: XpdFinding
         expr: |
           max by (cluster, code, node) (xpd_finding{severity="warning"} unless on (cluster, instance) instance:xpd_maintenance:on) > 0
@@ -47,21 +48,22 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.code }} is a warning {{ with $labels.node }}on {{ . }}{{ else }}for the cluster{{ end }}. pgctl doctor"
+          summary: "Warning finding {{ $labels.code }} {{ with $labels.node }}on {{ . }}{{ else }}for the cluster{{ end }}. Run pgctl doctor."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdfinding
-      # Other rules ignore the expected effects of such a pause. A pause that takes too long becomes the critical finding XPD-D001.
+      # Other rules ignore the expected effects of a planned pause. A pause that takes too long becomes the critical finding
+      # XPD-D001 (writes are blocked).
       - alert: XpdPlannedPause
         expr: max by (cluster) (xpd_planned_pause) == 1
         labels: {severity: info}
         annotations:
-          summary: "Writes are paused for a major upgrade, a rollback or a restore. pgctl status"
+          summary: "Writes are paused for a major upgrade, a rollback or a restore. Run pgctl status."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdplannedpause
       - alert: XpdNobodyLeads
         expr: sum by (cluster) (xpd_raft_leader) < 1
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: "Nobody leads, so no failover can happen. pgctl why"
+          summary: "The cluster has no Raft leader, so no failover is possible. Run pgctl why."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdnobodyleads
       - alert: XpdNotOnePrimary
         expr: |
@@ -70,7 +72,7 @@ groups:
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: "No primary, or two that say so. pgctl status"
+          summary: "No node, or more than one node, reports being the primary. Run pgctl status."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdnotoneprimary
       - alert: XpdEpochsDiffer
         expr: |
@@ -79,19 +81,19 @@ groups:
         for: 10s
         labels: {severity: warning}
         annotations:
-          summary: "Nodes disagree on the epoch. pgctl status"
+          summary: "The nodes report different epochs, so a node has missed a change of primary. Run pgctl status."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdepochsdiffer
       - alert: XpdFailedOver
         expr: sum by (cluster) (increase(xpd_failover_operations_total{kind="failover"}[10m])) > 0
         labels: {severity: info}
         annotations:
-          summary: "There was a failover. pgctl history"
+          summary: "A failover happened in the last 10 minutes. Run pgctl history."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdfailedover
       - alert: XpdFailsOverOften
         expr: sum by (cluster) (increase(xpd_failover_operations_total{kind="failover"}[1h])) > 2.5
         labels: {severity: critical}
         annotations:
-          summary: "Three failovers or more within an hour. pgctl history"
+          summary: "Three or more failovers happened within an hour. Run pgctl history."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdfailsoveroften
 
       # PostgreSQL.
@@ -102,30 +104,31 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "PostgreSQL is down at {{ $labels.instance }}. pgctl doctor"
+          summary: "PostgreSQL is down on {{ $labels.instance }}. Run pgctl doctor."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdpostgresdown
       - alert: XpdPrimaryRefusesWrites
         expr: xpd_postgres_refuses_writes > 0 unless on (cluster, instance) instance:xpd_maintenance:on
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: "The primary at {{ $labels.instance }} refuses writes. pgctl why"
+          summary: "The primary on {{ $labels.instance }} rejects writes. Run pgctl why."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdprimaryrefuseswrites
       - alert: XpdArchiveWaits
         expr: xpd_postgres_archive_waiting_files > 10 unless on (cluster, instance) instance:xpd_maintenance:on
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "WAL is not archived at {{ $labels.instance }}. pgctl doctor"
+          summary: "More than 10 WAL files are waiting to be archived on {{ $labels.instance }}. Run pgctl doctor."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdarchivewaits
       - alert: XpdDiskFillsUp
         expr: xpd_postgres_disk_free_bytes / xpd_postgres_disk_size_bytes < 0.1 unless on (cluster, instance) instance:xpd_maintenance:on
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Less than a tenth of the disk of {{ $labels.use }} is free at {{ $labels.instance }}"
+          summary: "The {{ $labels.use }} disk on {{ $labels.instance }} has less than 10 % free space."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpddiskfillsup
-      # Not of a disk that is mostly free: an import, or WAL on its way to max_wal_size, comes to an end.
+      # This rule ignores a disk that is at least 40 % free, because fast growth is often temporary, as in an import or while WAL
+      # grows to max_wal_size.
       - alert: XpdDiskFullSoon
         expr: |
           predict_linear(xpd_postgres_disk_free_bytes[1h], 4 * 3600) < 0
@@ -134,34 +137,35 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "At this pace the disk of {{ $labels.use }} at {{ $labels.instance }} is full within 4 hours"
+          summary: "At the current rate, the {{ $labels.use }} disk on {{ $labels.instance }} will be full within 4 hours."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpddiskfullsoon
       - alert: XpdWeakCommits
         expr: xpd_postgres_settings{state="weak"} > 0 unless on (cluster, instance) instance:xpd_maintenance:on
         labels: {severity: warning}
         annotations:
-          summary: "Some commits do not wait for a standby at {{ $labels.instance }}. pgctl doctor"
+          summary: "Some commits on {{ $labels.instance }} do not wait for a standby, so a failover can lose them. Run pgctl doctor."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdweakcommits
       - alert: XpdSettings
         expr: xpd_postgres_settings{state=~"refused|overridden"} > 0 unless on (cluster, instance) instance:xpd_maintenance:on
         labels: {severity: warning}
         annotations:
-          summary: "A setting is refused, or was taken back, at {{ $labels.instance }}. pgctl doctor"
+          summary: "A PostgreSQL setting was rejected or reverted on {{ $labels.instance }}. Run pgctl doctor."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdsettings
-      # By findings, which know of standbys that are delayed on purpose. Seconds since the last replay would grow on an idle cluster.
+      # This rule uses the findings XPD-D010 (lag in bytes) and XPD-D011 (lag in time), because they account for standbys that are
+      # delayed on purpose. The time since the last replay is unsuitable, because it grows on an idle cluster.
       - alert: XpdStandbyBehind
         expr: max by (cluster, node) (xpd_finding{code=~"XPD-D010|XPD-D011"}) > 0 unless on (cluster, node) xpd_member_maintenance == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The standby {{ $labels.node }} falls behind. pgctl status"
+          summary: "The standby {{ $labels.node }} has high replication lag. Run pgctl status."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdstandbybehind
       - alert: XpdStandbysSlow
         expr: min by (cluster) (xpd_postgres_standby_lag_seconds{stage="flush"} unless on (cluster, node) xpd_member_maintenance == 1) > 0.05
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Commits wait over 50 ms even for the quickest standby. pgctl top"
+          summary: "Commits wait more than 50 ms even for the fastest standby. Run pgctl top."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdstandbysslow
       - alert: XpdLockQueue
         expr: |
@@ -170,7 +174,7 @@ groups:
         for: 30s
         labels: {severity: warning}
         annotations:
-          summary: "Sessions wait for a lock in {{ $labels.datname }} at {{ $labels.instance }}. pgctl doctor names who holds it"
+          summary: "Sessions are waiting for a lock in database {{ $labels.datname }} on {{ $labels.instance }}. Run pgctl doctor to find the blocking session."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdlockqueue
       - alert: XpdConnectionsRunOut
         expr: |
@@ -180,7 +184,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Over 90 % of PostgreSQL's connections are taken at {{ $labels.instance }}. pgctl top"
+          summary: "More than 90 % of PostgreSQL's connections are in use on {{ $labels.instance }}. Run pgctl top."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdconnectionsrunout
       - alert: XpdIdleTransaction
         expr: |
@@ -189,9 +193,9 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.usename }} has left a transaction open in {{ $labels.datname }} at {{ $labels.instance }}"
+          summary: "User {{ $labels.usename }} is idle in a transaction older than 15 minutes, in database {{ $labels.datname }} on {{ $labels.instance }}."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdidletransaction
-      # They count transactions, whatever their names say.
+      # Despite the suffix _seconds, these metrics are ages in transaction IDs and multixact IDs.
       - alert: XpdWraparound
         expr: |
           max by (cluster, datname) (
@@ -201,7 +205,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Half of the transaction ids of {{ $labels.datname }} are used up. pgctl tune checks"
+          summary: "Database {{ $labels.datname }} is about halfway to transaction ID wraparound. Run pgctl tune checks."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdwraparound
       - alert: XpdFiguresMissing
         expr: |
@@ -210,7 +214,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Some of PostgreSQL's figures cannot be read at {{ $labels.instance }}, and alerts on them are blind"
+          summary: "xpd cannot collect some PostgreSQL metrics on {{ $labels.instance }}, so alerts that depend on them cannot fire."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdfiguresmissing
 
       # Requests.
@@ -221,7 +225,7 @@ groups:
         for: 5s
         labels: {severity: warning}
         annotations:
-          summary: "Requests wait for a primary, or for a connection to it, at {{ $labels.instance }}. pgctl top"
+          summary: "Requests on {{ $labels.instance }} are waiting for a primary or for a database connection. Run pgctl top."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdcallerswait
       - alert: XpdOverloaded
         expr: |
@@ -229,7 +233,7 @@ groups:
           unless on (cluster) max_over_time(xpd_planned_pause[2m]) == 1
         labels: {severity: critical}
         annotations:
-          summary: "Requests are refused at {{ $labels.instance }}: too much is waiting. pgctl top"
+          summary: "{{ $labels.instance }} is rejecting requests because too many requests are queued. Run pgctl top."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdoverloaded
       - alert: XpdRequestsFail
         expr: |
@@ -241,7 +245,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Over 1 % of the requests of shops fail. pgctl why"
+          summary: "More than 1 % of application requests fail with a 5xx status. Run pgctl why."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdrequestsfail
       - alert: XpdOldDefinitions
         expr: |
@@ -250,7 +254,7 @@ groups:
         for: 10s
         labels: {severity: warning}
         annotations:
-          summary: "Old definitions are served at {{ $labels.instance }}"
+          summary: "{{ $labels.instance }} cannot refresh its experiment definitions, and may be serving outdated definitions."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdolddefinitions
 
       # Experiments.
@@ -259,14 +263,14 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The units of {{ $labels.experiment }} are not split as its weights say. xpd report {{ $labels.experiment }}"
+          summary: "Experiment {{ $labels.experiment }} has a sample ratio mismatch (SRM). Run xpd report {{ $labels.experiment }}"
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdsplitbroken
       - alert: XpdRuleFails
         expr: sum by (cluster, experiment) (rate(xpd_rule_failures_total[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The rule of {{ or $labels.experiment \"an experiment\" }} cannot be evaluated, and leaves units out"
+          summary: "The targeting rule of {{ or $labels.experiment \"an experiment\" }} fails to evaluate, so the affected units are not enrolled."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdrulefails
 
       # Access.
@@ -274,29 +278,30 @@ groups:
         expr: sum by (cluster) (rate(xpd_access_total{result=~"unknown|limited"}[5m]) unless on (cluster, instance) instance:xpd_maintenance:on) > 0.1
         labels: {severity: warning}
         annotations:
-          summary: "Somebody tries tokens"
+          summary: "The cluster is receiving repeated requests with unknown tokens."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdwrongtokens
       - alert: XpdTokenFile
         expr: xpd_access_tokens_stale > 0 unless on (cluster, instance) instance:xpd_maintenance:on
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The token file is broken at {{ $labels.instance }}"
+          summary: "{{ $labels.instance }} cannot load its token file, and continues to use the last valid version."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdtokenfile
       - alert: XpdTokenExpires
         expr: xpd_access_token_expiry_timestamp_seconds - time() < 14 * 86400 unless on (cluster, instance) instance:xpd_maintenance:on
         labels: {severity: warning}
         annotations:
-          summary: "A token of a shop expires soon. xpd token list"
+          summary: "An application's token expires within 14 days. Run xpd token list."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdtokenexpires
       - alert: XpdCertificateEnds
         expr: xpd_tls_certificate_expiry_timestamp_seconds - time() < 30 * 86400 unless on (cluster, instance) instance:xpd_maintenance:on
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends soon. Run rotate-certificates.yml"
+          summary: "The TLS certificate of {{ $labels.instance }} expires within 30 days. Run the playbook rotate-certificates.yml."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdcertificateends
 
-  # The objective: 999 of 1,000 requests for treatments are answered within 10 ms. For another, change le and 0.001.
+  # The latency service level objective (SLO): 99.9 % of assignment requests complete within 10 ms. For a different objective,
+  # change the "le" label (the latency limit) and 0.001 (the error budget).
   - name: xpd-objective
     interval: 30s
     rules:
@@ -312,7 +317,8 @@ groups:
             rate(xpd_http_request_duration_seconds_bucket{route="/v1/treatments", le="0.01"}[5m])
             unless on (cluster, instance) instance:xpd_maintenance:on
           )
-      # The long window says that it matters, the short one that it goes on. Below one request a second a share says little.
+      # Multiwindow burn-rate alerts: the long window shows that the problem is significant, and the short window shows that it is
+      # ongoing. Below one request per second, the ratio is too noisy to alert on.
       - alert: XpdLatencyBurnsFast
         expr: |
           1 - sum_over_time(cluster:xpd_treatments_in_time:rate5m[1h]) / sum_over_time(cluster:xpd_treatments:rate5m[1h]) > 14.4 * 0.001
@@ -322,7 +328,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "So many treatments take over 10 ms that a month's allowance lasts two days. pgctl top"
+          summary: "Too many assignment requests take over 10 ms. At this rate, a month's error budget lasts two days. Run pgctl top."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdlatencyburnsfast
       - alert: XpdLatencyBurns
         expr: |
@@ -332,5 +338,5 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "So many treatments take over 10 ms that a month's allowance lasts five days. pgctl top"
+          summary: "Too many assignment requests take over 10 ms. At this rate, a month's error budget lasts five days. Run pgctl top."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdlatencyburns
