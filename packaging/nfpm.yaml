@@ -1,4 +1,4 @@
-# What the Debian package holds; "make package" sets VERSION and ARCH.
+# The contents of the Debian package. "make package" sets VERSION and ARCH.
 name: xpd
 arch: ${ARCH}
 version: ${VERSION}
@@ -8,10 +8,10 @@ priority: optional
 maintainer: The xpd maintainers <maintainers@xpd.invalid>
 license: Apache-2.0
 description: |
-  experiments on a PostgreSQL cluster that keeps itself alive
-  One xpd beside one PostgreSQL on each host answers which treatment of every
-  A/B experiment a user gets, keeps what users do and reports which one won.
-  It promotes a standby when the primary is lost, and loses nothing.
+  A/B testing service with a highly available PostgreSQL cluster
+  xpd assigns users to the treatments of A/B experiments, records events and
+  reports results. Each host runs one xpd process and one PostgreSQL server.
+  If the primary fails, xpd promotes a standby with every acknowledged commit.
 depends:
   - postgresql-18 | postgresql-17 | postgresql-15
   - debconf (>= 0.5) | debconf-2.0
@@ -30,7 +30,7 @@ contents:
   - src: packaging/xpd.service
     dst: /lib/systemd/system/xpd.service
     file_info: {mode: 0644}
-  # Only postgres, whom xpd runs as, reads it: it may name secrets.
+  # Only root and postgres, the user that xpd runs as, can read the configuration, because it may contain secrets.
   - dst: /etc/xpd
     type: dir
     file_info: {mode: 0750, group: postgres}

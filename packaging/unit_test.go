@@ -12,11 +12,11 @@ import (
 
 func TestUpgrade_keepsSudoOnlyWhereItWorked(t *testing.T) {
 	t.Parallel()
-	today, err := os.ReadFile("xpd.service")
+	currentUnit, err := os.ReadFile("xpd.service")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for unit, want := range map[string]bool{"[Service]\nUser=postgres\n": true, string(today): false} {
+	for unit, want := range map[string]bool{"[Service]\nUser=postgres\n": true, string(currentUnit): false} {
 		root := t.TempDir()
 		units := filepath.Join(root, "lib/systemd/system")
 		if err := errors.Join(os.MkdirAll(units, 0o755), os.WriteFile(filepath.Join(units, "xpd.service"), []byte(unit), 0o644)); err != nil {
