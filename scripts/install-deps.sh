@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Usage: install-deps.sh [PURPOSE]
-# Installs the Debian packages that this host lacks, as root or with passwordless sudo. Without
-# those rights it names the packages and exits with code 1. It prints nothing if nothing is missing.
+# Installs the Debian packages that are missing on this host, as root or with passwordless sudo. Without those rights, the script
+# lists the packages and exits with code 1. It prints nothing if nothing is missing.
 #
 # The script always checks Go, which it never installs. It always provides PostgreSQL's server
-# programs, a C compiler and, for root, the tools that partition networks. A purpose adds:
+# binaries, a C compiler and, for root, the tools that partition networks. A purpose adds:
 #   test        zsh, fish, OpenSSL and curl, which some tests run
 #   backups     pgBackRest and the AWS CLI
 #   compat      pgBackRest, and PostgreSQL 15, which all releases support
@@ -12,13 +12,13 @@
 #   clickhouse  the ClickHouse server, without a service, if this Debian release has one
 #   servers     ClickHouse, OpenSSH's server, pgBackRest, and what root needs to make Docker hosts
 #   hosts       what root needs to make Docker hosts, and Ansible
-#   roots       debootstrap, which makes the root of another Debian release
+#   roots       debootstrap, which creates a chroot of another Debian release
 set -euo pipefail
 umask 022 # a private umask would make what is installed unreadable to user postgres
 
 readonly purpose=${1:-}
 readonly go_min=1.26
-readonly pg_versions=(18 17 15) # those that pgcluster/versions.go has as tried
+readonly pg_versions=(18 17 15) # the versions that pgcluster/versions.go lists as tested
 readonly pg_programs=(postgres initdb pg_ctl pg_rewind pg_basebackup pg_controldata psql)
 readonly pg_common_conf=/etc/postgresql-common/createcluster.conf
 
@@ -27,8 +27,8 @@ die() {
   exit 1
 }
 
-# check_go asks in the module's folder, so that a go command that fetches the
-# toolchain named in go.mod by itself is good enough.
+# check_go checks the Go version. It runs in the module's directory, so an older go command passes if it downloads the toolchain
+# that go.mod names.
 check_go() {
   local have
   command -v go >/dev/null ||
@@ -39,7 +39,7 @@ check_go() {
     die "Go $go_min or newer is needed, found $have in $(command -v go)"
 }
 
-# has_postgres succeeds if all programs of one version are there.
+# has_postgres succeeds if all binaries of one supported PostgreSQL version are installed.
 has_postgres() {
   local version program
   for version in "${pg_versions[@]}"; do
@@ -51,7 +51,7 @@ has_postgres() {
   return 1
 }
 
-# postgres_package prints the newest that apt has, or the one that stands for it before apt knows any.
+# postgres_package prints the newest supported PostgreSQL package that apt offers, or the metapackage if apt lists none yet.
 postgres_package() {
   local version
   for version in "${pg_versions[@]}"; do
@@ -63,7 +63,7 @@ postgres_package() {
   echo postgresql
 }
 
-# lacks_clickhouse succeeds if it is wanted and not there. Debian 13 has none.
+# lacks_clickhouse succeeds if the purpose needs ClickHouse and ClickHouse is missing. Debian 13 has no ClickHouse package.
 lacks_clickhouse() {
   [[ $purpose == servers || $purpose == clickhouse ]] && ! command -v clickhouse-server >/dev/null &&
     grep -qs '^12\.' /etc/debian_version
@@ -84,11 +84,11 @@ lacks_postgres_15() { is_for compat cluster && [[ ! -x /usr/lib/postgresql/15/bi
 
 is_installed() { dpkg-query -W -f='${Status}' "$1" 2>/dev/null | grep -q 'ok installed'; }
 
-# missing_packages prints, one a line, the Debian packages that this host lacks.
-# It looks for the programs: where they came from does not matter.
+# missing_packages prints the Debian packages that are missing on this host, one per line.
+# It checks for the binaries, so it does not matter how they were installed.
 missing_packages() {
   has_postgres || postgres_package
-  if ((EUID == 0)); then # others skip the tests that cut networks
+  if ((EUID == 0)); then # other users skip the tests that partition networks
     command -v ip >/dev/null || echo iproute2
     command -v iptables >/dev/null || echo iptables
   fi
@@ -127,15 +127,15 @@ missing_packages() {
   fi
 }
 
-# apt runs apt-get without questions, waiting for another apt to finish.
+# apt runs apt-get non-interactively, and waits for the lock of another apt process.
 apt() {
   "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -q -y \
     -o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confold "$@" </dev/null
 }
 
-# keep_default_cluster_away stops Debian's packaging from making and starting a
-# cluster of its own on port 5432: xpd runs its own PostgreSQL.
-keep_default_cluster_away() {
+# disable_default_cluster prevents Debian's packages from creating and starting a default cluster on port 5432, because xpd runs its
+# own PostgreSQL.
+disable_default_cluster() {
   apt install --no-install-recommends postgresql-common
   if [[ $(pg_conftool -bs "$pg_common_conf" show create_main_cluster 2>/dev/null) != off ]]; then
     "${as_root[@]}" pg_conftool "$pg_common_conf" set create_main_cluster off
@@ -147,21 +147,21 @@ mapfile -t packages < <(missing_packages)
 ((${#packages[@]})) || lacks_clickhouse || exit 0
 
 command -v apt-get >/dev/null ||
-  die "missing on this host: ${packages[*]} (Debian's names); PostgreSQL is looked for in /usr/lib/postgresql"
+  die "missing on this host: ${packages[*]} (Debian package names); PostgreSQL must be in /usr/lib/postgresql"
 if ((EUID == 0)); then
   as_root=()
 elif sudo -n true 2>/dev/null; then
   as_root=(sudo -n)
 else
-  die "packages are missing, and this is neither root nor passwordless sudo." \
+  die "packages are missing, and installing them requires root or passwordless sudo." \
     $'As root run:\n\n    apt-get install' "${packages[*]}"
 fi
 
 echo "install-deps: installing ${packages[*]:-clickhouse-server}"
 apt update
-mapfile -t packages < <(missing_packages) # by what apt knows now
+mapfile -t packages < <(missing_packages) # again, with the updated package lists
 if ! has_postgres || lacks_postgres_15; then
-  keep_default_cluster_away
+  disable_default_cluster
 fi
 if lacks_postgres_15 && grep -qs '^13\.' /etc/debian_version; then
   echo "install-deps: adding Debian 12's packages as a low-priority apt source, for PostgreSQL 15"
@@ -172,7 +172,7 @@ if [[ " ${packages[*]} " == *" openssh-server "* && ! -x /usr/sbin/sshd ]]; then
   "${as_root[@]}" install -D -m 644 /dev/null /etc/ssh/sshd_not_to_be_run
 fi
 apt install --no-install-recommends "${packages[@]}"
-if lacks_clickhouse; then # its own package would start it as a service
+if lacks_clickhouse; then # unpack only, because installing the package would start a service
   "${as_root[@]}" "$(dirname "$0")/unpack-deb.sh" /usr/local/bin clickhouse-server clickhouse-server
 fi
 

@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
 # Usage: package.sh [VERSION]
-# Builds the Debian packages in BIN, which is bin/, for each architecture in ARCHS. NFPM is
-# the program that packs them. The same commit gives the same bytes.
+# Builds a Debian package for each architecture in ARCHS, in the directory BIN (default bin/). NFPM is the path of the nfpm binary.
+# The build is reproducible: the same commit gives the same bytes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 umask 022
 
 commit_time() { git log -1 --date=format-local:"$1" --format=%cd; }
 
-# The tag's version, or one that is lower than any tag and grows with every commit.
+# The default version is the commit's tag. An untagged commit gets a version that is lower than any tag and increases with every
+# commit.
 version=${1:-$(git describe --tags --exact-match --match 'v[0-9]*' 2>/dev/null || true)}
 version=${version#v}
 export VERSION=${version:-0~$(TZ=UTC commit_time %Y%m%d%H%M%S).$(git rev-parse --short HEAD)}

@@ -62,7 +62,7 @@ print_summary() {
 read -ra suites <<<"${SUITES:-$(cut -d' ' -f1 <<<"$all_suites" | xargs)}"
 for name in "${suites[@]}"; do
   if [[ -z $(arguments_of "$name") ]]; then
-    echo "test-all: there is no suite $name; choose from: $(cut -d' ' -f1 <<<"$all_suites" | xargs)" >&2
+    echo "test-all: unknown suite $name; choose from: $(cut -d' ' -f1 <<<"$all_suites" | xargs)" >&2
     exit 2
   fi
 done

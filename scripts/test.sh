@@ -21,7 +21,7 @@ readonly checks='internal/(archtest|mutants|testreport)|terraform|packaging'
 readonly tools='ansible|internal/released'
 # Most tests of these packages start a replication cluster of their own.
 readonly replication='pgcluster/(agent|internal/logical|internal/major)'
-# This search of the failover package takes about two minutes.
+# This exhaustive test of the failover package takes about two minutes.
 readonly search=TestSyncSet_exhaustive
 # These packages start whole clusters.
 readonly clusters='simulation(/netns|/quickstart|/smoke)?'
@@ -59,7 +59,7 @@ run_suite() {
   cluster)
     CGO_ENABLED=1 stage race -race -p 2 $(all_packages | except "$pure|$checks|$tools|$clusters|$servers" | slowest_first)
     CGO_ENABLED=1 stage race-failover -race ./simulation/smoke
-    stage tools $(all_packages | only "$tools|failover") # failover, for its search
+    stage tools $(all_packages | only "$tools|failover") # failover is included for its exhaustive test
     # One package at a time: a cluster that competes for the CPU misses its deadlines, and Chromium
     # aborts requests with ERR_NETWORK_CHANGED when simulation/netns adds a network interface.
     stage clusters -p 1 $(all_packages | only "$clusters" | except simulation/smoke)
@@ -74,7 +74,7 @@ run_suite() {
   short)
     stage short -short -skip $browser $(all_packages | except "$replication|$tools|$clusters|$servers")
     ;;
-  postgres) # Runs in another Debian's root, which has no Chromium and no C compiler.
+  postgres) # Runs in the chroot of another Debian release, which has no Chromium and no C compiler.
     # shellcheck disable=SC2086 # PACKAGES is a list
     stage packages -skip $browser ${PACKAGES:-$(all_packages | except "$pure|$checks|$tools|$clusters|$servers" | slowest_first)}
     [[ -n ${PACKAGES:-} ]] || stage clusters -p 1 -skip '^TestConsole$|^TestSecured_sessions$|^TestCompat' $(all_packages | only "$clusters")
@@ -94,7 +94,7 @@ run_suite() {
     pgbackrest version
     XPD_FAULTS=all format=testname timeout=60m stage backups -parallel 2 -run "${RUN:-.}" ./simulation/backups
     ;;
-  upgrades) # The test binary runs in a root that has both PostgreSQL versions.
+  upgrades) # The test binary runs in a chroot that has both PostgreSQL versions.
     go test -c -o bin/versions/test ./simulation/versions
     XPD_WITH_15=yes format=standard-verbose record upgrades go tool test2json -t -p $module/simulation/versions \
       scripts/in-debian.sh "${TO:-17}" env XPD_FAULTS=all UNITS="${UNITS:-1000000}" RATE="${RATE:-150}" XPD_TEST_PROGRAM="$PWD/bin/xpd" \
@@ -105,7 +105,7 @@ run_suite() {
       -seeds="${SEEDS:-100000}" -first="${FIRST:-0}"
     ;;
   *)
-    echo "test.sh: there is no suite $suite" >&2
+    echo "test.sh: unknown suite $suite" >&2
     exit 2
     ;;
   esac
