@@ -15,7 +15,7 @@ VERSITYGW     := v1.8.0
 OGEN          := v1.25.0
 TOOLS         := $(CURDIR)/.tools/bin
 
-# Where Go's own installer puts it, for a shell that was not told.
+# Add the directory of Go's official installer, in case the shell's PATH does not have it.
 export PATH := $(PATH):/usr/local/go/bin
 
 # Go finds its caches through HOME, which a bare CI runner may not set.
@@ -23,28 +23,27 @@ ifeq ($(strip $(HOME)),)
 export HOME := $(shell getent passwd "$$(id -u)" | cut -d: -f6)
 endif
 
-# So that checkouts share what they built, wherever they are: one of the release too.
+# -trimpath lets checkouts in different directories share the build cache, including the checkout of an earlier release.
 export GOFLAGS := $(strip $(GOFLAGS) -trimpath)
 
-# Git refuses to read a checkout that another user owns, and Go would refuse to
-# build there, only because it cannot stamp the version.
+# Git refuses to read a checkout that another user owns. Go would then refuse to build, only because it cannot stamp the version.
 ifneq ($(shell git -C '$(CURDIR)' rev-parse HEAD >/dev/null 2>&1 && echo ok),ok)
 export GOFLAGS := $(strip $(GOFLAGS) -buildvcs=false)
 endif
 
-# As root, PostgreSQL runs as user postgres, who must reach what is made here even
-# where the caller's umask is private.
+# When make runs as root, PostgreSQL runs as user postgres. That user must be able to read the created files, even if the caller has
+# a restrictive umask.
 REACHABLE := umask 022;
 
-# With PG=17 or PG=18 root makes any target in the Debian that has that PostgreSQL.
+# With PG=17 or PG=18, any target runs in a chroot of the Debian release that has that PostgreSQL version. This requires root.
 ifneq ($(and $(filter command,$(origin PG)),$(PG)),)
 .PHONY: $(or $(MAKECMDGOALS),build)
 $(or $(MAKECMDGOALS),build):
 	@scripts/in-debian.sh '$(PG)' make PG= $(patsubst test,test-postgres,$@)
 else
 
-# Where make run keeps its data. User postgres must be able to reach it: as root in
-# a checkout below /root, name another folder.
+# The data directory of make run. User postgres must be able to access the directory, so choose another one if you run as root in a
+# checkout under /root.
 LOCAL_DIR ?= .local
 
 .PHONY: help
@@ -52,33 +51,33 @@ help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 
 .PHONY: deps
-deps: ## install what is missing to run and test: PostgreSQL, a C compiler (Go is only checked)
+deps: ## install missing dependencies for running and testing: PostgreSQL and a C compiler (Go is only checked)
 	@scripts/install-deps.sh
 
 .PHONY: build
-build: ## build bin/xpd and bin/pgctl; static, so that they run on any host
+build: ## build the static binaries bin/xpd and bin/pgctl
 	$(REACHABLE) CGO_ENABLED=0 go build -o bin/ ./cmd/...
 
 .PHONY: package
-package: ## build bin/xpd_VERSION_ARCH.deb for amd64 and arm64; VERSION=1.2.3 to choose
+package: ## build bin/xpd_VERSION_ARCH.deb for amd64 and arm64; options: VERSION=1.2.3
 	@scripts/install-tool.sh '$(TOOLS)' github.com/goreleaser/nfpm/v2/cmd/nfpm $(NFPM)
 	@NFPM='$(TOOLS)/nfpm' scripts/package.sh '$(VERSION)'
 
 .PHONY: run
-run: deps build ## run a three-node cluster on loopback, data in .local/ or LOCAL_DIR=folder; Ctrl-C stops it
+run: deps build ## run a three-node cluster on loopback, with data in .local/ or LOCAL_DIR=directory; Ctrl-C stops it
 	@$(REACHABLE) exec bin/xpd local --dir '$(LOCAL_DIR)'
 
 .PHONY: demo
-demo: deps build ## break a loaded cluster and count what was lost; RATE=300 SEED=1 to choose
+demo: deps build ## inject faults into a cluster under load, and count lost writes; options: RATE=300 SEED=1
 	@$(REACHABLE) exec bin/xpd demo $(if $(RATE),--rate=$(RATE)) $(if $(SEED),--seed=$(SEED))
 
 .PHONY: demo-pipeline
-demo-pipeline: deps s3-server ## as root, feed four sinks under load, kill the primary and each sink in turn, and compare them all
+demo-pipeline: deps s3-server ## as root: export to four sinks under load, kill the primary and each sink in turn, and compare the sinks' data
 	@scripts/install-deps.sh servers
 	@$(REACHABLE) PATH="$$PATH:$(TOOLS)" go test -count=1 -v -timeout 20m -run '^TestDemo$$' ./simulation/sinks
 
 .PHONY: demo-recommend
-demo-recommend: deps build ## train models on purchases of known tastes, try them in an experiment, and print its report; SEED=1 to choose
+demo-recommend: deps build ## train recommendation models on simulated purchases, compare them in an experiment, and print the report; options: SEED=1
 	@$(REACHABLE) exec bin/xpd demo-recommend $(if $(SEED),--seed=$(SEED))
 
 # scripts/test.sh defines which packages each suite has. docs/internals/testing.md describes the suites.
@@ -130,21 +129,21 @@ test-short: deps gotestsum ## run the tests of make test, without the slowest on
 	@scripts/test.sh short
 
 .PHONY: screenshots
-screenshots: deps ## take the pictures of the console in docs/images/, of a cluster with sample data
+screenshots: deps ## take the console screenshots in docs/images/, from a cluster with sample data
 	@scripts/install-deps.sh cluster
 	@mkdir -p docs/images
 	@$(REACHABLE) XPD_SCREENSHOTS='$(CURDIR)/docs/images' go test -vet=off -count=1 -v -timeout 10m -run '^TestScreenshots$$' ./simulation
 
 .PHONY: simulate
-simulate: gotestsum ## play seeded histories of cluster control in a model; SEEDS=100000 FIRST=0 RUN=pattern to choose
+simulate: gotestsum ## run the deterministic simulation of the cluster's control logic; options: SEEDS=100000 FIRST=0 RUN=pattern
 	@scripts/test.sh simulate
 
 .PHONY: faults
-faults: deps build gotestsum ## break real processes and, as root, real hosts under load: one line per fault; RUN=pattern to choose; logs in bin/tests/faults/
+faults: deps build gotestsum ## inject faults into real processes and, as root, hosts under load; prints one line per fault; logs in bin/tests/faults/; options: RUN=pattern
 	@scripts/test.sh faults
 
 .PHONY: compat
-compat: build gotestsum apidiff ## check that what worked with earlier releases still does: one line per check
+compat: build gotestsum apidiff ## check backward compatibility with earlier releases; prints one line per check
 	@scripts/install-deps.sh compat
 	@scripts/test.sh compat
 
@@ -153,22 +152,22 @@ apidiff:
 	@scripts/install-tool.sh '$(TOOLS)' golang.org/x/exp/cmd/apidiff $(APIDIFF)
 
 .PHONY: hosts
-hosts: deps build gotestsum s3-server ## as root, with Docker: take a cluster on hosts of its own from nothing through all that its operators do, one through a bad week, two on Debian 13, and one through the loss of all hosts; over an hour, RUN=Journey to choose
+hosts: deps build gotestsum s3-server ## as root, with Docker: test deployment, maintenance, failures, Debian 13 and the loss of all hosts; takes over an hour; options: RUN=Journey
 	@scripts/install-deps.sh hosts
 	@scripts/install-tool.sh '$(TOOLS)' github.com/goreleaser/nfpm/v2/cmd/nfpm $(NFPM)
 	@scripts/test.sh hosts
 
 .PHONY: backups
-backups: deps build gotestsum s3-server ## run all backup and restore tests; PG=17 uses pgBackRest of Debian 13, PG=18 that of Debian testing; RUN=pattern to choose
+backups: deps build gotestsum s3-server ## run all backup and restore tests; PG=17 uses the pgBackRest of Debian 13, PG=18 that of Debian testing; options: RUN=pattern
 	@$(if $(XPD_PG),,scripts/install-deps.sh backups)
 	@scripts/test.sh backups
 
 .PHONY: upgrades
-upgrades: build gotestsum ## as root, take loaded clusters from PostgreSQL 15 to 17 and back, and kill the primary at each step; UNITS=1000000, RATE=150, RUN=killed, TO=18 to choose
+upgrades: build gotestsum ## as root: upgrade clusters under load from PostgreSQL 15 to 17, roll back, and kill the primary at each step; options: UNITS=1000000 RATE=150 RUN=killed TO=18
 	@scripts/test.sh upgrades
 
 .PHONY: mutants
-mutants: deps ## break each invariant on purpose and show which test notices; RUN=pattern to choose
+mutants: deps ## run mutation tests: break each invariant on purpose, and show which test detects it; options: RUN=pattern
 	@$(REACHABLE) go build -o bin/mutants ./internal/mutants && exec bin/mutants -run '$(RUN)'
 
 .PHONY: lint
@@ -196,7 +195,7 @@ BENCH_ALL   := idle,runs,tail,table,curves,statements,bytes,growth,pauses,import
 BENCH_PARTS := $(or $(ONLY),$(BENCH_ALL))
 
 .PHONY: bench
-bench: deps build ## measure a whole cluster (docs/reference/benchmarks.md), then run the Go benchmarks; ONLY=table EACH=10s RUNS= RATE= ROUNDS= LINES_IN= ASSIGNMENTS= to choose
+bench: deps build ## benchmark a whole cluster (docs/reference/benchmarks.md), then run the Go benchmarks; options: ONLY=table EACH=10s RUNS= RATE= ROUNDS= LINES_IN= ASSIGNMENTS=
 	@$(REACHABLE) CGO_ENABLED=0 go build -C simulation/peers -o '$(CURDIR)/bin/peers' .
 	@$(REACHABLE) bin/xpd bench --peers=bin/peers --only=$(BENCH_PARTS) $(if $(findstring curves,$(BENCH_PARTS)),--svg=bin/latency.svg) --rate=$(or $(RATE),500) \
 		$(if $(EACH),--each=$(EACH)) $(if $(RUNS),--runs=$(RUNS)) $(if $(ROUNDS),--rounds=$(ROUNDS)) $(if $(LINES_IN),--lines=$(LINES_IN)) $(if $(ASSIGNMENTS),--assignments=$(ASSIGNMENTS))
@@ -205,74 +204,74 @@ bench: deps build ## measure a whole cluster (docs/reference/benchmarks.md), the
 		xargs -r dirname | sort -u | xargs -r go test -run '^$$' -bench . -benchmem
 
 .PHONY: bench-local
-bench-local: deps build ## the part of bench that measures decisions in a shop's process beside flagd's, in time and memory
+bench-local: deps build ## the part of bench that compares the time and memory of local evaluation with flagd's
 	@$(REACHABLE) CGO_ENABLED=0 go build -C simulation/peers -o '$(CURDIR)/bin/inprocess' ./inprocess
 	@$(REACHABLE) exec bin/inprocess bin/xpd
 
 .PHONY: bench-failover
-bench-failover: deps build ## as root, measure how long writes pause in 20 rounds of each loss; ROUNDS=, ONLY=F8, SOAK=30m to choose
+bench-failover: deps build ## as root: measure how long writes pause, in 20 rounds of each fault; options: ROUNDS= SOAK=30m ONLY=F8 (F8 is host loss)
 	@$(REACHABLE) bin/xpd bench-failover $(if $(ROUNDS),--rounds=$(ROUNDS)) $(if $(ONLY),--only='$(ONLY)') $(if $(SOAK),--soak=$(SOAK))
 
 .PHONY: bench-versions
-bench-versions: ## as root, the pauses of a failover and a switchover with PostgreSQL 15, 17 and 18; ROUNDS= to choose
+bench-versions: ## as root: measure the write pauses of a failover and a switchover with PostgreSQL 15, 17 and 18; options: ROUNDS=
 	@for pg in 15 17 18; do echo "PostgreSQL $$pg"; \
 		if [ -d /usr/lib/postgresql/$$pg ]; then XPD_PG_BIN=/usr/lib/postgresql/$$pg/bin $(MAKE) -s bench-failover ONLY=F1,switchover; \
 		else $(MAKE) -s bench-failover ONLY=F1,switchover PG=$$pg; fi; done
 
 .PHONY: bench-upgrade
-bench-upgrade: build ## as root, the pauses of an upgrade from PostgreSQL 15 to 17 and of its undoing, under load; GB=1 to choose
+bench-upgrade: build ## as root: measure the write pauses of an upgrade from PostgreSQL 15 to 17 and of its rollback, under load; options: GB=1
 	@$(REACHABLE) CGO_ENABLED=0 go test -c -o bin/versions/test ./simulation/versions
 	@XPD_WITH_15=yes scripts/in-debian.sh $(or $(TO),17) env XPD_BENCH=upgrade GB=$(or $(GB),1) XPD_TEST_PROGRAM='$(CURDIR)/bin/xpd' \
 		bin/versions/test -test.v -test.timeout 2h -test.run '^TestSpeed'
 
 .PHONY: bench-report
-bench-report: deps ## measure reports of a large experiment, from its events and from kept sums; UNITS=10000000, EVENTS=10 of each to choose
+bench-report: deps ## measure reports of a large experiment, from raw events and from incremental aggregates; options: UNITS=10000000 EVENTS=10 (per unit)
 	@XPD_BENCH=report UNITS=$(UNITS) EVENTS=$(EVENTS) go test -count=1 -v -timeout 2h -run '^TestSpeed$$' ./report
 
 .PHONY: bench-console
-bench-console: deps ## measure time and size of each page of the console; EXPERIMENTS=1000, UNITS=10000000 to choose
+bench-console: deps ## measure the response time and size of each console page; options: EXPERIMENTS=1000 UNITS=10000000
 	@XPD_BENCH=console EXPERIMENTS=$(EXPERIMENTS) UNITS=$(UNITS) go test -count=1 -v -timeout 2h -run '^TestSpeed$$' ./console
 
 .PHONY: bench-feed
-bench-feed: deps ## measure a feed beside xpd import of the same file; LINES=500000 to choose
+bench-feed: deps ## compare the speed of a feed with xpd import of the same file; options: LINES=500000
 	@$(REACHABLE) XPD_BENCH=feed LINES=$(LINES) go test -count=1 -v -timeout 1h -run '^TestSpeed$$' ./simulation/feeds
 
 .PHONY: bench-recommend
-bench-recommend: deps build ## measure a training and answers on a cluster; UNITS=100000 ITEMS=20000 to choose; BASKETS=file.csv.gz: how often models find an item of its baskets instead
+bench-recommend: deps build ## measure model training and recommendation requests on a cluster; options: UNITS=100000 ITEMS=20000; BASKETS=file.csv.gz measures the models' hit rate on those baskets instead
 	@$(REACHABLE) XPD_BENCH=recommend UNITS=$(UNITS) ITEMS=$(ITEMS) BASKETS='$(abspath $(BASKETS))' go test -count=1 -v -timeout 1h \
 		$(if $(BASKETS),-run '^TestBaskets$$' ./recommend,-run '^TestSpeed$$' ./simulation/tastes)
 
 .PHONY: bench-warehouse
-bench-warehouse: deps ## measure the same reports from PostgreSQL and from ClickHouse; UNITS=10000,1000000 to choose the sizes
+bench-warehouse: deps ## measure the same reports from PostgreSQL and from ClickHouse; options: UNITS=10000,1000000
 	@scripts/install-deps.sh clickhouse
 	@$(REACHABLE) XPD_BENCH=warehouse UNITS=$(UNITS) go test -count=1 -v -timeout 2h -run '^TestSpeed$$' ./simulation/warehouse
 
 .PHONY: bench-import
-bench-import: deps ## measure an import of five million events beside kept sums, and the wait for the first report
+bench-import: deps ## measure an import of five million events with incremental aggregates, and the wait for the first report
 	@$(REACHABLE) XPD_BENCH=import go test -count=1 -v -timeout 1h -run '^TestSpeed_' ./cmd/xpd
 
 .PHONY: bench-backup
-bench-backup: deps s3-server ## as root, measure a backup and a restore beside cp of the same files; GB=5 to choose
+bench-backup: deps s3-server ## as root: compare the speed of a backup and a restore with cp of the same files; options: GB=5
 	@scripts/install-deps.sh servers
 	@$(REACHABLE) XPD_BENCH=backup GB=$(or $(GB),5) PATH="$$PATH:$(TOOLS)" go test -count=1 -v -timeout 1h -run '^TestSpeed$$' ./simulation/backups
 
 .PHONY: bench-pipeline
-bench-pipeline: deps s3-server ## as root, measure what a sink costs new units, and rows out beside a bare COPY
+bench-pipeline: deps s3-server ## as root: measure how much a sink slows the assignment of new units, and compare export throughput with a plain COPY
 	@scripts/install-deps.sh servers
 	@$(REACHABLE) XPD_BENCH=pipeline PATH="$$PATH:$(TOOLS)" go test -count=1 -v -timeout 1h -run '^TestSpeed_' ./simulation/sinks
 
 .PHONY: bench-stats
-bench-stats: ## simulate how many units each way to judge a result needs, and how often it is wrong
+bench-stats: ## simulate the sample size and the error rate of each statistical test
 	@XPD_BENCH=stats go test -count=1 -v -timeout 30m -run '^Test(Rules_controlErrorRate|Plan_typeIErrorWithDelayedOutcomes|KnownEffects)$$' ./report/internal/analysis ./console
 
 .PHONY: bench-tuning
-bench-tuning: deps build ## measure whether settings of PostgreSQL help, side by side; at most 15 minutes; ONLY=partial-index, ROUNDS=6, EACH=45s to choose
-	@$(if $(and $(RECORD),$(ONLY)),$(error RECORD keeps a whole run: leave out ONLY))
+bench-tuning: deps build ## compare PostgreSQL settings side by side; takes at most 15 minutes; options: ONLY=partial-index ROUNDS=6 EACH=45s
+	@$(if $(and $(RECORD),$(ONLY)),$(error RECORD saves a complete run and cannot be combined with ONLY))
 	@$(REACHABLE) $(if $(RECORD),,exec) bin/xpd bench-tuning $(if $(ONLY),--only='$(ONLY)') $(if $(ROUNDS),--rounds=$(ROUNDS)) $(if $(EACH),--each=$(EACH)) \
 		$(if $(RECORD),--json >bin/measured.json && mv bin/measured.json tuning/ && go test ./tuning/tuningbench ./cmd/pgctl -run '^Test(Page.*|Tune)$$' -update)
 
 .PHONY: clean
-clean: ## remove what build made; keeps .local/ (data) and .tools/
+clean: ## remove the build output in bin/; keeps .local/ (data) and .tools/
 	rm -rf bin
 
 endif
