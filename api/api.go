@@ -34,15 +34,15 @@ import (
 // nil.
 type Options struct {
 	DB         pgstore.DB
-	ListenConn func(ctx context.Context) (*pgx.Conn, error) // opens a new connection to the primary
-	Guard      *access.Guard
+	ListenConn func(ctx context.Context) (*pgx.Conn, error) // opens a new connection to the primary, for LISTEN
+	Guard      *access.Guard                                // authenticates and authorizes requests
 	Now        func() time.Time
 	Logger     *slog.Logger
 	Registry   prometheus.Registerer
 
-	CacheUnits    int
+	CacheUnits    int           // the maximum number of units whose assignments are cached in memory
 	Timeout       time.Duration // per request
-	ReportTimeout time.Duration
+	ReportTimeout time.Duration // per report
 
 	Longer   func() time.Duration                       // returns extra time to add to Timeout for a new request; may be nil
 	SinkKeys func(pipeline.Sink) (pipeline.Keys, error) // returns this host's credentials for a sink; nil disables reports from sinks
@@ -103,10 +103,10 @@ func (s *Service) Run(ctx context.Context) error {
 // Node holds the hooks and additional routes that the hosting process supplies. The fields match httpapi.Options. Ready
 // and Metrics are required.
 type Node struct {
-	Ready   func() error
-	Metrics http.Handler
-	Served  func(route string, code int, now time.Time, took time.Duration)
-	Tables  []route.Table
+	Ready   func() error                                                    // returns nil if the node can serve requests, and otherwise the reason why it cannot
+	Metrics http.Handler                                                    // serves the Prometheus metrics
+	Served  func(route string, code int, now time.Time, took time.Duration) // if set, called after each response
+	Tables  []route.Table                                                   // additional routes, with their OpenAPI descriptions
 
 	// Deprecated: Use Tables.
 	Routes []func(chi.Router)
