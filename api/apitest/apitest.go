@@ -24,8 +24,8 @@ import (
 type Server struct {
 	*api.Service
 
-	Routes http.Handler
-	URL    string // the base URL of Routes
+	Routes http.Handler // serves the node's HTTP API
+	URL    string       // the base URL of Routes
 }
 
 // NewDB returns a new database with xpd's schema. Serve also accepts an empty database, but starts
@@ -35,9 +35,9 @@ func NewDB(tb testing.TB) *pgxpool.Pool {
 	return pgtest.NewMigrated(tb, migrations.Apply)
 }
 
-// Serve starts a node on the database of pool, which several nodes may share. The node requires no tokens unless a
-// function in change replaces the guard.
-func Serve(tb testing.TB, pool *pgxpool.Pool, change ...func(*api.Options)) Server {
+// Serve starts a node on the database of pool, which several nodes may share. Each function in configure may modify the
+// node's options. The node requires no tokens unless such a function replaces Options.Guard.
+func Serve(tb testing.TB, pool *pgxpool.Pool, configure ...func(*api.Options)) Server {
 	tb.Helper()
 	if err := migrations.Apply(tb.Context(), pool.Config().ConnConfig); err != nil {
 		tb.Fatal(err)
@@ -48,7 +48,7 @@ func Serve(tb testing.TB, pool *pgxpool.Pool, change ...func(*api.Options)) Serv
 		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, pool.Config().ConnConfig) },
 		Guard:      access.New(access.Options{Logger: logger, Registry: prometheus.NewRegistry()}),
 	}
-	for _, f := range change {
+	for _, f := range configure {
 		f(&o)
 	}
 	s, err := api.New(o)
