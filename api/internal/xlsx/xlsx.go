@@ -18,8 +18,8 @@ import (
 type Workbook struct {
 	rows int
 
-	// The Excel file is hidden in functions. If a field had its type, the linker would keep all of
-	// its methods for reflection, which adds 4 MB to xpd.
+	// The excelize.File is captured by these closures instead of being stored in a field. A field of that type would
+	// make the linker keep all methods of the type for reflection, which adds 4 MB to xpd.
 	setRow    func(firstCell string, row []any) error
 	writeFile func(w io.Writer) error
 	closeFile func() error
@@ -41,15 +41,17 @@ func New() (*Workbook, error) {
 	}, err
 }
 
-// AddRow appends a row. It returns an *experiment.InvalidError if the row exceeds a limit of Excel.
+// AddRow appends a row of cells, whose column names are in columns. It returns an *experiment.InvalidError if the row exceeds a limit of Excel.
 func (b *Workbook) AddRow(columns, cells []string) error {
 	if b.rows++; b.rows > excelize.TotalRows {
-		return &experiment.InvalidError{Field: "format", Reason: "a sheet holds 1,048,576 rows, and there are more: export one experiment or a shorter time, or use csv or ndjson"}
+		return &experiment.InvalidError{
+			Field: "format", Reason: "the export exceeds Excel's limit of 1,048,576 rows per sheet: export one experiment or a shorter period, or use csv or ndjson",
+		}
 	}
 	row := make([]any, len(cells))
 	for i, cell := range cells {
 		if len(cell) > excelize.TotalCellChars { // Excel would truncate the cell.
-			return &experiment.InvalidError{Field: "format", Reason: "a cell of " + columns[i] + " is too long for a sheet: use csv or ndjson"}
+			return &experiment.InvalidError{Field: "format", Reason: "a value in column " + columns[i] + " is too long for an Excel cell: use csv or ndjson"}
 		}
 		row[i] = typedCell(columns[i], cell)
 	}
@@ -57,7 +59,7 @@ func (b *Workbook) AddRow(columns, cells []string) error {
 }
 
 // typedCell converts the cells of numeric columns to numbers. Values that a spreadsheet would round stay text: IDs,
-// times and very large numbers.
+// times, and numbers with more than the 15 significant digits that Excel keeps.
 func typedCell(column, cell string) any {
 	if cell == "" {
 		return nil
