@@ -34,7 +34,7 @@ type Options struct {
 	// KeepTreatments is how long Treatments serves a unit's treatments from an in-memory cache. If no node responds,
 	// cached treatments up to 10 minutes old are used. Zero disables the cache.
 	KeepTreatments time.Duration
-	// Strict makes Record return a *RejectedError if events were rejected, and makes Expose return that error if an
+	// Strict makes Record return a *RejectedError if events were rejected, and makes Expose return a *RejectedError if an
 	// experiment does not exist. Without Strict, these failures appear only in the returned results.
 	Strict bool
 	// Exposures is the size of the cache that deduplicates exposures. An exposure is cached for 10 minutes, so exposing
@@ -45,12 +45,13 @@ type Options struct {
 
 // NewTransport returns the transport that a Client uses by default. Call it to share a transport among several clients
 // or to customize the transport. The transport keeps many connections open and uses one connection per request in
-// flight, because on a shared connection one lost packet would delay all requests.
-func NewTransport(trust *tls.Config) *http.Transport {
+// flight, because on a shared connection one lost packet would delay all requests. If tlsConfig is nil, the transport
+// trusts the host's root certificates.
+func NewTransport(tlsConfig *tls.Config) *http.Transport {
 	return &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
 		DialContext:           (&net.Dialer{Timeout: time.Second, KeepAlive: 5 * time.Second}).DialContext,
-		TLSClientConfig:       trust,
+		TLSClientConfig:       tlsConfig,
 		TLSHandshakeTimeout:   2 * time.Second,
 		MaxIdleConnsPerHost:   256,
 		IdleConnTimeout:       90 * time.Second,
@@ -58,18 +59,18 @@ func NewTransport(trust *tls.Config) *http.Transport {
 	}
 }
 
-// parseURL validates a node's base URL and removes a trailing slash. If token is true, the URL must use https or a
+// parseURL validates a node's base URL and removes a trailing slash. If hasToken is true, the URL must use https or a
 // loopback address, so that the token cannot be intercepted.
-func parseURL(raw string, token bool) (string, error) {
+func parseURL(raw string, hasToken bool) (string, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
 		return "", fmt.Errorf("client: %w", err)
 	}
 	if u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return "", fmt.Errorf("client: %q is not a URL such as http://127.0.0.1:8300", raw)
+		return "", fmt.Errorf("client: invalid node URL %q: use a URL such as http://127.0.0.1:8300", raw)
 	}
-	if token && u.Scheme == "http" && !isLoopback(u.Hostname()) {
-		return "", &BarredError{raw, BarReadable, errors.New("a token is not sent there over http, where others could read it on the way")}
+	if hasToken && u.Scheme == "http" && !isLoopback(u.Hostname()) {
+		return "", &BarredError{raw, BarReadable, errors.New("refusing to send a token over unencrypted http, where others could intercept the token")}
 	}
 	return strings.TrimSuffix(raw, "/"), nil
 }
@@ -90,7 +91,7 @@ func bearerAuth(token string) (func(http.Header), error) {
 	}
 	for _, r := range token {
 		if r <= ' ' || r > '~' {
-			return nil, errors.New("client: the token has characters that no token has, such as a blank or a line break")
+			return nil, errors.New("client: the token contains an invalid character, such as a space or a line break")
 		}
 	}
 	return func(h http.Header) { h.Set("Authorization", "Bearer "+token) }, nil
@@ -103,7 +104,7 @@ func withoutRedirects(hc *http.Client) *http.Client {
 	return &clone
 }
 
-// Bar identifies the TLS or URL misconfiguration that prevents a client from connecting to a node.
+// Bar is the cause of a BarredError: the kind of TLS or URL misconfiguration that prevents a client from connecting to a node.
 type Bar uint8
 
 // The causes of a BarredError.
@@ -120,12 +121,14 @@ const (
 // carried out, and retrying does not help.
 type BarredError struct {
 	URL string // the node's base URL
-	Bar Bar
-	Err error
+	Bar Bar    // the kind of misconfiguration
+	Err error  // the underlying error
 }
 
+// Error returns the node's URL and the underlying error.
 func (e *BarredError) Error() string { return e.URL + ": " + e.Err.Error() }
 
+// Unwrap returns the underlying error.
 func (e *BarredError) Unwrap() error { return e.Err }
 
 // wrapTLSError converts the error of a request to base into a *BarredError if a TLS misconfiguration caused it. Other
@@ -141,19 +144,19 @@ func wrapTLSError(base string, err error) error {
 		return &BarredError{base, BarCertificate, e.Err}
 	}
 	if errors.Is(err, http.ErrSchemeMismatch) {
-		return &BarredError{base, BarNoTLS, errors.New("it does not speak https there, but http")}
+		return &BarredError{base, BarNoTLS, errors.New("the node serves http, but the URL uses https")}
 	}
 	return err
 }
 
 // requiresTLS reports whether resp is the response that net/http sends when a plain HTTP request reaches an HTTPS port.
-func requiresTLS(base string, resp *http.Response, answer []byte) bool {
+func requiresTLS(base string, resp *http.Response, respBody []byte) bool {
 	return resp.StatusCode == http.StatusBadRequest && strings.HasPrefix(base, "http:") &&
-		strings.HasPrefix(string(answer), "Client sent an HTTP request to an HTTPS server")
+		strings.HasPrefix(string(respBody), "Client sent an HTTP request to an HTTPS server")
 }
 
-// isBarred reports whether err is a *BarredError, in which case retrying the same node is pointless.
-func isBarred(err error) bool {
+// isMisconfigured reports whether err is a *BarredError, in which case retrying the same node is pointless.
+func isMisconfigured(err error) bool {
 	_, ok := errors.AsType[*BarredError](err)
 	return ok
 }

@@ -165,8 +165,8 @@ func TestCall_failsWhenAllNodesAreBarred(t *testing.T) {
 		{"signed by a stranger", url, foreign, client.BarAuthority, "certificate signed by unknown authority"},
 		{"for another address", "https://localhost" + port, trust, client.BarName, "certificate is valid for"},
 		{"too old", url, later, client.BarCertificate, "certificate has expired"},
-		{"http to an https port", "http" + strings.TrimPrefix(url, "https"), trust, client.BarWantsTLS, "does not speak http there, but https"},
-		{"https to an http port", "https" + strings.TrimPrefix(plain, "http"), trust, client.BarNoTLS, "does not speak https there, but http"},
+		{"http to an https port", "http" + strings.TrimPrefix(url, "https"), trust, client.BarWantsTLS, "the node serves https, but the URL uses http"},
+		{"https to an http port", "https" + strings.TrimPrefix(plain, "http"), trust, client.BarNoTLS, "the node serves http, but the URL uses https"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 // ProblemSecondPerson is the Problem type for a change that needs another user's approval.
 const ProblemSecondPerson = "/problems/second-person"
 
-// Approvals manages the approvals of experiments.
+// Approvals manages approvals: a second user's consent to a version of an experiment.
 type Approvals struct{ c *Client }
 
 // Approvals returns the accessor that manages the approvals of experiments.
@@ -24,7 +24,7 @@ func (a Approvals) Get(ctx context.Context, key string) (experiment.Review, erro
 	return fetch[experiment.Review](ctx, a.c, call{method: http.MethodGet, path: experimentPath(key) + "/agreement"})
 }
 
-// Approve approves a version of an experiment, which must be the current version.
+// Approve approves a version of an experiment, which must be the current version. The reason is an optional comment.
 func (a Approvals) Approve(ctx context.Context, key string, version int64, reason string) (experiment.Review, error) {
 	path := experimentPath(key) + "/agreement"
 	if reason != "" {
@@ -38,20 +38,20 @@ func (a Approvals) Withdraw(ctx context.Context, key string) (experiment.Review,
 	return fetch[experiment.Review](ctx, a.c, call{method: http.MethodDelete, path: experimentPath(key) + "/agreement"})
 }
 
-// Links manages share links, which show an experiment's results to people who have no token.
+// Links manages share links, which show an experiment's results to readers who have no token.
 type Links struct{ c *Client }
 
 // Links returns the accessor for share links.
 func (c *Client) Links() Links { return Links{c} }
 
-// Share creates a link to the experiment and run in want. Run 0 means the latest run. A link without an expiry time
-// lasts a week.
-func (l Links) Share(ctx context.Context, want experiment.Link) (experiment.Link, error) {
-	in := wire.ResultLinkRequest{Run: want.Run, For: want.For, ExpiresAt: want.ExpiresAt}
-	return fetch[experiment.Link](ctx, l.c, call{method: http.MethodPost, path: experimentPath(want.Experiment) + "/links", in: in})
+// Share creates a share link for spec.Experiment and spec.Run. Run 0 means the latest run. spec.For is a note about the
+// recipient. If spec.ExpiresAt is zero, the link expires after a week.
+func (l Links) Share(ctx context.Context, spec experiment.Link) (experiment.Link, error) {
+	in := wire.ResultLinkRequest{Run: spec.Run, For: spec.For, ExpiresAt: spec.ExpiresAt}
+	return fetch[experiment.Link](ctx, l.c, call{method: http.MethodPost, path: experimentPath(spec.Experiment) + "/links", in: in})
 }
 
-// Of returns the active links of an experiment, without their secrets.
+// Of returns the active share links of the experiment with the given key, without their secrets.
 func (l Links) Of(ctx context.Context, key string) ([]experiment.Link, error) {
 	out, err := fetch[wire.ResultLinks](ctx, l.c, call{method: http.MethodGet, path: experimentPath(key) + "/links"})
 	return out.Links, err
@@ -62,7 +62,7 @@ func (l Links) Find(ctx context.Context, secret string) (experiment.Link, error)
 	return fetch[experiment.Link](ctx, l.c, call{method: http.MethodPost, path: "/v1/links/find", in: wire.LinkSecret{Secret: secret}})
 }
 
-// End revokes a link before it expires.
+// End revokes the share link id of the experiment with the given key.
 func (l Links) End(ctx context.Context, key, id string) error {
 	return l.c.do(ctx, call{method: http.MethodDelete, path: experimentPath(key) + "/links/" + url.PathEscape(id)}, nil)
 }

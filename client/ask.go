@@ -5,8 +5,8 @@ import (
 	"net/http"
 )
 
-// Ask is Treatments for a request with attributes, previews or several IDs of one user. It never uses the cache.
-// Answer.Treatment selects one experiment from the result.
+// Ask is like [Client.Treatments], but takes a full request, which can have attributes, previews or several IDs of one
+// user. It never uses the treatment cache. Use [Answer.Treatment] to select one experiment from the result.
 func (c *Client) Ask(ctx context.Context, q Question) (Answer, error) {
 	a, err := fetch[Answer](ctx, c, call{method: http.MethodPost, path: "/v1/treatments", in: q, hedgeable: true})
 	for _, u := range append([]Unit{q.Unit}, q.Units...) {

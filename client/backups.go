@@ -26,42 +26,42 @@ func (b Backups) Status(ctx context.Context) (failover.BackupStatus, error) {
 	return fetch[failover.BackupStatus](ctx, b.c, call{method: http.MethodGet, path: backupsPath})
 }
 
-// List returns the contents of each backup repository.
+// List returns the backups and the restorable periods of each backup repository.
 func (b Backups) List(ctx context.Context) ([]pgcluster.Holdings, error) {
 	out, err := fetch[wire.BackupList](ctx, b.c, call{method: http.MethodGet, path: backupsPath + "/list", slow: true})
 	return out.Repositories, err
 }
 
-func (b Backups) change(ctx context.Context, method, path string, in any) (failover.BackupStatus, error) {
+func (b Backups) sendChange(ctx context.Context, method, path string, in any) (failover.BackupStatus, error) {
 	var out failover.BackupStatus
-	err := b.c.change(ctx, "backups", method, backupsPath+path, in, &out)
+	err := b.c.sendChange(ctx, "backups", method, backupsPath+path, in, &out)
 	return out, err
 }
 
 // Propose asks the nodes to test a backup plan and then adopt it. Status shows the plan as proposed until the cluster
 // adopts it, and shows a refusal if the test fails.
 func (b Backups) Propose(ctx context.Context, plan pgcluster.BackupPlan, reason string) (failover.BackupStatus, error) {
-	return b.change(ctx, http.MethodPut, "", wire.BackupPlanRequest{Plan: plan, Reason: reason})
+	return b.sendChange(ctx, http.MethodPut, "", wire.BackupPlanRequest{Plan: plan, Reason: reason})
 }
 
 // End disables backups. The repositories keep their existing backups.
 func (b Backups) End(ctx context.Context, reason string) (failover.BackupStatus, error) {
-	return b.change(ctx, http.MethodDelete, "", wire.ReasonRequest{Reason: reason})
+	return b.sendChange(ctx, http.MethodDelete, "", wire.ReasonRequest{Reason: reason})
 }
 
-// Begin starts a backup to a repository, or a restore test from it. Repositories are numbered from 1.
+// Begin starts a job of the given kind: a backup to a repository, or a restore test from it. Repositories are numbered from 1.
 func (b Backups) Begin(ctx context.Context, kind pgcluster.JobKind, repository int, reason string) (failover.BackupStatus, error) {
-	return b.change(ctx, http.MethodPost, "/job", wire.BackupJobRequest{Kind: kind, Repository: repository, Reason: reason})
+	return b.sendChange(ctx, http.MethodPost, "/job", wire.BackupJobRequest{Kind: kind, Repository: repository, Reason: reason})
 }
 
 // Cancel cancels the running job.
 func (b Backups) Cancel(ctx context.Context, reason string) (failover.BackupStatus, error) {
-	return b.change(ctx, http.MethodDelete, "/job", wire.ReasonRequest{Reason: reason})
+	return b.sendChange(ctx, http.MethodDelete, "/job", wire.ReasonRequest{Reason: reason})
 }
 
-// NoteKit records that a recovery bundle with the given digest was saved.
+// NoteKit records that an operator has saved the recovery bundle ("kit") with the given digest.
 func (b Backups) NoteKit(ctx context.Context, digest string) (failover.BackupStatus, error) {
-	return b.change(ctx, http.MethodPost, "/kit", wire.KitRequest{Digest: digest})
+	return b.sendChange(ctx, http.MethodPost, "/kit", wire.KitRequest{Digest: digest})
 }
 
 // Preview returns the backup from which a restore would start and describes what the restore would discard. It archives
@@ -76,12 +76,12 @@ func (b Backups) Preview(ctx context.Context, repository int, t pgcluster.Restor
 // Restore starts a restore that replaces all of the cluster's data with the data as of target t. The primary argument
 // must name the cluster's current primary.
 func (b Backups) Restore(ctx context.Context, primary pgcluster.NodeID, repository int, t pgcluster.RestoreTarget, reason string) (failover.BackupStatus, error) {
-	return b.change(ctx, http.MethodPost, "/job", wire.BackupJobRequest{
+	return b.sendChange(ctx, http.MethodPost, "/job", wire.BackupJobRequest{
 		Kind: pgcluster.JobRestore, Repository: repository, Target: t, Primary: primary, Reason: reason,
 	})
 }
 
-// BackupRemote connects in and out to a pgBackRest process that the node runs. It returns when either side closes the
+// BackupRemote connects in and out to a pgBackRest process that the node id runs. It returns when either side closes the
 // stream.
 func (c *NodeClient) BackupRemote(ctx context.Context, id pgcluster.NodeID, process, run string, in io.Reader, out io.Writer) error {
 	return c.tunnel(ctx, id, "/v1/node/backup?"+url.Values{"process": {process}, "run": {run}}.Encode(), in, out)
@@ -91,11 +91,11 @@ func (c *NodeClient) BackupRemote(ctx context.Context, id pgcluster.NodeID, proc
 func (c *NodeClient) tunnel(ctx context.Context, id pgcluster.NodeID, route string, in io.Reader, out io.Writer) error {
 	base, known := (*c.urls.Load())[id]
 	if !known {
-		return fmt.Errorf("there is no node %q", id)
+		return fmt.Errorf("unknown node %q", id)
 	}
 	req, err := http.NewRequestWithContext(certs.Expect(ctx, id), http.MethodPost, base+route, in)
 	if err != nil {
-		return fmt.Errorf("make request: %w", err)
+		return fmt.Errorf("create request: %w", err)
 	}
 	req.ContentLength = -1
 	req.Header.Set("Authorization", "Bearer "+c.token)
@@ -105,12 +105,12 @@ func (c *NodeClient) tunnel(ctx context.Context, id pgcluster.NodeID, route stri
 		return err
 	}
 	defer resp.Body.Close()
-	if who, _ := certs.NodeOf(resp.TLS); resp.TLS != nil && who != id {
-		return fmt.Errorf("at the address of %s somebody shows the certificate of %s", id, who)
+	if certNode, _ := certs.NodeOf(resp.TLS); resp.TLS != nil && certNode != id {
+		return fmt.Errorf("the server at the address of node %s presented the certificate of node %s", id, certNode)
 	}
 	if resp.StatusCode != http.StatusOK {
-		answer, _ := io.ReadAll(io.LimitReader(resp.Body, maxNodeResponse)) // the status code is enough if the body is unreadable
-		return newProblem(resp, answer)
+		respBody, _ := io.ReadAll(io.LimitReader(resp.Body, maxNodeResponse)) // the status code is enough if the body is unreadable
+		return newProblem(resp, respBody)
 	}
 	_, err = io.Copy(out, resp.Body)
 	return err

@@ -7,15 +7,15 @@ import (
 )
 
 const (
-	breakerRetryInterval = 500 * time.Millisecond
-	breakerMinWait       = 50 * time.Millisecond // a call that fails sooner does not open the circuit breaker
-	maxStaleAge          = 10 * time.Minute      // maximum age of cached treatments when no node responds
+	breakerRetryInterval = 500 * time.Millisecond // time between trial calls while the circuit breaker is open
+	breakerMinWait       = 50 * time.Millisecond  // a call that fails sooner does not open the circuit breaker
+	maxStaleAge          = 10 * time.Minute       // maximum age of cached treatments when no node responds
 	treatmentCacheSize   = 10_000
 )
 
 // ErrUnavailable means that no node completed a call before its deadline. The call may or may not have taken effect,
 // and is safe to retry.
-var ErrUnavailable = errors.New("no xpd answers")
+var ErrUnavailable = errors.New("no xpd node is available")
 
 // unavailableError wraps a detailed error so that it matches ErrUnavailable.
 type unavailableError struct{ error }
@@ -24,25 +24,25 @@ func (e unavailableError) Unwrap() error { return e.error }
 
 func (e unavailableError) Is(target error) bool { return target == ErrUnavailable }
 
-// tryWithBreaker calls try, and applies Options.GiveUp and the circuit breaker to latency-sensitive calls. The breaker
-// opens when a call gets no response. Calls then fail immediately, except for periodic trial calls, until a node
-// responds.
+// tryWithBreaker calls sendWithRetries, and applies the timeout Options.GiveUp and the circuit breaker to
+// latency-sensitive calls. The breaker opens when a call gets no response. Calls then fail immediately, except for
+// periodic trial calls, until a node responds.
 func (c *Client) tryWithBreaker(ctx context.Context, q call, body []byte) ([]byte, error) {
-	if c.giveUp <= 0 || !q.hedgeable || q.background {
-		return c.try(ctx, q, body)
+	if c.callTimeout <= 0 || !q.hedgeable || q.background {
+		return c.sendWithRetries(ctx, q, body)
 	}
 	began := time.Now()
 	if !c.nodes.allowCall(began) {
 		c.failed.Add(1)
 		return nil, ErrUnavailable
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.giveUp)
+	ctx, cancel := context.WithTimeout(ctx, c.callTimeout)
 	defer cancel()
-	answer, err := c.try(ctx, q, body)
+	respBody, err := c.sendWithRetries(ctx, q, body)
 	if now := time.Now(); errors.Is(err, ErrUnavailable) && now.Sub(began) >= breakerMinWait {
 		c.nodes.openBreaker(began, now)
 	}
-	return answer, err
+	return respBody, err
 }
 
 // allowCall reports whether the circuit breaker lets a call through. An open breaker allows one call per

@@ -17,12 +17,12 @@ type ttlCache[K comparable, V any] struct {
 }
 
 type cacheEntry[V any] struct {
-	value V
-	until time.Time
+	value     V
+	expiresAt time.Time // when the entry expires
 }
 
-func newTTLCache[K comparable, V any](size int, life time.Duration) *ttlCache[K, V] {
-	return &ttlCache[K, V]{size: size, ttl: life}
+func newTTLCache[K comparable, V any](size int, ttl time.Duration) *ttlCache[K, V] {
+	return &ttlCache[K, V]{size: size, ttl: ttl}
 }
 
 func (r *ttlCache[K, V]) get(key K) (V, bool) {
@@ -32,9 +32,9 @@ func (r *ttlCache[K, V]) get(key K) (V, bool) {
 	if !ok {
 		found, ok = r.old[key]
 	}
-	if !ok || !time.Now().Before(found.until) {
-		var none V
-		return none, false
+	if !ok || !time.Now().Before(found.expiresAt) {
+		var zero V
+		return zero, false
 	}
 	return found.value, true
 }
@@ -62,7 +62,7 @@ func (r *ttlCache[K, V]) update(key K, f func(*V)) {
 	defer r.mu.Unlock()
 	for _, m := range []map[K]cacheEntry[V]{r.young, r.old} {
 		if found, ok := m[key]; ok {
-			if time.Now().Before(found.until) {
+			if time.Now().Before(found.expiresAt) {
 				f(&found.value)
 				m[key] = found
 			}
@@ -71,6 +71,7 @@ func (r *ttlCache[K, V]) update(key K, f func(*V)) {
 	}
 }
 
+// put stores value under key. It does nothing if the cache is disabled, which is the case if size or ttl is not positive.
 func (r *ttlCache[K, V]) put(key K, value V) {
 	if r.size <= 0 || r.ttl <= 0 {
 		return

@@ -8,7 +8,8 @@
 // The client caches exposures within a run, and caches treatments if [Options.KeepTreatments] is set. A [Recorder]
 // sends events and exposures in the background.
 //
-// Accessors such as [Client.Sinks] and [Client.Backups] group the administrative calls by feature.
+// Accessors such as [Client.Sinks] and [Client.Backups] group the administrative calls by feature. The argument reason
+// of an administrative call is free text that tells other operators why the change was made.
 package client
 
 import (
@@ -28,15 +29,15 @@ import (
 type Client struct {
 	urls     []string
 	http     *http.Client
-	operator string
+	operator string // the name that Operator has set
 
-	authorize func(http.Header)
+	authorize func(http.Header) // adds the token to a request
 
 	nodes        nodeHealth
 	hedgeAfter   time.Duration // negative if hedging is disabled
-	hedges       semaphore
-	strict       bool
-	giveUp       time.Duration
+	hedges       semaphore     // limits the hedged attempts in flight
+	strict       bool          // Options.Strict
+	callTimeout  time.Duration // Options.GiveUp
 	treatmentTTL time.Duration // Options.KeepTreatments
 	treatments   *ttlCache[treatmentsKey, cachedTreatments]
 	exposures    *ttlCache[exposureKey, cachedExposure]
@@ -58,14 +59,14 @@ func New(urls []string, hc *http.Client) (*Client, error) {
 // token would be sent to a node unencrypted.
 func NewWith(urls []string, o Options) (*Client, error) {
 	if len(urls) == 0 {
-		return nil, errors.New("client: no URL given")
+		return nil, errors.New("client: at least one node URL is required")
 	}
 	if o.HTTP != nil && o.TLS != nil {
-		return nil, errors.New("client: TLS is given beside HTTP, whose transport does not know of it: see NewTransport")
+		return nil, errors.New("client: Options.TLS and Options.HTTP cannot be combined: configure TLS in the HTTP client's transport (see NewTransport)")
 	}
 	c := &Client{
 		http: o.HTTP, hedgeAfter: cmp.Or(o.HedgeAfter, defaultHedgeDelay), hedges: make(semaphore, maxHedges),
-		nodes: nodeHealth{penalizedUntil: make([]time.Time, len(urls))}, strict: o.Strict, giveUp: o.GiveUp,
+		nodes: nodeHealth{penalizedUntil: make([]time.Time, len(urls))}, strict: o.Strict, callTimeout: o.GiveUp,
 		treatmentTTL: o.KeepTreatments, treatments: newTTLCache[treatmentsKey, cachedTreatments](treatmentCacheSize, max(o.KeepTreatments, maxStaleAge)),
 		exposures: newTTLCache[exposureKey, cachedExposure](cmp.Or(o.Exposures, defaultExposureCacheSize), exposureTTL),
 	}
@@ -91,12 +92,12 @@ func NewWith(urls []string, o Options) (*Client, error) {
 
 // Stats counts the calls of a Client since it was created.
 type Stats struct {
-	Calls   uint64
+	Calls   uint64 // calls that were started
 	Retries uint64 // attempts after the first attempt of a call
 	Failed  uint64 // calls that got no result from any node
 }
 
-// Stats returns the counts so far.
+// Stats returns the client's call counters.
 func (c *Client) Stats() Stats {
 	return Stats{Calls: c.calls.Load(), Retries: c.retries.Load(), Failed: c.failed.Load()}
 }
@@ -105,13 +106,13 @@ func (c *Client) Stats() Stats {
 type call struct {
 	method   string
 	path     string // escaped, including the query string
-	ifMatch  string
-	operator string
-	eventIDs string // see ImportPart.IDs
+	ifMatch  string // the If-Match header, if not empty
+	operator string // the X-Xpd-Operator header, if not empty
+	eventIDs string // the X-Xpd-Event-Ids header, if not empty; see ImportPart.IDs
 	in       any    // the JSON body, or nil for none
 	lines    []byte // a body of tab-separated values, instead of in
 
-	hedgeable  bool // may be in flight at two nodes at once, like any GET
+	hedgeable  bool // may be sent to a second node while the first attempt is pending, like any GET
 	background bool // not latency-sensitive: no circuit breaker, and more errors are retried
 	slow       bool // the service may take half a minute; never hedged
 }
@@ -128,15 +129,15 @@ func (c *Client) do(ctx context.Context, q call, out any) error {
 		}
 	}
 	c.calls.Add(1)
-	answer, err := c.tryWithBreaker(ctx, q, body)
+	respBody, err := c.tryWithBreaker(ctx, q, body)
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", q.method, q.path, err)
 	}
 	if out == nil {
 		return nil
 	}
-	if err := json.Unmarshal(answer, out); err != nil {
-		return fmt.Errorf("%s %s: decode answer: %w", q.method, q.path, err)
+	if err := json.Unmarshal(respBody, out); err != nil {
+		return fmt.Errorf("%s %s: decode response: %w", q.method, q.path, err)
 	}
 	return nil
 }
@@ -152,7 +153,7 @@ func fetch[T any](ctx context.Context, c *Client, q call) (T, error) {
 func (c *Client) send(ctx context.Context, base string, q call, body []byte) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, q.method, base+q.path, bytes.NewReader(body))
 	if err != nil {
-		return nil, fmt.Errorf("make request: %w", err)
+		return nil, fmt.Errorf("create request: %w", err)
 	}
 	req.Header.Set("Accept", "application/json")
 	if body != nil {
@@ -176,15 +177,15 @@ func (c *Client) send(ctx context.Context, base string, q call, body []byte) ([]
 		return nil, wrapTLSError(base, err)
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(resp.Body)
+	respBody, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return nil, fmt.Errorf("read answer of %s: %w", base, err)
+		return nil, fmt.Errorf("read response from %s: %w", base, err)
 	}
-	if requiresTLS(base, resp, answer) {
-		return nil, &BarredError{base, BarWantsTLS, errors.New("it does not speak http there, but https")}
+	if requiresTLS(base, resp, respBody) {
+		return nil, &BarredError{base, BarWantsTLS, errors.New("the node serves https, but the URL uses http")}
 	}
 	if resp.StatusCode/100 != 2 {
-		return nil, newProblem(resp, answer)
+		return nil, newProblem(resp, respBody)
 	}
-	return answer, nil
+	return respBody, nil
 }

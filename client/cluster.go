@@ -22,8 +22,8 @@ import (
 // They are not aliases, because pgctl --json prints the empty fields that the HTTP API omits.
 type Cluster struct {
 	failover.Status
-	Leader    pgcluster.NodeID `json:"leader"` // empty if unknown
-	SeenBy    pgcluster.NodeID `json:"seen_by"`
+	Leader    pgcluster.NodeID `json:"leader"`    // empty if unknown
+	SeenBy    pgcluster.NodeID `json:"seen_by"`   // the node that responded
 	Confirmed bool             `json:"confirmed"` // the node SeenBy is in contact with a Raft leader
 	Members   []ClusterMember  `json:"members"`
 	// Findings lists the cluster's problems and their remedies, most severe first. Older nodes omit this field and
@@ -43,12 +43,12 @@ type ClusterMember struct {
 	Raft     string           `json:"raft"`     // host:port
 	Voter    bool             `json:"voter"`    // votes in Raft
 
-	Witness    bool   `json:"witness"`
-	Zone       string `json:"zone"`
-	Priority   int    `json:"priority"`
-	NoFailover bool   `json:"nofailover"`
-	NoSync     bool   `json:"nosync"`
-	Leaving    bool   `json:"leaving"`
+	Witness    bool   `json:"witness"`    // runs no PostgreSQL
+	Zone       string `json:"zone"`       // the failure domain, such as an availability zone
+	Priority   int    `json:"priority"`   // breaks ties between candidates for promotion; higher wins
+	NoFailover bool   `json:"nofailover"` // is never promoted
+	NoSync     bool   `json:"nosync"`     // commits never wait for the node
+	Leaving    bool   `json:"leaving"`    // is being removed from the cluster
 
 	Delay time.Duration `json:"delay_ns,omitempty"` // configured replay delay of a delayed standby
 }
@@ -58,7 +58,7 @@ func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 	return fetch[Cluster](ctx, c, call{method: http.MethodGet, path: "/v1/cluster"})
 }
 
-// ClusterHistory returns the latest events of the cluster, oldest first.
+// ClusterHistory returns the latest events of the cluster, up to limit, oldest first.
 func (c *Client) ClusterHistory(ctx context.Context, limit int) ([]failover.Event, error) {
 	out, err := fetch[wire.ClusterHistory](ctx, c, call{method: http.MethodGet, path: "/v1/cluster/history?limit=" + strconv.Itoa(limit)})
 	return out.Events, err
@@ -71,14 +71,14 @@ func (c *Client) ClusterHistory(ctx context.Context, limit int) ([]failover.Even
 // had no effect, and returns failover.ErrUncertain if the outcome is unknown. A refusal is a *Problem.
 func (c *Client) Switchover(ctx context.Context, to pgcluster.NodeID, reason string) (failover.Operation, error) {
 	var out wire.OperationAnswer
-	err := c.change(ctx, "switchover", http.MethodPost, "/v1/cluster/switchover", wire.SwitchoverRequest{To: to, Reason: reason}, &out)
+	err := c.sendChange(ctx, "switchover", http.MethodPost, "/v1/cluster/switchover", wire.SwitchoverRequest{To: to, Reason: reason}, &out)
 	return valueOrZero(out.Operation), err
 }
 
-// AddMember adds a node to the cluster. The node must already be running and waiting to join. The format of m is
+// AddMember adds a node to the cluster. The node must already be running and waiting to join. The format of member is
 // NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…, as on xpd's command line.
-func (c *Client) AddMember(ctx context.Context, m, reason string) (ClusterMember, error) {
-	return c.changeMember(ctx, "add a node", http.MethodPost, "/v1/cluster/members", wire.AddMemberRequest{Member: m, Reason: reason})
+func (c *Client) AddMember(ctx context.Context, member, reason string) (ClusterMember, error) {
+	return c.changeMember(ctx, "add a node", http.MethodPost, "/v1/cluster/members", wire.AddMemberRequest{Member: member, Reason: reason})
 }
 
 // ChangeMember changes a node's tags, such as zone=b or nosync=false.
@@ -98,7 +98,7 @@ func memberPath(id pgcluster.NodeID) string {
 
 func (c *Client) changeMember(ctx context.Context, action, method, path string, in any) (ClusterMember, error) {
 	var out wire.MemberAnswer
-	err := c.change(ctx, action, method, path, in, &out)
+	err := c.sendChange(ctx, action, method, path, in, &out)
 	return ClusterMember(out.Member), err
 }
 
@@ -113,40 +113,40 @@ func valueOrZero[T any](p *T) (value T) {
 // used.
 func (c *Client) Operator(name string) { c.operator = name }
 
-// change sends a cluster change to the nodes in turn until a node accepts or refuses it. It retries only after attempts
+// sendChange sends a cluster change to the nodes in turn until a node accepts or refuses it. It retries only after attempts
 // that certainly had no effect. The action names the change in errors.
-func (c *Client) change(ctx context.Context, action, method, path string, in, out any) error {
+func (c *Client) sendChange(ctx context.Context, action, method, path string, in, out any) error {
 	q := call{method: method, path: path, operator: c.operator}
 	body, err := json.Marshal(in)
 	if err != nil {
 		return fmt.Errorf("%s: encode request: %w", action, err)
 	}
 	var lastErr error // the last error response, which is more informative than a connection error
-	for i, barredInARow := 0, 0; ; i++ {
-		answer, err := c.sendAfterProbe(ctx, c.urls[i%len(c.urls)], q, body)
+	for i, misconfiguredInARow := 0, 0; ; i++ {
+		respBody, err := c.sendAfterProbe(ctx, c.urls[i%len(c.urls)], q, body)
 		if err == nil {
-			if err := json.Unmarshal(answer, out); err != nil {
-				return fmt.Errorf("%s: decode answer: %w: %w", action, failover.ErrUncertain, err)
+			if err := json.Unmarshal(respBody, out); err != nil {
+				return fmt.Errorf("%s: decode response: %w: %w", action, failover.ErrUncertain, err)
 			}
 			return nil
 		}
 		if !isSafeToRetry(err) {
 			return fmt.Errorf("%s: %w", action, markUncertain(err))
 		}
-		if _, answered := errors.AsType[*Problem](err); answered || lastErr == nil {
+		if _, responded := errors.AsType[*Problem](err); responded || lastErr == nil {
 			lastErr = err
 		}
-		if barredInARow++; !isBarred(err) {
-			barredInARow = 0
+		if misconfiguredInARow++; !isMisconfigured(err) {
+			misconfiguredInARow = 0
 		}
-		if barredInARow == len(c.urls) {
+		if misconfiguredInARow == len(c.urls) {
 			return fmt.Errorf("%s: %w", action, err)
 		}
 		if i%len(c.urls) == len(c.urls)-1 {
 			sleep(ctx, changeRetryDelay)
 		}
 		if err := checkTimeLeft(ctx, i+1 >= len(c.urls)); err != nil {
-			return fmt.Errorf("%s: %w; last: %w", action, err, lastErr)
+			return fmt.Errorf("%s: %w; last error: %w", action, err, lastErr)
 		}
 	}
 }
@@ -186,7 +186,7 @@ func isSafeToRetry(err error) bool {
 		return true
 	}
 	e, ok := errors.AsType[*net.OpError](err)
-	return ok && e.Op == "dial" || isBarred(err)
+	return ok && e.Op == "dial" || isMisconfigured(err)
 }
 
 // markUncertain wraps err in failover.ErrUncertain unless err is a definite refusal by a node.

@@ -85,7 +85,7 @@ func Gists(ctx context.Context, c *Client) ([]content.Gist, error) {
 	return c.Reports().Gists(ctx)
 }
 
-// RebuildSums recomputes the incremental aggregates of an experiment.
+// RebuildSums recomputes the incremental aggregates ("sums") of an experiment.
 //
 // Deprecated: Use [Client.Reports].
 func RebuildSums(ctx context.Context, c *Client, experimentKey string) error {
@@ -173,8 +173,8 @@ func NewAccess(c *Client) Access { return c.Access() }
 // Survey runs the preflight check for a major upgrade on one node.
 //
 // Deprecated: Use [Upgrades.Survey].
-func Survey(ctx context.Context, c *Client, q pgcluster.SurveyRequest, step func(string)) (pgcluster.Survey, error) {
-	return c.Upgrades().Survey(ctx, q, step)
+func Survey(ctx context.Context, c *Client, q pgcluster.SurveyRequest, onStep func(string)) (pgcluster.Survey, error) {
+	return c.Upgrades().Survey(ctx, q, onStep)
 }
 
 // SettingsTrial returns the running trial of settings and the dry run of a new trial.
@@ -185,8 +185,8 @@ func SettingsTrial(ctx context.Context, c *Client) (TrialPlan, error) { return c
 // TrySettings starts a trial of PostgreSQL settings.
 //
 // Deprecated: Use [Trials.Begin].
-func TrySettings(ctx context.Context, c *Client, w failover.Wish) (failover.Trial, error) {
-	return c.Trials().Begin(ctx, w)
+func TrySettings(ctx context.Context, c *Client, spec failover.Wish) (failover.Trial, error) {
+	return c.Trials().Begin(ctx, spec)
 }
 
 // ConfirmSettings keeps the settings of the running trial.
@@ -203,7 +203,7 @@ func UndoSettings(ctx context.Context, c *Client, reason string) (*failover.Tria
 	return c.Trials().Undo(ctx, reason)
 }
 
-// Ask is Treatments for a request with attributes, previews or several IDs of one user. It never uses the cache.
+// Ask is like [Client.Treatments], for a request with attributes, previews or several IDs of one user. It never uses the cache.
 //
 // Deprecated: Use [Client.Ask].
 func Ask(ctx context.Context, c *Client, q Question) (Answer, error) {

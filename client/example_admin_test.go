@@ -12,28 +12,28 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// Assignments that another system made, for an experiment that was started here. Package
-// csvimport does the same for whole files. It takes the role ingest.
+// Import assignments that another system made, into an experiment that was started in xpd. The token needs the role
+// ingest. Package csvimport does the same for whole files.
 func ExampleClient_ImportAssignments() {
 	result, err := connect().ImportAssignments(context.Background(), client.AssignmentImport{
 		Experiment: "button", UnitType: "user", Exposed: true,
 		Rows: []client.ImportedAssignment{
 			{Unit: "ann", Treatment: "green", AssignedAt: time.Date(2026, 3, 1, 9, 30, 0, 0, time.UTC)},
-			{Unit: "bob", Treatment: "blue"}, // when the run started
+			{Unit: "bob", Treatment: "blue"}, // the time defaults to the start of the run
 		},
 	})
 	if err != nil {
 		fmt.Println(err) // sending the batch again is safe
 		return
 	}
-	fmt.Println(result.Inserted, "new,", result.Present, "there already")
+	fmt.Println(result.Inserted, "inserted,", result.Present, "already stored")
 	for _, r := range result.Rejected {
 		fmt.Println("row", r.Row, r.Reason)
 	}
 }
 
-// What all experiments of a quarter brought together, against the units that the domain held
-// out of them. It takes the role experimenter.
+// Measure the combined effect of all experiments of a quarter, compared with the domain's holdout. The token needs the
+// role experimenter.
 func ExampleReports_Holdout() {
 	report, err := connect().Reports().Holdout(context.Background(), content.HoldoutQuery{
 		Domain: "checkout", From: "2026-01-01", To: "2026-04-01", TimeZone: "Europe/Berlin",
@@ -45,7 +45,7 @@ func ExampleReports_Holdout() {
 	fmt.Println(report.Answer)
 }
 
-// What pgctl status shows. It takes the role dba.
+// Read the cluster status that pgctl status shows. The token needs the role dba.
 func ExampleClient_Cluster() {
 	cluster, err := connect().Cluster(context.Background())
 	if err != nil {
@@ -60,16 +60,16 @@ func ExampleClient_Cluster() {
 	}
 }
 
-// Unlike other calls, a change of the cluster is not safe to repeat.
+// Unlike other calls, a change to the cluster is not safe to retry.
 func ExampleClient_Switchover() {
 	operation, err := connect().Switchover(context.Background(), "n2", "kernel update on n1")
 	switch {
 	case errors.Is(err, failover.ErrUncertain):
-		fmt.Println("it may have begun: look at the cluster before trying again")
+		fmt.Println("the switchover may have started: check the cluster status before you retry")
 	case err != nil:
-		fmt.Println("nothing was done:", err)
+		fmt.Println("the switchover did not start:", err)
 	default:
-		fmt.Println("begun as operation", operation.ID)
+		fmt.Println("started as operation", operation.ID)
 	}
 }
 

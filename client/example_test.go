@@ -11,10 +11,10 @@ import (
 	"github.com/xpd-platform/xpd/client/clienttest"
 )
 
-// How a shop makes its client, once.
+// Create the client once, when the application starts.
 func ExampleNewWith() {
 	c, err := client.NewWith([]string{"http://10.0.0.1:8300", "http://10.0.0.2:8300", "http://10.0.0.3:8300"}, client.Options{
-		GiveUp:         300 * time.Millisecond, // a page shows its default then
+		GiveUp:         300 * time.Millisecond, // after this timeout, the application uses its default values
 		KeepTreatments: 10 * time.Second,
 		Strict:         true, // misspelt experiments are errors
 	})
@@ -25,27 +25,27 @@ func ExampleNewWith() {
 	_ = c
 }
 
-// What a page does.
+// Get a user's treatment, read its parameters, and record the exposure.
 func ExampleClient_Treatment() {
-	c, ctx := shop(), context.Background()
+	c, ctx := newFakeClient(), context.Background()
 	visitor := client.Unit{Type: "user", ID: "u2"}
 
 	button, err := c.Treatment(ctx, visitor, "button")
 	if errors.Is(err, client.ErrUnavailable) {
-		fmt.Fprintln(os.Stderr, "the page is as without experiments:", err)
+		fmt.Fprintln(os.Stderr, "using the default values:", err)
 	}
 	fmt.Println(button.StringOr("colour", "blue"), button.IntOr("columns", 3))
 
-	// Once the visitor sees it. Only those count in the report.
+	// Record the exposure when the visitor sees the button. Reports count only exposed units.
 	if _, err := c.Expose(ctx, visitor, time.Time{}, "button"); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	}
 	// Output: green 4
 }
 
-// No page waits for its exposures and events.
+// A Recorder sends exposures and events in the background, so that no request waits for them.
 func ExampleRecorder() {
-	c, visitor := shop(), client.Unit{Type: "user", ID: "u2"}
+	c, visitor := newFakeClient(), client.Unit{Type: "user", ID: "u2"}
 	events := client.NewRecorder(c, client.RecorderOptions{}) // OpenRecorder also survives a crash
 
 	button, _ := c.Treatment(context.Background(), visitor, "button")
@@ -57,7 +57,7 @@ func ExampleRecorder() {
 	})
 	fmt.Println(err)
 
-	// When the shop ends.
+	// Close the Recorder when the application shuts down.
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	fmt.Println(events.Close(ctx))
@@ -67,10 +67,10 @@ func ExampleRecorder() {
 	// <nil>
 }
 
-// The shop's server lets a page ask and report for its visitor, and for nobody else.
+// The application's server signs a token with which a browser can act for one user only.
 func ExampleSignUnit() {
 	const key = "shop:5f0c"             // from xpd token signing-key
-	expires := time.Unix(1767225600, 0) // in a shop: time.Now().Add(12 * time.Hour)
+	expires := time.Unix(1767225600, 0) // in an application: time.Now().Add(12 * time.Hour)
 
 	token, err := client.SignUnit(key, expires, client.Unit{Type: "user", ID: "ann"})
 	if err != nil {
@@ -81,8 +81,8 @@ func ExampleSignUnit() {
 	// Output: Authorization: Bearer shop:1767225600:user:616e6e:c6c393b5fd33192c7a645652df6e14bf031d6472b00b1aec5a210fb588a364f3
 }
 
-// shop returns a client of an xpd in memory, so that the examples run.
-func shop() *client.Client {
+// newFakeClient returns a client of an in-memory fake of xpd, so that the examples can run.
+func newFakeClient() *client.Client {
 	xpd := clienttest.New()
 	xpd.Assign("button", "green", map[string]any{"colour": "green", "columns": 4})
 	return xpd.Client(client.Options{})

@@ -11,9 +11,9 @@ import (
 )
 
 type (
-	// Definition is the part of an experiment that experimenters write.
+	// Definition is the configuration of an experiment, without its state.
 	Definition = experiment.Definition
-	// Slots is a half-open range of a layer's slots.
+	// Slots is a half-open range of a layer's 10,000 traffic slots.
 	Slots = experiment.SlotRange
 	// Arm is the definition of one treatment (variant) of an experiment.
 	Arm = experiment.Treatment
@@ -72,8 +72,8 @@ func (c *Client) Experiments(ctx context.Context, state experiment.State) ([]Exp
 	return out.Experiments, err
 }
 
-// ReviseExperiment replaces an experiment's definition with d. It returns a *Problem of type ProblemStaleETag if
-// version is no longer the current version.
+// ReviseExperiment replaces the definition of the experiment d.Key with d. It returns a *Problem of type
+// ProblemStaleETag if version is no longer the current version.
 func (c *Client) ReviseExperiment(ctx context.Context, d Definition, version int64) (Experiment, error) {
 	return fetch[Experiment](ctx, c, call{
 		method: http.MethodPut, path: pathWithNote(ctx, experimentPath(d.Key)), ifMatch: etag(version), in: d,
@@ -85,15 +85,15 @@ type Step string
 
 // The steps that MoveExperiment accepts. Repeating a step leaves the experiment unchanged.
 const (
-	Start   Step = "start"
-	Pause   Step = "pause"
-	Resume  Step = "resume"
-	Stop    Step = "stop"
-	Archive Step = "archive"
+	Start   Step = "start"   // starts a draft
+	Pause   Step = "pause"   // stops enrolling new units; enrolled units keep their treatments
+	Resume  Step = "resume"  // ends a pause
+	Stop    Step = "stop"    // ends the experiment; see also StopExperiment
+	Archive Step = "archive" // archives the experiment; its results stay available
 
-	SwitchOff Step = "switch-off"
-	SwitchOn  Step = "switch-on"
-	NewRun    Step = "new-run" // requires a nonzero version
+	SwitchOff Step = "switch-off" // the kill switch: takes all treatments away until SwitchOn
+	SwitchOn  Step = "switch-on"  // releases the kill switch
+	NewRun    Step = "new-run"    // starts a new run, which assigns all units again; requires a nonzero version
 )
 
 // MoveExperiment applies a state transition, such as Start or Pause, if the experiment still has the given version.
@@ -106,8 +106,8 @@ func (c *Client) MoveExperiment(ctx context.Context, key string, s Step, version
 	return fetch[Experiment](ctx, c, q)
 }
 
-// StopExperiment is like MoveExperiment with Stop, and also sets the outcome, which determines what units get
-// afterwards. It can also change the outcome of an experiment that is already stopped.
+// StopExperiment is like MoveExperiment with Stop, and also sets the outcome, which determines the treatment that units
+// get afterwards. It can also change the outcome of an experiment that is already stopped.
 func (c *Client) StopExperiment(ctx context.Context, key string, o experiment.Outcome, version int64) (Experiment, error) {
 	q := call{method: http.MethodPost, path: pathWithNote(ctx, experimentPath(key)+"/stop"), in: o}
 	if version != 0 {

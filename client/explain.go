@@ -11,12 +11,12 @@ import (
 // Question is a request for the treatments of a unit.
 type Question = wire.TreatmentsRequest
 
-// Answer is the result of a Question. It has either treatments or a problem.
+// Answer is the response to a Question. It has either treatments or a problem.
 type Answer struct {
-	Treatments []Treatment
-	Values     map[string]experiment.Value
-	Problem    *Problem
-	Warnings   []string // about suspicious IDs and ignored attributes
+	Treatments []Treatment                 // one for each experiment
+	Values     map[string]experiment.Value // the merged parameters of all treatments and domains, by name
+	Problem    *Problem                    // why one request of TreatmentsOfMany failed, or nil
+	Warnings   []string                    // about suspicious IDs and ignored attributes
 }
 
 // Treatment returns the unit's treatment in one experiment. If the unit has no treatment or the request failed, the

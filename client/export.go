@@ -23,8 +23,8 @@ type Exports struct{ c *Client }
 // Exports returns the accessor that downloads stored data.
 func (c *Client) Exports() Exports { return Exports{c} }
 
-// Assignments returns the assignments of all runs of an experiment.
-// It holds them in memory. For millions of rows, read GET /v1/export/assignments line by line.
+// Assignments returns the assignments of all runs of an experiment. It holds all rows in memory. For millions of rows,
+// read GET /v1/export/assignments line by line instead.
 func (e Exports) Assignments(ctx context.Context, experimentKey string) ([]ExportedAssignment, error) {
 	rows, err := fetchJSONLines[ExportedAssignment](ctx, e.c, "/v1/export/assignments?experiment="+url.QueryEscape(experimentKey))
 	if err != nil {
@@ -33,8 +33,7 @@ func (e Exports) Assignments(ctx context.Context, experimentKey string) ([]Expor
 	return rows, nil
 }
 
-// EventIDs returns the IDs of all events that occurred at or after from.
-// It holds them in memory.
+// EventIDs returns the set of the IDs of all events that occurred at or after from. It holds all IDs in memory.
 func (e Exports) EventIDs(ctx context.Context, from time.Time) (map[string]bool, error) {
 	rows, err := fetchJSONLines[struct {
 		ID string `json:"id"`

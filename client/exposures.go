@@ -23,11 +23,11 @@ type exposureKey struct {
 	experiment string
 }
 
-// cachedExposure is what a Client knows about a unit's run and exposure in one experiment.
+// cachedExposure is the cached run and exposure time of a unit in one experiment.
 type cachedExposure struct {
-	run   int
-	at    time.Time // the first exposure in this run, or zero if unknown
-	fresh bool      // a response has confirmed the run since the last Expose
+	run          int
+	at           time.Time // the first exposure in this run, or zero if unknown
+	runConfirmed bool      // a response with treatments has confirmed the run since the last call of Expose
 }
 
 // cacheRuns records the run of each treatment that was assigned to u. A different run invalidates the cached exposure.
@@ -37,16 +37,16 @@ func cacheRuns(cache *ttlCache[exposureKey, cachedExposure], u Unit, treatments 
 			continue
 		}
 		key, same := exposureKey{u, t.Experiment}, false
-		cache.update(key, func(k *cachedExposure) { same, k.fresh = k.run == t.Run, k.run == t.Run })
+		cache.update(key, func(k *cachedExposure) { same, k.runConfirmed = k.run == t.Run, k.run == t.Run })
 		if !same {
-			cache.put(key, cachedExposure{run: t.Run, fresh: true})
+			cache.put(key, cachedExposure{run: t.Run, runConfirmed: true})
 		}
 	}
 }
 
 // Expose records that the unit saw its treatments of the named experiments at the given time, or now if at is zero.
 //
-// Only the first exposure in a run counts. Expose therefore answers a repeated exposure from its cache if the client
+// Only the first exposure in a run counts. Expose therefore serves a repeated exposure from its cache if the client
 // has received a treatment of the same run since the previous call. See Options.Exposures. Use Recorder.Expose to
 // record exposures without waiting and without losing them during an outage.
 func (c *Client) Expose(ctx context.Context, u Unit, at time.Time, experiments ...string) ([]Exposure, error) {
@@ -66,28 +66,28 @@ func (c *Client) Expose(ctx context.Context, u Unit, at time.Time, experiments .
 			}
 		})
 	}
-	all := append(known, out.Exposures...)
-	slices.SortStableFunc(all, func(a, b Exposure) int {
+	exposures := append(known, out.Exposures...)
+	slices.SortStableFunc(exposures, func(a, b Exposure) int {
 		return slices.Index(experiments, a.Experiment) - slices.Index(experiments, b.Experiment)
 	})
-	return all, c.strictError(nil, all)
+	return exposures, c.strictError(nil, exposures)
 }
 
-// lookUpExposures splits experiments, without duplicates, into the exposures that the cache can answer and the
-// experiments that need a request. For the latter, runs has the cached run, or 0 if the run is unknown.
+// lookUpExposures splits experiments, without duplicates, into the cached exposures and the uncached experiments, which
+// need a request. For each uncached experiment, runs has the cached run, or 0 if the run is unknown.
 func lookUpExposures(cache *ttlCache[exposureKey, cachedExposure], u Unit, experiments []string) (known []Exposure, uncached []string, runs map[string]int) {
 	runs = map[string]int{}
 	for i, key := range experiments {
 		if slices.Contains(experiments[:i], key) {
 			continue
 		}
-		var had cachedExposure
-		cache.update(exposureKey{u, key}, func(k *cachedExposure) { had, k.fresh = *k, false })
-		if had.fresh && !had.at.IsZero() {
-			known = append(known, Exposure{Experiment: key, Result: experiment.ExposureAlready, ExposedAt: &had.at})
+		var cached cachedExposure
+		cache.update(exposureKey{u, key}, func(k *cachedExposure) { cached, k.runConfirmed = *k, false })
+		if cached.runConfirmed && !cached.at.IsZero() {
+			known = append(known, Exposure{Experiment: key, Result: experiment.ExposureAlready, ExposedAt: &cached.at})
 			continue
 		}
-		uncached, runs[key] = append(uncached, key), had.run
+		uncached, runs[key] = append(uncached, key), cached.run
 	}
 	return known, uncached, runs
 }

@@ -9,38 +9,46 @@ import (
 	"github.com/xpd-platform/xpd/feed/wire"
 )
 
-// Feeds manages feeds, which load data from other systems. Every method is safe to retry.
+// Feeds manages feeds, which are scheduled imports from other systems. Every method is safe to retry.
 type Feeds struct{ Client *Client }
 
 // Feeds returns the methods for feeds.
 func (c *Client) Feeds() Feeds { return Feeds{c} }
 
-// The JSON types of feeds. Package wire documents them.
-//
-//nolint:revive // The comment covers the whole group.
 type (
-	Feed           = wire.Feed
-	FeedCounts     = wire.FeedCounts
-	FeedRun        = wire.FeedRun
-	FeedFile       = wire.FeedFile
-	FeedList       = wire.FeedList
-	FeedText       = wire.FeedText
-	FeedRange      = wire.FeedRange
+	// Feed is the status of a feed.
+	Feed = wire.Feed
+	// FeedCounts counts the source lines of a feed by outcome.
+	FeedCounts = wire.FeedCounts
+	// FeedRun is one poll of a feed's source, and the load of the new data.
+	FeedRun = wire.FeedRun
+	// FeedFile is a source file that a feed has found.
+	FeedFile = wire.FeedFile
+	// FeedList lists all feeds, ordered by name.
+	FeedList = wire.FeedList
+	// FeedText is a request to create or change a feed. It holds the text of the feed's definition.
+	FeedText = wire.FeedText
+	// FeedRange selects source data to reload, by modification time. An empty range loads only new data.
+	FeedRange = wire.FeedRange
+	// FeedResumption holds the options of [Feeds.Resume].
 	FeedResumption = wire.FeedResumption
-	FeedReject     = wire.FeedReject
-	FeedRejects    = wire.FeedRejects
-	FeedGiven      = wire.FeedGiven
+	// FeedReject is a source line that was rejected.
+	FeedReject = wire.FeedReject
+	// FeedRejects lists rejected lines, ordered by ID.
+	FeedRejects = wire.FeedRejects
+	// FeedGiven is the response to [Feeds.GiveBack], which retries rejected lines.
+	FeedGiven = wire.FeedGiven
 )
 
-// MaxGivenBack is the largest number of rejected lines that one request can retry.
+// MaxGivenBack is the largest number of rejected lines that one call of [Feeds.GiveBack] can retry.
 const MaxGivenBack = wire.MaxGivenBack
 
-func feedPath(name, more string) string { return "/v1/feeds/" + url.PathEscape(name) + more }
+func feedPath(name, suffix string) string { return "/v1/feeds/" + url.PathEscape(name) + suffix }
 
 // List returns the status of all feeds.
 func (f Feeds) List(ctx context.Context) ([]Feed, error) {
-	all, err := fetch[FeedList](ctx, f.Client, call{method: http.MethodGet, path: "/v1/feeds", slow: true})
-	return all.Feeds, err
+	list, err := fetch[FeedList](ctx, f.Client, call{method: http.MethodGet, path: "/v1/feeds", slow: true})
+	return list.Feeds, err
 }
 
 // Get returns a feed with its definition and its latest files.
@@ -58,29 +66,30 @@ func (f Feeds) Remove(ctx context.Context, name string) error {
 	return f.Client.do(ctx, call{method: http.MethodDelete, path: feedPath(name, ""), slow: true}, nil)
 }
 
-// Run requests a run of a feed and returns without waiting for the run.
-func (f Feeds) Run(ctx context.Context, name string, again FeedRange) (Feed, error) {
-	return fetch[Feed](ctx, f.Client, call{method: http.MethodPost, path: feedPath(name, "/run"), in: again, slow: true})
+// Run requests a run of a feed and returns without waiting for the run. The run loads new data, and also reloads the
+// source data that reload selects.
+func (f Feeds) Run(ctx context.Context, name string, reload FeedRange) (Feed, error) {
+	return fetch[Feed](ctx, f.Client, call{method: http.MethodPost, path: feedPath(name, "/run"), in: reload, slow: true})
 }
 
-// Pause stops a feed's run once the current part is stored, and prevents new runs.
+// Pause stops a feed's run once the current batch of rows is stored, and prevents new runs.
 func (f Feeds) Pause(ctx context.Context, name string) (Feed, error) {
 	return fetch[Feed](ctx, f.Client, call{method: http.MethodPost, path: feedPath(name, "/pause"), slow: true})
 }
 
 // Resume restarts a feed that is paused, stopped or failing.
-func (f Feeds) Resume(ctx context.Context, name string, how FeedResumption) (Feed, error) {
-	return fetch[Feed](ctx, f.Client, call{method: http.MethodPost, path: feedPath(name, "/resume"), in: how, slow: true})
+func (f Feeds) Resume(ctx context.Context, name string, options FeedResumption) (Feed, error) {
+	return fetch[Feed](ctx, f.Client, call{method: http.MethodPost, path: feedPath(name, "/resume"), in: options, slow: true})
 }
 
 // Rejects returns up to 1,000 rejected lines whose IDs are greater than after.
 func (f Feeds) Rejects(ctx context.Context, name string, after int64) ([]FeedReject, error) {
-	some, err := fetch[FeedRejects](ctx, f.Client, call{method: http.MethodGet, path: feedPath(name, "/rejects?after="+strconv.FormatInt(after, 10)), slow: true})
-	return some.Rejects, err
+	page, err := fetch[FeedRejects](ctx, f.Client, call{method: http.MethodGet, path: feedPath(name, "/rejects?after="+strconv.FormatInt(after, 10)), slow: true})
+	return page.Rejects, err
 }
 
-// GiveBack retries rejected lines with the corrected column names and cells in mended. If mended is empty, it retries
+// GiveBack retries rejected lines with the column names and cells in corrected. If corrected is empty, GiveBack retries
 // all rejected lines unchanged.
-func (f Feeds) GiveBack(ctx context.Context, name string, mended []FeedReject) (FeedGiven, error) {
-	return fetch[FeedGiven](ctx, f.Client, call{method: http.MethodPost, path: feedPath(name, "/give-back"), in: FeedRejects{Rejects: mended}, slow: true})
+func (f Feeds) GiveBack(ctx context.Context, name string, corrected []FeedReject) (FeedGiven, error) {
+	return fetch[FeedGiven](ctx, f.Client, call{method: http.MethodPost, path: feedPath(name, "/give-back"), in: FeedRejects{Rejects: corrected}, slow: true})
 }

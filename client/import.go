@@ -19,7 +19,7 @@ type ImportedEvent = wire.ImportEvent
 // EventImport is a batch of events of units that have the same type.
 type EventImport = wire.ImportEventsRequest
 
-// ImportResult counts each row of a batch as inserted, present or rejected.
+// ImportResult counts each row of a batch as inserted, present (already stored) or rejected.
 type ImportResult = wire.ImportResponse
 
 // RejectedImport gives the reason why a row was not stored.

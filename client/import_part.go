@@ -26,16 +26,17 @@ type ImportPart struct {
 	No     int    // the part's number, starting at 1
 	Last   bool   // marks the final part, after which all nodes see the rows
 
-	// IDs is set by package csvimport, which derives the IDs of events from their rows. The rows can then
-	// correct the total or the buyer of an order that an earlier file loaded.
+	// IDs says how the events' IDs were made. Package csvimport sets IDs, because it derives the IDs of events from their
+	// rows. Such rows can correct the total or the buyer of an order that an earlier file loaded.
 	IDs experiment.IDOrigin
 }
 
-func (p ImportPart) call(what string, query url.Values, lines []byte) call {
+// newCall returns the request that sends this part. The resource is "assignments" or "events".
+func (p ImportPart) newCall(resource string, query url.Values, lines []byte) call {
 	query.Set("import", p.Import)
 	query.Set("part", strconv.Itoa(p.No))
 	query.Set("last", strconv.FormatBool(p.Last))
-	return call{method: http.MethodPost, path: "/v1/import/" + what + "/part?" + query.Encode(), lines: lines, eventIDs: string(p.IDs), slow: true}
+	return call{method: http.MethodPost, path: "/v1/import/" + resource + "/part?" + query.Encode(), lines: lines, eventIDs: string(p.IDs), slow: true}
 }
 
 // LoadAssignments is like ImportAssignments, but sends one part of a bulk import and is several times faster. Strings
@@ -49,7 +50,7 @@ func (c *Client) LoadAssignments(ctx context.Context, part ImportPart, batch Ass
 		lines = append(appendMicro(lines, r.AssignedAt), '\n')
 	}
 	query := url.Values{"experiment": {batch.Experiment}, "unit_type": {batch.UnitType}, "exposed": {strconv.FormatBool(batch.Exposed)}}
-	return fetch[ImportResult](ctx, c, part.call("assignments", query, lines))
+	return fetch[ImportResult](ctx, c, part.newCall("assignments", query, lines))
 }
 
 // LoadEvents is like ImportEvents, but sends one part of a bulk import. See LoadAssignments.
@@ -71,15 +72,16 @@ func (c *Client) LoadEvents(ctx context.Context, part ImportPart, batch EventImp
 		if len(r.Properties) > 0 { // older servers do not accept a tenth column
 			text, err := json.Marshal(r.Properties)
 			if err != nil {
-				return ImportResult{}, fmt.Errorf("properties of event %s: %w", r.ID, err)
+				return ImportResult{}, fmt.Errorf("encode the properties of event %s: %w", r.ID, err)
 			}
 			lines = append(append(lines, '\t'), text...)
 		}
 		lines = append(lines, '\n')
 	}
-	return fetch[ImportResult](ctx, c, part.call("events", url.Values{"unit_type": {batch.UnitType}}, lines))
+	return fetch[ImportResult](ctx, c, part.newCall("events", url.Values{"unit_type": {batch.UnitType}}, lines))
 }
 
+// appendMicro appends t in Unix microseconds, or nothing if t is zero.
 func appendMicro(b []byte, t time.Time) []byte {
 	if t.IsZero() {
 		return b

@@ -10,7 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
-// Leases manages the SDK leases of processes that use local evaluation. See package local.
+// Leases manages SDK leases. A lease is a time-limited permission for a process to assign units by local evaluation.
+// See package local.
 type Leases struct{ c *Client }
 
 // Leases returns the accessor for the leases of SDK processes that use local evaluation.
@@ -29,8 +30,8 @@ func (l Leases) End(ctx context.Context, id string) error {
 	return l.c.do(ctx, call{method: http.MethodDelete, path: "/v1/leases/" + url.PathEscape(id)}, nil)
 }
 
-// Renew acquires, renews or releases a lease. An invalid token fails only the first renewal immediately. Later renewals
-// are retried until ctx ends.
+// Renew acquires, renews or releases a lease. If the token is invalid, the first renewal (r.No is 1) fails immediately.
+// Later renewals are retried until ctx ends.
 func (l Leases) Renew(ctx context.Context, id string, r experiment.Renewal) (experiment.Grant, error) {
 	return fetch[experiment.Grant](ctx, l.c, call{method: http.MethodPut, path: "/v1/leases/" + url.PathEscape(id), in: r, hedgeable: true, background: r.No > 1})
 }
@@ -38,16 +39,16 @@ func (l Leases) Renew(ctx context.Context, id string, r experiment.Renewal) (exp
 type waitingKey struct{}
 
 // WithWaiting returns a context for changes that may have to wait for SDK leases. The client retries such a change
-// until ctx ends. Every few seconds, it calls tell with a Problem that names the lease holders.
-func WithWaiting(ctx context.Context, tell func(*Problem)) context.Context {
-	return context.WithValue(ctx, waitingKey{}, tell)
+// until ctx ends. Every few seconds, the client calls onWait with a Problem that names the lease holders.
+func WithWaiting(ctx context.Context, onWait func(*Problem)) context.Context {
+	return context.WithValue(ctx, waitingKey{}, onWait)
 }
 
 // notifyWaiting calls the callback of WithWaiting if err says that the change is waiting for leases.
 func notifyWaiting(ctx context.Context, err error) {
 	if p, refused := errors.AsType[*Problem](err); refused && p.Type == ProblemLeased {
-		if tell, ok := ctx.Value(waitingKey{}).(func(*Problem)); ok {
-			tell(p)
+		if onWait, ok := ctx.Value(waitingKey{}).(func(*Problem)); ok {
+			onWait(p)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // SetMaintenance puts a node into maintenance mode for d, rounded down to whole seconds. The cluster stops relying on
-// the node and then leaves its PostgreSQL alone. The cluster status reports Released once that point is reached.
+// the node and then stops managing its PostgreSQL. The cluster status reports Released once that point is reached.
 func (c *Client) SetMaintenance(ctx context.Context, id pgcluster.NodeID, d time.Duration, reason string) (failover.Absence, error) {
 	in := wire.PauseRequest{Seconds: int64(d / time.Second), Reason: reason}
 	return changeAbsence(ctx, c, "maintenance", http.MethodPost, memberPath(id)+"/maintenance", in)
@@ -51,11 +51,11 @@ func (c *Client) CancelReclone(ctx context.Context, id pgcluster.NodeID, reason 
 // in errors.
 func changeAbsence(ctx context.Context, c *Client, action, method, path string, in any) (failover.Absence, error) {
 	var out wire.AbsenceAnswer
-	err := c.change(ctx, action, method, path, in, &out)
+	err := c.sendChange(ctx, action, method, path, in, &out)
 	return valueOrZero(out.Absent), err
 }
 
-// ReclonePlan is the dry run of a reclone, as one node sees it.
+// ReclonePlan is the dry run of [Client.Reclone], as one node sees it.
 type ReclonePlan = wire.ReclonePlan
 
 // PlanReclone returns a dry run of Reclone from the first node that responds. It changes nothing.
@@ -65,8 +65,8 @@ func (c *Client) PlanReclone(ctx context.Context, id pgcluster.NodeID, discard b
 	})
 }
 
-// ClusterAudit returns the audit log of operator requests, oldest first. The log contains the requests that were
-// carried out, and the requests that the responding node has refused since it started.
+// ClusterAudit returns up to limit entries of the audit log of operator requests, oldest first. The log contains the
+// requests that were carried out, and the requests that the responding node has refused since it started.
 func (c *Client) ClusterAudit(ctx context.Context, limit int) ([]failover.AuditEntry, error) {
 	out, err := fetch[wire.ClusterAudit](ctx, c, call{method: http.MethodGet, path: "/v1/cluster/audit?limit=" + strconv.Itoa(limit)})
 	return out.Entries, err

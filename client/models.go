@@ -14,35 +14,42 @@ type Models struct{ Client *Client }
 // Models returns the methods for recommendations.
 func (c *Client) Models() Models { return Models{c} }
 
-// Kinds of models.
+// The kinds of recommendation models, for ModelSettings.Kind.
 const (
-	ModelALS            = wire.ModelALS
-	ModelBoughtTogether = wire.ModelBoughtTogether
-	ModelMostPopular    = wire.ModelMostPopular
+	ModelALS            = wire.ModelALS            // collaborative filtering by alternating least squares
+	ModelBoughtTogether = wire.ModelBoughtTogether // items that are often bought together
+	ModelMostPopular    = wire.ModelMostPopular    // the most popular items
 )
 
-// The JSON types of recommendations. Package wire documents them.
-//
-//nolint:revive // The comment covers the whole group.
 type (
+	// ModelSettings configures the training of a model. Every field has a default.
 	ModelSettings = wire.ModelSettings
-	Model         = wire.Model
-	ModelVersion  = wire.ModelVersion
-	ModelCheck    = wire.ModelCheck
-	HitShare      = wire.HitShare
-	ModelList     = wire.ModelList
-	ModelChoice   = wire.ModelChoice
-	ItemRule      = wire.ItemRule
-	ItemRuleList  = wire.ItemRuleList
-	Recommended   = wire.Recommended
+	// Model is the status of a recommendation model.
+	Model = wire.Model
+	// ModelVersion is the result of one training.
+	ModelVersion = wire.ModelVersion
+	// ModelCheck reports how often an item that was held out of the training was among the top ten recommendations.
+	ModelCheck = wire.ModelCheck
+	// HitShare is a hit rate with its 95 % confidence interval.
+	HitShare = wire.HitShare
+	// ModelList lists all models, ordered by name.
+	ModelList = wire.ModelList
+	// ModelChoice selects the version of a model that serves recommendations.
+	ModelChoice = wire.ModelChoice
+	// ItemRule excludes items from recommendations.
+	ItemRule = wire.ItemRule
+	// ItemRuleList lists all item rules, ordered by name.
+	ItemRuleList = wire.ItemRuleList
+	// Recommended is one recommended item.
+	Recommended = wire.Recommended
 )
 
-func modelPath(name, more string) string { return "/v1/models/" + url.PathEscape(name) + more }
+func modelPath(name, suffix string) string { return "/v1/models/" + url.PathEscape(name) + suffix }
 
 // List returns the status of all models.
 func (m Models) List(ctx context.Context) ([]Model, error) {
-	all, err := fetch[ModelList](ctx, m.Client, call{method: http.MethodGet, path: "/v1/models"})
-	return all.Models, err
+	list, err := fetch[ModelList](ctx, m.Client, call{method: http.MethodGet, path: "/v1/models"})
+	return list.Models, err
 }
 
 // Get returns the status of one model.
@@ -73,8 +80,8 @@ func (m Models) Remove(ctx context.Context, name string) error {
 
 // Rules returns all item rules.
 func (m Models) Rules(ctx context.Context) ([]ItemRule, error) {
-	all, err := fetch[ItemRuleList](ctx, m.Client, call{method: http.MethodGet, path: "/v1/item-rules", slow: true})
-	return all.Rules, err
+	list, err := fetch[ItemRuleList](ctx, m.Client, call{method: http.MethodGet, path: "/v1/item-rules", slow: true})
+	return list.Rules, err
 }
 
 // SetRule creates an item rule, or replaces the rule with the same name. The rule takes effect without training.

@@ -91,7 +91,7 @@ func (c *NodeClient) SetMembers(members []pgcluster.Member) {
 func (c *NodeClient) Identity(ctx context.Context, id pgcluster.NodeID) (pgcluster.Identity, error) {
 	url, known := (*c.urls.Load())[id]
 	if !known {
-		return pgcluster.Identity{}, fmt.Errorf("there is no node %q", id)
+		return pgcluster.Identity{}, fmt.Errorf("unknown node %q", id)
 	}
 	return c.identity(ctx, id, url)
 }
@@ -103,40 +103,41 @@ func (c *NodeClient) IdentityAt(ctx context.Context, m pgcluster.Member) (pgclus
 
 func (c *NodeClient) identity(ctx context.Context, id pgcluster.NodeID, url string) (pgcluster.Identity, error) {
 	var i pgcluster.Identity
-	answer, err := c.sendTo(ctx, id, pgcluster.IdentityToken(c.token), http.MethodGet, url+"/v1/node/identity", nil)
+	respBody, err := c.sendTo(ctx, id, pgcluster.IdentityToken(c.token), http.MethodGet, url+"/v1/node/identity", nil)
 	if err == nil {
-		err = json.Unmarshal(answer, &i)
+		err = json.Unmarshal(respBody, &i)
 	}
 	if err != nil {
-		return pgcluster.Identity{}, fmt.Errorf("identity: %w", err)
+		return pgcluster.Identity{}, fmt.Errorf("get node identity: %w", err)
 	}
 	return i, nil
 }
 
-// Report long-polls the report of the node id. It returns as soon as the report's Seq exceeds after. Otherwise it
-// returns the current report after wait, which is limited to one second.
+// Report long-polls the status report of the node id. It returns as soon as the report's sequence number, Seq, exceeds
+// after. Otherwise it returns the current report after wait, which is limited to one second.
 func (c *NodeClient) Report(ctx context.Context, id pgcluster.NodeID, after uint64, wait time.Duration) (pgcluster.Report, error) {
 	path := "/v1/node/report?after=" + strconv.FormatUint(after, 10) + "&wait_ms=" + strconv.FormatInt(wait.Milliseconds(), 10)
-	answer, err := c.send(ctx, id, http.MethodGet, path, nil)
+	respBody, err := c.send(ctx, id, http.MethodGet, path, nil)
 	if err != nil {
-		return pgcluster.Report{}, fmt.Errorf("report of %s: %w", id, err)
+		return pgcluster.Report{}, fmt.Errorf("get the status report of node %s: %w", id, err)
 	}
 	var r pgcluster.Report
-	if err := json.Unmarshal(answer, &r); err != nil {
-		return pgcluster.Report{}, fmt.Errorf("report of %s: decode: %w", id, err)
+	if err := json.Unmarshal(respBody, &r); err != nil {
+		return pgcluster.Report{}, fmt.Errorf("decode the status report of node %s: %w", id, err)
 	}
 	if r.Node != id {
-		return pgcluster.Report{}, fmt.Errorf("report of %s: %q answers at its address", id, r.Node)
+		return pgcluster.Report{}, fmt.Errorf("get the status report of node %s: node %q responded at the address of that node", id, r.Node)
 	}
 	return r, nil
 }
 
-// Order sends o to o.Node and returns once the node has accepted it. If the node rejects the order as stale or as meant
-// for another system, the error wraps pgcluster.ErrStaleOrder or pgcluster.ErrWrongSystem.
+// Order sends an order, which is the desired state of a node, to o.Node and returns once the node has accepted the
+// order. If the node rejects the order as stale or as meant for another database system, the error wraps
+// pgcluster.ErrStaleOrder or pgcluster.ErrWrongSystem.
 func (c *NodeClient) Order(ctx context.Context, o pgcluster.Order) error {
 	body, err := json.Marshal(o)
 	if err != nil {
-		return fmt.Errorf("order to %s: encode: %w", o.Node, err)
+		return fmt.Errorf("encode the order for node %s: %w", o.Node, err)
 	}
 	_, err = c.send(ctx, o.Node, http.MethodPost, "/v1/node/orders", body)
 	if p, ok := errors.AsType[*Problem](err); ok {
@@ -148,7 +149,7 @@ func (c *NodeClient) Order(ctx context.Context, o pgcluster.Order) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("order to %s: %w", o.Node, err)
+		return fmt.Errorf("send an order to node %s: %w", o.Node, err)
 	}
 	return nil
 }
@@ -156,7 +157,7 @@ func (c *NodeClient) Order(ctx context.Context, o pgcluster.Order) error {
 func (c *NodeClient) send(ctx context.Context, id pgcluster.NodeID, method, path string, body []byte) ([]byte, error) {
 	url, known := (*c.urls.Load())[id]
 	if !known {
-		return nil, fmt.Errorf("there is no node %q", id)
+		return nil, fmt.Errorf("unknown node %q", id)
 	}
 	return c.sendTo(ctx, id, c.token, method, url+path, body)
 }
@@ -167,7 +168,7 @@ func (c *NodeClient) send(ctx context.Context, id pgcluster.NodeID, method, path
 func (c *NodeClient) sendTo(ctx context.Context, id pgcluster.NodeID, token, method, url string, body []byte) ([]byte, error) {
 	req, err := http.NewRequestWithContext(certs.Expect(ctx, id), method, url, bytes.NewReader(body))
 	if err != nil {
-		return nil, fmt.Errorf("make request: %w", err)
+		return nil, fmt.Errorf("create request: %w", err)
 	}
 	req.Header.Set("Authorization", "Bearer "+token)
 	if body != nil {
@@ -181,15 +182,15 @@ func (c *NodeClient) sendTo(ctx context.Context, id pgcluster.NodeID, token, met
 		return nil, err
 	}
 	defer resp.Body.Close()
-	if who, _ := certs.NodeOf(resp.TLS); resp.TLS != nil && who != id {
-		return nil, fmt.Errorf("at the address of %s somebody shows the certificate of %s", id, who)
+	if certNode, _ := certs.NodeOf(resp.TLS); resp.TLS != nil && certNode != id {
+		return nil, fmt.Errorf("the server at the address of node %s presented the certificate of node %s", id, certNode)
 	}
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxNodeResponse))
+	respBody, err := io.ReadAll(io.LimitReader(resp.Body, maxNodeResponse))
 	if err != nil {
-		return nil, fmt.Errorf("read answer: %w", err)
+		return nil, fmt.Errorf("read response: %w", err)
 	}
 	if resp.StatusCode/100 != 2 {
-		return nil, newProblem(resp, answer)
+		return nil, newProblem(resp, respBody)
 	}
-	return answer, nil
+	return respBody, nil
 }

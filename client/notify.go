@@ -21,19 +21,19 @@ func (n Notifications) Status(ctx context.Context) (notify.Status, error) {
 	return fetch[notify.Status](ctx, n.client, call{method: http.MethodGet, path: "/v1/notify"})
 }
 
-// Test sends a test message to one receiver, or to all receivers if receiver is empty.
+// Test sends a test message to one receiver, or to all receivers if receiver is empty. It returns a result for each receiver.
 func (n Notifications) Test(ctx context.Context, receiver string) ([]notify.Tried, error) {
 	in := notify.TestRequest{Receiver: receiver}
 	out, err := fetch[notify.TestResponse](ctx, n.client, call{method: http.MethodPost, path: "/v1/notify/test", in: in, slow: true})
 	return out.Tried, err
 }
 
-// NotifyStatus returns the notification status of the node id. The result omits the ledger of sent notifications if the
-// ledger matches digest.
+// NotifyStatus returns the notification status of the node id. The result omits the record of sent notifications if
+// that record has the given digest, because the caller then already has the record.
 func (c *NodeClient) NotifyStatus(ctx context.Context, id pgcluster.NodeID, digest string) (s notify.Status, err error) {
-	answer, err := c.send(ctx, id, http.MethodGet, "/v1/notify?digest="+url.QueryEscape(digest), nil)
+	respBody, err := c.send(ctx, id, http.MethodGet, "/v1/notify?digest="+url.QueryEscape(digest), nil)
 	if err == nil {
-		err = json.Unmarshal(answer, &s)
+		err = json.Unmarshal(respBody, &s)
 	}
 	return s, err
 }

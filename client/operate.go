@@ -15,33 +15,33 @@ import (
 func (c *Client) ForceFailover(ctx context.Context, to pgcluster.NodeID, reason string) (failover.Operation, error) {
 	in := wire.FailoverRequest{To: to, AcceptDataLoss: true, Reason: reason}
 	var out wire.OperationAnswer
-	err := c.change(ctx, "failover", http.MethodPost, "/v1/cluster/failover", in, &out)
+	err := c.sendChange(ctx, "failover", http.MethodPost, "/v1/cluster/failover", in, &out)
 	return valueOrZero(out.Operation), err
 }
 
 // RestartCluster starts a restart of PostgreSQL on one node, or a rolling restart of all nodes if id is empty.
 func (c *Client) RestartCluster(ctx context.Context, id pgcluster.NodeID, reason string) (failover.Operation, error) {
 	var out wire.OperationAnswer
-	err := c.change(ctx, "restart", http.MethodPost, "/v1/cluster/restart", wire.RestartRequest{Node: id, Reason: reason}, &out)
+	err := c.sendChange(ctx, "restart", http.MethodPost, "/v1/cluster/restart", wire.RestartRequest{Node: id, Reason: reason}, &out)
 	return valueOrZero(out.Operation), err
 }
 
 // PauseCluster suspends automatic operations, such as failovers, for d, rounded down to whole seconds.
 func (c *Client) PauseCluster(ctx context.Context, d time.Duration, reason string) (failover.Pause, error) {
 	var out wire.PauseAnswer
-	err := c.change(ctx, "pause", http.MethodPost, "/v1/cluster/pause", wire.PauseRequest{Seconds: int64(d / time.Second), Reason: reason}, &out)
+	err := c.sendChange(ctx, "pause", http.MethodPost, "/v1/cluster/pause", wire.PauseRequest{Seconds: int64(d / time.Second), Reason: reason}, &out)
 	return valueOrZero(out.Paused), err
 }
 
 // ResumeCluster ends a pause.
 func (c *Client) ResumeCluster(ctx context.Context, reason string) error {
 	var out wire.PauseAnswer
-	return c.change(ctx, "resume", http.MethodPost, "/v1/cluster/resume", wire.ReasonRequest{Reason: reason}, &out)
+	return c.sendChange(ctx, "resume", http.MethodPost, "/v1/cluster/resume", wire.ReasonRequest{Reason: reason}, &out)
 }
 
 // ClusterSettings holds the cluster-wide settings that operators have chosen, and how far they are applied.
 type ClusterSettings struct {
-	Mode     failover.Mode     `json:"mode"`
+	Mode     failover.Mode     `json:"mode"`     // the replication mode
 	K        int               `json:"k"`        // the number of standbys that a commit waits for; 0 means half of the nodes
 	Postgres map[string]string `json:"postgres"` // PostgreSQL settings for all nodes
 	Version  uint64            `json:"version"`  // increases whenever Postgres or the members change
@@ -60,7 +60,7 @@ type NodeApplied struct {
 	Refused []string         `json:"refused"`         // rejected settings, each as "NAME=VALUE: reason"
 }
 
-// SettingsChange changes the settings that are not nil. All other settings keep their values.
+// SettingsChange is a request to change cluster-wide settings. A setting whose field is nil keeps its value.
 type SettingsChange = wire.SettingsChange
 
 // ClusterSettings returns the settings of the whole cluster.
@@ -72,6 +72,6 @@ func (c *Client) ClusterSettings(ctx context.Context) (ClusterSettings, error) {
 // and the status shows which settings need a restart.
 func (c *Client) ChangeClusterSettings(ctx context.Context, change SettingsChange) (ClusterSettings, error) {
 	var out ClusterSettings
-	err := c.change(ctx, "change settings", http.MethodPatch, "/v1/cluster/settings", change, &out)
+	err := c.sendChange(ctx, "change settings", http.MethodPatch, "/v1/cluster/settings", change, &out)
 	return out, err
 }

@@ -8,21 +8,21 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Survey runs the preflight check for a major upgrade on one node and waits for the result. It calls step when the check
-// reaches a new step. The client must have the URL of only that node.
-func (u Upgrades) Survey(ctx context.Context, q pgcluster.SurveyRequest, step func(string)) (pgcluster.Survey, error) {
-	for last := ""; ; {
-		soon, cancel := context.WithTimeout(ctx, 8*time.Second) // a node responds within a second, even if the check is still running
-		answer, err := fetch[pgcluster.SurveyAnswer](soon, u.c, call{method: http.MethodPost, path: "/v1/node-survey", in: q, slow: true})
+// Survey runs the preflight check for a major upgrade on one node and waits for the result. It calls onStep when the
+// check reaches a new step. The client must have the URL of only that node.
+func (u Upgrades) Survey(ctx context.Context, q pgcluster.SurveyRequest, onStep func(string)) (pgcluster.Survey, error) {
+	for lastStep := ""; ; {
+		pollCtx, cancel := context.WithTimeout(ctx, 8*time.Second) // a node responds within a second, even if the check is still running
+		resp, err := fetch[pgcluster.SurveyAnswer](pollCtx, u.c, call{method: http.MethodPost, path: "/v1/node-survey", in: q, slow: true})
 		cancel()
 		switch {
 		case err != nil:
 			return pgcluster.Survey{}, err
-		case answer.Survey != nil:
-			return *answer.Survey, nil
-		case answer.Step != last:
-			last = answer.Step
-			step(last)
+		case resp.Survey != nil:
+			return *resp.Survey, nil
+		case resp.Step != lastStep:
+			lastStep = resp.Step
+			onStep(lastStep)
 		}
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
-// Types of the events that models use. Each event names one item, in the property ItemProperty.
+// Types of the events that recommendation models use. Each event names one item, in the property ItemProperty.
 const (
-	EventViewed      = wire.EventViewed
-	EventBasket      = wire.EventBasket
-	EventBought      = wire.EventBought
-	EventReturned    = wire.EventReturned
-	EventRecommended = wire.EventRecommended
-	ItemProperty     = wire.ItemProperty
+	EventViewed      = wire.EventViewed      // the unit viewed the item
+	EventBasket      = wire.EventBasket      // the unit added the item to the basket
+	EventBought      = wire.EventBought      // the unit bought the item
+	EventReturned    = wire.EventReturned    // the unit returned the item
+	EventRecommended = wire.EventRecommended // the item was shown as a recommendation; no model learns from this event
+	ItemProperty     = wire.ItemProperty     // the name of the property that holds the item's ID
 )
 
 // ItemEvent returns an event about one item, with a new ID and the current time. An example of eventType is
@@ -49,7 +49,8 @@ type Recommendations struct {
 	Stale bool `json:"stale,omitempty"`
 }
 
-// Recommend returns the items to show to a unit. It stores nothing: record the events of Shown once the unit sees the items.
+// Recommend returns the items to show to a unit. It stores nothing. Once the unit has seen the items, record the events
+// that [Recommendations.Shown] returns.
 func (m Models) Recommend(ctx context.Context, q RecommendQuery) (Recommendations, error) {
 	query := url.Values{"item": q.Items, "exclude": q.Exclude, "model": {q.Model}}
 	if q.Limit != 0 {
@@ -62,8 +63,8 @@ func (m Models) Recommend(ctx context.Context, q RecommendQuery) (Recommendation
 // Shown returns a new EventRecommended event for each item. First remove from Items any item that the unit did not see.
 func (r Recommendations) Shown() []Event {
 	events := make([]Event, len(r.Items))
-	for i, one := range r.Items {
-		events[i] = ItemEvent(r.Unit, EventRecommended, one.Item)
+	for i, item := range r.Items {
+		events[i] = ItemEvent(r.Unit, EventRecommended, item.Item)
 		events[i].Properties["model"] = experiment.StringValue(r.Model)
 		events[i].Properties["version"] = experiment.IntValue(int64(r.Version))
 		events[i].Properties["position"] = experiment.IntValue(int64(i + 1))

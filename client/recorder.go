@@ -23,7 +23,7 @@ const (
 )
 
 // ErrFull means that a Recorder's queue is full and cannot accept another event or exposure.
-var ErrFull = errors.New("client: too many events wait to be sent")
+var ErrFull = errors.New("client: the recorder's queue of unsent events is full")
 
 // RecorderOptions configures a Recorder. The zero value is valid.
 type RecorderOptions struct {
@@ -32,10 +32,10 @@ type RecorderOptions struct {
 	// Lost, if set, is called with events that the service rejected permanently, and with events that were neither sent
 	// nor on disk when Close ran out of time. Only one goroutine calls Lost at a time, and sending pauses during the
 	// call.
-	Lost func(events []Event, why error)
+	Lost func(events []Event, cause error)
 	// LostExposure is like Lost, for an exposure. For example, an exposure is lost if a new run started before it was
 	// sent.
-	LostExposure func(u Unit, experiment string, why error)
+	LostExposure func(u Unit, experiment string, cause error)
 	// Logger receives messages about lost data and delivery failures. It defaults to slog.Default().
 	Logger *slog.Logger
 }
@@ -51,8 +51,8 @@ type Recorder struct {
 	closing    chan struct{}      // closed by Close
 	done       chan struct{}      // closed when the sending goroutine has exited
 
-	flushing semaphore // held while decisions are being sent
-	stuck    bool      // a delivery failure was logged; used only by run
+	flushing        semaphore // held while decisions are being sent
+	deliveryFailing bool      // a delivery failure was logged and has not ended; used only by run
 
 	exposed    *ttlCache[exposureKey, int] // the run of each recently queued exposure
 	warned     *ttlCache[string, bool]     // dropped properties that were recently logged
@@ -61,11 +61,11 @@ type Recorder struct {
 	mu        sync.Mutex
 	events    []entry
 	exposures []entry
-	decisions []entry
+	decisions []entry   // assignments that were made by local evaluation
 	adopted   time.Time // when Decisions.Flush last adopted leftover files
-	spool     *spool    // nil if the Recorder has no directory
+	spool     *spool    // the queue's copy on disk; nil if the Recorder has no directory
 	closed    bool
-	lost      int
+	lost      int   // the number of entries that were dropped
 	lastLoss  error // the cause of the latest loss
 }
 
@@ -86,13 +86,13 @@ func NewRecorder(c *Client, o RecorderOptions) *Recorder {
 
 // OpenRecorder is like NewRecorder, but also keeps the queue in the directory dir, which it creates if necessary.
 // Entries stay on disk until the service has stored them, even if the process crashes, and the next Recorder sends
-// them. A power failure loses at most the entries of the last RecorderOptions.Every. Processes on the same host may
-// share the directory.
+// them. A power failure loses at most the entries of the last flush interval (RecorderOptions.Every). Processes on the
+// same host may share the directory.
 func OpenRecorder(c *Client, dir string, o RecorderOptions) (*Recorder, error) {
 	r := newRecorder(c, o)
 	var err error
 	if r.spool, err = openSpool(dir, r.o.Logger); err != nil {
-		return nil, fmt.Errorf("client: the recorder's folder: %w", err)
+		return nil, fmt.Errorf("client: open the recorder's queue directory: %w", err)
 	}
 	r.adoptOrphans()
 	r.start()
@@ -131,9 +131,9 @@ func (r *Recorder) Record(e Event) error {
 		return fmt.Errorf("client: record an event: %w", err)
 	}
 	for _, bad := range dropped {
-		if _, told := r.warned.get(bad.Field); !told {
+		if _, alreadyWarned := r.warned.get(bad.Field); !alreadyWarned {
 			r.warned.put(bad.Field, true)
-			r.o.Logger.Warn("xpd: events are sent without a property", "type", e.Type, "error", bad)
+			r.o.Logger.Warn("xpd: dropping an invalid event property; the events are sent without the property", "type", e.Type, "error", bad)
 		}
 	}
 	return r.enqueue(&r.events, kindEvent, e)
@@ -157,10 +157,10 @@ func checkEvent(e Event, now time.Time) error {
 // Expose queues an exposure of u to the given treatments at the current time, and returns immediately. It is safe to
 // pass every Treatment on every request: Expose skips recently queued exposures, and treatments that are not
 // assignments, such as the Treatment that is returned with an error. It returns the same errors as Record.
-func (r *Recorder) Expose(u Unit, seen ...Treatment) error {
+func (r *Recorder) Expose(u Unit, treatments ...Treatment) error {
 	s := wire.ExposuresRequest{Unit: u, At: time.Now().UTC()}
 	runs := map[string]int{}
-	for _, t := range seen {
+	for _, t := range treatments {
 		if run, ok := r.exposed.get(exposureKey{u, t.Experiment}); t.Reason == experiment.ReasonAssigned && (!ok || run != t.Run) {
 			s.Experiments, runs[t.Experiment] = append(s.Experiments, t.Experiment), t.Run
 		}
@@ -237,13 +237,13 @@ func (r *Recorder) Close(ctx context.Context) error {
 	if r.lost == 0 {
 		return nil
 	}
-	return fmt.Errorf("client: %d events or exposures were not stored, the last because of: %w", r.lost, r.lastLoss)
+	return fmt.Errorf("client: %d events or exposures were not stored; last error: %w", r.lost, r.lastLoss)
 }
 
 // newID returns a random UUID.
 func newID() string {
 	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+	_, _ = rand.Read(b[:])                      // never fails
+	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // version 4 and the variant of RFC 9562
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }

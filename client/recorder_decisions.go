@@ -11,25 +11,26 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Decisions is a Recorder's queue for the assignments that package local makes by local evaluation. An assignment is
-// stored before any exposure that was queued after it.
+// Decisions is a Recorder's queue for decisions, which are the assignments that package local makes by local
+// evaluation. An assignment is stored before any exposure that was queued after it.
 type Decisions struct{ r *Recorder }
 
 // Decisions returns the Recorder's queue of locally made assignments.
 func (r *Recorder) Decisions() Decisions { return Decisions{r} }
 
-// Take queues assignments of a unit and returns immediately. It returns ErrFull if the queue is full.
-func (d Decisions) Take(u Unit, at time.Time, drawn []experiment.Given) error {
+// Take queues the treatments that were assigned to u at the given time, and returns immediately. It returns ErrFull if
+// the queue is full.
+func (d Decisions) Take(u Unit, at time.Time, assigned []experiment.Given) error {
 	// The JSON is built by hand, because encoding/json would take longer than the evaluation itself. Experiment and
 	// treatment keys need no escaping.
 	unit, err := json.Marshal(u)
 	if err != nil {
-		return fmt.Errorf("client: record a decision: %w", err)
+		return fmt.Errorf("client: record a local assignment: %w", err)
 	}
-	b := make([]byte, 0, 128+len(unit)+72*len(drawn))
+	b := make([]byte, 0, 128+len(unit)+72*len(assigned))
 	b = append(append(b, `{"unit":`...), unit...)
 	b = append(at.UTC().AppendFormat(append(b, `,"at":"`...), time.RFC3339Nano), `","treatments":[`...)
-	for i, t := range drawn {
+	for i, t := range assigned {
 		if i > 0 {
 			b = append(b, ',')
 		}
@@ -61,12 +62,13 @@ func (d Decisions) Flush(ctx context.Context) error {
 	return d.sendLocked(ctx)
 }
 
-// ForAPage returns ctx with the timeout Options.GiveUp, for a Flush that blocks a user's request.
+// ForAPage returns a context for a Flush that blocks a user's request, such as a page view. The context has the timeout
+// Options.GiveUp, if that option is set.
 func (d Decisions) ForAPage(ctx context.Context) (context.Context, context.CancelFunc) {
-	if d.r.c.giveUp <= 0 {
+	if d.r.c.callTimeout <= 0 {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeout(ctx, d.r.c.giveUp)
+	return context.WithTimeout(ctx, d.r.c.callTimeout)
 }
 
 func (d Decisions) send(ctx context.Context) error {
@@ -98,23 +100,23 @@ func (d Decisions) acquireFlush(ctx context.Context) error {
 func (d Decisions) sendLocked(ctx context.Context) error {
 	r := d.r
 	r.mu.Lock()
-	left := len(r.decisions)
+	remaining := len(r.decisions)
 	r.mu.Unlock()
-	for most := recorderBatch; left > 0; {
-		batch := r.peekBatch(&r.decisions, most)
+	for batchSize := recorderBatch; remaining > 0; {
+		batch := r.peekBatch(&r.decisions, batchSize)
 		err := d.post(ctx, batch)
 		switch {
 		case err == nil:
 		case !r.isContentRejected(ctx, err):
 			return err
 		case len(batch) > 1:
-			most = len(batch) / 2
+			batchSize = len(batch) / 2
 			continue
 		default:
 			d.reportLost(ctx, 1, err)
 		}
 		r.dequeue(&r.decisions, len(batch))
-		left -= len(batch)
+		remaining -= len(batch)
 	}
 	return nil
 }
@@ -131,10 +133,10 @@ func (d Decisions) post(ctx context.Context, batch []entry) error {
 		return err
 	}
 	if out.Stored+out.Present+out.Conflicts+len(out.Rejected) == 0 {
-		return errors.New("no result for decisions: it is no xpd that answers")
+		return errors.New("the response has no result for the local assignments: the server is probably not xpd")
 	}
 	if out.Conflicts > 0 {
-		d.r.o.Logger.WarnContext(ctx, "xpd: other treatments were stored first, and reports leave these units out", "treatments", out.Conflicts)
+		d.r.o.Logger.WarnContext(ctx, "xpd: local assignments conflict with treatments that were stored earlier; reports exclude these units", "treatments", out.Conflicts)
 	}
 	if len(out.Rejected) > 0 {
 		d.reportLost(ctx, len(out.Rejected), errors.New(out.Rejected[0]))
@@ -142,9 +144,9 @@ func (d Decisions) post(ctx context.Context, batch []entry) error {
 	return nil
 }
 
-func (d Decisions) reportLost(ctx context.Context, n int, why error) {
+func (d Decisions) reportLost(ctx context.Context, n int, cause error) {
 	if n > 0 {
-		d.r.countLost(n, why)
-		d.r.o.Logger.ErrorContext(ctx, "xpd: decisions are lost", "decisions", n, "error", why)
+		d.r.countLost(n, cause)
+		d.r.o.Logger.ErrorContext(ctx, "xpd: local assignments were lost", "decisions", n, "error", cause)
 	}
 }

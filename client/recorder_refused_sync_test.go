@@ -128,7 +128,7 @@ func TestRecorder_forbiddenEventsDoNotBlockExposures(t *testing.T) {
 		if r.Waiting() != 1 {
 			t.Errorf("%d wait, want the event alone", r.Waiting())
 		}
-		if err := closeSoon(t, r); !strings.Contains(fmt.Sprint(err), "ingest") || strings.Count(log.String(), "do not get through") != 1 {
+		if err := closeSoon(t, r); !strings.Contains(fmt.Sprint(err), "ingest") || strings.Count(log.String(), "event delivery failed") != 1 {
 			t.Errorf("Close() = %v after:\n%s", err, &log)
 		}
 	})

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	recorderBatch   = 400              // events per request
-	recorderBytes   = 500_000          // per request; half of a node's limit
-	exposuresAtOnce = 32               // concurrent requests, which share a commit
-	recorderTimeout = 30 * time.Second // longer than a failover; a timeout is logged
-	adoptEvery      = time.Minute
+	recorderBatch          = 400              // events per request
+	recorderBytes          = 500_000          // per request; half of a node's limit
+	maxConcurrentExposures = 32               // concurrent requests, which share a commit
+	recorderTimeout        = 30 * time.Second // longer than a failover; a timeout is logged
+	adoptInterval          = time.Minute      // between searches for the queue files of exited processes
 )
 
 func (r *Recorder) start() {
@@ -40,7 +40,7 @@ func (r *Recorder) start() {
 
 // run sends entries until the Recorder is closed and the queues are empty, or until ctx ends.
 func (r *Recorder) run(ctx context.Context) error {
-	tick, adopt := time.NewTicker(r.o.Every), time.NewTicker(adoptEvery)
+	tick, adopt := time.NewTicker(r.o.Every), time.NewTicker(adoptInterval)
 	defer tick.Stop()
 	defer adopt.Stop()
 	for last := false; !last; {
@@ -64,45 +64,45 @@ func (r *Recorder) run(ctx context.Context) error {
 // drain sends the entries that are currently queued, retrying as long as necessary. It returns an error only if ctx
 // ends.
 func (r *Recorder) drain(ctx context.Context) error {
-	for left := r.Waiting(); left > 0; {
+	for remaining := r.Waiting(); remaining > 0; {
 		// Alternate between events and exposures, so that neither queue blocks the other.
 		events, eventsErr := r.sendEvents(ctx, r.peekBatch(&r.events, recorderBatch))
 		r.dequeue(&r.events, events)
-		seen, exposures := r.peekBatch(&r.exposures, exposuresAtOnce), 0
+		exposureBatch, exposures := r.peekBatch(&r.exposures, maxConcurrentExposures), 0
 		exposuresErr := Decisions{r}.send(ctx) // an assignment must be stored before its exposure
 		if exposuresErr == nil {
-			exposures, exposuresErr = r.sendExposures(ctx, seen)
+			exposures, exposuresErr = r.sendExposures(ctx, exposureBatch)
 		}
 		r.dequeue(&r.exposures, exposures)
-		if left -= events + exposures; events+exposures == 0 && eventsErr == nil && exposuresErr == nil {
-			left = 0 // the remaining entries were decisions
+		if remaining -= events + exposures; events+exposures == 0 && eventsErr == nil && exposuresErr == nil {
+			remaining = 0 // the remaining entries were decisions
 		}
 		err := errors.Join(eventsErr, exposuresErr)
 		switch {
-		case err == nil && r.stuck:
-			r.o.Logger.InfoContext(ctx, "xpd: events get through again")
+		case err == nil && r.deliveryFailing:
+			r.o.Logger.InfoContext(ctx, "xpd: event delivery has recovered")
 		case err == nil:
 		case ctx.Err() != nil:
 			return err
 		default:
-			if !r.stuck {
-				r.o.Logger.WarnContext(ctx, "xpd: events do not get through, and are kept", "waiting", r.Waiting(), "error", err)
+			if !r.deliveryFailing {
+				r.o.Logger.WarnContext(ctx, "xpd: event delivery failed; the events stay queued and will be retried", "waiting", r.Waiting(), "error", err)
 			}
 			if events+exposures == 0 {
 				sleep(ctx, maxBackoff)
 			}
 		}
-		r.stuck = err != nil
+		r.deliveryFailing = err != nil
 	}
 	return nil
 }
 
-// peekBatch returns the next entries to send. They stay in the queue until dequeue removes them.
-func (r *Recorder) peekBatch(queue *[]entry, most int) []entry {
+// peekBatch returns the next entries to send, at most limit. They stay in the queue until dequeue removes them.
+func (r *Recorder) peekBatch(queue *[]entry, limit int) []entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n, size := 0, 0
-	for ; n < min(most, len(*queue)) && size < recorderBytes; n++ {
+	for ; n < min(limit, len(*queue)) && size < recorderBytes; n++ {
 		size += len((*queue)[n].text)
 	}
 	return slices.Clone((*queue)[:n])
@@ -131,13 +131,13 @@ func (r *Recorder) sendEvents(ctx context.Context, batch []entry) (int, error) {
 	switch {
 	case err == nil:
 		var lost []entry
-		var why RejectedError
+		var cause RejectedError
 		for i, result := range results {
 			if result.Result == EventRejected {
-				lost, why.Events = append(lost, batch[i]), append(why.Events, result)
+				lost, cause.Events = append(lost, batch[i]), append(cause.Events, result)
 			}
 		}
-		r.reportLostEvents(ctx, lost, &why)
+		r.reportLostEvents(ctx, lost, &cause)
 		return len(batch), nil
 	case !r.isContentRejected(ctx, err):
 		return 0, err
@@ -153,7 +153,7 @@ func (r *Recorder) sendEvents(ctx context.Context, batch []entry) (int, error) {
 	return half + n, err
 }
 
-// postEvents returns a result for each event.
+// postEvents sends a batch in one request and returns a result for each event.
 func (r *Recorder) postEvents(ctx context.Context, batch []entry) ([]EventResult, error) {
 	in := struct {
 		Events []json.RawMessage `json:"events"`
@@ -167,11 +167,11 @@ func (r *Recorder) postEvents(ctx context.Context, batch []entry) ([]EventResult
 		return nil, err
 	}
 	if len(out.Results) != len(batch) {
-		return nil, fmt.Errorf("%d results for %d events: it is no xpd that answers", len(out.Results), len(batch))
+		return nil, fmt.Errorf("the response has %d results for %d events: the server is probably not xpd", len(out.Results), len(batch))
 	}
 	// Record has validated the times against the local clock, so a rejected time means that the local clock is ahead.
-	early := func(e EventResult) bool { return strings.HasSuffix(e.Field, "].occurred_at") }
-	if in.SentAt.IsZero() && slices.ContainsFunc(out.Results, early) {
+	hasFutureTime := func(e EventResult) bool { return strings.HasSuffix(e.Field, "].occurred_at") }
+	if in.SentAt.IsZero() && slices.ContainsFunc(out.Results, hasFutureTime) {
 		r.markClockAhead(ctx)
 		return r.postEvents(ctx, batch)
 	}
@@ -182,12 +182,12 @@ func (r *Recorder) postEvents(ctx context.Context, batch []entry) ([]EventResult
 // after the first retryable failure are sent again, even if they succeeded.
 func (r *Recorder) sendExposures(ctx context.Context, batch []entry) (int, error) {
 	requests, results, errs := make([]wire.ExposuresRequest, len(batch)), make([][]Exposure, len(batch)), make([]error, len(batch))
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, e := range batch {
 		_ = json.Unmarshal(e.text, &requests[i]) // the service reports any missing field
-		all.Go(func() { results[i], errs[i] = r.postExposure(ctx, requests[i]) })
+		wg.Go(func() { results[i], errs[i] = r.postExposure(ctx, requests[i]) })
 	}
-	all.Wait()
+	wg.Wait()
 	for i, s := range requests {
 		if errs[i] != nil {
 			if !r.isContentRejected(ctx, errs[i]) {
@@ -197,7 +197,7 @@ func (r *Recorder) sendExposures(ctx context.Context, batch []entry) (int, error
 		}
 		for _, x := range results[i] {
 			if x.ExposedAt == nil {
-				r.reportLostExposures(ctx, s.Unit, []string{x.Experiment}, fmt.Errorf("%s: a new run has begun, or the unit was deleted", x.Result))
+				r.reportLostExposures(ctx, s.Unit, []string{x.Experiment}, fmt.Errorf("%s: a new run has started, or the unit was deleted", x.Result))
 			}
 		}
 	}
@@ -213,7 +213,7 @@ func (r *Recorder) postExposure(ctx context.Context, s wire.ExposuresRequest) ([
 		return r.postExposure(ctx, s)
 	}
 	if err == nil && len(out.Exposures) == 0 {
-		err = errors.New("no result for an exposure: it is no xpd that answers")
+		err = errors.New("the response has no result for the exposure: the server is probably not xpd")
 	}
 	return out.Exposures, err
 }
@@ -230,7 +230,7 @@ func (r *Recorder) isContentRejected(ctx context.Context, err error) bool {
 	switch {
 	case !refused || !isBodyError(p.Status):
 		return false
-	case p.Field == "sent_at": // an older node accepts the events once their time has passed
+	case p.Field == "sent_at": // an older node rejects sent_at, but accepts the events once their time has passed
 		r.clockAhead.Store(false)
 		return false
 	case p.Type != "":
@@ -241,6 +241,8 @@ func (r *Recorder) isContentRejected(ctx context.Context, err error) bool {
 	return r.post(ctx, "/v1/events", json.RawMessage(`{"events":[{}]}`), nil) == nil
 }
 
+// sentAt returns the value for a request's sent_at, with which the service corrects the times of a host whose clock is
+// ahead. It returns the zero time, which omits the field, unless this host's clock is known to be ahead.
 func (r *Recorder) sentAt() time.Time {
 	if !r.clockAhead.Load() {
 		return time.Time{}
@@ -250,40 +252,40 @@ func (r *Recorder) sentAt() time.Time {
 
 func (r *Recorder) markClockAhead(ctx context.Context) {
 	if !r.clockAhead.Swap(true) {
-		r.o.Logger.WarnContext(ctx, "xpd: the clock of this host is minutes ahead, and the service corrects its times: set it")
+		r.o.Logger.WarnContext(ctx, "xpd: this host's clock is minutes ahead, so the service corrects the times of its events; synchronize the clock")
 	}
 }
 
-func (r *Recorder) reportLostEvents(ctx context.Context, lost []entry, why error) {
+func (r *Recorder) reportLostEvents(ctx context.Context, lost []entry, cause error) {
 	if len(lost) == 0 {
 		return
 	}
-	r.countLost(len(lost), why)
-	r.o.Logger.ErrorContext(ctx, "xpd: events are lost", "events", len(lost), "error", why)
+	r.countLost(len(lost), cause)
+	r.o.Logger.ErrorContext(ctx, "xpd: events were lost", "events", len(lost), "error", cause)
 	if r.o.Lost != nil {
 		events := make([]Event, len(lost))
 		for i, e := range lost {
 			_ = json.Unmarshal(e.text, &events[i]) // the text was encoded from an Event
 		}
-		r.o.Lost(events, why)
+		r.o.Lost(events, cause)
 	}
 }
 
-func (r *Recorder) reportLostExposures(ctx context.Context, u Unit, experiments []string, why error) {
-	r.countLost(len(experiments), why)
-	r.o.Logger.WarnContext(ctx, "xpd: an exposure is lost", "experiments", experiments, "error", why)
+func (r *Recorder) reportLostExposures(ctx context.Context, u Unit, experiments []string, cause error) {
+	r.countLost(len(experiments), cause)
+	r.o.Logger.WarnContext(ctx, "xpd: an exposure was lost", "experiments", experiments, "error", cause)
 	for _, key := range experiments {
 		r.exposed.remove(exposureKey{u, key})
 		if r.o.LostExposure != nil {
-			r.o.LostExposure(u, key, why)
+			r.o.LostExposure(u, key, cause)
 		}
 	}
 }
 
-func (r *Recorder) countLost(lost int, why error) {
+func (r *Recorder) countLost(lost int, cause error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lost, r.lastLoss = r.lost+lost, why
+	r.lost, r.lastLoss = r.lost+lost, cause
 }
 
 // adoptOrphans queues the entries that exited Recorders left on disk, even beyond the queues' capacity.
@@ -296,7 +298,7 @@ func (r *Recorder) adoptOrphans() {
 }
 
 // shutDown closes the spool and reports the queued entries that are not on disk as lost.
-func (r *Recorder) shutDown(ctx context.Context, why error) {
+func (r *Recorder) shutDown(ctx context.Context, cause error) {
 	r.flushing <- struct{}{}
 	defer r.flushing.release()
 	r.mu.Lock()
@@ -306,12 +308,12 @@ func (r *Recorder) shutDown(ctx context.Context, why error) {
 	if r.spool != nil {
 		r.spool.close()
 	}
-	kept := func(e entry) bool { return e.file != nil }
-	Decisions{r}.reportLost(ctx, len(slices.DeleteFunc(decisions, kept)), why)
-	r.reportLostEvents(ctx, slices.DeleteFunc(events, kept), why)
-	for _, e := range slices.DeleteFunc(exposures, kept) {
+	isOnDisk := func(e entry) bool { return e.file != nil }
+	Decisions{r}.reportLost(ctx, len(slices.DeleteFunc(decisions, isOnDisk)), cause)
+	r.reportLostEvents(ctx, slices.DeleteFunc(events, isOnDisk), cause)
+	for _, e := range slices.DeleteFunc(exposures, isOnDisk) {
 		var s wire.ExposuresRequest
 		_ = json.Unmarshal(e.text, &s) // the text was encoded from this type
-		r.reportLostExposures(ctx, s.Unit, s.Experiments, why)
+		r.reportLostExposures(ctx, s.Unit, s.Experiments, cause)
 	}
 }

@@ -27,7 +27,7 @@ const (
 
 const (
 	segmentSuffix = ".xpd-queue"
-	segmentLines  = 1000
+	segmentLines  = 1000 // the maximum number of entries in a segment file
 )
 
 // spool stores a Recorder's entries on disk in append-only segment files. A file is removed once all of its entries
@@ -39,17 +39,18 @@ type spool struct {
 	dir    string
 	logger *slog.Logger
 
-	mu      sync.Mutex
-	held    map[*segment]bool // the open segments; true if written since the last sync
-	current *segment          // receives new entries; nil until the next write
-	failing bool
+	mu       sync.Mutex
+	segments map[*segment]bool // the open segments; true if written since the last sync
+	current  *segment          // receives new entries; nil until the next write
+	failing  bool              // the last write failed, and the failure was logged
 }
 
-// segment is one file of a spool. It counts the lines written and the entries that are not yet finished.
+// segment is one file of a spool. It counts the lines written (lines) and the entries that are not yet delivered or
+// dropped (pending).
 type segment struct {
 	*os.File
 
-	lines, waiting int
+	lines, pending int
 }
 
 // openSpool creates dir if necessary, and returns an error if files cannot be created there.
@@ -57,7 +58,7 @@ func openSpool(dir string, logger *slog.Logger) (*spool, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	f := &spool{dir: dir, logger: logger, held: map[*segment]bool{}}
+	f := &spool{dir: dir, logger: logger, segments: map[*segment]bool{}}
 	var err error
 	f.current, err = f.createSegment()
 	return f, err
@@ -74,7 +75,7 @@ func (f *spool) createSegment() (*segment, error) {
 		f.remove(s)
 		return nil, fmt.Errorf("lock %s: %w", file.Name(), err)
 	}
-	f.held[s] = false
+	f.segments[s] = false
 	return s, nil
 }
 
@@ -92,15 +93,15 @@ func (f *spool) write(kind string, text []byte) *segment {
 		_, err = fmt.Fprintf(s, "%s %s\n", kind, text)
 	}
 	if err != nil && !f.failing {
-		f.logger.Error("xpd: events wait in memory only", "error", err)
+		f.logger.Error("xpd: could not write to the queue directory; events are queued in memory only", "error", err)
 	}
 	if f.failing = err != nil; f.failing {
-		if f.current = nil; s != nil && s.waiting == 0 { // never append after a partial line
+		if f.current = nil; s != nil && s.pending == 0 { // never append after a partial line
 			f.remove(s)
 		}
 		return nil
 	}
-	s.lines, s.waiting, f.held[s] = s.lines+1, s.waiting+1, true
+	s.lines, s.pending, f.segments[s] = s.lines+1, s.pending+1, true
 	return s
 }
 
@@ -108,7 +109,7 @@ func (f *spool) write(kind string, text []byte) *segment {
 func (f *spool) release(s *segment) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if s.waiting--; s.waiting == 0 {
+	if s.pending--; s.pending == 0 {
 		f.remove(s)
 	}
 }
@@ -117,7 +118,7 @@ func (f *spool) remove(s *segment) {
 	if f.current == s {
 		f.current = nil
 	}
-	delete(f.held, s)
+	delete(f.segments, s)
 	_ = s.Close()           // the contents are no longer needed
 	_ = os.Remove(s.Name()) // at worst, the entries are sent again
 }
@@ -127,7 +128,7 @@ func (f *spool) adoptOrphans() map[string][]entry {
 	found := map[string][]entry{}
 	files, err := os.ReadDir(f.dir)
 	if err != nil {
-		f.logger.Error("xpd: the folder of events cannot be read", "error", err)
+		f.logger.Error("xpd: could not read the queue directory", "error", err)
 	}
 	for _, file := range files {
 		if !strings.HasSuffix(file.Name(), segmentSuffix) {
@@ -135,7 +136,7 @@ func (f *spool) adoptOrphans() map[string][]entry {
 		}
 		s, text, err := claimSegment(filepath.Join(f.dir, file.Name()))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			f.logger.Error("xpd: a file of events cannot be read", "error", err)
+			f.logger.Error("xpd: could not read a queue file", "error", err)
 		}
 		if s == nil {
 			continue
@@ -143,13 +144,13 @@ func (f *spool) adoptOrphans() map[string][]entry {
 		for line := range bytes.Lines(text) {
 			kind, value, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" "))
 			if !json.Valid(value) || !slices.Contains([]string{kindEvent, kindExposure, kindDecision}, string(kind)) {
-				f.logger.Warn("xpd: a line is left out that was not written to its end", "file", s.Name())
+				f.logger.Warn("xpd: skipping an incomplete line in a queue file", "file", s.Name())
 				continue
 			}
-			found[string(kind)], s.waiting = append(found[string(kind)], entry{value, s}), s.waiting+1
+			found[string(kind)], s.pending = append(found[string(kind)], entry{value, s}), s.pending+1
 		}
 		f.mu.Lock()
-		if f.held[s] = false; s.waiting == 0 {
+		if f.segments[s] = false; s.pending == 0 {
 			f.remove(s)
 		}
 		f.mu.Unlock()
@@ -179,8 +180,8 @@ func claimSegment(path string) (*segment, []byte, error) {
 
 // syncPeriodically syncs the written files in the background until ctx ends, so that callers of Record never wait for
 // fsync.
-func (f *spool) syncPeriodically(ctx context.Context, every time.Duration) {
-	tick := time.NewTicker(every)
+func (f *spool) syncPeriodically(ctx context.Context, interval time.Duration) {
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		select {
@@ -188,7 +189,7 @@ func (f *spool) syncPeriodically(ctx context.Context, every time.Duration) {
 		case <-ctx.Done():
 		}
 		if err := f.sync(); err != nil {
-			f.logger.ErrorContext(ctx, "xpd: events that wait may not survive a power cut", "error", err)
+			f.logger.ErrorContext(ctx, "xpd: could not sync the queue files; queued events may be lost in a power failure", "error", err)
 		}
 	}
 }
@@ -196,9 +197,9 @@ func (f *spool) syncPeriodically(ctx context.Context, every time.Duration) {
 func (f *spool) sync() error {
 	f.mu.Lock()
 	var written []*segment
-	for s, dirty := range f.held {
+	for s, dirty := range f.segments {
 		if dirty {
-			written, f.held[s] = append(written, s), false
+			written, f.segments[s] = append(written, s), false
 		}
 	}
 	f.mu.Unlock()
@@ -223,14 +224,14 @@ func (f *spool) close() {
 	err := f.sync()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, s := range slices.Collect(maps.Keys(f.held)) {
-		if s.waiting == 0 {
+	for _, s := range slices.Collect(maps.Keys(f.segments)) {
+		if s.pending == 0 {
 			f.remove(s)
 			continue
 		}
 		err = errors.Join(err, s.Close())
 	}
 	if err != nil {
-		f.logger.Error("xpd: events that wait may not survive a power cut", "error", err)
+		f.logger.Error("xpd: could not sync the queue files; queued events may be lost in a power failure", "error", err)
 	}
 }

@@ -16,19 +16,19 @@ type RejectedError struct {
 
 // Error describes the first five rejections and counts the rest.
 func (e *RejectedError) Error() string {
-	const most = 5
-	lines := make([]string, 0, most)
-	for _, r := range e.Events[:min(most, len(e.Events))] {
+	const maxListed = 5
+	lines := make([]string, 0, maxListed)
+	for _, r := range e.Events[:min(maxListed, len(e.Events))] {
 		lines = append(lines, fmt.Sprintf("event %s: %s: %s", r.ID, r.Field, r.Reason))
 	}
-	for _, x := range e.Exposures[:min(most-len(lines), len(e.Exposures))] {
-		lines = append(lines, fmt.Sprintf("there is no experiment %q", x.Experiment))
+	for _, x := range e.Exposures[:min(maxListed-len(lines), len(e.Exposures))] {
+		lines = append(lines, fmt.Sprintf("experiment %q does not exist", x.Experiment))
 	}
-	all := len(e.Events) + len(e.Exposures)
-	if more := all - len(lines); more > 0 {
+	total := len(e.Events) + len(e.Exposures)
+	if more := total - len(lines); more > 0 {
 		lines = append(lines, fmt.Sprintf("and %d more", more))
 	}
-	return fmt.Sprintf("%d not stored: %s", all, strings.Join(lines, "; "))
+	return fmt.Sprintf("%d events or exposures were not stored: %s", total, strings.Join(lines, "; "))
 }
 
 // strictError returns a *RejectedError if Options.Strict is set and the results include an event or exposure that was

@@ -13,7 +13,7 @@ func (c *Client) Report(ctx context.Context, experimentKey string) (content.Repo
 	return c.ReportWith(ctx, experimentKey, content.Settings{})
 }
 
-// ReportWith is Report with settings that select the run, the units and the events.
+// ReportWith is like Report, but takes settings that select the run, the units and the events.
 func (c *Client) ReportWith(ctx context.Context, experimentKey string, s content.Settings) (content.Report, error) {
 	return fetchAnalysis[content.Report](ctx, c, experimentPath(experimentKey)+"/report", s.Query())
 }
@@ -39,7 +39,8 @@ func (r Reports) Series(ctx context.Context, q content.SeriesQuery) (content.Ser
 	return fetchAnalysis[content.Series](ctx, r.client, "/v1/series", q.Query())
 }
 
-// Power returns how long an experiment must run to detect a lift, or which lift it can detect in a given time.
+// Power runs a power analysis. It returns how long an experiment must run to detect a lift, or which lift it can detect
+// in a given time.
 func (r Reports) Power(ctx context.Context, q content.PowerQuery) (content.Power, error) {
 	return fetch[content.Power](ctx, r.client, call{method: http.MethodPost, path: "/v1/power", in: q, slow: true})
 }
@@ -50,7 +51,7 @@ func (r Reports) Preview(ctx context.Context, experimentKey string, s content.Se
 	return fetch[content.Preview](ctx, r.client, call{method: http.MethodGet, path: experimentPath(experimentKey) + "/report/preview?" + q.Encode()})
 }
 
-// Gist computes the report of an experiment and returns its summary, which the service saves for Gists.
+// Gist computes the report of an experiment and returns its summary. The service saves the summary, and Gists returns it later.
 func (r Reports) Gist(ctx context.Context, experimentKey string) (content.Gist, error) {
 	return fetchAnalysis[content.Gist](ctx, r.client, experimentPath(experimentKey)+"/report/gist", nil)
 }
@@ -61,7 +62,7 @@ func (r Reports) Gists(ctx context.Context) ([]content.Gist, error) {
 	return out.Gists, err
 }
 
-// RebuildSums makes the service recompute the incremental aggregates of an experiment.
+// RebuildSums makes the service recompute the incremental aggregates ("sums") of an experiment.
 func (r Reports) RebuildSums(ctx context.Context, experimentKey string) error {
 	return r.client.do(ctx, call{method: http.MethodDelete, path: experimentPath(experimentKey) + "/report/sums"}, nil)
 }

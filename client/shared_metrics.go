@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
-// SharedMetric is a metric that is defined once for all experiments. An experiment refers to it as Metric{Key:
-// "orders", Shared: true}.
+// SharedMetric is a metric that is defined once for all experiments. An experiment refers to a shared metric by its key,
+// as in Metric{Key: "orders", Shared: true}.
 type SharedMetric = experiment.SharedMetric
 
 // MetricLibrary manages the metrics that experiments share.

@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// Sinks manages the systems that receive all changes. Every method is safe to retry.
+// Sinks manages sinks, the destinations to which xpd continuously exports its data. Every method is safe to retry.
 type Sinks struct{ Client *Client }
 
 // Sinks returns the methods for sinks.
@@ -22,31 +22,31 @@ func (s Sinks) List(ctx context.Context) (pipeline.Sinks, error) {
 
 // Add adds a sink. xpd backfills the existing rows and then streams new changes.
 func (s Sinks) Add(ctx context.Context, a pipeline.Addition) (pipeline.Sinks, error) {
-	return s.change(ctx, http.MethodPut, a.Name, "", a)
+	return s.sendChange(ctx, http.MethodPut, a.Name, "", a)
 }
 
 // Remove deletes a sink. Data that was already delivered stays at the destination.
 func (s Sinks) Remove(ctx context.Context, name string) (pipeline.Sinks, error) {
-	return s.change(ctx, http.MethodDelete, name, "", nil)
+	return s.sendChange(ctx, http.MethodDelete, name, "", nil)
 }
 
 // Pause suspends delivery to a sink.
 func (s Sinks) Pause(ctx context.Context, name string) (pipeline.Sinks, error) {
-	return s.change(ctx, http.MethodPost, name, "/pause", nil)
+	return s.sendChange(ctx, http.MethodPost, name, "/pause", nil)
 }
 
 // Resume continues delivery from the sink's offset.
 func (s Sinks) Resume(ctx context.Context, name string) (pipeline.Sinks, error) {
-	return s.change(ctx, http.MethodPost, name, "/resume", nil)
+	return s.sendChange(ctx, http.MethodPost, name, "/resume", nil)
 }
 
-// Replay delivers rows to a sink again.
+// Replay delivers the rows that r selects to a sink again.
 func (s Sinks) Replay(ctx context.Context, name string, r pipeline.Replay) (pipeline.Sinks, error) {
-	return s.change(ctx, http.MethodPost, name, "/replay", r)
+	return s.sendChange(ctx, http.MethodPost, name, "/replay", r)
 }
 
-// ListEvents reads a page of events back from a sink, instead of returning the status of the sinks. It always reads the
-// current generation, and ignores q.Generation.
+// ListEvents reads a page of events back from a sink. It ignores q.Generation and always reads the sink's current
+// generation.
 func (s Sinks) ListEvents(ctx context.Context, name string, q pipeline.EventQuery) (pipeline.EventPage, error) {
 	if err := pipeline.CheckName(name); err != nil {
 		return pipeline.EventPage{}, err
@@ -55,7 +55,7 @@ func (s Sinks) ListEvents(ctx context.Context, name string, q pipeline.EventQuer
 	return fetch[pipeline.EventPage](ctx, s.Client, call{method: http.MethodGet, path: "/v1/sinks/" + name + "/events?" + query.Encode(), slow: true})
 }
 
-func (s Sinks) change(ctx context.Context, method, name, verb string, in any) (pipeline.Sinks, error) {
+func (s Sinks) sendChange(ctx context.Context, method, name, verb string, in any) (pipeline.Sinks, error) {
 	if err := pipeline.CheckName(name); err != nil {
 		return pipeline.Sinks{}, err
 	}

@@ -21,7 +21,7 @@ func (t Targets) Versions(ctx context.Context, kind experiment.TargetKind, key s
 	return out.Versions, err
 }
 
-// VersionOf returns a version with its definition.
+// VersionOf returns one version of a domain, a layer or a segment, including its definition.
 func (t Targets) VersionOf(ctx context.Context, kind experiment.TargetKind, key string, version int64) (TargetVersion, error) {
 	return fetch[TargetVersion](ctx, t.c, call{
 		method: http.MethodGet, path: targetPath(kind, key) + "/versions/" + strconv.FormatInt(version, 10),
@@ -32,7 +32,8 @@ func targetPath(kind experiment.TargetKind, key string) string {
 	return "/v1/" + url.PathEscape(string(kind)) + "s/" + url.PathEscape(key)
 }
 
-func listPath(ctx context.Context, segment, unitType string) string {
+// segmentUnitsPath returns the path of a segment's list of IDs.
+func segmentUnitsPath(ctx context.Context, segment, unitType string) string {
 	path := targetPathWithNote(ctx, targetPath(experiment.TargetSegment, segment)+"/units")
 	if strings.Contains(path, "?") {
 		return path + "&type=" + url.QueryEscape(unitType)

@@ -50,7 +50,7 @@ func (t Targets) PutSegment(ctx context.Context, g experiment.Segment, version i
 // ListUnits replaces a segment's list of IDs with the given IDs, which all have the type unitType.
 func (t Targets) ListUnits(ctx context.Context, segment, unitType string, ids []string) (experiment.Segment, error) {
 	return fetch[experiment.Segment](ctx, t.c, call{
-		method: http.MethodPut, path: listPath(ctx, segment, unitType),
+		method: http.MethodPut, path: segmentUnitsPath(ctx, segment, unitType),
 		lines: []byte(strings.Join(ids, "\n") + "\n"), slow: true, background: true,
 	})
 }

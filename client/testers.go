@@ -10,10 +10,10 @@ import (
 	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
-// Apart lists testers or excluded units, with the newest first.
+// Apart lists units that reports ignore: either testers or excluded units. The newest entry is first.
 type Apart = wire.UnitsApart
 
-// ApartUnit is a tester or an excluded unit.
+// ApartUnit is one entry of Apart: a tester or an excluded unit.
 type ApartUnit = wire.UnitApart
 
 // Testers returns the units whose treatment is forced in an experiment.
@@ -26,7 +26,7 @@ func (t Targets) Exclusions(ctx context.Context) (Apart, error) {
 	return fetch[Apart](ctx, t.c, call{method: http.MethodGet, path: "/v1/exclusions"})
 }
 
-// Preview forces a treatment for every Question that has Text among its Previews.
+// Preview is a time-limited token that forces a treatment. To use a preview, add its Text to the Previews of a Question.
 type Preview = wire.Preview
 
 // Preview creates a preview of a treatment that is valid for the given number of hours. Zero means 24 hours.
@@ -35,7 +35,7 @@ func (t Targets) Preview(ctx context.Context, experimentKey, treatment string, h
 	return fetch[Preview](ctx, t.c, call{method: http.MethodPost, path: experimentPath(experimentKey) + "/previews", in: in})
 }
 
-// Account explains the decision of one experiment about a unit.
+// Account is the explanation of one experiment's decision about a unit. ExplainAll returns an Account for each experiment.
 type Account = wire.Account
 
 // ExplainAll explains the treatments of a unit in all experiments for the unit's type. It stores nothing.
@@ -44,7 +44,7 @@ func (c *Client) ExplainAll(ctx context.Context, u Unit, attributes map[string]a
 	if len(attributes) > 0 {
 		text, err := json.Marshal(attributes)
 		if err != nil {
-			return nil, fmt.Errorf("attributes: %w", err)
+			return nil, fmt.Errorf("encode attributes: %w", err)
 		}
 		q.Set("attributes", string(text))
 	}

@@ -20,29 +20,29 @@ func (a Access) Holders(ctx context.Context) (pgcluster.Holders, error) {
 	return fetch[pgcluster.Holders](ctx, a.c, call{method: http.MethodGet, path: "/v1/access"})
 }
 
-// AddToken creates a token with the name, roles, person and expiry time in want.
-func (a Access) AddToken(ctx context.Context, want pgcluster.Holder) (made pgcluster.NewToken, err error) {
-	in := wire.NewTokenRequest{Name: want.Name, Roles: want.Roles, Person: want.Person, Expires: want.Expires}
-	err = a.c.change(ctx, "make a token", http.MethodPost, "/v1/access/tokens", in, &made)
-	return made, err
+// AddToken creates a token with the name, roles, owner (Person) and expiry time in spec.
+func (a Access) AddToken(ctx context.Context, spec pgcluster.Holder) (created pgcluster.NewToken, err error) {
+	in := wire.NewTokenRequest{Name: spec.Name, Roles: spec.Roles, Person: spec.Person, Expires: spec.Expires}
+	err = a.c.sendChange(ctx, "create a token", http.MethodPost, "/v1/access/tokens", in, &created)
+	return created, err
 }
 
 // RevokeToken revokes a token, even a token from the nodes' token file.
-func (a Access) RevokeToken(ctx context.Context, name string) (gone pgcluster.Holder, err error) {
-	err = a.c.change(ctx, "revoke a token", http.MethodDelete, "/v1/access/tokens/"+url.PathEscape(name), struct{}{}, &gone)
-	return gone, err
+func (a Access) RevokeToken(ctx context.Context, name string) (revoked pgcluster.Holder, err error) {
+	err = a.c.sendChange(ctx, "revoke a token", http.MethodDelete, "/v1/access/tokens/"+url.PathEscape(name), struct{}{}, &revoked)
+	return revoked, err
 }
 
 // SetPerson sets the roles of a console user whom the sign-in proxy identifies by name. An empty list of roles denies
 // the user all access.
-func (a Access) SetPerson(ctx context.Context, name string, roles []string) (set pgcluster.Holder, err error) {
+func (a Access) SetPerson(ctx context.Context, name string, roles []string) (user pgcluster.Holder, err error) {
 	in := wire.PersonRequest{Roles: append([]string{}, roles...)}
-	err = a.c.change(ctx, "give roles", http.MethodPut, "/v1/access/people/"+url.PathEscape(name), in, &set)
-	return set, err
+	err = a.c.sendChange(ctx, "set the roles of a console user", http.MethodPut, "/v1/access/people/"+url.PathEscape(name), in, &user)
+	return user, err
 }
 
 // RemovePerson removes a console user's individual roles, and returns the user with the default roles that remain.
-func (a Access) RemovePerson(ctx context.Context, name string) (left pgcluster.Holder, err error) {
-	err = a.c.change(ctx, "remove a person", http.MethodDelete, "/v1/access/people/"+url.PathEscape(name), struct{}{}, &left)
-	return left, err
+func (a Access) RemovePerson(ctx context.Context, name string) (user pgcluster.Holder, err error) {
+	err = a.c.sendChange(ctx, "remove the roles of a console user", http.MethodDelete, "/v1/access/people/"+url.PathEscape(name), struct{}{}, &user)
+	return user, err
 }

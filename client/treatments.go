@@ -17,18 +17,18 @@ type Treatment = wire.Decision
 
 // Treatments returns the unit's treatments in the named experiments, or in all experiments that apply to the unit if
 // none is named. New assignments are stored durably before Treatments returns.
-func (c *Client) Treatments(ctx context.Context, u Unit, experiments ...string) (all []Treatment, _ error) {
-	defer func() { cacheRuns(c.exposures, u, all) }()
+func (c *Client) Treatments(ctx context.Context, u Unit, experiments ...string) (treatments []Treatment, _ error) {
+	defer func() { cacheRuns(c.exposures, u, treatments) }()
 	key := treatmentsKey{u, strings.Join(experiments, "\x00")}
-	had, ok := c.treatments.get(key)
-	if ok && time.Since(had.at) < c.treatmentTTL {
-		return had.clone(), nil
+	cached, ok := c.treatments.get(key)
+	if ok && time.Since(cached.at) < c.treatmentTTL {
+		return cached.clone(), nil
 	}
 	in := Question{Unit: u, Experiments: experiments}
 	var out wire.TreatmentsResponse
 	err := c.do(ctx, call{method: http.MethodPost, path: "/v1/treatments", in: in, hedgeable: true}, &out)
 	if ok && errors.Is(err, ErrUnavailable) {
-		return had.clone(), nil
+		return cached.clone(), nil
 	}
 	if err == nil && c.treatmentTTL > 0 {
 		c.treatments.put(key, cachedTreatments{out.Treatments, time.Now()})
@@ -40,11 +40,11 @@ func (c *Client) Treatments(ctx context.Context, u Unit, experiments ...string) 
 // Treatment returns the unit's treatment in one experiment. The result is usable even if there is an error: StringOr
 // and similar methods then return their defaults.
 func (c *Client) Treatment(ctx context.Context, u Unit, experiment string) (Treatment, error) {
-	all, err := c.Treatments(ctx, u, experiment)
-	if err != nil || len(all) == 0 {
+	treatments, err := c.Treatments(ctx, u, experiment)
+	if err != nil || len(treatments) == 0 {
 		return Treatment{Experiment: experiment}, err
 	}
-	return all[0], nil
+	return treatments[0], nil
 }
 
 type treatmentsKey struct {

@@ -9,7 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/failover/wire"
 )
 
-// Trials manages trials of PostgreSQL settings. Its methods need the role dba.
+// Trials manages trials of PostgreSQL settings. A trial is a gradual rollout of settings that is reverted automatically
+// unless an operator confirms it. The methods need the role dba.
 type Trials struct{ c *Client }
 
 // Trials returns the API for trials of PostgreSQL settings.
@@ -25,26 +26,27 @@ func (t Trials) Status(ctx context.Context) (TrialPlan, error) {
 	return fetch[TrialPlan](ctx, t.c, call{method: http.MethodGet, path: trialPath})
 }
 
-// Begin applies settings to one standby first, and then to all nodes. The cluster reverts the settings if they cause
-// harm or are not confirmed in time.
-func (t Trials) Begin(ctx context.Context, w failover.Wish) (failover.Trial, error) {
-	in := wire.TrialRequest{Postgres: w.Set, Watch: int64(w.Watch / time.Second), Within: int64(w.Within / time.Second), Reason: w.Reason}
+// Begin starts a trial. The settings in spec.Set run on one standby for spec.Watch, and then on all nodes. The cluster
+// reverts the settings if they cause harm or are not confirmed before spec.Within has passed.
+func (t Trials) Begin(ctx context.Context, spec failover.Wish) (failover.Trial, error) {
+	in := wire.TrialRequest{Postgres: spec.Set, Watch: int64(spec.Watch / time.Second), Within: int64(spec.Within / time.Second), Reason: spec.Reason}
 	var out wire.TrialAnswer
-	if err := t.c.change(ctx, "try settings", http.MethodPost, trialPath, in, &out); err != nil {
+	if err := t.c.sendChange(ctx, "start a trial of settings", http.MethodPost, trialPath, in, &out); err != nil {
 		return failover.Trial{}, err
 	}
 	return valueOrZero(out.Trial), nil
 }
 
-// Confirm keeps the settings of the running trial. All nodes must have them.
+// Confirm makes the settings of the running trial permanent. All nodes must already run with the settings.
 func (t Trials) Confirm(ctx context.Context, reason string) error {
 	var out wire.TrialAnswer
-	return t.c.change(ctx, "confirm settings", http.MethodPost, trialPath+"/confirm", wire.ReasonRequest{Reason: reason}, &out)
+	return t.c.sendChange(ctx, "confirm settings", http.MethodPost, trialPath+"/confirm", wire.ReasonRequest{Reason: reason}, &out)
 }
 
-// Undo starts to revert the running trial or, if there is none, the last confirmed trial. It returns the trial that is running afterwards.
+// Undo starts to revert the running trial or, if no trial is running, the last confirmed trial. It returns the trial
+// that is running afterwards.
 func (t Trials) Undo(ctx context.Context, reason string) (*failover.Trial, error) {
 	var out wire.TrialAnswer
-	err := t.c.change(ctx, "take back settings", http.MethodDelete, trialPath, wire.ReasonRequest{Reason: reason}, &out)
+	err := t.c.sendChange(ctx, "revert settings", http.MethodDelete, trialPath, wire.ReasonRequest{Reason: reason}, &out)
 	return out.Trial, err
 }

@@ -124,7 +124,7 @@ func TestRejectedError_namesAFew(t *testing.T) {
 	for i := range 7 {
 		e.Events = append(e.Events, client.EventResult{ID: fmt.Sprint(i), Field: "type", Reason: "is required"})
 	}
-	if text := e.Error(); !strings.HasPrefix(text, "8 not stored: event 0: type: is required; ") || !strings.HasSuffix(text, "; and 3 more") {
+	if text := e.Error(); !strings.HasPrefix(text, "8 events or exposures were not stored: event 0: type: is required; ") || !strings.HasSuffix(text, "; and 3 more") {
 		t.Errorf("Error() = %s", text)
 	}
 }

@@ -27,41 +27,41 @@ func (u Upgrades) Status(ctx context.Context) (failover.UpgradeStatus, error) {
 	return fetch[failover.UpgradeStatus](ctx, u.c, call{method: http.MethodGet, path: upgradePath})
 }
 
-func (u Upgrades) change(ctx context.Context, method, path string, in any) (failover.UpgradeStatus, error) {
+func (u Upgrades) sendChange(ctx context.Context, method, path string, in any) (failover.UpgradeStatus, error) {
 	var out failover.UpgradeStatus
-	err := u.c.change(ctx, "upgrade", method, upgradePath+path, in, &out)
+	err := u.c.sendChange(ctx, "upgrade", method, upgradePath+path, in, &out)
 	return out, err
 }
 
-// wholeSeconds rounds d up to whole seconds, within the range of int32.
-func wholeSeconds(d time.Duration) int32 {
+// ceilSeconds rounds d up to whole seconds, within the range of int32.
+func ceilSeconds(d time.Duration) int32 {
 	return int32(min(max(math.Ceil(d.Seconds()), math.MinInt32), math.MaxInt32))
 }
 
 // Begin starts an upgrade to the given major version. The upgrade is aborted if writes have been blocked for maxPause
 // before the point of no return. Zero means [failover.UsualMaxPause].
 func (u Upgrades) Begin(ctx context.Context, major int, maxPause time.Duration, reason string) (failover.UpgradeStatus, error) {
-	return u.change(ctx, http.MethodPost, "", wire.UpgradeRequest{To: major, MaxPause: wholeSeconds(maxPause), Reason: reason})
+	return u.sendChange(ctx, http.MethodPost, "", wire.UpgradeRequest{To: major, MaxPause: ceilSeconds(maxPause), Reason: reason})
 }
 
 // Finish completes an upgrade by deleting the old version's data. A rollback is impossible afterwards.
 func (u Upgrades) Finish(ctx context.Context, reason string) (failover.UpgradeStatus, error) {
-	return u.change(ctx, http.MethodPost, "/finish", wire.ReasonRequest{Reason: reason})
+	return u.sendChange(ctx, http.MethodPost, "/finish", wire.ReasonRequest{Reason: reason})
 }
 
 // Undo rolls back to the old version and keeps all writes since the upgrade. If the rollback is not possible, the stage
 // returns to upgraded and the status gives the reason.
 func (u Upgrades) Undo(ctx context.Context, maxPause time.Duration, reason string) (failover.UpgradeStatus, error) {
-	return u.change(ctx, http.MethodPost, "/undo", wire.UndoRequest{MaxPause: wholeSeconds(maxPause), Reason: reason})
+	return u.sendChange(ctx, http.MethodPost, "/undo", wire.UndoRequest{MaxPause: ceilSeconds(maxPause), Reason: reason})
 }
 
 // Cancel aborts an upgrade or a rollback before its point of no return.
 func (u Upgrades) Cancel(ctx context.Context, reason string) (failover.UpgradeStatus, error) {
-	return u.change(ctx, http.MethodDelete, "", wire.ReasonRequest{Reason: reason})
+	return u.sendChange(ctx, http.MethodDelete, "", wire.ReasonRequest{Reason: reason})
 }
 
-// UpgradePeer connects in and out to a stream that a node serves to other nodes during an upgrade. The argument what
-// selects the stream. UpgradePeer returns when either side closes the stream.
-func (c *NodeClient) UpgradePeer(ctx context.Context, id pgcluster.NodeID, what string, in io.Reader, out io.Writer) error {
-	return c.tunnel(ctx, id, "/v1/node/upgrade?"+url.Values{"what": {what}}.Encode(), in, out)
+// UpgradePeer connects in and out to the named stream, which the node id serves to other nodes during an upgrade.
+// UpgradePeer returns when either side closes the stream.
+func (c *NodeClient) UpgradePeer(ctx context.Context, id pgcluster.NodeID, stream string, in io.Reader, out io.Writer) error {
+	return c.tunnel(ctx, id, "/v1/node/upgrade?"+url.Values{"what": {stream}}.Encode(), in, out)
 }

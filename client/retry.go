@@ -17,7 +17,7 @@ const (
 	minBackoff = 20 * time.Millisecond // backoff after the first round in which every node failed
 	maxBackoff = time.Second           // also caps Retry-After
 
-	defaultHedgeDelay = 100 * time.Millisecond // a response normally takes a few milliseconds
+	defaultHedgeDelay = 100 * time.Millisecond // before a call is also sent to a second node; a response normally takes a few milliseconds
 	laterHedgeDelay   = time.Second            // delay before a third or later node is tried
 	hedgeRetry        = 20 * time.Millisecond  // delay while maxHedges are in flight
 	maxHedges         = 64                     // per Client; limits the extra load on a slow cluster
@@ -33,68 +33,69 @@ const (
 	probeTimeout  = 2 * time.Second // timeout of a health check
 )
 
-// flight tracks the attempts of one call.
+// retrier tracks the attempts of one call. It tries the nodes in rounds, with a backoff between rounds.
 //
 // A hung node looks the same as a node that is waiting for a new primary, so a slow attempt is not canceled before its
-// timeout. If the call can be hedged, it is also sent to another node. Otherwise, health checks detect whether the node
-// is still alive.
+// timeout. If the call can be hedged, it is also sent to another node, and the first response wins. Otherwise, health
+// checks detect whether the node is still alive.
 //
 // A single URL may belong to a load balancer, where another connection can reach another node. Such a URL therefore
 // counts as several virtual nodes. Node n uses URL number n modulo the number of URLs.
-type flight struct {
+type retrier struct {
 	c          *Client
 	q          call
 	body       []byte
 	hedgeDelay time.Duration // delay before a second node is tried
 	nodeCount  int           // number of nodes, including virtual nodes
 
-	round    []int             // the nodes that this round has not tried yet
-	pending  map[int]time.Time // the start time of each attempt in flight, by node
-	outcomes chan outcome
-	next     *time.Timer // fires when the next node should be tried
-	tries    int
+	round   []int             // the nodes that this round has not tried yet
+	pending map[int]time.Time // the start time of each attempt in flight, by node
+	results chan attemptResult
+	next    *time.Timer // fires when the next node should be tried
+	tries   int
 
-	delay        time.Duration // delay after a round in which every node failed
-	retryAfter   time.Duration // the longest Retry-After of this round
-	barredInARow int           // consecutive attempts that ended in a *BarredError
-	lastErr      error
+	delay               time.Duration // delay after a round in which every node failed
+	retryAfter          time.Duration // the longest Retry-After of this round
+	misconfiguredInARow int           // consecutive attempts that ended in a *BarredError
+	lastErr             error
 }
 
-type outcome struct {
-	node   int
-	answer []byte
-	err    error
+// attemptResult is the response body or the error of one attempt.
+type attemptResult struct {
+	node int
+	body []byte
+	err  error
 }
 
-// try sends the call to the nodes until a node completes it or refuses it permanently. It backs off after each round in
+// sendWithRetries sends the call to the nodes until a node completes it or refuses it permanently. It backs off after each round in
 // which every node failed.
-func (c *Client) try(ctx context.Context, q call, body []byte) ([]byte, error) {
-	attempts, cancel := context.WithCancel(ctx)
+func (c *Client) sendWithRetries(ctx context.Context, q call, body []byte) ([]byte, error) {
+	attemptCtx, cancel := context.WithCancel(ctx)
 	defer cancel() // cancels the attempts that are still in flight
-	width := len(c.urls)
-	if width == 1 && q.hedgeable && c.canHedge(q) {
-		width = virtualNodes
+	nodeCount := len(c.urls)
+	if nodeCount == 1 && q.hedgeable && c.canHedge(q) {
+		nodeCount = virtualNodes
 	}
-	f := &flight{
-		c: c, q: q, body: body, nodeCount: width, hedgeDelay: c.hedgeDelay(ctx, len(body)),
-		pending: make(map[int]time.Time, 2), outcomes: make(chan outcome, width), next: time.NewTimer(0),
+	f := &retrier{
+		c: c, q: q, body: body, nodeCount: nodeCount, hedgeDelay: c.hedgeDelay(ctx, len(body)),
+		pending: make(map[int]time.Time, 2), results: make(chan attemptResult, nodeCount), next: time.NewTimer(0),
 	}
 	defer f.next.Stop()
-	f.startAttempt(attempts)
+	f.startAttempt(attemptCtx)
 	for {
 		select {
 		case <-f.next.C:
-			f.startAttempt(attempts)
-		case o := <-f.outcomes:
+			f.startAttempt(attemptCtx)
+		case o := <-f.results:
 			if ctx.Err() != nil {
-				f.outcomes <- o
+				f.results <- o
 				return f.finishCanceled(ctx)
 			}
-			if f.handleOutcome(o) {
-				return o.answer, o.err
+			if f.handleResult(o) {
+				return o.body, o.err
 			}
 			notifyWaiting(ctx, o.err)
-			f.retry(attempts)
+			f.retry(attemptCtx)
 		case <-ctx.Done():
 			return f.finishCanceled(ctx)
 		}
@@ -112,7 +113,7 @@ func (c *Client) hedgeDelay(ctx context.Context, size int) time.Duration {
 }
 
 // startAttempt sends the call to the next node that has no attempt in flight, and schedules the next hedged attempt.
-func (f *flight) startAttempt(ctx context.Context) {
+func (f *retrier) startAttempt(ctx context.Context) {
 	if len(f.round) == 0 {
 		f.round = f.nextRound()
 	}
@@ -138,11 +139,11 @@ func (f *flight) startAttempt(ctx context.Context) {
 		f.c.retries.Add(1)
 	}
 	go func() {
-		answer, err := f.c.attempt(ctx, url, f.q, f.body)
+		respBody, err := f.c.attempt(ctx, url, f.q, f.body)
 		if hedge {
 			f.c.hedges.release()
 		}
-		f.outcomes <- outcome{node, answer, err} // never blocks: the buffer has a slot per node
+		f.results <- attemptResult{node, respBody, err} // never blocks: the buffer has a slot per node
 	}()
 	switch {
 	case !f.c.canHedge(f.q) || len(f.pending) == f.nodeCount:
@@ -155,7 +156,7 @@ func (f *flight) startAttempt(ctx context.Context) {
 }
 
 // nextRound returns the nodes of a new round, in the order in which to try them.
-func (f *flight) nextRound() []int {
+func (f *retrier) nextRound() []int {
 	if f.nodeCount == len(f.c.urls) {
 		return f.c.nodes.order(time.Now())
 	}
@@ -167,7 +168,7 @@ func (f *flight) nextRound() []int {
 	return nil
 }
 
-func (f *flight) url(node int) string { return f.c.urls[node%len(f.c.urls)] }
+func (f *retrier) url(node int) string { return f.c.urls[node%len(f.c.urls)] }
 
 // closeIdleConns makes the next request open a new connection. When one connection hangs, the other pooled connections
 // probably lead to the same host.
@@ -178,8 +179,8 @@ func (c *Client) closeIdleConns() {
 	}
 }
 
-// handleOutcome updates the nodes' health from the outcome of an attempt, and reports whether the call is finished.
-func (f *flight) handleOutcome(o outcome) bool {
+// handleResult updates the nodes' health from the result of an attempt, and reports whether the call is finished.
+func (f *retrier) handleResult(o attemptResult) (finished bool) {
 	now := time.Now()
 	delete(f.pending, o.node)
 	if f.q.isFinal(o.err) {
@@ -192,10 +193,10 @@ func (f *flight) handleOutcome(o outcome) bool {
 	if p, refused := errors.AsType[*Problem](o.err); refused {
 		f.retryAfter = max(f.retryAfter, p.retryAfter)
 	}
-	if f.barredInARow++; !isBarred(o.err) {
-		f.barredInARow = 0
+	if f.misconfiguredInARow++; !isMisconfigured(o.err) {
+		f.misconfiguredInARow = 0
 	}
-	if f.barredInARow < len(f.c.urls) {
+	if f.misconfiguredInARow < len(f.c.urls) {
 		return false
 	}
 	f.c.failed.Add(1)
@@ -223,7 +224,7 @@ func isBodyError(status int) bool {
 
 // retry continues after a failed attempt. It tries the round's next node immediately, or schedules a new round after a
 // backoff.
-func (f *flight) retry(ctx context.Context) {
+func (f *retrier) retry(ctx context.Context) {
 	if len(f.round) > 0 {
 		f.startAttempt(ctx)
 		return
@@ -234,7 +235,7 @@ func (f *flight) retry(ctx context.Context) {
 }
 
 // markSlow deprioritizes the nodes whose attempts have been pending for at least the hedge delay.
-func (f *flight) markSlow(now time.Time) {
+func (f *retrier) markSlow(now time.Time) {
 	for node, since := range f.pending {
 		if now.Sub(since) >= f.hedgeDelay {
 			f.c.nodes.markFailed(node%len(f.c.urls), now)
@@ -244,25 +245,25 @@ func (f *flight) markSlow(now time.Time) {
 
 // finishCanceled collects the pending attempts after ctx has ended. It returns the result of an attempt that still
 // completed, or else an error that wraps ctx.Err().
-func (f *flight) finishCanceled(ctx context.Context) ([]byte, error) {
+func (f *retrier) finishCanceled(ctx context.Context) ([]byte, error) {
 	f.markSlow(time.Now())
-	var silent []string
+	var unresponsiveURLs []string
 	for range len(f.pending) {
-		o := <-f.outcomes
+		o := <-f.results
 		if f.q.isFinal(o.err) {
-			return o.answer, o.err
+			return o.body, o.err
 		}
 		if errors.Is(o.err, ctx.Err()) {
-			silent = append(silent, f.url(o.node))
+			unresponsiveURLs = append(unresponsiveURLs, f.url(o.node))
 		} else {
 			f.lastErr = o.err
 		}
 	}
 	f.c.failed.Add(1)
-	slices.Sort(silent)
-	err := fmt.Errorf("%w before an answer of %s", ctx.Err(), strings.Join(slices.Compact(silent), ", "))
+	slices.Sort(unresponsiveURLs)
+	err := fmt.Errorf("%w while waiting for a response from %s", ctx.Err(), strings.Join(slices.Compact(unresponsiveURLs), ", "))
 	if f.lastErr != nil {
-		err = fmt.Errorf("%w; last: %w", ctx.Err(), f.lastErr)
+		err = fmt.Errorf("%w; last error: %w", ctx.Err(), f.lastErr)
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = unavailableError{err}
@@ -275,34 +276,34 @@ func (c *Client) canHedge(q call) bool {
 	return c.hedgeAfter > 0 && !q.slow && (q.method == http.MethodGet || q.hedgeable)
 }
 
-// attempt sends the call to one node, with a timeout that exceeds the service's own. If the client uses hedging but
-// this call cannot be hedged, the attempt also ends when the node fails a health check.
+// attempt sends the call to one node, with a timeout that exceeds the service's own timeout. If the client uses hedging
+// but this call cannot be hedged, the attempt also ends when the node fails a health check.
 func (c *Client) attempt(ctx context.Context, base string, q call, body []byte) ([]byte, error) {
-	limit := attemptTimeout
+	timeout := attemptTimeout
 	if q.slow {
-		limit = slowAttemptTimeout
+		timeout = slowAttemptTimeout
 	}
-	ctx, end := context.WithCancelCause(ctx)
-	defer end(nil)
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, &unresponsiveError{base, nil})
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, &unresponsiveError{base, nil})
 	defer cancel()
 	// Only the few calls that cannot be hedged are watched. A health check per second for every call would overload a
 	// node on which thousands of requests are waiting.
 	if c.hedgeAfter > 0 && !c.canHedge(q) {
-		go c.watchNode(ctx, base, end)
+		go c.watchNode(ctx, base, abort)
 	}
-	answer, err := c.send(ctx, base, q, body)
-	if silent, ok := errors.AsType[*unresponsiveError](context.Cause(ctx)); ok && err != nil {
+	respBody, err := c.send(ctx, base, q, body)
+	if unresponsive, ok := errors.AsType[*unresponsiveError](context.Cause(ctx)); ok && err != nil {
 		if len(c.urls) == 1 {
 			c.closeIdleConns()
 		}
-		return nil, silent
+		return nil, unresponsive
 	}
-	return answer, err
+	return respBody, err
 }
 
-// watchNode checks a node's health periodically, and calls end when the node stops responding.
-func (c *Client) watchNode(ctx context.Context, base string, end context.CancelCauseFunc) {
+// watchNode checks a node's health periodically, and calls abort when the node stops responding.
+func (c *Client) watchNode(ctx context.Context, base string, abort context.CancelCauseFunc) {
 	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
 	for {
@@ -311,7 +312,7 @@ func (c *Client) watchNode(ctx context.Context, base string, end context.CancelC
 			return
 		case <-tick.C:
 			if err := c.probe(ctx, base); err != nil {
-				end(err)
+				abort(err)
 				return
 			}
 		}
@@ -323,10 +324,10 @@ func (c *Client) probe(ctx context.Context, base string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	_, err := c.send(ctx, base, call{method: http.MethodGet, path: "/healthz"}, nil)
-	if _, answered := errors.AsType[*Problem](err); err == nil || answered {
+	if _, responded := errors.AsType[*Problem](err); err == nil || responded {
 		return nil
 	}
-	if isBarred(err) {
+	if isMisconfigured(err) {
 		return err
 	}
 	if ctx.Err() != nil {
@@ -345,7 +346,7 @@ func (e *unresponsiveError) Error() string {
 	if e.err != nil {
 		return e.err.Error()
 	}
-	return e.url + " does not answer"
+	return e.url + " does not respond"
 }
 
 func (e *unresponsiveError) Unwrap() error { return e.err }

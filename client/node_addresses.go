@@ -18,7 +18,7 @@ import (
 func (c *NodeClient) TellAddresses(ctx context.Context, to, self pgcluster.Member) error {
 	body, err := json.Marshal(wire.AddressRequest{Member: self.String()})
 	if err != nil {
-		return fmt.Errorf("encode: %w", err)
+		return fmt.Errorf("encode request: %w", err)
 	}
 	_, err = c.sendTo(ctx, to.ID, c.token, http.MethodPost, c.scheme+to.HTTPAddr()+"/v1/node/address", body)
 	if p, ok := errors.AsType[*Problem](err); ok {
@@ -30,7 +30,7 @@ func (c *NodeClient) TellAddresses(ctx context.Context, to, self pgcluster.Membe
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("tell %s at %s: %w", to.ID, to.HTTPAddr(), err)
+		return fmt.Errorf("announce the new addresses to node %s at %s: %w", to.ID, to.HTTPAddr(), err)
 	}
 	return nil
 }
