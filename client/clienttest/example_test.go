@@ -9,14 +9,14 @@ import (
 	"github.com/xpd-platform/xpd/client/clienttest"
 )
 
-// page is a page of a shop, and what a shop would test.
+// page is the application code under test. It returns the colour of the button that a visitor sees.
 func page(ctx context.Context, xpd *client.Client, visitor string) string {
 	unit := client.Unit{Type: "user", ID: visitor}
 	button, err := xpd.Treatment(ctx, unit, "button")
 	if err != nil {
-		return "blue" // as without experiments
+		return "blue" // the default value
 	}
-	_, _ = xpd.Expose(ctx, unit, time.Time{}, "button") // another page will tell
+	_, _ = xpd.Expose(ctx, unit, time.Time{}, "button") // after an error, the next page view records the exposure
 	return button.StringOr("colour", "blue")
 }
 
@@ -28,7 +28,7 @@ func Example() {
 
 	fmt.Println("alice:", page(context.Background(), c, "alice"))
 	fmt.Println("bob:", page(context.Background(), c, "bob"))
-	fmt.Println("alice saw it:", xpd.Exposed(client.Unit{Type: "user", ID: "alice"}, "button"))
+	fmt.Println("alice was exposed:", xpd.Exposed(client.Unit{Type: "user", ID: "alice"}, "button"))
 
 	xpd.SetDown(true)
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
@@ -37,6 +37,6 @@ func Example() {
 	// Output:
 	// alice: green
 	// bob: blue
-	// alice saw it: true
+	// alice was exposed: true
 	// alice, while xpd is down: blue
 }

@@ -12,7 +12,7 @@ import (
 
 // identities tracks merged IDs and the order in which units were assigned.
 type identities struct {
-	merged   experiment.People
+	merged   experiment.People                  // maps each merged ID to the canonical ID of its merged identity
 	units    map[experiment.UnitKey]client.Unit // every ID that occurs in merged
 	assigned map[exposure]int                   // the sequence number of each assignment, from 1
 }

@@ -28,15 +28,16 @@ type Service struct {
 	routes http.Handler
 
 	mu         sync.Mutex
-	down       bool
+	down       bool                                           // an outage is being simulated
 	treatments map[string]map[client.Unit]experiment.Decision // by experiment; the zero Unit holds the default
 	unitTypes  map[string]string                              // by experiment, if known
-	exposed    map[exposure]time.Time
+	exposed    map[exposure]time.Time                         // the time of the first exposure
 	identities identities
 	events     []client.Event
-	recorded   map[experiment.EventID]bool
+	recorded   map[experiment.EventID]bool // the IDs in events, for deduplication
 }
 
+// exposure identifies a unit in an experiment. It is the key of both assignments and exposures.
 type exposure struct {
 	unit       client.Unit
 	experiment string
@@ -107,10 +108,10 @@ func toValue(v any) experiment.Value {
 	case float64:
 		return experiment.FloatValue(x)
 	}
-	panic(fmt.Sprintf("clienttest: no treatment has a value of type %T", v))
+	panic(fmt.Sprintf("clienttest: a treatment value cannot have type %T: use string, bool, int, int64 or float64", v))
 }
 
-// SetDown starts or ends a simulated outage, during which the clients from Client get connection errors.
+// SetDown starts (true) or ends (false) a simulated outage, during which the clients from Client get connection errors.
 func (s *Service) SetDown(down bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -155,7 +156,7 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-// treatmentOf returns the decision for u in an experiment.
+// treatmentOf returns the decision for u in an experiment. Merged IDs share the treatment that was assigned first.
 func (s *Service) treatmentOf(u client.Unit, experimentKey string) experiment.Decision {
 	units, known := s.treatments[experimentKey]
 	if !known {
@@ -167,7 +168,7 @@ func (s *Service) treatmentOf(u client.Unit, experimentKey string) experiment.De
 	fallback, hasFallback := units[client.Unit{}]
 	for _, id := range s.identities.aliasesOf(u, experimentKey) {
 		t, ok := units[id]
-		if _, had := s.identities.assigned[exposure{id, experimentKey}]; had && !ok {
+		if _, wasAssigned := s.identities.assigned[exposure{id, experimentKey}]; wasAssigned && !ok {
 			t, ok = fallback, hasFallback
 		}
 		if ok {

@@ -109,7 +109,7 @@ func (s store) Alias(_ context.Context, from, to experiment.Unit) error {
 	return nil
 }
 
-// UnitHistory belongs to the interface, but its route is not served.
+// UnitHistory is required by httpapi.UnitStore. It always fails, because the fake does not serve the route that calls it.
 func (store) UnitHistory(context.Context, experiment.Unit) (experiment.History, error) {
 	return experiment.History{}, errors.ErrUnsupported
 }
