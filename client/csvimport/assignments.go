@@ -11,12 +11,12 @@ import (
 
 // Assignments maps the columns of a file to assignments.
 type Assignments struct {
-	Experiment       string
-	UnitType         string
-	UnitColumn       string
-	TreatmentColumn  string
-	AssignedAtColumn string    `json:",omitempty"`
-	AssignedAt       time.Time `json:",omitzero"`  // for all lines; without this or a column, the start of the run
+	Experiment       string    // the experiment's key
+	UnitType         string    // the type of all units, such as user
+	UnitColumn       string    // the name of the column with the unit's ID
+	TreatmentColumn  string    // the name of the column with the treatment's key
+	AssignedAtColumn string    `json:",omitempty"` // the name of the column with the time of assignment, if any
+	AssignedAt       time.Time `json:",omitzero"`  // the time for all lines; without this or a column, the start of the run
 	NoExposure       bool      `json:",omitempty"` // do not also record an exposure at the time of assignment
 
 	Reading
@@ -36,7 +36,7 @@ func ImportAssignments(ctx context.Context, to AssignmentSender, o Options, a As
 		return client.AssignmentImport{Experiment: a.Experiment, UnitType: a.UnitType, Exposed: !a.NoExposure, Rows: rows}
 	}
 	p := plan[client.ImportedAssignment]{
-		name:    a,
+		mapping: a,
 		columns: []string{a.UnitColumn, a.TreatmentColumn, a.AssignedAtColumn},
 		bind:    a.bind,
 		send: func(ctx context.Context, rows []client.ImportedAssignment) (client.ImportResult, error) {
@@ -65,6 +65,7 @@ type assignmentParser struct {
 	defaultTime time.Time
 }
 
+// bind finds the mapped columns in the header of t, and returns a parser for the lines of t.
 func (a Assignments) bind(t *tabular.Table) (parser[client.ImportedAssignment], error) {
 	p := &assignmentParser{defaultTime: a.AssignedAt}
 	var errs [3]error

@@ -33,7 +33,7 @@ func (im *importer[R]) isFull(rows, size int) bool {
 			limit = defaultPartRows
 		}
 	}
-	return len(b.rows)+rows > maxRows || b.bytes+size > maxBytes || len(b.rows) >= limit || b.lines >= int64(limit) || b.held > maxHeldBytes
+	return len(b.rows)+rows > maxRows || b.bytes+size > maxBytes || len(b.rows) >= limit || b.lines >= int64(limit) || b.heldBytes > maxHeldBytes
 }
 
 func jsonSize(row any) (int, error) {
@@ -42,10 +42,10 @@ func jsonSize(row any) (int, error) {
 }
 
 // send sends rows as one part of a bulk import, or as ordinary batches if the service is too old for bulk imports. The
-// service does not order batches, so send first waits for the previous upload, before.
-func (im *importer[R]) send(ctx context.Context, rows []R, part client.ImportPart, before *upload[R]) (client.ImportResult, error) {
+// service does not order ordinary batches, so send waits for the previous upload before it sends any of them.
+func (im *importer[R]) send(ctx context.Context, rows []R, part client.ImportPart, previous *upload[R]) (client.ImportResult, error) {
 	if im.plan.load == nil {
-		if err := before.wait(); err != nil {
+		if err := previous.wait(); err != nil {
 			return client.ImportResult{}, err
 		}
 		return im.plan.send(ctx, rows)
@@ -54,10 +54,10 @@ func (im *importer[R]) send(ctx context.Context, rows []R, part client.ImportPar
 	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusNotFound && p.Status != http.StatusMethodNotAllowed {
 		return result, err
 	}
-	if err := before.wait(); err != nil {
+	if err := previous.wait(); err != nil {
 		return client.ImportResult{}, err
 	}
-	var all client.ImportResult
+	var total client.ImportResult
 	for from := 0; from < len(rows); {
 		to, size := from, 0
 		for to < len(rows) && to-from < min(im.o.BatchRows, client.MaxImportRows) {
@@ -69,15 +69,15 @@ func (im *importer[R]) send(ctx context.Context, rows []R, part client.ImportPar
 		}
 		r, err := im.plan.send(ctx, rows[from:max(to, from+1)])
 		if err != nil {
-			return all, err
+			return total, err
 		}
-		all.Inserted, all.Present = all.Inserted+r.Inserted, all.Present+r.Present
+		total.Inserted, total.Present = total.Inserted+r.Inserted, total.Present+r.Present
 		for _, x := range r.Rejected {
-			all.Rejected = append(all.Rejected, client.RejectedImport{Row: from + x.Row, Reason: x.Reason})
+			total.Rejected = append(total.Rejected, client.RejectedImport{Row: from + x.Row, Reason: x.Reason})
 		}
 		from = max(to, from+1)
 	}
-	return all, nil
+	return total, nil
 }
 
 // addRecord adds a record to the current batch. It flushes the batch first if the record does not fit.
@@ -90,7 +90,7 @@ func (im *importer[R]) addRecord(ctx context.Context, rec tabular.Row) error {
 	}
 	b := &im.batch
 	b.lines++
-	b.last, b.held = rec.Last, b.held+rec.Size()
+	b.last, b.heldBytes = rec.Last, b.heldBytes+rec.Size()
 	if reason != "" {
 		b.rejects = append(b.rejects, reject{rec, reason})
 		return nil
@@ -109,7 +109,7 @@ func (im *importer[R]) parseRecord(rec tabular.Row) (rows []R, size int, reason 
 		return nil, 0, rec.Bad
 	}
 	if got, want := len(rec.Fields), len(im.src.Header); got != want {
-		return nil, 0, fmt.Sprintf("has %d fields, the header has %d", got, want)
+		return nil, 0, fmt.Sprintf("the line has %d fields, but the header has %d", got, want)
 	}
 	im.protectNumbers(rec)
 	rows, err := im.parser.parse(rec.Fields)
@@ -118,15 +118,15 @@ func (im *importer[R]) parseRecord(rec tabular.Row) (rows []R, size int, reason 
 	}
 	if im.plan.load != nil {
 		size = len(rows) * (len(rec.Raw) + partOverhead)
-		if im.plan.extra != nil {
-			size += im.plan.extra(rows)
+		if im.plan.extraBytes != nil {
+			size += im.plan.extraBytes(rows)
 		}
 		return rows, size, ""
 	}
 	for _, row := range rows {
 		n, err := jsonSize(row)
 		if err != nil {
-			return nil, 0, "cannot be sent: " + err.Error()
+			return nil, 0, "the row cannot be encoded as JSON: " + err.Error()
 		}
 		size += n
 	}
@@ -166,13 +166,13 @@ func (im *importer[R]) flush(ctx context.Context) error {
 		}
 	}
 	b := &upload[R]{batch: im.batch, done: make(chan struct{})}
-	b.read = im.src.raw.n
-	var before *upload[R]
+	b.bytesRead = im.src.raw.n
+	var previous *upload[R]
 	if n := len(im.uploads); n > 0 {
-		before = im.uploads[n-1]
+		previous = im.uploads[n-1]
 	}
 	im.uploads = append(im.uploads, b)
-	im.batch, im.spare = im.spare, batch[R]{}
+	im.batch, im.recycled = im.recycled, batch[R]{}
 	if len(b.rows) == 0 {
 		close(b.done)
 		return nil
@@ -181,7 +181,7 @@ func (im *importer[R]) flush(ctx context.Context) error {
 	part := client.ImportPart{Import: im.id, No: im.parts, Last: b.last == im.end}
 	go func() {
 		defer close(b.done)
-		b.result, b.err = im.send(ctx, b.rows, part, before)
+		b.result, b.err = im.send(ctx, b.rows, part, previous)
 	}()
 	return nil
 }
@@ -218,7 +218,7 @@ func (im *importer[R]) awaitOldest() error {
 	next.Present += int64(b.result.Present)
 	for _, r := range b.result.Rejected {
 		if r.Row < 0 || r.Row >= len(b.rows) {
-			return fmt.Errorf("the service rejected row %d of %d", r.Row, len(b.rows))
+			return fmt.Errorf("invalid response: the service rejected row %d, but the batch has %d rows", r.Row, len(b.rows))
 		}
 		b.rejects = append(b.rejects, reject{b.records[r.Row], r.Reason})
 	}
@@ -229,7 +229,7 @@ func (im *importer[R]) awaitOldest() error {
 		}
 	}
 	if err := im.rejects.add(rejects); err != nil {
-		return fmt.Errorf("write rejects: %w", err)
+		return fmt.Errorf("write the rejects file: %w", err)
 	}
 	next.Lines += b.lines
 	next.Rejected += int64(len(rejects))
@@ -238,13 +238,13 @@ func (im *importer[R]) awaitOldest() error {
 	im.state = next
 	if im.canCheckpoint() {
 		if err := next.save(im.o.File + stateSuffix); err != nil {
-			return fmt.Errorf("note progress: %w", err)
+			return fmt.Errorf("save the import checkpoint: %w", err)
 		}
 	}
-	im.o.Progress(Progress{Bytes: b.read, Size: im.src.id.Size, Result: next.Result})
+	im.o.Progress(Progress{Bytes: b.bytesRead, Size: im.src.id.Size, Result: next.Result})
 	clear(b.records) // releases the lines' memory
 	clear(b.rejects)
-	im.spare = batch[R]{rows: b.rows[:0], records: b.records[:0], rejects: b.rejects[:0]}
+	im.recycled = batch[R]{rows: b.rows[:0], records: b.records[:0], rejects: b.rejects[:0]}
 	return nil
 }
 

@@ -15,13 +15,13 @@ type checkpoint struct {
 	Input  inputID `json:"input"`
 	Import string  `json:"import"` // the column mapping and format, as JSON
 
-	Line         int64 `json:"line"`          // the last line that is finished
+	Line         int64 `json:"line"`          // the last line that has been stored or rejected
 	RejectsBytes int64 `json:"rejects_bytes"` // the size of the rejects file after that line
 	Result
 }
 
 // errCheckpointMismatch means that a checkpoint belongs to another input or to other options.
-var errCheckpointMismatch = errors.New("belongs to another import: to a file that has changed since, or to other flags")
+var errCheckpointMismatch = errors.New("is the checkpoint of another import: the input file or the flags have changed")
 
 // loadCheckpoint reads the checkpoint at path, which must match want. It returns want if the file does not exist.
 func loadCheckpoint(path string, want checkpoint) (checkpoint, error) {
@@ -37,7 +37,7 @@ func loadCheckpoint(path string, want checkpoint) (checkpoint, error) {
 		return checkpoint{}, fmt.Errorf("read %s: %w", path, err)
 	}
 	if s.Input != want.Input || s.Import != want.Import {
-		return checkpoint{}, fmt.Errorf("%s %w; --restart begins anew", path, errCheckpointMismatch)
+		return checkpoint{}, fmt.Errorf("%s %w; use --restart to start over", path, errCheckpointMismatch)
 	}
 	return s, nil
 }

@@ -12,12 +12,12 @@ import (
 
 // eventLog reads a file in which every line is one event.
 type eventLog struct {
-	fixed    string // the type of all lines, if there is no type column
-	purchase string // the type that denotes a purchase
-	column   string
-	index    int // the index of the type column, or -1
-	value    *valueColumn
-	renamed  string // the first type that had to be normalized
+	fixed    string       // the type of all lines, if there is no type column
+	purchase string       // the type that denotes a purchase
+	column   string       // the name of the type column, or empty
+	index    int          // the index of the type column, or -1
+	value    *valueColumn // nil if there is no value column
+	renamed  string       // the first type that had to be normalized
 }
 
 func newEventLog(t *tabular.Table, e Events) (*eventLog, error) {
@@ -57,15 +57,16 @@ func (l *eventLog) resolveFormat() {
 	}
 }
 
+// remark returns a note if event types had to be normalized, and otherwise "".
 func (l *eventLog) remark() string {
 	if l == nil || l.renamed == "" {
 		return ""
 	}
-	return fmt.Sprintf("types are written in small letters and without blanks: %q is %s", l.renamed, normalizeType(l.renamed))
+	return fmt.Sprintf("event types were converted to lower case without spaces: %q became %s", l.renamed, normalizeType(l.renamed))
 }
 
 // read returns the event of a line, and whether it is a purchase.
-func (l *eventLog) read(fields []string, e client.ImportedEvent) (client.ImportedEvent, bool, error) {
+func (l *eventLog) read(fields []string, e client.ImportedEvent) (_ client.ImportedEvent, isPurchase bool, _ error) {
 	e.Type = l.fixed
 	if l.index >= 0 {
 		cell := tabular.Trim(fields[l.index])

@@ -21,18 +21,18 @@ import (
 // Events maps the columns of a file to events. A line can yield one event for each entry of Columns, and one purchase
 // from the money columns.
 type Events struct {
-	UnitType   string
-	UnitColumn string
-	IDColumn   string `json:",omitempty"` // the line's ID in the source system
+	UnitType   string // the type of all units, such as user
+	UnitColumn string // the name of the column with the unit's ID
+	IDColumn   string `json:",omitempty"` // the name of the column with the line's ID in the source system
 
-	OccurredAtColumn string    `json:",omitempty"`
-	OccurredAt       time.Time `json:",omitzero"` // for all lines; without this or a column, the time of storage
+	OccurredAtColumn string    `json:",omitempty"` // the name of the column with the event's time, if any
+	OccurredAt       time.Time `json:",omitzero"`  // the time for all lines; without this or a column, the time of storage
 
-	Columns []EventColumn `json:",omitempty"`
+	Columns []EventColumn `json:",omitempty"` // columns that each yield events of one type
 
 	// These fields describe an event log, in which every line is one event. The event's type is the value in
 	// TypeColumn, or else Type. Lines whose type is PurchaseType (by default "purchase") are read as purchases with
-	// amounts.
+	// amounts. ValueColumn names the column with the value of any other event.
 	Type         string `json:",omitempty"`
 	TypeColumn   string `json:",omitempty"`
 	PurchaseType string `json:",omitempty"`
@@ -60,24 +60,24 @@ type EventSender interface {
 // ImportEvents imports the events in a file.
 func ImportEvents(ctx context.Context, to EventSender, o Options, e Events) (Result, error) {
 	if len(e.Columns) == 0 && e.ItemsTotalColumn == "" && e.Type == "" && e.TypeColumn == "" {
-		return Result{}, errors.New("no column is named that holds events")
+		return Result{}, errors.New("no event column is specified: name a column that holds events, purchase totals or event types, or give one event type for all lines")
 	}
 	if err := e.validate(); err != nil {
 		return Result{}, err
 	}
 	p := plan[client.ImportedEvent]{
-		name:    e,
-		columns: e.mappedColumns(),
-		objects: []string{propertiesColumn},
-		others:  e.PropertyColumns,
-		bind:    e.bind,
+		mapping:      e,
+		columns:      e.mappedColumns(),
+		objects:      []string{propertiesColumn},
+		extraColumns: e.PropertyColumns,
+		bind:         e.bind,
 		send: func(ctx context.Context, rows []client.ImportedEvent) (client.ImportResult, error) {
 			return to.ImportEvents(ctx, client.EventImport{UnitType: e.UnitType, Rows: rows})
 		},
 	}
 	var notes serviceNotes
 	if loader, ok := to.(eventLoader); ok {
-		p.extra = propertyBytes
+		p.extraBytes = propertyBytes
 		p.load = func(ctx context.Context, part client.ImportPart, rows []client.ImportedEvent) (client.ImportResult, error) {
 			if part.IDs = experiment.IDsFromContent; e.IDColumn != "" {
 				part.IDs = experiment.IDsFromColumn
@@ -123,21 +123,22 @@ type eventParser struct {
 	money      *moneyColumns
 	properties *propertyColumns
 	seen       map[uint64]struct{} // prefixes of content-derived IDs, to count duplicates
-	repeats    int64
+	duplicates int64               // the number of duplicate events
 	orders     repeatedOrders
 	example    string // a description of the first purchase
 }
 
-func pluralize(n int64, what string) string {
+func pluralize(n int64, noun string) string {
 	if n == 1 {
-		return "1 " + what
+		return "1 " + noun
 	}
-	return strconv.FormatInt(n, 10) + " " + what + "s"
+	return strconv.FormatInt(n, 10) + " " + noun + "s"
 }
 
 // maxSeen limits the memory that is used to detect duplicates.
 const maxSeen = 1 << 20
 
+// bind finds the mapped columns in the header of t, and returns a parser for the lines of t.
 func (e Events) bind(t *tabular.Table) (parser[client.ImportedEvent], error) {
 	p := &eventParser{e: e, seen: map[uint64]struct{}{}}
 	var errs [7]error
@@ -149,13 +150,13 @@ func (e Events) bind(t *tabular.Table) (parser[client.ImportedEvent], error) {
 	p.at, errs[2] = newTimeColumn(t, e.OccurredAtColumn, e.Reading)
 	p.money, errs[3] = newMoneyColumns(t, e)
 	p.log, errs[4] = newEventLog(t, e)
-	all := errs[:]
+	allErrs := errs[:]
 	for _, c := range e.Columns {
 		index, err := t.Column(c.Column)
-		all = append(all, err)
+		allErrs = append(allErrs, err)
 		p.values = append(p.values, &valueColumn{EventColumn: c, index: index, mark: e.mark()})
 	}
-	return p, errors.Join(all...)
+	return p, errors.Join(allErrs...)
 }
 
 func (p *eventParser) inspect(fields []string) bool {
@@ -167,12 +168,12 @@ func (p *eventParser) inspect(fields []string) bool {
 	return p.money.inspect(fields) && enough
 }
 
-func (p *eventParser) resolveFormat(all bool) error {
+func (p *eventParser) resolveFormat(scannedAll bool) error {
 	for _, c := range p.values {
 		c.resolveFormat()
 	}
 	p.log.resolveFormat()
-	return errors.Join(p.at.resolveFormat(), p.money.resolveFormat(all))
+	return errors.Join(p.at.resolveFormat(), p.money.resolveFormat(scannedAll))
 }
 
 func (p *eventParser) normalize(fields []string) {
@@ -180,24 +181,25 @@ func (p *eventParser) normalize(fields []string) {
 	p.money.normalize(fields)
 }
 
+// remarks implements parser. Package feed/convert matches on "the first purchase", "counts once" and the flag names.
 func (p *eventParser) remarks() []string {
-	all := slices.Concat(p.unitColumn.remarks(), p.properties.remarks(), p.item.remarks(), p.orders.listRemarks())
+	notes := slices.Concat(p.unitColumn.remarks(), p.properties.remarks(), p.item.remarks(), p.orders.listRemarks())
 	for _, c := range p.values {
 		if text := c.remark(); text != "" {
-			all = append(all, text)
+			notes = append(notes, text)
 		}
 	}
 	if text := p.log.remark(); text != "" {
-		all = append(all, text)
+		notes = append(notes, text)
 	}
 	if p.example != "" {
-		all = append(all, "the first purchase is "+p.example)
+		notes = append(notes, "the first purchase is "+p.example)
 	}
-	if p.repeats > 0 {
-		all = append(all, pluralize(p.repeats, "event")+" said the same as an earlier one, which counts once: "+
-			"if each of them happened, tell them apart by --event-id-column or --occurred-at-column, or the lines of an order by --item-column")
+	if p.duplicates > 0 {
+		notes = append(notes, pluralize(p.duplicates, "event")+" duplicated an earlier event, and each event counts once: "+
+			"if these are separate events, distinguish them by --event-id-column or --occurred-at-column, or the lines of an order by --item-column")
 	}
-	return all
+	return notes
 }
 
 func (p *eventParser) parse(fields []string) ([]client.ImportedEvent, error) {
@@ -250,23 +252,24 @@ func (p *eventParser) parse(fields []string) ([]client.ImportedEvent, error) {
 
 // readPurchase returns the purchase of a line, and whether the line has one. In an event log, a line of any other type
 // is appended to others instead.
-func (p *eventParser) readPurchase(fields []string, base client.ImportedEvent, others *[]client.ImportedEvent) (client.ImportedEvent, bool, error) {
+func (p *eventParser) readPurchase(fields []string, base client.ImportedEvent, others *[]client.ImportedEvent) (_ client.ImportedEvent, found bool, _ error) {
 	if p.log == nil {
 		return p.money.read(fields, base)
 	}
-	e, bought, err := p.log.read(fields, base)
+	e, isPurchase, err := p.log.read(fields, base)
 	if err != nil {
 		return e, false, err
 	}
-	if !bought {
+	if !isPurchase {
 		*others = append(*others, e)
 		return e, false, nil
 	}
-	purchase, paid, err := p.money.read(fields, base)
-	if err == nil && !paid {
+	purchase, hasTotal, err := p.money.read(fields, base)
+	if err == nil && !hasTotal {
+		// Package feed/convert matches on the start of this text, and replaces the text from the first flag on.
 		err = fmt.Errorf("a purchase needs a total: name its column by --items-total-column, or what purchases are called by --purchase-type")
 	}
-	return purchase, paid, err
+	return purchase, hasTotal, err
 }
 
 // sourceID returns the line's ID in the source system, or "" if there is no ID column.
@@ -296,7 +299,7 @@ func (p *eventParser) countDuplicate(sourceID, id string) {
 	sum := uuid.MustParse(id) // eventID always returns a valid UUID
 	short := binary.BigEndian.Uint64(sum[:])
 	if _, repeated := p.seen[short]; repeated {
-		p.repeats++
+		p.duplicates++
 	}
 	p.seen[short] = struct{}{}
 }
@@ -326,8 +329,8 @@ func (p *eventParser) describe(e client.ImportedEvent) string {
 	return text + describeProperties(e)
 }
 
-// eventNamespace keeps the ids of imported events apart from other version 5
-// UUIDs. Changing it would import everything a second time.
+// eventNamespace keeps the IDs of imported events distinct from other version 5 UUIDs. If it changed, every event
+// would be imported a second time.
 const eventNamespace = "6f0e0d5a-9d0b-4c39-8c7e-0f6f3a7b1c55"
 
 // eventID returns an ID that is the same every time the line is read. See the package comment. Fields are

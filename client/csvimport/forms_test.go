@@ -55,7 +55,7 @@ func TestImportEvents_forms(t *testing.T) {
 			text: "a,2026-12-01 08:00:00 UTC,10,0,€\nb,2026-12-02 08:00:00+00,1234.5,0.5,€\n",
 		},
 		{
-			name: "whole numbers beside fractions", want: "total: 20 may be in minor units, such as cents, or in the units of 19.99, which is there too: say --whole-amounts",
+			name: "whole numbers beside fractions", want: "total: 20 is ambiguous and may be in minor units, such as cents, or in major units like 19.99 in the same file: specify --whole-amounts",
 			text: "a,2026-12-01T08:00:00Z,20,,EUR\nb,2026-12-02T08:00:00Z,19.99,,EUR\n",
 		},
 		{
@@ -63,17 +63,17 @@ func TestImportEvents_forms(t *testing.T) {
 			text: "a,2026-12-01T08:00:00Z,20,,EUR\nb,2026-12-02T08:00:00Z,19.99,,EUR\n",
 		},
 		{name: "discounts that can only be cents", want: "less 1.00 EUR", text: "a,1796112000,12.74,100,EUR\n"},
-		{name: "a date with two orders", want: "at: 03/04/2026 may be 3 April or 4 March: say --date-order", text: "a,03/04/2026,1000,,EUR\n"},
+		{name: "a date with two orders", want: "at: 03/04/2026 is ambiguous and may be 3 April or 4 March: specify --date-order", text: "a,03/04/2026,1000,,EUR\n"},
 		{
 			name: "an order that another line shows", want: "2026-04-03T00:00:00Z", reading: csvimport.Reading{TimeZone: "UTC"},
 			text: "a,03/04/2026,1000,,EUR\na,13/04/2026,1000,,EUR\n",
 		},
 		{
-			name: "one time in doubt", want: "2026-12-01T08:00:00Z; \nat: 2026-12-01 08:00 may be", text: "a,2026-12-01T08:00:00Z,1000,,EUR\na,2026-12-01 08:00,1000,,EUR\n",
+			name: "one time in doubt", want: "2026-12-01T08:00:00Z; \nat: 2026-12-01 08:00 is ambiguous and may be", text: "a,2026-12-01T08:00:00Z,1000,,EUR\na,2026-12-01 08:00,1000,,EUR\n",
 		},
 		{name: "an id that was a number", want: "export it again", text: "1.23457E+11,2026-12-01T08:00:00Z,1000,,EUR\n"},
-		{name: "a currency of several countries", want: "say --currency", text: "a,2026-12-01T08:00:00Z,1000,,$\n"},
-		{name: "equal lines", want: "1 event said the same as an earlier one", text: strings.Repeat("a,2026-12-01T08:00:00Z,1000,,EUR\n", 2)},
+		{name: "a currency of several countries", want: "specify --currency", text: "a,2026-12-01T08:00:00Z,1000,,$\n"},
+		{name: "equal lines", want: "1 event duplicated an earlier event", text: strings.Repeat("a,2026-12-01T08:00:00Z,1000,,EUR\n", 2)},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestImportEvents_withoutIDs(t *testing.T) {
 	o.Remark = func(text string) { remarks += text }
 	got, err := csvimport.ImportEvents(t.Context(), newMemory(), o, orders())
 	wantResult(t, got, err, csvimport.Result{Lines: 3, Rejected: 2, Inserted: 1})
-	if !strings.Contains(remarks, `"anonymous" is what programs send`) {
+	if !strings.Contains(remarks, `"anonymous" is a placeholder for a missing ID`) {
 		t.Errorf("remarks %q, want one about the id", remarks)
 	}
 }

@@ -29,14 +29,14 @@ const maxBatchBytes = client.MaxImportBytes - 1024
 
 // Options specifies the input and the outputs of an import. File and Rejects are required.
 type Options struct {
-	File      string // a path, or "-" for Stdin, which cannot be resumed
-	Stdin     io.Reader
+	File      string         // a path, or "-" for Stdin, which cannot be resumed
+	Stdin     io.Reader      // the input if File is "-"
 	Rejects   string         // the path of the file for rejected lines
 	BatchRows int            // defaults to DefaultBatchRows
 	Restart   bool           // ignore any checkpoint and start over
 	Progress  func(Progress) // if set, called after each batch
 
-	Format  Format
+	Format  Format       // overrides the detection of the file's format
 	DryRun  bool         // send nothing and write no file
 	Preview func(Line)   // if set, called for each line of a dry run
 	Remark  func(string) // if set, called at the end with notes on how an unusual file was read
@@ -44,20 +44,20 @@ type Options struct {
 
 // Line is one line of a dry run.
 type Line struct {
-	Number int64
+	Number int64    // the line number in the input
 	Rows   []string // descriptions of the line's assignments or events
 	Reason string   // why the line is rejected, or empty
 }
 
 func (o *Options) validate() error {
 	if o.File == "" || o.Rejects == "" {
-		return errors.New("options: File and Rejects are required")
+		return errors.New("invalid options: File and Rejects are required")
 	}
 	if o.BatchRows == 0 {
 		o.BatchRows = DefaultBatchRows
 	}
 	if o.BatchRows < 1 || o.BatchRows > client.MaxImportRows {
-		return fmt.Errorf("batch rows must be 1 to %d", client.MaxImportRows)
+		return fmt.Errorf("invalid batch size %d: a batch must have 1 to %d rows", o.BatchRows, client.MaxImportRows)
 	}
 	if o.Progress == nil {
 		o.Progress = func(Progress) {}
@@ -88,21 +88,21 @@ type Result struct {
 
 // plan describes how to parse lines into rows of type R and how to send the rows.
 type plan[R any] struct {
-	name    any      // its JSON encoding identifies the plan in checkpoints
-	columns []string // required columns; empty names are ignored
-	objects []string // JSON objects that are each read as one column
-	others  []string // additional columns to read
-	bind    func(*tabular.Table) (parser[R], error)
-	send    func(ctx context.Context, rows []R) (client.ImportResult, error)
+	mapping      any                                     // the column mapping; its JSON encoding identifies the plan in checkpoints
+	columns      []string                                // required columns; empty names are ignored
+	objects      []string                                // JSON objects that are each read as one column
+	extraColumns []string                                // additional columns to read
+	bind         func(*tabular.Table) (parser[R], error) // finds the columns in the header and returns a parser
+	send         func(ctx context.Context, rows []R) (client.ImportResult, error)
 	// load sends one part of a bulk import. It is nil if the sender does not support bulk imports.
-	load  func(ctx context.Context, part client.ImportPart, rows []R) (client.ImportResult, error)
-	extra func(rows []R) int // bytes that rows add to a part beyond their line; may be nil
+	load       func(ctx context.Context, part client.ImportPart, rows []R) (client.ImportResult, error)
+	extraBytes func(rows []R) int // bytes that rows add to a part beyond their line; may be nil
 }
 
-// needsColumn reports whether the plan reads a column that is not in columns.
+// needsColumn reports whether the plan reads the named column in addition to the required columns.
 func (p plan[R]) needsColumn(name string) bool {
 	header := tabular.Table{Header: []string{name}}
-	return isPropertyColumn(name) || slices.ContainsFunc(p.others, func(other string) bool {
+	return isPropertyColumn(name) || slices.ContainsFunc(p.extraColumns, func(other string) bool {
 		_, err := header.Column(other)
 		return err == nil
 	})
@@ -122,8 +122,8 @@ type parser[R any] interface {
 // whether further lines can be skipped.
 type formatDetector interface {
 	inspect(fields []string) (enough bool)
-	resolveFormat(all bool) error // ends the scan; all is true if every line was inspected
-	isTotal(fields []string) bool // reports whether the line looks like a row of totals
+	resolveFormat(scannedAll bool) error // ends the scan; scannedAll is true if every line was inspected
+	isTotal(fields []string) bool        // reports whether the line looks like a row of totals
 }
 
 // importer holds the state of a running import.
@@ -138,26 +138,26 @@ type importer[R any] struct {
 
 	numericColumns []int // the indexes of the columns that are parsed as numbers
 
-	batch   batch[R]     // the batch that is being filled
-	uploads []*upload[R] // pending uploads, oldest first
-	spare   batch[R]     // buffers to reuse for the next batch
-	end     int64        // the number of the last line, once it is known
-	id      string
-	parts   int
+	batch    batch[R]     // the batch that is being filled
+	uploads  []*upload[R] // pending uploads, oldest first
+	recycled batch[R]     // buffers to reuse for the next batch
+	end      int64        // the number of the last line, once it is known
+	id       string       // the UUID of the bulk import
+	parts    int          // the number of parts sent so far
 
 	cancel context.CancelFunc // cancels the pending uploads
 }
 
 // batch is a group of consecutive lines whose rows are sent together.
 type batch[R any] struct {
-	rows    []R
-	records []tabular.Row // the source record of each row
-	bytes   int           // the encoded size of the rows
-	held    int           // bytes of the lines that the batch keeps in memory
-	rejects []reject
-	lines   int64
-	last    int64 // the number of the batch's last line
-	read    int64 // input bytes consumed, including some read-ahead
+	rows      []R
+	records   []tabular.Row // the source record of each row
+	bytes     int           // the encoded size of the rows
+	heldBytes int           // bytes of the lines that the batch keeps in memory
+	rejects   []reject
+	lines     int64
+	last      int64 // the number of the batch's last line
+	bytesRead int64 // input bytes consumed, including some read-ahead
 }
 
 // runImport imports a whole file. After an error, the checkpoint lets the next run of the same import resume.
@@ -166,7 +166,7 @@ func runImport[R any](ctx context.Context, o Options, p plan[R]) (_ Result, err 
 		return Result{}, err
 	}
 	if sameFile(o.File, o.Rejects) {
-		return Result{}, fmt.Errorf("options: the file of rejects would replace the input %s", o.File)
+		return Result{}, fmt.Errorf("invalid options: the rejects file would overwrite the input file %s", o.File)
 	}
 	p.columns = slices.DeleteFunc(p.columns, func(c string) bool { return c == "" })
 	src, err := openSource(ctx, o, p)
@@ -185,7 +185,7 @@ func runImport[R any](ctx context.Context, o Options, p plan[R]) (_ Result, err 
 		return Result{}, fmt.Errorf("%s: %w", o.File, err)
 	}
 	if o.DryRun {
-		return im.preview(ctx)
+		return im.dryRun(ctx)
 	}
 	if err := im.resume(); err != nil {
 		return Result{}, err
@@ -204,20 +204,20 @@ const streamScanRows = 2000
 
 // detectFormats lets the parser inspect lines before any line is parsed. For a file, the scan can cover all lines.
 func (im *importer[R]) detectFormats(ctx context.Context) error {
-	ahead, limit, held := -1, streamScanRows, 0
+	ahead, limit, heldBytes := -1, streamScanRows, 0
 	next := func() (tabular.Row, error) {
 		ahead++
 		row, err := im.src.Peek(ahead)
-		held += row.Size()
+		heldBytes += row.Size()
 		return row, err
 	}
 	if im.o.File != "-" {
-		again, err := openSource(ctx, im.o, im.plan)
+		rescan, err := openSource(ctx, im.o, im.plan)
 		if err != nil {
 			return err
 		}
-		defer again.Close()
-		next, limit = again.Next, math.MaxInt
+		defer rescan.Close()
+		next, limit = rescan.Next, math.MaxInt
 	}
 	for range limit {
 		row, err := next()
@@ -228,7 +228,7 @@ func (im *importer[R]) detectFormats(ctx context.Context) error {
 			return err
 		}
 		im.protectNumbers(row)
-		if len(row.Fields) == len(im.src.Header) && im.parser.inspect(row.Fields) || held > maxHeldBytes {
+		if len(row.Fields) == len(im.src.Header) && im.parser.inspect(row.Fields) || heldBytes > maxHeldBytes {
 			break
 		}
 	}
@@ -242,8 +242,8 @@ func (im *importer[R]) reportRemarks() {
 	}
 }
 
-// preview does a dry run: it parses the file and passes each line to Options.Preview.
-func (im *importer[R]) preview(ctx context.Context) (Result, error) {
+// dryRun does a dry run: it parses the file and passes each line to Options.Preview.
+func (im *importer[R]) dryRun(ctx context.Context) (Result, error) {
 	r := &im.state.Result
 	for ctx.Err() == nil {
 		rec, err := im.src.Next()
@@ -273,11 +273,11 @@ func (im *importer[R]) preview(ctx context.Context) (Result, error) {
 
 // resume loads the checkpoint of an earlier attempt, if any, and opens the rejects file.
 func (im *importer[R]) resume() error {
-	name, errName := json.Marshal(im.plan.name)
+	name, errName := json.Marshal(im.plan.mapping)
 	format, errFormat := json.Marshal(im.o.Format)
 	err := errors.Join(errName, errFormat)
 	if err != nil {
-		return fmt.Errorf("encode what is imported: %w", err)
+		return fmt.Errorf("encode the column mapping for the checkpoint: %w", err)
 	}
 	if im.o.Format != (Format{}) {
 		name = append(name, format...)
@@ -294,8 +294,8 @@ func (im *importer[R]) resume() error {
 		}
 	}
 	im.rejects, err = openRejects(im.o.Rejects, im.state.RejectsBytes, im.src.Header)
-	if im.rejects != nil && im.rejects.older != "" {
-		im.remarks = append(im.remarks, "the rejects of an earlier import are now in "+im.rejects.older)
+	if im.rejects != nil && im.rejects.renamedTo != "" {
+		im.remarks = append(im.remarks, "the rejects file of an earlier import was renamed to "+im.rejects.renamedTo)
 	}
 	return err
 }
@@ -347,6 +347,6 @@ func (im *importer[R]) skipIfTotal(rec tabular.Row) bool {
 	if _, err := im.src.Peek(0); !errors.Is(err, io.EOF) {
 		return false
 	}
-	im.remarks = append(im.remarks, fmt.Sprintf("line %d is a row of totals and skipped", rec.Line))
+	im.remarks = append(im.remarks, fmt.Sprintf("line %d was skipped because it is a row of totals", rec.Line))
 	return true
 }

@@ -139,7 +139,7 @@ func TestImportAssignments_rejects(t *testing.T) {
 	long := strings.Repeat("5", 257) + ",gate_40,x"
 	want := strings.Join([]string{
 		"line,reason,raw,userid,version,extra",
-		`3,"has 2 fields, the header has 3","2,gate_40",,,`,
+		`3,"the line has 2 fields, but the header has 3","2,gate_40",,,`,
 		`4,unit.id must not be empty,",gate_40,x",,gate_40,x`,
 		`5,the treatment is empty,"3,,x",3,,x`,
 		`6,unknown treatment unheard,"4,unheard,x",4,unheard,x`,
@@ -147,7 +147,7 @@ func TestImportAssignments_rejects(t *testing.T) {
 		`8,has a quote that is open or misplaced,"6,""gate_40,x",,,`,
 		`9,conflict: has gate_30,"1,gate_40,x",1,gate_40,x`,
 		"10,unit.id must be valid UTF-8,\"\xff7,gate_40,x\",\xff7,gate_40,x",
-		`14,"has 4 fields, the header has 3","9,gate_40,x,y",,,`,
+		`14,"the line has 4 fields, but the header has 3","9,gate_40,x,y",,,`,
 		"",
 	}, "\n")
 	if diff := cmp.Diff(want, read(t, o.Rejects)); diff != "" {
@@ -378,7 +378,7 @@ func TestImportEvents(t *testing.T) {
 	if diff := cmp.Diff(want, stored); diff != "" {
 		t.Errorf("stored (-want +got):\n%s", diff)
 	}
-	for _, want := range []string{"5,retention must be a number, TRUE or FALSE", "6,rounds must be", "7,flag must be TRUE or FALSE, 1 or 0", "8,total must be a whole number"} {
+	for _, want := range []string{"5,retention must be a number, TRUE or FALSE", "6,rounds must be", "7,flag must be TRUE or FALSE, 1 or 0", "8,total must be an integer"} {
 		if got := read(t, o.Rejects); !strings.Contains(strings.ReplaceAll(got, `"`, ""), want) {
 			t.Errorf("rejects lack %q:\n%s", want, got)
 		}

@@ -13,8 +13,8 @@ import (
 // application's item 4711.
 type itemColumn struct {
 	name    string
-	index   int // -1 if there is no item column
-	exact   bool
+	index   int   // -1 if there is no item column
+	exact   bool  // keep the cell as it is, without normalizing it
 	missing int64 // the number of recommendation events that have no item
 }
 
@@ -47,8 +47,8 @@ func (c *itemColumn) remarks() []string {
 	case c.missing == 0:
 		return nil
 	case c.index < 0:
-		return []string{"recommendations learn nothing from " + pluralize(c.missing, "event") + " without an item: " +
-			"--item-column names it, and with it the same lines are other events"}
+		return []string{"recommendation models ignore " + pluralize(c.missing, "event") + " without an item: " +
+			"specify the item with --item-column, which makes the same lines count as new events"}
 	}
-	return []string{"recommendations learn nothing from " + pluralize(c.missing, "event") + " whose " + c.name + " is empty"}
+	return []string{"recommendation models ignore " + pluralize(c.missing, "event") + " whose " + c.name + " is empty"}
 }

@@ -15,24 +15,25 @@ import (
 // moneyColumns reads the purchase of a line. Decimals are in major units, such as euros. Integers are in minor units,
 // such as cents, unless the file shows that integers are major units whose zero fraction was omitted.
 type moneyColumns struct {
-	items, discounts, currency, order int // column indexes, or -1
-	names                             [2]string
-	defaultCurrency                   string // the currency of all lines, if there is no currency column
-	mark                              cells.Mark
+	items, discounts, currency, order int        // column indexes, or -1
+	names                             [2]string  // the names of the total and discounts columns
+	defaultCurrency                   string     // the currency of all lines, if there is no currency column
+	mark                              cells.Mark // the decimal mark
 
-	whole, fraction string // the first nonzero integer and the first nonzero decimal
-	wholeIsMajor    bool
-	evidence        struct{ major, toMinorUnits bool } // which unit the data suggests for integers
-	decided, all    bool                               // the unit of integers is known; all lines were inspected
-	points, commas  bool
+	firstInteger, firstDecimal string                      // the first nonzero integer and the first nonzero decimal
+	integersAreMajor           bool                        // integers are in major units
+	evidence                   struct{ major, minor bool } // which unit the data suggests for integers
+	unitKnown                  bool                        // the unit of integers is known
+	scannedAll                 bool                        // every line was inspected
+	points, commas             bool                        // whether a decimal point and a decimal comma were seen
 }
 
-const notMoney = "must be a whole number of minor units, such as cents, or an amount such as 19.99"
+const invalidAmountReason = "must be an integer in minor units, such as cents, or a decimal amount such as 19.99"
 
 func newMoneyColumns(t *tabular.Table, e Events) (*moneyColumns, error) {
 	m := &moneyColumns{
 		items: -1, names: [2]string{e.ItemsTotalColumn, e.DiscountsColumn}, mark: e.mark(),
-		wholeIsMajor: e.WholeAmounts == "major", decided: e.WholeAmounts != "",
+		integersAreMajor: e.WholeAmounts == "major", unitKnown: e.WholeAmounts != "",
 	}
 	var errs [5]error
 	m.items, errs[0] = findOptional(t, e.ItemsTotalColumn)
@@ -86,28 +87,28 @@ func (m *moneyColumns) inspect(fields []string) bool {
 	if err != nil {
 		return false
 	}
-	var both [2]cells.Amount
+	var amounts [2]cells.Amount
 	for i, index := range []int{m.items, m.discounts} {
 		a, ok, err := m.parseAmount(fields, index, currency)
 		if err != nil || !ok {
 			continue
 		}
-		both[i] = a
+		amounts[i] = a
 		m.points = m.points || a.Mark == cells.Point
 		m.commas = m.commas || a.Mark == cells.Comma
 		switch {
 		case a.Zero():
 		case !a.Whole():
-			m.fraction = firstNonEmpty(m.fraction, tabular.Trim(fields[index]))
+			m.firstDecimal = firstNonEmpty(m.firstDecimal, tabular.Trim(fields[index]))
 			// A single decimal digit shows that trailing zeros were dropped: 1234.5 was 1234.50, so 20 was 20.00.
 			m.evidence.major = m.evidence.major || a.Scale == 1
 		default:
-			m.whole = firstNonEmpty(m.whole, tabular.Trim(fields[index]))
+			m.firstInteger = firstNonEmpty(m.firstInteger, tabular.Trim(fields[index]))
 		}
 	}
-	if both[0].Digits != "" && both[1].Digits != "" {
-		m.evidence.toMinorUnits = m.evidence.toMinorUnits || discountExceedsTotal(both, true)
-		m.evidence.major = m.evidence.major || discountExceedsTotal(both, false)
+	if amounts[0].Digits != "" && amounts[1].Digits != "" {
+		m.evidence.minor = m.evidence.minor || discountExceedsTotal(amounts, true)
+		m.evidence.major = m.evidence.major || discountExceedsTotal(amounts, false)
 	}
 	return false
 }
@@ -131,8 +132,8 @@ func discountExceedsTotal(amounts [2]cells.Amount, major bool) bool {
 }
 
 // resolveFormat chooses the decimal mark and, if integers and decimals are mixed, the unit of integers.
-func (m *moneyColumns) resolveFormat(all bool) error {
-	m.all = all
+func (m *moneyColumns) resolveFormat(scannedAll bool) error {
+	m.scannedAll = scannedAll
 	if m.mark == cells.MarkUnknown && m.points != m.commas {
 		m.mark = cells.Point
 		if m.commas {
@@ -140,18 +141,18 @@ func (m *moneyColumns) resolveFormat(all bool) error {
 		}
 	}
 	switch {
-	case m.decided, m.fraction == "":
-	case m.evidence.major != m.evidence.toMinorUnits:
-		m.wholeIsMajor, m.decided = m.evidence.major, true
-	case m.whole != "":
-		return m.ambiguityError(m.whole)
+	case m.unitKnown, m.firstDecimal == "":
+	case m.evidence.major != m.evidence.minor:
+		m.integersAreMajor, m.unitKnown = m.evidence.major, true
+	case m.firstInteger != "":
+		return m.ambiguityError(m.firstInteger)
 	}
 	return nil
 }
 
-func (m *moneyColumns) ambiguityError(whole string) error {
+func (m *moneyColumns) ambiguityError(integer string) error {
 	return fmt.Errorf("%s: %w", m.names[0], &cells.DoubtError{
-		Text: whole, Readings: fmt.Sprintf("in minor units, such as cents, or in the units of %s, which is there too", m.fraction),
+		Text: integer, Readings: fmt.Sprintf("in minor units, such as cents, or in major units like %s in the same file", m.firstDecimal),
 		Decide: "--whole-amounts minor or major",
 	})
 }
@@ -159,13 +160,13 @@ func (m *moneyColumns) ambiguityError(whole string) error {
 // toMinorUnits converts an amount to minor units. It returns an error if the scan did not determine the amount's unit.
 func (m *moneyColumns) toMinorUnits(a cells.Amount, cell string) (int64, error) {
 	switch {
-	case m.decided || a.Zero():
-	case a.Whole() && m.fraction != "":
+	case m.unitKnown || a.Zero():
+	case a.Whole() && m.firstDecimal != "":
 		return 0, m.ambiguityError(cell)
-	case !a.Whole() && m.fraction == "" && !m.all:
-		return 0, fmt.Errorf("%s has a fraction, and the rows before have none, which counted as minor units: say --whole-amounts minor or major", cell)
+	case !a.Whole() && m.firstDecimal == "" && !m.scannedAll:
+		return 0, fmt.Errorf("%s is a decimal, but the earlier rows have only integers, which were read as minor units: specify --whole-amounts minor or major", cell)
 	}
-	return a.Minor(a.Currency, m.wholeIsMajor)
+	return a.Minor(a.Currency, m.integersAreMajor)
 }
 
 // read returns e with the line's purchase filled in. It returns false if the line has no purchase.
@@ -181,7 +182,7 @@ func (m *moneyColumns) read(fields []string, e client.ImportedEvent) (client.Imp
 	e.Currency = currency
 	if m.order >= 0 {
 		if e.OrderID, err = cells.ID(fields[m.order]); err != nil {
-			return e, false, fmt.Errorf("the order: %w", err)
+			return e, false, fmt.Errorf("order ID: %w", err)
 		}
 	}
 	for i, index := range []int{m.items, m.discounts} {
@@ -198,7 +199,7 @@ func (m *moneyColumns) read(fields []string, e client.ImportedEvent) (client.Imp
 		}
 		if i == 0 {
 			if !isCurrencyCode(a.Currency) {
-				return e, false, errors.New("the currency must be three letters, such as EUR")
+				return e, false, errors.New("the currency must be a three-letter code, such as EUR")
 			}
 			e.ItemsTotal, e.Currency = &n, a.Currency
 		} else {
@@ -214,9 +215,9 @@ func isCurrencyCode(s string) bool {
 
 func moneyError(column string, err error) error {
 	if errors.Is(err, cells.ErrNotNumber) {
-		return errors.New(column + " " + notMoney)
+		return errors.New(column + " " + invalidAmountReason)
 	}
-	if _, doubt := errors.AsType[*cells.DoubtError](err); doubt {
+	if _, ambiguous := errors.AsType[*cells.DoubtError](err); ambiguous {
 		return fmt.Errorf("%s: %w", column, err)
 	}
 	return fmt.Errorf("%s %w", column, err)
@@ -224,7 +225,7 @@ func moneyError(column string, err error) error {
 
 // normalize rewrites a line's amounts so that their meaning does not depend on other lines.
 func (m *moneyColumns) normalize(fields []string) {
-	if m.items < 0 || m.fraction == "" {
+	if m.items < 0 || m.firstDecimal == "" {
 		return
 	}
 	currency, err := m.currencyOf(fields)

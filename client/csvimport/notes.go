@@ -14,7 +14,7 @@ const maxServiceRemarks = 8
 // serviceNotes collects what the service reports about the parts of an import, which are sent concurrently.
 type serviceNotes struct {
 	mu               sync.Mutex
-	corrected, moved int
+	corrected, moved int // the number of orders whose total was corrected, and whose buyer was corrected
 	remarks          []string
 }
 
@@ -32,12 +32,12 @@ func (n *serviceNotes) addResult(r client.ImportResult) {
 func (n *serviceNotes) listRemarks() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	var all []string
+	var notes []string
 	if n.corrected > 0 {
-		all = append(all, "corrected the total of "+words.Counted(n.corrected, "order"))
+		notes = append(notes, "corrected the total of "+words.Counted(n.corrected, "order"))
 	}
 	if n.moved > 0 {
-		all = append(all, "corrected the buyer of "+words.Counted(n.moved, "order"))
+		notes = append(notes, "corrected the buyer of "+words.Counted(n.moved, "order"))
 	}
-	return append(all, n.remarks...)
+	return append(notes, n.remarks...)
 }

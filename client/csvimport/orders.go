@@ -16,8 +16,8 @@ const maxRecentOrders = 1 << 18
 type repeatedOrders struct {
 	seed   maphash.Seed
 	latest map[uint64]uint64 // the hash of the latest event ID, by the hash of unit and order
-	rows   int64
-	first  string
+	rows   int64             // the number of purchases that replace an earlier purchase
+	first  string            // the order ID of the first such purchase
 }
 
 func (r *repeatedOrders) addEvent(e client.ImportedEvent) {

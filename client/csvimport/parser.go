@@ -7,17 +7,17 @@ import (
 
 // Header describes the columns of lines that the caller reads from its own source.
 type Header struct {
-	Names    []string
-	Workbook bool // times may be serial numbers
-	Date1904 bool // serial dates count from 1904
+	Names    []string // the column names
+	Workbook bool     // the source is a spreadsheet, so times may be serial numbers
+	Date1904 bool     // serial dates count from 1904
 }
 
 func (h Header) table() *tabular.Table {
 	return &tabular.Table{Header: h.Names, Workbook: h.Workbook, Date1904: h.Date1904}
 }
 
-// Parser parses lines that the caller supplies, in the same way as an import. Call Look for every line, then Settle
-// once, and then Parse for every line.
+// Parser parses lines that the caller supplies, in the same way as an import. It needs two passes. First call Look
+// (inspect) for every line, and Settle (resolve the formats) once. Then call Parse for every line.
 type Parser[R any] struct{ p parser[R] }
 
 // Parser returns a Parser that converts lines to events.

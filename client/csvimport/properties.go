@@ -17,11 +17,11 @@ import (
 // propertiesColumn is the name of the column that holds a JSON object with all properties of an event.
 const propertiesColumn = "properties"
 
-// propertyColumns reads event properties. Property columns are usually recognized by name, without the user asking for
-// them. An invalid property is therefore dropped with a remark, and does not reject the line.
+// propertyColumns reads event properties. Property columns are usually recognized by name, without the user requesting
+// them. An invalid property is therefore dropped with a note to the user, and does not reject the line.
 type propertyColumns struct {
 	object int              // the index of propertiesColumn, or -1
-	each   []propertyColumn // the columns that hold one property each
+	single []propertyColumn // the columns that hold one property each
 	mapped map[string]bool  // properties that are mapped to another field, such as the unit
 
 	// found holds the names of the properties that were read.
@@ -35,12 +35,12 @@ type propertyColumn struct {
 	name  string
 }
 
-// newPropertyColumns finds the property columns of t. It skips the columns in named, which are mapped to other fields.
-// The columns in asked are properties regardless of their names.
-func newPropertyColumns(t *tabular.Table, named, asked []string) (*propertyColumns, error) {
+// newPropertyColumns finds the property columns of t. It skips the columns in mappedColumns, which are mapped to other
+// fields. The columns in requested are properties regardless of their names.
+func newPropertyColumns(t *tabular.Table, mappedColumns, requested []string) (*propertyColumns, error) {
 	p := &propertyColumns{object: -1, mapped: map[string]bool{}, found: map[string]bool{}}
 	var indexes []int
-	for _, name := range named {
+	for _, name := range mappedColumns {
 		if index, err := findOptional(t, name); err == nil {
 			indexes = append(indexes, index)
 		}
@@ -50,26 +50,26 @@ func newPropertyColumns(t *tabular.Table, named, asked []string) (*propertyColum
 		p.object = -1
 	}
 	for index, header := range t.Header {
-		name, ofObject := cutPrefixFold(tabular.Trim(header), propertiesColumn+".")
-		if !ofObject {
-			var alone bool
-			if name, alone = cutPrefixFold(name, "property_"); !alone {
+		name, isObjectMember := cutPrefixFold(tabular.Trim(header), propertiesColumn+".")
+		if !isObjectMember {
+			var hasPrefix bool
+			if name, hasPrefix = cutPrefixFold(name, "property_"); !hasPrefix {
 				continue
 			}
 		}
 		switch {
 		case slices.Contains(indexes, index):
 			p.mapped[name] = true
-		case !ofObject || p.object < 0: // otherwise the object has the same property, with its original type
-			p.each = append(p.each, propertyColumn{index, name})
+		case !isObjectMember || p.object < 0: // otherwise the object has the same property, with its original type
+			p.single = append(p.single, propertyColumn{index, name})
 		}
 	}
-	for _, name := range asked {
+	for _, name := range requested {
 		index, err := t.Column(name)
 		if err != nil {
 			return nil, err
 		}
-		p.each = append(p.each, propertyColumn{index, strings.Join(strings.Fields(name), "_")})
+		p.single = append(p.single, propertyColumn{index, strings.Join(strings.Fields(name), "_")})
 	}
 	return p, nil
 }
@@ -84,85 +84,85 @@ func cutPrefixFold(s, prefix string) (string, bool) {
 // read returns the line's properties, or nil if it has none. A non-empty item is added as the ID of the purchased or
 // viewed item.
 func (p *propertyColumns) read(fields []string, item string) map[string]experiment.Value {
-	var all map[string]experiment.Value
+	var properties map[string]experiment.Value
 	if item != "" {
-		all = p.add(all, client.ItemProperty, experiment.StringValue(item))
+		properties = p.add(properties, client.ItemProperty, experiment.StringValue(item))
 	}
 	if p.object >= 0 {
 		if cell := tabular.Trim(fields[p.object]); cell != "" {
-			all = p.readObject(all, cell)
+			properties = p.readObject(properties, cell)
 		}
 	}
-	for _, c := range p.each {
+	for _, c := range p.single {
 		if cell := tabular.Trim(fields[c.index]); cell == tabular.Uncalculated {
 			p.drop(fmt.Errorf("%s %w", c.name, cells.ErrUncalculated))
 		} else if cell != "" {
-			all = p.add(all, c.name, parseProperty(cell))
+			properties = p.add(properties, c.name, parseProperty(cell))
 		}
 	}
-	return all
+	return properties
 }
 
-func (p *propertyColumns) readObject(all map[string]experiment.Value, cell string) map[string]experiment.Value {
+func (p *propertyColumns) readObject(properties map[string]experiment.Value, cell string) map[string]experiment.Value {
 	var members map[string]json.RawMessage
 	if json.Unmarshal([]byte(cell), &members) != nil {
 		p.drop(fmt.Errorf("%s must be a JSON object", propertiesColumn))
-		return all
+		return properties
 	}
 	for _, name := range slices.Sorted(maps.Keys(members)) { // sorted for a deterministic result
 		var v experiment.Value
 		switch {
 		case p.mapped[name] || string(members[name]) == "null":
 		case v.UnmarshalJSON(members[name]) != nil:
-			p.drop(fmt.Errorf("%s.%s must be a text, a number, true or false", propertiesColumn, name))
+			p.drop(fmt.Errorf("%s.%s must be a string, a number, true or false", propertiesColumn, name))
 		default:
-			all = p.add(all, name, v)
+			properties = p.add(properties, name, v)
 		}
 	}
-	return all
+	return properties
 }
 
-// add adds a property to all and returns the map. It ignores a duplicate name, and drops a property that is invalid or
-// exceeds the limit.
-func (p *propertyColumns) add(all map[string]experiment.Value, name string, v experiment.Value) map[string]experiment.Value {
-	if _, known := all[name]; known {
-		return all
+// add adds a property to properties and returns the map. It ignores a duplicate name, and drops a property that is
+// invalid or exceeds the limit.
+func (p *propertyColumns) add(properties map[string]experiment.Value, name string, v experiment.Value) map[string]experiment.Value {
+	if _, known := properties[name]; known {
+		return properties
 	}
 	if err := experiment.ValidateProperty(name, v); err != nil {
 		p.drop(err)
-		return all
+		return properties
 	}
-	if len(all) == experiment.MaxProperties {
-		p.drop(fmt.Errorf("%s.%s is one more than the %d that an event can have", propertiesColumn, name, experiment.MaxProperties))
-		return all
+	if len(properties) == experiment.MaxProperties {
+		p.drop(fmt.Errorf("%s.%s exceeds the limit of %d properties per event", propertiesColumn, name, experiment.MaxProperties))
+		return properties
 	}
-	if all == nil {
-		all = map[string]experiment.Value{}
+	if properties == nil {
+		properties = map[string]experiment.Value{}
 	}
-	all[name] = v
+	properties[name] = v
 	if len(p.found) <= experiment.MaxProperties {
 		p.found[name] = true
 	}
-	return all
+	return properties
 }
 
-func (p *propertyColumns) drop(why error) {
+func (p *propertyColumns) drop(reason error) {
 	if p.dropped++; p.firstErr == nil {
-		p.firstErr = why
+		p.firstErr = reason
 	}
 }
 
 func (p *propertyColumns) remarks() []string {
-	var all []string
+	var properties []string
 	if names := slices.Sorted(maps.Keys(p.found)); len(names) > experiment.MaxProperties {
-		all = append(all, "events have many properties, such as "+names[0])
+		properties = append(properties, "events have many properties, such as "+names[0])
 	} else if len(names) > 0 {
-		all = append(all, "events have the properties "+strings.Join(names, ", "))
+		properties = append(properties, "events have the properties "+strings.Join(names, ", "))
 	}
 	if p.dropped > 0 {
-		all = append(all, fmt.Sprintf("properties were left out (%d), first because %v", p.dropped, p.firstErr))
+		properties = append(properties, fmt.Sprintf("invalid properties were dropped (%d); first reason: %v", p.dropped, p.firstErr))
 	}
-	return all
+	return properties
 }
 
 // parseProperty infers a cell's type from that cell alone. Values such as 007, 12e5 and integers that overflow 64 bits

@@ -53,11 +53,11 @@ func TestImportEvents_properties(t *testing.T) {
 		},
 		{
 			"what no event can have", `{"user":"a","visit":1,"properties":{"list":[1],"cart size":3,"items":3}}`,
-			"a: visit 1, now, items 3; \nevents have the properties items\nproperties were left out (2), first because properties.cart size: has a name",
+			"a: visit 1, now, items 3; \nevents have the properties items\ninvalid properties were dropped (2); first reason: properties.cart size: has a name",
 		},
 		{
 			"no object", "user,visit,properties\na,1,red;large\n",
-			"a: visit 1, now; \nproperties were left out (1), first because properties must be a JSON object",
+			"a: visit 1, now; \ninvalid properties were dropped (1); first reason: properties must be a JSON object",
 		},
 	}
 	for _, tt := range tests {
@@ -162,9 +162,9 @@ func TestImportEvents_mangledItemIDs(t *testing.T) {
 		rejected int64
 		remark   string
 	}{
-		{"sku", false, 2, "nothing from 2 events whose sku is empty"},
-		{"sku", true, 0, "nothing from 1 event whose sku is empty"},
-		{"", false, 0, "nothing from 5 events without an item: --item-column"},
+		{"sku", false, 2, "models ignore 2 events whose sku is empty"},
+		{"sku", true, 0, "models ignore 1 event whose sku is empty"},
+		{"", false, 0, "models ignore 5 events without an item: --item-column"},
 	} {
 		e := csvimport.Events{UnitType: "user", UnitColumn: "user", Type: "bought", ItemColumn: tt.column}
 		e.ExactIDs = tt.exact

@@ -29,7 +29,7 @@ func (r Reading) validate() error {
 		{"whole amounts", r.WholeAmounts, " minor major "},
 	} {
 		if !strings.Contains(f.known, " "+f.value+" ") && f.value != "" {
-			return fmt.Errorf("%s: %q is none of%s", f.name, f.value, strings.TrimRight(f.known, " "))
+			return fmt.Errorf("invalid %s %q: must be one of %s", f.name, f.value, strings.Join(strings.Fields(f.known), ", "))
 		}
 	}
 	_, err := r.zone()
@@ -45,6 +45,7 @@ func (r Reading) zone() (*time.Location, error) {
 	return zone, nil
 }
 
+// mark returns the configured decimal mark.
 func (r Reading) mark() cells.Mark {
 	switch r.DecimalMark {
 	case "point":
@@ -61,8 +62,8 @@ type unitColumn struct {
 
 	unitType, name string
 	index          int
-	trimmed        int64
-	warning        string // about the first ID that looks shared by many users
+	trimmed        int64  // the number of IDs whose surrounding spaces were removed
+	warning        string // about the first ID that looks like a placeholder, which many users would share
 }
 
 func newUnitColumn(t *tabular.Table, unitType, name string, r Reading) (*unitColumn, error) {
@@ -89,14 +90,14 @@ func (c *unitColumn) unitID(fields []string) (string, error) {
 }
 
 func (c *unitColumn) remarks() []string {
-	var all []string
+	var notes []string
 	if c.trimmed > 0 {
-		all = append(all, pluralize(c.trimmed, "id")+" in "+c.name+" had blanks around, which are left out")
+		notes = append(notes, "removed the spaces around "+pluralize(c.trimmed, "ID")+" in column "+c.name)
 	}
 	if c.warning != "" {
-		all = append(all, "all rows with one id in "+c.name+" count as one unit, but "+c.warning)
+		notes = append(notes, "all rows with the same ID in column "+c.name+" count as one unit, but "+c.warning)
 	}
-	return all
+	return notes
 }
 
 // isTotal reports whether a line looks like a row of totals.
@@ -124,10 +125,10 @@ type timeColumn struct {
 	index int // -1 if there is no time column
 	clock cells.Clock
 
-	sawUnambiguous bool   // at least one time was unambiguous
-	ambiguous      string // the first ambiguous time
-	order          cells.Order
-	conflicts      bool // the cells imply different date orders
+	sawUnambiguous bool        // at least one time was unambiguous
+	ambiguous      string      // the first ambiguous time
+	order          cells.Order // the date order that the cells imply
+	conflicts      bool        // the cells imply different date orders
 }
 
 func newTimeColumn(t *tabular.Table, name string, r Reading) (*timeColumn, error) {
@@ -151,7 +152,7 @@ func (c *timeColumn) inspect(fields []string) bool {
 	}
 	cell := tabular.Trim(fields[c.index])
 	_, err := c.clock.Parse(cell)
-	if _, doubt := errors.AsType[*cells.DoubtError](err); doubt && c.ambiguous == "" {
+	if _, ambiguous := errors.AsType[*cells.DoubtError](err); ambiguous && c.ambiguous == "" {
 		c.ambiguous = cell
 	}
 	c.sawUnambiguous = c.sawUnambiguous || err == nil
@@ -177,13 +178,13 @@ func (c *timeColumn) resolveFormat() error {
 	return nil
 }
 
-// read returns the line's time, or given if there is no time column.
-func (c *timeColumn) read(fields []string, given time.Time) (time.Time, error) {
+// read returns the line's time, or fallback if there is no time column.
+func (c *timeColumn) read(fields []string, fallback time.Time) (time.Time, error) {
 	if c.index < 0 {
-		return given, nil
+		return fallback, nil
 	}
 	t, err := c.clock.Parse(tabular.Trim(fields[c.index]))
-	if _, doubt := errors.AsType[*cells.DoubtError](err); doubt {
+	if _, ambiguous := errors.AsType[*cells.DoubtError](err); ambiguous {
 		return t, fmt.Errorf("%s: %w", c.name, err)
 	}
 	if errors.Is(err, cells.ErrNotTime) {

@@ -26,11 +26,11 @@ type reject struct {
 // rejectsFile is a CSV file of rejected lines. It is created on the first rejection. Each record has the line number,
 // the reason and the raw line, followed by the input's columns, so that the file can be corrected and imported itself.
 type rejectsFile struct {
-	path   string
-	header []string // the input's header
-	size   int64
-	file   *os.File // nil until the first reject
-	older  string   // the new name of an earlier import's rejects file
+	path      string
+	header    []string // the input's header
+	size      int64
+	file      *os.File // nil until the first reject
+	renamedTo string   // the new name of an earlier import's rejects file
 }
 
 // openRejects prepares the rejects file. When an import resumes, the file is truncated to size, because the rest
@@ -50,16 +50,16 @@ func openRejects(path string, size int64, header []string) (*rejectsFile, error)
 	if !info.Mode().IsRegular() {
 		return r, nil // such as /dev/null
 	}
-	r.older, err = rotateFile(path)
+	r.renamedTo, err = rotateFile(path)
 	return r, err
 }
 
 // rotateFile renames the file at path by inserting the first unused number before the extension. It returns the new
 // name.
 func rotateFile(path string) (string, error) {
-	ending := filepath.Ext(path)
+	extension := filepath.Ext(path)
 	for i := 1; ; i++ {
-		name := strings.TrimSuffix(path, ending) + "." + strconv.Itoa(i) + ending
+		name := strings.TrimSuffix(path, extension) + "." + strconv.Itoa(i) + extension
 		if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 			return name, os.Rename(path, name)
 		} else if err != nil {
@@ -78,24 +78,24 @@ func (r *rejectsFile) open() error {
 		return nil // such as /dev/null, which has no size
 	}
 	if err := f.Truncate(r.size); err != nil {
-		return fmt.Errorf("cut %s to what is done: %w", r.path, err)
+		return fmt.Errorf("truncate the rejects file %s to the last checkpoint: %w", r.path, err)
 	}
 	return nil
 }
 
-// metadataColumns returns the names of the columns that precede the input's columns. inputHas is true if the input is
-// itself a rejects file, whose metadata columns are then replaced.
-func metadataColumns(header []string) (own []string, inputHas bool) {
-	own = []string{"line", "reason", "raw"}
-	if len(header) > len(own) && slices.Equal(header[:len(own)], own) {
-		return own, true
+// metadataColumns returns the names of the columns that precede the input's columns. inputIsRejects is true if the
+// input is itself a rejects file, whose metadata columns are then replaced.
+func metadataColumns(header []string) (metadata []string, inputIsRejects bool) {
+	metadata = []string{"line", "reason", "raw"}
+	if len(header) > len(metadata) && slices.Equal(header[:len(metadata)], metadata) {
+		return metadata, true
 	}
-	for i, name := range own {
+	for i, name := range metadata {
 		if slices.Contains(header, name) {
-			own[i] = "rejected " + name
+			metadata[i] = "rejected " + name
 		}
 	}
-	return own, false
+	return metadata, false
 }
 
 // add appends rejects.
@@ -103,10 +103,10 @@ func (r *rejectsFile) add(rejects []reject) error {
 	if len(rejects) == 0 {
 		return nil
 	}
-	own, inputHas := metadataColumns(r.header)
+	metadata, inputIsRejects := metadataColumns(r.header)
 	skip := 0
-	if inputHas {
-		skip = len(own)
+	if inputIsRejects {
+		skip = len(metadata)
 	}
 	var text bytes.Buffer
 	w := csv.NewWriter(&text)
@@ -114,7 +114,7 @@ func (r *rejectsFile) add(rejects []reject) error {
 		if err := r.open(); err != nil {
 			return err
 		}
-		_ = w.Write(slices.Concat(own, r.header[skip:])) // writing to memory cannot fail
+		_ = w.Write(slices.Concat(metadata, r.header[skip:])) // writing to memory cannot fail
 	}
 	for _, j := range rejects {
 		fields := j.Fields
@@ -122,7 +122,7 @@ func (r *rejectsFile) add(rejects []reject) error {
 			fields = make([]string, len(r.header)) // the fields cannot be matched to columns
 		}
 		line := slices.Concat([]string{strconv.FormatInt(j.Line, 10), j.reason, j.Raw}, fields[skip:])
-		if tabular.IsExport(r.header) { // this file will be read as an export too
+		if tabular.IsExport(r.header) { // xpd's exports escape formulas, and this file will be read like an export
 			sheet.EscapeFormulas(line)
 		}
 		_ = w.Write(line)

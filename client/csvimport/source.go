@@ -44,7 +44,7 @@ func openSource[R any](ctx context.Context, o Options, p plan[R]) (*source, erro
 	if err != nil || s.id == (inputID{}) { // a stream can be read only once
 		return s, err
 	}
-	missing := slices.DeleteFunc(slices.Concat(p.columns, p.others), func(name string) bool {
+	missing := slices.DeleteFunc(slices.Concat(p.columns, p.extraColumns), func(name string) bool {
 		_, err := s.Column(name)
 		return err == nil
 	})
@@ -58,7 +58,7 @@ func openSource[R any](ctx context.Context, o Options, p plan[R]) (*source, erro
 	return openWithLateColumns(ctx, o, p, late)
 }
 
-// openWithLateColumns opens the input with columns that first occur far down in a JSON file.
+// openWithLateColumns opens the input. The argument late names columns that first occur far down in a JSON file.
 func openWithLateColumns[R any](ctx context.Context, o Options, p plan[R], late []string) (*source, error) {
 	s := &source{raw: &countedReader{in: o.Stdin}, close: func() error { return nil }}
 	in := io.Reader(s.raw)

@@ -17,17 +17,17 @@ import (
 // If Bool is set, 1 and 0 mean TRUE and FALSE. In a column that has only 1 and 0, a 0 also yields no event, unless
 // Number is set.
 type EventColumn struct {
-	Type   string
-	Column string
-	Bool   bool `json:",omitempty"`
-	Number bool `json:",omitempty"`
+	Type   string // the event type
+	Column string // the column's name
+	Bool   bool   `json:",omitempty"` // the cells are booleans
+	Number bool   `json:",omitempty"` // the cells are numbers, so 0 yields an event with the value 0
 }
 
 // ParseEventColumn reads TYPE=COLUMN, TYPE=COLUMN:bool or TYPE=COLUMN:number.
 func ParseEventColumn(s string) (EventColumn, error) {
 	typ, column, ok := strings.Cut(s, "=")
 	if !ok || typ == "" || column == "" {
-		return EventColumn{}, fmt.Errorf("%q is not TYPE=COLUMN", s)
+		return EventColumn{}, fmt.Errorf("%q must have the form TYPE=COLUMN", s)
 	}
 	column, isBool := strings.CutSuffix(column, ":bool")
 	column, isNumber := strings.CutSuffix(column, ":number")
@@ -41,9 +41,9 @@ type valueColumn struct {
 	index int
 	mark  cells.Mark
 
-	zero, one, other bool // whether 0, 1 and any other number were seen
-	points, commas   bool
-	zeroIsFalse      bool // 0 yields no event
+	sawZero, sawOne, sawOther bool // whether 0, 1 and any other number were seen
+	points, commas            bool // whether a decimal point and a decimal comma were seen
+	zeroIsFalse               bool // 0 yields no event
 }
 
 // inspect examines a line's cell, and reports whether further lines can be skipped.
@@ -61,20 +61,20 @@ func (c *valueColumn) inspect(fields []string) bool {
 	switch v, err := d.Float(); {
 	case err != nil:
 	case v == 0:
-		c.zero = true
+		c.sawZero = true
 	case v == 1:
-		c.one = true
+		c.sawOne = true
 	default:
-		c.other = true
+		c.sawOther = true
 	}
-	return c.other && !strings.Contains(cell, ",")
+	return c.sawOther && !strings.Contains(cell, ",")
 }
 
 func (c *valueColumn) resolveFormat() {
 	if c.mark == cells.MarkUnknown && c.commas && !c.points {
 		c.mark = cells.Comma
 	}
-	c.zeroIsFalse = c.Bool || c.zero && !c.other && !c.Number
+	c.zeroIsFalse = c.Bool || c.sawZero && !c.sawOther && !c.Number
 }
 
 // remark explains how a column of only 1 and 0 was read. It returns "" for other columns.
@@ -82,7 +82,7 @@ func (c *valueColumn) remark() string {
 	if !c.zeroIsFalse || c.Bool {
 		return ""
 	}
-	return fmt.Sprintf("%s has only 1 and 0, so 0 is no event (%s=%s:number makes it one)", c.Column, c.Type, c.Column)
+	return fmt.Sprintf("column %s has only 1 and 0, so 0 yields no event (use %s=%s:number to import 0 as an event)", c.Column, c.Type, c.Column)
 }
 
 // read returns whether a row has the event, and its value.
@@ -106,7 +106,7 @@ func (c *valueColumn) read(fields []string) (value *float64, happened bool, err 
 	case c.Bool:
 		return nil, false, fmt.Errorf("%s must be TRUE or FALSE, 1 or 0", c.Column)
 	}
-	if _, doubt := errors.AsType[*cells.DoubtError](err); doubt {
+	if _, ambiguous := errors.AsType[*cells.DoubtError](err); ambiguous {
 		return nil, false, fmt.Errorf("%s: %w", c.Column, err)
 	}
 	if err != nil || math.IsNaN(v) || math.IsInf(v, 0) {
