@@ -9,13 +9,13 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// propagationDelay is how long a node may take to learn of an edit or a merge. Responses within that time are cached as
-// stale.
+// propagationDelay is how long a node may take to learn of an edit of the definitions or a merge of two IDs. Responses
+// within that time are cached as stale.
 const propagationDelay = time.Second
 
-// unitCache holds the decisions for recently requested units, by fingerprint. It keeps two generations of up to size
-// units each, and evicts the old generation when the young generation is full. If two units have the same fingerprint,
-// the later unit wins.
+// unitCache holds the decisions for recently requested units, by fingerprint (experiment.Print, a 32-bit hash of the
+// unit). It keeps two generations of up to size units each, and evicts the old generation when the young generation is
+// full. If two units have the same fingerprint, the later unit wins.
 type unitCache struct {
 	size       int
 	young, old map[experiment.Print]cachedUnit
@@ -24,8 +24,8 @@ type unitCache struct {
 
 type cachedUnit struct {
 	unit         client.Unit
-	period       period
-	memos        []experiment.Memo // cached decisions; copied on write
+	period       period            // the period of unchanged definitions in which the decisions were cached
+	decisions    []experiment.Memo // cached decisions; copied on write
 	lastDecision uint64            // the sequence number of the unit's latest local decision
 }
 
@@ -58,9 +58,9 @@ func (r cachedUnit) forPeriod(now period) cachedUnit {
 	if r.period == now {
 		return r
 	}
-	r.period, r.memos = now, slices.Clone(r.memos)
-	for i := range r.memos {
-		r.memos[i].Trust = experiment.TrustStale
+	r.period, r.decisions = now, slices.Clone(r.decisions)
+	for i := range r.decisions {
+		r.decisions[i].Trust = experiment.TrustStale
 	}
 	return r
 }
@@ -78,7 +78,7 @@ func (m *unitCache) markMerged(prints []experiment.Print, now time.Time) {
 	}
 }
 
-// pruneMerged forgets the merges that had reached all nodes and the filter by the time heard.
-func (m *unitCache) pruneMerged(heard time.Time) {
-	maps.DeleteFunc(m.merged, func(_ experiment.Print, at time.Time) bool { return heard.Sub(at) > 2*propagationDelay })
+// pruneMerged forgets the merges that all nodes knew, and that the lease's filters therefore included, at renewedAt.
+func (m *unitCache) pruneMerged(renewedAt time.Time) {
+	maps.DeleteFunc(m.merged, func(_ experiment.Print, at time.Time) bool { return renewedAt.Sub(at) > 2*propagationDelay })
 }

@@ -2,10 +2,10 @@
 // Assignments are still sticky. A unit that has a treatment gets the same treatment from this process, from every other
 // process and from every node, even after the experiment is edited.
 //
-//	shop, err := local.New(ctx, c)
-//	defer shop.Close(ctx)
-//	t, err := shop.Treatment(ctx, user, "checkout")
-//	shop.Expose(user, t)
+//	flags, err := local.New(ctx, c)
+//	defer flags.Close(ctx)
+//	t, err := flags.Treatment(ctx, user, "checkout")
+//	flags.Expose(user, t)
 //
 // Bucketing depends only on the definitions and the unit. A Client therefore holds the definitions, an SDK lease that
 // prevents them from changing without its knowledge, and a filter of the units whose stored assignments differ from

@@ -15,15 +15,17 @@ import (
 )
 
 const (
-	renewEvery   = 250 * time.Millisecond
-	renewTimeout = 30 * time.Second // how long a renewal is retried before a failure is logged
-	probeTimeout = time.Second      // how long a process without a lease tries to reach a node before it goes offline
+	defaultRenewInterval = 250 * time.Millisecond
+	renewTimeout         = 30 * time.Second // how long a renewal is retried before a failure is logged
+	probeTimeout         = time.Second      // how long a process without a lease tries to reach a node before it goes offline
 
 	// A process checks its token when no node has accepted a renewal for this long.
 	renewalOverdue = time.Second
 )
 
-// lease acquires, renews and releases the SDK lease of a Client.
+// lease acquires, renews and releases the SDK lease of a Client. The lease holds layers: a held layer cannot change
+// without this process's knowledge, so the process may evaluate that layer locally. Before an edit, the service recalls
+// the layer and waits until the process has released it.
 type lease struct {
 	l      *Client
 	o      Options
@@ -37,9 +39,9 @@ func (k *lease) acquire(ctx context.Context) error {
 	for {
 		_, err := k.renew(ctx)
 		if p, refused := errors.AsType[*client.Problem](err); refused && p.Status == http.StatusNotFound {
-			return fmt.Errorf("this xpd gives none, upgrade it first: %w", err)
+			return fmt.Errorf("this version of xpd does not support local evaluation; upgrade xpd first: %w", err)
 		}
-		if !errors.Is(err, client.ErrUnavailable) || !sleep(ctx, renewEvery) {
+		if !errors.Is(err, client.ErrUnavailable) || !sleep(ctx, defaultRenewInterval) {
 			return err
 		}
 	}
@@ -54,9 +56,9 @@ func (k *lease) renewLoop(ctx context.Context) {
 		switch {
 		case ctx.Err() != nil:
 		case err != nil && !failing:
-			k.o.Logger.WarnContext(ctx, "xpd: the lease is not renewed", "error", err)
+			k.o.Logger.WarnContext(ctx, "xpd: could not renew the SDK lease", "error", err)
 		case err == nil && failing:
-			k.o.Logger.InfoContext(ctx, "xpd: the lease is renewed again")
+			k.o.Logger.InfoContext(ctx, "xpd: SDK lease renewal has recovered")
 		}
 		if err != nil {
 			k.dropExpiredHolds()
@@ -102,15 +104,15 @@ func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	people := experiment.ParsePrints(g.People)
-	v, err := old.applyGrant(g, people, sent, &k.rules)
+	identities := experiment.ParsePrints(g.People)
+	v, err := old.applyGrant(g, identities, sent, &k.rules)
 	if err != nil {
 		return false, err
 	}
 	v.expiresAt, v.written = sent.Add(k.o.Lease), written
-	k.install(v, g.Whole, people)
+	k.install(v, g.Whole, identities)
 	for layer := range old.holds {
-		if _, still := v.holds[layer]; !still {
+		if _, stillHeld := v.holds[layer]; !stillHeld {
 			return true, nil
 		}
 	}
@@ -122,16 +124,16 @@ func (k *lease) nextRenewal() experiment.Renewal {
 	return experiment.Renewal{Form: experiment.LeaseForm, Name: k.o.Name, Seconds: k.o.Lease.Seconds(), No: k.seq}
 }
 
-// install makes v the current view. whole is true if the grant replaced all filters, and joined lists the units that
-// were merged since the last grant.
-func (k *lease) install(v *view, whole bool, joined []experiment.Print) {
+// install makes v the current view. fullGrant is true if the grant replaced all filters, and merged lists the units that
+// were merged with other IDs since the last grant.
+func (k *lease) install(v *view, fullGrant bool, merged []experiment.Print) {
 	l := k.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	old := l.view
 	l.view = v
-	if l.cache.pruneMerged(v.renewedAt); !whole { // a full grant lists all merged units, not only the new ones
-		l.cache.markMerged(joined, time.Now())
+	if l.cache.pruneMerged(v.renewedAt); !fullGrant { // a full grant lists all merged units, not only the new ones
+		l.cache.markMerged(merged, time.Now())
 	}
 	if v.hasLease(time.Now()) {
 		l.setOffline(false)
@@ -147,26 +149,27 @@ func (k *lease) install(v *view, whole bool, joined []experiment.Print) {
 func (k *lease) watchConnectivity(ctx context.Context) {
 	l := k.l
 	hasLease := func() bool { return l.view.hasLease(time.Now()) }
-	for was := false; sleep(ctx, k.o.renewInterval); {
+	for wasOffline := false; sleep(ctx, k.o.renewInterval); {
 		l.mu.Lock()
 		leased := hasLease()
 		l.mu.Unlock()
-		var why error
+		var probeErr error
 		if !leased {
-			why = k.probe(ctx)
+			probeErr = k.probe(ctx)
 		}
 		l.mu.Lock()
-		offline, age := why != nil && !hasLease() && ctx.Err() == nil, time.Since(l.view.renewedAt)
+		offline, age := probeErr != nil && !hasLease() && ctx.Err() == nil, time.Since(l.view.renewedAt)
 		l.setOffline(offline)
 		l.mu.Unlock()
 		switch {
-		case offline && !was:
-			k.o.Logger.WarnContext(ctx, "xpd: the lease has ended and no node serves this process: units that are known keep their treatments, and nobody is enrolled",
-				"definitions_age", age.Round(time.Second), "error", why)
-		case was && !offline && ctx.Err() == nil:
-			k.o.Logger.InfoContext(ctx, "xpd: units are enrolled again")
+		case offline && !wasOffline:
+			k.o.Logger.WarnContext(ctx, "xpd: offline, because the SDK lease has expired and no node serves this process; "+
+				"cached units keep their treatments, and no new units are enrolled",
+				"definitions_age", age.Round(time.Second), "error", probeErr)
+		case wasOffline && !offline && ctx.Err() == nil:
+			k.o.Logger.InfoContext(ctx, "xpd: online again; new units are enrolled")
 		}
-		was = offline
+		wasOffline = offline
 	}
 }
 
@@ -194,13 +197,13 @@ func (k *lease) watchToken(ctx context.Context) {
 		}
 		l.mu.Unlock()
 		if overdue {
-			k.o.Logger.ErrorContext(ctx, "xpd: the token is refused, so the lease has ended: restart the process with a valid token", "error", p)
+			k.o.Logger.ErrorContext(ctx, "xpd: the token was rejected, so the SDK lease has ended; restart the process with a valid token", "error", p)
 		}
 	}
 }
 
-// refusesToken reports whether p rejects the token. That includes the response that replaces 401 after many refused
-// requests from one address.
+// refusesToken reports whether p rejects the token. That includes ProblemTooManyFailures, which replaces status 401
+// after many invalid tokens from one address.
 func refusesToken(p *client.Problem) bool {
 	return p.Type == client.ProblemUnauthorized || p.Type == client.ProblemForbidden || p.Type == client.ProblemTooManyFailures
 }
@@ -209,8 +212,8 @@ func refusesToken(p *client.Problem) bool {
 func (k *lease) probe(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	nobody := uuid.NewString() // a random ID is in no node's cache
-	_, err := k.l.c.Ask(ctx, client.Question{Unit: client.Unit{Type: "probe", ID: nobody}, Experiments: []string{nobody}})
+	randomID := uuid.NewString() // a random ID is in no node's cache
+	_, err := k.l.c.Ask(ctx, client.Question{Unit: client.Unit{Type: "probe", ID: randomID}, Experiments: []string{randomID}})
 	return err
 }
 
@@ -225,7 +228,7 @@ func (k *lease) release(ctx context.Context) error {
 		_, err = k.leases.Renew(ctx, k.id, r)
 	}
 	if err != nil {
-		return fmt.Errorf("local: give the lease back: %w", err)
+		return fmt.Errorf("local: release the SDK lease: %w", err)
 	}
 	return nil
 }

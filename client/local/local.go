@@ -32,16 +32,16 @@ type Options struct {
 	// Name identifies the process to experimenters whose edits are waiting for it. It defaults to the host name and
 	// process ID.
 	Name string
-	// Lease is how long the process continues to enroll units without contact with a node. It is also how long an edit
-	// must wait if the process is killed, hangs or is unreachable. It must be between 1 s and 1 h, and defaults to 10
-	// s.
+	// Lease is the duration of the SDK lease: how long the process continues to enroll units without contact with a node.
+	// It is also how long an edit must wait if the process is killed, hangs or is unreachable. Lease must be between 1 s
+	// and 1 h, and defaults to 10 s.
 	Lease time.Duration
-	// Folder is a directory that buffers decisions, exposures and events until the service has stored them, as in
-	// client.OpenRecorder. If Folder is empty, they are lost if the process exits without calling Close.
+	// Folder is a directory that buffers decisions (local assignments), exposures and events until the service has stored
+	// them, as in client.OpenRecorder. If Folder is empty, they are lost if the process exits without calling Close.
 	Folder string
 	// Units is the size of the cache of recent units. The cache holds up to twice this number. It defaults to 50,000.
 	Units int
-	// Recorder configures how exposures and events are sent. Its Room also limits the queue of decisions.
+	// Recorder configures how exposures and events are sent. Its queue capacity, Room, also limits the queue of decisions.
 	Recorder client.RecorderOptions
 	// Logger receives messages about problems with the lease. It defaults to slog.Default().
 	Logger *slog.Logger
@@ -57,10 +57,12 @@ type Status struct {
 	Stored  time.Time     // all decisions made before this time are stored
 
 	// Asking lists the layers that are temporarily evaluated by nodes, because the layers are being edited or their
-	// filters are being built. It includes experiment.Catalogue while an experiment is being started.
+	// filters are being built. It includes experiment.Catalogue, which stands for the list of experiments, while an
+	// experiment is being started.
 	Asking []string
 
-	Answered, Asked uint64 // requests evaluated locally, and requests forwarded to a node
+	// Answered counts the requests that were evaluated locally, and Asked the requests that were forwarded to a node.
+	Answered, Asked uint64
 }
 
 // Client evaluates treatments locally, with the same results as a client.Client. It is safe for concurrent use.
@@ -71,17 +73,17 @@ type Client struct {
 	stop     context.CancelFunc // stops the lease's goroutines
 	renewing sync.WaitGroup
 
-	answered, forwarded atomic.Uint64
+	evaluated, forwarded atomic.Uint64
 
-	// A decision is queued under mu, and only while its view is current. No decision of an old view can therefore miss
-	// the flush that follows a new view.
+	// A decision is queued under mu, and only while its view (the definitions and filters of one lease grant) is current.
+	// No decision of an old view can therefore miss the flush that follows a new view.
 	mu           sync.Mutex
 	view         *view
 	cache        unitCache
-	queued       uint64 // the number of decisions queued so far
-	written      uint64 // the number of those decisions that are stored
-	stored       time.Time
-	changed      chan struct{}
+	queued       uint64        // the number of decisions queued so far
+	written      uint64        // the number of those decisions that are stored
+	stored       time.Time     // see Status.Stored
+	changed      chan struct{} // see Changed
 	offline      bool
 	closed       bool
 	onlineCtx    context.Context //nolint:containedctx // canceled when the process goes offline, which aborts all requests to nodes
@@ -95,13 +97,13 @@ func New(ctx context.Context, c *client.Client) (*Client, error) { return NewWit
 // the role assign, and also ingest to record events. The Client runs until it is closed, independently of ctx.
 func NewWith(ctx context.Context, c *client.Client, o Options) (*Client, error) {
 	if o.Lease = cmp.Or(o.Lease, defaultLease); o.Lease < experiment.MinLease || o.Lease > experiment.MaxLease {
-		return nil, fmt.Errorf("local: a lease of %s: want %s to %s", o.Lease, experiment.MinLease, experiment.MaxLease)
+		return nil, fmt.Errorf("local: invalid lease duration %s: must be between %s and %s", o.Lease, experiment.MinLease, experiment.MaxLease)
 	}
 	if o.Name == "" {
 		host, _ := os.Hostname() // the process ID alone is enough
 		o.Name = fmt.Sprintf("%s[%d]", host, os.Getpid())
 	}
-	o.renewInterval = cmp.Or(o.renewInterval, renewEvery)
+	o.renewInterval = cmp.Or(o.renewInterval, defaultRenewInterval)
 	if o.Units <= 0 {
 		o.Units = defaultUnits
 	}
@@ -115,10 +117,10 @@ func NewWith(ctx context.Context, c *client.Client, o Options) (*Client, error) 
 		return nil, err
 	}
 	if err := l.lease.acquire(ctx); err != nil {
-		now, cancel := context.WithCancel(ctx)
+		canceled, cancel := context.WithCancel(ctx)
 		cancel()
-		_ = l.recorder.Close(now) // all of its entries are on disk
-		return nil, fmt.Errorf("local: take a lease: %w", err)
+		_ = l.recorder.Close(canceled) // all of its entries are on disk
+		return nil, fmt.Errorf("local: acquire an SDK lease: %w", err)
 	}
 	ctx, l.stop = context.WithCancel(context.WithoutCancel(ctx))
 	l.renewing.Go(func() { l.lease.renewLoop(ctx) })
@@ -148,8 +150,8 @@ func (l *Client) Alias(ctx context.Context, from, to client.Unit) error {
 
 // Expose is like client.Recorder.Expose. Always use this method for treatments from l, because their assignments may
 // not be stored yet.
-func (l *Client) Expose(u client.Unit, seen ...client.Treatment) error {
-	return l.recorder.Expose(u, seen...)
+func (l *Client) Expose(u client.Unit, treatments ...client.Treatment) error {
+	return l.recorder.Expose(u, treatments...)
 }
 
 // Record is like client.Recorder.Record.
@@ -159,14 +161,14 @@ func (l *Client) Record(e client.Event) error { return l.recorder.Record(e) }
 // about to request the same unit with different attributes, or to record the unit's exposure.
 func (l *Client) Flush(ctx context.Context) error {
 	l.mu.Lock()
-	taken, now := l.queued, time.Now()
+	queued, now := l.queued, time.Now()
 	l.mu.Unlock()
 	if err := l.recorder.Decisions().Flush(ctx); err != nil {
-		return fmt.Errorf("store decisions: %w", err)
+		return fmt.Errorf("store local assignments: %w", err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.written = max(l.written, taken); now.After(l.stored) {
+	if l.written = max(l.written, queued); now.After(l.stored) {
 		l.stored = now
 	}
 	return nil
@@ -175,9 +177,9 @@ func (l *Client) Flush(ctx context.Context) error {
 // flushFor calls Flush if any of the units has a decision that is not stored yet.
 func (l *Client) flushFor(ctx context.Context, units ...client.Unit) error {
 	l.mu.Lock()
-	waits := slices.ContainsFunc(units, func(u client.Unit) bool { return l.cache.get(fingerprintOf(u), u).lastDecision > l.written })
+	hasPending := slices.ContainsFunc(units, func(u client.Unit) bool { return l.cache.get(fingerprintOf(u), u).lastDecision > l.written })
 	l.mu.Unlock()
-	if !waits {
+	if !hasPending {
 		return nil
 	}
 	ctx, cancel := l.recorder.Decisions().ForAPage(ctx)
@@ -199,7 +201,7 @@ func (l *Client) Status() Status {
 	l.mu.Unlock()
 	return Status{
 		Version: v.snap.Version(), Age: time.Since(v.renewedAt), Alone: offline, Stored: stored, Asking: v.unheldLayers(),
-		Answered: l.answered.Load(), Asked: l.forwarded.Load(),
+		Answered: l.evaluated.Load(), Asked: l.forwarded.Load(),
 	}
 }
 

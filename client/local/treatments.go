@@ -39,23 +39,23 @@ func (l *Client) Ask(ctx context.Context, q client.Question) (client.Answer, err
 type request struct {
 	experiment.Question
 
-	units  []client.Unit
-	values bool // the caller needs the combined Answer.Values
+	units       []client.Unit
+	needsValues bool // the caller needs the combined Answer.Values
 }
 
-// evaluate answers a request locally if possible, and otherwise forwards it to a node. If no node responds, it falls
-// back to the cached treatments.
-func (l *Client) evaluate(ctx context.Context, in client.Question, values bool) (client.Answer, error) {
-	q := request{units: append([]client.Unit{in.Unit}, in.Units...), values: values}
+// evaluate serves a request locally if possible, and otherwise forwards it to a node. If no node responds, it falls
+// back to the cached treatments. If needsValues is true, the result includes the combined Answer.Values.
+func (l *Client) evaluate(ctx context.Context, in client.Question, needsValues bool) (client.Answer, error) {
+	q := request{units: append([]client.Unit{in.Unit}, in.Units...), needsValues: needsValues}
 	if len(in.Experiments) > 0 {
 		q.Experiments = in.Experiments
 	}
-	var plain bool
-	q.Attributes, plain = targeting.Attributes(in.Attributes)
+	var attributesValid bool
+	q.Attributes, attributesValid = targeting.Attributes(in.Attributes)
 	valid := q.isValid()
-	if valid && plain && len(in.Previews) == 0 {
-		if a, sure := l.evaluateLocally(q, false); sure {
-			l.answered.Add(1)
+	if valid && attributesValid && len(in.Previews) == 0 {
+		if a, decided := l.evaluateLocally(q, false); decided {
+			l.evaluated.Add(1)
 			return a, nil
 		}
 	}
@@ -85,29 +85,29 @@ func (q request) isValid() bool {
 	return true
 }
 
-// evaluateLocally returns false if the request cannot be answered without a node. With onlyKnown, it enrolls no new
+// evaluateLocally returns false if the request cannot be served without a node. With cachedOnly, it enrolls no new
 // units and always returns true.
-func (l *Client) evaluateLocally(q request, onlyKnown bool) (client.Answer, bool) {
-	var whole experiment.Answer
+func (l *Client) evaluateLocally(q request, cachedOnly bool) (_ client.Answer, decided bool) {
+	var combined experiment.Answer
 	for i, u := range q.units {
 		q.Unit = experiment.Unit(u)
-		snap, decisions, sure := l.evaluateUnit(q, onlyKnown)
-		if !sure {
+		snap, decisions, decided := l.evaluateUnit(q, cachedOnly)
+		if !decided {
 			return client.Answer{}, false
 		}
 		a := experiment.Answer{Decisions: decisions}
-		if q.values || len(q.units) > 1 {
+		if q.needsValues || len(q.units) > 1 {
 			a = snap.Answer(q.Unit, decisions)
 		}
 		if i == 0 {
-			whole = a
+			combined = a
 		} else {
-			whole.Merge(a, q.Experiments == nil)
+			combined.Merge(a, q.Experiments == nil)
 		}
 	}
-	out := client.Answer{Treatments: make([]client.Treatment, len(whole.Decisions)), Values: whole.Values}
-	for i := range whole.Decisions {
-		d := &whole.Decisions[i]
+	out := client.Answer{Treatments: make([]client.Treatment, len(combined.Decisions)), Values: combined.Values}
+	for i := range combined.Decisions {
+		d := &combined.Decisions[i]
 		out.Treatments[i] = client.Treatment{
 			Experiment: d.Experiment, Treatment: d.Treatment, Values: d.Values, Reason: d.Reason, Detail: d.Detail, Run: d.Run, Version: d.Version,
 		}
@@ -115,56 +115,61 @@ func (l *Client) evaluateLocally(q request, onlyKnown bool) (client.Answer, bool
 	return out, true
 }
 
-func (l *Client) evaluateUnit(q request, onlyKnown bool) (_ *experiment.Snapshot, _ []experiment.Decision, sure bool) {
+// evaluateUnit returns the decisions for q.Unit and the definitions that they are based on, and queues any new
+// assignments. decided is false if a node must decide instead. For cachedOnly, see evaluateLocally.
+func (l *Client) evaluateUnit(q request, cachedOnly bool) (_ *experiment.Snapshot, _ []experiment.Decision, decided bool) {
 	u, p := client.Unit(q.Unit), q.Unit.Key().Print()
 	for {
 		l.mu.Lock()
-		v, ended, cached := l.view, onlyKnown || l.offline, l.cache.get(p, u)
-		_, joined := l.cache.merged[p]
+		v, ended, cached := l.view, cachedOnly || l.offline, l.cache.get(p, u)
+		_, merged := l.cache.merged[p]
 		l.mu.Unlock()
 		now := time.Now()
-		in := v.period(now)
+		current := v.period(now)
 		state := experiment.Alone{
 			Layers: v.layers, Catalogue: v.layers[experiment.Catalogue] != nil, Heard: v.renewedAt.Add(v.clockOffset), Ended: ended,
-			Print: p, Person: joined || v.people.Has(p), Memos: cached.forPeriod(in).memos,
+			Print: p, Person: merged || v.identities.Has(p), Memos: cached.forPeriod(current).decisions,
 		}
-		notInFilter := cached.period != in && cached.lastDecision > v.written // the unit has a local decision that no filter includes yet
-		if !ended && (!v.hasLease(now) || notInFilter || q.values && state.Person && v.snap.ValuesByUnit()) {
+		notInFilter := cached.period != current && cached.lastDecision > v.written // the unit has a local decision that no filter includes yet
+		// If default values differ between units, only a node can compute the values of a tester or a merged identity.
+		valuesMayNeedNode := q.needsValues && state.Person
+		if !ended && (!v.hasLease(now) || notInFilter || valuesMayNeedNode && v.snap.ValuesByUnit()) {
 			return nil, nil, false
 		}
 		at := now.Add(v.clockOffset)
-		decisions, drawn, sure := v.snap.DecideAlone(q.Question, state, at)
-		if len(drawn.Given) == 0 {
-			return v.snap, decisions, sure
+		decisions, enrolled, decided := v.snap.DecideAlone(q.Question, state, at)
+		if len(enrolled.Given) == 0 {
+			return v.snap, decisions, decided
 		}
-		if taken, err := l.queueDecision(v, in, q.Unit, p, at, drawn); taken || err != nil {
-			return v.snap, decisions, taken
+		if queued, err := l.queueDecision(v, current, q.Unit, p, at, enrolled); queued || err != nil {
+			return v.snap, decisions, queued
 		}
 	}
 }
 
 // queueDecision queues and caches new assignments. It returns false if v is no longer the current view, in which case
 // the caller must evaluate again.
-func (l *Client) queueDecision(v *view, in period, u experiment.Unit, p experiment.Print, at time.Time, drawn experiment.Enrolled) (bool, error) {
+func (l *Client) queueDecision(v *view, current period, u experiment.Unit, p experiment.Print, at time.Time, enrolled experiment.Enrolled) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.view != v {
 		return false, nil
 	}
-	if err := l.recorder.Decisions().Take(client.Unit(u), at, drawn.Given); err != nil {
+	if err := l.recorder.Decisions().Take(client.Unit(u), at, enrolled.Given); err != nil {
 		return false, err
 	}
 	l.queued++
-	r := l.cache.get(p, client.Unit(u)).forPeriod(in)
-	if r.lastDecision = l.queued; len(r.memos) > 0 {
-		drawn.Memos = experiment.WithMemos(r.memos, drawn.Memos)
+	r := l.cache.get(p, client.Unit(u)).forPeriod(current)
+	if r.lastDecision = l.queued; len(r.decisions) > 0 {
+		enrolled.Memos = experiment.WithMemos(r.decisions, enrolled.Memos)
 	}
-	r.memos = drawn.Memos
+	r.decisions = enrolled.Memos
 	l.cache.put(p, r)
 	return true, nil
 }
 
-// forward sends a request to a node and caches the response. The request is aborted if the process goes offline.
+// forward sends a request to a node and caches the response. The request is aborted if the process goes offline, and
+// offline then is true.
 func (l *Client) forward(ctx context.Context, in client.Question, q request) (_ client.Answer, offline bool, _ error) {
 	l.mu.Lock()
 	v, onlineCtx := l.view, l.onlineCtx
@@ -189,28 +194,28 @@ func (l *Client) forward(ctx context.Context, in client.Question, q request) (_ 
 	return a, false, nil
 }
 
-// cacheResponse caches the treatments that a node returned. They are marked as stale unless the node's definitions must
-// have been as new as the view's.
+// cacheResponse caches the treatments that a node returned for a request that was sent at began, under the view v. The
+// treatments are marked as stale unless the node's definitions must have been as new as the view's.
 func (l *Client) cacheResponse(v *view, began time.Time, units []client.Unit, treatments []client.Treatment) {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	in := l.view.period(now)
+	current := l.view.period(now)
 	for _, u := range units {
 		p, trust := fingerprintOf(u), experiment.TrustStale
-		if _, joined := l.cache.merged[p]; !joined && now.Sub(began) < propagationDelay && v.isStable(began) && v.period(began) == in {
-			trust = experiment.TrustTold
+		if _, merged := l.cache.merged[p]; !merged && now.Sub(began) < propagationDelay && v.isStable(began) && v.period(began) == current {
+			trust = experiment.TrustTold // authoritative
 		}
 		var memos []experiment.Memo
 		for _, t := range treatments {
 			d := experiment.Decision{Experiment: t.Experiment, Treatment: t.Treatment, Reason: t.Reason, Run: t.Run, Version: t.Version}
-			if m, ok := in.snap.Memo(u.Type, d, trust); ok {
+			if m, ok := current.snap.Memo(u.Type, d, trust); ok {
 				memos = append(memos, m)
 			}
 		}
 		if len(memos) > 0 {
-			r := l.cache.get(p, u).forPeriod(in)
-			r.memos = experiment.WithMemos(r.memos, memos)
+			r := l.cache.get(p, u).forPeriod(current)
+			r.decisions = experiment.WithMemos(r.decisions, memos)
 			l.cache.put(p, r)
 		}
 	}

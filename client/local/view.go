@@ -10,14 +10,15 @@ import (
 	"github.com/xpd-platform/xpd/experiment/targeting"
 )
 
-// view holds the definitions and filters from one lease grant. It is immutable once it is installed.
+// view holds the definitions and filters from one lease grant. A filter is a set of fingerprints of the units that only
+// a node can evaluate. A view is immutable once it is installed.
 type view struct {
-	snap   *experiment.Snapshot
-	since  time.Time // when the process received snap
-	holds  map[string]int64
-	layers map[string]*experiment.LayerFilter
-	people experiment.Filter
-	cursor string
+	snap       *experiment.Snapshot               // the definitions
+	since      time.Time                          // when the process received snap
+	holds      map[string]int64                   // the layers that the process may evaluate locally, each with the number of its filter
+	layers     map[string]*experiment.LayerFilter // the filters of these layers
+	identities experiment.Filter                  // testers and merged identities
+	cursor     string                             // makes the next grant include only newer fingerprints
 
 	renewedAt   time.Time     // when the renewal was sent; the filters cover everything stored before
 	expiresAt   time.Time     // when the lease expires
@@ -25,8 +26,9 @@ type view struct {
 	written     uint64        // the number of decisions that were stored before renewedAt
 }
 
-// applyGrant returns the view that results from applying g to v.
-func (v *view) applyGrant(g experiment.Grant, people []experiment.Print, sent time.Time, rules *ruleCache) (*view, error) {
+// applyGrant returns the view that results from applying g to v. The renewal was sent at the time sent, and identities
+// holds the decoded g.People. If g.Whole is set, the grant's fingerprints replace the earlier ones instead of adding to them.
+func (v *view) applyGrant(g experiment.Grant, identities []experiment.Print, sent time.Time, rules *ruleCache) (*view, error) {
 	now := time.Now()
 	next := &view{
 		snap: v.snap, since: v.since, holds: g.Holds, layers: map[string]*experiment.LayerFilter{}, cursor: g.Cursor, renewedAt: sent,
@@ -35,21 +37,21 @@ func (v *view) applyGrant(g experiment.Grant, people []experiment.Print, sent ti
 	if g.Definitions != nil {
 		var err error
 		if next.snap, err = rules.snapshot(g.Definitions, g.Version); err != nil {
-			return nil, fmt.Errorf("arrange the definitions: %w", err)
+			return nil, fmt.Errorf("load the experiment definitions: %w", err)
 		}
 		next.since = now
 	}
 	if next.snap == nil || next.snap.Version() != g.Version || g.Cursor == "" {
-		return nil, errors.New("no definitions: it is no xpd that answers")
+		return nil, errors.New("the lease response has no experiment definitions: the server is probably not xpd")
 	}
 	if !g.Whole {
-		next.people = v.people
+		next.identities = v.identities
 	}
-	next.people = next.people.With(people)
+	next.identities = next.identities.With(identities)
 	for layer, id := range g.Holds {
 		var f experiment.LayerFilter
-		if had := v.layers[layer]; had != nil && !g.Whole && v.holds[layer] == id {
-			f = *had
+		if previous := v.layers[layer]; previous != nil && !g.Whole && v.holds[layer] == id {
+			f = *previous
 		}
 		next.layers[layer] = &experiment.LayerFilter{
 			Strays: f.Strays.With(experiment.ParsePrints(g.Strays[layer])), Members: f.Members.With(experiment.ParsePrints(g.Members[layer])),
@@ -71,16 +73,16 @@ func (v *view) withoutHolds() *view {
 }
 
 // unheldLayers returns the layers that the view does not hold, which nodes must evaluate. The result can include
-// experiment.Catalogue.
+// experiment.Catalogue, which stands for the list of experiments.
 func (v *view) unheldLayers() []string {
 	if v.snap == nil {
 		return nil
 	}
-	all := []string{experiment.Catalogue}
+	layers := []string{experiment.Catalogue}
 	for _, l := range v.snap.LayerRuns() {
-		all = append(all, l.Layer)
+		layers = append(layers, l.Layer)
 	}
-	return slices.DeleteFunc(all, func(layer string) bool { return v.layers[layer] != nil })
+	return slices.DeleteFunc(layers, func(layer string) bool { return v.layers[layer] != nil })
 }
 
 // period identifies a span of time in which the definitions and schedules are constant, so that a node's response about
@@ -108,21 +110,22 @@ type compiledRule struct {
 	err  error
 }
 
+// snapshot builds a snapshot from the definitions in p, and compiles only the rules that are not cached.
 func (r *ruleCache) snapshot(p *experiment.Portable, version int64) (*experiment.Snapshot, error) {
-	old, all := r.compiled, map[string]compiledRule{}
-	r.compiled = all
+	old, current := r.compiled, map[string]compiledRule{}
+	r.compiled = current
 	done := false
 	defer func() { done = true }()
 	return p.Snapshot(version, func(text string) (experiment.Rule, error) {
 		if done { // a later call for an explanation, possibly from another goroutine
 			return targeting.Rules()(text)
 		}
-		c, ok := all[text]
+		c, ok := current[text]
 		if !ok {
 			if c, ok = old[text]; !ok {
 				c.rule, c.err = targeting.Rules()(text)
 			}
-			all[text] = c
+			current[text] = c
 		}
 		return c.rule, c.err
 	})
