@@ -52,7 +52,7 @@ func resolve[T any](ctx context.Context, p *Provider, flag string, defaultValue 
 		value, ok := convertTo[T](e.Value.Any())
 		if !ok {
 			out.Reason = openfeature.ErrorReason
-			out.ResolutionError = openfeature.NewTypeMismatchResolutionError(fmt.Sprintf("%s is %#v, which is no %T", flag, e.Value.Any(), defaultValue))
+			out.ResolutionError = openfeature.NewTypeMismatchResolutionError(fmt.Sprintf("flag %s has the value %#v, which is not of type %T", flag, e.Value.Any(), defaultValue))
 			return out
 		}
 		out.Value = value
@@ -83,7 +83,7 @@ func (p *Provider) evaluate(ctx context.Context, key string, evalCtx openfeature
 	if l == nil {
 		return flags.Evaluation{}, errNotReady
 	}
-	person, err := flags.ReadPerson(encodeAttributes(evalCtx))
+	user, err := flags.ReadPerson(encodeAttributes(evalCtx))
 	if err != nil {
 		return flags.Evaluation{}, err
 	}
@@ -92,13 +92,13 @@ func (p *Provider) evaluate(ctx context.Context, key string, evalCtx openfeature
 	if !ok {
 		return flags.Evaluation{}, flags.ErrNoFlag
 	}
-	found, err := flags.Decide(person, definitions.DomainUnits(), []experiment.Flag{flag}, func(q experiment.Question) (experiment.Answer, error) {
+	found, err := flags.Decide(user, definitions.DomainUnits(), []experiment.Flag{flag}, func(q experiment.Question) (experiment.Answer, error) {
 		return requestTreatments(ctx, l, definitions, q)
 	})
 	if err != nil {
 		return flags.Evaluation{}, err
 	}
-	if person.Exposes {
+	if user.Exposes {
 		for u, d := range found.Seen() {
 			// If the queue is full, the next evaluation records the exposure.
 			_ = l.Expose(client.Unit{Type: u.Type, ID: u.ID}, client.Treatment{Experiment: d.Experiment, Reason: d.Reason, Run: d.Run})
@@ -124,13 +124,13 @@ func requestTreatments(ctx context.Context, l *local.Client, definitions *experi
 // encodeAttributes encodes an evaluation context as a node would receive it, so that targeting rules see the same
 // values locally and remotely. Values that JSON cannot represent are dropped.
 func encodeAttributes(evalCtx map[string]any) map[string]json.RawMessage {
-	sent := make(map[string]json.RawMessage, len(evalCtx))
+	encoded := make(map[string]json.RawMessage, len(evalCtx))
 	for name, v := range evalCtx {
 		if text, err := json.Marshal(v); err == nil {
-			sent[name] = text
+			encoded[name] = text
 		}
 	}
-	return sent
+	return encoded
 }
 
 func metadataOf(m flags.Metadata) openfeature.FlagMetadata {

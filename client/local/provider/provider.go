@@ -36,7 +36,7 @@ type Provider struct {
 	events chan openfeature.Event
 	local  atomic.Pointer[local.Client]
 
-	early earlyEvents
+	buffered eventBuffer // events that were tracked before the definitions arrived
 
 	mu  sync.Mutex
 	run *lifecycle // nil before Init and after Shutdown
@@ -88,14 +88,14 @@ func (p *Provider) InitWithContext(ctx context.Context, _ openfeature.Evaluation
 	p.mu.Lock()
 	r := p.run
 	if r == nil {
-		life, stop := context.WithCancel(context.WithoutCancel(ctx))
+		runCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 		r = &lifecycle{stop: stop, attempted: make(chan struct{}), done: make(chan struct{})}
 		p.run = r
-		go p.runLifecycle(life, ctx, r)
+		go p.runLifecycle(runCtx, ctx, r)
 	}
 	p.mu.Unlock()
 	if <-r.attempted; p.Client() == nil {
-		return fmt.Errorf("xpd: flags have their defaults until there are definitions: %w", r.firstErr)
+		return fmt.Errorf("xpd: could not load the flag definitions; flags have their default values until the definitions are loaded: %w", r.firstErr)
 	}
 	return nil
 }
@@ -109,9 +109,9 @@ func (p *Provider) runLifecycle(ctx, start context.Context, r *lifecycle) {
 	l, err := p.openClient(first)
 	unhook()
 	cancel()
-	var known local.Status
+	var previous local.Status
 	if err == nil {
-		known = l.Status() // read before Init returns, so that every later edit emits an event
+		previous = l.Status() // read before Init returns, so that every later edit emits an event
 	}
 	r.firstErr = err
 	close(r.attempted)
@@ -122,36 +122,38 @@ func (p *Provider) runLifecycle(ctx, start context.Context, r *lifecycle) {
 		case <-time.After(retryDelay):
 		}
 		if l, err = p.openClient(ctx); err == nil {
-			known = l.Status()
+			previous = l.Status()
 			p.emit(ctx, openfeature.ProviderReady, "")
 		}
 	}
-	p.watchStatus(ctx, l, known)
+	p.watchStatus(ctx, l, previous)
 }
 
 func (p *Provider) openClient(ctx context.Context) (*local.Client, error) {
 	l, err := local.NewWith(ctx, p.c, p.o)
 	if err == nil {
 		p.local.Store(l)
-		p.flushEarlyEvents(ctx)
+		p.flushBufferedEvents(ctx)
 	}
 	return l, err
 }
 
-func (p *Provider) watchStatus(ctx context.Context, l *local.Client, known local.Status) {
+// watchStatus emits an event for each change of the status of l, compared with previous, until ctx ends. Status.Alone
+// means that l is offline.
+func (p *Provider) watchStatus(ctx context.Context, l *local.Client, previous local.Status) {
 	for {
 		changed := l.Changed()
 		now := l.Status()
 		switch {
-		case now.Alone && !known.Alone:
-			p.emit(ctx, openfeature.ProviderStale, fmt.Sprintf("no node has answered for %s: only units that this process knows get their treatments", now.Age.Round(time.Second)))
-		case known.Alone && !now.Alone:
+		case now.Alone && !previous.Alone:
+			p.emit(ctx, openfeature.ProviderStale, fmt.Sprintf("no node has responded for %s: only cached units get their treatments", now.Age.Round(time.Second)))
+		case previous.Alone && !now.Alone:
 			p.emit(ctx, openfeature.ProviderReady, "")
 		}
-		if now.Version != known.Version {
-			p.emit(ctx, openfeature.ProviderConfigChange, fmt.Sprintf("definitions of version %d", now.Version))
+		if now.Version != previous.Version {
+			p.emit(ctx, openfeature.ProviderConfigChange, fmt.Sprintf("the definitions have changed to version %d", now.Version))
 		}
-		known = now
+		previous = now
 		select {
 		case <-ctx.Done():
 			return
@@ -161,8 +163,8 @@ func (p *Provider) watchStatus(ctx context.Context, l *local.Client, known local
 }
 
 // emit sends an event to the SDK. It blocks if the SDK is not listening, which does not affect evaluations.
-func (p *Provider) emit(ctx context.Context, what openfeature.EventType, message string) {
-	e := openfeature.Event{ProviderName: name, EventType: what}
+func (p *Provider) emit(ctx context.Context, eventType openfeature.EventType, message string) {
+	e := openfeature.Event{ProviderName: name, EventType: eventType}
 	e.Message = message
 	select {
 	case p.events <- e:
@@ -173,7 +175,7 @@ func (p *Provider) emit(ctx context.Context, what openfeature.EventType, message
 // Shutdown calls ShutdownWithContext with a background context, and logs any error.
 func (p *Provider) Shutdown() {
 	if err := p.ShutdownWithContext(context.Background()); err != nil {
-		p.o.Logger.Error("xpd: not all was written", "error", err)
+		p.o.Logger.Error("xpd: could not store all queued data during shutdown", "error", err)
 	}
 }
 
@@ -188,7 +190,7 @@ func (p *Provider) ShutdownWithContext(ctx context.Context) error {
 	p.run.stop()
 	<-p.run.done
 	p.run = nil
-	p.flushEarlyEvents(ctx)
+	p.flushBufferedEvents(ctx)
 	l := p.local.Swap(nil)
 	if l == nil {
 		return nil
@@ -205,4 +207,4 @@ func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFun
 	return context.WithTimeout(ctx, defaultTimeout)
 }
 
-var errNotReady = errors.New("there are no definitions yet")
+var errNotReady = errors.New("the flag definitions are not loaded yet")

@@ -21,24 +21,24 @@ import (
 // become properties. OpenFeature's Track returns no error, so errors are logged.
 func (p *Provider) Track(ctx context.Context, event string, evalCtx openfeature.EvaluationContext, details openfeature.TrackingEventDetails) {
 	t := trackedEvent{event, time.Now(), evalCtx, details.Copy(details.Value())}
-	p.early.mu.Lock()
-	waits := p.Client() == nil && len(p.early.all) < maxEarlyEvents
-	if waits {
-		p.early.all = append(p.early.all, t)
+	p.buffered.mu.Lock()
+	buffered := p.Client() == nil && len(p.buffered.events) < maxBufferedEvents
+	if buffered {
+		p.buffered.events = append(p.buffered.events, t)
 	}
-	p.early.mu.Unlock()
-	if !waits {
+	p.buffered.mu.Unlock()
+	if !buffered {
 		p.recordOrLog(ctx, t)
 	}
 }
 
-const maxEarlyEvents = 10_000
+const maxBufferedEvents = 10_000
 
-// earlyEvents buffers the events that are tracked before the definitions arrive, because the definitions determine an
+// eventBuffer buffers the events that are tracked before the definitions arrive, because the definitions determine an
 // event's unit type.
-type earlyEvents struct {
-	mu  sync.Mutex
-	all []trackedEvent
+type eventBuffer struct {
+	mu     sync.Mutex
+	events []trackedEvent
 }
 
 type trackedEvent struct {
@@ -48,20 +48,20 @@ type trackedEvent struct {
 	details openfeature.TrackingEventDetails
 }
 
-// flushEarlyEvents records the buffered events. If the Provider is not ready, it logs them as lost.
-func (p *Provider) flushEarlyEvents(ctx context.Context) {
-	p.early.mu.Lock()
-	all := p.early.all
-	p.early.all = nil
-	p.early.mu.Unlock()
-	for _, t := range all {
+// flushBufferedEvents records the buffered events. If the Provider is not ready, it logs them as lost.
+func (p *Provider) flushBufferedEvents(ctx context.Context) {
+	p.buffered.mu.Lock()
+	events := p.buffered.events
+	p.buffered.events = nil
+	p.buffered.mu.Unlock()
+	for _, t := range events {
 		p.recordOrLog(ctx, t)
 	}
 }
 
 func (p *Provider) recordOrLog(ctx context.Context, t trackedEvent) {
 	if err := p.recordEvent(t.event, t.at, t.evalCtx, t.details); err != nil {
-		p.o.Logger.ErrorContext(ctx, "xpd: an event is lost", "type", t.event, "error", err)
+		p.o.Logger.ErrorContext(ctx, "xpd: an event was lost", "type", t.event, "error", err)
 	}
 }
 
@@ -74,11 +74,11 @@ func (p *Provider) recordEvent(event string, at time.Time, evalCtx openfeature.E
 	if id := evalCtx.TargetingKey(); id != "" {
 		entries[flags.TargetingKey] = id
 	}
-	person, err := flags.ReadPerson(encodeAttributes(entries))
+	user, err := flags.ReadPerson(encodeAttributes(entries))
 	if err != nil {
 		return err
 	}
-	u, err := person.Unit(l.Definitions().DomainUnits())
+	u, err := user.Unit(l.Definitions().DomainUnits())
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (p *Provider) recordEvent(event string, at time.Time, evalCtx openfeature.E
 		}
 		if field, ok := fields[name]; ok {
 			if err := json.Unmarshal(text, field); err != nil {
-				return fmt.Errorf("%s: money is a whole number of cents, ids and the currency are texts: %w", name, err)
+				return fmt.Errorf("invalid tracking detail %s: amounts must be integers in cents, and IDs and the currency must be strings: %w", name, err)
 			}
 			continue
 		}
@@ -103,7 +103,7 @@ func (p *Provider) recordEvent(event string, at time.Time, evalCtx openfeature.E
 		e.Properties[name] = v
 	}
 	if event == experiment.EventPurchase && e.ItemsTotal == nil {
-		return errors.New(`the value of the details is no money: Add("items_total", 1999), in cents`)
+		return errors.New(`a purchase needs the detail items_total in cents, as in Add("items_total", 1999): the value of the details is not used as an amount`)
 	}
 	return l.Record(e)
 }
