@@ -21,19 +21,19 @@ func (p *planner) dryRun(ctx context.Context) error {
 		var err error
 		p.steps[i].Warnings, err = step.apply(experiment.WithNote(ctx, note))
 		_, name, _ := strings.Cut(step.What, " ")
-		for _, w := range p.clashes[name] {
+		for _, w := range p.conflicts[name] {
 			if !slices.Contains(p.steps[i].Warnings, w) {
 				p.steps[i].Warnings = append(p.steps[i].Warnings, w)
 			}
 		}
-		delete(p.clashes, name) // warn only once per experiment
-		refusal, answered := errors.AsType[*client.Problem](err)
+		delete(p.conflicts, name) // warn only once per experiment
+		refusal, refused := errors.AsType[*client.Problem](err)
 		switch {
 		case err == nil:
-		case answered && refusal.Type == client.ProblemSlotsTaken && strings.Contains(step.What, " experiment "): // checkLayersAndSlots accounts for earlier steps
-		case answered && refusal.Type != client.ProblemBias && slices.ContainsFunc(p.steps[:i], step.dependsOn):
+		case refused && refusal.Type == client.ProblemSlotsTaken && strings.Contains(step.What, " experiment "): // checkLayersAndSlots accounts for earlier steps
+		case refused && refusal.Type != client.ProblemBias && slices.ContainsFunc(p.steps[:i], step.dependsOn):
 		default:
-			return fmt.Errorf("nothing was changed, as this would fail: %s: %w", step.What, err)
+			return fmt.Errorf("nothing was changed, because this step would fail: %s: %w", step.What, err)
 		}
 	}
 	return nil
@@ -47,55 +47,56 @@ func (s Step) dependsOn(earlier Step) bool {
 	})
 }
 
+// dependenciesOf returns the objects that d refers to, in the form of Step.needs.
 func dependenciesOf(d experiment.Definition) []string {
-	all := []string{"layer " + d.Layer}
+	dependencies := []string{"layer " + d.Layer}
 	if d.Eligible != "" {
-		all = append(all, "segment ")
+		dependencies = append(dependencies, "segment ")
 	}
 	for _, m := range d.Metrics {
 		if m.Shared {
-			all = append(all, "metric "+m.Key)
+			dependencies = append(dependencies, "metric "+m.Key)
 		}
 	}
 	for _, r := range d.Requires {
-		all = append(all, "experiment "+r.Experiment)
+		dependencies = append(dependencies, "experiment "+r.Experiment)
 	}
-	return all
+	return dependencies
 }
 
 // checkLayersAndSlots returns an error if an experiment's layer will be missing when its step runs, or if another
-// experiment will own its slots. It also records in p.clashes which experiments will set the same parameters.
+// experiment will own its slots. It also records in p.conflicts which experiments will set the same parameters.
 func (p *planner) checkLayersAndSlots(ctx context.Context, have []client.Experiment, want Set) error {
 	layers, err := p.c.Layers(ctx)
 	if err != nil {
 		return err
 	}
-	all := make([]experiment.Experiment, 0, len(have))
+	experiments := make([]experiment.Experiment, 0, len(have))
 	for _, e := range have {
-		all = append(all, experiment.Experiment{Definition: e.Definition, State: e.State})
+		experiments = append(experiments, experiment.Experiment{Definition: e.Definition, State: e.State})
 	}
 	for _, e := range want.Experiments {
 		if !slices.ContainsFunc(layers, func(l client.Layer) bool { return l.Key == e.Layer }) &&
 			!slices.ContainsFunc(want.Layers, func(l experiment.Layer) bool { return l.Key == e.Layer }) {
-			return fmt.Errorf("experiment %s: there is no layer %s: declare it under layers, with its unit_type", e.Key, e.Layer)
+			return fmt.Errorf("experiment %s: layer %s does not exist: declare the layer under layers, with its unit_type", e.Key, e.Layer)
 		}
-		i := slices.IndexFunc(all, func(o experiment.Experiment) bool { return o.Key == e.Key })
+		i := slices.IndexFunc(experiments, func(o experiment.Experiment) bool { return o.Key == e.Key })
 		if i < 0 {
-			i, all = len(all), append(all, experiment.Experiment{State: experiment.StateDraft})
+			i, experiments = len(experiments), append(experiments, experiment.Experiment{State: experiment.StateDraft})
 		}
-		all[i].Definition = e.Definition
-		if err := all[i].CheckSlots(all); err != nil {
+		experiments[i].Definition = e.Definition
+		if err := experiments[i].CheckSlots(experiments); err != nil {
 			return fmt.Errorf("experiment %s: %w", e.Key, err)
 		}
-		all[i].State = cmp.Or(e.State, all[i].State)
+		experiments[i].State = cmp.Or(e.State, experiments[i].State)
 	}
 	known := slices.Clone(want.Layers)
 	for _, l := range layers {
 		known = append(known, experiment.Layer{Key: l.Key, Domain: l.Domain})
 	}
-	p.clashes = map[string][]string{}
-	for _, e := range all {
-		p.clashes["experiment "+e.Key] = e.Clashes(all, known)
+	p.conflicts = map[string][]string{}
+	for _, e := range experiments {
+		p.conflicts["experiment "+e.Key] = e.Clashes(experiments, known)
 	}
 	return nil
 }

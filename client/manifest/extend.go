@@ -16,25 +16,25 @@ import (
 // returned as a Problem, and an error in the rest of d as an *experiment.InvalidError.
 func Extend(d experiment.Definition, text string) (experiment.Definition, error) {
 	r := reader{}
-	more := r.parseOverrides(text)
-	whole, err := yamlfile.ToNode(d)
+	overrides := r.parseOverrides(text)
+	merged, err := yamlfile.ToNode(d)
 	if err != nil {
-		return d, fmt.Errorf("write a definition: %w", err)
+		return d, fmt.Errorf("encode the definition as YAML: %w", err)
 	}
-	if more != nil && len(r.problems) == 0 {
-		for key := range yamlfile.Fields(more) {
-			whole.Content = withoutField(whole.Content, key.Value)
+	if overrides != nil && len(r.problems) == 0 {
+		for key := range yamlfile.Fields(overrides) {
+			merged.Content = withoutField(merged.Content, key.Value)
 		}
-		whole.Content = append(whole.Content, more.Content...)
-		e, err := r.parseExperiment(whole)
+		merged.Content = append(merged.Content, overrides.Content...)
+		e, err := r.parseExperiment(merged)
 		if err == nil {
 			return e.Definition, nil
 		}
 		if invalid, ok := errors.AsType[*experiment.InvalidError](err); ok && LineOf(text, invalid.Field) == 0 {
 			return d, err
 		}
-		r.addError(more, locateUnknownField(whole, err, func() error {
-			_, err := r.parseExperiment(whole)
+		r.addError(overrides, locateUnknownField(merged, err, func() error {
+			_, err := r.parseExperiment(merged)
 			return err
 		}))
 	}
@@ -54,7 +54,7 @@ func (r *reader) parseOverrides(text string) *yaml.Node {
 		return nil
 	}
 	if top.Kind != yaml.MappingNode {
-		r.addProblem(top.Line, "", "want fields of an experiment, such as max_units: 1000")
+		r.addProblem(top.Line, "", "expected fields of an experiment, such as max_units: 1000")
 		return nil
 	}
 	for _, name := range []string{"key", "layer", "state"} {
@@ -76,13 +76,13 @@ func LineOf(text, field string) int {
 	return lineOf(top, field, "")
 }
 
-// Rest formats d as YAML for Extend, omitting the fields named in but.
-func Rest(d experiment.Definition, but ...string) (string, error) {
+// Rest formats d as YAML for Extend, without the fields that are named in omit.
+func Rest(d experiment.Definition, omit ...string) (string, error) {
 	node, err := yamlfile.ToNode(d)
 	if err != nil {
-		return "", fmt.Errorf("write a definition: %w", err)
+		return "", fmt.Errorf("encode the definition as YAML: %w", err)
 	}
-	for _, name := range but {
+	for _, name := range omit {
 		node.Content = withoutField(node.Content, name)
 	}
 	if len(node.Content) == 0 {
@@ -90,7 +90,7 @@ func Rest(d experiment.Definition, but ...string) (string, error) {
 	}
 	var b strings.Builder
 	if err := yamlfile.Write(&b, node); err != nil {
-		return "", fmt.Errorf("write a definition: %w", err)
+		return "", fmt.Errorf("encode the definition as YAML: %w", err)
 	}
 	return strings.TrimSpace(b.String()), nil
 }

@@ -28,14 +28,14 @@ func locateUnknownField(node *yaml.Node, err error, parse func() error) error {
 		return err
 	}
 	for _, parent := range parentsOf(node, name) {
-		whole := parent.Content
-		defer func() { parent.Content = whole }() // restore only after the search has ended
-		for i := 0; i < len(whole); i += 2 {
-			if whole[i].Value != name {
+		original := parent.Content
+		defer func() { parent.Content = original }() // restore only after the search has ended
+		for i := 0; i < len(original); i += 2 {
+			if original[i].Value != name {
 				continue
 			}
-			if parent.Content = slices.Concat(whole[:i], whole[i+2:]); unknownField(parse()) != name {
-				return &yamlfile.Error{Line: whole[i].Line, Err: err}
+			if parent.Content = slices.Concat(original[:i], original[i+2:]); unknownField(parse()) != name {
+				return &yamlfile.Error{Line: original[i].Line, Err: err}
 			}
 		}
 	}
@@ -44,14 +44,14 @@ func locateUnknownField(node *yaml.Node, err error, parse func() error) error {
 
 // parentsOf returns the mappings under node that have the named field, in reverse document order.
 func parentsOf(node *yaml.Node, name string) []*yaml.Node {
-	var all []*yaml.Node
+	var parents []*yaml.Node
 	if node.Kind == yaml.MappingNode && yamlfile.Child(node, name) != nil {
-		all = append(all, node)
+		parents = append(parents, node)
 	}
 	for _, c := range node.Content {
-		all = append(parentsOf(c, name), all...)
+		parents = append(parentsOf(c, name), parents...)
 	}
-	return all
+	return parents
 }
 
 // lineOf returns the line of the value at a path such as treatments[1].weight, or of its nearest existing ancestor. If
@@ -61,8 +61,8 @@ func lineOf(node *yaml.Node, path, reason string) int {
 	for i, part := range parts {
 		next := yamlfile.Child(node, part)
 		if next == nil && node.Kind == yaml.SequenceNode {
-			for _, one := range node.Content {
-				if at := yamlfile.Child(one, part); at != nil && i == len(parts)-1 && mentionsTypeOf(reason, at) {
+			for _, element := range node.Content {
+				if at := yamlfile.Child(element, part); at != nil && i == len(parts)-1 && mentionsTypeOf(reason, at) {
 					return at.Line
 				}
 			}
@@ -76,8 +76,8 @@ func lineOf(node *yaml.Node, path, reason string) int {
 }
 
 func mentionsTypeOf(reason string, node *yaml.Node) bool {
-	sorts := map[string]string{"!!str": "string", "!!int": "number", "!!float": "number", "!!bool": "bool", "!!seq": "array", "!!map": "object"}
-	return strings.Contains(reason, sorts[node.ShortTag()])
+	typeNames := map[string]string{"!!str": "string", "!!int": "number", "!!float": "number", "!!bool": "bool", "!!seq": "array", "!!map": "object"}
+	return strings.Contains(reason, typeNames[node.ShortTag()])
 }
 
 // reportNoBreakSpace replaces a file's problems, which start at index since, with a single problem if the file has a
@@ -85,6 +85,6 @@ func mentionsTypeOf(reason string, node *yaml.Node) bool {
 func (r *reader) reportNoBreakSpace(text []byte, since int) {
 	if line := yamlfile.FindNoBreakSpace(text); line > 0 && len(r.problems) > since {
 		r.problems = r.problems[:since]
-		r.addProblem(line, "", "has a no-break space, as text that is copied from a page may: type a blank in its place")
+		r.addProblem(line, "", "the line contains a no-break space, which is common in text copied from a web page: replace it with an ordinary space")
 	}
 }

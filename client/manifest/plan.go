@@ -14,8 +14,8 @@ import (
 
 // Step is one change that brings the cluster closer to the declared state.
 type Step struct {
-	What     string   `json:"what"` // such as "change experiment button"
-	Changes  []string `json:"changes,omitempty"`
+	What     string   `json:"what"`               // describes the step, such as "change experiment button"
+	Changes  []string `json:"changes,omitempty"`  // one line for each field that is added (+), changed (~) or removed (-)
 	Warnings []string `json:"warnings,omitempty"` // from the cluster's dry run, if the dry run succeeded
 
 	needs []string // dependencies, such as "layer page"; a bare kind, such as "segment ", matches all objects of that kind
@@ -39,11 +39,11 @@ func Plan(ctx context.Context, c *client.Client, want Set) ([]Step, error) {
 func (s Step) Take(ctx context.Context) (warnings []string, err error) { return s.apply(ctx) }
 
 type planner struct {
-	c       *client.Client
-	targets client.Targets
-	steps   []Step
-	shared  []experiment.SharedMetric // the shared metrics after all steps
-	clashes map[string][]string       // parameter conflicts after all steps, by "experiment KEY"
+	c         *client.Client
+	targets   client.Targets
+	steps     []Step
+	shared    []experiment.SharedMetric // the shared metrics after all steps
+	conflicts map[string][]string       // parameter conflicts after all steps, by "experiment KEY"
 }
 
 func (p *planner) planDomains(ctx context.Context, want Set) error {
@@ -69,14 +69,15 @@ func (p *planner) planDomains(ctx context.Context, want Set) error {
 	return nil
 }
 
-func parentsFirst(all []experiment.Domain) []experiment.Domain {
+// parentsFirst sorts domains so that each domain comes after its parent.
+func parentsFirst(domains []experiment.Domain) []experiment.Domain {
 	var out []experiment.Domain
-	for left := slices.Clone(all); len(left) > 0; {
+	for remaining := slices.Clone(domains); len(remaining) > 0; {
 		ready := func(d experiment.Domain) bool {
-			return !slices.ContainsFunc(left, func(o experiment.Domain) bool { return o.Key == d.Parent })
+			return !slices.ContainsFunc(remaining, func(o experiment.Domain) bool { return o.Key == d.Parent })
 		}
-		i := max(0, slices.IndexFunc(left, ready)) // in a cycle, take any domain; the cluster reports the cycle
-		out, left = append(out, left[i]), slices.Delete(left, i, i+1)
+		i := max(0, slices.IndexFunc(remaining, ready)) // in a cycle, take any domain; the cluster reports the cycle
+		out, remaining = append(out, remaining[i]), slices.Delete(remaining, i, i+1)
 	}
 	return out
 }
@@ -121,7 +122,7 @@ func (p *planner) planLayers(ctx context.Context, want Set) error {
 				return nil, err
 			})
 		case have[i].UnitType != l.UnitType || have[i].Domain != l.Domain:
-			return fmt.Errorf("layer %s is there with unit type %q and domain %q, and layers never change: give this one another key",
+			return fmt.Errorf("layer %s already exists with unit type %q and domain %q, and a layer cannot be changed: use another key for the new layer",
 				l.Key, have[i].UnitType, have[i].Domain)
 		}
 	}
@@ -149,14 +150,14 @@ func (p *planner) planExperiments(ctx context.Context, want Set) error {
 		if !exists {
 			state = experiment.StateDraft
 		}
-		send, stored := p.revision(old, e.Definition)
+		send, stored := p.buildRevision(old, e.Definition)
 		p.addPutStep("experiment "+e.Key, exists, old.Definition, stored, dependenciesOf(e.Definition), func(ctx context.Context) ([]string, error) {
 			if exists {
 				revised, err := p.c.ReviseExperiment(ctx, send, old.Version)
 				return revised.Warnings, err
 			}
-			made, err := p.c.CreateExperiment(withoutAcceptBias(ctx), e.Definition)
-			return made.Warnings, err
+			created, err := p.c.CreateExperiment(withoutAcceptBias(ctx), e.Definition)
+			return created.Warnings, err
 		})
 		if e.State == "" || e.State == state {
 			continue
@@ -166,10 +167,14 @@ func (p *planner) planExperiments(ctx context.Context, want Set) error {
 			return fmt.Errorf("experiment %s: %w", e.Key, err)
 		}
 		for _, step := range transitions {
-			p.steps = append(p.steps, Step{What: string(step) + " experiment " + e.Key, needs: append(dependenciesOf(e.Definition), "experiment "+e.Key), apply: func(ctx context.Context) ([]string, error) {
-				moved, err := p.c.MoveExperiment(withoutAcceptBias(ctx), e.Key, step, 0)
-				return moved.Warnings, err
-			}})
+			p.steps = append(p.steps, Step{
+				What:  string(step) + " experiment " + e.Key,
+				needs: append(dependenciesOf(e.Definition), "experiment "+e.Key),
+				apply: func(ctx context.Context) ([]string, error) {
+					moved, err := p.c.MoveExperiment(withoutAcceptBias(ctx), e.Key, step, 0)
+					return moved.Warnings, err
+				},
+			})
 		}
 	}
 	return nil
@@ -185,8 +190,8 @@ func withoutAcceptBias(ctx context.Context) context.Context {
 
 // transitionsBetween returns the steps that move an experiment from one state to another.
 func transitionsBetween(from, to experiment.State) ([]client.Step, error) {
-	type way struct{ from, to experiment.State }
-	all := map[way][]client.Step{
+	type transition struct{ from, to experiment.State }
+	steps := map[transition][]client.Step{
 		{experiment.StateDraft, experiment.StateRunning}:    {client.Start},
 		{experiment.StateDraft, experiment.StatePaused}:     {client.Start, client.Pause},
 		{experiment.StateDraft, experiment.StateArchived}:   {client.Archive},
@@ -198,7 +203,7 @@ func transitionsBetween(from, to experiment.State) ([]client.Step, error) {
 		{experiment.StatePaused, experiment.StateArchived}:  {client.Stop, client.Archive},
 		{experiment.StateStopped, experiment.StateArchived}: {client.Archive},
 	}
-	found, ok := all[way{from, to}]
+	found, ok := steps[transition{from, to}]
 	if !ok {
 		return nil, &experiment.TransitionError{From: from, To: to}
 	}
@@ -219,21 +224,21 @@ func (p *planner) addPutStep(name string, exists bool, old, want any, needs []st
 
 // differences compares the JSON forms of a and b, and returns one line for each field that differs.
 func differences(a, b any) []string {
-	had, has := map[string]string{}, map[string]string{}
-	flatten("", toJSONValue(a), had)
-	flatten("", toJSONValue(b), has)
+	before, after := map[string]string{}, map[string]string{}
+	flatten("", toJSONValue(a), before)
+	flatten("", toJSONValue(b), after)
 	var out []string
-	for _, path := range slices.Sorted(maps.Keys(has)) {
-		switch old, ok := had[path]; {
+	for _, path := range slices.Sorted(maps.Keys(after)) {
+		switch old, ok := before[path]; {
 		case !ok:
-			out = append(out, fmt.Sprintf("+ %s: %s", path, has[path]))
-		case old != has[path]:
-			out = append(out, fmt.Sprintf("~ %s: %s → %s", path, old, has[path]))
+			out = append(out, fmt.Sprintf("+ %s: %s", path, after[path]))
+		case old != after[path]:
+			out = append(out, fmt.Sprintf("~ %s: %s → %s", path, old, after[path]))
 		}
 	}
-	for _, path := range slices.Sorted(maps.Keys(had)) {
-		if _, ok := has[path]; !ok {
-			out = append(out, fmt.Sprintf("- %s: %s", path, had[path]))
+	for _, path := range slices.Sorted(maps.Keys(before)) {
+		if _, ok := after[path]; !ok {
+			out = append(out, fmt.Sprintf("- %s: %s", path, before[path]))
 		}
 	}
 	return out

@@ -33,6 +33,7 @@ type Problem struct { //nolint:errname // shown to users, never matched by progr
 	Reason string `json:"reason"`
 }
 
+// Error formats the problem as FILE:LINE: FIELD: REASON.
 func (p Problem) Error() string {
 	if p.Field == "" {
 		return fmt.Sprintf("%s:%d: %s", p.File, p.Line, p.Reason)
@@ -118,7 +119,7 @@ func (r *reader) readText(path string, text []byte) {
 
 func (r *reader) readDocument(top *yaml.Node) {
 	if top.Kind != yaml.MappingNode {
-		r.addProblem(top.Line, "", "want lists called layers, domains, segments, metrics and experiments")
+		r.addProblem(top.Line, "", "expected lists named layers, domains, segments, metrics or experiments")
 		return
 	}
 	if yamlfile.Child(top, "treatments") != nil || yamlfile.Child(top, "factors") != nil { // the document is a single experiment
@@ -130,13 +131,13 @@ func (r *reader) readDocument(top *yaml.Node) {
 		read, ok := kinds[name.Value]
 		switch {
 		case !ok:
-			r.addProblem(name.Line, name.Value, "is none of layers, domains, segments, metrics and experiments")
+			r.addProblem(name.Line, name.Value, "is not a valid key: use layers, domains, segments, metrics or experiments")
 		case list.ShortTag() == "!!null":
 		case list.Kind != yaml.SequenceNode:
 			r.addProblem(list.Line, name.Value, "must be a list")
 		default:
-			for _, one := range list.Content {
-				read(one)
+			for _, element := range list.Content {
+				read(element)
 			}
 		}
 	}
@@ -170,7 +171,7 @@ func (r *reader) addError(node *yaml.Node, err error) {
 func (r *reader) declare(kind, key string, node *yaml.Node) bool {
 	name := kind + " " + key
 	if before, ok := r.declaredAt[name]; ok {
-		r.addProblem(node.Line, "key", fmt.Sprintf("%s is declared in %s already", name, before))
+		r.addProblem(node.Line, "key", fmt.Sprintf("%s is already declared in %s", name, before))
 		return false
 	}
 	r.declaredAt[name] = fmt.Sprintf("%s:%d", r.path, node.Line)
@@ -212,7 +213,7 @@ func (r *reader) parseExperiment(node *yaml.Node) (e Experiment, err error) {
 func extractState(text json.RawMessage) (json.RawMessage, experiment.State, error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(text, &fields); err != nil {
-		return nil, "", errors.New("must be an experiment")
+		return nil, "", errors.New("an experiment must be a mapping of fields")
 	}
 	raw, ok := fields["state"]
 	if !ok {

@@ -84,9 +84,9 @@ func TestRead_problems(t *testing.T) {
 		"a time":            {"2026-05-04T08:00:00Z", "tomorrow", "shop.yaml:12: start:"},
 		"a rule":            {`'!segment("staff")'`, `country = "DE"`, "shop.yaml:11: eligible:"},
 		"a state":           {"state: running", "state: walking", "shop.yaml:18: state: unknown value"},
-		"a list":            {"experiments:", "experiment:", "shop.yaml:7: experiment: is none of layers, domains"},
+		"a list":            {"experiments:", "experiment:", "shop.yaml:7: experiment: is not a valid key: use layers, domains"},
 		"a rule of segment": {`email.endsWith("@shop.example")`, "email.endsWith(", "shop.yaml:6: rule:"},
-		"twice":             {"  - key: staff\n", "  - key: staff\n  - key: staff\n", "shop.yaml:6: key: segment staff is declared in"},
+		"twice":             {"  - key: staff\n", "  - key: staff\n  - key: staff\n", "shop.yaml:6: key: segment staff is already declared in"},
 		"no YAML":           {"layers:\n", "layers: [\n", "shop.yaml:"},
 		"a tab":             {"    layer: page", "\tlayer: page", "shop.yaml:"},
 		"a name twice":      {"    layer: page", "    key: b\n    layer: page", "shop.yaml:9: key is given twice"},
@@ -120,8 +120,8 @@ func TestRead_linesOfMistakes(t *testing.T) {
 		"    weight: 1\n    kind: a\nmetrics:\n  - {key: m, kind: count, event: e}\n": "8: kind: there is no such field",
 		"    weight: 1\ndescription: new: better\n":                                   "8: has a colon",
 		"    weight: 1\n\tvalues: {a: 1}\n":                                           "8: is indented with a tab",
-		"    weight:\u00a01\n":                                                        "7: has a no-break space",
-		"\u00a0\u00a0\u00a0\u00a0weight: 1\n":                                         "7: has a no-break space",
+		"    weight:\u00a01\n":                                                        "7: the line contains a no-break space",
+		"\u00a0\u00a0\u00a0\u00a0weight: 1\n":                                         "7: the line contains a no-break space",
 	} {
 		_, problems := manifest.Read([]string{write(t, map[string]string{"x.yaml": head + rest})}, nil)
 		if len(problems) != 1 || !strings.Contains(problems[0].Error(), "x.yaml:"+want) {

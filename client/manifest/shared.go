@@ -50,23 +50,23 @@ func (p *planner) planMetrics(ctx context.Context, want Set) (err error) {
 	return nil
 }
 
-// revision returns the definition to send to change old into d, and the definition that the cluster will then store. It
-// keeps the default metrics that the experiment already has, which files need not list.
-func (p *planner) revision(old client.Experiment, d experiment.Definition) (send, stored experiment.Definition) {
-	var began []experiment.SharedMetric
+// buildRevision returns the definition to send in order to change old into d, and the definition that the cluster will then
+// store. It keeps the default metrics that the experiment already has, which files need not list.
+func (p *planner) buildRevision(old client.Experiment, d experiment.Definition) (send, stored experiment.Definition) {
+	var defaults []experiment.SharedMetric
 	for _, m := range old.Metrics {
 		if m.Shared && slices.ContainsFunc(p.shared, func(s experiment.SharedMetric) bool { return s.Key == m.Key && s.Default }) {
-			began = append(began, experiment.SharedMetric{Metric: m, Version: m.SharedVersion, Default: true})
+			defaults = append(defaults, experiment.SharedMetric{Metric: m, Version: m.SharedVersion, Default: true})
 		}
 	}
-	if send = d.WithDefaults(began); send.Slots == nil {
+	if send = d.WithDefaults(defaults); send.Slots == nil {
 		send.Slots = []experiment.SlotRange{} // match the cluster's form, or the plan would always show a difference
 	}
-	was := experiment.Experiment{Definition: old.Definition}
+	previous := experiment.Experiment{Definition: old.Definition}
 	if old.Run != nil {
-		was.Run = &experiment.Run{}
+		previous.Run = &experiment.Run{}
 	}
-	stored, err := send.WithShared(p.shared, &was)
+	stored, err := send.WithShared(p.shared, &previous)
 	if err != nil {
 		return send, send // the cluster will report the error
 	}
