@@ -69,7 +69,7 @@ func New(tb TB, s Schema) *Database {
 func Open(ctx context.Context, s Schema) (*Database, error) {
 	server, err := sharedServer()
 	if err != nil {
-		return nil, fmt.Errorf("start a temporary PostgreSQL: %w", err)
+		return nil, fmt.Errorf("start a temporary PostgreSQL server: %w", err)
 	}
 	template, err := server.templateOf(ctx, s)
 	if err != nil {
@@ -98,7 +98,7 @@ func (db *Database) Close() error {
 	case <-closed:
 		return err
 	case <-time.After(timeout / 10):
-		return errors.Join(err, errors.New("a connection of the pool was not released: close all rows, and end all transactions"))
+		return errors.Join(err, errors.New("a connection of the pool was not released: close all rows and end all transactions"))
 	}
 }
 

@@ -54,6 +54,7 @@ func stripServerSpecifics(sql string) string {
 	return serverSpecific.ReplaceAllString(sql, "")
 }
 
+// templateOf returns the name of the template database for schema, and builds that database on first use.
 func (s *server) templateOf(ctx context.Context, schema Schema) (string, error) {
 	build, _ := s.templates.LoadOrStore(strings.Join(schema.Tables, "\x00")+"\x00\x00"+schema.SQL, sync.OnceValues(func() (string, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout) // other tests share this build
@@ -90,9 +91,9 @@ SELECT format('DROP TABLE IF EXISTS %s CASCADE', whole) FROM other`
 func (s Schema) build(ctx context.Context, conn *pgx.Conn) error {
 	sql := stripServerSpecifics(strings.TrimPrefix(s.SQL, "\ufeff"))
 	_, err := conn.Exec(ctx, sql+"\n;RESET ALL")
-	if answer, ok := errors.AsType[*pgconn.PgError](err); ok && answer.Position > 0 {
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.Position > 0 {
 		runes := []rune(sql)
-		return fmt.Errorf("line %d: %w", 1+strings.Count(string(runes[:min(int(answer.Position), len(runes))]), "\n"), err)
+		return fmt.Errorf("line %d: %w", 1+strings.Count(string(runes[:min(int(pgErr.Position), len(runes))]), "\n"), err)
 	}
 	if err != nil || len(s.Tables) == 0 {
 		return err
