@@ -186,8 +186,8 @@ func TestOpenCerts_refuses(t *testing.T) {
 		dir, node, host, want string
 	}{
 		"fine":           {dir, "n1", "192.0.2.1", ""},
-		"another node's": {dir, "n2", "192.0.2.1", "is for node n1, this is n2"},
-		"another host's": {dir, "n1", "192.0.2.2", "the others reach this node at 192.0.2.2"},
+		"another node's": {dir, "n2", "192.0.2.1", "is for node n1, but this node is n2"},
+		"another host's": {dir, "n1", "192.0.2.2", "the other nodes reach this node at 192.0.2.2"},
 		"none":           {filepath.Join(dir, "none"), "n1", "192.0.2.1", "--tls-dir"},
 	}
 	for name, tt := range tests {

@@ -24,8 +24,8 @@ const (
 	postgresSampleTimeout = activity.Window + 1500*time.Millisecond // after this, the sample omits PostgreSQL
 )
 
-// trackInFlight is middleware that counts the unit requests in flight. It labels all other requests, so that
-// diagnostics can show what holds the pool's connections.
+// trackInFlight is middleware that counts the unit requests (treatments, exposures and events) in flight. It labels all
+// other requests, so that diagnostics can show which requests hold the pool's connections.
 func (q *requestStats) trackInFlight(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if isUnitRoute(r.URL.Path) {
@@ -56,8 +56,8 @@ func redactPath(path string) string {
 func newActivitySampler(d *daemon) func(context.Context) (activity.Node, error) {
 	var group singleflight.Group
 	return func(ctx context.Context) (activity.Node, error) {
-		seen, err, _ := group.Do("", func() (any, error) { return sampleActivity(context.WithoutCancel(ctx), d), nil })
-		n, _ := seen.(activity.Node)
+		sample, err, _ := group.Do("", func() (any, error) { return sampleActivity(context.WithoutCancel(ctx), d), nil })
+		n, _ := sample.(activity.Node)
 		return n, err
 	}
 }
@@ -90,6 +90,8 @@ func sampleActivity(ctx context.Context, d *daemon) activity.Node {
 	return n
 }
 
+// addQueueSample adds the requests of one queue to the totals, under the step that the queue's running batch is in.
+// Carried counts the requests in that batch, and Behind the requests that wait for it. The step Here means in xpd.
 func addQueueSample(to *activity.Queues, q pgstore.Queue) {
 	at := func(s *activity.Steps) *float64 {
 		return [...]*float64{dbtrace.Here: &s.Here, dbtrace.Primary: &s.Primary, dbtrace.Connection: &s.Connection, dbtrace.Database: &s.Database}[q.Step]
@@ -101,6 +103,7 @@ func addQueueSample(to *activity.Queues, q pgstore.Queue) {
 	}
 }
 
+// averageQueues turns the totals in q into averages per sample.
 func averageQueues(q *activity.Queues, samples float64) {
 	q.Sessions /= samples
 	for _, s := range []*activity.Steps{&q.Carried, &q.Behind} {
@@ -108,7 +111,8 @@ func averageQueues(q *activity.Queues, samples float64) {
 	}
 }
 
-// samplePostgres samples the activity of the local PostgreSQL. If that fails, reason explains why.
+// samplePostgres samples the activity of the local PostgreSQL. If that fails, reason explains why. On a witness, both
+// results are empty.
 func samplePostgres(ctx context.Context, a nodeAgent, until time.Time) (s *activity.Server, reason string) {
 	local, ok := a.(interface {
 		ReadAs(ctx context.Context, database, role string) (*pgx.Conn, error)
@@ -117,7 +121,7 @@ func samplePostgres(ctx context.Context, a nodeAgent, until time.Time) (s *activ
 		return nil, ""
 	}
 	if r := a.Report(); !r.Running() {
-		return nil, "it is " + string(r.Process)
+		return nil, "the server's state is " + string(r.Process)
 	}
 	ctx, cancel := context.WithTimeout(ctx, postgresSampleTimeout)
 	defer cancel()
@@ -128,7 +132,7 @@ func samplePostgres(ctx context.Context, a nodeAgent, until time.Time) (s *activ
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return nil, "it does not answer in time"
+		return nil, "the server did not respond in time"
 	case err != nil:
 		return nil, err.Error()
 	}

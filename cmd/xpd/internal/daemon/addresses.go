@@ -25,19 +25,19 @@ const (
 // addressAnnouncer announces this node's addresses to the cluster if they differ from those in the Raft state. Other
 // nodes cannot reach this node until then.
 type addressAnnouncer struct {
-	self   pgcluster.Member
-	listed []pgcluster.Member // from --cluster
-	raft   *raftstore.Store
-	folder *folder.Keeper
-	nodes  *client.NodeClient
-	log    *slog.Logger
+	self    pgcluster.Member
+	listed  []pgcluster.Member // from --cluster
+	raft    *raftstore.Store
+	nodeDir *folder.Keeper // verifies that the node runs on the right directory
+	nodes   *client.NodeClient
+	log     *slog.Logger
 }
 
 // run announces the addresses if necessary, and returns when ctx ends.
 func (a addressAnnouncer) run(ctx context.Context) error {
 	if ip, err := netip.ParseAddr(a.self.Host); err != nil || !ip.IsUnspecified() { // A wildcard address cannot be announced.
-		if known, was, ok := a.awaitMembers(ctx); ok {
-			a.announce(ctx, known, was)
+		if known, stored, ok := a.awaitMembers(ctx); ok {
+			a.announce(ctx, known, stored)
 		}
 	}
 	<-ctx.Done()
@@ -49,8 +49,8 @@ func (a addressAnnouncer) run(ctx context.Context) error {
 func (a addressAnnouncer) awaitMembers(ctx context.Context) ([]pgcluster.Member, pgcluster.Member, bool) {
 	s, index := failover.State{Members: a.raft.Remembered()}, uint64(0)
 	for {
-		if was, member := s.Member(a.self.ID); member {
-			return s.Members, was, true
+		if stored, member := s.Member(a.self.ID); member {
+			return s.Members, stored, true
 		}
 		select {
 		case <-ctx.Done():
@@ -61,30 +61,31 @@ func (a addressAnnouncer) awaitMembers(ctx context.Context) ([]pgcluster.Member,
 	}
 }
 
-// announce returns once the cluster has accepted or refused this node's addresses, or ctx has ended.
-func (a addressAnnouncer) announce(ctx context.Context, known []pgcluster.Member, was pgcluster.Member) {
-	if was.SameAddresses(a.self) {
+// announce returns once the cluster has accepted or refused this node's addresses, or ctx has ended. known lists the
+// members, and stored is this node's entry in the Raft state.
+func (a addressAnnouncer) announce(ctx context.Context, known []pgcluster.Member, stored pgcluster.Member) {
+	if stored.SameAddresses(a.self) {
 		a.announceWhileLeaderless(ctx, known)
 		return
 	}
-	log := a.log.With("agreed", was.Addresses(), "here", a.self.Addresses())
-	log.InfoContext(ctx, "this node has other addresses than the cluster knows: it tells the others")
+	log := a.log.With("agreed", stored.Addresses(), "here", a.self.Addresses())
+	log.InfoContext(ctx, "this node's addresses differ from those in the cluster state; announcing the new addresses to the other nodes")
 	for nextWarning := time.Now().Add(electionGracePeriod); ; {
-		settled := a.folder.Known() != "" // The leader may learn of a new directory before this node does.
+		dirKnown := a.nodeDir.Known() != "" // A refusal is not final for a new directory: the leader may learn of that directory before this node does.
 		err := a.sendAddresses(ctx, known)
-		if refused, ok := errors.AsType[*failover.RefusedError](err); ok && settled {
+		if refused, ok := errors.AsType[*failover.RefusedError](err); ok && dirKnown {
 			// Do not retry: a copy of a node would otherwise take over when the original reboots.
-			log.WarnContext(ctx, "the cluster keeps the addresses that it knows; to ask again, restart xpd", "reason", refused.Reason)
+			log.WarnContext(ctx, "the cluster refused this node's new addresses and keeps the old addresses; restart xpd to try again", "reason", refused.Reason)
 			return
 		}
 		if err == nil {
-			log.InfoContext(ctx, "the cluster has taken this node's addresses")
+			log.InfoContext(ctx, "the cluster accepted this node's new addresses")
 			return
 		}
 		if time.Now().After(nextWarning) && ctx.Err() == nil {
 			nextWarning = time.Now().Add(warningInterval)
-			log.WarnContext(ctx, "no Raft leader has taken this node's addresses, will retry; "+
-				"if most nodes have new ones, stop xpd and run xpd recover with them on every node", "error", err)
+			log.WarnContext(ctx, "no Raft leader has accepted this node's new addresses, will retry; "+
+				"if most nodes have new addresses, stop xpd and run xpd recover with the new addresses on every node", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -115,21 +116,21 @@ func (a addressAnnouncer) announceWhileLeaderless(ctx context.Context, remembere
 
 // sendAddresses tries every known address of every member, including this node, until the Raft leader responds.
 func (a addressAnnouncer) sendAddresses(ctx context.Context, remembered []pgcluster.Member) error {
-	if !a.folder.Taken() {
-		return errors.New("it is not known yet whether this node's folder is the right one")
+	if !a.nodeDir.Taken() {
+		return errUnverifiedDirectory
 	}
 	s, _ := a.raft.State()
-	leader, asked := a.raft.Leader(), map[string]bool{}
+	leader, tried := a.raft.Leader(), map[string]bool{}
 	errs := []error{failover.ErrNotLeader}
 	for _, to := range slices.Concat(a.raft.Readdressed(), a.listed, s.Members, remembered) {
 		if to.ID == a.self.ID {
 			to = a.self
 		}
 		key := string(to.ID) + "=" + to.HTTPAddr()
-		if asked[key] || leader != "" && to.ID != leader {
+		if tried[key] || leader != "" && to.ID != leader {
 			continue
 		}
-		asked[key] = true
+		tried[key] = true
 		bounded, cancel := context.WithTimeout(ctx, announceTimeout)
 		err := a.nodes.TellAddresses(bounded, to, a.self)
 		cancel()

@@ -15,10 +15,12 @@ import (
 
 // RestoredError stops a daemon that has served data which a restore has since replaced. The caller must start a new
 // daemon with Options.Restored set, because only a restart clears the cached state of every component.
-type RestoredError struct{ Epoch uint64 }
+type RestoredError struct {
+	Epoch uint64 // the epoch in which the restore replaced the data
+}
 
 func (e *RestoredError) Error() string {
-	return fmt.Sprintf("the data were restored in epoch %d", e.Epoch)
+	return fmt.Sprintf("the data was restored from a backup in epoch %d", e.Epoch)
 }
 
 // backups runs the backup jobs, which any node with data can be assigned. The agent and the runner depend on each
@@ -42,6 +44,7 @@ func newBackupRunner(d *daemon, a *agent.Agent) *backup.Runner {
 	})
 }
 
+// buildBackupGoal derives the desired state of this node's backup runner from the cluster state and the nodes' reports.
 func buildBackupGoal(self pgcluster.NodeID, s failover.State, v failover.View) backup.Goal {
 	g := backup.Goal{Heritage: failover.HeritageOf(s), System: s.SystemID, Lineage: s.Lineage, Job: s.Backups.Job}
 	g.Former = []string{s.Origin, s.Generation.Replaces}
@@ -52,6 +55,7 @@ func buildBackupGoal(self pgcluster.NodeID, s failover.State, v failover.View) b
 	if i := slices.IndexFunc(disks, func(d pgcluster.Disk) bool { return d.Use == "data" }); i >= 0 && s.Primary.Access == failover.AccessOpen {
 		g.Primary, g.PrimaryData = s.Primary.Node, disks[i].Path
 	}
+	// The primary tests a proposed plan first. The other nodes follow once the primary has initialized the repositories (Made).
 	if p := s.Backups.Proposed; p != nil && p.Refusal == "" && (p.Made || g.Primary == self) {
 		g.Proposed, g.Proposal = &p.Plan, p.ID
 	}
@@ -81,9 +85,9 @@ func (b *backups) repositories() clusterapi.Repositories {
 }
 
 // ArchiveCommand implements agent.Backups.
-func (*backups) ArchiveCommand(folder string) string { return backup.ArchiveCommand(folder) }
+func (*backups) ArchiveCommand(dir string) string { return backup.ArchiveCommand(dir) }
 
-// Keep implements agent.Backups.
+// Keep implements agent.Backups. It archives the WAL file at path.
 func (b *backups) Keep(ctx context.Context, path string) error { return b.runner.Keep(ctx, path) }
 
 // Clone implements agent.Backups.

@@ -32,11 +32,11 @@ type connLimiter struct {
 	watchCert    func(conn net.Conn, peer []*x509.Certificate) (release func())
 
 	mu              sync.Mutex
-	all             map[net.Conn]*clientConn
+	byConn          map[net.Conn]*clientConn
 	unauthenticated list.List // of *clientConn, oldest first
 	idle            list.List // of *clientConn, authenticated and idle, longest idle first
 	services        int       // connections of rankService or rankBrowser
-	browsers        int
+	browsers        int       // connections of rankBrowser
 	sources         map[netip.Prefix]*source
 }
 
@@ -51,6 +51,7 @@ type clientConn struct {
 	release    func()        // stops the certificate revocation watch; may be nil
 }
 
+// rank is the priority of a connection, which the token of its requests determines.
 type rank uint8
 
 // The ranks of connections. A connection keeps its highest rank until a request is refused.
@@ -72,7 +73,7 @@ type source struct {
 func newConnLimiter(maxConns int, watchCert func(net.Conn, []*x509.Certificate) func()) *connLimiter {
 	return &connLimiter{
 		maxConns: maxConns, maxPerSource: max(1, maxConns/4), maxServices: maxConns - maxConns/8, watchCert: watchCert,
-		all: make(map[net.Conn]*clientConn), sources: make(map[netip.Prefix]*source),
+		byConn: make(map[net.Conn]*clientConn), sources: make(map[netip.Prefix]*source),
 	}
 }
 
@@ -90,9 +91,9 @@ func (c *connLimiter) connContext(ctx context.Context, conn net.Conn) context.Co
 }
 
 // admit implements access.Options.Admit. It marks the request's connection as authenticated, and gives the client the
-// full writeTimeout to read the response. It returns false if the limiter has no room.
+// full writeTimeout to read the response. It returns false if the limiter has no capacity for the connection.
 func admit(ctx context.Context, p access.Principal) bool {
-	at, ok := ctx.Value(connRefKey{}).(connRef)
+	ref, ok := ctx.Value(connRefKey{}).(connRef)
 	if !ok {
 		return true // The request did not arrive through a listener.
 	}
@@ -100,16 +101,16 @@ func admit(ctx context.Context, p access.Principal) bool {
 	if slices.Contains(p.Roles, access.RoleNode) || slices.Contains(p.Roles, access.RoleDBA) {
 		to = rankOperator
 	}
-	if p.Page != nil {
+	if p.Page != nil { // a browser client
 		to = rankBrowser
-		_ = at.conn.SetReadDeadline(time.Now().Add(browserBodyTimeout)) // The server clears this deadline at the end of the body.
+		_ = ref.conn.SetReadDeadline(time.Now().Add(browserBodyTimeout)) // The server clears this deadline at the end of the body.
 	}
-	evicted, ok := at.limiter.promote(at.conn, to)
+	evicted, ok := ref.limiter.promote(ref.conn, to)
 	if evicted != nil {
 		closeAbruptly(evicted)
 	}
 	if ok {
-		_ = at.conn.SetWriteDeadline(time.Now().Add(writeTimeout)) // Fails only on a closed connection.
+		_ = ref.conn.SetWriteDeadline(time.Now().Add(writeTimeout)) // Fails only on a closed connection.
 	}
 	return ok
 }
@@ -125,7 +126,7 @@ func (c *connLimiter) onStateChange(conn net.Conn, state http.ConnState) {
 func (c *connLimiter) recordState(conn net.Conn, state http.ConnState) (evicted net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	v := c.all[conn]
+	v := c.byConn[conn]
 	switch {
 	case state == http.StateNew:
 		return c.add(conn)
@@ -155,7 +156,7 @@ func (c *connLimiter) add(conn net.Conn) (evicted net.Conn) {
 	switch {
 	case from.unauthenticated >= c.maxPerSource:
 		victim = c.oldestUnauthenticated(from)
-	case len(c.all) >= c.maxConns:
+	case len(c.byConn) >= c.maxConns:
 		if victim = c.oldestUnauthenticated(nil); victim == nil {
 			victim = c.longestIdle(rankOperator)
 		}
@@ -169,7 +170,7 @@ func (c *connLimiter) add(conn net.Conn) (evicted net.Conn) {
 	}
 	v := &clientConn{conn: conn}
 	c.markUnauthenticated(v)
-	c.all[conn] = v
+	c.byConn[conn] = v
 	return evicted
 }
 
@@ -191,11 +192,11 @@ func (c *connLimiter) demote(v *clientConn) {
 	c.markUnauthenticated(v)
 }
 
-// promote raises conn to the rank to. It returns the connection to evict, if any, and false if there is no room.
+// promote raises conn to the rank to. It returns the connection to evict, if any, and false if there is no capacity.
 func (c *connLimiter) promote(conn net.Conn, to rank) (evicted net.Conn, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	v := c.all[conn]
+	v := c.byConn[conn]
 	if v == nil {
 		return nil, false // The connection was closed.
 	}
@@ -253,18 +254,18 @@ func (c *connLimiter) remove(v *clientConn) {
 		c.idle.Remove(v.element)
 	}
 	c.adjustCounts(v.rank, -1)
-	delete(c.all, v.conn)
+	delete(c.byConn, v.conn)
 	if v.release != nil {
 		v.release()
 	}
 }
 
-func (c *connLimiter) adjustCounts(of rank, by int) {
-	if of == rankBrowser {
-		c.browsers += by
+func (c *connLimiter) adjustCounts(r rank, delta int) {
+	if r == rankBrowser {
+		c.browsers += delta
 	}
-	if of == rankService || of == rankBrowser {
-		c.services += by
+	if r == rankService || r == rankBrowser {
+		c.services += delta
 	}
 }
 

@@ -111,13 +111,13 @@ func TestConnLimiter_unauthenticatedGoFirst(t *testing.T) {
 	if _, ok := c.promote(c.conns["node"], rankOperator); ok {
 		t.Error("a connection that had to go was let in")
 	}
-	if len(c.all) != 8 || c.unauthenticated.Len() != 7 || c.idle.Len() != 1 || len(c.sources) != 7 {
-		t.Errorf("%d connections, %d unauthenticated from %d sources, %d idle: want 8, 7, 7 and 1", len(c.all), c.unauthenticated.Len(), len(c.sources), c.idle.Len())
+	if len(c.byConn) != 8 || c.unauthenticated.Len() != 7 || c.idle.Len() != 1 || len(c.sources) != 7 {
+		t.Errorf("%d connections, %d unauthenticated from %d sources, %d idle: want 8, 7, 7 and 1", len(c.byConn), c.unauthenticated.Len(), len(c.sources), c.idle.Len())
 	}
 	for _, conn := range c.conns {
 		c.recordState(conn, http.StateClosed)
 	}
-	if len(c.all)+len(c.sources)+c.unauthenticated.Len()+c.idle.Len()+c.services != 0 {
+	if len(c.byConn)+len(c.sources)+c.unauthenticated.Len()+c.idle.Len()+c.services != 0 {
 		t.Errorf("left of an empty limiter: %+v", c.connLimiter)
 	}
 }
@@ -162,7 +162,7 @@ func TestConnLimiter_revoked(t *testing.T) {
 		c.was(name, rankOperator)
 	}
 	released := 0
-	c.all[c.conns["c"]].release = func() { released++ }
+	c.byConn[c.conns["c"]].release = func() { released++ }
 	c.asks("c") // it is refused, or needs no token
 	c.want("before c has its answer", c.longestIdle(rankOperator).conn, "a")
 	c.ends("c", http.StateIdle)
@@ -180,7 +180,7 @@ func TestConnLimiter_revoked(t *testing.T) {
 	for _, conn := range c.conns {
 		c.recordState(conn, http.StateClosed)
 	}
-	if len(c.all)+len(c.sources)+c.unauthenticated.Len()+c.idle.Len()+c.services != 0 {
+	if len(c.byConn)+len(c.sources)+c.unauthenticated.Len()+c.idle.Len()+c.services != 0 {
 		t.Errorf("left of an empty limiter: %+v", c.connLimiter)
 	}
 }
@@ -221,7 +221,7 @@ func TestAdmit(t *testing.T) {
 		if name == "shop" {
 			want = rankService
 		}
-		if ok, got := admit(ctx, access.Principal{Roles: []access.Role{role}}), c.all[c.conns[name]].rank; !ok || got != want {
+		if ok, got := admit(ctx, access.Principal{Roles: []access.Role{role}}), c.byConn[c.conns[name]].rank; !ok || got != want {
 			t.Errorf("%s: %v, rank %d, want %d", name, ok, got, want)
 		}
 	}

@@ -1,9 +1,9 @@
 // Package daemon runs one node. It connects the cluster's components to package api and the console, and starts and
 // stops them in order.
 //
-// The package also makes the decisions that concern the whole node: which connections to keep (connlimiter.go), what
-// may be served without TLS or tokens (protect.go), whether this node was removed from the cluster (members.go), and
-// where a query runs (database.go).
+// The package also makes the decisions that concern the whole node: which connections to keep (connlimiter.go), which
+// addresses may be served without TLS or tokens (protect.go), whether this node was removed from the cluster
+// (members.go), and where a query runs (database.go).
 package daemon
 
 import (
@@ -49,7 +49,7 @@ type daemon struct {
 	pgData       string // PGDATA
 	nodes        *client.NodeClient
 	raft         *raftstore.Store
-	folder       *folder.Keeper
+	nodeDir      *folder.Keeper // verifies that the node runs on the right directory
 	controller   *controller.Controller
 	lease        *lease.Keeper
 	pools        *pool.Pools
@@ -58,7 +58,7 @@ type daemon struct {
 	membership   membership
 	requestStats requestStats
 	backups      backups
-	dispatcher   *courier.Courier
+	dispatcher   *courier.Courier // sends notifications
 	pgMetrics    postgresMetrics
 	sinks        *outbox.Runner
 	feeds        *loader.Runner
@@ -74,7 +74,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	d := &daemon{Options: o, self: self, policy: failover.DefaultPolicy()}
-	if err := d.openFolder(); err != nil {
+	if err := d.openNodeDir(); err != nil {
 		return err
 	}
 	if err := d.initProtection(ctx); err != nil {
@@ -92,7 +92,8 @@ func Run(ctx context.Context, o Options) error {
 	}
 	d.raft, err = raftstore.Open(raftstore.Options{ //nolint:contextcheck // Open only binds the port; Raft stops with d.raft.Run
 		Node: o.Node, Members: o.Members, Join: o.Join, Dir: filepath.Join(o.Dir, "raft"), ListenAddr: self.RaftAddr(),
-		Held: true, TLS: d.raftTLS(), Logger: o.Logger, Registry: o.Registry,
+		Held: true, // Raft stays passive until the node's directory has been verified.
+		TLS:  d.raftTLS(), Logger: o.Logger, Registry: o.Registry,
 	})
 	if err != nil {
 		return errors.Join(err, listeners.close())
@@ -106,7 +107,7 @@ func Run(ctx context.Context, o Options) error {
 		{"fence", d.runFence}, // Listed before the agent so that it stops after the agent.
 		{"agent", d.agent.Run},
 		{"raft", d.raft.Run},
-		{"folder", func(ctx context.Context) error { return d.folder.Run(ctx, d.raft) }},
+		{"node directory", func(ctx context.Context) error { return d.nodeDir.Run(ctx, d.raft) }},
 		{"lease", d.lease.Run},
 		{"pools", d.pools.Run},
 		{"members", d.followState},
@@ -119,7 +120,7 @@ func Run(ctx context.Context, o Options) error {
 	}, d.serverStages(listeners), []stage{
 		{"controller", d.controller.Run},
 		{"notify", d.dispatcher.Run}, // Stops early so that it does not report this node's own shutdown.
-		{"addresses", addressAnnouncer{self: self, listed: o.Members, raft: d.raft, folder: d.folder, nodes: d.nodes, log: o.Logger}.run},
+		{"addresses", addressAnnouncer{self: self, listed: o.Members, raft: d.raft, nodeDir: d.nodeDir, nodes: d.nodes, log: o.Logger}.run},
 	}))
 }
 
@@ -150,12 +151,14 @@ func (d *daemon) initAgent() error {
 	a, err := agent.New(agent.Options{
 		Node: d.Node, Members: d.Members, Dir: d.Dir, BinDir: d.PGBin, Major: d.PGMajor, Untried: d.PGUntried, OSUser: d.PGUser,
 		Secrets: agent.Secrets{
-			Admin: d.Secret.Password(pgcluster.PasswordAdmin), Replication: d.Secret.Password(pgcluster.PasswordReplication), Service: d.Secret.Password(pgcluster.PasswordService),
+			Admin:       d.Secret.Password(pgcluster.PasswordAdmin),
+			Replication: d.Secret.Password(pgcluster.PasswordReplication),
+			Service:     d.Secret.Password(pgcluster.PasswordService),
 		},
 		ForbidPrograms: d.ForbidPrograms, BeginForbidding: d.BeginForbidding,
 		Settings: d.PGSettings, Initial: d.initialSettings, DataDir: d.PGData, Adopt: d.Adopt, StopOnExit: d.StopPostgres, Backups: &d.backups,
-		Peer: func(ctx context.Context, node pgcluster.NodeID, what string, in io.Reader, out io.Writer) error {
-			return d.nodes.UpgradePeer(ctx, node, what, in, out)
+		Peer: func(ctx context.Context, node pgcluster.NodeID, stream string, in io.Reader, out io.Writer) error {
+			return d.nodes.UpgradePeer(ctx, node, stream, in, out)
 		},
 		TLS: d.certs, Logger: d.Logger, Registry: d.Registry,
 	})
@@ -179,7 +182,7 @@ func (d *daemon) initExperiments() (err error) {
 	d.sinks = newSinks(d)
 	d.service, err = api.New(api.Options{
 		DB: d.database, ListenConn: d.database.connect, Guard: d.guard, Now: time.Now, CacheUnits: d.CacheUnits, Timeout: d.Timeout,
-		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{keys: d.Keys}.loadCredentials, Longer: d.membership.plannedPause,
+		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{credentialsFile: d.Keys}.loadCredentials, Longer: d.membership.plannedPause,
 	})
 	if err == nil {
 		d.feeds, d.models = newFeeds(d), newModels(d)
@@ -192,7 +195,7 @@ func (d *daemon) initExperiments() (err error) {
 func (d *daemon) initController() {
 	d.controller = controller.New(controller.Options{
 		Self: d.Node, Members: d.Members, Policy: d.policy, Log: d.raft, Leadership: d.raft, Group: d.raft,
-		Nodes:  controller.ShortCut(d.Node, d.reporting(), mixedReleaseNodes{d.nodes}),
+		Nodes:  controller.ShortCut(d.Node, d.newReportingAgent(), mixedReleaseNodes{d.nodes}),
 		Logger: d.Logger, Registry: d.Registry,
 	})
 }
@@ -200,7 +203,7 @@ func (d *daemon) initController() {
 // runStore migrates the schema and then runs the experiment service.
 func (d *daemon) runStore(ctx context.Context) error {
 	err := d.database.migrate(ctx, func(err error) {
-		d.Logger.WarnContext(ctx, "schema not brought up to date, will retry", "error", err)
+		d.Logger.WarnContext(ctx, "could not migrate the database schema, will retry", "error", err)
 	})
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the daemon's shutdown interrupted the migration
@@ -228,11 +231,11 @@ func (d *daemon) checkReady() error {
 // clusterOptions returns the dependencies of the cluster's routes.
 func (d *daemon) clusterOptions() clusterapi.Options {
 	return clusterapi.Options{
-		Self: d.Node, Members: d.Members, Policy: d.policy, Agent: d.reporting(), Guard: d.guard,
+		Self: d.Node, Members: d.Members, Policy: d.policy, Agent: d.newReportingAgent(), Guard: d.guard,
 		Transport: client.NodeTransport(d.clientTLS()), Secure: d.certs != nil,
 		Logger: d.Logger, State: d.raft.State, View: d.controller.View, Leader: d.raft.Leader,
 		Servers: d.raft.Servers, Change: d.controller.Change, Identify: d.nodes.IdentityAt, Lost: d.pools.Lost, Lease: d.lease, Ready: d.checkReady,
-		RunningSettings: d.agent.RunningSettings, Folder: d.knownFolderName,
+		RunningSettings: d.agent.RunningSettings, Folder: d.knownDirID,
 	}
 }
 

@@ -24,8 +24,8 @@ const (
 	maxWaiting = 10_000
 )
 
-// errNoPrimary means that an operation needs the primary and no primary is open.
-var errNoPrimary = errors.New("no primary is open")
+// errNoPrimary means that an operation needs the primary and no primary accepts clients.
+var errNoPrimary = errors.New("no primary accepts clients")
 
 // database adapts the connection pools to the interfaces and errors of the experiment packages.
 type database struct {
@@ -68,7 +68,7 @@ func (d database) awaitSchema(ctx context.Context) error {
 	case <-d.migrated:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("wait for the schema: %w", ctx.Err())
+		return fmt.Errorf("wait for the schema migration: %w", ctx.Err())
 	}
 }
 
@@ -79,7 +79,8 @@ func translatePoolError(err error) error {
 	return err
 }
 
-// primaryConfig returns the configuration for a connection to the open primary outside the pools.
+// primaryConfig returns the configuration for a connection to the primary outside the pools. It returns errNoPrimary
+// unless a primary accepts clients.
 func (d database) primaryConfig() (*pgx.ConnConfig, error) {
 	target := d.pools.Target()
 	if !target.Open {
@@ -91,7 +92,7 @@ func (d database) primaryConfig() (*pgx.ConnConfig, error) {
 	}
 	conf, err := pgx.ParseConfig("sslmode=disable target_session_attrs=any")
 	if err != nil {
-		return nil, fmt.Errorf("PostgreSQL's own environment variables: %w", err)
+		return nil, fmt.Errorf("read PostgreSQL's environment variables (PG*): %w", err)
 	}
 	conf.Host, conf.Port, conf.Database = m.Host, uint16(m.PGPort), agent.Database //nolint:gosec // ParseMembers bounds ports
 	conf.User, conf.Password = agent.ServiceRole, d.password
@@ -115,8 +116,9 @@ func (d database) connect(ctx context.Context) (*pgx.Conn, error) {
 	return pgx.ConnectConfig(ctx, conf)
 }
 
-// migrate updates the schema once, on the first primary that opens. It retries until it succeeds or ctx ends.
-func (d database) migrate(ctx context.Context, failed func(error)) error {
+// migrate updates the schema once, as soon as a primary accepts clients. It retries until it succeeds or ctx ends, and
+// passes the error of each failed attempt to onError.
+func (d database) migrate(ctx context.Context, onError func(error)) error {
 	const pause = 250 * time.Millisecond
 	for {
 		conf, err := d.primaryConfig()
@@ -128,7 +130,7 @@ func (d database) migrate(ctx context.Context, failed func(error)) error {
 			return nil
 		}
 		if !errors.Is(err, errNoPrimary) {
-			failed(err)
+			onError(err)
 		}
 		select {
 		case <-ctx.Done():

@@ -45,18 +45,19 @@ func (o Options) readHostShare(data string) (tuning.Host, error) {
 	return h, err
 }
 
-// initialSettings returns the PostgreSQL settings that suit this node's share of the host.
+// initialSettings returns the PostgreSQL settings that suit this node's share of the host. data is PGDATA, and chosen
+// holds the settings that the operator has specified.
 func (o Options) initialSettings(data string, chosen map[string]string) (map[string]string, error) {
 	h, err := o.readHostShare(data)
 	if err != nil {
 		return nil, err
 	}
-	all := tuning.Initial(h, chosen)
+	settings := tuning.Initial(h, chosen)
 	if !o.isSingleHost() {
 		// PostgreSQL on another host may be built without lz4, and could then not read this node's WAL.
-		delete(all, "wal_compression")
+		delete(settings, "wal_compression")
 	}
-	return all, nil
+	return settings, nil
 }
 
 // isSingleHost reports whether all data nodes of the cluster run on this host.

@@ -61,14 +61,14 @@ func newFeeds(d *daemon) *loader.Runner {
 func connectLocally(ctx context.Context, site agent.Site, role string) (*pgx.Conn, error) {
 	conf, err := pgx.ParseConfig("sslmode=disable target_session_attrs=any")
 	if err != nil {
-		return nil, fmt.Errorf("PostgreSQL's own environment variables: %w", err)
+		return nil, fmt.Errorf("read PostgreSQL's environment variables (PG*): %w", err)
 	}
 	conf.Host, conf.Port, conf.Fallbacks = site.Sockets, uint16(site.Port), nil //nolint:gosec // a port
 	conf.User, conf.Database, conf.ConnectTimeout = role, agent.Database, 10*time.Second
 	conf.RuntimeParams = pgcluster.SessionSettings("xpd-feed")
 	conn, err := pgx.ConnectConfig(ctx, conf)
 	if err != nil {
-		return nil, fmt.Errorf("connect as %s: %w", role, err)
+		return nil, fmt.Errorf("connect to the local PostgreSQL as role %s: %w", role, err)
 	}
 	return conn, nil
 }

@@ -9,13 +9,14 @@ import (
 )
 
 // FenceMode selects when the fence helper stops PostgreSQL after xpd has died or hung and the node lease has expired.
+// The helper is a separate process, which prevents a primary without xpd from acknowledging writes.
 type FenceMode string
 
 // Modes of the fence.
 const (
 	FenceAuto   FenceMode = "auto"   // only if no quorum protects the primary's commits
 	FenceAlways FenceMode = "always" // whenever PostgreSQL is a primary
-	FenceOff    FenceMode = "off"
+	FenceOff    FenceMode = "off"    // never
 )
 
 // runFence keeps the fence helper running until ctx ends.
@@ -24,7 +25,7 @@ func (d *daemon) runFence(ctx context.Context) error {
 	if len(d.FenceCommand) == 0 || d.Fence == FenceOff || d.self.Witness {
 		// A helper that an earlier xpd started would still stop PostgreSQL.
 		if err := fence.Retire(ctx, pidFile); err != nil && ctx.Err() == nil {
-			d.Logger.ErrorContext(ctx, "the fence of a former xpd is still there", "error", err)
+			d.Logger.ErrorContext(ctx, "could not stop the fence helper that an earlier xpd process started", "error", err)
 		}
 		<-ctx.Done()
 		return nil
@@ -42,6 +43,7 @@ func (d *daemon) heartbeat() fence.Beat {
 	return newHeartbeat(d.agent.Report(), d.Fence, fence.Beat{Until: d.lease.Until(), Data: d.pgData})
 }
 
+// newHeartbeat completes b. It sets b.Fenced if the helper must stop PostgreSQL when the lease expires.
 func newHeartbeat(r pgcluster.Report, mode FenceMode, b fence.Beat) fence.Beat {
 	b.Primary = !r.Down() && r.Role == pgcluster.RolePrimary
 	if !b.Primary {
@@ -52,9 +54,9 @@ func newHeartbeat(r pgcluster.Report, mode FenceMode, b fence.Beat) fence.Beat {
 	case FenceAlways:
 		b.Fenced = true
 	case FenceAuto:
-		alone := r.Open > 0 && r.SyncNames == "" // k = 0, so commits exist only on this node
-		deposed := r.Pledged.Epoch > r.Led       // the node has pledged to a newer epoch than the one it leads
-		b.Fenced = alone || deposed
+		unreplicated := r.Open > 0 && r.SyncNames == "" // the primary accepts clients, and its commits wait for no standby
+		deposed := r.Pledged.Epoch > r.Led              // the node has promised to follow a newer epoch than the one in which it became primary
+		b.Fenced = unreplicated || deposed
 	}
 	return b
 }

@@ -39,8 +39,8 @@ const (
 	idleTimeout        = 2 * time.Minute
 	unreadBodyTimeout  = time.Second // for the part of a body that no handler read
 	scrapeTimeout      = 30 * time.Second
-	maxHeader          = 64 << 10
-	maxScrapes         = 8
+	maxHeader          = 64 << 10 // bytes
+	maxScrapes         = 8        // concurrent requests for /metrics
 )
 
 // listener is a net.Listener with its handler and limits.
@@ -74,33 +74,33 @@ func (d *daemon) listen(ctx context.Context) (listeners, error) {
 		{listener{name: "http", tls: d.serverTLS(), watchCert: d.revocationWatch(), maxConns: maxClients, handler: d.rootHandler}, d.self.HTTPAddr()},
 		{listener{name: "health", maxConns: maxProbes, public: true, handler: d.healthHandler}, d.HealthListen},
 	}
-	var open listeners
+	var opened listeners
 	for _, w := range wanted {
 		if w.addr == "" {
 			continue
 		}
 		ln, err := new(net.ListenConfig).Listen(ctx, "tcp", w.addr)
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("listen for %s: %w", w.name, err), open.close())
+			return nil, errors.Join(fmt.Errorf("open the %s listener: %w", w.name, err), opened.close())
 		}
 		w.ln = ln
-		open = append(open, w.listener)
+		opened = append(opened, w.listener)
 	}
-	return open, nil
+	return opened, nil
 }
 
 // serverStages returns a stage for each HTTP server, preceded by the stage that collects PostgreSQL's metrics.
 func (d *daemon) serverStages(ds listeners) []stage {
-	all := d.pgMetrics.stages()
+	stages := d.pgMetrics.stages()
 	for _, listener := range ds {
-		all = append(all, stage{listener.name, func(ctx context.Context) error { return listener.serve(ctx, d.Drain, d.Logger) }})
+		stages = append(stages, stage{listener.name, func(ctx context.Context) error { return listener.serve(ctx, d.Drain, d.Logger) }})
 	}
-	return all
+	return stages
 }
 
 // rootHandler serves the API and the web console, which uses only that API.
 func (d *daemon) rootHandler() http.Handler {
-	return console.Beside(d.rejectIfRemoved(d.requireVerifiedFolder(d.requestStats.trackInFlight(d.handler()))), console.Options{
+	return console.Beside(d.rejectIfRemoved(d.requireVerifiedDir(d.requestStats.trackInFlight(d.handler()))), console.Options{
 		Tokens: d.tokens, Sessions: d.sessions, Proxy: d.Proxy, Forward: d.guard.Forward,
 		Transport: client.NodeTransport(d.clientTLS()), Secure: d.certs != nil, Logger: d.Logger,
 	})

@@ -9,8 +9,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// errNoLease means that the node lease has expired, so another primary may have opened without this node's knowledge.
-var errNoLease = errors.New("this node has no lease: what it knows of the primary may be out of date")
+// errNoLease means that the node lease, a time-limited permission to respond from the cache, has expired. Another node
+// may therefore have become the primary without this node's knowledge.
+var errNoLease = errors.New("this node has no lease, so its knowledge of the primary may be out of date")
 
 // initLease creates the manager of the node lease. Its callbacks are not called before Raft is open.
 func (d *daemon) initLease() {

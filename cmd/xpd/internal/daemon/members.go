@@ -55,7 +55,7 @@ func (d *daemon) persistRemovals(ctx context.Context, persisted []pgcluster.Node
 			if err := d.raft.Snapshot(); err == nil {
 				persisted = state.Gone
 			} else {
-				d.Logger.InfoContext(ctx, "removed members are in the log only, will retry", "error", err)
+				d.Logger.InfoContext(ctx, "could not take a Raft snapshot to persist the list of removed members, will retry", "error", err)
 			}
 		}
 		select {
@@ -79,6 +79,7 @@ func (m *membership) plannedPause() time.Duration {
 // followState passes each new Raft state to the node's components: the members and the primary to the pools, the
 // members to the node client, and the configuration to the agent. It also detects a restore and this node's removal.
 func (d *daemon) followState(ctx context.Context) error {
+	// restored is the epoch of the last known restore, and served is true once this process may have cached data.
 	restored, served := d.Restored, false
 	for !d.membership.removed.Load() {
 		state, index := d.raft.State()
@@ -109,7 +110,7 @@ func (d *daemon) followState(ctx context.Context) error {
 		case <-changed:
 		case <-time.After(removalCheckInterval):
 			if d.mayBeRemoved(state) && d.wasRemoved(ctx, state, index, changed) {
-				return d.leave(ctx, state)
+				return d.leaveCluster(ctx, state)
 			}
 		}
 	}
@@ -122,9 +123,9 @@ func (d *daemon) compareMembers(ctx context.Context, s failover.State) {
 	if d.raft.Fresh() {
 		return
 	}
-	if here, agreed := pgcluster.FormatMembers(d.Members), pgcluster.FormatMembers(s.Members); !d.Join && here != agreed {
-		d.Logger.InfoContext(ctx, "--cluster is not what the members have agreed on since; what they agreed on counts",
-			"here", here, "agreed", agreed)
+	if configured, stored := pgcluster.FormatMembers(d.Members), pgcluster.FormatMembers(s.Members); !d.Join && configured != stored {
+		d.Logger.InfoContext(ctx, "--cluster differs from the members in the cluster state; the cluster state takes precedence",
+			"here", configured, "agreed", stored)
 	}
 }
 
@@ -135,36 +136,36 @@ func (d *daemon) mayBeRemoved(s failover.State) bool {
 	return len(s.Members) > 0 && (!member || d.raft.Leader() == "")
 }
 
-// wasRemoved calls askPeersIfRemoved with a timeout.
+// wasRemoved calls queryPeersForRemoval with a timeout.
 func (d *daemon) wasRemoved(ctx context.Context, s failover.State, index uint64, changed <-chan struct{}) bool {
 	ctx, cancel := context.WithTimeout(ctx, removalQueryTimeout)
 	defer cancel()
-	return d.askPeersIfRemoved(ctx, s, index, changed)
+	return d.queryPeersForRemoval(ctx, s, index, changed)
 }
 
-// askPeersIfRemoved reports whether a peer that has applied at least index no longer lists this node as a member.
+// queryPeersForRemoval reports whether a peer that has applied at least index no longer lists this node as a member.
 // Because states are ordered, that proves the removal even if its log entry never reached this node.
 //
 // It queries all peers concurrently, and gives up when changed is closed, because applying a new state must not wait
 // for unreachable nodes.
-func (d *daemon) askPeersIfRemoved(ctx context.Context, s failover.State, index uint64, changed <-chan struct{}) bool {
-	answers := make(chan bool, len(s.Members)) // Buffered so that no goroutine blocks after an early return.
-	asked := 0
+func (d *daemon) queryPeersForRemoval(ctx context.Context, s failover.State, index uint64, changed <-chan struct{}) bool {
+	results := make(chan bool, len(s.Members)) // Buffered so that no goroutine blocks after an early return.
+	queried := 0
 	for _, m := range s.Members {
 		if m.ID == d.Node {
 			continue
 		}
-		asked++
+		queried++
 		go func() {
-			who, err := d.nodes.IdentityAt(ctx, m)
-			answers <- err == nil && knowsRemoval(d.Node, s.Cluster(), index, who)
+			peer, err := d.nodes.IdentityAt(ctx, m)
+			results <- err == nil && knowsRemoval(d.Node, s.Cluster(), index, peer)
 		}()
 	}
-	for range asked {
+	for range queried {
 		select {
 		case <-changed:
 			return false
-		case removed := <-answers:
+		case removed := <-results:
 			if removed {
 				return true
 			}
@@ -173,19 +174,20 @@ func (d *daemon) askPeersIfRemoved(ctx context.Context, s failover.State, index 
 	return false
 }
 
-// knowsRemoval reports whether a peer's identity, who, shows that self is no longer a member.
-func knowsRemoval(self pgcluster.NodeID, system string, index uint64, who pgcluster.Identity) bool {
-	if who.Cluster != system || who.Applied < index || len(who.Members) == 0 {
+// knowsRemoval reports whether a peer's identity shows that self is no longer a member of the given cluster. The peer
+// must have applied the Raft log up to at least index.
+func knowsRemoval(self pgcluster.NodeID, system string, index uint64, peer pgcluster.Identity) bool {
+	if peer.Cluster != system || peer.Applied < index || len(peer.Members) == 0 {
 		return false
 	}
-	return !slices.Contains(who.Members, self)
+	return !slices.Contains(peer.Members, self)
 }
 
-// leave stops PostgreSQL and all serving after this node was removed. It returns when ctx ends.
-func (d *daemon) leave(ctx context.Context, s failover.State) error {
+// leaveCluster stops PostgreSQL and all serving after this node was removed. It returns when ctx ends.
+func (d *daemon) leaveCluster(ctx context.Context, s failover.State) error {
 	d.membership.removed.Store(true)
-	d.Logger.ErrorContext(ctx, "this node was removed from the cluster: PostgreSQL is stopped and nothing is served; "+
-		"stop xpd, and delete the folder when its data is not needed any more", "folder", d.Dir)
+	d.Logger.ErrorContext(ctx, "this node was removed from the cluster, so it stops PostgreSQL and serves no requests; "+
+		"stop xpd, and delete the node's directory when its data is no longer needed", "folder", d.Dir)
 	t := d.pools.Target()
 	t.Open = false
 	d.pools.Retarget(t)
@@ -203,7 +205,7 @@ func (d *daemon) stopPostgresWithRetry(ctx context.Context, system string) {
 		if err == nil {
 			return
 		}
-		d.Logger.ErrorContext(ctx, "PostgreSQL was not stopped, will retry", "error", err)
+		d.Logger.ErrorContext(ctx, "could not stop PostgreSQL, will retry", "error", err)
 		select {
 		case <-ctx.Done():
 		case <-time.After(stopRetryInterval):
@@ -211,20 +213,21 @@ func (d *daemon) stopPostgresWithRetry(ctx context.Context, system string) {
 	}
 }
 
-// stopPostgres sends the local agent a stop order with a stamp that is newer than all earlier orders.
+// stopPostgres sends the local agent a stop order. The order's stamp (epoch and index) is newer than that of all
+// earlier orders, so that the agent does not reject the order as stale.
 func (d *daemon) stopPostgres(ctx context.Context, system string) error {
 	ctx, cancel := context.WithTimeout(ctx, stopOrderTimeout)
 	defer cancel()
-	now, done := context.WithCancel(ctx)
-	done()
-	r := d.agent.Changed(now, 0)
+	canceled, cancelNow := context.WithCancel(ctx) // A canceled context makes Changed return the current report immediately.
+	cancelNow()
+	r := d.agent.Changed(canceled, 0)
 	if r.Role == pgcluster.RoleNone {
 		return nil
 	}
 	stamp := r.Pledged
 	stamp.Index++
 	if err := d.agent.Submit(ctx, pgcluster.Order{Node: d.Node, Kind: pgcluster.OrderStop, Stamp: stamp, SystemID: system}); err != nil {
-		return fmt.Errorf("order to stop: %w", err)
+		return fmt.Errorf("submit the stop order: %w", err)
 	}
 	return nil
 }
@@ -238,7 +241,7 @@ func (d *daemon) rejectIfRemoved(next http.Handler) http.Handler {
 			return
 		}
 		p := problem.Problem{
-			Kind:   problem.Kind{Slug: "removed", Title: "The node is no part of the cluster any more", Status: http.StatusServiceUnavailable},
+			Kind:   problem.Kind{Slug: "removed", Title: "The node was removed from the cluster", Status: http.StatusServiceUnavailable},
 			Detail: errRemoved.Error(),
 		}
 		_ = p.Write(w) // A write error means that the client has disconnected.

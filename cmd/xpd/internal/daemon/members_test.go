@@ -40,14 +40,14 @@ func TestDaemon_wasRemoved(t *testing.T) {
 		}
 		close(changed)
 	}()
-	if d.askPeersIfRemoved(t.Context(), s, 9, changed) {
+	if d.queryPeersForRemoval(t.Context(), s, 9, changed) {
 		t.Error("removed, though nobody says so")
 	}
 	if d.wasRemoved(t.Context(), s, 9, nil) { // which ends, though nobody answers
 		t.Error("removed, though nobody answers")
 	}
 	s.Members = append(s.Members, serve(t, "n5", knows))
-	if !d.askPeersIfRemoved(t.Context(), s, 9, nil) {
+	if !d.queryPeersForRemoval(t.Context(), s, 9, nil) {
 		t.Error("not removed, though a node says so")
 	}
 }

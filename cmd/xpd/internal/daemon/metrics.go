@@ -29,7 +29,7 @@ func (f postgresMetrics) stages() []stage {
 	if f.collector == nil {
 		return nil
 	}
-	return []stage{{"figures", f.collector.Run}}
+	return []stage{{"postgres metrics", f.collector.Run}}
 }
 
 // mergeWith returns a gatherer for both PostgreSQL's metrics and the daemon's own metrics.
@@ -52,8 +52,8 @@ func withoutNamedMetrics(from prometheus.Gatherer) prometheus.GathererFunc {
 		return slices.Contains([]string{"experiment", "sink", "feed", "model", "datname", "database", "slot_name", "application_name"}, l.GetName())
 	}
 	return func() ([]*dto.MetricFamily, error) {
-		all, err := from.Gather()
-		for _, f := range all {
+		families, err := from.Gather()
+		for _, f := range families {
 			if f.GetName() == "xpd_rule_failures_total" { // Earlier releases served this metric without a token, so keep its total.
 				sum := 0.0
 				for _, m := range f.GetMetric() {
@@ -62,7 +62,7 @@ func withoutNamedMetrics(from prometheus.Gatherer) prometheus.GathererFunc {
 				f.Metric = []*dto.Metric{{Counter: &dto.Counter{Value: &sum}}}
 			}
 		}
-		return slices.DeleteFunc(all, func(f *dto.MetricFamily) bool {
+		return slices.DeleteFunc(families, func(f *dto.MetricFamily) bool {
 			return slices.ContainsFunc(f.GetMetric(), func(m *dto.Metric) bool { return slices.ContainsFunc(m.GetLabel(), named) })
 		}), err
 	}

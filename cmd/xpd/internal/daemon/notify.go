@@ -22,25 +22,25 @@ func newDispatcher(d *daemon) *courier.Courier {
 }
 
 // observeCluster returns the observation that notifications are based on, the IDs of the other members, and whether
-// this node is a member.
-func observeCluster(d *daemon) (sight notify.Sight, others []pgcluster.NodeID, member bool) {
+// this node is a member. The observation lists unreachable nodes as Silent.
+func observeCluster(d *daemon) (observation notify.Sight, others []pgcluster.NodeID, member bool) {
 	s, _ := d.raft.State()
 	if len(s.Members) == 0 && !d.Join { // for example, after a start without a majority
 		s.Members = d.Members
 	}
 	v := d.controller.View()
 	g := clusterapi.GroupOf(d.clusterOptions(), v)
-	sight = notify.Sight{Leads: g.Leader == d.Node, Confirmed: g.Confirmed, Findings: failover.Examine(s, v, d.policy, g), History: s.History}
+	observation = notify.Sight{Leads: g.Leader == d.Node, Confirmed: g.Confirmed, Findings: failover.Examine(s, v, d.policy, g), History: s.History}
 	for _, m := range s.Members {
 		if m.ID != d.Node {
 			others = append(others, m.ID)
 		}
-		if o, heard := v.Reports[m.ID]; !heard || v.Now-o.At >= d.policy.Silence {
-			sight.Silent = append(sight.Silent, m.ID)
+		if o, reported := v.Reports[m.ID]; !reported || v.Now-o.At >= d.policy.Silence {
+			observation.Silent = append(observation.Silent, m.ID)
 		}
 		if s.Absent[m.ID].Kind == failover.AbsenceMaintenance {
-			sight.Maintenance = append(sight.Maintenance, m.ID)
+			observation.Maintenance = append(observation.Maintenance, m.ID)
 		}
 	}
-	return sight, others, len(others) < len(s.Members) && !d.membership.removed.Load()
+	return observation, others, len(others) < len(s.Members) && !d.membership.removed.Load()
 }

@@ -20,7 +20,7 @@ type Options struct {
 	Node    pgcluster.NodeID
 	Members []pgcluster.Member // all nodes at the cluster's first start, sorted by name
 	Join    bool               // join an existing cluster; only this node's entry in Members is used
-	Dir     string
+	Dir     string             // the node's directory
 	// Replaced names this node's permanently lost directory, as reported by a refused start. It is empty if no
 	// directory is being replaced.
 	Replaced string
@@ -30,18 +30,20 @@ type Options struct {
 	// Restored is a known lower bound of failover.State.Restored; see [RestoredError].
 	Restored uint64
 
-	PGBin        string
-	PGMajor      int // see agent.Options
-	PGUntried    bool
-	PGUser       string // OS user for PostgreSQL when xpd runs as root
-	PGSettings   map[string]string
-	HostShare    int    // number of nodes on this host; 0 means 1
-	PGData       string // PGDATA, if it is not in Dir
-	Adopt        bool   // take over PGData, which was set up without xpd
-	StopPostgres bool   // stop PostgreSQL on exit; otherwise the next xpd adopts the running server
+	PGBin        string            // directory of PostgreSQL's binaries; empty to search for them
+	PGMajor      int               // PostgreSQL version to use while the node has no data; 0 means the newest
+	PGUntried    bool              // also allow a PostgreSQL version that xpd was not tested with
+	PGUser       string            // OS user for PostgreSQL when xpd runs as root
+	PGSettings   map[string]string // PostgreSQL settings for this node
+	HostShare    int               // number of nodes on this host; 0 means 1
+	PGData       string            // PGDATA, if it is not in Dir
+	Adopt        bool              // take over PGData, which was set up without xpd
+	StopPostgres bool              // stop PostgreSQL on exit; otherwise the next xpd adopts the running server
 
-	ForbidPrograms  *bool // see agent.Options
-	BeginForbidding bool
+	// ForbidPrograms, if true, omits cluster-wide PostgreSQL settings that run programs. If it is nil, BeginForbidding of
+	// the node that created the cluster decides.
+	ForbidPrograms  *bool
+	BeginForbidding bool // a cluster that this node creates or adopts omits these settings by default
 
 	Fence        FenceMode
 	FenceCommand []string // command line of "xpd fence"; empty disables the fence helper
@@ -54,7 +56,7 @@ type Options struct {
 	HostNames []string
 	// Origins lists the origins of browser clients that may request treatments and send events (CORS).
 	Origins []string
-	// PageProxy and PageRate configure the limits for browser clients; see access.Options.
+	// PageProxy and PageRate configure the trusted proxy and the rate limit for browser clients; see access.Options.
 	PageProxy *access.Proxy
 	PageRate  int
 	// Proxy is the sign-in proxy in front of the console. If it is nil, console users sign in with tokens.
@@ -64,12 +66,12 @@ type Options struct {
 	HealthListen string
 	Reload       <-chan os.Signal // triggers a reload of the TLS files; may be nil
 
-	Notify   []notify.Receiver
-	NotifyAs string // the cluster's name in messages
+	Notify   []notify.Receiver // the receivers of notifications
+	NotifyAs string            // the cluster's name in messages
 
-	Drain      time.Duration
-	Timeout    time.Duration
-	CacheUnits int
+	Drain      time.Duration // how long requests in flight may take to finish during shutdown
+	Timeout    time.Duration // per request
+	CacheUnits int           // the maximum number of units whose assignments are cached in memory
 
 	Logger   *slog.Logger
 	Registry *prometheus.Registry
@@ -95,7 +97,7 @@ func (o Options) checkSize() error {
 		}
 	}
 	if data < minDataNodes || data > maxDataNodes || len(o.Members) > maxMembers {
-		return fmt.Errorf("a cluster of %d node(s), %d of them with a PostgreSQL: want %d to %d with one, and at most %d in all",
+		return fmt.Errorf("the cluster has %d node(s), %d of them with PostgreSQL: a cluster needs %d to %d nodes with PostgreSQL, and at most %d nodes in total",
 			len(o.Members), data, minDataNodes, maxDataNodes, maxMembers)
 	}
 	return nil

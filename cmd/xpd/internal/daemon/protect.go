@@ -26,10 +26,10 @@ import (
 func (o Options) missingProtection() []string {
 	var missing []string
 	if o.TLSDir == "" {
-		missing = append(missing, "--tls-dir (xpd certs makes the files)")
+		missing = append(missing, "--tls-dir (xpd certs creates the files)")
 	}
 	if o.TokenFile == "" {
-		missing = append(missing, "--tokens (xpd token new makes the file)")
+		missing = append(missing, "--tokens (xpd token new creates the file)")
 	}
 	return missing
 }
@@ -40,7 +40,7 @@ func (o Options) checkExposed(self pgcluster.Member) error {
 	if o.Unprotected || len(missing) == 0 || isLoopback(self.Host) {
 		return nil
 	}
-	return fmt.Errorf("%s would serve %s to everybody who reaches it: give it %s, use a loopback address, or --unprotected on a network that you trust",
+	return fmt.Errorf("node %s would serve on %s without protection: specify %s, use a loopback address, or specify --unprotected on a trusted network",
 		o.Node, self.Host, strings.Join(missing, " and "))
 }
 
@@ -57,7 +57,7 @@ type protection struct {
 
 	sessions *session.Store // console sessions
 
-	dropReplaced func(context.Context) error // set only if tokens are required
+	dropReplaced func(context.Context) error // removes tokens that the token file overrides; set only if tokens are required
 }
 
 // initProtection loads this node's certificate and tokens, and creates the access guard and the session store.
@@ -71,10 +71,10 @@ func (d *daemon) initProtection(ctx context.Context) (err error) {
 		}
 	}
 	if d.Proxy != nil && d.TokenFile == "" {
-		return errors.New("--sign-in-proxy needs --tokens: without them everybody may do everything, whoever they are")
+		return errors.New("--sign-in-proxy requires --tokens: without tokens, every client has full access, whether signed in or not")
 	}
 	if missing := d.missingProtection(); len(missing) > 0 && !isLoopback(d.self.Host) {
-		d.Logger.WarnContext(ctx, "this node is unprotected: anyone who reaches it can change experiments and the cluster",
+		d.Logger.WarnContext(ctx, "this node is unprotected: anyone who can reach the node can change experiments and the cluster",
 			"address", d.self.Host, "missing", strings.Join(missing, ", "))
 	}
 	if d.TLSDir != "" {
@@ -83,7 +83,7 @@ func (d *daemon) initProtection(ctx context.Context) (err error) {
 		}
 		promauto.With(d.Registry).NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "xpd_tls_certificate_expiry_timestamp_seconds",
-			Help: "When this node's certificate, or the CA behind it, ends.",
+			Help: "Expiry time of this node's certificate or of its CA, whichever is earlier, in Unix seconds.",
 		}, func() float64 { return float64(d.certs.NotAfter().Unix()) })
 	}
 	if d.TokenFile != "" {
@@ -107,9 +107,9 @@ func (d *daemon) initProtection(ctx context.Context) (err error) {
 func (d *daemon) isKnownHostName(name string) bool {
 	same := func(other string) bool { return strings.EqualFold(name, other) }
 	hosts := func(m pgcluster.Member) bool { return same(m.Host) }
-	agreed := d.membership.state.Load()
+	state := d.membership.state.Load()
 	return slices.ContainsFunc(d.HostNames, same) || slices.ContainsFunc(d.Members, hosts) ||
-		agreed != nil && slices.ContainsFunc(agreed.Members, hosts) ||
+		state != nil && slices.ContainsFunc(state.Members, hosts) ||
 		d.certs != nil && d.certs.GoodFor(name)
 }
 
@@ -118,7 +118,7 @@ func (d *daemon) isKnownHostName(name string) bool {
 func (o Options) checkHostNames() error {
 	for _, name := range o.HostNames {
 		if name == "" || strings.ContainsAny(name, ":/ ") || strings.HasSuffix(name, ".") {
-			return fmt.Errorf("--host-name %q: want a name alone, such as lb.example, without scheme and port", name)
+			return fmt.Errorf("invalid --host-name %q: specify only a host name, such as lb.example, without scheme or port", name)
 		}
 	}
 	return nil
@@ -131,7 +131,7 @@ func openCerts(o Options, self pgcluster.Member) (*certs.Store, error) {
 		return nil, fmt.Errorf("--tls-dir: %w", err)
 	}
 	if s.Node() != self.ID {
-		return nil, fmt.Errorf("--tls-dir: the certificate in %s is for node %s, this is %s: copy the folder that xpd certs made for %s",
+		return nil, fmt.Errorf("--tls-dir: the certificate in %s is for node %s, but this node is %s: copy the directory that xpd certs created for %s",
 			o.TLSDir, s.Node(), self.ID, self.ID)
 	}
 	_, pem := s.PEM()
@@ -140,7 +140,8 @@ func openCerts(o Options, self pgcluster.Member) (*certs.Store, error) {
 		err = pair.Leaf.VerifyHostname(self.Host)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("--tls-dir: the others reach this node at %s, and its certificate is not good for that: make another with xpd certs: %w", self.Host, err)
+		return nil, fmt.Errorf("--tls-dir: the other nodes reach this node at %s, but its certificate is not valid for that address: "+
+			"create a new certificate with xpd certs: %w", self.Host, err)
 	}
 	return s, nil
 }
@@ -169,7 +170,7 @@ func (d *daemon) raftTLS() *raftstore.TLS {
 	return &raftstore.TLS{Server: d.certs.NodeServerConfig(d.mayConnect), Client: d.certs.NodeClientConfig, Hold: d.revocationWatch()}
 }
 
-// mayConnect reports whether the node id may open connections to this one.
+// mayConnect reports whether the node id may open connections to this node.
 func (d *daemon) mayConnect(id pgcluster.NodeID) bool { return !d.membership.isBanned(id) }
 
 // revocationWatch returns a function that watches a connection and closes it once its certificate would be rejected. It
@@ -183,17 +184,17 @@ func (d *daemon) revocationWatch() func(net.Conn, []*x509.Certificate) func() {
 
 // reloadStages returns the stages that keep the certificates and tokens current.
 func (p *protection) reloadStages(o Options) []stage {
-	var all []stage
+	var stages []stage
 	if p.certs != nil {
-		all = append(all, stage{"certificates", p.certs.Run})
+		stages = append(stages, stage{"certificates", p.certs.Run})
 	}
 	if p.tokens != nil {
-		all = append(all, stage{"tokens", p.tokens.Run}, stage{"replaced tokens", p.dropReplaced})
+		stages = append(stages, stage{"tokens", p.tokens.Run}, stage{"replaced tokens", p.dropReplaced})
 	}
 	if o.Reload != nil {
-		all = append(all, stage{"reload", func(ctx context.Context) error { return p.reloadOnSignal(ctx, o) }})
+		stages = append(stages, stage{"reload", func(ctx context.Context) error { return p.reloadOnSignal(ctx, o) }})
 	}
-	return all
+	return stages
 }
 
 // reloadOnSignal reloads the TLS files on each signal from o.Reload and logs the result. Certificates and tokens are
@@ -210,9 +211,9 @@ func (p *protection) reloadOnSignal(ctx context.Context, o Options) error {
 			err = p.certs.Reload()
 		}
 		if err != nil {
-			o.Logger.ErrorContext(ctx, "files not read again, the old ones stay in use", "error", err)
+			o.Logger.ErrorContext(ctx, "could not reload the TLS files; the previous files stay in use", "error", err)
 			continue
 		}
-		o.Logger.InfoContext(ctx, "asked to read the files again: TLS files are, tokens will be within a second")
+		o.Logger.InfoContext(ctx, "reload requested: the TLS files were reloaded, and the tokens will be reloaded within a second")
 	}
 }

@@ -73,11 +73,11 @@ func TestReload(t *testing.T) {
 			t.Errorf("logged %q, want %q", lines.Text(), want)
 		}
 	}
-	ask("asked to read the files again")
+	ask("the TLS files were reloaded")
 	if err := os.WriteFile(filepath.Join(dir, certs.CertFile), []byte("half a"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	ask("the old ones stay in use")
+	ask("the previous files stay in use")
 	cancel()
 	if err := <-done; err != nil {
 		t.Errorf("reload() = %v", err)

@@ -22,8 +22,8 @@ func (d *daemon) analyzeQueries(ctx context.Context) (queries.Report, error) {
 	if err != nil {
 		return report, err
 	}
-	taken, err := gatherLatencies(d.Registry)
+	latencies, err := gatherLatencies(d.Registry)
 	report.Node = d.Node
-	report.Findings = append(report.Findings, queries.DelayedAcks(taken)...)
+	report.Findings = append(report.Findings, queries.DelayedAcks(latencies)...)
 	return report, err
 }

@@ -22,18 +22,21 @@ type reportingAgent struct {
 	daemon *daemon
 }
 
-func (d *daemon) reporting() reportingAgent { return reportingAgent{d.agent, d} }
+func (d *daemon) newReportingAgent() reportingAgent { return reportingAgent{d.agent, d} }
 
-// Changed waits for the agent's next report and completes it.
+// Changed waits for the agent's next status report and adds the state of the daemon's other components.
 func (a reportingAgent) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	r, d := a.nodeAgent.Changed(ctx, after), a.daemon
 	r.LeaseLeft = d.lease.Left()
 	r.LeaderFor, r.Leaderless = d.raft.Touch()
-	r.Folder, r.AnyName, r.Roster = d.folderName(), true, true
-	r.Tries, r.Upgrades, r.Requests = true, true, d.requestStats.recent(time.Now())
+	r.Folder, r.Requests = d.verifiedDirID(), d.requestStats.recent(time.Now())
+	// These flags announce the features of this release: any member name, tokens in the cluster state, trials of
+	// settings, and major upgrades.
+	r.AnyName, r.Roster, r.Tries, r.Upgrades = true, true, true, true
 	r.Backups = d.backups.status()
 	finding.AddToReport(&r, slices.Concat(d.dispatcher.Findings(), d.tasks.Findings()))
-	r.Untold, r.Sinks, r.Feeds = d.dispatcher.Failing(), d.sinks.Troubles(), d.feeds.Troubles() // Release e40197a4 reads only these.
+	// Release e40197a4 ignores findings, and reads only these lists of failing notification receivers, sinks and feeds.
+	r.Untold, r.Sinks, r.Feeds = d.dispatcher.Failing(), d.sinks.Troubles(), d.feeds.Troubles()
 	if d.pools.Exhausted() {
 		r.Pool = new(d.pools.Use())
 	}
@@ -41,6 +44,7 @@ func (a reportingAgent) Changed(ctx context.Context, after uint64) pgcluster.Rep
 		r.UnusedTLS, r.CertificateEnds = d.certs.Unused(), d.certs.NotAfter()
 	}
 	state, _ := d.raft.State()
+	// Unheard lists the peers whose xpd is unreachable, and Unreached the peers whose PostgreSQL is unreachable.
 	for _, p := range failover.Peers(d.Node, state, d.controller.View(), d.pools.Lost()) {
 		if !p.Hears() && p.Heard >= 0 { // A peer that never responded may not have been queried yet.
 			r.Unheard = append(r.Unheard, p.Node)

@@ -14,18 +14,19 @@ import (
 // requestSeconds is the length of the window of request statistics, in seconds.
 const requestSeconds = 10
 
-// latencyBuckets are the upper bounds of the latency histogram. Slower requests count in the last bucket.
+// latencyBuckets are the upper bounds of the latency histogram. Each bound is a third larger than the previous bound.
+// Slower requests count in the last bucket.
 var latencyBuckets = func() [45]time.Duration { //nolint:gochecknoglobals // a constant table
-	var all [45]time.Duration
-	for i, d := 0, 100*time.Microsecond; i < len(all); i++ {
-		all[i] = d
+	var bounds [45]time.Duration
+	for i, d := 0, 100*time.Microsecond; i < len(bounds); i++ {
+		bounds[i] = d
 		d += d / 3
 	}
-	return all
+	return bounds
 }()
 
-// requestStats records the latency and failures of unit requests, for settings trials and pgctl top. It is lock-free
-// because it is on the path of every request.
+// requestStats records the latency and failures of unit requests (see isUnitRoute), for settings trials and pgctl top.
+// It is lock-free because it is on the path of every request.
 type requestStats struct {
 	seconds [requestSeconds + 1]secondStats // ring buffer; a slot is cleared when its second begins
 
@@ -33,9 +34,9 @@ type requestStats struct {
 }
 
 type secondStats struct {
-	at     atomic.Int64 // Unix time in seconds
-	failed atomic.Int64
-	took   [len(latencyBuckets)]atomic.Int64
+	at        atomic.Int64 // Unix time in seconds
+	failed    atomic.Int64
+	latencies [len(latencyBuckets)]atomic.Int64 // the number of requests in each latency bucket
 }
 
 // isUnitRoute reports whether a route or path serves treatments, exposures or events, which end users wait for.
@@ -51,23 +52,23 @@ func (q *requestStats) observe(route string, code int, now time.Time, took time.
 	}
 	at := now.Unix()
 	s := &q.seconds[at%int64(len(q.seconds))]
-	if was := s.at.Load(); was != at && s.at.CompareAndSwap(was, at) {
+	if previous := s.at.Load(); previous != at && s.at.CompareAndSwap(previous, at) {
 		s.failed.Store(0) // A concurrent increment may be lost here.
-		for i := range s.took {
-			s.took[i].Store(0)
+		for i := range s.latencies {
+			s.latencies[i].Store(0)
 		}
 	}
 	if code >= http.StatusInternalServerError {
 		s.failed.Add(1)
 	}
 	i, _ := slices.BinarySearch(latencyBuckets[:], took)
-	s.took[min(i, len(s.took)-1)].Add(1)
+	s.latencies[min(i, len(s.latencies)-1)].Add(1)
 }
 
 // requestTotals sums the statistics of several seconds.
 type requestTotals struct {
 	count, failed int
-	took          [len(latencyBuckets)]int
+	latencies     [len(latencyBuckets)]int
 }
 
 // sumSeconds returns the totals of the Unix seconds from first to last, inclusive.
@@ -79,9 +80,9 @@ func (q *requestStats) sumSeconds(first, last int64) requestTotals {
 			continue
 		}
 		a.failed += int(s.failed.Load())
-		for j := range s.took {
-			n := int(s.took[j].Load())
-			a.took[j] += n
+		for j := range s.latencies {
+			n := int(s.latencies[j].Load())
+			a.latencies[j] += n
 			a.count += n
 		}
 	}
@@ -91,7 +92,7 @@ func (q *requestStats) sumSeconds(first, last int64) requestTotals {
 // percentile returns an upper bound of the p-th percentile of latency, or 0 if there were no requests.
 func (a requestTotals) percentile(p int) time.Duration {
 	below := 0
-	for i, n := range a.took {
+	for i, n := range a.latencies {
 		if below += n; below > 0 && below*100 >= a.count*p {
 			return latencyBuckets[i]
 		}

@@ -21,8 +21,8 @@ func openSessions(ctx context.Context, d *daemon) (*session.Store, error) {
 				return nil
 			}
 			members := d.Members
-			if agreed, _ := d.raft.State(); len(agreed.Members) > 0 {
-				members = agreed.Members
+			if state, _ := d.raft.State(); len(state.Members) > 0 {
+				members = state.Members
 			}
 			return slices.DeleteFunc(slices.Clone(members), func(m pgcluster.Member) bool { return m.ID == d.Node })
 		},

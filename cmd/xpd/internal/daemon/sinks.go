@@ -27,7 +27,7 @@ const sinkPollInterval = 500 * time.Millisecond
 func newSinks(d *daemon) *outbox.Runner {
 	return outbox.New(outbox.Options{
 		Store: outbox.Store{DB: d.database}, Tick: sinkPollInterval, Logger: d.Logger, Registry: d.Registry,
-		Open: sinkOpener{keys: d.Keys, own: []string{d.Dir, d.pgData}}.open,
+		Open: sinkOpener{credentialsFile: d.Keys, nodeDirs: []string{d.Dir, d.pgData}}.open,
 		Here: func() (outbox.Term, bool) {
 			t := d.pools.Target()
 			return outbox.Term{Epoch: t.Epoch, Timeline: uint32(t.Timeline)}, t.Node == d.Node && d.isPrimary()
@@ -43,8 +43,9 @@ func sinkRoutes(d *daemon) route.Table {
 	return sinkapi.Table(sinkapi.Options{Store: d.sinks.Store, Open: d.sinks.Open, Guard: d.guard, Logger: d.Logger})
 }
 
-// classifyTerm determines whether the changes of an earlier term, which is recorded in the database, were kept, may
-// have been reverted, or belong to another cluster.
+// classifyTerm determines whether the changes of an earlier term (a primary's epoch and timeline, as recorded in the
+// database) still exist (Kept), may have been lost in a failover or a restore (TakenBack), or belong to another cluster
+// (Foreign).
 func classifyTerm(s failover.State, t outbox.Term) outbox.Past {
 	ours := slices.ContainsFunc(s.Epochs, func(e failover.Epoch) bool { return e.Epoch == t.Epoch && e.Timeline == pgcluster.Timeline(t.Timeline) })
 	lost := slices.ContainsFunc(s.History, func(e failover.Event) bool { return e.Lost != nil && e.Epoch > t.Epoch })
@@ -59,12 +60,12 @@ func classifyTerm(s failover.State, t outbox.Term) outbox.Past {
 
 // sinkOpener opens sinks with this host's credentials, which it rereads every time.
 type sinkOpener struct {
-	keys string   // path of the credentials file
-	own  []string // the node's own directories, to which no sink may write
+	credentialsFile string   // path of the credentials file
+	nodeDirs        []string // the node's own directories, to which no sink may write
 }
 
 func (o sinkOpener) loadCredentials(s pipeline.Sink) (pipeline.Keys, error) {
-	file, err := credentials.Read(o.keys)
+	file, err := credentials.Read(o.credentialsFile)
 	return func(part string) string {
 		found, _ := file.Get(s.KeyName(part)) // The sink reports missing credentials itself.
 		return found[s.KeyName(part)]
@@ -72,10 +73,10 @@ func (o sinkOpener) loadCredentials(s pipeline.Sink) (pipeline.Keys, error) {
 }
 
 func (o sinkOpener) open(ctx context.Context, s pipeline.Sink) (pipeline.Writer, error) {
-	for _, own := range o.own {
-		whole, _ := filepath.Abs(own)
-		if below, err := filepath.Rel(whole, s.To); own != "" && err == nil && filepath.IsLocal(below) {
-			return nil, fmt.Errorf("%s is the node's own folder: name one that all hosts share, on another disk", whole)
+	for _, dir := range o.nodeDirs {
+		absDir, _ := filepath.Abs(dir)
+		if relative, err := filepath.Rel(absDir, s.To); dir != "" && err == nil && filepath.IsLocal(relative) {
+			return nil, fmt.Errorf("a sink cannot write to the node's own directory %s: use a directory on another disk that all hosts share", absDir)
 		}
 	}
 	keys, err := o.loadCredentials(s)
@@ -92,5 +93,5 @@ func (o sinkOpener) open(ctx context.Context, s pipeline.Sink) (pipeline.Writer,
 	case pipeline.KindWebhook:
 		return hook.Open(ctx, s, keys)
 	}
-	return nil, errors.New("this node knows no such kind of sink")
+	return nil, errors.New("this node does not support the sink's type")
 }

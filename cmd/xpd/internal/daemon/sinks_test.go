@@ -35,8 +35,8 @@ func TestClassifyTerm(t *testing.T) {
 func TestSinkOpener_ownFolder(t *testing.T) {
 	t.Parallel()
 	own := t.TempDir()
-	o := sinkOpener{keys: filepath.Join(own, "keys"), own: []string{own, ""}}
-	if _, err := o.open(t.Context(), pipeline.Sink{To: own + "/../" + filepath.Base(own) + "/lake"}); err == nil || !strings.Contains(err.Error(), "own folder") {
+	o := sinkOpener{credentialsFile: filepath.Join(own, "keys"), nodeDirs: []string{own, ""}}
+	if _, err := o.open(t.Context(), pipeline.Sink{To: own + "/../" + filepath.Base(own) + "/lake"}); err == nil || !strings.Contains(err.Error(), "own directory") {
 		t.Errorf("a sink in the node's folder: %v", err)
 	}
 }

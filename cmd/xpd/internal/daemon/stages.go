@@ -22,7 +22,7 @@ func runStages(ctx context.Context, stages []stage) error {
 		cancel context.CancelFunc
 		done   chan error
 	}
-	over := make(chan struct{})
+	anyEnded := make(chan struct{})
 	var once sync.Once
 	parts := make([]running, 0, len(stages))
 	for _, s := range stages {
@@ -35,12 +35,12 @@ func runStages(ctx context.Context, stages []stage) error {
 				err = fmt.Errorf("%s: %w", s.name, err)
 			}
 			part.done <- err
-			once.Do(func() { close(over) })
+			once.Do(func() { close(anyEnded) })
 		}()
 	}
 	select {
 	case <-ctx.Done():
-	case <-over:
+	case <-anyEnded:
 	}
 	errs := make([]error, 0, len(parts))
 	for _, part := range slices.Backward(parts) {

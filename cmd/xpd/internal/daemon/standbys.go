@@ -15,14 +15,14 @@ import (
 // than a second.
 const maxBacklog = 16 << 20
 
-// newStandbyLister returns a function that asks a target's primary for the standbys that can serve reads. Delayed
-// standbys are excluded.
+// newStandbyLister returns a function that gets the standbys that can serve reads from the status report of a target's
+// primary. Delayed standbys are excluded.
 func newStandbyLister(d *daemon) func(context.Context, pool.Target) []pgcluster.NodeID {
 	return func(ctx context.Context, t pool.Target) []pgcluster.NodeID {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		r, err := controller.ShortCut(d.Node, d.reporting(), d.nodes).Report(ctx, t.Node, 0, 0)
-		if err != nil || r.Open != t.Epoch {
+		r, err := controller.ShortCut(d.Node, d.newReportingAgent(), d.nodes).Report(ctx, t.Node, 0, 0)
+		if err != nil || r.Open != t.Epoch { // Open is the epoch in which the primary accepts clients.
 			return nil
 		}
 		return slices.DeleteFunc(readableStandbys(r), func(id pgcluster.NodeID) bool { m, _ := d.member(id); return m.Delay > 0 })

@@ -17,7 +17,7 @@ const (
 	aggregateInterval = 5 * time.Second // A report from incremental aggregates can be this old.
 )
 
-// newTaskRunner lists the background tasks that run on the primary's node.
+// newTaskRunner returns the runner of the background tasks, which run only on the primary's node.
 func (d *daemon) newTaskRunner() *task.Runner {
 	store, reporter := d.service.Store, d.service.Reporter
 	return task.NewRunner(task.Options{IsPrimary: d.isPrimary, IsExpected: d.isExpectedTaskError, Logger: d.Logger, Registry: d.Registry},
@@ -34,14 +34,14 @@ func (d *daemon) newTaskRunner() *task.Runner {
 	)
 }
 
-// isPrimary reports whether this node has the open primary and can serve requests.
+// isPrimary reports whether this node runs the primary, the primary accepts clients, and the node can serve requests.
 func (d *daemon) isPrimary() bool {
 	t := d.pools.Target()
 	return t.Open && t.Node == d.Node && d.checkReady() == nil
 }
 
-// isExpectedTaskError reports whether an overload or a major upgrade explains a task's error.
-// Both have findings of their own.
+// isExpectedTaskError reports whether an overload or a major upgrade explains a task's error. Both conditions are
+// already reported as separate findings.
 func (d *daemon) isExpectedTaskError(err error) bool {
 	return errors.Is(err, experiment.ErrOverloaded) || d.membership.plannedPause() > 0
 }
