@@ -31,7 +31,7 @@ func Read(ctx *kong.Context, name string) error {
 	flags := configurableFlags(ctx)
 	i := slices.IndexFunc(flags, func(f *kong.Flag) bool { return f.Name == name })
 	if i < 0 {
-		return fmt.Errorf("there is no flag --%s", name)
+		return fmt.Errorf("unknown flag --%s", name)
 	}
 	path, _ := ctx.FlagValue(flags[i]).(Path)
 	if path == "" {
@@ -54,13 +54,13 @@ func Read(ctx *kong.Context, name string) error {
 }
 
 func configurableFlags(ctx *kong.Context) []*kong.Flag {
-	var all []*kong.Flag
+	var flags []*kong.Flag
 	for _, f := range ctx.Selected().Flags {
 		if !f.Hidden && f.Name != "help" {
-			all = append(all, f)
+			flags = append(flags, f)
 		}
 	}
-	return all
+	return flags
 }
 
 func fromEnvironment(f *kong.Flag) string {
@@ -98,16 +98,16 @@ func parse(path string, text []byte, flags []*kong.Flag) (fileValues, error) {
 		return fileValues{}, nil
 	}
 	if top.Kind != yaml.MappingNode {
-		return nil, fmt.Errorf("%s:%d: want lines such as node: n1", path, top.Line)
+		return nil, fmt.Errorf("%s:%d: expected a YAML mapping of flag names to values, such as node: n1", path, top.Line)
 	}
 	out := fileValues{}
 	for key, value := range yamlfile.Fields(top) {
 		f, err := findFlag(flags, key.Value)
-		if again := findNestedDuplicate(value); err == nil && again != nil && !f.IsMap() { // In a map flag the last duplicate wins, as on the command line.
-			key, err = again, errors.New("is given twice")
+		if duplicate := findNestedDuplicate(value); err == nil && duplicate != nil && !f.IsMap() { // In a map flag the last duplicate wins, as on the command line.
+			key, err = duplicate, errors.New("duplicate key")
 		}
 		if err == nil && out[f] != nil {
-			err = errors.New("is given twice")
+			err = errors.New("duplicate key")
 		}
 		if err == nil && value.Tag != "!!null" { // A key without a value is ignored.
 			out[f] = Plain(value)
@@ -129,22 +129,23 @@ func findNestedDuplicate(n *yaml.Node) *yaml.Node {
 	return duplicate
 }
 
+// findFlag returns the flag with the given name, in which underscores may replace dashes. The error suggests a similar name.
 func findFlag(flags []*kong.Flag, name string) (*kong.Flag, error) {
 	const minPrefix = 3 // shortest common prefix for a suggestion
-	near, most := "", minPrefix-1
-	plain := strings.ReplaceAll(name, "_", "-")
+	closest, longestPrefix := "", minPrefix-1
+	dashed := strings.ReplaceAll(name, "_", "-")
 	for _, f := range flags {
-		if f.Name == plain {
+		if f.Name == dashed {
 			return f, nil
 		}
-		if n := commonPrefixLen(f.Name, plain); n > most {
-			near, most = f.Name, n
+		if n := commonPrefixLen(f.Name, dashed); n > longestPrefix {
+			closest, longestPrefix = f.Name, n
 		}
 	}
-	if near != "" {
-		return nil, fmt.Errorf("there is no such setting; perhaps %s?", near)
+	if closest != "" {
+		return nil, fmt.Errorf("unknown setting; did you mean %s?", closest)
 	}
-	return nil, errors.New("there is no such setting; the flags that --help lists are, without their dashes")
+	return nil, errors.New("unknown setting; the valid settings are the flags that --help lists, without their leading dashes")
 }
 
 // commonPrefixLen returns the length of the common prefix of a and b.

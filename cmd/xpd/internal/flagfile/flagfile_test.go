@@ -77,13 +77,13 @@ setting:
 func TestRead_mistakes(t *testing.T) {
 	t.Parallel()
 	for file, want := range map[string]string{
-		"node: n1\ntls_dri: x\n":           "xpd.yaml:2: tls_dri: there is no such setting",
-		"node: n1\n\npg_dato: x\n":         "xpd.yaml:3: pg_dato: there is no such setting; perhaps pg-data?",
+		"node: n1\ntls_dri: x\n":           "xpd.yaml:2: tls_dri: unknown setting",
+		"node: n1\n\npg_dato: x\n":         "xpd.yaml:3: pg_dato: unknown setting; did you mean pg-data?",
 		"node: n1\ndrain: soon\n":          "xpd.yaml:2: drain: ",
-		"node: n1\nnode: n2\n":             "xpd.yaml:2: node: is given twice",
-		"node: n1\nfence-dir: x\n":         "xpd.yaml:2: fence-dir: there is no such setting",
-		"node: n1\nconfig: x\n":            "xpd.yaml:2: config: there is no such setting",
-		"node n1\n":                        "xpd.yaml:1: want lines such as node: n1",
+		"node: n1\nnode: n2\n":             "xpd.yaml:2: node: duplicate key",
+		"node: n1\nfence-dir: x\n":         "xpd.yaml:2: fence-dir: unknown setting",
+		"node: n1\nconfig: x\n":            "xpd.yaml:2: config: unknown setting",
+		"node n1\n":                        "xpd.yaml:1: expected a YAML mapping of flag names to values, such as node: n1",
 		"node: n1\n  drain: 5s\n":          "xpd.yaml: line 2: has a colon",
 		"node: n1\nadopt: x\npg-data: y\n": "can't be used together",
 		"drain: 1s\n":                      "missing flags: --node",
