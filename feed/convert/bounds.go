@@ -6,11 +6,12 @@ import (
 	"github.com/xpd-platform/xpd/tabular"
 )
 
-// maxPartBytes ends a part of large lines early. A part of 5,000 ordinary lines is far smaller.
+// maxPartBytes is the size at which a part (a batch of lines) ends before it has its full number of lines. A part of
+// 5,000 ordinary lines is far smaller.
 const maxPartBytes = 20 << 20
 
-// estimateSize estimates the memory that a line occupies. A retried reject counts as 0, because all retried rejects
-// must be in one part.
+// estimateSize estimates the memory that a line occupies. A rejected line that is being retried (Shape.Met is set)
+// counts as 0, because all retried lines must be in one part.
 func (l Line) estimateSize() int {
 	if !l.Shape.Met.IsZero() {
 		return 0
@@ -18,7 +19,7 @@ func (l Line) estimateSize() int {
 	return tabular.Row{Raw: l.Raw, Fields: l.Cells}.Size()
 }
 
-// reserveSample reports whether the sample of rejects has room for a line, and counts the line if so.
+// reserveSample reports whether Plan.Sample can take another rejected line. If so, it adds the line's size to sampleBytes.
 func (p *Plan) reserveSample(l Line) bool {
 	if len(p.Sample) >= sampleRejects || p.sampleBytes > maxPartBytes {
 		return false
@@ -27,8 +28,8 @@ func (p *Plan) reserveSample(l Line) bool {
 	return true
 }
 
-// SetContext makes the readers stop when ctx ends, also in the middle of a line, until restore is
-// called. Survey and Parts do this by themselves, and Count does not.
+// SetContext makes the Converter stop reading when ctx ends, even in the middle of a line, until restore is called.
+// Survey and Plan.Parts call SetContext themselves. A caller of Count has to call it first.
 func (c *Converter) SetContext(ctx context.Context) (restore func()) {
 	previous := c.canceled
 	c.canceled = ctx.Err

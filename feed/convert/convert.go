@@ -1,8 +1,9 @@
-// Package convert turns the lines of a feed's files into rows, using the parsers of xpd import and the feed's formulas.
+// Package convert turns the lines of a feed's files into rows, using the parsers of xpd import and the feed's formulas
+// (CEL expressions). A feed is a scheduled import, and its target is the kind of rows that it produces.
 //
-// It reads the lines in three passes, and holds only one part (a batch of lines) in memory. The first pass detects the
-// cell formats, the second counts the rejected lines, and the third produces the parts. The same lines always yield the
-// same parts, so an interrupted load can resume.
+// The package reads the lines in three passes, and holds only one part (a batch of lines) in memory. The first pass
+// detects the cell formats, the second counts the rejected lines, and the third produces the parts. The same lines
+// always yield the same parts, so an interrupted load can resume.
 package convert
 
 import (
@@ -21,13 +22,13 @@ import (
 
 // Converter converts the files of one feed, one file at a time.
 type Converter struct {
-	feed       feed.Feed
-	cellParser cellParser
-	slots      []slot
-	where      *formula
-	out        []int // the slot of each target column
+	feed        feed.Feed
+	cellParser  cellParser
+	slots       []slot
+	where       *formula // the row filter, or nil if the feed has none
+	targetSlots []int    // the index in slots of each target column
 
-	canceled func() error // stops the readers; see SetContext
+	canceled func() error // returns an error once reading should stop; see SetContext
 }
 
 // slot is a named value of a line: a source column, a property of the file such as file.name, or the result of a
@@ -40,6 +41,7 @@ type slot struct {
 	optional bool // read.optional lists the column
 }
 
+// These pseudo-columns describe the source file.
 const (
 	fileName     = "file.name"
 	fileModified = "file.modified"
@@ -52,20 +54,20 @@ func Compile(f feed.Feed) (*Converter, error) {
 	c.cellParser.clock.Order = cells.Order(f.Read.DateOrder)
 	env, err := c.cellParser.newCELEnv()
 	if err != nil {
-		return nil, fmt.Errorf("set up the language of formulas: %w", err)
+		return nil, fmt.Errorf("set up the CEL environment: %w", err)
 	}
 	for _, column := range f.Columns {
 		var inputs []int
-		made, err := compile(env, column.Value, c.trackInputs(&inputs))
+		compiled, err := compile(env, column.Value, c.trackInputs(&inputs))
 		if err != nil {
 			return nil, f.Wrong("columns."+column.Name, "%v", err)
 		}
-		c.slots = append(c.slots, slot{name: column.Name, formula: &made, inputs: inputs})
+		c.slots = append(c.slots, slot{name: column.Name, formula: &compiled, inputs: inputs})
 	}
 	if f.Where != "" {
 		where, err := compile(env, f.Where, c.resolveSlot)
 		if err == nil && !where.resultType.IsAssignableType(cel.BoolType) {
-			err = errors.New(`want a condition, such as status != "test"`)
+			err = errors.New(`must be a boolean expression, such as status != "test"`)
 		}
 		if err != nil {
 			return nil, f.Wrong("where", "%v", err)
@@ -74,7 +76,7 @@ func Compile(f feed.Feed) (*Converter, error) {
 	}
 	for _, name := range newTarget(f, &c.cellParser).columns() {
 		slot, _ := c.resolveSlot(name)
-		c.out = append(c.out, slot)
+		c.targetSlots = append(c.targetSlots, slot)
 	}
 	return c, nil
 }
@@ -111,33 +113,35 @@ type cursor struct {
 	shape   *Shape
 	indexes []int // each slot's index in Line.Cells, or -1
 	values  slotValues
-	fields  []string
+	fields  []string // the target's columns for the current line
 }
 
+// bind looks up the feed's source columns in the header of a shape. It fails if a column occurs twice in the header, or
+// if a required column is missing.
 func (c *cursor) bind(shape *Shape) error {
 	header := tabular.Table{Header: shape.Names}
 	c.shape, c.indexes = shape, make([]int, len(c.slots))
-	c.values, c.fields = make(slotValues, len(c.slots)), make([]string, len(c.out))
+	c.values, c.fields = make(slotValues, len(c.slots)), make([]string, len(c.targetSlots))
 	wanted := c.sourceColumns()
 	for i, s := range c.slots {
 		c.indexes[i] = -1
 		if s.formula != nil || !slices.Contains(wanted, s.name) {
 			continue
 		}
-		place, err := header.Column(s.name)
+		index, err := header.Column(s.name)
 		switch {
 		case err == nil:
-			c.indexes[i] = place
-		case strings.HasSuffix(err.Error(), "twice"):
+			c.indexes[i] = index
+		case strings.HasSuffix(err.Error(), "twice"): // Package tabular has no error type for a duplicate column.
 			return err
 		case !s.optional:
-			return missingColumnError{fmt.Errorf("%.600w; read.optional names columns that may be missing, read.rows a list within JSON", err)}
+			return missingColumnError{fmt.Errorf("%.600w; if the column may be missing, list it in read.optional; if the rows are in a nested JSON list, set read.rows", err)}
 		}
 	}
 	return nil
 }
 
-var errFilteredOut = errors.New("where leaves it out")
+var errFilteredOut = errors.New("the line is excluded by the where filter")
 
 // read fills c.fields as far as possible. It returns the reason to reject the line, errFilteredOut if the where
 // condition excludes the line, or nil.
@@ -163,15 +167,15 @@ func (c *cursor) read(l Line) error {
 	}
 	var reason error
 	if c.where != nil {
-		switch holds := c.where.eval(&c.values); holds {
+		switch matches := c.where.eval(&c.values); matches {
 		case types.False:
 			return errFilteredOut
 		case types.True:
 		default:
-			reason = fmt.Errorf("where: %v", holds)
+			reason = fmt.Errorf("where: %v", matches)
 		}
 	}
-	for i, slot := range c.out {
+	for i, slot := range c.targetSlots {
 		var err error
 		if c.fields[i], err = formatCell(c.values[slot]); err != nil && reason == nil {
 			reason = fmt.Errorf("%s: %w", c.slots[slot].name, err)
@@ -192,10 +196,10 @@ func rewordForFeed(text string) string {
 		"--event-id-column or --occurred-at-column", "id, or add them up by sum_lines",
 		"--item-column", "to.events.item", "--whole-amounts", "to.events.amounts",
 		"--items-total-column, or what purchases are called by --purchase-type", "items_total",
-		tabular.ErrMarkup.Error(), "is a web page, or XML: then name the element of a row by read.rows",
+		tabular.ErrMarkup.Error(), "is an HTML or XML document: for XML, set read.rows to the element of a row",
 	).Replace(text)
 	if strings.Contains(text, "after a data frame") {
-		text += ", or mend it by a formula with id(…)"
+		text += ", or repair the ID with the function id(…) under columns"
 	}
 	return text
 }

@@ -76,13 +76,13 @@ func TestFormulas(t *testing.T) {
 		`regex.replace(who.name, "n+", "l")`:          "Al",
 		`time(at) + duration("1h")`:                   "2026-02-01T00:00:00-02:00",
 		`day + " " + file.name`:                       "2026-01-31 day=2026-01-31/a.csv",
-		`number(type)`:                                `1: x: "A" is no number`,
-		`number(n) / 0`:                               "1: x: comes to no finite number",
-		`n * n`:                                       "line 5: columns.x: at character 3: found no matching overload for '_*_' applied to '(string, string)'; cells are text",
-		`Unit Price`:                                  `a column with blanks in its name is row["Unit Price"]`,
-		`price`:                                       `there is no column "price", but: n, Unit Price`,
+		`number(type)`:                                `1: x: "A" is not a number`,
+		`number(n) / 0`:                               "1: x: the result is not a finite number",
+		`n * n`:                                       "line 5: columns.x: at character 3: found no matching overload for '_*_' applied to '(string, string)'; cells are strings",
+		`Unit Price`:                                  `write a column whose name contains spaces as row["Unit Price"]`,
+		`price`:                                       `the column "price" does not exist; the columns are: n, Unit Price`,
 	} {
-		if got := outcome(t, "columns:\n  x: |-\n    "+formula+"\nto: {table: {name: t, columns: {x: text}}}", file); got != want && (len(want) < 36 || !strings.Contains(got, want)) {
+		if got := outcome(t, "columns:\n  x: |-\n    "+formula+"\nto: {table: {name: t, columns: {x: text}}}", file); got != want && (len(want) < 40 || !strings.Contains(got, want)) {
 			t.Errorf("%s is %s, want %s", formula, got, want)
 		}
 	}
@@ -99,18 +99,18 @@ func TestLines(t *testing.T) {
 		},
 		{
 			"an order goes as a whole", sums, "o,u,at,sum\n1,a,2026-01-01 10:00,5\n2,b,2026-01-01 11:00,1\n1,a,2026-01-01 10:00,\n,c,2026-01-01 10:00,1\n",
-			"2: line 4 of the same order is rejected\n4: sum is empty\n5: o is empty\n2 b 100 11:00",
+			"2: line 4 of the same order was rejected\n4: sum is empty\n5: o is empty\n2 b 100 11:00",
 		},
-		{"cents have no fraction", strings.Replace(sums, "major", "minor", 1), "o,u,at,sum\n1,a,2026-01-01,19.99\n", "2: sum: 19.99 has a fraction, and amounts are said to be minor"},
+		{"cents have no fraction", strings.Replace(sums, "major", "minor", 1), "o,u,at,sum\n1,a,2026-01-01,19.99\n", "2: sum: 19.99 has a fractional part, but to.events.amounts is minor, which requires whole numbers"},
 		{"a doubt names the field", sums, "o,u,at,sum\n1,a,03/04/2026,1\n", "read.date_order dmy or mdy"},
 		{
 			"types", "read: {optional: [gone], date_order: dmy}\nwhere: b != 'skip'\nto: {table: {name: t, columns: {i: integer, b: bool, d: date, gone: text}}}",
 			"I;B;D\n17.0;ja;03.04.2026\n1;skip;\nN/A;0;\n1,5;1;\n1;2\n",
-			"17|true|2026-04-03|NULL\nNULL|false|NULL|NULL\n5: i: \"1,5\" is no whole number of 64 bits\n6: has 2 fields, the header has 3",
+			"17|true|2026-04-03|NULL\nNULL|false|NULL|NULL\n5: i: \"1,5\" is not a 64-bit integer\n6: the line has 2 fields, but the header has 3",
 		},
 		{"nothing", sums, "[]", ""},
-		{"a header alone is judged", sums, "o,u,at\n", `there is no column "sum"`},
-		{"XML", sums, "<a/>", "name the element of a row by read.rows"},
+		{"a header alone is judged", sums, "o,u,at\n", `the column "sum" does not exist`},
+		{"XML", sums, "<a/>", "set read.rows to the element of a row"},
 	} {
 		if got := outcome(t, tt.feed, tt.file); got != tt.want && (strings.Contains(tt.want, "\n") || tt.want == "" || !strings.Contains(got, tt.want)) {
 			t.Errorf("%s:\n%s\nwant\n%s", tt.name, got, tt.want)

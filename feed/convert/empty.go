@@ -10,8 +10,8 @@ import (
 
 // InspectEmpty determines why a file has no lines.
 //
-// The file is blank if it contains only white space after decompression. mismatch is an error if the file has content
-// but nothing that read.rows names. A header without rows and an empty list are neither.
+// blank is true if the file contains only white space after decompression. mismatch is an error if the file has content
+// but nothing that read.rows names. For a header without rows and for an empty list, InspectEmpty returns false and nil.
 func (c *Converter) InspectEmpty(pages []*io.SectionReader) (blank bool, mismatch error) {
 	blank = true
 	for _, page := range pages {
@@ -22,9 +22,9 @@ func (c *Converter) InspectEmpty(pages []*io.SectionReader) (blank bool, mismatc
 		} else if !errors.Is(err, tabular.ErrNoRows) {
 			return false, err
 		}
-		// The readers give the reason only as text after ErrNoRows.
+		// Package tabular gives the reason only as text that follows the text of ErrNoRows.
 		switch detail := strings.TrimPrefix(err.Error(), tabular.ErrNoRows.Error()); {
-		case strings.HasPrefix(detail, "; its first line"):
+		case strings.HasPrefix(detail, "; its first line"): // a blank page
 		case detail == "", strings.HasSuffix(detail, "but: "): // an empty JSON list, or XML with only an empty root
 			blank = false
 		default:

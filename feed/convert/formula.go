@@ -16,7 +16,7 @@ import (
 	"cel.dev/cel-go/interpreter"
 )
 
-// formula is a compiled CEL expression whose variables refer to the slots of a line.
+// formula is a compiled CEL expression whose variables refer to the slots (the numbered values) of a line.
 type formula struct {
 	program    cel.Program
 	resultType *cel.Type
@@ -36,12 +36,14 @@ func compile(env *cel.Env, text string, slot func(name string) (int, *cel.Type))
 	return f, err
 }
 
-func compileAs(env *cel.Env, text string, slot func(name string) (int, *cel.Type), widen bool) (formula, error) {
+// compileAs is one attempt of compile. If intsAsDoubles is true, it reads integer literals in arithmetic, equality tests
+// and conditionals as doubles.
+func compileAs(env *cel.Env, text string, slot func(name string) (int, *cel.Type), intsAsDoubles bool) (formula, error) {
 	tree, issues := env.Parse(text)
 	if issues.Err() != nil {
 		return formula{}, explainCELError(issues)
 	}
-	r := renamer{slot: slot, widen: widen, skipped: map[int64]bool{}, declared: map[int]bool{}}
+	r := renamer{slot: slot, intsAsDoubles: intsAsDoubles, skipped: map[int64]bool{}, declared: map[int]bool{}}
 	ast.PreOrderVisit(tree.NativeRep().Expr(), ast.NewExprVisitor(r.visit))
 	env, err := env.Extend(r.variables...)
 	if err != nil {
@@ -63,23 +65,23 @@ func explainCELError(issues *cel.Issues) error {
 	text := fmt.Sprintf("at character %d: %s", first.Location.Column()+1, strings.TrimSuffix(first.Message, " (in container '')"))
 	switch {
 	case strings.Contains(text, "no matching overload"):
-		text += "; cells are text: number(a) makes a number of one, string(n) a text of a number"
+		text += "; cells are strings: use number(a) to convert a cell to a number, and string(n) to convert a number to a string"
 	case strings.Contains(text, "undeclared reference"):
-		text += "; there are number, round, id, time, json, sum, and CEL's own functions"
+		text += "; the available functions are number, round, id, time, json, sum and CEL's standard functions"
 	case strings.Contains(text, "Syntax error"):
-		text += `; a column with blanks in its name is row["Unit Price"]`
+		text += `; write a column whose name contains spaces as row["Unit Price"]`
 	}
 	return errors.New(text)
 }
 
 // renamer rewrites column references to generated variable names, which cannot clash with CEL's own names such as type.
 type renamer struct {
-	slot      func(name string) (int, *cel.Type)
-	widen     bool
-	bound     []string       // variables bound by macros such as map
-	skipped   map[int64]bool // IDs of expressions to keep, such as regex in regex.replace(…)
-	declared  map[int]bool
-	variables []cel.EnvOption
+	slot          func(name string) (int, *cel.Type)
+	intsAsDoubles bool           // rewrite integer literals as doubles
+	bound         []string       // variables bound by macros such as map
+	skipped       map[int64]bool // IDs of expressions to keep, such as regex in regex.replace(…)
+	declared      map[int]bool   // slots that already have an entry in variables
+	variables     []cel.EnvOption
 }
 
 func (r *renamer) visit(e ast.Expr) {
@@ -112,7 +114,7 @@ func (r *renamer) visitCall(e ast.Expr, call ast.CallExpr) {
 		}
 	case operators.Add, operators.Subtract, operators.Multiply, operators.Divide, operators.Equals, operators.NotEquals, operators.Conditional:
 		for _, arg := range args {
-			if n, ok := arg.AsLiteral().(types.Int); ok && r.widen {
+			if n, ok := arg.AsLiteral().(types.Int); ok && r.intsAsDoubles {
 				arg.SetKindCase(ast.NewExprFactory().NewLiteral(arg.ID(), types.Double(n)))
 			}
 		}

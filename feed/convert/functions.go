@@ -23,24 +23,24 @@ import (
 
 // cellParser parses cells as numbers and times, and implements the custom CEL functions.
 type cellParser struct {
-	mark  cells.Mark
-	clock cells.Clock
+	mark  cells.Mark  // the decimal mark
+	clock cells.Clock // the time zone and date order
 
-	// These describe the current line. See numbers.go.
-	numbers  []string           // cells that the file stores as numbers, and whose text is ambiguous
+	// These fields describe the current line. See numbers.go.
+	numbers  []string           // cells that the file stores as numbers, and whose text is ambiguous, such as 1.125
 	literals map[float64]string // numbers from json() that have more decimal places than arithmetic keeps
 }
 
 func (cp *cellParser) newCELEnv() (*cel.Env, error) {
-	text, anything := []*cel.Type{cel.StringType}, []*cel.Type{cel.DynType}
+	text, dynamic := []*cel.Type{cel.StringType}, []*cel.Type{cel.DynType}
 	return cel.NewEnv(ext.Strings(), cel.OptionalTypes(), ext.Regex(), cel.CrossTypeNumericComparisons(true),
-		cel.Function("number", cel.Overload("to_number", anything, cel.DoubleType, cel.UnaryBinding(cp.number))),
+		cel.Function("number", cel.Overload("to_number", dynamic, cel.DoubleType, cel.UnaryBinding(cp.number))),
 		cel.Function("round", cel.Overload("round", []*cel.Type{cel.DoubleType, cel.IntType}, cel.DoubleType, cel.BinaryBinding(round))),
 		cel.Function("sum", cel.Overload("sum", []*cel.Type{cel.ListType(cel.DynType)}, cel.DoubleType, cel.UnaryBinding(cp.sum))),
 		cel.Function("id", cel.Overload("to_id", text, cel.StringType, cel.UnaryBinding(repairID))),
 		cel.Function("time", cel.Overload("to_time", text, cel.TimestampType, cel.UnaryBinding(cp.time))),
 		cel.Function("json", cel.Overload("from_json", text, cel.DynType, cel.UnaryBinding(cp.parseJSON))),
-		cel.Function(plainString, cel.Overload("to_plain_string", anything, cel.StringType, cel.UnaryBinding(formatPlain))),
+		cel.Function(plainString, cel.Overload("to_plain_string", dynamic, cel.StringType, cel.UnaryBinding(formatPlain))),
 	)
 }
 
@@ -54,7 +54,7 @@ func (cp *cellParser) parseDecimal(cell string) (cells.Decimal, error) {
 		d, err = cells.ParseDecimal(strings.Trim(cell, "€£$¥ \u00a0"), cp.mark)
 	}
 	if errors.Is(err, cells.ErrNotNumber) {
-		err = fmt.Errorf("%.40q is no number", cell)
+		err = fmt.Errorf("%.40q is not a number", cell)
 	}
 	return d, err
 }
@@ -95,14 +95,16 @@ func round(v, digits ref.Val) ref.Val {
 		rounded, _ := strconv.ParseFloat(exact.FloatString(int(n)), 64)
 		return types.Double(rounded)
 	}
-	return types.NewErr("round takes a finite number, and 0 to 9 digits")
+	return types.NewErr("round requires a finite number and 0 to 9 decimal places")
 }
 
-// repairID removes the ".0" that a data frame appends to integer IDs, unless the ID is so long that it may have lost
-// digits.
+// repairID removes the ".0" that a data frame appends to integer IDs, unless the ID has more than 15 digits and may
+// therefore have lost digits.
 func repairID(v ref.Val) ref.Val {
 	id := tabular.Trim(string(v.(types.String)))
-	if i := strings.LastIndexAny(id, ".,"); i > 0 && i <= 15 && strings.Trim(id[:i], "0123456789") == "" && (id[i+1:] == "0" || id[i+1:] == "00") {
+	i := strings.LastIndexAny(id, ".,")
+	isExactInteger := i > 0 && i <= 15 && strings.Trim(id[:i], "0123456789") == ""
+	if isExactInteger && (id[i+1:] == "0" || id[i+1:] == "00") {
 		return types.String(id[:i])
 	}
 	return types.String(id)
@@ -125,12 +127,12 @@ const maxJSONValues = 500_000
 // decodeJSON decodes one JSON value, and keeps its numbers as json.Number.
 func decodeJSON(text string) (value any, err error) {
 	if len(text) > maxJSONValues && strings.Count(text, ",")+strings.Count(text, "{")+strings.Count(text, "[") > maxJSONValues {
-		return nil, fmt.Errorf("exceeds the limit on JSON values in a cell (%d): load the column as text", maxJSONValues)
+		return nil, fmt.Errorf("the value exceeds the limit on JSON values in a cell (%d): load the column as text", maxJSONValues)
 	}
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
 	if d.Decode(&value) != nil || strings.Trim(text[d.InputOffset():], " \t\r\n") != "" {
-		return nil, fmt.Errorf("%.40q is no JSON", text)
+		return nil, fmt.Errorf("%.40q is not valid JSON", text)
 	}
 	return value, nil
 }
@@ -172,15 +174,15 @@ func (cp *cellParser) convertNumber(literal string) any {
 		}
 		return literal
 	}
-	if len(literal) > 10 || strings.ContainsAny(literal, "eE") {
-		cp.noteLiteral(v)
+	if len(literal) > 10 || strings.ContainsAny(literal, "eE") { // A shorter literal has fewer decimal places than numberText keeps.
+		cp.recordLiteral(v)
 	}
 	return v
 }
 
-// noteLiteral keeps the decimal places that numberText would drop. More than 15 digits are the
-// noise of another program's arithmetic, as in 19.990000000000002.
-func (cp *cellParser) noteLiteral(v float64) {
+// recordLiteral records the full text of a JSON number whose decimal places numberText would drop. It ignores a number
+// with more than 15 digits, which are the noise of another program's arithmetic, as in 19.990000000000002.
+func (cp *cellParser) recordLiteral(v float64) {
 	short, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'g', 15, 64), 64)
 	if rounded, _ := strconv.ParseFloat(numberText(v), 64); short != v || rounded == v {
 		return
@@ -201,11 +203,11 @@ func formatPlain(v ref.Val) ref.Val {
 	return v.ConvertToType(types.StringType)
 }
 
-// numberText formats v without floating-point noise, so 3 * 1.1 is 3.3.
+// numberText formats v with at most 9 decimal places and 15 digits. That removes floating-point noise, so 3 * 1.1 is 3.3.
 func numberText(v float64) string {
 	places := 9
-	if whole := math.Abs(v); whole >= 1e6 {
-		places = max(0, 14-int(math.Log10(whole)))
+	if magnitude := math.Abs(v); magnitude >= 1e6 {
+		places = max(0, 14-int(math.Log10(magnitude)))
 	}
 	text := strconv.FormatFloat(v, 'f', places, 64)
 	if places > 0 {
@@ -227,7 +229,7 @@ func formatCell(v ref.Val) (string, error) {
 		return string(v), nil
 	case types.Double:
 		if math.IsNaN(float64(v)) || math.IsInf(float64(v), 0) {
-			return "", errors.New("comes to no finite number")
+			return "", errors.New("the result is not a finite number")
 		}
 		if math.Abs(float64(v)) >= maxExact { // The exponent shows that the last digits are not exact.
 			return strconv.FormatFloat(float64(v), 'e', -1, 64), nil
@@ -242,5 +244,5 @@ func formatCell(v ref.Val) (string, error) {
 	case *types.Err:
 		return "", v
 	}
-	return "", fmt.Errorf("comes to a %s, and no text, number, time, true or false", v.Type().TypeName())
+	return "", fmt.Errorf("the result has the type %s, but must be a string, number, timestamp or boolean", v.Type().TypeName())
 }

@@ -19,10 +19,10 @@ import (
 // Line is one record of a source file.
 type Line struct {
 	Shape *Shape
-	No    int64
-	Raw   string
+	No    int64    // the line number, which continues across the pages of a file
+	Raw   string   // the original text
 	Cells []string // one per name in Shape.Names
-	Bad   string   // why the line could not be split into cells
+	Bad   string   // why the line could not be split into cells, or "" for a well-formed line
 
 	Numeric []bool // marks the cells that the file stores as numbers; may be shorter than Cells
 	Omitted []bool // marks the optional columns that a JSON or XML row lacks; may be shorter than Cells
@@ -31,21 +31,25 @@ type Line struct {
 // Shape describes the file and header that a group of lines share.
 type Shape struct {
 	File     string
-	Modified time.Time
-	Met      time.Time // for retried rejects, when their file was loaded; rows stored later are newer
-	Names    []string
+	Modified time.Time // the file's modification time at the source
+	// Met is set only for rejected lines that are being retried. It is the time at which their file began to load, so
+	// rows that were stored after Met are newer than these lines.
+	Met   time.Time
+	Names []string // the column names
 
-	workbook, date1904, typed bool
-	sparse                    []string // required columns that the file has, though perhaps not in this table's first rows
+	workbook bool     // the file is an Excel workbook
+	date1904 bool     // the workbook counts days from 1904
+	typed    bool     // the file has a schema with column types, so numbers use a decimal point
+	sparse   []string // required columns that the file has, though perhaps not in this page's first rows
 }
 
 // Input calls do for each line, and returns notes on how the lines were read. An Input can be called repeatedly.
 type Input func(do func(Line) error) (remarks []string, err error)
 
 // Lines returns an Input that yields the given lines.
-func Lines(all []Line) Input {
+func Lines(lines []Line) Input {
 	return func(do func(Line) error) ([]string, error) {
-		for _, l := range all {
+		for _, l := range lines {
 			if err := do(l); err != nil {
 				return nil, err
 			}
@@ -54,16 +58,16 @@ func Lines(all []Line) Input {
 	}
 }
 
-// File returns an Input that reads pages as one file, with continuous line numbers.
+// File returns an Input that reads pages as one file, with continuous line numbers. Only an HTTP response has several pages.
 func (c *Converter) File(name string, modified time.Time, pages []*io.SectionReader) Input {
 	var sparse []string
 	return func(do func(Line) error) (remarks []string, err error) {
-		var before int64
+		var lineOffset int64
 		for i, page := range pages {
-			more, err := c.readPage(&Shape{File: name, Modified: modified, sparse: sparse}, page, &before, do)
+			more, err := c.readPage(&Shape{File: name, Modified: modified, sparse: sparse}, page, &lineOffset, do)
 			if isMissingColumn(err) && sparse == nil { // no line of the page has been read yet
 				sparse = c.searchColumns(pages)
-				more, err = c.readPage(&Shape{File: name, Modified: modified, sparse: sparse}, page, &before, do)
+				more, err = c.readPage(&Shape{File: name, Modified: modified, sparse: sparse}, page, &lineOffset, do)
 			}
 			if err != nil && len(pages) > 1 {
 				return nil, fmt.Errorf("page %d: %w", i+1, err)
@@ -88,7 +92,7 @@ func (c *Converter) Count(page *io.SectionReader) (n int, err error) {
 	return n, err
 }
 
-// openPage opens a page. In JSON and XML, the columns sparse exist even if the page's first rows lack them.
+// openPage opens a page. In JSON and XML, the columns listed in sparse exist even if the page's first rows lack them.
 func (c *Converter) openPage(page *io.SectionReader, sparse []string) (*tabular.Table, error) {
 	r := c.feed.Read
 	return tabular.Open(sectionFile{io.NewSectionReader(page, 0, page.Size())}, tabular.Options{
@@ -98,10 +102,12 @@ func (c *Converter) openPage(page *io.SectionReader, sparse []string) (*tabular.
 	})
 }
 
-func (c *Converter) readPage(shape *Shape, page *io.SectionReader, before *int64, do func(Line) error) (remarks []string, err error) {
+// readPage calls do for each line of a page, and fills in shape from the page's header. *lineOffset is the number of
+// lines on the earlier pages, and readPage advances it.
+func (c *Converter) readPage(shape *Shape, page *io.SectionReader, lineOffset *int64, do func(Line) error) (remarks []string, err error) {
 	t, err := c.openPage(page, shape.sparse)
 	if errors.Is(err, tabular.ErrNoRows) {
-		return []string{"it " + err.Error()}, nil
+		return []string{"the file " + err.Error()}, nil
 	} else if err != nil {
 		return nil, errors.New(rewordForFeed(err.Error()))
 	}
@@ -111,22 +117,22 @@ func (c *Converter) readPage(shape *Shape, page *io.SectionReader, before *int64
 	if err := (&cursor{Converter: c}).bind(shape); err != nil { // Check the columns even if the file has no lines.
 		return nil, err
 	}
-	sparsePlaces := findColumnIndexes(t, shape.sparse)
-	for first := *before; ; {
+	sparseIndexes := findColumnIndexes(t, shape.sparse)
+	for first := *lineOffset; ; {
 		row, err := t.Next()
 		if errors.Is(err, io.EOF) {
 			return append(remarks, t.Remarks()...), nil
 		} else if err != nil {
-			return nil, fmt.Errorf("after line %d: %w", *before-first, err)
+			return nil, fmt.Errorf("after line %d: %w", *lineOffset-first, err)
 		}
-		if isTotal(t, row) {
-			remarks = append(remarks, fmt.Sprintf("line %d is a row of totals and skipped", row.Line))
+		if isTotalsRow(t, row) {
+			remarks = append(remarks, fmt.Sprintf("line %d was skipped because it is a row of totals", row.Line))
 			continue
 		}
-		*before = first + row.Last
-		l := Line{Shape: shape, No: first + row.Line, Raw: row.Raw, Bad: row.Bad, Numeric: row.Numeric, Omitted: keepOptional(row.Omitted, sparsePlaces)}
+		*lineOffset = first + row.Last
+		l := Line{Shape: shape, No: first + row.Line, Raw: row.Raw, Bad: row.Bad, Numeric: row.Numeric, Omitted: clearRequiredMarks(row.Omitted, sparseIndexes)}
 		if l.Bad == "" && len(row.Fields) != len(t.Header) {
-			l.Bad = fmt.Sprintf("has %d fields, the header has %d", len(row.Fields), len(t.Header))
+			l.Bad = fmt.Sprintf("the line has %d fields, but the header has %d", len(row.Fields), len(t.Header))
 		} else if l.Bad == "" {
 			l.Cells = append(row.Fields, values...) //nolint:gocritic // nothing else uses row.Fields
 		}
@@ -136,7 +142,7 @@ func (c *Converter) readPage(shape *Shape, page *io.SectionReader, before *int64
 	}
 }
 
-// jsonColumns returns the columns whose JSON objects are read whole and not flattened.
+// jsonColumns returns the columns whose JSON objects are read as one value and not flattened into several columns.
 func (c *Converter) jsonColumns() []string {
 	var names []string
 	if e := c.feed.To.Events; e != nil && slices.Contains(e.Properties, allProperties) {
@@ -154,9 +160,9 @@ func (c *Converter) jsonColumns() []string {
 
 // parsePartitions returns the columns that appear only in a Hive-style path, such as day=2026-01-31/part-1.parquet.
 func parsePartitions(path string, t *tabular.Table) (names, values []string) {
-	folders := strings.Split(path, "/")
-	for _, folder := range folders[:len(folders)-1] {
-		name, value, ok := strings.Cut(folder, "=")
+	dirs := strings.Split(path, "/")
+	for _, dir := range dirs[:len(dirs)-1] {
+		name, value, ok := strings.Cut(dir, "=")
 		name, value = unescapePartition(name), unescapePartition(value)
 		if _, err := t.Column(name); ok && err != nil {
 			names, values = append(names, name), append(values, strings.TrimPrefix(value, "__HIVE_DEFAULT_PARTITION__"))
@@ -178,7 +184,8 @@ func unescapePartition(text string) string {
 	})
 }
 
-func isTotal(t *tabular.Table, row tabular.Row) bool {
+// isTotalsRow reports whether row is the last row of the table and starts with a label such as "Total".
+func isTotalsRow(t *tabular.Table, row tabular.Row) bool {
 	i := slices.IndexFunc(row.Fields, func(cell string) bool { return cell != "" })
 	if i < 0 || t.Typed || !cells.IsTotal(row.Fields[i]) {
 		return false
@@ -187,7 +194,7 @@ func isTotal(t *tabular.Table, row tabular.Row) bool {
 	return errors.Is(err, io.EOF)
 }
 
-// sectionFile implements tabular.File, so that tabular reads a page in place.
+// sectionFile implements tabular.File, so that tabular reads a page without copying it.
 type sectionFile struct{ *io.SectionReader }
 
 // Stat implements tabular.File.

@@ -25,34 +25,35 @@ func (c *cursor) recordNumbers(l Line) {
 	r := &c.cellParser
 	clear(r.literals)
 	r.numbers = r.numbers[:0]
-	for _, place := range c.indexes {
-		if l.isAmbiguousNumber(place) {
-			r.numbers = append(r.numbers, l.Cells[place])
+	for _, index := range c.indexes {
+		if l.isAmbiguousNumber(index) {
+			r.numbers = append(r.numbers, l.Cells[index])
 		}
 	}
-	for _, place := range c.indexes {
-		if len(r.numbers) > 0 && place >= 0 && !l.isAmbiguousNumber(place) {
-			r.numbers = slices.DeleteFunc(r.numbers, func(n string) bool { return n == tabular.Trim(l.Cells[place]) })
+	for _, index := range c.indexes {
+		if len(r.numbers) > 0 && index >= 0 && !l.isAmbiguousNumber(index) {
+			r.numbers = slices.DeleteFunc(r.numbers, func(n string) bool { return n == tabular.Trim(l.Cells[index]) })
 		}
 	}
 }
 
 // readCell returns a cell as formulas see it.
-func (c *cursor) readCell(l Line, place int) types.String {
-	cell := l.Cells[place]
-	if l.isAmbiguousNumber(place) && !slices.Contains(c.cellParser.numbers, cell) {
+func (c *cursor) readCell(l Line, index int) types.String {
+	cell := l.Cells[index]
+	if l.isAmbiguousNumber(index) && !slices.Contains(c.cellParser.numbers, cell) {
 		cell = cells.Disambiguate(cell)
 	}
 	return types.String(cell)
 }
 
-// restoreNumber corrects field i of the target, after the field was formatted from its slot.
+// restoreNumber corrects field i of the target after the field was formatted. It restores the decimal places of a JSON
+// number, gives a text field the original spelling of a number, and gives a numeric field of an event an unambiguous one.
 func (c *cursor) restoreNumber(l Line, i int) {
-	slot := c.out[i]
+	slot := c.targetSlots[i]
 	if v, ok := c.values[slot].(types.Double); ok && c.cellParser.literals[float64(v)] != "" {
 		c.fields[i] = c.cellParser.literals[float64(v)]
-	} else if place := c.indexes[slot]; l.isAmbiguousNumber(place) && !c.isNumberField(i) {
-		c.fields[i] = l.Cells[place]
+	} else if index := c.indexes[slot]; l.isAmbiguousNumber(index) && !c.isNumberField(i) {
+		c.fields[i] = l.Cells[index]
 	} else if c.feed.To.Events != nil && slices.Contains(c.cellParser.numbers, c.fields[i]) && c.isNumberField(i) {
 		c.fields[i] = cells.Disambiguate(c.fields[i]) // The event parser does not use the cellParser.
 	}
@@ -63,7 +64,7 @@ func (c *Converter) isNumberField(i int) bool {
 	var kind string
 	switch to := c.feed.To; {
 	case to.Events != nil:
-		return slices.Contains([]string{to.Events.Value, to.Events.ItemsTotal, to.Events.Discounts}, c.slots[c.out[i]].name)
+		return slices.Contains([]string{to.Events.Value, to.Events.ItemsTotal, to.Events.Discounts}, c.slots[c.targetSlots[i]].name)
 	case to.Table != nil:
 		kind = to.Table.Columns[i].Value
 	case to.Attributes != nil && i < len(to.Attributes.Values):
@@ -72,10 +73,10 @@ func (c *Converter) isNumberField(i int) bool {
 	return kind == "number" || kind == "integer"
 }
 
-// isTextColumn reports whether the target reads a column of the file directly, and only as text.
-func (c *cursor) isTextColumn(place int) (text bool) {
-	for i, slot := range c.out {
-		if c.indexes[slot] == place {
+// isTextColumn reports whether the target reads the file's column at index directly, and only as text.
+func (c *cursor) isTextColumn(index int) (text bool) {
+	for i, slot := range c.targetSlots {
+		if c.indexes[slot] == index {
 			if c.isNumberField(i) {
 				return false
 			}
@@ -88,17 +89,17 @@ func (c *cursor) isTextColumn(place int) (text bool) {
 // maxRejectedRaw bounds the original text that is stored with a rejected line.
 const maxRejectedRaw = 64 << 10
 
-// prepareReject returns a line as it is stored. Stored cells have no types, so the numbers are
-// spelled in a way that a retry reads correctly.
+// prepareReject returns a rejected line in the form in which it is stored. Stored cells have no types, so ambiguous
+// numbers are rewritten in a way that a retry reads correctly.
 func (c *cursor) prepareReject(l Line) Line {
 	if len(l.Raw) > maxRejectedRaw {
 		l.Raw = strings.Clone(l.Raw[:maxRejectedRaw])
 	}
 	stored := l
 	stored.Cells, stored.Numeric = slices.Clone(l.Cells), nil
-	for place, cell := range l.Cells {
-		if l.isAmbiguousNumber(place) && !c.isTextColumn(place) {
-			stored.Cells[place] = cells.Disambiguate(cell)
+	for index, cell := range l.Cells {
+		if l.isAmbiguousNumber(index) && !c.isTextColumn(index) {
+			stored.Cells[index] = cells.Disambiguate(cell)
 		}
 	}
 	return stored

@@ -148,7 +148,7 @@ func TestSurvey_stopsWithinAValueWhenCanceled(t *testing.T) {
 func TestJSONCell_limitsItsValues(t *testing.T) {
 	t.Parallel()
 	got := outcome(t, "to: {table: {name: t, columns: {a: json}}}", `{"a":[`+strings.Repeat("{},", 300_000)+`{}]}`)
-	if !strings.HasPrefix(got, "1: a: exceeds the limit on JSON values in a cell (500000)") {
+	if !strings.HasPrefix(got, "1: a: the value exceeds the limit on JSON values in a cell (500000)") {
 		t.Errorf("got %.100s", got)
 	}
 }

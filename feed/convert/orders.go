@@ -22,7 +22,7 @@ const maxOrders = 1_000_000
 // replace the total of the other lines. The methods that Plan calls do nothing on a nil *orderSums.
 type orderSums struct {
 	target   *eventTarget
-	indexes  map[orderKey]int
+	indexes  map[orderKey]int   // each order's index in sums
 	sums     []experiment.Event // in the order of their first lines
 	shared   []sharedAmounts    // parallel to sums
 	lines    map[string]int64   // number of accepted lines, by order ID
@@ -31,7 +31,7 @@ type orderSums struct {
 
 type orderKey struct {
 	order, unit, currency string
-	load                  int64 // keeps retried lines of different files apart
+	load                  int64 // when the file of a retried line began to load, which keeps retried lines of different files apart
 }
 
 func newOrderKey(l Line, e experiment.Event) orderKey {
@@ -44,17 +44,17 @@ type sharedAmounts struct{ total, discounts *int64 }
 
 // findSharedAmounts returns the amounts of a line that come from the columns of its order.
 func (o *orderSums) findSharedAmounts(l Line, e experiment.Event) (shared sharedAmounts) {
-	how := &o.target.mapping
-	if !strings.Contains(how.ItemsTotalColumn, ".") && !strings.Contains(how.DiscountsColumn, ".") {
+	mapping := &o.target.mapping
+	if !strings.Contains(mapping.ItemsTotalColumn, ".") && !strings.Contains(mapping.DiscountsColumn, ".") {
 		return shared
 	}
-	parents := findParents(l, how.OrderColumn, how.ItemsTotalColumn, how.DiscountsColumn)
+	parents := findParents(l, mapping.OrderColumn, mapping.ItemsTotalColumn, mapping.DiscountsColumn)
 	orderParent, totalParent, discountsParent := parents[0], parents[1], parents[2]
 	isShared := func(parent string) bool { return parent != "" && (orderParent == "" || parent == orderParent) }
 	if isShared(totalParent) {
 		shared.total = e.ItemsTotal
 	}
-	if isShared(discountsParent) || isBesideOrderID(how.DiscountsColumn, how.OrderColumn) && !isBesideOrderID(how.ItemsTotalColumn, how.OrderColumn) {
+	if isShared(discountsParent) || isBesideOrderID(mapping.DiscountsColumn, mapping.OrderColumn) && !isBesideOrderID(mapping.ItemsTotalColumn, mapping.OrderColumn) {
 		shared.discounts = e.Discounts
 	}
 	return shared
@@ -69,14 +69,14 @@ func findParents(l Line, columns ...string) []string {
 		if !strings.Contains(column, ".") {
 			continue
 		}
-		place := slices.Index(l.Shape.Names, column)
-		if place < 0 {
+		index := slices.Index(l.Shape.Names, column)
+		if index < 0 {
 			var err error
-			if place, err = (&tabular.Table{Header: l.Shape.Names}).Column(column); err != nil {
+			if index, err = (&tabular.Table{Header: l.Shape.Names}).Column(column); err != nil {
 				continue
 			}
 		}
-		name, _, _ := strings.Cut(l.Shape.Names[place], ".")
+		name, _, _ := strings.Cut(l.Shape.Names[index], ".")
 		if name == "_parent" || (members != nil || json.Unmarshal([]byte(l.Raw), &members) == nil) && lacksMember(members, name) {
 			parents[i] = name
 		}
@@ -95,7 +95,7 @@ func lacksMember(members map[string]json.RawMessage, prefix string) bool {
 }
 
 // isBesideOrderID reports whether a column, such as order.discount, belongs to the object that the order
-// column identifies, such as order.id. XML lines do not show otherwise which columns come from a parent.
+// column identifies, such as order.id. In XML, this is the only sign that a column comes from a parent.
 func isBesideOrderID(column, orderColumn string) bool {
 	i, j := strings.LastIndexByte(column, '.'), strings.LastIndexByte(orderColumn, '.')
 	return i > 0 && j > 0 && strings.EqualFold(column[:i], orderColumn[:j]) &&
@@ -149,6 +149,8 @@ func (p *Plan) VisitOrderLines(ctx context.Context, visit func(Line, experiment.
 	return err
 }
 
+// addLine adds the purchase of a line, events[0], to the sum of its order. If rejected is not nil, it is the reason why
+// the line was rejected, and addLine rejects the line's whole order.
 func (o *orderSums) addLine(l Line, fields []string, events []experiment.Event, rejected error) error {
 	if o == nil {
 		return nil
@@ -156,9 +158,9 @@ func (o *orderSums) addLine(l Line, fields []string, events []experiment.Event, 
 	order := strings.Clone(o.target.order(fields)) // Clone so that the line's memory can be freed.
 	switch {
 	case len(o.sums)+len(o.rejected) >= maxOrders:
-		return fmt.Errorf("has more than %d orders, whose lines cannot be added up at once: have it written in several files", maxOrders)
+		return fmt.Errorf("the file has more than %d orders, which is the limit for sum_lines: split the export into several files", maxOrders)
 	case rejected != nil && order != "" && o.rejected[order] == "":
-		o.rejected[order] = fmt.Sprintf("line %d of the same order is rejected", l.No)
+		o.rejected[order] = fmt.Sprintf("line %d of the same order was rejected", l.No)
 	}
 	if rejected != nil || events[0].Order == "" {
 		return nil //nolint:nilerr // a rejected line does not fail the load
@@ -183,14 +185,14 @@ func (o *orderSums) addLine(l Line, fields []string, events []experiment.Event, 
 
 // addAmounts adds two optional amounts. The sum saturates far above the limit for an event, so it cannot overflow.
 func addAmounts(a, b *int64) *int64 {
-	const far = 1000 * experiment.MaxAmount
+	const limit = 1000 * experiment.MaxAmount
 	switch {
 	case a == nil:
 		return b
 	case b == nil:
 		return a
 	}
-	return new(min(max(*a+*b, -far), far))
+	return new(min(max(*a+*b, -limit), limit))
 }
 
 // finish validates the sums, and returns the number of valid lines that are rejected together with their orders.
@@ -201,7 +203,7 @@ func (o *orderSums) finish(now time.Time) (rejected int64) {
 	for i := range o.sums {
 		e := o.buildPurchase(i)
 		if err := e.Validate(now); err != nil && o.rejected[e.Order] == "" {
-			o.rejected[e.Order] = "the sum of its order: " + err.Error()
+			o.rejected[e.Order] = "the sum of the order's lines is invalid: " + err.Error()
 		}
 	}
 	for order := range o.rejected {
@@ -215,7 +217,7 @@ func (o *orderSums) purchases() []experiment.Event {
 	if o == nil {
 		return nil
 	}
-	all := make([]experiment.Event, 0, len(o.sums))
+	purchases := make([]experiment.Event, 0, len(o.sums))
 	for i := range o.sums {
 		e := o.buildPurchase(i)
 		if o.rejected[e.Order] != "" {
@@ -223,9 +225,9 @@ func (o *orderSums) purchases() []experiment.Event {
 		}
 		e.ID = o.deriveID(i)
 		o.target.detachRefund(&e)
-		all = append(all, e)
+		purchases = append(purchases, e)
 	}
-	return all
+	return purchases
 }
 
 // countRefunds returns the number of refunds that will refer to an order.

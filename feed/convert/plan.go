@@ -14,7 +14,7 @@ import (
 
 // Part is a batch that is stored in one transaction. At most one of Events, Assignments, Attributes and Table is set.
 type Part struct {
-	Lines          int64
+	Lines          int64 // the number of source lines, including rejected and filtered lines
 	After, Through int64 // the part covers the line numbers in (After, Through]
 	Rejects        []Reject
 	Corrected      int64 // unused: the store counts corrections
@@ -22,7 +22,7 @@ type Part struct {
 	Events      []experiment.Event
 	Assignments []experiment.ImportedAssignment
 	Attributes  []experiment.UnitAttributes
-	Table       [][]*string // nil is NULL
+	Table       [][]*string // rows for a table, in which a nil cell is NULL
 	Omitted     [][]bool    // for a table with a key: the columns of each row that keep their stored value; nil if no column is optional
 	From        []Line      // source line of each row, except for events
 }
@@ -40,9 +40,9 @@ type Reject struct {
 
 // Plan is the result of validating an Input. Its Parts method produces the rows.
 type Plan struct {
-	Lines, Rejected int64
+	Lines, Rejected int64    // the number of all lines, and of rejected lines
 	Sample          []Reject // the first rejected lines
-	Remarks         []string
+	Remarks         []string // notes and warnings on how the input was read
 
 	cursor cursor
 	target target
@@ -50,21 +50,23 @@ type Plan struct {
 	now    time.Time
 	orders *orderSums // nil unless the feed sets sum_lines
 
-	sampleBytes int
+	sampleBytes int // the estimated size of Sample
 }
 
+// sampleRejects is the largest number of lines in Plan.Sample.
 const sampleRejects = 1000
 
-var errDetectionDone = errors.New("has seen enough")
+// errDetectionDone ends the first pass as soon as the cell formats are known.
+var errDetectionDone = errors.New("format detection is complete")
 
-// Survey validates all lines of an input and returns the plan to load them. Lines with a time after now are rejected.
-// An error means that no line can be loaded.
+// Survey is the validation pass. It checks all lines of an input, stores nothing, and returns the plan to load them.
+// Lines with a time after now are rejected. An error means that no line can be loaded.
 func (c *Converter) Survey(ctx context.Context, in Input, now time.Time) (*Plan, error) {
 	p := &Plan{cursor: cursor{Converter: c}, target: newTarget(c.feed, &c.cellParser), in: in, now: now}
 	if e := c.feed.To.Events; e != nil && e.SumLines {
 		p.orders = &orderSums{target: p.target.(*eventTarget), indexes: map[orderKey]int{}, rejected: map[string]string{}, lines: map[string]int64{}}
 	}
-	if begun, err := p.detectFormats(ctx); err != nil || !begun {
+	if hasLines, err := p.detectFormats(ctx); err != nil || !hasLines {
 		return p, err
 	}
 	var scratch Part
@@ -93,21 +95,22 @@ func (c *Converter) Survey(ctx context.Context, in Input, now time.Time) (*Plan,
 		p.Remarks = append(p.Remarks, rewordForFeed(text))
 	}
 	if n := p.orders.countRefunds(); n > 0 {
-		p.Remarks = append(p.Remarks, fmt.Sprintf("refunds (%d) come off the orders that they name, and count nowhere without those: if they have numbers of their own, say own_refunds: true", n))
+		p.Remarks = append(p.Remarks, fmt.Sprintf("refunds (%d) are subtracted from the orders that they name, and are not counted if those orders are unknown: "+
+			"if refunds have their own order numbers, set own_refunds: true", n))
 	}
 	p.Remarks = append(p.Remarks, c.warnOfUnusedOptional()...)
 	if filteredOut > 0 {
-		p.Remarks = append(p.Remarks, fmt.Sprintf("where has left out %d of %d lines", filteredOut, p.Lines))
+		p.Remarks = append(p.Remarks, fmt.Sprintf("the where filter excluded %d of %d lines", filteredOut, p.Lines))
 	}
 	return p, nil
 }
 
 // detectFormats passes lines to the target until the target has detected the cell formats. It returns false if there
 // are no lines.
-func (p *Plan) detectFormats(ctx context.Context) (begun bool, err error) {
+func (p *Plan) detectFormats(ctx context.Context) (hasLines bool, err error) {
 	p.Remarks, err = p.forEachLine(ctx, func(l Line, reason error) error {
-		if !begun {
-			begun = true
+		if !hasLines {
+			hasLines = true
 			p.cursor.configureParser(l.Shape)
 			if err := p.target.begin(l.Shape); err != nil {
 				return err
@@ -118,7 +121,7 @@ func (p *Plan) detectFormats(ctx context.Context) (begun bool, err error) {
 		}
 		return nil
 	})
-	if err != nil && !errors.Is(err, errDetectionDone) || !begun {
+	if err != nil && !errors.Is(err, errDetectionDone) || !hasLines {
 		return false, err
 	}
 	if p.Remarks, err = nil, p.target.finalize(); err != nil {
@@ -137,7 +140,7 @@ func (c *Converter) configureParser(s *Shape) {
 	r.clock.Workbook, r.clock.Date1904 = s.workbook, s.date1904
 }
 
-// forEachLine reads each line into the cursor and calls do with the result of cursor.read.
+// forEachLine reads each line into the cursor and calls do with the result of cursor.read. It returns the input's remarks.
 func (p *Plan) forEachLine(ctx context.Context, do func(l Line, reason error) error) ([]string, error) {
 	defer p.cursor.SetContext(ctx)()
 	return p.in(func(l Line) error {
@@ -153,8 +156,8 @@ func (p *Plan) forEachLine(ctx context.Context, do func(l Line, reason error) er
 	})
 }
 
-// Parts calls do for each part of up to size lines or orders. Parts are numbered from 0, and those before first are
-// skipped. The last part may be empty. do may keep the part.
+// Parts calls do for each part of up to size lines or orders. Parts are numbered from 0, and parts with a number below
+// first are skipped. last is true for the final part, which may be empty. do may keep the part.
 func (p *Plan) Parts(ctx context.Context, size, first int, do func(no int, part *Part, last bool) error) error {
 	no, part, bytes := 0, &Part{}, 0
 	flushIfFull := func() (err error) {
@@ -210,8 +213,8 @@ func (p *Plan) addLine(part *Part, l Line, reason error) {
 		order = p.orders.target.order(p.cursor.fields)
 		if reason == nil && part.Events[n].Order != "" {
 			part.Events = part.Events[:n]
-			if why := p.orders.rejected[order]; why != "" {
-				reason = errors.New(why)
+			if orderReason := p.orders.rejected[order]; orderReason != "" {
+				reason = errors.New(orderReason)
 			}
 		}
 	}

@@ -35,7 +35,7 @@ func (c *Converter) listRequired() []string {
 	return slices.DeleteFunc(c.sourceColumns(), c.isOptional)
 }
 
-// warnOfUnusedOptional returns a remark for each entry of read.optional that has no effect, such as a misspelled name.
+// warnOfUnusedOptional returns a warning for each entry of read.optional that has no effect, such as a misspelled name.
 func (c *Converter) warnOfUnusedOptional() (remarks []string) {
 	for _, name := range c.feed.Read.Optional {
 		if !containsColumn(c.sourceColumns(), name) {
@@ -64,23 +64,24 @@ func (c *Converter) searchColumns(pages []*io.SectionReader) (found []string) {
 	return found
 }
 
-// keepOptional clears the marks of required columns from a row's Omitted. A row without such a column has an empty cell.
-func keepOptional(omitted []bool, requiredPlaces []int) []bool {
-	for _, place := range requiredPlaces {
-		if place < len(omitted) {
-			omitted[place] = false
+// clearRequiredMarks clears the entries of required columns in a row's Omitted. If a row lacks a required column, the
+// cell is empty and not omitted.
+func clearRequiredMarks(omitted []bool, requiredIndexes []int) []bool {
+	for _, index := range requiredIndexes {
+		if index < len(omitted) {
+			omitted[index] = false
 		}
 	}
 	return omitted
 }
 
-func findColumnIndexes(t *tabular.Table, columns []string) (places []int) {
+func findColumnIndexes(t *tabular.Table, columns []string) (indexes []int) {
 	for _, name := range columns {
-		if place, err := t.Column(name); err == nil {
-			places = append(places, place)
+		if index, err := t.Column(name); err == nil {
+			indexes = append(indexes, index)
 		}
 	}
-	return places
+	return indexes
 }
 
 // ListPresent returns the names and cells of a line, without the optional columns that the line omits.
@@ -96,7 +97,7 @@ func (l Line) ListPresent() (names, cells []string) {
 	return names, cells
 }
 
-func (l Line) omits(place int) bool { return place < len(l.Omitted) && l.Omitted[place] }
+func (l Line) omits(index int) bool { return index < len(l.Omitted) && l.Omitted[index] }
 
 // trackInputs returns a variant of resolveSlot that records the slots which a formula reads.
 func (c *Converter) trackInputs(inputs *[]int) func(name string) (int, *cel.Type) {
@@ -107,12 +108,12 @@ func (c *Converter) trackInputs(inputs *[]int) func(name string) (int, *cel.Type
 	}
 }
 
-// listOmittedSlots reports for each slot whether it is an optional column that the line lacks, or a
-// formula that reads such a column.
+// listOmittedSlots reports for each slot (a named value of the line) whether it is an optional column that the line
+// lacks, or a formula that reads such a column.
 func (c *cursor) listOmittedSlots(l Line) []bool {
 	omitted := make([]bool, len(c.slots))
 	for i, s := range c.slots {
-		if s.formula != nil { // its inputs have lower slots
+		if s.formula != nil { // A formula's inputs have lower indexes, so their entries are already set.
 			omitted[i] = slices.ContainsFunc(s.inputs, func(input int) bool { return omitted[input] })
 		} else if s.optional {
 			omitted[i] = c.indexes[i] < 0 || l.omits(c.indexes[i])
@@ -121,13 +122,13 @@ func (c *cursor) listOmittedSlots(l Line) []bool {
 	return omitted
 }
 
-// markOmitted keeps the last row of a part from deleting the stored values that its line does not mention.
+// markOmitted prevents the last row of a part from deleting the stored values of optional columns that its line lacks.
 func (c *cursor) markOmitted(part *Part, l Line) {
 	if len(c.feed.Read.Optional) == 0 || !c.feed.To.Overwrites() {
 		return
 	}
-	slots, fields := c.listOmittedSlots(l), make([]bool, len(c.out))
-	for i, slot := range c.out {
+	slots, fields := c.listOmittedSlots(l), make([]bool, len(c.targetSlots))
+	for i, slot := range c.targetSlots {
 		fields[i] = slots[slot] && c.fields[i] == ""
 	}
 	if c.feed.To.Table != nil {

@@ -13,9 +13,9 @@ func TestColumns_thatFewRowsHave(t *testing.T) {
 		{"the parent is always null", "", `[{"id":1,"customer":null}]`, "1|NULL"},
 		{"the parent is an empty element", "read: {rows: o}\n", `<os><o><id>1</id><customer/></o></os>`, "1|NULL"},
 		{"the column first occurs in line 11,001", "", filler + `{"id":1,"customer":{"id":7}}`, "1|7"},
-		{"the column never occurs", "", filler, `there is no column "customer_id"`},
-		{"the parent has other members", "", `[{"id":1,"customer":null},{"id":2,"customer":{"key":7}}]`, `there is no column "customer_id"`},
-		{"the parent is no object", "", `[{"id":1,"customer":[7]}]`, `there is no column "customer_id"`},
+		{"the column never occurs", "", filler, `the column "customer_id" does not exist`},
+		{"the parent has other members", "", `[{"id":1,"customer":null},{"id":2,"customer":{"key":7}}]`, `the column "customer_id" does not exist`},
+		{"the parent is no object", "", `[{"id":1,"customer":[7]}]`, `the column "customer_id" does not exist`},
 	} {
 		if got := outcome(t, tt.read+table, tt.file); !strings.HasPrefix(got, tt.want) {
 			t.Errorf("%s: %s, want %s", tt.name, got, tt.want)

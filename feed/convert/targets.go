@@ -19,15 +19,21 @@ import (
 type target interface {
 	formatDetector
 
+	// columns returns the names of the source columns and formulas that the target reads.
 	columns() []string
-	add(to *Part, l Line, fields []string, now time.Time) error // an error is the reason to reject the line
+	// add appends the row of a line to a part. An error is the reason to reject the line.
+	add(part *Part, l Line, fields []string, now time.Time) error
 }
 
 // formatDetector detects cell formats, such as the date order, from the first lines of a file.
 type formatDetector interface {
+	// begin starts the detection for a file.
 	begin(s *Shape) error
+	// observe examines one line, and reports whether the formats are known without further lines.
 	observe(fields []string) (enough bool)
+	// finalize decides the formats. It fails if the lines leave a format ambiguous.
 	finalize() error
+	// remarks returns notes on how the lines were parsed.
 	remarks() []string
 }
 
@@ -37,16 +43,16 @@ const allProperties = "properties"
 func newTarget(f feed.Feed, r *cellParser) target {
 	switch to := f.To; {
 	case to.Events != nil:
-		return newEvents(f, r)
+		return newEventTarget(f, r)
 	case to.Assignments != nil:
 		a := to.Assignments
 		return &assignmentTarget{names: uniqueNames(a.Unit, a.Treatment, a.AssignedAt), mapping: csvimport.Assignments{
 			Experiment: a.Experiment, UnitType: a.UnitType, UnitColumn: a.Unit, TreatmentColumn: a.Treatment, AssignedAtColumn: a.AssignedAt, Reading: importOptions(f),
 		}}
 	case to.Attributes != nil:
-		return &attributeTarget{Attributes: to.Attributes, cellParser: r, exact: f.Read.ExactIDs}
+		return &attributeTarget{Attributes: to.Attributes, cellParser: r, exactIDs: f.Read.ExactIDs}
 	}
-	return &tableTarget{Table: f.To.Table, cellParser: r, exact: f.Read.ExactIDs}
+	return &tableTarget{Table: f.To.Table, cellParser: r, exactIDs: f.Read.ExactIDs}
 }
 
 func importOptions(f feed.Feed) csvimport.Reading {
@@ -54,8 +60,8 @@ func importOptions(f feed.Feed) csvimport.Reading {
 }
 
 // uniqueNames returns the non-empty names, sorted and without duplicates.
-func uniqueNames(all ...string) []string {
-	return slices.Compact(slices.DeleteFunc(slices.Sorted(slices.Values(all)), func(name string) bool { return name == "" }))
+func uniqueNames(names ...string) []string {
+	return slices.Compact(slices.DeleteFunc(slices.Sorted(slices.Values(names)), func(name string) bool { return name == "" }))
 }
 
 // importDetector detects formats with a parser of xpd import.
@@ -76,21 +82,21 @@ type eventTarget struct {
 	names      []string
 	cellParser *cellParser
 
-	sumLines, ownRefunds bool
+	sumLines, ownRefunds bool // the feed's settings sum_lines and own_refunds
 }
 
-func newEvents(f feed.Feed, r *cellParser) *eventTarget {
+func newEventTarget(f feed.Feed, r *cellParser) *eventTarget {
 	e := f.To.Events
-	how := csvimport.Events{
+	mapping := csvimport.Events{
 		UnitType: e.UnitType, UnitColumn: e.Unit, IDColumn: e.ID, OccurredAtColumn: e.OccurredAt, Type: e.Type, TypeColumn: e.TypeColumn, ValueColumn: e.Value,
 		ItemsTotalColumn: e.ItemsTotal, DiscountsColumn: e.Discounts, Currency: e.Currency, CurrencyColumn: e.CurrencyColumn, OrderColumn: e.Order, ItemColumn: e.Item,
 		PropertyColumns: slices.DeleteFunc(slices.Clone(e.Properties), func(name string) bool { return name == allProperties }), Reading: importOptions(f),
 	}
-	if how.WholeAmounts = e.Amounts; e.Type+e.TypeColumn == "" {
-		how.Type = experiment.EventPurchase // so that a line without a total is rejected
+	if mapping.WholeAmounts = e.Amounts; e.Type+e.TypeColumn == "" {
+		mapping.Type = experiment.EventPurchase // so that a line without a total is rejected
 	}
 	names := []string{e.Unit, e.ID, e.OccurredAt, e.TypeColumn, e.Value, e.ItemsTotal, e.Discounts, e.CurrencyColumn, e.Order, e.Item}
-	return &eventTarget{mapping: how, names: uniqueNames(append(names, e.Properties...)...), sumLines: e.SumLines, ownRefunds: e.OwnRefunds, cellParser: r}
+	return &eventTarget{mapping: mapping, names: uniqueNames(append(names, e.Properties...)...), sumLines: e.SumLines, ownRefunds: e.OwnRefunds, cellParser: r}
 }
 
 func (e *eventTarget) columns() []string { return e.names }
@@ -104,7 +110,7 @@ func (e *eventTarget) begin(s *Shape) (err error) {
 }
 
 // remarks returns the parser's notes, except those that do not apply to feeds. For example, duplicate lines are
-// expected if lines are summed.
+// expected if lines are summed. The notes are recognized by their text in package csvimport.
 func (e *eventTarget) remarks() []string {
 	return slices.DeleteFunc(e.parser.Remarks(), func(text string) bool {
 		return e.sumLines && strings.Contains(text, "counts once") || strings.HasPrefix(text, "the first purchase") || strings.HasPrefix(text, "events have the")
@@ -120,7 +126,7 @@ func (e *eventTarget) cell(fields []string, column string) string {
 
 func (e *eventTarget) order(fields []string) string { return e.cell(fields, e.mapping.OrderColumn) }
 
-func (e *eventTarget) add(to *Part, _ Line, fields []string, now time.Time) error {
+func (e *eventTarget) add(part *Part, _ Line, fields []string, now time.Time) error {
 	if err := e.checkMinorUnits(fields); err != nil {
 		return err
 	}
@@ -143,7 +149,7 @@ func (e *eventTarget) add(to *Part, _ Line, fields []string, now time.Time) erro
 		err = event.Validate(now)
 	}
 	if err == nil {
-		to.Events = append(to.Events, event)
+		part.Events = append(part.Events, event)
 	}
 	return err
 }
@@ -164,7 +170,7 @@ func (e *eventTarget) checkMinorUnits(fields []string) error {
 	for _, column := range []string{e.mapping.ItemsTotalColumn, e.mapping.DiscountsColumn} {
 		cell := e.cell(fields, column)
 		if a, err := cells.ParseAmount(cell, e.cellParser.mark, ""); err == nil && !a.Whole() && !a.Zero() {
-			return fmt.Errorf("%s: %s has a fraction, and amounts are said to be minor", column, cell)
+			return fmt.Errorf("%s: %s has a fractional part, but to.events.amounts is minor, which requires whole numbers", column, cell)
 		}
 	}
 	return nil
@@ -184,7 +190,7 @@ func (a *assignmentTarget) begin(s *Shape) (err error) {
 	return err
 }
 
-func (a *assignmentTarget) add(to *Part, l Line, fields []string, now time.Time) error {
+func (a *assignmentTarget) add(part *Part, l Line, fields []string, now time.Time) error {
 	parsed, err := a.parser.Parse(fields)
 	if err != nil {
 		return err
@@ -194,6 +200,6 @@ func (a *assignmentTarget) add(to *Part, l Line, fields []string, now time.Time)
 	if err := row.Validate(now); err != nil {
 		return err
 	}
-	to.Assignments, to.From = append(to.Assignments, row), append(to.From, l)
+	part.Assignments, part.From = append(part.Assignments, row), append(part.From, l)
 	return nil
 }

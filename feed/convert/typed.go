@@ -25,12 +25,13 @@ func (noDetection) observe([]string) bool { return true }
 func (noDetection) finalize() error       { return nil }
 func (noDetection) remarks() []string     { return nil }
 
-// normalize converts a cell to PostgreSQL's input syntax for the type kind. It returns "" for an absent value.
+// normalize converts a cell to PostgreSQL's input syntax. kind is text, integer, number, bool, json, date or time.
+// normalize returns "" for an absent value.
 func (cp *cellParser) normalize(cell, kind string) (string, error) {
 	cell = tabular.Trim(cell)
 	switch {
 	case !utf8.ValidString(cell) || strings.ContainsRune(cell, 0):
-		return "", errors.New("has bytes that are no text")
+		return "", errors.New("the value contains invalid UTF-8 or a NUL character")
 	case cell == tabular.Uncalculated:
 		return "", cells.ErrUncalculated
 	case kind == "text":
@@ -63,20 +64,22 @@ func (cp *cellParser) normalize(cell, kind string) (string, error) {
 // roundedDigits is the length from which spreadsheets save an integer rounded, as in 1.23457E+11.
 const roundedDigits = 12
 
-func (cp *cellParser) normalizeNumber(cell string, whole bool) (string, error) {
+// normalizeNumber converts a cell to a plain decimal number. If wantInteger is true, the number must fit a bigint.
+func (cp *cellParser) normalizeNumber(cell string, wantInteger bool) (string, error) {
 	d, err := cp.parseDecimal(cell)
 	if err != nil {
 		return "", err
 	}
-	if len(d.Digits) > 400 {
-		return "", errors.New("has too many digits")
+	const maxDigits = 400 // more than any double has before its decimal point
+	if len(d.Digits) > maxDigits {
+		return "", fmt.Errorf("the number has more than %d digits", maxDigits)
 	}
-	if !whole {
+	if !wantInteger {
 		return d.String(), nil
 	}
 	digits, fraction, _ := strings.Cut(d.String(), ".")
 	if _, err := strconv.ParseInt(digits, 10, 64); err != nil || strings.Trim(fraction, "0") != "" {
-		return "", fmt.Errorf("%.40q is no whole number of 64 bits", cell)
+		return "", fmt.Errorf("%.40q is not a 64-bit integer", cell)
 	}
 	if len(digits) >= roundedDigits && strings.ContainsAny(cell, ".,") && strings.Contains(strings.ToUpper(cell), "E+") {
 		return "", fmt.Errorf("%.40q is a rounded number that may have lost digits: export the column as text, or give it the type number", cell)
@@ -92,7 +95,7 @@ func normalizeJSON(cell string) (string, error) {
 	}
 	text, err := json.Marshal(value)
 	if bytes.Contains(text, []byte(`\u0000`)) {
-		err = errors.New("has the character NUL")
+		err = errors.New("the JSON value contains a NUL character")
 	}
 	return string(text), err
 }
@@ -102,14 +105,14 @@ type attributeTarget struct {
 	noDetection
 
 	cellParser *cellParser
-	exact      bool
+	exactIDs   bool // read.exact_ids: accept IDs that look as if a spreadsheet has altered them
 }
 
 func (a *attributeTarget) columns() []string { return append(a.Values.Names(), a.Unit) }
 
-func (a *attributeTarget) add(to *Part, l Line, fields []string, _ time.Time) (err error) {
+func (a *attributeTarget) add(part *Part, l Line, fields []string, _ time.Time) (err error) {
 	id := fields[len(fields)-1]
-	if !a.exact {
+	if !a.exactIDs {
 		if id, err = cells.ID(id); err != nil {
 			return fmt.Errorf("%s: %w", a.Unit, err)
 		}
@@ -119,21 +122,21 @@ func (a *attributeTarget) add(to *Part, l Line, fields []string, _ time.Time) (e
 		return err
 	}
 	for i, column := range a.Values {
-		if row.Values[column.Name], err = a.value(fields[i], column.Value); err != nil {
+		if row.Values[column.Name], err = a.parseValue(fields[i], column.Value); err != nil {
 			return fmt.Errorf("%s: %w", column.Name, err)
 		}
 	}
-	to.Attributes, to.From = append(to.Attributes, row), append(to.From, l)
+	part.Attributes, part.From = append(part.Attributes, row), append(part.From, l)
 	return nil
 }
 
-func (a *attributeTarget) value(cell, kind string) (v experiment.Value, err error) {
-	const most = 1024 // same limit as for an attribute in a request
+func (a *attributeTarget) parseValue(cell, kind string) (v experiment.Value, err error) {
+	const maxValueBytes = 1024 // same limit as for an attribute in a request
 	switch text, err := a.cellParser.normalize(cell, kind); {
 	case err != nil, text == "":
 		return v, err
-	case len(text) > most:
-		return v, fmt.Errorf("is longer than %d bytes", most)
+	case len(text) > maxValueBytes:
+		return v, fmt.Errorf("the value is longer than %d bytes", maxValueBytes)
 	case kind == "text":
 		return experiment.StringValue(text), nil
 	case kind == "bool":
@@ -155,12 +158,12 @@ type tableTarget struct {
 	noDetection
 
 	cellParser *cellParser
-	exact      bool
+	exactIDs   bool // read.exact_ids: accept keys that look as if a spreadsheet has altered them
 }
 
 func (t *tableTarget) columns() []string { return t.Columns.Names() }
 
-func (t *tableTarget) add(to *Part, l Line, fields []string, _ time.Time) error {
+func (t *tableTarget) add(part *Part, l Line, fields []string, _ time.Time) error {
 	const maxKey = 1000 // well below PostgreSQL's limit for an index entry
 	row, keyBytes := make([]*string, len(fields)), 0
 	for i, column := range t.Columns {
@@ -170,9 +173,9 @@ func (t *tableTarget) add(to *Part, l Line, fields []string, _ time.Time) error 
 		}
 		if slices.Contains(t.Key, column.Name) {
 			if keyBytes += len(text); text == "" || keyBytes > maxKey {
-				return fmt.Errorf("%s is empty, or too long for a key", column.Name)
+				return fmt.Errorf("the key column %s is empty, or the key is longer than %d bytes", column.Name, maxKey)
 			}
-			if _, err := cells.ID(text); err != nil && column.Value == "text" && !t.exact {
+			if _, err := cells.ID(text); err != nil && column.Value == "text" && !t.exactIDs {
 				return fmt.Errorf("%s: %w", column.Name, err)
 			}
 		}
@@ -180,6 +183,6 @@ func (t *tableTarget) add(to *Part, l Line, fields []string, _ time.Time) error 
 			row[i] = &text
 		}
 	}
-	to.Table, to.From = append(to.Table, row), append(to.From, l)
+	part.Table, part.From = append(part.Table, row), append(part.From, l)
 	return nil
 }
