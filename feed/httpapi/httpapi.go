@@ -1,4 +1,4 @@
-// Package httpapi serves the routes that list and change feeds.
+// Package httpapi serves the routes that list and change feeds (scheduled imports).
 //
 // The exported names are for xpd's own use and may change: see docs/reference/compatibility.md.
 package httpapi
@@ -40,7 +40,7 @@ func Table(store loader.Store, guard *access.Guard, logger *slog.Logger) route.T
 		OpenAPI: openAPI, Guard: guard, Logger: logger, Classify: classify, Timeout: timeout, MaxBody: maxBody,
 		PathParams: []route.Param{route.Path("key", "The name of the feed.").CheckWith(checkName)},
 		OnChange: func(r *route.Request) {
-			logger.InfoContext(r.Context(), "a feed was changed", "feed", r.Param("key"), "how", problem.Route(r.Request), "by", r.Caller())
+			logger.InfoContext(r.Context(), "feed changed", "feed", r.Param("key"), "how", problem.Route(r.Request), "by", r.Caller())
 		},
 		Routes: []route.Route{{
 			Pattern: "GET /v1/feeds", ID: "listFeeds", Summary: "List the feeds with their last and next runs",
@@ -83,19 +83,20 @@ func checkName(name string) error {
 	return problem.WrapInvalid(feed.CheckName(name))
 }
 
+// classify returns the API problem for an error of the store, or nil if the error is not specific to feeds.
 func classify(err error) *problem.Problem {
 	if errors.Is(err, loader.ErrNoFeed) {
 		return &problem.Problem{Kind: problem.NotFound(), Detail: loader.ErrNoFeed.Error()}
 	}
-	if refusal, ok := errors.AsType[*experiment.InvalidError](err); ok {
-		return &problem.Problem{Kind: problem.Invalid(), Detail: "the feed " + refusal.Reason}
+	if invalid, ok := errors.AsType[*experiment.InvalidError](err); ok {
+		return &problem.Problem{Kind: problem.Invalid(), Detail: "the feed " + invalid.Reason}
 	}
 	return nil
 }
 
 func (s server) list(r *route.Request) (wire.FeedList, error) {
-	all, err := s.store.List(r.Context(), "")
-	return wire.FeedList{Feeds: all}, err
+	feeds, err := s.store.List(r.Context(), "")
+	return wire.FeedList{Feeds: feeds}, err
 }
 
 func (s server) get(r *route.Request) (wire.Feed, error) {
@@ -116,7 +117,7 @@ func (s server) apply(r *route.Request, in wire.FeedText) (wire.Feed, error) {
 		_, err = convert.Compile(f)
 	}
 	if err == nil && f.Name != r.Param("key") {
-		err = f.Wrong("name", "the path has another")
+		err = f.Wrong("name", "is %q, but the request path names the feed %q: use the same name in both", f.Name, r.Param("key"))
 	}
 	if err != nil {
 		return wire.Feed{}, problem.WrapInvalid(err)
@@ -143,17 +144,17 @@ func (s server) resume(r *route.Request, in wire.FeedResumption) (wire.Feed, err
 func (s server) listRejects(r *route.Request) (wire.FeedRejects, error) {
 	after, err := strconv.ParseInt(cmp.Or(r.URL.Query().Get("after"), "0"), 10, 64)
 	if err != nil {
-		return wire.FeedRejects{}, problem.WrapInvalid(errors.New("after: want the id of a reject"))
+		return wire.FeedRejects{}, problem.WrapInvalid(errors.New("after: must be the ID of a rejected line"))
 	}
-	all, err := s.store.Rejects(r.Context(), r.Param("key"), after)
-	return wire.FeedRejects{Rejects: all}, err
+	rejects, err := s.store.Rejects(r.Context(), r.Param("key"), after)
+	return wire.FeedRejects{Rejects: rejects}, err
 }
 
 func (s server) retryRejects(r *route.Request, in wire.FeedRejects) (wire.FeedGiven, error) {
 	if len(in.Rejects) > wire.MaxGivenBack {
-		return wire.FeedGiven{}, problem.WrapInvalid(errors.New("rejects: want at most " + strconv.Itoa(wire.MaxGivenBack) + " at once"))
+		return wire.FeedGiven{}, problem.WrapInvalid(errors.New("rejects: must contain at most " + strconv.Itoa(wire.MaxGivenBack) + " lines per request"))
 	}
-	taken, err := s.store.GiveBack(r.Context(), r.Param("key"), in.Rejects)
+	queued, err := s.store.GiveBack(r.Context(), r.Param("key"), in.Rejects)
 	status, err := s.finishChange(r, err)
-	return wire.FeedGiven{Taken: taken, Feed: status}, err
+	return wire.FeedGiven{Taken: queued, Feed: status}, err
 }
