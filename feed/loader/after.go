@@ -18,11 +18,12 @@ import (
 // afterTimeout limits a feed's post-load SQL, whose open transaction blocks vacuum.
 const afterTimeout = 30 * time.Minute
 
-// runAfterSQL runs the feed's post-load SQL if anything was loaded since the SQL last ran.
+// runAfterSQL runs the feed's post-load SQL (the setting "after") if anything was loaded since the SQL last ran. It makes
+// up to five attempts, unless the SQL itself is at fault.
 func (r *run) runAfterSQL(ctx context.Context) error {
 	rows, err := queryRows[struct {
 		State state
-		Seen  int64
+		Seen  int64 // the value of State.Loads when the SQL last ran
 	}](ctx, r.o.Store.DB, `SELECT state, coalesce((SELECT loads FROM feeds._after WHERE feed = id), 0) FROM feed WHERE id = $1`, r.id)
 	switch {
 	case err != nil:
@@ -30,19 +31,19 @@ func (r *run) runAfterSQL(ctx context.Context) error {
 	case len(rows) == 0:
 		return errSuperseded
 	case rows[0].State.Stopped != "":
-		return stopError{errors.New("it was stopped")}
+		return stopError{errors.New("the feed was stopped")}
 	case r.After == "" || r.unpublished || rows[0].Seen >= rows[0].State.Loads:
 		return nil
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, afterTimeout, fmt.Errorf("it has taken more than %s", afterTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, afterTimeout, fmt.Errorf("the SQL exceeded the time limit of %s", afterTimeout))
 	defer cancel()
-	for tries := 1; ; tries++ {
+	for attempt := 1; ; attempt++ {
 		err = r.runSQL(ctx, rows[0].State.Loads)
 		if err == nil {
 			return nil
 		}
-		answer, answered := errors.AsType[*pgconn.PgError](err)
-		if tries == 5 || errors.Is(err, errTransactionEnded) || answered && answer.Severity == "ERROR" {
+		pgErr, isPgErr := errors.AsType[*pgconn.PgError](err)
+		if attempt == 5 || errors.Is(err, errTransactionEnded) || isPgErr && pgErr.Severity == "ERROR" {
 			return fmt.Errorf("after: %w", Locate(r.After, err))
 		}
 		select { // A failover may be in progress.
@@ -56,22 +57,23 @@ func (r *run) runAfterSQL(ctx context.Context) error {
 // Locate rewrites a PostgreSQL error to include the line of sql at which it occurred, and its hint. It returns other
 // errors unchanged.
 func Locate(sql string, err error) error {
-	answer, ok := errors.AsType[*pgconn.PgError](err)
+	pgErr, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
 		return err
 	}
-	text := answer.Message
-	if runes := []rune(sql); answer.Position > 0 && int(answer.Position) <= len(runes) {
-		text = fmt.Sprintf("line %d of the SQL: %s", 1+strings.Count(string(runes[:answer.Position-1]), "\n"), text)
+	text := pgErr.Message
+	if runes := []rune(sql); pgErr.Position > 0 && int(pgErr.Position) <= len(runes) {
+		text = fmt.Sprintf("line %d of the SQL: %s", 1+strings.Count(string(runes[:pgErr.Position-1]), "\n"), text)
 	}
-	if answer.Code == pgerrcode.InsufficientPrivilege {
-		answer.Hint = "it reads xpd's tables, and writes in the schema " + feed.Schema + " alone"
+	if pgErr.Code == pgerrcode.InsufficientPrivilege {
+		pgErr.Hint = "a feed's SQL can read xpd's tables, but can write only in the schema " + feed.Schema
 	}
-	return errors.New(strings.TrimSuffix(text+"; "+answer.Hint, "; "))
+	return errors.New(strings.TrimSuffix(text+"; "+pgErr.Hint, "; "))
 }
 
-var errTransactionEnded = errors.New("it runs in one transaction, which it must not end: leave out COMMIT and ROLLBACK")
+var errTransactionEnded = errors.New("the SQL runs in one transaction and must not end that transaction: remove COMMIT and ROLLBACK")
 
+// runSQL runs the post-load SQL, and records in the same transaction that the SQL has processed this value of state.Loads.
 func (r *run) runSQL(ctx context.Context, loads int64) error {
 	conn, err := r.o.Session(ctx)
 	if err != nil {
@@ -82,13 +84,13 @@ func (r *run) runSQL(ctx context.Context, loads int64) error {
 		if _, err := tx.Exec(ctx, r.After); err != nil {
 			return err
 		}
-		if conn.PgConn().TxStatus() != 'T' {
+		if conn.PgConn().TxStatus() != 'T' { // 'T' means inside a transaction.
 			return errTransactionEnded
 		}
 		// Record the progress last, so that the feed's SQL cannot commit it early. If a concurrent run has already
 		// recorded it, roll back.
-		const note = `INSERT INTO feeds._after AS a VALUES ($1, $2) ON CONFLICT (feed) DO UPDATE SET loads = $2 WHERE a.loads < $2`
-		tag, err := tx.Exec(ctx, note, r.id, loads)
+		const recordProgress = `INSERT INTO feeds._after AS a VALUES ($1, $2) ON CONFLICT (feed) DO UPDATE SET loads = $2 WHERE a.loads < $2`
+		tag, err := tx.Exec(ctx, recordProgress, r.id, loads)
 		if err == nil && tag.RowsAffected() == 0 {
 			_, err = tx.Exec(ctx, "ROLLBACK AND CHAIN")
 		}
@@ -113,7 +115,7 @@ WHERE tableowner = current_user AND CASE WHEN schemaname = 'feeds' OR schemaname
 // connection, because the feed's SQL could undo SET ROLE.
 func (o Options) Session(ctx context.Context) (*pgx.Conn, error) {
 	if err := o.ensureRole(ctx); err != nil {
-		return nil, fmt.Errorf("make the role %s: %w", feed.Role, err)
+		return nil, fmt.Errorf("create the role %s: %w", feed.Role, err)
 	}
 	err := pgtx.Write(ctx, o.Store.DB, func(ctx context.Context, tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `LOCK feeds._after IN SHARE UPDATE EXCLUSIVE MODE`); err != nil { // Concurrent grants would fail.
@@ -127,12 +129,13 @@ func (o Options) Session(ctx context.Context) (*pgx.Conn, error) {
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("give %s its rights: %w", feed.Role, err)
+		return nil, fmt.Errorf("grant privileges to the role %s: %w", feed.Role, err)
 	}
 	conn, err := o.Connect(ctx, feed.Role)
 	if err != nil {
 		return nil, err
 	}
+	// The DO block lets the owner of the schema, which is the role that users connect as, read the tables that the SQL creates.
 	const setUp = `
 		SET search_path = feeds, public; SET timezone = 'UTC'; SET client_connection_check_interval = '1s';
 		DO $$ BEGIN -- so that people read what it makes as they read all else

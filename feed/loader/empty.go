@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/feed/convert"
 )
 
-// blankRemark marks a file that contains only white space after decompression, as a failed export may leave. The text
-// is stored in feed_file and compared later, so do not change it.
+// blankRemark marks a file that contains only white space after decompression, which a failed export may leave behind.
+// The text is stored in feed_file and compared later, so do not change it.
 const blankRemark = "the file has no content"
 
 func (f file) isBlank() bool { return f.Sum == emptySum() || slices.Contains(f.Remarks, blankRemark) }

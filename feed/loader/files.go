@@ -21,16 +21,16 @@ import (
 
 // file is a row of feed_file.
 type file struct {
-	Name, Stamp string
+	Name, Stamp string // as in source.File; the stamp changes with the content
 	Modified    time.Time
-	Sum         string
-	Load        uuid.UUID
-	Reading     string
+	Sum         string    // the SHA-256 checksum of the content
+	Load        uuid.UUID // identifies one attempt to load the file, also after the attempt is resumed
+	Reading     string    // the result of fingerprintReading, possibly followed by reloadMark and a checksum
 	Began       time.Time
-	Parts       int
-	State       string
+	Parts       int    // the number of stored parts (batches of lines)
+	State       string // loading, loaded, refused (nothing was loaded) or skipped (by a user)
 	Counts      wire.FeedCounts
-	Remarks     []string
+	Remarks     []string // notes and warnings on how the file was read
 }
 
 const fileColumns = `name, stamp, modified, sum, load, reading, began, parts, state, counts, remarks`
@@ -63,48 +63,48 @@ func (r *run) queryPendingFiles(ctx context.Context, listed []source.File) (map[
 		SELECT listed.name, to_jsonb(f)
 		FROM unnest($2::text[], $3::text[]) listed (name, stamp) LEFT JOIN feed_file f ON f.feed = $1 AND f.name = listed.name
 		WHERE (f.state IN ('loaded', 'skipped') AND f.stamp = listed.stamp AND f.stamp <> '') IS NOT TRUE`, r.id, names, stamps)
-	all := make(map[string]file, len(rows))
+	pending := make(map[string]file, len(rows))
 	for _, row := range rows {
-		if all[row.Name] = (file{}); row.Known != nil {
-			all[row.Name] = *row.Known
+		if pending[row.Name] = (file{}); row.Known != nil {
+			pending[row.Name] = *row.Known
 		}
 	}
-	return all, err
+	return pending, err
 }
 
-// loadFile stores a file, or resumes a partial load. was is the file's previous record. If only the file's stamp or
-// name has changed, loadFile just updates the record.
-func (r *run) loadFile(ctx context.Context, from Source, listed source.File, was file) error {
+// loadFile stores a file, or resumes a partial load. previous is the file's stored record, or the zero value for a new
+// file. If only the file's stamp or name has changed, loadFile just updates the record.
+func (r *run) loadFile(ctx context.Context, from Source, listed source.File, previous file) error {
 	f := file{
 		Name: listed.Name, Stamp: listed.Stamp, Modified: listed.Modified, Load: uuid.New(), Began: r.o.Store.Now(), State: "refused",
 		Reading: r.fingerprintReading(),
 	}
 	copied, err := from.Fetch(ctx, listed)
-	if err != nil && (errors.Is(err, source.ErrMoving) || was.State == "loading" || listed.Stamp == "") {
+	if err != nil && (errors.Is(err, source.ErrMoving) || previous.State == "loading" || listed.Stamp == "") {
 		return err
-	} else if err != nil && was.isDone() && hasSameSizeAndTime(was.Stamp, listed.Stamp) {
+	} else if err != nil && previous.isDone() && hasSameSizeAndTime(previous.Stamp, listed.Stamp) {
 		return nil // only the permissions of a loaded file have changed
 	} else if err != nil {
-		return r.refuseFile(ctx, f, was, nil, err) // Record the file so that a user can skip it.
+		return r.refuseFile(ctx, f, previous, nil, err) // Record the file so that a user can skip it.
 	}
 	defer copied.Close()
 	f.Sum = copied.Sum()
-	if was.Sum == f.Sum && was.isDone() {
+	if previous.Sum == f.Sum && previous.isDone() {
 		return r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, _ *state) error {
 			_, err := tx.Exec(ctx, `UPDATE feed_file SET stamp = $4, modified = $5 WHERE feed = $1 AND name = $2 AND sum = $3`, r.id, f.Name, f.Sum, f.Stamp, f.Modified)
 			return err
 		})
 	}
-	if renamed, err := r.detectRename(ctx, f, was); renamed || err != nil {
+	if renamed, err := r.detectRename(ctx, f, previous); renamed || err != nil {
 		return err
 	}
-	reload := r.reloading || was.awaitsReload(f.Sum)
+	reload := r.reloading || previous.awaitsReload(f.Sum)
 	if reload {
 		f.Reading += reloadMark + f.Sum
 	}
-	resumes := was.Sum == f.Sum && was.Reading == f.Reading && was.State == "loading"
+	resumes := previous.Sum == f.Sum && previous.Reading == f.Reading && previous.State == "loading"
 	if resumes {
-		f = was
+		f = previous
 	}
 	plan, err := r.converter.Survey(ctx, r.converter.File(f.Name, f.Modified, copied.Pages), f.Began)
 	if err == nil {
@@ -112,14 +112,14 @@ func (r *run) loadFile(ctx context.Context, from Source, listed source.File, was
 	}
 	switch {
 	case err != nil:
-		return r.refuseFile(ctx, f, was, nil, err)
+		return r.refuseFile(ctx, f, previous, nil, err)
 	case r.exceedsMaxRejects(plan.Rejected, plan):
-		return r.refuseFile(ctx, f, was, plan, r.newStopError(plan.Rejected, plan, plan.Sample, "so nothing of it is loaded"))
+		return r.refuseFile(ctx, f, previous, plan, r.newStopError(plan.Rejected, plan, plan.Sample, "so nothing was loaded from the file"))
 	case plan.Lines == 0 && r.From.Uses("since"):
 		return nil
 	case !resumes:
 		f.State, f.Remarks = "loading", slices.Concat(copied.Remarks, plan.Remarks, r.warnIfOutOfOrder(f, reload))
-		if err := r.registerFile(ctx, f, was, nil); err != nil {
+		if err := r.registerFile(ctx, f, previous, nil); err != nil {
 			return err
 		}
 	}
@@ -128,19 +128,21 @@ func (r *run) loadFile(ctx context.Context, from Source, listed source.File, was
 
 // fingerprintReading identifies how a file is divided into parts. A load resumes only under the same fingerprint.
 func (r *run) fingerprintReading() string {
-	const readers = 2 // Release e40197a4 gave XML rows other positions, and did not end parts at a size.
-	return fmt.Sprintf("%x %d %d", sha256.Sum256([]byte(r.Text)), r.o.PartLines, readers)
+	// Increase this version when lines are divided differently. Release e40197a4 gave XML rows other positions, and did not
+	// limit the size of a part.
+	const readerVersion = 2
+	return fmt.Sprintf("%x %d %d", sha256.Sum256([]byte(r.Text)), r.o.PartLines, readerVersion)
 }
 
 // detectRename reports whether f is a loaded file under a new name, and if so renames its records.
-func (r *run) detectRename(ctx context.Context, f, was file) (bool, error) {
-	if was.Name != "" || f.Stamp == "" {
+func (r *run) detectRename(ctx context.Context, f, previous file) (bool, error) {
+	if previous.Name != "" || f.Stamp == "" {
 		return false, nil
 	}
-	alike, err := queryRows[struct{ Name string }](ctx, r.o.Store.DB,
+	identical, err := queryRows[struct{ Name string }](ctx, r.o.Store.DB,
 		`SELECT name FROM feed_file WHERE feed = $1 AND sum = $2 AND modified = $3 AND state = 'loaded'`, r.id, f.Sum, f.Modified)
-	for _, old := range alike {
-		if _, there := r.listed[old.Name]; there {
+	for _, old := range identical {
+		if _, stillListed := r.listed[old.Name]; stillListed {
 			continue
 		}
 		return true, r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, st *state) error {
@@ -162,38 +164,42 @@ func (r *run) warnIfOutOfOrder(f file, reload bool) []string {
 	correctsOrders := r.To.Events != nil && r.To.Events.Order != "" && !reload
 	for name, loaded := range r.listed {
 		if loaded && name > f.Name && (r.To.Overwrites() || correctsOrders) {
-			return []string{"it comes after files with later names, and what it says replaces what they did"}
+			return []string{"the file was loaded after files with later names, so its rows replace the matching rows of those files"}
 		}
 	}
 	return nil
 }
 
+// exceedsMaxRejects reports whether rejected is more than the share max_rejects of the plan's lines. The small margin keeps
+// a rounding error from stopping a file that is exactly at the limit.
 func (r *run) exceedsMaxRejects(rejected int64, plan *convert.Plan) bool {
 	return float64(rejected) > float64(*r.MaxRejects)*float64(plan.Lines)*(1+1e-9)
 }
 
-func (r *run) newStopError(rejected int64, plan *convert.Plan, first []convert.Reject, then string) error {
-	text := fmt.Sprintf("%s of %s are rejected, more than max_rejects (%g%%), %s",
-		words.Count(rejected), words.Counted(plan.Lines, "line"), float32(100**r.MaxRejects), then)
-	if len(first) > 0 {
-		text += fmt.Sprintf("; line %d: %s", first[0].No, first[0].Reason)
+// newStopError returns the error that stops a feed for too many rejected lines. The message ends with consequence and
+// quotes the first of the examples, if there is one.
+func (r *run) newStopError(rejected int64, plan *convert.Plan, examples []convert.Reject, consequence string) error {
+	text := fmt.Sprintf("%s of %s were rejected, which is more than max_rejects (%g%%), %s",
+		words.Count(rejected), words.Counted(plan.Lines, "line"), float32(100**r.MaxRejects), consequence)
+	if len(examples) > 0 {
+		text += fmt.Sprintf("; line %d: %s", examples[0].No, examples[0].Reason)
 	}
 	return stopError{errors.New(text)}
 }
 
-// refuseFile records that nothing of a file is loaded, together with a sample of its rejects, and returns why.
-func (r *run) refuseFile(ctx context.Context, f, was file, plan *convert.Plan, why error) error {
+// refuseFile records that nothing was loaded from a file, together with a sample of its rejected lines, and returns cause.
+func (r *run) refuseFile(ctx context.Context, f, previous file, plan *convert.Plan, cause error) error {
 	if ctx.Err() != nil {
-		return why
+		return cause
 	}
 	var sample []convert.Reject
 	if f.State, f.Parts = "refused", 0; plan != nil {
 		f.Counts, f.Remarks, sample = wire.FeedCounts{Lines: plan.Lines, Rejected: plan.Rejected}, plan.Remarks, plan.Sample
 	}
-	if err := r.registerFile(ctx, f, was, sample); err != nil {
+	if err := r.registerFile(ctx, f, previous, sample); err != nil {
 		return err
 	}
-	return why
+	return cause
 }
 
 const registerFileSQL = `
@@ -202,22 +208,22 @@ ON CONFLICT (feed, name) DO UPDATE
 SET (stamp, modified, sum, load, reading, began, parts, state, counts, remarks) = ($3, $4, $5, $6, $7, $8, 0, $9, $10, $11)
 WHERE feed_file.load IN ($6, $12)`
 
-// registerFile replaces the file's previous record, was, with f. It returns errSuperseded if another run has replaced
-// the record first.
-func (r *run) registerFile(ctx context.Context, f, was file, sample []convert.Reject) error {
+// registerFile replaces the file's previous record with f, and stores the sample of its rejected lines. It returns
+// errSuperseded if another run has replaced the record first.
+func (r *run) registerFile(ctx context.Context, f, previous file, sample []convert.Reject) error {
 	return r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, st *state) error {
-		tag, err := tx.Exec(ctx, registerFileSQL, r.id, f.Name, f.Stamp, f.Modified, f.Sum, f.Load, f.Reading, f.Began, f.State, f.Counts, sanitizeAll(f.Remarks), was.Load)
+		tag, err := tx.Exec(ctx, registerFileSQL, r.id, f.Name, f.Stamp, f.Modified, f.Sum, f.Load, f.Reading, f.Began, f.State, f.Counts, sanitizeAll(f.Remarks), previous.Load)
 		if err != nil {
-			return fmt.Errorf("register it: %w", err)
+			return fmt.Errorf("record the file in feed_file: %w", err)
 		} else if tag.RowsAffected() == 0 || st.Running == nil {
 			return errSuperseded
 		}
 		st.Running.File = f.Name
-		const forget = `DELETE FROM feed_reject WHERE feed = $1 AND file = $2 AND (sum = '' OR $3 = 'loading' AND (sum = $4 OR $5))`
-		if _, err := tx.Exec(ctx, forget, r.id, f.Name, f.State, f.Sum, r.replacesFileRows()); err != nil {
+		const deleteOldRejects = `DELETE FROM feed_reject WHERE feed = $1 AND file = $2 AND (sum = '' OR $3 = 'loading' AND (sum = $4 OR $5))`
+		if _, err := tx.Exec(ctx, deleteOldRejects, r.id, f.Name, f.State, f.Sum, r.replacesFileRows()); err != nil {
 			return err
 		}
-		unloaded := f
+		unloaded := f // An empty checksum marks the rejected lines of a refused file, which cannot be retried.
 		unloaded.Sum = ""
 		return storeRejects(ctx, tx, r.id, unloaded, sample)
 	})
@@ -252,17 +258,17 @@ type partRecorder struct {
 }
 
 // storeOnce is a storeHook that stores the part and updates the file's record, unless the part is already stored.
-func (g partRecorder) storeOnce(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error {
-	r, f := g.run, g.file
+func (rec partRecorder) storeOnce(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error {
+	r, f := rec.run, rec.file
 	err := tx.QueryRow(ctx, `SELECT parts, counts, remarks FROM feed_file WHERE feed = $1 AND name = $2 AND load = $3`, r.id, f.Name, f.Load).
 		Scan(&f.Parts, &f.Counts, &f.Remarks)
 	switch {
-	case errors.Is(err, pgx.ErrNoRows), err == nil && f.Parts < g.no:
+	case errors.Is(err, pgx.ErrNoRows), err == nil && f.Parts < rec.no:
 		return errSuperseded
-	case err != nil, f.Parts > g.no:
+	case err != nil, f.Parts > rec.no:
 		return err
 	case r.To.IsSnapshot(), r.replacesFileRows() && !f.isBlank(): // a snapshot of only blank files is not published
-		if err := r.table().deleteStaleRows(ctx, tx, f.Name, g.part, g.last); err != nil {
+		if err := r.table().deleteStaleRows(ctx, tx, f.Name, rec.part, rec.last); err != nil {
 			return err
 		}
 	}
@@ -270,15 +276,17 @@ func (g partRecorder) storeOnce(ctx context.Context, tx pgx.Tx, st *state, store
 	if err != nil {
 		return err
 	}
-	counts, rejects := countOutcomes(g.part, result)
-	if before := f.Counts.Rejected; !r.exceedsMaxRejects(before, g.plan) && r.exceedsMaxRejects(before+counts.Rejected, g.plan) { // The database's own rejections have exceeded max_rejects.
-		st.Stopped = sanitize(f.Name + ": " + r.newStopError(before+counts.Rejected, g.plan, rejects[len(rejects)-1:], "and the lines before are loaded").Error())
+	counts, rejects := countOutcomes(rec.part, result)
+	// The database can reject further lines, such as conflicting assignments, and so exceed max_rejects in the middle of a file.
+	if before := f.Counts.Rejected; !r.exceedsMaxRejects(before, rec.plan) && r.exceedsMaxRejects(before+counts.Rejected, rec.plan) {
+		stop := r.newStopError(before+counts.Rejected, rec.plan, rejects[len(rejects)-1:], "and the earlier lines are already loaded")
+		st.Stopped = sanitize(f.Name + ": " + stop.Error())
 	}
 	if err := storeRejects(ctx, tx, r.id, f, rejects[:min(int64(len(rejects)), max(0, maxStoredRejects-f.Counts.Rejected))]); err != nil {
 		return err
 	}
 	addCounts(&f.Counts, counts)
-	if st.recordPart(counts, r.o.Store.Now()); g.last {
+	if st.recordPart(counts, r.o.Store.Now()); rec.last {
 		f.State = "loaded"
 		st.Running.Files++
 	}

@@ -113,8 +113,8 @@ func TestApply_refusesAForbiddenDirectory(t *testing.T) {
 	b.must(os.Symlink(private, b.dir+"/link"))
 	b.Forbidden = func() []string { return []string{private} }
 	for address, want := range map[string]string{
-		"/etc/*.csv": "no feed reads from /etc", private + "/new/a.csv": "no feed reads from " + private, b.dir + "/link/new": "no feed reads from " + private,
-		b.dir + "/.hidden": "no feed reads hidden", b.dir + "/not/there/yet/*.csv": "<nil>",
+		"/etc/*.csv": "feeds may not read from /etc", private + "/new/a.csv": "feeds may not read from " + private, b.dir + "/link/new": "feeds may not read from " + private,
+		b.dir + "/.hidden": "feeds may not read hidden", b.dir + "/not/there/yet/*.csv": "<nil>",
 	} {
 		f, err := feed.Parse("name: f\nschedule: manual\nfrom: " + address + "\n" + numbers)
 		b.must(err)

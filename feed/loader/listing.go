@@ -13,7 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// listUnmarked returns the files that the last listing left out because they lack a current marker.
+// listUnmarked returns the files that the last listing excluded because their marker file, which signals a complete
+// upload, is missing or outdated.
 func listUnmarked(from Source) []source.File {
 	if s, ok := from.(interface{ Unmarked() []source.File }); ok {
 		return s.Unmarked()
@@ -32,8 +33,8 @@ func listNames(files []source.File) []string {
 // findUnloaded returns the stored record of each file that is new, changed or unfinished. The record of a new file is
 // the zero value.
 //
-// The stamp of a local file has the size, the modification time and the inode change time. Release e40197a4 stored only
-// the first two. findUnloaded completes such stamps without reading the files.
+// The stamp (the change indicator) of a local file has the size, the modification time and the inode change time. Release
+// e40197a4 stored only the first two. findUnloaded completes such stamps without reading the files.
 func (r *run) findUnloaded(ctx context.Context, files []source.File) (map[string]file, error) {
 	unloaded, err := r.queryPendingFiles(ctx, files)
 	if err != nil {
@@ -41,7 +42,7 @@ func (r *run) findUnloaded(ctx context.Context, files []source.File) (map[string
 	}
 	var names, stamps []string
 	for _, f := range files {
-		if was := unloaded[f.Name]; was.isDone() && was.Stamp != "" && strings.HasPrefix(f.Stamp, was.Stamp+" ") {
+		if previous := unloaded[f.Name]; previous.isDone() && previous.Stamp != "" && strings.HasPrefix(f.Stamp, previous.Stamp+" ") {
 			names, stamps = append(names, f.Name), append(stamps, f.Stamp)
 			delete(unloaded, f.Name)
 		}

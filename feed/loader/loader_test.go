@@ -78,7 +78,7 @@ func TestFiles_touchedChangedAndReloaded(t *testing.T) {
 	b.expect(`SELECT count(*) FROM feeds.t`, "5")
 	b.apply("to: {table: {name: t, columns: {n: text}}}")
 	b.put("c.csv", "n 7")
-	b.says(b.run().LastRun.Error, "table feeds.t: has n as bigint")
+	b.says(b.run().LastRun.Error, "table feeds.t: the column n already has the type bigint")
 }
 
 func TestFile_waitsWhileItIsWritten(t *testing.T) {
@@ -103,8 +103,10 @@ func TestRejects_stopTheFeedAndCanBeRetried(t *testing.T) {
 	b.apply(orders + "max_rejects: 10%")
 	b.put("a.csv", "o,u,at,sum 1,ann,2026-01-01,5 1,ann,2026-01-01,two 2,ben,2026-01-01,1 3,cem.0,2026-01-01,7 4,1.0,2026-01-01,9")
 	b.put("b.csv", "o,u,at,sum 5,dan,2026-01-02,3")
-	b.says(b.run().Trouble, "stopped: a.csv: 3 of 5 lines are rejected, more than max_rejects (10%), so nothing of it is loaded; line 3: sum must be")
-	b.await("the finding", func(client.Feed) bool { return strings.Join(r.Troubles(), "") == "f (stopped for its rejects)" })
+	b.says(b.run().Trouble, "stopped: a.csv: 3 of 5 lines were rejected, which is more than max_rejects (10%), so nothing was loaded from the file; line 3: sum must be")
+	b.await("the finding", func(client.Feed) bool {
+		return strings.Join(r.Troubles(), "") == "f (stopped by too many rejected rows)"
+	})
 	b.over(b.Resume(t.Context(), "f", client.FeedResumption{Skip: true}))
 	if taken, err := b.GiveBack(t.Context(), "f", nil); taken != 0 || err != nil {
 		t.Errorf("%d of a file that was refused are given back: %v", taken, err)
@@ -135,7 +137,7 @@ func TestAfter_readsXpdTablesAndWritesFeedSchema(t *testing.T) {
 	b.start()
 	b.put("a.csv", "n 1")
 	for sql, want := range map[string]string{
-		"DELETE FROM event":                           "permission denied for table event; it reads xpd's tables, and writes in the schema feeds alone",
+		"DELETE FROM event":                           "permission denied for table event; a feed's SQL can read xpd's tables, but can write only in the schema feeds",
 		"RESET ROLE; CREATE TABLE public.mine ()":     "permission denied for schema public",
 		"SELECT text FROM feed":                       "permission denied",
 		"ALTER TABLE t ADD x int":                     "must be owner",
@@ -173,7 +175,7 @@ func TestHTTP_windowsRetriesAndLateness(t *testing.T) {
 		later          time.Duration
 		state, trouble string
 	}{
-		{24 * time.Hour, "failing", ""}, {time.Minute, "failing", "f (fails, also when"}, {24 * time.Hour, "waiting", ""}, {27 * time.Hour, "late", "f (late: nothing new"},
+		{24 * time.Hour, "failing", ""}, {time.Minute, "failing", "f (still failing after"}, {24 * time.Hour, "waiting", ""}, {27 * time.Hour, "late", "f (late: no new data"},
 	} {
 		b.ahead.Add(int64(step.later))
 		f := b.await("the next run", func(f client.Feed) bool { return f.LastRun.Ended.After(last.Ended) })
@@ -215,7 +217,7 @@ func TestAssignments_conflictsCountAsRejects(t *testing.T) {
 	b.startExperiment("")
 	b.apply("to: {assignments: {experiment: e, unit: u, treatment: t}}\nmax_rejects: 20%")
 	b.put("a.csv", "u,t ann,a ben,b ann,b cem,c dan,a")
-	b.says(b.run().Trouble, "2 of 5 lines are rejected, more than max_rejects (20%), and the lines before are loaded")
+	b.says(b.run().Trouble, "2 of 5 lines were rejected, which is more than max_rejects (20%), and the earlier lines are already loaded")
 	b.expect(`SELECT count(*) FROM exposure`, "2")
 	b.says(b.over(b.Resume(t.Context(), "f", client.FeedResumption{})).State, "waiting")
 	b.expect(`SELECT count(*) FROM exposure`, "3")

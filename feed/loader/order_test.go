@@ -43,7 +43,7 @@ func TestGiveBack_replacesNothingNewer(t *testing.T) {
 		b.over(err)
 		b.expect(query, "ann,2 ben,1")
 		b.put("0.csv", "u,n cem,0")
-		b.says(strings.Join(b.run().Files[0].Remarks, ""), "it comes after files with later names")
+		b.says(strings.Join(b.run().Files[0].Remarks, ""), "the file was loaded after files with later names")
 	}
 }
 

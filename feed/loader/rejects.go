@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	maxStoredRejects = 100_000 // per file
-	retention        = 30 * 24 * time.Hour
+	maxStoredRejects = 100_000             // per file
+	retention        = 30 * 24 * time.Hour // of rejected lines, and of the records of past HTTP responses
 )
 
 // sanitize replaces invalid UTF-8 and NUL characters, which PostgreSQL rejects in text.
@@ -28,9 +28,9 @@ func sanitize(s string) string {
 	return strings.ReplaceAll(strings.ToValidUTF8(s, "\ufffd"), "\x00", "\ufffd")
 }
 
-func sanitizeAll(all []string) []string {
-	out := make([]string, len(all))
-	for i, s := range all {
+func sanitizeAll(texts []string) []string {
+	out := make([]string, len(texts))
+	for i, s := range texts {
 		out[i] = sanitize(s)
 	}
 	return out
@@ -54,7 +54,7 @@ func storeRejects(ctx context.Context, tx pgx.Tx, feed int32, f file, rejects []
 		_, err = tx.CopyFrom(ctx, pgx.Identifier{"feed_reject"}, columns, pgx.CopyFromRows(rows))
 	}
 	if err != nil {
-		return fmt.Errorf("keep rejects: %w", err)
+		return fmt.Errorf("store the rejected rows: %w", err)
 	}
 	return nil
 }
@@ -68,23 +68,24 @@ const (
 
 // Rejects returns the rejected lines with IDs above after: up to 1,000, or fewer if they are large.
 func (s Store) Rejects(ctx context.Context, name string, after int64) ([]wire.FeedReject, error) {
-	all, err := queryRows[wire.FeedReject](ctx, s.DB, `
+	rejects, err := queryRows[wire.FeedReject](ctx, s.DB, `
 		SELECT id, file, line, reason, raw, names, cells FROM (
 			SELECT *, sum(`+rejectBytesSQL+`) OVER (ORDER BY id ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS bytes_before
 			FROM (SELECT * FROM feed_reject WHERE feed = (SELECT id FROM feed WHERE name = $1) AND id > $2 ORDER BY id LIMIT 1000) candidates
 		) page WHERE coalesce(bytes_before, 0) < $3 ORDER BY id`, name, after, maxPageBytes)
-	if err == nil && len(all) == 0 {
+	if err == nil && len(rejects) == 0 {
 		_, err = s.Get(ctx, name)
 	}
-	return all, err
+	return rejects, err
 }
 
-// retryableSQL selects the rejects that can be retried. It excludes the lines of a refused file, which will be loaded
-// again as a whole. If lines are summed ($2), it also excludes lines without an order ID.
+// retryableSQL selects the rejected lines that can be retried. It excludes the lines of a refused file (sum is empty),
+// because that whole file will be loaded again. If lines are summed ($2), it also excludes lines without an order ID.
 const retryableSQL = `feed = $1 AND sum <> '' AND (NOT $2 OR order_id <> '')`
 
-// correctRejectSQL stores the edited cells of a rejected row. An export of rejected rows has the columns of all their
-// files, so an optional column ($6) that the row never had is dropped if its cell is still empty.
+// correctRejectSQL stores the edited cells of a rejected row, and queues the row for a retry by setting the column "back".
+// An export of rejected rows has the columns of all their files, so an optional column ($6) that the row never had is
+// dropped if its cell is still empty.
 const correctRejectSQL = `
 UPDATE feed_reject SET (back, names, cells) = (
 	SELECT true, coalesce(array_agg(name ORDER BY no), '{}'), coalesce(array_agg(cell ORDER BY no), '{}')
@@ -96,38 +97,38 @@ WHERE ` + retryableSQL + ` AND id = $3`
 func findOptionalNames(names, optional []string) []string {
 	header, found := tabular.Table{Header: names}, []string{}
 	for _, name := range optional {
-		if place, err := header.Column(name); err == nil {
-			found = append(found, sanitize(names[place]))
+		if index, err := header.Column(name); err == nil {
+			found = append(found, sanitize(names[index]))
 		}
 	}
 	return found
 }
 
-// GiveBack queues rejected lines for a retry and requests a run. It queues the corrected lines in mended or, if mended
-// is empty, all rejected lines unchanged. If the feed sums lines, the other lines of the same orders are queued too.
+// GiveBack queues rejected lines for a retry and requests a run. It queues the lines in corrected or, if corrected is
+// empty, all rejected lines unchanged. If the feed sums lines, the other lines of the same orders are queued too.
 // GiveBack returns the number of queued lines.
-func (s Store) GiveBack(ctx context.Context, name string, mended []wire.FeedReject) (int64, error) {
-	taken := new(int64) // A pointer, because an abandoned attempt may still write the value.
+func (s Store) GiveBack(ctx context.Context, name string, corrected []wire.FeedReject) (int64, error) {
+	queued := new(int64) // A pointer, because an abandoned attempt may still write the value.
 	err := s.edit(ctx, name, func(ctx context.Context, tx pgx.Tx, r *feedRow) error {
 		f := parseDefinition(r.Name, r.Text, s.Now())
-		sums := f.To.Events != nil && f.To.Events.SumLines
+		sumsLines := f.To.Events != nil && f.To.Events.SumLines
 		var b pgx.Batch
-		for _, m := range mended {
+		for _, m := range corrected {
 			if len(m.Cells) == 0 || len(m.Cells) != len(m.Names) {
-				return newInvalidError("takes reject %d back with a cell for each name only", m.ID)
+				return newInvalidError("cannot retry the rejected row %d, which has %d cells and %d column names: send one cell for each name", m.ID, len(m.Cells), len(m.Names))
 			}
-			b.Queue(correctRejectSQL, r.ID, sums, m.ID, sanitizeAll(m.Names), sanitizeAll(m.Cells), findOptionalNames(m.Names, f.Read.Optional))
+			b.Queue(correctRejectSQL, r.ID, sumsLines, m.ID, sanitizeAll(m.Names), sanitizeAll(m.Cells), findOptionalNames(m.Names, f.Read.Optional))
 		}
 		b.Queue(`UPDATE feed_reject SET back = true WHERE `+retryableSQL+` AND cells <> '{}' AND NOT back
-			AND ($3 OR $2 AND (file, sum, order_id) IN (SELECT file, sum, order_id FROM feed_reject WHERE feed = $1 AND back))`, r.ID, sums, len(mended) == 0)
+			AND ($3 OR $2 AND (file, sum, order_id) IN (SELECT file, sum, order_id FROM feed_reject WHERE feed = $1 AND back))`, r.ID, sumsLines, len(corrected) == 0)
 		var bytes int64
 		b.Queue(`SELECT count(*), coalesce(sum(`+rejectBytesSQL+`), 0) FROM feed_reject WHERE feed = $1 AND back`, r.ID).
-			QueryRow(func(r pgx.Row) error { return r.Scan(taken, &bytes) })
+			QueryRow(func(r pgx.Row) error { return r.Scan(queued, &bytes) })
 		if err := tx.SendBatch(ctx, &b).Close(); err != nil {
 			return err
 		}
-		if *taken > wire.MaxGivenBack {
-			return newInvalidError("takes %d rejects back at once, not %d: give some, or run their range again", wire.MaxGivenBack, *taken)
+		if *queued > wire.MaxGivenBack {
+			return newInvalidError("cannot retry %d rejected rows at once, because the limit is %d: retry fewer rows, or reload their files", *queued, wire.MaxGivenBack)
 		}
 		if bytes > maxRetryBytes {
 			return newInvalidError("cannot retry %d MiB of rejected rows at once, because the limit is %d MiB: retry fewer rows, or reload their files", bytes>>20, maxRetryBytes>>20)
@@ -137,7 +138,7 @@ func (s Store) GiveBack(ctx context.Context, name string, mended []wire.FeedReje
 	if err != nil {
 		return 0, err
 	}
-	return *taken, nil
+	return *queued, nil
 }
 
 // retryBatch holds the rejected lines that are queued for a retry, and their IDs in feed_reject.
@@ -158,42 +159,43 @@ func (r *run) readRetryBatch(ctx context.Context) (retryBatch, error) {
 		Modified, At   time.Time
 		Names, Cells   []string
 	}](ctx, r.o.Store.DB, `SELECT id, line, file, sum, raw, modified, at, names, cells FROM feed_reject WHERE feed = $1 AND back ORDER BY id`, r.id)
-	g := retryBatch{ids: map[lineKey]int64{}}
+	batch := retryBatch{ids: map[lineKey]int64{}}
 	var shape *convert.Shape
 	for i, row := range rows {
 		if i == 0 || row.File != shape.File || row.Sum != rows[i-1].Sum || !slices.Equal(row.Names, shape.Names) {
 			shape = &convert.Shape{File: row.File, Modified: row.Modified, Met: row.At, Names: row.Names}
 		}
-		g.lines, g.ids[lineKey{shape, row.Line}] = append(g.lines, convert.Line{Shape: shape, No: row.Line, Raw: row.Raw, Cells: row.Cells}), row.ID
+		batch.lines, batch.ids[lineKey{shape, row.Line}] = append(batch.lines, convert.Line{Shape: shape, No: row.Line, Raw: row.Raw, Cells: row.Cells}), row.ID
 	}
-	return g, err
+	return batch, err
 }
 
 // retryRejects loads the queued rejected lines, and deletes the accepted lines from feed_reject in the same
 // transaction.
 func (r *run) retryRejects(ctx context.Context) error {
-	g, err := r.readRetryBatch(ctx)
-	if err != nil || len(g.lines) == 0 {
+	batch, err := r.readRetryBatch(ctx)
+	if err != nil || len(batch.lines) == 0 {
 		return err
 	}
-	ids := make([]int64, 0, len(g.lines))
-	for _, l := range g.lines {
-		ids = append(ids, g.ids[lineKey{l.Shape, l.No}])
+	ids := make([]int64, 0, len(batch.lines))
+	for _, l := range batch.lines {
+		ids = append(ids, batch.ids[lineKey{l.Shape, l.No}])
 	}
-	const keep = `UPDATE feed_reject SET back = false WHERE id = ANY ($1) AND back`
-	plan, err := r.converter.Survey(ctx, convert.Lines(g.lines), r.o.Store.Now())
+	const dequeue = `UPDATE feed_reject SET back = false WHERE id = ANY ($1) AND back`
+	plan, err := r.converter.Survey(ctx, convert.Lines(batch.lines), r.o.Store.Now())
 	if err != nil {
-		return errors.Join(fmt.Errorf("the rejects that were given back stay: %w", err), pgtx.Write(ctx, r.o.Store.DB, func(ctx context.Context, tx pgx.Tx) error {
-			_, err := tx.Exec(ctx, keep, ids)
+		return errors.Join(fmt.Errorf("the retry failed, so the rows stay rejected: %w", err), pgtx.Write(ctx, r.o.Store.DB, func(ctx context.Context, tx pgx.Tx) error {
+			_, err := tx.Exec(ctx, dequeue, ids)
 			return err
 		}))
 	}
+	// The part size exceeds the number of lines plus the number of their orders, so there is exactly one part.
 	return plan.Parts(ctx, 2*len(ids)+1, 0, func(_ int, part *convert.Part, _ bool) error {
 		if err := r.rejectOutdatedTotals(ctx, plan, part); err != nil {
 			return err
 		}
 		return r.storePart(ctx, part, false, func(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error {
-			if tag, err := tx.Exec(ctx, keep, ids); err != nil || tag.RowsAffected() == 0 {
+			if tag, err := tx.Exec(ctx, dequeue, ids); err != nil || tag.RowsAffected() == 0 {
 				return err
 			}
 			result, err := store()
@@ -202,7 +204,7 @@ func (r *run) retryRejects(ctx context.Context) error {
 			}
 			counts, rejects := countOutcomes(part, result)
 			st.recordPart(counts, r.o.Store.Now())
-			return g.finalize(ctx, tx, ids, rejects)
+			return batch.finalize(ctx, tx, ids, rejects)
 		})
 	})
 }
@@ -227,7 +229,7 @@ WHERE EXISTS (
 
 const outdatedTotalReason = "the retry could overwrite a newer total or buyer of this order; if this row is the latest version, load it in a new file"
 
-// rejectOutdatedTotals rejects the retried rows of a part again that could overwrite a newer version of their order.
+// rejectOutdatedTotals removes from a part the retried rows that could overwrite a newer version of their order, and rejects them again.
 func (r *run) rejectOutdatedTotals(ctx context.Context, plan *convert.Plan, part *convert.Part) error {
 	if len(part.Events) == 0 || r.To.Events.Order == "" {
 		return nil
@@ -243,10 +245,10 @@ func (r *run) rejectOutdatedTotals(ctx context.Context, plan *convert.Plan, part
 		occurred, rejected []time.Time
 	)
 	for _, e := range part.Events {
-		if own := lines[e.ID]; len(own) > 0 && e.ItemsTotal != nil && *e.ItemsTotal >= 0 {
+		if orderLines := lines[e.ID]; len(orderLines) > 0 && e.ItemsTotal != nil && *e.ItemsTotal >= 0 {
 			ids, units, orders = append(ids, e.ID), append(units, e.Unit.Key()), append(orders, e.Order)
 			totals, discounts = append(totals, *e.ItemsTotal), append(discounts, *cmp.Or(e.Discounts, new(int64)))
-			occurred, rejected = append(occurred, e.OccurredAt), append(rejected, own[len(own)-1].Shape.Met)
+			occurred, rejected = append(occurred, e.OccurredAt), append(rejected, orderLines[len(orderLines)-1].Shape.Met)
 		}
 	}
 	found, err := queryRows[struct{ ID [16]byte }](ctx, r.o.Store.DB, outdatedTotalsSQL, ids, orders, units, totals, discounts, occurred, rejected, experiment.ClockSkew)
@@ -265,13 +267,13 @@ func (r *run) rejectOutdatedTotals(ctx context.Context, plan *convert.Plan, part
 }
 
 // finalize deletes the rejects in ids that were accepted, and updates the reasons of those that were rejected again.
-func (g retryBatch) finalize(ctx context.Context, tx pgx.Tx, ids []int64, rejects []convert.Reject) error {
-	again, reasons := []int64{}, []string{}
+func (batch retryBatch) finalize(ctx context.Context, tx pgx.Tx, ids []int64, rejects []convert.Reject) error {
+	rejectedIDs, reasons := []int64{}, []string{}
 	for _, r := range rejects {
-		again, reasons = append(again, g.ids[lineKey{r.Shape, r.No}]), append(reasons, sanitize(r.Reason))
+		rejectedIDs, reasons = append(rejectedIDs, batch.ids[lineKey{r.Shape, r.No}]), append(reasons, sanitize(r.Reason))
 	}
 	var b pgx.Batch
-	b.Queue(`UPDATE feed_reject r SET reason = told.reason FROM unnest($1::bigint[], $2::text[]) told (id, reason) WHERE r.id = told.id`, again, reasons)
-	b.Queue(`DELETE FROM feed_reject WHERE id IN (SELECT unnest($1::bigint[]) EXCEPT SELECT unnest($2::bigint[]))`, ids, again)
+	b.Queue(`UPDATE feed_reject r SET reason = told.reason FROM unnest($1::bigint[], $2::text[]) told (id, reason) WHERE r.id = told.id`, rejectedIDs, reasons)
+	b.Queue(`DELETE FROM feed_reject WHERE id IN (SELECT unnest($1::bigint[]) EXCEPT SELECT unnest($2::bigint[]))`, ids, rejectedIDs)
 	return tx.SendBatch(ctx, &b).Close()
 }

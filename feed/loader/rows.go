@@ -14,8 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
-// storeHook wraps the call that stores a part, inside the part's transaction. It is pgstore.Around with the feed's
-// state.
+// storeHook wraps the call that stores a part (a batch of lines), inside the part's transaction. The hook may skip the
+// call to store, and may change the feed's state. It corresponds to pgstore.Around.
 type storeHook func(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error
 
 // storePart stores a part in the feed's destination. reload is true if a user has asked to load the file again.
@@ -26,7 +26,7 @@ func (r *run) storePart(ctx context.Context, part *convert.Part, reload bool, re
 	within := func(ctx context.Context, tx pgx.Tx, store func() (experiment.ImportResult, error)) error {
 		return r.editState(ctx, tx, func(st *state) error {
 			if st.Stopped != "" {
-				return stopError{errors.New("it was stopped")}
+				return stopError{errors.New("the feed was stopped")}
 			}
 			return register(ctx, tx, st, store)
 		})
@@ -54,6 +54,7 @@ func (r *run) storePart(ctx context.Context, part *convert.Part, reload bool, re
 	})
 }
 
+// prepareDestination registers the feed's attribute names or creates its tables, once per run.
 func (r *run) prepareDestination(ctx context.Context) (err error) {
 	switch {
 	case r.prepared:

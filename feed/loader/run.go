@@ -22,36 +22,36 @@ import (
 type run struct {
 	*definition
 
-	id        int32
-	initial   state
-	o         Options
-	seen      fileObservations
-	converter *convert.Converter
-	prepared  bool // the destination is ready for rows
+	id           int32
+	initial      state
+	o            Options
+	observations fileObservations
+	converter    *convert.Converter
+	prepared     bool // the destination is ready for rows
 
-	until       time.Time
+	until       time.Time       // the start of the run, which ends the time window of an HTTP source
 	reloading   bool            // the run is reloading a past range of an HTTP source
 	listed      map[string]bool // whether each file at the source was loaded before
 	currentFile string          // name of the file being loaded
-	waiting     int
+	waiting     int             // the number of files that were postponed because they may still be written to
 
 	warnings    []string
 	unpublished bool // the table of a snapshot feed waits for a complete export
 }
 
 // errSuperseded means that the feed was changed, paused or stopped, or that another run has taken over.
-var errSuperseded = errors.New("the run is no longer wanted")
+var errSuperseded = errors.New("the run was superseded by a change to the feed or by another run")
 
 // stopError is a failure that retries cannot fix, so it stops the feed.
 type stopError struct{ error }
 
 // editState changes the feed's state in tx. It returns errSuperseded if the feed was changed, paused or removed.
 func (r *run) editState(ctx context.Context, tx pgx.Tx, change func(*state) error) error {
-	err := editFeed(ctx, tx, r.Name, func(now *feedRow) error {
-		if now.ID != r.id || now.Text != r.Text || now.State.Paused {
+	err := editFeed(ctx, tx, r.Name, func(current *feedRow) error {
+		if current.ID != r.id || current.Text != r.Text || current.State.Paused {
 			return errSuperseded
 		}
-		return change(&now.State)
+		return change(&current.State)
 	})
 	if errors.Is(err, ErrNoFeed) {
 		return errSuperseded
@@ -65,8 +65,8 @@ func (r *run) writeState(ctx context.Context, change func(ctx context.Context, t
 	})
 }
 
-// execute performs the run and records its outcome. An interrupted run stays open in the feed's state, so that the next
-// runner continues it.
+// execute performs the run and records its outcome. An interrupted run remains in state.Running, so that the next runner
+// continues it.
 func (r *run) execute(ctx context.Context) {
 	began := r.o.Store.Now().UTC()
 	r.until = began.Truncate(time.Second)
@@ -81,13 +81,13 @@ func (r *run) execute(ctx context.Context) {
 		return
 	}
 	if failure != nil {
-		r.o.Logger.WarnContext(ctx, "a feed has failed; xpd feed list says why", "feed", r.Name, "file", r.currentFile)
+		r.o.Logger.WarnContext(ctx, "feed run failed; xpd feed list shows the reason", "feed", r.Name, "file", r.currentFile)
 	}
 	if len(r.warnings) > 0 && (r.initial.Last == nil || r.initial.Last.Warning == "") {
 		r.o.Logger.WarnContext(ctx, "a feed has a warning about its source; xpd feed list shows the warning", "feed", r.Name)
 	}
 	if err := r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, st *state) error { return r.recordOutcome(ctx, tx, st, failure) }); err != nil && ctx.Err() == nil {
-		r.o.Logger.WarnContext(ctx, "the end of a feed's run is not noted", "feed", r.Name, "error", err)
+		r.o.Logger.WarnContext(ctx, "failed to record the outcome of a feed run", "feed", r.Name, "error", err)
 	}
 }
 
@@ -118,14 +118,15 @@ func (r *run) recordOutcome(ctx context.Context, tx pgx.Tx, st *state, failure e
 	return tx.SendBatch(ctx, &b).Close()
 }
 
+// loadFeed retries the queued rejected lines, reloads a requested time range, loads the new data, and runs the post-load SQL.
 func (r *run) loadFeed(ctx context.Context) (err error) {
 	defer func() { // A parser that panics on untrusted input must not crash the node.
 		if cause := recover(); cause != nil {
-			err = fmt.Errorf("reading has failed in an unforeseen way: %v", cause)
+			err = fmt.Errorf("internal error while reading the source: %v", cause)
 		}
 	}()
 	if r.parseErr != nil {
-		return fmt.Errorf("this node does not understand its file, perhaps as it is older than the one that took it: %w", r.parseErr)
+		return fmt.Errorf("this node cannot parse the feed definition, possibly because a node with a newer xpd accepted the definition: %w", r.parseErr)
 	}
 	if r.converter, err = convert.Compile(r.Feed); err != nil {
 		return err
@@ -149,7 +150,8 @@ func (r *run) loadFeed(ctx context.Context) (err error) {
 	return r.runAfterSQL(ctx)
 }
 
-// loadAll loads the new and changed files in name order, and stops at the first failure.
+// loadAll loads the new and changed files in name order, and stops at the first failure. since and until are the time
+// window of an HTTP source. A non-empty suffix marks a reload, and is appended to the stored file names to keep them distinct.
 func (r *run) loadAll(ctx context.Context, since, until time.Time, suffix string) error {
 	from, err := r.o.Open(source.Options{Feed: r.Feed, Since: since, Until: until, Count: r.converter.Count, Progress: r.recordPages(ctx)})
 	if err != nil {
@@ -164,17 +166,17 @@ func (r *run) loadAll(ctx context.Context, since, until time.Time, suffix string
 		listed[i].Name += suffix
 	}
 	present := slices.Concat(listed, listUnmarked(from))
-	known, err := r.findUnloaded(ctx, present)
+	pending, err := r.findUnloaded(ctx, present)
 	if err != nil {
 		return err
 	}
 	r.reloading, r.listed = suffix != "", make(map[string]bool, len(present))
 	for _, f := range present {
-		_, toDo := known[f.Name]
-		r.listed[f.Name] = !toDo
+		_, isPending := pending[f.Name]
+		r.listed[f.Name] = !isPending
 	}
-	r.warnOfUnmarked(listUnmarked(from), known)
-	if err := r.loadFiles(ctx, from, listed, known); err != nil {
+	r.warnOfUnmarked(listUnmarked(from), pending)
+	if err := r.loadFiles(ctx, from, listed, pending); err != nil {
 		return err
 	}
 	if r.currentFile = ""; r.To.IsSnapshot() {
@@ -183,16 +185,16 @@ func (r *run) loadAll(ctx context.Context, since, until time.Time, suffix string
 	return r.warnOfMissing(ctx, present)
 }
 
-// loadFiles loads the listed files that have an entry in known.
-func (r *run) loadFiles(ctx context.Context, from Source, listed []source.File, known map[string]file) (err error) {
+// loadFiles loads the listed files that have an entry in pending, which holds their stored records.
+func (r *run) loadFiles(ctx context.Context, from Source, listed []source.File, pending map[string]file) (err error) {
 	for _, f := range listed {
-		was, toDo := known[f.Name]
-		if !toDo {
+		previous, isPending := pending[f.Name]
+		if !isPending {
 			continue
 		}
 		r.currentFile, err = f.Name, source.ErrMoving
-		if r.seen.isStable(f, r.From.Settle, r.o.Store.Now()) {
-			err = r.loadFile(ctx, from, f, was)
+		if r.observations.isStable(f, r.From.Settle, r.o.Store.Now()) {
+			err = r.loadFile(ctx, from, f, previous)
 		}
 		switch {
 		case errors.Is(err, source.ErrMoving):

@@ -26,15 +26,15 @@ type Source interface {
 // Options configures a Runner. All fields except PartLines are required.
 type Options struct {
 	Store Store
-	Rows  pgstore.Feeding
-	Here  func() bool // Here reports whether this node has the primary.
-	Tick  time.Duration
+	Rows  pgstore.Feeding // Rows stores events, assignments and attributes.
+	Here  func() bool     // Here reports whether this node hosts the primary.
+	Tick  time.Duration   // Tick is the interval at which the Runner checks for feeds that are due.
 	// Open opens a feed's source. It receives the options of the feed and the run, and adds the host's options, such as
 	// credentials.
 	Open func(source.Options) (Source, error)
 	// Connect opens a session on the primary as a role that has no password. An empty role means a superuser.
 	Connect   func(ctx context.Context, role string) (*pgx.Conn, error)
-	PartLines int
+	PartLines int // PartLines is the number of lines that one transaction stores. The default is 5,000.
 
 	Logger   *slog.Logger
 	Registry prometheus.Registerer
@@ -46,7 +46,7 @@ const maxConcurrentRuns = 4
 // Runner runs the feeds that are due.
 type Runner struct {
 	o     Options
-	last  atomic.Pointer[[]entry] // empty while another node runs the feeds
+	last  atomic.Pointer[[]entry] // the feeds as of the latest step; empty while another node runs the feeds
 	feeds map[int32]*knownFeed
 	runs  task.Workers[int32, *run]
 }
@@ -55,7 +55,7 @@ type Runner struct {
 type knownFeed struct {
 	*definition
 
-	seen fileObservations
+	observations fileObservations
 }
 
 // New returns a Runner without touching the database.
@@ -97,28 +97,28 @@ func (r *Runner) stop() {
 func (r *Runner) syncRuns(ctx context.Context, rows []feedRow) {
 	now, previous := r.o.Store.Now(), r.feeds
 	r.feeds = make(map[int32]*knownFeed, len(rows))
-	all := make([]entry, len(rows))
+	entries := make([]entry, len(rows))
 	for i, row := range rows {
 		known := previous[row.ID]
 		if known == nil || known.Text != row.Text {
 			known = &knownFeed{parseDefinition(row.Name, row.Text, now), fileObservations{}}
 		}
-		r.feeds[row.ID], all[i] = known, entry{row.ID, known.definition, row.State}
+		r.feeds[row.ID], entries[i] = known, entry{row.ID, known.definition, row.State}
 	}
 	r.runs.StopUnless(func(active *run) bool {
-		return slices.ContainsFunc(all, func(e entry) bool { return e.definition == active.definition && !e.Paused })
+		return slices.ContainsFunc(entries, func(e entry) bool { return e.definition == active.definition && !e.Paused })
 	})
-	r.last.Store(&all)
-	for _, e := range slices.SortedStableFunc(slices.Values(all), func(a, b entry) int { return a.Next.Compare(b.Next) }) {
+	r.last.Store(&entries)
+	for _, e := range slices.SortedStableFunc(slices.Values(entries), func(a, b entry) int { return a.Next.Compare(b.Next) }) {
 		if _, running := r.runs.Get(e.id); !running && r.runs.Len() < maxConcurrentRuns && e.isDue(now) {
-			next := &run{o: r.o, definition: e.definition, id: e.id, initial: e.state, seen: r.feeds[e.id].seen}
+			next := &run{o: r.o, definition: e.definition, id: e.id, initial: e.state, observations: r.feeds[e.id].observations}
 			r.runs.Start(ctx, e.id, next, next.execute)
 		}
 	}
 }
 
 // fileObservations records, by file name, when each file that may still be growing was first seen with its current
-// stamp.
+// stamp (source.File.Stamp).
 type fileObservations map[string]fileObservation
 
 type fileObservation struct {
@@ -126,8 +126,8 @@ type fileObservation struct {
 	since time.Time
 }
 
-// isStable reports whether a file has been unchanged for the settle period. It accepts either the file's modification
-// time or this host's own observation, because the source's clock may be ahead.
+// isStable reports whether a file has been unchanged for the period settle (the setting from.settle). It accepts either
+// the file's modification time or this host's own observation, because the source's clock may be ahead.
 func (s fileObservations) isStable(f source.File, settle *feed.Span, now time.Time) bool {
 	if settle == nil || *settle == 0 {
 		return true

@@ -12,9 +12,9 @@ import (
 	"github.com/xpd-platform/xpd/feed/source"
 )
 
-// A snapshot feed loads its files into a staging table. That table has no key, so each new version of a file replaces
-// the file's rows. When all files are loaded, one transaction makes the feed's table equal to the staging table.
-// Readers therefore never see a mix of two exports.
+// The files of a snapshot feed hold the full content of its table. The feed loads them into a staging table. That table
+// has no key, so each new version of a file replaces the file's rows. When all files are loaded, one transaction makes
+// the feed's table equal to the staging table. Readers therefore never see a mix of two exports.
 
 func stagingName(feedID int32) string { return fmt.Sprint("_snapshot_", feedID) }
 
@@ -45,6 +45,7 @@ func resetSnapshot(ctx context.Context, tx pgx.Tx, feedID int32) error {
 // emptySum returns the checksum of a file without a single byte, which is what a failed export leaves.
 func emptySum() string { return fmt.Sprintf("%x", sha256.Sum256(nil)) }
 
+// snapshotStateSQL returns whether all files named in $2 are loaded or skipped, and whether any loaded file has content.
 const snapshotStateSQL = `
 SELECT count(*) FILTER (WHERE state IN ('loaded', 'skipped')) = cardinality($2::text[]),
 	coalesce(bool_or(state = 'loaded' AND sum <> $3 AND $4 <> ALL (remarks)), false)
@@ -56,11 +57,11 @@ func (r *run) publishSnapshot(ctx context.Context, from Source, listed []source.
 	if r.unpublished = true; r.waiting > 0 || len(listUnmarked(from)) > 0 {
 		return nil
 	}
-	again, err := from.List(ctx)
+	relisted, err := from.List(ctx)
 	if err != nil {
 		return err
 	}
-	if len(listUnmarked(from)) > 0 || !slices.EqualFunc(listed, again, func(a, b source.File) bool { return a.Name == b.Name && a.Stamp == b.Stamp }) {
+	if len(listUnmarked(from)) > 0 || !slices.EqualFunc(listed, relisted, func(a, b source.File) bool { return a.Name == b.Name && a.Stamp == b.Stamp }) {
 		r.waiting++ // The export continued during the load.
 		return nil
 	}
@@ -80,7 +81,7 @@ func (r *run) publishSnapshot(ctx context.Context, from Source, listed []source.
 	return r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, st *state) error { return r.replaceTableRows(ctx, tx, st, names) })
 }
 
-// replaceTableRows forgets the files that are not among names, and copies the staging table to the feed's table.
+// replaceTableRows deletes the records and rows of files that are not among names, and copies the staging table to the feed's table.
 func (r *run) replaceTableRows(ctx context.Context, tx pgx.Tx, st *state, names []string) error {
 	if st.Running == nil {
 		return errSuperseded
@@ -94,7 +95,7 @@ func (r *run) replaceTableRows(ctx context.Context, tx pgx.Tx, st *state, names 
 	b.Queue(`DELETE FROM feed_reject WHERE feed = $1 AND file = ANY ($2)`, r.id, gone)
 	b.Queue(`DELETE FROM `+r.table().name()+` WHERE _feed = $1 AND _file = ANY ($2)`, r.Name, gone)
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
-		return fmt.Errorf("forget the files that are gone: %w", err)
+		return fmt.Errorf("delete the records of files that the source no longer has: %w", err)
 	}
 	removed, err := table{r.To.Table, r.Name}.copyFrom(ctx, tx, r.table())
 	if err != nil {
@@ -114,17 +115,17 @@ func (t table) copyFrom(ctx context.Context, tx pgx.Tx, staging table) (removed 
 		return 0, err
 	}
 	key, compared := quoteColumns("", t.key()), append(t.Columns.Names(), "_feed", "_file", "_line")
-	all := append(slices.Clone(compared), "_loaded")
+	columns := append(slices.Clone(compared), "_loaded")
 	sameKey := `(` + quoteColumns("was.", t.key()) + `) = (` + quoteColumns("staged.", t.key()) + `)`
 	tag, err := tx.Exec(ctx, `DELETE FROM `+t.name()+` was WHERE _feed = $1 AND NOT EXISTS (SELECT FROM `+staging.name()+` staged WHERE `+sameKey+`)`, t.feed)
 	if err != nil {
 		return 0, err
 	}
 	_, err = tx.Exec(ctx, `
-		INSERT INTO `+t.name()+` (`+quoteColumns("", all)+`)
-		SELECT * FROM (SELECT DISTINCT ON (`+key+`) `+quoteColumns("", all)+` FROM `+staging.name()+` ORDER BY `+key+`, _file COLLATE "C" DESC, _line DESC) staged
+		INSERT INTO `+t.name()+` (`+quoteColumns("", columns)+`)
+		SELECT * FROM (SELECT DISTINCT ON (`+key+`) `+quoteColumns("", columns)+` FROM `+staging.name()+` ORDER BY `+key+`, _file COLLATE "C" DESC, _line DESC) staged
 		WHERE NOT EXISTS (
 			SELECT FROM `+t.name()+` was WHERE `+sameKey+` AND ROW (`+quoteColumns("was.", compared)+`) IS NOT DISTINCT FROM ROW (`+quoteColumns("staged.", compared)+`))
-		ON CONFLICT (`+key+`) DO UPDATE SET (`+quoteColumns("", all)+`) = ROW (`+quoteColumns("excluded.", all)+`)`)
+		ON CONFLICT (`+key+`) DO UPDATE SET (`+quoteColumns("", columns)+`) = ROW (`+quoteColumns("excluded.", columns)+`)`)
 	return tag.RowsAffected(), err
 }

@@ -71,7 +71,7 @@ func TestJSONColumns_doNotDependOnTheBatch(t *testing.T) {
 	defer server.Close()
 	from := "from: '" + server.URL + "?page={{page}}'"
 	b.apply(strings.Replace(orders, "customer.id", "customer.idd", 1) + from)
-	b.says(b.run().LastRun.Error, `there is no column "customer.idd"`)
+	b.says(b.run().LastRun.Error, `the column "customer.idd" does not exist`)
 	b.apply(orders + from)
 	if run := b.run().LastRun; run.Error != "" || run.Rows != 1 || run.Rejected != 2 {
 		t.Errorf("pages of which one has customers: %+v, want 1 row and 2 rejected rows", run)

@@ -15,17 +15,17 @@ type state struct {
 	Stopped string    `json:"stopped,omitempty"` // reason why the feed was stopped
 	Begun   time.Time `json:"begun"`             // when the feed was created or resumed; lateness counts from here
 
-	Next     time.Time       `json:"next,omitzero"`
-	Asked    int64           `json:"asked"`
-	Answered int64           `json:"answered"`
+	Next     time.Time       `json:"next,omitzero"`  // time of the next scheduled run or retry
+	Asked    int64           `json:"asked"`          // number of requested runs
+	Answered int64           `json:"answered"`       // number of requested runs that have finished
 	Again    wire.FeedRange  `json:"again,omitzero"` // range of an HTTP source to reload
 	Running  *wire.FeedRun   `json:"running,omitempty"`
 	Last     *wire.FeedRun   `json:"last,omitempty"`
-	LastLoad *wire.FeedRun   `json:"last_load,omitempty"`
-	LastData time.Time       `json:"last_data,omitzero"`
-	Failures int             `json:"failures,omitempty"` // consecutive failed runs
-	Through  time.Time       `json:"through,omitzero"`   // an HTTP source has been fetched up to this time
-	Loads    int64           `json:"loads"`              // counts the changes that the post-load SQL has to process
+	LastLoad *wire.FeedRun   `json:"last_load,omitempty"` // last run that read any lines
+	LastData time.Time       `json:"last_data,omitzero"`  // when lines were last read
+	Failures int             `json:"failures,omitempty"`  // consecutive failed runs
+	Through  time.Time       `json:"through,omitzero"`    // an HTTP source has been fetched up to this time
+	Loads    int64           `json:"loads"`               // counts the changes that the post-load SQL has to process
 	Total    wire.FeedCounts `json:"total"`
 
 	Published int64 `json:"published,omitempty"` // the value of Loads when the table of a snapshot feed was last updated
@@ -45,7 +45,7 @@ func addCounts(sum *wire.FeedCounts, more wire.FeedCounts) {
 	sum.Corrected, sum.Moved = sum.Corrected+more.Corrected, sum.Moved+more.Moved
 }
 
-// recordPart adds the counts of a stored part.
+// recordPart adds the counts of a stored part (a batch of lines).
 func (s *state) recordPart(c wire.FeedCounts, now time.Time) {
 	s.Running = cmp.Or(s.Running, &wire.FeedRun{Began: now})
 	addCounts(&s.Running.FeedCounts, c)
@@ -63,24 +63,25 @@ func (s *state) endRun(f feed.Feed, now time.Time, failure error) {
 	if run.Lines > 0 {
 		s.LastLoad = run
 	}
-	var sooner time.Duration
+	var retryDelay time.Duration
 	if failure == nil {
 		if s.Failures, run.File = 0, ""; run.Waiting > 0 {
-			sooner = max(time.Second, time.Duration(*cmp.Or(f.From.Settle, new(feed.Span))))
+			retryDelay = max(time.Second, time.Duration(*cmp.Or(f.From.Settle, new(feed.Span))))
 		}
 	} else {
 		run.Error = failure.Error()
 		if tries := s.Failures % (*f.Retries + 1); tries < *f.Retries {
-			sooner = backoff.Delay(tries+1, 30*time.Second, 32*time.Minute)
+			retryDelay = backoff.Delay(tries+1, 30*time.Second, 32*time.Minute)
 		}
 		s.Failures++
 	}
-	if at := now.Add(sooner); sooner > 0 && (s.Next.IsZero() || at.Before(s.Next)) {
+	if at := now.Add(retryDelay); retryDelay > 0 && (s.Next.IsZero() || at.Before(s.Next)) {
 		s.Next = at
 	}
 }
 
-// lateAfter returns how long a feed may go without new data before it counts as late.
+// lateAfter returns how long a feed may go without new data before it counts as late. By default, that is the longest gap
+// in the schedule, but at least a day, plus two hours. A feed without a schedule is never late by default.
 func lateAfter(f feed.Feed, from time.Time) time.Duration {
 	longest := f.Schedule.Longest(from)
 	if f.Late != 0 || longest == 0 {
@@ -101,7 +102,7 @@ type entry struct {
 type definition struct {
 	feed.Feed
 
-	late     time.Duration
+	late     time.Duration // see lateAfter
 	parseErr error
 }
 
@@ -113,22 +114,22 @@ func parseDefinition(name, text string, now time.Time) *definition {
 	return &definition{f, lateAfter(f, now), nil}
 }
 
-// evaluate returns the feed's state as one word and, if the feed needs attention, the reason. The reason never quotes
-// the content of a file.
-func (e entry) evaluate(now time.Time) (word, trouble string) {
-	quiet := e.Begun
-	if e.LastData.After(quiet) {
-		quiet = e.LastData
+// evaluate returns the value of wire.Feed.State and, if the feed needs attention, the reason. The reason never quotes the
+// content of a file.
+func (e entry) evaluate(now time.Time) (status, reason string) {
+	idleSince := e.Begun
+	if e.LastData.After(idleSince) {
+		idleSince = e.LastData
 	}
 	switch {
 	case e.Paused:
 		return "paused", ""
 	case e.Stopped != "":
-		return "stopped", "stopped for its rejects"
+		return "stopped", "stopped by too many rejected rows"
 	case e.Failures > *e.Retries:
-		return "failing", "fails, also when it is tried again"
-	case now.Sub(quiet) > e.late:
-		return "late", "late: nothing new has come since " + quiet.UTC().Format("2006-01-02 15:04 UTC")
+		return "failing", "still failing after all retries"
+	case now.Sub(idleSince) > e.late:
+		return "late", "late: no new data since " + idleSince.UTC().Format("2006-01-02 15:04 UTC")
 	case e.Running != nil:
 		return "running", ""
 	case e.Failures > 0:

@@ -20,7 +20,7 @@ import (
 const maxFeeds = 200
 
 // ErrNoFeed means that no feed has the given name.
-var ErrNoFeed = errors.New("there is no feed of that name: xpd feed list shows those that there are")
+var ErrNoFeed = errors.New("no feed has that name: xpd feed list shows the existing feeds")
 
 // Store reads and changes feeds, on any node. An invalid request returns an *experiment.InvalidError.
 type Store struct {
@@ -30,6 +30,7 @@ type Store struct {
 	Forbidden func() []string
 }
 
+// newInvalidError returns the error for an invalid request. The API puts "the feed " before the reason, so format starts with a verb.
 func newInvalidError(format string, args ...any) error {
 	return &experiment.InvalidError{Field: "feed", Reason: fmt.Sprintf(format, args...)}
 }
@@ -65,13 +66,13 @@ func (s Store) edit(ctx context.Context, name string, change func(ctx context.Co
 }
 
 // queryRows returns the rows of a query, scanned into T by position.
-func queryRows[T any](ctx context.Context, db pgstore.DB, sql string, args ...any) (all []T, err error) {
+func queryRows[T any](ctx context.Context, db pgstore.DB, sql string, args ...any) (result []T, err error) {
 	err = db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		rows, _ := c.Query(ctx, sql, args...) // CollectRows returns the error.
-		all, err = pgx.CollectRows(rows, pgx.RowToStructByPos[T])
+		result, err = pgx.CollectRows(rows, pgx.RowToStructByPos[T])
 		return err
 	})
-	return all, err
+	return result, err
 }
 
 // List returns all feeds or, if name is not empty, only the named feed.
@@ -80,29 +81,29 @@ func (s Store) List(ctx context.Context, name string) ([]wire.Feed, error) {
 		feedRow
 		Rejects int64
 	}](ctx, s.DB, `SELECT id, name, text, state, (SELECT count(*) FROM feed_reject WHERE feed = f.id) FROM feed f WHERE $1 IN ('', name) ORDER BY name`, name)
-	all := make([]wire.Feed, len(rows))
+	feeds := make([]wire.Feed, len(rows))
 	for i, r := range rows {
-		all[i] = entry{r.ID, parseDefinition(r.Name, r.Text, s.Now()), r.State}.status(s.Now())
-		if all[i].Rejects = r.Rejects; name != "" {
-			all[i].Text = r.Text
+		feeds[i] = entry{r.ID, parseDefinition(r.Name, r.Text, s.Now()), r.State}.status(s.Now())
+		if feeds[i].Rejects = r.Rejects; name != "" {
+			feeds[i].Text = r.Text
 		}
 	}
-	return all, err
+	return feeds, err
 }
 
 // Get returns a feed with its latest files.
 func (s Store) Get(ctx context.Context, name string) (wire.Feed, error) {
-	all, err := s.List(ctx, name)
+	feeds, err := s.List(ctx, name)
 	if err != nil {
 		return wire.Feed{}, err
-	} else if len(all) == 0 || name == "" {
+	} else if len(feeds) == 0 || name == "" {
 		return wire.Feed{}, ErrNoFeed
 	}
 	files, err := queryRows[file](ctx, s.DB, `SELECT `+fileColumns+` FROM feed_file WHERE feed = (SELECT id FROM feed WHERE name = $1) ORDER BY began DESC, name DESC LIMIT 20`, name)
 	for _, f := range files {
-		all[0].Files = append(all[0].Files, wire.FeedFile{FeedCounts: f.Counts, Name: f.Name, State: f.State, Began: f.Began.UTC(), Remarks: f.Remarks})
+		feeds[0].Files = append(feeds[0].Files, wire.FeedFile{FeedCounts: f.Counts, Name: f.Name, State: f.State, Began: f.Began.UTC(), Remarks: f.Remarks})
 	}
-	return all[0], err
+	return feeds[0], err
 }
 
 // Apply creates or updates a feed. A changed definition restarts a stopped feed, and requests a run if the feed has a
@@ -120,27 +121,28 @@ func (s Store) Apply(ctx context.Context, f feed.Feed) error {
 		}
 		err := editFeed(ctx, tx, f.Name, func(r *feedRow) error { return s.replaceDefinition(ctx, tx, r, f) })
 		if errors.Is(err, ErrNoFeed) {
-			return newInvalidError("would be one more than the %d that a cluster may have", maxFeeds)
+			return newInvalidError("cannot be created, because a cluster can have at most %d feeds: remove another feed first", maxFeeds)
 		}
 		return err
 	})
 }
 
+// replaceDefinition gives the feed in r the definition f, and resets the parts of its state that depend on the definition.
 func (s Store) replaceDefinition(ctx context.Context, tx pgx.Tx, r *feedRow, f feed.Feed) error {
 	if r.Text == f.Text {
 		return nil
 	}
-	was, st := parseDefinition(r.Name, r.Text, s.Now()), &r.State
-	if was.After != f.After && st.Loads > 0 {
-		st.Loads++
+	previous, st := parseDefinition(r.Name, r.Text, s.Now()), &r.State
+	if previous.After != f.After && st.Loads > 0 {
+		st.Loads++ // so that the changed post-load SQL runs without new data
 	}
-	if !was.From.Start.Equal(f.From.Start) {
+	if !previous.From.Start.Equal(f.From.Start) {
 		st.Through = time.Time{}
 	}
 	if r.Text, st.Stopped, st.Failures, st.Next = f.Text, "", 0, f.Schedule.Next(s.Now()); !st.Next.IsZero() {
 		st.Asked++
 	}
-	if snapshotTableName(was.Feed) == snapshotTableName(f) {
+	if snapshotTableName(previous.Feed) == snapshotTableName(f) {
 		return nil
 	}
 	return resetSnapshot(ctx, tx, r.ID)
@@ -163,7 +165,7 @@ func (s Store) Remove(ctx context.Context, name string) error {
 	})
 }
 
-// Pause pauses a feed. A run in progress stores no further parts.
+// Pause pauses a feed. A run in progress stores no further rows.
 func (s Store) Pause(ctx context.Context, name string) error {
 	return s.edit(ctx, name, func(_ context.Context, _ pgx.Tx, r *feedRow) error {
 		r.State.Paused = true
@@ -172,12 +174,12 @@ func (s Store) Pause(ctx context.Context, name string) error {
 }
 
 // Resume restarts a paused or stopped feed and requests a run.
-func (s Store) Resume(ctx context.Context, name string, how wire.FeedResumption) error {
+func (s Store) Resume(ctx context.Context, name string, request wire.FeedResumption) error {
 	return s.edit(ctx, name, func(ctx context.Context, tx pgx.Tx, r *feedRow) error {
 		st := &r.State
-		if how.Skip {
+		if request.Skip {
 			if st.Last == nil || st.Last.File == "" {
-				return newInvalidError("has not failed at a file, so there is none to skip")
+				return newInvalidError("has no file to skip, because its last run did not fail on a file")
 			}
 			if _, err := tx.Exec(ctx, `UPDATE feed_file SET state = 'skipped' WHERE feed = $1 AND name = $2 AND state <> 'loaded'`, r.ID, st.Last.File); err != nil {
 				return err
@@ -197,35 +199,35 @@ func (s Store) Resume(ctx context.Context, name string, how wire.FeedResumption)
 
 func (r *feedRow) requestRun() error {
 	if r.State.isHalted() {
-		return newInvalidError("is paused or stopped: xpd feed resume %s lets it run", r.Name)
+		return newInvalidError("is paused or stopped: resume it with xpd feed resume %s", r.Name)
 	}
 	r.State.Asked++
 	return nil
 }
 
-// Run requests a run. If again is not empty, the run also reloads the data that changed at the source in that time
+// Run requests a run. If reload is not empty, the run also reloads the data that changed at the source in that time
 // range.
-func (s Store) Run(ctx context.Context, name string, again wire.FeedRange) error {
+func (s Store) Run(ctx context.Context, name string, reload wire.FeedRange) error {
 	return s.edit(ctx, name, func(ctx context.Context, tx pgx.Tx, r *feedRow) error {
-		if err := r.requestRun(); err != nil || again == (wire.FeedRange{}) {
+		if err := r.requestRun(); err != nil || reload == (wire.FeedRange{}) {
 			return err
 		}
 		f := parseDefinition(r.Name, r.Text, s.Now())
 		switch {
-		case again.From.IsZero() || again.From.After(s.Now()) || !again.To.IsZero() && !again.From.Before(again.To):
-			return newInvalidError("can run a range again that begins in the past, and before its end")
-		case f.To.Overwrites() && !again.To.IsZero():
-			return newInvalidError("has rows that take each other's place, and old ones would stay: leave out the end of the range")
+		case reload.From.IsZero() || reload.From.After(s.Now()) || !reload.To.IsZero() && !reload.From.Before(reload.To):
+			return newInvalidError("cannot reload this time range: the start must be in the past and before the end")
+		case f.To.Overwrites() && !reload.To.IsZero():
+			return newInvalidError("replaces existing rows, so reloading a range with an end would leave outdated values: omit the end of the range")
 		case f.From.Uses("since"):
-			r.State.Again = again
+			r.State.Again = reload
 			return nil
 		}
-		const forget = `
+		const markForReload = `
 			UPDATE feed_file SET stamp = '', sum = '', reading = CASE WHEN state = 'loaded' AND sum <> '' THEN '` + reloadMark + `' || sum ELSE reading END
 			WHERE feed = $1 AND modified >= $2 AND ($3 OR modified < $4) AND state <> 'skipped'`
-		tag, err := tx.Exec(ctx, forget, r.ID, again.From, again.To.IsZero(), again.To)
+		tag, err := tx.Exec(ctx, markForReload, r.ID, reload.From, reload.To.IsZero(), reload.To)
 		if err == nil && tag.RowsAffected() == 0 {
-			return newInvalidError("has met no file that was changed at its source in that time")
+			return newInvalidError("has no known file that was modified at the source in that time range")
 		}
 		return err
 	})

@@ -42,13 +42,14 @@ func (t table) key() []string {
 
 // quoteColumns returns a comma-separated list of quoted names, each with the given prefix.
 func quoteColumns(prefix string, names []string) string {
-	all := make([]string, len(names))
+	quoted := make([]string, len(names))
 	for i, name := range names {
-		all[i] = prefix + pgx.Identifier{name}.Sanitize()
+		quoted[i] = prefix + pgx.Identifier{name}.Sanitize()
 	}
-	return strings.Join(all, ", ")
+	return strings.Join(quoted, ", ")
 }
 
+// tableSQL returns whether a relation is an ordinary table of the current role, its column types, and its primary key.
 const tableSQL = `
 SELECT c.relkind = 'r' AND pg_get_userbyid(c.relowner) = current_user,
 	(SELECT jsonb_object_agg(attname, format_type(atttypid, NULL)) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped),
@@ -57,26 +58,26 @@ FROM pg_class c WHERE c.oid = to_regclass($1)`
 
 // ensure creates the table, or adds the missing columns.
 func (t table) ensure(ctx context.Context, tx pgx.Tx) error {
-	var ours bool
+	var isOwnTable bool
 	var types map[string]string
 	var key []string
-	err := tx.QueryRow(ctx, tableSQL, t.name()).Scan(&ours, &types, &key)
+	err := tx.QueryRow(ctx, tableSQL, t.name()).Scan(&isOwnTable, &types, &key)
 	missing := errors.Is(err, pgx.ErrNoRows)
 	switch {
 	case missing:
 	case err != nil:
 		return err
-	case !ours:
-		return errors.New("is there already, and no feed has made it: choose another name")
+	case !isOwnTable:
+		return errors.New("the table already exists and was not created by a feed: choose another table name")
 	case !slices.Equal(slices.Sorted(slices.Values(key)), slices.Sorted(slices.Values(t.key()))):
-		return fmt.Errorf("has the key %s: choose another name for one with a new key, and run the range again", strings.Join(key, ", "))
+		return fmt.Errorf("the table already has the key %s, which cannot be changed: choose another table name and reload the files", strings.Join(key, ", "))
 	}
 	var added []string
 	for _, c := range t.Columns {
-		if has, known := types[c.Name]; !known {
+		if storedType, known := types[c.Name]; !known {
 			added = append(added, quoteColumns("", []string{c.Name})+" "+sqlType(c.Value))
-		} else if has != sqlType(c.Value) {
-			return fmt.Errorf("has %s as %s: choose another name for a column of a new type, and run the range again", c.Name, has)
+		} else if storedType != sqlType(c.Value) {
+			return fmt.Errorf("the column %s already has the type %s, which cannot be changed: choose another name and reload the files", c.Name, storedType)
 		}
 	}
 	if missing {
@@ -88,18 +89,19 @@ func (t table) ensure(ctx context.Context, tx pgx.Tx) error {
 	return err
 }
 
-// deleteStaleRows deletes the rows of an earlier version of a file that are in the part's line range and have no new
-// row. A file is therefore replaced part by part, and readers never find all its rows missing.
+// deleteStaleRows deletes the rows of an earlier version of a file that are in the line range of a part (a batch of
+// lines) and have no new row. If last is true, the range extends to the end of the file. A file is therefore replaced
+// part by part, and readers never find all its rows missing.
 func (t table) deleteStaleRows(ctx context.Context, tx pgx.Tx, file string, part *convert.Part, last bool) error {
-	kept, through := make([]int64, len(part.From)), part.Through
+	newLines, through := make([]int64, len(part.From)), part.Through
 	for i, l := range part.From {
-		kept[i] = l.No
+		newLines[i] = l.No
 	}
 	if last {
 		through = math.MaxInt64
 	}
 	_, err := tx.Exec(ctx, `DELETE FROM `+t.name()+` WHERE _feed = $1 AND _file = $2 AND _line > $3 AND _line <= $4 AND _line NOT IN (SELECT unnest($5::bigint[]))`,
-		t.feed, file, part.After, through, kept)
+		t.feed, file, part.After, through, newLines)
 	return err
 }
 
@@ -117,23 +119,23 @@ func listOmitted(part *convert.Part, column int) []bool {
 	return omitted
 }
 
-// selectLastMentioned returns SQL for a column's value in the last row of a key that has the column.
-// If every row of the key omits the column, the value is the stored one.
+// selectLastMentioned returns SQL for a column's value in the last row of a key that has the column. omitted names the
+// boolean input that marks rows without the column. If every row of the key omits the column, the value is the stored one.
 func (t table) selectLastMentioned(column, omitted string) string {
 	return fmt.Sprintf(`CASE WHEN bool_and(%[2]s) OVER (PARTITION BY %[3]s) THEN (SELECT stored.%[1]s FROM %[4]s stored WHERE (%[5]s) = (%[6]s))
 		ELSE first_value(%[1]s) OVER (PARTITION BY %[3]s ORDER BY %[2]s, _no DESC) END`,
 		column, omitted, quoteColumns("", t.Key), t.name(), quoteColumns("stored.", t.Key), quoteColumns("typed.", t.Key))
 }
 
-// insert upserts the rows of a part. Of rows with the same key, the last row wins. A retried reject never replaces a
-// row that was loaded after it.
+// insert upserts the rows of a part. Of rows with the same key, the last row wins. A rejected line that is retried
+// (Shape.Met is set) never replaces a row that was loaded after the line's file.
 func (t table) insert(ctx context.Context, tx pgx.Tx, part *convert.Part, now time.Time) (experiment.ImportResult, error) {
 	n := len(part.Table)
-	files, lines, times, late := make([]string, n), make([]int64, n), make([]time.Time, n), false
+	files, lines, times, isRetry := make([]string, n), make([]int64, n), make([]time.Time, n), false
 	for i, l := range part.From {
-		files[i], lines[i], times[i], late = l.Shape.File, l.No, cmp.Or(l.Shape.Met, now), !l.Shape.Met.IsZero()
+		files[i], lines[i], times[i], isRetry = l.Shape.File, l.No, cmp.Or(l.Shape.Met, now), !l.Shape.Met.IsZero()
 	}
-	args, arrays, values := []any{t.feed, late, files, lines, times}, "$3::text[], $4::bigint[], $5::timestamptz[]", ""
+	args, arrays, values := []any{t.feed, isRetry, files, lines, times}, "$3::text[], $4::bigint[], $5::timestamptz[]", ""
 	for j, c := range t.Columns {
 		column := make([]*string, n)
 		for i, row := range part.Table {
@@ -154,16 +156,16 @@ func (t table) insert(ctx context.Context, tx pgx.Tx, part *convert.Part, now ti
 			merged[j] = t.selectLastMentioned(merged[j], flag)
 		}
 	}
-	all := append(slices.Clone(names), "_feed", "_file", "_line", "_loaded")
+	columns := append(slices.Clone(names), "_feed", "_file", "_line", "_loaded")
 	tag, err := tx.Exec(ctx, `
-		INSERT INTO `+t.name()+` AS was (`+quoteColumns("", all)+`)
+		INSERT INTO `+t.name()+` AS was (`+quoteColumns("", columns)+`)
 		SELECT DISTINCT ON (`+quoteColumns("", t.key())+`) `+strings.Join(merged, ", ")+`, _feed, _file, _line, _loaded
 		FROM (
 			SELECT `+values+`$1::text AS _feed, _file, _line, _loaded, _no
 			FROM unnest(`+arrays+`) WITH ORDINALITY told (_file, _line, _loaded, `+inputs+`, _no)
 		) typed
 		ORDER BY `+quoteColumns("", t.key())+`, _no DESC
-		ON CONFLICT (`+quoteColumns("", t.key())+`) DO UPDATE SET (`+quoteColumns("", all)+`) = ROW (`+quoteColumns("excluded.", all)+`)
+		ON CONFLICT (`+quoteColumns("", t.key())+`) DO UPDATE SET (`+quoteColumns("", columns)+`) = ROW (`+quoteColumns("excluded.", columns)+`)
 		WHERE ROW (`+quoteColumns("was.", names)+`) IS DISTINCT FROM ROW (`+quoteColumns("excluded.", names)+`) AND (NOT $2 OR was._loaded <= excluded._loaded)`, args...)
 	return experiment.ImportResult{Inserted: int(tag.RowsAffected()), Present: n - int(tag.RowsAffected())}, err
 }
