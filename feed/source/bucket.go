@@ -11,6 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/remote"
 )
 
+// bucket is the backend for an S3 bucket.
 type bucket struct {
 	*remote.Bucket
 	pattern
@@ -20,12 +21,12 @@ type bucket struct {
 
 func newBucket(o Options) (*bucket, error) {
 	from := o.Feed.From
-	named, err := remote.ParseBucket(from.Address, o.Feed.KeyName)
+	parsed, err := remote.ParseBucket(from.Address, o.Feed.KeyName)
 	if err != nil {
 		return nil, err
 	}
-	b := &bucket{Bucket: named}
-	b.setPattern(newPattern(named.Folder, from.Marker))
+	b := &bucket{Bucket: parsed}
+	b.setPattern(newPattern(parsed.Folder, from.Marker))
 	return b, b.Open(o.Keys, from.CA)
 }
 
@@ -34,23 +35,23 @@ func (b *bucket) setPattern(at pattern) {
 	b.prefix = strings.TrimPrefix(b.Folder+"/", "/")
 }
 
-func (b *bucket) list(ctx context.Context, alive func()) ([]File, error) {
-	var all []File
-	deep := len(b.parts) > 1
-	for object := range b.Client.ListObjectsIter(ctx, b.Name, minio.ListObjectsOptions{Prefix: b.prefix, Recursive: deep}) {
+func (b *bucket) list(ctx context.Context, reportProgress func()) ([]File, error) {
+	var files []File
+	recursive := len(b.parts) > 1
+	for object := range b.Client.ListObjectsIter(ctx, b.Name, minio.ListObjectsOptions{Prefix: b.prefix, Recursive: recursive}) {
 		if object.Err != nil {
 			return nil, b.Explain(object.Err, "s3:ListBucket")
 		}
-		if alive(); len(all) >= maxFiles {
+		if reportProgress(); len(files) >= maxFiles {
 			return nil, errTooManyFiles
 		}
-		all = append(all, File{Name: strings.TrimPrefix(object.Key, b.prefix), Stamp: object.ETag, Modified: object.LastModified, size: object.Size})
+		files = append(files, File{Name: strings.TrimPrefix(object.Key, b.prefix), Stamp: object.ETag, Modified: object.LastModified, size: object.Size})
 	}
-	if folder := b.singleName() + "/"; slices.ContainsFunc(all, func(f File) bool { return f.Name == folder }) { // The name is a directory, as with Spark's orders.parquet.
-		b.setPattern(newPattern(b.prefix+folder, b.marker))
-		return b.list(ctx, alive)
+	if dir := b.singleName() + "/"; slices.ContainsFunc(files, func(f File) bool { return f.Name == dir }) { // The name is a directory, as with Spark's orders.parquet.
+		b.setPattern(newPattern(b.prefix+dir, b.marker))
+		return b.list(ctx, reportProgress)
 	}
-	return b.selectFiles(all), ctx.Err()
+	return b.selectFiles(files), ctx.Err()
 }
 
 func (b *bucket) fetch(ctx context.Context, f File, to *Copy) error {

@@ -40,7 +40,7 @@ type httpSource struct {
 
 // pagePosition identifies the page to request.
 type pagePosition struct {
-	page, offset int
+	page, offset int // page counts from 1, whatever from.first_page is; offset is the number of rows so far
 	cursor       string
 	link         *url.URL // if set, replaces the feed's address
 }
@@ -69,13 +69,13 @@ func newHTTPSource(o Options) (*httpSource, error) {
 // credentials. It refuses to send a request body to another host.
 func (p *httpSource) checkRedirect(next *http.Request, before []*http.Request) error {
 	if len(before) >= 10 {
-		return errors.New("it redirects in circles")
+		return errors.New("stopped after 10 redirects")
 	}
 	if sameServer(next.URL, before[0].URL) {
 		return nil
 	}
 	if next.Body != nil {
-		return fmt.Errorf("it redirects to %s: name that, if it is to get the request", next.URL.Host)
+		return fmt.Errorf("the server redirects to %s, but xpd does not send a request body to another host: if you trust that host, put it in from.address", next.URL.Host)
 	}
 	clear(next.Header)
 	return nil
@@ -86,7 +86,7 @@ func sameServer(a, b *url.URL) bool { return a.Scheme == b.Scheme && strings.Equ
 // list returns the single file. The name depends only on the start of the time window, so that an interrupted run
 // restarts the same file.
 func (p *httpSource) list(context.Context, func()) ([]File, error) {
-	name := "answer"
+	name := "answer" // The name is stored in feed_file, so it must not change.
 	if p.from.Uses("since") {
 		name = "since " + p.o.Since.UTC().Format(time.RFC3339)
 	}
@@ -95,7 +95,7 @@ func (p *httpSource) list(context.Context, func()) ([]File, error) {
 
 // download requests one page, with retries if the server is busy, and appends the body to a copy.
 func (p *httpSource) download(ctx context.Context, at pagePosition, to *Copy) (*http.Response, error) {
-	for waits := 0; ; waits++ {
+	for retries := 0; ; retries++ {
 		req, err := p.newRequest(ctx, at)
 		if err != nil {
 			return nil, err
@@ -106,7 +106,7 @@ func (p *httpSource) download(ctx context.Context, at pagePosition, to *Copy) (*
 		} else if err != nil {
 			return nil, err
 		}
-		to.alive()
+		to.reportProgress()
 		if resp.StatusCode == http.StatusNotFound && at.page > 1 && p.from.Uses("page") { // Some servers mark the end with a 404.
 			return resp, errors.Join(resp.Body.Close(), to.Add(strings.NewReader("")))
 		}
@@ -116,51 +116,54 @@ func (p *httpSource) download(ctx context.Context, at pagePosition, to *Copy) (*
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, 64<<10)) // A partial body is enough for the error message.
 		_ = resp.Body.Close()
 		busy := resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode >= http.StatusBadGateway && (at.page > 1 || resp.Header.Get("Retry-After") != "")
-		if !busy || waits == maxRetries {
+		if !busy || retries == maxRetries {
 			return nil, &statusError{p.explainStatus(resp, body), resp.StatusCode}
 		}
-		if err := wait(ctx, retryAfter(resp, waits), to.alive); err != nil {
+		if err := sleepWithProgress(ctx, retryAfter(resp, retries), to.reportProgress); err != nil {
 			return nil, err
 		}
 	}
 }
 
-func retryAfter(resp *http.Response, waits int) time.Duration {
-	const most = 5 * time.Minute
+// retryAfter returns the delay that the Retry-After header requests, or else an exponential backoff for the number of
+// earlier retries.
+func retryAfter(resp *http.Response, retries int) time.Duration {
+	const maxDelay = 5 * time.Minute
 	header := resp.Header.Get("Retry-After")
 	if seconds, err := strconv.ParseFloat(header, 64); err == nil {
-		return time.Duration(min(seconds, most.Seconds()) * float64(time.Second))
+		return time.Duration(min(seconds, maxDelay.Seconds()) * float64(time.Second))
 	}
 	if at, err := http.ParseTime(header); err == nil {
-		return min(max(time.Until(at), time.Second), most)
+		return min(max(time.Until(at), time.Second), maxDelay)
 	}
-	return backoff.Delay(waits+1, time.Second, most)
+	return backoff.Delay(retries+1, time.Second, maxDelay)
 }
 
-func wait(ctx context.Context, d time.Duration, alive func()) error {
+// sleepWithProgress sleeps for d. It calls reportProgress every second, so that the delay does not count as a stall.
+func sleepWithProgress(ctx context.Context, d time.Duration, reportProgress func()) error {
 	for ; d > 0; d -= time.Second {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(min(d, time.Second)):
-			alive()
+			reportProgress()
 		}
 	}
 	return nil
 }
 
 func (p *httpSource) explainStatus(resp *http.Response, body []byte) error {
-	text := fmt.Sprintf("%s answers %d %s", resp.Request.URL.Host, resp.StatusCode, http.StatusText(resp.StatusCode))
+	text := fmt.Sprintf("%s responded with HTTP %d %s", resp.Request.URL.Host, resp.StatusCode, http.StatusText(resp.StatusCode))
 	if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden { // Omit the body, which may quote part of a credential.
-		return fmt.Errorf("%s: correct the keys %s, or the headers that send them", text, p.o.Feed.KeyName("…"))
+		return fmt.Errorf("%s: check the credentials %s, and the headers that send them", text, p.o.Feed.KeyName("…"))
 	}
 	if bytes.HasPrefix(bytes.TrimSpace(body), []byte("<")) {
 		fault, _ := tabular.Find(bytes.NewReader(body), "faultstring") // Only a SOAP fault has these elements, and an HTML page does not.
 		reason, _ := tabular.Find(bytes.NewReader(body), "Text")
 		body = []byte(cmp.Or(fault, reason))
 	}
-	if words := strings.Join(strings.Fields(string(body)), " "); words != "" && len(words) <= 500 { // Never truncate, because only whole credentials are redacted.
-		text += ": " + words
+	if message := strings.Join(strings.Fields(string(body)), " "); message != "" && len(message) <= maxErrorMessage { // Truncating could defeat redaction.
+		text += ": " + message
 	}
 	return errors.New(text)
 }
@@ -182,7 +185,7 @@ func (p *httpSource) newRequest(ctx context.Context, at pagePosition) (*http.Req
 	method, kind, escape := detectBodyFormat(p.from.Body)
 	req, err := http.NewRequestWithContext(ctx, method, strings.ReplaceAll(address, " ", "%20"), strings.NewReader(fill(p.from.Body, escape)))
 	if err != nil || req.URL.Host == "" {
-		return nil, errors.New("want an address such as https://HOST/PATH?page={{page}}")
+		return nil, errors.New("from.address must be a URL such as https://HOST/PATH?page={{page}}")
 	}
 	if req.Header.Set("User-Agent", "xpd"); kind != "" {
 		req.Header.Set("Content-Type", kind)
@@ -228,6 +231,7 @@ func detectBodyFormat(body string) (method, contentType string, escape func(stri
 	return http.MethodPost, "application/x-www-form-urlencoded", url.QueryEscape
 }
 
+// placeholderValue returns the value of the placeholder {{name}} or {{name.part}} for the page at a position.
 func (p *httpSource) placeholderValue(name, part string, at pagePosition) (string, error) {
 	t := p.o.Until.UTC()
 	switch name {
@@ -235,7 +239,7 @@ func (p *httpSource) placeholderValue(name, part string, at pagePosition) (strin
 		if key := p.o.Keys(part); key != "" {
 			return key, nil
 		}
-		return "", fmt.Errorf("write %s = … into each host's file of keys", p.o.Feed.KeyName(part))
+		return "", fmt.Errorf("a credential is missing: add %s = … to each host's credentials file", p.o.Feed.KeyName(part))
 	case "page":
 		return strconv.Itoa(p.pageNumber(at)), nil
 	case "offset":

@@ -17,17 +17,17 @@ import (
 type paginator struct {
 	*httpSource
 
-	to       *Copy
+	to       *Copy        // Receives the pages.
 	at       pagePosition // The page to request next.
 	reported reported
-	seen     map[digest]bool // The rows of each page so far.
+	seen     map[digest]bool // The hash of the rows of each page so far.
 
 	fetchedPages int
 	fetchedRows  int
-	lastRows     int    // The number of rows on the latest page that had any.
-	opener       byte   // The first character of the first page, if that page is JSON or XML.
-	root         string // The root element of the first page, if that page is XML.
-	unusedNext   nextPage
+	lastRows     int      // The number of rows on the latest page that had any.
+	opener       byte     // The first character of the first page, if that page is JSON or XML.
+	root         string   // The root element of the first page, if that page is XML.
+	unusedNext   nextPage // A next page that the first page names, but that the feed does not follow.
 }
 
 // response is one fetched page.
@@ -68,11 +68,11 @@ func (p *httpSource) fetch(ctx context.Context, _ File, to *Copy) error {
 
 // fetchPage appends the page at a position to a copy.
 func (p *httpSource) fetchPage(ctx context.Context, at pagePosition, to *Copy) (response, error) {
-	answer, err := p.download(ctx, at, to) //nolint:bodyclose // download closes the body.
+	resp, err := p.download(ctx, at, to) //nolint:bodyclose // download closes the body.
 	if err != nil {
 		return response{}, err
 	}
-	return response{answer, to.Pages[len(to.Pages)-1]}, nil
+	return response{resp, to.Pages[len(to.Pages)-1]}, nil
 }
 
 // pageNumber returns the value of {{page}} at a position.
@@ -104,7 +104,7 @@ func (w *paginator) isPastEnd(err error) bool {
 // readPage counts a page, moves w.at to the next page, and reports whether there is a next page.
 func (w *paginator) readPage(ctx context.Context, r response) (more bool, err error) {
 	if w.at.page == 1 {
-		w.noteFormat(r)
+		w.recordFormat(r)
 	}
 	if err := w.checkExpected(r); err != nil {
 		return false, err
@@ -139,7 +139,7 @@ func (w *paginator) readPage(ctx context.Context, r response) (more bool, err er
 	return w.acceptPage(r, next, rows)
 }
 
-func (w *paginator) noteFormat(r response) {
+func (w *paginator) recordFormat(r response) {
 	w.opener = findOpener(r)
 	if names := findEnvelope(r); len(names) > 0 {
 		w.root = names[0]
@@ -167,10 +167,11 @@ func (w *paginator) countPage(rows rowSummary) {
 	}
 }
 
+// checkExpected returns an error if a page lacks one of the values in from.expect.
 func (p *httpSource) checkExpected(r response) error {
 	for _, want := range p.from.Expect {
 		if got, err := tabular.Find(r.open(), want.Name); got != want.Value && r.body.Size() > 0 {
-			return errors.Join(fmt.Errorf("%s is %.100q, not %q", want.Name, got, want.Value), err)
+			return errors.Join(fmt.Errorf("%s is %.100q, but from.expect requires %q", want.Name, got, want.Value), err)
 		}
 	}
 	return nil
@@ -194,7 +195,7 @@ func (w *paginator) findNext(r response) (next string, err error) {
 		next = ""
 	}
 	if next == "" && w.at.page == 1 {
-		w.to.Remarks = append(w.to.Remarks, "it is one page, which has nothing at "+w.from.Next+": if there should be more, correct from.next")
+		w.to.Remarks = append(w.to.Remarks, "only one page was fetched, because the response has no value at "+w.from.Next+": if the source has more pages, correct from.next")
 	}
 	return next, err
 }
@@ -214,10 +215,10 @@ func (w *paginator) advance(r response, next string, rows int) (more bool, err e
 	}
 	link, err := first.URL.Parse(next)
 	if err != nil || !strings.ContainsAny(next, "/?") {
-		return false, fmt.Errorf("%s is no address: write {{cursor}} where the request is to have it", w.from.Next)
+		return false, fmt.Errorf("the value at %s is not a URL: if the value is a cursor, put {{cursor}} in the request", w.from.Next)
 	}
 	if !strings.EqualFold(link.Hostname(), first.URL.Hostname()) {
-		return false, fmt.Errorf("its next page is on %s, which does not get this feed's keys", link.Host)
+		return false, fmt.Errorf("the next page is on another host, %s, to which xpd does not send this feed's credentials", link.Host)
 	}
 	link.Scheme, link.Host = first.URL.Scheme, first.URL.Host // A server behind a proxy may not know its public address.
 	w.at.link = link
@@ -242,14 +243,15 @@ func (w *paginator) dropRepeatedPage() error {
 
 // checkEmptyBody returns an error if a response without a body stands for a lost page, and not for the end.
 func (w *paginator) checkEmptyBody(ctx context.Context, r response) error {
-	const lost = "the response is empty (HTTP %d), but %s, so rows are missing. If the next run fails too, check the server"
+	const emptyResponseFormat = "the response is empty (HTTP %d), but %s, so rows are missing. If the next run fails too, check the server"
 	if w.at.page == 1 {
 		w.fetchedPages = 1
 	}
 	if !w.isNumbered() {
 		isDocument := w.o.Feed.Read.Rows != "" || w.opener == '[' || w.opener == '<' || w.opener == '{' && w.from.Next != ""
-		if isDocument && r.StatusCode != http.StatusNoContent && (w.at.page > 1 || w.from.Next != "") && !w.reported.isComplete(w.fetchedPages, w.fetchedRows) {
-			return fmt.Errorf(lost, r.StatusCode, "the page should contain rows or mark the end")
+		expectsPage := w.at.page > 1 || w.from.Next != ""
+		if isDocument && r.StatusCode != http.StatusNoContent && expectsPage && !w.reported.isComplete(w.fetchedPages, w.fetchedRows) {
+			return fmt.Errorf(emptyResponseFormat, r.StatusCode, "the page should contain rows or mark the end")
 		}
 		return nil
 	}
@@ -257,7 +259,7 @@ func (w *paginator) checkEmptyBody(ctx context.Context, r response) error {
 		return nil // Either the total reveals a lost page, or the offset of the following page is unknown.
 	}
 	if _, found := w.probePage(ctx, pagePosition{page: w.at.page + 1, offset: w.at.offset + w.lastRows}); found {
-		return fmt.Errorf(lost, r.StatusCode, "the following page has rows")
+		return fmt.Errorf(emptyResponseFormat, r.StatusCode, "the following page has rows")
 	}
 	return ctx.Err()
 }
@@ -270,7 +272,7 @@ func (w *paginator) probePage(ctx context.Context, at pagePosition) (rowSummary,
 		return rowSummary{}, false
 	}
 	defer scratch.Close()
-	scratch.alive = w.to.alive
+	scratch.reportProgress = w.to.reportProgress
 	r, err := w.fetchPage(ctx, at, scratch)
 	if err != nil || w.checkExpected(r) != nil || w.opener != 0 && findOpener(r) != w.opener {
 		return rowSummary{}, false
@@ -286,17 +288,17 @@ func (w *paginator) verifyComplete(ctx context.Context) error {
 	if guessesFirstPage {
 		advice = "If the source numbers its pages from 0, set from.first_page to 0. Otherwise check the pagination settings under from"
 	}
-	const short = "fetched %s, but the source reports %s in %s, so nothing was loaded. %s, or set from.%s to %s to ignore that value"
+	const incompleteFormat = "fetched %s, but the source reports %s in %s, so nothing was loaded. %s, or set from.%s to %s to ignore that value"
 	switch r := w.reported; {
 	case w.unusedNext.source != "" && !r.isComplete(w.fetchedPages, w.fetchedRows):
 		return w.unusedNext.newError()
 	case w.fetchedRows < r.total.value:
-		return fmt.Errorf(short, words.Counted(w.fetchedRows, "row"), words.Count(r.total.value), r.total.source, advice, "total", feed.NotReported)
+		return fmt.Errorf(incompleteFormat, words.Counted(w.fetchedRows, "row"), words.Count(r.total.value), r.total.source, advice, "total", feed.NotReported)
 	case w.fetchedPages < r.pageCount.value:
-		return fmt.Errorf(short, words.Counted(w.fetchedPages, "page"), words.Count(r.pageCount.value), r.pageCount.source, advice, "page_count", feed.NotReported)
-	case r.hasMore.value == 1:
+		return fmt.Errorf(incompleteFormat, words.Counted(w.fetchedPages, "page"), words.Count(r.pageCount.value), r.pageCount.source, advice, "page_count", feed.NotReported)
+	case r.hasMore.value == 1: // 1 means true.
 		advice = "If the cursor is the ID of the last row, set from.next to a path such as data[-1].id. Otherwise check the pagination settings under from"
-		return fmt.Errorf(short, words.Counted(w.fetchedPages, "page"), "more", r.hasMore.source, advice, "has_more", feed.NotReported)
+		return fmt.Errorf(incompleteFormat, words.Counted(w.fetchedPages, "page"), "more", r.hasMore.source, advice, "has_more", feed.NotReported)
 	case guessesFirstPage && (r.total.value == 0 || r.total.value != w.fetchedRows) && w.hasPageZero(ctx):
 		return errors.New("page 0 has rows that the pages from 1 lack, so nothing was loaded. Set from.first_page to 0, or to 1 to ignore page 0")
 	}
@@ -306,10 +308,10 @@ func (w *paginator) verifyComplete(ctx context.Context) error {
 // hasPageZero reports whether the source has a page 0 with its own rows. Many servers treat page 0 as page 1, and rows
 // may have arrived during the run, so page 0 is also compared with a fresh page 1.
 func (w *paginator) hasPageZero(ctx context.Context) bool {
-	zero, found := w.probePage(ctx, pagePosition{page: 0})
+	pageZero, found := w.probePage(ctx, pagePosition{page: 0})
 	if !found {
 		return false
 	}
-	one, _ := w.probePage(ctx, pagePosition{page: 1})
-	return !zero.overlaps(one)
+	pageOne, _ := w.probePage(ctx, pagePosition{page: 1})
+	return !pageZero.overlaps(pageOne)
 }

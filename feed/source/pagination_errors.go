@@ -13,7 +13,7 @@ import (
 
 const (
 	maxErrorPage    = 64 << 10 // A larger page has rows, and is searched only for the errors of GraphQL.
-	maxErrorMessage = 500
+	maxErrorMessage = 500      // A longer message from the server is omitted from xpd's error.
 )
 
 // pageError is an error that a response with a 2xx status reports. The zero value means that there is none.
@@ -22,8 +22,8 @@ type pageError struct {
 	message string
 }
 
-// checkPageError returns an error if a page reports one in place of its rows. If the earlier pages have confirmed that
-// no rows are missing, it drops the page and reports that the page is past the end.
+// checkPageError returns an error if a page reports an error instead of rows. If the earlier pages have confirmed that
+// no rows are missing, it drops the page and returns true for pastEnd.
 func (w *paginator) checkPageError(r response) (pastEnd bool, err error) {
 	found, err := w.findPageError(r)
 	if err != nil || found.source == "" {
@@ -44,13 +44,14 @@ func (w *paginator) checkPageError(r response) (pastEnd bool, err error) {
 		return false, nil
 	}
 	detail := found.source
-	if len(found.message) <= maxErrorMessage { // The message is never cut, because only a whole credential is hidden.
+	if len(found.message) <= maxErrorMessage { // The message is never truncated, because only a complete credential is redacted.
 		detail += " (" + found.message + ")"
 	}
 	return false, fmt.Errorf("the response reports an error in %s, so nothing was loaded. If the source marks the end of its rows in this way, set from.error to %s",
 		detail, feed.NotReported)
 }
 
+// findPageError looks for an error where from.error says or, by default, under commonly used names.
 func (w *paginator) findPageError(r response) (pageError, error) {
 	switch opener := findOpener(r); {
 	case w.from.Error == feed.NotReported:

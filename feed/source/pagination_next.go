@@ -45,12 +45,13 @@ func (p *httpSource) detectNextPage(r response) nextPage {
 	return nextPage{}
 }
 
-// findText returns "" for a malformed page, which fails when its rows are read.
+// findText returns the value at a JSON path or XML element. It returns "" for a malformed page, which fails when its rows are read.
 func findText(r response, path string) string {
 	text, _ := tabular.Find(r.open(), path)
 	return text
 }
 
+// isPageReference reports whether a value can be a URL or a cursor, and is not a common way to say "no next page".
 func isPageReference(value string) bool {
 	return value != "" && value != "false" && value != "0" && value != "-1" && value[0] != '{' && value[0] != '['
 }

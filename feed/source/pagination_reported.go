@@ -19,13 +19,14 @@ const maxDetectedPage = 16 << 20
 type reported struct {
 	total     reportedValue // From the first page, because rows that arrive during a run need not be fetched.
 	pageCount reportedValue
-	hasMore   reportedValue // The value is 1 or 0.
+	hasMore   reportedValue // The value is 1 if more pages follow, and 0 otherwise.
 }
 
 type reportedValue struct {
 	value  int
 	source string // The path or header that had the value, or "" if the value is unknown.
-	// Only a configured value ends the pagination. A detected value may mean something else, and can only fail a run.
+	// configured is true if the feed names the source. Only such a value ends the pagination. A value that was detected
+	// under a common name may mean something else, and can only fail a run.
 	configured bool
 }
 
@@ -43,10 +44,11 @@ func (r reported) isComplete(pages, rows int) bool {
 
 // reportSetting describes how to find one value in a response.
 type reportSetting struct {
-	name, configured string
-	headers, paths   []string // Commonly used names, for a setting that is not configured.
-	parse            func(text string) (int, bool)
-	want             string
+	name           string   // The name of the setting under from.
+	configured     string   // The setting's value: a path or header, feed.NotReported to ignore the value, or "" to detect it.
+	headers, paths []string // Commonly used names, for a setting that is not configured.
+	parse          func(text string) (value int, ok bool)
+	want           string // Describes a valid value, for error messages.
 }
 
 // readReported updates w.reported from a page.
@@ -101,7 +103,7 @@ func (w *paginator) requireReported(r response, s reportSetting) (reportedValue,
 	return found, fmt.Errorf("the response has no value or header named %s: correct from.%s", s.configured, s.name)
 }
 
-// findReported returns the zero value if the page does not report the value.
+// findReported returns the value of a setting on a page, or the zero value if the page does not report the value.
 func (w *paginator) findReported(r response, s reportSetting) (reportedValue, error) {
 	switch s.configured {
 	case feed.NotReported:

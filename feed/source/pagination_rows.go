@@ -20,8 +20,8 @@ type digest [sha256.Size]byte
 // rowSummary describes the rows of a page without the envelope around them, which may contain a timestamp.
 type rowSummary struct {
 	count  int
-	digest digest
-	sample []digest
+	digest digest   // The hash of all rows.
+	sample []digest // The hash of each of the first sampledRows rows.
 }
 
 func (s rowSummary) overlaps(other rowSummary) bool {
@@ -71,16 +71,16 @@ func (p *httpSource) findOuterList(r response) string {
 	return path
 }
 
-func (p *httpSource) openRows(r response, list string, later []string) (*tabular.Table, error) {
+func (p *httpSource) openRows(r response, list string, extraColumns []string) (*tabular.Table, error) {
 	read := p.o.Feed.Read
 	return tabular.Open(r.open(), tabular.Options{
-		Rows: list, Later: later, Sheet: read.Sheet, Separator: read.Separator, Encoding: read.Encoding, Canceled: p.canceled,
+		Rows: list, Later: extraColumns, Sheet: read.Sheet, Separator: read.Separator, Encoding: read.Encoding, Canceled: p.canceled,
 	})
 }
 
-// scanRows calls visit for each item of the list at a path. The table has the columns in later even if no item has them.
-func (p *httpSource) scanRows(r response, list string, later []string, visit func(*tabular.Table, tabular.Row)) error {
-	t, err := p.openRows(r, list, later)
+// scanRows calls visit for each item of the list at a path. The table has the extraColumns even if no item has them.
+func (p *httpSource) scanRows(r response, list string, extraColumns []string, visit func(*tabular.Table, tabular.Row)) error {
+	t, err := p.openRows(r, list, extraColumns)
 	if errors.Is(err, tabular.ErrNoRows) {
 		return nil
 	} else if err != nil {
@@ -100,7 +100,7 @@ func (p *httpSource) scanRows(r response, list string, later []string, visit fun
 
 func (p *httpSource) hashRows(r response, list string) (rowSummary, error) {
 	var summary rowSummary
-	envelope, all := findEnvelope(r), sha256.New()
+	envelope, pageHash := findEnvelope(r), sha256.New()
 	err := p.scanRows(r, list, nil, func(t *tabular.Table, row tabular.Row) {
 		var cells []string
 		for i, value := range row.Fields[:min(len(row.Fields), len(t.Header))] {
@@ -113,12 +113,12 @@ func (p *httpSource) hashRows(r response, list string) (rowSummary, error) {
 		}
 		slices.Sort(cells) // A server may write the members of an object in any order.
 		sum := digest(sha256.Sum256([]byte(strings.Join(cells, "\x00"))))
-		all.Write(sum[:])
+		pageHash.Write(sum[:])
 		if summary.count++; summary.count <= sampledRows {
 			summary.sample = append(summary.sample, sum)
 		}
 	})
-	summary.digest = digest(all.Sum(nil))
+	summary.digest = digest(pageHash.Sum(nil))
 	return summary, err
 }
 

@@ -11,7 +11,7 @@ import (
 type pattern struct {
 	root   string
 	parts  []string // glob for each path segment; ** matches any number of directories
-	marker string
+	marker string   // name or suffix of the marker file that signals a complete upload, or "" if the feed uses none
 }
 
 // newPattern parses a path that may contain globs. A path without globs names a file, which need not exist yet, if it
@@ -43,19 +43,19 @@ func (p pattern) singleName() string {
 	return p.parts[0]
 }
 
-// matches reports whether the path segments parts match pattern or, if folder is set, whether that directory can
-// contain a match.
-func matches(pattern, parts []string, folder bool) bool {
+// matchesPattern reports whether the path segments in parts match pattern. If isDir is true, parts names a directory, and
+// matchesPattern reports whether that directory can contain a match.
+func matchesPattern(pattern, parts []string, isDir bool) bool {
 	switch {
 	case len(parts) == 0:
-		return folder == (len(pattern) > 0)
+		return isDir == (len(pattern) > 0)
 	case len(pattern) == 0, isIgnoredName(parts[0]) && parts[0] != pattern[0]:
 		return false
 	case pattern[0] == "**":
-		return matches(pattern[1:], parts, folder) || matches(pattern, parts[1:], folder)
+		return matchesPattern(pattern[1:], parts, isDir) || matchesPattern(pattern, parts[1:], isDir)
 	}
 	ok, _ := path.Match(pattern[0], parts[0]) // A malformed pattern matches nothing.
-	return ok && matches(pattern[1:], parts[1:], folder)
+	return ok && matchesPattern(pattern[1:], parts[1:], isDir)
 }
 
 // isIgnoredName reports whether name is typical of a hidden, temporary or metadata file.
@@ -65,18 +65,18 @@ func isIgnoredName(name string) bool {
 }
 
 // selectFiles returns the data files that match the pattern, and flags those without a current marker.
-func (p pattern) selectFiles(all []File) []File {
-	modified := make(map[string]time.Time, len(all))
-	for _, f := range all {
+func (p pattern) selectFiles(files []File) []File {
+	modified := make(map[string]time.Time, len(files))
+	for _, f := range files {
 		modified[f.Name] = f.Modified
 	}
-	all = slices.DeleteFunc(all, func(f File) bool {
-		return !matches(p.parts, strings.Split(f.Name, "/"), false) || p.marker != "" && strings.HasSuffix(f.Name, p.marker)
+	files = slices.DeleteFunc(files, func(f File) bool {
+		return !matchesPattern(p.parts, strings.Split(f.Name, "/"), false) || p.marker != "" && strings.HasSuffix(f.Name, p.marker)
 	})
-	for i, f := range all {
-		all[i].unmarked = p.marker != "" && !p.hasCurrentMarker(f, modified)
+	for i, f := range files {
+		files[i].unmarked = p.marker != "" && !p.hasCurrentMarker(f, modified)
 	}
-	return all
+	return files
 }
 
 // hasCurrentMarker reports whether a marker was written after the file. An older marker belongs to an

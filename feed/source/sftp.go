@@ -30,20 +30,20 @@ type sftpFS struct {
 }
 
 func newSFTP(o Options) (*tree, error) {
-	authority, folder, _ := strings.Cut(strings.TrimPrefix(o.Feed.From.Address, "sftp://"), "/")
+	authority, dir, _ := strings.Cut(strings.TrimPrefix(o.Feed.From.Address, "sftp://"), "/")
 	at := strings.LastIndex(authority, "@")
 	u, err := url.Parse("sftp://" + authority[at+1:])
 	if err != nil || at <= 0 || u.Hostname() == "" {
-		return nil, errors.New("want sftp://USER@HOST:PORT/FOLDER, where /~/FOLDER is below the user's own")
+		return nil, errors.New("from.address must have the form sftp://USER@HOST:PORT/DIRECTORY, where /~/DIRECTORY is relative to the user's home directory")
 	}
 	s := &sftpFS{o: o, user: authority[:at], host: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "22"))}
 	if plain, err := url.PathUnescape(s.user); err == nil {
 		s.user = plain
 	}
-	if below, home := strings.CutPrefix(folder, "~"); home || folder == "" {
+	if below, home := strings.CutPrefix(dir, "~"); home || dir == "" {
 		return newTree(s, "."+below, o.Feed.From.Marker), nil
 	}
-	return newTree(s, "/"+folder, o.Feed.From.Marker), nil
+	return newTree(s, "/"+dir, o.Feed.From.Marker), nil
 }
 
 // do runs work on a live connection. It reconnects if necessary, because many servers close the connection while a file
@@ -72,7 +72,7 @@ func (s *sftpFS) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var shown string
+	var fingerprint string
 	for _, kinds := range [][]string{
 		{ssh.KeyAlgoED25519}, {ssh.KeyAlgoECDSA256, ssh.KeyAlgoECDSA384, ssh.KeyAlgoECDSA521}, {ssh.KeyAlgoRSASHA512, ssh.KeyAlgoRSASHA256, ssh.KeyAlgoRSA},
 	} {
@@ -82,8 +82,8 @@ func (s *sftpFS) connect(ctx context.Context) error {
 		known := false
 		err = s.runCancelable(ctx, func() error {
 			return s.handshake(&ssh.ClientConfig{User: s.user, Auth: auth, HostKeyAlgorithms: kinds, HostKeyCallback: func(_ string, _ net.Addr, key ssh.PublicKey) error {
-				if shown, known = cmp.Or(shown, ssh.FingerprintSHA256(key)), s.isKnownHostKey(key); !known {
-					return errors.New("another key")
+				if fingerprint, known = cmp.Or(fingerprint, ssh.FingerprintSHA256(key)), s.isKnownHostKey(key); !known {
+					return errors.New("unknown host key")
 				}
 				return nil
 			}})
@@ -93,21 +93,21 @@ func (s *sftpFS) connect(ctx context.Context) error {
 		}
 		s.close()
 		if known && strings.Contains(err.Error(), "unable to authenticate") { // The library has no error type for this.
-			return fmt.Errorf("it does not let %s in: correct %s or %s", s.user, s.o.Feed.KeyName("password"), s.o.Feed.KeyName("ssh_key"))
+			return fmt.Errorf("authentication failed for the user %s: check the credential %s or %s", s.user, s.o.Feed.KeyName("password"), s.o.Feed.KeyName("ssh_key"))
 		} else if known {
 			return err
 		}
-		if shown != "" && s.o.Feed.From.HostKey == "" {
+		if fingerprint != "" && s.o.Feed.From.HostKey == "" {
 			break
 		}
 	}
-	if shown == "" {
+	if fingerprint == "" {
 		return err
 	}
 	if s.o.Feed.From.HostKey == "" {
-		return fmt.Errorf("from.host_key is missing; if its owner confirms the key, write host_key: %s", shown)
+		return fmt.Errorf("from.host_key is missing; verify the fingerprint with the server's owner, then set host_key: %s", fingerprint)
 	}
-	return fmt.Errorf("its key is not the one that from.host_key names; if its owner confirms it, write host_key: %s", shown)
+	return fmt.Errorf("the server's host key does not match from.host_key; verify the fingerprint with the server's owner, then set host_key: %s", fingerprint)
 }
 
 // isKnownHostKey reports whether from.host_key lists key, as a fingerprint or as a line from known_hosts or
@@ -127,7 +127,7 @@ func (s *sftpFS) handshake(config *ssh.ClientConfig) error {
 }
 
 func (s *sftpFS) authMethods() ([]ssh.AuthMethod, error) {
-	var all []ssh.AuthMethod
+	var methods []ssh.AuthMethod
 	name := s.o.Feed.KeyName
 	if file := s.o.Keys("ssh_key"); file != "" {
 		text, err := os.ReadFile(file)
@@ -139,19 +139,20 @@ func (s *sftpFS) authMethods() ([]ssh.AuthMethod, error) {
 			signer, err = ssh.ParsePrivateKeyWithPassphrase(text, []byte(s.o.Keys("passphrase")))
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s is no private key of OpenSSH, or %s does not open it: %w", name("ssh_key"), name("passphrase"), err)
+			return nil, fmt.Errorf("%s is not an OpenSSH private key, or %s does not decrypt the key: %w", name("ssh_key"), name("passphrase"), err)
 		}
-		all = append(all, ssh.PublicKeys(signer))
+		methods = append(methods, ssh.PublicKeys(signer))
 	}
 	if password := s.o.Keys("password"); password != "" {
-		all = append(all, ssh.Password(password), ssh.KeyboardInteractive(func(_, _ string, questions []string, _ []bool) ([]string, error) {
+		methods = append(methods, ssh.Password(password), ssh.KeyboardInteractive(func(_, _ string, questions []string, _ []bool) ([]string, error) {
 			return slices.Repeat([]string{password}, len(questions)), nil
 		}))
 	}
-	if len(all) == 0 {
-		return nil, fmt.Errorf("write %s = … or %s = /PATH/OF/A/PRIVATE/KEY into each host's file of keys", name("password"), name("ssh_key"))
+	if len(methods) == 0 {
+		return nil, fmt.Errorf("the SFTP credentials are missing: add %s = … or %s = /PATH/OF/A/PRIVATE/KEY to each host's credentials file",
+			name("password"), name("ssh_key"))
 	}
-	return all, nil
+	return methods, nil
 }
 
 func (s *sftpFS) readDir(name string) ([]fs.FileInfo, error) { return s.client.ReadDir(name) }

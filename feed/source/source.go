@@ -1,4 +1,4 @@
-// Package source lists the files of a feed, and copies one at a time to this host.
+// Package source lists the files of a feed (a scheduled import), and copies one file at a time to this host.
 package source
 
 import (
@@ -23,23 +23,23 @@ import (
 // File is a file at a source, or all pages of an HTTP response.
 type File struct {
 	Name     string
-	Stamp    string // changes with the content; "" if only the content can reveal a change
+	Stamp    string // a change indicator, such as an ETag; "" if only the content can reveal a change
 	Modified time.Time
 
 	size     int64
-	unmarked bool // its marker is missing or older than the file
+	unmarked bool // the marker file that signals a complete upload is missing or older than the file
 }
 
 // ErrMoving means that a file has changed or disappeared since it was listed.
-var ErrMoving = errors.New("it is still being written, or gone")
+var ErrMoving = errors.New("the file is still being written, or has been removed")
 
 // Options configures a Source.
 type Options struct {
 	Feed      feed.Feed
-	Keys      func(part string) string
-	Dir       string        // directory for temporary copies
-	Forbidden []string      // directories that no feed may read
-	Patience  time.Duration // timeout for a source that makes no progress
+	Keys      func(part string) string // returns the credential feed.NAME.part, or "" if it is not set
+	Dir       string                   // directory for temporary copies
+	Forbidden []string                 // directories that no feed may read
+	Patience  time.Duration            // timeout for a source that makes no progress
 
 	Since, Until time.Time                                 // time window of an HTTP source
 	Count        func(page *io.SectionReader) (int, error) // returns the number of lines in a page
@@ -48,8 +48,9 @@ type Options struct {
 	Progress func(pages, rows int)
 }
 
+// backend accesses one kind of source. list calls reportProgress whenever the source responds, which resets the stall timeout.
 type backend interface {
-	list(ctx context.Context, alive func()) ([]File, error)
+	list(ctx context.Context, reportProgress func()) ([]File, error)
 	fetch(ctx context.Context, f File, to *Copy) error
 	close()
 }
@@ -58,7 +59,7 @@ type backend interface {
 type Source struct {
 	o       Options
 	backend backend
-	secrets []string
+	secrets []string // the credentials that were used, to be redacted from errors
 
 	unmarked []File
 }
@@ -69,6 +70,7 @@ func Open(o Options) (s *Source, err error) {
 	keys := o.Keys
 	o.Keys = func(part string) string {
 		key := keys(part)
+		// A user name and the path of a key are not secret, and redacting a very short value would garble messages.
 		if len(key) >= 4 && !slices.Contains([]string{"user", "ssh_key"}, part) && !slices.Contains(s.secrets, key) {
 			s.secrets = append(s.secrets, key, url.QueryEscape(key))
 		}
@@ -95,12 +97,13 @@ func (s *Source) redact(text string) string {
 	return text
 }
 
-// withStallTimeout runs work, and cancels it if it does not call alive within Options.Patience. It redacts the error.
-func (s *Source) withStallTimeout(ctx context.Context, work func(ctx context.Context, alive func()) error) error {
+// withStallTimeout runs work, and cancels it if it does not call reportProgress within the timeout Options.Patience. It
+// redacts the error.
+func (s *Source) withStallTimeout(ctx context.Context, work func(ctx context.Context, reportProgress func()) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timer := time.AfterFunc(s.o.Patience, func() {
-		cancel(fmt.Errorf("the source has said nothing for %s", words.Brief(s.o.Patience)))
+		cancel(fmt.Errorf("the source has not responded for %s", words.Brief(s.o.Patience)))
 	})
 	defer timer.Stop()
 	switch err := work(ctx, func() { timer.Reset(s.o.Patience) }); {
@@ -116,20 +119,20 @@ func (s *Source) withStallTimeout(ctx context.Context, work func(ctx context.Con
 // maxFiles limits the files at a source, because every run lists all of them.
 const maxFiles = 200_000
 
-var errTooManyFiles = fmt.Errorf("there are more than %d files: move old ones away, or name fewer", maxFiles)
+var errTooManyFiles = fmt.Errorf("the source has more than %d files: move old files elsewhere, or narrow from.address", maxFiles)
 
 // List returns the files in name order, except those that wait for a marker.
-func (s *Source) List(ctx context.Context) (all []File, err error) {
-	err = s.withStallTimeout(ctx, func(ctx context.Context, alive func()) error {
-		all, err = s.backend.list(ctx, alive)
+func (s *Source) List(ctx context.Context) (files []File, err error) {
+	err = s.withStallTimeout(ctx, func(ctx context.Context, reportProgress func()) error {
+		files, err = s.backend.list(ctx, reportProgress)
 		return err
 	})
-	slices.SortFunc(all, func(a, b File) int { return strings.Compare(a.Name, b.Name) })
-	s.unmarked = slices.DeleteFunc(slices.Clone(all), func(f File) bool { return !f.unmarked })
-	return slices.DeleteFunc(all, func(f File) bool { return f.unmarked }), err
+	slices.SortFunc(files, func(a, b File) int { return strings.Compare(a.Name, b.Name) })
+	s.unmarked = slices.DeleteFunc(slices.Clone(files), func(f File) bool { return !f.unmarked })
+	return slices.DeleteFunc(files, func(f File) bool { return f.unmarked }), err
 }
 
-// Unmarked returns the files that the last call of List left out, because their marker is missing or older than the file.
+// Unmarked returns the files that the last call of List excluded, because their marker is missing or older than the file.
 func (s *Source) Unmarked() []File { return s.unmarked }
 
 // Fetch downloads a file. The caller must close the copy.
@@ -138,8 +141,8 @@ func (s *Source) Fetch(ctx context.Context, f File) (*Copy, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = s.withStallTimeout(ctx, func(ctx context.Context, alive func()) error {
-		if c.alive = alive; f.size > c.maxSize {
+	err = s.withStallTimeout(ctx, func(ctx context.Context, reportProgress func()) error {
+		if c.reportProgress = reportProgress; f.size > c.maxSize {
 			return c.newTooLargeError()
 		}
 		return s.backend.fetch(ctx, f, c)
@@ -158,13 +161,13 @@ const MaxBytes = 4 << 30
 
 // Copy is a local copy of a source file. Its temporary file is unlinked, so it disappears when the process exits.
 type Copy struct {
-	Pages   []*io.SectionReader
-	Remarks []string
+	Pages   []*io.SectionReader // one for a file, and one for each page of an HTTP response
+	Remarks []string            // warnings about the download
 
-	file          *os.File
-	sum           hash.Hash
-	size, maxSize int64
-	alive         func()
+	file           *os.File
+	sum            hash.Hash
+	size, maxSize  int64
+	reportProgress func() // resets the stall timeout
 }
 
 // NewCopy returns an empty Copy in dir. The copy may use at most half of the free disk space, because PostgreSQL may
@@ -172,17 +175,18 @@ type Copy struct {
 func NewCopy(dir string) (*Copy, error) {
 	file, err := os.CreateTemp(dir, "feed-*")
 	if err != nil {
-		return nil, fmt.Errorf("make room for a copy: %w", err)
+		return nil, fmt.Errorf("create a temporary file for the download: %w", err)
 	}
 	var disk syscall.Statfs_t
 	if err := errors.Join(os.Remove(file.Name()), syscall.Fstatfs(int(file.Fd()), &disk)); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	return &Copy{file: file, sum: sha256.New(), maxSize: min(MaxBytes, int64(disk.Bavail)*disk.Bsize/2), alive: func() {}}, nil //nolint:gosec // no disk is large enough to overflow
+	return &Copy{file: file, sum: sha256.New(), maxSize: min(MaxBytes, int64(disk.Bavail)*disk.Bsize/2), reportProgress: func() {}}, nil //nolint:gosec // no disk is large enough to overflow
 }
 
 func (c *Copy) newTooLargeError() error {
-	return fmt.Errorf("is larger than %s, which is %s or half of what is free on the node's disk: have it packed, or written in several files", words.Size(c.maxSize), words.Size(MaxBytes))
+	return fmt.Errorf("the file exceeds the size limit of %s (the smaller of %s and half of the node's free disk space): compress or split the file",
+		words.Size(c.maxSize), words.Size(MaxBytes))
 }
 
 // Write implements io.Writer.
@@ -190,7 +194,7 @@ func (c *Copy) Write(p []byte) (int, error) {
 	if c.size += int64(len(p)); c.size > c.maxSize {
 		return 0, c.newTooLargeError()
 	}
-	c.alive()
+	c.reportProgress()
 	c.sum.Write(p)
 	return c.file.Write(p)
 }

@@ -73,9 +73,9 @@ func TestFolder(t *testing.T) {
 		t.Fatal("no link")
 	}
 	for from, want := range map[string]string{
-		"/*.csv": "a.csv b.csv", "/b.csv": "b.csv", "/later.csv": "", "/**/*.parquet": "day=1/e.parquet day=2/f.parquet", "/*/": "no feed reads from",
+		"/*.csv": "a.csv b.csv", "/b.csv": "b.csv", "/later.csv": "", "/**/*.parquet": "day=1/e.parquet day=2/f.parquet", "/*/": "feeds may not read from",
 		"/*.csv\nmarker: .done": "a.csv", "/day=*/*\nmarker: _SUCCESS": "day=1/e.parquet",
-		"/typo": "all hosts must share it", "/.hidden": "no feed reads hidden", "/links": "no feed reads from " + own,
+		"/typo": "the directory must be shared by all hosts", "/.hidden": "feeds may not read hidden", "/links": "feeds may not read from " + own,
 	} {
 		got := read(t, dir+from, func(o *source.Options) { o.Forbidden = []string{own} })
 		if got != want && (!strings.Contains(want, " r") && !strings.Contains(want, "share") || !strings.Contains(got, want)) {
@@ -132,19 +132,19 @@ func TestPages(t *testing.T) {
 		"/page?at={{page}}": "answer p1 p2", "/offset?at={{offset}}": "answer p0 p2", "/link": "answer p2",
 		"/cursor?at={{cursor}}\nnext: meta.next": `answer {"meta":{"next":"a+b"}} {"meta":{}}`,
 		"/endless?at={{cursor}}\nnext: next":     `answer {"next":1,"n":9} {"next":2,"n":10}`,
-		"/cursor\nexpect: {meta.next: ok}":       `page 1: meta.next is "a+b", not "ok"`,
-		"/cursor\nnext: meta.next":               "meta.next is no address: write {{cursor}} where the request is to have it",
-		"/away\nnext: next":                      "its next page is on localhost:1, which does not get this feed's keys",
+		"/cursor\nexpect: {meta.next: ok}":       `page 1: meta.next is "a+b", but from.expect requires "ok"`,
+		"/cursor\nnext: meta.next":               "meta.next is not a URL: if the value is a cursor, put {{cursor}} in the request",
+		"/away\nnext: next":                      "the next page is on another host, localhost:1, to which xpd does not send this feed's credentials",
 		"/soap\nstart: 2026-01-01\nbody: <a k='{{key.token}}'>{{since.date}} {{until.unix}}</a>": "POST text/xml; charset=utf-8 <a k='hush &amp; &lt;hush&gt;'>2026-01-01 1800000000</a>",
-		"/fault" + key: "answers 500 Internal Server Error: bad key …", "/download" + key: "answer key:", "/cut": "unexpected EOF",
+		"/fault" + key: "responded with HTTP 500 Internal Server Error: bad key …", "/download" + key: "answer key:", "/cut": "unexpected EOF",
 		"/same?page={{page}}": "request the oldest rows first",
-		"/?k={{key.other}}":   "write feed.a.other = … into each host's file of keys",
+		"/?k={{key.other}}":   "add feed.a.other = … to each host's credentials file",
 	} {
 		if got := read(t, server.URL+from); !strings.HasSuffix(got, want) {
 			t.Errorf("%s: %s, want %s", from, got, want)
 		}
 	}
-	if got := read(t, server.URL+"/hang", func(o *source.Options) { o.Patience = 50 * time.Millisecond }); !strings.Contains(got, "has said nothing for") {
+	if got := read(t, server.URL+"/hang", func(o *source.Options) { o.Patience = 50 * time.Millisecond }); !strings.Contains(got, "has not responded for") {
 		t.Errorf("a server that hangs: %s", got)
 	}
 }

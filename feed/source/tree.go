@@ -27,6 +27,7 @@ type fileSystem interface {
 	close()
 }
 
+// tree is the backend for a directory tree, either local or on an SFTP server.
 type tree struct {
 	fileSystem
 	pattern
@@ -34,12 +35,12 @@ type tree struct {
 	paths map[string]string // actual path by File.Name, which is sanitized to UTF-8
 }
 
-func newTree(in fileSystem, whole, marker string) *tree {
-	return &tree{fileSystem: in, pattern: newPattern(whole, marker)}
+func newTree(in fileSystem, fullPath, marker string) *tree {
+	return &tree{fileSystem: in, pattern: newPattern(fullPath, marker)}
 }
 
-func (t *tree) list(ctx context.Context, alive func()) ([]File, error) {
-	w := &walk{tree: t, alive: alive, paths: map[string]string{}}
+func (t *tree) list(ctx context.Context, reportProgress func()) ([]File, error) {
+	w := &walk{tree: t, reportProgress: reportProgress, paths: map[string]string{}}
 	err := t.do(ctx, func() error {
 		if info, err := t.stat(path.Join(t.root, t.singleName())); err == nil && t.singleName() != "" && info.IsDir() {
 			t.pattern = newPattern(path.Join(t.root, t.singleName())+"/", t.marker)
@@ -53,22 +54,23 @@ func (t *tree) list(ctx context.Context, alive func()) ([]File, error) {
 	return t.selectFiles(w.files), nil
 }
 
+// walk collects the files of a tree during one listing.
 type walk struct {
-	tree  *tree
-	alive func()
-	files []File
-	paths map[string]string
+	tree           *tree
+	reportProgress func()
+	files          []File
+	paths          map[string]string
 }
 
-func (w *walk) visitDir(folder string) error {
+func (w *walk) visitDir(dir string) error {
 	t := w.tree
-	entries, err := t.readDir(path.Join(t.root, folder))
+	entries, err := t.readDir(path.Join(t.root, dir))
 	if err != nil {
-		return fmt.Errorf("list %s: %w", path.Join(t.root, folder), explainFileError(err))
+		return fmt.Errorf("list %s: %w", path.Join(t.root, dir), explainFileError(err))
 	}
-	w.alive()
+	w.reportProgress()
 	for _, e := range entries {
-		name := path.Join(folder, e.Name())
+		name := path.Join(dir, e.Name())
 		if e.Mode()&fs.ModeSymlink != 0 { // Follow links only to files, because links to directories can form cycles.
 			if e, err = t.stat(path.Join(t.root, name)); err != nil || e.IsDir() {
 				continue
@@ -80,7 +82,7 @@ func (w *walk) visitDir(folder string) error {
 		case e.Mode().IsRegular():
 			f := File{Name: strings.ToValidUTF8(name, "?"), Stamp: fileStamp(e), Modified: e.ModTime(), size: e.Size()}
 			w.files, w.paths[f.Name] = append(w.files, f), path.Join(t.root, name)
-		case e.IsDir() && e.Name() != "lost+found" && matches(t.parts, strings.Split(name, "/"), true):
+		case e.IsDir() && e.Name() != "lost+found" && matchesPattern(t.parts, strings.Split(name, "/"), true):
 			if err := w.visitDir(name); err != nil {
 				return err
 			}
@@ -89,8 +91,8 @@ func (w *walk) visitDir(folder string) error {
 	return nil
 }
 
-// fileStamp includes the inode change time of a local file, which reveals a replacement that keeps the size and the
-// modification time. The loader relies on the order of the fields.
+// fileStamp returns File.Stamp: the size, the modification time and, for a local file, the inode change time. The inode
+// change time reveals a replacement that keeps the other two. The loader relies on the order of the fields.
 func fileStamp(info fs.FileInfo) string {
 	stamp := fmt.Sprint(info.Size(), " ", info.ModTime().UnixNano())
 	if inode, ok := info.Sys().(*syscall.Stat_t); ok {
@@ -104,7 +106,7 @@ func explainFileError(err error) error {
 		err = inner.Err
 	}
 	if errors.Is(err, syscall.EACCES) {
-		return fmt.Errorf("%w: let the user that xpd runs as read it", err)
+		return fmt.Errorf("%w: grant read access to the user that xpd runs as", err)
 	}
 	return err
 }
@@ -123,7 +125,7 @@ func (t *tree) fetch(ctx context.Context, f File, to *Copy) error {
 		if err := to.Add(bufio.NewReaderSize(io.LimitReader(in, f.size+1), 1<<20)); err != nil {
 			return err
 		}
-		if now, err := t.stat(name); to.size != f.size || err == nil && now.Size() != f.size {
+		if current, err := t.stat(name); to.size != f.size || err == nil && current.Size() != f.size {
 			return ErrMoving
 		}
 		return nil
@@ -149,7 +151,7 @@ func (localFS) do(ctx context.Context, work func() error) error {
 func (l localFS) resolve(name string) (string, error) {
 	resolved, err := filepath.EvalSymlinks(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("%w on the primary's host: all hosts must share it", fs.ErrNotExist)
+		return "", fmt.Errorf("%w on the primary's host: the directory must be shared by all hosts", fs.ErrNotExist)
 	} else if err != nil {
 		return "", err
 	}
@@ -158,17 +160,17 @@ func (l localFS) resolve(name string) (string, error) {
 
 // checkAllowed returns an error if no feed may read a path, whose symbolic links are resolved.
 func (l localFS) checkAllowed(resolved string) error {
-	for _, folder := range slices.Concat(l.forbidden, []string{"/etc", "/proc", "/sys", "/run"}) {
-		whole, _ := filepath.Abs(folder)
-		if linked, err := filepath.EvalSymlinks(whole); err == nil {
-			whole = linked
+	for _, dir := range slices.Concat(l.forbidden, []string{"/etc", "/proc", "/sys", "/run"}) {
+		absolute, _ := filepath.Abs(dir)
+		if linked, err := filepath.EvalSymlinks(absolute); err == nil {
+			absolute = linked
 		}
-		if below, err := filepath.Rel(whole, resolved); folder != "" && err == nil && filepath.IsLocal(below) {
-			return fmt.Errorf("no feed reads from %s, which is the host's or the node's own: name another folder", whole)
+		if below, err := filepath.Rel(absolute, resolved); dir != "" && err == nil && filepath.IsLocal(below) {
+			return fmt.Errorf("feeds may not read from %s, which belongs to the operating system or to the node: choose another directory", absolute)
 		}
 	}
 	if strings.Contains(resolved, "/.") {
-		return errors.New("no feed reads hidden files or folders")
+		return errors.New("feeds may not read hidden files or directories")
 	}
 	return nil
 }
@@ -198,13 +200,13 @@ func (l localFS) readDir(name string) ([]fs.FileInfo, error) {
 		return nil, err
 	}
 	entries, err := os.ReadDir(resolved)
-	all := make([]fs.FileInfo, 0, len(entries))
+	infos := make([]fs.FileInfo, 0, len(entries))
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil { // The file may have been deleted in the meantime.
-			all = append(all, info)
+			infos = append(infos, info)
 		}
 	}
-	return all, err
+	return infos, err
 }
 
 func (localFS) stat(name string) (fs.FileInfo, error) { return os.Stat(name) }
