@@ -8,7 +8,7 @@ import (
 //go:embed examples
 var examples embed.FS
 
-// Example returns an example feed definition and its sample CSV. to is events, assignments, attributes or table.
+// Example returns an example feed definition and its sample CSV. The destination, to, is events, assignments, attributes or table.
 func Example(name, to string) (text, sample string, err error) {
 	var parts [4]string
 	for i, file := range []string{"from.yaml", to + ".yaml", "when.yaml", to + ".csv"} {
@@ -18,6 +18,6 @@ func Example(name, to string) (text, sample string, err error) {
 		}
 		parts[i] = string(part)
 	}
-	what, test, _ := strings.Cut(parts[1], "test:\n")
-	return strings.ReplaceAll(parts[0]+what+parts[2]+test, "FEED", name), parts[3], nil
+	destination, test, _ := strings.Cut(parts[1], "test:\n")
+	return strings.ReplaceAll(parts[0]+destination+parts[2]+test, "FEED", name), parts[3], nil
 }

@@ -14,15 +14,15 @@ import (
 // previewRows returns a header and the first n loaded rows, and the purchase totals by currency. For events, it omits
 // empty columns.
 func (t trial) previewRows(ctx context.Context, n int) (rows [][]string, totals []string, err error) {
-	const ofUnit = ` JOIN unit u ON u.key = unit_key `
+	const joinUnit = ` JOIN unit u ON u.key = unit_key `
 	var sql string
-	switch to := t.f.To; {
+	switch to := t.feed.To; {
 	case to.Events != nil:
-		sql = `SELECT u.id AS unit, e.type, occurred_at, value, items_total, discounts, currency, order_id, properties FROM event e` + ofUnit + `ORDER BY 3, 1, 2, 8, 5, 4`
+		sql = `SELECT u.id AS unit, e.type, occurred_at, value, items_total, discounts, currency, order_id, properties FROM event e` + joinUnit + `ORDER BY 3, 1, 2, 8, 5, 4`
 	case to.Assignments != nil:
-		sql = `SELECT u.id AS unit, t.key AS treatment, assigned_at FROM assignment JOIN treatment t ON t.no = treatment` + ofUnit + `ORDER BY 1`
+		sql = `SELECT u.id AS unit, t.key AS treatment, assigned_at FROM assignment JOIN treatment t ON t.no = treatment` + joinUnit + `ORDER BY 1`
 	case to.Attributes != nil:
-		sql = `SELECT DISTINCT ON (u.id) u.id AS unit, attributes FROM unit_attribute` + ofUnit + `ORDER BY u.id, since DESC`
+		sql = `SELECT DISTINCT ON (u.id) u.id AS unit, attributes FROM unit_attribute` + joinUnit + `ORDER BY u.id, since DESC`
 	case t.result.Run.Lines == 0:
 		return nil, nil, nil
 	default:
@@ -34,7 +34,7 @@ func (t trial) previewRows(ctx context.Context, n int) (rows [][]string, totals 
 	if rows, err = t.query(ctx, sql+` LIMIT `+strconv.Itoa(max(n, 0))); err != nil {
 		return nil, nil, err
 	}
-	for column := len(rows[0]) - 1; column >= 0 && t.f.To.Events != nil; column-- {
+	for column := len(rows[0]) - 1; column >= 0 && t.feed.To.Events != nil; column-- {
 		if !slices.ContainsFunc(rows[1:], func(row []string) bool { return row[column] != "" }) {
 			for i := range rows {
 				rows[i] = slices.Delete(rows[i], column, column+1)
@@ -48,7 +48,7 @@ func (t trial) previewRows(ctx context.Context, n int) (rows [][]string, totals 
 	for _, sum := range sums[1:] {
 		count, _ := strconv.ParseInt(sum[1], 10, 64) // PostgreSQL returns valid integers here.
 		minor, _ := strconv.ParseInt(sum[2], 10, 64)
-		totals = append(totals, fmt.Sprintf("%s, with refunds taken off %s", words.Counted(count, "purchase"), words.Money(minor, sum[0])))
+		totals = append(totals, fmt.Sprintf("%s, total net of refunds: %s", words.Counted(count, "purchase"), words.Money(minor, sum[0])))
 	}
 	return rows, totals, nil
 }

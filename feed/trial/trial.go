@@ -1,4 +1,4 @@
-// Package trial tests a feed by running it as a cluster would, on sample files and a temporary database.
+// Package trial tests a feed (a scheduled import) by running it as a cluster would, on sample files and a temporary database.
 package trial
 
 import (
@@ -33,10 +33,10 @@ import (
 type Result struct {
 	Run      wire.FeedRun      `json:"run"`
 	Files    []wire.FeedFile   `json:"files"`
-	Rows     [][]string        `json:"rows"`    // the column names, followed by the first rows
-	Totals   []string          `json:"totals"`  // purchase totals by currency
-	Rejects  []wire.FeedReject `json:"rejects"` // the first rejected lines
-	Failures []string          `json:"failures"`
+	Rows     [][]string        `json:"rows"`     // the column names, followed by the first rows
+	Totals   []string          `json:"totals"`   // purchase totals by currency
+	Rejects  []wire.FeedReject `json:"rejects"`  // the first rejected lines
+	Failures []string          `json:"failures"` // the unmet expectations; empty if the test passed
 }
 
 // Run loads the files of f.Test in order and checks the test's expectations. The result includes at most the given
@@ -60,7 +60,7 @@ func Run(ctx context.Context, f feed.Feed, rows int) (r Result, err error) {
 	g.Go(func() error { return loader.New(o).Run(ctx) })
 	g.Go(func() error {
 		defer stop()
-		t := trial{f: f, o: o, result: &r}
+		t := trial{feed: f, options: o, result: &r}
 		if err := t.prepare(ctx, store); err != nil {
 			return err
 		}
@@ -109,11 +109,11 @@ type samples []string
 
 // List implements loader.Source.
 func (s samples) List(context.Context) ([]source.File, error) {
-	all := make([]source.File, len(s))
+	files := make([]source.File, len(s))
 	for i, name := range s {
-		all[i] = source.File{Name: name, Stamp: "sample", Modified: time.Now().Add(-48 * time.Hour).Truncate(24 * time.Hour)}
+		files[i] = source.File{Name: name, Stamp: "sample", Modified: time.Now().Add(-48 * time.Hour).Truncate(24 * time.Hour)}
 	}
-	return all, nil
+	return files, nil
 }
 
 // Fetch implements loader.Source.
@@ -136,19 +136,21 @@ func (samples) Fetch(_ context.Context, f source.File) (*source.Copy, error) {
 // Close implements loader.Source.
 func (samples) Close() {}
 
+// trial is one execution of a feed test.
 type trial struct {
-	f      feed.Feed
-	o      loader.Options
-	result *Result
+	feed    feed.Feed
+	options loader.Options
+	result  *Result
 }
 
+// prepare creates the experiment that a feed of assignments needs, and runs the SQL in test.before.
 func (t trial) prepare(ctx context.Context, store *pgstore.Store) error {
-	if a := t.f.To.Assignments; a != nil {
-		if len(t.f.Test.Treatments) < 2 {
-			return t.f.Wrong("test.treatments", "is missing: name those of the experiment, such as [old, new]")
+	if a := t.feed.To.Assignments; a != nil {
+		if len(t.feed.Test.Treatments) < 2 {
+			return t.feed.Wrong("test.treatments", "must list at least two treatments of the experiment, such as [old, new]")
 		}
 		d := experiment.Definition{Key: a.Experiment, Layer: "trial"}
-		for i, key := range t.f.Test.Treatments {
+		for i, key := range t.feed.Test.Treatments {
 			d.Treatments = append(d.Treatments, experiment.Treatment{Key: key, Control: i == 0, Weight: 1})
 		}
 		_, errLayer := store.CreateLayer(ctx, experiment.Layer{Key: d.Layer, UnitType: a.UnitType})
@@ -157,37 +159,38 @@ func (t trial) prepare(ctx context.Context, store *pgstore.Store) error {
 			_, err = store.MoveExperiment(ctx, e.Key, experiment.StateRunning, e.Version)
 		}
 		if err != nil {
-			return t.f.Wrong("test.treatments", "%v", err)
+			return t.feed.Wrong("test.treatments", "%v", err)
 		}
 	}
-	if t.f.Test.Before == "" {
+	if t.feed.Test.Before == "" {
 		return nil
 	}
-	if _, err := t.query(ctx, t.f.Test.Before); err != nil {
-		return t.f.Wrong("test.before", "%v", err)
+	if _, err := t.query(ctx, t.feed.Test.Before); err != nil {
+		return t.feed.Wrong("test.before", "%v", err)
 	}
 	return nil
 }
 
+// load applies the feed, waits until its first run has ended, and records the outcome in t.result.
 func (t trial) load(ctx context.Context) error {
-	s := t.o.Store
-	if err := s.Apply(ctx, t.f); err != nil {
+	s := t.options.Store
+	if err := s.Apply(ctx, t.feed); err != nil {
 		return err
 	}
-	if t.f.Schedule.Next(time.Now()).IsZero() {
-		if err := s.Run(ctx, t.f.Name, wire.FeedRange{}); err != nil {
+	if t.feed.Schedule.Next(time.Now()).IsZero() {
+		if err := s.Run(ctx, t.feed.Name, wire.FeedRange{}); err != nil {
 			return err
 		}
 	}
-	return poll.Until(ctx, t.o.Tick, func(ctx context.Context) (bool, error) {
-		now, err := s.Get(ctx, t.f.Name)
-		if err != nil || now.LastRun == nil {
+	return poll.Until(ctx, t.options.Tick, func(ctx context.Context) (bool, error) {
+		status, err := s.Get(ctx, t.feed.Name)
+		if err != nil || status.LastRun == nil {
 			return false, err
 		}
-		if t.result.Run, t.result.Files = *now.LastRun, now.Files; now.LastLoad != nil {
-			t.result.Run.FeedCounts = now.LastLoad.FeedCounts // A second, empty run may already have finished.
+		if t.result.Run, t.result.Files = *status.LastRun, status.Files; status.LastLoad != nil {
+			t.result.Run.FeedCounts = status.LastLoad.FeedCounts // A second, empty run may already have finished.
 		}
-		t.result.Rejects, err = s.Rejects(ctx, t.f.Name, 0)
+		t.result.Rejects, err = s.Rejects(ctx, t.feed.Name, 0)
 		return true, err
 	})
 }
@@ -195,7 +198,7 @@ func (t trial) load(ctx context.Context) error {
 // query runs SQL in the same kind of session as the feed's post-load SQL. It returns the column names, followed by the
 // rows as text.
 func (t trial) query(ctx context.Context, sql string) ([][]string, error) {
-	conn, err := t.o.Session(ctx)
+	conn, err := t.options.Session(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -205,20 +208,21 @@ func (t trial) query(ctx context.Context, sql string) ([][]string, error) {
 		return [][]string{nil}, loader.Locate(sql, err)
 	}
 	last := results[len(results)-1]
-	all := make([][]string, 1+len(last.Rows))
+	table := make([][]string, 1+len(last.Rows))
 	for _, column := range last.FieldDescriptions {
-		all[0] = append(all[0], column.Name)
+		table[0] = append(table[0], column.Name)
 	}
 	for i, row := range last.Rows {
 		for _, cell := range row {
-			all[1+i] = append(all[1+i], string(cell))
+			table[1+i] = append(table[1+i], string(cell))
 		}
 	}
-	return all, nil
+	return table, nil
 }
 
+// checkExpectations adds a preview of up to the given number of rows to t.result, and a failure for each unmet expectation.
 func (t trial) checkExpectations(ctx context.Context, rows int) (err error) {
-	r, test := t.result, t.f.Test
+	r, test := t.result, t.feed.Test
 	fail := func(format string, args ...any) { r.Failures = append(r.Failures, fmt.Sprintf(format, args...)) }
 	if r.Run.Error != "" {
 		fail("%s", r.Run.Error)
@@ -228,22 +232,23 @@ func (t trial) checkExpectations(ctx context.Context, rows int) (err error) {
 		return err
 	}
 	if test.Rows != nil && *test.Rows != r.Run.Rows {
-		fail("%v", t.f.Wrong("test.rows", "there are %d, not %d", r.Run.Rows, *test.Rows))
+		fail("%v", t.feed.Wrong("test.rows", "got %d, expected %d", r.Run.Rows, *test.Rows))
 	}
 	if test.Rejects != nil && *test.Rejects != r.Run.Rejected {
-		fail("%v", t.f.Wrong("test.rejects", "there are %d, not %d", r.Run.Rejected, *test.Rejects))
+		fail("%v", t.feed.Wrong("test.rejects", "got %d, expected %d", r.Run.Rejected, *test.Rejects))
 	}
 	for _, c := range test.Checks {
 		got, err := t.query(ctx, c.Query)
 		if name := strings.Join(strings.Fields(c.Query), " "); err != nil {
 			fail("%s: %v", name, err)
 		} else if !slices.EqualFunc(got[1:], c.Gives, func(a, b []string) bool { return slices.EqualFunc(a, b, sameCell) }) {
-			fail("%s: gives %q, not %q", name, got[1:min(len(got), 21)], c.Gives)
+			fail("%s: got %q, expected %q", name, got[1:min(len(got), 21)], c.Gives) // Show at most 20 rows.
 		}
 	}
 	return nil
 }
 
+// sameCell reports whether a query's cell equals the expected text. PostgreSQL's t and f match true and false.
 func sameCell(got, want string) bool {
 	return got == want || got == "t" && want == "true" || got == "f" && want == "false"
 }

@@ -1,4 +1,4 @@
-# More columns, by formulas in CEL.
+# Computed columns, as CEL expressions.
 columns:
   treatment: variant.lowerAscii()
 

@@ -1,11 +1,11 @@
-# More columns, by formulas in CEL. Cells are text until number(…) or time(…) reads them.
+# Computed columns, as CEL expressions. Cells are strings: convert them with number(…) or time(…).
 columns:
   loyal: number(orders) >= 10
 
 to:
-  attributes: # for rules such as plan == "gold", and for xpd report --by plan
+  attributes: # for targeting rules such as plan == "gold", and for xpd report --by plan
     unit: customer
-    values: # text, number or bool. An empty cell takes the attribute away
+    values: # text, number or bool. An empty cell deletes the attribute
       plan: text
       orders: number
       loyal: bool

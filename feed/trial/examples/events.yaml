@@ -1,4 +1,4 @@
-# More columns, by formulas in CEL. Cells are text until number(…) or time(…) reads them.
+# Computed columns, as CEL expressions. Cells are strings: convert them with number(…) or time(…).
 columns:
   total: number(quantity) * number(row["unit price"])
 where: status != "test"
@@ -7,14 +7,14 @@ to:
   events:
     unit: customer
     occurred_at: ordered_at
-    items_total: total # makes them purchases; other events have a type, such as "type: login"
-    amounts: major # 20 is twenty euros; minor: twenty cents
+    items_total: total # makes the events purchases; for other events, set a type, such as "type: login"
+    amounts: major # 20 means 20 euros; with minor, 20 means 20 cents
     currency: EUR
     order: order
-    sum_lines: true # the lines of an order are one purchase
+    sum_lines: true # adds up the lines of an order into one purchase
     properties: [country]
 
-# Runs once all new files are loaded. It reads xpd's tables, and writes in the schema feeds.
+# SQL that runs after all new files are loaded. It can read xpd's tables, and can write only in the schema feeds.
 after: |
   DROP TABLE IF EXISTS sales_by_day;
   CREATE TABLE sales_by_day AS

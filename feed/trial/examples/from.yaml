@@ -1,20 +1,20 @@
-# xpd feed test FEED.feed.yaml tries this on its sample, xpd feed apply FEED.feed.yaml has the cluster run it.
+# Test this feed on its sample with xpd feed test FEED.feed.yaml. Deploy it with xpd feed apply FEED.feed.yaml.
 name: FEED
 
-# Passwords and tokens stand in each host's file of keys, as feed.FEED.password and so on.
+# Put passwords and tokens in each host's credentials file, under names such as feed.FEED.password.
 from:
-  address: /srv/feeds/FEED/*.csv # a folder that all hosts share
+  address: /srv/feeds/FEED/*.csv # a directory that all hosts share
   # address: s3://BUCKET/FOLDER/*.parquet?region=eu-central-1
   # address: sftp://USER@HOST/FOLDER/*.csv.gz
-  # host_key: SHA256:… # the first run tells it
+  # host_key: SHA256:… # the first run reports the server's fingerprint
   # address: https://HOST/PATH?page={{page}}
   # headers:
   #   Authorization: Bearer {{key.token}}
 
-# What files leave open. CSV, JSON, XML, Parquet, workbooks and how they are packed are recognised.
+# Parsing options for ambiguous data. xpd detects the format (CSV, JSON, XML, Parquet or Excel) and the compression.
 read:
-  time_zone: UTC # of times without an offset
+  time_zone: UTC # for times without an offset
   # date_order: dmy
   # decimal_mark: comma
-  # rows: data.orders # the list within JSON, or the element of a row in XML
+  # rows: data.orders # the path of the list of rows in JSON, or the element of a row in XML
 

@@ -1,4 +1,4 @@
-# More columns, by formulas in CEL.
+# Computed columns, as CEL expressions.
 columns:
   reason: row["return reason"].lowerAscii()
 
@@ -9,10 +9,10 @@ to:
       return_id: integer
       returned_at: time
       reason: text
-    key: [return_id] # a later row takes the place of an earlier one
-    # snapshot: true # the files are the full table, so rows that they no longer have are deleted
+    key: [return_id] # a row replaces an earlier row with the same key
+    # snapshot: true # the files hold the full table, so rows that are missing from the files are deleted
 
-# Runs once all new files are loaded. It reads xpd's tables, and writes in the schema feeds.
+# SQL that runs after all new files are loaded. It can read xpd's tables, and can write only in the schema feeds.
 after: |
   CREATE OR REPLACE VIEW reasons AS SELECT reason, count(*) FROM returns GROUP BY reason
 

@@ -1,7 +1,7 @@
-schedule: every 15m # or "03:00 Europe/Berlin", five fields of cron, or manual
+schedule: every 15m # or "03:00 Europe/Berlin", a five-field cron expression, or manual
 retries: 3
-max_rejects: 25% # of a file's lines; above it the feed stops. The sample is small: without this line, 1%
-# late: 26h # people are told when nothing new has come for so long
+max_rejects: 25% # the feed stops if more of a file's lines are rejected. The default, 1%, is too low for the small sample
+# late: 26h # xpd sends a notification if no new data has arrived for this long
 
 test:
   files: [FEED.sample.csv]
