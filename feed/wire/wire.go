@@ -7,14 +7,16 @@ import (
 	"time"
 )
 
-// Feed is the status of a feed.
+// Feed is the status of a feed, which is a scheduled import from another system.
 type Feed struct {
 	Name     string `json:"name"`
-	From     string `json:"from"`
-	To       string `json:"to"`
+	From     string `json:"from"` // The address of the source.
+	To       string `json:"to"`   // The destination of the rows.
 	Schedule string `json:"schedule"`
-	State    string `json:"state"`             // One of waiting, running, failing, late, stopped and paused.
-	Trouble  string `json:"trouble,omitempty"` // Why the feed needs attention.
+	// One of waiting (for the next run), running, failing (the last run failed), late (no new data for too long),
+	// stopped (by too many rejected lines) and paused (by a user).
+	State   string `json:"state"`
+	Trouble string `json:"trouble,omitempty"` // Why the feed needs attention. Absent if the feed needs none.
 
 	Running  *FeedRun  `json:"running,omitempty"`
 	LastRun  *FeedRun  `json:"last_run,omitempty"`
@@ -31,35 +33,36 @@ type Feed struct {
 
 // Remarks returns messages that explain the feed's state and say what to do.
 func (f Feed) Remarks() []string {
-	var all []string
+	var remarks []string
 	last := f.LastRun
 	switch {
 	case f.State == "stopped":
-		all = append(all, f.Trouble, "xpd feed rejects "+f.Name+" shows them. Mend the feed's file and apply it, or the source's and xpd feed resume "+f.Name+"; with --skip it passes over that file")
+		remarks = append(remarks, f.Trouble, "xpd feed rejects "+f.Name+" lists the rejected rows. Fix the feed definition and apply it, "+
+			"or fix the source file and run xpd feed resume "+f.Name+"; add --skip to skip that file")
 	case last != nil && last.Error != "":
-		all = append(all, "its last run has failed: "+last.Error)
+		remarks = append(remarks, "the last run failed: "+last.Error)
 		if last.File != "" {
-			all = append(all, "no later file is loaded until that is mended, or xpd feed resume "+f.Name+" --skip passes over it")
+			remarks = append(remarks, "later files are not loaded until you fix the error, or skip the file with xpd feed resume "+f.Name+" --skip")
 		}
 	case last == nil && f.Running == nil && f.Asked == 0:
-		all = append(all, "it has no schedule: xpd feed run "+f.Name+" runs it")
+		remarks = append(remarks, "the feed has no schedule: start a run with xpd feed run "+f.Name)
 	}
 	if f.Running != nil && f.Running.DescribePages() != "" {
-		all = append(all, f.Running.DescribePages())
+		remarks = append(remarks, f.Running.DescribePages())
 	}
 	if f.State == "late" {
-		all = append(all, f.Trouble)
+		remarks = append(remarks, f.Trouble)
 	}
 	if last != nil && last.Warning != "" {
-		all = append(all, "warning: "+last.Warning)
+		remarks = append(remarks, "warning: "+last.Warning)
 	}
 	if last != nil && last.Waiting > 0 {
-		all = append(all, "it waits for files that were written to a moment ago ("+strconv.Itoa(last.Waiting)+"), and loads them by itself")
+		remarks = append(remarks, "waiting for recently modified files ("+strconv.Itoa(last.Waiting)+"), which will be loaded automatically")
 	}
 	if last != nil && last.Error == "" && last.Waiting == 0 && f.LastLoad == nil {
-		all = append(all, "it has found no line yet at "+f.From)
+		remarks = append(remarks, "no rows have been found yet at "+f.From)
 	}
-	return all
+	return remarks
 }
 
 // FeedCounts counts source lines and their outcomes. Several lines can form one row, and some lines form no row.
@@ -103,7 +106,7 @@ type FeedFile struct {
 	FeedCounts
 
 	Name    string    `json:"name"`
-	State   string    `json:"state"` // One of loading, loaded, refused and skipped.
+	State   string    `json:"state"` // One of loading, loaded, refused (the file failed, and nothing was loaded) and skipped (by a user).
 	Began   time.Time `json:"began"`
 	Remarks []string  `json:"remarks,omitempty"` // Notes on how the file was read.
 }
@@ -120,8 +123,8 @@ type FeedText struct {
 
 // FeedRange selects source data to reload, by modification time. An empty range loads only new data.
 type FeedRange struct {
-	From time.Time `json:"from,omitzero"`
-	To   time.Time `json:"to,omitzero"` // The end of the range, exclusive. The default is now.
+	From time.Time `json:"from,omitzero"` // The start of the range, inclusive.
+	To   time.Time `json:"to,omitzero"`   // The end of the range, exclusive. The default is now.
 }
 
 // FeedResumption is a request to resume a feed.
@@ -135,7 +138,7 @@ type FeedReject struct {
 	File   string   `json:"file,omitempty"`
 	Line   int64    `json:"line,omitempty"`
 	Reason string   `json:"reason,omitempty"`
-	Raw    string   `json:"raw,omitempty"`
+	Raw    string   `json:"raw,omitempty"`   // The original text of the line.
 	Names  []string `json:"names,omitempty"` // The column names.
 	Cells  []string `json:"cells,omitempty"` // The values. Absent if the line could not be parsed.
 }
@@ -147,7 +150,7 @@ type FeedRejects struct {
 
 // FeedGiven is the response to a request to retry rejected lines.
 type FeedGiven struct {
-	Taken int64 `json:"taken"` // The number of lines queued for the next run, which xpd has requested.
+	Taken int64 `json:"taken"` // The number of lines that are queued for a retry. xpd has requested a run for them.
 	Feed  Feed  `json:"feed"`
 }
 
