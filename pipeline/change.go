@@ -2,7 +2,7 @@ package pipeline
 
 import "time"
 
-// Addition is a request to add or replace a sink.
+// Addition is a request to add or replace a sink, which is a destination of the continuous export.
 //
 //openapi:name SinkAddition
 //openapi:schema {"required": ["to"]}
@@ -24,22 +24,22 @@ type Replay struct {
 // Wait tracks whether a sink has received all changes that were committed when the wait began. The zero value is ready
 // to use.
 type Wait struct {
-	generation, position int64
-	exact                bool // position is known to cover all awaited changes
+	generation, position int64 // the offset that the sink has to reach
+	exact                bool  // position is known to cover all awaited changes
 }
 
-// Over reports whether the sink s has caught up. Call it repeatedly with the latest status of all sinks.
-func (w *Wait) Over(all Sinks, s Status) bool {
-	if all.Place == nil {
+// Over reports whether the wait is over because the sink s has caught up. Call it repeatedly with the latest status of all sinks.
+func (w *Wait) Over(sinks Sinks, s Status) bool {
+	if sinks.Place == nil {
 		return false
 	}
-	if w.generation != all.Place.Generation {
-		*w = Wait{generation: all.Place.Generation, position: s.Place.Position + s.LagRows}
+	if w.generation != sinks.Place.Generation {
+		*w = Wait{generation: sinks.Place.Generation, position: s.Place.Position + s.LagRows}
 	}
 	// The first target is an estimate, because changes that had no position yet may get later positions than were
 	// counted. They are all numbered in one step, so the head position covers them once it has reached the estimate.
-	if !w.exact && all.Place.Position >= w.position {
-		w.position, w.exact = all.Place.Position, true
+	if !w.exact && sinks.Place.Position >= w.position {
+		w.position, w.exact = sinks.Place.Position, true
 	}
 	return w.exact && s.Copying == "" && s.Place.Position >= w.position
 }

@@ -14,7 +14,7 @@ func FingerprintEvent(id, eventType, unitKey string) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// EventQuery selects the events of one generation that occurred from From until just before To.
+// EventQuery selects the events of one generation (see Place) that occurred at or after From and before To.
 type EventQuery struct {
 	Generation int64
 	From, To   time.Time
@@ -53,7 +53,7 @@ func ListEvents(ctx context.Context, w Writer, q EventQuery) (EventPage, error) 
 	return EventPage{Unreadable: "xpd cannot read from this kind of sink"}, nil
 }
 
-// WhyUnreadable says why xpd cannot verify what a sink of this kind stores. It returns "" for a kind that xpd can read.
+// WhyUnreadable returns the reason why xpd cannot verify what a sink of this kind stores. It returns "" for a kind that xpd can read.
 func (k Kind) WhyUnreadable() string {
 	switch k {
 	case KindKafka:

@@ -102,7 +102,7 @@ func (r Record) Key() string { s, _ := r.Values[2].(string); return s }
 // Deleted reports whether the record marks the row as deleted.
 func (r Record) Deleted() bool { b, _ := r.Values[3].(bool); return b }
 
-// Current returns the live rows at an offset, by table and key, for a sink that has received these records.
+// Current returns the current rows at an offset, by table and key, for a sink that has received these records.
 func Current(records []Record, at Place) map[string]map[string]Record {
 	tables := map[string]map[string]Record{}
 	for _, r := range records {
@@ -112,7 +112,7 @@ func Current(records []Record, at Place) map[string]map[string]Record {
 		if tables[r.Table.Name] == nil {
 			tables[r.Table.Name] = map[string]Record{}
 		}
-		if was, ok := tables[r.Table.Name][r.Key()]; !ok || was.Position() < r.Position() {
+		if latest, ok := tables[r.Table.Name][r.Key()]; !ok || latest.Position() < r.Position() {
 			tables[r.Table.Name][r.Key()] = r
 		}
 	}
@@ -131,30 +131,30 @@ func (r Record) Value(column string) any {
 }
 
 // AppendJSON appends r as one object: "table", and the columns that are not nil.
-func (r Record) AppendJSON(to []byte) ([]byte, error) {
-	to = append(append(append(to, `{"table":"`...), r.Table.Name...), '"')
+func (r Record) AppendJSON(buf []byte) ([]byte, error) {
+	buf = append(append(append(buf, `{"table":"`...), r.Table.Name...), '"')
 	for i, c := range r.Table.Columns {
 		if r.Values[i] == nil {
 			continue
 		}
-		to = append(append(append(to, `,"`...), c.Name...), `":`...)
+		buf = append(append(append(buf, `,"`...), c.Name...), `":`...)
 		switch v := r.Values[i].(type) {
 		case int64:
-			to = strconv.AppendInt(to, v, 10)
+			buf = strconv.AppendInt(buf, v, 10)
 		case time.Time:
-			to = append(v.AppendFormat(append(to, '"'), "2006-01-02T15:04:05.000000Z07:00"), '"')
+			buf = append(v.AppendFormat(append(buf, '"'), "2006-01-02T15:04:05.000000Z07:00"), '"')
 		default:
 			text, err := json.Marshal(v)
 			if err != nil {
-				return to, fmt.Errorf("%s of %s %s: %w", c.Name, r.Table.Name, r.Key(), err)
+				return buf, fmt.Errorf("encode the column %s of %s row %s as JSON: %w", c.Name, r.Table.Name, r.Key(), err)
 			}
 			if s, ok := v.(string); ok && c.Type == JSON {
 				text = []byte(s)
 			}
-			to = append(to, text...)
+			buf = append(buf, text...)
 		}
 	}
-	return append(to, '}'), nil
+	return append(buf, '}'), nil
 }
 
 // Batch is the unit of delivery to a sink. A batch without records only advances the sink's offset.
@@ -178,15 +178,15 @@ type Writer interface {
 }
 
 // ErrCannotTell means that xpd cannot inspect the contents of a sink.
-var ErrCannotTell = errors.New("the sink does not tell what it has")
+var ErrCannotTell = errors.New("xpd cannot inspect the contents of the sink")
 
-// Has reports whether a sink's markers show that it has received the batches up to an offset. It does not count rows.
-// It returns ErrCannotTell if the sink cannot be inspected.
+// Has reports whether the offset that a sink has stored shows that it has received the batches up to the offset at. Has
+// does not count rows. It returns ErrCannotTell if the sink cannot be inspected.
 func Has(ctx context.Context, w Writer, at Place) (bool, error) {
-	if teller, ok := w.(interface {
+	if checker, ok := w.(interface {
 		Has(ctx context.Context, at Place) (bool, error)
 	}); ok {
-		return teller.Has(ctx, at)
+		return checker.Has(ctx, at)
 	}
 	return false, ErrCannotTell
 }

@@ -91,10 +91,10 @@ func (s Sink) Wants(table string) bool { return len(s.Tables) == 0 || slices.Con
 const (
 	MaxSinks = 8
 
-	defaultBacklog = 1 << 30
-	minBacklog     = 1 << 20
-	maxEvery       = 3600
-	maxText        = 16 << 10
+	defaultBacklog = 1 << 30  // bytes
+	minBacklog     = 1 << 20  // bytes
+	maxEvery       = 3600     // seconds
+	maxText        = 16 << 10 // bytes of an address, or of CA certificates
 )
 
 var sinkName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,39}$`)
@@ -102,13 +102,13 @@ var sinkName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,39}$`)
 // CheckName returns an error if name is not a valid sink name.
 func CheckName(name string) error {
 	if !sinkName.MatchString(name) {
-		return errors.New("name: want up to 40 small letters, digits, dashes and underscores")
+		return errors.New("name: must be 1 to 40 lowercase letters, digits, dashes and underscores, starting with a letter or digit")
 	}
 	return nil
 }
 
-// Checked applies the defaults to s and runs the validation that is common to all kinds. Errors never include the
-// address, because it may contain a credential by mistake.
+// Checked returns s with its defaults applied, and runs the validation that is common to all kinds. Errors never include
+// the address, because it may contain a credential by mistake.
 func (s Sink) Checked() (Sink, error) {
 	s.To = strings.TrimPrefix(strings.TrimSpace(s.To), "file://")
 	if s.MaxBacklog == 0 {
@@ -129,19 +129,21 @@ func (s Sink) Checked() (Sink, error) {
 	}
 	switch {
 	case s.Kind() == "" || len(s.To) > maxText || strings.ContainsFunc(s.To, func(r rune) bool { return r < ' ' }):
-		return s, errors.New("to: want a folder's whole path, s3://BUCKET/FOLDER, kafka://HOST:PORT/TOPIC, clickhouse://HOST:PORT/DATABASE, or https://… of a webhook")
+		return s, errors.New("to: must be the absolute path of a directory, s3://BUCKET/PREFIX, kafka://HOST:PORT/TOPIC, " +
+			"clickhouse://HOST:PORT/DATABASE, or a webhook URL (https://…)")
 	case s.containsCredentials():
-		return s, fmt.Errorf("to: an address holds no password or key: these stand in each host's file of keys, as %s and the like", s.KeyName("password"))
+		return s, fmt.Errorf("to: the address must not contain credentials: put them in each host's credentials file, under names such as %s",
+			s.KeyName("password"))
 	case len(s.CA) > maxText || strings.Contains(s.CA, "PRIVATE KEY"):
-		return s, errors.New("ca: want up to 16 kB of certificates in PEM, without a key")
+		return s, errors.New("ca: must be at most 16 kB of PEM certificates, without a private key")
 	case slices.ContainsFunc(s.Tables, func(name string) bool { return !slices.Contains(known, name) }):
-		return s, fmt.Errorf("tables: want some of %s", strings.Join(known, ", "))
+		return s, fmt.Errorf("tables: each table must be one of %s", strings.Join(known, ", "))
 	case s.Every < 1 || s.Every > maxEvery:
-		return s, fmt.Errorf("every: want 1s to %s", maxEvery*time.Second)
+		return s, fmt.Errorf("every: must be from 1s to %s", maxEvery*time.Second)
 	case s.MaxBacklog < minBacklog:
-		return s, errors.New("max backlog: want at least 1 MB")
+		return s, errors.New("max backlog: must be at least 1 MB")
 	case s.Reports && (s.Kind() != KindClickHouse || len(s.Tables) > 0):
-		return s, errors.New("reports: only a ClickHouse with all tables can serve them")
+		return s, errors.New("reports: only a ClickHouse sink that receives all tables can serve reports")
 	}
 	return s, nil
 }
@@ -151,7 +153,7 @@ func (s Sink) containsCredentials() bool {
 	if !remote || strings.HasPrefix(s.To, "/") {
 		return false
 	}
-	if user, _, named := strings.Cut(rest, "@"); named && strings.Contains(user, ":") {
+	if user, _, hasUser := strings.Cut(rest, "@"); hasUser && strings.Contains(user, ":") {
 		return true
 	}
 	_, query, _ := strings.Cut(rest, "?")
