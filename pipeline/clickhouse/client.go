@@ -28,8 +28,8 @@ const (
 	// idleTimeout is below the 3 s after which servers close an idle connection. A POST that races with that close
 	// would fail and is not retried.
 	idleTimeout = 2 * time.Second
-	maxLine     = 16 << 20
-	maxMessage  = 300 // bytes of a server's error message
+	maxLine     = 16 << 20 // bytes of one row of a result
+	maxMessage  = 300      // bytes of a server's error message
 )
 
 // Client is an HTTP client for the database of one sink. It is not safe for concurrent use. Errors never contain the
@@ -41,7 +41,7 @@ type Client struct {
 	database string
 	user     string
 	password string
-	keyName  string
+	keyName  string // the password's name in the credentials file, for error messages
 }
 
 var databaseName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,99}$`)
@@ -51,13 +51,13 @@ var databaseName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,99}$`)
 func Connect(s pipeline.Sink, keys pipeline.Keys) (*Client, error) {
 	u, err := url.Parse(s.To)
 	if err != nil || u.Hostname() == "" || u.Fragment != "" {
-		return nil, errors.New("to: want clickhouse://[USER@]HOST:PORT/DATABASE, with the port of its HTTP interface")
+		return nil, errors.New("to: must have the form clickhouse://[USER@]HOST:PORT/DATABASE, with the port of the HTTP interface")
 	}
 	c := &Client{
 		database: strings.Trim(u.Path, "/"), user: cmp.Or(u.User.Username(), "default"), password: keys("password"), keyName: s.KeyName("password"),
 	}
 	if !databaseName.MatchString(c.database) {
-		return nil, errors.New("to: want a database after the port, of letters, digits and underscores: clickhouse://HOST:8123/xpd")
+		return nil, errors.New("to: must end with a database name of letters, digits and underscores, as in clickhouse://HOST:8123/xpd")
 	}
 	options, err := remote.Options(u.RawQuery, "tls")
 	if err != nil {
@@ -68,7 +68,7 @@ func Connect(s pipeline.Sink, keys pipeline.Keys) (*Client, error) {
 	case tls == "on", tls == "" && (s.CA != "" || c.password != ""): // send a password in plain text only with an explicit tls=off
 		scheme, port = "https", "8443"
 	case tls != "" && tls != "off":
-		return nil, errors.New("to: want tls=on or tls=off")
+		return nil, errors.New("to: the tls option must be tls=on or tls=off")
 	}
 	transport, err := remote.Transport(s.CA)
 	if err != nil {
@@ -104,7 +104,7 @@ func (c *Client) disableSetting(ctx context.Context, setting string) error {
 	return err
 }
 
-// requireConsistentReads makes a replica catch up with all acknowledged inserts before it answers a query. The setting
+// requireConsistentReads makes a replica catch up with all acknowledged inserts before it runs a query. The setting
 // has no effect on tables that are not replicated.
 func (c *Client) requireConsistentReads() { c.params.Set("select_sequential_consistency", "1") }
 
@@ -136,9 +136,9 @@ func (c *Client) Exec(ctx context.Context, sql string) error {
 	return c.post(ctx, "", []byte(sql), nil)
 }
 
-// Query calls each with the fields of every row, in order. A NULL field has the value Null.
-func (c *Client) Query(ctx context.Context, sql string, each func(fields []string) error) error {
-	return c.post(ctx, "", []byte(sql+"\nFORMAT TabSeparated"), each)
+// Query calls visit with the fields of every row, in order. A NULL field has the value Null.
+func (c *Client) Query(ctx context.Context, sql string, visit func(fields []string) error) error {
+	return c.post(ctx, "", []byte(sql+"\nFORMAT TabSeparated"), visit)
 }
 
 // Rows runs a query and returns all rows.
@@ -150,7 +150,7 @@ func (c *Client) Rows(ctx context.Context, sql string) (rows [][]string, err err
 	return rows, err
 }
 
-// Number returns the first field of a query, or 0 if it has no row.
+// Number returns the first field of a query's result as an integer, or 0 if the result has no row.
 func (c *Client) Number(ctx context.Context, sql string) (int64, error) {
 	rows, err := c.Rows(ctx, sql)
 	if err != nil || len(rows) == 0 {
@@ -164,16 +164,17 @@ func (c *Client) Number(ctx context.Context, sql string) (int64, error) {
 }
 
 func (c *Client) notClickHouseError() error {
-	return fmt.Errorf("what answers at %s is no ClickHouse: name the port of its HTTP interface, such as 8123", c.server.Host)
+	return fmt.Errorf("the server at %s does not respond like ClickHouse: use the port of ClickHouse's HTTP interface, such as 8123", c.server.Host)
 }
 
-var errSessionLocked = errors.New("its session is still in use")
+var errSessionLocked = errors.New("the ClickHouse session is still in use")
 
-// post sends a statement as the body, or a statement and its data. It retries while the session is locked: a server
-// releases a session only after it has responded, and rejects an earlier statement without running it.
-func (c *Client) post(ctx context.Context, statement string, body []byte, each func([]string) error) error {
+// post sends a statement and its data or, if statement is empty, the statement in body. It calls visit, which may be nil,
+// for each row of the result. It retries while the session is locked: a server releases a session only after it has
+// responded, and rejects a statement that arrives earlier without running it.
+func (c *Client) post(ctx context.Context, statement string, body []byte, visit func([]string) error) error {
 	return poll.Until(ctx, 10*time.Millisecond, func(ctx context.Context) (bool, error) {
-		err := c.postOnce(ctx, statement, body, each)
+		err := c.postOnce(ctx, statement, body, visit)
 		if errors.Is(err, errSessionLocked) {
 			return false, nil
 		}
@@ -181,7 +182,7 @@ func (c *Client) post(ctx context.Context, statement string, body []byte, each f
 	})
 }
 
-func (c *Client) postOnce(ctx context.Context, statement string, body []byte, each func([]string) error) error {
+func (c *Client) postOnce(ctx context.Context, statement string, body []byte, visit func([]string) error) error {
 	u, params := c.server, maps.Clone(c.params)
 	if statement != "" {
 		params.Set("query", statement)
@@ -210,10 +211,10 @@ func (c *Client) postOnce(ctx context.Context, statement string, body []byte, ea
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, maxLine)
 	for lines.Scan() {
-		if each == nil {
+		if visit == nil {
 			continue
 		}
-		if err := each(splitFields(lines.Text())); err != nil {
+		if err := visit(splitFields(lines.Text())); err != nil {
 			return err
 		}
 	}
@@ -229,9 +230,9 @@ func (c *Client) connectionError(err error) error {
 	}
 	switch text := err.Error(); {
 	case errors.Is(err, http.ErrSchemeMismatch), strings.Contains(text, "does not look like a TLS handshake"):
-		err = errors.New("it speaks no TLS on this port: name its https_port, or end the address with ?tls=off")
+		err = errors.New("the port does not use TLS: use the server's https_port, or add ?tls=off to the address")
 	case c.server.Scheme == "http" && (errors.Is(err, io.EOF) || strings.Contains(text, "connection reset") || strings.Contains(text, "malformed HTTP")):
-		err = fmt.Errorf("%w: if it runs, name its http_port, or its https_port with ?tls=on", err)
+		err = fmt.Errorf("%w: if the server is running, use its http_port, or its https_port with ?tls=on", err)
 	}
 	return fmt.Errorf("ClickHouse at %s: %w", c.server.Host, remote.Advise(err))
 }
@@ -250,18 +251,19 @@ func (c *Client) responseError(status int, text string) error {
 	text, _, _ = strings.Cut(strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " "), ", e.what()")
 	text = strings.ToValidUTF8(text[:min(len(text), maxMessage)], "")
 	switch code {
-	case "192", "193", "194", "516":
-		text = fmt.Sprintf("it does not let user %q in: name the user in the address, and put the password into each host's file of keys as %s", c.user, c.keyName)
-	case "164", "291", "497":
-		text += fmt.Sprintf(": let user %q read, write, create and alter in the database %s", c.user, c.database)
-	case "60", "372":
+	case "192", "193", "194", "516": // UNKNOWN_USER, WRONG_PASSWORD, REQUIRED_PASSWORD, AUTHENTICATION_FAILED
+		text = fmt.Sprintf("authentication failed for user %q: put the user in the address, and the password in each host's credentials file as %s",
+			c.user, c.keyName)
+	case "164", "291", "497": // READONLY, DATABASE_ACCESS_DENIED, ACCESS_DENIED
+		text += fmt.Sprintf(": allow user %q to read, write, create and alter tables in the database %s", c.user, c.database)
+	case "60", "372": // UNKNOWN_TABLE, SESSION_NOT_FOUND
 		if text += " (code " + code + ")"; c.params.Has("session_id") {
 			text += ". If the address is a load balancer, as on ClickHouse Cloud, use an address that always reaches the same replica"
 		}
-	case "373":
+	case "373": // SESSION_IS_LOCKED
 		return errSessionLocked
 	case "none":
-		text = fmt.Sprintf("HTTP %d %s: name the port of ClickHouse's HTTP interface, such as 8123", status, text)
+		text = fmt.Sprintf("HTTP %d %s: use the port of ClickHouse's HTTP interface, such as 8123", status, text)
 	default:
 		text += " (code " + code + ")"
 	}
@@ -272,15 +274,15 @@ func (c *Client) responseError(status int, text string) error {
 const Null = "\x00"
 
 func splitFields(line string) []string {
-	all := strings.Split(line, "\t")
-	for i, f := range all {
+	fields := strings.Split(line, "\t")
+	for i, f := range fields {
 		if f == `\N` {
-			all[i] = Null
+			fields[i] = Null
 		} else if strings.Contains(f, `\`) {
-			all[i] = unescape(f)
+			fields[i] = unescape(f)
 		}
 	}
-	return all
+	return fields
 }
 
 func unescape(field string) string {

@@ -2,7 +2,7 @@
 //
 //	events_versions, …   every record as received; duplicates remain until parts are merged
 //	events, …            views of the current rows
-//	places               the offset of each batch
+//	places               the offset of each batch, and whether the backfill was complete at that offset (whole)
 //	place                a view of the latest offset
 //	erasures             the offset up to which the rows of erased users were removed
 //

@@ -8,7 +8,7 @@ import (
 )
 
 // fsyncSettings make a table sync each insert to disk. Only a privileged user can read system.merge_tree_settings, so
-// xpd tries the settings instead of asking whether the server has them.
+// xpd tries the settings instead of checking whether the server has them.
 const fsyncSettings = `fsync_after_insert = 1, fsync_part_directory = 1`
 
 // serverError is an exception of ClickHouse.
@@ -55,5 +55,5 @@ func (w *writer) enableFsync(ctx context.Context) (warning string, err error) {
 	return "", nil
 }
 
-// Warning is the result of enableFsync, for pipeline.ReadWarning.
+// Warning returns the warning of enableFsync, for pipeline.ReadWarning.
 func (w *writer) Warning() string { return w.warning }

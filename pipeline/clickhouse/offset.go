@@ -11,9 +11,9 @@ import (
 // backfill.
 const searchWindow = 1_000_000
 
-// Shows reports whether the sink has reached an offset, and whether its versions up to that offset match xpd's data at
-// that time (whole). They may not match if the offset is during or next to a backfill.
-func (c *Client) Shows(ctx context.Context, at pipeline.Place) (reached, whole bool, err error) {
+// Shows reports whether the sink has reached an offset (reached), and whether its row versions up to that offset match
+// xpd's data at that time (complete). They may not match if the offset is during or next to a backfill.
+func (c *Client) Shows(ctx context.Context, at pipeline.Place) (reached, complete bool, err error) {
 	rows, err := c.Rows(ctx, fmt.Sprintf(`
 SELECT countIf(position = %[1]d), countIf(position > %[1]d), argMaxIf(whole, batch, position <= %[1]d), argMinIf(whole, batch, position > %[1]d)
 FROM %s WHERE generation = %d AND position > %d`, at.Position, c.Table("places"), at.Generation, at.Position-searchWindow))

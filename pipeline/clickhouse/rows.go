@@ -29,7 +29,7 @@ func appendRecord(b []byte, r pipeline.Record) ([]byte, error) {
 		if isProperties(c) {
 			var err error
 			if b, err = appendProperties(b, v); err != nil {
-				return b, fmt.Errorf("%s of %s %s: %w", c.Name, r.Table.Name, r.Key(), err)
+				return b, fmt.Errorf("encode the column %s of %s row %s: %w", c.Name, r.Table.Name, r.Key(), err)
 			}
 		}
 	}

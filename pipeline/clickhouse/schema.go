@@ -33,13 +33,13 @@ func isProperties(c pipeline.Column) bool { return c.Name == "properties" }
 
 // columnsOf returns the ClickHouse columns for t, in the order in which appendRecord writes them.
 func columnsOf(t *pipeline.Table) []column {
-	var all []column
+	var columns []column
 	for i, c := range t.Columns {
 		add := func(name, typ string) {
 			if i >= pipeline.Common && !isSortKey(t, i) {
 				typ = "Nullable(" + typ + ")"
 			}
-			all = append(all, column{name, typ})
+			columns = append(columns, column{name, typ})
 		}
 		switch c.Type {
 		case pipeline.Text, pipeline.JSON:
@@ -55,10 +55,10 @@ func columnsOf(t *pipeline.Table) []column {
 			add(c.Name+"_us", "Int64")
 		}
 		if isProperties(c) {
-			all = append(all, column{"property_names", "Array(String)"}, column{"property_values", "Array(String)"}, column{"property_is_text", "Array(UInt8)"})
+			columns = append(columns, column{"property_names", "Array(String)"}, column{"property_values", "Array(String)"}, column{"property_is_text", "Array(UInt8)"})
 		}
 	}
-	return all
+	return columns
 }
 
 // versionsTable returns the table for the row versions of t. Merges remove only exact duplicates, not older versions.
@@ -76,13 +76,15 @@ func versionsTable(t *pipeline.Table) table {
 	}
 }
 
-func placesTable() table {
+// offsetsTable returns the table that has the offset of each batch. Its column "whole" is 1 if the backfill was complete.
+func offsetsTable() table {
 	return table{
 		name: "places", engine: "ReplacingMergeTree PARTITION BY generation ORDER BY (position, batch)",
 		columns: []column{{"generation", "Int64"}, {"position", "Int64"}, {"whole", "UInt8"}, {"batch", "String"}, {"written_at", "DateTime('UTC')"}},
 	}
 }
 
+// erasuresTable returns the table that has the offsets up to which the rows of deleted units were erased.
 func erasuresTable() table {
 	return table{
 		name: "erasures", engine: "MergeTree ORDER BY (generation, position)",
@@ -91,11 +93,11 @@ func erasuresTable() table {
 }
 
 func columnListSQL(columns []column) string {
-	var all []string
+	var quoted []string
 	for _, c := range columns {
-		all = append(all, "`"+c.name+"`")
+		quoted = append(quoted, "`"+c.name+"`")
 	}
-	return strings.Join(all, ", ")
+	return strings.Join(quoted, ", ")
 }
 
 // existingSchema describes the tables and views that a database already has.
@@ -142,62 +144,63 @@ func (c *Client) migrate(ctx context.Context, s pipeline.Sink) error {
 	if err != nil {
 		return err
 	}
-	places := placesTable()
-	tables := []table{places, erasuresTable()}
-	views := []view{{"place", places.name, places.columns, `SELECT ` + columnListSQL(places.columns) + ` FROM ` + c.Table(places.name) + `
+	offsets := offsetsTable()
+	tables := []table{offsets, erasuresTable()}
+	views := []view{{"place", offsets.name, offsets.columns, `SELECT ` + columnListSQL(offsets.columns) + ` FROM ` + c.Table(offsets.name) + `
 ORDER BY generation DESC, position DESC, batch DESC LIMIT 1`}}
 	for _, t := range pipeline.Tables() {
 		if s.Wants(t.Name) {
 			tables, views = append(tables, versionsTable(t)), append(views, c.viewOf(t))
 		}
 	}
-	var all []string // no statement runs unless all existing objects are compatible
+	var pending []string // no statement runs unless all existing objects are compatible
 	for _, t := range tables {
 		statements, err := c.tableSQL(f, t)
 		if err != nil {
 			return err
 		}
-		all = append(all, statements...)
+		pending = append(pending, statements...)
 	}
 	for _, v := range views {
 		statements, err := c.viewSQL(f, v)
 		if err != nil {
 			return err
 		}
-		all = append(all, statements...)
+		pending = append(pending, statements...)
 	}
-	for _, sql := range all {
+	for _, sql := range pending {
 		if err := c.execSchemaChange(ctx, sql); err != nil {
-			return fmt.Errorf("make the tables: %w", err)
+			return fmt.Errorf("create or update the tables: %w", err)
 		}
 	}
 	return nil
 }
 
 func (c *Client) nameConflictError(name string) error {
-	return fmt.Errorf("%s.%s is there already, and not xpd's: rename it, or give the sink a database of its own", c.database, name)
+	return fmt.Errorf("%s.%s already exists and was not created by xpd: rename that table or view, or give the sink its own database", c.database, name)
 }
 
 var lowCardinality = regexp.MustCompile(`^LowCardinality\((.*)\)$`) // has the same wire format as the inner type
 
+// tableSQL returns the statements that create t or add its missing columns. It fails if an existing table is incompatible.
 func (c *Client) tableSQL(f existingSchema, t table) ([]string, error) {
-	has := f.types[t.name]
-	if has != nil && (has["generation"] == "" || has["position"] == "") {
+	existing := f.types[t.name]
+	if existing != nil && (existing["generation"] == "" || existing["position"] == "") {
 		return nil, c.nameConflictError(t.name)
 	}
 	var missing []string
 	for _, col := range t.columns {
-		switch typ := has[col.name]; {
+		switch typ := existing[col.name]; {
 		case typ == "":
 			missing = append(missing, "`"+col.name+"` "+col.typ)
 		case lowCardinality.ReplaceAllString(typ, "$1") != col.typ:
-			return nil, fmt.Errorf("the column %s of %s.%s is %s: change it back to %s", col.name, c.database, t.name, typ, col.typ)
+			return nil, fmt.Errorf("the column %s of %s.%s has the type %s: change the type back to %s", col.name, c.database, t.name, typ, col.typ)
 		}
 	}
 	switch {
 	case len(missing) == 0:
 		return nil, nil
-	case has != nil:
+	case existing != nil:
 		return []string{`ALTER TABLE ` + c.Table(t.name) + ` ADD COLUMN ` + strings.Join(missing, ", ADD COLUMN ")}, nil
 	}
 	return []string{`CREATE TABLE IF NOT EXISTS ` + c.Table(t.name) + ` (` + strings.Join(missing, ", ") + t.derived + `) ENGINE = ` + t.engine + ` SETTINGS ` + fsyncSettings}, nil
@@ -215,19 +218,20 @@ func (c *Client) viewOf(t *pipeline.Table) view {
 	columns := slices.DeleteFunc(columnsOf(t), func(c column) bool { return c.name == "deleted" })
 	return view{t.Name, t.Name + versionsSuffix, columns, `SELECT ` + columnListSQL(columns) + ` FROM (
 	SELECT deleted, ` + columnListSQL(columns) + ` FROM ` + c.Versions(t.Name) + `
-	WHERE generation IN (SELECT max(generation) FROM ` + c.Table(placesTable().name) + `)
+	WHERE generation IN (SELECT max(generation) FROM ` + c.Table(offsetsTable().name) + `)
 	ORDER BY position DESC LIMIT 1 BY key
 ) WHERE deleted = 0`}
 }
 
+// viewSQL returns the statements that create v, or recreate it if it lacks a column. It fails if another object has the name.
 func (c *Client) viewSQL(f existingSchema, v view) ([]string, error) {
-	create, has := `CREATE VIEW IF NOT EXISTS `+c.Table(v.name)+` AS `+v.sql, f.types[v.name]
+	create, existing := `CREATE VIEW IF NOT EXISTS `+c.Table(v.name)+` AS `+v.sql, f.types[v.name]
 	switch {
-	case has == nil:
+	case existing == nil:
 		return []string{create}, nil
 	case !strings.Contains(f.views[v.name], v.baseTable):
 		return nil, c.nameConflictError(v.name)
-	case slices.ContainsFunc(v.columns, func(c column) bool { return has[c.name] == "" }):
+	case slices.ContainsFunc(v.columns, func(c column) bool { return existing[c.name] == "" }):
 		return []string{`DROP TABLE IF EXISTS ` + c.Table(v.name), create}, nil
 	}
 	return nil, nil

@@ -15,7 +15,7 @@ type writer struct {
 	lastEraseCheck time.Time // when the writer last checked for users to erase
 	createdTables  bool      // a table was missing on open, and nothing has been written since
 
-	warning string
+	warning string // see enableFsync
 }
 
 // Open creates the missing database, tables and columns, and verifies that the user may write.
@@ -33,11 +33,11 @@ func Open(ctx context.Context, s pipeline.Sink, keys pipeline.Keys) (pipeline.Wr
 }
 
 func (w *writer) prepare(ctx context.Context) error {
-	all, err := w.hasTables(ctx)
+	hasAll, err := w.hasTables(ctx)
 	if err != nil {
 		return err
 	}
-	w.createdTables = !all
+	w.createdTables = !hasAll
 	if err := w.migrate(ctx, w.sink); err != nil {
 		return err
 	}
@@ -50,21 +50,21 @@ func (w *writer) prepare(ctx context.Context) error {
 	return w.Exec(ctx, `INSERT INTO `+w.Table("places")+` SELECT * FROM `+w.Table("places")+` LIMIT 0`)
 }
 
-// requiredTables returns the names of the tables whose loss empties the sink.
+// requiredTables returns the names of the tables without which the sink counts as having lost its data.
 func (w *writer) requiredTables() []string {
-	all := []string{placesTable().name}
+	names := []string{offsetsTable().name}
 	for _, t := range pipeline.Tables() {
 		if w.sink.Wants(t.Name) {
-			all = append(all, t.Name+versionsSuffix)
+			names = append(names, t.Name+versionsSuffix)
 		}
 	}
-	return all
+	return names
 }
 
 func (w *writer) hasTables(ctx context.Context) (bool, error) {
-	all := w.requiredTables()
-	n, err := w.Number(ctx, `SELECT count() FROM system.tables WHERE database = `+Quote(w.database)+` AND name IN (`+Quote(all...)+`)`)
-	return n == int64(len(all)), err
+	names := w.requiredTables()
+	n, err := w.Number(ctx, `SELECT count() FROM system.tables WHERE database = `+Quote(w.database)+` AND name IN (`+Quote(names...)+`)`)
+	return n == int64(len(names)), err
 }
 
 // Has reports whether all tables exist and a batch has reached the offset. A negative result makes xpd send all rows
@@ -87,35 +87,35 @@ func (w *writer) Has(ctx context.Context, at pipeline.Place) (bool, error) {
 }
 
 func (w *writer) hasOffset(ctx context.Context, at pipeline.Place) (bool, error) {
-	if all, err := w.hasTables(ctx); err != nil || !all {
+	if hasAll, err := w.hasTables(ctx); err != nil || !hasAll {
 		return false, err
 	}
 	n, err := w.Number(ctx, fmt.Sprintf(`SELECT count() FROM %s WHERE generation = %d AND position >= %d`, w.Table("places"), at.Generation, at.Position))
 	return n > 0, err
 }
 
-// Write inserts a batch. It records the offset after the rows if the backfill is complete, and before the rows
-// otherwise, so that the places table never claims a consistent state too early.
+// Write inserts a batch. It records the offset after the rows if the backfill is complete (b.Whole), and before the rows
+// otherwise, so that the table of offsets never claims a consistent state too early.
 func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 	now := time.Now()
 	w.createdTables = false
 	if b.Whole && now.Sub(w.lastEraseCheck) >= eraseCheckInterval {
 		if err := w.erase(ctx, now); err != nil {
-			return fmt.Errorf("erase deleted people: %w", err)
+			return fmt.Errorf("erase the rows of deleted units: %w", err)
 		}
 		w.lastEraseCheck = now
 	}
 	rows := map[string][]byte{}
 	for _, r := range b.Records {
-		more, err := appendRecord(rows[r.Table.Name], r)
+		encoded, err := appendRecord(rows[r.Table.Name], r)
 		if err != nil {
 			return err
 		}
-		rows[r.Table.Name] = appendValue(more, now.UnixMicro(), false)
+		rows[r.Table.Name] = appendValue(encoded, now.UnixMicro(), false)
 	}
-	place := encodeRow(b.Through.Generation, b.Through.Position, b.Whole, b.ID, now)
+	offsetRow := encodeRow(b.Through.Generation, b.Through.Position, b.Whole, b.ID, now)
 	if !b.Whole {
-		if err := w.insert(ctx, placesTable(), place); err != nil {
+		if err := w.insert(ctx, offsetsTable(), offsetRow); err != nil {
 			return err
 		}
 	}
@@ -130,7 +130,7 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 	if !b.Whole {
 		return nil
 	}
-	return w.insert(ctx, placesTable(), place)
+	return w.insert(ctx, offsetsTable(), offsetRow)
 }
 
 // encodeRow encodes non-nullable values as one RowBinary row.
