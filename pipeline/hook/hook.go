@@ -56,14 +56,14 @@ func Open(ctx context.Context, s pipeline.Sink, keys pipeline.Keys) (pipeline.Wr
 	if err != nil {
 		return nil, err
 	}
-	known, _ := receivers.LoadOrStore(s.Name+" "+s.To, new(receiverState))
+	state, _ := receivers.LoadOrStore(s.Name+" "+s.To, new(receiverState))
 	w := &writer{
-		sink: s, transport: transport, receiver: known.(*receiverState), limit: maxBytes,
+		sink: s, transport: transport, receiver: state.(*receiverState), limit: maxBytes,
 		hook: webhook.Hook{URL: s.To, Secret: keys("secret"), Authorization: keys("authorization"), Transport: transport},
 	}
 	if err := w.post(ctx, fmt.Appendf(nil, `{"sink":%q,"records":[]}`, s.Name)); err != nil {
 		transport.CloseIdleConnections()
-		return nil, w.explain(err)
+		return nil, w.explainError(err)
 	}
 	return w, nil
 }
@@ -108,6 +108,8 @@ func (e encodedBatch) chunkEnd(from, limit int) int {
 	return to
 }
 
+// body returns the request body for the records from index from up to, but not including, index to. The batch's last request
+// also has the offset ("place") and whether the backfill is complete ("whole").
 func (e encodedBatch) body(sink string, from, to int) []byte {
 	body := fmt.Appendf(nil, `{"sink":%q,"batch":%q,"records":[`, sink, e.ID)
 	body = append(append(body, e.text[e.starts[from]:max(e.starts[from], e.starts[to]-1)]...), ']')
@@ -123,10 +125,10 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 		return err
 	}
 	for from := w.receiver.resume(e); ; {
-		to, begun := e.chunkEnd(from, min(w.limit, w.receiver.limit())), time.Now()
+		to, started := e.chunkEnd(from, min(w.limit, w.receiver.limit())), time.Now()
 		err := w.post(ctx, e.body(w.sink.Name, from, to))
 		if ctx.Err() == nil {
-			w.receiver.adjustSize(err, time.Since(begun), e.starts[to]-e.starts[from], to < len(b.Records))
+			w.receiver.adjustSize(err, time.Since(started), e.starts[to]-e.starts[from], to < len(b.Records))
 		}
 		switch tooLarge := statusCode(err) == http.StatusRequestEntityTooLarge; {
 		case err == nil && to == len(b.Records):
@@ -137,11 +139,11 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 			w.limit = (e.starts[to] - e.starts[from]) / 2
 		case tooLarge && to > from:
 			r := b.Records[from]
-			err = fmt.Errorf("%w: let it take %s/%s, which has %d bytes", err, r.Table.Name, r.Key(), e.starts[to]-e.starts[from])
+			err = fmt.Errorf("%w: raise the receiver's size limit to accept the record %s/%s, which has %d bytes", err, r.Table.Name, r.Key(), e.starts[to]-e.starts[from])
 			fallthrough
 		default:
 			w.receiver.saveProgress(e, from)
-			return w.explain(err)
+			return w.explainError(err)
 		}
 	}
 }
@@ -152,7 +154,8 @@ func (r *receiverState) limit() int {
 	return maxBytes >> r.halvings
 }
 
-// adjustSize halves the request size after a timeout, and doubles it after a full request succeeded quickly.
+// adjustSize halves the request size after a timeout, and doubles it after a full request succeeded quickly. size is the
+// request's size in bytes, and full is true if the size limit kept further records out of the request.
 func (r *receiverState) adjustSize(err error, took time.Duration, size int, full bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -186,19 +189,19 @@ func (r *receiverState) saveProgress(e encodedBatch, delivered int) {
 // response that requested the pause.
 func (r *receiverState) wait(ctx context.Context) error {
 	r.mu.Lock()
-	until, asked := r.notBefore, r.pauseErr
+	until, pauseErr := r.notBefore, r.pauseErr
 	r.mu.Unlock()
 	if !time.Now().Before(until) {
 		return nil
 	}
 	if end, ok := ctx.Deadline(); ok && end.Before(until) {
-		return asked
+		return pauseErr
 	}
 	select {
 	case <-time.After(time.Until(until)):
 		return nil
 	case <-ctx.Done():
-		return asked
+		return pauseErr
 	}
 }
 
@@ -218,7 +221,7 @@ func (w *writer) post(ctx context.Context, body []byte) error {
 			return err
 		}
 		w.receiver.mu.Lock()
-		w.receiver.notBefore, w.receiver.pauseErr = time.Now().Add(refused.RetryAfter), fmt.Errorf("%w, and asks for a pause of %s", err, refused.RetryAfter)
+		w.receiver.notBefore, w.receiver.pauseErr = time.Now().Add(refused.RetryAfter), fmt.Errorf("%w, with Retry-After %s", err, refused.RetryAfter)
 		w.receiver.mu.Unlock()
 	}
 }
@@ -231,15 +234,17 @@ func statusCode(err error) int {
 	return 0
 }
 
-func (w *writer) explain(err error) error {
+// explainError adds advice to an error of the receiver.
+func (w *writer) explainError(err error) error {
 	switch statusCode(err) {
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return fmt.Errorf("%w: write what it wants into each host's file of keys, as %s to sign with, or as %s for that header",
+		return fmt.Errorf("%w: put the receiver's credentials in each host's credentials file, as %s (the signing secret) or %s (the Authorization header)",
 			err, w.sink.KeyName("secret"), w.sink.KeyName("authorization"))
 	case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusGone:
-		return fmt.Errorf("%w: name an address that takes a POST", err)
+		return fmt.Errorf("%w: use a URL that accepts POST requests", err)
 	case http.StatusBadRequest, http.StatusUnprocessableEntity:
-		return fmt.Errorf("%w: it must take requests without records too; if it checks signatures, %s must be its secret", err, w.sink.KeyName("secret"))
+		return fmt.Errorf("%w: the receiver must also accept requests without records; if the receiver verifies signatures, %s must be its signing secret",
+			err, w.sink.KeyName("secret"))
 	}
 	return remote.Advise(err)
 }

@@ -162,7 +162,7 @@ func TestWrite_shrinksRequestsThatAreTooLarge(t *testing.T) {
 	})
 	r.takes(t, readback.Batch(readback.Events(0, 200)...))
 	huge := readback.Row("targets", 204, "huge", map[string]any{"reason": strings.Repeat("x", 20_000)})
-	if err := r.write(t.Context(), readback.Batch(append(readback.Events(200, 3), huge)...)); err == nil || !strings.Contains(err.Error(), "let it take targets/huge") {
+	if err := r.write(t.Context(), readback.Batch(append(readback.Events(200, 3), huge)...)); err == nil || !strings.Contains(err.Error(), "accept the record targets/huge") {
 		t.Errorf("Write() = %v", err)
 	}
 }
@@ -201,7 +201,7 @@ func TestWrite_honorsRetryAfter(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	for range 2 {
-		if err := r.write(ctx, b); err == nil || !strings.Contains(err.Error(), "asks for a pause of 10m") || r.tries != 1 {
+		if err := r.write(ctx, b); err == nil || !strings.Contains(err.Error(), "with Retry-After 10m") || r.tries != 1 {
 			t.Errorf("Write() = %v after %d tries", err, r.tries)
 		}
 	}
@@ -222,13 +222,13 @@ func TestOpen_errorsGiveAdvice(t *testing.T) {
 	missing := httptest.NewServer(http.NotFoundHandler())
 	defer missing.Close()
 	for _, tt := range []struct{ to, ca, wrongKey, want string }{
-		{good.To, good.CA, "secret", "401 Unauthorized: write what it wants into each host's file of keys, as sink.crm.secret"},
+		{good.To, good.CA, "secret", "401 Unauthorized: put the receiver's credentials in each host's credentials file, as sink.crm.secret"},
 		{good.To, good.CA, "authorization", "sink.crm.authorization"},
-		{good.To, "", "", "as its ca"},
-		{good.To, "ca.pem", "", "want certificates in PEM"},
-		{missing.URL + "/hush", "", "", "name an address that takes a POST"},
+		{good.To, "", "", "in the option ca"},
+		{good.To, "ca.pem", "", "expected certificates in PEM"},
+		{missing.URL + "/hush", "", "", "use a URL that accepts POST requests"},
 		{"http://127.0.0.1:1/hush", "", "", "start the server"},
-		{"https:///hush", "", "", "to: want an address"},
+		{"https:///hush", "", "", "to: expected a URL"},
 	} {
 		_, err := hook.Open(t.Context(), pipeline.Sink{Name: "crm", To: tt.to, CA: tt.ca}, func(part string) string {
 			if part == tt.wrongKey {
