@@ -17,11 +17,11 @@ const listTimeout = 40 * time.Second
 // listEvents reads a page of events back from a sink.
 func (o Options) listEvents(r *route.Request) (pipeline.EventPage, error) {
 	ctx := r.Context()
-	all, err := o.Store.List(ctx)
+	sinks, err := o.Store.List(ctx)
 	if err != nil {
 		return pipeline.EventPage{}, err
 	}
-	sink, err := all.Named(r.Param("key"))
+	sink, err := sinks.Named(r.Param("key"))
 	if err != nil {
 		return pipeline.EventPage{}, err
 	}
@@ -38,8 +38,8 @@ func (o Options) listEvents(r *route.Request) (pipeline.EventPage, error) {
 }
 
 func (o Options) readEventPage(ctx context.Context, sink pipeline.Sink, q pipeline.EventQuery) (pipeline.EventPage, error) {
-	if why := sink.Kind().WhyUnreadable(); why != "" {
-		return pipeline.EventPage{Unreadable: why}, nil
+	if reason := sink.Kind().WhyUnreadable(); reason != "" {
+		return pipeline.EventPage{Unreadable: reason}, nil
 	}
 	writer, err := o.Open(ctx, sink)
 	if err != nil {

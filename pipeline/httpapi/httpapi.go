@@ -1,4 +1,4 @@
-// Package httpapi serves the routes that list and change sinks.
+// Package httpapi serves the routes that list and change sinks, which are the destinations of the continuous export.
 //
 // The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package httpapi
@@ -21,7 +21,7 @@ import (
 //go:embed openapi.gen.json
 var openAPI []byte
 
-// Store stores the definitions and the progress of sinks.
+// Store stores the definitions and the progress of sinks. outbox.Store implements it, and documents the methods.
 type Store interface {
 	List(ctx context.Context) (pipeline.Sinks, error)
 	Add(ctx context.Context, def pipeline.Sink, from *time.Time, replace bool) error
@@ -83,6 +83,7 @@ func Table(o Options) route.Table {
 
 func checkName(name string) error { return problem.WrapInvalid(pipeline.CheckName(name)) }
 
+// classify returns the API problem for an error of package pipeline, or nil for any other error.
 func classify(err error) *problem.Problem {
 	for cause, kind := range map[error]problem.Kind{
 		pipeline.ErrNoSink: problem.NotFound(), pipeline.ErrExists: problem.Exists(), pipeline.ErrSameAsTo: problem.Exists(),
@@ -97,12 +98,12 @@ func classify(err error) *problem.Problem {
 
 func (o Options) list(r *route.Request) (pipeline.Sinks, error) { return o.Store.List(r.Context()) }
 
-// finishChange returns err if the change failed. Otherwise it logs the change and returns the status of all sinks.
-func (o Options) finishChange(r *route.Request, how string, err error) (pipeline.Sinks, error) {
+// finishChange returns err if the change failed. Otherwise it logs the action and returns the status of all sinks.
+func (o Options) finishChange(r *route.Request, action string, err error) (pipeline.Sinks, error) {
 	if err != nil {
 		return pipeline.Sinks{}, err
 	}
-	o.Logger.InfoContext(r.Context(), "a sink was changed", "sink", r.Param("key"), "how", how, "by", r.Caller())
+	o.Logger.InfoContext(r.Context(), "sink changed", "sink", r.Param("key"), "how", action, "by", r.Caller())
 	return o.list(r)
 }
 
@@ -128,26 +129,27 @@ func (o Options) add(r *route.Request, in pipeline.Addition) (pipeline.Sinks, er
 
 func (o Options) checkAndAdd(ctx context.Context, name string, in pipeline.Addition) error {
 	if in.Name != "" && in.Name != name {
-		return problem.WrapInvalid(errors.New("name: the path has another"))
+		return problem.WrapInvalid(errors.New("name: must be the same as the sink's name in the request path"))
 	}
 	in.Name = name
 	def, err := in.Checked()
 	if err != nil {
 		return problem.WrapInvalid(err)
 	}
-	all, err := o.Store.List(ctx)
+	sinks, err := o.Store.List(ctx)
 	if err != nil {
 		return err
 	}
 	if !in.Force {
-		if err := o.probe(ctx, def, all); err != nil {
+		if err := o.probe(ctx, def, sinks); err != nil {
 			return problem.WrapInvalid(fmt.Errorf("the sink cannot be used: %w", err))
 		}
 	}
 	return o.Store.Add(ctx, def, in.From, in.Replace)
 }
 
-func (o Options) probe(ctx context.Context, def pipeline.Sink, all pipeline.Sinks) error {
+// probe checks that xpd can open the sink, and that a new destination holds no rows of the current generation.
+func (o Options) probe(ctx context.Context, def pipeline.Sink, sinks pipeline.Sinks) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	w, err := o.Open(ctx, def)
@@ -155,10 +157,10 @@ func (o Options) probe(ctx context.Context, def pipeline.Sink, all pipeline.Sink
 		return err
 	}
 	defer w.Close()
-	if all.Place == nil || slices.ContainsFunc(all.Sinks, func(s pipeline.Status) bool { return s.SameAddress(def) }) {
+	if sinks.Place == nil || slices.ContainsFunc(sinks.Sinks, func(s pipeline.Status) bool { return s.SameAddress(def) }) {
 		return nil
 	}
-	if used, err := pipeline.Has(ctx, w, pipeline.Place{Generation: all.Place.Generation}); err == nil && used {
+	if used, err := pipeline.Has(ctx, w, pipeline.Place{Generation: sinks.Place.Generation}); err == nil && used {
 		return pipeline.ErrUsed
 	}
 	return nil
