@@ -35,11 +35,12 @@ func parseAddress(s pipeline.Sink, keys pipeline.Keys) (address, error) {
 	a := address{brokers: strings.Split(brokers, ","), topic: strings.TrimSuffix(topic, "/")}
 	for i, b := range a.brokers {
 		if a.brokers[i] = strings.TrimSpace(b); !brokerName.MatchString(a.brokers[i]) {
-			return a, fmt.Errorf("to: want kafka://HOST:PORT/TOPIC, with commas between several brokers; a user is the key %s", s.KeyName("user"))
+			return a, fmt.Errorf("to: must have the form kafka://HOST:PORT/TOPIC, with commas between brokers; put a user name in the credentials file as %s",
+				s.KeyName("user"))
 		}
 	}
 	if !topicName.MatchString(a.topic) {
-		return a, errors.New("to: want kafka://HOST:PORT/TOPIC, with a topic of letters, digits, dots, dashes and underscores")
+		return a, errors.New("to: must have the form kafka://HOST:PORT/TOPIC, with a topic of letters, digits, dots, dashes and underscores")
 	}
 	options, err := remote.Options(query, "tls", "sasl", "compression")
 	if err != nil {
@@ -47,7 +48,7 @@ func parseAddress(s pipeline.Sink, keys pipeline.Keys) (address, error) {
 	}
 	if user, password := keys("user"), keys("password"); user != "" || password != "" || options.Has("sasl") {
 		if user == "" || password == "" {
-			return a, fmt.Errorf("SASL needs two keys: write %s = … and %s = … into each host's file of keys", s.KeyName("user"), s.KeyName("password"))
+			return a, fmt.Errorf("SASL requires a user and a password: add %s = … and %s = … to each host's credentials file", s.KeyName("user"), s.KeyName("password"))
 		}
 		a.sasl = cmp.Or(strings.ToLower(options.Get("sasl")), "scram-sha-512")
 	}
@@ -56,7 +57,7 @@ func parseAddress(s pipeline.Sink, keys pipeline.Keys) (address, error) {
 	}
 	var known bool
 	if a.codec, known = codecs[cmp.Or(options.Get("compression"), "snappy")]; !known {
-		return a, errors.New("to: want compression=none, gzip, snappy, lz4 or zstd")
+		return a, errors.New("to: the compression option must be none, gzip, snappy, lz4 or zstd")
 	}
 	switch options.Get("tls") {
 	case "":
@@ -65,33 +66,33 @@ func parseAddress(s pipeline.Sink, keys pipeline.Keys) (address, error) {
 		a.tls = true
 	case "off", "false":
 	default:
-		return a, errors.New("to: want tls=on or tls=off")
+		return a, errors.New("to: the tls option must be tls=on or tls=off")
 	}
 	return a, nil
 }
 
 // clientOptions returns the options with which a client connects to the brokers and authenticates.
 func (a address) clientOptions(ca string, keys pipeline.Keys) ([]kgo.Opt, error) {
-	all := []kgo.Opt{kgo.SeedBrokers(a.brokers...)}
+	options := []kgo.Opt{kgo.SeedBrokers(a.brokers...)}
 	if a.tls {
 		c, err := remote.TLS(ca)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, kgo.DialTLSConfig(c))
+		options = append(options, kgo.DialTLSConfig(c))
 	}
 	user, password := keys("user"), keys("password")
 	switch a.sasl {
 	case "":
-		return all, nil
+		return options, nil
 	case "plain":
-		return append(all, kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism())), nil
+		return append(options, kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism())), nil
 	case "scram-sha-256":
-		return append(all, kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha256Mechanism())), nil
+		return append(options, kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha256Mechanism())), nil
 	case "scram-sha-512":
-		return append(all, kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism())), nil
+		return append(options, kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism())), nil
 	}
-	return nil, errors.New("to: want " + mechanisms)
+	return nil, errors.New("to: the sasl option must be " + mechanisms)
 }
 
 const mechanisms = "sasl=plain, sasl=scram-sha-256 or sasl=scram-sha-512"

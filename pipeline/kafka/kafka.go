@@ -88,11 +88,13 @@ func Open(ctx context.Context, s pipeline.Sink, keys pipeline.Keys) (pipeline.Wr
 func (w *writer) runWithContext(ctx context.Context, work func(context.Context) error) error {
 	defer context.AfterFunc(ctx, w.close)()
 	if err := work(ctx); err != nil {
-		return w.explain(cmp.Or(ctx.Err(), err))
+		return w.explainError(cmp.Or(ctx.Err(), err))
 	}
 	return nil
 }
 
+// probe checks that the brokers respond and that xpd may write to the topic. It also reads the topic's partition count
+// and message size limit.
 func (w *writer) probe(ctx context.Context) error {
 	if err := w.client.Ping(ctx); err != nil { // Ping tries each broker only once, so it fails fast
 		return err
@@ -110,7 +112,7 @@ func (w *writer) probe(ctx context.Context) error {
 	if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
 		return err
 	}
-	if may := topic.AuthorizedOperations; may > 0 && may&(1<<kmsg.ACLOperationWrite) == 0 { // some brokers do not report authorized operations
+	if allowed := topic.AuthorizedOperations; allowed > 0 && allowed&(1<<kmsg.ACLOperationWrite) == 0 { // some brokers do not report authorized operations
 		return kerr.TopicAuthorizationFailed
 	}
 	w.partitions.Store(int64(len(topic.Partitions)))
@@ -166,7 +168,7 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 		}
 		m := newMessage(r.Table.Name, r.Table.Name+"/"+r.Key(), text)
 		if size, limit := messageOverhead+len(r.Table.Name)+len(m.Key)+len(m.Value), w.limit.Load(); size > int(limit) {
-			return fmt.Errorf("%s takes %s bytes, and a message may have %s: %s", m.Key, words.Count(size), words.Count(int64(limit)), w.raiseLimitAdvice())
+			return fmt.Errorf("the record %s has %s bytes, but the message size limit is %s: %s", m.Key, words.Count(size), words.Count(int64(limit)), w.raiseLimitAdvice())
 		}
 		messages[i] = m
 	}
@@ -175,12 +177,12 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 			return err
 		}
 		text = fmt.Appendf(nil, `{"table":%q,"generation":%d,"position":%d,"whole":%t,"batch":%q}`, offsetMarker, b.Through.Generation, b.Through.Position, b.Whole, b.ID)
-		var marks []*kgo.Record
+		var markers []*kgo.Record
 		for p := int32(0); int64(p) < w.partitions.Load(); p++ {
-			marks = append(marks, newMessage(offsetMarker, offsetMarker, text))
-			marks[p].Partition = p
+			markers = append(markers, newMessage(offsetMarker, offsetMarker, text))
+			markers[p].Partition = p
 		}
-		return w.client.ProduceSync(ctx, marks...).FirstErr()
+		return w.client.ProduceSync(ctx, markers...).FirstErr()
 	})
 }
 
@@ -189,56 +191,59 @@ func newMessage(table, key string, value []byte) *kgo.Record {
 }
 
 func (w *writer) raiseLimitAdvice() string {
-	return fmt.Sprintf("raise max.message.bytes of the topic %s, and allow xpd DescribeConfigs on it", w.topic)
+	return fmt.Sprintf("raise max.message.bytes of the topic %s, and grant xpd DescribeConfigs on the topic", w.topic)
 }
 
-// explain converts err to an error with advice. It never includes a broker's own SASL error text, which may quote a
+// explainError converts err to an error with advice. It never includes a broker's own SASL error text, which may quote a
 // credential.
-func (w *writer) explain(err error) error {
+func (w *writer) explainError(err error) error {
 	brokers := strings.Join(w.brokers, ",")
-	keys := w.sink.KeyName("user") + " and " + w.sink.KeyName("password")
-	hungUp := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
+	credentialNames := w.sink.KeyName("user") + " and " + w.sink.KeyName("password")
+	connectionClosed := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.UnknownTopicID):
-		return fmt.Errorf("there is no topic %s: make it, as by kafka-topics.sh --bootstrap-server %s --create --topic %[1]s --replication-factor 3 --config min.insync.replicas=2", w.topic, brokers)
+		return fmt.Errorf("the topic %s does not exist: create it, for example with kafka-topics.sh --bootstrap-server %s --create --topic %[1]s "+
+			"--replication-factor 3 --config min.insync.replicas=2", w.topic, brokers)
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		return fmt.Errorf("xpd may not write to the topic %s: allow Write on it to the user in %s", w.topic, w.sink.KeyName("user"))
+		return fmt.Errorf("xpd is not authorized to write to the topic %s: grant Write on the topic to the user in %s", w.topic, w.sink.KeyName("user"))
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return fmt.Errorf("xpd may not produce: allow Write on the topic %s and, before Kafka 2.8, IdempotentWrite on the cluster", w.topic)
+		return fmt.Errorf("xpd is not authorized to produce messages: grant Write on the topic %s and, before Kafka 2.8, IdempotentWrite on the cluster", w.topic)
 	case errors.Is(err, kerr.MessageTooLarge), errors.Is(err, kerr.RecordListTooLarge):
-		return fmt.Errorf("the brokers take no %s bytes at once: %s", words.Count(int64(w.limit.Load())), w.raiseLimitAdvice())
+		return fmt.Errorf("the brokers reject batches of up to %s bytes as too large: %s", words.Count(int64(w.limit.Load())), w.raiseLimitAdvice())
 	case errors.Is(err, kerr.UnsupportedForMessageFormat), errors.Is(err, kerr.UnsupportedCompressionType):
-		return errors.New("the brokers do not take these messages, as some take no compressed ones: write compression=none into the address")
+		return errors.New("the brokers reject the message format, possibly because they do not support compression: add compression=none to the address")
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):
-		return fmt.Errorf("the brokers do not offer %s: write theirs into the address, as %s", w.sasl, mechanisms)
+		return fmt.Errorf("the brokers do not support the SASL mechanism %s: set their mechanism in the address, as %s", w.sasl, mechanisms)
 	case errors.Is(err, kerr.IllegalSaslState):
-		return fmt.Errorf("the brokers want no SASL at %s: name their port for it, or take %s out of the file of keys", brokers, keys)
+		return fmt.Errorf("the brokers do not use SASL at %s: use their SASL port, or remove %s from the credentials file", brokers, credentialNames)
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		return fmt.Errorf("the brokers refuse %s with sasl=%s: correct these in each host's file of keys", keys, w.sasl)
+		return fmt.Errorf("the brokers reject %s with sasl=%s: correct these credentials in each host's credentials file", credentialNames, w.sasl)
 	case errors.Is(err, kgo.ErrRecordTimeout):
-		return fmt.Errorf("the brokers at %s have acknowledged nothing for %s: start those that are down; the topic %s needs as many as its min.insync.replicas", brokers, deliveryTimeout, w.topic)
+		return fmt.Errorf("the brokers at %s have not acknowledged a message for %s: start the brokers that are down; "+
+			"the topic %s needs at least min.insync.replicas brokers", brokers, deliveryTimeout, w.topic)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		return fmt.Errorf("the brokers at %s, or those that they advertise, do not answer in time: if they are well, check that they want %s", brokers, w.securitySettings(keys))
-	case hungUp, errors.As(err, new(tls.RecordHeaderError)):
-		return fmt.Errorf("the brokers at %s hang up: if they are well, check that they want %s", brokers, w.securitySettings(keys))
+		return fmt.Errorf("the brokers at %s, or their advertised addresses, did not respond in time: if the brokers are healthy, check that they expect %s",
+			brokers, w.securitySettings(credentialNames))
+	case connectionClosed, errors.As(err, new(tls.RecordHeaderError)):
+		return fmt.Errorf("the brokers at %s closed the connection: if the brokers are healthy, check that they expect %s", brokers, w.securitySettings(credentialNames))
 	case errors.As(err, new(*kerr.Error)):
 		return fmt.Errorf("topic %s: %w", w.topic, err)
 	}
 	// The failing address may be an advertised address instead of the sink's, which is a common surprise when Kafka
 	// runs in a container.
-	return fmt.Errorf("the brokers at %s, or those that they advertise: %w", brokers, remote.Advise(err))
+	return fmt.Errorf("the brokers at %s, or their advertised addresses: %w", brokers, remote.Advise(err))
 }
 
 // securitySettings describes the TLS and SASL settings in use, for error messages.
-func (w *writer) securitySettings(keys string) string {
+func (w *writer) securitySettings(credentialNames string) string {
 	settings := "tls=off"
 	if w.tls {
 		settings = "tls=on"
 	}
 	if w.sasl == "" {
-		return settings + " and no SASL, whose keys would be " + keys
+		return settings + " and no SASL (to use SASL, set " + credentialNames + ")"
 	}
-	return settings + " and sasl=" + w.sasl + " with " + keys
+	return settings + " and sasl=" + w.sasl + " with " + credentialNames
 }
 
 func (w *writer) Close() error {

@@ -172,7 +172,7 @@ func TestWrite_sizes(t *testing.T) {
 	w, b := open(t, to), readback.Batch(append(readback.Events(0, 500), large(501, 2700))...)
 	write(t, w, b)
 	err := w.Write(t.Context(), readback.Batch(append(readback.Events(501, 20), large(522, 2800))...))
-	if err == nil || !strings.Contains(err.Error(), "targets/large takes") || !strings.Contains(err.Error(), "may have 3,000: raise max.message.bytes") {
+	if err == nil || !strings.Contains(err.Error(), "the record targets/large has") || !strings.Contains(err.Error(), "limit is 3,000: raise max.message.bytes") {
 		t.Errorf("Write() = %v", err)
 	}
 	has(t, c.ListenAddrs(), b)
@@ -192,7 +192,7 @@ func TestWrite_brokersRejectCompression(t *testing.T) {
 		return batch.ReadFrom(r.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records) == nil && batch.Attributes&7 != 0
 	}})
 	b := readback.Batch(readback.Events(0, 100)...)
-	if err := open(t, to).Write(t.Context(), b); err == nil || !strings.Contains(err.Error(), "write compression=none") {
+	if err := open(t, to).Write(t.Context(), b); err == nil || !strings.Contains(err.Error(), "add compression=none") {
 		t.Errorf("Write() = %v", err)
 	}
 	write(t, open(t, to+"?compression=none"), b)
@@ -283,20 +283,20 @@ func TestOpen(t *testing.T) {
 		{"SCRAM 256", secured + "?sasl=SCRAM-SHA-256", ca, "hush256", "hush", ""},
 		{"PLAIN", secured + "?sasl=plain&tls=on", ca, "hush", "hush", ""},
 		{"SASL without TLS", inTheOpen + "?tls=off", "", "hush", "hush", ""},
-		{"not unless asked", "kafka://" + noTLS.Listener.Addr().String() + "/xpd", "", "hush", "hush", "check that they want tls=on and sasl=scram-sha-512"},
-		{"wrong password", refuses + "?tls=off", "", "hush", "hushed", "refuse sink.bus.user and sink.bus.password"},
-		{"no keys", secured, ca, "", "", "no SASL, whose keys would be sink.bus.user"},
-		{"no TLS", secured, "", "", "", "check that they want tls=off"},
-		{"no CA", secured, "", "hush512", "hush", "as its ca"},
+		{"not unless asked", "kafka://" + noTLS.Listener.Addr().String() + "/xpd", "", "hush", "hush", "check that they expect tls=on and sasl=scram-sha-512"},
+		{"wrong password", refuses + "?tls=off", "", "hush", "hushed", "reject sink.bus.user and sink.bus.password"},
+		{"no keys", secured, ca, "", "", "no SASL (to use SASL, set sink.bus.user"},
+		{"no TLS", secured, "", "", "", "check that they expect tls=off"},
+		{"no CA", secured, "", "hush512", "hush", "in the option ca"},
 		{"half the keys", secured, ca, "hush", "", "sink.bus.password = "},
-		{"no right", secured, ca, "hushreads", "hush", "allow Write on it"},
-		{"no topic", bare + "2", "", "", "", "there is no topic xpd2: make it"},
+		{"no right", secured, ca, "hushreads", "hush", "grant Write on the topic to the user"},
+		{"no topic", bare + "2", "", "", "", "the topic xpd2 does not exist: create it"},
 		{"none named", "kafka://127.0.0.1:1", "", "", "", "with a topic"},
-		{"user in the address", "kafka://hush@127.0.0.1:1/xpd", "", "", "", "a user is the key sink.bus.user"},
-		{"option", bare + "?hush=1", "", "", "", "want only tls=…&sasl=…"},
-		{"tls", bare + "?tls=hush", "", "", "", "want tls=on or tls=off"},
-		{"codec", bare + "?compression=zip", "", "", "", "want compression=none"},
-		{"mechanism", bare + "?sasl=gssapi", "", "hush", "hush", "want sasl=plain"},
+		{"user in the address", "kafka://hush@127.0.0.1:1/xpd", "", "", "", "put a user name in the credentials file as sink.bus.user"},
+		{"option", bare + "?hush=1", "", "", "", "may contain only tls=…&sasl=…"},
+		{"tls", bare + "?tls=hush", "", "", "", "must be tls=on or tls=off"},
+		{"codec", bare + "?compression=zip", "", "", "", "the compression option must be none"},
+		{"mechanism", bare + "?sasl=gssapi", "", "hush", "hush", "must be sasl=plain"},
 	} {
 		w, err := kafka.Open(t.Context(), pipeline.Sink{Name: "bus", To: tt.to, CA: tt.ca}, as(tt.user, tt.password))
 		if err == nil {
