@@ -12,27 +12,28 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
+// chunkBlocks is the number of table blocks that one step of a backfill reads: 4 MB with the default block size.
 const chunkBlocks = 512
 
 // backfill is the progress of a sink's backfill. Rows are read by their physical location, which is the same on every
 // node. A row moves only when it changes, and that change is sent anyway.
 type backfill struct {
-	Begun  int64      `json:"begun"` // start time in microseconds, which identifies this backfill
-	From   *time.Time `json:"from,omitempty"`
-	Done   []string   `json:"done,omitempty"` // the completed tables
-	File   uint32     `json:"file,omitempty"` // filenode of the current table; if it changes, as after VACUUM FULL, all rows have moved
-	Block  int64      `json:"block,omitempty"`
-	Blocks int64      `json:"blocks,omitempty"`
+	Begun  int64      `json:"begun"`            // start time in microseconds, which identifies this backfill
+	From   *time.Time `json:"from,omitempty"`   // if set, only rows that were stored since this time are sent
+	Done   []string   `json:"done,omitempty"`   // the completed tables
+	File   uint32     `json:"file,omitempty"`   // filenode of the current table; if it changes, as after VACUUM FULL, all rows have moved
+	Block  int64      `json:"block,omitempty"`  // the next block of the current table
+	Blocks int64      `json:"blocks,omitempty"` // the number of blocks that the current table had when its backfill began
 }
 
 // nextSource returns the first table that the sink still needs, or false if the backfill is complete.
 func (c backfill) nextSource(def pipeline.Sink) (source, bool) {
-	all := sources()
-	i := slices.IndexFunc(all, func(s source) bool { return def.Wants(s.Name) && !slices.Contains(c.Done, s.Name) })
+	tables := sources()
+	i := slices.IndexFunc(tables, func(s source) bool { return def.Wants(s.Name) && !slices.Contains(c.Done, s.Name) })
 	if i < 0 {
 		return source{}, false
 	}
-	return all[i], true
+	return tables[i], true
 }
 
 // lastRows is displayed as the table name while the sink has not yet received the batch that ends its backfill.
@@ -51,7 +52,7 @@ func (c backfill) progress(def pipeline.Sink) (table string, share float64) {
 type chunk struct {
 	pipeline.Batch
 
-	before, after backfill
+	before, after backfill // the progress without and with this chunk
 }
 
 // isNextFor reports whether p is still the next chunk for a sink. p may be nil.
@@ -62,11 +63,11 @@ func (p *chunk) isNextFor(s sink, generation int64) bool {
 func readChunk(ctx context.Context, db DB, def pipeline.Sink, c backfill) (*chunk, error) {
 	p := new(chunk) // on the heap, because an abandoned attempt may still write to it
 	err := db.Read(ctx, func(ctx context.Context, conn *pgx.Conn) error {
-		return At(ctx, conn, pgx.ReadOnly, db, func(tx pgx.Tx, place *pipeline.Place) error {
-			if place == nil {
-				return errNotNow
+		return At(ctx, conn, pgx.ReadOnly, db, func(tx pgx.Tx, offset *pipeline.Place) error {
+			if offset == nil {
+				return errNotReady
 			}
-			*p = chunk{before: c, after: c, Batch: pipeline.Batch{Through: *place}}
+			*p = chunk{before: c, after: c, Batch: pipeline.Batch{Through: *offset}}
 			return p.read(ctx, tx, def)
 		})
 	})
@@ -84,9 +85,9 @@ func (p *chunk) read(ctx context.Context, tx pgx.Tx, def pipeline.Sink) (err err
 	}
 	var file uint32
 	var blocks int64
-	if _, err = tx.Exec(ctx, `LOCK TABLE `+src.from+` IN ACCESS SHARE MODE`); err == nil {
+	if _, err = tx.Exec(ctx, `LOCK TABLE `+src.pgTable+` IN ACCESS SHARE MODE`); err == nil {
 		err = tx.QueryRow(ctx, `
-SELECT pg_relation_filenode($1::text::regclass), pg_relation_size($1::text::regclass) / current_setting('block_size')::int, clock_timestamp()`, src.from).
+SELECT pg_relation_filenode($1::text::regclass), pg_relation_size($1::text::regclass) / current_setting('block_size')::int, clock_timestamp()`, src.pgTable).
 			Scan(&file, &blocks, &p.Day)
 	}
 	if err != nil {

@@ -28,9 +28,9 @@ type batchPlan struct {
 	Full    bool      `json:"full,omitempty"` // more changes were waiting
 }
 
-// errNotNow means that nothing can be sent yet: for example, the sink is paused, or the Runner has not yet validated
+// errNotReady means that nothing can be sent yet: for example, the sink is paused, or the Runner has not yet validated
 // the positions after a failover.
-var errNotNow = errors.New("nothing is sent now")
+var errNotReady = errors.New("the sink is not ready for a batch")
 
 // workItem is the next unit of work for a sender. The sender sends the planned changes if there are any, otherwise
 // sends the backfill chunk, and otherwise reads the next chunk.
@@ -43,13 +43,13 @@ type workItem struct {
 }
 
 // planWork returns the next work for s. It plans a new batch of changes unless a batch is already planned or the
-// backfill goes first.
+// backfill goes first. p is the backfill chunk that was read earlier, or nil.
 func planWork(ctx context.Context, tx pgx.Tx, s *sink, p *chunk) (t workItem, err error) {
 	var head int64
 	var now time.Time
 	err = tx.QueryRow(ctx, `SELECT generation, position, clock_timestamp() FROM stream WHERE timeline = `+timelineSQL).Scan(&t.generation, &head, &now)
 	if errors.Is(err, pgx.ErrNoRows) || s.State.Paused {
-		return t, errNotNow
+		return t, errNotReady
 	} else if err != nil {
 		return t, err
 	}
@@ -65,7 +65,7 @@ func planWork(ctx context.Context, tx pgx.Tx, s *sink, p *chunk) (t workItem, er
 		t.chunk = new(*p)
 		t.chunk.ID = cmp.Or(p.ID, id(head))
 	case t.chunk != nil || s.State.Copy == nil || s.Position < s.SkipTo:
-		through, err := lastOfBatch(ctx, tx, *s, head)
+		through, err := findBatchEnd(ctx, tx, *s, head)
 		if err != nil {
 			return t, err
 		}
@@ -79,8 +79,8 @@ func planWork(ctx context.Context, tx pgx.Tx, s *sink, p *chunk) (t workItem, er
 	return t, err
 }
 
-// lastOfBatch returns the last position of the next batch for s, which is limited by head and by the batch size.
-func lastOfBatch(ctx context.Context, tx pgx.Tx, s sink, head int64) (last int64, err error) {
+// findBatchEnd returns the last position of the next batch for s, which is limited by the latest position, head, and by the batch size.
+func findBatchEnd(ctx context.Context, tx pgx.Tx, s sink, head int64) (last int64, err error) {
 	err = tx.QueryRow(ctx, `
 SELECT coalesce((
 	SELECT position FROM (
@@ -92,16 +92,16 @@ SELECT coalesce((
 	return last, err
 }
 
-func readChanges(ctx context.Context, tx pgx.Tx, s sink, through pipeline.Place) (all []pipeline.Record, err error) {
+func readChanges(ctx context.Context, tx pgx.Tx, s sink, through pipeline.Place) (records []pipeline.Record, err error) {
 	var changed []string
 	err = tx.QueryRow(ctx, `SELECT ARRAY(SELECT DISTINCT source FROM outbox WHERE position > $1 AND position <= $2)`, s.Position, through.Position).Scan(&changed)
 	for _, src := range sources() {
-		if err == nil && s.Definition.Wants(src.Name) && slices.Contains(changed, src.from) {
-			all, err = src.read(ctx, tx, all, src.changesSQL(), through.Generation, s.Position, through.Position, s.SkipTo)
+		if err == nil && s.Definition.Wants(src.Name) && slices.Contains(changed, src.pgTable) {
+			records, err = src.read(ctx, tx, records, src.changesSQL(), through.Generation, s.Position, through.Position, s.SkipTo)
 		}
 	}
-	slices.SortFunc(all, func(a, b pipeline.Record) int { return cmp.Compare(a.Position(), b.Position()) })
-	return all, err
+	slices.SortFunc(records, func(a, b pipeline.Record) int { return cmp.Compare(a.Position(), b.Position()) })
+	return records, err
 }
 
 // markSent records that the sink has received the batch with the given ID, unless another batch has been planned in the
@@ -113,6 +113,7 @@ func (s *sink) markSent(id string) {
 	}
 }
 
+// markAccepted records that the sink has accepted a batch. It clears the sink's error, unless the sink is paused.
 func (s *sink) markAccepted() {
 	if s.State.Fed = true; !s.State.Paused {
 		s.State.Error, s.State.FailingSince = "", nil

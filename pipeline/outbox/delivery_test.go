@@ -53,7 +53,7 @@ func TestRunner_reportsTheWarningOfASink(t *testing.T) {
 	b.sink("lake").warning = "the disk is not synced"
 	b.add("lake")
 	s := b.await("lake", caughtUp)
-	if remarks := s.Remarks(); len(remarks) != 1 || remarks[0] != "warning: the disk is not synced" || s.State() != "following" {
+	if remarks := s.Remarks(); len(remarks) != 1 || remarks[0] != "warning: the disk is not synced" || s.State() != "streaming" {
 		t.Errorf("the sink is %s, with the remarks %q", s.State(), remarks)
 	}
 }

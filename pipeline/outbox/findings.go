@@ -9,18 +9,18 @@ import (
 
 const codeSinkFails finding.Code = "XPD-D050"
 
-// listFindings returns the findings about sinks. Only the primary's node has any.
+// listFindings returns the findings about sinks for pgctl doctor. Only the primary's node has any.
 func (r *Runner) listFindings() []finding.Finding { return WarnAboutSinks(r.Troubles()) }
 
 // Troubles lists the sinks that need attention, each with the reason.
 func (r *Runner) Troubles() []string {
-	var all []string
+	var problems []string
 	for _, s := range r.statuses() {
-		if why := s.Trouble(time.Now()); why != "" {
-			all = append(all, fmt.Sprintf("%s (%s)", s.Name, why))
+		if reason := s.Trouble(time.Now()); reason != "" {
+			problems = append(problems, fmt.Sprintf("%s (%s)", s.Name, reason))
 		}
 	}
-	return all
+	return problems
 }
 
 // WarnAboutSinks returns the finding for a result of [Runner.Troubles].

@@ -19,11 +19,11 @@ func newGauges(sinks func() []pipeline.Status) gauges {
 	}
 	return gauges{
 		sinks:      sinks,
-		seconds:    desc("lag_seconds", "Age of the oldest change that a sink lacks."),
-		rows:       desc("lag_rows", "Changes that a sink lacks."),
-		backlog:    desc("backlog_bytes", "What PostgreSQL keeps for a sink."),
-		maxBacklog: desc("max_backlog_bytes", "The backlog past which it is dropped."),
-		failing:    desc("failing", "Whether the last batch for a sink failed."),
+		seconds:    desc("lag_seconds", "Age of the oldest change that a sink has not received."),
+		rows:       desc("lag_rows", "Number of changes that a sink has not received."),
+		backlog:    desc("backlog_bytes", "Size of the undelivered changes that PostgreSQL keeps for a sink."),
+		maxBacklog: desc("max_backlog_bytes", "Backlog size above which xpd drops a sink's backlog and backfills the sink again."),
+		failing:    desc("failing", "1 if the last batch for a sink failed, otherwise 0."),
 	}
 }
 

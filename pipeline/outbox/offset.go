@@ -39,7 +39,7 @@ SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)
 }
 
 // unnumberedSQL is the table and condition for the outbox rows that have no position yet. The bound on xid skips dead
-// rows that a long transaction, such as pg_dump's, keeps from being vacuumed.
+// rows that a long transaction, such as pg_dump's, prevents from being vacuumed.
 const unnumberedSQL = `outbox WHERE position IS NULL AND xid >= (SELECT open_xid FROM stream)`
 
 // assignPositionsSQL assigns positions to the rows with the IDs $1, or to all committed rows if $1 is null. The rows of
@@ -62,11 +62,11 @@ UPDATE stream SET position = position + total.n, bytes = bytes + total.size,
 FROM (SELECT coalesce(sum(n), 0) AS n, coalesce(sum(size), 0) AS size, count(*) AS parts FROM placed) total
 RETURNING position, total.parts`
 
-// assignPositions runs assignPositionsSQL, and returns the new head position and the number of numbered outbox rows.
-// The caller must hold the lock on the row of the stream table.
-func assignPositions(ctx context.Context, tx pgx.Tx, only []int64) (position int64, parts int, err error) {
-	err = tx.QueryRow(ctx, assignPositionsSQL, only).Scan(&position, &parts)
-	return position, parts, err
+// assignPositions runs assignPositionsSQL for the outbox rows in ids, or for all committed rows if ids is nil. It returns
+// the new latest position and the number of numbered outbox rows. The caller must hold the lock on the row of the stream table.
+func assignPositions(ctx context.Context, tx pgx.Tx, ids []int64) (position int64, numbered int, err error) {
+	err = tx.QueryRow(ctx, assignPositionsSQL, ids).Scan(&position, &numbered)
+	return position, numbered, err
 }
 
 // Limits on the work that At does to determine an offset.
@@ -76,7 +76,7 @@ const (
 	maxUnnumbered  = 100_000
 )
 
-var errOvertaken = errors.New("others have given out positions meanwhile")
+var errPositionConflict = errors.New("another transaction has assigned positions in the meantime")
 
 // At runs fn in a repeatable-read transaction on c, and passes the export offset that matches the transaction's
 // snapshot exactly. The offset is nil if there is no sink, or if it cannot be determined, for example while the primary
@@ -84,38 +84,38 @@ var errOvertaken = errors.New("others have given out positions meanwhile")
 //
 // If the snapshot contains changes without a position, At assigns them the next positions through db. Concurrent
 // writers do not wait for that.
-func At(ctx context.Context, c *pgx.Conn, mode pgx.TxAccessMode, db Writer, fn func(tx pgx.Tx, place *pipeline.Place) error) error {
-	for try := 1; ; try++ {
+func At(ctx context.Context, c *pgx.Conn, mode pgx.TxAccessMode, db Writer, fn func(tx pgx.Tx, offset *pipeline.Place) error) error {
+	for attempt := 1; ; attempt++ {
 		err := pgx.BeginTxFunc(ctx, c, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: mode}, func(tx pgx.Tx) error {
-			var place pipeline.Place
+			var offset pipeline.Place
 			var unnumbered []int64
 			err := tx.QueryRow(ctx, `SELECT generation, position, ARRAY(SELECT id FROM `+unnumberedSQL+` LIMIT $1) FROM stream`, maxUnnumbered).
-				Scan(&place.Generation, &place.Position, &unnumbered)
+				Scan(&offset.Generation, &offset.Position, &unnumbered)
 			switch {
 			case errors.Is(err, pgx.ErrNoRows), db == nil, len(unnumbered) == maxUnnumbered:
 				return fn(tx, nil)
 			case err != nil:
-				return fmt.Errorf("ask for the place: %w", err)
+				return fmt.Errorf("read the export offset: %w", err)
 			case len(unnumbered) == 0:
-				return fn(tx, &place)
+				return fn(tx, &offset)
 			}
-			place.Position, err = claimPositions(ctx, db, place, unnumbered)
+			offset.Position, err = claimPositions(ctx, db, offset, unnumbered)
 			switch {
 			case err == nil:
-				return fn(tx, &place)
-			case errors.Is(err, errOvertaken) && try < offsetAttempts:
+				return fn(tx, &offset)
+			case errors.Is(err, errPositionConflict) && attempt < offsetAttempts:
 				return err
 			}
 			return fn(tx, nil)
 		})
-		if !errors.Is(err, errOvertaken) {
+		if !errors.Is(err, errPositionConflict) {
 			return err
 		}
 	}
 }
 
 // claimPositions assigns the positions that follow the offset after to exactly the given rows, and returns the last
-// position. It returns errOvertaken if the stream has moved on.
+// position. It returns errPositionConflict if the stream is no longer at that offset.
 func claimPositions(ctx context.Context, db Writer, after pipeline.Place, ids []int64) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
@@ -125,12 +125,12 @@ func claimPositions(ctx context.Context, db Writer, after pipeline.Place, ids []
 		if err != nil {
 			return err
 		}
-		parts := 0
+		numbered := 0
 		if tag.RowsAffected() == 1 {
-			*last, parts, err = assignPositions(ctx, tx, ids)
+			*last, numbered, err = assignPositions(ctx, tx, ids)
 		}
-		if err == nil && parts != len(ids) {
-			return errOvertaken
+		if err == nil && numbered != len(ids) {
+			return errPositionConflict
 		}
 		return err
 	})
@@ -140,11 +140,11 @@ func claimPositions(ctx context.Context, db Writer, after pipeline.Place, ids []
 	return *last, nil
 }
 
-// Any reports whether there is a sink.
+// Any reports whether any sink exists. The table "feeding" has a row exactly while that is the case.
 func Any(ctx context.Context, db Writer) (bool, error) {
-	some := new(bool)
+	exists := new(bool)
 	err := db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return c.QueryRow(ctx, `SELECT EXISTS (SELECT FROM feeding)`).Scan(some)
+		return c.QueryRow(ctx, `SELECT EXISTS (SELECT FROM feeding)`).Scan(exists)
 	})
-	return err == nil && *some, err
+	return err == nil && *exists, err
 }

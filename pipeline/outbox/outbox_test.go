@@ -153,7 +153,7 @@ func TestRunner_aSinkThatIsDown(t *testing.T) {
 	b.await("down", func(pipeline.Status) bool {
 		var kept int
 		b.must(b.pool.QueryRow(t.Context(), `SELECT count(*) FROM outbox WHERE NOT deleted`).Scan(&kept))
-		return kept == 0 && strings.Contains(strings.Join(b.runner.Troubles(), ""), "its backlog was dropped")
+		return kept == 0 && strings.Contains(strings.Join(b.runner.Troubles(), ""), "the backlog was dropped")
 	})
 
 	m.down.Store(false)

@@ -37,7 +37,7 @@ const (
 // Options holds the dependencies of a Runner. All fields are required.
 type Options struct {
 	Store Store
-	// Here returns the current term, and whether this node is the primary, which delivers to the sinks.
+	// Here returns the current term, and whether this node hosts the primary and therefore delivers to the sinks.
 	Here func() (Term, bool)
 	// Judge determines whether the changes of an earlier term survived.
 	Judge func(earlier Term) Past
@@ -61,15 +61,15 @@ type Runner struct {
 // New returns a Runner without touching the database.
 func New(o Options) *Runner {
 	r := &Runner{Options: o, sent: promauto.With(o.Registry).NewCounterVec(prometheus.CounterOpts{
-		Name: "xpd_sink_rows_total", Help: "Rows that this node has sent to a sink.",
+		Name: "xpd_sink_rows_total", Help: "Number of rows that this node has sent to a sink.",
 	}, []string{"sink"})}
 	o.Registry.MustRegister(newGauges(r.statuses))
 	return r
 }
 
 func (r *Runner) statuses() []pipeline.Status {
-	if all := r.last.Load(); all != nil {
-		return *all
+	if latest := r.last.Load(); latest != nil {
+		return *latest
 	}
 	return nil
 }
@@ -133,7 +133,7 @@ func (r *Runner) syncSenders(ctx context.Context, sinks []pipeline.Status) {
 // prune deletes a limited number of outbox rows that no sink needs. It uses its own transaction, so that no report
 // waits for it.
 func (r *Runner) prune(ctx context.Context, horizon pruneHorizon) error {
-	const most = 20_000
+	const maxRows = 20_000
 	if r.pruned.generation != horizon.generation {
 		r.pruned = pruneHorizon{generation: horizon.generation}
 	}
@@ -142,11 +142,11 @@ func (r *Runner) prune(ctx context.Context, horizon pruneHorizon) error {
 		tag, err := tx.Exec(ctx, `
 DELETE FROM outbox WHERE (SELECT generation FROM stream) = $1 AND id = ANY (ARRAY(
 	SELECT id FROM outbox WHERE position > $2 AND position <= $4 AND (NOT deleted OR position <= $3) LIMIT $5))`,
-			horizon.generation, after, horizon.all, horizon.exceptDeletions, most)
+			horizon.generation, after, horizon.all, horizon.exceptDeletions, maxRows)
 		*deleted = tag.RowsAffected()
 		return err
 	})
-	if err == nil && *deleted < most {
+	if err == nil && *deleted < maxRows {
 		r.pruned = horizon
 	}
 	return err
@@ -154,9 +154,9 @@ DELETE FROM outbox WHERE (SELECT generation FROM stream) = $1 AND id = ANY (ARRA
 
 // advanceStream assigns positions to new changes and drops backlogs that exceed their limit. In a new term, it only
 // calls enterTerm.
-func (r *Runner) advanceStream(ctx context.Context, term Term, seen snapshot) error {
+func (r *Runner) advanceStream(ctx context.Context, term Term, snap snapshot) error {
 	return transact(ctx, r.Store.DB, func(ctx context.Context, tx pgx.Tx) error {
-		if seen.term != term {
+		if snap.term != term {
 			return r.enterTerm(ctx, tx, term)
 		}
 		tag, err := tx.Exec(ctx, `SELECT FROM stream WHERE timeline = `+timelineSQL+` FOR UPDATE`)
@@ -164,9 +164,9 @@ func (r *Runner) advanceStream(ctx context.Context, term Term, seen snapshot) er
 			return err
 		}
 		head, _, err := assignPositions(ctx, tx, nil)
-		for _, s := range seen.Sinks.Sinks {
+		for _, s := range snap.Sinks.Sinks {
 			if err == nil && exceedsMaxBacklog(s) {
-				r.Logger.WarnContext(ctx, "the backlog of a sink is dropped, and it will get all rows again", "sink", s.Name, "bytes", s.Backlog)
+				r.Logger.WarnContext(ctx, "dropping a sink's backlog because it exceeds the limit; all rows will be backfilled again", "sink", s.Name, "bytes", s.Backlog)
 				err = dropBacklog(ctx, tx, s.Name, head)
 			}
 		}
@@ -174,6 +174,7 @@ func (r *Runner) advanceStream(ctx context.Context, term Term, seen snapshot) er
 	})
 }
 
+// dropBacklog makes a sink skip its undelivered changes up to the position head, except deletions, and starts a full backfill.
 func dropBacklog(ctx context.Context, tx pgx.Tx, name string, head int64) error {
 	found, err := readSinks(ctx, tx, `WHERE name = $1 FOR UPDATE`, name)
 	if err != nil || len(found) == 0 {
@@ -189,37 +190,38 @@ func dropBacklog(ctx context.Context, tx pgx.Tx, name string, head int64) error 
 // enterTerm records that the positions are valid in a new term, or starts a new generation if changes may have been
 // lost.
 func (r *Runner) enterTerm(ctx context.Context, tx pgx.Tx, term Term) error {
-	all, err := lockAll(ctx, tx)
+	sinks, err := lockAll(ctx, tx)
 	if err != nil {
 		return err
 	}
-	var was Term
-	err = tx.QueryRow(ctx, `SELECT epoch, timeline FROM stream WHERE `+timelineSQL+` = $1`, term.Timeline).Scan(&was.Epoch, &was.Timeline)
-	if errors.Is(err, pgx.ErrNoRows) || was == term { // this node is no longer the primary, or the term is already recorded
+	var previous Term
+	err = tx.QueryRow(ctx, `SELECT epoch, timeline FROM stream WHERE `+timelineSQL+` = $1`, term.Timeline).Scan(&previous.Epoch, &previous.Timeline)
+	if errors.Is(err, pgx.ErrNoRows) || previous == term { // this node is no longer the primary, or the term is already recorded
 		return nil
 	} else if err != nil {
 		return err
 	}
-	past := TakenBack // epoch 0 can result from a restore to a time before anything was sent
-	if was.Epoch > 0 {
-		past = r.Judge(was)
+	outcome := TakenBack // epoch 0 can result from a restore to a time before anything was sent
+	if previous.Epoch > 0 {
+		outcome = r.Judge(previous)
 	}
-	if _, err := tx.Exec(ctx, `UPDATE stream SET epoch = $1, timeline = $2, open_xid = '0'`, term.Epoch, term.Timeline); err != nil || past == Kept {
+	if _, err := tx.Exec(ctx, `UPDATE stream SET epoch = $1, timeline = $2, open_xid = '0'`, term.Epoch, term.Timeline); err != nil || outcome == Kept {
 		return err
 	}
 	_, err = tx.Exec(ctx, `
 DELETE FROM outbox; DELETE FROM kept_place;
 UPDATE stream SET generation = greatest(generation + 1, floor(extract(epoch FROM now()))), position = 0, bytes = 0`)
-	for _, s := range all {
+	for _, s := range sinks {
 		var from *time.Time
-		if was.Epoch == 0 && s.State.Copy != nil {
+		if previous.Epoch == 0 && s.State.Copy != nil {
 			from = s.State.Copy.From
 		}
 		s.Position, s.SkipTo, s.State = 0, 0, sinkState{Paused: s.State.Paused, Lacks: true}
 		s.startBackfill(from)
-		if past == Foreign {
+		if outcome == Foreign {
 			s.State.Paused, s.State.FailingSince = true, new(time.Now().UTC())
-			s.State.Error = "paused, since these data are from another cluster's backup: xpd sink resume, unless that one still feeds it"
+			s.State.Error = "paused because this cluster was restored from another cluster's backup: " +
+				"run xpd sink resume unless the other cluster still writes to the sink"
 		}
 		err = errors.Join(err, s.save(ctx, tx))
 	}

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	writeTimeout   = time.Minute // for opening a sink, and for writing one batch
-	maxPause       = 10 * time.Second
-	maxErrorLength = 500 // length of a stored error, in characters
+	writeTimeout   = time.Minute      // for opening a sink, and for writing one batch
+	maxPause       = 10 * time.Second // between retries
+	maxErrorLength = 500              // length of a stored error, in characters
 )
 
 // sender delivers batches to one sink, for one definition of that sink. Senders run independently of each other.
@@ -31,9 +31,9 @@ type sender struct {
 
 	writer            pipeline.Writer // nil while the sink is not open
 	chunk             *chunk          // a backfill chunk that has been read but not sent
-	earlierWritesDone bool
-	lastCaughtUp      time.Time // when the sink last received all pending changes
-	offsetSent        bool      // the sink has received its offset since the end of its backfill
+	earlierWritesDone bool            // waitForEarlierWrites has succeeded
+	lastCaughtUp      time.Time       // when the sink last received all pending changes
+	offsetSent        bool            // the sink has received its offset since the end of its backfill
 }
 
 func (f *sender) run(ctx context.Context) {
@@ -42,7 +42,8 @@ func (f *sender) run(ctx context.Context) {
 	var notBefore time.Time
 	poll.Every(ctx, f.r.Tick/2, 0, func(ctx context.Context) {
 		s := f.status.Load()
-		if s.Paused || time.Now().Before(notBefore) || f.offsetSent && s.Copying == "" && (s.LagRows == 0 || !f.isDue()) {
+		isIdle := func() bool { return f.offsetSent && s.Copying == "" && (s.LagRows == 0 || !f.isDue()) }
+		if s.Paused || time.Now().Before(notBefore) || isIdle() {
 			return
 		}
 		var err error
@@ -51,7 +52,7 @@ func (f *sender) run(ctx context.Context) {
 			began = time.Now()
 			more, err = f.step(ctx)
 		}
-		if err == nil || ctx.Err() != nil || errors.Is(err, errNotNow) || errors.Is(err, pipeline.ErrNoSink) {
+		if err == nil || ctx.Err() != nil || errors.Is(err, errNotReady) || errors.Is(err, pipeline.ErrNoSink) {
 			pause = 0
 			return
 		}
@@ -107,48 +108,49 @@ func (f *sender) step(ctx context.Context) (more bool, err error) {
 	return true, f.write(ctx, *t, t.chunk.Batch, func(s *sink) { s.markChunkSent(t.chunk) })
 }
 
+// updateSink is Store.updateSink for the sender's sink. It returns errNotReady if the sink's definition has changed.
 func (f *sender) updateSink(ctx context.Context, fn func(context.Context, pgx.Tx, *sink) error) error {
 	return f.r.Store.updateSink(ctx, f.def.Name, func(ctx context.Context, tx pgx.Tx, s *sink) error {
 		if !sameDefinition(s.Definition, f.def) {
-			return errNotNow
+			return errNotReady
 		}
 		return fn(ctx, tx, s)
 	})
 }
 
-func (f *sender) saveProgress(ctx context.Context, done func(*sink)) error {
-	return f.updateSink(ctx, func(_ context.Context, _ pgx.Tx, s *sink) error { done(s); return nil })
+func (f *sender) saveProgress(ctx context.Context, markDone func(*sink)) error {
+	return f.updateSink(ctx, func(_ context.Context, _ pgx.Tx, s *sink) error { markDone(s); return nil })
 }
 
-// write sends a batch and records the progress with done. It first checks whether the sink has lost its data, because
-// writing the batch would hide the loss. In that case it starts a new backfill instead.
-func (f *sender) write(ctx context.Context, t workItem, b pipeline.Batch, done func(*sink)) error {
-	writing, cancel := context.WithTimeout(ctx, writeTimeout)
+// write sends a batch and records the progress with markDone. If the sink has accepted a batch before, write first checks
+// whether the sink has lost its data, because writing the batch would hide the loss. In that case it starts a new backfill instead.
+func (f *sender) write(ctx context.Context, t workItem, b pipeline.Batch, markDone func(*sink)) error {
+	writeCtx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	has, err := true, error(nil)
 	if t.State.Fed {
-		has, err = pipeline.Has(writing, f.writer, pipeline.Place{Generation: t.generation, Position: t.Position})
+		has, err = pipeline.Has(writeCtx, f.writer, pipeline.Place{Generation: t.generation, Position: t.Position})
 	}
 	switch {
 	case errors.Is(err, pipeline.ErrCannotTell), err == nil && has:
-		err = f.writer.Write(writing, b)
+		err = f.writer.Write(writeCtx, b)
 	case err == nil:
 		f.close()
-		return cmp.Or(f.saveProgress(ctx, func(s *sink) { s.markEmptied() }), errNotNow)
+		return cmp.Or(f.saveProgress(ctx, func(s *sink) { s.markEmptied() }), errNotReady)
 	}
-	if err != nil && errors.Is(writing.Err(), context.DeadlineExceeded) {
-		return fmt.Errorf("it has not taken a batch within a minute: see whether it hangs or is overloaded (%w)", err)
+	if err != nil && errors.Is(writeCtx.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("the sink did not accept a batch within a minute: check whether the destination hangs or is overloaded (%w)", err)
 	} else if err != nil {
 		return err
 	}
 	f.r.sent.WithLabelValues(f.def.Name).Add(float64(len(b.Records)))
-	return f.saveProgress(ctx, done)
+	return f.saveProgress(ctx, markDone)
 }
 
 func (f *sender) open(ctx context.Context) (err error) {
 	if !f.earlierWritesDone {
 		if err := waitForEarlierWrites(ctx, f.r.Store.DB); err != nil {
-			return fmt.Errorf("wait for writes from before the sink: %w", err)
+			return fmt.Errorf("wait for transactions that began before the sink was added: %w", err)
 		}
 		f.earlierWritesDone = true
 	}
@@ -169,7 +171,7 @@ func (f *sender) open(ctx context.Context) (err error) {
 func waitForEarlierWrites(ctx context.Context, db DB) error {
 	var tables, writers []string
 	for _, s := range sources() {
-		tables = append(tables, s.from)
+		tables = append(tables, s.pgTable)
 	}
 	return poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (bool, error) {
 		err := db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
@@ -184,20 +186,20 @@ SELECT ARRAY(
 }
 
 // recordFailure stores an error in the sink's state, where every node can read it.
-func (f *sender) recordFailure(ctx context.Context, was *pipeline.Status, began time.Time, cause error) {
+func (f *sender) recordFailure(ctx context.Context, previous *pipeline.Status, began time.Time, cause error) {
 	text := []rune(strings.Join(strings.Fields(strings.ReplaceAll(strings.ToValidUTF8(cause.Error(), "?"), "\x00", "?")), " "))
-	why := string(text[:min(len(text), maxErrorLength)])
-	if why == was.Error {
+	message := string(text[:min(len(text), maxErrorLength)])
+	if message == previous.Error {
 		return
 	}
-	if was.Error == "" {
-		f.r.Logger.WarnContext(ctx, "a sink takes nothing", "sink", f.def.Name, "error", why)
+	if previous.Error == "" {
+		f.r.Logger.WarnContext(ctx, "delivery to a sink failed", "sink", f.def.Name, "error", message)
 	}
 	_ = f.r.Store.updateSink(ctx, f.def.Name, func(_ context.Context, _ pgx.Tx, s *sink) error { // if this write fails, the next failure is stored
 		if s.State.Paused {
-			return errNotNow
+			return errNotReady
 		}
-		if s.State.Error = why; s.State.FailingSince == nil {
+		if s.State.Error = message; s.State.FailingSince == nil {
 			s.State.FailingSince = new(began.UTC())
 		}
 		return nil

@@ -37,8 +37,8 @@ type sink struct {
 // but not renamed.
 type sinkState struct {
 	Paused  bool       `json:"paused,omitempty"`
-	Planned *batchPlan `json:"planned,omitempty"` // the batch that may be in flight
-	Copy    *backfill  `json:"copy,omitempty"`
+	Planned *batchPlan `json:"planned,omitempty"`  // the batch that may be in flight
+	Copy    *backfill  `json:"copy,omitempty"`     // the backfill in progress, or nil
 	Lacks   bool       `json:"lacks,omitempty"`    // the sink is missing rows that only a full backfill can supply
 	WholeAt int64      `json:"whole_at,omitempty"` // the position at which the last backfill ended
 	Told    bool       `json:"told,omitempty"`     // the sink has received its offset since the last backfill and the last resume
@@ -49,11 +49,12 @@ type sinkState struct {
 
 	Error        string     `json:"error,omitempty"`
 	FailingSince *time.Time `json:"failing_since,omitempty"`
-	OverflowedAt *time.Time `json:"overflowed_at,omitempty"`
-	EmptiedAt    *time.Time `json:"emptied_at,omitempty"`
+	OverflowedAt *time.Time `json:"overflowed_at,omitempty"` // when the backlog was dropped for exceeding its limit
+	EmptiedAt    *time.Time `json:"emptied_at,omitempty"`    // when xpd found that the destination had lost its data
 	Warning      string     `json:"warning,omitempty"`
 }
 
+// isCompleteAt reports whether the sink matches xpd's data once it has received the changes up to a position.
 func (s *sink) isCompleteAt(position int64) bool {
 	return s.State.Copy == nil && !s.State.Lacks && position >= max(s.State.WholeAt, s.SkipTo)
 }
@@ -76,8 +77,8 @@ func (s *sink) markEmptied() {
 
 const sinksSQL = `SELECT name, definition, position, skip_to, state FROM sink `
 
-func readSinks(ctx context.Context, tx pgx.Tx, rest string, args ...any) ([]sink, error) {
-	rows, err := tx.Query(ctx, sinksSQL+rest, args...)
+func readSinks(ctx context.Context, tx pgx.Tx, clauses string, args ...any) ([]sink, error) {
+	rows, err := tx.Query(ctx, sinksSQL+clauses, args...)
 	if err != nil {
 		return nil, err
 	}
@@ -123,20 +124,20 @@ func lockAll(ctx context.Context, tx pgx.Tx) ([]sink, error) {
 // offset if its address is unchanged. Adding an identical sink again changes nothing.
 func (st Store) Add(ctx context.Context, def pipeline.Sink, from *time.Time, replace bool) error {
 	return transact(ctx, st.DB, func(ctx context.Context, tx pgx.Tx) error {
-		all, err := lockAll(ctx, tx)
+		sinks, err := lockAll(ctx, tx)
 		if err != nil {
 			return err
 		}
-		if slices.ContainsFunc(all, func(s sink) bool { return s.Name != def.Name && s.Definition.SameAddress(def) }) {
+		if slices.ContainsFunc(sinks, func(s sink) bool { return s.Name != def.Name && s.Definition.SameAddress(def) }) {
 			return pipeline.ErrSameAsTo
 		}
-		if i := slices.IndexFunc(all, func(s sink) bool { return s.Name == def.Name }); i >= 0 {
-			return redefine(ctx, tx, all[i], def, replace)
+		if i := slices.IndexFunc(sinks, func(s sink) bool { return s.Name == def.Name }); i >= 0 {
+			return redefine(ctx, tx, sinks[i], def, replace)
 		}
-		if len(all) >= pipeline.MaxSinks {
+		if len(sinks) >= pipeline.MaxSinks {
 			return pipeline.ErrTooMany
 		}
-		if len(all) == 0 {
+		if len(sinks) == 0 {
 			// Outbox rows that were in flight when the last sink was removed may be outdated.
 			if _, err := tx.Exec(ctx, `
 DELETE FROM outbox; INSERT INTO feeding DEFAULT VALUES; INSERT INTO stream (generation) VALUES (floor(extract(epoch FROM now())))`); err != nil {
@@ -152,6 +153,7 @@ DELETE FROM outbox; INSERT INTO feeding DEFAULT VALUES; INSERT INTO stream (gene
 	})
 }
 
+// redefine gives an existing sink the definition def. Unless replace is true, it returns pipeline.ErrExists if def differs.
 func redefine(ctx context.Context, tx pgx.Tx, s sink, def pipeline.Sink, replace bool) error {
 	if len(def.Tables) == 0 {
 		def.Tables = nil
@@ -163,13 +165,13 @@ func redefine(ctx context.Context, tx pgx.Tx, s sink, def pipeline.Sink, replace
 		s.reset()
 	}
 	for _, t := range pipeline.Tables() {
-		switch was, is := s.Definition.Wants(t.Name), def.Wants(t.Name); {
-		case is && slices.Contains(s.State.Stale, t.Name):
+		switch wasExported, isExported := s.Definition.Wants(t.Name), def.Wants(t.Name); {
+		case isExported && slices.Contains(s.State.Stale, t.Name):
 			return pipeline.ErrStale
-		case is && !was:
+		case isExported && !wasExported:
 			s.startBackfill(nil)
 			s.State.Lacks = true
-		case was && !is && s.State.Fed:
+		case wasExported && !isExported && s.State.Fed:
 			s.State.Stale = append(s.State.Stale, t.Name)
 		}
 	}
@@ -194,8 +196,8 @@ func (st Store) Remove(ctx context.Context, name string) error {
 	})
 }
 
-// Pause pauses or resumes delivery to a sink. A resumed sink gets a batch even if nothing has changed, which also
-// checks that the sink still has its data.
+// Pause pauses delivery to a sink if paused is true, and resumes it otherwise. A resumed sink gets a batch even if nothing
+// has changed, which also checks that the sink still has its data.
 func (st Store) Pause(ctx context.Context, name string, paused bool) error {
 	return st.updateSink(ctx, name, func(_ context.Context, _ pgx.Tx, s *sink) error {
 		s.State.Paused, s.State.Error, s.State.FailingSince, s.State.Told = paused, "", nil, s.State.Told && paused
@@ -231,7 +233,7 @@ type snapshot struct {
 	pipeline.Sinks
 
 	term          Term // the last term in which the positions were validated
-	hasUnnumbered bool
+	hasUnnumbered bool // some committed changes have no position yet
 	horizon       pruneHorizon
 }
 
@@ -242,8 +244,8 @@ type pruneHorizon struct{ generation, all, exceptDeletions int64 }
 func (st Store) readSnapshot(ctx context.Context) (out snapshot, err error) {
 	err = st.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		out = snapshot{Sinks: pipeline.Sinks{Sinks: []pipeline.Status{}}}
-		var some bool
-		if err := c.QueryRow(ctx, `SELECT EXISTS (SELECT FROM feeding)`).Scan(&some); err != nil || !some {
+		var hasSinks bool
+		if err := c.QueryRow(ctx, `SELECT EXISTS (SELECT FROM feeding)`).Scan(&hasSinks); err != nil || !hasSinks {
 			return err
 		}
 		return pgx.BeginTxFunc(ctx, c, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
@@ -270,8 +272,8 @@ SELECT generation, position, epoch, timeline, EXISTS (SELECT FROM `+unnumberedSQ
 		return err
 	}
 	out.Place, out.horizon = &head, pruneHorizon{head.Generation, head.Position, head.Position}
-	all, err := readSinks(ctx, tx, `ORDER BY name`)
-	for _, s := range all {
+	sinks, err := readSinks(ctx, tx, `ORDER BY name`)
+	for _, s := range sinks {
 		out.horizon.all, out.horizon.exceptDeletions = min(out.horizon.all, s.Position), min(out.horizon.exceptDeletions, max(s.Position, s.SkipTo))
 		status := pipeline.Status{
 			Sink: s.Definition, Paused: s.State.Paused, Place: pipeline.Place{Generation: head.Generation, Position: s.Position},
