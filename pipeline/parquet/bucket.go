@@ -15,14 +15,15 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
+// bucket is a store in an S3 bucket.
 type bucket struct{ *remote.Bucket }
 
 func openBucket(ctx context.Context, s pipeline.Sink, keys pipeline.Keys) (*bucket, error) {
-	named, err := remote.ParseBucket(s.To, s.KeyName)
+	parsed, err := remote.ParseBucket(s.To, s.KeyName)
 	if err != nil {
 		return nil, fmt.Errorf("to: %w", err)
 	}
-	b := &bucket{named}
+	b := &bucket{parsed}
 	if err := b.Open(keys, s.CA); err != nil {
 		return nil, err
 	}
@@ -47,7 +48,7 @@ func (b *bucket) probe(ctx context.Context) error {
 	if code := minio.ToErrorResponse(err).Code; code == "BadDigest" || code == "InvalidDigest" {
 		return nil
 	}
-	return b.explain(err)
+	return b.explainError(err)
 }
 
 // put uploads a file in a single request, because an interrupted multipart upload leaves parts behind that cost money.
@@ -57,25 +58,25 @@ func (b *bucket) put(ctx context.Context, name string, content []byte) error {
 		options.ContentType = "application/json"
 	}
 	if _, err := b.Client.PutObject(ctx, b.Name, path.Join(b.Folder, name), bytes.NewReader(content), int64(len(content)), options); err != nil {
-		return b.explain(err)
+		return b.explainError(err)
 	}
 	return nil
 }
 
 func (b *bucket) get(ctx context.Context, name string) ([]byte, error) {
 	body, _, _, err := minio.Core{Client: b.Client}.GetObject(ctx, b.Name, path.Join(b.Folder, name), minio.GetObjectOptions{})
-	switch answer := minio.ToErrorResponse(err); {
-	case answer.Code == "NoSuchKey":
+	switch response := minio.ToErrorResponse(err); {
+	case response.Code == "NoSuchKey":
 		return nil, nil
-	case answer.StatusCode == http.StatusForbidden:
+	case response.StatusCode == http.StatusForbidden:
 		return nil, pipeline.ErrCannotTell
 	case err != nil:
-		return nil, b.explain(err)
+		return nil, b.explainError(err)
 	}
 	defer body.Close()
 	return io.ReadAll(io.LimitReader(body, 4<<10))
 }
 
-func (b *bucket) explain(err error) error { return b.Explain(err, "s3:PutObject") }
+func (b *bucket) explainError(err error) error { return b.Explain(err, "s3:PutObject") }
 
 func (b *bucket) close() { b.Close() }

@@ -43,8 +43,8 @@ func openDirectory(ctx context.Context, path string) (directory, error) {
 	})
 }
 
-// removeAbandoned removes temporary files that crashed writers left behind. It measures their age against the new file
-// fresh, so that it uses the share's own clock.
+// removeAbandoned removes temporary files that crashed writers left behind. It measures their age against the newly
+// created file at the path fresh, so that it uses the share's own clock.
 func (d directory) removeAbandoned(fresh string) error {
 	now, err := os.Stat(fresh)
 	if err != nil {
@@ -100,8 +100,8 @@ func (d directory) writeTemp(content []byte) (string, error) {
 	if _, err = file.Write(content); err == nil {
 		err = file.Sync()
 	}
-	if closing := file.Close(); err == nil {
-		err = closing
+	if closeErr := file.Close(); err == nil {
+		err = closeErr
 	}
 	if err != nil {
 		_ = os.Remove(path) // on failure, removeAbandoned cleans up later
@@ -109,6 +109,7 @@ func (d directory) writeTemp(content []byte) (string, error) {
 	return path, err
 }
 
+// publish durably moves a temporary file to its final name, and creates the parent directories.
 func (d directory) publish(temp, name string) error {
 	dir, parts := string(d), strings.Split(name, "/")
 	for _, part := range parts[:len(parts)-1] {
@@ -140,23 +141,23 @@ func (d directory) do(ctx context.Context, call func() error) error {
 	}
 	select {
 	case err := <-done:
-		return d.explain(err)
+		return d.explainError(err)
 	case <-ctx.Done():
-		return fmt.Errorf("the folder %s does not answer in time: %w", d, ctx.Err())
+		return fmt.Errorf("the directory %s did not respond in time: %w", d, ctx.Err())
 	}
 }
 
-// explain converts err to an error with advice. The message names no file, so that the same problem has the same text
+// explainError converts err to an error with advice. The message names no file, so that the same problem has the same text
 // on every retry.
-func (d directory) explain(err error) error {
+func (d directory) explainError(err error) error {
 	errno, ok := errors.AsType[syscall.Errno](err)
 	switch {
 	case !ok:
 		return err
 	case errno == syscall.ENOENT:
-		return fmt.Errorf("there is no folder %s: make it, on a share that every host has mounted there", d)
+		return fmt.Errorf("the directory %s does not exist: create it on a network share that every host has mounted at that path", d)
 	case errno == syscall.EACCES, errno == syscall.EPERM, errno == syscall.EROFS:
-		return fmt.Errorf("write to %s: %w: xpd's user (%d) must be allowed to, on every host", d, errno, os.Geteuid())
+		return fmt.Errorf("write to %s: %w: xpd's user (UID %d) needs write access on every host", d, errno, os.Geteuid())
 	}
 	return fmt.Errorf("write to %s: %w", d, errno)
 }

@@ -18,12 +18,12 @@ func encode(t *pipeline.Table, records []pipeline.Record) ([]byte, error) {
 	w := parquet.NewWriter(&file, schemaOf(t), parquet.DataPageVersion(1), parquet.DefaultEncoding(&parquet.Plain), parquet.Compression(&parquet.Snappy))
 	values := make([]parquet.Value, 0, 1024)
 	for i, column := range w.ColumnWriters() {
-		for some := range slices.Chunk(records, cap(values)) {
+		for chunk := range slices.Chunk(records, cap(values)) {
 			values = values[:0]
-			for _, r := range some {
+			for _, r := range chunk {
 				v, ok := valueOf(r.Values[i], t.Columns[i].Type)
 				if !ok {
-					return nil, fmt.Errorf("%s of %s %s: Parquet's column takes no %T", t.Columns[i].Name, t.Name, r.Key(), r.Values[i])
+					return nil, fmt.Errorf("encode the column %s of %s row %s: the Parquet column cannot hold a %T", t.Columns[i].Name, t.Name, r.Key(), r.Values[i])
 				}
 				defined := 0
 				if i >= pipeline.Common && r.Values[i] != nil {
@@ -42,6 +42,7 @@ func encode(t *pipeline.Table, records []pipeline.Record) ([]byte, error) {
 	return file.Bytes(), nil
 }
 
+// valueOf converts a value of a record to a Parquet value, and reports whether the value fits the column type t.
 func valueOf(value any, t pipeline.Type) (parquet.Value, bool) {
 	switch v := value.(type) {
 	case string:

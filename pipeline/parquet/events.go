@@ -124,11 +124,11 @@ func (s *eventScan) readFile(ctx context.Context, f object) (err error) {
 		return bytes.NewReader(part).ReadAt(p, 0)
 	})
 	if f.size <= smallFile {
-		whole, err := s.store.readRange(ctx, f.name, 0, f.size)
+		data, err := s.store.readRange(ctx, f.name, 0, f.size)
 		if err != nil {
 			return err
 		}
-		content = bytes.NewReader(whole)
+		content = bytes.NewReader(data)
 	}
 	if !s.readRowGroups(content, f.size) {
 		s.at.After, s.at.Group = f.name, 0
@@ -140,7 +140,7 @@ type readerAt func(p []byte, offset int64) (int, error)
 
 func (r readerAt) ReadAt(p []byte, offset int64) (int, error) { return r(p, offset) }
 
-// readRowGroups reports whether the file has row groups that did not fit on the page.
+// readRowGroups adds the events of a file to the page, and reports whether the file has row groups that did not fit on the page.
 func (s *eventScan) readRowGroups(content io.ReaderAt, size int64) (more bool) {
 	defer func() { _ = recover() }() // The library panics on some malformed files and on incompatible columns.
 	file, err := parquet.OpenFile(content, size, parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true), parquet.ReadBufferSize(int(min(size, 1<<20))))

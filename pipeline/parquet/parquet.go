@@ -29,6 +29,7 @@ type store interface {
 	close()
 }
 
+// markerFile holds the offset of the last batch, and whether the backfill was complete at that offset ("whole").
 const markerFile = "_place.json"
 
 type writer struct {
@@ -82,8 +83,8 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 	return w.store.put(ctx, markerFile, append(marker, '\n'))
 }
 
-// Has compares only the generation, not the position, because a deposed primary may have overwritten the marker with an
-// older position.
+// Has reports whether the marker file exists and has the generation of the offset. It does not compare the position,
+// because a deposed primary may have overwritten the marker with an older position.
 func (w *writer) Has(ctx context.Context, at pipeline.Place) (bool, error) {
 	text, err := w.store.get(ctx, markerFile)
 	var marker pipeline.Place

@@ -92,7 +92,7 @@ func TestHas(t *testing.T) {
 	if got := []string{empty, has(7), has(8)}; !slices.Equal(got, []string{"false <nil>", "true <nil>", "false <nil>"}) {
 		t.Errorf("empty, written, and of a later generation: %q", got)
 	}
-	if os.RemoveAll(dir) != nil || !strings.Contains(has(7), "there is no folder") {
+	if os.RemoveAll(dir) != nil || !strings.Contains(has(7), "does not exist: create it") {
 		t.Errorf("without its share: %s", has(7))
 	}
 }
@@ -166,7 +166,7 @@ func TestWrite_doesNotCreateMissingDirectory(t *testing.T) {
 	if err := os.Remove(dir); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.Write(t.Context(), readback.Batch(readback.Events(0, 1)...)); err == nil || !strings.Contains(err.Error(), "there is no folder") {
+	if err := w.Write(t.Context(), readback.Batch(readback.Events(0, 1)...)); err == nil || !strings.Contains(err.Error(), "does not exist: create it") {
 		t.Errorf("Write() = %v", err)
 	}
 }
@@ -174,7 +174,7 @@ func TestWrite_doesNotCreateMissingDirectory(t *testing.T) {
 func TestWrite_refusesAValueOfAnotherType(t *testing.T) {
 	t.Parallel()
 	err := open(t, t.TempDir(), "events").Write(t.Context(), readback.Batch(readback.Row("events", 1, "e", map[string]any{"occurred_at": "infinity"})))
-	if err == nil || !strings.Contains(err.Error(), "occurred_at of events e") {
+	if err == nil || !strings.Contains(err.Error(), "occurred_at of events row e") {
 		t.Errorf("Write() = %v", err)
 	}
 }
@@ -209,20 +209,20 @@ func TestOpen_errorsGiveAdvice(t *testing.T) {
 	t.Parallel()
 	const nowhere = "?endpoint=127.0.0.1:1"
 	for to, want := range map[string]string{
-		t.TempDir() + "/unmounted":                  "make it, on a share that every host has mounted",
-		"s3://minio:9000/lake" + nowhere:            "its server is named by ?endpoint=",
-		"s3://hush@lake/shop" + nowhere:             "want s3://BUCKET/FOLDER",
-		"s3://lake" + nowhere + "&key=s3":           "always sink.lake.id and sink.lake.secret",
-		"s3://lake" + nowhere + "&hush=1":           "want only endpoint=…&region=…",
-		"s3://lake" + nowhere + "/path":             "want the endpoint as HOST",
-		"s3://lake" + nowhere + "&region=EU%20west": "want a region",
+		t.TempDir() + "/unmounted":                  "create it on a network share that every host has mounted",
+		"s3://minio:9000/lake" + nowhere:            "specify the server with ?endpoint=",
+		"s3://hush@lake/shop" + nowhere:             "expected s3://BUCKET/FOLDER",
+		"s3://lake" + nowhere + "&key=s3":           "always named sink.lake.id and sink.lake.secret",
+		"s3://lake" + nowhere + "&hush=1":           "may contain only endpoint=…&region=…",
+		"s3://lake" + nowhere + "/path":             "expected the endpoint as HOST",
+		"s3://lake" + nowhere + "&region=EU%20west": "expected a region",
 		answering(t, 403, "<Error><Code>AccessDenied</Code><Message>hush-id may not</Message></Error>"):                                                          "allow sink.lake.id the action s3:PutObject on lake/shop/*",
-		answering(t, 400, "<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>"):                                                  "write region=eu-west-1",
+		answering(t, 400, "<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>"):                                                  "set region=eu-west-1",
 		answering(t, 403, "<Error><Code>AccessDenied</Code><Message>User: hush is not authorized to perform: kms:GenerateDataKey on resource</Message></Error>"): "allow sink.lake.id the action kms:GenerateDataKey on that key",
 		answering(t, 400, "<Error><Code>KMS.DisabledException</Code></Error>"):                                                                                   "KMS key exists and is enabled",
 
-		answering(t, 400, "<html>hush</html>"):                   "400 Bad Request: check that it is a server of S3",
-		strings.Replace(answering(t, 400, ""), "http://", "", 1): "write endpoint=http://",
+		answering(t, 400, "<html>hush</html>"):                   "400 Bad Request: check that the endpoint is an S3 server",
+		strings.Replace(answering(t, 400, ""), "http://", "", 1): "set endpoint=http://",
 	} {
 		_, err := parquet.Open(t.Context(), pipeline.Sink{Name: "lake", To: to}, someKeys)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hush") {
@@ -251,7 +251,7 @@ func TestOpen_takesTheHostsRoleOnlyIfAsked(t *testing.T) { //nolint:paralleltest
 	}
 	sink := pipeline.Sink{Name: "lake", To: "s3://lake?endpoint=" + s.URL}
 	_, err := parquet.Open(t.Context(), sink, func(string) string { return "" })
-	if err == nil || !strings.Contains(err.Error(), "write sink.lake.id = ") || asked.Load() > 0 || signed.Load() != nil {
+	if err == nil || !strings.Contains(err.Error(), "add sink.lake.id = ") || asked.Load() > 0 || signed.Load() != nil {
 		t.Fatalf("Open() without keys = %v, asks %d times for the role and signs %q", err, asked.Load(), signed.Load())
 	}
 	w, err := parquet.Open(t.Context(), sink, func(part string) string { return map[string]string{"id": "instance-role"}[part] })

@@ -60,7 +60,7 @@ func (d directory) readRange(ctx context.Context, name string, offset, length in
 	return content, nil
 }
 
-// hideErrno keeps directory.do from describing a failed read as a failed write.
+// hideErrno prevents directory.do from describing a failed read as a failed write.
 func hideErrno(err error) error {
 	if err == nil {
 		return nil
