@@ -21,7 +21,7 @@ import (
 //
 // where the sums run over the interactions of that user or item.
 
-// points holds the factor vectors of all users or all items. Its field names are part of the stored model.
+// points holds the factor vectors of all users or all items, one after another. Its field names are part of the stored model.
 type points struct {
 	Factors int
 	Values  []float32
@@ -69,7 +69,7 @@ func (s *solver) addOuter(weight float64, y []float64) {
 	}
 }
 
-var errUnsolvable = errors.New("the equations of the model have no solution: raise its regularization")
+var errUnsolvable = errors.New("the model's equations have no solution: increase the regularization")
 
 // solve computes the factor vector for the given interactions, and leaves it in s.x.
 func (s *solver) solve(interactions []cell) error {
@@ -109,35 +109,35 @@ func randomPoints(n, factors int) points {
 
 // alsWorkspace holds the large buffers of an ALS training, which all of its trials share.
 type alsWorkspace struct {
-	people, byItem *sparse
-	userFactors    points // the users' factor vectors
+	byUser, byItem *sparse // the user-item matrix and its transpose
+	userFactors    points  // the users' factor vectors
 	checkCancel    func() error
 }
 
 func newALSWorkspace(d *Data, checkCancel func() error) alsWorkspace {
 	k := d.settings.Factors
-	return alsWorkspace{&d.people, d.people.transposed(len(d.items)), points{k, make([]float32, d.people.rows()*k)}, checkCancel}
+	return alsWorkspace{&d.byUser, d.byUser.transposed(len(d.items)), points{k, make([]float32, d.byUser.rows()*k)}, checkCancel}
 }
 
 // alternate runs the given number of ALS iterations, and updates items in place.
 func (w alsWorkspace) alternate(items points, regularization float64, rounds int) error {
-	half := func(has *sparse, moved, fixed points) error {
+	solveSide := func(matrix *sparse, updated, fixed points) error {
 		s := newSolver(fixed, fixed.gram(regularization))
-		for i := range has.rows() {
-			if err := errors.Join(w.checkCancel(), s.solve(has.row(i))); err != nil {
+		for i := range matrix.rows() {
+			if err := errors.Join(w.checkCancel(), s.solve(matrix.row(i))); err != nil {
 				return err
 			}
 			for f, v := range s.x {
-				moved.vector(i)[f] = flushTiny(v)
+				updated.vector(i)[f] = flushTiny(v)
 			}
 		}
 		return nil
 	}
 	for range rounds {
-		if err := half(w.people, w.userFactors, items); err != nil {
+		if err := solveSide(w.byUser, w.userFactors, items); err != nil {
 			return err
 		}
-		if err := half(w.byItem, items, w.userFactors); err != nil {
+		if err := solveSide(w.byItem, items, w.userFactors); err != nil {
 			return err
 		}
 	}
@@ -153,9 +153,9 @@ func flushTiny(v float64) float32 {
 	return float32(v)
 }
 
-// scoreByFactors scores all items for ModelALS. An item's score is a sum with one term for each item in basis. An
-// item's own term is excluded, or users would be shown only the items that they have already viewed. It returns a
-// function that computes the terms of an item's score, and the threshold below which scores are noise.
+// scoreByFactors scores all items for ModelALS. An item's score is a sum with one term for each item in basis (the
+// user's recent items). An item's own term is excluded, or users would be shown only the items that they have already
+// viewed. It returns a function that computes the terms of an item's score, and the threshold below which scores are noise.
 func (m *Model) scoreByFactors(basis []cell, scores []float32) (shares func(item int32) []float64, noise float32) {
 	s := newSolver(m.Points, m.Gram)
 	if s.solve(basis) != nil {
@@ -168,7 +168,7 @@ func (m *Model) scoreByFactors(basis []cell, scores []float32) (shares func(item
 	}
 	blas32.Gemv(blas.NoTrans, 1, blas32.General{Rows: len(scores), Cols: k, Stride: k, Data: m.Points.Values},
 		blas32.Vector{N: k, Inc: 1, Data: x}, 0, blas32.Vector{N: len(scores), Inc: 1, Data: scores})
-	through := func(item int32) {
+	prepareTerms := func(item int32) {
 		copy(z, s.fixedVector(item))
 		s.applyInverse(z)
 	}
@@ -180,17 +180,17 @@ func (m *Model) scoreByFactors(basis []cell, scores []float32) (shares func(item
 		}
 	}
 	for _, c := range basis {
-		through(c.At)
+		prepareTerms(c.At)
 		scores[c.At] -= float32(term(c))
 	}
 	return func(item int32) []float64 {
-		through(item)
-		all := make([]float64, len(basis))
+		prepareTerms(item)
+		terms := make([]float64, len(basis))
 		for i, c := range basis {
 			if c.At != item {
-				all[i] = term(c)
+				terms[i] = term(c)
 			}
 		}
-		return all
+		return terms
 	}, highest / 100 // scores are never exactly 0
 }

@@ -22,44 +22,44 @@ type heldOutSet struct {
 }
 
 type heldOutCell struct {
-	person, index int // the user's row, and the index in that row
-	original      cell
+	user, index int // the user's row, and the index in that row
+	original    cell
 }
 
 // holdOut hides interactions in d, and returns a test set and a tuning set. The sets have different users, so that
 // tuning does not bias the test result.
 func holdOut(d *Data) (test, tuning heldOutSet) {
-	var some []int
-	for person := range d.people.rows() {
-		if len(d.people.row(person)) > 1 {
-			some = append(some, person)
+	var eligible []int
+	for user := range d.byUser.rows() {
+		if len(d.byUser.row(user)) > 1 {
+			eligible = append(eligible, user)
 		}
 	}
-	n := min(len(some)/10, maxHeldOut)
+	n := min(len(eligible)/10, maxHeldOut)
 	if n < minHeldOut {
 		return heldOutSet{}, heldOutSet{}
 	}
 	random := rand.New(rand.NewPCG(3, 4)) //nolint:gosec // not used for security
-	random.Shuffle(len(some), func(i, j int) { some[i], some[j] = some[j], some[i] })
-	var all []heldOutCell
-	for _, person := range some[:2*n] {
-		row := d.people.row(person)
-		place := random.IntN(len(row))
-		all = append(all, heldOutCell{person, place, row[place]})
-		row[place].Value = 0
+	random.Shuffle(len(eligible), func(i, j int) { eligible[i], eligible[j] = eligible[j], eligible[i] })
+	var hidden []heldOutCell
+	for _, user := range eligible[:2*n] {
+		row := d.byUser.row(user)
+		index := random.IntN(len(row))
+		hidden = append(hidden, heldOutCell{user, index, row[index]})
+		row[index].Value = 0
 	}
-	return heldOutSet{d, all[:n]}, heldOutSet{d, all[n:]}
+	return heldOutSet{d, hidden[:n]}, heldOutSet{d, hidden[n:]}
 }
 
 func (h heldOutSet) restore() {
 	for _, c := range h.cells {
-		h.data.people.row(c.person)[c.index] = c.original
+		h.data.byUser.row(c.user)[c.index] = c.original
 	}
 }
 
-// ranks returns the rank of each held-out item among the top first recommendations of m, or -1 if the item is not among
-// them.
-func (h heldOutSet) ranks(m *Model, first int) []int {
+// ranks returns the zero-based rank of each held-out item among the top limit recommendations of m, or -1 if the item is
+// not among them.
+func (h heldOutSet) ranks(m *Model, limit int) []int {
 	if len(h.cells) == 0 {
 		return nil
 	}
@@ -67,16 +67,16 @@ func (h heldOutSet) ranks(m *Model, first int) []int {
 	var scratch []float32
 	out := make([]int, len(h.cells))
 	for i, c := range h.cells {
-		has := slices.Delete(slices.Clone(h.data.people.row(c.person)), c.index, c.index+1)
+		history := slices.Delete(slices.Clone(h.data.byUser.row(c.user)), c.index, c.index+1)
 		taken := map[int32]bool{}
-		for _, other := range has {
+		for _, other := range history {
 			taken[other.At] = true
 		}
-		top, _ := m.topItems(has[:min(len(has), MaxBasis)], func(item int32) bool { return !taken[item] }, first, &scratch)
+		top, _ := m.topItems(history[:min(len(history), MaxBasis)], func(item int32) bool { return !taken[item] }, limit, &scratch)
 		for _, t := range top {
 			taken[t.At] = true
 		}
-		for next := 0; next < len(popular) && len(top) < first; next++ {
+		for next := 0; next < len(popular) && len(top) < limit; next++ {
 			if !taken[popular[next]] {
 				top = append(top, cell{At: popular[next]})
 			}
@@ -96,19 +96,21 @@ func (h heldOutSet) dcg(m *Model) (sum float64) {
 	return sum
 }
 
+// evaluate compares the hit rate of m with that of the most popular items. It returns nil for an empty set.
 func (h heldOutSet) evaluate(m *Model) *wire.ModelCheck {
 	if len(h.cells) == 0 {
 		return nil
 	}
-	hits := func(m *Model) (all []bool) {
+	hits := func(m *Model) (found []bool) {
 		for _, rank := range h.ranks(m, DefaultLimit) {
-			all = append(all, rank >= 0)
+			found = append(found, rank >= 0)
 		}
-		return all
+		return found
 	}
 	return new(Compare(hits(m), hits(&Model{})))
 }
 
+// z95 is the standard normal quantile for a two-sided 95 % confidence interval.
 const z95 = 1.959964
 
 // Compare computes the hit rates of a model and of the most-popular baseline. For each user, found and popular say
@@ -128,15 +130,15 @@ func Compare(found, popular []bool) wire.ModelCheck {
 	}
 	n := float64(len(found))
 	middle := (won - lost) / (n + 2)
-	half := z95 * math.Sqrt(won+lost+1-(won-lost)*middle) / (n + 2)
+	halfWidth := z95 * math.Sqrt(won+lost+1-(won-lost)*middle) / (n + 2)
 	return wire.ModelCheck{
 		People: len(found), Found: wilsonInterval(both+won, n), Popular: wilsonInterval(both+lost, n),
-		Lead: wire.HitShare{Share: (won - lost) / n, Low: middle - half, High: middle + half},
+		Lead: wire.HitShare{Share: (won - lost) / n, Low: middle - halfWidth, High: middle + halfWidth},
 	}
 }
 
 func wilsonInterval(hits, n float64) wire.HitShare {
 	middle := (hits + z95*z95/2) / (n + z95*z95)
-	half := z95 * math.Sqrt(hits*(n-hits)/n+z95*z95/4) / (n + z95*z95)
-	return wire.HitShare{Share: hits / n, Low: max(0, middle-half), High: min(1, middle+half)}
+	halfWidth := z95 * math.Sqrt(hits*(n-hits)/n+z95*z95/4) / (n + z95*z95)
+	return wire.HitShare{Share: hits / n, Low: max(0, middle-halfWidth), High: min(1, middle+halfWidth)}
 }

@@ -11,10 +11,10 @@ import (
 
 // Limits caps the memory of a training, regardless of the amount of input.
 type Limits struct {
-	People int
+	People int // users
 	Pairs  int // user-item pairs
 	Items  int // items in a model; the most popular are kept
-	Met    int // distinct items that are tracked as candidates for the model
+	Met    int // distinct items that are tracked while reading, as candidates for the model
 	OneHas int // items per user; a user with more is treated as a bot
 }
 
@@ -70,7 +70,7 @@ func (m *sparse) transposed(columns int) *sparse {
 type Data struct {
 	settings wire.ModelSettings
 	items    []string // most popular first
-	people   sparse   // one row per user; a value of 0 marks a held-out interaction
+	byUser   sparse   // one row per user; a value of 0 marks a held-out interaction
 	warnings []string
 }
 
@@ -82,8 +82,8 @@ type Gatherer struct {
 	weights     map[string]float64
 	indexByItem map[string]int32
 
-	person          []Deed
-	bots, overLimit int
+	current         []Deed // the interactions of the current user
+	bots, overLimit int    // the numbers of users who were excluded as bots, and because a limit was reached
 }
 
 // NewGatherer returns an empty Gatherer. The settings must come from Complete.
@@ -95,56 +95,56 @@ func NewGatherer(s wire.ModelSettings, l Limits) *Gatherer {
 	return g
 }
 
-// maxInteractions returns an upper bound on the Deeds of a user who is not a bot: one for each event type and item,
-// both signed and unsigned.
+// maxInteractions returns an upper bound on the interactions of a user who is not a bot: one for each event type and
+// item, both signed and unsigned. Purchases and returns are read in addition to the weighted event types.
 func (g *Gatherer) maxInteractions() int { return 2 * (len(g.weights) + 2) * g.limits.OneHas }
 
 // Add adds an interaction of the current user.
 func (g *Gatherer) Add(d Deed) {
-	if len(g.person) <= g.maxInteractions() {
-		g.person = append(g.person, d)
+	if len(g.current) <= g.maxInteractions() {
+		g.current = append(g.current, d)
 	}
 }
 
 // EndPerson finishes the current user. The next interaction belongs to a new user.
 func (g *Gatherer) EndPerson() {
-	deeds, people := g.person, &g.data.people
-	g.person = g.person[:0]
-	all := summarizeInterests(deeds, g.weights, g.data.settings.SkipUnsigned)
+	interactions, byUser := g.current, &g.data.byUser
+	g.current = g.current[:0]
+	interests := summarizeInterests(interactions, g.weights, g.data.settings.SkipUnsigned)
 	switch {
-	case len(all) == 0:
+	case len(interests) == 0:
 		return
-	case len(all) > g.limits.OneHas:
+	case len(interests) > g.limits.OneHas:
 		g.bots++
 		return
-	case g.overLimit > 0 || people.rows() == g.limits.People || len(people.Cells)+len(all) > g.limits.Pairs:
+	case g.overLimit > 0 || byUser.rows() == g.limits.People || len(byUser.Cells)+len(interests) > g.limits.Pairs:
 		g.overLimit++
 		return
 	}
-	before := len(people.Cells)
-	for _, i := range all {
+	before := len(byUser.Cells)
+	for _, i := range interests {
 		if i.strength == 0 {
 			continue
 		}
-		if place, ok := g.itemIndex(i.item); ok {
-			people.Cells = append(people.Cells, cell{place, float32(i.strength)})
+		if index, ok := g.itemIndex(i.item); ok {
+			byUser.Cells = append(byUser.Cells, cell{index, float32(i.strength)})
 		}
 	}
-	if len(people.Cells) > before {
-		people.endRow()
+	if len(byUser.Cells) > before {
+		byUser.endRow()
 	}
 }
 
 // itemIndex returns the index of an item, and assigns one to a new item. It returns false for an invalid ID, and for a
 // new item once Limits.Met is reached, because an item that first appears so late is rare.
 func (g *Gatherer) itemIndex(item string) (int32, bool) {
-	place, ok := g.indexByItem[item]
+	index, ok := g.indexByItem[item]
 	if ok || len(g.indexByItem) == g.limits.Met || !isValidItem(item) {
-		return place, ok
+		return index, ok
 	}
-	place = toIndex(len(g.indexByItem))
-	g.indexByItem[item], g.data.items = place, append(g.data.items, item)
-	return place, true
+	index = toIndex(len(g.indexByItem))
+	g.indexByItem[item], g.data.items = index, append(g.data.items, item)
+	return index, true
 }
 
 // Data finishes the last user and returns the training data.
@@ -152,13 +152,14 @@ func (g *Gatherer) Data() *Data {
 	g.EndPerson()
 	d := g.data
 	if g.bots > 0 {
-		d.warnings = append(d.warnings, fmt.Sprintf("left out as bots: %s with more than %s", words.Counted(int64(g.bots), "unit"), words.Counted(int64(g.limits.OneHas), "item")))
+		d.warnings = append(d.warnings, fmt.Sprintf("excluded as bots: %s with more than %s",
+			words.Counted(int64(g.bots), "unit"), words.Counted(int64(g.limits.OneHas), "item")))
 	}
 	if g.overLimit > 0 {
-		d.warnings = append(d.warnings, fmt.Sprintf("it has learnt from a random sample, and left out %s", words.Counted(int64(g.overLimit), "unit")))
+		d.warnings = append(d.warnings, fmt.Sprintf("the model was trained on a random sample, which excludes %s", words.Counted(int64(g.overLimit), "unit")))
 	}
 	if len(d.items) > g.limits.Items {
-		d.warnings = append(d.warnings, fmt.Sprintf("it knows only the %s most popular items", words.Count(int64(g.limits.Items))))
+		d.warnings = append(d.warnings, fmt.Sprintf("the model covers only the %s most popular items", words.Count(int64(g.limits.Items))))
 	}
 	d.keepPopular(g.limits.Items)
 	return &d
@@ -169,7 +170,7 @@ func (g *Gatherer) Data() *Data {
 func (d *Data) itemsByPopularity() []int32 {
 	maxVote := float32(maxEventWeight(d.settings))
 	votes, order := make([]float64, len(d.items)), make([]int32, len(d.items))
-	for _, c := range d.people.Cells {
+	for _, c := range d.byUser.Cells {
 		votes[c.At] += float64(min(c.Value, maxVote))
 	}
 	for i := range order {
@@ -181,25 +182,25 @@ func (d *Data) itemsByPopularity() []int32 {
 	return order
 }
 
-// keepPopular renumbers the items by popularity, and keeps only the top most items.
-func (d *Data) keepPopular(most int) {
-	places, items := make([]int32, len(d.items)), make([]string, 0, min(most, len(d.items)))
-	for place, old := range d.itemsByPopularity() {
-		if places[old] = toIndex(place); place < most {
+// keepPopular renumbers the items by popularity, and keeps only the maxItems most popular items.
+func (d *Data) keepPopular(maxItems int) {
+	newIndexes, items := make([]int32, len(d.items)), make([]string, 0, min(maxItems, len(d.items)))
+	for index, old := range d.itemsByPopularity() {
+		if newIndexes[old] = toIndex(index); index < maxItems {
 			items = append(items, d.items[old])
 		}
 	}
-	kept := sparse{Cells: d.people.Cells[:0]} // filters in place; writes never overtake reads
-	for person := range d.people.rows() {
-		before := len(kept.Cells)
-		for _, c := range d.people.row(person) {
-			if int(places[c.At]) < most {
-				kept.Cells = append(kept.Cells, cell{places[c.At], c.Value})
+	filtered := sparse{Cells: d.byUser.Cells[:0]} // filters in place; writes never overtake reads
+	for user := range d.byUser.rows() {
+		before := len(filtered.Cells)
+		for _, c := range d.byUser.row(user) {
+			if int(newIndexes[c.At]) < maxItems {
+				filtered.Cells = append(filtered.Cells, cell{newIndexes[c.At], c.Value})
 			}
 		}
-		if len(kept.Cells) > before {
-			kept.endRow()
+		if len(filtered.Cells) > before {
+			filtered.endRow()
 		}
 	}
-	d.items, d.people = items, kept
+	d.items, d.byUser = items, filtered
 }

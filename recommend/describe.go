@@ -19,19 +19,19 @@ func SayShare(s wire.HitShare) string {
 func SayCheck(v wire.ModelVersion) string {
 	c := v.Check
 	if c == nil {
-		return fmt.Sprintf("it was not checked: that takes %d people with two items or more", 10*minHeldOut)
+		return fmt.Sprintf("the hit rate was not measured, which requires %d users with two or more items", 10*minHeldOut)
 	}
-	found := fmt.Sprintf("it finds a hidden item among ten for %s of %s people", SayShare(c.Found), words.Count(c.People))
-	verdict := "too close to tell"
+	hitRate := fmt.Sprintf("the top-ten hit rate on %s users is %s", words.Count(c.People), SayShare(c.Found))
+	verdict := "the difference is not significant"
 	switch {
 	case v.Kind == wire.ModelMostPopular:
-		return found
+		return hitRate
 	case c.Lead.Low > 0:
-		verdict = "it does better"
+		verdict = "the model is better"
 	case c.Lead.High < 0:
-		verdict = "most popular does better"
+		verdict = "the most popular items are better"
 	}
-	return fmt.Sprintf("%s, most popular for %s: %s", found, SayShare(c.Popular), verdict)
+	return fmt.Sprintf("%s, compared with %s for the most popular items: %s", hitRate, SayShare(c.Popular), verdict)
 }
 
 // SaySettings describes a model's settings, which must come from Complete.
@@ -40,16 +40,16 @@ func SaySettings(s wire.ModelSettings) string {
 	for _, eventType := range slices.Sorted(maps.Keys(s.Weights)) {
 		weights = append(weights, fmt.Sprintf("%s %g", eventType, s.Weights[eventType]))
 	}
-	text := fmt.Sprintf("%s; it learns from %s in the last %s; a unit's taste goes by %s",
+	text := fmt.Sprintf("%s; trained on events of the type %s from the last %s; event weights: %s",
 		s.Kind, strings.Join(s.From, ", "), words.Counted(s.Days, "day"), strings.Join(weights, ", "))
 	if s.SkipUnsigned {
-		text += "; unsigned pages do not count"
+		text += "; unsigned browser events are ignored"
 	}
 	if s.AgainDays > 0 {
-		text += "; what was bought may come again after " + words.Counted(s.AgainDays, "day")
+		text += "; bought items can be recommended again after " + words.Counted(s.AgainDays, "day")
 	}
 	if s.Every == never {
-		return text + "; trained only when asked"
+		return text + "; trained only on request"
 	}
 	return text + "; trained every " + s.Every
 }
@@ -65,12 +65,12 @@ func SayRule(r wire.ItemRule) string {
 		parts = append(parts, words.Count(len(r.Items)-shown)+" more")
 	}
 	for _, prefix := range r.Prefixes {
-		parts = append(parts, "what begins with “"+prefix+"”")
+		parts = append(parts, "items with the prefix “"+prefix+"”")
 	}
 	text := strings.Join(parts, ", ")
 	switch {
 	case r.Only:
-		text = "all but " + text
+		text = "all items except " + text
 	case text == "":
 		text = "nothing"
 	}

@@ -17,9 +17,9 @@ const maxRepeats = 10
 type Deed struct {
 	Item     string
 	Type     string
-	Count    int
-	Last     time.Time
-	Unsigned bool // the events came from a browser client without a signed user token, so they could be forged
+	Count    int       // the number of events
+	Last     time.Time // the time of the latest event
+	Unsigned bool      // the events came from a browser client without a signed user token, so they could be forged
 }
 
 // interest summarizes a user's interactions with one item.
@@ -35,39 +35,39 @@ type interest struct {
 func (i interest) wasReturned() bool { return !i.returned.IsZero() && !i.returned.Before(i.bought) }
 
 // summarizeInterests aggregates interactions by item, most recent first.
-func summarizeInterests(deeds []Deed, weights map[string]float64, skipUnsigned bool) []interest {
-	all, places := make([]interest, 0, len(deeds)), make(map[string]int, len(deeds))
-	for _, d := range deeds {
+func summarizeInterests(interactions []Deed, weights map[string]float64, skipUnsigned bool) []interest {
+	interests, indexByItem := make([]interest, 0, len(interactions)), make(map[string]int, len(interactions))
+	for _, d := range interactions {
 		if d.Unsigned && skipUnsigned {
 			continue
 		}
-		place, known := places[d.Item]
+		index, known := indexByItem[d.Item]
 		if !known {
-			place, all = len(all), append(all, interest{item: d.Item})
-			places[d.Item] = place
+			index, interests = len(interests), append(interests, interest{item: d.Item})
+			indexByItem[d.Item] = index
 		}
-		i := &all[place]
+		i := &interests[index]
 		switch d.Type {
 		case wire.EventBought:
-			i.bought = later(i.bought, d.Last)
+			i.bought = laterTime(i.bought, d.Last)
 		case wire.EventReturned:
-			i.returned = later(i.returned, d.Last)
+			i.returned = laterTime(i.returned, d.Last)
 		}
 		if weight := weights[d.Type]; weight > 0 {
 			i.strength += weight * (1 + math.Log(float64(min(max(d.Count, 1), maxRepeats))))
-			i.last = later(i.last, d.Last)
+			i.last = laterTime(i.last, d.Last)
 		}
 	}
-	for place, i := range all {
+	for index, i := range interests {
 		if i.wasReturned() {
-			all[place].strength = 0
+			interests[index].strength = 0
 		}
 	}
-	slices.SortFunc(all, func(a, b interest) int { return cmp.Or(b.last.Compare(a.last), cmp.Compare(a.item, b.item)) })
-	return all
+	slices.SortFunc(interests, func(a, b interest) int { return cmp.Or(b.last.Compare(a.last), cmp.Compare(a.item, b.item)) })
+	return interests
 }
 
-func later(a, b time.Time) time.Time {
+func laterTime(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
 	}

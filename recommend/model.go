@@ -18,7 +18,7 @@ const (
 	DefaultLimit = 10
 	MaxBasis     = 50 // the number of recent items on which a recommendation is based
 
-	maxBecause = 3
+	maxBecause = 3                   // the number of items that explain a recommendation
 	halfLife   = 14 * 24 * time.Hour // of an interaction's weight, counted back from the unit's latest interaction
 	minDecay   = 0.1                 // the lowest factor to which the weight decays
 )
@@ -26,10 +26,10 @@ const (
 // Model is one trained version of a model, and is immutable. Its exported fields are stored.
 type Model struct {
 	Settings   wire.ModelSettings
-	Items      []string // most popular first
-	Neighbours sparse   // the item neighbors, for ModelBoughtTogether
-	Points     points   // the item factors, for ModelALS
-	Gram       []float64
+	Items      []string  // most popular first
+	Neighbours sparse    // the item neighbors, for ModelBoughtTogether
+	Points     points    // the item factors, for ModelALS
+	Gram       []float64 // YᵀY + λI of the item factors Y, for ModelALS
 
 	indexByItem map[string]int32
 }
@@ -45,11 +45,11 @@ func (m *Model) Encode() ([]byte, error) {
 func Decode(stored []byte) (*Model, error) {
 	var m Model
 	if err := gob.NewDecoder(bytes.NewReader(stored)).Decode(&m); err != nil {
-		return nil, fmt.Errorf("read a model: %w", err)
+		return nil, fmt.Errorf("decode the model: %w", err)
 	}
 	n, k := len(m.Items), m.Points.Factors
 	if len(m.Points.Values) != n*k || len(m.Gram) != k*k || m.Neighbours.rows() != 0 && m.Neighbours.rows() != n {
-		return nil, errors.New("read a model: its parts do not fit each other")
+		return nil, errors.New("decode the model: the sizes of its matrices do not match its items and factors")
 	}
 	m.buildIndex()
 	return &m, nil
@@ -66,55 +66,55 @@ func (m *Model) buildIndex() {
 type Question struct {
 	Deeds   []Deed   // the user's interactions
 	Items   []string // if set, recommend for these items instead of the user's interactions
-	Exclude []string
-	Barred  Barred
-	Limit   int
+	Exclude []string // items to omit from this result
+	Barred  Barred   // the items that item rules exclude; see Model.Bar
+	Limit   int      // the number of items to return
 	Now     time.Time
-	Why     bool
+	Why     bool       // if true, each result lists the items that led to it
 	Scratch *[]float32 // an optional buffer that can be reused after Recommend returns
 }
 
 // Recommend returns the highest-scoring items, and fills the list up to the limit with popular items.
 func (m *Model) Recommend(q Question) []wire.Recommended {
-	all := summarizeInterests(q.Deeds, m.Settings.Weights, m.Settings.SkipUnsigned)
-	out := map[int32]bool{}
-	leaveOut := func(item string) {
-		if place, ok := m.indexByItem[item]; ok {
-			out[place] = true
+	interests := summarizeInterests(q.Deeds, m.Settings.Weights, m.Settings.SkipUnsigned)
+	excluded := map[int32]bool{}
+	exclude := func(item string) {
+		if index, ok := m.indexByItem[item]; ok {
+			excluded[index] = true
 		}
 	}
 	for _, item := range slices.Concat(q.Items, q.Exclude) {
-		leaveOut(item)
+		exclude(item)
 	}
-	for _, i := range all {
-		again := m.Settings.AgainDays > 0 && q.Now.After(i.bought.AddDate(0, 0, m.Settings.AgainDays))
-		if i.wasReturned() || !i.bought.IsZero() && !again {
-			leaveOut(i.item)
+	for _, i := range interests {
+		mayRepeat := m.Settings.AgainDays > 0 && q.Now.After(i.bought.AddDate(0, 0, m.Settings.AgainDays))
+		if i.wasReturned() || !i.bought.IsZero() && !mayRepeat {
+			exclude(i.item)
 		}
 	}
 	if len(q.Items) > 0 {
-		all = nil
+		interests = nil
 		for _, item := range slices.Compact(slices.Sorted(slices.Values(q.Items))) {
-			all = append(all, interest{item: item, strength: maxEventWeight(m.Settings)})
+			interests = append(interests, interest{item: item, strength: maxEventWeight(m.Settings)})
 		}
 	}
-	basis := m.selectBasis(all)
-	allowed := func(item int32) bool { return !q.Barred.has(item) && !out[item] }
+	basis := m.selectBasis(interests)
+	allowed := func(item int32) bool { return !q.Barred.has(item) && !excluded[item] }
 	top, shares := m.topItems(basis, allowed, q.Limit, q.Scratch)
-	answer := make([]wire.Recommended, 0, q.Limit)
+	result := make([]wire.Recommended, 0, q.Limit)
 	for _, c := range top {
-		one := wire.Recommended{Item: m.Items[c.At]}
+		entry := wire.Recommended{Item: m.Items[c.At]}
 		if q.Why {
-			one.Because = m.explain(basis, shares(c.At))
+			entry.Because = m.explain(basis, shares(c.At))
 		}
-		answer, out[c.At] = append(answer, one), true
+		result, excluded[c.At] = append(result, entry), true
 	}
-	for item := 0; item < len(m.Items) && len(answer) < q.Limit; item++ {
+	for item := 0; item < len(m.Items) && len(result) < q.Limit; item++ {
 		if allowed(toIndex(item)) {
-			answer = append(answer, wire.Recommended{Item: m.Items[item], Popular: true})
+			result = append(result, wire.Recommended{Item: m.Items[item], Popular: true})
 		}
 	}
-	return answer
+	return result
 }
 
 // maxEventWeight returns the highest weight among the event types that the model trains on.
@@ -125,19 +125,19 @@ func maxEventWeight(s wire.ModelSettings) (weight float64) {
 	return weight
 }
 
-// selectBasis returns the user's most recent interests in items that the model knows, with strengths that decay with
-// age.
-func (m *Model) selectBasis(all []interest) []cell {
+// selectBasis returns the basis of a recommendation: the user's most recent interests in items that the model covers,
+// with strengths that decay with age.
+func (m *Model) selectBasis(interests []interest) []cell {
 	var basis []cell
 	var newest time.Time
-	for _, i := range all {
-		place, known := m.indexByItem[i.item]
+	for _, i := range interests {
+		index, known := m.indexByItem[i.item]
 		if !known || i.strength == 0 {
 			continue
 		}
-		newest = later(newest, i.last)
-		left := max(minDecay, math.Exp2(-float64(newest.Sub(i.last))/float64(halfLife)))
-		if basis = append(basis, cell{place, float32(i.strength * left)}); len(basis) == MaxBasis {
+		newest = laterTime(newest, i.last)
+		decay := max(minDecay, math.Exp2(-float64(newest.Sub(i.last))/float64(halfLife)))
+		if basis = append(basis, cell{index, float32(i.strength * decay)}); len(basis) == MaxBasis {
 			break
 		}
 	}
@@ -146,7 +146,7 @@ func (m *Model) selectBasis(all []interest) []cell {
 
 // topItems returns the highest-scoring allowed items for basis. It also returns a function that computes how much each
 // item in basis contributes to an item's score.
-func (m *Model) topItems(basis []cell, allowed func(int32) bool, most int, scratch *[]float32) (_ []cell, shares func(int32) []float64) {
+func (m *Model) topItems(basis []cell, allowed func(int32) bool, limit int, scratch *[]float32) (_ []cell, shares func(int32) []float64) {
 	if len(basis) == 0 || m.Points.Factors == 0 && m.Neighbours.rows() == 0 {
 		return nil, nil
 	}
@@ -162,7 +162,7 @@ func (m *Model) topItems(basis []cell, allowed func(int32) bool, most int, scrat
 	} else {
 		shares = m.scoreByNeighbours(basis, scores)
 	}
-	top := topK{k: most}
+	top := topK{k: limit}
 	for item, score := range scores {
 		if c := (cell{toIndex(item), score}); score > noise && top.wants(c) && allowed(c.At) {
 			top.offer(c)

@@ -154,7 +154,7 @@ func TestGatherer_exclusions(t *testing.T) {
 	}, 50)...)
 	m, v := train(t, client.ModelSettings{Kind: client.ModelMostPopular}, people)
 	same(t, "items", m.Items, []string{"milk", "tea", "pot", "nail", "hammer", "spam"})
-	same(t, "remarks", v.Remarks, []string{"left out as bots: 1 unit with more than 1,000 items"})
+	same(t, "remarks", v.Remarks, []string{"excluded as bots: 1 unit with more than 1,000 items"})
 }
 
 func TestGatherer_limits(t *testing.T) {

@@ -20,13 +20,13 @@ const (
 func CheckRule(r wire.ItemRule) error {
 	switch {
 	case len(r.Items) > maxRuleItems:
-		return invalid("items", "must be at most %d", maxRuleItems)
+		return invalid("items", "must have at most %d entries", maxRuleItems)
 	case len(r.Prefixes) > maxPrefixes:
-		return invalid("prefixes", "must be at most %d", maxPrefixes)
+		return invalid("prefixes", "must have at most %d entries", maxPrefixes)
 	case len(r.Models) > MaxModels:
-		return invalid("models", "must be at most %d", MaxModels)
+		return invalid("models", "must have at most %d entries", MaxModels)
 	case r.Only && len(r.Items)+len(r.Prefixes) == 0:
-		return invalid("only", "needs items or prefixes, or nothing could be recommended")
+		return invalid("only", "requires items or prefixes, because the rule would otherwise exclude every item")
 	}
 	for _, name := range r.Models {
 		if err := CheckName("models", name); err != nil {
@@ -45,7 +45,7 @@ func CheckRule(r wire.ItemRule) error {
 func checkItems(field string, items []string) error {
 	for i, item := range items {
 		if item == "" || len(item) > maxItemBytes || strings.ContainsFunc(item, unicode.IsControl) {
-			return invalid(field, "must each be 1 to %d bytes without control characters, which number %d is not", maxItemBytes, i+1)
+			return invalid(field, "must each be 1 to %d bytes without control characters, but entry %d is not", maxItemBytes, i+1)
 		}
 	}
 	return nil
@@ -65,13 +65,13 @@ func (m *Model) Bar(name string, rules []wire.ItemRule) Barred {
 		}
 		clear(listed)
 		for _, item := range r.Items {
-			if place, ok := m.indexByItem[item]; ok {
-				listed[place] = true
+			if index, ok := m.indexByItem[item]; ok {
+				listed[index] = true
 			}
 		}
-		for place, item := range m.Items {
-			named := listed[place] || slices.ContainsFunc(r.Prefixes, func(p string) bool { return strings.HasPrefix(item, p) })
-			barred[place] = barred[place] || named != r.Only
+		for index, item := range m.Items {
+			matches := listed[index] || slices.ContainsFunc(r.Prefixes, func(p string) bool { return strings.HasPrefix(item, p) })
+			barred[index] = barred[index] || matches != r.Only
 		}
 	}
 	return barred

@@ -20,7 +20,7 @@ const (
 	maxTypes   = 16
 	maxWeight  = 100
 
-	never = "never"
+	never = "never" // the value of ModelSettings.Every that turns off scheduled training
 )
 
 // NotFoundError is returned for an unknown model. Others lists the models that exist.
@@ -31,9 +31,9 @@ type NotFoundError struct {
 
 func (e *NotFoundError) Error() string {
 	if len(e.Others) == 0 {
-		return fmt.Sprintf("there is no model %q, nor any other: xpd model set %s makes it", e.Name, e.Name)
+		return fmt.Sprintf("the model %q does not exist, and no models are defined: create it with xpd model set %s", e.Name, e.Name)
 	}
-	return fmt.Sprintf("there is no model %q, but %s", e.Name, strings.Join(e.Others, ", "))
+	return fmt.Sprintf("the model %q does not exist; the models are: %s", e.Name, strings.Join(e.Others, ", "))
 }
 
 func invalid(field, format string, args ...any) error {
@@ -43,7 +43,7 @@ func invalid(field, format string, args ...any) error {
 // CheckName returns an *experiment.InvalidError unless name is valid for a model, a rule or an event type.
 func CheckName(field, name string) error {
 	if _, err := experiment.ParseUnit(name, "any"); err != nil {
-		return invalid(field, "%q must be 1 to 64 of a-z, 0-9, _ and -", name)
+		return invalid(field, "%q must consist of 1 to 64 characters from a-z, 0-9, _ and -", name)
 	}
 	return nil
 }
@@ -79,9 +79,9 @@ func checkNumbers(s wire.ModelSettings) error {
 	case s.AgainDays < 0 || s.AgainDays > maxDays:
 		return invalid("again_days", "must be 1 to %d", maxDays)
 	case s.Every != never && (err != nil || every < time.Minute):
-		return invalid("every", "must be minutes or hours, at least 1m, such as 30m or 24h for a day; or %s", never)
+		return invalid("every", "must be a duration of at least 1m in minutes or hours, such as 30m or 24h, or %s", never)
 	case s.Kind != wire.ModelALS && (s.Factors != 0 || s.Regularization != 0):
-		return invalid("kind", "must be %s: no other has factors or a regularization", wire.ModelALS)
+		return invalid("kind", "must be %s if factors or regularization is set", wire.ModelALS)
 	case s.Factors < 0 || s.Factors > maxFactors:
 		return invalid("factors", "must be 1 to %d", maxFactors)
 	case s.Regularization != 0 && !(s.Regularization >= 0.01 && s.Regularization <= 1e6):
@@ -92,7 +92,7 @@ func checkNumbers(s wire.ModelSettings) error {
 
 func checkEvents(s wire.ModelSettings) error {
 	if len(s.Weights) > maxTypes {
-		return invalid("weights", "must be at most %d", maxTypes)
+		return invalid("weights", "must have at most %d event types", maxTypes)
 	}
 	for _, eventType := range slices.Sorted(maps.Keys(s.Weights)) {
 		if err := CheckName("weights", eventType); err != nil {
@@ -100,14 +100,14 @@ func checkEvents(s wire.ModelSettings) error {
 		}
 		switch weight := s.Weights[eventType]; {
 		case eventType == wire.EventRecommended || eventType == wire.EventReturned:
-			return invalid("weights", "must not have %s, which is no sign that somebody likes an item", eventType)
+			return invalid("weights", "must not include %s, because that event type does not signal interest in an item", eventType)
 		case !(weight >= 0.01 && weight <= maxWeight):
 			return invalid("weights."+eventType, "must be 0.01 to %d", maxWeight)
 		}
 	}
 	for _, eventType := range s.From {
 		if s.Weights[eventType] == 0 {
-			return invalid("from", "has %q, which needs one of the weights", eventType)
+			return invalid("from", "includes %q, which has no weight: add that event type to weights", eventType)
 		}
 	}
 	return nil

@@ -11,21 +11,21 @@ import (
 
 // ErrSuperseded ends a training whose model was changed or rolled back in the meantime, or whose work another node has
 // taken over.
-var ErrSuperseded = errors.New("the training is superseded")
+var ErrSuperseded = errors.New("the training was superseded")
 
 // State is the lifecycle state of one model. It is stored as JSON, and every transition is safe to retry.
 type State struct {
 	Settings wire.ModelSettings `json:"settings"`
-	Serving  *Version           `json:"serving,omitempty"`
-	Other    *Version           `json:"other,omitempty"`
-	Numbered int                `json:"numbered"` // the highest version number assigned so far
+	Serving  *Version           `json:"serving,omitempty"` // the version that serves recommendations; nil before the first training
+	Other    *Version           `json:"other,omitempty"`   // the version that served before, which is stored for a rollback
+	Numbered int                `json:"numbered"`          // the highest version number assigned so far
 
-	Asked    int64 `json:"asked"`
-	Answered int64 `json:"answered"`
+	Asked    int64 `json:"asked"`    // the number of requested trainings
+	Answered int64 `json:"answered"` // the number of requested trainings that have finished
 
 	Run   *Run      `json:"run,omitempty"`
-	Next  time.Time `json:"next,omitzero"` // the time of the next scheduled training; zero if there is none
-	Error string    `json:"error,omitempty"`
+	Next  time.Time `json:"next,omitzero"`   // the time of the next scheduled training; zero if there is none
+	Error string    `json:"error,omitempty"` // the error of the last training, if it failed
 }
 
 // Version is a trained model version that has been stored completely.
@@ -40,7 +40,7 @@ type Run struct {
 	ID    string    `json:"id"`
 	Began time.Time `json:"began"`
 	Asked int64     `json:"asked"` // the value of State.Asked when the run started
-	Doing string    `json:"doing"`
+	Doing string    `json:"doing"` // the current step, for display
 }
 
 // Held reports whether the model was rolled back to its older version, which suspends scheduled training.
@@ -52,10 +52,10 @@ func (s *State) Held() bool {
 // training has succeeded yet. A change of only the training interval does not request one, so that setting it to never
 // freezes a model.
 func (s *State) Apply(settings wire.ModelSettings) {
-	was := s.Settings
-	was.Every, s.Settings = settings.Every, settings
+	previous := s.Settings
+	previous.Every, s.Settings = settings.Every, settings
 	switch every := s.trainingInterval(); {
-	case !reflect.DeepEqual(was, settings):
+	case !reflect.DeepEqual(previous, settings):
 		s.Run = nil
 		s.Ask()
 	case s.Serving == nil:
@@ -83,21 +83,21 @@ func (s *State) Begin(id string, now time.Time) error {
 	if !s.Due(now) {
 		return ErrSuperseded
 	}
-	s.Run = &Run{ID: id, Began: now, Asked: s.Asked, Doing: "reads events"}
+	s.Run = &Run{ID: id, Began: now, Asked: s.Asked, Doing: "reading events"}
 	return nil
 }
 
 // Progress records the current step of a run. It returns ErrSuperseded if the run is not the current one.
-func (s *State) Progress(id, doing string) error {
+func (s *State) Progress(id, step string) error {
 	if s.Run == nil || s.Run.ID != id {
 		return ErrSuperseded
 	}
-	s.Run.Doing = doing
+	s.Run.Doing = step
 	return nil
 }
 
 // TakeOver completes a run and makes its version the serving version. The previous version is kept for a rollback.
-func (s *State) TakeOver(id string, made wire.ModelVersion, now time.Time) error {
+func (s *State) TakeOver(id string, trained wire.ModelVersion, now time.Time) error {
 	if s.Serving != nil && s.Serving.ID == id {
 		return nil
 	}
@@ -105,8 +105,8 @@ func (s *State) TakeOver(id string, made wire.ModelVersion, now time.Time) error
 		return err
 	}
 	s.Numbered++
-	made.Version, made.TrainedAt, made.Seconds = s.Numbered, now, now.Sub(s.Run.Began).Round(time.Millisecond).Seconds()
-	s.Serving, s.Other = &Version{made, id}, s.Serving
+	trained.Version, trained.TrainedAt, trained.Seconds = s.Numbered, now, now.Sub(s.Run.Began).Round(time.Millisecond).Seconds()
+	s.Serving, s.Other = &Version{trained, id}, s.Serving
 	s.Answered, s.Run, s.Error, s.Next = s.Run.Asked, nil, "", time.Time{}
 	if every := s.trainingInterval(); every > 0 {
 		s.Next = now.Add(every)
@@ -116,12 +116,12 @@ func (s *State) TakeOver(id string, made wire.ModelVersion, now time.Time) error
 
 // Fail records a failed run and leaves the versions unchanged. It schedules a retry after 50 times the run's duration,
 // but after at least a minute and at most the training interval.
-func (s *State) Fail(id, why string, now time.Time) error {
+func (s *State) Fail(id, reason string, now time.Time) error {
 	if err := s.Progress(id, ""); err != nil {
 		return err
 	}
 	pause := max(time.Minute, 50*now.Sub(s.Run.Began))
-	s.Answered, s.Run, s.Error, s.Next = s.Run.Asked, nil, why, time.Time{}
+	s.Answered, s.Run, s.Error, s.Next = s.Run.Asked, nil, reason, time.Time{}
 	if every := s.trainingInterval(); every > 0 {
 		s.Next = now.Add(min(pause, every))
 	}
@@ -138,13 +138,13 @@ func (s *State) trainingInterval() time.Duration {
 func (s *State) Serve(version int) error {
 	switch {
 	case s.Serving == nil:
-		return invalid("version", "is none that is kept: the model was never trained")
+		return invalid("version", "does not exist, because the model has not been trained yet")
 	case s.Serving.Version == version:
 		return nil
 	case s.Other == nil:
-		return invalid("version", "must be %d, the only one so far", s.Serving.Version)
+		return invalid("version", "must be %d, which is the model's only version", s.Serving.Version)
 	case s.Other.Version != version:
-		return invalid("version", "must be one of the two that are kept, %d or %d", s.Serving.Version, s.Other.Version)
+		return invalid("version", "must be one of the two stored versions, %d or %d", s.Serving.Version, s.Other.Version)
 	}
 	if s.Serving, s.Other = s.Other, s.Serving; s.Held() {
 		s.Run, s.Answered = nil, s.Asked
@@ -152,7 +152,7 @@ func (s *State) Serve(version int) error {
 	return nil
 }
 
-// Kept returns the IDs of the runs whose stored parts are still needed.
+// Kept returns the IDs of the runs whose stored parts are still needed: both versions and the current run. An ID may be empty.
 func (s *State) Kept() []string {
 	return []string{cmp.Or(s.Serving, &Version{}).ID, cmp.Or(s.Other, &Version{}).ID, cmp.Or(s.Run, &Run{}).ID}
 }
@@ -170,7 +170,7 @@ func (s *State) Shown(name string) wire.Model {
 	case s.Run != nil:
 		m.State, m.Progress, m.NextTraining = "training", s.Run.Doing, time.Time{}
 	case s.Asked > s.Answered:
-		m.State, m.Progress, m.NextTraining = "training", "waits for its turn", time.Time{}
+		m.State, m.Progress, m.NextTraining = "training", "queued", time.Time{}
 	case s.Held():
 		m.State, m.NextTraining = "held", time.Time{}
 	case s.Error != "":

@@ -7,20 +7,20 @@ const (
 
 // findNeighbours returns, for each item, the other items that its users most often have, with the share of its users
 // who have them.
-func findNeighbours(people *sparse, items int, checkCancel func() error) (sparse, error) {
+func findNeighbours(byUser *sparse, items int, checkCancel func() error) (sparse, error) {
 	var out sparse
-	byItem, shares := people.transposed(items), make([]float32, items)
-	var met []int32
+	byItem, shares := byUser.transposed(items), make([]float32, items)
+	var counted []int32
 	for item := range items {
 		if err := checkCancel(); err != nil {
 			return sparse{}, err
 		}
-		var have float32
-		met, have = countCoOccurrences(people, byItem.row(item), shares, met[:0])
+		var userCount float32
+		counted, userCount = countCoOccurrences(byUser, byItem.row(item), shares, counted[:0])
 		top := topK{k: maxNeighbours}
-		for _, other := range met {
+		for _, other := range counted {
 			if int(other) != item {
-				top.offer(cell{other, shares[other] / (have + shrinkage)})
+				top.offer(cell{other, shares[other] / (userCount + shrinkage)})
 			}
 			shares[other] = 0
 		}
@@ -30,24 +30,24 @@ func findNeighbours(people *sparse, items int, checkCancel func() error) (sparse
 	return out, nil
 }
 
-// countCoOccurrences adds to counts how many of the users in some have each item, and appends newly counted items to
-// met. It also returns the number of those users.
-func countCoOccurrences(people *sparse, some []cell, counts []float32, met []int32) (_ []int32, have float32) {
-	for _, person := range some {
-		if person.Value == 0 {
+// countCoOccurrences adds to counts how many of the given users have each item, and appends newly counted items to
+// counted. It also returns the number of those users. A cell with the value 0 is held out and is skipped.
+func countCoOccurrences(byUser *sparse, users []cell, counts []float32, counted []int32) (_ []int32, userCount float32) {
+	for _, user := range users {
+		if user.Value == 0 {
 			continue
 		}
-		have++
-		for _, c := range people.row(int(person.At)) {
+		userCount++
+		for _, c := range byUser.row(int(user.At)) {
 			if c.Value == 0 {
 				continue
 			}
 			if counts[c.At]++; counts[c.At] == 1 {
-				met = append(met, c.At)
+				counted = append(counted, c.At)
 			}
 		}
 	}
-	return met, have
+	return counted, userCount
 }
 
 // scoreByNeighbours scores all items for ModelBoughtTogether. It returns a function that computes each basis item's
@@ -59,14 +59,14 @@ func (m *Model) scoreByNeighbours(basis []cell, scores []float32) (shares func(i
 		}
 	}
 	return func(item int32) []float64 {
-		all := make([]float64, len(basis))
+		contributions := make([]float64, len(basis))
 		for i, c := range basis {
 			for _, n := range m.Neighbours.row(int(c.At)) {
 				if n.At == item {
-					all[i] = float64(c.Value * n.Value)
+					contributions[i] = float64(c.Value * n.Value)
 				}
 			}
 		}
-		return all
+		return contributions
 	}
 }
