@@ -1,4 +1,4 @@
-// Package httpapi serves recommendations, and changes models and rules.
+// Package httpapi serves the routes that return recommendations, and that manage models and item rules.
 //
 // Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
 package httpapi
@@ -53,7 +53,8 @@ type Rules interface {
 
 // Options holds the dependencies of the routes. All fields are required.
 type Options struct {
-	Recommend func(ctx context.Context, q client.RecommendQuery, why bool) (client.Recommendations, error)
+	// Recommend returns recommendations. If explain is true, each item lists the items that led to it.
+	Recommend func(ctx context.Context, q client.RecommendQuery, explain bool) (client.Recommendations, error)
 	Models    Models
 	Rules     Rules
 	Guard     *access.Guard
@@ -77,8 +78,8 @@ func Table(o Options) route.Table {
 			Description: "A browser client needs a signed user token for the unit.",
 			Access:      route.Roles(access.RoleAssign, access.RoleExperimenter, access.RolePage), Handler: route.NoBody(s.recommend),
 			Params: []route.Param{
-				route.Query[string]("model", "The default is most_popular."),
-				route.Query[int]("limit", "The default is 10.").Constrain(fmt.Sprint("minimum=1,maximum=", recommend.MaxLimit)),
+				route.Query[string]("model", "The name of the model. The default is most_popular."),
+				route.Query[int]("limit", "The number of items. The default is 10.").Constrain(fmt.Sprint("minimum=1,maximum=", recommend.MaxLimit)),
 				route.Query[[]string]("item", "Recommend for these items, instead of the unit's events.").Constrain(fmt.Sprint("maxItems=", recommend.MaxBasis)),
 				route.Query[[]string]("exclude", "Additional items to exclude.").Constrain(fmt.Sprint("maxItems=", maxExcluded)),
 			},
@@ -116,7 +117,7 @@ func Table(o Options) route.Table {
 }
 
 func (s server) logChange(r *route.Request) {
-	s.Logger.InfoContext(r.Context(), "recommendations were changed", "name", r.Param("key"), "how", r.Method+" "+problem.Route(r.Request), "by", r.Caller())
+	s.Logger.InfoContext(r.Context(), "model or item rule changed", "name", r.Param("key"), "how", r.Method+" "+problem.Route(r.Request), "by", r.Caller())
 }
 
 func classify(err error) *problem.Problem {
@@ -135,9 +136,11 @@ func (s server) recommend(r *route.Request) (client.Recommendations, error) {
 	if err != nil {
 		return client.Recommendations{}, err
 	}
-	page := access.PageOf(r.Context())
-	if page != nil && (!page.Signed() || !page.SpeaksFor(unit.Type, unit.ID)) {
-		return client.Recommendations{}, &problem.Problem{Kind: access.Forbidden(), Field: "unit", Detail: "is not signed for this page: have the shop's server sign it"}
+	browser := access.PageOf(r.Context()) // nil unless the caller is a browser client
+	if browser != nil && (!browser.Signed() || !browser.SpeaksFor(unit.Type, unit.ID)) {
+		return client.Recommendations{}, &problem.Problem{
+			Kind: access.Forbidden(), Field: "unit", Detail: "is not signed for this browser client: have your server issue a signed user token for the unit",
+		}
 	}
 	query, err := parseQuery(r.URL.RawQuery)
 	if err != nil {
@@ -147,7 +150,7 @@ func (s server) recommend(r *route.Request) (client.Recommendations, error) {
 	r.ResponseHeader.Set("Cache-Control", "private, no-store")
 	// Browser clients get no explanations. A browser's ID can outlast a sign-in, and the explanations would reveal what
 	// the customer did on other devices.
-	return s.Recommend(r.Context(), query, page == nil)
+	return s.Recommend(r.Context(), query, browser == nil)
 }
 
 // parseUnit returns the unit in the path. It unescapes the ID, because chi leaves parameters escaped if the path
@@ -157,7 +160,7 @@ func parseUnit(r *route.Request) (experiment.Unit, error) {
 	if r.URL.RawPath != "" {
 		var err error
 		if id, err = url.PathUnescape(id); err != nil {
-			return experiment.Unit{}, invalid("id", "is not well escaped")
+			return experiment.Unit{}, invalid("id", "has invalid percent-encoding")
 		}
 	}
 	return experiment.ParseUnit(unitType, id)
@@ -166,7 +169,7 @@ func parseUnit(r *route.Request) (experiment.Unit, error) {
 func parseQuery(raw string) (client.RecommendQuery, error) {
 	query, err := url.ParseQuery(raw)
 	if err != nil { // silently dropping an exclude parameter would recommend that item
-		return client.RecommendQuery{}, invalid("query", "is not well escaped: write %% as %%25 and ; as %%3B")
+		return client.RecommendQuery{}, invalid("query", "has invalid percent-encoding: write %% as %%25 and ; as %%3B")
 	}
 	q := client.RecommendQuery{Model: cmp.Or(query.Get("model"), wire.ModelMostPopular), Items: query["item"], Exclude: query["exclude"]}
 	q.Items = slices.DeleteFunc(q.Items, func(item string) bool { return item == "" }) // a page template sends an empty item on pages without a product
@@ -177,20 +180,20 @@ func parseQuery(raw string) (client.RecommendQuery, error) {
 	case len(q.Items) > recommend.MaxBasis:
 		return q, invalid("item", "may be given at most %d times", recommend.MaxBasis)
 	case len(q.Exclude) > maxExcluded:
-		return q, invalid("exclude", "may be given at most %d times: a rule takes more", maxExcluded)
+		return q, invalid("exclude", "may be given at most %d times: use an item rule to exclude more items", maxExcluded)
 	}
 	return q, recommend.CheckName("model", q.Model)
 }
 
 func (s server) list(r *route.Request) (wire.ModelList, error) {
-	all, err := s.Models.List(r.Context())
-	return wire.ModelList{Models: all}, err
+	models, err := s.Models.List(r.Context())
+	return wire.ModelList{Models: models}, err
 }
 
 func (s server) get(r *route.Request) (wire.Model, error) {
-	all, err := s.Models.List(r.Context())
+	models, err := s.Models.List(r.Context())
 	missing := &recommend.NotFoundError{Name: r.Param("key")}
-	for _, m := range all {
+	for _, m := range models {
 		if m.Name == missing.Name {
 			return m, nil
 		}
@@ -224,8 +227,8 @@ func (s server) remove(r *route.Request) (route.None, error) {
 }
 
 func (s server) listRules(r *route.Request) (wire.ItemRuleList, error) {
-	all, err := s.Rules.List(r.Context())
-	return wire.ItemRuleList{Rules: all}, err
+	rules, err := s.Rules.List(r.Context())
+	return wire.ItemRuleList{Rules: rules}, err
 }
 
 func (s server) removeRule(r *route.Request) (route.None, error) {
@@ -254,7 +257,7 @@ func (s server) setRule(r *route.Request, in ruleRequest) (route.None, error) {
 	rule := in.ItemRule
 	rule.Name = r.Param("key")
 	if in.Name != "" && in.Name != rule.Name {
-		return route.None{}, invalid("name", "must be that of the path")
+		return route.None{}, invalid("name", "must be the same as the rule's name in the request path")
 	}
 	for _, id := range in.Items {
 		rule.Items = append(rule.Items, string(id))
