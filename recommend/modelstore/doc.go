@@ -8,8 +8,8 @@
 // starts, and writes nothing once the row has a different ID. A training that outlives its primary is therefore
 // harmless, and a partly written model is never served.
 //
-// While no model exists, the package queries the database only when the definitions change. Creating a model counts as
-// such a change.
+// While no model exists, the package queries the database only when the experiment definitions change. Creating a model
+// counts as such a change.
 //
 // The package's API is for xpd's own use and may change: see docs/reference/compatibility.md.
 package modelstore

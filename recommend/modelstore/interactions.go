@@ -22,7 +22,7 @@ const (
 	maxCacheSize = 300_000 // interactions, plus 2 for each unit; about 40 MB
 	maxReads     = 4       // concurrent reads, so that most connections stay free for assignments
 	maxBatch     = 32      // units per read
-	maxWaiting   = 4096
+	maxWaiting   = 4096    // units that are queued for a refresh
 	readTimeout  = 10 * time.Second
 )
 
@@ -34,7 +34,8 @@ const itemSQL = `CASE jsonb_typeof(e.properties -> '` + wire.ItemProperty + `')
 // typeSQL is the type of event e. It treats a purchase with a negative value as a return, as accounting systems do.
 const typeSQL = `CASE WHEN e.type = '` + wire.EventBought + `' AND e.value < 0 THEN '` + wire.EventReturned + `' ELSE e.type END`
 
-const unsignedSQL = `e.sender IS NOT DISTINCT FROM 3` // experiment.SenderUnsignedPage
+// unsignedSQL is true if event e came from a browser client without a signed user token (experiment.SenderUnsignedPage).
+const unsignedSQL = `e.sender IS NOT DISTINCT FROM 3`
 
 // interactionsSQL reads the interactions of unit $1 and of its merged identities. Its limits cap the cost of a bot: it
 // scans only the latest events of each ID, and returns only the latest interactions, with a much higher limit for
@@ -69,7 +70,7 @@ type interactionCache struct {
 	queue chan experiment.UnitKey
 
 	mu      sync.Mutex
-	version int64 // the version of the definitions; a change may mean that a user was erased
+	version int64 // the version of the experiment definitions; a change may mean that a user was erased
 	units   *simplelru.LRU[experiment.UnitKey, cacheEntry]
 	size    int
 	reading map[experiment.UnitKey]chan struct{} // each channel is closed when the unit's read has finished
@@ -97,8 +98,8 @@ func (ic *interactionCache) lock() {
 	}
 }
 
-// load returns the unit's interactions, and whether they are fresh. If the cached entry is stale, it waits up to
-// Options.Patience for a refresh.
+// load returns the unit's interactions, and whether they are fresh. If the cached entry is stale, it waits for a refresh
+// until the timeout Options.Patience.
 func (ic *interactionCache) load(ctx context.Context, unit experiment.UnitKey) (_ []recommend.Deed, fresh bool) {
 	k, read := ic.get(unit, true)
 	if ic.o.Now().Sub(k.asOf) >= staleAfter && read != nil && ic.o.Ready() == nil {
@@ -149,19 +150,19 @@ func (ic *interactionCache) run(ctx context.Context) {
 				more = false
 			}
 		}
-		for again := true; again; {
-			again = ic.refresh(ctx, units)
+		for retry := true; retry; {
+			retry = ic.refresh(ctx, units)
 		}
 	}
 }
 
 // refresh reads and caches the interactions of units. It returns true if the read must be repeated, because a user may
 // have been erased in the meantime.
-func (ic *interactionCache) refresh(ctx context.Context, units []experiment.UnitKey) (again bool) {
+func (ic *interactionCache) refresh(ctx context.Context, units []experiment.UnitKey) (retry bool) {
 	version, asOf := ic.o.Definitions.Version(), ic.o.Now()
 	found, err := ic.read(ctx, units)
 	if err != nil && ctx.Err() == nil {
-		ic.o.Logger.DebugContext(ctx, "the events of units cannot be read", "error", err)
+		ic.o.Logger.DebugContext(ctx, "failed to read the units' events for recommendations", "error", err)
 	}
 	ic.lock()
 	defer ic.mu.Unlock()
@@ -192,9 +193,9 @@ func (ic *interactionCache) read(ctx context.Context, units []experiment.UnitKey
 		b.Queue(forceIndexSQL)
 		for i, unit := range units {
 			b.Queue(interactionsSQL, [16]byte(unit)).Query(func(rows pgx.Rows) (err error) {
-				found[i], err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (one recommend.Deed, err error) {
-					err = row.Scan(&one.Item, &one.Type, &one.Count, &one.Last, &one.Unsigned)
-					return one, err
+				found[i], err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (interaction recommend.Deed, err error) {
+					err = row.Scan(&interaction.Item, &interaction.Type, &interaction.Count, &interaction.Last, &interaction.Unsigned)
+					return interaction, err
 				})
 				return err
 			})

@@ -10,21 +10,22 @@ import (
 func registerMetrics(s *Server) *prometheus.CounterVec {
 	s.o.Registry.MustRegister(modelCollector{
 		s:       s,
-		trained: prometheus.NewDesc("xpd_model_trained_timestamp_seconds", "When the version was trained that this node answers from.", []string{"model"}, nil),
-		failing: prometheus.NewDesc("xpd_model_failing", "1 if the last training has failed.", []string{"model"}, nil),
+		trained: prometheus.NewDesc("xpd_model_trained_timestamp_seconds", "Unix time at which the model version that this node serves was trained.", []string{"model"}, nil),
+		failing: prometheus.NewDesc("xpd_model_failing", "1 if the model's last training failed, otherwise 0.", []string{"model"}, nil),
 	})
 	return promauto.With(s.o.Registry).NewCounterVec(prometheus.CounterOpts{
-		Name: "xpd_recommendations_total", Help: "Answers: personal, popular, empty or stale.",
+		Name: "xpd_recommendations_total", Help: "Number of recommendation responses by result: personal, popular, empty or stale.",
 	}, []string{"model", "result"})
 }
 
-func resultOf(answer client.Recommendations) string {
+// classifyResult returns the value of the label "result" for a response.
+func classifyResult(response client.Recommendations) string {
 	switch {
-	case answer.Stale:
+	case response.Stale:
 		return "stale"
-	case len(answer.Items) == 0:
+	case len(response.Items) == 0:
 		return "empty"
-	case answer.Items[0].Popular:
+	case response.Items[0].Popular:
 		return "popular"
 	}
 	return "personal"
@@ -47,8 +48,8 @@ func (f modelCollector) Collect(to chan<- prometheus.Metric) {
 	}
 	for name, state := range v.states {
 		to <- prometheus.MustNewConstMetric(f.failing, prometheus.GaugeValue, float64(min(len(state.Error), 1)), name)
-		if one := v.served[name]; one.model != nil {
-			to <- prometheus.MustNewConstMetric(f.trained, prometheus.GaugeValue, float64(one.TrainedAt.Unix()), name)
+		if served := v.served[name]; served.model != nil {
+			to <- prometheus.MustNewConstMetric(f.trained, prometheus.GaugeValue, float64(served.TrainedAt.Unix()), name)
 		}
 	}
 }

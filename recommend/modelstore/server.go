@@ -24,10 +24,10 @@ import (
 // Options configures a Server. All fields are required except Patience.
 type Options struct {
 	DB          pgstore.DB
-	Definitions pgstore.Beside
-	Ready       func() error  // returns an error if the database is currently unavailable, so that requests do not wait for it
-	Tick        time.Duration // the interval at which the models are polled
-	Patience    time.Duration // how long a request waits for its unit's events; 0 means 250 ms
+	Definitions pgstore.Beside // access to the experiment definitions and their version
+	Ready       func() error   // returns an error if the database is currently unavailable, so that requests do not wait for it
+	Tick        time.Duration  // the interval at which the models are polled
+	Patience    time.Duration  // the timeout for reading a unit's events during a request; 0 means 250 ms
 	Now         func() time.Time
 	Logger      *slog.Logger
 	Registry    prometheus.Registerer
@@ -48,7 +48,7 @@ type Server struct {
 // snapshot is an immutable view of all models and rules.
 type snapshot struct {
 	seq         int64 // the number of the refresh that created the snapshot
-	definitions int64 // the version of the definitions before the snapshot was read
+	definitions int64 // the version of the experiment definitions before the snapshot was read
 	states      map[string]recommend.State
 	served      map[string]servedModel // the serving versions of the trained models
 
@@ -60,7 +60,7 @@ type servedModel struct {
 	recommend.Version
 
 	model  *recommend.Model
-	barred recommend.Barred
+	barred recommend.Barred // the items that item rules exclude
 }
 
 // New returns a Server. It does not access the database.
@@ -87,12 +87,14 @@ func (s *Server) Run(ctx context.Context) error {
 		}
 		version := s.o.Definitions.Version()
 		s.interactions.evictExpired()
-		if v := s.snapshot.Load(); version == 0 || v != nil && len(v.states) == 0 && v.definitions == version {
+		v := s.snapshot.Load()
+		unchangedWithoutModels := v != nil && len(v.states) == 0 && v.definitions == version
+		if version == 0 || unchangedWithoutModels {
 			continue
 		}
 		err := s.refresh(ctx)
 		if err != nil && !failing && ctx.Err() == nil {
-			s.o.Logger.WarnContext(ctx, "models cannot be followed", "error", err)
+			s.o.Logger.WarnContext(ctx, "failed to refresh the recommendation models", "error", err)
 		}
 		failing = err != nil
 	}
@@ -126,20 +128,20 @@ func (s *Server) refresh(ctx context.Context) error {
 		if state.Serving == nil {
 			continue
 		}
-		one := old.served[name]
+		served := old.served[name]
 		if data, changed := stored[name]; changed {
-			// A damaged model must not block the other models. Recording its ID keeps it from being read again.
-			one.ID = state.Serving.ID
+			// A damaged model must not block the other models. Recording its ID prevents it from being read again.
+			served.ID = state.Serving.ID
 			if model, err := recommend.Decode(data); err != nil {
-				s.o.Logger.ErrorContext(ctx, "a model is damaged: train it again", "model", name, "error", err)
+				s.o.Logger.ErrorContext(ctx, "a stored model is damaged; retrain the model with xpd model train", "model", name, "error", err)
 			} else {
-				one = servedModel{Version: *state.Serving, model: model}
+				served = servedModel{Version: *state.Serving, model: model}
 			}
 		}
-		if one.model != nil && (one.barred == nil || next.ruleStamps != old.ruleStamps) {
-			one.barred = one.model.Bar(name, next.rules)
+		if served.model != nil && (served.barred == nil || next.ruleStamps != old.ruleStamps) {
+			served.barred = served.model.Bar(name, next.rules)
 		}
-		next.served[name] = one
+		next.served[name] = served
 	}
 	s.snapshot.Store(next)
 	return nil
@@ -167,31 +169,31 @@ func (v *snapshot) read(ctx context.Context, tx pgx.Tx, old *snapshot) (stored m
 		if err != nil {
 			return nil, err
 		}
-		var whole, part []byte
+		var encoded, part []byte
 		_, err = pgx.ForEachRow(rows, []any{&part}, func() error {
-			whole = append(whole, part...)
+			encoded = append(encoded, part...)
 			return nil
 		})
 		if err := cmp.Or(err, rows.Err()); err != nil {
 			return nil, err
 		}
-		stored[name] = whole
+		stored[name] = encoded
 	}
 	return stored, nil
 }
 
-// lookUp returns the serving version of a model. If the model seems missing or untrained, it refreshes first, because a
+// findServedModel returns the serving version of a model. If the model seems missing or untrained, it refreshes first, because a
 // client that has waited for the first training may immediately query any node.
-func (s *Server) lookUp(ctx context.Context, name string) (servedModel, error) {
+func (s *Server) findServedModel(ctx context.Context, name string) (servedModel, error) {
 	v := s.snapshot.Load()
 	if v == nil {
 		if err := s.refresh(ctx); err != nil {
 			return servedModel{}, err
 		}
 	} else if v.served[name].model == nil && s.o.Ready() == nil {
-		brief, cancel := context.WithTimeout(ctx, s.o.Patience)
+		timeoutCtx, cancel := context.WithTimeout(ctx, s.o.Patience)
 		defer cancel()
-		_ = s.refresh(brief) // after an error, use the existing snapshot; Run logs the problem
+		_ = s.refresh(timeoutCtx) // after an error, use the existing snapshot; Run logs the problem
 	}
 	v = s.snapshot.Load()
 	if _, known := v.states[name]; !known {
@@ -200,23 +202,23 @@ func (s *Server) lookUp(ctx context.Context, name string) (servedModel, error) {
 	return v.served[name], nil
 }
 
-// Recommend returns recommendations for a query, which must be validated and have its defaults filled in. If why is
+// Recommend returns recommendations for a query, which must be validated and have its defaults filled in. If explain is
 // true, each item lists the items that led to it.
-func (s *Server) Recommend(ctx context.Context, q client.RecommendQuery, why bool) (client.Recommendations, error) {
-	one, err := s.lookUp(ctx, q.Model)
+func (s *Server) Recommend(ctx context.Context, q client.RecommendQuery, explain bool) (client.Recommendations, error) {
+	served, err := s.findServedModel(ctx, q.Model)
 	if err != nil {
 		return client.Recommendations{}, err
 	}
-	answer := client.Recommendations{Unit: q.Unit, Model: q.Model, Version: one.Version.Version, Items: []wire.Recommended{}}
-	if one.model != nil {
-		deeds, fresh := s.interactions.load(ctx, experiment.Unit(q.Unit).Key())
+	response := client.Recommendations{Unit: q.Unit, Model: q.Model, Version: served.Version.Version, Items: []wire.Recommended{}}
+	if served.model != nil {
+		interactions, fresh := s.interactions.load(ctx, experiment.Unit(q.Unit).Key())
 		scratch, _ := s.scratch.Get().(*[]float32)
 		defer s.scratch.Put(scratch)
-		answer.Stale = !fresh
-		answer.Items = one.model.Recommend(recommend.Question{
-			Deeds: deeds, Items: q.Items, Exclude: q.Exclude, Barred: one.barred, Limit: q.Limit, Now: s.o.Now(), Why: why, Scratch: scratch,
+		response.Stale = !fresh
+		response.Items = served.model.Recommend(recommend.Question{
+			Deeds: interactions, Items: q.Items, Exclude: q.Exclude, Barred: served.barred, Limit: q.Limit, Now: s.o.Now(), Why: explain, Scratch: scratch,
 		})
 	}
-	s.results.WithLabelValues(q.Model, resultOf(answer)).Inc()
-	return answer, nil
+	s.results.WithLabelValues(q.Model, classifyResult(response)).Inc()
+	return response, nil
 }

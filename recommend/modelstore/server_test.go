@@ -196,10 +196,10 @@ func TestRequests(t *testing.T) {
 		{signed, ann + "&limit=1", 200, `"items":[{"item":"hammer"}]`},
 		{signed, strings.Replace(ann, "ann", "bob", 1), 403, "not signed"},
 		{pageToken, ann, 403, "not signed"},
-		{shopToken, "/v1/units/user/ann/recommendations", 404, `no model \"most_popular\", but bought_together`},
+		{shopToken, "/v1/units/user/ann/recommendations", 404, `model \"most_popular\" does not exist; the models are: bought_together`},
 		{shopToken, ann + "&limit=101", 422, "1 to 100"},
 		{shopToken, ann + "&exclude=5%", 422, "%25"},
-		{shopToken, ann + "&count=5", 400, "this takes model, limit, item, exclude"},
+		{shopToken, ann + "&count=5", 400, "this route accepts only model, limit, item, exclude"},
 		{shopToken, ann + strings.Repeat("&item=a", 51), 422, "at most 50"},
 	} {
 		status, text, header := n.call(http.MethodGet, tt.path, tt.token, "")
@@ -232,7 +232,7 @@ func TestTooManyModels(t *testing.T) {
 	_, err := n.Pool.Exec(t.Context(), `INSERT INTO model SELECT 'm' || i, '{}' FROM generate_series(1, 20) i`)
 	must(t, err)
 	_, err = n.models.Apply(t.Context(), client.ModelALS, client.ModelSettings{})
-	if p, ok := errors.AsType[*client.Problem](err); !ok || !strings.Contains(p.Detail, "there are 20 models") {
+	if p, ok := errors.AsType[*client.Problem](err); !ok || !strings.Contains(p.Detail, "the maximum of 20 models") {
 		t.Errorf("one more: %v", err)
 	}
 }

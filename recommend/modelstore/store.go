@@ -35,20 +35,20 @@ func readStates(ctx context.Context, q querier) (map[string]recommend.State, err
 		return nil, err
 	}
 	defer rows.Close()
-	all := map[string]recommend.State{}
+	states := map[string]recommend.State{}
 	for rows.Next() {
 		var name string
 		var state recommend.State
 		if err := rows.Scan(&name, &state); err != nil {
 			return nil, err
 		}
-		all[name] = state
+		states[name] = state
 	}
-	return all, rows.Err()
+	return states, rows.Err()
 }
 
-func notFound[T any](name string, all map[string]T) error {
-	return &recommend.NotFoundError{Name: name, Others: slices.Sorted(maps.Keys(all))}
+func notFound[T any](name string, models map[string]T) error {
+	return &recommend.NotFoundError{Name: name, Others: slices.Sorted(maps.Keys(models))}
 }
 
 // List returns all models, sorted by name.
@@ -61,12 +61,12 @@ func (s Store) List(ctx context.Context) ([]wire.Model, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read models: %w", err)
 	}
-	all := []wire.Model{}
+	models := []wire.Model{}
 	for _, name := range slices.Sorted(maps.Keys(states)) {
 		state := states[name]
-		all = append(all, state.Shown(name))
+		models = append(models, state.Shown(name))
 	}
-	return all, nil
+	return models, nil
 }
 
 // updateStateTx changes the state of a model within tx, and deletes the stored parts that the new state does not
@@ -75,9 +75,9 @@ func updateStateTx(ctx context.Context, tx pgx.Tx, name string, change func(*rec
 	var state recommend.State
 	err := tx.QueryRow(ctx, `SELECT state FROM model WHERE name = $1 FOR NO KEY UPDATE`, name).Scan(&state)
 	if errors.Is(err, pgx.ErrNoRows) {
-		var all map[string]recommend.State
-		if all, err = readStates(ctx, tx); err == nil {
-			err = notFound(name, all)
+		var states map[string]recommend.State
+		if states, err = readStates(ctx, tx); err == nil {
+			err = notFound(name, states)
 		}
 	}
 	if err != nil {
@@ -131,8 +131,8 @@ func (s Store) Apply(ctx context.Context, name string, settings wire.ModelSettin
 	return s.s.refreshAfter(ctx, err)
 }
 
-func tooManyError(n int, what string) error {
-	return &experiment.InvalidError{Field: "name", Reason: fmt.Sprintf("is one too many: there are %d %s, so remove one first", n, what)}
+func tooManyError(n int, noun string) error {
+	return &experiment.InvalidError{Field: "name", Reason: fmt.Sprintf("cannot be added, because the cluster already has the maximum of %d %s: remove one first", n, noun)}
 }
 
 // Train requests a training.
@@ -151,11 +151,12 @@ func (s Store) Serve(ctx context.Context, name string, version int) error {
 // Remove deletes a model, and succeeds if the model does not exist. It refuses to delete a model that an experiment's
 // treatment names.
 func (s Store) Remove(ctx context.Context, name string) error {
-	giving := s.s.o.Definitions.Giving(experiment.StringValue(name))
-	for _, key := range slices.Sorted(maps.Keys(giving)) {
-		if slices.ContainsFunc(giving[key], func(value string) bool { return strings.Contains(strings.ToLower(value), "model") }) {
+	// For each experiment, this lists the parameters whose value is the model's name.
+	parameters := s.s.o.Definitions.Giving(experiment.StringValue(name))
+	for _, key := range slices.Sorted(maps.Keys(parameters)) {
+		if slices.ContainsFunc(parameters[key], func(value string) bool { return strings.Contains(strings.ToLower(value), "model") }) {
 			return &experiment.InvalidError{Field: "name", Reason: fmt.Sprintf(
-				"%q is what the experiment %q gives to visitors, who would get no recommendations: change that value, or archive it first", name, key)}
+				"%q is used by the experiment %q, whose users would get no recommendations: change that parameter, or archive the experiment first", name, key)}
 		}
 	}
 	return s.s.execAndRefresh(ctx, `DELETE FROM model WHERE name = $1`, name)
@@ -175,12 +176,12 @@ type Rules struct{ s *Server }
 func (s *Server) Rules() Rules { return Rules{s} }
 
 // List returns all rules, sorted by name.
-func (r Rules) List(ctx context.Context) (all []wire.ItemRule, err error) {
+func (r Rules) List(ctx context.Context) (rules []wire.ItemRule, err error) {
 	err = r.s.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		all, err = readRules(ctx, c)
+		rules, err = readRules(ctx, c)
 		return err
 	})
-	return all, err
+	return rules, err
 }
 
 func readRules(ctx context.Context, q querier) ([]wire.ItemRule, error) {

@@ -21,12 +21,13 @@ import (
 	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
+// partBytes is the size of the parts in which an encoded model is stored, each in its own transaction.
 const partBytes = 256 << 10
 
 // Trainer trains the models of a Server that are due, one at a time and on one CPU.
 type Trainer struct {
 	Server *Server
-	Here   func() bool // Here reports whether this node has the primary. A training ends when the primary moves.
+	Here   func() bool // Here reports whether this node hosts the primary. A training ends when the primary moves.
 }
 
 // Task returns the background task that trains the models. The Server must run too.
@@ -75,7 +76,7 @@ func (t *training) update(ctx context.Context, change func(*recommend.State) err
 	return updateState(ctx, t.o.DB, t.name, change)
 }
 
-func (t *training) setProgress(doing string) { t.progress.Store(&doing) }
+func (t *training) setProgress(step string) { t.progress.Store(&step) }
 
 // run executes the training. An interrupted run stays in the model's state, so that the next trainer starts the
 // training again.
@@ -91,20 +92,20 @@ func (t *training) run(ctx context.Context) error {
 	var watcher sync.WaitGroup
 	runCtx, stop := context.WithCancelCause(ctx)
 	watcher.Go(func() { stop(t.watch(runCtx)) })
-	made, err := t.trainAndStore(runCtx, settings)
-	cutOff := context.Cause(runCtx)
+	version, err := t.trainAndStore(runCtx, settings)
+	interruption := context.Cause(runCtx)
 	stop(nil)
 	watcher.Wait()
 	switch {
-	case cutOff != nil:
-		return cutOff
+	case interruption != nil:
+		return interruption
 	case err != nil:
 		return errors.Join(err, t.Server.refreshAfter(ctx, t.update(ctx, func(s *recommend.State) error { return s.Fail(t.id, err.Error(), t.o.Now()) })))
 	}
-	if err := t.update(ctx, func(s *recommend.State) error { return s.TakeOver(t.id, made, t.o.Now()) }); err != nil {
+	if err := t.update(ctx, func(s *recommend.State) error { return s.TakeOver(t.id, version, t.o.Now()) }); err != nil {
 		return err
 	}
-	t.o.Logger.InfoContext(ctx, "a model was trained", "model", t.name, "people", made.People, "items", made.Items)
+	t.o.Logger.InfoContext(ctx, "model trained", "model", t.name, "people", version.People, "items", version.Items)
 	return t.Server.refresh(ctx)
 }
 
@@ -119,8 +120,8 @@ func (t *training) watch(ctx context.Context) error {
 		if !t.Here() {
 			return recommend.ErrSuperseded
 		}
-		if doing := t.progress.Load(); doing != nil {
-			if err := t.update(ctx, func(s *recommend.State) error { return s.Progress(t.id, *doing) }); isSuperseded(err) {
+		if step := t.progress.Load(); step != nil {
+			if err := t.update(ctx, func(s *recommend.State) error { return s.Progress(t.id, *step) }); isSuperseded(err) {
 				return err
 			}
 		}
@@ -129,21 +130,21 @@ func (t *training) watch(ctx context.Context) error {
 
 // trainAndStore trains a model and stores its parts. The new version does not serve yet.
 func (t *training) trainAndStore(ctx context.Context, settings wire.ModelSettings) (wire.ModelVersion, error) {
-	t.setProgress("reads events")
+	t.setProgress("reading events")
 	data, err := t.readTrainingData(ctx, settings)
 	if err != nil {
 		return wire.ModelVersion{}, fmt.Errorf("read events: %w", err)
 	}
-	model, made, err := recommend.Train(data, recommend.Watcher{Step: t.setProgress, GoOn: ctx.Err})
+	model, version, err := recommend.Train(data, recommend.Watcher{Step: t.setProgress, GoOn: ctx.Err})
 	if err != nil {
-		return made, err
+		return version, err
 	}
-	t.setProgress("stores the model")
-	whole, err := model.Encode()
+	t.setProgress("storing the model")
+	encoded, err := model.Encode()
 	if err != nil {
-		return made, err
+		return version, err
 	}
-	for no, part := range slices.Collect(slices.Chunk(whole, partBytes)) {
+	for no, part := range slices.Collect(slices.Chunk(encoded, partBytes)) {
 		err := pgtx.Write(ctx, t.o.DB, func(ctx context.Context, tx pgx.Tx) error {
 			if err := updateStateTx(ctx, tx, t.name, func(s *recommend.State) error { return s.Progress(t.id, *t.progress.Load()) }); err != nil {
 				return err
@@ -152,10 +153,10 @@ func (t *training) trainAndStore(ctx context.Context, settings wire.ModelSetting
 			return err
 		})
 		if err != nil {
-			return made, fmt.Errorf("store the model: %w", err)
+			return version, fmt.Errorf("store the model: %w", err)
 		}
 	}
-	return made, nil
+	return version, nil
 }
 
 // trainingDataSQL reads the interactions of all users, ordered by user key. The keys are hashes, so the order is
@@ -189,17 +190,17 @@ func (t *training) readTrainingData(ctx context.Context, settings wire.ModelSett
 		if err != nil {
 			return err
 		}
-		var person, last [16]byte
-		var one recommend.Deed
-		people := 0
-		_, err = pgx.ForEachRow(rows, []any{&person, &one.Item, &one.Type, &one.Count, &one.Last, &one.Unsigned}, func() error {
-			if person != last {
+		var user, last [16]byte
+		var interaction recommend.Deed
+		users := 0
+		_, err = pgx.ForEachRow(rows, []any{&user, &interaction.Item, &interaction.Type, &interaction.Count, &interaction.Last, &interaction.Unsigned}, func() error {
+			if user != last {
 				g.EndPerson()
-				if last, people = person, people+1; people%10_000 == 0 {
-					t.setProgress("has read the events of " + words.Counted(people, "unit"))
+				if last, users = user, users+1; users%10_000 == 0 {
+					t.setProgress("reading events (" + words.Counted(users, "unit") + " so far)")
 				}
 			}
-			g.Add(one)
+			g.Add(interaction)
 			return nil
 		})
 		return cmp.Or(err, rows.Err())
