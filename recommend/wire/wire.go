@@ -10,7 +10,7 @@ const (
 	EventBasket      = "basket"
 	EventBought      = "bought"
 	EventReturned    = "returned"
-	EventRecommended = "recommended" // The item was shown. No model learns from this event.
+	EventRecommended = "recommended" // The item was shown. No model is trained on this event.
 
 	ItemProperty = "item"
 )
@@ -25,7 +25,7 @@ const (
 // ModelSettings configures the training of a model. Every field has a default.
 type ModelSettings struct {
 	Kind  string `json:"kind,omitempty"`  // One of als, bought_together and most_popular. The default is the model's name.
-	Days  int    `json:"days,omitempty"`  // The days of events to train on. The default is 90.
+	Days  int    `json:"days,omitempty"`  // The number of days of events to train on. The default is 90.
 	Every string `json:"every,omitempty"` // The interval between trainings, or never. The default is 6h.
 
 	// The weight of each event type. The default is 1 for viewed, 2 for basket and 4 for bought.
@@ -44,10 +44,12 @@ type ModelSettings struct {
 type Model struct {
 	Name     string        `json:"name"`
 	Settings ModelSettings `json:"settings"` // The settings of the next training.
-	State    string        `json:"state"`    // One of untrained, training, serving, held and failing.
+	// One of untrained, training, serving, held (rolled back to the older version, which suspends scheduled training) and
+	// failing (the last training failed).
+	State string `json:"state"`
 
-	Serving *ModelVersion `json:"serving,omitempty"`
-	Other   *ModelVersion `json:"other,omitempty"` // The version that served before.
+	Serving *ModelVersion `json:"serving,omitempty"` // The version that serves recommendations.
+	Other   *ModelVersion `json:"other,omitempty"`   // The version that served before.
 
 	Progress     string    `json:"progress,omitempty"` // The progress of the current training.
 	Error        string    `json:"error,omitempty"`    // The error of the last training.
@@ -62,14 +64,14 @@ type ModelVersion struct {
 	Version   int       `json:"version"`
 	Kind      string    `json:"kind"`
 	TrainedAt time.Time `json:"trained_at"`
-	Seconds   float64   `json:"seconds"`
-	People    int       `json:"people"`
-	Items     int       `json:"items"`
+	Seconds   float64   `json:"seconds"` // The duration of the training.
+	People    int       `json:"people"`  // The number of users in the training data.
+	Items     int       `json:"items"`   // The number of items that the model covers.
 	Factors   int       `json:"factors,omitempty"`
 
 	Regularization float64 `json:"regularization,omitempty"`
 
-	Check   *ModelCheck `json:"check,omitempty"`   // Absent if there were too few users.
+	Check   *ModelCheck `json:"check,omitempty"`   // The offline evaluation. Absent if there were too few users.
 	Remarks []string    `json:"remarks,omitempty"` // Notes on the data that was excluded.
 }
 
@@ -78,7 +80,7 @@ type ModelCheck struct {
 	People  int      `json:"people"`  // The number of users for whom one item was held out.
 	Found   HitShare `json:"found"`   // The hit rate of the model.
 	Popular HitShare `json:"popular"` // The hit rate of the ten most popular items.
-	Lead    HitShare `json:"lead"`    // The difference between the two hit rates.
+	Lead    HitShare `json:"lead"`    // The model's hit rate minus the hit rate of the most popular items.
 }
 
 // HitShare is a hit rate with its 95 % confidence interval.
