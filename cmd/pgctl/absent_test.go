@@ -153,7 +153,7 @@ func TestAudit(t *testing.T) {
 	t.Parallel()
 	n := healthy(t)
 	url := serve(t, n)
-	if got := pgctl(t.Context(), url, nil, "audit"); got.code != exitOK || got.out != "nobody has asked for anything yet\n" {
+	if got := pgctl(t.Context(), url, nil, "audit"); got.code != exitOK || got.out != "the audit log is empty\n" {
 		t.Errorf("%+v", got)
 	}
 	n.state.Audit = []failover.AuditEntry{

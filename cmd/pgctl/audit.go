@@ -21,7 +21,7 @@ func (c *auditCmd) Run(ctx context.Context, env *env) error {
 		return env.explainReadError(err)
 	}
 	if len(entries) == 0 {
-		return env.print(entries, "nobody has asked for anything yet\n")
+		return env.print(entries, "the audit log is empty\n")
 	}
 	var b strings.Builder
 	for _, e := range entries {
@@ -32,14 +32,14 @@ func (c *auditCmd) Run(ctx context.Context, env *env) error {
 
 // writeAuditEntry writes the time, operator, source address, action, outcome and reason of an entry.
 func writeAuditEntry(b *strings.Builder, e failover.AuditEntry) {
-	who := orNone(e.Operator)
+	requester := orNone(e.Operator)
 	if e.Name != "" {
-		who += ", token " + e.Name
+		requester += ", token " + e.Name
 	}
 	if e.From != "" {
-		who += ", from " + e.From
+		requester += ", from " + e.From
 	}
-	writeWrapped(b, "    ", "%s  epoch %d  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Epoch, who)
+	writeWrapped(b, "    ", "%s  epoch %d  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Epoch, requester)
 	outcome := "accepted"
 	switch {
 	case e.Refused != "":

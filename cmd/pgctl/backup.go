@@ -19,13 +19,13 @@ import (
 )
 
 type backupCmd struct {
-	List   backupListCmd   `cmd:"" default:"1" help:"List backups, the backup plan and the restorable periods." detail:"Exit codes: 0 healthy, 1 a backup or restore test failed or is overdue, 3 unknown."`
-	Set    backupSetCmd    `cmd:"" help:"Set the backup repositories, schedule and retention." detail:"Settings that you omit keep their current values."`
-	Now    backupNowCmd    `cmd:"" name:"create" aliases:"now" help:"Create a backup and wait for it to finish."`
-	Test   backupTestCmd   `cmd:"" help:"Test a restore on a standby." detail:"xpd compares the restored copy with the standby, and then deletes the copy."`
-	Cancel backupCancelCmd `cmd:"" help:"Cancel the running backup, restore test or restore."`
-	Kit    backupKitCmd    `cmd:"" help:"Write the recovery bundle for the loss of all hosts." detail:"Run this command on a cluster host, and store the file outside the cluster."`
-	Off    backupOffCmd    `cmd:"" name:"disable" aliases:"off" help:"Disable backups. Existing backups are kept."`
+	List   backupListCmd    `cmd:"" default:"1" help:"List backups, the backup plan and the restorable periods." detail:"Exit codes: 0 healthy, 1 a backup or restore test failed or is overdue, 3 unknown."`
+	Set    backupSetCmd     `cmd:"" help:"Set the backup repositories, schedule and retention." detail:"Settings that you omit keep their current values."`
+	Now    backupCreateCmd  `cmd:"" name:"create" aliases:"now" help:"Create a backup and wait for it to finish."`
+	Test   backupTestCmd    `cmd:"" help:"Test a restore on a standby." detail:"xpd compares the restored copy with the standby, and then deletes the copy."`
+	Cancel backupCancelCmd  `cmd:"" help:"Cancel the running backup, restore test or restore."`
+	Kit    backupKitCmd     `cmd:"" help:"Write the recovery bundle for the loss of all hosts." detail:"Run this command on a cluster host, and store the file outside the cluster."`
+	Off    backupDisableCmd `cmd:"" name:"disable" aliases:"off" help:"Disable backups. Existing backups are kept."`
 }
 
 // repositoryTimeout limits a request that reads a backup repository.
@@ -45,6 +45,7 @@ func (e *env) fetchBackupStatus(ctx context.Context) (failover.BackupStatus, err
 	return s, nil
 }
 
+// errNoBackups means that backups are not enabled.
 var errNoBackups = errors.New(failover.NoBackups)
 
 type backupListCmd struct{}
@@ -60,7 +61,7 @@ func (backupListCmd) Run(ctx context.Context, env *env) error {
 	}
 	ctx, cancel := env.withTimeout(ctx, repositoryTimeout)
 	defer cancel()
-	held, err := env.writer.Backups().List(ctx)
+	repositories, err := env.writer.Backups().List(ctx)
 	if err != nil {
 		return exitError{exitUnknown, env.explainReadError(err)}
 	}
@@ -68,22 +69,23 @@ func (backupListCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return exitError{exitUnknown, env.explainReadError(err)}
 	}
-	found := slices.DeleteFunc(now.Findings, func(f failover.Finding) bool { return !explain.IsAboutBackups(f.Code) })
+	findings := slices.DeleteFunc(now.Findings, func(f failover.Finding) bool { return !explain.IsAboutBackups(f.Code) })
 	var b strings.Builder
 	writeBackupPlan(&b, *s.Plan)
-	well := !slices.ContainsFunc(found, func(f failover.Finding) bool {
+	// Notices and a missing or outdated recovery bundle (CodeKit) do not affect the exit code.
+	healthy := !slices.ContainsFunc(findings, func(f failover.Finding) bool {
 		return f.Severity != failover.SeverityNotice && f.Code != explain.CodeKit
 	})
-	for i, h := range held {
-		_, tested := s.Last(i+1, pgcluster.JobTest)
-		writeRepositoryContents(&b, h, tested)
-		well = well && h.Error == "" && reachesPresent(h)
+	for i, h := range repositories {
+		_, lastTest := s.Last(i+1, pgcluster.JobTest)
+		writeRepositoryContents(&b, h, lastTest)
+		healthy = healthy && h.Error == "" && reachesPresent(h)
 	}
 	if j := s.Job; j != nil {
 		b.WriteString("\n")
-		writeWrapped(&b, "  ", "%s under way on %s since %s: %s", jobName(j.Kind), j.Node, j.Began.Format(timeLayout), cmp.Or(s.Step, "beginning"))
+		writeWrapped(&b, "  ", "%s in progress on %s since %s: %s", jobName(j.Kind), j.Node, j.Began.Format(timeLayout), cmp.Or(s.Step, "starting"))
 	}
-	for _, f := range found {
+	for _, f := range findings {
 		b.WriteString("\n")
 		writeWrapped(&b, "  ", "%s %s: %s", f.Code, strings.TrimSpace(string(f.Severity)+" "+string(f.Node)), f.Problem)
 		writeWrapped(&b, "  ", "  what to do: %s", f.Do)
@@ -93,28 +95,31 @@ func (backupListCmd) Run(ctx context.Context, env *env) error {
 
 		Repositories []pgcluster.Holdings `json:"repositories"`
 		Findings     []failover.Finding   `json:"findings"`
-	}{s, held, append([]failover.Finding{}, found...)}, b.String())
-	if err == nil && !well {
+	}{s, repositories, append([]failover.Finding{}, findings...)}, b.String())
+	if err == nil && !healthy {
 		return exitError{code: exitDegraded}
 	}
 	return err
 }
 
-// reachesPresent reports whether the current data can be restored from a repository.
+// reachesPresent reports whether the current data can be restored from a repository, that is, whether its last restorable period has no end.
 func reachesPresent(h pgcluster.Holdings) bool {
 	return len(h.Windows) > 0 && h.Windows[len(h.Windows)-1].To.IsZero()
 }
 
+// writeBackupPlan writes the schedule, encryption and retention of a backup plan.
 func writeBackupPlan(b *strings.Builder, p pgcluster.BackupPlan) {
-	test, how := "no tests", "encrypted"
+	test, encryption := "no restore tests", "encrypted"
 	if p.TestEvery > 0 {
-		test = "a test every " + formatInterval(p.TestEvery)
+		test = "a restore test every " + formatInterval(p.TestEvery)
 	}
 	if p.Unencrypted {
-		how = "not encrypted"
+		encryption = "not encrypted"
 	}
-	writeWrapped(b, "  ", "a full backup every %s, an incremental one every %s, %s, counted from %s; %s, kept for %s",
-		formatInterval(p.FullEvery), formatInterval(p.Every), test, p.LastTurn(7*24*time.Hour, time.Unix(1<<30, 0)).Format("Mon 15:04Z"), how, words.Counted(p.KeepDays, "day"))
+	// Only the weekday and the time of the schedule's start are shown, so any date serves as the reference.
+	start := p.LastTurn(7*24*time.Hour, time.Unix(1<<30, 0))
+	writeWrapped(b, "  ", "a full backup every %s, an incremental backup every %s, %s, counted from %s; %s, retained for %s",
+		formatInterval(p.FullEvery), formatInterval(p.Every), test, start.Format("Mon 15:04Z"), encryption, words.Counted(p.KeepDays, "day"))
 }
 
 func formatInterval(d time.Duration) string {
@@ -124,11 +129,13 @@ func formatInterval(d time.Duration) string {
 	return explain.Lasted(d)
 }
 
-func writeRepositoryContents(b *strings.Builder, h pgcluster.Holdings, tested failover.BackupRun) {
+// writeRepositoryContents writes a repository's backups, restorable periods and WAL gaps. lastTest is the latest restore
+// test, which is shown only while the tested backup is still restorable.
+func writeRepositoryContents(b *strings.Builder, h pgcluster.Holdings, lastTest failover.BackupRun) {
 	fmt.Fprintf(b, "\n%s\n", h.Repository)
 	switch {
 	case h.Error != "":
-		writeWrapped(b, "  ", "cannot be read %s", h.Error)
+		writeWrapped(b, "  ", "cannot read the repository %s", h.Error) // The error starts with "on NODE:".
 		return
 	case len(h.Backups) == 0:
 		b.WriteString("no backup yet: nothing can be restored\n")
@@ -136,7 +143,7 @@ func writeRepositoryContents(b *strings.Builder, h pgcluster.Holdings, tested fa
 	}
 	rows := [][]string{{"BACKUP", "KIND", "ENDED", "DATA", "STORED"}}
 	for _, x := range h.Backups {
-		kind := string(x.Kind)[:4]
+		kind := string(x.Kind)[:4] // "full" or "incr"
 		if x.Damaged {
 			kind = "damaged"
 		}
@@ -151,7 +158,7 @@ func writeRepositoryContents(b *strings.Builder, h pgcluster.Holdings, tested fa
 		if !w.To.IsZero() {
 			to = w.To.Format(timeLayout)
 		}
-		fmt.Fprintf(b, "can be restored: every moment from %s to %s\n", w.From.Format(timeLayout), to)
+		fmt.Fprintf(b, "restorable period: %s to %s\n", w.From.Format(timeLayout), to)
 	}
 	var reported string
 	for _, x := range h.Backups {
@@ -160,8 +167,8 @@ func writeRepositoryContents(b *strings.Builder, h pgcluster.Holdings, tested fa
 			writeWrapped(b, "  ", "gap: %s", explain.DescribeMissing(x.Missing))
 		}
 	}
-	if slices.ContainsFunc(h.Backups, func(x pgcluster.Backup) bool { return x.Name == tested.Backup && x.Restorable() }) {
-		writeWrapped(b, "  ", "%s", jobResultText(tested))
+	if slices.ContainsFunc(h.Backups, func(x pgcluster.Backup) bool { return x.Name == lastTest.Backup && x.Restorable() }) {
+		writeWrapped(b, "  ", "%s", jobResultText(lastTest))
 	}
 }
 
@@ -175,28 +182,29 @@ func jobName(k pgcluster.JobKind) string {
 func jobResultText(r failover.BackupRun) string {
 	took := words.Elapsed(r.Ended.Sub(r.Began))
 	if r.Kind == pgcluster.JobTest {
-		return fmt.Sprintf("tested at %s: %s restored %s in %s; the last day's %s are as on the standby, and amcheck found nothing",
+		return fmt.Sprintf("restore test passed at %s: %s restored %s in %s; the last day's %s match the standby, and amcheck found no corruption",
 			r.Ended.Format(timeLayout), r.Node, formatBytes(r.Bytes), took, r.Found)
 	}
-	return fmt.Sprintf("%s took backup %s of %s in %s", r.Node, r.Backup, formatBytes(r.Bytes), took)
+	return fmt.Sprintf("%s created backup %s (%s) in %s", r.Node, r.Backup, formatBytes(r.Bytes), took)
 }
 
 // awaitJob reports the progress of a backup job and returns the job's result.
 func awaitJob(ctx context.Context, env *env, job pgcluster.BackupJob) (failover.BackupRun, error) {
 	var run failover.BackupRun
-	step, told := "", time.Time{}
+	step, lastShown := "", time.Time{}
 	_, err := pollUntil(ctx, env, "the "+jobName(job.Kind)+" ended", env.reader.Backups().Status, func(s failover.BackupStatus) (bool, string) {
 		if i := slices.IndexFunc(s.Runs, func(r failover.BackupRun) bool { return r.ID == job.ID }); i >= 0 {
 			run = s.Runs[i]
 			return true, ""
 		}
 		if s.Plan == nil || (s.Since.After(job.Began) && (s.Job == nil || s.Job.ID != job.ID)) {
-			run = failover.BackupRun{BackupJob: job, JobResult: pgcluster.JobResult{Error: "the plan was changed meanwhile"}}
+			run = failover.BackupRun{BackupJob: job, JobResult: pgcluster.JobResult{Error: "the backup plan was changed while the job was running"}}
 			return true, ""
 		}
-		now, _, _ := strings.Cut(s.Step, ": ")
-		if before, _, _ := strings.Cut(step, ": "); s.Step != "" && (now != before || time.Since(told) > 5*time.Second) {
-			step, told = s.Step, time.Now()
+		// A step has the form "name: progress". Show a new name at once, but new progress only every five seconds.
+		name, _, _ := strings.Cut(s.Step, ": ")
+		if before, _, _ := strings.Cut(step, ": "); s.Step != "" && (name != before || time.Since(lastShown) > 5*time.Second) {
+			step, lastShown = s.Step, time.Now()
 		}
 		return false, strings.TrimSuffix(fmt.Sprintf("%s on %s: %s", jobName(job.Kind), job.Node, step), ": ")
 	})
@@ -217,10 +225,10 @@ func runJobs(ctx context.Context, env *env, kind pgcluster.JobKind, reason strin
 	var runs []failover.BackupRun
 	var text strings.Builder
 	var failures []error
-	for i, where := range s.Plan.Repositories {
+	for i, repository := range s.Plan.Repositories {
 		job, err := beginJob(ctx, env, kind, i+1, reason)
 		if err != nil { // The other repository may still work.
-			failures = append(failures, fmt.Errorf("%s: %w", where, err))
+			failures = append(failures, fmt.Errorf("%s: %w", repository, err))
 			continue
 		}
 		run, err := awaitJob(ctx, env, job)
@@ -234,13 +242,15 @@ func runJobs(ctx context.Context, env *env, kind pgcluster.JobKind, reason strin
 	return errors.Join(append(failures, env.print(runs, text.String()))...)
 }
 
+// beginJob starts a job in the given repository, numbered from 1. It waits for a running job to end, and retries for up
+// to changeTimeout while the primary is not ready.
 func beginJob(ctx context.Context, env *env, kind pgcluster.JobKind, repository int, reason string) (pgcluster.BackupJob, error) {
 	for since := time.Now(); ; {
-		asking, cancel := context.WithTimeout(ctx, changeTimeout)
-		begun, err := env.writer.Backups().Begin(asking, kind, repository, reason)
+		requestCtx, cancel := context.WithTimeout(ctx, changeTimeout)
+		status, err := env.writer.Backups().Begin(requestCtx, kind, repository, reason)
 		cancel()
 		if err == nil {
-			return *begun.Job, nil
+			return *status.Job, nil
 		}
 		switch p, refused := errors.AsType[*client.Problem](err); {
 		case refused && strings.HasPrefix(p.Detail, failover.Busy):
@@ -259,15 +269,15 @@ func beginJob(ctx context.Context, env *env, kind pgcluster.JobKind, repository 
 	}
 }
 
-type backupNowCmd struct {
+type backupCreateCmd struct {
 	Full bool `help:"Create a full backup instead of an incremental backup."`
 	noConfirmFlag
 	dryRunFlag
 	reasonFlag
 }
 
-// Run takes a backup and waits for it to finish.
-func (c *backupNowCmd) Run(ctx context.Context, env *env) error {
+// Run creates a backup and waits for it to finish.
+func (c *backupCreateCmd) Run(ctx context.Context, env *env) error {
 	if c.DryRun {
 		return env.dryRunBackups(ctx, "create a backup in every repository", false)
 	}
@@ -308,44 +318,45 @@ func (c *backupCancelCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return explainChangeError(err)
 	}
-	return env.print(s, "cancelled; what the schedule wants is tried again, unless the cluster is paused\n")
+	return env.print(s, "canceled the job; scheduled jobs are retried unless the cluster is paused\n")
 }
 
-// archiveLatest tries to archive all current WAL to every repository, as a side effect of a restore preview. It ignores
+// archiveCurrentWAL tries to archive all current WAL to every repository, as a side effect of a restore preview. It ignores
 // failures.
-func archiveLatest(ctx context.Context, env *env) {
+func archiveCurrentWAL(ctx context.Context, env *env) {
 	const timeout = 10 * time.Second // A repository that is down or hangs may be the reason to stop using it.
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i := range pgcluster.MaxRepositories {
-		all.Go(func() { _, _ = env.writer.Backups().Preview(ctx, i+1, pgcluster.RestoreTarget{}) })
+		wg.Go(func() { _, _ = env.writer.Backups().Preview(ctx, i+1, pgcluster.RestoreTarget{}) })
 	}
-	all.Wait()
+	wg.Wait()
 }
 
-type backupOffCmd struct {
+type backupDisableCmd struct {
 	Yes bool `short:"y" help:"Skip the confirmation prompt."`
 	dryRunFlag
 	reasonFlag
 }
 
 // Run disables backups after a confirmation.
-func (c *backupOffCmd) Run(ctx context.Context, env *env) error {
+func (c *backupDisableCmd) Run(ctx context.Context, env *env) error {
 	if c.DryRun {
 		return env.dryRunBackups(ctx, "disable backups", false)
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Take no more backups?\nNothing that happens from now on can be restored."); err != nil {
+		if err := env.confirm(ctx, "Disable backups?\nChanges made from now on cannot be restored."); err != nil {
 			return err
 		}
 	}
-	archiveLatest(ctx, env)
+	archiveCurrentWAL(ctx, env)
 	ctx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
 	s, err := env.writer.Backups().End(ctx, c.Reason)
 	if err != nil {
 		return explainChangeError(err)
 	}
-	return env.print(s, "no more backups are taken, and none is deleted: that is yours to do\narchive_mode ends with pgctl restart --all\n")
+	return env.print(s, "backups are disabled; existing backups are kept until you delete them yourself\n"+
+		"Run pgctl restart --all to turn off archive_mode.\n")
 }

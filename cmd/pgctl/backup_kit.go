@@ -44,7 +44,7 @@ func (c *backupKitCmd) Run(ctx context.Context, env *env) error {
 		return err
 	}
 	if _, err := os.Lstat(c.File); err == nil {
-		return fmt.Errorf("%s is there already, and may be the only way to older backups: name another file", c.File)
+		return fmt.Errorf("%s already exists and may hold the only credentials for older backups: choose another file name", c.File)
 	}
 	if err := atomicfile.Create(c.File, kit, 0o600); err != nil {
 		return err
@@ -56,11 +56,14 @@ func (c *backupKitCmd) Run(ctx context.Context, env *env) error {
 	}
 	names := slices.Sorted(maps.Keys(files))
 	var b strings.Builder
-	writeWrapped(&b, "", "%s has the repositories' addresses, and %s.", c.File, strings.Join(names, ", "))
-	writeWrapped(&b, "", "Keep it where the loss of all hosts and of the bucket's account leaves it, such as in a password manager, and delete it here.")
+	writeWrapped(&b, "", "Wrote the recovery bundle %s. It contains the repository locations and these files: %s.", c.File, strings.Join(names, ", "))
+	writeWrapped(&b, "", "Store the bundle where it survives the loss of all hosts and of the bucket's account, such as in a password manager. "+
+		"Then delete it from this host.")
 	return env.print(map[string]any{"file": c.File, "holds": names}, b.String())
 }
 
+// readFiles returns the contents of the bundle's files by their names in the bundle. The credentials file and the tokens
+// file are optional.
 func (c *backupKitCmd) readFiles() (map[string][]byte, error) {
 	paths := map[string]string{backup.KitSecret: c.SecretFile, backup.KitKeys: credentials.Beside(c.SecretFile), "tokens": filepath.Join(filepath.Dir(c.SecretFile), "tokens")}
 	if c.Authority != "" {
@@ -73,7 +76,8 @@ func (c *backupKitCmd) readFiles() (map[string][]byte, error) {
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%w\nA kit is made on a host, as root; --secret-file says where its files are", err)
+			return nil, fmt.Errorf("cannot read a file for the recovery bundle: %w\n"+
+				"Run this command as root on a cluster host, and use --secret-file if the cluster secret is elsewhere", err)
 		}
 		files[name] = content
 	}

@@ -48,7 +48,7 @@ func (s *dayDuration) UnmarshalText(text []byte) error {
 		d = time.Duration(n) * 24 * time.Hour
 	}
 	if err != nil {
-		return fmt.Errorf("%q: want a time such as 7d, 6h or 30m", text)
+		return fmt.Errorf("invalid interval %q: use a value such as 7d, 6h or 30m", text)
 	}
 	*s = dayDuration(d)
 	return nil
@@ -72,7 +72,7 @@ func (c *backupSetCmd) buildPlan(old *pgcluster.BackupPlan) (pgcluster.BackupPla
 		p.KeepDays = *c.KeepDays
 	}
 	if c.MaxWaiting != nil {
-		p.MaxWaiting = uint64(min(*c.MaxWaiting, 1<<30)) << 20
+		p.MaxWaiting = uint64(min(*c.MaxWaiting, 1<<30)) << 20 // The cap prevents an overflow in the conversion from MB to bytes.
 	}
 	if c.At != "" {
 		var err error
@@ -83,10 +83,12 @@ func (c *backupSetCmd) buildPlan(old *pgcluster.BackupPlan) (pgcluster.BackupPla
 	return p, p.Check()
 }
 
+// applyRepositoryFlags sets the repositories of p from the flags. A repository that p already has keeps its CA
+// certificate, unless --repository-ca replaces the certificate.
 func (c *backupSetCmd) applyRepositoryFlags(p *pgcluster.BackupPlan) error {
 	old := p.Repositories
 	if len(c.Repository) == 0 && (old == nil || c.Unencrypted) {
-		return errors.New("say where: --repository s3://BUCKET/FOLDER, or a folder that all hosts share")
+		return errors.New("--repository is required: give s3://BUCKET/PREFIX, or a directory that all hosts share")
 	}
 	if p.Repositories = slices.Clone(old); len(c.Repository) > 0 {
 		p.Repositories, p.Unencrypted = nil, c.Unencrypted
@@ -123,7 +125,7 @@ func parseWeekTime(text string) (time.Duration, error) {
 			return time.Duration(int(day)*24+clock.Hour())*time.Hour + time.Duration(clock.Minute())*time.Minute, nil
 		}
 	}
-	return 0, fmt.Errorf("--at %q: want a day and a time in UTC, such as 'Sun 02:00'", text)
+	return 0, fmt.Errorf("invalid --at %q: use a weekday and a UTC time, such as 'Sun 02:00'", text)
 }
 
 // Run has the nodes test and adopt the plan, and restarts PostgreSQL if WAL archiving is not yet enabled.
@@ -140,6 +142,7 @@ func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
 		if c.DryRun {
 			return env.dryRun(ctx, "keep the current backup plan")
 		}
+		// The Ansible role backups matches this text to detect that nothing changed.
 		return errors.Join(c.restartForArchiving(ctx, env), env.print(s, "that is the plan already\n"))
 	}
 	if s.Plan == nil && !c.ReplaceArchive {
@@ -166,11 +169,11 @@ func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
 		}
 	}
 	if err := c.restartForArchiving(ctx, env); err != nil {
-		return fmt.Errorf("the plan is set, but nothing is backed up before pgctl restart --all: %w", err)
+		return fmt.Errorf("the backup plan is set, but backups do not start until you run pgctl restart --all: %w", err)
 	}
-	b.WriteString("a backup begins by itself: pgctl backup list shows it\n")
+	b.WriteString("A backup starts automatically. Run pgctl backup list to see its progress.\n")
 	if s.Kit == "" {
-		b.WriteString("next, on a host: pgctl backup kit FILE, and keep that file elsewhere\n")
+		b.WriteString("Next, run pgctl backup kit FILE on a host, and store FILE outside the cluster.\n")
 	}
 	return env.print(s, b.String())
 }
@@ -180,16 +183,18 @@ func (c *backupSetCmd) retireRepositories(ctx context.Context, env *env, old *pg
 	if old == nil {
 		return nil
 	}
-	gone := slices.DeleteFunc(slices.Clone(old.Repositories), func(r pgcluster.Repository) bool { return slices.ContainsFunc(next.Repositories, r.SamePlace) })
-	if len(gone) == 0 {
+	dropped := slices.DeleteFunc(slices.Clone(old.Repositories), func(r pgcluster.Repository) bool { return slices.ContainsFunc(next.Repositories, r.SamePlace) })
+	if len(dropped) == 0 {
 		return nil
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Use %v no more?\nWhat is there stays, and is read by pgctl restore --kit with the kit of today.", gone); err != nil {
+		const question = "Stop backing up to %v?\nThe existing backups are kept. To restore them, you need pgctl restore --kit\n" +
+			"and a recovery bundle of the current backup plan."
+		if err := env.confirm(ctx, question, dropped); err != nil {
 			return err
 		}
 	}
-	archiveLatest(ctx, env)
+	archiveCurrentWAL(ctx, env)
 	return nil
 }
 
@@ -210,7 +215,7 @@ func checkNoCustomArchiving(ctx context.Context, env *env) error {
 		running, _ := node.NodeSettings(ctx) // An unreachable node yields no settings and is skipped.
 		for _, s := range running.Settings {
 			if (s.Name == "archive_command" || s.Name == "archive_library") && s.Written != "" && s.Written != "true" {
-				return fmt.Errorf("%s has an %s, which would be run no more: --replace-archive goes on all the same", m.ID, s.Name)
+				return fmt.Errorf("%s has its own %s, which the backup plan would disable: use --replace-archive to continue anyway", m.ID, s.Name)
 			}
 		}
 	}
@@ -219,26 +224,29 @@ func checkNoCustomArchiving(ctx context.Context, env *env) error {
 
 // proposePlan submits a backup plan and waits until the nodes have tested it.
 func proposePlan(ctx context.Context, env *env, plan pgcluster.BackupPlan, reason string) (failover.BackupStatus, error) {
-	asking, cancel := env.withTimeout(ctx, changeTimeout)
+	requestCtx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	s, err := env.writer.Backups().Propose(asking, plan, reason)
+	s, err := env.writer.Backups().Propose(requestCtx, plan, reason)
 	if err != nil {
 		return s, explainChangeError(err)
 	}
 	ctx, cancel = env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
-	mine := *s.Proposed
-	s, err = pollUntil(ctx, env, "every node had tried it", env.reader.Backups().Status, func(s failover.BackupStatus) (bool, string) {
+	proposal := *s.Proposed
+	s, err = pollUntil(ctx, env, "every node had tested the backup plan", env.reader.Backups().Status, func(s failover.BackupStatus) (bool, string) {
 		p := s.Proposed
-		return !s.Since.Before(mine.At) || (p != nil && (p.ID > mine.ID || (p.ID == mine.ID && p.Refusal != ""))), "every node tries the repository"
+		planChanged := !s.Since.Before(proposal.At)
+		superseded := p != nil && p.ID > proposal.ID
+		refused := p != nil && p.ID == proposal.ID && p.Refusal != ""
+		return planChanged || superseded || refused, "waiting for every node to test the repository"
 	})
 	switch {
 	case err != nil:
 		return s, err
-	case s.Proposed != nil && s.Proposed.ID == mine.ID:
-		return s, fmt.Errorf("it does not work %s\nNothing was changed", s.Proposed.Refusal)
+	case s.Proposed != nil && s.Proposed.ID == proposal.ID:
+		return s, fmt.Errorf("the backup plan failed its test: %s\nNothing was changed", s.Proposed.Refusal)
 	case s.Plan == nil || !reflect.DeepEqual(*s.Plan, plan):
-		return s, errors.New("somebody has set another plan meanwhile: see pgctl backup list")
+		return s, errors.New("another user has set a different backup plan in the meantime: see pgctl backup list")
 	}
 	return s, nil
 }
@@ -246,16 +254,17 @@ func proposePlan(ctx context.Context, env *env, plan pgcluster.BackupPlan, reaso
 // restartForArchiving restarts the cluster if a change of archive_mode is pending. PostgreSQL reads that setting only
 // at startup.
 func (c *backupSetCmd) restartForArchiving(ctx context.Context, env *env) error {
-	waiting, cancel := env.withTimeout(ctx, switchoverTimeout)
+	waitCtx, cancel := env.withTimeout(ctx, switchoverTimeout)
 	defer cancel()
-	s, err := pollUntil(waiting, env, "the nodes had loaded their settings", env.reader.ClusterSettings, func(s client.ClusterSettings) (bool, string) {
-		return !slices.ContainsFunc(s.Nodes, func(n client.NodeApplied) bool { return !n.Silent && n.Version < s.Version }), "the nodes load their settings"
+	s, err := pollUntil(waitCtx, env, "the nodes had loaded their settings", env.reader.ClusterSettings, func(s client.ClusterSettings) (bool, string) {
+		lagging := slices.ContainsFunc(s.Nodes, func(n client.NodeApplied) bool { return !n.Silent && n.Version < s.Version })
+		return !lagging, "waiting for the nodes to load their settings"
 	})
 	if err != nil || !slices.ContainsFunc(s.Nodes, func(n client.NodeApplied) bool { return !n.Silent && slices.Contains(n.Pending, "archive_mode") }) {
 		return err
 	}
-	fmt.Fprintln(env.err, "PostgreSQL begins to archive WAL only when it starts.")
-	quiet := *env
-	quiet.out, quiet.json = env.err, false
-	return (&restartCmd{All: true, Yes: c.Yes, reasonFlag: reasonFlag{"to archive WAL"}}).Run(ctx, &quiet)
+	fmt.Fprintln(env.err, "PostgreSQL must restart to enable WAL archiving.")
+	stderrEnv := *env
+	stderrEnv.out, stderrEnv.json = env.err, false
+	return (&restartCmd{All: true, Yes: c.Yes, reasonFlag: reasonFlag{"to archive WAL"}}).Run(ctx, &stderrEnv)
 }

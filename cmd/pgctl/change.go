@@ -46,7 +46,7 @@ func currentOperator() string {
 }
 
 // errAborted means that the user did not confirm the action.
-var errAborted = errors.New("not confirmed: nothing was done (-y does not ask)")
+var errAborted = errors.New("not confirmed, so nothing was changed (use -y to skip the prompt)")
 
 // prompt prints a question and returns the trimmed answer. It returns "" if the input ends before a newline or if ctx
 // ends. --timeout does not apply.
@@ -87,15 +87,15 @@ func (e *env) print(v any, text string) error {
 	return output.Printf(e.out, e.json, v, "%s", text)
 }
 
-// pollCluster polls the cluster status until ok reports done; see pollUntil.
-func (e *env) pollCluster(ctx context.Context, goal string, ok func(client.Cluster) (done bool, missing string)) (client.Cluster, error) {
-	return pollUntil(ctx, e, goal, e.reader.Cluster, ok)
+// pollCluster polls the cluster status until check reports done; see pollUntil.
+func (e *env) pollCluster(ctx context.Context, goal string, check func(client.Cluster) (done bool, pending string)) (client.Cluster, error) {
+	return pollUntil(ctx, e, goal, e.reader.Cluster, check)
 }
 
-// pollUntil calls fetch repeatedly until ok reports done for a result. The second result of ok describes what is still
-// pending, and pollUntil prints that text whenever it changes. goal describes the awaited state in the error that is
-// returned if ctx ends.
-func pollUntil[T any](ctx context.Context, e *env, goal string, fetch func(context.Context) (T, error), ok func(T) (done bool, missing string)) (T, error) {
+// pollUntil calls fetch repeatedly until check reports done for a result. The second result of check describes what is
+// still pending, and pollUntil prints that text whenever it changes. goal completes the error "timed out before ...",
+// which is returned if ctx ends.
+func pollUntil[T any](ctx context.Context, e *env, goal string, fetch func(context.Context) (T, error), check func(T) (done bool, pending string)) (T, error) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	p := newProgress(e.err)
@@ -103,36 +103,41 @@ func pollUntil[T any](ctx context.Context, e *env, goal string, fetch func(conte
 	var began time.Time // time of the first progress message
 	lastMessage := ""
 	for {
-		now, err := fetch(ctx)
-		missing := "no xpd answers"
+		result, err := fetch(ctx)
+		pending := "no xpd node responds"
 		if err == nil {
 			var done bool
-			if done, missing = ok(now); done {
+			if done, pending = check(result); done {
 				p.finish(time.Since(began) - p.at)
-				return now, nil
+				return result, nil
 			}
 		}
-		if missing != lastMessage && ctx.Err() == nil {
+		if pending != lastMessage && ctx.Err() == nil {
 			if lastMessage == "" {
 				began = time.Now()
 			}
-			lastMessage = missing
-			p.step(time.Since(began), missing)
+			lastMessage = pending
+			p.step(time.Since(began), pending)
 		}
 		select {
 		case <-ctx.Done():
-			why := "interrupted"
-			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				why = "out of time"
-			}
-			return now, fmt.Errorf("%s before %s: %s\nThe cluster goes on without pgctl; pgctl status shows where it is", why, goal, lastMessage)
+			return result, fmt.Errorf("%s before %s: %s\nThe cluster continues without pgctl. Run pgctl status to see the progress",
+				describeContextEnd(ctx), goal, lastMessage)
 		case <-tick.C:
 			p.tick()
 		}
 	}
 }
 
-// findMember returns the member with the given ID.
+// describeContextEnd returns "timed out" or "interrupted" for a context that has ended.
+func describeContextEnd(ctx context.Context) string {
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return "timed out"
+	}
+	return "interrupted"
+}
+
+// findMember returns the member with the given ID, and whether that member exists.
 func findMember(c client.Cluster, id pgcluster.NodeID) (client.ClusterMember, bool) {
 	for _, m := range c.Members {
 		if m.ID == id {

@@ -20,8 +20,8 @@ type doctorCmd struct{}
 // diagnosis is the output of pgctl doctor. Verdict is ok, warning or critical.
 type diagnosis struct {
 	Verdict    string             `json:"verdict"`
-	SeenBy     pgcluster.NodeID   `json:"seen_by"` // source of all findings except those about connectivity
-	Confirmed  bool               `json:"confirmed"`
+	SeenBy     pgcluster.NodeID   `json:"seen_by"`    // source of all findings except those about connectivity
+	Confirmed  bool               `json:"confirmed"`  // whether SeenBy is in contact with a Raft leader
 	Findings   []failover.Finding `json:"findings"`   // worst first
 	Views      []nodeConnectivity `json:"views"`      // one per node that responded
 	Unanswered []pgcluster.NodeID `json:"unanswered"` // nodes that did not respond
@@ -58,7 +58,7 @@ func (c *doctorCmd) Run(ctx context.Context, env *env) error {
 func (e *env) fetchNodeViews(ctx context.Context, members []client.ClusterMember) []failover.NodeView {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	answers := make([]*failover.NodeView, len(members))
+	responses := make([]*failover.NodeView, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
 		wg.Go(func() {
@@ -68,13 +68,13 @@ func (e *env) fetchNodeViews(ctx context.Context, members []client.ClusterMember
 			}
 			// Ignore the response if a different node now has this address.
 			if s, err := cl.NodeView(ctx); err == nil && s.Node == m.ID {
-				answers[i] = &s
+				responses[i] = &s
 			}
 		})
 	}
 	wg.Wait()
 	var out []failover.NodeView
-	for _, s := range answers {
+	for _, s := range responses {
 		if s != nil {
 			out = append(out, *s)
 		}
@@ -110,16 +110,16 @@ func diagnose(c client.Cluster, views []failover.NodeView) diagnosis {
 	return d
 }
 
-// pickReportingView returns the view whose findings are shown. It prefers nodes that are in contact with the Raft
-// leader, and then the node that supplied c.
+// pickReportingView returns the view whose findings are shown, or false if views is empty. It prefers nodes that are in
+// contact with the Raft leader, and then the node that supplied c.
 func pickReportingView(c client.Cluster, views []failover.NodeView) (failover.NodeView, bool) {
-	for _, fit := range []func(failover.NodeView) bool{
+	for _, matches := range []func(failover.NodeView) bool{
 		func(s failover.NodeView) bool { return s.Confirmed && s.Node == c.SeenBy },
 		func(s failover.NodeView) bool { return s.Confirmed },
 		func(s failover.NodeView) bool { return s.Node == c.SeenBy },
 		func(failover.NodeView) bool { return true },
 	} {
-		if i := slices.IndexFunc(views, fit); i >= 0 {
+		if i := slices.IndexFunc(views, matches); i >= 0 {
 			return views[i], true
 		}
 	}
@@ -130,14 +130,14 @@ func diagnosisText(d diagnosis) string {
 	var b strings.Builder
 	seen := "seen by " + string(d.SeenBy)
 	if !d.Confirmed {
-		seen += ", UNCONFIRMED: it is in touch with no Raft leader"
+		seen += ", UNCONFIRMED: this node has no contact with a Raft leader"
 	}
 	writeWrapped(&b, "  ", "%s: %s; %s", d.Verdict, formatSeverityCounts(d.Findings), seen)
 	for _, f := range d.Findings {
 		b.WriteByte('\n')
 		printFinding(&b, f)
 	}
-	b.WriteString("\nwhich node reaches which:\n")
+	b.WriteString("\nconnectivity between nodes:\n")
 	printConnectivity(&b, d)
 	return b.String()
 }
@@ -161,7 +161,7 @@ func formatSeverityCounts(fs []failover.Finding) string {
 		}
 	}
 	if len(parts) == 0 {
-		return "nothing found"
+		return "no problems found"
 	}
 	return strings.Join(parts, ", ")
 }
@@ -194,10 +194,11 @@ func printConnectivity(b *strings.Builder, d diagnosis) {
 		}
 		b.WriteString(t.String())
 	}
-	b.WriteString("no xpd: not heard; no pg: no connection to PostgreSQL; none: neither; ?: unknown\n")
+	b.WriteString("no xpd: xpd is unreachable; no pg: PostgreSQL is unreachable;\nnone: both are unreachable; ?: unknown\n")
 }
 
-// formatReachability returns the cell of the connectivity matrix for a pair of nodes.
+// formatReachability returns the cell of the connectivity matrix for a pair of nodes. Hears refers to the peer's xpd,
+// and Reaches to its PostgreSQL. Lost is negative if the state of that PostgreSQL is unknown, as for a witness.
 func formatReachability(d diagnosis, from, to pgcluster.NodeID) string {
 	if from == to {
 		return "-"

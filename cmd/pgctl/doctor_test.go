@@ -147,7 +147,7 @@ func TestDoctor_json(t *testing.T) {
 func TestDoctor_otherNodeAtAddress(t *testing.T) {
 	t.Parallel()
 	got := pgctl(t.Context(), ward(t, func(nodes map[pgcluster.NodeID]*node) { nodes["n3"].self = "n1" }), nil, "doctor")
-	if got.code != exitDegraded || !strings.Contains(got.out, "XPD-D022 warning n3: its xpd does not answer pgctl") {
+	if got.code != exitDegraded || !strings.Contains(got.out, "XPD-D022 warning n3: the node's xpd does not respond to pgctl") {
 		t.Errorf("exit code %d\n%s", got.code, got.out)
 	}
 }

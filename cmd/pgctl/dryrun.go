@@ -33,15 +33,15 @@ func (e *env) dryRun(ctx context.Context, action string, preconditions ...precon
 		return exitError{exitUnknown, fmt.Errorf("cannot check the change: %s has no contact with a Raft leader\nRun pgctl why to see which nodes are missing", now.SeenBy)}
 	}
 	for _, check := range preconditions {
-		if why := check(now); why != "" {
-			return explainChangeError(&client.Problem{Type: "/problems/refused", Detail: why})
+		if reason := check(now); reason != "" {
+			return explainChangeError(&client.Problem{Type: "/problems/refused", Detail: reason})
 		}
 	}
 	return output.DryRun(e.out, e.json, action)
 }
 
-// refusal returns the formatted reason if refused is true, and "" otherwise.
-func refusal(refused bool, format string, args ...any) string {
+// refusalIf returns the formatted reason if refused is true, and "" otherwise.
+func refusalIf(refused bool, format string, args ...any) string {
 	if !refused {
 		return ""
 	}
@@ -51,48 +51,49 @@ func refusal(refused bool, format string, args ...any) string {
 func requireMember(id pgcluster.NodeID) precondition {
 	return func(now client.Cluster) string {
 		_, known := findMember(now, id)
-		return refusal(!known, "there is no node %q", id)
+		return refusalIf(!known, "the cluster has no node %q", id)
 	}
 }
 
 func requireNewName(id pgcluster.NodeID) precondition {
 	return func(now client.Cluster) string {
 		_, known := findMember(now, id)
-		return refusal(known, "%s is already a member of the cluster", id)
+		return refusalIf(known, "%s is already a member of the cluster", id)
 	}
 }
 
-// requireDataNode also accepts an empty id, which lets the cluster choose the nodes.
+// requireDataNode requires a node that runs PostgreSQL. It also accepts an empty id, which lets the cluster choose the nodes.
 func requireDataNode(id pgcluster.NodeID) precondition {
 	return func(now client.Cluster) string {
 		m, known := findMember(now, id)
-		return refusal(id != "" && (!known || m.Witness), "there is no node %q with a PostgreSQL", id)
+		return refusalIf(id != "" && (!known || m.Witness), "the cluster has no node %q that runs PostgreSQL", id)
 	}
 }
 
 func requireNotPrimary(id pgcluster.NodeID) precondition {
 	return func(now client.Cluster) string {
-		return refusal(now.Primary == id, "%s is the primary: run pgctl switchover first", id)
+		return refusalIf(now.Primary == id, "%s is the primary: run pgctl switchover first", id)
 	}
 }
 
-// requireAbsence requires that the node is in maintenance, fenced or being recloned. state describes kind.
+// requireAbsence requires that the node is out of service in the way that kind selects: in maintenance, fenced or being
+// recloned. state names that condition in the refusal.
 func requireAbsence(id pgcluster.NodeID, kind failover.AbsenceKind, state string) precondition {
 	return func(now client.Cluster) string {
 		a := findNode(now, id).Absent
-		return refusal(a == nil || a.Kind != kind, "%s is not %s", id, state)
+		return refusalIf(a == nil || a.Kind != kind, "%s is not %s", id, state)
 	}
 }
 
 func requirePause(now client.Cluster) string {
-	return refusal(now.Paused == nil, "the cluster is not paused")
+	return refusalIf(now.Paused == nil, "the cluster is not paused")
 }
 
 func requireTrialToConfirm(now client.Cluster) string {
 	if now.Trial == nil {
-		return "no settings are being tried"
+		return "no trial of settings is running"
 	}
-	return refusal(now.Trial.Phase != failover.TrialConfirm, "the trial has not reached all nodes yet")
+	return refusalIf(now.Trial.Phase != failover.TrialConfirm, "the trial has not reached all nodes yet")
 }
 
 // dryRunBackups is like dryRun, for a change that requires a backup plan and, with needsJob, a running job.
@@ -101,15 +102,17 @@ func (e *env) dryRunBackups(ctx context.Context, action string, needsJob bool) e
 	if err != nil {
 		return err
 	}
-	return e.dryRun(ctx, action, func(client.Cluster) string { return refusal(needsJob && s.Job == nil, "no job is under way") })
+	return e.dryRun(ctx, action, func(client.Cluster) string {
+		return refusalIf(needsJob && s.Job == nil, "no backup, restore test or restore is running")
+	})
 }
 
 // preview prints the forced failover and the data that it could lose.
 func (c *failoverCmd) preview(ctx context.Context, env *env) error {
 	to := pgcluster.NodeID(c.To)
-	asking, cancel := env.withTimeout(ctx, readTimeout)
+	requestCtx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	plan, err := env.fetchPlan(asking, failover.KindFailover, to)
+	plan, err := env.fetchPlan(requestCtx, failover.KindFailover, to)
 	if err != nil {
 		return env.explainReadError(err)
 	}
@@ -131,7 +134,7 @@ func (c *settingsSetCmd) preview(ctx context.Context, env *env) error {
 	return env.dryRun(ctx, "set "+strings.Join(changes, ", "))
 }
 
-// preview prints the effect of --finish, --undo or --cancel on the upgrade now.
+// preview prints the effect of --finish, --undo or --cancel. now is the current status of the upgrade.
 func (c *upgradeCmd) preview(ctx context.Context, env *env, now failover.UpgradeStatus) error {
 	action, possible := "cancel the running upgrade or rollback", now.Busy()
 	switch {
@@ -141,6 +144,6 @@ func (c *upgradeCmd) preview(ctx context.Context, env *env, now failover.Upgrade
 		action, possible = fmt.Sprintf("roll back to PostgreSQL %d", now.From), now.Stage == failover.StageUpgraded
 	}
 	return env.dryRun(ctx, action, func(client.Cluster) string {
-		return refusal(!possible, "no upgrade is at a stage that allows this action: %s", now.Text)
+		return refusalIf(!possible, "no upgrade is at a stage that allows this action: %s", now.Text)
 	})
 }

@@ -40,31 +40,31 @@ func upgradeDryRun(ctx context.Context, env *env, to int) error {
 func planUpgrade(ctx context.Context, env *env, to int) (explain.UpgradePlan, error) {
 	ctx, cancel := env.withTimeout(ctx, preflightTimeout)
 	defer cancel()
-	soon, done := context.WithTimeout(ctx, readTimeout)
-	defer done()
-	cluster, err := env.fetchCluster(soon)
+	readCtx, cancelRead := context.WithTimeout(ctx, readTimeout)
+	defer cancelRead()
+	cluster, err := env.fetchCluster(readCtx)
 	if err != nil {
 		return explain.UpgradePlan{}, err
 	}
 	members := slices.DeleteFunc(cluster.Members, func(m client.ClusterMember) bool { return m.Witness })
-	shown, began, id := newProgress(env.err), time.Now(), rand.Text()
-	defer shown.end()
-	surveys := make([]pgcluster.Survey, len(members))
+	display, began, id := newProgress(env.err), time.Now(), rand.Text()
+	defer display.end()
+	results := make([]pgcluster.Survey, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
-		q := pgcluster.SurveyRequest{ID: id, To: to, Rehearse: m.ID == pickDryRunNode(cluster.Status)}
+		q := pgcluster.SurveyRequest{ID: id, To: to, Rehearse: m.ID == pickDryRunNode(cluster.Status)} // Rehearse adds the pg_upgrade run.
 		wg.Go(func() {
-			surveys[i] = runPreflight(ctx, env, m, q, func(step string) {
+			results[i] = runPreflight(ctx, env, m, q, func(step string) {
 				if q.Rehearse {
-					shown.step(time.Since(began), string(m.ID)+": "+step)
+					display.step(time.Since(began), string(m.ID)+": "+step)
 				}
 			})
 		})
 	}
 	wg.Wait()
-	plan := explain.PlanUpgrade(to, surveys)
+	plan := explain.PlanUpgrade(to, results)
 	if to <= plan.From {
-		return plan, fmt.Errorf("the cluster runs PostgreSQL %d: name a later version", plan.From)
+		return plan, fmt.Errorf("cannot upgrade to PostgreSQL %d: the cluster runs PostgreSQL %d, so --to must be a later version", to, plan.From)
 	}
 	return plan, ctx.Err()
 }
@@ -79,7 +79,7 @@ func pickDryRunNode(s failover.Status) pgcluster.NodeID {
 	return s.Primary
 }
 
-// runPreflight runs the preflight checks on m. If the request fails, the result has a blocker that gives the reason.
+// runPreflight runs the preflight checks (a Survey) on m. If the request fails, the result has a blocker (a Snag) with the reason.
 func runPreflight(ctx context.Context, env *env, m client.ClusterMember, q pgcluster.SurveyRequest, step func(string)) pgcluster.Survey {
 	var s pgcluster.Survey
 	cl, err := env.nodeClient(m, env.direct)
@@ -87,20 +87,20 @@ func runPreflight(ctx context.Context, env *env, m client.ClusterMember, q pgclu
 		s, err = cl.Upgrades().Survey(ctx, q, step)
 	}
 	if err == nil && s.Node != m.ID {
-		err = fmt.Errorf("%s answers at its address", s.Node)
+		err = fmt.Errorf("a different node, %s, responds at this node's address", s.Node)
 	}
 	if err == nil {
 		return s
 	}
-	why := err.Error()
+	reason := err.Error()
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Detail != "" {
-		why = p.Detail
+		reason = p.Detail
 	}
-	return pgcluster.Survey{Node: m.ID, Snags: []pgcluster.Snag{{Kind: pgcluster.SnagUnanswered, Detail: why}}}
+	return pgcluster.Survey{Node: m.ID, Snags: []pgcluster.Snag{{Kind: pgcluster.SnagUnanswered, Detail: reason}}}
 }
 
 func upgradePlanText(p explain.UpgradePlan) string {
-	const mostItems = 10
+	const maxItems = 10
 	var b strings.Builder
 	for i, step := range p.Steps {
 		writeWrapped(&b, "   ", "%d. %s", i+1, step)
@@ -114,13 +114,13 @@ func upgradePlanText(p explain.UpgradePlan) string {
 		}
 		b.WriteByte('\n')
 		writeWrapped(&b, "  ", "%s: %s:", mark, o.What)
-		for _, item := range o.Items[:min(len(o.Items), mostItems)] {
+		for _, item := range o.Items[:min(len(o.Items), maxItems)] {
 			writeWrapped(&b, "    ", "  - %s", item)
 		}
-		if more := len(o.Items) - mostItems; more > 0 {
-			writeWrapped(&b, "    ", "  - and %d more, which --json lists", more)
+		if more := len(o.Items) - maxItems; more > 0 {
+			writeWrapped(&b, "    ", "  - and %d more (--json lists all)", more)
 		}
-		writeWrapped(&b, "      ", "  do: %s", o.Do)
+		writeWrapped(&b, "      ", "  what to do: %s", o.Do)
 	}
 	b.WriteString("\nRestrictions from the upgrade until --finish:\n")
 	for _, restriction := range p.Restrictions {
@@ -129,13 +129,14 @@ func upgradePlanText(p explain.UpgradePlan) string {
 	b.WriteByte('\n')
 	for _, s := range p.Surveys {
 		if s.Rehearsal > 0 {
-			writeWrapped(&b, "", "pg_upgrade has checked and upgraded a copy of the schema on %s, in %s. Writes will pause for about %s.", s.Node, formatDuration(s.Rehearsal), formatDuration(p.Pause))
+			writeWrapped(&b, "", "pg_upgrade has checked and upgraded a copy of the schema on %s, in %s. Writes will pause for about %s.",
+				s.Node, formatDuration(s.Rehearsal), formatDuration(p.Pause))
 		}
 	}
 	if p.Possible {
 		writeWrapped(&b, "", "Nothing blocks the upgrade from PostgreSQL %d to %d.", p.From, p.To)
 	} else {
-		writeWrapped(&b, "", "The upgrade to PostgreSQL %d cannot begin: see to the %s above, and look again.", p.To, words.Counted(blocking, "blocking obstacle"))
+		writeWrapped(&b, "", "The upgrade to PostgreSQL %d cannot start. Fix the %s above, and run the command again.", p.To, words.Counted(blocking, "blocker"))
 	}
 	return b.String()
 }

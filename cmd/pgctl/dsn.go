@@ -56,11 +56,11 @@ func (c *dsnCmd) Run(ctx context.Context, env *env) error {
 	}
 	if cluster.PostgresTLS && c.User == serviceRole {
 		var note strings.Builder
-		how := "set PGSSLCERT and PGSSLKEY to node.crt and node.key"
+		instructions := "set PGSSLCERT and PGSSLKEY to node.crt and node.key"
 		if c.Format == "jdbc" { // The JDBC driver ignores both variables, and most versions cannot read a PEM key.
-			how = "add &sslcert=node.crt&sslkey=node.pk8, which is node.key in PKCS#8 DER (openssl pkcs8 -topk8 -nocrypt -outform DER)"
+			instructions = "add &sslcert=node.crt&sslkey=node.pk8, which is node.key in PKCS#8 DER (openssl pkcs8 -topk8 -nocrypt -outform DER)"
 		}
-		writeWrapped(&note, "", "role xpd shows a node's certificate beside its password: %s; other roles (--user) need none", how)
+		writeWrapped(&note, "", "role xpd needs a node's client certificate in addition to its password: %s; other roles (--user) need no certificate", instructions)
 		fmt.Fprint(env.err, note.String())
 	}
 	dsn := c.formatLibpq(hosts) + c.tlsParams(cluster)
@@ -110,7 +110,7 @@ func (c *dsnCmd) formatPgpass(hosts []string, password string) (string, error) {
 	for _, addr := range hosts {
 		host, port, err := net.SplitHostPort(addr)
 		if err != nil {
-			return "", fmt.Errorf("address of a PostgreSQL: %w", err)
+			return "", fmt.Errorf("invalid PostgreSQL address: %w", err)
 		}
 		fmt.Fprintf(&b, "%s:%s:%s:%s:%s\n", escape.Replace(host), port, escape.Replace(c.Database), serviceRole, password)
 	}
@@ -123,11 +123,12 @@ func (c *dsnCmd) password() (string, error) {
 	case c.Format != "pgpass" && c.SecretFile == "":
 		return "", nil
 	case c.Format != "pgpass":
-		return "", fmt.Errorf("--secret-file goes with --format pgpass: a password in the string itself would be seen by everybody on the host who runs ps\nTo keep it: pgctl dsn --format pgpass --secret-file %s >> ~/.pgpass; chmod 600 ~/.pgpass", c.SecretFile)
+		return "", fmt.Errorf("--secret-file requires --format pgpass, because ps would show a password in the connection string to every user of the host\n"+
+			"To store the password, run: pgctl dsn --format pgpass --secret-file %s >> ~/.pgpass; chmod 600 ~/.pgpass", c.SecretFile)
 	case c.SecretFile == "":
-		return "", fmt.Errorf("--format pgpass needs --secret-file, the cluster's secret")
+		return "", fmt.Errorf("--format pgpass requires --secret-file, the file with the cluster secret")
 	case c.User != serviceRole:
-		return "", fmt.Errorf("--secret-file knows the password of role %s only, not of %s: put that into ~/.pgpass yourself", serviceRole, c.User)
+		return "", fmt.Errorf("--secret-file provides only the password of role %s: add the password of role %s to ~/.pgpass yourself", serviceRole, c.User)
 	}
 	text, err := os.ReadFile(c.SecretFile)
 	if err != nil {

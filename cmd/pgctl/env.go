@@ -35,7 +35,7 @@ type env struct {
 	in      io.Reader
 	out     io.Writer
 	err     io.Writer
-	json    bool
+	json    bool // --json
 }
 
 // withTimeout limits ctx to --timeout or, if that flag is not set, to defaultTimeout.
@@ -86,16 +86,16 @@ func (e *env) nodeClient(m client.ClusterMember, hc *http.Client) (*client.Clien
 // explainReadError adds advice and an exit code to the error of a failed read request.
 func (e *env) explainReadError(err error) error {
 	servers := strings.Join(e.conn.Servers, ", ")
-	p, answered := errors.AsType[*client.Problem](err)
-	why := e.conn.Explain(err)
-	_, denied := errors.AsType[*clientflags.AccessError](why)
+	p, responded := errors.AsType[*client.Problem](err)
+	explained := e.conn.Explain(err)
+	_, denied := errors.AsType[*clientflags.AccessError](explained)
 	switch {
 	case denied:
-		return exitError{exitUnknown, why}
-	case answered && p.Type != "" && !errors.Is(err, context.DeadlineExceeded):
+		return exitError{exitUnknown, explained}
+	case responded && p.Type != "" && !errors.Is(err, context.DeadlineExceeded):
 		return err // xpd's own error message needs no advice.
-	case answered:
-		return exitError{exitUnknown, fmt.Errorf("no xpd answered at %s, but something did: %w\nName an xpd with --server", servers, err)}
+	case responded:
+		return exitError{exitUnknown, fmt.Errorf("the server at %s responded, but not as an xpd node: %w\nUse --server to give the address of an xpd node", servers, err)}
 	}
-	return exitError{exitUnknown, fmt.Errorf("no xpd answered at %s: %w\nStart xpd there, or name other nodes with --server", servers, err)}
+	return exitError{exitUnknown, fmt.Errorf("no xpd node responded at %s: %w\nStart xpd there, or use --server to try other nodes", servers, err)}
 }

@@ -21,8 +21,8 @@ type failoverCmd struct {
 // Run forces a failover. The user must confirm by typing the primary's name, because acknowledged writes may be lost.
 func (c *failoverCmd) Run(ctx context.Context, env *env) error {
 	if !c.AcceptDataLoss {
-		return errors.New("a failover that loses nothing happens by itself as soon as it can, and pgctl switchover moves " +
-			"the role while all is well\nWith --accept-data-loss what only missing nodes have is given up")
+		return errors.New("a forced failover requires --accept-data-loss, because writes that only unreachable nodes have are lost\n" +
+			"A lossless failover starts automatically as soon as it is possible. To move the primary role in a healthy cluster, run pgctl switchover")
 	}
 	if c.DryRun {
 		return c.preview(ctx, env)
@@ -45,7 +45,7 @@ func (c *failoverCmd) Run(ctx context.Context, env *env) error {
 		return err
 	}
 	if event.Kind != string(failover.KindFailover) {
-		return fmt.Errorf("it did not go as planned: it ended as %s: %s", event.Kind, event.Reason)
+		return fmt.Errorf("the failover did not complete as planned, and ended with the event %q: %s", event.Kind, event.Reason)
 	}
 	return nil
 }
@@ -54,21 +54,21 @@ func (c *failoverCmd) confirm(ctx context.Context, env *env) error {
 	if c.Yes {
 		return nil
 	}
-	asking, cancel := env.withTimeout(ctx, readTimeout)
+	readCtx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	now, err := env.fetchCluster(asking)
+	now, err := env.fetchCluster(readCtx)
 	if err != nil {
 		return err
 	}
 	primary := string(now.Primary)
 	var state strings.Builder
 	writeWrapped(&state, "  ", "writes: %s", now.Writes)
-	if plan, err := env.fetchPlan(asking, failover.KindFailover, pgcluster.NodeID(c.To)); err == nil { // The prompt also appears without a plan.
+	if plan, err := env.fetchPlan(readCtx, failover.KindFailover, pgcluster.NodeID(c.To)); err == nil { // The prompt also appears without a plan.
 		writeDataLoss(&state, plan.Plan)
 	}
 	fmt.Fprint(env.err, state.String())
-	answer := env.prompt(ctx, "What was acknowledged and is on missing nodes only will be LOST.\n"+
-		"To go on, type the name of the primary that is given up, %s.\nName of the primary: ", primary)
+	answer := env.prompt(ctx, "Acknowledged writes that only unreachable nodes have will be LOST.\n"+
+		"To continue, type the name of the primary that you are abandoning, %s.\nName of the primary: ", primary)
 	if answer != primary || primary == "" {
 		return errAborted
 	}

@@ -21,22 +21,22 @@ type fenceCmd struct {
 // intervenes.
 func (c *fenceCmd) Run(ctx context.Context, env *env) error {
 	id := pgcluster.NodeID(c.Node)
-	asking, cancel := env.withTimeout(ctx, readTimeout)
+	readCtx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	now, err := env.fetchCluster(asking)
+	now, err := env.fetchCluster(readCtx)
 	if err != nil {
 		return err
 	}
-	primary := now.Primary == id
+	isPrimary := now.Primary == id
 	if c.DryRun {
 		action := "stop PostgreSQL on " + c.Node + " and keep it stopped"
-		if primary {
+		if isPrimary {
 			action += ", which stops all writes"
 		}
 		return env.dryRun(ctx, action, requireMember(id), requireDataNode(id))
 	}
 	if !c.Yes {
-		if err := c.confirm(ctx, env, primary); err != nil {
+		if err := c.confirm(ctx, env, isPrimary); err != nil {
 			return err
 		}
 	}
@@ -52,13 +52,13 @@ func (c *fenceCmd) Run(ctx context.Context, env *env) error {
 			stopped := n.State == string(pgcluster.ProcessStopped) || n.State == string(pgcluster.ProcessCrashed)
 			switch {
 			case n.Absent == nil || n.Absent.ID < a.ID:
-				return false, fmt.Sprintf("%s has not heard of it yet", now.SeenBy)
-			case n.Released || (primary && stopped):
+				return false, fmt.Sprintf("%s has not received the change yet", now.SeenBy)
+			case n.Released || (isPrimary && stopped): // Released means that the fence is in effect and no commit depends on the node.
 				return true, ""
 			case n.Sync == failover.SyncMember:
-				return false, fmt.Sprintf("commits may still rest on %s", id)
+				return false, fmt.Sprintf("commits may still depend on %s", id)
 			case n.State == failover.StateSilent:
-				return false, fmt.Sprintf("%s is silent, so that nobody has seen its PostgreSQL: it is stopped once its xpd is heard", id)
+				return false, fmt.Sprintf("%s is unreachable, so the state of its PostgreSQL is unknown; PostgreSQL is stopped as soon as xpd on that node is reachable", id)
 			}
 			return false, fmt.Sprintf("%s is %s", id, n.State)
 		})
@@ -66,19 +66,20 @@ func (c *fenceCmd) Run(ctx context.Context, env *env) error {
 			return err
 		}
 	}
-	text := fmt.Sprintf("%s is fenced; pgctl unfence %s takes it back\n", id, id)
-	if primary {
-		text += "no standby takes over by itself: pgctl switchover lets one do so\n"
+	text := fmt.Sprintf("%s is fenced; run pgctl unfence %s to return it to service\n", id, id)
+	if isPrimary {
+		text += "No standby is promoted automatically. Run pgctl switchover to promote a standby.\n"
 	}
 	return env.print(a, text)
 }
 
-func (c *fenceCmd) confirm(ctx context.Context, env *env, primary bool) error {
-	if !primary {
-		return env.confirm(ctx, "Fence %s?\nIts PostgreSQL is stopped, and kept stopped until pgctl unfence.", c.Node)
+// confirm asks for confirmation. If the node is the primary, the user must type its name instead of "y".
+func (c *fenceCmd) confirm(ctx context.Context, env *env, isPrimary bool) error {
+	if !isPrimary {
+		return env.confirm(ctx, "Fence %s?\nIts PostgreSQL is stopped, and stays stopped until you run pgctl unfence.", c.Node)
 	}
 	answer := env.prompt(ctx, "%[1]s is the primary: WRITES STOP until pgctl unfence or pgctl switchover.\n"+
-		"To go on, type its name, %[1]s.\nName of the node: ", c.Node)
+		"To continue, type its name, %[1]s.\nName of the node: ", c.Node)
 	if answer != c.Node {
 		return errAborted
 	}

@@ -11,20 +11,20 @@ import (
 // worstFinding returns the finding that pgctl status shows, and the number of further findings. It ignores notices,
 // which only pgctl doctor shows.
 func worstFinding(c client.Cluster) (f failover.Finding, more int) {
-	wanted := slices.DeleteFunc(slices.Clone(c.Findings), func(f failover.Finding) bool { return f.Severity == failover.SeverityNotice })
-	if len(wanted) == 0 {
+	problems := slices.DeleteFunc(slices.Clone(c.Findings), func(f failover.Finding) bool { return f.Severity == failover.SeverityNotice })
+	if len(problems) == 0 {
 		return failover.Finding{}, 0
 	}
-	return wanted[0], len(wanted) - 1
+	return problems[0], len(problems) - 1
 }
 
 // printFinding writes a finding's problem and remedy.
 func printFinding(b *strings.Builder, f failover.Finding) {
-	about := ""
+	nodeSuffix := ""
 	if f.Node != "" {
-		about = " " + string(f.Node)
+		nodeSuffix = " " + string(f.Node)
 	}
-	writeWrapped(b, "  ", "%s %s%s: %s", f.Code, f.Severity, about, f.Problem)
+	writeWrapped(b, "  ", "%s %s%s: %s", f.Code, f.Severity, nodeSuffix, f.Problem)
 	printRemedy(b, f)
 }
 

@@ -34,20 +34,20 @@ func (c *historyCmd) Run(ctx context.Context, env *env) error {
 	}
 	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	all, err := env.reader.ClusterHistory(ctx, limit)
+	history, err := env.reader.ClusterHistory(ctx, limit)
 	if err != nil {
 		return env.explainReadError(err)
 	}
-	events := slices.DeleteFunc(slices.Clone(all), func(e failover.Event) bool {
+	events := slices.DeleteFunc(slices.Clone(history), func(e failover.Event) bool {
 		return e.At.Before(since) || (c.Epoch != 0 && !involvesEpoch(e, c.Epoch))
 	})
 	switch {
 	case c.Epoch != 0 && len(events) == 0:
-		return explainUnknownEpoch(c.Epoch, all)
+		return explainUnknownEpoch(c.Epoch, history)
 	case env.json:
 		return output.JSON(env.out, append([]failover.Event{}, lastEvents(events, c.Limit)...))
 	case c.Epoch != 0:
-		return env.print(nil, epochReport(c.Epoch, events, all))
+		return env.print(nil, epochReport(c.Epoch, events, history))
 	}
 	show := historyTable
 	if c.Long {
@@ -73,7 +73,7 @@ func parseSince(s string, now time.Time) (time.Time, error) {
 			return at, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("--since %s: want how long ago, such as 90m or 48h, or a time, such as 2026-11-21T03:14:15Z or 2026-11-21 (UTC)", s)
+	return time.Time{}, fmt.Errorf("invalid --since %s: use an age, such as 90m or 48h, or a time, such as 2026-11-21T03:14:15Z or 2026-11-21 (UTC)", s)
 }
 
 // involvesEpoch reports whether e happened in the epoch, or started or tried to start the epoch.
@@ -81,15 +81,15 @@ func involvesEpoch(e failover.Event, epoch uint64) bool {
 	return e.Epoch == epoch || slices.ContainsFunc(e.Steps, func(s failover.PhaseTime) bool { return s.Epoch == epoch })
 }
 
-func explainUnknownEpoch(epoch uint64, all []failover.Event) error {
-	if len(all) == 0 {
-		return fmt.Errorf("nothing is known of epoch %d: nothing has happened yet", epoch)
+func explainUnknownEpoch(epoch uint64, history []failover.Event) error {
+	if len(history) == 0 {
+		return fmt.Errorf("epoch %d not found: the cluster history is empty", epoch)
 	}
-	low, high := all[0].Epoch, all[0].Epoch
-	for _, e := range all {
+	low, high := history[0].Epoch, history[0].Epoch
+	for _, e := range history {
 		low, high = min(low, e.Epoch), max(high, e.Epoch)
 	}
-	return fmt.Errorf("nothing is known of epoch %d: the last %d events are of the epochs %d to %d", epoch, len(all), low, high)
+	return fmt.Errorf("epoch %d not found: the last %d events cover epochs %d to %d", epoch, len(history), low, high)
 }
 
 // historyText formats each event as a few lines.
@@ -107,10 +107,10 @@ func historyText(events []failover.Event) string {
 // historyTable formats the events as a table, with a heading row for each day.
 func historyTable(events []failover.Event) string {
 	if len(events) == 0 {
-		return "nothing has happened yet\n"
+		return "no events\n"
 	}
 	var b strings.Builder
-	rows := [][]string{{"TIME", "EPOCH", "WHAT", "NODES", "TOOK", "WHY"}}
+	rows := [][]string{{"TIME", "EPOCH", "EVENT", "NODES", "TOOK", "REASON"}}
 	day := ""
 	for _, e := range events {
 		at := e.At.UTC()
@@ -121,7 +121,7 @@ func historyTable(events []failover.Event) string {
 		rows = append(rows, []string{at.Format("15:04:05Z"), strconv.FormatUint(e.Epoch, 10), e.Kind, formatEventNodes(e), formatEventDuration(e), e.Reason})
 	}
 	b.WriteString(output.FormatTable(rows, output.CutEnd(5, 30), output.CutMiddle(3, 14), output.CutEnd(2, 12), output.CutEnd(5, 8)))
-	b.WriteString("pgctl history EPOCH tells all about an epoch\n")
+	b.WriteString("Run pgctl history EPOCH for the details of an epoch.\n")
 	return b.String()
 }
 

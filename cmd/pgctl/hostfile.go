@@ -40,7 +40,7 @@ func withHostFile(f clientflags.Flags, path string) (clientflags.Flags, error) {
 		TokenFile string   `yaml:"token-file"`
 	}
 	if err := yamlfile.Unmarshal(text, &host); err != nil {
-		return f, fmt.Errorf("%s: want server: [HOST, …], ca: FILE and token-file: FILE: %w", path, err)
+		return f, fmt.Errorf("cannot parse %s (expected the keys server: [HOST, …], ca: FILE and token-file: FILE): %w", path, err)
 	}
 	if len(host.Server) > 0 {
 		f.Server = host.Server

@@ -145,7 +145,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("%w\npgctl --help shows the commands", err)
+		return fmt.Errorf("%w\nRun pgctl --help to list the commands", err)
 	}
 	if !hasExplicitServer(cmd) {
 		if c.Flags, err = withHostFile(c.Flags, hostFile); err != nil {
@@ -157,21 +157,21 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		return err
 	}
 	direct := &http.Client{Transport: conn.Transport()}
-	ask, err := conn.Client(conn.Servers, &http.Client{Transport: direct.Transport, Timeout: requestTimeout})
+	reader, err := conn.Client(conn.Servers, &http.Client{Transport: direct.Transport, Timeout: requestTimeout})
 	if err != nil {
 		return conn.Explain(err)
 	}
-	act, err := conn.Client(conn.Servers, direct)
+	writer, err := conn.Client(conn.Servers, direct)
 	if err != nil {
 		return err
 	}
 	if c.Operator == "" {
 		c.Operator = currentOperator()
 	}
-	act.Operator(c.Operator)
+	writer.Operator(c.Operator)
 	cmd.BindTo(ctx, (*context.Context)(nil))
 	return withHint(conn, cmd.Run(&env{
-		conn: conn, direct: direct, reader: ask, writer: act, timeout: c.Timeout, in: in, out: escapingWriter{out}, err: escapingWriter{errOut}, json: c.JSON,
+		conn: conn, direct: direct, reader: reader, writer: writer, timeout: c.Timeout, in: in, out: escapingWriter{out}, err: escapingWriter{errOut}, json: c.JSON,
 	}))
 }
 

@@ -27,7 +27,7 @@ func (c *maintenanceCmd) Run(ctx context.Context, env *env) error {
 	id := pgcluster.NodeID(c.Node)
 	switch {
 	case c.End && c.For != 0, !c.End && c.For == 0:
-		return errors.New("give --for DURATION, such as --for 2h, or --end")
+		return errors.New("give either --for DURATION to start maintenance, such as --for 2h, or --end to end maintenance")
 	case c.End:
 		return c.end(ctx, env, id)
 	}
@@ -35,7 +35,8 @@ func (c *maintenanceCmd) Run(ctx context.Context, env *env) error {
 		return env.dryRun(ctx, fmt.Sprintf("put %s into maintenance for %s", id, c.For), requireMember(id), requireNotPrimary(id))
 	}
 	if !c.Yes {
-		err := env.confirm(ctx, "Maintenance of %s for %s?\nNo commit waits for it, nobody promotes it, and xpd leaves it alone.", id, c.For)
+		err := env.confirm(ctx, "Put %s into maintenance for %s?\n"+
+			"Commits do not wait for the node, and xpd neither promotes nor manages it.", id, c.For)
 		if err != nil {
 			return err
 		}
@@ -48,13 +49,13 @@ func (c *maintenanceCmd) Run(ctx context.Context, env *env) error {
 	}
 	until := a.Until.UTC().Format(timeLayout)
 	if c.NoWait {
-		return env.print(a, fmt.Sprintf("maintenance of %s until %s\nbegin once pgctl status does not show it as sync\n", id, until))
+		return env.print(a, fmt.Sprintf("%s is in maintenance until %s\nStart your work only when pgctl status no longer shows the node as sync.\n", id, until))
 	}
 	if err := awaitReleased(ctx, env, id, a); err != nil {
 		return err
 	}
-	return env.print(a, fmt.Sprintf("maintenance of %s until %s\nits PostgreSQL or its host may be stopped now\n"+
-		"xpd takes it back then, or as soon as you say: pgctl maintenance %s --end\n", id, until, id))
+	return env.print(a, fmt.Sprintf("%s is in maintenance until %s\nYou can now stop its PostgreSQL or its host.\n"+
+		"To end maintenance earlier, run pgctl maintenance %s --end\n", id, until, id))
 }
 
 func (c *maintenanceCmd) end(ctx context.Context, env *env, id pgcluster.NodeID) error {
@@ -72,27 +73,28 @@ func (c *maintenanceCmd) end(ctx context.Context, env *env, id pgcluster.NodeID)
 // awaitReturn waits, unless noWait is set, until a node is back in service, and prints the result.
 func awaitReturn(ctx context.Context, env *env, id pgcluster.NodeID, noWait bool) error {
 	if noWait {
-		return env.print(struct{}{}, fmt.Sprintf("%s is taken back; pgctl status shows how far it is\n", id))
+		return env.print(struct{}{}, fmt.Sprintf("%s is returning to service; run pgctl status to see the progress\n", id))
 	}
 	m, _, err := awaitNode(ctx, env, id)
 	if err != nil {
 		return err
 	}
-	return env.print(m, fmt.Sprintf("%s is back in its place\n", id))
+	return env.print(m, fmt.Sprintf("%s is back in service\n", id))
 }
 
-// awaitReleased waits until the cluster no longer depends on the node.
+// awaitReleased waits until the maintenance a is in effect, so that the cluster no longer depends on the node.
 func awaitReleased(ctx context.Context, env *env, id pgcluster.NodeID, a failover.Absence) error {
-	_, err := env.pollCluster(ctx, fmt.Sprintf("the cluster did without %s", id), func(now client.Cluster) (bool, string) {
+	_, err := env.pollCluster(ctx, fmt.Sprintf("%s was out of service", id), func(now client.Cluster) (bool, string) {
 		switch n := findNode(now, id); {
 		case n.Absent == nil || n.Absent.ID < a.ID:
-			return false, fmt.Sprintf("%s has not heard of it yet", now.SeenBy)
+			return false, fmt.Sprintf("%s has not received the change yet", now.SeenBy)
 		case n.Released:
 			return true, ""
 		case n.Sync == failover.SyncMember:
-			return false, fmt.Sprintf("commits may still rest on %s", id)
+			return false, fmt.Sprintf("commits may still depend on %s", id)
 		case n.State == failover.StateSilent:
-			return false, fmt.Sprintf("%s is silent, so that nobody has seen its PostgreSQL: it is left alone once its xpd is heard; if its host is off, it may be worked on", id)
+			return false, fmt.Sprintf("%s is unreachable, so the state of its PostgreSQL is unknown; maintenance takes effect as soon as xpd on that node "+
+				"is reachable; if the host is powered off, you can work on it now", id)
 		default:
 			return false, fmt.Sprintf("%s is %s", id, n.State)
 		}

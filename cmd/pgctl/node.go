@@ -42,36 +42,36 @@ func (c *nodeAddCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return explainChangeError(err)
 	}
-	text := fmt.Sprintf("%s is part of the cluster\n", m.ID)
+	text := fmt.Sprintf("%s was added to the cluster\n", m.ID)
 	if !c.NoWait {
-		var spare bool
-		if added, spare, err = awaitNode(ctx, env, m.ID); err != nil {
+		var notNeededForSync bool
+		if added, notNeededForSync, err = awaitNode(ctx, env, m.ID); err != nil {
 			return err
 		}
-		if spare {
-			text += "Commits need not wait for it: pgctl status says why\n"
+		if notNeededForSync {
+			text += "The node is not needed as a synchronous standby. Run pgctl status to see why.\n"
 		}
 	}
 	return env.print(added, text)
 }
 
 // awaitNode waits until a node votes in Raft, streams (unless it is a witness) and, if it is eligible, has joined the
-// sync set. spare reports that only its zone keeps the node out of the sync set.
-func awaitNode(ctx context.Context, env *env, id pgcluster.NodeID) (m client.ClusterMember, spare bool, err error) {
+// sync set. notNeededForSync reports that only its zone keeps the node out of the sync set.
+func awaitNode(ctx context.Context, env *env, id pgcluster.NodeID) (m client.ClusterMember, notNeededForSync bool, err error) {
 	now, err := env.pollCluster(ctx, fmt.Sprintf("%s was ready", id), func(now client.Cluster) (bool, string) {
 		m, known := findMember(now, id)
 		n := findNode(now, id)
 		switch {
 		case !known:
-			return false, fmt.Sprintf("%s is not known at %s yet", id, now.SeenBy)
+			return false, fmt.Sprintf("%s is not in the member list of %s yet", id, now.SeenBy)
 		case !m.Witness && n.State != failover.StateStreaming && n.State != explain.StateDelayed:
-			what := n.State
+			activity := n.State
 			if n.Doing != nil && n.Doing.Step != "" {
-				what = n.Doing.Step
+				activity = n.Doing.Step
 			}
-			return false, fmt.Sprintf("%s: %s", id, what)
+			return false, fmt.Sprintf("%s: %s", id, activity)
 		case !m.Witness && !m.NoSync && n.Sync != failover.SyncMember && !n.Spare:
-			return false, fmt.Sprintf("%s streams; commits do not wait for it yet", id)
+			return false, fmt.Sprintf("%s is streaming, but is not a synchronous standby yet", id)
 		case !m.Voter:
 			return false, fmt.Sprintf("%s does not vote in Raft yet", id)
 		}
@@ -110,18 +110,18 @@ func removeNode(ctx context.Context, env *env, id pgcluster.NodeID, reason strin
 		return explainChangeError(err)
 	}
 	if noWait {
-		return env.print(m, fmt.Sprintf("%s is on its way out\n", id))
+		return env.print(m, fmt.Sprintf("%s is being removed\n", id))
 	}
 	_, err = env.pollCluster(ctx, fmt.Sprintf("%s was removed", id), func(now client.Cluster) (bool, string) {
 		if _, known := findMember(now, id); known {
-			return false, fmt.Sprintf("%s: commits may still rest on it", id)
+			return false, fmt.Sprintf("commits may still depend on %s", id)
 		}
-		return now.Confirmed && now.Leader != id, fmt.Sprintf("%s is out; another node is to lead the Raft group", id)
+		return now.Confirmed && now.Leader != id, fmt.Sprintf("%s was removed; waiting for another node to become the Raft leader", id)
 	})
 	if err != nil {
 		return err
 	}
-	return env.print(m, fmt.Sprintf("%s is no part of the cluster any more: stop its xpd\n", id))
+	return env.print(m, fmt.Sprintf("%s was removed from the cluster; stop xpd on its host\n", id))
 }
 
 type nodeReplaceCmd struct {
@@ -139,25 +139,25 @@ func (c *nodeReplaceCmd) Run(ctx context.Context, env *env) error {
 		return err
 	}
 	old := pgcluster.NodeID(c.Old)
-	asking, cancel := env.withTimeout(ctx, readTimeout)
+	readCtx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	now, err := env.fetchCluster(asking)
+	now, err := env.fetchCluster(readCtx)
 	if err != nil {
 		return err
 	}
-	switch was, known := findMember(now, old); {
+	switch oldMember, known := findMember(now, old); {
 	case !known:
-		return fmt.Errorf("there is no node %s\nNothing was done", old)
+		return fmt.Errorf("the cluster has no node %s\nNothing was changed", old)
 	case now.Primary == old:
-		return fmt.Errorf("%s is primary: pgctl switchover moves the role first\nNothing was done", old)
-	case was.Witness != m.Witness:
-		return fmt.Errorf("of %s and %s only one is a witness: add and remove them one by one\nNothing was done", old, m.ID)
+		return fmt.Errorf("%s is the primary: run pgctl switchover first\nNothing was changed", old)
+	case oldMember.Witness != m.Witness:
+		return fmt.Errorf("cannot replace %s with %s, because only one of them is a witness: use pgctl node add and pgctl node remove\nNothing was changed", old, m.ID)
 	}
 	if c.DryRun {
 		return env.dryRun(ctx, fmt.Sprintf("add the node %s and then remove %s", m, old))
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Replace %s by %s?\nThe PostgreSQL of %s stops, and its name cannot be used again.", old, m.ID, old); err != nil {
+		if err := env.confirm(ctx, "Replace %s with %s?\nPostgreSQL on %s stops, and that node's name cannot be used again.", old, m.ID, old); err != nil {
 			return err
 		}
 	}
@@ -169,7 +169,7 @@ func (c *nodeReplaceCmd) Run(ctx context.Context, env *env) error {
 		}
 	}
 	if _, _, err := awaitNode(ctx, env, m.ID); err != nil {
-		return fmt.Errorf("%w\n%s is still a member; the same command goes on from here", err, old)
+		return fmt.Errorf("%w\n%s is still a member. Run the same command again to continue", err, old)
 	}
 	return removeNode(ctx, env, old, c.Reason, false)
 }

@@ -21,7 +21,9 @@ type notifyCmd struct {
 	Test notifyTestCmd `cmd:"" help:"Send a test notification and report whether it was accepted."`
 }
 
-const noReceivers = "nobody is told: write notify: into the xpd.yaml of every host, and restart its xpd (docs/operations/notifications.md)"
+// noReceiversText is the problem that is reported if no receiver is configured.
+const noReceiversText = "no notification receivers are configured: add a notify: section to xpd.yaml on every host, " +
+	"and restart xpd (see docs/operations/notifications.md)"
 
 type notifyShowCmd struct {
 	Limit int `short:"n" default:"10" placeholder:"N" help:"Maximum number of notifications to show, up to 100."`
@@ -30,7 +32,7 @@ type notifyShowCmd struct {
 // notifyOverview is the combined notification status of all nodes.
 type notifyOverview struct {
 	Nodes      []notify.Status             `json:"nodes"`
-	Unanswered map[pgcluster.NodeID]string `json:"unanswered"`
+	Unanswered map[pgcluster.NodeID]string `json:"unanswered"` // the reason for each node that returned no status
 	Problems   []string                    `json:"problems"`
 	Messages   []notify.Entry              `json:"messages"` // oldest first
 }
@@ -44,7 +46,7 @@ func (c *notifyShowCmd) Run(ctx context.Context, env *env) error {
 		return err
 	}
 	n := notifyOverview{Nodes: []notify.Status{}, Unanswered: map[pgcluster.NodeID]string{}}
-	var ledger notify.Ledger
+	var ledger notify.Ledger // the merged notification logs of all nodes
 	status := func(ctx context.Context, cl *client.Client) (notify.Status, error) {
 		return cl.Notifications().Status(ctx)
 	}
@@ -58,38 +60,40 @@ func (c *notifyShowCmd) Run(ctx context.Context, env *env) error {
 		}
 		n.Nodes = append(n.Nodes, a.value)
 	}
-	whole := slices.DeleteFunc(append([]notify.Entry{}, ledger.Entries...), func(e notify.Entry) bool { return e.ID == "" })
-	n.Messages, n.Problems = whole[max(0, len(whole)-max(0, c.Limit)):], receiverProblems(n.Nodes)
+	messages := slices.DeleteFunc(append([]notify.Entry{}, ledger.Entries...), func(e notify.Entry) bool { return e.ID == "" })
+	n.Messages, n.Problems = messages[max(0, len(messages)-max(0, c.Limit)):], receiverProblems(n.Nodes)
 	if err := env.print(n, n.text(cluster.Members)); err != nil || len(n.Problems) == 0 {
 		return err
 	}
 	return exitError{code: exitDegraded}
 }
 
+// describeNotifyError returns the rest of a sentence that starts with the name of the node whose request failed.
 func describeNotifyError(err error) string {
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
-		return "runs an older xpd, which tells nobody"
+		return "runs an older xpd that does not support notifications"
 	}
-	return "does not answer"
+	return "does not respond"
 }
 
+// receiverProblems lists the receivers that a node cannot reach, and the receivers that only some nodes have.
 func receiverProblems(nodes []notify.Status) []string {
 	problems := []string{}
 	var names []string
 	for _, s := range nodes {
 		for _, r := range s.Receivers {
 			if names = append(names, r.Name); r.Error != "" {
-				problems = append(problems, fmt.Sprintf("%s does not reach %s: %s", s.Node, r.Name, r.Error))
+				problems = append(problems, fmt.Sprintf("%s cannot reach receiver %s: %s", s.Node, r.Name, r.Error))
 			}
 		}
 	}
 	if len(names) == 0 {
-		return []string{noReceivers}
+		return []string{noReceiversText}
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		for _, s := range nodes {
 			if !slices.ContainsFunc(s.Receivers, func(r notify.Standing) bool { return r.Name == name }) {
-				problems = append(problems, fmt.Sprintf("%s has no receiver %s: give every host the same notify, and restart its xpd", s.Node, name))
+				problems = append(problems, fmt.Sprintf("%s has no receiver %s: use the same notify: section on every host, and restart xpd", s.Node, name))
 			}
 		}
 	}
@@ -111,25 +115,25 @@ func collectReceiverWarnings(nodes []notify.Status) []string {
 
 func (n notifyOverview) text(members []client.ClusterMember) string {
 	var b strings.Builder
-	rows := [][]string{{"NODE", "RECEIVER", "WAY", "ABOUT", "WAITING", "SENT"}}
+	rows := [][]string{{"NODE", "RECEIVER", "TYPE", "TOPICS", "PENDING", "SENT"}}
 	for _, s := range n.Nodes {
 		for _, r := range s.Receivers {
-			about, sent := "-", "-"
+			topics, sent := "-", "-"
 			if len(r.About) > 0 {
-				about = strings.ReplaceAll(strings.Trim(fmt.Sprint(r.About), "[]"), " ", ",")
+				topics = strings.ReplaceAll(strings.Trim(fmt.Sprint(r.About), "[]"), " ", ",")
 			}
 			if r.SentAgo >= 0 {
 				sent = formatDuration(r.SentAgo) + " ago"
 			}
-			rows = append(rows, []string{string(s.Node), r.Name, string(r.Way), about, strconv.Itoa(r.Waiting), sent})
+			rows = append(rows, []string{string(s.Node), r.Name, string(r.Way), topics, strconv.Itoa(r.Waiting), sent})
 		}
 	}
 	if len(rows) > 1 {
 		b.WriteString(output.FormatTable(rows, output.CutEnd(3, 12)))
 	}
 	for _, m := range members {
-		if why := n.Unanswered[m.ID]; why != "" {
-			writeWrapped(&b, "  ", "%s %s", m.ID, why)
+		if reason := n.Unanswered[m.ID]; reason != "" {
+			writeWrapped(&b, "  ", "%s %s", m.ID, reason)
 		}
 	}
 	for _, p := range n.Problems {
@@ -143,7 +147,7 @@ func (n notifyOverview) text(members []client.ClusterMember) string {
 		writeWrapped(&b, "    ", "%s  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Title())
 		state := "sent to " + orNone(strings.Join(e.Sent, ", "))
 		if unsent := slices.DeleteFunc(slices.Clone(e.To), func(name string) bool { return slices.Contains(e.Sent, name) }); len(unsent) > 0 {
-			state += "; NOT to " + strings.Join(unsent, ", ")
+			state += "; NOT sent to " + strings.Join(unsent, ", ")
 		}
 		writeWrapped(&b, "    ", "    %s", state)
 	}
@@ -170,24 +174,24 @@ func (c *notifyTestCmd) Run(ctx context.Context, env *env) error {
 	test := func(ctx context.Context, cl *client.Client) ([]notify.Tried, error) {
 		return cl.Notifications().Test(ctx, c.Receiver)
 	}
-	var all []notify.Tried
+	var results []notify.Tried
 	for i, a := range queryNodes(ctx, env, notifyTestTimeout, members, test) {
-		none := notify.Tried{Node: members[i].ID, Receiver: c.Receiver}
+		failure := notify.Tried{Node: members[i].ID, Receiver: c.Receiver}
 		switch {
 		case a.err != nil:
-			none.Error = describeNotifyError(a.err)
+			failure.Error = describeNotifyError(a.err)
 		case len(a.value) > 0:
-			all = append(all, a.value...)
+			results = append(results, a.value...)
 			continue
 		case c.Receiver != "":
-			none.Error = "it has no such receiver; pgctl notify lists them"
+			failure.Error = "the node has no receiver with this name; run pgctl notify to list the receivers"
 		default:
-			none.Error = noReceivers
+			failure.Error = noReceiversText
 		}
-		all = append(all, none)
+		results = append(results, failure)
 	}
 	var b strings.Builder
-	for _, t := range all {
+	for _, t := range results {
 		from, outcome := strings.TrimSuffix(fmt.Sprintf("%s to %s", t.Node, t.Receiver), " to "), "sent"
 		if t.Error != "" {
 			outcome, err = "FAILED: "+t.Error, exitError{code: exitFailed}
@@ -197,5 +201,5 @@ func (c *notifyTestCmd) Run(ctx context.Context, env *env) error {
 			writeWrapped(&b, "  ", "warning: %s", t.Warning)
 		}
 	}
-	return errors.Join(env.print(all, b.String()), err)
+	return errors.Join(env.print(results, b.String()), err)
 }

@@ -19,7 +19,7 @@ func (c *pauseCmd) Run(ctx context.Context, env *env) error {
 		return env.dryRun(ctx, fmt.Sprint("pause automatic failover for ", c.For))
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Pause for %s?\nIf the primary dies meanwhile, writes wait until the pause ends.", c.For); err != nil {
+		if err := env.confirm(ctx, "Pause automatic failover for %s?\nIf the primary fails during the pause, writes block until the pause ends.", c.For); err != nil {
 			return err
 		}
 	}
@@ -29,7 +29,7 @@ func (c *pauseCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return explainChangeError(err)
 	}
-	return env.print(p, fmt.Sprintf("paused until %s\n", p.Until.UTC().Format(timeLayout)))
+	return env.print(p, fmt.Sprintf("automatic failover is paused until %s\n", p.Until.UTC().Format(timeLayout)))
 }
 
 // timeLayout is the format of UTC timestamps in pgctl's output.
@@ -51,5 +51,5 @@ func (c *resumeCmd) Run(ctx context.Context, env *env) error {
 	if err := env.writer.ResumeCluster(ctx, c.Reason); err != nil {
 		return explainChangeError(err)
 	}
-	return env.print(struct{}{}, "resumed\n")
+	return env.print(struct{}{}, "automatic failover has resumed\n")
 }

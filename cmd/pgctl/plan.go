@@ -61,13 +61,13 @@ func (e *env) fetchPlan(ctx context.Context, kind failover.Kind, to pgcluster.No
 }
 
 // queryNode calls fetch with a client for m only. It does not retry if m is unreachable.
-func queryNode[T any](ctx context.Context, e *env, wait time.Duration, m client.ClusterMember, fetch func(context.Context, *client.Client) (T, error)) (T, error) {
-	ctx, cancel := context.WithTimeout(ctx, wait)
+func queryNode[T any](ctx context.Context, e *env, timeout time.Duration, m client.ClusterMember, fetch func(context.Context, *client.Client) (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c, err := e.nodeClient(m, &http.Client{Transport: noRetryTransport{e.direct.Transport, cancel}})
 	if err != nil {
-		var none T
-		return none, err
+		var zero T
+		return zero, err
 	}
 	return fetch(ctx, c)
 }
@@ -91,17 +91,17 @@ func planText(p client.ClusterPlan) string {
 	var b strings.Builder
 	writePlanVerdict(&b, p.Plan)
 	if p.Supposed != "" {
-		writeWrapped(&b, "  ", "supposed: %s", p.Supposed)
+		writeWrapped(&b, "  ", "assumption: %s", p.Supposed)
 	}
 	if p.Held != "" {
-		writeWrapped(&b, "  ", "it does not begin by itself now: %s", p.Held)
+		writeWrapped(&b, "  ", "the %s does not start automatically now: %s", p.Kind, p.Held)
 	}
 	if p.Quorum > 0 && p.To != p.From {
-		writeWrapped(&b, "  ", "recruited: %s; %s", orNone(explain.List(p.Recruits)), describeQuorum(p.Plan))
+		writeWrapped(&b, "  ", "nodes that would pledge to the new epoch: %s; %s", orNone(explain.List(p.Recruits)), describeQuorum(p.Plan))
 	}
 	writeDataLoss(&b, p.Plan)
 	if p.Sync != "" {
-		writeWrapped(&b, "  ", "sync set of %s at first: %s", p.To, p.Sync)
+		writeWrapped(&b, "  ", "initial sync set of %s: %s", p.To, p.Sync)
 	}
 	if p.After != "" {
 		writeWrapped(&b, "  ", "afterwards: %s", p.After)
@@ -112,7 +112,7 @@ func planText(p client.ClusterPlan) string {
 	if p.Confirmed {
 		writeWrapped(&b, "  ", "seen by %s; nothing was changed", p.SeenBy)
 	} else {
-		writeWrapped(&b, "  ", "seen by %s alone, UNCONFIRMED: it is in touch with no Raft leader", p.SeenBy)
+		writeWrapped(&b, "  ", unconfirmedFormat, p.SeenBy)
 	}
 	return b.String()
 }
@@ -128,12 +128,12 @@ func writePlanVerdict(b *strings.Builder, p failover.Plan) {
 	}
 }
 
-// describeQuorum describes how many standbys must pledge to the new epoch.
+// describeQuorum describes how many standbys must pledge to the new epoch, that is, durably promise to reject the old primary.
 func describeQuorum(p failover.Plan) string {
 	if p.Quorum > len(p.Of) {
-		return fmt.Sprintf("only %s itself has everything", p.From)
+		return fmt.Sprintf("only %s itself has all acknowledged writes", p.From)
 	}
-	return fmt.Sprintf("it takes %d of %s, or %s itself", p.Quorum, explain.List(p.Of), p.From)
+	return fmt.Sprintf("required: %d of %s, or %s itself", p.Quorum, explain.List(p.Of), p.From)
 }
 
 // writeDataLoss describes the data that the plan, or a forced failover, would lose.
@@ -144,22 +144,22 @@ func writeDataLoss(b *strings.Builder, p failover.Plan) {
 		writeWrapped(b, "  ", "data loss is accepted: %s", forced.Loss)
 		return
 	case p.To != "" && p.SetAside > 0:
-		writeWrapped(b, "  ", "nothing acknowledged is lost; %s on %s that were not acknowledged are set aside", formatBytes(p.SetAside), p.From)
+		writeWrapped(b, "  ", "no acknowledged writes are lost; %s of unacknowledged WAL on %s would be saved as diverged WAL", formatBytes(p.SetAside), p.From)
 	case p.To != "":
-		writeWrapped(b, "  ", "nothing acknowledged is lost")
+		writeWrapped(b, "  ", "no acknowledged writes are lost")
 	}
 	if forced == nil {
 		return
 	}
-	what := p.ForceCommand()
+	command := p.ForceCommand()
 	switch {
 	case forced.To != "" && forced.Refused != "":
-		writeWrapped(b, "  ", "%s would then promote %s: %s", what, forced.To, forced.Lacks())
-		writeWrapped(b, "  ", "but now it is refused: %s", forced.Refused)
+		writeWrapped(b, "  ", "%s would then promote %s: %s", command, forced.To, forced.Lacks())
+		writeWrapped(b, "  ", "but that command is currently refused: %s", forced.Refused)
 	case forced.To != "":
-		writeWrapped(b, "  ", "%s would promote %s: %s", what, forced.To, forced.Lacks())
+		writeWrapped(b, "  ", "%s would promote %s: %s", command, forced.To, forced.Lacks())
 	case forced.Refused != "":
-		writeWrapped(b, "  ", "%s is refused: %s", what, forced.Refused)
+		writeWrapped(b, "  ", "%s is refused: %s", command, forced.Refused)
 	}
 }
 

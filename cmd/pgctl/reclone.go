@@ -27,9 +27,9 @@ func (c *recloneCmd) Run(ctx context.Context, env *env) error {
 	if c.Cancel {
 		return c.cancel(ctx, env, id)
 	}
-	asking, cancel := env.withTimeout(ctx, readTimeout)
+	readCtx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	plan, err := env.reader.PlanReclone(asking, id, c.Discard)
+	plan, err := env.reader.PlanReclone(readCtx, id, c.Discard)
 	if err != nil {
 		return env.explainReadError(err)
 	}
@@ -38,7 +38,7 @@ func (c *recloneCmd) Run(ctx context.Context, env *env) error {
 	}
 	if !c.Yes && plan.Refused == "" {
 		fmt.Fprint(env.err, recloneText(plan))
-		if err := env.confirm(ctx, "Replace the data of %s by a copy of those of %s?", id, plan.From); err != nil {
+		if err := env.confirm(ctx, "Replace the data of %s with a new copy from %s?", id, plan.From); err != nil {
 			return err
 		}
 	}
@@ -49,16 +49,16 @@ func (c *recloneCmd) Run(ctx context.Context, env *env) error {
 		return explainChangeError(err)
 	}
 	if c.NoWait {
-		return env.print(a, fmt.Sprintf("%s is being cloned; pgctl status shows how far it is\n", id))
+		return env.print(a, fmt.Sprintf("%s is being recloned; run pgctl status to see the progress\n", id))
 	}
-	_, err = env.pollCluster(ctx, fmt.Sprintf("%s streamed", id), func(now client.Cluster) (bool, string) {
+	_, err = env.pollCluster(ctx, fmt.Sprintf("%s was streaming", id), func(now client.Cluster) (bool, string) {
 		n := findNode(now, id)
 		switch {
 		case n.Absent == nil:
 			// Either the reclone is over, or the responding node has not learned of it yet.
-			return hasEnded(ctx, env, id, a), fmt.Sprintf("%s has not heard of it yet", now.SeenBy)
+			return hasEnded(ctx, env, id, a), fmt.Sprintf("%s has not received the change yet", now.SeenBy)
 		case n.Sync == failover.SyncMember:
-			return false, fmt.Sprintf("commits may still rest on %s", id)
+			return false, fmt.Sprintf("commits may still depend on %s", id)
 		case n.Doing != nil && n.Doing.Error != "":
 			return false, fmt.Sprintf("%s: %s", id, n.Doing.Error)
 		case n.Doing != nil && n.Doing.Step != "":
@@ -72,7 +72,7 @@ func (c *recloneCmd) Run(ctx context.Context, env *env) error {
 	return awaitReturn(ctx, env, id, false)
 }
 
-// hasEnded reports whether the history records the end of the absence a.
+// hasEnded reports whether the history records the end of a, the period in which the node is out of service.
 func hasEnded(ctx context.Context, env *env, id pgcluster.NodeID, a failover.Absence) bool {
 	events, err := env.reader.ClusterHistory(ctx, recentEvents)
 	return err == nil && slices.ContainsFunc(events, func(e failover.Event) bool {
@@ -82,7 +82,7 @@ func hasEnded(ctx context.Context, env *env, id pgcluster.NodeID, a failover.Abs
 
 func (c *recloneCmd) cancel(ctx context.Context, env *env, id pgcluster.NodeID) error {
 	if c.DryRun {
-		return env.dryRun(ctx, "cancel the reclone of "+c.Node, requireAbsence(id, failover.AbsenceReclone, "being cloned"))
+		return env.dryRun(ctx, "cancel the reclone of "+c.Node, requireAbsence(id, failover.AbsenceReclone, "being recloned"))
 	}
 	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
@@ -92,12 +92,13 @@ func (c *recloneCmd) cancel(ctx context.Context, env *env, id pgcluster.NodeID) 
 	return awaitReturn(ctx, env, id, c.NoWait)
 }
 
+// showReclone prints the plan for --dry-run, and returns the same exit codes as pgctl plan.
 func showReclone(env *env, plan client.ReclonePlan) error {
 	text := recloneText(plan)
 	if plan.Confirmed {
 		text += fmt.Sprintf("seen by %s; nothing was changed\n", plan.SeenBy)
 	} else {
-		text += fmt.Sprintf("seen by %s alone, UNCONFIRMED: it is in touch with no Raft leader\n", plan.SeenBy)
+		text += fmt.Sprintf(unconfirmedFormat+"\n", plan.SeenBy)
 	}
 	if err := env.print(plan, text); err != nil {
 		return err
@@ -119,16 +120,16 @@ func recloneText(p client.ReclonePlan) string {
 	}
 	writeWrapped(&b, "  ", "reclone of %s from %s: %s to copy, %s free on %s", p.Node, p.From, formatSizeOrUnknown(p.Bytes), formatSizeOrUnknown(p.Free), p.Node)
 	if p.Discard {
-		writeWrapped(&b, "  ", "the data that are there (%s) are deleted before", formatSizeOrUnknown(p.Old))
+		writeWrapped(&b, "  ", "the existing data (%s) is deleted first", formatSizeOrUnknown(p.Old))
 	} else {
-		writeWrapped(&b, "  ", "the data that are there (%s) are kept aside until the copy streams", formatSizeOrUnknown(p.Old))
+		writeWrapped(&b, "  ", "the existing data (%s) is kept until the new copy is streaming", formatSizeOrUnknown(p.Old))
 	}
 	for _, a := range p.Aside {
-		writeWrapped(&b, "  ", "WAL that was set aside at %s stays: %s in %s", a.At.UTC().Format(timeLayout), formatBytes(a.Bytes), a.Path)
+		writeWrapped(&b, "  ", "the diverged WAL saved at %s is kept: %s in %s", a.At.UTC().Format(timeLayout), formatBytes(a.Bytes), a.Path)
 	}
-	writeWrapped(&b, "  ", "sync set meanwhile: %s", p.Sync)
+	writeWrapped(&b, "  ", "sync set during the reclone: %s", p.Sync)
 	for _, loss := range p.IfDies {
-		writeWrapped(&b, "  ", "if %s dies meanwhile: %s", loss.Node, loss.Outcome)
+		writeWrapped(&b, "  ", "if %s fails during the reclone: %s", loss.Node, loss.Outcome)
 	}
 	return b.String()
 }

@@ -11,21 +11,21 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// epochReport formats the full report of one epoch. events are the epoch's events, and all is the whole history.
-func epochReport(epoch uint64, events, all []failover.Event) string {
+// epochReport formats the full report of one epoch. events are the epoch's events, and history is the whole history.
+func epochReport(epoch uint64, events, history []failover.Event) string {
 	var b strings.Builder
 	heading := fmt.Sprintf("epoch %d", epoch)
-	if i := slices.IndexFunc(all, func(e failover.Event) bool { return opensEpoch(e) && e.Epoch == epoch }); i >= 0 {
-		e := all[i]
-		until := "is primary since"
+	if i := slices.IndexFunc(history, func(e failover.Event) bool { return opensEpoch(e) && e.Epoch == epoch }); i >= 0 {
+		e := history[i]
+		until := "has been primary since"
 		end := ""
-		if j := slices.IndexFunc(all, func(e failover.Event) bool { return opensEpoch(e) && e.Epoch > epoch }); j >= 0 {
+		if j := slices.IndexFunc(history, func(e failover.Event) bool { return opensEpoch(e) && e.Epoch > epoch }); j >= 0 {
 			until = "was primary from"
-			end = fmt.Sprintf(" to %s (then %s, epoch %d)", all[j].At.UTC().Format(timeLayout), all[j].Node, all[j].Epoch)
+			end = fmt.Sprintf(" to %s (then %s, epoch %d)", history[j].At.UTC().Format(timeLayout), history[j].Node, history[j].Epoch)
 		}
 		heading += fmt.Sprintf(": %s %s %s%s", e.Node, until, e.At.UTC().Format(timeLayout), end)
 	} else if events[0].Epoch != epoch {
-		heading += ": was never opened"
+		heading += ": never accepted writes"
 	}
 	writeWrapped(&b, "  ", "%s", heading)
 	for _, e := range events {
@@ -35,7 +35,7 @@ func epochReport(epoch uint64, events, all []failover.Event) string {
 	return b.String()
 }
 
-// opensEpoch reports whether e completed an operation that opened a primary for writes.
+// opensEpoch reports whether e completed an operation after which a primary accepted writes.
 func opensEpoch(e failover.Event) bool {
 	n := len(e.Steps)
 	return n > 0 && e.Steps[n-1].Phase == failover.PhaseOpen
@@ -74,14 +74,14 @@ func eventText(e failover.Event) string {
 	if len(e.Steps) > 0 {
 		writeWrapped(&b, "    ", "    %s", formatPhases(e))
 	}
-	if text := writePauseText(e); text != "" {
+	if text := describeWritePause(e); text != "" {
 		writeWrapped(&b, "    ", "    %s", text)
 	}
 	return b.String()
 }
 
-// formatPhases lists the phases of e with their durations. The last phase of a completed operation is open, which has
-// no duration.
+// formatPhases lists the phases of e with their durations. A completed operation ends with the phase "open", in which
+// the primary accepts writes and which has no duration.
 func formatPhases(e failover.Event) string {
 	var out []string
 	for i := range e.Steps {
@@ -114,8 +114,8 @@ func stepDuration(e failover.Event, i int) time.Duration {
 	return end.Sub(e.Steps[i].At)
 }
 
-// writePauseText describes how long e paused writes. It returns "" if e did not pause writes.
-func writePauseText(e failover.Event) string {
+// describeWritePause describes how long e paused writes. It returns "" if e did not pause writes.
+func describeWritePause(e failover.Event) string {
 	i := slices.IndexFunc(e.Steps, func(s failover.PhaseTime) bool {
 		return s.Phase == failover.PhaseStop || s.Phase == failover.PhaseRecruit || s.Phase == failover.PhasePromote
 	})
@@ -124,8 +124,8 @@ func writePauseText(e failover.Event) string {
 	}
 	text := "writes paused for " + formatElapsed(e.At.Sub(e.Steps[i].At))
 	switch {
-	case e.Unwell > 0:
-		text += fmt.Sprintf(" after the decision, and for up to %s before it", formatElapsed(e.Unwell))
+	case e.Unwell > 0: // The old primary was already unhealthy for this long before the decision.
+		text += fmt.Sprintf(" after the decision, and for up to %s before the decision", formatElapsed(e.Unwell))
 	case e.Steps[i].Phase == failover.PhaseRecruit:
 		text += ", counted from the decision"
 	}
@@ -136,11 +136,11 @@ func writePauseText(e failover.Event) string {
 func eventReport(e failover.Event) string {
 	var b strings.Builder
 	b.WriteString(eventHeading(e))
-	if e.SetAside == nil { // The "set aside" line below replaces the reason.
-		writeWrapped(&b, "    ", "  why: %s", e.Reason)
+	if e.SetAside == nil { // The "diverged WAL" line below replaces the reason.
+		writeWrapped(&b, "    ", "  reason: %s", e.Reason)
 	}
-	for _, seen := range e.Evidence {
-		writeWrapped(&b, "    ", "  seen: %s", seen)
+	for _, observation := range e.Evidence {
+		writeWrapped(&b, "    ", "  observed: %s", observation)
 	}
 	if len(e.Steps) > 0 {
 		b.WriteString("  phases:\n")
@@ -154,18 +154,19 @@ func eventReport(e failover.Event) string {
 		}
 		b.WriteString(output.FormatTable(rows))
 	}
-	if text := writePauseText(e); text != "" {
+	if text := describeWritePause(e); text != "" {
 		writeWrapped(&b, "    ", "  %s", text)
 	}
 	if e.Lost != nil {
 		writeWrapped(&b, "    ", "  lost: %s", e.Lost)
 	}
 	if a := e.SetAside; a != nil {
-		to := "an end that is not known"
+		to := "an unknown position"
 		if a.To != 0 {
 			to = a.To.String()
 		}
-		writeWrapped(&b, "    ", "  set aside: %s (%d bytes) of WAL that the cluster never had, from %s to %s, kept on %s in %s", formatBytes(a.Bytes), a.Bytes, a.From, to, e.Node, a.Path)
+		writeWrapped(&b, "    ", "  diverged WAL: %s (%d bytes) that the cluster never received, from %s to %s, saved on %s in %s",
+			formatBytes(a.Bytes), a.Bytes, a.From, to, e.Node, a.Path)
 	}
 	return b.String()
 }

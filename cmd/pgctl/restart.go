@@ -20,17 +20,17 @@ type restartCmd struct {
 // Run restarts PostgreSQL and waits for the restart to finish.
 func (c *restartCmd) Run(ctx context.Context, env *env) error {
 	if (c.Node == "") != c.All {
-		return errors.New("name a node, or --all")
+		return errors.New("give either the name of a node to restart, or --all")
 	}
-	what := c.Node
+	target := c.Node
 	if c.All {
-		what = "all nodes, one after the other"
+		target = "all nodes, one at a time"
 	}
 	if c.DryRun {
-		return env.dryRun(ctx, "restart PostgreSQL on "+what, requireDataNode(pgcluster.NodeID(c.Node)))
+		return env.dryRun(ctx, "restart PostgreSQL on "+target, requireDataNode(pgcluster.NodeID(c.Node)))
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Restart PostgreSQL on %s?\nWhen it comes to the primary, writes pause for a moment.", what); err != nil {
+		if err := env.confirm(ctx, "Restart PostgreSQL on %s?\nWrites pause briefly if the primary restarts.", target); err != nil {
 			return err
 		}
 	}
@@ -40,7 +40,7 @@ func (c *restartCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return explainChangeError(err)
 	}
-	fmt.Fprintf(env.err, "restart of %s\n", what)
+	fmt.Fprintf(env.err, "restarting %s\n", target)
 	event, err := awaitRestart(ctx, env, op)
 	if err != nil {
 		return err
@@ -49,7 +49,7 @@ func (c *restartCmd) Run(ctx context.Context, env *env) error {
 		return err
 	}
 	if event.Kind != string(failover.KindRestart) {
-		return fmt.Errorf("it did not go as planned: it ended as %s: %s", event.Kind, event.Reason)
+		return fmt.Errorf("the restart did not complete as planned, and ended with the event %q: %s", event.Kind, event.Reason)
 	}
 	return nil
 }

@@ -39,9 +39,9 @@ func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 	case err != nil:
 		return err
 	case c.To == "" && !c.Cluster:
-		return errors.New("say where: --to FOLDER leaves the cluster as it is, --cluster replaces its data")
+		return errors.New("give a destination: --to DIR restores a local copy without changing the cluster, and --cluster replaces the cluster's data")
 	case c.Kit != "" && (c.Cluster || c.DryRun):
-		return errors.New("--kit goes with --to alone; xpd restore makes a new cluster from one")
+		return errors.New("--kit works only with --to, not with --cluster or --dry-run: to create a new cluster from a recovery bundle, use xpd restore")
 	case c.Kit != "":
 		plan, k, err := backup.ReadKit(c.Kit)
 		if err != nil {
@@ -59,14 +59,15 @@ func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 	}
 	switch {
 	case c.Cluster && len(p.Tablespaces) > 0:
-		return errors.New("data with tablespaces are not restored in place: restore them on empty hosts, by xpd restore")
+		return errors.New("--cluster cannot restore a backup that has tablespaces: restore the backup on empty hosts with xpd restore")
 	case c.DryRun:
-		return env.print(p, previewText(p, c.Cluster)+"Nothing was done.\n")
+		return env.print(p, previewText(p, c.Cluster)+"Nothing was changed.\n")
 	case c.Cluster:
 		return c.restoreCluster(ctx, env, p)
 	}
 	if _, err := os.Stat(c.SecretFile); err != nil && len(s.Plan.Keys()) > 0 {
-		return fmt.Errorf("%w\nThe keys are on the hosts: run this on one, as root or postgres; --secret-file says where its files are, and --kit does without", err)
+		return fmt.Errorf("cannot find the repository credentials: %w\nRun this command on a cluster host, as root or postgres. "+
+			"Use --secret-file if the cluster secret is elsewhere, or --kit to read the credentials from a recovery bundle", err)
 	}
 	k, err := credentials.Read(credentials.Beside(c.SecretFile))
 	if err != nil {
@@ -79,72 +80,79 @@ func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 // previewRestore returns the preview of a restore, and continues the search for a restore point until that search ends.
 func previewRestore(ctx context.Context, env *env, repository int, target pgcluster.RestoreTarget) (pgcluster.RestorePreview, error) {
 	for {
-		asking, cancel := env.withTimeout(ctx, repositoryTimeout)
-		p, err := env.writer.Backups().Preview(asking, repository, target)
+		requestCtx, cancel := env.withTimeout(ctx, repositoryTimeout)
+		p, err := env.writer.Backups().Preview(requestCtx, repository, target)
 		cancel()
 		if err != nil || p.Target.Searched == 0 {
 			return p, err
 		}
 		target = p.Target
-		fmt.Fprintf(env.err, "searching for %s: not in the WAL after %s\n", target, target.Searched)
+		fmt.Fprintf(env.err, "searching for %s: not found in the WAL after %s\n", target, target.Searched)
 	}
 }
 
-func previewText(p pgcluster.RestorePreview, cluster bool) string {
+// previewText describes a restore. If replacesCluster is true, the text also lists the data loss and the downtime.
+func previewText(p pgcluster.RestorePreview, replacesCluster bool) string {
 	var b strings.Builder
-	writeWrapped(&b, "  ", "To %s: backup %s (%s, of %s), then the WAL of timeline %d.", p.Target, p.Backup.Name, formatBytes(p.Backup.Bytes), p.Backup.Ended.Format(timeLayout), p.Target.Timeline)
+	writeWrapped(&b, "  ", "Restore to %s: backup %s (%s, finished at %s), then the WAL of timeline %d.",
+		p.Target, p.Backup.Name, formatBytes(p.Backup.Bytes), p.Backup.Ended.Format(timeLayout), p.Target.Timeline)
 	if p.Warning != "" {
 		writeWrapped(&b, "  ", "warning: %s", p.Warning)
 	}
-	if !cluster {
+	if !replacesCluster {
 		return b.String()
 	}
-	writeWrapped(&b, "  ", "LOST is all that was written after that, and until the cluster is closed, in ALL databases: %s; roles, too.", strings.Join(p.Databases, ", "))
+	writeWrapped(&b, "  ", "All writes from that point until the cluster stops accepting clients are LOST, in ALL databases: %s. Changes to roles are lost too.",
+		strings.Join(p.Databases, ", "))
 	if p.Rows != nil {
-		writeWrapped(&b, "  ", "In xpd so far: %s, %s and %s. Those units may get other treatments, and people who were deleted since are back.",
+		writeWrapped(&b, "  ", "So far, xpd would lose %s, %s and %s. The affected units may get different treatments, and users who were erased since then reappear.",
 			words.Counted(p.Rows["assignment"], "assignment"), words.Counted(p.Rows["exposure"], "exposure"), words.Counted(p.Rows["event"], "event"))
 	}
-	writeWrapped(&b, "  ", "The cluster serves while a node restores. Then nobody is served until a second node has a copy. Logical slots end.")
+	writeWrapped(&b, "  ", "The cluster keeps serving requests while one node restores the backup. "+
+		"The cluster is then unavailable until a second node has a copy. Logical replication slots are lost.")
 	return b.String()
 }
 
-func (c *restoreCmd) restoreToDirectory(ctx context.Context, env *env, r backup.Rescue, live map[string]string) error {
-	done, err := r.Look(ctx, c.To, live)
+// restoreToDirectory restores a backup into the --to directory, starts PostgreSQL there, and prints how to use the copy.
+// liveTablespaces holds the cluster's tablespaces, or is nil if the cluster was not contacted.
+func (c *restoreCmd) restoreToDirectory(ctx context.Context, env *env, r backup.Rescue, liveTablespaces map[string]string) error {
+	restored, err := r.Look(ctx, c.To, liveTablespaces) // Look performs the restore and starts the server.
 	if err != nil && ctx.Err() != nil {
-		return errors.New("interrupted: nothing is left of the copy")
+		return errors.New("interrupted: the partial copy was deleted")
 	}
 	if err != nil {
 		return err
 	}
-	as := ""
+	runAs := ""
 	if os.Geteuid() == 0 {
-		as = "runuser -u " + c.PGUser + " -- "
+		runAs = "runuser -u " + c.PGUser + " -- "
 	}
-	word := func(s string) string {
+	shellQuote := func(s string) string {
 		if strings.ContainsFunc(s, func(r rune) bool { return r < '-' || strings.ContainsRune(";<>?[\\]`{|}~", r) }) {
 			return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 		}
 		return s
 	}
-	return env.print(done, fmt.Sprintf(`%sPostgreSQL answers there, and nowhere else:
+	return env.print(restored, fmt.Sprintf(`%sPostgreSQL accepts connections only through its Unix socket:
   psql -h %[2]s -p 5432 -U xpd_admin xpd
   pg_dump -h %[2]s -p 5432 -U xpd_admin --table NAME DATABASE
 When you are done:
   %[3]s%[4]s/pg_ctl stop -D %[5]s && rm -r %[2]s
-`, done.Reached(), word(c.To), as, word(done.BinDir), word(done.Data)))
+`, restored.Reached(), shellQuote(c.To), runAs, shellQuote(restored.BinDir), shellQuote(restored.Data)))
 }
 
+// restoreCluster replaces the cluster's data after the user has confirmed with the primary's name.
 func (c *restoreCmd) restoreCluster(ctx context.Context, env *env, p pgcluster.RestorePreview) error {
 	fmt.Fprint(env.err, previewText(p, true))
 	if c.Primary == "" && !c.Yes {
-		c.Primary = env.prompt(ctx, "To go on, type the name of the primary (pgctl status): ")
+		c.Primary = env.prompt(ctx, "To continue, type the name of the primary (see pgctl status): ")
 	}
 	if c.Primary == "" {
-		return errors.New("not confirmed: nothing was done (--primary NODE does not ask)")
+		return errors.New("not confirmed, so nothing was changed (use --primary NODE to skip the prompt)")
 	}
-	asking, cancel := env.withTimeout(ctx, changeTimeout)
+	requestCtx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	s, err := env.writer.Backups().Restore(asking, pgcluster.NodeID(c.Primary), c.Repository, p.Target, c.Reason)
+	s, err := env.writer.Backups().Restore(requestCtx, pgcluster.NodeID(c.Primary), c.Repository, p.Target, c.Reason)
 	if err != nil {
 		return explainChangeError(err)
 	}
@@ -152,33 +160,33 @@ func (c *restoreCmd) restoreCluster(ctx context.Context, env *env, p pgcluster.R
 	defer cancel()
 	run, err := awaitJob(ctx, env, *s.Job)
 	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("%w; pgctl backup cancel ends the restore while the cluster serves", err)
+		return fmt.Errorf("%w; pgctl backup cancel cancels the restore as long as the cluster still serves requests", err)
 	}
 	if err != nil {
-		return fmt.Errorf("%w\nThe cluster is as it was", err)
+		return fmt.Errorf("%w\nThe cluster is unchanged", err)
 	}
 	event, err := awaitRestored(ctx, env, run)
 	if err != nil {
 		return err
 	}
 	if event.Kind != string(failover.KindRestore) {
-		return fmt.Errorf("the cluster has the data that it had: %s", event.Reason)
+		return fmt.Errorf("the restore did not complete, and the cluster keeps its previous data: %s", event.Reason)
 	}
 	if run.Warning != "" {
 		fmt.Fprintf(env.err, "WARNING: %s.\n", run.Warning)
 	}
-	return env.print(event, eventText(event)+"Writes are open. The other nodes copy the data by themselves, and a full backup follows.\n")
+	return env.print(event, eventText(event)+"The cluster accepts writes again.\nThe other nodes copy the data automatically, and a full backup follows.\n")
 }
 
-// awaitRestored waits until the cluster reopens after a restore job, and returns the corresponding event.
+// awaitRestored waits until the cluster accepts clients again after a restore job, and returns the corresponding event.
 func awaitRestored(ctx context.Context, env *env, run failover.BackupRun) (failover.Event, error) {
 	var event failover.Event
-	_, err := env.pollCluster(ctx, "the cluster was open again", func(now client.Cluster) (bool, string) {
+	_, err := env.pollCluster(ctx, "the cluster accepted clients again", func(now client.Cluster) (bool, string) {
 		if op := now.Op; op != nil && op.Kind == failover.KindRestore {
 			if op.Phase == failover.PhaseBarrier {
-				return false, "the others copy the data of " + string(op.To)
+				return false, "the other nodes are copying the data from " + string(op.To)
 			}
-			return false, "the cluster is closed: " + string(op.Phase)
+			return false, "the cluster is not accepting clients: phase " + string(op.Phase)
 		}
 		events, _ := env.reader.ClusterHistory(ctx, recentEvents) // After an error, the next poll retries.
 		i := slices.IndexFunc(events, func(e failover.Event) bool {
@@ -187,7 +195,7 @@ func awaitRestored(ctx context.Context, env *env, run failover.BackupRun) (failo
 		if i >= 0 {
 			event = events[i]
 		}
-		return i >= 0, "the cluster is closed"
+		return i >= 0, "the cluster is not accepting clients"
 	})
 	return event, err
 }

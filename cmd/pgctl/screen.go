@@ -100,33 +100,33 @@ func captureKeys(in any) (keys <-chan byte, restore func(), err error) {
 		return nil, func() {}, nil
 	}
 	fd := int(f.Fd())
-	woken, wake, err := os.Pipe()
+	stopReader, stopWriter, err := os.Pipe()
 	if err != nil {
-		return nil, nil, fmt.Errorf("prepare the terminal: %w", err)
+		return nil, nil, fmt.Errorf("cannot prepare the terminal: %w", err)
 	}
 	before, err := term.MakeRaw(fd)
 	if err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("prepare the terminal: %w", err), woken.Close(), wake.Close())
+		return nil, nil, errors.Join(fmt.Errorf("cannot prepare the terminal: %w", err), stopReader.Close(), stopWriter.Close())
 	}
 	out := make(chan byte, 16)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		defer close(out)
-		readKeys(fd, int(woken.Fd()), out)
+		readKeys(fd, int(stopReader.Fd()), out)
 	})
 	return out, sync.OnceFunc(func() {
-		_ = wake.Close()
+		_ = stopWriter.Close()
 		wg.Wait()
-		_ = woken.Close()
+		_ = stopReader.Close()
 		_ = term.Restore(fd, before)
 	}), nil
 }
 
-// readKeys sends key presses from fd to out until the descriptor end becomes readable. It polls both descriptors
+// readKeys sends key presses from fd to out until stopFD becomes readable. It polls both descriptors
 // because a terminal read cannot be canceled. Later input is left for the next reader.
-func readKeys(fd, end int, out chan<- byte) {
+func readKeys(fd, stopFD int, out chan<- byte) {
 	for buf := make([]byte, 1); ; {
-		ready := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}, {Fd: int32(end), Events: unix.POLLIN}} //nolint:gosec // file descriptors
+		ready := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}, {Fd: int32(stopFD), Events: unix.POLLIN}} //nolint:gosec // file descriptors
 		if _, err := unix.Poll(ready, -1); errors.Is(err, unix.EINTR) {
 			continue
 		} else if err != nil || ready[1].Revents != 0 {

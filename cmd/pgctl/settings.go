@@ -37,13 +37,13 @@ func settingsText(s client.ClusterSettings) string {
 	var b strings.Builder
 	k := "k: half of the nodes (default)"
 	if s.K != 0 {
-		k = fmt.Sprintf("k: a commit waits for %d", s.K)
+		k = fmt.Sprintf("k: %d (standbys that must confirm a commit)", s.K)
 	}
-	what := "writes wait when too few standbys are there"
+	modeText := "writes block when too few standbys are available"
 	if s.Mode == failover.ModeAvailable {
-		what = "writes go on with fewer standbys, in the end with none"
+		modeText = "writes continue with fewer standbys, or with none"
 	}
-	writeWrapped(&b, "  ", "mode: %s (%s)", s.Mode, what)
+	writeWrapped(&b, "  ", "mode: %s (%s)", s.Mode, modeText)
 	writeWrapped(&b, "  ", "%s", k)
 	for _, name := range slices.Sorted(maps.Keys(s.Postgres)) {
 		fmt.Fprintf(&b, "%s = %s\n", name, s.Postgres[name])
@@ -85,13 +85,13 @@ func (c *settingsSetCmd) Run(ctx context.Context, env *env) error {
 		return explainChangeError(err)
 	}
 	if c.NoWait {
-		return env.print(s, settingsText(s)+"every node takes them by itself; pgctl settings shows how far they are\n")
+		return env.print(s, settingsText(s)+"The nodes apply the settings automatically. Run pgctl settings to check.\n")
 	}
-	overtaken := false
-	now, err := pollUntil(ctx, env, "the settings were in force", env.reader.ClusterSettings, func(now client.ClusterSettings) (bool, string) {
-		overtaken = isSuperseded(now, s, before, change)
-		missing := describePending(now, s, change)
-		return overtaken || missing == "", missing
+	superseded := false
+	now, err := pollUntil(ctx, env, "the settings took effect", env.reader.ClusterSettings, func(now client.ClusterSettings) (bool, string) {
+		superseded = isSuperseded(now, s, before, change)
+		pending := describePending(now, s, change)
+		return superseded || pending == "", pending
 	})
 	if err != nil {
 		return err
@@ -99,17 +99,18 @@ func (c *settingsSetCmd) Run(ctx context.Context, env *env) error {
 	if err := env.print(now, settingsText(now)+rolloutText(now)); err != nil {
 		return err
 	}
-	if overtaken {
-		return fmt.Errorf("somebody else has changed k or mode since, and that counts\npgctl audit shows who")
+	if superseded {
+		return fmt.Errorf("another user has changed k or the mode in the meantime, and that change applies instead\nRun pgctl audit to see who made the change")
 	}
 	if name := findRejectedSetting(now, change); name != "" {
-		return fmt.Errorf("PostgreSQL does not take %s and runs without it\n"+
-			"pgctl settings set %s=VALUE gives another value, %s= takes it back", name, name, name)
+		return fmt.Errorf("PostgreSQL rejected the value of %s and runs without that value\n"+
+			"Run pgctl settings set %s=VALUE to set another value, or pgctl settings set %s= to reset the setting", name, name, name)
 	}
 	return nil
 }
 
-// fetchPrevious returns the current settings if the command changes k or the mode, and the zero value otherwise.
+// fetchPrevious returns the current settings if the command changes the mode or k (the number of standbys that must
+// confirm a commit), and the zero value otherwise.
 func (c *settingsSetCmd) fetchPrevious(ctx context.Context, env *env) (client.ClusterSettings, error) {
 	if c.K < 0 && c.Mode == "" {
 		return client.ClusterSettings{}, nil
@@ -129,7 +130,7 @@ func (c *settingsSetCmd) confirm(ctx context.Context, env *env, before client.Cl
 		return nil
 	}
 	if c.Mode == string(failover.ModeAvailable) {
-		return env.confirm(ctx, "Go on with mode available?\nAn acknowledged write may then be on one node only, and lost with it.")
+		return env.confirm(ctx, "Set the mode to available?\nAn acknowledged write may then exist on one node only, and is lost if\nthat node is lost.")
 	}
 	if c.K < 0 || c.K == before.K {
 		return nil
@@ -140,16 +141,16 @@ func (c *settingsSetCmd) confirm(ctx context.Context, env *env, before client.Cl
 		if k, err = defaultK(ctx, env); err != nil {
 			return err
 		}
-		to = "by default"
+		to = "the default"
 	}
 	now := ""
 	if before.Nodes != nil { // An older xpd reports neither Nodes nor KWanted.
 		if k >= before.KWanted {
 			return nil
 		}
-		now = fmt.Sprintf(" It is %d now.", before.KWanted)
+		now = fmt.Sprintf(" The current value is %d.", before.KWanted)
 	}
-	return env.confirm(ctx, "Go on with k %s?%s\nAn acknowledged write may then be on fewer nodes.", to, now)
+	return env.confirm(ctx, "Set k to %s?%s\nAn acknowledged write may then be on fewer nodes.", to, now)
 }
 
 // defaultK returns the value that --k 0 stands for: half of the nodes that are eligible for the sync set, and at least
@@ -170,31 +171,33 @@ func defaultK(ctx context.Context, env *env) (int, error) {
 	return max(1, n/2), nil
 }
 
-// isSuperseded reports whether another user has changed k or the mode since change was accepted as s. In that case, the
-// value in now matches neither before nor s.
-func isSuperseded(now, s, before client.ClusterSettings, change client.SettingsChange) bool {
-	otherK := change.K != nil && now.K != s.K && now.K != before.K
-	otherMode := change.Mode != nil && now.Mode != s.Mode && now.Mode != before.Mode
+// isSuperseded reports whether another user has changed k or the mode since the cluster accepted change. In that case,
+// the value in now matches neither before nor accepted.
+func isSuperseded(now, accepted, before client.ClusterSettings, change client.SettingsChange) bool {
+	otherK := change.K != nil && now.K != accepted.K && now.K != before.K
+	otherMode := change.Mode != nil && now.Mode != accepted.Mode && now.Mode != before.Mode
 	return otherK || otherMode
 }
 
-// describePending describes the part of change, accepted as s, that is not yet in effect according to now. It returns
-// "" if nothing is pending. Unreachable nodes are ignored, because they apply the settings when they return.
-func describePending(now, s client.ClusterSettings, change client.SettingsChange) string {
-	if now.Version < s.Version || change.K != nil && now.K != s.K || change.Mode != nil && now.Mode != s.Mode {
-		return "the node that answers has not heard of it yet"
+// describePending describes the part of change that is not yet in effect according to now, or returns "". accepted is
+// the cluster's response to change. Unreachable nodes are ignored, because they apply the settings when they return.
+func describePending(now, accepted client.ClusterSettings, change client.SettingsChange) string {
+	staleK := change.K != nil && now.K != accepted.K
+	staleMode := change.Mode != nil && now.Mode != accepted.Mode
+	if now.Version < accepted.Version || staleK || staleMode {
+		return "the responding node has not received the change yet"
 	}
 	var behind []pgcluster.NodeID
 	for _, n := range now.Nodes {
-		if change.Postgres != nil && !n.Silent && n.Version < s.Version {
+		if change.Postgres != nil && !n.Silent && n.Version < accepted.Version {
 			behind = append(behind, n.Node)
 		}
 	}
 	switch {
 	case len(behind) > 0:
-		return "not loaded yet on " + explain.List(behind)
+		return "the settings are not loaded yet on " + explain.List(behind)
 	case (change.K != nil || change.Mode != nil) && now.Mode == failover.ModeProtect && now.KInForce != now.KWanted:
-		return fmt.Sprintf("commits wait for %d, and are to wait for %d", now.KInForce, now.KWanted)
+		return fmt.Sprintf("k is still %d, and should become %d", now.KInForce, now.KWanted)
 	}
 	return ""
 }
@@ -215,31 +218,31 @@ func findRejectedSetting(now client.ClusterSettings, change client.SettingsChang
 // rolloutText lists the nodes that do not run with the settings yet, and why.
 func rolloutText(s client.ClusterSettings) string {
 	var b strings.Builder
-	waits, refuse := map[string][]pgcluster.NodeID{}, map[string][]pgcluster.NodeID{}
+	pendingRestart, rejected := map[string][]pgcluster.NodeID{}, map[string][]pgcluster.NodeID{}
 	for _, n := range s.Nodes {
 		if n.Silent {
-			writeWrapped(&b, "  ", "%s is silent, and takes the settings when it is back", n.Node)
+			writeWrapped(&b, "  ", "%s is unreachable, and applies the settings when it returns", n.Node)
 			continue
 		}
 		if n.Version < s.Version {
-			writeWrapped(&b, "  ", "%s has not loaded them yet", n.Node)
+			writeWrapped(&b, "  ", "%s has not loaded the settings yet", n.Node)
 		}
 		for _, r := range n.Refused {
-			refuse[r] = append(refuse[r], n.Node)
+			rejected[r] = append(rejected[r], n.Node)
 		}
 		if len(n.Pending) > 0 {
-			what := strings.Join(n.Pending, ", ")
-			waits[what] = append(waits[what], n.Node)
+			names := strings.Join(n.Pending, ", ")
+			pendingRestart[names] = append(pendingRestart[names], n.Node)
 		}
 	}
-	for _, what := range slices.Sorted(maps.Keys(refuse)) {
-		writeWrapped(&b, "  ", "PostgreSQL on %s runs without what it refuses: %s", explain.List(refuse[what]), what)
+	for _, setting := range slices.Sorted(maps.Keys(rejected)) {
+		writeWrapped(&b, "  ", "PostgreSQL on %s ignores a rejected setting: %s", explain.List(rejected[setting]), setting)
 	}
-	for _, what := range slices.Sorted(maps.Keys(waits)) {
-		writeWrapped(&b, "  ", "%s: waits for a restart on %s", what, explain.List(waits[what]))
+	for _, names := range slices.Sorted(maps.Keys(pendingRestart)) {
+		writeWrapped(&b, "  ", "%s: restart pending on %s", names, explain.List(pendingRestart[names]))
 	}
-	if len(waits) > 0 {
-		writeWrapped(&b, "  ", "pgctl restart --all restarts them one after the other")
+	if len(pendingRestart) > 0 {
+		writeWrapped(&b, "  ", "Run pgctl restart --all to restart the nodes one at a time.")
 	}
 	return b.String()
 }
@@ -255,7 +258,7 @@ func (c *settingsSetCmd) buildChange() (client.SettingsChange, error) {
 	for _, s := range c.Settings {
 		name, value, ok := strings.Cut(s, "=")
 		if !ok || name == "" {
-			return out, fmt.Errorf("setting %q: want NAME=VALUE, or NAME= to take it back", s)
+			return out, fmt.Errorf("invalid setting %q: use NAME=VALUE, or NAME= to reset the setting", s)
 		}
 		if out.Postgres == nil {
 			out.Postgres = map[string]*string{}
@@ -266,7 +269,7 @@ func (c *settingsSetCmd) buildChange() (client.SettingsChange, error) {
 		}
 	}
 	if out.Mode == nil && out.K == nil && out.Postgres == nil {
-		return out, fmt.Errorf("nothing to change: want --mode, --k or NAME=VALUE")
+		return out, fmt.Errorf("nothing to change: give --mode, --k or NAME=VALUE")
 	}
 	return out, nil
 }

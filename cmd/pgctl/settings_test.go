@@ -19,7 +19,7 @@ func TestSettingsSet_olderNode(t *testing.T) {
 	}))
 	got := pgctl(t.Context(), old.URL, strings.NewReader(""), "settings", "set", "--k", "1")
 	old.Close() // no handler runs any more
-	if got.code != exitFailed || !strings.Contains(got.err, "Go on with k 1?\nAn acknowledged write may then be on fewer nodes.") || changed {
+	if got.code != exitFailed || !strings.Contains(got.err, "Set k to 1?\nAn acknowledged write may then be on fewer nodes.") || changed {
 		t.Errorf("exit code %d, changed %v: %s", got.code, changed, got.err)
 	}
 }

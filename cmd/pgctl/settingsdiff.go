@@ -26,6 +26,7 @@ type settingsDiff struct {
 	Unanswered  []unansweredNode    `json:"unanswered"`
 }
 
+// unansweredNode is a node whose request failed, with the reason.
 type unansweredNode struct {
 	Node  pgcluster.NodeID `json:"node"`
 	Error string           `json:"error"`
@@ -35,10 +36,12 @@ type unansweredNode struct {
 type settingDifference struct {
 	Node   pgcluster.NodeID `json:"node"`
 	Name   string           `json:"name"`
-	Wanted string           `json:"wanted"` // "" if the cluster leaves the setting to PostgreSQL or the host
-	Runs   string           `json:"runs"`   // "" if it is PostgreSQL's default
-	Why    string           `json:"why"`
-	Do     string           `json:"do"`
+	Wanted string           `json:"wanted"` // the desired value; "" if the cluster leaves the setting to PostgreSQL or the host
+	Runs   string           `json:"runs"`   // the running value; "" if it is PostgreSQL's default
+	// Why is the cause: "refused" (by PostgreSQL), "ALTER SYSTEM", "not applied yet", "restart" (pending), "raised" (to
+	// match the primary) or "taken back" (xpd reverted a manual change). Scripts may compare these values.
+	Why string `json:"why"`
+	Do  string `json:"do"` // the remedy
 }
 
 // nodesDiff lists where two nodes differ from each other.
@@ -66,22 +69,22 @@ func (c *settingsDiffCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
-	wanted, err := env.reader.ClusterSettings(ctx)
+	desired, err := env.reader.ClusterSettings(ctx)
 	if err != nil {
 		return env.explainReadError(err)
 	}
-	answers, unanswered := fetchNodeSettings(ctx, env, members)
+	responses, unanswered := fetchNodeSettings(ctx, env, members)
 	var differences int
 	if c.Other == "" {
-		d := settingsDiff{Version: wanted.Version, Differences: []settingDifference{}, Unanswered: unanswered}
-		for _, n := range answers {
-			d.Differences = append(d.Differences, diffAgainstDesired(wanted, n)...)
+		d := settingsDiff{Version: desired.Version, Differences: []settingDifference{}, Unanswered: unanswered}
+		for _, n := range responses {
+			d.Differences = append(d.Differences, diffAgainstDesired(desired, n)...)
 		}
 		differences, err = len(d.Differences), env.print(d, d.text())
 	} else {
 		d := nodesDiff{Nodes: [2]pgcluster.NodeID{members[0].ID, members[1].ID}, Differences: []settingPair{}, Unanswered: unanswered}
-		if len(answers) == len(members) {
-			d.Differences = append(d.Differences, diffNodes(answers[0], answers[1])...)
+		if len(responses) == len(members) {
+			d.Differences = append(d.Differences, diffNodes(responses[0], responses[1])...)
 		}
 		differences, err = len(d.Differences), env.print(d, d.text())
 	}
@@ -98,21 +101,21 @@ func (c *settingsDiffCmd) Run(ctx context.Context, env *env) error {
 
 // fetchNodeSettings returns the running settings of the members, and the members that did not respond.
 func fetchNodeSettings(ctx context.Context, env *env, members []client.ClusterMember) ([]client.NodeSettings, []unansweredNode) {
-	var answers []client.NodeSettings
+	var responses []client.NodeSettings
 	unanswered := []unansweredNode{}
 	// Use the longer timeout, because a node may have to connect to its PostgreSQL first.
-	asked := queryNodes(ctx, env, requestTimeout, members, func(ctx context.Context, c *client.Client) (client.NodeSettings, error) { return c.NodeSettings(ctx) })
-	for i, a := range asked {
+	results := queryNodes(ctx, env, requestTimeout, members, func(ctx context.Context, c *client.Client) (client.NodeSettings, error) { return c.NodeSettings(ctx) })
+	for i, a := range results {
 		switch id := members[i].ID; {
 		case a.err != nil:
 			unanswered = append(unanswered, unansweredNode{id, describeRequestError(env.conn.Explain(a.err), requestTimeout)})
 		case a.value.Node != id:
-			unanswered = append(unanswered, unansweredNode{id, fmt.Sprintf("%s answers at its address", a.value.Node)})
+			unanswered = append(unanswered, unansweredNode{id, fmt.Sprintf("a different node, %s, responds at this node's address", a.value.Node)})
 		default:
-			answers = append(answers, a.value)
+			responses = append(responses, a.value)
 		}
 	}
-	return answers, unanswered
+	return responses, unanswered
 }
 
 // selectMembers returns the members to compare.
@@ -130,7 +133,7 @@ func (c *settingsDiffCmd) selectMembers(cluster client.Cluster) ([]client.Cluste
 		m, known := findMember(cluster, pgcluster.NodeID(name))
 		switch {
 		case !known:
-			return nil, fmt.Errorf("there is no node %s\npgctl status lists them", name)
+			return nil, fmt.Errorf("the cluster has no node %s\nRun pgctl status to list the nodes", name)
 		case m.Witness:
 			return nil, fmt.Errorf("%s is a witness and has no PostgreSQL", name)
 		}
@@ -140,49 +143,50 @@ func (c *settingsDiffCmd) selectMembers(cluster client.Cluster) ([]client.Cluste
 }
 
 // diffAgainstDesired lists where a node differs from the cluster's settings, including manual changes by ALTER SYSTEM.
-func diffAgainstDesired(wanted client.ClusterSettings, n client.NodeSettings) []settingDifference {
-	runs := settingsByName(n)
+func diffAgainstDesired(desired client.ClusterSettings, n client.NodeSettings) []settingDifference {
+	running := settingsByName(n)
 	var out []settingDifference
-	for _, name := range slices.Sorted(maps.Keys(wanted.Postgres)) {
-		d := settingDifference{Node: n.Node, Name: name, Wanted: wanted.Postgres[name], Runs: runs[name].Value}
-		if d.classify(runs[name], wanted, n) {
+	for _, name := range slices.Sorted(maps.Keys(desired.Postgres)) {
+		d := settingDifference{Node: n.Node, Name: name, Wanted: desired.Postgres[name], Runs: running[name].Value}
+		if d.classify(running[name], desired, n) {
 			out = append(out, d)
 		}
 	}
 	for _, s := range n.Settings {
-		if _, known := wanted.Postgres[s.Name]; known {
+		if _, known := desired.Postgres[s.Name]; known {
 			continue
 		}
 		d := settingDifference{Node: n.Node, Name: s.Name, Runs: s.Value}
-		if d.classify(s, wanted, n) {
+		if d.classify(s, desired, n) {
 			out = append(out, d)
 		}
 	}
 	for _, o := range n.Overrides {
 		out = append(out, settingDifference{
-			Node: n.Node, Name: o, Runs: "xpd's own", Why: "taken back", Do: "nothing: ALTER SYSTEM of what is xpd's own was undone; tell whoever did it",
+			Node: n.Node, Name: o, Runs: "xpd's own", Why: "taken back",
+			Do: "no fix is needed: xpd reverted an ALTER SYSTEM of a setting that xpd manages; notify the user who ran it",
 		})
 	}
 	return out
 }
 
 // classify sets d.Why and d.Do if the setting differs from the desired value, and reports whether it does.
-func (d *settingDifference) classify(s pgcluster.RunningSetting, wanted client.ClusterSettings, n client.NodeSettings) bool {
+func (d *settingDifference) classify(s pgcluster.RunningSetting, desired client.ClusterSettings, n client.NodeSettings) bool {
 	set := d.Wanted != ""
 	refusal := slices.IndexFunc(n.Refused, func(r string) bool { return set && strings.HasPrefix(r, d.Name+"="+d.Wanted+": ") })
 	switch {
 	case refusal >= 0:
-		_, why, _ := strings.Cut(n.Refused[refusal], ": ")
-		d.Why, d.Do = "refused", fmt.Sprintf("PostgreSQL does not take %s=%s: %s; pgctl settings set %s=VALUE", d.Name, d.Wanted, why, d.Name)
+		_, reason, _ := strings.Cut(n.Refused[refusal], ": ")
+		d.Why, d.Do = "refused", fmt.Sprintf("PostgreSQL rejected %s=%s: %s; run pgctl settings set %s=VALUE", d.Name, d.Wanted, reason, d.Name)
 	case path.Base(s.File) == "postgresql.auto.conf" && (!set || s.Written != d.Wanted):
 		d.Why = "ALTER SYSTEM"
 		d.Do = fmt.Sprintf("in psql on %s: ALTER SYSTEM RESET %s; SELECT pg_reload_conf()", d.Node, d.Name)
-	case set && n.Version < wanted.Version && s.Written != d.Wanted:
-		d.Why, d.Do = "not applied yet", fmt.Sprintf("wait; if it stays, look at what pgctl status says of %s", d.Node)
+	case set && n.Version < desired.Version && s.Written != d.Wanted:
+		d.Why, d.Do = "not applied yet", fmt.Sprintf("wait; if the difference persists, check %s in pgctl status", d.Node)
 	case s.Pending:
-		d.Why, d.Do = "restart", fmt.Sprintf("pgctl restart %s (%s waits for it), or --all", d.Node, d.Name)
+		d.Why, d.Do = "restart", fmt.Sprintf("run pgctl restart %s, or pgctl restart --all, to apply %s", d.Node, d.Name)
 	case set && s.Written != d.Wanted:
-		d.Why, d.Do = "raised", fmt.Sprintf("%s keeps %s=%s until the primary has less: pgctl restart --all", d.Node, d.Name, s.Written)
+		d.Why, d.Do = "raised", fmt.Sprintf("%s keeps %s=%s until the primary runs with a lower value: run pgctl restart --all", d.Node, d.Name, s.Written)
 	}
 	return d.Why != ""
 }
@@ -197,12 +201,12 @@ func settingsByName(n client.NodeSettings) map[string]pgcluster.RunningSetting {
 
 // diffNodes lists the settings whose running values differ between two nodes.
 func diffNodes(a, b client.NodeSettings) []settingPair {
-	here, there := settingsByName(a), settingsByName(b)
-	names := maps.Clone(here)
-	maps.Copy(names, there)
+	first, second := settingsByName(a), settingsByName(b)
+	names := maps.Clone(first)
+	maps.Copy(names, second)
 	var out []settingPair
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if values := [2]string{here[name].Value, there[name].Value}; values[0] != values[1] {
+		if values := [2]string{first[name].Value, second[name].Value}; values[0] != values[1] {
 			out = append(out, settingPair{name, values})
 		}
 	}
@@ -211,26 +215,26 @@ func diffNodes(a, b client.NodeSettings) []settingPair {
 
 func (d settingsDiff) text() string {
 	var b strings.Builder
-	rows := [][]string{{"NODE", "SETTING", "WANTED", "RUNS WITH", "WHY"}}
-	var do []string
+	rows := [][]string{{"NODE", "SETTING", "DESIRED", "RUNNING", "CAUSE"}}
+	var remedies []string
 	for _, s := range d.Differences {
 		rows = append(rows, []string{string(s.Node), s.Name, orDash(s.Wanted), orDefault(s.Runs), s.Why})
-		if !slices.Contains(do, s.Do) {
-			do = append(do, s.Do)
+		if !slices.Contains(remedies, s.Do) {
+			remedies = append(remedies, s.Do)
 		}
 	}
 	switch {
 	case len(d.Differences) > 0:
 		b.WriteString(output.FormatTable(rows, output.CutEnd(2, 12), output.CutEnd(3, 12), output.CutMiddle(0, 6), output.CutEnd(1, 12)))
 	case len(d.Unanswered) == 0:
-		fmt.Fprintf(&b, "all is as wanted (version %d)\n", d.Version)
+		fmt.Fprintf(&b, "no differences from the configured settings (version %d)\n", d.Version)
 	}
 	writeNotCompared(&b, d.Unanswered)
-	if len(do) > 0 {
+	if len(remedies) > 0 {
 		b.WriteString("\nwhat to do:\n")
 	}
-	for i, what := range do {
-		writeWrapped(&b, "     ", "%d. %s", i+1, what)
+	for i, remedy := range remedies {
+		writeWrapped(&b, "     ", "%d. %s", i+1, remedy)
 	}
 	return b.String()
 }
@@ -248,7 +252,8 @@ func (d nodesDiff) text() string {
 		writeWrapped(&b, "  ", "%s and %s run with the same settings", d.Nodes[0], d.Nodes[1])
 	}
 	if slices.ContainsFunc(d.Differences, func(u settingPair) bool { return slices.Contains(tuning.Settings(), u.Name) }) {
-		writeWrapped(&b, "  ", "A node begins with what suits its host, so that hosts of unlike size differ; pgctl settings set NAME=VALUE is for all nodes")
+		writeWrapped(&b, "  ", "Each node starts with defaults that suit its host, so hosts of different sizes have different values. "+
+			"Run pgctl settings set NAME=VALUE to use the same value on all nodes.")
 	}
 	writeNotCompared(&b, d.Unanswered)
 	return b.String()
@@ -256,7 +261,7 @@ func (d nodesDiff) text() string {
 
 func writeNotCompared(b *strings.Builder, nodes []unansweredNode) {
 	for _, u := range nodes {
-		writeWrapped(b, "  ", "%s is not compared: %s", u.Node, u.Error)
+		writeWrapped(b, "  ", "%s was not compared: %s", u.Node, u.Error)
 	}
 }
 

@@ -13,6 +13,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
+// unconfirmedFormat labels output from a node that has no contact with a Raft leader. Its argument is that node's name.
+const unconfirmedFormat = "seen by %s only, UNCONFIRMED: this node has no contact with a Raft leader"
+
 type statusCmd struct {
 	Watch bool          `short:"w" help:"Keep updating until you press q or Ctrl-C. Outside a terminal, print the status after each change."`
 	Every time.Duration `default:"1s" placeholder:"DURATION" help:"Refresh interval for --watch."`
@@ -68,14 +71,14 @@ func statusText(c client.Cluster) string {
 	if op := c.Op; op != nil {
 		writeWrapped(&b, "  ", "%s to epoch %d is in phase %s: %s", op.Kind, op.Epoch, op.Phase, op.Reason)
 		if len(op.Steps) > 1 {
-			writeWrapped(&b, "  ", "so far: %s", formatPhasesSoFar(*op))
+			writeWrapped(&b, "  ", "phases so far: %s", formatPhasesSoFar(*op))
 		}
 	}
 	if c.Held != "" {
-		writeWrapped(&b, "  ", "a failover is held back: %s", c.Held)
+		writeWrapped(&b, "  ", "a failover is needed but is not starting: %s", c.Held)
 	}
 	if c.Trial != nil {
-		writeWrapped(&b, "  ", "settings are tried: %s", c.Trial)
+		writeWrapped(&b, "  ", "trial of settings: %s", c.Trial)
 	}
 	if c.Upgrade != nil {
 		writeWrapped(&b, "  ", "%s", c.Upgrade.Text)
@@ -84,12 +87,12 @@ func statusText(c client.Cluster) string {
 	printNodes(&b, c)
 	b.WriteByte('\n')
 	for _, loss := range c.IfDies {
-		writeWrapped(&b, "  ", "if %s dies now: %s", loss.Node, loss.Outcome)
+		writeWrapped(&b, "  ", "if %s fails now: %s", loss.Node, loss.Outcome)
 	}
 	if c.Confirmed {
 		writeWrapped(&b, "  ", "seen by %s; Raft leader %s", c.SeenBy, orNone(string(c.Leader)))
 	} else {
-		writeWrapped(&b, "  ", "seen by %s alone, UNCONFIRMED: it is in touch with no Raft leader", c.SeenBy)
+		writeWrapped(&b, "  ", unconfirmedFormat, c.SeenBy)
 	}
 	return b.String()
 }
@@ -100,7 +103,7 @@ func printVerdict(b *strings.Builder, c client.Cluster) {
 	planned, isPlanned := explain.FindPlannedPause(c.Findings)
 	switch {
 	case !c.Confirmed:
-		writeWrapped(b, "  ", "unknown: %s is in touch with no Raft leader; by what it sees itself, writes are %s", c.SeenBy, c.Writes)
+		writeWrapped(b, "  ", "unknown: %s has no contact with a Raft leader; in that node's own view, writes are %s", c.SeenBy, c.Writes)
 	case isPlanned:
 		if f.Problem != "" {
 			more++
@@ -120,7 +123,7 @@ func printVerdict(b *strings.Builder, c client.Cluster) {
 		printRemedy(b, f)
 	}
 	if more > 0 {
-		writeWrapped(b, "  ", "%d more: pgctl doctor", more)
+		writeWrapped(b, "  ", "%d more: run pgctl doctor to see all findings", more)
 	}
 }
 
@@ -128,7 +131,7 @@ func printVerdict(b *strings.Builder, c client.Cluster) {
 func printNodes(b *strings.Builder, c client.Cluster) {
 	rows := [][]string{{"NODE", "ROLE", "STATE", "TL", "LSN", "GAP", "LAG", "SYNC", "SEEN"}}
 	for _, n := range c.Nodes {
-		if n.Age < 0 {
+		if n.Age < 0 { // The node has never reported.
 			rows = append(rows, []string{string(n.ID), "?", n.State, "?", "?", "?", "?", n.Sync, "never"})
 			continue
 		}

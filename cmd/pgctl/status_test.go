@@ -166,7 +166,7 @@ func TestStatus_refusesConnections(t *testing.T) {
 	n := healthy(t)
 	n.change("n1", func(r *pgcluster.Report) { r.ConnectStalled = 2 * time.Second })
 	got := pgctl(t.Context(), serve(t, n), nil, "status")
-	if got.code != exitDegraded || !strings.HasPrefix(got.out, "degraded: writes are open; n1: PostgreSQL on n1 has let nobody connect for 2s\n") {
+	if got.code != exitDegraded || !strings.HasPrefix(got.out, "degraded: writes are open; n1: PostgreSQL on n1 has accepted no connections for\n  2s\n") {
 		t.Errorf("status = %d\n%s", got.code, got.out)
 	}
 }
@@ -224,8 +224,8 @@ func TestExplainReadError(t *testing.T) {
 	for _, args := range [][]string{{"status"}, {"history"}, {"dsn"}, {"switchover"}} {
 		got := pgctl(t.Context(), "127.0.0.1:1,[::1]:1", strings.NewReader("y\n"), append(args, "--timeout", "100ms")...)
 		if got.code != exitUnknown || got.out != "" ||
-			!strings.HasPrefix(got.err, "pgctl: no xpd answered at http://127.0.0.1:1, http://[::1]:1: ") ||
-			!strings.HasSuffix(got.err, "\nStart xpd there, or name other nodes with --server\n") {
+			!strings.HasPrefix(got.err, "pgctl: no xpd node responded at http://127.0.0.1:1, http://[::1]:1:") ||
+			!strings.HasSuffix(got.err, "\nStart xpd there, or use --server to try other nodes\n") {
 			t.Errorf("pgctl %v = %d, out %q, stderr %q", args, got.code, got.out, got.err)
 		}
 	}
@@ -237,7 +237,7 @@ func TestStatus_notAnXpd(t *testing.T) {
 	srv := httptest.NewServer(http.NotFoundHandler())
 	defer srv.Close()
 	got := pgctl(t.Context(), srv.URL, nil, "status")
-	if got.code != exitUnknown || !strings.Contains(got.err, "but something did") || !strings.HasSuffix(got.err, "\nName an xpd with --server\n") {
+	if got.code != exitUnknown || !strings.Contains(got.err, "responded, but not as an xpd node") || !strings.HasSuffix(got.err, "\nUse --server to give the address of an xpd node\n") {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
 	}
 }

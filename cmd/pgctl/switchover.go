@@ -54,34 +54,34 @@ func (c *switchoverCmd) confirm(ctx context.Context, env *env) error {
 	if c.Yes {
 		return nil
 	}
-	asking, cancel := env.withTimeout(ctx, readTimeout)
+	readCtx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	before, err := env.fetchCluster(asking)
+	before, err := env.fetchCluster(readCtx)
 	if err != nil {
 		return err
 	}
 	to := c.To
 	if to == "" {
-		to = "the standby that is furthest"
+		to = "the most up-to-date standby"
 	}
-	return env.confirm(ctx, "Move the primary from %s to %s?\nWrites pause for a moment.", orNone(string(before.Primary)), to)
+	return env.confirm(ctx, "Move the primary role from %s to %s?\nWrites pause briefly.", orNone(string(before.Primary)), to)
 }
 
 // explainChangeError extends the error of a failed change request with whether anything changed and what to do next.
 func explainChangeError(err error) error {
-	p, answered := errors.AsType[*client.Problem](err)
+	p, responded := errors.AsType[*client.Problem](err)
 	switch {
-	case answered && p.Type == "/problems/refused":
-		return fmt.Errorf("refused: %s\nNothing was done; pgctl status shows the cluster", p.Detail)
+	case responded && p.Type == "/problems/refused":
+		return fmt.Errorf("refused: %s\nNothing was changed. Run pgctl status to see the state of the cluster", p.Detail)
 	case errors.Is(err, failover.ErrUncertain):
-		return fmt.Errorf("%w\nLook at pgctl status and pgctl history before you try again", err)
-	case errors.Is(err, context.DeadlineExceeded) && answered && p.Type == "/problems/no-leader":
-		return fmt.Errorf("out of time: no Raft leader is heard, and without one nothing is changed\n" +
-			"Nothing was done; pgctl why says which nodes are missing")
+		return fmt.Errorf("%w\nCheck pgctl status and pgctl history before you try again", err)
+	case errors.Is(err, context.DeadlineExceeded) && responded && p.Type == "/problems/no-leader":
+		return fmt.Errorf("timed out: no Raft leader is reachable, and every change needs a leader\n" +
+			"Nothing was changed. Run pgctl why to see which nodes are missing")
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%w\nNothing was done; pgctl why says which nodes are missing", err)
+		return fmt.Errorf("%w\nNothing was changed. Run pgctl why to see which nodes are missing", err)
 	}
-	return fmt.Errorf("%w\nNothing was done", err)
+	return fmt.Errorf("%w\nNothing was changed", err)
 }
 
 // awaitOperation prints the phases of op as they begin, and returns the event that ends op.
@@ -114,16 +114,13 @@ func awaitOperation(ctx context.Context, env *env, op failover.Operation) (failo
 	}
 }
 
+// explainInterruptedWait returns the error for a wait that ctx ended before the operation did.
 func explainInterruptedWait(ctx context.Context) error {
-	why := "interrupted"
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		why = "out of time"
-	}
-	return fmt.Errorf("%s: the cluster goes on with the switchover without pgctl, and takes it back or "+
-		"finishes it by itself\npgctl status shows where it is, pgctl history how it ended", why)
+	return fmt.Errorf("%s: the cluster continues the operation without pgctl, and completes or reverts it automatically\n"+
+		"Run pgctl status to see the progress, and pgctl history to see the outcome", describeContextEnd(ctx))
 }
 
-// findEndEvent returns the event that ended op, which is the event with the same first step.
+// findEndEvent returns the event that ended op, which is the event with the same first step, and whether that event exists.
 func findEndEvent(events []failover.Event, op failover.Operation) (failover.Event, bool) {
 	i := slices.IndexFunc(events, func(e failover.Event) bool {
 		return len(e.Steps) > 0 && len(op.Steps) > 0 &&
@@ -143,7 +140,7 @@ func checkSwitchoverResult(op failover.Operation, e failover.Event) error {
 	case op.Kind == failover.KindFailover && e.Kind == string(failover.KindFailover):
 		return nil // A switchover from a fenced primary runs as a lossless failover.
 	case e.Kind == string(failover.KindSwitchover) || e.Kind == string(failover.KindFailover):
-		return fmt.Errorf("it did not go as planned: a %s made %s the primary\npgctl status shows the cluster", e.Kind, e.Node)
+		return fmt.Errorf("the switchover did not complete as planned: a %s made %s the primary\nRun pgctl status to see the state of the cluster", e.Kind, e.Node)
 	}
 	return fmt.Errorf("the switchover was %s, and the primary was not moved: %s", e.Kind, e.Reason)
 }

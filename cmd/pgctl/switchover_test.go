@@ -122,7 +122,7 @@ func TestSwitchover_noRaftLeader(t *testing.T) {
 	n := healthy(t)
 	n.switchover = func() error { return failover.ErrNotLeader }
 	got := pgctl(t.Context(), serve(t, n), nil, "switchover", "-y", "--timeout", "3s")
-	const want = "no Raft leader is heard, and without one nothing is changed\nNothing was done; pgctl why says which nodes are missing\n"
+	const want = "no Raft leader is reachable, and every change needs a leader\nNothing was changed. Run pgctl why to see which nodes are missing\n"
 	if got.code != exitFailed || !strings.HasSuffix(got.err, want) {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
 	}
@@ -136,7 +136,7 @@ func TestSwitchover_stopsWatching(t *testing.T) {
 		interrupt bool
 		want      string
 	}{
-		{"--timeout", []string{"--timeout", "3s"}, false, "pgctl: out of time: "},
+		{"--timeout", []string{"--timeout", "3s"}, false, "pgctl: timed out: "},
 		{"Ctrl-C", nil, true, "pgctl: interrupted: "},
 	}
 	for _, tt := range tests {
@@ -153,7 +153,7 @@ func TestSwitchover_stopsWatching(t *testing.T) {
 			}
 			got := pgctl(ctx, serve(t, n), nil, append([]string{"switchover", "-y"}, tt.args...)...)
 			if got.code != exitFailed || !strings.Contains(got.err, "\n     0 ms  checkpoint\n"+tt.want) ||
-				!strings.HasSuffix(got.err, "\npgctl status shows where it is, pgctl history how it ended\n") {
+				!strings.HasSuffix(got.err, "\nRun pgctl status to see the progress, and pgctl history to see the outcome\n") {
 				t.Errorf("exit code %d, stderr:\n%s", got.code, got.err)
 			}
 		})

@@ -29,17 +29,17 @@ func (c *topCmd) Run(ctx context.Context, env *env) error {
 	if _, live := terminalOf(env.out); live && !c.Once && !env.json {
 		last, err = env.runFullScreen(ctx, w, func(s screenView) view { return &topView{s} }, func(a snapshot) string { return topText(a.top) })
 	} else {
-		a, unanswered := w.poll(ctx, client.Cluster{})
-		if last = last.withResult(a, unanswered); last.answered {
+		a, pollErr := w.poll(ctx, client.Cluster{})
+		if last = last.withResult(a, pollErr); last.hasSnapshot {
 			err = env.print(a.top, topText(a.top))
 		}
 	}
 	switch {
 	case err != nil:
 		return err
-	case !last.answered && last.err != nil:
+	case !last.hasSnapshot && last.err != nil:
 		return last.err
-	case !last.answered || last.err != nil:
+	case !last.hasSnapshot || last.err != nil:
 		return exitError{code: exitUnknown}
 	case topCode(last.top) != exitOK:
 		return exitError{code: topCode(last.top)}
@@ -47,13 +47,15 @@ func (c *topCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
+// topCode returns the exit code for a sample of the cluster's activity.
 func topCode(p activity.Picture) int {
 	return map[string]int{string(failover.SeverityWarning): exitDegraded, string(failover.SeverityCritical): exitNoWrites}[p.Level()]
 }
 
-var errOtherNode = errors.New("another node answers at its address")
+var errOtherNode = errors.New("a different node responds at this node's address")
 
-// activitySource returns a source that samples the activity of all nodes at the same time.
+// activitySource returns a source that samples the activity of all nodes at the same time. Each node samples for
+// activity.Window, and activity.Patience is the timeout of its request.
 func (e *env) activitySource() source {
 	status := e.statusSource()
 	return func(ctx context.Context, before client.Cluster) (snapshot, error) {
@@ -75,7 +77,7 @@ func (e *env) activitySource() source {
 			}
 		}
 		if ctx.Err() != nil {
-			return a, exitError{exitUnknown, fmt.Errorf("nodes look on for %s, and were given less: %w", activity.Window, ctx.Err())}
+			return a, exitError{exitUnknown, fmt.Errorf("the nodes need %s to sample their activity, but the command ended earlier: %w", activity.Window, ctx.Err())}
 		}
 		a.top = activity.Judge(a.cluster.Primary, a.cluster.Findings, nodes, unanswered)
 		return a, nil
@@ -90,17 +92,17 @@ func (v *topView) update(w watchState) error { return v.tick(w, time.Now()) }
 func (v *topView) tick(w watchState, now time.Time) error {
 	var b strings.Builder
 	v.writeHeader(&b, now)
-	if w.err != nil || now.Sub(w.at) >= noAnswerDelay+activity.Patience {
-		w.writeNoAnswer(&b, now)
+	if w.err != nil || now.Sub(w.at) >= noResponseDelay+activity.Patience {
+		w.writeNoResponse(&b, now)
 	}
-	verdict := strings.Count(b.String(), "\n")
-	if w.answered {
+	verdictLine := strings.Count(b.String(), "\n")
+	if w.hasSnapshot {
 		b.WriteString(topText(w.top))
 	} else {
-		writeWrapped(&b, "  ", "asking %s", strings.Join(v.servers, ", "))
+		writeWrapped(&b, "  ", "querying %s", strings.Join(v.servers, ", "))
 	}
 	return v.draw(strings.Split(strings.TrimRight(b.String(), "\n"), "\n"), func(i int, line string) string {
-		if i == verdict && w.answered {
+		if i == verdictLine && w.hasSnapshot {
 			return v.paint(line, topCode(w.top))
 		}
 		return line

@@ -101,10 +101,10 @@ func TestTop_terminal(t *testing.T) {
 	url, p := ward(t, nil), newPTY(t, 80, 24)
 	done := make(chan error, 1)
 	go func() { done <- run(t.Context(), []string{"--server", url, "top"}, p.slave, p.slave, p.slave) }()
-	p.await("\x1b[1;32mok\x1b[0m: nothing holds requests up")
+	p.await("\x1b[1;32mok\x1b[0m: no bottleneck")
 	p.press("q")
 	if err := <-done; err != nil {
 		t.Errorf("run() = %v", err)
 	}
-	p.await(escLeave + "ok: nothing holds") // what was seen last stays
+	p.await(escLeave + "ok: no bottleneck") // what was seen last stays
 }

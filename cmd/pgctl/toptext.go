@@ -22,12 +22,12 @@ const (
 func topText(p activity.Picture) string {
 	var b strings.Builder
 	writeWrapped(&b, "  ", "%s", p.Headline())
-	if p.Limit.Do != "" {
+	if p.Limit.Do != "" { // Limit is the bottleneck, and Do is its remedy.
 		writeWrapped(&b, "  ", "  what to do: %s", p.Limit.Do)
 	}
 	for i, f := range p.Findings {
 		if i == topFindings {
-			fmt.Fprintf(&b, "and %d more: pgctl doctor\n", len(p.Findings)-i)
+			fmt.Fprintf(&b, "and %d more: run pgctl doctor to see all findings\n", len(p.Findings)-i)
 			break
 		}
 		if p.Limit.Do != "" && strings.HasPrefix(f.Do, p.Limit.Do) {
@@ -46,7 +46,7 @@ func topText(p activity.Picture) string {
 }
 
 func printRequests(b *strings.Builder, p activity.Picture) {
-	rows := [][]string{{"NODE", "REQ/S", "FAIL/S", "UNDER WAY", "P50", "P95", "P99", "POOL", "HOST CPU"}}
+	rows := [][]string{{"NODE", "REQ/S", "FAIL/S", "IN FLIGHT", "P50", "P95", "P99", "POOL", "HOST CPU"}}
 	var notes strings.Builder
 	for _, n := range p.Nodes {
 		r, id := n.Requests, string(n.Node.Node)
@@ -59,13 +59,13 @@ func printRequests(b *strings.Builder, p activity.Picture) {
 			fmt.Sprintf("%d/%d", n.Pool.InUse, n.Pool.Size), fmt.Sprintf("%.0f %%", 100*n.Busy),
 		})
 		if n.Node.Node == p.Primary && n.Postgres != nil {
-			writeWrapped(&notes, "  ", "%s is the primary: %d of %d connections are taken", id, n.Postgres.Connections, n.Postgres.Allowed)
+			writeWrapped(&notes, "  ", "%s is the primary: %d of %d connections are in use", id, n.Postgres.Connections, n.Postgres.Allowed)
 		}
 		if n.Unseen != "" {
-			writeWrapped(&notes, "  ", "PostgreSQL on %s is not seen: %s", id, n.Unseen)
+			writeWrapped(&notes, "  ", "cannot sample PostgreSQL on %s: %s", id, n.Unseen)
 		}
 		if n.Pool.Exhausted && p.Limit.Node != n.Node.Node {
-			writeWrapped(&notes, "  ", "the pool of %s: %s", id, explain.Holders(n.Pool))
+			writeWrapped(&notes, "  ", "the connection pool of %s is exhausted: %s", id, explain.Holders(n.Pool))
 		}
 	}
 	for _, u := range p.Unanswered {
@@ -77,6 +77,8 @@ func printRequests(b *strings.Builder, p activity.Picture) {
 	b.WriteString(notes.String())
 }
 
+// printTimeBreakdown writes the share of request time that each node spends in each phase. The last column is the
+// share that requests spent queued (Turn), which the other columns include.
 func printTimeBreakdown(b *strings.Builder, p activity.Picture) {
 	short := map[activity.Part]string{activity.Connection: "conn", activity.Network: "net", activity.Processor: "cpu"}
 	rows := [][]string{{"NODE"}}
@@ -87,7 +89,7 @@ func printTimeBreakdown(b *strings.Builder, p activity.Picture) {
 		}
 		rows[0] = append(rows[0], strings.ToUpper(name))
 	}
-	rows[0] = append(rows[0], "(TURN)")
+	rows[0] = append(rows[0], "(QUEUED)")
 	for _, n := range p.Nodes {
 		if len(n.Time) == 0 {
 			continue
@@ -103,16 +105,17 @@ func printTimeBreakdown(b *strings.Builder, p activity.Picture) {
 		rows = append(rows, append(row, fmt.Sprintf("(%.0f)", 100*n.Turn)))
 	}
 	if len(rows) > 1 {
-		b.WriteString("\nwhere the time of requests goes, in % (of it, waiting for their turn):\n")
+		b.WriteString("\nrequest time by phase, in % (the phases include the queued time):\n")
 		b.WriteString(output.FormatTable(rows, output.CutMiddle(0, 6)))
 	}
 }
 
+// printBlocks writes a node's lock queues: each lock holder, followed by the sessions that wait for that holder.
 func printBlocks(b *strings.Builder, n activity.Judged) {
 	if len(n.Blocks) == 0 {
 		return
 	}
-	fmt.Fprintf(b, "\nwho blocks whom on %s:\n", n.Node.Node)
+	fmt.Fprintf(b, "\nblocking and blocked sessions on %s:\n", n.Node.Node)
 	for _, block := range n.Blocks[:min(len(n.Blocks), topBlocks)] {
 		printSession(b, "", block.Holder)
 		for i, w := range block.Waiting {
@@ -125,26 +128,27 @@ func printBlocks(b *strings.Builder, n activity.Judged) {
 	}
 }
 
-func printSession(b *strings.Builder, before string, s activity.Session) {
-	line := before + s.String()
+func printSession(b *strings.Builder, prefix string, s activity.Session) {
+	line := prefix + s.String()
 	if s.Text != "" {
 		line += ": " + s.Text
 	}
 	b.WriteString(output.Truncate(output.EscapeControls(line), width) + "\n")
 }
 
+// printStatements writes the running statements and the long transactions of all nodes.
 func printStatements(b *strings.Builder, p activity.Picture) {
-	if all := p.Running(); len(all) > 0 {
-		rows := [][]string{{"NODE", "SESSIONS", "WHO", "WAITS FOR", "STATEMENT"}}
-		for _, s := range all[:min(len(all), topRows)] {
+	if sessions := p.Running(); len(sessions) > 0 {
+		rows := [][]string{{"NODE", "SESSIONS", "CLIENT", "WAITS FOR", "STATEMENT"}}
+		for _, s := range sessions[:min(len(sessions), topRows)] {
 			rows = append(rows, []string{string(s.Node), activity.Rate(s.It.Sessions), s.It.String(), s.It.Waits(), s.It.Text})
 		}
 		b.WriteByte('\n')
 		b.WriteString(output.FormatTable(rows, output.CutEnd(4, 30), output.CutEnd(2, 10), output.CutMiddle(0, 6), output.CutEnd(3, 14)))
 	}
-	if all := p.Lasting(); len(all) > 0 {
-		fmt.Fprintf(b, "\n%s of more than a second:\n", words.Counted(len(all), "transaction"))
-		for _, s := range all[:min(len(all), topRows)] {
+	if sessions := p.Lasting(); len(sessions) > 0 {
+		fmt.Fprintf(b, "\n%s open for more than a second:\n", words.Counted(len(sessions), "transaction"))
+		for _, s := range sessions[:min(len(sessions), topRows)] {
 			printSession(b, string(s.Node)+" ", s.It)
 		}
 	}

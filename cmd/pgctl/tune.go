@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/tuning"
 )
 
-// tuneCmd recommends settings and says why.
+// tuneCmd recommends settings and explains the recommendations.
 type tuneCmd struct {
 	Show    tuneShowCmd    `cmd:"" default:"withargs" help:"Show recommended settings for the cluster and each host."`
 	Explain tuneExplainCmd `cmd:"" help:"Explain one recommendation in detail."`
@@ -73,7 +73,7 @@ func (t tuneSource) loadFacts(ctx context.Context, env *env) ([]tuning.Facts, []
 		}
 		var nodes []tuning.Facts
 		if err := json.Unmarshal(text, &nodes); err != nil {
-			return nil, nil, fmt.Errorf("--facts %s is not what pgctl tune facts prints: %w", t.File, err)
+			return nil, nil, fmt.Errorf("--facts %s does not contain the output of pgctl tune facts: %w", t.File, err)
 		}
 		return nodes, nil, nil
 	}
@@ -84,10 +84,10 @@ func (t tuneSource) loadFacts(ctx context.Context, env *env) ([]tuning.Facts, []
 		return nil, nil, err
 	}
 	members := slices.DeleteFunc(slices.Clone(cluster.Members), func(m client.ClusterMember) bool { return m.Witness })
-	asked := queryNodes(ctx, env, requestTimeout, members, readNodeFacts)
+	results := queryNodes(ctx, env, requestTimeout, members, readNodeFacts)
 	var nodes []tuning.Facts
 	var unanswered []unansweredNode
-	for i, a := range asked {
+	for i, a := range results {
 		if a.err != nil {
 			unanswered = append(unanswered, unansweredNode{members[i].ID, describeRequestError(env.conn.Explain(a.err), requestTimeout)})
 			continue
@@ -95,7 +95,7 @@ func (t tuneSource) loadFacts(ctx context.Context, env *env) ([]tuning.Facts, []
 		nodes = append(nodes, a.value)
 	}
 	if len(nodes) == 0 {
-		return nil, nil, explainNoResponse("no node says what it has", unanswered)
+		return nil, nil, explainNoResponse("no node returned its tuning facts", unanswered)
 	}
 	return nodes, unanswered, nil
 }
@@ -129,34 +129,34 @@ type tuneExplainCmd struct {
 	Name string `arg:"" help:"Name of the setting."`
 }
 
-// Run prints one recommendation, or says that there is none.
+// Run prints the recommendation for one setting, or reports that the setting has no recommendation.
 func (c *tuneExplainCmd) Run(ctx context.Context, env *env) error {
-	if why := explainOwnedSetting(c.Name); why != "" {
+	if reason := explainOwnedSetting(c.Name); reason != "" {
 		return env.print(struct {
 			Name string `json:"name"`
 			Why  string `json:"why"`
-		}{c.Name, why}, why+"\n")
+		}{c.Name, reason}, reason+"\n")
 	}
 	a, err := c.advise(ctx, env)
 	if err != nil {
 		return err
 	}
-	all := slices.Clone(a.Cluster)
+	recommendations := slices.Clone(a.Cluster)
 	for _, h := range a.Hosts {
-		all = append(all, h.Host...)
+		recommendations = append(recommendations, h.Host...)
 	}
-	i := slices.IndexFunc(all, func(r tuning.Recommendation) bool { return r.Name == c.Name })
+	i := slices.IndexFunc(recommendations, func(r tuning.Recommendation) bool { return r.Name == c.Name })
 	if i < 0 {
-		return env.print(struct{}{}, fmt.Sprintf("%s is as it should be, or nothing is known that would make it better\n", c.Name))
+		return env.print(struct{}{}, fmt.Sprintf("no change is recommended for %s\n", c.Name))
 	}
-	r := all[i]
+	r := recommendations[i]
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: %s now, better %s\n", r.Name, r.Current, r.Proposed)
-	writeWrapped(&b, "  ", "why: %s", r.Reason)
-	fmt.Fprintf(&b, "takes: %s\n", r.Takes)
+	fmt.Fprintf(&b, "%s: currently %s, recommended %s\n", r.Name, r.Current, r.Proposed)
+	writeWrapped(&b, "  ", "reason: %s", r.Reason)
+	fmt.Fprintf(&b, "requires: %s\n", r.Takes)
 	writeWrapped(&b, "  ", "source: %s (%s)", r.Source, r.Confidence)
 	if r.Percentile != "" {
-		fmt.Fprintf(&b, "should move: %s of response times\n", r.Percentile)
+		fmt.Fprintf(&b, "should improve: %s of response times\n", r.Percentile)
 	}
 	return env.print(r, b.String())
 }
@@ -164,7 +164,7 @@ func (c *tuneExplainCmd) Run(ctx context.Context, env *env) error {
 // explainOwnedSetting returns the reason why a setting that xpd manages cannot be tuned, or "" for any other setting.
 func explainOwnedSetting(name string) string {
 	if pgcluster.OwnedSetting(name) {
-		return name + " is the cluster's own: what it promises rests on it, and nobody tunes it"
+		return name + " cannot be tuned: xpd manages it to keep its guarantees"
 	}
 	return ""
 }
@@ -178,7 +178,7 @@ func (c *tuneFactsCmd) Run(ctx context.Context, env *env) error {
 		return err
 	}
 	for _, n := range unanswered {
-		fmt.Fprintf(env.err, "%s did not answer: %s\n", n.Node, n.Error)
+		fmt.Fprintf(env.err, "%s did not respond: %s\n", n.Node, n.Error)
 	}
 	return output.JSON(env.out, nodes)
 }

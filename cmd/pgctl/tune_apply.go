@@ -47,21 +47,21 @@ func (c *tuneApplyCmd) Run(ctx context.Context, env *env) error {
 		return env.print(plan, plan.text(c)+hostChangesText(plan.Hosts))
 	}
 	if plan.Refused != "" {
-		return fmt.Errorf("refused: %s\nNothing was done; pgctl status shows the cluster", plan.Refused)
+		return fmt.Errorf("refused: %s\nNothing was changed. Run pgctl status to see the state of the cluster", plan.Refused)
 	}
 	fmt.Fprint(env.err, plan.text(c))
 	if !c.Confirm {
-		if err := env.confirm(ctx, "Go on?"); err != nil {
+		if err := env.confirm(ctx, "Start the trial?"); err != nil {
 			return err
 		}
 	}
-	wish := failover.Wish{Set: map[string]string{}, Watch: c.Watch, Within: c.Within, Reason: c.Reason}
+	request := failover.Wish{Set: map[string]string{}, Watch: c.Watch, Within: c.Within, Reason: c.Reason}
 	for _, change := range plan.Changes {
-		wish.Set[change.Name] = change.To
+		request.Set[change.Name] = change.To
 	}
-	begin, cancel := env.withTimeout(ctx, changeTimeout)
+	requestCtx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	trial, err := env.writer.Trials().Begin(begin, wish)
+	trial, err := env.writer.Trials().Begin(requestCtx, request)
 	if err != nil {
 		return explainChangeError(err)
 	}
@@ -77,7 +77,7 @@ func (c *tuneApplyCmd) Run(ctx context.Context, env *env) error {
 		return err
 	}
 	if event.Kind != failover.EventConfirmed {
-		return errors.New("the settings were taken back\npgctl tune history has the reason")
+		return errors.New("the settings were reverted\nRun pgctl tune history to see the reason")
 	}
 	return nil
 }
@@ -88,8 +88,8 @@ func (c *tuneApplyCmd) buildPlan(ctx context.Context, env *env, a advice) (apply
 	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
 	now, err := env.reader.Trials().Status(ctx)
-	if p, answered := errors.AsType[*client.Problem](err); answered && p.Status == 404 {
-		return plan, errors.New("the node that answers runs an older xpd that cannot try settings\nUpgrade every node first, or use pgctl settings set")
+	if p, responded := errors.AsType[*client.Problem](err); responded && p.Status == 404 {
+		return plan, errors.New("the responding node runs an older xpd that does not support trials of settings\nUpgrade every node first, or use pgctl settings set")
 	}
 	if err != nil {
 		return plan, env.explainReadError(err)
@@ -114,15 +114,15 @@ func (c *tuneApplyCmd) selectChanges(a advice) ([]tuning.Change, error) {
 			out = append(out, tuning.Change{Name: r.Name, From: r.Current, To: r.Proposed, Takes: r.Takes})
 		}
 	}
-	for _, named := range c.Names {
-		name, value, given := strings.Cut(named, "=")
-		if why := explainOwnedSetting(name); why != "" {
-			return nil, errors.New(why)
+	for _, arg := range c.Names {
+		name, value, given := strings.Cut(arg, "=")
+		if reason := explainOwnedSetting(name); reason != "" {
+			return nil, errors.New(reason)
 		}
 		if !given {
 			i := slices.IndexFunc(a.Cluster, func(r tuning.Recommendation) bool { return r.Name == name })
 			if i < 0 {
-				return nil, fmt.Errorf("nothing is recommended for %s\npgctl tune shows what is; %s=VALUE tries a value of your own", name, name)
+				return nil, fmt.Errorf("no change is recommended for %s\nRun pgctl tune to see the recommendations, or give %s=VALUE to try your own value", name, name)
 			}
 			value = a.Cluster[i].Proposed
 		}
@@ -151,7 +151,7 @@ func lastWritePause(events []failover.Event) time.Duration {
 func (c *tuneApplyCmd) askOrConfirm(ctx context.Context, env *env, t failover.Trial) error {
 	if c.Confirm {
 		watch := min(c.Watch, c.Within/2)
-		fmt.Fprintf(env.err, "all nodes have them; confirmed if all is well for %s\n", watch)
+		fmt.Fprintf(env.err, "all nodes have the settings; confirming if the cluster stays healthy for %s\n", watch)
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -160,7 +160,8 @@ func (c *tuneApplyCmd) askOrConfirm(ctx context.Context, env *env, t failover.Tr
 	} else {
 		ctx, cancel := context.WithDeadline(ctx, t.Until)
 		defer cancel()
-		switch strings.ToLower(env.prompt(ctx, "All nodes have them. Keep them? They go back at %s without an answer. [y/n] ", t.Until.Local().Format(time.TimeOnly))) {
+		const question = "All nodes have the new settings. Without an answer, they are reverted at %s.\nKeep the settings? [y/n] "
+		switch strings.ToLower(env.prompt(ctx, question, t.Until.Local().Format(time.TimeOnly))) {
 		case "y", "yes":
 		case "n", "no":
 			_, err := env.writer.Trials().Undo(ctx, "not confirmed")

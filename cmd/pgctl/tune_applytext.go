@@ -14,7 +14,7 @@ import (
 // text formats the changes and the steps that apply them.
 func (p applyPlan) text(c *tuneApplyCmd) string {
 	if len(p.Changes) == 0 {
-		return "PostgreSQL: nothing is known that would be better set otherwise\n"
+		return "PostgreSQL: no changes are recommended\n"
 	}
 	var b strings.Builder
 	for _, change := range p.Changes {
@@ -33,35 +33,37 @@ func (p applyPlan) text(c *tuneApplyCmd) string {
 	for _, s := range p.Steps {
 		step("%s", stepText(s, p.Pause, c.Watch))
 	}
-	step("unless that is confirmed within %s, all goes back by itself", c.Within)
+	step("xpd reverts the settings unless they are confirmed within %s", c.Within)
 	if slices.ContainsFunc(p.Changes, func(c tuning.Change) bool { return c.Takes == "" }) {
-		b.WriteString("Nodes restart, too, if a value of your own needs that.\n")
+		b.WriteString("The nodes also restart if a value that you specified requires a restart.\n")
 	}
 	if p.Refused != "" {
-		writeWrapped(&b, "  ", "It cannot begin now: %s", p.Refused)
+		writeWrapped(&b, "  ", "The trial cannot start now: %s", p.Refused)
 	}
 	return b.String()
 }
 
+// stepText describes one step of a trial. pause is how long writes paused in the last planned move of the primary, or 0
+// if that is unknown. watch is the time for which the first standby is observed.
 func stepText(s tuning.Step, pause, watch time.Duration) string {
 	nodes, settings := explain.List(s.Nodes), strings.Join(s.Settings, ", ")
-	waits := "writes wait for less than a second, and none fails"
+	pauseText := "writes pause for less than a second, and no write fails"
 	if pause > 0 {
-		waits = fmt.Sprintf("writes wait, %s the last time, and none fails", formatElapsed(pause))
+		pauseText = fmt.Sprintf("writes pause (%s the last time), and no write fails", formatElapsed(pause))
 	}
 	switch s.Kind {
 	case tuning.StepCanary:
-		return nodes + " alone gets the new values"
+		return "only " + nodes + " gets the new values"
 	case tuning.StepWatch:
-		return fmt.Sprintf("%s is watched for %s: if its replication, errors or requests suffer, all goes back", nodes, watch)
+		return fmt.Sprintf("xpd observes %s for %s, and reverts the settings if replication, errors or requests get worse", nodes, watch)
 	case tuning.StepReload:
-		return nodes + " get them, without a restart"
+		return "the new values are loaded on " + nodes + ", without a restart"
 	case tuning.StepRestart:
-		return fmt.Sprintf("PostgreSQL restarts on %s, for %s", nodes, settings)
+		return fmt.Sprintf("PostgreSQL restarts on %s to apply %s", nodes, settings)
 	case tuning.StepHandover:
-		return fmt.Sprintf("a standby takes over from %s, which restarts: %s", nodes, waits)
+		return fmt.Sprintf("a standby takes over from %s, which restarts: %s", nodes, pauseText)
 	case tuning.StepInPlace:
-		return fmt.Sprintf("%s restarts and stays primary, for %s: writes wait for some seconds", nodes, settings)
+		return fmt.Sprintf("%s restarts to apply %s, and stays primary: writes pause for a few seconds", nodes, settings)
 	}
 	return string(s.Kind)
 }
@@ -69,7 +71,7 @@ func stepText(s tuning.Step, pause, watch time.Duration) string {
 // trialText describes the current phase of a trial.
 func trialText(t failover.Trial) string {
 	if t.Phase == failover.TrialCanary && t.InForce {
-		return fmt.Sprintf("%s has them, and is watched for %s", t.Canary, t.Watch)
+		return fmt.Sprintf("%s has the new settings, and is being observed for %s", t.Canary, t.Watch)
 	}
 	return t.String()
 }
@@ -80,7 +82,7 @@ func outcomeText(e failover.Event) string {
 	if e.Kind == failover.EventConfirmed {
 		writeWrapped(&b, "  ", "applied: %s", e.Reason)
 	} else {
-		writeWrapped(&b, "  ", "taken back: %s", e.Reason)
+		writeWrapped(&b, "  ", "reverted: %s", e.Reason)
 	}
 	return b.String()
 }
@@ -93,11 +95,11 @@ func hostChangesText(hosts []hostAdvice) string {
 		for i, r := range h.Host {
 			names[i] = r.Name + "=" + r.Proposed
 		}
-		writeWrapped(&b, "  ", "left to root on the host of %s: %s", h.Node, strings.Join(names, " "))
+		writeWrapped(&b, "  ", "changes that need root on the host of %s: %s", h.Node, strings.Join(names, " "))
 	}
 	if b.Len() > 0 {
-		b.WriteString("pgctl tune --format sysctl | sudo tee /etc/sysctl.d/60-postgresql.conf, there;\n" +
-			"then sudo sysctl --system. pgctl tune has the reasons.\n")
+		b.WriteString("Run pgctl tune to see the reasons. To apply kernel settings, run on each host:\n" +
+			"  pgctl tune --format sysctl | sudo tee /etc/sysctl.d/60-postgresql.conf\n  sudo sysctl --system\n")
 	}
 	return b.String()
 }

@@ -36,18 +36,18 @@ type checksReport struct {
 func (c *tuneChecksCmd) Run(ctx context.Context, env *env) error {
 	chosen, err := checks.Select(c.Codes, c.Skip)
 	if err != nil {
-		return fmt.Errorf("%w\npgctl tune checks --list shows them", err)
+		return fmt.Errorf("%w\nRun pgctl tune checks --list to list the checks", err)
 	}
 	if c.List {
 		return env.print(listChecks(chosen))
 	}
 	ctx, cancel := env.withTimeout(ctx, checksTimeout)
 	defer cancel()
-	found, err := fetchStatistics(ctx, env)
+	stats, err := fetchStatistics(ctx, env)
 	if err != nil {
 		return err
 	}
-	e := checksReport{Verdict: "ok", Unanswered: found.unanswered, Result: found.cluster.Judge(chosen)}
+	e := checksReport{Verdict: "ok", Unanswered: stats.unanswered, Result: stats.cluster.Judge(chosen)}
 	if len(e.Findings) > 0 && e.Findings[0].Severity != checks.Notice {
 		e.Verdict = string(e.Findings[0].Severity)
 	}
@@ -68,13 +68,13 @@ func (c *tuneChecksCmd) Run(ctx context.Context, env *env) error {
 // listedCheck is an entry in the output of --list.
 type listedCheck struct {
 	Code  string `json:"code"`
-	Finds string `json:"finds"`
+	Finds string `json:"finds"` // the problem that the check detects
 }
 
-func listChecks(all []checks.Check) ([]listedCheck, string) {
+func listChecks(available []checks.Check) ([]listedCheck, string) {
 	var out []listedCheck
 	var rows [][]string
-	for _, c := range all {
+	for _, c := range available {
 		out = append(out, listedCheck{c.Code, c.Finds})
 		rows = append(rows, []string{c.Code, c.Finds})
 	}
@@ -99,7 +99,7 @@ func fetchStatistics(ctx context.Context, env *env) (clusterStatistics, error) {
 	for i, a := range queryNodes(ctx, env, checksTimeout, members, readNodeStatistics) {
 		id := members[i].ID
 		if a.err == nil && a.value.Node != id {
-			a.err = fmt.Errorf("%s answers at its address", a.value.Node)
+			a.err = fmt.Errorf("a different node, %s, responds at this node's address", a.value.Node)
 		}
 		if a.err != nil {
 			out.unanswered = append(out.unanswered, unansweredNode{id, describeRequestError(env.conn.Explain(a.err), checksTimeout)})
@@ -109,7 +109,7 @@ func fetchStatistics(ctx context.Context, env *env) (clusterStatistics, error) {
 		out.cluster.Nodes = append(out.cluster.Nodes, a.value)
 	}
 	if len(out.cluster.Nodes) == 0 {
-		return out, explainNoResponse("no node says what its PostgreSQL has counted", out.unanswered)
+		return out, explainNoResponse("no node returned its PostgreSQL statistics", out.unanswered)
 	}
 	return out, nil
 }
@@ -120,27 +120,27 @@ func explainNoResponse(problem string, unanswered []unansweredNode) error {
 	if len(unanswered) > 0 {
 		problem += ": " + unanswered[0].Error
 	}
-	return exitError{exitUnknown, errors.New(problem + "\npgctl status shows what is wrong")}
+	return exitError{exitUnknown, errors.New(problem + "\nRun pgctl status to find the cause")}
 }
 
-// text formats the findings, worst first. Unless all is set, it shows only a few findings per check.
-func (e checksReport) text(all bool) string {
-	const few = 3
+// text formats the findings, worst first. Unless showAll is set, it shows only a few findings per check.
+func (e checksReport) text(showAll bool) string {
+	const maxPerCheck = 3
 	var b strings.Builder
-	writeWrapped(&b, "  ", "%s: %s by %s", e.Verdict, e.formatSeverityCounts(), e.formatCheckCount())
+	writeWrapped(&b, "  ", "%s: %s in %s", e.Verdict, e.formatSeverityCounts(), e.formatCheckCount())
 	for _, n := range e.Unanswered {
-		writeWrapped(&b, "  ", "%s did not answer: %s", n.Node, n.Error)
+		writeWrapped(&b, "  ", "%s did not respond: %s", n.Node, n.Error)
 	}
 	shown := map[string]int{}
 	for _, f := range e.Findings {
-		if shown[f.Code]++; !all && shown[f.Code] > few {
+		if shown[f.Code]++; !showAll && shown[f.Code] > maxPerCheck {
 			continue
 		}
 		b.WriteByte('\n')
 		printCheck(&b, f)
 	}
 	for _, code := range e.Checked {
-		if more := shown[code] - few; !all && more > 0 {
+		if more := shown[code] - maxPerCheck; !showAll && more > 0 {
 			fmt.Fprintf(&b, "\n%d more: pgctl tune checks %s\n", more, code)
 		}
 	}
@@ -150,20 +150,20 @@ func (e checksReport) text(all bool) string {
 
 // formatCheckCount returns the number of checks, and the number that could not be evaluated on every node.
 func (e checksReport) formatCheckCount() string {
-	var open []string
+	var unevaluated []string
 	for _, u := range e.Unjudged {
-		if !slices.Contains(open, u.Code) {
-			open = append(open, u.Code)
+		if !slices.Contains(unevaluated, u.Code) {
+			unevaluated = append(unevaluated, u.Code)
 		}
 	}
-	all := fmt.Sprintf("%d checks", len(e.Checked))
+	text := fmt.Sprintf("%d checks", len(e.Checked))
 	if len(e.Checked) == 1 {
-		all = "1 check"
+		text = "1 check"
 	}
-	if len(open) > 0 {
-		all += fmt.Sprintf(", of which %d cannot be judged", len(open))
+	if len(unevaluated) > 0 {
+		text += fmt.Sprintf(", of which %d could not be evaluated", len(unevaluated))
 	}
-	return all
+	return text
 }
 
 func (e checksReport) formatSeverityCounts() string {
@@ -183,15 +183,15 @@ func (e checksReport) formatSeverityCounts() string {
 		}
 	}
 	if len(parts) == 0 {
-		return "nothing found"
+		return "no problems found"
 	}
 	return strings.Join(parts, ", ")
 }
 
 // printCheck writes a finding's problem and remedy. SQL statements get their own lines so that they can be copied.
 func printCheck(b *strings.Builder, f checks.Finding) {
-	about := strings.TrimRight(fmt.Sprintf("%s %s %s %s", f.Code, f.Severity, f.Node, f.Database), " ")
-	writeWrapped(b, "  ", "%s: %s", quoteControls(about), quoteControls(f.Problem))
+	heading := strings.TrimRight(fmt.Sprintf("%s %s %s %s", f.Code, f.Severity, f.Node, f.Database), " ")
+	writeWrapped(b, "  ", "%s: %s", quoteControls(heading), quoteControls(f.Problem))
 	writeWrapped(b, "  ", "  what to do: %s", quoteControls(f.Do))
 	for _, sql := range f.SQL {
 		fmt.Fprintf(b, "    %s;\n", quoteControls(sql))
@@ -200,31 +200,31 @@ func printCheck(b *strings.Builder, f checks.Finding) {
 
 // printSkipped lists the checks that could not be evaluated, grouped by reason.
 func (e checksReport) printSkipped(b *strings.Builder) {
-	var whys []string
-	codes, places := map[string][]string{}, map[string][]string{}
-	add := func(to map[string][]string, why, what string) {
-		if !slices.Contains(to[why], what) {
-			to[why] = append(to[why], what)
+	var reasons []string
+	codes, locations := map[string][]string{}, map[string][]string{}
+	add := func(to map[string][]string, reason, value string) {
+		if !slices.Contains(to[reason], value) {
+			to[reason] = append(to[reason], value)
 		}
 	}
 	for _, u := range e.Unjudged {
 		if len(codes[u.Why]) == 0 {
-			whys = append(whys, u.Why)
+			reasons = append(reasons, u.Why)
 		}
 		add(codes, u.Why, u.Code)
-		if place := strings.TrimSpace(string(u.Node) + " " + u.Database); place != "" {
-			add(places, u.Why, place)
+		if location := strings.TrimSpace(string(u.Node) + " " + u.Database); location != "" {
+			add(locations, u.Why, location)
 		}
 	}
-	if len(whys) > 0 {
-		b.WriteString("\nnot judged:\n")
+	if len(reasons) > 0 {
+		b.WriteString("\nnot evaluated:\n")
 	}
-	for _, why := range whys {
+	for _, reason := range reasons {
 		at := ""
-		if len(places[why]) > 0 {
-			at = " (" + strings.Join(places[why], ", ") + ")"
+		if len(locations[reason]) > 0 {
+			at = " (" + strings.Join(locations[reason], ", ") + ")"
 		}
-		writeWrapped(b, "    ", "  %s%s: %s", strings.Join(codes[why], ", "), quoteControls(at), quoteControls(why))
+		writeWrapped(b, "    ", "  %s%s: %s", strings.Join(codes[reason], ", "), quoteControls(at), quoteControls(reason))
 	}
 }
 

@@ -27,7 +27,7 @@ type queryAdvice struct {
 	Notes      []nodesNote      `json:"notes"`
 	Unanswered []unansweredNode `json:"unanswered"`
 
-	statements int
+	statements int // number of statements that the nodes analyzed
 }
 
 // nodesNote describes something that the listed nodes could not analyze.
@@ -36,13 +36,13 @@ type nodesNote struct {
 	Note  string             `json:"note"`
 }
 
-func addNote(all []nodesNote, node pgcluster.NodeID, text string) []nodesNote {
-	i := slices.IndexFunc(all, func(n nodesNote) bool { return n.Note == text })
+func addNote(notes []nodesNote, node pgcluster.NodeID, text string) []nodesNote {
+	i := slices.IndexFunc(notes, func(n nodesNote) bool { return n.Note == text })
 	if i < 0 {
-		i, all = len(all), append(all, nodesNote{Note: text})
+		i, notes = len(notes), append(notes, nodesNote{Note: text})
 	}
-	all[i].Nodes = append(all[i].Nodes, node)
-	return all
+	notes[i].Nodes = append(notes[i].Nodes, node)
+	return notes
 }
 
 // Run queries all nodes, because each node has statistics for different statements.
@@ -56,39 +56,40 @@ func (c *tuneQueriesCmd) Run(ctx context.Context, env *env) error {
 	members := slices.DeleteFunc(slices.Clone(cluster.Members), func(m client.ClusterMember) bool { return m.Witness })
 	a := queryAdvice{Notes: []nodesNote{}, Unanswered: []unansweredNode{}}
 	var reports []queries.Report
-	for i, answer := range queryNodes(ctx, env, queriesTimeout, members, readNodeQueries) {
-		if answer.err != nil {
-			a.Unanswered = append(a.Unanswered, unansweredNode{members[i].ID, describeRequestError(env.conn.Explain(answer.err), queriesTimeout)})
+	for i, result := range queryNodes(ctx, env, queriesTimeout, members, readNodeQueries) {
+		if result.err != nil {
+			a.Unanswered = append(a.Unanswered, unansweredNode{members[i].ID, describeRequestError(env.conn.Explain(result.err), queriesTimeout)})
 			continue
 		}
-		reports = append(reports, answer.value)
-		a.statements += answer.value.Statements
-		for _, note := range answer.value.Notes {
-			a.Notes = addNote(a.Notes, answer.value.Node, note)
+		reports = append(reports, result.value)
+		a.statements += result.value.Statements
+		for _, note := range result.value.Notes {
+			a.Notes = addNote(a.Notes, result.value.Node, note)
 		}
 	}
 	if len(reports) == 0 {
-		return explainNoResponse("no node has looked at its statements", a.Unanswered)
+		return explainNoResponse("no node returned an analysis of its statements", a.Unanswered)
 	}
 	a.Findings = queries.Merge(reports)
 	return env.print(a, a.text(c.All))
 }
 
-func (a queryAdvice) text(all bool) string {
-	const first = 10
+// text formats the findings, followed by the nodes' errors and notes. Unless showAll is set, it shows ten findings at most.
+func (a queryAdvice) text(showAll bool) string {
+	const maxShown = 10
 	var b strings.Builder
 	for i, f := range a.Findings {
-		if i == first && !all {
+		if i == maxShown && !showAll {
 			fmt.Fprintf(&b, "%d more: pgctl tune queries --all\n\n", len(a.Findings)-i)
 			break
 		}
 		writeFinding(&b, i+1, f)
 	}
 	if len(a.Findings) == 0 && a.statements > 0 {
-		fmt.Fprintf(&b, "nothing is known that would make any of %d statements faster\n", a.statements)
+		fmt.Fprintf(&b, "no improvements found for the %d analyzed statements\n", a.statements)
 	}
 	for _, n := range a.Unanswered {
-		writeWrapped(&b, "  ", "%s did not answer, and is left out: %s", n.Node, n.Error)
+		writeWrapped(&b, "  ", "%s did not respond and is excluded: %s", n.Node, n.Error)
 	}
 	for _, n := range a.Notes {
 		writeWrapped(&b, "  ", "%s: %s", explain.List(n.Nodes), n.Note)
@@ -102,35 +103,36 @@ func writeFinding(b *strings.Builder, number int, f queries.Found) {
 	if f.Index == "" {
 		table = "table "
 	}
-	var where []string
-	for _, part := range []struct{ what, name string }{{"requests ", f.Route}, {"index ", f.Index}, {table, f.Table}, {"in database ", f.Database}} {
+	var location []string
+	for _, part := range []struct{ label, name string }{{"requests ", f.Route}, {"index ", f.Index}, {table, f.Table}, {"in database ", f.Database}} {
 		if part.name != "" {
-			where = append(where, part.what+sanitize(part.name))
+			location = append(location, part.label+sanitize(part.name))
 		}
 	}
-	writeWrapped(b, "   ", "%d. %s", number, strings.Join(where, " "))
+	writeWrapped(b, "   ", "%d. %s", number, strings.Join(location, " "))
 	if f.Statement != "" {
 		for line := range strings.Lines(truncateStatement(f.Statement)) {
 			b.WriteString("     " + sanitize(strings.TrimRight(line, "\r\n")) + "\n")
 		}
-		writeWrapped(b, "   ", "   %s calls a day by %s, of %.3g ms each", formatCount(f.Calls), sanitize(f.Role), f.Mean)
+		writeWrapped(b, "   ", "   %s calls a day by %s, %.3g ms per call", formatCount(f.Calls), sanitize(f.Role), f.Mean)
 	}
 	writeWrapped(b, "   ", "   %s", sanitize(f.Problem))
-	for _, do := range f.Do {
-		writeWrapped(b, "     ", "   - %s", sanitize(do))
+	for _, remedy := range f.Do {
+		writeWrapped(b, "     ", "   - %s", sanitize(remedy))
 	}
 	if f.NewCost > 0 {
 		saved := time.Duration(f.Saved * float64(time.Millisecond))
-		writeWrapped(b, "   ", "   by EXPLAIN the index is then used: cost %.0f -> %.0f, which saves up to %s a day", f.Cost, f.NewCost, formatDuration(saved))
+		writeWrapped(b, "   ", "   EXPLAIN shows that the index is then used: cost %.0f -> %.0f, which saves up to %s a day",
+			f.Cost, f.NewCost, formatDuration(saved))
 	}
 	b.WriteByte('\n')
 }
 
 // truncateStatement shortens a statement to a length that still identifies it. --json has the full text.
 func truncateStatement(statement string) string {
-	const most = 600
-	if runes := []rune(statement); len(runes) > most {
-		return string(runes[:most]) + "…"
+	const maxRunes = 600
+	if runes := []rune(statement); len(runes) > maxRunes {
+		return string(runes[:maxRunes]) + "…"
 	}
 	return statement
 }

@@ -27,7 +27,7 @@ func (c *tuneConfirmCmd) Run(ctx context.Context, env *env) error {
 	if err := env.writer.Trials().Confirm(ctx, c.Reason); err != nil {
 		return explainChangeError(err)
 	}
-	return env.print(struct{}{}, "confirmed: the settings stay\n")
+	return env.print(struct{}{}, "confirmed: the settings are now permanent\n")
 }
 
 type tuneUndoCmd struct {
@@ -38,26 +38,26 @@ type tuneUndoCmd struct {
 
 // Run reverts the current trial or, if there is none, the last confirmed trial.
 func (c *tuneUndoCmd) Run(ctx context.Context, env *env) error {
-	what, err := c.describeUndo(ctx, env)
+	changes, err := c.describeUndo(ctx, env)
 	if err != nil {
 		return err
 	}
 	if c.DryRun {
-		return env.dryRun(ctx, "revert "+what)
+		return env.dryRun(ctx, "revert "+changes)
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Take this back?\n%s\nWhat needs a restart restarts PostgreSQL, one node after the other.", what); err != nil {
+		if err := env.confirm(ctx, "Revert these settings?\n%s\nIf a setting requires a restart, PostgreSQL restarts one node at a time.", changes); err != nil {
 			return err
 		}
 	}
-	begin, cancel := env.withTimeout(ctx, changeTimeout)
+	requestCtx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	trial, err := env.writer.Trials().Undo(begin, c.Reason)
+	trial, err := env.writer.Trials().Undo(requestCtx, c.Reason)
 	if err != nil {
 		return explainChangeError(err)
 	}
 	if trial == nil {
-		return env.print(struct{}{}, "taken back\n")
+		return env.print(struct{}{}, "reverted the settings\n")
 	}
 	event, err := followTrial(ctx, env, *trial, nil)
 	if err != nil {
@@ -83,7 +83,7 @@ func (c *tuneUndoCmd) describeUndo(ctx context.Context, env *env) (string, error
 	}
 	last := failover.LastConfirmed(events)
 	if last == nil {
-		return "", errors.New("nothing was applied that could be taken back")
+		return "", errors.New("nothing to revert: no trial is running, and the history has no confirmed trial that can be reverted")
 	}
 	return last.Changes(), nil
 }
@@ -100,7 +100,7 @@ func (c *tuneHistoryCmd) Run(ctx context.Context, env *env) error {
 	}
 	trials := slices.DeleteFunc(slices.Clone(events), func(e failover.Event) bool { return e.Trial == nil })
 	if len(trials) == 0 {
-		return env.print([]failover.Event{}, "no settings were tried yet\n")
+		return env.print([]failover.Event{}, "the history has no trials of settings\n")
 	}
 	var b strings.Builder
 	for i, e := range trials {
@@ -111,11 +111,11 @@ func (c *tuneHistoryCmd) Run(ctx context.Context, env *env) error {
 		end := slices.IndexFunc(trials[i:], func(o failover.Event) bool { return o.Trial.ID == e.Trial.ID && o.Kind != failover.EventTrial })
 		switch {
 		case end < 0:
-			b.WriteString("    under way: pgctl status\n")
+			b.WriteString("    in progress: see pgctl status\n")
 		case trials[i+end].Kind == failover.EventConfirmed:
 			b.WriteString("    confirmed\n")
 		default:
-			writeWrapped(&b, "    ", "    taken back: %s", trials[i+end].Reason)
+			writeWrapped(&b, "    ", "    reverted: %s", trials[i+end].Reason)
 		}
 	}
 	return env.print(trials, b.String())
@@ -124,11 +124,11 @@ func (c *tuneHistoryCmd) Run(ctx context.Context, env *env) error {
 // decision confirms or reverts a trial. It is called once, when all nodes have the trial's settings.
 type decision func(context.Context, *env, failover.Trial) error
 
-// followTrial prints the progress of a trial and returns the event that ends the trial.
+// followTrial prints the progress of a trial and returns the event that ends the trial. decide may be nil.
 func followTrial(ctx context.Context, env *env, t failover.Trial, decide decision) (failover.Event, error) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	told := ""
+	lastText := ""
 	for {
 		now, err := env.reader.Trials().Status(ctx)
 		if err == nil && (now.Trial == nil || now.Trial.ID != t.ID) {
@@ -138,8 +138,8 @@ func followTrial(ctx context.Context, env *env, t failover.Trial, decide decisio
 		}
 		if err == nil && now.Trial != nil && now.Trial.ID == t.ID && !now.Trial.Since.Before(t.Since) { // Ignore stale state from a lagging node.
 			t = *now.Trial
-			if text := trialText(t); text != told {
-				told = text
+			if text := trialText(t); text != lastText {
+				lastText = text
 				fmt.Fprintf(env.err, "%s  %s\n", time.Now().Format(time.TimeOnly), text)
 			}
 			if t.Phase == failover.TrialConfirm && decide != nil {
@@ -175,13 +175,13 @@ func findTrialEnd(ctx context.Context, env *env, id uint64) (failover.Event, boo
 
 // interruptedTrialText explains how the trial continues after pgctl was interrupted.
 func interruptedTrialText(t failover.Trial) string {
-	switch t.Phase { //nolint:exhaustive // the others are alike
+	switch t.Phase { //nolint:exhaustive // all other phases share the text below
 	case failover.TrialBack:
-		return "interrupted: the cluster takes the settings back without pgctl\npgctl tune history shows the end"
+		return "interrupted: the cluster reverts the settings without pgctl\nRun pgctl tune history to see the outcome"
 	case failover.TrialConfirm:
-		return fmt.Sprintf("interrupted: the settings go back at %s unless you confirm them\n"+
-			"pgctl tune confirm keeps them, pgctl tune undo takes them back now", t.Until.Local().Format(time.TimeOnly))
+		return fmt.Sprintf("interrupted: the settings are reverted at %s unless you confirm them\n"+
+			"Run pgctl tune confirm to keep the settings, or pgctl tune undo to revert them now", t.Until.Local().Format(time.TimeOnly))
 	}
-	return fmt.Sprintf("interrupted: the cluster goes on with the trial, and takes the settings back %s after all nodes have them unless you confirm them\n"+
-		"pgctl tune confirm keeps them then, pgctl tune undo takes them back now", t.Within)
+	return fmt.Sprintf("interrupted: the cluster continues the trial, and reverts the settings %s after all nodes have them unless you confirm them\n"+
+		"Run pgctl tune confirm once all nodes have the settings, or pgctl tune undo to revert them now", t.Within)
 }

@@ -11,39 +11,39 @@ import (
 func (a advice) text() string {
 	var b strings.Builder
 	for _, n := range a.unanswered {
-		writeWrapped(&b, "  ", "%s did not answer, and is left out: %s", n.Node, n.Error)
+		writeWrapped(&b, "  ", "%s did not respond and is excluded: %s", n.Node, n.Error)
 	}
 	if len(a.Cluster) == 0 && len(a.Hosts) == 0 {
-		return b.String() + "nothing is known that would be better set otherwise\n"
+		return b.String() + "no changes are recommended\n"
 	}
 	if len(a.Cluster) > 0 {
 		b.WriteString("PostgreSQL, on all nodes:\n")
 		writeRecommendations(&b, a.Cluster)
-		b.WriteString("pgctl settings set " + strings.Join(assignments(a.Cluster), " \\\n  ") + "\n")
+		b.WriteString("pgctl settings set " + strings.Join(formatAssignments(a.Cluster), " \\\n  ") + "\n")
 		if needsRestart(a.Cluster) {
 			b.WriteString("pgctl restart --all\n")
 		}
 	}
 	for _, h := range a.Hosts {
-		fmt.Fprintf(&b, "\nhost of %s, for root:\n", h.Node)
+		fmt.Fprintf(&b, "\nhost of %s (requires root):\n", h.Node)
 		writeRecommendations(&b, h.Host)
 	}
 	return b.String()
 }
 
-func writeRecommendations(b *strings.Builder, all []tuning.Recommendation) {
-	for _, r := range all {
-		takes := ""
+func writeRecommendations(b *strings.Builder, recommendations []tuning.Recommendation) {
+	for _, r := range recommendations {
+		restartNote := ""
 		if r.Takes == tuning.Restart {
-			takes = ", with a restart"
+			restartNote = ", requires a restart"
 		}
-		fmt.Fprintf(b, "  %s: %s -> %s%s\n", r.Name, r.Current, r.Proposed, takes)
+		fmt.Fprintf(b, "  %s: %s -> %s%s\n", r.Name, r.Current, r.Proposed, restartNote)
 		writeWrapped(b, "    ", "    %s", r.Reason)
 	}
 }
 
-func needsRestart(all []tuning.Recommendation) bool {
-	for _, r := range all {
+func needsRestart(recommendations []tuning.Recommendation) bool {
+	for _, r := range recommendations {
 		if r.Takes == tuning.Restart {
 			return true
 		}
@@ -51,9 +51,10 @@ func needsRestart(all []tuning.Recommendation) bool {
 	return false
 }
 
-func assignments(all []tuning.Recommendation) []string {
-	out := make([]string, len(all))
-	for i, r := range all {
+// formatAssignments returns the recommendations as NAME=VALUE arguments for pgctl settings set.
+func formatAssignments(recommendations []tuning.Recommendation) []string {
+	out := make([]string, len(recommendations))
+	for i, r := range recommendations {
 		out[i] = r.Name + "=" + r.Proposed
 	}
 	return out

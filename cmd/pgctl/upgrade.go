@@ -31,13 +31,13 @@ const upgradeTimeout = 24 * time.Hour
 func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
 	followUp := c.Finish || c.Undo || c.Cancel
 	if c.To == 0 && (c.NoCheck || (c.DryRun && !followUp)) {
-		return errors.New("name the version: --to 17")
+		return errors.New("--to is required: give the PostgreSQL major version, such as --to 17")
 	}
 	if c.DryRun && !followUp {
 		return upgradeDryRun(ctx, env, c.To)
 	}
-	asking, cancel := env.withTimeout(ctx, readTimeout)
-	now, err := env.reader.Upgrades().Status(asking)
+	requestCtx, cancel := env.withTimeout(ctx, readTimeout)
+	now, err := env.reader.Upgrades().Status(requestCtx)
 	cancel()
 	if err != nil {
 		return env.explainReadError(err)
@@ -51,20 +51,21 @@ func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
 	if err := c.confirm(ctx, env, now); err != nil {
 		return err
 	}
-	asking, cancel = env.withTimeout(ctx, switchoverTimeout)
-	begun, wanted, err := c.sendRequest(asking, env.writer.Upgrades())
+	requestCtx, cancel = env.withTimeout(ctx, switchoverTimeout)
+	begun, wanted, err := c.sendRequest(requestCtx, env.writer.Upgrades())
 	cancel()
 	if err != nil {
 		return explainChangeError(err)
 	}
 	ctx, cancel = env.withTimeout(ctx, upgradeTimeout)
 	defer cancel()
-	now, err = pollUntil(ctx, env, "it had ended", env.reader.Upgrades().Status, func(now failover.UpgradeStatus) (bool, string) {
-		heard := now.ID == begun.ID && now.Undo >= begun.Undo && (!c.Finish || now.Stage != failover.StageUpgraded) // false if the responding node lags behind
-		if !heard {
+	now, err = pollUntil(ctx, env, "the operation ended", env.reader.Upgrades().Status, func(now failover.UpgradeStatus) (bool, string) {
+		// upToDate is false if the responding node has not received the request yet.
+		upToDate := now.ID == begun.ID && now.Undo >= begun.Undo && (!c.Finish || now.Stage != failover.StageUpgraded)
+		if !upToDate {
 			now = begun
 		}
-		return !now.Busy(), upgradeStep(now)
+		return !now.Busy(), describeUpgradeStep(now)
 	})
 	if err != nil {
 		return err
@@ -95,30 +96,31 @@ func (c *upgradeCmd) sendRequest(ctx context.Context, u client.Upgrades) (begun 
 // confirm runs the preflight checks for a new upgrade and asks for confirmation. Requests that the cluster will refuse
 // anyway pass without a prompt.
 func (c *upgradeCmd) confirm(ctx context.Context, env *env, now failover.UpgradeStatus) error {
-	kept := now.Stage == failover.StageUpgraded
-	if c.To != 0 && !c.NoCheck && !kept && !now.Busy() {
+	oldDataKept := now.Stage == failover.StageUpgraded
+	if c.To != 0 && !c.NoCheck && !oldDataKept && !now.Busy() {
 		plan, err := planUpgrade(ctx, env, c.To)
 		if err != nil {
 			return err
 		}
 		fmt.Fprint(env.err, upgradePlanText(plan))
 		if !plan.Possible {
-			return errors.New("nothing was done")
+			return errors.New("the preflight checks found blockers, so nothing was changed")
 		}
 	}
 	switch {
 	case c.Yes:
-	case c.To != 0 && !kept:
-		return env.confirm(ctx, "Upgrade the cluster to PostgreSQL %d?\nWrites pause for some seconds.", c.To)
-	case c.Finish && kept:
-		return env.confirm(ctx, "Delete the data of PostgreSQL %d on %s?\nThe upgrade cannot be undone after that.", now.From, now.Keeper)
-	case c.Undo && kept:
-		return env.confirm(ctx, "Go back to PostgreSQL %d, with all that was written since?\nEvery node needs room for a second copy of the data, and writes pause for some seconds.", now.From)
+	case c.To != 0 && !oldDataKept:
+		return env.confirm(ctx, "Upgrade the cluster to PostgreSQL %d?\nWrites pause for a few seconds.", c.To)
+	case c.Finish && oldDataKept:
+		return env.confirm(ctx, "Delete the data of PostgreSQL %d on %s?\nThe upgrade can then no longer be rolled back.", now.From, now.Keeper)
+	case c.Undo && oldDataKept:
+		return env.confirm(ctx, "Roll back to PostgreSQL %d, keeping all writes since the upgrade?\n"+
+			"Every node needs disk space for a second copy of the data.\nWrites pause for a few seconds.", now.From)
 	}
 	return nil
 }
 
-func upgradeStep(u failover.UpgradeStatus) string {
+func describeUpgradeStep(u failover.UpgradeStatus) string {
 	text := string(u.Phase)
 	if text == "" {
 		text = string(u.Stage)

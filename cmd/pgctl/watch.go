@@ -21,7 +21,7 @@ import (
 const (
 	minWatchInterval = 100 * time.Millisecond
 	redrawInterval   = 200 * time.Millisecond // for the timers that advance between two polls
-	noAnswerDelay    = 3 * time.Second        // time without a response after which a view warns
+	noResponseDelay  = 3 * time.Second        // time without a response after which a view warns
 	shownEvents      = 3                      // number of history events below the status
 )
 
@@ -39,10 +39,10 @@ type source func(ctx context.Context, before client.Cluster) (snapshot, error)
 // watchState is the latest snapshot and the outcome of the latest poll.
 type watchState struct {
 	snapshot
-	answered   bool      // whether any poll has succeeded
-	at         time.Time // time of the snapshot, or the start of the watch
-	err        error     // error of the latest poll
-	phaseStart time.Time // when the operation's current phase was first observed
+	hasSnapshot bool      // whether any poll has succeeded
+	at          time.Time // time of the snapshot, or the start of the watch
+	err         error     // error of the latest poll
+	phaseStart  time.Time // when the operation's current phase was first observed
 }
 
 // view displays the state of a watcher.
@@ -72,42 +72,42 @@ func (w *watcher) run(ctx context.Context) (watchState, error) {
 	defer redraw.Stop()
 	next := time.NewTimer(0)
 	defer next.Stop()
-	type answered struct {
+	type pollResult struct {
 		snapshot
 		err error
 	}
-	answers := make(chan answered, 1) // At most one poll is in flight.
+	results := make(chan pollResult, 1) // At most one poll is in flight.
 	last := watchState{at: time.Now()}
-	asked := last.at
+	pollStart := last.at
 	for {
 		var err error
 		select {
 		case <-ctx.Done():
 			return last, nil
-		case key, typing := <-w.keys:
+		case key, keysOpen := <-w.keys:
 			if isQuitKey(key) {
 				return last, nil
 			}
-			if !typing {
+			if !keysOpen {
 				w.keys = nil
 			}
 		case <-next.C:
-			asked = time.Now()
+			pollStart = time.Now()
 			before := last.cluster
 			wg.Go(func() {
 				a, err := w.poll(ctx, before)
-				answers <- answered{a, err}
+				results <- pollResult{a, err}
 			})
-		case a := <-answers:
+		case a := <-results:
 			if ctx.Err() != nil {
 				return last, nil
 			}
 			last = last.withResult(a.snapshot, a.err)
-			if _, shut := errors.AsType[*clientflags.AccessError](a.err); shut && !last.answered {
+			if _, denied := errors.AsType[*clientflags.AccessError](a.err); denied && !last.hasSnapshot {
 				return last, nil // Retrying cannot fix an access error.
 			}
 			err = w.view.update(last)
-			next.Reset(max(0, w.nextInterval(last)-time.Since(asked)))
+			next.Reset(max(0, w.nextInterval(last)-time.Since(pollStart)))
 		case now := <-redraw.C:
 			err = w.view.tick(last, now)
 		case <-w.resized:
@@ -133,10 +133,10 @@ func (w watchState) withResult(a snapshot, err error) watchState {
 		return w
 	}
 	now := time.Now()
-	if was, is := w.cluster.Op, a.cluster.Op; is == nil || was == nil || was.ID != is.ID || len(was.Steps) != len(is.Steps) {
+	if prev, op := w.cluster.Op, a.cluster.Op; op == nil || prev == nil || prev.ID != op.ID || len(prev.Steps) != len(op.Steps) {
 		w.phaseStart = now
 	}
-	w.snapshot, w.answered, w.at = a, true, now
+	w.snapshot, w.hasSnapshot, w.at = a, true, now
 	return w
 }
 
@@ -144,7 +144,7 @@ func (w watchState) withResult(a snapshot, err error) watchState {
 // Raft leader, the source polls all members, including those that --server does not list.
 func (e *env) statusSource() source {
 	var seenBy pgcluster.NodeID
-	ask := func(ctx context.Context, c *client.Client) (snapshot, error) {
+	fetch := func(ctx context.Context, c *client.Client) (snapshot, error) {
 		now, err := c.Cluster(ctx)
 		if err != nil {
 			return snapshot{}, err
@@ -154,13 +154,13 @@ func (e *env) statusSource() source {
 	}
 	return func(ctx context.Context, before client.Cluster) (snapshot, error) {
 		if m, ok := findMember(before, seenBy); ok {
-			if a, err := queryNode(ctx, e, fallbackTimeout, m, ask); err == nil && a.cluster.Confirmed {
+			if a, err := queryNode(ctx, e, fallbackTimeout, m, fetch); err == nil && a.cluster.Confirmed {
 				return a, nil
 			}
 		}
-		best, err := pickBestSnapshot(queryNodes(ctx, e, fallbackTimeout, before.Members, ask))
+		best, err := pickBestSnapshot(queryNodes(ctx, e, fallbackTimeout, before.Members, fetch))
 		if err != nil {
-			best, err = e.queryServers(ctx, ask)
+			best, err = e.queryServers(ctx, fetch)
 		}
 		seenBy = best.cluster.SeenBy
 		return best, err
@@ -169,15 +169,15 @@ func (e *env) statusSource() source {
 
 // queryServers queries the --server nodes. If the responding node has no contact with the Raft leader, queryServers
 // also tries the members that this node lists.
-func (e *env) queryServers(ctx context.Context, ask func(context.Context, *client.Client) (snapshot, error)) (snapshot, error) {
-	named, cancel := context.WithTimeout(ctx, requestTimeout)
+func (e *env) queryServers(ctx context.Context, fetch func(context.Context, *client.Client) (snapshot, error)) (snapshot, error) {
+	requestCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	first, err := ask(named, e.reader)
+	first, err := fetch(requestCtx, e.reader)
 	if err != nil {
 		return snapshot{}, e.explainReadError(err)
 	}
 	if !first.cluster.Confirmed {
-		better, err := pickBestSnapshot(queryNodes(ctx, e, fallbackTimeout, first.cluster.Members, ask))
+		better, err := pickBestSnapshot(queryNodes(ctx, e, fallbackTimeout, first.cluster.Members, fetch))
 		if err == nil && better.cluster.Confirmed {
 			return better, nil
 		}
@@ -191,24 +191,24 @@ type nodeResult[T any] struct {
 	err   error
 }
 
-// queryNodes queries all members concurrently, each with the timeout wait. The results are in the order of members.
-func queryNodes[T any](ctx context.Context, e *env, wait time.Duration, members []client.ClusterMember, ask func(context.Context, *client.Client) (T, error)) []nodeResult[T] {
+// queryNodes queries all members concurrently, each with the given timeout. The results are in the order of members.
+func queryNodes[T any](ctx context.Context, e *env, timeout time.Duration, members []client.ClusterMember, fetch func(context.Context, *client.Client) (T, error)) []nodeResult[T] {
 	out := make([]nodeResult[T], len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
-		wg.Go(func() { out[i].value, out[i].err = queryNode(ctx, e, wait, m, ask) })
+		wg.Go(func() { out[i].value, out[i].err = queryNode(ctx, e, timeout, m, fetch) })
 	}
 	wg.Wait()
 	return out
 }
 
-var errNoResponse = errors.New("no member answers")
+var errNoResponse = errors.New("no cluster member responded")
 
 // pickBestSnapshot returns the snapshot of a node that is in contact with the Raft leader or, if there is none, the
 // first successful result.
-func pickBestSnapshot(answers []nodeResult[snapshot]) (snapshot, error) {
+func pickBestSnapshot(results []nodeResult[snapshot]) (snapshot, error) {
 	best, err := snapshot{}, errNoResponse
-	for _, a := range answers {
+	for _, a := range results {
 		if a.err == nil && (err != nil || (a.value.cluster.Confirmed && !best.cluster.Confirmed)) {
 			best, err = a.value, nil
 		}
@@ -219,7 +219,7 @@ func pickBestSnapshot(answers []nodeResult[snapshot]) (snapshot, error) {
 // watch shows the cluster status until the user quits or --timeout expires, and exits with the code of the last status.
 func (c *statusCmd) watch(ctx context.Context, env *env) error {
 	if c.Every < minWatchInterval {
-		return fmt.Errorf("--every %s: at least %s", c.Every, minWatchInterval)
+		return fmt.Errorf("--every %s is too short: the minimum is %s", c.Every, minWatchInterval)
 	}
 	if env.timeout > 0 {
 		var cancel context.CancelFunc
@@ -231,9 +231,9 @@ func (c *statusCmd) watch(ctx context.Context, env *env) error {
 	switch {
 	case err != nil:
 		return err
-	case !last.answered && last.err != nil:
+	case !last.hasSnapshot && last.err != nil:
 		return last.err
-	case !last.answered || last.err != nil:
+	case !last.hasSnapshot || last.err != nil:
 		return exitError{code: exitUnknown}
 	}
 	if code := statusCode(last.cluster); code != exitOK {
@@ -272,12 +272,12 @@ func (e *env) runFullScreen(ctx context.Context, w *watcher, newView func(screen
 	}
 	w.keys, w.resized = keys, resized
 	w.view = newView(screenView{
-		screen: screen{w: terminal, size: terminalSize(terminal)}, servers: e.conn.Servers, every: w.every, keys: keys != nil, paint: newHighlighter(e.out),
+		screen: screen{w: terminal, size: terminalSize(terminal)}, servers: e.conn.Servers, every: w.every, capturesKeys: keys != nil, paint: newHighlighter(e.out),
 	})
 	last, err := w.run(ctx)
 	restore()
 	text := ""
-	if last.answered { // Keep the last snapshot readable after leaving the alternate screen.
+	if last.hasSnapshot { // Keep the last snapshot readable after leaving the alternate screen.
 		text = finalText(last.snapshot)
 	}
 	_, printErr := fmt.Fprint(terminal, escLeave+output.EscapeControls(text))

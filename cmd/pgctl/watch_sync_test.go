@@ -80,7 +80,7 @@ func TestWatch_warnsWhenNoNodeResponds(t *testing.T) {
 		got := frames(t, 4500*time.Millisecond, 80, 40, looks(says(seenAs(healthy(t))), nil))
 		golden(t, "watch_no_answer.txt", got[len(got)-1]+"\n")
 		for _, frame := range got {
-			if at := len(got) / 2; frame == got[at] && strings.Contains(frame, "NO ANSWER") {
+			if at := len(got) / 2; frame == got[at] && strings.Contains(frame, "NO RESPONSE") {
 				t.Errorf("after two seconds it is too early to say so:\n%s", frame)
 			}
 		}

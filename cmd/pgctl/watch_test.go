@@ -46,7 +46,7 @@ func TestWatch_survivesLossOfPolledNode(t *testing.T) {
 func TestWatch_everyTooShort(t *testing.T) {
 	t.Parallel()
 	got := pgctl(t.Context(), "127.0.0.1:1", nil, "status", "-w", "--every", "5ms")
-	if got.code != exitFailed || !strings.Contains(got.err, "--every 5ms: at least 100ms") {
+	if got.code != exitFailed || !strings.Contains(got.err, "--every 5ms is too short: the minimum is 100ms") {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
 	}
 }

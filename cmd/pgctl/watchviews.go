@@ -15,10 +15,10 @@ import (
 type screenView struct {
 	screen
 
-	servers []string
-	every   time.Duration
-	keys    bool
-	paint   func(text string, code int) string
+	servers      []string                           // addresses from --server
+	every        time.Duration                      // polling interval
+	capturesKeys bool                               // whether key presses are captured, so that q quits
+	paint        func(text string, code int) string // colors a verdict according to its exit code
 }
 
 func (v *screenView) update(w watchState) error { return v.tick(w, time.Now()) }
@@ -27,13 +27,13 @@ func (v *screenView) update(w watchState) error { return v.tick(w, time.Now()) }
 func (v *screenView) tick(w watchState, now time.Time) error {
 	var b strings.Builder
 	v.writeHeader(&b, now)
-	if w.shouldWarnNoAnswer(now) {
-		w.writeNoAnswer(&b, now)
+	if w.shouldWarnNoResponse(now) {
+		w.writeNoResponse(&b, now)
 	}
-	verdict := strings.Count(b.String(), "\n") + 1
+	verdictLine := strings.Count(b.String(), "\n") + 1
 	b.WriteByte('\n')
-	if !w.answered {
-		writeWrapped(&b, "  ", "asking %s", strings.Join(v.servers, ", "))
+	if !w.hasSnapshot {
+		writeWrapped(&b, "  ", "querying %s", strings.Join(v.servers, ", "))
 	} else {
 		b.WriteString(statusText(w.cluster))
 		if w.cluster.Op != nil && w.err == nil {
@@ -43,7 +43,7 @@ func (v *screenView) tick(w watchState, now time.Time) error {
 	}
 	lines := strings.Split(strings.TrimRight(b.String(), "\n"), "\n")
 	return v.draw(lines, func(i int, line string) string {
-		if i == verdict && w.answered {
+		if i == verdictLine && w.hasSnapshot {
 			return v.paint(line, statusCode(w.cluster))
 		}
 		return line
@@ -51,24 +51,24 @@ func (v *screenView) tick(w watchState, now time.Time) error {
 }
 
 func (v *screenView) writeHeader(b *strings.Builder, now time.Time) {
-	quit := "Ctrl-C ends"
-	if v.keys {
-		quit = "q ends"
+	quit := "Ctrl-C to quit"
+	if v.capturesKeys {
+		quit = "q to quit"
 	}
 	fmt.Fprintf(b, "%s   every %s   %s\n", now.UTC().Format(timeLayout), v.every, quit)
 }
 
-// shouldWarnNoAnswer reports whether the view should warn that no node responds.
-func (w watchState) shouldWarnNoAnswer(now time.Time) bool {
-	return now.Sub(w.at) >= noAnswerDelay || (w.err != nil && !w.answered)
+// shouldWarnNoResponse reports whether the view should warn that no node responds.
+func (w watchState) shouldWarnNoResponse(now time.Time) bool {
+	return now.Sub(w.at) >= noResponseDelay || (w.err != nil && !w.hasSnapshot)
 }
 
-func (w watchState) writeNoAnswer(b *strings.Builder, now time.Time) {
-	then := ""
-	if w.answered {
-		then = fmt.Sprintf("; what %s said last is UNCONFIRMED", w.cluster.SeenBy)
+func (w watchState) writeNoResponse(b *strings.Builder, now time.Time) {
+	staleNote := ""
+	if w.hasSnapshot {
+		staleNote = fmt.Sprintf("; the last status from %s is UNCONFIRMED", w.cluster.SeenBy)
 	}
-	writeWrapped(b, "  ", "NO ANSWER for %.1f s%s", now.Sub(w.at).Seconds(), then)
+	writeWrapped(b, "  ", "NO RESPONSE for %.1f s%s", now.Sub(w.at).Seconds(), staleNote)
 	if w.err != nil {
 		line, _, _ := strings.Cut(w.err.Error(), "\n")
 		writeWrapped(b, "    ", "  %s", line)
@@ -81,7 +81,7 @@ func eventsText(w watchState) string {
 		return ""
 	}
 	var b strings.Builder
-	b.WriteString("\nlast events:\n")
+	b.WriteString("\nrecent events:\n")
 	for _, e := range w.events {
 		b.WriteString(eventText(e))
 	}
@@ -91,10 +91,10 @@ func eventsText(w watchState) string {
 // blocksView is the view for output that is not a terminal. It writes the status after every change other than
 // advancing WAL positions and times, and writes a line for each phase of an operation.
 type blocksView struct {
-	w     io.Writer
-	shown string              // statusKey of the last printed status
-	op    *failover.Operation // operation in progress at the last poll
-	lost  bool                // whether the no-answer warning was printed
+	w       io.Writer
+	lastKey string              // statusKey of the last printed status
+	op      *failover.Operation // operation in progress at the last poll
+	warned  bool                // whether the no-response warning was printed
 }
 
 func (v *blocksView) tick(watchState, time.Time) error { return nil }
@@ -103,11 +103,11 @@ func (v *blocksView) update(w watchState) error {
 	now := time.Now()
 	var b strings.Builder
 	switch {
-	case w.err != nil && !v.lost && w.shouldWarnNoAnswer(now):
-		v.lost, v.shown = true, ""
-		w.writeNoAnswer(&b, now)
+	case w.err != nil && !v.warned && w.shouldWarnNoResponse(now):
+		v.warned, v.lastKey = true, ""
+		w.writeNoResponse(&b, now)
 	case w.err == nil:
-		v.lost = false
+		v.warned = false
 		b.WriteString(v.describeChanges(w.cluster))
 	}
 	if b.Len() == 0 {
@@ -120,20 +120,20 @@ func (v *blocksView) update(w watchState) error {
 // describeChanges returns the text to print for c, or "" if nothing has changed. During an operation that was already
 // printed, it reports only new phases, because node states change constantly.
 func (v *blocksView) describeChanges(c client.Cluster) string {
-	was, key := v.op, statusKey(c)
+	previousOp, key := v.op, statusKey(c)
 	v.op = c.Op
 	switch {
-	case v.shown != "" && was != nil && c.Op != nil && was.ID == c.Op.ID && was.Epoch == c.Op.Epoch:
-		if len(was.Steps) == len(c.Op.Steps) {
+	case v.lastKey != "" && previousOp != nil && c.Op != nil && previousOp.ID == c.Op.ID && previousOp.Epoch == c.Op.Epoch:
+		if len(previousOp.Steps) == len(c.Op.Steps) {
 			return ""
 		}
 		var b strings.Builder
 		writeWrapped(&b, "  ", "%s to epoch %d: %s", c.Op.Kind, c.Op.Epoch, formatPhasesSoFar(*c.Op))
 		return b.String()
-	case key == v.shown:
+	case key == v.lastKey:
 		return ""
 	}
-	v.shown = key
+	v.lastKey = key
 	return statusText(c)
 }
 

@@ -26,12 +26,12 @@ type whyReport struct {
 	Writes    string             `json:"writes"`
 	Failover  string             `json:"failover"`
 	Upgrade   string             `json:"upgrade,omitempty"` // state of an unfinished major upgrade
-	Amiss     []string           `json:"amiss"`
-	Missing   []pgcluster.NodeID `json:"missing"` // unreachable nodes
-	Do        []string           `json:"do"`
+	Amiss     []string           `json:"amiss"`             // the problems
+	Missing   []pgcluster.NodeID `json:"missing"`           // unreachable nodes
+	Do        []string           `json:"do"`                // the remedy for each entry of Amiss
 	SeenBy    pgcluster.NodeID   `json:"seen_by"`
 	Leader    pgcluster.NodeID   `json:"leader"`
-	Confirmed bool               `json:"confirmed"`
+	Confirmed bool               `json:"confirmed"`       // whether SeenBy is in contact with a Raft leader
 	Asked     []selfReport       `json:"asked,omitempty"` // each node's own view, if no node reaches a Raft leader
 
 	findings []failover.Finding // source of Amiss and Do
@@ -97,7 +97,8 @@ func fetchFailoverPlan(ctx context.Context, env *env, now client.Cluster) (clien
 func (w whyReport) text() string {
 	var b strings.Builder
 	if !w.Confirmed {
-		writeWrapped(&b, "  ", "UNCONFIRMED: no node that answers hears a Raft leader; what follows is what %s sees itself, and what each node says of itself", w.SeenBy)
+		writeWrapped(&b, "  ", "UNCONFIRMED: no responding node has contact with a Raft leader; this report shows the view of %s, "+
+			"and each node's report about itself", w.SeenBy)
 	}
 	writeWrapped(&b, "  ", "writes: %s", w.Writes)
 	w.printRemedyFor(&b, failover.CodeNoWrites)
@@ -107,7 +108,7 @@ func (w whyReport) text() string {
 		writeWrapped(&b, "  ", "%s", w.Upgrade)
 	}
 	if len(w.Asked) > 0 {
-		b.WriteString("\nasked directly, UNCONFIRMED:\n")
+		b.WriteString("\neach node's own report, UNCONFIRMED:\n")
 		printSelfReports(&b, w.Asked)
 	}
 	for _, f := range w.findings {
@@ -133,24 +134,24 @@ func (w whyReport) printRemedyFor(b *strings.Builder, c failover.Code) {
 // describeFailover states in one sentence whether a failover is in progress, needed or possible.
 func describeFailover(now client.Cluster, plan failover.Plan) string {
 	op := now.Op
-	lost := findNode(now, now.Primary).State != failover.StateOpen
+	primaryDown := findNode(now, now.Primary).State != failover.StateOpen
 	switch {
 	case op != nil && op.Phase == failover.PhaseRecruit && plan.Refused != "":
-		return fmt.Sprintf("under way to epoch %d, and cannot go on: %s", op.Epoch, plan.Refused)
+		return fmt.Sprintf("in progress to epoch %d, but cannot continue: %s", op.Epoch, plan.Refused)
 	case op != nil:
-		return fmt.Sprintf("%s to epoch %d is under way (phase %s)", explain.A(string(op.Kind)), op.Epoch, op.Phase)
+		return fmt.Sprintf("%s to epoch %d is in progress (phase %s)", explain.A(string(op.Kind)), op.Epoch, op.Phase)
 	case now.Held != "":
-		return "called for and held back: " + now.Held
+		return "needed, but not starting: " + now.Held
 	case plan.Epoch == 0:
 		return "none: " + plan.Refused
-	case plan.Supposed == "" && plan.To != "":
-		return fmt.Sprintf("begins by itself now; %s would become primary", plan.To)
-	case plan.Refused != "" && lost:
+	case plan.Supposed == "" && plan.To != "": // The plan did not have to assume a failure, so the primary has really failed.
+		return fmt.Sprintf("starting automatically now; %s would become primary", plan.To)
+	case plan.Refused != "" && primaryDown:
 		return "impossible now: " + plan.Refused
 	case plan.Refused != "":
-		return fmt.Sprintf("not called for; if %s were lost, impossible: %s", plan.From, plan.Refused)
+		return fmt.Sprintf("not needed; if %s failed, a failover would be impossible: %s", plan.From, plan.Refused)
 	}
-	return fmt.Sprintf("not called for; if %s were lost, %s would become primary", plan.From, plan.To)
+	return fmt.Sprintf("not needed; if %s failed, %s would become primary", plan.From, plan.To)
 }
 
 // unreachableNodes lists the nodes that the responding node cannot reach and that are not otherwise known to be
@@ -168,8 +169,8 @@ func unreachableNodes(now client.Cluster) []pgcluster.NodeID {
 // fetchSelfReports asks all members concurrently for their own state.
 func fetchSelfReports(ctx context.Context, env *env, members []client.ClusterMember) []selfReport {
 	out := make([]selfReport, len(members))
-	answers := queryNodes(ctx, env, fallbackTimeout, members, func(ctx context.Context, c *client.Client) (client.Cluster, error) { return c.Cluster(ctx) })
-	for i, a := range answers {
+	results := queryNodes(ctx, env, fallbackTimeout, members, func(ctx context.Context, c *client.Client) (client.Cluster, error) { return c.Cluster(ctx) })
+	for i, a := range results {
 		out[i] = selfReport{ID: members[i].ID, Voter: members[i].Voter}
 		if a.err != nil {
 			out[i].Error = describeRequestError(a.err, fallbackTimeout)
@@ -181,21 +182,21 @@ func fetchSelfReports(ctx context.Context, env *env, members []client.ClusterMem
 }
 
 // describeRequestError explains briefly why a node did not respond.
-func describeRequestError(err error, wait time.Duration) string {
+func describeRequestError(err error, timeout time.Duration) string {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return "its xpd does not run: the connection is refused"
+		return "connection refused: xpd is not running on the node"
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Sprintf("no answer within %s", wait)
+		return fmt.Sprintf("no response within %s", timeout)
 	}
 	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() {
-		return "no answer in time: it hangs, or is cut off"
+		return "timed out: the node hangs or is unreachable"
 	}
 	return err.Error()
 }
 
 func printSelfReports(b *strings.Builder, nodes []selfReport) {
-	rows := [][]string{{"NODE", "ANSWERS", "ROLE", "STATE", "TL", "LSN", "EPOCH"}}
+	rows := [][]string{{"NODE", "RESPONDS", "ROLE", "STATE", "TL", "LSN", "EPOCH"}}
 	for _, n := range nodes {
 		if n.Error != "" {
 			rows = append(rows, []string{string(n.ID), "no", "?", "?", "?", "?", "?"})
