@@ -38,7 +38,7 @@ func (c *validateCmd) Run(s streams) error {
 		return exitError{1}
 	}
 	if !c.JSON {
-		fmt.Fprintln(s.out, "nothing is wrong")
+		fmt.Fprintln(s.out, "no problems found")
 	}
 	return nil
 }
@@ -71,7 +71,7 @@ func (c *applyCmd) Run(ctx context.Context, s streams) error {
 		for _, p := range problems {
 			fmt.Fprintln(s.err, p)
 		}
-		return errors.New("nothing was changed: mend the files first")
+		return errors.New("the definition files have errors, so nothing was changed: fix the errors above and run the command again")
 	}
 	conn, service, err := openService(c.Flags, s)
 	if err != nil {
@@ -81,7 +81,7 @@ func (c *applyCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return conn.Explain(err)
 	}
-	if err := c.show(s, steps); err != nil {
+	if err := c.printPlan(s, steps); err != nil {
 		return err
 	}
 	switch {
@@ -89,8 +89,8 @@ func (c *applyCmd) Run(ctx context.Context, s streams) error {
 		return nil
 	case c.DryRun:
 		return exitError{exitChanges}
-	case !c.Yes && !c.JSON && !confirm(s, "Go on?"):
-		return errors.New("nothing was changed")
+	case !c.Yes && !c.JSON && !confirm(s, "Apply these changes?"):
+		return errors.New("not confirmed: nothing was changed")
 	}
 	for _, step := range steps {
 		warnings, err := step.Take(ctx)
@@ -109,12 +109,12 @@ func (c *applyCmd) Run(ctx context.Context, s streams) error {
 	return nil
 }
 
-func (c *applyCmd) show(s streams, steps []manifest.Step) error {
+func (c *applyCmd) printPlan(s streams, steps []manifest.Step) error {
 	if c.JSON {
 		return output.JSON(s.out, append([]manifest.Step{}, steps...))
 	}
 	if len(steps) == 0 {
-		fmt.Fprintln(s.out, "everything is as the files say")
+		fmt.Fprintln(s.out, "no changes: the cluster already matches the files")
 	}
 	for _, step := range steps {
 		fmt.Fprintln(s.out, step.What)

@@ -64,13 +64,13 @@ func TestApply(t *testing.T) {
 	if exit, ok := errors.AsType[exitError](err); !ok || exit.code != exitChanges || !strings.Contains(out, "start experiment button") {
 		t.Fatalf("a dry run = %v\n%s", err, out)
 	}
-	if out, err := say("no\n", "apply", "-f", path); err == nil || !strings.Contains(out, "Go on?") {
+	if out, err := say("no\n", "apply", "-f", path); err == nil || !strings.Contains(out, "Apply these changes?") {
 		t.Errorf("an apply that nobody agrees to = %v\n%s", err, out)
 	}
 	if out, err := say("y\n", "apply", "-f", path); err != nil || !strings.Contains(out, "done: start experiment button") {
 		t.Fatalf("apply = %v\n%s", err, out)
 	}
-	must("everything is as the files say", "apply", "-f", path)
+	must("the cluster already matches the files", "apply", "-f", path)
 
 	save(strings.Replace(manifestText, "{key: green, weight: 1", "{key: green, weight: 3", 1))
 	must("~ treatments[green].weight: 1 → 3", "apply", "-f", path, "--yes")
@@ -84,13 +84,13 @@ version 1, `) {
 		t.Errorf("versions of a domain:\n%s", out)
 	}
 	must("10 % of everyone", "domain", "list")
-	must("divides users of redesign", "layer", "list")
+	must("randomizes users in domain redesign", "layer", "list")
 	save(must("domain: redesign", "layer", "show", "new_home") + must("theme: dark", "domain", "show", "redesign"))
-	must("everything is as the files say", "apply", "-f", path)
+	must("the cluster already matches the files", "apply", "-f", path)
 
 	shown := must("state: running", "experiment", "show", "button")
 	save(shown)
-	must("everything is as the files say", "apply", "-f", path)
+	must("the cluster already matches the files", "apply", "-f", path)
 
 	must("button is running, and switched off", "experiment", "switch-off", "button")
 	must("running, off", "experiment", "list")
@@ -167,7 +167,7 @@ func TestApply_dryRunIsRefused(t *testing.T) {
 
 	say("c.yaml", "layers: [{key: till, unit_type: cust}]", "apply", "--yes", "-f")
 	events := []string{"import", "events", "--unit-column", "id", "--type", "view", "--occurred-at-column", "at"}
-	const file, warning = "id,at\n7,2026-01-01T00:00:00Z\n", "say --unit-type, one of cust, user"
+	const file, warning = "id,at\n7,2026-01-01T00:00:00Z\n", "set --unit-type to one of cust, user"
 	if got := say("e.csv", file, events...); !strings.Contains(got, warning) {
 		t.Errorf("events without a type of unit: %s", got)
 	}

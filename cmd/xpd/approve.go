@@ -35,31 +35,31 @@ func (c *approveCmd) Run(ctx context.Context, s streams) error {
 		return err
 	case c.JSON:
 		return output.JSON(s.out, r)
-	case r.Domain == "":
-		fmt.Fprintf(s.out, "%s needs no second person\n", c.Key)
+	case r.Domain == "": // No domain requires an approval for this experiment.
+		fmt.Fprintf(s.out, "experiment %s does not require approval\n", c.Key)
 		return nil
 	}
 	if r.Value != "" {
-		fmt.Fprintf(s.out, "%s sets the value %s, which the domain %s guards\n", c.Key, r.Value, r.Domain)
+		fmt.Fprintf(s.out, "experiment %s sets the parameter %s, for which the domain %s requires approval\n", c.Key, r.Value, r.Domain)
 	}
-	agreed := false
+	approved := false
 	for _, a := range r.Agreements {
 		switch {
 		case a.Version != r.Version:
 		case a.Lapsed:
-			fmt.Fprintf(s.out, "the approval of %s has lapsed: they can no longer change %s\n", a.By, c.Key)
+			fmt.Fprintf(s.out, "the approval by %s is no longer valid, because the approver can no longer change experiment %s\n", a.By, c.Key)
 		default:
-			agreed = true
-			fmt.Fprintf(s.out, "%s has agreed to version %d of %s: anybody else may take it live\n", a.By, a.Version, c.Key)
+			approved = true
+			fmt.Fprintf(s.out, "%s has approved version %d of %s: another user can now make this version live\n", a.By, a.Version, c.Key)
 		}
 	}
-	if agreed {
+	if approved {
 		return nil
 	}
-	fmt.Fprintf(s.out, "nobody has agreed to version %d of %s\n", r.Version, c.Key)
+	fmt.Fprintf(s.out, "nobody has approved version %d of %s\n", r.Version, c.Key)
 	for _, change := range r.Changes {
-		fmt.Fprintf(s.out, "  edited since it was live: %s\n", change.Field)
+		fmt.Fprintf(s.out, "  changed since the last live or approved version: %s\n", change.Field)
 	}
-	fmt.Fprintf(s.out, "read it: xpd experiment show %s\nagree:   xpd experiment agree %[1]s %d\n", c.Key, r.Version)
+	fmt.Fprintf(s.out, "to review:  xpd experiment show %s\nto approve: xpd experiment approve %[1]s %d\n", c.Key, r.Version)
 	return nil
 }

@@ -34,8 +34,8 @@ type archiveResult struct {
 	Removed     int64         `json:"removed"`               // number of events removed
 }
 
-// maxRounds limits the retries when new events arrive for the months that are being archived.
-const maxRounds = 5
+// maxArchiveRounds limits the retries when new events arrive for the months that are being archived.
+const maxArchiveRounds = 5
 
 // Run saves the old events and then, after a confirmation, removes the saved events from the database.
 func (c *archiveCmd) Run(ctx context.Context, s streams) error {
@@ -43,47 +43,49 @@ func (c *archiveCmd) Run(ctx context.Context, s streams) error {
 		return fmt.Errorf("--before %w", err)
 	}
 	if c.Folder == "" && c.Sink == "" {
-		return errors.New("say where the events stay: a folder for files, or --sink NAME")
+		return errors.New("no destination for the archived events: specify a directory or --sink NAME")
 	}
 	conn, service, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	m := &archiver{
+	mover := &archiver{
 		service: service.OldEvents(), before: c.Before, timeout: c.Timeout, stderr: s.err, sink: c.Sink, allowUnverified: c.AllowUnverified,
 		files: archiveDir{path: c.Folder, tallies: map[string]months.Tally{}, written: map[string]months.Tally{}},
 	}
 	if c.DryRun {
-		return conn.Explain(c.preview(ctx, s.out, m))
+		return conn.Explain(c.preview(ctx, s.out, mover))
 	}
-	if err := m.checkSinkKind(ctx); err != nil {
+	if err := mover.checkSinkKind(ctx); err != nil {
 		return conn.Explain(err)
 	}
-	if err := m.checkNotNeeded(ctx); err != nil {
+	if err := mover.checkNotNeeded(ctx); err != nil {
 		return conn.Explain(err)
 	}
-	done := archiveResult{Months: []savedMonth{}}
-	if err := c.move(ctx, s, m, &done); err != nil {
-		return fmt.Errorf("%w\nno event is lost, and the same command goes on", conn.Explain(err))
+	result := archiveResult{Months: []savedMonth{}}
+	if err := c.moveEvents(ctx, s, mover, &result); err != nil {
+		return fmt.Errorf("%w\nNo events were lost. Run the same command again to continue", conn.Explain(err))
 	}
 	if c.JSON {
-		return output.JSON(s.out, done)
+		return output.JSON(s.out, result)
 	}
 	return nil
 }
 
-func (c *archiveCmd) move(ctx context.Context, s streams, m *archiver, done *archiveResult) error {
-	for round := range maxRounds {
-		saved, err := m.save(ctx)
+// moveEvents saves and removes events in rounds until no old events remain, and records the progress in result. Only the
+// first round asks for confirmation.
+func (c *archiveCmd) moveEvents(ctx context.Context, s streams, mover *archiver, result *archiveResult) error {
+	for round := range maxArchiveRounds {
+		saved, err := mover.save(ctx)
 		if err != nil {
 			return err
 		}
 		if len(saved) == 0 {
-			return c.printSummary(s.out, done)
+			return c.printSummary(s.out, result)
 		}
-		done.Months = append(done.Months, saved...)
+		result.Months = append(result.Months, saved...)
 		if round > 0 {
-			fmt.Fprintln(m.stderr, "these came in meanwhile, or were changed:")
+			fmt.Fprintln(mover.stderr, "more events arrived or changed during archiving:")
 		}
 		if !c.JSON {
 			if err := printMonths(s.out, saved); err != nil {
@@ -92,43 +94,43 @@ func (c *archiveCmd) move(ctx context.Context, s streams, m *archiver, done *arc
 		}
 		switch {
 		case c.Yes || round > 0:
-		case c.JSON:
+		case c.JSON: // --json never prompts, so the events stay in the database without --yes.
 			return nil
-		case !confirm(s, "Remove them from the database?"):
-			_, err := fmt.Fprintln(s.out, "nothing was removed")
+		case !confirm(s, "Remove these events from the database?"):
+			_, err := fmt.Fprintln(s.out, "no events were removed")
 			return err
 		}
-		if err := m.preserveAggregates(ctx, saved); err != nil {
+		if err := mover.preserveAggregates(ctx, saved); err != nil {
 			return err
 		}
-		removed, err := m.remove(ctx)
-		done.Removed += removed
+		removed, err := mover.remove(ctx)
+		result.Removed += removed
 		if err != nil {
 			return err
 		}
 	}
-	return errors.New("events keep coming in for these months")
+	return fmt.Errorf("events from before %s are still arriving or changing after %d attempts", c.Before, maxArchiveRounds)
 }
 
-func (c *archiveCmd) printSummary(out io.Writer, done *archiveResult) error {
+func (c *archiveCmd) printSummary(out io.Writer, result *archiveResult) error {
 	if c.JSON {
 		return nil
 	}
-	text := "there are no events from before " + c.Before
-	if len(done.Months) > 0 {
-		text = formatThousands(done.Removed) + " events were removed from the database"
+	text := "the database has no events from before " + c.Before
+	if len(result.Months) > 0 {
+		text = formatThousands(result.Removed) + " events were removed from the database"
 	}
 	_, err := fmt.Fprintln(out, text)
 	return err
 }
 
 // preview prints the months that have events, and the experiments that need those events.
-func (c *archiveCmd) preview(ctx context.Context, out io.Writer, m *archiver) error {
-	if err := m.scan(ctx); err != nil {
+func (c *archiveCmd) preview(ctx context.Context, out io.Writer, mover *archiver) error {
+	if err := mover.scan(ctx); err != nil {
 		return err
 	}
-	found := archiveResult{Months: []savedMonth{}, Experiments: m.plan.Experiments}
-	for _, month := range m.monthTotals() {
+	found := archiveResult{Months: []savedMonth{}, Experiments: mover.plan.Experiments}
+	for _, month := range mover.monthTotals() {
 		found.Months = append(found.Months, savedMonth{Month: month})
 	}
 	if c.JSON {
@@ -141,9 +143,9 @@ func (c *archiveCmd) preview(ctx context.Context, out io.Writer, m *archiver) er
 		return err
 	}
 	for _, n := range found.Experiments {
-		text := n.Do
+		text := n.Do // The experiment's state and the action that the user must take first, or "" if no action is needed.
 		if text == "" {
-			text = "is stopped: its report goes on from sums that are kept, and can no more be made in other ways"
+			text = "is stopped: its report stays available from stored aggregates, but can no longer be computed with other settings"
 		}
 		fmt.Fprintf(out, "%s %s\n", n.Experiment, text)
 	}
@@ -159,22 +161,23 @@ type savedMonth struct {
 	Sink  string `json:"sink,omitempty"` // name of the sink that stores the events
 }
 
-func printMonths(out io.Writer, all []savedMonth) error {
+func printMonths(out io.Writer, saved []savedMonth) error {
 	t := output.Table{Gap: 3}
-	for _, m := range all {
-		row := []any{m.Month.Month, formatThousands(m.Events) + " events"}
-		if m.File != "" {
-			row = append(row, m.File, "checked, "+sizeText(m.Bytes))
+	for _, month := range saved {
+		row := []any{month.Month.Month, formatThousands(month.Events) + " events"}
+		if month.File != "" {
+			row = append(row, month.File, "verified, "+formatFileSize(month.Bytes))
 		}
-		if m.Sink != "" {
-			row = append(row, "in sink "+m.Sink)
+		if month.Sink != "" {
+			row = append(row, "in sink "+month.Sink)
 		}
 		t.AddRow(row...)
 	}
 	return t.Write(out)
 }
 
-func sizeText(n int64) string {
+// formatFileSize formats a number of bytes in kB or MB.
+func formatFileSize(n int64) string {
 	const kilo, mega = 1000, 1000 * 1000
 	if n < mega {
 		return fmt.Sprintf("%d kB", (n+kilo-1)/kilo)

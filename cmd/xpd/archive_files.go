@@ -12,17 +12,20 @@ import (
 
 // archiveDir is the directory of the event archive. It has one file per month, and additional numbered files for events
 // that arrived after the month was archived: events-2026-04.csv.gz, events-2026-04-2.csv.gz.
+//
+// Files are compared with the database by their tallies. A tally is the count and the checksum of a set of events.
 type archiveDir struct {
 	path    string
 	tallies map[string]months.Tally // cached tallies, by file path
 	written map[string]months.Tally // tallies read back from new temporary files, by month
 }
 
-func (f archiveDir) filePath(month string, no int) string {
-	if no == 1 {
+// filePath returns the path of a month's file with the given number. Numbers start at 1.
+func (f archiveDir) filePath(month string, number int) string {
+	if number == 1 {
 		return filepath.Join(f.path, "events-"+month+".csv.gz")
 	}
-	return filepath.Join(f.path, "events-"+month+"-"+strconv.Itoa(no)+".csv.gz")
+	return filepath.Join(f.path, "events-"+month+"-"+strconv.Itoa(number)+".csv.gz")
 }
 
 // tempPath returns the path of a month's file that has not yet been compared with the database.
@@ -30,8 +33,8 @@ func (f archiveDir) tempPath(month string) string { return f.filePath(month, 1) 
 
 // listFiles returns the existing files of a month, and the path for the next file.
 func (f archiveDir) listFiles(month string) (files []string, next string, err error) {
-	for no := 1; ; no++ {
-		next = f.filePath(month, no)
+	for number := 1; ; number++ {
+		next = f.filePath(month, number)
 		_, err := os.Stat(next)
 		if errors.Is(err, os.ErrNotExist) {
 			return files, next, nil
@@ -44,25 +47,25 @@ func (f archiveDir) listFiles(month string) (files []string, next string, err er
 }
 
 // findComplete returns the file that holds all events that the database has for a month, or "". It finalizes a new
-// temporary file that matches. moved is the tally of the events that were removed earlier. After an interrupted
+// temporary file that matches. removed is the tally of the events that were removed earlier. After an interrupted
 // removal, the files together hold both the remaining and the removed events.
-func (f archiveDir) findComplete(month months.Month, moved months.Tally) (string, error) {
+func (f archiveDir) findComplete(month months.Month, removed months.Tally) (string, error) {
 	files, next, err := f.listFiles(month.Month)
 	if err != nil {
 		return "", err
 	}
-	var all months.Tally
+	var total months.Tally
 	for _, file := range files {
-		one, err := f.tally(file)
+		fileTally, err := f.readTally(file)
 		if err != nil {
 			return "", err
 		}
-		if one == month.Tally {
+		if fileTally == month.Tally {
 			return file, nil
 		}
-		all = all.Plus(one)
+		total = total.Plus(fileTally)
 	}
-	if moved.Events > 0 && all == month.Plus(moved) {
+	if removed.Events > 0 && total == month.Plus(removed) {
 		return files[len(files)-1], nil
 	}
 	if f.written[month.Month] != month.Tally {
@@ -119,7 +122,8 @@ func containsAllEvents(file, other string) (bool, error) {
 	return len(missing) == 0, err
 }
 
-func (f archiveDir) tally(file string) (months.Tally, error) {
+// readTally returns the tally of a file's events, and caches the result.
+func (f archiveDir) readTally(file string) (months.Tally, error) {
 	if known, ok := f.tallies[file]; ok {
 		return known, nil
 	}
@@ -129,7 +133,7 @@ func (f archiveDir) tally(file string) (months.Tally, error) {
 		return nil
 	})
 	if err != nil {
-		return sum, fmt.Errorf("%w\nif the file is broken, move it away", err)
+		return sum, fmt.Errorf("%w\nIf the file is corrupt, move it out of the archive directory", err)
 	}
 	f.tallies[file] = sum
 	return sum, nil
@@ -151,29 +155,29 @@ type monthWriters struct {
 
 // createWriters creates a temporary file for each named month.
 func (f archiveDir) createWriters(names []string) (monthWriters, error) {
-	into := monthWriters{f, map[string]*months.Writer{}}
+	writers := monthWriters{f, map[string]*months.Writer{}}
 	if err := os.MkdirAll(f.path, 0o700); err != nil {
-		return into, err
+		return writers, err
 	}
 	for _, name := range names {
 		w, err := months.Create(f.tempPath(name))
 		if err != nil {
-			return into, errors.Join(err, into.close(false))
+			return writers, errors.Join(err, writers.close(false))
 		}
-		into.open[name] = w
+		writers.open[name] = w
 	}
-	return into, nil
+	return writers, nil
 }
 
 func (w monthWriters) add(r months.Row) error {
 	if err := r.Check(); err != nil {
-		return fmt.Errorf("the service sent an event that %w", err)
+		return fmt.Errorf("the server returned an invalid event: %w", err)
 	}
-	into, ok := w.open[r.Month()]
+	writer, ok := w.open[r.Month()]
 	if !ok {
-		return fmt.Errorf("the service sent an event of %s, which nobody asked for", r.Month())
+		return fmt.Errorf("the server returned an event from %s, although that month was not requested", r.Month())
 	}
-	return into.Write(r)
+	return writer.Write(r)
 }
 
 // close closes the files. If complete is set, it also reads them back and records their tallies.
@@ -187,7 +191,7 @@ func (w monthWriters) close(complete bool) error {
 	}
 	for name := range w.open {
 		path := w.tempPath(name)
-		sum, err := w.tally(path)
+		sum, err := w.readTally(path)
 		delete(w.tallies, path)
 		if err != nil {
 			return err

@@ -15,9 +15,12 @@ import (
 )
 
 // archiver copies old events to files or verifies them in a sink, and then removes them from the database.
+//
+// The server divides the event table into numbered parts, and each request covers one part. The archiver detects
+// changes by comparing tallies. A tally is the count and the checksum of a set of events.
 type archiver struct {
 	service client.OldEvents
-	before  string
+	before  string        // first month that stays in the database, such as 2026-06
 	timeout time.Duration // per request
 	stderr  io.Writer
 	files   archiveDir // no files are written if the path is empty
@@ -25,23 +28,23 @@ type archiver struct {
 
 	allowUnverified bool // Remove events even if the sink cannot be read.
 
-	plan  months.Plan
+	plan  months.Plan      // the number of parts, the experiments that need the events, and the events removed earlier
 	parts [][]months.Month // tallies by month, for each part of the event table
 }
 
-// checkNotNeeded returns an error that names the experiments whose reports need the events.
+// checkNotNeeded returns an error that names the experiments that prevent archiving, because their runs have not stopped.
 func (a *archiver) checkNotNeeded(ctx context.Context) error {
 	if err := a.replan(ctx); err != nil {
 		return err
 	}
-	var all []string
+	var blockers []string
 	for _, n := range a.plan.Experiments {
 		if n.Do != "" {
-			all = append(all, fmt.Sprintf("experiment %s needs events from %s on, and %s", n.Experiment, n.Since.Format(time.DateOnly), n.Do))
+			blockers = append(blockers, fmt.Sprintf("experiment %s needs the events since %s and %s", n.Experiment, n.Since.Format(time.DateOnly), n.Do))
 		}
 	}
-	if len(all) > 0 {
-		return errors.New(strings.Join(all, "\n"))
+	if len(blockers) > 0 {
+		return errors.New(strings.Join(blockers, "\n"))
 	}
 	return nil
 }
@@ -54,8 +57,8 @@ func (a *archiver) replan(ctx context.Context) (err error) {
 }
 
 // forEachPart calls do for the given parts of the event table, with a timeout per part, and shows the progress.
-func (a *archiver) forEachPart(ctx context.Context, what string, parts []int, do func(ctx context.Context, part int) error) error {
-	p := meter{w: a.stderr, label: what, total: len(parts), last: time.Now()}
+func (a *archiver) forEachPart(ctx context.Context, label string, parts []int, do func(ctx context.Context, part int) error) error {
+	p := progressMeter{w: a.stderr, label: label, total: len(parts), last: time.Now()}
 	defer p.end()
 	for i, part := range parts {
 		step, cancel := context.WithTimeout(ctx, a.timeout)
@@ -75,11 +78,11 @@ func (a *archiver) scan(ctx context.Context) error {
 		return err
 	}
 	a.parts = make([][]months.Month, a.plan.Parts)
-	all := make([]int, a.plan.Parts)
-	for i := range all {
-		all[i] = i
+	parts := make([]int, a.plan.Parts)
+	for i := range parts {
+		parts[i] = i
 	}
-	return a.forEachPart(ctx, "looking", all, func(ctx context.Context, part int) error {
+	return a.forEachPart(ctx, "scanning", parts, func(ctx context.Context, part int) error {
 		found, err := a.service.Sums(ctx, a.before, part)
 		a.parts[part] = found.Months
 		return err
@@ -117,12 +120,14 @@ func (a *archiver) save(ctx context.Context) (saved []savedMonth, err error) {
 	for i := range saved {
 		saved[i].Sink = a.sink
 	}
-	return saved, a.saveSink(ctx)
+	return saved, a.syncSink(ctx)
 }
 
-func (a *archiver) saveSink(ctx context.Context) error {
+// syncSink waits until the sink has caught up, and verifies that the sink stores the events to archive.
+func (a *archiver) syncSink(ctx context.Context) error {
 	sinks := a.service.Client.Sinks()
-	if _, err := awaitSink(ctx, sinks, a.sink, a.timeout, a.stderr); err != nil { // fails if the sink is paused, so Resume below cannot unpause it
+	// awaitSink fails if the sink is paused, so the call to Resume below cannot unpause it.
+	if _, err := awaitSink(ctx, sinks, a.sink, a.timeout, a.stderr); err != nil {
 		return err
 	}
 	step, cancel := context.WithTimeout(ctx, a.timeout)
@@ -130,20 +135,21 @@ func (a *archiver) saveSink(ctx context.Context) error {
 	if _, err := sinks.Resume(step, a.sink); err != nil { // forces a check of an idle sink
 		return err
 	}
-	all, err := awaitSink(ctx, sinks, a.sink, a.timeout, a.stderr)
-	switch s, _ := all.Named(a.sink); {
+	status, err := awaitSink(ctx, sinks, a.sink, a.timeout, a.stderr)
+	switch s, _ := status.Named(a.sink); {
 	case err != nil:
 		return err
 	case !s.Wants("events") || !s.Wants("units"):
-		return fmt.Errorf("sink %s does not get both events and units", a.sink)
-	case !s.Whole:
-		return fmt.Errorf("sink %s may lack older events: xpd sink replay %[1]s", a.sink)
+		return fmt.Errorf("sink %s cannot be used for archiving, because it does not export both the events table and the units table", a.sink)
+	case !s.Whole: // The sink has no complete backfill.
+		return fmt.Errorf("sink %s may be missing older events: run xpd sink replay %[1]s to backfill them", a.sink)
 	}
 	return a.verifySink(ctx)
 }
 
+// saveFiles exports the months that have no complete file, and repeats the export if events change in the meantime.
 func (a *archiver) saveFiles(ctx context.Context) ([]savedMonth, error) {
-	for range maxRounds {
+	for range maxArchiveRounds {
 		if err := a.scan(ctx); err != nil {
 			return nil, err
 		}
@@ -158,19 +164,19 @@ func (a *archiver) saveFiles(ctx context.Context) ([]savedMonth, error) {
 		if err != nil || len(missing) == 0 {
 			return saved, err
 		}
-		fmt.Fprintf(a.stderr, "events of %s came in or were changed meanwhile: exporting again\n", strings.Join(missing, ", "))
+		fmt.Fprintf(a.stderr, "events of %s arrived or changed during the export: exporting again\n", strings.Join(missing, ", "))
 	}
-	return nil, errors.New("events keep coming in for these months")
+	return nil, fmt.Errorf("events from before %s are still arriving or changing after %d exports", a.before, maxArchiveRounds)
 }
 
 // compareFiles compares the files with the database. missing lists the months for which no file holds all events.
 func (a *archiver) compareFiles() (saved []savedMonth, missing []string, err error) {
 	for _, month := range a.monthTotals() {
-		var moved months.Tally
+		var removed months.Tally
 		if i := slices.IndexFunc(a.plan.Moved, func(o months.Month) bool { return o.Month == month.Month }); i >= 0 {
-			moved = a.plan.Moved[i].Tally
+			removed = a.plan.Moved[i].Tally
 		}
-		file, err := a.files.findComplete(month, moved)
+		file, err := a.files.findComplete(month, removed)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -189,18 +195,18 @@ func (a *archiver) compareFiles() (saved []savedMonth, missing []string, err err
 
 // export writes the events of the named months to temporary files, in a single pass.
 func (a *archiver) export(ctx context.Context, names []string) (err error) {
-	into, err := a.files.createWriters(names)
+	writers, err := a.files.createWriters(names)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, into.close(err == nil)) }()
+	defer func() { err = errors.Join(err, writers.close(err == nil)) }()
 	return a.forEachPart(ctx, "exporting", a.partsWithMonths(names), func(ctx context.Context, part int) error {
 		found, err := a.service.Events(ctx, names, part)
 		if err != nil {
 			return err
 		}
 		for _, r := range found.Rows {
-			if err := into.add(r); err != nil {
+			if err := writers.add(r); err != nil {
 				return err
 			}
 		}
@@ -227,15 +233,15 @@ func (a *archiver) preserveAggregates(ctx context.Context, saved []savedMonth) e
 	}
 	for {
 		step, cancel := context.WithTimeout(ctx, a.timeout)
-		got, err := a.service.Prepare(step, names)
+		prepared, err := a.service.Prepare(step, names)
 		cancel()
 		if err != nil {
 			return err
 		}
-		for _, key := range got.Kept {
-			fmt.Fprintf(a.stderr, "the report on experiment %s is kept as it is\n", key)
+		for _, key := range prepared.Kept {
+			fmt.Fprintf(a.stderr, "saved the aggregates for the report of experiment %s\n", key)
 		}
-		if got.Left == 0 {
+		if prepared.Left == 0 { // No experiment is still waiting for its aggregates to be saved.
 			return nil
 		}
 	}
@@ -254,42 +260,42 @@ func (a *archiver) remove(ctx context.Context) (removed int64, err error) {
 		}
 	}
 	err = a.forEachPart(ctx, "removing", parts, func(ctx context.Context, part int) error {
-		begun := time.Now()
-		got, err := a.service.Remove(ctx, part, a.parts[part])
+		start := time.Now()
+		result, err := a.service.Remove(ctx, part, a.parts[part])
 		if err != nil {
 			return err
 		}
-		removed += got.Events
+		removed += result.Events
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(min(time.Since(begun), maxThrottlePause)):
+		case <-time.After(min(time.Since(start), maxThrottlePause)):
 			return nil
 		}
 	})
 	return removed, err
 }
 
-// meter shows progress as a bar on a terminal, and as an occasional line otherwise.
-type meter struct {
+// progressMeter shows progress as a bar on a terminal, and as an occasional line otherwise.
+type progressMeter struct {
 	w     io.Writer
 	label string
 	total int
 	bar   progressBar
-	last  time.Time
+	last  time.Time // when the last line was printed
 }
 
-func (m *meter) show(done int) {
+func (m *progressMeter) show(done int) {
 	if isTerminal(m.w) {
 		m.bar.draw(m.w, m.label, int64(done), int64(m.total))
 		return
 	}
-	if time.Since(m.last) >= progressEvery {
+	if time.Since(m.last) >= progressInterval {
 		m.last = time.Now()
 		fmt.Fprintf(m.w, "%s: %d %%\n", m.label, 100*done/m.total)
 	}
 }
 
-func (m *meter) end() {
+func (m *progressMeter) end() {
 	m.bar.erase(m.w)
 }

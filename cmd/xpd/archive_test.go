@@ -301,7 +301,7 @@ func (s *oldShop) checkFrozen(t *testing.T, before report.Report) {
 	if diff := cmp.Diff(before, s.asked(t, true), cmp.Comparer(sameTime)); diff != "" {
 		t.Errorf("the report has changed later (-before +after):\n%s", diff)
 	}
-	if got := s.problems(t); !strings.Contains(got, months.Name(ago(3))+", "+months.Name(ago(2))+" were moved out") {
+	if got := s.problems(t); !strings.Contains(got, months.Name(ago(3))+", "+months.Name(ago(2))+" were archived") {
 		t.Errorf("a series has the problems %q", got)
 	}
 }
@@ -332,7 +332,7 @@ func (s *oldShop) bringBack(t *testing.T) {
 			}
 		}
 	}
-	if got := s.problems(t); strings.Contains(got, "moved out") {
+	if got := s.problems(t); strings.Contains(got, "were archived") {
 		t.Errorf("all are back, and a series has the problems %q", got)
 	}
 }
@@ -356,25 +356,25 @@ func TestArchive_asksForConfirmation(t *testing.T) {
 			t.Errorf("%v prints\n%s\nwant …%s…", args, out, want)
 		}
 	}
-	expect("", "there are no events from before "+months.Name(ago(1)), args()...)
+	expect("", "the database has no events from before "+months.Name(ago(1)), args()...)
 	s.live(t, ago(2), 9)
 	s.try(t, "button", ago(2), everyMetric()[0], experiment.Metric{Key: "soon", Kind: experiment.MetricConversion, Event: "purchase", Window: &experiment.Window{ToHours: 1.5}})
-	blocked := "is running: stop it, or move out only what was before " + months.Name(ago(3))
+	blocked := "is running: stop the experiment, or archive only the months before " + months.Name(ago(3))
 	expect("", blocked, args("--yes")...)
 	expect("", blocked, args("--dry-run")...)
 	s.move(t, "button", experiment.StateStopped)
-	expect("", month+"   240 events\nbutton is stopped: its report goes on", args("--dry-run")...)
+	expect("", month+"   240 events\nbutton is stopped: its report stays available", args("--dry-run")...)
 	if _, err := os.Stat(s.folder); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a dry run made the folder: %v", err)
 	}
 	before := s.asked(t, false)
-	expect("n\n", month+"   240 events   "+file+"   checked, ", args()...)
+	expect("n\n", month+"   240 events   "+file+"   verified, ", args()...)
 	expect("", `"removed": 0`, args("--json")...)
 	if n := s.count(t, `SELECT count(*) FROM event`); n != 240 {
 		t.Fatalf("%d events are left without a yes", n)
 	}
 	s.comeLate(t)
-	expect("y\n", "Remove them from the database? [y/N] 241 events were removed from the database", args()...)
+	expect("y\n", "Remove these events from the database? [y/N] 241 events were removed from the database", args()...)
 	if files, _ := filepath.Glob(filepath.Join(s.folder, "*")); len(files) != 1 {
 		t.Errorf("there are the files %v, want one with all events", files)
 	}
@@ -389,7 +389,7 @@ func TestArchive_asksForConfirmation(t *testing.T) {
 	s.asked(t, true)
 	for name, args := range map[string][]string{
 		"--before must be a month such as": {"archive", "--before", "May", s.folder},
-		"only months that are over":        {"archive", "--before", months.Name(ago(-1)), s.folder},
+		"only months that have ended":      {"archive", "--before", months.Name(ago(-1)), s.folder},
 		"no such file":                     {"import", "archived", file + "x"},
 	} {
 		expect("", name, args...)
@@ -406,7 +406,7 @@ func TestArchive_verifiesBeforeRemoving(t *testing.T) {
 	if err != nil || len(found.Months) != 1 {
 		t.Fatal(found, err)
 	}
-	if got, err := a.Remove(t.Context(), 0, found.Months); err == nil || !strings.Contains(err.Error(), "reports may need") {
+	if got, err := a.Remove(t.Context(), 0, found.Months); err == nil || !strings.Contains(err.Error(), "reports may still need") {
 		t.Errorf("Remove() without Prepare() = %v, %v", got, err)
 	}
 	for _, key := range []string{"button", "colour"} {
@@ -436,7 +436,7 @@ func TestArchive_verifiesBeforeRemoving(t *testing.T) {
 	}
 	row := months.Row{uuid.NewString(), "user", "u1", "view", "2026-01-01T00:00:00.000000Z", "2026-01-01T00:00:00.000000Z", "x", "", "", "", "", "", ""}
 	row[12] = experiment.EventID(person(1).Key()).String()
-	for place, want := range map[int]string{6: "invalid input syntax", 12: "key of another unit", 0: "13"} {
+	for place, want := range map[int]string{6: "invalid input syntax", 12: "unit key does not match", 0: "13"} {
 		bad := append(months.Row{}, row...)
 		switch place {
 		case 0:

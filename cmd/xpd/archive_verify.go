@@ -29,24 +29,25 @@ func (a *archiver) checkSinkKind(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
-	all, err := a.service.Client.Sinks().List(ctx)
+	sinks, err := a.service.Client.Sinks().List(ctx)
 	if err != nil {
 		return err
 	}
-	s, err := all.Named(a.sink)
-	if why := s.Kind().WhyUnreadable(); why != "" {
-		return a.refuseUnverified(why)
+	s, err := sinks.Named(a.sink)
+	if reason := s.Kind().WhyUnreadable(); reason != "" {
+		return a.refuseUnverified(reason)
 	}
 	return err
 }
 
-// refuseUnverified returns nil if the events may be removed although the sink cannot be verified.
+// refuseUnverified returns the error for a sink that cannot be verified. It returns nil if the events may be removed
+// anyway, because --allow-unverified is set or the events are also written to files.
 func (a *archiver) refuseUnverified(reason string) error {
 	if a.allowUnverified || a.files.path != "" {
 		return nil
 	}
 	return fmt.Errorf("cannot verify that sink %s stores the events: %s\n"+
-		"Name a directory as well, so that xpd writes and verifies files. If you have checked the sink yourself, add --allow-unverified", a.sink, reason)
+		"Specify a directory as well, so that xpd writes and verifies files. If you have checked the sink yourself, add --allow-unverified", a.sink, reason)
 }
 
 // verifySink returns an error unless the sink stores every event that the last scan found. Comparing totals would not
@@ -74,14 +75,15 @@ func (a *archiver) verifySink(ctx context.Context) error {
 		total, missing = total+int64(len(wanted)), missing+int64(n)
 	}
 	if missing > 0 {
-		return fmt.Errorf("sink %s stores only %s of the %s events, so they stay in the database: run xpd sink replay %[1]s, then archive again",
+		return fmt.Errorf("sink %s stores only %s of the %s events, so the events stay in the database: run xpd sink replay %[1]s, then archive again",
 			a.sink, formatThousands(total-missing), formatThousands(total))
 	}
 	fmt.Fprintf(a.stderr, "verified that sink %s stores all %s events\n", a.sink, formatThousands(total))
 	return nil
 }
 
-// splitParts groups the parts of the table that have events, so that a group has at most about limit events.
+// splitParts groups the parts of the event table that have events, so that a group has at most about limit events. A
+// part is the numbered section of the table that one request covers.
 func (a *archiver) splitParts(limit int64) (groups [][]int) {
 	events := limit
 	for i, part := range a.parts {
@@ -99,9 +101,9 @@ func (a *archiver) splitParts(limit int64) (groups [][]int) {
 	return groups
 }
 
-// readFingerprints returns the sorted fingerprints of the events in some parts of the table. If an event has changed
-// since the last scan, the service later refuses to remove its part.
-func (a *archiver) readFingerprints(ctx context.Context, found []months.Month, parts []int) (all []uint64, err error) {
+// readFingerprints returns the sorted fingerprints (64-bit hashes) of the events in the given parts of the table. If an
+// event has changed since the last scan, the server later refuses to remove its part.
+func (a *archiver) readFingerprints(ctx context.Context, found []months.Month, parts []int) (fingerprints []uint64, err error) {
 	var names []string
 	for _, month := range found {
 		names = append(names, month.Month)
@@ -113,26 +115,26 @@ func (a *archiver) readFingerprints(ctx context.Context, found []months.Month, p
 			if err := r.Check(); err != nil {
 				return err
 			}
-			all = append(all, pipeline.FingerprintEvent(r.ID(), r[typeColumn], r.Key()))
+			fingerprints = append(fingerprints, pipeline.FingerprintEvent(r.ID(), r[typeColumn], r.Key()))
 		}
 		return err
 	})
-	slices.Sort(all)
-	return slices.Compact(all), err
+	slices.Sort(fingerprints)
+	return slices.Compact(fingerprints), err
 }
 
-// countMissing reads the sink until it has shown every wanted event, and returns the number that it has not shown.
+// countMissing reads the sink until it has found every wanted fingerprint, and returns the number that it did not find.
 func (a *archiver) countMissing(ctx context.Context, firstMonth string, wanted []uint64) (missing int, err error) {
 	from, errFrom := months.Parse(firstMonth)
 	to, errTo := months.Parse(a.before)
 	if err := errors.Join(errFrom, errTo); err != nil {
 		return 0, err
 	}
-	// Events that were stored after the first wait for the sink are among the wanted ones.
+	// Wait for the sink again, because wanted can include events that were stored after the previous wait.
 	if _, err := awaitSink(ctx, a.service.Client.Sinks(), a.sink, a.timeout, a.stderr); err != nil {
 		return 0, err
 	}
-	progress := meter{w: a.stderr, label: "verifying", total: len(wanted), last: time.Now()}
+	progress := progressMeter{w: a.stderr, label: "verifying", total: len(wanted), last: time.Now()}
 	defer progress.end()
 	seen, q := make([]bool, len(wanted)), pipeline.EventQuery{From: from, To: to}
 	for missing = len(wanted); missing > 0; {

@@ -33,8 +33,9 @@ type benchReport struct {
 	Speed *speed.Report `json:"speed,omitempty"`
 }
 
-func (c *benchCmd) isSelected(parts ...string) bool {
-	return slices.ContainsFunc(parts, func(p string) bool { return slices.Contains(c.Only, p) })
+// isSelected reports whether --only names any of the given benchmarks.
+func (c *benchCmd) isSelected(names ...string) bool {
+	return slices.ContainsFunc(names, func(p string) bool { return slices.Contains(c.Only, p) })
 }
 
 // Run prints the report, and fails if any data was lost or changed or any request failed.
@@ -45,9 +46,9 @@ func (c *benchCmd) Run(ctx context.Context, s streams) (err error) {
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
 	}
-	var all benchReport
-	if all.Speed, err = c.measureSpeed(ctx, s); all.Speed != nil && !c.JSON { // Print partial results after a failure, too.
-		err = errors.Join(err, all.Speed.WriteText(s.out))
+	var combined benchReport
+	if combined.Speed, err = c.measureSpeed(ctx, s); combined.Speed != nil && !c.JSON { // Print partial results after a failure, too.
+		err = errors.Join(err, combined.Speed.WriteText(s.out))
 	}
 	if err == nil && (c.isSelected("pauses") || c.isSelected("import") && c.Lines > 0) {
 		err = withTempDir(ctx, s, "xpd-demo-", c.Keep, func(dir string) error {
@@ -56,12 +57,12 @@ func (c *benchCmd) Run(ctx context.Context, s streams) (err error) {
 			if err != nil {
 				return err
 			}
-			all.Report = &report
+			combined.Report = &report
 			return c.printAndCheck(report, s)
 		})
 	}
-	if c.JSON && all != (benchReport{}) {
-		err = errors.Join(err, output.JSON(s.out, all))
+	if c.JSON && combined != (benchReport{}) {
+		err = errors.Join(err, output.JSON(s.out, combined))
 	}
 	return err
 }

@@ -37,7 +37,7 @@ type failoverOutcome interface {
 // Run prints the report, and fails if a target was missed or a guarantee was violated.
 func (c *benchFailoverCmd) Run(ctx context.Context, s streams) error {
 	if c.Rate <= 0 || c.Rounds < 1 {
-		return fmt.Errorf("--rate %g, --rounds %d: want more than 0", c.Rate, c.Rounds)
+		return fmt.Errorf("--rate and --rounds must be greater than 0, got --rate %g and --rounds %d", c.Rate, c.Rounds)
 	}
 	if err := netns.Probe(ctx); err != nil {
 		return err
@@ -59,7 +59,7 @@ func (c *benchFailoverCmd) Run(ctx context.Context, s streams) error {
 func (c *benchFailoverCmd) measure(ctx context.Context, s streams, dir string) (report failoverOutcome, err error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find xpd: %w", err)
+		return nil, fmt.Errorf("find the xpd executable: %w", err)
 	}
 	release, err := reserveHugePages(localNodes)
 	if err != nil {
@@ -85,8 +85,8 @@ func (c *benchFailoverCmd) measure(ctx context.Context, s streams, dir string) (
 	guarded, unguard := cluster.Guard(ctx)
 	defer unguard()
 	defer func() {
-		over := context.WithoutCancel(ctx)
-		err = errors.Join(err, network.Heal(over), stopCluster(over, cluster, s.err))
+		cleanupCtx := context.WithoutCancel(ctx)
+		err = errors.Join(err, network.Heal(cleanupCtx), stopCluster(cleanupCtx, cluster, s.err))
 	}()
 	began := time.Now()
 	if err := startCluster(guarded, cluster); err != nil {

@@ -33,20 +33,20 @@ func (f speedFlags) mix() speed.Mix {
 }
 
 func (c *benchCmd) checkFlags() error {
-	const fewest = 1000
+	const minAssignments = 1000
 	switch err := c.mix().Check(); {
 	case err != nil:
 		return fmt.Errorf("--new, --exposures, --events: %w", err)
-	case !(c.Rate > 0):
-		return fmt.Errorf("--rate %g: want more than 0", c.Rate)
+	case !(c.Rate > 0): // The negation also rejects NaN.
+		return fmt.Errorf("--rate must be greater than 0, got %g", c.Rate)
 	case c.Each < time.Second:
-		return fmt.Errorf("--each %s: want at least 1s", c.Each)
+		return fmt.Errorf("--each must be at least 1s, got %s", c.Each)
 	case c.Runs < 1:
-		return fmt.Errorf("--runs %d: want at least 1, or leave runs out of --only", c.Runs)
-	case c.Assignments < fewest:
-		return fmt.Errorf("--assignments %d: want at least %d", c.Assignments, fewest)
+		return fmt.Errorf("--runs must be at least 1, got %d: to skip this benchmark, omit runs from --only", c.Runs)
+	case c.Assignments < minAssignments:
+		return fmt.Errorf("--assignments must be at least %d, got %d", minAssignments, c.Assignments)
 	case c.SVG != "" && !c.isSelected("curves"):
-		return errors.New("--svg draws the curves: add them to --only")
+		return errors.New("--svg requires the curves benchmark: add curves to --only")
 	}
 	if _, err := os.Stat(filepath.Dir(c.SVG)); err != nil {
 		return fmt.Errorf("--svg: %w", err)
@@ -72,7 +72,7 @@ func (c *benchCmd) measureSpeed(ctx context.Context, s streams) (*speed.Report, 
 			})
 		})
 	}
-	if m.report.Machine == "" {
+	if m.report.Machine == "" { // withBench sets Machine as soon as a cluster is ready.
 		return nil, err
 	}
 	return &m.report, err
@@ -86,7 +86,8 @@ type speedMeter struct {
 	report speed.Report
 }
 
-// withBench starts a new cluster with the given PostgreSQL settings and calls use.
+// withBench starts a new cluster with the given PostgreSQL settings and calls use. Unless --young is set, it first brings
+// the cluster into the steady state in which PostgreSQL recycles WAL segments.
 func (m *speedMeter) withBench(ctx context.Context, settings []string, use func(context.Context, *speed.Bench) error) error {
 	return withTempDir(ctx, m.streams, "xpd-bench-", m.Keep, func(dir string) error {
 		fmt.Fprintf(m.err, "Starting %d nodes in %s …\n", localNodes, dir)
@@ -142,6 +143,7 @@ func (m *speedMeter) measureLatencies(ctx context.Context, b *speed.Bench) (err 
 	return os.WriteFile(m.SVG, svg.Bytes(), 0o644) //nolint:gosec // the chart is not secret
 }
 
+// measureCosts runs the benchmarks that count SQL statements and bytes.
 func (m *speedMeter) measureCosts(ctx context.Context, b *speed.Bench) (err error) {
 	if m.isSelected("statements") {
 		m.report.Statements, err = b.Statements(ctx)

@@ -33,7 +33,7 @@ var localHosts = []string{"localhost", "127.0.0.1", "::1"} //nolint:gochecknoglo
 // Run creates missing certificates, renews those that expire soon, and prints the next steps.
 func (c *certsCmd) Run(s streams) error {
 	if c.Days < 1 || c.CADays < 1 {
-		return errors.New("--days and --ca-days: want at least 1")
+		return fmt.Errorf("--days and --ca-days must be at least 1, got --days %d and --ca-days %d", c.Days, c.CADays)
 	}
 	nodes, err := c.buildRequests()
 	if err != nil {
@@ -58,7 +58,7 @@ func (c *certsCmd) Run(s streams) error {
 func (c *certsCmd) buildRequests() ([]certs.Request, error) {
 	if c.Cluster == "" {
 		if len(c.San) > 0 {
-			return nil, errors.New("--san needs --cluster: name the nodes that it is for")
+			return nil, errors.New("--san requires --cluster: list the nodes whose certificates get the additional names")
 		}
 		return nil, nil
 	}
@@ -71,33 +71,33 @@ func (c *certsCmd) buildRequests() ([]certs.Request, error) {
 		nodes[i] = certs.Request{Node: m.ID, Hosts: append([]string{m.Host}, localHosts...)}
 	}
 	for _, san := range c.San {
-		name, host, one := strings.Cut(san, "=")
-		if !one {
+		name, host, forOneNode := strings.Cut(san, "=")
+		if !forOneNode {
 			name, host = "", san
 		}
 		used := false
 		for i := range nodes {
-			if host != "" && (!one || string(nodes[i].Node) == name) {
+			if host != "" && (!forOneNode || string(nodes[i].Node) == name) {
 				nodes[i].Hosts = append(nodes[i].Hosts, host)
 				used = true
 			}
 		}
 		if !used {
-			return nil, fmt.Errorf("--san %s: want HOST, or NAME=HOST of a node in --cluster", san)
+			return nil, fmt.Errorf("invalid --san %q: expected HOST, or NAME=HOST where NAME is a node in --cluster", san)
 		}
 	}
 	return nodes, nil
 }
 
 func (c *certsCmd) print(w io.Writer, r certs.Result) error {
-	fmt.Fprintf(w, "CA %s, until %s: %s\n", r.CA, formatDate(r.NotAfter), filepath.Join(c.Dir, certs.CAFile))
+	fmt.Fprintf(w, "CA %s, valid until %s: %s\n", r.CA, formatDate(r.NotAfter), filepath.Join(c.Dir, certs.CAFile))
 	var t output.Table
 	for _, n := range r.Nodes {
-		did := n.Did
+		action := n.Did
 		if n.Why != "" {
-			did += ": " + n.Why
+			action += ": " + n.Why
 		}
-		t.AddRow(n.Node, "until "+formatDate(n.NotAfter), strings.Join(n.Hosts, " "), did)
+		t.AddRow(n.Node, "valid until "+formatDate(n.NotAfter), strings.Join(n.Hosts, " "), action)
 	}
 	_, err := io.WriteString(w, t.String()+"\n"+c.nextStepsText(r))
 	return err
@@ -105,42 +105,44 @@ func (c *certsCmd) print(w io.Writer, r certs.Result) error {
 
 func formatDate(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
-// nextStepsText tells the user what to do after this run.
+// nextStepsText returns instructions for the user, such as which files to copy and how to continue a CA rotation.
 func (c *certsCmd) nextStepsText(r certs.Result) string {
 	var b strings.Builder
 	if changed := changedDirs(r); len(changed) > 0 {
-		b.WriteString("Copy the files of each folder to its node, into the folder that --tls-dir of xpd run names:\n")
+		b.WriteString("Copy the files in each directory to the corresponding node, into the --tls-dir of xpd run:\n")
 		for _, dir := range changed {
 			fmt.Fprintf(&b, "  %s\n", dir)
 		}
-		b.WriteString("An xpd that runs takes them within seconds.\n")
+		b.WriteString("A running xpd reloads the files within seconds.\n")
 	} else if r.BrowserCA == "" {
 		b.WriteString("Nothing changed.\n")
 	}
 	if r.BrowserCA != "" {
-		fmt.Fprintf(&b, "For the console, import %s into browsers: unlike ca.crt it is valid for these hosts only.\n", r.BrowserCA)
+		fmt.Fprintf(&b, "To use the console, import %s into your browsers. Unlike ca.crt, this certificate is valid only for these hosts.\n", r.BrowserCA)
 	}
 	switch {
-	case r.CAs > 1 && len(r.OldCA) > 0:
-		fmt.Fprintf(&b, "The CA is being replaced. Once every host trusts both: xpd certs --dir %s --renew, copy the files, then --drop-old-ca.\n", c.Dir)
+	case r.CAs > 1 && len(r.OldCA) > 0: // Both CAs are trusted, and some nodes still have a certificate from the old CA.
+		fmt.Fprintf(&b, "A CA rotation is in progress. When every host trusts both CAs, run xpd certs --dir %s --renew and copy the files. "+
+			"Then finish with --drop-old-ca.\n", c.Dir)
 	case r.CAs > 1:
-		fmt.Fprintf(&b, "The CA is being replaced. Once every host has its new certificate: xpd certs --dir %s --drop-old-ca, and copy the files.\n", c.Dir)
+		fmt.Fprintf(&b, "A CA rotation is in progress. When every host has its new certificate, run xpd certs --dir %s --drop-old-ca and copy the files.\n", c.Dir)
 	case time.Until(r.NotAfter) < time.Duration(c.Days)*24*time.Hour:
-		fmt.Fprintf(&b, "The CA ends within the life of a new certificate: replace it with xpd certs --dir %s --rotate-ca.\n", c.Dir)
+		fmt.Fprintf(&b, "The CA expires before a new node certificate would. Replace the CA with xpd certs --dir %s --rotate-ca.\n", c.Dir)
 	}
 	if r.CA == certs.DidMake || r.CA == certs.DidRotate {
-		fmt.Fprintf(&b, "Keep %s off the hosts, and a copy of it safe: anyone who has it can make nodes of this cluster.\n", filepath.Join(c.Dir, certs.CAKeyFile))
+		fmt.Fprintf(&b, "Keep %s off the cluster's hosts, and store a backup securely. Anyone with this key can issue node certificates for this cluster.\n",
+			filepath.Join(c.Dir, certs.CAKeyFile))
 	}
 	return b.String()
 }
 
 // changedDirs returns the directories whose files must be copied to their nodes.
 func changedDirs(r certs.Result) []string {
-	var all []string
+	var dirs []string
 	for _, n := range r.Nodes {
 		if n.Did != certs.DidKeep {
-			all = append(all, n.Dir)
+			dirs = append(dirs, n.Dir)
 		}
 	}
-	return all
+	return dirs
 }

@@ -111,7 +111,7 @@ func TestCerts(t *testing.T) { //nolint:tparallel // the steps build on each oth
 		if err := os.Remove(filepath.Join(b.dir, "n1", "node.key")); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := b.run("--renew"); err == nil || !strings.Contains(err.Error(), "name the node with --cluster n1=HOST") {
+		if _, err := b.run("--renew"); err == nil || !strings.Contains(err.Error(), "specify the node with --cluster n1=HOST") {
 			t.Errorf("without the key of n1: %v", err)
 		}
 		expect(t, []string{"kept", "n1 made", "n2 kept", "n3 kept"}, "--cluster", "n1=10.0.0.1", "--san", "shop.example")
@@ -137,14 +137,14 @@ func TestCerts_refuses(t *testing.T) {
 		args   []string
 		want   string
 	}{
-		{name: "no nodes", before: remove("ca.crt", "ca.key", "n1"), want: "name the nodes with --cluster"},
+		{name: "no nodes", before: remove("ca.crt", "ca.key", "n1"), want: "specify the nodes with --cluster"},
 		{name: "a bad member", args: []string{"--cluster", "1n=h"}, want: "--cluster: node name"},
-		{name: "a name of nobody", args: []string{"--cluster", "n1=h", "--san", "n7=x"}, want: "want HOST, or NAME=HOST"},
+		{name: "a name of nobody", args: []string{"--cluster", "n1=h", "--san", "n7=x"}, want: "expected HOST, or NAME=HOST"},
 		{name: "a life of no days", args: []string{"--days", "0"}, want: "at least 1"},
-		{name: "the CA's certificate is gone", before: remove("ca.crt"), args: []string{"--cluster", "n1=h"}, want: "any node's TLS folder has a copy"},
-		{name: "the CA's key is elsewhere", before: remove("ca.key"), args: []string{"--renew"}, want: "ca.key is not here: bring it back"},
+		{name: "the CA's certificate is gone", before: remove("ca.crt"), args: []string{"--cluster", "n1=h"}, want: "copy the missing file from any node's TLS directory"},
+		{name: "the CA's key is elsewhere", before: remove("ca.key"), args: []string{"--renew"}, want: "ca.key is missing: restore the key"},
 		{name: "nothing to rotate", before: remove("ca.crt", "ca.key", "n1"), args: []string{"--rotate-ca"}, want: "no CA to replace"},
-		{name: "nothing to drop", args: []string{"--drop-old-ca"}, want: "there is none to drop"},
+		{name: "nothing to drop", args: []string{"--drop-old-ca"}, want: "there is no old CA to drop"},
 		{
 			name: "the key of another CA", args: []string{"--cluster", "n2=h"}, want: "ca.key belongs to no certificate in ca.crt",
 			before: func(t *testing.T, b bureau) {

@@ -40,10 +40,11 @@ func (c *demoCmd) Run(ctx context.Context, s streams) error {
 // measurement runs a simulation on a cluster and returns its report.
 type measurement func(context.Context, *localcluster.Cluster, simulation.Options) (simulation.Report, error)
 
-// measureAndPrint runs measure on a new cluster in a temporary directory, and prints the report.
+// measureAndPrint runs measure on a new cluster in a temporary directory, and prints the report. Each function in extra
+// prints an additional section of the text report.
 func (f loadFlags) measureAndPrint(ctx context.Context, s streams, measure measurement, extra ...func(simulation.Report, io.Writer) error) error {
 	if f.Rate <= 0 {
-		return fmt.Errorf("--rate %g: want more than 0", f.Rate)
+		return fmt.Errorf("--rate must be greater than 0, got %g", f.Rate)
 	}
 	if f.Seed == 0 {
 		f.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
@@ -70,7 +71,7 @@ func withTempDir(ctx context.Context, s streams, prefix string, keep bool, measu
 	}
 	err = measure(dir)
 	if keep || err != nil && ctx.Err() == nil {
-		fmt.Fprintf(s.err, "Kept %s, with the logs of the nodes.\n", dir)
+		fmt.Fprintf(s.err, "The cluster's directory and the node logs were kept in %s.\n", dir)
 		return err
 	}
 	return errors.Join(err, os.RemoveAll(dir))
@@ -85,17 +86,19 @@ func (f loadFlags) measure(ctx context.Context, s streams, dir string, measure m
 }
 
 // withCluster starts a cluster in dir, calls use and stops the cluster.
-func withCluster(ctx context.Context, s streams, dir string, pg pgFlags, by secureFlag, use func(context.Context, *localcluster.Cluster) error) error {
-	return withClusterOptions(ctx, s, clusterOptions(dir, pg, by), use)
+func withCluster(ctx context.Context, s streams, dir string, pg pgFlags, secure secureFlag, use func(context.Context, *localcluster.Cluster) error) error {
+	return withClusterOptions(ctx, s, clusterOptions(dir, pg, secure), use)
 }
 
-func clusterOptions(dir string, pg pgFlags, by secureFlag) localcluster.Options {
-	return localcluster.Options{Dir: dir, Nodes: localNodes, PGBin: pg.PGBin, Untried: pg.PGUntried, PGUser: pg.PGUser, Secure: by.Secure}
+func clusterOptions(dir string, pg pgFlags, secure secureFlag) localcluster.Options {
+	return localcluster.Options{Dir: dir, Nodes: localNodes, PGBin: pg.PGBin, Untried: pg.PGUntried, PGUser: pg.PGUser, Secure: secure.Secure}
 }
 
+// withClusterOptions is like withCluster, but takes the cluster's options. The context that use receives is canceled if a
+// node exits unexpectedly.
 func withClusterOptions(ctx context.Context, s streams, o localcluster.Options, use func(context.Context, *localcluster.Cluster) error) (err error) {
 	if o.Binary, err = os.Executable(); err != nil {
-		return fmt.Errorf("find xpd: %w", err)
+		return fmt.Errorf("find the xpd executable: %w", err)
 	}
 	cluster, err := localcluster.Open(o)
 	if err != nil {

@@ -24,7 +24,7 @@ type demoRecommendCmd struct {
 // Run runs the demo on a temporary cluster.
 func (c *demoRecommendCmd) Run(ctx context.Context, s streams) error {
 	if c.Customers < 1 {
-		return fmt.Errorf("--customers %d: want more than 0", c.Customers)
+		return fmt.Errorf("--customers must be greater than 0, got %d", c.Customers)
 	}
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
@@ -36,18 +36,19 @@ func (c *demoRecommendCmd) Run(ctx context.Context, s streams) error {
 			if err != nil {
 				return err
 			}
-			shown, err := tastes.Demo(ctx, service, tastes.Shop{Seed: c.Seed, Customers: c.Customers, Shelves: 12, PerShelf: 40}, s.err)
+			result, err := tastes.Demo(ctx, service, tastes.Shop{Seed: c.Seed, Customers: c.Customers, Shelves: 12, PerShelf: 40}, s.err)
 			if err != nil {
 				return err
 			} else if c.JSON {
-				return output.JSON(s.out, shown)
+				return output.JSON(s.out, result)
 			}
 			fmt.Fprintln(s.out, "\n$ xpd model")
-			err = modelTable(shown.Models).Write(s.out)
-			fmt.Fprintf(s.out, "\n$ xpd recommend %s --model %s --limit %d    # who likes %s\n", shown.Sample.Unit.ID, shown.Sample.Model, len(shown.Sample.Items), shown.Likes)
-			err = errors.Join(err, recommendationTable(shown.Sample).Write(s.out))
+			err = modelTable(result.Models).Write(s.out)
+			fmt.Fprintf(s.out, "\n$ xpd recommend %s --model %s --limit %d    # a customer who likes %s\n",
+				result.Sample.Unit.ID, result.Sample.Model, len(result.Sample.Items), result.Likes)
+			err = errors.Join(err, recommendationTable(result.Sample).Write(s.out))
 			fmt.Fprintln(s.out, "\n$ xpd report "+tastes.Experiment)
-			return errors.Join(err, shown.Report.WriteText(s.out))
+			return errors.Join(err, result.Report.WriteText(s.out))
 		})
 	})
 }

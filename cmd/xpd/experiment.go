@@ -51,14 +51,14 @@ type listExperimentsCmd struct {
 
 // Run lists the experiments.
 func (c *listExperimentsCmd) Run(ctx context.Context, s streams) error {
-	all, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.Experiment, error) {
+	experiments, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.Experiment, error) {
 		return cl.Experiments(ctx, experiment.State(c.State))
 	})
 	if err != nil {
 		return err
 	}
 	t := output.NewTable("EXPERIMENT", "STATE", "RUN", "SINCE", "LAYER", "TREATMENTS")
-	for _, e := range all {
+	for _, e := range experiments {
 		state, run, since := string(e.State), "-", "-"
 		if e.SwitchedOff {
 			state += ", off"
@@ -68,7 +68,7 @@ func (c *listExperimentsCmd) Run(ctx context.Context, s streams) error {
 		}
 		t.AddRow(e.Key, state, run, since, e.Layer, len(e.Treatments))
 	}
-	return output.Print(s.out, c.JSON, append([]client.Experiment{}, all...), t.Write)
+	return output.Print(s.out, c.JSON, append([]client.Experiment{}, experiments...), t.Write)
 }
 
 type showExperimentCmd struct {
@@ -102,10 +102,10 @@ type stepCmd struct {
 }
 
 // Run performs the step and prints the experiment's new state.
-func (c *stepCmd) Run(ctx context.Context, s streams, called *kong.Context) error {
-	step := client.Step(called.Selected().Name)
+func (c *stepCmd) Run(ctx context.Context, s streams, parsed *kong.Context) error {
+	step := client.Step(parsed.Selected().Name)
 	return c.runStep(ctx, s, func(ctx context.Context, cl *client.Client) (client.Experiment, error) {
-		version := int64(0)
+		version := int64(0)        // 0 applies the step to whichever version is current.
 		if step == client.NewRun { // Pin the version so that a retried request cannot start a second run.
 			e, err := cl.Experiment(ctx, c.Key)
 			if err != nil {
@@ -117,6 +117,7 @@ func (c *stepCmd) Run(ctx context.Context, s streams, called *kong.Context) erro
 	})
 }
 
+// runStep calls step with --reason and --dry-run applied, and prints the experiment's resulting state.
 func (c *stepFlags) runStep(ctx context.Context, s streams, step func(context.Context, *client.Client) (client.Experiment, error)) error {
 	e, err := callService(c.withNote(ctx), c.serviceFlags, s, step)
 	if err != nil {
@@ -161,7 +162,7 @@ type stopCmd struct {
 	stepFlags
 }
 
-// Run stops the experiment. Without an outcome, no unit gets a treatment.
+// Run stops the experiment. Without --ship or --keep, no unit gets a treatment, unless an earlier stop chose otherwise.
 func (c *stopCmd) Run(ctx context.Context, s streams) error {
 	return c.runStep(ctx, s, func(ctx context.Context, cl *client.Client) (client.Experiment, error) {
 		outcome := experiment.Outcome{Ship: c.Ship, Keep: c.Keep, TestedAudience: c.TestedAudience}
@@ -192,7 +193,7 @@ func (c *deleteExperimentCmd) Run(ctx context.Context, s streams) error {
 	if c.DryRun {
 		return output.DryRun(s.out, c.JSON, "delete the experiment "+c.Key+" and its versions")
 	}
-	return output.Printf(s.out, c.JSON, out, "%s is deleted\n", c.Key)
+	return output.Printf(s.out, c.JSON, out, "deleted experiment %s\n", c.Key)
 }
 
 // addParameters adds --dry-run and --reason to the query of a request.

@@ -43,7 +43,7 @@ func TestExperiment_delete(t *testing.T) {
 	s.send("POST /v1/experiments", strings.Replace(twoTreatments("child", `"requires": [{"experiment": "button"}],`), "page", "other", 1), http.StatusCreated)
 	s.send("DELETE /v1/experiments/button", "", http.StatusUnprocessableEntity, "child")
 	s.xpd("experiment archive child")
-	s.xpd("experiment delete child", "child is deleted")
+	s.xpd("experiment delete child", "deleted experiment child")
 	s.send("DELETE /v1/experiments/button?dry_run=1", "", http.StatusNoContent)
 	s.send("DELETE /v1/experiments/button", "", http.StatusNoContent)
 	s.send("DELETE /v1/experiments/button", "", http.StatusNotFound)

@@ -19,7 +19,7 @@ import (
 // feedCmd groups the commands that create, test and manage feeds, which are scheduled imports.
 type feedCmd struct {
 	List     listFeedsCmd    `cmd:"" default:"withargs" help:"List feeds with their last run, row counts and next run."`
-	New      newFeedCmd      `cmd:"" name:"init" aliases:"new" help:"Write a commented feed file with sample data and a test."`
+	New      initFeedCmd     `cmd:"" name:"init" aliases:"new" help:"Write a commented feed file with sample data and a test."`
 	Test     testFeedCmd     `cmd:"" help:"Test a feed file on a temporary database, without a cluster."`
 	Apply    applyFeedCmd    `cmd:"" aliases:"create,add" help:"Create or update a feed from a file." detail:"A feed with a schedule runs immediately."`
 	Show     showFeedCmd     `cmd:"" help:"Show a feed and its most recent source files."`
@@ -28,7 +28,7 @@ type feedCmd struct {
 	Resume   resumeFeedCmd   `cmd:"" help:"Resume a paused, stopped or failing feed."`
 	Rejects  feedRejectsCmd  `cmd:"" help:"Print a feed's rejected rows as CSV."`
 	GiveBack retryRejectsCmd `cmd:"" name:"retry" aliases:"give-back" help:"Retry a feed's rejected rows."`
-	Remove   removeFeedCmd   `cmd:"" name:"delete" aliases:"remove" help:"Delete a feed. The imported rows stay."`
+	Remove   deleteFeedCmd   `cmd:"" name:"delete" aliases:"remove" help:"Delete a feed. The imported rows stay."`
 }
 
 // feedSession bundles the API client, flags and streams of a feed command.
@@ -61,12 +61,13 @@ func callWithTimeout[T any](ctx context.Context, f feedSession, call func(contex
 }
 
 // feedTable has a row for each feed, and notes about their problems.
-func feedTable(all ...client.Feed) *output.Table {
-	t := output.NewTable("NAME", "STATE", "LAST RUN", "LAST LOAD", "ROWS", "REJECTS", "NEXT RUN", "TO")
-	t.IfEmpty = "There is no feed: xpd feed new NAME writes the file of one."
-	for _, e := range all {
+func feedTable(feeds ...client.Feed) *output.Table {
+	t := output.NewTable("NAME", "STATE", "LAST RUN", "LAST LOAD", "ROWS", "REJECTS", "NEXT RUN", "DESTINATION")
+	t.IfEmpty = "No feeds exist. Run xpd feed init NAME to write a feed file."
+	for _, e := range feeds {
 		last, load := cmp.Or(e.LastRun, &client.FeedRun{}), cmp.Or(e.LastLoad, &client.FeedRun{})
-		t.AddRow(e.Name, e.State, formatRelativeTime(last.Ended), formatRelativeTime(load.Ended), words.Count(load.Rows), words.Count(e.Rejects), formatRelativeTime(e.NextRun), e.To)
+		t.AddRow(e.Name, e.State, formatRelativeTime(last.Ended), formatRelativeTime(load.Ended),
+			words.Count(load.Rows), words.Count(e.Rejects), formatRelativeTime(e.NextRun), e.To)
 		t.AddNotes(e.Name, e.Remarks()...)
 	}
 	return t
@@ -85,7 +86,8 @@ func formatRelativeTime(t time.Time) string {
 }
 
 func formatFeedCounts(c client.FeedCounts) string {
-	text := fmt.Sprintf("%s: %s new, %s there already, %s rejected", words.Counted(c.Lines, "line"), words.Counted(c.Rows, "row"), words.Count(c.Present), words.Count(c.Rejected))
+	text := fmt.Sprintf("%s: %s new, %s already stored, %s rejected",
+		words.Counted(c.Lines, "line"), words.Counted(c.Rows, "row"), words.Count(c.Present), words.Count(c.Rejected))
 	if c.Corrected > 0 {
 		text += "; corrected the total of " + words.Counted(c.Corrected, "order")
 	}
@@ -98,8 +100,8 @@ func formatFeedCounts(c client.FeedCounts) string {
 func printFiles(out io.Writer, files []client.FeedFile) {
 	for _, file := range slices.Backward(files) {
 		fmt.Fprintf(out, "%s: %s, %s\n", output.OneLine(file.Name), file.State, formatFeedCounts(file.FeedCounts))
-		for _, remark := range file.Remarks {
-			fmt.Fprintf(out, "  %s\n", output.OneLine(remark))
+		for _, note := range file.Remarks {
+			fmt.Fprintf(out, "  %s\n", output.OneLine(note))
 		}
 	}
 }
@@ -119,14 +121,15 @@ type listFeedsCmd struct{ serviceFlags }
 // Run lists the feeds.
 func (c *listFeedsCmd) Run(ctx context.Context, s streams) error {
 	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
-		all, err := callWithTimeout(ctx, f, f.List)
+		feeds, err := callWithTimeout(ctx, f, f.List)
 		if err != nil {
 			return err
 		}
-		return output.Print(s.out, c.JSON, client.FeedList{Feeds: all}, feedTable(all...).Write)
+		return output.Print(s.out, c.JSON, client.FeedList{Feeds: feeds}, feedTable(feeds...).Write)
 	})
 }
 
+// namedFeed holds the argument and the flags that all commands for one feed share.
 type namedFeed struct {
 	Name string `arg:"" help:"Name of the feed."`
 
@@ -156,7 +159,7 @@ func (c *showFeedCmd) Run(ctx context.Context, s streams) error {
 			_, err := io.WriteString(s.out, e.Text)
 			return err
 		}
-		fmt.Fprintf(s.out, "From %s, %s\n", output.OneLine(e.From), e.Schedule)
+		fmt.Fprintf(s.out, "Source: %s, %s\n", output.OneLine(e.From), e.Schedule)
 		printFiles(s.out, e.Files)
 		return feedTable(e).Write(s.out)
 	})
@@ -176,7 +179,8 @@ func (f feedSession) callAndWait(ctx context.Context, w waitFlags, call func(con
 	if err != nil {
 		return err
 	}
-	waits := !w.NoWait && e.Asked > e.Answered && e.State != "paused"
+	runPending := e.Asked > e.Answered // Asked counts the requested runs, and Answered those that have finished.
+	waits := !w.NoWait && runPending && e.State != "paused"
 	if waits {
 		if e, err = f.awaitRun(ctx, w.feedWaitLimit, e); err != nil {
 			return err
@@ -195,26 +199,27 @@ func (f feedSession) callAndWait(ctx context.Context, w waitFlags, call func(con
 	case run.Error != "" || e.State == "paused":
 		return exitError{1}
 	case run.Rejected > 0:
-		return exitError{3}
+		return exitError{exitRejected}
 	}
 	return nil
 }
 
+// pollRun shows the feed's progress until all runs that were requested so far have finished, or the feed is paused.
 func (f feedSession) pollRun(ctx context.Context, e client.Feed) (client.Feed, error) {
 	var line progressBar
 	defer line.erase(f.err)
-	name, asked, lastPrinted := e.Name, e.Asked, time.Now()
+	name, requestedRuns, lastPrinted := e.Name, e.Asked, time.Now()
 	err := poll.Until(ctx, 100*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
-		if e, err = f.get(ctx, name); err != nil || e.Answered >= asked || e.State == "paused" {
+		if e, err = f.get(ctx, name); err != nil || e.Answered >= requestedRuns || e.State == "paused" {
 			return true, err
 		}
-		text := name + ": waits for its turn"
+		text := name + ": queued"
 		if e.Running != nil {
 			text = name + ": " + describeRunProgress(e.Running)
 		}
 		if isTerminal(f.err) {
 			line.draw(f.err, text, 0, 0)
-		} else if time.Since(lastPrinted) >= progressEvery {
+		} else if time.Since(lastPrinted) >= progressInterval {
 			lastPrinted = time.Now()
 			fmt.Fprintln(f.err, text)
 		}
@@ -270,14 +275,14 @@ func (c *resumeFeedCmd) Run(ctx context.Context, s streams) error {
 	})
 }
 
-type removeFeedCmd struct {
+type deleteFeedCmd struct {
 	namedFeed
 	changeFlags
 }
 
-// Run removes the feed. It fetches the feed first to report a mistyped name, because the API's removal is idempotent
+// Run deletes the feed. It fetches the feed first to report a mistyped name, because the API's deletion is idempotent
 // and accepts unknown names.
-func (c *removeFeedCmd) Run(ctx context.Context, s streams) error {
+func (c *deleteFeedCmd) Run(ctx context.Context, s streams) error {
 	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
 		e, err := callWithTimeout(ctx, f, func(ctx context.Context) (client.Feed, error) {
 			e, err := f.Get(ctx, c.Name)
@@ -292,6 +297,6 @@ func (c *removeFeedCmd) Run(ctx context.Context, s streams) error {
 		if c.DryRun {
 			return output.DryRun(s.out, c.JSON, fmt.Sprintf("delete the feed %s and its %s", e.Name, words.Counted(e.Rejects, "rejected row")))
 		}
-		return output.Printf(s.out, c.JSON, e, "%s is removed, with %s. What it has loaded stays in %s.\n", e.Name, words.Counted(e.Rejects, "reject"), e.To)
+		return output.Printf(s.out, c.JSON, e, "Deleted feed %s and its %s. The imported rows stay in %s.\n", e.Name, words.Counted(e.Rejects, "rejected row"), e.To)
 	})
 }

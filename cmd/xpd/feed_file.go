@@ -44,13 +44,13 @@ func readFeed(path string) (f feed.Feed, dir string, err error) {
 	return f, filepath.Dir(path), nil
 }
 
-type newFeedCmd struct {
+type initFeedCmd struct {
 	Name string `arg:"" help:"Name of the feed."`
 	To   string `default:"events" enum:"events,assignments,attributes,table" placeholder:"KIND" help:"Destination of the rows: events, assignments, attributes or table."`
 }
 
 // Run writes NAME.feed.yaml and NAME.sample.csv.
-func (c *newFeedCmd) Run(s streams) error {
+func (c *initFeedCmd) Run(s streams) error {
 	if err := feed.CheckName(c.Name); err != nil {
 		return err
 	}
@@ -61,13 +61,13 @@ func (c *newFeedCmd) Run(s streams) error {
 	names := []string{c.Name + ".feed.yaml", c.Name + ".sample.csv"}
 	for _, name := range names {
 		if _, err := os.Lstat(name); err == nil {
-			return fmt.Errorf("%s is there already: choose another name, or remove it", name)
+			return fmt.Errorf("the file %s already exists: choose another feed name, or delete the file", name)
 		}
 	}
 	if err := errors.Join(os.WriteFile(names[0], []byte(text), 0o644), os.WriteFile(names[1], []byte(sample), 0o644)); err != nil { //nolint:gosec // the files contain no credentials
 		return err
 	}
-	_, err = fmt.Fprintf(s.out, "Wrote %s and %s. Make them yours, then: xpd feed test %[1]s\n", names[0], names[1])
+	_, err = fmt.Fprintf(s.out, "Wrote %s and %s. Edit both files, then run: xpd feed test %[1]s\n", names[0], names[1])
 	return err
 }
 
@@ -93,21 +93,22 @@ func (c *testFeedCmd) Run(ctx context.Context, s streams) error {
 		f.Test = feed.Test{Files: c.File, Treatments: f.Test.Treatments, Before: f.Test.Before}
 	}
 	if len(f.Test.Files) == 0 {
-		return fmt.Errorf("%s: %w", c.Feed, f.Wrong("test.files", "is missing: name samples there, or one by --file"))
+		return fmt.Errorf("%s: %w", c.Feed, f.Wrong("test.files", "is missing: list the sample files in this field, or pass a file with --file"))
 	}
 	r, err := trial.Run(ctx, f, c.Rows)
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.Feed, err)
 	}
 	r.Rejects = r.Rejects[:min(len(r.Rejects), max(c.Rows, 0))]
-	err = output.Print(s.out, c.JSON, r, func(out io.Writer) error { return printTrial(out, r, f.Test) })
+	err = output.Print(s.out, c.JSON, r, func(out io.Writer) error { return printTestResult(out, r, f.Test) })
 	if err == nil && len(r.Failures) > 0 {
 		return exitError{1}
 	}
 	return err
 }
 
-func printTrial(out io.Writer, r trial.Result, test feed.Test) error {
+// printTestResult prints the rows that a feed test loaded and rejected. It reports success only if test has expectations.
+func printTestResult(out io.Writer, r trial.Result, test feed.Test) error {
 	printFiles(out, r.Files)
 	err := (&output.Table{Rows: r.Rows}).Write(out)
 	for _, total := range r.Totals {

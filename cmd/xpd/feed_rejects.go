@@ -12,13 +12,13 @@ import (
 )
 
 func (f feedSession) listAllRejects(ctx context.Context, name string) ([]client.FeedReject, error) {
-	all := []client.FeedReject{}
-	for after := int64(0); ; after = all[len(all)-1].ID {
-		more, err := callWithTimeout(ctx, f, func(ctx context.Context) ([]client.FeedReject, error) { return f.Rejects(ctx, name, after) })
-		if err != nil || len(more) == 0 {
-			return all, err
+	rejects := []client.FeedReject{}
+	for after := int64(0); ; after = rejects[len(rejects)-1].ID {
+		page, err := callWithTimeout(ctx, f, func(ctx context.Context) ([]client.FeedReject, error) { return f.Rejects(ctx, name, after) })
+		if err != nil || len(page) == 0 {
+			return rejects, err
 		}
-		all = append(all, more...)
+		rejects = append(rejects, page...)
 	}
 }
 
@@ -27,14 +27,14 @@ type feedRejectsCmd struct{ namedFeed }
 // Run prints all rejected rows of the feed.
 func (c *feedRejectsCmd) Run(ctx context.Context, s streams) error {
 	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
-		all, err := f.listAllRejects(ctx, c.Name)
+		rejects, err := f.listAllRejects(ctx, c.Name)
 		if err != nil {
 			return err
 		}
 		if c.JSON {
-			return output.JSON(s.out, client.FeedRejects{Rejects: all})
+			return output.JSON(s.out, client.FeedRejects{Rejects: rejects})
 		}
-		return feed.WriteRejects(s.out, all)
+		return feed.WriteRejects(s.out, rejects)
 	})
 }
 
@@ -46,19 +46,20 @@ type retryRejectsCmd struct {
 	Force bool   `help:"Load the rows even if IDs have lost leading zeros or digits."`
 }
 
+// readCorrected reads the corrected rows from the file that the user has named.
 func (c *retryRejectsCmd) readCorrected() ([]client.FeedReject, error) {
 	in, err := os.Open(c.File)
 	if err != nil {
 		return nil, err
 	}
 	defer in.Close()
-	mended, err := feed.ReadRejects(in)
+	corrected, err := feed.ReadRejects(in)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.File, err)
-	} else if len(mended) == 0 || len(mended) > client.MaxGivenBack {
-		return nil, fmt.Errorf("%s has %s with cells: want 1 to %d", c.File, words.Counted(len(mended), "line"), client.MaxGivenBack)
+	} else if len(corrected) == 0 || len(corrected) > client.MaxGivenBack {
+		return nil, fmt.Errorf("%s has %s with data, but a retry requires 1 to %d lines", c.File, words.Counted(len(corrected), "line"), client.MaxGivenBack)
 	}
-	return mended, nil
+	return corrected, nil
 }
 
 // Run submits rejected rows for another attempt: the corrected rows in the file or, without a file, all rows unchanged.
@@ -71,21 +72,23 @@ func (c *retryRejectsCmd) Run(ctx context.Context, s streams) (err error) {
 	}
 	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
 		if len(corrected) > 0 && !c.Force {
-			kept, err := f.listAllRejects(ctx, c.Name)
+			stored, err := f.listAllRejects(ctx, c.Name)
 			if err != nil {
 				return err
 			}
-			if err := feed.CheckMended(kept, corrected); err != nil {
-				return fmt.Errorf("%s: %w, or say --force", c.File, err)
+			// Refuse IDs that a spreadsheet has reformatted, for example by dropping leading zeros.
+			if err := feed.CheckMended(stored, corrected); err != nil {
+				return fmt.Errorf("%s: %w, or pass --force to load the rows anyway", c.File, err)
 			}
 		}
 		return f.callAndWait(ctx, c.waitFlags, func(ctx context.Context) (client.Feed, error) {
-			given, err := f.GiveBack(ctx, c.Name, corrected)
-			if err == nil && given.Taken < max(int64(len(corrected)), 1) {
-				fmt.Fprintf(s.err, "Only %s taken back. Others are loaded or gone by now, or have to be mended at the source: "+
-					"those of a file that was refused, and, where lines are added up, those without an order.\n", words.Counted(given.Taken, "reject"))
+			retry, err := f.GiveBack(ctx, c.Name, corrected) // GiveBack queues the rows for a retry, and Taken counts the queued rows.
+			if err == nil && retry.Taken < max(int64(len(corrected)), 1) {
+				fmt.Fprintf(s.err, "Queued only %s for a retry. Any other rows have been loaded or deleted, or must be fixed at the source.\n"+
+					"You cannot retry the rows of a file that stopped the feed, or rows without an order ID in a feed that sums lines.\n",
+					words.Counted(retry.Taken, "rejected row"))
 			}
-			return given.Feed, err
+			return retry.Feed, err
 		})
 	})
 }

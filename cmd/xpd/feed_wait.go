@@ -15,13 +15,13 @@ import (
 
 // feedWaitLimit is the part of a feed command that decides how long the command waits for a run.
 type feedWaitLimit struct {
-	limited bool
+	limited bool // The user has passed --timeout explicitly.
 }
 
 // AfterApply is a hook of kong. Only an explicit --timeout limits the wait, because a large load takes much longer than
 // the flag's default, which is meant for one request.
-func (l *feedWaitLimit) AfterApply(called *kong.Context) error { //nolint:unparam // kong requires this signature.
-	l.limited = slices.ContainsFunc(called.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "timeout" })
+func (l *feedWaitLimit) AfterApply(parsed *kong.Context) error { //nolint:unparam // kong requires this signature.
+	l.limited = slices.ContainsFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "timeout" })
 	return nil
 }
 
@@ -42,7 +42,8 @@ func (f feedSession) awaitRun(ctx context.Context, limit feedWaitLimit, e client
 	return latest, exitError{1}
 }
 
-// describeRunProgress returns the number of fetched pages until the run has stored its first rows.
+// describeRunProgress returns the number of pages that the run has fetched from its source or, once the run has stored
+// rows, the current file and the row counts.
 func describeRunProgress(run *client.FeedRun) string {
 	if pages := run.DescribePages(); pages != "" {
 		return pages

@@ -33,11 +33,11 @@ func (c *holdoutCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
-	found, err := service.Reports().Holdout(ctx, content.HoldoutQuery{
+	report, err := service.Reports().Holdout(ctx, content.HoldoutQuery{
 		Domain: c.Domain, From: c.From, To: c.To, TimeZone: c.TZ, Experiment: c.Experiment, UnitType: c.UnitType,
 	})
 	if err != nil {
 		return conn.Explain(err)
 	}
-	return output.Print(s.out, c.JSON, found, found.WriteText)
+	return output.Print(s.out, c.JSON, report, report.WriteText)
 }

@@ -35,7 +35,7 @@ type importFlags struct {
 	Timeout   time.Duration `default:"2m" placeholder:"DURATION" help:"Maximum time to retry a batch."`
 	JSON      bool          `help:"Print the result as JSON."`
 
-	parsingFlags      `group:"How cells are read, where the file leaves it open:"`
+	parsingFlags      `group:"Parsing options, for formats that xpd cannot detect:"`
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
@@ -76,11 +76,11 @@ type importAssignmentsCmd struct {
 func (c *importAssignmentsCmd) Run(ctx context.Context, s streams) error {
 	warning := ""
 	if c.AssignedAtColumn == "" && c.AssignedAt.IsZero() && !c.NoExposure {
-		warning = "no time is given, so the units count as exposed since the run started, and what they did before does not count: " +
-			"if they were exposed at other times, import them with --assigned-at-column or --assigned-at, also later"
+		warning = "no assignment time was given, so the units count as exposed at the start of the run, and their earlier events are not counted. " +
+			"If the units were exposed at other times, import them with --assigned-at-column or --assigned-at, now or later"
 	}
-	return c.load(ctx, s, importKind{"assignments", warning}, func(ctx context.Context, to batchSender, o csvimport.Options) (csvimport.Result, error) {
-		return csvimport.ImportAssignments(ctx, to, o, csvimport.Assignments{
+	return c.runImport(ctx, s, importKind{"assignments", warning}, func(ctx context.Context, sender batchSender, o csvimport.Options) (csvimport.Result, error) {
+		return csvimport.ImportAssignments(ctx, sender, o, csvimport.Assignments{
 			Experiment: c.Experiment, UnitType: c.unitType(), UnitColumn: c.UnitColumn, TreatmentColumn: c.TreatmentColumn,
 			AssignedAtColumn: c.AssignedAtColumn, AssignedAt: c.AssignedAt, NoExposure: c.NoExposure,
 			Reading: c.reading(),
@@ -128,28 +128,29 @@ func (c *importEventsCmd) Run(ctx context.Context, s streams) error {
 		events.Columns = append(events.Columns, column)
 	}
 	if len(c.Event) == 0 && c.ItemsTotalColumn == "" && c.Type == "" && c.TypeColumn == "" {
-		return errors.New("nothing to import: name the column with the type of each event by --type-column, or columns that hold events by --event or --items-total-column")
+		return errors.New("nothing to import: specify the column with the event type (--type-column), " +
+			"or the columns that hold events (--event or --items-total-column)")
 	}
-	return c.load(ctx, s, importKind{what: "events"}, func(ctx context.Context, to batchSender, o csvimport.Options) (csvimport.Result, error) {
-		return csvimport.ImportEvents(ctx, to, o, events)
+	return c.runImport(ctx, s, importKind{name: "events"}, func(ctx context.Context, sender batchSender, o csvimport.Options) (csvimport.Result, error) {
+		return csvimport.ImportEvents(ctx, sender, o, events)
 	})
 }
 
-// importKind names the kind of rows that an import loads, with an optional warning to print before the import starts.
-type importKind struct{ what, warning string }
+// importKind names the kind of rows that an import loads ("assignments" or "events"), with an optional warning to print first.
+type importKind struct{ name, warning string }
 
-// load runs an import, shows its progress and prints the result.
-func (f importFlags) load(
-	ctx context.Context, s streams, l importKind,
-	run func(ctx context.Context, to batchSender, o csvimport.Options) (csvimport.Result, error),
+// runImport runs an import, shows its progress and prints the result.
+func (f importFlags) runImport(
+	ctx context.Context, s streams, kind importKind,
+	run func(ctx context.Context, sender batchSender, o csvimport.Options) (csvimport.Result, error),
 ) error {
-	var remarks []string
+	var notes []string
 	o := csvimport.Options{
 		File: f.File, Stdin: s.in, Rejects: f.rejectsPath(), BatchRows: f.BatchRows, Restart: f.Restart, Format: f.format(),
-		Remark: func(text string) { remarks = append(remarks, text) },
+		Remark: func(text string) { notes = append(notes, text) },
 	}
 	if f.DryRun {
-		return f.preview(s, &remarks, func(show func(csvimport.Line)) (csvimport.Result, error) {
+		return f.preview(s, &notes, func(show func(csvimport.Line)) (csvimport.Result, error) {
 			o.DryRun, o.Preview = true, show
 			return run(ctx, batchSender{}, o)
 		})
@@ -158,23 +159,23 @@ func (f importFlags) load(
 	if err != nil {
 		return err
 	}
-	warn(s.err, l.warning)
-	warn(s.err, f.unitTypeWarning(ctx, c, l.what == "events"))
-	p := newProgress(s.err, l.what)
+	warn(s.err, kind.warning)
+	warn(s.err, f.unitTypeWarning(ctx, c, kind.name == "events"))
+	p := newProgress(s.err, kind.name)
 	o.Progress = p.show
 	result, err := run(ctx, batchSender{c, f.Timeout}, o)
 	p.end()
 	if err != nil {
 		err = conn.Explain(err)
 		if result.Lines > 0 {
-			err = fmt.Errorf("%w\n%s lines are done; the same command carries on with the rest", err, formatThousands(result.Lines))
+			err = fmt.Errorf("%w\n%s lines were processed. Run the same command again to import the remaining lines", err, formatThousands(result.Lines))
 		}
 		return err
 	}
-	if err := f.print(s.out, l.what, result); err != nil {
+	if err := f.print(s.out, kind.name, result); err != nil {
 		return err
 	}
-	f.printRemarks(s, remarks)
+	f.printParsingNotes(s, notes)
 	if result.Rejected > 0 {
 		return exitError{exitRejected}
 	}
@@ -204,8 +205,8 @@ func (f importFlags) rejectsPath() string {
 	return f.File + csvimport.RejectsSuffix
 }
 
-// print writes the summary of the import.
-func (f importFlags) print(w io.Writer, what string, r csvimport.Result) error {
+// print writes the summary of the import. kind is "assignments" or "events".
+func (f importFlags) print(w io.Writer, kind string, r csvimport.Result) error {
 	if f.JSON {
 		out := struct {
 			csvimport.Result
@@ -217,10 +218,10 @@ func (f importFlags) print(w io.Writer, what string, r csvimport.Result) error {
 		}
 		return json.NewEncoder(w).Encode(out)
 	}
-	_, err := fmt.Fprintf(w, "%s lines: %s %s stored, %s were stored before\n",
-		formatThousands(r.Lines), formatThousands(r.Inserted), what, formatThousands(r.Present))
+	_, err := fmt.Fprintf(w, "%s lines: %s %s stored, %s already existed\n",
+		formatThousands(r.Lines), formatThousands(r.Inserted), kind, formatThousands(r.Present))
 	if err == nil && r.Rejected > 0 {
-		_, err = fmt.Fprintf(w, "%s lines were left out: %s says which and why\n", formatThousands(r.Rejected), f.rejectsPath())
+		_, err = fmt.Fprintf(w, "%s lines were rejected: see %s for the lines and the reasons\n", formatThousands(r.Rejected), f.rejectsPath())
 	}
 	return err
 }

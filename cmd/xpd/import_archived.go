@@ -23,7 +23,7 @@ type importArchivedCmd struct {
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
-// Limits of a batch.
+// These limits cap the size of one restore request.
 const (
 	maxRestoredRows  = 5000
 	maxRestoredBytes = 900_000 // size as JSON
@@ -43,11 +43,12 @@ func (c *importArchivedCmd) Run(ctx context.Context, s streams) error {
 		}
 		if err != nil {
 			b.progress.end()
-			return fmt.Errorf("%w\nthe same command goes on", conn.Explain(err))
+			return fmt.Errorf("%w\nRun the same command again to continue", conn.Explain(err))
 		}
 	}
 	b.progress.end()
-	return output.Printf(s.out, c.JSON, b.done, "%s events came back, %s were there\n", formatThousands(int64(b.done.Inserted)), formatThousands(int64(b.done.Present)))
+	return output.Printf(s.out, c.JSON, b.done, "%s events restored, %s already existed\n",
+		formatThousands(int64(b.done.Inserted)), formatThousands(int64(b.done.Present)))
 }
 
 // restorer sends archived events to the service in batches.
@@ -56,9 +57,9 @@ type restorer struct {
 	timeout  time.Duration
 	progress *progress
 
-	rows  []months.Row
-	bytes int
-	done  months.Restored
+	rows  []months.Row    // the batch that has not been sent yet
+	bytes int             // size of rows as JSON
+	done  months.Restored // totals of the batches sent so far
 }
 
 func (b *restorer) add(ctx context.Context, r months.Row) error {
@@ -81,12 +82,12 @@ func (b *restorer) send(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, b.timeout)
 	defer cancel()
-	got, err := b.service.Restore(ctx, b.rows)
+	restored, err := b.service.Restore(ctx, b.rows)
 	if err != nil {
 		return err
 	}
-	b.done.Inserted += got.Inserted
-	b.done.Present += got.Present
+	b.done.Inserted += restored.Inserted
+	b.done.Present += restored.Present
 	b.rows, b.bytes = b.rows[:0], 0
 	b.progress.show(csvimport.Progress{Result: csvimport.Result{Lines: int64(b.done.Inserted + b.done.Present)}})
 	return nil

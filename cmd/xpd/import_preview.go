@@ -21,17 +21,17 @@ const (
 
 // preview prints how the first lines were parsed and which lines would be rejected.
 func (f importFlags) preview(
-	s streams, remarks *[]string, run func(show func(csvimport.Line)) (csvimport.Result, error),
+	s streams, notes *[]string, run func(show func(csvimport.Line)) (csvimport.Result, error),
 ) error {
-	understood, rejected := 0, 0
+	accepted, rejected := 0, 0
 	result, err := run(func(l csvimport.Line) {
 		switch {
 		case l.Reason != "":
 			if rejected++; rejected <= previewRejects {
-				fmt.Fprintf(s.out, "line %d would be left out: %s\n", l.Number, l.Reason)
+				fmt.Fprintf(s.out, "line %d would be rejected: %s\n", l.Number, l.Reason)
 			}
-		case understood < previewLines:
-			understood++
+		case accepted < previewLines:
+			accepted++
 			if len(l.Rows) == 0 {
 				l.Rows = []string{"nothing to store"}
 			}
@@ -41,26 +41,26 @@ func (f importFlags) preview(
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(s.out, "%s lines, of which %s would be left out; nothing was sent, and the service may refuse more, such as unknown treatments\n",
+	fmt.Fprintf(s.out, "%s lines, of which %s would be rejected. Nothing was imported. The server may reject more lines, such as lines with unknown treatments.\n",
 		formatThousands(result.Lines), formatThousands(result.Rejected))
-	f.printRemarks(s, *remarks)
+	f.printParsingNotes(s, *notes)
 	if result.Rejected > 0 {
 		return exitError{exitRejected}
 	}
 	return nil
 }
 
-// printRemarks prints one line of notes on how the file was parsed. With --json the line goes to stderr, so that stdout
+// printParsingNotes prints one line of notes on how the file was parsed. With --json the line goes to stderr, so that stdout
 // contains only JSON.
-func (f importFlags) printRemarks(s streams, remarks []string) {
-	if len(remarks) == 0 {
+func (f importFlags) printParsingNotes(s streams, notes []string) {
+	if len(notes) == 0 {
 		return
 	}
 	w := s.out
 	if f.JSON {
 		w = s.err
 	}
-	fmt.Fprintln(w, "as it was read:", strings.Join(remarks, "; "))
+	fmt.Fprintln(w, "parsing notes:", strings.Join(notes, "; "))
 }
 
 func warn(w io.Writer, text string) {
@@ -71,10 +71,10 @@ func warn(w io.Writer, text string) {
 
 func (f importFlags) unitType() string { return cmp.Or(f.UnitType, "user") }
 
-// unitTypeWarning returns a warning if no layer has the unit type, or "" if the layers cannot be listed. Events name no
-// experiment that would reject a wrong type. For events it therefore also warns if several types exist and --unit-type
-// is not set.
-func (f importFlags) unitTypeWarning(ctx context.Context, c *client.Client, events bool) string {
+// unitTypeWarning returns a warning if no layer has the import's unit type. For an import of events (isEvents), it also
+// warns if several types exist and --unit-type is not set, because events name no experiment that would reject a wrong
+// type. It returns "" if no warning applies or the layers cannot be listed.
+func (f importFlags) unitTypeWarning(ctx context.Context, c *client.Client, isEvents bool) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	layers, err := c.Layers(ctx)
@@ -88,9 +88,11 @@ func (f importFlags) unitTypeWarning(ctx context.Context, c *client.Client, even
 	slices.Sort(known)
 	switch known = slices.Compact(known); {
 	case !slices.Contains(known, f.unitType()):
-		return fmt.Sprintf("no layer has units of type %q, so no experiment counts them; there are: %s (--unit-type)", f.unitType(), strings.Join(known, ", "))
-	case events && f.UnitType == "" && len(known) > 1:
-		return fmt.Sprintf("the ids are taken for those of type %q, and count in no experiment on other units: say --unit-type, one of %s", f.unitType(), strings.Join(known, ", "))
+		return fmt.Sprintf("no layer has the unit type %q, so no experiment counts these units: set --unit-type to one of %s",
+			f.unitType(), strings.Join(known, ", "))
+	case isEvents && f.UnitType == "" && len(known) > 1:
+		return fmt.Sprintf("the IDs are imported with the unit type %q, so experiments on other unit types ignore these events: set --unit-type to one of %s",
+			f.unitType(), strings.Join(known, ", "))
 	}
 	return ""
 }

@@ -11,20 +11,20 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// progressEvery is the interval between progress lines when the output is not a terminal.
-const progressEvery = 5 * time.Second
+// progressInterval is the interval between progress lines when the output is not a terminal.
+const progressInterval = 5 * time.Second
 
 // progress shows an import's progress as a bar on a terminal, and as an occasional line otherwise.
 type progress struct {
 	w        io.Writer
-	what     string
+	kind     string // "assignments" or "events"
 	terminal bool
 	bar      progressBar
 	last     time.Time // when the last line was printed
 }
 
-func newProgress(w io.Writer, what string) *progress {
-	return &progress{w: w, what: what, terminal: isTerminal(w), last: time.Now()}
+func newProgress(w io.Writer, kind string) *progress {
+	return &progress{w: w, kind: kind, terminal: isTerminal(w), last: time.Now()}
 }
 
 func isTerminal(w io.Writer) bool {
@@ -36,20 +36,20 @@ func isTerminal(w io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-func (p *progress) show(now csvimport.Progress) {
+func (p *progress) show(current csvimport.Progress) {
 	if p.terminal {
-		p.bar.draw(p.w, p.what+": "+words.Size(now.Bytes), now.Bytes, now.Size)
+		p.bar.draw(p.w, p.kind+": "+words.Size(current.Bytes), current.Bytes, current.Size)
 		return
 	}
-	if time.Since(p.last) < progressEvery {
+	if time.Since(p.last) < progressInterval {
 		return
 	}
 	p.last = time.Now()
 	share := ""
-	if now.Size > 0 {
-		share = fmt.Sprintf(", %d %% of the file", 100*now.Bytes/now.Size)
+	if current.Size > 0 {
+		share = fmt.Sprintf(", %d %% of the file", 100*current.Bytes/current.Size)
 	}
-	fmt.Fprintf(p.w, "%s: %s lines%s, %s rejected\n", p.what, formatThousands(now.Lines), share, formatThousands(now.Rejected))
+	fmt.Fprintf(p.w, "%s: %s lines%s, %s rejected\n", p.kind, formatThousands(current.Lines), share, formatThousands(current.Rejected))
 }
 
 // end clears the bar.

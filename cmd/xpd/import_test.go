@@ -92,7 +92,7 @@ func TestImportAssignments(t *testing.T) {
 	if exit, ok := errors.AsType[exitError](err); !ok || exit.code != 3 {
 		t.Errorf("run() = %v, want exit code 3 for a rejected line", err)
 	}
-	want := "3 lines: 2 assignments stored, 0 were stored before\n1 lines were left out: " + path + ".rejects.csv says which and why\n"
+	want := "3 lines: 2 assignments stored, 0 already existed\n1 lines were rejected: see " + path + ".rejects.csv for the lines and the reasons\n"
 	if diff := cmp.Diff(want, out); diff != "" {
 		t.Errorf("output (-want +got):\n%s", diff)
 	}
@@ -137,7 +137,7 @@ func TestImport_fails(t *testing.T) {
 		{"no such column", []string{"assignments", path, "--experiment", "gate", "--unit-column", "user", "--treatment-column", "arm"}, `there is no column "user", but: id, arm`},
 		{"no such experiment", []string{"assignments", path, "--experiment", "none", "--unit-column", "id", "--treatment-column", "arm"}, "experiment: does not exist"},
 		{"no such file", []string{"events", path + "x", "--unit-column", "id", "--event", "a=arm"}, "no such file"},
-		{"nothing to import", []string{"events", path, "--unit-column", "id"}, "columns that hold events by --event"},
+		{"nothing to import", []string{"events", path, "--unit-column", "id"}, "columns that hold events (--event"},
 		{"two times", []string{"events", path, "--unit-column", "id", "--event", "a=arm", "--occurred-at-column", "arm", "--occurred-at", "2026-01-02T03:04:05Z"}, "can't be used together"},
 		{"no event column", []string{"events", path, "--unit-column", "id", "--event", "arm"}, `--event: "arm" is not TYPE=COLUMN`},
 	}
@@ -179,7 +179,7 @@ func TestProgress(t *testing.T) {
 	var log bytes.Buffer
 	p := newProgress(&log, "events")
 	p.show(now) // too soon
-	p.last = p.last.Add(-progressEvery)
+	p.last = p.last.Add(-progressInterval)
 	p.show(now)
 	p.end()
 	if diff := cmp.Diff("events: 1,234,567 lines, 50 % of the file, 8 rejected\n", log.String()); diff != "" {
@@ -187,7 +187,7 @@ func TestProgress(t *testing.T) {
 	}
 	for _, size := range []int64{0, 1000} {
 		var screen bytes.Buffer
-		bar := progress{w: &screen, what: "events", terminal: true}
+		bar := progress{w: &screen, kind: "events", terminal: true}
 		now.Size = size
 		bar.show(now)
 		bar.end()

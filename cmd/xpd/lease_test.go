@@ -18,7 +18,7 @@ func (w endsLease) Write(p []byte) (int, error) {
 	if w.said.Len() == 0 {
 		w.s.xpd("lease delete web-7 --dry-run", "would delete the lease "+w.id)
 		w.s.xpd("lease", "web-7", w.id)
-		w.s.xpd("lease end web-7", w.id+" has ended")
+		w.s.xpd("lease end web-7", "deleted lease "+w.id)
 	}
 	return w.said.Write(p)
 }

@@ -15,12 +15,12 @@ import (
 
 // linkCmd manages share links, which show results to users who have no token.
 type linkCmd struct {
-	New  linkNewCmd  `cmd:"" name:"create" aliases:"new" help:"Create a share link to an experiment's results." detail:"The link is shown only once."`
-	List linkListCmd `cmd:"" help:"List an experiment's active share links."`
-	End  linkEndCmd  `cmd:"" name:"delete" aliases:"end" help:"Delete a share link before it expires."`
+	New  linkCreateCmd `cmd:"" name:"create" aliases:"new" help:"Create a share link to an experiment's results." detail:"The link is shown only once."`
+	List linkListCmd   `cmd:"" help:"List an experiment's active share links."`
+	End  linkDeleteCmd `cmd:"" name:"delete" aliases:"end" help:"Delete a share link before it expires."`
 }
 
-type linkNewCmd struct {
+type linkCreateCmd struct {
 	Key     string   `arg:"" help:"Key of the experiment."`
 	Of      int      `name:"run" placeholder:"N" help:"Number of the run to share (default: the latest run)."`
 	For     string   `placeholder:"NAME" help:"Recipient of the link, as a note for xpd link list."`
@@ -30,13 +30,13 @@ type linkNewCmd struct {
 }
 
 // Run creates a link. It prints only the link to stdout.
-func (c *linkNewCmd) Run(ctx context.Context, s streams) error {
+func (c *linkCreateCmd) Run(ctx context.Context, s streams) error {
 	expires, err := c.Expires.expiry(time.Now())
 	if err != nil {
 		return err
 	}
 	if expires.IsZero() {
-		return errors.New("--expires: a link ends by itself, in 90d at the latest")
+		return errors.New("--expires: a share link must expire within 90 days; specify a duration such as 30d")
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
@@ -52,7 +52,7 @@ func (c *linkNewCmd) Run(ctx context.Context, s streams) error {
 		return output.JSON(s.out, l)
 	}
 	fmt.Fprintln(s.out, conn.Servers[0]+l.Path)
-	fmt.Fprintf(s.err, "Whoever has it sees the result of run %d until %s, at any node. To end it sooner: xpd link end %s %s\n",
+	fmt.Fprintf(s.err, "Anyone with this link can view the results of run %d on any node until %s. To revoke the link earlier: xpd link delete %s %s\n",
 		l.Run, l.ExpiresAt.Format(time.RFC3339), c.Key, l.ID)
 	return nil
 }
@@ -65,20 +65,20 @@ type linkListCmd struct {
 
 // Run lists the experiment's active links.
 func (c *linkListCmd) Run(ctx context.Context, s streams) error {
-	all, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]experiment.Link, error) {
+	links, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]experiment.Link, error) {
 		return cl.Links().Of(ctx, c.Key)
 	})
 	if err != nil {
 		return err
 	}
-	t := output.NewTable("ID", "RUN", "UNTIL", "BY", "FOR")
-	for _, l := range all {
+	t := output.NewTable("ID", "RUN", "EXPIRES", "CREATED BY", "RECIPIENT")
+	for _, l := range links {
 		t.AddRow(l.ID, l.Run, l.ExpiresAt.Format(time.RFC3339), cmp.Or(l.By, "-"), l.For)
 	}
-	return output.Print(s.out, c.JSON, all, t.Write)
+	return output.Print(s.out, c.JSON, links, t.Write)
 }
 
-type linkEndCmd struct {
+type linkDeleteCmd struct {
 	Key string `arg:"" help:"Key of the experiment."`
 	ID  string `arg:"" help:"ID of the link, as shown by xpd link list."`
 
@@ -86,8 +86,8 @@ type linkEndCmd struct {
 	serviceFlags
 }
 
-// Run revokes the link.
-func (c *linkEndCmd) Run(ctx context.Context, s streams) error {
+// Run deletes the link.
+func (c *linkDeleteCmd) Run(ctx context.Context, s streams) error {
 	if c.DryRun {
 		return c.preview(ctx, s)
 	}
@@ -97,19 +97,19 @@ func (c *linkEndCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
-	return output.Printf(s.out, c.JSON, out, "the link %s has ended\n", c.ID)
+	return output.Printf(s.out, c.JSON, out, "deleted link %s\n", c.ID)
 }
 
 // preview checks that the link exists, and prints what Run would do.
-func (c *linkEndCmd) preview(ctx context.Context, s streams) error {
-	all, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]experiment.Link, error) {
+func (c *linkDeleteCmd) preview(ctx context.Context, s streams) error {
+	links, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]experiment.Link, error) {
 		return cl.Links().Of(ctx, c.Key)
 	})
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(all, func(l experiment.Link) bool { return l.ID == c.ID }) {
-		return fmt.Errorf("%s has no active link %q: xpd link list %[1]s shows the IDs", c.Key, c.ID)
+	if !slices.ContainsFunc(links, func(l experiment.Link) bool { return l.ID == c.ID }) {
+		return fmt.Errorf("experiment %s has no active link %q: run xpd link list %[1]s to see the IDs", c.Key, c.ID)
 	}
 	return output.DryRun(s.out, c.JSON, "delete the link "+c.ID)
 }

@@ -59,7 +59,7 @@ func (c *localCmd) Run(ctx context.Context, s streams) error {
 		fmt.Fprintf(s.out, "The cluster's data is in %s.\n", cluster.Dir())
 	}
 	err = c.serve(ctx, cluster, s)
-	if _, taken := errors.AsType[*localcluster.PortError](err); taken {
+	if _, portInUse := errors.AsType[*localcluster.PortError](err); portInUse {
 		return err // No node was started.
 	}
 	if stopErr := stopCluster(context.WithoutCancel(ctx), cluster, s.err); err == nil {
@@ -71,7 +71,7 @@ func (c *localCmd) Run(ctx context.Context, s streams) error {
 func (c *localCmd) open() (*localcluster.Cluster, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find xpd: %w", err)
+		return nil, fmt.Errorf("find the xpd executable: %w", err)
 	}
 	return localcluster.Open(localcluster.Options{
 		Dir: c.Dir, Binary: self, Nodes: localNodes, BasePort: c.BasePort, PGBin: c.PGBin, Untried: c.PGUntried, PGUser: c.PGUser, Secure: c.Secure,
@@ -81,7 +81,7 @@ func (c *localCmd) open() (*localcluster.Cluster, error) {
 // serve starts the cluster and reports nodes that exit. It returns nil when ctx ends.
 func (c *localCmd) serve(ctx context.Context, cluster *localcluster.Cluster, s streams) error {
 	began := time.Now()
-	fmt.Fprintf(s.out, "Starting %d nodes, each xpd with its PostgreSQL …\n", localNodes)
+	fmt.Fprintf(s.out, "Starting %d nodes, each with xpd and PostgreSQL …\n", localNodes)
 	err := startWithSamples(ctx, cluster)
 	switch {
 	case ctx.Err() != nil:
@@ -92,19 +92,20 @@ func (c *localCmd) serve(ctx context.Context, cluster *localcluster.Cluster, s s
 	fmt.Fprintf(s.out, "Ready after %.1f s.\n", time.Since(began).Seconds())
 	writeWelcome(s.out, cluster)
 	showStatus(ctx, cluster, s)
-	fmt.Fprintln(s.out, "\nCtrl-C stops the cluster; the next start resumes with the same data.")
+	fmt.Fprintln(s.out, "\nPress Ctrl-C to stop the cluster. The next start resumes with the same data.")
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case death := <-cluster.Deaths():
-			fmt.Fprintf(s.err, "%v\nThe other nodes go on; %s comes back with the next start, or at once, in a terminal of its own, with\n  %s\n",
+			fmt.Fprintf(s.err, "%v\nThe other nodes keep running. Node %s restarts with the cluster. To restart the node now, run this in another terminal:\n  %s\n",
 				death, death.Node, death.Command)
 		}
 	}
 }
 
-// startWithSamples starts the cluster, waits until it is ready and installs the sample experiments.
+// startWithSamples starts the cluster, waits until it is ready and installs the sample experiments. A cluster that had no
+// experiments also gets sample assignments, exposures and events.
 func startWithSamples(ctx context.Context, cluster *localcluster.Cluster) error {
 	ctx, release := cluster.Guard(ctx)
 	defer release()
@@ -115,11 +116,11 @@ func startWithSamples(ctx context.Context, cluster *localcluster.Cluster) error 
 	if err != nil {
 		return err
 	}
-	had, err := cl.Experiments(ctx, "")
+	existing, err := cl.Experiments(ctx, "")
 	if err == nil {
 		err = simulation.Install(ctx, cl, simulation.Samples())
 	}
-	if err == nil && len(had) == 0 {
+	if err == nil && len(existing) == 0 {
 		err = simulation.Furnish(ctx, cl, time.Now())
 	}
 	return withCause(ctx, err)
@@ -143,7 +144,7 @@ func startCluster(ctx context.Context, cluster *localcluster.Cluster) error {
 }
 
 // errForced is the cancellation cause when the user forces the cluster to stop.
-var errForced = errors.New("it was asked to hurry")
+var errForced = errors.New("the user forced the shutdown")
 
 // stopCluster stops all nodes gracefully, or forcibly after another signal.
 func stopCluster(ctx context.Context, cluster *localcluster.Cluster, progress io.Writer) error {
@@ -156,7 +157,7 @@ func stopCluster(ctx context.Context, cluster *localcluster.Cluster, progress io
 			force(errForced)
 		}
 	}()
-	fmt.Fprintln(progress, "Stopping the cluster; Ctrl-C again forces it …")
+	fmt.Fprintln(progress, "Stopping the cluster. Press Ctrl-C again to force the shutdown …")
 	return cluster.Stop(ctx)
 }
 
@@ -185,7 +186,7 @@ func awaitSecondSignal(ctx context.Context) bool {
 // writeWelcome prints how to use the cluster.
 func writeWelcome(w io.Writer, cluster *localcluster.Cluster) {
 	urls := cluster.URLs()
-	fmt.Fprintf(w, "\nIn a browser: %s/console/\nAPI, the same at every node:\n  %s\n\nTry it:\n", urls[0], strings.Join(urls, "\n  "))
+	fmt.Fprintf(w, "\nConsole: %s/console/\nAPI (use any node):\n  %s\n\nExample requests:\n", urls[0], strings.Join(urls, "\n  "))
 	authFlags := ""
 	if cluster.CAFile() != "" {
 		for _, variable := range append(cluster.Env(), "XPD_SERVER="+strings.Join(urls, ","),
@@ -222,18 +223,18 @@ func showStatus(ctx context.Context, cluster *localcluster.Cluster, s streams) {
 	cmd.Env = append(os.Environ(), cluster.Env()...)
 	cmd.Stdout, cmd.Stderr = s.out, s.err
 	err = cmd.Run()
-	if _, ended := errors.AsType[*exec.ExitError](err); err != nil && !ended { // A nonzero exit code only reports the cluster's health.
+	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited { // A nonzero exit code only reports the cluster's health.
 		fmt.Fprintf(s.err, "pgctl status: %v\n", err)
 	}
 }
 
 // shortenPath returns path relative to the working directory if that form is shorter.
 func shortenPath(path string) string {
-	here, err := os.Getwd()
+	workDir, err := os.Getwd()
 	if err != nil {
 		return path
 	}
-	if rel, err := filepath.Rel(here, path); err == nil && len(rel) < len(path) {
+	if rel, err := filepath.Rel(workDir, path); err == nil && len(rel) < len(path) {
 		return rel
 	}
 	return path

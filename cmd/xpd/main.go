@@ -68,7 +68,7 @@ type cli struct {
 	Demo          demoCmd          `cmd:"" group:"Demos and benchmarks" help:"Inject faults into a local cluster and count lost writes."`
 	DemoRecommend demoRecommendCmd `cmd:"" group:"Demos and benchmarks" help:"Compare recommendation models in a local experiment."`
 	Simulate      simulateCmd      `cmd:"" group:"Demos and benchmarks" help:"Simulate users, edits and faults, and verify all responses."`
-	SimulateShop  simulateShopCmd  `cmd:"" hidden:"" group:"Demos and benchmarks" help:"Simulate an application that uses local evaluation. Started by xpd simulate."`
+	SimulateShop  simulateAppCmd   `cmd:"" hidden:"" group:"Demos and benchmarks" help:"Simulate an application that uses local evaluation. Started by xpd simulate."`
 	Bench         benchCmd         `cmd:"" group:"Demos and benchmarks" help:"Measure latency and write pauses on this machine."`
 	BenchFailover benchFailoverCmd `cmd:"" group:"Demos and benchmarks" help:"Measure write pauses during failovers (requires root)."`
 	BenchTuning   benchTuningCmd   `cmd:"" group:"Demos and benchmarks" help:"Measure the effect of PostgreSQL settings." detail:"The benchmark starts its own PostgreSQL servers and compares them side by side."`

@@ -23,10 +23,10 @@ type modelCmd struct {
 	Show    showModelCmd   `cmd:"" help:"Show a model's settings and its two stored versions."`
 	Train   trainModelCmd  `cmd:"" help:"Train a model now."`
 	Back    revertModelCmd `cmd:"" name:"revert" aliases:"back" help:"Revert a model to its previous version." detail:"Scheduled training stays suspended until you run xpd model train."`
-	Remove  removeModelCmd `cmd:"" name:"delete" aliases:"remove" help:"Delete a model."`
+	Remove  deleteModelCmd `cmd:"" name:"delete" aliases:"remove" help:"Delete a model."`
 	Rules   listRulesCmd   `cmd:"" name:"list-rules" aliases:"rules" help:"List the rules that exclude items from recommendations."`
 	Exclude excludeCmd     `cmd:"" aliases:"create-rule" help:"Create or replace a rule that excludes items."`
-	Include includeCmd     `cmd:"" name:"delete-rule" aliases:"include" help:"Delete an exclusion rule."`
+	Include deleteRuleCmd  `cmd:"" name:"delete-rule" aliases:"include" help:"Delete an exclusion rule."`
 }
 
 // modelSession bundles the API client, flags and streams of a model command.
@@ -60,31 +60,32 @@ func withModels(ctx context.Context, c serviceFlags, s streams, do func(context.
 }
 
 // modelTable has a row for each model, and notes about their quality and training.
-func modelTable(all []client.Model) *output.Table {
-	t := output.NewTable("NAME", "KIND", "STATE", "VERSION", "TRAINED", "PEOPLE", "ITEMS", "NEXT TRAINING")
-	t.IfEmpty = "There is no model: xpd model set most_popular bought_together als makes one of each kind."
-	for _, m := range all {
+func modelTable(models []client.Model) *output.Table {
+	t := output.NewTable("NAME", "KIND", "STATE", "VERSION", "TRAINED", "USERS", "ITEMS", "NEXT TRAINING")
+	t.IfEmpty = "No models exist. Run xpd model set most_popular bought_together als to create one model of each kind."
+	for _, m := range models {
 		v := cmp.Or(m.Serving, &client.ModelVersion{})
-		t.AddRow(m.Name, m.Settings.Kind, m.State, v.Version, formatRelativeTime(v.TrainedAt), words.Count(v.People), words.Count(v.Items), formatRelativeTime(m.NextTraining))
+		t.AddRow(m.Name, m.Settings.Kind, m.State, v.Version, formatRelativeTime(v.TrainedAt),
+			words.Count(v.People), words.Count(v.Items), formatRelativeTime(m.NextTraining))
 		if m.Serving != nil {
 			t.AddNotes(m.Name, recommend.SayCheck(*v))
 			t.AddNotes(m.Name, v.Remarks...)
 		}
 		switch {
 		case m.Progress != "":
-			t.AddNotes(m.Name, "its training "+m.Progress)
+			t.AddNotes(m.Name, "training: "+m.Progress)
 		case m.Error != "":
-			t.AddNotes(m.Name, "its last training has failed: "+m.Error)
+			t.AddNotes(m.Name, "the last training failed: "+m.Error)
 		}
 		if m.State == "held" {
-			t.AddNotes(m.Name, "it went back, and is not trained until xpd model train "+m.Name)
+			t.AddNotes(m.Name, "the model was reverted, so training is suspended until you run xpd model train "+m.Name)
 		}
 	}
 	return t
 }
 
-func (m modelSession) print(all ...client.Model) error {
-	return output.Print(m.out, m.JSON, client.ModelList{Models: all}, modelTable(all).Write)
+func (m modelSession) print(models ...client.Model) error {
+	return output.Print(m.out, m.JSON, client.ModelList{Models: models}, modelTable(models).Write)
 }
 
 type listModelsCmd struct{ serviceFlags }
@@ -92,14 +93,15 @@ type listModelsCmd struct{ serviceFlags }
 // Run lists the models.
 func (c *listModelsCmd) Run(ctx context.Context, s streams) error {
 	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
-		all, err := m.List(ctx)
+		models, err := m.List(ctx)
 		if err != nil {
 			return err
 		}
-		return m.print(all...)
+		return m.print(models...)
 	})
 }
 
+// namedModel holds the argument and the flags that all commands for one model share.
 type namedModel struct {
 	Name string `arg:"" help:"Name of the model."`
 
@@ -111,60 +113,63 @@ type showModelCmd struct{ namedModel }
 // Run prints a model's settings and versions.
 func (c *showModelCmd) Run(ctx context.Context, s streams) error {
 	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
-		one, err := m.Get(ctx, c.Name)
+		model, err := m.Get(ctx, c.Name)
 		if err != nil {
 			return err
 		} else if c.JSON {
-			return output.JSON(s.out, one)
+			return output.JSON(s.out, model)
 		}
-		fmt.Fprintln(s.out, recommend.SaySettings(one.Settings))
-		if v := one.Serving; v != nil && v.Factors > 0 {
+		fmt.Fprintln(s.out, recommend.SaySettings(model.Settings))
+		if v := model.Serving; v != nil && v.Factors > 0 {
 			fmt.Fprintf(s.out, "Version %d has %s and a regularization of %s.\n", v.Version, words.Counted(v.Factors, "factor"), words.Significant(v.Regularization, 3))
 		}
-		if v := one.Other; v != nil {
-			fmt.Fprintf(s.out, "Version %d is kept, trained %s from %s; %s.\n", v.Version, formatRelativeTime(v.TrainedAt), words.Counted(v.People, "unit"), recommend.SayCheck(*v))
+		if v := model.Other; v != nil { // Other is the stored version that is not being served.
+			fmt.Fprintf(s.out, "Version %d is also stored, and was trained %s on %s; %s.\n",
+				v.Version, formatRelativeTime(v.TrainedAt), words.Counted(v.People, "unit"), recommend.SayCheck(*v))
 		}
-		return m.print(one)
+		return m.print(model)
 	})
 }
 
-// awaitAndPrint waits, without a time limit, for the requested trainings, and prints the models.
-func (m modelSession) awaitAndPrint(ctx context.Context, w waitFlags, all []client.Model) error {
+// awaitAndPrint waits, without a time limit, for the requested trainings, and prints the models. The exit code is 1 if a
+// training failed, or if a model was reverted in the meantime (the state "held").
+func (m modelSession) awaitAndPrint(ctx context.Context, w waitFlags, models []client.Model) error {
 	var failed error
-	for i, one := range all {
-		if w.NoWait || one.Asked <= one.Answered {
+	for i, model := range models {
+		if w.NoWait || model.Asked <= model.Answered { // Asked counts the requested trainings, and Answered those that have finished.
 			continue
 		}
 		var err error
-		if all[i], err = m.awaitTraining(ctx, one); err != nil {
+		if models[i], err = m.awaitTraining(ctx, model); err != nil {
 			return err
 		}
-		if all[i].Error != "" || all[i].State == "held" {
+		if models[i].Error != "" || models[i].State == "held" {
 			failed = exitError{1}
 		}
 	}
-	return cmp.Or(m.print(all...), failed)
+	return cmp.Or(m.print(models...), failed)
 }
 
-func (m modelSession) awaitTraining(ctx context.Context, one client.Model) (client.Model, error) {
+// awaitTraining shows the model's progress until all trainings that were requested so far have finished.
+func (m modelSession) awaitTraining(ctx context.Context, model client.Model) (client.Model, error) {
 	var line progressBar
 	defer line.erase(m.err)
-	name, asked, lastPrinted := one.Name, one.Asked, time.Now()
+	name, requestedTrainings, lastPrinted := model.Name, model.Asked, time.Now()
 	err := poll.Until(ctx, 200*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
 		ctx, cancel := context.WithTimeout(ctx, m.Timeout)
 		defer cancel()
-		if one, err = m.Get(ctx, name); err != nil || one.Answered >= min(asked, one.Asked) {
+		if model, err = m.Get(ctx, name); err != nil || model.Answered >= min(requestedTrainings, model.Asked) {
 			return true, err
 		}
-		if text := name + ": " + one.Progress; isTerminal(m.err) {
+		if text := name + ": " + model.Progress; isTerminal(m.err) {
 			line.draw(m.err, text, 0, 0)
-		} else if time.Since(lastPrinted) >= progressEvery {
+		} else if time.Since(lastPrinted) >= progressInterval {
 			lastPrinted = time.Now()
 			fmt.Fprintln(m.err, text)
 		}
 		return false, nil
 	})
-	return one, err
+	return model, err
 }
 
 type setModelCmd struct {
@@ -212,8 +217,8 @@ func (c *setModelCmd) Run(ctx context.Context, s streams) error {
 			return err
 		}
 		settings := map[string]client.ModelSettings{}
-		for _, one := range existing {
-			settings[one.Name] = one.Settings
+		for _, model := range existing {
+			settings[model.Name] = model.Settings
 		}
 		for _, name := range c.Names {
 			if settings[name], err = recommend.Complete(name, c.applyFlags(settings[name])); err != nil {
@@ -221,13 +226,13 @@ func (c *setModelCmd) Run(ctx context.Context, s streams) error {
 				return exitError{1}
 			}
 		}
-		all := make([]client.Model, len(c.Names))
+		models := make([]client.Model, len(c.Names))
 		for i, name := range c.Names {
-			if all[i], err = m.Apply(callCtx, name, settings[name]); err != nil {
+			if models[i], err = m.Apply(callCtx, name, settings[name]); err != nil {
 				return err
 			}
 		}
-		return m.awaitAndPrint(ctx, c.waitFlags, all)
+		return m.awaitAndPrint(ctx, c.waitFlags, models)
 	})
 }
 
@@ -239,11 +244,11 @@ type trainModelCmd struct {
 // Run requests a training of the model.
 func (c *trainModelCmd) Run(ctx context.Context, s streams) error {
 	return withModels(ctx, c.serviceFlags, s, func(callCtx context.Context, m modelSession) error {
-		one, err := m.Train(callCtx, c.Name)
+		model, err := m.Train(callCtx, c.Name)
 		if err != nil {
 			return err
 		}
-		return m.awaitAndPrint(ctx, c.waitFlags, []client.Model{one})
+		return m.awaitAndPrint(ctx, c.waitFlags, []client.Model{model})
 	})
 }
 
@@ -256,31 +261,32 @@ type revertModelCmd struct {
 // Run reverts the model to its older version, or to --to. It is idempotent.
 func (c *revertModelCmd) Run(ctx context.Context, s streams) error {
 	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
-		one, err := m.Get(ctx, c.Name)
+		model, err := m.Get(ctx, c.Name)
 		if err != nil {
 			return err
 		}
-		if one.Other == nil {
-			fmt.Fprintln(s.err, "xpd: "+c.Name+" has no version before this one, which is number "+strconv.Itoa(cmp.Or(one.Serving, &client.ModelVersion{}).Version))
+		if model.Other == nil {
+			serving := cmp.Or(model.Serving, &client.ModelVersion{}).Version
+			fmt.Fprintln(s.err, "xpd: cannot revert model "+c.Name+": no version before the current version "+strconv.Itoa(serving)+" is stored")
 			return exitError{1}
 		}
-		if one, err = m.Serve(ctx, c.Name, cmp.Or(c.To, min(one.Serving.Version, one.Other.Version))); err != nil {
+		if model, err = m.Serve(ctx, c.Name, cmp.Or(c.To, min(model.Serving.Version, model.Other.Version))); err != nil {
 			return err
 		}
-		return m.print(one)
+		return m.print(model)
 	})
 }
 
-type removeModelCmd struct {
+type deleteModelCmd struct {
 	namedModel
 	changeFlags
 }
 
-// Run removes the model. It fetches the model first to report a mistyped name, because the API's removal is idempotent
+// Run deletes the model. It fetches the model first to report a mistyped name, because the API's deletion is idempotent
 // and accepts unknown names.
-func (c *removeModelCmd) Run(ctx context.Context, s streams) error {
+func (c *deleteModelCmd) Run(ctx context.Context, s streams) error {
 	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
-		one, err := m.Get(ctx, c.Name)
+		model, err := m.Get(ctx, c.Name)
 		if err == nil && !c.DryRun {
 			err = m.Remove(ctx, c.Name)
 		}
@@ -288,8 +294,8 @@ func (c *removeModelCmd) Run(ctx context.Context, s streams) error {
 			return err
 		}
 		if c.DryRun {
-			return output.DryRun(s.out, c.JSON, "delete the model "+one.Name)
+			return output.DryRun(s.out, c.JSON, "delete the model "+model.Name)
 		}
-		return output.Printf(s.out, c.JSON, one, "%s is removed. Whoever asks for it now is refused.\n", one.Name)
+		return output.Printf(s.out, c.JSON, model, "Deleted model %s. Requests for this model now fail.\n", model.Name)
 	})
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// outliersCmd lists events with implausible amounts or values, and can void them.
+// outliersCmd lists events with implausible amounts or values, and can void them so that no report counts them.
 type outliersCmd struct {
 	Amount   *float64 `placeholder:"AMOUNT" help:"Select purchases and refunds above this amount, such as 5000.00. Requires --currency (default: xpd's limit for amounts)."`
 	Currency string   `placeholder:"CODE" help:"Select only purchases in this currency, such as EUR."`
@@ -35,19 +35,20 @@ type outliersCmd struct {
 
 func (c *outliersCmd) buildQuery() (content.OutlierQuery, error) {
 	q := content.OutlierQuery{Currency: strings.ToUpper(c.Currency), Event: c.Event}
-	if c.Void && c.JSON && !c.Yes && !c.DryRun {
-		return q, errors.New("--void with --json cannot ask: say --yes")
+	mustPrompt := c.Void && !c.Yes && !c.DryRun
+	if mustPrompt && c.JSON {
+		return q, errors.New("--void with --json cannot prompt for confirmation: add --yes")
 	}
 	if c.Amount != nil {
 		minor := math.Round(*c.Amount * math.Pow10(words.CurrencyDigits(q.Currency)))
 		if !(minor > 0) || q.Currency == "" {
-			return q, errors.New("--amount must be above 0, and needs --currency")
+			return q, errors.New("--amount must be greater than 0 and requires --currency")
 		}
 		q.Amount = int64(min(minor, experiment.MaxAmount))
 	}
 	if c.Value != nil {
 		if !(*c.Value > 0) || q.Event == "" {
-			return q, errors.New("--value must be above 0, and needs --event")
+			return q, errors.New("--value must be greater than 0 and requires --event")
 		}
 		q.Value = min(*c.Value, experiment.MaxValue)
 	}
@@ -71,12 +72,12 @@ func (c *outliersCmd) Run(ctx context.Context, s streams) error {
 		err = c.print(s, found)
 	}
 	if err == nil && c.Void && !c.DryRun && len(found.Events) > 0 {
-		if !c.Yes && !confirm(s, "Take them back for good?") {
-			fmt.Fprintln(s.out, "nothing was taken back")
+		if !c.Yes && !confirm(s, "Void these events permanently?") {
+			fmt.Fprintln(s.out, "no events were voided")
 			return nil
 		}
 		found, err = service.Reports().VoidOutliers(ctx, q)
-		fmt.Fprintln(s.err, "took back", words.Counted(len(found.Events), "event"))
+		fmt.Fprintln(s.err, "voided", words.Counted(len(found.Events), "event"))
 	}
 	if err != nil {
 		return conn.Explain(err)
@@ -89,7 +90,7 @@ func (c *outliersCmd) Run(ctx context.Context, s streams) error {
 
 func (c *outliersCmd) print(s streams, found content.Outliers) error {
 	if len(found.Events) == 0 {
-		fmt.Fprintln(s.out, "no event has so large a number")
+		fmt.Fprintln(s.out, "no events exceed the limits")
 		return nil
 	}
 	t := output.NewTable("EVENT", "TYPE", "OCCURRED", "VALUE", "ITEMS TOTAL", "DISCOUNTS", "SENDER", "ORDER")
@@ -108,10 +109,10 @@ func (c *outliersCmd) print(s streams, found content.Outliers) error {
 	}
 	summary := words.Counted(len(found.Events), "event")
 	if found.More {
-		summary = "more than these " + summary
+		summary = "showing only the first " + summary
 	}
 	if !c.Void {
-		summary += "; take them back with --void"
+		summary += "; add --void to exclude these events from all reports"
 	}
 	if c.Void && c.DryRun {
 		summary += "; dry run: no events were voided"

@@ -43,7 +43,7 @@ type powerCmd struct {
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
-// Run prints the plan.
+// Run prints the result of the power analysis.
 func (c *powerCmd) Run(ctx context.Context, s streams) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
@@ -51,7 +51,7 @@ func (c *powerCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
-	found, err := service.Reports().Power(ctx, content.PowerQuery{
+	plan, err := service.Reports().Power(ctx, content.PowerQuery{
 		Lift: float64(c.Lift), Days: c.Days, Experiment: cmp.Or(c.Experiment, c.Like), Metric: c.Metric,
 		UnitsPerDay: c.UnitsPerDay, Rate: (*float64)(c.Rate), Mean: c.Mean, SD: c.SD,
 		Weights: c.Weights, Traffic: float64(c.Traffic), Goals: c.Goals, Power: float64(c.Power),
@@ -60,7 +60,7 @@ func (c *powerCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return conn.Explain(err)
 	}
-	return output.Print(s.out, c.JSON, found, found.WriteText)
+	return output.Print(s.out, c.JSON, plan, plan.WriteText)
 }
 
 // share is a fraction that can be written as 5% or 0.05.
@@ -72,11 +72,11 @@ func (s *share) UnmarshalText(text []byte) error {
 	n, err := strconv.ParseFloat(strings.TrimSpace(digits), 64)
 	switch {
 	case err != nil || math.IsNaN(n):
-		return errors.New("must be a share such as 5% or 0.05")
+		return errors.New("must be a percentage or a fraction, such as 5% or 0.05")
 	case percent:
 		n /= 100
 	case math.Abs(n) > 1:
-		return errors.New("must be a share such as 5% or 0.05: for " + digits + " percent, say " + digits + "%")
+		return errors.New("must be a percentage or a fraction, such as 5% or 0.05: for " + digits + " percent, write " + digits + "%")
 	}
 	*s = share(n)
 	return nil

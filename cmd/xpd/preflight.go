@@ -18,7 +18,7 @@ import (
 func (c *runCmd) checkSecretFile(ctx context.Context, log *slog.Logger) {
 	info, err := os.Stat(c.SecretFile)
 	if err == nil && info.Mode().Perm()&0o007 != 0 {
-		log.WarnContext(ctx, "--secret-file may be read by everybody on this host, and anyone who has it controls the cluster: chmod 600", "file", c.SecretFile)
+		log.WarnContext(ctx, "--secret-file is world-readable, and anyone who has the secret controls the cluster: run chmod 600 on the file", "file", c.SecretFile)
 	}
 }
 
@@ -35,8 +35,8 @@ func (c *runCmd) checkPort(ctx context.Context, node pgcluster.NodeID, members [
 	if !isAddrInUse(ctx, members[i].PGAddr()) {
 		return nil
 	}
-	return fmt.Errorf("--cluster: somebody listens at %s, where the PostgreSQL of %s is to: stop that, or take its data over with --adopt, "+
-		"or name another port: %s=HOST:HTTP:RAFT:POSTGRES", members[i].PGAddr(), node, node)
+	return fmt.Errorf("--cluster: the address %s for the PostgreSQL of node %s is already in use: stop the process that listens there, "+
+		"adopt its data with --adopt, or choose another port with %s=HOST:HTTP:RAFT:POSTGRES", members[i].PGAddr(), node, node)
 }
 
 // isAddrInUse reports whether another process listens at addr. It ignores other errors, which surface when the address

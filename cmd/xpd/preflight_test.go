@@ -27,10 +27,10 @@ func TestRun_refusesATakenPort(t *testing.T) {
 	err = run(t.Context(), []string{
 		"run", "--node", "n1", "--cluster", "n1=127.0.0.1:1:2:" + taken + ",n2=127.0.0.1:3:4:5", "--dir", filepath.Join(dir, "n1"), "--secret-file", secret,
 	}, streams{strings.NewReader(""), &out, &errOut})
-	if err == nil || !strings.HasPrefix(err.Error(), "--cluster: somebody listens at 127.0.0.1:"+taken) {
+	if err == nil || !strings.HasPrefix(err.Error(), "--cluster: the address 127.0.0.1:"+taken+" for the PostgreSQL of node n1 is already in use") {
 		t.Errorf("run = %v, want it refused because of the port", err)
 	}
-	if !strings.Contains(errOut.String(), "--secret-file may be read by everybody") {
+	if !strings.Contains(errOut.String(), "--secret-file is world-readable") {
 		t.Errorf("logged %q, want a word about the secret", errOut.String())
 	}
 	if _, err := os.Stat(filepath.Join(dir, "n1")); err == nil {

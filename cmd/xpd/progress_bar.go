@@ -12,6 +12,7 @@ import (
 // progressBar is a one-line progress display for a terminal. The zero value is ready to use.
 type progressBar struct{ began time.Time }
 
+// clearLine is the terminal sequence that returns the cursor to the first column and erases the line.
 const clearLine = "\r\x1b[K"
 
 // draw redraws the bar. If total is 0 (unknown), draw shows only the label.

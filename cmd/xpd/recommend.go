@@ -29,32 +29,33 @@ type recommendCmd struct {
 // Run prints the recommendations. It stores nothing.
 func (c *recommendCmd) Run(ctx context.Context, s streams) error {
 	if c.Limit < 1 { // The server would treat 0 as the default.
-		return errors.New("--limit must be at least 1")
+		return fmt.Errorf("--limit must be at least 1, got %d", c.Limit)
 	}
 	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
-		answer, err := m.Client.Models().Recommend(ctx, client.RecommendQuery{Unit: client.Unit{Type: c.Type, ID: c.ID}, Model: c.Model, Limit: c.Limit, Items: c.Item})
+		query := client.RecommendQuery{Unit: client.Unit{Type: c.Type, ID: c.ID}, Model: c.Model, Limit: c.Limit, Items: c.Item}
+		response, err := m.Client.Models().Recommend(ctx, query)
 		if err != nil {
 			return err
 		}
-		return output.Print(s.out, c.JSON, answer, recommendationTable(answer).Write)
+		return output.Print(s.out, c.JSON, response, recommendationTable(response).Write)
 	})
 }
 
-func recommendationTable(answer client.Recommendations) *output.Table {
-	t := output.NewTable("ITEM", "WHY")
-	t.IfEmpty = fmt.Sprintf("Nothing: all that %s knows was bought or is left out by a rule.", answer.Model)
-	if answer.Version == 0 {
-		t.IfEmpty = fmt.Sprintf("Nothing: %[1]s was not trained yet. xpd model show %[1]s says why.", answer.Model)
+func recommendationTable(response client.Recommendations) *output.Table {
+	t := output.NewTable("ITEM", "REASON")
+	t.IfEmpty = fmt.Sprintf("No recommendations: every item that model %s knows was already bought or is excluded by a rule.", response.Model)
+	if response.Version == 0 {
+		t.IfEmpty = fmt.Sprintf("No recommendations: model %[1]s has not been trained yet. Run xpd model show %[1]s to see why.", response.Model)
 	}
-	for _, one := range answer.Items {
-		why := "is popular"
-		if !one.Popular {
-			why = "because of “" + strings.Join(one.Because, "”, “") + "”"
+	for _, item := range response.Items {
+		reason := "popular item"
+		if !item.Popular {
+			reason = "because of “" + strings.Join(item.Because, "”, “") + "”"
 		}
-		t.AddRow(one.Item, why)
+		t.AddRow(item.Item, reason)
 	}
-	if answer.Stale {
-		t.Notes = []string{"The unit's latest events could not be read in time: ask again."}
+	if response.Stale {
+		t.Notes = []string{"The unit's latest events could not be read in time. Run the command again to include them."}
 	}
 	return t
 }
@@ -67,20 +68,20 @@ func (c *listRulesCmd) Run(ctx context.Context, s streams) error {
 }
 
 func (m modelSession) listRules(ctx context.Context) error {
-	all, err := m.Rules(ctx)
+	rules, err := m.Rules(ctx)
 	if err != nil {
 		return err
 	}
-	return m.printRuleTable(all...)
+	return m.printRuleTable(rules...)
 }
 
-func (m modelSession) printRuleTable(all ...client.ItemRule) error {
-	t := output.NewTable("RULE", "LEAVES OUT")
-	t.IfEmpty = "There is no rule: xpd model exclude NAME ITEM… makes one."
-	for _, r := range all {
+func (m modelSession) printRuleTable(rules ...client.ItemRule) error {
+	t := output.NewTable("RULE", "EXCLUDES")
+	t.IfEmpty = "No exclusion rules exist. Run xpd model exclude NAME ITEM… to create a rule."
+	for _, r := range rules {
 		t.AddRow(r.Name, recommend.SayRule(r))
 	}
-	return output.Print(m.out, m.JSON, client.ItemRuleList{Rules: all}, t.Write)
+	return output.Print(m.out, m.JSON, client.ItemRuleList{Rules: rules}, t.Write)
 }
 
 type excludeCmd struct {
@@ -101,19 +102,19 @@ type excludeCmd struct {
 func (c *excludeCmd) Run(ctx context.Context, s streams) error {
 	rule := client.ItemRule{Name: c.Name, Items: c.Items, Prefixes: c.Prefix, Only: c.Only, Models: c.Models}
 	if c.File != "" {
-		more, err := c.readFileItems(s.in)
+		fileItems, err := c.readFileItems(s.in)
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.File, err)
 		}
-		if len(more) == 0 && !c.AllowEmpty {
+		if len(fileItems) == 0 && !c.AllowEmpty {
 			return fmt.Errorf("%s has no items, so the rule %s is unchanged: check the export, or pass --allow-empty if the list is really empty", c.File, c.Name)
 		}
-		rule.Items = append(rule.Items, more...)
+		rule.Items = append(rule.Items, fileItems...)
 	} else if len(c.Items)+len(c.Prefix) == 0 {
-		return errors.New("name the rule first, and then its items, --file or --prefix")
+		return errors.New("no items to exclude: after the rule's name, list the items or pass --file or --prefix")
 	}
 	if i := slices.IndexFunc(c.Items, func(item string) bool { return strings.Contains(item, ",") }); i >= 0 {
-		fmt.Fprintf(s.err, "xpd: %q is taken as one item: put blanks between several\n", c.Items[i])
+		fmt.Fprintf(s.err, "xpd: %q is treated as one item: separate several items with spaces, not commas\n", c.Items[i])
 	}
 	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
 		for _, name := range c.Models {
@@ -143,22 +144,22 @@ func (c *excludeCmd) readFileItems(in io.Reader) ([]string, error) {
 	return readLineItems(in)
 }
 
-type includeCmd struct {
+type deleteRuleCmd struct {
 	Name string `arg:"" help:"Name of the rule."`
 
 	changeFlags
 	serviceFlags
 }
 
-// Run removes the rule and prints the remaining rules.
-func (c *includeCmd) Run(ctx context.Context, s streams) error {
+// Run deletes the rule and prints the remaining rules.
+func (c *deleteRuleCmd) Run(ctx context.Context, s streams) error {
 	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
-		all, err := m.Rules(ctx)
+		rules, err := m.Rules(ctx)
 		if err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(all, func(r client.ItemRule) bool { return r.Name == c.Name }) {
-			fmt.Fprintln(s.err, "xpd: there is no rule "+strconv.Quote(c.Name)+": xpd model rules lists them")
+		if !slices.ContainsFunc(rules, func(r client.ItemRule) bool { return r.Name == c.Name }) {
+			fmt.Fprintln(s.err, "xpd: exclusion rule "+strconv.Quote(c.Name)+" does not exist: run xpd model list-rules to see the rules")
 			return exitError{1}
 		}
 		if c.DryRun {

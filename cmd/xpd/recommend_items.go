@@ -19,7 +19,7 @@ func readColumnItems(in io.Reader, column string) (items []string, err error) {
 		return nil, err
 	}
 	defer t.Close()
-	place, err := t.Column(column)
+	index, err := t.Column(column)
 	for err == nil {
 		var row tabular.Row
 		var item string
@@ -27,10 +27,10 @@ func readColumnItems(in io.Reader, column string) (items []string, err error) {
 		case errors.Is(err, io.EOF):
 			return items, nil
 		case err != nil:
-		case row.Bad != "" || len(row.Fields) <= place:
-			err = fmt.Errorf("line %d: %s", row.Line, cmp.Or(row.Bad, "has too few fields"))
-		case !cells.IsAbsent(tabular.Trim(row.Fields[place])):
-			if item, err = cells.ID(row.Fields[place]); err != nil {
+		case row.Bad != "" || len(row.Fields) <= index:
+			err = fmt.Errorf("line %d: %s", row.Line, cmp.Or(row.Bad, "the row has too few fields"))
+		case !cells.IsAbsent(tabular.Trim(row.Fields[index])):
+			if item, err = cells.ID(row.Fields[index]); err != nil {
 				err = fmt.Errorf("line %d: %w", row.Line, err)
 			}
 			items = append(items, item)
@@ -68,8 +68,9 @@ func readLineItems(in io.Reader) ([]string, error) {
 			items = append(items, item)
 		}
 	}
-	if rows > 0 && rows >= len(items) || strings.ContainsRune(string(text), 0) {
-		return nil, errors.New("is a table, a workbook or packed: name the column with the items by --column, or put each item of a list in quotes")
+	if rows > 0 && rows >= len(items) || strings.ContainsRune(string(text), 0) { // A NUL byte indicates a binary file.
+		return nil, errors.New("the input looks like a table, a workbook or a compressed file: " +
+			"select the column of items with --column or, if the input is a plain list, put each item in quotes")
 	}
 	return items, nil
 }

@@ -48,7 +48,7 @@ func (c *recoverCmd) Run(ctx context.Context, s streams) (err error) {
 		return err
 	}
 	onlyMoved := len(describeMovedVoters(r, voters)) > 0 && len(voters) == len(r.State.Members)
-	c.describe(s, r, voters, onlyMoved)
+	c.printPlan(s, r, voters, onlyMoved)
 	if c.DryRun {
 		return output.DryRun(s.out, false, "continue the cluster with "+joinMemberIDs(voters))
 	}
@@ -61,22 +61,22 @@ func (c *recoverCmd) Run(ctx context.Context, s streams) (err error) {
 		return err
 	}
 	if onlyMoved {
-		fmt.Fprintf(s.out, "Done. Do the same on the other nodes, and start each xpd with its new address in --cluster.\n")
+		fmt.Fprintf(s.out, "Done. Run the same command on the other nodes, then start each xpd with its new address in --cluster.\n")
 		return nil
 	}
 	if err := raftstore.Recover(node, dir, voters, logger); err != nil {
 		return err
 	}
-	fmt.Fprintf(s.out, "Done. Start xpd on %s; then pgctl node remove takes out who is lost.\n", joinMemberIDs(voters))
+	fmt.Fprintf(s.out, "Done. Start xpd on %s, then remove the lost nodes with pgctl node remove.\n", joinMemberIDs(voters))
 	return nil
 }
 
 // restoreOwnership gives the files that root wrote in dir to the owner of dir, because the packaged xpd runs as
 // postgres.
 func restoreOwnership(dir string) error {
-	var folder syscall.Stat_t
-	if os.Geteuid() != 0 || syscall.Stat(dir, &folder) != nil {
-		return nil // Root has written nothing.
+	var stat syscall.Stat_t
+	if os.Geteuid() != 0 || syscall.Stat(dir, &stat) != nil {
+		return nil // The command does not run as root, or the directory does not exist.
 	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -84,25 +84,25 @@ func restoreOwnership(dir string) error {
 	}
 	defer root.Close()
 	return fs.WalkDir(root.FS(), ".", func(path string, _ fs.DirEntry, err error) error {
-		return errors.Join(err, root.Lchown(path, int(folder.Uid), int(folder.Gid)))
+		return errors.Join(err, root.Lchown(path, int(stat.Uid), int(stat.Gid)))
 	})
 }
 
-// checkRecoverable returns an error unless the node has a Raft state, and voters contains this node and only known
-// members.
+// checkRecoverable returns an error unless r, the Raft state on this node's disk, has members, and voters contains this
+// node and only known members.
 func checkRecoverable(r raftstore.Remains, node pgcluster.NodeID, voters []pgcluster.Member) error {
 	if len(r.State.Members) == 0 {
-		return errors.New("this node has never learned what its cluster agreed on: recover another survivor")
+		return fmt.Errorf("node %s has never received the cluster state: run xpd recover on another surviving node", node)
 	}
 	self := false
 	for _, v := range voters {
 		if _, known := r.State.Member(v.ID); !known {
-			return fmt.Errorf("%s is no member of the cluster: add it with pgctl node add once the others run", v.ID)
+			return fmt.Errorf("--members: node %s is not a member of the cluster: add it with pgctl node add after the other nodes are running", v.ID)
 		}
 		self = self || v.ID == node
 	}
 	if !self {
-		return fmt.Errorf("--members must name %s itself", node)
+		return fmt.Errorf("--members must include %s, the node that is being recovered", node)
 	}
 	return nil
 }
@@ -112,25 +112,27 @@ func describeMovedVoters(r raftstore.Remains, voters []pgcluster.Member) []strin
 	var moved []string
 	for _, v := range voters {
 		if m, _ := r.State.Member(v.ID); m.RaftAddr() != v.RaftAddr() {
-			moved = append(moved, fmt.Sprintf("%s is looked for at %s, no longer at %s.", v.ID, v.RaftAddr(), m.RaftAddr()))
+			moved = append(moved, fmt.Sprintf("The Raft address of %s changes from %s to %s.", v.ID, m.RaftAddr(), v.RaftAddr()))
 		}
 	}
 	return moved
 }
 
-func (c *recoverCmd) describe(s streams, r raftstore.Remains, voters []pgcluster.Member, onlyMoved bool) {
-	fmt.Fprintf(s.out, "What %s knows, up to Raft term %d, index %d:\n", c.Node, r.Term, r.Index)
+// printPlan prints this node's Raft state and the effects of the recovery. onlyMoved means that all members survive and
+// only their addresses change.
+func (c *recoverCmd) printPlan(s streams, r raftstore.Remains, voters []pgcluster.Member, onlyMoved bool) {
+	fmt.Fprintf(s.out, "Cluster state on %s, as of Raft term %d, index %d:\n", c.Node, r.Term, r.Index)
 	fmt.Fprintf(s.out, "  nodes %s\n", joinMemberIDs(r.State.Members))
 	fmt.Fprintf(s.out, "  epoch %d, primary %s, sync %s\n", r.State.Primary.Epoch, r.State.Primary.Node, r.State.Sync.Durable)
 	for _, line := range describeMovedVoters(r, voters) {
 		fmt.Fprintln(s.out, line)
 	}
 	if onlyMoved {
-		fmt.Fprintf(s.out, "All nodes stay in the Raft group, and nothing is forgotten.\n")
+		fmt.Fprintf(s.out, "All nodes stay in the Raft group, and no cluster state is lost.\n")
 		return
 	}
-	fmt.Fprintf(s.out, "The Raft group becomes %s alone. What only the lost nodes have agreed on is forgotten.\n", joinMemberIDs(voters))
-	fmt.Fprintf(s.out, "Make sure that no other node of the cluster runs, and that of the survivors none knows a\nhigher term, or of the same term a higher index.\n")
+	fmt.Fprintf(s.out, "The Raft group will contain only %s. Changes to the cluster state that only the lost nodes stored are discarded.\n", joinMemberIDs(voters))
+	fmt.Fprintf(s.out, "Make sure that no other node of the cluster is running, and that no survivor has a\nhigher term, or the same term and a higher index.\n")
 }
 
 func joinMemberIDs(members []pgcluster.Member) string {
@@ -143,7 +145,7 @@ func joinMemberIDs(members []pgcluster.Member) string {
 
 // requireYes returns an error unless the user types yes.
 func requireYes(ctx context.Context, s streams) error {
-	fmt.Fprint(s.err, "Type yes to go on: ")
+	fmt.Fprint(s.err, "Type yes to continue: ")
 	answer := make(chan string, 1)
 	go func() { // A terminal read cannot be canceled. After an interrupt, this goroutine ends when xpd exits.
 		line, err := bufio.NewReader(s.in).ReadString('\n')
@@ -159,5 +161,5 @@ func requireYes(ctx context.Context, s streams) error {
 			return nil
 		}
 	}
-	return errors.New("not confirmed: nothing was done")
+	return errors.New("not confirmed: nothing was changed")
 }

@@ -73,15 +73,15 @@ func TestRecover(t *testing.T) {
 	}{
 		{"not confirmed", "y\n", []string{"--node", "n1", "--members", n1}},
 		{"not confirmed", "yes", []string{"--node", "n1", "--members", n1}}, // it broke off
-		{"must name n1", "yes\n", []string{"--node", "n1", "--members", "n2=127.0.0.2:1:2:3"}},
-		{"n4 is no member", "yes\n", []string{"--node", "n1", "--members", n1 + ",n4=127.0.0.4"}},
+		{"must include n1", "yes\n", []string{"--node", "n1", "--members", "n2=127.0.0.2:1:2:3"}},
+		{"n4 is not a member", "yes\n", []string{"--node", "n1", "--members", n1 + ",n4=127.0.0.4"}},
 	} {
 		if _, err := command(refused.in, refused.args...); err == nil || !strings.Contains(err.Error(), refused.want) {
 			t.Errorf("recover %v = %v, want an error with %q", refused.args, err, refused.want)
 		}
 	}
 	out, err := command("yes\n", "--node", "n1", "--members", strings.Replace(members, "127.0.0.3", "127.0.0.9", 1))
-	if err != nil || !strings.Contains(out, "n3 is looked for at 127.0.0.9:2, no longer at 127.0.0.3:2") || !strings.Contains(out, "nothing is forgotten") {
+	if err != nil || !strings.Contains(out, "n3 changes from 127.0.0.3:2 to 127.0.0.9:2") || !strings.Contains(out, "no cluster state is lost") {
 		t.Errorf("with a new address: %v\n%s", err, out)
 	}
 	if out, err := command("", "--node", "n1", "--members", n1, "--dry-run", "--yes"); err != nil || strings.Contains(out, "Done.") {
@@ -91,7 +91,7 @@ func TestRecover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"nodes n1, n2, n3", "epoch 4, primary n2", "becomes n1 alone", "Done."} {
+	for _, want := range []string{"nodes n1, n2, n3", "epoch 4, primary n2", "will contain only n1.", "Done."} {
 		if !strings.Contains(out, want) {
 			t.Errorf("output lacks %q:\n%s", want, out)
 		}

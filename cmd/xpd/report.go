@@ -38,10 +38,10 @@ type reportCmd struct {
 // Run prints the report or its history.
 func (c *reportCmd) Run(ctx context.Context, s streams) error {
 	if !c.History && (c.TZ != "" || c.Metric != nil || c.CSV) {
-		return errors.New("--tz, --metric and --csv need --history")
+		return errors.New("--time-zone, --metric and --csv require --history")
 	}
 	if c.History && (c.By != "" || c.Days != 0 || c.Afresh) {
-		return errors.New("--by, --days and --afresh are for the report alone, not for its --history")
+		return errors.New("--by, --days and --recompute cannot be combined with --history")
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
@@ -59,7 +59,7 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 		}
 		return c.printHistory(s, found)
 	}
-	if c.Afresh && c.No == 0 { // The aggregates of earlier runs are frozen.
+	if c.Afresh && c.No == 0 { // --recompute rebuilds the aggregates only for the latest run, because those of earlier runs are frozen.
 		err := service.Reports().RebuildSums(ctx, c.Experiment)
 		// An older node lacks this route and rebuilds the aggregates as part of the report.
 		if p, ok := errors.AsType[*client.Problem](err); err != nil && (!ok || p.Type != client.ProblemNoRoute) {

@@ -62,10 +62,10 @@ func TestReport_numbersOutOfRange(t *testing.T) {
 	s.xpd("series --by month", "200.00", "3 purchases")
 
 	s.xpd("outliers", "92,233,720,368,547,758.07 EUR", "1e+200", "4 events", "--void")
-	s.xpd("outliers --void", "[y/N]", "nothing was taken back")
-	s.xpd("outliers --void --yes --dry-run", "4 events", "no events were voided")
-	s.xpd("outliers --void --yes", "took back 4 events")
-	s.xpd("outliers", "no event")
+	s.xpd("outliers --void", "[y/N]", "no events were voided")
+	s.xpd("outliers --void --yes --dry-run", "4 events", "dry run: no events were voided")
+	s.xpd("outliers --void --yes", "voided 4 events")
+	s.xpd("outliers", "no events exceed")
 	if got := s.xpd("report button --afresh", "blue 10 3", "green 10 3"); strings.Contains(got, "leaves out") {
 		t.Errorf("the events still count as left out: %s", got)
 	}
@@ -73,7 +73,7 @@ func TestReport_numbersOutOfRange(t *testing.T) {
 	// What is within the limits may still be too much for this shop.
 	s.store(1, "items_total, currency, sender", "500000, 'EUR', 3")
 	s.store(1, "items_total, currency", "500000, 'JPY'")
-	s.xpd("outliers --amount 4999.99 --currency eur --void --yes", "unsigned_page", "5,000.00 EUR", "took back 1 event")
+	s.xpd("outliers --amount 4999.99 --currency eur --void --yes", "unsigned_page", "5,000.00 EUR", "voided 1 event")
 	s.send("GET /v1/outliers?amount=5", "", http.StatusUnprocessableEntity, "currency")
 	s.send("GET /v1/outliers?currency=EUT", "", http.StatusUnprocessableEntity, "ISO 4217")
 }

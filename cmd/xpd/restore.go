@@ -28,7 +28,7 @@ type restoreCmd struct {
 // Run restores the data directory from which the new cluster starts.
 func (c *restoreCmd) Run(ctx context.Context, s streams) error {
 	if !c.Successor && !c.Copy {
-		return errors.New("say what the new cluster is: --successor if the old one is gone for good, --copy if it may live")
+		return errors.New("specify the new cluster's role: --successor if the old cluster is permanently gone, or --copy if the old cluster may still run")
 	}
 	target, err := c.Target(time.Local)
 	if err != nil {
@@ -38,17 +38,18 @@ func (c *restoreCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
-	done, err := c.Rescue(plan, keys, target, s.err).Found(ctx, c.Dir, c.PGData, c.Successor)
+	// Found restores the data directory of the new cluster's first node.
+	result, err := c.Rescue(plan, keys, target, s.err).Found(ctx, c.Dir, c.PGData, c.Successor)
 	if err != nil {
 		err = cmp.Or(ctx.Err(), err)
-		return fmt.Errorf("%w\nNothing is left of it; the same command may be tried again", err)
+		return fmt.Errorf("%w\nThe failed restore left no files behind. You can run the same command again", err)
 	}
 	if c.JSON {
-		return output.JSON(s.out, done)
+		return output.JSON(s.out, result)
 	}
-	fmt.Fprint(s.out, done.Reached())
-	fmt.Fprintf(s.out, "The old cluster was\n  %s\n", done.Heritage.Members)
-	fmt.Fprintf(s.out, "Now start xpd on every host, as for a new cluster; names and addresses may be others.\n"+
-		"The other hosts copy the data from here, and the cluster takes the settings that it had.\n")
+	fmt.Fprint(s.out, result.Reached())
+	fmt.Fprintf(s.out, "The old cluster had these members:\n  %s\n", result.Heritage.Members)
+	fmt.Fprintf(s.out, "Now start xpd on every host, as for a new cluster. The node names and addresses can differ from the old ones.\n"+
+		"The other hosts copy the data from this host, and the new cluster uses the old cluster's settings.\n")
 	return nil
 }

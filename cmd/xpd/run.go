@@ -80,10 +80,10 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 		return fmt.Errorf("--node: %w", err)
 	}
 	if c.PageRate < 1 || c.PageRate > 1_000_000 {
-		return fmt.Errorf("--page-rate %d: want 1 to 1000000 events a second", c.PageRate)
+		return fmt.Errorf("--page-rate must be between 1 and 1000000 events per second, got %d", c.PageRate)
 	}
 	if c.HostShare < 1 {
-		return fmt.Errorf("--host-share %d: want 1 or more nodes", c.HostShare)
+		return fmt.Errorf("--host-share must be at least 1, got %d", c.HostShare)
 	}
 	secret, err := readSecret(c.SecretFile)
 	if err != nil {
@@ -116,18 +116,21 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 	command := []string{"/proc/self/exe", "fence"} // stays this binary even after an upgrade replaces the file
 	if c.Watchdog != "" {
 		if c.Fence == daemon.FenceOff {
-			return errors.New("--watchdog needs the fence, but that is off")
+			return errors.New("--watchdog requires fencing, but --fence is off: set --fence to auto or always, or omit --watchdog")
 		}
 		command = append(command, "--watchdog", c.Watchdog)
 	}
 	return runDaemon(ctx, daemon.Options{
 		Fence: c.Fence, FenceCommand: command,
 		Node: node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret, Keys: credentials.Beside(c.SecretFile),
-		PGBin: c.PGBin, PGUntried: c.PGUntried, PGUser: c.PGUser, PGSettings: c.PGSetting, HostShare: c.HostShare, PGData: cmp.Or(c.Adopt, c.PGData), Adopt: c.Adopt != "", StopPostgres: c.StopPostgres,
+		PGBin: c.PGBin, PGUntried: c.PGUntried, PGUser: c.PGUser, PGSettings: c.PGSetting, HostShare: c.HostShare,
+		PGData: cmp.Or(c.Adopt, c.PGData), Adopt: c.Adopt != "", StopPostgres: c.StopPostgres,
+		// With --program-settings=auto, ForbidPrograms is nil, and the cluster's initial choice applies.
 		ForbidPrograms: map[string]*bool{"allow": new(false), "forbid": new(true)}[c.Programs], BeginForbidding: c.NewPrograms == "forbid",
-		TLSDir: c.TLSDir, TokenFile: c.Tokens, HealthListen: c.HealthListen, Reload: reload, Unprotected: c.Unprotected, HostNames: c.HostName, Origins: c.AllowOrigin, Proxy: proxy,
+		TLSDir: c.TLSDir, TokenFile: c.Tokens, HealthListen: c.HealthListen, Reload: reload,
+		Unprotected: c.Unprotected, HostNames: c.HostName, Origins: c.AllowOrigin, Proxy: proxy,
 		Drain: c.Drain, Timeout: c.Timeout, CacheUnits: c.CacheUnits, PageProxy: pageProxy, PageRate: c.PageRate,
-		Notify: c.Notify.all, NotifyAs: strings.Join(strings.Fields(c.NotifyAs), " "), Logger: logger,
+		Notify: c.Notify.list, NotifyAs: strings.Join(strings.Fields(c.NotifyAs), " "), Logger: logger,
 	})
 }
 
@@ -143,7 +146,7 @@ func runDaemon(ctx context.Context, o daemon.Options) error {
 		)
 		err := daemon.Run(ctx, o)
 		if restored, ok := errors.AsType[*daemon.RestoredError](err); ok && ctx.Err() == nil {
-			o.Logger.InfoContext(ctx, "beginning again, since the data were restored", "epoch", restored.Epoch)
+			o.Logger.InfoContext(ctx, "restarting the daemon because the cluster was restored from a backup", "epoch", restored.Epoch)
 			o.Restored = restored.Epoch
 			continue
 		}
@@ -151,7 +154,7 @@ func runDaemon(ctx context.Context, o daemon.Options) error {
 		if !ok {
 			return err
 		}
-		o.Logger.InfoContext(ctx, "beginning again with the cluster's version of PostgreSQL", "version", other.Major)
+		o.Logger.InfoContext(ctx, "restarting the daemon with the cluster's PostgreSQL version", "version", other.Major)
 		o.PGMajor = other.Major
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // receivers is the value of --notify, which is YAML both in the configuration file and on the command line.
-type receivers struct{ all []notify.Receiver }
+type receivers struct{ list []notify.Receiver }
 
 // Decode implements kong.MapperValue.
 func (r *receivers) Decode(ctx *kong.DecodeContext) (err error) {
@@ -21,15 +21,15 @@ func (r *receivers) Decode(ctx *kong.DecodeContext) (err error) {
 	if text, ok := value.(string); ok {
 		top, err := yamlfile.Parse([]byte(text))
 		if err != nil {
-			return errors.New("want YAML, such as {ops: {slack: NAME-OF-A-KEY}}")
+			return errors.New("the value must be valid YAML, such as {ops: {slack: CREDENTIAL-NAME}}")
 		}
 		if top == nil {
 			return nil
 		}
 		value = flagfile.Plain(top)
 	}
-	if r.all, err = notify.ParseReceivers(value); err != nil {
-		return fmt.Errorf("%w (docs/operations/notifications.md has examples)", err)
+	if r.list, err = notify.ParseReceivers(value); err != nil {
+		return fmt.Errorf("%w (see docs/operations/notifications.md for examples)", err)
 	}
 	return nil
 }

@@ -56,13 +56,13 @@ func TestRunConfig_notify(t *testing.T) {
 		return c.Run, err
 	}
 	for _, text := range []string{example, "\ufeff" + strings.ReplaceAll(example, "\n", "\r\n")} {
-		if r, err := read(text); err != nil || len(r.Notify.all) != 5 || r.NotifyAs != "shop-eu" {
+		if r, err := read(text); err != nil || len(r.Notify.list) != 5 || r.NotifyAs != "shop-eu" {
 			t.Errorf("read %+v: %v", r.Notify, err)
 		}
 	}
 	for text, want := range map[string]string{
 		"notify:\n  ops:\n    slack: https://chat.example/SECRET\n": "xpd.yaml:1: notify: --notify: ops: slack: want the name of a key",
-		"notify: https://chat.example/SECRET\n":                     "receivers by their names",
+		"notify: https://chat.example/SECRET\n":                     "receivers by name",
 		"notify:\n  ops: {slack: a}\n  ops: {slack: b}\n":           "xpd.yaml:3: ops: is given twice",
 	} {
 		if _, err := read(text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "SECRET") {

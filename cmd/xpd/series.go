@@ -45,7 +45,7 @@ func (c *seriesCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
-	found, err := service.Reports().Series(ctx, content.SeriesQuery{
+	series, err := service.Reports().Series(ctx, content.SeriesQuery{
 		By: content.Period(c.By), TimeZone: c.TZ, From: c.From, To: c.To, Experiment: c.Experiment, Event: c.Event,
 		Settings: content.Settings{Run: c.No, Tolerance: c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, AsOf: c.AsOf},
 	})
@@ -53,21 +53,21 @@ func (c *seriesCmd) Run(ctx context.Context, s streams) error {
 		return conn.Explain(err)
 	}
 	if c.JSON {
-		return output.JSON(s.out, found)
+		return output.JSON(s.out, series)
 	}
 	if !c.CSV {
-		found = found.Shown()
+		series = series.Shown() // Limit the number of currencies in the table.
 	}
-	for _, problem := range found.Problems {
+	for _, problem := range series.Problems {
 		fmt.Fprintln(s.err, "warning:", problem)
 	}
 	switch {
 	case c.CSV && c.Decimal:
-		return found.WriteSheet(s.out)
+		return series.WriteSheet(s.out)
 	case c.CSV:
-		return found.WriteCSV(s.out)
+		return series.WriteCSV(s.out)
 	}
-	return printSeries(s.out, found)
+	return printSeries(s.out, series)
 }
 
 // printSeries prints the series as a table, with human-readable amounts.

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	peoplePerSecond = 30               // default rate if --people is not set
-	faultInterval   = 30 * time.Second // much longer than a cluster needs to recover
-	shopLease       = 10 * time.Second
-	maxShops        = 32
+	usersPerSecond = 30               // default rate if --people is not set
+	faultInterval  = 30 * time.Second // much longer than a cluster needs to recover
+	appLease       = 10 * time.Second // duration of a simulated application's SDK lease
+	maxApps        = 32               // limit of --shops, the number of applications that use local evaluation
 )
 
 // simulateCmd runs simulated users against a cluster and checks every response with test oracles.
@@ -46,26 +46,26 @@ type simulateCmd struct {
 // Run prints the report, and fails if a guarantee was violated.
 func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 	if c.Duration < time.Second {
-		return fmt.Errorf("--duration %s: want 1s or more", c.Duration)
+		return fmt.Errorf("--duration must be at least 1s, got %s", c.Duration)
 	}
 	if c.People < 0 {
-		return fmt.Errorf("--people %d: want 1 or more", c.People)
+		return fmt.Errorf("--people must be at least 1, got %d", c.People)
 	}
-	if c.Shops < 0 || c.Shops > maxShops {
-		return fmt.Errorf("--shops %d: want 0 to %d", c.Shops, maxShops)
+	if c.Shops < 0 || c.Shops > maxApps {
+		return fmt.Errorf("--shops must be between 0 and %d, got %d", maxApps, c.Shops)
 	}
 	program, err := os.Executable()
 	if err != nil {
 		return err
 	}
 	if c.People == 0 {
-		c.People = int(peoplePerSecond * c.Duration.Seconds())
+		c.People = int(usersPerSecond * c.Duration.Seconds())
 	}
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
 	}
-	o := play.Options{Seed: c.Seed, People: c.People, Duration: c.Duration, Progress: s.err, Shops: &play.Shops{Number: c.Shops, Lease: shopLease}}
-	fmt.Fprintf(s.err, "%d people for %s, seed %d\n", o.People, o.Duration, o.Seed)
+	o := play.Options{Seed: c.Seed, People: c.People, Duration: c.Duration, Progress: s.err, Shops: &play.Shops{Number: c.Shops, Lease: appLease}}
+	fmt.Fprintf(s.err, "Simulating %d users for %s, seed %d\n", o.People, o.Duration, o.Seed)
 	if len(c.Server) > 0 {
 		o.Shops.Command = play.ShopCommand(program, c.Server, c.CA, c.TokenFile)
 		return c.runOnExistingCluster(ctx, s, o)
@@ -113,9 +113,9 @@ func (c *simulateCmd) print(s streams, r play.Report) error {
 	return err
 }
 
-// simulateShopCmd runs one simulated application with local evaluation, as a separate process that the simulation can
+// simulateAppCmd runs one simulated application with local evaluation, as a separate process that the simulation can
 // kill.
-type simulateShopCmd struct {
+type simulateAppCmd struct {
 	Name      string
 	Folder    string
 	Lease     time.Duration
@@ -125,7 +125,7 @@ type simulateShopCmd struct {
 }
 
 // Run reads requests from stdin and writes responses to stdout, until stdin ends.
-func (c *simulateShopCmd) Run(ctx context.Context, s streams) error {
+func (c *simulateAppCmd) Run(ctx context.Context, s streams) error {
 	conn, cl, err := openService(clientflags.Flags{Server: c.Server, CA: c.CA, TokenFile: c.TokenFile}, s)
 	if err != nil {
 		return err

@@ -22,12 +22,12 @@ import (
 // sinkCmd manages sinks, the destinations to which xpd continuously exports its data.
 type sinkCmd struct {
 	List   listSinksCmd  `cmd:"" default:"withargs" help:"List sinks with their offset, lag and last error."`
-	Add    addSinkCmd    `cmd:"" name:"create" aliases:"add" help:"Create a sink." detail:"xpd backfills existing rows, then streams new changes."`
+	Add    createSinkCmd `cmd:"" name:"create" aliases:"add" help:"Create a sink." detail:"xpd backfills existing rows, then streams new changes."`
 	Pause  pauseSinkCmd  `cmd:"" help:"Pause a sink. xpd retains its pending changes."`
 	Resume resumeSinkCmd `cmd:"" help:"Resume a sink from its last offset."`
 	Replay replaySinkCmd `cmd:"" help:"Send the current rows to a sink again."`
 	Wait   waitSinkCmd   `cmd:"" help:"Wait until a sink has received all data stored so far."`
-	Remove removeSinkCmd `cmd:"" name:"delete" aliases:"remove" help:"Delete a sink. Exported data stays at the destination."`
+	Remove deleteSinkCmd `cmd:"" name:"delete" aliases:"remove" help:"Delete a sink. Exported data stays at the destination."`
 }
 
 // callAndPrintSinks makes one API call and prints the resulting status of the sinks.
@@ -38,21 +38,21 @@ func callAndPrintSinks(ctx context.Context, c serviceFlags, s streams, call func
 	if err != nil {
 		return err
 	}
-	all, err := call(ctx, cl.Sinks())
+	status, err := call(ctx, cl.Sinks())
 	if p, ok := errors.AsType[*client.Problem](err); ok && slices.Contains([]int{http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity}, p.Status) {
 		return errors.New(p.Detail)
 	}
 	if err != nil {
 		return conn.Explain(err)
 	}
-	return output.Print(s.out, c.JSON, all, sinkTable(all).Write)
+	return output.Print(s.out, c.JSON, status, sinkTable(status).Write)
 }
 
 // sinkTable has a row for each sink, and notes about their problems.
-func sinkTable(all pipeline.Sinks) *output.Table {
-	t := output.NewTable("NAME", "STATE", "PLACE", "LAG", "KEPT FOR IT", "TO")
-	t.IfEmpty = "There is no sink: xpd sink add NAME ADDRESS makes one."
-	for _, s := range all.Sinks {
+func sinkTable(status pipeline.Sinks) *output.Table {
+	t := output.NewTable("NAME", "STATE", "OFFSET", "LAG", "BACKLOG", "DESTINATION")
+	t.IfEmpty = "No sinks exist. Run xpd sink create NAME ADDRESS to create a sink."
+	for _, s := range status.Sinks {
 		t.AddRow(s.Name, s.State(), s.Place, s.Lag(), words.Size(s.Backlog)+" of "+words.Size(s.MaxBacklog), s.Where())
 		t.AddNotes(s.Name, s.Remarks()...)
 	}
@@ -66,6 +66,7 @@ func (c *listSinksCmd) Run(ctx context.Context, s streams) error {
 	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) { return sinks.List(ctx) })
 }
 
+// namedSink holds the argument and the flags that all commands for one sink share.
 type namedSink struct {
 	Name string `arg:"" help:"Name of the sink."`
 
@@ -74,13 +75,13 @@ type namedSink struct {
 
 // preview checks that the sink exists, and prints action as the result of a dry run.
 func (c *namedSink) preview(ctx context.Context, s streams, action string) error {
-	all, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pipeline.Sinks, error) {
+	status, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pipeline.Sinks, error) {
 		return cl.Sinks().List(ctx)
 	})
 	if err != nil {
 		return err
 	}
-	if _, err := all.Named(c.Name); err != nil {
+	if _, err := status.Named(c.Name); err != nil {
 		return err
 	}
 	return output.DryRun(s.out, c.JSON, action)
@@ -91,7 +92,7 @@ type sinkSince struct {
 	From string `placeholder:"TIME" help:"Backfill only the assignments, exposures and events stored since this time: a UTC date (2026-12-01), a timestamp ('2026-12-01 14:05+01:00') or an age (36h)."`
 }
 
-func (f sinkSince) time() (*time.Time, error) { return parseTimeFlag("--from", f.From) }
+func (f sinkSince) parseFrom() (*time.Time, error) { return parseTimeFlag("--from", f.From) }
 
 // parseTimeFlag parses a date, a timestamp or a duration before now. It returns nil for empty text.
 func parseTimeFlag(flag, text string) (*time.Time, error) {
@@ -106,12 +107,12 @@ func parseTimeFlag(flag, text string) (*time.Time, error) {
 	}
 	t, err := pgcluster.ParseMoment(text, time.Local)
 	if err != nil {
-		return nil, fmt.Errorf("%s %w", flag, err)
+		return nil, fmt.Errorf("%s: %w", flag, err)
 	}
 	return &t, nil
 }
 
-type addSinkCmd struct {
+type createSinkCmd struct {
 	Name string `arg:"" help:"Name of the sink. Its credentials are the sink.NAME.… entries in each host's credentials file."`
 	To   string `arg:"" name:"address" help:"Destination: /DIRECTORY or s3://BUCKET/PREFIX for Parquet files, kafka://HOST:PORT/TOPIC, clickhouse://HOST:PORT/DATABASE, or an https:// URL for a webhook."`
 
@@ -127,18 +128,20 @@ type addSinkCmd struct {
 	serviceFlags
 }
 
-// Run adds the sink after the service has tested it.
-func (c *addSinkCmd) Run(ctx context.Context, s streams) error {
-	a := pipeline.Addition{Sink: pipeline.Sink{Name: c.Name, To: c.To, Tables: c.Tables, Reports: c.Reports != nil && *c.Reports}, Replace: c.Replace, Force: c.Force}
-	a.Every = int64((c.Every + time.Second - 1) / time.Second)
+// Run creates the sink. Unless --force is set, the server first tests the destination.
+func (c *createSinkCmd) Run(ctx context.Context, s streams) error {
+	a := pipeline.Addition{
+		Sink: pipeline.Sink{Name: c.Name, To: c.To, Tables: c.Tables, Reports: c.Reports != nil && *c.Reports}, Replace: c.Replace, Force: c.Force,
+	}
+	a.Every = int64((c.Every + time.Second - 1) / time.Second) // Round up to whole seconds.
 	var err error
 	if a.MaxBacklog, err = units.RAMInBytes(cmp.Or(c.MaxBacklog, "0")); err != nil {
-		return fmt.Errorf("--max-backlog %q: want a size such as 500MB or 20GB", c.MaxBacklog)
+		return fmt.Errorf("invalid --max-backlog %q: expected a size such as 500MB or 20GB", c.MaxBacklog)
 	}
 	if slices.Equal(a.Tables, []string{"all"}) {
 		a.Tables = nil
 	}
-	if a.From, err = c.time(); err != nil {
+	if a.From, err = c.parseFrom(); err != nil {
 		return err
 	}
 	if c.SinkCA != "" {
@@ -152,25 +155,25 @@ func (c *addSinkCmd) Run(ctx context.Context, s streams) error {
 		return err
 	}
 	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
-		all, err := sinks.List(ctx)
+		status, err := sinks.List(ctx)
 		if err != nil {
-			return all, err
+			return status, err
 		}
-		if was, err := all.Named(a.Name); err == nil && c.Replace {
-			c.inheritUnset(&a.Sink, was.Sink)
+		if existing, err := status.Named(a.Name); err == nil && c.Replace {
+			c.inheritUnset(&a.Sink, existing.Sink)
 		}
 		return sinks.Add(ctx, a)
 	})
 }
 
 // inheritUnset copies the settings that no flag sets from the existing sink.
-func (c *addSinkCmd) inheritUnset(s *pipeline.Sink, was pipeline.Sink) {
-	s.Every, s.MaxBacklog, s.CA = cmp.Or(s.Every, was.Every), cmp.Or(s.MaxBacklog, was.MaxBacklog), cmp.Or(s.CA, was.CA)
+func (c *createSinkCmd) inheritUnset(s *pipeline.Sink, existing pipeline.Sink) {
+	s.Every, s.MaxBacklog, s.CA = cmp.Or(s.Every, existing.Every), cmp.Or(s.MaxBacklog, existing.MaxBacklog), cmp.Or(s.CA, existing.CA)
 	if len(c.Tables) == 0 {
-		s.Tables = was.Tables
+		s.Tables = existing.Tables
 	}
 	if c.Reports == nil {
-		s.Reports = was.Reports
+		s.Reports = existing.Reports
 	}
 }
 
@@ -198,7 +201,7 @@ type replaySinkCmd struct {
 
 // Run starts a new backfill of the sink.
 func (c *replaySinkCmd) Run(ctx context.Context, s streams) error {
-	from, err := c.time()
+	from, err := c.parseFrom()
 	if err != nil {
 		return err
 	}
@@ -210,24 +213,24 @@ func (c *replaySinkCmd) Run(ctx context.Context, s streams) error {
 	})
 }
 
-type removeSinkCmd struct {
+type deleteSinkCmd struct {
 	namedSink
 	changeFlags
 }
 
-// Run removes the sink. It lists the sinks first to report a mistyped name, because the API's removal is idempotent and
+// Run deletes the sink. It lists the sinks first to report a mistyped name, because the API's deletion is idempotent and
 // accepts unknown names.
-func (c *removeSinkCmd) Run(ctx context.Context, s streams) error {
+func (c *deleteSinkCmd) Run(ctx context.Context, s streams) error {
 	if c.DryRun {
 		return c.preview(ctx, s, "delete the sink "+c.Name)
 	}
 	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
-		all, err := sinks.List(ctx)
+		status, err := sinks.List(ctx)
 		if err == nil {
-			_, err = all.Named(c.Name)
+			_, err = status.Named(c.Name)
 		}
 		if err != nil {
-			return all, err
+			return status, err
 		}
 		return sinks.Remove(ctx, c.Name)
 	})

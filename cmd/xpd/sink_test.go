@@ -103,26 +103,26 @@ func TestSink(t *testing.T) {
 		}
 	}
 	archive := "archive --yes --sink lake --allow-unverified --timeout 1m --before " + months.Name(ago(1))
-	says("sink list", false, "There is no sink")
-	says("sink add lake ftp://a", true, "want a folder's whole path")
+	says("sink list", false, "No sinks exist")
+	says("sink add lake ftp://a", true, "must be the absolute path of a directory")
 	says("sink add lake https://eva:horse@a", true, "sink.lake.password")
-	says("sink add Lake https://a", true, "small letters")
+	says("sink add Lake https://a", true, "lowercase letters")
 	says("sink add lake https://a --max-backlog much", true, "500MB")
 	says("sink add lake https://a --from soon", true, "--from")
 	says("sink pause lake", true, "no such sink")
-	says("archive --before 2020-01", true, "a folder for files, or --sink")
+	says("archive --before 2020-01", true, "a directory or --sink")
 
 	l.down.Store(true)
 	says("sink add lake https://a", true, "cannot be used: it is down")
 	says("sink add lake https://a --force --from 2999-01-01 --max-backlog 2GB", false, "of 2 GB https://a")
-	says("sink wait lake --timeout 5s", true, "takes nothing: it is down")
+	says("sink wait lake --timeout 5s", true, "keeps failing: it is down")
 	says("sink add lake https://b --force", true, "--replace")
 	says("sink add lake https://a --force --replace --tables units,events", false, "of 2 GB https://a (units, events)")
 	says("sink pause lake", false, "lake paused")
 	says(archive, true, "xpd sink resume lake")
 	l.down.Store(false)
 	says("sink resume lake", false, "lake")
-	says("sink wait lake", false, "lake: it may lack older rows")
+	says("sink wait lake", false, "lake: the sink may be missing older rows")
 	says(archive, true, "xpd sink replay lake")
 	if n := l.events(); n != 0 {
 		t.Errorf("the sink has %d events from before it was to begin", n)
@@ -130,7 +130,7 @@ func TestSink(t *testing.T) {
 
 	says("sink replay lake", false, "lake")
 	says("sink wait lake", false, "following")
-	says("sink add twin https://b", true, "empty it, or give another")
+	says("sink add twin https://b", true, "empty the destination, or use another address")
 	l.mu.Lock()
 	l.records = nil // behind its back
 	l.mu.Unlock()
@@ -139,11 +139,11 @@ func TestSink(t *testing.T) {
 	if left := s.count(t, `SELECT count(*) FROM event`); left > 0 || l.events() != stored {
 		t.Errorf("of %d events the sink has %d, and the database %d", stored, l.events(), left)
 	}
-	says("sink delete lak --dry-run", true, `no such sink as "lak", but lake`)
-	says("sink replay lak --dry-run", true, `no such sink as "lak", but lake`)
+	says("sink delete lak --dry-run", true, `no such sink: "lak" (existing sinks: lake)`)
+	says("sink replay lak --dry-run", true, `no such sink: "lak" (existing sinks: lake)`)
 	says("sink replay lake --dry-run", false, "Nothing was changed")
 	says("sink delete lake --dry-run --yes", false, "would delete the sink lake")
 	says("sink list --json", false, `"whole": true`)
-	says("sink remove lak", true, `no such sink as "lak", but lake`)
-	says("sink remove lake", false, "There is no sink")
+	says("sink remove lak", true, `no such sink: "lak" (existing sinks: lake)`)
+	says("sink remove lake", false, "No sinks exist")
 }

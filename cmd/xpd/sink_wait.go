@@ -20,16 +20,16 @@ func (c *waitSinkCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
-	all, err := awaitSink(ctx, cl.Sinks(), c.Name, c.Timeout, s.err)
+	status, err := awaitSink(ctx, cl.Sinks(), c.Name, c.Timeout, s.err)
 	if err != nil {
 		return conn.Explain(err)
 	}
-	return output.Print(s.out, c.JSON, all, sinkTable(all).Write)
+	return output.Print(s.out, c.JSON, status, sinkTable(status).Write)
 }
 
 // awaitSink waits until a sink has every change that was committed before the call. It fails if the sink is paused or
 // keeps failing for longer than timeout.
-func awaitSink(ctx context.Context, sinks client.Sinks, name string, timeout time.Duration, stderr io.Writer) (all pipeline.Sinks, err error) {
+func awaitSink(ctx context.Context, sinks client.Sinks, name string, timeout time.Duration, stderr io.Writer) (status pipeline.Sinks, err error) {
 	var wait pipeline.Wait
 	var line progressBar
 	defer line.erase(stderr)
@@ -37,29 +37,29 @@ func awaitSink(ctx context.Context, sinks client.Sinks, name string, timeout tim
 	err = poll.Until(ctx, 200*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		if all, err = sinks.List(ctx); err != nil {
+		if status, err = sinks.List(ctx); err != nil {
 			return false, err
 		}
-		s, err := all.Named(name)
+		s, err := status.Named(name)
 		switch {
 		case err != nil:
 			return false, err
-		case wait.Over(all, s):
+		case wait.Over(status, s):
 			return true, nil
 		case s.Paused:
-			return false, fmt.Errorf("sink %s is paused: xpd sink resume %[1]s", name)
+			return false, fmt.Errorf("sink %s is paused: run xpd sink resume %[1]s", name)
 		case s.Error == "":
 			lastHealthy = time.Now()
 		case time.Since(lastHealthy) > timeout:
-			return false, fmt.Errorf("sink %s takes nothing: %s", name, s.Error)
+			return false, fmt.Errorf("sink %s keeps failing: %s", name, s.Error)
 		}
 		if text := fmt.Sprintf("%s: %s, lag %s", name, s.State(), s.Lag()); isTerminal(stderr) {
 			line.draw(stderr, text, 0, 0)
-		} else if time.Since(lastPrinted) >= progressEvery {
+		} else if time.Since(lastPrinted) >= progressInterval {
 			lastPrinted = time.Now()
 			fmt.Fprintln(stderr, text)
 		}
 		return false, nil
 	})
-	return all, err
+	return status, err
 }

@@ -25,8 +25,8 @@ type targetCmd struct {
 	Versions targetVersionsCmd `cmd:"" help:"List a ${kind}'s versions with their authors and reasons."`
 }
 
-func targetKind(called *kong.Context) experiment.TargetKind {
-	return experiment.TargetKind(called.Selected().Parent.Name)
+func targetKind(parsed *kong.Context) experiment.TargetKind {
+	return experiment.TargetKind(parsed.Selected().Parent.Name)
 }
 
 // target is a domain, layer or segment, with a one-line summary for lists.
@@ -38,59 +38,60 @@ type target struct {
 func fetchTargets(ctx context.Context, c *client.Client, kind experiment.TargetKind) ([]target, error) {
 	switch kind {
 	case experiment.TargetDomain:
-		all, err := c.Targets().Domains(ctx)
-		return mapTargets(all, domainTarget), err
+		definitions, err := c.Targets().Domains(ctx)
+		return mapTargets(definitions, domainTarget), err
 	case experiment.TargetLayer:
-		all, err := c.Layers(ctx)
-		return mapTargets(all, layerTarget), err
+		definitions, err := c.Layers(ctx)
+		return mapTargets(definitions, layerTarget), err
 	case experiment.TargetSegment:
-		all, err := c.Targets().Segments(ctx)
-		return mapTargets(all, segmentTarget), err
+		definitions, err := c.Targets().Segments(ctx)
+		return mapTargets(definitions, segmentTarget), err
 	}
 	return nil, fmt.Errorf("unknown kind %q", kind)
 }
 
-func mapTargets[T any](all []T, convert func(T) target) []target {
-	out := make([]target, len(all))
-	for i, t := range all {
+func mapTargets[T any](definitions []T, convert func(T) target) []target {
+	out := make([]target, len(definitions))
+	for i, t := range definitions {
 		out[i] = convert(t)
 	}
 	return out
 }
 
 func domainTarget(d experiment.Domain) target {
-	what := "everybody"
+	summary := "all units"
 	if d.Parent != "" {
-		what = fmt.Sprintf("%g %% of %s", percentOf(d.Slots), d.Parent)
+		summary = fmt.Sprintf("%g %% of %s", percentOf(d.Slots), d.Parent)
 	}
 	if d.Holdout > 0 {
-		what += fmt.Sprintf(", %g %% held out", 100*float64(d.Holdout)/experiment.SlotCount)
+		summary += fmt.Sprintf(", %g %% held out", 100*float64(d.Holdout)/experiment.SlotCount)
 	}
 	d.Version, d.CreatedAt, d.UpdatedAt = 0, time.Time{}, time.Time{}
-	return target{d.Key, what, d.Description, d}
+	return target{d.Key, summary, d.Description, d}
 }
 
 func layerTarget(l client.Layer) target {
-	what := "divides " + l.UnitType + "s"
+	summary := "randomizes " + l.UnitType + "s"
 	definition := map[string]string{"key": l.Key, "unit_type": l.UnitType}
 	if l.Domain != "" {
-		what += " of " + l.Domain
+		summary += " in domain " + l.Domain
 		definition["domain"] = l.Domain
 	}
-	return target{l.Key, what, "", definition}
+	return target{l.Key, summary, "", definition}
 }
 
 func segmentTarget(g experiment.Segment) target {
-	what := g.Rule
+	summary := g.Rule
 	if g.Listed > 0 {
-		what = fmt.Sprintf("%d listed", g.Listed)
+		summary = fmt.Sprintf("%d listed IDs", g.Listed)
 		if g.Rule != "" {
-			what += " or " + g.Rule
+			summary += " or " + g.Rule
 		}
 	}
-	return target{g.Key, what, g.Description, map[string]string{"key": g.Key, "description": g.Description, "rule": g.Rule}}
+	return target{g.Key, summary, g.Description, map[string]string{"key": g.Key, "description": g.Description, "rule": g.Rule}}
 }
 
+// percentOf returns the share of traffic that the given traffic slots cover, in percent.
 func percentOf(slots []experiment.SlotRange) float64 {
 	n := 0
 	for _, s := range slots {
@@ -102,17 +103,17 @@ func percentOf(slots []experiment.SlotRange) float64 {
 type listTargetsCmd struct{ serviceFlags }
 
 // Run lists the domains, layers or segments.
-func (c *listTargetsCmd) Run(ctx context.Context, s streams, called *kong.Context) error {
-	all, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]target, error) {
-		return fetchTargets(ctx, cl, targetKind(called))
+func (c *listTargetsCmd) Run(ctx context.Context, s streams, parsed *kong.Context) error {
+	targets, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]target, error) {
+		return fetchTargets(ctx, cl, targetKind(parsed))
 	})
 	if err != nil {
 		return err
 	}
-	t, definitions := output.NewTable("KEY", "WHO", "DESCRIPTION"), make([]any, len(all))
-	for i, one := range all {
-		t.AddRow(one.key, one.summary, one.description)
-		definitions[i] = one.definition
+	t, definitions := output.NewTable("KEY", "AUDIENCE", "DESCRIPTION"), make([]any, len(targets))
+	for i, entry := range targets {
+		t.AddRow(entry.key, entry.summary, entry.description)
+		definitions[i] = entry.definition
 	}
 	return output.Print(s.out, c.JSON, definitions, t.Write)
 }
@@ -124,22 +125,22 @@ type showTargetCmd struct {
 }
 
 // Run prints one definition. The YAML is a one-element list under the key that xpd apply expects.
-func (c *showTargetCmd) Run(ctx context.Context, s streams, called *kong.Context) error {
-	kind := targetKind(called)
-	all, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]target, error) {
+func (c *showTargetCmd) Run(ctx context.Context, s streams, parsed *kong.Context) error {
+	kind := targetKind(parsed)
+	targets, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]target, error) {
 		return fetchTargets(ctx, cl, kind)
 	})
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(all, func(t target) bool { return t.key == c.Key })
+	i := slices.IndexFunc(targets, func(t target) bool { return t.key == c.Key })
 	if i < 0 {
-		return fmt.Errorf("there is no %s %q", kind, c.Key)
+		return fmt.Errorf("%s %q does not exist: run xpd %[1]s list to see the keys", kind, c.Key)
 	}
 	if c.JSON {
-		return output.JSON(s.out, all[i].definition)
+		return output.JSON(s.out, targets[i].definition)
 	}
-	return printYAML(s.out, map[string]any{string(kind) + "s": []any{all[i].definition}})
+	return printYAML(s.out, map[string]any{string(kind) + "s": []any{targets[i].definition}})
 }
 
 // printYAML writes v as YAML, with the fields in the order of its JSON encoding.
@@ -158,9 +159,9 @@ type targetVersionsCmd struct {
 }
 
 // Run prints the newest version first.
-func (c *targetVersionsCmd) Run(ctx context.Context, s streams, called *kong.Context) error {
+func (c *targetVersionsCmd) Run(ctx context.Context, s streams, parsed *kong.Context) error {
 	return printVersions(ctx, &c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.TargetVersion, error) {
-		return cl.Targets().Versions(ctx, targetKind(called), c.Key)
+		return cl.Targets().Versions(ctx, targetKind(parsed), c.Key)
 	}, func(v client.TargetVersion) client.TargetVersion { return v })
 }
 
@@ -179,18 +180,19 @@ func (c *experimentVersionsCmd) Run(ctx context.Context, s streams) error {
 	})
 }
 
+// printVersions prints the version history that list returns. convert extracts the fields that the text output shows.
 func printVersions[T any](
-	ctx context.Context, c *serviceFlags, s streams, list func(context.Context, *client.Client) ([]T, error), plain func(T) client.TargetVersion,
+	ctx context.Context, c *serviceFlags, s streams, list func(context.Context, *client.Client) ([]T, error), convert func(T) client.TargetVersion,
 ) error {
-	all, err := callService(ctx, *c, s, list)
+	versions, err := callService(ctx, *c, s, list)
 	if err != nil {
 		return err
 	}
 	if c.JSON {
-		return output.JSON(s.out, all)
+		return output.JSON(s.out, versions)
 	}
-	for _, one := range all {
-		v := plain(one)
+	for _, entry := range versions {
+		v := convert(entry)
 		line := fmt.Sprintf("version %d, %s", v.Version, v.At.Local().Format("2006-01-02 15:04"))
 		if v.Author != "" {
 			line += ", by " + v.Author
@@ -200,14 +202,14 @@ func printVersions[T any](
 		}
 		fmt.Fprintln(s.out, line)
 		for _, change := range v.Changes {
-			fmt.Fprintln(s.out, "   ", changeText(change))
+			fmt.Fprintln(s.out, "   ", formatChange(change))
 		}
 	}
 	return nil
 }
 
-// plainJSON encodes v as JSON without escaping HTML characters such as < and &.
-func plainJSON(v any) string {
+// formatUnescapedJSON encodes v as JSON without escaping HTML characters such as < and &.
+func formatUnescapedJSON(v any) string {
 	var b strings.Builder
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
@@ -215,9 +217,9 @@ func plainJSON(v any) string {
 	return strings.TrimSpace(b.String())
 }
 
-// changeText formats a change with the +, - and ~ markers that xpd apply uses.
-func changeText(c experiment.Change) string {
-	from, to := plainJSON(c.From), plainJSON(c.To)
+// formatChange formats a change with the +, - and ~ markers that xpd apply uses.
+func formatChange(c experiment.Change) string {
+	from, to := formatUnescapedJSON(c.From), formatUnescapedJSON(c.To)
 	text := fmt.Sprintf("~ %s: %s → %s", c.Field, from, to)
 	switch {
 	case c.From == nil:

@@ -15,7 +15,7 @@ import (
 
 // tokenCmd manages the tokens in the file of xpd run --tokens or, without --file, the tokens that the cluster stores.
 type tokenCmd struct {
-	New    tokenNewCmd    `cmd:"" name:"create" aliases:"new" help:"Create an API token." detail:"The token is shown only once."`
+	New    tokenCreateCmd `cmd:"" name:"create" aliases:"new" help:"Create an API token." detail:"The token is shown only once."`
 	List   tokenListCmd   `cmd:"" help:"List API tokens."`
 	Revoke tokenRevokeCmd `cmd:"" aliases:"delete" help:"Revoke an API token."`
 
@@ -37,7 +37,7 @@ type tokenStoreFlags struct {
 
 var errReasonWithFile = errors.New("--reason: a token file cannot record a reason; omit --reason, or omit --file and XPD_TOKENS to use the cluster")
 
-type tokenNewCmd struct {
+type tokenCreateCmd struct {
 	auditFlag
 	tokenStoreFlags
 
@@ -56,9 +56,9 @@ type tokenJSON struct {
 	Token   string        `json:"token,omitempty"` // set only for a newly created token
 
 	// The following fields are set only for tokens that come from the cluster.
-	Person     string `json:"person,omitempty"`
-	By         string `json:"by,omitempty"`
-	OnHost     bool   `json:"on_host,omitempty"`
+	Person     string `json:"person,omitempty"`  // the user who owns the token
+	By         string `json:"by,omitempty"`      // the admin who created or revoked the token
+	OnHost     bool   `json:"on_host,omitempty"` // The token comes from the responding node's token file.
 	Revoked    bool   `json:"revoked,omitempty"`
 	SigningKey string `json:"signing_key,omitempty"`
 }
@@ -72,7 +72,7 @@ func describeToken(e access.Entry, now time.Time) tokenJSON {
 }
 
 // Run creates a token. It prints only the token to stdout, so that the output can be redirected to a file.
-func (c *tokenNewCmd) Run(ctx context.Context, s streams) error {
+func (c *tokenCreateCmd) Run(ctx context.Context, s streams) error {
 	roles, err := access.ParseRoles(c.Roles)
 	if err != nil {
 		return fmt.Errorf("--roles: %w", err)
@@ -92,7 +92,7 @@ func (c *tokenNewCmd) Run(ctx context.Context, s streams) error {
 		return errReasonWithFile
 	}
 	if c.Person != "" {
-		return errors.New("--person: a token file cannot say that; leave --file out, so that the cluster keeps the token")
+		return errors.New("--person: a token file cannot record a token's owner; omit --file and XPD_TOKENS to store the token in the cluster")
 	}
 	token, hash, err := access.NewToken()
 	if err != nil {
@@ -105,17 +105,18 @@ func (c *tokenNewCmd) Run(ctx context.Context, s streams) error {
 	out := describeToken(e, now)
 	out.Token = token
 	if err := output.Printf(s.out, c.JSON, out, "%s\n", token); err != nil {
-		return fmt.Errorf("%s has a token that could not be shown: revoke it and make another: %w", c.Name, err)
+		return fmt.Errorf("the token %s was created but could not be printed, so revoke it and create a new token: %w", c.Name, err)
 	}
-	fmt.Fprintf(s.err, "%s may %s, %s. Only the hash is kept, in %s: copy that file to every node; they follow by themselves.\n",
-		c.Name, joinRoles(roles), validUntil(e, now), c.File)
+	fmt.Fprintf(s.err, "Created token %s (roles: %s; valid %s).\n"+
+		"Only the token's hash is stored, in %s. Copy that file to every node. The nodes reload the file automatically.\n",
+		c.Name, joinRoles(roles), formatValidity(e, now), c.File)
 	c.warnIfNoExpiry(s)
 	return nil
 }
 
-func (c *tokenNewCmd) warnIfNoExpiry(s streams) {
+func (c *tokenCreateCmd) warnIfNoExpiry(s streams) {
 	if c.Expires == "" {
-		fmt.Fprintln(s.err, "Warning: this token never expires, nor does a stolen copy. Prefer --expires 90d, or say --expires never.")
+		fmt.Fprintln(s.err, "Warning: this token never expires, so a stolen copy stays valid. Prefer --expires 90d, or pass --expires never to hide this warning.")
 	}
 }
 
@@ -128,16 +129,16 @@ func (c *tokenListCmd) Run(ctx context.Context, s streams) error {
 	}
 	entries, err := access.ReadFile(c.File)
 	if err != nil {
-		return explainMissing(err)
+		return addTokenFileHint(err)
 	}
 	now := time.Now()
 	if len(entries) == 0 && !c.JSON {
-		fmt.Fprintf(s.err, "no tokens in %s: xpd token new makes one\n", c.File)
+		fmt.Fprintf(s.err, "no tokens in %s: run xpd token create to add a token\n", c.File)
 		return nil
 	}
 	t, list := output.NewTable("NAME", "ROLES", "VALID"), make([]tokenJSON, len(entries))
 	for i, e := range entries {
-		t.AddRow(e.Name, joinRoles(e.Roles), validUntil(e, now))
+		t.AddRow(e.Name, joinRoles(e.Roles), formatValidity(e, now))
 		list[i] = describeToken(e, now)
 	}
 	return output.Print(s.out, c.JSON, list, t.Write)
@@ -162,24 +163,25 @@ func (c *tokenRevokeCmd) Run(ctx context.Context, s streams) error {
 	if c.File == "" {
 		return c.runOnCluster(ctx, s)
 	}
-	gone, err := access.Revoke(ctx, c.File, c.Name)
+	revoked, err := access.Revoke(ctx, c.File, c.Name)
 	if err != nil {
-		return explainMissing(err)
+		return addTokenFileHint(err)
 	}
 	if c.JSON {
-		return output.JSON(s.out, describeToken(gone, time.Now()))
+		return output.JSON(s.out, describeToken(revoked, time.Now()))
 	}
-	fmt.Fprintf(s.err, "%s is revoked where nodes use %s, within two seconds; copy the file to those that have their own.\n"+
-		"This line in it would undo that:\n%s\n", gone.Name, c.File, gone)
+	fmt.Fprintf(s.err, "Revoked token %s. Nodes that use %s reject the token within two seconds. Copy the file to the nodes that have their own copy.\n"+
+		"To undo the revocation, add this line to the file:\n%s\n", revoked.Name, c.File, revoked)
 	return nil
 }
 
-func explainMissing(err error) error {
+// addTokenFileHint adds a hint to an error about a missing token file or an unknown token name.
+func addTokenFileHint(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%w: xpd token new makes it", err)
+		return fmt.Errorf("%w: run xpd token create to create the token file", err)
 	case errors.Is(err, access.ErrUnknown):
-		return fmt.Errorf("%w: xpd token list shows the names; for a token that the cluster keeps leave --file and XPD_TOKENS out", err)
+		return fmt.Errorf("%w: xpd token list shows the names; for a token that is stored in the cluster, omit --file and XPD_TOKENS", err)
 	}
 	return err
 }
@@ -192,10 +194,11 @@ func joinRoles(roles []access.Role) string {
 	return strings.Join(names, ",")
 }
 
-func validUntil(e access.Entry, now time.Time) string {
+// formatValidity describes when a token expires or has expired.
+func formatValidity(e access.Entry, now time.Time) string {
 	switch {
 	case e.Expires.IsZero():
-		return "for ever"
+		return "indefinitely"
 	case e.Expired(now):
 		return "expired " + e.Expires.Format(time.RFC3339)
 	}
@@ -216,7 +219,7 @@ func (l lifetime) expiry(now time.Time) (time.Time, error) {
 	end, err := l.parseEnd(now)
 	switch {
 	case err != nil:
-		return time.Time{}, fmt.Errorf("--expires: want days (90d), hours (12h) or a time like 2027-01-31T12:00:00Z, not %q", string(l))
+		return time.Time{}, fmt.Errorf("invalid --expires %q: expected days (90d), hours (12h) or a timestamp such as 2027-01-31T12:00:00Z", string(l))
 	case end.Before(now.Add(time.Second)) || end.After(now.Add(maxLifetime)):
 		return time.Time{}, fmt.Errorf("--expires: %s is not within the next ten years", end.Format(time.RFC3339))
 	}

@@ -30,13 +30,14 @@ func callService[T any](ctx context.Context, c serviceFlags, s streams, call fun
 
 // suggestFileFlag adds a hint about --file to err if the cluster did not respond.
 func suggestFileFlag(err error) error {
-	if _, answered := errors.AsType[*client.Problem](err); answered {
+	if _, responded := errors.AsType[*client.Problem](err); responded {
 		return err
 	}
-	return fmt.Errorf("%w; to work on a token file instead, name it with --file", err)
+	return fmt.Errorf("%w; to use a token file instead of the cluster, pass --file", err)
 }
 
-func entryOf(h pgcluster.Holder) access.Entry {
+// toFileEntry converts a token from the cluster's API to an entry of a token file, without the hash.
+func toFileEntry(h pgcluster.Holder) access.Entry {
 	e := access.Entry{Name: h.Name, Expires: h.Expires}
 	for _, r := range h.Roles {
 		e.Roles = append(e.Roles, access.Role(r))
@@ -45,43 +46,44 @@ func entryOf(h pgcluster.Holder) access.Entry {
 }
 
 func describeHolder(h pgcluster.Holder) tokenJSON {
-	t := describeToken(entryOf(h), time.Now())
+	t := describeToken(toFileEntry(h), time.Now())
 	t.Person, t.By, t.OnHost, t.Revoked = h.Person, h.By, h.OnHost, h.Revoked
 	return t
 }
 
-func (c *tokenNewCmd) runOnCluster(ctx context.Context, s streams, expires time.Time) error {
-	made, err := callWithEdit(ctx, c.serviceFlags, s, c.addReason, func(ctx context.Context, cl *client.Client) (pgcluster.NewToken, error) {
+func (c *tokenCreateCmd) runOnCluster(ctx context.Context, s streams, expires time.Time) error {
+	created, err := callWithEdit(ctx, c.serviceFlags, s, c.addReason, func(ctx context.Context, cl *client.Client) (pgcluster.NewToken, error) {
 		return cl.Access().AddToken(ctx, pgcluster.Holder{Name: c.Name, Roles: c.Roles, Person: c.Person, Expires: expires})
 	})
 	if err != nil {
 		return suggestFileFlag(err)
 	}
-	out := describeHolder(made.Holder)
-	out.Token, out.SigningKey = made.Token, made.SigningKey
-	if err := output.Printf(s.out, c.JSON, out, "%s\n", made.Token); err != nil {
-		return fmt.Errorf("%s has a token that could not be shown: revoke it and make another: %w", c.Name, err)
+	out := describeHolder(created.Holder)
+	out.Token, out.SigningKey = created.Token, created.SigningKey
+	if err := output.Printf(s.out, c.JSON, out, "%s\n", created.Token); err != nil {
+		return fmt.Errorf("the token %s was created but could not be printed, so revoke it and create a new token: %w", c.Name, err)
 	}
-	fmt.Fprintf(s.err, "%s may %s, %s. The cluster keeps only the hash; all nodes follow by themselves.\n",
-		c.Name, strings.Join(made.Roles, ","), validUntil(entryOf(made.Holder), time.Now()))
+	fmt.Fprintf(s.err, "Created token %s (roles: %s; valid %s).\nThe cluster stores only the token's hash. All nodes accept the token automatically.\n",
+		c.Name, strings.Join(created.Roles, ","), formatValidity(toFileEntry(created.Holder), time.Now()))
 	c.warnIfNoExpiry(s)
 	return nil
 }
 
+// fetchHolders returns all tokens and console users that have access to the cluster.
 func fetchHolders(ctx context.Context, cl *client.Client) (pgcluster.Holders, error) {
 	return cl.Access().Holders(ctx)
 }
 
 func (c *tokenListCmd) runOnCluster(ctx context.Context, s streams) error {
-	all, err := callService(ctx, c.serviceFlags, s, fetchHolders)
+	holders, err := callService(ctx, c.serviceFlags, s, fetchHolders)
 	if err != nil {
 		return suggestFileFlag(err)
 	}
-	list := make([]tokenJSON, len(all.Tokens))
-	t := output.NewTable("NAME", "ROLES", "VALID", "PERSON", "FROM")
-	for i, h := range all.Tokens {
+	list := make([]tokenJSON, len(holders.Tokens))
+	t := output.NewTable("NAME", "ROLES", "VALID", "OWNER", "GRANTED BY")
+	for i, h := range holders.Tokens {
 		list[i] = describeHolder(h)
-		valid := validUntil(entryOf(h), time.Now())
+		valid := formatValidity(toFileEntry(h), time.Now())
 		if h.Revoked {
 			valid = "revoked by " + h.By
 		}
@@ -90,26 +92,28 @@ func (c *tokenListCmd) runOnCluster(ctx context.Context, s streams) error {
 	return output.Print(s.out, c.JSON, list, t.Write)
 }
 
-func grantedBy(h pgcluster.Holder, onHost string) string {
+// grantedBy returns the admin who last changed a token or console user, or hostSource if the entry comes from the node's own
+// token file or flags.
+func grantedBy(h pgcluster.Holder, hostSource string) string {
 	if h.OnHost {
-		return onHost
+		return hostSource
 	}
 	return h.By
 }
 
 func (c *tokenRevokeCmd) runOnCluster(ctx context.Context, s streams) error {
-	gone, err := callWithEdit(ctx, c.serviceFlags, s, c.addReason, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
+	revoked, err := callWithEdit(ctx, c.serviceFlags, s, c.addReason, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
 		return cl.Access().RevokeToken(ctx, c.Name)
 	})
 	if err != nil {
 		return suggestFileFlag(err)
 	}
 	if c.JSON {
-		return output.JSON(s.out, describeHolder(gone))
+		return output.JSON(s.out, describeHolder(revoked))
 	}
-	fmt.Fprintf(s.err, "%s is revoked on all nodes, for good.\n", gone.Name)
-	if gone.OnHost {
-		fmt.Fprintln(s.err, "Take its line out of the token file, too: a cluster that is made anew with that file would let it in.")
+	fmt.Fprintf(s.err, "Revoked token %s permanently on all nodes.\n", revoked.Name)
+	if revoked.OnHost {
+		fmt.Fprintln(s.err, "Also remove the token's line from the token file. Otherwise, a new cluster that uses this file would accept the token.")
 	}
 	return nil
 }
@@ -118,25 +122,25 @@ func (c *tokenRevokeCmd) runOnCluster(ctx context.Context, s streams) error {
 type personCmd struct {
 	List   personListCmd   `cmd:"" help:"List console users and their roles."`
 	Set    personSetCmd    `cmd:"" aliases:"create" help:"Set a console user's roles, replacing the previous roles."`
-	Remove personRemoveCmd `cmd:"" name:"delete" aliases:"remove" help:"Delete a console user's roles, so that the default roles apply."`
+	Remove personDeleteCmd `cmd:"" name:"delete" aliases:"remove" help:"Delete a console user's roles, so that the default roles apply."`
 }
 
 type personListCmd struct{ serviceFlags }
 
 // Run lists the users with their own roles, followed by the default roles.
 func (c *personListCmd) Run(ctx context.Context, s streams) error {
-	all, err := callService(ctx, c.serviceFlags, s, fetchHolders)
+	holders, err := callService(ctx, c.serviceFlags, s, fetchHolders)
 	if err != nil {
 		return err
 	}
-	if !all.SignInProxy {
-		fmt.Fprintln(s.err, "warning: this node has no --sign-in-proxy, so nobody signs in by name")
+	if !holders.SignInProxy {
+		fmt.Fprintln(s.err, "warning: this node runs without --sign-in-proxy, so console users cannot sign in by name")
 	}
-	t := output.NewTable("NAME", "ROLES", "FROM")
-	for _, h := range append(all.People, pgcluster.Holder{Name: "(everybody else)", Roles: all.Everybody, OnHost: true}) {
+	t := output.NewTable("NAME", "ROLES", "GRANTED BY")
+	for _, h := range append(holders.People, pgcluster.Holder{Name: "(all other users)", Roles: holders.Everybody, OnHost: true}) {
 		t.AddRow(h.Name, rolesOrNone(h), grantedBy(h, "--sign-in-role"))
 	}
-	return output.Print(s.out, c.JSON, all.People, t.Write)
+	return output.Print(s.out, c.JSON, holders.People, t.Write)
 }
 
 func rolesOrNone(h pgcluster.Holder) string { return cmp.Or(strings.Join(h.Roles, ","), "none") }
@@ -163,7 +167,7 @@ func (c *personSetCmd) Run(ctx context.Context, s streams) error {
 	})
 }
 
-type personRemoveCmd struct {
+type personDeleteCmd struct {
 	Name string `arg:"" help:"User name, as shown by xpd person list."`
 
 	changeFlags
@@ -172,7 +176,7 @@ type personRemoveCmd struct {
 }
 
 // Run resets the user to the default roles and prints them.
-func (c *personRemoveCmd) Run(ctx context.Context, s streams) error {
+func (c *personDeleteCmd) Run(ctx context.Context, s streams) error {
 	if c.DryRun {
 		return c.preview(ctx, s)
 	}

@@ -18,16 +18,16 @@ func (c *tokenRevokeCmd) preview(ctx context.Context, s streams) error {
 			err = fmt.Errorf("%s: %w", c.Name, access.ErrUnknown)
 		}
 		if err != nil {
-			return explainMissing(err)
+			return addTokenFileHint(err)
 		}
 		return output.DryRun(s.out, c.JSON, fmt.Sprintf("revoke the token %s in %s", c.Name, c.File))
 	}
-	all, err := callService(ctx, c.serviceFlags, s, fetchHolders)
+	holders, err := callService(ctx, c.serviceFlags, s, fetchHolders)
 	if err != nil {
 		return suggestFileFlag(err)
 	}
-	if !slices.ContainsFunc(all.Tokens, func(h pgcluster.Holder) bool { return h.Name == c.Name }) {
-		return fmt.Errorf("there is no token called %q: xpd token list shows the names", c.Name)
+	if !slices.ContainsFunc(holders.Tokens, func(h pgcluster.Holder) bool { return h.Name == c.Name }) {
+		return fmt.Errorf("token %q does not exist: xpd token list shows the names", c.Name)
 	}
 	return output.DryRun(s.out, c.JSON, fmt.Sprintf("revoke the token %s on all nodes", c.Name))
 }
@@ -46,12 +46,12 @@ func (c *personSetCmd) preview(ctx context.Context, s streams) error {
 }
 
 // preview checks that the user has individual roles, and prints what Run would do.
-func (c *personRemoveCmd) preview(ctx context.Context, s streams) error {
-	all, err := callService(ctx, c.serviceFlags, s, fetchHolders)
+func (c *personDeleteCmd) preview(ctx context.Context, s streams) error {
+	holders, err := callService(ctx, c.serviceFlags, s, fetchHolders)
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(all.People, func(h pgcluster.Holder) bool { return !h.OnHost && access.SameName(h.Name, c.Name) }) {
+	if !slices.ContainsFunc(holders.People, func(h pgcluster.Holder) bool { return !h.OnHost && access.SameName(h.Name, c.Name) }) {
 		return fmt.Errorf("the cluster stores no roles for the console user %q: xpd person list shows the names", c.Name)
 	}
 	return output.DryRun(s.out, c.JSON, fmt.Sprintf("reset %s to the default roles", c.Name))

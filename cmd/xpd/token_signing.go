@@ -20,11 +20,11 @@ type tokenSigningKeyCmd struct {
 func (c *tokenSigningKeyCmd) Run(s streams) error {
 	entries, err := access.ReadFile(c.File)
 	if err != nil {
-		return explainMissing(err)
+		return addTokenFileHint(err)
 	}
 	i := slices.IndexFunc(entries, func(e access.Entry) bool { return e.Name == c.Name && !e.Expired(time.Now()) })
 	if i < 0 {
-		return fmt.Errorf("%s has no valid token called %s: xpd token list shows the names", c.File, c.Name)
+		return fmt.Errorf("the token file %s has no valid token named %s: xpd token list shows the names", c.File, c.Name)
 	}
 	secret, err := readSecret(c.SecretFile)
 	if err != nil {

@@ -18,7 +18,7 @@ func TestTokenSigningKey(t *testing.T) {
 	}
 	for name, want := range map[string]string{
 		"shop": "shop:41d9245071a78501a39601f66ac14d125f4ecdc775aea567f24ff2b8aab7eedb\n", // shops keep it: it must never change
-		"web":  "use one with the roles assign and ingest",
+		"web":  "use a token with the roles assign and ingest",
 		"nope": "xpd token list shows the names",
 	} {
 		got, _, err := runToken(t, "signing-key", name, "--file", file, "--secret-file", secret)

@@ -30,7 +30,7 @@ func TestToken(t *testing.T) {
 	if len(token) != len("xpd_")+43+1 || !strings.HasPrefix(token, "xpd_") || !strings.HasSuffix(token, "\n") {
 		t.Errorf("stdout is %q, want the token alone", token)
 	}
-	if strings.Contains(said, strings.TrimSpace(token)) || !strings.Contains(said, "shop may assign,ingest, for ever.") {
+	if strings.Contains(said, strings.TrimSpace(token)) || !strings.Contains(said, "token shop (roles: assign,ingest; valid indefinitely).") {
 		t.Errorf("stderr is %q, want what it may do without the token", said)
 	}
 	text, err := os.ReadFile(file)
@@ -56,7 +56,7 @@ func TestToken(t *testing.T) {
 		t.Errorf("expires %v, want in 90 days", made.Expires)
 	}
 
-	want := "NAME  ROLES          VALID\nshop  assign,ingest  for ever\neva   dba            until " + made.Expires.Format(time.RFC3339) + "\n"
+	want := "NAME  ROLES          VALID\nshop  assign,ingest  indefinitely\neva   dba            until " + made.Expires.Format(time.RFC3339) + "\n"
 	if out, _, err := runToken(t, "list", "--file", file); err != nil || out != want {
 		t.Errorf("list = %q, %v, want %q", out, err, want)
 	}
@@ -100,17 +100,17 @@ func TestToken_refuses(t *testing.T) {
 		args []string
 		want string
 	}{
-		{"a name that is taken", []string{"new", "eva", "--roles=assign", "--file", file}, "revoke it first, or take another name"},
-		{"an unknown role", []string{"new", "ada", "--roles=root", "--file", file}, `there is no role "root": want one of assign, ingest, experimenter, dba`},
-		{"the role of nodes", []string{"new", "ada", "--roles=node", "--file", file}, "nodes know each other by the cluster's secret"},
-		{"a bad name", []string{"new", "a b", "--roles=dba", "--file", file}, "a name is up to 64"},
+		{"a name that is taken", []string{"new", "eva", "--roles=assign", "--file", file}, "revoke the existing token first, or choose another name"},
+		{"an unknown role", []string{"new", "ada", "--roles=root", "--file", file}, `unknown role "root": expected one of assign, ingest, experimenter, dba`},
+		{"the role of nodes", []string{"new", "ada", "--roles=node", "--file", file}, "nodes authenticate to each other with the cluster secret"},
+		{"a bad name", []string{"new", "a b", "--roles=dba", "--file", file}, "must consist of 1 to 64"},
 		{"a time that is over", []string{"new", "ada", "--roles=dba", "--expires=2020-01-01T00:00:00Z", "--file", file}, "not within the next ten years"},
 		{"a life of none", []string{"new", "ada", "--roles=dba", "--expires=0d", "--file", file}, "not within the next ten years"},
 		{"a life too long", []string{"new", "ada", "--roles=dba", "--expires=9000d", "--file", file}, "not within the next ten years"},
-		{"no life", []string{"new", "ada", "--roles=dba", "--expires=soon", "--file", file}, "want days (90d)"},
+		{"no life", []string{"new", "ada", "--roles=dba", "--expires=soon", "--file", file}, "expected days (90d)"},
 		{"no roles", []string{"new", "ada", "--file", file}, "--roles"},
 		{"a file for all to write to", []string{"new", "ada", "--roles=dba", "--file", open}, "chmod go-w"},
-		{"no file to list", []string{"list", "--file", filepath.Join(dir, "none")}, "xpd token new makes it"},
+		{"no file to list", []string{"list", "--file", filepath.Join(dir, "none")}, "run xpd token create to create the token file"},
 		{"nobody to revoke", []string{"revoke", "ada", "--file", file}, "xpd token list shows the names"},
 	}
 	for _, tt := range tests {
@@ -133,7 +133,7 @@ func TestToken_couldNotBeShown(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "tokens")
 	err := run(t.Context(), []string{"token", "new", "eva", "--roles=dba", "--file", file}, streams{strings.NewReader(""), brokenPipe{}, &bytes.Buffer{}})
-	if err == nil || !strings.Contains(err.Error(), "revoke it and make another") {
+	if err == nil || !strings.Contains(err.Error(), "revoke it and create a new token") {
 		t.Errorf("new without a stdout = %v, want what to do", err)
 	}
 }
