@@ -129,7 +129,7 @@ func (c *Connection) loadToken(file string, warnings io.Writer) error {
 		return fmt.Errorf("--token-file: %w", err)
 	}
 	if others := info.Mode().Perm() & 0o077; info.Mode().IsRegular() && others != 0 {
-		fmt.Fprintf(warnings, "warning: others on this host can read the token in %[1]s: chmod 600 %[1]s\n", file)
+		fmt.Fprintf(warnings, "warning: other users on this host can read the token in %[1]s: run chmod 600 %[1]s\n", file)
 	}
 	return nil
 }
@@ -140,11 +140,11 @@ func parseToken(text string) (string, error) {
 	words := strings.Fields(text)
 	switch {
 	case len(text) > maxTokenBytes:
-		return "", errors.New("too long: want one token, as xpd token new prints it")
+		return "", errors.New("the file is too long: expected one token, as printed by xpd token create")
 	case strings.Contains(text, "sha256:"):
-		return "", errors.New("that is the servers' list of tokens (--tokens), which holds hashes only: give the token that xpd token new printed")
+		return "", errors.New("the file is the nodes' token file (--tokens), which holds only hashes: use the token that xpd token create printed")
 	case len(words) != 1:
-		return "", fmt.Errorf("%d words: want one token, as xpd token new prints it", len(words))
+		return "", fmt.Errorf("the file has %d words: expected one token, as printed by xpd token create", len(words))
 	}
 	return words[0], nil
 }

@@ -149,9 +149,9 @@ func TestOpen_tokenFile(t *testing.T) {
 		{"without an end of line", 0o400, token, false, ""},
 		{"others may read it", 0o644, token, true, ""},
 		{"the group may read it", 0o640, token, true, ""},
-		{"empty", 0o600, "\n", false, "want one token"},
-		{"two tokens", 0o600, token + "\n" + token, false, "want one token"},
-		{"the servers' list", 0o600, "ann dba sha256:" + strings.Repeat("0", 64), false, "holds hashes only"},
+		{"empty", 0o600, "\n", false, "expected one token"},
+		{"two tokens", 0o600, token + "\n" + token, false, "expected one token"},
+		{"the servers' list", 0o600, "ann dba sha256:" + strings.Repeat("0", 64), false, "holds only hashes"},
 		{"something long", 0o600, strings.Repeat("x", 5000), false, "too long"},
 	}
 	for _, tt := range tests {
@@ -195,17 +195,17 @@ func TestExplain(t *testing.T) {
 		args []string
 		want string // "" for no hint
 	}{
-		{"no CA", []string{"--server", url}, "Give the cluster's ca.crt with --ca or XPDTEST_CA"},
-		{"a CA of another cluster", []string{"--server", "https://" + host, "--ca", otherCA(t)}, "give the ca.crt of that cluster with --ca"},
+		{"no CA", []string{"--server", url}, "Pass the cluster's ca.crt with --ca or XPDTEST_CA"},
+		{"a CA of another cluster", []string{"--server", "https://" + host, "--ca", otherCA(t)}, "Pass the ca.crt of the node's cluster with --ca"},
 		{"a name that the certificate lacks", []string{"--server", "https://localhost:" + port, "--ca", ca}, "xpd certs --san"},
-		{"http to an https port", []string{"--server", host}, "name the node without a scheme or as https://" + host},
-		{"https to an http port", []string{"--server", strings.Replace(plain.URL, "http", "https", 1), "--ca", ca}, "name it as " + plain.URL},
-		{"a token over http", []string{"--server", "http://10.1.1.1:8300", "--token-file", wrong}, "name the node without a scheme or as https://10.1.1.1:8300"},
-		{"no token", []string{"--server", url, "--ca", ca}, "Give your token with --token-file or XPDTEST_TOKEN"},
-		{"a token that is not known", []string{"--server", url, "--ca", ca, "--token-file", wrong}, "The token of " + wrong + " is unknown there"},
-		{"a role that does not do", []string{"--server", forbidding, "--ca", forbiddingCA, "--token-file", wrong}, "Give a token of such a role with --token-file"},
-		{"a name that is not the node's", []string{"--server", forbidding, "--ca", forbiddingCA}, "Name the node with --server by its address"},
-		{"too many tries", []string{"--server", limiting, "--ca", limitingCA}, "wait some seconds"},
+		{"http to an https port", []string{"--server", host}, "specify the node without a scheme or as https://" + host},
+		{"https to an http port", []string{"--server", strings.Replace(plain.URL, "http", "https", 1), "--ca", ca}, "specify the node as " + plain.URL},
+		{"a token over http", []string{"--server", "http://10.1.1.1:8300", "--token-file", wrong}, "specify the node without a scheme or as https://10.1.1.1:8300"},
+		{"no token", []string{"--server", url, "--ca", ca}, "Pass your token with --token-file or XPDTEST_TOKEN"},
+		{"a token that is not known", []string{"--server", url, "--ca", ca, "--token-file", wrong}, "The token from " + wrong + " is unknown to the node"},
+		{"a role that does not do", []string{"--server", forbidding, "--ca", forbiddingCA, "--token-file", wrong}, "Pass a token that has the required role with --token-file"},
+		{"a name that is not the node's", []string{"--server", forbidding, "--ca", forbiddingCA}, "Set --server to the node's IP address"},
+		{"too many tries", []string{"--server", limiting, "--ca", limitingCA}, "Wait a few seconds"},
 		{"something else", []string{"--server", missing, "--ca", missingCA}, ""},
 	}
 	for _, tt := range tests {

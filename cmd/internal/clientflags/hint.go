@@ -36,24 +36,24 @@ func (c *Connection) Explain(err error) error {
 	return &AccessError{Err: err, Hint: hint}
 }
 
-// tlsHint returns advice for a TLS mismatch between the client and a node, or "".
+// tlsHint returns advice for a TLS misconfiguration that keeps the client from connecting to a node, or "".
 func (c *Connection) tlsHint(e *client.BarredError) string {
 	env := strings.TrimSuffix(c.tokenEnv, "TOKEN") + "CA"
 	_, host, _ := strings.Cut(e.URL, "://")
 	switch e.Bar {
-	case client.BarAuthority:
+	case client.BarAuthority: // No trusted CA signed the node's certificate.
 		if c.ca == "" {
-			return fmt.Sprintf("Give the cluster's ca.crt with --ca or %s", env)
+			return fmt.Sprintf("Pass the cluster's ca.crt with --ca or %s", env)
 		}
-		return fmt.Sprintf("%s is not of the authority that has signed its certificate: give the ca.crt of that cluster with --ca", c.ca)
+		return fmt.Sprintf("The CA in %s did not sign the node's certificate. Pass the ca.crt of the node's cluster with --ca", c.ca)
 	case client.BarName:
-		return "Name the node with --server as its certificate does, or make it another one: xpd certs --san"
-	case client.BarCertificate:
-		return "See that the clock here is right, and renew the node's certificate: xpd certs"
-	case client.BarWantsTLS, client.BarReadable:
-		return fmt.Sprintf("Give the cluster's ca.crt with --ca or %s, and name the node without a scheme or as https://%s", env, host)
+		return "Set --server to a name or address in the node's certificate, or add the name to the certificate with xpd certs --san"
+	case client.BarCertificate: // The certificate is expired or otherwise invalid.
+		return "Check this host's clock, and renew the node's certificate with xpd certs"
+	case client.BarWantsTLS, client.BarReadable: // The URL uses http, but the node or the token requires encryption.
+		return fmt.Sprintf("Pass the cluster's ca.crt with --ca or %s, and specify the node without a scheme or as https://%s", env, host)
 	case client.BarNoTLS:
-		return fmt.Sprintf("If its xpd shall run without --tls-dir, leave --ca and %s out and name it as http://%s", env, host)
+		return fmt.Sprintf("If the node is meant to run without --tls-dir, omit --ca and %s, and specify the node as http://%s", env, host)
 	}
 	return ""
 }
@@ -62,15 +62,15 @@ func (c *Connection) tlsHint(e *client.BarredError) string {
 func (c *Connection) tokenHint(status int) string {
 	switch {
 	case status == http.StatusUnauthorized && c.token == "":
-		return fmt.Sprintf("Give your token with --token-file or %s; xpd token new makes one, where the nodes' token file is", c.tokenEnv)
+		return fmt.Sprintf("Pass your token with --token-file or %s. To create a token, run xpd token create on a host that has the nodes' token file", c.tokenEnv)
 	case status == http.StatusUnauthorized:
-		return fmt.Sprintf("The token of %s is unknown there, was revoked or has expired: give another with --token-file or %s", c.tokenSource, c.tokenEnv)
+		return fmt.Sprintf("The token from %s is unknown to the node, revoked or expired. Pass another token with --token-file or %s", c.tokenSource, c.tokenEnv)
 	case status == http.StatusForbidden && c.token == "": // The node requires no token and has rejected the host name.
-		return "Name the node with --server by its address, or as its xpd says"
+		return "Set --server to the node's IP address, or to a host name that the node accepts"
 	case status == http.StatusForbidden:
-		return fmt.Sprintf("Give a token of such a role with --token-file or %s; that of %s has others", c.tokenEnv, c.tokenSource)
+		return fmt.Sprintf("Pass a token that has the required role with --token-file or %s. The token from %s does not have that role", c.tokenEnv, c.tokenSource)
 	case status == http.StatusTooManyRequests:
-		return "Too many tries from this host were refused: wait some seconds, and see that nobody goes on with a wrong token"
+		return "The node rejected too many attempts from this host. Wait a few seconds, and make sure that no client keeps sending an invalid token"
 	}
 	return ""
 }
