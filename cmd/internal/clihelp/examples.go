@@ -19,7 +19,7 @@ type Examples []Example
 // ParseExamples parses an examples file. Blank lines separate the examples. Each example has comment lines that start
 // with # and one command, which can use single quotes, line continuations and a redirection of its output.
 func ParseExamples(text string) Examples {
-	var all Examples
+	var examples Examples
 	for block := range strings.SplitSeq(strings.TrimSpace(text), "\n\n") {
 		command := block
 		for strings.HasPrefix(command, "#") {
@@ -27,9 +27,9 @@ func ParseExamples(text string) Examples {
 		}
 		command, _, _ = strings.Cut(strings.ReplaceAll(command, "\\\n", " "), " > ")
 		_, args, _ := strings.Cut(command, " ")
-		all = append(all, Example{Text: block, Args: splitWords(args)})
+		examples = append(examples, Example{Text: block, Args: splitWords(args)})
 	}
-	return all
+	return examples
 }
 
 // splitWords splits text at spaces, and treats text in single quotes as one word.
