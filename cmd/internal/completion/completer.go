@@ -12,9 +12,10 @@ import (
 // Candidate is a completion and its description.
 type Candidate struct{ Word, Help string }
 
-type options struct {
-	options []Candidate
-	files   bool
+// completions holds the result of completing one word.
+type completions struct {
+	candidates []Candidate
+	files      bool // The shell should also complete file names.
 }
 
 // completer computes completions from kong's model of the command line.
@@ -25,44 +26,45 @@ type completer struct {
 
 // parseState is the result of parsing the words before the last word.
 type parseState struct {
-	node    *kong.Node
-	flags   []*kong.Flag
-	global  []string   // global flags and their values, as typed
-	waiting *kong.Flag // flag that still needs its value
-	args    int        // number of positional arguments
-	noFlags bool       // -- was typed
+	node        *kong.Node   // selected command
+	flags       []*kong.Flag // flags that the selected command accepts
+	global      []string     // global flags and their values, as typed
+	pendingFlag *kong.Flag   // flag that still needs its value
+	args        int          // number of positional arguments
+	noFlags     bool         // -- was typed
 }
 
-func (c completer) complete(words []string) options {
+// complete returns the completions of the last word. words are the words after the program name.
+func (c completer) complete(words []string) completions {
 	if len(words) == 0 {
 		words = []string{""}
 	}
 	last := words[len(words)-1]
 	t := c.parse(words[:len(words)-1])
-	if t.waiting != nil {
-		return c.completeValue(t, t.waiting.Value, "", last)
+	if t.pendingFlag != nil {
+		return c.completeValue(t, t.pendingFlag.Value, "", last)
 	}
 	if name, value, ok := strings.Cut(last, "="); ok && strings.HasPrefix(last, "--") && !t.noFlags {
 		if f := t.flag(name); f != nil {
 			return c.completeValue(t, f.Value, name+"=", value)
 		}
-		return options{}
+		return completions{}
 	}
 	if strings.HasPrefix(last, "-") && !t.noFlags {
-		return filterByPrefix(t.flagOptions(), last)
+		return filterByPrefix(t.flagCandidates(), last)
 	}
-	var out options
+	var out completions
 	if t.args == 0 {
 		for _, n := range t.node.Children {
 			if !n.Hidden {
-				out.options = append(out.options, Candidate{n.Name, n.Help})
+				out.candidates = append(out.candidates, Candidate{n.Name, n.Help})
 			}
 		}
 	}
-	out = filterByPrefix(out.options, last)
+	out = filterByPrefix(out.candidates, last)
 	if v := t.positional(); v != nil {
 		more := c.completeValue(t, v, "", last)
-		out.options, out.files = append(out.options, more.options...), more.files
+		out.candidates, out.files = append(out.candidates, more.candidates...), more.files
 	}
 	return out
 }
@@ -72,22 +74,22 @@ func (c completer) parse(words []string) parseState {
 	t := parseState{node: c.model, flags: c.model.Flags}
 	for _, w := range words {
 		switch {
-		case t.waiting != nil:
-			t.recordGlobal(t.waiting, w)
-			t.waiting = nil
+		case t.pendingFlag != nil:
+			t.recordGlobal(t.pendingFlag, w)
+			t.pendingFlag = nil
 		case t.noFlags:
 			t.args++
 		case w == "--":
 			t.noFlags = true
 		case strings.HasPrefix(w, "-") && w != "-":
-			name, _, valued := strings.Cut(w, "=")
+			name, _, hasValue := strings.Cut(w, "=")
 			f := t.flag(name)
 			if f == nil {
 				continue
 			}
 			t.recordGlobal(f, w)
-			if !valued && !f.IsBool() && !f.IsCounter() {
-				t.waiting = f
+			if !hasValue && !f.IsBool() && !f.IsCounter() {
+				t.pendingFlag = f
 			}
 		default:
 			t.consumeWord(w)
@@ -131,7 +133,7 @@ func (t *parseState) flag(name string) *kong.Flag {
 	return nil
 }
 
-func (t *parseState) flagOptions() []Candidate {
+func (t *parseState) flagCandidates() []Candidate {
 	var out []Candidate
 	for _, f := range t.flags {
 		if !f.Hidden {
@@ -154,8 +156,8 @@ func (t *parseState) positional() *kong.Value {
 }
 
 // completeValue returns the candidates for v: its enum values, the words of its complete tag, file names, or the
-// candidates of the program's ValueSource.
-func (c completer) completeValue(t parseState, v *kong.Value, prefix, begun string) options {
+// candidates of the program's ValueSource. partial is the typed start of the value, and prefix is "--flag=" or "".
+func (c completer) completeValue(t parseState, v *kong.Value, prefix, partial string) completions {
 	var out []Candidate
 	known, tagged := v.Tag.Get("complete"), v.Tag.Has("complete")
 	switch {
@@ -170,19 +172,19 @@ func (c completer) completeValue(t parseState, v *kong.Value, prefix, begun stri
 			out = append(out, Candidate{word, ""})
 		}
 	case isPath(v):
-		return options{files: true}
+		return completions{files: true}
 	case c.values != nil:
 		out = c.values(v, t.global)
 	}
 	for i := range out {
 		out[i].Word = prefix + out[i].Word
 	}
-	return filterByPrefix(out, prefix+begun)
+	return filterByPrefix(out, prefix+partial)
 }
 
 // filterByPrefix returns the candidates that start with the partly typed word.
-func filterByPrefix(all []Candidate, begun string) options {
-	return options{options: slices.DeleteFunc(all, func(o Candidate) bool { return !strings.HasPrefix(o.Word, begun) })}
+func filterByPrefix(candidates []Candidate, partial string) completions {
+	return completions{candidates: slices.DeleteFunc(candidates, func(o Candidate) bool { return !strings.HasPrefix(o.Word, partial) })}
 }
 
 // isPath reports whether v names a file or a directory.

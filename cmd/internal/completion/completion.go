@@ -56,7 +56,7 @@ func (r Request) Respond(w io.Writer, model *kong.Node, values ValueSource) erro
 	} else {
 		b.WriteString("words\n")
 	}
-	for _, o := range out.options {
+	for _, o := range out.candidates {
 		help, _, _ := strings.Cut(o.Help, "\n")
 		b.WriteString(strings.TrimRight(o.Word+"\t"+output.Truncate(help, maxHelpWidth), "\t") + "\n")
 	}

@@ -3,7 +3,7 @@
 _PROGRAM() {
 	local line="${COMP_LINE:0:COMP_POINT}" cur part kind="" rest
 	local -a words=()
-	# Readline splits at = and :, PROGRAM does not.
+	# Readline splits words at = and :, but PROGRAM does not.
 	read -ra words <<<"$line"
 	[[ $line == *[[:space:]] ]] && words+=("")
 	cur="${words[${#words[@]} - 1]}"

@@ -1,5 +1,5 @@
 #compdef PROGRAM
-# zsh completion for PROGRAM. Put it into a folder of $fpath as _PROGRAM, or source it after compinit:
+# zsh completion for PROGRAM. Put it into a directory of $fpath as _PROGRAM, or source it after compinit:
 # PROGRAM completion zsh > /usr/local/share/zsh/site-functions/_PROGRAM
 _PROGRAM() {
 	local -a lines options
@@ -11,7 +11,7 @@ _PROGRAM() {
 	fi
 	for line in "${(@)lines[2,-1]}"; do
 		word="${line%%$'\t'*}"
-		# _describe wants WORD:MEANING, and a backslash before any other colon.
+		# _describe expects WORD:DESCRIPTION, with a backslash before any other colon.
 		options+=("${word//:/\\:}:${${line#"$word"}#$'\t'}")
 	done
 	_describe PROGRAM options
