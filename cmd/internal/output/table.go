@@ -92,9 +92,9 @@ func (t *Table) writeRows(b *strings.Builder) {
 	truncate := map[int]func(string, int) string{}
 	for _, s := range t.Shrink {
 		if s.column < len(widths) {
-			less := max(0, min(excess, widths[s.column]-s.minWidth))
-			widths[s.column] -= less
-			excess -= less
+			reduction := max(0, min(excess, widths[s.column]-s.minWidth))
+			widths[s.column] -= reduction
+			excess -= reduction
 			truncate[s.column] = s.truncate
 		}
 	}
@@ -117,11 +117,11 @@ func (t *Table) writeRows(b *strings.Builder) {
 
 // measureCells returns the header and the rows as they are printed, and the width of each column.
 func (t *Table) measureCells() (rows [][]string, widths []int) {
-	all := t.Rows
+	unescaped := t.Rows
 	if len(t.Header) > 0 {
-		all = append([][]string{t.Header}, all...)
+		unescaped = append([][]string{t.Header}, unescaped...)
 	}
-	for _, row := range all {
+	for _, row := range unescaped {
 		widths = append(widths, make([]int, max(0, len(row)-len(widths)))...)
 		cells := make([]string, len(row))
 		for i, cell := range row {
