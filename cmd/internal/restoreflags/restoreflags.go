@@ -54,15 +54,15 @@ func (f Flags) Target(local *time.Location) (t pgcluster.RestoreTarget, err erro
 	return t, nil
 }
 
-// Rescue returns a restore that runs on this host. The restore reports each new step to w, and reports a long step
-// again every few seconds.
+// Rescue returns a restore that runs on this host and needs no running cluster. The restore reports each new step to w,
+// and reports a long step again every few seconds.
 func (f Flags) Rescue(plan pgcluster.BackupPlan, k credentials.File, t pgcluster.RestoreTarget, w io.Writer) backup.Rescue {
-	began, last, lastPrinted := time.Now(), "", time.Time{}
+	began, lastPhase, lastPrinted := time.Now(), "", time.Time{}
 	return backup.Rescue{
 		Plan: plan, Keys: k, Repository: f.Repository, Target: t, OSUser: f.PGUser, BinDir: f.PGBin,
 		Progress: func(step string) {
-			if what, _, _ := strings.Cut(step, ": "); what != last || time.Since(lastPrinted) > 5*time.Second {
-				last, lastPrinted = what, time.Now()
+			if phase, _, _ := strings.Cut(step, ": "); phase != lastPhase || time.Since(lastPrinted) > 5*time.Second {
+				lastPhase, lastPrinted = phase, time.Now()
 				fmt.Fprintf(w, "%6.0f s  %s\n", time.Since(began).Seconds(), step)
 			}
 		},
