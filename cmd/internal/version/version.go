@@ -43,7 +43,7 @@ func Printed(err error) bool {
 // describe formats the version, commit and Go version of a build. A build outside a repository has no commit.
 func describe(info *debug.BuildInfo) string {
 	if info == nil {
-		return "of an unknown version"
+		return "(unknown version)"
 	}
 	release, commit, modified := info.Main.Version, "unknown", ""
 	if release == "" || release == "(devel)" {
@@ -54,7 +54,7 @@ func describe(info *debug.BuildInfo) string {
 		case s.Key == "vcs.revision":
 			commit = s.Value
 		case s.Key == "vcs.modified" && s.Value == "true":
-			modified = " with changes"
+			modified = " with uncommitted changes"
 		}
 	}
 	return fmt.Sprintf("%s, commit %s%s, %s", release, commit, modified, info.GoVersion)

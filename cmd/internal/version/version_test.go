@@ -11,7 +11,7 @@ func TestDescribe(t *testing.T) {
 		info *debug.BuildInfo
 		want string
 	}{
-		{nil, "of an unknown version"},
+		{nil, "(unknown version)"},
 		{&debug.BuildInfo{GoVersion: "go1.26.8"}, "development build, commit unknown, go1.26.8"},
 		{&debug.BuildInfo{GoVersion: "go1.26.8", Main: debug.Module{Version: "(devel)"}}, "development build, commit unknown, go1.26.8"},
 		{
@@ -22,7 +22,7 @@ func TestDescribe(t *testing.T) {
 		{
 			&debug.BuildInfo{GoVersion: "go1.26.8", Main: debug.Module{Version: "v1.2.3+dirty"}, Settings: []debug.BuildSetting{
 				{Key: "vcs.revision", Value: "403573d"}, {Key: "vcs.modified", Value: "true"},
-			}}, "v1.2.3+dirty, commit 403573d with changes, go1.26.8",
+			}}, "v1.2.3+dirty, commit 403573d with uncommitted changes, go1.26.8",
 		},
 	} {
 		if got := describe(tt.info); got != tt.want {
