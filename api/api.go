@@ -73,7 +73,7 @@ func New(o Options) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	o.Guard.FindOwners(func(ctx context.Context, key string) (string, error) {
+	o.Guard.SetOwnerLookup(func(ctx context.Context, key string) (string, error) {
 		e, err := store.Experiment(ctx, key)
 		if p := problem.Classify(err); p != nil {
 			return "", p

@@ -59,7 +59,7 @@ func newOffice(t *testing.T) office {
 	roster.Store(&pgcluster.Roster{Tokens: []pgcluster.Admission{
 		{Holder: pgcluster.Holder{Name: "bob-laptop", Person: "Bob", Roles: []string{"experimenter"}}, Hash: tokenHash("bob-laptop")},
 	}})
-	tokens.Follow(roster.Load)
+	tokens.UseRegistry(roster.Load)
 	later := new(atomic.Int64)
 	return office{apitest.Serve(t, apitest.NewDB(t), func(o *api.Options) {
 		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})

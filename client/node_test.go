@@ -21,7 +21,7 @@ import (
 func TestNodeClient_verifiesCertificates(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	o := certs.Order{Dir: dir, Cluster: "test", CALife: 48 * time.Hour, NodeLife: 24 * time.Hour}
+	o := certs.Spec{Dir: dir, Cluster: "test", CALife: 48 * time.Hour, NodeLife: 24 * time.Hour}
 	stores := map[pgcluster.NodeID]*certs.Store{}
 	for _, id := range []pgcluster.NodeID{"n1", "n2"} {
 		o.Nodes = append(o.Nodes, certs.Request{Node: id, Hosts: []string{"127.0.0.1"}, Life: o.NodeLife})

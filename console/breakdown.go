@@ -169,7 +169,7 @@ func partsOf(r content.Report) (out []breakdownPart) {
 	for _, s := range r.Segments {
 		name := cmp.Or(s.Segment, "(unknown)")
 		if s.Others > 0 {
-			name = "(" + words.Counted(s.Others, "other value") + ")"
+			name = "(" + words.CountNoun(s.Others, "other value") + ")"
 		}
 		out = append(out, breakdownPart{name: name, metrics: s.Metrics})
 	}

@@ -23,7 +23,7 @@ func templateFuncs(files staticAssets) template.FuncMap {
 		"unbroken": withNoBreakSpaces,
 		"state":    stateOf,
 		"counts":   words.Count[int],
-		"counted":  words.Counted[int],
+		"counted":  words.CountNoun[int],
 		"brief":    truncateText,
 		"join":     strings.Join,
 		"add":      func(a, b int) int { return a + b },
@@ -97,7 +97,7 @@ func truncateText(text string) string {
 }
 
 // Since formats the time that has passed since t.
-func (f frame) Since(t time.Time) string { return words.Span(f.Now.Sub(t)) }
+func (f frame) Since(t time.Time) string { return words.CoarseDuration(f.Now.Sub(t)) }
 
 // sentence capitalizes an API message and ends it with a period.
 func sentence(text string) string {

@@ -94,7 +94,7 @@ func originOf(r *http.Request) string {
 // so the link's secret must be the only part of the request that reaches the API.
 func serveSharedResult(v *visit) error {
 	v.w.Header().Set("X-Robots-Tag", "noindex, nofollow")
-	ctx := access.Vouch(v.ctx, access.Principal{Name: "a shared link", Roles: []access.Role{access.RoleViewer}})
+	ctx := access.WithPreauthenticated(v.ctx, access.Principal{Name: "a shared link", Roles: []access.Role{access.RoleViewer}})
 	secret := v.r.URL.Query().Get("link")
 	link, err := v.api.Links().Find(ctx, secret[:min(len(secret), 100)]) // real secrets are shorter
 	if p, ok := asProblem(err); ok && p.Status < http.StatusInternalServerError {

@@ -51,7 +51,7 @@ func (p powerPage) Takes(plan content.PowerPlan) string {
 	case plan.Days == nil:
 		return "over a year"
 	}
-	return words.Counted(*plan.Days, "day")
+	return words.CountNoun(*plan.Days, "day")
 }
 
 // Units formats a plan's sample size.

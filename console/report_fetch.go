@@ -31,7 +31,7 @@ func (v *visit) fetchReport(key string, s content.Settings) (out fetchedReport, 
 		return out, err
 	}
 	p, budget := out.preview, v.timeBudget()
-	building := pending{Late: true, Coming: words.Span(max(10*time.Second, time.Duration(p.Seconds*float64(time.Second))))}
+	building := pending{Late: true, Coming: words.CoarseDuration(max(10*time.Second, time.Duration(p.Seconds*float64(time.Second))))}
 	byScript, needsAggregates := v.r.URL.Query().Has(partParam), p.Large && p.Keepable && !p.Kept
 	switch {
 	case needsAggregates && (!v.waitsForResults() || byScript && p.Asked):

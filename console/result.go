@@ -186,7 +186,7 @@ func newMetricView(r content.Report, m content.Metric, factors []experiment.Fact
 func resultRows(r content.Report, m content.Metric, scale content.Scale, unit string) (rows []resultRow, effects []figure.Effect) {
 	effects = make([]figure.Effect, len(m.Results))
 	for i, o := range m.Results {
-		row := resultRow{Treatment: o.Treatment, Control: o.Comparison == nil, Value: typeset(scale.Value(o.Shown())), Of: words.Counted(o.Units, unit)}
+		row := resultRow{Treatment: o.Treatment, Control: o.Comparison == nil, Value: typeset(scale.Value(o.Shown())), Of: words.CountNoun(o.Units, unit)}
 		if m.Kind.Traits().Share {
 			row.Of = words.Count(o.Converted) + " of " + words.Count(o.Units)
 		}

@@ -35,7 +35,7 @@ func guardedShop(t *testing.T) shop {
 	tokens, err := access.Open(file, testLogger(t))
 	check(t, err)
 	roster := &pgcluster.Roster{People: []pgcluster.Admission{{Holder: pgcluster.Holder{Name: "Gone@shop.example"}}}}
-	tokens.Follow(func() *pgcluster.Roster { return roster })
+	tokens.UseRegistry(func() *pgcluster.Roster { return roster })
 	node := apitest.Serve(t, apitest.NewDB(t), func(o *api.Options) {
 		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})
 	})

@@ -67,7 +67,7 @@ func refuse(w http.ResponseWriter, status int, kind, field, detail string) {
 
 func (f *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
-	if who, vouched := access.Vouched(r.Context()); vouched && r.Header.Get("Authorization") == "" {
+	if who, vouched := access.Preauthenticated(r.Context()); vouched && r.Header.Get("Authorization") == "" {
 		f.viewers = append(f.viewers, who.Name)
 	}
 	if r.Method != http.MethodGet {

@@ -119,7 +119,7 @@ func newTopPage(p activity.Picture) topPage {
 	for _, n := range p.Nodes {
 		row := topRow{Judged: n, P50: undefined, P95: undefined, P99: undefined}
 		if r := n.Requests; r.PerSecond > 0 {
-			row.P50, row.P95, row.P99 = words.Brief(r.P50), words.Brief(r.P95), words.Brief(r.P99)
+			row.P50, row.P95, row.P99 = words.PreciseDuration(r.P50), words.PreciseDuration(r.P95), words.PreciseDuration(r.P99)
 		}
 		if n.Pool.InUse > n.Pool.Size/2 {
 			row.Holders = explain.Holders(n.Pool)

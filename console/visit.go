@@ -43,10 +43,10 @@ var errNoPage = errors.New("page not found")
 // serve adapts h to net/http. It requires a sign-in, checks forms for CSRF, and renders errors as a page.
 func (c *console) serve(h handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		principal, named, problem := c.Proxy.Person(r)
+		principal, named, problem := c.Proxy.SignedInUser(r)
 		if named {
-			principal.Roles = c.Tokens.PersonRoles(c.Proxy, principal.Name)
-			r = r.WithContext(access.Vouch(r.Context(), principal))
+			principal.Roles = c.Tokens.UserRoles(c.Proxy, principal.Name)
+			r = r.WithContext(access.WithPreauthenticated(r.Context(), principal))
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), reportTimeout)
 		defer cancel()
@@ -110,8 +110,8 @@ func authenticate(v *visit) (err error) {
 	needsToken := v.c.Tokens != nil && v.proxyUser == "" // with a proxy user, the session may belong to somebody else
 	if needsToken {
 		token := v.c.Sessions.Token(v.ctx, cookieValue(v.r, sessionCookie))
-		if holder := v.c.Tokens.Holder(token, v.c.Now()); len(holder.Roles) > 0 {
-			v.token, v.name, v.person, v.roles = token, holder.Name, holder.Who(), holder.Roles
+		if holder := v.c.Tokens.Lookup(token, v.c.Now()); len(holder.Roles) > 0 {
+			v.token, v.name, v.person, v.roles = token, holder.Name, holder.UserName(), holder.Roles
 		}
 	}
 	if v.r.Method == http.MethodPost {
@@ -161,7 +161,7 @@ func (v *visit) showError(err error) {
 	switch {
 	case errors.Is(err, errCSRF):
 		status, f = http.StatusForbidden, errorPage{Text: "Form rejected", Detail: sentence(err.Error())}
-	case errors.Is(err, access.ErrPerson):
+	case errors.Is(err, access.ErrInvalidUserName):
 		status, f = http.StatusUnauthorized, errorPage{Text: "You are not signed in", Detail: sentence(err.Error())}
 	case errors.Is(err, errNoLink):
 		status, f = http.StatusNotFound, errorPage{Text: "This link is no longer valid", Detail: sentence(err.Error())}

@@ -94,7 +94,7 @@ func (s Status) Lag() string {
 	if s.LagRows == 0 {
 		return "none"
 	}
-	return words.Counted(s.LagRows, "row") + ", " + words.Span(time.Duration(s.LagSeconds*float64(time.Second)))
+	return words.CountNoun(s.LagRows, "row") + ", " + words.CoarseDuration(time.Duration(s.LagSeconds*float64(time.Second)))
 }
 
 // Remarks returns the errors, warnings and notices to display next to the sink's state.

@@ -153,10 +153,10 @@ func (g *Gatherer) Data() *Data {
 	d := g.data
 	if g.bots > 0 {
 		d.warnings = append(d.warnings, fmt.Sprintf("excluded as bots: %s with more than %s",
-			words.Counted(int64(g.bots), "unit"), words.Counted(int64(g.limits.OneHas), "item")))
+			words.CountNoun(int64(g.bots), "unit"), words.CountNoun(int64(g.limits.OneHas), "item")))
 	}
 	if g.overLimit > 0 {
-		d.warnings = append(d.warnings, fmt.Sprintf("the model was trained on a random sample, which excludes %s", words.Counted(int64(g.overLimit), "unit")))
+		d.warnings = append(d.warnings, fmt.Sprintf("the model was trained on a random sample, which excludes %s", words.CountNoun(int64(g.overLimit), "unit")))
 	}
 	if len(d.items) > g.limits.Items {
 		d.warnings = append(d.warnings, fmt.Sprintf("the model covers only the %s most popular items", words.Count(int64(g.limits.Items))))

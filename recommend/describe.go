@@ -41,12 +41,12 @@ func SaySettings(s wire.ModelSettings) string {
 		weights = append(weights, fmt.Sprintf("%s %g", eventType, s.Weights[eventType]))
 	}
 	text := fmt.Sprintf("%s; trained on events of the type %s from the last %s; event weights: %s",
-		s.Kind, strings.Join(s.From, ", "), words.Counted(s.Days, "day"), strings.Join(weights, ", "))
+		s.Kind, strings.Join(s.From, ", "), words.CountNoun(s.Days, "day"), strings.Join(weights, ", "))
 	if s.SkipUnsigned {
 		text += "; unsigned browser events are ignored"
 	}
 	if s.AgainDays > 0 {
-		text += "; bought items can be recommended again after " + words.Counted(s.AgainDays, "day")
+		text += "; bought items can be recommended again after " + words.CountNoun(s.AgainDays, "day")
 	}
 	if s.Every == never {
 		return text + "; trained only on request"

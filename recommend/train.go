@@ -31,7 +31,7 @@ func Train(d *Data, w Watcher) (*Model, wire.ModelVersion, error) {
 	if len(d.items) == 0 {
 		message := fmt.Sprintf("no event of the type %s with the property %s occurred in the last %s: "+
 			"send such events, train on a longer period (--days), or use other event types (--weights)",
-			strings.Join(s.From, " or "), wire.ItemProperty, words.Counted(s.Days, "day"))
+			strings.Join(s.From, " or "), wire.ItemProperty, words.CountNoun(s.Days, "day"))
 		return nil, wire.ModelVersion{}, errors.New(strings.Join(append([]string{message}, d.warnings...), "; "))
 	}
 	m := &Model{Settings: s, Items: d.items}

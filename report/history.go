@@ -40,7 +40,7 @@ func (r *Reporter) History(ctx context.Context, key string, q content.HistoryQue
 	err = r.read(ctx, func(ctx context.Context, v eventsql.View) error {
 		if sums, err := aggregates.Read(ctx, v, e, nil, q.Settings); err != nil {
 			return err
-		} else if sums != nil && sums.Gone {
+		} else if sums != nil && sums.EventsArchived {
 			return sums.RefuseWithoutEvents(ctx, e, "experiment", "has a report, but no daily history")
 		}
 		return fillHistory(ctx, eventsql.NewScope(v, *e.Run, q.Settings, now), e, metrics, c, &out)

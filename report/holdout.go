@@ -68,7 +68,7 @@ func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report,
 		if out.Edits = slices.Clone(edits); enrolled > 0 {
 			out.Edits = append(out.Edits, Edit{
 				Version: d.Version, At: d.UpdatedAt, Field: domainField,
-				What: "the holdout includes " + words.Counted(enrolled, "unit") + " that had previously been enrolled in an experiment",
+				What: "the holdout includes " + words.CountNoun(enrolled, "unit") + " that had previously been enrolled in an experiment",
 				Why:  "these units make the difference between the groups look smaller",
 			})
 		}
@@ -212,7 +212,7 @@ func (r *Reporter) holdoutMetrics(ctx context.Context, q *content.HoldoutQuery) 
 }
 
 func fillHoldout(ctx context.Context, e experiment.Experiment, s eventsql.Scope, out *Report) error {
-	archivedMonths, err := s.MovedMonths(ctx, out.StartedAt, s.Horizon)
+	archivedMonths, err := s.ArchivedMonths(ctx, out.StartedAt, s.Horizon)
 	if err == nil && archivedMonths != "" {
 		err = analysis.Invalid("from", "the events of %s were archived: start the time range later, or restore the events with xpd import archived", archivedMonths)
 	}
@@ -227,5 +227,5 @@ func fillHoldout(ctx context.Context, e experiment.Experiment, s eventsql.Scope,
 	if err := design.Fill(ctx, s, analysis.Interim{}, Settings{}, out); err != nil {
 		return err
 	}
-	return design.Judge(out, nil)
+	return design.Evaluate(out, nil)
 }

@@ -20,39 +20,39 @@ func (r *Reporter) Power(ctx context.Context, q content.PowerQuery) (content.Pow
 	if err := power.Check(q); err != nil {
 		return content.Power{}, err
 	}
-	var precedent power.Precedent
+	var precedent power.PastExperiment
 	if q.Experiment != "" {
 		var err error
 		if precedent, err = r.loadPrecedent(ctx, q); err != nil {
 			return content.Power{}, err
 		}
 	}
-	return precedent.Answer(q)
+	return precedent.Analyze(q)
 }
 
 // loadPrecedent reads the past experiment that q names, which supplies the values that q omits.
-func (r *Reporter) loadPrecedent(ctx context.Context, q content.PowerQuery) (power.Precedent, error) {
+func (r *Reporter) loadPrecedent(ctx context.Context, q content.PowerQuery) (power.PastExperiment, error) {
 	e, err := r.o.Experiments.Experiment(ctx, q.Experiment)
 	if errors.Is(err, experiment.ErrNotFound) {
-		return power.Precedent{}, unknownExperimentError(q.Experiment)
+		return power.PastExperiment{}, unknownExperimentError(q.Experiment)
 	}
 	if err != nil {
-		return power.Precedent{}, err
+		return power.PastExperiment{}, err
 	}
 	if e.Run == nil {
-		return power.Precedent{}, analysis.Invalid("experiment", "%q has not run yet: choose an experiment that has run, or set units_per_day and rate", e.Key)
+		return power.PastExperiment{}, analysis.Invalid("experiment", "%q has not run yet: choose an experiment that has run, or set units_per_day and rate", e.Key)
 	}
 	m, err := power.ChooseMetric(e, q)
 	if err != nil {
-		return power.Precedent{}, err
+		return power.PastExperiment{}, err
 	}
-	out := power.Precedent{Experiment: e}
+	out := power.PastExperiment{Experiment: e}
 	versions := []experiment.Version{{Experiment: e}}
 	if r.o.Past != nil {
 		versions, err = r.o.Past.Versions(ctx, e.Key)
 	}
 	if err == nil {
-		out.Enrolled(versions, r.o.Now())
+		out.RecordEnrollment(versions, r.o.Now())
 		err = r.read(ctx, func(ctx context.Context, v eventsql.View) error { return r.measurePrecedent(ctx, v, q, m, &out) })
 	}
 	if err != nil {
@@ -63,10 +63,10 @@ func (r *Reporter) loadPrecedent(ctx context.Context, q content.PowerQuery) (pow
 
 // measurePrecedent reads from the past experiment the traffic and the baseline (the metric's rate, or its mean and
 // standard deviation) that q omits. m is nil if q needs no baseline. It is safe to retry.
-func (r *Reporter) measurePrecedent(ctx context.Context, v eventsql.View, q content.PowerQuery, m *experiment.Metric, out *power.Precedent) (err error) {
+func (r *Reporter) measurePrecedent(ctx context.Context, v eventsql.View, q content.PowerQuery, m *experiment.Metric, out *power.PastExperiment) (err error) {
 	s := eventsql.NewScope(v, *out.Run, Settings{}, r.o.Now())
 	if q.UnitsPerDay == 0 {
-		out.Came, err = s.Newcomers(ctx)
+		out.HourlyNewUnits, err = s.Newcomers(ctx)
 	}
 	if err != nil || m == nil {
 		return err
@@ -81,7 +81,7 @@ func (r *Reporter) measurePrecedent(ctx context.Context, v eventsql.View, q cont
 		return err
 	}
 	if sums == nil {
-		return out.Learn(ctx, s, analysis.MetricsOf(out.Experiment), *m, q)
+		return out.MeasureMetric(ctx, s, analysis.MetricsOf(out.Experiment), *m, q)
 	}
-	return out.Learn(ctx, sums, sums.Metrics(), *m, q)
+	return out.MeasureMetric(ctx, sums, sums.Metrics(), *m, q)
 }

@@ -55,11 +55,11 @@ func (r *Reporter) read(ctx context.Context, fill func(context.Context, eventsql
 	}
 	err := r.readLong(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		return outbox.At(ctx, c, pgx.ReadOnly, r.o.Writer, func(tx pgx.Tx, offset *pipeline.Place) error {
-			v, err := eventsql.Limit(ctx, tx, r.o.Timeout)
+			v, err := eventsql.NewView(ctx, tx, r.o.Timeout)
 			if err != nil {
 				return err
 			}
-			v.Place = offset
+			v.Offset = offset
 			return fill(ctx, v)
 		})
 	})

@@ -150,13 +150,13 @@ func (r *Reporter) buildReport(ctx context.Context, e experiment.Experiment, set
 		return err
 	}
 	// A report needs no working primary. If this write fails, the next report evaluates the same data.
-	_ = aggregates.StoreLooks(ctx, r.o.Writer, e, result.newAnalyses)
+	_ = aggregates.StoreInterimAnalyses(ctx, r.o.Writer, e, result.newAnalyses)
 	edits, err := r.biasingEdits(ctx, e)
 	if err != nil {
 		return err
 	}
 	out.Edits = append(edits, result.weightEdits...)
-	if err = result.design.Judge(out, result.archivedPValues); err == nil && settings.Outlook {
+	if err = result.design.Evaluate(out, result.archivedPValues); err == nil && settings.Outlook {
 		out.Outlook = power.Outlook(e, *out, pace)
 	}
 	return err
@@ -165,9 +165,9 @@ func (r *Reporter) buildReport(ctx context.Context, e experiment.Experiment, set
 // readResult holds the state that is needed to finish a report after its data have been read.
 type readResult struct {
 	design          *analysis.Design
-	archivedPValues []stats.Number  // p-values of goals whose events were archived
-	weightEdits     []Edit          // changes of the weights that the aggregates do not account for
-	newAnalyses     []analysis.Look // interim analyses to be stored
+	archivedPValues []stats.Number             // p-values of goals whose events were archived
+	weightEdits     []Edit                     // changes of the weights that the aggregates do not account for
+	newAnalyses     []analysis.InterimAnalysis // interim analyses to be stored
 }
 
 // reportRequest holds the inputs of one attempt to read a report.
@@ -202,8 +202,8 @@ func fillFromAggregates(ctx context.Context, req reportRequest, sums *aggregates
 	if sums.Unstratified() {
 		result.weightEdits = unstratifiedEdits(req.events.Strata(), req.weights)
 	}
-	out.Watermark, out.MovedOut, out.Place, req.e.Metrics = sums.Through.UTC(), sums.Gone, sums.Place, sums.Metrics()
-	result.design, result.archivedPValues = analysis.NewDesign(req.e, req.weights), sums.Lost()
+	out.Watermark, out.MovedOut, out.Place, req.e.Metrics = sums.Through.UTC(), sums.EventsArchived, sums.Offset, sums.Metrics()
+	result.design, result.archivedPValues = analysis.NewDesign(req.e, req.weights), sums.ArchivedPValues()
 	interim, err := sums.Interim(ctx, req.e)
 	if err != nil {
 		return result, err
@@ -216,8 +216,8 @@ func fillFromAggregates(ctx context.Context, req reportRequest, sums *aggregates
 }
 
 func (r *Reporter) fillFromEvents(ctx context.Context, req reportRequest, out *Report) (result readResult, err error) {
-	out.Watermark, out.Place = out.GeneratedAt, req.events.Place
-	interim, newAnalyses, err := aggregates.TakeLooks(ctx, req.events, req.e, req.settings, out.GeneratedAt)
+	out.Watermark, out.Place = out.GeneratedAt, req.events.Offset
+	interim, newAnalyses, err := aggregates.ComputeInterimAnalyses(ctx, req.events, req.e, req.settings, out.GeneratedAt)
 	if err != nil {
 		return result, err
 	}

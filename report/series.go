@@ -87,7 +87,7 @@ func (b seriesBuilder) fill(ctx context.Context, out *content.Series) (err error
 		return err
 	}
 	out.Problems = append(out.Problems, outOfRangeProblems(orders)...)
-	archivedMonths, err := b.scope.MovedMonths(ctx, begins[0], begins[len(begins)-1])
+	archivedMonths, err := b.scope.ArchivedMonths(ctx, begins[0], begins[len(begins)-1])
 	if archivedMonths != "" {
 		out.Problems = append(out.Problems, "the events of "+archivedMonths+" were archived and are not included in the series")
 	}
@@ -196,7 +196,7 @@ func outOfRangeProblems(rows []eventsql.OrdersRow) (problems []string) {
 		}
 	}
 	if purchases > 0 {
-		problems = append(problems, "the series excludes "+words.Counted(purchases, "purchase")+" with out-of-range amounts: "+content.OutlierAdvice)
+		problems = append(problems, "the series excludes "+words.CountNoun(purchases, "purchase")+" with out-of-range amounts: "+content.OutlierAdvice)
 	}
 	if clamped {
 		problems = append(problems, "some sums are too large to represent and were capped: find the purchases with xpd outliers --amount")

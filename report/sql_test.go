@@ -184,7 +184,7 @@ func (s sqlStory) fromKeptSums() {
 	s.must(nil, s.keeper.Step(ctx))
 	s.must(slow.Report(ctx, "button"))
 	s.must(nil, s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { // as a report asks that a sink may answer
-		_, err := aggregates.IsAskedFor(ctx, c, s.e.Run.ID)
+		_, err := aggregates.IsRequested(ctx, c, s.e.Run.ID)
 		return err
 	}))
 	s.log.golden(s.t, "kept_at_a_place")

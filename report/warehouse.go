@@ -52,7 +52,7 @@ func (req reportRequest) shouldUseWarehouse(ctx context.Context) (bool, error) {
 	if req.sink == nil || req.settings.By != "" || req.settings.Days > 0 || !aggregates.Serves(req.settings) {
 		return req.sink != nil, nil
 	}
-	return aggregates.IsAskedFor(ctx, req.events.Tx.Conn(), req.e.Run.ID)
+	return aggregates.IsRequested(ctx, req.events.Tx.Conn(), req.e.Run.ID)
 }
 
 // fillFromWarehouse calls fill with a source that reads from the ClickHouse sink, and returns which database served the
@@ -61,7 +61,7 @@ func (r *Reporter) fillFromWarehouse(ctx context.Context, req reportRequest, fil
 	if ok, err := req.shouldUseWarehouse(ctx); !ok {
 		return nil, err
 	}
-	sink, q := *req.sink, warehouse.Question{Events: req.events, Metrics: analysis.MetricsOf(req.e), By: req.settings.By}
+	sink, q := *req.sink, warehouse.Request{Events: req.events, Metrics: analysis.MetricsOf(req.e), By: req.settings.By}
 	fallBack := func(reason string) (*content.Source, error) {
 		return &content.Source{From: content.FromPostgreSQL, Sink: sink.Name, Why: reason}, nil
 	}
@@ -74,7 +74,7 @@ func (r *Reporter) fillFromWarehouse(ctx context.Context, req reportRequest, fil
 		return fallBack(unusableReason(sink))
 	case req.e.PlannedUnits > 0:
 		return fallBack("the sink cannot compute the interim analyses of a group sequential test")
-	case q.Events.Place == nil:
+	case q.Events.Offset == nil:
 		return fallBack("the report's snapshot has no offset in the export stream")
 	}
 	keys, err := r.o.SinkKeys(sink.Sink)
@@ -90,10 +90,10 @@ func (r *Reporter) fillFromWarehouse(ctx context.Context, req reportRequest, fil
 	remaining := time.Until(end)
 	// The sink gets a sixth of the remaining time to reach the report's offset, and five sixths to finish. The last sixth
 	// is left to compute a small report in PostgreSQL if the sink hangs.
-	q.Reached, q.Done = end.Add(-remaining*5/6), end.Add(-remaining/6)
+	q.OffsetDeadline, q.QueryDeadline = end.Add(-remaining*5/6), end.Add(-remaining/6)
 	except, err := warehouse.Read(ctx, c, q, fill)
-	if ineligible, ok := errors.AsType[*warehouse.UnfitError](err); ok && ctx.Err() == nil {
-		return fallBack(ineligible.Why)
+	if ineligible, ok := errors.AsType[*warehouse.IneligibleError](err); ok && ctx.Err() == nil {
+		return fallBack(ineligible.Reason)
 	} else if ok {
 		return nil, ctx.Err()
 	}

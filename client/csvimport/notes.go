@@ -34,10 +34,10 @@ func (n *serviceNotes) listRemarks() []string {
 	defer n.mu.Unlock()
 	var notes []string
 	if n.corrected > 0 {
-		notes = append(notes, "corrected the total of "+words.Counted(n.corrected, "order"))
+		notes = append(notes, "corrected the total of "+words.CountNoun(n.corrected, "order"))
 	}
 	if n.moved > 0 {
-		notes = append(notes, "corrected the buyer of "+words.Counted(n.moved, "order"))
+		notes = append(notes, "corrected the buyer of "+words.CountNoun(n.moved, "order"))
 	}
 	return append(notes, n.remarks...)
 }

@@ -119,7 +119,7 @@ func writeBackupPlan(b *strings.Builder, p pgcluster.BackupPlan) {
 	// Only the weekday and the time of the schedule's start are shown, so any date serves as the reference.
 	start := p.LastTurn(7*24*time.Hour, time.Unix(1<<30, 0))
 	writeWrapped(b, "  ", "a full backup every %s, an incremental backup every %s, %s, counted from %s; %s, retained for %s",
-		formatInterval(p.FullEvery), formatInterval(p.Every), test, start.Format("Mon 15:04Z"), encryption, words.Counted(p.KeepDays, "day"))
+		formatInterval(p.FullEvery), formatInterval(p.Every), test, start.Format("Mon 15:04Z"), encryption, words.CountNoun(p.KeepDays, "day"))
 }
 
 func formatInterval(d time.Duration) string {

@@ -65,7 +65,7 @@ func (c *backupKitCmd) Run(ctx context.Context, env *env) error {
 // readFiles returns the contents of the bundle's files by their names in the bundle. The credentials file and the tokens
 // file are optional.
 func (c *backupKitCmd) readFiles() (map[string][]byte, error) {
-	paths := map[string]string{backup.KitSecret: c.SecretFile, backup.KitKeys: credentials.Beside(c.SecretFile), "tokens": filepath.Join(filepath.Dir(c.SecretFile), "tokens")}
+	paths := map[string]string{backup.KitSecret: c.SecretFile, backup.KitKeys: credentials.PathNextTo(c.SecretFile), "tokens": filepath.Join(filepath.Dir(c.SecretFile), "tokens")}
 	if c.Authority != "" {
 		paths["authority/ca.crt"], paths["authority/ca.key"] = filepath.Join(c.Authority, "ca.crt"), filepath.Join(c.Authority, "ca.key")
 	}

@@ -136,7 +136,7 @@ func upgradePlanText(p explain.UpgradePlan) string {
 	if p.Possible {
 		writeWrapped(&b, "", "Nothing blocks the upgrade from PostgreSQL %d to %d.", p.From, p.To)
 	} else {
-		writeWrapped(&b, "", "The upgrade to PostgreSQL %d cannot start. Fix the %s above, and run the command again.", p.To, words.Counted(blocking, "blocker"))
+		writeWrapped(&b, "", "The upgrade to PostgreSQL %d cannot start. Fix the %s above, and run the command again.", p.To, words.CountNoun(blocking, "blocker"))
 	}
 	return b.String()
 }

@@ -69,7 +69,7 @@ func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 		return fmt.Errorf("cannot find the repository credentials: %w\nRun this command on a cluster host, as root or postgres. "+
 			"Use --secret-file if the cluster secret is elsewhere, or --kit to read the credentials from a recovery bundle", err)
 	}
-	k, err := credentials.Read(credentials.Beside(c.SecretFile))
+	k, err := credentials.Read(credentials.PathNextTo(c.SecretFile))
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func previewText(p pgcluster.RestorePreview, replacesCluster bool) string {
 		strings.Join(p.Databases, ", "))
 	if p.Rows != nil {
 		writeWrapped(&b, "  ", "So far, xpd would lose %s, %s and %s. The affected units may get different treatments, and users who were erased since then reappear.",
-			words.Counted(p.Rows["assignment"], "assignment"), words.Counted(p.Rows["exposure"], "exposure"), words.Counted(p.Rows["event"], "event"))
+			words.CountNoun(p.Rows["assignment"], "assignment"), words.CountNoun(p.Rows["exposure"], "exposure"), words.CountNoun(p.Rows["event"], "event"))
 	}
 	writeWrapped(&b, "  ", "The cluster keeps serving requests while one node restores the backup. "+
 		"The cluster is then unavailable until a second node has a copy. Logical replication slots are lost.")

@@ -52,7 +52,7 @@ func printRequests(b *strings.Builder, p activity.Picture) {
 		r, id := n.Requests, string(n.Node.Node)
 		took := []string{"-", "-", "-"}
 		if r.PerSecond > 0 {
-			took = []string{words.Brief(r.P50), words.Brief(r.P95), words.Brief(r.P99)}
+			took = []string{words.PreciseDuration(r.P50), words.PreciseDuration(r.P95), words.PreciseDuration(r.P99)}
 		}
 		rows = append(rows, []string{
 			id, activity.Rate(r.PerSecond), activity.Rate(r.Failed), activity.Rate(r.UnderWay), took[0], took[1], took[2],
@@ -147,7 +147,7 @@ func printStatements(b *strings.Builder, p activity.Picture) {
 		b.WriteString(output.FormatTable(rows, output.CutEnd(4, 30), output.CutEnd(2, 10), output.CutMiddle(0, 6), output.CutEnd(3, 14)))
 	}
 	if sessions := p.Lasting(); len(sessions) > 0 {
-		fmt.Fprintf(b, "\n%s open for more than a second:\n", words.Counted(len(sessions), "transaction"))
+		fmt.Fprintf(b, "\n%s open for more than a second:\n", words.CountNoun(len(sessions), "transaction"))
 		for _, s := range sessions[:min(len(sessions), topRows)] {
 			printSession(b, string(s.Node)+" ", s.It)
 		}

@@ -40,7 +40,7 @@ func (c *certsCmd) Run(s streams) error {
 		return err
 	}
 	const day = 24 * time.Hour
-	r, err := certs.Make(certs.Order{
+	r, err := certs.Make(certs.Spec{
 		Dir: c.Dir, Cluster: c.Name, Nodes: nodes,
 		CALife: time.Duration(c.CADays) * day, NodeLife: time.Duration(c.Days) * day,
 		Renew: c.Renew, RotateCA: c.RotateCA, DropOldCA: c.DropOldCA,
@@ -93,9 +93,9 @@ func (c *certsCmd) print(w io.Writer, r certs.Result) error {
 	fmt.Fprintf(w, "CA %s, valid until %s: %s\n", r.CA, formatDate(r.NotAfter), filepath.Join(c.Dir, certs.CAFile))
 	var t output.Table
 	for _, n := range r.Nodes {
-		action := n.Did
-		if n.Why != "" {
-			action += ": " + n.Why
+		action := n.Action
+		if n.Reason != "" {
+			action += ": " + n.Reason
 		}
 		t.AddRow(n.Node, "valid until "+formatDate(n.NotAfter), strings.Join(n.Hosts, " "), action)
 	}
@@ -129,7 +129,7 @@ func (c *certsCmd) nextStepsText(r certs.Result) string {
 	case time.Until(r.NotAfter) < time.Duration(c.Days)*24*time.Hour:
 		fmt.Fprintf(&b, "The CA expires before a new node certificate would. Replace the CA with xpd certs --dir %s --rotate-ca.\n", c.Dir)
 	}
-	if r.CA == certs.DidMake || r.CA == certs.DidRotate {
+	if r.CA == certs.ActionCreated || r.CA == certs.ActionRotated {
 		fmt.Fprintf(&b, "Keep %s off the cluster's hosts, and store a backup securely. Anyone with this key can issue node certificates for this cluster.\n",
 			filepath.Join(c.Dir, certs.CAKeyFile))
 	}
@@ -140,7 +140,7 @@ func (c *certsCmd) nextStepsText(r certs.Result) string {
 func changedDirs(r certs.Result) []string {
 	var dirs []string
 	for _, n := range r.Nodes {
-		if n.Did != certs.DidKeep {
+		if n.Action != certs.ActionUnchanged {
 			dirs = append(dirs, n.Dir)
 		}
 	}

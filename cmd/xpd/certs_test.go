@@ -41,7 +41,7 @@ func (b bureau) did(args ...string) []string {
 	}
 	all := []string{r.CA}
 	for _, n := range r.Nodes {
-		all = append(all, string(n.Node)+" "+n.Did)
+		all = append(all, string(n.Node)+" "+n.Action)
 	}
 	return all
 }

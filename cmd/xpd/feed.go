@@ -78,21 +78,21 @@ func formatRelativeTime(t time.Time) string {
 	case t.IsZero():
 		return "-"
 	case d > 0:
-		return "in " + words.Brief(d)
+		return "in " + words.PreciseDuration(d)
 	case d < 0:
-		return words.Brief(-d) + " ago"
+		return words.PreciseDuration(-d) + " ago"
 	}
 	return "now"
 }
 
 func formatFeedCounts(c client.FeedCounts) string {
 	text := fmt.Sprintf("%s: %s new, %s already stored, %s rejected",
-		words.Counted(c.Lines, "line"), words.Counted(c.Rows, "row"), words.Count(c.Present), words.Count(c.Rejected))
+		words.CountNoun(c.Lines, "line"), words.CountNoun(c.Rows, "row"), words.Count(c.Present), words.Count(c.Rejected))
 	if c.Corrected > 0 {
-		text += "; corrected the total of " + words.Counted(c.Corrected, "order")
+		text += "; corrected the total of " + words.CountNoun(c.Corrected, "order")
 	}
 	if c.Moved > 0 {
-		text += "; corrected the buyer of " + words.Counted(c.Moved, "order")
+		text += "; corrected the buyer of " + words.CountNoun(c.Moved, "order")
 	}
 	return text
 }
@@ -109,9 +109,9 @@ func printFiles(out io.Writer, files []client.FeedFile) {
 // printRun prints the files that a run has loaded, and the run's totals.
 func printRun(out io.Writer, run client.FeedRun, files []client.FeedFile) {
 	printFiles(out, slices.DeleteFunc(files, func(file client.FeedFile) bool { return file.Began.Before(run.Began) }))
-	text := words.Counted(run.Files, "file") + ", " + formatFeedCounts(run.FeedCounts)
+	text := words.CountNoun(run.Files, "file") + ", " + formatFeedCounts(run.FeedCounts)
 	if run.Removed > 0 {
-		text += "; removed " + words.Counted(run.Removed, "row") + " of the previous snapshot"
+		text += "; removed " + words.CountNoun(run.Removed, "row") + " of the previous snapshot"
 	}
 	fmt.Fprintln(out, text)
 }
@@ -295,8 +295,8 @@ func (c *deleteFeedCmd) Run(ctx context.Context, s streams) error {
 			return err
 		}
 		if c.DryRun {
-			return output.DryRun(s.out, c.JSON, fmt.Sprintf("delete the feed %s and its %s", e.Name, words.Counted(e.Rejects, "rejected row")))
+			return output.DryRun(s.out, c.JSON, fmt.Sprintf("delete the feed %s and its %s", e.Name, words.CountNoun(e.Rejects, "rejected row")))
 		}
-		return output.Printf(s.out, c.JSON, e, "Deleted feed %s and its %s. The imported rows stay in %s.\n", e.Name, words.Counted(e.Rejects, "rejected row"), e.To)
+		return output.Printf(s.out, c.JSON, e, "Deleted feed %s and its %s. The imported rows stay in %s.\n", e.Name, words.CountNoun(e.Rejects, "rejected row"), e.To)
 	})
 }

@@ -57,7 +57,7 @@ func (c *retryRejectsCmd) readCorrected() ([]client.FeedReject, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.File, err)
 	} else if len(corrected) == 0 || len(corrected) > client.MaxGivenBack {
-		return nil, fmt.Errorf("%s has %s with data, but a retry requires 1 to %d lines", c.File, words.Counted(len(corrected), "line"), client.MaxGivenBack)
+		return nil, fmt.Errorf("%s has %s with data, but a retry requires 1 to %d lines", c.File, words.CountNoun(len(corrected), "line"), client.MaxGivenBack)
 	}
 	return corrected, nil
 }
@@ -86,7 +86,7 @@ func (c *retryRejectsCmd) Run(ctx context.Context, s streams) (err error) {
 			if err == nil && retry.Taken < max(int64(len(corrected)), 1) {
 				fmt.Fprintf(s.err, "Queued only %s for a retry. Any other rows have been loaded or deleted, or must be fixed at the source.\n"+
 					"You cannot retry the rows of a file that stopped the feed, or rows without an order ID in a feed that sums lines.\n",
-					words.Counted(retry.Taken, "rejected row"))
+					words.CountNoun(retry.Taken, "rejected row"))
 			}
 			return retry.Feed, err
 		})

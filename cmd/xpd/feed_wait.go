@@ -38,7 +38,7 @@ func (f feedSession) awaitRun(ctx context.Context, limit feedWaitLimit, e client
 		return latest, err
 	}
 	fmt.Fprintf(f.err, "The run of feed %s did not finish within --timeout (%s), and continues in the cluster.\n"+
-		"xpd feed show %[1]s shows its progress, and xpd feed pause %[1]s stops it.\n", e.Name, words.Brief(f.Timeout))
+		"xpd feed show %[1]s shows its progress, and xpd feed pause %[1]s stops it.\n", e.Name, words.PreciseDuration(f.Timeout))
 	return latest, exitError{1}
 }
 

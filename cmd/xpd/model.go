@@ -121,11 +121,11 @@ func (c *showModelCmd) Run(ctx context.Context, s streams) error {
 		}
 		fmt.Fprintln(s.out, recommend.SaySettings(model.Settings))
 		if v := model.Serving; v != nil && v.Factors > 0 {
-			fmt.Fprintf(s.out, "Version %d has %s and a regularization of %s.\n", v.Version, words.Counted(v.Factors, "factor"), words.Significant(v.Regularization, 3))
+			fmt.Fprintf(s.out, "Version %d has %s and a regularization of %s.\n", v.Version, words.CountNoun(v.Factors, "factor"), words.Significant(v.Regularization, 3))
 		}
 		if v := model.Other; v != nil { // Other is the stored version that is not being served.
 			fmt.Fprintf(s.out, "Version %d is also stored, and was trained %s on %s; %s.\n",
-				v.Version, formatRelativeTime(v.TrainedAt), words.Counted(v.People, "unit"), recommend.SayCheck(*v))
+				v.Version, formatRelativeTime(v.TrainedAt), words.CountNoun(v.People, "unit"), recommend.SayCheck(*v))
 		}
 		return m.print(model)
 	})

@@ -77,7 +77,7 @@ func (c *outliersCmd) Run(ctx context.Context, s streams) error {
 			return nil
 		}
 		found, err = service.Reports().VoidOutliers(ctx, q)
-		fmt.Fprintln(s.err, "voided", words.Counted(len(found.Events), "event"))
+		fmt.Fprintln(s.err, "voided", words.CountNoun(len(found.Events), "event"))
 	}
 	if err != nil {
 		return conn.Explain(err)
@@ -107,7 +107,7 @@ func (c *outliersCmd) print(s streams, found content.Outliers) error {
 		}
 		t.AddRow(cells...)
 	}
-	summary := words.Counted(len(found.Events), "event")
+	summary := words.CountNoun(len(found.Events), "event")
 	if found.More {
 		summary = "showing only the first " + summary
 	}

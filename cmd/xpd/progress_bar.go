@@ -25,7 +25,7 @@ func (b *progressBar) draw(w io.Writer, label string, done, total int64) {
 		share := min(1, float64(done)/float64(total))
 		label += fmt.Sprintf(" |%-*s| %3.0f %%", width, strings.Repeat("█", int(share*width)), 100*share)
 		if left := time.Duration(float64(time.Since(b.began)) * (1/share - 1)); left >= time.Second {
-			label += ", " + words.Span(left) + " left"
+			label += ", " + words.CoarseDuration(left) + " left"
 		}
 	}
 	fmt.Fprint(w, clearLine+label)

@@ -122,7 +122,7 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 	}
 	return runDaemon(ctx, daemon.Options{
 		Fence: c.Fence, FenceCommand: command,
-		Node: node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret, Keys: credentials.Beside(c.SecretFile),
+		Node: node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret, Keys: credentials.PathNextTo(c.SecretFile),
 		PGBin: c.PGBin, PGUntried: c.PGUntried, PGUser: c.PGUser, PGSettings: c.PGSetting, HostShare: c.HostShare,
 		PGData: cmp.Or(c.Adopt, c.PGData), Adopt: c.Adopt != "", StopPostgres: c.StopPostgres,
 		// With --program-settings=auto, ForbidPrograms is nil, and the cluster's initial choice applies.

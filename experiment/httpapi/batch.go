@@ -73,7 +73,7 @@ func (s *server) getTreatmentsBatch(r *route.Request) (batchResponse, error) {
 		if err == nil {
 			continue
 		}
-		p := problem.Of(s.Logger, problem.Classify, r.Request, err)
+		p := problem.FromError(s.Logger, problem.Classify, r.Request, err)
 		if p.Kind.Status >= http.StatusInternalServerError {
 			failed++
 		}

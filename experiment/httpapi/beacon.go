@@ -9,7 +9,7 @@ import (
 // text/plain and cannot set headers, so OrByAddress also accepts the token from the URL.
 func (s *server) allowBeacons(guard func(http.Handler) http.Handler) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
-		guarded := s.Guard.OrByAddress(guard)(next)
+		guarded := s.Guard.AllowQueryToken(guard)(next)
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Origin") != "" && strings.HasPrefix(r.Header.Get("Content-Type"), "text/plain") {
 				r.Header.Set("Content-Type", "application/json")

@@ -51,9 +51,9 @@ func isRecommendationsPath(path string) bool {
 
 // checkSigned rejects a browser request for units that its signed user token does not cover.
 func checkSigned(ctx context.Context, units ...experiment.Unit) error {
-	browser := access.PageOf(ctx)
+	browser := access.BrowserClientOf(ctx)
 	for i, u := range units {
-		if browser.SpeaksFor(u.Type, u.ID) {
+		if browser.MayActFor(u.Type, u.ID) {
 			continue
 		}
 		field := "unit"
@@ -70,7 +70,7 @@ func checkSigned(ctx context.Context, units ...experiment.Unit) error {
 
 // senderOf returns who sent the request: a server, or a browser client (a "page") with or without a signed user token.
 func senderOf(ctx context.Context) experiment.Sender {
-	switch browser := access.PageOf(ctx); {
+	switch browser := access.BrowserClientOf(ctx); {
 	case browser == nil:
 		return experiment.SenderServer
 	case browser.Signed():

@@ -143,7 +143,7 @@ func clockOffset(sentAt *string, now time.Time) (time.Duration, error) {
 
 // parse decodes and validates an event, and also returns the invalid parts that it dropped. The offset corrects the
 // client's clock. The receiver is filled in as far as possible, so that a rejected event can be reported by its ID.
-func (in *eventInput) parse(ctx context.Context, raw json.RawMessage, now time.Time, offset time.Duration) (experiment.Event, clientinput.LeftOut, error) {
+func (in *eventInput) parse(ctx context.Context, raw json.RawMessage, now time.Time, offset time.Duration) (experiment.Event, clientinput.DroppedFields, error) {
 	if err := problem.Unmarshal(raw, in); err != nil {
 		return experiment.Event{}, nil, err
 	}
@@ -154,7 +154,7 @@ func (in *eventInput) parse(ctx context.Context, raw json.RawMessage, now time.T
 	if in.OccurredAt != nil {
 		e.OccurredAt = e.OccurredAt.Add(offset)
 	}
-	var dropped, noOrder clientinput.LeftOut
+	var dropped, noOrder clientinput.DroppedFields
 	e.Properties, dropped = clientinput.Properties(in.Properties)
 	e.Order, noOrder = experiment.AdmitOrder(e.Order)
 	dropped = append(dropped, noOrder...)

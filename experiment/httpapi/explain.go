@@ -24,7 +24,7 @@ func (s *server) explain(r *route.Request, key string) (wire.Explanation, error)
 	if err != nil {
 		return wire.Explanation{}, err
 	}
-	var dropped clientinput.LeftOut
+	var dropped clientinput.DroppedFields
 	q.Attributes, dropped = clientinput.Attributes(req.Attributes)
 	var out wire.Explanation
 	for i, u := range units {

@@ -167,7 +167,7 @@ func (r importEventRow) toEvent(unitType string, now time.Time, warns *warnings)
 
 func importedOrder(id string, warns *warnings) string {
 	order, dropped := experiment.AdmitOrder(id)
-	warns.add(clientinput.LeftOut(dropped).Warnings()...)
+	warns.add(clientinput.DroppedFields(dropped).Warnings()...)
 	return order
 }
 

@@ -84,7 +84,7 @@ func (s inspectionServer) explain(r *route.Request) (wire.Accounts, error) {
 	if err != nil {
 		return wire.Accounts{}, err
 	}
-	var dropped clientinput.LeftOut
+	var dropped clientinput.DroppedFields
 	q.Attributes, dropped = clientinput.Attributes(req.Attributes)
 	out := wire.Accounts{Experiments: []wire.Account{}, Warnings: dropped.Warnings()}
 	for _, q.Unit = range units {

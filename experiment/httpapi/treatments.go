@@ -58,7 +58,7 @@ func (s *server) resolveTreatments(ctx context.Context, req treatmentsInput, str
 	if err := checkSigned(ctx, units...); err != nil {
 		return nil, err
 	}
-	var dropped clientinput.LeftOut
+	var dropped clientinput.DroppedFields
 	q.Attributes, dropped = clientinput.Attributes(req.Attributes)
 	warns := dropped.Warnings()
 	for _, u := range units {

@@ -78,7 +78,7 @@ func streamsFor(r *http.Request, since revision) []eventStream {
 	query := url.Values{"since": {since.String()}}
 	switch p, _ := access.PrincipalOf(r.Context()); {
 	case p.Name == "": // The request has no token, so the stream needs none.
-	case p.Page == nil: // The token is a server's token, not a browser's.
+	case p.Browser == nil: // The token is a server's token, not a browser's.
 		return nil
 	default:
 		_, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
@@ -148,7 +148,7 @@ func (s *streams) shutdownSignal(ctx context.Context) <-chan struct{} {
 // against the limit on concurrent browser requests.
 func (s *Server) serveChanges(w http.ResponseWriter, r *http.Request) {
 	var tokenValid func() bool
-	guard := s.Guard.OrByAddress(s.Guard.Require(access.RoleAssign, access.RolePage))
+	guard := s.Guard.AllowQueryToken(s.Guard.Require(access.RoleAssign, access.RolePage))
 	acceptAPIKey(guard(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		tokenValid = s.Guard.Revalidator(r, access.RoleAssign, access.RolePage)
 	}))).ServeHTTP(w, r)

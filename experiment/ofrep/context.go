@@ -44,7 +44,7 @@ func readContext(w http.ResponseWriter, r *http.Request) (flags.Person, error) {
 		return flags.Person{}, &experiment.InvalidError{Field: "context", Reason: "must be an object"}
 	}
 	p, err := flags.ReadPerson(entries)
-	if err == nil && !access.PageOf(r.Context()).SpeaksForID(p.ID) {
+	if err == nil && !access.BrowserClientOf(r.Context()).MayActForID(p.ID) {
 		err = &flagError{status: http.StatusForbidden, Code: codeContext, Details: flags.TargetingKey + " " + notSigned}
 	}
 	return p, err
@@ -58,7 +58,7 @@ func (s *Server) decide(ctx context.Context, p flags.Person, snap *experiment.Sn
 // decideIfSigned refuses treatments for a unit that the browser's signed user token does not cover. That is not an
 // error, because SDKs evaluate all flags at once, including those of unit types for which the browser has no ID.
 func (s *Server) decideIfSigned(ctx context.Context, q experiment.Question) (experiment.Answer, error) {
-	if access.PageOf(ctx).SpeaksFor(q.Unit.Type, q.Unit.ID) {
+	if access.BrowserClientOf(ctx).MayActFor(q.Unit.Type, q.Unit.ID) {
 		return s.Store.Decide(ctx, q)
 	}
 	var a experiment.Answer

@@ -26,7 +26,7 @@ func mustAlias(tb testing.TB, s *pgstore.Store, from, to experiment.Unit) {
 func awaitTreatment(tb testing.TB, s *pgstore.Store, u experiment.Unit, key, treatment string) {
 	tb.Helper()
 	for deadline := time.Now().Add(30 * time.Second); ; {
-		d := storetest.MustTreat(tb, s, u, key)
+		d := storetest.MustDecide(tb, s, u, key)
 		if d.Treatment == treatment {
 			return
 		}
@@ -44,7 +44,7 @@ func visitor(i int) experiment.Unit {
 func otherVisitor(tb testing.TB, s *pgstore.Store, key, treatment string, from int) experiment.Unit {
 	tb.Helper()
 	for i := from; ; i++ {
-		if d := storetest.MustTreat(tb, s, visitor(i), key); d.Treatment != treatment {
+		if d := storetest.MustDecide(tb, s, visitor(i), key); d.Treatment != treatment {
 			return visitor(i)
 		}
 	}
@@ -61,9 +61,9 @@ func TestAlias(t *testing.T) {
 	storetest.MustLayer(t, s, "later")
 
 	// Ann is new, and comes to what the visitor had.
-	seen := storetest.MustTreat(t, s, visitor(0), "button")
+	seen := storetest.MustDecide(t, s, visitor(0), "button")
 	mustAlias(t, s, visitor(0), storetest.User(1))
-	if d := storetest.MustTreat(t, s, storetest.User(1), "button"); d.Treatment != seen.Treatment || d.Reason != experiment.ReasonAssigned {
+	if d := storetest.MustDecide(t, s, storetest.User(1), "button"); d.Treatment != seen.Treatment || d.Reason != experiment.ReasonAssigned {
 		t.Errorf("who signs in gets %+v, and saw %s", d, seen.Treatment)
 	}
 	if n := storetest.Count(t, pool, "SELECT count(*) FROM assignment_conflict"); n != 0 {
@@ -71,10 +71,10 @@ func TestAlias(t *testing.T) {
 	}
 
 	// She has one by now, and on another device another one: the first stands.
-	storetest.MustTreat(t, other, storetest.User(1), "button")
+	storetest.MustDecide(t, other, storetest.User(1), "button")
 	device := otherVisitor(t, other, "button", seen.Treatment, 1)
 	mustAlias(t, s, device, storetest.User(1))
-	if d := storetest.MustTreat(t, s, device, "button"); d.Treatment != seen.Treatment {
+	if d := storetest.MustDecide(t, s, device, "button"); d.Treatment != seen.Treatment {
 		t.Errorf("the other device gets %+v, want %s", d, seen.Treatment)
 	}
 	awaitTreatment(t, other, device, "button", seen.Treatment)
@@ -84,11 +84,11 @@ func TestAlias(t *testing.T) {
 
 	// What starts later is drawn for the person, whichever id asks first.
 	storetest.MustRun(t, s, storetest.EvenSplit("cart", "later", 0, experiment.SlotCount))
-	first := storetest.MustTreat(t, s, device, "cart").Treatment
+	first := storetest.MustDecide(t, s, device, "cart").Treatment
 	awaitTreatment(t, other, device, "cart", first) // which has yet to hear of the experiment
 	for _, u := range []experiment.Unit{device, storetest.User(1), visitor(0)} {
 		for _, node := range []*pgstore.Store{other, s} {
-			d := storetest.MustTreat(t, node, u, "cart")
+			d := storetest.MustDecide(t, node, u, "cart")
 			if d.Reason != experiment.ReasonAssigned || d.Treatment != first {
 				t.Errorf("%s gets %+v, want %s as the others", u.ID, d, first)
 			}
@@ -117,7 +117,7 @@ func TestAlias_import(t *testing.T) {
 	storetest.MustLayer(t, s, "page")
 	storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
 	mustAlias(t, s, visitor(1), storetest.User(1))
-	has := storetest.MustTreat(t, s, storetest.User(1), "button").Treatment
+	has := storetest.MustDecide(t, s, storetest.User(1), "button").Treatment
 	other := map[string]string{"green": "control", "control": "green"}[has]
 	in := experiment.AssignmentImport{Experiment: "button", UnitType: "user", Rows: []experiment.ImportedAssignment{
 		{Unit: visitor(1), Treatment: other, At: time.Now().Add(-time.Hour)}, {Unit: visitor(2), Treatment: other},
@@ -126,7 +126,7 @@ func TestAlias_import(t *testing.T) {
 	if err != nil || got.Inserted != 1 || len(got.Rejected) != 1 {
 		t.Errorf("ImportAssignments() = %+v, %v, want the first row rejected", got, err)
 	}
-	if d := storetest.MustTreat(t, s, visitor(1), "button"); d.Treatment != has {
+	if d := storetest.MustDecide(t, s, visitor(1), "button"); d.Treatment != has {
 		t.Errorf("after the import the person gets %+v, want %s", d, has)
 	}
 	if n := storetest.Count(t, pool, "SELECT count(*) FROM assignment_conflict"); n != 1 {
@@ -168,8 +168,8 @@ func TestAlias_races(t *testing.T) {
 		wg.Go(func() {
 			rng := rand.New(rand.NewPCG(uint64(i), 1))
 			if i%3 == 0 { // was there before, with both ids
-				storetest.MustTreat(t, nodes[0], visitor(i), "button")
-				storetest.MustTreat(t, nodes[1], storetest.User(i), "button")
+				storetest.MustDecide(t, nodes[0], visitor(i), "button")
+				storetest.MustDecide(t, nodes[1], storetest.User(i), "button")
 			}
 			var asking sync.WaitGroup
 			for _, u := range []experiment.Unit{visitor(i), storetest.User(i)} {
@@ -177,7 +177,7 @@ func TestAlias_races(t *testing.T) {
 					continue // asks only after the alias
 				}
 				node := nodes[rng.IntN(2)]
-				asking.Go(func() { storetest.MustTreat(t, node, u, "button") })
+				asking.Go(func() { storetest.MustDecide(t, node, u, "button") })
 			}
 			mustAlias(t, nodes[rng.IntN(2)], visitor(i), storetest.User(i))
 			asked := []experiment.Unit{visitor(i), storetest.User(i)}
@@ -186,7 +186,7 @@ func TestAlias_races(t *testing.T) {
 			}
 			for _, u := range asked {
 				node := nodes[rng.IntN(2)]
-				asking.Go(func() { storetest.MustTreat(t, node, u, "button") })
+				asking.Go(func() { storetest.MustDecide(t, node, u, "button") })
 			}
 			asking.Wait()
 		})
@@ -194,7 +194,7 @@ func TestAlias_races(t *testing.T) {
 	wg.Wait()
 	fresh := storetest.Start(t, storetest.Options(pool)) // remembers nobody from before
 	for i := range people {
-		want := storetest.MustTreat(t, fresh, storetest.User(i), "button").Treatment
+		want := storetest.MustDecide(t, fresh, storetest.User(i), "button").Treatment
 		for _, node := range nodes {
 			for _, u := range []experiment.Unit{visitor(i), storetest.User(i)} {
 				awaitTreatment(t, node, u, "button", want)

@@ -38,7 +38,7 @@ func (s *Store) checkRights(ctx context.Context, tx pgx.Tx, next experiment.Expe
 		return err
 	}
 	caller, _ := access.PrincipalOf(ctx)
-	approvalsByOthers := slices.DeleteFunc(approvals, func(a experiment.Agreement) bool { return access.SameName(a.By, caller.Who()) })
+	approvalsByOthers := slices.DeleteFunc(approvals, func(a experiment.Agreement) bool { return access.SameName(a.By, caller.UserName()) })
 	err = definitions.CheckApproved(rule, versions, next, approvalsByOthers)
 	if err != nil && caller.Name == "" {
 		return newNoTokensError(rule.Domain)
@@ -165,10 +165,10 @@ func (s *Store) Agree(ctx context.Context, key string, version int64) (experimen
 			return newNoTokensError(status.Domain)
 		case version != status.Version:
 			return experiment.ErrConflict
-		case access.SameName(status.Author, caller.Name) || access.SameName(status.Author, caller.Who()):
+		case access.SameName(status.Author, caller.Name) || access.SameName(status.Author, caller.UserName()):
 			return &experiment.AgreementError{Reason: fmt.Sprintf("you cannot approve version %d, because you are its author: ask another user to approve it", version)}
 		}
-		_, err := c.Exec(ctx, insertApprovalSQL, e.ID, version, caller.Who(), reason, s.timestamp())
+		_, err := c.Exec(ctx, insertApprovalSQL, e.ID, version, caller.UserName(), reason, s.timestamp())
 		return err
 	})
 }
@@ -177,7 +177,7 @@ func (s *Store) Agree(ctx context.Context, key string, version int64) (experimen
 func (s *Store) Withdraw(ctx context.Context, key string) (experiment.Review, error) {
 	caller, _ := access.PrincipalOf(ctx)
 	return s.changeApproval(ctx, key, func(ctx context.Context, c *pgx.Conn, e experiment.Experiment, _ experiment.Review) error {
-		_, err := c.Exec(ctx, `DELETE FROM agreement WHERE experiment_id = $1 AND version = $2 AND lower(person) = lower($3)`, e.ID, e.Version, caller.Who())
+		_, err := c.Exec(ctx, `DELETE FROM agreement WHERE experiment_id = $1 AND version = $2 AND lower(person) = lower($3)`, e.ID, e.Version, caller.UserName())
 		return err
 	})
 }

@@ -79,7 +79,7 @@ func BenchmarkTreatments_coldUnits(b *testing.B) {
 	storetest.MustRun(b, s, storetest.EvenSplit("page-test", "page", 0, experiment.SlotCount))
 	const units = 1000
 	for i := range units {
-		storetest.MustTreat(b, s, storetest.User(i), "page-test")
+		storetest.MustDecide(b, s, storetest.User(i), "page-test")
 	}
 	var next atomic.Int64
 	for _, callers := range []int{1, 64} {

@@ -67,7 +67,7 @@ func TestMetrics_ofExperiments(t *testing.T) {
 
 	green := 0
 	for i := range units {
-		if storetest.MustTreat(t, stores[0], storetest.User(i), "button").Treatment == "green" {
+		if storetest.MustDecide(t, stores[0], storetest.User(i), "button").Treatment == "green" {
 			green++
 		}
 	}

@@ -20,9 +20,9 @@ func TestForgetUnit(t *testing.T) {
 	s, other := storetest.Start(t, storetest.Options(pool)), storetest.Start(t, storetest.Options(pool))
 	storetest.MustLayer(t, s, "page")
 	storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, 10000))
-	storetest.MustTreat(t, s, storetest.User(2), "button")
-	storetest.MustTreat(t, other, storetest.User(1), "button") // both remember it
-	storetest.MustTreat(t, s, storetest.User(1), "button")
+	storetest.MustDecide(t, s, storetest.User(2), "button")
+	storetest.MustDecide(t, other, storetest.User(1), "button") // both remember it
+	storetest.MustDecide(t, s, storetest.User(1), "button")
 	if _, err := s.Expose(t.Context(), storetest.User(1), []experiment.ExposureRequest{{Experiment: "button", At: storetest.Noon}}); err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestForgetUnit(t *testing.T) {
 	defer cancel()
 	assignments := 0
 	for ; assignments < 3 && ctx.Err() == nil; <-poll.Tick(10 * time.Millisecond) {
-		if d := storetest.MustTreat(t, other, storetest.User(1), "button"); d.Reason != experiment.ReasonAssigned {
+		if d := storetest.MustDecide(t, other, storetest.User(1), "button"); d.Reason != experiment.ReasonAssigned {
 			t.Errorf("the returning unit gets %+v", d)
 		}
 		assignments = storetest.Count(t, pool, "SELECT count(*) FROM assignment")
@@ -70,8 +70,8 @@ func TestExport(t *testing.T) {
 	storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, 10000))
 	storetest.MustLayer(t, s, "other")
 	storetest.MustRun(t, s, storetest.EvenSplit("cart", "other", 0, 10000))
-	told := storetest.MustTreat(t, s, storetest.User(1), "button")
-	storetest.MustTreat(t, s, storetest.User(2), "button")
+	told := storetest.MustDecide(t, s, storetest.User(1), "button")
+	storetest.MustDecide(t, s, storetest.User(2), "button")
 	seen := time.Now().Truncate(time.Microsecond)
 	if _, err := s.Expose(t.Context(), storetest.User(1), []experiment.ExposureRequest{{Experiment: "button", At: seen}}); err != nil {
 		t.Fatal(err)

@@ -237,17 +237,17 @@ func TestFollow(t *testing.T) {
 				o.ListenConn = func(context.Context) (*pgx.Conn, error) { return nil, errors.New("no connection") }
 			}
 			other := storetest.Start(t, o)
-			storetest.MustTreat(t, other, storetest.User(1), "button")
+			storetest.MustDecide(t, other, storetest.User(1), "button")
 			if err := other.Ready(); err != nil {
 				t.Errorf("Ready() after the first answer = %v", err)
 			}
 			storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
-			if d := storetest.MustTreat(t, s, storetest.User(1), "button"); d.Reason != experiment.ReasonAssigned {
+			if d := storetest.MustDecide(t, s, storetest.User(1), "button"); d.Reason != experiment.ReasonAssigned {
 				t.Errorf("where it was started: %s", d.Reason)
 			}
 			tick := time.NewTicker(10 * time.Millisecond)
 			defer tick.Stop()
-			for begun := time.Now(); storetest.MustTreat(t, other, storetest.User(1), "button").Reason != experiment.ReasonAssigned; <-tick.C {
+			for begun := time.Now(); storetest.MustDecide(t, other, storetest.User(1), "button").Reason != experiment.ReasonAssigned; <-tick.C {
 				if time.Since(begun) > 30*time.Second { // the promise is 1 s, on a machine that is not crowded
 					t.Fatal("the other node does not see the start")
 				}

@@ -54,14 +54,14 @@ func TestStore_waitsForStandbysOnExistingRows(t *testing.T) {
 			name: "an assignment that it was about to make itself", end: cancelled, ask: treat,
 			before: func(t *testing.T, _, second *pgstore.Store) {
 				t.Helper()
-				storetest.MustTreat(t, second, storetest.User(1), "nothing") // it remembers that there are no rows
+				storetest.MustDecide(t, second, storetest.User(1), "nothing") // it remembers that there are no rows
 			},
 		},
 		{
 			name: "an exposure", end: cancelled,
 			before: func(t *testing.T, first, _ *pgstore.Store) {
 				t.Helper()
-				storetest.MustTreat(t, first, storetest.User(1), "button")
+				storetest.MustDecide(t, first, storetest.User(1), "button")
 			},
 			ask: func(t *testing.T, s *pgstore.Store) (any, error) {
 				t.Helper()
@@ -89,7 +89,7 @@ func TestStore_waitsForStandbysOnExistingRows(t *testing.T) {
 			first, second := storetest.Start(t, storetest.Options(pool)), storetest.Start(t, storetest.Options(pool))
 			storetest.MustLayer(t, first, "page")
 			storetest.MustRun(t, first, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
-			storetest.MustTreat(t, second, storetest.User(0), "button") // it has the definitions
+			storetest.MustDecide(t, second, storetest.User(0), "button") // it has the definitions
 			if tt.before != nil {
 				tt.before(t, first, second)
 			}
@@ -141,9 +141,9 @@ func TestTreatments_commitsOnlyIfRowsExist(t *testing.T) {
 	first, second := storetest.Start(t, storetest.Options(pool)), storetest.Start(t, storetest.Options(pool))
 	storetest.MustLayer(t, first, "page")
 	storetest.MustRun(t, first, storetest.EvenSplit("button", "page", 0, experiment.SlotCount/2))
-	storetest.MustTreat(t, second, storetest.User(0), "button") // it has the definitions
+	storetest.MustDecide(t, second, storetest.User(0), "button") // it has the definitions
 	out := 1
-	for storetest.MustTreat(t, first, storetest.User(out), "button").Reason != experiment.ReasonTraffic {
+	for storetest.MustDecide(t, first, storetest.User(out), "button").Reason != experiment.ReasonTraffic {
 		out++
 	}
 	cluster.Stop(1)

@@ -31,9 +31,9 @@ type group[Q, A any] struct {
 	stopped chan struct{}
 
 	// These fields are for monitoring only.
-	active   atomic.Int64   // requests that are queued or being flushed
-	flushing atomic.Int64   // requests in the current flush
-	span     dbtrace.Errand // traces the database work of the current flush
+	active   atomic.Int64 // requests that are queued or being flushed
+	flushing atomic.Int64 // requests in the current flush
+	span     dbtrace.Span // traces the database work of the current flush
 }
 
 // queuedRequest is one request in the queue.
@@ -61,7 +61,7 @@ func newGroup[Q, A any](s *Store, name string, limit int64, flush func(context.C
 		metrics: s.metrics.group(name),
 		queue:   make(chan *queuedRequest[Q, A], limit),
 		stopped: make(chan struct{}),
-		span:    dbtrace.Errand{Name: "the " + name + " queue"},
+		span:    dbtrace.Span{Name: "the " + name + " queue"},
 	}
 }
 
@@ -94,7 +94,7 @@ func (g *group[Q, A]) submit(ctx context.Context, request Q, cost int) (A, error
 // run flushes until ctx ends.
 func (g *group[Q, A]) run(ctx context.Context) error {
 	defer close(g.stopped)
-	ctx = dbtrace.With(ctx, &g.span)
+	ctx = dbtrace.WithSpan(ctx, &g.span)
 	for {
 		select {
 		case <-ctx.Done():
@@ -148,7 +148,7 @@ func (g *group[Q, A]) flushBatch(ctx context.Context, batch []*queuedRequest[Q, 
 	end := g.now()
 	g.metrics.duration.Observe(end.Sub(start).Seconds())
 	for i, w := range live {
-		w.stopwatch.Add(dbtrace.Trip{Queued: w.queuedAt, Taken: start, Connected: g.span.Connected(start), Ended: end})
+		w.stopwatch.Add(dbtrace.Trip{Queued: w.queuedAt, Dequeued: start, Connected: g.span.ConnectedAt(start), Ended: end})
 		if err != nil {
 			w.result <- flushResult[A]{err: err}
 			continue

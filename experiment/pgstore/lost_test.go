@@ -71,7 +71,7 @@ func TestTreatments_lostDefinitions(t *testing.T) {
 	o := storetest.Options(pool)
 	o.DB = db
 	second := storetest.Start(t, o)
-	storetest.MustTreat(t, second, storetest.User(0), "nothing") // it has the definitions
+	storetest.MustDecide(t, second, storetest.User(0), "nothing") // it has the definitions
 
 	db.reads.Lock()
 	unlock := db.reads.Unlock
@@ -89,8 +89,8 @@ func TestTreatments_lostDefinitions(t *testing.T) {
 	if _, err := third.ReviseExperiment(t.Context(), with("kept"), 0); err != nil {
 		t.Fatal(err)
 	}
-	told := storetest.MustTreat(t, second, storetest.User(1), "button").Treatment
-	if now := storetest.MustTreat(t, third, storetest.User(1), "button").Treatment; told != now || now != "kept" {
+	told := storetest.MustDecide(t, second, storetest.User(1), "button").Treatment
+	if now := storetest.MustDecide(t, third, storetest.User(1), "button").Treatment; told != now || now != "kept" {
 		t.Errorf("a unit was told %q by one node and %q by the other, want kept", told, now)
 	}
 }

@@ -17,8 +17,8 @@ func TestTreatments(t *testing.T) {
 
 	assigned := 0
 	for i := range 200 {
-		first := storetest.MustTreat(t, s, storetest.User(i), "button")
-		if again := storetest.MustTreat(t, s, storetest.User(i), "button"); again.Treatment != first.Treatment || again.Reason != first.Reason {
+		first := storetest.MustDecide(t, s, storetest.User(i), "button")
+		if again := storetest.MustDecide(t, s, storetest.User(i), "button"); again.Treatment != first.Treatment || again.Reason != first.Reason {
 			t.Fatalf("second answer %+v differs from the first %+v", again, first)
 		}
 		if first.Reason == experiment.ReasonAssigned {
@@ -40,12 +40,12 @@ func TestTreatments(t *testing.T) {
 	// A store that remembers nothing gives the same answers.
 	other := storetest.Start(t, storetest.Options(pool))
 	for i := range 200 {
-		a, b := storetest.MustTreat(t, s, storetest.User(i), "button"), storetest.MustTreat(t, other, storetest.User(i), "button")
+		a, b := storetest.MustDecide(t, s, storetest.User(i), "button"), storetest.MustDecide(t, other, storetest.User(i), "button")
 		if a.Treatment != b.Treatment || a.Reason != b.Reason {
 			t.Errorf("unit %d: %+v on one node, %+v on the other", i, a, b)
 		}
 	}
-	if d := storetest.MustTreat(t, s, storetest.User(1), "nothing"); d.Reason != experiment.ReasonUnknownExperiment {
+	if d := storetest.MustDecide(t, s, storetest.User(1), "nothing"); d.Reason != experiment.ReasonUnknownExperiment {
 		t.Errorf("reason = %q, want unknown_experiment", d.Reason)
 	}
 }

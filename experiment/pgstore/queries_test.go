@@ -35,7 +35,7 @@ INSERT INTO event (id, unit_key, occurred_at, received_at, type, value) SELECT g
 	storetest.MustLayer(t, s, "checkout")
 	storetest.MustRun(t, s, storetest.EvenSplit("button", "checkout", 0, 10000))
 	u, id := storetest.User(1), experiment.EventID(uuid.New())
-	storetest.MustTreat(t, s, u, "button")
+	storetest.MustDecide(t, s, u, "button")
 	_, err := s.Record(t.Context(), []experiment.Event{{ID: id, Unit: u, Type: "view", OccurredAt: time.Now()}})
 	for _, do := range []func() error{
 		func() error { return err },

@@ -103,7 +103,7 @@ func TestTreatments_pausedElsewhere(t *testing.T) {
 	o.DB = interrupting{pgtest.DB{Pool: pool}, &next}
 	b := storetest.Start(t, o)
 	for i := range 40 {
-		storetest.MustTreat(t, b, storetest.User(1000+i), "button") // b serves the running experiment again
+		storetest.MustDecide(t, b, storetest.User(1000+i), "button") // b serves the running experiment again
 		paused := make(chan struct{})
 		pause := func() {
 			defer close(paused)
@@ -112,13 +112,13 @@ func TestTreatments_pausedElsewhere(t *testing.T) {
 			}
 		}
 		next.Store(&pause)
-		d := storetest.MustTreat(t, b, storetest.User(i), "button")
+		d := storetest.MustDecide(t, b, storetest.User(i), "button")
 		<-paused
 		rows := storetest.Count(t, pool, "SELECT count(*) FROM assignment a JOIN unit u ON u.key = a.unit_key WHERE u.id = $1", storetest.User(i).ID)
 		if assigned := d.Reason == experiment.ReasonAssigned; assigned != (rows == 1) {
 			t.Fatalf("unit %d: %s with %d rows", i, d.Reason, rows)
 		}
-		late := storetest.MustTreat(t, b, storetest.User(2000+i), "button")
+		late := storetest.MustDecide(t, b, storetest.User(2000+i), "button")
 		if n := storetest.Count(t, pool, "SELECT count(*) FROM unit WHERE id = $1", storetest.User(2000+i).ID); late.Reason != experiment.ReasonPaused || n != 0 {
 			t.Fatalf("a unit that came after the pause: %s with %d rows", late.Reason, n)
 		}
@@ -168,7 +168,7 @@ func TestTreatments_addedElsewhere(t *testing.T) {
 	b := storetest.Start(t, o)
 	d := storetest.EvenSplit("button", "page", 0, 10000)
 	for i := range 20 {
-		storetest.MustTreat(t, b, storetest.User(1000+i), "button")
+		storetest.MustDecide(t, b, storetest.User(1000+i), "button")
 		added := fmt.Sprintf("t%d", i)
 		var told experiment.Decision
 		done := make(chan struct{})
@@ -190,9 +190,9 @@ func TestTreatments_addedElsewhere(t *testing.T) {
 			told = ds[0]
 		}
 		next.Store(&add)
-		storetest.MustTreat(t, b, storetest.User(i), "button")
+		storetest.MustDecide(t, b, storetest.User(i), "button")
 		<-done
-		if got := storetest.MustTreat(t, b, storetest.User(i), "button"); got.Treatment != told.Treatment {
+		if got := storetest.MustDecide(t, b, storetest.User(i), "button"); got.Treatment != told.Treatment {
 			t.Fatalf("unit %d got %q on one node and %q on the other", i, told.Treatment, got.Treatment)
 		}
 	}
@@ -456,7 +456,7 @@ func TestTreatments_deadline(t *testing.T) {
 		t.Errorf("Treatments() = %v, want DeadlineExceeded", err)
 	}
 	close(gate)
-	if d := storetest.MustTreat(t, s, storetest.User(2), "button"); d.Reason != experiment.ReasonAssigned {
+	if d := storetest.MustDecide(t, s, storetest.User(2), "button"); d.Reason != experiment.ReasonAssigned {
 		t.Errorf("after the gate opened: %+v", d)
 	}
 	if got := storetest.Count(t, pool, "SELECT count(*) FROM unit"); got != 1 {

@@ -42,7 +42,7 @@ func TestRules_compiledOnceOutsideTheLock(t *testing.T) {
 	}
 	storetest.MustMove(t, s, "old", experiment.StateStopped)
 	storetest.MustMove(t, s, "old", experiment.StateArchived)
-	storetest.MustTreat(t, node("later"), storetest.User(1), "old")
+	storetest.MustDecide(t, node("later"), storetest.User(1), "old")
 	mu.Lock()
 	defer mu.Unlock()
 	if diff := cmp.Diff(map[string]int{"first: old == 1": 1, "first: fresh == 1": 1, "later: fresh == 1": 1}, compiled); diff != "" {
@@ -81,7 +81,7 @@ func TestRules_segmentsOfSegments(t *testing.T) {
 		d.Eligible = fmt.Sprintf(`segment("s%d") && segment("s%[1]d")`, i)
 	}
 	storetest.MustRun(t, s, d)
-	if got := storetest.MustTreat(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonAssigned || asked.Load() > 100 {
+	if got := storetest.MustDecide(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonAssigned || asked.Load() > 100 {
 		t.Errorf("%s after %d rules were asked, want a treatment after a few dozen", got.Reason, asked.Load())
 	}
 }

@@ -20,7 +20,7 @@ func TestExpose_notAssignedNeedsCurrentPrimary(t *testing.T) {
 	s := storetest.Start(t, storetest.Options(pool))
 	storetest.MustLayer(t, s, "layer")
 	storetest.MustRun(t, s, storetest.EvenSplit("button", "layer", 0, experiment.SlotCount))
-	storetest.MustTreat(t, s, storetest.User(1), "button")
+	storetest.MustDecide(t, s, storetest.User(1), "button")
 	expose := func(ctx context.Context, u experiment.Unit) (experiment.ExposureOutcome, error) {
 		got, err := s.Expose(ctx, u, []experiment.ExposureRequest{{Experiment: "button", At: time.Now()}})
 		if err != nil {
@@ -67,7 +67,7 @@ func TestExpose_startedElsewhere(t *testing.T) {
 	o := storetest.Options(pool)
 	o.DB, o.Now = db, atNoon.Now
 	b := storetest.Start(t, o)
-	storetest.MustTreat(t, b, storetest.User(0), "nothing") // it has the definitions
+	storetest.MustDecide(t, b, storetest.User(0), "nothing") // it has the definitions
 
 	db.reads.Lock() // and learns of no others before it has asked for the exposures
 	unlock := db.reads.Unlock
@@ -77,7 +77,7 @@ func TestExpose_startedElsewhere(t *testing.T) {
 	var requests []experiment.ExposureRequest
 	var want []experiment.ExposureResult
 	for _, key := range []string{"old", "draft", "new"} {
-		if d := storetest.MustTreat(t, a, storetest.User(1), key); d.Reason != experiment.ReasonAssigned {
+		if d := storetest.MustDecide(t, a, storetest.User(1), key); d.Reason != experiment.ReasonAssigned {
 			t.Fatalf("%s: %s", key, d.Reason)
 		}
 		requests = append(requests, experiment.ExposureRequest{Experiment: key, At: storetest.Noon})
@@ -104,7 +104,7 @@ func TestExpose_newRunElsewhere(t *testing.T) {
 	o := storetest.Options(pool)
 	o.DB = db
 	b := storetest.Start(t, o)
-	storetest.MustTreat(t, b, storetest.User(1), "button")
+	storetest.MustDecide(t, b, storetest.User(1), "button")
 	seen := []experiment.ExposureRequest{{Experiment: "button", At: time.Now()}}
 	if _, err := b.Expose(t.Context(), storetest.User(1), seen); err != nil {
 		t.Fatal(err)
@@ -116,7 +116,7 @@ func TestExpose_newRunElsewhere(t *testing.T) {
 	if _, err := a.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0); err != nil {
 		t.Fatal(err)
 	}
-	storetest.MustTreat(t, a, storetest.User(1), "button")
+	storetest.MustDecide(t, a, storetest.User(1), "button")
 	if got, err := b.Expose(t.Context(), storetest.User(1), seen); err != nil || got[0].Outcome != experiment.ExposureConfirmed {
 		t.Errorf("Expose() = %+v, %v, want it confirmed in the new run", got, err)
 	}

@@ -126,7 +126,7 @@ func New(o Options) (*Store, error) {
 	}
 	s.imports = imports.New(o.DB, o.Now, s.applyChange)
 	s.leases = leases.NewManager(o.DB, leases.Store{
-		Definitions: s.Definitions, Refresh: s.refresh, Reach: s.awaitVersion, CheckNodes: requireLeaseSupport, WriteDecisions: s.writeDecisions,
+		Definitions: s.Definitions, Refresh: s.refresh, AwaitVersion: s.awaitVersion, CheckNodes: requireLeaseSupport, WriteDecisions: s.writeDecisions,
 	}, o.Now, o.Logger)
 	s.metrics = newMetrics(s, o.Registry)
 	limit := int64(o.MaxQueue)

@@ -48,13 +48,13 @@ func TestSegments(t *testing.T) {
 	}
 	d.Eligible = "staff"
 	storetest.MustRun(t, s, d)
-	if got := storetest.MustTreat(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonRuleFailed || got.Detail == "" {
+	if got := storetest.MustDecide(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonRuleFailed || got.Detail == "" {
 		t.Fatalf("without the segment: %+v, want that the rule failed, and why", got)
 	}
 	if _, err := s.PutSegment(ctx, experiment.Segment{Key: "staff"}, 0); err != nil {
 		t.Fatal(err)
 	}
-	if got := storetest.MustTreat(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonNotEligible {
+	if got := storetest.MustDecide(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonNotEligible {
 		t.Fatalf("on no list: %+v", got)
 	}
 	list := func(users ...int) []experiment.UnitKey {
@@ -68,14 +68,14 @@ func TestSegments(t *testing.T) {
 	if err != nil || g.Listed != 2 {
 		t.Fatalf("ListUnits() = %+v, %v, want 2 units", g, err)
 	}
-	if got := storetest.MustTreat(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonAssigned {
+	if got := storetest.MustDecide(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonAssigned {
 		t.Fatalf("on the list: %+v", got)
 	}
 	if _, err := s.ListUnits(ctx, "staff", list(3)); err != nil {
 		t.Fatal(err)
 	}
 	for i, want := range map[int]experiment.Reason{1: experiment.ReasonAssigned, 2: experiment.ReasonNotEligible, 3: experiment.ReasonAssigned} {
-		if got := storetest.MustTreat(t, s, storetest.User(i), "button"); got.Reason != want {
+		if got := storetest.MustDecide(t, s, storetest.User(i), "button"); got.Reason != want {
 			t.Errorf("with another list, unit %d: %+v, want %s", i, got, want)
 		}
 	}
@@ -109,16 +109,16 @@ func TestForceTreatment(t *testing.T) {
 	if err := s.ForceTreatment(ctx, "button", storetest.User(1), "green"); err != nil {
 		t.Fatal(err)
 	}
-	if got := storetest.MustTreat(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonForced || got.Treatment != "green" {
+	if got := storetest.MustDecide(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonForced || got.Treatment != "green" {
 		t.Fatalf("a tester of a draft: %+v", got)
 	}
 	storetest.MustMove(t, s, "button", experiment.StateRunning)
-	before := storetest.MustTreat(t, s, storetest.User(2), "button")
+	before := storetest.MustDecide(t, s, storetest.User(2), "button")
 	other := map[string]string{"green": "control", "control": "green"}[before.Treatment]
 	if err := s.ForceTreatment(ctx, "button", storetest.User(2), other); err != nil {
 		t.Fatal(err)
 	}
-	if got := storetest.MustTreat(t, s, storetest.User(2), "button"); got.Treatment != other {
+	if got := storetest.MustDecide(t, s, storetest.User(2), "button"); got.Treatment != other {
 		t.Fatalf("a unit that tries the other treatment: %+v", got)
 	}
 	if got := storetest.Count(t, pool, "SELECT count(*) FROM assignment_conflict"); got != 1 {
@@ -127,7 +127,7 @@ func TestForceTreatment(t *testing.T) {
 	if err := s.ForceTreatment(ctx, "button", storetest.User(2), ""); err != nil {
 		t.Fatal(err)
 	}
-	if got := storetest.MustTreat(t, s, storetest.User(2), "button"); got.Treatment != before.Treatment || got.Reason != experiment.ReasonAssigned {
+	if got := storetest.MustDecide(t, s, storetest.User(2), "button"); got.Treatment != before.Treatment || got.Reason != experiment.ReasonAssigned {
 		t.Errorf("afterwards: %+v, want %+v", got, before)
 	}
 	if got := storetest.Count(t, pool, "SELECT count(*) FROM assignment"); got != 1 {
@@ -135,7 +135,7 @@ func TestForceTreatment(t *testing.T) {
 	}
 
 	// Who follows a link has the treatment for that question, and does not count either.
-	storetest.MustTreat(t, s, storetest.User(3), "button")
+	storetest.MustDecide(t, s, storetest.User(3), "button")
 	preview, err := s.PreviewTreatment(ctx, "button", "green", time.Now().Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)
@@ -165,13 +165,13 @@ func TestStepExperiment(t *testing.T) {
 	}
 	treatments := func() (all string) {
 		for i := range 40 {
-			all += storetest.MustTreat(t, s, storetest.User(i), "button").Treatment + " "
+			all += storetest.MustDecide(t, s, storetest.User(i), "button").Treatment + " "
 		}
 		return all
 	}
 	first := treatments()
 	step(experiment.Step{SwitchOff: true})
-	if got := storetest.MustTreat(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonSwitchedOff {
+	if got := storetest.MustDecide(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonSwitchedOff {
 		t.Errorf("switched off: %+v", got)
 	}
 	step(experiment.Step{SwitchOn: true})
@@ -193,7 +193,7 @@ func TestStepExperiment(t *testing.T) {
 	if stopped.Run.StoppedAt.IsZero() {
 		t.Error("the run goes on after the stop")
 	}
-	if got := storetest.MustTreat(t, s, storetest.User(99), "button"); got.Reason != experiment.ReasonShipped || got.Treatment != "green" {
+	if got := storetest.MustDecide(t, s, storetest.User(99), "button"); got.Reason != experiment.ReasonShipped || got.Treatment != "green" {
 		t.Errorf("after green was shipped a new unit gets %+v", got)
 	}
 	if third := step(experiment.Step{NewRun: true}); third.Run.No != 3 || !third.Run.StoppedAt.IsZero() || third.Outcome != (experiment.Outcome{}) {

@@ -37,7 +37,7 @@ func TestRequests_takeOneRoundTrip(t *testing.T) {
 	other := storetest.Start(t, storetest.Options(pool))
 	storetest.MustLayer(t, other, "page")
 	storetest.MustRun(t, other, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
-	storetest.MustTreat(t, other, storetest.User(0), "button")
+	storetest.MustDecide(t, other, storetest.User(0), "button")
 	var made trips
 	config := pool.Config()
 	config.MaxConns, config.ConnConfig.Tracer, config.AfterConnect = 1, &made, pgstore.Prepare
@@ -47,7 +47,7 @@ func TestRequests_takeOneRoundTrip(t *testing.T) {
 	}
 	t.Cleanup(one.Close)
 	s := storetest.Start(t, storetest.Options(one))
-	storetest.MustTreat(t, s, storetest.User(9), "button") // it has the definitions
+	storetest.MustDecide(t, s, storetest.User(9), "button") // it has the definitions
 	const preparedSQL = `SELECT count(*) FROM pg_prepared_statements WHERE statement NOT LIKE '%pg_prepared_statements%'`
 	prepared := storetest.Count(t, one, preparedSQL)
 	treat := func(u int) func() error {
@@ -91,17 +91,17 @@ func TestTreatments_storesNoWrongGuess(t *testing.T) {
 	first := storetest.Start(t, storetest.Options(pool))
 	storetest.MustLayer(t, first, "page")
 	storetest.MustRun(t, first, storetest.EvenSplit("before", "page", 0, experiment.SlotCount))
-	storetest.MustTreat(t, first, storetest.User(1), "before")
+	storetest.MustDecide(t, first, storetest.User(1), "before")
 	narrow := storetest.EvenSplit("before", "page", 0, 1)
 	if _, err := first.ReviseExperiment(t.Context(), narrow, 0); err != nil {
 		t.Fatal(err)
 	}
 	storetest.MustRun(t, first, storetest.EvenSplit("after", "page", 1, experiment.SlotCount))
 	second := storetest.Start(t, storetest.Options(pool))
-	if got := storetest.MustTreat(t, second, storetest.User(2), "after"); got.Reason != experiment.ReasonAssigned {
+	if got := storetest.MustDecide(t, second, storetest.User(2), "after"); got.Reason != experiment.ReasonAssigned {
 		t.Fatalf("a new unit: %+v, want it assigned", got)
 	}
-	if got := storetest.MustTreat(t, second, storetest.User(1), "after"); got.Reason == experiment.ReasonAssigned {
+	if got := storetest.MustDecide(t, second, storetest.User(1), "after"); got.Reason == experiment.ReasonAssigned {
 		t.Errorf("a unit of another experiment of the layer: %+v", got)
 	}
 	if n := storetest.Count(t, pool, `SELECT count(*) FROM assignment`); n != 2 {
@@ -116,8 +116,8 @@ func TestTreatments_strangersDuringAChange(t *testing.T) {
 	first, second := storetest.Start(t, storetest.Options(pool)), storetest.Start(t, storetest.Options(pool))
 	storetest.MustLayer(t, first, "page")
 	storetest.MustRun(t, first, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
-	want := storetest.MustTreat(t, first, storetest.User(1), "button")
-	storetest.MustTreat(t, second, storetest.User(0), "button") // it has the definitions
+	want := storetest.MustDecide(t, first, storetest.User(1), "button")
+	storetest.MustDecide(t, second, storetest.User(0), "button") // it has the definitions
 	change, err := pool.Begin(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -126,7 +126,7 @@ func TestTreatments_strangersDuringAChange(t *testing.T) {
 	if _, err := change.Exec(t.Context(), `SELECT lock_definitions()`); err != nil {
 		t.Fatal(err)
 	}
-	if got := storetest.MustTreat(t, second, storetest.User(1), "button"); got.Treatment != want.Treatment {
+	if got := storetest.MustDecide(t, second, storetest.User(1), "button"); got.Treatment != want.Treatment {
 		t.Errorf("a known unit: %+v, want %+v", got, want)
 	}
 	answered := make(chan error, 1)
@@ -185,11 +185,11 @@ func TestTreatments_storesNoGuessAboutWhoIsKnown(t *testing.T) {
 			d := storetest.EvenSplit("button", "page", 0, experiment.SlotCount)
 			d.Eligible = "staff"
 			storetest.MustRun(t, s, d)
-			storetest.MustTreat(t, s, storetest.User(0), "button")
+			storetest.MustDecide(t, s, storetest.User(0), "button")
 			if err := know(t, s); err != nil {
 				t.Fatal(err)
 			}
-			storetest.MustTreat(t, s, storetest.User(1), "button")
+			storetest.MustDecide(t, s, storetest.User(1), "button")
 			if n := storetest.Count(t, pool, `SELECT count(*) FROM assignment`); n != 1 {
 				t.Errorf("%d assignments, want that of the other unit alone", n)
 			}

@@ -26,9 +26,9 @@ func TestExpose(t *testing.T) {
 		if _, err := s.CreateExperiment(t.Context(), draft); err != nil {
 			t.Fatal(err)
 		}
-		storetest.MustTreat(t, s, storetest.User(1), "button")
-		storetest.MustTreat(t, s, storetest.User(3), "button")
-		storetest.MustTreat(t, s, storetest.User(4), "button")
+		storetest.MustDecide(t, s, storetest.User(1), "button")
+		storetest.MustDecide(t, s, storetest.User(3), "button")
+		storetest.MustDecide(t, s, storetest.User(4), "button")
 		clock.Store(int64(time.Hour))
 		expose := func(u experiment.Unit, at time.Time) []experiment.ExposureResult {
 			t.Helper()
@@ -128,7 +128,7 @@ func TestUnitHistory(t *testing.T) {
 	s := storetest.Start(t, storetest.Options(storetest.NewDB(t)))
 	storetest.MustLayer(t, s, "page")
 	e := storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, 10000))
-	told := storetest.MustTreat(t, s, storetest.User(1), "button")
+	told := storetest.MustDecide(t, s, storetest.User(1), "button")
 	seen := time.Now().UTC().Truncate(time.Microsecond)
 	if _, err := s.Expose(t.Context(), storetest.User(1), []experiment.ExposureRequest{{Experiment: "button", At: seen}}); err != nil {
 		t.Fatal(err)

@@ -40,7 +40,7 @@ func TestVersions_recordAuthorsAndChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 3 {
-		storetest.MustTreat(t, s, storetest.User(i), "button")
+		storetest.MustDecide(t, s, storetest.User(i), "button")
 	}
 	d.Treatments[0].Weight = 5 // was always allowed
 	if err := revise(ctx); err != nil {
@@ -178,7 +178,7 @@ func TestDecide_trace(t *testing.T) {
 				t.Errorf("%d rows were stored", n)
 			}
 		}
-		if diff := cmp.Diff(storetest.MustTreat(t, s, storetest.User(i), "button"), why.Decisions[0], cmp.Comparer(experiment.Value.Equal)); diff != "" {
+		if diff := cmp.Diff(storetest.MustDecide(t, s, storetest.User(i), "button"), why.Decisions[0], cmp.Comparer(experiment.Value.Equal)); diff != "" {
 			t.Errorf("unit %d (-treatments +explained):\n%s", i, diff)
 		}
 	}

@@ -45,7 +45,7 @@ func (ck *checker) describeOverdue(r Record, interval time.Duration) string {
 	case r.Good.IsZero() && ck.Now.Sub(ck.Backups.Since) > min(interval, 24*time.Hour):
 		return "no attempt has succeeded yet"
 	case !r.Good.IsZero() && since > interval+max(interval/2, time.Hour)+r.Took:
-		return "the last successful attempt started " + words.Span(since) + " ago"
+		return "the last successful attempt started " + words.CoarseDuration(since) + " ago"
 	}
 	return ""
 }

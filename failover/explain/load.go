@@ -50,7 +50,7 @@ func (ck *checker) checkSlowStandbys(primary pgcluster.Report) {
 func Holders(u pgcluster.PoolUse) string {
 	var parts []string
 	for _, h := range u.Holders[:min(len(u.Holders), 3)] {
-		parts = append(parts, fmt.Sprintf("%d by %s (for up to %s)", h.Count, h.Name, words.Brief(h.Longest)))
+		parts = append(parts, fmt.Sprintf("%d by %s (for up to %s)", h.Count, h.Name, words.PreciseDuration(h.Longest)))
 	}
 	return strings.Join(parts, ", ")
 }
@@ -77,7 +77,7 @@ func (ck *checker) checkPool(r pgcluster.Report) {
 	problem := "the node's connection pool is exhausted: " + Exhausted(*r.Pool)
 	if q := r.Requests; q != nil && (q.P95 >= criticalLatency || q.Failed > 0) {
 		sev = finding.SeverityCritical
-		problem += "; the p95 latency of assignment and event requests is " + words.Brief(q.P95)
+		problem += "; the p95 latency of assignment and event requests is " + words.PreciseDuration(q.P95)
 		if q.Failed > 0 {
 			problem += fmt.Sprintf(", and %d of %d requests failed", q.Failed, q.Count)
 		}

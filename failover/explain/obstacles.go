@@ -134,7 +134,7 @@ func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
 			fmt.Sprintf("Writes pause: %s stops, that standby runs pg_upgrade --link, and the other standbys copy its new catalogs (%s). "+
 				"The data (%s, with %s in %s) is not copied.",
 				primary.Node, words.Size(primary.CatalogBytes), words.Size(primary.DataBytes),
-				words.Counted(primary.Tables, "table"), words.Counted(primary.Databases, "database")),
+				words.CountNoun(primary.Tables, "table"), words.CountNoun(primary.Databases, "database")),
 			fmt.Sprintf("PostgreSQL %d accepts writes, at first with rough planner statistics; full statistics follow.", to),
 			fmt.Sprintf("%s clones the new primary, and also keeps PostgreSQL %d up to date for pgctl upgrade --undo, until you run pgctl upgrade --finish.",
 				primary.Node, p.From),

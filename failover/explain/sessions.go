@@ -31,7 +31,7 @@ func (f Locked) String() string {
 		holder += ", which is " + q.State + ","
 	}
 	return fmt.Sprintf("%s holds a lock that has blocked %s in database %s on %s for %s",
-		holder, words.Counted(int64(q.Waiting), "session"), q.Database, f.Node, Lasted(q.For.Truncate(time.Second)))
+		holder, words.CountNoun(int64(q.Waiting), "session"), q.Database, f.Node, Lasted(q.For.Truncate(time.Second)))
 }
 
 func (f Locked) remedy() string { return MendLock(f.Node, f.Queue.PID) }

@@ -25,7 +25,7 @@ import (
 // the leader: it must not be sent the tokens, and who asks is told that nothing was done.
 func TestForward_toTheLeaderOnly(t *testing.T) {
 	t.Parallel()
-	o := certs.Order{Dir: t.TempDir(), Cluster: "test", CALife: 48 * time.Hour, NodeLife: 24 * time.Hour}
+	o := certs.Spec{Dir: t.TempDir(), Cluster: "test", CALife: 48 * time.Hour, NodeLife: 24 * time.Hour}
 	for _, id := range []pgcluster.NodeID{"n1", "n2", "n3"} {
 		o.Nodes = append(o.Nodes, certs.Request{Node: id, Hosts: []string{"127.0.0.1"}})
 	}

@@ -26,9 +26,9 @@ import (
 type registry struct{ s *server }
 
 // editorFor returns the editor with which the caller reads and changes the registry, limited to the caller's roles.
-func (x registry) editorFor(ctx context.Context) (access.Desk, error) {
+func (x registry) editorFor(ctx context.Context) (access.Admin, error) {
 	admin, _ := access.PrincipalOf(ctx)
-	return x.s.Guard.Desk(admin)
+	return x.s.Guard.AdminFor(admin)
 }
 
 func (x registry) list(r *route.Request) (pgcluster.Holders, error) {
@@ -36,7 +36,7 @@ func (x registry) list(r *route.Request) (pgcluster.Holders, error) {
 	if err != nil {
 		return pgcluster.Holders{}, err
 	}
-	return editor.Holders(), nil
+	return editor.List(), nil
 }
 
 func registryOf(st failover.State) pgcluster.Roster {
@@ -47,7 +47,7 @@ func registryOf(st failover.State) pgcluster.Roster {
 }
 
 // change commits the registry that f returns. The argument grantsAccess is true if the change grants access.
-func (x registry) change(ctx context.Context, e failover.AuditEntry, grantsAccess bool, f func(access.Desk, pgcluster.Roster) (pgcluster.Roster, error)) error {
+func (x registry) change(ctx context.Context, e failover.AuditEntry, grantsAccess bool, f func(access.Admin, pgcluster.Roster) (pgcluster.Roster, error)) error {
 	editor, err := x.editorFor(ctx)
 	if err := cmp.Or(err, checkReason(e.Reason)); err != nil {
 		return err
@@ -68,7 +68,7 @@ func (x registry) change(ctx context.Context, e failover.AuditEntry, grantsAcces
 func (x registry) addToken(a changeRequest[wire.NewTokenRequest]) (pgcluster.NewToken, error) {
 	var created pgcluster.NewToken
 	action := fmt.Sprintf("make the token %s with the roles %s", a.in.Name, strings.Join(a.in.Roles, ","))
-	err := x.change(a.Context(), a.auditEntry(action, a.in.Reason), true, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
+	err := x.change(a.Context(), a.auditEntry(action, a.in.Reason), true, func(d access.Admin, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
 		r, created, err = d.AddToken(r, pgcluster.Holder{Name: a.in.Name, Roles: a.in.Roles, Person: a.in.Person, Expires: a.in.Expires})
 		return r, err
 	})
@@ -78,7 +78,7 @@ func (x registry) addToken(a changeRequest[wire.NewTokenRequest]) (pgcluster.New
 func (x registry) revokeToken(a changeRequest[wire.ReasonRequest]) (pgcluster.Holder, error) {
 	var revoked pgcluster.Holder
 	name := holderName(a.Request)
-	err := x.change(a.Context(), a.auditEntry("revoke the token "+name, a.in.Reason), false, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
+	err := x.change(a.Context(), a.auditEntry("revoke the token "+name, a.in.Reason), false, func(d access.Admin, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
 		r, revoked, err = d.RevokeToken(r, name)
 		return r, err
 	})
@@ -92,8 +92,8 @@ func (x registry) setUserRoles(a changeRequest[wire.PersonRequest]) (pgcluster.H
 	var user pgcluster.Holder
 	name := holderName(a.Request)
 	action := fmt.Sprintf("give %s the roles %s", name, cmp.Or(strings.Join(a.in.Roles, ","), "(none)"))
-	err := x.change(a.Context(), a.auditEntry(action, a.in.Reason), len(a.in.Roles) > 0, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
-		r, user, err = d.SetPerson(r, name, a.in.Roles)
+	err := x.change(a.Context(), a.auditEntry(action, a.in.Reason), len(a.in.Roles) > 0, func(d access.Admin, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
+		r, user, err = d.SetUserRoles(r, name, a.in.Roles)
 		return r, err
 	})
 	return user, err
@@ -102,8 +102,8 @@ func (x registry) setUserRoles(a changeRequest[wire.PersonRequest]) (pgcluster.H
 func (x registry) resetUserRoles(a changeRequest[wire.ReasonRequest]) (pgcluster.Holder, error) {
 	var user pgcluster.Holder
 	name := holderName(a.Request)
-	err := x.change(a.Context(), a.auditEntry("give "+name+" everybody's roles", a.in.Reason), false, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
-		r, user, err = d.RemovePerson(r, name)
+	err := x.change(a.Context(), a.auditEntry("give "+name+" everybody's roles", a.in.Reason), false, func(d access.Admin, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
+		r, user, err = d.RemoveUserRoles(r, name)
 		return r, err
 	})
 	return user, err

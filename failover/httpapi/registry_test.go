@@ -54,7 +54,7 @@ func newGate(t *testing.T) *gate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tokens.Follow(func() *pgcluster.Roster { return g.state.Load().Roster })
+	tokens.UseRegistry(func() *pgcluster.Roster { return g.state.Load().Roster })
 	proxy, err := access.ParseProxy([]string{"10.0.0.9"}, "X-User", []string{"viewer", "Eva@shop.example=dba"})
 	if err != nil {
 		t.Fatal(err)
@@ -141,7 +141,7 @@ func TestRoster_consoleUsers(t *testing.T) {
 	g := newGate(t)
 	roles := func(want string) {
 		t.Helper()
-		if got := fmt.Sprint(g.o.Guard.Tokens.PersonRoles(g.o.Guard.SignIn, "ann/b@shop.example")); got != want {
+		if got := fmt.Sprint(g.o.Guard.Tokens.UserRoles(g.o.Guard.SignIn, "ann/b@shop.example")); got != want {
 			t.Errorf("roles = %s, want %s", got, want)
 		}
 	}

@@ -26,7 +26,7 @@ var nodeIDs = []pgcluster.NodeID{"n1", "n2", "n3"}
 // makeCerts makes or renews what the nodes of a cluster need, in folders named after them.
 func makeCerts(t *testing.T, dir string, renew bool) {
 	t.Helper()
-	o := certs.Order{Dir: dir, Cluster: "test", CALife: 48 * time.Hour, NodeLife: 24 * time.Hour, Renew: renew}
+	o := certs.Spec{Dir: dir, Cluster: "test", CALife: 48 * time.Hour, NodeLife: 24 * time.Hour, Renew: renew}
 	for _, id := range nodeIDs {
 		o.Nodes = append(o.Nodes, certs.Request{Node: id, Hosts: []string{"127.0.0.1"}, Life: o.NodeLife})
 	}
@@ -88,7 +88,9 @@ func startSecured(t *testing.T, folder string, others map[pgcluster.NodeID]strin
 			allowed := func(who pgcluster.NodeID) bool { return who != banned }
 			return &raftstore.TLS{
 				Server: s.stores[id].NodeServerConfig(allowed), Client: s.stores[id].NodeClientConfig,
-				Hold: func(conn net.Conn, peer []*x509.Certificate) func() { return s.stores[id].Hold(conn, peer, allowed) },
+				Hold: func(conn net.Conn, peer []*x509.Certificate) func() {
+					return s.stores[id].TrackConn(conn, peer, allowed)
+				},
 			}
 		}
 	})

@@ -180,7 +180,7 @@ func (r *run) exceedsMaxRejects(rejected int64, plan *convert.Plan) bool {
 // quotes the first of the examples, if there is one.
 func (r *run) newStopError(rejected int64, plan *convert.Plan, examples []convert.Reject, consequence string) error {
 	text := fmt.Sprintf("%s of %s were rejected, which is more than max_rejects (%g%%), %s",
-		words.Count(rejected), words.Counted(plan.Lines, "line"), float32(100**r.MaxRejects), consequence)
+		words.Count(rejected), words.CountNoun(plan.Lines, "line"), float32(100**r.MaxRejects), consequence)
 	if len(examples) > 0 {
 		text += fmt.Sprintf("; line %d: %s", examples[0].No, examples[0].Reason)
 	}

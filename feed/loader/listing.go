@@ -73,7 +73,7 @@ func (r *run) warnOfUnmarked(unmarked []source.File, unloaded map[string]file) {
 	})
 	if len(names) > 0 {
 		r.warnings = append(r.warnings, fmt.Sprintf("the marker %s is missing or older than the file for %s, such as %s. The sender must write the marker after each upload",
-			r.From.Marker, words.Counted(len(names), "file"), names[0]))
+			r.From.Marker, words.CountNoun(len(names), "file"), names[0]))
 	}
 }
 
@@ -98,6 +98,6 @@ func (r *run) warnOfMissing(ctx context.Context, present []source.File) error {
 	}
 	r.warnings = append(r.warnings, fmt.Sprintf("the source no longer has %s, such as %s. The loaded rows stay, so %s. "+
 		"Set to.table.snapshot to true if the files are the full content of the table, or to false to keep the rows without this warning",
-		words.Counted(len(rows[0].Names), "loaded file"), rows[0].Names[0], effect))
+		words.CountNoun(len(rows[0].Names), "loaded file"), rows[0].Names[0], effect))
 	return nil
 }

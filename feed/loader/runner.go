@@ -71,7 +71,7 @@ func New(o Options) *Runner {
 
 // Task returns the background task that runs the feeds.
 func (r *Runner) Task() task.Task {
-	return task.Task{Name: "feeds", Interval: r.o.Tick, RestFactor: 1, Step: r.step, Stop: r.stop, Findings: r.listFindings}
+	return task.Task{Name: "feeds", Interval: r.o.Tick, PauseFactor: 1, Step: r.step, Stop: r.stop, Findings: r.listFindings}
 }
 
 // Run runs the task by itself until ctx ends.

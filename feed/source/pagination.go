@@ -293,12 +293,12 @@ func (w *paginator) verifyComplete(ctx context.Context) error {
 	case w.unusedNext.source != "" && !r.isComplete(w.fetchedPages, w.fetchedRows):
 		return w.unusedNext.newError()
 	case w.fetchedRows < r.total.value:
-		return fmt.Errorf(incompleteFormat, words.Counted(w.fetchedRows, "row"), words.Count(r.total.value), r.total.source, advice, "total", feed.NotReported)
+		return fmt.Errorf(incompleteFormat, words.CountNoun(w.fetchedRows, "row"), words.Count(r.total.value), r.total.source, advice, "total", feed.NotReported)
 	case w.fetchedPages < r.pageCount.value:
-		return fmt.Errorf(incompleteFormat, words.Counted(w.fetchedPages, "page"), words.Count(r.pageCount.value), r.pageCount.source, advice, "page_count", feed.NotReported)
+		return fmt.Errorf(incompleteFormat, words.CountNoun(w.fetchedPages, "page"), words.Count(r.pageCount.value), r.pageCount.source, advice, "page_count", feed.NotReported)
 	case r.hasMore.value == 1: // 1 means true.
 		advice = "If the cursor is the ID of the last row, set from.next to a path such as data[-1].id. Otherwise check the pagination settings under from"
-		return fmt.Errorf(incompleteFormat, words.Counted(w.fetchedPages, "page"), "more", r.hasMore.source, advice, "has_more", feed.NotReported)
+		return fmt.Errorf(incompleteFormat, words.CountNoun(w.fetchedPages, "page"), "more", r.hasMore.source, advice, "has_more", feed.NotReported)
 	case guessesFirstPage && (r.total.value == 0 || r.total.value != w.fetchedRows) && w.hasPageZero(ctx):
 		return errors.New("page 0 has rows that the pages from 1 lack, so nothing was loaded. Set from.first_page to 0, or to 1 to ignore page 0")
 	}

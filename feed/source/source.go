@@ -103,7 +103,7 @@ func (s *Source) withStallTimeout(ctx context.Context, work func(ctx context.Con
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timer := time.AfterFunc(s.o.Patience, func() {
-		cancel(fmt.Errorf("the source has not responded for %s", words.Brief(s.o.Patience)))
+		cancel(fmt.Errorf("the source has not responded for %s", words.PreciseDuration(s.o.Patience)))
 	})
 	defer timer.Stop()
 	switch err := work(ctx, func() { timer.Reset(s.o.Patience) }); {

@@ -48,7 +48,7 @@ func (t trial) previewRows(ctx context.Context, n int) (rows [][]string, totals 
 	for _, sum := range sums[1:] {
 		count, _ := strconv.ParseInt(sum[1], 10, 64) // PostgreSQL returns valid integers here.
 		minor, _ := strconv.ParseInt(sum[2], 10, 64)
-		totals = append(totals, fmt.Sprintf("%s, total net of refunds: %s", words.Counted(count, "purchase"), words.Money(minor, sum[0])))
+		totals = append(totals, fmt.Sprintf("%s, total net of refunds: %s", words.CountNoun(count, "purchase"), words.Money(minor, sum[0])))
 	}
 	return rows, totals, nil
 }

@@ -17,30 +17,30 @@ import (
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
-// Page is a browser client, whose token every visitor can read. A nil *Page represents any other kind of caller.
-type Page struct {
+// BrowserClient is a browser client, whose token every visitor can read. A nil *Page represents any other kind of caller.
+type BrowserClient struct {
 	units   map[string]string // the signed unit IDs by unit type; nil if the client is unsigned
 	visitor string            // the key of the per-visitor quota; "" if visitors cannot be distinguished
 	quotas  []*quota
 }
 
-// PageOf returns the browser client that made the request of ctx, or nil.
-func PageOf(ctx context.Context) *Page {
+// BrowserClientOf returns the browser client that made the request of ctx, or nil.
+func BrowserClientOf(ctx context.Context) *BrowserClient {
 	p, _ := PrincipalOf(ctx)
-	return p.Page
+	return p.Browser
 }
 
 // Signed reports whether p has presented a signed user token from the application's server.
-func (p *Page) Signed() bool { return p != nil && p.units != nil }
+func (p *BrowserClient) Signed() bool { return p != nil && p.units != nil }
 
-// SpeaksFor reports whether the caller may request treatments and send events for a unit. Only signed browser clients
+// MayActFor reports whether the caller may request treatments and send events for a unit. Only signed browser clients
 // are restricted.
-func (p *Page) SpeaksFor(unitType, id string) bool {
+func (p *BrowserClient) MayActFor(unitType, id string) bool {
 	return !p.Signed() || id != "" && p.units[unitType] == id
 }
 
-// SpeaksForID reports whether the caller may act for the unit with this ID, regardless of the unit's type.
-func (p *Page) SpeaksForID(id string) bool {
+// MayActForID reports whether the caller may act for the unit with this ID, regardless of the unit's type.
+func (p *BrowserClient) MayActForID(id string) bool {
 	return !p.Signed() || slices.Contains(slices.Collect(maps.Values(p.units)), id)
 }
 
@@ -104,7 +104,7 @@ func newBrowserLimiter(events int) *browserLimiter {
 
 // quotasOf returns the visitor's own quota, if the visitor can be identified, and the shared quota. The caller must hold
 // l.mu.
-func (l *browserLimiter) quotasOf(p *Page) []*quota {
+func (l *browserLimiter) quotasOf(p *BrowserClient) []*quota {
 	common, newOwn := l.unsigned, newQuota("this address", 128, 100) // many users can share an address
 	if p.Signed() {
 		common, newOwn = l.signed, newQuota("this unit", 32, 10)
@@ -122,7 +122,7 @@ func (l *browserLimiter) quotasOf(p *Page) []*quota {
 
 // acquire counts a request against the quotas of p and takes a concurrency slot. After a success, the caller must call
 // release.
-func (l *browserLimiter) acquire(p *Page, now time.Time) *refusal {
+func (l *browserLimiter) acquire(p *BrowserClient, now time.Time) *refusal {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p.quotas = l.quotasOf(p)
@@ -140,7 +140,7 @@ func (l *browserLimiter) acquire(p *Page, now time.Time) *refusal {
 	return nil
 }
 
-func (l *browserLimiter) release(p *Page) {
+func (l *browserLimiter) release(p *BrowserClient) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, q := range p.quotas {
@@ -150,7 +150,7 @@ func (l *browserLimiter) release(p *Page) {
 
 // spend charges n to all quotas of p or to none, so that one visitor's rejected requests do not consume the shared
 // quota. The function rateOf selects the rate to charge, and resource names that rate in the error message.
-func (p *Page) spend(resource string, n int, now time.Time, rateOf func(*quota) *rate) *refusal {
+func (p *BrowserClient) spend(resource string, n int, now time.Time, rateOf func(*quota) *rate) *refusal {
 	for _, q := range p.quotas {
 		r := rateOf(q)
 		if wait := r.used.wait(now, r.burst-n+1, r.period()); wait > 0 {
@@ -172,7 +172,7 @@ func throttled(resource string, q *quota, wait time.Duration) *refusal {
 // AllowEvents charges n events to the caller's quotas if the caller is a browser client. If a quota is exceeded,
 // AllowEvents writes the error response and returns false.
 func (g *Guard) AllowEvents(w http.ResponseWriter, r *http.Request, n int) bool {
-	p := PageOf(r.Context())
+	p := BrowserClientOf(r.Context())
 	if p == nil {
 		return true
 	}

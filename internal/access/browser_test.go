@@ -46,7 +46,7 @@ func newPageDoor(t *testing.T, rate int) pageDoor {
 		t.Fatal(err)
 	}
 	d.registry = prometheus.NewRegistry()
-	d.open(access.Options{Tokens: tokens, SigningSecret: signingSecret, PageProxy: proxy, PageRate: rate})
+	d.open(access.Options{Tokens: tokens, SigningSecret: signingSecret, BrowserProxy: proxy, BrowserRate: rate})
 	return d
 }
 
@@ -175,7 +175,7 @@ func TestPages_withoutTokens(t *testing.T) {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil)
 		r.Header.Set("Origin", origin)
 		d.guard.Require(access.RolePage)(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			fmt.Fprint(w, access.PageOf(r.Context()) != nil)
+			fmt.Fprint(w, access.BrowserClientOf(r.Context()) != nil)
 		})).ServeHTTP(w, r)
 		if w.Body.String() != want {
 			t.Errorf("from %q it is a page: %s, want %s", origin, w.Body, want)

@@ -39,7 +39,7 @@ func (g *Guard) Forward(out, in *http.Request) {
 // preauthenticatedPrincipal returns the caller of a request that needs no token, because this process or the forwarding node has
 // already authenticated the caller.
 func (g *Guard) preauthenticatedPrincipal(r *http.Request) (Principal, bool) {
-	if caller, ok := Vouched(r.Context()); ok {
+	if caller, ok := Preauthenticated(r.Context()); ok {
 		return caller, true
 	}
 	given := r.Header.Get(forwardedAsHeader)

@@ -121,7 +121,7 @@ func TestForward_vouched(t *testing.T) {
 	t.Parallel()
 	d := newDoor(t, access.Options{})
 	in := httptest.NewRequest(http.MethodPost, "/cluster", nil)
-	in = in.WithContext(access.Vouch(in.Context(), access.Principal{Name: "Ann & Co", Roles: []access.Role{access.RoleDBA}}))
+	in = in.WithContext(access.WithPreauthenticated(in.Context(), access.Principal{Name: "Ann & Co", Roles: []access.Role{access.RoleDBA}}))
 	out := httptest.NewRequest(http.MethodPost, "/cluster", nil)
 	d.guard.Forward(out, in)
 	ask := func(r *http.Request) (int, string) {

@@ -33,22 +33,22 @@ func MayGrant(roles []Role, role Role) bool {
 	return Has(roles, role)
 }
 
-// Desk lists and changes tokens and console users on behalf of one admin. Its methods return an updated token registry
+// Admin lists and changes tokens and console users on behalf of one admin. Its methods return an updated token registry
 // (pgcluster.Roster) without modifying their argument. Rejections are returned as *problem.Problem.
-type Desk struct {
+type Admin struct {
 	g     *Guard
 	admin Principal
 	now   time.Time
 }
 
-// Desk returns the access manager for an admin. It fails if authentication is disabled, because any caller could then create a
+// AdminFor returns the access manager for an admin. It fails if authentication is disabled, because any caller could then create a
 // token that would stay valid after authentication is enabled.
-func (g *Guard) Desk(admin Principal) (Desk, error) {
+func (g *Guard) AdminFor(admin Principal) (Admin, error) {
 	if g.Tokens == nil {
-		return Desk{}, refusedf("authentication is disabled on this node: create the first token with xpd token new NAME --roles admin,… --file FILE, " +
+		return Admin{}, refusedf("authentication is disabled on this node: create the first token with xpd token new NAME --roles admin,… --file FILE, " +
 			"and start all nodes with --tokens FILE")
 	}
-	return Desk{g, admin, g.Now().UTC().Truncate(time.Second)}, nil
+	return Admin{g, admin, g.Now().UTC().Truncate(time.Second)}, nil
 }
 
 func refusedf(format string, args ...any) error {
@@ -64,9 +64,9 @@ func invalid(field, detail string) error {
 	return &problem.Problem{Kind: problem.Invalid(), Field: field, Detail: detail}
 }
 
-// Holders lists tokens and console users without their hashes. Entries of the registry come before entries that are
+// List lists tokens and console users without their hashes. Entries of the registry come before entries that are
 // configured on the host, and each group is sorted by name.
-func (d Desk) Holders() pgcluster.Holders {
+func (d Admin) List() pgcluster.Holders {
 	var registry pgcluster.Roster
 	if r := d.g.Tokens.currentRegistry(); r != nil {
 		registry, _ = d.g.Tokens.WithoutReplaced(*r)
@@ -109,7 +109,7 @@ func (d Desk) Holders() pgcluster.Holders {
 }
 
 // checkMayGrant returns an error unless the admin may grant or revoke all of roles. The verb is for the error message.
-func (d Desk) checkMayGrant(verb string, roles []Role) error {
+func (d Admin) checkMayGrant(verb string, roles []Role) error {
 	for _, r := range roles {
 		if !MayGrant(d.admin.Roles, r) {
 			return Denied("%s has the roles %s, and therefore cannot %s the role %s: ask an admin who has that role", d.admin.Name, joinRoles(d.admin.Roles, ", "), verb, r)
@@ -119,7 +119,7 @@ func (d Desk) checkMayGrant(verb string, roles []Role) error {
 }
 
 // parseRoles parses role names, and checks that the admin may grant those roles.
-func (d Desk) parseRoles(names []string) ([]Role, error) {
+func (d Admin) parseRoles(names []string) ([]Role, error) {
 	if len(names) > maxRoles {
 		return nil, invalid("roles", fmt.Sprintf("must list at most %d roles", maxRoles))
 	}
@@ -138,7 +138,7 @@ func checkUserName(field, name string) error {
 }
 
 // AddToken creates a token with the name, roles, user and expiry of spec.
-func (d Desk) AddToken(r pgcluster.Roster, spec pgcluster.Holder) (pgcluster.Roster, pgcluster.NewToken, error) {
+func (d Admin) AddToken(r pgcluster.Roster, spec pgcluster.Holder) (pgcluster.Roster, pgcluster.NewToken, error) {
 	var created pgcluster.NewToken
 	if _, err := ParseName(spec.Name); err != nil {
 		return r, created, invalid("name", err.Error())
@@ -179,7 +179,7 @@ func (d Desk) AddToken(r pgcluster.Roster, spec pgcluster.Holder) (pgcluster.Ros
 
 // RevokeToken revokes the named token of the registry or of the token file. A token of the file is revoked by its hash,
 // so the file can later contain a new token with the same name.
-func (d Desk) RevokeToken(r pgcluster.Roster, name string) (pgcluster.Roster, pgcluster.Holder, error) {
+func (d Admin) RevokeToken(r pgcluster.Roster, name string) (pgcluster.Roster, pgcluster.Holder, error) {
 	next, file := r, d.g.Tokens.cur.Load()
 	var revoked pgcluster.Holder
 	if i := slices.IndexFunc(r.Tokens, func(g pgcluster.Admission) bool { return g.Name == name }); i >= 0 {
@@ -211,8 +211,8 @@ func (d Desk) RevokeToken(r pgcluster.Roster, name string) (pgcluster.Roster, pg
 	return next, revoked, nil
 }
 
-// SetPerson sets the roles of a user who signs in through the proxy. An empty list denies all access.
-func (d Desk) SetPerson(r pgcluster.Roster, name string, names []string) (pgcluster.Roster, pgcluster.Holder, error) {
+// SetUserRoles sets the roles of a user who signs in through the proxy. An empty list denies all access.
+func (d Admin) SetUserRoles(r pgcluster.Roster, name string, names []string) (pgcluster.Roster, pgcluster.Holder, error) {
 	name = strings.TrimSpace(name)
 	h := pgcluster.Holder{Name: name, Roles: []string{}, By: d.admin.Name, At: d.now}
 	if err := d.checkMayChangeUser(r, name); err != nil {
@@ -233,9 +233,9 @@ func (d Desk) SetPerson(r pgcluster.Roster, name string, names []string) (pgclus
 	return r, h, nil
 }
 
-// RemovePerson removes a user's individual roles. The returned Holder has the default roles, which apply to the user
+// RemoveUserRoles removes a user's individual roles. The returned Holder has the default roles, which apply to the user
 // from then on.
-func (d Desk) RemovePerson(r pgcluster.Roster, name string) (pgcluster.Roster, pgcluster.Holder, error) {
+func (d Admin) RemoveUserRoles(r pgcluster.Roster, name string) (pgcluster.Roster, pgcluster.Holder, error) {
 	defaultRoles := d.g.SignIn.effectiveRoles(nil, name)
 	h := pgcluster.Holder{Name: name, Roles: roleNames(defaultRoles)}
 	if err := d.checkMayChangeUser(r, name); err != nil {
@@ -248,7 +248,7 @@ func (d Desk) RemovePerson(r pgcluster.Roster, name string) (pgcluster.Roster, p
 	return r, h, d.checkMayGrant("grant", defaultRoles)
 }
 
-func (d Desk) checkMayChangeUser(r pgcluster.Roster, name string) error {
+func (d Admin) checkMayChangeUser(r pgcluster.Roster, name string) error {
 	if err := checkUserName("name", name); err != nil {
 		return err
 	}

@@ -28,27 +28,27 @@ type Options struct {
 	// routes reject every request.
 	NodeToken       string
 	RequireNodeCert bool // whether a caller with the node token must also present a node certificate
-	// Banned reports whether a node has been removed from the cluster, although its certificate may still be valid. It
+	// IsRemoved reports whether a node has been removed from the cluster, although its certificate may still be valid. It
 	// must return false for unknown names, because a lagging node first learns of new members from those members. It is
 	// optional.
-	Banned func(pgcluster.NodeID) bool
-	// Called reports whether name is a host name of this node. Without Tokens, the Guard rejects requests for other
+	IsRemoved func(pgcluster.NodeID) bool
+	// IsOwnHostName reports whether name is a host name of this node. Without Tokens, the Guard rejects requests for other
 	// host names, except localhost and IP addresses, to prevent DNS rebinding. If Called is nil, every name is
 	// accepted.
-	Called func(name string) bool
+	IsOwnHostName func(name string) bool
 	// Origins lists the browser origins, such as https://shop.example, that may use the routes of RolePage even without
 	// Tokens.
 	Origins []string
 	// SigningSecret is the secret from which signing keys are derived. If it is empty, no signed user token is valid.
 	SigningSecret pgcluster.Secret
-	// PageProxy is the reverse proxy that forwards browser requests and reports the visitors' addresses. It is
+	// BrowserProxy is the reverse proxy that forwards browser requests and reports the visitors' addresses. It is
 	// optional.
-	PageProxy *Proxy
+	BrowserProxy *Proxy
 	// SignIn is the authenticating proxy through which users sign in to the console. It is optional.
 	SignIn *Proxy
-	// PageRate limits the events per second from all browser clients. Signed and unsigned clients each have this limit.
+	// BrowserRate limits the events per second from all browser clients. Signed and unsigned clients each have this limit.
 	// The default is 1,000.
-	PageRate int
+	BrowserRate int
 	// Admit is called with the authenticated caller before a request is served. It reports whether the server has
 	// capacity for the request's connection. It is optional.
 	Admit func(context.Context, Principal) bool
@@ -60,11 +60,11 @@ type Options struct {
 
 // Principal is the authenticated caller of a request.
 type Principal struct {
-	Name   string // the name of the token or node; "" if authentication is disabled
-	Person string // the user who owns the token, if known
-	Roles  []Role
-	From   netip.Addr // the original client's address, even if a node forwarded the request
-	Page   *Page      // nil unless the caller is a browser client
+	Name    string // the name of the token or node; "" if authentication is disabled
+	Person  string // the user who owns the token, if known
+	Roles   []Role
+	From    netip.Addr     // the original client's address, even if a node forwarded the request
+	Browser *BrowserClient // nil unless the caller is a browser client
 }
 
 // Guard provides HTTP middleware that authenticates and authorizes requests. It is safe for concurrent use.
@@ -95,7 +95,7 @@ func New(o Options) *Guard {
 		}
 	}
 	return &Guard{
-		Options: o, browserOrigins: pages, limiter: newLimiter(), browserLimiter: newBrowserLimiter(o.PageRate), metrics: newMetrics(o.Registry, o.Tokens),
+		Options: o, browserOrigins: pages, limiter: newLimiter(), browserLimiter: newBrowserLimiter(o.BrowserRate), metrics: newMetrics(o.Registry, o.Tokens),
 		refusals: &refusalLog{logger: o.Logger}, origins: http.NewCrossOriginProtection(),
 		node: digestOf(o.NodeToken), identity: digestOf(pgcluster.IdentityToken(o.NodeToken)),
 	}
@@ -126,8 +126,8 @@ func (g *Guard) Require(roles ...Role) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return g.protect(roles, next, func(r *http.Request, from netip.Addr) (Principal, *refusal) {
 			p, rejection := g.authorize(r, from, roles)
-			if rejection == nil && p.Page == nil && g.isBrowserClient(r, p, roles) {
-				p.Page = &Page{visitor: g.PageProxy.visitorAddr(r, from)}
+			if rejection == nil && p.Browser == nil && g.isBrowserClient(r, p, roles) {
+				p.Browser = &BrowserClient{visitor: g.BrowserProxy.visitorAddr(r, from)}
 			}
 			return p, rejection
 		})
@@ -176,9 +176,9 @@ func (g *Guard) protect(roles []Role, next http.Handler, authorize func(*http.Re
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from := g.clientAddr(r)
 		p, rejection := authorize(r, from)
-		if rejection == nil && p.Page != nil {
-			if rejection = g.browserLimiter.acquire(p.Page, g.Now()); rejection == nil {
-				defer g.browserLimiter.release(p.Page)
+		if rejection == nil && p.Browser != nil {
+			if rejection = g.browserLimiter.acquire(p.Browser, g.Now()); rejection == nil {
+				defer g.browserLimiter.release(p.Browser)
 			}
 		}
 		if rejection == nil && g.Admit != nil && !g.Admit(r.Context(), p) {
@@ -249,7 +249,7 @@ func checkRoles(p Principal, subject string, roles []Role) *refusal {
 
 // isOwnHost reports whether a request's Host header names this node. Any other name could be a DNS rebinding attack.
 func (g *Guard) isOwnHost(host string) bool {
-	if g.Called == nil {
+	if g.IsOwnHostName == nil {
 		return true
 	}
 	if name, _, err := net.SplitHostPort(host); err == nil {
@@ -257,7 +257,7 @@ func (g *Guard) isOwnHost(host string) bool {
 	}
 	host = strings.TrimSuffix(strings.Trim(host, "[]"), ".")
 	_, err := netip.ParseAddr(host)
-	return err == nil || strings.EqualFold(host, "localhost") || g.Called(host)
+	return err == nil || strings.EqualFold(host, "localhost") || g.IsOwnHostName(host)
 }
 
 // authenticate returns the caller that token identifies.
@@ -286,7 +286,7 @@ func (g *Guard) authenticate(r *http.Request, token string, from netip.Addr) (Pr
 // were removed from the cluster.
 func (g *Guard) authenticateMember(cs *tls.ConnectionState, from netip.Addr) (Principal, *refusal) {
 	p, rejection := g.authenticateNode(cs, from)
-	if id, ok := nodeOf(cs); rejection == nil && ok && g.Banned != nil && g.Banned(id) {
+	if id, ok := nodeOf(cs); rejection == nil && ok && g.IsRemoved != nil && g.IsRemoved(id) {
 		return Principal{}, forbidden(string(id) + " is no longer a member of the cluster")
 	}
 	return p, rejection

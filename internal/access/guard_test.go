@@ -301,7 +301,7 @@ func TestGuard_withoutTokens(t *testing.T) {
 // TestGuard_rejectsDNSRebinding has a page in a browser ask by a name that its owner has lead here.
 func TestGuard_rejectsDNSRebinding(t *testing.T) {
 	t.Parallel()
-	d := (&door{registry: prometheus.NewRegistry(), now: epoch}).open(access.Options{NodeToken: nodeToken, Called: func(name string) bool { return strings.EqualFold(name, "db1.example") }})
+	d := (&door{registry: prometheus.NewRegistry(), now: epoch}).open(access.Options{NodeToken: nodeToken, IsOwnHostName: func(name string) bool { return strings.EqualFold(name, "db1.example") }})
 	for host, want := range map[string]int{
 		"127.0.0.1:8300": 200, "127.0.0.1": 200, "[::1]:8300": 200, "[::1]": 200, "192.0.2.1": 200,
 		"localhost:8300": 200, "LOCALHOST.": 200, "db1.example:8300": 200, "DB1.example": 200,
@@ -315,7 +315,7 @@ func TestGuard_rejectsDNSRebinding(t *testing.T) {
 			t.Errorf("Host %q: status %d %s, want %d and what to do", host, w.Code, w.Body, want)
 		}
 	}
-	secured := newDoor(t, access.Options{Called: func(string) bool { return false }})
+	secured := newDoor(t, access.Options{IsOwnHostName: func(string) bool { return false }})
 	r := httptest.NewRequest(http.MethodGet, "/cluster", nil)
 	r.Host = "lb.example"
 	r.Header.Set("Authorization", "Bearer "+secured.eva.text)

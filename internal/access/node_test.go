@@ -59,7 +59,7 @@ func (a authority) store(t *testing.T, id pgcluster.NodeID) *certs.Store {
 func TestNodes_certificates(t *testing.T) {
 	t.Parallel()
 	ours, theirs := newAuthority(t), newAuthority(t)
-	d := newDoor(t, access.Options{RequireNodeCert: true, Banned: func(id pgcluster.NodeID) bool { return id == "n3" }})
+	d := newDoor(t, access.Options{RequireNodeCert: true, IsRemoved: func(id pgcluster.NodeID) bool { return id == "n3" }})
 	srv := httptest.NewUnstartedServer(d.handler)
 	srv.TLS = ours.store(t, "n1").ServerConfig()
 	srv.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo)

@@ -89,8 +89,8 @@ func Denied(format string, args ...any) error {
 	return &problem.Problem{Kind: Forbidden(), Detail: fmt.Sprintf(format, args...)}
 }
 
-// Bound reports whether the caller in ctx is restricted to changing the experiments of specific owners.
-func Bound(ctx context.Context) bool {
+// IsOwnerRestricted reports whether the caller in ctx is restricted to changing the experiments of specific owners.
+func IsOwnerRestricted(ctx context.Context) bool {
 	p, _ := PrincipalOf(ctx)
 	return Has(p.Roles, RoleOwner) && !Has(p.Roles, RoleExperimenter)
 }
@@ -99,7 +99,7 @@ func Bound(ctx context.Context) bool {
 // experiment key, is not among them.
 func CheckOwner(ctx context.Context, key, owner string) error {
 	p, _ := PrincipalOf(ctx)
-	if !Bound(ctx) || Owns(p.Roles, owner) {
+	if !IsOwnerRestricted(ctx) || Owns(p.Roles, owner) {
 		return nil
 	}
 	ownerPhrase := "no owner"
@@ -110,8 +110,8 @@ func CheckOwner(ctx context.Context, key, owner string) error {
 		p.Name, strings.Join(Owners(p.Roles), `" or "`), key, ownerPhrase)
 }
 
-// FindOwners sets the function that looks up an experiment's owner. Call it before g serves requests.
-func (g *Guard) FindOwners(ownerOf func(ctx context.Context, key string) (string, error)) {
+// SetOwnerLookup sets the function that looks up an experiment's owner. Call it before g serves requests.
+func (g *Guard) SetOwnerLookup(ownerOf func(ctx context.Context, key string) (string, error)) {
 	g.ownerOf = ownerOf
 }
 
@@ -168,7 +168,7 @@ func (g *Guard) requireOwnership(next http.Handler) http.Handler {
 
 // CheckExperiment looks up the current owner of the experiment key and calls CheckOwner.
 func (g *Guard) CheckExperiment(ctx context.Context, key string) error {
-	if !Bound(ctx) {
+	if !IsOwnerRestricted(ctx) {
 		return nil
 	}
 	if g.ownerOf == nil || !utf8.ValidString(key) || strings.ContainsRune(key, 0) {

@@ -80,13 +80,13 @@ func cutLast(text string) (name, list string, found bool) {
 	return text[:i], text[i+1:], true
 }
 
-// ErrPerson means that the proxy's header does not contain exactly one valid user name.
-var ErrPerson = errors.New("the sign-in proxy must send exactly one user name, on one line and without a comma")
+// ErrInvalidUserName means that the proxy's header does not contain exactly one valid user name.
+var ErrInvalidUserName = errors.New("the sign-in proxy must send exactly one user name, on one line and without a comma")
 
-// Person returns the signed-in user that the proxy's header names. The result named is false if r does not come from
+// SignedInUser returns the signed-in user that the proxy's header names. The result named is false if r does not come from
 // the proxy or lacks the header. The proxy is recognized only by the connection's address, because forwarding headers
 // can be forged.
-func (p *Proxy) Person(r *http.Request) (caller Principal, named bool, err error) {
+func (p *Proxy) SignedInUser(r *http.Request) (caller Principal, named bool, err error) {
 	if p == nil {
 		return Principal{}, false, nil
 	}
@@ -98,7 +98,7 @@ func (p *Proxy) Person(r *http.Request) (caller Principal, named bool, err error
 	// If there are two names, the proxy has passed on a header that the browser set.
 	name := strings.TrimSpace(names[0])
 	if len(names) > 1 || !isValidUserName(name) {
-		return Principal{}, false, ErrPerson
+		return Principal{}, false, ErrInvalidUserName
 	}
 	return Principal{Name: name, Roles: p.rolesOf(name)}, true, nil
 }
@@ -124,13 +124,13 @@ func (p *Proxy) rolesOf(name string) []Role {
 
 type preauthenticatedKey struct{}
 
-// Vouch returns a context in which the Guards of this process treat requests as coming from caller, without a token.
-func Vouch(ctx context.Context, caller Principal) context.Context {
+// WithPreauthenticated returns a context in which the Guards of this process treat requests as coming from caller, without a token.
+func WithPreauthenticated(ctx context.Context, caller Principal) context.Context {
 	return context.WithValue(ctx, preauthenticatedKey{}, caller)
 }
 
-// Vouched returns the caller that this process has already authenticated and stored in ctx, if there is one.
-func Vouched(ctx context.Context) (Principal, bool) {
+// Preauthenticated returns the caller that this process has already authenticated and stored in ctx, if there is one.
+func Preauthenticated(ctx context.Context) (Principal, bool) {
 	caller, ok := ctx.Value(preauthenticatedKey{}).(Principal)
 	return caller, ok
 }

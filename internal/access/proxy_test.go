@@ -58,7 +58,7 @@ func TestProxy_Person(t *testing.T) {
 	} {
 		r := httptest.NewRequest(http.MethodGet, "/console/", nil)
 		r.RemoteAddr, r.Header = tt.peer, tt.header
-		got, named, err := p.Person(r)
+		got, named, err := p.SignedInUser(r)
 		if !reflect.DeepEqual(got, tt.want) || named != (got.Name != "") || (err != nil) != tt.wrong {
 			t.Errorf("%s: %v, %v, %v, want %v", name, got, named, err, tt.want)
 		}
@@ -80,7 +80,7 @@ func TestProxy_Person_ignoresCase(t *testing.T) {
 	} {
 		r := httptest.NewRequest(http.MethodGet, "/console/", nil)
 		r.RemoteAddr, r.Header = "10.0.0.9:1", http.Header{"X-User": {name}}
-		if got, _, err := p.Person(r); err != nil || fmt.Sprint(got.Roles) != want {
+		if got, _, err := p.SignedInUser(r); err != nil || fmt.Sprint(got.Roles) != want {
 			t.Errorf("%s has %v, %v, want %s", name, got.Roles, err, want)
 		}
 	}

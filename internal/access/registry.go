@@ -20,9 +20,9 @@ type merged struct {
 	registry *pgcluster.Roster
 }
 
-// Follow makes t accept the tokens of the cluster's token registry in addition to those of the file. Call it before t
+// UseRegistry makes t accept the tokens of the cluster's token registry in addition to those of the file. Call it before t
 // is used. The function registry is called for every request and may return nil.
-func (t *Tokens) Follow(registry func() *pgcluster.Roster) { t.registry = registry }
+func (t *Tokens) UseRegistry(registry func() *pgcluster.Roster) { t.registry = registry }
 
 func (t *Tokens) currentRegistry() *pgcluster.Roster {
 	if t.registry == nil {
@@ -104,17 +104,17 @@ func (t *Tokens) WithoutReplaced(registry pgcluster.Roster) (pgcluster.Roster, [
 	return registry, names
 }
 
-// Holder returns the caller that a token identifies, or the zero Principal if the token is unknown or has expired.
-func (t *Tokens) Holder(token string, now time.Time) Principal {
+// Lookup returns the caller that a token identifies, or the zero Principal if the token is unknown or has expired.
+func (t *Tokens) Lookup(token string, now time.Time) Principal {
 	if e, ok := t.effective().find(digestOf(token)); ok && !e.Expired(now) {
 		return Principal{Name: e.Name, Person: e.Person, Roles: e.Roles}
 	}
 	return Principal{}
 }
 
-// PersonRoles returns the roles of a user who has signed in through p. Roles that the node's flags give to that name
+// UserRoles returns the roles of a user who has signed in through p. Roles that the node's flags give to that name
 // take precedence over the registry, as the token file does.
-func (t *Tokens) PersonRoles(p *Proxy, name string) []Role {
+func (t *Tokens) UserRoles(p *Proxy, name string) []Role {
 	if t == nil {
 		return p.rolesOf(name)
 	}
@@ -169,5 +169,5 @@ func roleNames(roles []Role) []string {
 	return names
 }
 
-// Who returns the name of the user behind p if it is known, and otherwise p.Name.
-func (p Principal) Who() string { return cmp.Or(p.Person, p.Name) }
+// UserName returns the name of the user behind p if it is known, and otherwise p.Name.
+func (p Principal) UserName() string { return cmp.Or(p.Person, p.Name) }

@@ -14,7 +14,7 @@ func (g *Guard) Revalidator(r *http.Request, roles ...Role) func() bool {
 	if _, preauthenticated := g.preauthenticatedPrincipal(r); preauthenticated || g.Tokens == nil || missing != nil {
 		return func() bool { return true }
 	}
-	if p, _ := PrincipalOf(r.Context()); p.Page.Signed() {
+	if p, _ := PrincipalOf(r.Context()); p.Browser.Signed() {
 		return func() bool { return g.signedTokenValid(token) }
 	}
 	d := digestOf(token)
@@ -31,7 +31,7 @@ func (g *Guard) MayChange(person, owner string) bool {
 		return true
 	}
 	canChange := func(roles []Role) bool { return Has(roles, RoleExperimenter) || Owns(roles, owner) }
-	return canChange(g.Tokens.PersonRoles(g.SignIn, person)) || slices.ContainsFunc(g.Tokens.effective().entries, func(e Entry) bool {
-		return SameName(Principal{Name: e.Name, Person: e.Person}.Who(), person) && !e.Expired(g.Now()) && canChange(e.Roles)
+	return canChange(g.Tokens.UserRoles(g.SignIn, person)) || slices.ContainsFunc(g.Tokens.effective().entries, func(e Entry) bool {
+		return SameName(Principal{Name: e.Name, Person: e.Person}.UserName(), person) && !e.Expired(g.Now()) && canChange(e.Roles)
 	})
 }

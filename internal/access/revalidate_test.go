@@ -44,7 +44,7 @@ func newRevocable(t *testing.T, proxy *access.Proxy) *revocable {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tokens.Follow(func() *pgcluster.Roster { return g.roster })
+	tokens.UseRegistry(func() *pgcluster.Roster { return g.roster })
 	g.Guard = access.New(access.Options{
 		Tokens: tokens, SignIn: proxy, SigningSecret: pgcluster.Secret(strings.Repeat("s", 32)), Now: func() time.Time { return g.now },
 		Logger: logger, Registry: prometheus.NewRegistry(),

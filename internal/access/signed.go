@@ -48,7 +48,7 @@ func (g *Guard) authenticateSigned(token string, from netip.Addr) (Principal, *r
 	case expires <= now.Unix():
 		return Principal{}, unauthorized(resultExpired, "the signed user token has expired: get a new token from the application's server")
 	}
-	page := &Page{units: map[string]string{}, visitor: fields[1] + ":" + fields[2]}
+	page := &BrowserClient{units: map[string]string{}, visitor: fields[1] + ":" + fields[2]}
 	for unit := range slices.Chunk(fields[1:], 2) {
 		id, err := hex.DecodeString(unit[len(unit)-1])
 		if len(unit) < 2 || err != nil || len(id) == 0 || page.units[unit[0]] != "" {
@@ -57,7 +57,7 @@ func (g *Guard) authenticateSigned(token string, from netip.Addr) (Principal, *r
 		page.units[unit[0]] = string(id)
 	}
 	// Token names cannot contain spaces, so the browser client cannot be mistaken for its signer.
-	return Principal{Name: "signed by " + name, Roles: []Role{RolePage}, Page: page}, nil
+	return Principal{Name: "signed by " + name, Roles: []Role{RolePage}, Browser: page}, nil
 }
 
 // parseSigned returns the signer and the claims of a signed user token, and whether its signature is valid.

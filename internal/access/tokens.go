@@ -110,7 +110,7 @@ func Open(path string, logger *slog.Logger) (*Tokens, error) {
 }
 
 // Roles returns the roles of a token, or nil if the token is unknown or has expired.
-func (t *Tokens) Roles(token string, now time.Time) []Role { return t.Holder(token, now).Roles }
+func (t *Tokens) Roles(token string, now time.Time) []Role { return t.Lookup(token, now).Roles }
 
 // Run reloads the file when it changes, until ctx ends. If the file becomes empty or Open would reject it, the previous
 // tokens stay valid.

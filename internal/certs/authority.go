@@ -18,24 +18,24 @@ import (
 // oldCAKeyFile holds the key of the previous CA during a rotation.
 const oldCAKeyFile = "ca-old.key"
 
-func (o Order) path(name string) string { return filepath.Join(o.Dir, name) }
+func (o Spec) path(name string) string { return filepath.Join(o.Dir, name) }
 
 // prepareCA loads, creates or rotates the CA, records the action in r, and returns the trust bundle and the issuing CA.
 // The CA is nil if its key is absent, because existing certificates can be checked without the key. The map known has
 // the current certificate of each node in the directory.
-func (o Order) prepareCA(known map[pgcluster.NodeID]*x509.Certificate, r *Result) ([]byte, *CA, error) {
+func (o Spec) prepareCA(known map[pgcluster.NodeID]*x509.Certificate, r *Result) ([]byte, *CA, error) {
 	bundle, certErr := os.ReadFile(o.path(CAFile))
 	key, keyErr := os.ReadFile(o.path(CAKeyFile))
 	if err := errors.Join(ignoreAbsent(certErr), ignoreAbsent(keyErr)); err != nil {
 		return nil, nil, err
 	}
-	r.CA = DidKeep
+	r.CA = ActionUnchanged
 	switch {
 	case certErr != nil && keyErr != nil:
 		if o.RotateCA || o.DropOldCA {
 			return nil, nil, fmt.Errorf("%s has no CA to replace: run xpd certs without --rotate-ca and --drop-old-ca", o.Dir)
 		}
-		r.CA = DidMake
+		r.CA = ActionCreated
 		return o.createFirstCA()
 	case certErr != nil:
 		return nil, nil, fmt.Errorf("%s exists, but %s is missing: copy the missing file from any node's TLS directory",
@@ -52,16 +52,16 @@ func (o Order) prepareCA(known map[pgcluster.NodeID]*x509.Certificate, r *Result
 	}
 	switch {
 	case o.RotateCA:
-		r.CA = DidRotate
+		r.CA = ActionRotated
 		return o.rotateCA(bundle, key)
 	case o.DropOldCA:
-		r.CA = DidDrop
+		r.CA = ActionOldCADropped
 		return o.dropOldCAs(ca, bundle, known)
 	}
 	return bundle, ca, nil
 }
 
-func (o Order) createFirstCA() ([]byte, *CA, error) {
+func (o Spec) createFirstCA() ([]byte, *CA, error) {
 	if len(o.Nodes) == 0 {
 		return nil, nil, errors.New("the directory has no certificates yet: specify the nodes with --cluster")
 	}
@@ -81,7 +81,7 @@ func (o Order) createFirstCA() ([]byte, *CA, error) {
 }
 
 // rotateCA creates a new issuing CA, and a bundle that trusts both the new and the old CA.
-func (o Order) rotateCA(bundle, key []byte) ([]byte, *CA, error) {
+func (o Spec) rotateCA(bundle, key []byte) ([]byte, *CA, error) {
 	cas, err := parseCerts(bundle)
 	if err != nil {
 		return nil, nil, err
@@ -111,7 +111,7 @@ func (o Order) rotateCA(bundle, key []byte) ([]byte, *CA, error) {
 
 // dropOldCAs removes all CAs except the issuing CA from the bundle. It fails while a node in the directory has a
 // certificate from another CA, because the other nodes would reject that node.
-func (o Order) dropOldCAs(ca *CA, bundle []byte, known map[pgcluster.NodeID]*x509.Certificate) ([]byte, *CA, error) {
+func (o Spec) dropOldCAs(ca *CA, bundle []byte, known map[pgcluster.NodeID]*x509.Certificate) ([]byte, *CA, error) {
 	var old []string
 	for id, cert := range known {
 		if cert == nil || cert.CheckSignatureFrom(ca.cert) != nil {

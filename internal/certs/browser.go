@@ -20,7 +20,7 @@ import (
 const BrowserCAFile = "browser-ca.crt"
 
 // updateBrowserCA updates BrowserCAFile. It returns the file's path if the file has changed, and otherwise "".
-func (o Order) updateBrowserCA(ca *CA, nodes []NodeResult) (string, error) {
+func (o Spec) updateBrowserCA(ca *CA, nodes []NodeResult) (string, error) {
 	path, want := o.path(BrowserCAFile), ca.constrainedTemplate(nodes)
 	text, _ := os.ReadFile(path) // an unreadable file is recreated
 	if old, err := parseCerts(text); err == nil && sameKey(old[0].PublicKey, ca.key.Public()) && formatConstraints(old[0]) == formatConstraints(want) {

@@ -17,7 +17,7 @@ func TestMake_constrainsTheCAForBrowsers(t *testing.T) {
 	if _, err := exec.LookPath("openssl"); err != nil {
 		t.Skip(err)
 	}
-	o := Order{Dir: t.TempDir(), Cluster: "test", CALife: 10 * day, NodeLife: day}
+	o := Spec{Dir: t.TempDir(), Cluster: "test", CALife: 10 * day, NodeLife: day}
 	verify := func(ca, file string) ([]byte, error) {
 		return exec.CommandContext(t.Context(), "openssl", "verify", "-purpose", "sslserver", "-CAfile", o.path(ca), file).CombinedOutput()
 	}

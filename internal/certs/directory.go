@@ -19,9 +19,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Order specifies the desired state of a cluster's certificate directory, which holds the CA and one ready-to-copy TLS
+// Spec specifies the desired state of a cluster's certificate directory, which holds the CA and one ready-to-copy TLS
 // directory for each node.
-type Order struct {
+type Spec struct {
 	Dir      string
 	Cluster  string    // the name for a new CA
 	Nodes    []Request // existing nodes can be omitted; NodeLife overrides each Life
@@ -48,25 +48,25 @@ type Result struct {
 type NodeResult struct {
 	Node     pgcluster.NodeID `json:"node"`
 	Dir      string           `json:"dir"`
-	Did      string           `json:"did"`           // the action: "made", "renewed", "kept" or "ca.crt changed"
-	Why      string           `json:"why,omitempty"` // the reason for replacing an existing certificate
+	Action   string           `json:"did"`           // the action: "made", "renewed", "kept" or "ca.crt changed"
+	Reason   string           `json:"why,omitempty"` // the reason for replacing an existing certificate
 	Hosts    []string         `json:"hosts"`
 	NotAfter time.Time        `json:"not_after"`
 }
 
 // Actions that a Result reports for the CA and for nodes.
 const (
-	DidMake   = "made"            // a new CA or node certificate was created
-	DidKeep   = "kept"            // nothing changed
-	DidRenew  = "renewed"         // the node's certificate was renewed
-	DidCA     = "ca.crt changed"  // only the node's copy of the trust bundle changed
-	DidRotate = "rotated"         // a new CA was created, and the old CA is still trusted
-	DidDrop   = "old one dropped" // the old CA was removed from the trust bundle
+	ActionCreated       = "made"            // a new CA or node certificate was created
+	ActionUnchanged     = "kept"            // nothing changed
+	ActionRenewed       = "renewed"         // the node's certificate was renewed
+	ActionBundleUpdated = "ca.crt changed"  // only the node's copy of the trust bundle changed
+	ActionRotated       = "rotated"         // a new CA was created, and the old CA is still trusted
+	ActionOldCADropped  = "old one dropped" // the old CA was removed from the trust bundle
 )
 
 // Make updates the certificate directory. It creates missing certificates, and renews node certificates with less than
 // a third of their lifetime left. Make is idempotent and never overwrites an existing CA.
-func Make(o Order) (Result, error) {
+func Make(o Spec) (Result, error) {
 	var r Result
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return r, err
@@ -108,7 +108,7 @@ func Make(o Order) (Result, error) {
 }
 
 // loadNodeCerts returns the certificates in the existing node directories. An unreadable certificate is nil.
-func (o Order) loadNodeCerts() (map[pgcluster.NodeID]*x509.Certificate, error) {
+func (o Spec) loadNodeCerts() (map[pgcluster.NodeID]*x509.Certificate, error) {
 	found := map[pgcluster.NodeID]*x509.Certificate{}
 	files, err := filepath.Glob(filepath.Join(o.Dir, "*", CertFile))
 	if err != nil {
@@ -129,7 +129,7 @@ func (o Order) loadNodeCerts() (map[pgcluster.NodeID]*x509.Certificate, error) {
 }
 
 // listRequests returns the requested nodes, plus the existing nodes with the hosts of their current certificates.
-func (o Order) listRequests(known map[pgcluster.NodeID]*x509.Certificate) ([]Request, error) {
+func (o Spec) listRequests(known map[pgcluster.NodeID]*x509.Certificate) ([]Request, error) {
 	requests := slices.Clone(o.Nodes)
 	for _, id := range slices.Sorted(maps.Keys(known)) {
 		cert := known[id]
@@ -155,13 +155,13 @@ func hostsOf(c *x509.Certificate) []string {
 }
 
 // updateNode updates one node's directory, and returns the result and the node's certificate.
-func (o Order) updateNode(request Request, cert *x509.Certificate, bundle []byte, cas []*x509.Certificate, ca *CA) (NodeResult, *x509.Certificate, error) {
+func (o Spec) updateNode(request Request, cert *x509.Certificate, bundle []byte, cas []*x509.Certificate, ca *CA) (NodeResult, *x509.Certificate, error) {
 	dir := filepath.Join(o.Dir, string(request.Node))
-	r := NodeResult{Node: request.Node, Dir: dir, Did: DidKeep}
+	r := NodeResult{Node: request.Node, Dir: dir, Action: ActionUnchanged}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return r, nil, err
 	}
-	if r.Did, r.Why = o.chooseAction(request, cert, cas); r.Did != DidKeep {
+	if r.Action, r.Reason = o.chooseAction(request, cert, cas); r.Action != ActionUnchanged {
 		if ca == nil {
 			return r, nil, fmt.Errorf("%s needs a certificate, but the CA key %s is missing: restore the key from its storage location",
 				request.Node, filepath.Join(o.Dir, CAKeyFile))
@@ -178,17 +178,17 @@ func (o Order) updateNode(request Request, cert *x509.Certificate, bundle []byte
 	if err != nil {
 		return r, nil, err
 	}
-	if changed && r.Did == DidKeep {
-		r.Did = DidCA
+	if changed && r.Action == ActionUnchanged {
+		r.Action = ActionBundleUpdated
 	}
 	r.Hosts, r.NotAfter = hostsOf(cert), cert.NotAfter
 	return r, cert, nil
 }
 
 // chooseAction returns the action that a node's certificate needs, and the reason.
-func (o Order) chooseAction(request Request, cert *x509.Certificate, cas []*x509.Certificate) (action, reason string) {
+func (o Spec) chooseAction(request Request, cert *x509.Certificate, cas []*x509.Certificate) (action, reason string) {
 	if cert == nil {
-		return DidMake, ""
+		return ActionCreated, ""
 	}
 	now := time.Now()
 	have := hostsOf(cert)
@@ -197,17 +197,17 @@ func (o Order) chooseAction(request Request, cert *x509.Certificate, cas []*x509
 	lifetime, left := cert.NotAfter.Sub(cert.NotBefore), cert.NotAfter.Sub(now)
 	switch {
 	case !ok || id != request.Node:
-		return DidMake, "the old certificate was not issued for " + string(request.Node)
+		return ActionCreated, "the old certificate was not issued for " + string(request.Node)
 	case !slices.ContainsFunc(cas, func(c *x509.Certificate) bool { return cert.CheckSignatureFrom(c) == nil }):
-		return DidMake, "the old certificate was from a CA that is not in " + CAFile
+		return ActionCreated, "the old certificate was from a CA that is not in " + CAFile
 	case len(missing) > 0:
-		return DidRenew, "the old certificate did not cover " + strings.Join(missing, ", ")
+		return ActionRenewed, "the old certificate did not cover " + strings.Join(missing, ", ")
 	case o.Renew:
-		return DidRenew, "requested with --renew"
+		return ActionRenewed, "requested with --renew"
 	case left < lifetime/3:
-		return DidRenew, fmt.Sprintf("the old certificate had %d of %d days left", max(0, left/day), lifetime/day)
+		return ActionRenewed, fmt.Sprintf("the old certificate had %d of %d days left", max(0, left/day), lifetime/day)
 	}
-	return DidKeep, ""
+	return ActionUnchanged, ""
 }
 
 const day = 24 * time.Hour

@@ -20,9 +20,9 @@ type trackedConn struct {
 	until        time.Time // when that verification expires
 }
 
-// Hold registers conn for periodic revalidation. Run closes conn when the peer's certificates expire, when their CA is
+// TrackConn registers conn for periodic revalidation. Run closes conn when the peer's certificates expire, when their CA is
 // no longer trusted, or when allowed rejects their node. Call release when conn is closed.
-func (s *Store) Hold(conn net.Conn, peer []*x509.Certificate, allowed func(pgcluster.NodeID) bool) (release func()) {
+func (s *Store) TrackConn(conn net.Conn, peer []*x509.Certificate, allowed func(pgcluster.NodeID) bool) (release func()) {
 	tracked := &trackedConn{conn: conn, peer: peer, allowed: allowed}
 	s.connsMu.Lock()
 	defer s.connsMu.Unlock()

@@ -39,7 +39,7 @@ func TestStore_Hold(t *testing.T) {
 		hold := func(i issued) (closed func() bool) {
 			inside, outside := net.Pipe()
 			var over atomic.Bool
-			release := s.Hold(inside, []*x509.Certificate{i.pair(t).Leaf}, allowed)
+			release := s.TrackConn(inside, []*x509.Certificate{i.pair(t).Leaf}, allowed)
 			go func() {
 				_, err := outside.Read(make([]byte, 1))
 				over.Store(err != nil)

@@ -75,17 +75,17 @@ func Open(dir string, logger *slog.Logger) (*Store, error) {
 // Node returns the node that the certificate is for.
 func (s *Store) Node() pgcluster.NodeID { return s.current.Load().node }
 
-// GoodFor reports whether the certificate is valid for host, which is a name or an IP address.
-func (s *Store) GoodFor(host string) bool {
+// IsValidFor reports whether the certificate is valid for host, which is a name or an IP address.
+func (s *Store) IsValidFor(host string) bool {
 	return s.current.Load().pair.Leaf.VerifyHostname(host) == nil
 }
 
 // NotAfter returns the earliest expiry of the certificate and its CA.
 func (s *Store) NotAfter() time.Time { return s.current.Load().notAfter }
 
-// Unused returns the reason why the files on disk were rejected and the previous files are still in use. It returns ""
+// RejectionReason returns the reason why the files on disk were rejected and the previous files are still in use. It returns ""
 // if the files on disk are in use.
-func (s *Store) Unused() string {
+func (s *Store) RejectionReason() string {
 	if reason := s.rejection.Load(); reason != nil {
 		return *reason
 	}

@@ -52,7 +52,7 @@ func TestStore_Run(t *testing.T) {
 		if got := pass(10 * pollInterval); strings.Count(got, "could not reload") != 1 {
 			t.Errorf("said of bad files: %s", got)
 		}
-		if s.Unused() == "" {
+		if s.RejectionReason() == "" {
 			t.Error("Unused() says nothing of bad files")
 		}
 		if left := time.Until(s.NotAfter()); left < warnBefore {
@@ -67,7 +67,7 @@ func TestStore_Run(t *testing.T) {
 		if got := pass(time.Hour); strings.Count(got, "TLS files replaced") != 1 || strings.Count(got, "level=ERROR") != 1 {
 			t.Errorf("said of the end: %s", got)
 		}
-		if why := s.Unused(); why != "" {
+		if why := s.RejectionReason(); why != "" {
 			t.Errorf("Unused() = %q of files that were taken", why)
 		}
 		cancel()

@@ -21,8 +21,8 @@ type File struct {
 	values map[string]string
 }
 
-// Beside returns the path of the credentials file, which is in the same directory as the cluster's secret file.
-func Beside(secretPath string) string { return filepath.Join(filepath.Dir(secretPath), "keys") }
+// PathNextTo returns the path of the credentials file, which is in the same directory as the cluster's secret file.
+func PathNextTo(secretPath string) string { return filepath.Join(filepath.Dir(secretPath), "keys") }
 
 // Read reads the credentials file at path. A missing file is treated as empty.
 func Read(path string) (File, error) {

@@ -9,6 +9,6 @@ const (
 	Changes     = "7300128433" // taken before the exclusive lock on Definitions, and by parts of imports
 	Definitions = "7300128431" // shared lock for assignments, exclusive lock for changes of definitions and migrations
 	Aliases     = "7300128434" // serializes identity merges
-	Sums        = "7300128435" // serializes updates of the incremental aggregates
+	Aggregates  = "7300128435" // serializes updates of the incremental aggregates
 	Sinks       = "7300128436" // serializes adding and removing sinks
 )

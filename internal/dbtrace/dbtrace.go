@@ -13,14 +13,14 @@ type Step int32
 
 // Steps.
 const (
-	Here       Step = iota // running in this process
-	Primary                // waiting for a primary that accepts clients
-	Connection             // waiting for a connection to the primary
-	Database               // using a connection
+	StepLocal           Step = iota // running in this process
+	StepAwaitPrimary                // waiting for a primary that accepts clients
+	StepAwaitConnection             // waiting for a connection to the primary
+	StepDatabase                    // using a connection
 )
 
-// Errand is the trace of one named database operation. A nil pointer represents an untraced operation.
-type Errand struct {
+// Span is the trace of one named database operation. A nil pointer represents an untraced operation.
+type Span struct {
 	Name string
 
 	step      atomic.Int32
@@ -29,28 +29,28 @@ type Errand struct {
 
 type key struct{}
 
-// With returns a context whose database operations are attributed to e.
-func With(ctx context.Context, e *Errand) context.Context { return context.WithValue(ctx, key{}, e) }
+// WithSpan returns a context whose database operations are attributed to e.
+func WithSpan(ctx context.Context, e *Span) context.Context { return context.WithValue(ctx, key{}, e) }
 
-// Of returns the span of ctx, or nil.
-func Of(ctx context.Context) *Errand {
-	e, _ := ctx.Value(key{}).(*Errand)
+// SpanOf returns the span of ctx, or nil.
+func SpanOf(ctx context.Context) *Span {
+	e, _ := ctx.Value(key{}).(*Span)
 	return e
 }
 
-// Reach records that e has entered step s. It does nothing if e is nil.
-func (e *Errand) Reach(s Step) {
+// SetStep records that e has entered step s. It does nothing if e is nil.
+func (e *Span) SetStep(s Step) {
 	if e == nil {
 		return
 	}
 	e.step.Store(int32(s))
-	if s == Database {
+	if s == StepDatabase {
 		e.connected.Store(new(time.Now()))
 	}
 }
 
-// Connected returns when e last acquired a connection, or since if that is later.
-func (e *Errand) Connected(since time.Time) time.Time {
+// ConnectedAt returns when e last acquired a connection, or since if that is later.
+func (e *Span) ConnectedAt(since time.Time) time.Time {
 	if at := e.connected.Load(); at != nil && at.After(since) {
 		return *at
 	}
@@ -58,4 +58,4 @@ func (e *Errand) Connected(since time.Time) time.Time {
 }
 
 // Step returns the current step of e.
-func (e *Errand) Step() Step { return Step(e.step.Load()) }
+func (e *Span) Step() Step { return Step(e.step.Load()) }

@@ -12,7 +12,7 @@ const TimingHeader = "Xpd-Timing"
 
 // Timing is the latency breakdown of one request.
 type Timing struct {
-	Turn       time.Duration // queued behind other requests
+	Queue      time.Duration // queued behind other requests
 	Connection time.Duration // waiting for a primary or a connection
 	Database   time.Duration // using a connection
 	After      time.Duration // from the last database operation to the response
@@ -24,7 +24,7 @@ const timingFormat = "turn;dur=%f, connection;dur=%f, database;dur=%f, after;dur
 // String formats t as the value of a Server-Timing header.
 func (t Timing) String() string {
 	ms := func(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
-	return fmt.Sprintf(timingFormat, ms(t.Turn), ms(t.Connection), ms(t.Database), ms(t.After), ms(t.Total))
+	return fmt.Sprintf(timingFormat, ms(t.Queue), ms(t.Connection), ms(t.Database), ms(t.After), ms(t.Total))
 }
 
 // ParseTiming parses the output of Timing.String. The result ok is false if s has another format.
@@ -38,7 +38,7 @@ func ParseTiming(s string) (timing Timing, ok bool) {
 // Trip holds the timestamps of one pass of a request through a queue and the database.
 type Trip struct {
 	Queued    time.Time // when the request entered the queue
-	Taken     time.Time // when the request left the queue
+	Dequeued  time.Time // when the request left the queue
 	Connected time.Time // when a connection was acquired
 	Ended     time.Time // when the database operation finished
 }
@@ -54,8 +54,8 @@ type Stopwatch struct {
 
 type stopwatchKey struct{}
 
-// Timed starts a Stopwatch and returns a context that carries it.
-func Timed(ctx context.Context) (context.Context, *Stopwatch) {
+// WithStopwatch starts a Stopwatch and returns a context that carries it.
+func WithStopwatch(ctx context.Context) (context.Context, *Stopwatch) {
 	now := time.Now()
 	w := &Stopwatch{began: now, ended: now}
 	return context.WithValue(ctx, stopwatchKey{}, w), w
@@ -74,8 +74,8 @@ func (w *Stopwatch) Add(t Trip) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.sum.Turn += t.Taken.Sub(t.Queued)
-	w.sum.Connection += t.Connected.Sub(t.Taken)
+	w.sum.Queue += t.Dequeued.Sub(t.Queued)
+	w.sum.Connection += t.Connected.Sub(t.Dequeued)
 	w.sum.Database += t.Ended.Sub(t.Connected)
 	w.ended = t.Ended
 }

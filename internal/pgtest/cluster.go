@@ -160,9 +160,9 @@ func (c *Cluster) conninfo(upstream, i int) string {
 	return fmt.Sprintf("host=127.0.0.1 port=%d user=postgres application_name=%s", c.ports[upstream], c.Name(i))
 }
 
-// Leave runs a statement in the background, where it is expected to block until the test ends. A cleanup waits for the
+// ExecInBackground runs a statement in the background, where it is expected to block until the test ends. A cleanup waits for the
 // statement to return, so that a cleanup that was registered earlier can safely close the connection.
-func Leave(tb testing.TB, conn *pgx.Conn, sql string) {
+func ExecInBackground(tb testing.TB, conn *pgx.Conn, sql string) {
 	tb.Helper()
 	ended := make(chan struct{})
 	go func() {

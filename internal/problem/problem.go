@@ -108,15 +108,15 @@ func Handle(logger *slog.Logger, classify func(error) *Problem, h func(http.Resp
 		if err == nil {
 			return
 		}
-		p := Of(logger, classify, r, err)
+		p := FromError(logger, classify, r, err)
 		if err := p.Write(w); err != nil {
 			logger.ErrorContext(r.Context(), "could not encode the error response", "error", err)
 		}
 	}
 }
 
-// Of converts err to a problem and logs it, as Handle does. Use Of for errors that are embedded in a larger response.
-func Of(logger *slog.Logger, classify func(error) *Problem, r *http.Request, err error) *Problem {
+// FromError converts err to a problem and logs it, as Handle does. Use Of for errors that are embedded in a larger response.
+func FromError(logger *slog.Logger, classify func(error) *Problem, r *http.Request, err error) *Problem {
 	p, ok := errors.AsType[*Problem](err)
 	if !ok {
 		p = classify(err)

@@ -30,9 +30,9 @@ type Task struct {
 	Name string
 	// Interval is the pause between two steps. The default is one second.
 	Interval time.Duration
-	// RestFactor extends the pause to this multiple of the last step's duration, which limits
+	// PauseFactor extends the pause to this multiple of the last step's duration, which limits
 	// the task's share of a CPU.
-	RestFactor int
+	PauseFactor int
 	// Step does one round of work. The primary can change during a step, so a step must be safe
 	// while another node runs the same task. The context ends when the runner stops.
 	Step func(ctx context.Context) error
@@ -112,7 +112,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	for _, t := range r.tasks {
 		wg.Go(func() {
 			defer t.stop()
-			poll.Every(ctx, t.Interval, t.RestFactor, func(ctx context.Context) { r.stepIfDue(ctx, t) })
+			poll.Every(ctx, t.Interval, t.PauseFactor, func(ctx context.Context) { r.stepIfDue(ctx, t) })
 		})
 	}
 	wg.Wait()

@@ -123,7 +123,7 @@ func TestRunner_runsOnlyOnThePrimary(t *testing.T) {
 func TestRunner_restsAfterLongSteps(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := startTask(t, task.Task{Interval: interval, RestFactor: 20}, time.Second)
+		f := startTask(t, task.Task{Interval: interval, PauseFactor: 20}, time.Second)
 		if gaps := f.runFor(30*time.Second, nil); !slices.Equal(gaps, []time.Duration{21 * time.Second}) {
 			t.Errorf("gaps between steps = %v, want 21s", gaps)
 		}

@@ -22,8 +22,8 @@ func groupDigits(number string) string {
 	return number
 }
 
-// Counted formats a number with a singular or plural noun: 1 day, 2,000 days.
-func Counted[T int | int64](n T, noun string) string {
+// CountNoun formats a number with a singular or plural noun: 1 day, 2,000 days.
+func CountNoun[T int | int64](n T, noun string) string {
 	if n != 1 {
 		noun = Plural(noun)
 	}
@@ -82,17 +82,17 @@ func Size(bytes int64) string {
 	return strings.TrimSuffix(strconv.FormatFloat(n, 'f', 1, 64), ".0") + " " + units[0]
 }
 
-// Span formats a duration in its largest unit, rounded down: 50 hours become 2 days.
-func Span(d time.Duration) string {
+// CoarseDuration formats a duration in its largest unit, rounded down: 50 hours become 2 days.
+func CoarseDuration(d time.Duration) string {
 	for _, unit := range []struct {
 		size time.Duration
 		name string
 	}{{24 * time.Hour, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}} {
 		if d >= unit.size {
-			return Counted(int64(d/unit.size), unit.name)
+			return CountNoun(int64(d/unit.size), unit.name)
 		}
 	}
-	return Counted(max(0, int64(d/time.Second)), "second")
+	return CountNoun(max(0, int64(d/time.Second)), "second")
 }
 
 // Elapsed formats a duration in seconds, or from one minute in its largest unit: 0.4 s, 12 s, 3 minutes.
@@ -103,19 +103,19 @@ func Elapsed(d time.Duration) string {
 	case d < time.Minute:
 		return strconv.FormatFloat(d.Seconds(), 'f', 0, 64) + " s"
 	}
-	return Span(d)
+	return CoarseDuration(d)
 }
 
-// Brief is like Elapsed, but uses milliseconds below one second: 0.42 ms, 12 ms, 1.3 s.
-func Brief(d time.Duration) string {
+// PreciseDuration is like Elapsed, but uses milliseconds below one second: 0.42 ms, 12 ms, 1.3 s.
+func PreciseDuration(d time.Duration) string {
 	if d >= time.Second {
 		return Elapsed(d)
 	}
 	return Significant(d.Seconds()*1000, 2) + " ms"
 }
 
-// ExactSpan formats a duration in the syntax of flags, without trailing zero units: 1h30m.
-func ExactSpan(d time.Duration) string {
+// ExactDuration formats a duration in the syntax of flags, without trailing zero units: 1h30m.
+func ExactDuration(d time.Duration) string {
 	text := d.String()
 	if strings.HasSuffix(text, "m0s") {
 		text = strings.TrimSuffix(text, "0s")

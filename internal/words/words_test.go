@@ -13,8 +13,8 @@ func TestWords(t *testing.T) {
 	for _, tt := range []struct{ got, want string }{
 		{words.Count(1234567), "1,234,567"},
 		{words.Count(-123456), "-123,456"},
-		{words.Counted(1, "hour"), "1 hour"},
-		{words.Counted(2000, "day"), "2,000 days"},
+		{words.CountNoun(1, "hour"), "1 hour"},
+		{words.CountNoun(2000, "day"), "2,000 days"},
 		{words.Plural("company"), "companies"},
 		{words.Plural("buy"), "buys"},
 		{words.Plural("sales"), "sales"},
@@ -37,14 +37,14 @@ func TestWords(t *testing.T) {
 		{words.Size(1023), "1023 B"},
 		{words.Size(1<<20 - 1), "1 MB"},
 		{words.Size(3 << 29), "1.5 GB"},
-		{words.Span(50 * time.Hour), "2 days"},
-		{words.Span(time.Minute), "1 minute"},
-		{words.Span(-time.Hour), "0 seconds"},
+		{words.CoarseDuration(50 * time.Hour), "2 days"},
+		{words.CoarseDuration(time.Minute), "1 minute"},
+		{words.CoarseDuration(-time.Hour), "0 seconds"},
 		{words.Elapsed(420 * time.Millisecond), "0.4 s"},
 		{words.Elapsed(12 * time.Second), "12 s"},
 		{words.Elapsed(200 * time.Second), "3 minutes"},
-		{words.ExactSpan(90 * time.Minute), "1h30m"},
-		{words.ExactSpan(time.Hour), "1h"},
+		{words.ExactDuration(90 * time.Minute), "1h30m"},
+		{words.ExactDuration(time.Hour), "1h"},
 	} {
 		if tt.got != tt.want {
 			t.Errorf("%q, want %q", tt.got, tt.want)

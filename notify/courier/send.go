@@ -19,12 +19,12 @@ func (k Keys) Send(ctx context.Context, r notify.Receiver, m notify.Message) err
 
 // Check implements Options.Check.
 func (k Keys) Check(r notify.Receiver) error {
-	_, err := channel.Keys(r, string(k))
+	_, err := channel.ReadCredentials(r, string(k))
 	return err
 }
 
 // Warn implements Options.Warn.
 func (k Keys) Warn(r notify.Receiver) string {
-	found, _ := channel.Keys(r, string(k)) // Check reports missing credentials.
+	found, _ := channel.ReadCredentials(r, string(k)) // Check reports missing credentials.
 	return webhook.WarnAboutSecret(r.Secret, found[r.Secret])
 }

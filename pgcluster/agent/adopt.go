@@ -34,7 +34,7 @@ type adopter struct {
 	data       datadir.Dir
 	state      *stateFile
 	publisher  *publisher
-	choices    *pgconf.Choices
+	choices    *pgconf.UserSettings
 	conf       *configuration
 	postmaster *postmaster.Postmaster
 	storage    *storage
@@ -64,7 +64,7 @@ func disableUnitAdvice(unit string) string {
 // outside the default location.
 func (t *adopter) checkDataDir(ctx context.Context) error {
 	if !t.data.Exists() {
-		if err := t.data.OwnMount(); err != nil {
+		if err := t.data.ChownMountPoint(); err != nil {
 			return fmt.Errorf("give PostgreSQL's OS user ownership of the data directory's mount point: %w", err)
 		}
 	}
@@ -122,7 +122,7 @@ func (t *adopter) checkWALBlockSize(ctx context.Context) error {
 // checkCloneDir checks that a directory can be created next to the data directory, where clones are built. If xpd runs
 // as root, missing permission is only a warning, because the existing data can still be served.
 func (t *adopter) checkCloneDir(ctx context.Context) error {
-	trial := t.data.Beside("trial")
+	trial := t.data.SiblingPath("trial")
 	err := t.owner.Mkdir(trial)
 	switch {
 	case err == nil:
@@ -131,7 +131,7 @@ func (t *adopter) checkCloneDir(ctx context.Context) error {
 		return err
 	}
 	t.log.WarnContext(ctx, "cannot create clones next to the data directory: make PostgreSQL's OS user the owner of this directory",
-		"folder", t.data.Above())
+		"folder", t.data.StagingParent())
 	return nil
 }
 
@@ -208,7 +208,7 @@ func (t *adopter) reportForeign(ctx context.Context) error {
 func (sv *server) stopForeign(ctx context.Context) error {
 	s := sv.postmaster.Server()
 	if s == nil {
-		return postmaster.ErrGone
+		return postmaster.ErrExited
 	}
 	advice := "find out which user or program started the server"
 	if unit := s.Unit(); unit != "" {
@@ -265,7 +265,7 @@ func (t *adopter) adoptData(ctx context.Context, o pgcluster.Order) error {
 	}
 	// Store the adopted configuration in the data directory, so that clones inherit it. The write also proves that the
 	// disk has free space.
-	if err := ad.LeaveForClones(t.owner); err != nil {
+	if err := ad.WriteForClones(t.owner); err != nil {
 		return err
 	}
 	// Do not forbid settings that run programs if the node joins a cluster that already relies on such settings.

@@ -38,7 +38,7 @@ type Agent struct {
 	dialer      *dialer
 	work        *workSession
 	rules       *ruleSessions
-	choices     *pgconf.Choices
+	choices     *pgconf.UserSettings
 	conf        *configuration
 	postmaster  *postmaster.Postmaster
 	storage     *storage
@@ -110,7 +110,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	defer a.state.close()
-	defer a.postmaster.Leave()
+	defer a.postmaster.Detach()
 	if err := a.startUp(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil // the error was caused by the shutdown
@@ -157,7 +157,7 @@ func (a *Agent) startUp(ctx context.Context) error {
 		return fmt.Errorf("agent: %w", err)
 	}
 	for _, dir := range []string{a.paths.pg, string(a.paths.conf), a.paths.run, a.paths.log, a.paths.diverged} {
-		if err := a.owner.Provide(dir); err != nil {
+		if err := a.owner.MkdirAndChown(dir); err != nil {
 			return fmt.Errorf("agent: create directory: %w", err)
 		}
 	}
@@ -473,7 +473,7 @@ func (a *Agent) checkpoint(ctx context.Context) error {
 	if _, err := conn.Exec(ctx, "CHECKPOINT"); err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
-	if !a.archive.Behind() {
+	if !a.archive.HasBacklog() {
 		return nil
 	}
 	a.publisher.setStep("waiting for the WAL archiver to catch up")

@@ -41,7 +41,7 @@ type Site struct {
 func (a *Agent) Site() Site {
 	return Site{
 		Folder: a.paths.pg, Data: a.paths.data, Sockets: a.paths.run, Port: a.dialer.port, BinDir: a.binaries.dir, Version: a.dialer.version,
-		User: a.owner.Credential, Beside: a.joiner.data.Beside, Report: a.Report,
+		User: a.owner.Credential, Beside: a.joiner.data.SiblingPath, Report: a.Report,
 		Connect: func(ctx context.Context, node pgcluster.NodeID, database string) (*pgx.Conn, error) {
 			if node != a.self {
 				return a.dialer.connectTo(ctx, node)
@@ -102,8 +102,8 @@ func (j *joiner) installRestored(ctx context.Context, o pgcluster.Order) error {
 	if err := errors.Join(j.postmaster.KillOrphans(ctx), j.slotManager.forgetCopies()); err != nil {
 		return err
 	}
-	if restored := j.data.Beside(pgcluster.RestoredCopy(o.Clone)); exists(restored) && !j.data.Torn() {
-		if err := j.data.Install(restored, j.data.Old()); err != nil {
+	if restored := j.data.SiblingPath(pgcluster.RestoredCopy(o.Clone)); exists(restored) && !j.data.IsInconsistent() {
+		if err := j.data.Install(restored, j.data.NewReplacedPath()); err != nil {
 			return err
 		}
 	}

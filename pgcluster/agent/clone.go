@@ -25,11 +25,11 @@ func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 	if err := j.checkDiskSpace(ctx, wal.Clone, o); err != nil {
 		return err
 	}
-	temp := j.data.Beside("clone")
-	if err := errors.Join(j.data.Remove(temp), j.data.Remove(j.data.Half())); err != nil {
+	temp := j.data.SiblingPath("clone")
+	if err := errors.Join(j.data.Remove(temp), j.data.Remove(j.data.TrashPath())); err != nil {
 		return err
 	}
-	if err := j.data.OwnMount(); err != nil {
+	if err := j.data.ChownMountPoint(); err != nil {
 		return fmt.Errorf("give PostgreSQL's OS user ownership of the data directory's mount point: %w", err)
 	}
 	spaces, err := j.tablespacesOf(ctx, o.Upstream)
@@ -37,7 +37,7 @@ func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 		err = j.fetchEnvironment(ctx, o.Upstream)
 	}
 	if err == nil {
-		err = j.data.MakeCopies(spaces)
+		err = j.data.CreateCopyDirs(spaces)
 	}
 	if err != nil {
 		return j.copyFailed(ctx, o, err)
@@ -96,12 +96,12 @@ func (j *joiner) installClone(ctx context.Context, o pgcluster.Order, temp strin
 	if err := j.owner.Replace(filepath.Join(temp, "standby.signal"), nil); err != nil {
 		return fmt.Errorf("create standby.signal in the clone: %w", err)
 	}
-	if j.data.Whole() { // the old data exists, and no rewind was interrupted
+	if j.data.IsConsistent() { // the old data exists, and no rewind was interrupted
 		if err := j.storage.saveDiverged(ctx, o); err != nil {
 			return j.copyFailed(ctx, o, err)
 		}
 	}
-	if err := j.data.Install(temp, j.data.Old()); err != nil {
+	if err := j.data.Install(temp, j.data.NewReplacedPath()); err != nil {
 		return err
 	}
 	// Keep only the oldest replaced directory. The later ones are clones that never streamed.
@@ -124,13 +124,13 @@ func (j *joiner) discardData(ctx context.Context, o pgcluster.Order) error {
 	if err := j.postmaster.KillOrphans(ctx); err != nil {
 		return err
 	}
-	if !j.data.Torn() {
+	if !j.data.IsInconsistent() {
 		if err := j.storage.saveDiverged(ctx, o); err != nil {
 			return j.copyFailed(ctx, o, err)
 		}
 	}
 	// Rename before deleting, so that a partly deleted directory is never mistaken for valid data.
-	if err := j.data.TakeAway(j.data.Old()); err != nil {
+	if err := j.data.MoveOut(j.data.NewReplacedPath()); err != nil {
 		return err
 	}
 	if err := j.data.RemoveOld(0); err != nil {

@@ -30,7 +30,7 @@ type components struct {
 	dialer      *dialer
 	work        *workSession
 	rules       *ruleSessions
-	choices     *pgconf.Choices
+	choices     *pgconf.UserSettings
 	guard       *pgconf.Guard
 	conf        *configuration
 	roles       *roles
@@ -125,9 +125,9 @@ func (p *components) makeBase(o Options) {
 	// Publish the latest state instead of the state just saved, because concurrent savers may publish in either order.
 	p.state.onSave = func() { p.publisher.publish(func(r *pgcluster.Report) { p.state.get().fillReport(r) }) }
 	p.orders = &orders{state: p.state, publisher: p.publisher, wake: make(chan struct{}, 1)}
-	p.data = datadir.Dir{Path: p.paths.data, Mark: filepath.Join(p.paths.pg, "rewind.in-progress"), Node: o.Node, Owner: p.owner}
+	p.data = datadir.Dir{Path: p.paths.data, MarkerPath: filepath.Join(p.paths.pg, "rewind.in-progress"), Node: o.Node, Owner: p.owner}
 	location, upgrades := p.paths.postmasterLocation(o, p.owner.Credential), upgradePaths{data: p.data, pg: p.paths.pg}
-	location.Others = []string{upgrades.rollbackData(), upgrades.rollbackSockets()} // the rollback server must survive the exit of the node's main server
+	location.ExcludedDirs = []string{upgrades.rollbackData(), upgrades.rollbackSockets()} // the rollback server must survive the exit of the node's main server
 	p.postmaster = postmaster.New(location, o.Logger)
 	p.wal = wal.In(p.paths.data, p.owner)
 	p.diverged = wal.Diverged{Dir: p.paths.diverged, Owner: p.owner, Log: o.Logger}
@@ -141,8 +141,8 @@ func (p *components) makeBase(o Options) {
 func (p *components) makeConfiguration(o Options) {
 	n := o.nodeConfig(p.paths)
 	p.choices = pgconf.New(pgconf.Options{
-		Node: n, Data: p.paths.data, BinDir: o.BinDir, Trial: p.paths.trialDir(), Files: p.owner, Log: o.Logger,
-		ForbidPrograms: o.ForbidPrograms, BeginForbidding: o.BeginForbidding,
+		Node: n, Data: p.paths.data, BinDir: o.BinDir, TrialDir: p.paths.trialDir(), Files: p.owner, Log: o.Logger,
+		ForbidPrograms: o.ForbidPrograms, ForbidAtBootstrap: o.BeginForbidding,
 		Saved: func() pgconf.Saved { return p.state.get().Saved },
 		Program: func(ctx context.Context, name string, args ...string) error {
 			return p.tools.runTool(ctx, "", name, args...)
@@ -165,7 +165,7 @@ func (p *components) makeConfiguration(o Options) {
 		Reload: func(withoutRule bool) error {
 			return p.conf.apply(func(s *settings) { s.Arming = s.Arming || withoutRule })
 		},
-		Detour: func() { // ALTER SYSTEM has changed primary_conninfo
+		OnConninfoChanged: func() { // ALTER SYSTEM has changed primary_conninfo
 			if srv := p.postmaster.Server(); srv != nil {
 				p.recruiter.tampered.Store(srv)
 			}
@@ -177,9 +177,9 @@ func (p *components) makeConfiguration(o Options) {
 // makeServer builds the components that start and observe the server, and that maintain its slots and WAL archive.
 func (p *components) makeServer(o Options) {
 	p.work = &workSession{open: p.dialer.connect, server: p.postmaster.Server, reloadRequested: &p.conf.reloadRequested}
-	p.rules = &ruleSessions{dialer: p.dialer, postmaster: p.postmaster, undone: p.guard.Undone}
+	p.rules = &ruleSessions{dialer: p.dialer, postmaster: p.postmaster, undone: p.guard.RevertCount}
 	p.slots = &slots.Slots{
-		Node: o.Node, Peers: p.members.peers, Standby: p.orders.isOrderedStandby, Within: p.dialer.withDatabase,
+		Node: o.Node, Peers: p.members.peers, Standby: p.orders.isOrderedStandby, WithConn: p.dialer.withDatabase,
 		Data: p.paths.data, Version: p.binaries.version, Owner: p.owner, Log: o.Logger,
 	}
 	p.slotManager = &slotManager{
@@ -187,12 +187,12 @@ func (p *components) makeServer(o Options) {
 		conf: p.conf, storage: p.storage, slots: p.slots, log: o.Logger,
 	}
 	p.archive = &archive.Archive{
-		Data: p.paths.data, Left: upgradePaths{pg: p.paths.pg}.unarchived(), Owner: p.owner,
+		Data: p.paths.data, SpoolDir: upgradePaths{pg: p.paths.pg}.unarchived(), Owner: p.owner,
 		Environ: func() []string { return p.choices.Adopted().Variables() },
 		Running: func() bool { return p.publisher.Report().Running() },
 		Local:   p.dialer.withLocal, Primary: p.slotManager.withPrimary, Log: o.Logger,
-		Keep: func() func(context.Context, string) error {
-			if o.Backups == nil || p.choices.Agreed().Archive != pgcluster.ArchivingOn {
+		ArchiveFunc: func() func(context.Context, string) error {
+			if o.Backups == nil || p.choices.ClusterConfig().Archive != pgcluster.ArchivingOn {
 				return nil
 			}
 			return o.Backups.Keep

@@ -24,7 +24,7 @@ type settings = pgconf.Ordered
 type configuration struct {
 	dialer          *dialer
 	publisher       *publisher
-	choices         *pgconf.Choices
+	choices         *pgconf.UserSettings
 	files           *pgconf.Files // guarded by writing, except for the upstream password file
 	postmaster      *postmaster.Postmaster
 	certs           *certs.Store // nil without TLS
@@ -48,7 +48,7 @@ type configuration struct {
 // files have been updated. It ignores a version older than the known version, and a configuration without members,
 // which the cluster has not committed to Raft yet. The caller must not modify the slices and maps in c.
 func (a *Agent) Configure(c pgcluster.Config) {
-	if a.choices.Agree(c) {
+	if a.choices.SetClusterConfig(c) {
 		a.conf.requestRewrite()
 	}
 }
@@ -101,7 +101,7 @@ func (c *configuration) watchCerts(ctx context.Context) {
 
 // configure saves and validates the cluster-wide configuration, and brings the files and the server up to date.
 func (c *configuration) configure(ctx context.Context) error {
-	agreed := c.choices.Agreed()
+	agreed := c.choices.ClusterConfig()
 	if known := c.state.get().Config; agreed.Version > 0 || len(agreed.Members) > 0 {
 		if known == nil || known.Version != agreed.Version || !known.Equal(agreed) {
 			if _, err := c.state.save(func(s *savedState) { s.Config = &agreed }); err != nil {
@@ -163,9 +163,9 @@ func (c *configuration) write() error {
 	if st.Config != nil {
 		version = st.Config.Version
 	}
-	n, rejected := c.choices.Node(), c.choices.Complaints()
-	n.Defaults, n.Feeds, n.Led = walSettings(c.disks()), st.logicalSlotState(), st.Led
-	n.Settings = archiveSettings(n.Settings, c.choices.Agreed().Archive, c.archiveCommand, st.Settings.Writable)
+	n, rejected := c.choices.Node(), c.choices.Warnings()
+	n.Defaults, n.LogicalSlots, n.LastPrimaryEpoch = walSettings(c.disks()), st.logicalSlotState(), st.Led
+	n.Settings = archiveSettings(n.Settings, c.choices.ClusterConfig().Archive, c.archiveCommand, st.Settings.Writable)
 	if hosts := c.hosts.Load(); hosts != nil {
 		n.Hosts = *hosts
 	}
@@ -176,11 +176,11 @@ func (c *configuration) write() error {
 		}
 	}
 	if ad := c.choices.Adopted(); ad != nil {
-		if err := errors.Join(c.state.saveEnvironment(ad.Environment), c.files.OfferEnvironment(ad.Environment)); err != nil {
+		if err := errors.Join(c.state.saveEnvironment(ad.Environment), c.files.WriteEnvironment(ad.Environment)); err != nil {
 			return err
 		}
 	}
-	if err := c.files.Write(n, st.Settings, c.choices.Rules()); err != nil {
+	if err := c.files.Write(n, st.Settings, c.choices.AdoptedWithValidRules()); err != nil {
 		return err
 	}
 	idle, forbids := c.server() == nil, c.choices.ForbidsPrograms()

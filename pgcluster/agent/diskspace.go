@@ -63,7 +63,7 @@ const headroomBytes = 64 << 20
 
 // checkDiskSpace verifies that the data to copy from the upstream fits on the disks. The method is wal.Rewind or
 // wal.Clone. The check runs before the server is stopped or its data is changed.
-func (j *joiner) checkDiskSpace(ctx context.Context, method wal.Way, o pgcluster.Order) error {
+func (j *joiner) checkDiskSpace(ctx context.Context, method wal.RejoinMethod, o pgcluster.Order) error {
 	key := copyKey(o)
 	if err := j.copyBackoff.check(key); err != nil {
 		return err
@@ -76,7 +76,7 @@ func (j *joiner) checkDiskSpace(ctx context.Context, method wal.Way, o pgcluster
 	if err != nil {
 		return err
 	}
-	dir := j.data.Above()
+	dir := j.data.StagingParent()
 	free, err := disk.Free(dir)
 	if err != nil {
 		return err
@@ -100,8 +100,8 @@ func (j *joiner) checkDiskSpace(ctx context.Context, method wal.Way, o pgcluster
 }
 
 // requiredSpace returns the required free bytes by directory, with one directory per filesystem.
-func (j *joiner) requiredSpace(ctx context.Context, method wal.Way, o pgcluster.Order) (map[string]uint64, error) {
-	dir := j.data.Above()
+func (j *joiner) requiredSpace(ctx context.Context, method wal.RejoinMethod, o pgcluster.Order) (map[string]uint64, error) {
+	dir := j.data.StagingParent()
 	if method == wal.Rewind {
 		// A rewind copies all of the upstream's WAL, but adds hardly any data.
 		need, err := j.querySize(ctx, o.Upstream, "SELECT coalesce(sum(size), 0)::int8 FROM pg_ls_waldir()")
@@ -150,28 +150,28 @@ func (j *joiner) querySize(ctx context.Context, upstream pgcluster.NodeID, sql s
 // removePartialData deletes unusable data that could permanently take the space of a clone: a partial clone, and the
 // result of an interrupted rewind. The diverged WAL, which only this node has, was saved before the rewind began.
 func (j *joiner) removePartialData(ctx context.Context) error {
-	if err := j.data.Remove(j.data.Beside("clone")); err != nil {
+	if err := j.data.Remove(j.data.SiblingPath("clone")); err != nil {
 		return err
 	}
-	if j.data.Exists() && j.data.Torn() {
+	if j.data.Exists() && j.data.IsInconsistent() {
 		if err := j.postmaster.KillOrphans(ctx); err != nil { // no server can be running on partly rewound data
 			return err
 		}
 		j.log.WarnContext(ctx, "deleting the partly rewound data directory to free disk space for a clone", "data", j.paths.data)
 		// Rename before deleting, so that a partly deleted directory is not mistaken for valid data once the marker file
 		// of the rewind is gone.
-		if err := j.data.TakeAway(j.data.Half()); err != nil {
+		if err := j.data.MoveOut(j.data.TrashPath()); err != nil {
 			return err
 		}
 	}
-	return j.data.Remove(j.data.Half())
+	return j.data.Remove(j.data.TrashPath())
 }
 
 // diskFullAdvice returns the advice for an error about a full disk. The function explain.Remedy recognizes the error by
 // the words "make room".
 func (j *joiner) diskFullAdvice() string {
 	advice := fmt.Sprintf("make room on the disk, and xpd will retry automatically; you may move the diverged WAL in %s to another disk", j.paths.diverged)
-	if j.data.Whole() {
+	if j.data.IsConsistent() {
 		advice += "; the existing data directory was not modified"
 	}
 	return advice
@@ -203,6 +203,6 @@ func (j *joiner) tablespacesOf(ctx context.Context, upstream pgcluster.NodeID) (
 	if err != nil {
 		return nil, fmt.Errorf("list the upstream's tablespaces: %w", err)
 	}
-	j.data.PlaceCopies(spaces)
+	j.data.AssignCopyPaths(spaces)
 	return spaces, nil
 }

@@ -40,7 +40,7 @@ func (a *Agent) pretend(t *testing.T) *postmaster.Server {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	a.postmaster = postmaster.New(postmaster.Place{BinDir: players, Folder: dir, Data: dir, Log: filepath.Join(dir, "log")}, slog.New(slog.DiscardHandler))
+	a.postmaster = postmaster.New(postmaster.Options{BinDir: players, WorkDir: dir, Data: dir, Log: filepath.Join(dir, "log")}, slog.New(slog.DiscardHandler))
 	a.server.postmaster = a.postmaster
 	s, err := a.postmaster.Start([]string{"PLAY=exec sleep 600"})
 	if err != nil {
@@ -51,7 +51,7 @@ func (a *Agent) pretend(t *testing.T) *postmaster.Server {
 		if err := s.Signal(syscall.SIGKILL); err != nil {
 			t.Error(err)
 		}
-		<-s.Gone()
+		<-s.Exited()
 	})
 	return s
 }

@@ -45,7 +45,7 @@ type environmentMover struct {
 	publisher *publisher
 	members   *memberList
 	dialer    *dialer
-	choices   *pgconf.Choices
+	choices   *pgconf.UserSettings
 	log       *slog.Logger
 }
 
@@ -63,7 +63,7 @@ func (m *environmentMover) run(ctx context.Context) {
 		}
 		err := m.state.saveEnvironment(ad.Environment)
 		if err == nil {
-			err = ad.LeaveForClones(m.owner) // rewrites the adopted configuration in the data directory without the variables
+			err = ad.WriteForClones(m.owner) // rewrites the adopted configuration in the data directory without the variables
 		}
 		if err != nil {
 			m.log.WarnContext(ctx, "cannot move the adopted server's environment variables out of the data directory, will retry", "error", err)

@@ -35,7 +35,7 @@ type joiner struct {
 	members     *memberList
 	dialer      *dialer
 	work        *workSession
-	choices     *pgconf.Choices
+	choices     *pgconf.UserSettings
 	conf        *configuration
 	postmaster  *postmaster.Postmaster
 	tools       *tools
@@ -46,7 +46,7 @@ type joiner struct {
 	server      *server
 	log         *slog.Logger
 
-	binarySearch installed.Wish     // the criteria for finding PostgreSQL's binaries
+	binarySearch installed.Criteria // the criteria for finding PostgreSQL's binaries
 	otherVersion chan *VersionError // tells Run that the cluster needs another PostgreSQL version
 
 	backups Backups
@@ -66,7 +66,7 @@ func (j *joiner) follow(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	if j.postmaster.Server() == nil {
-		j.archive.Save(ctx, o.Lineage) // before a rewind or clone can discard unarchived WAL
+		j.archive.SpoolUnarchived(ctx, o.Lineage) // before a rewind or clone can discard unarchived WAL
 	}
 	if err := j.recloneIfOrdered(ctx, o); err != nil {
 		return err
@@ -146,7 +146,7 @@ func (j *joiner) followAsFormerPrimary(ctx context.Context, o pgcluster.Order, d
 		d.position.LSN, d.known = j.wal.FindEnd(d.control, d.lineage)
 	}
 	end := d.position
-	method := wal.WayTo(o.Lineage, d.lineage, end)
+	method := wal.ChooseRejoinMethod(o.Lineage, d.lineage, end)
 	if end.Timeline == o.Lineage.Current() {
 		// Two primaries with the same timeline number share at most the start of that timeline.
 		method = wal.Clone
@@ -166,7 +166,7 @@ func (j *joiner) followAsFormerPrimary(ctx context.Context, o pgcluster.Order, d
 
 // rewindOrClone stops the server, then rewinds if method is wal.Rewind and clones otherwise. Both need an upstream that
 // has been promoted.
-func (j *joiner) rewindOrClone(ctx context.Context, o pgcluster.Order, method wal.Way) error {
+func (j *joiner) rewindOrClone(ctx context.Context, o pgcluster.Order, method wal.RejoinMethod) error {
 	if err := j.checkUpstream(ctx, o); err != nil {
 		return err
 	}
@@ -215,7 +215,7 @@ func (j *joiner) attach(o pgcluster.Order) error {
 	if _, err := j.state.save(func(s *savedState) { s.Followed = o.Stamp.Epoch }); err != nil {
 		return err
 	}
-	if err := j.conf.files.GiveKey(j.secrets.Replication); err != nil {
+	if err := j.conf.files.WritePassfile(j.secrets.Replication); err != nil {
 		return err
 	}
 	next := pgconf.Detached()
@@ -250,11 +250,11 @@ func (j *joiner) startAttached(ctx context.Context, o pgcluster.Order) error {
 		switch {
 		case err == nil || ctx.Err() != nil:
 			return err
-		case errors.Is(err, postmaster.ErrGone) && mark.Says("requested timeline"):
+		case errors.Is(err, postmaster.ErrExited) && mark.Contains("requested timeline"):
 			return j.rewindOrClone(ctx, o, wal.Rewind)
-		case errors.Is(err, postmaster.ErrGone):
+		case errors.Is(err, postmaster.ErrExited):
 			return err
-		case slices.ContainsFunc(j.dialer.version().WALGone, mark.Says):
+		case slices.ContainsFunc(j.dialer.version().WALGone, mark.Contains):
 			return j.rewindOrClone(ctx, o, wal.Clone)
 		}
 	}
@@ -294,7 +294,7 @@ func (j *joiner) followFromRunning(ctx context.Context, o pgcluster.Order) error
 		if err == nil || !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return err
 		}
-		if slices.ContainsFunc(j.dialer.version().WALGone, mark.Says) {
+		if slices.ContainsFunc(j.dialer.version().WALGone, mark.Contains) {
 			return j.rewindOrClone(ctx, o, wal.Clone)
 		}
 		if method, err := j.chooseRejoinMethod(ctx, o); err != nil || method != wal.Follow {
@@ -305,7 +305,7 @@ func (j *joiner) followFromRunning(ctx context.Context, o pgcluster.Order) error
 
 // chooseRejoinMethod compares a running standby's WAL with the upstream's lineage. It returns wal.Follow if the standby
 // can stream as it is, and otherwise wal.Rewind or wal.Clone.
-func (j *joiner) chooseRejoinMethod(ctx context.Context, o pgcluster.Order) (wal.Way, error) {
+func (j *joiner) chooseRejoinMethod(ctx context.Context, o pgcluster.Order) (wal.RejoinMethod, error) {
 	conn, err := j.work.connection(ctx)
 	if err != nil {
 		return 0, err
@@ -320,7 +320,7 @@ func (j *joiner) chooseRejoinMethod(ctx context.Context, o pgcluster.Order) (wal
 	if isAhead(o.Lineage, now.lineage) {
 		return wal.Follow, nil
 	}
-	return wal.WayTo(o.Lineage, now.lineage, now.position), nil
+	return wal.ChooseRejoinMethod(o.Lineage, now.lineage, now.position), nil
 }
 
 // isAhead reports whether a running standby's lineage extends the ordered lineage. This happens if the standby was

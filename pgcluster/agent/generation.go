@@ -28,12 +28,12 @@ const (
 // not delete the replaced data. A node that has not built new data ends up without a data directory, and is cloned.
 type generationSwitcher struct {
 	self         pgcluster.NodeID
-	binarySearch installed.Wish
+	binarySearch installed.Criteria
 	binaries     *binaries
 	dirs         upgradePaths
 	state        *stateFile
 	publisher    *publisher
-	choices      *pgconf.Choices
+	choices      *pgconf.UserSettings
 	postmaster   *postmaster.Postmaster
 	storage      *storage
 	server       *server
@@ -93,7 +93,7 @@ func (c *generationSwitcher) finishSwitch(ctx context.Context) error {
 	if st.Changing == moveAway {
 		var err error
 		if c.dirs.data.Exists() {
-			err = c.dirs.data.TakeAway(c.oldDataDir(st.Generation))
+			err = c.dirs.data.MoveOut(c.oldDataDir(st.Generation))
 		}
 		if err == nil {
 			st, err = c.state.save(func(s *savedState) { s.Changing = moveIn })
@@ -128,7 +128,7 @@ func (c *generationSwitcher) finishSwitch(ctx context.Context) error {
 			}
 			proven["wal_level"], s.Proven = "logical", &proven
 		}
-		s.Settings, s.Copies, s.Feeds = pgconf.Detached(), nil, &pgconf.Feeds{Failover: st.Generation.Keeper != ""}
+		s.Settings, s.Copies, s.Feeds = pgconf.Detached(), nil, &pgconf.LogicalSlotState{Failover: st.Generation.Keeper != ""}
 	})
 	if err != nil {
 		return err
@@ -163,11 +163,11 @@ func (c *generationSwitcher) moveIn(g pgcluster.Generation) error {
 			err = errors.Join(err, data.Owner.RenameDurably(unarchived, fmt.Sprint(unarchived, ".before-", g.ID)))
 		}
 	}
-	if err := errors.Join(err, data.Mend()); err != nil {
+	if err := errors.Join(err, data.MarkConsistent()); err != nil {
 		return err
 	}
 	c.binaries.Store(&pg)
-	c.postmaster.UsePrograms(pg.Dir)
-	c.choices.UsePrograms(pg.Dir, pg.Version)
+	c.postmaster.UseBinaries(pg.Dir)
+	c.choices.UseBinaries(pg.Dir, pg.Version)
 	return nil
 }

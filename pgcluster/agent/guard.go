@@ -43,7 +43,7 @@ func (sv *server) prepareSettings(ctx context.Context) error {
 	}
 	if len(reset) > 0 {
 		sv.log.WarnContext(ctx, "reverting ALTER SYSTEM changes before starting PostgreSQL", "settings", strings.Join(reset, ","))
-		sv.guard.Changes.Note(time.Now(), reset...)
+		sv.guard.Changes.Record(time.Now(), reset...)
 	}
 	if err := sv.choices.Validate(ctx); err != nil { // a clone may have brought new settings
 		sv.log.WarnContext(ctx, "cannot validate the PostgreSQL settings", "error", err)
@@ -56,17 +56,17 @@ func (sv *server) prepareSettings(ctx context.Context) error {
 
 // findMinimumSettings determines the minimum values of the settings that a standby needs for its next start.
 func (sv *server) findMinimumSettings(ctx context.Context) error {
-	var needs pgconf.Needs
+	var needs pgconf.Minimums
 	if exists(sv.paths.standbySignal()) {
 		fields, err := wal.ControlData(ctx, sv.owner, sv.binDir(), sv.paths.data)
 		if err != nil {
 			return err
 		}
-		if needs, err = pgconf.StandbyNeeds(fields); err != nil {
+		if needs, err = pgconf.StandbyMinimums(fields); err != nil {
 			return err
 		}
 	}
-	sv.choices.Need(needs)
+	sv.choices.SetMinimums(needs)
 	return nil
 }
 
@@ -89,7 +89,7 @@ func (sv *server) stopIfSettingsTooLow(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	tooLow, err := sv.choices.Needs().Unmet(ctx, conn)
+	tooLow, err := sv.choices.Minimums().Unmet(ctx, conn)
 	if err != nil || len(tooLow) == 0 {
 		return false, err // replay was paused manually
 	}

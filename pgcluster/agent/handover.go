@@ -73,7 +73,7 @@ func (rc *recruiter) tryHandOver(ctx context.Context, s *postmaster.Server, o pg
 	if err == nil && rc.wal.EndsAt(start, end) {
 		if _, err = rc.state.save(func(s *savedState) { s.Recruited = o.Stamp.Epoch }); err == nil {
 			rc.server.handedOver.Store(&handover{server: s, end: end})
-			s.WillEnd()
+			s.MarkStopping()
 			rc.publishShutdown(s, end)
 			return true, nil
 		}

@@ -38,7 +38,7 @@ func (h *hostCheck) checkVersion(conn *pgx.Conn) error {
 	info, err := os.Stat(filepath.Join(h.binDir(), "postgres"))
 	if err == nil && (!os.SameFile(h.binary, info) || !h.binary.ModTime().Equal(info.ModTime())) {
 		var version string
-		if version, err = installed.Ask(h.binDir(), h.owner.Credential); err == nil {
+		if version, err = installed.QueryVersion(h.binDir(), h.owner.Credential); err == nil {
 			installedVersion = version
 			h.binary = info
 		}

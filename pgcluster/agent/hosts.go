@@ -24,7 +24,7 @@ type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, e
 // hostResolver resolves the members' host names for pg_hba.conf.
 type hostResolver struct {
 	lookup  lookupFunc
-	choices *pgconf.Choices
+	choices *pgconf.UserSettings
 	conf    *configuration
 	log     *slog.Logger
 }

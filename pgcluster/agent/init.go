@@ -17,7 +17,7 @@ import (
 // initialize creates the cluster's first data directory and starts the server. Once the directory has been renamed into
 // place, only an order of the same epoch (term of a primary) may continue the initialization.
 func (l *leader) initialize(ctx context.Context, o pgcluster.Order) error {
-	if !l.data.Whole() {
+	if !l.data.IsConsistent() {
 		if err := l.initdb(ctx, o.Stamp.Epoch); err != nil {
 			return err
 		}
@@ -40,11 +40,11 @@ func (l *leader) initialize(ctx context.Context, o pgcluster.Order) error {
 // initdb creates a data directory in a temporary location, and then renames it into place.
 func (l *leader) initdb(ctx context.Context, epoch uint64) error {
 	l.publisher.setStep("running initdb")
-	temp := l.data.Beside("init")
+	temp := l.data.SiblingPath("init")
 	if err := l.postmaster.KillOrphans(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(l.owner.RemoveAll(temp), l.owner.RemoveAll(l.data.Half()), l.data.OwnMount()); err != nil {
+	if err := errors.Join(l.owner.RemoveAll(temp), l.owner.RemoveAll(l.data.TrashPath()), l.data.ChownMountPoint()); err != nil {
 		return err
 	}
 	// Applications expect lower('Ä') to be 'ä', and need a sort order that does not change with an OS upgrade.
@@ -72,7 +72,7 @@ func (l *leader) initdb(ctx context.Context, epoch uint64) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(l.data.Install(temp, l.data.Half()), l.owner.RemoveAll(l.data.Half())); err != nil {
+	if err := errors.Join(l.data.Install(temp, l.data.TrashPath()), l.owner.RemoveAll(l.data.TrashPath())); err != nil {
 		return err
 	}
 	l.server.refreshStopped(ctx, false, "")

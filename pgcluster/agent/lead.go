@@ -33,7 +33,7 @@ type leader struct {
 	dialer     *dialer
 	work       *workSession
 	rules      *ruleSessions
-	choices    *pgconf.Choices
+	choices    *pgconf.UserSettings
 	guard      *pgconf.Guard
 	conf       *configuration
 	roles      *roles
@@ -53,7 +53,7 @@ type leader struct {
 func (l *leader) lead(ctx context.Context, o pgcluster.Order) error {
 	epoch := o.Stamp.Epoch
 	defer l.rules.reserveFresh(ctx, nil)
-	if err := l.conf.files.TakeKeyAway(); err != nil { // without the replication password, the node cannot reconnect to an upstream
+	if err := l.conf.files.RemovePassfile(); err != nil { // without the replication password, the node cannot reconnect to an upstream
 		return err
 	}
 	if l.postmaster.Server() == nil {
@@ -168,7 +168,7 @@ func (sv *server) prepareForPromotion(ctx context.Context, names string) error {
 func (l *leader) isPrepared(names string) bool {
 	s, f := l.state.get().Settings, l.rules.fresh
 	configured := s.Sync == names && s.Serving && !l.conf.dirty.Load()
-	return configured && f != nil && f.matches(l.postmaster.Server(), names, l.guard.Undone())
+	return configured && f != nil && f.matches(l.postmaster.Server(), names, l.guard.RevertCount())
 }
 
 // promote turns a running standby into the primary. Its sessions survive.
@@ -216,7 +216,7 @@ func (l *leader) promote(ctx context.Context, o pgcluster.Order) error {
 		return fmt.Errorf("promote the standby: %w", err)
 	}
 	l.log.InfoContext(ctx, "promoted this node to primary", "epoch", o.Stamp.Epoch, "sync", names)
-	if l.choices.Need(nil) { // raised settings stay in effect until the next start, which the report must show
+	if l.choices.SetMinimums(nil) { // raised settings stay in effect until the next start, which the report must show
 		l.conf.requestRewrite()
 	}
 	if _, err := l.state.save(func(s *savedState) { s.Promoting = false }); err != nil {
@@ -318,7 +318,7 @@ func (l *leader) confirmSync(ctx context.Context, names string) error {
 		}
 	}
 	// The rule remains unconfirmed if an override was reverted since the session was opened.
-	_, err = l.state.save(func(s *savedState) { s.Settings.Arming = l.guard.Undone() != f.undone })
+	_, err = l.state.save(func(s *savedState) { s.Settings.Arming = l.guard.RevertCount() != f.undone })
 	return err
 }
 
@@ -360,7 +360,7 @@ type barrier struct {
 func (l *leader) awaitBarrier(ctx context.Context, epoch uint64) error {
 	s := l.postmaster.Server()
 	if s == nil {
-		return postmaster.ErrGone
+		return postmaster.ErrExited
 	}
 	if l.state.get().Barrier == epoch {
 		return nil
@@ -375,7 +375,7 @@ func (l *leader) awaitBarrier(ctx context.Context, epoch uint64) error {
 		bounded, cancel := context.WithTimeout(ctx, retryInterval)
 		err := l.publisher.await(bounded, func(r pgcluster.Report) (bool, error) {
 			if l.postmaster.Server() != s {
-				return false, postmaster.ErrGone
+				return false, postmaster.ErrExited
 			}
 			return r.Barrier == epoch, nil
 		})
@@ -419,7 +419,7 @@ func (l *leader) commitBarrier(ctx context.Context, b barrier) error {
 	conn := f.conn
 	defer closeConn(ctx, conn)
 	if len(l.state.get().validCopies()) > 0 {
-		if err := slots.OutrunReaders(ctx, conn); err != nil { // advances the WAL past any position that logical consumers have seen
+		if err := slots.AdvancePastConsumers(ctx, conn); err != nil { // advances the WAL past any position that logical consumers have seen
 			return err
 		}
 	}

@@ -13,9 +13,9 @@ import (
 )
 
 // logicalSlotState returns the saved summary of the server's logical replication slots, or the zero value.
-func (s savedState) logicalSlotState() pgconf.Feeds {
+func (s savedState) logicalSlotState() pgconf.LogicalSlotState {
 	if s.Feeds == nil {
-		return pgconf.Feeds{}
+		return pgconf.LogicalSlotState{}
 	}
 	return *s.Feeds
 }
@@ -31,7 +31,7 @@ FROM (
 	FROM pg_replication_slots s WHERE slot_type = 'logical'
 ) slot`
 
-func readLogicalSlots(ctx context.Context, conn *pgx.Conn, f *pgconf.Feeds) error {
+func readLogicalSlots(ctx context.Context, conn *pgx.Conn, f *pgconf.LogicalSlotState) error {
 	if err := conn.QueryRow(ctx, logicalSlotsSQL).Scan(&f.Failover, &f.Own, &f.Synced); err != nil {
 		return fmt.Errorf("list logical replication slots: %w", err)
 	}
@@ -43,7 +43,7 @@ func readLogicalSlots(ctx context.Context, conn *pgx.Conn, f *pgconf.Feeds) erro
 // drop the copy.
 func (k *slotManager) configureForLogicalSlots(ctx context.Context) error {
 	n, r, st := k.choices.Node(), k.publisher.Report(), k.state.get()
-	var current pgconf.Feeds
+	var current pgconf.LogicalSlotState
 	if n.Version.DecodesOnStandby && n.Decodes() {
 		ctx, cancel := context.WithTimeout(ctx, slots.Timeout)
 		defer cancel()
@@ -51,7 +51,7 @@ func (k *slotManager) configureForLogicalSlots(ctx context.Context) error {
 			return err
 		}
 		if st.Settings.Upstream != "" && !current.Failover {
-			var upstreamSlots pgconf.Feeds
+			var upstreamSlots pgconf.LogicalSlotState
 			readUpstream := func(ctx context.Context, conn *pgx.Conn) error { return readLogicalSlots(ctx, conn, &upstreamSlots) }
 			if err := k.upstream.run(ctx, k.dialer, st.Settings.Upstream, readUpstream); err != nil {
 				return err

@@ -24,7 +24,7 @@ type maintainer struct {
 	publisher  *publisher
 	orders     *orders
 	dialer     *dialer
-	choices    *pgconf.Choices
+	choices    *pgconf.UserSettings
 	guard      *pgconf.Guard
 	conf       *configuration
 	roles      *roles
@@ -53,7 +53,7 @@ func (mt *maintainer) run(ctx context.Context) {
 			return
 		case <-time.After(maintenanceInterval):
 		}
-		mt.guard.Changes.Forget(time.Now())
+		mt.guard.Changes.Prune(time.Now())
 		mt.conf.revertEdits()
 		err := mt.runChecks(ctx, &l)
 		if err != nil && ctx.Err() == nil {
@@ -145,7 +145,7 @@ func (mt *maintainer) checkSettingsAndSlots(ctx context.Context, conn *pgx.Conn)
 		return err
 	}
 	// The server responds, so save its settings as the last known good settings.
-	if knownGood, err := mt.choices.Prove(ctx, conn); err != nil {
+	if knownGood, err := mt.choices.ReadLastGood(ctx, conn); err != nil {
 		return err
 	} else if knownGood != nil {
 		if _, err := mt.state.save(func(s *savedState) { s.Proven = knownGood }); err != nil {
@@ -163,11 +163,11 @@ func (mt *maintainer) checkSettingsAndSlots(ctx context.Context, conn *pgx.Conn)
 	if err != nil {
 		return fmt.Errorf("list logical replication slots: %w", err)
 	}
-	holding, err := slots.Holding(ctx, conn)
+	holding, err := slots.ListExcessiveRetention(ctx, conn)
 	if err != nil {
 		return err
 	}
-	archiver, err := mt.archive.Look(ctx, conn)
+	archiver, err := mt.archive.ReadStatus(ctx, conn)
 	if err != nil {
 		return err
 	}

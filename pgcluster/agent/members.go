@@ -10,7 +10,7 @@ import (
 // memberList looks up the current members of the cluster.
 type memberList struct {
 	self    pgcluster.NodeID
-	choices *pgconf.Choices
+	choices *pgconf.UserSettings
 }
 
 // member returns the member called id.

@@ -68,7 +68,7 @@ type Options struct {
 	Backups Backups // nil disables backups
 	Peer    Peer    // nil disables major upgrades
 
-	binarySearch installed.Wish // the search criteria that found BinDir
+	binarySearch installed.Criteria // the search criteria that found BinDir
 	version      pgcluster.Version
 
 	limits limits     // zero for the defaults
@@ -78,7 +78,7 @@ type Options struct {
 // nodeConfig returns the part of the PostgreSQL configuration that does not depend on orders.
 func (o Options) nodeConfig(p paths) pgconf.Node {
 	return pgconf.Node{
-		ID: o.Node, Version: o.version, Members: o.Members, Settings: o.Settings, Defaults: walSettings(nil), TLS: o.TLS != nil, Dir: p.conf, Run: p.run,
+		ID: o.Node, Version: o.version, Members: o.Members, Settings: o.Settings, Defaults: walSettings(nil), TLS: o.TLS != nil, Dir: p.conf, SocketDir: p.run,
 	}
 }
 
@@ -126,7 +126,7 @@ type paths struct {
 	state    string
 	pg       string
 	data     string
-	conf     pgconf.Folder
+	conf     pgconf.ConfigDir
 	run      string
 	log      string
 	diverged string
@@ -147,7 +147,7 @@ func newPaths(dir string) (paths, error) {
 		state:    filepath.Join(abs, "agent.json"),
 		pg:       pg,
 		data:     filepath.Join(pg, "data"),
-		conf:     pgconf.Folder(filepath.Join(pg, "conf")),
+		conf:     pgconf.ConfigDir(filepath.Join(pg, "conf")),
 		run:      filepath.Join(pg, "run"),
 		log:      filepath.Join(pg, "log"),
 		diverged: filepath.Join(pg, "diverged"),
@@ -160,9 +160,9 @@ func newPaths(dir string) (paths, error) {
 }
 
 // postmasterLocation returns the locations that the postmaster package needs to run the server.
-func (p paths) postmasterLocation(o Options, cred *syscall.Credential) postmaster.Place {
-	return postmaster.Place{
-		BinDir: o.BinDir, Folder: p.pg, Data: p.data, Config: p.conf.Config(), Sockets: p.run, Port: o.self().PGPort,
+func (p paths) postmasterLocation(o Options, cred *syscall.Credential) postmaster.Options {
+	return postmaster.Options{
+		BinDir: o.BinDir, WorkDir: p.pg, Data: p.data, Config: p.conf.Config(), Sockets: p.run, Port: o.self().PGPort,
 		Log: p.serverLog(), Credential: cred,
 	}
 }

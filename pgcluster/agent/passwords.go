@@ -94,7 +94,7 @@ func (r *roles) repair(ctx context.Context, conn *pgx.Conn) error {
 		"roles", strings.Join(changed, ","), "cause", cause)
 	if verifiedBefore {
 		for _, role := range changed {
-			r.changes.Note(time.Now(), "role "+role+": password, rights or connection limit")
+			r.changes.Record(time.Now(), "role "+role+": password, rights or connection limit")
 		}
 	}
 	return nil

@@ -22,21 +22,21 @@ func (a *Agent) Survey(ctx context.Context, q pgcluster.SurveyRequest, step func
 		return pgcluster.Survey{Node: a.self, From: running.Major, Snags: []pgcluster.Snag{}}, nil
 	}
 	site := preflight.Site{
-		Owner: a.owner, Env: a.choices.Adopted().Variables(), Within: a.dialer.withDatabase, Home: a.dialer.maintenanceDB(),
+		Owner: a.owner, Env: a.choices.Adopted().Variables(), WithConn: a.dialer.withDatabase, AdminDB: a.dialer.maintenanceDB(),
 		Source: pgconf.Conninfo(map[string]string{
 			"host": a.paths.run, "port": fmt.Sprint(a.dialer.port), "user": AdminRole, "application_name": "xpd-survey",
 			"options": pgcluster.StartOptions(pgcluster.AdminSessionSettings("xpd-survey")),
 		}),
-		Sockets: filepath.Join(a.paths.pg, "dry"), Scratch: a.joiner.data.Beside("dry"), Step: step,
+		Sockets: filepath.Join(a.paths.pg, "dry"), Scratch: a.joiner.data.SiblingPath("dry"), Step: step,
 	}
 	if site.Old, err = findMajor(a.joiner.binarySearch, running.Major); err != nil {
 		return pgcluster.Survey{}, err
 	}
 	search := a.joiner.binarySearch
-	search.Whose = "the upgraded cluster" // the subject of the error if the version is not installed
+	search.RequiredBy = "the upgraded cluster" // the subject of the error if the version is not installed
 	var findErr error
 	site.New, findErr = findMajor(search, q.To)
-	found, err := preflight.Take(ctx, site, q.Rehearse)
+	found, err := preflight.Run(ctx, site, q.Rehearse)
 	if found.Node = a.self; findErr != nil {
 		found.Snags = append(found.Snags, pgcluster.Snag{Kind: pgcluster.SnagPrograms, Detail: findErr.Error()})
 	}

@@ -138,7 +138,7 @@ func (ob *observer) handleProbeError(s *postmaster.Server, err error) time.Durat
 func (ob *observer) publishObservation(o observation, generation uint64) {
 	ob.publisher.mu.Lock()
 	defer ob.publisher.mu.Unlock()
-	if !ob.postmaster.Holds(generation) {
+	if !ob.postmaster.IsCurrent(generation) {
 		return
 	}
 	ob.publisher.lastResponse = time.Now()

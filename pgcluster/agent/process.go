@@ -28,7 +28,7 @@ type server struct {
 	orders      *orders
 	work        *workSession
 	rules       *ruleSessions
-	choices     *pgconf.Choices
+	choices     *pgconf.UserSettings
 	guard       *pgconf.Guard
 	conf        *configuration
 	roles       *roles
@@ -92,13 +92,13 @@ func (sv *server) handleExit(ctx context.Context, s *postmaster.Server) {
 
 // publishCrash reports that the postmaster of s has died, while its backends may still be running.
 func (sv *server) publishCrash(s *postmaster.Server) {
-	byOthers := s.ToldToEnd()
+	byOthers := s.WasShutDownOnRequest()
 	sv.publisher.mu.Lock()
 	defer sv.publisher.mu.Unlock()
 	if sv.postmaster.Server() != s {
 		return
 	}
-	sv.postmaster.Outdate() // discard running probes, which saw a live server
+	sv.postmaster.InvalidateObservations() // discard running probes, which saw a live server
 	sv.orders.holdAfterCrash = sv.orders.holdAfterCrash || sv.publisher.report.Order.Done
 	sv.publisher.publishLocked(func(r *pgcluster.Report) { r.Process, r.Ending, r.ByOthers = pgcluster.ProcessCrashed, true, byOthers })
 }
@@ -122,12 +122,12 @@ func (sv *server) findServer(ctx context.Context) (bool, error) {
 // more with the last known good settings. The caller selects the role by creating or omitting standby.signal.
 func (sv *server) start(ctx context.Context) error {
 	for {
-		lastGood := sv.choices.LastGood()
+		lastGood := sv.choices.UsesLastGood()
 		if err := sv.launchIfDown(ctx); err != nil {
 			return err
 		}
 		err := sv.awaitRunning(ctx)
-		if retry := errors.Is(err, postmaster.ErrGone) && !lastGood && sv.choices.LastGood(); !retry {
+		if retry := errors.Is(err, postmaster.ErrExited) && !lastGood && sv.choices.UsesLastGood(); !retry {
 			return err
 		}
 	}
@@ -160,7 +160,7 @@ func (sv *server) launch(ctx context.Context) error {
 	}
 	// Record the settings before writing them. If newer settings arrive in between, they must not be marked as known to
 	// work.
-	sv.choices.Launching()
+	sv.choices.RecordLaunch()
 	if err := sv.conf.write(); err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (sv *server) launch(ctx context.Context) error {
 func (sv *server) awaitRunning(ctx context.Context) error {
 	err := sv.publisher.await(ctx, func(r pgcluster.Report) (bool, error) {
 		if r.Down() {
-			return false, fmt.Errorf("%w while starting: %s", postmaster.ErrGone, r.LastError)
+			return false, fmt.Errorf("%w while starting: %s", postmaster.ErrExited, r.LastError)
 		}
 		return r.Running(), nil
 	})
@@ -193,7 +193,7 @@ const fastStopTimeout = 10 * time.Second
 // only standby.
 func (sv *server) stop(ctx context.Context, fastTimeout time.Duration) error {
 	if sv.state.get().Promoting {
-		return sv.postmaster.Abandon(ctx)
+		return sv.postmaster.ForceStop(ctx)
 	}
 	return sv.postmaster.Stop(ctx, fastTimeout)
 }
@@ -242,7 +242,7 @@ func (sv *server) refreshStopped(ctx context.Context, crashed bool, lastError st
 	if h := sv.handedOver.Load(); h != nil && h.server == sv.postmaster.Server() {
 		d.position, d.known = h.end, true // the control file does not have this position
 	}
-	sv.postmaster.Forget() // discard running probes, which saw a live server
+	sv.postmaster.ClearServer() // discard running probes, which saw a live server
 	sv.publisher.health.streamed.stopTracking()
 	// Wait for another order only after a crash, because only then does the controller repeat its order.
 	sv.orders.holdAfterCrash = crashed && (sv.orders.holdAfterCrash || sv.publisher.report.Order.Done)

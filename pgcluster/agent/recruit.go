@@ -42,7 +42,7 @@ type recruiter struct {
 // recruit takes the node out of the previous epoch. When it returns, the node is not a primary and acknowledges nothing
 // to an old primary. The package comment explains why.
 func (rc *recruiter) recruit(ctx context.Context, o pgcluster.Order) error {
-	if err := rc.conf.files.TakeKeyAway(); err != nil { // without the replication password, the node cannot reconnect to its upstream
+	if err := rc.conf.files.RemovePassfile(); err != nil { // without the replication password, the node cannot reconnect to its upstream
 		return err
 	}
 	rc.publisher.setStep("detaching from the old primary")
@@ -233,7 +233,7 @@ func (ob *observer) observeNow(ctx context.Context) (observation, error) {
 		return observation{}, err
 	}
 	ob.publisher.mu.Lock()
-	generation := ob.postmaster.Outdate()
+	generation := ob.postmaster.InvalidateObservations()
 	ob.publisher.mu.Unlock()
 	o, err := ob.observePosition(ctx, conn)
 	if err != nil {

@@ -32,7 +32,7 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 	if err := j.storage.saveDiverged(ctx, o); err != nil {
 		return j.copyFailed(ctx, o, err)
 	}
-	if err := j.data.Tear(); err != nil { // creates the marker file
+	if err := j.data.MarkInconsistent(); err != nil { // creates the marker file
 		return fmt.Errorf("prepare for pg_rewind: %w", err)
 	}
 	j.storage.reportDamage()
@@ -48,7 +48,7 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	if err != nil && isRewindConnectError(err) {
-		return errors.Join(err, j.data.Mend()) // the data is unchanged, so remove the marker file
+		return errors.Join(err, j.data.MarkConsistent()) // the data is unchanged, so remove the marker file
 	}
 	if err != nil {
 		j.log.WarnContext(ctx, "rewind failed, cloning instead", "error", err)
@@ -65,7 +65,7 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 	if err := j.data.MarkStandby(); err != nil {
 		return err
 	}
-	if err := j.data.Mend(); err != nil {
+	if err := j.data.MarkConsistent(); err != nil {
 		return err
 	}
 	j.server.refreshStopped(ctx, false, "")

@@ -39,12 +39,12 @@ const (
 type rollbackManager struct {
 	self         pgcluster.NodeID
 	password     string
-	binarySearch installed.Wish
+	binarySearch installed.Criteria
 	dirs         upgradePaths
 	state        *stateFile
 	publisher    *publisher
 	dialer       *dialer
-	choices      *pgconf.Choices
+	choices      *pgconf.UserSettings
 	peer         Peer
 	log          *slog.Logger
 
@@ -53,9 +53,9 @@ type rollbackManager struct {
 	interrupt context.CancelFunc // cancels the running reconcile call
 	changed   chan struct{}
 
-	mu           sync.Mutex  // held during reconcile, and during a step of an upgrade order
-	server       *major.Side // the rollback server or its standby; nil until initServer has run
-	serverDialer *dialer     // connects to the rollback server
+	mu           sync.Mutex            // held during reconcile, and during a step of an upgrade order
+	server       *major.RollbackServer // the rollback server or its standby; nil until initServer has run
+	serverDialer *dialer               // connects to the rollback server
 	pg           installed.PostgreSQL
 	source       pgcluster.NodeID // the primary to which the rollback server is known to subscribe
 	closeTunnel  func()
@@ -220,7 +220,7 @@ func (rm *rollbackManager) stop(ctx context.Context) error {
 
 func (rm *rollbackManager) stopLocked(ctx context.Context, timeout time.Duration) (err error) {
 	switch {
-	case !exists(rm.dirs.rollbackData()) && (rm.server == nil || !rm.server.Runs()):
+	case !exists(rm.dirs.rollbackData()) && (rm.server == nil || !rm.server.IsRunning()):
 	case rm.server != nil:
 		err = rm.server.Stop(ctx, timeout)
 	default: // the previous xpd process may have left a rollback server running
@@ -242,22 +242,22 @@ func (rm *rollbackManager) initServer(version int) (err error) {
 		return err
 	}
 	pg := rm.pg
-	rm.server = &major.Side{Shop: major.Shop{Owner: rm.dirs.data.Owner, Dir: rm.dirs.rollbackSockets(), Env: rm.choices.Adopted().Variables()}, Data: rm.dirs.rollbackData()}
+	rm.server = &major.RollbackServer{Workspace: major.Workspace{Owner: rm.dirs.data.Owner, Dir: rm.dirs.rollbackSockets(), Env: rm.choices.Adopted().Variables()}, Data: rm.dirs.rollbackData()}
 	rm.serverDialer = &dialer{sockets: rm.dirs.rollbackSockets(), port: major.Port, version: func() pgcluster.Version { return pg.Version }}
 	return nil
 }
 
 // start starts the rollback server if necessary, and returns once it responds.
 func (rm *rollbackManager) start(ctx context.Context, settings map[string]string) error {
-	if !rm.server.Runs() {
+	if !rm.server.IsRunning() {
 		rm.source = ""
 		if err := rm.server.Start(ctx, rm.pg, settings); err != nil {
 			return err
 		}
 	}
 	return pollUntil(ctx, 50*time.Millisecond, func(ctx context.Context) (bool, error) {
-		if !rm.server.Runs() {
-			return false, fmt.Errorf("the rollback server (PostgreSQL %d) has exited: %s", rm.pg.Major, rm.server.LastWords())
+		if !rm.server.IsRunning() {
+			return false, fmt.Errorf("the rollback server (PostgreSQL %d) has exited: %s", rm.pg.Major, rm.server.LogTail())
 		}
 		return rm.serverDialer.withDatabase(ctx, Database, func(*pgx.Conn) error { return nil }) == nil, nil
 	})
@@ -299,7 +299,7 @@ func (rm *rollbackManager) reconcileKeeper(ctx context.Context, g pgcluster.Upgr
 		return out
 	}
 	stream, err := rm.subscribe(ctx, g.Major, g.Primary)
-	var status logical.Standing
+	var status logical.Status
 	if err == nil {
 		status, err = stream.Check(ctx)
 	}
@@ -318,14 +318,14 @@ func (rm *rollbackManager) reconcileKeeper(ctx context.Context, g pgcluster.Upgr
 	case gap || errors.Is(err, logical.ErrBroken) || errors.Is(err, logical.ErrStuck):
 		out.Broken, out.Lost = err.Error(), -1 // -1 means that the number of rows that a rollback would lose is unknown
 		if g.Undo != 0 {                       // only for a rollback, because counting reads every table
-			if rows, err := stream.Written(ctx); err == nil {
+			if rows, err := stream.CountWrittenRows(ctx); err == nil {
 				out.Lost = rows
 			}
 		}
 	case err != nil:
 		out.Trouble = err.Error()
 	default:
-		out.Follows, out.Behind = true, status.Behind
+		out.Follows, out.Behind = true, status.LagBytes
 	}
 	return out
 }
@@ -368,7 +368,7 @@ FROM pg_stat_wal_receiver WHERE status = 'streaming'`
 	if err == nil {
 		err = rm.serverDialer.withDatabase(ctx, Database, func(conn *pgx.Conn) error { return conn.QueryRow(ctx, sql).Scan(&out.Follows, &out.Behind) })
 	}
-	if err == nil && !out.Follows && slices.ContainsFunc(rm.pg.WALGone, func(s string) bool { return strings.Contains(rm.server.LastWords(), s) }) {
+	if err == nil && !out.Follows && slices.ContainsFunc(rm.pg.WALGone, func(s string) bool { return strings.Contains(rm.server.LogTail(), s) }) {
 		err = errors.Join(errors.New("this node's standby of the rollback server fell too far behind, and will be cloned again"),
 			rm.server.Stop(ctx, 0), rm.dirs.data.Owner.RenameDurably(rm.dirs.rollbackData(), rm.dirs.rollbackTemp()))
 	}
@@ -438,7 +438,7 @@ func (rm *rollbackManager) drain(ctx context.Context, o pgcluster.UpgradeOrder) 
 	rm.publisher.setStep(fmt.Sprintf("applying the last writes to the rollback server (PostgreSQL %d)", o.Major))
 	stream, err := rm.subscribe(ctx, o.Major, o.Source)
 	if err == nil {
-		err = stream.Settle(ctx)
+		err = stream.Finalize(ctx)
 	}
 	if err != nil {
 		return err
@@ -448,7 +448,7 @@ func (rm *rollbackManager) drain(ctx context.Context, o pgcluster.UpgradeOrder) 
 
 // halt stops this node's standby of the rollback server at the rollback server's shutdown position.
 func (rm *rollbackManager) halt(ctx context.Context, o pgcluster.UpgradeOrder) error {
-	if rm.server == nil || !rm.server.Runs() {
+	if rm.server == nil || !rm.server.IsRunning() {
 		return errors.New("this node's standby of the rollback server is not running")
 	}
 	if err := rm.serverDialer.withDatabase(ctx, Database, func(conn *pgx.Conn) error { return awaitReplay(ctx, conn, o.End.LSN) }); err != nil {

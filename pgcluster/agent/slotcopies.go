@@ -13,7 +13,7 @@ import (
 )
 
 // validCopies returns the names of the logical slot copies that are safe to keep after a promotion.
-func (s savedState) validCopies() []string { return s.Copies.GoodIn(s.Followed) }
+func (s savedState) validCopies() []string { return s.Copies.ResumableIn(s.Followed) }
 
 // forgetCopies invalidates all logical slot copies. It is called when the node has been a primary, or is about to
 // receive different WAL.
@@ -34,7 +34,7 @@ func (l *leader) dropInvalidCopies(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return l.slots.KeepCopies(ctx, conn, l.state.get().validCopies())
+	return l.slots.DropCopiesExcept(ctx, conn, l.state.get().validCopies())
 }
 
 // copyTimeout limits one round of syncCopies. The first round for a slot decodes all WAL that the consumer has not
@@ -67,7 +67,7 @@ func (k *slotManager) syncCopies(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	good, missing, err := k.slots.Follow(ctx, conn, originals, previous)
+	good, missing, err := k.slots.SyncCopies(ctx, conn, originals, previous)
 	if err != nil {
 		return err
 	}

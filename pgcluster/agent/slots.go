@@ -20,7 +20,7 @@ type slotManager struct {
 	publisher *publisher
 	orders    *orders
 	dialer    *dialer
-	choices   *pgconf.Choices
+	choices   *pgconf.UserSettings
 	conf      *configuration
 	storage   *storage
 	slots     *slots.Slots

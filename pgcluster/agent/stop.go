@@ -35,7 +35,7 @@ func (rc *recruiter) stopGracefully(ctx context.Context, o pgcluster.Order) erro
 			return err
 		}
 	}
-	if err := rc.conf.files.TakeKeyAway(); err != nil { // without the replication password, the node cannot reconnect to an upstream
+	if err := rc.conf.files.RemovePassfile(); err != nil { // without the replication password, the node cannot reconnect to an upstream
 		return err
 	}
 	if isPrimary { // as late as possible, so that few consumers reconnect before the shutdown
@@ -83,7 +83,7 @@ func (rc *recruiter) shutDownPrimary(ctx context.Context, o pgcluster.Order) err
 	if err != nil || down { // the control file does not show "in production" yet, so it cannot signal the shutdown
 		return err
 	}
-	s.WillEnd()
+	s.MarkStopping()
 	if err := s.Signal(syscall.SIGINT); err != nil {
 		return nil // the server is already exiting
 	}
@@ -91,8 +91,8 @@ func (rc *recruiter) shutDownPrimary(ctx context.Context, o pgcluster.Order) err
 	defer cancel()
 	err = pollUntil(bounded, 2*time.Millisecond, func(context.Context) (bool, error) {
 		select {
-		case <-s.Gone():
-			return false, postmaster.ErrGone
+		case <-s.Exited():
+			return false, postmaster.ErrExited
 		default:
 		}
 		return wal.IsShutDown(rc.data.Owner, rc.paths.data)
@@ -118,7 +118,7 @@ func (rc *recruiter) publishShutdown(s *postmaster.Server, end pgcluster.Positio
 	if rc.postmaster.Server() != s {
 		return
 	}
-	rc.postmaster.Outdate() // discard running probes, which saw a live server
+	rc.postmaster.InvalidateObservations() // discard running probes, which saw a live server
 	rc.publisher.publishLocked(func(r *pgcluster.Report) {
 		r.Process, r.Ending = pgcluster.ProcessStopped, true
 		r.Position, r.PositionKnown = end, true

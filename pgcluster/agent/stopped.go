@@ -21,7 +21,7 @@ type stoppedData struct {
 
 // damage returns the reason why an existing data directory is unreadable, or "".
 func (sg *storage) damage() string {
-	if err := wal.CheckControl(sg.owner, sg.paths.data); err != nil && sg.data.Whole() {
+	if err := wal.CheckControl(sg.owner, sg.paths.data); err != nil && sg.data.IsConsistent() {
 		return err.Error()
 	}
 	return ""
@@ -29,7 +29,7 @@ func (sg *storage) damage() string {
 
 // reportDamage publishes whether the data is damaged or partly rewound.
 func (sg *storage) reportDamage() {
-	torn, damage := sg.data.Torn(), sg.damage()
+	torn, damage := sg.data.IsInconsistent(), sg.damage()
 	sg.publisher.publish(func(r *pgcluster.Report) { r.Torn, r.Damaged = torn, damage })
 }
 
@@ -47,7 +47,7 @@ func (sg *storage) lastRole() pgcluster.Role {
 
 // inspect reads the data directory. The role is RoleNone if the directory is missing or a rewind was interrupted.
 func (sg *storage) inspect(ctx context.Context) (stoppedData, error) {
-	if !sg.data.Whole() {
+	if !sg.data.IsConsistent() {
 		return stoppedData{role: pgcluster.RoleNone}, nil
 	}
 	c, err := wal.ReadControl(ctx, sg.owner, sg.binDir(), sg.paths.data)
@@ -55,7 +55,7 @@ func (sg *storage) inspect(ctx context.Context) (stoppedData, error) {
 		return stoppedData{}, err
 	}
 	d := stoppedData{role: sg.roleOf(c), control: c}
-	if d.lineage, err = sg.wal.Lineage(c.Newest()); err != nil {
+	if d.lineage, err = sg.wal.Lineage(c.NewestTimeline()); err != nil {
 		return stoppedData{}, err
 	}
 	if d.position, d.known, err = sg.wal.End(c); err != nil {
@@ -114,6 +114,6 @@ func (sg *storage) inspectDamaged() (stoppedData, error) {
 }
 
 func (sg *storage) reportDiverged() {
-	saved := sg.diverged.Kept()
+	saved := sg.diverged.List()
 	sg.publisher.publish(func(r *pgcluster.Report) { r.SetAside = saved })
 }

@@ -67,7 +67,7 @@ func TestAgent_subscriptionContinues(t *testing.T) {
 	for i, n := range nodes[1:] {
 		n.do(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, uint64(20+i))})
 	}
-	pgtest.Leave(t, n1.adminOfXpd(), "INSERT INTO t SELECT 0, string_agg(md5(i::text), '') FROM generate_series(1, 10000) i")
+	pgtest.ExecInBackground(t, n1.adminOfXpd(), "INSERT INTO t SELECT 0, string_agg(md5(i::text), '') FROM generate_series(1, 10000) i")
 	reader.WaitUntil(0, "SELECT EXISTS (SELECT FROM t WHERE id = 0)")
 	n1.end(false)
 	n1.kill9()

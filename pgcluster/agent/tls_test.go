@@ -24,18 +24,18 @@ import (
 // bureau makes certificates as xpd certs does.
 type bureau struct {
 	t     *testing.T
-	order certs.Order
+	order certs.Spec
 }
 
 func newBureau(t *testing.T) bureau {
 	t.Helper()
-	return bureau{t: t, order: certs.Order{
+	return bureau{t: t, order: certs.Spec{
 		Dir: filepath.Join(t.TempDir(), "tls"), Cluster: "test", CALife: time.Hour, NodeLife: time.Hour,
 		Nodes: []certs.Request{{Node: "n1", Hosts: []string{"127.0.0.1"}}, {Node: "n2", Hosts: []string{"127.0.0.1"}}},
 	}}
 }
 
-func (b bureau) make(change func(*certs.Order)) {
+func (b bureau) make(change func(*certs.Spec)) {
 	b.t.Helper()
 	o := b.order
 	if change != nil {
@@ -162,7 +162,7 @@ func TestAgent_TLS(t *testing.T) { //nolint:tparallel // the steps build on each
 	t.Run("new certificates", func(t *testing.T) { //nolint:paralleltest // a step
 		const walsender = "SELECT pid FROM pg_stat_replication"
 		pid, before := query[int](t, n1.local("postgres"), walsender), n1.serial(stores["n1"].NodeClientConfig())
-		b.make(func(o *certs.Order) { o.Renew = true })
+		b.make(func(o *certs.Spec) { o.Renew = true })
 		for _, s := range stores {
 			if err := s.Reload(); err != nil {
 				t.Fatal(err)

@@ -17,7 +17,7 @@ type tools struct {
 	binDir  func() string
 	paths   paths
 	owner   userfs.Owner
-	choices *pgconf.Choices
+	choices *pgconf.UserSettings
 }
 
 // runTool runs a PostgreSQL binary to completion as the PostgreSQL user. It runs in the node's pg directory, where

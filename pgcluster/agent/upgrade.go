@@ -31,11 +31,11 @@ type upgradePaths struct {
 	pg   string
 }
 
-func (p upgradePaths) workingCopyData() string { return p.data.Beside("twin") }      // the hard-linked copy of the old data on which pg_upgrade runs
-func (p upgradePaths) newData() string         { return p.data.Beside("new") }       // the upgraded data, until it is moved into place
-func (p upgradePaths) oldData() string         { return p.data.Beside("left") }      // old data whose table files now belong to the new data
-func (p upgradePaths) rollbackData() string    { return p.data.Beside("back") }      // the data of the rollback server, which runs the old version
-func (p upgradePaths) rollbackTemp() string    { return p.data.Beside("back-copy") } // rollback data that is being cloned or deleted
+func (p upgradePaths) workingCopyData() string { return p.data.SiblingPath("twin") }      // the hard-linked copy of the old data on which pg_upgrade runs
+func (p upgradePaths) newData() string         { return p.data.SiblingPath("new") }       // the upgraded data, until it is moved into place
+func (p upgradePaths) oldData() string         { return p.data.SiblingPath("left") }      // old data whose table files now belong to the new data
+func (p upgradePaths) rollbackData() string    { return p.data.SiblingPath("back") }      // the data of the rollback server, which runs the old version
+func (p upgradePaths) rollbackTemp() string    { return p.data.SiblingPath("back-copy") } // rollback data that is being cloned or deleted
 
 // unarchived returns the directory of WAL that the node has saved because it was not archived yet.
 func (p upgradePaths) unarchived() string { return filepath.Join(p.pg, "unarchived") }
@@ -43,7 +43,7 @@ func (p upgradePaths) unarchived() string { return filepath.Join(p.pg, "unarchiv
 // replaced returns the directory for data that a generation no longer needs. A generation is the cluster's data between
 // two major upgrades or rollbacks. The directory is deleted like the data that a clone replaces.
 func (p upgradePaths) replaced(generation uint64) string {
-	return p.data.Beside(fmt.Sprint("old-before-", generation))
+	return p.data.SiblingPath(fmt.Sprint("old-before-", generation))
 }
 
 // The following directories hold sockets, so their names are no longer than "run".
@@ -55,14 +55,14 @@ func (p upgradePaths) tunnelSockets() string   { return filepath.Join(p.pg, "tun
 // Their results take effect only when generationSwitcher moves them into place.
 type upgrader struct {
 	self         pgcluster.NodeID
-	binarySearch installed.Wish
+	binarySearch installed.Criteria
 	binaries     *binaries
 	dirs         upgradePaths
 	state        *stateFile
 	publisher    *publisher
 	dialer       *dialer
 	work         *workSession
-	choices      *pgconf.Choices
+	choices      *pgconf.UserSettings
 	conf         *configuration
 	server       *server
 	recruiter    *recruiter
@@ -127,8 +127,8 @@ func (u *upgrader) prepare(ctx context.Context, o pgcluster.UpgradeOrder) error 
 	}
 	u.publisher.setStep(fmt.Sprint("creating an empty data directory for PostgreSQL ", o.Major))
 	u.conversion = &major.Conversion{
-		Shop: major.Shop{Owner: u.dirs.data.Owner, Dir: u.dirs.upgradeSockets(), Env: u.choices.Adopted().Variables()},
-		Old:  *u.binaries.Load(), New: next, Data: u.dirs.data.Path, Twin: u.dirs.workingCopyData(), Fresh: u.dirs.newData(),
+		Workspace: major.Workspace{Owner: u.dirs.data.Owner, Dir: u.dirs.upgradeSockets(), Env: u.choices.Adopted().Variables()},
+		Old:       *u.binaries.Load(), New: next, Data: u.dirs.data.Path, LinkedCopy: u.dirs.workingCopyData(), NewData: u.dirs.newData(),
 	}
 	return u.conversion.Prepare(ctx, u.dialer.withDatabase, Database)
 }
@@ -146,7 +146,7 @@ func (u *upgrader) convert(ctx context.Context, o pgcluster.UpgradeOrder) error 
 			return err
 		}
 	}
-	if err := errors.Join(u.conf.files.TakeKeyAway(), u.server.stop(ctx, fastStopTimeout)); err != nil {
+	if err := errors.Join(u.conf.files.RemovePassfile(), u.server.stop(ctx, fastStopTimeout)); err != nil {
 		return err
 	}
 	control, err := checkStoppedAt(ctx, u.dirs.data, u.binaries.dir(), u.dirs.data.Path, o.End)
@@ -315,7 +315,7 @@ func (l *leader) prepareGeneration(orderCtx context.Context, o pgcluster.Order) 
 		l.publisher.setStep("creating the publications for rollback replication")
 		err = errors.Join(l.updateStatStatements(ctx), publishForRollback(ctx, stream))
 		// From the first write on, the rollback server must receive only WAL that a standby has.
-		_, saveErr := l.state.save(func(s *savedState) { s.Feeds = &pgconf.Feeds{Failover: true} })
+		_, saveErr := l.state.save(func(s *savedState) { s.Feeds = &pgconf.LogicalSlotState{Failover: true} })
 		err = errors.Join(err, saveErr)
 		if !l.dialer.version().KeepsStatistics {
 			l.publisher.setStep("collecting planner statistics")

@@ -40,7 +40,7 @@ func (sv *server) runPromotionQueries(ctx context.Context, conn *pgx.Conn) error
 	if _, err := sv.observer.observe(ctx, conn); err != nil {
 		return err
 	}
-	if err := slots.Rehearse(ctx, conn); err != nil {
+	if err := slots.DryRun(ctx, conn); err != nil {
 		return err
 	}
 	if _, err := sv.guard.Find(ctx, conn); err != nil {

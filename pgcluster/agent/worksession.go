@@ -27,7 +27,7 @@ type workSession struct {
 func (w *workSession) connection(ctx context.Context) (*pgx.Conn, error) {
 	s := w.server()
 	if s == nil {
-		return nil, postmaster.ErrGone
+		return nil, postmaster.ErrExited
 	}
 	if w.connServer != s || w.conn != nil && w.conn.IsClosed() {
 		w.disconnect(ctx)

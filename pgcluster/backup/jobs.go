@@ -203,7 +203,7 @@ func (r *Runner) restore(ctx context.Context, s source, g Goal) (pgcluster.JobRe
 	result.Backup, result.Bytes = plan.backup.Name, plan.backup.Bytes
 	control, err := wal.ReadControl(ctx, r.owner, r.BinDir(), data)
 	if err == nil {
-		result.Lineage, err = wal.In(data, r.owner).Lineage(control.Newest())
+		result.Lineage, err = wal.In(data, r.owner).Lineage(control.NewestTimeline())
 	}
 	return result, err
 }

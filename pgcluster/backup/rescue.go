@@ -93,7 +93,7 @@ func (r Rescue) prepare(ctx context.Context, owner userfs.Owner, dir string) (*r
 	if run.plan, err = run.source.planRestore(ctx, r.Target.On(run.Heritage.Abandoned), run.Heritage.Gaps); err != nil {
 		return nil, err
 	}
-	pg, err := installed.Wish{Dir: r.BinDir, Major: run.plan.backup.Major, Whose: "the backup", Untried: true, User: owner.Credential}.Find()
+	pg, err := installed.Criteria{Dir: r.BinDir, Major: run.plan.backup.Major, RequiredBy: "the backup", AllowUntested: true, User: owner.Credential}.Find()
 	run.Backup, run.Target, run.BinDir = run.plan.backup, run.plan.target, pg.Dir
 	return run, err
 }
@@ -110,7 +110,7 @@ func createEmptyDir(owner userfs.Owner, dir string) error {
 	if entries, _ := os.ReadDir(dir); slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" }) {
 		return fmt.Errorf("%s is not empty: choose another directory", dir)
 	}
-	if err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o755), owner.Provide(dir)); err != nil { //nolint:gosec // the PostgreSQL user must be able to traverse the parents
+	if err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o755), owner.MkdirAndChown(dir)); err != nil { //nolint:gosec // the PostgreSQL user must be able to traverse the parents
 		return err
 	}
 	if err := owner.Chmod(dir, 0o700); err != nil {
@@ -188,14 +188,14 @@ func (r Rescue) Found(ctx context.Context, nodeDir, data string, successor bool)
 	if data == "" {
 		data = filepath.Join(pgDir, "data")
 	}
-	dataDir := datadir.Dir{Path: data, Mark: filepath.Join(pgDir, "rewind.in-progress"), Owner: owner}
+	dataDir := datadir.Dir{Path: data, MarkerPath: filepath.Join(pgDir, "rewind.in-progress"), Owner: owner}
 	if _, err := os.Stat(filepath.Join(nodeDir, "raft")); err == nil || dataDir.Exists() {
 		return Rescued{}, fmt.Errorf("%s already belongs to a node: on every host, stop xpd and move the contents of the node's directory elsewhere", nodeDir)
 	}
-	if err := errors.Join(os.MkdirAll(nodeDir, 0o755), owner.Provide(pgDir), dataDir.OwnMount()); err != nil { //nolint:gosec // the PostgreSQL user must be able to traverse the directory
+	if err := errors.Join(os.MkdirAll(nodeDir, 0o755), owner.MkdirAndChown(pgDir), dataDir.ChownMountPoint()); err != nil { //nolint:gosec // the PostgreSQL user must be able to traverse the directory
 		return Rescued{}, err
 	}
-	dir, temp := filepath.Join(pgDir, "cpy"), dataDir.Beside("rescue")
+	dir, temp := filepath.Join(pgDir, "cpy"), dataDir.SiblingPath("rescue")
 	defer func() { err = errors.Join(err, owner.RemoveAll(dir), owner.RemoveAll(temp)) }()
 	if err := errors.Join(owner.RemoveAll(temp), owner.Mkdir(dir)); err != nil {
 		return Rescued{}, err
@@ -209,7 +209,7 @@ func (r Rescue) Found(ctx context.Context, nodeDir, data string, successor bool)
 		return Rescued{}, err
 	}
 	run.Data = data
-	return run.Rescued, errors.Join(dataDir.Install(temp, dataDir.Half()), owner.RemoveAll(dataDir.Half()))
+	return run.Rescued, errors.Join(dataDir.Install(temp, dataDir.TrashPath()), owner.RemoveAll(dataDir.TrashPath()))
 }
 
 func (run *rescueRun) restoreForNewCluster(ctx context.Context, plan pgcluster.BackupPlan, successor bool) error {

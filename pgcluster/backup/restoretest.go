@@ -143,7 +143,7 @@ func compareSummaries(tables []Table, got, want []tableSummary) (string, error) 
 			return "", fmt.Errorf("the last 24 hours of table %s differ: the restored copy has %d rows with checksum %s, but the standby had %d rows with checksum %s",
 				t.Name, got[i].rows, got[i].sum, want[i].rows, want[i].sum)
 		}
-		found = append(found, words.Counted(got[i].rows, t.Name))
+		found = append(found, words.CountNoun(got[i].rows, t.Name))
 	}
 	return strings.Join(found, ", "), nil
 }

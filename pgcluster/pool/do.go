@@ -69,8 +69,8 @@ func (p *Pools) runWithRetries(ctx context.Context, writes bool, try func(attemp
 		return ErrClosed
 	}
 	defer p.active.Done()
-	span := dbtrace.Of(ctx)
-	defer span.Reach(dbtrace.Here)
+	span := dbtrace.SpanOf(ctx)
+	defer span.SetStep(dbtrace.StepLocal)
 	var last outcome
 	for tries := 1; ; tries++ {
 		w, err := p.acquire(ctx, span, writes, last.retry != reasonNone)
@@ -90,7 +90,7 @@ func (p *Pools) runWithRetries(ctx context.Context, writes bool, try func(attemp
 		}
 		p.metrics.retries.WithLabelValues(string(o.retry)).Inc()
 		last = o
-		span.Reach(o.retry.waitStep())
+		span.SetStep(o.retry.waitStep())
 		if err := p.awaitRetry(ctx, w.state, backoff.Delay(tries, firstBackoff, maxBackoff)); err != nil {
 			return last.finalError(err)
 		}
@@ -115,12 +115,12 @@ type attempt struct {
 	node    *node
 	session *session
 	writes  bool
-	span    *dbtrace.Errand // the caller's trace span, which records what the caller is waiting for
+	span    *dbtrace.Span // the caller's trace span, which records what the caller is waiting for
 }
 
 // acquire waits for an open target and, if required, a lease, and then takes a slot on the target's node. While too
 // many callers are waiting, it rejects first attempts but not retries.
-func (p *Pools) acquire(ctx context.Context, span *dbtrace.Errand, writes, isRetry bool) (attempt, error) {
+func (p *Pools) acquire(ctx context.Context, span *dbtrace.Span, writes, isRetry bool) (attempt, error) {
 	if err := ctx.Err(); err != nil {
 		return attempt{}, err
 	}
@@ -141,9 +141,9 @@ func (p *Pools) acquire(ctx context.Context, span *dbtrace.Errand, writes, isRet
 		var slots chan<- struct{} // a nil channel blocks
 		if n != nil && renewed == nil {
 			slots = n.slots
-			span.Reach(dbtrace.Connection)
+			span.SetStep(dbtrace.StepAwaitConnection)
 		} else {
-			span.Reach(dbtrace.Primary)
+			span.SetStep(dbtrace.StepAwaitPrimary)
 		}
 		select {
 		case slots <- struct{}{}:
@@ -177,7 +177,7 @@ func (p *Pools) openNode(st *state) *node {
 
 // runAttempt gets a session for the attempt's slot, and calls try.
 func (p *Pools) runAttempt(ctx context.Context, w attempt, try func(attempt) outcome) outcome {
-	w.span.Reach(dbtrace.Connection)
+	w.span.SetStep(dbtrace.StepAwaitConnection)
 	s, err := w.node.acquireSession(ctx, w.state.changed)
 	if err != nil {
 		w.node.releaseSlot()
@@ -202,7 +202,7 @@ func (p *Pools) runAttempt(ctx context.Context, w attempt, try func(attempt) out
 		return outcome{err: errRetargeted, retry: reasonRetargeted}
 	}
 	w.session = s
-	w.span.Reach(dbtrace.Database)
+	w.span.SetStep(dbtrace.StepDatabase)
 	return try(w)
 }
 

@@ -22,7 +22,7 @@ import (
 func encrypt(t *testing.T, c *pgtest.Cluster, host string) func() *tls.Config {
 	t.Helper()
 	dir := pgtest.Dir(t)
-	_, err := certs.Make(certs.Order{
+	_, err := certs.Make(certs.Spec{
 		Dir: filepath.Join(dir, "tls"), Cluster: "test", CALife: time.Hour, NodeLife: time.Hour,
 		Nodes: []certs.Request{{Node: "n1", Hosts: []string{host}}},
 	})

@@ -23,7 +23,7 @@ const unnamedHolder = "xpd background tasks"
 
 // sessionUse records which operation is using a session, and since when.
 type sessionUse struct {
-	span  *dbtrace.Errand
+	span  *dbtrace.Span
 	since time.Time
 }
 
@@ -88,9 +88,9 @@ func (n *node) listUses() []*sessionUse {
 func (r reason) waitStep() dbtrace.Step {
 	switch r { //nolint:exhaustive // all other reasons mean that no primary accepts the work
 	case reasonTooManyClients:
-		return dbtrace.Connection
+		return dbtrace.StepAwaitConnection
 	case reasonConflict:
-		return dbtrace.Database
+		return dbtrace.StepDatabase
 	}
-	return dbtrace.Primary
+	return dbtrace.StepAwaitPrimary
 }

@@ -19,29 +19,29 @@ func TestUse(t *testing.T) {
 	p := startWith(t, c, func(o *pool.Options) { o.MaxConns = minConns })
 	release := make(chan struct{})
 	var all sync.WaitGroup
-	begin := func(name string, until dbtrace.Step) *dbtrace.Errand {
-		e := &dbtrace.Errand{Name: name}
+	begin := func(name string, until dbtrace.Step) *dbtrace.Span {
+		e := &dbtrace.Span{Name: name}
 		all.Go(func() {
-			if err := p.Do(dbtrace.With(t.Context(), e), func(context.Context, *pgx.Conn) error { <-release; return nil }); err != nil {
+			if err := p.Do(dbtrace.WithSpan(t.Context(), e), func(context.Context, *pgx.Conn) error { <-release; return nil }); err != nil {
 				t.Errorf("Do() = %v", err)
 			}
 		})
 		waitFor(t, func() bool { return e.Step() == until })
 		return e
 	}
-	first := begin("first", dbtrace.Primary)
+	first := begin("first", dbtrace.StepAwaitPrimary)
 	for range minConns - 1 {
-		begin("first", dbtrace.Primary)
+		begin("first", dbtrace.StepAwaitPrimary)
 	}
 	p.Retarget(target(1, c, 0))
 	waitFor(t, func() bool { return p.Use().InUse == minConns })
-	second := begin("second", dbtrace.Connection)
-	if u := p.Use(); first.Step() != dbtrace.Database || u.Waiting != 1 || len(u.Holders) != 1 || u.Holders[0].Name != "first" {
+	second := begin("second", dbtrace.StepAwaitConnection)
+	if u := p.Use(); first.Step() != dbtrace.StepDatabase || u.Waiting != 1 || len(u.Holders) != 1 || u.Holders[0].Name != "first" {
 		t.Errorf("step %d, %+v", first.Step(), u)
 	}
 	close(release)
 	all.Wait()
-	if u := p.Use(); u.InUse != 0 || second.Step() != dbtrace.Here {
+	if u := p.Use(); u.InUse != 0 || second.Step() != dbtrace.StepLocal {
 		t.Errorf("afterwards: step %d, %+v", second.Step(), u)
 	}
 }

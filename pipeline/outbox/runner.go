@@ -76,7 +76,7 @@ func (r *Runner) statuses() []pipeline.Status {
 
 // Task returns the background task that sends changes to the sinks.
 func (r *Runner) Task() task.Task {
-	return task.Task{Name: "sinks", Interval: r.Tick, RestFactor: 1, Step: r.step, Stop: r.stop, Findings: r.listFindings}
+	return task.Task{Name: "sinks", Interval: r.Tick, PauseFactor: 1, Step: r.step, Stop: r.stop, Findings: r.listFindings}
 }
 
 // Run runs the task by itself until ctx ends.

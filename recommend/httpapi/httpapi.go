@@ -136,8 +136,8 @@ func (s server) recommend(r *route.Request) (client.Recommendations, error) {
 	if err != nil {
 		return client.Recommendations{}, err
 	}
-	browser := access.PageOf(r.Context()) // nil unless the caller is a browser client
-	if browser != nil && (!browser.Signed() || !browser.SpeaksFor(unit.Type, unit.ID)) {
+	browser := access.BrowserClientOf(r.Context()) // nil unless the caller is a browser client
+	if browser != nil && (!browser.Signed() || !browser.MayActFor(unit.Type, unit.ID)) {
 		return client.Recommendations{}, &problem.Problem{
 			Kind: access.Forbidden(), Field: "unit", Detail: "is not signed for this browser client: have your server issue a signed user token for the unit",
 		}

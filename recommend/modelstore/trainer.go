@@ -197,7 +197,7 @@ func (t *training) readTrainingData(ctx context.Context, settings wire.ModelSett
 			if user != last {
 				g.EndPerson()
 				if last, users = user, users+1; users%10_000 == 0 {
-					t.setProgress("reading events (" + words.Counted(users, "unit") + " so far)")
+					t.setProgress("reading events (" + words.CountNoun(users, "unit") + " so far)")
 				}
 			}
 			g.Add(interaction)

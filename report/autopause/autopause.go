@@ -52,7 +52,7 @@ type Options struct {
 // NewTask returns the background task that checks the guardrails and limits of experiments.
 func NewTask(o Options) task.Task {
 	const restFactor = 20 // The reports of large experiments are expensive, so the task idles for 20 times as long as a check took.
-	return task.Task{Name: "guardrails", Interval: o.Every, RestFactor: restFactor, Step: o.checkExperiments}
+	return task.Task{Name: "guardrails", Interval: o.Every, PauseFactor: restFactor, Step: o.checkExperiments}
 }
 
 // Run runs the task by itself until ctx ends.

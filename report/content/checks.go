@@ -78,7 +78,7 @@ func (c *Checks) warnings() (out []string) {
 		if o.Alarm {
 			out = append(out, fmt.Sprintf("The effect on %s depends on the units' treatment in the experiment %s (%s in both experiments, %s). "+
 				"Expect a different effect without that experiment. To separate the effects, run both experiments in one layer, or as factors of one experiment.",
-				c.Metric, o.Experiment, words.Counted(o.Units, "unit"), pValueText(o.P)))
+				c.Metric, o.Experiment, words.CountNoun(o.Units, "unit"), pValueText(o.P)))
 		}
 	}
 	return out

@@ -30,7 +30,7 @@ func (m Metric) ShownCurrencies() (shown []InCurrency, note string) {
 		}
 	}
 	return m.Others[:shownCurrencies-1], fmt.Sprintf("%s has %s in %s. Only the JSON report lists all currencies.",
-		m.Metric, words.Counted(buyers, "buyer"), moreCurrencies(len(hidden)))
+		m.Metric, words.CountNoun(buyers, "buyer"), moreCurrencies(len(hidden)))
 }
 
 // ShownMetrics returns the entries of Metrics to display, limited in the number of currencies, and a note about the
@@ -63,6 +63,6 @@ func (s Series) Shown() Series {
 		}
 		s.Points[i].Money = p.Money[:shownCurrencies]
 	}
-	s.Problems = append(slices.Clip(s.Problems), fmt.Sprintf("only the CSV and JSON formats include %s in %s", words.Counted(orders, "order"), moreCurrencies(hidden)))
+	s.Problems = append(slices.Clip(s.Problems), fmt.Sprintf("only the CSV and JSON formats include %s in %s", words.CountNoun(orders, "order"), moreCurrencies(hidden)))
 	return s
 }

@@ -79,5 +79,5 @@ func exclusionLines(items []exclusion) (lines []string) {
 }
 
 func spanText(seconds float64) string {
-	return words.ExactSpan(time.Duration(seconds * float64(time.Second)))
+	return words.ExactDuration(time.Duration(seconds * float64(time.Second)))
 }

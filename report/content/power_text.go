@@ -149,9 +149,9 @@ func (q PowerQuery) assumptionsText(scale Scale) string {
 	return strings.Join(parts, ", ") + ". The power (the probability of detecting a real effect) is " + percent(figure.Of(q.Power)) + "."
 }
 
-func daysText(n int) string { return words.Counted(n, "day") }
+func daysText(n int) string { return words.CountNoun(n, "day") }
 
-func weeksText(days int) string { return words.Counted(days/7, "week") }
+func weeksText(days int) string { return words.CountNoun(days/7, "week") }
 
 func unitsText(p PowerPlan) string {
 	if p.Units == nil {

@@ -16,7 +16,7 @@ func Warn(r Report) []string {
 	for _, m := range r.Metrics {
 		unsigned = append(unsigned, m.unsignedParts()...)
 		if n := m.LeftOut.OutOfRange; n > 0 {
-			outOfRange = append(outOfRange, m.Metric+" excludes "+words.Counted(n, "event")+" with out-of-range numbers")
+			outOfRange = append(outOfRange, m.Metric+" excludes "+words.CountNoun(n, "event")+" with out-of-range numbers")
 		}
 	}
 	if unsigned != nil {

@@ -62,7 +62,7 @@ func NewTask(o Options) task.Task {
 		Name: "xpd_experiment_split_p_value",
 		Help: "Always-valid p-value of a running experiment's sample ratio mismatch (SRM) check. A value below 0.001 indicates a mismatch.",
 	}, []string{"experiment"})}
-	return task.Task{Name: "result_alerts", Interval: checkInterval, RestFactor: restFactor, Step: mon.checkExperiments, Stop: mon.reset}
+	return task.Task{Name: "result_alerts", Interval: checkInterval, PauseFactor: restFactor, Step: mon.checkExperiments, Stop: mon.reset}
 }
 
 // Run runs the task by itself until ctx ends.

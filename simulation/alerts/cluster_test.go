@@ -134,7 +134,7 @@ func (b *bed) faults(ctx context.Context, t *testing.T) {
 
 	b.session(ctx, t, b.primary, `CREATE TABLE public.held (id int)`)
 	b.session(ctx, t, b.primary, `BEGIN; LOCK public.held IN EXCLUSIVE MODE`)
-	pgtest.Leave(t, b.session(ctx, t, b.primary, `SELECT`), `INSERT INTO public.held VALUES (1)`) //nolint:contextcheck // the test has its own
+	pgtest.ExecInBackground(t, b.session(ctx, t, b.primary, `SELECT`), `INSERT INTO public.held VALUES (1)`) //nolint:contextcheck // the test has its own
 
 	paused := b.session(ctx, t, slow, `SELECT pg_wal_replay_pause()`)
 

@@ -129,8 +129,8 @@ func keepBusy(t *testing.T, c *pgtest.Cluster) {
 	}
 	session(`CREATE TABLE held ()`)
 	session(`BEGIN; LOCK held`)
-	pgtest.Leave(t, session(`SELECT`), `TABLE held`)
-	pgtest.Leave(t, session(`SELECT`), `TABLE held`)
+	pgtest.ExecInBackground(t, session(`SELECT`), `TABLE held`)
+	pgtest.ExecInBackground(t, session(`SELECT`), `TABLE held`)
 	c.WaitUntil(0, `SELECT count(*) = 2 FROM pg_locks WHERE NOT granted`)
 	c.WaitUntil(1, `SELECT count(*) = 1 FROM pg_database WHERE datconnlimit = 17`)
 }

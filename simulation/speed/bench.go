@@ -112,7 +112,7 @@ func (b *Bench) Close(ctx context.Context) error {
 // Machine describes the hardware and software on which the benchmark runs.
 func (b *Bench) Machine() string {
 	version, _, _ := strings.Cut(b.admin.PgConn().ParameterStatus("server_version"), " ")
-	text := fmt.Sprintf("%d nodes and the load generator on %s, PostgreSQL %s", len(b.Cluster.Members()), words.Counted(runtime.NumCPU(), "CPU"), version)
+	text := fmt.Sprintf("%d nodes and the load generator on %s, PostgreSQL %s", len(b.Cluster.Members()), words.CountNoun(runtime.NumCPU(), "CPU"), version)
 	if host, err := hostfacts.Read(b.Cluster.Dir(), b.Cluster.Dir()); err == nil && len(host.Disks) > 0 {
 		text += fmt.Sprintf(", %s of memory, %s", words.Size(host.Memory), host.Disks[0].Filesystem)
 	}

@@ -97,7 +97,7 @@ func (b *Bench) fill(ctx context.Context, units int) error {
 	}
 	// Block the incremental aggregates, which would otherwise process all these rows and take longer than the
 	// benchmark.
-	if _, err := b.admin.Exec(ctx, `SELECT pg_advisory_lock(`+dblock.Sums+`)`); err != nil {
+	if _, err := b.admin.Exec(ctx, `SELECT pg_advisory_lock(`+dblock.Aggregates+`)`); err != nil {
 		return err
 	}
 	// Fill the index pages only as much as random inserts would. Otherwise every page would split on its next insert.

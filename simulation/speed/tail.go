@@ -82,9 +82,9 @@ func analyzeTail(samples []sample, activities []activitySample) (*Tail, error) {
 		if !ok {
 			return nil, fmt.Errorf("cannot parse xpd's Server-Timing header %q", s.timing)
 		}
-		slow := Slow{Took: simulation.Millis(s.took()), Turn: simulation.Millis(timing.Turn), Parts: map[activity.Part]simulation.Millis{
+		slow := Slow{Took: simulation.Millis(s.took()), Turn: simulation.Millis(timing.Queue), Parts: map[activity.Part]simulation.Millis{
 			activity.Connection: simulation.Millis(timing.Connection),
-			activity.Processor:  simulation.Millis(s.took() - timing.Turn - timing.Connection - timing.Database),
+			activity.Processor:  simulation.Millis(s.took() - timing.Queue - timing.Connection - timing.Database),
 		}}
 		// Assume that the network delay is the same in both directions.
 		until := s.answered.Add(-(s.answered.Sub(s.sent)-timing.Total)/2 - timing.After)

@@ -43,7 +43,7 @@ type Shown struct {
 // five recommendations from the model that an experiment assigns.
 func Demo(ctx context.Context, c *client.Client, s Shop, progress io.Writer) (shown Shown, err error) {
 	fmt.Fprintf(progress, "Loading the views and purchases of %s, who each prefer two of %d categories …\n",
-		words.Counted(s.Customers, "simulated customer"), s.Shelves)
+		words.CountNoun(s.Customers, "simulated customer"), s.Shelves)
 	if err := s.Load(ctx, c); err != nil {
 		return shown, err
 	}

@@ -88,7 +88,7 @@ func (p Picture) describeNoBottleneck() Limit {
 	if rate == 0 {
 		return Limit{Kind: None, Says: "no requests are arriving"}
 	}
-	description := fmt.Sprintf("no bottleneck: %s requests per second, with a p95 latency of at most %s", Rate(rate), words.Brief(p95))
+	description := fmt.Sprintf("no bottleneck: %s requests per second, with a p95 latency of at most %s", Rate(rate), words.PreciseDuration(p95))
 	if part, _ := largestPart(p.Nodes...); part != "" {
 		description += "; the largest share of the request time is " + Label(part)
 	}
@@ -235,7 +235,7 @@ func (p Picture) diagnoseSlowStandbys() Limit {
 	var ids []pgcluster.NodeID
 	var lags []string
 	for _, standby := range s.Standbys {
-		ids, lags = append(ids, standby.Node), append(lags, fmt.Sprintf("%s takes up to %s", standby.Node, words.Brief(standby.Longest)))
+		ids, lags = append(ids, standby.Node), append(lags, fmt.Sprintf("%s takes up to %s", standby.Node, words.PreciseDuration(standby.Longest)))
 	}
 	l.Says, l.Do = l.Says+": "+strings.Join(lags, ", "), explain.MendStandby(ids)
 	return l
@@ -260,7 +260,7 @@ func (p Picture) diagnoseLockQueue(matches func(Block) bool) (Limit, bool) {
 		case h.Service:
 			remedy = "wait for xpd's own operation to finish, or stop the import or change that started the operation"
 		}
-		description := fmt.Sprintf("a lock queue on %s: %s blocks %s", id, holder, words.Counted(len(b.Waiting), "session"))
+		description := fmt.Sprintf("a lock queue on %s: %s blocks %s", id, holder, words.CountNoun(len(b.Waiting), "session"))
 		if !b.blocksService() {
 			description += ", none of which belong to xpd"
 		}

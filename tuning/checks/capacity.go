@@ -92,7 +92,7 @@ func checkShortSessions(f *collector, p Facts, d Database) {
 		return
 	}
 	f.add(Notice, fmt.Sprintf("clients opened %s in %s, for an average of %.1f seconds each; connecting costs more than most statements",
-		words.Counted(d.Sessions, "connection"), words.Span(since), meanSeconds),
+		words.CountNoun(d.Sessions, "connection"), words.CoarseDuration(since), meanSeconds),
 		"use a connection pool in the clients, or put a connection pooler in front of PostgreSQL")
 }
 
@@ -127,7 +127,7 @@ func checkTemporaryFiles(f *collector, n Facts) {
 		}
 		f.database = d.Name
 		f.add(Notice, fmt.Sprintf("statements wrote %s to %s in %s, because their sorts or joins exceeded work_mem%s",
-			words.Size(d.TempBytes), words.Counted(d.TempFiles, "temporary file"), words.Span(since), topWriter),
+			words.Size(d.TempBytes), words.CountNoun(d.TempFiles, "temporary file"), words.CoarseDuration(since), topWriter),
 			fmt.Sprintf("raise work_mem only for these statements: run SET work_mem = '%dMB' before them, or use ALTER ROLE for the role that runs them",
 				max(1, 4*n.intSetting("work_mem")/1024)))
 	}

@@ -174,7 +174,7 @@ func (f *collector) requireStatistics(n Facts) bool {
 // requireAge reports whether statistics have been collected for long enough. If not, it records the check as skipped.
 func (f *collector) requireAge(now, since time.Time) bool {
 	if now.Sub(since) < f.check.minAge {
-		f.skip("at least " + words.Span(f.check.minAge) + " of statistics is required, and PostgreSQL has collected less")
+		f.skip("at least " + words.CoarseDuration(f.check.minAge) + " of statistics is required, and PostgreSQL has collected less")
 		return false
 	}
 	return true
@@ -224,7 +224,9 @@ func (f *collector) skip(reason string) {
 	}
 }
 
-func formatSeconds(s float64) string { return words.Span(time.Duration(s * float64(time.Second))) }
+func formatSeconds(s float64) string {
+	return words.CoarseDuration(time.Duration(s * float64(time.Second)))
+}
 
 // share returns part divided by total, or 0 if total is not positive.
 func share(part, total float64) float64 {

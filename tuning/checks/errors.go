@@ -24,14 +24,14 @@ func checkChecksumFailures(f *collector, n Facts) {
 			remedy = "make another node the primary with pgctl switchover, then replace this node's data with a fresh copy: pgctl reclone " + string(n.Node)
 		}
 		f.database = d.Name
-		f.add(Critical, fmt.Sprintf("%s had a wrong checksum: the disk, the disk controller or the memory is faulty", words.Counted(d.Corrupt, "page")),
+		f.add(Critical, fmt.Sprintf("%s had a wrong checksum: the disk, the disk controller or the memory is faulty", words.CountNoun(d.Corrupt, "page")),
 			remedy+"; also check the host's hardware")
 	}
 }
 
 func checkDeadlocks(f *collector, p Facts, d Database) {
 	if d.Deadlocks > 0 {
-		f.add(Notice, fmt.Sprintf("%s in %s; each deadlock aborted a transaction", words.Counted(d.Deadlocks, "deadlock"), words.Span(p.Server.At.Sub(d.statsSince(p)))),
+		f.add(Notice, fmt.Sprintf("%s in %s; each deadlock aborted a transaction", words.CountNoun(d.Deadlocks, "deadlock"), words.CoarseDuration(p.Server.At.Sub(d.statsSince(p)))),
 			"find the statements in PostgreSQL's log; make all transactions lock rows in the same order, and retry transactions that fail")
 	}
 }

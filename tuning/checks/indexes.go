@@ -127,7 +127,7 @@ func checkMissingIndexes(f *collector, c Cluster) {
 				continue
 			}
 			f.add(Notice, fmt.Sprintf("%s was scanned sequentially %s, reading %s rows on average, compared with %s",
-				t.Name, words.Counted(n, "time"), words.Count(rows[t.ID]/n), words.Counted(lookups[t.ID], "index scan")),
+				t.Name, words.CountNoun(n, "time"), words.Count(rows[t.ID]/n), words.CountNoun(lookups[t.ID], "index scan")),
 				"find the statements that read the table, and index the columns that they filter on; EXPLAIN shows Seq Scan where no index is used")
 		}
 	})
@@ -150,7 +150,7 @@ func checkDuplicateIndexes(f *collector, _ Facts, d Database) {
 		})
 	}
 	for n, i := range valid {
-		if other := candidates[n].Instead(candidates); other >= 0 && i.Size >= mib {
+		if other := candidates[n].FindCovering(candidates); other >= 0 && i.Size >= mib {
 			f.add(Notice, fmt.Sprintf("the index %s on %s (%s) is redundant, because the index %s starts with the same columns",
 				i.Name, i.Table, words.Size(i.Size), candidates[other].Name),
 				"drop the redundant index", "DROP INDEX CONCURRENTLY "+i.Name)

@@ -183,7 +183,7 @@ func checkHugePages(f *collector, n Facts) {
 
 func checkNetwork(f *collector, n Facts) {
 	if h := n.Host; h.Overflows > 0 {
-		f.add(Notice, fmt.Sprintf("the host has refused %s since it booted, because a listen queue overflowed", words.Counted(h.Overflows, "connection")),
+		f.add(Notice, fmt.Sprintf("the host has refused %s since it booted, because a listen queue overflowed", words.CountNoun(h.Overflows, "connection")),
 			"run sysctl net.core.somaxconn=4096, and make clients reuse their connections")
 	}
 	if lost := share(float64(n.Host.Resent), float64(n.Host.Sent)); n.Host.Sent >= 1_000_000 && lost > 0.01 {

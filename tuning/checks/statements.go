@@ -56,7 +56,7 @@ func checkSlowStatements(f *collector, n Facts) {
 	const minMeanMillis = 20 // ms
 	n.reportStatements(f, func(s Statement) bool { return s.Mean >= minMeanMillis },
 		func(s Statement) string {
-			return fmt.Sprintf("a statement takes %.0f ms on average and ran %s, for %s in total", s.Mean, words.Counted(s.Calls, "time"), formatSeconds(s.Total/1000))
+			return fmt.Sprintf("a statement takes %.0f ms on average and ran %s, for %s in total", s.Mean, words.CountNoun(s.Calls, "time"), formatSeconds(s.Total/1000))
 		},
 		"run EXPLAIN (ANALYZE, BUFFERS) to see where the statement spends its time")
 }
@@ -67,7 +67,7 @@ func checkErraticStatements(f *collector, n Facts) {
 		return s.Longest >= minLongestMillis && s.Longest > 50*s.Mean && s.minSlowCalls() >= minOutliers
 	}, func(s Statement) string {
 		return fmt.Sprintf("a statement takes %.2f ms on average, but at least %s of %s took far longer, up to %.0f ms",
-			s.Mean, words.Count(s.minSlowCalls()), words.Counted(s.Calls, "call"), s.Longest)
+			s.Mean, words.Count(s.minSlowCalls()), words.CountNoun(s.Calls, "call"), s.Longest)
 	}, "the slow calls waited for a lock or the disk, or had a different plan; to find the cause, run pgctl settings set log_lock_waits=on and use auto_explain")
 }
 

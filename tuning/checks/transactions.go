@@ -83,12 +83,12 @@ func checkLockQueue(f *collector, p Facts) {
 		q := queues[pid]
 		f.database = q.oldest.Database
 		if pid == 0 { // pg_blocking_pids returns 0 for any prepared transaction.
-			f.add(Warning, fmt.Sprintf("a prepared transaction has blocked %s for up to %s (%s)", words.Counted(q.n, "session"), formatSeconds(q.oldest.Age), q.oldest.Mode),
+			f.add(Warning, fmt.Sprintf("a prepared transaction has blocked %s for up to %s (%s)", words.CountNoun(q.n, "session"), formatSeconds(q.oldest.Age), q.oldest.Mode),
 				"check with the transaction manager, then run COMMIT PREPARED or ROLLBACK PREPARED; the prepared transactions are: "+p.listPrepared(f.database))
 			continue
 		}
 		f.add(Warning, fmt.Sprintf("session %d has blocked %s for up to %s (%s)%s",
-			pid, words.Counted(q.n, "session"), formatSeconds(q.oldest.Age), q.oldest.Mode, p.describeSession(pid)),
+			pid, words.CountNoun(q.n, "session"), formatSeconds(q.oldest.Age), q.oldest.Mode, p.describeSession(pid)),
 			"make the blocking client end its transaction, or terminate its session", fmt.Sprintf("SELECT pg_terminate_backend(%d)", pid))
 	}
 }

@@ -26,7 +26,7 @@ func checkArchiving(f *collector, p Facts) {
 	a := p.Server.Archive
 	if a.LastFail == nil || a.LastDone != nil && a.LastDone.After(*a.LastFail) {
 		if a.Ready >= minBacklog {
-			f.add(Warning, fmt.Sprintf("%s are waiting to be archived: archiving is slower than PostgreSQL writes WAL", words.Counted(a.Ready, "WAL file")),
+			f.add(Warning, fmt.Sprintf("%s are waiting to be archived: archiving is slower than PostgreSQL writes WAL", words.CountNoun(a.Ready, "WAL file")),
 				"make archive_command faster; pgctl settings shows the command")
 		}
 		return
@@ -36,7 +36,7 @@ func checkArchiving(f *collector, p Facts) {
 		s = Critical // Unarchived files accumulate until the disk is full.
 	}
 	f.add(s, fmt.Sprintf("archiving of the WAL file %s fails; %s; PostgreSQL never deletes unarchived WAL, and has accumulated %s so far",
-		a.File, a.describeLastSuccess(), words.Counted(a.Ready, "file")),
+		a.File, a.describeLastSuccess(), words.CountNoun(a.Ready, "file")),
 		"fix the error of archive_command that PostgreSQL's log shows; or stop archiving with pgctl settings set archive_command=/bin/true "+
 			"(or in xpd.yaml, if the command is set there), which makes point-in-time recovery impossible from then on")
 }
@@ -88,7 +88,7 @@ func checkForcedCheckpoints(f *collector, p Facts) {
 		s = Warning
 	}
 	f.add(s, fmt.Sprintf("%s of %s were forced early, because the WAL reached max_wal_size (%s MB); each checkpoint slows down writes for a while",
-		words.Percent(forcedShare), words.Counted(w.Requested+w.Timed, "checkpoint"), p.Server.Settings["max_wal_size"]),
+		words.Percent(forcedShare), words.CountNoun(w.Requested+w.Timed, "checkpoint"), p.Server.Settings["max_wal_size"]),
 		fmt.Sprintf("if there is enough disk space, run pgctl settings set max_wal_size=%dMB", 2*p.intSetting("max_wal_size")))
 }
 
@@ -101,7 +101,7 @@ func (n Facts) intSetting(name string) int64 {
 func checkBackendWrites(f *collector, p Facts) {
 	w := p.Server.Writer
 	if w.Synced > 0 {
-		f.add(Warning, fmt.Sprintf("backends had to fsync files themselves %s, which delayed their statements", words.Counted(w.Synced, "time")),
+		f.add(Warning, fmt.Sprintf("backends had to fsync files themselves %s, which delayed their statements", words.CountNoun(w.Synced, "time")),
 			"the disk is too slow for the checkpoints: spread them out with pgctl settings set checkpoint_timeout=15min")
 	}
 	backendShare := share(float64(w.Backends), float64(w.Backends+w.Written+w.Cleaned))
@@ -109,7 +109,7 @@ func checkBackendWrites(f *collector, p Facts) {
 		return
 	}
 	f.add(Notice, fmt.Sprintf("backends wrote %s of all dirty buffers themselves, and the background writer stopped %s at its limit of %s per round",
-		words.Percent(backendShare), words.Counted(w.Stopped, "time"), words.Counted(p.intSetting("bgwriter_lru_maxpages"), "page")),
+		words.Percent(backendShare), words.CountNoun(w.Stopped, "time"), words.CountNoun(p.intSetting("bgwriter_lru_maxpages"), "page")),
 		fmt.Sprintf("raise the limit with pgctl settings set bgwriter_lru_maxpages=%d", min(1000, max(100, 4*p.intSetting("bgwriter_lru_maxpages")))))
 }
 
@@ -119,7 +119,7 @@ func checkWALBuffers(f *collector, p Facts) {
 	if pages := p.intSetting("wal_buffers"); w.Full < 1000 || share(float64(w.Full), float64(w.Record)) <= 0.001 || pages >= maxUsefulPages {
 		return
 	}
-	f.add(Notice, fmt.Sprintf("the WAL buffers (%s) were full %s", words.Size(p.intSetting("wal_buffers")*8192), words.Counted(w.Full, "time")),
+	f.add(Notice, fmt.Sprintf("the WAL buffers (%s) were full %s", words.Size(p.intSetting("wal_buffers")*8192), words.CountNoun(w.Full, "time")),
 		"run pgctl settings set wal_buffers=64MB, then pgctl restart --all")
 }
 
@@ -140,7 +140,7 @@ func checkRecoveryConflicts(f *collector, n Facts) {
 			continue
 		}
 		f.database = d.Name
-		f.add(Notice, fmt.Sprintf("recovery conflicts cancelled %s in %s", words.Counted(d.Conflicts, "statement"), words.Span(since)),
+		f.add(Notice, fmt.Sprintf("recovery conflicts cancelled %s in %s", words.CountNoun(d.Conflicts, "statement"), words.CoarseDuration(since)),
 			"let the statements finish with pgctl settings set hot_standby_feedback=on, which retains dead tuples while they run; or run the statements on the primary")
 	}
 }

@@ -196,8 +196,8 @@ func (b bed) provoke(c *pgx.Conn) {
 
 	idle, busy, waiting := b.connect(0, shop), b.connect(0, shop), b.connect(0, shop)
 	b.exec(idle, `BEGIN; LOCK TABLE "My ""Shop"""."Child"`)
-	pgtest.Leave(b.t, waiting, `TABLE "My ""Shop"""."Child"`)
-	pgtest.Leave(b.t, busy, "SELECT pg_sleep(600)")
+	pgtest.ExecInBackground(b.t, waiting, `TABLE "My ""Shop"""."Child"`)
+	pgtest.ExecInBackground(b.t, busy, "SELECT pg_sleep(600)")
 	b.deadlock()
 	standby := b.connect(1, shop)
 	b.exec(standby, `SET enable_seqscan = off; SELECT FROM "My ""Shop"""."user" WHERE note = 'x'`)

@@ -25,7 +25,7 @@ func (c Catalog) Redundant(database string) []Finding {
 	}
 	var out []Finding
 	for n, i := range c.Indexes {
-		other := candidates[n].Instead(candidates)
+		other := candidates[n].FindCovering(candidates)
 		if other < 0 || i.Size < minIndexSize {
 			continue
 		}

@@ -20,8 +20,8 @@ const maxList = 100 // the maximum number of values in a list attribute
 
 // Attributes parses targeting attributes: strings, numbers, booleans and lists of these. A null attribute counts as
 // absent, and invalid attributes are dropped and reported.
-func Attributes(in map[string]json.RawMessage) (map[string]any, LeftOut) {
-	var dropped LeftOut
+func Attributes(in map[string]json.RawMessage) (map[string]any, DroppedFields) {
+	var dropped DroppedFields
 	out := make(map[string]any, len(in))
 	for _, name := range slices.Sorted(maps.Keys(in)) { // Sorting makes the warnings deterministic.
 		switch value, err := parseAttribute(in[name]); {

@@ -8,11 +8,11 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// LeftOut lists the invalid parts of a request that were dropped without failing the request.
-type LeftOut []*experiment.InvalidError
+// DroppedFields lists the invalid parts of a request that were dropped without failing the request.
+type DroppedFields []*experiment.InvalidError
 
 // Warnings returns one warning for each dropped part.
-func (dropped LeftOut) Warnings() []string {
+func (dropped DroppedFields) Warnings() []string {
 	const maxFieldBytes = 100 // limits the field name, which the client chooses
 	var out []string
 	for _, e := range dropped {

@@ -21,11 +21,11 @@ func isLongID(v experiment.Value, text json.RawMessage) bool {
 
 // Properties parses the properties of an event. A null property counts as absent, and invalid properties are dropped
 // and reported.
-func Properties(in map[string]json.RawMessage) (map[string]experiment.Value, LeftOut) {
+func Properties(in map[string]json.RawMessage) (map[string]experiment.Value, DroppedFields) {
 	if len(in) == 0 {
 		return nil, nil
 	}
-	var invalid LeftOut
+	var invalid DroppedFields
 	parsed := make(map[string]experiment.Value, len(in))
 	for _, name := range slices.Sorted(maps.Keys(in)) { // Sorting makes the warnings deterministic.
 		var v experiment.Value

@@ -21,8 +21,8 @@ import (
 // Timeout limits one delivery attempt.
 const Timeout = 10 * time.Second
 
-// Keys reads the credentials that r needs from the credentials file.
-func Keys(r notify.Receiver, file string) (map[string]string, error) {
+// ReadCredentials reads the credentials that r needs from the credentials file.
+func ReadCredentials(r notify.Receiver, file string) (map[string]string, error) {
 	if len(r.Keys()) == 0 {
 		return map[string]string{}, nil
 	}
@@ -43,7 +43,7 @@ func Keys(r notify.Receiver, file string) (map[string]string, error) {
 func Send(ctx context.Context, r notify.Receiver, credentialsFile string, m notify.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	secrets, err := Keys(r, credentialsFile)
+	secrets, err := ReadCredentials(r, credentialsFile)
 	if err != nil {
 		return err
 	}

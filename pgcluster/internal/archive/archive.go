@@ -34,26 +34,26 @@ type Query func(ctx context.Context, do func(context.Context, *pgx.Conn) error) 
 
 // Archive manages the WAL archiving of one node's PostgreSQL.
 type Archive struct {
-	Data    string // the data directory
-	Left    string // spool directory for a former primary's unarchived WAL; created on demand
-	Owner   userfs.Owner
-	Environ func() []string // returns the environment for archive_command
-	Running func() bool     // reports whether the local server responds
-	Local   Query           // queries the local server
-	Primary Query           // queries the primary, which may be the local server
-	Log     *slog.Logger
-	// Keep returns the function that archives a file in place of archive_command, or nil.
-	Keep func() func(ctx context.Context, path string) error
+	Data     string // the data directory
+	SpoolDir string // spool directory for a former primary's unarchived WAL; created on demand
+	Owner    userfs.Owner
+	Environ  func() []string // returns the environment for archive_command
+	Running  func() bool     // reports whether the local server responds
+	Local    Query           // queries the local server
+	Primary  Query           // queries the primary, which may be the local server
+	Log      *slog.Logger
+	// ArchiveFunc returns the function that archives a file in place of archive_command, or nil.
+	ArchiveFunc func() func(ctx context.Context, path string) error
 }
 
-// Behind reports whether any files are waiting for PostgreSQL's archiver.
-func (a *Archive) Behind() bool { return len(a.listReady()) > 0 }
+// HasBacklog reports whether any files are waiting for PostgreSQL's archiver.
+func (a *Archive) HasBacklog() bool { return len(a.listReady()) > 0 }
 
 // Await waits, at most until deadline, for the archiver to catch up before a primary is stopped.
 func (a *Archive) Await(ctx context.Context, deadline time.Time) error {
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	err := poll.Until(ctx, 50*time.Millisecond, func(context.Context) (bool, error) { return !a.Behind(), nil })
+	err := poll.Until(ctx, 50*time.Millisecond, func(context.Context) (bool, error) { return !a.HasBacklog(), nil })
 	if errors.Is(err, context.DeadlineExceeded) {
 		a.Log.WarnContext(ctx, "the WAL archiver did not catch up before shutdown; the remaining files will be archived later", "files", len(a.listReady()))
 		return nil
@@ -75,7 +75,7 @@ func (a *Archive) Run(ctx context.Context) {
 			continue
 		}
 		var err error
-		if archiveFunc := a.Keep(); archiveFunc != nil {
+		if archiveFunc := a.ArchiveFunc(); archiveFunc != nil {
 			err = a.archiveWithFunc(ctx, archiveFunc, names)
 		} else {
 			err = a.Local(ctx, func(_ context.Context, conn *pgx.Conn) error { return a.archiveWithCommand(ctx, conn, &retries, names) })
@@ -91,7 +91,7 @@ func (a *Archive) Run(ctx context.Context) {
 // stops at the first error, because readers of the archive assume that a file's predecessors are archived too.
 func (a *Archive) archiveWithFunc(ctx context.Context, archiveFunc func(context.Context, string) error, names []string) error {
 	for _, name := range names {
-		path := filepath.Join(a.Left, name)
+		path := filepath.Join(a.SpoolDir, name)
 		if err := archiveFunc(ctx, path); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
@@ -129,7 +129,7 @@ func (a *Archive) archiveWithCommand(ctx context.Context, conn *pgx.Conn, retrie
 func (a *Archive) archiveFiles(ctx context.Context, command string, retries *retryState, names []string) error {
 	var errs []error
 	for _, name := range names {
-		path := filepath.Join(a.Left, name)
+		path := filepath.Join(a.SpoolDir, name)
 		err := a.archiveFile(ctx, command, path)
 		switch previous := retries.failures[name]; {
 		case ctx.Err() != nil:
@@ -187,8 +187,8 @@ SELECT coalesce(last_failed_wal, ''), extract(epoch FROM now() - coalesce(last_a
 FROM pg_stat_archiver
 WHERE last_failed_time > coalesce(last_archived_time, '-infinity') AND NOT pg_is_in_recovery()`
 
-// Look returns the archive's backlog and last failure, or nil if there is neither.
-func (a *Archive) Look(ctx context.Context, conn *pgx.Conn) (*pgcluster.Archive, error) {
+// ReadStatus returns the archive's backlog and last failure, or nil if there is neither.
+func (a *Archive) ReadStatus(ctx context.Context, conn *pgx.Conn) (*pgcluster.Archive, error) {
 	out := pgcluster.Archive{Waiting: len(a.listSpooled())}
 	if !a.isStandby() {
 		out.Waiting += len(a.listReady())

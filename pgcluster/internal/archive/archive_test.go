@@ -15,7 +15,7 @@ func TestArchiveFiles_dropsAFileOnlyIfOthersAreAcceptedMeanwhile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	a := &Archive{
-		Data: dir, Left: dir, Environ: os.Environ, Log: slog.New(slog.DiscardHandler),
+		Data: dir, SpoolDir: dir, Environ: os.Environ, Log: slog.New(slog.DiscardHandler),
 		Primary: func(context.Context, func(context.Context, *pgx.Conn) error) error { return errors.New("unreachable") },
 	}
 	retries := retryState{failures: map[string]fileFailures{}}

@@ -45,9 +45,9 @@ func (a *Archive) isStandby() bool {
 	return err == nil
 }
 
-// Save copies a former primary's unarchived WAL into the spool directory, as far as that WAL is on the timeline history lineage.
+// SpoolUnarchived copies a former primary's unarchived WAL into the spool directory, as far as that WAL is on the timeline history lineage.
 // Failures, such as a full disk, are only logged. The node must rejoin anyway, because commits may be waiting for it.
-func (a *Archive) Save(ctx context.Context, lineage pgcluster.Lineage) {
+func (a *Archive) SpoolUnarchived(ctx context.Context, lineage pgcluster.Lineage) {
 	segments, err := a.wal().Segments()
 	if err != nil || len(segments) == 0 || a.isStandby() {
 		return // there is nothing to save
@@ -79,13 +79,13 @@ func (a *Archive) saveFile(name string) error {
 		return err
 	}
 	defer from.Close()
-	if free, err := disk.Free(filepath.Dir(a.Left)); err == nil && free < minFreeBytes {
-		return fmt.Errorf("not enough disk space: only %d MB is free in %s", free>>20, filepath.Dir(a.Left))
+	if free, err := disk.Free(filepath.Dir(a.SpoolDir)); err == nil && free < minFreeBytes {
+		return fmt.Errorf("not enough disk space: only %d MB is free in %s", free>>20, filepath.Dir(a.SpoolDir))
 	}
-	if err := a.Owner.Mkdir(a.Left); err != nil {
+	if err := a.Owner.Mkdir(a.SpoolDir); err != nil {
 		return err
 	}
-	path := filepath.Join(a.Left, name)
+	path := filepath.Join(a.SpoolDir, name)
 	if err := a.Owner.Create(path+tempSuffix, nil); err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (a *Archive) saveFile(name string) error {
 
 // listSpooled lists the saved files that still have to be archived, oldest first.
 func (a *Archive) listSpooled() []string {
-	entries, err := a.Owner.ReadDir(a.Left)
+	entries, err := a.Owner.ReadDir(a.SpoolDir)
 	if err != nil {
 		return nil
 	}

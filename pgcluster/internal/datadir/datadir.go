@@ -20,10 +20,10 @@ import (
 // Dir is a node's PostgreSQL data directory.
 type Dir struct {
 	Path string
-	// Mark is the path of a marker file that exists while the data in Path is inconsistent.
-	Mark  string
-	Node  pgcluster.NodeID
-	Owner userfs.Owner
+	// MarkerPath is the path of a marker file that exists while the data in Path is inconsistent.
+	MarkerPath string
+	Node       pgcluster.NodeID
+	Owner      userfs.Owner
 }
 
 // stagingPrefix is the name prefix of the directories that the agent keeps inside the data directory when that is a
@@ -36,17 +36,17 @@ func (d Dir) isMountPoint() bool {
 	return err == nil && m
 }
 
-// Beside returns a path on the same file system for a data directory that is waiting to be installed or has been
+// SiblingPath returns a path on the same file system for a data directory that is waiting to be installed or has been
 // replaced.
-func (d Dir) Beside(name string) string {
+func (d Dir) SiblingPath(name string) string {
 	if d.isMountPoint() {
 		return filepath.Join(d.Path, stagingPrefix+name)
 	}
 	return d.Path + "." + name
 }
 
-// Above returns the directory that needs free space for a copy.
-func (d Dir) Above() string {
+// StagingParent returns the directory that needs free space for a copy.
+func (d Dir) StagingParent() string {
 	if d.isMountPoint() {
 		return d.Path
 	}
@@ -66,18 +66,18 @@ func isData(e fs.DirEntry) bool {
 	return e.Name() != "lost+found" && !strings.HasPrefix(e.Name(), stagingPrefix)
 }
 
-// Torn reports whether the data is marked as inconsistent, for example during a rewind.
-func (d Dir) Torn() bool { return exists(d.Mark) }
+// IsInconsistent reports whether the data is marked as inconsistent, for example during a rewind.
+func (d Dir) IsInconsistent() bool { return exists(d.MarkerPath) }
 
-// Whole reports whether the data exists and is not marked as inconsistent.
-func (d Dir) Whole() bool { return d.Exists() && !d.Torn() }
+// IsConsistent reports whether the data exists and is not marked as inconsistent.
+func (d Dir) IsConsistent() bool { return d.Exists() && !d.IsInconsistent() }
 
-// Tear marks the data as inconsistent, before an operation that rewrites the data in place.
-func (d Dir) Tear() error { return d.Owner.Replace(d.Mark, nil) }
+// MarkInconsistent marks the data as inconsistent, before an operation that rewrites the data in place.
+func (d Dir) MarkInconsistent() error { return d.Owner.Replace(d.MarkerPath, nil) }
 
-// Mend marks the data as consistent again, by removing the marker file.
-func (d Dir) Mend() error {
-	if err := d.Owner.RemoveDurably(d.Mark); err != nil {
+// MarkConsistent marks the data as consistent again, by removing the marker file.
+func (d Dir) MarkConsistent() error {
+	if err := d.Owner.RemoveDurably(d.MarkerPath); err != nil {
 		return fmt.Errorf("mark the data directory as consistent: %w", err)
 	}
 	return nil
@@ -108,10 +108,10 @@ func (d Dir) Install(newPath, oldPath string) error {
 		if err := d.Owner.RenameDurably(newPath, d.Path); err != nil {
 			return fmt.Errorf("install data directory: %w", err)
 		}
-		return d.Mend()
+		return d.MarkConsistent()
 	}
 	// The files move one by one, so the directory is inconsistent until all have moved.
-	if err := d.Tear(); err != nil {
+	if err := d.MarkInconsistent(); err != nil {
 		return fmt.Errorf("install data directory: %w", err)
 	}
 	err := errors.Join(d.Owner.Mkdir(oldPath), d.moveData(d.Path, oldPath))
@@ -121,11 +121,11 @@ func (d Dir) Install(newPath, oldPath string) error {
 	if err != nil {
 		return fmt.Errorf("install data directory inside its mount point: %w", err)
 	}
-	return d.Mend()
+	return d.MarkConsistent()
 }
 
-// TakeAway moves the data directory to the given path, for later deletion.
-func (d Dir) TakeAway(to string) error {
+// MoveOut moves the data directory to the given path, for later deletion.
+func (d Dir) MoveOut(to string) error {
 	var err error
 	if d.isMountPoint() {
 		err = errors.Join(d.Owner.Mkdir(to), d.moveData(d.Path, to))
@@ -173,29 +173,31 @@ func (d Dir) moveData(from, to string) error {
 	return errors.Join(d.Owner.SyncDir(from), d.Owner.SyncDir(to))
 }
 
-// OwnMount gives the mount point and its lost+found to PostgreSQL's user if the data directory is a mount point.
+// ChownMountPoint gives the mount point and its lost+found to PostgreSQL's user if the data directory is a mount point.
 // PostgreSQL requires exclusive ownership, and base backups read every entry.
-func (d Dir) OwnMount() error {
+func (d Dir) ChownMountPoint() error {
 	if d.Owner.Credential == nil || !d.isMountPoint() {
 		return nil
 	}
-	err := errors.Join(d.Owner.Provide(d.Path), d.Owner.Chmod(d.Path, 0o700))
+	err := errors.Join(d.Owner.MkdirAndChown(d.Path), d.Owner.Chmod(d.Path, 0o700))
 	if found := filepath.Join(d.Path, "lost+found"); exists(found) {
-		err = errors.Join(err, d.Owner.Provide(found))
+		err = errors.Join(err, d.Owner.MkdirAndChown(found))
 	}
 	return err
 }
 
-// Old returns a new path for a data directory that is being replaced.
-func (d Dir) Old() string { return d.Beside(fmt.Sprintf("old-%d", time.Now().UnixNano())) }
+// NewReplacedPath returns a new path for a data directory that is being replaced.
+func (d Dir) NewReplacedPath() string {
+	return d.SiblingPath(fmt.Sprintf("old-%d", time.Now().UnixNano()))
+}
 
-// Half returns the path to which a data directory is moved for deletion, so that a partly deleted directory is never
+// TrashPath returns the path to which a data directory is moved for deletion, so that a partly deleted directory is never
 // mistaken for data.
-func (d Dir) Half() string { return d.Beside("half") }
+func (d Dir) TrashPath() string { return d.SiblingPath("half") }
 
 // listOld returns the replaced data directories, oldest first.
 func (d Dir) listOld() ([]string, error) {
-	old, err := d.Owner.Glob(d.Beside("old-*")) // Glob sorts the names.
+	old, err := d.Owner.Glob(d.SiblingPath("old-*")) // Glob sorts the names.
 	if err != nil {
 		return nil, fmt.Errorf("list replaced data directories: %w", err)
 	}

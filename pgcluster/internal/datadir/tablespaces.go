@@ -34,8 +34,8 @@ func Tablespaces(ctx context.Context, conn *pgx.Conn) ([]Tablespace, error) {
 	})
 }
 
-// PlaceCopies chooses a new directory for the local copy of each tablespace, and stores the path in To.
-func (d Dir) PlaceCopies(tablespaces []Tablespace) {
+// AssignCopyPaths chooses a new directory for the local copy of each tablespace, and stores the path in To.
+func (d Dir) AssignCopyPaths(tablespaces []Tablespace) {
 	name := fmt.Sprintf("%s%d", d.copyPrefix(), time.Now().UnixNano())
 	for i := range tablespaces {
 		tablespaces[i].To = filepath.Join(baseLocation(tablespaces[i].From), name)
@@ -61,8 +61,8 @@ func (t Tablespace) Mapping() string {
 	return "--tablespace-mapping=" + escape(t.From) + "=" + escape(t.To)
 }
 
-// MakeCopies creates the directories for tablespace copies, and deletes the directories of interrupted copies.
-func (d Dir) MakeCopies(tablespaces []Tablespace) error {
+// CreateCopyDirs creates the directories for tablespace copies, and deletes the directories of interrupted copies.
+func (d Dir) CreateCopyDirs(tablespaces []Tablespace) error {
 	used, err := d.usedTablespaces()
 	if err != nil {
 		return err
@@ -101,7 +101,7 @@ func (d Dir) prepareLocation(path string) error {
 		entries, _ := d.Owner.ReadDir(path)
 		entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return !isData(e) })
 		if len(entries) > 0 && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !d.isOwnCopy(e.Name()) }) {
-			err = d.Owner.Provide(path)
+			err = d.Owner.MkdirAndChown(path)
 		}
 	}
 	return wrapTablespaceError(path, err)

@@ -26,8 +26,8 @@ func TestMakeCopies_inDirectoriesOwnedByRoot(t *testing.T) {
 	d := datadir.Dir{Path: filepath.Join(top, "data"), Node: "n1", Owner: userfs.Owner{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}}
 	for path, want := range map[string]error{"etc": fs.ErrPermission, "etc/cron.d": fs.ErrPermission, "new": fs.ErrPermission, "earlier": nil} {
 		spaces := []datadir.Tablespace{{From: filepath.Join(top, path)}}
-		d.PlaceCopies(spaces)
-		if err := d.MakeCopies(spaces); !errors.Is(err, want) {
+		d.AssignCopyPaths(spaces)
+		if err := d.CreateCopyDirs(spaces); !errors.Is(err, want) {
 			t.Errorf("a copy in %s: %v, want %v", path, err, want)
 		}
 	}

@@ -25,12 +25,12 @@ type PostgreSQL struct {
 	Dir string // directory of the binaries
 }
 
-// Wish specifies which installation to find. The zero value selects the newest version that xpd was tested with.
-type Wish struct {
-	Dir     string // if set, use only the binaries in this directory
-	Major   int    // required major version; 0 accepts any
-	Whose   string // the object that requires that version, such as the data directory; used in errors
-	Untried bool   // also accept versions that xpd was not tested with
+// Criteria specifies which installation to find. The zero value selects the newest version that xpd was tested with.
+type Criteria struct {
+	Dir           string // if set, use only the binaries in this directory
+	Major         int    // required major version; 0 accepts any
+	RequiredBy    string // the object that requires that version, such as the data directory; used in errors
+	AllowUntested bool   // also accept versions that xpd was not tested with
 
 	User *syscall.Credential // user that runs the binaries; nil for the user of this process
 	Root string              // root of the host's file system; empty for /
@@ -38,7 +38,7 @@ type Wish struct {
 
 // ForData returns w restricted to the major version of the data directory dir. The argument version is the content of
 // PG_VERSION, and is empty if there is no data.
-func (w Wish) ForData(dir string, version []byte) (Wish, error) {
+func (w Criteria) ForData(dir string, version []byte) (Criteria, error) {
 	if len(version) == 0 {
 		return w, nil
 	}
@@ -46,12 +46,12 @@ func (w Wish) ForData(dir string, version []byte) (Wish, error) {
 	if err != nil {
 		return w, fmt.Errorf("%s: %w", dir, err)
 	}
-	w.Major, w.Whose = v.Major, dir
+	w.Major, w.RequiredBy = v.Major, dir
 	return w, nil
 }
 
 // Find returns the installation that matches w.
-func (w Wish) Find() (PostgreSQL, error) {
+func (w Criteria) Find() (PostgreSQL, error) {
 	if w.Dir != "" {
 		return w.checkDir(w.Dir)
 	}
@@ -72,12 +72,12 @@ func (w Wish) Find() (PostgreSQL, error) {
 
 // candidates returns the major versions for a new cluster in order of preference. Untested versions come last, so that
 // the error can name such a version if no other is installed.
-func (w Wish) candidates() []int {
+func (w Criteria) candidates() []int {
 	const future = 10 // how many major versions beyond the newest known version to consider
 	var accepted, untested []int
 	known := pgcluster.Versions()
 	for major := known[len(known)-1].Major + future; major >= known[0].Major; major-- {
-		if v, _ := pgcluster.ParseVersion(strconv.Itoa(major)); v.Untried && !w.Untried { // ParseVersion fails only for older versions.
+		if v, _ := pgcluster.ParseVersion(strconv.Itoa(major)); v.Untried && !w.AllowUntested { // ParseVersion fails only for older versions.
 			untested = append(untested, major)
 		} else {
 			accepted = append(accepted, major)
@@ -86,8 +86,8 @@ func (w Wish) candidates() []int {
 	return append(accepted, untested...)
 }
 
-func (w Wish) checkDir(dir string) (PostgreSQL, error) {
-	text, err := Ask(dir, w.User)
+func (w Criteria) checkDir(dir string) (PostgreSQL, error) {
+	text, err := QueryVersion(dir, w.User)
 	if err != nil {
 		return PostgreSQL{}, fmt.Errorf("cannot run PostgreSQL in %q: %w", dir, err)
 	}
@@ -97,8 +97,8 @@ func (w Wish) checkDir(dir string) (PostgreSQL, error) {
 		return PostgreSQL{}, fmt.Errorf("%s: %w", dir, err)
 	case w.Major != 0 && v.Major != w.Major:
 		return PostgreSQL{}, fmt.Errorf("%s requires PostgreSQL %d, but the binaries in %s are version %d: omit --pg-bin, or set it to the binaries of version %d",
-			w.Whose, w.Major, dir, v.Major, w.Major)
-	case v.Untried && !w.Untried:
+			w.RequiredBy, w.Major, dir, v.Major, w.Major)
+	case v.Untried && !w.AllowUntested:
 		return PostgreSQL{}, fmt.Errorf("PostgreSQL %d in %s has not been tested with xpd, which supports %s: use a supported version, or pass --pg-untried",
 			v.Major, dir, pgcluster.TriedVersions())
 	}
@@ -107,8 +107,8 @@ func (w Wish) checkDir(dir string) (PostgreSQL, error) {
 
 const versionTimeout = 30 * time.Second
 
-// Ask runs "postgres --version" in dir and returns the full version, including the minor version.
-func Ask(dir string, user *syscall.Credential) (string, error) {
+// QueryVersion runs "postgres --version" in dir and returns the full version, including the minor version.
+func QueryVersion(dir string, user *syscall.Credential) (string, error) {
 	program, err := filepath.Abs(filepath.Join(dir, "postgres"))
 	if err != nil {
 		return "", err
@@ -129,7 +129,7 @@ func Ask(dir string, user *syscall.Credential) (string, error) {
 }
 
 // notInstalledError returns an error that says which package to install and from where.
-func (w Wish) notInstalledError() error {
+func (w Criteria) notInstalledError() error {
 	debian, known := w.debianRelease(), pgcluster.Versions()
 	shipped := slices.IndexFunc(known, func(v pgcluster.Version) bool { return v.Debian == debian && debian != "" }) // the version that the host's Debian ships
 	if w.Major == 0 {
@@ -140,7 +140,7 @@ func (w Wish) notInstalledError() error {
 		return fmt.Errorf("PostgreSQL is not installed (xpd supports %s): run apt-get install %s, or pass the directory of the binaries with --pg-bin",
 			pgcluster.TriedVersions(), name)
 	}
-	text := fmt.Sprintf("%s requires PostgreSQL %d, which is not installed on this host: run apt-get install postgresql-%d", w.Whose, w.Major, w.Major)
+	text := fmt.Sprintf("%s requires PostgreSQL %d, which is not installed on this host: run apt-get install postgresql-%d", w.RequiredBy, w.Major, w.Major)
 	switch wanted, _ := pgcluster.ParseVersion(strconv.Itoa(w.Major)); { // A version that is too old to parse has no Debian release either.
 	case shipped < 0:
 		text += ", or pass the directory of the binaries with --pg-bin"
@@ -155,7 +155,7 @@ func (w Wish) notInstalledError() error {
 }
 
 // debianRelease returns the host's Debian release number, or "" on other systems.
-func (w Wish) debianRelease() string {
+func (w Criteria) debianRelease() string {
 	text, _ := userfs.Owner{Credential: w.User}.ReadFile(w.Root + "/etc/debian_version") // A host without this file is not Debian.
 	release, _, _ := strings.Cut(strings.TrimSpace(string(text)), ".")
 	if release == "forky/sid" { // This release has no number in the file until it is published.

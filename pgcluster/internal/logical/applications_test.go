@@ -42,7 +42,7 @@ func expectTakeover(t *testing.T, from, to server, s logical.Stream) {
 	if st, err := s.Check(t.Context()); err != nil || len(st.Gaps) > 0 {
 		t.Fatalf("Check() = %+v, %v, want no gap", st, err)
 	}
-	must(t, s.Settle, s.Unsubscribe, s.Unpublish)
+	must(t, s.Finalize, s.Unsubscribe, s.Unpublish)
 	if diff := cmp.Diff(from.dump(), to.dump()); diff != "" {
 		t.Errorf("dumps (-from +to):\n%s", diff)
 	}

@@ -13,11 +13,11 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Standing is the replication status: the work that remains before the target server (To) can take over from the source (From).
-type Standing struct {
-	Behind uint64   // bytes of WAL that To has not confirmed
-	Copied int64    // bytes of the tables that cannot be streamed and must be copied in full
-	Gaps   []string // differences that cannot be replicated, and that would make the finalization fail
+// Status is the replication status: the work that remains before the target server (To) can take over from the source (From).
+type Status struct {
+	LagBytes    uint64   // bytes of WAL that To has not confirmed
+	BytesToCopy int64    // bytes of the tables that cannot be streamed and must be copied in full
+	Gaps        []string // differences that cannot be replicated, and that would make the finalization fail
 }
 
 const (
@@ -97,9 +97,9 @@ func (p pair) findRemainingWork(ctx context.Context) (remainingWork, error) {
 }
 
 // Check returns the status of the stream, or ErrBroken. It does not block clients.
-func (s Stream) Check(ctx context.Context) (Standing, error) {
+func (s Stream) Check(ctx context.Context) (Status, error) {
 	var mu sync.Mutex
-	var st Standing
+	var st Status
 	gaps, err := s.forEachPair(ctx, func(ctx context.Context, p pair) error {
 		slot, err := p.checkIntact(ctx)
 		if err != nil {
@@ -108,14 +108,14 @@ func (s Stream) Check(ctx context.Context) (Standing, error) {
 		r, err := p.findRemainingWork(ctx)
 		mu.Lock()
 		defer mu.Unlock()
-		st.Behind, st.Gaps = max(st.Behind, uint64(max(0, slot.lag))), append(st.Gaps, r.gaps...)
+		st.LagBytes, st.Gaps = max(st.LagBytes, uint64(max(0, slot.lag))), append(st.Gaps, r.gaps...)
 		for _, t := range r.tables {
-			st.Copied += t.Bytes
+			st.BytesToCopy += t.Bytes
 		}
 		return err
 	})
 	if err != nil {
-		return Standing{}, fmt.Errorf("check logical replication: %w", err)
+		return Status{}, fmt.Errorf("check logical replication: %w", err)
 	}
 	st.Gaps = dedupeGaps(append(st.Gaps, gaps...))
 	return st, nil
@@ -125,9 +125,9 @@ func (s Stream) Check(ctx context.Context) (Standing, error) {
 // roles.
 func dedupeGaps(gaps []string) []string { return slices.Compact(slices.Sorted(slices.Values(gaps))) }
 
-// Settle finalizes the replication: it transfers everything that is still missing on To and flushes it to To's disk. Writes
+// Finalize finalizes the replication: it transfers everything that is still missing on To and flushes it to To's disk. Writes
 // on From must have stopped. After an error, such as a [GapError], writes on From may resume and the stream continues.
-func (s Stream) Settle(ctx context.Context) error {
+func (s Stream) Finalize(ctx context.Context) error {
 	var mu sync.Mutex
 	var found []string
 	var once sync.Once

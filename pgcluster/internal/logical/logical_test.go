@@ -171,13 +171,13 @@ func TestStream_replicatesAllChanges(t *testing.T) {
 	if got := to.must("shop", "SELECT count(*) FROM item"); got[0] != "102" {
 		t.Errorf("%s items have streamed, want 102", got)
 	}
-	if st, err := s.Check(t.Context()); err != nil || len(st.Gaps) > 0 || st.Copied == 0 {
+	if st, err := s.Check(t.Context()); err != nil || len(st.Gaps) > 0 || st.BytesToCopy == 0 {
 		t.Errorf("Check() = %+v, %v, want something to copy and no gap", st, err)
 	}
-	must(t, s.Settle)
+	must(t, s.Finalize)
 	from.must("shop", `INSERT INTO item (name) VALUES ('after all'); INSERT INTO watched VALUES (3); REFRESH MATERIALIZED VIEW counted`) // it was given up, and is tried again
 	next := from.must("shop", "SELECT pg_current_xact_id()")[0]
-	must(t, s.Settle, s.Unsubscribe, s.Unpublish)
+	must(t, s.Finalize, s.Unsubscribe, s.Unpublish)
 
 	if got := to.must("shop", "SELECT pg_current_xact_id() > '"+next+"'"); got[0] != "t" {
 		t.Errorf("the numbers of transactions are not past %s", next)
@@ -206,7 +206,7 @@ func TestStream_reportsGaps(t *testing.T) {
 	}
 	refused := func(want ...string) {
 		t.Helper()
-		err := s.Settle(t.Context())
+		err := s.Finalize(t.Context())
 		if gap, ok := errors.AsType[*logical.GapError](err); !ok || !slices.Equal(gap.Gaps, want) {
 			t.Fatalf("Settle() = %v, want gaps %q", err, want)
 		}
@@ -227,7 +227,7 @@ func TestStream_reportsGaps(t *testing.T) {
 		t.Errorf("after the refusal the table has %q", got)
 	}
 	to.must("shop", `ALTER TABLE grows RENAME old TO new`)
-	must(t, s.Settle)
+	must(t, s.Finalize)
 
 	to.must("shop", `INSERT INTO sale VALUES (1, 1)`)
 	from.must("shop", `INSERT INTO sale VALUES (1, 1), (1, 2)`, `UPDATE rewritten SET m = 5`)
@@ -240,12 +240,12 @@ func TestStream_reportsGaps(t *testing.T) {
 	from.must("shop", `DO $$ BEGIN LOOP BEGIN PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots; EXIT; EXCEPTION WHEN object_in_use THEN END; END LOOP; END $$`)
 	_, published := s.Publish(t.Context())
 	_, checked := s.Check(t.Context())
-	for _, err := range []error{published, checked, s.Subscribe(t.Context(), 0), s.Settle(t.Context())} {
+	for _, err := range []error{published, checked, s.Subscribe(t.Context(), 0), s.Finalize(t.Context())} {
 		if !errors.Is(err, logical.ErrBroken) {
 			t.Errorf("without the slot a step returns %v", err)
 		}
 	}
-	if n, err := s.Written(t.Context()); n != 3 || err != nil {
+	if n, err := s.CountWrittenRows(t.Context()); n != 3 || err != nil {
 		t.Errorf("Written() = %d, %v, want 3", n, err)
 	}
 }

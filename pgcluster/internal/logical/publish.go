@@ -250,8 +250,8 @@ func (s Stream) Unpublish(ctx context.Context) error {
 	return nil
 }
 
-// Written counts the existing rows on From that were inserted or updated since Publish. It scans all tables.
-func (s Stream) Written(ctx context.Context) (int64, error) {
+// CountWrittenRows counts the existing rows on From that were inserted or updated since Publish. It scans all tables.
+func (s Stream) CountWrittenRows(ctx context.Context) (int64, error) {
 	var total int64
 	err := s.From.forEachDatabase(ctx, database.isReplicated, func(conn *pgx.Conn) error {
 		published, err := queryValue[bool](ctx, conn, s.sql(publishedSQL))

@@ -22,16 +22,16 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// Within runs do on a superuser's connection to a database of a server.
-type Within func(ctx context.Context, database string, do func(*pgx.Conn) error) error
+// ConnFunc runs do on a superuser's connection to a database of a server.
+type ConnFunc func(ctx context.Context, database string, do func(*pgx.Conn) error) error
 
 // Conversion runs pg_upgrade on a standby's data. Data is the current data directory, LinkedCopy is a disposable hard-linked
 // copy that pg_upgrade reads, and NewData is the new version's data directory. Call Prepare before Convert.
 type Conversion struct {
-	Shop
+	Workspace
 
-	Old, New          installed.PostgreSQL
-	Data, Twin, Fresh string
+	Old, New                  installed.PostgreSQL
+	Data, LinkedCopy, NewData string
 
 	superuser string          // the bootstrap superuser, which pg_upgrade must connect as
 	settings  string          // the settings that both servers need to load the schema
@@ -56,8 +56,8 @@ WHERE (oid >= 16384 OR oid IN ('pg_catalog.pg_largeobject'::regclass, 'pg_catalo
 
 // Prepare does the work that is possible while the standby still runs. It sends cluster-wide queries to the database
 // adminDB.
-func (c *Conversion) Prepare(ctx context.Context, withConn Within, adminDB string) error {
-	if err := errors.Join(Remove(ctx, c.Owner, c.Twin, c.Fresh), c.Owner.Mkdir(c.Dir)); err != nil {
+func (c *Conversion) Prepare(ctx context.Context, withConn ConnFunc, adminDB string) error {
+	if err := errors.Join(Remove(ctx, c.Owner, c.LinkedCopy, c.NewData), c.Owner.Mkdir(c.Dir)); err != nil {
 		return err
 	}
 	var encoding, collate, ctype string
@@ -85,7 +85,7 @@ func (c *Conversion) Prepare(ctx context.Context, withConn Within, adminDB strin
 		return fmt.Errorf("list tables: %w", err)
 	}
 	args := []string{
-		"-D", c.Fresh, "-U", c.superuser, "--encoding=" + encoding, "--locale=C", "--lc-collate=" + collate, "--lc-ctype=" + ctype,
+		"-D", c.NewData, "-U", c.superuser, "--encoding=" + encoding, "--locale=C", "--lc-collate=" + collate, "--lc-ctype=" + ctype,
 		"--wal-segsize=" + strconv.Itoa(segment), "--auth-local=trust", "--auth-host=scram-sha-256", "--no-sync",
 	}
 	if checksums {
@@ -96,7 +96,7 @@ func (c *Conversion) Prepare(ctx context.Context, withConn Within, adminDB strin
 	if err := c.runProgram(ctx, filepath.Join(c.New.Dir, "initdb"), args...); err != nil {
 		return err
 	}
-	return errors.Join(c.checkSettings(ctx), syncFileSystem(c.Owner, c.Fresh))
+	return errors.Join(c.checkSettings(ctx), syncFileSystem(c.Owner, c.NewData))
 }
 
 const autoConf = "postgresql.auto.conf"
@@ -108,21 +108,21 @@ func (c *Conversion) checkSettings(ctx context.Context) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := c.Owner.ReplaceUnsynced(filepath.Join(c.Fresh, autoConf), content); err != nil {
+	if err := c.Owner.ReplaceUnsynced(filepath.Join(c.NewData, autoConf), content); err != nil {
 		return err
 	}
-	if err := c.runProgram(ctx, filepath.Join(c.New.Dir, "postgres"), "-D", c.Fresh, "-C", "port"); err != nil {
+	if err := c.runProgram(ctx, filepath.Join(c.New.Dir, "postgres"), "-D", c.NewData, "-C", "port"); err != nil {
 		return fmt.Errorf("PostgreSQL %d rejects a setting that was made with ALTER SYSTEM; remove the setting with ALTER SYSTEM RESET: %w", c.New.Major, err)
 	}
-	return c.Owner.ReplaceUnsynced(filepath.Join(c.Fresh, autoConf), []byte(c.settings))
+	return c.Owner.ReplaceUnsynced(filepath.Join(c.NewData, autoConf), []byte(c.settings))
 }
 
 // Convert builds NewData from Data and syncs it to disk. The standby must have stopped at its primary's shutdown
 // checkpoint. The argument end is the end of the standby's WAL, and progress receives the name of the current step.
 func (c *Conversion) Convert(ctx context.Context, control wal.Control, end pgcluster.LSN, progress func(string)) error {
-	segments, err := wal.In(c.Data, c.Owner).Holding(control, end)
+	segments, err := wal.In(c.Data, c.Owner).SegmentsSinceCheckpoint(control, end)
 	if err == nil {
-		err = Remove(ctx, c.Owner, c.Twin)
+		err = Remove(ctx, c.Owner, c.LinkedCopy)
 	}
 	if err == nil {
 		err = c.buildLinkedCopy(segments)
@@ -132,20 +132,20 @@ func (c *Conversion) Convert(ctx context.Context, control wal.Control, end pgclu
 	}
 	// pg_upgrade rejects a standby, so end recovery in single-user mode. No WAL is left to replay, so no table is
 	// written.
-	if err := c.runProgram(ctx, filepath.Join(c.Old.Dir, "postgres"), "--single", "-F", "-D", c.Twin, "template1"); err != nil {
+	if err := c.runProgram(ctx, filepath.Join(c.Old.Dir, "postgres"), "--single", "-F", "-D", c.LinkedCopy, "template1"); err != nil {
 		return err
 	}
 	progress("running pg_upgrade")
 	const quick = "-c fsync=off -c jit=off"
 	err = c.runProgram(ctx, filepath.Join(c.New.Dir, "pg_upgrade"), "--link", "--no-sync", "--jobs="+strconv.Itoa(runtime.NumCPU()),
-		"-b", c.Old.Dir, "-B", c.New.Dir, "-d", c.Twin, "-D", c.Fresh, "-U", c.superuser, "-s", c.Dir, "-p", port, "-P", port, "-o", quick, "-O", quick)
+		"-b", c.Old.Dir, "-B", c.New.Dir, "-d", c.LinkedCopy, "-D", c.NewData, "-U", c.superuser, "-s", c.Dir, "-p", port, "-P", port, "-o", quick, "-O", quick)
 	if err != nil {
 		return fmt.Errorf("%w%s", err, c.readFailureDetails())
 	}
 	if err := fs.WalkDir(c.Owner.DirFS(c.Data), ".", c.copyExtraFile); err != nil {
 		return err
 	}
-	return syncFileSystem(c.Owner, c.Fresh)
+	return syncFileSystem(c.Owner, c.NewData)
 }
 
 // buildLinkedCopy builds the copy in LinkedCopy. It copies every file that a server on the copy may write to, and hard-links the rest.
@@ -153,7 +153,7 @@ func (c *Conversion) buildLinkedCopy(segments []string) error {
 	needed := []string{"PG_VERSION", "base", "global", "pg_commit_ts", "pg_logical", "pg_multixact", "pg_subtrans", "pg_twophase", "pg_xact"}
 	empty := []string{"", "pg_dynshmem", "pg_notify", "pg_replslot", "pg_serial", "pg_snapshots", "pg_stat", "pg_stat_tmp", "pg_tblspc", "pg_wal"}
 	for _, dir := range empty {
-		if err := c.Owner.Mkdir(filepath.Join(c.Twin, dir)); err != nil {
+		if err := c.Owner.Mkdir(filepath.Join(c.LinkedCopy, dir)); err != nil {
 			return err
 		}
 	}
@@ -167,13 +167,13 @@ func (c *Conversion) buildLinkedCopy(segments []string) error {
 		}
 	}
 	return errors.Join(
-		c.Owner.ReplaceUnsynced(filepath.Join(c.Twin, "postgresql.conf"), []byte(c.settings)),
-		c.Owner.ReplaceUnsynced(filepath.Join(c.Twin, "pg_hba.conf"), []byte("local all all trust\n")),
-		c.Owner.ReplaceUnsynced(filepath.Join(c.Twin, "pg_ident.conf"), nil))
+		c.Owner.ReplaceUnsynced(filepath.Join(c.LinkedCopy, "postgresql.conf"), []byte(c.settings)),
+		c.Owner.ReplaceUnsynced(filepath.Join(c.LinkedCopy, "pg_hba.conf"), []byte("local all all trust\n")),
+		c.Owner.ReplaceUnsynced(filepath.Join(c.LinkedCopy, "pg_ident.conf"), nil))
 }
 
 func (c *Conversion) addToLinkedCopy(path string, e fs.DirEntry, err error) error {
-	from, to := filepath.Join(c.Data, path), filepath.Join(c.Twin, path)
+	from, to := filepath.Join(c.Data, path), filepath.Join(c.LinkedCopy, path)
 	switch {
 	case err != nil:
 		return err
@@ -203,12 +203,12 @@ var managedFiles = regexp.MustCompile(`^(base|global|log|lost\+found|PG_VERSION|
 // postgresql.auto.conf, xpd's marker files, and small user files such as certificates.
 func (c *Conversion) copyExtraFile(path string, e fs.DirEntry, err error) error {
 	const small = 1 << 20
-	from, to := filepath.Join(c.Data, path), filepath.Join(c.Fresh, path)
+	from, to := filepath.Join(c.Data, path), filepath.Join(c.NewData, path)
 	switch {
 	case err != nil:
 		return err
 	case path == ".":
-		return c.Owner.ReplaceUnsynced(filepath.Join(c.Fresh, autoConf), nil)
+		return c.Owner.ReplaceUnsynced(filepath.Join(c.NewData, autoConf), nil)
 	case managedFiles.MatchString(path) && e.IsDir():
 		return fs.SkipDir
 	case managedFiles.MatchString(path):
@@ -224,8 +224,8 @@ func (c *Conversion) copyExtraFile(path string, e fs.DirEntry, err error) error 
 
 // readFailureDetails returns the errors in pg_upgrade's output files, which are deleted with NewData.
 func (c *Conversion) readFailureDetails() (found string) {
-	lists, _ := c.Owner.Glob(filepath.Join(c.Fresh, "pg_upgrade_output.d", "*", "*.txt")) // There may be no such files.
-	logs, _ := c.Owner.Glob(filepath.Join(c.Fresh, "pg_upgrade_output.d", "*", "log", "*.log"))
+	lists, _ := c.Owner.Glob(filepath.Join(c.NewData, "pg_upgrade_output.d", "*", "*.txt")) // There may be no such files.
+	logs, _ := c.Owner.Glob(filepath.Join(c.NewData, "pg_upgrade_output.d", "*", "log", "*.log"))
 	for _, path := range slices.Concat(lists, logs) {
 		text, _ := c.Owner.ReadFile(path)
 		for line := range strings.Lines(string(text)) {

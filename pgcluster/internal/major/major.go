@@ -32,15 +32,15 @@ import (
 // port is used only in the names of Unix sockets, each of which is in a private directory.
 const port = "5432"
 
-// Shop is the workspace in which PostgreSQL's binaries run: user, working directory and environment.
-type Shop struct {
+// Workspace is the workspace in which PostgreSQL's binaries run: user, working directory and environment.
+type Workspace struct {
 	Owner userfs.Owner
 	Dir   string // for sockets and logs; the path must be no longer than that of the node's socket directory
 	Env   []string
 }
 
 // runProgram runs a program to completion. The program is killed if ctx ends or this process exits.
-func (s Shop) runProgram(ctx context.Context, program string, args ...string) error {
+func (s Workspace) runProgram(ctx context.Context, program string, args ...string) error {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir, cmd.Env = s.Dir, s.Env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: s.Owner.Credential, Pdeathsig: syscall.SIGKILL}
@@ -87,7 +87,7 @@ func Remove(ctx context.Context, owner userfs.Owner, dirs ...string) error {
 
 // KillIn kills any PostgreSQL processes that still run in a data directory.
 func KillIn(ctx context.Context, dir string) error {
-	return postmaster.New(postmaster.Place{Folder: dir, Data: dir}, slog.New(slog.DiscardHandler)).KillOrphans(ctx)
+	return postmaster.New(postmaster.Options{WorkDir: dir, Data: dir}, slog.New(slog.DiscardHandler)).KillOrphans(ctx)
 }
 
 // syncFileSystem syncs the file system that contains dir. An fsync for each of a thousand files would add seconds to

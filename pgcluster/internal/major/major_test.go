@@ -40,13 +40,13 @@ func (b bench) must(err error) {
 }
 
 type server struct {
-	*major.Side
+	*major.RollbackServer
 
 	b bench
 }
 
 func (b bench) server(name string) server {
-	return server{&major.Side{Shop: major.Shop{Owner: b.owner, Dir: filepath.Join(b.dir, name+".run")}, Data: filepath.Join(b.dir, name)}, b}
+	return server{&major.RollbackServer{Workspace: major.Workspace{Owner: b.owner, Dir: filepath.Join(b.dir, name+".run")}, Data: filepath.Join(b.dir, name)}, b}
 }
 
 func (s server) source() string {
@@ -76,8 +76,8 @@ func (s server) start(upstream *server) {
 func (s server) await(sql string) {
 	s.b.t.Helper()
 	s.b.must(poll.Until(s.b.t.Context(), 10*time.Millisecond, func(ctx context.Context) (ok bool, _ error) {
-		if !s.Runs() {
-			return false, fmt.Errorf("%s: %s", s.Data, s.LastWords())
+		if !s.IsRunning() {
+			return false, fmt.Errorf("%s: %s", s.Data, s.LogTail())
 		}
 		_ = s.within(ctx, "postgres", func(c *pgx.Conn) error { return c.QueryRow(ctx, sql).Scan(&ok) }) // it starts yet
 		return ok, nil
@@ -119,7 +119,7 @@ func TestConversion(t *testing.T) {
 	var err error
 	b.owner.Credential, err = pgtest.Credential()
 	b.must(err)
-	b.pg, err = installed.Wish{Dir: pgtest.BinDir(t)}.Find()
+	b.pg, err = installed.Criteria{Dir: pgtest.BinDir(t)}.Find()
 	b.must(err)
 	_, err = pgtemp.NewServer(b.dir, "p", "")
 	b.must(err)
@@ -133,7 +133,7 @@ func TestConversion(t *testing.T) {
 		s.start(&primary)
 	}
 	fresh, linked := b.server("a.new"), b.server("b.new")
-	c := major.Conversion{Shop: fresh.Shop, Old: b.pg, New: b.pg, Data: source.Data, Twin: source.Data + ".twin", Fresh: fresh.Data}
+	c := major.Conversion{Workspace: fresh.Workspace, Old: b.pg, New: b.pg, Data: source.Data, LinkedCopy: source.Data + ".twin", NewData: fresh.Data}
 	b.must(c.Prepare(ctx, source.within, "postgres"))
 	primary.exec("CREATE TABLE later AS SELECT 1 AS n", "DELETE FROM t WHERE n > 4000")
 	primary.await("SELECT count(*) = 2 FROM pg_stat_replication WHERE state = 'streaming'")

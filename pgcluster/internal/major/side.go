@@ -20,10 +20,10 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// Side is the rollback server: a second server on the node, which runs the old version. It listens only on a Unix
+// RollbackServer is the rollback server: a second server on the node, which runs the old version. It listens only on a Unix
 // socket, archives nothing, and exits with this process. RollbackServer is not safe for concurrent use.
-type Side struct {
-	Shop
+type RollbackServer struct {
+	Workspace
 
 	Data string // the server's data directory
 
@@ -37,8 +37,8 @@ const Port = 5432
 // Socket returns the path of the PostgreSQL socket in dir.
 func Socket(dir string) string { return filepath.Join(dir, ".s.PGSQL."+port) }
 
-// Runs reports whether the server was started and has not exited.
-func (s *Side) Runs() bool {
+// IsRunning reports whether the server was started and has not exited.
+func (s *RollbackServer) IsRunning() bool {
 	select {
 	case <-s.ended:
 		return false
@@ -48,7 +48,7 @@ func (s *Side) Runs() bool {
 }
 
 // Start starts the server with extraSettings on top of its fixed settings. It does not wait until the server is ready.
-func (s *Side) Start(ctx context.Context, pg installed.PostgreSQL, extraSettings map[string]string) error {
+func (s *RollbackServer) Start(ctx context.Context, pg installed.PostgreSQL, extraSettings map[string]string) error {
 	args, err := s.prepareArguments(ctx, pg, extraSettings)
 	if err == nil {
 		err = s.cleanUp(ctx)
@@ -82,17 +82,17 @@ func (s *Side) Start(ctx context.Context, pg installed.PostgreSQL, extraSettings
 	return nil
 }
 
-func (s *Side) logPath() string { return filepath.Join(s.Dir, "postgres.log") }
+func (s *RollbackServer) logPath() string { return filepath.Join(s.Dir, "postgres.log") }
 
-// LastWords returns the last two lines of the server log.
-func (s *Side) LastWords() string {
+// LogTail returns the last two lines of the server log.
+func (s *RollbackServer) LogTail() string {
 	text, _ := s.Owner.ReadFile(s.logPath()) // An unreadable log counts as empty.
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 	return strings.Join(lines[max(0, len(lines)-2):], "; ")
 }
 
 // LastError returns the last ERROR message in the server log, followed by the log's path.
-func (s *Side) LastError() string {
+func (s *RollbackServer) LastError() string {
 	const mark = "ERROR:  "
 	text, _ := s.Owner.ReadFile(s.logPath()) // An unreadable log counts as empty.
 	at := bytes.LastIndex(text, []byte(mark))
@@ -105,7 +105,7 @@ func (s *Side) LastError() string {
 
 // prepareArguments writes minimal configuration files and returns the server's command line. Settings go on the command
 // line, because that overrides ALTER SYSTEM.
-func (s *Side) prepareArguments(ctx context.Context, pg installed.PostgreSQL, extraSettings map[string]string) ([]string, error) {
+func (s *RollbackServer) prepareArguments(ctx context.Context, pg installed.PostgreSQL, extraSettings map[string]string) ([]string, error) {
 	conf, hba := filepath.Join(s.Dir, "postgresql.conf"), filepath.Join(s.Dir, "pg_hba.conf")
 	err := errors.Join(s.Owner.Mkdir(s.Dir), s.Owner.ReplaceUnsynced(conf, []byte("\n")),
 		s.Owner.ReplaceUnsynced(hba, []byte("local all all trust\nlocal replication all trust\n")))
@@ -116,7 +116,7 @@ func (s *Side) prepareArguments(ctx context.Context, pg installed.PostgreSQL, ex
 	if err != nil {
 		return nil, err
 	}
-	needs, err := pgconf.StandbyNeeds(control)
+	needs, err := pgconf.StandbyMinimums(control)
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func (s *Side) prepareArguments(ctx context.Context, pg installed.PostgreSQL, ex
 }
 
 // cleanUp removes the processes and lock files of a previous server.
-func (s *Side) cleanUp(ctx context.Context) error {
+func (s *RollbackServer) cleanUp(ctx context.Context) error {
 	if err := KillIn(ctx, s.Data); err != nil {
 		return err
 	}
@@ -152,8 +152,8 @@ func (s *Side) cleanUp(ctx context.Context) error {
 }
 
 // Stop requests a fast shutdown, and kills the server after timeout. No process of the server remains afterwards.
-func (s *Side) Stop(ctx context.Context, timeout time.Duration) error {
-	if s.Runs() {
+func (s *RollbackServer) Stop(ctx context.Context, timeout time.Duration) error {
+	if s.IsRunning() {
 		_ = s.process.Signal(syscall.SIGINT) // An error means that the server has just exited.
 		select {
 		case <-s.ended:
@@ -169,7 +169,7 @@ func (s *Side) Stop(ctx context.Context, timeout time.Duration) error {
 
 // Copy creates the server's data directory as a standby of the server with the conninfo source. The base backup is
 // written to temp and renamed when complete.
-func (s *Side) Copy(ctx context.Context, pg installed.PostgreSQL, source, temp string) error {
+func (s *RollbackServer) Copy(ctx context.Context, pg installed.PostgreSQL, source, temp string) error {
 	if err := errors.Join(Remove(ctx, s.Owner, temp), s.Owner.Mkdir(s.Dir)); err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func queryStrings(ctx context.Context, conn *pgx.Conn, sql string) ([]string, er
 	return pgx.CollectRows(rows, pgx.RowTo[string])
 }
 
-func listDatabases(ctx context.Context, withConn Within, adminDB string) (names []string, err error) {
+func listDatabases(ctx context.Context, withConn ConnFunc, adminDB string) (names []string, err error) {
 	err = withConn(ctx, adminDB, func(conn *pgx.Conn) error {
 		names, err = queryStrings(ctx, conn, databasesSQL)
 		return err
@@ -39,7 +39,7 @@ func listDatabases(ctx context.Context, withConn Within, adminDB string) (names 
 }
 
 // EachDatabase runs do in every user database. It reads the list of databases through the database adminDB.
-func EachDatabase(ctx context.Context, withConn Within, adminDB string, do func(*pgx.Conn) error) error {
+func EachDatabase(ctx context.Context, withConn ConnFunc, adminDB string, do func(*pgx.Conn) error) error {
 	names, err := listDatabases(ctx, withConn, adminDB)
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ var ErrTables = errors.New("ANALYZE failed")
 
 // Analyze collects planner statistics for all user tables. If quick is true, it takes a tenth of the default sample and
 // works in parallel, because clients are waiting.
-func Analyze(ctx context.Context, withConn Within, adminDB string, quick bool) error {
+func Analyze(ctx context.Context, withConn ConnFunc, adminDB string, quick bool) error {
 	names, err := listDatabases(ctx, withConn, adminDB)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func Analyze(ctx context.Context, withConn Within, adminDB string, quick bool) e
 
 // analyzeDatabase analyzes the tables of one database on up to jobs connections. It returns an error in tableErrs for
 // each table that PostgreSQL could not analyze, and continues with the other tables.
-func analyzeDatabase(ctx context.Context, withConn Within, database string, jobs int, setupSQL string) (tableErrs []error, err error) {
+func analyzeDatabase(ctx context.Context, withConn ConnFunc, database string, jobs int, setupSQL string) (tableErrs []error, err error) {
 	var tables []string
 	err = withConn(ctx, database, func(conn *pgx.Conn) (err error) {
 		tables, err = queryStrings(ctx, conn, tablesToAnalyzeSQL)

@@ -27,9 +27,9 @@ type Adopted struct {
 // find the same settings and can still log in.
 const adoptedFile = "xpd.adopted.json"
 
-// LeaveForClones writes ad into the data directory. It omits the environment, which may contain secrets that would end
+// WriteForClones writes ad into the data directory. It omits the environment, which may contain secrets that would end
 // up in every base backup.
-func (ad *Adopted) LeaveForClones(files userfs.Owner) error {
+func (ad *Adopted) WriteForClones(files userfs.Owner) error {
 	public := *ad
 	public.Environment = nil
 	b, err := json.MarshalIndent(public, "", "  ")

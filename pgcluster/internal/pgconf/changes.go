@@ -28,8 +28,8 @@ type change struct {
 // NewChanges returns a Changes that calls report with each updated list.
 func NewChanges(report func([]string)) *Changes { return &Changes{report: report} }
 
-// Note records changes and reports the updated list.
-func (c *Changes) Note(now time.Time, texts ...string) {
+// Record records changes and reports the updated list.
+func (c *Changes) Record(now time.Time, texts ...string) {
 	c.mu.Lock()
 	for _, text := range texts {
 		if n := len(c.recent); n == 0 || c.recent[n-1].text != text {
@@ -37,11 +37,11 @@ func (c *Changes) Note(now time.Time, texts ...string) {
 		}
 	}
 	c.mu.Unlock()
-	c.Forget(now)
+	c.Prune(now)
 }
 
-// Forget drops expired and excess changes, and reports the remaining list.
-func (c *Changes) Forget(now time.Time) {
+// Prune drops expired and excess changes, and reports the remaining list.
+func (c *Changes) Prune(now time.Time) {
 	c.mu.Lock()
 	recent := slices.DeleteFunc(c.recent, func(o change) bool { return now.Sub(o.at) > changeRetention })
 	recent = recent[max(0, len(recent)-maxChanges):]

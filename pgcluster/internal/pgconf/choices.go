@@ -34,30 +34,30 @@ type Saved struct {
 	Proven   *map[string]string `json:"proven,omitempty"`  // last known good user settings, with which a server has started and responded
 	Adopted  *Adopted           `json:"adopted,omitempty"` // the configuration of the adopted server
 	Initial  *map[string]string `json:"initial,omitempty"` // defaults that were chosen when the node's data was created
-	Feeds    *Feeds             `json:"feeds,omitempty"`   // the state of the logical replication slots
+	Feeds    *LogicalSlotState  `json:"feeds,omitempty"`   // the state of the logical replication slots
 
 	Environment *map[string]string `json:"environment,omitempty"` // the adopted server's environment, if this node is a clone of that server
 }
 
 // Options configures [UserSettings].
 type Options struct {
-	Node   Node   // the node's startup configuration, with the settings of this host
-	Data   string // PGDATA
-	BinDir string // directory of PostgreSQL's binaries
-	Trial  string // directory for trial starts; the path must be no longer than that of the node's socket directory
-	Saved  func() Saved
+	Node     Node   // the node's startup configuration, with the settings of this host
+	Data     string // PGDATA
+	BinDir   string // directory of PostgreSQL's binaries
+	TrialDir string // directory for trial starts; the path must be no longer than that of the node's socket directory
+	Saved    func() Saved
 	// Program runs a PostgreSQL binary to completion. The error includes the program's last output.
 	Program func(ctx context.Context, name string, args ...string) error
 	Files   userfs.Owner
 	Log     *slog.Logger
 
-	ForbidPrograms  *bool // whether to ignore cluster settings that run code; nil uses the choice made at bootstrap
-	BeginForbidding bool  // a cluster that is bootstrapped on this host forbids settings that run code
+	ForbidPrograms    *bool // whether to ignore cluster settings that run code; nil uses the choice made at bootstrap
+	ForbidAtBootstrap bool  // a cluster that is bootstrapped on this host forbids settings that run code
 }
 
-// Choices merges the user-chosen settings of a node, and tracks which of them PostgreSQL accepts. It is safe for
+// UserSettings merges the user-chosen settings of a node, and tracks which of them PostgreSQL accepts. It is safe for
 // concurrent use.
-type Choices struct {
+type UserSettings struct {
 	opts     Options
 	autoConf autoConf
 	trials   *trialRunner
@@ -71,15 +71,15 @@ type Choices struct {
 	failedAtStart map[Assignment]string // settings that made a start fail, with the reason
 	useLastGood   bool                  // a start failed for an unknown reason, so the next start uses the last known good settings
 	launched      map[string]string     // the settings of the last start
-	minimums      Needs                 // minimum settings, on a standby
+	minimums      Minimums              // minimum settings, on a standby
 }
 
 // New returns the UserSettings for a node, starting from the saved cluster configuration.
-func New(o Options) *Choices {
-	c := &Choices{
+func New(o Options) *UserSettings {
+	c := &UserSettings{
 		opts: o, version: o.Node.Version, binDir: o.BinDir, validated: map[Assignment]string{}, failedAtStart: map[Assignment]string{},
 		autoConf: newAutoConf(o.Data, o.Files),
-		trials:   &trialRunner{dir: o.Trial, data: o.Data, files: o.Files, program: o.Program},
+		trials:   &trialRunner{dir: o.TrialDir, data: o.Data, files: o.Files, program: o.Program},
 	}
 	if saved := o.Saved().Config; saved != nil {
 		c.clusterConfig = *saved
@@ -87,17 +87,17 @@ func New(o Options) *Choices {
 	return c
 }
 
-// UsePrograms switches to another PostgreSQL version and discards all validation results.
-func (c *Choices) UsePrograms(dir string, v pgcluster.Version) {
+// UseBinaries switches to another PostgreSQL version and discards all validation results.
+func (c *UserSettings) UseBinaries(dir string, v pgcluster.Version) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.binDir, c.version = dir, v
 	c.validated, c.failedAtStart, c.useLastGood = map[Assignment]string{}, map[Assignment]string{}, false
 }
 
-// Agree stores next as the cluster configuration and reports whether anything changed. It ignores an older
+// SetClusterConfig stores next as the cluster configuration and reports whether anything changed. It ignores an older
 // configuration, and a configuration without members, which Raft has not committed yet.
-func (c *Choices) Agree(next pgcluster.Config) bool {
+func (c *UserSettings) SetClusterConfig(next pgcluster.Config) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	known := c.clusterConfig
@@ -111,23 +111,23 @@ func (c *Choices) Agree(next pgcluster.Config) bool {
 	return true
 }
 
-// Agreed returns the newest configuration of the cluster.
-func (c *Choices) Agreed() pgcluster.Config {
+// ClusterConfig returns the newest configuration of the cluster.
+func (c *UserSettings) ClusterConfig() pgcluster.Config {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.clusterConfig
 }
 
 // Members returns the members that are known now.
-func (c *Choices) Members() []pgcluster.Member {
-	if members := c.Agreed().Members; len(members) > 0 {
+func (c *UserSettings) Members() []pgcluster.Member {
+	if members := c.ClusterConfig().Members; len(members) > 0 {
 		return members
 	}
 	return c.opts.Node.Members
 }
 
 // Adopted returns the configuration that this node adopted or inherited through a clone, or nil.
-func (c *Choices) Adopted() *Adopted {
+func (c *UserSettings) Adopted() *Adopted {
 	if ad := c.opts.Saved().Adopted; ad != nil {
 		return ad
 	}
@@ -138,8 +138,8 @@ func (c *Choices) Adopted() *Adopted {
 	return ad
 }
 
-// Rules is like Adopted, but omits the pg_hba.conf rules that PostgreSQL rejects.
-func (c *Choices) Rules() *Adopted {
+// AdoptedWithValidRules is like Adopted, but omits the pg_hba.conf rules that PostgreSQL rejects.
+func (c *UserSettings) AdoptedWithValidRules() *Adopted {
 	ad := c.Adopted()
 	if ad == nil {
 		return nil
@@ -152,7 +152,7 @@ func (c *Choices) Rules() *Adopted {
 }
 
 // Node returns the node's configuration for the next start.
-func (c *Choices) Node() Node {
+func (c *UserSettings) Node() Node {
 	n, chosen := c.opts.Node, c.nextStartSettings()
 	n.Members = c.Members()
 	if self, known := c.opts.Node.Member(n.ID); known {
@@ -167,8 +167,8 @@ func (c *Choices) Node() Node {
 // settingLayers returns the sources of settings from lowest to highest precedence: the adopted server, the default
 // libraries, the initial defaults for the host, this host's own settings, and the cluster's settings. Only clusters
 // that xpd initialized have the libraries and the initial defaults.
-func (c *Choices) settingLayers() []map[string]string {
-	layers := []map[string]string{c.defaultLibraries(), c.opts.Saved().initialSettings(), c.opts.Node.Settings, c.filterForbidden(c.Agreed().Settings)}
+func (c *UserSettings) settingLayers() []map[string]string {
+	layers := []map[string]string{c.defaultLibraries(), c.opts.Saved().initialSettings(), c.opts.Node.Settings, c.filterForbidden(c.ClusterConfig().Settings)}
 	if ad := c.Adopted(); ad != nil {
 		settings := maps.Clone(ad.Settings)
 		for name := range c.opts.Node.tlsSettings() {
@@ -180,7 +180,7 @@ func (c *Choices) settingLayers() []map[string]string {
 }
 
 // Wanted returns the user-chosen settings that PostgreSQL accepts.
-func (c *Choices) Wanted() map[string]string {
+func (c *UserSettings) Wanted() map[string]string {
 	layers := c.settingLayers()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -198,15 +198,15 @@ func (c *Choices) Wanted() map[string]string {
 
 // nextStartSettings returns the wanted settings, or the last known good settings if a wanted setting may have caused
 // the last start to fail.
-func (c *Choices) nextStartSettings() map[string]string {
-	if c.LastGood() {
+func (c *UserSettings) nextStartSettings() map[string]string {
+	if c.UsesLastGood() {
 		return c.filterForbidden(c.lastGoodSettings())
 	}
 	return c.Wanted()
 }
 
 // applyAlterSystem returns the effective settings: written, overridden by the ALTER SYSTEM settings.
-func (c *Choices) applyAlterSystem(written map[string]string) map[string]string {
+func (c *UserSettings) applyAlterSystem(written map[string]string) map[string]string {
 	effective := maps.Clone(written)
 	for _, s := range c.autoConf.read() {
 		effective[s.Name] = s.Value
@@ -214,17 +214,17 @@ func (c *Choices) applyAlterSystem(written map[string]string) map[string]string 
 	return effective
 }
 
-func (c *Choices) lastGoodSettings() map[string]string {
+func (c *UserSettings) lastGoodSettings() map[string]string {
 	if p := c.opts.Saved().Proven; p != nil {
 		return *p
 	}
 	return map[string]string{}
 }
 
-// Complaints returns a warning for each ignored setting, with the reason.
-func (c *Choices) Complaints() []string {
+// Warnings returns a warning for each ignored setting, with the reason.
+func (c *UserSettings) Warnings() []string {
 	warnings := c.forbiddenWarnings()
-	if c.LastGood() {
+	if c.UsesLastGood() {
 		_, unproven := c.partitionSettings()
 		for _, s := range unproven {
 			warnings = append(warnings, s.String()+": "+didNotStart)
@@ -241,8 +241,8 @@ func (c *Choices) Complaints() []string {
 	return slices.Compact(warnings)
 }
 
-// Launching records the settings with which the server is about to start.
-func (c *Choices) Launching() {
+// RecordLaunch records the settings with which the server is about to start.
+func (c *UserSettings) RecordLaunch() {
 	effective := c.applyAlterSystem(c.nextStartSettings())
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -253,9 +253,9 @@ const appliedAlterSystemSQL = `
 SELECT lower(name), coalesce(setting, '') FROM pg_file_settings
 WHERE applied AND sourcefile = current_setting('data_directory') || '/postgresql.auto.conf'`
 
-// Prove returns the settings of a responding server, for the caller to save as last known good. These are the startup
+// ReadLastGood returns the settings of a responding server, for the caller to save as last known good. These are the startup
 // settings plus later ALTER SYSTEM changes that need no restart. The result is nil if the settings are already saved.
-func (c *Choices) Prove(ctx context.Context, conn *pgx.Conn) (*map[string]string, error) {
+func (c *UserSettings) ReadLastGood(ctx context.Context, conn *pgx.Conn) (*map[string]string, error) {
 	c.mu.Lock()
 	settings := maps.Clone(c.launched)
 	c.mu.Unlock()
@@ -283,9 +283,9 @@ func querySettings(ctx context.Context, conn *pgx.Conn, sql string, args ...any)
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[Assignment])
 }
 
-// Need sets the minimum settings for the next start. Pass nil if the server is not a standby. It reports whether the
+// SetMinimums sets the minimum settings for the next start. Pass nil if the server is not a standby. It reports whether the
 // resulting settings change.
-func (c *Choices) Need(next Needs) bool {
+func (c *UserSettings) SetMinimums(next Minimums) bool {
 	chosen := c.nextStartSettings()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -294,8 +294,8 @@ func (c *Choices) Need(next Needs) bool {
 	return !maps.Equal(before.raiseToMinimum(chosen), next.raiseToMinimum(chosen))
 }
 
-// Needs returns the minimum settings for the next start.
-func (c *Choices) Needs() Needs {
+// Minimums returns the minimum settings for the next start.
+func (c *UserSettings) Minimums() Minimums {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.minimums
@@ -303,8 +303,8 @@ func (c *Choices) Needs() Needs {
 
 // ResetSystem removes unsafe ALTER SYSTEM settings before a start, and returns them. A setting is unsafe if the agent
 // guards it, if its value is out of bounds, or if it is below the minimum for a standby.
-func (c *Choices) ResetSystem() ([]string, error) {
-	guarded, needs := c.opts.Node.Guarded(), c.Needs()
+func (c *UserSettings) ResetSystem() ([]string, error) {
+	guarded, needs := c.opts.Node.Guarded(), c.Minimums()
 	found, err := c.autoConf.reset(func(s Assignment) bool {
 		return slices.Contains(guarded, s.Name) || pgcluster.OutOfBounds(s.Name, s.Value) != "" || needs.isBelowMinimum(s)
 	})
@@ -317,7 +317,7 @@ func (c *Choices) ResetSystem() ([]string, error) {
 
 // CleanSystem removes agent-owned settings, such as a standby's primary_conninfo, from postgresql.auto.conf. It keeps a
 // backup of the file.
-func (c *Choices) CleanSystem() error {
+func (c *UserSettings) CleanSystem() error {
 	isAgentOwned := func(s Assignment) bool { return slices.Contains(c.opts.Node.Owned(), s.Name) || s.Name == "wal_level" }
 	if !slices.ContainsFunc(c.autoConf.read(), isAgentOwned) {
 		return nil

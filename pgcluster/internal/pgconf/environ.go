@@ -85,8 +85,8 @@ func (ad *Adopted) Variables() []string {
 // its superuser connection, which could read the server's environment anyway.
 const environmentFile = "environment.json"
 
-// OfferEnvironment writes the adopted environment where FetchEnvironment finds it.
-func (f *Files) OfferEnvironment(variables map[string]string) error {
+// WriteEnvironment writes the adopted environment where FetchEnvironment finds it.
+func (f *Files) WriteEnvironment(variables map[string]string) error {
 	b, err := json.Marshal(variables)
 	if err == nil {
 		err = f.owner.ReplaceUnsynced(f.dir.file(environmentFile), b)
@@ -115,7 +115,7 @@ func FetchEnvironment(ctx context.Context, conn *pgx.Conn) (variables map[string
 
 // EnvironmentInData returns the adopted configuration if an older xpd has stored the environment in the data directory,
 // and nil otherwise. Writing the result back into the data directory removes the environment from there.
-func (c *Choices) EnvironmentInData() *Adopted {
+func (c *UserSettings) EnvironmentInData() *Adopted {
 	ad := readAdopted(c.opts.Files, c.opts.Data)
 	if ad == nil || len(ad.Environment) == 0 {
 		return nil

@@ -13,14 +13,14 @@ import (
 
 // Files writes the configuration files. Only the two methods for the passfile may be called concurrently with another method.
 type Files struct {
-	dir     Folder
+	dir     ConfigDir
 	owner   userfs.Owner
 	log     *slog.Logger
 	written map[string]string // the content last written, by path
 }
 
 // NewFiles returns the writer of the files in dir, which belong to owner.
-func NewFiles(dir Folder, owner userfs.Owner, log *slog.Logger) *Files {
+func NewFiles(dir ConfigDir, owner userfs.Owner, log *slog.Logger) *Files {
 	return &Files{dir, owner, log, map[string]string{}}
 }
 
@@ -84,16 +84,16 @@ func (f *Files) warnIfEdited(path, next string, isSettingsFile bool) {
 		"file", filepath.Base(path), "lines", lines[:min(len(lines), 10)], "instead", advice)
 }
 
-// GiveKey writes the passfile with which the node logs in to its upstream.
-func (f *Files) GiveKey(password string) error {
+// WritePassfile writes the passfile with which the node logs in to its upstream.
+func (f *Files) WritePassfile(password string) error {
 	if err := f.owner.ReplaceUnsynced(f.dir.passfile(), Passfile(ReplicationRole, password)); err != nil {
 		return fmt.Errorf("write upstream password: %w", err)
 	}
 	return nil
 }
 
-// TakeKeyAway removes the passfile, so that the node cannot open new connections to its upstream.
-func (f *Files) TakeKeyAway() error {
+// RemovePassfile removes the passfile, so that the node cannot open new connections to its upstream.
+func (f *Files) RemovePassfile() error {
 	if err := f.owner.Remove(f.dir.passfile()); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("remove upstream password: %w", err)
 	}

@@ -35,16 +35,16 @@ type Guard struct {
 	// Reload reloads the server's configuration. If syncOverridden is true, synchronous_standby_names was overridden, and
 	// the caller must enforce synchronous replication again before relying on it.
 	Reload func(syncOverridden bool) error
-	// Detour is called when ALTER SYSTEM has changed primary_conninfo.
-	Detour func()
+	// OnConninfoChanged is called when ALTER SYSTEM has changed primary_conninfo.
+	OnConninfoChanged func()
 
 	revertCount atomic.Uint64 // the number of reverts so far
 	reverting   atomic.Bool   // a setting was reset in the file, but the server has not been reloaded yet
 }
 
-// Undone returns the number of reverts so far. If the number changes while the agent enables synchronous
+// RevertCount returns the number of reverts so far. If the number changes while the agent enables synchronous
 // replication, the agent started that step too early.
-func (g *Guard) Undone() uint64 { return g.revertCount.Load() }
+func (g *Guard) RevertCount() uint64 { return g.revertCount.Load() }
 
 // Role reports whether a server is in recovery and, for a primary, whether an agent-owned setting is overridden or not
 // yet fully reverted.
@@ -89,9 +89,9 @@ func (g *Guard) Undo(ctx context.Context, conn *pgx.Conn) error {
 	}
 	g.Log.ErrorContext(ctx, "reverting ALTER SYSTEM changes to settings that xpd manages; "+
 		"commits made since the change may exist only on this node", "settings", formatAssignments(found))
-	g.Changes.Note(time.Now(), texts...)
+	g.Changes.Record(time.Now(), texts...)
 	if slices.Contains(names, "primary_conninfo") {
-		g.Detour()
+		g.OnConninfoChanged()
 	}
 	g.reverting.Store(true)
 	for _, name := range names {

@@ -7,16 +7,16 @@ import (
 	"path/filepath"
 )
 
-// Began reports whether the data directory was initialized by xpd, in a release that sets initial defaults beyond
+// InitializedByXPD reports whether the data directory was initialized by xpd, in a release that sets initial defaults beyond
 // PostgreSQL's own.
-func Began(data string) bool {
+func InitializedByXPD(data string) bool {
 	_, err := os.Stat(filepath.Join(data, statementsFile))
 	return err == nil
 }
 
-// Taken returns the subset of settings that this node's PostgreSQL accepts. Its version or build may not support some
+// FilterAccepted returns the subset of settings that this node's PostgreSQL accepts. Its version or build may not support some
 // settings.
-func (c *Choices) Taken(ctx context.Context, settings map[string]string) (map[string]string, error) {
+func (c *UserSettings) FilterAccepted(ctx context.Context, settings map[string]string) (map[string]string, error) {
 	var assignments []Assignment
 	for name, value := range settings {
 		assignments = append(assignments, Assignment{name, value})

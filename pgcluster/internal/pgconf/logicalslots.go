@@ -7,9 +7,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Feeds is the state of logical slots that affects a node's configuration, on versions that can decode on a standby. A
+// LogicalSlotState is the state of logical slots that affects a node's configuration, on versions that can decode on a standby. A
 // LogicalSlotState value is immutable once shared. See docs/internals/decisions/logical-slots.md.
-type Feeds struct {
+type LogicalSlotState struct {
 	Failover bool               `json:"failover,omitempty"` // the cluster has a failover slot
 	Own      bool               `json:"own,omitempty"`      // a user has created a slot on this standby
 	Synced   []string           `json:"synced,omitempty"`   // slots that would survive a promotion of this standby
@@ -30,8 +30,8 @@ func (n Node) CopiesSlots() bool {
 // logicalSlotSettings returns the settings that logical slots need.
 func (n Node) logicalSlotSettings(s Ordered) map[string]string {
 	settings := map[string]string{}
-	syncs := n.Version.SyncsSlots && n.Decodes() && n.Feeds.Failover
-	if syncs || n.Feeds.Own || n.CopiesSlots() {
+	syncs := n.Version.SyncsSlots && n.Decodes() && n.LogicalSlots.Failover
+	if syncs || n.LogicalSlots.Own || n.CopiesSlots() {
 		settings["hot_standby_feedback"] = "on" // The primary must retain the catalog rows that the slots need.
 	}
 	if syncs {
@@ -45,11 +45,11 @@ func (n Node) logicalSlotSettings(s Ordered) map[string]string {
 // safe as an acknowledged commit, so disconnected members are omitted as long as K members remain.
 func (n Node) synchronizedStandbySlots(s Ordered) string {
 	set, _ := pgcluster.ParseSyncSet(s.Sync) // The placeholder in Nobody is not a member, and is filtered out below.
-	connected := slices.DeleteFunc(slices.Clone(set.Members), func(id pgcluster.NodeID) bool { return slices.Contains(n.Feeds.Away, id) })
+	connected := slices.DeleteFunc(slices.Clone(set.Members), func(id pgcluster.NodeID) bool { return slices.Contains(n.LogicalSlots.Away, id) })
 	if len(connected) < set.K {
 		connected = set.Members
 	}
-	epoch := n.Led
+	epoch := n.LastPrimaryEpoch
 	if s.Upstream != "" { // A standby may be promoted with this configuration.
 		epoch = s.Stream + 1
 	}

@@ -15,13 +15,13 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Needs holds the minimum values of settings on a standby, which are the primary's values as recorded in the WAL. A
+// Minimums holds the minimum values of settings on a standby, which are the primary's values as recorded in the WAL. A
 // standby with a lower value does not start, so the failover controller could not raise the value either.
-type Needs map[string]int
+type Minimums map[string]int
 
-// StandbyNeeds reads the minimum values from the output of pg_controldata.
-func StandbyNeeds(controlData map[string]string) (Needs, error) {
-	needs := Needs{}
+// StandbyMinimums reads the minimum values from the output of pg_controldata.
+func StandbyMinimums(controlData map[string]string) (Minimums, error) {
+	needs := Minimums{}
 	for _, s := range pgcluster.Settings() {
 		if s.StandbyNeeds == "" {
 			continue
@@ -36,7 +36,7 @@ func StandbyNeeds(controlData map[string]string) (Needs, error) {
 }
 
 // raiseToMinimum returns a copy of chosen in which values below the minimum are raised.
-func (needs Needs) raiseToMinimum(chosen map[string]string) map[string]string {
+func (needs Minimums) raiseToMinimum(chosen map[string]string) map[string]string {
 	raised := map[string]string{}
 	maps.Copy(raised, chosen)
 	for name, minimum := range needs {
@@ -53,7 +53,7 @@ func (needs Needs) raiseToMinimum(chosen map[string]string) map[string]string {
 }
 
 // isBelowMinimum reports whether the value of s is too low for a standby.
-func (needs Needs) isBelowMinimum(s Assignment) bool {
+func (needs Minimums) isBelowMinimum(s Assignment) bool {
 	minimum, bounded := needs[s.Name]
 	n, valid := parseInteger(s.Value)
 	return bounded && valid && n < minimum
@@ -61,7 +61,7 @@ func (needs Needs) isBelowMinimum(s Assignment) bool {
 
 // Unmet returns the settings whose values on a running server are below the minimum. It resets those that come from
 // ALTER SYSTEM, because a restart would otherwise not raise them.
-func (needs Needs) Unmet(ctx context.Context, conn *pgx.Conn) ([]string, error) {
+func (needs Minimums) Unmet(ctx context.Context, conn *pgx.Conn) ([]string, error) {
 	var unmet []string
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		var current int

@@ -37,18 +37,18 @@ func Detached() Ordered { return Ordered{Sync: Nobody} }
 
 // Node is the part of a node's configuration that does not come from orders.
 type Node struct {
-	ID       pgcluster.NodeID
-	Version  pgcluster.Version
-	Members  []pgcluster.Member
-	Listen   pgcluster.Member        // this node's address at startup, which Members may not have yet; if zero, Members applies
-	Hosts    map[string][]netip.Addr // resolved addresses of the members' host names
-	Settings map[string]string       // user-chosen settings
-	Defaults map[string]string       // this node's defaults, which Settings override
-	Feeds    Feeds                   // the state of the logical replication slots
-	Led      uint64                  // the last epoch in which this node was primary
-	TLS      bool                    // the agent's roles must connect over TLS
-	Dir      Folder                  // directory of the configuration files
-	Run      string                  // directory of the Unix socket
+	ID               pgcluster.NodeID
+	Version          pgcluster.Version
+	Members          []pgcluster.Member
+	Listen           pgcluster.Member        // this node's address at startup, which Members may not have yet; if zero, Members applies
+	Hosts            map[string][]netip.Addr // resolved addresses of the members' host names
+	Settings         map[string]string       // user-chosen settings
+	Defaults         map[string]string       // this node's defaults, which Settings override
+	LogicalSlots     LogicalSlotState        // the state of the logical replication slots
+	LastPrimaryEpoch uint64                  // the last epoch in which this node was primary
+	TLS              bool                    // the agent's roles must connect over TLS
+	Dir              ConfigDir               // directory of the configuration files
+	SocketDir        string                  // directory of the Unix socket
 }
 
 // Member returns the member called id.

@@ -13,15 +13,15 @@ import (
 const noProgramsFile = "xpd.no-programs"
 
 // MarkPrograms creates noProgramsFile in a new cluster's data directory if the options forbid such settings at bootstrap.
-func (c *Choices) MarkPrograms(data string) error {
-	if !c.opts.BeginForbidding {
+func (c *UserSettings) MarkPrograms(data string) error {
+	if !c.opts.ForbidAtBootstrap {
 		return nil
 	}
 	return c.opts.Files.Replace(filepath.Join(data, noProgramsFile), nil)
 }
 
 // ForbidsPrograms reports whether this host ignores cluster settings that run code.
-func (c *Choices) ForbidsPrograms() bool {
+func (c *UserSettings) ForbidsPrograms() bool {
 	if override := c.opts.ForbidPrograms; override != nil {
 		return *override
 	}
@@ -29,9 +29,11 @@ func (c *Choices) ForbidsPrograms() bool {
 }
 
 // ClusterPrograms returns the cluster settings that run code, except those that this host also sets to the same value.
-func (c *Choices) ClusterPrograms() []Assignment { return c.programsIn(c.Agreed().Settings) }
+func (c *UserSettings) ClusterPrograms() []Assignment {
+	return c.programsIn(c.ClusterConfig().Settings)
+}
 
-func (c *Choices) programsIn(settings map[string]string) []Assignment {
+func (c *UserSettings) programsIn(settings map[string]string) []Assignment {
 	var programs []Assignment
 	for name, value := range settings {
 		if pgcluster.RunsCode(name, value) && value != c.opts.Node.Settings[name] {
@@ -42,7 +44,7 @@ func (c *Choices) programsIn(settings map[string]string) []Assignment {
 }
 
 // filterForbidden removes the settings that this host forbids from settings that may have come through the API.
-func (c *Choices) filterForbidden(settings map[string]string) map[string]string {
+func (c *UserSettings) filterForbidden(settings map[string]string) map[string]string {
 	programs := c.programsIn(settings)
 	if len(programs) == 0 || !c.ForbidsPrograms() {
 		return settings
@@ -58,8 +60,8 @@ func (c *Choices) filterForbidden(settings map[string]string) map[string]string 
 }
 
 // forbiddenWarnings returns a warning for each cluster setting that this host forbids.
-func (c *Choices) forbiddenWarnings() []string {
-	clusterSettings := c.Agreed().Settings
+func (c *UserSettings) forbiddenWarnings() []string {
+	clusterSettings := c.ClusterConfig().Settings
 	allowed := c.filterForbidden(clusterSettings)
 	var warnings []string
 	for name, value := range clusterSettings {

@@ -11,14 +11,14 @@ const didNotStart = "PostgreSQL did not start with this setting"
 // StartFailed records that a server never became ready. A user-chosen setting may be the cause, so the next start falls
 // back to the last known good settings (see FindRejected). If that start fails too, the settings were not the cause and
 // the fallback ends.
-func (c *Choices) StartFailed() {
+func (c *UserSettings) StartFailed() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.useLastGood = !c.useLastGood
 }
 
-// LastGood reports whether the next start uses the last known good settings.
-func (c *Choices) LastGood() bool {
+// UsesLastGood reports whether the next start uses the last known good settings.
+func (c *UserSettings) UsesLastGood() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.useLastGood
@@ -27,8 +27,8 @@ func (c *Choices) LastGood() bool {
 // FindRejected runs before the start that follows a failed start. It uses trial starts to find the settings with which
 // PostgreSQL cannot start on any data, and excludes only those. If there are none, the start uses the last known good
 // settings.
-func (c *Choices) FindRejected(ctx context.Context) error {
-	if !c.LastGood() {
+func (c *UserSettings) FindRejected(ctx context.Context) error {
+	if !c.UsesLastGood() {
 		return nil
 	}
 	for found := false; ; found = true {
@@ -48,7 +48,7 @@ func (c *Choices) FindRejected(ctx context.Context) error {
 }
 
 // excludeSettings excludes settings from the next start, whatever their source, including ALTER SYSTEM.
-func (c *Choices) excludeSettings(reason string, out ...Assignment) error {
+func (c *UserSettings) excludeSettings(reason string, out ...Assignment) error {
 	c.mu.Lock()
 	for _, s := range out {
 		c.failedAtStart[s] = reason
@@ -60,7 +60,7 @@ func (c *Choices) excludeSettings(reason string, out ...Assignment) error {
 
 // resolveFallback ends the fallback to the last known good settings if the cause was found or no setting is new.
 // Otherwise it removes the new ALTER SYSTEM settings, which would override the fallback.
-func (c *Choices) resolveFallback(ctx context.Context, found bool) error {
+func (c *UserSettings) resolveFallback(ctx context.Context, found bool) error {
 	_, unproven := c.partitionSettings()
 	if found || len(unproven) == 0 {
 		c.mu.Lock()
@@ -74,7 +74,7 @@ func (c *Choices) resolveFallback(ctx context.Context, found bool) error {
 }
 
 // partitionSettings splits the effective user settings into last known good settings and new settings.
-func (c *Choices) partitionSettings() (proven, unproven []Assignment) {
+func (c *UserSettings) partitionSettings() (proven, unproven []Assignment) {
 	lastGood, settings := c.lastGoodSettings(), c.applyAlterSystem(c.Wanted())
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		s := Assignment{name, settings[name]}
@@ -89,7 +89,7 @@ func (c *Choices) partitionSettings() (proven, unproven []Assignment) {
 
 // bisectFailure returns the first of the settings that, together with its predecessors, prevents a start, and the
 // reason. The reason is empty if PostgreSQL starts with all settings, or fails even without any.
-func (c *Choices) bisectFailure(ctx context.Context, settings []Assignment) (Assignment, string, error) {
+func (c *UserSettings) bisectFailure(ctx context.Context, settings []Assignment) (Assignment, string, error) {
 	failure, err := c.tryStart(ctx, settings)
 	if err != nil || failure == "" {
 		return Assignment{}, "", err
@@ -114,7 +114,7 @@ func (c *Choices) bisectFailure(ctx context.Context, settings []Assignment) (Ass
 }
 
 // tryStart does a trial start with xpd's own configuration plus the given settings. It returns the reason for a failure, or "".
-func (c *Choices) tryStart(ctx context.Context, settings []Assignment) (string, error) {
+func (c *UserSettings) tryStart(ctx context.Context, settings []Assignment) (string, error) {
 	n, ad := c.opts.Node, &Adopted{}
 	n.Members = c.Members()
 	chosen := map[string]string{}
@@ -125,6 +125,6 @@ func (c *Choices) tryStart(ctx context.Context, settings []Assignment) (string, 
 			chosen[s.Name] = s.Value
 		}
 	}
-	n.Settings = c.Needs().raiseToMinimum(chosen)
+	n.Settings = c.Minimums().raiseToMinimum(chosen)
 	return c.trials.tryStart(ctx, n, ad)
 }

@@ -29,7 +29,7 @@ func (n Node) PostgreSQLConf(s Ordered) string {
 		"primary_slot_name":             n.primarySlot(s),
 		"restore_command":               "",
 		"synchronous_standby_names":     s.Sync,
-		"unix_socket_directories":       n.Run,
+		"unix_socket_directories":       n.SocketDir,
 	})
 	if member.Delay > 0 {
 		settings["recovery_min_apply_delay"] = strconv.FormatInt(member.Delay.Milliseconds(), 10)

@@ -12,7 +12,7 @@ import (
 func TestPostgresqlConf(t *testing.T) {
 	t.Parallel()
 	n := Node{
-		ID: "n1", Dir: "/x/conf", Run: "/x/run",
+		ID: "n1", Dir: "/x/conf", SocketDir: "/x/run",
 		Members:  []pgcluster.Member{{ID: "n1", Host: "10.0.0.1", PGPort: 5432}, {ID: "n2", Host: "10.0.0.2", PGPort: 5433}},
 		Settings: map[string]string{"shared_buffers": "1GB", "search_path": `a'b\c`},
 	}
@@ -59,11 +59,11 @@ func TestNode_Check(t *testing.T) {
 		{ID: "n2", Host: strings.Repeat("long-name.", 10) + "example", PGPort: 5432},
 	}}
 	for _, n.TLS = range []bool{false, true} {
-		n.Dir = Folder("/srv/databases/" + strings.Repeat("x", 60) + "/pg/conf")
+		n.Dir = ConfigDir("/srv/databases/" + strings.Repeat("x", 60) + "/pg/conf")
 		if err := n.Check(); err != nil {
 			t.Errorf("an ordinary folder: %v", err)
 		}
-		n.Dir = Folder("/" + strings.Repeat("x", 800))
+		n.Dir = ConfigDir("/" + strings.Repeat("x", 800))
 		if err := n.Check(); err == nil {
 			t.Error("a folder that fills primary_conninfo alone is taken")
 		}

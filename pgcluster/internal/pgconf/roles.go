@@ -55,7 +55,7 @@ func (g *Guard) UndoRoles(ctx context.Context, conn *pgx.Conn, mayWrite func() b
 func (g *Guard) resetRole(ctx context.Context, conn *pgx.Conn, s roleSetting) error {
 	g.Log.ErrorContext(ctx, "reverting a role or database setting that overrides a setting that xpd manages; "+
 		"open sessions keep the override", "setting", s.String())
-	g.Changes.Note(time.Now(), s.String())
+	g.Changes.Record(time.Now(), s.String())
 	if _, err := conn.Exec(ctx, s.resetSQL()); err != nil {
 		return fmt.Errorf("reset %s: %w", s, err)
 	}

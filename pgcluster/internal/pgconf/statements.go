@@ -23,11 +23,11 @@ func MarkStatements(files userfs.Owner, data string) error {
 // defaultLibraries returns the default shared_preload_libraries for a data directory that has statementsFile. It
 // returns nil if the library is not installed, because PostgreSQL would not start. Some distributions package the
 // contrib libraries separately.
-func (c *Choices) defaultLibraries() map[string]string {
+func (c *UserSettings) defaultLibraries() map[string]string {
 	c.mu.Lock()
 	bin := c.binDir
 	c.mu.Unlock()
-	if !Began(c.opts.Data) || !hasLibrary(bin, StatementsLibrary) {
+	if !InitializedByXPD(c.opts.Data) || !hasLibrary(bin, StatementsLibrary) {
 		return nil
 	}
 	return map[string]string{"shared_preload_libraries": StatementsLibrary}

@@ -55,7 +55,7 @@ const noWALMessage = `required WAL directory "pg_wal" does not exist`
 func (t *trialRunner) tryStart(ctx context.Context, n Node, ad *Adopted) (string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n.Run = t.dir
+	n.SocketDir = t.dir
 	if err := t.prepareDir(map[string]string{
 		"postgresql.conf": n.PostgreSQLConf(Detached()),
 		"pg_hba.conf":     n.HBAConf(Ordered{}, ad),

@@ -19,7 +19,7 @@ const maxCachedResults = 1000
 
 // Validate determines which user-chosen settings PostgreSQL rejects. Such a setting would prevent a start, and some
 // would make a reload ignore all changes, including synchronous_standby_names.
-func (c *Choices) Validate(ctx context.Context) error {
+func (c *UserSettings) Validate(ctx context.Context) error {
 	assignments := c.allAssignments()
 	c.mu.Lock()
 	results, binDir := maps.Clone(c.validated), c.binDir
@@ -50,13 +50,13 @@ func (c *Choices) Validate(ctx context.Context) error {
 	c.validated, c.invalid = results, rejected
 	c.mu.Unlock()
 	if changed && len(rejected) > 0 {
-		c.opts.Log.ErrorContext(ctx, "ignoring settings that PostgreSQL rejects", "settings", strings.Join(c.Complaints(), "; "))
+		c.opts.Log.ErrorContext(ctx, "ignoring settings that PostgreSQL rejects", "settings", strings.Join(c.Warnings(), "; "))
 	}
 	return nil
 }
 
 // allAssignments lists the settings of all layers and the adopted pg_hba.conf rules.
-func (c *Choices) allAssignments() []Assignment {
+func (c *UserSettings) allAssignments() []Assignment {
 	var assignments []Assignment
 	for _, layer := range c.settingLayers() {
 		for name, value := range layer {
@@ -72,7 +72,7 @@ func (c *Choices) allAssignments() []Assignment {
 }
 
 // checkAssignments returns the rejection reason for each setting, or "" if the setting is valid.
-func (c *Choices) checkAssignments(ctx context.Context, assignments []Assignment) (map[Assignment]string, error) {
+func (c *UserSettings) checkAssignments(ctx context.Context, assignments []Assignment) (map[Assignment]string, error) {
 	results := map[Assignment]string{}
 	var valid, rules []Assignment
 	for _, s := range assignments {
@@ -102,7 +102,7 @@ func (c *Choices) checkAssignments(ctx context.Context, assignments []Assignment
 
 // checkRules stores the rejection reason for each pg_hba.conf rule in results, or "" if the rule is valid. One invalid
 // rule prevents a start, and makes a reload ignore all rules.
-func (c *Choices) checkRules(ctx context.Context, rules []Assignment, results map[Assignment]string) error {
+func (c *UserSettings) checkRules(ctx context.Context, rules []Assignment, results map[Assignment]string) error {
 	for len(rules) > 0 {
 		bad, reason, err := c.bisectFailure(ctx, rules)
 		if err != nil {

@@ -71,29 +71,29 @@ func (p *Postmaster) copyLog(log io.Reader, to string) error {
 	return nil
 }
 
-// Mark is an offset in the server log.
-type Mark struct {
+// LogOffset is an offset in the server log.
+type LogOffset struct {
 	owner  userfs.Owner
 	path   string
 	offset int64
 }
 
 // MarkLog returns the current end of the log.
-func (p *Postmaster) MarkLog() Mark {
-	m := Mark{owner: p.owner(), path: p.opts.Log}
+func (p *Postmaster) MarkLog() LogOffset {
+	m := LogOffset{owner: p.owner(), path: p.opts.Log}
 	if info, err := os.Stat(m.path); err == nil {
 		m.offset = info.Size()
 	}
 	return m
 }
 
-// Says reports whether the server has logged text since the mark. The log's language is fixed, so matching text is
+// Contains reports whether the server has logged text since the mark. The log's language is fixed, so matching text is
 // reliable.
-func (m Mark) Says(text string) bool { return bytes.Contains(m.read(), []byte(text)) }
+func (m LogOffset) Contains(text string) bool { return bytes.Contains(m.read(), []byte(text)) }
 
 // hasShutdownRequest reports whether the postmaster with this PID has logged a shutdown request. Lines from other
 // servers and from sessions are ignored.
-func (m Mark) hasShutdownRequest(pid int) bool {
+func (m LogOffset) hasShutdownRequest(pid int) bool {
 	from := fmt.Appendf(nil, "[%d] ", pid)
 	for line := range bytes.Lines(m.read()) {
 		if bytes.Contains(line, from) && bytes.HasSuffix(bytes.TrimSpace(line), []byte(" shutdown request")) {
@@ -105,7 +105,7 @@ func (m Mark) hasShutdownRequest(pid int) bool {
 
 // lastError returns the last FATAL or PANIC message since the mark. It ignores walreceivers and client backends, which
 // log such messages when they lose their peer or the postmaster.
-func (m Mark) lastError() string {
+func (m LogOffset) lastError() string {
 	last := ""
 	for line := range bytes.Lines(m.read()) {
 		i := max(bytes.Index(line, []byte("FATAL:  ")), bytes.Index(line, []byte("PANIC:  ")))
@@ -118,7 +118,7 @@ func (m Mark) lastError() string {
 }
 
 // read returns the log since the mark, limited to the last megabyte.
-func (m Mark) read() []byte {
+func (m LogOffset) read() []byte {
 	const maxBytes = 1 << 20
 	f, err := m.owner.Open(m.path)
 	if err != nil {

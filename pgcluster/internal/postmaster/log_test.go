@@ -8,7 +8,7 @@ import (
 )
 
 func loggingTo(dir string) *Postmaster {
-	return New(Place{Log: filepath.Join(dir, "postgres.log")}, slog.New(slog.DiscardHandler))
+	return New(Options{Log: filepath.Join(dir, "postgres.log")}, slog.New(slog.DiscardHandler))
 }
 
 // A server keeps its log open while it is set aside.
@@ -69,7 +69,7 @@ func TestMark_afterTrim(t *testing.T) {
 	if _, err := server.WriteString("requested timeline\n"); err != nil {
 		t.Fatal(err)
 	}
-	if !mark.Says("requested timeline") || mark.Says("has already been removed") {
+	if !mark.Contains("requested timeline") || mark.Contains("has already been removed") {
 		t.Errorf("since the mark: %q", mark.read())
 	}
 }

@@ -13,7 +13,7 @@ import (
 func openPID(pid int) (*os.File, error) {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {
-		return nil, ErrGone
+		return nil, ErrExited
 	}
 	if err != nil {
 		return nil, fmt.Errorf("watch process %d: %w", pid, err)

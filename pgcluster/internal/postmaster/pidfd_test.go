@@ -15,7 +15,7 @@ import (
 // would kill it.
 func TestPostmaster_doesNotMistakeErrorForExit(t *testing.T) {
 	t.Parallel()
-	p := New(Place{Data: t.TempDir()}, slog.New(slog.DiscardHandler))
+	p := New(Options{Data: t.TempDir()}, slog.New(slog.DiscardHandler))
 	name := func(pid int) {
 		if err := os.WriteFile(p.pidFile(), []byte(strconv.Itoa(pid)+"\n"), 0o600); err != nil {
 			t.Fatal(err)
@@ -31,7 +31,7 @@ func TestPostmaster_doesNotMistakeErrorForExit(t *testing.T) {
 	if s, err := p.Find(); s != nil || err != nil {
 		t.Errorf("Find() = %v, %v with a process that is gone", s, err)
 	}
-	if _, err := openPID(1 << 30); !errors.Is(err, ErrGone) {
+	if _, err := openPID(1 << 30); !errors.Is(err, ErrExited) {
 		t.Errorf("openPID() = %v of a process that is gone, want ErrGone", err)
 	}
 }

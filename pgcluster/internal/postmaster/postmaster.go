@@ -13,22 +13,22 @@ import (
 	"syscall"
 )
 
-// Place holds the paths of a node's PostgreSQL and the user that it runs as.
-type Place struct {
-	BinDir     string              // directory of PostgreSQL's binaries
-	Folder     string              // working directory of PostgreSQL's tools
-	Data       string              // PGDATA, the working directory of the server and its backends
-	Others     []string            // subdirectories of the two directories above whose processes are managed elsewhere
-	Config     string              // postgresql.conf; a server that was started with another file is foreign
-	Sockets    string              // directory of the Unix socket
-	Port       int                 // port number in the socket's name
-	Log        string              // path of the server log
-	Credential *syscall.Credential // nil: the user of this process
+// Options holds the paths of a node's PostgreSQL and the user that it runs as.
+type Options struct {
+	BinDir       string              // directory of PostgreSQL's binaries
+	WorkDir      string              // working directory of PostgreSQL's tools
+	Data         string              // PGDATA, the working directory of the server and its backends
+	ExcludedDirs []string            // subdirectories of the two directories above whose processes are managed elsewhere
+	Config       string              // postgresql.conf; a server that was started with another file is foreign
+	Sockets      string              // directory of the Unix socket
+	Port         int                 // port number in the socket's name
+	Log          string              // path of the server log
+	Credential   *syscall.Credential // nil: the user of this process
 }
 
 // Postmaster supervises the single PostgreSQL server of a node. It is safe for concurrent use.
 type Postmaster struct {
-	opts     Place
+	opts     Options
 	logger   *slog.Logger
 	watchers sync.WaitGroup // the goroutine that Watch starts
 
@@ -38,10 +38,12 @@ type Postmaster struct {
 }
 
 // New returns a Postmaster that does not watch any server yet.
-func New(opts Place, logger *slog.Logger) *Postmaster { return &Postmaster{opts: opts, logger: logger} }
+func New(opts Options, logger *slog.Logger) *Postmaster {
+	return &Postmaster{opts: opts, logger: logger}
+}
 
-// UsePrograms sets the directory of the binaries for the next start.
-func (p *Postmaster) UsePrograms(dir string) {
+// UseBinaries sets the directory of the binaries for the next start.
+func (p *Postmaster) UseBinaries(dir string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.opts.BinDir = dir
@@ -70,25 +72,25 @@ func (p *Postmaster) Watch(s *Server, onExit func()) {
 	})
 }
 
-// Leave stops watching without stopping the server. A later Find can attach to the server again.
-func (p *Postmaster) Leave() {
+// Detach stops watching without stopping the server. A later Find can attach to the server again.
+func (p *Postmaster) Detach() {
 	if s := p.Server(); s != nil {
 		_ = s.pidfd.Close()
 	}
 	p.watchers.Wait()
 }
 
-// Forget records that no server is running, and invalidates observations in progress.
-func (p *Postmaster) Forget() {
+// ClearServer records that no server is running, and invalidates observations in progress.
+func (p *Postmaster) ClearServer() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.server = nil
 	p.generation++
 }
 
-// Outdate invalidates the observations of the server that are in progress, because the caller has newer information. It
+// InvalidateObservations invalidates the observations of the server that are in progress, because the caller has newer information. It
 // returns the generation for observations that start from now on.
-func (p *Postmaster) Outdate() uint64 {
+func (p *Postmaster) InvalidateObservations() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.generation++
@@ -102,8 +104,8 @@ func (p *Postmaster) Generation() uint64 {
 	return p.generation
 }
 
-// Holds reports whether an observation of the given generation is still valid and the server is still running.
-func (p *Postmaster) Holds(generation uint64) bool {
+// IsCurrent reports whether an observation of the given generation is still valid and the server is still running.
+func (p *Postmaster) IsCurrent(generation uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.generation == generation && p.server != nil

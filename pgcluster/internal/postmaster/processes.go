@@ -38,7 +38,7 @@ func (p *Postmaster) Processes() ([]int, error) {
 }
 
 // Owns reports whether pid is alive and one of Processes.
-func (p *Postmaster) Owns(pid int) bool { return p.runsIn(pid, p.opts.Folder) || p.UsesData(pid) }
+func (p *Postmaster) Owns(pid int) bool { return p.runsIn(pid, p.opts.WorkDir) || p.UsesData(pid) }
 
 // UsesData reports whether pid is a live PostgreSQL process whose working directory is in PGDATA.
 func (p *Postmaster) UsesData(pid int) bool { return p.runsIn(pid, p.opts.Data) }
@@ -48,7 +48,7 @@ func (p *Postmaster) UsesData(pid int) bool { return p.runsIn(pid, p.opts.Data) 
 func (p *Postmaster) runsIn(pid int, dir string) bool {
 	proc := filepath.Join("/proc", strconv.Itoa(pid))
 	cwd, err := os.Readlink(filepath.Join(proc, "cwd"))
-	if err != nil || !isWithin(cwd, dir) || slices.ContainsFunc(p.opts.Others, func(other string) bool { return isWithin(cwd, other) }) {
+	if err != nil || !isWithin(cwd, dir) || slices.ContainsFunc(p.opts.ExcludedDirs, func(other string) bool { return isWithin(cwd, other) }) {
 		return false
 	}
 	exe, err := os.Readlink(filepath.Join(proc, "exe"))

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrGone means that the server exited before or during an operation.
-var ErrGone = errors.New("PostgreSQL has exited")
+// ErrExited means that the server exited before or during an operation.
+var ErrExited = errors.New("PostgreSQL has exited")
 
 // Server is one postmaster process, from the time when it is started or found until its exit has been handled.
 type Server struct {
@@ -23,7 +23,7 @@ type Server struct {
 	Foreign bool // the server was started outside xpd, with another configuration file
 
 	pidfd    *os.File
-	log      Mark          // where this server's log lines begin
+	log      LogOffset     // where this server's log lines begin
 	stopping atomic.Bool   // xpd has requested the shutdown
 	exited   chan struct{} // closed once the exit has been handled
 
@@ -31,7 +31,7 @@ type Server struct {
 }
 
 // newServer returns a Server for pid, or ErrExited if the process does not exist.
-func newServer(pid int, log Mark) (*Server, error) {
+func newServer(pid int, log LogOffset) (*Server, error) {
 	fd, err := openPID(pid)
 	if err != nil {
 		return nil, err
@@ -62,8 +62,8 @@ func (s *Server) reap() {
 	_ = s.pidfd.Close()
 }
 
-// Gone returns a channel that is closed once the server has exited and the callback of Watch has returned.
-func (s *Server) Gone() <-chan struct{} { return s.exited }
+// Exited returns a channel that is closed once the server has exited and the callback of Watch has returned.
+func (s *Server) Exited() <-chan struct{} { return s.exited }
 
 // Signal sends sig through the pidfd, so it never reaches another process that reuses the PID. It returns ErrExited if
 // the server has exited.
@@ -74,10 +74,10 @@ func (s *Server) Signal(sig syscall.Signal) error {
 	}
 	var sendErr error
 	if err := raw.Control(func(fd uintptr) { sendErr = unix.PidfdSendSignal(int(fd), sig, nil, 0) }); err != nil {
-		return fmt.Errorf("%w: %w", ErrGone, err) // reap has closed the pidfd.
+		return fmt.Errorf("%w: %w", ErrExited, err) // reap has closed the pidfd.
 	}
 	if errors.Is(sendErr, unix.ESRCH) {
-		return ErrGone
+		return ErrExited
 	}
 	return sendErr
 }
@@ -90,8 +90,8 @@ func (s *Server) Reload() error {
 	return nil
 }
 
-// WillEnd records that xpd is about to stop the server on purpose.
-func (s *Server) WillEnd() { s.stopping.Store(true) }
+// MarkStopping records that xpd is about to stop the server on purpose.
+func (s *Server) MarkStopping() { s.stopping.Store(true) }
 
 // Stopping reports whether xpd has requested the server's shutdown.
 func (s *Server) Stopping() bool { return s.stopping.Load() }
@@ -137,9 +137,9 @@ func unitOf(pid int) string {
 	return ""
 }
 
-// ToldToEnd reports whether an exited server was shut down on request, for example by pg_ctl, as opposed to crashing or
+// WasShutDownOnRequest reports whether an exited server was shut down on request, for example by pg_ctl, as opposed to crashing or
 // being killed. The exit status decides. If the status is unknown or a nonzero exit code, the log decides.
-func (s *Server) ToldToEnd() bool {
+func (s *Server) WasShutDownOnRequest() bool {
 	switch {
 	case s.status == nil, s.status.Exited() && s.status.ExitStatus() != 0:
 		return s.log.hasShutdownRequest(s.PID)

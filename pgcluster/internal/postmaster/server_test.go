@@ -14,14 +14,14 @@ import (
 // noted at that moment. It must go on, and not fail and wait for its next try.
 func TestServer_doesNotSignalReapedProcess(t *testing.T) {
 	t.Parallel()
-	s, err := newServer(os.Getpid(), Mark{})
+	s, err := newServer(os.Getpid(), LogOffset{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := s.pidfd.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Signal(syscall.SIGCONT); !errors.Is(err, ErrGone) {
+	if err := s.Signal(syscall.SIGCONT); !errors.Is(err, ErrExited) {
 		t.Errorf("Signal() = %v, want ErrGone", err)
 	}
 }
@@ -34,7 +34,7 @@ func inTestdata(t *testing.T) *Postmaster {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	return New(Place{BinDir: players, Folder: dir, Data: dir, Log: filepath.Join(dir, "postgres.log")}, slog.New(slog.DiscardHandler))
+	return New(Options{BinDir: players, WorkDir: dir, Data: dir, Log: filepath.Join(dir, "postgres.log")}, slog.New(slog.DiscardHandler))
 }
 
 // A server that was killed must not pass for one that somebody has shut down, whatever its log
@@ -72,11 +72,11 @@ func TestServer_ToldToEnd(t *testing.T) {
 				if !tt.reaped {
 					s.status = nil
 				}
-				if got := s.ToldToEnd(); got != tt.want {
+				if got := s.WasShutDownOnRequest(); got != tt.want {
 					t.Errorf("ToldToEnd() = %v, want %v", got, tt.want)
 				}
 			})
-			<-s.Gone()
+			<-s.Exited()
 		})
 	}
 }

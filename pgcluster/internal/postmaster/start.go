@@ -25,7 +25,7 @@ func (p *Postmaster) Find() (*Server, error) {
 		return nil, nil // A negative PID means single-user mode, which is not a server.
 	}
 	s, err := newServer(pid, p.MarkLog())
-	if errors.Is(err, ErrGone) {
+	if errors.Is(err, ErrExited) {
 		return nil, nil // The PID file is stale.
 	}
 	if err != nil {
@@ -77,7 +77,7 @@ func (p *Postmaster) Start(env []string, args ...string) (*Server, error) {
 	// CommandContext is not used, because the server outlives the request and possibly xpd.
 	cmd := exec.Command(program, //nolint:noctx // the server outlives any context
 		append([]string{"-D", p.opts.Data, "-c", "config_file=" + p.opts.Config}, args...)...)
-	cmd.Dir = p.opts.Folder
+	cmd.Dir = p.opts.WorkDir
 	cmd.Env = env
 	cmd.Stdout, cmd.Stderr = log, log
 	mark := p.MarkLog()

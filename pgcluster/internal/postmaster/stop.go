@@ -26,9 +26,9 @@ func (p *Postmaster) Stop(ctx context.Context, fast time.Duration) error {
 	return p.stopWith(ctx, stopAttempt{syscall.SIGINT, fast}, stopAttempt{syscall.SIGQUIT, immediateStopTimeout}, stopAttempt{syscall.SIGKILL, immediateStopTimeout})
 }
 
-// Abandon is a quicker Stop for a server that may hang while the caller is waiting. The server must not have
+// ForceStop is a quicker Stop for a server that may hang while the caller is waiting. The server must not have
 // acknowledged anything that only a clean shutdown would preserve.
-func (p *Postmaster) Abandon(ctx context.Context) error {
+func (p *Postmaster) ForceStop(ctx context.Context) error {
 	return p.stopWith(ctx, stopAttempt{syscall.SIGINT, forceStopTimeout}, stopAttempt{syscall.SIGKILL, immediateStopTimeout})
 }
 
@@ -40,9 +40,9 @@ func (p *Postmaster) stopWith(ctx context.Context, attempts ...stopAttempt) erro
 	if isFrozen(s.PID) { // A suspended process reacts only to SIGKILL.
 		attempts = []stopAttempt{{syscall.SIGKILL, immediateStopTimeout}}
 	}
-	s.WillEnd()
+	s.MarkStopping()
 	for _, try := range attempts {
-		if err := s.Signal(try.signal); err != nil && !errors.Is(err, ErrGone) {
+		if err := s.Signal(try.signal); err != nil && !errors.Is(err, ErrExited) {
 			return fmt.Errorf("stop PostgreSQL: %w", err)
 		}
 		select {

@@ -31,8 +31,8 @@ func TestPostmaster_Stop(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			p.Watch(s, p.Forget)
-			err = poll.Until(t.Context(), time.Millisecond, func(context.Context) (bool, error) { return mark.Says("ready"), nil })
+			p.Watch(s, p.ClearServer)
+			err = poll.Until(t.Context(), time.Millisecond, func(context.Context) (bool, error) { return mark.Contains("ready"), nil })
 			if err == nil && tt.frozen {
 				err = p.Freeze(t.Context(), s)
 			}
@@ -42,7 +42,7 @@ func TestPostmaster_Stop(t *testing.T) {
 			if err := p.Stop(t.Context(), tt.fast); err != nil {
 				t.Fatal(err)
 			}
-			if got := s.status.Signal(); got != tt.want || !s.Stopping() || s.ToldToEnd() || p.Server() != nil {
+			if got := s.status.Signal(); got != tt.want || !s.Stopping() || s.WasShutDownOnRequest() || p.Server() != nil {
 				t.Errorf("ended by %v, want %v", got, tt.want)
 			}
 		})

@@ -38,7 +38,7 @@ FROM pg_database WHERE datname = 'template0'`
 // and restoring the schema finds more problems than its --check does, such as a view on a removed catalog column.
 func (s *checker) dryRun(ctx context.Context) (err error) {
 	var o initParams
-	err = s.Within(ctx, s.Home, func(conn *pgx.Conn) error {
+	err = s.WithConn(ctx, s.AdminDB, func(conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, initParamsSQL).Scan(&o.Superuser, &o.Encoding, &o.Collate, &o.Ctype, &o.Settings)
 	})
 	if err == nil {
@@ -80,7 +80,7 @@ func (s *checker) dryRun(ctx context.Context) (err error) {
 
 // removeScratch removes the copy, including a copy that a killed xpd left behind.
 func (s *checker) removeScratch(ctx context.Context) error {
-	err := postmaster.New(postmaster.Place{Folder: s.Scratch, Data: s.Scratch}, slog.New(slog.DiscardHandler)).KillOrphans(ctx)
+	err := postmaster.New(postmaster.Options{WorkDir: s.Scratch, Data: s.Scratch}, slog.New(slog.DiscardHandler)).KillOrphans(ctx)
 	return errors.Join(err, s.Owner.RemoveAll(s.Scratch), s.Owner.RemoveAll(s.Sockets))
 }
 
@@ -111,7 +111,7 @@ func (s *checker) copySchema(ctx context.Context, data string, o initParams) err
 	}
 	dump := filepath.Join(s.Scratch, "schema.sql")
 	_, err := s.runProgram(ctx, s.Old, "pg_dumpall", "--schema-only", "--no-role-passwords", "--no-tablespaces", "--no-subscriptions", "--no-sync",
-		"--lock-wait-timeout=10000", "-w", "-l", s.Home, "-d", s.Source, "-f", dump)
+		"--lock-wait-timeout=10000", "-w", "-l", s.AdminDB, "-d", s.Source, "-f", dump)
 	if err != nil {
 		return err
 	}

@@ -23,8 +23,8 @@ type Site struct {
 	Old, New installed.PostgreSQL // New is zero if the new version is not installed
 	Owner    userfs.Owner
 	Env      []string                                                                   // environment for PostgreSQL's binaries
-	Within   func(ctx context.Context, database string, do func(*pgx.Conn) error) error // runs do on a connection to a database
-	Home     string                                                                     // the database for cluster-wide queries
+	WithConn func(ctx context.Context, database string, do func(*pgx.Conn) error) error // runs do on a connection to a database
+	AdminDB  string                                                                     // the database for cluster-wide queries
 	Source   string                                                                     // conninfo with which PostgreSQL's tools connect to the server
 	Sockets  string                                                                     // temporary directory for sockets; the path must be short
 	Scratch  string                                                                     // temporary directory on the same disk as the data
@@ -38,9 +38,9 @@ type checker struct {
 	libraries, extensions string // the library and share directories of New
 }
 
-// Take runs all preflight checks. If dryRun is true and the new version has everything that the schema needs, it also
+// Run runs all preflight checks. If dryRun is true and the new version has everything that the schema needs, it also
 // runs pg_upgrade on a copy of the schema.
-func Take(ctx context.Context, site Site, dryRun bool) (pgcluster.Survey, error) {
+func Run(ctx context.Context, site Site, dryRun bool) (pgcluster.Survey, error) {
 	s := &checker{Site: site}
 	s.From, s.Snags = s.Old.Major, []pgcluster.Snag{}
 	free, err := disk.Free(filepath.Dir(s.Scratch))
@@ -57,7 +57,7 @@ func Take(ctx context.Context, site Site, dryRun bool) (pgcluster.Survey, error)
 		s.libraries, s.extensions, _ = strings.Cut(strings.TrimSpace(out), "\n")
 	}
 	var databases []string
-	err = s.Within(ctx, s.Home, func(conn *pgx.Conn) error {
+	err = s.WithConn(ctx, s.AdminDB, func(conn *pgx.Conn) error {
 		if databases, err = collectRows(ctx, conn, pgx.RowTo[string], logical.DatabasesSQL); err != nil {
 			return err
 		}
@@ -67,7 +67,7 @@ func Take(ctx context.Context, site Site, dryRun bool) (pgcluster.Survey, error)
 		return s.Survey, fmt.Errorf("check the server for upgrade blockers: %w", err)
 	}
 	for _, name := range databases {
-		if err := s.Within(ctx, name, func(conn *pgx.Conn) error { return s.checkDatabase(ctx, conn, name) }); err != nil {
+		if err := s.WithConn(ctx, name, func(conn *pgx.Conn) error { return s.checkDatabase(ctx, conn, name) }); err != nil {
 			return s.Survey, fmt.Errorf("check database %s for upgrade blockers: %w", name, err)
 		}
 	}

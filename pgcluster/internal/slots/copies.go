@@ -20,10 +20,10 @@ type Copies struct {
 	Epoch uint64                   `json:"epoch"`          // epoch of the primary against which Good was verified
 }
 
-// GoodIn returns the copies that may survive the promotion of a node that last followed the given epoch. It returns nil
+// ResumableIn returns the copies that may survive the promotion of a node that last followed the given epoch. It returns nil
 // if the copies were verified in another epoch, because another primary may have removed catalog rows that their
 // consumers need.
-func (c *Copies) GoodIn(epoch uint64) []string {
+func (c *Copies) ResumableIn(epoch uint64) []string {
 	if c == nil || c.Epoch != epoch {
 		return nil
 	}
@@ -34,10 +34,10 @@ func (c *Copies) GoodIn(epoch uint64) []string {
 // changes.
 const maxConsumerLead = 4 << 20
 
-// OutrunReaders advances the WAL of a newly promoted primary beyond any LSN that consumers of logical slots may have
+// AdvancePastConsumers advances the WAL of a newly promoted primary beyond any LSN that consumers of logical slots may have
 // received from the old primary. A consumer that stores its own position resumes from there, and PostgreSQL skips all
 // earlier commits, including those of the new primary.
-func OutrunReaders(ctx context.Context, conn *pgx.Conn) error {
+func AdvancePastConsumers(ctx context.Context, conn *pgx.Conn) error {
 	// The transaction is rolled back, so no consumer receives the message.
 	_, err := conn.PgConn().Exec(ctx, fmt.Sprintf("BEGIN; SELECT pg_logical_emit_message(true, 'xpd', repeat('.', %d)); ROLLBACK", maxConsumerLead)).ReadAll()
 	if err != nil {
@@ -114,10 +114,10 @@ func (m *Slots) ReadOriginals(ctx context.Context, primary *pgx.Conn, epoch uint
 
 var errNotPromoted = errors.New("the new primary has not been promoted yet")
 
-// Follow advances a standby's copies to the positions of their originals, and drops the copies that are lost or no
+// SyncCopies advances a standby's copies to the positions of their originals, and drops the copies that are lost or no
 // longer match an original. It returns the copies from which consumers could resume, and the originals that have
 // no copy. previous.Good lists the copies that were already verified.
-func (m *Slots) Follow(ctx context.Context, conn *pgx.Conn, o Originals, previous Copies) (resumable, missing []string, err error) {
+func (m *Slots) SyncCopies(ctx context.Context, conn *pgx.Conn, o Originals, previous Copies) (resumable, missing []string, err error) {
 	err = m.dropOnStandby(ctx, conn, func(s logicalSlot) bool {
 		_, isCopy := previous.Since[s.Name]
 		original, exists := o.slots[s.Name]
@@ -170,9 +170,9 @@ func (m *Slots) DropCopies(ctx context.Context, conn *pgx.Conn) error {
 	return m.dropOnStandby(ctx, conn, func(logicalSlot) bool { return false })
 }
 
-// KeepCopies drops the logical slots that are not in resumable from a standby that is about to be promoted. These slots
+// DropCopiesExcept drops the logical slots that are not in resumable from a standby that is about to be promoted. These slots
 // would resume with a gap.
-func (m *Slots) KeepCopies(ctx context.Context, conn *pgx.Conn, resumable []string) error {
+func (m *Slots) DropCopiesExcept(ctx context.Context, conn *pgx.Conn, resumable []string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.dropLogical(ctx, conn, func(s logicalSlot) bool { return slices.Contains(resumable, s.Name) })
@@ -241,7 +241,7 @@ func (m *Slots) advanceCopies(ctx context.Context, conn *pgx.Conn, originals map
 // advanceInDatabase advances slots of one database to their Confirmed positions, but not beyond the replayed WAL. The
 // limit also holds if the node is promoted meanwhile and writes different WAL at those positions.
 func (m *Slots) advanceInDatabase(ctx context.Context, database string, slots []logicalSlot) error {
-	return m.Within(ctx, database, func(conn *pgx.Conn) error {
+	return m.WithConn(ctx, database, func(conn *pgx.Conn) error {
 		for _, s := range slots {
 			_, err := conn.Exec(ctx, `
 SELECT pg_replication_slot_advance(slot_name, least($2::text::pg_lsn, pg_last_wal_replay_lsn())) FROM pg_replication_slots

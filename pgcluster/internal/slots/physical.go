@@ -28,8 +28,8 @@ type Slots struct {
 	// Standby reports whether the server is a standby. A standby's slots only retain WAL and have no consumers, so they
 	// are safe to change. Standby is called while no other slot change is in progress.
 	Standby func() bool
-	// Within runs do on a connection to a database of the server.
-	Within func(ctx context.Context, database string, do func(*pgx.Conn) error) error
+	// WithConn runs do on a connection to a database of the server.
+	WithConn func(ctx context.Context, database string, do func(*pgx.Conn) error) error
 
 	Data    string // the data directory
 	Version func() pgcluster.Version
@@ -231,8 +231,8 @@ func (m *Slots) terminateRogueWalsenders(ctx context.Context, conn *pgx.Conn, ep
 	return nil
 }
 
-// Rehearse is a dry run of the slot queries that a promotion needs. It runs on a standby and changes nothing.
-func Rehearse(ctx context.Context, conn *pgx.Conn) error {
+// DryRun is a dry run of the slot queries that a promotion needs. It runs on a standby and changes nothing.
+func DryRun(ctx context.Context, conn *pgx.Conn) error {
 	if _, err := listPhysical(ctx, conn); err != nil {
 		return err
 	}

@@ -104,8 +104,8 @@ FROM pg_replication_slots,
 WHERE NOT temporary AND (wal_status = 'lost' OR latest - restart_lsn > 1.5 * pg_size_bytes(current_setting('max_wal_size')))
 ORDER BY 2 DESC, 1`
 
-// Holding lists the slots that retain excessive WAL or have lost their WAL, largest first.
-func Holding(ctx context.Context, conn *pgx.Conn) ([]pgcluster.SlotWAL, error) {
+// ListExcessiveRetention lists the slots that retain excessive WAL or have lost their WAL, largest first.
+func ListExcessiveRetention(ctx context.Context, conn *pgx.Conn) ([]pgcluster.SlotWAL, error) {
 	rows, err := conn.Query(ctx, excessiveRetentionSQL)
 	if err != nil {
 		return nil, fmt.Errorf("list the replication slots that retain too much WAL: %w", err)

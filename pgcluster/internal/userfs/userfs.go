@@ -207,10 +207,10 @@ func (o Owner) MayWrite(dir string) bool {
 	}) == nil
 }
 
-// Provide is like Mkdir for a directory that root has to create or chown, such as the mount point of a new disk. It is
+// MkdirAndChown is like Mkdir for a directory that root has to create or chown, such as the mount point of a new disk. It is
 // the only method that uses root's privileges, and it follows no symbolic links when it does. The path must be
 // absolute.
-func (o Owner) Provide(path string) error {
+func (o Owner) MkdirAndChown(path string) error {
 	if err := o.Mkdir(path); o.Credential == nil {
 		return err
 	}

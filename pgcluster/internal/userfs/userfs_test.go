@@ -55,11 +55,11 @@ func TestOwner_Provide(t *testing.T) {
 	t.Parallel()
 	dir := rootsDir(t)
 	pg, link, etc := filepath.Join(dir, "pg"), filepath.Join(dir, "pg", "link"), filepath.Join(dir, "etc")
-	if err := errors.Join(nobody.Provide(pg), os.Symlink(dir, link), os.Mkdir(etc, 0o755), nobody.Provide(link)); err != nil {
+	if err := errors.Join(nobody.MkdirAndChown(pg), os.Symlink(dir, link), os.Mkdir(etc, 0o755), nobody.MkdirAndChown(link)); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"etc", "new"} {
-		if err := nobody.Provide(filepath.Join(link, name)); err == nil {
+		if err := nobody.MkdirAndChown(filepath.Join(link, name)); err == nil {
 			t.Errorf("%s was handed over through a link", name)
 		}
 	}

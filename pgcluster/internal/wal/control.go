@@ -40,9 +40,9 @@ func (c Control) Recovering() bool {
 	return c.State == inArchiveRecovery || c.State == shutDownInRecovery
 }
 
-// Newest returns the newest timeline that the data has been on. Right after a promotion, the latest checkpoint is still
+// NewestTimeline returns the newest timeline that the data has been on. Right after a promotion, the latest checkpoint is still
 // on the old timeline.
-func (c Control) Newest() pgcluster.Timeline { return max(c.Timeline, c.MinRecoverTimeline) }
+func (c Control) NewestTimeline() pgcluster.Timeline { return max(c.Timeline, c.MinRecoverTimeline) }
 
 // ControlData runs pg_controldata from binDir on a data directory and returns the output as a map of labels to values.
 func ControlData(ctx context.Context, owner userfs.Owner, binDir, data string) (map[string]string, error) {

@@ -43,7 +43,7 @@ type manifest struct {
 // Save copies the WAL that only this node has, in complete segments, from the point where the local timeline history
 // (lineage) diverges from the upstream's.
 func (d Diverged) Save(ctx context.Context, from Dir, c Control, upstream pgcluster.Lineage) error {
-	local, err := from.Lineage(c.Newest())
+	local, err := from.Lineage(c.NewestTimeline())
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (d Diverged) Save(ctx context.Context, from Dir, c Control, upstream pgclus
 	if err := d.freeDiskSpace(ctx, uint64(len(segments))*segments[0].Size+reservedBytes); err != nil {
 		return err
 	}
-	f.Path = filepath.Join(d.Dir, divergedDirName(c.Newest(), f.SetAside, d.listManifests()))
+	f.Path = filepath.Join(d.Dir, divergedDirName(c.NewestTimeline(), f.SetAside, d.listManifests()))
 	if err := d.copySegments(ctx, from, segments, f); err != nil {
 		return fmt.Errorf("save diverged WAL: %w", err)
 	}
@@ -170,8 +170,8 @@ func compareAge(x, y manifest) int {
 	return cmp.Or(cmp.Compare(x.sequence(), y.sequence()), x.At.Compare(y.At), strings.Compare(x.Path, y.Path))
 }
 
-// Kept lists the complete directories of diverged WAL, oldest first.
-func (d Diverged) Kept() []pgcluster.SetAside {
+// List lists the complete directories of diverged WAL, oldest first.
+func (d Diverged) List() []pgcluster.SetAside {
 	var complete []pgcluster.SetAside
 	for _, f := range d.listManifests() {
 		if f.isComplete() {

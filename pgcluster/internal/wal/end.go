@@ -135,8 +135,8 @@ func (d Dir) StoppedAt(c Control, end pgcluster.Position) bool {
 	return err == nil && c.State == shutDownInRecovery && end == pgcluster.Position{Timeline: c.Timeline, LSN: at}
 }
 
-// Holding returns the names of the segments that contain the WAL from the latest checkpoint up to end.
-func (d Dir) Holding(c Control, end pgcluster.LSN) ([]string, error) {
+// SegmentsSinceCheckpoint returns the names of the segments that contain the WAL from the latest checkpoint up to end.
+func (d Dir) SegmentsSinceCheckpoint(c Control, end pgcluster.LSN) ([]string, error) {
 	segments, err := d.Segments()
 	var names []string
 	for _, s := range segments {
@@ -151,7 +151,7 @@ func (d Dir) Holding(c Control, end pgcluster.LSN) ([]string, error) {
 // shut down cleanly. Otherwise known is false, and FindEnd may find the end.
 func (d Dir) End(c Control) (end pgcluster.Position, known bool, err error) {
 	if c.State != shutDown {
-		return pgcluster.Position{Timeline: c.Newest()}, false, nil
+		return pgcluster.Position{Timeline: c.NewestTimeline()}, false, nil
 	}
 	at, err := d.endOfRecord(c.Timeline, c.Checkpoint)
 	if err != nil {
@@ -168,17 +168,17 @@ func (d Dir) FindEnd(c Control, lineage pgcluster.Lineage) (end pgcluster.LSN, e
 		return 0, false
 	}
 	start := c.Checkpoint
-	if c.Newest() != c.Timeline {
+	if c.NewestTimeline() != c.Timeline {
 		if len(lineage) == 0 {
 			return 0, false
 		}
 		start = lineage[len(lineage)-1].At // the first record of the newest timeline
 	}
-	end, known := d.scanToEnd(c.Newest(), start, segments[0].Size)
+	end, known := d.scanToEnd(c.NewestTimeline(), start, segments[0].Size)
 	if !known || end == 0 {
 		return 0, false
 	}
-	return end, d.endsCleanly(pgcluster.Position{Timeline: c.Newest(), LSN: end}, segments[0].Size)
+	return end, d.endsCleanly(pgcluster.Position{Timeline: c.NewestTimeline(), LSN: end}, segments[0].Size)
 }
 
 // scanToEnd follows the records of a timeline from start, as recovery does, and returns the end of the last valid

@@ -53,19 +53,19 @@ func parseHistory(t pgcluster.Timeline, content string) (pgcluster.Lineage, erro
 	return l, nil
 }
 
-// Way is the rejoin method: how a data directory gets onto an upstream's lineage.
-type Way int
+// RejoinMethod is the rejoin method: how a data directory gets onto an upstream's lineage.
+type RejoinMethod int
 
 // Rejoin methods.
 const (
-	Follow Way = iota + 1 // the local WAL is a prefix of the upstream's WAL
-	Rewind                // the local WAL diverged after a common prefix
-	Clone                 // the same timeline number has different histories on the two nodes
+	Follow RejoinMethod = iota + 1 // the local WAL is a prefix of the upstream's WAL
+	Rewind                         // the local WAL diverged after a common prefix
+	Clone                          // the same timeline number has different histories on the two nodes
 )
 
-// WayTo chooses the rejoin method by comparing the local lineage and end of WAL with the upstream's lineage. An unknown
+// ChooseRejoinMethod chooses the rejoin method by comparing the local lineage and end of WAL with the upstream's lineage. An unknown
 // local lineage is assumed to match, because streaming verifies the lineage again.
-func WayTo(upstream, local pgcluster.Lineage, end pgcluster.Position) Way {
+func ChooseRejoinMethod(upstream, local pgcluster.Lineage, end pgcluster.Position) RejoinMethod {
 	_, left := upstream.Left(end.Timeline)
 	onChain := left || end.Timeline == upstream.Current()
 	known := end.Timeline <= 1 || len(local) > 0

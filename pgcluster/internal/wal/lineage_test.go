@@ -20,7 +20,7 @@ func TestWayTo(t *testing.T) {
 		name            string
 		upstream, local pgcluster.Lineage
 		end             pgcluster.Position
-		want            Way
+		want            RejoinMethod
 	}{
 		{"first timeline, no switch", nil, nil, at(1, 500), Follow},
 		{"behind the switch", one, nil, at(1, 99), Follow},
@@ -37,7 +37,7 @@ func TestWayTo(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			if got := WayTo(tt.upstream, tt.local, tt.end); got != tt.want {
+			if got := ChooseRejoinMethod(tt.upstream, tt.local, tt.end); got != tt.want {
 				t.Errorf("WayTo() = %d, want %d", got, tt.want)
 			}
 		})

@@ -100,7 +100,7 @@ func incrementColumnsSQL(columns []string) string {
 func totalColumns(m experiment.Metric) string {
 	columns := `unit_key, treatment, currency, acted, counted, value,
 	` + eventsql.EachTally(`@`)
-	if analysis.HasSecondAmount(m) {
+	if analysis.HasSecondaryValue(m) {
 		columns += `, other`
 	}
 	if analysis.IsMoneyPerCount(m) {
@@ -169,7 +169,7 @@ func (a aggregator) applySumsSQL(q *eventsql.Query, m experiment.Metric, sign st
 	numbers := []string{"sum", "squares"}
 	columns := []string{"others", "alone", "other", "other_squares", "products", "paired"}
 	secondaryValues := "0, 0, 0, 0, 0, 0"
-	if analysis.HasSecondAmount(m) {
+	if analysis.HasSecondaryValue(m) {
 		secondaryValues = sign + "others, " + sign + "alone, " + sign + "other::numeric, " + sign + "other_squares::numeric, " + sign + "products::numeric, " + sign + "paired::numeric"
 	}
 	allColumns := append(append(append([]string{}, counts...), numbers...), columns...)
@@ -184,7 +184,7 @@ ON CONFLICT (run_id, ` + groupBy + `treatment, currency) DO UPDATE SET ` + incre
 // newAggregator returns the aggregator for e's run. Aggregates always use the default report settings.
 func newAggregator(e experiment.Experiment, dimensions breakdown, v eventsql.View) aggregator {
 	s := eventsql.NewScope(v, *e.Run, content.Settings{}, time.Time{}).Stratified(dimensions.Strata)
-	s.Open = true // units whose metric window has not closed are stored too, and are filtered out when a report reads them
+	s.IncludeOpenWindows = true // units whose metric window has not closed are stored too, and are filtered out when a report reads them
 	return aggregator{dimensions, s, analysis.MetricsOf(e)}
 }
 

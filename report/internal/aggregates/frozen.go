@@ -42,7 +42,7 @@ func (k *Sums) RefuseWithoutEvents(ctx context.Context, e experiment.Experiment,
 
 // refuseUntilRestored returns an *experiment.InvalidError that names the archived months between since and the end of the run.
 func refuseUntilRestored(ctx context.Context, v eventsql.View, e experiment.Experiment, since time.Time, field, problem string) error {
-	names, err := v.MovedMonths(ctx, since, e.Run.StoppedAt.Add(time.Nanosecond)) // the end of the range is exclusive
+	names, err := v.ArchivedMonths(ctx, since, e.Run.StoppedAt.Add(time.Nanosecond)) // the end of the range is exclusive
 	if err != nil {
 		return err
 	}
@@ -51,23 +51,23 @@ func refuseUntilRestored(ctx context.Context, v eventsql.View, e experiment.Expe
 		problem, names, months.Name(since), months.Name(e.Run.StoppedAt))}
 }
 
-// Lost returns the stored p-values of the goals that have no aggregates, if the run's events have been archived.
-func (k *Sums) Lost() []stats.Number {
-	if !k.Gone {
+// ArchivedPValues returns the stored p-values of the goals that have no aggregates, if the run's events have been archived.
+func (k *Sums) ArchivedPValues() []stats.Number {
+	if !k.EventsArchived {
 		return nil
 	}
 	return k.spec.Lost
 }
 
-// Lacks implements analysis.Source. A metric is missing if the raw events are archived and the metric has no aggregates.
-func (k *Sums) Lacks(m experiment.Metric) bool {
-	return k.Gone && (!isAggregatable(m) || k.spec.Form == 1 && analysis.WaitsForWindow(m)) // format version 1 omitted metrics with a window
+// IsMissing implements analysis.Source. A metric is missing if the raw events are archived and the metric has no aggregates.
+func (k *Sums) IsMissing(m experiment.Metric) bool {
+	return k.EventsArchived && (!isAggregatable(m) || k.spec.Form == 1 && analysis.WaitsForWindow(m)) // format version 1 omitted metrics with a window
 }
 
 // NeverReceived implements analysis.Source. After the events are archived, it returns the result that was stored when
 // the run was frozen.
 func (k *Sums) NeverReceived(ctx context.Context, m experiment.Metric) (string, error) {
-	if k.Gone {
+	if k.EventsArchived {
 		return k.spec.Problems[m.Key], nil
 	}
 	return k.events.NeverReceived(ctx, m)
@@ -79,7 +79,7 @@ func checkEventsPresent(ctx context.Context, v eventsql.View, e experiment.Exper
 	if !IsClosed(e) {
 		return nil
 	}
-	missing, err := LacksEvents(ctx, v.Tx, e, e.Run.StartedAt)
+	missing, err := HasArchivedEvents(ctx, v.Tx, e, e.Run.StartedAt)
 	if err == nil && missing {
 		state := "is archived"
 		if e.Run.Superseded {
@@ -90,8 +90,8 @@ func checkEventsPresent(ctx context.Context, v eventsql.View, e experiment.Exper
 	return err
 }
 
-// LacksEvents reports whether any events between since and the end of e's run have been archived.
-func LacksEvents(ctx context.Context, tx pgx.Tx, e experiment.Experiment, since time.Time) (missing bool, err error) {
+// HasArchivedEvents reports whether any events between since and the end of e's run have been archived.
+func HasArchivedEvents(ctx context.Context, tx pgx.Tx, e experiment.Experiment, since time.Time) (missing bool, err error) {
 	err = tx.QueryRow(ctx, `SELECT $1::integer IS NOT NULL AND `+eventsArchivedSQL, e.Run.ID, months.Name(since), months.Name(e.Run.StoppedAt)).Scan(&missing)
 	if err != nil {
 		return false, fmt.Errorf("check whether the run's events are archived: %w", err)
@@ -102,13 +102,13 @@ func LacksEvents(ctx context.Context, tx pgx.Tx, e experiment.Experiment, since 
 // readFrozen implements Read for a frozen run. It returns nil if the aggregates cannot serve the request and the raw
 // events still exist.
 func (k *Sums) readFrozen(ctx context.Context, e experiment.Experiment, settings content.Settings) (_ *Sums, err error) {
-	if k.Gone = k.spec.Since.IsZero(); !k.Gone { // earlier releases froze a run only when they archived its events
-		if k.Gone, err = LacksEvents(ctx, k.events.Tx, e, k.spec.Since); err != nil {
+	if k.EventsArchived = k.spec.Since.IsZero(); !k.EventsArchived { // earlier releases froze a run only when they archived its events
+		if k.EventsArchived, err = HasArchivedEvents(ctx, k.events.Tx, e, k.spec.Since); err != nil {
 			return nil, err
 		}
 	}
 	setting := findRawSetting(settings)
-	if !k.Gone && (setting != "" || !reflect.DeepEqual(k.spec.Metrics, bareMetrics(e))) {
+	if !k.EventsArchived && (setting != "" || !reflect.DeepEqual(k.spec.Metrics, bareMetrics(e))) {
 		return nil, nil //nolint:nilnil // as in Read, nil means that the caller reads raw events
 	}
 	if setting != "" {
@@ -173,7 +173,7 @@ func computeAndStoreFrozen(ctx context.Context, v eventsql.View, e experiment.Ex
 		return err
 	}
 	s := agg.events
-	s.Open, s.Horizon = false, e.Run.StoppedAt // count only the units whose metric window had closed by the stop
+	s.IncludeOpenWindows, s.Horizon = false, e.Run.StoppedAt // count only the units whose metric window had closed by the stop
 	spec := newSpec(e, agg.breakdown)
 	first, err := s.FirstExposure(ctx) // imported exposures may precede the run's start
 	if err != nil {
@@ -242,7 +242,7 @@ func freezeInterimAnalyses(ctx context.Context, events eventsql.Scope, e experim
 	if err := refreshInterimAnalyses(ctx, events, e, known, now); err != nil {
 		return err
 	}
-	frozen.Look, frozen.Stop = stored.legacyAnalysis(e), &analysis.Look{No: analysis.Looks, At: e.Run.StoppedAt.UTC()}
+	frozen.Look, frozen.Stop = stored.legacyAnalysis(e), &analysis.InterimAnalysis{No: analysis.PlannedAnalyses, At: e.Run.StoppedAt.UTC()}
 	frozen.Stop.Counts, frozen.Stop.Goals, err = analysis.ReadGoals(ctx, events, e)
 	return err
 }

@@ -47,7 +47,7 @@ func readInterimAnalyses(ctx context.Context, tx pgx.Tx, e experiment.Experiment
 		return interim, nil
 	}
 	var upgraded *time.Time
-	if err := tx.QueryRow(ctx, readAnalysesSQL, e.Run.ID, analysisBasis(e)).Scan(&interim.Looks, &upgraded); err != nil {
+	if err := tx.QueryRow(ctx, readAnalysesSQL, e.Run.ID, analysisBasis(e)).Scan(&interim.Analyses, &upgraded); err != nil {
 		return interim, fmt.Errorf("read the interim analyses: %w", err)
 	}
 	if upgraded != nil {
@@ -56,30 +56,30 @@ func readInterimAnalyses(ctx context.Context, tx pgx.Tx, e experiment.Experiment
 	return interim, nil
 }
 
-// TakeLooks computes the interim analyses of a run from raw events. newlyFinal has the analyses that have just become
+// ComputeInterimAnalyses computes the interim analyses of a run from raw events. newlyFinal has the analyses that have just become
 // final, which the caller should store. Stored analyses are used only for reports with the default settings.
-func TakeLooks(
+func ComputeInterimAnalyses(
 	ctx context.Context, events eventsql.Scope, e experiment.Experiment, settings content.Settings, now time.Time,
-) (interim analysis.Interim, newlyFinal []analysis.Look, err error) {
+) (interim analysis.Interim, newlyFinal []analysis.InterimAnalysis, err error) {
 	known, err := readInterimAnalyses(ctx, events.Tx, e)
 	if err != nil {
 		return interim, nil, err
 	}
 	settings.AfterStop = 0 // no interim analysis ends after the stop
 	if !Serves(settings) {
-		known.Looks = nil
+		known.Analyses = nil
 	}
 	if settings.AsOf != nil && settings.AsOf.Before(now) {
 		now = *settings.AsOf
 	}
-	if interim, err = analysis.TakeLooks(ctx, eventsql.Looks{Scope: events, StartedAt: e.Run.StartedAt}, e, known, now); err != nil || !Serves(settings) {
+	if interim, err = analysis.ComputeInterimAnalyses(ctx, eventsql.InterimSource{Scope: events, StartedAt: e.Run.StartedAt}, e, known, now); err != nil || !Serves(settings) {
 		return interim, nil, err
 	}
 	return interim, interim.Final()[len(known.Final()):], nil
 }
 
-// StoreLooks stores interim analyses that have become final.
-func StoreLooks(ctx context.Context, db Writer, e experiment.Experiment, analyses []analysis.Look) error {
+// StoreInterimAnalyses stores interim analyses that have become final.
+func StoreInterimAnalyses(ctx context.Context, db Writer, e experiment.Experiment, analyses []analysis.InterimAnalysis) error {
 	if len(analyses) == 0 {
 		return nil
 	}
@@ -89,12 +89,12 @@ func StoreLooks(ctx context.Context, db Writer, e experiment.Experiment, analyse
 // refreshInterimAnalyses evaluates and stores the interim analyses of a run. It also stores analyses that still wait for
 // their follow-up period or are not final, because a report from the aggregates does not read raw events.
 func refreshInterimAnalyses(ctx context.Context, events eventsql.Scope, e experiment.Experiment, known analysis.Interim, now time.Time) error {
-	interim, err := analysis.TakeLooks(ctx, eventsql.Looks{Scope: events, StartedAt: e.Run.StartedAt}, e, known, now)
+	interim, err := analysis.ComputeInterimAnalyses(ctx, eventsql.InterimSource{Scope: events, StartedAt: e.Run.StartedAt}, e, known, now)
 	if err != nil {
 		return err
 	}
-	if _, err = events.Tx.Exec(ctx, `DELETE FROM interim_analysis WHERE run_id = $1 AND NOT final`, e.Run.ID); err == nil && len(interim.Looks) > 0 {
-		_, err = events.Tx.Exec(ctx, storeAnalysesSQL, e.Run.ID, analysisBasis(e), interim.Looks)
+	if _, err = events.Tx.Exec(ctx, `DELETE FROM interim_analysis WHERE run_id = $1 AND NOT final`, e.Run.ID); err == nil && len(interim.Analyses) > 0 {
+		_, err = events.Tx.Exec(ctx, storeAnalysesSQL, e.Run.ID, analysisBasis(e), interim.Analyses)
 	}
 	if err != nil {
 		return fmt.Errorf("store the interim analyses: %w", err)
@@ -106,37 +106,37 @@ func refreshInterimAnalyses(ctx context.Context, events eventsql.Scope, e experi
 // evaluated.
 func isAnalysisDue(e experiment.Experiment, known analysis.Interim, counts []analysis.Count, now time.Time) bool {
 	last, stopped := 0, !e.Run.StoppedAt.IsZero()
-	for _, stored := range known.Looks {
+	for _, stored := range known.Analyses {
 		// An analysis that is not final is evaluated again with exponential backoff, because each evaluation reads all
 		// events.
 		pause := min(stored.LastEvaluated.Sub(stored.FirstEvaluated), time.Hour)
 		cancelled := stopped && stored.Until.After(e.Run.StoppedAt)
-		followUpEnded := stored.Waits() && !cancelled && !now.Before(stored.Until)
-		retryDue := !stored.Waits() && !stored.Final && !now.Before(stored.LastEvaluated.Add(pause))
+		followUpEnded := stored.IsPending() && !cancelled && !now.Before(stored.Until)
+		retryDue := !stored.IsPending() && !stored.Final && !now.Before(stored.LastEvaluated.Add(pause))
 		if followUpEnded || retryDue {
 			return true
 		}
 		last = stored.No
 	}
-	return analysis.LookDue(e, counts) > last
+	return analysis.LastAnalysisReached(e, counts) > last
 }
 
 // Interim returns the interim analyses of a planned run (a group sequential test) that has aggregates. An analysis that
 // an earlier release stored with the aggregates is included if it was significant, or if there is no other analysis.
 func (k *Sums) Interim(ctx context.Context, e experiment.Experiment) (analysis.Interim, error) {
 	interim, err := readInterimAnalyses(ctx, k.events.Tx, e)
-	if k.Gone {
+	if k.EventsArchived {
 		interim.Stop = k.spec.Stop
 	}
 	legacy := k.spec.Look
 	if err != nil || legacy == nil || e.PlannedUnits == 0 {
 		return interim, err
 	}
-	if significant, err := analysis.HasVerdict(ctx, k, e, *legacy); err != nil || !significant && len(interim.Looks) > 0 {
+	if significant, err := analysis.HasVerdict(ctx, k, e, *legacy); err != nil || !significant && len(interim.Analyses) > 0 {
 		return interim, err
 	}
-	interim.Looks = slices.DeleteFunc(interim.Looks, func(l analysis.Look) bool { return l.No == legacy.No || l.No < legacy.No && l.Waits() })
-	interim.Looks = append(interim.Looks, *legacy)
-	slices.SortFunc(interim.Looks, func(a, b analysis.Look) int { return a.No - b.No })
+	interim.Analyses = slices.DeleteFunc(interim.Analyses, func(l analysis.InterimAnalysis) bool { return l.No == legacy.No || l.No < legacy.No && l.IsPending() })
+	interim.Analyses = append(interim.Analyses, *legacy)
+	slices.SortFunc(interim.Analyses, func(a, b analysis.InterimAnalysis) int { return a.No - b.No })
 	return interim, nil
 }

@@ -34,9 +34,9 @@ type Keeper struct {
 	Experiments interface {
 		Experiments(ctx context.Context) ([]experiment.Experiment, error)
 	}
-	Past   Past          // provides earlier versions of experiments; if nil, a run's aggregates are dropped when the next run starts
-	Here   func() bool   // reports whether this node is the primary; only Run needs it
-	Every  time.Duration // the interval between two updates
+	Past   VersionHistory // provides earlier versions of experiments; if nil, a run's aggregates are dropped when the next run starts
+	Here   func() bool    // reports whether this node is the primary; only Run needs it
+	Every  time.Duration  // the interval between two updates
 	Logger *slog.Logger
 	Now    func() time.Time // decides when interim analyses are due; nil means time.Now
 }
@@ -45,7 +45,7 @@ type Keeper struct {
 func (k Keeper) Task() task.Task {
 	// The task uses at most half a CPU. With less, it would never catch up with the changes that
 	// arrive during the first aggregation of a large run, which takes minutes.
-	return task.Task{Name: "aggregates", Interval: k.Every, RestFactor: 1, Step: k.Step}
+	return task.Task{Name: "aggregates", Interval: k.Every, PauseFactor: 1, Step: k.Step}
 }
 
 // Run runs the task by itself until ctx ends.
@@ -192,7 +192,7 @@ func (k Keeper) listRuns(ctx context.Context) (map[int32]trackedRun, error) {
 // beginSQL takes the lock that serializes all changes to the aggregates. Commits do not wait for a standby, because
 // aggregates can be recomputed.
 const beginSQL = `
-SELECT pg_advisory_xact_lock(` + dblock.Sums + `), set_config('synchronous_commit', 'local', true), set_config('work_mem', '64MB', true),
+SELECT pg_advisory_xact_lock(` + dblock.Aggregates + `), set_config('synchronous_commit', 'local', true), set_config('work_mem', '64MB', true),
 	set_config('plan_cache_mode', 'force_custom_plan', true)`
 
 // txState is the state that a transaction reads after it has taken the lock.
@@ -339,7 +339,7 @@ func markCaughtUp(ctx context.Context, tx pgx.Tx, through time.Time, state txSta
 	if _, err := tx.Exec(ctx, `UPDATE kept_run SET through = $1 WHERE scope <> '' AND NOT frozen`, through); err != nil {
 		return err
 	}
-	return storeOffset(ctx, tx, through, state.Place)
+	return storeOffset(ctx, tx, through, state.Offset)
 }
 
 // checkRunsUnchanged fails if another node has built aggregates that are not in runs. Those aggregates would miss the

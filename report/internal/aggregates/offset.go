@@ -16,11 +16,11 @@ import (
 // snapshot after the lock is acquired.
 func withSessionLock(ctx context.Context, db Writer, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	return db.Do(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
-		if _, err := c.Exec(ctx, `SELECT pg_advisory_lock(`+dblock.Sums+`)`); err != nil {
+		if _, err := c.Exec(ctx, `SELECT pg_advisory_lock(`+dblock.Aggregates+`)`); err != nil {
 			return err
 		}
 		defer func() {
-			_, unlockErr := c.Exec(ctx, `SELECT pg_advisory_unlock(`+dblock.Sums+`)`)
+			_, unlockErr := c.Exec(ctx, `SELECT pg_advisory_unlock(`+dblock.Aggregates+`)`)
 			err = errors.Join(err, unlockErr)
 		}()
 		return fn(ctx, c)
@@ -46,7 +46,7 @@ func (k Keeper) inLockedTxAtOffset(ctx context.Context, fn func(ctx context.Cont
 			if _, err := tx.Exec(ctx, `DELETE FROM kept_place`); err != nil {
 				return err
 			}
-			state.Place = offset
+			state.Offset = offset
 			return fn(ctx, tx, state)
 		})
 	})

@@ -42,8 +42,8 @@ func Has(ctx context.Context, c *pgx.Conn, run int32) (has bool, err error) {
 	return has, err
 }
 
-// IsAskedFor reports whether a run is registered for incremental aggregation, which happens once the run is large.
-func IsAskedFor(ctx context.Context, c *pgx.Conn, run int32) (requested bool, err error) {
+// IsRequested reports whether a run is registered for incremental aggregation, which happens once the run is large.
+func IsRequested(ctx context.Context, c *pgx.Conn, run int32) (requested bool, err error) {
 	err = c.QueryRow(ctx, `SELECT EXISTS (SELECT FROM kept_run WHERE run_id = $1)`, run).Scan(&requested)
 	return requested, err
 }

@@ -6,13 +6,13 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Past provides the version history of an experiment, oldest first.
-type Past interface {
+// VersionHistory provides the version history of an experiment, oldest first.
+type VersionHistory interface {
 	Versions(ctx context.Context, key string) ([]experiment.Version, error)
 }
 
 // EarlierRuns returns e as it was at the end of each of its earlier runs. It returns nil if history is nil.
-func EarlierRuns(ctx context.Context, history Past, e experiment.Experiment) ([]experiment.Experiment, error) {
+func EarlierRuns(ctx context.Context, history VersionHistory, e experiment.Experiment) ([]experiment.Experiment, error) {
 	if history == nil || e.Run == nil || e.Run.No == 1 {
 		return nil, nil
 	}
@@ -21,7 +21,7 @@ func EarlierRuns(ctx context.Context, history Past, e experiment.Experiment) ([]
 }
 
 // AllRuns returns one Experiment for each run, past or current, of the given experiments.
-func AllRuns(ctx context.Context, history Past, experiments []experiment.Experiment) ([]experiment.Experiment, error) {
+func AllRuns(ctx context.Context, history VersionHistory, experiments []experiment.Experiment) ([]experiment.Experiment, error) {
 	var out []experiment.Experiment
 	for _, e := range experiments {
 		earlier, err := EarlierRuns(ctx, history, e)

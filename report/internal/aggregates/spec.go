@@ -18,8 +18,8 @@ type breakdown struct {
 	By   []string `json:"by,omitempty"`   // event properties
 	Days int      `json:"days,omitempty"` // number of days after exposure
 
-	Strata analysis.Strata `json:"strata,omitempty"`
-	Look   *analysis.Look  `json:"look,omitempty"` // the run's last interim analysis, if an earlier release stored it
+	Strata analysis.Strata           `json:"strata,omitempty"`
+	Look   *analysis.InterimAnalysis `json:"look,omitempty"` // the run's last interim analysis, if an earlier release stored it
 }
 
 // aggregateSpec describes what a run's aggregates were computed for. It is stored in kept_run.scope. Aggregates with a
@@ -32,10 +32,10 @@ type aggregateSpec struct {
 	breakdown
 
 	// The following fields are set only for a frozen run, whose aggregates are final (see Freeze).
-	Since    time.Time         `json:"since,omitzero"`     // time of the earliest events that the run needs
-	Problems map[string]string `json:"problems,omitempty"` // explanations for metrics without events, by metric key
-	Lost     []stats.Number    `json:"lost,omitempty"`     // p-values, for all treatments, of the goals that have no aggregates
-	Stop     *analysis.Look    `json:"stop,omitempty"`     // the goals of a group sequential test when the run stopped
+	Since    time.Time                 `json:"since,omitzero"`     // time of the earliest events that the run needs
+	Problems map[string]string         `json:"problems,omitempty"` // explanations for metrics without events, by metric key
+	Lost     []stats.Number            `json:"lost,omitempty"`     // p-values, for all treatments, of the goals that have no aggregates
+	Stop     *analysis.InterimAnalysis `json:"stop,omitempty"`     // the goals of a group sequential test when the run stopped
 }
 
 // currentFormat is the format version of the aggregates. It increases whenever the same events produce different
@@ -80,7 +80,7 @@ func parseSpec(text string) (s aggregateSpec, err error) {
 
 // legacyAnalysis returns the interim analysis that an earlier release stored, or nil if e's plan or metrics have changed
 // since.
-func (s aggregateSpec) legacyAnalysis(e experiment.Experiment) *analysis.Look {
+func (s aggregateSpec) legacyAnalysis(e experiment.Experiment) *analysis.InterimAnalysis {
 	if s.Planned != e.PlannedUnits || !reflect.DeepEqual(s.Metrics, bareMetrics(e)) {
 		return nil
 	}

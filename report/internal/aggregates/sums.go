@@ -22,15 +22,15 @@ import (
 type Sums struct {
 	events  eventsql.Scope  // the same units on raw events, for metrics without aggregates
 	Through time.Time       // the aggregates include everything committed before this time
-	Place   *pipeline.Place // the export offset that matches the aggregates exactly; nil if there is none
+	Offset  *pipeline.Place // the export offset that matches the aggregates exactly; nil if there is none
 
 	property string   // the property of the segment; empty means all units
 	values   []string // the property's values in the segment
 	day      int      // day after exposure, counted from 1; 0 means all days
 
-	Gone    bool // the raw events were archived, and the aggregates are final (see Freeze)
-	spec    aggregateSpec
-	defined []experiment.Metric // the experiment's current metric definitions
+	EventsArchived bool // the raw events were archived, and the aggregates are final (see Freeze)
+	spec           aggregateSpec
+	defined        []experiment.Metric // the experiment's current metric definitions
 }
 
 // Read returns the aggregates of e's run, or nil if they cannot serve these settings and the caller must read raw
@@ -65,8 +65,8 @@ func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, strata 
 	if storedSpec != wantedSpec || unsupportedSetting(settings) != "" || lacksBreakdown {
 		return nil, checkEventsPresent(ctx, v, e)
 	}
-	if v.Place != nil {
-		k.Place, err = readOffset(ctx, v.Tx, k.Through)
+	if v.Offset != nil {
+		k.Offset, err = readOffset(ctx, v.Tx, k.Through)
 	}
 	return &k, err
 }
@@ -147,7 +147,7 @@ func (k *Sums) Mature(ctx context.Context, window time.Duration) ([]analysis.Cou
 	q := k.events.Query()
 	return eventsql.Collect[analysis.Count](ctx, q, "count the units whose metric window has ended", `
 SELECT treatment, version, sum(exposed)::bigint AS exposed FROM kept_count
-WHERE `+k.subsetSQL(q)+` AND hour < `+q.Arg(k.events.Closed(window), "timestamptz")+`
+WHERE `+k.subsetSQL(q)+` AND hour < `+q.Arg(k.events.WindowCutoff(window), "timestamptz")+`
 GROUP BY treatment, version`)
 }
 
@@ -178,7 +178,7 @@ func (k *Sums) totalsSQL(q *eventsql.Query, m experiment.Metric) string {
 		sql += ` AND ` + k.segmentSQL(q)
 	}
 	if analysis.WaitsForWindow(m) {
-		sql += ` AND hour < ` + q.Arg(k.events.Closed(analysis.Hours(m.Window.ToHours)), "timestamptz")
+		sql += ` AND hour < ` + q.Arg(k.events.WindowCutoff(analysis.Hours(m.Window.ToHours)), "timestamptz")
 	}
 	return sql
 }
@@ -196,7 +196,7 @@ func (k *Sums) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps
 	}
 	var before *time.Time // nil means no cutoff
 	if analysis.WaitsForWindow(m) {
-		before = new(k.events.Closed(analysis.Hours(m.Window.ToHours)))
+		before = new(k.events.WindowCutoff(analysis.Hours(m.Window.ToHours)))
 	}
 	return eventsql.Collect[analysis.SumsRow](ctx, q, "read the metric's incremental aggregates", `
 SELECT treatment, nullif(currency, '') AS currency, sum(counted)::bigint AS counted, sum(converted)::bigint AS converted,
@@ -220,7 +220,7 @@ func (k *Sums) capCorrectionSQL(q *eventsql.Query, m experiment.Metric, caps ana
 	if m.CapQuantile == 0 || len(caps) == 0 {
 		return ""
 	}
-	cappedValue, capped := eventsql.CutSQL(m, "cap")
+	cappedValue, capped := eventsql.CappedValueSQL(m, "cap")
 	return `
 	UNION ALL
 	SELECT treatment, coalesce(currency, ''), 0, 0, 1, cut - value, cut * cut - value * value, 0, 0, 0, 0, (cut - value) * coalesce(` + eventsql.PairSQL(m) + `, 0),

@@ -18,13 +18,13 @@ type CheckSource interface {
 
 	// Before returns a Source whose metrics cover the content.BeforeDays days before each unit's exposure.
 	Before() Source
-	// Shares returns the aggregates of m for the units that are also enrolled in concurrent runs, grouped by their
+	// Overlaps returns the aggregates of m for the units that are also enrolled in concurrent runs, grouped by their
 	// treatment in each of those runs.
-	Shares(ctx context.Context, m experiment.Metric) ([]Share, error)
+	Overlaps(ctx context.Context, m experiment.Metric) ([]Overlap, error)
 }
 
-// Share holds the aggregates of the units that overlap with one treatment in a run of another experiment.
-type Share struct {
+// Overlap holds the aggregates of the units that overlap with one treatment in a run of another experiment.
+type Overlap struct {
 	Experiment string
 	Run        int32
 	Stratum    int // period of constant weights in the other run; its treatments are comparable only within a stratum
@@ -55,7 +55,7 @@ func Check(ctx context.Context, s CheckSource, e experiment.Experiment) (*conten
 		return nil, err
 	}
 	out := &content.Checks{Metric: m.Key, Units: ExposedOf(arms), Before: checkPreExposure(d, before)}
-	shares, err := s.Shares(ctx, m)
+	shares, err := s.Overlaps(ctx, m)
 	if err != nil {
 		return nil, err
 	}
@@ -115,9 +115,9 @@ func bonferroniCheck(ps []float64, checks int) content.Check {
 
 // checkInteractions tests, for each concurrent run, whether each treatment has the same effect in all treatments of
 // that run.
-func checkInteractions(ctx context.Context, d *Design, s Source, m experiment.Metric, shares []Share) ([]content.Overlap, error) {
+func checkInteractions(ctx context.Context, d *Design, s Source, m experiment.Metric, shares []Overlap) ([]content.Overlap, error) {
 	var rows []SumsRow
-	runs := map[int32][]Share{}
+	runs := map[int32][]Overlap{}
 	for _, share := range shares {
 		rows, runs[share.Run] = append(rows, share.Rows...), append(runs[share.Run], share)
 	}

@@ -29,7 +29,7 @@ type simulatedRun struct {
 
 func (s simulatedRun) Strata() Strata { return nil }
 
-func (s simulatedRun) Lacks(experiment.Metric) bool { return false }
+func (s simulatedRun) IsMissing(experiment.Metric) bool { return false }
 
 func (s simulatedRun) Caps(context.Context, experiment.Metric, int64) (Caps, error) {
 	return Caps{}, nil
@@ -65,10 +65,10 @@ func (s simulatedRun) Sums(context.Context, experiment.Metric, Caps) (rows []Sum
 	return rows, nil
 }
 
-func (s simulatedRun) Cuts(_ context.Context, sizes []int64) (cuts []Cut, _ error) {
+func (s simulatedRun) Milestones(_ context.Context, sizes []int64) (cuts []Milestone, _ error) {
 	for _, size := range sizes {
 		if at := s.units[size-1].exposed; !at.After(s.exposures) {
-			cuts = append(cuts, Cut{At: at, LastExposure: at, Units: size})
+			cuts = append(cuts, Milestone{At: at, LastExposure: at, Units: size})
 		}
 	}
 	return cuts, nil
@@ -107,7 +107,7 @@ func (c delayedCase) hasVerdict(t *testing.T, random *rand.Rand) bool {
 	}
 	e := twoArms(experiment.Metric{Key: "bought", Kind: experiment.MetricConversion})
 	e.PlannedUnits, e.Run = size, &experiment.Run{StartedAt: start, StoppedAt: s.events}
-	interim, err := TakeLooks(t.Context(), s, e, Interim{}, s.events)
+	interim, err := ComputeInterimAnalyses(t.Context(), s, e, Interim{}, s.events)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// Judge evaluates a report that d has filled: it sets the deciding p-values, each metric's verdict, and the overall
+// Evaluate evaluates a report that d has filled: it sets the deciding p-values, each metric's verdict, and the overall
 // conclusion (Answer). archivedPValues has the p-values of goals whose events were archived. Those goals have no results,
 // but still count in the multiple comparison correction.
-func (d *Design) Judge(r *content.Report, archivedPValues []stats.Number) (err error) {
+func (d *Design) Evaluate(r *content.Report, archivedPValues []stats.Number) (err error) {
 	r.Method = content.Method{FixedHorizon: d.e.FixedHorizon, Correction: "holm", Plan: d.plan}
 	r.Analyses = d.analyses
 	if r.Method.Comparisons, err = d.evaluateGoals(r.Metrics, archivedPValues); err != nil {

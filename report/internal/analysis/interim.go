@@ -10,13 +10,13 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// Look is an interim analysis of a planned run, which is a run with a group sequential test. The analysis fixes its
+// InterimAnalysis is an interim analysis of a planned run, which is a run with a group sequential test. The analysis fixes its
 // units when the run reaches another quarter of its planned size, waits for the outcomes of those units during the
 // follow-up period, and is then evaluated once.
 //
 // Its JSON form is stored. A legacy analysis, which a release without follow-up periods stored, must encode to the same
 // text again, because that text identifies the incremental aggregates of the run.
-type Look struct {
+type InterimAnalysis struct {
 	No     int             `json:"no"` // the number of the analysis, from 1
 	At     time.Time       `json:"at"` // the analysis includes the units that were exposed by this time
 	Counts []Count         `json:"counts"`
@@ -31,13 +31,13 @@ type Look struct {
 	LastEvaluated  time.Time `json:"last_evaluated,omitzero"`
 }
 
-// Waits reports whether the analysis has not been evaluated yet.
-func (l Look) Waits() bool { return l.Goals == nil }
+// IsPending reports whether the analysis has not been evaluated yet.
+func (l InterimAnalysis) IsPending() bool { return l.Goals == nil }
 
-func (l Look) isLegacy() bool { return l.Until.IsZero() }
+func (l InterimAnalysis) isLegacy() bool { return l.Until.IsZero() }
 
 // eventsEnd returns the time of the latest events that the analysis includes.
-func (l Look) eventsEnd() time.Time {
+func (l InterimAnalysis) eventsEnd() time.Time {
 	if l.isLegacy() {
 		return l.At
 	}
@@ -46,45 +46,45 @@ func (l Look) eventsEnd() time.Time {
 
 // Interim holds the known interim analyses of a planned run.
 type Interim struct {
-	Looks []Look // ordered by number; analyses that have not been evaluated yet come last
+	Analyses []InterimAnalysis // ordered by number; analyses that have not been evaluated yet come last
 
 	// Upgraded is when the run was upgraded from a release without follow-up periods, or zero.
 	Upgraded time.Time
 	// Stop holds the goals at the stop, for a run whose events have been archived.
-	Stop *Look
+	Stop *InterimAnalysis
 }
 
 // Final returns the analyses that will never be evaluated again.
-func (in Interim) Final() []Look {
-	return slices.DeleteFunc(slices.Clone(in.Looks), func(l Look) bool { return !l.Final })
+func (in Interim) Final() []InterimAnalysis {
+	return slices.DeleteFunc(slices.Clone(in.Analyses), func(l InterimAnalysis) bool { return !l.Final })
 }
 
-// Cut is a time at which a run reached the sample size of an interim analysis.
-type Cut struct {
+// Milestone is a time at which a run reached the sample size of an interim analysis.
+type Milestone struct {
 	At           time.Time // not before the start of the run
 	LastExposure time.Time // earlier than At if the units were imported from before the start
 	Units        int64
 }
 
-// LookSource provides the data for the interim analyses of a planned run.
-type LookSource interface {
-	// Cuts returns when the run reached each of the sizes. Sizes that were reached at the same time share one element.
-	Cuts(ctx context.Context, sizes []int64) ([]Cut, error)
+// InterimSource provides the data for the interim analyses of a planned run.
+type InterimSource interface {
+	// Milestones returns when the run reached each of the sizes. Sizes that were reached at the same time share one element.
+	Milestones(ctx context.Context, sizes []int64) ([]Milestone, error)
 	// Through returns a Source with the units that were exposed by exposedUntil, and their events up to eventsUntil.
 	Through(exposedUntil, eventsUntil time.Time) Source
 	// ReceivedSince reports whether any of the data that Through returns was received after since.
 	ReceivedSince(ctx context.Context, exposedUntil, eventsUntil, since time.Time) (bool, error)
 }
 
-// LookDue returns the number of the last interim analysis whose sample size the counted units have reached. It returns 0
+// LastAnalysisReached returns the number of the last interim analysis whose sample size the counted units have reached. It returns 0
 // if they have reached none, or if e has no planned size.
-func LookDue(e experiment.Experiment, counts []Count) int {
+func LastAnalysisReached(e experiment.Experiment, counts []Count) int {
 	exposed := int64(0)
 	for _, c := range counts {
 		exposed += c.Exposed
 	}
 	no := 0
-	for e.PlannedUnits > 0 && no < Looks && exposed >= UnitsAt(e, no+1) {
+	for e.PlannedUnits > 0 && no < PlannedAnalyses && exposed >= UnitsAt(e, no+1) {
 		no++
 	}
 	return no
@@ -92,7 +92,7 @@ func LookDue(e experiment.Experiment, counts []Count) int {
 
 // UnitsAt returns the number of units at which e has the given interim analysis.
 func UnitsAt(e experiment.Experiment, analysis int) int64 {
-	return (e.PlannedUnits*int64(analysis) + Looks - 1) / Looks
+	return (e.PlannedUnits*int64(analysis) + PlannedAnalyses - 1) / PlannedAnalyses
 }
 
 // FollowUp returns how long each interim analysis of e waits for outcomes: as long as the slowest goal needs.
@@ -113,19 +113,19 @@ func GoalsOf(e experiment.Experiment) []experiment.Metric {
 	return slices.DeleteFunc(slices.Clone(MetricsOf(e)), func(m experiment.Metric) bool { return !m.IsGoal() })
 }
 
-// TakeLooks returns the final analyses of known, followed by the analyses whose sample size the run has reached since. It
+// ComputeInterimAnalyses returns the final analyses of known, followed by the analyses whose sample size the run has reached since. It
 // evaluates the analyses whose follow-up period has ended by now. If the run stops during the follow-up period of an
 // analysis, that analysis is never evaluated.
-func TakeLooks(ctx context.Context, s LookSource, e experiment.Experiment, known Interim, now time.Time) (Interim, error) {
-	out := Interim{Looks: known.Final(), Upgraded: known.Upgraded}
+func ComputeInterimAnalyses(ctx context.Context, s InterimSource, e experiment.Experiment, known Interim, now time.Time) (Interim, error) {
+	out := Interim{Analyses: known.Final(), Upgraded: known.Upgraded}
 	var sizes []int64
-	for no := lastAnalysisNumber(out.Looks) + 1; e.PlannedUnits > 0 && no <= Looks; no++ {
+	for no := lastAnalysisNumber(out.Analyses) + 1; e.PlannedUnits > 0 && no <= PlannedAnalyses; no++ {
 		sizes = append(sizes, UnitsAt(e, no))
 	}
 	if sizes == nil {
 		return out, nil
 	}
-	milestones, err := s.Cuts(ctx, sizes)
+	milestones, err := s.Milestones(ctx, sizes)
 	if err != nil {
 		return out, err
 	}
@@ -134,19 +134,19 @@ func TakeLooks(ctx context.Context, s LookSource, e experiment.Experiment, known
 		if err != nil {
 			return out, err
 		}
-		if i := slices.IndexFunc(known.Looks, func(l Look) bool { return l.No == analysis.No && !l.Waits() }); i >= 0 {
-			analysis.FirstEvaluated = known.Looks[i].FirstEvaluated
+		if i := slices.IndexFunc(known.Analyses, func(l InterimAnalysis) bool { return l.No == analysis.No && !l.IsPending() }); i >= 0 {
+			analysis.FirstEvaluated = known.Analyses[i].FirstEvaluated
 		}
-		out.Looks = appendAnalysis(out.Looks, analysis)
+		out.Analyses = appendAnalysis(out.Analyses, analysis)
 	}
 	return out, nil
 }
 
 // appendAnalysis adds the next interim analysis. A final analysis also makes the earlier analyses final, because its
 // boundaries depend on them.
-func appendAnalysis(analyses []Look, next Look) []Look {
-	if !next.Waits() { // a legacy analysis has no follow-up period, and replaces earlier analyses that are still waiting
-		analyses = slices.DeleteFunc(analyses, Look.Waits)
+func appendAnalysis(analyses []InterimAnalysis, next InterimAnalysis) []InterimAnalysis {
+	if !next.IsPending() { // a legacy analysis has no follow-up period, and replaces earlier analyses that are still waiting
+		analyses = slices.DeleteFunc(analyses, InterimAnalysis.IsPending)
 	}
 	for i := range analyses {
 		analyses[i].Final = analyses[i].Final || next.Final
@@ -154,7 +154,7 @@ func appendAnalysis(analyses []Look, next Look) []Look {
 	return append(analyses, next)
 }
 
-func lastAnalysisNumber(analyses []Look) int {
+func lastAnalysisNumber(analyses []InterimAnalysis) int {
 	if len(analyses) == 0 {
 		return 0
 	}
@@ -164,8 +164,8 @@ func lastAnalysisNumber(analyses []Look) int {
 // evaluateMilestone returns the interim analysis for a sample size that the run has reached. The analysis is evaluated
 // only if its follow-up period has ended. A milestone from before an upgrade is first evaluated as the earlier release
 // did, to keep a significant result that the release reported.
-func evaluateMilestone(ctx context.Context, s LookSource, e experiment.Experiment, milestone Cut, upgraded, now time.Time) (Look, error) {
-	analysis := Look{No: LookDue(e, []Count{{Exposed: milestone.Units}}), At: milestone.At.UTC()}
+func evaluateMilestone(ctx context.Context, s InterimSource, e experiment.Experiment, milestone Milestone, upgraded, now time.Time) (InterimAnalysis, error) {
+	analysis := InterimAnalysis{No: LastAnalysisReached(e, []Count{{Exposed: milestone.Units}}), At: milestone.At.UTC()}
 	if !milestone.At.After(upgraded) {
 		legacy, err := evaluateInterimAnalysis(ctx, s, e, analysis, now)
 		if err != nil {
@@ -190,7 +190,7 @@ const quietPeriod = time.Hour
 
 // evaluateInterimAnalysis reads the goals of an analysis. The analysis is final unless its data seem incomplete: a goal
 // has no events at all, or an import is delivering late data. A partial import could give a false result.
-func evaluateInterimAnalysis(ctx context.Context, s LookSource, e experiment.Experiment, analysis Look, now time.Time) (_ Look, err error) {
+func evaluateInterimAnalysis(ctx context.Context, s InterimSource, e experiment.Experiment, analysis InterimAnalysis, now time.Time) (_ InterimAnalysis, err error) {
 	end := analysis.eventsEnd()
 	if analysis.Counts, analysis.Goals, err = ReadGoals(ctx, s.Through(analysis.At, end), e); err != nil {
 		return analysis, fmt.Errorf("interim analysis %d: %w", analysis.No, err)
@@ -218,7 +218,7 @@ func ReadGoals(ctx context.Context, s Source, e experiment.Experiment) ([]Count,
 	}
 	goals, d := map[string]Goal{}, NewDesign(e, nil)
 	for _, m := range GoalsOf(e) {
-		recorder := recordingSource{s, &Goal{Quantiles: map[int16]QuantileOfAll{}}}
+		recorder := recordingSource{s, &Goal{Quantiles: map[int16]CellQuantile{}}}
 		if _, err := d.Measure(ctx, recorder, m, d.arms(s.Strata(), counts)); err != nil {
 			return nil, nil, fmt.Errorf("metric %q: %w", m.Key, err)
 		}
@@ -228,7 +228,7 @@ func ReadGoals(ctx context.Context, s Source, e experiment.Experiment) ([]Count,
 }
 
 // HasVerdict reports whether any treatment differs significantly from the control on the first goal in a legacy analysis.
-func HasVerdict(ctx context.Context, s Source, e experiment.Experiment, legacy Look) (bool, error) {
+func HasVerdict(ctx context.Context, s Source, e experiment.Experiment, legacy InterimAnalysis) (bool, error) {
 	d := NewDesign(e, nil)
 	goals, err := d.replay(ctx, s, legacy)
 	if err != nil || len(goals) == 0 {

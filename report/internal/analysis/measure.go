@@ -64,7 +64,7 @@ func (d *Design) Measure(ctx context.Context, s Source, m experiment.Metric, arm
 		out.Problem = unknownKindProblem(m)
 		return out, nil
 	}
-	if s.Lacks(m) {
+	if s.IsMissing(m) {
 		out.Problem = "the metric has no incremental aggregates, and its events are archived"
 		return out, nil
 	}

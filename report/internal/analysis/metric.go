@@ -28,9 +28,9 @@ func WaitsForWindow(m experiment.Metric) bool {
 	return m.Window != nil && !m.Kind.Traits().Steps
 }
 
-// HasSecondAmount reports whether m has a secondary value for each unit: the denominator of a ratio, or the
+// HasSecondaryValue reports whether m has a secondary value for each unit: the denominator of a ratio, or the
 // pre-exposure covariate for CUPED.
-func HasSecondAmount(m experiment.Metric) bool { return m.Per != "" || m.BaselineDays != 0 }
+func HasSecondaryValue(m experiment.Metric) bool { return m.Per != "" || m.BaselineDays != 0 }
 
 // IsMoneyPerCount reports whether m is a ratio of money to a count of events that have no currency, such as revenue per
 // session.

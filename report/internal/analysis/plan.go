@@ -15,11 +15,11 @@ func (d *Design) applyPlan(ctx context.Context, s Source, interim Interim, r *co
 	if d.e.PlannedUnits == 0 {
 		return nil
 	}
-	d.plan = &content.Plan{Units: d.e.PlannedUnits, Exposed: r.Exposed(), Looks: Looks, FollowUp: FollowUp(d.e).Seconds()}
-	if reached := max(LookDue(d.e, []Count{{Exposed: r.Exposed()}}), lastAnalysisNumber(interim.Looks)); !d.isStopped() && reached < Looks {
+	d.plan = &content.Plan{Units: d.e.PlannedUnits, Exposed: r.Exposed(), Looks: PlannedAnalyses, FollowUp: FollowUp(d.e).Seconds()}
+	if reached := max(LastAnalysisReached(d.e, []Count{{Exposed: r.Exposed()}}), lastAnalysisNumber(interim.Analyses)); !d.isStopped() && reached < PlannedAnalyses {
 		d.plan.Next = UnitsAt(d.e, reached+1)
 	}
-	latest, err := d.evaluateInterimAnalyses(ctx, s, interim.Looks)
+	latest, err := d.evaluateInterimAnalyses(ctx, s, interim.Analyses)
 	if err != nil {
 		return err
 	}
@@ -30,8 +30,8 @@ func (d *Design) applyPlan(ctx context.Context, s Source, interim Interim, r *co
 		}
 	}
 	// For a goal without incremental aggregates, earlier releases stored only the last interim analysis.
-	onlyInterim := interim.Stop == nil && latest != nil && slices.ContainsFunc(GoalsOf(d.e), s.Lacks)
-	if !onlyInterim && (d.plan.Look < Looks || d.hasNewData(current, latest)) {
+	onlyInterim := interim.Stop == nil && latest != nil && slices.ContainsFunc(GoalsOf(d.e), s.IsMissing)
+	if !onlyInterim && (d.plan.Look < PlannedAnalyses || d.hasNewData(current, latest)) {
 		if latest, err = d.evaluateCurrent(current, latest, d.currentAnalysis(*r), interim.Upgraded); err != nil {
 			return err
 		}
@@ -56,7 +56,7 @@ func (d *Design) currentAnalysis(r content.Report) content.Analysis {
 // data are tested only at the stop or after the last interim analysis. Before that, a run that has exceeded its planned
 // size lists the current values without a test.
 func (d *Design) evaluateCurrent(current, latest []content.Metric, entry content.Analysis, upgraded time.Time) ([]content.Metric, error) {
-	plan, complete := d.plan, d.plan.Look == Looks
+	plan, complete := d.plan, d.plan.Look == PlannedAnalyses
 	if !d.isStopped() && !complete {
 		err := d.evaluateStage(current, nil, stage{})
 		if entry.Metrics = copyForAnalysisList(current); latest != nil && plan.Exposed > plan.Units {
@@ -64,9 +64,9 @@ func (d *Design) evaluateCurrent(current, latest []content.Metric, entry content
 		}
 		return latest, err
 	}
-	err := d.evaluateStage(current, latest, stage{number: Looks, legacy: d.isStopped() && !entry.At.After(upgraded), afterPlan: complete})
+	err := d.evaluateStage(current, latest, stage{number: PlannedAnalyses, legacy: d.isStopped() && !entry.At.After(upgraded), afterPlan: complete})
 	if !complete {
-		plan.Look, plan.At = Looks, &entry.At
+		plan.Look, plan.At = PlannedAnalyses, &entry.At
 	}
 	for _, goal := range current {
 		for _, c := range goal.Comparisons() {
@@ -81,13 +81,13 @@ func (d *Design) evaluateCurrent(current, latest []content.Metric, entry content
 
 // evaluateInterimAnalyses evaluates the interim analyses and records them in d. It returns the goals of the last analysis
 // that no longer waits for its follow-up period.
-func (d *Design) evaluateInterimAnalyses(ctx context.Context, s Source, analyses []Look) (latest []content.Metric, err error) {
+func (d *Design) evaluateInterimAnalyses(ctx context.Context, s Source, analyses []InterimAnalysis) (latest []content.Metric, err error) {
 	for _, analysis := range analyses {
-		entry := content.Analysis{Kind: content.AnalysisInterim, Look: analysis.No, At: analysis.At, Until: analysis.eventsEnd(), Waiting: analysis.Waits()}
+		entry := content.Analysis{Kind: content.AnalysisInterim, Look: analysis.No, At: analysis.At, Until: analysis.eventsEnd(), Waiting: analysis.IsPending()}
 		for _, c := range analysis.Counts {
 			entry.Units += c.Exposed
 		}
-		if analysis.Waits() {
+		if analysis.IsPending() {
 			if !d.isStopped() { // otherwise the analysis at the stop replaces this interim analysis
 				d.plan.Pending, d.analyses = cmp.Or(d.plan.Pending, &entry), append(d.analyses, entry)
 			}
@@ -108,7 +108,7 @@ func (d *Design) evaluateInterimAnalyses(ctx context.Context, s Source, analyses
 }
 
 // replay recomputes the goals from the aggregates that an interim analysis stored.
-func (d *Design) replay(ctx context.Context, s Source, analysis Look) (goals []content.Metric, err error) {
+func (d *Design) replay(ctx context.Context, s Source, analysis InterimAnalysis) (goals []content.Metric, err error) {
 	for _, m := range GoalsOf(d.e) {
 		goal, err := d.Measure(ctx, replaySource{s, analysis.Goals[m.Key]}, m, d.arms(s.Strata(), analysis.Counts))
 		if err != nil {

@@ -132,7 +132,7 @@ func TestRules_controlErrorRate(t *testing.T) {
 		looks int
 		times float64
 	}{
-		{"planned_units", func(look int) rule { return equalInformationRule{look} }, Looks, 1.02},
+		{"planned_units", func(look int) rule { return equalInformationRule{look} }, PlannedAnalyses, 1.02},
 		{"expected_units", func(int) rule { return sequentialRule{one * 3 / 2} }, 28, 1.85},
 		{"any time", func(int) rule { return sequentialRule{TunedUnits} }, 28, 2.25},
 	} {
@@ -142,7 +142,7 @@ func TestRules_controlErrorRate(t *testing.T) {
 			t.Errorf("%s breaks its promise", c.name)
 		}
 	}
-	if p := (equalInformationRule{Looks}).p(pFromZ(2.0141), 0); math.Abs(p-Alpha) > 1e-4 { // the published bound
+	if p := (equalInformationRule{PlannedAnalyses}).p(pFromZ(2.0141), 0); math.Abs(p-Alpha) > 1e-4 { // the published bound
 		t.Errorf("p at the last bound = %v", p)
 	}
 }

@@ -11,16 +11,16 @@ import (
 // Goal records everything that a Source returned for one goal metric, so that an interim analysis can be recomputed
 // without events. Problem is the result of Source.NeverReceived.
 type Goal struct {
-	Mature    []Count                 `json:"mature,omitempty"`
-	Caps      Caps                    `json:"caps,omitempty"`
-	Rows      []SumsRow               `json:"rows,omitempty"`
-	Quantiles map[int16]QuantileOfAll `json:"quantiles,omitempty"`
-	Problem   string                  `json:"problem,omitempty"`
+	Mature    []Count                `json:"mature,omitempty"`
+	Caps      Caps                   `json:"caps,omitempty"`
+	Rows      []SumsRow              `json:"rows,omitempty"`
+	Quantiles map[int16]CellQuantile `json:"quantiles,omitempty"`
+	Problem   string                 `json:"problem,omitempty"`
 }
 
-// QuantileOfAll holds the quantile of a cell (see CellsPerStratum) and the number of the cell's units that have a
+// CellQuantile holds the quantile of a cell (see CellsPerStratum) and the number of the cell's units that have a
 // value.
-type QuantileOfAll struct {
+type CellQuantile struct {
 	Points stats.QuantilePoints `json:"points"`
 	Units  int64                `json:"units"`
 }
@@ -49,7 +49,7 @@ func (n recordingSource) Sums(ctx context.Context, m experiment.Metric, caps Cap
 
 func (n recordingSource) Quantile(ctx context.Context, m experiment.Metric, cell int16) (stats.QuantilePoints, int64, error) {
 	points, units, err := n.Source.Quantile(ctx, m, cell)
-	n.goal.Quantiles[cell] = QuantileOfAll{points, units}
+	n.goal.Quantiles[cell] = CellQuantile{points, units}
 	return points, units, err
 }
 
@@ -65,7 +65,7 @@ type replaySource struct {
 	goal Goal
 }
 
-func (replaySource) Lacks(experiment.Metric) bool { return false }
+func (replaySource) IsMissing(experiment.Metric) bool { return false }
 
 func (r replaySource) Mature(context.Context, time.Duration) ([]Count, error) {
 	return r.goal.Mature, nil

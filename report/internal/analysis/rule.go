@@ -48,8 +48,8 @@ func (a sequentialRule) alpha(level float64, units int64) float64 {
 	return pFromZ(stats.SequenceBound(units, a.tunedUnits, Alpha, level))
 }
 
-// Looks is the number of equally spaced analyses in a planned run (a group sequential test).
-const Looks = 4
+// PlannedAnalyses is the number of equally spaced analyses in a planned run (a group sequential test).
+const PlannedAnalyses = 4
 
 // equalInformationRule is the rule for the given analysis, counted from 1, of a group sequential test with four equally
 // informative analyses. Releases without a follow-up period used this rule.
@@ -62,7 +62,7 @@ func (l equalInformationRule) p(nominal float64, units int64) float64 {
 func (l equalInformationRule) alpha(level float64, units int64) float64 {
 	shares := make([]float64, l.number)
 	for i := range shares {
-		shares[i] = float64(i+1) / Looks
+		shares[i] = float64(i+1) / PlannedAnalyses
 	}
 	return spendingRule{shares, shares}.alpha(level, units)
 }

@@ -41,9 +41,9 @@ type breakdownSource interface {
 }
 
 type metricSource interface {
-	// Lacks reports whether the source has no data for m, because the events were archived and m has no incremental
+	// IsMissing reports whether the source has no data for m, because the events were archived and m has no incremental
 	// aggregates.
-	Lacks(m experiment.Metric) bool
+	IsMissing(m experiment.Metric) bool
 	// Caps returns the winsorization caps of m, given the number of exposed units.
 	Caps(ctx context.Context, m experiment.Metric, exposed int64) (Caps, error)
 	// Sums adds up a metric by treatment and currency.

@@ -73,9 +73,9 @@ func (d *Design) ruleAt(spec testSpec, earlier []testSpec) rule {
 	}
 	last := len(earlier)
 	spending := spendingRule{make([]float64, last+1), make([]float64, last+1)}
-	spending.schedule[last], spending.information[last] = float64(spec.stage.number)/Looks, 1
+	spending.schedule[last], spending.information[last] = float64(spec.stage.number)/PlannedAnalyses, 1
 	for i, previous := range slices.Backward(earlier) {
-		spending.schedule[i] = float64(previous.stage.number) / Looks
+		spending.schedule[i] = float64(previous.stage.number) / PlannedAnalyses
 		spending.information[i] = max(min(previous.information/spec.information, spending.information[i+1]-minInformationStep), minInformationStep*float64(i+1))
 	}
 	return spending

@@ -30,7 +30,7 @@ type Archive struct {
 	Experiments interface {
 		Experiments(ctx context.Context) ([]experiment.Experiment, error)
 	}
-	Past aggregates.Past // provides earlier versions of experiments; if nil, only the latest run of each experiment keeps its results
+	Past aggregates.VersionHistory // provides earlier versions of experiments; if nil, only the latest run of each experiment keeps its results
 	Now  func() time.Time
 }
 
@@ -152,7 +152,7 @@ func (run dependentRun) allowsArchiving(ctx context.Context, tx pgx.Tx, cutoff t
 		return false, nil
 	}
 	if aggregates.IsClosed(run.exp) { // an earlier release may have archived some of the run's events, and the rest cannot give a valid result
-		if archived, err := aggregates.LacksEvents(ctx, tx, run.exp, run.began); archived || err != nil {
+		if archived, err := aggregates.HasArchivedEvents(ctx, tx, run.exp, run.began); archived || err != nil {
 			return archived, err
 		}
 	}
@@ -163,11 +163,11 @@ func (run dependentRun) allowsArchiving(ctx context.Context, tx pgx.Tx, cutoff t
 // events that caused it.
 func (run dependentRun) storeAlarm(ctx context.Context, c *pgx.Conn, now time.Time) error {
 	return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
-		v, err := eventsql.Limit(ctx, tx, time.Minute)
+		v, err := eventsql.NewView(ctx, tx, time.Minute)
 		if err != nil {
 			return err
 		}
-		return eventsql.NewScope(v, *run.exp.Run, content.Settings{}, now).KeepAlarm(ctx, run.exp)
+		return eventsql.NewScope(v, *run.exp.Run, content.Settings{}, now).StoreAlarm(ctx, run.exp)
 	})
 }
 

@@ -17,9 +17,9 @@ func CapSQL(q *Query, c analysis.Caps) string {
 	return "coalesce(" + param + " ->> currency, " + param + " ->> '')::numeric"
 }
 
-// CutSQL returns SQL expressions for the capped value of a UnitsSQL row, and for whether the cap applied. For a ratio
+// CappedValueSQL returns SQL expressions for the capped value of a UnitsSQL row, and for whether the cap applied. For a ratio
 // metric, the cap applies per item of the denominator.
-func CutSQL(m experiment.Metric, ceiling string) (value, capped string) {
+func CappedValueSQL(m experiment.Metric, ceiling string) (value, capped string) {
 	if m.Per == "" {
 		return "least(value, " + ceiling + ")", "value > " + ceiling
 	}

@@ -50,9 +50,9 @@ func (s Scope) Check(ctx context.Context, e experiment.Experiment, exposed int64
 
 const storedAlarmSQL = `SELECT min(p) FROM unlike_run WHERE run_id = $1 AND EXISTS (SELECT FROM moved_month WHERE events > 0)`
 
-// KeepAlarm stores the pre-exposure bias alarm of a run, if there is one. It is called before the events that show the
+// StoreAlarm stores the pre-exposure bias alarm of a run, if there is one. It is called before the events that show the
 // bias are archived.
-func (s Scope) KeepAlarm(ctx context.Context, e experiment.Experiment) error {
+func (s Scope) StoreAlarm(ctx context.Context, e experiment.Experiment) error {
 	var exposed int64
 	if err := s.Tx.QueryRow(ctx, `SELECT count(*) FROM exposure WHERE run_id = $1`, s.Run).Scan(&exposed); err != nil {
 		return err
@@ -117,8 +117,8 @@ func listConcurrentRuns(ctx context.Context, s Scope) (concurrentRuns, error) {
 	return out, err
 }
 
-// Shares implements analysis.CheckSource.
-func (s Scope) Shares(ctx context.Context, m experiment.Metric) ([]analysis.Share, error) {
+// Overlaps implements analysis.CheckSource.
+func (s Scope) Overlaps(ctx context.Context, m experiment.Metric) ([]analysis.Overlap, error) {
 	runs, err := listConcurrentRuns(ctx, s)
 	if err != nil || len(runs.ids) == 0 {
 		return nil, err
@@ -134,12 +134,12 @@ func (s Scope) Shares(ctx context.Context, m experiment.Metric) ([]analysis.Shar
 	}
 	sql := SumsSQL(joinConcurrentRunsSQL(q, s, UnitsSQL(q, s, m), runs), CapSQL(q, analysis.FixedCaps(m)), m, otherColumns)
 	rows, err := Collect[overlapSums](ctx, q, "aggregate the metric by the treatments of concurrent runs", sql)
-	var out []analysis.Share
+	var out []analysis.Overlap
 	indexByCell := map[Other]int{}
 	for _, c := range counts {
 		if _, ok := indexByCell[c.Other]; !ok {
 			indexByCell[c.Other] = len(out)
-			out = append(out, analysis.Share{Experiment: runs.keys[c.OtherRun], Run: c.OtherRun, Stratum: int(c.OtherCell) / analysis.CellsPerStratum})
+			out = append(out, analysis.Overlap{Experiment: runs.keys[c.OtherRun], Run: c.OtherRun, Stratum: int(c.OtherCell) / analysis.CellsPerStratum})
 		}
 		out[indexByCell[c.Other]].Counts = append(out[indexByCell[c.Other]].Counts, c.Count)
 	}

@@ -79,8 +79,8 @@ func editDistance(a, b string) int {
 	return row[len(b)]
 }
 
-// MovedMonths returns a comma-separated list of the months in [from, to) whose events were archived.
-func (v View) MovedMonths(ctx context.Context, from, to time.Time) (string, error) {
+// ArchivedMonths returns a comma-separated list of the months in [from, to) whose events were archived.
+func (v View) ArchivedMonths(ctx context.Context, from, to time.Time) (string, error) {
 	var names []string
 	err := v.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT month FROM moved_month WHERE events > 0 AND month BETWEEN $1 AND $2 ORDER BY month)`,
 		months.Name(from), months.Name(to.Add(-1))).Scan(&names)

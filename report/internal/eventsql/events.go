@@ -35,7 +35,7 @@ func (s Scope) filterFor(m experiment.Metric) eventFilter {
 	c := eventFilter{event: m.Event, where: m.Where, from: -s.tolerance, statusBeforeWindow: "before", skipUnsigned: m.SkipUnsigned}
 	if w := m.Window; analysis.WaitsForWindow(m) {
 		c.to, c.hasEnd = analysis.Hours(w.ToHours), true
-		if !s.Open {
+		if !s.IncludeOpenWindows {
 			c.maturesAfter = c.to
 		}
 		if w.FromHours > 0 {
@@ -68,7 +68,7 @@ func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
 		sql += ` AND e.type = ` + q.Arg(c.event, "text")
 	}
 	if c.maturesAfter > 0 {
-		sql += ` AND ` + exposedSQL + ` < ` + q.Arg(s.Closed(c.maturesAfter), "timestamptz")
+		sql += ` AND ` + exposedSQL + ` < ` + q.Arg(s.WindowCutoff(c.maturesAfter), "timestamptz")
 	}
 	if c.skipUnsigned {
 		sql += ` AND NOT ` + unsignedSQL()

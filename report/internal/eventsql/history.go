@@ -70,7 +70,7 @@ func cumulativeSumsSQL(q *Query, s Scope, m experiment.Metric, caps analysis.Cap
 	CROSS JOIN LATERAL (VALUES (begins, 1), (ends, -1)) change (period, sign)
 	WHERE period IS NOT NULL AND begins IS DISTINCT FROM ends`
 	counts, sums := []string{"counted", "converted", "capped"}, []string{"sum", "squares"}
-	if analysis.HasSecondAmount(m) {
+	if analysis.HasSecondaryValue(m) {
 		counts, sums = append(counts, "others", "alone"), append(sums, "other", "other_squares", "products", "paired")
 	}
 	var columns []string

@@ -8,18 +8,18 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// Looks implements analysis.InterimSource, which provides the data for a run's interim analyses.
-type Looks struct {
+// InterimSource implements analysis.InterimSource, which provides the data for a run's interim analyses.
+type InterimSource struct {
 	Scope
 
 	StartedAt time.Time // when the run started
 }
 
-// Cuts implements analysis.InterimSource. It returns when the run reached each of the sample sizes. Units that were
+// Milestones implements analysis.InterimSource. It returns when the run reached each of the sample sizes. Units that were
 // imported from before the start of the run count as exposed at the start, because all of them are known then.
-func (l Looks) Cuts(ctx context.Context, sizes []int64) ([]analysis.Cut, error) {
+func (l InterimSource) Milestones(ctx context.Context, sizes []int64) ([]analysis.Milestone, error) {
 	q, pop := l.Query(), l.population()
-	return Collect[analysis.Cut](ctx, q, "find when the run reached the sample sizes of its interim analyses", `
+	return Collect[analysis.Milestone](ctx, q, "find when the run reached the sample sizes of its interim analyses", `
 SELECT at, last_exposure, units
 FROM (
 	SELECT at, max(exposed) AS last_exposure, count(*) AS joined, (sum(count(*)) OVER (ORDER BY at))::bigint AS units
@@ -35,19 +35,19 @@ ORDER BY at`)
 
 // Through implements analysis.InterimSource. It returns a Source with the units exposed by exposedUntil, and their events
 // up to eventsUntil.
-func (l Looks) Through(exposedUntil, eventsUntil time.Time) analysis.Source {
+func (l InterimSource) Through(exposedUntil, eventsUntil time.Time) analysis.Source {
 	return l.through(exposedUntil, eventsUntil)
 }
 
-func (l Looks) through(exposedUntil, eventsUntil time.Time) Scope {
+func (l InterimSource) through(exposedUntil, eventsUntil time.Time) Scope {
 	s := l.Scope
 	// A metric window excludes its end, so a window that ends exactly at eventsUntil is complete.
-	s.exposedUntil, s.until, s.Horizon, s.Open = &exposedUntil, &eventsUntil, eventsUntil.Add(time.Microsecond), false
+	s.exposedUntil, s.until, s.Horizon, s.IncludeOpenWindows = &exposedUntil, &eventsUntil, eventsUntil.Add(time.Microsecond), false
 	return s
 }
 
 // ReceivedSince implements analysis.InterimSource.
-func (l Looks) ReceivedSince(ctx context.Context, exposedUntil, eventsUntil, since time.Time) (received bool, err error) {
+func (l InterimSource) ReceivedSince(ctx context.Context, exposedUntil, eventsUntil, since time.Time) (received bool, err error) {
 	s := l.through(exposedUntil, eventsUntil)
 	q := s.Query()
 	after := q.Arg(since, "timestamptz")

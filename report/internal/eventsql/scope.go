@@ -19,7 +19,7 @@ type View struct {
 	Tx      pgx.Tx
 	Aliased bool // at least one merged identity exists
 
-	Place *pipeline.Place // the export offset that matches the snapshot exactly; nil if there is none
+	Offset *pipeline.Place // the export offset that matches the snapshot exactly; nil if there is none
 }
 
 // limitsSQL makes the server cancel a query that the client no longer waits for, and raises work_mem because reports
@@ -29,8 +29,8 @@ const limitsSQL = `
 SELECT set_config('statement_timeout', $1, true) || set_config('client_connection_check_interval', '1s', true), set_config('work_mem', '64MB', true),
 	set_config('plan_cache_mode', 'force_custom_plan', true), EXISTS (SELECT FROM alias)`
 
-// Limit prepares a transaction for the statements of a report.
-func Limit(ctx context.Context, tx pgx.Tx, timeout time.Duration) (View, error) {
+// NewView prepares a transaction for the statements of a report.
+func NewView(ctx context.Context, tx pgx.Tx, timeout time.Duration) (View, error) {
 	v := View{Tx: tx}
 	if err := tx.QueryRow(ctx, limitsSQL, strconv.FormatInt(timeout.Milliseconds(), 10)).Scan(nil, nil, nil, &v.Aliased); err != nil {
 		return v, fmt.Errorf("set the timeout and planner settings for the report's queries: %w", err)
@@ -42,18 +42,18 @@ func Limit(ctx context.Context, tx pgx.Tx, timeout time.Duration) (View, error) 
 type Scope struct {
 	View
 
-	Run          int32
-	conflicting  bool          // include units seen in two treatments
-	exposedUntil *time.Time    // the latest exposure time that counts; nil means no limit
-	until        *time.Time    // the latest event time that counts; nil means no limit
-	asOf         *time.Time    // include only data received by this time; nil means all data
-	Horizon      time.Time     // the time up to which the data are complete
-	tolerance    time.Duration // how long before the exposure an event may occur and still count
-	Only         [][16]byte    // restricts the scope to these unit keys; nil means all units
-	domain       string        // if set, a query for a domain's units, which replace the run's units
-	events       string        // if set, an SQL expression that replaces the event table
-	Open         bool          // include units whose metric window has not ended yet
-	Daily        bool          // group each unit's totals by days since exposure
+	Run                int32
+	conflicting        bool          // include units seen in two treatments
+	exposedUntil       *time.Time    // the latest exposure time that counts; nil means no limit
+	until              *time.Time    // the latest event time that counts; nil means no limit
+	asOf               *time.Time    // include only data received by this time; nil means all data
+	Horizon            time.Time     // the time up to which the data are complete
+	tolerance          time.Duration // how long before the exposure an event may occur and still count
+	Only               [][16]byte    // restricts the scope to these unit keys; nil means all units
+	domain             string        // if set, a query for a domain's units, which replace the run's units
+	events             string        // if set, an SQL expression that replaces the event table
+	IncludeOpenWindows bool          // include units whose metric window has not ended yet
+	Daily              bool          // group each unit's totals by days since exposure
 
 	strata      analysis.Strata
 	maxKey      *[16]byte // restricts the scope to lower unit keys, for sampling; nil means all units
@@ -100,10 +100,10 @@ func cellSQL(q *Query, s Scope) string {
 	return fmt.Sprintf(`(a.treatment + %d * width_bucket(a.version, %s))::smallint AS treatment`, analysis.CellsPerStratum, q.Arg([]int64(s.strata), "bigint[]"))
 }
 
-// Closed returns the cutoff for a window of the given length: the window has closed for the units that were exposed
+// WindowCutoff returns the cutoff for a window of the given length: the window has closed for the units that were exposed
 // before the cutoff. While a run continues, a window whose length is a multiple of an hour closes only at the next full
 // hour, so that incremental aggregates can be stored by hour.
-func (s Scope) Closed(window time.Duration) time.Time {
+func (s Scope) WindowCutoff(window time.Duration) time.Time {
 	end := s.Horizon
 	if s.until == nil && s.asOf == nil && window%time.Hour == 0 {
 		end = end.Truncate(time.Hour)

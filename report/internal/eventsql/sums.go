@@ -14,8 +14,8 @@ func (s Scope) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps
 	return Collect[analysis.SumsRow](ctx, q, "aggregate the metric", SumsSQL(UnitsSQL(q, s, m), CapSQL(q, caps), m, ""))
 }
 
-// Lacks implements analysis.Source. Every metric can be computed from raw events.
-func (Scope) Lacks(experiment.Metric) bool { return false }
+// IsMissing implements analysis.Source. Every metric can be computed from raw events.
+func (Scope) IsMissing(experiment.Metric) bool { return false }
 
 // UnitsSQL aggregates the events of exposed units into one row per unit and currency, and per day since exposure if
 // s.Daily is set. Every join uses an indexed key, so no plan can be quadratic, even with wrong planner statistics. Sums
@@ -54,7 +54,7 @@ func metricEventsSQL(q *Query, s Scope, m experiment.Metric) (events, secondary 
 	switch {
 	case m.Per == m.Event: // the numerator and the denominator use the same events
 		secondary = `count(*) FILTER (WHERE acted)::numeric`
-	case analysis.HasSecondAmount(m):
+	case analysis.HasSecondaryValue(m):
 		events += secondaryEventsSQL(q, s, m)
 		secondary = `coalesce(sum(value) FILTER (WHERE fate = 'other'), 0)`
 	}
@@ -98,10 +98,10 @@ func PairSQL(m experiment.Metric) string {
 func SumsSQL(units, ceiling string, m experiment.Metric, groupBy string) string {
 	value, capped := "value", "false"
 	if ceiling != "" {
-		value, capped = CutSQL(m, ceiling)
+		value, capped = CappedValueSQL(m, ceiling)
 	}
 	columns, sums := "", ""
-	if analysis.HasSecondAmount(m) {
+	if analysis.HasSecondaryValue(m) {
 		columns = ", other, " + PairSQL(m) + " AS pair"
 		sums = `,
 	count(*) FILTER (WHERE other <> 0) AS others, count(*) FILTER (WHERE value <> 0 AND pair = 0) AS alone, coalesce(sum(other), 0)::text AS other,

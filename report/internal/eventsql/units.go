@@ -58,7 +58,7 @@ func (s Scope) Counts(ctx context.Context) ([]analysis.Count, error) {
 func matureSQL(q *Query, s Scope, window time.Duration) (ended, from string) {
 	pop := s.population()
 	ended = exposedSQL + ` + ` + q.Arg(window, "interval")
-	return ended, `FROM ` + pop.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, pop) + ` AND ` + ended + ` < ` + q.Arg(s.Closed(window).Add(window), "timestamptz")
+	return ended, `FROM ` + pop.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, pop) + ` AND ` + ended + ` < ` + q.Arg(s.WindowCutoff(window).Add(window), "timestamptz")
 }
 
 // Mature implements analysis.Source.

@@ -19,8 +19,8 @@ const (
 	defaultCorrelation  = 0.5 // assumed correlation between a metric and its pre-exposure value
 )
 
-// Answer runs the power analysis for q. Values that q omits come from p or from the defaults.
-func (p *Precedent) Answer(q content.PowerQuery) (content.Power, error) {
+// Analyze runs the power analysis for q. Values that q omits come from p or from the defaults.
+func (p *PastExperiment) Analyze(q content.PowerQuery) (content.Power, error) {
 	if err := p.fillDesign(&q); err != nil {
 		return content.Power{}, err
 	}
@@ -68,7 +68,7 @@ func (p *Precedent) Answer(q content.PowerQuery) (content.Power, error) {
 }
 
 // fillDesign fills in the weights, the number of goals, the power and the factor levels that q omits.
-func (p *Precedent) fillDesign(q *content.PowerQuery) error {
+func (p *PastExperiment) fillDesign(q *content.PowerQuery) error {
 	if q.Weights == nil {
 		if q.Weights = []int{1, 1}; p.Key != "" {
 			q.Weights = p.weights()
@@ -108,12 +108,12 @@ func designOf(q content.PowerQuery, weights []int) stats.Design {
 
 // forecastTraffic returns the expected cumulative number of distinct units at the end of each day, and the number of
 // days that are observed rather than extrapolated.
-func (p *Precedent) forecastTraffic(q *content.PowerQuery) (cumulative []int64, observedDays int, err error) {
+func (p *PastExperiment) forecastTraffic(q *content.PowerQuery) (cumulative []int64, observedDays int, err error) {
 	if q.UnitsPerDay > 0 {
 		q.Traffic = cmp.Or(q.Traffic, 1)
 		return forecast([]float64{q.UnitsPerDay}, q.Traffic), 0, nil
 	}
-	if len(p.Came) == 0 {
+	if len(p.HourlyNewUnits) == 0 {
 		return nil, 0, analysis.Invalid("experiment", "has no exposed units, so its traffic is unknown: report exposures, choose another experiment, or set units_per_day")
 	}
 	pastShare := cmp.Or(p.share, 1) // a run without traffic slots has only imported units
@@ -125,7 +125,7 @@ func (p *Precedent) forecastTraffic(q *content.PowerQuery) (cumulative []int64, 
 }
 
 // windowDays returns how many days after its exposure a unit is first analyzed. It is 0 unless the metric waits for the end of its window.
-func (p *Precedent) windowDays() int {
+func (p *PastExperiment) windowDays() int {
 	if p.metric == nil || !analysis.WaitsForWindow(*p.metric.DefinedAs) {
 		return 0
 	}
@@ -134,7 +134,7 @@ func (p *Precedent) windowDays() int {
 
 // baseline returns the metric's distribution in the control. If the values come from the past experiment, it also
 // records them in q.
-func (p *Precedent) baseline(q *content.PowerQuery) (stats.Baseline, error) {
+func (p *PastExperiment) baseline(q *content.PowerQuery) (stats.Baseline, error) {
 	switch {
 	case q.Rate != nil:
 		return stats.Baseline{Mean: *q.Rate, Converts: true}, nil
@@ -183,7 +183,7 @@ func baselineValue(control content.Result) float64 {
 
 // dilution returns the number of exposed units per unit that contributes to the metric. In a ratio metric, units
 // without a denominator do not contribute.
-func (p *Precedent) dilution() float64 {
+func (p *PastExperiment) dilution() float64 {
 	units := int64(0)
 	for _, r := range p.metric.Results {
 		units += r.Units
@@ -193,7 +193,7 @@ func (p *Precedent) dilution() float64 {
 
 // fillCorrelation fills in the CUPED correlation and baseline days that q omits. It returns a description that says
 // where the correlation comes from.
-func (p *Precedent) fillCorrelation(q *content.PowerQuery) string {
+func (p *PastExperiment) fillCorrelation(q *content.PowerQuery) string {
 	from := "an example value: to measure it, choose an experiment with a CUPED metric"
 	if q.Correlation != nil {
 		from = "as specified"
@@ -259,7 +259,7 @@ func compareSaving(q content.PowerQuery, description string, without, with calcu
 }
 
 // notes returns the assumptions behind the result. observedDays is the number of days with observed traffic, or 0 if q sets units_per_day.
-func (p *Precedent) notes(q content.PowerQuery, observedDays int) []string {
+func (p *PastExperiment) notes(q content.PowerQuery, observedDays int) []string {
 	out := []string{"Run the experiment for full weeks, because users behave differently on weekends."}
 	if observedDays == 0 {
 		remedy := "Choose an experiment that has run to plan with its traffic."

@@ -78,8 +78,8 @@ func TestEnrolled(t *testing.T) {
 			past{version(1, running, 5000, experiment.RampStep{At: day(2), Slots: 100}, experiment.RampStep{At: day(25), Slots: 5000})}, 0.01, 20,
 		},
 	} {
-		p := Precedent{Experiment: tt.versions[len(tt.versions)-1].Experiment}
-		p.Enrolled(tt.versions, day(20))
+		p := PastExperiment{Experiment: tt.versions[len(tt.versions)-1].Experiment}
+		p.RecordEnrollment(tt.versions, day(20))
 		if p.share != tt.share || !p.until.Equal(day(tt.until)) {
 			t.Errorf("%s: %g of the layer until %s, want %g until day %d", name, p.share, p.until.Format(time.DateOnly), tt.share, tt.until)
 		}
@@ -100,7 +100,7 @@ func TestCumulativeUnits(t *testing.T) {
 		"nobody new for a week":                 {0, 7 + 5*24, []float64{7, 9, 10, 10, 10}},
 		"the history of another system is over": {1000, 2000, []float64{7, 9, 10}},
 	} {
-		p := Precedent{Came: came, until: at(tt.until), Experiment: experiment.Experiment{Run: &experiment.Run{StartedAt: at(tt.started)}}}
+		p := PastExperiment{HourlyNewUnits: came, until: at(tt.until), Experiment: experiment.Experiment{Run: &experiment.Run{StartedAt: at(tt.started)}}}
 		got := p.cumulativeUnits()
 		if len(got) != len(tt.want) || got[len(got)-1] != tt.want[len(got)-1] || got[0] != tt.want[0] {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
@@ -123,7 +123,7 @@ func TestPrecedent(t *testing.T) {
 		"a window of ten days":              {experiment.Metric{Window: &experiment.Window{ToHours: 240}}, 500, 11, 126},
 	} {
 		tt.metric.Key, tt.metric.Kind = "m", experiment.MetricMean
-		p := Precedent{
+		p := PastExperiment{
 			Experiment: experiment.Experiment{
 				Definition: experiment.Definition{
 					Key: "button", Metrics: []experiment.Metric{tt.metric},
@@ -131,12 +131,12 @@ func TestPrecedent(t *testing.T) {
 				},
 				Run: &experiment.Run{No: 1, StartedAt: begin},
 			},
-			Came: []Newcomers{{begin, 1000}}, until: begin.AddDate(0, 0, 1), exposed: 1000,
+			HourlyNewUnits: []Newcomers{{begin, 1000}}, until: begin.AddDate(0, 0, 1), exposed: 1000,
 			metric: &content.Metric{Metric: "m", Kind: tt.metric.Kind, DefinedAs: &tt.metric, Results: []content.Result{
 				{Units: tt.units, Value: figure.Of(110), Variance: figure.Of(900)}, {Units: tt.units, Value: figure.Of(100), Variance: figure.Of(400)},
 			}},
 		}
-		got, err := p.Answer(content.PowerQuery{Experiment: "button", Lift: 0.1})
+		got, err := p.Analyze(content.PowerQuery{Experiment: "button", Lift: 0.1})
 		if err != nil {
 			t.Fatal(err)
 		}

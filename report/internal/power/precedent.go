@@ -18,16 +18,16 @@ type Newcomers struct {
 	Units int64
 }
 
-// Precedent holds the data of a past experiment that serve to plan a new experiment. The zero value has no data.
-type Precedent struct {
+// PastExperiment holds the data of a past experiment that serve to plan a new experiment. The zero value has no data.
+type PastExperiment struct {
 	experiment.Experiment
 
-	share       float64         // the largest share of its layer that the run had
-	until       time.Time       // when the run stopped enrolling units, or the current time if it still enrolls
-	Came        []Newcomers     // the newly exposed units of each hour, in chronological order
-	exposed     int64           // number of exposed units
-	metric      *content.Metric // the requested metric
-	cupedMetric *content.Metric // the first metric that uses CUPED, if the requested metric does not
+	share          float64         // the largest share of its layer that the run had
+	until          time.Time       // when the run stopped enrolling units, or the current time if it still enrolls
+	HourlyNewUnits []Newcomers     // the newly exposed units of each hour, in chronological order
+	exposed        int64           // number of exposed units
+	metric         *content.Metric // the requested metric
+	cupedMetric    *content.Metric // the first metric that uses CUPED, if the requested metric does not
 }
 
 // ChooseMetric returns the metric of e that q requests, by default the first goal. It returns nil if q specifies a
@@ -55,8 +55,8 @@ func ChooseMetric(e experiment.Experiment, q content.PowerQuery) (*experiment.Me
 	return &metrics[i], nil
 }
 
-// Enrolled records in p the run's share of its layer, and until when the run enrolled units.
-func (p *Precedent) Enrolled(versions []experiment.Version, now time.Time) {
+// RecordEnrollment records in p the run's share of its layer, and until when the run enrolled units.
+func (p *PastExperiment) RecordEnrollment(versions []experiment.Version, now time.Time) {
 	end := now
 	if stopped := p.Run.StoppedAt; !stopped.IsZero() {
 		end = stopped
@@ -96,9 +96,9 @@ func slotShare(d experiment.Definition, at time.Time) float64 {
 	return float64(min(rolledOut, slots)) / experiment.SlotCount
 }
 
-// Learn measures the distribution of m in the past run. metrics lists the metrics that s provides, and must include m. If m does not
+// MeasureMetric measures the distribution of m in the past run. metrics lists the metrics that s provides, and must include m. If m does not
 // use CUPED, Learn also measures the first metric that does, to estimate the correlation. It is safe to retry.
-func (p *Precedent) Learn(ctx context.Context, s analysis.Source, metrics []experiment.Metric, m experiment.Metric, q content.PowerQuery) error {
+func (p *PastExperiment) MeasureMetric(ctx context.Context, s analysis.Source, metrics []experiment.Metric, m experiment.Metric, q content.PowerQuery) error {
 	d := analysis.NewDesign(p.Experiment, nil)
 	arms, err := d.ReadArms(ctx, s)
 	if err != nil {
@@ -127,16 +127,16 @@ func (p *Precedent) Learn(ctx context.Context, s analysis.Source, metrics []expe
 }
 
 // cumulativeUnits returns the cumulative number of distinct units at the end of each day since the first exposure.
-func (p *Precedent) cumulativeUnits() []float64 {
+func (p *PastExperiment) cumulativeUnits() []float64 {
 	const day = 24 * time.Hour
-	first, last := p.Came[0].Hour, p.Came[len(p.Came)-1].Hour
+	first, last := p.HourlyNewUnits[0].Hour, p.HourlyNewUnits[len(p.HourlyNewUnits)-1].Hour
 	until := p.until
 	if last.Before(p.Run.StartedAt.Truncate(time.Hour)) { // the units were imported from another system
 		until = last.Add(day)
 	}
 	// Use only complete days, because a partial day would look like low traffic.
 	days := make([]float64, min(max(int(until.Sub(first)/day), 1), maxDays))
-	for _, c := range p.Came {
+	for _, c := range p.HourlyNewUnits {
 		if i := int(c.Hour.Sub(first) / day); i < len(days) {
 			days[i] += float64(c.Units)
 		}
@@ -149,7 +149,7 @@ func (p *Precedent) cumulativeUnits() []float64 {
 
 // weights returns the weights of the treatments that still enroll units, control first. It returns nil if the control's
 // weight is 0.
-func (p *Precedent) weights() []int {
+func (p *PastExperiment) weights() []int {
 	var out []int
 	for _, t := range p.Treatments {
 		switch {

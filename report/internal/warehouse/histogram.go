@@ -170,7 +170,7 @@ func (t *accumulator) finish(m experiment.Metric, scale int64) analysis.SumsRow 
 	row.Squares = formatSum(multiply(&t.uncapped.squares, unscale, unscale), multiply(&t.capped.squares, ceiling, ceiling))
 	row.Volume, _ = multiply(&t.volume, unscale).Float64()
 	row.Unsigned, _ = multiply(&t.unsigned, unscale).Float64()
-	if !analysis.HasSecondAmount(m) {
+	if !analysis.HasSecondaryValue(m) {
 		row.Alone = 0
 		return row
 	}

@@ -94,7 +94,7 @@ func (s source) Counts(ctx context.Context) ([]analysis.Count, error) {
 	}
 	isCounted, until := s.r.isCountedSQL(), microsSQL(s.r.bounds.ExposedUntil)
 	late := `0`
-	if s.r.bounds.TellsLate {
+	if s.r.bounds.CountsLateUnits {
 		late = `countIf(` + isCounted + ` AND exposed > ` + until + ` AND exposed < ` + itoa(farFuture) + `)`
 	}
 	return s.queryCounts(ctx, `
@@ -104,7 +104,7 @@ FROM xpd_members WHERE own`)
 
 // Mature implements analysis.Source.
 func (s source) Mature(ctx context.Context, window time.Duration) ([]analysis.Count, error) {
-	before := s.r.Events.Closed(window).Add(window).UnixMicro() - window.Microseconds()
+	before := s.r.Events.WindowCutoff(window).Add(window).UnixMicro() - window.Microseconds()
 	return s.queryCounts(ctx, `SELECT treatment, version, 0, count(), 0, 0, 0 `+s.fromUnitsSQL()+` AND exposed < `+itoa(before))
 }
 

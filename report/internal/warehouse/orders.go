@@ -33,7 +33,7 @@ func (r *session) findOutOfRange(ctx context.Context) error {
 //   - stands is true if the event is its order's effective total, and corrected is true if another event supersedes it.
 //   - cancelled is true if the order was cancelled or refunded in full.
 //   - total and discount are the amounts of a purchase. Other events do not have these two columns.
-func (r *session) eventsSQL(ctx context.Context, c eventsql.Choice) (string, error) {
+func (r *session) eventsSQL(ctx context.Context, c eventsql.EventFilter) (string, error) {
 	outOfRange := `0`
 	switch {
 	case c.Kind.Money && r.hasOutOfRange:

@@ -17,13 +17,13 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
-// UnfitError explains why ClickHouse cannot compute a report. The caller can fall back to PostgreSQL.
-type UnfitError struct{ Why string }
+// IneligibleError explains why ClickHouse cannot compute a report. The caller can fall back to PostgreSQL.
+type IneligibleError struct{ Reason string }
 
-func (e *UnfitError) Error() string { return e.Why }
+func (e *IneligibleError) Error() string { return e.Reason }
 
 func ineligibleErrorf(format string, args ...any) error {
-	return &UnfitError{fmt.Sprintf(format, args...)}
+	return &IneligibleError{fmt.Sprintf(format, args...)}
 }
 
 func asIneligibleError(err error) error {
@@ -33,19 +33,19 @@ func asIneligibleError(err error) error {
 	return ineligibleErrorf("%v", err)
 }
 
-// Question is a request for the data of one report.
-type Question struct {
+// Request is a request for the data of one report.
+type Request struct {
 	Events  eventsql.Scope // must have a Place (export offset)
 	Metrics []experiment.Metric
 	By      string // the property of the breakdown, or ""
 
-	Reached time.Time // deadline for the sink to reach the offset
-	Done    time.Time // deadline for all queries
+	OffsetDeadline time.Time // deadline for the sink to reach the offset
+	QueryDeadline  time.Time // deadline for all queries
 }
 
 // session is the ClickHouse session and the state of one report.
 type session struct {
-	Question
+	Request
 
 	db     *clickhouse.Client
 	offset pipeline.Place
@@ -62,12 +62,12 @@ type session struct {
 
 // Read calls fill with a source that reads from ClickHouse, and returns the keys of the metrics that fell back to
 // PostgreSQL. Every ClickHouse failure is an *UnfitError. Read can also fail after fill has succeeded.
-func Read(ctx context.Context, c *clickhouse.Client, q Question, fill func(analysis.Source) error) (except []string, err error) {
-	r := &session{Question: q, db: c, offset: *q.Events.Place, bounds: eventsql.BoundsOf(q.Events), orders: map[string]string{}, histograms: map[string]*histogram{}}
+func Read(ctx context.Context, c *clickhouse.Client, q Request, fill func(analysis.Source) error) (except []string, err error) {
+	r := &session{Request: q, db: c, offset: *q.Events.Offset, bounds: eventsql.BoundsOf(q.Events), orders: map[string]string{}, histograms: map[string]*histogram{}}
 	if err := r.waitForOffset(ctx); err != nil {
 		return nil, err
 	}
-	opening, cancel := context.WithDeadline(ctx, q.Done)
+	opening, cancel := context.WithDeadline(ctx, q.QueryDeadline)
 	defer cancel()
 	var end func(context.Context)
 	if r.db, end, err = c.Session(opening); err != nil {
@@ -91,7 +91,7 @@ func Read(ctx context.Context, c *clickhouse.Client, q Question, fill func(analy
 		err = ineligibleErrorf("rows were redelivered to the sink while the report was reading it")
 	}
 	if err == nil {
-		r.Reached = r.Done
+		r.OffsetDeadline = r.QueryDeadline
 		err = r.waitForOffset(ctx) // a backfill may have started before the first writeChecksum
 	}
 	return r.fallbackMetrics, err
@@ -99,7 +99,7 @@ func Read(ctx context.Context, c *clickhouse.Client, q Question, fill func(analy
 
 // waitForOffset waits until the sink has reached the report's offset, and fails if the sink's backfill was incomplete at that offset.
 func (r *session) waitForOffset(ctx context.Context) error {
-	ctx, cancel := context.WithDeadline(ctx, r.Reached)
+	ctx, cancel := context.WithDeadline(ctx, r.OffsetDeadline)
 	defer cancel()
 	var backfilled bool
 	err := poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (reached bool, err error) {
@@ -118,7 +118,7 @@ func (r *session) waitForOffset(ctx context.Context) error {
 }
 
 func (r *session) query(ctx context.Context, sql string, each func([]string) error) error {
-	ctx, cancel := context.WithDeadline(ctx, r.Done)
+	ctx, cancel := context.WithDeadline(ctx, r.QueryDeadline)
 	defer cancel()
 	err := r.db.Query(ctx, sql, each)
 	if err != nil && !errors.Is(err, errInexact) {
@@ -142,7 +142,7 @@ func (r *session) queryInt(ctx context.Context, sql string) (int64, error) {
 }
 
 func (r *session) exec(ctx context.Context, statements ...string) error {
-	ctx, cancel := context.WithDeadline(ctx, r.Done)
+	ctx, cancel := context.WithDeadline(ctx, r.QueryDeadline)
 	defer cancel()
 	for _, sql := range statements {
 		if err := r.db.Exec(ctx, sql); err != nil {
@@ -209,8 +209,8 @@ func (s source) includesPart(part int64) bool {
 // Strata implements analysis.Source.
 func (s source) Strata() analysis.Strata { return s.r.Events.Strata() }
 
-// Lacks implements analysis.Source. It reports whether the data for m are missing.
-func (s source) Lacks(m experiment.Metric) bool { return s.r.Events.Lacks(m) }
+// IsMissing implements analysis.Source. It reports whether the data for m are missing.
+func (s source) IsMissing(m experiment.Metric) bool { return s.r.Events.IsMissing(m) }
 
 // NeverReceived implements analysis.Source.
 func (s source) NeverReceived(ctx context.Context, m experiment.Metric) (string, error) {

@@ -28,7 +28,7 @@ const (
 
 // valueSQL translates the PostgreSQL expression for an event's value to ClickHouse. It returns false for an unknown
 // expression, so that a new or changed kind of metric falls back to PostgreSQL, and for funnels and quantiles.
-func valueSQL(c eventsql.Choice) (string, bool) {
+func valueSQL(c eventsql.EventFilter) (string, bool) {
 	adds := c.Kind.Adds
 	if c.Event == experiment.EventPurchase {
 		adds = cmp.Or(c.Kind.AddsOrder, adds)
@@ -59,17 +59,17 @@ const (
 // classifiedEventsSQL is the equivalent of the function of the same name in package eventsql. Events that the metric includes get
 // the status includedStatus, which is statusCounted or statusSecondary. Columns are materialized because ClickHouse 18.16 rejects a
 // union in which a column is constant on only one side.
-func (r *session) classifiedEventsSQL(ctx context.Context, c eventsql.Choice, includedStatus int) (string, error) {
+func (r *session) classifiedEventsSQL(ctx context.Context, c eventsql.EventFilter, includedStatus int) (string, error) {
 	adds, ok := valueSQL(c)
 	if !ok {
 		return "", errInexact
 	}
 	events, err := r.eventsSQL(ctx, c)
 	beforeWindowStatus, windowEnd, currency, exact, condition := statusOutsideWindow, itoa(farFuture), `''`, `1`, `1`
-	if c.TellsEarly {
+	if c.ReportsEarlyEvents {
 		beforeWindowStatus = statusBeforeExposure
 	}
-	if c.Ends {
+	if c.HasEnd {
 		windowEnd = `exposed + ` + itoa(c.To.Microseconds())
 	}
 	if c.Kind.Money {
@@ -78,8 +78,8 @@ func (r *session) classifiedEventsSQL(ctx context.Context, c eventsql.Choice, in
 	if c.Kind.NeedsValue {
 		exact = fmt.Sprintf(`isNaN(val) OR adds / %d = val`, valueScale)
 	}
-	if c.Settled > 0 {
-		condition = `exposed < ` + itoa(r.Events.Closed(c.Settled).UnixMicro())
+	if c.MaturesAfter > 0 {
+		condition = `exposed < ` + itoa(r.Events.WindowCutoff(c.MaturesAfter).UnixMicro())
 	}
 	if includedStatus == statusSecondary {
 		condition += fmt.Sprint(` AND fate = `, statusSecondary)
@@ -119,7 +119,7 @@ const (
 
 // histogramSQL selects the number of units for each distinct per-unit total.
 func (r *session) histogramSQL(ctx context.Context, m experiment.Metric) (string, error) {
-	primary, secondary := eventsql.Choices(r.Events, m)
+	primary, secondary := eventsql.EventFilters(r.Events, m)
 	events, err := r.classifiedEventsSQL(ctx, primary, statusCounted)
 	if err != nil {
 		return "", err
@@ -128,7 +128,7 @@ func (r *session) histogramSQL(ctx context.Context, m experiment.Metric) (string
 	converted, otherSQL, weight := hasStatus(statusCounted)+` AND acts`, `sumIf(adds, `+hasStatus(statusSecondary)+`)`, `1`
 	if m.Per == m.Event {
 		otherSQL = `countIf(` + converted + `)`
-	} else if analysis.HasSecondAmount(m) {
+	} else if analysis.HasSecondaryValue(m) {
 		secondaryEvents, err := r.classifiedEventsSQL(ctx, secondary, statusSecondary)
 		if err != nil {
 			return "", err

@@ -14,8 +14,8 @@ type Index struct {
 	Needed   bool // required regardless of other indexes, for example by a constraint
 }
 
-// Instead returns the position in indexes of an index that makes i redundant, or -1.
-func (i Index) Instead(indexes []Index) int {
+// FindCovering returns the position in indexes of an index that makes i redundant, or -1.
+func (i Index) FindCovering(indexes []Index) int {
 	if i.Needed {
 		return -1
 	}

@@ -38,7 +38,7 @@ func TestIndex_Instead(t *testing.T) {
 			t.Parallel()
 			all, goes := []redundant.Index{tt.a, tt.b}, ""
 			for _, i := range all {
-				if i.Instead(all) >= 0 {
+				if i.FindCovering(all) >= 0 {
 					goes += i.Name
 				}
 			}

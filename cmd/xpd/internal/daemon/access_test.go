@@ -169,7 +169,7 @@ func TestHealthHandler_slowScrape(t *testing.T) {
 func makeCerts(t *testing.T, host string) string {
 	t.Helper()
 	dir := t.TempDir()
-	_, err := certs.Make(certs.Order{
+	_, err := certs.Make(certs.Spec{
 		Dir: dir, Cluster: "test", CALife: 48 * time.Hour, NodeLife: 24 * time.Hour,
 		Nodes: []certs.Request{{Node: "n1", Hosts: []string{host}, Life: 24 * time.Hour}},
 	})

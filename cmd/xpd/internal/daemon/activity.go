@@ -32,7 +32,7 @@ func (q *requestStats) trackInFlight(next http.Handler) http.Handler {
 			q.inFlight.Add(1)
 			defer q.inFlight.Add(-1)
 		} else {
-			r = r.WithContext(dbtrace.With(r.Context(), &dbtrace.Errand{Name: r.Method + " " + redactPath(r.URL.Path)}))
+			r = r.WithContext(dbtrace.WithSpan(r.Context(), &dbtrace.Span{Name: r.Method + " " + redactPath(r.URL.Path)}))
 		}
 		next.ServeHTTP(w, r)
 	})
@@ -94,11 +94,11 @@ func sampleActivity(ctx context.Context, d *daemon) activity.Node {
 // Carried counts the requests in that batch, and Behind the requests that wait for it. The step Here means in xpd.
 func addQueueSample(to *activity.Queues, q pgstore.Queue) {
 	at := func(s *activity.Steps) *float64 {
-		return [...]*float64{dbtrace.Here: &s.Here, dbtrace.Primary: &s.Primary, dbtrace.Connection: &s.Connection, dbtrace.Database: &s.Database}[q.Step]
+		return [...]*float64{dbtrace.StepLocal: &s.Here, dbtrace.StepAwaitPrimary: &s.Primary, dbtrace.StepAwaitConnection: &s.Connection, dbtrace.StepDatabase: &s.Database}[q.Step]
 	}
 	*at(&to.Carried) += float64(q.Carried)
 	*at(&to.Behind) += float64(q.Waiting)
-	if q.Step == dbtrace.Database {
+	if q.Step == dbtrace.StepDatabase {
 		to.Sessions++
 	}
 }

@@ -101,7 +101,7 @@ func admit(ctx context.Context, p access.Principal) bool {
 	if slices.Contains(p.Roles, access.RoleNode) || slices.Contains(p.Roles, access.RoleDBA) {
 		to = rankOperator
 	}
-	if p.Page != nil { // a browser client
+	if p.Browser != nil { // a browser client
 		to = rankBrowser
 		_ = ref.conn.SetReadDeadline(time.Now().Add(browserBodyTimeout)) // The server clears this deadline at the end of the body.
 	}

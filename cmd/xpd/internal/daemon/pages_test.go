@@ -58,15 +58,15 @@ func (pipes) Addr() net.Addr { return &net.TCPAddr{} }
 func TestListener_slowBodies(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
-		page *access.Page
+		page *access.BrowserClient
 		body string
 		want time.Duration
-	}{{&access.Page{}, "{", browserBodyTimeout}, {nil, "{", readTimeout}, {&access.Page{}, "{}", 15 * time.Second}} {
+	}{{&access.BrowserClient{}, "{", browserBodyTimeout}, {nil, "{", readTimeout}, {&access.BrowserClient{}, "{}", 15 * time.Second}} {
 		synctest.Test(t, func(t *testing.T) {
 			ln, start, took := make(pipes), time.Now(), make(chan time.Duration)
 			l := listener{ln: ln, maxConns: 8, handler: func() http.Handler {
 				return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-					admit(r.Context(), access.Principal{Page: tt.page})
+					admit(r.Context(), access.Principal{Browser: tt.page})
 					if _, err := io.ReadAll(r.Body); err == nil {
 						select {
 						case <-r.Context().Done():

@@ -90,13 +90,13 @@ func (d *daemon) initProtection(ctx context.Context) (err error) {
 		if d.tokens, err = access.Open(d.TokenFile, d.Logger); err != nil {
 			return fmt.Errorf("--tokens: %w", err)
 		}
-		d.tokens.Follow(func() *pgcluster.Roster { return d.raft.Roster() }) // d.raft is opened later.
+		d.tokens.UseRegistry(func() *pgcluster.Roster { return d.raft.Roster() }) // d.raft is opened later.
 		d.dropReplaced = func(ctx context.Context) error { return clusterapi.DropReplaced(ctx, d.clusterOptions()) }
 	}
 	d.guard = access.New(access.Options{
 		Tokens: d.tokens, NodeToken: d.Secret.Password(pgcluster.PasswordNode), RequireNodeCert: d.certs != nil,
-		SigningSecret: d.Secret, SignIn: d.Proxy, PageProxy: d.PageProxy, PageRate: d.PageRate,
-		Banned: d.membership.isBanned, Called: d.isKnownHostName, Origins: d.Origins, Admit: admit, Logger: d.Logger, Registry: d.Registry,
+		SigningSecret: d.Secret, SignIn: d.Proxy, BrowserProxy: d.PageProxy, BrowserRate: d.PageRate,
+		IsRemoved: d.membership.isBanned, IsOwnHostName: d.isKnownHostName, Origins: d.Origins, Admit: admit, Logger: d.Logger, Registry: d.Registry,
 	})
 	d.sessions, err = openSessions(ctx, d)
 	return err
@@ -110,7 +110,7 @@ func (d *daemon) isKnownHostName(name string) bool {
 	state := d.membership.state.Load()
 	return slices.ContainsFunc(d.HostNames, same) || slices.ContainsFunc(d.Members, hosts) ||
 		state != nil && slices.ContainsFunc(state.Members, hosts) ||
-		d.certs != nil && d.certs.GoodFor(name)
+		d.certs != nil && d.certs.IsValidFor(name)
 }
 
 // checkHostNames rejects names that could never match a request, and the empty name, which would match every request
@@ -179,7 +179,9 @@ func (d *daemon) revocationWatch() func(net.Conn, []*x509.Certificate) func() {
 	if d.certs == nil {
 		return nil
 	}
-	return func(conn net.Conn, peer []*x509.Certificate) func() { return d.certs.Hold(conn, peer, d.mayConnect) }
+	return func(conn net.Conn, peer []*x509.Certificate) func() {
+		return d.certs.TrackConn(conn, peer, d.mayConnect)
+	}
 }
 
 // reloadStages returns the stages that keep the certificates and tokens current.

@@ -41,7 +41,7 @@ func (a reportingAgent) Changed(ctx context.Context, after uint64) pgcluster.Rep
 		r.Pool = new(d.pools.Use())
 	}
 	if d.certs != nil {
-		r.UnusedTLS, r.CertificateEnds = d.certs.Unused(), d.certs.NotAfter()
+		r.UnusedTLS, r.CertificateEnds = d.certs.RejectionReason(), d.certs.NotAfter()
 	}
 	state, _ := d.raft.State()
 	// Unheard lists the peers whose xpd is unreachable, and Unreached the peers whose PostgreSQL is unreachable.

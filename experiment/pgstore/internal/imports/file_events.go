@@ -74,7 +74,7 @@ func (b eventBatch) checkArchivedMonths(ctx context.Context, tx pgx.Tx) (eventBa
 		return b, "some events belong to months that xpd archive has removed, so archived events may be in the database again", nil
 	}
 	unarchived := slices.DeleteFunc(slices.Clone(b.events), isArchived)
-	warning := "the reload skipped " + words.Counted(len(b.events)-len(unarchived), "event") +
+	warning := "the reload skipped " + words.CountNoun(len(b.events)-len(unarchived), "event") +
 		" in months that xpd archive has removed; use xpd import archived to restore those months"
 	b.events = unarchived
 	b.rows, _ = sortEvents(unarchived)

@@ -80,7 +80,7 @@ func TestImportAssignments(t *testing.T) {
 	if got := storetest.Count(t, pool, "SELECT count(*) FROM unit"); got != 3 {
 		t.Errorf("%d units stored, want 3: none of a rejected row", got)
 	}
-	if d := storetest.MustTreat(t, s, storetest.User(4), "button"); d.Treatment != "green" {
+	if d := storetest.MustDecide(t, s, storetest.User(4), "button"); d.Treatment != "green" {
 		t.Errorf("imported unit gets %+v, want green", d)
 	}
 }
@@ -142,18 +142,18 @@ func TestImportAssignments_reachesCaches(t *testing.T) {
 	storetest.MustLayer(t, here, "checkout")
 	storetest.MustRun(t, here, storetest.WithoutTraffic("button"))
 	for _, s := range []*pgstore.Store{here, there} {
-		for d := storetest.MustTreat(t, s, storetest.User(1), "button"); d.Reason != experiment.ReasonTraffic; d = storetest.MustTreat(t, s, storetest.User(1), "button") {
+		for d := storetest.MustDecide(t, s, storetest.User(1), "button"); d.Reason != experiment.ReasonTraffic; d = storetest.MustDecide(t, s, storetest.User(1), "button") {
 			if d.Reason != experiment.ReasonUnknownExperiment {
 				t.Fatalf("before the import: %+v", d)
 			}
 		}
 	}
 	importInto(t, here, "button", true, storetest.Imported(1, "green"))
-	if d := storetest.MustTreat(t, here, storetest.User(1), "button"); d.Treatment != "green" {
+	if d := storetest.MustDecide(t, here, storetest.User(1), "button"); d.Treatment != "green" {
 		t.Errorf("the importing node answers %+v right after the import, want green", d)
 	}
 	deadline := time.Now().Add(30 * time.Second)
-	for storetest.MustTreat(t, there, storetest.User(1), "button").Treatment != "green" {
+	for storetest.MustDecide(t, there, storetest.User(1), "button").Treatment != "green" {
 		if time.Now().After(deadline) {
 			t.Fatal("the other node goes on answering from its cache")
 		}
@@ -171,7 +171,7 @@ func TestImportAssignments_exclusive(t *testing.T) {
 	storetest.MustRun(t, a, storetest.WithoutTraffic("history"))
 	const units = 200
 	for i := range 20 { // these units are certainly enrolled before the import
-		if d := storetest.MustTreat(t, a, storetest.User(i*units/20), "traffic"); d.Reason != experiment.ReasonAssigned {
+		if d := storetest.MustDecide(t, a, storetest.User(i*units/20), "traffic"); d.Reason != experiment.ReasonAssigned {
 			t.Fatalf("before the import: %+v", d)
 		}
 	}
@@ -209,7 +209,7 @@ func TestImportAssignments_exclusive(t *testing.T) {
 		t.Errorf("%d units imported and %d in conflict, want %d together", inHistory, conflicts, units)
 	}
 	for i := range units {
-		if x, y := storetest.MustTreat(t, a, storetest.User(i), "history"), storetest.MustTreat(t, b, storetest.User(i), "history"); x.Treatment != y.Treatment && x.Treatment != "" && y.Treatment != "" {
+		if x, y := storetest.MustDecide(t, a, storetest.User(i), "history"), storetest.MustDecide(t, b, storetest.User(i), "history"); x.Treatment != y.Treatment && x.Treatment != "" && y.Treatment != "" {
 			t.Errorf("unit %d: %+v on one node, %+v on the other", i, x, y)
 		}
 	}
@@ -300,7 +300,7 @@ func TestImport_repeated(t *testing.T) {
 			t.Errorf("%d rows of %s, want 100", got, table)
 		}
 	}
-	if d := storetest.MustTreat(t, s, storetest.User(1), "button"); d.Treatment != "green" {
+	if d := storetest.MustDecide(t, s, storetest.User(1), "button"); d.Treatment != "green" {
 		t.Errorf("imported unit gets %+v, want green", d)
 	}
 }

@@ -49,7 +49,7 @@ func TestLoadAssignments(t *testing.T) {
 	wantResult(t, loadInto(t, s, "button", part(1), rows...), want)
 	wantResult(t, loadInto(t, s, "button", part(1), rows...), want) // as after a lost response
 	wantResult(t, loadInto(t, s, "button", part(2), rows...), experiment.ImportResult{Present: 4, Rejected: conflicts})
-	if d := storetest.MustTreat(t, s, storetest.User(4), "button"); d.Treatment != "green" {
+	if d := storetest.MustDecide(t, s, storetest.User(4), "button"); d.Treatment != "green" {
 		t.Errorf("loaded unit gets %+v right after the last part, want green", d)
 	}
 	for sql, want := range map[string]int{
@@ -119,7 +119,7 @@ func TestLoadAssignments_exclusive(t *testing.T) {
 	wg.Wait()
 	for i := range units {
 		for _, s := range []*pgstore.Store{a, b} {
-			if d := storetest.MustTreat(t, s, storetest.User(i), "here"); d.Treatment != "" {
+			if d := storetest.MustDecide(t, s, storetest.User(i), "here"); d.Treatment != "" {
 				seen[i].Store(d.Treatment, true)
 			}
 		}

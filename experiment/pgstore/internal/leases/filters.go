@@ -92,7 +92,7 @@ func (m *Manager) buildFilters(ctx context.Context) error {
 	if err != nil || len(missing) == 0 {
 		return err
 	}
-	snap, err := m.store.Reach(ctx, version)
+	snap, err := m.store.AwaitVersion(ctx, version)
 	if err != nil {
 		return err
 	}

@@ -25,8 +25,8 @@ type Store struct {
 	Definitions func(ctx context.Context) (*experiment.Snapshot, error)
 	// Refresh reloads the snapshot if it still has the outdated version.
 	Refresh func(ctx context.Context, outdated int64) (*experiment.Snapshot, error)
-	// Reach returns a snapshot that includes the change that created the given version.
-	Reach func(ctx context.Context, version int64) (*experiment.Snapshot, error)
+	// AwaitVersion returns a snapshot that includes the change that created the given version.
+	AwaitVersion func(ctx context.Context, version int64) (*experiment.Snapshot, error)
 	// CheckNodes returns an *experiment.InvalidError while any node runs a version without SDK leases.
 	CheckNodes func(ctx context.Context, q tables.Querier) error
 	// WriteDecisions stores the assignments that SDKs made locally.

@@ -102,8 +102,8 @@ func MustMove(tb testing.TB, s *pgstore.Store, key string, to experiment.State) 
 // User returns the user with the number i.
 func User(i int) experiment.Unit { return experiment.Unit{Type: "user", ID: fmt.Sprintf("u%d", i)} }
 
-// MustTreat requests the treatment of u in the experiment with the given key, and returns the single decision.
-func MustTreat(tb testing.TB, s *pgstore.Store, u experiment.Unit, key string) experiment.Decision {
+// MustDecide requests the treatment of u in the experiment with the given key, and returns the single decision.
+func MustDecide(tb testing.TB, s *pgstore.Store, u experiment.Unit, key string) experiment.Decision {
 	tb.Helper()
 	d, err := s.Treatments(tb.Context(), u, []string{key})
 	if err != nil {
