@@ -120,7 +120,8 @@ func experimentPath(key string) string { return "/v1/experiments/" + url.PathEsc
 
 func etag(version int64) string { return `"` + strconv.FormatInt(version, 10) + `"` }
 
-// DeleteExperiment deletes an experiment that never ran, with its versions.
+// DeleteExperiment deletes an experiment that never ran, with its versions. If the experiment.Note in ctx is a dry
+// run, the node only checks that the experiment can be deleted.
 func (c *Client) DeleteExperiment(ctx context.Context, key string) error {
-	return c.do(ctx, call{method: http.MethodDelete, path: "/v1/experiments/" + url.PathEscape(key)}, nil)
+	return c.do(ctx, call{method: http.MethodDelete, path: pathWithNote(ctx, experimentPath(key))}, nil)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -184,7 +183,8 @@ type deleteExperimentCmd struct {
 
 // Run deletes the experiment.
 func (c *deleteExperimentCmd) Run(ctx context.Context, s streams) error {
-	out, err := callWithEdit(ctx, c.serviceFlags, s, c.addParameters, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
+	ctx = experiment.WithNote(ctx, experiment.Note{Reason: c.Reason, DryRun: c.DryRun})
+	out, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
 		return map[string]string{"deleted": c.Key}, cl.DeleteExperiment(ctx, c.Key)
 	})
 	if err != nil {
@@ -194,17 +194,4 @@ func (c *deleteExperimentCmd) Run(ctx context.Context, s streams) error {
 		return output.DryRun(s.out, c.JSON, "delete the experiment "+c.Key+" and its versions")
 	}
 	return output.Printf(s.out, c.JSON, out, "deleted experiment %s\n", c.Key)
-}
-
-// addParameters adds --dry-run and --reason to the query of a request.
-func (c *deleteExperimentCmd) addParameters(r *http.Request) error { //nolint:unparam // callWithEdit requires this signature.
-	query := r.URL.Query()
-	if c.DryRun {
-		query.Set("dry_run", "1")
-	}
-	if c.Reason != "" {
-		query.Set("reason", c.Reason)
-	}
-	r.URL.RawQuery = query.Encode()
-	return nil
 }

@@ -52,7 +52,7 @@ func describeHolder(h pgcluster.Holder) tokenJSON {
 }
 
 func (c *tokenCreateCmd) runOnCluster(ctx context.Context, s streams, expires time.Time) error {
-	created, err := callWithEdit(ctx, c.serviceFlags, s, c.addReason, func(ctx context.Context, cl *client.Client) (pgcluster.NewToken, error) {
+	created, err := callService(c.withReason(ctx), c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pgcluster.NewToken, error) {
 		return cl.Access().AddToken(ctx, pgcluster.Holder{Name: c.Name, Roles: c.Roles, Person: c.Person, Expires: expires})
 	})
 	if err != nil {
@@ -102,7 +102,7 @@ func grantedBy(h pgcluster.Holder, hostSource string) string {
 }
 
 func (c *tokenRevokeCmd) runOnCluster(ctx context.Context, s streams) error {
-	revoked, err := callWithEdit(ctx, c.serviceFlags, s, c.addReason, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
+	revoked, err := callService(c.withReason(ctx), c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
 		return cl.Access().RevokeToken(ctx, c.Name)
 	})
 	if err != nil {
@@ -186,7 +186,7 @@ func (c *personDeleteCmd) Run(ctx context.Context, s streams) error {
 }
 
 func changePerson(ctx context.Context, c serviceFlags, audit auditFlag, s streams, change func(context.Context, *client.Client) (pgcluster.Holder, error)) error {
-	h, err := callWithEdit(ctx, c, s, audit.addReason, change)
+	h, err := callService(audit.withReason(ctx), c, s, change)
 	if err != nil {
 		return err
 	}
