@@ -41,14 +41,29 @@ contents:
   - dst: /var/lib/xpd
     type: dir
     file_info: {mode: 0750, owner: postgres, group: postgres}
-  - src: cmd/pgctl/completion/pgctl.bash
+  - src: ${BIN}/completion/pgctl.bash
     dst: /usr/share/bash-completion/completions/pgctl
+    expand: true
     file_info: {mode: 0644}
-  - src: cmd/pgctl/completion/pgctl.zsh
+  - src: ${BIN}/completion/pgctl.zsh
     dst: /usr/share/zsh/vendor-completions/_pgctl
+    expand: true
     file_info: {mode: 0644}
-  - src: cmd/pgctl/completion/pgctl.fish
+  - src: ${BIN}/completion/pgctl.fish
     dst: /usr/share/fish/vendor_completions.d/pgctl.fish
+    expand: true
+    file_info: {mode: 0644}
+  - src: ${BIN}/completion/xpd.bash
+    dst: /usr/share/bash-completion/completions/xpd
+    expand: true
+    file_info: {mode: 0644}
+  - src: ${BIN}/completion/xpd.zsh
+    dst: /usr/share/zsh/vendor-completions/_xpd
+    expand: true
+    file_info: {mode: 0644}
+  - src: ${BIN}/completion/xpd.fish
+    dst: /usr/share/fish/vendor_completions.d/xpd.fish
+    expand: true
     file_info: {mode: 0644}
   - src: LICENSE
     dst: /usr/share/doc/xpd/copyright

@@ -17,6 +17,15 @@ SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH
 
 export BIN=${BIN:-bin}
+
+# The completion command prints the same scripts, but a binary for another architecture cannot run here.
+mkdir -p "$BIN/completion"
+for program in xpd pgctl; do
+  for shell in bash zsh fish; do
+    sed "s/PROGRAM/$program/g" "cmd/internal/completion/script.$shell" >"$BIN/completion/$program.$shell"
+  done
+done
+
 for ARCH in ${ARCHS:-amd64 arm64}; do
   export ARCH
   mkdir -p "$BIN/$ARCH"

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"testing"
 
@@ -88,16 +87,5 @@ func TestDryRun_switchoverShowsThePlan(t *testing.T) {
 	got, want := pgctl(t.Context(), url, nil, "switchover", "--to", "n2", "--dry-run"), pgctl(t.Context(), url, nil, "plan", "switchover", "n2")
 	if got != want || got.out == "" {
 		t.Errorf("switchover --dry-run = %+v, want %+v", got, want)
-	}
-}
-
-// The packages install the scripts in the completion directory, which must match the output of pgctl completion.
-func TestCompletion_packagedScripts(t *testing.T) {
-	t.Parallel()
-	for _, shell := range []string{"bash", "zsh", "fish"} {
-		packaged, err := os.ReadFile("completion/pgctl." + shell)
-		if got := pgctl(t.Context(), serve(t, healthy(t)), nil, "completion", shell); err != nil || got.out != string(packaged) {
-			t.Errorf("run pgctl completion %s > cmd/pgctl/completion/pgctl.%[1]s (%v)", shell, err)
-		}
 	}
 }
