@@ -70,10 +70,14 @@ func (c *notifyShowCmd) Run(ctx context.Context, env *env) error {
 
 // describeNotifyError returns the rest of a sentence that starts with the name of the node whose request failed.
 func describeNotifyError(err error) string {
-	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
+	p, responded := errors.AsType[*client.Problem](err)
+	switch {
+	case !responded:
+		return "does not respond"
+	case p.Status == http.StatusNotFound:
 		return "runs an older xpd that does not support notifications"
 	}
-	return "does not respond"
+	return "refused the request: " + p.Error()
 }
 
 // receiverProblems lists the receivers that a node cannot reach, and the receivers that only some nodes have.

@@ -297,8 +297,11 @@ func (j *joiner) followFromRunning(ctx context.Context, o pgcluster.Order) error
 		if slices.ContainsFunc(j.dialer.version().WALGone, mark.Contains) {
 			return j.rewindOrClone(ctx, o, wal.Clone)
 		}
-		if method, err := j.chooseRejoinMethod(ctx, o); err != nil || method != wal.Follow {
-			return errors.Join(err, errors.New("the standby has replayed WAL that is not in the upstream's timeline history"))
+		if method, err = j.chooseRejoinMethod(ctx, o); err != nil {
+			return err
+		}
+		if method != wal.Follow {
+			return errors.New("the standby has replayed WAL that is not in the upstream's timeline history")
 		}
 	}
 }
