@@ -203,7 +203,7 @@ func TestResponses_nosniff(t *testing.T) {
 	}
 }
 
-func TestLog_namesNoCustomer(t *testing.T) {
+func TestLog_omitsUnitIDs(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
 	t.Cleanup(func() { // after the node has stopped writing

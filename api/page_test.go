@@ -195,7 +195,7 @@ func (s *site) stored(user string) string {
 
 func (s *site) untilStored(user, want string) {
 	s.t.Helper()
-	s.wait("what is stored of "+user, want, func() string { return s.stored(user) })
+	s.wait("stored data of "+user, want, func() string { return s.stored(user) })
 }
 
 func (s *site) equal(what, got, want string) {
@@ -205,7 +205,7 @@ func (s *site) equal(what, got, want string) {
 	}
 }
 
-func (s *site) asked() int64 { return s.doors[0].asked.Load() + s.doors[1].asked.Load() }
+func (s *site) requestCount() int64 { return s.doors[0].asked.Load() + s.doors[1].asked.Load() }
 
 func TestScript_inChromium(t *testing.T) { //nolint:tparallel // the parts share a tab
 	t.Parallel()
@@ -214,13 +214,13 @@ func TestScript_inChromium(t *testing.T) { //nolint:tparallel // the parts share
 		name string
 		test func(*site)
 	}{
-		{"the manual's page", theManualsPage},
-		{"asks once, and exposes what is seen", asksOnce},
-		{"takes the server's answer", takesTheServersAnswer},
+		{"the manual's page", documentedPage},
+		{"requests once and exposes visible treatments", requestsOnce},
+		{"takes the server's answer", usesServerResponse},
 		{"a node hangs", aNodeHangs},
 		{"all nodes hang", allNodesHang},
 		{"goes back, and signs in", backAndSignIn},
-		{"mistakes", mistakes},
+		{"usage errors", reportsUsageErrors},
 		{"a link with a preview", followsAPreview},
 	} {
 		t.Run(part.name, func(t *testing.T) {
@@ -232,7 +232,7 @@ func TestScript_inChromium(t *testing.T) { //nolint:tparallel // the parts share
 	}
 }
 
-func theManualsPage(s *site) {
+func documentedPage(s *site) {
 	manual, err := os.ReadFile("../docs/sdks/browser.md")
 	check(s.t, err)
 	page := regexp.MustCompile(`(?m)^    <button(.*\n)+?\n`).Find(manual)
@@ -253,11 +253,11 @@ func followsAPreview(s *site) {
 	s.equal("what nobody is drawn into", s.run(`xpd.treatment("checkout_button")`), "blue")
 }
 
-func asksOnce(s *site) {
+func requestsOnce(s *site) {
 	s.visit("ann", nil)
-	before := s.asked()
+	before := s.requestCount()
 	s.visit("ann", nil)
-	s.equal("requests of the second page", fmt.Sprint(s.asked()-before), "0")
+	s.equal("requests of the second page", fmt.Sprint(s.requestCount()-before), "0")
 	s.equal("values", s.run(`[xpd.treatment("checkout_button"), xpd.value("columns", 3), xpd.value("button", 0), xpd.value("nope", "x")]`), "green,4,0,x")
 	s.run(`xpd.expose("checkout_button", "button"); xpd.expose("nope")`)
 	s.flush()
@@ -274,18 +274,18 @@ func asksOnce(s *site) {
 	s.equal("warnings", s.run(`warnings`), "")
 }
 
-func takesTheServersAnswer(s *site) {
+func usesServerResponse(s *site) {
 	var answer map[string]any
 	check(s.t, json.Unmarshal(s.ask(server, "/v1/treatments", `{"unit":{"type":"user","id":"bob"}}`).Body.Bytes(), &answer))
 	answer["storage"] = nil
-	before := s.asked()
+	before := s.requestCount()
 	s.visit("bob", answer)
 	s.equal("the button", s.run(`xpd.value("button", "blue")`), "green")
 	// The visitor's clock is a day ahead.
 	s.run(`const now = Date.now; Date.now = () => now() + 864e5; xpd.expose("checkout_button"); xpd.track("cart")`)
 	s.flush()
-	s.equal("what is stored", s.stored("bob"), "exposed cart")
-	s.equal("requests", fmt.Sprint(s.asked()-before), "0")
+	s.equal("stored data", s.stored("bob"), "exposed cart")
+	s.equal("requests", fmt.Sprint(s.requestCount()-before), "0")
 	s.equal("the visitor is in storage", s.run(`JSON.stringify(localStorage).includes("bob")`), "false")
 }
 
@@ -310,7 +310,7 @@ func allNodesHang(s *site) {
 	s.equal("the button of one who was here", s.run(`xpd.value("button", "blue")`), "green")
 	s.run(`xpd.track("cart")`)
 	s.visit("eva", map[string]any{"timeout": 100})
-	s.equal("the button of another", s.run(`xpd.expose("checkout_button"); [xpd.value("button", "blue"), /no answer/.test(warnings)]`), "blue,true")
+	s.equal("the button of another", s.run(`xpd.expose("checkout_button"); [xpd.value("button", "blue"), /no response/.test(warnings)]`), "blue,true")
 	s.show("Goodbye")
 	s.open() // the browser may keep its connections to those that hang
 	s.visit("eva", nil)
@@ -336,15 +336,15 @@ func backAndSignIn(s *site) {
 	s.wantStored(`SELECT count(*) FROM event WHERE type = 'scroll'`, "(300)")
 }
 
-func mistakes(s *site) {
+func reportsUsageErrors(s *site) {
 	s.visit("fay", map[string]any{"token": "expired"})
 	s.run(`xpd.track("cart"); xpd.flush().then((sent) => window.sent = sent)`)
 	s.until(`window.sent`, "false")
 	s.visit("fay", nil)
 	s.run(`xpd.track("Bad Type"); xpd.track("view", {properties: {url: "x".repeat(300)}}); xpd.expose("checkout_button", null)`)
 	s.flush()
-	s.equal("what is stored", s.stored("fay"), "view cart")
-	for _, want := range []string{"].type: may hold", "properties.url: is left out", "there is no element"} {
+	s.equal("stored data", s.stored("fay"), "view cart")
+	for _, want := range []string{"].type: must contain only", "properties.url: is ignored", "no element matches"} {
 		if got := s.run(`warnings`); !strings.Contains(got, want) {
 			s.t.Errorf("warnings = %s, want %s", got, want)
 		}

@@ -40,7 +40,7 @@ func TestReading(t *testing.T) { //nolint:tparallel // they share the node's lim
 	s := newShop(t)
 	s.start("button", "user")
 	for name, test := range map[string]func(shop){ //nolint:paralleltest // see above
-		"visitors without an id": withoutAnID, "properties": oddProperties, "attributes": oddAttributes,
+		"visitors without an id": withoutAnID, "properties": invalidProperties, "attributes": invalidAttributes,
 		"orders without an id": withoutAnOrderID, "whole numbers": wholeNumbers, "weak tags": weakTags, "beacons": beacons, "crawlers": crawlers,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -51,8 +51,8 @@ func TestReading(t *testing.T) { //nolint:tparallel // they share the node's lim
 	}
 }
 
-// waysIn returns the answer of every route that stores something about a unit.
-func (s shop) waysIn(n int, id string) map[string]string {
+// sendToAllEndpoints returns the answer of every route that stores something about a unit.
+func (s shop) sendToAllEndpoints(n int, id string) map[string]string {
 	unit, part := fmt.Sprintf(`"unit":{"type":"user","id":%q}`, id), "/part?unit_type=user&part=1&import="
 	answers := map[string]string{"a list": s.put("/v1/segments/people/units?type=user", id+"\n")}
 	for path, body := range map[string]string{
@@ -75,12 +75,12 @@ func (s shop) waysIn(n int, id string) map[string]string {
 }
 
 func withoutAnID(s shop) {
-	const said = "when they have no id"
+	const said = "is a placeholder for a missing ID"
 	s.put("/v1/segments/people", `{}`)
 	for i, id := range []string{"undefined", "null", "[object Object]", "None", "anonymous", "0"} {
-		for way, answer := range s.waysIn(100+10*i, id) {
+		for way, answer := range s.sendToAllEndpoints(100+10*i, id) {
 			if !strings.Contains(answer, said) {
-				s.t.Errorf("%s takes %s without a word: %.300s", way, id, answer)
+				s.t.Errorf("%s accepts %s without a warning: %.300s", way, id, answer)
 			}
 		}
 	}
@@ -95,7 +95,7 @@ func withoutAnID(s shop) {
 	}
 }
 
-func oddProperties(s shop) {
+func invalidProperties(s shop) {
 	properties := `{"device":"mobile","address":"` + strings.Repeat("a", 257) + `","cart":{"items":2},"cart size":2}`
 	rest := `"type":"purchase","items_total":1999,"currency":"EUR","properties":` + properties
 	s.want(server, "/v1/events?strict=1", events(event(200, "pia", rest)), 422, "events[0].properties.")
@@ -104,7 +104,7 @@ func oddProperties(s shop) {
 		"/v1/import/events": fmt.Sprintf(`{"unit_type":"user","rows":[{"id":%q,"unit":"pia",%s}]}`, eventID(202), rest),
 		"/v1/import/events/part?unit_type=user&part=1&import=" + eventID(203): "pia\t" + eventID(203) + "\tpurchase\t\t\t1999\t\tEUR\t\t" + properties,
 	} {
-		s.want(server, path, body, 200, "properties.address: is left out: must be at most 256 bytes")
+		s.want(server, path, body, 200, "properties.address: is ignored: must be at most 256 bytes")
 	}
 	if got := s.ask(server, "/v1/units/user/pia", "").Body.String(); strings.Count(got, `"properties":{"device":"mobile"}`) != 3 {
 		s.t.Errorf("stored is %s, want three purchases with their device", got)
@@ -114,18 +114,18 @@ func oddProperties(s shop) {
 // Orders whose id a program has lost are not one order.
 func withoutAnOrderID(s shop) {
 	const rest = `"type":"purchase","items_total":1999,"currency":"EUR","order_id":`
-	s.want(server, "/v1/events", events(event(210, "ole", rest+`"undefined"`)), 200, "order_id: is left out")
-	s.want(server, "/v1/import/events", fmt.Sprintf(`{"unit_type":"user","rows":[{"id":%q,"unit":"ole",%s"null"}]}`, eventID(211), rest), 200, "order_id: is left out")
+	s.want(server, "/v1/events", events(event(210, "ole", rest+`"undefined"`)), 200, "order_id: is ignored")
+	s.want(server, "/v1/import/events", fmt.Sprintf(`{"unit_type":"user","rows":[{"id":%q,"unit":"ole",%s"null"}]}`, eventID(211), rest), 200, "order_id: is ignored")
 	s.want(server, "/v1/events", events(event(212, "ole", rest+`1234`)), 200, `"accepted"`)
 	if got := s.ask(server, "/v1/units/user/ole", "").Body.String(); strings.Count(got, "order_id") != 1 || !strings.Contains(got, `"order_id":"1234"`) {
 		s.t.Errorf("stored is %s, want one order id, 1234", got)
 	}
 }
 
-func oddAttributes(s shop) {
+func invalidAttributes(s shop) {
 	const question = `{"unit":{"type":"user","id":"ada"},"attributes":{"country":"DE","cart":{"items":2}},"experiments":["button"]}`
 	s.want(server, "/v1/treatments", question, 200, `"treatment":"green"`)
-	s.want(server, "/v1/treatments", question, 200, "attributes.cart: is left out")
+	s.want(server, "/v1/treatments", question, 200, "attributes.cart: is ignored")
 	s.want(server, "/v1/treatments?strict=1", question, 422, "attributes.cart")
 	s.want(server, "/ofrep/v1/evaluate/flags/button", `{"context":{"targetingKey":"ada","cart":{"items":2}}}`, 200, `"value":"green"`)
 }

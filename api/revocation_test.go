@@ -54,7 +54,7 @@ func TestRevocation_endsLeases(t *testing.T) {
 	if got, err := process.Treatment(t.Context(), client.Unit{Type: "user", ID: "new"}, "button"); err != nil || got.Reason != local.ReasonLeaseEnded {
 		t.Errorf("a new unit gets %+v, %v, want no treatment", got, err)
 	}
-	await(t, "the refusal is logged", func() bool { return len(logged) > 0 && strings.Contains(<-logged, "the token is refused") })
+	await(t, "the refusal is logged", func() bool { return len(logged) > 0 && strings.Contains(<-logged, "the token was rejected") })
 	await(t, "the lease is no longer listed", func() bool { return !strings.Contains(o.want(200, "vic", "GET /v1/leases", ""), "web-7") })
 	o.want(200, "ann", "POST /v1/experiments/button/pause", "")
 

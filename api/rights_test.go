@@ -138,7 +138,7 @@ func TestRights_viewersAndOthersOwnersOnlyRead(t *testing.T) {
 	}
 }
 
-func TestRights_ofAnOwner(t *testing.T) {
+func TestRights_ownerPermissions(t *testing.T) {
 	t.Parallel()
 	o := newOffice(t)
 	o.draft("olga", "mine", "team a", "", "")
@@ -197,7 +197,7 @@ func TestRights_approval(t *testing.T) {
 	o.want(200, "ann", "POST"+e+"/pause", "")
 	o.want(200, "ann", "POST"+e+"/resume", "")
 	o.want(200, "ann", "POST"+e+"/pause", "") // 7
-	o.want(409, "ann", "PATCH"+e, dearer, "switch it off")
+	o.want(409, "ann", "PATCH"+e, dearer, "switch the experiment off")
 	o.want(200, "ann", "PATCH"+e, `{"start":null}`)
 	o.want(409, "ann", "POST"+e+"/resume", "", wants)
 	o.want(409, "ann", "POST"+e+"/stop", `{"ship":"new"}`, wants)

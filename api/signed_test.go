@@ -42,7 +42,7 @@ func (s shop) start(key, unitType string) {
 	check(s.t, err)
 }
 
-func TestSignedPage_speaksForItsUnitsAlone(t *testing.T) {
+func TestSignedPage_isLimitedToItsUnits(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	s.start("button", "user")
@@ -52,13 +52,13 @@ func TestSignedPage_speaksForItsUnitsAlone(t *testing.T) {
 		flags = "/ofrep/v1/evaluate/flags"
 		both  = `{"unit":{"type":"user","id":"ann"},"units":[{"type":"company","id":"acme"}]}`
 	)
-	s.want(ann, "/v1/treatments", `{"unit":{"type":"user","id":"bob"}}`, 403, "not signed")
-	s.want(ann, "/v1/treatments", `{"unit":{"type":"company","id":"ann"}}`, 403, "not signed")
+	s.want(ann, "/v1/treatments", `{"unit":{"type":"user","id":"bob"}}`, 403, "is not covered by the browser's signed user token")
+	s.want(ann, "/v1/treatments", `{"unit":{"type":"company","id":"ann"}}`, 403, "is not covered by the browser's signed user token")
 	s.want(ann, "/v1/treatments", both, 403, "units[0]")
-	s.want(ann, "/v1/exposures", `{"unit":{"type":"user","id":"bob"},"experiments":["button"]}`, 403, "not signed")
-	s.want(ann, flags, `{"context":{"targetingKey":"bob"}}`, 403, "not signed")
+	s.want(ann, "/v1/exposures", `{"unit":{"type":"user","id":"bob"},"experiments":["button"]}`, 403, "is not covered by the browser's signed user token")
+	s.want(ann, flags, `{"context":{"targetingKey":"bob"}}`, 403, "is not covered by the browser's signed user token")
 	s.want(ann, flags+"/button", `{"context":{"targetingKey":"ann","user":"bob"}}`, 200, "DISABLED")
-	s.want(ann, flags+"/prices", `{"context":{"targetingKey":"ann","company":"acme"}}`, 200, "the company is not signed")
+	s.want(ann, flags+"/prices", `{"context":{"targetingKey":"ann","company":"acme"}}`, 200, "the company is not covered by the browser's signed user token")
 	s.want(atAcme, flags+"/button", `{"context":{"targetingKey":"acme"}}`, 200, "DISABLED")
 	for _, path := range []string{"/v1/aliases", "/v1/treatments/batch", "/v1/import/events", "/v1/layers"} {
 		s.want(ann, path, "{}", 403, "")

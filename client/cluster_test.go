@@ -64,7 +64,7 @@ func (leaderless) RoundTrip(req *http.Request) (*http.Response, error) {
 
 // A change that is cut off may have been made. While every answer says that it was not, no
 // other attempt is begun that the deadline could cut off.
-func TestClient_changeEndsWithAnAnswer(t *testing.T) {
+func TestClient_changeStopsAtFirstResponse(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, err := client.New([]string{"http://a"}, &http.Client{Transport: leaderless{}})

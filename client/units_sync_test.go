@@ -118,7 +118,7 @@ func TestStrict_returnsWhatWasNotStored(t *testing.T) {
 	}
 }
 
-func TestRejectedError_namesAFew(t *testing.T) {
+func TestRejectedError_truncatesList(t *testing.T) {
 	t.Parallel()
 	e := &client.RejectedError{Exposures: []client.Exposure{{Experiment: "buton"}}}
 	for i := range 7 {

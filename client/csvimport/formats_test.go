@@ -88,7 +88,7 @@ func TestImportEvents_numberIsNotReadAsThousands(t *testing.T) {
 		DryRun: true, Preview: func(l csvimport.Line) { lines = append(lines, l) },
 	}
 	events := csvimport.Events{UnitType: "user", UnitColumn: "id", ItemsTotalColumn: "total", Currency: "EUR"}
-	if _, err := csvimport.ImportEvents(t.Context(), nil, o, events); err != nil || len(lines) != 1 || !strings.Contains(lines[0].Reason, "2 digits after the point") {
+	if _, err := csvimport.ImportEvents(t.Context(), nil, o, events); err != nil || len(lines) != 1 || !strings.Contains(lines[0].Reason, "at most 2 decimal places") {
 		t.Errorf("got %+v, %v", lines, err)
 	}
 }

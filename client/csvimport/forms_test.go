@@ -71,7 +71,7 @@ func TestImportEvents_forms(t *testing.T) {
 		{
 			name: "one time in doubt", want: "2026-12-01T08:00:00Z; \nat: 2026-12-01 08:00 is ambiguous and may be", text: "a,2026-12-01T08:00:00Z,1000,,EUR\na,2026-12-01 08:00,1000,,EUR\n",
 		},
-		{name: "an id that was a number", want: "export it again", text: "1.23457E+11,2026-12-01T08:00:00Z,1000,,EUR\n"},
+		{name: "an id that was a number", want: "export the file again", text: "1.23457E+11,2026-12-01T08:00:00Z,1000,,EUR\n"},
 		{name: "a currency of several countries", want: "specify --currency", text: "a,2026-12-01T08:00:00Z,1000,,$\n"},
 		{name: "equal lines", want: "1 event duplicated an earlier event", text: strings.Repeat("a,2026-12-01T08:00:00Z,1000,,EUR\n", 2)},
 	}

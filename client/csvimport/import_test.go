@@ -56,7 +56,7 @@ func (m *memory) ImportAssignments(_ context.Context, batch client.AssignmentImp
 		case has == row.Treatment:
 			r.Present++
 		default:
-			r.Rejected = append(r.Rejected, client.RejectedImport{Row: i, Reason: "conflict: has " + has})
+			r.Rejected = append(r.Rejected, client.RejectedImport{Row: i, Reason: "conflict: the unit already has the treatment " + has})
 		}
 	}
 	return r, m.called(len(batch.Rows))
@@ -144,8 +144,8 @@ func TestImportAssignments_rejects(t *testing.T) {
 		`5,the treatment is empty,"3,,x",3,,x`,
 		`6,unknown treatment unheard,"4,unheard,x",4,unheard,x`,
 		`7,unit.id must be at most 256 bytes long,"` + long + `",` + long,
-		`8,has a quote that is open or misplaced,"6,""gate_40,x",,,`,
-		`9,conflict: has gate_30,"1,gate_40,x",1,gate_40,x`,
+		`8,has an unclosed or misplaced quote,"6,""gate_40,x",,,`,
+		`9,conflict: the unit already has the treatment gate_30,"1,gate_40,x",1,gate_40,x`,
 		"10,unit.id must be valid UTF-8,\"\xff7,gate_40,x\",\xff7,gate_40,x",
 		`14,"the line has 4 fields, but the header has 3","9,gate_40,x,y",,,`,
 		"",
@@ -161,10 +161,10 @@ func TestImportAssignments_rejects(t *testing.T) {
 func TestImport_wrongColumns(t *testing.T) {
 	t.Parallel()
 	tests := []struct{ name, text, want string }{
-		{"a column that is not there", "user,version\n1,a\n", `there is no column "userid", but: user, version`},
+		{"a column that is not there", "user,version\n1,a\n", `the column "userid" does not exist; the columns are: user, version`},
 		{"a column twice", "userid,version,userid\n", `the column "userid" occurs twice`},
 		{"an empty file", "", "its first line must name the columns"},
-		{"a broken header", "userid,\"version\n", "the header has a quote that is open or misplaced"},
+		{"a broken header", "userid,\"version\n", "the header has an unclosed or misplaced quote"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -44,16 +44,16 @@ func TestImportEvents_properties(t *testing.T) {
 			`a: visit 1, now, items 3, zip "12345"; ` + "\nevents have the properties items, zip",
 		},
 		{
-			"JSON that says more later", strings.Repeat(`{"user":"a","visit":1}`+"\n", 1001) + `{"user":"b","visit":1,"properties":{"device":"mobile"}}`,
+			"JSON whose properties first appear late", strings.Repeat(`{"user":"a","visit":1}`+"\n", 1001) + `{"user":"b","visit":1,"properties":{"device":"mobile"}}`,
 			`b: visit 1, now, device "mobile"; `,
 		},
 		{
-			"what a flag names is none", `{"visit":1,"property_gift":true,"properties":{"items":3,"User":"a"}}`,
+			"columns named by flags are not properties", `{"visit":1,"property_gift":true,"properties":{"items":3,"User":"a"}}`,
 			`a: visit 1, now, gift true, items 3; `,
 		},
 		{
-			"what no event can have", `{"user":"a","visit":1,"properties":{"list":[1],"cart size":3,"items":3}}`,
-			"a: visit 1, now, items 3; \nevents have the properties items\ninvalid properties were dropped (2); first reason: properties.cart size: has a name",
+			"invalid properties", `{"user":"a","visit":1,"properties":{"list":[1],"cart size":3,"items":3}}`,
+			"a: visit 1, now, items 3; \nevents have the properties items\ninvalid properties were dropped (2); first reason: properties.cart size: the name must be",
 		},
 		{
 			"no object", "user,visit,properties\na,1,red;large\n",

@@ -74,7 +74,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// Each mistake is told with its line, and all of them at once.
+// Read reports all errors at once, each with its line number.
 func TestRead_problems(t *testing.T) {
 	t.Parallel()
 	tests := map[string]struct{ old, new, want string }{
@@ -89,7 +89,7 @@ func TestRead_problems(t *testing.T) {
 		"twice":             {"  - key: staff\n", "  - key: staff\n  - key: staff\n", "shop.yaml:6: key: segment staff is already declared in"},
 		"no YAML":           {"layers:\n", "layers: [\n", "shop.yaml:"},
 		"a tab":             {"    layer: page", "\tlayer: page", "shop.yaml:"},
-		"a name twice":      {"    layer: page", "    key: b\n    layer: page", "shop.yaml:9: key is given twice"},
+		"a name twice":      {"    layer: page", "    key: b\n    layer: page", "shop.yaml:9: the key key appears twice"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -110,16 +110,16 @@ func TestRead_problems(t *testing.T) {
 	}
 }
 
-// A mistake is told with its own line, however deep it stands.
-func TestRead_linesOfMistakes(t *testing.T) {
+// An error reports its own line number, however deeply the field is nested.
+func TestRead_errorLineNumbers(t *testing.T) {
 	t.Parallel()
 	const head = "key: a\nlayer: page\nslots: []\ntreatments:\n  - {key: old, control: true, weight: 1}\n  - key: new\n"
 	for rest, want := range map[string]string{
-		"    wieght: 1\n": "7: wieght: there is no such field",
-		"    weight: 1\nmetrics:\n  - key: m\n    weight: 1\n":                        "10: weight: there is no such field",
-		"    weight: 1\n    kind: a\nmetrics:\n  - {key: m, kind: count, event: e}\n": "8: kind: there is no such field",
-		"    weight: 1\ndescription: new: better\n":                                   "8: has a colon",
-		"    weight: 1\n\tvalues: {a: 1}\n":                                           "8: is indented with a tab",
+		"    wieght: 1\n": "7: wieght: unknown field",
+		"    weight: 1\nmetrics:\n  - key: m\n    weight: 1\n":                        "10: weight: unknown field",
+		"    weight: 1\n    kind: a\nmetrics:\n  - {key: m, kind: count, event: e}\n": "8: kind: unknown field",
+		"    weight: 1\ndescription: new: better\n":                                   "8: unexpected colon",
+		"    weight: 1\n\tvalues: {a: 1}\n":                                           "8: the line is indented with a tab",
 		"    weight:\u00a01\n":                                                        "7: the line contains a no-break space",
 		"\u00a0\u00a0\u00a0\u00a0weight: 1\n":                                         "7: the line contains a no-break space",
 	} {

@@ -205,7 +205,7 @@ func TestNodeReplace(t *testing.T) {
 	for _, e := range n.state.History {
 		kinds = append(kinds, e.Kind+" "+string(e.Node)+" "+e.Reason)
 	}
-	if want := []string{"added n4 asked for (by dba)", "leaving n3 asked for (by dba)"}; !slices.Equal(kinds, want) {
+	if want := []string{"added n4 requested (by dba)", "leaving n3 requested (by dba)"}; !slices.Equal(kinds, want) {
 		t.Errorf("history = %q, want %q", kinds, want)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// eventful is a history with every kind of event.
-func eventful() []failover.Event {
+// sampleHistory is a history with every kind of event.
+func sampleHistory() []failover.Event {
 	at := func(ms int) time.Time { return wall.Add(time.Duration(ms) * time.Millisecond) }
 	step := func(ph failover.Phase, epoch uint64, ms int) failover.PhaseTime {
 		return failover.PhaseTime{Phase: ph, Epoch: epoch, At: at(ms)}
@@ -86,18 +86,18 @@ func TestHistory(t *testing.T) {
 		events []failover.Event
 		code   int
 	}{
-		"all":       {events: eventful()},
-		"latest":    {args: []string{"-n", "2"}, events: eventful()},
-		"long":      {args: []string{"-l", "-n", "8"}, events: eventful()},
+		"all":       {events: sampleHistory()},
+		"latest":    {args: []string{"-n", "2"}, events: sampleHistory()},
+		"long":      {args: []string{"-l", "-n", "8"}, events: sampleHistory()},
 		"empty":     {},
 		"bad_limit": {args: []string{"--limit", "201"}, code: exitFailed},
-		"since":     {args: []string{"--since", "2026-11-21T03:16:00Z", "-n", "2"}, events: eventful()},
+		"since":     {args: []string{"--since", "2026-11-21T03:16:00Z", "-n", "2"}, events: sampleHistory()},
 		"bad_since": {args: []string{"--since", "yesterday"}, code: exitFailed},
-		"epoch":     {args: []string{"5"}, events: eventful()},
-		"first":     {args: []string{"1"}, events: eventful()},
-		"aborted":   {args: []string{"2"}, events: eventful()},
-		"forced":    {args: []string{"7"}, events: eventful()},
-		"unknown":   {args: []string{"9"}, events: eventful(), code: exitFailed},
+		"epoch":     {args: []string{"5"}, events: sampleHistory()},
+		"first":     {args: []string{"1"}, events: sampleHistory()},
+		"aborted":   {args: []string{"2"}, events: sampleHistory()},
+		"forced":    {args: []string{"7"}, events: sampleHistory()},
+		"unknown":   {args: []string{"9"}, events: sampleHistory(), code: exitFailed},
 		"never":     {args: []string{"9"}, code: exitFailed},
 	}
 	for name, tt := range tests {
@@ -118,7 +118,7 @@ func TestHistory(t *testing.T) {
 
 func TestHistory_json(t *testing.T) {
 	t.Parallel()
-	for name, want := range map[string][]failover.Event{"events": eventful(), "none": {}} {
+	for name, want := range map[string][]failover.Event{"events": sampleHistory(), "none": {}} {
 		n := healthy(t)
 		n.state.History = want
 		got := pgctl(t.Context(), serve(t, n), nil, "history", "--json")
@@ -151,7 +151,7 @@ func TestParseSince(t *testing.T) {
 func TestHistory_jsonOfAnEpoch(t *testing.T) {
 	t.Parallel()
 	n := healthy(t)
-	n.state.History = eventful()
+	n.state.History = sampleHistory()
 	got := pgctl(t.Context(), serve(t, n), nil, "history", "3", "--json")
 	var printed []failover.Event
 	if err := json.Unmarshal([]byte(got.out), &printed); err != nil || len(printed) != 1 || printed[0].Kind != "switchover" {

@@ -106,7 +106,7 @@ func (p *pty) press(keys string) {
 	}
 }
 
-// A terminal is drawn over in place, and given back as it was.
+// Watch mode redraws the terminal in place and restores its state on exit.
 func TestWatch_terminal(t *testing.T) {
 	t.Setenv("TERM", "xterm")
 	url := serve(t, healthy(t))

@@ -160,7 +160,7 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-// A cluster may be degraded for what no state of a node tells.
+// A cluster can be degraded by a problem that no node's state shows.
 func TestStatus_refusesConnections(t *testing.T) {
 	t.Parallel()
 	n := healthy(t)

@@ -14,8 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// seenAs is the status that pgctl gets of n.
-func seenAs(n *node) client.Cluster {
+// snapshotOf is the status that pgctl gets of n.
+func snapshotOf(n *node) client.Cluster {
 	return client.Cluster{
 		Status: failover.Explain(n.state, n.view, failover.DefaultPolicy()), Leader: n.leader, SeenBy: n.self, Confirmed: n.leader != "",
 		Findings: n.findings(),
@@ -64,8 +64,8 @@ func frames(t *testing.T, d time.Duration, columns, lines int, ask source) []str
 func TestWatch_screen(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		ok := seenAs(healthy(t))
-		got := frames(t, 1500*time.Millisecond, 80, 40, looks(says(ok, eventful()[4]), nil))
+		ok := snapshotOf(healthy(t))
+		got := frames(t, 1500*time.Millisecond, 80, 40, looks(says(ok, sampleHistory()[4]), nil))
 		golden(t, "watch_screen.txt", got[len(got)-1]+"\n")
 		if !strings.Contains(got[0], "ok: writes are open") {
 			t.Errorf("the first answer was not drawn at once:\n%s", got[0])
@@ -77,7 +77,7 @@ func TestWatch_screen(t *testing.T) {
 func TestWatch_warnsWhenNoNodeResponds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		got := frames(t, 4500*time.Millisecond, 80, 40, looks(says(seenAs(healthy(t))), nil))
+		got := frames(t, 4500*time.Millisecond, 80, 40, looks(says(snapshotOf(healthy(t))), nil))
 		golden(t, "watch_no_answer.txt", got[len(got)-1]+"\n")
 		for _, frame := range got {
 			if at := len(got) / 2; frame == got[at] && strings.Contains(frame, "NO RESPONSE") {
@@ -87,7 +87,7 @@ func TestWatch_warnsWhenNoNodeResponds(t *testing.T) {
 	})
 }
 
-func TestWatch_neverAnswered(t *testing.T) {
+func TestWatch_noNodeEverResponds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		got := frames(t, 500*time.Millisecond, 80, 40, looks(silentNode))
@@ -98,7 +98,7 @@ func TestWatch_neverAnswered(t *testing.T) {
 func TestWatch_fitsTheTerminal(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		for _, frame := range frames(t, time.Second, 30, 7, looks(says(seenAs(healthy(t)), eventful()...))) {
+		for _, frame := range frames(t, time.Second, 30, 7, looks(says(snapshotOf(healthy(t)), sampleHistory()...))) {
 			all := strings.Split(frame, "\n")
 			if len(all) != 7 || !strings.HasPrefix(all[6], "… ") {
 				t.Errorf("%d lines, the last %q; want 7 and how many are missing", len(all), all[len(all)-1])
@@ -120,7 +120,7 @@ func TestWatch_operation(t *testing.T) {
 		situations["failover_promotes"].change(n)
 		at := n.state.Op.Began
 		n.state.Op.Steps = []failover.PhaseTime{{Phase: "recruit", Epoch: 5, At: at}, {Phase: "promote", Epoch: 5, At: at.Add(113 * time.Millisecond)}}
-		during := seenAs(n)
+		during := snapshotOf(n)
 		calls := 0
 		got := frames(t, 1050*time.Millisecond, 80, 40, func(context.Context, client.Cluster) (snapshot, error) {
 			calls++
@@ -157,7 +157,7 @@ func TestWatch_continuesWithoutKeyboard(t *testing.T) {
 		keys := make(chan byte)
 		close(keys)
 		var out strings.Builder
-		ok := says(seenAs(healthy(t)))
+		ok := says(snapshotOf(healthy(t)))
 		w := &watcher{poll: looks(ok, ok, ok, nil), every: time.Second, keys: keys, view: &linesView{w: &out}}
 		if _, err := w.run(ctx); err != nil || strings.Count(out.String(), "\n") != 3 {
 			t.Errorf("run() = %v, %d lines, want 3", err, strings.Count(out.String(), "\n"))
@@ -168,7 +168,7 @@ func TestWatch_continuesWithoutKeyboard(t *testing.T) {
 func TestWatch_outputFails(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := &watcher{poll: looks(says(seenAs(healthy(t)))), every: time.Second, view: &linesView{w: brokenWriter{}}}
+		w := &watcher{poll: looks(says(snapshotOf(healthy(t)))), every: time.Second, view: &linesView{w: brokenWriter{}}}
 		if _, err := w.run(t.Context()); !errors.Is(err, errBroken) {
 			t.Errorf("run() = %v, want %v", err, errBroken)
 		}
@@ -189,7 +189,7 @@ func promotes(t *testing.T, n int) func() (snapshot, error) {
 	if n == 1 {
 		during.change("n2", func(r *pgcluster.Report) { r.Role = pgcluster.RoleStandby })
 	}
-	return says(seenAs(during))
+	return says(snapshotOf(during))
 }
 
 // Where no cursor can be moved, only what changes is written; WAL and ages always do.
@@ -206,9 +206,9 @@ func TestWatch_blocks(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
 		w := &watcher{every: time.Second, view: &blocksView{w: &out}, poll: looks(
-			says(seenAs(healthy(t))), says(seenAs(healthy(t))), says(seenAs(later)), says(seenAs(still)), says(seenAs(lost)),
-			silentNode, silentNode, silentNode, silentNode, says(seenAs(lost)),
-			promotes(t, 1), promotes(t, 1), promotes(t, 2), promotes(t, 3), says(seenAs(healthy(t))), nil,
+			says(snapshotOf(healthy(t))), says(snapshotOf(healthy(t))), says(snapshotOf(later)), says(snapshotOf(still)), says(snapshotOf(lost)),
+			silentNode, silentNode, silentNode, silentNode, says(snapshotOf(lost)),
+			promotes(t, 1), promotes(t, 1), promotes(t, 2), promotes(t, 3), says(snapshotOf(healthy(t))), nil,
 		)}
 		if _, err := w.run(ctx); err != nil {
 			t.Fatal(err)
@@ -223,7 +223,7 @@ func TestWatch_json(t *testing.T) {
 		var out strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
 		defer cancel()
-		w := &watcher{every: time.Second, view: &linesView{w: &out}, poll: looks(says(seenAs(healthy(t))), silentNode, says(seenAs(healthy(t))))}
+		w := &watcher{every: time.Second, view: &linesView{w: &out}, poll: looks(says(snapshotOf(healthy(t))), silentNode, says(snapshotOf(healthy(t))))}
 		if _, err := w.run(ctx); err != nil {
 			t.Fatal(err)
 		}

@@ -122,7 +122,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// A dry run fails where the apply would, and the same cluster shows what is said of types of units.
+// A dry run fails where the apply would, and the same cluster is used to check the warnings about unit types.
 func TestApply_dryRunIsRefused(t *testing.T) {
 	t.Parallel()
 	node, dir := apitest.Serve(t, apitest.NewDB(t)), t.TempDir()
@@ -145,7 +145,7 @@ func TestApply_dryRunIsRefused(t *testing.T) {
 	}
 	stopped := strings.Replace(manifestText, "state: running", "state: stopped", 1)
 	for text, want := range map[string]string{
-		manifestText + other("nowhere", ""):         "there is no layer nowhere",
+		manifestText + other("nowhere", ""):         "layer nowhere does not exist",
 		manifestText + other("page", ""):            `"button"`,
 		manifestText + "    eligible: age > 7\n":    "would fail: change experiment button",
 		stopped + other("page", ", state: running"): "would change",
@@ -157,11 +157,11 @@ func TestApply_dryRunIsRefused(t *testing.T) {
 	}
 
 	clashing := "layers: [{key: cart, unit_type: user}]\nexperiments:\n" + strings.Replace(other("cart", ""), "weight: 1", "weight: 1, values: {ratio: 3}", 1)
-	const clash = "button sets ratio too, for up to 50 % of the units of other"
+	const clash = "experiment button also sets ratio, for up to 50 % of the units of other"
 	if got := say("b.yaml", clashing, "apply", "--dry-run", "-f"); !strings.Contains(got, clash) {
 		t.Errorf("a dry run with a value that another experiment sets: %s", got)
 	}
-	if got := say("b.yaml", strings.ReplaceAll(clashing, "other", "second"), "apply", "--json", "-f"); !strings.Contains(got, "warning: create experiment second: treatments: button sets ratio") {
+	if got := say("b.yaml", strings.ReplaceAll(clashing, "other", "second"), "apply", "--json", "-f"); !strings.Contains(got, "warning: create experiment second: treatments: experiment button also sets ratio") {
 		t.Errorf("the service does not warn of it: %s", got)
 	}
 

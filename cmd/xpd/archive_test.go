@@ -263,7 +263,7 @@ func TestArchive(t *testing.T) {
 		t.Errorf("the report has changed (-before +after):\n%s", diff)
 	}
 	s.checkFrozen(t, before)
-	s.bringBack(t)
+	s.restoreArchive(t)
 }
 
 // comeLate stores an event that nobody expected any more. It may be called by a server.
@@ -276,14 +276,14 @@ func (s *oldShop) comeLate(t *testing.T) [16]byte {
 	return late.ID
 }
 
-// checkFrozen asks for what there is no more, and touches what must not change.
+// checkFrozen requests reports that need archived events, and tries to modify data that must not change.
 func (s *oldShop) checkFrozen(t *testing.T, before report.Report) {
 	t.Helper()
 	for _, by := range []report.Settings{
 		{Afresh: true}, {By: "device"}, {Days: 2}, {AsOf: new(time.Now())}, {AfterStop: time.Hour}, {Conflicting: true}, {Tolerance: new(time.Hour)},
 	} {
 		_, err := s.ReportWith(t.Context(), "button", by)
-		if invalid, ok := errors.AsType[*experiment.InvalidError](err); !ok || !strings.Contains(invalid.Reason, "moved out") {
+		if invalid, ok := errors.AsType[*experiment.InvalidError](err); !ok || !strings.Contains(invalid.Reason, "are archived") {
 			t.Errorf("a report with %+v = %v", by, err)
 		}
 	}
@@ -315,8 +315,8 @@ func (s *oldShop) problems(t *testing.T) string {
 	return strings.Join(got.Problems, "; ")
 }
 
-// bringBack imports all files twice.
-func (s *oldShop) bringBack(t *testing.T) {
+// restoreArchive imports all files twice.
+func (s *oldShop) restoreArchive(t *testing.T) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(s.folder, "*.csv.gz"))
 	if err != nil || len(files) < 3 {
@@ -382,7 +382,7 @@ func TestArchive_asksForConfirmation(t *testing.T) {
 	if diff := cmp.Diff([]any{before.Method, before.Metrics[0]}, []any{got.Method, got.Metrics[0]}, cmp.Comparer(sameTime)); diff != "" {
 		t.Errorf("without the other metric, the first one has changed (-before +after):\n%s", diff)
 	}
-	if got.Metrics[0].Problem != "" || !strings.Contains(got.Metrics[1].Problem, "cannot be kept") {
+	if got.Metrics[0].Problem != "" || !strings.Contains(got.Metrics[1].Problem, "has no incremental aggregates") {
 		t.Errorf("the metrics have the problems %q and %q", got.Metrics[0].Problem, got.Metrics[1].Problem)
 	}
 	s.move(t, "button", experiment.StateArchived)

@@ -15,13 +15,13 @@ import (
 	"github.com/xpd-platform/xpd/internal/certs"
 )
 
-// bureau runs xpd certs on one folder.
-type bureau struct {
+// certsFixture runs xpd certs on one folder.
+type certsFixture struct {
 	t   *testing.T
 	dir string
 }
 
-func (b bureau) run(args ...string) (string, error) {
+func (b certsFixture) run(args ...string) (string, error) {
 	b.t.Helper()
 	var out bytes.Buffer
 	err := run(b.t.Context(), append([]string{"certs", "--dir", b.dir}, args...), streams{strings.NewReader(""), &out, &out})
@@ -29,7 +29,7 @@ func (b bureau) run(args ...string) (string, error) {
 }
 
 // did runs it with --json and returns what became of the CA and of each node.
-func (b bureau) did(args ...string) []string {
+func (b certsFixture) did(args ...string) []string {
 	b.t.Helper()
 	out, err := b.run(append(args, "--json")...)
 	if err != nil {
@@ -46,7 +46,7 @@ func (b bureau) did(args ...string) []string {
 	return all
 }
 
-func (b bureau) read(name string) string {
+func (b certsFixture) read(name string) string {
 	b.t.Helper()
 	text, err := os.ReadFile(filepath.Join(b.dir, name))
 	if err != nil {
@@ -56,7 +56,7 @@ func (b bureau) read(name string) string {
 }
 
 // open does what xpd run does with a node's folder.
-func (b bureau) open(node string) *certs.Store {
+func (b certsFixture) open(node string) *certs.Store {
 	b.t.Helper()
 	s, err := certs.Open(filepath.Join(b.dir, node), slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -65,12 +65,12 @@ func (b bureau) open(node string) *certs.Store {
 	return s
 }
 
-const bureauCluster = "n1=10.0.0.1,n2=db2.example,n3=[fd00::3]/witness"
+const certsCluster = "n1=10.0.0.1,n2=db2.example,n3=[fd00::3]/witness"
 
 // TestCerts leads a cluster's certificates through their life.
 func TestCerts(t *testing.T) { //nolint:tparallel // the steps build on each other
 	t.Parallel()
-	b := bureau{t, filepath.Join(t.TempDir(), "tls")}
+	b := certsFixture{t, filepath.Join(t.TempDir(), "tls")}
 	expect := func(t *testing.T, want []string, args ...string) {
 		t.Helper()
 		if diff := cmp.Diff(want, b.did(args...)); diff != "" {
@@ -79,7 +79,7 @@ func TestCerts(t *testing.T) { //nolint:tparallel // the steps build on each oth
 	}
 	kept := []string{"kept", "n1 kept", "n2 kept", "n3 kept"}
 
-	expect(t, []string{"made", "n1 made", "n2 made", "n3 made"}, "--cluster", bureauCluster, "--san", "n1=shop.example", "--san", "api.example")
+	expect(t, []string{"made", "n1 made", "n2 made", "n3 made"}, "--cluster", certsCluster, "--san", "n1=shop.example", "--san", "api.example")
 	for _, node := range []string{"n1", "n2", "n3"} {
 		if got := b.open(node).Node(); string(got) != node {
 			t.Errorf("%s has the certificate of %s", node, got)
@@ -92,7 +92,7 @@ func TestCerts(t *testing.T) { //nolint:tparallel // the steps build on each oth
 	}
 	t.Run("again changes nothing", func(t *testing.T) { //nolint:paralleltest // a step
 		before := b.read("ca.crt") + b.read("n1/node.crt")
-		expect(t, kept, "--cluster", bureauCluster)
+		expect(t, kept, "--cluster", certsCluster)
 		expect(t, kept)
 		if b.read("ca.crt")+b.read("n1/node.crt") != before {
 			t.Error("it changed files")
@@ -121,8 +121,8 @@ func TestCerts(t *testing.T) { //nolint:tparallel // the steps build on each oth
 // TestCerts_refuses what would harm.
 func TestCerts_refuses(t *testing.T) {
 	t.Parallel()
-	remove := func(names ...string) func(*testing.T, bureau) {
-		return func(t *testing.T, b bureau) {
+	remove := func(names ...string) func(*testing.T, certsFixture) {
+		return func(t *testing.T, b certsFixture) {
 			t.Helper()
 			for _, name := range names {
 				if err := os.RemoveAll(filepath.Join(b.dir, name)); err != nil {
@@ -133,7 +133,7 @@ func TestCerts_refuses(t *testing.T) {
 	}
 	tests := []struct {
 		name   string
-		before func(*testing.T, bureau)
+		before func(*testing.T, certsFixture)
 		args   []string
 		want   string
 	}{
@@ -147,7 +147,7 @@ func TestCerts_refuses(t *testing.T) {
 		{name: "nothing to drop", args: []string{"--drop-old-ca"}, want: "there is no old CA to drop"},
 		{
 			name: "the key of another CA", args: []string{"--cluster", "n2=h"}, want: "ca.key belongs to no certificate in ca.crt",
-			before: func(t *testing.T, b bureau) {
+			before: func(t *testing.T, b certsFixture) {
 				t.Helper()
 				_, key, err := certs.NewCA("other", 1e15)
 				if err != nil {
@@ -162,7 +162,7 @@ func TestCerts_refuses(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			b := bureau{t, t.TempDir()}
+			b := certsFixture{t, t.TempDir()}
 			b.did("--cluster", "n1=10.0.0.1")
 			if tt.before != nil {
 				tt.before(t, b)
@@ -178,7 +178,7 @@ func TestCerts_refuses(t *testing.T) {
 // TestCerts_offline looks on without the CA's key, which is kept elsewhere.
 func TestCerts_offline(t *testing.T) {
 	t.Parallel()
-	b := bureau{t, t.TempDir()}
+	b := certsFixture{t, t.TempDir()}
 	b.did("--cluster", "n1=10.0.0.1")
 	if err := os.Remove(filepath.Join(b.dir, "ca.key")); err != nil {
 		t.Fatal(err)
@@ -192,7 +192,7 @@ func TestCerts_offline(t *testing.T) {
 // hosts.
 func TestCerts_rotation(t *testing.T) {
 	t.Parallel()
-	b := bureau{t, t.TempDir()}
+	b := certsFixture{t, t.TempDir()}
 	b.did("--cluster", "n1=10.0.0.1,n2=10.0.0.2", "--name", "shop")
 	first := b.read("ca.crt")
 	for _, step := range []struct {

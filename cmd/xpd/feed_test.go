@@ -16,11 +16,11 @@ func TestFeedTest_examplesPassAndCanFail(t *testing.T) {
 	t.Parallel()
 	pgtest.BinDir(t)
 	for _, tt := range []struct{ to, old, changed, want string }{
-		{to: "events", want: "2 purchases, with refunds taken off 57.48 EUR"},
+		{to: "events", want: "2 purchases, total net of refunds: 57.48 EUR"},
 		{to: "assignments", want: "rejected: line 5: customer must not be empty"},
 		{to: "attributes", want: `{"plan": "gold", "loyal": true, "orders": 12}`},
 		{to: "table", want: "The test has passed"},
-		{"table", "[broken, 1]", "[broken, 2]", `FAILED: SELECT * FROM reasons ORDER BY reason: gives [["broken" "1"]`},
+		{"table", "[broken, 1]", "[broken, 2]", `FAILED: SELECT * FROM reasons ORDER BY reason: got [["broken" "1"]`},
 	} {
 		text, sample, err := trial.Example("a", tt.to)
 		dir := t.TempDir()

@@ -134,12 +134,12 @@ func TestImport_fails(t *testing.T) {
 		args []string
 		want string
 	}{
-		{"no such column", []string{"assignments", path, "--experiment", "gate", "--unit-column", "user", "--treatment-column", "arm"}, `there is no column "user", but: id, arm`},
+		{"no such column", []string{"assignments", path, "--experiment", "gate", "--unit-column", "user", "--treatment-column", "arm"}, `the column "user" does not exist; the columns are: id, arm`},
 		{"no such experiment", []string{"assignments", path, "--experiment", "none", "--unit-column", "id", "--treatment-column", "arm"}, "experiment: does not exist"},
 		{"no such file", []string{"events", path + "x", "--unit-column", "id", "--event", "a=arm"}, "no such file"},
 		{"nothing to import", []string{"events", path, "--unit-column", "id"}, "columns that hold events (--event"},
 		{"two times", []string{"events", path, "--unit-column", "id", "--event", "a=arm", "--occurred-at-column", "arm", "--occurred-at", "2026-01-02T03:04:05Z"}, "can't be used together"},
-		{"no event column", []string{"events", path, "--unit-column", "id", "--event", "arm"}, `--event: "arm" is not TYPE=COLUMN`},
+		{"no event column", []string{"events", path, "--unit-column", "id", "--event", "arm"}, `--event: "arm" must have the form TYPE=COLUMN`},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

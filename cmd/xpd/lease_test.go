@@ -36,7 +36,7 @@ func TestLease(t *testing.T) {
 	if err := run(t.Context(), []string{"experiment", "start", "button", "--timeout", "5m", "--server", s.URL}, streams{nil, io.Discard, endsLease{s, id, &said}}); err != nil {
 		t.Error(err)
 	}
-	s.says("xpd experiment start", said.String(), []string{"the change waits for web-7"})
+	s.wantContains("xpd experiment start", said.String(), []string{"the change must wait for the SDK leases of web-7"})
 	if err := run(t.Context(), []string{"lease", "end", id, "--server", s.URL}, streams{nil, io.Discard, io.Discard}); err == nil || !strings.Contains(err.Error(), "no lease has") {
 		t.Errorf("ending it again: %v", err)
 	}
@@ -48,5 +48,5 @@ func TestLease(t *testing.T) {
 		decision("ann", `"run": 1, "version": 2, "treatment": "blue"`), decision("ann", `"run": 1, "version": 2, "treatment": "blue"`),
 		decision("null", `"run": 1, "version": 2, "treatment": "blue"`), decision("bob", `"run": 2, "version": 2, "treatment": "blue"`),
 		decision("bob", `"run": 1, "version": 9, "treatment": "blue"`), decision("bob", `"run": 1, "version": 2, "treatment": "red"`),
-	}, ",")+`]}`, http.StatusOK, `"stored":1,"present":1,"conflicts":0`, "unit.id", "no run 2", "no version 9", "none called")
+	}, ",")+`]}`, http.StatusOK, `"stored":1,"present":1,"conflicts":0`, "unit.id", "no run 2", "no version 9", "has no treatment")
 }

@@ -24,7 +24,7 @@ func (s *shop) Power(ctx context.Context, q content.PowerQuery) (content.Power, 
 	return r.Power(ctx, q)
 }
 
-// noDatabase is for what needs none.
+// noDatabase is a stub for queries that need no database.
 type noDatabase struct{}
 
 func (noDatabase) Read(context.Context, func(context.Context, *pgx.Conn) error) error {
@@ -42,40 +42,44 @@ func TestPower(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `
-To see a lift of 10 %, let it run for up to 31 days: you may look at any time,
-and stop as soon as there is an answer. If you judge it once, when the run is
-over (fixed_horizon), it takes 14 days.
-With planned_units: 80600 it takes hardly more units than one look, and has a
-verdict at each quarter.
+To detect a lift of 10 %, run the experiment for up to 31 days. With the default
+sequential test, you can check the results at any time and stop as soon as they
+are significant. A fixed-horizon test (fixed_horizon), which is evaluated once,
+at the end, takes 14 days.
+A group sequential test (planned_units: 80600) needs only slightly more units
+than a fixed-horizon test, and has an interim analysis at each quarter of the
+units.
 
-For 6,000 new units a day, 4 % of the control convert, weights 1:1, 100 % of the
-layer's traffic. An effect that is there is seen with a chance of 80 %.
+Assuming 6,000 new units a day, a control conversion rate of 4 %, weights 1:1,
+100 % of the layer's traffic. The power (the probability of detecting a real
+effect) is 80 %.
 
-smallest lift                     units       any time    judged once
+minimum detectable lift           units     sequential  fixed-horizon
 after 1 week                     42,000         20.3 %         13.8 %
 after 2 weeks                    84,000         14.5 %         9.69 %
 after 4 weeks                   168,000         10.4 %         6.81 %
 after 8 weeks                   336,000         7.48 %         4.79 %
 
-for a lift of 10 %                            any time    judged once
+for a lift of 10 %                          sequential  fixed-horizon
 units                                          182,796         78,950
 as planned                                     31 days        14 days
 
-Taking account of what units did in the 14 days before their exposure
-(baseline_days), with a correlation of 0.5 (an example: name an experiment with
-such a metric to have it measured). A metric of kind count with a cap of 1 can
-do so, and is the same as a conversion.
+CUPED: adjusting for each unit's behavior in the 14 days before its exposure
+(baseline_days), with a correlation of 0.5 (an example value: to measure it,
+choose an experiment with a CUPED metric). To use CUPED for a conversion, define
+the equivalent metric of kind count with a cap of 1.
 without                                        31 days        14 days
 with                                           23 days        10 days
 
-Varying 2 things together as factors, instead of a treatment for each change:
-every unit tells about all of them.
+Factorial design: varying 2 factors together instead of testing each change as
+its own treatment. Every unit then contributes to all factors.
 without                                        51 days        24 days
 with                                           34 days        16 days
 
-Let it run for whole weeks: people do other things at weekends.
-As many new units are expected every day. In fact they become fewer, as who
-comes back is not new: name an experiment that has run to plan with its traffic.
+Run the experiment for full weeks, because users behave differently on weekends.
+The plan assumes the same number of new units every day. In practice the number
+declines, because returning units are not new. Choose an experiment that has run
+to plan with its traffic.
 `
 	if diff := cmp.Diff(want, "\n"+out); diff != "" {
 		t.Errorf("output (-want +got):\n%s", diff)

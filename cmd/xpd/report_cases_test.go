@@ -37,7 +37,7 @@ func TestReport_workedCases(t *testing.T) {
 		t.Errorf("there is an interval: %s", got)
 	}
 	for command, want := range map[string]string{
-		"apply --dry-run --server " + s.URL + " -f " + dir + "layer-missing.yaml": "there is no layer not_there",
+		"apply --dry-run --server " + s.URL + " -f " + dir + "layer-missing.yaml": "layer not_there does not exist",
 		"validate " + dir + "misspelt-in-line-7.yaml":                             "misspelt-in-line-7.yaml:7:",
 	} {
 		var out strings.Builder

@@ -33,16 +33,16 @@ func TestReport_history(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := `gate, run 1, at the end of each day in Europe/Berlin
-The split broke: by the end of 4 May 2026 it could not be chance any more. Look
-at what changed then or shortly before.
+	want := `gate, run 1, results at the end of each day (Europe/Berlin)
+A sample ratio mismatch (SRM) was first detected at the end of 4 May 2026. Check
+what changed on that day or shortly before.
 
 new units   blue   green
 2026-05-04  1,200  1,400
 
 buyers
-against the control  green
-2026-05-04           +10 % [-20 %, +40 %]
+change vs control  green
+2026-05-04         +10 % [-20 %, +40 %]
 `
 	if diff := cmp.Diff(want, out); diff != "" {
 		t.Errorf("output (-want +got):\n%s", diff)

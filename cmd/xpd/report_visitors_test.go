@@ -15,7 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/report"
 )
 
-// newBuyers has so many units in an experiment, each of which bought for 10 EUR some months ago.
+// newBuyers creates an experiment with the given number of units, each of which bought for 10 EUR some months ago.
 func newBuyers(t *testing.T, units int, metrics string) realShop {
 	t.Helper()
 	s := newRealShop(t)
@@ -40,8 +40,8 @@ func (s realShop) store(units int, columns, values string) {
 		FROM (SELECT *, row_number() OVER (ORDER BY unit_key)::int AS n FROM exposure) unit WHERE n <= %d`, columns, values, units))
 }
 
-// bothRoads asks for the report from the events, and from kept sums.
-func (s realShop) bothRoads(want ...string) {
+// checkRawAndAggregated checks the report computed from raw events and from incremental aggregates.
+func (s realShop) checkRawAndAggregated(want ...string) {
 	s.t.Helper()
 	s.xpd("report button", want...)
 	s.sql(`INSERT INTO kept_run SELECT id, '', now() FROM run ON CONFLICT DO NOTHING`)
@@ -58,7 +58,7 @@ func TestReport_numbersOutOfRange(t *testing.T) {
 	s.store(2, "items_total, currency, order_id", "9223372036854775807, 'EUR', n") // which would correct their orders
 	s.store(1, "items_total, currency", "-9223372036854775808, 'EUR'")
 	s.store(1, "items_total, currency, value", "0, 'EUR', 1e200")
-	s.bothRoads("blue 10 10.00", "green 10 10.00", "sales leaves out 3 events", "stars leaves out 1 event ", "top leaves out 1 event ", "xpd outliers")
+	s.checkRawAndAggregated("blue 10 10.00", "green 10 10.00", "sales excludes 3 events", "stars excludes 1 event ", "top excludes 1 event ", "xpd outliers")
 	s.xpd("series --by month", "200.00", "3 purchases")
 
 	s.xpd("outliers", "92,233,720,368,547,758.07 EUR", "1e+200", "4 events", "--void")
@@ -66,7 +66,7 @@ func TestReport_numbersOutOfRange(t *testing.T) {
 	s.xpd("outliers --void --yes --dry-run", "4 events", "dry run: no events were voided")
 	s.xpd("outliers --void --yes", "voided 4 events")
 	s.xpd("outliers", "no events exceed")
-	if got := s.xpd("report button --afresh", "blue 10 3", "green 10 3"); strings.Contains(got, "leaves out") {
+	if got := s.xpd("report button --afresh", "blue 10 3", "green 10 3"); strings.Contains(got, "excludes") {
 		t.Errorf("the events still count as left out: %s", got)
 	}
 
@@ -91,7 +91,7 @@ func TestReport_unsignedPages(t *testing.T) {
 	s.store(20, "items_total, currency, sender", "6000, 'EUR', 3")
 	s.store(20, "items_total, currency, sender, order_id", "0, 'EUR', 3, n") // cancels none of the server's orders
 	s.xpd("series --by month", "1,600.00")
-	s.bothRoads("blue 10 80.00", "75 % of sales in EUR (1,200.00 EUR), 25 % of orders, 100 % of steps")
+	s.checkRawAndAggregated("blue 10 80.00", "75 % of sales in EUR (1,200.00 EUR), 25 % of orders, 100 % of steps")
 
 	s.xpd("experiment stop button")
 	dir, month := t.TempDir(), ago(2).Format("2006-01")
@@ -99,14 +99,14 @@ func TestReport_unsignedPages(t *testing.T) {
 	s.xpd("import archived " + dir + "/events-" + month + ".csv.gz")
 	s.sql(`DELETE FROM kept_run`)
 	s.send("PATCH /v1/experiments/button", `{"metrics": [{"key": "sales", "kind": "sales", "event": "purchase", "skip_unsigned": true}]}`, http.StatusOK)
-	s.bothRoads("blue 10 20.00", "green 10 20.00", "without unsigned pages")
+	s.checkRawAndAggregated("blue 10 20.00", "green 10 20.00", "excluding unsigned browser events")
 }
 
 func TestReport_manyCurrenciesAndValues(t *testing.T) {
 	t.Parallel()
 	s := newBuyers(t, 1100, "")
 	s.store(26, "items_total, currency, sender", "1, 'XA' || chr(64 + n), 3")
-	s.xpd("report button", "sent some of sales in 26 more currencies. Have")
+	s.xpd("report button", "sent some of sales in 26 more currencies. Any visitor")
 	for _, command := range []string{"report button", "report button --history", "series --by month"} {
 		if got := s.xpd(command, "EUR", "XAI", "17 more currencies"); strings.Contains(got, "XAJ") {
 			t.Errorf("xpd %s shows more than ten currencies", command)
@@ -121,16 +121,16 @@ func TestReport_manyCurrenciesAndValues(t *testing.T) {
 func TestReport_readingPreservesAggregates(t *testing.T) {
 	t.Parallel()
 	s := newBuyers(t, 4, "")
-	s.bothRoads()
-	s.sql(`UPDATE kept_count SET assigned = 777`) // tells the two roads apart
+	s.checkRawAndAggregated()
+	s.sql(`UPDATE kept_count SET assigned = 777`) // distinguishes aggregates from raw events
 	s.send("GET /v1/experiments/button/report?afresh=1", "", http.StatusOK, `"assigned":2,`)
 	s.send("GET /v1/experiments/button/report", "", http.StatusOK, `"assigned":777,`)
 	s.xpd("report button --afresh")
 	s.send("GET /v1/experiments/button/report", "", http.StatusOK, `"assigned":2,`)
 }
 
-// An export that is imported again does not turn what pages said into the server's word.
-func TestImport_leavesCopiesToTheirPages(t *testing.T) {
+// Reimporting an export does not turn browser events into server events.
+func TestImport_preservesBrowserSender(t *testing.T) {
 	t.Parallel()
 	s := newBuyers(t, 2, "")
 	s.store(1, "items_total, currency, sender", "2000, 'EUR', 3")

@@ -61,9 +61,9 @@ func TestRunConfig_notify(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"notify:\n  ops:\n    slack: https://chat.example/SECRET\n": "xpd.yaml:1: notify: --notify: ops: slack: want the name of a key",
+		"notify:\n  ops:\n    slack: https://chat.example/SECRET\n": "xpd.yaml:1: notify: --notify: ops: slack: expected the name of a credential",
 		"notify: https://chat.example/SECRET\n":                     "receivers by name",
-		"notify:\n  ops: {slack: a}\n  ops: {slack: b}\n":           "xpd.yaml:3: ops: is given twice",
+		"notify:\n  ops: {slack: a}\n  ops: {slack: b}\n":           "xpd.yaml:3: ops: duplicate key",
 	} {
 		if _, err := read(text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "SECRET") {
 			t.Errorf("%q: %v, want %q", text, err, want)

@@ -50,7 +50,7 @@ func TestSeries(t *testing.T) {
 	if s.asked.Settings.Tolerance != nil {
 		t.Errorf("asked for %+v without an experiment", s.asked)
 	}
-	for want, args := range map[string][]string{"name one": {"--tolerance", "1m"}, "no such time zone": {"--tz", "Mars"}} {
+	for want, args := range map[string][]string{"applies only to the units of an experiment": {"--tolerance", "1m"}, "no such time zone": {"--tz", "Mars"}} {
 		if _, err := runAt(t, &s, "", append([]string{"series"}, args...)...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v = %v, want %q", args, err, want)
 		}

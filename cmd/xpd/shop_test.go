@@ -51,7 +51,7 @@ func (s realShop) send(route, body string, status int, want ...string) {
 	if err != nil || resp.StatusCode != status {
 		s.t.Errorf("%s = %d %.300s, %v, want %d", route, resp.StatusCode, got, err, status)
 	}
-	s.says(route, string(got), want)
+	s.wantContains(route, string(got), want)
 }
 
 // xpd runs a command, which must succeed, and returns all that it printed on one line.
@@ -62,11 +62,11 @@ func (s realShop) xpd(command string, want ...string) string {
 		s.t.Errorf("xpd %s: %v", command, err)
 	}
 	got := strings.Join(strings.Fields(out.String()), " ")
-	s.says("xpd "+command, got, want)
+	s.wantContains("xpd "+command, got, want)
 	return got
 }
 
-func (s realShop) says(who, got string, want []string) {
+func (s realShop) wantContains(who, got string, want []string) {
 	s.t.Helper()
 	for _, text := range want {
 		if !strings.Contains(got, text) {

@@ -129,7 +129,7 @@ func TestSink(t *testing.T) {
 	}
 
 	says("sink replay lake", false, "lake")
-	says("sink wait lake", false, "following")
+	says("sink wait lake", false, "streaming")
 	says("sink add twin https://b", true, "empty the destination, or use another address")
 	l.mu.Lock()
 	l.records = nil // behind its back

@@ -32,7 +32,7 @@ func TestClassifyTerm(t *testing.T) {
 	}
 }
 
-func TestSinkOpener_ownFolder(t *testing.T) {
+func TestSinkOpener_rejectsNodeDirectory(t *testing.T) {
 	t.Parallel()
 	own := t.TempDir()
 	o := sinkOpener{credentialsFile: filepath.Join(own, "keys"), nodeDirs: []string{own, ""}}

@@ -74,7 +74,7 @@ setting:
 	}
 }
 
-func TestRead_mistakes(t *testing.T) {
+func TestRead_errors(t *testing.T) {
 	t.Parallel()
 	for file, want := range map[string]string{
 		"node: n1\ntls_dri: x\n":           "xpd.yaml:2: tls_dri: unknown setting",
@@ -84,7 +84,7 @@ func TestRead_mistakes(t *testing.T) {
 		"node: n1\nfence-dir: x\n":         "xpd.yaml:2: fence-dir: unknown setting",
 		"node: n1\nconfig: x\n":            "xpd.yaml:2: config: unknown setting",
 		"node n1\n":                        "xpd.yaml:1: expected a YAML mapping of flag names to values, such as node: n1",
-		"node: n1\n  drain: 5s\n":          "xpd.yaml: line 2: has a colon",
+		"node: n1\n  drain: 5s\n":          "xpd.yaml: line 2: unexpected colon",
 		"node: n1\nadopt: x\npg-data: y\n": "can't be used together",
 		"drain: 1s\n":                      "missing flags: --node",
 	} {
