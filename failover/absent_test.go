@@ -195,7 +195,7 @@ func TestStep_fence(t *testing.T) {
 		},
 		{
 			name: "the primary is down: nobody takes over", state: steadyWith(fence("n1")),
-			view: see(primary(stopped, told), standby("n2", deaf), standby("n3", deaf)), want: stays,
+			view: see(primary(stopped, told), standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), want: stays,
 		},
 		{
 			name: "the fenced primary is not started in place", state: with(failing(failover.PhaseRecruit), fence("n1")),
@@ -247,7 +247,7 @@ func TestStep_fence(t *testing.T) {
 func TestSwitchover_fromAFencedPrimary(t *testing.T) {
 	t.Parallel()
 	s := steadyWith(away("n1", failover.Absence{Kind: failover.AbsenceFence}))
-	v := see(primary(stopped), standby("n2", deaf), standby("n3", deaf))
+	v := see(primary(stopped), standby("n2", notHearingPrimary), standby("n3", notHearingPrimary))
 	next, err := failover.Switchover(s, v, policy, "", "bad disk")
 	if err != nil || next.Op == nil || next.Op.Kind != failover.KindFailover || next.Op.InPlace || next.Primary.Access != failover.AccessClosed {
 		t.Errorf("Switchover() = %+v, %v; want a failover", next.Op, err)
@@ -272,7 +272,7 @@ func TestSwitchover_fromAFencedPrimary(t *testing.T) {
 		"by name":         {"n2", v, "n1 is fenced, so xpd must choose the standby that has all acknowledged commits: do not name a target node"},
 		"not stopped yet": {"", see(primary(), standby("n2"), standby("n3")), "n1 is fenced, and its PostgreSQL has not stopped yet: try again"},
 		"too few": {
-			"", see(primary(stopped), standby("n2", deaf)),
+			"", see(primary(stopped), standby("n2", notHearingPrimary)),
 			"n1 is fenced, and too few standbys are reachable to determine which has all acknowledged commits; a failover needs one of: n3",
 		},
 	} {

@@ -58,7 +58,7 @@ func TestStep_evidence(t *testing.T) {
 		{
 			name:  "F8 the only standby that commits wait for is on its way out: better than no primary",
 			state: steadyWith(durable(1, "n2"), tagged(map[int]pgcluster.Member{2: {Leaving: true}})),
-			view:  silent(see(standby("n2", deaf)), primary(), 2*time.Second),
+			view:  silent(see(standby("n2", notHearingPrimary)), primary(), 2*time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2) floor 1:0/A
 				failover e2 recruit
@@ -66,7 +66,7 @@ func TestStep_evidence(t *testing.T) {
 		},
 		{
 			name: "F3 it hangs, and its xpd was restarted: it has not answered that one yet", state: steady(),
-			view: see(primary(hangs, alone, func(r *pgcluster.Report) { r.Process = pgcluster.ProcessStarting }), standby("n2", deaf), standby("n3", deaf)),
+			view: see(primary(hangs, alone, func(r *pgcluster.Report) { r.Process = pgcluster.ProcessStarting }), standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)),
 			want: replaced,
 		},
 		{
@@ -104,7 +104,7 @@ func TestStep_evidence(t *testing.T) {
 		},
 		{
 			name: "F12 one way: standbys are connected and hear nothing", state: steady(),
-			view: apart(3*time.Second, see(primary(alone), standby("n2", deaf), standby("n3", deaf))), want: replaced,
+			view: apart(3*time.Second, see(primary(alone), standby("n2", notHearingPrimary), standby("n3", notHearingPrimary))), want: replaced,
 		},
 		{
 			name: "F12 for a little less: wait", state: steady(),
@@ -125,7 +125,7 @@ func TestStep_evidence(t *testing.T) {
 		},
 		{
 			name: "F15 cut off from one standby: it goes on with the other", state: steady(),
-			view: apart(3*time.Second, see(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2", deaf), standby("n3", cut))),
+			view: apart(3*time.Second, see(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2", notHearingPrimary), standby("n3", cut))),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 1 (n2) mark 0/0
 				> n1 lead e1 ANY 1 (n2) barrier true open true`,
@@ -153,7 +153,7 @@ func TestStep_evidence(t *testing.T) {
 			name: "k = 0: nobody else may be promoted, so silence proves nothing", state: with(steady(), func(s *failover.State) {
 				s.Sync.Durable.K = 0
 			}),
-			view: silent(see(standby("n2", deaf), standby("n3", deaf)), primary(), time.Minute),
+			view: silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute),
 			want: `
 				n1 open e1 none floor 1:0/A`,
 		},
@@ -162,7 +162,7 @@ func TestStep_evidence(t *testing.T) {
 
 func TestStep_keepsTheEvidence(t *testing.T) {
 	t.Parallel()
-	s, _ := failover.Decide(steady(), silent(see(standby("n2", deaf), standby("n3", cut)), primary(), 2*time.Second), policy)
+	s, _ := failover.Decide(steady(), silent(see(standby("n2", notHearingPrimary), standby("n3", cut)), primary(), 2*time.Second), policy)
 	want := []string{"n1: no report for 2s", "n2: last message from n1 5s ago", "n3: running as standby, not streaming from n1"}
 	if diff := cmp.Diff(want, s.Op.Evidence); diff != "" {
 		t.Errorf("evidence (-want +got):\n%s", diff)
@@ -197,7 +197,7 @@ func TestStep_cooldown(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			v := silent(see(standby("n2", deaf), standby("n3", deaf)), primary(), time.Minute)
+			v := silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute)
 			if tt.certain {
 				v = see(primary(crashed), standby("n2"), standby("n3"))
 			}
@@ -243,7 +243,7 @@ func TestMoveLeadership(t *testing.T) {
 		}), all, "n1", []pgcluster.NodeID{"n3", "n2"}},
 		{"F11 only the leader does not hear the primary", steady(), deafLeader, "n2", []pgcluster.NodeID{"n3"}},
 		{"F11 for a little less", steady(), silent(see(standby("n2"), standby("n3")), primary(), 4900*time.Millisecond), "n2", nil},
-		{"no standby hears it either", steady(), silent(see(standby("n2", deaf), standby("n3", deaf)), primary(), 5*time.Second), "n2", nil},
+		{"no standby hears it either", steady(), silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), 5*time.Second), "n2", nil},
 		{"F6 leadership came back, so it is not the link", steady(), func() failover.View {
 			v := silent(see(standby("n2"), standby("n3")), primary(), 20*time.Second)
 			v.Moved = v.Now - 10*time.Second

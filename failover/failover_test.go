@@ -45,13 +45,13 @@ func TestStep_loss(t *testing.T) {
 		},
 		{
 			name: "F6 xpd of the primary is dead, a standby hears its postgres: no failover", state: steady(),
-			view: silent(see(standby("n2"), standby("n3", deaf)), primary(), 5*time.Second),
+			view: silent(see(standby("n2"), standby("n3", notHearingPrimary)), primary(), 5*time.Second),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
 			name: "F7 xpd and postgres are dead: failover once the silence is long enough", state: steady(),
-			view: silent(see(standby("n2", deaf), standby("n3", deaf)), primary(), 1500*time.Millisecond),
+			view: silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), 1500*time.Millisecond),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 recruit
@@ -60,13 +60,13 @@ func TestStep_loss(t *testing.T) {
 		},
 		{
 			name: "F7 silent for a little less: wait", state: steady(),
-			view: silent(see(standby("n2", deaf), standby("n3", deaf)), primary(), 1400*time.Millisecond),
+			view: silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), 1400*time.Millisecond),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
 			name: "F3 primary's postgres hangs, and no standby hears it", state: steady(),
-			view: see(primary(hangs), standby("n2", deaf), standby("n3", deaf)),
+			view: see(primary(hangs), standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 recruit
@@ -76,13 +76,13 @@ func TestStep_loss(t *testing.T) {
 		},
 		{
 			name: "F31 F44 primary's postgres does not answer its agent, but a standby hears it: no failover", state: steady(),
-			view: see(primary(hangs), standby("n2", deaf), standby("n3")),
+			view: see(primary(hangs), standby("n2", notHearingPrimary), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
 			name: "F19 primary silent and one standby too: nobody could be chosen, so nothing is closed", state: steady(),
-			view: silent(see(standby("n2", deaf)), primary(), time.Minute),
+			view: silent(see(standby("n2", notHearingPrimary)), primary(), time.Minute),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},

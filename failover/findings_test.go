@@ -18,8 +18,8 @@ func threeVote() failover.Group {
 	}}
 }
 
-// well is a change that gives a report what an examination asks for beyond a role.
-func well(r *pgcluster.Report) { r.LeaseLeft, r.Wall = 3*time.Second, examined }
+// healthyReport adds the lease and the clock reading that Examine expects of a healthy node.
+func healthyReport(r *pgcluster.Report) { r.LeaseLeft, r.Wall = 3*time.Second, examined }
 
 var examined = time.Date(2026, 11, 22, 3, 0, 0, 0, time.UTC)
 
@@ -34,12 +34,14 @@ func TestExamine(t *testing.T) {
 			}
 		}
 	}
-	all := func() failover.View { return see(primary(well), standby("n2", well), standby("n3", well)) }
+	all := func() failover.View {
+		return see(primary(healthyReport), standby("n2", healthyReport), standby("n3", healthyReport))
+	}
 	n3 := func(c ...change) failover.View {
-		return see(primary(well), standby("n2", well), standby("n3", append([]change{well}, c...)...))
+		return see(primary(healthyReport), standby("n2", healthyReport), standby("n3", append([]change{healthyReport}, c...)...))
 	}
 	n1 := func(c ...change) failover.View {
-		return see(primary(append([]change{well}, c...)...), standby("n2", well), standby("n3", well))
+		return see(primary(append([]change{healthyReport}, c...)...), standby("n2", healthyReport), standby("n3", healthyReport))
 	}
 	group := func(edit func(*failover.Group)) failover.Group {
 		g := threeVote()
@@ -59,11 +61,11 @@ func TestExamine(t *testing.T) {
 			[]string{"XPD-D002 critical"},
 		},
 		{
-			"a standby is lost", steady(), see(primary(well, func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2", well)), threeVote(),
+			"a standby is lost", steady(), see(primary(healthyReport, func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2", healthyReport)), threeVote(),
 			[]string{"XPD-D008 warning n3", "XPD-D003 warning", "XPD-D009 warning n1", "XPD-D009 warning n2"},
 		},
 		{
-			"the primary and a standby are lost", steady(), see(standby("n2", well, cut)), threeVote(),
+			"the primary and a standby are lost", steady(), see(standby("n2", healthyReport, cut)), threeVote(),
 			[]string{"XPD-D001 critical", "XPD-D003 critical", "XPD-D008 warning n1", "XPD-D008 warning n2", "XPD-D008 warning n3"},
 		},
 		{
@@ -78,19 +80,19 @@ func TestExamine(t *testing.T) {
 		{
 			"paused while the primary is down",
 			with(steady(), func(s *failover.State) { s.Paused = &failover.Pause{Until: examined.Add(time.Hour), Reason: "cables"} }),
-			see(primary(well, crashed), standby("n2", well, cut), standby("n3", well, cut)), threeVote(),
+			see(primary(healthyReport, crashed), standby("n2", healthyReport, cut), standby("n3", healthyReport, cut)), threeVote(),
 			[]string{"XPD-D001 critical", "XPD-D007 critical", "XPD-D006 warning", "XPD-D008 warning n1", "XPD-D008 warning n2", "XPD-D008 warning n3"},
 		},
 		{
 			"far behind", steady(), see(
-				primary(well, func(r *pgcluster.Report) { r.Position.LSN = 17<<20 + 100 }),
-				standby("n2", well, func(r *pgcluster.Report) { r.Position.LSN = 17<<20 + 100 }), standby("n3", well)), threeVote(),
+				primary(healthyReport, func(r *pgcluster.Report) { r.Position.LSN = 17<<20 + 100 }),
+				standby("n2", healthyReport, func(r *pgcluster.Report) { r.Position.LSN = 17<<20 + 100 }), standby("n3", healthyReport)), threeVote(),
 			[]string{"XPD-D010 warning n3"},
 		},
 		{
 			"16 MB behind", steady(), see(
-				primary(well, func(r *pgcluster.Report) { r.Position.LSN = 16<<20 + 100 }),
-				standby("n2", well, func(r *pgcluster.Report) { r.Position.LSN = 16<<20 + 100 }), standby("n3", well)), threeVote(),
+				primary(healthyReport, func(r *pgcluster.Report) { r.Position.LSN = 16<<20 + 100 }),
+				standby("n2", healthyReport, func(r *pgcluster.Report) { r.Position.LSN = 16<<20 + 100 }), standby("n3", healthyReport)), threeVote(),
 			nil,
 		},
 		{"replays slowly", steady(), n1(func(r *pgcluster.Report) { r.Senders[1].ReplayLag = 11 * time.Second }), threeVote(), []string{"XPD-D011 warning n3"}},
@@ -185,7 +187,7 @@ func TestExamine_removed(t *testing.T) {
 	t.Parallel()
 	g := threeVote()
 	g.Servers = append(g.Servers, failover.Server{ID: "n4", Voter: true})
-	v := see(primary(well), standby("n2", well), standby("n3", well))
+	v := see(primary(healthyReport), standby("n2", healthyReport), standby("n3", healthyReport))
 	got := failover.Examine(steady(), v, failover.DefaultPolicy(), g)
 	if len(got) != 1 || got[0].Code != failover.CodeFewVoters || !strings.HasPrefix(got[0].Do, "wait: n4 was removed") {
 		t.Errorf("found %+v, want that n4 votes yet, and to wait", got)
@@ -196,7 +198,7 @@ func TestExamine_removed(t *testing.T) {
 func TestExamine_witness(t *testing.T) {
 	t.Parallel()
 	s := with(steady(), func(s *failover.State) { s.Members = append(s.Members, pgcluster.Member{ID: "n4", Witness: true}) })
-	v := see(primary(well), standby("n2", well), standby("n3", well), report("n4", pgcluster.RoleNone, []change{empty}))
+	v := see(primary(healthyReport), standby("n2", healthyReport), standby("n3", healthyReport), report("n4", pgcluster.RoleNone, []change{empty}))
 	if got := failover.Examine(s, v, failover.DefaultPolicy(), threeVote()); len(got) > 0 {
 		t.Errorf("found %+v, want nothing", got)
 	}
@@ -205,10 +207,10 @@ func TestExamine_witness(t *testing.T) {
 func TestLookAndCompare(t *testing.T) {
 	t.Parallel()
 	s, p := steady(), failover.DefaultPolicy()
-	v := see(primary(well), standby("n2", well), standby("n3", well))
+	v := see(primary(healthyReport), standby("n2", healthyReport), standby("n3", healthyReport))
 	lost := map[pgcluster.NodeID]time.Duration{"n1": 0, "n2": 0, "n3": 0}
 	one := failover.Look("n1", s, v, p, threeVote(), lost)
-	two := failover.Look("n2", s, silent(v, standby("n3", well), 4*time.Second), p, threeVote(), map[pgcluster.NodeID]time.Duration{"n1": 6 * time.Second})
+	two := failover.Look("n2", s, silent(v, standby("n3", healthyReport), 4*time.Second), p, threeVote(), map[pgcluster.NodeID]time.Duration{"n1": 6 * time.Second})
 	if diff := cmp.Diff([]failover.Peer{{Node: "n1", Lost: 6 * time.Second}, {Node: "n3", Heard: 4 * time.Second, Lost: -1}}, two.Peers); diff != "" {
 		t.Errorf("n2 sees (-want +got):\n%s", diff)
 	}

@@ -183,7 +183,7 @@ func TestStep_forcedLoss(t *testing.T) {
 
 func TestForceFailover_refused(t *testing.T) {
 	t.Parallel()
-	lonely := silent(see(standby("n2", deaf)), primary(), time.Minute)
+	lonely := silent(see(standby("n2", notHearingPrimary)), primary(), time.Minute)
 	tests := []struct {
 		name  string
 		state failover.State
@@ -192,15 +192,15 @@ func TestForceFailover_refused(t *testing.T) {
 		want  string // "" if it is not refused
 	}{
 		{"F19 primary and a standby lost", steady(), lonely, "", ""},
-		{"F19 the same, and its PostgreSQL is stopped: it is started when it pledges", steady(), silent(see(standby("n2", stopped, deaf)), primary(), time.Minute), "", ""},
+		{"F19 the same, and its PostgreSQL is stopped: it is started when it pledges", steady(), silent(see(standby("n2", stopped, notHearingPrimary)), primary(), time.Minute), "", ""},
 		{"F19 the same, while recruiting", failing(failover.PhaseRecruit), see(standby("n2", pledged(2))), "", ""},
-		{"k = 0, and the primary is lost", with(steady(), func(s *failover.State) { s.Sync.Durable.K = 0 }), silent(see(standby("n2", deaf), standby("n3", deaf)), primary(), time.Minute), "n3", ""},
-		{"F3 it hangs, and a standby is lost", steady(), see(primary(hangs), standby("n2", deaf)), "", ""},
+		{"k = 0, and the primary is lost", with(steady(), func(s *failover.State) { s.Sync.Durable.K = 0 }), silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute), "n3", ""},
+		{"F3 it hangs, and a standby is lost", steady(), see(primary(hangs), standby("n2", notHearingPrimary)), "", ""},
 		{"all is well", steady(), see(primary(), standby("n2", cut)), "", "the primary n1 is reachable"},
-		{"only just silent", steady(), silent(see(standby("n2", deaf)), primary(), 1400*time.Millisecond), "", "the primary n1 is reachable"},
+		{"only just silent", steady(), silent(see(standby("n2", notHearingPrimary)), primary(), 1400*time.Millisecond), "", "the primary n1 is reachable"},
 		{"a standby hears it", steady(), silent(see(standby("n2")), primary(), time.Minute), "", "still receives"},
-		{"a quorum is there", steady(), silent(see(standby("n2", deaf), standby("n3", deaf)), primary(), time.Minute), "", "because a failover starts automatically"},
-		{"F38 the same, while paused", until(noon.Add(time.Hour), steady()), clock(silent(see(standby("n2", deaf), standby("n3", deaf)), primary(), time.Minute)), "", "run pgctl resume"},
+		{"a quorum is there", steady(), silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute), "", "because a failover starts automatically"},
+		{"F38 the same, while paused", until(noon.Add(time.Hour), steady()), clock(silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute)), "", "run pgctl resume"},
 		{"recruiting has found a quorum", failing(failover.PhaseRecruit), see(standby("n2", pledged(2)), standby("n3", pledged(2))), "", "no data loss is necessary: n2 has all acknowledged commits"},
 		{"the barrier waits", failing(failover.PhaseBarrier, chose("n2", "n3")), lonely, "", "in progress (phase barrier)"},
 		{"accepted already", failing(failover.PhaseRecruit, accepted("")), see(standby("n2", pledged(2))), "", "already"},

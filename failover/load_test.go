@@ -41,7 +41,7 @@ func TestExamine_load(t *testing.T) {
 		"it fills":                     {fills(20, 3*time.Hour), []string{"XPD-D012 warning n1"}, "full in 3h"},
 		"it fills fast":                {fills(20, 9*time.Minute), []string{"XPD-D012 critical n1"}, "full in 9m"},
 	} {
-		got := findingsText(steady(), see(primary(well, tt.change), standby("n2", well), standby("n3", well)))
+		got := findingsText(steady(), see(primary(healthyReport, tt.change), standby("n2", healthyReport), standby("n3", healthyReport)))
 		ok := strings.Count(got, "\n") == len(tt.begins) && strings.Contains(got, tt.says)
 		for _, begin := range tt.begins {
 			ok = ok && strings.Contains(got, begin)

@@ -70,7 +70,7 @@ func TestChangesOfMembers(t *testing.T) {
 		},
 		{
 			name: "add what is no name", state: steady(), request: add(pgcluster.Member{ID: "N 4"}),
-			refused: `refused: node name "N 4": want a letter, then up to 30 letters, digits, hyphens or underscores`,
+			refused: `refused: invalid node name "N 4": expected a letter, followed by up to 30 letters, digits, hyphens or underscores`,
 		},
 		{
 			name: "add a name that PostgreSQL cannot tell from another", state: steady(), request: add(pgcluster.Member{ID: "N2", Host: "x"}),

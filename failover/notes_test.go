@@ -33,7 +33,7 @@ func TestExplain_notes(t *testing.T) {
 // Long lists are cut, and what two reports of one filesystem say is told once.
 func TestExamine_problems(t *testing.T) {
 	t.Parallel()
-	v := see(primary(well), standby("n2", well, func(r *pgcluster.Report) {
+	v := see(primary(healthyReport), standby("n2", healthyReport, func(r *pgcluster.Report) {
 		r.DataStalled, r.Disks = 5*time.Second, []pgcluster.Disk{
 			{Use: "data", Path: "/d", Free: 2 << 20, Total: 100 << 20}, {Use: "wal", Path: "/d/pg_wal", Free: 2 << 20, Total: 100 << 20},
 		}
@@ -42,7 +42,7 @@ func TestExamine_problems(t *testing.T) {
 		for i := range 12 {
 			r.Refused = append(r.Refused, fmt.Sprintf("s%d=x", i))
 		}
-	}), standby("n3", well, refuses))
+	}), standby("n3", healthyReport, refuses))
 	v.Wall = examined
 	var got []string
 	for _, f := range failover.Examine(steady(), v, failover.DefaultPolicy(), threeVote()) {

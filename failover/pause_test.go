@@ -39,7 +39,7 @@ func TestStep_paused(t *testing.T) {
 		},
 		{
 			name: "F38 paused, then its host is lost: nothing", state: until(hour, steady()),
-			view: clock(silent(see(standby("n2", deaf), standby("n3", deaf)), primary(), time.Minute)), want: stays,
+			view: clock(silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute)), want: stays,
 		},
 		{
 			name: "F38 when the pause ends by itself, the failover begins", state: until(noon, steady()),

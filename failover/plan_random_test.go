@@ -62,7 +62,7 @@ func randomCluster(rng *rand.Rand) (failover.State, failover.View) {
 		s.Members[i].Priority = rng.IntN(2)
 	}
 	changes := []change{
-		func(*pgcluster.Report) {}, crashed, stopped, hangs, deaf, empty, pledged(2), at(90), at(110),
+		func(*pgcluster.Report) {}, crashed, stopped, hangs, notHearingPrimary, empty, pledged(2), at(90), at(110),
 		func(r *pgcluster.Report) { r.SystemID = "8" }, func(r *pgcluster.Report) { r.PositionKnown = false },
 		func(r *pgcluster.Report) { r.Senders = nil },
 	}

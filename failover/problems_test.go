@@ -13,7 +13,7 @@ import (
 
 func damaged(r *pgcluster.Report) { r.Damaged = "open pg_control: no such file or directory" }
 
-func torn(r *pgcluster.Report) { crashed(r); r.Torn = true }
+func partlyRewound(r *pgcluster.Report) { crashed(r); r.Torn = true }
 
 func lacking(r *pgcluster.Report) { r.Lacks = []string{"locale de_DE.UTF-8 (database shop)"} }
 
@@ -40,11 +40,11 @@ func findingsText(s failover.State, v failover.View) string {
 	return b.String()
 }
 
-func TestExamine_saysWhatToDo(t *testing.T) {
+func TestExamine_suggestsRemedies(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
 	three := func(one, two, three change) failover.View {
-		return see(primary(well, one), standby("n2", well, two), standby("n3", well, three))
+		return see(primary(healthyReport, one), standby("n2", healthyReport, two), standby("n3", healthyReport, three))
 	}
 	index := pgcluster.LockQueue{PID: 4711, User: "ann", Program: "psql", State: "idle in transaction", Database: "xpd", Waiting: 3, For: 12 * time.Second}
 	ours := index
@@ -58,61 +58,61 @@ func TestExamine_saysWhatToDo(t *testing.T) {
 		saysNone string
 	}{
 		{
-			name: "a control file is gone", view: three(well, well, damaged), level: failover.LevelDegraded,
+			name: "a control file is gone", view: three(healthyReport, healthyReport, damaged), level: failover.LevelDegraded,
 			says: []string{"XPD-D036 critical n3", "pgctl reclone n3"},
 		},
 		{
-			name: "that of the primary", view: three(damaged, well, well), level: failover.LevelDegraded,
+			name: "that of the primary", view: three(damaged, healthyReport, healthyReport), level: failover.LevelDegraded,
 			says: []string{"XPD-D036 critical n1", "pgctl switchover"},
 		},
 		{
-			name: "a host lacks a locale", view: three(well, lacking, well), level: failover.LevelOK,
+			name: "a host lacks a locale", view: three(healthyReport, lacking, healthyReport), level: failover.LevelOK,
 			says: []string{"XPD-D037 warning n2", "de_DE.UTF-8"},
 		},
 		{
-			name: "both standbys lack it", view: three(well, lacking, lacking), level: failover.LevelDegraded,
+			name: "both standbys lack it", view: three(healthyReport, lacking, lacking), level: failover.LevelDegraded,
 			says: []string{"XPD-D009 warning n1", "not ready"},
 		},
 		{name: "all lack it: no node is worse than another", view: three(lacking, lacking, lacking), level: failover.LevelOK, saysNone: "XPD-D009"},
 		{
 			name: "an old PostgreSQL runs", level: failover.LevelOK,
-			view: three(well, well, func(r *pgcluster.Report) { r.Version, r.Installed = "15.18", "15.20" }),
+			view: three(healthyReport, healthyReport, func(r *pgcluster.Report) { r.Version, r.Installed = "15.18", "15.20" }),
 			says: []string{"XPD-D038 warning n3", "15.18", "15.20", "pgctl restart"},
 		},
-		{name: "a certificate lasts", view: three(well, well, certificateEnds(31*day)), level: failover.LevelOK, saysNone: "XPD"},
-		{name: "it ends within 30 days", view: three(well, well, certificateEnds(29*day)), level: failover.LevelOK, says: []string{"XPD-D039 warning n3", "xpd certs"}},
-		{name: "it ends tomorrow", view: three(well, well, certificateEnds(day)), level: failover.LevelDegraded, says: []string{"XPD-D039 critical n3"}},
+		{name: "a certificate lasts", view: three(healthyReport, healthyReport, certificateEnds(31*day)), level: failover.LevelOK, saysNone: "XPD"},
+		{name: "it ends within 30 days", view: three(healthyReport, healthyReport, certificateEnds(29*day)), level: failover.LevelOK, says: []string{"XPD-D039 warning n3", "xpd certs"}},
+		{name: "it ends tomorrow", view: three(healthyReport, healthyReport, certificateEnds(day)), level: failover.LevelDegraded, says: []string{"XPD-D039 critical n3"}},
 		{
 			name: "it has ended, and the node is not heard any more", level: failover.LevelDegraded,
-			view: silent(three(without("n3"), well, well), standby("n3", well, certificateEnds(-time.Minute)), time.Minute),
+			view: silent(three(without("n3"), healthyReport, healthyReport), standby("n3", healthyReport, certificateEnds(-time.Minute)), time.Minute),
 			says: []string{"XPD-D039 critical n3", "expired at"}, saysNone: "systemctl start",
 		},
 		{
 			name: "this node's has ended, and it hears nobody", level: failover.LevelNoWrites,
-			view: see(standby("n2", well, cut, certificateEnds(-time.Minute))),
+			view: see(standby("n2", healthyReport, cut, certificateEnds(-time.Minute))),
 			says: []string{"XPD-D039 critical n2"}, saysNone: "systemctl start",
 		},
 		{
-			name: "the service waits for a lock", view: three(locked(ours), well, well), level: failover.LevelNoWrites,
+			name: "the service waits for a lock", view: three(locked(ours), healthyReport, healthyReport), level: failover.LevelNoWrites,
 			says: []string{"XPD-D001 critical", "session 4711 of ann (psql)", "idle in transaction", "pg_terminate_backend(4711)"},
 		},
-		{name: "others do", view: three(locked(index), well, well), level: failover.LevelOK, says: []string{"XPD-D040 warning n1", "pg_terminate_backend(4711)"}},
+		{name: "others do", view: three(locked(index), healthyReport, healthyReport), level: failover.LevelOK, says: []string{"XPD-D040 warning n1", "pg_terminate_backend(4711)"}},
 		{
-			name: "for a prepared transaction", view: three(locked(pgcluster.LockQueue{Database: "xpd", Waiting: 1, For: time.Minute, Service: true}), well, well),
+			name: "for a prepared transaction", view: three(locked(pgcluster.LockQueue{Database: "xpd", Waiting: 1, For: time.Minute, Service: true}), healthyReport, healthyReport),
 			level: failover.LevelNoWrites, says: []string{"ROLLBACK PREPARED"}, saysNone: "pg_terminate_backend",
 		},
 		{
 			name: "one node cannot connect to another", level: failover.LevelOK,
-			view: three(well, func(r *pgcluster.Report) { r.Unreached = []pgcluster.NodeID{"n1"} }, well),
+			view: three(healthyReport, func(r *pgcluster.Report) { r.Unreached = []pgcluster.NodeID{"n1"} }, healthyReport),
 			says: []string{"XPD-D024 warning n1", "from n2"},
 		},
 		{
 			name: "nor has it tried again since that was started", level: failover.LevelOK, saysNone: "XPD-D024",
-			view: three(func(r *pgcluster.Report) { well(r); r.RunsSince = r.Wall.Add(-time.Second) }, func(r *pgcluster.Report) { r.Unreached = []pgcluster.NodeID{"n1"} }, well),
+			view: three(func(r *pgcluster.Report) { healthyReport(r); r.RunsSince = r.Wall.Add(-time.Second) }, func(r *pgcluster.Report) { r.Unreached = []pgcluster.NodeID{"n1"} }, healthyReport),
 		},
 		{
 			name: "all disks are full", state: failing(failover.PhaseRecruit), level: failover.LevelNoWrites,
-			view: see(primary(well, crashed, pledged(2), full), standby("n2", well, pledged(2), full), standby("n3", well, pledged(2), full)),
+			view: see(primary(healthyReport, crashed, pledged(2), full), standby("n2", healthyReport, pledged(2), full), standby("n3", healthyReport, pledged(2), full)),
 			says: []string{"DO free disk space on n1, n2, n3"}, saysNone: "postgres.log",
 		},
 	} {
@@ -141,7 +141,7 @@ func TestExamine_saysWhatToDo(t *testing.T) {
 // Whatever is wrong, why tells of it.
 func TestAboutWrites_coversEveryCase(t *testing.T) {
 	t.Parallel()
-	v := see(primary(well), standby("n2", well), standby("n3", well, certificateEnds(20*24*time.Hour)))
+	v := see(primary(healthyReport), standby("n2", healthyReport), standby("n3", healthyReport, certificateEnds(20*24*time.Hour)))
 	v.Wall = examined
 	if got := explain.AboutWrites(failover.Examine(steady(), v, policy, threeVote())); len(got) != 1 {
 		t.Errorf("why tells %+v, want the certificate", got)
@@ -167,11 +167,11 @@ func TestPlans_withNodesThatCannotServe(t *testing.T) {
 	}
 
 	// The old primary would have everything, but half of it is rewound.
-	v := waited(see(primary(torn), standby("n2", pledged(2))), time.Second)
+	v := waited(see(primary(partlyRewound), standby("n2", pledged(2))), time.Second)
 	if plan := failover.PlanFailover(failing(failover.PhaseRecruit), v, policy, ""); plan.To != "" || !strings.Contains(plan.Refused, "n3") {
 		t.Errorf("the plan is to promote %q; refused: %q, want that it needs n3", plan.To, plan.Refused)
 	}
-	v = see(primary(), standby("n2"), standby("n3", torn))
+	v = see(primary(), standby("n2"), standby("n3", partlyRewound))
 	plan := failover.PlanFailover(steady(), v, policy, "")
 	if plan.To != "" || !strings.Contains(plan.Nodes[2].Why, "rewound") || strings.Contains(plan.Refused, "runs on n3") {
 		t.Errorf("the plan is to promote %q; refused: %q; of n3: %s", plan.To, plan.Refused, plan.Nodes[2].Why)
@@ -228,7 +228,7 @@ func TestStep_allDisksAreFull(t *testing.T) {
 func TestLogicalSlotLost(t *testing.T) {
 	t.Parallel()
 	has := func(epoch uint64, slots ...string) failover.View {
-		v := see(primary(well, func(r *pgcluster.Report) { r.Open, r.LogicalSlotsIn, r.LogicalSlots = epoch, epoch, slots }), standby("n2", well), standby("n3", well))
+		v := see(primary(healthyReport, func(r *pgcluster.Report) { r.Open, r.LogicalSlotsIn, r.LogicalSlots = epoch, epoch, slots }), standby("n2", healthyReport), standby("n3", healthyReport))
 		v.Wall = examined
 		return v
 	}

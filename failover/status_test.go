@@ -185,7 +185,7 @@ func TestExplain(t *testing.T) {
 			name: "F19 a quorum lacks two", state: steadyWith(durable(1, "n2", "n3", "n4"), func(s *failover.State) {
 				s.Members = append(s.Members, pgcluster.Member{ID: "n4"})
 			}),
-			view: silent(see(standby("n2", deaf)), primary(), 9*time.Second),
+			view: silent(see(standby("n2", notHearingPrimary)), primary(), 9*time.Second),
 			want: summary{
 				Level: failover.LevelNoWrites, Writes: "blocked: the primary n1 is unreachable; a failover needs n1, or 2 of: n3, n4",
 				Nodes: map[pgcluster.NodeID]string{"n1": "silent", "n2": "streaming", "n3": "silent", "n4": "silent"},
@@ -193,7 +193,7 @@ func TestExplain(t *testing.T) {
 		},
 		{
 			name: "silent, and nobody waited", state: steadyWith(durable(0, "n2", "n3")),
-			view: silent(see(standby("n2", deaf), standby("n3", deaf)), primary(), 9*time.Second),
+			view: silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), 9*time.Second),
 			want: summary{
 				Level: failover.LevelNoWrites, Writes: "blocked: the primary n1 is unreachable; commits had no synchronous standby, so only n1 has every acknowledged commit",
 				Nodes: map[pgcluster.NodeID]string{"n1": "silent", "n2": "streaming", "n3": "streaming"},
@@ -201,7 +201,7 @@ func TestExplain(t *testing.T) {
 		},
 		{
 			name: "silent, and who is there must not be promoted", state: steadyWith(durable(1, "n2"), tagged(map[int]pgcluster.Member{2: {NoFailover: true}})),
-			view: silent(see(standby("n2", deaf), standby("n3", deaf)), primary(), 9*time.Second),
+			view: silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), 9*time.Second),
 			want: summary{
 				Level: failover.LevelNoWrites, Writes: "blocked: the primary n1 is unreachable; no other reachable node may be promoted (nofailover)",
 				Nodes: map[pgcluster.NodeID]string{"n1": "silent", "n2": "streaming", "n3": "streaming"},

@@ -144,8 +144,8 @@ func without(ids ...pgcluster.NodeID) change {
 // ending is a server that crashed and left backends behind.
 func ending(r *pgcluster.Report) { r.Process, r.Ending = pgcluster.ProcessCrashed, true }
 
-// shut is a primary that has written its last, and still has processes.
-func shut(r *pgcluster.Report) { r.Process, r.Ending = pgcluster.ProcessStopped, true }
+// shuttingDown marks a primary that has written its last WAL record but still has running processes.
+func shuttingDown(r *pgcluster.Report) { r.Process, r.Ending = pgcluster.ProcessStopped, true }
 
 func crashed(r *pgcluster.Report) {
 	r.Process, r.PositionKnown, r.Senders, r.Open = pgcluster.ProcessCrashed, false, nil, 0
@@ -163,7 +163,7 @@ func starting(r *pgcluster.Report) {
 
 func hangs(r *pgcluster.Report) { r.AnsweredAgo = 5 * time.Second }
 
-func deaf(r *pgcluster.Report) { r.Receiver.HeardAgo = 5 * time.Second }
+func notHearingPrimary(r *pgcluster.Report) { r.Receiver.HeardAgo = 5 * time.Second }
 
 func empty(r *pgcluster.Report) {
 	*r = pgcluster.Report{Node: r.Node, Process: pgcluster.ProcessStopped, Role: pgcluster.RoleNone}

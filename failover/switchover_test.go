@@ -142,7 +142,7 @@ func TestStep_switchover(t *testing.T) {
 		},
 		{
 			name: "F37 the candidate has it all, before the last processes have ended: promoted", state: switching(failover.PhaseStop),
-			view: see(primary(down, shut), standby("n2"), standby("n3")),
+			view: see(primary(down, shuttingDown), standby("n2"), standby("n3")),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
 				switchover e2 promote n2 with ANY 1 (n3)

@@ -79,8 +79,8 @@ func step(t *testing.T, s failover.State, v failover.View) failover.State {
 	return s
 }
 
-// over has an operation be done.
-func over(s failover.State) failover.State {
+// completeOperation returns the state after the current operation has finished.
+func completeOperation(s failover.State) failover.State {
 	s.Op = nil
 	return s
 }
@@ -107,7 +107,7 @@ func TestTrial_toItsConfirmation(t *testing.T) {
 		t.Fatalf("operation %+v, want a restart of n2 alone", s.Op)
 	}
 	did := restartedFor(s)
-	s = step(t, over(s), all(3*time.Second, 1, nil, did, nil))
+	s = step(t, completeOperation(s), all(3*time.Second, 1, nil, did, nil))
 	s = step(t, s, all(12*time.Second, 1, nil, did, nil))
 	if s.Trial.Phase != failover.TrialCanary || !s.Trial.InForce {
 		t.Fatalf("9 s after it is in force: %+v, want the canary watched", s.Trial)
@@ -123,7 +123,7 @@ func TestTrial_toItsConfirmation(t *testing.T) {
 	if _, err := failover.ConfirmTrial(s, all(15*time.Second, 2, nil, nil, nil), policy, ""); !isRefused(err) {
 		t.Errorf("ConfirmTrial() before all have it = %v, want it refused", err)
 	}
-	s = step(t, over(s), all(20*time.Second, 2, nil, nil, nil))
+	s = step(t, completeOperation(s), all(20*time.Second, 2, nil, nil, nil))
 	if s.Trial.Phase != failover.TrialConfirm || !s.Trial.Until.Equal(noon.Add(80*time.Second)) {
 		t.Fatalf("%+v, want people waited for until a minute has passed", s.Trial)
 	}
@@ -144,7 +144,7 @@ func TestTrial_toItsConfirmation(t *testing.T) {
 	if s.Op == nil || !cmp.Equal(s.Op.Todo, []pgcluster.NodeID{"n1"}) {
 		t.Fatalf("operation %+v, want n1 restarted", s.Op)
 	}
-	s = step(t, over(s), all(82*time.Second, 3, nil, nil, nil))
+	s = step(t, completeOperation(s), all(82*time.Second, 3, nil, nil, nil))
 	if e := s.History[len(s.History)-1]; s.Trial != nil || e.Kind != failover.EventTakenBack || e.Reason != "the settings were not confirmed in time" {
 		t.Errorf("%+v and event %+v, want the end", s.Trial, e)
 	}

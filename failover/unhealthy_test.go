@@ -15,7 +15,7 @@ func TestStep_recordsUnhealthyDuration(t *testing.T) {
 		want time.Duration
 	}{
 		"seen at once": {see(primary(crashed), standby("n2"), standby("n3")), 0},
-		"silent":       {silent(see(standby("n2", deaf), standby("n3", deaf)), primary(), 1700*time.Millisecond), 1700 * time.Millisecond},
+		"silent":       {silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), 1700*time.Millisecond), 1700 * time.Millisecond},
 		"stuck disk":   {see(primary(stuck), standby("n2"), standby("n3")), 5 * time.Second},
 		"dead disk":    {see(primary(dead), standby("n2"), standby("n3")), 5 * time.Second},
 		"nobody in":    {see(primary(refuses), standby("n2"), standby("n3")), 2 * time.Second},

@@ -47,7 +47,7 @@ func TestObserver_suspensionResetsEvidence(t *testing.T) {
 	})
 }
 
-func TestObserver_tellsPhasesApart(t *testing.T) {
+func TestObserver_distinguishesPhases(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := &still{}

@@ -11,11 +11,11 @@ import (
 func TestRemedy(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"pg_basebackup: No space left on device":                      "free disk space",
-		"could not open directory: Permission denied":                 "OS user",
-		"requested WAL segment 0001 has already been removed":         "pgctl reclone n2",
-		"PostgreSQL died: could not load library \"pg_strange\"":      "postgres.log",
-		"make a folder for a tablespace: mkdir /fast: read-only disk": "tablespaces",
+		"pg_basebackup: No space left on device":                     "free disk space",
+		"could not open directory: Permission denied":                "OS user",
+		"requested WAL segment 0001 has already been removed":        "pgctl reclone n2",
+		"PostgreSQL died: could not load library \"pg_strange\"":     "postgres.log",
+		"create a tablespace directory: mkdir /fast: read-only disk": "tablespaces",
 	} {
 		r := pgcluster.Report{Node: "n2", Role: pgcluster.RoleStandby, Order: pgcluster.OrderStatus{Error: text}}
 		if got := explain.Remedy(r); got != "" {

@@ -22,15 +22,15 @@ import (
 
 const nodeToken = "the nodes' own"
 
-// askers are two nodes that answer a change with who asked for it. n2 leads.
-type askers struct {
+// requesters are two nodes that respond to a change request with the identity of its sender. n2 is the leader.
+type requesters struct {
 	n1, n2 *httptest.Server
 	ops    string // a token with the role dba
 }
 
-func newAskers(t *testing.T) askers {
+func newRequesters(t *testing.T) requesters {
 	t.Helper()
-	a := askers{n1: httptest.NewUnstartedServer(nil), n2: httptest.NewUnstartedServer(nil)}
+	a := requesters{n1: httptest.NewUnstartedServer(nil), n2: httptest.NewUnstartedServer(nil)}
 	path := filepath.Join(t.TempDir(), "tokens")
 	var hash string
 	var err error
@@ -64,7 +64,7 @@ func newAskers(t *testing.T) askers {
 	return a
 }
 
-func (a askers) ask(t *testing.T, url string, header ...string) (status int, who failover.Asker) {
+func (a requesters) ask(t *testing.T, url string, header ...string) (status int, who failover.Asker) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader(`{}`))
 	if err != nil {
@@ -90,7 +90,7 @@ func (a askers) ask(t *testing.T, url string, header ...string) (status int, who
 
 func TestChanges_recordRequester(t *testing.T) {
 	t.Parallel()
-	a := newAskers(t)
+	a := newRequesters(t)
 	ops := failover.Asker{Name: "ops", Operator: "ann", From: "127.0.0.1"}
 	tests := []struct {
 		name   string
@@ -120,7 +120,7 @@ func TestChanges_recordRequester(t *testing.T) {
 // The leader judges the token of the client, not that of the node.
 func TestChanges_forwardedWithoutToken(t *testing.T) {
 	t.Parallel()
-	a := newAskers(t)
+	a := newRequesters(t)
 	a.ops = "xpd_unknown"
 	if status, _ := a.ask(t, a.n2.URL, "X-Xpd-Forwarded-By", "n1", "X-Xpd-Forwarded-For", "192.0.2.1", "X-Xpd-Node-Token", nodeToken); status != http.StatusUnauthorized {
 		t.Errorf("status %d, want 401", status)
@@ -135,7 +135,7 @@ func TestChanges_forwardedWithoutToken(t *testing.T) {
 // but not in circles.
 func TestChanges_forwardingDoesNotLoop(t *testing.T) {
 	t.Parallel()
-	a := newAskers(t)
+	a := newRequesters(t)
 	status, who := a.ask(t, a.n1.URL, "X-Xpd-Forwarded-By", "n1")
 	if status != http.StatusOK || who.Name != "ops" {
 		t.Errorf("status %d, asked by %+v: want that this node answers itself", status, who)

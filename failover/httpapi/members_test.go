@@ -44,7 +44,7 @@ func TestAddMember_refuses(t *testing.T) {
 		status   int
 		want     string
 	}{
-		"syntax":            {"n4", pgcluster.Identity{}, http.StatusUnprocessableEntity, "want NAME=HOST"},
+		"syntax":            {"n4", pgcluster.Identity{}, http.StatusUnprocessableEntity, "expected NAME=HOST"},
 		"name is taken":     {"n2=127.0.0.9:1:2:3", pgcluster.Identity{Node: "n2"}, http.StatusConflict, "already has a node n2"},
 		"nobody there":      {"n4=127.0.0.9:1:2:3", pgcluster.Identity{}, http.StatusConflict, "start xpd on that host with --join first"},
 		"another name":      {"n4=127.0.0.9:1:2:3", pgcluster.Identity{Node: "n5"}, http.StatusConflict, "the node at 127.0.0.9:1 is n5, not n4"},

@@ -98,7 +98,7 @@ func (g *gate) add(by, name, roles string) string {
 	return made.Token
 }
 
-func TestRoster_tokens(t *testing.T) {
+func TestRegistry_tokens(t *testing.T) {
 	t.Parallel()
 	const add, revoke, audit = "POST /v1/access/tokens", "DELETE /v1/access/tokens/", "GET /v1/cluster/audit"
 	g := newGate(t)
@@ -117,10 +117,10 @@ func TestRoster_tokens(t *testing.T) {
 
 	g.add("lead", "sam", `"owner:Search","viewer"`)
 	for _, more := range []string{"experimenter", "owner:checkout", "dba", "metrics", "page"} {
-		g.want(403, "lead", add, fmt.Sprintf(`{"name":"me","roles":["viewer",%q]}`, more), "cannot give")
+		g.want(403, "lead", add, fmt.Sprintf(`{"name":"me","roles":["viewer",%q]}`, more), "cannot grant")
 	}
-	g.want(403, "lead", revoke+"dan", "", "cannot take away")
-	g.want(403, "lead", revoke+"root", "", "cannot take away")
+	g.want(403, "lead", revoke+"dan", "", "cannot revoke")
+	g.want(403, "lead", revoke+"root", "", "cannot revoke")
 
 	g.want(200, "root", revoke+"dan", "", "")
 	g.want(401, dba, audit, "", "revoked")
@@ -135,7 +135,7 @@ func TestRoster_tokens(t *testing.T) {
 	g.want(200, "root", revoke+"root", "", "")
 }
 
-func TestRoster_consoleUsers(t *testing.T) {
+func TestRegistry_consoleUsers(t *testing.T) {
 	t.Parallel()
 	const ann = " /v1/access/people/Ann%2Fb@shop.example"
 	g := newGate(t)
@@ -148,18 +148,18 @@ func TestRoster_consoleUsers(t *testing.T) {
 	roles("[viewer]")
 	g.want(200, "root", "PUT"+ann, `{"roles":["owner:Team A, north"]}`, "")
 	roles("[owner:Team%20A%2C%20north]")
-	g.want(403, "lead", "PUT"+ann, `{"roles":[]}`, "cannot take away")
-	g.want(403, "lead", "DELETE"+ann, "", "cannot take away")
+	g.want(403, "lead", "PUT"+ann, `{"roles":[]}`, "cannot revoke")
+	g.want(403, "lead", "DELETE"+ann, "", "cannot revoke")
 	g.want(422, "root", "PUT"+ann, `{}`, "")
 	g.want(200, "root", "PUT"+ann, `{"roles":[]}`, "")
 	roles("[]")
-	g.want(403, g.add("root", "clerk", `"admin"`), "DELETE"+ann, "", "cannot give the role viewer")
+	g.want(403, g.add("root", "clerk", `"admin"`), "DELETE"+ann, "", "cannot grant the role viewer")
 	g.want(200, "lead", "DELETE"+ann, "", "")
 	roles("[viewer]")
 	g.want(409, "root", "PUT /v1/access/people/eva@shop.example", `{"roles":[]}`, "--sign-in-role")
 }
 
-func TestRoster_waitsForOlderNodes(t *testing.T) {
+func TestRegistry_waitsForOlderNodes(t *testing.T) {
 	t.Parallel()
 	const add, body = "POST /v1/access/tokens", `{"name":"more","roles":["dba"]}`
 	g := newGate(t)
@@ -178,7 +178,7 @@ func TestRoster_waitsForOlderNodes(t *testing.T) {
 }
 
 // A name in both counts as the file has it, and is out once the file has it no more.
-func TestRoster_tokenFileTakesPrecedence(t *testing.T) {
+func TestRegistry_tokenFileTakesPrecedence(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const audit = "GET /v1/cluster/audit"

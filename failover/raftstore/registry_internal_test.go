@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-func TestFSM_keepsRosterAcrossEntriesOfOlderNodes(t *testing.T) {
+func TestFSM_keepsRegistryAcrossEntriesOfOlderNodes(t *testing.T) {
 	t.Parallel()
 	const hash = "sha256:abc"
 	f := newFSM()

@@ -403,7 +403,7 @@ func TestStore_leaderWithoutMajority(t *testing.T) {
 	})
 }
 
-func TestOpen_refusesFolderInUse(t *testing.T) {
+func TestOpen_refusesDirectoryInUse(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
 	_, err := raftstore.Open(raftstore.Options{

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// putOneThere archives a file, as a command does whose archiver dies before it can note that.
-func putOneThere(t *testing.T, wal, archive string) {
+// archiveOneFile archives a file, as a command does whose archiver dies before it can note that.
+func archiveOneFile(t *testing.T, wal, archive string) {
 	t.Helper()
 	ready, err := filepath.Glob(filepath.Join(wal, "archive_status", "*.ready"))
 	if err != nil || len(ready) == 0 {
@@ -63,7 +63,7 @@ func TestAgent_archivesOverAChangeOfPrimary(t *testing.T) {
 
 	n1.kill9()
 	n1.await("crash", pgcluster.Report.Down)
-	putOneThere(t, filepath.Join(n1.o.Dir, "pg", "data", "pg_wal"), archive)
+	archiveOneFile(t, filepath.Join(n1.o.Dir, "pg", "data", "pg_wal"), archive)
 	n2.do(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, 20)})
 	r := n2.do(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 21), Barrier: true, Open: true})
 	n1.do(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 22), Upstream: "n2", Lineage: r.Lineage})

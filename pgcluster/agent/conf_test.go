@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// lonely returns the options of a node that has nothing to start.
-func lonely(t *testing.T) Options {
+// idleNodeOptions returns the options of a node that has nothing to start.
+func idleNodeOptions(t *testing.T) Options {
 	t.Helper()
 	return Options{
 		Node: "n1", Members: []pgcluster.Member{{ID: "n1", Host: "127.0.0.1", PGPort: 5432}},
@@ -46,7 +46,7 @@ func TestNew_refusesBadOptions(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			o := lonely(t)
+			o := idleNodeOptions(t)
 			tt.change(&o)
 			if _, err := New(o); err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("New() = %v, want an error with %q", err, tt.want)

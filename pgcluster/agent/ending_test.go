@@ -17,7 +17,7 @@ import (
 // its error would stay for people to read.
 func TestAgent_attemptsNothingWhileItsServerEnds(t *testing.T) {
 	t.Parallel()
-	a, err := New(lonely(t))
+	a, err := New(idleNodeOptions(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -57,9 +57,9 @@ func suspend(t *testing.T, postmaster int) func() {
 	}
 }
 
-// TestAgent_callsOffAPromotionThatHangs has a startup process that does nothing any more. It
+// TestAgent_cancelsHungPromotion has a startup process that does nothing any more. It
 // obeys neither a fast shutdown nor an immediate one, for which PostgreSQL waits in vain.
-func TestAgent_callsOffAPromotionThatHangs(t *testing.T) {
+func TestAgent_cancelsHungPromotion(t *testing.T) {
 	t.Parallel()
 	n2 := initialized(t, 2, true)[1]
 	n2.do(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, 20)})

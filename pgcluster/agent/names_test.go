@@ -28,5 +28,5 @@ func TestAgent_namesWithCapitalsAndHyphens(t *testing.T) {
 		s, ok := r.Sender("DB-2")
 		return ok && s.Streaming && s.SyncPriority > 0
 	})
-	stray(t, primary, standby.m.ID)
+	streamWithoutSlot(t, primary, standby.m.ID)
 }

@@ -19,8 +19,8 @@ func TestAgent_clonesIntoExistingDirectories(t *testing.T) {
 	nodes := newNodesWith(t, 3, func(o *agent.Options) {
 		data := filepath.Join(o.Dir, "pg", "data")
 		if o.Node != "n1" {
-			ownFolder(t, filepath.Dir(data))
-			ownFolder(t, data)
+			makePostgresOwnedDir(t, filepath.Dir(data))
+			makePostgresOwnedDir(t, data)
 		}
 		if mount[o.Node] {
 			smallDisk(t, data)
@@ -33,7 +33,7 @@ func TestAgent_clonesIntoExistingDirectories(t *testing.T) {
 	system := n1.do(pgcluster.Order{Kind: pgcluster.OrderInit, Stamp: stamp(1, 1)}).SystemID
 	n1.do(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(1, 2), Barrier: true, Open: true})
 	space := filepath.Join(filepath.Dir(n1.o.Dir), "fast = disk")
-	ownFolder(t, space)
+	makePostgresOwnedDir(t, space)
 	admin := n1.admin()
 	exec(t, admin, "CREATE TABLESPACE fast LOCATION '"+space+"'")
 	exec(t, admin, "CREATE TABLE t TABLESPACE fast AS SELECT 7 AS v")
@@ -59,8 +59,8 @@ func TestAgent_clonesIntoExistingDirectories(t *testing.T) {
 	}
 }
 
-// ownFolder makes a folder of PostgreSQL's user.
-func ownFolder(t *testing.T, path string) {
+// makePostgresOwnedDir makes a folder of PostgreSQL's user.
+func makePostgresOwnedDir(t *testing.T, path string) {
 	t.Helper()
 	if err := os.Mkdir(path, 0o700); err != nil {
 		t.Fatal(err)

@@ -18,7 +18,7 @@ import (
 // is on another one, so whoever needs nothing from that disk is served.
 func TestAgent_F31_deadDataDisk(t *testing.T) {
 	t.Parallel()
-	disk, freeze := mortalDisk(t)
+	disk, freeze := newFreezableDisk(t)
 	n := newNodesWith(t, 1, func(o *agent.Options) { o.DataDir = filepath.Join(disk, "data") })[0]
 	initialize([]*node{n}, false)
 	n.do(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 1)})
@@ -48,10 +48,10 @@ func TestAgent_F31_deadDataDisk(t *testing.T) {
 	n.do(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(3, 1)}) // or it could not be unmounted
 }
 
-// mortalDisk mounts a disk that can be made to answer nothing, and to live again: it is a
+// newFreezableDisk mounts a disk that can be made to answer nothing, and to live again: it is a
 // file on another one, which can be frozen. What is then written waits, and all that is
 // asked for after it.
-func mortalDisk(t *testing.T) (dir string, freeze func() (thaw func())) {
+func newFreezableDisk(t *testing.T) (dir string, freeze func() (thaw func())) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("mounting a small disk takes root")

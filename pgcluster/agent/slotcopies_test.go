@@ -84,7 +84,7 @@ func TestAgent_copiesLogicalSlots(t *testing.T) { //nolint:tparallel // the step
 	n1.kill9()
 
 	r := promote(t, 2, n2, n3)
-	missesNone(t, n2, want)
+	checkNoChangeMissed(t, n2, want)
 	if got := query[int](t, n2.admin(), "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'idle'"); got != 0 {
 		t.Error("a copy that is behind its original outlived the promotion")
 	}
@@ -120,7 +120,7 @@ func TestAgent_copiesLogicalSlots(t *testing.T) { //nolint:tparallel // the step
 		n2.end(false)
 		n2.kill9()
 		r := promote(t, 3, n3, n1)
-		missesNone(t, n3, want)
+		checkNoChangeMissed(t, n3, want)
 		// Its copy is compared with the new original.
 		n1.do(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(3, 50), Upstream: n3.m.ID, Lineage: r.Lineage})
 		keepReading(t, n3, n1)
@@ -174,8 +174,8 @@ func promote(t *testing.T, epoch uint64, standby, follower *node) pgcluster.Repo
 	return standby.await("opening", func(r pgcluster.Report) bool { return r.Open == epoch })
 }
 
-// missesNone checks that the slot's reader gets all of want, after what it may get twice.
-func missesNone(t *testing.T, n *node, want []string) {
+// checkNoChangeMissed checks that the slot's reader gets all of want, after what it may get twice.
+func checkNoChangeMissed(t *testing.T, n *node, want []string) {
 	t.Helper()
 	got := changes(t, n, false)
 	if len(got) < len(want) || !slices.Equal(got[len(got)-len(want):], want) {

@@ -55,8 +55,8 @@ func recycle(t *testing.T, n *node, writes *node) {
 	}
 }
 
-// stray streams from n in the name of a member but without its slot, until n ends that.
-func stray(t *testing.T, n *node, member pgcluster.NodeID) {
+// streamWithoutSlot streams from n in the name of a member but without its slot, until n ends that.
+func streamWithoutSlot(t *testing.T, n *node, member pgcluster.NodeID) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -140,7 +140,7 @@ func TestAgent_slotsOfAnEpoch(t *testing.T) { //nolint:tparallel // the steps bu
 		awaitSlots(t, n1, "xpd_3_n2", "xpd_3_n3")
 	})
 	t.Run("a walsender without a slot", func(t *testing.T) { //nolint:paralleltest // a step
-		stray(t, n1, "n3")
+		streamWithoutSlot(t, n1, "n3")
 	})
 	n3.start()
 	n3.do(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(3, 32), Upstream: "n1"})

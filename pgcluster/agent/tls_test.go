@@ -21,21 +21,21 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// bureau makes certificates as xpd certs does.
-type bureau struct {
+// testAuthority makes certificates as xpd certs does.
+type testAuthority struct {
 	t     *testing.T
 	order certs.Spec
 }
 
-func newBureau(t *testing.T) bureau {
+func newTestAuthority(t *testing.T) testAuthority {
 	t.Helper()
-	return bureau{t: t, order: certs.Spec{
+	return testAuthority{t: t, order: certs.Spec{
 		Dir: filepath.Join(t.TempDir(), "tls"), Cluster: "test", CALife: time.Hour, NodeLife: time.Hour,
 		Nodes: []certs.Request{{Node: "n1", Hosts: []string{"127.0.0.1"}}, {Node: "n2", Hosts: []string{"127.0.0.1"}}},
 	}}
 }
 
-func (b bureau) make(change func(*certs.Spec)) {
+func (b testAuthority) make(change func(*certs.Spec)) {
 	b.t.Helper()
 	o := b.order
 	if change != nil {
@@ -46,7 +46,7 @@ func (b bureau) make(change func(*certs.Spec)) {
 	}
 }
 
-func (b bureau) open(id pgcluster.NodeID) *certs.Store {
+func (b testAuthority) open(id pgcluster.NodeID) *certs.Store {
 	b.t.Helper()
 	s, err := certs.Open(filepath.Join(b.order.Dir, string(id)), slog.New(slog.NewTextHandler(b.t.Output(), nil)))
 	if err != nil {
@@ -115,7 +115,7 @@ WHERE r.application_name = $1`
 // TestAgent_TLS clones, streams, promotes, rewinds and follows over TLS alone.
 func TestAgent_TLS(t *testing.T) { //nolint:tparallel // the steps build on each other
 	t.Parallel()
-	b := newBureau(t)
+	b := newTestAuthority(t)
 	b.make(nil)
 	stores := map[pgcluster.NodeID]*certs.Store{"n1": b.open("n1"), "n2": b.open("n2")}
 	nodes := newNodesWith(t, 2, func(o *agent.Options) {
@@ -125,7 +125,7 @@ func TestAgent_TLS(t *testing.T) { //nolint:tparallel // the steps build on each
 	n1, n2 := nodes[0], nodes[1]
 	initialize(nodes, true)
 	n1.await("a complaint", func(r pgcluster.Report) bool {
-		return slices.Equal(r.Refused, []string{"ssl=off: managed by the agent where xpd has --tls-dir"})
+		return slices.Equal(r.Refused, []string{"ssl=off: managed by xpd when --tls-dir is set"})
 	})
 	streamsEncrypted(t, n1, "n2")
 	exec(t, n1.local(agent.Database), "CREATE TABLE t (v int)")
@@ -235,7 +235,7 @@ func TestAgent_TLS(t *testing.T) { //nolint:tparallel // the steps build on each
 // TestAgent_TLS_refusesUnknownPeer has an upstream show a certificate of another CA.
 func TestAgent_TLS_refusesUnknownPeer(t *testing.T) {
 	t.Parallel()
-	b, foreign := newBureau(t), newBureau(t)
+	b, foreign := newTestAuthority(t), newTestAuthority(t)
 	b.make(nil)
 	foreign.make(nil)
 	stores := map[pgcluster.NodeID]*certs.Store{"n1": foreign.open("n1"), "n2": b.open("n2")}

@@ -51,7 +51,7 @@ func TestAgent_refusesDataOfAnotherVersion(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(n.o.Dir, "pg", "data", "PG_VERSION"), []byte("16\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := agent.New(n.o); err == nil || !strings.Contains(err.Error(), "is of PostgreSQL 16, and the programs in") {
+	if _, err := agent.New(n.o); err == nil || !strings.Contains(err.Error(), "requires PostgreSQL 16, but the binaries in") {
 		t.Errorf("New() = %v, want a refusal that names both versions", err)
 	}
 }
@@ -93,7 +93,7 @@ func TestAgent_keepsFailoverSlots(t *testing.T) {
 	n1.end(false)
 	n1.kill9()
 	r := promote(t, 2, n2, n3)
-	missesNone(t, n2, want)
+	checkNoChangeMissed(t, n2, want)
 	awaited(n2, pgcluster.SlotName(2, "n3"))
 
 	n1.start()
@@ -107,7 +107,7 @@ func TestAgent_keepsFailoverSlots(t *testing.T) {
 	want = changes(t, n2, false)
 	n2.do(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(3, 20)})
 	promote(t, 3, n1, n2)
-	missesNone(t, n1, want)
+	checkNoChangeMissed(t, n1, want)
 	keepReading(t, n1, n2) // which was not rewound, and had a slot of that name
 
 	exec(t, n1.adminOfXpd(), "SELECT pg_drop_replication_slot('feed')")
@@ -145,7 +145,7 @@ func TestAgent_keepsClientLogicalSlotOnStandby(t *testing.T) {
 	n1.end(false)
 	n1.kill9()
 	promote(t, 2, n2, n3)
-	missesNone(t, n2, []string{"BEGIN", "table public.t: INSERT: v[integer]:1", "COMMIT"})
+	checkNoChangeMissed(t, n2, []string{"BEGIN", "table public.t: INSERT: v[integer]:1", "COMMIT"})
 }
 
 // What people may set for everybody ends no session of xpd's, and keeps none from beginning.

@@ -66,7 +66,7 @@ func TestToolConfig(t *testing.T) {
 	}
 }
 
-func TestKit(t *testing.T) {
+func TestRecoveryBundle(t *testing.T) {
 	t.Parallel()
 	plan := pgcluster.UsualBackupPlan()
 	plan.Repositories = []pgcluster.Repository{{Path: "/b"}}

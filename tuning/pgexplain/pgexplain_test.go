@@ -16,8 +16,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
 
-// bed is a database whose statements are counted, and a role that has some of its own.
-type bed struct {
+// fixture is a database whose statements are counted, and a role that has some of its own.
+type fixture struct {
 	*testing.T
 
 	admin *pgxpool.Pool
@@ -25,9 +25,9 @@ type bed struct {
 	user  *pgx.Conn
 }
 
-func newBed(t *testing.T) bed {
+func newFixture(t *testing.T) fixture {
 	t.Helper()
-	b := bed{T: t, admin: pgtest.New(t)}
+	b := fixture{T: t, admin: pgtest.New(t)}
 	b.name = b.admin.Config().ConnConfig.Database
 	b.exec("CREATE EXTENSION pg_stat_statements", "CREATE ROLE "+b.name+" LOGIN", "GRANT CREATE ON SCHEMA public TO "+b.name)
 	var err error
@@ -44,14 +44,14 @@ func newBed(t *testing.T) bed {
 	return b
 }
 
-func (b bed) connect(ctx context.Context, database, role string) (*pgx.Conn, error) {
+func (b fixture) connect(ctx context.Context, database, role string) (*pgx.Conn, error) {
 	conf := b.admin.Config().ConnConfig.Copy()
 	conf.Database, conf.User = database, role
 	return pgx.ConnectConfig(ctx, conf)
 }
 
 // exec runs what is the database's own, run what the role runs.
-func (b bed) exec(all ...string) {
+func (b fixture) exec(all ...string) {
 	b.Helper()
 	for _, sql := range all {
 		if _, err := b.admin.Exec(b.Context(), sql); err != nil {
@@ -60,7 +60,7 @@ func (b bed) exec(all ...string) {
 	}
 }
 
-func (b bed) run(all ...string) {
+func (b fixture) run(all ...string) {
 	b.Helper()
 	for _, sql := range all {
 		if _, err := b.user.Exec(b.Context(), sql); err != nil {
@@ -69,7 +69,7 @@ func (b bed) run(all ...string) {
 	}
 }
 
-func (b bed) report() queries.Report {
+func (b fixture) report() queries.Report {
 	b.Helper()
 	report, err := pgexplain.Reader{Connect: b.connect, Admin: "postgres", AnyDatabase: b.name, Only: b.name}.Read(b.Context())
 	if err != nil {
@@ -89,7 +89,7 @@ ALTER TABLE orders ALTER active SET NOT NULL;`
 // of those that it does not.
 func TestRead_truthTable(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	type clause struct {
 		sql   string
 		used  bool
@@ -169,7 +169,7 @@ func TestRead_truthTable(t *testing.T) {
 // A plan for any value leaves out a partial index, which is said only where that was so.
 func TestRead_parameter(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.run(orders, "CREATE INDEX pending ON orders (id) WHERE status = 'pending'; CREATE INDEX open ON orders (id) WHERE active; ANALYZE orders")
 	b.run("SET plan_cache_mode = force_generic_plan")
 	for sql, arg := range map[string]any{
@@ -195,7 +195,7 @@ func TestRead_parameter(t *testing.T) {
 // Duplicate indexes, and a missing one.
 func TestRead_indexes(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.run(strings.ReplaceAll(orders, "20000", "60000"), "ALTER TABLE orders ADD customer int, ADD ref int", "UPDATE orders SET customer = id % 3000, ref = -id", `
 ALTER TABLE orders ADD PRIMARY KEY (id);
 CREATE UNIQUE INDEX again ON orders (id);
@@ -223,7 +223,7 @@ CREATE INDEX kept ON orders (ref) INCLUDE (pad)`, "VACUUM (FULL, ANALYZE) orders
 // than he can, and write nothing.
 func TestRead_runsAsTheRole(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.run("CREATE TABLE seen (who text)", "CREATE FUNCTION note() RETURNS void LANGUAGE sql AS $$ INSERT INTO seen VALUES (session_user) $$", `
 CREATE FUNCTION spy() RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -244,7 +244,7 @@ END $$`, "SELECT spy()")
 // However PostgreSQL writes a condition, the index that is proposed for it is used.
 func TestRead_missingIndexes(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.run(`CREATE DOMAIN code AS varchar(20);
 		CREATE TABLE people AS SELECT i AS id, ('P' || i || '@x')::varchar(80) AS "E-Mail", ('c' || i)::code AS code, i AS card, i % 500 = 0 AS vip,
 			CASE WHEN i % 2 = 0 THEN 'n' || i END AS nick, repeat('x', 100) AS pad FROM generate_series(1, 20000) i; ANALYZE people`)

@@ -21,9 +21,9 @@ func options(t *testing.T) Options {
 	}
 }
 
-// nap is an experiment of whose ways one cannot be quick. A busy machine makes the other as slow
+// sleepExperiments is an experiment of whose ways one cannot be quick. A busy machine makes the other as slow
 // as it likes, so only that bound tells them apart.
-func nap([]string) []Experiment {
+func sleepExperiments([]string) []Experiment {
 	return []Experiment{{
 		Name: "nap", Setup: `CREATE TABLE t AS SELECT i FROM generate_series(0, 99) i`,
 		Args: func(rnd *rand.Rand) []any { return []any{rnd.IntN(100)} },
@@ -43,7 +43,7 @@ func checkEmpty(t *testing.T, dir string) {
 func TestRun(t *testing.T) {
 	t.Parallel()
 	o := options(t)
-	report, err := run(t.Context(), o, nap)
+	report, err := run(t.Context(), o, sleepExperiments)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestRun_leavesNothingWhenInterrupted(t *testing.T) {
 			interrupt()
 		}
 	})
-	if _, err := run(ctx, o, nap); !errors.Is(err, context.Canceled) {
+	if _, err := run(ctx, o, sleepExperiments); !errors.Is(err, context.Canceled) {
 		t.Errorf("it ended with %v", err)
 	}
 	checkEmpty(t, o.Dir)

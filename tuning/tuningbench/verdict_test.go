@@ -8,7 +8,7 @@ import (
 )
 
 // sides that differ: B takes factor times as long as A. Each round has a pace of its own.
-func drawn(rnd *rand.Rand, rounds int, factor float64) [sides][]sample {
+func randomSamples(rnd *rand.Rand, rounds int, factor float64) [sides][]sample {
 	var out [sides][]sample
 	for r := range rounds {
 		pace := math.Exp(0.1 * rnd.NormFloat64())
@@ -29,7 +29,7 @@ func verdicts(factor float64) map[Verdict]int {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	got := map[Verdict]int{Helps: 0, Harms: 0, NoEffect: 0, TooLittle: 0}
 	for range runs {
-		e := estimateEffects(drawn(rnd, 6, factor), 6, rnd)[0]
+		e := estimateEffects(randomSamples(rnd, 6, factor), 6, rnd)[0]
 		got[e.verdict(6)]++
 	}
 	return got
@@ -96,7 +96,7 @@ func TestQuantiles(t *testing.T) {
 
 func TestEstimateEffects_isDeterministicPerSeed(t *testing.T) {
 	t.Parallel()
-	of := drawn(rand.New(rand.NewPCG(3, 4)), 6, 0.9)
+	of := randomSamples(rand.New(rand.NewPCG(3, 4)), 6, 0.9)
 	first, again := estimateEffects(of, 6, rand.New(rand.NewPCG(5, 6))), estimateEffects(of, 6, rand.New(rand.NewPCG(5, 6)))
 	for i := range first {
 		if first[i] != again[i] {

@@ -11,7 +11,7 @@ import (
 )
 
 // Not in parallel: a program cannot be run while another test's child holds it open for writing.
-func TestWish_Find(t *testing.T) { //nolint:paralleltest // see above
+func TestCriteria_Find(t *testing.T) { //nolint:paralleltest // see above
 	for _, tt := range []struct {
 		debian, has string
 		data, bin   string

@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-func TestWayTo(t *testing.T) {
+func TestChooseRejoinMethod(t *testing.T) {
 	t.Parallel()
 	one := pgcluster.Lineage{{Parent: 1, At: 100, Child: 2}}
 	two := pgcluster.Lineage{{Parent: 1, At: 100, Child: 2}, {Parent: 2, At: 200, Child: 3}}
