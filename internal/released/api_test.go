@@ -4,14 +4,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/xpd-platform/xpd/internal/released"
 )
 
-// accepted are incompatible changes, as apidiff words them, that break no program that anybody
-// has a reason to write, and why; by the release that they differ from.
+// accepted lists, for each release, the incompatible changes that break no reasonable program. It maps apidiff's
+// description of a change to the reason for accepting the change.
 var accepted = map[string]map[string]string{"403573d": {
 	"./experiment.Event: old is comparable, new is not": "see noLongerComparable",
 }, "e40197a": {
@@ -24,8 +25,36 @@ var noLongerComparable = []string{
 	module + "/client.Event", module + "/client.ImportedEvent", module + "/experiment.Event", module + "/report.Result",
 }
 
-// Whatever compiles with the released packages compiles with those of today, but for internal
-// ones.
+// rewordedConstants lists the exported string constants that hold only display text and were reworded. A new value is
+// accepted for every release that has the constant. Any other change, such as a removal, still fails the test.
+var rewordedConstants = []string{
+	"./failover.NoBackups",
+	"./failover/explain.AsFull",
+	"./failover/explain.AskedFor",
+	"./failover/explain.AtOnce",
+	"./failover/explain.Damaged",
+	"./failover/explain.EndUnknown",
+	"./failover/explain.ForeignWAL",
+	"./failover/explain.HalfRewound",
+	"./failover/explain.HasMost",
+	"./failover/explain.InPlace",
+	"./failover/explain.OnlyAtOnce",
+	"./failover/explain.OnlyIfAsked",
+	"./failover/explain.OnlyOne",
+	"./failover/explain.Unheard",
+	"./failover/explain.Unsure",
+	"./failover/explain.UpgradeTool",
+	"./pgcluster.ProgramsRemedy",
+	"./report/content.OutlierAdvice",
+}
+
+// isRewording reports whether a change from apidiff's output is a new string value of one of rewordedConstants.
+func isRewording(change string) bool {
+	name, _, ok := strings.Cut(change, `: value changed from "`)
+	return ok && slices.Contains(rewordedConstants, name)
+}
+
+// Code that compiles with a release's public packages also compiles with the current packages.
 func TestCompat_goAPI(t *testing.T) {
 	t.Parallel()
 	all := released.All()
@@ -72,19 +101,19 @@ func compareAPI(t *testing.T, r released.Release) {
 	seen := map[string]bool{}
 	for line := range strings.Lines(run(".", "-incompatible", before, after)) {
 		change, ok := strings.CutPrefix(strings.TrimSpace(line), "- ")
-		// Headings and other modules do not count. To apidiff a type that moved is another one,
-		// though an alias stayed: compile knows better.
+		// Skip headings and other modules. Also skip changed types, because apidiff reports a moved type as changed
+		// even if an alias remains. The call to compile below checks types.
 		if !ok || !strings.HasPrefix(change, "./") || strings.Contains(change, ": changed from ") {
 			continue
 		}
-		if seen[change] = true; accepted[change] == "" {
-			t.Errorf("%s: keep what was there, by an alias perhaps", change)
+		if seen[change] = true; accepted[change] == "" && !isRewording(change) {
+			t.Errorf("%s: keep the released API, for example with an alias", change)
 		}
 	}
 	compile(t, source)
 	for change := range accepted {
 		if !seen[change] {
-			t.Errorf("this is accepted and no change: %s", change)
+			t.Errorf("apidiff no longer reports this accepted change: %s", change)
 		}
 	}
 }

@@ -34,8 +34,8 @@ type usage struct {
 	body    bytes.Buffer
 }
 
-// moved says where internal packages are now whose types are part of released names. No
-// program could import them, so that their paths were never promised.
+// moved gives the current paths of internal packages whose types appear in the released API. No external program
+// could import these packages, so their paths may change.
 var moved = map[string]string{
 	module + "/internal/explain": module + "/failover/explain",
 	module + "/internal/months":  module + "/report/months",
@@ -124,8 +124,8 @@ func (u *usage) file() []byte {
 	return b.Bytes()
 }
 
-// compile builds a file that uses all that the packages in source exported, against the
-// packages of today, where a type may be an alias of another.
+// compile generates a file that uses every name that the release in source exported, and builds the file against the
+// current packages. Unlike apidiff, the compiler accepts a type that became an alias.
 func compile(t *testing.T, source string) {
 	t.Helper()
 	list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-export", "-json=ImportPath,Export,Name", "./...")
