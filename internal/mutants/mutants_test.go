@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Whoever rewords a line that a mutant replaces changes mutants.txt along.
+// Every mutant matches the current source. If you change a line that a mutant replaces, update mutants.txt.
 func TestMutants_areInTheSource(t *testing.T) {
 	t.Parallel()
 	mutants, err := parseMutants(catalogue)
@@ -31,8 +31,7 @@ func TestMutants_areInTheSource(t *testing.T) {
 	}
 }
 
-// A mutant dies of the tests that fail because of it; tests that fail or wait for ever
-// anyway kill nothing.
+// Only a test that fails because of a mutant kills it. A test that also fails or hangs without the mutant does not.
 func TestRunner(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
@@ -127,7 +126,7 @@ func TestRunner_tables(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Several notice, and run side by side: any may be the first.
+		// Several parallel tests detect the mutant, and any of them may fail first.
 		if test, _, _ := strings.Cut(v.killer, "/"); !regexp.MustCompile(pureSuites()[0].run).MatchString(test) {
 			t.Errorf("%s; want it killed by a table", v)
 		}
