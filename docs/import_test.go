@@ -13,8 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 )
 
-// The first example of the page for imports, pasted into a shell in its order, ends with a
-// report on what the file says.
+// The commands of the import page's first example, run in order in a shell, produce a report on the imported file.
 func TestImport_example(t *testing.T) {
 	t.Parallel()
 	url, dir := apitest.Serve(t, pgtest.New(t)).URL, t.TempDir()

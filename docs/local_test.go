@@ -11,8 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// The vectors were worked out in another language, from the words of the page. An experiment that
-// owns only the slot of a row enrols its unit, and one that splits at its draw tells that.
+// The test vectors were computed in another language from the page's description. An experiment that owns only a row's
+// traffic slot must enroll the row's unit, and a treatment boundary at the row's hash value verifies that value.
 func TestLocal_vectors(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("internals/local-evaluation-protocol.md")

@@ -117,7 +117,7 @@ func TestOrders_lastLoadWins(t *testing.T) {
 		{"first-file-returns", "ann:100 | ann:60 | ben:60 | ann:100", "ann=100", ""},
 		{"first-file-returns-after-two-moves", "ann:100 | ann:60 | ben:60 | ben:50 | cem:50 | ann:100", "ann=100", ""},
 		{"first-buyer-returns-with-a-new-total", "ann:100 | ben:100 | ann:70", "ann=70", ""},
-		{"moved-row-matches-no-buyer", "ann:100 | ben:100 | cem:5:11 | ann:100", "ben=100 cem=5", "the row does not count"},
+		{"moved-row-matches-no-buyer", "ann:100 | ben:100 | cem:5:11 | ann:100", "ben=100 cem=5", "reports ignore the row"},
 		{"total-changes-after-a-refund", "ann:120 | ann:-10:11 | ann:110", "ann=110", "earlier refunds are still subtracted"},
 		{"refund-changes", "ann:120 | ann:-10:11 | ann:-15:11", "ann=120", "both refunds are subtracted"},
 		{"second-refund", "ann:120 | ann:-10:11 | ann:120 ann:-10:11 ann:-15:12", "ann=120", ""},

@@ -221,7 +221,7 @@ func TestAssignments_conflictsCountAsRejects(t *testing.T) {
 	b.expect(`SELECT count(*) FROM exposure`, "2")
 	b.says(b.over(b.Resume(t.Context(), "f", client.FeedResumption{})).State, "waiting")
 	b.expect(`SELECT count(*) FROM exposure`, "3")
-	b.expect(`SELECT line, reason FROM feed_reject ORDER BY 1`, `4,"conflict: has a" 5,"unknown treatment c"`)
+	b.expect(`SELECT line, reason FROM feed_reject ORDER BY 1`, `4,"conflict: the unit already has the treatment a" 5,"unknown treatment c"`)
 }
 
 func TestAttributes(t *testing.T) {

@@ -57,7 +57,7 @@ func read(t *testing.T, from string, change ...func(*source.Options)) string {
 	return strings.Join(all, " ")
 }
 
-func TestFolder(t *testing.T) {
+func TestDirectory(t *testing.T) {
 	t.Parallel()
 	dir, own := t.TempDir(), t.TempDir()
 	for _, name := range []string{"a.csv", "a.done", "b.csv", "c.csv.part", "~$b.csv", ".hidden/d.csv", "day=1/e.parquet", "day=1/_SUCCESS", "day=2/f.parquet", "links/.keep"} {

@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// faultTest is a test of one of the design's faults.
+// faultTest describes a test that injects one of the faults in docs/internals/testing.md.
 type faultTest struct {
 	where string // as docs/internals/testing.md calls it
 	slow  bool   // make test-cluster leaves it out
@@ -26,8 +26,8 @@ var (
 	faultName = regexp.MustCompile(`^TestF\d\d_`)
 )
 
-// docs/internals/testing.md says which tests show each fault of the design, where they run and
-// which of them take long. It names all of them, and nobody looks for one in vain.
+// The fault table in docs/internals/testing.md lists every fault test and no other, and states correctly where each
+// test runs and whether it is slow.
 func TestFaultTable(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../docs/internals/testing.md")
@@ -54,7 +54,7 @@ func TestFaultTable(t *testing.T) {
 		for _, cell := range cells {
 			name := "Test" + cell[2]
 			if cell[1] != "Test" { // shortened: the start is that of the one before
-				name = ending(tests, prefix, cell[2])
+				name = findUniqueTest(tests, prefix, cell[2])
 			}
 			test, ok := tests[name]
 			switch {
@@ -80,8 +80,8 @@ func TestFaultTable(t *testing.T) {
 	}
 }
 
-// ending returns the only name that begins and ends so, or "".
-func ending(tests map[string]faultTest, prefix, suffix string) string {
+// findUniqueTest returns the only test name with the given prefix and suffix, or "" if no unique name matches.
+func findUniqueTest(tests map[string]faultTest, prefix, suffix string) string {
 	var found []string
 	for name := range tests {
 		if strings.HasPrefix(name, prefix) && strings.HasSuffix(name, suffix) {

@@ -12,8 +12,7 @@ import (
 	"testing"
 )
 
-// maxLines bounds a Go file, tests too. It counts all lines, as wc -l does:
-// blank lines and comments are read as well.
+// maxLines limits the length of a Go file, including test files. Blank lines and comments count, as with wc -l.
 const maxLines = 500
 
 // vague are the package names that say nothing about what a package provides.
@@ -24,7 +23,7 @@ var vague = []string{
 
 func TestPackageNames(t *testing.T) {
 	t.Parallel()
-	for _, p := range list(t) {
+	for _, p := range listPackages(t) {
 		for _, name := range []string{p.Name, path.Base(p.ImportPath)} {
 			if slices.Contains(vague, name) {
 				t.Errorf("%s: name a package by what it provides, not %q", p.ImportPath, name)
@@ -36,7 +35,7 @@ func TestPackageNames(t *testing.T) {
 
 func TestFileLengths(t *testing.T) {
 	t.Parallel()
-	for _, p := range list(t) {
+	for _, p := range listPackages(t) {
 		for _, file := range slices.Concat(p.GoFiles, p.IgnoredGoFiles, p.TestGoFiles, p.XTestGoFiles) {
 			text, err := os.ReadFile(filepath.Join(p.Dir, file))
 			if err != nil {
@@ -53,8 +52,8 @@ func TestFileLengths(t *testing.T) {
 // needs no import.
 func TestDomainStartsNoGoroutine(t *testing.T) {
 	t.Parallel()
-	for _, p := range list(t) {
-		if !isPure(local(p.ImportPath)) {
+	for _, p := range listPackages(t) {
+		if !isPure(relativeDir(p.ImportPath)) {
 			continue
 		}
 		files := token.NewFileSet()

@@ -1,6 +1,5 @@
-// Package archtest holds the tests that keep the module in the shape its design
-// gives it: who may import whom, how packages are named, how long a file may get.
-// It has no code of its own and nothing imports it.
+// Package archtest checks the module's architecture: allowed imports, package names and file lengths.
+// It contains only tests.
 package archtest
 
 import (
@@ -19,14 +18,13 @@ import (
 
 const module = "github.com/xpd-platform/xpd"
 
-// floors are the top-level folders, the lowest first. Nobody imports upward: a package imports
-// from its own folder and from those before it.
-var floors = []string{
+// dependencyOrder lists the top-level directories in dependency order. A package may import only from its own top-level
+// directory and from earlier ones.
+var dependencyOrder = []string{
 	"internal", "migrations", "pgcluster", "experiment", "stats", "tabular", "failover", "notify", "pipeline", "tuning", "report", "api", "client", "feed", "recommend", "console", "simulation", "cmd",
 }
 
-// pure are the domain packages. They import each other, gonum and the standard library without
-// its effects.
+// pure lists the domain packages. They may import each other, gonum, and standard packages without side effects.
 var pure = []string{
 	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/clientinput", "experiment/wire", "failover", "failover/explain", "failover/wire", "internal/backoff", "internal/finding", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
 	"tuning", "tuning/activity", "tuning/checks", "tuning/internal/redundant", "tuning/queries", "simulation/oracle", "simulation/world",
@@ -42,8 +40,8 @@ var effects = []string{
 	"os/signal", "os/user", "runtime", "sync", "sync/atomic", "syscall", "unsafe",
 }
 
-// listed is the part of go list's description of a package that the tests read.
-type listed struct {
+// listedPackage is the part of go list's description of a package that the tests read.
+type listedPackage struct {
 	ImportPath string
 	Name       string
 	Dir        string
@@ -52,10 +50,9 @@ type listed struct {
 	GoFiles, IgnoredGoFiles, TestGoFiles, XTestGoFiles []string
 }
 
-// list returns every package of the module, including the packages
-// that do not compile: the build says so itself. It reads no version control: git
-// may refuse to, in a checkout that another user owns.
-func list(t *testing.T) []listed {
+// listPackages returns every package of the module, including packages that do not compile. It disables VCS stamping,
+// because Git may refuse to read a checkout that another user owns.
+func listPackages(t *testing.T) []listedPackage {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", "list", "-e", "-buildvcs=false", "-json", module+"/...")
 	var stderr strings.Builder
@@ -64,9 +61,9 @@ func list(t *testing.T) []listed {
 	if err != nil {
 		t.Fatalf("go list: %v\n%s", err, stderr.String())
 	}
-	var pkgs []listed
+	var pkgs []listedPackage
 	for dec := json.NewDecoder(bytes.NewReader(out)); ; {
-		var p listed
+		var p listedPackage
 		err := dec.Decode(&p)
 		if errors.Is(err, io.EOF) {
 			break
@@ -76,7 +73,7 @@ func list(t *testing.T) []listed {
 		}
 		pkgs = append(pkgs, p)
 	}
-	if !slices.ContainsFunc(pkgs, func(p listed) bool { return p.ImportPath == module+"/internal/archtest" }) {
+	if !slices.ContainsFunc(pkgs, func(p listedPackage) bool { return p.ImportPath == module+"/internal/archtest" }) {
 		t.Fatalf("go list did not even find this package among %d", len(pkgs))
 	}
 	return pkgs
@@ -85,7 +82,7 @@ func list(t *testing.T) []listed {
 // Run it with -count=1: Go's test cache does not see the files that go list reads.
 func TestImports(t *testing.T) {
 	t.Parallel()
-	for _, p := range list(t) {
+	for _, p := range listPackages(t) {
 		for _, complaint := range checkPackage(p) {
 			t.Error(complaint)
 		}
@@ -106,27 +103,27 @@ func TestClientHasFewDependencies(t *testing.T) {
 			"github.com/prometheus/common", "github.com/prometheus/procfs", "golang.org/x/sys", "google.golang.org/protobuf",
 		},
 	}
-	for _, p := range list(t) {
-		modules, limited := allowed[local(p.ImportPath)]
+	for _, p := range listPackages(t) {
+		modules, limited := allowed[relativeDir(p.ImportPath)]
 		if !limited {
 			continue
 		}
 		for _, dep := range p.Deps {
 			isAllowed := slices.ContainsFunc(modules, func(m string) bool { return strings.HasPrefix(dep+"/", m+"/") })
-			if !isStandard(dep) && local(dep) == "" && !isAllowed {
+			if !isStandard(dep) && relativeDir(dep) == "" && !isAllowed {
 				t.Errorf("%s links %s", p.ImportPath, dep)
 			}
 		}
 	}
 }
 
-// checkPackage returns what is wrong with the place and the imports of p. Tests
-// may import more than the code beside them: real neighbours, whole daemons.
-func checkPackage(p listed) []string {
+// checkPackage returns the violations in the location and imports of p. Imports of test files are exempt, because
+// tests may use real adapters and complete daemons.
+func checkPackage(p listedPackage) []string {
 	var bad []string
-	from := local(p.ImportPath)
-	if len(p.GoFiles) > 0 && floor(from) < 0 {
-		bad = append(bad, fmt.Sprintf("%s: not in a top-level folder that the design knows", p.ImportPath))
+	from := relativeDir(p.ImportPath)
+	if len(p.GoFiles) > 0 && dependencyRank(from) < 0 {
+		bad = append(bad, fmt.Sprintf("%s: not in a known top-level directory", p.ImportPath))
 	}
 	for _, imp := range p.Imports {
 		if why := checkImport(from, imp); why != "" {
@@ -138,14 +135,14 @@ func checkPackage(p listed) []string {
 
 // checkImport returns why the package in folder from must not import imp, or "".
 func checkImport(from, imp string) string {
-	to := local(imp)
+	to := relativeDir(imp)
 	switch {
-	case floor(to) > floor(from) && !namesNodes(from, to) && !aliasesTypes(from, to):
+	case dependencyRank(to) > dependencyRank(from) && !namesNodes(from, to) && !aliasesTypes(from, to):
 		return "nobody imports upward"
 	case to == "internal/pgtest" && !strings.HasSuffix(from, "/apitest") && !strings.HasSuffix(from, "/storetest"), to == "internal/route/openapitest":
 		return "only tests may use test support"
-	case siblings(from, to) && from != "tuning/tuningbench": // a laboratory, which measures with the adapters
-		return "adapters of one domain package do not know each other"
+	case areSiblingAdapters(from, to) && from != "tuning/tuningbench": // a laboratory, which measures with the adapters
+		return "adapters of one domain package must not import each other"
 	case from == "simulation/oracle" && (to == "experiment" || to == "stats"):
 		return "the oracle must not know how the product decides"
 	case (from == "feed" || from == "recommend") && to == "client":
@@ -160,8 +157,8 @@ func checkImport(from, imp string) string {
 	return ""
 }
 
-// floor is below 0 for what is in none of the floors.
-func floor(folder string) int { return slices.Index(floors, firstFolder(folder)) }
+// dependencyRank returns the index in dependencyOrder of a package's top-level directory, or -1 if it is not listed.
+func dependencyRank(folder string) int { return slices.Index(dependencyOrder, topLevelDir(folder)) }
 
 func isPure(folder string) bool { return slices.Contains(pure, folder) }
 
@@ -175,17 +172,16 @@ func namesNodes(from, to string) bool {
 	return to == "pgcluster" && (from == "internal/access" || from == "internal/certs" || from == "internal/finding")
 }
 
-// siblings reports whether a and b lie in two different sub-folders of one
-// domain package. What is in its internal folder, or as pure as itself, is there for all of them.
-func siblings(a, b string) bool {
+// areSiblingAdapters reports whether a and b are in different subdirectories of one domain package. Internal and pure
+// subpackages are shared by all adapters, so they do not count.
+func areSiblingAdapters(a, b string) bool {
 	parentA, restA, okA := strings.Cut(a, "/")
 	parentB, restB, okB := strings.Cut(b, "/")
-	return okA && okB && isPure(parentA) && !isPure(b) && parentA == parentB && firstFolder(restA) != firstFolder(restB) && firstFolder(restB) != "internal"
+	return okA && okB && isPure(parentA) && !isPure(b) && parentA == parentB && topLevelDir(restA) != topLevelDir(restB) && topLevelDir(restB) != "internal"
 }
 
-// local returns the folder, below the module's root, of a package of this module,
-// and "" for the root and for packages of others.
-func local(importPath string) string {
+// relativeDir returns a package's directory relative to the module root, or "" for the root and for other modules.
+func relativeDir(importPath string) string {
 	folder, _ := strings.CutPrefix(importPath, module+"/")
 	if folder == importPath {
 		return ""
@@ -195,10 +191,10 @@ func local(importPath string) string {
 
 // isStandard holds because every other import path starts with a host name.
 func isStandard(imp string) bool {
-	return !strings.Contains(firstFolder(imp), ".")
+	return !strings.Contains(topLevelDir(imp), ".")
 }
 
-func firstFolder(path string) string {
+func topLevelDir(path string) string {
 	first, _, _ := strings.Cut(path, "/")
 	return first
 }
@@ -209,24 +205,24 @@ func TestCheckPackage(t *testing.T) {
 	const m = module + "/"
 	tests := []struct {
 		name string
-		pkg  listed
+		pkg  listedPackage
 		want []string
 	}{
 		{
 			name: "an adapter imports its parent, another domain and a library",
-			pkg:  listed{ImportPath: m + "failover/controller", Imports: []string{m + "failover", m + "pgcluster", "log/slog", "github.com/hashicorp/raft"}},
+			pkg:  listedPackage{ImportPath: m + "failover/controller", Imports: []string{m + "failover", m + "pgcluster", "log/slog", "github.com/hashicorp/raft"}},
 		},
 		{
 			name: "allowed edges of domain packages",
-			pkg:  listed{ImportPath: m + "failover", Imports: []string{m + "pgcluster", "slices"}},
+			pkg:  listedPackage{ImportPath: m + "failover", Imports: []string{m + "pgcluster", "slices"}},
 		},
 		{
 			name: "stats may use gonum",
-			pkg:  listed{ImportPath: m + "stats", Imports: []string{"gonum.org/v1/gonum/stat/distuv"}},
+			pkg:  listedPackage{ImportPath: m + "stats", Imports: []string{"gonum.org/v1/gonum/stat/distuv"}},
 		},
 		{
 			name: "stats may use nothing else",
-			pkg:  listed{ImportPath: m + "stats", Imports: []string{"gonum.org/v1/plot", m + "pgcluster/pool"}},
+			pkg:  listedPackage{ImportPath: m + "stats", Imports: []string{"gonum.org/v1/plot", m + "pgcluster/pool"}},
 			want: []string{
 				"stats imports gonum.org/v1/plot: domain packages import no adapter and no library",
 				"stats imports " + m + "pgcluster/pool: domain packages import no adapter and no library",
@@ -234,71 +230,71 @@ func TestCheckPackage(t *testing.T) {
 		},
 		{
 			name: "the vocabulary imports a domain package",
-			pkg:  listed{ImportPath: m + "pgcluster", Imports: []string{m + "failover"}},
+			pkg:  listedPackage{ImportPath: m + "pgcluster", Imports: []string{m + "failover"}},
 			want: []string{"pgcluster imports " + m + "failover: nobody imports upward"},
 		},
 		{
 			name: "a domain package imports its own adapter",
-			pkg:  listed{ImportPath: m + "experiment", Imports: []string{m + "experiment/pgstore"}},
+			pkg:  listedPackage{ImportPath: m + "experiment", Imports: []string{m + "experiment/pgstore"}},
 			want: []string{"experiment imports " + m + "experiment/pgstore: domain packages import no adapter and no library"},
 		},
 		{
 			name: "a domain package does input and output",
-			pkg:  listed{ImportPath: m + "tuning", Imports: []string{"os"}},
+			pkg:  listedPackage{ImportPath: m + "tuning", Imports: []string{"os"}},
 			want: []string{"tuning imports os: domain packages take time, randomness and observations as arguments"},
 		},
 		{
 			name: "an adapter imports its sibling's insides",
-			pkg:  listed{ImportPath: m + "pgcluster/pool", Imports: []string{m + "pgcluster/agent/postmaster"}},
-			want: []string{"pgcluster/pool imports " + m + "pgcluster/agent/postmaster: adapters of one domain package do not know each other"},
+			pkg:  listedPackage{ImportPath: m + "pgcluster/pool", Imports: []string{m + "pgcluster/agent/postmaster"}},
+			want: []string{"pgcluster/pool imports " + m + "pgcluster/agent/postmaster: adapters of one domain package must not import each other"},
 		},
 		{
-			name: "an adapter imports what is there for all adapters",
-			pkg:  listed{ImportPath: m + "pgcluster/agent", Imports: []string{m + "pgcluster/internal/wal"}},
+			name: "an adapter imports a shared package",
+			pkg:  listedPackage{ImportPath: m + "pgcluster/agent", Imports: []string{m + "pgcluster/internal/wal"}},
 		},
 		{
-			name: "what is there for all adapters imports one of them",
-			pkg:  listed{ImportPath: m + "pgcluster/internal/wal", Imports: []string{m + "pgcluster/agent"}},
-			want: []string{"pgcluster/internal/wal imports " + m + "pgcluster/agent: adapters of one domain package do not know each other"},
+			name: "a shared package imports an adapter",
+			pkg:  listedPackage{ImportPath: m + "pgcluster/internal/wal", Imports: []string{m + "pgcluster/agent"}},
+			want: []string{"pgcluster/internal/wal imports " + m + "pgcluster/agent: adapters of one domain package must not import each other"},
 		},
 		{
 			name: "a package imports its own sub-folder, tests import a sibling",
-			pkg: listed{
+			pkg: listedPackage{
 				ImportPath: m + "failover/raftstore", Imports: []string{m + "failover/raftstore/wire"},
 				XTestImports: []string{m + "failover/controller", m + "internal/pgtest", m + "cmd/xpd/internal/daemon"},
 			},
 		},
 		{
 			name: "production code uses test support",
-			pkg:  listed{ImportPath: m + "simulation", Imports: []string{m + "internal/pgtest"}},
+			pkg:  listedPackage{ImportPath: m + "simulation", Imports: []string{m + "internal/pgtest"}},
 			want: []string{"simulation imports " + m + "internal/pgtest: only tests may use test support"},
 		},
 		{
 			name: "what everybody uses imports one of its users",
-			pkg:  listed{ImportPath: m + "internal/access", Imports: []string{m + "pgcluster", m + "experiment"}},
+			pkg:  listedPackage{ImportPath: m + "internal/access", Imports: []string{m + "pgcluster", m + "experiment"}},
 			want: []string{"internal/access imports " + m + "experiment: nobody imports upward"},
 		},
 		{
 			name: "the oracle asks the product",
-			pkg:  listed{ImportPath: m + "simulation/oracle", Imports: []string{m + "client", m + "experiment"}},
+			pkg:  listedPackage{ImportPath: m + "simulation/oracle", Imports: []string{m + "client", m + "experiment"}},
 			want: []string{"simulation/oracle imports " + m + "experiment: the oracle must not know how the product decides"},
 		},
 		{
 			name: "commands are imported",
-			pkg:  listed{ImportPath: m + "client", Imports: []string{m + "cmd/xpd"}},
+			pkg:  listedPackage{ImportPath: m + "client", Imports: []string{m + "cmd/xpd"}},
 			want: []string{
 				"client imports " + m + "cmd/xpd: nobody imports upward",
 			},
 		},
 		{
-			name: "a top-level folder that the design does not know",
-			pkg:  listed{ImportPath: m + "pkg/retry", GoFiles: []string{"retry.go"}},
-			want: []string{m + "pkg/retry: not in a top-level folder that the design knows"},
+			name: "an unknown top-level directory",
+			pkg:  listedPackage{ImportPath: m + "pkg/retry", GoFiles: []string{"retry.go"}},
+			want: []string{m + "pkg/retry: not in a known top-level directory"},
 		},
 		{
 			name: "a package in the root",
-			pkg:  listed{ImportPath: module, GoFiles: []string{"xpd.go"}},
-			want: []string{module + ": not in a top-level folder that the design knows"},
+			pkg:  listedPackage{ImportPath: module, GoFiles: []string{"xpd.go"}},
+			want: []string{module + ": not in a known top-level directory"},
 		},
 	}
 	for _, tt := range tests {

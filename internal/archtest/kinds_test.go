@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Code that asks for a kind of metric by its name treats the next kind wrongly, and fails no test.
+// Code must check a metric kind's traits, not its name. A check by name would mishandle a new kind without failing a test.
 func TestMetricKindsAreCheckedThroughTraits(t *testing.T) {
 	t.Parallel()
 	var names []string
@@ -18,7 +18,7 @@ func TestMetricKindsAreCheckedThroughTraits(t *testing.T) {
 		names = append(names, strings.ReplaceAll(string(k.Kind), "_", ""))
 	}
 	byName := regexp.MustCompile(`(?:[=!]=|case) (?:experiment\.)?Metric(?i:` + strings.Join(names, "|") + `)\b`)
-	for _, p := range list(t) {
+	for _, p := range listPackages(t) {
 		for _, file := range p.GoFiles {
 			text, err := os.ReadFile(filepath.Join(p.Dir, file))
 			if err != nil {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// A node puts all OpenAPI files into one, and does not start if two describe one name.
-// Generators make a type of each component, so a schema and a parameter may not share one either.
+// A node merges all OpenAPI files, and fails to start if two define the same name. Code generators create a type for
+// each component, so a schema and a parameter must not share a name either.
 func TestOpenAPI_names(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("../../*/*/*openapi*.json")

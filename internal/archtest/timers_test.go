@@ -8,8 +8,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// TestTimers holds together what decides when a silent primary is lost: the bounds of failover,
-// and what people may make of PostgreSQL's settings.
+// TestTimers checks that the failover timeouts, which decide when an unreachable primary is replaced, are consistent
+// with the allowed ranges of PostgreSQL's settings.
 func TestTimers(t *testing.T) {
 	t.Parallel()
 	p := failover.DefaultPolicy()

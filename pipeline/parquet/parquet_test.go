@@ -231,7 +231,7 @@ func TestOpen_errorsGiveAdvice(t *testing.T) {
 	}
 }
 
-func TestOpen_takesTheHostsRoleOnlyIfAsked(t *testing.T) { //nolint:paralleltest // it sets the environment
+func TestOpen_usesTheHostRoleOnlyIfConfigured(t *testing.T) { //nolint:paralleltest // it sets the environment
 	var asked atomic.Int32
 	var signed atomic.Value
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
