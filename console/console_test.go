@@ -33,10 +33,10 @@ func (b *browser) send(path string, form url.Values) *httptest.ResponseRecorder 
 	return b.do(r)
 }
 
-// inline finds what a strict policy forbids, and what others have written as markup.
+// inline matches markup that a strict Content Security Policy forbids, and unescaped user input.
 var inline = regexp.MustCompile(`(?i)<script>|<script [^>]*>[^<]|<style|\sstyle=|\son[a-z]+=|javascript:|https?://|ZgotmplZ`)
 
-// Every page is there, holds no markup that users wrote, and keeps to its own policy.
+// Every page renders, escapes user input, and complies with its Content Security Policy.
 func TestPages(t *testing.T) {
 	t.Parallel()
 	api := newService(t)
@@ -46,7 +46,7 @@ func TestPages(t *testing.T) {
 		"/console/experiments?state=draft":         {"No experiments match"},
 		"/console/experiments?q=nothing":           {"No experiments match"},
 		"/console/experiments/button":              {"green is ahead", "▲", "+30 %", "+10 % to +50 %", "12.35 EUR", "Started", "country == \"DE\"", "340 (34.5 %)", "43 % continued", "View daily history"},
-		"/console/experiments/button/history":      {"by the end of 12 May 2026 it could not be chance", "24 May 2026: +30.7 %, +", "New users", "funnel"},
+		"/console/experiments/button/history":      {"A sample ratio mismatch (SRM) was first detected at the end of 12 May 2026", "24 May 2026: +30.7 %, +", "New users", "funnel"},
 		"/console/experiments/button/summary":      {"1,975 exposed, 43 active today", "SRM check passed"},
 		"/console/experiments/button?part=1":       {"green is ahead"},
 		"/console/experiments/button/edit":         {"Preview changes", "view, cart", "Team <script>"},
@@ -59,7 +59,7 @@ func TestPages(t *testing.T) {
 		"/console/cluster":                         {"tolerates the loss of any single node", "n2 becomes primary", "its disk is full", "n2 → n1"},
 		"/console/top":                             {"a lock queue on n1", "pg_terminate_backend(7)", "75 %", "blocked by 8", "idle in transaction, 1 hour", "its disk is full", "no response within 5s"},
 		"/console/cluster/now":                     {"n2 becomes primary"},
-		"/console/cluster/reach":                   {"PostgreSQL unreachable", "no response", "its xpd does not answer pgctl"},
+		"/console/cluster/reach":                   {"PostgreSQL unreachable", "no response", "xpd does not respond to pgctl"},
 		"/console/cluster/switchover?to=n2":        {"hands over to <b>n2</b>"},
 		"/console/experiments/button?done=created": {"No unit is enrolled until you start the experiment"},
 	} {
@@ -97,7 +97,7 @@ func shows(t *testing.T, page string, want ...string) {
 	}
 }
 
-// keep writes pages to the folder that CONSOLE_PAGES names, for people to look at.
+// keep writes a page to the directory that CONSOLE_PAGES names, for manual inspection.
 func keep(t *testing.T, path, body string) {
 	t.Helper()
 	if dir := os.Getenv("CONSOLE_PAGES"); dir != "" {
@@ -133,7 +133,7 @@ func TestSignIn(t *testing.T) {
 		t.Fatalf("sent to %q", to)
 	}
 	b.get("/console/sign-in")
-	if w := b.send("/console/sign-in", url.Values{"token": {"xpd_bad"}}); w.Code != http.StatusUnprocessableEntity || !strings.Contains(w.Body.String(), "This token is not known here") {
+	if w := b.send("/console/sign-in", url.Values{"token": {"xpd_bad"}}); w.Code != http.StatusUnprocessableEntity || !strings.Contains(w.Body.String(), "Unknown token: the token is mistyped or has been revoked") {
 		t.Errorf("a wrong token: %d %s", w.Code, w.Body)
 	}
 	if w := b.send("/console/sign-in", url.Values{"token": {"two words"}}); w.Code != http.StatusUnprocessableEntity {
@@ -170,7 +170,7 @@ func TestSignIn(t *testing.T) {
 	}
 }
 
-// Whom the proxy in front names needs no token, and is nobody else; others are not believed.
+// A user whom the trusted proxy authenticates needs no token and cannot act as another user. Other senders are not trusted.
 func TestSignIn_byProxy(t *testing.T) {
 	t.Parallel()
 	proxy, err := access.ParseProxy([]string{"10.0.0.9"}, "X-Forwarded-User", []string{"experimenter"})
@@ -218,7 +218,7 @@ func TestCrossSiteLinks(t *testing.T) {
 	}
 }
 
-// A form from elsewhere changes nothing.
+// A cross-site form submission changes nothing.
 func TestCSRF(t *testing.T) {
 	t.Parallel()
 	api := newService(t)

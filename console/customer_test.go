@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// A customer's orders come to what they do in reports.
+// The customer page computes order totals by the same rules as reports.
 func TestCustomer_browserCannotCancelOrder(t *testing.T) {
 	t.Parallel()
 	api := newService(t)
@@ -20,7 +20,7 @@ func TestCustomer_browserCannotCancelOrder(t *testing.T) {
 	shows(t, newBrowser(t, api).get("/console/customers?type=user&id=ann").Body.String(), "12.99 EUR", "partly refunded", "ignored because a more trusted sender")
 }
 
-// A customer's page says what the shop is answered now, once for each experiment.
+// The customer page shows the treatment that the application currently gets, once for each experiment.
 func TestCustomer_currentTreatments(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
@@ -34,6 +34,6 @@ func TestCustomer_currentTreatments(t *testing.T) {
 	}
 	s.expose(t, "again", "new", daysAgo(1), "ann")
 	gets, _, _ := strings.Cut(s.read("/console/customers?id=ann"), "Timeline")
-	has(t, gets, "again new Was drawn into it by chance", "shipped new It is over, and this was shipped to everybody.", "stopped none It was stopped.")
+	has(t, gets, "again new The unit was randomly assigned to this treatment", "stopped none The experiment was stopped.", "shipped new The experiment has ended, and this treatment was shipped to everyone.")
 	lacks(t, gets, "old")
 }

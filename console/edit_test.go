@@ -25,7 +25,7 @@ func filled(more url.Values) url.Values {
 	return form
 }
 
-// What is wrong is said at the field that it is about, in the words of the API.
+// Each validation error appears at its form field, with the API's message.
 func TestCreate_problems(t *testing.T) {
 	t.Parallel()
 	api := newService(t)
@@ -38,18 +38,18 @@ func TestCreate_problems(t *testing.T) {
 		"a word as weight":     {url.Values{"treatments[1].weight": {"many"}}, "treatments[1].weight", "Must be a whole number."},
 		"too heavy":            {url.Values{"treatments[1].weight": {"9999999"}}, "treatments[1].weight", "Must be between 0 and 1000000."},
 		"a name twice":         {url.Values{"treatments[1].key": {"old"}}, "treatments[1].key", "Is used twice."},
-		"no control":           {url.Values{"control": {"7"}}, "treatments", "Exactly one must be the control."},
-		"a value's name":       {url.Values{"treatments[0].values": {"a b: 1"}}, "treatments[0].values", "Name"},
+		"no control":           {url.Values{"control": {"7"}}, "treatments", "Exactly one treatment must be the control."},
+		"a value's name":       {url.Values{"treatments[0].values": {"a b: 1"}}, "treatments[0].values", "The name"},
 		"no window":            {url.Values{"metrics[0].kind": {"retention"}}, "metrics[0].window.from_hours", "Is required"},
 		"too much":             {url.Values{"layer": {"page"}}, "slots", "Only 50 % of this layer is free. Other experiments use the rest."},
 		"no share":             {url.Values{"slots": {""}}, "slots", "Must be between 0.01 and 100."},
 		"thousands or not":     {url.Values{"slots": {"1,000"}}, "slots", "Enter the number without a comma (1000)"},
-		"by the API":           {url.Values{"eligible": {`beta "<script>"`}}, "eligible", "Line 1, column 6: &#34;&lt;script&gt;&#34; does not belong here"},
+		"by the API":           {url.Values{"eligible": {`beta "<script>"`}}, "eligible", "Line 1, column 6: unexpected &#34;&lt;script&gt;&#34;"},
 		"two lines":            {url.Values{"owner": {"a\x00b"}}, "owner", "Must be one line"},
 		"a long step":          {url.Values{"ramp[0].at": {"2026-05-04T08:00"}, "ramp[0].slots": {"100.5"}}, "ramp[0].slots", "Must be between 0.01 and 100, the experiment&#39;s traffic share"},
 		"no time of it":        {url.Values{"ramp[0].at": {""}, "ramp[0].slots": {"5"}}, "ramp[0].at", "Is required."},
-		"itself":               {url.Values{"requires[0].experiment": {"fresh"}}, "requires[0].experiment", "Is the experiment itself."},
-		"one level":            {url.Values{"factors[0].name": {"n"}, "factors[0].levels": {"1"}}, "factors[0].levels", "Must be at least 2."},
+		"itself":               {url.Values{"requires[0].experiment": {"fresh"}}, "requires[0].experiment", "An experiment cannot be its own prerequisite."},
+		"one level":            {url.Values{"factors[0].name": {"n"}, "factors[0].levels": {"1"}}, "factors[0].levels", "Must have at least 2 levels."},
 		"no cell":              {url.Values{"factors[0].name": {"button"}, "factors[0].levels": {"1\n2"}}, "factors", "Each treatment must be one combination"},
 		"a key that is taken":  {url.Values{"key": {""}, "name": {"Button"}}, "key", "An experiment with the key button already exists"},
 		"no Latin letter":      {url.Values{"key": {""}, "name": {"按钮"}}, "key", "No key can be derived"},
@@ -57,7 +57,7 @@ func TestCreate_problems(t *testing.T) {
 		"an unknown field":     {url.Values{"more": {"\r\nbucketing:\r\n  method: unleash\r\n  sead: x"}}, "more", "Line 4: sead"},
 		"wrong in the text":    {url.Values{"more": {"aa: false\nmax_units: -1"}}, "more", "Line 2: max_units: must not be below 0."},
 		"wrong by the text":    {url.Values{"more": {"aa: true"}}, "treatments[1].values", "Must be the same"},
-		"no YAML":              {url.Values{"more": {"aa: false\n\tmax_units: 1"}}, "more", "Line 2: is indented with a tab"},
+		"no YAML":              {url.Values{"more": {"aa: false\n\tmax_units: 1"}}, "more", "Line 2: the line is indented with a tab"},
 		"the text, by the API": {url.Values{"more": {"aa: false\neligible: a b"}}, "more", "Line 2: eligible:"},
 		"beside the text":      {url.Values{"more": {"aa: false"}, "treatments[1].weight": {"9999999"}}, "treatments[1].weight", "Must be between"},
 		"a strange time":       {url.Values{"start": {"tomorrow"}}, "start", "Must be a date and time"},
@@ -111,7 +111,7 @@ func TestCreate(t *testing.T) {
 	}
 }
 
-// What the API refuses because of its bias can be insisted on.
+// The user can override the API's refusal of a change that biases the results.
 func TestChange_bias(t *testing.T) {
 	t.Parallel()
 	api := newService(t)
@@ -134,7 +134,7 @@ func TestChange_bias(t *testing.T) {
 // A form that is sent as it was shown changes nothing, whatever an experiment has.
 func TestChange_nothing(t *testing.T) {
 	t.Parallel()
-	whole, same := reflect.ValueOf(wholeDefinition("whole")), reflect.ValueOf(wholeDefinition("same"))
+	whole, same := reflect.ValueOf(fullDefinition("whole")), reflect.ValueOf(fullDefinition("same"))
 	for i := range whole.NumField() {
 		if whole.Field(i).IsZero() && same.Field(i).IsZero() {
 			t.Errorf("wholeDefinition lacks %s", whole.Type().Field(i).Name)
@@ -145,7 +145,7 @@ func TestChange_nothing(t *testing.T) {
 	for _, key := range []string{"whole", "same"} {
 		_, err := api.store.CreateLayer(t.Context(), experiment.Layer{Key: key, UnitType: "user"})
 		check(t, err)
-		api.start(t, wholeDefinition(key))
+		api.start(t, fullDefinition(key))
 		was, err := api.store.Experiment(t.Context(), key)
 		check(t, err)
 		path := "/console/experiments/" + key + "/edit"
@@ -204,7 +204,7 @@ func textOf(n *html.Node) string {
 	return b.String()
 }
 
-// The slower of two editors sees what the form would do to the experiment as it is now, and may go on.
+// The second of two concurrent editors sees a preview against the current version, and can still save.
 func TestChange_concurrentEdit(t *testing.T) {
 	t.Parallel()
 	api := newService(t)

@@ -155,7 +155,7 @@ func (tr *trial) checkViews(t *testing.T, s timedShop, r content.Report) {
 		want := []string{result.Treatment, strconv.FormatInt(result.Units, 10), strconv.FormatInt(result.Converted, 10), strings.Trim(strings.ReplaceAll(value, " ", ""), "-")}
 		if c := result.Comparison; c != nil && c.Decided() {
 			difference, lift, p := c.Shown(r.Method)
-			change, verdict := scale.Change(scale.Effect(difference, lift).Estimate.Value), string(r.Find(m, *c))
+			change, verdict := scale.Change(scale.Effect(difference, lift).Estimate.Value), r.Find(m, *c).Label()
 			if caveat := r.Caveat(m, *c); caveat != "" {
 				verdict += " (" + caveat + ")"
 			}

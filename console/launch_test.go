@@ -75,8 +75,8 @@ func TestList_showsHarmAndDownloadsResults(t *testing.T) {
 	d.Name, d.Description, d.Owner = "New checkout", "fewer steps", "Payments"
 	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
 	check(t, err)
-	s.crowd(t, "checkout", "old", daysAgo(2), 400, 40)
-	s.crowd(t, "checkout", "new", daysAgo(2), 400, 200)
+	s.exposeUsers(t, "checkout", "old", daysAgo(2), 400, 40)
+	s.exposeUsers(t, "checkout", "new", daysAgo(2), 400, 200)
 
 	// Nobody has opened a page yet, so no result is cached.
 	file := s.file(t, "/console/experiments?download=experiments.csv")

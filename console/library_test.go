@@ -52,7 +52,7 @@ func saved(t *testing.T, w *httptest.ResponseRecorder) {
 	}
 }
 
-// The parts share a database, which costs more than all that they do.
+// The subtests share a database, because creating it takes longer than running them.
 func TestLibrary(t *testing.T) { //nolint:tparallel // and so they take turns
 	t.Parallel()
 	s := newShop(t)
@@ -61,18 +61,18 @@ func TestLibrary(t *testing.T) { //nolint:tparallel // and so they take turns
 		name string
 		test func(*testing.T, shop)
 	}{
-		{"names", makingNames},
-		{"all mistakes at once", makingMistakes},
-		{"a new run", makingNewRun},
-		{"dates", makingDates},
-		{"domains", makingDomains},
-		{"shared metrics", makingShared},
-		{"segments", makingSegments},
-		{"left out", makingExcluded},
-		{"assignments", makingAssignments},
-		{"events", makingEvents},
+		{"names", checkDisplayNames},
+		{"all mistakes at once", checkFormErrors},
+		{"a new run", editWithNewRun},
+		{"dates", editDates},
+		{"domains", editDomains},
+		{"shared metrics", editSharedMetrics},
+		{"segments", editSegments},
+		{"left out", excludeUnits},
+		{"assignments", uploadAssignments},
+		{"events", uploadEvents},
 		{"corrected orders", uploadCorrectedOrders},
-		{"definitions", makingDefinitions},
+		{"definitions", uploadDefinitionFiles},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			s.t = t
@@ -81,7 +81,7 @@ func TestLibrary(t *testing.T) { //nolint:tparallel // and so they take turns
 	}
 }
 
-func makingNames(t *testing.T, s shop) {
+func checkDisplayNames(t *testing.T, s shop) {
 	t.Helper()
 	saved(t, s.send("/console/new-experiment", filled(url.Values{
 		"key": {""}, "name": {"Größe: Café"}, "slots": {"12,5 %"}, "max_units": {"10,000"}, "more": {"bucketing: {method: unleash, seed: x}"},
@@ -99,7 +99,7 @@ func makingNames(t *testing.T, s shop) {
 	}
 }
 
-func makingMistakes(t *testing.T, s shop) {
+func checkFormErrors(t *testing.T, s shop) {
 	t.Helper()
 	w := s.send("/console/new-experiment", filled(url.Values{
 		"key": {""}, "treatments[0].weight": {"x"}, "treatments[1].weight": {"9999999"}, "metrics[0].kind": {"retention"}, "eligible": {`country = "DE"`},
@@ -107,8 +107,8 @@ func makingMistakes(t *testing.T, s shop) {
 	shows(t, w.Body.String(), "Name: Enter a name", "Treatment 1, weight: Must be a whole", "Treatment 2, weight: Must be between", "Metric 1, window from hours:", "Targeting rule: ")
 }
 
-// Who targets an experiment that runs, and begins a new run for it, biases neither of the two.
-func makingNewRun(t *testing.T, s shop) {
+// Changing the targeting of a running experiment together with starting a new run biases neither run.
+func editWithNewRun(t *testing.T, s shop) {
 	t.Helper()
 	s.open(t, "aimed")
 	s.expose(t, "aimed", "new", daysAgo(1), "ann")
@@ -128,7 +128,7 @@ func makingNewRun(t *testing.T, s shop) {
 	}
 }
 
-func makingDates(t *testing.T, s shop) {
+func editDates(t *testing.T, s shop) {
 	t.Helper()
 	s.open(t, "dated")
 	const path = "/console/experiments/dated/edit"
@@ -138,7 +138,7 @@ func makingDates(t *testing.T, s shop) {
 	has(t, s.read("/console/experiments/dated"), "Enrollment ended on 5 May 2026, 09:30")
 }
 
-func makingDomains(t *testing.T, s shop) {
+func editDomains(t *testing.T, s shop) {
 	t.Helper()
 	const everyone = "/console/domains/everyone"
 	before := s.get(everyone)
@@ -165,7 +165,7 @@ func makingDomains(t *testing.T, s shop) {
 	shows(t, s.get("/console/new-experiment?copy=inside").Body.String(), `value="web_shop" selected`, `value="Copy of inside"`)
 }
 
-func makingShared(t *testing.T, s shop) {
+func editSharedMetrics(t *testing.T, s shop) {
 	t.Helper()
 	const metric, edit = "/console/metrics/orders", "/console/experiments/sharing/edit"
 	saved(t, s.send("/console/new-metric", url.Values{"do": {"save"}, "name": {"Orders"}, "kind": {"conversion"}, "event": {"purchase"}, "role": {"guardrail"}}))
@@ -190,7 +190,7 @@ func makingShared(t *testing.T, s shop) {
 	}
 }
 
-func makingSegments(t *testing.T, s shop) {
+func editSegments(t *testing.T, s shop) {
 	t.Helper()
 	made := func(rule string) *httptest.ResponseRecorder {
 		return s.send("/console/new-segment", url.Values{"do": {"save"}, "key": {"Staff"}, "rule": {rule}})
@@ -204,7 +204,7 @@ func makingSegments(t *testing.T, s shop) {
 	has(t, s.read("/console/segments/staff"), "all units that match age > 7 , and the units on its ID list (3)")
 }
 
-func makingExcluded(t *testing.T, s shop) {
+func excludeUnits(t *testing.T, s shop) {
 	t.Helper()
 	const path = "/console/excluded"
 	shows(t, s.send(path, url.Values{"id": {"bot/7"}}).Body.String(), "Enter a reason")
@@ -214,7 +214,7 @@ func makingExcluded(t *testing.T, s shop) {
 	has(t, s.read(path), "No users are excluded.")
 }
 
-func makingAssignments(t *testing.T, s shop) {
+func uploadAssignments(t *testing.T, s shop) {
 	t.Helper()
 	s.open(t, "moved")
 	const path = "/console/upload"
@@ -244,7 +244,7 @@ func uploadCorrectedOrders(t *testing.T, s shop) {
 	lacks(t, s.read("/console/customers?id=k1"), "Ordered K1")
 }
 
-func makingEvents(t *testing.T, s shop) {
+func uploadEvents(t *testing.T, s shop) {
 	t.Helper()
 	const path = "/console/upload"
 	w := s.sendFile(path, "log.csv", "Orders of spring\n\nuser,event,date,total,currency,device\ne1,purchase,03/04/2024,19.99,EUR,"+"<i>\n", nil)
@@ -265,7 +265,7 @@ func makingEvents(t *testing.T, s shop) {
 	shows(t, s.sendFile(path, "empty.csv", "", nil).Body.String(), `id="file-problem"`)
 }
 
-func makingDefinitions(t *testing.T, s shop) {
+func uploadDefinitionFiles(t *testing.T, s shop) {
 	t.Helper()
 	const path = "/console/upload/definitions"
 	w := s.sendFile(path, "a.yaml", "segments:\r\n  - key: filed\r\n", nil)

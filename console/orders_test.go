@@ -15,7 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// shop is a console over a service of which nothing is a sample.
+// shop is a console backed by a real service, without stubbed responses.
 type shop struct {
 	*service
 	*browser

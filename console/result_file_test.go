@@ -20,7 +20,7 @@ func TestResultFiles_haveNumbers(t *testing.T) {
 		experiment.Metric{Key: "steps", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"session"}},
 	)
 	for _, ago := range []int{4, 2} {
-		s.come(t, daysAgo(ago), "device", "phone", slices.Concat(s.crowd(t, "numbers", "old", daysAgo(ago), 600, 100), s.crowd(t, "numbers", "new", daysAgo(ago), 600*d.Treatments[1].Weight, 180)))
+		s.recordProperty(t, daysAgo(ago), "device", "phone", slices.Concat(s.exposeUsers(t, "numbers", "old", daysAgo(ago), 600, 100), s.exposeUsers(t, "numbers", "new", daysAgo(ago), 600*d.Treatments[1].Weight, 180)))
 		d.Treatments[1].Weight = 2
 		_, err := s.store.ReviseExperiment(t.Context(), d, 0)
 		check(t, err)
@@ -57,13 +57,13 @@ func TestResult_ofALateTreatment(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	d := s.open(t, "late", buyers())
-	s.crowd(t, "late", "old", daysAgo(4), 200, 10)
-	s.crowd(t, "late", "new", daysAgo(4), 200, 10)
+	s.exposeUsers(t, "late", "old", daysAgo(4), 200, 10)
+	s.exposeUsers(t, "late", "new", daysAgo(4), 200, 10)
 	d.Treatments = append(d.Treatments, experiment.Treatment{Key: "third", Weight: 1})
 	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
 	check(t, err)
 	for treatment, converted := range map[string]int{"old": 40, "new": 40, "third": 3} {
-		s.crowd(t, "late", treatment, daysAgo(2), 100, converted)
+		s.exposeUsers(t, "late", treatment, daysAgo(2), 100, converted)
 	}
 	for _, file := range []string{"result.csv", "buyers.csv"} {
 		lines := s.file(t, "/console/experiments/late?wait=1&download="+file)
@@ -92,15 +92,15 @@ func TestResult_analysesAndWarnings(t *testing.T) {
 	d.PlannedUnits, d.Treatments[1].Name, d.Metrics[0].Name = 2000, "Green", "Customers"
 	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
 	check(t, err)
-	ids := slices.Concat(s.crowd(t, "plan", "old", daysAgo(3), 500, 50), s.crowd(t, "plan", "new", daysAgo(3), 500, 110))
-	s.come(t, daysAgo(2), "coupon", "yes", ids[:50])
+	ids := slices.Concat(s.exposeUsers(t, "plan", "old", daysAgo(3), 500, 50), s.exposeUsers(t, "plan", "new", daysAgo(3), 500, 110))
+	s.recordProperty(t, daysAgo(2), "coupon", "yes", ids[:50])
 	for _, path := range []string{"/console/experiments/plan?wait=1", "/console/experiments/plan/history?wait=1"} {
 		has(t, s.read(path), "Planned analyses", "interim 2 of 4 1,000", "Customers Green 22 % ▲ better +120 %")
 		if lines := s.file(t, path+"&download=analyses.csv"); len(lines) != 3 || !slices.Equal(lines[2][3:10], []string{"Customers", "Green", "22%", "", "120%", "%", "better"}) {
 			t.Errorf("the file of %s is %q", path, lines)
 		}
 	}
-	has(t, s.read("/console/experiments/plan/breakdown?by=coupon&wait=1"), "coupon came with the outcome or after the exposure")
+	has(t, s.read("/console/experiments/plan/breakdown?by=coupon&wait=1"), "coupon arrived with the outcome or after the exposure")
 
 	paused := experiment.WithNote(t.Context(), experiment.Note{Author: "xpd", Reason: "buyers is worse in new than in the control"})
 	_, err = s.store.MoveExperiment(paused, "plan", experiment.StatePaused, 0)

@@ -68,8 +68,8 @@ func column(lines [][]string, i int) (out []string) {
 	return out
 }
 
-// come has users come with a value of a property.
-func (s shop) come(t *testing.T, at time.Time, property, value string, ids []string) {
+// recordProperty has users come with a value of a property.
+func (s shop) recordProperty(t *testing.T, at time.Time, property, value string, ids []string) {
 	t.Helper()
 	var events []experiment.Event
 	for _, id := range ids {
@@ -84,35 +84,35 @@ func overviewOfAll(t *testing.T, s shop) {
 	t.Helper()
 	for key, bought := range map[string][2]int{"wins": {20, 90}, "loses": {90, 20}, "even": {50, 52}, "goes_on": {20, 90}} {
 		s.open(t, key, buyers())
-		s.crowd(t, key, "old", daysAgo(3), 200, bought[0])
-		s.crowd(t, key, "new", daysAgo(3), 200, bought[1])
+		s.exposeUsers(t, key, "old", daysAgo(3), 200, bought[0])
+		s.exposeUsers(t, key, "new", daysAgo(3), 200, bought[1])
 		if key != "goes_on" {
 			_, err := s.api.MoveExperiment(t.Context(), key, client.Stop, 0)
 			check(t, err)
 		}
 	}
 	s.open(t, "broken", buyers())
-	s.crowd(t, "broken", "old", daysAgo(3), 200, 20)
-	s.crowd(t, "broken", "new", daysAgo(3), 60, 20)
+	s.exposeUsers(t, "broken", "old", daysAgo(3), 200, 20)
+	s.exposeUsers(t, "broken", "new", daysAgo(3), 60, 20)
 
 	s.cookies["xpd_zone"] = "UTC" // as the script sets it: the page does not wait for reports
 	has(t, s.read("/console/overview"), "Updating 2 results", "not computed yet")
 	delete(s.cookies, "xpd_zone")
 	has(t, s.read("/console/overview?part=1&after=broken"), "not computed yet", "+35 points")
-	has(t, s.read("/console/overview?wait=1"), "running or paused 2 with a conclusion 1 need attention 1", "the split is off 260 ⚠ unreliable not in this run", "400 ▲ better +35 points buyers there is one")
+	has(t, s.read("/console/overview?wait=1"), "running or paused 2 with a conclusion 1 need attention 1", "sample ratio mismatch (SRM) 260 ⚠ unreliable not in this run", "400 ▲ better +35 points buyers available now")
 	has(t, s.read("/console/overview/lessons?wait=1"), "ended in the last 12 months 3 had a significant result 2 won 1", "better 1 33.3 %", "worse 1 33.3 %", "no difference 1 33.3 %")
 	if got := column(s.file(t, "/console/overview/lessons?download=ended.csv&sort=ended.4"), 4); !slices.Equal(got, []string{"-77.8%", "4%", "'+35 points"}) {
 		t.Errorf("changes = %q", got)
 	}
 }
 
-// What a report foretells is what a plan says for the same figures.
+// A report's outlook agrees with a power analysis of the same inputs.
 func outlookAsPlanned(t *testing.T, s shop) {
 	t.Helper()
 	s.open(t, "pace", buyers())
 	for _, ago := range []int{12, 5} {
-		s.crowd(t, "pace", "old", daysAgo(ago), 350, 70)
-		s.crowd(t, "pace", "new", daysAgo(ago), 350, 84)
+		s.exposeUsers(t, "pace", "old", daysAgo(ago), 350, 70)
+		s.exposeUsers(t, "pace", "new", daysAgo(ago), 350, 84)
 	}
 	r, err := s.api.ReportWith(t.Context(), "pace", content.Settings{Outlook: true})
 	check(t, err)
@@ -124,24 +124,24 @@ func outlookAsPlanned(t *testing.T, s shop) {
 	if o.Needed < want-1 || o.Needed > want || o.Days != *plan.Plan.Watched.Days-14 || math.Abs(o.Detectable.Value-now.Plan.Watched.Lift.Value) > 1e-6 || !o.FirstExposure.Equal(daysAgo(12)) {
 		t.Errorf("outlook %+v, want %d units after %d days in all, and a lift of %v", o, want, *plan.Plan.Watched.Days, now.Plan.Watched.Lift)
 	}
-	has(t, s.read("/console/experiments/pace?wait=1"), "If the lift is the +20 % that it seems to be", "at 100 new ones a day", "with imported users from")
+	has(t, s.read("/console/experiments/pace?wait=1"), "If the true lift equals the observed +20 %", "at 100 new users a day", "with imported users from")
 
-	for key, want := range map[string]string{"planned": "The next verdict comes at 1,000 users plus a follow-up period of 24h: in about 8 days", "once": "The answer comes when you stop it."} {
+	for key, want := range map[string]string{"planned": "The next verdict is due at 1,000 users plus a follow-up period of 24h: in about 8 days", "once": "The result is available after you stop the experiment."} {
 		d := s.open(t, key, buyers())
 		if d.FixedHorizon = key == "once"; !d.FixedHorizon {
 			d.PlannedUnits = 4000
 		}
 		_, err = s.store.ReviseExperiment(t.Context(), d, 0)
 		check(t, err)
-		s.crowd(t, key, "old", time.Now().Add(-73*time.Hour), 160, 32)
-		s.crowd(t, key, "new", time.Now().Add(-73*time.Hour), 160, 64)
+		s.exposeUsers(t, key, "old", time.Now().Add(-73*time.Hour), 160, 32)
+		s.exposeUsers(t, key, "new", time.Now().Add(-73*time.Hour), 160, 64)
 		page := s.read("/console/experiments/" + key + "?part=1")
-		has(t, page, want, "(its power)")
-		lacks(t, page, "+100 %") // which is judged later
+		has(t, page, want, "% power. The test may miss a smaller lift.")
+		lacks(t, page, "+100 %") // the goal is not tested yet
 	}
 }
 
-// What people or shops have written stays text in both kinds of file, and figures are numbers.
+// Input from users and applications stays text in both download formats, and results are numbers.
 func filesOfTables(t *testing.T, s shop) {
 	t.Helper()
 	d := s.open(t, "files", buyers())
@@ -150,7 +150,7 @@ func filesOfTables(t *testing.T, s shop) {
 	check(t, err)
 	for i, value := range []string{"007", "1,001", "</table>" + nasty, "Köln"} {
 		at := daysAgo(2).Add(time.Duration(i) * time.Minute)
-		s.come(t, at, "store", value, slices.Concat(s.crowd(t, "files", "old", at, 40, 20), s.crowd(t, "files", "new", at, 40, 2+8*i)))
+		s.recordProperty(t, at, "store", value, slices.Concat(s.exposeUsers(t, "files", "old", at, 40, 20), s.exposeUsers(t, "files", "new", at, 40, 2+8*i)))
 	}
 	const page = "/console/experiments/files/breakdown?by=store&sort=buyers.2.down"
 	if body := s.get(page + "&wait=1").Body.String(); inline.MatchString(body) || !strings.Contains(body, `aria-sort="descending"`) {
@@ -178,7 +178,7 @@ func filesOfTables(t *testing.T, s shop) {
 	if whole := s.file(t, page+"&download=result.csv"); len(whole) != 9 || whole[0][0] != "store" || whole[1][0] != "007" {
 		t.Errorf("the whole breakdown is %q", whole)
 	}
-	has(t, s.read("/console/experiments/files/breakdown?by=%00"), "Must be the name of a property.")
+	has(t, s.read("/console/experiments/files/breakdown?by=%00"), "Must be the name of an event property.")
 	for _, file := range []string{"nothing.csv", "buyers.exe"} {
 		if w := s.get(page + "&download=" + file); w.Code != http.StatusNotFound {
 			t.Errorf("%s: %d", file, w.Code)
@@ -189,7 +189,7 @@ func filesOfTables(t *testing.T, s shop) {
 func notesOfPeople(t *testing.T, s shop) {
 	t.Helper()
 	s.open(t, "noted", buyers())
-	s.crowd(t, "noted", "old", daysAgo(9), 20, 5)
+	s.exposeUsers(t, "noted", "old", daysAgo(9), 20, 5)
 	const form = "/console/experiments/noted/notes"
 	first, last := daysAgo(7).Format(time.DateOnly), daysAgo(5).Format(time.DateOnly)
 	if w := s.send(form, url.Values{"id": {"a"}, "text": {"kept as typed"}, "first_day": {last}, "last_day": {first}}); w.Code != http.StatusUnprocessableEntity {
@@ -245,12 +245,12 @@ func listInPages(t *testing.T, s shop) {
 	}
 }
 
-// A breakdown of a run whose sums are kept says at once that it is not among them yet. A new name
-// leaves the sums as they are.
+// The page reports immediately that a run's incremental aggregates lack the requested breakdown. Renaming a metric
+// does not invalidate the aggregates.
 func breakdownOfALargeRun(t *testing.T, s shop, pool *pgxpool.Pool) {
 	t.Helper()
 	d := s.open(t, "large", buyers())
-	s.come(t, daysAgo(2), "device", "phone", slices.Concat(s.crowd(t, "large", "old", daysAgo(2), 30, 6), s.crowd(t, "large", "new", daysAgo(2), 30, 9)))
+	s.recordProperty(t, daysAgo(2), "device", "phone", slices.Concat(s.exposeUsers(t, "large", "old", daysAgo(2), 30, 6), s.exposeUsers(t, "large", "new", daysAgo(2), 30, 9)))
 	ask := func(sql string) {
 		t.Helper()
 		_, err := pool.Exec(t.Context(), sql+` FROM experiment WHERE key = 'large'`)

@@ -47,8 +47,8 @@ func guardedShop(t *testing.T) shop {
 		d.Owner, d.Description = owner, "a plan of ours"
 		_, err := s.store.ReviseExperiment(t.Context(), d, 0)
 		check(t, err)
-		s.crowd(t, key, "old", daysAgo(2), 30, 3)
-		s.crowd(t, key, "new", daysAgo(2), 30, 9)
+		s.exposeUsers(t, key, "old", daysAgo(2), 30, 3)
+		s.exposeUsers(t, key, "new", daysAgo(2), 30, 9)
 		d.Key += "_draft"
 		_, err = s.store.CreateExperiment(t.Context(), d)
 		check(t, err)
@@ -115,7 +115,7 @@ func TestSharedResult_showsNothingElse(t *testing.T) {
 	}
 	_, err := s.store.StepExperiment(t.Context(), "mine", experiment.Step{NewRun: true}, 0)
 	check(t, err)
-	s.crowd(t, "mine", "old", daysAgo(0), 77, 0)
+	s.exposeUsers(t, "mine", "old", daysAgo(0), 77, 0)
 	guest := s.signedIn(t, "")
 	for _, more := range []string{"", "&run=2&by=device"} {
 		w := guest.get(link + more)

@@ -186,9 +186,9 @@ func sampleDefinition() experiment.Definition {
 	}
 }
 
-// wholeDefinition has a value in each field; only the one called same is an A/A test, and it
+// fullDefinition has a value in each field; only the one called same is an A/A test, and it
 // has a plan and no factors.
-func wholeDefinition(key string) experiment.Definition {
+func fullDefinition(key string) experiment.Definition {
 	text, number, most := experiment.StringValue("7"), experiment.IntValue(7), 5000.5
 	end, coverage := began.Add(900*time.Hour), 0.5
 	d := experiment.Definition{

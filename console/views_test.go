@@ -36,7 +36,7 @@ func (s shop) read(path string) string {
 	return flat(html.UnescapeString(tags.ReplaceAllString(s.get(path).Body.String(), " ")))
 }
 
-func (s shop) look(t *testing.T, key string) (v views) {
+func (s shop) readViews(t *testing.T, key string) (v views) {
 	t.Helper()
 	var err error
 	var text, days strings.Builder
@@ -75,8 +75,8 @@ func (s shop) record(t *testing.T, events ...experiment.Event) {
 	check(t, err)
 }
 
-// crowd has so many users see a treatment, of whom the first ones buy for 10 to 16 EUR.
-func (s shop) crowd(t *testing.T, key, treatment string, at time.Time, users, buyers int) []string {
+// exposeUsers exposes the given number of users to a treatment. The first buyers of these users each spend 10 to 16 EUR.
+func (s shop) exposeUsers(t *testing.T, key, treatment string, at time.Time, users, buyers int) []string {
 	t.Helper()
 	ids := make([]string, users)
 	var events []experiment.Event
@@ -122,7 +122,7 @@ func viewsAgree(t *testing.T, s shop) {
 	)
 	var events []experiment.Event
 	for j, treatment := range []string{"old", "new"} {
-		for i, id := range s.crowd(t, "all", treatment, daysAgo(4), 600, 200+90*j) {
+		for i, id := range s.exposeUsers(t, "all", treatment, daysAgo(4), 600, 200+90*j) {
 			events = append(events, bought(id, "before", daysAgo(6), int64(1000-i), "EUR"))
 			switch i % 9 {
 			case 0:
@@ -139,7 +139,7 @@ func viewsAgree(t *testing.T, s shop) {
 		}
 	}
 	s.record(t, events...)
-	v := s.look(t, "all")
+	v := s.readViews(t, "all")
 	var file strings.Builder
 	check(t, v.history.WriteSheet(&file))
 	rows, err := csv.NewReader(strings.NewReader(file.String())).ReadAll()
@@ -179,13 +179,13 @@ func viewsAgree(t *testing.T, s shop) {
 		t.Errorf("only %d figures were compared", compared)
 	}
 	for _, text := range []string{v.text, v.page} {
-		has(t, text, "adjusted for the 7 days before", "is taken out of the differences", "0.95 quantile", "units capped at 15.00 EUR per purchase", "cancelled or refunded in full")
+		has(t, text, "CUPED-adjusted for the 7 days before exposure", "the differences and lifts are adjusted", "0.95 quantile", "units capped at 15.00 EUR per purchase", "cancelled or refunded in full")
 	}
 	plan, err := s.api.Reports().Power(t.Context(), content.PowerQuery{Experiment: "all", Metric: "sales", Lift: 0.1})
 	check(t, err)
 	var text strings.Builder
 	check(t, plan.WriteText(&text))
-	has(t, flat(text.String()), "a mean of "+v.report.Metrics[1].Scale(v.report.Method).Value(v.report.Metrics[1].Results[0].Value))
+	has(t, flat(text.String()), "a control mean of "+v.report.Metrics[1].Scale(v.report.Method).Value(v.report.Metrics[1].Results[0].Value))
 }
 
 func viewsOfFew(t *testing.T, s shop) {
@@ -193,12 +193,12 @@ func viewsOfFew(t *testing.T, s shop) {
 	for _, users := range []int{2, 5, 15} {
 		key := fmt.Sprint("young", users)
 		s.open(t, key, experiment.Metric{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"})
-		s.crowd(t, key, "old", daysAgo(2), users, 1)
-		s.crowd(t, key, "new", daysAgo(2), users, 2)
-		v := s.look(t, key)
+		s.exposeUsers(t, key, "old", daysAgo(2), users, 1)
+		s.exposeUsers(t, key, "new", daysAgo(2), users, 2)
+		v := s.readViews(t, key)
 		change := fmt.Sprintf("+%.2f EUR", 11/float64(users))
-		has(t, v.text, "No answer yet: too few units to compare the treatments by sales.", "too few yet: new "+change+" run 1")
-		has(t, v.page, "too few yet "+change+" – –")
+		has(t, v.text, "No result yet: too few units to compare the treatments on sales.", "needs more data: new "+change+" run 1")
+		has(t, v.page, "needs more data "+change+" – –")
 		lacks(t, v.text+v.days+v.page+v.pageOfDays, "[", "EUR to", "% to")
 	}
 }
@@ -206,9 +206,9 @@ func viewsOfFew(t *testing.T, s shop) {
 func viewsOfZero(t *testing.T, s shop) {
 	t.Helper()
 	s.open(t, "zero")
-	s.crowd(t, "zero", "old", daysAgo(2), 500, 100)
-	s.crowd(t, "zero", "new", daysAgo(2), 500, 0)
-	v := s.look(t, "zero")
+	s.exposeUsers(t, "zero", "old", daysAgo(2), 500, 100)
+	s.exposeUsers(t, "zero", "new", daysAgo(2), 500, 0)
+	v := s.readViews(t, "zero")
 	for _, text := range []string{v.text, v.days, v.page} {
 		has(t, text, "-20 points", "-2.59 EUR")
 	}
@@ -220,19 +220,19 @@ func viewsOfZero(t *testing.T, s shop) {
 func viewsAfterNewWeights(t *testing.T, s shop) {
 	t.Helper()
 	d := s.open(t, "weights", experiment.Metric{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"})
-	s.crowd(t, "weights", "old", daysAgo(4), 2000, 400)
-	s.crowd(t, "weights", "new", daysAgo(4), 2000, 560)
+	s.exposeUsers(t, "weights", "old", daysAgo(4), 2000, 400)
+	s.exposeUsers(t, "weights", "new", daysAgo(4), 2000, 560)
 	d.Treatments = []experiment.Treatment{{Key: "old", Control: true, Weight: 1}, {Key: "new", Weight: 8}, {Key: "late", Weight: 1}}
 	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
 	check(t, err)
-	s.crowd(t, "weights", "old", daysAgo(2), 1000, 40)
-	s.crowd(t, "weights", "new", daysAgo(2), 8000, 400)
-	s.crowd(t, "weights", "late", daysAgo(2), 1000, 40)
-	v := s.look(t, "weights")
+	s.exposeUsers(t, "weights", "old", daysAgo(2), 1000, 40)
+	s.exposeUsers(t, "weights", "new", daysAgo(2), 8000, 400)
+	s.exposeUsers(t, "weights", "late", daysAgo(2), 1000, 40)
+	v := s.readViews(t, "weights")
 	// The periods weigh 1/(1/2000 + 1/2000) = 1000 and 1/(1/1000 + (1/8000 + 1/1000)/2) = 640.
-	const answer = "new beats the control by buyers: 19 % against 13.8 % in old"
-	has(t, v.text, answer, "no difference yet: late 0 % [", "while late got units, the control came to 4 %", "21.4 %")
-	has(t, v.text, "the data do not show that new is better than late", "new against late, while both enrolled units: 5 % against 4 %")
+	const answer = "new beats old on buyers: 19 % vs 13.8 % ("
+	has(t, v.text, answer, "not significant yet: late 0 % [", "while late was enrolling units, the control's value was 4 %", "21.4 %")
+	has(t, v.text, "the data do not show that new is better than late", "new vs late, while both were enrolling units: 5 % vs 4 %")
 	has(t, v.page, "✓ "+answer, "old control 21.4 % 21.4 %", "late 7.14 % 7.14 %", "new 19 % weighted 960 of 10,000")
 	has(t, v.days, "+38.3 % [")
 }
@@ -243,16 +243,16 @@ func viewsBeforeTheHorizon(t *testing.T, s shop) {
 	d.FixedHorizon = true
 	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
 	check(t, err)
-	s.crowd(t, "horizon", "old", daysAgo(3), 500, 50)
-	s.crowd(t, "horizon", "new", daysAgo(3), 500, 150)
-	v := s.look(t, "horizon")
+	s.exposeUsers(t, "horizon", "old", daysAgo(3), 500, 50)
+	s.exposeUsers(t, "horizon", "new", daysAgo(3), 500, 150)
+	v := s.readViews(t, "horizon")
 	lacks(t, v.text+v.days+v.page+v.pageOfDays, "+200 %", "<0.0001", "above 0", ">99")
 	_, err = s.store.MoveExperiment(t.Context(), "horizon", experiment.StateStopped, 0)
 	check(t, err)
-	has(t, s.look(t, "horizon").page, "✓ new won", "+200 %", "<0.0001 >99 %")
+	has(t, s.readViews(t, "horizon").page, "✓ new beats old", "new is the winner.", "+200 %", "<0.0001 >99 %")
 }
 
-// What is clear by itself and not among four goals has an interval with 0 in it, and one p.
+// If the correction for four goals makes an effect insignificant, its interval includes 0 and only the corrected p-value appears.
 func viewsOfSeveralGoals(t *testing.T, s shop) {
 	t.Helper()
 	var goals []experiment.Metric
@@ -260,14 +260,14 @@ func viewsOfSeveralGoals(t *testing.T, s shop) {
 		goals = append(goals, experiment.Metric{Key: key, Kind: experiment.MetricConversion, Event: "purchase"})
 	}
 	s.open(t, "goals", goals...)
-	s.crowd(t, "goals", "old", daysAgo(2), 2000, 200)
-	s.crowd(t, "goals", "new", daysAgo(2), 2000, 266)
-	v := s.look(t, "goals")
+	s.exposeUsers(t, "goals", "old", daysAgo(2), 2000, 200)
+	s.exposeUsers(t, "goals", "new", daysAgo(2), 2000, 266)
+	v := s.readViews(t, "goals")
 	c := v.report.Metrics[0].Results[1].Comparison
 	if c.Watched.P.Value >= 0.05 || c.Decisive.Value < 0.05 {
 		t.Fatalf("p = %v by itself, %v among four", c.Watched.P, c.Decisive)
 	}
-	has(t, v.text, "no difference yet: new +33 % [-", fmt.Sprintf("(p %.4f)", c.Decisive.Value), fmt.Sprintf("] %.4f lift", c.Decisive.Value))
+	has(t, v.text, "not significant yet: new +33 % [-", fmt.Sprintf("(+33 %%, p = %.4f)", c.Decisive.Value), fmt.Sprintf("] %.4f lift", c.Decisive.Value))
 	lacks(t, v.text+v.page, fmt.Sprintf("%.4f", c.Watched.P.Value))
 }
 
@@ -283,18 +283,18 @@ func viewsOfRefunds(t *testing.T, s shop) {
 func viewsOfAnEarlierRun(t *testing.T, s shop) {
 	t.Helper()
 	s.open(t, "runs")
-	s.crowd(t, "runs", "old", daysAgo(2), 500, 50)
-	s.crowd(t, "runs", "new", daysAgo(2), 500, 150)
+	s.exposeUsers(t, "runs", "old", daysAgo(2), 500, 50)
+	s.exposeUsers(t, "runs", "new", daysAgo(2), 500, 150)
 	_, err := s.store.StepExperiment(t.Context(), "runs", experiment.Step{NewRun: true}, 0)
 	check(t, err)
-	has(t, s.read("/console/experiments/runs?wait=1"), "Run 1 Run 2", "no unit has seen its treatment")
-	has(t, s.read("/console/experiments/runs?wait=1&run=1"), "results of run 1, which has ended", "✓ new won by conversion: 30 % against 10 %")
+	has(t, s.read("/console/experiments/runs?wait=1"), "Run 1 Run 2", "no unit has been exposed to its treatment")
+	has(t, s.read("/console/experiments/runs?wait=1&run=1"), "results of run 1, which has ended", "✓ new beats old on conversion: 30 % vs 10 %", "new is the winner.")
 	has(t, s.read("/console/experiments/runs/history?run=1"), "+200 %")
 	has(t, s.read("/console/figures?experiment=runs&run=1"), "Sales in EUR")
-	has(t, s.read("/console/experiments/runs?wait=1&run=3"), "There is no run 3: the latest is 2.")
+	has(t, s.read("/console/experiments/runs?wait=1&run=3"), "Run 3 was not found: the latest run is 2.")
 }
 
-// One look takes 78,950 units to see 4 % become 4.4 %.
+// A fixed-horizon test needs 78,950 units to detect an increase from 4 % to 4.4 %.
 func formProposesASize(t *testing.T, s shop) {
 	t.Helper()
 	form := controls(t, s.get("/console/new-experiment").Body.String())

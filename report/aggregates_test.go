@@ -20,14 +20,14 @@ import (
 	"github.com/xpd-platform/xpd/report"
 )
 
-// shaky loses answers and connections, and tries again as the pools do.
-type shaky struct {
+// flakyDB loses responses and connections, and retries as the real pools do.
+type flakyDB struct {
 	pgtest.DB
 
 	random *rand.Rand
 }
 
-func (s shaky) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
+func (s flakyDB) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	switch s.random.IntN(4) {
 	case 0: // the first one was done, and nobody heard of it
 		if err := s.DB.Do(ctx, fn); err != nil {
@@ -78,9 +78,9 @@ func TestKeeper_matchesRawEvents(t *testing.T) {
 	d := f.define(t, everyKeptMetric(), map[string]int{"blue": 1, "green": 1}, "blue", "green")
 	f.start(t)
 	life := &life{fixture: f, random: rand.New(rand.NewPCG(seed(), 20)), at: time.Now().Add(-100 * time.Hour).Truncate(time.Second)}
-	keeper := report.Keeper{DB: shaky{pgtest.DB{Pool: f.pool}, rand.New(rand.NewPCG(seed(), 2))}, Experiments: f.Store, Logger: slog.New(slog.DiscardHandler)}
+	keeper := report.Keeper{DB: flakyDB{pgtest.DB{Pool: f.pool}, rand.New(rand.NewPCG(seed(), 2))}, Experiments: f.Store, Logger: slog.New(slog.DiscardHandler)}
 	f.assign(t, "blue", life.at, "first") // so that a history has all days, whatever time it is
-	life.goOn(t, 150)
+	life.simulate(t, 150)
 	if _, err := f.pool.Exec(t.Context(), `
 WITH kept AS (INSERT INTO kept_run SELECT id, '', now() FROM run)
 INSERT INTO kept_breakdown SELECT id, property, days FROM run, (VALUES ('device', 0), ('page', 3)) asked (property, days)`); err != nil {
@@ -91,28 +91,28 @@ INSERT INTO kept_breakdown SELECT id, property, days FROM run, (VALUES ('device'
 		if err := keeper.Step(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		f.compareKept(t, fmt.Sprint("round ", round), asked[round%len(asked)])
+		f.compareAggregates(t, fmt.Sprint("round ", round), asked[round%len(asked)])
 		if round == 1 { // from now on there are strata
 			d.Treatments[1].Weight = 2
 			if _, err := f.ReviseExperiment(t.Context(), d, 0); err != nil {
 				t.Fatal(err)
 			}
 		}
-		life.goOn(t, 25)
+		life.simulate(t, 25)
 	}
 	if _, err := f.MoveExperiment(t.Context(), "button", experiment.StateStopped, 0); err != nil {
 		t.Fatal(err)
 	}
-	life.goOn(t, 25)
+	life.simulate(t, 25)
 	if err := keeper.Step(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	f.compareKept(t, "after the stop", report.Settings{By: "device", Days: 3})
+	f.compareAggregates(t, "after the stop", report.Settings{By: "device", Days: 3})
 	f.compareHistory(t)
 }
 
-// compareKept holds the report from kept sums against the one from the events.
-func (f fixture) compareKept(t *testing.T, when string, s report.Settings) {
+// compareAggregates compares the report from incremental aggregates with the report from raw events.
+func (f fixture) compareAggregates(t *testing.T, when string, s report.Settings) {
 	t.Helper()
 	kept, refused := f.ReportWith(t.Context(), "button", s)
 	s.Afresh = true
@@ -139,7 +139,7 @@ func (f fixture) compareKept(t *testing.T, when string, s report.Settings) {
 	}
 }
 
-// life is what happens to some people.
+// life generates random activity for a set of users.
 type life struct {
 	fixture
 
@@ -148,7 +148,7 @@ type life struct {
 	events []experiment.EventID
 }
 
-func (l *life) goOn(t *testing.T, happenings int) {
+func (l *life) simulate(t *testing.T, happenings int) {
 	t.Helper()
 	for range happenings {
 		id := fmt.Sprint("u", l.random.IntN(40))
@@ -164,7 +164,7 @@ func (l *life) goOn(t *testing.T, happenings int) {
 		case n < 15:
 			l.act(t, id, at)
 		default:
-			l.turn(t, id, n)
+			l.applyRareChange(t, id, n)
 		}
 	}
 }
@@ -200,8 +200,8 @@ func (l *life) act(t *testing.T, id string, at time.Time) {
 	}
 }
 
-// turn is what happens seldom.
-func (l *life) turn(t *testing.T, id string, n int) {
+// applyRareChange applies a rare change to a unit.
+func (l *life) applyRareChange(t *testing.T, id string, n int) {
 	t.Helper()
 	var err error
 	switch n {

@@ -26,14 +26,14 @@ func (a afterEach) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.C
 	return a.DB.Do(ctx, fn)
 }
 
-// Sums that are asked for while the keeper works off a large import do not wait for its end.
+// Aggregates that are requested while the Keeper processes a large import do not wait for the import to finish.
 func TestKeeper_buildsNewAggregatesBetweenBatches(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
 	f.start(t)
 	f.assign(t, "blue", time.Now(), "ann")
-	f.kept(t)
+	f.reportFromAggregates(t)
 	const imported = 45_000
 	if _, err := f.pool.Exec(t.Context(), `INSERT INTO touched SELECT gen_random_uuid(), 'purchase' FROM generate_series(1, $1::integer)`, imported); err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestKeeper_dropsChangesCoveredByRebuild(t *testing.T) {
 	f, _ := newBesideBanner(t)
 	at := time.Now().Add(-time.Hour)
 	f.assign(t, "blue", at, "ann")
-	f.kept(t)
+	f.reportFromAggregates(t)
 	f.assign(t, "green", at, "bob")
 	f.record(t, purchase("ann", time.Now(), 1000, "EUR"), purchase("bob", time.Now(), 500, "EUR"))
 	if _, err := f.pool.Exec(t.Context(), `
@@ -82,7 +82,7 @@ INSERT INTO touched SELECT gen_random_uuid(), 'purchase' FROM generate_series(1,
 	if err := (report.Keeper{DB: db, Experiments: f.Store, Logger: slog.New(slog.DiscardHandler)}).Step(t.Context()); err != nil || len(sizes) != 2 {
 		t.Errorf("Step() = %v, by way of so many thousand changes: %v", err, sizes)
 	}
-	f.compareKept(t, "in the other run", report.Settings{})
+	f.compareAggregates(t, "in the other run", report.Settings{})
 }
 
 // stuck is a DB whose first long read goes on until it is given up.
@@ -100,7 +100,7 @@ func (s stuck) ReadLong(ctx context.Context, _ string, fn func(ctx context.Conte
 	return s.Read(ctx, fn)
 }
 
-// A report that takes long asks for sums while it reads, and is made of them as soon as they are there.
+// A slow report requests incremental aggregates while it reads events, and switches to them as soon as they exist.
 func TestReport_switchesToAggregates(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// TestReport_capped: what a unit comes to counts up to the cap, in each currency.
+// TestReport_capped: a unit's total counts up to the cap, in each currency.
 func TestReport_capped(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -73,7 +73,7 @@ func TestReport_openWindow(t *testing.T) {
 	}
 }
 
-// The cap of a ratio is for each of what it divides by: who orders often is no outlier.
+// The cap of a ratio metric applies per denominator event, so a frequent buyer is not an outlier.
 func TestReport_cappedRatios(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

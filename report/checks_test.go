@@ -34,8 +34,8 @@ func (f fixture) startIn(t *testing.T, d experiment.Definition) {
 	}
 }
 
-// kept returns the report from sums that are kept.
-func (f fixture) kept(t *testing.T) report.Report {
+// reportFromAggregates returns the report computed from incremental aggregates.
+func (f fixture) reportFromAggregates(t *testing.T) report.Report {
 	t.Helper()
 	if _, err := f.pool.Exec(t.Context(), `INSERT INTO kept_run SELECT id, '', now() FROM run ON CONFLICT DO NOTHING`); err != nil {
 		t.Fatal(err)
@@ -78,7 +78,7 @@ func TestReport_checks(t *testing.T) {
 				f.assign(t, "blue", at, blue...)
 				f.assign(t, "green", at, green...)
 				f.bannerFor(t, other, at, slices.Concat(blue, green))
-				f.kept(t) // without events: the checks must be made again
+				f.reportFromAggregates(t) // without events: the checks must be made again
 				f.record(t, slices.Concat(buy(blue, at.Add(-time.Hour), 2), buy(green, at.Add(-time.Hour), tt.before), buy(blue, at, 2), buy(green, at, tt.green[i]))...)
 			}
 			r, err := f.ReportWith(t.Context(), "button", report.Settings{Afresh: true})
@@ -92,7 +92,7 @@ func TestReport_checks(t *testing.T) {
 			if quiet := r.Checks.Quiet(); len(quiet)+len(r.Warnings) != 2 {
 				t.Errorf("quietly it says %q, want each check once", quiet)
 			}
-			if diff := cmp.Diff(r.Checks, f.kept(t).Checks); diff != "" {
+			if diff := cmp.Diff(r.Checks, f.reportFromAggregates(t).Checks); diff != "" {
 				t.Errorf("checks (-from events +kept):\n%s", diff)
 			}
 		})
@@ -128,7 +128,7 @@ func TestReport_unitsShownAnotherValue(t *testing.T) {
 			red++
 		}
 	}
-	for from, r := range map[string]report.Report{"events": f.report(t), "kept sums": f.kept(t)} {
+	for from, r := range map[string]report.Report{"events": f.report(t), "kept sums": f.reportFromAggregates(t)} {
 		if got := r.Treatments[0].Exposed + r.Treatments[1].Exposed; red == 0 || got != 80-red || r.LeftOut != (content.LeftOutUnits{Overridden: red}) {
 			t.Errorf("from %s: %d are exposed and %+v left out; %d of 80 were shown red", from, got, r.LeftOut, red)
 		}
@@ -184,7 +184,7 @@ func TestReport_baselineWithNewUnits(t *testing.T) {
 		}
 	}
 	f.record(t, events...)
-	for from, r := range map[string]report.Report{"events": f.report(t), "kept sums": f.kept(t)} {
+	for from, r := range map[string]report.Report{"events": f.report(t), "kept sums": f.reportFromAggregates(t)} {
 		a := r.Metrics[0].Results[1].Comparison.Adjusted
 		if want := fmt.Sprintf("(%+.1f", 100*a.Lift.Estimate.Value); !strings.Contains(r.Answer, want[:len(want)-2]) || !strings.Contains(r.Answer, "after CUPED adjustment") {
 			t.Errorf("from %s: %q, want %q in it: the p-value is of that", from, r.Answer, want)
@@ -220,7 +220,7 @@ func newBesideBanner(t *testing.T) (fixture, experiment.Definition) {
 	return f, banner.Definition
 }
 
-// The effect fades while the other experiment gives one treatment more: that is none of its doing.
+// The effect fades while the other experiment gives one treatment more: this is not an interaction.
 func TestReport_checksWithReweightedConcurrentRun(t *testing.T) {
 	t.Parallel()
 	f, banner := newBesideBanner(t)
@@ -272,8 +272,8 @@ func TestReport_checksOutliveTheirEvents(t *testing.T) {
 	if _, err := f.pool.Exec(t.Context(), `DELETE FROM event WHERE occurred_at < '2026-02-01'; UPDATE moved_month SET events = 600`); err != nil {
 		t.Fatal(err)
 	}
-	for from, r := range map[string]report.Report{"events": f.report(t), "kept sums": f.kept(t)} {
-		if !strings.HasPrefix(r.Answer, "Unreliable result") || !strings.HasPrefix(r.Metrics[0].Answer, string(content.Untrusted)) {
+	for from, r := range map[string]report.Report{"events": f.report(t), "kept sums": f.reportFromAggregates(t)} {
+		if !strings.HasPrefix(r.Answer, "Unreliable result") || !strings.HasPrefix(r.Metrics[0].Answer, content.Untrusted.Label()) {
 			t.Errorf("from %s: %s %s", from, r.Answer, r.Metrics[0].Answer)
 		}
 	}

@@ -199,7 +199,7 @@ func TestReport_voided(t *testing.T) {
 	if again, err := f.ImportEvents(t.Context(), []experiment.Event{mistake}); err != nil || again.Present != 1 {
 		t.Errorf("sent again: %+v, %v, want it to be there", again, err)
 	}
-	if r := f.report(t); r.Metrics[0].Results[0].Converted != 0 || !strings.Contains(r.Metrics[0].Problem, "ever received, nor any other") {
+	if r := f.report(t); r.Metrics[0].Results[0].Converted != 0 || !strings.Contains(r.Metrics[0].Problem, "ever received; the database has no events of any type") {
 		t.Errorf("the report has %+v", r.Metrics[0])
 	}
 	if err := f.VoidEvent(t.Context(), experiment.EventID{1}); !errors.Is(err, experiment.ErrNotFound) {

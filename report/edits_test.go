@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// TestReport_edits: who reads a report learns of every edit that biases it, and of no other.
+// TestReport_edits: a report lists exactly the edits that bias it.
 func TestReport_edits(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -78,7 +78,7 @@ func TestReport_edits(t *testing.T) {
 		}
 		fields = append(fields, e.Field+" "+strings.Split(e.Why, ";")[0])
 	}
-	if len(fields) != 3 || !strings.HasPrefix(fields[0], "segments.staff.rule who is enrolled stays") ||
+	if len(fields) != 3 || !strings.HasPrefix(fields[0], "segments.staff.rule enrolled units stay enrolled") ||
 		fields[1] != "segments.staff.units later changes to the same field: 2" || !strings.HasPrefix(fields[2], "domains.everyone.holdout ") {
 		t.Errorf("edits of targets: %q", fields)
 	}

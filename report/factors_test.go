@@ -85,7 +85,7 @@ func TestReport_days(t *testing.T) {
 	}
 }
 
-// TestReport_aaTest: a test of the service itself says what it found.
+// TestReport_aaTest: the report says whether an A/A test passes.
 func TestReport_aaTest(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -98,7 +98,7 @@ func TestReport_aaTest(t *testing.T) {
 	f.assign(t, "a", at, units("a", 100)...)
 	f.assign(t, "b", at, units("b", 100)...)
 	f.record(t, purchase("a1", at, 100, "EUR"), purchase("b1", at, 100, "EUR"))
-	if got := f.report(t).Answer; !strings.Contains(got, "all is well") {
+	if got := f.report(t).Answer; !strings.Contains(got, "The A/A test passes so far") {
 		t.Errorf("answer = %q", got)
 	}
 	var events []experiment.Event
@@ -106,7 +106,7 @@ func TestReport_aaTest(t *testing.T) {
 		events = append(events, purchase(id, at, 100, "EUR"))
 	}
 	f.record(t, events...)
-	if got := f.report(t).Answer; !strings.Contains(got, "Something is wrong") {
+	if got := f.report(t).Answer; !strings.Contains(got, "The A/A test failed") {
 		t.Errorf("answer = %q, want the alarm", got)
 	}
 }

@@ -18,7 +18,7 @@ func order(id, name string, at time.Time, total int64) experiment.Event {
 	return e
 }
 
-// TestReport_orders: what an order comes to in the end is what counts.
+// TestReport_orders: only the final total of an order counts.
 func TestReport_orders(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -66,12 +66,12 @@ func TestReport_neverReceived(t *testing.T) {
 	at := time.Now().Add(-time.Hour)
 	f.assign(t, "blue", at, "b1")
 	f.assign(t, "green", at, "g1")
-	if got := f.report(t).Metrics[0].Problem; got != `no event "purchse" was ever received, nor any other` {
+	if got := f.report(t).Metrics[0].Problem; got != `no event "purchse" was ever received; the database has no events of any type` {
 		t.Errorf("problem = %q before any event", got)
 	}
 	f.record(t, purchase("b1", at, 100, "EUR"), valued("somebody else", at, 1))
 	r := f.report(t)
-	if got := r.Metrics[0].Problem; got != `no event "purchse" was ever received, only purchase, rounds` {
+	if got := r.Metrics[0].Problem; got != `no event "purchse" was ever received; the known event types are purchase, rounds` {
 		t.Errorf("problem = %q, want the names that there are, the nearest first", got)
 	}
 	if !strings.Contains(r.Answer, "purchse") || r.Winner != "" {

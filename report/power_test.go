@@ -21,7 +21,7 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// nobody has neither a database nor experiments.
+// nobody is a stub without a database or experiments.
 type nobody struct{}
 
 func (nobody) Read(context.Context, func(context.Context, *pgx.Conn) error) error {
@@ -165,16 +165,16 @@ func TestPower_refuses(t *testing.T) {
 		change        func(q *content.PowerQuery)
 		field, reason string
 	}{
-		"neither lift nor days": {func(q *content.PowerQuery) { q.Lift = 0 }, "lift", "how many days you have"},
-		"both":                  {func(q *content.PowerQuery) { q.Days = 3 }, "days", "say one"},
+		"neither lift nor days": {func(q *content.PowerQuery) { q.Lift = 0 }, "lift", "or the available days"},
+		"both":                  {func(q *content.PowerQuery) { q.Days = 3 }, "days", "set one of the two"},
 		"percent":               {func(q *content.PowerQuery) { q.Lift = 10 }, "lift", "0.05 for 5 %"},
-		"more than all":         {func(q *content.PowerQuery) { q.Rate = new(0.95) }, "lift", "more than all"},
-		"no traffic":            {func(q *content.PowerQuery) { q.UnitsPerDay = 0 }, "units_per_day", "name an experiment"},
-		"no baseline":           {func(q *content.PowerQuery) { q.Rate = nil }, "rate", "name an experiment"},
-		"no variation":          {func(q *content.PowerQuery) { q.Rate, q.Mean, q.SD = nil, new(1.), new(0.) }, "sd", "nothing to plan"},
-		"a mean alone":          {func(q *content.PowerQuery) { q.Rate, q.Mean = nil, new(1.) }, "sd", "say both"},
+		"more than all":         {func(q *content.PowerQuery) { q.Rate = new(0.95) }, "lift", "conversion rate above 100 %"},
+		"no traffic":            {func(q *content.PowerQuery) { q.UnitsPerDay = 0 }, "units_per_day", "choose an experiment"},
+		"no baseline":           {func(q *content.PowerQuery) { q.Rate = nil }, "rate", "choose an experiment"},
+		"no variation":          {func(q *content.PowerQuery) { q.Rate, q.Mean, q.SD = nil, new(1.), new(0.) }, "sd", "needs a metric that varies"},
+		"a mean alone":          {func(q *content.PowerQuery) { q.Rate, q.Mean = nil, new(1.) }, "sd", "must be set together"},
 		"no such experiment":    {func(q *content.PowerQuery) { q.Experiment = "buton" }, "experiment", "lists all"},
-		"one arm":               {func(q *content.PowerQuery) { q.Weights = []int{1} }, "weights", "the control's first"},
+		"one arm":               {func(q *content.PowerQuery) { q.Weights = []int{1} }, "weights", "control first"},
 		"too many cells":        {func(q *content.PowerQuery) { q.Levels = []int{8, 8} }, "levels", "at most 32"},
 	} {
 		q := good
@@ -238,7 +238,7 @@ func TestPower_experiment(t *testing.T) {
 	ask := content.PowerQuery{Experiment: "button", Lift: 0.5}
 	refused(ask, "has not run yet")
 	f.start(t)
-	refused(ask, "no unit has seen its treatment")
+	refused(ask, "has no exposed units")
 
 	first := time.Date(2026, 3, 10, 12, 0, 0, 0, time.UTC)
 	seen, total := []int64{}, int64(0)
@@ -287,7 +287,7 @@ func TestPower_experiment(t *testing.T) {
 		t.Errorf("with all of the layer %+v, want %d units", whole, 2*seen[13])
 	}
 
-	// What units did before is measured, and a metric that takes account of it is planned so.
+	// The correlation with pre-exposure behavior is measured, and the plan for a CUPED metric uses it.
 	rounds := plan(content.PowerQuery{Experiment: "button", Metric: "rounds", Days: 14})
 	measured := f.report(t).Metrics[1].Results[1].Comparison.Adjusted.Reduction.Value
 	if got := *rounds.Question.Correlation; math.Abs(got*got-measured) > 1e-9 || measured < 0.3 || rounds.Question.BaselineDays != 7 {
@@ -301,7 +301,7 @@ func TestPower_experiment(t *testing.T) {
 		t.Errorf("savings of another metric: %s", got)
 	}
 	refused(content.PowerQuery{Experiment: "button", Metric: "never", Days: 14}, `never: no event "refund" was ever received`)
-	refused(content.PowerQuery{Experiment: "button", Metric: "bougt", Days: 14}, "but bought, rounds, never")
+	refused(content.PowerQuery{Experiment: "button", Metric: "bougt", Days: 14}, "choose one of bought, rounds, never")
 
 	// It stays so when the events of the run have been moved out.
 	before := plan(ask)

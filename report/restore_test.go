@@ -30,8 +30,8 @@ func TestReport_namesTheMonthsToRestore(t *testing.T) {
 	must(archive.Prepare(ctx, []string{"2025-06", "2026-01", "2026-03"}))
 	must(f.pool.Exec(ctx, `UPDATE moved_month SET events = 1`))
 	for _, step := range []struct{ want, restore string }{
-		{"the events of 2026-01, 2026-03 were moved out", "2026-01"},
-		{"the events of 2026-03 were moved out", "2026-03"},
+		{"the events of 2026-01, 2026-03 are archived", "2026-01"},
+		{"the events of 2026-03 are archived", "2026-03"},
 	} {
 		_, err := f.ReportWith(ctx, "button", report.Settings{Afresh: true})
 		if text := fmt.Sprint(err); !strings.Contains(text, step.want) || !strings.Contains(text, "xpd import archived") {

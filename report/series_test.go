@@ -193,7 +193,7 @@ func TestSeries_problems(t *testing.T) {
 	}
 	f.record(t, did("ben", "view", at))
 	got := series(t, c, content.SeriesQuery{Event: "veiw"})
-	want := []string{`no event "session" was ever received, only view`, `no event "veiw" was ever received, only view`}
+	want := []string{`no event "session" was ever received; the known event types are view`, `no event "veiw" was ever received; the known event types are view`}
 	if diff := cmp.Diff(want, got.Problems); diff != "" {
 		t.Errorf("problems (-want +got):\n%s", diff)
 	}
