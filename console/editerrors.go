@@ -13,7 +13,7 @@ import (
 func (p *formPage) addRefusal(problem *client.Problem) {
 	switch {
 	case problem.Type == client.ProblemBias:
-		p.Bias = sentence(strings.TrimSuffix(problem.Detail, ". To change it all the same, say accept_bias=1"))
+		p.Bias = sentence(strings.TrimSuffix(problem.Detail, ". To make the change anyway, set accept_bias=1"))
 	case problem.Field == "" || problem.Type == client.ProblemStaleETag:
 		p.General = append(p.General, problemText(problem))
 	default:

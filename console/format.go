@@ -159,7 +159,7 @@ func formatMoney(minor float64, currency string) string {
 
 // withNoBreakSpaces keeps the percentages and p-values in a report's text from breaking across lines.
 func withNoBreakSpaces(text string) string {
-	return strings.ReplaceAll(strings.ReplaceAll(text, " %", nbsp+"%"), "(p ", "(p"+nbsp)
+	return strings.NewReplacer(" %", nbsp+"%", "p = ", "p"+nbsp+"="+nbsp, "p < ", "p"+nbsp+"<"+nbsp, "(p ", "(p"+nbsp).Replace(text)
 }
 
 // label is a status text with a CSS class and a symbol, so that it can be recognized without color.

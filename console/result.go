@@ -233,7 +233,7 @@ func (out *result) Earlier() *time.Time {
 
 // labelOf returns the label for the verdict on a comparison with the control.
 func labelOf(f content.Finding) label {
-	out := label{"none", "…", string(f)}
+	out := label{"none", "…", f.Label()}
 	switch f {
 	case content.Better:
 		out.Class, out.Sign = "better", "▲"

@@ -115,7 +115,7 @@ func (p *definitionsPage) addFailure(v *visit, err error) error {
 	text := err.Error()
 	if problem, ok := asProblem(err); ok {
 		p.Bias = problem.Type == client.ProblemBias
-		detail := strings.TrimSuffix(problem.Detail, ". To change it all the same, say accept_bias=1")
+		detail := strings.TrimSuffix(problem.Detail, ". To make the change anyway, set accept_bias=1")
 		text = strings.Replace(text, problem.Error(), strings.TrimPrefix(problem.Field+": "+detail, ": "), 1)
 	}
 	p.General = append(p.General, sentence(text))

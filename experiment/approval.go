@@ -124,7 +124,7 @@ func checkShipsWithdrawn(domain string, current, next Experiment, approvals []Ag
 		return nil
 	}
 	return &AgreementError{fmt.Sprintf("the treatment %s was withdrawn, and shipping it needs approval in the domain %s: "+
-		"ask a colleague to run xpd experiment agree %s %d; "+ownApprovalHint, next.Outcome.Ship, domain, current.Key, current.Version)}
+		"ask a colleague to run xpd experiment approve %s %d; "+ownApprovalHint, next.Outcome.Ship, domain, current.Key, current.Version)}
 }
 
 // checkWiderAudience requires an approval of the current version before a treatment is shipped to units
@@ -138,7 +138,7 @@ func checkWiderAudience(domain string, versions []Version, next Experiment, outs
 	}
 	earlier := slices.DeleteFunc(slices.Clone(approvals), func(a Agreement) bool { return a.Version == current.Version })
 	remedy := fmt.Sprintf("ship to the tested audience instead (tested_audience), "+
-		"or ask a colleague to approve version %d on the experiment's page, or with xpd experiment agree %s %[1]d", current.Version, current.Key)
+		"or ask a colleague to approve version %d on the experiment's page, or with xpd experiment approve %s %[1]d", current.Version, current.Key)
 	if _, edited := unapprovedChanges(versions, earlier); edited {
 		remedy = "an approval of the current version only covers its edits, so ship to the tested audience first (tested_audience), " +
 			"and then ask a colleague to approve again"

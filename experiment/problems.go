@@ -28,7 +28,7 @@ func (e *SlotsError) Problem() (slug, detail, field string) { return "slots-take
 // Problem returns the problem type, detail and field of the HTTP response.
 func (e *BiasError) Problem() (slug, detail, field string) {
 	// The console matches the last sentence literally, to remove it.
-	return "bias", e.Error() + ". To change it all the same, say accept_bias=1", e.Changes[0].Field
+	return "bias", e.Error() + ". To make the change anyway, set accept_bias=1", e.Changes[0].Field
 }
 
 // Problem returns the problem type, detail and field of the HTTP response.

@@ -137,7 +137,7 @@ func CheckAgreed(domain string, versions []Version, next Experiment, approvals [
 		return nil
 	}
 	return &AgreementError{fmt.Sprintf("the domain %s requires another user's approval before an experiment %s: "+
-		"ask a colleague to approve version %d on the experiment's page, or with xpd experiment agree %s %d; "+ownApprovalHint,
+		"ask a colleague to approve version %d on the experiment's page, or with xpd experiment approve %s %d; "+ownApprovalHint,
 		domain, action, current.Version, current.Key, current.Version)}
 }
 

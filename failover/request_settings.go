@@ -94,7 +94,7 @@ func refuseChange(s State, postgres map[string]string) string {
 		case name == "recovery_min_apply_delay" && strings.Trim(value, "0") != "":
 			return name + " on all nodes would delay every failover: to delay a single standby, run pgctl node set NAME delay=1h"
 		case archivingMode(s) == pgcluster.ArchivingOn && slices.Contains([]string{"archive_mode", "archive_command", "archive_library"}, name):
-			return name + " is managed by xpd while backups are enabled: to disable backups, run pgctl backup off"
+			return name + " is managed by xpd while backups are enabled: to disable backups, run pgctl backup disable"
 		}
 	}
 	return ""

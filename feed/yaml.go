@@ -57,7 +57,7 @@ func Parse(text string) (Feed, error) {
 		return Feed{}, &Mistake{Line: docs[1].Line, Reason: "a file can define only one feed: remove the second YAML document"}
 	case len(docs) > 0: // A syntax error after the feed's document is ignored.
 	case !isSyntax:
-		return Feed{}, &Mistake{Reason: "the feed definition is empty: run xpd feed new NAME to create a template"}
+		return Feed{}, &Mistake{Reason: "the feed definition is empty: run xpd feed init NAME to create a template"}
 	case syntax.HasAdvice:
 		return Feed{}, &Mistake{Line: syntax.Line, Reason: syntax.Err.Error()}
 	default:

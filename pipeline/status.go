@@ -15,7 +15,7 @@ var (
 	// ErrNoSink means that no sink has the name. Clients compare the text with the responses of older nodes, so do not change it.
 	ErrNoSink = errors.New("there is no such sink")
 	// ErrExists means that a sink has the name and another definition.
-	ErrExists = errors.New("a sink with that name already exists with another definition: use xpd sink add --replace to change the sink")
+	ErrExists = errors.New("a sink with that name already exists with another definition: use xpd sink create --replace to change the sink")
 	// ErrTooMany means that the cluster already has MaxSinks sinks.
 	ErrTooMany = fmt.Errorf("the cluster already has the maximum of %d sinks: remove a sink first", MaxSinks)
 	// ErrSameAsTo means that another sink has the same address (Sink.To).

@@ -173,7 +173,7 @@ func TestF29_CloneMeetsAFullDisk(t *testing.T) { //nolint:paralleltest // one cl
 				if err := s.Cluster.StartNode(id); err != nil {
 					return err
 				}
-				said, err := log.await(ctx, "order not carried out", "MB are free")
+				said, err := log.await(ctx, "order failed, will retry", "MB are free")
 				if err != nil {
 					return err
 				}

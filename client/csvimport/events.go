@@ -267,7 +267,7 @@ func (p *eventParser) readPurchase(fields []string, base client.ImportedEvent, o
 	purchase, hasTotal, err := p.money.read(fields, base)
 	if err == nil && !hasTotal {
 		// Package feed/convert matches on the start of this text, and replaces the text from the first flag on.
-		err = fmt.Errorf("a purchase needs a total: name its column by --items-total-column, or what purchases are called by --purchase-type")
+		err = fmt.Errorf("a purchase needs a total: name its column with --items-total-column, or set the event type of purchases with --purchase-type")
 	}
 	return purchase, hasTotal, err
 }

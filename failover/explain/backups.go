@@ -57,13 +57,13 @@ func (ck *checker) checkBackups() {
 		return
 	}
 	for i, repository := range b.Plan.Repositories {
-		const retryRemedy = "xpd retries automatically; after you fix the cause, run pgctl backup now to retry immediately"
+		const retryRemedy = "xpd retries automatically; after you fix the cause, run pgctl backup create to retry immediately"
 		switch r := b.Taken[i]; {
 		case r.Error != "":
 			ck.add(CodeBackup, finding.SeverityWarning, "", fmt.Sprintf("the last backup to %s failed on %s: %s", repository, r.Node, r.Error), retryRemedy)
 		case ck.describeOverdue(r, b.Plan.Every) != "":
 			ck.add(CodeBackup, finding.SeverityWarning, "", fmt.Sprintf("backups to %s are overdue: %s", repository, ck.describeOverdue(r, b.Plan.Every)),
-				"run pgctl backup now, which takes a backup or reports why it cannot")
+				"run pgctl backup create, which takes a backup or reports why it cannot")
 		case b.Gaps[i].To.After(r.Good) && !r.Good.IsZero():
 			ck.add(CodeBackup, finding.SeverityWarning, "",
 				fmt.Sprintf("%s is missing WAL: you cannot restore to a time after %s until the next backup has finished", repository, Time(b.Gaps[i].From)),
@@ -74,7 +74,7 @@ func (ck *checker) checkBackups() {
 		case b.Plan.TestEvery == 0:
 		case r.Error != "":
 			ck.add(CodeRestoreTest, finding.SeverityWarning, "", fmt.Sprintf("the restore test of %s failed on %s: %s", repository, r.Node, r.Error),
-				"do not rely on that backup: run pgctl backup now --full, then pgctl backup test")
+				"do not rely on that backup: run pgctl backup create --full, then pgctl backup test")
 		case b.NoRoom:
 			ck.add(CodeRestoreTest, finding.SeverityWarning, "", "restores are not tested: no standby has enough disk space for a copy of the data",
 				"give a standby a larger disk; or test with pgctl restore --to on another host, and disable the test with pgctl backup set --test-every 0")

@@ -195,7 +195,7 @@ func rewordForFeed(text string) string {
 		"--time-zone", "read.time_zone", "--date-order", "read.date_order", "--decimal-mark", "read.decimal_mark", "--currency", "currency",
 		"--event-id-column or --occurred-at-column", "id, or add them up by sum_lines",
 		"--item-column", "to.events.item", "--whole-amounts", "to.events.amounts",
-		"--items-total-column, or what purchases are called by --purchase-type", "items_total",
+		"--items-total-column, or set the event type of purchases with --purchase-type", "items_total",
 		tabular.ErrMarkup.Error(), "is an HTML or XML document: for XML, set read.rows to the element of a row",
 	).Replace(text)
 	if strings.Contains(text, "after a data frame") {

@@ -45,7 +45,7 @@ type Admin struct {
 // token that would stay valid after authentication is enabled.
 func (g *Guard) AdminFor(admin Principal) (Admin, error) {
 	if g.Tokens == nil {
-		return Admin{}, refusedf("authentication is disabled on this node: create the first token with xpd token new NAME --roles admin,… --file FILE, " +
+		return Admin{}, refusedf("authentication is disabled on this node: create the first token with xpd token create NAME --roles admin,… --file FILE, " +
 			"and start all nodes with --tokens FILE")
 	}
 	return Admin{g, admin, g.Now().UTC().Truncate(time.Second)}, nil

@@ -67,7 +67,7 @@ func (a *Agent) finishAttempt(ctx context.Context, kind pgcluster.OrderKind, num
 		pause, stuck = a.recordFailure(kind, number, text)
 	}
 	if text != a.lastError && text != "" {
-		a.log.WarnContext(ctx, "order not carried out, will retry", "order", string(kind), "error", err)
+		a.log.WarnContext(ctx, "order failed, will retry", "order", string(kind), "error", err)
 	}
 	a.lastError = text
 	a.publisher.mu.Lock()

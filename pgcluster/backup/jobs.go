@@ -145,7 +145,7 @@ func (r *Runner) backUp(ctx context.Context, s source, g Goal) (pgcluster.JobRes
 	result := pgcluster.JobResult{Backup: b.Name, Bytes: b.Bytes, Oldest: c.backups[0].Ended}
 	if b.Damaged {
 		return result, fmt.Errorf("backup %s has pages with invalid checksums, so the data on node %s is corrupt: "+
-			"run pgctl reclone %[2]s, then pgctl backup now --full", b.Name, r.Node)
+			"run pgctl reclone %[2]s, then pgctl backup create --full", b.Name, r.Node)
 	}
 	return result, nil
 }

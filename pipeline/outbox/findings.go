@@ -26,5 +26,5 @@ func (r *Runner) Troubles() []string {
 // WarnAboutSinks returns the finding for a result of [Runner.Troubles].
 func WarnAboutSinks(troubles []string) []finding.Finding {
 	return finding.WarnAbout(troubles, codeSinkFails, "cannot keep these sinks up to date",
-		"xpd sink list shows the details; fix the sink, its credentials or the network, and the sink continues from its offset; xpd sink remove removes a sink")
+		"xpd sink list shows the details; fix the sink, its credentials or the network, and the sink continues from its offset; xpd sink delete deletes a sink")
 }

@@ -29,7 +29,7 @@ func (o Options) missingProtection() []string {
 		missing = append(missing, "--tls-dir (xpd certs creates the files)")
 	}
 	if o.TokenFile == "" {
-		missing = append(missing, "--tokens (xpd token new creates the file)")
+		missing = append(missing, "--tokens (xpd token create creates the file)")
 	}
 	return missing
 }
