@@ -20,7 +20,7 @@ func startWithBackups(t *testing.T, repositories int) (*bed, []string) {
 	t.Helper()
 	b := open(t, localcluster.Options{Settings: []string{"archive_mode=on"}}).start()
 	b.installApp()
-	shared, set := b.folder(), []string{"backup", "set", "-y", "--max-waiting-mb=128", "--test-every=0"}
+	shared, set := b.makeRepositoryDir(), []string{"backup", "set", "-y", "--max-waiting-mb=128", "--test-every=0"}
 	var dirs []string
 	for _, name := range []string{"one", "two"}[:repositories] {
 		dirs = append(dirs, filepath.Join(shared, name))
@@ -42,11 +42,11 @@ func (b *bed) installApp() {
 // connectToApp opens a superuser's session in the application's database.
 func (b *bed) connectToApp(id pgcluster.NodeID) *pgx.Conn {
 	b.t.Helper()
-	admin, err := b.Admin(b.patience(), id)
+	admin, err := b.Admin(b.timeoutContext(), id)
 	b.must(err)
 	config := admin.Config()
 	config.Database, config.RuntimeParams["synchronous_commit"] = appschema.Database, "on"
-	conn, err := pgx.ConnectConfig(b.patience(), config)
+	conn, err := pgx.ConnectConfig(b.timeoutContext(), config)
 	b.must(errors.Join(err, admin.Close(b.t.Context())))
 	return conn
 }
@@ -84,7 +84,7 @@ func (b *bed) expectRestored(checksum string, args ...string) {
 	b.t.Helper()
 	dir := filepath.Join(b.top, "look")
 	b.pgctl(append([]string{"restore", "--to", dir}, args...)...)
-	defer b.endLook(dir)
+	defer b.removeRestoredCopy(dir)
 	var got string
 	conn, err := pgx.Connect(b.t.Context(), "user=xpd_admin port=5432 dbname="+appschema.Database+" host="+dir)
 	if err == nil {

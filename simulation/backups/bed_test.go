@@ -25,7 +25,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/s3test"
 )
 
-// bed is a cluster, and who looks after it.
+// bed is a test cluster with helpers that run pgctl and SQL.
 type bed struct {
 	*localcluster.Cluster
 
@@ -43,7 +43,7 @@ func open(t *testing.T, o localcluster.Options) *bed {
 	}
 	c := clustertest.Open(t, o)
 	b := &bed{Cluster: c, t: t, top: filepath.Dir(c.Dir())}
-	b.keys(allKeys)
+	b.writeCredentials(allKeys)
 	return b
 }
 
@@ -61,7 +61,7 @@ func (b *bed) must(err error) {
 	}
 }
 
-func (b *bed) patience() context.Context {
+func (b *bed) timeoutContext() context.Context {
 	ctx, cancel := context.WithTimeout(b.t.Context(), faulttest.Patience)
 	b.t.Cleanup(cancel)
 	return ctx
@@ -69,10 +69,10 @@ func (b *bed) patience() context.Context {
 
 func (b *bed) ready() {
 	b.t.Helper()
-	b.must(b.WaitReady(b.patience()))
+	b.must(b.WaitReady(b.timeoutContext()))
 }
 
-func (b *bed) keys(text string) {
+func (b *bed) writeCredentials(text string) {
 	b.t.Helper()
 	clustertest.WriteCredentials(b.t, b.Cluster, text)
 }
@@ -93,7 +93,7 @@ func (b *bed) try(program, typed string, args ...string) (string, int) {
 	return string(out), cmd.ProcessState.ExitCode()
 }
 
-// expect runs pgctl, which has to end so and say these things.
+// expect runs pgctl, and checks the exit code and that the output contains each string in says.
 func (b *bed) expect(code int, args []string, says ...string) {
 	b.t.Helper()
 	out, got := b.try("pgctl", "", args...)
@@ -115,7 +115,7 @@ func (b *bed) pgctl(args ...string) {
 
 func (b *bed) await(what string, ok func() bool) {
 	b.t.Helper()
-	if err := poll.Until(b.patience(), 200*time.Millisecond, func(context.Context) (bool, error) { return ok(), nil }); err != nil {
+	if err := poll.Until(b.timeoutContext(), 200*time.Millisecond, func(context.Context) (bool, error) { return ok(), nil }); err != nil {
 		doctor, _ := b.try("pgctl", "", "doctor")
 		b.t.Fatalf("no %s: %v\n%s", what, err, doctor)
 	}
@@ -140,14 +140,14 @@ func (b *bed) awaitRunIn(repository int, kind pgcluster.JobKind, after time.Time
 	var good failover.BackupRun
 	c := b.client().Backups()
 	b.await("job "+string(kind), func() bool {
-		s, _ := c.Status(b.patience())
+		s, _ := c.Status(b.timeoutContext())
 		_, good = s.Last(repository, kind)
 		return good.Began.After(after)
 	})
 	return good
 }
 
-// awaitFinding waits until doctor finds something, or no more.
+// awaitFinding waits until the output of pgctl doctor contains code or, if there is false, no longer contains code.
 func (b *bed) awaitFinding(code string, there bool) {
 	b.t.Helper()
 	b.await(fmt.Sprintf("%s %v", code, there), func() bool {
@@ -158,7 +158,7 @@ func (b *bed) awaitFinding(code string, there bool) {
 
 func (b *bed) primary() pgcluster.NodeID {
 	b.t.Helper()
-	id, err := b.Primary(b.patience())
+	id, err := b.Primary(b.timeoutContext())
 	b.must(err)
 	return id
 }
@@ -166,7 +166,7 @@ func (b *bed) primary() pgcluster.NodeID {
 // sql runs statements on the primary, each by itself.
 func (b *bed) sql(statements ...string) {
 	b.t.Helper()
-	conn, err := b.Admin(b.patience(), b.primary())
+	conn, err := b.Admin(b.timeoutContext(), b.primary())
 	b.must(err)
 	defer conn.Close(b.t.Context())
 	for _, s := range append([]string{"SET synchronous_commit = on"}, statements...) {
@@ -177,7 +177,7 @@ func (b *bed) sql(statements ...string) {
 
 func ask[T any](b *bed, id pgcluster.NodeID, sql string) T {
 	b.t.Helper()
-	conn, err := b.Admin(b.patience(), id)
+	conn, err := b.Admin(b.timeoutContext(), id)
 	b.must(err)
 	defer conn.Close(b.t.Context())
 	var v T
@@ -194,16 +194,16 @@ func (b *bed) order(what string) {
 		"INSERT INTO public.orders (what) SELECT '"+what+"' FROM generate_series(1, 100)", "SELECT pg_switch_wal()")
 }
 
-// second returns a whole second that is later than all commits so far, and over.
-func (b *bed) second() string {
+// awaitNextSecond waits for the next full second and returns it, as a restore target that is later than all commits so far.
+func (b *bed) awaitNextSecond() string {
 	b.t.Helper()
 	at := time.Now().Truncate(time.Second).Add(time.Second)
 	b.await("next second", func() bool { return time.Now().After(at) })
 	return at.UTC().Format(time.DateTime)
 }
 
-// look restores beside the cluster, and returns the orders that are there.
-func (b *bed) look(args ...string) string {
+// restoreAndReadOrders restores to a separate directory, and returns the orders in the restored copy.
+func (b *bed) restoreAndReadOrders(args ...string) string {
 	b.t.Helper()
 	dir := filepath.Join(b.top, "look")
 	b.pgctl(append([]string{"restore", "--to", dir}, args...)...)
@@ -211,11 +211,11 @@ func (b *bed) look(args ...string) string {
 	b.must(err)
 	var orders string
 	b.must(errors.Join(conn.QueryRow(b.t.Context(), ordersSQL).Scan(&orders), conn.Close(b.t.Context())))
-	b.endLook(dir)
+	b.removeRestoredCopy(dir)
 	return orders
 }
 
-func (b *bed) endLook(dir string) {
+func (b *bed) removeRestoredCopy(dir string) {
 	b.t.Helper()
 	pid := filepath.Join(dir, "data", "postmaster.pid")
 	b.must(exec.Command("sh", "-c", `kill -QUIT $(head -1 "$0")`, pid).Run())
@@ -223,8 +223,8 @@ func (b *bed) endLook(dir string) {
 	b.must(os.RemoveAll(dir))
 }
 
-// folder returns one for a repository.
-func (b *bed) folder() string {
+// makeRepositoryDir creates a directory for a repository.
+func (b *bed) makeRepositoryDir() string {
 	b.t.Helper()
 	dir := filepath.Join(b.top, "shared folder's 100%p")
 	b.must(errors.Join(os.Mkdir(dir, 0o700), os.Chmod(dir, 0o777)))

@@ -96,13 +96,13 @@ func TestGuide_copyingDataBack(t *testing.T) {
 		"INSERT INTO invoices (note) SELECT 'old' FROM generate_series(1, 100)",
 		"INSERT INTO products (name, net_cents) SELECT 'Old product', i FROM generate_series(1, 100) i")
 	want, checksum := b.queryApp(oldRowsSQL), b.queryApp(appschema.ChecksumSQL)
-	before := b.second()
+	before := b.awaitNextSecond()
 	delayed := b.delayAStandby()
 
 	stop := b.keepInserting()
 	dir := filepath.Join(b.top, "then")
 	b.pgctl("restore", "--at", before, "--to", dir)
-	defer b.endLook(dir)
+	defer b.removeRestoredCopy(dir)
 	restored, standby := "-h "+dir+" -p 5432 -U xpd_admin", b.socketOptions(delayed)
 	delay := b.guideCommands("Delayed standby")
 	b.runRecipe(standby, delay[1])
@@ -173,7 +173,7 @@ func TestGuide_recoveringADeletedS3Repository(t *testing.T) {
 	b.pgctl("restore", "--cluster", "--latest", "--dry-run")
 
 	runWithAWS("aws s3 rm --recursive s3://" + s3test.Bucket + "/shop/")
-	b.expect(1, []string{"backup", "list"}, "cannot be read")
+	b.expect(1, []string{"backup", "list"}, "cannot read the repository")
 	runWithAWS(strings.ReplaceAll(b.guideCommands("Recovering a deleted S3 repository")[0], "BUCKET", s3test.Bucket))
 	b.awaitArchived(filepath.Join(s3.Files, "shop"), b.switchWAL())
 	b.expectRestored(want, "--latest")

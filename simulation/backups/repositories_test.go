@@ -23,25 +23,25 @@ func TestRepository_missingWALIsFoundAndRepaired(t *testing.T) {
 	t.Parallel()
 	b, repositories := startWithBackups(t, 1)
 	b.pgctl("pause", "-y") // The gap stays open until the test resumes the schedule.
-	b.second()
+	b.awaitNextSecond()
 	beforeGap := b.writeApp()
-	b.second()
+	b.awaitNextSecond()
 	b.order("before the gap")
 	b.writeApp()
 	lost := b.switchWAL()
-	inGap := b.second()
+	inGap := b.awaitNextSecond()
 	b.awaitArchived(repositories[0], b.switchWAL())
 	b.must(os.Remove(b.awaitArchived(repositories[0], lost)))
 
 	out, code := b.try("pgctl", "", "backup", "list")
-	end := regexp.MustCompile(`every moment from .* to (\d.*Z)`).FindStringSubmatch(out)
+	end := regexp.MustCompile(`restorable period: .* to (\d.*Z)`).FindStringSubmatch(out)
 	if code != 1 || end == nil || strings.Contains(out, "to now") || !strings.Contains(out, lost) {
 		t.Fatalf("pgctl backup list exits with %d and does not show that %s is missing:\n%s", code, lost, out)
 	}
 	b.awaitFinding("XPD-D055", true)
 	b.expect(0, []string{"--json", "history"}, "WAL gap", lost)
-	b.expect(failed, []string{"restore", "--cluster", "--dry-run", "--at", inGap}, "lacks WAL file "+lost)
-	b.expect(0, []string{"restore", "--cluster", "--dry-run", "--latest"}, "warning: the repository lacks WAL file "+lost)
+	b.expect(failed, []string{"restore", "--cluster", "--dry-run", "--at", inGap}, "is missing WAL file "+lost)
+	b.expect(0, []string{"restore", "--cluster", "--dry-run", "--latest"}, "warning: WAL file "+lost+" is missing from the repository")
 	b.expectRestored(beforeGap, "--at", end[1])
 
 	resumed := time.Now()
@@ -134,7 +134,7 @@ func TestRepository_hangs(t *testing.T) {
 	recoverFirst := b.hangRepository(repositories[0])
 	b.switchWAL()
 	want := b.writeApp()
-	during := b.second()
+	during := b.awaitNextSecond()
 	b.overflowQueue()
 	b.expectRestored(want, "--at", during, "--repository=2")
 	b.expect(1, []string{"backup", "list"}, "did not respond in time", "to now")
@@ -144,7 +144,7 @@ func TestRepository_hangs(t *testing.T) {
 	recoverFirst()
 	b.awaitArchived(repositories[0], b.switchWAL())
 	b.awaitRunIn(1, pgcluster.JobIncremental, recovered)
-	held, err := b.client().Backups().List(b.patience())
+	held, err := b.client().Backups().List(b.timeoutContext())
 	b.must(err)
 	if first, second := held[0].Windows, held[1].Windows; len(second) != 1 || !second[0].To.IsZero() || len(first) == 0 || first[len(first)-1].From.Before(recovered) {
 		t.Errorf("the restorable periods are %v and %v, want a gap in the first repository only", first, second)
@@ -176,7 +176,7 @@ func TestBackup_continuesWithoutAHungStandby(t *testing.T) {
 	b, _ := startWithBackups(t, 1)
 	backups := b.client().Backups()
 	began := time.Now()
-	begun, err := backups.Begin(b.patience(), pgcluster.JobFull, 1, "a test")
+	begun, err := backups.Begin(b.timeoutContext(), pgcluster.JobFull, 1, "a test")
 	b.must(err)
 	b.await("backup lock on the primary", func() bool {
 		locks, _ := filepath.Glob(filepath.Join(b.Dir(), string(b.primary()), "pg", "backup", "lock", "*backup*.lock"))

@@ -40,7 +40,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 	timed("an incremental one", func() { b.pgctl("backup", "now") })
 	copied := filepath.Join(b.top, "copy")
 	timed("a restore, until it answers", func() { b.pgctl("restore", "--latest", "--to", copied) })
-	b.endLook(copied)
+	b.removeRestoredCopy(copied)
 	timed("cp and sync of the same files", func() {
 		b.must(exec.Command("sh", "-c", `cp -r "$0" "$1" && sync -f "$1"`, filepath.Join(b.Dir(), string(run.Node), "pg", "data", "base"), copied).Run())
 	})

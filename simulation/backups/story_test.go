@@ -23,7 +23,7 @@ import (
 
 const failed = 4 // pgctl's exit code
 
-// story is what its steps hand on.
+// story holds the state that the steps of TestStory share.
 type story struct {
 	*bed
 
@@ -45,27 +45,27 @@ func TestStory(t *testing.T) {
 	s := story{s3: s3test.Start(t, "127.0.0.1")}
 	s.bed = open(t, localcluster.Options{Secure: true}).start()
 	for _, step := range []func(){
-		s.sets, s.addsASink, s.losesAPrimary, s.feeds(false, "after before"), s.looksBack, s.goesBack, s.feeds(true, "after before"), s.addsANode, s.losesAll,
-		s.resumesTheSink, s.feeds(true, "after anew before"),
+		s.enablesBackups, s.addsASink, s.losesAPrimary, s.expectSinkUnits(false, "after before"), s.restoresToDirectory, s.restoresCluster, s.expectSinkUnits(true, "after before"), s.addsANode, s.losesAllHosts,
+		s.resumesTheSink, s.expectSinkUnits(true, "after anew before"),
 	} {
 		step()
 	}
 }
 
-func (s *story) sets() {
+func (s *story) enablesBackups() {
 	s.must(simulation.Install(s.t.Context(), s.client(), simulation.Samples()))
 	s.treat("before")
 	s.order("a")
 	s.installApp()
 	s.pgctl("settings", "set", "work_mem=7MB")
 	set := []string{"backup", "set", "-y", "--repository", s.s3.URL("shop"), "--repository-ca", s.s3.CA}
-	s.keys("")
-	s.expect(failed, set, "lacks backup-passphrase, s3.id, s3.secret", "Nothing was changed")
-	s.keys(strings.Replace(allKeys, s3test.Secret, "another", 1))
+	s.writeCredentials("")
+	s.expect(failed, set, "must define backup-passphrase, s3.id, s3.secret", "Nothing was changed")
+	s.writeCredentials(strings.Replace(allKeys, s3test.Secret, "another", 1))
 	s.expect(failed, set, "SignatureDoesNotMatch")
-	s.keys(allKeys)
+	s.writeCredentials(allKeys)
 	s.expect(failed, set[:5], "certificate")
-	s.expect(0, set, "restart of all nodes", "pgctl backup kit")
+	s.expect(0, set, "restarting all nodes", "pgctl backup kit")
 
 	if run := s.awaitRun(pgcluster.JobFull, time.Time{}); run.Node == s.primary() {
 		s.t.Errorf("the primary took the backup itself")
@@ -77,7 +77,7 @@ func (s *story) sets() {
 	s.kit = filepath.Join(s.t.TempDir(), "kit.tar")
 	s.pgctl("backup", "kit", s.kit)
 	s.awaitFinding("XPD-D047", false)
-	s.expect(0, []string{"backup", "list"}, "to now", "amcheck found nothing")
+	s.expect(0, []string{"backup", "list"}, "to now", "amcheck found no corruption")
 	s.must(filepath.WalkDir(s.s3.Files, func(path string, d fs.DirEntry, err error) error {
 		const zstd = "\x28\xb5\x2f\xfd" // later versions leave the mark of the cipher out of bundles
 		text, _ := os.ReadFile(path)
@@ -89,14 +89,14 @@ func (s *story) sets() {
 }
 
 func (s *story) addsASink() {
-	s.lake = s.folder()
-	_, err := s.client().Sinks().Add(s.patience(), pipeline.Addition{Sink: pipeline.Sink{Name: "lake", To: s.lake, Every: 1}})
+	s.lake = s.makeRepositoryDir()
+	_, err := s.client().Sinks().Add(s.timeoutContext(), pipeline.Addition{Sink: pipeline.Sink{Name: "lake", To: s.lake, Every: 1}})
 	s.must(err)
-	s.feeds(true, "before")()
+	s.expectSinkUnits(true, "before")()
 }
 
-// feeds waits for the sink to have just these units, in a later generation or in the same.
-func (s *story) feeds(later bool, units string) func() {
+// expectSinkUnits returns a step that waits until the sink has exactly these units: in a new generation if later is true, else in the same.
+func (s *story) expectSinkUnits(later bool, units string) func() {
 	return func() {
 		s.await("sink with "+units, func() bool {
 			c, err := readback.Parquet(s.lake)
@@ -117,7 +117,7 @@ func (s *story) feeds(later bool, units string) func() {
 
 func (s *story) resumesTheSink() {
 	s.awaitFinding("XPD-D050", true)
-	_, err := s.client().Sinks().Resume(s.patience(), "lake")
+	_, err := s.client().Sinks().Resume(s.timeoutContext(), "lake")
 	s.must(err)
 }
 
@@ -130,12 +130,12 @@ func (s *story) treat(id string) {
 		}
 		c, err := s.NodeClient(m.ID)
 		s.must(err)
-		_, err = c.Treatments(s.patience(), client.Unit{Type: "user", ID: id})
+		_, err = c.Treatments(s.timeoutContext(), client.Unit{Type: "user", ID: id})
 		s.must(err)
 	}
 }
 
-// losesAPrimary with WAL that it could not archive. It does not come back in time to do so.
+// losesAPrimary kills a primary that has unarchived WAL. That node stays down, so the new primary must archive the WAL.
 func (s *story) losesAPrimary() {
 	s.s3.Stop()
 	s.order("b")
@@ -143,7 +143,7 @@ func (s *story) losesAPrimary() {
 	s.order("c")
 	s.sql("CREATE TABLE public.waits ()") // until a standby has all before it
 	s.dead = s.primary()
-	s.must(s.KillNode(s.patience(), s.dead))
+	s.must(s.KillNode(s.timeoutContext(), s.dead))
 	s.await("other primary", func() bool { return s.primary() != s.dead })
 	s.s3.Resume()
 	s.await("WAL of the dead primary", func() bool {
@@ -151,33 +151,33 @@ func (s *story) losesAPrimary() {
 		return len(found) > 0
 	})
 	s.order("d")
-	s.moment = s.second()
+	s.moment = s.awaitNextSecond()
 	s.sql("DELETE FROM public.orders")
 	s.order("e")
 	s.treat("after")
-	s.later = s.second()
+	s.later = s.awaitNextSecond()
 }
 
-func (s *story) looksBack() {
+func (s *story) restoresToDirectory() {
 	s.expect(failed, []string{"restore", "--to", s.top + "/no", "--at", "2020-01-01 00:00"}, "before the oldest backup")
 	s.expect(failed, []string{"restore", "--to", s.top + "/no", "--at", "2999-01-01 00:00"}, "in the future")
-	if got := s.look("--at", s.moment); got != "a b c d" {
+	if got := s.restoreAndReadOrders("--at", s.moment); got != "a b c d" {
 		s.t.Fatalf("at %s there were the orders %q", s.moment, got)
 	}
 }
 
-func (s *story) goesBack() {
+func (s *story) restoresCluster() {
 	restore := []string{"restore", "--cluster", "--at", s.moment}
-	s.expect(0, append(restore, "--dry-run"), "ALL databases: app, postgres, xpd", "Nothing was done")
+	s.expect(0, append(restore, "--dry-run"), "ALL databases: app, postgres, xpd", "Nothing was changed")
 	s.expect(failed, restore, "not confirmed")
-	s.expect(failed, append(restore, "--primary", string(s.dead)), "is not it")
+	s.expect(failed, append(restore, "--primary", string(s.dead)), "is not the primary")
 	began := time.Now()
 	out, code := s.try("pgctl", string(s.primary())+"\n", restore...)
 	if s.t.Log(out); code != 0 {
 		s.t.Fatal("the restore has failed")
 	}
 	count := func() int {
-		conn, err := s.Admin(s.patience(), s.primary())
+		conn, err := s.Admin(s.timeoutContext(), s.primary())
 		s.must(err)
 		defer conn.Close(s.t.Context())
 		var n int
@@ -197,14 +197,14 @@ func (s *story) goesBack() {
 		s.await("orders on "+string(m.ID), func() bool { return ask[string](s.bed, m.ID, ordersSQL) == "a b c d f" })
 	}
 	s.awaitRun(pgcluster.JobFull, began)
-	if got := s.look("--at", s.later); got != "e" {
+	if got := s.restoreAndReadOrders("--at", s.later); got != "e" {
 		s.t.Errorf("at %s, which the restore has given up, there were the orders %q", s.later, got)
 	}
 }
 
 func (s *story) addsANode() {
 	s.order("g")
-	id, err := s.AddNode(s.patience(), localcluster.Newcomer{})
+	id, err := s.AddNode(s.timeoutContext(), localcluster.Newcomer{})
 	s.must(err)
 	s.ready()
 	if log := s.Log(id); !strings.Contains(log, "restored the data from a backup") || ask[string](s.bed, id, ordersSQL) != "a b c d f g" {
@@ -217,14 +217,14 @@ func (s *story) addsANode() {
 	s.pgctl("backup", "test")
 }
 
-func (s *story) losesAll() {
+func (s *story) losesAllHosts() {
 	for _, m := range s.Members() {
-		s.must(s.KillNode(s.patience(), m.ID))
+		s.must(s.KillNode(s.timeoutContext(), m.ID))
 	}
 	s.bed = open(s.t, localcluster.Options{})
 	restore := []string{"restore", "--kit", s.kit, "--latest", "--dir", filepath.Join(s.Dir(), "n2")}
 	if out, code := s.try("xpd", "", restore...); code == 0 {
-		s.t.Fatalf("it need not be said whether the old cluster lives:\n%s", out)
+		s.t.Fatalf("xpd restore succeeded without being told whether the old cluster still runs:\n%s", out)
 	}
 	began := time.Now()
 	out, code := s.try("xpd", "", append(restore, "--successor")...)
@@ -241,7 +241,7 @@ func (s *story) losesAll() {
 	}
 	s.expect(0, []string{"settings"}, "work_mem = 7MB")
 	s.awaitRun(pgcluster.JobTest, began)
-	if got := s.look("--at", s.moment); got != "a b c d" {
+	if got := s.restoreAndReadOrders("--at", s.moment); got != "a b c d" {
 		s.t.Errorf("at %s, two restores ago, there were the orders %q", s.moment, got)
 	}
 	s.expectNoGap()

@@ -16,17 +16,17 @@ func TestRestore_correctsAnEarlierRestore(t *testing.T) {
 	t.Parallel()
 	faulttest.Slow(t)
 	b, _ := startWithBackups(t, 1)
-	tooEarly := b.second()
+	tooEarly := b.awaitNextSecond()
 	b.writeApp()
 	b.pgctl("backup", "now")
 	want := b.writeApp()
-	right := b.second()
+	right := b.awaitNextSecond()
 	b.sql("SELECT pg_create_restore_point('abandoned')")
 	b.writeApp()
 
 	b.restoreCluster("--at", tooEarly)
 	b.expectRestored(want, "--at", right)
-	b.expect(failed, []string{"restore", "--cluster", "--dry-run", "--restore-point=abandoned"}, "there is no restore point", "--timeline")
+	b.expect(failed, []string{"restore", "--cluster", "--dry-run", "--restore-point=abandoned"}, `restore point "abandoned" was not found`, "--timeline")
 	b.restoreCluster("--restore-point=abandoned", "--timeline=1")
 	if got := b.queryApp(appschema.ChecksumSQL); got != want {
 		t.Errorf("after the second restore the application has\n%s, want\n%s", got, want)
@@ -44,7 +44,8 @@ func TestRestore_correctsAnEarlierRestore(t *testing.T) {
 func (b *bed) expectNoGap() {
 	b.t.Helper()
 	out, _ := b.try("pgctl", "", "backup", "list")
-	if strings.Contains(out, "gap:") || !strings.Contains(out, "to now") || strings.Count(out, "can be restored") != strings.Count(out, "to now") {
+	incomplete := strings.Contains(out, "gap:") || strings.Contains(out, "nothing can be restored")
+	if incomplete || !strings.Contains(out, "to now") || strings.Count(out, "restorable period:") != strings.Count(out, "to now") {
 		b.t.Errorf("pgctl backup list shows a gap:\n%s", out)
 	}
 }
@@ -53,13 +54,13 @@ func TestRestore_toJustBeforeDropDatabase(t *testing.T) {
 	t.Parallel()
 	faulttest.Slow(t)
 	b, _ := startWithBackups(t, 1)
-	b.second()
+	b.awaitNextSecond()
 	for range 3 { // The search for the target has several segments to choose from.
 		b.writeApp()
 		b.switchWAL()
 	}
 	want := b.writeApp()
-	conn, err := b.Admin(b.patience(), b.primary())
+	conn, err := b.Admin(b.timeoutContext(), b.primary())
 	b.must(err)
 	defer conn.Close(t.Context())
 	var before time.Time
@@ -74,7 +75,7 @@ func TestRestore_toJustBeforeDropDatabase(t *testing.T) {
 	b.sql("CREATE DATABASE crm", "UPDATE pg_database SET datconnlimit = -2 WHERE datname = 'crm'")
 	dir := filepath.Join(b.top, "look")
 	b.expect(0, []string{"restore", "--latest", "--to", dir}, "WARNING: database crm is invalid")
-	b.endLook(dir)
+	b.removeRestoredCopy(dir)
 
 	b.restoreCluster("--at", pgcluster.Moment(before))
 	if got := b.queryApp(appschema.ChecksumSQL); got != want {
@@ -104,9 +105,9 @@ func TestRestore_toLSNAndRestorePoint(t *testing.T) {
 	b.expectRestored(atPoint, "--restore-point", name, "--kit", kit)
 	b.expectRestored(atLSN, "--lsn", lsn)
 	dryRun := []string{"restore", "--cluster", "--dry-run"}
-	b.expect(failed, append(dryRun, "--restore-point=misspelled"), `there is no restore point "misspelled"`)
+	b.expect(failed, append(dryRun, "--restore-point=misspelled"), `restore point "misspelled" was not found`)
 	b.expect(failed, append(dryRun, "--lsn=FF/0"), "the archived WAL of timeline 2 ends at")
-	b.expect(failed, append(dryRun, "--lsn=0/1"), "no backup leads to LSN 0/1")
+	b.expect(failed, append(dryRun, "--lsn=0/1"), "no backup can be restored to LSN 0/1")
 	b.expect(failed, append(dryRun, "--lsn=17"), "--lsn", "16/B374D848")
 	b.expectNoGap()
 

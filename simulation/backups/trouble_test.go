@@ -11,11 +11,11 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// TestTrouble has two repositories in folders, of which one is away for too long.
-func TestTrouble(t *testing.T) {
+// TestRepository_outageAndDamage uses two repositories in directories. One repository is unreachable for so long that xpd discards WAL.
+func TestRepository_outageAndDamage(t *testing.T) {
 	t.Parallel()
 	b := open(t, localcluster.Options{KeepPostgres: true}).start()
-	shared := b.folder()
+	shared := b.makeRepositoryDir()
 	one, two := filepath.Join(shared, "one"), filepath.Join(shared, "two")
 	b.order("a")
 	b.pgctl("settings", "set", "archive_command=/bin/false", "idle_session_timeout=2s")
@@ -29,17 +29,17 @@ func TestTrouble(t *testing.T) {
 	b.pgctl("settings", "set", "max_prepared_transactions=5")
 	b.pgctl("restart", "--all", "-y")
 	b.sql("BEGIN; CREATE TABLE public.t (); PREPARE TRANSACTION 'p'", "COMMIT PREPARED 'p'")
-	b.look("--latest")
+	b.restoreAndReadOrders("--latest")
 	b.pgctl(append(set, "--repository", two)...)
 	b.pgctl("backup", "now")
-	b.look("--latest", "--repository=2")
+	b.restoreAndReadOrders("--latest", "--repository=2")
 
-	b.keys("backup-passphrase = forgotten\n")
-	b.awaitFinding("another backup-passphrase", true)
-	b.keys(allKeys)
+	b.writeCredentials("backup-passphrase = forgotten\n")
+	b.awaitFinding("different backup-passphrase", true)
+	b.writeCredentials(allKeys)
 	b.awaitFinding("XPD-D043", false)
 
-	// What a primary could not archive it does as a standby.
+	// A former primary archives its remaining WAL as a standby.
 	b.must(os.Chmod(two, 0))
 	b.order("b")
 	old := b.primary()
@@ -48,11 +48,11 @@ func TestTrouble(t *testing.T) {
 	b.await("WAL that was left", func() bool { names, _ := filepath.Glob(left); return len(names) > 0 })
 	b.must(os.Chmod(two, 0o750))
 	b.await("end of it", func() bool { names, _ := filepath.Glob(left); return len(names) == 0 })
-	if got := b.look("--latest", "--repository=2"); got != "a b" {
+	if got := b.restoreAndReadOrders("--latest", "--repository=2"); got != "a b" {
 		t.Errorf("the second repository has the orders %q", got)
 	}
 
-	// Past the bound WAL is dropped, that is said, and a backup ends the gap.
+	// At the queue limit, xpd discards WAL and reports the gap. The next backup ends the gap.
 	b.must(os.Chmod(two, 0))
 	fill := func(segments int) {
 		for range segments {
@@ -61,32 +61,32 @@ func TestTrouble(t *testing.T) {
 	}
 	fill(18)
 	b.awaitFinding("XPD-D045", true)
-	within := b.second()
+	within := b.awaitNextSecond()
 	fill(18)
 	b.await("gap", func() bool { out, _ := b.try("pgctl", "", "history"); return strings.Contains(out, "WAL gap") })
 	b.expect(1, []string{"backup", "list"}, "XPD-D044")
 	b.must(os.Chmod(two, 0o750))
 	b.awaitFinding("XPD-D043", false)
-	b.expect(failed, []string{"restore", "--cluster", "--dry-run", "--repository=2", "--at", within}, "lacks WAL")
+	b.expect(failed, []string{"restore", "--cluster", "--dry-run", "--repository=2", "--at", within}, "the repository is missing WAL")
 	b.order("d")
 	b.pgctl("backup", "now")
 	b.awaitFinding("XPD-D044", false)
-	if got := b.look("--latest", "--repository=2"); got != "a b c d" {
+	if got := b.restoreAndReadOrders("--latest", "--repository=2"); got != "a b c d" {
 		t.Errorf("after the gap there are the orders %q", got)
 	}
 
-	// A hole that nobody knows of is not taken for the end.
+	// A restore does not mistake an unrecorded gap for the end of the WAL.
 	b.order("lost")
 	hole := ask[string](b, b.primary(), "SELECT pg_walfile_name(pg_current_wal_lsn() - 100)")
 	fill(3)
 	b.pgctl("restore", "--cluster", "--latest", "--dry-run")
 	segments, _ := filepath.Glob(filepath.Join(one, "archive", "xpd", "*", "*", hole+"-*"))
 	b.must(os.Truncate(segments[0], 50))
-	b.expect(failed, []string{"restore", "--latest", "--to", b.top + "/look"}, "did not give its WAL")
+	b.expect(failed, []string{"restore", "--latest", "--to", b.top + "/look"}, "cannot fetch WAL from the backup repository")
 	b.must(os.Remove(segments[0]))
-	b.expect(0, []string{"restore", "--latest", "--to", b.top + "/look"}, "WARNING: the repository lacks WAL")
-	b.endLook(b.top + "/look")
-	b.expect(failed, []string{"restore", "--latest", "--cluster", "--primary", string(b.primary())}, "lacks WAL", "The cluster is as it was")
+	b.expect(0, []string{"restore", "--latest", "--to", b.top + "/look"}, "WARNING: WAL ", "is missing from the repository")
+	b.removeRestoredCopy(b.top + "/look")
+	b.expect(failed, []string{"restore", "--latest", "--cluster", "--primary", string(b.primary())}, "is missing from the repository", "The cluster is unchanged")
 
 	// A test notices a backup that has been damaged.
 	began := time.Now()
@@ -98,8 +98,8 @@ func TestTrouble(t *testing.T) {
 		t.Errorf("the test of repository %d has succeeded", run.Repository)
 	}
 
-	// The bound holds on a primary that has lost its keys, too.
-	b.keys("")
+	// The queue limit also applies on a primary that has lost its credentials.
+	b.writeCredentials("")
 	b.awaitFinding("XPD-D043", true)
 	// A rename is atomic. A recursive removal can fail, because xpd writes to the directory meanwhile.
 	b.must(os.Rename(filepath.Join(b.Dir(), string(b.primary()), "pg", "backup"), filepath.Join(b.Dir(), "removed")))
@@ -130,7 +130,7 @@ func TestDelay(t *testing.T) {
 	b.expect(failed, []string{"switchover", "-y", "--to", "n4"}, "nofailover")
 
 	old := b.primary()
-	b.must(b.KillNode(b.patience(), old))
+	b.must(b.KillNode(b.timeoutContext(), old))
 	b.await("other primary", func() bool { return b.primary() != old })
 	b.must(b.StartNode(old))
 	b.order("b")

@@ -19,12 +19,12 @@ func TestDeploy(t *testing.T) { //nolint:paralleltest // it takes the whole mach
 		do   func(*testing.T)
 	}{
 		{"mistakes are named before anything is written", w.refusesMistakes},
-		{"runs are ended after each file that must be loaded", w.isCutShort},
-		{"what was written is in force", w.hasAllInForce},
+		{"runs are interrupted after each change that needs a reload", w.isCutShort},
+		{"the written configuration is in effect", w.hasAllInForce},
 		{"a further run changes nothing", w.changesNothing},
-		{"Prometheus follows a new authority", w.followsAnAuthority},
-		{"PostgreSQL that was installed behind its back is taken", w.restartsOldPostgres},
-		{"a dead host holds nobody up", w.goesOnWithoutAHost},
+		{"Prometheus trusts a new CA", w.followsAnAuthority},
+		{"a PostgreSQL package installed outside Ansible causes a restart", w.restartsOldPostgres},
+		{"an unreachable host does not block the others", w.goesOnWithoutAHost},
 		{"the package is removed, installed and purged", w.reinstalls},
 	} {
 		if !t.Run(step.name, step.do) {
@@ -220,7 +220,7 @@ func (w *week) goesOnWithoutAHost(t *testing.T) {
 	t.Helper()
 	host := w.net.hosts["db-3"].container
 	must(t, w.dir, nil, "docker", "stop", "--time=60", host)
-	w.fails(t, "No answer from db-3; the others are done", "firewall_enabled=false")
+	w.fails(t, "Cannot reach db-3; the other hosts were deployed", "firewall_enabled=false")
 	if tables := w.on(t, "db-2", "nft list tables"); strings.Contains(tables, "xpd") {
 		t.Errorf("the firewall is still on: %s", tables)
 	}
@@ -259,6 +259,6 @@ func TestDebian13(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.want(t, "db-2", "{ ls /usr/lib/postgresql; cat /var/lib/xpd/pg/data/PG_VERSION; pg_lsclusters -h; } | xargs", "15 17 15")
-		w.fails(t, "postgresql_version is 17, and the data are of 15", "postgresql_version=17")
+		w.fails(t, "postgresql_version is 17, but the existing data has version 15", "postgresql_version=17")
 	})
 }

@@ -59,14 +59,14 @@ func TestJourney(t *testing.T) { //nolint:paralleltest // it takes the whole mac
 		return l.follow(ctx, tf, "docker kill "+l.name+"-n2\n"+replace)
 	})
 	j.step("xpd is upgraded, one host after the other", func(ctx context.Context) error { return l.play(ctx, "upgrade", "xpd_package="+now) })
-	j.step("what is recommended is applied", func(ctx context.Context) error { return l.play(ctx, "tune", "apply=true") })
+	j.step("tuning recommendations are applied", func(ctx context.Context) error { return l.play(ctx, "tune", "apply=true") })
 	j.step("certificates and their authority change", func(ctx context.Context) error {
 		return l.play(ctx, "rotate-certificates", "authority=true")
 	})
 	j.step("the secret changes", func(ctx context.Context) error { return l.play(ctx, "rotate-secret") })
 	j.step("a check finds nothing amiss", func(ctx context.Context) error { return l.play(ctx, "check") })
 	j.shoppers.stop()
-	j.step("all that was acknowledged is there", j.shoppers.allThere)
+	j.step("no acknowledged write is lost", j.shoppers.allThere)
 	j.shoppers = nil
 	j.step("another name destroys nothing", func(ctx context.Context) error {
 		if l.play(ctx, "destroy", "destroy=shop") == nil {

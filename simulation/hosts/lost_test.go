@@ -66,6 +66,6 @@ func TestAllHostsLost(t *testing.T) { //nolint:paralleltest // it takes the whol
 		}
 		return errors.Join(take("n4", "n5", "n6"), l.play(ctx, "restore", "restore_as=successor"))
 	})
-	j.step("all that was acknowledged is there", shoppers.allThere)
+	j.step("no acknowledged write is lost", shoppers.allThere)
 	j.step("backups go on", tested)
 }

@@ -41,9 +41,9 @@ func TestS3_open(t *testing.T) {
 	}{
 		{sink.To, sink.CA, as(s3test.ID, "hush"), "SignatureDoesNotMatch: correct sink.lake.id and sink.lake.secret"},
 		{sink.To, sink.CA, as("hush", s3test.Secret), "sink.lake.id and sink.lake.secret"},
-		{sink.To, "", account, "as its ca"},
+		{sink.To, "", account, "in the option ca"},
 		{sink.To + "&region=eu-west-1", sink.CA, account, "region="},
-		{strings.Replace(sink.To, s3test.Bucket, "other", 1), sink.CA, account, "make the bucket other"},
+		{strings.Replace(sink.To, s3test.Bucket, "other", 1), sink.CA, account, "create the bucket other"},
 	} {
 		_, err := parquet.Open(t.Context(), pipeline.Sink{Name: "lake", To: tt.to, CA: tt.ca}, tt.keys)
 		if err == nil || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "hush") || strings.Contains(err.Error(), s3test.Secret) {

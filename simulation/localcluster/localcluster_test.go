@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const patience = 20 * time.Second
+const testTimeout = 20 * time.Second
 
 // openFolder returns a folder that everybody can enter.
 func openFolder(t *testing.T) string {
@@ -57,10 +57,10 @@ func fake(t *testing.T, script string) *Cluster {
 	return c
 }
 
-func TestGuard_tellsOfADeath(t *testing.T) {
+func TestGuard_reportsUnexpectedExit(t *testing.T) {
 	t.Parallel()
 	c := fake(t, "echo out of luck; exit 3")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	guarded, release := c.Guard(ctx)
 	defer release()
@@ -83,7 +83,7 @@ func TestGuard_tellsOfADeath(t *testing.T) {
 func TestStop_isNoDeath(t *testing.T) {
 	t.Parallel()
 	c := fake(t, `sleep 3600 & trap "kill $!; echo bye; exit 0" TERM; echo up; wait`)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	guarded, release := c.Guard(ctx)
 	defer release()
@@ -116,10 +116,10 @@ func awaitLog(ctx context.Context, t *testing.T, c *Cluster, want string) {
 	}
 }
 
-func TestStop_forcesWhatDoesNotListen(t *testing.T) {
+func TestStop_killsProcessThatIgnoresSIGTERM(t *testing.T) {
 	t.Parallel()
 	c := fake(t, `trap '' TERM; echo up; exec sleep 3600`)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
@@ -206,7 +206,7 @@ func TestPortError_ofAnOutgoingConnection(t *testing.T) {
 	}
 }
 
-func TestOpen_keepsWhatAUsedFolderHas(t *testing.T) {
+func TestOpen_reusesExistingDirectory(t *testing.T) {
 	t.Parallel()
 	bin := pgtest.BinDir(t)
 	program, err := os.Executable()
@@ -287,7 +287,7 @@ func TestOpen_onHosts(t *testing.T) {
 
 func stop(t *testing.T, c *Cluster) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := c.Stop(ctx); err != nil {
 		t.Errorf("Stop() = %v", err)

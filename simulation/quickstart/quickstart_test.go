@@ -50,7 +50,7 @@ func TestQuickstart(t *testing.T) {
 	if before, after := findTwice(t, steps, "bin/pgctl status\n", `primary n\d`); before == after {
 		t.Errorf("the status shows %s both before and after the failover", before)
 	}
-	if before, after := findTwice(t, steps, "bin/xpd report", `(?m)^shown is ahead .*`); before != after {
+	if before, after := findTwice(t, steps, "bin/xpd report", `(?m)^shown beats hidden .*`); before != after {
 		t.Errorf("the failover changed the result from %q to %q", before, after)
 	}
 }
@@ -98,8 +98,8 @@ func findTwice(t *testing.T, steps []step, command, pattern string) (first, seco
 	return found[0], found[1]
 }
 
-// variable matches what differs between runs: numbers, column widths and the treatment that a user draws.
-var variable = regexp.MustCompile(`[\s<>]*\d+(?:[.,]\d+)*|\s+|"treatment":"(?:shown|hidden)"`)
+// variable matches what differs between runs: numbers with their comparison signs, column widths and the treatment that a user draws.
+var variable = regexp.MustCompile(`[\s<>=]*\d+(?:[.,]\d+)*|\s+|"treatment":"(?:shown|hidden)"`)
 
 // matchesSample reports whether output has the text of sample, in which "..." stands for any text.
 func matchesSample(sample, output string) bool {

@@ -53,7 +53,7 @@ func startCluster(t *testing.T) *bed {
 	return &bed{c, t, clustertest.Program(t, "xpd"), service}
 }
 
-// xpd fails the test unless a command ends with that code and says so much.
+// xpd runs a command, and fails the test unless the exit code is code and the output contains says.
 func (b *bed) xpd(code int, command, says string) {
 	b.t.Helper()
 	cmd := exec.CommandContext(b.t.Context(), b.binary, append(strings.Fields(command), "--timeout=3m", "--server", strings.Join(b.URLs(), ","))...)
@@ -81,22 +81,22 @@ func (b *bed) connect(id pgcluster.NodeID) *pgx.Conn {
 
 func TestCluster(t *testing.T) { //nolint:paralleltest // its parts build on each other
 	b := startCluster(t)
-	b.xpd(0, "model", "There is no model")
+	b.xpd(0, "model", "No models exist")
 	b.xpd(1, "model set empty --kind most_popular --every never", "no event of the type bought")
-	b.xpd(0, "recommend c0 --model empty", "was not trained yet")
+	b.xpd(0, "recommend c0 --model empty", "has not been trained yet")
 	await(t, "training that reads from a standby", func(ctx context.Context) bool { // one that is behind is passed over
-		b.xpd(1, "model train empty", "has failed") //nolint:contextcheck // it has its own timeout
+		b.xpd(1, "model train empty", "the last training failed") //nolint:contextcheck // it has its own timeout
 		primary, _ := b.Primary(ctx)
 		_, figures := b.Get(ctx, primary, "/metrics")
 		return strings.Contains(figures, `xpd_model_failing{model="empty"} 1`) && regexp.MustCompile(`long_reads_total{on="standby"} [1-9]`).MatchString(figures)
 	})
-	b.xpd(0, "model remove empty", "is removed")
+	b.xpd(0, "model remove empty", "Deleted model empty")
 
 	shown, err := tastes.Demo(t.Context(), b.service, tastes.Shop{Seed: 1, Customers: 2000, Shelves: 12, PerShelf: 40}, io.Discard)
 	must(t, err)
 	var text strings.Builder
 	must(t, shown.Report.WriteText(&text))
-	if shown.Report.Gist().Outcome != content.OutcomeWon || !strings.Contains(shown.Report.Answer, "by sales") {
+	if shown.Report.Gist().Outcome != content.OutcomeWon || !strings.Contains(shown.Report.Answer, "on sales") {
 		t.Errorf("the report finds no model ahead:\n%s", &text)
 	}
 
@@ -106,21 +106,21 @@ func TestCluster(t *testing.T) { //nolint:paralleltest // its parts build on eac
 
 func commands(b *bed) {
 	b.xpd(0, "recommend c0 --model als --item tea/2", "because of “tea/2”")
-	b.xpd(1, "recommend c0 --model alz", `there is no model "alz", but als, bought_together, most_popular`)
+	b.xpd(1, "recommend c0 --model alz", `the model "alz" does not exist; the models are: als, bought_together, most_popular`)
 	b.xpd(1, "model set mine", "kind")
-	b.xpd(1, "model remove als", `the experiment "also_bought" gives`)
+	b.xpd(1, "model remove als", `is used by the experiment "also_bought"`)
 	b.xpd(1, "model set als --days 0", "at least 1")
 	b.xpd(1, "recommend c0 --limit 0", "at least 1")
-	b.xpd(1, "model exclude few tea/1 --models alz", `there is no model "alz"`)
+	b.xpd(1, "model exclude few tea/1 --models alz", `the model "alz" does not exist`)
 	b.xpd(1, "model back als", "no version before")
 	b.xpd(0, "model set most_popular --days 30", "serving  2")
 	b.xpd(0, "model set most_popular --again-days 7 --no-wait", "most_popular")
-	b.xpd(0, "model train most_popular", "finds a hidden item")
+	b.xpd(0, "model train most_popular", "the top-ten hit rate")
 	b.xpd(0, "model show most_popular", "last 30 days")
-	b.xpd(0, "model back most_popular", "it went back")
-	b.xpd(0, "model exclude few --only --file - --models most_popular", "all but “tea/1”, “Größe 42, blau”")
-	b.xpd(0, "model include few", "There is no rule")
-	b.xpd(1, "model include few", `no rule "few"`)
+	b.xpd(0, "model back most_popular", "the model was reverted")
+	b.xpd(0, "model exclude few --only --file - --models most_popular", "all items except “tea/1”, “Größe 42, blau”")
+	b.xpd(0, "model include few", "No exclusion rules exist")
+	b.xpd(1, "model include few", `rule "few" does not exist`)
 }
 
 // failover kills the node that trains, while it waits for a lock on its way to the events.
@@ -134,7 +134,7 @@ func failover(b *bed) {
 	must(t, err)
 	await(t, "training", func(ctx context.Context) bool {
 		m, err := models.Get(ctx, client.ModelALS)
-		return err == nil && m.Progress == "reads events"
+		return err == nil && m.Progress == "reading events"
 	})
 	must(t, b.KillNode(ctx, primary))
 	answers := 0

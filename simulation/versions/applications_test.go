@@ -26,7 +26,7 @@ import (
 func (b *bed) runAsOwner(id pgcluster.NodeID, program string, args ...string) string {
 	b.t.Helper()
 	m := b.Members()[slices.IndexFunc(b.Members(), func(m pgcluster.Member) bool { return m.ID == id })]
-	cmd := exec.CommandContext(b.patience(), filepath.Join("/usr/lib/postgresql", b.to, "bin", program), args...)
+	cmd := exec.CommandContext(b.timeoutContext(), filepath.Join("/usr/lib/postgresql", b.to, "bin", program), args...)
 	cmd.Env = append(os.Environ(), "PGHOST="+m.Host, fmt.Sprint("PGPORT=", m.PGPort), "PGUSER="+appschema.Owner, "PGPASSWORD="+appschema.Password)
 	var problems strings.Builder
 	cmd.Stderr = &problems
@@ -65,7 +65,7 @@ func (b *bed) changeApp(statements ...string) {
 // checkApp checks the application's contents on every node. It then writes, for the next operation to carry over.
 func (b *bed) checkApp() {
 	b.t.Helper()
-	b.must(b.WaitReady(b.patience()))
+	b.must(b.WaitReady(b.timeoutContext()))
 	end := b.sql("SELECT pg_current_wal_flush_lsn()")
 	for _, m := range b.Members() {
 		b.await("replay on "+string(m.ID), func() bool {
@@ -133,7 +133,7 @@ func TestUpgrade_applications(t *testing.T) { //nolint:paralleltest // it takes 
 			t.Errorf("the large objects on %s were copied, not linked", id)
 		}
 	}
-	b.awaitWayBack()
+	b.awaitRollbackReplication()
 	primary, dump := b.primary(), filepath.Join(b.Dir(), "app.dump")
 	b.runAsOwner(primary, "pg_dump", "-Fc", "-f", dump, appschema.Database)
 	b.queryAsOwner(primary, "postgres", "CREATE DATABASE restored", "CREATE DATABASE copied TEMPLATE "+appschema.Database,
@@ -166,7 +166,7 @@ func TestUpgrade_ofTheLastRelease(t *testing.T) { //nolint:paralleltest // see a
 	released.Build(t, releases[len(releases)-1].Source(t), dir, "./cmd/xpd")
 	t.Run("undo", func(t *testing.T) { //nolint:paralleltest // see above
 		b := upgradeWithRelease(t, filepath.Join(dir, "xpd"))
-		b.expect(true, back, "was undone")
+		b.expect(true, back, "was rolled back")
 		b.checkApp()
 	})
 	t.Run("finish", func(t *testing.T) { //nolint:paralleltest // see above
@@ -194,16 +194,16 @@ func upgradeWithRelease(t *testing.T, old string) *bed {
 	b := on15(t, localcluster.Options{Binary: link})
 	b.installApp()
 	b.expect(true, b.up())
-	b.must(b.WaitReady(b.patience()))
-	b.awaitWayBack()
+	b.must(b.WaitReady(b.timeoutContext()))
+	b.awaitRollbackReplication()
 	b.changeApp("INSERT INTO orders (year, customer, product) VALUES (2026, 3, 3)", "TRUNCATE carts CASCADE")
 	b.must(os.Remove(link))
 	b.must(os.Symlink(os.Getenv(program), link))
 	for _, m := range b.Members() {
-		b.must(b.RestartXPD(b.patience(), m.ID))
-		b.must(b.WaitReady(b.patience()))
+		b.must(b.RestartXPD(b.timeoutContext(), m.ID))
+		b.must(b.WaitReady(b.timeoutContext()))
 	}
-	b.awaitWayBack()
+	b.awaitRollbackReplication()
 	b.checkApp()
 	return b
 }

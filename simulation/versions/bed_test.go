@@ -52,7 +52,7 @@ func (b *bed) must(err error) {
 	}
 }
 
-func (b *bed) patience() context.Context {
+func (b *bed) timeoutContext() context.Context {
 	ctx, cancel := context.WithTimeout(b.t.Context(), 2*faulttest.Patience)
 	b.t.Cleanup(cancel)
 	return ctx
@@ -71,7 +71,7 @@ func (b *bed) try(name string, args ...string) (stdout, all string, code int) {
 	return out.String(), errOut.String() + out.String(), cmd.ProcessState.ExitCode()
 }
 
-// expect runs pgctl, which has to succeed or fail, and to say these things.
+// expect runs pgctl, and checks its success or failure and that the output contains each string in says.
 func (b *bed) expect(succeeds bool, args string, says ...string) string {
 	b.t.Helper()
 	stdout, all, code := b.try("pgctl", strings.Fields(args)...)
@@ -89,7 +89,7 @@ func (b *bed) expect(succeeds bool, args string, says ...string) string {
 
 func (b *bed) await(what string, ok func() bool) {
 	b.t.Helper()
-	if err := poll.Until(b.patience(), 200*time.Millisecond, func(context.Context) (bool, error) { return ok(), nil }); err != nil {
+	if err := poll.Until(b.timeoutContext(), 200*time.Millisecond, func(context.Context) (bool, error) { return ok(), nil }); err != nil {
 		_, doctor, _ := b.try("pgctl", "doctor")
 		_, upgrade, _ := b.try("pgctl", "upgrade")
 		b.t.Fatalf("waiting for %s: %v\n%s\n%s", what, err, doctor, upgrade)
@@ -105,7 +105,7 @@ func (b *bed) client() *client.Client {
 
 func (b *bed) primary() pgcluster.NodeID {
 	b.t.Helper()
-	id, err := b.Primary(b.patience())
+	id, err := b.Primary(b.timeoutContext())
 	b.must(err)
 	return id
 }
@@ -113,7 +113,7 @@ func (b *bed) primary() pgcluster.NodeID {
 // on runs statements on a node, each by itself, and returns the first value of the last.
 func (b *bed) on(id pgcluster.NodeID, statements ...string) (value string) {
 	b.t.Helper()
-	conn, err := b.Admin(b.patience(), id)
+	conn, err := b.Admin(b.timeoutContext(), id)
 	b.must(err)
 	defer conn.Close(b.t.Context())
 	for _, sql := range statements {
@@ -136,8 +136,8 @@ func (b *bed) sql(statements ...string) string {
 // past is an experiment with units of a type that shoppers are not of, so that its report stays as it is.
 const past = "old_prices"
 
-// furnish gives the cluster an experiment and an application.
-func (b *bed) furnish(units int) {
+// installSampleData gives the cluster an experiment and an application.
+func (b *bed) installSampleData(units int) {
 	b.t.Helper()
 	b.importPast(units)
 	b.installApp()
@@ -149,11 +149,11 @@ func (b *bed) importPast(units int) {
 	c, d := b.client(), simulation.Samples()[0]
 	d.Key, d.Layer = past, past
 	d.Treatments[0].Values, d.Treatments[1].Values = nil, nil
-	_, err := c.CreateLayer(b.patience(), past, "customer")
+	_, err := c.CreateLayer(b.timeoutContext(), past, "customer")
 	b.must(err)
-	_, err = c.CreateExperiment(b.patience(), d)
+	_, err = c.CreateExperiment(b.timeoutContext(), d)
 	b.must(err)
-	_, err = c.MoveExperiment(b.patience(), past, client.Start, 0)
+	_, err = c.MoveExperiment(b.timeoutContext(), past, client.Start, 0)
 	b.must(err)
 	at := time.Now().Add(-72 * time.Hour)
 	for first := 0; first < units; first += client.MaxImportRows {
@@ -168,9 +168,9 @@ func (b *bed) importPast(units int) {
 				})
 			}
 		}
-		_, err = c.ImportAssignments(b.patience(), assigned)
+		_, err = c.ImportAssignments(b.timeoutContext(), assigned)
 		b.must(err)
-		if got, err := c.ImportEvents(b.patience(), bought); err != nil || len(got.Rejected) > 0 {
+		if got, err := c.ImportEvents(b.timeoutContext(), bought); err != nil || len(got.Rejected) > 0 {
 			b.t.Fatalf("ImportEvents() = %+v, %v", got, err)
 		}
 	}
@@ -190,7 +190,7 @@ func (b *bed) reportNow() (r content.Report) {
 	c, asked := b.client(), time.Now()
 	b.await("a report", func() bool {
 		var err error
-		r, err = c.Report(b.patience(), past)
+		r, err = c.Report(b.timeoutContext(), past)
 		return err == nil && !r.Watermark.Before(asked) // kept sums lag behind
 	})
 	return content.Report{Treatments: r.Treatments, SRM: r.SRM, Metrics: r.Metrics, LeftOut: r.LeftOut}
@@ -199,7 +199,7 @@ func (b *bed) reportNow() (r content.Report) {
 // runs checks that every node has that version and the rows of the past, and that its report is the same.
 func (b *bed) runs(major string) {
 	b.t.Helper()
-	b.must(b.WaitReady(b.patience()))
+	b.must(b.WaitReady(b.timeoutContext()))
 	for _, m := range b.Members() {
 		if got := b.on(m.ID, "SHOW server_version"); !strings.HasPrefix(got, major+".") {
 			b.t.Fatalf("%s runs %s, want %s", m.ID, got, major)

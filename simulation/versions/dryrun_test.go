@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// TestUpgrade_dryRun puts obstacles in the way, and takes them away as it is told to.
+// TestUpgrade_dryRun creates blockers, and removes them as the dry run advises.
 func TestUpgrade_dryRun(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	faulttest.Slow(t)
 	b := on15(t, localcluster.Options{Settings: []string{
@@ -32,9 +32,9 @@ func TestUpgrade_dryRun(t *testing.T) { //nolint:paralleltest // it takes the wh
 		`UPDATE pg_collation SET collversion = '1.0' WHERE collname = 'de-x-icu'`, // as if it were from the system before
 		"SELECT lo_create(0)", "BEGIN; INSERT INTO visits VALUES ('a'); PREPARE TRANSACTION 'half'")
 	b.expect(false, dry,
-		"adminpack 2.1 (database xpd)", "$libdir/adminpack", "n3: old_snapshot_threshold is gone", "force_parallel_mode is gone (of ROLE clerk)",
-		"vacuum_defer_cleanup_age is gone", "reader (database xpd)", "other (database xpd)", "half (database xpd)", "- closed",
-		"public.by_page de-x-icu, built with 1.0", "public.visits (database xpd", "public.carts", "Large objects", "your own archive", "cannot begin")
+		"adminpack 2.1 (database xpd)", "$libdir/adminpack", "n3: old_snapshot_threshold no longer exists", "force_parallel_mode no longer exists (of ROLE clerk)",
+		"vacuum_defer_cleanup_age no longer exists", "reader (database xpd)", "other (database xpd)", "half (database xpd)", "- closed",
+		"public.by_page de-x-icu, built with 1.0", "public.visits (database xpd", "public.carts", "Large objects", "your own WAL archive", "cannot start")
 
 	b.on("n3", "ALTER SYSTEM RESET old_snapshot_threshold")
 	b.sql("ROLLBACK PREPARED 'half'", "DROP EXTENSION adminpack", "ALTER ROLE clerk RESET force_parallel_mode", "DROP DATABASE closed",
@@ -50,7 +50,7 @@ func TestUpgrade_dryRun(t *testing.T) { //nolint:paralleltest // it takes the wh
 		"CREATE FUNCTION typed(text) RETURNS text STABLE LANGUAGE sql AS 'SELECT $1::mood::text'",
 		"CREATE MATERIALIZED VIEW pages AS SELECT plain(page) FROM visits", "CREATE MATERIALIZED VIEW moods AS SELECT typed(page) FROM visits")
 	b.installApp()
-	b.must(b.WaitReady(b.patience()))
+	b.must(b.WaitReady(b.timeoutContext()))
 	text := b.expect(true, dry, "public.pages calls public.plain(text), which uses unaccent without a schema",
 		`public.moods cannot be refreshed: type "mood" does not exist`, "3 in all (database app", "--no-publications", "Nothing blocks")
 	if strings.Contains(text, "public.sales") || strings.Contains(text, "public.stock has a generated column") != (b.to == "18") {
@@ -67,8 +67,8 @@ func TestUpgrade_dryRun(t *testing.T) { //nolint:paralleltest // it takes the wh
 	}
 
 	b.expect(true, "pause -y --reason test")
-	b.expect(false, "upgrade -y --to "+b.to, "the cluster is paused", "nothing was done")
+	b.expect(false, "upgrade -y --to "+b.to, "the cluster is paused", "nothing was changed")
 	away := plan.Surveys[rehearsed].Node
-	b.must(b.StopNode(b.patience(), away))
-	b.expect(false, dry, "Not every node could be looked at: - "+string(away))
+	b.must(b.StopNode(b.timeoutContext(), away))
+	b.expect(false, dry, "Some nodes could not be checked: - "+string(away))
 }

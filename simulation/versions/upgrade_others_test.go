@@ -29,7 +29,7 @@ type mishap struct {
 func TestUpgrade_mishaps(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	faulttest.Slow(t)
 	b := on15(t, localcluster.Options{})
-	b.furnish(1000)
+	b.installSampleData(1000)
 	b.sql("CREATE TABLE notes (n serial PRIMARY KEY)")
 	up, undo := failover.KindUpgrade, failover.KindUndo
 	for i, m := range []mishap{
@@ -56,7 +56,7 @@ func TestUpgrade_mishaps(t *testing.T) { //nolint:paralleltest // it takes the w
 			t.Fatalf("after %v there are %s notes of %d", m, got, i+1)
 		}
 	}
-	_, err := b.AddNode(b.patience(), localcluster.Newcomer{})
+	_, err := b.AddNode(b.timeoutContext(), localcluster.Newcomer{})
 	b.must(err)
 	b.runs(b.to)
 }
@@ -64,7 +64,7 @@ func TestUpgrade_mishaps(t *testing.T) { //nolint:paralleltest // it takes the w
 // play returns how it has ended.
 func (m mishap) play(b *bed) failover.UpgradeStatus {
 	b.t.Helper()
-	ctx, upgrades := b.patience(), b.client().Upgrades()
+	ctx, upgrades := b.timeoutContext(), b.client().Upgrades()
 	if is := m.ended(b).Stage == failover.StageUpgraded; is != (m.kind == failover.KindUndo) { // the one before came too late
 		b.expect(true, map[bool]string{true: "upgrade -y --undo", false: "upgrade -y --no-check --max-pause 5m --to " + b.to}[is])
 		b.must(b.WaitReady(ctx))
@@ -94,7 +94,7 @@ func (mishap) ended(b *bed) (u failover.UpgradeStatus) {
 	upgrades := b.client().Upgrades()
 	b.await("its end", func() bool {
 		var err error
-		u, err = upgrades.Status(b.patience())
+		u, err = upgrades.Status(b.timeoutContext())
 		return err == nil && !u.Busy() && !u.Fragile
 	})
 	return u

@@ -31,7 +31,7 @@ func load(t *testing.T) faulttest.Rules {
 	return faulttest.Rules{Patience: 15 * time.Minute, Hung: longPause, Shoppers: longPause, Rate: size(t, "RATE", 5)}
 }
 
-// up and back are what pgctl is told.
+// up and back are the pgctl arguments for the upgrade and for its rollback.
 func (b *bed) up() string {
 	return "upgrade --to " + b.to + " -y --no-check --max-pause=" + longPause.String()
 }
@@ -57,15 +57,15 @@ func (b *bed) hasOrders(want ...string) {
 
 func (b *bed) upgrade() failover.UpgradeStatus {
 	b.t.Helper()
-	u, err := b.client().Upgrades().Status(b.patience())
+	u, err := b.client().Upgrades().Status(b.timeoutContext())
 	b.must(err)
 	return u
 }
 
-// awaitWayBack waits until it would outlive the primary.
-func (b *bed) awaitWayBack() {
+// awaitRollbackReplication waits until rollback replication runs and would survive the loss of the primary.
+func (b *bed) awaitRollbackReplication() {
 	b.t.Helper()
-	b.await("the way back", func() bool {
+	b.await("rollback replication", func() bool {
 		u := b.upgrade()
 		return !u.Fragile && u.WayBack != nil && u.WayBack.Follows
 	})
@@ -74,7 +74,7 @@ func (b *bed) awaitWayBack() {
 // TestUpgrade goes there and back under load, with TLS and tokens.
 func TestUpgrade(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	b := on15(t, localcluster.Options{Secure: true})
-	b.furnish(int(size(t, "UNITS", 10_000)))
+	b.installSampleData(int(size(t, "UNITS", 10_000)))
 	b.sql(ordersSQL)
 	b.order("first")
 	b.loaded(load(t), func(s *simulation.Session) {
@@ -99,7 +99,7 @@ func TestUpgrade(t *testing.T) { //nolint:paralleltest // it takes the whole mac
 func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
 	faulttest.Slow(t)
 	b := on15(t, localcluster.Options{})
-	b.furnish(int(size(t, "UNITS", 10_000)))
+	b.installSampleData(int(size(t, "UNITS", 10_000)))
 	b.sql(ordersSQL)
 	b.must(os.WriteFile(filepath.Join(b.Dir(), "keys"), []byte("backup-passphrase = correct horse\n"), 0o600))
 	b.expect(true, "backup set -y --test-every=0 --repository "+b.folder("repository"))
@@ -112,7 +112,7 @@ func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
 		b.changes(s, b.up())
 		b.order("second")
 		b.awaitBackup(b.upgrade().To)
-		b.awaitWayBack()
+		b.awaitRollbackReplication()
 		b.changes(s, "switchover -y")
 		b.order("third")
 		b.changes(s, back)
@@ -122,7 +122,7 @@ func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
 		b.restores("15", "first second third fourth")
 
 		b.changes(s, b.up())
-		stuck(b)
+		expectApplyErrorReported(b)
 		b.sql("SELECT lo_from_bytea(0, 'a picture')")
 		b.awaitBackup(b.upgrade().To)
 		b.expect(false, "upgrade -y --undo", "rows would be lost", "large objects")
@@ -136,8 +136,8 @@ func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
 	if got := b.sql("SELECT generation FROM stream"); got != generation {
 		t.Errorf("the sink has got all rows again: generation %s after %s", got, generation)
 	}
-	b.expect(false, "upgrade -y --undo", "no old version is kept")
-	b.await("the end of all that the way back had", func() bool {
+	b.expect(false, "upgrade -y --undo", "no old version is available for a rollback")
+	b.await("the cleanup of rollback replication", func() bool {
 		left, _ := filepath.Glob(filepath.Join(b.Dir(), "*", "pg", "data.*"))
 		return len(left) == 0 && b.sql(`SELECT (SELECT count(*) FROM pg_publication) + count(*) FROM pg_replication_slots WHERE slot_type = 'logical'`) == "0"
 	})
@@ -148,10 +148,10 @@ func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
 	}
 }
 
-// stuck has a row refused by the old version alone, which must be told without being asked for an undoing.
-func stuck(b *bed) {
+// expectApplyErrorReported writes a row that only the old version rejects. pgctl doctor must report that before anybody requests a rollback.
+func expectApplyErrorReported(b *bed) {
 	b.t.Helper()
-	b.awaitWayBack()
+	b.awaitRollbackReplication()
 	old := func(sql string) {
 		sockets := filepath.Join(b.Dir(), string(b.upgrade().Keeper), "pg", "bak")
 		if out, err := exec.CommandContext(b.t.Context(), "psql", "-X", "-h", sockets, "-p", "5432", "-U", "xpd_admin", "xpd", "-c", sql).CombinedOutput(); err != nil {
@@ -165,7 +165,7 @@ func stuck(b *bed) {
 		return strings.Contains(found, "cannot be applied: duplicate key value")
 	})
 	old("DELETE FROM orders WHERE id = -1")
-	b.awaitWayBack()
+	b.awaitRollbackReplication()
 }
 
 func (b *bed) xpd(args ...string) {
@@ -180,8 +180,8 @@ func (b *bed) awaitBackup(major int) {
 	b.t.Helper()
 	backups, since := b.client().Backups(), b.upgrade().Since
 	b.await(fmt.Sprint("a backup of ", major), func() bool {
-		held, _ := backups.List(b.patience())
-		s, err := backups.Status(b.patience())
+		held, _ := backups.List(b.timeoutContext())
+		s, err := backups.Status(b.timeoutContext())
 		return err == nil && s.Job == nil && len(held) > 0 && slices.ContainsFunc(held[0].Backups, func(backup pgcluster.Backup) bool {
 			return backup.Major == major && backup.Ended.After(since)
 		})
@@ -206,7 +206,7 @@ runuser -u postgres -- /usr/lib/postgresql/$1/bin/pg_ctl stop -s -m immediate -D
 func TestUpgrade_killed(t *testing.T) { //nolint:paralleltest // see above
 	faulttest.Slow(t)
 	b := on15(t, localcluster.Options{})
-	b.furnish(int(size(t, "UNITS", 10_000)))
+	b.installSampleData(int(size(t, "UNITS", 10_000)))
 	cases := []kill{}
 	for _, phases := range []string{"upgrade prepare checkpoint stop convert link promote barrier", "undo copy seal drain link promote barrier"} {
 		kind, names, _ := strings.Cut(phases, " ")
@@ -228,9 +228,9 @@ func TestUpgrade_killed(t *testing.T) { //nolint:paralleltest // see above
 			return
 		}
 		if stranded {
-			b.must(b.Stop(b.patience()))
+			b.must(b.Stop(b.timeoutContext()))
 			b = on15(t, localcluster.Options{})
-			b.furnish(int(size(t, "UNITS", 10_000)))
+			b.installSampleData(int(size(t, "UNITS", 10_000)))
 		}
 	}
 	b.loaded(load(t), func(s *simulation.Session) {
@@ -264,19 +264,19 @@ type kill struct {
 	whom  string
 }
 
-// play reports whether the way back has ended, as it may with a new primary's first seconds.
+// play reports whether rollback replication has broken, which a kill in a new primary's first seconds may cause.
 func (k kill) play(b *bed) (stranded bool) {
 	b.t.Helper()
 	b.loaded(load(b.t), func(s *simulation.Session) {
 		if b.reach(s, k.kind == failover.KindUndo); k.kind == failover.KindUndo {
-			b.awaitWayBack()
+			b.awaitRollbackReplication()
 		}
 		b.disturb(s, b.t.Name(), func() {
 			var err error
 			if upgrades := s.Client.Upgrades(); k.kind == failover.KindUndo {
-				_, err = upgrades.Undo(b.patience(), longPause, "")
+				_, err = upgrades.Undo(b.timeoutContext(), longPause, "")
 			} else {
-				_, err = upgrades.Begin(b.patience(), int(size(b.t, "XPD_PG", 0)), longPause, "")
+				_, err = upgrades.Begin(b.timeoutContext(), int(size(b.t, "XPD_PG", 0)), longPause, "")
 			}
 			b.must(err)
 			k.strike(b, s)
@@ -290,13 +290,13 @@ func (k kill) play(b *bed) (stranded bool) {
 		return false
 	}
 	b.runs(b.to)
-	b.await("word of the way back", func() bool {
+	b.await("the status of rollback replication", func() bool {
 		way := b.upgrade().WayBack
 		stranded = way != nil && way.Broken != ""
 		return stranded || way != nil && way.Follows
 	})
 	if stranded && (k.kind == failover.KindUndo || k.phase != failover.PhasePromote && k.phase != failover.PhaseBarrier) {
-		b.t.Errorf("the way back has ended: %s", b.upgrade().Text)
+		b.t.Errorf("rollback replication has broken: %s", b.upgrade().Text)
 	}
 	return stranded
 }
@@ -304,7 +304,7 @@ func (k kill) play(b *bed) (stranded bool) {
 // strike kills as soon as the phase is seen, or is seen to have been.
 func (k kill) strike(b *bed, s *simulation.Session) {
 	b.t.Helper()
-	ctx := b.patience()
+	ctx := b.timeoutContext()
 	var now client.Cluster
 	b.must(poll.Until(ctx, 3*time.Millisecond, func(ctx context.Context) (reached bool, err error) {
 		seen := now.Op != nil
@@ -347,10 +347,10 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // see above
 	for b.sql(fmt.Sprintf("SELECT pg_database_size('xpd') / 1024.0 ^ 3 < %f", size(t, "GB", 1))) == "t" {
 		b.sql("SET synchronous_commit = on", `INSERT INTO orders (unit, at, total, what) SELECT md5((i / 10)::text)::uuid, clock_timestamp(), i % 9999,
 			repeat('{"device": "phone", "country": "DE", "page": "/basket"} ', 12) FROM generate_series(1, 60000) i`)
-		b.must(b.WaitReady(b.patience()))
+		b.must(b.WaitReady(b.timeoutContext()))
 	}
 	b.sql("VACUUM ANALYZE", "CHECKPOINT")
-	b.must(b.WaitReady(b.patience()))
+	b.must(b.WaitReady(b.timeoutContext()))
 	var plan explain.UpgradePlan
 	b.must(json.Unmarshal([]byte(b.expect(true, "--json upgrade --dry-run --to "+b.to)), &plan))
 	usual := faulttest.Rules{Patience: time.Hour, Hung: longPause} // shoppers give up as ever

@@ -112,7 +112,7 @@ func (seen met) note(r report.Report) {
 	}
 }
 
-func TestReports_areThoseOfPostgreSQL(t *testing.T) {
+func TestReports_matchPostgreSQL(t *testing.T) {
 	t.Parallel()
 	const units = 400
 	b, seen := newBed(t), met{"Overridden": true} // which PostgreSQL tells in any case
@@ -179,8 +179,8 @@ func TestReports_areThoseOfPostgreSQL(t *testing.T) {
 	}
 }
 
-// While orders keep coming, the report waits for its place, and has nothing after it.
-func TestReports_countJustUpToTheirPlace(t *testing.T) {
+// While events keep arriving, a report waits for the sink to reach its offset, and counts nothing after that offset.
+func TestReports_countOnlyUpToTheirOffset(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
 	s := newShop(b)
@@ -237,7 +237,7 @@ func TestReports_fallBackAndSaySo(t *testing.T) {
 		var text strings.Builder
 		must(t, r.WriteText(&text))
 		want := b.report(false, afresh)
-		if said := strings.Join(strings.Fields(text.String()), " "); !strings.Contains(said, why) || !strings.Contains(said, "up to place "+want.Place.String()) {
+		if said := strings.Join(strings.Fields(text.String()), " "); !strings.Contains(said, why) || !strings.Contains(said, "up to export offset "+want.Place.String()) {
 			t.Errorf("want %q in:\n%.1000s", why, &text)
 		}
 		if diff := cmp.Diff(want.Metrics, r.Metrics, cmp.Comparer(experiment.Value.Equal)); diff != "" {
@@ -255,14 +255,14 @@ func TestReports_fallBackAndSaySo(t *testing.T) {
 	}
 
 	must(t, b.sinks.Pause(t.Context(), "house", true))
-	check(b.report(true, afresh), "from PostgreSQL, not from the sink house: it is paused")
+	check(b.report(true, afresh), "from PostgreSQL, not from the sink house: the sink is paused")
 	must(t, b.sinks.Pause(t.Context(), "house", false))
 	b.caughtUp()
 	b.holding(func() {
 		s.act(50)
 		r, err := b.reportWithin(30*time.Second, true, afresh)
 		must(t, err)
-		check(r, "it did not reach")
+		check(r, "the sink did not reach")
 	})
 	b.caughtUp()
 	b.holding(func() {
@@ -290,7 +290,7 @@ func TestReports_ofPlannedRunsArePostgreSQLs(t *testing.T) {
 	b := newBed(t)
 	b.start(nil, func(d *experiment.Definition) { d.PlannedUnits = 1000 })
 	b.feed("xpd")
-	if from := b.report(true, report.Settings{Afresh: true}).Source; from.From != content.FromPostgreSQL || !strings.Contains(from.Why, "planned") {
+	if from := b.report(true, report.Settings{Afresh: true}).Source; from.From != content.FromPostgreSQL || !strings.Contains(from.Why, "group sequential test") {
 		t.Errorf("it is from %+v", from)
 	}
 }
@@ -332,9 +332,9 @@ func TestReports_noticeWhatHappensWhileTheyRead(t *testing.T) {
 		timeout time.Duration
 		why     string
 	}{
-		{write(again), time.Hour, "it got rows again"},
+		{write(again), time.Hour, "rows were redelivered"},
 		{func(r *http.Request) { <-r.Context().Done() }, 5 * time.Second, "in time"},
-		{write(copying), time.Hour, "not whole"},
+		{write(copying), time.Hour, "backfill is incomplete"},
 	} {
 		meanwhile.Store(&c.do)
 		got, err := b.reportWithin(c.timeout, true, afresh)

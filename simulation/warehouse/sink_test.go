@@ -141,7 +141,7 @@ func TestSink_viewsShowEachRowOnceAsItIsNow(t *testing.T) {
 	expect(t, s, `SELECT generation, position, whole FROM xpd.place`, "2\t0\t0")
 }
 
-func TestSink_showsNoPlaceNextToACopy(t *testing.T) {
+func TestSink_showsNoOffsetDuringBackfill(t *testing.T) {
 	t.Parallel()
 	s := clickhousetest.Start(t)
 	w := open(t, s.URL("xpd"))
@@ -236,20 +236,20 @@ func TestOpen_saysWhatToDo(t *testing.T) {
 	for _, c := range []struct{ to, password, ca, want string }{
 		{"shop@" + secure + "/xpd", right, ca, ""},
 		{"shop@" + s.Endpoint + "/xpd?tls=off", right, "", ""},
-		{"shop@" + secure + "/xpd", right, "", "as its ca"},
+		{"shop@" + secure + "/xpd", right, "", "in the option ca"},
 		{"shop@" + s.Endpoint + "/xpd", right, "", "?tls=off"},
 		{"shop@" + s.Endpoint + "/xpd", "", "", "sink.house.password"},
 		{"shop@" + secure + "/xpd", "wrong" + right, ca, "sink.house.password"},
 		{"nobody@" + secure + "/xpd", right, ca, `user "nobody"`},
-		{"reader@" + secure + "/xpd", right, ca, `let user "reader" read, write`},
+		{"reader@" + secure + "/xpd", right, ca, `allow user "reader" to read, write`},
 		{s.Native + "/xpd", "", "", "8123"},
-		{page.Listener.Addr().String() + "/xpd", "", "", "no ClickHouse"},
+		{page.Listener.Addr().String() + "/xpd", "", "", "does not respond like ClickHouse"},
 		{gone.Listener.Addr().String() + "/xpd", "", "", "start the server"},
-		{s.Endpoint, "", "", "want a database"},
-		{s.Endpoint + "/a`b", "", "", "want a database"},
+		{s.Endpoint, "", "", "must end with a database name"},
+		{s.Endpoint + "/a`b", "", "", "must end with a database name"},
 		{s.Endpoint + "/xpd?secure=true", "", "", "tls="},
-		{s.Endpoint + "/theirs", "", "", "theirs.events is there already"},
-		{s.Endpoint + "/changed", "", "", "change it back to Nullable(Int64)"},
+		{s.Endpoint + "/theirs", "", "", "theirs.events already exists"},
+		{s.Endpoint + "/changed", "", "", "change the type back to Nullable(Int64)"},
 	} {
 		w, err := clickhouse.Open(t.Context(), pipeline.Sink{Name: "house", To: "clickhouse://" + c.to, CA: c.ca}, key(c.password))
 		if err == nil {
