@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestJudge(t *testing.T) {
+func TestFailoverReport_Err(t *testing.T) {
 	t.Parallel()
 	ms := func(n int) Millis { return Millis(time.Duration(n) * time.Millisecond) }
 	sc := scenarios()[0]

@@ -23,7 +23,7 @@ const (
 	hung          = faulttest.Hung
 )
 
-// bed is a cluster for tests of faults. The shared one serves one test after the
+// bed is a test bed: a cluster for fault tests. The shared test bed serves one test after the
 // other.
 type bed struct {
 	mu      sync.Mutex
@@ -57,8 +57,8 @@ func slow(t *testing.T) {
 	faulttest.Slow(t)
 }
 
-// own returns a bed that serves this test alone.
-func own(t *testing.T, b *bed) *bed {
+// dedicated returns a test bed that only this test uses, and stops it when the test ends.
+func dedicated(t *testing.T, b *bed) *bed {
 	t.Helper()
 	t.Cleanup(func() {
 		if err := b.close(); err != nil {

@@ -38,8 +38,8 @@ func feedRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster, 
 		})
 	})
 	err = chromedp.Do(tab, chromedp.Navigate(root+"feeds"), accessible(t), press("returns"), press("Run now"), over,
-		chromedp.Navigate(root+"feeds/returns"), see(`n: "<b>two</b>" is no number`), accessible(t),
-		press("Skip that file and go on"), over, press("Pause"), see("paused"))
+		chromedp.Navigate(root+"feeds/returns"), see(`n: "<b>two</b>" is not a number`), accessible(t),
+		press("Skip file and continue"), over, press("Pause"), see("paused"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -90,18 +90,19 @@ func pick(t *testing.T, name, content string) act {
 func (m maker) library(t *testing.T) {
 	t.Helper()
 	m.do(t, "metrics", press("New metric"), fill("Metric", "Returns"), fill("Event", "returned"), tick("lower is better"),
-		tick("Every new experiment begins with it"), fill("Counts as", "pauses it on harm"), press("See what it does"), see("Every new experiment begins with it."), accessible(t),
-		press("Save"), see("yes: pauses it on harm"), withAxe(t),
+		tick("Add this metric to every new experiment"), fill("Role", "guardrail, auto-pause"), press("Preview changes"), see("The metric is added to every new experiment."), accessible(t),
+		press("Save changes"), see("yes: guardrail, auto-pause"), withAxe(t),
 
-		press("Domains and holdouts"), press("New domain"), fill("Name", "Autumn sale"), fill("Share in percent", "20 %"), fill("Held out, in percent", "5"),
-		tick("They do not get what is shipped"), press("See what it does"), see("The domain autumn_sale is 20 % of everyone. 5 % of them are held out"),
-		press("Save"), see("It is saved."), accessible(t), press("Domains and holdouts"), see("20 % of everyone"), withAxe(t),
+		press("Domains and holdouts"), press("New domain"), fill("Name", "Autumn sale"), fill("Traffic share (%)", "20 %"), fill("Holdout (%)", "5"),
+		tick("Also withhold shipped treatments"), press("Preview changes"),
+		see("The domain autumn_sale contains 20 % of the units of everyone. The holdout has 5 % of these units"),
+		press("Save changes"), see("The definition was saved."), accessible(t), press("Domains and holdouts"), see("20 % of everyone"), withAxe(t),
 
-		press("Segments"), press("New segment"), fill("Name", "Our staff"), press("See what it does"), press("Save"),
-		fill("Ids, a line each", "anna\nbob"), press("Replace the list"), see("the 2 on its list"), accessible(t), press("Segments"), see("our_staff"), withAxe(t),
+		press("Segments"), press("New segment"), fill("Name", "Our staff"), press("Preview changes"), press("Save changes"),
+		fill("IDs (one per line)", "anna\nbob"), press("Replace list"), see("the units on its ID list (2)"), accessible(t), press("Segments"), see("our_staff"), withAxe(t),
 
-		press("Left out"), fill("Id", "crawler-7"), fill("Why", "a bot"), press("Leave out"), see("No report counts this customer any more."), withAxe(t),
-		press("Count again crawler-7"), see("Reports count this customer again."),
+		press("Excluded users"), fill("ID", "crawler-7"), fill("Reason", "a bot"), press("Exclude user"), see("The customer is now excluded from all reports."), withAxe(t),
+		press("Include in reports crawler-7"), see("The customer is included in reports again."),
 	)
 }
 
@@ -110,22 +111,22 @@ func (m maker) create(t *testing.T) {
 	t.Helper()
 	m.do(t, "new-experiment", fill("Name", "Free Shipping Banner"), fill("Treatment", "No banner"), fill("Weight", "50 %"),
 		fillAt("treatments[1].name", "Banner"), fillAt("treatments[1].weight", "50 %"), fill("Metric", "Orders"),
-		press("Only some of them, or only for a time"), fill("Only who matches this rule", `!segment("our_staff")`),
-		press("See what it does"), see("Of those 50 % get No banner, 50 % get Banner."), see("asks for it as free_shipping_banner"), see("shared, in every new experiment"), accessible(t),
-		press("Save as a draft"), press("Start"), see("Start this experiment?"), press("Start"), see("It has started."),
+		press("Targeting, schedule and ramp"), fill("Targeting rule", `!segment("our_staff")`),
+		press("Preview changes"), see("Of these, 50 % get No banner, 50 % get Banner."), see("by the key free_shipping_banner"), see("shared, in every new experiment"), accessible(t),
+		press("Save draft"), press("Start experiment"), see("Start this experiment?"), press("Start experiment"), see("The experiment has started."),
 	)
 	m.gets(t, "bob", "DE", experiment.ReasonNotEligible)
 	m.gets(t, "maker-1", "FR", experiment.ReasonAssigned)
 
 	// The run keeps its definition of a shared metric. No later experiment of this test begins with it.
-	m.do(t, "metrics/returns", fill("Measures", "how often"), tick("Every new experiment begins with it"), press("See what it does"), press("Save"), see("It is saved."))
-	m.do(t, "experiments/free_shipping_banner", see("has a newer definition"), see("Here: Share of customers with a “returned” event"), withAxe(t))
+	m.do(t, "metrics/returns", fill("Metric type", "event count"), tick("Add this metric to every new experiment"), press("Preview changes"), press("Save changes"), see("The definition was saved."))
+	m.do(t, "experiments/free_shipping_banner", see("has a newer definition"), see("Current: Share of customers with a “returned” event"), withAxe(t))
 }
 
 func (m maker) tryOut(t *testing.T) {
 	t.Helper()
-	m.do(t, "experiments/free_shipping_banner", press("Try it out"), fill("Id of the user", "bob"), press("Add the tester"), see("The tester gets this treatment"),
-		fill("Page of your shop", "shop.example/basket?size=2"), fill("Shows", "No banner"), press("Make the link"), see("Your link"), accessible(t))
+	m.do(t, "experiments/free_shipping_banner", press("Preview treatments"), fill("ID of the user", "bob"), press("Add tester"), see("The tester gets this treatment"),
+		fill("Page URL", "shop.example/basket?size=2"), fill("Treatment", "No banner"), press("Create link"), see("Link created"), accessible(t))
 	text, err := chromedp.Run(m.tab, chromedp.Evaluate[string](`document.getElementById("link").value`))
 	if err != nil {
 		t.Fatal(err)
@@ -145,11 +146,11 @@ func (m maker) tryOut(t *testing.T) {
 // retarget narrows an experiment that runs to a country.
 func (m maker) retarget(t *testing.T) {
 	t.Helper()
-	m.do(t, "experiments/free_shipping_banner", press("Edit"), fill("Only who matches this rule", `country = "DE"`), press("See what it does"), see("Please look at"),
-		fill("Only who matches this rule", "country == \"DE\"\n&& !segment(\"our_staff\")"), press("See what it does"), see("Change it all the same"), withAxe(t),
-		press("Save it and begin a new run"), see("A new run has begun."),
-		press("Edit"), press("See what it does"), see("This is as it was"), // with the line break in its rule
-		press("Add a treatment"), fillAt("treatments[2].name", "Large banner"), press("See what it does"), see("only for those who come from now on"), press("Save the change"), see("The change is saved."))
+	m.do(t, "experiments/free_shipping_banner", press("Edit"), fill("Targeting rule", `country = "DE"`), press("Preview changes"), see("Correct the following field"),
+		fill("Targeting rule", "country == \"DE\"\n&& !segment(\"our_staff\")"), press("Preview changes"), see("Save and accept bias"), withAxe(t),
+		press("Save and start new run"), see("A new run has started."),
+		press("Edit"), press("Preview changes"), see("There are no changes to save"), // with the line break in its rule
+		press("Add treatment"), fillAt("treatments[2].name", "Large banner"), press("Preview changes"), see("affects only new units"), press("Save changes"), see("The change was saved."))
 	m.gets(t, "maker-1", "FR", experiment.ReasonNotEligible)
 	if got := m.gets(t, "maker-2", "DE", experiment.ReasonAssigned); got.Run != 2 {
 		t.Errorf("drawn in run %d, want 2", got.Run)
@@ -158,43 +159,44 @@ func (m maker) retarget(t *testing.T) {
 
 func (m maker) customer(t *testing.T) {
 	t.Helper()
-	m.do(t, "customers", fill("Id", "maker-1"), press("Look up"), see("it depends"),
-		press("What your shop sends along"), fill("Attributes, a line each", "country: FR"), press("Look up with these"), see(`Does not match its rule, because of country == "DE"`),
-		press("Steps of Free Shipping Banner"), see("The last step decides."), accessible(t),
-		press("Leave this customer out of all reports"), fill("Why", "a colleague"), press("Leave out"), see("No report counts this customer: “a colleague”."),
-		press("Count again"), see("Reports count this customer again."))
+	m.do(t, "customers", fill("ID", "maker-1"), press("Look up customer"), see("depends on attributes"),
+		press("Attributes that your application sends"), fill("Attributes (one per line)", "country: FR"), press("Look up with attributes"),
+		see(`The unit does not match the targeting rule, because of country == "DE"`),
+		press("Steps of Free Shipping Banner"), see("The last step determines the result."), accessible(t),
+		press("Exclude this customer from all reports"), fill("Reason", "a colleague"), press("Exclude customer"), see("This customer is excluded from all reports: “a colleague”."),
+		press("Include in reports"), see("The customer is included in reports again."))
 }
 
 // ship ends the experiment, and copies it for next year.
 func (m maker) ship(t *testing.T) {
 	t.Helper()
-	m.do(t, "experiments/free_shipping_banner", press("Stop"), tick("Ship Banner"), tick("Everyone."), press("Stop"), see("All users get Banner now"), see("While it ran, 100 %"),
-		press("Copy"), see("This is a copy of Free Shipping Banner"), fill("Name", "Banner, once more"), fill("From", "2090-05-04T08:00"),
-		press("Anything else, as text"), fill("Further fields", "max_units: 5000\nbucketing:\n  metod: unleash"), press("See what it does"), see("Line 3: metod"), withAxe(t),
-		fill("Further fields", "max_units: 5000"), press("See what it does"), see("but not before 4 May 2090, 08:00, until there are 5,000"),
-		press("Save as a draft"), press("Start"), see("Nobody gets anything before 4 May 2090, 08:00."))
+	m.do(t, "experiments/free_shipping_banner", press("Stop experiment"), tick("Ship Banner"), tick("Everyone."), press("Stop experiment"), see("All users get Banner now"), see("During the run, 100 %"),
+		press("Copy experiment"), see("This is a copy of Free Shipping Banner"), fill("Name", "Banner, once more"), fill("Start", "2090-05-04T08:00"),
+		press("Advanced settings (YAML)"), fill("Additional fields", "max_units: 5000\nbucketing:\n  metod: unleash"), press("Preview changes"), see("Line 3: metod"), withAxe(t),
+		fill("Additional fields", "max_units: 5000"), press("Preview changes"), see("but not before 4 May 2090, 08:00, up to a limit of 5,000"),
+		press("Save draft"), press("Start experiment"), see("Enrollment starts on 4 May 2090, 08:00."))
 	m.gets(t, "maker-1", "FR", experiment.ReasonShipped)
 }
 
 func (m maker) factorial(t *testing.T) {
 	t.Helper()
-	m.do(t, "new-experiment", fill("Name", "Tiles"), fill("Share in percent", "50"), press("Several things at once, or all the same"), press("Add a factor"), fill("Value that varies", "tile_colour"),
-		fill("Its levels", "red\nblue"), press("Add a factor"), fillAt("factors[1].name", "tile_columns"), fillAt("factors[1].levels", "2\n3\n4"),
-		press("See what it does"), see("a treatment now, 6 in all"), see("16.7 % get blue-4"), press("Save as a draft"), press("Start"), see("Start this experiment?"), press("Start"),
-		press("Edit"), fill("Share in percent", "80"), press("Only some of them, or only for a time"), fill("Until", "2024-01-31T18:00"),
-		press("See what it does"), see("50 % of the units → 80 % of the units"), press("Save the change"), see("Its time is over: nobody has joined since 31 Jan 2024, 18:00"))
+	m.do(t, "new-experiment", fill("Name", "Tiles"), fill("Traffic share (%)", "50"), press("Multivariate test or A/A test"), press("Add factor"), fill("Parameter name", "tile_colour"),
+		fill("Levels (one per line)", "red\nblue"), press("Add factor"), fillAt("factors[1].name", "tile_columns"), fillAt("factors[1].levels", "2\n3\n4"),
+		press("Preview changes"), see("Generated 6 treatments"), see("16.7 % get blue-4"), press("Save draft"), press("Start experiment"), see("Start this experiment?"), press("Start experiment"),
+		press("Edit"), fill("Traffic share (%)", "80"), press("Targeting, schedule and ramp"), fill("End", "2024-01-31T18:00"),
+		press("Preview changes"), see("50 % of the units → 80 % of the units"), press("Save changes"), see("Enrollment ended on 31 Jan 2024, 18:00"))
 }
 
 func (m maker) upload(t *testing.T) {
 	t.Helper()
 	const orders = "Customer ID;Date;Total;Order ID\nmaker-2;31.01.2024 12:00;19,99;M1\n;31.01.2024 13:00;5,00;M2\n"
-	m.do(t, "upload", withAxe(t), pick(t, "orders.csv", orders), press("See how it is understood"), see("The columns of orders.csv"),
-		fill("All amounts are in", "chf"), press("See how it is understood"), see("2 lines, of which 1 would be left out"), accessible(t),
-		press("Import"), see("1 event stored"), see("Download these lines"))
+	m.do(t, "upload", withAxe(t), pick(t, "orders.csv", orders), press("Preview import"), see("Column mapping for orders.csv"),
+		fill("Currency of all amounts", "chf"), press("Preview import"), see("2 lines, of which 1 would be rejected"), accessible(t),
+		press("Import file"), see("1 event stored"), see("Download the rejected lines"))
 	m.do(t, "customers?id=maker-2", see("Ordered M1 for 19.99 CHF"))
 
 	const file = "segments:\n  - key: our_staff\n    description: %s\n"
-	m.do(t, "upload/definitions", pick(t, "shop.yaml", fmt.Sprintf(file, "All of us\n    rules: x")), press("See what it does"), see("Line 4: rules"),
-		fill("Or its text", fmt.Sprintf(file, "All of us")), press("See what it does"), see(`+ description: "All of us"`), withAxe(t), press("Make it so"), see("Done"))
+	m.do(t, "upload/definitions", pick(t, "shop.yaml", fmt.Sprintf(file, "All of us\n    rules: x")), press("Preview changes"), see("Line 4: rules"),
+		fill("Or paste the contents", fmt.Sprintf(file, "All of us")), press("Preview changes"), see(`+ description: "All of us"`), withAxe(t), press("Apply"), see("Changes applied"))
 	m.do(t, "segments/our_staff", see("All of us"))
 }

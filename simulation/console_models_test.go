@@ -35,9 +35,9 @@ func modelRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster,
 		return err
 	})
 	page := chromedp.Navigate(root + "models/bought_together")
-	err = chromedp.Do(tab, chromedp.Navigate(root+"models"), press("Make bought_together"), see("trained every 6h"), trained,
-		page, see("Version 1 answers"), press("Train now"), see("The change is saved."), trained,
-		page, press("Go back to version 1"), see("Somebody went back"), see("Version 2 is kept"), accessible(t),
+	err = chromedp.Do(tab, chromedp.Navigate(root+"models"), press("Create bought_together"), see("trained every 6h"), trained,
+		page, see("Version 1 (serving)"), press("Train now"), see("The change was saved."), trained,
+		page, press("Roll back to version 1"), see("The model was rolled back"), see("Version 2 (inactive)"), accessible(t),
 		chromedp.Navigate(root+"models"), see("held"), accessible(t), remembered,
 		chromedp.Navigate(root+"customers?id=novice"), see("lid because of “<b>pan</b>”"), accessible(t))
 	if err != nil {

@@ -38,38 +38,38 @@ func resultRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster
 		acts []act
 	}{
 		{"how many of how many, and when there will be an answer", []act{
-			chromedp.Navigate(page + "delivery"), see("No winner yet by Buyers"), see("140 of 700"), see("with imported users from"),
-			see("there is an answer with a chance of 80 % at about"), see("new ones a day"), see("(its power)"),
+			chromedp.Navigate(page + "delivery"), see("No winner yet on Buyers"), see("140 of 700"), see("with imported users from"),
+			see("the test reaches 80 % power at about"), see("new users a day"), see("at 80 % power"),
 		}},
 		{"a note with its day in the charts", []act{
-			press("Write a note"), fill("What happened", "The newsletter went out"), fill("First day", day), press("Add the note"), see("Remove"), accessible(t),
+			press("New note"), fill("Note", "The newsletter went out"), fill("First day", day), press("Add note"), see("Remove"), accessible(t),
 			chromedp.Navigate(page + "delivery/history"), see("The newsletter went out"), holds(`document.querySelector("figure .noted") !== null`),
-			chromedp.Navigate(root + "figures?experiment=delivery"), see("the dot: today so far"), see("The newsletter went out"),
+			chromedp.Navigate(root + "figures?experiment=delivery"), see("dot: today so far"), see("The newsletter went out"),
 		}},
 		{"download a result", []act{
 			saveTo(files), chromedp.Navigate(page + "delivery"), press("as CSV"), saved(files, "delivery-result.csv", "Tomorrow,,23%,,700,161"),
 			press("Excel file of buyers"), saved(files, "delivery-buyers.xlsx", "PK"),
 		}},
 		{"by device, by country, by any property, by days", []act{
-			press("device"), see("The result by device"), see("mobile"), see("112 of 350"), see("What “Tomorrow” does to Buyers depends on device"), accessible(t),
+			press("device"), see("Results by device"), see("mobile"), see("112 of 350"), see("The effect of “Tomorrow” on Buyers depends on device"), accessible(t),
 			press("Value"), holds(`document.querySelector("tbody tr").innerText.includes("49 of 350")`),
-			press("country"), see("There is no sign that what “Tomorrow” does to Buyers depends on country"),
-			fill("Any property", "planet"), press("Break down"), see(`has the property "planet"`),
+			press("country"), see("There is no evidence that the effect of “Tomorrow” on Buyers depends on country"),
+			fill("Event property", "planet"), press("Show breakdown"), see(`has the property "planet"`),
 			press("first 7 days"), see("Day 7"), press("Sales"), see("0.00 EUR"), see("Day 7"),
 		}},
-		{"which colour is better", []act{chromedp.Navigate(page + "look"), see("What each factor does"), see("green against blue"), see("+15 points"), accessible(t)}},
+		{"which colour is better", []act{chromedp.Navigate(page + "look"), see("Factor effects"), see("green vs. blue"), see("+15 points"), accessible(t)}},
 		{"power", []act{
-			chromedp.Navigate(root + "overview"), press("How long to run"), fill("Lift to see", "ten"), press("Work it out"), see("Write a number"),
-			fill("Lift to see", "10 %"), fill("New people a day", "5,000"), fill("Share who convert", "4"), press("Work it out"), see("78,950"), accessible(t),
-			fill("New people a day", ""), fill("Share who convert", ""), fill("As in", "delivery"), press("Work it out"), see("20 % of the control convert"),
+			chromedp.Navigate(root + "overview"), press("Sample size calculator"), fill("Minimum detectable effect", "ten"), press("Calculate sample size"), see("Enter a number"),
+			fill("Minimum detectable effect", "10 %"), fill("New units per day", "5,000"), fill("Baseline conversion rate", "4"), press("Calculate sample size"), see("78,950"), accessible(t),
+			fill("New units per day", ""), fill("Baseline conversion rate", ""), fill("Reference experiment", "delivery"), press("Calculate sample size"), see("control conversion rate of 20 %"),
 		}},
 		{"all running experiments, and last year's", []act{
-			press("Running now"), see("The value delivery"), see("in about"), see("edited on the way"), accessible(t),
-			press("Last year"), see("gave an answer"), see("Bigger pictures"), see("Buyers: +"), accessible(t),
+			press("Running now"), see("Parameter delivery"), see("in about"), see("edited during the run"), accessible(t),
+			press("Last year"), see("had a significant result"), see("Bigger pictures"), see("Buyers: +"), accessible(t),
 		}},
-		{"a holdout's result", []act{press("By the holdout of outlet"), see("“With experiments” is ahead"), see("Held out"), accessible(t)}},
+		{"a holdout's result", []act{press("Holdout of outlet"), see("“With experiments” beats “Holdout”"), accessible(t)}},
 		{"the answer after an edit", []act{
-			chromedp.Navigate(page + "narrowed"), see("No sure answer"), see("The rule for who takes part was changed"), holds(`!/It holds|eligible/.test(document.body.innerText)`),
+			chromedp.Navigate(page + "narrowed"), see("Unreliable result"), see("The targeting rule was changed"), holds(`!/The result is valid|eligible/.test(document.body.innerText)`),
 		}},
 		{"after the end date", []act{chromedp.Navigate(page + "over"), holds(`/ended/.test(document.querySelector("h1").innerText)`)}},
 		{"counts above the list", []act{

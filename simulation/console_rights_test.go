@@ -84,14 +84,14 @@ func (c colleagues) offers(wanted bool, names ...string) {
 
 func (c colleagues) makeToken(name string, choose act) string {
 	c.t.Helper()
-	c.do(press("New token"), fill("Name", name), choose, press("Make the token"), see("The token of "+name+" is made"))
-	defer c.do(press("I have copied it"))
+	c.do(press("New token"), fill("Name", name), choose, press("Create token"), see("Token created for "+name))
+	defer c.do(press("Back to tokens"))
 	return c.read(`document.activeElement.value`)
 }
 
 func rightsRows(tab context.Context, t *testing.T, _ *localcluster.Cluster, _ string) {
 	t.Helper()
-	cluster := own(t, &bed{tune: func(o *localcluster.Options) { o.Secure, o.Nodes = true, 2 }}).use(t) //nolint:contextcheck // it is stopped after the test
+	cluster := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure, o.Nodes = true, 2 }}).use(t) //nolint:contextcheck // it is stopped after the test
 	c := colleagues{t, tab, cluster, cluster.URLs()[0] + "/console/"}
 	c.do(chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error { // the browser does not have the cluster's own CA
 		_, err := cdp.Call(ctx, tab, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true})
@@ -101,38 +101,39 @@ func rightsRows(tab context.Context, t *testing.T, _ *localcluster.Cluster, _ st
 	c.draftPrices()
 
 	c.signIn(cluster.Token(), "access", "New token")
-	viewer := c.makeToken("vic", tick("See all results"))
-	owner := c.makeToken("olga", fill("Change only the experiments of", "Pricing team"))
-	experimenter := c.makeToken("eva", tick("Change all experiments"))
-	c.do(press("New token"), c.check("tokens"), press("People"), press("Say what somebody may do"), fill("Name", "ann@shop.example"), tick("See all results"),
-		press("Save"), see("It is saved"), see("ann@shop.example"), c.check("people"))
+	viewer := c.makeToken("vic", tick("View all results"))
+	owner := c.makeToken("olga", fill("Edit only experiments of these owners", "Pricing team"))
+	experimenter := c.makeToken("eva", tick("Edit all experiments"))
+	c.do(press("New token"), c.check("tokens"), press("Console users"), press("Set a user's roles"), fill("Name", "ann@shop.example"), tick("View all results"),
+		press("Save roles"), see("The change was saved and takes effect"), see("ann@shop.example"), c.check("people"))
 
-	c.signIn(owner, "experiments/dearer", "It waits for a second person")
-	c.do(c.check("second-person"), fill("What you have checked", "the price is right"), press("Agree to version 1"), see("olga has agreed to version 1"),
-		chromedp.Navigate(c.root+"experiments/dearer/steps/start"), see("only once another person than you has agreed"), chromedp.Navigate(c.root+"experiments/banner"), see("Owner: Marketing"))
-	c.offers(false, "Start", "Edit")
+	c.signIn(owner, "experiments/dearer", "This experiment is waiting for approval")
+	c.do(c.check("second-person"), fill("Review comment", "the price is right"), press("Approve version 1"), see("olga approved version 1"),
+		chromedp.Navigate(c.root+"experiments/dearer/steps/start"), see("requires another user's approval"),
+		chromedp.Navigate(c.root+"experiments/banner"), see("Owner: Marketing"))
+	c.offers(false, "Start experiment", "Edit")
 
 	c.signIn(experimenter, "experiments/dearer", "the price is right")
-	c.do(press("Start"), see("Start this experiment?"), press("Start"), see("It has started."))
-	c.offers(true, "Customers", "Stop", "Edit")
+	c.do(press("Start experiment"), see("Start this experiment?"), press("Start experiment"), see("The experiment has started."))
+	c.offers(true, "Customers", "Stop experiment", "Edit")
 	c.offers(false, "Cluster", "Top", "Access")
 	buyer, err := shopFor(tab, cluster, "dearer")
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.do(chromedp.Navigate(c.root+"customers?type=user&id="+buyer), see("Ordered for 17.99 EUR"),
-		chromedp.Navigate(c.root+"experiments/dearer"), press("Share"), fill("For whom", "the board"), press("Make a link"), see("The link is made"))
+		chromedp.Navigate(c.root+"experiments/dearer"), press("Share results"), fill("Recipient", "the board"), press("Create link"), see("Link created"))
 	link := c.read(`document.activeElement.value`)
 	c.do(c.check("links"))
 
-	c.signIn(viewer, "experiments/dearer", "new is ahead by buyers")
-	c.offers(false, "Stop", "Pause", "Switch off", "Edit", "Copy", "Share", "Customers", "Cluster", "Access")
-	c.do(chromedp.Navigate(c.root+"experiments/dearer/steps/stop"), see("You may not see or do this"),
-		chromedp.Func(forgetCookies), chromedp.Navigate(link), see("new is ahead by buyers"), see("Times are in Europe/Berlin."), c.check("shared"))
-	c.offers(false, "Experiments", "Figures", "Stop")
+	c.signIn(viewer, "experiments/dearer", "new beats old on buyers")
+	c.offers(false, "Stop experiment", "Pause experiment", "Switch off", "Edit", "Copy experiment", "Share results", "Customers", "Cluster", "Access")
+	c.do(chromedp.Navigate(c.root+"experiments/dearer/steps/stop"), see("Permission denied"),
+		chromedp.Func(forgetCookies), chromedp.Navigate(link), see("new beats old on buyers"), see("Times are in Europe/Berlin."), c.check("shared"))
+	c.offers(false, "Experiments", "Time series", "Stop experiment")
 
 	c.signIn(cluster.Token(), "experiments/dearer/links", "the board")
-	c.do(press("End now: the board"), see("The link has ended."), chromedp.Navigate(link), see("This link shows nothing any more"))
+	c.do(press("Revoke link: the board"), see("The link was revoked."), chromedp.Navigate(link), see("This link is no longer valid"))
 	c.withoutPostgres()
 }
 
@@ -173,11 +174,11 @@ func (c colleagues) withoutPostgres() {
 		c.t.Fatalf("PostgreSQL still runs: %v", conn.Close(c.tab))
 	}
 	c.do(chromedp.Navigate(c.root + "access"))
-	env := []string{"PGCTL_SERVER=" + c.cluster.URLs()[0], "PGCTL_CA=" + c.cluster.CAFile(), "PGCTL_TOKEN=" + c.makeToken("dan", tick("See and change the cluster"))}
+	env := []string{"PGCTL_SERVER=" + c.cluster.URLs()[0], "PGCTL_CA=" + c.cluster.CAFile(), "PGCTL_TOKEN=" + c.makeToken("dan", tick("View and manage the cluster"))}
 	if said, err := pgctl(c.tab, env, "audit"); err != nil || !strings.Contains(said, "make the token dan") {
 		c.t.Errorf("pgctl audit with the new token: %v\n%s", err, said)
 	}
-	c.do(press("Revoke dan"), see("Revoke the token dan?"), c.check("revoke"), press("Revoke"), see("The token is revoked."))
+	c.do(press("Revoke dan"), see("Revoke the token dan?"), c.check("revoke"), press("Revoke token"), see("The token was revoked."))
 	if said, err := pgctl(c.tab, env, "audit"); err == nil || !strings.Contains(said, "revoked") {
 		c.t.Errorf("pgctl audit with the revoked token: %v\n%s", err, said)
 	}

@@ -22,7 +22,7 @@ func TestScreenshots(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		t.Skip("make screenshots runs this test")
 	}
 	tab := browse(t)
-	cluster := own(t, new(bed)).use(t)
+	cluster := dedicated(t, new(bed)).use(t)
 	c, err := cluster.Client()
 	if err != nil {
 		t.Fatal(err)
@@ -43,17 +43,17 @@ func TestScreenshots(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		height           int64
 		scheme           string
 	}{
-		{"experiment", "experiments/checkout_button", "The split is as it should be.", 940, "light"},
-		{"breakdown", "experiments/checkout_button/breakdown?by=country", "is a hint", 760, "light"},
+		{"experiment", "experiments/checkout_button", "The sample ratio mismatch (SRM) check passed.", 940, "light"},
+		{"breakdown", "experiments/checkout_button/breakdown?by=country", "as exploratory", 760, "light"},
 		{"history", "experiments/checkout_button/history", "Winter sale", 600, "light"},
-		{"overview", "overview", "What they have in common", 860, "light"},
+		{"overview", "overview", "Overlaps between experiments", 860, "light"},
 		{"lessons", "overview/lessons", "Buyers: +", 900, "light"},
-		{"power", "power?lift=10&experiment=checkout_button", "To see a lift", 860, "light"},
+		{"power", "power?lift=10&experiment=checkout_button", "To detect a lift", 860, "light"},
 		{"figures", "figures?experiment=checkout_button", "Sales in EUR", 660, "light"},
-		{"new", "new-experiment?copy=checkout_button", "What people get", 800, "light"},
+		{"new", "new-experiment?copy=checkout_button", "Add treatment", 800, "light"},
 		{"customer", "customers?type=user&id=c-10042", "Checkout button", 700, "light"},
 		{"domains", "domains", "outlet", 440, "light"},
-		{"cluster", "cluster", "All is well.", 560, "dark"},
+		{"cluster", "cluster", "Healthy.", 560, "dark"},
 	} {
 		err := chromedp.Do(tab, chromedp.Navigate(root+page.path), see(page.text), chromedp.Func(loaded), chromedp.Func(picture),
 			colours(page.scheme), chromedp.EmulateViewport(1200, page.height))

@@ -223,7 +223,7 @@ func colours(scheme string) act {
 // looks a customer up and moves the primary.
 func TestConsole(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	tab := browse(t)
-	cluster := own(t, new(bed)).use(t)
+	cluster := dedicated(t, new(bed)).use(t)
 	root := cluster.URLs()[0] + "/console/"
 	for _, part := range []struct { //nolint:paralleltest // in one browser
 		name string
@@ -233,7 +233,7 @@ func TestConsole(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			// Without the cookie of the zone a page loads itself again, which Navigate takes for a failure.
-			if err := chromedp.Do(tab, follow(root+"power"), see("Work it out"), see("Times are in Europe/Berlin."), chromedp.Func(loaded)); err != nil {
+			if err := chromedp.Do(tab, follow(root+"power"), see("Calculate sample size"), see("Times are in Europe/Berlin."), chromedp.Func(loaded)); err != nil {
 				t.Fatal(err)
 			}
 			part.rows(tab, t, cluster, root)
@@ -244,12 +244,12 @@ func TestConsole(t *testing.T) { //nolint:paralleltest // see faults_test.go
 func firstRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
 	t.Helper()
 	err := chromedp.Do(tab,
-		chromedp.Navigate(root), see("Make the first one"), accessible(t), chromedp.Func(skips),
-		press("Make the first one"), see("What people get"), accessible(t),
-		press("See what it does"), see("Please look at this again"), accessible(t),
-		fill("Name", "big_button"), press("See what it does"), see("Once you start it, 100 % of all users take part."), accessible(t),
-		press("Save as a draft"), see("Nobody gets anything until you start it."), accessible(t),
-		press("Start"), see("Start this experiment?"), accessible(t), press("Start"), see("It has started."), see("no unit has seen its treatment"),
+		chromedp.Navigate(root), see("Create experiment"), accessible(t), chromedp.Func(skips),
+		press("Create experiment"), see("Add treatment"), accessible(t),
+		press("Preview changes"), see("Correct the following field"), accessible(t),
+		fill("Name", "big_button"), press("Preview changes"), see("After the start, 100 % of all users are enrolled."), accessible(t),
+		press("Save draft"), see("No unit is enrolled until you start the experiment."), accessible(t),
+		press("Start experiment"), see("Start this experiment?"), accessible(t), press("Start experiment"), see("The experiment has started."), see("no unit has been exposed to its treatment"),
 	)
 	if err != nil {
 		t.Fatal(err)
@@ -259,10 +259,10 @@ func firstRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster,
 		t.Fatal(err)
 	}
 	err = chromedp.Do(tab,
-		chromedp.Reload(), see("new is ahead by buyers"), see("The split is as it should be."), see("How the result came about"), accessible(t),
-		chromedp.Navigate(root+"experiments/big_button/history"), see("There is one day so far"), accessible(t),
-		chromedp.Navigate(root), see("new is ahead by buyers"), accessible(t),
-		chromedp.Navigate(root+"customers"), chromedp.SendKeys(chromedp.CSS("#id"), buyer+"\n"), see("Ordered for 17.99 EUR, after 2.00 EUR off"), see("Saw “new” of the experiment big_button"), accessible(t),
+		chromedp.Reload(), see("new beats old on buyers"), see("The sample ratio mismatch (SRM) check passed."), see("Daily history"), accessible(t),
+		chromedp.Navigate(root+"experiments/big_button/history"), see("The run has only one day of data"), accessible(t),
+		chromedp.Navigate(root), see("new beats old on buyers"), accessible(t),
+		chromedp.Navigate(root+"customers"), chromedp.SendKeys(chromedp.CSS("#id"), buyer+"\n"), see("Ordered for 17.99 EUR, after 2.00 EUR off"), see("Exposed to “new” in the experiment big_button"), accessible(t),
 		chromedp.Navigate(root+"figures"), see("Sales in EUR"), see("Times are in Europe/Berlin."), accessible(t),
 	)
 	if err != nil {
@@ -273,10 +273,10 @@ func firstRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster,
 func clusterRows(tab context.Context, t *testing.T, _ *localcluster.Cluster, root string) {
 	t.Helper()
 	err := chromedp.Do(tab,
-		chromedp.Navigate(root+"top"), see("connections are taken"), accessible(t),
-		chromedp.Navigate(root+"cluster"), see("All is well."), accessible(t),
-		press("Switchover"), see("hands over to"), accessible(t), press("Move the primary"), see("The switchover has begun."), see("Switchover: "), see("All is well."),
-		follow(strings.Replace(root, "127.0.0.1", "localhost", 1)+"customers"), see("Look up"),
+		chromedp.Navigate(root+"top"), see("connections are in use"), accessible(t),
+		chromedp.Navigate(root+"cluster"), see("Healthy."), accessible(t),
+		press("Switchover"), see("hands over to"), accessible(t), press("Start switchover"), see("The switchover has started."), see("Switchover: "), see("Healthy."),
+		follow(strings.Replace(root, "127.0.0.1", "localhost", 1)+"customers"), see("Look up customer"),
 	)
 	if err != nil {
 		t.Fatal(err)

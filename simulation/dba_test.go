@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// awaitSaid runs pgctl until it says all of some things.
-func awaitSaid(ctx context.Context, t *testing.T, c *localcluster.Cluster, command string, things ...string) {
+// awaitOutput runs pgctl until it says all of some things.
+func awaitOutput(ctx context.Context, t *testing.T, c *localcluster.Cluster, command string, things ...string) {
 	t.Helper()
 	var said string
 	err := soonish(ctx, "pgctl "+command+" to say "+strings.Join(things, ", "), func() bool {
@@ -34,7 +34,7 @@ func awaitSaid(ctx context.Context, t *testing.T, c *localcluster.Cluster, comma
 
 // What goes wrong in a DBA's week is told alike by every command, and what they advise helps.
 func TestDBA(t *testing.T) { //nolint:paralleltest // one cluster at a time
-	c := own(t, &bed{settings: []string{"wal_level=logical"}}).use(t)
+	c := dedicated(t, &bed{settings: []string{"wal_level=logical"}}).use(t)
 	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
 	defer cancel()
 	must := func(err error) {
@@ -73,7 +73,7 @@ func TestDBA(t *testing.T) { //nolint:paralleltest // one cluster at a time
 		}
 	}()
 	for _, command := range []string{"why", "status", "doctor"} {
-		awaitSaid(ctx, t, c, command, "of xpd_admin", "idle in transaction", "pg_terminate_backend")
+		awaitOutput(ctx, t, c, command, "of xpd_admin", "idle in transaction", "pg_terminate_backend")
 	}
 	end()
 	stop()
@@ -81,14 +81,14 @@ func TestDBA(t *testing.T) { //nolint:paralleltest // one cluster at a time
 
 	must(c.WaitReady(ctx))
 	run("switchover", "-y")
-	awaitSaid(ctx, t, c, "doctor", "XPD-D041", "logical slot cdc was lost")
+	awaitOutput(ctx, t, c, "doctor", "XPD-D041", "logical slot cdc was lost")
 	must(c.WaitReady(ctx))
 	_, end = onPrimary("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')")
 	end()
 
 	must(os.Remove(filepath.Join(c.Dir(), string(old), "pg", "data", "global", "pg_control")))
 	for _, command := range []string{"why", "status", "doctor"} {
-		awaitSaid(ctx, t, c, command, "pg_control", "pgctl reclone "+string(old))
+		awaitOutput(ctx, t, c, command, "pg_control", "pgctl reclone "+string(old))
 	}
 	run("reclone", "-y", string(old))
 	must(c.WaitReady(ctx))

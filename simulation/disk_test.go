@@ -95,7 +95,7 @@ func unmount(c *localcluster.Cluster) error {
 // withDisks returns a bed whose nodes have a file system of their own.
 func withDisks(t *testing.T, m mount) *bed {
 	t.Helper()
-	return own(t, &bed{
+	return dedicated(t, &bed{
 		settings: []string{"wal_keep_size=32MB", "max_wal_size=64MB", "min_wal_size=32MB"},
 		prepare:  m, ruin: unmount,
 	})
@@ -264,7 +264,7 @@ func TestF30_RaftDiskFull(t *testing.T) { //nolint:paralleltest // one cluster a
 	b := withDisks(t, memory("raft", "16M"))
 	b.underLoad(t, faulttest.Rules{Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F30 disk full on the leader's Raft disk", func(ctx context.Context) error {
-			l, primary, err := parts(ctx, s)
+			l, primary, err := awaitLeaderAndPrimary(ctx, s)
 			if err != nil {
 				return err
 			}
@@ -327,7 +327,7 @@ func TestF31_RaftDiskOfTheLeaderStalls(t *testing.T) { //nolint:paralleltest // 
 	b := withDisks(t, file("raft", "64M"))
 	b.underLoad(t, faulttest.Rules{Patience: faultPatience, Hung: 25 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F31 on the leader's Raft disk", func(ctx context.Context) error {
-			l, primary, err := parts(ctx, s)
+			l, primary, err := awaitLeaderAndPrimary(ctx, s)
 			if err != nil {
 				return err
 			}

@@ -369,7 +369,7 @@ func TestF47_Reboot(t *testing.T) { //nolint:paralleltest // they share a cluste
 			if err := s.Cluster.StartNode(primary); err != nil {
 				return err
 			}
-			if err := staysShut(ctx, s, primary); err != nil {
+			if err := checkStaysReadOnly(ctx, s, primary); err != nil {
 				return err
 			}
 			s.Repaired()
@@ -414,10 +414,10 @@ func takePID(s *simulation.Session, id pgcluster.NodeID) (end func(), err error)
 	return end, nil
 }
 
-// staysShut checks for some seconds that a node which is alone lets nobody write. Its
+// checkStaysReadOnly checks for some seconds that a node which is alone lets nobody write. Its
 // PostgreSQL need not even run, without a leader to order it; its xpd must, and says that
 // it is no primary.
-func staysShut(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) error {
+func checkStaysReadOnly(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) error {
 	const watched = 4 * time.Second
 	alive := func() bool {
 		status, _ := s.Cluster.Get(ctx, id, "/healthz")

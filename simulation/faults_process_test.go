@@ -111,7 +111,7 @@ func TestF04_LeaderStoppedInAFailover(t *testing.T) { //nolint:paralleltest // t
 	slow(t)
 	underLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F4 of the leader, in a failover", func(ctx context.Context) error {
-			l, primary, err := parts(ctx, s)
+			l, primary, err := awaitLeaderAndPrimary(ctx, s)
 			if err != nil {
 				return err
 			}
@@ -167,8 +167,8 @@ func deposed(ctx context.Context, s *simulation.Session, before uint64) error {
 	return sameEpoch(ctx, s, func() error { return s.Hold(ctx, 2*time.Second) })
 }
 
-// parts returns the Raft leader, once it is not the primary, and the primary.
-func parts(ctx context.Context, s *simulation.Session) (l, primary pgcluster.NodeID, err error) {
+// awaitLeaderAndPrimary returns the Raft leader, once it is not the primary, and the primary.
+func awaitLeaderAndPrimary(ctx context.Context, s *simulation.Session) (l, primary pgcluster.NodeID, err error) {
 	err = soonish(ctx, "a leader beside the primary", func() bool {
 		st, err := s.Client.Cluster(ctx)
 		l, primary = st.Leader, st.Primary

@@ -98,7 +98,7 @@ func restartInPlace(ctx context.Context, s *simulation.Session) error {
 // operation, or one more if what it waited for did not outlive the change.
 func loseLeaderAfter(ctx context.Context, s *simulation.Session, what string, m moment, begin func(primary pgcluster.NodeID) error) error {
 	return s.Disturb(ctx, fmt.Sprintf("F22 %s, after %s", what, m.name), func(ctx context.Context) error {
-		l, primary, err := parts(ctx, s)
+		l, primary, err := awaitLeaderAndPrimary(ctx, s)
 		if err != nil {
 			return err
 		}

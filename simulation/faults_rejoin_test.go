@@ -161,7 +161,7 @@ func TestF29_CloneInterrupted(t *testing.T) { //nolint:paralleltest // they shar
 func TestF41_SlotRetention(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
 	const kept = 64 << 20
-	b := own(t, &bed{settings: []string{
+	b := dedicated(t, &bed{settings: []string{
 		"max_slot_wal_keep_size=64MB", "wal_keep_size=0", "max_wal_size=64MB", "min_wal_size=32MB",
 	}})
 	r := b.underLoad(t, faulttest.Rules{Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {

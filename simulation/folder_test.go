@@ -42,7 +42,7 @@ func TestFolder_mustBeTheNodes(t *testing.T) {
 	}
 	move("", ".right")
 	must(c.Start())
-	refusal := refused(ctx, t, c, id, "is empty: is its disk mounted")
+	refusal := refused(ctx, t, c, id, "is empty: check that the right disk is mounted")
 	if _, err := c.Primary(ctx); err != nil {
 		t.Errorf("the others do not start without %s: %v", id, err)
 	}
@@ -63,7 +63,7 @@ func TestFolder_mustBeTheNodes(t *testing.T) {
 	t.Setenv("XPD_REPLACED", "")
 	move(".right", ".new")
 	must(c.StartNode(id))
-	refused(ctx, t, c, id, "an older one")
+	refused(ctx, t, c, id, "an older directory")
 
 	move(".new", ".right")
 	must(c.StartNode(id))

@@ -26,7 +26,7 @@ func TestF04_FencedPastTheLease(t *testing.T) { //nolint:paralleltest // see fau
 			o.Flags[id] = []string{"--fence", "always"}
 		}
 	}
-	r := own(t, &bed{tune: always}).underLoad(t, faulttest.Rules{}, func(ctx context.Context, s *simulation.Session) error {
+	r := dedicated(t, &bed{tune: always}).underLoad(t, faulttest.Rules{}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F4 with --fence=always", func(ctx context.Context) error {
 			primary, err := s.Cluster.Primary(ctx)
 			if err != nil {
@@ -58,7 +58,7 @@ func TestF04_FencedPastTheLease(t *testing.T) { //nolint:paralleltest // see fau
 func TestF50_RaftMajorityLostForAWhile(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	witnesses := func(o *localcluster.Options) { o.Nodes, o.Witnesses = 5, 2 }
-	r := own(t, &bed{tune: witnesses}).underLoad(t, faulttest.Rules{Patience: 3 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
+	r := dedicated(t, &bed{tune: witnesses}).underLoad(t, faulttest.Rules{Patience: 3 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F50 Raft majority lost for a while", func(ctx context.Context) error {
 			return sameEpoch(ctx, s, func() error { return loseRaft(ctx, s) })
 		})

@@ -28,7 +28,7 @@ import (
 // and a new one go, and three are left.
 func TestF39_MembersAddedAndRemoved(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
-	own(t, &bed{}).underLoad(t, faulttest.Rules{Patience: 4 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
+	dedicated(t, &bed{}).underLoad(t, faulttest.Rules{Patience: 4 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
 		err := s.Disturb(ctx, "F39, 3 to 5", func(ctx context.Context) error {
 			for range 2 {
 				id, err := s.Cluster.AddNode(ctx, localcluster.Newcomer{})
@@ -101,7 +101,7 @@ func hasK(rule string, k int) bool {
 // others is lost. In mode available writes go on with the last node.
 func TestF40_TwoNodesAndAWitness(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
-	b := own(t, &bed{tune: func(o *localcluster.Options) { o.Witnesses = 1 }})
+	b := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Witnesses = 1 }})
 	b.underLoad(t, faulttest.Rules{Patience: 3 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
 		mode := failover.ModeAvailable
 		if _, err := s.Client.ChangeClusterSettings(ctx, client.SettingsChange{Mode: &mode}); err != nil {
@@ -165,7 +165,7 @@ func loseForAWhile(ctx context.Context, s *simulation.Session, id pgcluster.Node
 // Every xpd is replaced, one after the other, while PostgreSQL runs on.
 func TestF46_RollingUpgradeOfXPD(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
-	b := own(t, &bed{tune: func(o *localcluster.Options) { o.KeepPostgres = true }})
+	b := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.KeepPostgres = true }})
 	b.underLoad(t, faulttest.Rules{}, func(ctx context.Context, s *simulation.Session) error {
 		primary, standbys, err := s.Roles(ctx)
 		if err != nil {
@@ -217,9 +217,9 @@ func TestF48_StrangersAreRefused(t *testing.T) { //nolint:paralleltest // see fa
 			asN2, renamed := m, m
 			asN2.ID, renamed.ID = "n2", "n9"
 			for want, m := range map[string]pgcluster.Member{
-				"another PostgreSQL system": m,
-				"there is a node n2":        asN2,
-				"answers at":                renamed,
+				"another PostgreSQL system":       m,
+				"already has a node n2":           asN2,
+				"is " + string(m.ID) + ", not n9": renamed,
 			} {
 				_, err := s.Client.AddMember(ctx, m.String(), "test")
 				p, refused := errors.AsType[*client.Problem](err)
@@ -263,7 +263,7 @@ func initForeign(ctx context.Context, bin string) func(dir string) error {
 // one, which was primary, is made a group of its own and takes others in.
 func TestF50_RaftMajorityLostForGood(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
-	own(t, &bed{}).underLoad(t, faulttest.Rules{MayFail: true, Patience: 3 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
+	dedicated(t, &bed{}).underLoad(t, faulttest.Rules{MayFail: true, Patience: 3 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F50", func(ctx context.Context) error {
 			primary, lost, err := s.Roles(ctx)
 			if err != nil {

@@ -20,7 +20,7 @@ import (
 // One host gets another address, and then each gets that of its neighbour.
 func TestF47_HostsGetNewAddresses(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
-	c := own(t, &bed{tune: func(o *localcluster.Options) { o.Secure = true }}).use(t)
+	c := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure = true }}).use(t)
 	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
 	defer cancel()
 	ctx, unguard := c.Guard(ctx)

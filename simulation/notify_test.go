@@ -53,12 +53,12 @@ func TestNotify(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	srv := httptest.NewServer(&in)
 	t.Cleanup(srv.Close)
 	flags := []string{"--notify-as=shop", "--notify={ops: {webhook: ops.url, secret: ops.secret}, alive: {heartbeat: ops.url}}"}
-	c := own(t, &bed{tune: func(o *localcluster.Options) {
+	c := dedicated(t, &bed{tune: func(o *localcluster.Options) {
 		o.Secure, o.Flags = true, map[pgcluster.NodeID][]string{"n1": flags, "n2": flags, "n3": flags}
 	}}).use(t)
 	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
 	defer cancel()
-	d := &desk{cluster: c}
+	d := &pgctlRunner{cluster: c}
 	says := func(text string) func([]byte) error {
 		return func(out []byte) error {
 			if !strings.Contains(string(out), text) {
@@ -67,14 +67,14 @@ func TestNotify(t *testing.T) { //nolint:paralleltest // see faults_test.go
 			return nil
 		}
 	}
-	d.look(ctx, t, step{args: []string{"notify"}, code: 1, facts: says("lacks ops.url, ops.secret")})
-	d.look(ctx, t, step{args: []string{"doctor"}, code: 1, facts: says("XPD-D049")})
-	d.act(ctx, t, step{args: []string{"notify", "test"}, code: 4})
+	d.runUntilExpected(ctx, t, step{args: []string{"notify"}, code: 1, facts: says("define ops.url, ops.secret")})
+	d.runUntilExpected(ctx, t, step{args: []string{"doctor"}, code: 1, facts: says("XPD-D049")})
+	d.runOnce(ctx, t, step{args: []string{"notify", "test"}, code: 4})
 	if err := os.WriteFile(filepath.Join(c.Dir(), "keys"), []byte("ops.secret = s\nops.url = "+srv.URL), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	in.await(ctx, t, notify.KindHeartbeat, "alive")
-	d.act(ctx, t, step{args: []string{"notify", "test", "--all"}})
+	d.runOnce(ctx, t, step{args: []string{"notify", "test", "--all"}})
 	in.await(ctx, t, notify.KindTest, "[shop] notice: this is a test: messages from n3 reach ops")
 
 	primary, err := c.Primary(ctx)
@@ -82,13 +82,13 @@ func TestNotify(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		t.Fatal(err)
 	}
 	in.await(ctx, t, notify.KindFailover, string(primary))
-	in.await(ctx, t, notify.KindPaused, "experiment small was paused by itself: it has")
-	d.look(ctx, t, step{args: []string{"notify"}, facts: says("experiment/small/paused")})
+	in.await(ctx, t, notify.KindPaused, "experiment small was paused automatically: the experiment has")
+	d.runUntilExpected(ctx, t, step{args: []string{"notify"}, facts: says("experiment/small/paused")})
 
 	if err := errors.Join(c.KillNode(ctx, "n1"), c.KillNode(ctx, "n2")); err != nil {
 		t.Fatal(err)
 	}
-	in.await(ctx, t, notify.KindFinding, "critical: no Raft leader is heard")
+	in.await(ctx, t, notify.KindFinding, "critical: no Raft leader is reachable")
 }
 
 // fillExperiment gives one all the units that it wants.

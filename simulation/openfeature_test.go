@@ -20,7 +20,7 @@ import (
 // A shop with an OpenFeature SDK notices nothing of a failover: new people get a treatment, and
 // those who were there keep theirs.
 func TestOpenFeature_failover(t *testing.T) { //nolint:paralleltest // see faults_test.go
-	cluster := own(t, new(bed)).use(t) // where everybody is in the experiment
+	cluster := dedicated(t, new(bed)).use(t) // where everybody is in the experiment
 	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
 	defer cancel()
 	ctx, release := cluster.Guard(ctx)

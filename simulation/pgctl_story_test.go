@@ -58,7 +58,7 @@ func atRest(want failover.Level, sync string) func([]byte) error {
 	})
 }
 
-func tellWell(ctx context.Context, t *testing.T, d *desk) {
+func testHealthy(ctx context.Context, t *testing.T, d *pgctlRunner) {
 	t.Helper()
 	for _, s := range []step{
 		{args: []string{"status"}, facts: level(failover.LevelOK, true)},
@@ -74,15 +74,15 @@ func tellWell(ctx context.Context, t *testing.T, d *desk) {
 		{args: []string{"settings"}, facts: facts(func(s client.ClusterSettings) bool { return s.Mode == failover.ModeProtect })},
 		{args: []string{"plan", "switchover", "n1"}, code: 4},
 	} {
-		d.look(ctx, t, s)
+		d.runUntilExpected(ctx, t, s)
 	}
-	d.act(ctx, t, step{args: []string{"failover", "--accept-data-loss", "-y"}, code: 4})
+	d.runOnce(ctx, t, step{args: []string{"failover", "--accept-data-loss", "-y"}, code: 4})
 	d.connect(ctx, t, false)
 	d.connect(ctx, t, true, "--read-only")
 }
 
 // connect has psql follow what pgctl dsn prints.
-func (d *desk) connect(ctx context.Context, t *testing.T, standby bool, args ...string) {
+func (d *pgctlRunner) connect(ctx context.Context, t *testing.T, standby bool, args ...string) {
 	t.Helper()
 	psql, err := exec.LookPath("psql")
 	if err != nil {
@@ -116,8 +116,8 @@ func (d *desk) connect(ctx context.Context, t *testing.T, standby bool, args ...
 	}
 }
 
-// tellMinority kills two of three hosts: nobody can decide anything.
-func tellMinority(ctx context.Context, t *testing.T, d *desk) {
+// testMajorityLost kills two of three hosts: nobody can decide anything.
+func testMajorityLost(ctx context.Context, t *testing.T, d *pgctlRunner) {
 	t.Helper()
 	kill := func(id pgcluster.NodeID) error { return d.cluster.KillNode(ctx, id) }
 	if err := all([]pgcluster.NodeID{"n2", "n3"}, kill); err != nil {
@@ -134,26 +134,26 @@ func tellMinority(ctx context.Context, t *testing.T, d *desk) {
 			return f.has(failover.CodeNoWrites, failover.CodeNoLeader, failover.CodeFewVoters) && slices.Equal(f.Unanswered, []pgcluster.NodeID{"n2", "n3"})
 		})},
 	} {
-		d.look(ctx, t, s)
+		d.runUntilExpected(ctx, t, s)
 	}
-	d.act(ctx, t, step{args: []string{"switchover", "-y", "--timeout", "12s"}, code: 4})
+	d.runOnce(ctx, t, step{args: []string{"switchover", "-y", "--timeout", "12s"}, code: 4})
 	if err := d.cluster.StartNode("n3"); err != nil {
 		t.Fatal(err)
 	}
-	d.look(ctx, t, step{args: []string{"status"}, code: 1, facts: atRest(failover.LevelDegraded, "ANY 1 (n3)")})
+	d.runUntilExpected(ctx, t, step{args: []string{"status"}, code: 1, facts: atRest(failover.LevelDegraded, "ANY 1 (n3)")})
 	if err := d.cluster.StartNode("n2"); err != nil {
 		t.Fatal(err)
 	}
-	d.tellsOfNoLeader(ctx, t)
+	d.awaitNoLeaderEvent(ctx, t)
 }
 
-// tellsOfNoLeader waits until the history has the time without a leader: longer than
+// awaitNoLeaderEvent waits until the history has the time without a leader: longer than
 // pgctl waited for one.
-func (d *desk) tellsOfNoLeader(ctx context.Context, t *testing.T) {
+func (d *pgctlRunner) awaitNoLeaderEvent(ctx context.Context, t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, lookPatience)
 	defer cancel()
-	var got said
+	var got pgctlResult
 	err := soonish(ctx, "the event", func() bool {
 		var err error
 		if got, err = d.pgctl(ctx, "history", "--json"); err != nil {
@@ -161,7 +161,7 @@ func (d *desk) tellsOfNoLeader(ctx context.Context, t *testing.T) {
 		}
 		return facts(func(events []failover.Event) bool {
 			i := slices.IndexFunc(events, func(e failover.Event) bool { return e.Kind == "no leader" })
-			return i >= 0 && events[i].Took >= 10*time.Second && strings.Contains(events[i].Reason, "then there: n1")
+			return i >= 0 && events[i].Took >= 10*time.Second && strings.Contains(events[i].Reason, "reachable afterwards: n1")
 		})([]byte(got.out)) == nil
 	})
 	if err != nil {
@@ -169,15 +169,15 @@ func (d *desk) tellsOfNoLeader(ctx context.Context, t *testing.T) {
 	}
 }
 
-func tellSwitchover(ctx context.Context, t *testing.T, d *desk) {
+func testSwitchover(ctx context.Context, t *testing.T, d *pgctlRunner) {
 	t.Helper()
-	d.act(ctx, t, step{args: []string{"switchover", "--to", "n2", "-y", "--reason", "kernel update on n1"}})
-	d.act(ctx, t, step{args: []string{"switchover", "--to", "n2", "-y"}, code: 4})
+	d.runOnce(ctx, t, step{args: []string{"switchover", "--to", "n2", "-y", "--reason", "kernel update on n1"}})
+	d.runOnce(ctx, t, step{args: []string{"switchover", "--to", "n2", "-y"}, code: 4})
 	if err := d.cluster.WaitReady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	d.look(ctx, t, step{args: []string{"status"}, facts: level(failover.LevelOK, true)})
-	d.look(ctx, t, step{
+	d.runUntilExpected(ctx, t, step{args: []string{"status"}, facts: level(failover.LevelOK, true)})
+	d.runUntilExpected(ctx, t, step{
 		args: []string{"history", "-n", "2", "--since", d.began.UTC().Format(time.RFC3339)},
 		facts: facts(func(events []failover.Event) bool {
 			return len(events) == 2 && events[0].Kind == string(failover.KindSwitchover) && events[0].Took > 0 && events[1].Node == "n1"
@@ -185,59 +185,59 @@ func tellSwitchover(ctx context.Context, t *testing.T, d *desk) {
 	})
 }
 
-func tellSettings(ctx context.Context, t *testing.T, d *desk) {
+func testSettings(ctx context.Context, t *testing.T, d *pgctlRunner) {
 	t.Helper()
-	d.act(ctx, t, step{args: []string{"settings", "set", "work_mem=12MB", "--reason", "slow sorts"}})
-	d.look(ctx, t, step{args: []string{"settings"}, facts: facts(func(s client.ClusterSettings) bool { return s.Postgres["work_mem"] == "12MB" })})
-	d.act(ctx, t, step{args: []string{"settings", "set", "synchronous_commit=off"}, code: 4})
-	d.act(ctx, t, step{args: []string{"settings", "set", "work_mem="}})
+	d.runOnce(ctx, t, step{args: []string{"settings", "set", "work_mem=12MB", "--reason", "slow sorts"}})
+	d.runUntilExpected(ctx, t, step{args: []string{"settings"}, facts: facts(func(s client.ClusterSettings) bool { return s.Postgres["work_mem"] == "12MB" })})
+	d.runOnce(ctx, t, step{args: []string{"settings", "set", "synchronous_commit=off"}, code: 4})
+	d.runOnce(ctx, t, step{args: []string{"settings", "set", "work_mem="}})
 }
 
-// tellPause kills the primary's PostgreSQL while nobody may take over.
-func tellPause(ctx context.Context, t *testing.T, d *desk) {
+// testPause kills the primary's PostgreSQL while nobody may take over.
+func testPause(ctx context.Context, t *testing.T, d *pgctlRunner) {
 	t.Helper()
-	d.act(ctx, t, step{args: []string{"pause", "-y", "--for", "1h", "--reason", "moving cables"}})
+	d.runOnce(ctx, t, step{args: []string{"pause", "-y", "--for", "1h", "--reason", "moving cables"}})
 	if err := d.cluster.KillPostgres("n1"); err != nil {
 		t.Fatal(err)
 	}
-	d.look(ctx, t, step{args: []string{"status"}, code: 2, facts: level(failover.LevelNoWrites, true)})
-	d.look(ctx, t, step{args: []string{"why"}, code: 2, facts: facts(func(w whyFacts) bool {
-		return w.Confirmed && len(w.Do) > 0 && strings.HasPrefix(w.Do[0], "pgctl resume")
+	d.runUntilExpected(ctx, t, step{args: []string{"status"}, code: 2, facts: level(failover.LevelNoWrites, true)})
+	d.runUntilExpected(ctx, t, step{args: []string{"why"}, code: 2, facts: facts(func(w whyFacts) bool {
+		return w.Confirmed && len(w.Do) > 0 && strings.HasPrefix(w.Do[0], "run pgctl resume")
 	})})
-	d.act(ctx, t, step{args: []string{"resume", "--reason", "cables are moved"}})
+	d.runOnce(ctx, t, step{args: []string{"resume", "--reason", "cables are moved"}})
 }
 
-// tellReplace adds n4 and removes n3.
-func tellReplace(ctx context.Context, t *testing.T, d *desk) {
+// testNodeReplacement adds n4 and removes n3.
+func testNodeReplacement(ctx context.Context, t *testing.T, d *pgctlRunner) {
 	t.Helper()
 	m, err := d.cluster.StartNewcomer(ctx, localcluster.Newcomer{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.act(ctx, t, step{args: []string{"node", "add", m.String(), "--reason", "n3 is old"}})
+	d.runOnce(ctx, t, step{args: []string{"node", "add", m.String(), "--reason", "n3 is old"}})
 	d.cluster.Adopt(m)
-	d.act(ctx, t, step{args: []string{"node", "remove", "n1", "-y"}, code: 4})
-	d.act(ctx, t, step{args: []string{"node", "remove", "n3", "-y", "--reason", "n3 is old"}})
+	d.runOnce(ctx, t, step{args: []string{"node", "remove", "n1", "-y"}, code: 4})
+	d.runOnce(ctx, t, step{args: []string{"node", "remove", "n3", "-y", "--reason", "n3 is old"}})
 	d.cluster.Forget("n3")
 	if err := d.cluster.StopNode(ctx, "n3"); err != nil {
 		t.Fatal(err)
 	}
-	d.look(ctx, t, step{args: []string{"status"}, facts: level(failover.LevelOK, true)})
-	d.look(ctx, t, step{args: []string{"audit", "-n", "2"}, facts: facts(func(trail []failover.AuditEntry) bool {
+	d.runUntilExpected(ctx, t, step{args: []string{"status"}, facts: level(failover.LevelOK, true)})
+	d.runUntilExpected(ctx, t, step{args: []string{"audit", "-n", "2"}, facts: facts(func(trail []failover.AuditEntry) bool {
 		return len(trail) == 2 && trail[0].Operator == "ann" && trail[0].Reason == "n3 is old" && trail[1].Refused == ""
 	})})
 }
 
-// tellBlocked kills both standbys of a cluster that has two witnesses: there is a Raft
+// testBlockedWrites kills both standbys of a cluster that has two witnesses: there is a Raft
 // leader, and no standby that may have what the primary would acknowledge.
-func tellBlocked(ctx context.Context, t *testing.T, d *desk) {
+func testBlockedWrites(ctx context.Context, t *testing.T, d *pgctlRunner) {
 	t.Helper()
 	for range 2 {
 		m, err := d.cluster.StartNewcomer(ctx, localcluster.Newcomer{Tags: []string{"witness"}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		d.act(ctx, t, step{args: []string{"node", "add", m.String()}})
+		d.runOnce(ctx, t, step{args: []string{"node", "add", m.String()}})
 		d.cluster.Adopt(m)
 	}
 	if err := d.cluster.WaitReady(ctx); err != nil {
@@ -261,12 +261,12 @@ func tellBlocked(ctx context.Context, t *testing.T, d *desk) {
 			return f.has(failover.CodeNoWrites) && !f.has(failover.CodeNoLeader) && slices.Equal(f.Unanswered, gone)
 		})},
 	} {
-		d.look(ctx, t, s)
+		d.runUntilExpected(ctx, t, s)
 	}
 	if err := d.cluster.StartNode("n2"); err != nil {
 		t.Fatal(err)
 	}
-	d.look(ctx, t, step{args: []string{"status"}, code: 1, facts: atRest(failover.LevelDegraded, "ANY 1 (n2)")})
+	d.runUntilExpected(ctx, t, step{args: []string{"status"}, code: 1, facts: atRest(failover.LevelDegraded, "ANY 1 (n2)")})
 	if err := d.cluster.StartNode("n4"); err != nil {
 		t.Fatal(err)
 	}

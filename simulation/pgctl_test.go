@@ -30,23 +30,23 @@ const (
 // at exit codes and at what is said in JSON; the words are those of the golden files in
 // cmd/pgctl.
 func TestPgctl(t *testing.T) { //nolint:paralleltest // one story, one cluster
-	d := &desk{cluster: own(t, &bed{}).use(t)}
+	d := &pgctlRunner{cluster: dedicated(t, &bed{}).use(t)}
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	for _, chapter := range []struct {
 		name string
-		tell func(context.Context, *testing.T, *desk)
+		tell func(context.Context, *testing.T, *pgctlRunner)
 	}{
-		{"all is well", tellWell},
-		{"two of three nodes are gone", tellMinority},
-		{"switchover", tellSwitchover},
-		{"settings", tellSettings},
-		{"pause", tellPause},
-		{"a node is replaced", tellReplace},
-		{"writes are blocked", tellBlocked},
+		{"all is well", testHealthy},
+		{"two of three nodes are gone", testMajorityLost},
+		{"switchover", testSwitchover},
+		{"settings", testSettings},
+		{"pause", testPause},
+		{"a node is replaced", testNodeReplacement},
+		{"writes are blocked", testBlockedWrites},
 	} {
 		done := t.Run(chapter.name, func(t *testing.T) {
-			if err := d.settle(ctx); err != nil {
+			if err := d.resetCluster(ctx); err != nil {
 				t.Fatal(err)
 			}
 			chapter.tell(ctx, t, d)
@@ -57,14 +57,14 @@ func TestPgctl(t *testing.T) { //nolint:paralleltest // one story, one cluster
 	}
 }
 
-// desk is where a DBA sits.
-type desk struct {
+// pgctlRunner runs pgctl against a cluster, as a DBA does.
+type pgctlRunner struct {
 	cluster *localcluster.Cluster
 	began   time.Time // of the chapter
 }
 
-// settle has n1 be primary of a cluster that is well, whose Raft leader is elsewhere.
-func (d *desk) settle(ctx context.Context) error {
+// resetCluster makes n1 the primary of a healthy cluster whose Raft leader is another node.
+func (d *pgctlRunner) resetCluster(ctx context.Context) error {
 	const first = "n1"
 	cl, err := d.cluster.Client(access.RoleDBA)
 	if err != nil {
@@ -96,17 +96,17 @@ func (d *desk) settle(ctx context.Context) error {
 	}
 }
 
-// said is what pgctl said.
-type said struct {
+// pgctlResult is the output and the exit code of pgctl.
+type pgctlResult struct {
 	out, err string
 	code     int
 }
 
 // pgctl runs it, asking the nodes in the order of their names.
-func (d *desk) pgctl(ctx context.Context, args ...string) (said, error) {
+func (d *pgctlRunner) pgctl(ctx context.Context, args ...string) (pgctlResult, error) {
 	program, err := clustertest.ProgramPath("pgctl")
 	if err != nil {
-		return said{}, err
+		return pgctlResult{}, err
 	}
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "PGCTL_OPERATOR=ann"}, d.cluster.Env()...)
@@ -116,7 +116,7 @@ func (d *desk) pgctl(ctx context.Context, args ...string) (said, error) {
 	if exit, ended := errors.AsType[*exec.ExitError](err); ended && exit.Exited() {
 		err = nil
 	}
-	return said{out.String(), errOut.String(), cmd.ProcessState.ExitCode()}, err
+	return pgctlResult{out.String(), errOut.String(), cmd.ProcessState.ExitCode()}, err
 }
 
 // step is something that a DBA types.
@@ -127,8 +127,8 @@ type step struct {
 	facts func(out []byte) error
 }
 
-// act types once what changes something.
-func (d *desk) act(ctx context.Context, t *testing.T, s step) {
+// runOnce runs a command that changes the cluster, and checks its exit code.
+func (d *pgctlRunner) runOnce(ctx context.Context, t *testing.T, s step) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, nodePatience)
 	defer cancel()
@@ -143,9 +143,9 @@ func (d *desk) act(ctx context.Context, t *testing.T, s step) {
 	}
 }
 
-// look types what only asks, until the cluster is where the answer is what it should be:
+// runUntilExpected repeats a read-only command until its result is as expected, because
 // nodes report a moment apart, and hosts may be slow.
-func (d *desk) look(ctx context.Context, t *testing.T, s step) {
+func (d *pgctlRunner) runUntilExpected(ctx context.Context, t *testing.T, s step) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, lookPatience)
 	defer cancel()
@@ -164,8 +164,8 @@ func (d *desk) look(ctx context.Context, t *testing.T, s step) {
 	}
 }
 
-// check looks at what does not depend on words.
-func (d *desk) check(ctx context.Context, s step, got said) error {
+// check verifies the exit code and the JSON output, which do not depend on wording.
+func (d *pgctlRunner) check(ctx context.Context, s step, got pgctlResult) error {
 	if got.code != s.code || got.out+got.err == "" {
 		return fmt.Errorf("exit code %d, want %d, and some words:\n%s%s", got.code, s.code, got.out, got.err)
 	}

@@ -21,7 +21,7 @@ import (
 // starts alone, with neither PostgreSQL nor a Raft leader.
 func TestSecured_roster(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
-	c := own(t, &bed{tune: func(o *localcluster.Options) { o.Secure = true }}).use(t)
+	c := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure = true }}).use(t)
 	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
 	defer cancel()
 	must := func(errs ...error) {

@@ -25,7 +25,7 @@ import (
 //
 //nolint:paralleltest // one cluster at a time, which the subtests share
 func TestSecured(t *testing.T) {
-	b := own(t, &bed{tune: func(o *localcluster.Options) { o.Secure = true }})
+	b := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure = true }})
 	t.Run("roles", func(t *testing.T) { testRoles(t, b) })
 	t.Run("pgctl", func(t *testing.T) { testRefusals(t, b) })
 	t.Run("under load", func(t *testing.T) {
@@ -212,11 +212,11 @@ func testRefusals(t *testing.T, b *bed) {
 	}{
 		{"everything", cluster.Env(), 0, ": writes are open"},
 		{"hosts without a scheme", []string{hosts, ca, "PGCTL_TOKEN=" + cluster.Token(access.RoleDBA)}, 0, ": writes are open"},
-		{"no CA", []string{server, "PGCTL_TOKEN=" + cluster.Token(access.RoleDBA)}, 3, "Give the cluster's ca.crt with --ca or PGCTL_CA"},
-		{"no TLS", []string{hosts}, 3, "does not speak http there, but https"},
-		{"no token", []string{server, ca}, 3, "Give your token with --token-file or PGCTL_TOKEN"},
-		{"a token that is not known", []string{server, ca, "PGCTL_TOKEN=xpd_nobodys"}, 3, "is unknown there, was revoked or has expired"},
-		{"another role", []string{server, ca, "PGCTL_TOKEN_FILE=" + cluster.TokenFile(access.RoleAssign)}, 3, "Give a token of such a role"},
+		{"no CA", []string{server, "PGCTL_TOKEN=" + cluster.Token(access.RoleDBA)}, 3, "Pass the cluster's ca.crt with --ca or PGCTL_CA"},
+		{"no TLS", []string{hosts}, 3, "the node serves https, but the URL uses http"},
+		{"no token", []string{server, ca}, 3, "Pass your token with --token-file or PGCTL_TOKEN"},
+		{"a token that is not known", []string{server, ca, "PGCTL_TOKEN=xpd_nobodys"}, 3, "is unknown to the node, revoked or expired"},
+		{"another role", []string{server, ca, "PGCTL_TOKEN_FILE=" + cluster.TokenFile(access.RoleAssign)}, 3, "Pass a token that has the required role"},
 	}
 	for _, tt := range tests { // one after the other: wrong tokens count by address
 		t.Run(tt.name, func(t *testing.T) {

@@ -22,8 +22,8 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// sendMuch sends bodies that are larger than any that a route takes.
-func sendMuch(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
+// sendLargeBodies sends bodies that are larger than any that a route takes.
+func sendLargeBodies(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
 	t.Helper()
 	v := visit(t, cluster, cluster.Members()[0], addrWalker, nil)
 	const much = 32 << 20

@@ -39,7 +39,7 @@ const (
 //nolint:paralleltest // one cluster at a time, which the subtests share
 func TestStranger(t *testing.T) {
 	health := fmt.Sprintf("127.0.0.1:%d", pgtest.FreePorts(t, 1)[0])
-	b := own(t, &bed{tune: func(o *localcluster.Options) {
+	b := dedicated(t, &bed{tune: func(o *localcluster.Options) {
 		o.Secure = true
 		o.Flags = map[pgcluster.NodeID][]string{"n1": {"--health-listen", health}}
 	}})
@@ -52,7 +52,7 @@ func TestStranger(t *testing.T) {
 		{"expired and revoked tokens", loseTokens},
 		{"guessing", guessTokens},
 		{"headers of nodes", forgeHeaders},
-		{"large bodies", sendMuch},
+		{"large bodies", sendLargeBodies},
 		{"slow clients", sendSlowly},
 		{"who never reads", func(ctx context.Context, t *testing.T, _ *localcluster.Cluster) {
 			t.Helper()
@@ -60,7 +60,7 @@ func TestStranger(t *testing.T) {
 		}},
 		{"a crowd at the Raft port", crowdRaft},
 		{"certificates", showCertificates},
-		{"without TLS", speakPlainly},
+		{"without TLS", sendPlaintext},
 		{"an order of earlier", replayOrder},
 		{"PostgreSQL itself", askPostgres},
 	} {
@@ -353,7 +353,7 @@ func loseTokens(ctx context.Context, t *testing.T, cluster *localcluster.Cluster
 		t.Fatal(err)
 	}
 	revoked := time.Now()
-	await("a revoked token", gone, "not known here", http.StatusUnauthorized)
+	await("a revoked token", gone, "unknown token: ", http.StatusUnauthorized)
 	t.Logf("a revoked token was refused after %v", time.Since(revoked).Round(time.Millisecond))
 }
 

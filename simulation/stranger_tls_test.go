@@ -198,8 +198,8 @@ func knockAtRaft(ctx context.Context, m pgcluster.Member, conf *tls.Config, shou
 	return err
 }
 
-// speakPlainly sends requests without TLS to ports that want it.
-func speakPlainly(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
+// sendPlaintext sends requests without TLS to ports that want it.
+func sendPlaintext(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
 	t.Helper()
 	for _, m := range cluster.Members() {
 		for name, at := range map[string]string{"HTTP": m.HTTPAddr(), "Raft": m.RaftAddr()} {
@@ -321,7 +321,7 @@ func askPostgres(ctx context.Context, t *testing.T, cluster *localcluster.Cluste
 // certificate, and by the request that added it once.
 func TestStranger_wasAMember(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
-	b := own(t, &bed{tune: func(o *localcluster.Options) { o.Secure = true }})
+	b := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure = true }})
 	cluster := b.use(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*faultPatience)
 	defer cancel()

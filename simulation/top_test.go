@@ -33,24 +33,35 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// trouble is a fault, and the words by which somebody new finds it.
-type trouble struct {
+// faultCase is a fault and the texts that must report it.
+type faultCase struct {
 	name string
-	// keep causes it, and puts it right when ctx ends.
-	keep  func(ctx context.Context, s *simulation.Session) error
-	shown []string // by pgctl top, and on the page
-	told  string   // in a message; "": none is waited for
+	// inject causes the fault, and repairs it when ctx ends.
+	inject   func(ctx context.Context, s *simulation.Session) error
+	shown    []string // by pgctl top, and on the page
+	notified string   // in a notification; empty if no notification is expected
 }
 
 var (
-	lockQueue = trouble{"lock queue", keepLock, []string{"a lock queue on", "(migrate), idle in transaction", "pg_terminate_backend(", "who blocks whom", "SELECT ?"}, "(migrate), which is idle in transaction, has held up"}
-	fullPool  = trouble{"exhausted pool", keepPoolBusy, []string{"the pool of n1 is exhausted", "by GET /v1/units/…", "Timeout:PgSleep"}, "n1: its pool is exhausted"}
+	lockQueue = faultCase{
+		"lock queue", keepLock,
+		[]string{"a lock queue on", "(migrate), idle in transaction", "pg_terminate_backend(", "blocking sessions on", "SELECT ?"},
+		"(migrate), which is idle in transaction, holds a lock that has blocked",
+	}
+	fullPool = faultCase{
+		"exhausted pool", keepPoolBusy,
+		[]string{"the connection pool of n1 is exhausted", "by GET /v1/units/…", "Timeout:PgSleep"},
+		"n1: the node's connection pool is exhausted",
+	}
 )
 
-// pgctl top and the console name what holds requests up.
+// toConsoleWording maps phrases of pgctl top to those of the console, so that both are checked for the same texts.
+var toConsoleWording = strings.NewReplacer("blocking and blocked sessions", "blocking sessions", "timed out: the node hangs", "no response")
+
+// pgctl top and the console both name the bottleneck of requests.
 func TestTop(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	lightly(t, &shared, func(ctx context.Context, s *simulation.Session) error {
-		return errors.Join(lockQueue.find(ctx, t, s, nil), fullPool.find(ctx, t, s, nil))
+		return errors.Join(lockQueue.verify(ctx, t, s, nil), fullPool.verify(ctx, t, s, nil))
 	})
 }
 
@@ -69,16 +80,16 @@ func TestSecured_top(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		if err := os.WriteFile(filepath.Join(s.Cluster.Dir(), "keys"), []byte("ops.secret = s"), 0o600); err != nil {
 			return err
 		}
-		for _, tr := range []trouble{
+		for _, tr := range []faultCase{
 			lockQueue,
 			fullPool,
-			{"slow standby", keepStandbysSlow, []string{"commits wait for a slow standby", "n3 takes up to", "IPC:SyncRep"}, "is a slow standby"},
-			{"certificate that ends", keepShortCertificate, []string{"its certificate ends at", "xpd certs"}, "n3: its certificate ends at"},
+			{"slow standby", keepStandbysSlow, []string{"commits wait for a slow standby", "n3 takes up to", "IPC:SyncRep"}, "the standby is slow"},
+			{"certificate that ends", keepShortCertificate, []string{"the node's certificate expires at", "xpd certs"}, "n3: the node's certificate expires at"},
 			{"full disk soon", keepFilling, []string{"at this rate the disk is full in"}, "at this rate the disk is full in"},
-			{"no connection left", keepCrowded, []string{"all connections are taken", "of 190 connections"}, ""},
-			{"a node hangs", keepHanging, []string{"n3 does not say what it does with requests: no answer", "of 190 connections"}, ""},
+			{"no connection left", keepCrowded, []string{"all connections are in use", "of 190 connections"}, ""},
+			{"a node hangs", keepHanging, []string{"n3 did not report its activity: no response", "of 190 connections"}, ""},
 		} {
-			if err := tr.find(ctx, t, s, &in); err != nil {
+			if err := tr.verify(ctx, t, s, &in); err != nil {
 				return err
 			}
 		}
@@ -95,8 +106,8 @@ func lightly(t *testing.T, b *bed, script func(context.Context, *simulation.Sess
 	}
 }
 
-// find keeps the trouble up until it is seen everywhere.
-func (tr trouble) find(ctx context.Context, t *testing.T, s *simulation.Session, in *inbox) error {
+// verify injects the fault until pgctl top, the console and the notifications report it.
+func (tr faultCase) verify(ctx context.Context, t *testing.T, s *simulation.Session, in *inbox) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 4*time.Minute)
 	defer cancel()
@@ -104,14 +115,14 @@ func (tr trouble) find(ctx context.Context, t *testing.T, s *simulation.Session,
 	kept := make(chan error, 1)
 	go func() {
 		defer mend() // nobody waits for a fault that could not be made
-		kept <- tr.keep(troubled, s)
+		kept <- tr.inject(troubled, s)
 	}()
 	var errs [3]error
-	if in != nil && tr.told != "" {
-		errs[0] = soonish(troubled, "a message with "+tr.told, func() bool {
+	if in != nil && tr.notified != "" {
+		errs[0] = soonish(troubled, "a message with "+tr.notified, func() bool {
 			in.mu.Lock()
 			defer in.mu.Unlock()
-			i := slices.IndexFunc(in.got, func(m notify.Message) bool { return strings.Contains(m.Title(), tr.told) })
+			i := slices.IndexFunc(in.got, func(m notify.Message) bool { return strings.Contains(m.Title(), tr.notified) })
 			if i >= 0 {
 				t.Logf("%s, the message:\n%s\n%s", tr.name, in.got[i].Title(), in.got[i].Details())
 			}
@@ -121,7 +132,7 @@ func (tr trouble) find(ctx context.Context, t *testing.T, s *simulation.Session,
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		errs[1] = tr.await(troubled, t, "pgctl top", func() (string, error) {
-			got, err := (&desk{cluster: s.Cluster}).pgctl(troubled, "top")
+			got, err := (&pgctlRunner{cluster: s.Cluster}).pgctl(troubled, "top")
 			if err == nil && got.code != 1 && got.code != 2 {
 				err = fmt.Errorf("exit code %d: %s", got.code, got.err)
 			}
@@ -137,7 +148,7 @@ func (tr trouble) find(ctx context.Context, t *testing.T, s *simulation.Session,
 	return errors.Join(s.Cluster.WaitReady(ctx), s.AwaitEnrolment(ctx, time.Now()))
 }
 
-func (tr trouble) await(ctx context.Context, t *testing.T, where string, look func() (string, error)) error {
+func (tr faultCase) await(ctx context.Context, t *testing.T, where string, look func() (string, error)) error {
 	t.Helper()
 	var last string
 	err := soonish(ctx, fmt.Sprintf("%s to show %q", where, tr.shown), func() bool {
@@ -146,6 +157,7 @@ func (tr trouble) await(ctx context.Context, t *testing.T, where string, look fu
 			last = fmt.Sprint(text, err)
 		}
 		read := strings.ToLower(strings.Join(strings.Fields(text), " "))
+		read = toConsoleWording.Replace(read)
 		if err != nil || slices.ContainsFunc(tr.shown, func(want string) bool { return !strings.Contains(read, strings.ToLower(want)) }) {
 			return false
 		}

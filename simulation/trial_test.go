@@ -44,7 +44,7 @@ func TestTuneApply(t *testing.T) { //nolint:paralleltest // they share a cluster
 
 // tune runs pgctl tune and returns the event that it ended with.
 func tune(ctx context.Context, s *simulation.Session, code int, args ...string) (failover.Event, error) {
-	d := &desk{cluster: s.Cluster}
+	d := &pgctlRunner{cluster: s.Cluster}
 	got, err := d.pgctl(ctx, append([]string{"--json", "tune"}, args...)...)
 	if err == nil && got.code != code {
 		err = fmt.Errorf("exit code %d, want %d", got.code, code)

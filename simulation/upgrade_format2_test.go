@@ -96,7 +96,7 @@ func (f format2) store(ctx context.Context) {
 	f.send(ctx, `POST /v1/aliases {"from": `+member(3)+`, "to": `+member(giftMembers)+`}`)
 	f.send(ctx, giftQuestion(3)) // if it was held out, its new id may enrol it: now, not between two answers that are compared
 	f.send(ctx, `PUT /v1/units/member/m4/exclusion {"reason": "robot"}`)
-	f.keepSums(ctx)
+	f.enableAggregates(ctx)
 }
 
 // shop has members see their treatments and order. Who has ordered before corrects that order.
@@ -112,8 +112,8 @@ func (f format2) shop(ctx context.Context, from, to int) {
 	}
 }
 
-// keepSums asks for kept sums as a report does that took too long.
-func (f format2) keepSums(ctx context.Context) {
+// enableAggregates requests incremental aggregates, as a slow report does.
+func (f format2) enableAggregates(ctx context.Context) {
 	f.t.Helper()
 	primary, err := f.cluster.Primary(ctx)
 	if err != nil {
@@ -129,14 +129,14 @@ WITH kept AS (INSERT INTO kept_run (run_id, scope, through) SELECT max(id), '', 
 INSERT INTO kept_breakdown (run_id, property, days) SELECT max(id), 'device', 0 FROM run`); err != nil {
 		f.t.Fatal(err)
 	}
-	f.keptReport(ctx)
+	f.awaitAggregatedReport(ctx)
 }
 
-// keptReport waits for a report from kept sums that have all that was stored until now.
-func (f format2) keptReport(ctx context.Context) (report map[string]any) {
+// awaitAggregatedReport waits for a report from incremental aggregates that include all data stored so far.
+func (f format2) awaitAggregatedReport(ctx context.Context) (report map[string]any) {
 	f.t.Helper()
 	now := time.Now()
-	if err := soonish(ctx, "a report from kept sums", func() bool {
+	if err := soonish(ctx, "a report from incremental aggregates", func() bool {
 		report = f.send(ctx, giftReport+"?by=device")
 		through, err := time.Parse(time.RFC3339, fmt.Sprint(report["watermark"]))
 		return err == nil && through.After(now) && report["watermark"] != report["generated_at"] // as it is from events
@@ -165,10 +165,10 @@ func (f format2) ask(ctx context.Context) map[string]any {
 	return answers
 }
 
-// lostOrChanged compares two answers, but for added fields, sentences and when they were given. Too
-// few units now have a p-value of 1.
-func lostOrChanged(before, after map[string]any) string {
-	return cmp.Diff(before, after, cmpopts.EquateApprox(1e-9, 1e-9), cmp.FilterPath(func(p cmp.Path) bool {
+// lostOrChanged returns the differences between two responses. It ignores added fields, the values of timestamps and the
+// wording of "answer". It also accepts a p-value of 1 for a sample that is too small, which older releases did not report.
+func lostOrChanged(before, after map[string]any, extra ...cmp.Option) string {
+	return cmp.Diff(before, after, cmp.Options(extra), cmpopts.EquateApprox(1e-9, 1e-9), cmp.FilterPath(func(p cmp.Path) bool {
 		field, ok := p.Last().(cmp.MapIndex)
 		if !ok {
 			return false
@@ -178,8 +178,26 @@ func lostOrChanged(before, after map[string]any) string {
 			now, _ := reflect.TypeAssert[map[string]any](holder)
 			return now["withheld"] == "too_few" && is.Interface() == 1.0
 		}
-		return !was.IsValid() || is.IsValid() && slices.Contains([]string{"generated_at", "watermark", "answer"}, field.Key().String())
+		if !was.IsValid() {
+			return true
+		}
+		sameType := is.IsValid() && reflect.TypeOf(was.Interface()) == reflect.TypeOf(is.Interface())
+		return sameType && slices.Contains([]string{"generated_at", "watermark", "answer"}, field.Key().String())
 	}, cmp.Ignore()))
+}
+
+// ignoreWording compares human-readable fields by presence and type only, because releases may reword them. In a list of
+// messages, it applies to each message. Keys and all other values, including enums such as "reason", are compared exactly.
+func ignoreWording() cmp.Option {
+	textFields := []string{"conclusion", "detail", "notes", "problem", "problems", "remarks", "title", "warning", "warnings", "what", "why"}
+	return cmp.FilterPath(func(p cmp.Path) bool {
+		for _, step := range slices.Backward(p) {
+			if field, ok := step.(cmp.MapIndex); ok {
+				return slices.Contains(textFields, field.Key().String())
+			}
+		}
+		return false
+	}, cmp.Comparer(func(a, b string) bool { return (a == "") == (b == "") }))
 }
 
 // dropCorrected takes out of a release's answers what was wrong there: the test of whether segments
@@ -205,18 +223,18 @@ func dropCorrected(answer any) {
 func (f format2) expect(ctx context.Context, said map[string]any) {
 	f.t.Helper()
 	dropCorrected(said)
-	if diff := lostOrChanged(said, f.ask(ctx)); diff != "" {
+	if diff := lostOrChanged(said, f.ask(ctx), ignoreWording()); diff != "" {
 		f.t.Errorf("-released +today:\n%s", diff)
 	}
 }
 
-// goOn checks that sums which a release began to keep are carried on rightly.
-func (f format2) goOn(ctx context.Context) {
+// checkAggregatesContinue checks that incremental aggregates which an older release started are updated correctly.
+func (f format2) checkAggregatesContinue(ctx context.Context) {
 	f.t.Helper()
 	f.shop(ctx, giftMembers-6, giftMembers+6)
-	kept := f.keptReport(ctx)
+	kept := f.awaitAggregatedReport(ctx)
 	if diff := lostOrChanged(f.send(ctx, giftReport+"?by=device&afresh=1"), kept); diff != "" {
-		f.t.Errorf("-from events +from kept sums:\n%s", diff)
+		f.t.Errorf("-from events +from incremental aggregates:\n%s", diff)
 	}
 }
 

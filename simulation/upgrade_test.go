@@ -80,7 +80,7 @@ func newUpgrade(t *testing.T, r released.Release, tune func(*localcluster.Option
 		o.Binary, o.PGBin = u.xpd, releasedPostgres
 		tune(o)
 	}
-	own(t, &u.bed)
+	dedicated(t, &u.bed)
 	return u
 }
 
@@ -364,6 +364,6 @@ func readStored(t *testing.T, r released.Release) {
 	}
 	if r.Format >= 2 {
 		second.expect(ctx, said)
-		second.goOn(ctx)
+		second.checkAggregatesContinue(ctx)
 	}
 }

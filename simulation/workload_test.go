@@ -123,7 +123,7 @@ func TestQuantile(t *testing.T) {
 	}
 }
 
-func TestRecorder_tellsDisturbedFromCalm(t *testing.T) {
+func TestRecorder_separatesSamplesDuringFaults(t *testing.T) {
 	t.Parallel()
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	at := func(ms int) time.Time { return start.Add(time.Duration(ms) * time.Millisecond) }

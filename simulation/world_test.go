@@ -13,7 +13,7 @@ import (
 // People use experiments while these are edited and the primary's PostgreSQL is killed, and every
 // answer is judged.
 func TestWorld(t *testing.T) { //nolint:paralleltest // see faults_test.go
-	c := own(t, new(bed)).use(t) // where nobody else gives values
+	c := dedicated(t, new(bed)).use(t) // where nobody else gives values
 	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
 	defer cancel()
 	ctx, release := c.Guard(ctx)
@@ -38,7 +38,7 @@ func TestWorld(t *testing.T) { //nolint:paralleltest // see faults_test.go
 // Most people go to shops that decide by themselves, of which one is killed and one hangs. Their leases
 // outlast the test, so that no edit overtakes a decision however slow the machine is.
 func TestWorld_shopsWithLeases(t *testing.T) { //nolint:paralleltest // see faults_test.go
-	c := own(t, new(bed)).use(t)
+	c := dedicated(t, new(bed)).use(t)
 	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
 	defer cancel()
 	ctx, release := c.Guard(ctx)
