@@ -29,7 +29,7 @@ func (v *metricView) addFactors(r content.Report, m content.Metric, defined []ex
 			}
 			row := factorRow{Factor: strings.Join(f.Factors, " with "), Levels: strings.Join(levels, " with ")}
 			row.setEffect(c.Difference, c.P, scale)
-			row.Verdict = labelOf(r.Find(m, content.Comparison{Difference: c.Difference, P: c.P, Decisive: c.P}))
+			row.setVerdict(r.Find(m, content.Comparison{Difference: c.Difference, P: c.P, Decisive: c.P}))
 			i := slices.IndexFunc(defined, func(d experiment.Factor) bool { return d.Name == f.Factors[0] })
 			switch {
 			case len(f.Factors) > 1:

@@ -76,6 +76,11 @@ func (row *resultRow) setEffect(e figure.Effect, p figure.Number, scale content.
 	row.File.setEffect(e, p, scale)
 }
 
+// setVerdict sets the row's verdict. Pages show the finding's label, and downloads keep its released value.
+func (row *resultRow) setVerdict(f content.Finding) {
+	row.Verdict, row.File.Verdict = labelOf(f), string(f)
+}
+
 // stepRow says how many units took a step of a funnel.
 type stepRow struct {
 	Name  string
@@ -195,9 +200,11 @@ func resultRows(r content.Report, m content.Metric, scale content.Scale, unit st
 			difference, lift, p := c.Shown(r.Method)
 			effects[i] = scale.Effect(difference, lift)
 			row.setEffect(effects[i], p, scale)
-			row.Verdict, row.Likely = labelOf(r.Find(m, *c)), typeset(content.Likelihood(c.Likely))
+			row.setVerdict(r.Find(m, *c))
+			row.Likely = typeset(content.Likelihood(c.Likely))
 			if caveat := r.Caveat(m, *c); caveat != "" {
 				row.Verdict.Text += " (" + caveat + ")"
+				row.File.Verdict += " (" + caveat + ")"
 			}
 		}
 		rows = append(rows, row)

@@ -30,7 +30,7 @@ func analysisRows(analyses []content.AnalysisSummary, names content.Names) (rows
 			row.File.Value, row.File.Currency = withoutUnit(a.Scale.Value(r.Value)), a.Scale.Currency
 			if !row.Control {
 				row.setEffect(a.Scale.Effect(*r.Difference, *r.Lift), r.P, a.Scale)
-				row.Verdict = labelOf(r.Verdict)
+				row.setVerdict(r.Verdict)
 			}
 			rows = append(rows, row)
 		}

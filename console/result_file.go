@@ -15,6 +15,7 @@ type exportValues struct {
 	Change, Low, High, ChangeIn                 string // the lift or difference, its confidence interval, and its unit of measurement
 	Baseline                                    string // the control's value in the periods in which the treatment enrolled units
 	P, Likely                                   string // the p-value, and the chance to beat control
+	Verdict                                     string // the value of the content.Finding, followed by any caveat
 }
 
 func (f *exportValues) setResult(r content.Result, scale content.Scale) {
@@ -82,7 +83,7 @@ func (out *result) cells(parts string) [][]sheetCell {
 			f := r.File
 			rows = append(rows, []sheetCell{
 				text(r.Part), text(m.Name), text(m.What), text(r.Treatment), text(map[bool]string{true: "yes"}[r.Control]),
-				number(f.Value), text(f.Currency), number(f.Units), number(f.Converted), text(f.Weighted), text(r.Verdict.Text),
+				number(f.Value), text(f.Currency), number(f.Units), number(f.Converted), text(f.Weighted), text(f.Verdict),
 				number(f.Change), number(f.Low), number(f.High), text(f.ChangeIn), number(f.P), number(f.Likely), number(f.Baseline),
 			})
 		}

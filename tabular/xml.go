@@ -49,8 +49,8 @@ func (t *Table) openXML(text io.Reader, o Options) error {
 	x := &xmlReader{in: newXMLDecoder(text), name: localName(o.Rows)}
 	err := t.openObjects(x.read, o)
 	if errors.Is(err, ErrNoRows) {
-		if len(x.seen) == 0 { // Package feed/convert recognizes a document without values by the suffix "but: ".
-			return fmt.Errorf("%w: it has no element %s, but: ", err, x.name)
+		if len(x.seen) == 0 { // Package feed/convert recognizes a document without values by the suffix "and no values".
+			return fmt.Errorf("%w: the document has no element %s and no values", err, x.name)
 		}
 		return fmt.Errorf("%w: the document has no element %s; the elements with values include: %s", err, x.name, strings.Join(x.seen, ", "))
 	}

@@ -25,7 +25,7 @@ func (c *Converter) InspectEmpty(pages []*io.SectionReader) (blank bool, mismatc
 		// Package tabular gives the reason only as text that follows the text of ErrNoRows.
 		switch detail := strings.TrimPrefix(err.Error(), tabular.ErrNoRows.Error()); {
 		case strings.HasPrefix(detail, "; its first line"): // a blank page
-		case detail == "", strings.HasSuffix(detail, "but: "): // an empty JSON list, or XML with only an empty root
+		case detail == "", strings.HasSuffix(detail, "and no values"): // an empty JSON list, or XML with only an empty root
 			blank = false
 		default:
 			return false, errors.New(strings.TrimPrefix(detail, ": "))
