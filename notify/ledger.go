@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The limits of a ledger. They count entries instead of time, so that all nodes prune the same entries.
+// The limits of a ledger, the record of sent and pending messages. They count entries instead of time, so that all nodes prune alike.
 const (
 	maxFullEntries = 100  // the newest entries, which are kept in full; older entries are no longer sent
 	maxSubjects    = 1000 // older entries, of which only enough is kept to prevent duplicates
@@ -42,7 +42,7 @@ type Ledger struct {
 	Entries []Entry   `json:"entries,omitempty"` // The entries, oldest first.
 }
 
-// Last returns the latest entry of a subject, and whether the ledger has the subject.
+// Last returns the latest entry of a subject, the key of the condition that a message reports. It returns false if there is none.
 func (l Ledger) Last(subject string) (Entry, bool) {
 	var last Entry
 	for _, e := range l.Entries {

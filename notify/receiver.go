@@ -41,7 +41,7 @@ type Receiver struct {
 	About []Topic // the topics to which the receiver subscribes
 
 	Address               string // the URL of a webhook or heartbeat, unless AddressKey names a credential that holds the URL
-	AddressKey            string
+	AddressKey            string // the name of the credential that holds the URL, or ""
 	Secret, Authorization string // names of credentials
 
 	To                 []string // the recipients of mail; the fields of this group apply only to mail

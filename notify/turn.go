@@ -122,7 +122,7 @@ func (r Round) Sends(self pgcluster.NodeID, receiver string, waited time.Duratio
 	return len(nodes) > 0 && nodes[turn].Node == self
 }
 
-// Beats reports whether self should send a heartbeat now. The parameter running is how long self has been running.
+// Beats reports whether node self should send a heartbeat to the receiver now. running is the uptime of self.
 func (r Round) Beats(self pgcluster.NodeID, receiver string, running time.Duration) bool {
 	const step = 5 * time.Second // the head start of each node over the next node in the ranking
 	nodes := r.rankNodes(receiver)

@@ -34,17 +34,18 @@ type Sight struct {
 // Watch tracks findings over time. Every node runs a Watch, so that another node can take over reporting without
 // restarting the timers. The zero value is ready to use.
 type Watch struct {
-	began time.Time
+	began time.Time            // when the first snapshot was recorded
 	since map[string]time.Time // when each current finding first appeared, by subject
 	last  map[string]time.Time // when each finding was last present, by subject
 }
 
+// subjectOf returns the key that identifies a finding across messages, from its code, severity and node.
 func subjectOf(f finding.Finding) string {
 	return strings.TrimSuffix(fmt.Sprintf("finding/%s/%s/%s", f.Code, f.Severity, f.Node), "/")
 }
 
-// See records a snapshot and returns all messages that are due, including messages that were already sent. The values
-// of now must come from one monotonic clock.
+// See records a snapshot and returns all messages that are due, including messages that were already sent. l is the record of
+// earlier messages, which shows the problems that can be resolved. The values of now must come from one monotonic clock.
 func (w *Watch) See(s Sight, l Ledger, now time.Time) []Message {
 	if w.began.IsZero() {
 		w.began, w.last = now, map[string]time.Time{}
@@ -128,6 +129,7 @@ func resolvedMessage(m Message, now time.Time) Message {
 	return m
 }
 
+// failoverMessages returns a message for each failover that happened at or after since, and within the last 24 hours.
 func failoverMessages(history []failover.Event, since, now time.Time) []Message {
 	var messages []Message
 	for _, e := range history {

@@ -43,7 +43,8 @@ type ArchiveCheck struct {
 // Broken reports whether the check found that no backup can be restored up to the present.
 func (c ArchiveCheck) Broken() bool { return !c.At.IsZero() && c.Since.IsZero() }
 
-// SummarizeCheck returns the result of a check that has set Missing in each backup of the catalog.
+// SummarizeCheck returns the result of the archive check of repository r that began at started. The check must have set
+// Missing in each backup of c, the list of that repository's backups.
 func (c Catalog) SummarizeCheck(r Repository, started time.Time) ArchiveCheck {
 	check := ArchiveCheck{Place: r.Place(), At: started}
 	if w := c.Windows(nil); len(w) > 0 && w[len(w)-1].To.IsZero() && c[len(c)-1].Restorable() {

@@ -81,7 +81,7 @@ func (p BackupPlan) LastTurn(interval time.Duration, now time.Time) time.Time {
 
 // Bound returns the limit in bytes for queued WAL on disk d, where waiting bytes are already queued. The limit is
 // MaxWaiting, or a fifth of the disk by default, and at most half of the space available to the queue. It changes in
-// steps, because each change rewrites configuration files.
+// steps of 64 MiB, because each change rewrites configuration files.
 func (p BackupPlan) Bound(d Disk, waiting uint64) uint64 {
 	limit := p.MaxWaiting
 	if limit == 0 {

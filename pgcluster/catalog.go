@@ -79,7 +79,8 @@ func ParseMoment(text string, local *time.Location) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("invalid time %q: expected a time such as '2026-12-20 14:05', '2026-12-20 14:05:30.25Z' or '2026-12-20 15:05+01:00'", text)
 }
 
-// On returns the target with its timeline set, if the cluster's timeline at the target time has since been abandoned.
+// On returns the target with its timeline set to the timeline that the cluster was on at the target time, if a restore has
+// since abandoned that timeline. abandoned lists such timelines, oldest first. Any other target is returned unchanged.
 func (t RestoreTarget) On(abandoned []Abandoned) RestoreTarget {
 	i := slices.IndexFunc(abandoned, func(a Abandoned) bool { return t.At.Before(a.At) })
 	if t.Timeline == 0 && !t.At.IsZero() && i >= 0 {
@@ -88,7 +89,8 @@ func (t RestoreTarget) On(abandoned []Abandoned) RestoreTarget {
 	return t
 }
 
-// For returns the newest backup from which replaying the WAL of lineage l reaches the target.
+// For returns the newest backup from which replaying WAL along the timeline history l reaches the target. gaps are the periods
+// whose WAL is missing from the repository.
 func (c Catalog) For(t RestoreTarget, l Lineage, gaps []Gap) (Backup, error) {
 	var incomplete Backup
 	for _, b := range slices.Backward(c) {

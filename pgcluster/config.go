@@ -8,7 +8,7 @@ import (
 )
 
 // Config is the cluster-wide configuration. Every node applies the configuration as soon as it arrives, without waiting
-// for an [Order] from the Raft leader.
+// for a command (an [Order]) from the Raft leader.
 type Config struct {
 	Version  uint64            `json:"version"` // increases with every change to the other fields
 	Members  []Member          `json:"members,omitempty"`

@@ -4,7 +4,7 @@ package pgcluster
 // with new directories that hold the same rows. Every order (a command from the Raft leader) carries the generation. A
 // node with an older generation switches its data directory before it carries out the order.
 type Generation struct {
-	ID       uint64 `json:"id"` // the operation that created the generation
+	ID       uint64 `json:"id"` // the ID of the upgrade or rollback that created the generation
 	Major    int    `json:"major"`
 	Epoch    uint64 `json:"epoch"`            // the epoch to which the generation's data is attributed
 	Replaces string `json:"replaces"`         // the previous system identifier
@@ -19,7 +19,7 @@ type Generation struct {
 type UpgradeStep string
 
 // The steps of an upgrade, followed by the steps of a rollback. The source node builds the new data. The rollback server
-// runs the old version and receives the new version's writes. End is UpgradeOrder.End.
+// runs the old version and receives the new version's writes. End is the WAL position in UpgradeOrder.End.
 const (
 	StepPrepare UpgradeStep = "prepare" // find the new binaries; the source node runs initdb with them
 	StepConvert UpgradeStep = "convert" // stop at End; the source node runs pg_upgrade
@@ -42,9 +42,9 @@ type UpgradeOrder struct {
 
 // UpgradeGoal is the part of the cluster state that drives upgrade work for which no order is sent.
 type UpgradeGoal struct {
-	Ops        uint64 // the highest operation ID so far
+	Ops        uint64 // the highest ID of an upgrade or rollback so far
 	Op         uint64 // the ID of the upgrade or rollback in progress
-	Generation uint64
+	Generation uint64 // the ID of the current Generation
 	Primary    NodeID // empty while no primary accepts clients
 	Keeper     NodeID // the node that runs the rollback server; empty if there is none
 	Major      int    // the major version of the rollback server

@@ -58,10 +58,10 @@ type Order struct {
 	Upstream NodeID  `json:"upstream,omitempty"`  // follow: the node to stream from; stop: the next primary, if known
 	Lineage  Lineage `json:"lineage,omitempty"`   // follow: the upstream's lineage; restore: the copy's lineage
 	Reclone  bool    `json:"reclone,omitempty"`   // follow: clone, unless the node has already followed this epoch
-	Clone    uint64  `json:"clone,omitempty"`     // follow: clone once for each distinct number; restore: the job ID
+	Clone    uint64  `json:"clone,omitempty"`     // follow: the ID of a clone request, which the node executes once; restore: the job ID
 	Discard  bool    `json:"discard,omitempty"`   // follow: delete the existing data before cloning
-	Void     bool    `json:"void,omitempty"`      // follow: cancel the clone numbered Clone by recording it as done
-	Sync     SyncSet `json:"sync"`                // lead: the rule to enforce; follow: if not empty, the rule to preset for a promotion
+	Void     bool    `json:"void,omitempty"`      // follow: cancel the clone request Clone by recording it as done
+	Sync     SyncSet `json:"sync"`                // lead: the synchronous standbys to enforce; follow: if not empty, those to preset for a promotion
 	SyncSeq  uint64  `json:"sync_seq,omitempty"`  // lead: the sequence number of this change of Sync
 	Barrier  bool    `json:"barrier,omitempty"`   // lead: run the barrier commit
 	Open     bool    `json:"open,omitempty"`      // lead: admit clients
@@ -70,5 +70,5 @@ type Order struct {
 	Superseded bool `json:"superseded,omitempty"` // follow: the node's data predates a restore, so no diverged WAL is saved
 
 	Upgrade    UpgradeOrder `json:"upgrade,omitzero"`
-	Generation Generation   `json:"generation,omitzero"` // all: zero before the first upgrade
+	Generation Generation   `json:"generation,omitzero"` // all: which major upgrade or rollback created the current data; zero if none
 }

@@ -58,8 +58,8 @@ const (
 	SnagBackupTool     SnagKind = "pgbackrest"      // pgBackRest is too old for the new version
 	SnagRehearsal      SnagKind = "pg_upgrade"      // the dry run of pg_upgrade failed
 	SnagCopy           SnagKind = "incomplete_copy" // the schema copy for the dry run is incomplete
-	SnagIndex          SnagKind = "collation"
-	SnagArchive        SnagKind = "own_archive" // new WAL file names would collide in the operator's own WAL archive
+	SnagIndex          SnagKind = "collation"       // indexes may need a rebuild because of a collation change
+	SnagArchive        SnagKind = "own_archive"     // new WAL file names would collide in the operator's own WAL archive
 	SnagUnlogged       SnagKind = "unlogged_table"
 	SnagKeyless        SnagKind = "table_without_key"
 	SnagLargeObjects   SnagKind = "large_objects"
@@ -83,7 +83,7 @@ type SurveyAnswer struct {
 	Survey *Survey `json:"survey,omitempty"`
 }
 
-// BackupToolSnags returns a blocker if pgBackRest version tool is known not to support the major version of PostgreSQL.
+// BackupToolSnags returns a blocker if tool, a pgBackRest version, is known not to support the major version of PostgreSQL.
 func BackupToolSnags(tool string, major int) []Snag {
 	var minor int
 	minMinor := map[int]int{16: 46, 17: 52, 18: 55}[major]

@@ -9,6 +9,7 @@ import (
 const Hidden = "(hidden)"
 
 const (
+	// keyName matches the names of options and variables whose values are secret.
 	keyName = `(?:key|secret|pass|passwd|password|passphrase|pwd|token|sig|signature|connection.string)`
 	// keyValue matches one shell word, also inside a command that Go has quoted.
 	keyValue = `(?:'[^']*'|\\"(?:[^\\]|\\[^"])*\\"|"[^"]*"|(?:[^\s"'\\;&|]|\\[^"])+)`

@@ -28,6 +28,8 @@ func ReceiverSessionSettings() map[string]string {
 	return pinnedSettings(func(s Setting) *string { return s.Receiver })
 }
 
+// pinnedSettings returns the session settings that all supported PostgreSQL versions have. value selects a setting's
+// value for the kind of session, or nil to omit the setting.
 func pinnedSettings(value func(Setting) *string) map[string]string {
 	values := map[string]string{}
 	for _, s := range settings {

@@ -18,10 +18,10 @@ type Setting struct {
 	Since, Until int
 
 	// The following fields restrict the values that operators may choose.
-	OneOf    []string
-	Not      string // a forbidden value
-	Least    int    // the minimum of a numeric setting
-	Min, Max time.Duration
+	OneOf    []string      // the allowed values; empty allows any
+	Not      string        // a forbidden value
+	Least    int           // the minimum of a numeric setting
+	Min, Max time.Duration // the range of a duration setting; Max is 0 for other settings
 	Unit     time.Duration // the unit of a duration that is written without a unit
 	Bounded  bool          // forbids negative values, which PostgreSQL treats as unlimited
 	Why      string        // the reason for Not, Min, Max and Bounded

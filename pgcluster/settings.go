@@ -22,13 +22,13 @@ func OwnedSettings() []string {
 	return settingNames(func(s Setting) bool { return s.Owner == OwnedByAgent })
 }
 
-// Timers returns the sorted names of the duration settings that operators may change within limits. The limits of
+// Timers returns the sorted names of the duration settings that operators may change within limits. The valid timeouts in
 // failover.Policy depend on these settings.
 func Timers() []string { return settingNames(Setting.isTimer) }
 
 func (s Setting) isTimer() bool { return s.Max > 0 }
 
-// Unbearable is the former name of [OutOfBounds].
+// Unbearable is the former name of [OutOfBounds]. It returns the reason why a value is not allowed, or "".
 func Unbearable(name, value string) string { return OutOfBounds(name, value) }
 
 // OutOfBounds returns the reason why a value would break xpd's guarantees, or "" if the value is acceptable. It does

@@ -8,6 +8,12 @@ import (
 // settings is the table of all PostgreSQL settings that xpd manages, sorted by name. Adding or changing a setting needs
 // only an edit to this table.
 //
+// Default is xpd's default, and BuiltIn is PostgreSQL's. Session, Admin and Receiver are the values pinned in xpd's own
+// sessions, superuser sessions and replication connections. Least, Not, OneOf, Min, Max and Bounded (not negative) restrict
+// what operators may choose, for the reason Why, and Guarded makes xpd revert ALTER SYSTEM. AdoptIf decides whether xpd
+// keeps the value of an existing server that it takes over. StandbyNeeds is the pg_controldata label of a setting that must
+// be at least as high on a standby as on the primary.
+//
 // The directives include, include_dir and include_if_exists are not settings. They are listed because they load another
 // file, which could set anything.
 var settings = []Setting{ //nolint:gochecknoglobals // a constant table

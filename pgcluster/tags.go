@@ -68,6 +68,7 @@ func setDelay(m *Member, tag, value string) error {
 	return nil
 }
 
+// setFlag sets a boolean tag. hasValue is false for a tag without "=", which means true. tag is the full text, for errors.
 func setFlag(to *bool, tag, value string, hasValue bool) error {
 	if !hasValue {
 		*to = true

@@ -81,7 +81,7 @@ func (v Version) Has(s Setting) bool {
 }
 
 // SessionSettings returns the version-specific session settings, which supplement the package-level SessionSettings. An
-// older server would reject a connection that sends them.
+// older server would reject a connection that sends them. If superuser is true, the settings for superuser sessions apply too.
 func (v Version) SessionSettings(superuser bool) map[string]string {
 	values := map[string]string{}
 	for _, s := range settings {

@@ -11,8 +11,8 @@ type WALBounds struct {
 }
 
 // FitWAL returns the limits for a disk of the given size in bytes, where 0 means unknown. WAL may use half of a disk
-// that it shares with the data, or four fifths of a dedicated disk. The limits ignore free space, so that the settings
-// stay stable.
+// that it shares with the data, or four fifths if dedicated is true because the disk holds only WAL. The limits ignore
+// free space, so that the settings stay stable.
 func FitWAL(disk uint64, dedicated bool) WALBounds {
 	const (
 		slot, checkpoint, keep = 2 << 10, 1 << 10, 512 // the limits on a disk that is large enough

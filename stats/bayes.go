@@ -176,6 +176,7 @@ func (p posterior) logCDF(x float64) float64 {
 	return math.Log1p(-p.survival(x))
 }
 
+// interval returns the equal-tailed credible interval with probability 1 - alpha.
 func (p posterior) interval(alpha float64) (low, high float64) {
 	first, last := p.ends[0], p.ends[len(p.ends)-1]
 	return bisect(first, last, func(x float64) bool { return p.cdf(x) < alpha/2 }),

@@ -76,7 +76,7 @@ func validateShares(field string, shares []float64) error {
 // JRSS A 132:235). The zero value is the state before the first analysis.
 type scoreDensity struct {
 	information float64
-	nodes, mass []float64
+	nodes, mass []float64 // the scores at the quadrature nodes, and the probability mass at each
 }
 
 // probabilityAbove returns the probability of exceeding score at a later analysis with the given information.
@@ -117,6 +117,7 @@ func (s scoreDensity) advance(information, bound float64) scoreDensity {
 	return next
 }
 
+// density returns the density of the score at the value to, after a normal increment whose standard deviation is step.
 func (s scoreDensity) density(to, step float64) float64 {
 	normal := func(z float64) float64 { return math.Exp(-z*z/2) / math.Sqrt(2*math.Pi) / step }
 	if s.nodes == nil {

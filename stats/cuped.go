@@ -59,6 +59,7 @@ func Adjusted(arms []Joint, alpha float64) ([]AdjustedTest, error) {
 	return tests, nil
 }
 
+// adjustedTest compares the means of x - theta·y in two arms. It leaves the result's Theta unset.
 func adjustedTest(control, treatment Joint, theta *big.Rat, alpha float64) AdjustedTest {
 	if control.N < 1 || treatment.N < 1 {
 		return AdjustedTest{}

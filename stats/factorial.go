@@ -74,6 +74,7 @@ func Factorial(levels []int, cells []Estimate, alpha float64) ([]FactorialEffect
 	return effects, nil
 }
 
+// factorialEffect returns the main effect of one factor, or the interaction of several. critical is the z of the intervals.
 func factorialEffect(levels []int, cells []Estimate, factors []int, critical float64) FactorialEffect {
 	effect := FactorialEffect{Factors: factors}
 	var rows [][]float64
@@ -127,6 +128,7 @@ func contrastWeights(levels, factors, chosen []int) []float64 {
 	return weights
 }
 
+// contrastOf returns the weighted sum of the cells as the contrast of the chosen levels. critical is the z of its interval.
 func contrastOf(weights []float64, cells []Estimate, critical float64, chosen []int) Contrast {
 	var difference, squared float64
 	for i, w := range weights {

@@ -99,7 +99,7 @@ func scatter(n int64, products, a, b *big.Rat) *big.Rat {
 	return spread.Sub(spread, dot(a, b))
 }
 
-// dot is a·b + c·d + …, where nil is 0.
+// dot returns the sum of the products of consecutive pairs: dot(a, b, c, d) is a·b + c·d. A nil factor is 0.
 func dot(factors ...*big.Rat) *big.Rat {
 	sum := new(big.Rat)
 	for pair := range slices.Chunk(factors, 2) {

@@ -89,9 +89,9 @@ func compareArms(control, treatment armEstimate, critical float64) MeanTest {
 	return test
 }
 
-// fieller returns Fieller's interval of the lift. The difference and the squared standard errors must be scaled so that
-// the control mean is 1. The lifts that the test does not reject lie between the roots of a parabola. If the parabola
-// opens downward, the interval is undefined.
+// fieller returns Fieller's interval of the lift. The difference and the squared standard errors of control (squaredC) and
+// treatment (squaredT) must be scaled so that the control mean is 1. The lifts that the test does not reject lie between
+// the roots of a parabola. If the parabola opens downward, the interval is undefined.
 func fieller(diff, squaredC, squaredT, critical float64) Interval {
 	k := critical * critical
 	opening := 1 - k*squaredC

@@ -89,6 +89,7 @@ func (c contrast) test(alpha float64) RatioTest {
 	return test
 }
 
+// normalEffect returns the estimate with an interval of critical standard errors to each side, or without one if se is 0.
 func normalEffect(estimate, se, critical float64) Effect {
 	effect := Effect{Estimate: number(estimate)}
 	if se > 0 {

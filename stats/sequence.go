@@ -44,7 +44,7 @@ func SequenceBound(units, tuned int64, alpha, level float64) float64 {
 	return math.Sqrt((1 + 1/mixture) * (math.Log1p(mixture) - 2*math.Log(level)))
 }
 
-// mixtureVariance returns n·rho², where rho is the tuning parameter of the confidence sequence (see [Sequence]).
+// mixtureVariance returns units·rho², where rho is the parameter that makes the interval narrowest at tuned units.
 func mixtureVariance(units, tuned int64, alpha float64) float64 {
 	logTerm := -2 * math.Log(alpha)
 	return float64(units) * (logTerm + math.Log1p(logTerm)) / float64(tuned)

@@ -64,6 +64,7 @@ type unpackedReader struct {
 	bytes int64
 }
 
+// limitUnpacked wraps a decompressed stream, so that reading fails once its size or compression ratio exceeds the limit.
 func (t *Table) limitUnpacked(in io.Reader) io.Reader {
 	return &unpackedReader{in: in, meter: &t.meter}
 }

@@ -14,7 +14,7 @@ import (
 
 const notObject = "is not a JSON object"
 
-// openJSON reads JSON Lines, a list of objects, or consecutive objects.
+// openJSON reads JSON Lines, a list of objects, or consecutive objects. head is the start of text, for detecting which.
 func (t *Table) openJSON(text *bufio.Reader, head string, o Options) error {
 	first, _, _ := strings.Cut(strings.TrimSpace(head), "\n")
 	if o.Rows == "" && !strings.HasPrefix(first, "[") && json.Valid([]byte(first)) {
@@ -67,9 +67,9 @@ type record struct {
 type jsonRecords struct {
 	in        *jsonDecoder
 	path      string
-	documents bool // each document is a record itself
+	documents bool // each top-level JSON value is one record, so no list is streamed
 
-	inList bool
+	inList bool   // the decoder is inside the list of records
 	list   record // the prefix and path for the elements of the open list
 	found  bool   // a document had the path
 	absent error  // why the first document did not have the path
@@ -129,9 +129,9 @@ func (r *jsonRecords) openList() error {
 
 // flattener turns JSON objects into columns. A member of an inner object becomes a column such as customer.id.
 type flattener struct {
-	objectColumns []string // the objects that are also a column themselves: Options.Objects, normalized with normalizeSpelling
-	seen          map[string]struct{}
-	bytes         int // total length of the names in seen
+	objectColumns []string            // the objects that are also a column themselves: Options.Objects, normalized with normalizeSpelling
+	seen          map[string]struct{} // the column names of the current row, for detecting duplicates
+	bytes         int                 // total length of the names in seen
 }
 
 func newFlattener(o Options) *flattener {
@@ -185,7 +185,7 @@ func (f *flattener) reset() {
 	clear(f.seen)
 }
 
-// addMembers adds the members of a valid object, except for the column omit.
+// addMembers adds the members of the valid JSON object text to o, as columns whose names start with prefix. It skips the column named omit.
 func (f *flattener) addMembers(o *object, text, prefix, omit string) error {
 	for rest := text[1:]; ; {
 		var name, value string
@@ -211,6 +211,7 @@ func (f *flattener) addMembers(o *object, text, prefix, omit string) error {
 	}
 }
 
+// addColumn appends a column to o. numeric is true if the file stores the value as a JSON number.
 func (f *flattener) addColumn(o *object, name, cell string, numeric bool) error {
 	if _, seen := f.seen[name]; seen {
 		return fmt.Errorf("the name %.100q %w", name, errDuplicateName)

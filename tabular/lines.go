@@ -23,8 +23,8 @@ type recordReader struct {
 	in        *bufio.Reader
 	separator rune
 	ahead     []physicalLine // lines that were read ahead in search of a closing quote
-	line      int64
-	maxLine   int // longer lines are truncated and marked as tooLong
+	line      int64          // number of the last consumed line, from 1
+	maxLine   int            // longer lines are truncated and marked as tooLong
 }
 
 type physicalLine struct {

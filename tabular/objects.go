@@ -20,10 +20,10 @@ const (
 // objectReader converts objects to rows. The names in the objects become the columns.
 type objectReader struct {
 	read        func() (object, error)
-	indexes     map[string]int
+	indexes     map[string]int // the index of each name in names
 	names       []string
 	bytes       int            // total length of names
-	lateColumns map[string]int // indexes of the expected columns that are missing from the sample, by foldName
+	lateColumns map[string]int // indexes of the expected columns that are missing from the sample, ignoring case and punctuation
 	sample      []object       // sampled objects that have not been returned yet
 	err         error          // the error that ended the sample
 
@@ -36,7 +36,7 @@ type object struct {
 	Row
 
 	names, values []string
-	numeric       []bool // for each value; nil in XML
+	numeric       []bool // for each value, whether the file stores it as a number; nil in XML
 }
 
 func (o *object) size() int {

@@ -116,7 +116,8 @@ type sizedFile struct {
 	size int64
 }
 
-// openZip reads a workbook, or the only file in a ZIP archive.
+// openZip reads a workbook, or the only file in a ZIP archive. buffered is a buffered reader of in, and depth is the
+// number of enclosing archives.
 func (t *Table) openZip(in io.Reader, buffered io.Reader, o Options, depth int) error {
 	f, err := t.ensureRandomAccess(in, buffered, depth)
 	if err != nil {
@@ -231,7 +232,7 @@ func (m crReader) Read(p []byte) (int, error) {
 
 var textBeforeJSON = regexp.MustCompile("^\\s*((//|#|/\\*|```).*\\n\\s*)+[[{]")
 
-// openDelimited reads delimited text. It chooses the separator that yields the most expected columns in the header.
+// openDelimited reads delimited text that starts with head. It chooses the separator that yields the most expected header columns.
 func (t *Table) openDelimited(text *bufio.Reader, head string, o Options) error {
 	separators, skip, err := separatorCandidates(head, o.Separator)
 	if err != nil {

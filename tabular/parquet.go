@@ -16,17 +16,18 @@ type parquetReader struct {
 	root      *parquetNode
 	groups    []parquetfile.RowGroup // row groups that have not been started
 	remaining int64                  // rows that remain in the current group
-	line      int64
-	width     int
-	bytes     int64 // total size of the rows read so far
+	line      int64                  // number of the current row, from 1
+	width     int                    // number of fields in a row
+	bytes     int64                  // total size of the rows read so far
 	meter     *meter
 
 	row      Row
-	rowBytes int
+	rowBytes int    // size of the current row so far
 	json     []byte // the nested value that is being assembled
-	nested   int    // number of open elements that are JSON columns
+	nested   int    // number of enclosing schema elements whose value is being assembled in json
 }
 
+// errLevels means that the repetition and definition levels of the columns contradict each other.
 var errLevels = errors.New("the columns disagree about the number or the nesting of the rows")
 
 func (t *Table) openParquet(f sizedFile, o Options) error {
@@ -121,7 +122,7 @@ func (r *parquetReader) hasRowsIn(path string) bool {
 	})
 }
 
-// readRecord returns the next row as the parent of nested rows.
+// readRecord returns the next Parquet row as a JSON record, whose nested list at path provides the table's rows.
 func (r *parquetReader) readRecord(path string) (record, error) {
 	row, err := r.next()
 	if err != nil {
@@ -195,6 +196,7 @@ func (r *parquetReader) readNode(n *parquetNode) error {
 	return err
 }
 
+// readOccurrences reads an element in its parent: null if it is absent, one value, or all values if it is repeated.
 func (r *parquetReader) readOccurrences(n *parquetNode) error {
 	first := n.leaves[0].column
 	absent := first.Definition < n.definition

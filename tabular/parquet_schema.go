@@ -35,7 +35,7 @@ type parquetNode struct {
 	index      int // position among the file's leaves
 	leaf       parquetfile.Leaf
 	typ        parquetType
-	maxBytes   int
+	maxBytes   int  // the size limit for one value
 	unreadable bool // the type is not supported
 	column     *parquetfile.Column
 	listField  int    // index of the table column that lists this leaf's values in a row, or -1
@@ -45,7 +45,7 @@ type parquetNode struct {
 // schemaParser builds the tree from the elements of a schema, which are in depth-first order.
 type schemaParser struct {
 	elements []format.SchemaElement
-	leaves   int
+	leaves   int // number of leaves parsed so far
 	bytes    int // total length of all paths
 }
 

@@ -11,7 +11,7 @@ import (
 // JSON and XML have no header. Which columns a file has therefore depends on its rows, and the
 // functions in this file keep that dependence from turning into a schema error or a lost value.
 
-// isInside reports whether a column, such as customer.id or customer_id, names a member of parent.
+// isInside reports whether a column, such as customer.id or customer_id, names a member of parent, such as customer.
 func isInside(column, parent string) bool {
 	key := foldName(parent)
 	for i, r := range column {
@@ -87,7 +87,7 @@ func isNestedIn(column, parent string) bool {
 }
 
 // SearchColumns returns the given columns that the file has, even if they first occur after the rows from which the
-// header was inferred. Pass the result as Options.Later to read such columns.
+// header was inferred. To read such columns, pass the result as Options.Later, the list of optional columns.
 //
 // Call SearchColumns instead of Next. It may read the file to its end.
 func (t *Table) SearchColumns(columns []string) (found []string, err error) {

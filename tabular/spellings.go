@@ -21,8 +21,8 @@ func normalizeSpelling(name string) string {
 	return key.String()
 }
 
-// usesColumn reports whether the caller reads a column by its name. The members of Options.Objects are
-// data, and keep their spelling.
+// usesColumn reports whether the caller reads a column by its name. named holds the caller's column names, in lower case
+// and without punctuation. The members of the JSON objects in Options.Objects are data, and keep their spelling.
 func (o Options) usesColumn(name string, named map[string]bool) bool {
 	if named[foldName(name)] {
 		return true

@@ -78,9 +78,9 @@ type Table struct {
 	remarks   []string // notes for Remarks
 	charset   *charsetReader
 	closers   []func() error
-	firstLine int64
-	meter     meter
-	quoted    quotedRows
+	firstLine int64      // the line of the header; 0 for JSON, XML and Parquet
+	meter     meter      // counts the input bytes and checks for cancellation
+	quoted    quotedRows // counts the lines in quoted CSV fields that look like rows
 }
 
 // rowReader is the reader of one format. Its next method returns io.EOF after the last row, and may return blank rows.
@@ -234,7 +234,7 @@ const maxHeaderRows = 30
 type headerCandidate struct {
 	row   int // zero-based row index
 	found int // number of expected columns in the row
-	width int
+	width int // number of fields in the row
 }
 
 // findHeader returns the first of the rows that contain the most expected columns.

@@ -22,7 +22,7 @@ const maxSheets = 10_000
 // file in memory and does not report the types of cells while it streams rows.
 type workbook struct {
 	table   *Table
-	parts   map[string]*zip.File // by lower-case name
+	parts   map[string]*zip.File // the files in the archive, by lower-case name
 	sheets  []sheetEntry
 	dates   []bool // for each cell style, whether it shows a date or time
 	strings sharedStrings
@@ -31,7 +31,7 @@ type workbook struct {
 }
 
 type sheetEntry struct {
-	name, relation, part string
+	name, relation, part string // the sheet's name, its relationship ID, and the path of its XML file in the archive
 	hidden               bool
 }
 
@@ -90,6 +90,7 @@ func (b *workbook) selectSheets(name string) ([]sheetEntry, error) {
 	return nil, fmt.Errorf("read the workbook: sheet %s does not exist; its sheets are %.1000s", name, strings.Join(names, ", "))
 }
 
+// beginSheet makes the sheet the source of the table's rows, and reads through its header row h.
 func (t *Table) beginSheet(b *workbook, entry sheetEntry, h headerCandidate) error {
 	sheet, err := b.openSheet(entry)
 	if err != nil {

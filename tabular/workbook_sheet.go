@@ -147,6 +147,7 @@ func (s *sheetReader) readCell(cell xml.StartElement) (text string, numeric bool
 	return text, numeric, err
 }
 
+// formatNumber formats a stored number according to the cell's style index. numeric is false if the style makes it a date or time.
 func (s *sheetReader) formatNumber(stored, style string) (text string, numeric bool) {
 	if i, _ := strconv.Atoi(style); i >= 0 && i < len(s.book.dates) && s.book.dates[i] {
 		if date := formatSerialDate(stored, s.book.table.Date1904); date != "" {

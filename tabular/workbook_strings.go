@@ -17,6 +17,7 @@ type sharedStrings struct {
 	spans spool // for each string, its offset and length in texts
 }
 
+// spanBytes is the size of an entry in spans: a 4-byte offset and a 4-byte length.
 const spanBytes = 8
 
 func newSharedStrings(t *Table) sharedStrings {

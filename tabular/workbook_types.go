@@ -23,7 +23,7 @@ func isDateFormat(id int, code string, literal *regexp.Regexp) bool {
 }
 
 // formatSerialDate returns the date or time that a workbook stores as a number of days, or "" if
-// the number is out of range.
+// the number is out of range. The days count from 1904 if from1904 is true, and otherwise from 1900.
 func formatSerialDate(stored string, from1904 bool) string {
 	const pastLastDay = 2_958_466 // the day after 9999-12-31
 	days, err := strconv.ParseFloat(stored, 64)

@@ -26,7 +26,7 @@ type xmlReader struct {
 	open     []element // the elements that have started and not ended, outermost first
 	rowDepth int       // depth of the open row element, or 0
 	seen     []string  // the first few names of elements with values, for error messages
-	last     int64     // the position of the previous row
+	last     int64     // the line number given to the previous row
 }
 
 type element struct {
@@ -143,6 +143,7 @@ func (e *element) appendText(text []byte) {
 	e.text = append(e.text, text...)
 }
 
+// endElement closes the innermost element. If that is a row element, endElement returns the row and isRow is true.
 func (x *xmlReader) endElement() (_ object, isRow bool, err error) {
 	depth := len(x.open)
 	e := x.open[depth-1]

@@ -2,8 +2,8 @@ package tuning
 
 import "time"
 
-// connectionRules omits session timeouts, because xpd's own sessions disable them and so cannot read the server's
-// values.
+// connectionRules proposes settings for client connections. It omits session timeouts, because xpd's own sessions disable
+// them and so cannot read the server's values.
 func connectionRules(ruleInput) []proposal {
 	return []proposal{
 		{

@@ -6,7 +6,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// replicationRules omits the settings that xpd manages itself: slots, synchronous standbys and failure detection timeouts.
+// replicationRules proposes replication settings. It omits the settings that xpd manages itself: slots, synchronous
+// standbys and failure detection timeouts.
 func replicationRules(s ruleInput) []proposal {
 	const maxDelay = 30 * time.Second
 	return []proposal{

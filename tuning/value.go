@@ -13,8 +13,8 @@ type value struct {
 	kind   kind
 	number float64 // bytes for a size, seconds for a duration
 	word   string
-	isMax  bool // lower values are accepted too
-	isMin  bool // higher values are accepted too
+	isMax  bool // the value is an upper limit, so a lower current value needs no change
+	isMin  bool // the value is a lower limit, so a higher current value needs no change
 }
 
 type kind int
@@ -63,7 +63,7 @@ func (v value) clampTo(s Setting) value {
 // tolerance is the relative deviation from a proposal that needs no change.
 const tolerance = 0.05
 
-// isSatisfiedBy reports whether s needs no change.
+// isSatisfiedBy reports whether the current setting s is close enough to v that it needs no change.
 func (v value) isSatisfiedBy(s Setting) bool {
 	if v.kind == kindWord {
 		return v.word == s.Value || (len(s.Enum) > 0 && !slices.Contains(s.Enum, v.word))
@@ -92,6 +92,7 @@ func (v value) text() string {
 	return v.word
 }
 
+// formatInUnits formats n, in bytes or seconds, in the first of the named units that needs no fraction, or else in the last.
 func formatInUnits(n float64, names ...string) string {
 	for _, unit := range names {
 		if q := n / units[unit]; n != 0 && q == math.Trunc(q) {

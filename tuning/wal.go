@@ -7,7 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// walRules omits the WAL retention limits, which each node derives from the size of its disk.
+// walRules proposes WAL and checkpoint settings. It omits the WAL retention limits, which each node derives from its disk size.
 func walRules(s ruleInput) []proposal {
 	return append(s.proposeMaxWALSize(), []proposal{
 		{

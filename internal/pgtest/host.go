@@ -46,10 +46,10 @@ func Major(tb testing.TB) string {
 	return version[:2]
 }
 
-// OSUser is pgtemp.OSUser.
+// OSUser returns the OS user that runs PostgreSQL: "postgres" if the tests run as root, and otherwise "" for the current user.
 func OSUser() string { return pgtemp.OSUser() }
 
-// Credential is pgtemp.Credential.
+// Credential returns the credential with which to start PostgreSQL's processes, or nil to run them as the current user.
 func Credential() (*syscall.Credential, error) { return pgtemp.Credential() }
 
 // The port range lies below Linux's ephemeral ports, so that outgoing connections cannot take a reserved port. It also

@@ -115,7 +115,7 @@ func Handle(logger *slog.Logger, classify func(error) *Problem, h func(http.Resp
 	}
 }
 
-// FromError converts err to a problem and logs it, as Handle does. Use Of for errors that are embedded in a larger response.
+// FromError converts err to a problem and logs it, as Handle does. Use it for errors that are embedded in a larger response.
 func FromError(logger *slog.Logger, classify func(error) *Problem, r *http.Request, err error) *Problem {
 	p, ok := errors.AsType[*Problem](err)
 	if !ok {

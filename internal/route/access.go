@@ -50,6 +50,7 @@ func (r Route) Roles() []access.Role {
 	return r.Access.roles(r)
 }
 
+// buildGuard returns the authorization middleware of route r, or nil if the route is public.
 func (a Access) buildGuard(g *access.Guard, r Route) []Middleware {
 	if len(r.Roles()) == 0 && a.guard == nil {
 		return nil

@@ -6,7 +6,7 @@ const inPath = "path"
 
 // Param describes a path, query or header parameter, or a response header.
 type Param struct {
-	Name, In    string
+	Name, In    string // In is the location: "path", "query" or "header".
 	Description string
 	Type        reflect.Type
 	Constraints string // The syntax is that of the struct tag jsonschema, such as "minimum=1,maximum=100".

@@ -18,7 +18,7 @@ type None struct{}
 
 // Handler serves a route and declares the JSON types of its request and response.
 type Handler struct {
-	In, Out reflect.Type
+	In, Out reflect.Type // The types of the request body and the response body.
 
 	build func(Table, Route) http.Handler
 }
@@ -67,12 +67,12 @@ func JSON[In, Out any](serve func(*Request, In) (Out, error)) Handler {
 	return h
 }
 
-// NoBody is JSON for a route that reads no request body.
+// NoBody is like [JSON], for a route that reads no request body.
 func NoBody[Out any](serve func(*Request) (Out, error)) Handler {
 	return JSON(func(r *Request, _ None) (Out, error) { return serve(r) })
 }
 
-// Decoding is JSON for a handler that calls Request.Decode itself, because it first checks the path or the headers,
+// Decoding is like [JSON], for a handler that calls Request.Decode itself, because it first checks the path or the headers,
 // or because it decodes into a more lenient type. In only documents the route.
 func Decoding[In, Out any](serve func(*Request) (Out, error)) Handler {
 	h := NoBody(serve)

@@ -23,7 +23,7 @@ import (
 type Middleware = func(http.Handler) http.Handler
 
 // Table holds the routes of one feature and the settings that they share. The function that builds a table must accept
-// zero dependencies, because the OpenAPI generator calls it that way.
+// nil dependencies, because the OpenAPI generator calls it that way.
 type Table struct {
 	Routes  []Route
 	OpenAPI json.RawMessage // The generated document that describes Routes.

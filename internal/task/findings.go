@@ -8,6 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/finding"
 )
 
+// codeTaskFails is the pgctl doctor code for background tasks that keep failing.
 const codeTaskFails finding.Code = "XPD-D057"
 
 // A task is reported when its consecutive failures reach both limits. The limits are high enough to ignore the errors
@@ -25,7 +26,7 @@ func (r *Runner) Findings() []finding.Finding {
 		if t.Findings != nil {
 			findings = append(findings, t.Findings()...)
 		}
-		// Check IsPrimary too, because a long step or pause can delay the reset of a streak after the primary has moved.
+		// Check IsPrimary too, because a long step or pause can delay the reset of the failure count after the primary has moved.
 		s := t.streak.Load()
 		keepsFailing := s != nil && s.count >= reportAfterFailures && s.last.Sub(s.first) >= reportAfter
 		if keepsFailing && r.o.IsPrimary() {

@@ -22,6 +22,7 @@ func main() {
 	}
 }
 
+// summarize prints the summary of the go test -json files at paths. If strict is true, an unexpected skip is an error.
 func summarize(out io.Writer, paths []string, strict bool) error {
 	var combined results
 	for _, path := range paths {

@@ -12,7 +12,7 @@ const maxAliasNodes = 1_000_000
 // aliasChecker measures a document as if its aliases were expanded.
 type aliasChecker struct {
 	sizes    map[*yaml.Node]int // The expanded size of each anchor, or 0 while the anchor is being measured.
-	expanded int
+	expanded int                // The total number of nodes that the aliases so far expand to.
 }
 
 // checkAliases rejects a document in which following the aliases would never end or would take too long.

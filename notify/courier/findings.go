@@ -6,6 +6,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/finding"
 )
 
+// codeReceiverUnreachable is the pgctl doctor code for receivers to which this node cannot send notifications.
 const codeReceiverUnreachable finding.Code = "XPD-D049"
 
 // Findings returns this node's findings about notifications.

@@ -12,18 +12,18 @@ import (
 // immediately.
 type Keys string
 
-// Send implements Options.Send.
+// Send makes one attempt to deliver m to r. It implements Options.Send.
 func (k Keys) Send(ctx context.Context, r notify.Receiver, m notify.Message) error {
 	return channel.Send(ctx, r, string(k), m)
 }
 
-// Check implements Options.Check.
+// Check returns an error if a credential that r needs is missing or invalid. It implements Options.Check.
 func (k Keys) Check(r notify.Receiver) error {
 	_, err := channel.ReadCredentials(r, string(k))
 	return err
 }
 
-// Warn implements Options.Warn.
+// Warn returns a warning if r's signing secret is not in the Standard Webhooks format, or "". It implements Options.Warn.
 func (k Keys) Warn(r notify.Receiver) string {
 	found, _ := channel.ReadCredentials(r, string(k)) // Check reports missing credentials.
 	return webhook.WarnAboutSecret(r.Secret, found[r.Secret])

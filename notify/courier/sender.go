@@ -141,7 +141,7 @@ func (sn *sender) failureReason() string {
 	return ""
 }
 
-// isUndelivered reports whether no other node has delivered the messages that failed on this node.
+// isUndelivered reports whether the messages that failed on this node are still undelivered, that is, no other node has sent them.
 func (sn *sender) isUndelivered() bool {
 	sn.c.mu.Lock()
 	defer sn.c.mu.Unlock()
@@ -159,6 +159,7 @@ func (sn *sender) isUndelivered() bool {
 	return true
 }
 
+// status returns the receiver's delivery status on this node. ledger is the record of sent and pending messages.
 func (sn *sender) status(ledger notify.Ledger) notify.Standing {
 	s := notify.Standing{Name: sn.Name, Way: sn.Way, About: sn.About, SentAgo: -1}
 	for _, e := range ledger.Entries {

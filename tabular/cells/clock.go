@@ -94,7 +94,7 @@ func (c Clock) applyZone(zone *time.Location, wall time.Time, cell string) (time
 const maxSerial = 2_958_465
 
 // parseNumeric parses a Unix time, whose unit follows from the number of digits, a date without separators, or a
-// spreadsheet's serial date.
+// spreadsheet's serial date. integer is the part of cell before the decimal point.
 func (c Clock) parseNumeric(cell, integer string) (time.Time, error) {
 	n, err := strconv.ParseInt(integer, 10, 64)
 	if err != nil {
@@ -173,7 +173,8 @@ func cutZone(cell string) (string, *time.Location, error) {
 	}
 }
 
-// cutMonthName parses a date with an English month name. It returns the date in ISO form, and the time of day.
+// cutMonthName parses a date with an English month name. It returns the date in ISO form and the time of day, or false if
+// body has no such date.
 func cutMonthName(body string) ([2]string, bool) {
 	if strings.IndexFunc(body, unicode.IsLetter) < 0 {
 		return [2]string{}, false
@@ -234,7 +235,8 @@ func (c Clock) parseDate(cell, text string) (time.Time, error) {
 	return t, nil
 }
 
-// inferOrder determines the order of a date that does not start with a four-digit year. Dates with dots have the day
+// inferOrder determines the order of a date that does not start with a four-digit year. parts are the date's three numbers,
+// hasDots is true if dots separate them, and fullYear is true if the last has four digits. Dates with dots have the day
 // first, and a number above 12 cannot be the month.
 func (c Clock) inferOrder(cell string, parts [3]int, hasDots, fullYear bool) (Order, error) {
 	switch {

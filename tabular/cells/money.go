@@ -47,8 +47,8 @@ type Amount struct {
 	Currency string
 }
 
-// ParseAmount parses a number with an optional currency before or after it. If currency is empty, the result has the
-// cell's currency, if any.
+// ParseAmount parses a number with an optional currency before or after it. mark is the decimal separator to assume for an
+// ambiguous number. currency is the expected currency code. If it is empty, the result has the cell's currency, if any.
 func ParseAmount(cell string, mark Mark, currency string) (Amount, error) {
 	if err := checkSingleNumber(cell); err != nil {
 		return Amount{}, err

@@ -91,8 +91,8 @@ func Disambiguate(number string) string {
 	return number
 }
 
-// findDecimalMark returns the last point or comma, unless that is a thousands separator. If s is ambiguous, the error's
-// text has both interpretations.
+// findDecimalMark returns the last point or comma, unless that is a thousands separator. known is the decimal separator to
+// assume, or MarkUnknown. If s remains ambiguous, the error's text has both interpretations.
 func findDecimalMark(s string, known Mark) (Mark, error) {
 	last := strings.LastIndexAny(s, ".,")
 	if last < 0 {

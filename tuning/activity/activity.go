@@ -52,8 +52,8 @@ func Label(p Part) string {
 	}[p]
 }
 
-// PartOf maps a PostgreSQL wait event, given by its type (kind) and name, to a part. It returns the argument work if the
-// event belongs to the statement's own execution. The case of event names differs between PostgreSQL versions.
+// PartOf maps a PostgreSQL wait event, given by its type (kind) and name, to a part. work is the part for the statement's own
+// execution, Lookup or Insert, and is returned for all other events. The case of event names differs between PostgreSQL versions.
 func PartOf(kind, event string, work Part) Part {
 	event = strings.ToLower(event)
 	switch {

@@ -45,7 +45,8 @@ const (
 	longLockWait      = time.Second // shorter lock waits are normal
 )
 
-// findBottleneck prefers causes to their symptoms, and problems of xpd's requests to those of other applications.
+// findBottleneck returns the main bottleneck in the cluster snapshot p. It prefers causes to their symptoms, and problems
+// of xpd's requests to those of other applications.
 func (p Picture) findBottleneck() Limit {
 	slow := slices.DeleteFunc(slices.Clone(p.Nodes), func(n Judged) bool { return !n.Slow })
 	stopped := slices.IndexFunc(p.Findings, func(f finding.Finding) bool {
@@ -95,7 +96,7 @@ func (p Picture) describeNoBottleneck() Limit {
 	return Limit{Kind: None, Says: description}
 }
 
-// diagnoseSlowNodes names the main wait on the node with the most waiting requests.
+// diagnoseSlowNodes names the main wait on the node with the most waiting requests. slow has the evaluated activity of the slow nodes.
 func (p Picture) diagnoseSlowNodes(slow []Judged) Limit {
 	worst := slices.MaxFunc(slow, func(a, b Judged) int { return cmp.Compare(sum(a.requestsByPart), sum(b.requestsByPart)) })
 	part, _ := largestPart(worst)
@@ -110,7 +111,7 @@ func (p Picture) diagnoseSlowNodes(slow []Judged) Limit {
 	return l
 }
 
-// diagnosePart explains why the requests of n spend their time on part.
+// diagnosePart explains why the requests of node n spend their time on part, a category of time such as locks or WAL flush.
 func (p Picture) diagnosePart(part Part, n Judged) Limit {
 	id, primary := n.Node.Node, p.primaryNode()
 	switch part {

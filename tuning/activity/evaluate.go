@@ -31,8 +31,8 @@ type Unanswered struct {
 type Judged struct {
 	Node
 
-	// Time is each part's share of the request time, and is empty without requests. Queued requests are attributed to
-	// the stage of the batch ahead of them, because a long queue would otherwise hide its own cause.
+	// Time is the share of the request time for each part (a category such as locks or WAL flush), and is empty without requests.
+	// Queued requests are attributed to the stage of the batch ahead of them, because a long queue would otherwise hide its own cause.
 	Time   map[Part]float64 `json:"time"`
 	Turn   float64          `json:"turn"`   // the share of the request time that was spent queued
 	Slow   bool             `json:"slow"`   // the node's requests take about 50 ms or longer, or are stuck
@@ -71,10 +71,10 @@ func Judge(primary pgcluster.NodeID, findings []finding.Finding, nodes []Node, u
 	return p
 }
 
-// splitDatabaseTime divides the time for which xpd's queues held database sessions into shares per part. The argument
+// splitDatabaseTime divides the time for which xpd's request batches held database sessions into shares per part. The argument
 // held is the average number of these sessions, and observed is the number that PostgreSQL reported for each part. The
 // time that PostgreSQL did not observe is attributed to the network. If PostgreSQL was not sampled, all time is
-// attributed to the part work.
+// attributed to work, which is the part for executing the statements: Lookup or Insert.
 func splitDatabaseTime(observed map[Part]float64, held float64, work Part) map[Part]float64 {
 	if observed == nil {
 		return map[Part]float64{work: 1}
@@ -193,5 +193,5 @@ func (p Picture) Lasting() []On[Session] {
 // On pairs a statement or a session with the node on which it runs.
 type On[T any] struct {
 	Node pgcluster.NodeID
-	It   T
+	It   T // the statement or session
 }

@@ -57,6 +57,8 @@ func findLockQueues(sessions []Session) []Block {
 	return queues
 }
 
+// findWaiters returns the sessions that wait for pid directly or indirectly. Direct waiters get the given depth, and
+// seen holds the PIDs that are already listed.
 func findWaiters(sessions []Session, pid, depth int, seen map[int]bool) []Waiter {
 	var next []Session
 	for _, s := range sessions {

@@ -22,8 +22,8 @@ func capacityChecks() []Check {
 const widenColumnAdvice = "change the column and its foreign keys to bigint, which rewrites the table under an exclusive lock; " +
 	"for a large table, backfill a second column first"
 
-// rateExhaustion returns the share of the range up to limit that the value last has used, and the severity. report is
-// true from 75 %.
+// rateExhaustion rates how close a counter's last value is to its limit. It returns last/limit and the severity. report is
+// true if that share is at least 75 %, which warrants a finding.
 func rateExhaustion(last, limit int64) (used float64, s Severity, report bool) {
 	used, s = share(float64(last), float64(limit)), Warning
 	if used >= 0.9 {

@@ -43,8 +43,8 @@ func checkInvalidIndexes(f *collector, _ Facts, d Database) {
 	}
 }
 
-// sumAcrossNodes sums per-object counters of database d over all nodes. It returns false if a node lacks sufficiently
-// old statistics.
+// sumAcrossNodes sums the counters of database d over all nodes. counters returns one node's counts, by table or index OID.
+// The second result is false if a node lacks sufficiently old statistics.
 func (f *collector) sumAcrossNodes(c Cluster, d Database, counters func(Database) map[uint32]int64) (map[uint32]int64, bool) {
 	totals := map[uint32]int64{}
 	for _, n := range c.Nodes {

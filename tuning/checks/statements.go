@@ -21,7 +21,8 @@ func statementChecks() []Check {
 // minCalls is the number of calls from which a statement is checked.
 const minCalls = 100
 
-// reportStatements adds a finding for each of the first few statements that match.
+// reportStatements adds a finding for each of the first five statements that match. problem describes a statement's problem,
+// and remedy is the suggested fix.
 func (n Facts) reportStatements(f *collector, matches func(Statement) bool, problem func(Statement) string, remedy string) {
 	const maxFindings = 5
 	remaining := maxFindings

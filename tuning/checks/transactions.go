@@ -34,7 +34,7 @@ func checkWraparound(f *collector, _ Facts, d Database) {
 		case used >= 0.75:
 			s = Critical
 		}
-		sql := []string{"VACUUM"} // FREEZE would do more than is needed, and take longer
+		sql := []string{"VACUUM"} // VACUUM FREEZE would do more than is needed, and take longer.
 		if oldest := slices.MaxFunc(append(d.Tables, Table{}), func(a, b Table) int { return int(a.XIDAge - b.XIDAge) }); oldest.XIDAge > 0 {
 			sql = []string{"VACUUM " + oldest.Name, sql[0]}
 		}
@@ -43,7 +43,7 @@ func checkWraparound(f *collector, _ Facts, d Database) {
 	}
 }
 
-// Durations in seconds.
+// The durations, in seconds, from which lock waits, idle transactions and long transactions are reported.
 const (
 	minute      = 60
 	longWait    = 10

@@ -10,6 +10,7 @@ import (
 // Counters returns this host's kernel counters. Counters that are unavailable are 0.
 func Counters() checks.Host { return readCounters("/") }
 
+// readCounters reads the counters from the proc directory under root, which is "/" except in tests.
 func readCounters(root string) checks.Host {
 	pages := map[string]int64{}
 	for line := range strings.Lines(readText(root, "proc/meminfo")) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Ticks is the host's cumulative CPU time since boot.
+// Ticks is the host's cumulative idle and total CPU time since boot, in the clock ticks of /proc/stat.
 type Ticks struct{ idle, total int64 }
 
 // ReadTicks returns this host's CPU time, or the zero value if /proc/stat is unavailable.

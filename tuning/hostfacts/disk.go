@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/tuning"
 )
 
-// readDisk describes the filesystem that contains dir.
+// readDisk describes the filesystem that contains dir. root is the directory that contains proc and sys, "/" except in tests.
 func readDisk(root, dir string) (tuning.Disk, error) {
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {

@@ -44,6 +44,7 @@ func ActivityRoutes(read func(ctx context.Context) (activity.Node, error), guard
 	return mountOnly("getNodeActivity", Options{Activity: read, Guard: guard, Logger: logger})
 }
 
+// mountOnly returns a function that adds only the route with the OpenAPI operation ID id.
 func mountOnly(id string, o Options) func(chi.Router) {
 	t := Table(o)
 	t.Routes = slices.DeleteFunc(t.Routes, func(r route.Route) bool { return r.ID != id })

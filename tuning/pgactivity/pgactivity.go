@@ -85,6 +85,7 @@ type statementKey struct {
 	text string
 }
 
+// waitEvent is the wait_event_type (kind) and the wait_event of a session. Both are empty if the session is not waiting.
 type waitEvent struct{ kind, event string }
 
 func (w waitEvent) String() string {
@@ -97,9 +98,9 @@ func (w waitEvent) String() string {
 // tally accumulates the samples.
 type tally struct {
 	samples int
-	waits   map[statementKey]map[waitEvent]int
-	lags    map[string]time.Duration // the longest lag of each standby
-	wal     []flushMark
+	waits   map[statementKey]map[waitEvent]int // how often each statement was seen with each wait event
+	lags    map[string]time.Duration           // the longest lag of each standby
+	wal     []flushMark                        // the primary's flush positions, oldest first
 }
 
 // flushMark is the primary's WAL flush position at a point in time.
@@ -109,7 +110,8 @@ type flushMark struct {
 }
 
 // recordLag updates a standby's longest lag. Besides flush_lag, it considers the age of the oldest unconfirmed WAL,
-// because flush_lag describes the last reply and stays low while a standby stalls.
+// because flush_lag describes the last reply and stays low while a standby stalls. lag is the standby's flush_lag, confirmed
+// is its flush LSN, and now is the primary's current flush position.
 func (t *tally) recordLag(name string, lag time.Duration, confirmed int64, now flushMark) {
 	t.wal = append(t.wal, now)
 	if i := slices.IndexFunc(t.wal, func(m flushMark) bool { return m.lsn > confirmed }); i >= 0 {

@@ -73,6 +73,7 @@ func (r Reader) diagnoseMissingStats(ctx context.Context) error {
 	return libraryNotLoadedError(loaded)
 }
 
+// libraryNotLoadedError says how to load pg_stat_statements. others is the current value of shared_preload_libraries.
 func libraryNotLoadedError(others string) error {
 	libraries := statementsLibrary
 	if others != "" {

@@ -105,7 +105,7 @@ func joinTokens(tokens []token) string {
 	return strings.Join(texts, " ")
 }
 
-// stripQualifiers returns the text of part without the table alias before the given columns.
+// stripQualifiers returns the text of part, a range of c's tokens, without the table alias before the tokens at the indexes columns.
 func (c condition) stripQualifiers(part []token, columns []int) string {
 	var b strings.Builder
 	from, at := c.tokens[0].start, part[0].start

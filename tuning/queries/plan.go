@@ -87,7 +87,7 @@ func (s Scan) readsSameTable(o Scan) bool {
 	return s.Alias == o.Alias && s.Schema == o.Schema && s.Table == o.Table
 }
 
-// usesIndex reports whether p reads the table of s through the index, and applies none of the conditions in without.
+// usesIndex reports whether p reads the table of s through the index, and applies none of the conditions listed in the argument without.
 func (p Plan) usesIndex(s Scan, index string, without []string) bool {
 	return slices.ContainsFunc(p.Scans, func(scan Scan) bool {
 		return s.readsSameTable(scan) && slices.Contains(scan.Indexes, index) &&

@@ -104,8 +104,9 @@ func (m Miss) Finding(s Statement, rewritten string, oldPlan, newPlan Plan) Find
 // have grown.
 const fullScanShare = 0.8
 
-// Likely reports whether real calls probably miss the index. pg_stat_statements shows constants and parameters alike,
-// so Likely decides by the number of blocks that the calls read.
+// Likely reports whether real calls of s probably fail to use the partial index. For a rewrite that replaces a parameter with a
+// constant (OneValue), the text cannot show that, because pg_stat_statements displays constants as parameters too. Likely then
+// decides by the number of blocks that the calls read. For all other rewrites it returns true.
 func (m Miss) Likely(s Statement, newPlan Plan) bool {
 	if m.worstMeaning() != OneValue {
 		return true
@@ -118,7 +119,8 @@ func (m Miss) Likely(s Statement, newPlan Plan) bool {
 	return i >= 0 && s.Blocks > slack*(newPlan.Scans[i].Rows+1)
 }
 
-// worstMeaning returns the most significant effect that any of the changes has on the result.
+// worstMeaning returns the most significant effect that any rewritten condition has on the statement's result: OneValue (equal
+// only for one parameter value), then NullsDiffer (different for NULLs), then Same.
 func (m Miss) worstMeaning() Meaning {
 	out := Same
 	for _, c := range m.Changes {

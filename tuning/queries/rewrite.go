@@ -10,9 +10,9 @@ const (
 	maxWindow   = 12 // maximum tokens in a condition on a boolean column
 )
 
-// Rewrites returns the candidate rewrites of a statement. There can be several, because the same text can occur in
-// several places with different meanings. There are none if a condition is not in the statement's text, for example
-// because it comes from a view. [Miss.Proven] identifies the right candidate.
+// Rewrites returns the candidate rewrites of a statement that would let it use the partial index that it narrowly misses. There
+// can be several, because the same text can occur in several places with different meanings. There are none if a condition is not
+// in the statement's text, for example because it comes from a view. [Miss.Proven] identifies the right candidate.
 func (m Miss) Rewrites(statement string) []string {
 	out := []string{statement}
 	for _, c := range m.Changes {
@@ -69,7 +69,7 @@ func (c Change) applyTo(statement string) []string {
 }
 
 // findEquivalentSpan finds the shortest expression around the column in tokens[first:end] that is equivalent to the
-// original condition.
+// original condition. The expression is tokens[from:to], and ok is false if there is none.
 func (c Change) findEquivalentSpan(tokens []token, first, end int) (from, to int, ok bool) {
 	for size := end - first; size <= maxWindow; size++ {
 		for from := max(0, end-size); from <= first && from+size <= len(tokens); from++ {

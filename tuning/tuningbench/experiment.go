@@ -65,7 +65,7 @@ func (s statementClient) do(ctx context.Context, n int) error {
 
 func (s statementClient) close() error { return s.conn.Close(context.Background()) }
 
-// newDialer returns the dialer for a variant, or for the empty request, on server s.
+// newDialer returns the function that connects a client for variant w to server s.
 func (e Experiment) newDialer(w Way, s *server) dialer {
 	if w.dial != nil {
 		return w.dial

@@ -19,7 +19,8 @@ func Names() []string {
 	return names
 }
 
-// Experiments returns all experiments. The last experiment tests the recommended settings.
+// Experiments returns all experiments. The last experiment tests the recommended settings, given as name=value. In each
+// experiment, A is the baseline variant, B is the change under test, and Judged is the percentile that decides the verdict.
 func Experiments(recommended []string) []Experiment {
 	return []Experiment{
 		partialIndexExperiment(), genericPlanExperiment(),

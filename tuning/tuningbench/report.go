@@ -70,7 +70,7 @@ func (m Millis) String() string {
 	return fmt.Sprintf("%.2f", time.Duration(m).Seconds()*1000) //nolint:mnd // milliseconds per second
 }
 
-// setVerdict derives Verdict, Helps and Summary from the effects.
+// setVerdict derives Verdict, Helps and Summary from the effects, which were measured in the given number of rounds.
 func (r *Result) setVerdict(rounds int) {
 	var e Effect
 	r.Verdict = TooLittle

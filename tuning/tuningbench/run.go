@@ -70,7 +70,7 @@ func run(ctx context.Context, o Options, experiments func(recommended []string) 
 	return report, nil
 }
 
-// target is a variant with the server and the dialer through which it is measured.
+// target is a variant of an experiment (a Way), with the server and the dialer through which it is measured.
 type target struct {
 	Way
 
@@ -109,7 +109,7 @@ func (b bench) runExperiment(ctx context.Context, e Experiment) (result Result, 
 	return b.runRounds(ctx, e, targets)
 }
 
-// runRounds measures an empty request, A and B in turn, and evaluates the samples.
+// runRounds measures an empty request (the latency floor), variant A and variant B in turn, and evaluates the samples.
 func (b bench) runRounds(ctx context.Context, e Experiment, targets [sides]target) (Result, error) {
 	total := b.Each
 	if e.Long {

@@ -47,7 +47,7 @@ func phaseLength(total time.Duration, rounds int) time.Duration {
 type arrivals struct {
 	rate     float64 // requests per second
 	duration time.Duration
-	batch    int // the number of earlier batches, which offsets the request numbers
+	batch    int // selects the request numbers, which start at batch × count and seed the statements' arguments
 }
 
 // withBatch returns the schedule for batch n. Different batches have different request numbers.

@@ -29,7 +29,8 @@ type installation struct {
 
 const template = "template" // name of the initialized data directory that each server copies
 
-// install creates a working directory in dir, or in the temporary directory, and runs initdb there.
+// install creates a working directory in dir, or in the temporary directory, and runs initdb there. bin is the directory of
+// the PostgreSQL binaries, and user is the OS user that runs them if this process is root.
 func install(dir, bin, user string) (*installation, error) {
 	cred, err := osuser.Credential(user)
 	if err != nil {

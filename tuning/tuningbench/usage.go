@@ -17,6 +17,7 @@ type usageTotals struct {
 	late, scheduled time.Duration // the time by which the phases overran, and their scheduled duration
 }
 
+// add adds one phase, which is a period of load on one variant, with its resource usage more, its latencies m and its schedule a.
 func (u *usageTotals) add(more usageTotals, m measurement, a arrivals) {
 	u.wal += more.wal
 	u.temp += more.temp
@@ -85,7 +86,7 @@ func (s *server) readUsage(ctx context.Context) (u usageTotals, err error) {
 	return u, conn.QueryRow(ctx, fmt.Sprintf(usageSQL, pgfacts.WriterSQL(conn))).Scan(&u.wal, &u.temp, &u.updates, &u.hot, &u.checkpoints)
 }
 
-// measurePhase measures one phase on new connections.
+// measurePhase sends the requests of schedule a on new connections, and returns their latencies and the resources that they used.
 func (l target) measurePhase(ctx context.Context, a arrivals) (m measurement, u usageTotals, err error) {
 	var before usageTotals
 	if l.server != nil {

@@ -97,8 +97,8 @@ func rank(p float64, total int) int {
 	return max(1, int(math.Ceil(p*float64(total)-rounding)))
 }
 
-// estimateEffects returns the effect at each percentile for which there are enough requests. Every side needs samples
-// in every round.
+// estimateEffects returns the effect at each percentile for which there are enough requests. samples holds the latencies of the
+// empty request, of A and of B. Each of the three needs samples in every round.
 //
 // The confidence intervals come from a block bootstrap. It resamples whole rounds, with A and B paired, because
 // requests within a round are not independent.

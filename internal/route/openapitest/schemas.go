@@ -152,6 +152,7 @@ func (g *generator) refineFields(s *jsonschema.Schema, t reflect.Type, c comment
 	}
 }
 
+// refineProperty applies a field's comment c and the options of its jsonschema tag to the field's schema s.
 func (g *generator) refineProperty(s *jsonschema.Schema, t reflect.Type, options []string, c comment) *jsonschema.Schema {
 	nullable := slices.Contains(options, "nullable") && len(s.OneOf) > 0
 	if nullable {
@@ -180,6 +181,7 @@ func (g *generator) refineProperty(s *jsonschema.Schema, t reflect.Type, options
 	return s
 }
 
+// overrideKeywords applies the JSON Schema keywords of the openapi:schema directive in c, if there is one, to s.
 func (g *generator) overrideKeywords(s *jsonschema.Schema, c comment) {
 	keywords, ok := c.directives["schema"]
 	if !ok {

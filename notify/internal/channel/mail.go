@@ -58,8 +58,8 @@ func newMailClient(ctx context.Context, r notify.Receiver, password string) (*ma
 		}
 	}
 	options := []mail.Option{mail.WithPort(number), mail.WithTimeout(Timeout), mail.WithTLSConfig(tlsConfig), mail.WithoutNoop(), mail.WithoutRset()}
-	// Many servers offer CRAM-MD5 or SCRAM but cannot verify them, and the library tries only one mechanism. It chooses
-	// among the others only if the server offers none of these.
+	// Prefer PLAIN and LOGIN. Many servers offer CRAM-MD5 or SCRAM but cannot verify them, and the library tries only one
+	// mechanism. It chooses another mechanism only if the server offers neither PLAIN nor LOGIN.
 	auth := mail.WithOpportunisticSMTPAuth(mail.SMTPAuthPlain, mail.SMTPAuthLogin)
 	switch r.TLS {
 	case "implicit":

@@ -65,6 +65,7 @@ func (c *codecs) decompress(codec format.CompressionCodec, dst, src []byte) erro
 	return fmt.Errorf("the compression codec %s (%d) %w", codec, int32(codec), ErrUnsupported)
 }
 
+// checkSize returns errPageSize if a decompression ended early or yielded n bytes instead of len(dst). Otherwise it returns err.
 func checkSize(n int, dst []byte, err error) error {
 	if errors.Is(err, io.EOF) || err == nil && n != len(dst) {
 		return errPageSize

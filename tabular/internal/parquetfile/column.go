@@ -16,8 +16,8 @@ import (
 // Leaf describes a column of the schema.
 type Leaf struct {
 	Type                         format.Type
-	Length                       int32 // the length of a FIXED_LEN_BYTE_ARRAY
-	MaxRepetition, MaxDefinition uint64
+	Length                       int32  // the length of a FIXED_LEN_BYTE_ARRAY
+	MaxRepetition, MaxDefinition uint64 // the column's highest repetition level and definition level
 }
 
 // Width returns the length of each value in bytes, or 0 if the length varies or the type is invalid.
@@ -40,13 +40,13 @@ func (l Leaf) Width() uint64 {
 
 // Column is a cursor on the entries of one leaf, within one row group.
 type Column struct {
-	Done                   bool // the row group has no more entries, and the levels are 0
-	Repetition, Definition uint64
+	Done                   bool   // the row group has no more entries, and the levels are 0
+	Repetition, Definition uint64 // the repetition level and the definition level of the current entry
 	Value                  []byte // the value in PLAIN form, if Definition is at its maximum; valid until Advance
 
 	file  *File
 	leaf  Leaf
-	width uint64
+	width uint64 // bytes per value; 0 if the length varies
 
 	codec               format.CompressionCodec
 	offset              int64 // file offset of the next page

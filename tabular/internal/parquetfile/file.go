@@ -46,13 +46,13 @@ type RowGroup struct {
 // Chunk describes one column of a row group.
 type Chunk struct {
 	Metadata  ChunkMetadata `thrift:"3,optional"`
-	Encrypted []byte        `thrift:"9,optional"`
+	Encrypted []byte        `thrift:"9,optional"` // the encrypted metadata; empty unless the column is encrypted
 }
 
 // ChunkMetadata locates the pages of a chunk.
 type ChunkMetadata struct {
 	Codec            format.CompressionCodec `thrift:"4,required"`
-	Values           int64                   `thrift:"5,required"`
+	Values           int64                   `thrift:"5,required"` // number of entries, including nulls
 	UnpackedBytes    int64                   `thrift:"6,required"`
 	DataOffset       int64                   `thrift:"9,required"`
 	DictionaryOffset int64                   `thrift:"11,optional"`

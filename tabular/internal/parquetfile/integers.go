@@ -27,11 +27,11 @@ func (c *cursor) readUpTo(n uint64) []byte { return c.readBytes(min(n, uint64(le
 type runDecoder struct {
 	cursor
 
-	width    uint64
+	width    uint64 // bits per value
 	count, i uint64 // the length of the run, and the position in the run
-	isPacked bool
+	isPacked bool   // the current run is bit-packed, as opposed to one repeated value
 	packed   []byte
-	repeated uint64
+	repeated uint64 // the value of a run that is not bit-packed
 }
 
 func newRunDecoder(data []byte, width uint64) runDecoder {
@@ -59,13 +59,13 @@ func (d *runDecoder) next() uint64 {
 type deltaDecoder struct {
 	cursor
 
-	miniblocks, miniblockSize uint64
+	miniblocks, miniblockSize uint64 // miniblocks per block, and values per miniblock
 	left                      uint64 // values that remain, including the first
-	started                   bool
-	value, minDelta           uint64
+	started                   bool   // the first value, which the header holds, has been returned
+	value, minDelta           uint64 // the last value, and the smallest delta of the current block
 	widths                    []byte // bit widths of the block's unread miniblocks
 	packed                    []byte // the current miniblock
-	width, i                  uint64
+	width, i                  uint64 // the bit width of the current miniblock, and the position in it
 }
 
 func newDeltaDecoder(data []byte) *deltaDecoder {

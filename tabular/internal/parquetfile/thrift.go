@@ -93,7 +93,7 @@ func (c *cursor) readZigzag() uint64 {
 type thriftScanner struct {
 	cursor
 
-	structs uint64
+	structs uint64 // total number of structures in all lists so far
 }
 
 func (s *thriftScanner) skipValue(kind uint64, depth int) {
