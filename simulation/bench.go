@@ -19,7 +19,8 @@ type BenchOptions struct {
 	Rounds int
 }
 
-// Bench measures the latency of a ready cluster under steady load, and then the write pauses during repeated faults.
+// Bench measures the latency of a healthy cluster under steady load, and then the write pauses during repeated faults. A write
+// pause is the longest time in which no new assignment was acknowledged.
 func Bench(ctx context.Context, c *localcluster.Cluster, o BenchOptions) (Report, error) {
 	return Drive(ctx, c, o.Options, func(ctx context.Context, s *Session) error {
 		s.Say("sending %g assignment requests per second, and half as many exposures and purchases", o.Rate)

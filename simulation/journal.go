@@ -38,7 +38,7 @@ type journal struct {
 	inconsistentUnits map[int]struct{} // units that received two treatments of one experiment
 	changed           int              // responses that contradict an earlier response
 	violations        []string         // descriptions of the first violations
-	calls             []Call           // all observations, in order of arrival
+	calls             []Call           // every observed treatment and exposure time, in order of arrival
 	enrolments        []time.Time      // when each new unit's first assignment was acknowledged
 }
 

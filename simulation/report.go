@@ -28,9 +28,9 @@ type Report struct {
 	Import     *ImportSpeed    `json:"import,omitempty"`
 	Allocation []Allocation    `json:"allocation"`
 	Complaints []string        `json:"complaints,omitempty"` // descriptions of the first failures and violations
-	Calls      []Call          `json:"-"`                    // all observations of write-once values
+	Calls      []Call          `json:"-"`                    // every observed treatment and exposure time, for the linearizability check
 	MayFail    bool            `json:"-"`                    // failed requests are not a violation
-	History    error           `json:"-"`                    // the result of the checks in package history
+	History    error           `json:"-"`                    // the consistency violations that package history found; nil if none
 }
 
 // Acknowledged counts the writes that the service has acknowledged.
@@ -122,6 +122,7 @@ func (s *Session) buildReport(ctx context.Context) (Report, error) {
 // floorStream names the stream of empty requests, whose latency is the machine's noise floor.
 const floorStream = "floor (/healthz)"
 
+// windows returns the time interval of each injected fault, including the recovery.
 func (s *Session) windows() []window {
 	out := make([]window, len(s.disturbances))
 	for i, d := range s.disturbances {

@@ -93,7 +93,7 @@ func (r Report) writeLatency(b *strings.Builder) {
 		r.AboveFloor, targetAboveFloor)
 }
 
-// FaultLines returns one summary line for each disturbance, in the format that make faults parses.
+// FaultLines returns one summary line for each injected fault, in the format that make faults parses.
 func (r Report) FaultLines() []string {
 	outcome := "ok"
 	if err := r.Err(); err != nil {

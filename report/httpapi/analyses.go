@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
+// analyzer computes daily report histories, time series, holdout reports and power analyses.
 type analyzer interface {
 	History(ctx context.Context, experimentKey string, q content.HistoryQuery) (content.History, error)
 	Series(ctx context.Context, q content.SeriesQuery) (content.Series, error)

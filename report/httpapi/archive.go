@@ -42,6 +42,7 @@ func archiveRoutes(a report.Archive) []route.Route {
 	}}
 }
 
+// archiveServer adapts the event archive to HTTP handlers. A part is a numbered range of the event table's blocks.
 type archiveServer struct{ report.Archive }
 
 func (s archiveServer) plan(r *route.Request) (months.Plan, error) {

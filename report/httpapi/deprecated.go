@@ -38,6 +38,7 @@ func (build defaultBuilder) ReportWith(ctx context.Context, key string, _ report
 	return build(ctx, key)
 }
 
+// listSupported returns the result of listRoutes if reporter implements the interface I, and otherwise nil.
 func listSupported[I any](reporter any, listRoutes func(I) []route.Route) []route.Route {
 	if implementation, ok := reporter.(I); ok {
 		return listRoutes(implementation)

@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
+// annotator stores the notes that users attach to experiments.
 type annotator interface {
 	Notes(ctx context.Context, experimentKey string) (content.Notes, error)
 	PutNote(ctx context.Context, experimentKey string, n content.Note) (content.Note, error)

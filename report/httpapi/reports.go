@@ -30,6 +30,8 @@ func reportRoutes(b reportBuilder) []route.Route {
 	}}
 }
 
+// summarizer describes reports briefly. A Gist is a short summary of a report. A Preview estimates how long a report
+// takes, and lists its possible breakdowns.
 type summarizer interface {
 	Preview(ctx context.Context, experimentKey string, s content.Settings) (content.Preview, error)
 	Gist(ctx context.Context, experimentKey string) (content.Gist, error)
@@ -57,6 +59,7 @@ func summaryRoutes(s summarizer) []route.Route {
 	}}
 }
 
+// maintainer lists events with extreme values, and rebuilds the incremental aggregates ("sums") of a run.
 type maintainer interface {
 	Outliers(ctx context.Context, q content.OutlierQuery) (content.Outliers, error)
 	RebuildSums(ctx context.Context, experimentKey string) error

@@ -26,7 +26,7 @@ const (
 	checkInterval       = 10 * time.Second
 	reportInterval      = time.Minute // between two reports of an experiment that has units
 	restFactor          = 20          // the task rests this many times as long as its reports took
-	maxGaugeExperiments = 200
+	maxGaugeExperiments = 200         // at most this many running experiments get a Prometheus gauge
 )
 
 // Options configures the task. Only [Run] needs Here and Logger. All other fields are always required.

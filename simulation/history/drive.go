@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// Drive is like simulation.Drive, but also runs a Ledger. The violations that the ledger and WriteOnce find are stored
-// in Report.History.
+// Drive runs script on a cluster under load, like simulation.Drive, while a Ledger writes directly to every PostgreSQL server.
+// Lost or misordered ledger commits, and responses that are not linearizable, are reported in Report.History.
 func Drive(ctx context.Context, c *localcluster.Cluster, o simulation.Options, script func(context.Context, *simulation.Session) error) (simulation.Report, error) {
 	ledger, err := OpenLedger(ctx, c, int64(o.Seed)) //nolint:gosec // the value only distinguishes runs
 	if err != nil {

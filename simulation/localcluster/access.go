@@ -126,7 +126,7 @@ func (cr *credentials) flags(id pgcluster.NodeID) []string {
 	return []string{"--tls-dir", filepath.Join(cr.dir, tlsDir, string(id)), "--tokens", filepath.Join(cr.dir, tokensFile)}
 }
 
-// tokenBatch is one generation of tokens, keyed by the name of the role set. All token names end in suffix.
+// tokenBatch holds the tokens that were created together, keyed by the name of the role set. All token names end in suffix.
 type tokenBatch struct {
 	suffix string
 	tokens map[string]string

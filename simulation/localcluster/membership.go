@@ -17,7 +17,7 @@ import (
 
 // Newcomer configures a node that will be added to the cluster.
 type Newcomer struct {
-	Tags  []string // see pgcluster.Member.WithTags
+	Tags  []string // the member's tags, in the format of pgcluster.Member.WithTags
 	Host  *Host    // nil for loopback, in which case all other nodes must be on loopback too
 	Flags []string // extra flags of xpd run
 

@@ -21,7 +21,8 @@ const (
 // run of the experiment starts within that time, the exposure may be lost.
 const maxDeliveryDelay = 2 * time.Minute
 
-// Saw records that a Recorder accepted a user's exposures. Only treatments with the reason "assigned" are tracked.
+// Saw records that a client.Recorder accepted the exposures of user p to the treatments seen. Only treatments with the reason
+// "assigned" are tracked.
 func (j *Judge) Saw(p world.Person, seen []client.Treatment, at time.Time) {
 	u := j.unitOf(p.User, p.Family)
 	for _, t := range seen {

@@ -95,7 +95,7 @@ type Judge struct {
 	units            map[client.Unit]*unit
 	holdouts         map[string]int     // holdout size out of world.SlotCount, by domain
 	draws            *Draws             // the bucketing results, for the statistical tests
-	flushes          map[string][]flush // by Shop.Name
+	flushes          map[string][]flush // when each SDK process's local assignments were known to be stored, by Shop.Name
 	maxDefinitionAge time.Duration      // the greatest observed age of an SDK process's definitions
 
 	// Checked counts the comparisons of each check.
@@ -115,7 +115,7 @@ type layer struct{ unitType, domain string }
 
 const maxFound = 5
 
-// New returns a Judge for a world with the initial state o.
+// New returns a Judge for the simulated workload w, whose initial layers, domains, segments and testers are in o.
 func New(w world.World, o world.Opening) *Judge {
 	j := &Judge{
 		start: w.Start, layers: map[string]layer{}, segments: map[string]map[string]bool{}, testers: map[string]map[client.Unit]string{},

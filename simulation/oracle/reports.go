@@ -23,7 +23,7 @@ type totals struct {
 // totalsKey identifies the treatment and the currency of an aggregate.
 type totalsKey struct{ treatment, currency string }
 
-// Report checks a report against a naive computation from the acknowledged data. Call it after Finish.
+// Report checks a report against a naive computation from the acknowledged data. Call it after Finish has checked the stored rows.
 func (j *Judge) Report(r content.Report) {
 	e := j.histories[r.Experiment].last
 	assigned, exposed := map[string]int64{}, map[string]int64{}

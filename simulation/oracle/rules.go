@@ -13,8 +13,8 @@ import (
 
 // responseCheck validates one response against the unit's history and the experiment version in the response.
 type responseCheck struct {
-	j        *Judge
-	q        Question
+	j        *Judge   // the test oracle
+	q        Question // the request that the response belongs to
 	unit     *unit
 	version  *version
 	previous *observation // the unit's earlier treatment in the current run, or nil

@@ -16,7 +16,8 @@ type slotConstraints struct {
 	by       []observation // the observations that narrowed the set
 }
 
-// inferSlot derives a constraint on the unit's slot from a response that did not enroll the unit.
+// inferSlot derives a constraint on the unit's traffic slot from the response s, which used the experiment version e and did
+// not enroll the unit.
 func (j *Judge) inferSlot(u *unit, e *version, s observation) {
 	if !e.isLive() {
 		return
@@ -57,8 +58,8 @@ func (j *Judge) constrainSlot(u *unit, e *version, slots world.Slots, s observat
 	c.possible = remaining
 }
 
-// recordTrafficDraws records, for the statistical tests, whether a new unit fell into each experiment's slots or into a
-// holdout. Returning units are not used, because their history would bias the sample.
+// recordTrafficDraws records bucketing results ("draws") for the statistical tests: whether a new unit fell into each experiment's
+// slots or into a holdout. Returning units are not used, because their history would bias the sample.
 func (j *Judge) recordTrafficDraws(q Question, u *unit, got []client.Treatment) {
 	for _, treatment := range got {
 		s := j.histories[treatment.Experiment]

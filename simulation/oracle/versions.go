@@ -40,6 +40,7 @@ func (e *version) mayBeCurrent(at time.Time) bool {
 // hasState compares the state as a string, to stay independent of package experiment.
 func (e *version) hasState(state string) bool { return string(e.State) == state }
 
+// isLive reports whether the experiment is running or paused in this version.
 func (e *version) isLive() bool { return e.hasState("running") || e.hasState("paused") }
 
 // keepsAssignments reports whether enrolled units keep their treatments in this version.

@@ -14,7 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// setUp creates the world's initial state, before the first visit.
+// setUp creates the layers, domains and experiments that exist before the first visit. It returns the Experimenter, which
+// generates the later edits of the experiments.
 func (sim *runner) setUp(ctx context.Context) (*world.Experimenter, error) {
 	targets := sim.admin.Targets()
 	free, err := freeSlots(ctx, targets)

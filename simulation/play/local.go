@@ -148,8 +148,8 @@ func (sim *runner) closeLocalShops(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// visitLocally performs a visit with local evaluation. A duplicated request also goes to the next application or to a
-// node.
+// visitLocally performs a visit with local evaluation. A request that is marked Twice is also sent, at the same time, to the
+// next application or to a node.
 func (sim *runner) visitLocally(ctx context.Context, v world.Visit) {
 	turn := v.Person.No/3 + v.No
 	s := sim.local[turn%len(sim.local)]

@@ -21,7 +21,7 @@ const (
 	maxInFlight = 500
 	// minEditInterval is the minimum time between two edits, so that each edit can reach every node.
 	minEditInterval  = 700 * time.Millisecond
-	maxEdits         = 200
+	maxEdits         = 200 // limits the number of experiment edits in one simulation
 	progressInterval = 10 * time.Second
 )
 
@@ -35,7 +35,7 @@ type Options struct {
 	Cluster *localcluster.Cluster // the cluster to inject faults into; nil disables node faults
 	Faults  int                   // the number of node faults, spread evenly over the simulation
 
-	Shops *Shops // nil disables local evaluation
+	Shops *Shops // the application processes that use local evaluation; nil disables local evaluation
 }
 
 // runner holds the state of a running simulation.
@@ -211,7 +211,7 @@ func (sim *runner) reportProgress(timeLimit context.Context) {
 	}
 }
 
-// countRequest counts a request and records its failure, if any. A request that this process canceled is not a failure.
+// countRequest counts a request, whether it was retried, and its failure, if any. A request that this process canceled is not a failure.
 func (sim *runner) countRequest(operation string, retried bool, err error) {
 	sim.mu.Lock()
 	defer sim.mu.Unlock()

@@ -28,7 +28,7 @@ type Report struct {
 	Edits  map[string]int `json:"edits"`  // counts for "made" and "refused"
 	Faults map[string]int `json:"faults"` // counts by fault name
 
-	Latest     float64            `json:"latest_edit_seconds"` // the longest time for which a replaced version was still used
+	Latest     float64            `json:"latest_edit_seconds"` // the longest use of a replaced experiment version, in seconds
 	Checked    map[string]int     `json:"checked"`             // comparisons, by check
 	Wrong      map[string]int     `json:"wrong"`               // violations, by check
 	Tests      []oracle.Test      `json:"tests"`               // statistical tests

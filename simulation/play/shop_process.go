@@ -38,6 +38,7 @@ func ServeShop(ctx context.Context, c *client.Client, o local.Options, in io.Rea
 	return nil
 }
 
+// pipes combines the two directions of a connection into an io.ReadWriteCloser.
 type pipes struct {
 	io.Reader
 	io.Writer
@@ -72,6 +73,8 @@ func (c *shopService) Ask(q client.Question, out *ShopAnswer) (err error) {
 	before := c.shop.Status()
 	out.Answer, err = c.shop.Ask(ctx, q)
 	after := c.shop.Status()
+	// Heard is the time up to which the SDK knew the stored data, Lapsed means that its lease had expired, and Asked that it
+	// forwarded a request to a node.
 	out.Shop = oracle.Shop{Heard: now.Add(-before.Age), Stored: after.Stored, Lapsed: before.Age+time.Since(now) >= c.lease, Asked: after.Asked > before.Asked}
 	return err
 }

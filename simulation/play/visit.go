@@ -70,7 +70,7 @@ func (sim *runner) requestTreatments(ctx context.Context, c *client.Client, v wo
 	return got.Treatments
 }
 
-// buildRequest returns the request to send, and its description for the oracle.
+// buildRequest returns the treatment request to send (a client.Question), and its description for the oracle.
 func (sim *runner) buildRequest(v world.Visit, a world.Ask) (client.Question, oracle.Question) {
 	q := client.Question{Unit: v.Person.User, Attributes: a.Attributes.Map(), Experiments: sim.selectExperiments(a.Some)}
 	if a.Device {
@@ -161,6 +161,7 @@ func (sim *runner) sendEvents(ctx context.Context, c *client.Client, v world.Vis
 	}
 }
 
+// eventOf converts a generated event to the client's format. seen is the time of the visit's exposure.
 func eventOf(v world.Visit, e world.Event, seen time.Time) client.Event {
 	return client.Event{
 		ID: e.ID, Unit: v.Person.User, Type: e.Type, OccurredAt: seen.Add(e.After),

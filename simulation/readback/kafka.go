@@ -16,7 +16,7 @@ import (
 )
 
 // Kafka reads a topic from its beginning to its current end. Content.Through is the export offset of the partition that is
-// furthest behind.
+// furthest behind, and Content.Whole reports whether that partition has the complete backfill.
 func Kafka(ctx context.Context, brokers []string, topic string) (Content, error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics(topic))
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 
 func baseTime() time.Time { return time.Date(2026, 3, 1, 23, 59, 0, 1000, time.UTC) }
 
-// Batch returns a batch with the given records, in an arbitrary generation (7) of the export stream. Its offset is that of the last record.
+// Batch returns a batch with the given records, in an arbitrary generation (7) of the export stream. An export offset consists
+// of a generation and a position within it. The batch has the offset of its last record, and marks the backfill as complete.
 func Batch(records ...pipeline.Record) pipeline.Batch {
 	through := pipeline.Place{Generation: 7, Position: records[len(records)-1].Position()}
 	return pipeline.Batch{ID: fmt.Sprintf("7-%013d", through.Position), Day: baseTime(), Records: records, Through: through, Whole: true}

@@ -20,7 +20,7 @@ type Webhook struct {
 
 	mu       sync.Mutex
 	records  []pipeline.Record
-	progress checkpoint
+	progress checkpoint // the highest export offset (Place) received, and whether the backfill is complete (Whole)
 }
 
 // Content returns the data that h has received so far.

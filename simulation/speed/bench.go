@@ -23,8 +23,8 @@ import (
 
 // Options configures the load and the duration of the benchmarks.
 type Options struct {
-	Rate     float64 // requests per second
-	Mix      Mix
+	Rate     float64       // requests per second
+	Mix      Mix           // the share of each kind of request
 	Each     time.Duration // the duration of each measurement
 	Seed     uint64
 	Progress io.Writer
@@ -36,15 +36,15 @@ type Report struct {
 	Rate    float64 `json:"rate"`
 	Mix     Mix     `json:"mix"`
 
-	Idle       []Idle      `json:"idle,omitempty"`
-	IdleFloor  float64     `json:"idle_floor_processors,omitempty"`
-	Runs       []Run       `json:"runs,omitempty"`
-	Table      []Row       `json:"table,omitempty"`
-	Tail       *Tail       `json:"slowest_thousandth,omitempty"`
-	Curves     []Curve     `json:"curves,omitempty"`
-	Statements []Statement `json:"statements,omitempty"`
-	Bytes      []Bytes     `json:"bytes,omitempty"`
-	Growth     []Size      `json:"growth,omitempty"`
+	Idle       []Idle      `json:"idle,omitempty"`                  // the resource usage of nodes without load
+	IdleFloor  float64     `json:"idle_floor_processors,omitempty"` // the share of a CPU that wakeups alone cost on this machine
+	Runs       []Run       `json:"runs,omitempty"`                  // xpd's latency compared with that of empty requests
+	Table      []Row       `json:"table,omitempty"`                 // latency and throughput of each compared service
+	Tail       *Tail       `json:"slowest_thousandth,omitempty"`    // the breakdown of the slowest 0.1 % of requests
+	Curves     []Curve     `json:"curves,omitempty"`                // latency at increasing request rates
+	Statements []Statement `json:"statements,omitempty"`            // statistics of the SQL statements
+	Bytes      []Bytes     `json:"bytes,omitempty"`                 // storage size per row
+	Growth     []Size      `json:"growth,omitempty"`                // latency by the number of stored assignments
 }
 
 // Bench measures one cluster.

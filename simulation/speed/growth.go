@@ -22,8 +22,8 @@ const growthRuns = 9
 type Size struct {
 	Assignments int               `json:"assignments"`
 	Runs        []Run             `json:"runs"`
-	P99         simulation.Millis `json:"p99_ms"` // the median of the runs
-	EmptyP99    simulation.Millis `json:"empty_p99_ms"`
+	P99         simulation.Millis `json:"p99_ms"`                // the median of the runs
+	EmptyP99    simulation.Millis `json:"empty_p99_ms"`          // the same for empty requests, which measure the machine's noise
 	WAL         float64           `json:"wal_bytes_per_request"` // measured after a checkpoint, when the WAL volume is highest
 	Memory      int64             `json:"xpd_resident_bytes"`    // the maximum over all nodes
 }

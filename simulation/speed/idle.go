@@ -49,7 +49,7 @@ func (b *Bench) Idle(ctx context.Context) ([]Idle, error) {
 		defer conns[i].Close(context.WithoutCancel(ctx))
 	}
 	results := make([]Idle, len(members))
-	// Read the counters twice. Subtracting the first reading (sign -1) from the second gives the usage during b.Each.
+	// Read the counters twice. Subtracting the first reading (sign -1) from the second gives the usage during the measurement.
 	for _, step := range []struct {
 		wait time.Duration
 		sign float64

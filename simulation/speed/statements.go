@@ -28,7 +28,7 @@ type Statement struct {
 	Rows   float64 `json:"rows_per_call"`
 	Mean   float64 `json:"mean_ms"` // includes planning
 	Max    float64 `json:"max_ms"`
-	Longer int     `json:"calls_above_3_ms"`
+	Longer int     `json:"calls_above_3_ms"` // the number of calls that took longer than 3 ms
 }
 
 // statementsSQL selects only statements with more than $1 calls, to exclude xpd's background queries, which run a few

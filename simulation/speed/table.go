@@ -21,12 +21,12 @@ const (
 type Row struct {
 	Name    string             `json:"name"`
 	Latency simulation.Latency `json:"latency"`
-	// New and Returning are the maximum throughput in requests per second, as the median of the rounds.
+	// New and Returning are the maximum requests per second for new and for returning units, as the median of the rounds.
 	New       float64 `json:"new_per_second"`
 	Returning float64 `json:"returning_per_second"`
 }
 
-// Table measures empty requests, the baseline services and xpd in alternating rounds.
+// Table measures empty requests, the services with which xpd is compared, and xpd in alternating rounds.
 func (b *Bench) Table(ctx context.Context) ([]Row, error) {
 	b.logf("Measuring each service at %g requests per second, and at its maximum throughput …", b.Rate)
 	callers := b.allCallers()

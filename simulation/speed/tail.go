@@ -32,8 +32,8 @@ type Tail struct {
 	Slowest []Slow             `json:"requests"` // the slowest first
 }
 
-// Slow is the latency breakdown of one request, in the categories of pgctl top. The queueing time is reported
-// separately, as Turn.
+// Slow is the latency breakdown of one request. Took is the total latency, and Turn is the time spent in xpd's request
+// queue. Parts divides the rest among the categories of pgctl top, such as network and CPU.
 type Slow struct {
 	Took  simulation.Millis                   `json:"took_ms"`
 	Turn  simulation.Millis                   `json:"turn_ms"`

@@ -26,7 +26,7 @@ const (
 	buyRateOther     = 0.005
 )
 
-// Models returns the name of one model of each kind, with the control first.
+// Models returns the name of one recommendation model of each kind, with the control first.
 func Models() []string {
 	return []string{client.ModelMostPopular, client.ModelBoughtTogether, client.ModelALS}
 }
@@ -34,8 +34,8 @@ func Models() []string {
 // Shown is the result of Demo.
 type Shown struct {
 	Models []client.Model         `json:"models"`
-	Sample client.Recommendations `json:"sample"`
-	Likes  string                 `json:"likes"` // the preferred categories of the customer in Sample
+	Sample client.Recommendations `json:"sample"` // the recommendations for the first customer
+	Likes  string                 `json:"likes"`  // the preferred categories of the customer in Sample
 	Report content.Report         `json:"report"`
 }
 

@@ -66,6 +66,7 @@ func (p *plan) openTreatments() []int {
 	return out
 }
 
+// closeTreatment sets a treatment's weight to 0, so that it enrolls no new units.
 func (e *Experimenter) closeTreatment(p *plan, _ time.Duration) (Edit, bool) {
 	open := p.openTreatments()
 	if !p.state.Live() || len(open) < 2 {
@@ -102,6 +103,7 @@ func (e *Experimenter) addTreatment(p *plan, _ time.Duration) (Edit, bool) {
 	return e.revise(p, d, "adds treatment %s to %s", next.Key, p.Key)
 }
 
+// retarget removes the experiment's targeting rule, or adds a random rule if there is none.
 func (e *Experimenter) retarget(p *plan, _ time.Duration) (Edit, bool) {
 	if !p.state.Live() {
 		return Edit{}, false
@@ -191,8 +193,9 @@ func (e *Experimenter) stopWithOutcome(p *plan) Edit {
 	return edit
 }
 
-// The remaining actions generate edits that the service must reject. They do not change any plan.
+// The remaining actions generate edits that the service must reject. They do not change the Experimenter's models.
 
+// tryTakenSlot creates an experiment in a traffic slot that p already owns.
 func (e *Experimenter) tryTakenSlot(p *plan, _ time.Duration) (Edit, bool) {
 	if !p.ownsSlots() || Slots(p.Slots).Size() == 0 {
 		return Edit{}, false

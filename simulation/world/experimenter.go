@@ -16,10 +16,10 @@ type Do uint8
 
 // Kinds of edit.
 const (
-	Create Do = iota + 1
-	Revise
-	Move // a state transition, given by Edit.Step
-	Stop // a stop, with Edit.Outcome
+	Create Do = iota + 1 // creates a draft from Edit.Definition
+	Revise               // replaces the definition with Edit.Definition
+	Move                 // a state transition, given by Edit.Step
+	Stop                 // a stop, with Edit.Outcome
 )
 
 // Edit is one change of an experiment. Some edits are deliberately invalid; see Refused.
@@ -104,7 +104,7 @@ func (e *Experimenter) create(d client.Definition) Edit {
 	return Edit{Do: Create, Key: d.Key, Definition: d, Text: fmt.Sprintf("creates %s with %d slots", d.Key, Slots(d.Slots).Size())}
 }
 
-// revise replaces the definition of p.
+// revise replaces the definition of p and returns the edit, whose Text is built from format and args. The bool is always true.
 func (e *Experimenter) revise(p *plan, d client.Definition, format string, args ...any) (Edit, bool) {
 	p.edits++
 	d.Description = fmt.Sprintf("edit %d", p.edits) // makes every version distinct

@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Opening is the initial state of a world, before the first visit.
+// Opening is the initial state of a world (a simulated workload), before the first user visits.
 type Opening struct {
 	Domains  []experiment.Domain
 	Segments []Segment
@@ -33,8 +33,8 @@ type Tester struct {
 // holdout is the size of the domain's holdout, out of SlotCount.
 const holdout = 1500
 
-// Opening returns the initial state, and the Experimenter that continues from that state. The argument free lists the
-// slots of the root domain "everyone" that the world may use for its own domain.
+// Opening returns the initial state, and the Experimenter that generates later edits of the experiments. The argument free
+// lists the slots of the root domain "everyone" that the world may use for its own domain.
 func (w World) Opening(free Slots) (Opening, *Experimenter) {
 	e := &Experimenter{w: w, rng: w.rng(streamEdits, 0)}
 	key := func(name string) string { return w.Name() + "-" + name }

@@ -37,7 +37,7 @@ func (a aggregator) segmentedSQL(q *eventsql.Query) string {
 	) told USING (unit_key)`
 }
 
-// addMembers inserts the scope's units into kept_unit and adds them to kept_count.
+// addMembers inserts the units that a.events selects into kept_unit and adds them to kept_count.
 func (a aggregator) addMembers(ctx context.Context) error {
 	q := a.events.Query()
 	members := a.segmentedSQL(q)
@@ -96,7 +96,7 @@ func incrementColumnsSQL(columns []string) string {
 	return strings.Join(set, ", ")
 }
 
-// totalColumns returns the columns of eventsql.UnitsSQL for m.
+// totalColumns returns the comma-separated names of the columns that hold a unit's totals for m, as in eventsql.UnitsSQL.
 func totalColumns(m experiment.Metric) string {
 	columns := `unit_key, treatment, currency, acted, counted, value,
 	` + eventsql.EachTally(`@`)

@@ -51,7 +51,7 @@ func refuseUntilRestored(ctx context.Context, v eventsql.View, e experiment.Expe
 		problem, names, months.Name(since), months.Name(e.Run.StoppedAt))}
 }
 
-// ArchivedPValues returns the stored p-values of the goals that have no aggregates, if the run's events have been archived.
+// ArchivedPValues returns the stored p-values (spec.Lost) of the goals without aggregates, if the run's events have been archived.
 func (k *Sums) ArchivedPValues() []stats.Number {
 	if !k.EventsArchived {
 		return nil

@@ -100,7 +100,7 @@ func (k Keeper) prepareRuns(ctx context.Context) (runs map[int32]trackedRun, cur
 }
 
 // rebuildIfOutdated stores a run's due interim analyses, and rebuilds its aggregates if their stored spec differs from
-// the spec that is needed now.
+// the spec that is needed now. A spec describes the metrics and the breakdown for which aggregates were computed.
 func (k Keeper) rebuildIfOutdated(ctx context.Context, e experiment.Experiment, run trackedRun) (trackedRun, error) {
 	stored, err := parseSpec(run.spec)
 	if err != nil {
@@ -152,8 +152,8 @@ func (k Keeper) storeDueAnalyses(ctx context.Context, events eventsql.Scope, e e
 
 // trackedRun is a run with incremental aggregates: their stored spec, and the breakdown that is requested.
 type trackedRun struct {
-	spec string // the encoded aggregateSpec; empty until the aggregates have been built
-	breakdown
+	spec      string // the encoded aggregateSpec; empty until the aggregates have been built
+	breakdown        // the dimensions, such as event properties, by which the aggregates are grouped
 }
 
 const runsSQL = `

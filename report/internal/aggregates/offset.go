@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/pipeline/outbox"
 )
 
-// withSessionLock runs fn while holding the lock of beginSQL at session level, so that a transaction in fn takes its
-// snapshot after the lock is acquired.
+// withSessionLock runs fn while holding, at session level, the advisory lock that serializes all changes to the aggregates.
+// A transaction in fn therefore takes its snapshot after the lock is acquired.
 func withSessionLock(ctx context.Context, db Writer, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	return db.Do(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
 		if _, err := c.Exec(ctx, `SELECT pg_advisory_lock(`+dblock.Aggregates+`)`); err != nil {
@@ -52,7 +52,8 @@ func (k Keeper) inLockedTxAtOffset(ctx context.Context, fn func(ctx context.Cont
 	})
 }
 
-// storeOffset records that the aggregates as of through match an export offset. It does nothing if offset is nil.
+// storeOffset records that the aggregates, which include all commits before the time through, match an export offset
+// (a pipeline.Place). It does nothing if offset is nil.
 func storeOffset(ctx context.Context, tx pgx.Tx, through time.Time, offset *pipeline.Place) error {
 	if offset == nil {
 		return nil

@@ -72,7 +72,8 @@ func execDetached(ctx context.Context, db Writer, sql string, args ...any) error
 	return nil
 }
 
-// Preview reports whether the aggregates for a report with these settings exist, are being built, or could be built.
+// Preview reports the state of the aggregates for a report with these settings. In the result, Asked means that they are
+// being built, Kept that they exist, Keepable that they exist or could be built, and Large that the run is registered.
 func Preview(ctx context.Context, c *pgx.Conn, run int32, settings content.Settings) (out content.Preview, err error) {
 	var text string
 	var frozen bool
@@ -87,7 +88,6 @@ GROUP BY k.run_id`, run, settings.By, settings.Days).Scan(&text, &frozen, &break
 	} else if err != nil {
 		return out, fmt.Errorf("read the state of the run's incremental aggregates: %w", err)
 	}
-	// Asked means that the aggregates are being built, Kept that they exist, and Keepable that they exist or could be built.
 	spec, err := parseSpec(text)
 	out.Large, out.Keepable = true, Serves(settings) && !frozen && (out.Asked || breakdowns < maxBreakdowns)
 	out.Kept = Serves(settings) && text != "" && (settings.By == "" || slices.Contains(spec.By, settings.By)) && settings.Days <= spec.Days

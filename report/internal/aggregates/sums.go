@@ -28,8 +28,8 @@ type Sums struct {
 	values   []string // the property's values in the segment
 	day      int      // day after exposure, counted from 1; 0 means all days
 
-	EventsArchived bool // the raw events were archived, and the aggregates are final (see Freeze)
-	spec           aggregateSpec
+	EventsArchived bool                // the raw events were archived, and the aggregates are final (see Freeze)
+	spec           aggregateSpec       // the metrics and the breakdown for which the aggregates were computed
 	defined        []experiment.Metric // the experiment's current metric definitions
 }
 
@@ -83,7 +83,7 @@ func (k *Sums) Metrics() []experiment.Metric {
 	return out
 }
 
-// Strata implements analysis.Source.
+// Strata implements analysis.Source. Strata are the periods between changes of the treatment weights.
 func (k *Sums) Strata() analysis.Strata { return k.spec.Strata }
 
 // Unstratified reports whether the aggregates were computed by an earlier release that did not support strata.
@@ -139,7 +139,7 @@ WHERE `+k.subsetSQL(q)+`
 GROUP BY treatment, version`)
 }
 
-// Mature implements analysis.Source.
+// Mature implements analysis.Source. It counts the exposed units whose metric window has ended.
 func (k *Sums) Mature(ctx context.Context, window time.Duration) ([]analysis.Count, error) {
 	if window%time.Hour != 0 {
 		return k.events.Mature(ctx, window)
@@ -162,7 +162,7 @@ func (k *Sums) Quantile(ctx context.Context, m experiment.Metric, treatment int1
 	return k.events.Quantile(ctx, m, treatment)
 }
 
-// Caps implements analysis.Source.
+// Caps implements analysis.Source. It returns the winsorization caps of m.
 func (k *Sums) Caps(ctx context.Context, m experiment.Metric, exposed int64) (analysis.Caps, error) {
 	if !isAggregatable(m) {
 		return k.events.Caps(ctx, m, exposed)

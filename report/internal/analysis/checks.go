@@ -55,11 +55,11 @@ func Check(ctx context.Context, s CheckSource, e experiment.Experiment) (*conten
 		return nil, err
 	}
 	out := &content.Checks{Metric: m.Key, Units: ExposedOf(arms), Before: checkPreExposure(d, before)}
-	shares, err := s.Overlaps(ctx, m)
+	overlaps, err := s.Overlaps(ctx, m)
 	if err != nil {
 		return nil, err
 	}
-	out.Overlaps, err = checkInteractions(ctx, d, s, m, shares)
+	out.Overlaps, err = checkInteractions(ctx, d, s, m, overlaps)
 	return out, err
 }
 
@@ -73,6 +73,7 @@ func withoutTimeWindow(m experiment.Metric) experiment.Metric {
 	return m
 }
 
+// checkPreExposure tests whether the treatments already differed from the control on m, which was measured before exposure.
 func checkPreExposure(d *Design, m content.Metric) content.Check {
 	var ps []float64
 	for _, r := range m.Results {
@@ -115,27 +116,27 @@ func bonferroniCheck(ps []float64, checks int) content.Check {
 
 // checkInteractions tests, for each concurrent run, whether each treatment has the same effect in all treatments of
 // that run.
-func checkInteractions(ctx context.Context, d *Design, s Source, m experiment.Metric, shares []Overlap) ([]content.Overlap, error) {
+func checkInteractions(ctx context.Context, d *Design, s Source, m experiment.Metric, overlaps []Overlap) ([]content.Overlap, error) {
 	var rows []SumsRow
 	runs := map[int32][]Overlap{}
-	for _, share := range shares {
-		rows, runs[share.Run] = append(rows, share.Rows...), append(runs[share.Run], share)
+	for _, overlap := range overlaps {
+		rows, runs[overlap.Run] = append(rows, overlap.Rows...), append(runs[overlap.Run], overlap)
 	}
 	currency := currencies(m, rows)[0]
 	var out []content.Overlap
 	for _, run := range slices.Sorted(maps.Keys(runs)) {
 		o := content.Overlap{Experiment: runs[run][0].Experiment}
 		effects := map[string]*overlapEffects{}
-		for _, share := range runs[run] {
-			arms := d.arms(s.Strata(), share.Counts)
-			measured, err := d.Measure(ctx, replaySource{s, Goal{Mature: share.Counts, Rows: share.Rows}}, m, arms)
+		for _, overlap := range runs[run] {
+			arms := d.arms(s.Strata(), overlap.Counts)
+			measured, err := d.Measure(ctx, replaySource{s, Goal{Mature: overlap.Counts, Rows: overlap.Rows}}, m, arms)
 			if err != nil {
 				return nil, err
 			}
 			o.Units, measured = o.Units+ExposedOf(arms), measured.In(currency)
 			for _, r := range measured.Results {
 				if e, n := checkableEffect(d, measured, r); n > 0 {
-					effects[r.Treatment] = effects[r.Treatment].add(share.Stratum, e, n)
+					effects[r.Treatment] = effects[r.Treatment].add(overlap.Stratum, e, n)
 				}
 			}
 		}

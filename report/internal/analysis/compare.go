@@ -149,12 +149,12 @@ func (d *Design) runComparison(spec testSpec) (*content.Comparison, error) {
 	if !p.Defined || spec.units == 0 {
 		return c, nil
 	}
-	metricMethod := d.alwaysValidRule()
-	wide, err := spec.intervals(metricMethod.alpha(Alpha, spec.units))
+	alwaysValid := d.alwaysValidRule()
+	wide, err := spec.intervals(alwaysValid.alpha(Alpha, spec.units))
 	if err != nil {
 		return nil, err
 	}
-	c.Watched = &content.Watched{Difference: wide.Difference, Lift: wide.Lift, P: figure.Of(metricMethod.p(p.Value, spec.units))}
+	c.Watched = &content.Watched{Difference: wide.Difference, Lift: wide.Lift, P: figure.Of(alwaysValid.p(p.Value, spec.units))}
 	return c, nil
 }
 

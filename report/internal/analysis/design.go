@@ -28,7 +28,7 @@ func NewDesign(e experiment.Experiment, weights []Weight) *Design {
 // testSpec records how a comparison was computed, so that the test can be repeated at another significance level.
 type testSpec struct {
 	test         testFunc
-	rule         rule                    // nil if the comparison is not to be evaluated yet
+	rule         rule                    // the decision rule, such as always-valid; nil if the comparison is not to be evaluated yet
 	intervalTest testFunc                // computes the displayed intervals; nil means test
 	units        int64                   // units in both arms
 	minArmUnits  int64                   // units in the smaller arm
@@ -40,7 +40,7 @@ type testSpec struct {
 	versus      func(arm int) testSpec // compares the same treatment with another treatment
 
 	// The following fields are set only for a goal of a planned run.
-	stage    stage
+	stage    stage               // the position of the analysis in the group sequential plan
 	previous *content.Comparison // the same comparison at the previous analysis, or nil
 }
 

@@ -9,9 +9,9 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// Evaluate evaluates a report that d has filled: it sets the deciding p-values, each metric's verdict, and the overall
-// conclusion (Answer). archivedPValues has the p-values of goals whose events were archived. Those goals have no results,
-// but still count in the multiple comparison correction.
+// Evaluate evaluates a report that d has filled: it sets the corrected p-values that decide significance, each metric's verdict,
+// and the overall conclusion (Answer). archivedPValues has the p-values of goals whose events were archived. Those goals
+// have no results, but still count in the multiple comparison correction.
 func (d *Design) Evaluate(r *content.Report, archivedPValues []stats.Number) (err error) {
 	r.Method = content.Method{FixedHorizon: d.e.FixedHorizon, Correction: "holm", Plan: d.plan}
 	r.Analyses = d.analyses
@@ -159,7 +159,8 @@ func isUninformative(c content.Comparison, alpha float64) bool {
 	return zFromP(alpha) > maxWidthRatio*zFromP(Alpha) || c.Watched != nil && width(c.Watched.Difference) > maxWidthRatio*width(c.Difference.Interval)
 }
 
-// finalizeComparison sets a comparison's deciding p-value, and its intervals at the given significance level.
+// finalizeComparison sets a comparison's deciding p-value (Decisive), which determines whether the result is significant,
+// and its intervals at the given significance level.
 func (d *Design) finalizeComparison(c *content.Comparison, p stats.Number, level float64) error {
 	if c.Withheld != "" || !p.Defined {
 		c.Decisive = p // 1 if there is too little data, because some clients treat null as less than any level
@@ -171,7 +172,7 @@ func (d *Design) finalizeComparison(c *content.Comparison, p stats.Number, level
 	return err
 }
 
-// addChanceToBeat sets each treatment's Bayesian chance to beat the control, assuming a flat prior.
+// addChanceToBeat sets each comparison's Likely field to the Bayesian chance to beat the control, assuming a flat prior.
 func (d *Design) addChanceToBeat(m content.Metric) (err error) {
 	for _, in := range m.Currencies() {
 		for _, c := range in.Comparisons() {

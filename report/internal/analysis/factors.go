@@ -48,7 +48,7 @@ func (d *Design) factorEffects(results []content.Result) ([]content.FactorEffect
 }
 
 // factorialCells returns the estimate of each combination of levels, with the last factor varying fastest. It returns
-// nil if the design is incomplete.
+// nil if the design is incomplete. levels has the number of levels of each factor, and units is the total number of units.
 func (d *Design) factorialCells(results []content.Result) (cells []stats.Estimate, levels []int, units int64) {
 	e := d.e
 	if len(e.Factors) == 0 {

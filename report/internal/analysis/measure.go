@@ -162,6 +162,7 @@ func (d *Design) matureArms(ctx context.Context, s Source, m experiment.Metric, 
 	return mature, ExposedOf(arms) - ExposedOf(mature), nil
 }
 
+// excludedEvents counts, by reason, the events that a metric does not include.
 func excludedEvents(kind experiment.MetricTraits, rows []SumsRow) (out content.LeftOutEvents) {
 	for _, r := range rows {
 		out.BeforeExposure += r.BeforeExposure
@@ -190,6 +191,7 @@ func sumsByStratum(currency string, m experiment.Metric, rows []SumsRow, arms []
 	return out, true
 }
 
+// sumsOfStratum returns the sums of one stratum by treatment number. It returns false if a sum overflows float64.
 func sumsOfStratum(stratum int, currency string, m experiment.Metric, rows []SumsRow, arms []Arm) (map[int16]sums, bool) {
 	byTreatment := make(map[int16]sums, len(arms))
 	for _, a := range arms {

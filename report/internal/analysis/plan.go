@@ -15,6 +15,7 @@ func (d *Design) applyPlan(ctx context.Context, s Source, interim Interim, r *co
 	if d.e.PlannedUnits == 0 {
 		return nil
 	}
+	// In a Plan, Looks is the number of planned analyses, and Look is the number of the latest evaluated analysis.
 	d.plan = &content.Plan{Units: d.e.PlannedUnits, Exposed: r.Exposed(), Looks: PlannedAnalyses, FollowUp: FollowUp(d.e).Seconds()}
 	if reached := max(LastAnalysisReached(d.e, []Count{{Exposed: r.Exposed()}}), lastAnalysisNumber(interim.Analyses)); !d.isStopped() && reached < PlannedAnalyses {
 		d.plan.Next = UnitsAt(d.e, reached+1)

@@ -9,7 +9,8 @@ import (
 )
 
 // Goal records everything that a Source returned for one goal metric, so that an interim analysis can be recomputed
-// without events. Problem is the result of Source.NeverReceived.
+// without events. Mature counts the units whose metric window had ended, and Caps has the winsorization caps. Problem
+// explains that no event of the metric's type was ever received, or is empty.
 type Goal struct {
 	Mature    []Count                `json:"mature,omitempty"`
 	Caps      Caps                   `json:"caps,omitempty"`
@@ -18,8 +19,8 @@ type Goal struct {
 	Problem   string                 `json:"problem,omitempty"`
 }
 
-// CellQuantile holds the quantile of a cell (see CellsPerStratum) and the number of the cell's units that have a
-// value.
+// CellQuantile holds the quantile of a cell, and the number of the cell's units that have a value. A cell is one treatment
+// within one period of constant treatment weights.
 type CellQuantile struct {
 	Points stats.QuantilePoints `json:"points"`
 	Units  int64                `json:"units"`

@@ -67,7 +67,8 @@ func (l equalInformationRule) alpha(level float64, units int64) float64 {
 	return spendingRule{shares, shares}.alpha(level, units)
 }
 
-// spendingRule is the rule for the last of the given analyses of a group sequential test. See stats.SpendingBounds.
+// spendingRule is the alpha-spending rule for the last of the given analyses of a group sequential test. For each analysis,
+// schedule has its planned fraction of the sample size, and information its observed information fraction.
 type spendingRule struct{ schedule, information []float64 }
 
 func (s spendingRule) p(nominal float64, units int64) float64 {

@@ -122,6 +122,7 @@ func segmentEffects(d *Design, r content.Report, metricIndex, treatmentIndex int
 	return effects, units
 }
 
+// estimateOf returns the difference of a comparison, with the standard error that its test statistic implies.
 func estimateOf(c content.Comparison) stats.Estimate {
 	e := stats.Estimate{Value: c.Difference.Estimate}
 	if c.Statistic.Defined && c.Statistic.Value != 0 {

@@ -22,8 +22,8 @@ type Source interface {
 }
 
 type unitSource interface {
-	// Strata returns the strata by which the sums are grouped. The Treatment of a SumsRow is a cell number (see
-	// CellsPerStratum).
+	// Strata returns the periods of constant treatment weights by which the sums are grouped. The Treatment of a SumsRow is
+	// therefore the number of a cell: one treatment within one stratum (see CellsPerStratum).
 	Strata() Strata
 	// Counts counts the units by treatment and version.
 	Counts(ctx context.Context) ([]Count, error)

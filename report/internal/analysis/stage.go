@@ -28,7 +28,8 @@ func (d *Design) evaluateStage(goals, previous []content.Metric, at stage) error
 	return err
 }
 
-// chooseRules links the comparisons of one goal to those of the previous analysis, and sets their decision rules.
+// chooseRules links the comparisons of one goal to before, the same comparisons at the previous analysis. It also sets
+// their decision rules for the stage at.
 func (d *Design) chooseRules(comparisons, before []*content.Comparison, at stage) {
 	// If the last planned analysis could test nothing, it spent no alpha, and the analysis at the stop may spend it.
 	at.afterPlan = at.afterPlan && (!d.isStopped() || slices.ContainsFunc(before, (*content.Comparison).Decided))

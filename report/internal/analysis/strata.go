@@ -139,6 +139,7 @@ func (w *stratifiedSums) stratum(s, arm int) stats.Stratum {
 	return stats.Stratum{Weight: w.weights[s], Control: estimate(c), Treatment: estimate(t)}
 }
 
+// strata returns the estimates of the control and a treatment in each stratum in which both can be compared.
 func (w *stratifiedSums) strata(arm int) []stats.Stratum {
 	var out []stats.Stratum
 	for _, s := range w.sharedStrata(arm) {

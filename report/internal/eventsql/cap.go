@@ -18,7 +18,7 @@ func CapSQL(q *Query, c analysis.Caps) string {
 }
 
 // CappedValueSQL returns SQL expressions for the capped value of a UnitsSQL row, and for whether the cap applied. For a ratio
-// metric, the cap applies per item of the denominator.
+// metric, the cap applies per item of the denominator. ceiling is the SQL expression for the cap.
 func CappedValueSQL(m experiment.Metric, ceiling string) (value, capped string) {
 	if m.Per == "" {
 		return "least(value, " + ceiling + ")", "value > " + ceiling

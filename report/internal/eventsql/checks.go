@@ -69,7 +69,7 @@ func (s Scope) StoreAlarm(ctx context.Context, e experiment.Experiment) error {
 	return err
 }
 
-// Before implements analysis.CheckSource.
+// Before implements analysis.CheckSource. It returns a Source whose metrics count the events before each unit's exposure.
 func (s Scope) Before() analysis.Source {
 	s.preExposure = true
 	return s
@@ -117,7 +117,7 @@ func listConcurrentRuns(ctx context.Context, s Scope) (concurrentRuns, error) {
 	return out, err
 }
 
-// Overlaps implements analysis.CheckSource.
+// Overlaps implements analysis.CheckSource. It aggregates m by the treatments that the units have in concurrent runs.
 func (s Scope) Overlaps(ctx context.Context, m experiment.Metric) ([]analysis.Overlap, error) {
 	runs, err := listConcurrentRuns(ctx, s)
 	if err != nil || len(runs.ids) == 0 {
@@ -151,7 +151,7 @@ func (s Scope) Overlaps(ctx context.Context, m experiment.Metric) ([]analysis.Ov
 	return out, err
 }
 
-// Other identifies a cell (a treatment in a stratum) of another run.
+// Other identifies a cell of another run. A cell is one treatment within one period of constant treatment weights.
 type Other struct {
 	OtherRun  int32
 	OtherCell int16

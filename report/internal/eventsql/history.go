@@ -136,7 +136,7 @@ WHERE period IS NOT NULL AND NOT excluded AND (` + q.Arg(s.conflicting, "boolean
 GROUP BY period, treatment, version`
 }
 
-// CountsSoFar returns the result of Counts as of the end of each period.
+// CountsSoFar returns the unit counts as of the end of each period. starts has the start times of all periods except the first.
 func (s Scope) CountsSoFar(ctx context.Context, starts []time.Time) ([][]analysis.Count, error) {
 	q := s.Query()
 	periods := periodStarts(q.Arg(starts, "timestamptz[]"))
@@ -165,7 +165,7 @@ func accumulateCounts(rows []countsRow, periods int) [][]analysis.Count {
 	return out
 }
 
-// MatureSoFar returns the result of Mature as of the end of each period.
+// MatureSoFar counts, as of the end of each period, the exposed units whose metric window has ended.
 func (s Scope) MatureSoFar(ctx context.Context, window time.Duration, starts []time.Time) ([][]analysis.Count, error) {
 	q := s.Query()
 	periods := periodStarts(q.Arg(starts, "timestamptz[]"))

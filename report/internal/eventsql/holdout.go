@@ -56,7 +56,7 @@ func domainUnitsSQL(path []experiment.Domain, unitType string, span Span) string
 		WHERE ` + strings.Join(conditions, ` AND `)
 }
 
-// populationOfDomain returns a population whose assigned units are the rows of unitsSQL, a query from domainUnitsSQL.
+// populationOfDomain returns the SQL fragments that select the units of a holdout report, given a query from domainUnitsSQL.
 func populationOfDomain(unitsSQL string) population {
 	pop := populationOf(true, tablesAsOf(nil))
 	const run = ` WHERE $1::integer IS NOT NULL`

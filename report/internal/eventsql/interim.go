@@ -46,7 +46,8 @@ func (l InterimSource) through(exposedUntil, eventsUntil time.Time) Scope {
 	return s
 }
 
-// ReceivedSince implements analysis.InterimSource.
+// ReceivedSince implements analysis.InterimSource. It reports whether any exposure or event that Through selects was
+// imported or received after since.
 func (l InterimSource) ReceivedSince(ctx context.Context, exposedUntil, eventsUntil, since time.Time) (received bool, err error) {
 	s := l.through(exposedUntil, eventsUntil)
 	q := s.Query()

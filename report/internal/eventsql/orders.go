@@ -24,7 +24,8 @@ func overruledSQL(purchases, order string) string {
 
 // resolveOrdersSQL adds the state of its order to each purchase event: when the order was placed, the sum of its
 // refunds, and whether the event is the effective total (the column stands) or a refund to subtract (the column
-// comes_off). It is the SQL equivalent of experiment.Standing and experiment.Placed.
+// comes_off). The effective total is the total that supersedes the order's other totals. purchases is the subquery with the
+// events, and order lists the columns that identify an order. This is the SQL equivalent of experiment.Standing and experiment.Placed.
 func resolveOrdersSQL(purchases, order string) string {
 	skew := fmt.Sprintf(`interval '%g seconds'`, experiment.ClockSkew.Seconds())
 	ranked := `

@@ -20,7 +20,7 @@ FROM (
 	LIMIT 2000
 ) sample`
 
-// Pace estimates from a sample when the units of a run were exposed.
+// Pace estimates the arrival rate of a run's units. It returns the first exposure and the number of recent exposures in a sample.
 func Pace(ctx context.Context, v View, run int32, now time.Time) (p power.Pace, err error) {
 	if err := v.Tx.QueryRow(ctx, paceSQL, run, now.Add(-power.PaceSpan)).Scan(&p.First, &p.Units, &p.Recent); err != nil {
 		return p, fmt.Errorf("estimate the rate of new exposures: %w", err)

@@ -40,6 +40,8 @@ func SegmentsSQL(q *Query, s Scope, properties []string) string {
 
 const attributesAsEventsSQL = `(SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties, NULL::smallint AS sender FROM unit_attribute)`
 
+// nearestValuesSQL selects each unit's last value of each property before its exposure, or else the first value after it.
+// names is the SQL placeholder of the array of property names.
 func nearestValuesSQL(q *Query, s Scope, names string) string {
 	return `
 		SELECT DISTINCT ON (unit_key, property) unit_key, property, properties ->> property AS value
@@ -50,8 +52,8 @@ func nearestValuesSQL(q *Query, s Scope, names string) string {
 			CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value`
 }
 
-// CheckBreakdown counts how many units had a value of a property before their treatment could act. An
-// event that a metric counts is an outcome, even if its clock puts it shortly before the exposure.
+// CheckBreakdown counts, in a sample, the units that have a value of a property, and those whose value became known only
+// after the exposure. An event that a metric counts is treated as after the exposure, even if its timestamp is shortly before.
 func (s Scope) CheckBreakdown(ctx context.Context, e experiment.Experiment, property string, exposed int64) (*content.Breakdown, error) {
 	s = s.sample(exposed, timingUnits)
 	var outcomes []string

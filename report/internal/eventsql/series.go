@@ -122,7 +122,8 @@ type OrdersRow struct {
 	OutOfRange int64 // purchases with out-of-range amounts, which the other fields exclude
 }
 
-// Visits counts units and events per period. boundaries has the start of each period and the end of the last period.
+// Visits counts units, sessions and the events of type event per period. boundaries has the start of each period and the end
+// of the last period.
 func (s Scope) Visits(ctx context.Context, boundaries []time.Time, event string) ([]VisitsRow, error) {
 	q := s.Query()
 	return Collect[VisitsRow](ctx, q, "count units and events", visitsSQL(q, s, boundaries, event))

@@ -85,7 +85,8 @@ func secondaryEventsSQL(q *Query, s Scope, m experiment.Metric) string {
 	SELECT unit_key, treatment, currency, 'other', false, false, value, exposed, entered, unsigned FROM (` + classifiedEventsSQL(q, s, c, kind) + `) other WHERE fate = 'counts'`
 }
 
-// PairSQL returns the name of the UnitsSQL column that has the secondary value that belongs to the row's value.
+// PairSQL returns the name of the UnitsSQL column with the denominator or the CUPED covariate for the row's value. The name is
+// "pair" if one denominator serves the amounts in all currencies, and otherwise "other".
 func PairSQL(m experiment.Metric) string {
 	if analysis.IsMoneyPerCount(m) {
 		return "pair"

@@ -61,7 +61,7 @@ func matureSQL(q *Query, s Scope, window time.Duration) (ended, from string) {
 	return ended, `FROM ` + pop.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, pop) + ` AND ` + ended + ` < ` + q.Arg(s.WindowCutoff(window).Add(window), "timestamptz")
 }
 
-// Mature implements analysis.Source.
+// Mature implements analysis.Source. It counts the exposed units whose metric window has ended.
 func (s Scope) Mature(ctx context.Context, window time.Duration) ([]analysis.Count, error) {
 	q := s.Query()
 	_, from := matureSQL(q, s, window)
@@ -80,7 +80,7 @@ func (v View) Weights(ctx context.Context, experimentID int32) ([]analysis.Weigh
 	return Collect[analysis.Weight](ctx, &Query{v.Tx, []any{experimentID}}, "read the treatment weights", weightsSQL)
 }
 
-// FirstExposure returns the time of the run's first exposure, or s.Horizon if no unit was exposed by then.
+// FirstExposure returns the time of the run's first exposure, or the end of the data (s.Horizon) if no unit was exposed by then.
 func (s Scope) FirstExposure(ctx context.Context) (time.Time, error) {
 	var first *time.Time
 	sql := `SELECT min(` + exposedSQL + `) FROM ` + s.population().assigned + ` AND x.exposed_at IS NOT NULL`

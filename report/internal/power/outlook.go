@@ -71,7 +71,7 @@ func estimateNextAnalysis(p content.Plan, now time.Time, out *content.Outlook) {
 }
 
 // estimatePower sets the minimum detectable lift in out. If undecided is true (the run has neither stopped nor reached a verdict) and
-// the test is always-valid, it also sets the observed lift and the units needed to detect that lift. Fields stay undefined if the
+// the test is always-valid, it also sets the observed lift (Seen) and the units needed to detect that lift. Fields stay undefined if the
 // metric has too little data.
 func estimatePower(e experiment.Experiment, r content.Report, m content.Metric, undecided bool, out *content.Outlook) {
 	calc, counted, ok := calculatorFor(e, r, m)

@@ -97,7 +97,7 @@ func slotShare(d experiment.Definition, at time.Time) float64 {
 }
 
 // MeasureMetric measures the distribution of m in the past run. metrics lists the metrics that s provides, and must include m. If m does not
-// use CUPED, Learn also measures the first metric that does, to estimate the correlation. It is safe to retry.
+// use CUPED, MeasureMetric also measures the first metric that does, to estimate the correlation. It is safe to retry.
 func (p *PastExperiment) MeasureMetric(ctx context.Context, s analysis.Source, metrics []experiment.Metric, m experiment.Metric, q content.PowerQuery) error {
 	d := analysis.NewDesign(p.Experiment, nil)
 	arms, err := d.ReadArms(ctx, s)

@@ -75,6 +75,8 @@ func (r *session) exposedEventsSQL(condition, columns string) string {
 ) AS e ALL INNER JOIN (SELECT id, person, cell, part, exposed FROM ` + r.exposed + `) AS x USING (id)`
 }
 
+// eventTypeSQL returns a condition for the events of one type. If skipUnsigned is true, the condition excludes events from
+// browser clients without a signed user token.
 func eventTypeSQL(event string, skipUnsigned bool) string {
 	sql := `type = ` + clickhouse.Quote(event)
 	if skipUnsigned {
@@ -83,6 +85,7 @@ func eventTypeSQL(event string, skipUnsigned bool) string {
 	return sql
 }
 
+// propertySQL returns the element for the property name in array, a column that is parallel to property_names.
 func propertySQL(array, name string) string {
 	return array + `[indexOf(property_names, ` + clickhouse.Quote(name) + `)]`
 }

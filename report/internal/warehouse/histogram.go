@@ -18,7 +18,8 @@ type histogram struct {
 	err   error // the cached error of the query; if it is set, rows is nil
 }
 
-// histogramRow aggregates the units that have identical totals. n is indexed by the col constants in sums.go.
+// histogramRow aggregates the units that have identical totals. n has the row's integer columns: the segment, the treatment,
+// the per-unit totals, the number of units and the event counts. The col constants are its indexes.
 type histogramRow struct {
 	currency string
 	n        [numColumns]int64

@@ -102,12 +102,13 @@ SELECT treatment, version, countIf(`+isCounted+`), countIf(`+isCounted+` AND exp
 FROM xpd_members WHERE own`)
 }
 
-// Mature implements analysis.Source.
+// Mature implements analysis.Source. It counts the exposed units whose metric window has ended.
 func (s source) Mature(ctx context.Context, window time.Duration) ([]analysis.Count, error) {
 	before := s.r.Events.WindowCutoff(window).Add(window).UnixMicro() - window.Microseconds()
 	return s.queryCounts(ctx, `SELECT treatment, version, 0, count(), 0, 0, 0 `+s.fromUnitsSQL()+` AND exposed < `+itoa(before))
 }
 
+// fromUnitsSQL returns FROM and WHERE clauses with one row for each analyzed unit in the segments of s.
 func (s source) fromUnitsSQL() string {
 	sql := `FROM ` + s.r.exposed + ` WHERE own`
 	if s.parts != nil {

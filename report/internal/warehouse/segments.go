@@ -64,7 +64,7 @@ func (r *session) numberedValues() (values []string) {
 	return values
 }
 
-// Segments implements analysis.Source. It always returns the segments of Question.By.
+// Segments implements analysis.Source. It always returns the segments of the property Request.By.
 func (s source) Segments(context.Context, string) ([]analysis.Segment, error) {
 	out := slices.Clone(s.r.segments)
 	for i := range out {

@@ -35,7 +35,7 @@ func asIneligibleError(err error) error {
 
 // Request is a request for the data of one report.
 type Request struct {
-	Events  eventsql.Scope // must have a Place (export offset)
+	Events  eventsql.Scope // selects the units and events; its Offset, the position in the export stream, must be set
 	Metrics []experiment.Metric
 	By      string // the property of the breakdown, or ""
 
@@ -61,8 +61,8 @@ type session struct {
 }
 
 // Read calls fill with a source that reads from ClickHouse, and returns the keys of the metrics that fell back to
-// PostgreSQL. Every ClickHouse failure is an *UnfitError. Read can also fail after fill has succeeded.
-func Read(ctx context.Context, c *clickhouse.Client, q Request, fill func(analysis.Source) error) (except []string, err error) {
+// PostgreSQL. Every ClickHouse failure is an *IneligibleError. Read can also fail after fill has succeeded.
+func Read(ctx context.Context, c *clickhouse.Client, q Request, fill func(analysis.Source) error) (fallbackMetrics []string, err error) {
 	r := &session{Request: q, db: c, offset: *q.Events.Offset, bounds: eventsql.BoundsOf(q.Events), orders: map[string]string{}, histograms: map[string]*histogram{}}
 	if err := r.waitForOffset(ctx); err != nil {
 		return nil, err
