@@ -22,9 +22,9 @@ type Replay struct {
 }
 
 // Wait tracks whether a sink has received all changes that were committed when the wait began. The zero value is ready
-// to use.
+// to use. A position counts changes within a generation, and a new generation begins when changes are reverted, as by a restore.
 type Wait struct {
-	generation, position int64 // the offset that the sink has to reach
+	generation, position int64 // the offset (a Place) in the change stream that the sink has to reach
 	exact                bool  // position is known to cover all awaited changes
 }
 

@@ -14,7 +14,8 @@ func FingerprintEvent(id, eventType, unitKey string) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// EventQuery selects the events of one generation (see Place) that occurred at or after From and before To.
+// EventQuery selects the events of one generation that occurred at or after From and before To. A generation is a
+// numbered history of the export stream. A new generation begins when changes are reverted, for example by a restore.
 type EventQuery struct {
 	Generation int64
 	From, To   time.Time

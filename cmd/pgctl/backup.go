@@ -102,7 +102,8 @@ func (backupListCmd) Run(ctx context.Context, env *env) error {
 	return err
 }
 
-// reachesPresent reports whether the current data can be restored from a repository, that is, whether its last restorable period has no end.
+// reachesPresent reports whether the current data can be restored from the repository whose contents are h. That is the case
+// if its last restorable period (in Windows) has no end.
 func reachesPresent(h pgcluster.Holdings) bool {
 	return len(h.Windows) > 0 && h.Windows[len(h.Windows)-1].To.IsZero()
 }

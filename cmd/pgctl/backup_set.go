@@ -163,7 +163,7 @@ func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
 	}
 	var b strings.Builder
 	writeBackupPlan(&b, plan)
-	for _, version := range s.Tools {
+	for _, version := range s.Tools { // the versions of the backup tool on the nodes
 		if warning := explain.WeakKeys(plan, version); warning != "" {
 			writeWrapped(&b, "  ", "warning: %s; %s", warning, explain.UpgradeTool)
 		}
@@ -172,7 +172,7 @@ func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
 		return fmt.Errorf("the backup plan is set, but backups do not start until you run pgctl restart --all: %w", err)
 	}
 	b.WriteString("A backup starts automatically. Run pgctl backup list to see its progress.\n")
-	if s.Kit == "" {
+	if s.Kit == "" { // No recovery bundle has been written yet.
 		b.WriteString("Next, run pgctl backup kit FILE on a host, and store FILE outside the cluster.\n")
 	}
 	return env.print(s, b.String())

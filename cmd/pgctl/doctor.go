@@ -33,7 +33,8 @@ type nodeConnectivity struct {
 	Peers []failover.Peer  `json:"peers"`
 }
 
-// Run collects every node's view of the cluster, and exits with the code of the worst finding.
+// Run collects every node's view, which is the node's findings and the peers that it can reach. Run exits with the code
+// of the worst finding.
 func (c *doctorCmd) Run(ctx context.Context, env *env) error {
 	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()

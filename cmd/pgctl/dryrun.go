@@ -89,6 +89,7 @@ func requirePause(now client.Cluster) string {
 	return refusalIf(now.Paused == nil, "the cluster is not paused")
 }
 
+// requireTrialToConfirm requires a trial of settings (pgctl tune apply) that has reached all nodes and awaits confirmation.
 func requireTrialToConfirm(now client.Cluster) string {
 	if now.Trial == nil {
 		return "no trial of settings is running"

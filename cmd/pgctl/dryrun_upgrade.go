@@ -20,7 +20,7 @@ import (
 // preflightTimeout is long enough for pg_upgrade on a schema with very many tables.
 const preflightTimeout = time.Hour
 
-// upgradeDryRun prints the steps and obstacles of an upgrade, and fails if an obstacle blocks the upgrade.
+// upgradeDryRun prints the steps and obstacles of an upgrade to the major version to, and fails if an obstacle blocks the upgrade.
 func upgradeDryRun(ctx context.Context, env *env, to int) error {
 	plan, err := planUpgrade(ctx, env, to)
 	if err != nil {
@@ -79,7 +79,8 @@ func pickDryRunNode(s failover.Status) pgcluster.NodeID {
 	return s.Primary
 }
 
-// runPreflight runs the preflight checks (a Survey) on m. If the request fails, the result has a blocker (a Snag) with the reason.
+// runPreflight runs the preflight checks (a Survey) on m. If the request fails, the result has a blocker (a Snag) with
+// the reason. step receives the name of each step as the step begins.
 func runPreflight(ctx context.Context, env *env, m client.ClusterMember, q pgcluster.SurveyRequest, step func(string)) pgcluster.Survey {
 	var s pgcluster.Survey
 	cl, err := env.nodeClient(m, env.direct)
@@ -128,7 +129,7 @@ func upgradePlanText(p explain.UpgradePlan) string {
 	}
 	b.WriteByte('\n')
 	for _, s := range p.Surveys {
-		if s.Rehearsal > 0 {
+		if s.Rehearsal > 0 { // Rehearsal is the duration of the pg_upgrade run on the schema copy.
 			writeWrapped(&b, "", "pg_upgrade has checked and upgraded a copy of the schema on %s, in %s. Writes will pause for about %s.",
 				s.Node, formatDuration(s.Rehearsal), formatDuration(p.Pause))
 		}

@@ -18,7 +18,7 @@ func worstFinding(c client.Cluster) (f failover.Finding, more int) {
 	return problems[0], len(problems) - 1
 }
 
-// printFinding writes a finding's problem and remedy.
+// printFinding writes a finding's problem and its remedy, which is the field Do.
 func printFinding(b *strings.Builder, f failover.Finding) {
 	nodeSuffix := ""
 	if f.Node != "" {

@@ -104,7 +104,8 @@ func historyText(events []failover.Event) string {
 	return b.String()
 }
 
-// historyTable formats the events as a table, with a heading row for each day.
+// historyTable formats the events as a table, with a heading row for each day. If the table is too wide, the REASON, NODES
+// and EVENT columns are shortened.
 func historyTable(events []failover.Event) string {
 	if len(events) == 0 {
 		return "no events\n"

@@ -82,7 +82,8 @@ func awaitReturn(ctx context.Context, env *env, id pgcluster.NodeID, noWait bool
 	return env.print(m, fmt.Sprintf("%s is back in service\n", id))
 }
 
-// awaitReleased waits until the maintenance a is in effect, so that the cluster no longer depends on the node.
+// awaitReleased waits until the node is released: its maintenance is in effect, and no commit depends on the node. The
+// argument a is the cluster's record of that maintenance period.
 func awaitReleased(ctx context.Context, env *env, id pgcluster.NodeID, a failover.Absence) error {
 	_, err := env.pollCluster(ctx, fmt.Sprintf("%s was out of service", id), func(now client.Cluster) (bool, string) {
 		switch n := findNode(now, id); {

@@ -56,7 +56,7 @@ func (c *nodeAddCmd) Run(ctx context.Context, env *env) error {
 }
 
 // awaitNode waits until a node votes in Raft, streams (unless it is a witness) and, if it is eligible, has joined the
-// sync set. notNeededForSync reports that only its zone keeps the node out of the sync set.
+// sync set. notNeededForSync (NodeStatus.Spare) is true if only the node's zone keeps it out of the sync set.
 func awaitNode(ctx context.Context, env *env, id pgcluster.NodeID) (m client.ClusterMember, notNeededForSync bool, err error) {
 	now, err := env.pollCluster(ctx, fmt.Sprintf("%s was ready", id), func(now client.Cluster) (bool, string) {
 		m, known := findMember(now, id)

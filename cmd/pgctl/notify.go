@@ -80,7 +80,8 @@ func describeNotifyError(err error) string {
 	return "refused the request: " + p.Error()
 }
 
-// receiverProblems lists the receivers that a node cannot reach, and the receivers that only some nodes have.
+// receiverProblems lists the receivers that a node cannot reach, and the receivers that only some nodes have. A
+// notify.Standing is the status of one receiver on one node.
 func receiverProblems(nodes []notify.Status) []string {
 	problems := []string{}
 	var names []string
@@ -178,7 +179,7 @@ func (c *notifyTestCmd) Run(ctx context.Context, env *env) error {
 	test := func(ctx context.Context, cl *client.Client) ([]notify.Tried, error) {
 		return cl.Notifications().Test(ctx, c.Receiver)
 	}
-	var results []notify.Tried
+	var results []notify.Tried // one test result per node and receiver
 	for i, a := range queryNodes(ctx, env, notifyTestTimeout, members, test) {
 		failure := notify.Tried{Node: members[i].ID, Receiver: c.Receiver}
 		switch {

@@ -129,6 +129,7 @@ func writePlanVerdict(b *strings.Builder, p failover.Plan) {
 }
 
 // describeQuorum describes how many standbys must pledge to the new epoch, that is, durably promise to reject the old primary.
+// p.Quorum is the required number, and p.Of lists the standbys that count.
 func describeQuorum(p failover.Plan) string {
 	if p.Quorum > len(p.Of) {
 		return fmt.Sprintf("only %s itself has all acknowledged writes", p.From)
@@ -136,7 +137,8 @@ func describeQuorum(p failover.Plan) string {
 	return fmt.Sprintf("required: %d of %s, or %s itself", p.Quorum, explain.List(p.Of), p.From)
 }
 
-// writeDataLoss describes the data that the plan, or a forced failover, would lose.
+// writeDataLoss describes the data that the plan, or a forced failover (p.Forced), would lose. p.SetAside is the size of
+// the WAL that would diverge, and Forced.Lacks describes the data that the promoted node would be missing.
 func writeDataLoss(b *strings.Builder, p failover.Plan) {
 	forced := p.Forced
 	switch {

@@ -136,7 +136,7 @@ func describeWritePause(e failover.Event) string {
 func eventReport(e failover.Event) string {
 	var b strings.Builder
 	b.WriteString(eventHeading(e))
-	if e.SetAside == nil { // The "diverged WAL" line below replaces the reason.
+	if e.SetAside == nil { // SetAside is diverged WAL, whose line below replaces the reason.
 		writeWrapped(&b, "    ", "  reason: %s", e.Reason)
 	}
 	for _, observation := range e.Evidence {

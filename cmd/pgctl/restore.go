@@ -78,6 +78,7 @@ func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 }
 
 // previewRestore returns the preview of a restore, and continues the search for a restore point until that search ends.
+// Repositories are numbered from 1. Target.Searched is the LSN that an unfinished search has reached, and 0 afterwards.
 func previewRestore(ctx context.Context, env *env, repository int, target pgcluster.RestoreTarget) (pgcluster.RestorePreview, error) {
 	for {
 		requestCtx, cancel := env.withTimeout(ctx, repositoryTimeout)
@@ -114,7 +115,8 @@ func previewText(p pgcluster.RestorePreview, replacesCluster bool) string {
 }
 
 // restoreToDirectory restores a backup into the --to directory, starts PostgreSQL there, and prints how to use the copy.
-// liveTablespaces holds the cluster's tablespaces, or is nil if the cluster was not contacted.
+// r holds the repositories, credentials and target of the restore. liveTablespaces holds the cluster's tablespaces, or is
+// nil if the cluster was not contacted.
 func (c *restoreCmd) restoreToDirectory(ctx context.Context, env *env, r backup.Rescue, liveTablespaces map[string]string) error {
 	restored, err := r.Look(ctx, c.To, liveTablespaces) // Look performs the restore and starts the server.
 	if err != nil && ctx.Err() != nil {

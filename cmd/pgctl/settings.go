@@ -172,7 +172,7 @@ func defaultK(ctx context.Context, env *env) (int, error) {
 }
 
 // isSuperseded reports whether another user has changed k or the mode since the cluster accepted change. In that case,
-// the value in now matches neither before nor accepted.
+// the current value (now) matches neither the value before the change nor the value in the cluster's response (accepted).
 func isSuperseded(now, accepted, before client.ClusterSettings, change client.SettingsChange) bool {
 	otherK := change.K != nil && now.K != accepted.K && now.K != before.K
 	otherMode := change.Mode != nil && now.Mode != accepted.Mode && now.Mode != before.Mode

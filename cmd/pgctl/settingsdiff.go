@@ -103,7 +103,7 @@ func (c *settingsDiffCmd) Run(ctx context.Context, env *env) error {
 func fetchNodeSettings(ctx context.Context, env *env, members []client.ClusterMember) ([]client.NodeSettings, []unansweredNode) {
 	var responses []client.NodeSettings
 	unanswered := []unansweredNode{}
-	// Use the longer timeout, because a node may have to connect to its PostgreSQL first.
+	// Use requestTimeout instead of the shorter fallbackTimeout, because a node may have to connect to its PostgreSQL first.
 	results := queryNodes(ctx, env, requestTimeout, members, func(ctx context.Context, c *client.Client) (client.NodeSettings, error) { return c.NodeSettings(ctx) })
 	for i, a := range results {
 		switch id := members[i].ID; {
@@ -170,7 +170,8 @@ func diffAgainstDesired(desired client.ClusterSettings, n client.NodeSettings) [
 	return out
 }
 
-// classify sets d.Why and d.Do if the setting differs from the desired value, and reports whether it does.
+// classify sets d.Why and d.Do if the setting s of node n differs from the desired value, and reports whether it does.
+// s.Written is the value in the node's configuration files, which may not be in effect yet.
 func (d *settingDifference) classify(s pgcluster.RunningSetting, desired client.ClusterSettings, n client.NodeSettings) bool {
 	set := d.Wanted != ""
 	refusal := slices.IndexFunc(n.Refused, func(r string) bool { return set && strings.HasPrefix(r, d.Name+"="+d.Wanted+": ") })

@@ -47,8 +47,8 @@ func (c *statusCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
-// statusCode returns the exit code for c. An unconfirmed status yields exitUnknown, because a node without contact with
-// the Raft leader can be too optimistic or too pessimistic.
+// statusCode returns the exit code for c. A status is unconfirmed if it comes from a node without contact with the Raft
+// leader. That yields exitUnknown, because such a node can be too optimistic or too pessimistic.
 func statusCode(c client.Cluster) int {
 	switch {
 	case !c.Confirmed:

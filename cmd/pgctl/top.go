@@ -47,7 +47,7 @@ func (c *topCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
-// topCode returns the exit code for a sample of the cluster's activity.
+// topCode returns the exit code for a sample of the cluster's activity (an activity.Picture).
 func topCode(p activity.Picture) int {
 	return map[string]int{string(failover.SeverityWarning): exitDegraded, string(failover.SeverityCritical): exitNoWrites}[p.Level()]
 }
@@ -79,6 +79,7 @@ func (e *env) activitySource() source {
 		if ctx.Err() != nil {
 			return a, exitError{exitUnknown, fmt.Errorf("the nodes need %s to sample their activity, but the command ended earlier: %w", activity.Window, ctx.Err())}
 		}
+		// Judge combines the nodes' samples and identifies the bottleneck.
 		a.top = activity.Judge(a.cluster.Primary, a.cluster.Findings, nodes, unanswered)
 		return a, nil
 	}

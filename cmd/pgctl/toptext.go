@@ -14,11 +14,12 @@ import (
 // The maximum lengths of the lists in the text output. --json prints more.
 const (
 	topFindings = 3
-	topBlocks   = 3
-	topRows     = 6
+	topBlocks   = 3 // lock queues per node
+	topRows     = 6 // sessions or statements per list
 )
 
-// topText formats a sample with the most important information first, because a small terminal cuts off the rest.
+// topText formats p, a sample of the cluster's activity, for pgctl top. The most important information comes first,
+// because a small terminal cuts off the rest.
 func topText(p activity.Picture) string {
 	var b strings.Builder
 	writeWrapped(&b, "  ", "%s", p.Headline())
@@ -111,6 +112,7 @@ func printTimeBreakdown(b *strings.Builder, p activity.Picture) {
 }
 
 // printBlocks writes a node's lock queues: each lock holder, followed by the sessions that wait for that holder.
+// n is the node's sample together with its analysis.
 func printBlocks(b *strings.Builder, n activity.Judged) {
 	if len(n.Blocks) == 0 {
 		return
@@ -136,7 +138,8 @@ func printSession(b *strings.Builder, prefix string, s activity.Session) {
 	b.WriteString(output.Truncate(output.EscapeControls(line), width) + "\n")
 }
 
-// printStatements writes the running statements and the long transactions of all nodes.
+// printStatements writes the running statements and the long transactions of all nodes. In each entry of these lists,
+// the field It is the statement or the session.
 func printStatements(b *strings.Builder, p activity.Picture) {
 	if sessions := p.Running(); len(sessions) > 0 {
 		rows := [][]string{{"NODE", "SESSIONS", "CLIENT", "WAITS FOR", "STATEMENT"}}

@@ -27,7 +27,8 @@ type tuneCmd struct {
 	History tuneHistoryCmd `cmd:"" help:"List past trials and their outcomes."`
 }
 
-// tuneSource holds the flags that select the input for recommendations.
+// tuneSource holds the flags that select the input for recommendations: the workload, and the source of the facts, which
+// describe each node's host and PostgreSQL server.
 type tuneSource struct {
 	For  tuning.Workload `enum:"transactions,mixed,analysis" default:"transactions" aliases:"workload" placeholder:"WORKLOAD" help:"Workload to tune for: transactions, mixed or analysis."`
 	File string          `name:"facts" type:"existingfile" placeholder:"FILE" help:"Use the saved output of pgctl tune facts instead of contacting the cluster."`

@@ -55,6 +55,7 @@ func (c *tuneApplyCmd) Run(ctx context.Context, env *env) error {
 			return err
 		}
 	}
+	// A Wish is the request to start a trial.
 	request := failover.Wish{Set: map[string]string{}, Watch: c.Watch, Within: c.Within, Reason: c.Reason}
 	for _, change := range plan.Changes {
 		request.Set[change.Name] = change.To
@@ -98,6 +99,7 @@ func (c *tuneApplyCmd) buildPlan(ctx context.Context, env *env, a advice) (apply
 		return plan, err
 	}
 	plan.Refused = now.Refused
+	// Order says in which order the nodes get the settings. Canary is the standby that gets them first.
 	plan.Steps = tuning.Steps(plan.Changes, tuning.Order{Canary: now.Canary, Standbys: now.Standbys, Primary: now.Primary})
 	if events, err := env.reader.ClusterHistory(ctx, maxEvents); err == nil {
 		plan.Pause = lastWritePause(events)

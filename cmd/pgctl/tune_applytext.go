@@ -11,7 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning"
 )
 
-// text formats the changes and the steps that apply them.
+// text formats the changes and the steps that apply them. The steps form a trial: xpd applies the settings to one standby
+// (the canary) and then to all nodes, and reverts the settings unless the user confirms them.
 func (p applyPlan) text(c *tuneApplyCmd) string {
 	if len(p.Changes) == 0 {
 		return "PostgreSQL: no changes are recommended\n"
@@ -34,7 +35,7 @@ func (p applyPlan) text(c *tuneApplyCmd) string {
 		step("%s", stepText(s, p.Pause, c.Watch))
 	}
 	step("xpd reverts the settings unless they are confirmed within %s", c.Within)
-	if slices.ContainsFunc(p.Changes, func(c tuning.Change) bool { return c.Takes == "" }) {
+	if slices.ContainsFunc(p.Changes, func(c tuning.Change) bool { return c.Takes == "" }) { // It is unknown whether a restart is needed.
 		b.WriteString("The nodes also restart if a value that you specified requires a restart.\n")
 	}
 	if p.Refused != "" {

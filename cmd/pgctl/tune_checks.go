@@ -47,6 +47,7 @@ func (c *tuneChecksCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
+	// Judge evaluates the checks. The result lists the checks that could not be evaluated in Unjudged.
 	e := checksReport{Verdict: "ok", Unanswered: stats.unanswered, Result: stats.cluster.Judge(chosen)}
 	if len(e.Findings) > 0 && e.Findings[0].Severity != checks.Notice {
 		e.Verdict = string(e.Findings[0].Severity)
@@ -71,6 +72,7 @@ type listedCheck struct {
 	Finds string `json:"finds"` // the problem that the check detects
 }
 
+// listChecks returns the output of --list, as a JSON value and as text.
 func listChecks(available []checks.Check) ([]listedCheck, string) {
 	var out []listedCheck
 	var rows [][]string

@@ -17,7 +17,8 @@ type tuneConfirmCmd struct {
 	reasonFlag
 }
 
-// Run makes the settings of the current trial permanent.
+// Run makes the settings of the current trial permanent. A trial is a change of settings by pgctl tune apply, which xpd
+// reverts unless the user confirms it.
 func (c *tuneConfirmCmd) Run(ctx context.Context, env *env) error {
 	if c.DryRun {
 		return env.dryRun(ctx, "keep the settings of the current trial", requireTrialToConfirm)
@@ -176,7 +177,7 @@ func findTrialEnd(ctx context.Context, env *env, id uint64) (failover.Event, boo
 // interruptedTrialText explains how the trial continues after pgctl was interrupted.
 func interruptedTrialText(t failover.Trial) string {
 	switch t.Phase { //nolint:exhaustive // all other phases share the text below
-	case failover.TrialBack:
+	case failover.TrialBack: // The settings are being reverted.
 		return "interrupted: the cluster reverts the settings without pgctl\nRun pgctl tune history to see the outcome"
 	case failover.TrialConfirm:
 		return fmt.Sprintf("interrupted: the settings are reverted at %s unless you confirm them\n"+

@@ -42,6 +42,7 @@ func writeRecommendations(b *strings.Builder, recommendations []tuning.Recommend
 	}
 }
 
+// needsRestart reports whether a recommendation needs a restart of PostgreSQL. Takes is the action that applies a change.
 func needsRestart(recommendations []tuning.Recommendation) bool {
 	for _, r := range recommendations {
 		if r.Takes == tuning.Restart {

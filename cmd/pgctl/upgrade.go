@@ -76,7 +76,8 @@ func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
 	return exitError{code: exitFailed}
 }
 
-// sendRequest starts the requested action. wanted is the stage that the upgrade reaches if the action succeeds.
+// sendRequest starts the requested action. begun is the upgrade's status right after the request. wanted is the stage that
+// the upgrade reaches if the action succeeds, or "" for --cancel.
 func (c *upgradeCmd) sendRequest(ctx context.Context, u client.Upgrades) (begun failover.UpgradeStatus, wanted failover.UpgradeStage, err error) {
 	switch {
 	case c.Finish:
@@ -111,7 +112,7 @@ func (c *upgradeCmd) confirm(ctx context.Context, env *env, now failover.Upgrade
 	case c.Yes:
 	case c.To != 0 && !oldDataKept:
 		return env.confirm(ctx, "Upgrade the cluster to PostgreSQL %d?\nWrites pause for a few seconds.", c.To)
-	case c.Finish && oldDataKept:
+	case c.Finish && oldDataKept: // Keeper is the node that holds the old version's data.
 		return env.confirm(ctx, "Delete the data of PostgreSQL %d on %s?\nThe upgrade can then no longer be rolled back.", now.From, now.Keeper)
 	case c.Undo && oldDataKept:
 		return env.confirm(ctx, "Roll back to PostgreSQL %d, keeping all writes since the upgrade?\n"+

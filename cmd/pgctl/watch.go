@@ -29,7 +29,7 @@ const (
 type snapshot struct {
 	cluster client.Cluster
 	events  []failover.Event // the latest events, oldest first
-	top     activity.Picture // set only by activitySource
+	top     activity.Picture // the activity sample for pgctl top; set only by activitySource
 }
 
 // source polls the cluster once. It takes a few seconds at most, and returns when ctx ends. before is the previous

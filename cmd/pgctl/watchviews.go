@@ -88,7 +88,7 @@ func eventsText(w watchState) string {
 	return b.String()
 }
 
-// blocksView is the view for output that is not a terminal. It writes the status after every change other than
+// blocksView is the view for output that is not a terminal. It writes the status as a block of text after every change other than
 // advancing WAL positions and times, and writes a line for each phase of an operation.
 type blocksView struct {
 	w       io.Writer

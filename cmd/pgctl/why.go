@@ -85,8 +85,8 @@ func (c *whyCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
-// fetchFailoverPlan returns what a failover would do. If now is unconfirmed, it does not repeat the search for a node
-// that is in contact with the Raft leader.
+// fetchFailoverPlan returns what a failover would do. If the current status, now, comes from a node without contact with
+// the Raft leader, it does not repeat the search for a node that has such contact.
 func fetchFailoverPlan(ctx context.Context, env *env, now client.Cluster) (client.ClusterPlan, error) {
 	if now.Confirmed {
 		return env.fetchPlan(ctx, failover.KindFailover, "")
@@ -103,7 +103,7 @@ func (w whyReport) text() string {
 	writeWrapped(&b, "  ", "writes: %s", w.Writes)
 	w.printRemedyFor(&b, failover.CodeNoWrites)
 	writeWrapped(&b, "  ", "failover: %s", w.Failover)
-	w.printRemedyFor(&b, failover.CodeHeld)
+	w.printRemedyFor(&b, failover.CodeHeld) // CodeHeld means that a failover is needed but is not starting.
 	if w.Upgrade != "" {
 		writeWrapped(&b, "  ", "%s", w.Upgrade)
 	}

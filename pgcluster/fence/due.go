@@ -9,7 +9,8 @@ const (
 	minSilence = time.Second
 )
 
-// Beat is a heartbeat from xpd to its helper. Times are readings of lease.Boottime.
+// Beat is a heartbeat from xpd to the fence helper, a separate process that stops PostgreSQL if xpd dies or hangs.
+// Times are readings of CLOCK_BOOTTIME (lease.Boottime).
 type Beat struct {
 	Until   time.Duration `json:"until"`   // when xpd's lease expires
 	Primary bool          `json:"primary"` // PostgreSQL runs as a primary, or may become one

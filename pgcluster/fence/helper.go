@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// Options configures a helper. All fields except Watchdog are required.
+// Options configures the fence helper, a separate process that stops PostgreSQL if xpd dies or hangs. All fields except
+// Watchdog are required.
 type Options struct {
 	Beats    io.Reader // the heartbeats from xpd; EOF means that xpd has exited
 	PIDFile  string
@@ -21,7 +22,7 @@ type Options struct {
 }
 
 const (
-	tick       = 100 * time.Millisecond
+	tick       = 100 * time.Millisecond // how often the helper checks whether PostgreSQL must be stopped
 	maxTickGap = 500 * time.Millisecond // a longer gap between ticks means that this process was paused
 )
 

@@ -16,7 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BeatsFD is the file descriptor from which a helper reads heartbeats.
+// BeatsFD is the file descriptor from which the fence helper reads heartbeats. The helper is a separate process that stops
+// PostgreSQL if xpd dies or hangs.
 const BeatsFD = 3
 
 // Supervisor runs in xpd. It keeps a helper process running and sends it heartbeats. All fields are required.

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	scrapeWait       = 250 * time.Millisecond
+	scrapeWait       = 250 * time.Millisecond // how long a scrape waits for a round, which is one run of all queries that are due
 	minRoundInterval = 750 * time.Millisecond // limits the load, because anyone can scrape the unauthenticated port
 	// queryTimeout applies to a server that does not respond at all. The statement_timeout is shorter, and the server
 	// enforces it even if the client is gone.
@@ -144,6 +144,7 @@ func (c *Collector) Run(ctx context.Context) error {
 	}
 }
 
+// finishRound wakes the waiting scrapes. reached is true if the server responded, and wait is the delay before the next round.
 func (c *Collector) finishRound(reached bool, wait time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

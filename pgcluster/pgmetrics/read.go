@@ -23,7 +23,7 @@ type sample struct {
 	value  float64
 }
 
-// read runs the query of p and returns its metrics.
+// read runs the query of p and returns its metrics. server is the value of the label "server", for groups that have it.
 func (p queryGroup) read(ctx context.Context, c *pgx.Conn, server string) ([]prometheus.Metric, error) {
 	rows, _ := c.Query(ctx, p.sql, pgx.QueryResultFormats{pgx.TextFormatCode}) // CollectRows returns the error
 	counter := regexp.MustCompile(strings.TrimSuffix(`_total$|`+p.counters, "|"))
@@ -54,6 +54,8 @@ func (p queryGroup) read(ctx context.Context, c *pgx.Conn, server string) ([]pro
 	return toMetrics(samples, fixed)
 }
 
+// parseRow returns a sample for each numeric or boolean column of row, labeled with the text columns. Columns whose name
+// matches counter become counters, and the other columns become gauges.
 func (p queryGroup) parseRow(row pgx.CollectableRow, counter *regexp.Regexp) ([]sample, error) {
 	var samples []sample
 	labels := prometheus.Labels{}
@@ -102,6 +104,7 @@ func settingSample(prefix string, row sample) sample {
 	return s
 }
 
+// toMetrics converts samples to Prometheus metrics, and adds the labels in fixed to each metric.
 func toMetrics(samples []sample, fixed prometheus.Labels) ([]prometheus.Metric, error) {
 	out := make([]prometheus.Metric, len(samples))
 	for i, s := range samples {

@@ -108,7 +108,8 @@ func (o outcome) finalError(err error) error {
 	return err
 }
 
-// attempt holds the resources for one run of a Func: a target, its node, a slot in the node's connection limit and a session.
+// attempt holds the resources for one run of a Func: the current primary (the target, in state), its node's pool, a slot in
+// that pool's connection limit, and a session.
 type attempt struct {
 	pools   *Pools
 	state   *state

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Errors that callers can test with errors.Is.
+// Errors that callers can test with errors.Is. "The function" is the database operation passed to Pools.Do or Pools.Read.
 var (
 	// ErrOverloaded means that too many callers are waiting. The function did not run.
 	ErrOverloaded = errors.New("too many requests are waiting for the database")
@@ -33,15 +33,15 @@ const (
 	reasonNone           reason = "" // the error is not retryable
 	reasonConnection     reason = "connection"
 	reasonShutdown       reason = "shutdown"
-	reasonReadOnly       reason = "read_only" // not promoted yet, or no longer a primary
-	reasonConflict       reason = "conflict"
-	reasonTooManyClients reason = "crowded"   // the server has no free connection
-	reasonFull           reason = "disk_full" // lasts until space is freed, or the server crashes and another node takes over
-	reasonClosed         reason = "closed"    // a primary that restarted in place rejects logins until its agent is ordered to open
-	reasonSecret         reason = "secret"    // the cluster's secret was rotated, and PostgreSQL still has the old password
-	reasonUnconfirmed    reason = "unconfirmed"
-	reasonRetargeted     reason = "retargeted"
-	reasonLease          reason = "lease" // the lease expired before the result was returned
+	reasonReadOnly       reason = "read_only"   // not promoted yet, or no longer a primary
+	reasonConflict       reason = "conflict"    // a serialization failure or a deadlock
+	reasonTooManyClients reason = "crowded"     // the server has no free connection
+	reasonFull           reason = "disk_full"   // lasts until space is freed, or the server crashes and another node takes over
+	reasonClosed         reason = "closed"      // a restarted primary rejects logins until the failover controller admits clients
+	reasonSecret         reason = "secret"      // the cluster's secret was rotated, and PostgreSQL still has the old password
+	reasonUnconfirmed    reason = "unconfirmed" // no standby confirmed the commit
+	reasonRetargeted     reason = "retargeted"  // the primary changed
+	reasonLease          reason = "lease"       // the lease expired before the result was returned
 )
 
 // wroteNothing reports whether an attempt that failed for this reason certainly wrote nothing.

@@ -115,7 +115,7 @@ func (l longRead) tryStandbys(ctx context.Context, tx pgx.Tx, st *state, standby
 // errStandbyFailed means that the read failed on this standby but may succeed on another node.
 var errStandbyFailed = errors.New("the read failed on this standby")
 
-// runOnStandby runs fn on a standby once the standby has replayed up to the position committed.
+// runOnStandby runs fn on a standby once the standby has replayed up to committed, the primary's flush LSN.
 func (l longRead) runOnStandby(ctx context.Context, n *node, committed string) error {
 	if !n.tryAcquireSlot() {
 		return fmt.Errorf("%w: all connections are in use", errStandbyFailed)
@@ -170,7 +170,7 @@ func isNodeSpecificError(err error) bool {
 	return ok && !pgerrcode.IsDataException(pgErr.Code) && pgErr.Code != pgerrcode.QueryCanceled
 }
 
-// whileCurrent returns a context that ends with ctx, or as soon as the target's node or epoch differs from st.
+// whileCurrent returns a context that ends with ctx, or as soon as the primary's node or epoch differs from that in st.
 func (p *Pools) whileCurrent(ctx context.Context, st *state) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	p.active.Go(func() {

@@ -42,7 +42,7 @@ func (p *Pools) SetMembers(members []pgcluster.Member) {
 			p.metrics.connections.DeleteLabelValues(string(id))
 		}
 	}
-	// Wake the waiting callers, because the target's node may have been added.
+	// Wake the waiting callers, because the primary that they wait for may be among the added nodes.
 	previous := p.state.Load()
 	p.state.Store(&state{Target: previous.Target, changed: make(chan struct{})})
 	close(previous.changed)
@@ -51,7 +51,7 @@ func (p *Pools) SetMembers(members []pgcluster.Member) {
 // node returns the node called id, or nil.
 func (p *Pools) node(id pgcluster.NodeID) *node { return (*p.nodes.Load())[id] }
 
-// buildNodes returns a node for each data member, and reuses the unchanged nodes from old. After an error, it still
+// buildNodes returns a node for each member that runs PostgreSQL, and reuses the unchanged nodes from old. After an error, it still
 // returns the nodes that it could create.
 func (p *Pools) buildNodes(members []pgcluster.Member, old map[pgcluster.NodeID]*node) (map[pgcluster.NodeID]*node, error) {
 	nodes := make(map[pgcluster.NodeID]*node, len(members))

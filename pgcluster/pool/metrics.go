@@ -6,8 +6,8 @@ import (
 )
 
 type metrics struct {
-	connections *prometheus.GaugeVec // by node
-	swaps       prometheus.Counter
+	connections *prometheus.GaugeVec   // by node
+	swaps       prometheus.Counter     // switches to a primary that accepts clients
 	retries     *prometheus.CounterVec // by reason; see the reason constants
 	longReads   *prometheus.CounterVec // by the role of the node that ran the read
 }

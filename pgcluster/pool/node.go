@@ -69,7 +69,7 @@ func (n *node) tryAcquireSlot() bool {
 func (n *node) releaseSlot() { <-n.slots }
 
 // acquireSession returns an idle or new session for a slot that the caller holds. The caller must return the session
-// with releaseSession. It stops waiting when the target changes.
+// with releaseSession. It stops waiting when changed is closed, which signals that the pools' primary has changed.
 func (n *node) acquireSession(ctx context.Context, changed <-chan struct{}) (*session, error) {
 	for {
 		s := n.popIdle()

@@ -10,10 +10,11 @@ import (
 // reachability tracks how long a PostgreSQL server has been unreachable.
 type reachability struct {
 	mu    sync.Mutex
-	tried bool
+	tried bool      // at least one connection attempt has been recorded
 	since time.Time // zero while the server is reachable
 }
 
+// record stores the result of a connection attempt. ok is true if the server was reachable.
 func (r *reachability) record(ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

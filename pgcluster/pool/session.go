@@ -65,9 +65,9 @@ type session struct {
 	encrypted    bool
 	raw          syscall.RawConn
 	timeline     pgcluster.Timeline // the server's timeline; 0 until the server is seen to be a primary
-	prepared     bool
-	unconfirmed  atomic.Bool // a commit warned that its wait for replication was cancelled
-	socketClosed atomic.Bool // the pool closed the socket deliberately
+	prepared     bool               // the statements have been prepared on this connection
+	unconfirmed  atomic.Bool        // a commit warned that its wait for replication was cancelled
+	socketClosed atomic.Bool        // the pool closed the socket deliberately
 
 	currentUse atomic.Pointer[sessionUse] // nil while the session is not running a Func
 }

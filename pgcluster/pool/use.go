@@ -84,7 +84,7 @@ func (n *node) listUses() []*sessionUse {
 	return uses
 }
 
-// waitStep returns the resource that a caller is waiting for when it retries for reason r.
+// waitStep returns the trace step, that is, what a caller is waiting for, during a retry for reason r.
 func (r reason) waitStep() dbtrace.Step {
 	switch r { //nolint:exhaustive // all other reasons mean that no primary accepts the work
 	case reasonTooManyClients:

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	interval       = 2 * time.Second
+	interval       = 2 * time.Second  // how often Run checks the spool directory
 	commandTimeout = 10 * time.Minute // for one run of archive_command
 	// maxTries is how often archive_command must fail for a file, while it accepts other files, before the file is treated
 	// as archived. Many commands reject a file that is already in the archive.

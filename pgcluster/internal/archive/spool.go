@@ -45,7 +45,8 @@ func (a *Archive) isStandby() bool {
 	return err == nil
 }
 
-// SpoolUnarchived copies a former primary's unarchived WAL into the spool directory, as far as that WAL is on the timeline history lineage.
+// SpoolUnarchived copies a former primary's unarchived WAL into the spool directory, from which Run archives the files.
+// The argument lineage is the cluster's timeline history. Segments that have diverged from that history are skipped.
 // Failures, such as a full disk, are only logged. The node must rejoin anyway, because commits may be waiting for it.
 func (a *Archive) SpoolUnarchived(ctx context.Context, lineage pgcluster.Lineage) {
 	segments, err := a.wal().Segments()

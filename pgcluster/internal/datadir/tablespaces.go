@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Tablespace is a directory outside the data directory, which links to it. Each copy gets its own subdirectory below
+// Tablespace is a tablespace outside the data directory. Each clone of a server stores its copy in a new subdirectory below
 // the location that the user chose, so that swapping data directories also swaps their tablespaces.
 type Tablespace struct {
 	From  string // path on the source server

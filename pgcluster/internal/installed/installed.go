@@ -77,7 +77,8 @@ func (w Criteria) candidates() []int {
 	var accepted, untested []int
 	known := pgcluster.Versions()
 	for major := known[len(known)-1].Major + future; major >= known[0].Major; major-- {
-		if v, _ := pgcluster.ParseVersion(strconv.Itoa(major)); v.Untried && !w.AllowUntested { // ParseVersion fails only for older versions.
+		// ParseVersion fails only for versions that are older than the known versions.
+		if v, _ := pgcluster.ParseVersion(strconv.Itoa(major)); v.Untried && !w.AllowUntested { // Untried means that xpd was not tested with v.
 			untested = append(untested, major)
 		} else {
 			accepted = append(accepted, major)

@@ -80,7 +80,7 @@ func (srv Server) forEachDatabase(ctx context.Context, include func(database) bo
 }
 
 // matchDatabases repeats on the target server (To) the drops and renames of databases on the source server (From). It
-// returns the names of the databases that can be replicated, and a gap (see [GapError]) for each other database.
+// returns the names of the databases that can be replicated. For each other database, gaps has the reason why it cannot.
 func (s Stream) matchDatabases(ctx context.Context) (names, gaps []string, err error) {
 	sources, err := s.From.listDatabases(ctx)
 	if err != nil {

@@ -21,8 +21,11 @@ type Status struct {
 }
 
 const (
+	// unstreamedSQL is a FROM and WHERE fragment that selects the tables which are not in the publication. In all SQL of
+	// this file, @@ stands for the stream's bookkeeping schema.
 	unstreamedSQL = tablesSQL + ` AND c.oid NOT IN (SELECT rel FROM @@.streamed)`
 
+	// copiesSQL returns the name, size and column list of each table that must be copied in full.
 	copiesSQL = `
 SELECT c.oid::regclass::text, pg_total_relation_size(c.oid), coalesce((
 	SELECT ' (' || string_agg(quote_ident(attname), ', ' ORDER BY attnum) || ')'
@@ -60,7 +63,7 @@ type table struct {
 type remainingWork struct {
 	changes
 
-	from   schema
+	from   schema // the current schema on From
 	tables []table
 }
 
@@ -125,7 +128,7 @@ func (s Stream) Check(ctx context.Context) (Status, error) {
 // roles.
 func dedupeGaps(gaps []string) []string { return slices.Compact(slices.Sorted(slices.Values(gaps))) }
 
-// Finalize finalizes the replication: it transfers everything that is still missing on To and flushes it to To's disk. Writes
+// Finalize transfers everything that is still missing on To and flushes it to To's disk. Writes
 // on From must have stopped. After an error, such as a [GapError], writes on From may resume and the stream continues.
 func (s Stream) Finalize(ctx context.Context) error {
 	var mu sync.Mutex
@@ -154,7 +157,7 @@ func (s Stream) Finalize(ctx context.Context) error {
 	return nil
 }
 
-// finalize finalizes the replication of one database. The callback applyShared applies the changes that affect all databases.
+// finalize is Finalize for one database. The callback applyShared applies the role changes, which affect all databases.
 func (p pair) finalize(ctx context.Context, applyShared func(roles []step) error) error {
 	if err := p.catchUp(ctx); err != nil {
 		return err

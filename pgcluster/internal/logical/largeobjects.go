@@ -7,15 +7,18 @@ import "context"
 // largeObjectListSQL changes when a large object is created or removed, or gets other privileges.
 const largeObjectListSQL = `(SELECT concat_ws(' ', '', count(*), sum(xmin::text::bigint)) FROM pg_largeobject_metadata)`
 
-// largeObjectsAtStartSQL is the fingerprint that Publish stores. It does not read the contents, because clients wait for
+// largeObjectsAtStartSQL is the fingerprint that Publish stores initially. It does not read the contents, because clients wait for
 // Publish. Earlier releases stored a checksum of the contents in place of the 0, and expect 0 without large objects.
 const largeObjectsAtStartSQL = `'0' || ` + largeObjectListSQL
 
 const (
+	// largeObjectStateSQL returns whether the fingerprint has changed, and the range of transaction IDs since Publish.
+	// @@ stands for the stream's bookkeeping schema.
 	largeObjectStateSQL = `
 SELECT large_objects NOT LIKE '%' || ` + largeObjectListSQL + `, since::text::bigint, pg_snapshot_xmax(pg_current_snapshot())::text::bigint FROM @@.origin`
 
-	// pagesWrittenSQL sums up the pages whose xmin is in a range of 64-bit transaction IDs. It is 0 without such pages.
+	// pagesWrittenSQL returns a checksum of the large object pages whose xmin is in the range [$1, $2) of 64-bit
+	// transaction IDs. The checksum is 0 without such pages.
 	pagesWrittenSQL = `
 SELECT (count(*) + coalesce(sum(xmin::text::bigint), 0))::text FROM pg_largeobject
 WHERE (xmin::text::bigint - $1::bigint) & 4294967295 < $2::bigint - $1`
@@ -32,7 +35,7 @@ func (p pair) largeObjectsChanged(ctx context.Context) (bool, error) {
 	if err != nil || written == "0" {
 		return false, err
 	}
-	// After a wraparound, the xmin of an old page can be in the range too. To has the same old pages.
+	// After a wraparound, the xmin of an old page can be in the range too. The target server has the same old pages.
 	old, err := queryValue[string](ctx, p.to, pagesWrittenSQL, since, next)
 	return written != old, err
 }

@@ -198,6 +198,7 @@ func (s Stream) publish(ctx context.Context, conn *pgx.Conn) error {
 	return err
 }
 
+// slot is the logical replication slot of one database on From.
 type slot struct {
 	name      string
 	confirmed pgcluster.LSN

@@ -25,7 +25,7 @@ type object struct {
 	Drop       string // the statement that drops the object; empty if there is none
 }
 
-// A stage is an object's position in the creation order. These stages need special handling.
+// A stage is an object's position in the creation order, as numbered in schema.sql. These stages need special handling.
 const (
 	rolesStage     = 0
 	functionsStage = 15

@@ -16,9 +16,10 @@ import (
 )
 
 // subscriptionSQL is a FROM and WHERE fragment that selects the current database's subscription on the target server (To).
+// In all SQL of this file, Stream.sql replaces @@ with the stream's name.
 const subscriptionSQL = `pg_subscription WHERE subname = '@@' AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())`
 
-// pair holds connections to the same database on both servers.
+// pair holds connections to the same database on the source server (From) and on the target server (To).
 type pair struct {
 	Stream
 
@@ -26,10 +27,11 @@ type pair struct {
 	from, to *pgx.Conn
 }
 
-// maxConcurrentPairs limits the sessions that a step opens on each server.
+// maxConcurrentPairs limits the sessions that forEachPair opens on each server.
 const maxConcurrentPairs = 4
 
-// forEachPair runs do for each database that both servers have, and returns a gap (see [GapError]) for each other database.
+// forEachPair runs do for each database that both servers have. For each other database, gaps has the reason why that
+// database cannot be replicated.
 func (s Stream) forEachPair(ctx context.Context, do func(context.Context, pair) error) (gaps []string, err error) {
 	names, gaps, err := s.matchDatabases(ctx)
 	if err != nil {
@@ -198,7 +200,7 @@ const failuresSQL = `SELECT apply_error_count FROM pg_stat_subscription_stats WH
 // checkFailures checks whether To's count of apply errors has grown beyond known. It removes the cause where it
 // can, and returns ErrStuck if the errors continue. It returns the value of known for the next call.
 func (p pair) checkFailures(ctx context.Context, known int64) (int64, error) {
-	const repeated, stuck = 2, 5 // A lost connection causes one error.
+	const repeated, stuck = 2, 5 // Numbers of new errors. A lost connection causes only one error.
 	if _, err := p.checkIntact(ctx); err != nil {
 		return known, err
 	}

@@ -5,20 +5,23 @@ import (
 	"slices"
 )
 
-// Some schema changes on the source server (From) stop the stream until the target server (To) has followed them, and cannot be reverted.
+// Some irreversible schema changes on the source server (From) block logical replication (the stream) until the target
+// server (To) makes the same change. In the SQL of this file, @@ stands for the stream's bookkeeping schema.
 
 // isOldSQL is true of a catalog row on From that has not changed since the stream began.
 const isOldSQL = `age(xmin) NOT BETWEEN 0 AND (SELECT age(since::xid) FROM @@.origin)`
 
 const (
-	// A replicated TRUNCATE of a referenced table also includes the table of these foreign keys, so they cannot block it.
+	// harmlessForeignKeysSQL lists the unchanged foreign keys of published tables. Such a key cannot block a replicated
+	// TRUNCATE, because a TRUNCATE of the referenced table also includes the referencing table.
 	harmlessForeignKeysSQL = `
 SELECT format('%s %I', conrelid::regclass, conname) FROM pg_constraint
 WHERE contype = 'f' AND conrelid IN (SELECT rel FROM @@.streamed) AND ` + isOldSQL
 
 	neverTruncatedSQL = `SELECT oid::regclass::text FROM pg_class WHERE relkind = 'r' AND ` + isOldSQL
 
-	// The arguments are the results of the two queries above.
+	// dropForeignKeysSQL returns a statement that drops each foreign key that may block a TRUNCATE. $1 is the result of
+	// harmlessForeignKeysSQL, and $2 is the result of neverTruncatedSQL.
 	dropForeignKeysSQL = `
 SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', conrelid::regclass, conname) FROM pg_constraint
 WHERE contype = 'f' AND conparentid = 0 AND format('%s %I', conrelid::regclass, conname) <> ALL ($1) AND EXISTS (
@@ -78,7 +81,8 @@ func (p pair) addEnumValues(ctx context.Context) error {
 	return nil
 }
 
-// extendEnum does nothing if the type is new, or if a value was renamed or removed. The schema comparison reports those cases.
+// extendEnum adds the missing values of source to the same type on To, whose current values are have. It does nothing if
+// the type is new, or if a value was renamed or removed. The schema comparison reports those cases.
 func (p pair) extendEnum(ctx context.Context, source enum, have []string) error {
 	isNew := func(value string) bool { return !slices.Contains(have, value) }
 	if len(have) == 0 || !slices.Equal(slices.DeleteFunc(slices.Clone(source.Values), isNew), have) {

@@ -9,8 +9,8 @@ import (
 // User-defined triggers and rules have already run on the source server (From), and the stream contains their writes. On
 // the target server (To), user code must neither run a second time nor block replication.
 
-// firingSQL lists triggers and rules, with the firing mode and the parts of the ALTER statement before and after the
-// mode.
+// firingSQL lists triggers and rules, with the firing mode ('A' for ALWAYS, 'R' for REPLICA) and the parts of the ALTER
+// statement before (head) and after (tail) the mode.
 const firingSQL = `(
 SELECT format('ALTER TABLE ONLY %s ', tgrelid::regclass), tgenabled, format(' TRIGGER %I', tgname) FROM pg_trigger
 UNION ALL SELECT format('ALTER TABLE ONLY %s ', ev_class::regclass), ev_enabled, format(' RULE %I', rulename) FROM pg_rewrite
@@ -18,7 +18,8 @@ UNION ALL SELECT format('ALTER EVENT TRIGGER %I ', evtname), evtenabled, '' FROM
 ) firing (head, mode, tail)`
 
 // While the stream runs, triggers and rules are muted on To: ENABLE ALWAYS becomes ENABLE, and ENABLE REPLICA becomes
-// DISABLE. schema.sql treats each of these pairs as equal. The original modes are restored when the stream ends.
+// DISABLE. The schema comparison ignores these two changes. The table @@.muted, in the stream's bookkeeping schema,
+// holds the original modes, which are restored when the stream ends.
 const (
 	muteSQL        = `SELECT head || CASE mode WHEN 'A' THEN 'ENABLE' ELSE 'DISABLE' END || tail FROM ` + firingSQL + ` WHERE mode IN ('A', 'R')`
 	recordMutedSQL = `SELECT format('INSERT INTO @@.muted VALUES (%L, %L, %L)', head, mode, tail) FROM ` + firingSQL + ` WHERE mode IN ('A', 'R')`

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 )
 
-// yieldInterval is how long a command may wait for the stream to leave a database. PostgreSQL gives
-// other sessions 5 seconds.
+// yieldInterval is how long a command such as DROP DATABASE may wait for the sessions of logical replication (the stream)
+// to leave a database. PostgreSQL fails the command after 5 seconds.
 const yieldInterval = 500 * time.Millisecond
 
 // yieldSQL ends the stream's sessions in the databases that a command needs exclusively. It returns

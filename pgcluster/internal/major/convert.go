@@ -136,7 +136,7 @@ func (c *Conversion) Convert(ctx context.Context, control wal.Control, end pgclu
 		return err
 	}
 	progress("running pg_upgrade")
-	const quick = "-c fsync=off -c jit=off"
+	const quick = "-c fsync=off -c jit=off" // server options that speed up pg_upgrade
 	err = c.runProgram(ctx, filepath.Join(c.New.Dir, "pg_upgrade"), "--link", "--no-sync", "--jobs="+strconv.Itoa(runtime.NumCPU()),
 		"-b", c.Old.Dir, "-B", c.New.Dir, "-d", c.LinkedCopy, "-D", c.NewData, "-U", c.superuser, "-s", c.Dir, "-p", port, "-P", port, "-o", quick, "-O", quick)
 	if err != nil {
@@ -202,7 +202,7 @@ var managedFiles = regexp.MustCompile(`^(base|global|log|lost\+found|PG_VERSION|
 // copyExtraFile is a [fs.WalkDirFunc] that copies files which pg_upgrade ignores but a server may need to start:
 // postgresql.auto.conf, xpd's marker files, and small user files such as certificates.
 func (c *Conversion) copyExtraFile(path string, e fs.DirEntry, err error) error {
-	const small = 1 << 20
+	const small = 1 << 20 // bytes; larger files are not copied
 	from, to := filepath.Join(c.Data, path), filepath.Join(c.NewData, path)
 	switch {
 	case err != nil:

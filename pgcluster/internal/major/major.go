@@ -32,7 +32,7 @@ import (
 // port is used only in the names of Unix sockets, each of which is in a private directory.
 const port = "5432"
 
-// Workspace is the workspace in which PostgreSQL's binaries run: user, working directory and environment.
+// Workspace holds the user, working directory and environment with which PostgreSQL's binaries run.
 type Workspace struct {
 	Owner userfs.Owner
 	Dir   string // for sockets and logs; the path must be no longer than that of the node's socket directory

@@ -20,15 +20,15 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// RollbackServer is the rollback server: a second server on the node, which runs the old version. It listens only on a Unix
-// socket, archives nothing, and exits with this process. RollbackServer is not safe for concurrent use.
+// RollbackServer is a second server on the node, which runs the old version so that a major upgrade can be rolled back.
+// It listens only on a Unix socket, archives nothing, and exits with this process. RollbackServer is not safe for concurrent use.
 type RollbackServer struct {
 	Workspace
 
 	Data string // the server's data directory
 
 	process *os.Process
-	ended   chan struct{}
+	ended   chan struct{} // closed when the process has exited; nil before the first start
 }
 
 // Port is the port number in the socket names of a RollbackServer and of its upstream.

@@ -12,7 +12,7 @@ const (
 	maxChanges      = 20
 )
 
-// Changes tracks recent outside changes to settings that the agent owns.
+// Changes tracks recent changes that users made, for example with ALTER SYSTEM, to settings that only xpd may change.
 type Changes struct {
 	report func([]string)
 
@@ -28,7 +28,7 @@ type change struct {
 // NewChanges returns a Changes that calls report with each updated list.
 func NewChanges(report func([]string)) *Changes { return &Changes{report: report} }
 
-// Record records changes and reports the updated list.
+// Record adds one change for each description in texts, and reports the updated list.
 func (c *Changes) Record(now time.Time, texts ...string) {
 	c.mu.Lock()
 	for _, text := range texts {

@@ -29,7 +29,7 @@ func (s Assignment) String() string {
 // Saved is the configuration state that persists across restarts of the agent. The values behind its pointers are
 // replaced, never modified.
 type Saved struct {
-	Settings Ordered            `json:"settings"`
+	Settings Ordered            `json:"settings"`          // the settings that the failover controller's commands determine
 	Config   *pgcluster.Config  `json:"config,omitempty"`  // the newest cluster configuration
 	Proven   *map[string]string `json:"proven,omitempty"`  // last known good user settings, with which a server has started and responded
 	Adopted  *Adopted           `json:"adopted,omitempty"` // the configuration of the adopted server
@@ -301,8 +301,8 @@ func (c *UserSettings) Minimums() Minimums {
 	return c.minimums
 }
 
-// ResetSystem removes unsafe ALTER SYSTEM settings before a start, and returns them. A setting is unsafe if the agent
-// guards it, if its value is out of bounds, or if it is below the minimum for a standby.
+// ResetSystem removes unsafe ALTER SYSTEM settings before a start, and returns them. A setting is unsafe if it may be changed
+// only through xpd, if its value is out of bounds, or if it is below the minimum for a standby.
 func (c *UserSettings) ResetSystem() ([]string, error) {
 	guarded, needs := c.opts.Node.Guarded(), c.Minimums()
 	found, err := c.autoConf.reset(func(s Assignment) bool {

@@ -50,7 +50,7 @@ func (n Node) primaryConninfo(upstream pgcluster.NodeID) string {
 }
 
 // ToolSource returns the connection parameters with which PostgreSQL's tools connect to a member. Without the
-// keepalives, a tool that only reads would wait for hours on a dead host.
+// keepalives, a tool that only reads would wait for hours on a dead host. name is the application_name, and user is the role.
 func (n Node) ToolSource(m pgcluster.Member, name, user string) map[string]string {
 	session := pgcluster.SessionSettings(name)
 	if user == AdminRole {

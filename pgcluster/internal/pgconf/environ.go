@@ -14,8 +14,9 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// readEnvironment returns the environment variables to adopt, such as credentials for archive_command. It reads them
-// from the running server or, if no server runs, from Debian's environment file next to the configuration file.
+// readEnvironment returns the environment variables that xpd keeps when it adopts (takes over) the existing server f,
+// such as credentials for archive_command. It reads them from the running server or, if no server runs, from Debian's
+// environment file next to the configuration file config.
 func (f Foreign) readEnvironment(config string) (map[string]string, error) {
 	if f.PID != 0 {
 		b, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(f.PID), "environ"))

@@ -24,7 +24,8 @@ func NewFiles(dir ConfigDir, owner userfs.Owner, log *slog.Logger) *Files {
 	return &Files{dir, owner, log, map[string]string{}}
 }
 
-// Write brings the files up to date. ad may be nil.
+// Write renders postgresql.conf, pg_hba.conf and pg_ident.conf. s holds the settings that the failover controller
+// determines. ad is the configuration of an existing server that xpd has adopted, or nil.
 func (f *Files) Write(n Node, s Ordered, ad *Adopted) error {
 	for path, content := range map[string]string{
 		f.dir.Config(): n.PostgreSQLConf(s),
@@ -40,7 +41,7 @@ func (f *Files) Write(n Node, s Ordered, ad *Adopted) error {
 }
 
 // WriteCerts updates PostgreSQL's copies of the certificates. Call it before Write, so that the configuration never
-// refers to missing certificates.
+// refers to missing certificates. ca is the CA certificate, and own is this node's certificate together with its key.
 func (f *Files) WriteCerts(ca, own []byte) error {
 	for path, content := range map[string][]byte{f.dir.caCert(): ca, f.dir.ownCert(): own} {
 		if err := f.owner.ReplaceUnsynced(path, content); err != nil {

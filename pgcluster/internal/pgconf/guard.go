@@ -12,6 +12,7 @@ import (
 )
 
 const (
+	// overridesFrom selects the ALTER SYSTEM entries for the settings named in $1, and the unsafe values of two other settings.
 	overridesFrom = `
 FROM pg_file_settings
 WHERE sourcefile = current_setting('data_directory') || '/postgresql.auto.conf'
@@ -20,13 +21,14 @@ WHERE sourcefile = current_setting('data_directory') || '/postgresql.auto.conf'
 
 	overridesSQL = "SELECT DISTINCT ON (lower(name)) lower(name), coalesce(setting, '')" + overridesFrom + " ORDER BY lower(name), seqno DESC"
 
-	// This is a single query because clients wait for it. The configuration files are not read before the promotion.
+	// roleAndOverridesSQL makes both checks in one query, because clients wait for the result. On a standby, the query
+	// does not read the configuration files.
 	roleAndOverridesSQL = "SELECT pg_is_in_recovery(), NOT pg_is_in_recovery() AND EXISTS (SELECT" + overridesFrom + ")"
 )
 
 const undoTimeout = 2 * time.Second
 
-// Guard reverts outside changes to agent-owned settings on a running server.
+// Guard reverts ALTER SYSTEM changes to agent-owned settings, which only xpd may change, on a running server.
 type Guard struct {
 	Names   []string // the guarded settings, from Node.Guarded
 	Changes *Changes
@@ -43,7 +45,7 @@ type Guard struct {
 }
 
 // RevertCount returns the number of reverts so far. If the number changes while the agent enables synchronous
-// replication, the agent started that step too early.
+// replication, an override may have been in effect meanwhile, so the agent must repeat that step.
 func (g *Guard) RevertCount() uint64 { return g.revertCount.Load() }
 
 // Role reports whether a server is in recovery and, for a primary, whether an agent-owned setting is overridden or not

@@ -12,6 +12,9 @@ import (
 // HBAConf renders pg_hba.conf. The local socket uses trust authentication, because only root and PostgreSQL's user can
 // enter its directory. With TLS, the agent's roles must connect over TLS and need a client certificate in addition to
 // the password.
+//
+// s holds the failover controller's choices: standbys may log in only if s.Serving is set, and s.Locked rejects the
+// service role and applications. ad is the configuration of an existing server that xpd has adopted, or nil.
 func (n Node) HBAConf(s Ordered, ad *Adopted) string {
 	var b strings.Builder
 	b.WriteString(header)
@@ -41,8 +44,8 @@ func (n Node) HBAConf(s Ordered, ad *Adopted) string {
 }
 
 // applicationRules returns the rules for roles other than the agent's. These are the adopted rules or, without
-// adoption, one rule that admits any role with a password. They follow the agent's rules, which therefore take
-// precedence, and a rule that rejects the admin and replication roles.
+// adoption, one rule that admits any role with a password. The agent's rules come first and so take precedence. The
+// result starts with a rule that rejects all other logins of the admin and replication roles.
 func (n Node) applicationRules(s Ordered, ad *Adopted) string {
 	rules := []string{n.connectionType() + " all all all scram-sha-256"}
 	if ad != nil {

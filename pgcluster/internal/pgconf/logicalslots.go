@@ -27,7 +27,8 @@ func (n Node) CopiesSlots() bool {
 	return n.Settings["xpd.copy_logical_slots"] == "on" && n.Decodes() && !n.Version.DecodesOnStandby
 }
 
-// logicalSlotSettings returns the settings that logical slots need.
+// logicalSlotSettings returns the settings that logical slots need. s holds the upstream and the sync set that the
+// failover controller has chosen.
 func (n Node) logicalSlotSettings(s Ordered) map[string]string {
 	settings := map[string]string{}
 	syncs := n.Version.SyncsSlots && n.Decodes() && n.LogicalSlots.Failover
@@ -44,7 +45,7 @@ func (n Node) logicalSlotSettings(s Ordered) map[string]string {
 // of a failover slot only after all listed slots have confirmed it. A change on any K members of the sync set is as
 // safe as an acknowledged commit, so disconnected members are omitted as long as K members remain.
 func (n Node) synchronizedStandbySlots(s Ordered) string {
-	set, _ := pgcluster.ParseSyncSet(s.Sync) // The placeholder in Nobody is not a member, and is filtered out below.
+	set, _ := pgcluster.ParseSyncSet(s.Sync) // A standby's placeholder name, _nobody, is not a member and is filtered out below.
 	connected := slices.DeleteFunc(slices.Clone(set.Members), func(id pgcluster.NodeID) bool { return slices.Contains(n.LogicalSlots.Away, id) })
 	if len(connected) < set.K {
 		connected = set.Members

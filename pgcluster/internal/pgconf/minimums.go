@@ -23,7 +23,7 @@ type Minimums map[string]int
 func StandbyMinimums(controlData map[string]string) (Minimums, error) {
 	needs := Minimums{}
 	for _, s := range pgcluster.Settings() {
-		if s.StandbyNeeds == "" {
+		if s.StandbyNeeds == "" { // StandbyNeeds is the setting's label in pg_controldata, if the setting has a minimum.
 			continue
 		}
 		n, err := strconv.Atoi(controlData[s.StandbyNeeds])

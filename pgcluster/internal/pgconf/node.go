@@ -18,18 +18,18 @@ const (
 )
 
 // Nobody is the value of synchronous_standby_names on a server that is not a primary. No commit can satisfy it, because
-// no node can have this name. The package comment of pgcluster/agent gives the reason.
+// no node can have this name. A newly promoted server therefore acknowledges nothing until it gets its real sync set.
 const Nobody = "ANY 1 (_nobody)"
 
 // Ordered is the part of the configuration that the failover controller changes through its commands to a node (orders).
 type Ordered struct {
 	Sync     string           `json:"sync"`     // synchronous_standby_names
 	Upstream pgcluster.NodeID `json:"upstream"` // the node to stream from; empty if detached
-	Stream   uint64           `json:"stream"`   // epoch of the upstream's slot to stream through
+	Stream   uint64           `json:"stream"`   // the epoch in the name of this node's replication slot on the upstream
 	Serving  bool             `json:"serving"`  // standbys may log in, because only the current epoch's slots exist
 	Writable bool             `json:"writable"` // sessions are read-write by default
 	Locked   bool             `json:"locked"`   // the service role cannot log in over TCP
-	Arming   bool             `json:"arming"`   // Sync was empty before, and some sessions may not wait for standbys yet
+	Arming   bool             `json:"arming"`   // synchronous replication was just enabled, and some sessions may not wait yet
 }
 
 // Detached returns the configuration of a standby without an upstream.

@@ -18,6 +18,7 @@ FROM pg_settings s WHERE pending_restart ORDER BY name`
 
 // Pending lists the settings that are waiting for a restart. For settings that must be at least as high on a standby as
 // on the primary, it also records the direction of the change, which determines the restart order.
+// All fields hold names of settings: higher and lower are the subsets of all whose value rises or falls.
 type Pending struct{ all, higher, lower []string }
 
 // FindPending queries a server for the settings that are waiting for a restart.
@@ -33,7 +34,7 @@ func FindPending(ctx context.Context, conn *pgx.Conn) (Pending, error) {
 	}
 	for _, s := range found {
 		p.all = append(p.all, s.Name)
-		if pgcluster.SettingNamed(s.Name).StandbyNeeds == "" {
+		if pgcluster.SettingNamed(s.Name).StandbyNeeds == "" { // A standby may have any value of this setting.
 			continue
 		}
 		now, ok := parseInteger(s.Now)

@@ -7,7 +7,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// noProgramsFile marks a cluster that was bootstrapped with a ban on API settings that run code. The file is in PGDATA,
+// In this file, a "program" is a PostgreSQL setting that runs code on the host, such as archive_command.
+
+// noProgramsFile marks a cluster that was bootstrapped with a ban on changing such settings through the API. The file is in PGDATA,
 // so that hosts that join later follow the same policy. A host that ignored the archive_command of an older cluster
 // would archive nothing after a failover.
 const noProgramsFile = "xpd.no-programs"

@@ -59,7 +59,8 @@ func (c *UserSettings) excludeSettings(reason string, out ...Assignment) error {
 }
 
 // resolveFallback ends the fallback to the last known good settings if the cause was found or no setting is new.
-// Otherwise it removes the new ALTER SYSTEM settings, which would override the fallback.
+// Otherwise it removes the new ALTER SYSTEM settings, which would override the fallback. found is true if a trial start
+// has identified a setting as the cause.
 func (c *UserSettings) resolveFallback(ctx context.Context, found bool) error {
 	_, unproven := c.partitionSettings()
 	if found || len(unproven) == 0 {
@@ -73,7 +74,7 @@ func (c *UserSettings) resolveFallback(ctx context.Context, found bool) error {
 	return c.excludeSettings(didNotStart, slices.DeleteFunc(unproven, func(s Assignment) bool { return !slices.Contains(alterSystem, s) })...)
 }
 
-// partitionSettings splits the effective user settings into last known good settings and new settings.
+// partitionSettings splits the effective user settings into last known good settings (proven) and new settings (unproven).
 func (c *UserSettings) partitionSettings() (proven, unproven []Assignment) {
 	lastGood, settings := c.lastGoodSettings(), c.applyAlterSystem(c.Wanted())
 	for _, name := range slices.Sorted(maps.Keys(settings)) {

@@ -13,7 +13,8 @@ import (
 
 const header = "# Written by xpd. Changes are overwritten.\n"
 
-// PostgreSQLConf renders postgresql.conf. The result depends only on n and s, so writing the file is idempotent.
+// PostgreSQLConf renders postgresql.conf. s holds the settings that the failover controller determines.
+// The result depends only on n and s, so writing the file is idempotent.
 func (n Node) PostgreSQLConf(s Ordered) string {
 	member, _ := n.Member(n.ID)
 	self := cmp.Or(n.Listen, member)
@@ -46,7 +47,8 @@ func (n Node) PostgreSQLConf(s Ordered) string {
 	return b.String()
 }
 
-// staticDefaults returns the defaults of an owner's settings, which are the same on every node.
+// staticDefaults returns the defaults, which are the same on every node, of the settings that owner may change.
+// OwnedByPeople selects the settings of users, and OwnedByAgent selects the settings that only xpd may change.
 func staticDefaults(owner pgcluster.Owner) map[string]string {
 	settings := map[string]string{}
 	for _, s := range pgcluster.Settings() {

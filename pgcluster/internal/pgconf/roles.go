@@ -25,9 +25,9 @@ LEFT JOIN pg_database d ON d.oid = s.setdatabase
 CROSS JOIN LATERAL unnest(s.setconfig) c
 ORDER BY 1, 2, 3`
 
-// UndoRoles resets agent-owned settings that were set for the agent's roles or database, if mayWrite returns true. It
-// returns the other role and database settings that let commits skip waiting for a standby. Settings made within a
-// session cannot be detected, because PostgreSQL neither shows them to other sessions nor marks such commits.
+// UndoRoles resets settings that only xpd may change and that were set for xpd's roles or database, if mayWrite returns true.
+// The result weak lists the other role and database settings that let commits skip waiting for a standby. Settings made
+// within a session cannot be detected, because PostgreSQL neither shows them to other sessions nor marks such commits.
 func (g *Guard) UndoRoles(ctx context.Context, conn *pgx.Conn, mayWrite func() bool) (weak []string, err error) {
 	rows, err := conn.Query(ctx, roleSettingsSQL)
 	if err != nil {

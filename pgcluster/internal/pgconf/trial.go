@@ -17,7 +17,7 @@ const trialTimeout = 10 * time.Second
 
 // trialRunner validates a configuration by running postgres, without touching the real data.
 type trialRunner struct {
-	dir, data string
+	dir, data string // the scratch directory for trial starts, and the node's real data directory
 	files     userfs.Owner
 	program   func(ctx context.Context, name string, args ...string) error
 

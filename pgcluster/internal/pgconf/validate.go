@@ -55,7 +55,8 @@ func (c *UserSettings) Validate(ctx context.Context) error {
 	return nil
 }
 
-// allAssignments lists the settings of all layers and the adopted pg_hba.conf rules.
+// allAssignments lists the settings from all sources, such as this host and the cluster, including overridden values.
+// It also lists the pg_hba.conf rules of an existing server that xpd has adopted.
 func (c *UserSettings) allAssignments() []Assignment {
 	var assignments []Assignment
 	for _, layer := range c.settingLayers() {
@@ -120,7 +121,7 @@ func (c *UserSettings) checkRules(ctx context.Context, rules []Assignment, resul
 	return nil
 }
 
-// policyViolation returns why xpd itself rejects the setting, or "".
+// policyViolation returns why xpd itself rejects the setting, or "". tls is true if the node uses TLS.
 func (s Assignment) policyViolation(tls bool) string {
 	known := pgcluster.SettingNamed(s.Name)
 	if n, err := strconv.Atoi(s.Value); err == nil && known.Least > 0 && n < known.Least {

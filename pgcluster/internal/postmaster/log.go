@@ -87,7 +87,7 @@ func (p *Postmaster) MarkLog() LogOffset {
 	return m
 }
 
-// Contains reports whether the server has logged text since the mark. The log's language is fixed, so matching text is
+// Contains reports whether the server has logged text after offset m. The log's language is fixed, so matching text is
 // reliable.
 func (m LogOffset) Contains(text string) bool { return bytes.Contains(m.read(), []byte(text)) }
 
@@ -103,7 +103,7 @@ func (m LogOffset) hasShutdownRequest(pid int) bool {
 	return false
 }
 
-// lastError returns the last FATAL or PANIC message since the mark. It ignores walreceivers and client backends, which
+// lastError returns the last FATAL or PANIC message after offset m. It ignores walreceivers and client backends, which
 // log such messages when they lose their peer or the postmaster.
 func (m LogOffset) lastError() string {
 	last := ""
@@ -117,7 +117,7 @@ func (m LogOffset) lastError() string {
 	return last
 }
 
-// read returns the log since the mark, limited to the last megabyte.
+// read returns the log after offset m, limited to the last megabyte.
 func (m LogOffset) read() []byte {
 	const maxBytes = 1 << 20
 	f, err := m.owner.Open(m.path)

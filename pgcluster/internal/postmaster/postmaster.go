@@ -19,7 +19,7 @@ type Options struct {
 	WorkDir      string              // working directory of PostgreSQL's tools
 	Data         string              // PGDATA, the working directory of the server and its backends
 	ExcludedDirs []string            // subdirectories of the two directories above whose processes are managed elsewhere
-	Config       string              // postgresql.conf; a server that was started with another file is foreign
+	Config       string              // postgresql.conf; a server that uses another file was not started by xpd
 	Sockets      string              // directory of the Unix socket
 	Port         int                 // port number in the socket's name
 	Log          string              // path of the server log
@@ -27,6 +27,9 @@ type Options struct {
 }
 
 // Postmaster supervises the single PostgreSQL server of a node. It is safe for concurrent use.
+//
+// An observation is a caller's check of the server's state, whose result can be outdated by the time it arrives. The
+// caller reads Generation, a counter of invalidations, before the check and passes the value to IsCurrent afterwards.
 type Postmaster struct {
 	opts     Options
 	logger   *slog.Logger

@@ -74,7 +74,7 @@ func (s *checker) dryRun(ctx context.Context) (err error) {
 		s.Snags = append(s.Snags, pgcluster.Snag{Kind: pgcluster.SnagRehearsal, Detail: s.describeFailure(out, newData, err)})
 		return ctx.Err()
 	}
-	s.Rehearsal = time.Since(began)
+	s.Rehearsal = time.Since(began) // Rehearsal is the duration of the pg_upgrade dry run.
 	return s.checkSearchPaths(ctx, newData, o.Superuser)
 }
 

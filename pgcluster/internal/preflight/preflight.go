@@ -18,7 +18,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// Site describes the PostgreSQL server to check.
+// Site describes the PostgreSQL server to check. Old is its current version, and New is the version to upgrade to.
 type Site struct {
 	Old, New installed.PostgreSQL // New is zero if the new version is not installed
 	Owner    userfs.Owner
@@ -117,7 +117,8 @@ UNION ALL (
 )`
 )
 
-// unstreamedSQL lists, as preflight findings, the permanent tables that rollback replication from a major version cannot stream.
+// unstreamedSQL lists, as preflight findings, the permanent tables that a server of the given major version cannot stream.
+// After an upgrade, logical replication streams changes back to the old version, so that a rollback loses no writes.
 func unstreamedSQL(major int) string {
 	return `
 SELECT 'table_without_key', current_database()::text, name,
@@ -127,7 +128,8 @@ FROM (` + logical.UnstreamedSQL(major) + `) t (name, bytes) JOIN pg_class c ON c
 }
 
 const (
-	// The first, rough ANALYZE after the upgrade samples 3,000 rows per table.
+	// sizesSQL returns the number of user tables, the pages that ANALYZE will sample, the bytes of the catalogs and the number
+	// of large objects. The first, rough ANALYZE after the upgrade samples 3,000 rows per table.
 	sizesSQL = `
 SELECT count(*) FILTER (WHERE own AND relkind IN ('r', 'm')),
 	coalesce(sum(least(pg_relation_size(oid) / 8192, 3000)) FILTER (WHERE own AND relkind IN ('r', 'm')), 0)::bigint,

@@ -44,7 +44,7 @@ DROP EXTENSION IF EXISTS dblink CASCADE`
 	materializedViewsSQL = `SELECT oid::regclass::text FROM pg_class WHERE relkind = 'm' ORDER BY oid`
 )
 
-// checkSearchPaths starts the upgraded copy of the schema, and adds a preflight finding for each materialized view
+// checkSearchPaths starts the upgraded copy of the schema, and adds a preflight finding (a Snag) for each materialized view
 // and index that the new version cannot rebuild.
 func (s *checker) checkSearchPaths(ctx context.Context, data, superuser string) error {
 	s.Step("refreshing materialized views on the schema copy")

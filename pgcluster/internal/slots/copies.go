@@ -88,7 +88,7 @@ func listLogical(ctx context.Context, conn *pgx.Conn) (map[string]logicalSlot, e
 	return existing, nil
 }
 
-// Originals are the logical slots of a primary.
+// Originals are the logical slots of a primary, of which a standby holds copies.
 type Originals struct {
 	slots        map[string]logicalSlot
 	retainedXmin uint32 // catalog_xmin of this node's physical slot on the primary; 0 if none
@@ -147,7 +147,8 @@ func (m *Slots) SyncCopies(ctx context.Context, conn *pgx.Conn, o Originals, pre
 	return resumable, missing, nil
 }
 
-// canResume reports whether decoding could safely resume from the copy s. There are two conditions.
+// canResume reports whether decoding could safely resume from the copy s. since is the copy's entry in Copies.Since, and
+// original is the slot on the primary. There are two conditions.
 //
 // First, the restart LSN must be after since. Decoding starts at the restart LSN and skips transactions until it has a
 // consistent snapshot. A slot advances only to a position with such a snapshot. A copy that is beyond since has

@@ -22,7 +22,8 @@ const (
 	slotStateMinimum = slotDatabaseAt + 4
 )
 
-// isLogicalState reports whether b is the state file of a logical slot.
+// isLogicalState reports whether b is the state file of a logical slot. It accepts any format version if xpd has not been
+// tested with this PostgreSQL version (Untried).
 func (m *Slots) isLogicalState(b []byte) bool {
 	return len(b) >= slotStateMinimum && (binary.NativeEndian.Uint32(b[slotVersionAt:]) == m.Version().SlotFile || m.Version().Untried) &&
 		binary.NativeEndian.Uint32(b[slotDatabaseAt:]) != 0

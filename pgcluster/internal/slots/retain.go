@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Retain creates the slots of epoch on a standby. The slots retain the WAL that other members may need if this standby
-// is promoted. Creating them in advance also shortens the failover.
+// Retain creates the slots of epoch, one physical slot per other member, on a standby. The slots retain the WAL that other
+// members may need if this standby is promoted. Creating them in advance also shortens the failover.
 func (m *Slots) Retain(ctx context.Context, conn *pgx.Conn, epoch uint64) error {
 	if err := m.reconcileSlots(ctx, conn, epoch, m.Standby); err != nil {
 		return fmt.Errorf("prepare the replication slots of a standby: %w", err)

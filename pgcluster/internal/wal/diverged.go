@@ -33,7 +33,7 @@ type Diverged struct {
 	Log   *slog.Logger
 }
 
-// manifest describes a directory of diverged WAL. Its file is written last, and so marks the directory as complete.
+// manifest describes a directory of diverged WAL, and is stored there. The manifest is written last, which marks completion.
 type manifest struct {
 	pgcluster.SetAside // the path, time, WAL range and size of the saved WAL
 
@@ -41,7 +41,7 @@ type manifest struct {
 }
 
 // Save copies the WAL that only this node has, in complete segments, from the point where the local timeline history
-// (lineage) diverges from the upstream's.
+// (lineage) diverges from the upstream's. from is the node's pg_wal directory, and c is its control file.
 func (d Diverged) Save(ctx context.Context, from Dir, c Control, upstream pgcluster.Lineage) error {
 	local, err := from.Lineage(c.NewestTimeline())
 	if err != nil {

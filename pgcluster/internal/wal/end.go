@@ -10,10 +10,10 @@ import (
 
 // Layout of a record header, XLogRecord. The length field is never split between pages.
 const (
-	recordHeader = 24
-	recordPrev   = 8 // offset of xl_prev, the 64-bit LSN of the previous record
-	recordInfo   = 16
-	recordRmgr   = 17
+	recordHeader = 24   // size of the header in bytes
+	recordPrev   = 8    // offset of xl_prev, the 64-bit LSN of the previous record
+	recordInfo   = 16   // offset of xl_info, whose high four bits are the record type
+	recordRmgr   = 17   // offset of xl_rmid, the resource manager
 	recordCRC    = 20   // offset of the CRC, which covers the payload and then the header up to here
 	walSwitch    = 0x40 // XLOG_SWITCH in resource manager 0: the rest of the segment is empty
 )
@@ -59,7 +59,7 @@ func (w *pageReader) close() {
 	}
 }
 
-// readHeader reads the header of the record at p. The header may continue on the next page.
+// readHeader reads the header of the record at p. The header may continue on the next page. ok is false if a page is missing.
 func (w *pageReader) readHeader(p uint64) (h [recordHeader]byte, ok bool) {
 	if !w.loadPage(p / walPage * walPage) {
 		return h, false
@@ -161,7 +161,7 @@ func (d Dir) End(c Control) (end pgcluster.Position, known bool, err error) {
 }
 
 // FindEnd scans for the end of the WAL of a crashed server or a standby, and returns 0 if the end cannot be determined.
-// The result endsCleanly is true if no partial record follows the end.
+// lineage is the server's timeline history. The result endsCleanly is true if no partial record follows the end.
 func (d Dir) FindEnd(c Control, lineage pgcluster.Lineage) (end pgcluster.LSN, endsCleanly bool) {
 	segments, err := d.Segments()
 	if err != nil || len(segments) == 0 {
@@ -183,6 +183,7 @@ func (d Dir) FindEnd(c Control, lineage pgcluster.Lineage) (end pgcluster.LSN, e
 
 // scanToEnd follows the records of a timeline from start, as recovery does, and returns the end of the last valid
 // record. It returns false if there is no valid record, or if more WAL exists beyond the records that it can follow.
+// size is the segment size in bytes.
 func (d Dir) scanToEnd(t pgcluster.Timeline, start pgcluster.LSN, size uint64) (pgcluster.LSN, bool) {
 	w := &pageReader{dir: d, timeline: t, size: size}
 	defer w.close()

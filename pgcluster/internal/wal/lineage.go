@@ -53,7 +53,8 @@ func parseHistory(t pgcluster.Timeline, content string) (pgcluster.Lineage, erro
 	return l, nil
 }
 
-// RejoinMethod is the rejoin method: how a data directory gets onto an upstream's lineage.
+// RejoinMethod says how a data directory gets onto an upstream's timeline history (lineage): by streaming, by pg_rewind,
+// or by a new base backup.
 type RejoinMethod int
 
 // Rejoin methods.

@@ -39,6 +39,7 @@ const (
 	rmgrTablespace = 5
 	rmgrHeap       = 10
 
+	// Record types in xl_info, after applying operationMask.
 	operationMask      = 0x70
 	xactCommit         = 0x00
 	xactAbort          = 0x20
@@ -47,6 +48,7 @@ const (
 	heapInplace        = 0x70
 	xlogRestorePoint   = 0x70
 
+	// Special block IDs (XLR_BLOCK_ID_*), which start the headers that follow the record header.
 	blockTopLevelXID = 252
 	blockOrigin      = 253
 	blockDataLong    = 254
@@ -129,6 +131,7 @@ func offsetInSegment(offset int) int {
 	return (1+offset/otherPages)*walPage + shortPageHeader + offset%otherPages
 }
 
+// decodeRecord decodes a WAL record. It returns false if the record has no RecordKind or is too short.
 func decodeRecord(record []byte) (Record, bool) {
 	rmgr, info := record[recordRmgr], record[recordInfo]&0xF0
 	var r Record

@@ -205,6 +205,7 @@ func (d Dir) endOfRecord(t pgcluster.Timeline, start pgcluster.LSN) (pgcluster.L
 	return recordEnd(start, binary.NativeEndian.Uint32(length[:]), size), nil
 }
 
+// recordEnd returns the aligned end of a record of length bytes that begins at start. size is the segment size in bytes.
 func recordEnd(start pgcluster.LSN, length uint32, size uint64) pgcluster.LSN {
 	at, left := uint64(start), uint64(length)
 	for {
@@ -224,8 +225,9 @@ func recordEnd(start pgcluster.LSN, length uint32, size uint64) pgcluster.LSN {
 	return pgcluster.LSN((at + 7) &^ 7)
 }
 
-// DropTorn deletes, for each timeline that the upstream has left, the segment with the switch point and all later
-// segments. The standby streams the deleted WAL again.
+// DropTorn removes WAL that may end in a partial (torn) record. upstream is the upstream's timeline history. For each
+// timeline that the upstream has left, DropTorn deletes the segment with the switch point and all later segments.
+// The standby streams the deleted WAL again.
 //
 // If a primary dies in the middle of a record, a standby can have the start of that record while the next primary's WAL
 // ends before it. pg_rewind then finds nothing to do, but PostgreSQL would keep asking the upstream for the rest of the
