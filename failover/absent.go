@@ -159,7 +159,7 @@ func (d *snapshot) commitsDependOn(id pgcluster.NodeID) bool {
 	return sync.Durable.Has(id) || (sync.Pending != nil && sync.Pending.Has(id)) || (op != nil && op.Sync.Has(id))
 }
 
-// orderAbsent orders the agent of an absent node to leave PostgreSQL alone (maintenance) or to stop it (fence), and
+// orderAbsent orders the agent of an absent node to leave PostgreSQL alone (OrderRest, for maintenance) or to stop it (fence), and
 // reports whether the node needs no other order. It returns false while commits depend on the node and during a reclone,
 // because the node must then follow the primary.
 func (d *reconciler) orderAbsent(r pgcluster.Report) bool {

@@ -22,7 +22,7 @@ func (d *decision) beginAdopt() bool {
 	reason := fmt.Sprintf("first start of the cluster, adopting the existing data on %s", r.Node)
 	d.beginOperation(Operation{Kind: KindAdopt, To: r.Node, Reason: reason}, PhaseAdopt)
 	op := d.s.Op
-	// Nodes from a cluster that lost its Raft state reject orders from epochs that they have already seen.
+	// Nodes from a cluster that lost its Raft state reject orders from epochs that they have already seen (Pledged.Epoch).
 	for _, o := range d.v.Reports {
 		op.Epoch = max(op.Epoch, o.Report.Pledged.Epoch+1, lastEpoch(o.Report)+1)
 	}

@@ -117,7 +117,8 @@ func (d *assessment) writeRefusal(r pgcluster.Report) explain.Fact {
 	return nil
 }
 
-// failoverNeeds returns the nodes whose return would allow a failover to continue.
+// failoverNeeds returns the nodes whose return would allow a failover to continue. In the result, Alone means that commits
+// waited for no standby, and Barred means that enough standbys are reachable but none of them may be promoted.
 func (d *assessment) failoverNeeds() explain.Needs {
 	durable, primary := d.s.Sync.Durable, d.s.Primary.Node
 	isAvailable := func(id pgcluster.NodeID) bool {
@@ -163,6 +164,7 @@ func (d *assessment) failoverNeeds() explain.Needs {
 }
 
 // operationBlocker returns the reason why the running operation has not produced a primary that accepts clients yet.
+// Recruiting.Vain is the number of failed promotions, and is set only once they delay further attempts.
 func (d *assessment) operationBlocker() explain.Fact {
 	op := d.s.Op
 	switch op.Phase {
@@ -256,7 +258,8 @@ func (d *assessment) lossOutcomes() []explain.Loss {
 	return out
 }
 
-// outcomeOfLosing predicts what would happen if node id failed.
+// outcomeOfLosing predicts what would happen if node id failed. The outcome GoOn means that writes continue. TakeOver means
+// a failover, and its Lonely field is true if writes would then block because the new primary has no standby.
 func (d *assessment) outcomeOfLosing(id pgcluster.NodeID) explain.Outcome {
 	durable := d.s.Sync.Durable
 	var alive, candidates []pgcluster.NodeID

@@ -8,7 +8,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// backupFacts returns the input for findings about backups, or nil if backups are disabled.
+// backupFacts returns the input for findings about backups, or nil if backups are disabled. In the result, Kit is the digest of
+// the last exported recovery bundle, and NoRoom is true if no standby has the disk space for a restore test.
 func backupFacts(s State, v View, p Policy) *explain.Backups {
 	x := scheduler{d: draft{evaluator: newEvaluator(s, v, p)}, b: backupsOf(s)}
 	if x.b.Plan == nil {

@@ -25,7 +25,8 @@ func (u UpgradeStatus) Busy() bool {
 	return u.Phase != "" || u.Stage == StageUpgrading || u.Stage == StageUndoing || u.Stage == StageFinishing
 }
 
-// DescribeUpgrade returns the status of the latest major upgrade.
+// DescribeUpgrade returns the status of the latest major upgrade. Upgrade.Keeper is the node that keeps the old version's data
+// for a rollback, and State.Generation identifies the data that the last upgrade or rollback created.
 func DescribeUpgrade(s State, v View, p Policy) UpgradeStatus {
 	if s.Upgrade == nil {
 		return UpgradeStatus{Text: explain.Upgrade{}.String()}

@@ -92,7 +92,7 @@ func archivingMode(s State) pgcluster.Archiving {
 	return pgcluster.ArchivingOn
 }
 
-// HeritageOf returns the cluster configuration that is stored with each backup. Settings that run commands are omitted,
+// HeritageOf returns the cluster configuration (the "heritage") that is stored with each backup. Settings that run commands are omitted,
 // because they may contain secrets.
 func HeritageOf(s State) pgcluster.Heritage {
 	b, settings := backupsOf(s), maps.Clone(s.Settings.Postgres)
@@ -131,8 +131,8 @@ func (b Backups) Last(repository int, kinds ...pgcluster.JobKind) (last, good Ba
 
 // scheduler holds the working state of one AdvanceBackups call or backup request.
 type scheduler struct {
-	d draft
-	b Backups
+	d draft   // The next cluster state, without the changes to b.
+	b Backups // The next backup state.
 }
 
 // AdvanceBackups returns the next backup state: it evaluates a proposed plan, finishes the running job, or starts the
@@ -159,7 +159,7 @@ func (x *scheduler) recordEvent(kind string, node pgcluster.NodeID, reason strin
 	x.d.record(Event{At: x.d.v.Wall, Epoch: x.d.s.Primary.Epoch, Kind: kind, Node: node, Reason: reason})
 }
 
-// report returns the backup section of a reachable node's report.
+// report returns the backup section of the report of node id, or false if the node is unreachable or reports no such section.
 func (x *scheduler) report(id pgcluster.NodeID) (pgcluster.BackupReport, bool) {
 	r, ok := x.d.v.report(id, x.d.p)
 	if !ok || r.Backups == nil {
@@ -221,7 +221,7 @@ func (x *scheduler) setPlan(plan *pgcluster.BackupPlan, reason string) {
 }
 
 // trackUnusedRepositories remembers when a repository leaves the plan. If the repository returns, the unused period
-// becomes a WAL gap.
+// becomes a WAL gap. Gap.Only and Repository.Place both hold a repository's location.
 func (x *scheduler) trackUnusedRepositories(old, next *pgcluster.BackupPlan) {
 	const lastFlush = 5 * time.Second // pgctl makes the primary archive its WAL shortly before pgctl sends the request.
 	now, unused := x.d.v.Wall.UTC(), slices.Clone(x.b.Unused)

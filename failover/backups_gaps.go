@@ -32,7 +32,7 @@ func (x *scheduler) recordGaps() {
 }
 
 // recordGap records a gap unless it is known, and extends a gap that is still growing. Gap.Only is the location of the
-// affected repository, or "" if all repositories are affected.
+// affected repository (Repository.Place), or "" if all repositories are affected.
 func (x *scheduler) recordGap(node pgcluster.NodeID, gap pgcluster.Gap) {
 	known := slices.ContainsFunc(x.b.Gaps, func(g pgcluster.Gap) bool { return (g.Only == "" || g.Only == gap.Only) && !gap.To.After(g.To) })
 	repository := 1 + slices.IndexFunc(x.b.Plan.Repositories, func(r pgcluster.Repository) bool { return r.Place() == gap.Only })

@@ -9,7 +9,7 @@ import (
 
 // chooseCandidate returns the node to promote, and reports whether enough nodes have pledged to choose that node. A
 // pledge is a durable promise to reject orders and WAL from older epochs. Any of the following is enough:
-//   - A quorum of the durable sync set has pledged. One of these nodes has every
+//   - A quorum of the durable sync set (the set that Raft has recorded) has pledged. One of these nodes has every
 //     acknowledged commit, and so does any node with as much WAL as each of them.
 //   - The last primary that accepted clients has pledged and is down. It has every acknowledged
 //     commit. A fenced primary also has unacknowledged commits, so a quorum is preferred then.
@@ -137,7 +137,7 @@ func (d *evaluator) hasRequiredWAL(r pgcluster.Report, floor pgcluster.Position)
 	return isPositionedStandby(r) && reachesFloor(r, floor) && d.onLineage(r)
 }
 
-// comparePromotable orders failover candidates as bestStandby describes, best first.
+// comparePromotable orders failover candidates as bestStandby describes. The result is negative if a is better than b.
 func (d *evaluator) comparePromotable(a, b pgcluster.Report) int {
 	m, _ := d.s.Member(a.Node)
 	o, _ := d.s.Member(b.Node)

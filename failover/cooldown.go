@@ -42,7 +42,7 @@ func (d *evaluator) cooldown(f primaryLoss) time.Duration {
 }
 
 // seriesEnded reports whether a period of length quiet without failovers ends the series. The argument level is the
-// number of failovers in the series.
+// number of failovers in the series, and f is the loss of the primary that would cause the next failover.
 func (d *evaluator) seriesEnded(level int, quiet time.Duration, f primaryLoss) bool {
 	limit := seriesResetFactor * d.p.cooldown(level)
 	if f.certain {

@@ -7,7 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// recordDataDirs records the ID of each member's node directory, which holds its data and its Raft votes. A node reports
+// recordDataDirs records in State.Folders the ID of each member's node directory, which holds its data and its Raft votes. A node reports
 // a different ID only after an operator has confirmed that the old directory is lost.
 func (d *draft) recordDataDirs() {
 	for _, m := range d.s.Members {

@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	endedKind = "sessions ended"
+	endedKind = "sessions ended" // The Event.Kind that records terminated sessions.
 	// endedMaxAge is the age up to which terminated sessions are recorded. The history still holds the event at that
 	// age, which prevents duplicates.
 	endedMaxAge = 10 * time.Minute
 )
 
-// recordEndedSessions records the sessions that a standby terminated to unblock writes. It does nothing during an
-// operation, so that the extra Raft entry does not delay the operation.
+// recordEndedSessions records the sessions that a standby terminated (Report.Ended) because their queries blocked WAL replay
+// and thereby writes. It does nothing during an operation, so that the extra Raft entry does not delay the operation.
 func recordEndedSessions(d *draft) {
 	if d.s.Op != nil {
 		return

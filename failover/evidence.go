@@ -107,8 +107,8 @@ func (d *evaluator) reachesPrimary(r pgcluster.Report) bool {
 	return r.Receiver.Streaming && r.Receiver.Upstream == d.s.Primary.Node && r.Receiver.HeardAgo < d.p.Heard
 }
 
-// hasHealthyQuorum reports whether a failover quorum of standbys is responsive and has no stalls. If the standbys are
-// stalled too, the cause is shared, most likely CPU starvation, and another primary would be no better.
+// hasHealthyQuorum reports whether a failover quorum of standbys is responsive, with no stall of connections or disks. If the
+// standbys are stalled too, the cause is shared, most likely CPU starvation, and another primary would be no better.
 func (d *evaluator) hasHealthyQuorum() bool {
 	return d.hasQuorum(func(r pgcluster.Report) bool {
 		return r.Running() && r.Role == pgcluster.RoleStandby &&

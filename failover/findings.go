@@ -87,7 +87,8 @@ func Examine(s State, v View, p Policy, g Group) []Finding {
 	return explain.Findings(clusterFacts(&d, g))
 }
 
-// clusterFacts collects the input from which package explain derives the findings.
+// clusterFacts collects the input from which package explain derives the findings. In the result, Obstacle is the reason why
+// writes are blocked, and Held is the reason why a needed failover does not start.
 func clusterFacts(d *assessment, g Group) explain.Cluster {
 	s, p := d.s, d.p
 	c := explain.Cluster{
@@ -151,6 +152,8 @@ func (d *assessment) rescueOptions() explain.Rescue {
 	return out
 }
 
+// nodeFacts collects the input for the findings about member m. In the result, Well means healthy, and Feeds lists the logical
+// replication slots that would be lost with the node.
 func (d *assessment) nodeFacts(m pgcluster.Member) explain.Node {
 	n, o := d.nodeStatus(m.ID), d.v.Reports[m.ID]
 	out := explain.Node{

@@ -21,7 +21,7 @@ type evaluator struct{ snapshot }
 type draft struct {
 	evaluator
 
-	orders []pgcluster.Order
+	orders []pgcluster.Order // The commands to send to the nodes' agents once the next state is durable.
 }
 
 // reconciler makes the standbys follow the primary and maintains the set of synchronous standbys (the sync set).

@@ -11,8 +11,8 @@ import (
 // MoveLeadership returns the nodes to which the Raft leader self should transfer leadership, best first, and the
 // reason. It returns no nodes if self should stay leader.
 //
-// Leadership is kept off the primary's host, so that one host failure never takes both roles. That transfer waits for
-// Policy.Settled after a change of primary, while the waiting clients return. Leadership also moves if the primary is
+// Leadership is kept off the primary's host, so that one host failure never takes both roles. After a change of primary, that transfer
+// waits for the delay Policy.Settled, while the waiting clients return. Leadership also moves if the primary is
 // unreachable from self while a standby still receives from it, because self's link may be at fault. The cause may
 // equally be a dead xpd on the primary, so a node transfers leadership only once per loss of contact (View.Moved).
 func MoveLeadership(s State, v View, p Policy, self pgcluster.NodeID) (to []pgcluster.NodeID, reason string) {

@@ -27,7 +27,7 @@ func (s State) K() int {
 	return max(min(k, n-1), s.minK())
 }
 
-// minK returns the lowest number of confirming standbys that the cluster's mode allows.
+// minK returns the lowest number of confirming standbys that the cluster's mode allows: 0 in ModeAvailable, otherwise 1.
 func (s State) minK() int {
 	if s.Settings.Mode == ModeAvailable {
 		return 0

@@ -31,7 +31,8 @@ func Look(self pgcluster.NodeID, s State, v View, p Policy, g Group, lost map[pg
 	return out
 }
 
-// Peers returns the reachability of the other members from self, with -1 for unknown durations. [Look] describes lost.
+// Peers returns the reachability of the other members from self. Peer.Heard is the time since the member's last report, and
+// Peer.Lost is the member's entry in lost, which [Look] describes. An unknown duration is -1.
 func Peers(self pgcluster.NodeID, s State, v View, lost map[pgcluster.NodeID]time.Duration) []Peer {
 	out := []Peer{}
 	for _, m := range s.Members {

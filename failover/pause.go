@@ -15,7 +15,7 @@ func (d *draft) expirePause() {
 	}
 }
 
-// reconcilePaused runs instead of reconcileOpen while the cluster is paused. It only tells the current primary again to
+// reconcilePaused replaces the normal reconciliation while the cluster is paused. It only orders the current primary again to
 // accept clients, if necessary. No failover starts, no standby rejoins, and the sync set stays unchanged. A pending
 // change of the sync set can be suspended at any point, because a failover relies only on the set that Raft has recorded.
 //

@@ -115,7 +115,8 @@ func (d *planner) ineligibleReason(id pgcluster.NodeID) explain.Fact {
 	return nil
 }
 
-// failoverPreference returns the first criterion of comparePromotable by which a ranks above b.
+// failoverPreference returns the first criterion of comparePromotable by which a ranks above b. In the result, Have and Other
+// are the timelines or priorities of a and b. For ByWAL and ByReplay, Have is a's lead in bytes. ByRoom means free disk space.
 func (d *planner) failoverPreference(a, b pgcluster.Report) explain.Fact {
 	m, _ := d.s.Member(a.Node)
 	o, _ := d.s.Member(b.Node)
@@ -188,7 +189,7 @@ func withoutSender(r pgcluster.Report, id pgcluster.NodeID) pgcluster.Report {
 	return r
 }
 
-// switchoverPreference returns the first criterion by which a switchover ranks a above b.
+// switchoverPreference returns the first criterion by which a switchover ranks a above b. The argument r is the primary's report.
 func (d *planner) switchoverPreference(r pgcluster.Report, a, b pgcluster.NodeID) explain.Fact {
 	m, _ := d.s.Member(a)
 	o, _ := d.s.Member(b)

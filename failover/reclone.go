@@ -6,8 +6,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// finishReclones ends each reclone whose new copy streams from the primary, or whose cancellation the node has
-// confirmed. The argument up is the primary's report.
+// finishReclones ends each reclone whose new copy streams from the primary, or whose cancellation the node has confirmed.
+// Report.Cloned is the ID of the last reclone that a node has completed or cancelled. The argument up is the primary's report.
 func (d *reconciler) finishReclones(up pgcluster.Report) {
 	for _, id := range d.s.absentNodes() {
 		a := d.s.Absent[id]
@@ -32,8 +32,8 @@ func (d *draft) endReclonesForRestore() {
 	}
 }
 
-// recloneFor returns the reclone that r's node must carry out or cancel, if any, and reports whether the node's last
-// order already reflects it.
+// recloneFor returns the reclone that r's node must carry out or cancel, or the zero Absence. The result ordered is false if the
+// node needs a new order from the controller to start or cancel a reclone.
 func (d *snapshot) recloneFor(r pgcluster.Report) (a Absence, ordered bool) {
 	a = d.s.Absent[r.Node]
 	switch {

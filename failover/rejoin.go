@@ -77,8 +77,8 @@ func (d *reconciler) follow(r, up pgcluster.Report) {
 	}
 }
 
-// epoch returns the epoch for new orders: the epoch that the running operation will open, or the current primary's epoch
-// if no operation has started to replace the primary.
+// epoch returns the epoch for new orders: the epoch of the primary that the running operation will start, or the current
+// primary's epoch if no operation has started to replace the primary.
 func (d *snapshot) epoch() uint64 {
 	if op := d.s.Op; op != nil && op.Phase != PhasePrepare && op.Phase != PhaseCheckpoint && op.Phase != PhaseRestart {
 		return op.Epoch
@@ -86,12 +86,12 @@ func (d *snapshot) epoch() uint64 {
 	return d.s.Primary.Epoch
 }
 
-// lastEpoch returns the last epoch that wrote to a node's WAL.
+// lastEpoch returns the last epoch that wrote to a node's WAL, with the node as primary (Led) or as standby (Followed).
 func lastEpoch(r pgcluster.Report) uint64 { return max(r.Led, r.Followed) }
 
-// hasUnopenedWAL reports whether a node may hold WAL that a never-opened epoch wrote on a new timeline. Another
-// promotion from the same point reuses the timeline number, so WAL positions cannot reveal the divergence. Such a node
-// is recloned.
+// hasUnopenedWAL reports whether a node may hold WAL that an unopened epoch, whose primary never accepted clients, wrote on a
+// new timeline. Another promotion from the same point reuses the timeline number, so WAL positions cannot reveal the
+// divergence. Such a node is recloned.
 func (d *snapshot) hasUnopenedWAL(r pgcluster.Report) bool {
 	epoch := lastEpoch(r)
 	if epoch == 0 || d.s.wasOpened(epoch) {

@@ -31,7 +31,8 @@ func Restart(s State, v View, p Policy, id pgcluster.NodeID, reason string) (Sta
 	return d.s, nil
 }
 
-// refuseRestart returns the reason why node id, or all nodes if id is empty, cannot be restarted now, or "".
+// refuseRestart returns the reason why node id, or all nodes if id is empty, cannot be restarted now, or "". Among the pending
+// settings that must not be lower on a standby than on the primary, Report.Lower lists the decreases and Report.Higher the increases.
 func (d *request) refuseRestart(id pgcluster.NodeID) string {
 	primary := d.s.Primary.Node
 	r, ok := d.v.report(primary, d.p)

@@ -14,7 +14,8 @@ import (
 const maxSettings = 200
 
 // Configure replaces the cluster-wide settings: the mode, the number k of standbys that must confirm a commit (0 for
-// the default), and the PostgreSQL settings. Settings that are not given are unset. Each node writes and reloads its
+// the default), and the PostgreSQL settings. While too few standbys are available, ModeProtect (or "") blocks writes and
+// ModeAvailable lets them continue. Settings that are not given are unset. Each node writes and reloads its
 // settings by itself, and k moves to its new value step by step.
 //
 // It returns a *RefusedError for invalid settings, for settings that xpd manages itself, and during an operation. However,

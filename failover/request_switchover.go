@@ -59,7 +59,7 @@ func Switchover(s State, v View, p Policy, to pgcluster.NodeID, reason string) (
 	return d.s, nil
 }
 
-// replaceFenced starts the failover that an operator has requested for a fenced primary.
+// replaceFenced starts the failover that an operator has requested for a fenced primary. It refuses if the operator named a node in to.
 func (d *request) replaceFenced(to pgcluster.NodeID, reason string) error {
 	id := d.s.Primary.Node
 	r, ok := d.v.report(id, d.p)

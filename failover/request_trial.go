@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Wish is a request for a trial of settings. The settings in Set run on one standby for the duration Watch and then on
-// all nodes. They are reverted unless an operator confirms them before Within has passed.
+// Wish is a request for a trial of PostgreSQL settings. The settings in Set run on one standby (the canary) for the duration Watch
+// and then on all nodes. They are reverted unless an operator confirms them within the duration Within.
 type Wish struct {
 	Set    map[string]string
 	Watch  time.Duration
@@ -59,7 +59,8 @@ func Try(s State, v View, p Policy, spec Wish) (State, error) {
 	return q.s, nil
 }
 
-// beginTrial stores t with the previously configured values, and records the start in the history.
+// beginTrial stores t with the previously configured values (Trial.Was), and records the start in the history. If t.Undo is not 0,
+// t reverts the confirmed trial with that ID.
 func (d trialRunner) beginTrial(t Trial) {
 	t.ID, t.Began = d.nextID(), d.v.Wall.UTC().Round(0)
 	if t.Reason == "" {

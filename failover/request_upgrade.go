@@ -18,8 +18,9 @@ const (
 	maxUpgradePause = time.Hour
 )
 
-// BeginUpgrade starts an upgrade to another major version of PostgreSQL. It returns a *RefusedError unless all nodes
-// are healthy, and there are enough nodes for one to keep the old version while the others acknowledge writes.
+// BeginUpgrade starts an upgrade to another major version of PostgreSQL. It returns a *RefusedError unless all nodes are
+// healthy, and there are enough nodes for one (Upgrade.Keeper) to keep the old version while the others acknowledge writes.
+// The argument maxPause limits the pause of writes, and 0 selects UsualMaxPause.
 func BeginUpgrade(s State, v View, p Policy, major int, maxPause time.Duration, reason string) (State, error) {
 	d := newRequest(s.clone(), v, p)
 	r, _ := v.report(s.Primary.Node, p)

@@ -9,7 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// rollingRestart runs the restart phase, which restarts one node at a time. The primary keeps accepting clients and is
+// rollingRestart runs the restart phase, which restarts one node at a time. In the operation, From is the primary, To is the node
+// that is restarting, and Todo lists the nodes that have not finished restarting. The primary keeps accepting clients and is
 // reconciled as usual. If the primary is lost, the restart is aborted in favor of the failover.
 func (d *decision) rollingRestart() {
 	if f, lost := d.primaryLost(); lost && (d.s.Paused != nil || d.cooldown(f) == 0) {
@@ -122,8 +123,8 @@ func (d *decision) restartPrimary(r pgcluster.Report) {
 }
 
 // stopInPlace waits for the primary to stop and then restarts the same node in the next epoch, as
-// docs/internals/decisions/restart-in-place.md describes. From the recruit phase on, the operation runs like an
-// in-place failover.
+// docs/internals/decisions/restart-in-place.md describes. From the recruit phase on, in which the stopped node durably promises
+// to reject older epochs, the operation runs like a failover that promotes the old primary again.
 func (d *decision) stopInPlace() {
 	op := d.s.Op
 	r, ok := d.v.report(op.From, d.p)

@@ -7,9 +7,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// beginRestore blocks writes and starts the operation that installs the copy that job has restored, or returns the
-// reason why that is impossible. The copy's timeline must be higher than any node's timeline, so that State.Floor (the
-// lowest position to promote) prevents the promotion of the old data.
+// beginRestore blocks writes and starts the operation that installs the copy that job has restored, or returns the reason why
+// that is impossible. The argument restored is the copy's timeline history. The copy's timeline must be higher than any node's
+// timeline, so that State.Floor (the lowest position to promote) prevents the promotion of the old data.
 func beginRestore(d *draft, job pgcluster.BackupJob, restored pgcluster.Lineage) (refusal string) {
 	why := explainIneligible(d.s, job.Node)
 	if why == "" && d.s.isAbsent(job.Node) {
@@ -108,8 +108,8 @@ func explainIneligible(s State, id pgcluster.NodeID) string {
 	return ""
 }
 
-// replaceData orders the chosen node to replace its data with the restored copy. The operation then continues like an
-// adoption.
+// replaceData orders the chosen node to replace its data with the restored copy. The operation then starts that node as
+// primary, as it does when a new cluster adopts an existing data directory.
 func replaceData(d *decision) {
 	op := d.s.Op
 	r, ok := d.v.report(op.To, d.p)

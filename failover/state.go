@@ -196,7 +196,7 @@ const (
 	PhaseDrain      Phase = "drain"      // The old version applies the last writes.
 )
 
-// PhaseOpen is the last entry in the steps of an operation that opened a primary. Operation.Phase never has this value.
+// PhaseOpen is the last entry in Operation.Steps once the new primary accepts clients. Operation.Phase never has this value.
 const PhaseOpen = "open"
 
 // Operation is a running operation, such as a change of the primary.
@@ -310,8 +310,8 @@ func (s State) Member(id pgcluster.NodeID) (pgcluster.Member, bool) {
 	return s.Members[i], true
 }
 
-// wasOpened reports whether the primary of epoch ever accepted clients. Epochs that are too old to be in s.Epochs count
-// as opened.
+// wasOpened reports whether the primary of epoch ever accepted clients. It returns true for epochs that are too old to be in
+// s.Epochs.
 func (s State) wasOpened(epoch uint64) bool {
 	if len(s.Epochs) == 0 {
 		return false
@@ -322,8 +322,8 @@ func (s State) wasOpened(epoch uint64) bool {
 	return slices.ContainsFunc(s.Epochs, func(e Epoch) bool { return e.Epoch == epoch })
 }
 
-// timelineBefore returns the timeline of the last epoch that opened before epoch, or 1, the timeline of initdb, if
-// there is none.
+// timelineBefore returns the timeline of the last epoch before epoch whose primary accepted clients, or 1, the timeline of
+// initdb, if there is none.
 func (s State) timelineBefore(epoch uint64) pgcluster.Timeline {
 	for _, e := range slices.Backward(s.Epochs) {
 		if e.Epoch < epoch {

@@ -28,7 +28,7 @@ func (d *decision) reconcileOpen() {
 	d.finishReclones(r)
 }
 
-// keepOpen orders the primary again to accept clients if its report r does not show the recorded epoch and sync rule.
+// keepOpen orders the primary again to accept clients if its report r does not show the recorded epoch and synchronous_standby_names.
 func (d *reconciler) keepOpen(r pgcluster.Report) {
 	if target := d.s.Sync.target(); r.Open != d.s.Primary.Epoch || r.SyncNames != target.Names() || r.Order.SyncSeq != d.s.Sync.Seq {
 		d.orderLead(r.Node, target, true, true)
@@ -50,7 +50,7 @@ func (d *decision) beginFailover(f primaryLoss) {
 	d.recruit()
 }
 
-// standbysRunning counts the members of the durable sync set that answer queries.
+// standbysRunning counts the standbys that answer queries, among the members of the sync set that Raft has recorded.
 func (d *snapshot) standbysRunning() int {
 	n := 0
 	for _, id := range d.s.Sync.Durable.Members {

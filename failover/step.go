@@ -8,9 +8,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Decide returns the state that follows s under v, and the orders to send once that state is durable. Orders describe a
-// desired state, and Decide repeats them until a report shows that they took effect. Their stamps (sequence numbers)
-// contain only the epoch. The sender adds the Raft term and the index of the state.
+// Decide returns the state that follows s under v, and the orders (commands to the nodes' agents) to send once that state is
+// durable. Orders describe a desired state, and Decide repeats them until a report shows that they took effect. Their stamps
+// (sequence numbers) contain only the epoch. The sender adds the Raft term and the index of the state.
 func Decide(s State, v View, p Policy) (State, []pgcluster.Order) {
 	d := newDecision(s.clone(), v, p)
 	d.expirePause()
@@ -227,8 +227,8 @@ func (d *decision) promoteTo(to pgcluster.NodeID) {
 	d.v.PhaseSince = d.v.Now // The promotion's timeout does not include the time spent recruiting.
 }
 
-// nextSync returns the sync rule that the new primary starts with: the running members of the durable set, without the
-// new primary. If those members are fewer than K, it uses all other data nodes. barrier corrects the set once standbys stream.
+// nextSync returns the sync rule, ANY k (sync set), that the new primary starts with: the running members of the recorded sync set,
+// without the new primary. If those members are fewer than K, it uses all other data nodes. barrier corrects the set once standbys stream.
 func (d *snapshot) nextSync(to pgcluster.NodeID) pgcluster.SyncSet {
 	next := pgcluster.SyncSet{K: d.nextK()}
 	for _, id := range d.s.Sync.Durable.Members {
@@ -306,8 +306,8 @@ func (d *decision) promote() {
 	}
 }
 
-// promotionFailed reports whether r shows that PostgreSQL could not be started as the primary of epoch. Report.Led alone
-// does not show a failure, because the agent stores Led before the start.
+// promotionFailed reports whether r shows that PostgreSQL could not be started as the primary of epoch. Report.Led, the last
+// epoch in which the node became primary, does not alone show a failure, because the agent stores Led before the start.
 func promotionFailed(r pgcluster.Report, epoch uint64) bool {
 	return r.Led == epoch && r.Down() && r.Order.Kind == pgcluster.OrderLead && r.Order.Error != ""
 }
@@ -401,15 +401,15 @@ func (d *snapshot) standbysCannotConnect(r pgcluster.Report) bool {
 	return connected < k && running >= k
 }
 
-// setSync changes the sync rule of the epoch that is being opened.
+// setSync changes the sync rule for the primary that the running operation starts.
 func (d *draft) setSync(sync pgcluster.SyncSet) {
 	d.s.Op.Sync = sync
 	d.s.Sync.Seq++
 }
 
-// syncFromSenders returns a replacement for an unsatisfied preset sync rule, made of the standbys that stream from the
-// new primary, and reports whether the rule changes. In ModeAvailable or a forced failover, it lowers k to the number
-// of those standbys after Policy.StandbyLost.
+// syncFromSenders returns a replacement for the operation's sync rule if too few of its members stream, and reports whether the rule
+// changes. The replacement consists of the standbys that stream from the new primary, whose report is r. In ModeAvailable or a
+// forced failover, it lowers k to the number of those standbys after Policy.StandbyLost.
 func (d *decision) syncFromSenders(r pgcluster.Report) (pgcluster.SyncSet, bool) {
 	op := d.s.Op
 	fewer := d.s.Settings.Mode == ModeAvailable || op.Forced != nil // True if the primary may start with fewer than k standbys.

@@ -70,8 +70,8 @@ func (d *evaluator) switchoverTarget(r pgcluster.Report, to pgcluster.NodeID) (p
 	}).ID, refusals
 }
 
-// readinessProblems returns the reasons why node id would be a poor primary, according to its last report. A dependency
-// that the primary's host also lacks does not count.
+// readinessProblems returns the reasons why node id would be a poor primary, according to its last report. A missing locale
+// or library (Report.Lacks) is ignored if it is missing on the primary's host too.
 func (d *snapshot) readinessProblems(id pgcluster.NodeID) []string {
 	r := d.v.Reports[id].Report
 	problems := slices.Clone(r.Unready)
@@ -134,7 +134,7 @@ func (d *decision) checkpoint() {
 			d.order(pgcluster.Order{Node: op.From, Kind: pgcluster.OrderCheckpoint})
 		}
 		if to, ok := d.v.standby(op.To, d.p); ok && !op.InPlace {
-			d.follow(to, r) // The order carries the preset sync rule, which prepares the promotion.
+			d.follow(to, r) // The order carries the rule from presetSync, which prepares the promotion.
 		}
 	}
 }
@@ -148,8 +148,8 @@ func (d *snapshot) isCandidateReady() bool {
 	return op.InPlace || !ok || prepared || d.v.Now-d.v.PhaseSince >= d.p.ReadyWait
 }
 
-// presetSync returns the sync rule that node id should load before its promotion, or an empty rule if id is not about
-// to be promoted.
+// presetSync returns the sync rule (synchronous_standby_names) that node id should load before its promotion, or an empty rule
+// if id is not about to be promoted.
 func (d *snapshot) presetSync(id pgcluster.NodeID) pgcluster.SyncSet {
 	if op := d.s.Op; op != nil && op.Phase == PhaseCheckpoint && !op.InPlace && op.To == id {
 		return d.nextSync(id)

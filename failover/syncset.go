@@ -9,7 +9,7 @@ import (
 // reconcileSyncSet starts or continues one change of the sync rule, ANY k (sync set). A change that weakens the rule
 // (addSyncMember, lowerK) is recorded in Raft before PostgreSQL applies it, in one entry. A change that strengthens the
 // rule (removeSyncMember, raiseK) goes through Sync.Pending and is recorded after PostgreSQL applies it. Throughout this
-// file, r is the primary's report.
+// file, r is the primary's report, and the durable rule (Sync.Durable) is the rule that Raft has recorded for failovers.
 func (d *reconciler) reconcileSyncSet(r pgcluster.Report) {
 	if d.s.Sync.Pending != nil {
 		d.advanceSyncChange(r)
@@ -199,7 +199,7 @@ func (d *snapshot) isCaughtUp(r pgcluster.Report, id pgcluster.NodeID) bool {
 	return d.isCaughtUpInEpoch(r, id, d.s.Primary.Epoch)
 }
 
-// isCaughtUpInEpoch is isCaughtUp for the given epoch, which may not be open yet.
+// isCaughtUpInEpoch is isCaughtUp for the given epoch, whose primary may not accept clients yet.
 func (d *snapshot) isCaughtUpInEpoch(r pgcluster.Report, id pgcluster.NodeID, epoch uint64) bool {
 	f, ok := d.v.standby(id, d.p)
 	s, sends := r.Sender(id)

@@ -224,7 +224,7 @@ func (d trialRunner) refuseNeededStandby(nodes []pgcluster.NodeID) string {
 
 // trialProgress is the nodes' progress in applying the current settings.
 type trialProgress struct {
-	behind       []pgcluster.NodeID // Nodes that have not written the settings yet.
+	behind       []pgcluster.NodeID // Nodes that have not written the settings yet, are unreachable, or have not caught up with the primary.
 	waiting      []pgcluster.NodeID // Nodes that need a restart.
 	refused      string             // A description of a setting that PostgreSQL rejected, or "".
 	disconnected string             // A description of a standby that has stopped streaming, or "".
@@ -331,8 +331,8 @@ func (d trialRunner) age(at time.Time) time.Duration {
 	return led
 }
 
-// requestRegression describes a node on which more than 1 % of the requests fail or the p95 latency has more than doubled,
-// or returns "". It ignores the first part of the phase, given by after, in which a restart may be the cause.
+// requestRegression describes a node on which more than 1 % of the requests fail or the p95 latency has more than doubled, or
+// returns "". It returns "" until the current phase has lasted for the duration after, because a restart may be the cause until then.
 func (d trialRunner) requestRegression(after time.Duration) string {
 	const latencyMargin, minRequests = 50 * time.Millisecond, 20
 	if d.age(d.s.Trial.Since) < after {

@@ -64,7 +64,8 @@ func isFullLikePrimary(s State, v View, p Policy, r pgcluster.Report) bool {
 	return restartable && s.Op.Forced == nil && from.OutOfRoom() && r.OutOfRoom()
 }
 
-// lowOnDisk reports whether the disk of r's node refuses writes, or its data or WAL disk is nearly full.
+// lowOnDisk reports whether the disk of r's node refuses writes, or its data or WAL disk is nearly full. It ignores the disk
+// that holds only xpd's own state.
 func lowOnDisk(r pgcluster.Report) bool {
 	return refusesForDisk(r) || slices.ContainsFunc(r.Disks, func(f pgcluster.Disk) bool { return f.Use != "state" && f.Scarce() })
 }

@@ -76,8 +76,9 @@ func (s State) generationFor(id pgcluster.NodeID) pgcluster.Generation {
 	return g
 }
 
-// mayInstallNewData reports whether the node of report r has built the data of a just committed upgrade or rollback,
-// and does not report that data yet. The node installs the data when it receives its next order.
+// mayInstallNewData reports whether the node of report r has built the data of an upgrade or a rollback that is committed but
+// has not accepted clients yet (Generation.Fresh), and does not report that data yet. The node installs the data when it
+// receives its next order.
 func (s State) mayInstallNewData(r pgcluster.Report) bool {
 	return s.Generation.Fresh && s.generationFor(r.Node).Made && r.SystemID != s.SystemID
 }
@@ -110,7 +111,7 @@ func (s State) UpgradeGoal() pgcluster.UpgradeGoal {
 //
 // Before the commit, no node has changed the cluster's current data, and any failure returns to that data. After the
 // commit, the state describes a cluster whose primary and sync set have the new data and are all stopped. The normal
-// failover rules then handle any failure.
+// failover rules then handle any failure. The barrier is the new primary's first commit, and "open" admits clients.
 type upgrader struct{ d *decision }
 
 // step runs the current phase. Each phase's method returns the reason to abort the operation, or "".
@@ -135,8 +136,8 @@ func (u upgrader) enterPhase(ph Phase) {
 	u.step()
 }
 
-// runStep orders node id to run step until the node has accepted the order. It reports whether the step is done, or
-// describes the failure.
+// runStep orders node id to run step until the node has accepted the order. It reports whether the step is done. The result
+// trouble describes a failure, and is "" otherwise.
 func (u upgrader) runStep(id pgcluster.NodeID, step pgcluster.UpgradeStep) (done bool, trouble string) {
 	d, op, up := u.d, u.d.s.Op, u.d.s.Upgrade
 	o := pgcluster.UpgradeOrder{ID: op.ID, Step: step, Major: up.To, Source: op.To, End: up.End}
@@ -304,7 +305,7 @@ func (u upgrader) seal() string {
 	return trouble
 }
 
-// drain waits until the old version has applied the last writes of the sealed primary.
+// drain waits until the old version has applied the last writes of the primary, which rejects clients since the seal phase.
 func (u upgrader) drain() string {
 	d, op := u.d, u.d.s.Op
 	drained, trouble := u.runStep(op.To, pgcluster.StepDrain)
@@ -369,7 +370,7 @@ func (u upgrader) commit(made pgcluster.MadeData) {
 	d.promote()
 }
 
-// startHolders starts the standbys that have the new data, in parallel with their primary.
+// startHolders starts the standbys that have the new data (Upgrade.Holders), in parallel with their primary.
 func (u upgrader) startHolders() {
 	d, op := u.d, u.d.s.Op
 	if !d.s.Generation.Fresh || op.Epoch != d.s.Generation.Epoch+1 {

@@ -24,8 +24,8 @@ func (u upgrader) reconcile() {
 	}
 }
 
-// finish restores the earlier wal_level and ends the upgrade, once no node has a logical replication slot that would
-// prevent PostgreSQL from starting with that level.
+// finish restores the earlier wal_level (Upgrade.Level) and ends the upgrade, once no node has a logical replication slot that
+// would prevent PostgreSQL from starting with that level.
 func (u upgrader) finish(primary pgcluster.Report) {
 	d, up := u.d, u.d.s.Upgrade
 	if len(primary.LogicalSlots) > 0 {

@@ -22,7 +22,7 @@ import (
 //
 // Save returns failover.ErrStale unless the current state still has index base, failover.ErrNotLeader on a follower,
 // and failover.ErrUncertain if the outcome is unknown. The channel from Changed is closed once this node has applied a
-// state newer than after.
+// state whose Raft log index is higher than after.
 type Log interface {
 	State() (s failover.State, index uint64)
 	Save(ctx context.Context, base uint64, s failover.State) (index uint64, err error)
@@ -89,8 +89,8 @@ func New(o Options) *Controller {
 // View returns this node's current observations of all members.
 func (c *Controller) View() failover.View { return c.observer.view() }
 
-// Run observes the nodes and follows leadership changes until ctx ends. It sends orders only while this node is the
-// leader, and waits for orders in flight before it returns.
+// Run observes the nodes and follows leadership changes until ctx ends. It sends orders (commands to the agents that manage the
+// nodes' PostgreSQL) only while this node is the leader, and waits for orders in flight before it returns.
 func (c *Controller) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()

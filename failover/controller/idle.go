@@ -9,11 +9,11 @@ import (
 
 // While the cluster is idle and healthy, the controller polls and decides less often. Nodes still report every change
 // immediately. A value that merely grows, such as the time without a response or the duration of a disk stall, ends the
-// idle mode long before it can cause a failover (TestCalm_endsInTime).
+// idle mode long before it can cause a failover (a test checks this).
 const (
-	idlePoll          = 500 * time.Millisecond          // Replaces longPoll while idle.
-	idleInterval      = 250 * time.Millisecond          // Replaces interval while idle.
-	alertPoll         = 100 * time.Millisecond          // Used while a failover may depend on the standbys' next reports.
+	idlePoll          = 500 * time.Millisecond          // The duration of a long poll for a node's report while idle.
+	idleInterval      = 250 * time.Millisecond          // Replaces decisionInterval while idle.
+	alertPoll         = 100 * time.Millisecond          // The poll duration while the primary's report is overdue.
 	alertWindow       = 3 * time.Second                 // alertPoll applies until the primary's last report is this old.
 	overdueAfter      = idlePoll + 150*time.Millisecond // A report this old is overdue.
 	maxHealthySilence = 750 * time.Millisecond          // A healthy primary with a running xpd responds more often than this.

@@ -7,10 +7,10 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Nodes is the client for the agents of all members.
+// Nodes is the client for the agents of all members. An agent manages its node's PostgreSQL and carries out commands, called orders.
 type Nodes interface {
-	// Report long-polls node id. It returns as soon as the report's Seq differs from after, or returns the current
-	// report after wait.
+	// Report long-polls node id. It returns as soon as the report's sequence number (Seq) differs from after, or returns the
+	// current report after wait.
 	Report(ctx context.Context, id pgcluster.NodeID, after uint64, wait time.Duration) (pgcluster.Report, error)
 	// Order returns nil once o.Node has accepted o, or pgcluster.ErrStaleOrder if the order is outdated.
 	Order(ctx context.Context, o pgcluster.Order) error

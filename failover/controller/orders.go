@@ -18,8 +18,8 @@ const (
 	orderResendDelay = 250 * time.Millisecond
 )
 
-// dispatcher sends orders through one queue per node, so that a slow node delays no other node. Each queue keeps only
-// the newest waiting order.
+// dispatcher sends orders (commands to a node's agent) through one queue per node, so that a slow node delays no other node.
+// Each queue keeps only the newest waiting order.
 type dispatcher struct {
 	ctx    context.Context //nolint:containedctx // The context ends with the dispatcher's Raft term.
 	sender sender

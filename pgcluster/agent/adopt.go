@@ -27,19 +27,19 @@ const adoptStopTimeout = time.Minute
 
 // adopter takes over a foreign data directory, that is, one that xpd did not create.
 type adopter struct {
-	binDir     func() string
-	adopt      bool // Options.Adopt: the operator has allowed the adoption
-	paths      paths
-	owner      userfs.Owner
-	data       datadir.Dir
-	state      *stateFile
-	publisher  *publisher
-	choices    *pgconf.UserSettings
-	conf       *configuration
-	postmaster *postmaster.Postmaster
-	storage    *storage
-	server     *server
-	log        *slog.Logger
+	binDir       func() string
+	adopt        bool // Options.Adopt: the operator has allowed the adoption
+	paths        paths
+	owner        userfs.Owner
+	data         datadir.Dir
+	state        *stateFile
+	publisher    *publisher
+	userSettings *pgconf.UserSettings
+	conf         *configuration
+	postmaster   *postmaster.Postmaster
+	storage      *storage
+	server       *server
+	log          *slog.Logger
 }
 
 // isForeign reports whether the data directory is still waiting to be adopted. Adoption happens when the controller
@@ -172,7 +172,7 @@ func (t *adopter) handleForeignServer(ctx context.Context) error {
 func (t *adopter) warnAboutPort(ctx context.Context) {
 	const portLine = 3                                                         // the zero-based line of postmaster.pid that holds the port
 	text, _ := t.owner.ReadFile(filepath.Join(t.paths.data, "postmaster.pid")) // the server may have exited
-	lines, newPort := strings.Split(string(text), "\n"), strconv.Itoa(t.choices.Node().Listen.PGPort)
+	lines, newPort := strings.Split(string(text), "\n"), strconv.Itoa(t.userSettings.Node().Listen.PGPort)
 	if len(lines) > portLine && lines[portLine] != newPort {
 		t.log.WarnContext(ctx, "adoption will change PostgreSQL's port, so existing applications will fail to connect; "+
 			"to keep the port, specify it in --cluster as NAME=HOST:8300:8400:PORT", "has", lines[portLine], "gets", newPort)
@@ -252,7 +252,7 @@ func (t *adopter) adoptData(ctx context.Context, o pgcluster.Order) error {
 	case o.SystemID != "" && d.control.SystemID != o.SystemID:
 		return fmt.Errorf("%w: this node has system identifier %s, but the cluster has %s", pgcluster.ErrWrongSystem, d.control.SystemID, o.SystemID)
 	}
-	foreign := pgconf.Foreign{Data: t.paths.data, Version: t.choices.Node().Version, Owner: t.owner}
+	foreign := pgconf.Foreign{Data: t.paths.data, Version: t.userSettings.Node().Version, Owner: t.owner}
 	if s := t.postmaster.Server(); s != nil {
 		foreign.PID = s.PID
 		foreign.Command, _ = s.CommandLine() // without the command line, Read relies on the files
@@ -269,8 +269,8 @@ func (t *adopter) adoptData(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	// Do not forbid settings that run programs if the node joins a cluster that already relies on such settings.
-	if len(t.choices.ClusterPrograms()) == 0 {
-		if err := t.choices.MarkPrograms(t.paths.data); err != nil {
+	if len(t.userSettings.ClusterPrograms()) == 0 {
+		if err := t.userSettings.MarkPrograms(t.paths.data); err != nil {
 			return err
 		}
 	}
@@ -285,7 +285,7 @@ func (t *adopter) adoptData(ctx context.Context, o pgcluster.Order) error {
 	if err := t.postmaster.KillOrphans(ctx); err != nil {
 		return err
 	}
-	if err := t.choices.CleanSystem(); err != nil {
+	if err := t.userSettings.CleanSystem(); err != nil {
 		return err
 	}
 	_, err = t.state.save(func(s *savedState) {
@@ -297,7 +297,7 @@ func (t *adopter) adoptData(ctx context.Context, o pgcluster.Order) error {
 	}
 	t.log.InfoContext(ctx, "adopted a data directory", "data", t.paths.data, "role", string(d.role),
 		"settings", len(ad.Settings), "hba_rules", len(ad.HBA))
-	return t.choices.Validate(ctx)
+	return t.userSettings.Validate(ctx)
 }
 
 // checkOrphans returns an error if PostgreSQL processes use the foreign data but there is no postmaster to stop

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// createAdminRole creates the agent's superuser role in adopted data, and a database to connect to if there is none.
+// createAdminRole creates the agent's superuser role in adopted data (which xpd did not create), and a database to connect to if needed.
 // The adopted superuser's name and credentials are unknown, so it uses single-user mode, which needs no authentication.
 // The server must be stopped, and the data must be a primary's.
 func (t *adopter) createAdminRole(ctx context.Context) error {
@@ -46,7 +46,7 @@ func (t *adopter) runSingleUser(ctx context.Context, statements ...string) (stri
 	})
 	cmd := exec.CommandContext(ctx, filepath.Join(t.binDir(), "postgres"), args...)
 	cmd.Dir = t.paths.pg
-	cmd.Env = t.choices.Adopted().Variables()
+	cmd.Env = t.userSettings.Adopted().Variables()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: t.owner.Credential}
 	cmd.WaitDelay = 2 * time.Second
 	cmd.Stdin = strings.NewReader(strings.Join(statements, "\n") + "\n")
@@ -60,7 +60,7 @@ func (t *adopter) runSingleUser(ctx context.Context, statements ...string) (stri
 	return string(out), nil
 }
 
-// adoptRoles creates the remaining roles and xpd's database on an adopted primary.
+// adoptRoles creates the remaining roles and xpd's database on an adopted primary, and sets Adopted.Roles to record that.
 func (l *leader) adoptRoles(ctx context.Context) error {
 	ad := l.state.get().Adopted
 	if ad == nil || ad.Roles {

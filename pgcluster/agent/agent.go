@@ -26,37 +26,37 @@ import (
 //
 // Its methods are safe for concurrent use at any time, but orders are executed only while Run is running.
 type Agent struct {
-	self        pgcluster.NodeID
-	binaries    *binaries
-	stopOnExit  bool
-	paths       paths
-	owner       userfs.Owner
-	state       *stateFile
-	publisher   *publisher
-	orders      *orders
-	members     *memberList
-	dialer      *dialer
-	work        *workSession
-	rules       *ruleSessions
-	choices     *pgconf.UserSettings
-	conf        *configuration
-	postmaster  *postmaster.Postmaster
-	storage     *storage
-	archive     *archive.Archive
-	slotManager *slotManager
-	observer    *observer
-	server      *server
-	leader      *leader
-	recruiter   *recruiter
-	joiner      *joiner
-	adopter     *adopter
-	maintainer  *maintainer
-	monitor     *monitor
-	mover       *environmentMover
-	unblocker   *replayUnblocker
-	hosts       *hostResolver
-	upgrader    *upgrader
-	log         *slog.Logger
+	self         pgcluster.NodeID
+	binaries     *binaries
+	stopOnExit   bool
+	paths        paths
+	owner        userfs.Owner
+	state        *stateFile // the durable state
+	publisher    *publisher // holds the node's report
+	orders       *orders    // holds the current order
+	members      *memberList
+	dialer       *dialer
+	work         *workSession  // the connection on which orders are executed
+	rules        *ruleSessions // verifies that synchronous_standby_names is in effect
+	userSettings *pgconf.UserSettings
+	conf         *configuration
+	postmaster   *postmaster.Postmaster
+	storage      *storage
+	archive      *archive.Archive
+	slotManager  *slotManager
+	observer     *observer // probes the server's role and WAL positions
+	server       *server
+	leader       *leader           // makes the node the primary; unrelated to the Raft leader
+	recruiter    *recruiter        // detaches the node from the old primary, or stops the server
+	joiner       *joiner           // makes the node a standby
+	adopter      *adopter          // takes over data that xpd did not create
+	maintainer   *maintainer       // runs periodic checks of settings, roles and slots
+	monitor      *monitor          // checks that connections, writes and WAL flushes succeed
+	mover        *environmentMover // moves an adopted server's environment variables out of the data directory
+	unblocker    *replayUnblocker  // terminates standby queries that block WAL replay
+	hosts        *hostResolver
+	upgrader     *upgrader
+	log          *slog.Logger
 
 	// The following fields are used only by the reconcile loop.
 	lastError    string        // the error of the last attempt, so that a repeated error is logged once
@@ -171,7 +171,7 @@ func (a *Agent) startUp(ctx context.Context) error {
 	if err := a.adopter.checkDataDir(ctx); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	if err := a.choices.Validate(ctx); err != nil {
+	if err := a.userSettings.Validate(ctx); err != nil {
 		a.log.WarnContext(ctx, "cannot validate the PostgreSQL settings, will retry", "error", err)
 	}
 	a.hosts.resolveAll(ctx, startupLookupTimeout)

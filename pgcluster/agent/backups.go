@@ -93,7 +93,7 @@ func (j *joiner) cloneFromBackup(ctx context.Context, o pgcluster.Order, temp st
 	return false
 }
 
-// installRestored replaces the data directory with the copy that a restore job created.
+// installRestored replaces the data directory with the copy that the restore job with the ID o.Clone created.
 func (j *joiner) installRestored(ctx context.Context, o pgcluster.Order) error {
 	j.publisher.setStep("installing the restored data directory")
 	if err := j.server.stop(ctx, fastStopTimeout); err != nil {

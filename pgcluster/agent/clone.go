@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// clone copies the upstream's data directory and starts the copy as a standby. The previous data is kept until the copy
-// streams. WAL written during the copy comes through the slot that the standby will use, so no WAL is missed.
+// clone copies the data directory of the upstream (the node to stream from, o.Upstream) and starts the copy as a standby. The previous
+// data is kept until the copy streams. WAL written during the copy comes through the slot that the standby will use, so none is missed.
 func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 	j.publisher.setStep("cloning " + string(o.Upstream))
 	if err := j.checkVersion(ctx, o.Upstream); err != nil {
@@ -68,7 +68,7 @@ func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 func (j *joiner) baseBackup(ctx context.Context, o pgcluster.Order, temp string, spaces []datadir.Tablespace) error {
 	m, _ := j.members.member(o.Upstream) // checkOrder has verified the member
 	j.publisher.setStep("cloning " + string(o.Upstream))
-	source := pgconf.Conninfo(j.choices.Node().ToolSource(m, "xpd-clone", ReplicationRole))
+	source := pgconf.Conninfo(j.userSettings.Node().ToolSource(m, "xpd-clone", ReplicationRole))
 	args := []string{
 		"-D", temp, "-d", source,
 		"-X", "stream", "--slot=" + pgcluster.SlotName(o.Stamp.Epoch, j.self), "--checkpoint=fast", "--no-password",

@@ -17,38 +17,38 @@ import (
 
 // components holds all components of an agent during construction. Each component receives only its own dependencies.
 type components struct {
-	binaries    *binaries
-	paths       paths
-	owner       userfs.Owner
-	data        datadir.Dir
-	wal         wal.Dir
-	diverged    wal.Diverged
-	state       *stateFile
-	publisher   *publisher
-	orders      *orders
-	members     *memberList
-	dialer      *dialer
-	work        *workSession
-	rules       *ruleSessions
-	choices     *pgconf.UserSettings
-	guard       *pgconf.Guard
-	conf        *configuration
-	roles       *roles
-	postmaster  *postmaster.Postmaster
-	tools       *tools
-	storage     *storage
-	archive     *archive.Archive
-	slots       *slots.Slots
-	slotManager *slotManager
-	observer    *observer
-	server      *server
-	leader      *leader
-	recruiter   *recruiter
-	joiner      *joiner
-	adopter     *adopter
-	maintainer  *maintainer
-	monitor     *monitor
-	mover       *environmentMover
+	binaries     *binaries
+	paths        paths
+	owner        userfs.Owner
+	data         datadir.Dir
+	wal          wal.Dir
+	diverged     wal.Diverged
+	state        *stateFile // the agent's durable state
+	publisher    *publisher // holds the node's report
+	orders       *orders    // holds the controller's current command, called an order
+	members      *memberList
+	dialer       *dialer
+	work         *workSession  // the connection on which orders are executed
+	rules        *ruleSessions // verifies that synchronous_standby_names is in effect
+	userSettings *pgconf.UserSettings
+	guard        *pgconf.Guard // reverts manual changes to the settings and roles that xpd manages
+	conf         *configuration
+	roles        *roles
+	postmaster   *postmaster.Postmaster
+	tools        *tools // runs PostgreSQL's binaries
+	storage      *storage
+	archive      *archive.Archive
+	slots        *slots.Slots
+	slotManager  *slotManager
+	observer     *observer // probes the server's role and WAL positions
+	server       *server
+	leader       *leader           // makes the node the primary; unrelated to the Raft leader
+	recruiter    *recruiter        // detaches the node from the old primary, or stops the server
+	joiner       *joiner           // makes the node a standby
+	adopter      *adopter          // takes over data that xpd did not create
+	maintainer   *maintainer       // runs periodic checks of settings, roles and slots
+	monitor      *monitor          // checks that connections, writes and WAL flushes succeed
+	mover        *environmentMover // moves an adopted server's environment variables out of the data directory
 }
 
 // assemble builds the components in dependency order. A component that depends on a later one receives a closure.
@@ -58,7 +58,7 @@ func (p *components) assemble(o Options) *Agent {
 	p.makeServer(o)
 	p.leader = &leader{
 		owner: p.owner, data: p.data, state: p.state, publisher: p.publisher, dialer: p.dialer, work: p.work, rules: p.rules,
-		choices: p.choices, guard: p.guard, conf: p.conf, roles: p.roles, postmaster: p.postmaster, tools: p.tools,
+		userSettings: p.userSettings, guard: p.guard, conf: p.conf, roles: p.roles, postmaster: p.postmaster, tools: p.tools,
 		storage: p.storage, slots: p.slots, observer: p.observer, server: p.server, log: o.Logger, barriers: make(chan barrier, 1),
 	}
 	p.recruiter = &recruiter{
@@ -67,24 +67,24 @@ func (p *components) assemble(o Options) *Agent {
 	}
 	p.joiner = &joiner{
 		self: o.Node, binDir: p.binaries.dir, secrets: o.Secrets, paths: p.paths, owner: p.owner, data: p.data, wal: p.wal, state: p.state,
-		publisher: p.publisher, members: p.members, dialer: p.dialer, work: p.work, choices: p.choices, conf: p.conf,
+		publisher: p.publisher, members: p.members, dialer: p.dialer, work: p.work, userSettings: p.userSettings, conf: p.conf,
 		postmaster: p.postmaster, tools: p.tools, storage: p.storage, archive: p.archive, slotManager: p.slotManager,
 		observer: p.observer, server: p.server, log: o.Logger, binarySearch: o.binarySearch, otherVersion: make(chan *VersionError, 1),
 		backups: o.Backups,
 	}
 	p.adopter = &adopter{
 		binDir: p.binaries.dir, adopt: o.Adopt, paths: p.paths, owner: p.owner, data: p.data, state: p.state, publisher: p.publisher,
-		choices: p.choices, conf: p.conf, postmaster: p.postmaster, storage: p.storage, server: p.server, log: o.Logger,
+		userSettings: p.userSettings, conf: p.conf, postmaster: p.postmaster, storage: p.storage, server: p.server, log: o.Logger,
 	}
 	p.maintainer = &maintainer{
-		paths: p.paths, state: p.state, publisher: p.publisher, orders: p.orders, dialer: p.dialer, choices: p.choices,
+		paths: p.paths, state: p.state, publisher: p.publisher, orders: p.orders, dialer: p.dialer, userSettings: p.userSettings,
 		guard: p.guard, conf: p.conf, roles: p.roles, postmaster: p.postmaster, archive: p.archive, server: p.server,
 		adopter: p.adopter, log: o.Logger,
 		host: &hostCheck{binDir: p.binaries.dir, owner: p.owner, dialer: p.dialer, publisher: p.publisher},
 	}
 	p.monitor = &monitor{publisher: p.publisher, dialer: p.dialer, postmaster: p.postmaster, log: o.Logger}
 	p.mover = &environmentMover{
-		owner: p.owner, state: p.state, publisher: p.publisher, members: p.members, dialer: p.dialer, choices: p.choices, log: o.Logger,
+		owner: p.owner, state: p.state, publisher: p.publisher, members: p.members, dialer: p.dialer, userSettings: p.userSettings, log: o.Logger,
 	}
 	unblocker := &replayUnblocker{
 		publisher: p.publisher, orders: p.orders, members: p.members, dialer: p.dialer, log: o.Logger,
@@ -93,10 +93,10 @@ func (p *components) assemble(o Options) *Agent {
 	return &Agent{
 		self: o.Node, binaries: p.binaries, stopOnExit: o.StopOnExit, paths: p.paths, owner: p.owner, state: p.state,
 		publisher: p.publisher, orders: p.orders, members: p.members, dialer: p.dialer, work: p.work, rules: p.rules,
-		choices: p.choices, conf: p.conf, postmaster: p.postmaster, storage: p.storage, archive: p.archive,
+		userSettings: p.userSettings, conf: p.conf, postmaster: p.postmaster, storage: p.storage, archive: p.archive,
 		slotManager: p.slotManager, observer: p.observer, server: p.server, leader: p.leader, recruiter: p.recruiter,
 		joiner: p.joiner, adopter: p.adopter, maintainer: p.maintainer, monitor: p.monitor, mover: p.mover, unblocker: unblocker, log: o.Logger,
-		hosts: &hostResolver{lookup: o.lookup, choices: p.choices, conf: p.conf, log: o.Logger}, upgrader: p.makeUpgrader(o),
+		hosts: &hostResolver{lookup: o.lookup, userSettings: p.userSettings, conf: p.conf, log: o.Logger}, upgrader: p.makeUpgrader(o),
 	}
 }
 
@@ -104,13 +104,13 @@ func (p *components) makeUpgrader(o Options) *upgrader {
 	dirs := upgradePaths{data: p.data, pg: p.paths.pg}
 	rollback := &rollbackManager{
 		self: o.Node, password: o.Secrets.Admin, binarySearch: o.binarySearch, dirs: dirs, state: p.state, publisher: p.publisher, dialer: p.dialer,
-		choices: p.choices, peer: o.Peer, log: o.Logger, changed: make(chan struct{}, 1),
+		userSettings: p.userSettings, peer: o.Peer, log: o.Logger, changed: make(chan struct{}, 1),
 	}
 	return &upgrader{
 		self: o.Node, binarySearch: o.binarySearch, binaries: p.binaries, dirs: dirs, state: p.state, publisher: p.publisher, dialer: p.dialer, work: p.work,
-		choices: p.choices, conf: p.conf, server: p.server, recruiter: p.recruiter, peer: o.Peer, rollback: rollback,
+		userSettings: p.userSettings, conf: p.conf, server: p.server, recruiter: p.recruiter, peer: o.Peer, rollback: rollback,
 		switcher: &generationSwitcher{
-			self: o.Node, binarySearch: o.binarySearch, binaries: p.binaries, dirs: dirs, state: p.state, publisher: p.publisher, choices: p.choices,
+			self: o.Node, binarySearch: o.binarySearch, binaries: p.binaries, dirs: dirs, state: p.state, publisher: p.publisher, userSettings: p.userSettings,
 			postmaster: p.postmaster, storage: p.storage, server: p.server, rollback: rollback, log: o.Logger,
 		},
 	}
@@ -140,7 +140,7 @@ func (p *components) makeBase(o Options) {
 // makeConfiguration builds the components that manage PostgreSQL's settings, roles and connections.
 func (p *components) makeConfiguration(o Options) {
 	n := o.nodeConfig(p.paths)
-	p.choices = pgconf.New(pgconf.Options{
+	p.userSettings = pgconf.New(pgconf.Options{
 		Node: n, Data: p.paths.data, BinDir: o.BinDir, TrialDir: p.paths.trialDir(), Files: p.owner, Log: o.Logger,
 		ForbidPrograms: o.ForbidPrograms, ForbidAtBootstrap: o.BeginForbidding,
 		Saved: func() pgconf.Saved { return p.state.get().Saved },
@@ -148,11 +148,11 @@ func (p *components) makeConfiguration(o Options) {
 			return p.tools.runTool(ctx, "", name, args...)
 		},
 	})
-	p.tools = &tools{binDir: p.binaries.dir, paths: p.paths, owner: p.owner, choices: p.choices}
-	p.members = &memberList{self: o.Node, choices: p.choices}
+	p.tools = &tools{binDir: p.binaries.dir, paths: p.paths, owner: p.owner, userSettings: p.userSettings}
+	p.members = &memberList{self: o.Node, userSettings: p.userSettings}
 	p.dialer = &dialer{sockets: p.paths.run, port: o.self().PGPort, password: o.Secrets.Admin, tls: o.TLS, findMember: p.members.member, version: p.binaries.version}
 	p.conf = &configuration{
-		dialer: p.dialer, publisher: p.publisher, postmaster: p.postmaster, choices: p.choices, certs: o.TLS,
+		dialer: p.dialer, publisher: p.publisher, postmaster: p.postmaster, userSettings: p.userSettings, certs: o.TLS,
 		files: pgconf.NewFiles(n.Dir, p.owner, o.Logger), disks: p.storage.disks,
 		state: p.state, initial: o.Initial, invalidateProof: func() { p.rules.setProof(ruleProof{}) }, log: o.Logger, rewrite: make(chan struct{}, 1),
 	}
@@ -162,8 +162,9 @@ func (p *components) makeConfiguration(o Options) {
 	p.guard = &pgconf.Guard{
 		Names: n.Guarded(), Log: o.Logger,
 		Changes: pgconf.NewChanges(func(list []string) { p.publisher.publish(func(r *pgcluster.Report) { r.Overrides = list }) }),
-		Reload: func(withoutRule bool) error {
-			return p.conf.apply(func(s *settings) { s.Arming = s.Arming || withoutRule })
+		// syncOverridden is true if synchronous_standby_names was overridden. Arming records that some commits may not wait for standbys yet.
+		Reload: func(syncOverridden bool) error {
+			return p.conf.apply(func(s *settings) { s.Arming = s.Arming || syncOverridden })
 		},
 		OnConninfoChanged: func() { // ALTER SYSTEM has changed primary_conninfo
 			if srv := p.postmaster.Server(); srv != nil {
@@ -177,22 +178,22 @@ func (p *components) makeConfiguration(o Options) {
 // makeServer builds the components that start and observe the server, and that maintain its slots and WAL archive.
 func (p *components) makeServer(o Options) {
 	p.work = &workSession{open: p.dialer.connect, server: p.postmaster.Server, reloadRequested: &p.conf.reloadRequested}
-	p.rules = &ruleSessions{dialer: p.dialer, postmaster: p.postmaster, undone: p.guard.RevertCount}
+	p.rules = &ruleSessions{dialer: p.dialer, postmaster: p.postmaster, revertCount: p.guard.RevertCount}
 	p.slots = &slots.Slots{
 		Node: o.Node, Peers: p.members.peers, Standby: p.orders.isOrderedStandby, WithConn: p.dialer.withDatabase,
 		Data: p.paths.data, Version: p.binaries.version, Owner: p.owner, Log: o.Logger,
 	}
 	p.slotManager = &slotManager{
-		paths: p.paths, state: p.state, publisher: p.publisher, orders: p.orders, dialer: p.dialer, choices: p.choices,
+		paths: p.paths, state: p.state, publisher: p.publisher, orders: p.orders, dialer: p.dialer, userSettings: p.userSettings,
 		conf: p.conf, storage: p.storage, slots: p.slots, log: o.Logger,
 	}
 	p.archive = &archive.Archive{
 		Data: p.paths.data, SpoolDir: upgradePaths{pg: p.paths.pg}.unarchived(), Owner: p.owner,
-		Environ: func() []string { return p.choices.Adopted().Variables() },
+		Environ: func() []string { return p.userSettings.Adopted().Variables() },
 		Running: func() bool { return p.publisher.Report().Running() },
 		Local:   p.dialer.withLocal, Primary: p.slotManager.withPrimary, Log: o.Logger,
 		ArchiveFunc: func() func(context.Context, string) error {
-			if o.Backups == nil || p.choices.ClusterConfig().Archive != pgcluster.ArchivingOn {
+			if o.Backups == nil || p.userSettings.ClusterConfig().Archive != pgcluster.ArchivingOn {
 				return nil
 			}
 			return o.Backups.Keep
@@ -204,7 +205,7 @@ func (p *components) makeServer(o Options) {
 	}
 	p.server = &server{
 		binDir: p.binaries.dir, limits: o.limits, paths: p.paths, owner: p.owner, state: p.state, publisher: p.publisher, orders: p.orders, work: p.work,
-		rules: p.rules, choices: p.choices, guard: p.guard, conf: p.conf, roles: p.roles, postmaster: p.postmaster,
+		rules: p.rules, userSettings: p.userSettings, guard: p.guard, conf: p.conf, roles: p.roles, postmaster: p.postmaster,
 		storage: p.storage, slotManager: p.slotManager, observer: p.observer, log: o.Logger,
 	}
 }

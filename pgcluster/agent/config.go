@@ -16,7 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
 
-// settings are the parts of PostgreSQL's configuration that the controller's orders change.
+// settings are the ordered settings: the parts of PostgreSQL's configuration that the controller's commands (orders) change.
 type settings = pgconf.Ordered
 
 // configuration writes the operator's settings and the ordered settings to the configuration files, and makes the
@@ -24,7 +24,7 @@ type settings = pgconf.Ordered
 type configuration struct {
 	dialer          *dialer
 	publisher       *publisher
-	choices         *pgconf.UserSettings
+	userSettings    *pgconf.UserSettings
 	files           *pgconf.Files // guarded by writing, except for the upstream password file
 	postmaster      *postmaster.Postmaster
 	certs           *certs.Store // nil without TLS
@@ -48,7 +48,7 @@ type configuration struct {
 // files have been updated. It ignores a version older than the known version, and a configuration without members,
 // which the cluster has not committed to Raft yet. The caller must not modify the slices and maps in c.
 func (a *Agent) Configure(c pgcluster.Config) {
-	if a.choices.SetClusterConfig(c) {
+	if a.userSettings.SetClusterConfig(c) {
 		a.conf.requestRewrite()
 	}
 }
@@ -101,7 +101,7 @@ func (c *configuration) watchCerts(ctx context.Context) {
 
 // configure saves and validates the cluster-wide configuration, and brings the files and the server up to date.
 func (c *configuration) configure(ctx context.Context) error {
-	agreed := c.choices.ClusterConfig()
+	agreed := c.userSettings.ClusterConfig()
 	if known := c.state.get().Config; agreed.Version > 0 || len(agreed.Members) > 0 {
 		if known == nil || known.Version != agreed.Version || !known.Equal(agreed) {
 			if _, err := c.state.save(func(s *savedState) { s.Config = &agreed }); err != nil {
@@ -109,7 +109,7 @@ func (c *configuration) configure(ctx context.Context) error {
 			}
 		}
 	}
-	if err := c.choices.Validate(ctx); err != nil {
+	if err := c.userSettings.Validate(ctx); err != nil {
 		return err
 	}
 	before := time.Now()
@@ -163,9 +163,9 @@ func (c *configuration) write() error {
 	if st.Config != nil {
 		version = st.Config.Version
 	}
-	n, rejected := c.choices.Node(), c.choices.Warnings()
+	n, rejected := c.userSettings.Node(), c.userSettings.Warnings()
 	n.Defaults, n.LogicalSlots, n.LastPrimaryEpoch = walSettings(c.disks()), st.logicalSlotState(), st.Led
-	n.Settings = archiveSettings(n.Settings, c.choices.ClusterConfig().Archive, c.archiveCommand, st.Settings.Writable)
+	n.Settings = archiveSettings(n.Settings, c.userSettings.ClusterConfig().Archive, c.archiveCommand, st.Settings.Writable)
 	if hosts := c.hosts.Load(); hosts != nil {
 		n.Hosts = *hosts
 	}
@@ -175,15 +175,15 @@ func (c *configuration) write() error {
 			return err
 		}
 	}
-	if ad := c.choices.Adopted(); ad != nil {
+	if ad := c.userSettings.Adopted(); ad != nil {
 		if err := errors.Join(c.state.saveEnvironment(ad.Environment), c.files.WriteEnvironment(ad.Environment)); err != nil {
 			return err
 		}
 	}
-	if err := c.files.Write(n, st.Settings, c.choices.AdoptedWithValidRules()); err != nil {
+	if err := c.files.Write(n, st.Settings, c.userSettings.AdoptedWithValidRules()); err != nil {
 		return err
 	}
-	idle, forbids := c.server() == nil, c.choices.ForbidsPrograms()
+	idle, forbids := c.server() == nil, c.userSettings.ForbidsPrograms()
 	c.publisher.publish(func(r *pgcluster.Report) {
 		r.Refused, r.ForbidsPrograms = rejected, forbids
 		if idle { // with a running server, confirmReload sets it once pending restarts are known

@@ -20,7 +20,7 @@ SELECT format('%s by %s in %s (%s idle)', n, who, place, idle) FROM taken
 WHERE (SELECT sum(n) FROM taken) >= current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
 ORDER BY n DESC, who, place LIMIT 5`
 
-// checkConnections reports the clients that hold the connections, if all connections are in use.
+// checkConnections publishes the clients that hold the most connections in Report.Crowd, if all connections are in use.
 func (mt *maintainer) checkConnections(ctx context.Context, conn *pgx.Conn) error {
 	holders, err := queryStrings(ctx, conn, connectionHoldersSQL)
 	if err != nil {

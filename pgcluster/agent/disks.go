@@ -63,7 +63,8 @@ func (sg *storage) watchDisks(ctx context.Context) {
 	}
 }
 
-// disks lists the filesystems that the node depends on. The WAL is listed only if it is on a separate filesystem.
+// disks lists the filesystems that the node depends on. Disk.Use is "data", "state" (for the agent's state file) or "wal".
+// The WAL is listed only if it is on a separate filesystem.
 func (sg *storage) disks() []pgcluster.Disk {
 	data := sg.paths.data
 	if !exists(data) {

@@ -40,13 +40,13 @@ func (j *joiner) fetchEnvironment(ctx context.Context, upstream pgcluster.NodeID
 // environmentMover moves the adopted environment variables out of the data directory, where older xpd releases stored
 // them.
 type environmentMover struct {
-	owner     userfs.Owner
-	state     *stateFile
-	publisher *publisher
-	members   *memberList
-	dialer    *dialer
-	choices   *pgconf.UserSettings
-	log       *slog.Logger
+	owner        userfs.Owner
+	state        *stateFile
+	publisher    *publisher
+	members      *memberList
+	dialer       *dialer
+	userSettings *pgconf.UserSettings
+	log          *slog.Logger
 }
 
 // run keeps checking until ctx ends, because a clone or a rewind can bring the variables back into the data directory.
@@ -57,7 +57,7 @@ func (m *environmentMover) run(ctx context.Context) {
 			return
 		case <-poll.Tick(reviewInterval):
 		}
-		ad := m.choices.EnvironmentInData()
+		ad := m.userSettings.EnvironmentInData()
 		if ad == nil || !m.allUpgraded(ctx) || !m.publisher.Report().Running() {
 			continue
 		}

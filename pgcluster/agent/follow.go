@@ -23,28 +23,28 @@ const diagnoseAfter = 2 * time.Second
 
 // joiner turns the node into a standby, whatever the state of its data directory.
 type joiner struct {
-	self        pgcluster.NodeID
-	binDir      func() string
-	secrets     Secrets
-	paths       paths
-	owner       userfs.Owner
-	data        datadir.Dir
-	wal         wal.Dir
-	state       *stateFile
-	publisher   *publisher
-	members     *memberList
-	dialer      *dialer
-	work        *workSession
-	choices     *pgconf.UserSettings
-	conf        *configuration
-	postmaster  *postmaster.Postmaster
-	tools       *tools
-	storage     *storage
-	archive     *archive.Archive
-	slotManager *slotManager
-	observer    *observer
-	server      *server
-	log         *slog.Logger
+	self         pgcluster.NodeID
+	binDir       func() string
+	secrets      Secrets
+	paths        paths
+	owner        userfs.Owner
+	data         datadir.Dir
+	wal          wal.Dir
+	state        *stateFile
+	publisher    *publisher
+	members      *memberList
+	dialer       *dialer
+	work         *workSession
+	userSettings *pgconf.UserSettings
+	conf         *configuration
+	postmaster   *postmaster.Postmaster
+	tools        *tools
+	storage      *storage
+	archive      *archive.Archive
+	slotManager  *slotManager
+	observer     *observer
+	server       *server
+	log          *slog.Logger
 
 	binarySearch installed.Criteria // the criteria for finding PostgreSQL's binaries
 	otherVersion chan *VersionError // tells Run that the cluster needs another PostgreSQL version
@@ -56,8 +56,8 @@ type joiner struct {
 	triedBackup bool        // cloneFromBackup has made its only attempt
 }
 
-// follow makes the node a standby of the order's upstream. Depending on the local WAL, it repoints the running server,
-// starts the server, rewinds or clones.
+// follow makes the node a standby of the upstream that the controller's order o names. Depending on the local WAL, it repoints
+// the running server, starts the server, rewinds or clones.
 func (j *joiner) follow(ctx context.Context, o pgcluster.Order) error {
 	if _, err := j.state.save(func(s *savedState) { s.Recruited, s.Barrier, s.Open = 0, 0, 0 }); err != nil {
 		return err
@@ -94,7 +94,8 @@ func (j *joiner) follow(ctx context.Context, o pgcluster.Order) error {
 	return j.data.RemoveOld(0)
 }
 
-// recloneIfOrdered replaces the data with a new clone if the order requests one.
+// recloneIfOrdered replaces the data with a new clone if the order requests one. An operator's request has a number (o.Clone) above
+// that of the last completed clone. With o.Reclone, the node is cloned unless it has already led or followed the order's epoch.
 func (j *joiner) recloneIfOrdered(ctx context.Context, o pgcluster.Order) error {
 	// A repeated order must not clone again, because the node may have acknowledged commits since.
 	st := j.state.get()

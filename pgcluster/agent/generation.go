@@ -33,7 +33,7 @@ type generationSwitcher struct {
 	dirs         upgradePaths
 	state        *stateFile
 	publisher    *publisher
-	choices      *pgconf.UserSettings
+	userSettings *pgconf.UserSettings
 	postmaster   *postmaster.Postmaster
 	storage      *storage
 	server       *server
@@ -41,7 +41,8 @@ type generationSwitcher struct {
 	log          *slog.Logger
 }
 
-// awaitsReplacement reports whether data with the given system identifier has yet to be replaced by generation g.
+// awaitsReplacement reports whether data with the given system identifier has yet to be replaced by generation g. The field
+// s.Changing holds the next step of an unfinished switch, and is empty otherwise.
 func (s savedState) awaitsReplacement(system string, g pgcluster.Generation) bool {
 	return system == g.Replaces && (g.ID > s.Generation.ID || s.Changing != "")
 }
@@ -168,6 +169,6 @@ func (c *generationSwitcher) moveIn(g pgcluster.Generation) error {
 	}
 	c.binaries.Store(&pg)
 	c.postmaster.UseBinaries(pg.Dir)
-	c.choices.UseBinaries(pg.Dir, pg.Version)
+	c.userSettings.UseBinaries(pg.Dir, pg.Version)
 	return nil
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// roleAndOverrides reports whether the server is in recovery and, for a primary, whether an agent-owned setting was
-// overridden and has not been fully restored.
+// roleAndOverrides reports whether the server is in recovery and, for a primary, whether ALTER SYSTEM has overridden a setting
+// that the agent manages. The override also counts while some sessions may not wait for standbys again yet (Settings.Arming).
 func (l *leader) roleAndOverrides(ctx context.Context) (recovering, overridden bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
@@ -37,7 +37,7 @@ func (sv *server) prepareSettings(ctx context.Context) error {
 	if err := sv.findMinimumSettings(ctx); err != nil {
 		return err
 	}
-	reset, err := sv.choices.ResetSystem()
+	reset, err := sv.userSettings.ResetSystem()
 	if err != nil {
 		return err
 	}
@@ -45,10 +45,10 @@ func (sv *server) prepareSettings(ctx context.Context) error {
 		sv.log.WarnContext(ctx, "reverting ALTER SYSTEM changes before starting PostgreSQL", "settings", strings.Join(reset, ","))
 		sv.guard.Changes.Record(time.Now(), reset...)
 	}
-	if err := sv.choices.Validate(ctx); err != nil { // a clone may have brought new settings
+	if err := sv.userSettings.Validate(ctx); err != nil { // a clone may have brought new settings
 		sv.log.WarnContext(ctx, "cannot validate the PostgreSQL settings", "error", err)
 	}
-	if err := sv.choices.FindRejected(ctx); err != nil {
+	if err := sv.userSettings.FindRejected(ctx); err != nil {
 		sv.log.WarnContext(ctx, "cannot determine which setting prevented PostgreSQL from starting", "error", err)
 	}
 	return nil
@@ -66,7 +66,7 @@ func (sv *server) findMinimumSettings(ctx context.Context) error {
 			return err
 		}
 	}
-	sv.choices.SetMinimums(needs)
+	sv.userSettings.SetMinimums(needs)
 	return nil
 }
 
@@ -89,7 +89,7 @@ func (sv *server) stopIfSettingsTooLow(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	tooLow, err := sv.choices.Minimums().Unmet(ctx, conn)
+	tooLow, err := sv.userSettings.Minimums().Unmet(ctx, conn)
 	if err != nil || len(tooLow) == 0 {
 		return false, err // replay was paused manually
 	}

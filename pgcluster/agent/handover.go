@@ -12,11 +12,11 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
 
-// limits holds the timeouts for stopping a primary. After each timeout, the stop continues by another method.
+// limits holds the timeouts for stopping a primary in a switchover. After each timeout, the stop continues by another method.
 type limits struct {
 	drain    time.Duration // for open transactions to finish once new writes are refused
-	handOver time.Duration // for the successor to receive all WAL and the server to freeze
-	freeze   time.Duration // for all server processes to freeze
+	handOver time.Duration // for the next primary (the successor) to receive all WAL and the server to freeze
+	freeze   time.Duration // for all server processes to freeze, that is, to be suspended by a signal
 }
 
 func defaultLimits() limits {

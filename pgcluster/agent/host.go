@@ -87,8 +87,8 @@ SELECT format('%s.%I', collnamespace::regnamespace, collname), coalesce(collcoll
 FROM pg_collation WHERE oid IN (SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass)`
 )
 
-// checkDatabases inspects the databases that are due, and publishes the missing dependencies and changed collations of
-// all databases.
+// checkDatabases inspects the databases that are due, and updates their results in known. It publishes the missing locales and
+// libraries (Report.Lacks) and the changed collations of all databases.
 func (h *hostCheck) checkDatabases(ctx context.Context, conn *pgx.Conn, known map[database]databaseNeeds) error {
 	rows, err := conn.Query(ctx, databasesSQL)
 	if err != nil {

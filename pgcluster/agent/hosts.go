@@ -23,10 +23,10 @@ type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, e
 
 // hostResolver resolves the members' host names for pg_hba.conf.
 type hostResolver struct {
-	lookup  lookupFunc
-	choices *pgconf.UserSettings
-	conf    *configuration
-	log     *slog.Logger
+	lookup       lookupFunc
+	userSettings *pgconf.UserSettings
+	conf         *configuration
+	log          *slog.Logger
 }
 
 // run schedules a rewrite of the configuration files whenever a name resolves to different addresses, until ctx ends.
@@ -48,7 +48,7 @@ func (h *hostResolver) run(ctx context.Context) {
 func (h *hostResolver) resolveAll(ctx context.Context, timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	names := pgconf.HostNames(h.choices.Members())
+	names := pgconf.HostNames(h.userSettings.Members())
 	found := make([][]netip.Addr, len(names))
 	var lookups sync.WaitGroup
 	for i, name := range names {

@@ -15,7 +15,7 @@ import (
 )
 
 // initialize creates the cluster's first data directory and starts the server. Once the directory has been renamed into
-// place, only an order of the same epoch (term of a primary) may continue the initialization.
+// place, only an order (a command from the controller) of the same epoch may continue the initialization.
 func (l *leader) initialize(ctx context.Context, o pgcluster.Order) error {
 	if !l.data.IsConsistent() {
 		if err := l.initdb(ctx, o.Stamp.Epoch); err != nil {
@@ -57,7 +57,7 @@ func (l *leader) initdb(ctx context.Context, epoch uint64) error {
 		err = l.tools.runTool(ctx, "", "initdb", args...)
 	}
 	if err == nil {
-		err = errors.Join(pgconf.MarkStatements(l.owner, temp), l.choices.MarkPrograms(temp))
+		err = errors.Join(pgconf.MarkStatements(l.owner, temp), l.userSettings.MarkPrograms(temp))
 	}
 	if err == nil {
 		err = l.conf.saveInitialSettings(ctx, temp)

@@ -13,12 +13,12 @@ func (c *configuration) saveInitialSettings(ctx context.Context, data string) er
 	if c.initial == nil || c.state.get().Initial != nil || !pgconf.InitializedByXPD(data) { // data from adoption or from an older release gets no defaults
 		return nil
 	}
-	settings, err := c.initial(data, c.choices.Wanted())
+	settings, err := c.initial(data, c.userSettings.Wanted())
 	if err != nil { // the tuned defaults are optional
 		c.log.WarnContext(ctx, "cannot compute initial settings for this host, using PostgreSQL's defaults; run pgctl tune for recommendations", "error", err)
 		return nil
 	}
-	if settings, err = c.choices.FilterAccepted(ctx, settings); err != nil { // keeps only the settings that this PostgreSQL build accepts
+	if settings, err = c.userSettings.FilterAccepted(ctx, settings); err != nil { // keeps only the settings that this PostgreSQL build accepts
 		return err
 	}
 	_, err = c.state.save(func(s *savedState) { s.Initial = &settings })

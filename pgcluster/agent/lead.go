@@ -23,27 +23,27 @@ import (
 // After a crash, commits that were still waiting for a standby become visible.
 var errEpochAlreadyUsed = errors.New("this node's primary has already stopped in this epoch: the node can become primary again only in a new epoch")
 
-// leader executes init and lead orders: it makes the node the primary and opens it, that is, lets clients write. It is
-// unrelated to the Raft leader.
+// leader executes the controller's init and lead commands (orders): it makes the node the primary and opens it, that is, lets
+// clients write. It is unrelated to the Raft leader.
 type leader struct {
-	owner      userfs.Owner
-	data       datadir.Dir
-	state      *stateFile
-	publisher  *publisher
-	dialer     *dialer
-	work       *workSession
-	rules      *ruleSessions
-	choices    *pgconf.UserSettings
-	guard      *pgconf.Guard
-	conf       *configuration
-	roles      *roles
-	postmaster *postmaster.Postmaster
-	tools      *tools
-	storage    *storage
-	slots      *slots.Slots
-	observer   *observer
-	server     *server
-	log        *slog.Logger
+	owner        userfs.Owner
+	data         datadir.Dir
+	state        *stateFile
+	publisher    *publisher
+	dialer       *dialer
+	work         *workSession
+	rules        *ruleSessions
+	userSettings *pgconf.UserSettings
+	guard        *pgconf.Guard
+	conf         *configuration
+	roles        *roles
+	postmaster   *postmaster.Postmaster
+	tools        *tools
+	storage      *storage
+	slots        *slots.Slots
+	observer     *observer
+	server       *server
+	log          *slog.Logger
 
 	barriers chan barrier // requests to commitBarriers
 }
@@ -149,8 +149,8 @@ func (l *leader) enterEpoch(epoch uint64) error {
 }
 
 // prepareForPromotion does work on a standby that would otherwise delay clients during its promotion. The parameter
-// names is the value of synchronous_standby_names. Once the standby has loaded that value, the function opens the
-// session that proves the rule, and warms up the promotion's queries.
+// names is the value of synchronous_standby_names. Once the standby has loaded that value, the function opens the new
+// session with which confirmSync verifies the value, and warms up the promotion's queries.
 func (sv *server) prepareForPromotion(ctx context.Context, names string) error {
 	sv.publisher.setStep("preparing for promotion")
 	if err := sv.work.awaitRule(ctx, names); err != nil {
@@ -216,7 +216,7 @@ func (l *leader) promote(ctx context.Context, o pgcluster.Order) error {
 		return fmt.Errorf("promote the standby: %w", err)
 	}
 	l.log.InfoContext(ctx, "promoted this node to primary", "epoch", o.Stamp.Epoch, "sync", names)
-	if l.choices.SetMinimums(nil) { // raised settings stay in effect until the next start, which the report must show
+	if l.userSettings.SetMinimums(nil) { // raised settings stay in effect until the next start, which the report must show
 		l.conf.requestRewrite()
 	}
 	if _, err := l.state.save(func(s *savedState) { s.Promoting = false }); err != nil {
@@ -307,7 +307,7 @@ func (l *leader) confirmSync(ctx context.Context, names string) error {
 		return fmt.Errorf("confirm synchronous_standby_names: the value in effect is %q, expected %q", got, names)
 	}
 	if !l.state.get().Settings.Arming {
-		l.rules.setProof(ruleProof{f.server, names, f.undone})
+		l.rules.setProof(ruleProof{f.server, names, f.revertCount})
 		return nil
 	}
 	// Request two checkpoints, because the first request may arrive after the checkpointer has checked for a reload and
@@ -318,7 +318,7 @@ func (l *leader) confirmSync(ctx context.Context, names string) error {
 		}
 	}
 	// The rule remains unconfirmed if an override was reverted since the session was opened.
-	_, err = l.state.save(func(s *savedState) { s.Settings.Arming = l.guard.RevertCount() != f.undone })
+	_, err = l.state.save(func(s *savedState) { s.Settings.Arming = l.guard.RevertCount() != f.revertCount })
 	return err
 }
 
@@ -432,7 +432,7 @@ func (l *leader) commitBarrier(ctx context.Context, b barrier) error {
 	if err != nil {
 		return fmt.Errorf("commit the barrier: %w", err)
 	}
-	if f.warned.Load() {
+	if f.waitCancelled.Load() {
 		return errors.New("commit the barrier: the wait for synchronous replication was cancelled")
 	}
 	// Probe first, so that the report that announces the barrier also shows which standbys have flushed it. The

@@ -13,9 +13,9 @@ import (
 // sessions.
 const hasLockWaitersSQL = `SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND wait_event <> 'advisory')`
 
-// lockQueuesSQL lists the sessions at the head of lock queues. It ignores advisory locks, for which programs wait
-// deliberately and indefinitely. A queue is not marked as blocking xpd if the holder is an active xpd session, such as
-// an import, because an operator has nothing to fix then.
+// lockQueuesSQL lists the sessions at the head of lock queues. It ignores advisory locks, for which programs wait deliberately and
+// indefinitely. The last column (LockQueue.Service) is true if a session of xpd's role $1 is waiting, unless the holder is an
+// active xpd session too, such as an import, because an operator has nothing to fix then.
 const lockQueuesSQL = `
 WITH RECURSIVE waits AS (
 	SELECT pid, locktype, usename, datname, clock_timestamp() - waitstart AS age, pg_blocking_pids(pid) AS blockers

@@ -12,7 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
 )
 
-// logicalSlotState returns the saved summary of the server's logical replication slots, or the zero value.
+// logicalSlotState returns the saved summary of the server's logical replication slots (the field Feeds), or the zero value. In the
+// summary, Failover means that the cluster has a failover slot, and Own means that a user has created a slot on this standby.
 func (s savedState) logicalSlotState() pgconf.LogicalSlotState {
 	if s.Feeds == nil {
 		return pgconf.LogicalSlotState{}
@@ -42,7 +43,7 @@ func readLogicalSlots(ctx context.Context, conn *pgx.Conn, f *pgconf.LogicalSlot
 // slot is gone. A standby that still has a copy of a primary's slot keeps synchronizing, because nothing else would
 // drop the copy.
 func (k *slotManager) configureForLogicalSlots(ctx context.Context) error {
-	n, r, st := k.choices.Node(), k.publisher.Report(), k.state.get()
+	n, r, st := k.userSettings.Node(), k.publisher.Report(), k.state.get()
 	var current pgconf.LogicalSlotState
 	if n.Version.DecodesOnStandby && n.Decodes() {
 		ctx, cancel := context.WithTimeout(ctx, slots.Timeout)

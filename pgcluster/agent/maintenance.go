@@ -17,23 +17,23 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
 )
 
-// maintainer runs periodic checks on a running server, independently of the current order.
+// maintainer runs periodic checks on a running server, independently of the controller's current command.
 type maintainer struct {
-	paths      paths
-	state      *stateFile
-	publisher  *publisher
-	orders     *orders
-	dialer     *dialer
-	choices    *pgconf.UserSettings
-	guard      *pgconf.Guard
-	conf       *configuration
-	roles      *roles
-	postmaster *postmaster.Postmaster
-	archive    *archive.Archive
-	server     *server
-	adopter    *adopter
-	host       *hostCheck
-	log        *slog.Logger
+	paths        paths
+	state        *stateFile
+	publisher    *publisher
+	orders       *orders
+	dialer       *dialer
+	userSettings *pgconf.UserSettings
+	guard        *pgconf.Guard
+	conf         *configuration
+	roles        *roles
+	postmaster   *postmaster.Postmaster
+	archive      *archive.Archive
+	server       *server
+	adopter      *adopter
+	host         *hostCheck
+	log          *slog.Logger
 }
 
 const (
@@ -42,8 +42,8 @@ const (
 	sizeInterval        = time.Minute // long, because measuring stats every file of every table
 )
 
-// run monitors slowly changing state and reverts forbidden changes, until ctx ends. It has its own connection, so it
-// blocks neither probes nor orders.
+// run monitors slowly changing state and reverts manual changes to the settings and roles that xpd manages, until ctx ends. It has
+// its own connection, so it blocks neither health probes nor the execution of the controller's commands (orders).
 func (mt *maintainer) run(ctx context.Context) {
 	var l maintenanceState
 	defer func() { l.close(ctx) }()
@@ -145,7 +145,7 @@ func (mt *maintainer) checkSettingsAndSlots(ctx context.Context, conn *pgx.Conn)
 		return err
 	}
 	// The server responds, so save its settings as the last known good settings.
-	if knownGood, err := mt.choices.ReadLastGood(ctx, conn); err != nil {
+	if knownGood, err := mt.userSettings.ReadLastGood(ctx, conn); err != nil {
 		return err
 	} else if knownGood != nil {
 		if _, err := mt.state.save(func(s *savedState) { s.Proven = knownGood }); err != nil {

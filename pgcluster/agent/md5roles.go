@@ -19,7 +19,7 @@ WHERE rolcanlogin AND starts_with(rolpassword, 'md5') AND (
 		OR pattern IN (SELECT '+' || g.rolname FROM pg_authid g WHERE pg_has_role(a.oid, g.oid, 'MEMBER'))))
 ORDER BY rolname LIMIT 100`
 
-// reportMD5Roles reports the roles that are refused despite a correct password.
+// reportMD5Roles reports the roles that cannot log in, because they have an MD5 password and pg_hba.conf requires SCRAM.
 func (mt *maintainer) reportMD5Roles(ctx context.Context, conn *pgx.Conn) error {
 	roles, err := queryStrings(ctx, conn, md5RolesSQL)
 	if err != nil {

@@ -9,13 +9,13 @@ import (
 
 // memberList looks up the current members of the cluster.
 type memberList struct {
-	self    pgcluster.NodeID
-	choices *pgconf.UserSettings
+	self         pgcluster.NodeID
+	userSettings *pgconf.UserSettings
 }
 
-// member returns the member called id.
-func (ro *memberList) member(id pgcluster.NodeID) (pgcluster.Member, bool) {
-	members := ro.choices.Members()
+// member returns the member called id, and whether that member exists.
+func (ml *memberList) member(id pgcluster.NodeID) (pgcluster.Member, bool) {
+	members := ml.userSettings.Members()
 	i := slices.IndexFunc(members, func(m pgcluster.Member) bool { return m.ID == id })
 	if i < 0 {
 		return pgcluster.Member{}, false
@@ -24,10 +24,10 @@ func (ro *memberList) member(id pgcluster.NodeID) (pgcluster.Member, bool) {
 }
 
 // peers returns the other members that run PostgreSQL.
-func (ro *memberList) peers() []pgcluster.NodeID {
+func (ml *memberList) peers() []pgcluster.NodeID {
 	var ids []pgcluster.NodeID
-	for _, m := range ro.choices.Members() {
-		if m.ID != ro.self && m.Data() {
+	for _, m := range ml.userSettings.Members() {
+		if m.ID != ml.self && m.Data() {
 			ids = append(ids, m.ID)
 		}
 	}

@@ -12,13 +12,13 @@ import (
 type metrics struct {
 	up        prometheus.Gauge
 	primary   prometheus.Gauge
-	refused   prometheus.Gauge
-	archiving prometheus.Gauge
-	lag       prometheus.Gauge
-	free      *prometheus.GaugeVec   // use: data, wal, state
+	refused   prometheus.Gauge       // 1 while test writes fail
+	archiving prometheus.Gauge       // WAL files that wait to be archived
+	lag       prometheus.Gauge       // the highest replay lag of any standby
+	free      *prometheus.GaugeVec   // free disk space, by the label use: data, wal or state
 	size      *prometheus.GaugeVec   // labeled like free
-	settings  *prometheus.GaugeVec   // state: refused, pending_restart, overridden, weak
-	exits     *prometheus.CounterVec // asked: yes, no
+	settings  *prometheus.GaugeVec   // settings that need attention, by the label state, whose values the help text explains
+	exits     *prometheus.CounterVec // server exits, by the label asked: yes if xpd requested the shutdown, otherwise no
 	attempts  *prometheus.CounterVec // by kind and result: both are small, closed sets
 }
 

@@ -19,11 +19,11 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
 
-// Roles and the database that init creates.
+// The roles and the database that the agent creates in a new cluster.
 const (
-	AdminRole       = pgconf.AdminRole       // superuser; members' hosts and the local socket only
-	ReplicationRole = pgconf.ReplicationRole // streaming; members' hosts only
-	ServiceRole     = pgconf.ServiceRole     // owns Database; from anywhere, with TLS by certificate
+	AdminRole       = pgconf.AdminRole       // the superuser; logs in only from members' hosts and the local socket
+	ReplicationRole = pgconf.ReplicationRole // streams WAL; logs in only from members' hosts
+	ServiceRole     = pgconf.ServiceRole     // owns Database; logs in from anywhere, and by certificate if TLS is enabled
 	Database        = pgconf.Database
 )
 
@@ -42,7 +42,7 @@ type Options struct {
 	Dir        string            // this node's directory
 	BinDir     string            // the directory of PostgreSQL's binaries; empty to search for them
 	OSUser     string            // the user that runs PostgreSQL if xpd runs as root
-	Secrets    Secrets           // set by init, and by the primary when they have changed; a clone inherits them
+	Secrets    Secrets           // stored when the cluster is created, and by the primary when they have changed; a clone inherits them
 	Settings   map[string]string // extra postgresql.conf settings
 	DataDir    string            // PGDATA, if it is outside Dir
 	Adopt      bool              // adopt an existing DataDir that xpd did not create
@@ -75,7 +75,7 @@ type Options struct {
 	lookup lookupFunc // nil for the host's resolver
 }
 
-// nodeConfig returns the part of the PostgreSQL configuration that does not depend on orders.
+// nodeConfig returns the part of the PostgreSQL configuration that does not depend on the controller's commands.
 func (o Options) nodeConfig(p paths) pgconf.Node {
 	return pgconf.Node{
 		ID: o.Node, Version: o.version, Members: o.Members, Settings: o.Settings, Defaults: walSettings(nil), TLS: o.TLS != nil, Dir: p.conf, SocketDir: p.run,
@@ -121,15 +121,15 @@ func (o Options) self() pgcluster.Member {
 	return m
 }
 
-// paths holds the locations of a node's files. See the package comment.
+// paths holds the locations of a node's files.
 type paths struct {
-	state    string
-	pg       string
-	data     string
+	state    string // the file with the agent's durable state
+	pg       string // the directory of PostgreSQL's OS user, and the default parent of the directories below
+	data     string // PGDATA
 	conf     pgconf.ConfigDir
-	run      string
-	log      string
-	diverged string
+	run      string // the directory of the Unix socket
+	log      string // the directory of the server's log
+	diverged string // the directory of saved diverged WAL
 }
 
 // newPaths returns the paths under dir. It resolves symbolic links, because /proc shows the resolved working
@@ -214,5 +214,7 @@ func resolvePath(dir string) (string, error) {
 }
 
 func (p paths) standbySignal() string { return filepath.Join(p.data, "standby.signal") }
-func (p paths) trialDir() string      { return filepath.Join(p.pg, "try") } // as short as "run", because it holds a socket
-func (p paths) serverLog() string     { return filepath.Join(p.log, "postgres.log") }
+
+// trialDir returns the directory for a test start without data, which identifies a setting that prevents the server from starting.
+func (p paths) trialDir() string  { return filepath.Join(p.pg, "try") } // as short as "run", because it holds a socket
+func (p paths) serverLog() string { return filepath.Join(p.log, "postgres.log") }

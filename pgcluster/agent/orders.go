@@ -26,7 +26,7 @@ func (q *orders) wakeUp() {
 	}
 }
 
-// isOrderedPrimary reports whether the node is the primary under its current lead order.
+// isOrderedPrimary reports whether the node runs as primary, and its current order is a lead order, which makes it the primary.
 func (q *orders) isOrderedPrimary() bool {
 	q.publisher.mu.Lock()
 	o, role := q.order, q.publisher.report.Role

@@ -20,7 +20,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 )
 
-// ownRole is a PostgreSQL role that the agent manages.
+// ownRole is a PostgreSQL role that the agent manages, with its attributes for CREATE ROLE (options) and its password (secret).
 type ownRole struct{ name, options, secret string }
 
 func (o Options) ownRoles() []ownRole {

@@ -10,8 +10,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/preflight"
 )
 
-// Survey runs the preflight check for a major upgrade on this node, and changes nothing. It calls step with a description
-// of each step. The Snags of the result are the problems that block the upgrade. Only one check may run at a time.
+// Survey runs the preflight check for an upgrade to the major version q.To on this node, and changes nothing. If q.Rehearse is
+// true, it also runs pg_upgrade on a copy of the schema. It calls step with a description of each step. The Snags of the result
+// are the problems that block the upgrade. Only one check may run at a time.
 func (a *Agent) Survey(ctx context.Context, q pgcluster.SurveyRequest, step func(string)) (pgcluster.Survey, error) {
 	r := a.Report()
 	running, err := pgcluster.ParseVersion(r.Version)
@@ -22,7 +23,7 @@ func (a *Agent) Survey(ctx context.Context, q pgcluster.SurveyRequest, step func
 		return pgcluster.Survey{Node: a.self, From: running.Major, Snags: []pgcluster.Snag{}}, nil
 	}
 	site := preflight.Site{
-		Owner: a.owner, Env: a.choices.Adopted().Variables(), WithConn: a.dialer.withDatabase, AdminDB: a.dialer.maintenanceDB(),
+		Owner: a.owner, Env: a.userSettings.Adopted().Variables(), WithConn: a.dialer.withDatabase, AdminDB: a.dialer.maintenanceDB(),
 		Source: pgconf.Conninfo(map[string]string{
 			"host": a.paths.run, "port": fmt.Sprint(a.dialer.port), "user": AdminRole, "application_name": "xpd-survey",
 			"options": pgcluster.StartOptions(pgcluster.AdminSessionSettings("xpd-survey")),

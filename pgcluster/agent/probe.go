@@ -133,8 +133,8 @@ func (ob *observer) handleProbeError(s *postmaster.Server, err error) time.Durat
 	return probeInterval
 }
 
-// publishObservation publishes o unless it is stale, that is, unless the postmaster's generation counter has changed
-// since the probe began.
+// publishObservation publishes o unless it is stale. The argument generation is the value, at the start of the probe, of a counter
+// that postmaster.Postmaster increments to invalidate running probes. The observation is stale if that counter has changed.
 func (ob *observer) publishObservation(o observation, generation uint64) {
 	ob.publisher.mu.Lock()
 	defer ob.publisher.mu.Unlock()

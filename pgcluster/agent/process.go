@@ -19,31 +19,32 @@ import (
 
 // server starts PostgreSQL with the saved settings, handles its exit, and stops it.
 type server struct {
-	binDir      func() string
-	limits      limits
-	paths       paths
-	owner       userfs.Owner
-	state       *stateFile
-	publisher   *publisher
-	orders      *orders
-	work        *workSession
-	rules       *ruleSessions
-	choices     *pgconf.UserSettings
-	guard       *pgconf.Guard
-	conf        *configuration
-	roles       *roles
-	postmaster  *postmaster.Postmaster // its current server changes only while publisher.mu is held
-	storage     *storage
-	slotManager *slotManager
-	observer    *observer
-	log         *slog.Logger
+	binDir       func() string
+	limits       limits
+	paths        paths
+	owner        userfs.Owner
+	state        *stateFile
+	publisher    *publisher
+	orders       *orders
+	work         *workSession
+	rules        *ruleSessions
+	userSettings *pgconf.UserSettings
+	guard        *pgconf.Guard
+	conf         *configuration
+	roles        *roles
+	postmaster   *postmaster.Postmaster // its current server changes only while publisher.mu is held
+	storage      *storage
+	slotManager  *slotManager
+	observer     *observer
+	log          *slog.Logger
 
-	finding    sync.Mutex // serializes findServer
-	handedOver atomic.Pointer[handover]
-	warmedUp   *pgx.Conn // the work session on which warmUp has run; used only by the reconcile loop
+	findMu     sync.Mutex               // serializes findServer
+	handedOver atomic.Pointer[handover] // the final WAL position of a primary that was suspended for a switchover
+	warmedUp   *pgx.Conn                // the work session on which warmUp has run; used only by the reconcile loop
 }
 
-// watch registers s as the node's server, and arranges for its exit to be reported.
+// watch registers s as the node's server, and arranges for its exit to be reported. A server is foreign (s.Foreign) if xpd did
+// not start it.
 func (sv *server) watch(ctx context.Context, s *postmaster.Server) {
 	sv.publisher.mu.Lock()
 	defer sv.publisher.mu.Unlock()
@@ -70,7 +71,7 @@ func (sv *server) handleExit(ctx context.Context, s *postmaster.Server) {
 	}
 	if !requested {
 		if sv.publisher.Report().Process == pgcluster.ProcessStarting {
-			sv.choices.StartFailed()
+			sv.userSettings.StartFailed()
 		}
 		sv.publishCrash(s) // report before the cleanup, because clients are waiting for a failover
 	}
@@ -90,7 +91,8 @@ func (sv *server) handleExit(ctx context.Context, s *postmaster.Server) {
 	sv.refreshStopped(ctx, !requested, lastError)
 }
 
-// publishCrash reports that the postmaster of s has died, while its backends may still be running.
+// publishCrash reports that the postmaster of s has died, while its backends may still be running. Report.ByOthers is true if
+// something other than xpd requested the shutdown.
 func (sv *server) publishCrash(s *postmaster.Server) {
 	byOthers := s.WasShutDownOnRequest()
 	sv.publisher.mu.Lock()
@@ -105,8 +107,8 @@ func (sv *server) publishCrash(s *postmaster.Server) {
 
 // findServer looks for a server that is already running on the data directory, watches it, and reports whether it exists.
 func (sv *server) findServer(ctx context.Context) (bool, error) {
-	sv.finding.Lock()
-	defer sv.finding.Unlock()
+	sv.findMu.Lock()
+	defer sv.findMu.Unlock()
 	if sv.postmaster.Server() != nil {
 		return true, nil
 	}
@@ -122,12 +124,12 @@ func (sv *server) findServer(ctx context.Context) (bool, error) {
 // more with the last known good settings. The caller selects the role by creating or omitting standby.signal.
 func (sv *server) start(ctx context.Context) error {
 	for {
-		lastGood := sv.choices.UsesLastGood()
+		lastGood := sv.userSettings.UsesLastGood()
 		if err := sv.launchIfDown(ctx); err != nil {
 			return err
 		}
 		err := sv.awaitRunning(ctx)
-		if retry := errors.Is(err, postmaster.ErrExited) && !lastGood && sv.choices.UsesLastGood(); !retry {
+		if retry := errors.Is(err, postmaster.ErrExited) && !lastGood && sv.userSettings.UsesLastGood(); !retry {
 			return err
 		}
 	}
@@ -160,11 +162,11 @@ func (sv *server) launch(ctx context.Context) error {
 	}
 	// Record the settings before writing them. If newer settings arrive in between, they must not be marked as known to
 	// work.
-	sv.choices.RecordLaunch()
+	sv.userSettings.RecordLaunch()
 	if err := sv.conf.write(); err != nil {
 		return err
 	}
-	s, err := sv.postmaster.Start(sv.choices.Adopted().Variables(), sv.paths.conf.Arguments()...)
+	s, err := sv.postmaster.Start(sv.userSettings.Adopted().Variables(), sv.paths.conf.Arguments()...)
 	if err != nil {
 		return err
 	}

@@ -40,7 +40,7 @@ type recruiter struct {
 }
 
 // recruit takes the node out of the previous epoch. When it returns, the node is not a primary and acknowledges nothing
-// to an old primary. The package comment explains why.
+// to an old primary, because its walreceiver has been terminated and it has no password with which to reconnect.
 func (rc *recruiter) recruit(ctx context.Context, o pgcluster.Order) error {
 	if err := rc.conf.files.RemovePassfile(); err != nil { // without the replication password, the node cannot reconnect to its upstream
 		return err

@@ -135,7 +135,8 @@ func (m *monitor) recordTestWrite(ctx context.Context, err error) {
 	m.publisher.metrics.refused.Set(boolToFloat(m.publisher.health.refusals.current() != nil))
 }
 
-// refusalOf converts err to a Refusal, and reports whether the error is of a kind that would affect every write.
+// refusalOf converts err to a Refusal (the reason why writes are rejected), and reports whether the error is of a kind that would
+// affect every write. Refusal.Disk is true if the node's own disk is the cause.
 func refusalOf(err error) (pgcluster.Refusal, bool) {
 	pgErr, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {

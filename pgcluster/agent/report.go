@@ -67,8 +67,8 @@ func (p *publisher) snapshot() pgcluster.Report {
 	return r
 }
 
-// Changed waits for a report whose Seq is above after, and returns it. When ctx ends, it returns the latest report.
-// Changed also triggers an immediate probe, unless a probe has just run, or the server is idle and the deadline of ctx
+// Changed waits for a report whose sequence number (Seq) is above after, and returns it. When ctx ends, it returns the latest
+// report. Changed also triggers an immediate probe, unless a probe has just run, or the server is idle and the deadline of ctx
 // leaves time for the next regular probe.
 func (a *Agent) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	return a.publisher.Changed(ctx, after)
@@ -147,7 +147,8 @@ func withoutVolatile(r pgcluster.Report) pgcluster.Report {
 	return r
 }
 
-// setStep publishes a description of the current step of the order, for operators. The text completes "node X is ...".
+// setStep publishes, for operators, the agent's current step in executing the controller's command (the order). The text
+// completes "node X is ...".
 func (p *publisher) setStep(step string) {
 	p.publish(func(r *pgcluster.Report) {
 		r.Order.Step = step
@@ -162,8 +163,9 @@ func (p *publisher) probeNow() {
 	}
 }
 
-// fillReport copies the saved state into r; savedState explains the fields. Barrier and Open are meaningful only while
-// the server runs.
+// fillReport copies the saved state into r. Pledged identifies the newest accepted order. The next fields hold the last epoch in which
+// the node became primary (Led), was a standby (Followed), was detached for a failover (Recruited), got its barrier commit
+// acknowledged (Barrier) and accepted client writes (Open). Barrier and Open are meaningful only while the server runs.
 func (s savedState) fillReport(r *pgcluster.Report) {
 	r.Pledged = s.Pledged
 	r.Led = s.Led

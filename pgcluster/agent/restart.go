@@ -10,8 +10,8 @@ import (
 
 var errRestartPrimary = errors.New("cannot restart this node because it is not a standby: a primary is restarted only through a switchover or failover")
 
-// restart restarts a standby with the same upstream, once for each restart number. It returns once the standby streams
-// again.
+// restart restarts a standby, which keeps streaming from the same node. Each restart request has a number (o.Restart), so a repeated
+// command from the controller causes no second restart. It returns once the standby streams again.
 func (j *joiner) restart(ctx context.Context, o pgcluster.Order) error {
 	isPrimary, err := j.isOrMayBePrimary(ctx)
 	if err != nil {

@@ -56,8 +56,8 @@ func stripDigits(text string) string {
 	}, text)
 }
 
-// finishAttempt publishes the result of an attempt, unless a newer order has replaced the order with the given number.
-// It returns the delay until the next attempt or the next check of the completed order.
+// finishAttempt publishes the result of an attempt to execute an order (a command from the controller), unless a newer order has
+// replaced the order with the given number. It returns the delay until the next attempt or the next check of the completed order.
 func (a *Agent) finishAttempt(ctx context.Context, kind pgcluster.OrderKind, number uint64, err error) time.Duration {
 	text, pause, stuck := "", reviewInterval, false
 	if err == nil {
@@ -85,8 +85,8 @@ func (a *Agent) finishAttempt(ctx context.Context, kind pgcluster.OrderKind, num
 	return pause
 }
 
-// recordFailure records a failed attempt, and returns the retry delay and whether the order is stuck. Only follow
-// orders back off.
+// recordFailure records a failed attempt, and returns the retry delay and whether the order is stuck (see isStuck). Only follow
+// orders, which make the node a standby, back off.
 func (a *Agent) recordFailure(kind pgcluster.OrderKind, number uint64, text string) (pause time.Duration, stuck bool) {
 	now := time.Now()
 	if a.failingOrder != number {

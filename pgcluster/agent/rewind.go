@@ -40,7 +40,7 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	m, _ := j.members.member(o.Upstream) // checkOrder has verified the member
-	source := j.choices.Node().ToolSource(m, "xpd-rewind", AdminRole)
+	source := j.userSettings.Node().ToolSource(m, "xpd-rewind", AdminRole)
 	source["dbname"] = j.dialer.maintenanceDB() // the database that accepted the checkpoint's connection
 	err := j.tools.runTool(ctx, j.secrets.Admin, "pg_rewind", "--target-pgdata="+j.paths.data,
 		"--source-server="+pgconf.Conninfo(source), "--config-file="+j.paths.conf.Config())

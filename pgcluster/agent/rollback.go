@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	rollbackStreamName = "back"
+	rollbackStreamName = "back" // names the logical replication from the new version to the old version (rollback replication)
 	rollbackSlotPrefix = logical.SlotPrefix
 
 	rollbackIdleInterval = 10 * time.Second // the polling interval while rollback replication is healthy
@@ -44,7 +44,7 @@ type rollbackManager struct {
 	state        *stateFile
 	publisher    *publisher
 	dialer       *dialer
-	choices      *pgconf.UserSettings
+	userSettings *pgconf.UserSettings
 	peer         Peer
 	log          *slog.Logger
 
@@ -242,7 +242,7 @@ func (rm *rollbackManager) initServer(version int) (err error) {
 		return err
 	}
 	pg := rm.pg
-	rm.server = &major.RollbackServer{Workspace: major.Workspace{Owner: rm.dirs.data.Owner, Dir: rm.dirs.rollbackSockets(), Env: rm.choices.Adopted().Variables()}, Data: rm.dirs.rollbackData()}
+	rm.server = &major.RollbackServer{Workspace: major.Workspace{Owner: rm.dirs.data.Owner, Dir: rm.dirs.rollbackSockets(), Env: rm.userSettings.Adopted().Variables()}, Data: rm.dirs.rollbackData()}
 	rm.serverDialer = &dialer{sockets: rm.dirs.rollbackSockets(), port: major.Port, version: func() pgcluster.Version { return pg.Version }}
 	return nil
 }
@@ -268,7 +268,7 @@ func (rm *rollbackManager) subscribe(ctx context.Context, version int, primary p
 	owner, passfile := rm.dirs.data.Owner, filepath.Join(rm.dirs.rollbackSockets(), "source.pgpass")
 	m, _ := rm.dialer.findMember(primary) // for an unknown member, connecting fails later
 	stream := logical.Stream{Name: rollbackStreamName, From: rm.dialer.connector(primary), Failover: true, Source: func(database string) string {
-		return rm.choices.Node().SubscriberSource(m, database, passfile)
+		return rm.userSettings.Node().SubscriberSource(m, database, passfile)
 	}}
 	if !exists(rm.dirs.rollbackData()) {
 		return stream, fmt.Errorf("%w: the rollback server's data directory %s no longer exists", logical.ErrBroken, rm.dirs.rollbackData())
@@ -291,7 +291,8 @@ func (rm *rollbackManager) subscribe(ctx context.Context, version int, primary p
 	return stream, err
 }
 
-// reconcileKeeper keeps rollback replication running on the keeper node, and returns its status.
+// reconcileKeeper keeps rollback replication running on the keeper node, and returns its status (a WayBack). In the status, Follows
+// means that replication works, Trouble is a possibly temporary problem, and Broken is the reason why a rollback would lose writes.
 func (rm *rollbackManager) reconcileKeeper(ctx context.Context, g pgcluster.UpgradeGoal) *pgcluster.WayBack {
 	out := &pgcluster.WayBack{Undo: g.Undo}
 	if g.Primary == "" {

@@ -8,8 +8,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/logical"
 )
 
-// yieldDatabases keeps rollback replication from blocking commands that need a whole database, such
-// as DROP DATABASE. It acts while this node is the primary of an unfinished upgrade, until ctx ends.
+// yieldDatabases keeps rollback replication, which sends all writes to the old PostgreSQL version after a major upgrade, from
+// blocking commands that need a whole database, such as DROP DATABASE. It acts while this node is the primary of an unfinished
+// upgrade, until ctx ends.
 func (rm *rollbackManager) yieldDatabases(ctx context.Context) {
 	stream := logical.Stream{Name: rollbackStreamName, From: rm.dialer.connector("")}
 	_ = poll.Until(ctx, rollbackBusyInterval, func(ctx context.Context) (bool, error) { // It fails only when ctx ends.
@@ -23,7 +24,8 @@ func (rm *rollbackManager) yieldDatabases(ctx context.Context) {
 	})
 }
 
-// isRollbackSource reports whether this node is the writable primary of a cluster that has a rollback copy.
+// isRollbackSource reports whether this node is the writable primary of a cluster that has a rollback copy: the old version's
+// data, which the node goal.Keeper keeps for a rollback.
 func (rm *rollbackManager) isRollbackSource() bool {
 	rm.goalMu.Lock()
 	defer rm.goalMu.Unlock()

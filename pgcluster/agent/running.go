@@ -31,7 +31,7 @@ func (a *Agent) RunningSettings(ctx context.Context) ([]pgcluster.RunningSetting
 		return nil, err
 	}
 	defer closeConn(ctx, conn)
-	rows, err := conn.Query(ctx, runningSQL, a.choices.Node().Owned())
+	rows, err := conn.Query(ctx, runningSQL, a.userSettings.Node().Owned())
 	if err != nil {
 		return nil, fmt.Errorf("read the settings of PostgreSQL: %w", err)
 	}

@@ -12,7 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
 )
 
-// validCopies returns the names of the logical slot copies that are safe to keep after a promotion.
+// validCopies returns the names of the slot copies that are safe to keep after a promotion. A slot copy is a standby's copy of
+// a logical replication slot of the primary, and is safe if its consumer would miss no changes.
 func (s savedState) validCopies() []string { return s.Copies.ResumableIn(s.Followed) }
 
 // forgetCopies invalidates all logical slot copies. It is called when the node has been a primary, or is about to
@@ -44,7 +45,7 @@ const copyTimeout = 30 * time.Second
 // syncCopies advances a standby's logical slot copies to the positions of the primary's slots, and saves which copies
 // are safe to keep after a promotion.
 func (k *slotManager) syncCopies(ctx context.Context) error {
-	if !k.choices.Node().CopiesSlots() {
+	if !k.userSettings.Node().CopiesSlots() {
 		return k.forgetCopies()
 	}
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
@@ -92,7 +93,7 @@ func (k *slotManager) fetchCopies(ctx context.Context) {
 		return
 	}
 	var err error
-	switch n := k.choices.Node(); {
+	switch n := k.userSettings.Node(); {
 	case n.Version.DecodesOnStandby && n.Decodes(): // the slots belong to PostgreSQL's slot synchronization or to a client
 	case !n.CopiesSlots():
 		err = k.slots.RemoveCopies(ctx)
@@ -102,7 +103,7 @@ func (k *slotManager) fetchCopies(ctx context.Context) {
 			previous.Since = st.Copies.Since
 		}
 		err = k.dialer.withMember(ctx, st.Settings.Upstream, func(ctx context.Context, upstream *pgx.Conn) error {
-			return k.slots.Fetch(ctx, upstream, previous, k.choices.Node().FreeSlots(), func(c slots.Copies) error {
+			return k.slots.Fetch(ctx, upstream, previous, k.userSettings.Node().FreeSlots(), func(c slots.Copies) error {
 				_, err := k.state.save(func(s *savedState) { s.Copies = &c })
 				return err
 			})

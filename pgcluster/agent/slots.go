@@ -15,23 +15,23 @@ import (
 
 // slotManager maintains a standby's physical replication slots, and its copies of the primary's logical slots.
 type slotManager struct {
-	paths     paths
-	state     *stateFile
-	publisher *publisher
-	orders    *orders
-	dialer    *dialer
-	choices   *pgconf.UserSettings
-	conf      *configuration
-	storage   *storage
-	slots     *slots.Slots
-	log       *slog.Logger
+	paths        paths
+	state        *stateFile
+	publisher    *publisher
+	orders       *orders
+	dialer       *dialer
+	userSettings *pgconf.UserSettings
+	conf         *configuration
+	storage      *storage
+	slots        *slots.Slots
+	log          *slog.Logger
 
 	local, upstream persistentSession // used only by run
 }
 
-// allowStreaming lets standbys stream from this node only under orders of the given epoch, which is the node's current
-// term as primary. It creates the epoch's slots, drops the slots of other epochs and terminates their walsenders, and
-// only then allows replication logins. It is idempotent, and repairs later changes.
+// allowStreaming lets standbys stream from this node only if the controller told them to in the given epoch, which is the node's
+// current term as primary. It creates the epoch's slots, drops the slots of other epochs and terminates their walsenders, and
+// only then allows replication logins (Settings.Serving). It is idempotent, and repairs later changes.
 func (l *leader) allowStreaming(ctx context.Context, epoch uint64) error {
 	if err := l.prepareSlots(ctx, epoch); err != nil {
 		return err
@@ -104,7 +104,7 @@ func (k *slotManager) retainWAL(ctx context.Context) error {
 	defer cancel()
 	s := k.state.get().Settings
 	err := k.local.run(ctx, k.dialer, "", func(ctx context.Context, conn *pgx.Conn) error {
-		if err := k.slots.Retain(ctx, conn, s.Stream+1); err != nil || k.choices.Node().CopiesSlots() {
+		if err := k.slots.Retain(ctx, conn, s.Stream+1); err != nil || k.userSettings.Node().CopiesSlots() {
 			return err
 		}
 		return k.slots.DropCopies(ctx, conn)

@@ -20,7 +20,8 @@ import (
 // savedState is the agent's durable state. Every change is on disk before the agent acts on it or reports it.
 //
 // An epoch is one term of a node as primary, and 0 means none. The barrier is the commit that a new primary must get
-// acknowledged by its standbys before it admits clients.
+// acknowledged by its standbys before it admits clients. An order is a command from the cluster's controller, and its stamp
+// (epoch, Raft term and Raft index) determines which of two orders is newer.
 type savedState struct {
 	Pledged   pgcluster.Stamp `json:"pledged"`    // the stamp of the newest accepted order; older orders are rejected
 	Led       uint64          `json:"led"`        // the last epoch in which the node became primary

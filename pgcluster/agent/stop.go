@@ -18,7 +18,7 @@ const (
 	stopOrderTimeout = 5 * time.Second       // for the shutdown
 )
 
-// stopGracefully stops the server so that the standbys, or at least the successor, have all of its WAL. A former
+// stopGracefully stops the server so that the standbys, or at least the next primary, have all of its WAL. A former
 // primary that stopped this way pledges: it saves the order's epoch as Recruited, which durably promises that it
 // acknowledges no more commits.
 func (rc *recruiter) stopGracefully(ctx context.Context, o pgcluster.Order) error {
@@ -67,10 +67,10 @@ func (rc *recruiter) stopGracefully(ctx context.Context, o pgcluster.Order) erro
 	return err
 }
 
-// shutDownPrimary tries a handover. If that fails, it requests a fast shutdown and pledges as soon as the shutdown
-// checkpoint is written, by which time all sessions have ended. The walsenders, the postmaster and the backends that
-// reject new clients take longer to exit, but need not delay a switchover. If this shortcut fails too, the caller waits
-// for the server to exit.
+// shutDownPrimary first tries a handover, which suspends the server as soon as the next primary has all WAL. If that fails, it
+// requests a fast shutdown and pledges as soon as the shutdown checkpoint is written, by which time all sessions have ended. The
+// walsenders, the postmaster and the backends that reject new clients take longer to exit, but need not delay a switchover. If
+// this shortcut fails too, the caller waits for the server to exit.
 func (rc *recruiter) shutDownPrimary(ctx context.Context, o pgcluster.Order) error {
 	s := rc.postmaster.Server()
 	if s == nil {

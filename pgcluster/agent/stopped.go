@@ -14,7 +14,7 @@ import (
 type stoppedData struct {
 	role     pgcluster.Role
 	control  wal.Control
-	position pgcluster.Position // valid only if known is true
+	position pgcluster.Position // the end of the WAL; valid only if known is true
 	known    bool
 	lineage  pgcluster.Lineage // the timeline history
 }
@@ -27,7 +27,7 @@ func (sg *storage) damage() string {
 	return ""
 }
 
-// reportDamage publishes whether the data is damaged or partly rewound.
+// reportDamage publishes whether the data is damaged (Report.Damaged) or partly rewound (Report.Torn).
 func (sg *storage) reportDamage() {
 	torn, damage := sg.data.IsInconsistent(), sg.damage()
 	sg.publisher.publish(func(r *pgcluster.Report) { r.Torn, r.Damaged = torn, damage })
@@ -113,6 +113,7 @@ func (sg *storage) inspectDamaged() (stoppedData, error) {
 	return d, err
 }
 
+// reportDiverged publishes the saved batches of diverged WAL in Report.SetAside.
 func (sg *storage) reportDiverged() {
 	saved := sg.diverged.List()
 	sg.publisher.publish(func(r *pgcluster.Report) { r.SetAside = saved })

@@ -13,38 +13,38 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
 
-// freshSession is a session whose backend was forked after the postmaster had loaded a value of
-// synchronous_standby_names, called the rule. See confirmSync for what that proves. The barrier commit, which a new
-// primary runs before it admits clients, reuses the session, so that clients do not wait for a second connection.
+// freshSession is a session whose backend was forked after the postmaster had loaded a value of synchronous_standby_names,
+// called the rule. If that session shows the rule, every server process has been signaled to load it. The barrier commit, which
+// a new primary runs before it admits clients, reuses the session, so that clients do not wait for a second connection.
 type freshSession struct {
-	conn   *pgx.Conn
-	server *postmaster.Server
-	names  string      // the value of synchronous_standby_names
-	undone uint64      // the number of ALTER SYSTEM overrides that had been reverted when the session was opened
-	warned atomic.Bool // a commit's wait for replication was cancelled
+	conn          *pgx.Conn
+	server        *postmaster.Server
+	names         string      // the value of synchronous_standby_names
+	revertCount   uint64      // the number of ALTER SYSTEM overrides that had been reverted when the session was opened
+	waitCancelled atomic.Bool // a commit's wait for replication was cancelled
 }
 
 // matches reports whether f was opened on server under the rule names, and no override has been reverted since. The
 // parameter undone is the current number of reverted overrides.
-func (f *freshSession) matches(server *postmaster.Server, names string, undone uint64) bool {
-	return f.server == server && f.names == names && f.undone == undone
+func (f *freshSession) matches(server *postmaster.Server, names string, revertCount uint64) bool {
+	return f.server == server && f.names == names && f.revertCount == revertCount
 }
 
 // ruleProof records that confirmSync has verified a synchronous replication rule on a server. It is valid until the
 // rule may have changed.
 type ruleProof struct {
-	server *postmaster.Server
-	names  string
-	undone uint64
+	server      *postmaster.Server
+	names       string // the value of synchronous_standby_names
+	revertCount uint64 // the number of ALTER SYSTEM overrides that had been reverted at the time of the verification
 }
 
 // ruleSessions manages the sessions that prove that a value of synchronous_standby_names is in effect, and that commit
 // the barrier. Except for openFresh and the proof, it is used only by the reconcile loop.
 type ruleSessions struct {
-	dialer     *dialer
-	postmaster *postmaster.Postmaster
-	undone     func() uint64 // returns the number of overrides reverted so far
-	fresh      *freshSession // reserved for the current order's barrier commit; may be nil
+	dialer      *dialer
+	postmaster  *postmaster.Postmaster
+	revertCount func() uint64 // returns the number of overrides reverted so far
+	fresh       *freshSession // reserved for the current order's barrier commit; may be nil
 
 	proofMu sync.Mutex
 	proof   ruleProof
@@ -55,7 +55,7 @@ func (r *ruleSessions) isProven(names string) bool {
 	r.proofMu.Lock()
 	defer r.proofMu.Unlock()
 	s := r.postmaster.Server()
-	return s != nil && r.proof == ruleProof{s, names, r.undone()}
+	return s != nil && r.proof == ruleProof{s, names, r.revertCount()}
 }
 
 func (r *ruleSessions) setProof(p ruleProof) {
@@ -65,18 +65,18 @@ func (r *ruleSessions) setProof(p ruleProof) {
 }
 
 // openFresh opens a new session on a server whose existing sessions already show the rule names. The session's queries
-// are never cancelled; see onceDialer.
+// are never cancelled, because a cancelled commit that waits for a standby would return as if it were acknowledged.
 func (r *ruleSessions) openFresh(ctx context.Context, names string) (*freshSession, error) {
 	c, err := r.dialer.localConfig()
 	if err != nil {
 		return nil, err
 	}
-	f := &freshSession{server: r.postmaster.Server(), names: names, undone: r.undone()}
+	f := &freshSession{server: r.postmaster.Server(), names: names, revertCount: r.revertCount()}
 	c.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
 		// The warning "canceling wait for synchronous replication" means that the commit is local, but may not be on
 		// any standby.
 		if pgcluster.SaysUnreplicated(n.Routine, n.Message) {
-			f.warned.Store(true)
+			f.waitCancelled.Store(true)
 		}
 	}
 	c.DialFunc = onceDialer()
@@ -101,7 +101,7 @@ func (r *ruleSessions) openInBackground(ctx context.Context, names string) <-cha
 // takeFresh returns a session that was opened under the rule names. It reuses the reserved session if that session
 // matches and the rule has not been overridden since.
 func (r *ruleSessions) takeFresh(ctx context.Context, names string) (*freshSession, error) {
-	if f := r.fresh; f != nil && f.matches(r.postmaster.Server(), names, r.undone()) {
+	if f := r.fresh; f != nil && f.matches(r.postmaster.Server(), names, r.revertCount()) {
 		r.fresh = nil
 		return f, nil
 	}

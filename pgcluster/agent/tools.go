@@ -14,18 +14,18 @@ import (
 
 // tools runs PostgreSQL's binaries as the PostgreSQL user.
 type tools struct {
-	binDir  func() string
-	paths   paths
-	owner   userfs.Owner
-	choices *pgconf.UserSettings
+	binDir       func() string
+	paths        paths
+	owner        userfs.Owner
+	userSettings *pgconf.UserSettings
 }
 
-// runTool runs a PostgreSQL binary to completion as the PostgreSQL user. It runs in the node's pg directory, where
-// KillOrphans finds the process if xpd dies. When ctx ends, the process and its children are killed.
+// runTool runs a PostgreSQL binary to completion as the PostgreSQL user, with password as PGPASSWORD unless it is empty. It runs in
+// the node's pg directory, where Postmaster.KillOrphans finds the process if xpd dies. When ctx ends, the process and its children are killed.
 func (t *tools) runTool(ctx context.Context, password, name string, args ...string) error {
 	cmd := exec.CommandContext(ctx, filepath.Join(t.binDir(), name), args...)
 	cmd.Dir = t.paths.pg
-	cmd.Env = t.choices.Adopted().Variables()
+	cmd.Env = t.userSettings.Adopted().Variables()
 	if password != "" {
 		cmd.Env = append(cmd.Env, "PGPASSWORD="+password)
 	}

@@ -9,7 +9,7 @@ const (
 )
 
 // diskTrend predicts when a disk will be full. The zero value is ready to use.
-type diskTrend struct{ from, next sample }
+type diskTrend struct{ from, next sample } // from starts the current window, and next will start the following window
 
 type sample struct {
 	at   time.Time
@@ -33,7 +33,8 @@ func (t *diskTrend) fullIn(now time.Time, free uint64) time.Duration {
 	return time.Duration(float64(elapsed) * float64(free) / float64(t.from.free-free)).Round(time.Minute)
 }
 
-// A burst is measured over burstSteps intervals, and is reported only if it fills the disk within burstHorizon.
+// A burst is a rapid loss of free space. It is measured over burstSteps intervals of length burstStep, and is reported
+// only if it fills the disk within burstHorizon.
 const (
 	burstStep    = 20 * time.Second
 	burstSteps   = 3

@@ -90,8 +90,8 @@ const standbysSQL = `
 SELECT pg_is_in_recovery(), current_setting('synchronous_standby_names'),
        (SELECT count(*) FROM pg_stat_replication WHERE sync_priority > 0)`
 
-// blocksWrites reports whether a query blocks replay and thereby blocks writes. Under a follow order, it returns false
-// as long as the primary has enough other synchronous standbys.
+// blocksWrites reports whether a query blocks replay and thereby blocks writes. Under a follow order, which makes the node a
+// standby, it returns false as long as the primary has enough other synchronous standbys.
 func (w *replayUnblocker) blocksWrites(ctx context.Context, o pgcluster.Order) (bool, error) {
 	var blocked bool
 	if err := w.work.queryRow(ctx, "SELECT "+replayBlockedSQL, &blocked); err != nil || !blocked || o.Kind != pgcluster.OrderFollow {

@@ -62,7 +62,7 @@ type upgrader struct {
 	publisher    *publisher
 	dialer       *dialer
 	work         *workSession
-	choices      *pgconf.UserSettings
+	userSettings *pgconf.UserSettings
 	conf         *configuration
 	server       *server
 	recruiter    *recruiter
@@ -127,7 +127,7 @@ func (u *upgrader) prepare(ctx context.Context, o pgcluster.UpgradeOrder) error 
 	}
 	u.publisher.setStep(fmt.Sprint("creating an empty data directory for PostgreSQL ", o.Major))
 	u.conversion = &major.Conversion{
-		Workspace: major.Workspace{Owner: u.dirs.data.Owner, Dir: u.dirs.upgradeSockets(), Env: u.choices.Adopted().Variables()},
+		Workspace: major.Workspace{Owner: u.dirs.data.Owner, Dir: u.dirs.upgradeSockets(), Env: u.userSettings.Adopted().Variables()},
 		Old:       *u.binaries.Load(), New: next, Data: u.dirs.data.Path, LinkedCopy: u.dirs.workingCopyData(), NewData: u.dirs.newData(),
 	}
 	return u.conversion.Prepare(ctx, u.dialer.withDatabase, Database)
@@ -215,6 +215,7 @@ func (u *upgrader) publishBuiltData(ctx context.Context, o pgcluster.UpgradeOrde
 	return err
 }
 
+// markReady records durably that this node has built complete data for the upgrade or rollback of o.
 func (u *upgrader) markReady(o pgcluster.UpgradeOrder) error {
 	_, err := u.state.save(func(s *savedState) { s.Ready = o.ID })
 	return err
@@ -264,8 +265,8 @@ func (a *Agent) AnswerPeer(ctx context.Context, resource string, in io.Reader, o
 	return fmt.Errorf("this node has no upgrade resource named %q", resource)
 }
 
-// seal keeps a primary running for the agents only. It sets a synchronous_standby_names that cannot be satisfied, so
-// that no commit is acknowledged even if a client still manages to connect.
+// seal keeps a primary running for the agents only, so that a rollback can apply its last writes. It sets a synchronous_standby_names
+// that cannot be satisfied, so that no commit is acknowledged even if a client still manages to connect.
 func (u *upgrader) seal(ctx context.Context) error {
 	if err := u.recruiter.drain(ctx); err != nil {
 		return err

@@ -26,7 +26,7 @@ func (e *VersionError) Error() string {
 // as an agent.
 type BinaryCriteria = installed.Criteria
 
-// binaries is the PostgreSQL installation that matches the node's data. It changes with a [pgcluster.Generation], while
+// binaries is the PostgreSQL installation that matches the node's data. It changes with a major upgrade or its rollback, while
 // no server runs.
 type binaries struct {
 	atomic.Pointer[installed.PostgreSQL]

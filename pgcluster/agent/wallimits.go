@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
 )
 
-// walSettings returns the settings that limit WAL so that it fits on its disk.
+// walSettings returns the settings that limit WAL so that it fits on its disk: the separate WAL disk if any, or the data disk.
 func walSettings(disks []pgcluster.Disk) map[string]string {
 	d, _ := dataDisk(disks)
 	if i := slices.IndexFunc(disks, func(d pgcluster.Disk) bool { return d.Use == "wal" }); i >= 0 {

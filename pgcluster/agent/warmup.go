@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
 )
 
-// warmUp runs the queries of a promotion on a standby, once per work session, because a query is several times slower
-// on its first run in a session. It changes nothing.
+// warmUp runs the queries of a promotion on a standby, once per connection of sv.work (the session that will promote the
+// standby), because a query is several times slower on its first run in a session. It changes nothing.
 func (sv *server) warmUp(ctx context.Context) error {
 	conn, err := sv.work.connection(ctx)
 	if err != nil || conn == sv.warmedUp {

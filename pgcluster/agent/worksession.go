@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
 
-// workSession is a cached superuser connection to the local server. It is not safe for concurrent use: the reconcile
-// loop has one for executing orders, and replayUnblocker has its own.
+// workSession is a cached superuser connection to the local server. It is not safe for concurrent use: the agent's main
+// loop has one for executing the controller's commands, and replayUnblocker has its own.
 type workSession struct {
 	open            func(context.Context) (*pgx.Conn, error)
 	server          func() *postmaster.Server

@@ -28,7 +28,7 @@ func ArchiveCommand(pgDir string) string {
 }
 
 // repositoryDir returns the directory with the configuration and the archiving state of one
-// repository. The name depends on the location, so that a new repository inherits no state.
+// repository. The name depends on the repository's location (Place), so that a new repository inherits no state.
 func repositoryDir(dir string, r pgcluster.Repository) string {
 	sum := sha256.Sum256([]byte(r.Place()))
 	return filepath.Join(dir, fmt.Sprintf("repository-%x", sum[:4]))
@@ -49,7 +49,8 @@ func (s toolConfig) writeArchiveScript(program string, queueLimit uint64, timeou
 	return s.owner.ReplaceUnsynced(filepath.Join(s.dir, archiveScriptName), []byte(script))
 }
 
-// readDroppedGap returns the last period for which the archive script discarded a repository's WAL, or the zero Gap.
+// readDroppedGap returns the last period for which the archive script discarded a repository's WAL, or the zero Gap. Gap.Only
+// is the location of the affected repository.
 func (s toolConfig) readDroppedGap(r pgcluster.Repository) pgcluster.Gap {
 	path := filepath.Join(repositoryDir(s.dir, r), gapFile)
 	f, err := s.owner.Open(path)

@@ -162,7 +162,7 @@ func inferSegmentSize(name string, position pgcluster.LSN) uint64 {
 	return 0
 }
 
-// Fetch implements tool.
+// Fetch implements tool by copying the archived WAL file name to the path to.
 func (b *backrest) Fetch(ctx context.Context, repository int, name, to string) (err error) {
 	if strings.HasSuffix(name, ".history") {
 		err = b.fetchHistory(ctx, repository, name, to)
@@ -175,8 +175,8 @@ func (b *backrest) Fetch(ctx context.Context, repository int, name, to string) (
 	return err
 }
 
-// fetchHistory fetches a timeline history file of the newest [series]. Unlike archive-get, it needs no data directory,
-// which matters because the history determines which backup to restore.
+// fetchHistory fetches a timeline history file from the newest WAL archive; each major upgrade or rollback starts a new one. Unlike
+// archive-get, it needs no data directory, which matters because the history determines which backup to restore.
 func (b *backrest) fetchHistory(ctx context.Context, repository int, name, to string) error {
 	info, err := b.readInfo(ctx, repoOption(repository))
 	if err != nil || len(info.Archive) == 0 {
@@ -185,7 +185,7 @@ func (b *backrest) fetchHistory(ctx context.Context, repository int, name, to st
 	return b.History(ctx, repository, info.Archive[len(info.Archive)-1].ID, name, to)
 }
 
-// History implements tool by copying a timeline history file to the path to.
+// History implements tool by copying the timeline history file name from the WAL archive with the ID archive to the path to.
 func (b *backrest) History(ctx context.Context, repository int, archive, name, to string) error {
 	text, err := b.readArchive(ctx, repository, callTimeout, archive+"/"+name, "--ignore-missing", "repo-get")
 	if err != nil {
@@ -303,7 +303,8 @@ func (b *backrest) readInfo(ctx context.Context, args ...string) (repoInfo, erro
 	}
 }
 
-// List implements tool.
+// List implements tool by returning the backups of a repository. It also groups them into series, one per PostgreSQL system
+// identifier and major version.
 func (b *backrest) List(ctx context.Context, repository int) (contents, error) {
 	info, err := b.readInfo(ctx, repoOption(repository))
 	if err != nil {

@@ -47,7 +47,7 @@ func findTool(ctx context.Context) (path, version string, err error) {
 	return path, strings.TrimSpace(strings.TrimPrefix(string(out), "pgBackRest")), nil
 }
 
-// open writes the configuration files that have changed, and returns a pgBackRest that uses them.
+// open writes the configuration files that have changed, and returns a pgBackRest (at the path program) that uses them.
 func (s toolConfig) open(program, version string) (*backrest, error) {
 	secrets, err := s.creds.Get(s.plan.Keys()...)
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// runAssignedJob runs the cluster's current job if it is assigned to this node, and stops when the assignment ends. A
-// job that was interrupted by a restart of xpd starts over.
+// runAssignedJob runs the cluster's current job if it is assigned to this node, and stops when the assignment ends. A job that
+// was interrupted by a restart of xpd starts over. The goal g is the part of the cluster state that concerns backups.
 func (r *Runner) runAssignedJob(ctx context.Context, g Goal) {
 	job := g.Job
 	if job == nil || job.Node != r.Node || r.Status().Job == job.ID {
@@ -57,7 +57,8 @@ func (r *Runner) whileJobRuns(ctx context.Context, id uint64) (_ context.Context
 	return ctx, func() { cancel(); <-ended }
 }
 
-// removeUnusedCopies deletes the data directories that restore jobs and restore tests have left next to the live data.
+// removeUnusedCopies deletes the data directories that restore jobs and restore tests have left next to the live data. It keeps
+// the directory of the job g.Wanted, which is about to become the cluster's data.
 func (r *Runner) removeUnusedCopies(g Goal) {
 	if g.Primary == "" || g.Job != nil {
 		return // the goal may be stale, because Raft may still be replaying its log

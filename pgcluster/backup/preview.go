@@ -16,9 +16,9 @@ import (
 // previewSearchTime is how long one preview searches for a restore point.
 const previewSearchTime = 10 * time.Second
 
-// Preview reports which backup a restore to t would use, and which data the restore would discard. It first makes the
-// primary archive its latest WAL, if a primary accepts clients. If the result's target has Searched set, the search for
-// a named restore point ran out of time, and the caller must repeat the call with that target to continue.
+// Preview reports which backup a restore to t would use, and which data the restore would discard. Repositories are numbered from 1.
+// It first makes the primary archive its latest WAL, if a primary accepts clients. If the result's target has Searched set, the
+// search for a named restore point ran out of time, and the caller must repeat the call with that target to continue.
 func (r *Runner) Preview(ctx context.Context, repository int, t pgcluster.RestoreTarget) (pgcluster.RestorePreview, error) {
 	g := r.Goal()
 	out := pgcluster.RestorePreview{Primary: g.Primary, Target: t.On(g.Abandoned)}

@@ -19,7 +19,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// Remote calls [Runner.Answer] on another node, to run pgBackRest's remote process there. It returns when that call ends or in is closed.
+// Remote calls [Runner.Answer] on another node, to run pgBackRest's remote process there. The arguments process and run are
+// pgBackRest's --process and --exec-id options. It returns when that call ends or in is closed.
 type Remote func(ctx context.Context, node pgcluster.NodeID, process, run string, in io.Reader, out io.Writer) error
 
 // remotePrimary connects pgBackRest on a standby to the primary, where pgBackRest starts and stops the backup and

@@ -176,7 +176,7 @@ func readClusterConfig(owner userfs.Owner, data string) *pgcluster.Heritage {
 	return &h
 }
 
-// Found restores the initial data of a new cluster. It restores into nodeDir, the state directory of the first node, or
+// Found founds a new cluster by restoring its initial data. It restores into nodeDir, the state directory of the first node, or
 // into data if data is not empty. The new cluster keeps using the repositories only if successor is true, because two
 // clusters that archive to one repository would use the same timeline numbers.
 func (r Rescue) Found(ctx context.Context, nodeDir, data string, successor bool) (_ Rescued, err error) {
@@ -212,6 +212,8 @@ func (r Rescue) Found(ctx context.Context, nodeDir, data string, successor bool)
 	return run.Rescued, errors.Join(dataDir.Install(temp, dataDir.TrashPath()), owner.RemoveAll(dataDir.TrashPath()))
 }
 
+// restoreForNewCluster restores and recovers the data, and writes clusterConfigFile. If successor is true, the new cluster
+// keeps using the repositories of plan. Otherwise it starts with backups disabled.
 func (run *rescueRun) restoreForNewCluster(ctx context.Context, plan pgcluster.BackupPlan, successor bool) error {
 	restored, err := run.source.restore(ctx, run.plan, run.Data, "")
 	if err != nil {

@@ -176,8 +176,8 @@ func errorText(err error) string {
 	return summarize(err.Error())
 }
 
-// testProposedPlan tests whether a proposed plan works on this node. The primary tests first, and initializes the
-// repositories for the cluster.
+// testProposedPlan tests whether a proposed backup plan works on this node, and reports the proposal's ID (Tried) with any error
+// (Refusal). The primary tests first, and initializes the repositories for the cluster.
 func (r *Runner) testProposedPlan(ctx context.Context, g Goal) {
 	if g.Proposed == nil || r.Status().Tried == g.Proposal {
 		return

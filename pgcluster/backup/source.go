@@ -31,7 +31,7 @@ type source struct {
 
 // restorePlan holds the backup and the WAL with which a restore reaches its target.
 type restorePlan struct {
-	*series
+	*series // the backups and WAL of the PostgreSQL system identifier and major version that the target belongs to
 
 	backup     pgcluster.Backup
 	target     pgcluster.RestoreTarget // with its timeline resolved

@@ -15,7 +15,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// errSearchPaused means that the search for a restore point ran out of time. The target's Searched says where to continue.
+// errSearchPaused means that the search for a restore point ran out of time. RestoreTarget.Searched then holds the LSN from
+// which the backward search continues.
 var errSearchPaused = errors.New("the search for the restore point is not finished")
 
 // findRestorePoint sets t.Before to the LSN of the newest restore point with the name t.Name. It
@@ -116,7 +117,7 @@ func (a *walArchive) findFirstCommit(ctx context.Context, first, last uint64) (u
 	return 0, time.Time{}, nil
 }
 
-// invalidDatabasesWarning returns a warning if the target lies in the middle of a DROP DATABASE.
+// invalidDatabasesWarning returns a warning if the target lies in the middle of a DROP DATABASE, which sets datconnlimit to -2.
 func (s server) invalidDatabasesWarning(ctx context.Context) string {
 	conn, err := s.connect(ctx, pgconf.Database)
 	if err != nil {

@@ -55,7 +55,7 @@ type series struct {
 	backups pgcluster.Catalog
 	lastWAL string // the name of the last segment of the newest timeline
 
-	starts      map[string]pgcluster.LSN // where the WAL of each backup starts
+	starts      map[string]pgcluster.LSN // the LSN at which each backup's WAL starts, by backup name
 	segmentSize uint64                   // 0 if the backups do not reveal it
 }
 

@@ -32,7 +32,8 @@ func (s source) verifyArchive(ctx context.Context, c contents, abandoned []pgclu
 	return out, nil
 }
 
-// verifyBackup returns the first missing WAL file from backup b along timeline t, or along b's own timeline if t does not descend from b.
+// verifyBackup returns the first missing WAL file from backup b along timeline t, or along b's own timeline if t does not descend
+// from b. backupSeries holds the backups and WAL of b's system identifier and major version, and verifiers caches earlier work.
 func (s source) verifyBackup(
 	ctx context.Context, verifiers map[pgcluster.Timeline]*verifier, backupSeries *series, b pgcluster.Backup, t pgcluster.Timeline,
 ) (pgcluster.MissingWAL, error) {

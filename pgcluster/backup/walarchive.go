@@ -15,9 +15,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// walArchive reads the archived WAL of one [series] along one timeline history (lineage). It is meant for one operation,
-// and is not safe for concurrent use. The repository has one directory per timeline and 4 GB of WAL, and walArchive
-// lists a directory only on demand.
+// walArchive reads the archived WAL of one series (one PostgreSQL system identifier and major version) along one timeline history
+// (lineage). It is meant for one operation, and is not safe for concurrent use. The repository has one directory per timeline
+// and 4 GB of WAL, and walArchive lists a directory only on demand.
 type walArchive struct {
 	source  source
 	series  *series
@@ -25,7 +25,7 @@ type walArchive struct {
 	size    uint64 // the WAL segment size
 	last    uint64 // the number of the lineage's last segment in the repository
 
-	dirs     []string                     // sorted
+	dirs     []string                     // the names of the archive's directories, sorted
 	listings map[string]map[string]string // cached directory listings, which map segment names to file names
 	contents map[uint64][]byte            // cached segments by number
 }

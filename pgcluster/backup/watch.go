@@ -143,7 +143,8 @@ func (w *watcher) step(ctx context.Context, g Goal) {
 	})
 }
 
-// isDue reports whether to check the repository now.
+// isDue reports whether to check the repository now. The argument digest identifies the current repositories and credentials,
+// and a change makes the check due.
 func (w *watcher) isDue(g Goal, digest string, repo pgcluster.Repository) bool {
 	state, primary := w.r.repositoryState(repo), g.Primary == w.r.Node
 	if digest != w.digest || g.System != w.system || (state.system == "" && !w.failed) { // The repository or the data may have changed.
@@ -160,7 +161,7 @@ func (w *watcher) isDue(g Goal, digest string, repo pgcluster.Repository) bool {
 	return !time.Now().Before(w.next) || (state.verifyRequested && !w.failed)
 }
 
-// verify checks that the WAL archive is continuous. The primary does so regularly, and any node on request.
+// verify checks that the WAL archive is continuous. The primary (primary is true) does so regularly, and any node on request.
 func (w *watcher) verify(ctx context.Context, b *backrest, primary bool) error {
 	repo := b.plan.Repositories[w.repository-1]
 	if !w.r.repositoryState(repo).verifyRequested && (!primary || time.Now().Before(w.nextVerify)) {
