@@ -170,6 +170,7 @@ func suggestColumnName(column string, valid *regexp.Regexp) string {
 	return fmt.Sprintf("choose a name of up to 60 characters from a-z, 0-9 and _ that starts with a letter, and define it under columns as row[%q]", column)
 }
 
+// checkTypes validates the NAME: TYPE pairs of a field. Each name must match the pattern name, and each type must be in types.
 func (f Feed) checkTypes(field string, columns Pairs, name *regexp.Regexp, types ...string) error {
 	errs := []error{f.require(len(columns) > 0 && len(columns) <= 200, field, "must have 1 to 200 lines of the form NAME: TYPE")}
 	for _, c := range columns {

@@ -16,7 +16,7 @@ type Feed struct { //nolint:recvcheck // only Parse modifies a Feed
 	After   string `yaml:"after"` // SQL to run after a load
 
 	Schedule   Schedule `yaml:"schedule"`
-	Retries    *int     `yaml:"retries"`
+	Retries    *int     `yaml:"retries"`     // how often a failed run is retried before the next scheduled run
 	MaxRejects *Share   `yaml:"max_rejects"` // the largest share of a file's rows that may be rejected
 	Late       Span     `yaml:"late"`        // how long the feed may go without new data before it is reported as late
 
@@ -106,7 +106,7 @@ type To struct {
 	Table       *Table       `yaml:"table"`
 }
 
-// Units specifies the unit that each line refers to.
+// Units specifies the unit that each source line refers to.
 type Units struct {
 	Unit     string `yaml:"unit"` // column with the unit ID
 	UnitType string `yaml:"unit_type"`
@@ -130,7 +130,7 @@ type Events struct {
 	Amounts        string `yaml:"amounts"` // major if 20 means 20 euros, minor if 20 means 20 cents
 	Currency       string `yaml:"currency"`
 	CurrencyColumn string `yaml:"currency_column"`
-	Order          string `yaml:"order"`
+	Order          string `yaml:"order"`       // column with the order ID
 	SumLines       bool   `yaml:"sum_lines"`   // add up the lines of each order within one file
 	OwnRefunds     bool   `yaml:"own_refunds"` // refunds have their own order numbers, and do not name the refunded order
 }
@@ -157,7 +157,7 @@ type Attributes struct {
 type Table struct {
 	Name    string   `yaml:"name"`
 	Columns Pairs    `yaml:"columns"` // column types by name
-	Key     []string `yaml:"key"`
+	Key     []string `yaml:"key"`     // the columns of the primary key
 	// Snapshot is true if the files at the source are the full content of the table. If it is nil, the rows
 	// of removed files stay, as with false, and the feed warns about them.
 	Snapshot *bool `yaml:"snapshot"`
@@ -176,7 +176,7 @@ type Test struct {
 // Check is a test query and its expected rows.
 type Check struct {
 	Query string     `yaml:"query"`
-	Gives [][]string `yaml:"gives"`
+	Gives [][]string `yaml:"gives"` // the expected rows, as text
 }
 
 // String describes the destination.
@@ -221,5 +221,5 @@ const (
 	Role   = "xpd_feed"
 )
 
-// KeyName returns the name of one of the feed's credentials in the credentials file.
+// KeyName returns the name of one of the feed's credentials in the credentials file. part is its last segment, such as password.
 func (f Feed) KeyName(part string) string { return "feed." + f.Name + "." + part }

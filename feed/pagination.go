@@ -11,9 +11,9 @@ type Pagination struct {
 	FirstPage   *int   `yaml:"first_page"`   // The first value of {{page}}. The default is 1.
 	FirstCursor string `yaml:"first_cursor"` // The first value of {{cursor}}.
 	Total       string `yaml:"total"`        // The number of rows on all pages.
-	PageCount   string `yaml:"page_count"`
-	HasMore     string `yaml:"has_more"`
-	Error       string `yaml:"error"` // The error message of a response with a 2xx status.
+	PageCount   string `yaml:"page_count"`   // The number of pages.
+	HasMore     string `yaml:"has_more"`     // Whether more pages follow.
+	Error       string `yaml:"error"`        // The error message of a response with a 2xx status.
 }
 
 // NotReported is a value of Total, PageCount, HasMore, Error or Next that makes the source ignore that part of a response.

@@ -20,6 +20,7 @@ const day = 24 * time.Hour
 
 var spanText = regexp.MustCompile(`^(?:(\d{1,4}) ?)?(?:(s|m|h|d)|(sec|min|hour|day|second|minute)s?)$`)
 
+// set parses a duration such as 30s or 8d, or the word never.
 func (s *Span) set(text string) error {
 	if text == "never" {
 		*s = Never
@@ -75,6 +76,7 @@ func (s Schedule) Longest(from time.Time) time.Duration {
 var errSchedule = errors.New(`must be an interval such as "every 5m", a daily time such as "03:00 Europe/Berlin", ` +
 	`a five-field cron expression such as "0 6 * * 1-5 UTC", a macro such as "@daily", or "manual"`)
 
+// set parses "manual" or one of the forms that errSchedule lists.
 func (s *Schedule) set(text string) error {
 	s.text = text
 	if text == "manual" {

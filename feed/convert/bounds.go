@@ -29,7 +29,7 @@ func (p *Plan) reserveSample(l Line) bool {
 }
 
 // SetContext makes the Converter stop reading when ctx ends, even in the middle of a line, until restore is called.
-// Survey and Plan.Parts call SetContext themselves. A caller of Count has to call it first.
+// Survey (the validation pass) and Plan.Parts call SetContext themselves. A caller of Count has to call it first.
 func (c *Converter) SetContext(ctx context.Context) (restore func()) {
 	previous := c.canceled
 	c.canceled = ctx.Err

@@ -110,8 +110,8 @@ func (c *Converter) sourceColumns() []string {
 type cursor struct {
 	*Converter
 
-	shape   *Shape
-	indexes []int // each slot's index in Line.Cells, or -1
+	shape   *Shape // the file and header of the current line
+	indexes []int  // each slot's index in Line.Cells, or -1
 	values  slotValues
 	fields  []string // the target's columns for the current line
 }

@@ -11,7 +11,8 @@ import (
 // InspectEmpty determines why a file has no lines.
 //
 // blank is true if the file contains only white space after decompression. mismatch is an error if the file has content
-// but nothing that read.rows names. For a header without rows and for an empty list, InspectEmpty returns false and nil.
+// but no rows at the path that the feed's setting read.rows names. For a header without rows and for an empty list,
+// InspectEmpty returns false and nil.
 func (c *Converter) InspectEmpty(pages []*io.SectionReader) (blank bool, mismatch error) {
 	blank = true
 	for _, page := range pages {

@@ -26,7 +26,7 @@ type cellParser struct {
 	mark  cells.Mark  // the decimal mark
 	clock cells.Clock // the time zone and date order
 
-	// These fields describe the current line. See numbers.go.
+	// These fields describe the current line, and are reset for each line.
 	numbers  []string           // cells that the file stores as numbers, and whose text is ambiguous, such as 1.125
 	literals map[float64]string // numbers from json() that have more decimal places than arithmetic keeps
 }
@@ -59,6 +59,7 @@ func (cp *cellParser) parseDecimal(cell string) (cells.Decimal, error) {
 	return d, err
 }
 
+// number implements the CEL function number, which converts a cell or another value to a double.
 func (cp *cellParser) number(v ref.Val) ref.Val {
 	cell, ok := v.(types.String)
 	if !ok {
@@ -110,6 +111,7 @@ func repairID(v ref.Val) ref.Val {
 	return types.String(id)
 }
 
+// time implements the CEL function time, which parses a cell as a timestamp.
 func (cp *cellParser) time(v ref.Val) ref.Val {
 	t, err := cp.clock.Parse(tabular.Trim(string(v.(types.String))))
 	if err != nil {
@@ -193,7 +195,7 @@ func (cp *cellParser) recordLiteral(v float64) {
 	cp.literals[v] = strconv.FormatFloat(v, 'f', -1, 64)
 }
 
-// plainString replaces CEL's string(), which writes 14000000 as 1.4e+07.
+// plainString is the name of the function that replaces CEL's string(), which writes 14000000 as 1.4e+07.
 const plainString = "@string"
 
 func formatPlain(v ref.Val) ref.Val {

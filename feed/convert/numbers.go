@@ -11,8 +11,9 @@ import (
 )
 
 // Formulas see every cell as a string, even a cell that the file stores as a number. That matters only for numbers such
-// as 1.125, which as text could mean 1125. The cursor therefore records those numbers for each line, and the cellParser
-// recognizes them wherever a formula passes them on.
+// as 1.125, which as text could mean 1125. The cursor, which evaluates one line at a time, therefore records those numbers,
+// and the cellParser recognizes them wherever a formula passes them on. The target is the converter for the feed's
+// destination, and its fields are the values that it reads from a line.
 
 // isAmbiguousNumber reports whether cell i is stored as a number whose text has two interpretations.
 func (l Line) isAmbiguousNumber(i int) bool {

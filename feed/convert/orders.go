@@ -38,7 +38,7 @@ func newOrderKey(l Line, e experiment.Event) orderKey {
 	return orderKey{e.Order, e.Unit.ID, e.Currency, l.Shape.Met.UnixMicro()}
 }
 
-// sharedAmounts are the amounts that every line repeats from its order, and that therefore count once.
+// sharedAmounts are the amounts of money that every line repeats from its order, and that are therefore added only once.
 // An amount is nil if each line has its own.
 type sharedAmounts struct{ total, discounts *int64 }
 

@@ -44,8 +44,8 @@ type Plan struct {
 	Sample          []Reject // the first rejected lines
 	Remarks         []string // notes and warnings on how the input was read
 
-	cursor cursor
-	target target
+	cursor cursor // evaluates the feed's columns for the current line
+	target target // converts lines to rows for the feed's destination
 	in     Input
 	now    time.Time
 	orders *orderSums // nil unless the feed sets sum_lines
@@ -140,7 +140,8 @@ func (c *Converter) configureParser(s *Shape) {
 	r.clock.Workbook, r.clock.Date1904 = s.workbook, s.date1904
 }
 
-// forEachLine reads each line into the cursor and calls do with the result of cursor.read. It returns the input's remarks.
+// forEachLine reads each line into the cursor and calls do. reason is nil for a valid line, errFilteredOut for a line that the
+// where filter excludes, and otherwise the reason to reject the line. forEachLine returns the input's remarks.
 func (p *Plan) forEachLine(ctx context.Context, do func(l Line, reason error) error) ([]string, error) {
 	defer p.cursor.SetContext(ctx)()
 	return p.in(func(l Line) error {
@@ -200,7 +201,7 @@ func (p *Plan) formatReason(reason error) string {
 	return text
 }
 
-// addLine adds a line's rows to a part, or adds the line to the part's rejects.
+// addLine adds a line's rows to a part. If reason is not nil or the line is invalid, it adds the line to the part's rejects.
 func (p *Plan) addLine(part *Part, l Line, reason error) {
 	n := len(part.Events)
 	if reason == nil {

@@ -64,8 +64,8 @@ func (c *Converter) searchColumns(pages []*io.SectionReader) (found []string) {
 	return found
 }
 
-// clearRequiredMarks clears the entries of required columns in a row's Omitted. If a row lacks a required column, the
-// cell is empty and not omitted.
+// clearRequiredMarks clears the entries of required columns in omitted, which flags the columns that a row lacks. A required
+// column that a row lacks counts as an empty cell.
 func clearRequiredMarks(omitted []bool, requiredIndexes []int) []bool {
 	for _, index := range requiredIndexes {
 		if index < len(omitted) {
@@ -99,7 +99,7 @@ func (l Line) ListPresent() (names, cells []string) {
 
 func (l Line) omits(index int) bool { return index < len(l.Omitted) && l.Omitted[index] }
 
-// trackInputs returns a variant of resolveSlot that records the slots which a formula reads.
+// trackInputs returns a variant of resolveSlot that appends to inputs the slots (the named values of a line) which a formula reads.
 func (c *Converter) trackInputs(inputs *[]int) func(name string) (int, *cel.Type) {
 	return func(name string) (int, *cel.Type) {
 		slot, kind := c.resolveSlot(name)

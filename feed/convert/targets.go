@@ -15,7 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
-// target converts the fields of a line, in the order of columns, to rows for one kind of destination.
+// target converts the fields of a line to rows for one kind of destination. The fields are in the order that columns returns.
 type target interface {
 	formatDetector
 
@@ -64,7 +64,7 @@ func uniqueNames(names ...string) []string {
 	return slices.Compact(slices.DeleteFunc(slices.Sorted(slices.Values(names)), func(name string) bool { return name == "" }))
 }
 
-// importDetector detects formats with a parser of xpd import.
+// importDetector detects formats with a parser of xpd import. The parser's Look examines a line, and Settle decides the formats.
 type importDetector[R any] struct{ parser csvimport.Parser[R] }
 
 func (i *importDetector[R]) observe(fields []string) bool { return i.parser.Look(fields) }
@@ -124,6 +124,7 @@ func (e *eventTarget) cell(fields []string, column string) string {
 	return ""
 }
 
+// order returns the order ID of a line.
 func (e *eventTarget) order(fields []string) string { return e.cell(fields, e.mapping.OrderColumn) }
 
 func (e *eventTarget) add(part *Part, _ Line, fields []string, now time.Time) error {

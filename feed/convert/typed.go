@@ -117,6 +117,7 @@ func (a *attributeTarget) add(part *Part, l Line, fields []string, _ time.Time) 
 			return fmt.Errorf("%s: %w", a.Unit, err)
 		}
 	}
+	// Met is zero unless the line is a rejected line that is being retried. Met is then the time at which its file began to load.
 	row := experiment.UnitAttributes{Values: make(map[string]experiment.Value, len(a.Values)), AsOf: l.Shape.Met}
 	if row.Unit, err = experiment.AdmitUnit(a.UnitType, id); err != nil {
 		return err
@@ -130,6 +131,7 @@ func (a *attributeTarget) add(part *Part, l Line, fields []string, _ time.Time) 
 	return nil
 }
 
+// parseValue parses a cell as an attribute value. kind is text, bool or number. An empty cell gives the zero Value.
 func (a *attributeTarget) parseValue(cell, kind string) (v experiment.Value, err error) {
 	const maxValueBytes = 1024 // same limit as for an attribute in a request
 	switch text, err := a.cellParser.normalize(cell, kind); {

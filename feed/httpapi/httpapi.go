@@ -150,6 +150,7 @@ func (s server) listRejects(r *route.Request) (wire.FeedRejects, error) {
 	return wire.FeedRejects{Rejects: rejects}, err
 }
 
+// retryRejects queues rejected lines for a retry (Store.GiveBack), and returns their number (Taken) with the feed's status.
 func (s server) retryRejects(r *route.Request, in wire.FeedRejects) (wire.FeedGiven, error) {
 	if len(in.Rejects) > wire.MaxGivenBack {
 		return wire.FeedGiven{}, problem.WrapInvalid(errors.New("rejects: must contain at most " + strconv.Itoa(wire.MaxGivenBack) + " lines per request"))

@@ -23,7 +23,7 @@ const afterTimeout = 30 * time.Minute
 func (r *run) runAfterSQL(ctx context.Context) error {
 	rows, err := queryRows[struct {
 		State state
-		Seen  int64 // the value of State.Loads when the SQL last ran
+		Seen  int64 // the value of the change counter State.Loads when the SQL last ran
 	}](ctx, r.o.Store.DB, `SELECT state, coalesce((SELECT loads FROM feeds._after WHERE feed = id), 0) FROM feed WHERE id = $1`, r.id)
 	switch {
 	case err != nil:
@@ -73,7 +73,8 @@ func Locate(sql string, err error) error {
 
 var errTransactionEnded = errors.New("the SQL runs in one transaction and must not end that transaction: remove COMMIT and ROLLBACK")
 
-// runSQL runs the post-load SQL, and records in the same transaction that the SQL has processed this value of state.Loads.
+// runSQL runs the post-load SQL. In the same transaction, it records that the SQL has processed the changes up to loads,
+// which is a value of the feed's change counter state.Loads.
 func (r *run) runSQL(ctx context.Context, loads int64) error {
 	conn, err := r.o.Session(ctx)
 	if err != nil {

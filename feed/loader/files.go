@@ -21,11 +21,11 @@ import (
 
 // file is a row of feed_file.
 type file struct {
-	Name, Stamp string // as in source.File; the stamp changes with the content
+	Name, Stamp string // as in source.File; the stamp is a change indicator, such as an ETag
 	Modified    time.Time
 	Sum         string    // the SHA-256 checksum of the content
 	Load        uuid.UUID // identifies one attempt to load the file, also after the attempt is resumed
-	Reading     string    // the result of fingerprintReading, possibly followed by reloadMark and a checksum
+	Reading     string    // identifies how the file is divided into parts; may be followed by reloadMark and a checksum
 	Began       time.Time
 	Parts       int    // the number of stored parts (batches of lines)
 	State       string // loading, loaded, refused (nothing was loaded) or skipped (by a user)
@@ -43,7 +43,7 @@ const reloadMark = " reload "
 
 // awaitsReload reports whether the content with this checksum is being loaded again on request.
 func (f file) awaitsReload(sum string) bool {
-	if !strings.Contains(f.Reading, reloadMark) { // a node of release e40197a4 only clears the stamp and the checksum
+	if !strings.Contains(f.Reading, reloadMark) { // the older release e40197a4 marks a reload by clearing the stamp and the checksum
 		return f.Stamp+f.Sum == "" && f.State == "loaded"
 	}
 	return strings.HasSuffix(f.Reading, reloadMark+sum)
@@ -159,7 +159,8 @@ func (r *run) detectRename(ctx context.Context, f, previous file) (bool, error) 
 	return false, err
 }
 
-// warnIfOutOfOrder returns a remark if the file's rows may replace rows from files with later names.
+// warnIfOutOfOrder returns a remark if the file's rows may replace rows from files with later names. reload is true if a
+// user has asked to load the file again.
 func (r *run) warnIfOutOfOrder(f file, reload bool) []string {
 	correctsOrders := r.To.Events != nil && r.To.Events.Order != "" && !reload
 	for name, loaded := range r.listed {
@@ -252,9 +253,9 @@ type partRecorder struct {
 	run  *run
 	file file
 	plan *convert.Plan
-	no   int
+	no   int // the part's number within the file, from 0
 	part *convert.Part
-	last bool
+	last bool // the part is the file's last
 }
 
 // storeOnce is a storeHook that stores the part and updates the file's record, unless the part is already stored.

@@ -65,7 +65,7 @@ func hasSameSizeAndTime(stamp, other string) bool {
 	return len(a) == 3 && len(b) == 3 && slices.Equal(a[:2], b[:2])
 }
 
-// warnOfUnmarked warns of new or changed files that wait for their marker.
+// warnOfUnmarked warns of new or changed files that wait for their marker file. unloaded is the result of findUnloaded.
 func (r *run) warnOfUnmarked(unmarked []source.File, unloaded map[string]file) {
 	names := slices.DeleteFunc(listNames(unmarked), func(name string) bool {
 		_, waits := unloaded[name]

@@ -152,6 +152,7 @@ type lineKey struct {
 	no    int64
 }
 
+// readRetryBatch reads the rejected lines that are queued for a retry. Shape.Met is the time at which a line's file began to load.
 func (r *run) readRetryBatch(ctx context.Context) (retryBatch, error) {
 	rows, err := queryRows[struct {
 		ID, Line       int64
@@ -209,9 +210,9 @@ func (r *run) retryRejects(ctx context.Context) error {
 	})
 }
 
-// outdatedTotalsSQL finds the retried totals whose order changed after their file began to load: the unit
-// has another total that is not clearly earlier, or a file has given the order to another unit. The test
-// for version 5 UUIDs repeats the predicate of the index event_file_order.
+// outdatedTotalsSQL finds the retried purchases whose order changed after their file began to load: the unit has another total
+// that is at most $8 (the allowed clock skew) older, or a file has moved the order to another unit. The test
+// for version 5 UUIDs repeats the predicate of the partial index event_file_order, so that the query can use that index.
 const outdatedTotalsSQL = `
 SELECT retried.id FROM unnest($1::uuid[], $2::text[], $3::uuid[], $4::bigint[], $5::bigint[], $6::timestamptz[], $7::timestamptz[])
 	retried (id, order_id, unit_key, items_total, discounts, occurred_at, rejected_at)

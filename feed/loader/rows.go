@@ -18,8 +18,8 @@ import (
 // call to store, and may change the feed's state. It corresponds to pgstore.Around.
 type storeHook func(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error
 
-// storePart stores a part in the feed's destination. reload is true if a user has asked to load the file again.
-func (r *run) storePart(ctx context.Context, part *convert.Part, reload bool, register storeHook) error {
+// storePart stores a part in the feed's destination, through hook. reload is true if a user has asked to load the file again.
+func (r *run) storePart(ctx context.Context, part *convert.Part, reload bool, hook storeHook) error {
 	if err := r.prepareDestination(ctx); err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func (r *run) storePart(ctx context.Context, part *convert.Part, reload bool, re
 			if st.Stopped != "" {
 				return stopError{errors.New("the feed was stopped")}
 			}
-			return register(ctx, tx, st, store)
+			return hook(ctx, tx, st, store)
 		})
 	}
 	switch to := r.To; {
@@ -80,7 +80,8 @@ func (r *run) ensureTables(ctx context.Context, tx pgx.Tx) error {
 // without a key.
 func (r *run) replacesFileRows() bool { return r.To.Table != nil && len(r.table().Key) == 0 }
 
-// table returns the table that receives the rows of files. For a snapshot feed, that is the staging table.
+// table returns the table that receives the rows of files. For a snapshot feed, whose files hold the full content of its
+// table, that is the staging table.
 func (r *run) table() table {
 	if r.To.IsSnapshot() {
 		return table{&feed.Table{Name: stagingName(r.id), Columns: r.To.Table.Columns}, r.Name}

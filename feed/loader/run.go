@@ -22,10 +22,10 @@ import (
 type run struct {
 	*definition
 
-	id           int32
-	initial      state
+	id           int32 // the feed's ID
+	initial      state // the feed's state when the run began
 	o            Options
-	observations fileObservations
+	observations fileObservations // when each file that may still be growing was last seen to change
 	converter    *convert.Converter
 	prepared     bool // the destination is ready for rows
 
@@ -36,7 +36,7 @@ type run struct {
 	waiting     int             // the number of files that were postponed because they may still be written to
 
 	warnings    []string
-	unpublished bool // the table of a snapshot feed waits for a complete export
+	unpublished bool // the feed replaces its whole table (to.table.snapshot), and still waits for a complete export
 }
 
 // errSuperseded means that the feed was changed, paused or stopped, or that another run has taken over.
@@ -77,6 +77,7 @@ func (r *run) execute(ctx context.Context) {
 	if failure == nil {
 		failure = r.loadFeed(ctx)
 	}
+	// Here reports whether this node still hosts the primary.
 	if ctx.Err() != nil || errors.Is(failure, errSuperseded) || failure != nil && !r.o.Here() {
 		return
 	}
@@ -91,6 +92,8 @@ func (r *run) execute(ctx context.Context) {
 	}
 }
 
+// recordOutcome ends the run in st and deletes expired records. After a success, it advances st.Through, the time up to which the
+// source has been fetched, and clears st.Again, the time range to reload. st.Asked and st.Answered count requested and finished runs.
 func (r *run) recordOutcome(ctx context.Context, tx pgx.Tx, st *state, failure error) error {
 	if st.Running == nil {
 		return nil // An earlier attempt of this transaction has committed.
@@ -192,7 +195,7 @@ func (r *run) loadFiles(ctx context.Context, from Source, listed []source.File, 
 		if !isPending {
 			continue
 		}
-		r.currentFile, err = f.Name, source.ErrMoving
+		r.currentFile, err = f.Name, source.ErrMoving // ErrMoving means that the file may still be written to.
 		if r.observations.isStable(f, r.From.Settle, r.o.Store.Now()) {
 			err = r.loadFile(ctx, from, f, previous)
 		}

@@ -118,7 +118,7 @@ func (r *Runner) syncRuns(ctx context.Context, rows []feedRow) {
 }
 
 // fileObservations records, by file name, when each file that may still be growing was first seen with its current
-// stamp (source.File.Stamp).
+// stamp (source.File.Stamp), which is a change indicator such as an ETag.
 type fileObservations map[string]fileObservation
 
 type fileObservation struct {

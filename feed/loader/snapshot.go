@@ -51,8 +51,8 @@ SELECT count(*) FILTER (WHERE state IN ('loaded', 'skipped')) = cardinality($2::
 	coalesce(bool_or(state = 'loaded' AND sum <> $3 AND $4 <> ALL (remarks)), false)
 FROM feed_file WHERE feed = $1 AND name IN (SELECT unnest($2::text[]))`
 
-// publishSnapshot updates the feed's table if the listed files are a complete export. It sets
-// r.unpublished otherwise.
+// publishSnapshot updates the feed's table if the listed files are a complete export: all are loaded, none has changed since
+// the listing, and none lacks the marker file that signals a complete upload. It sets r.unpublished otherwise.
 func (r *run) publishSnapshot(ctx context.Context, from Source, listed []source.File) error {
 	if r.unpublished = true; r.waiting > 0 || len(listUnmarked(from)) > 0 {
 		return nil
@@ -82,6 +82,7 @@ func (r *run) publishSnapshot(ctx context.Context, from Source, listed []source.
 }
 
 // replaceTableRows deletes the records and rows of files that are not among names, and copies the staging table to the feed's table.
+// st.Loads counts the feed's changes, and st.Published is the value of st.Loads at the last copy.
 func (r *run) replaceTableRows(ctx context.Context, tx pgx.Tx, st *state, names []string) error {
 	if st.Running == nil {
 		return errSuperseded

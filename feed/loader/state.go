@@ -28,7 +28,7 @@ type state struct {
 	Loads    int64           `json:"loads"`               // counts the changes that the post-load SQL has to process
 	Total    wire.FeedCounts `json:"total"`
 
-	Published int64 `json:"published,omitempty"` // the value of Loads when the table of a snapshot feed was last updated
+	Published int64 `json:"published,omitempty"` // the value of Loads when a feed with to.table.snapshot last replaced its table's rows
 }
 
 func (s *state) isHalted() bool { return s.Paused || s.Stopped != "" }
@@ -114,8 +114,8 @@ func parseDefinition(name, text string, now time.Time) *definition {
 	return &definition{f, lateAfter(f, now), nil}
 }
 
-// evaluate returns the value of wire.Feed.State and, if the feed needs attention, the reason. The reason never quotes the
-// content of a file.
+// evaluate returns the status (paused, stopped, failing, late, running or waiting) and, if the feed needs attention, the reason.
+// The reason never quotes the content of a file.
 func (e entry) evaluate(now time.Time) (status, reason string) {
 	idleSince := e.Begun
 	if e.LastData.After(idleSince) {

@@ -173,7 +173,8 @@ func (s Store) Pause(ctx context.Context, name string) error {
 	})
 }
 
-// Resume restarts a paused or stopped feed and requests a run.
+// Resume restarts a paused or stopped feed and requests a run. If request.Skip is true, the feed skips the file or the
+// time range at which its last run failed.
 func (s Store) Resume(ctx context.Context, name string, request wire.FeedResumption) error {
 	return s.edit(ctx, name, func(ctx context.Context, tx pgx.Tx, r *feedRow) error {
 		st := &r.State
@@ -197,6 +198,7 @@ func (s Store) Resume(ctx context.Context, name string, request wire.FeedResumpt
 	})
 }
 
+// requestRun increments State.Asked, the number of requested runs. It fails if the feed is paused or stopped.
 func (r *feedRow) requestRun() error {
 	if r.State.isHalted() {
 		return newInvalidError("is paused or stopped: resume it with xpd feed resume %s", r.Name)

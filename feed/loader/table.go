@@ -22,7 +22,7 @@ import (
 type table struct {
 	*feed.Table
 
-	feed string
+	feed string // the feed's name
 }
 
 func sqlType(kind string) string {
@@ -33,6 +33,7 @@ func sqlType(kind string) string {
 
 func (t table) name() string { return pgx.Identifier{feed.Schema, t.Name}.Sanitize() }
 
+// key returns the columns of the primary key. Without a configured key, a row is identified by its feed, file and line.
 func (t table) key() []string {
 	if len(t.Key) == 0 {
 		return []string{"_feed", "_file", "_line"}

@@ -57,7 +57,7 @@ func (b *bucket) list(ctx context.Context, reportProgress func()) ([]File, error
 func (b *bucket) fetch(ctx context.Context, f File, to *Copy) error {
 	body, _, _, err := minio.Core{Client: b.Client}.GetObject(ctx, b.Name, b.prefix+f.Name, minio.GetObjectOptions{})
 	if minio.ToErrorResponse(err).StatusCode == http.StatusNotFound {
-		return ErrMoving
+		return ErrMoving // The object was removed after the listing.
 	} else if err != nil {
 		return b.Explain(err, "s3:GetObject")
 	}

@@ -35,7 +35,7 @@ type httpSource struct {
 
 	ignoresNext bool // The feed sets from.next to none.
 
-	canceled func() error // Interrupts the parsing of a page during fetch.
+	canceled func() error // Returns an error once the fetch is canceled, which interrupts the parsing of a page.
 }
 
 // pagePosition identifies the page to request.

@@ -17,9 +17,9 @@ import (
 type paginator struct {
 	*httpSource
 
-	to       *Copy        // Receives the pages.
-	at       pagePosition // The page to request next.
-	reported reported
+	to       *Copy           // Receives the pages.
+	at       pagePosition    // The page to request next.
+	reported reported        // The row total, page count and has-more flag that the server has reported.
 	seen     map[digest]bool // The hash of the rows of each page so far.
 
 	fetchedPages int
@@ -146,7 +146,8 @@ func (w *paginator) recordFormat(r response) {
 	}
 }
 
-// acceptPage counts a page unless it repeats an earlier page, and reports whether there is a next page.
+// acceptPage counts a page unless it repeats an earlier page, and reports whether there is a next page. next is the
+// cursor or URL of the next page, or "" if the page names none.
 func (w *paginator) acceptPage(r response, next string, rows rowSummary) (more bool, err error) {
 	more = (next != "" || w.isNumbered()) && !w.reported.isLastPage(w.fetchedPages+1)
 	if (more || w.isNumbered()) && rows.count > 0 && w.seen[rows.digest] {

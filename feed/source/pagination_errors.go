@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	maxErrorPage    = 64 << 10 // A larger page has rows, and is searched only for the errors of GraphQL.
+	maxErrorPage    = 64 << 10 // A larger page is assumed to have rows, and is searched only for GraphQL's member "errors".
 	maxErrorMessage = 500      // A longer message from the server is omitted from xpd's error.
 )
 
@@ -174,7 +174,7 @@ func appendScalars(values []string, value any) []string {
 	return values
 }
 
-// newPageError returns the zero value if all values are empty or stand for success.
+// newPageError returns the error that the values at source report, or the zero value if all of them are empty or mean success.
 func newPageError(source string, values []string) pageError {
 	var parts []string
 	for _, value := range values {

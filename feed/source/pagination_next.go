@@ -61,6 +61,7 @@ func isPageURL(value string) bool {
 	return strings.Contains(value, "://") || strings.Contains(value, "?") || strings.HasPrefix(value, "/") && strings.Count(value, "/") > 2
 }
 
+// newError returns the error that fails a run because the feed does not follow n.
 func (n nextPage) newError() error {
 	advice := n.source
 	if !isPageURL(n.value) {

@@ -17,7 +17,7 @@ const maxDetectedPage = 16 << 20
 
 // reported holds what the server has reported about the size of its response.
 type reported struct {
-	total     reportedValue // From the first page, because rows that arrive during a run need not be fetched.
+	total     reportedValue // The number of rows, from the first page, because rows that arrive during a run need not be fetched.
 	pageCount reportedValue
 	hasMore   reportedValue // The value is 1 if more pages follow, and 0 otherwise.
 }
@@ -151,6 +151,7 @@ func parseCount(text string) (int, bool) {
 	return n, err == nil && n >= 0
 }
 
+// parseFlag parses a boolean as 1 (true) or 0 (false), and reports whether the text is valid.
 func parseFlag(text string) (int, bool) {
 	switch strings.ToLower(strings.TrimSpace(text)) {
 	case "true", "yes", "1":

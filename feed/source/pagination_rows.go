@@ -28,8 +28,8 @@ func (s rowSummary) overlaps(other rowSummary) bool {
 	return slices.ContainsFunc(s.sample, func(row digest) bool { return slices.Contains(other.sample, row) })
 }
 
-// summarizeRows counts the rows of a page as the source does. If the feed loads the line items of orders, a page
-// therefore has as many rows as orders.
+// summarizeRows counts and hashes the rows of a page. It counts the items of the outermost list, as the server does. If the
+// feed loads the line items of orders, a page therefore has as many rows as orders.
 func (p *httpSource) summarizeRows(r response) (rowSummary, error) {
 	lines, err := p.o.Count(r.open())
 	if err != nil {
@@ -71,6 +71,7 @@ func (p *httpSource) findOuterList(r response) string {
 	return path
 }
 
+// openRows opens the list at the path list as a table. The table has the extraColumns even if no item has them.
 func (p *httpSource) openRows(r response, list string, extraColumns []string) (*tabular.Table, error) {
 	read := p.o.Feed.Read
 	return tabular.Open(r.open(), tabular.Options{

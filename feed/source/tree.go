@@ -91,8 +91,8 @@ func (w *walk) visitDir(dir string) error {
 	return nil
 }
 
-// fileStamp returns File.Stamp: the size, the modification time and, for a local file, the inode change time. The inode
-// change time reveals a replacement that keeps the other two. The loader relies on the order of the fields.
+// fileStamp returns File.Stamp, a change indicator: the size, the modification time and, for a local file, the inode change time.
+// The inode change time reveals a replacement that keeps the other two. The loader relies on the order of the fields.
 func fileStamp(info fs.FileInfo) string {
 	stamp := fmt.Sprint(info.Size(), " ", info.ModTime().UnixNano())
 	if inode, ok := info.Sys().(*syscall.Stat_t); ok {
@@ -111,6 +111,7 @@ func explainFileError(err error) error {
 	return err
 }
 
+// fetch copies a file. It returns ErrMoving if the file was removed or has changed its size since the listing.
 func (t *tree) fetch(ctx context.Context, f File, to *Copy) error {
 	name := t.paths[f.Name]
 	return t.do(ctx, func() error {

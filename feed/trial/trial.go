@@ -73,6 +73,7 @@ func Run(ctx context.Context, f feed.Feed, rows int) (r Result, err error) {
 	return r, err
 }
 
+// newStoreAndOptions returns the experiment store, and the options of a loader that reads the sample files and acts as the primary.
 func newStoreAndOptions(pool *pgxpool.Pool, from samples) (*pgstore.Store, loader.Options, error) {
 	o := loader.Options{
 		Store: loader.Store{DB: database{pool}, Now: time.Now}, Here: func() bool { return true }, Tick: 20 * time.Millisecond,

@@ -17,7 +17,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
-// BrowserClient is a browser client, whose token every visitor can read. A nil *Page represents any other kind of caller.
+// BrowserClient is a caller in a web page, whose token every visitor can read. A nil pointer represents any other kind of caller.
+// A client is signed if it has a signed user token, which restricts it to specific units, and unsigned if it has the public token.
 type BrowserClient struct {
 	units   map[string]string // the signed unit IDs by unit type; nil if the client is unsigned
 	visitor string            // the key of the per-visitor quota; "" if visitors cannot be distinguished
@@ -52,7 +53,7 @@ func TooManyRequests() problem.Kind {
 const (
 	defaultBrowserRate = 1000
 	maxVisitors        = 50_000 // an evicted visitor gets a new quota, but the shared quota still applies
-	largestBatch       = 2500   // exceeds the largest cost of one request's events
+	largestBatch       = 2500   // the minimum event burst, which exceeds what one request can be charged for its events
 )
 
 // rate is a rate limit that allows burst events at once, and then perSecond events per second.
@@ -185,7 +186,7 @@ func (g *Guard) AllowEvents(w http.ResponseWriter, r *http.Request, n int) bool 
 	return rejection == nil
 }
 
-// visitorAddr returns the source (see SourceOf) of the visitor for whom the proxy forwards r. It returns "" if r does
+// visitorAddr returns the IPv4 address or IPv6 /64 network of the visitor for whom the proxy forwards r. It returns "" if r does
 // not come from the proxy or the header has no valid address. Each hop appends to the header, so the last address that
 // is not a proxy is used. The visitor can forge all earlier addresses.
 func (p *Proxy) visitorAddr(r *http.Request, peer netip.Addr) string {

@@ -12,7 +12,7 @@ import (
 )
 
 // Limits of the token registry (pgcluster.Roster), which stores tokens and users in Raft and is rewritten in full on
-// every change.
+// every change. A pgcluster.Holder describes a token or a user, and a pgcluster.Admission is a Holder with its token's hash.
 const (
 	maxGrants = 1000 // applies separately to tokens and to users
 	maxRoles  = 32
@@ -41,7 +41,7 @@ type Admin struct {
 	now   time.Time
 }
 
-// AdminFor returns the access manager for an admin. It fails if authentication is disabled, because any caller could then create a
+// AdminFor returns the Admin that acts on behalf of admin. It fails if authentication is disabled, because any caller could then create a
 // token that would stay valid after authentication is enabled.
 func (g *Guard) AdminFor(admin Principal) (Admin, error) {
 	if g.Tokens == nil {

@@ -33,10 +33,10 @@ type Options struct {
 	// optional.
 	IsRemoved func(pgcluster.NodeID) bool
 	// IsOwnHostName reports whether name is a host name of this node. Without Tokens, the Guard rejects requests for other
-	// host names, except localhost and IP addresses, to prevent DNS rebinding. If Called is nil, every name is
+	// host names, except localhost and IP addresses, to prevent DNS rebinding. If IsOwnHostName is nil, every name is
 	// accepted.
 	IsOwnHostName func(name string) bool
-	// Origins lists the browser origins, such as https://shop.example, that may use the routes of RolePage even without
+	// Origins lists the browser origins, such as https://shop.example, that may use the routes of browser clients (RolePage) even without
 	// Tokens.
 	Origins []string
 	// SigningSecret is the secret from which signing keys are derived. If it is empty, no signed user token is valid.
@@ -88,14 +88,14 @@ func New(o Options) *Guard {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	pages := http.NewCrossOriginProtection()
+	browserOrigins := http.NewCrossOriginProtection()
 	for _, origin := range o.Origins {
-		if err := pages.AddTrustedOrigin(origin); err != nil {
+		if err := browserOrigins.AddTrustedOrigin(origin); err != nil {
 			panic(fmt.Sprintf("access: %v", err)) // callers validate origins with CheckOrigin
 		}
 	}
 	return &Guard{
-		Options: o, browserOrigins: pages, limiter: newLimiter(), browserLimiter: newBrowserLimiter(o.BrowserRate), metrics: newMetrics(o.Registry, o.Tokens),
+		Options: o, browserOrigins: browserOrigins, limiter: newLimiter(), browserLimiter: newBrowserLimiter(o.BrowserRate), metrics: newMetrics(o.Registry, o.Tokens),
 		refusals: &refusalLog{logger: o.Logger}, origins: http.NewCrossOriginProtection(),
 		node: digestOf(o.NodeToken), identity: digestOf(pgcluster.IdentityToken(o.NodeToken)),
 	}

@@ -48,16 +48,16 @@ func (g *Guard) authenticateSigned(token string, from netip.Addr) (Principal, *r
 	case expires <= now.Unix():
 		return Principal{}, unauthorized(resultExpired, "the signed user token has expired: get a new token from the application's server")
 	}
-	page := &BrowserClient{units: map[string]string{}, visitor: fields[1] + ":" + fields[2]}
+	browser := &BrowserClient{units: map[string]string{}, visitor: fields[1] + ":" + fields[2]}
 	for unit := range slices.Chunk(fields[1:], 2) {
 		id, err := hex.DecodeString(unit[len(unit)-1])
-		if len(unit) < 2 || err != nil || len(id) == 0 || page.units[unit[0]] != "" {
+		if len(unit) < 2 || err != nil || len(id) == 0 || browser.units[unit[0]] != "" {
 			return Principal{}, unauthorized(resultUnknown, "malformed signed user token: write each unit as TYPE:ID with a hexadecimal ID, and use each type only once")
 		}
-		page.units[unit[0]] = string(id)
+		browser.units[unit[0]] = string(id)
 	}
 	// Token names cannot contain spaces, so the browser client cannot be mistaken for its signer.
-	return Principal{Name: "signed by " + name, Roles: []Role{RolePage}, Browser: page}, nil
+	return Principal{Name: "signed by " + name, Roles: []Role{RolePage}, Browser: browser}, nil
 }
 
 // parseSigned returns the signer and the claims of a signed user token, and whether its signature is valid.

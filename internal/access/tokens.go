@@ -85,14 +85,14 @@ func (s *tokenSet) nextExpiry(now time.Time) float64 {
 type Tokens struct {
 	path   string
 	logger *slog.Logger
-	cur    atomic.Pointer[tokenSet]
-	stale  atomic.Bool // the last reload failed, so the previous content is in use
+	cur    atomic.Pointer[tokenSet] // the tokens of the file
+	stale  atomic.Bool              // the last reload failed, so the previous content is in use
 
 	registry func() *pgcluster.Roster // nil if there is no registry
-	merged   atomic.Pointer[merged]
+	merged   atomic.Pointer[merged]   // caches the tokens of the file merged with those of the registry
 
 	mu       sync.Mutex
-	shadowed map[string]bool // the last result of findReplaced; never modified in place
+	shadowed map[string]bool // hashes of the registry tokens that a file token of the same name has replaced; never modified in place
 
 	lastInfo    fs.FileInfo // only Run uses this field and the following ones
 	readAt      time.Time

@@ -106,7 +106,7 @@ func (s *Store) NodeClientConfig() *tls.Config {
 	}
 }
 
-// recordPeer sets sawPeer if the verified peer is another node.
+// recordPeer sets sawPeer if the verified peer is another node. From then on, the Store rejects new files from an unrelated CA.
 func (f *files) recordPeer(cs *tls.ConnectionState) {
 	if id, ok := NodeOf(cs); ok && id != f.node {
 		f.sawPeer.Store(true)

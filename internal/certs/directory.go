@@ -154,7 +154,8 @@ func hostsOf(c *x509.Certificate) []string {
 	return hosts
 }
 
-// updateNode updates one node's directory, and returns the result and the node's certificate.
+// updateNode updates one node's directory, and returns the result and the node's certificate. cert is the existing certificate
+// or nil. bundle and cas are the trusted CAs in PEM and parsed form. ca is the issuing CA, or nil if its key is absent.
 func (o Spec) updateNode(request Request, cert *x509.Certificate, bundle []byte, cas []*x509.Certificate, ca *CA) (NodeResult, *x509.Certificate, error) {
 	dir := filepath.Join(o.Dir, string(request.Node))
 	r := NodeResult{Node: request.Node, Dir: dir, Action: ActionUnchanged}

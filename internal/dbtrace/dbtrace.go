@@ -27,35 +27,37 @@ type Span struct {
 	connected atomic.Pointer[time.Time]
 }
 
-type key struct{}
+type spanKey struct{}
 
-// WithSpan returns a context whose database operations are attributed to e.
-func WithSpan(ctx context.Context, e *Span) context.Context { return context.WithValue(ctx, key{}, e) }
+// WithSpan returns a context whose database operations are attributed to span.
+func WithSpan(ctx context.Context, span *Span) context.Context {
+	return context.WithValue(ctx, spanKey{}, span)
+}
 
 // SpanOf returns the span of ctx, or nil.
 func SpanOf(ctx context.Context) *Span {
-	e, _ := ctx.Value(key{}).(*Span)
-	return e
+	span, _ := ctx.Value(spanKey{}).(*Span)
+	return span
 }
 
-// SetStep records that e has entered step s. It does nothing if e is nil.
-func (e *Span) SetStep(s Step) {
-	if e == nil {
+// SetStep records that span has entered step s. It does nothing if span is nil.
+func (span *Span) SetStep(s Step) {
+	if span == nil {
 		return
 	}
-	e.step.Store(int32(s))
+	span.step.Store(int32(s))
 	if s == StepDatabase {
-		e.connected.Store(new(time.Now()))
+		span.connected.Store(new(time.Now()))
 	}
 }
 
-// ConnectedAt returns when e last acquired a connection, or since if that is later.
-func (e *Span) ConnectedAt(since time.Time) time.Time {
-	if at := e.connected.Load(); at != nil && at.After(since) {
+// ConnectedAt returns when span last acquired a connection, or since if that is later.
+func (span *Span) ConnectedAt(since time.Time) time.Time {
+	if at := span.connected.Load(); at != nil && at.After(since) {
 		return *at
 	}
 	return since
 }
 
-// Step returns the current step of e.
-func (e *Span) Step() Step { return Step(e.step.Load()) }
+// Step returns the current step of span.
+func (span *Span) Step() Step { return Step(span.step.Load()) }

@@ -143,7 +143,8 @@ func (r *report) write(w io.Writer) error {
 	return nil
 }
 
-// summarizeFault combines the tests of fault n. The fault passes if all of its tests that were not skipped pass.
+// summarizeFault combines the tests of fault n into a line of text and a result, which is pass, fail or skip. The fault passes
+// if all of its tests that were not skipped pass.
 func (r *report) summarizeFault(n int) (text, result string) {
 	var outcomes []*outcome
 	for _, o := range r.tests {

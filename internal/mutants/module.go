@@ -11,7 +11,7 @@ import (
 // module holds the source files of a Go module, keyed by their relative paths.
 type module struct {
 	root  string
-	code  map[string]string
+	code  map[string]string // the files that are not tests
 	tests map[string]string
 }
 

@@ -15,11 +15,11 @@ type mutant struct {
 	name      string
 	old, new  string
 	function  string // restricts the search to this function, if the text also occurs elsewhere
-	killedBy  string // the suite or test that must kill the mutant; if empty, any of pureSuites
+	killedBy  string // the suite or test that must kill the mutant; if empty, any of the suites that do no I/O (pureSuites)
 }
 
 // catalogue lists the mutants under a heading for each invariant. Each mutant is a paragraph with its name, the
-// original text (-), the replacement (+), and optional lines that start with "in" or "by".
+// original text (-), the replacement (+), and optional lines that start with "in" (mutant.function) or "by" (mutant.killedBy).
 //
 //go:embed mutants.txt
 var catalogue string

@@ -133,7 +133,8 @@ func (r *runner) writeOverlay(m mutant, dir string) (string, error) {
 	return overlay, errors.Join(err, os.WriteFile(mutated, []byte(changed), 0o600), os.WriteFile(overlay, text, 0o600))
 }
 
-// runSuite compiles a suite into dir and runs it. It returns the failed test, or "" if the suite passed.
+// runSuite compiles a suite into dir and runs it. overlay is the result of writeOverlay, or "" to test without a mutant.
+// runSuite returns the failed test, or "" if the suite passed.
 func (r *runner) runSuite(ctx context.Context, s suite, dir, overlay string) (string, error) {
 	binary := filepath.Join(dir, "suite.test")
 	compile := exec.CommandContext(ctx, "go", "test", "-vet=off", "-c", "-o", binary, "-overlay", overlay, "-ldflags=-s -w", s.pkg)

@@ -61,7 +61,7 @@ type Server struct {
 	pid  int    // the postmaster's PID; 0 while the server is stopped
 }
 
-// NewServer creates a data directory inside dir. It does not start the server.
+// NewServer creates the data directory dir/name, and appends settings to its postgresql.conf. It does not start the server.
 func NewServer(dir, name, dsn string, settings ...string) (*Server, error) {
 	tmpl, err := template()
 	if err != nil {
