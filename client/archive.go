@@ -13,7 +13,7 @@ import (
 // OldEvents manages the event archive. It archives and restores events in steps that are safe to retry. The command xpd
 // archive runs the steps in an order that loses no event.
 //
-// Months are named like 2026-06. The event table is divided into numbered parts, which are read and emptied separately.
+// Months are named like 2026-06. The event table is divided into parts, numbered from 0, which are read and emptied separately.
 // Plan returns the number of parts.
 type OldEvents struct{ Client *Client }
 

@@ -81,8 +81,8 @@ func (b Backups) Restore(ctx context.Context, primary pgcluster.NodeID, reposito
 	})
 }
 
-// BackupRemote connects in and out to a pgBackRest process that the node id runs. It returns when either side closes the
-// stream.
+// BackupRemote connects in and out to a pgBackRest process that the node id runs. The arguments process and run are
+// pgBackRest's --process and --exec-id options. BackupRemote returns when either side closes the stream.
 func (c *NodeClient) BackupRemote(ctx context.Context, id pgcluster.NodeID, process, run string, in io.Reader, out io.Writer) error {
 	return c.tunnel(ctx, id, "/v1/node/backup?"+url.Values{"process": {process}, "run": {run}}.Encode(), in, out)
 }

@@ -26,8 +26,8 @@ type ImportPart struct {
 	No     int    // the part's number, starting at 1
 	Last   bool   // marks the final part, after which all nodes see the rows
 
-	// IDs says how the events' IDs were made. Package csvimport sets IDs, because it derives the IDs of events from their
-	// rows. Such rows can correct the total or the buyer of an order that an earlier file loaded.
+	// IDs says whether the events' IDs were derived from an ID column or from the rows' content. Package csvimport sets IDs.
+	// Rows with derived IDs can correct the total or the buyer of an order that an earlier file loaded.
 	IDs experiment.IDOrigin
 }
 

@@ -7,6 +7,7 @@ import (
 	"syscall"
 )
 
+// canLock is true on systems with flock, where several Recorders can share a directory by locking their queue files.
 const canLock = true
 
 // lockFile takes an exclusive lock on f, and fails if the file is already locked. The lock is released when the file is

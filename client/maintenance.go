@@ -13,6 +13,7 @@ import (
 
 // SetMaintenance puts a node into maintenance mode for d, rounded down to whole seconds. The cluster stops relying on
 // the node and then stops managing its PostgreSQL. The cluster status reports Released once that point is reached.
+// The result, a failover.Absence, is the cluster's record that the node is out of service.
 func (c *Client) SetMaintenance(ctx context.Context, id pgcluster.NodeID, d time.Duration, reason string) (failover.Absence, error) {
 	in := wire.PauseRequest{Seconds: int64(d / time.Second), Reason: reason}
 	return changeAbsence(ctx, c, "maintenance", http.MethodPost, memberPath(id)+"/maintenance", in)

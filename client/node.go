@@ -87,7 +87,7 @@ func (c *NodeClient) SetMembers(members []pgcluster.Member) {
 	c.urls.Store(&urls)
 }
 
-// Identity returns the identity that the node id reports.
+// Identity returns the identity that the node id reports, such as its cluster and the members that it knows.
 func (c *NodeClient) Identity(ctx context.Context, id pgcluster.NodeID) (pgcluster.Identity, error) {
 	url, known := (*c.urls.Load())[id]
 	if !known {

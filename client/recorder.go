@@ -51,7 +51,7 @@ type Recorder struct {
 	closing    chan struct{}      // closed by Close
 	done       chan struct{}      // closed when the sending goroutine has exited
 
-	flushing        semaphore // held while decisions are being sent
+	flushing        semaphore // held while decisions (assignments made by local evaluation) are being sent
 	deliveryFailing bool      // a delivery failure was logged and has not ended; used only by run
 
 	exposed    *ttlCache[exposureKey, int] // the run of each recently queued exposure
@@ -62,7 +62,7 @@ type Recorder struct {
 	events    []entry
 	exposures []entry
 	decisions []entry   // assignments that were made by local evaluation
-	adopted   time.Time // when Decisions.Flush last adopted leftover files
+	adopted   time.Time // when Decisions.Flush last took over the queue files of exited processes
 	spool     *spool    // the queue's copy on disk; nil if the Recorder has no directory
 	closed    bool
 	lost      int   // the number of entries that were dropped
@@ -73,7 +73,7 @@ type Recorder struct {
 // and encoding cannot fail later.
 type entry struct {
 	text json.RawMessage
-	file *segment // nil if the entry is only in memory
+	file *segment // the queue file that holds the entry; nil if the entry is only in memory
 }
 
 // NewRecorder returns a Recorder that sends through c until it is closed. Its queue is in memory, and is lost if the

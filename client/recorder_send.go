@@ -17,7 +17,7 @@ import (
 const (
 	recorderBatch          = 400              // events per request
 	recorderBytes          = 500_000          // per request; half of a node's limit
-	maxConcurrentExposures = 32               // concurrent requests, which share a commit
+	maxConcurrentExposures = 32               // exposure requests in flight; the service can store concurrent requests in one commit
 	recorderTimeout        = 30 * time.Second // longer than a failover; a timeout is logged
 	adoptInterval          = time.Minute      // between searches for the queue files of exited processes
 )
@@ -69,7 +69,8 @@ func (r *Recorder) drain(ctx context.Context) error {
 		events, eventsErr := r.sendEvents(ctx, r.peekBatch(&r.events, recorderBatch))
 		r.dequeue(&r.events, events)
 		exposureBatch, exposures := r.peekBatch(&r.exposures, maxConcurrentExposures), 0
-		exposuresErr := Decisions{r}.send(ctx) // an assignment must be stored before its exposure
+		// Decisions are assignments made by local evaluation. An assignment must be stored before its exposure.
+		exposuresErr := Decisions{r}.send(ctx)
 		if exposuresErr == nil {
 			exposures, exposuresErr = r.sendExposures(ctx, exposureBatch)
 		}
@@ -297,7 +298,7 @@ func (r *Recorder) adoptOrphans() {
 	r.decisions = append(r.decisions, found[kindDecision]...)
 }
 
-// shutDown closes the spool and reports the queued entries that are not on disk as lost.
+// shutDown closes the spool (the queue's copy on disk) and reports the queued entries that are not on disk as lost.
 func (r *Recorder) shutDown(ctx context.Context, cause error) {
 	r.flushing <- struct{}{}
 	defer r.flushing.release()

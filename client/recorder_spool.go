@@ -22,6 +22,7 @@ import (
 const (
 	kindEvent    = "event"
 	kindExposure = "exposure"
+	// A decision is an assignment that was made by local evaluation.
 	kindDecision = "decision"
 )
 

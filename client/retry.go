@@ -17,11 +17,11 @@ const (
 	minBackoff = 20 * time.Millisecond // backoff after the first round in which every node failed
 	maxBackoff = time.Second           // also caps Retry-After
 
-	defaultHedgeDelay = 100 * time.Millisecond // before a call is also sent to a second node; a response normally takes a few milliseconds
+	defaultHedgeDelay = 100 * time.Millisecond // wait before hedging: also sending the call to a second node
 	laterHedgeDelay   = time.Second            // delay before a third or later node is tried
-	hedgeRetry        = 20 * time.Millisecond  // delay while maxHedges are in flight
+	hedgeRetry        = 20 * time.Millisecond  // wait before trying to hedge again while maxHedges hedged attempts are in flight
 	maxHedges         = 64                     // per Client; limits the extra load on a slow cluster
-	hedgePerKiB       = time.Millisecond       // extra delay, because large requests take longer
+	hedgePerKiB       = time.Millisecond       // extra hedge delay per KiB of the request body, because large requests take longer
 
 	virtualNodes      = 3           // concurrent attempts of a hedgeable call if there is only one URL
 	closeIdleInterval = time.Second // minimum time between closing idle connections
@@ -56,7 +56,7 @@ type retrier struct {
 
 	delay               time.Duration // delay after a round in which every node failed
 	retryAfter          time.Duration // the longest Retry-After of this round
-	misconfiguredInARow int           // consecutive attempts that ended in a *BarredError
+	misconfiguredInARow int           // consecutive attempts that ended in a *BarredError (a TLS or URL misconfiguration)
 	lastErr             error
 }
 

@@ -45,8 +45,8 @@ func (s Sinks) Replay(ctx context.Context, name string, r pipeline.Replay) (pipe
 	return s.sendChange(ctx, http.MethodPost, name, "/replay", r)
 }
 
-// ListEvents reads a page of events back from a sink. It ignores q.Generation and always reads the sink's current
-// generation.
+// ListEvents reads a page of events back from a sink. It ignores q.Generation and always reads the current generation of the
+// export stream. A new generation begins when exported changes are reverted, as by a restore.
 func (s Sinks) ListEvents(ctx context.Context, name string, q pipeline.EventQuery) (pipeline.EventPage, error) {
 	if err := pipeline.CheckName(name); err != nil {
 		return pipeline.EventPage{}, err
@@ -55,6 +55,7 @@ func (s Sinks) ListEvents(ctx context.Context, name string, q pipeline.EventQuer
 	return fetch[pipeline.EventPage](ctx, s.Client, call{method: http.MethodGet, path: "/v1/sinks/" + name + "/events?" + query.Encode(), slow: true})
 }
 
+// sendChange sends a request for the named sink. verb is the suffix of the path, such as "/pause", or empty.
 func (s Sinks) sendChange(ctx context.Context, method, name, verb string, in any) (pipeline.Sinks, error) {
 	if err := pipeline.CheckName(name); err != nil {
 		return pipeline.Sinks{}, err

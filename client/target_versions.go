@@ -41,8 +41,8 @@ func segmentUnitsPath(ctx context.Context, segment, unitType string) string {
 	return path + "?type=" + url.QueryEscape(unitType)
 }
 
-// targetPathWithNote is like pathWithNote, for domains, layers, segments and shared metrics. It omits accept_bias,
-// because changes to these objects are never refused for bias.
+// targetPathWithNote adds the reason and the dry-run flag in ctx (an experiment.Note) to path as query parameters. It omits
+// accept_bias, because changes to domains, layers, segments and shared metrics are never refused for biasing results.
 func targetPathWithNote(ctx context.Context, path string) string {
 	n := experiment.NoteOf(ctx)
 	n.AcceptBias = false

@@ -18,7 +18,7 @@ type Access struct{ c *Client }
 // Access returns the API for tokens and console users.
 func (c *Client) Access() Access { return Access{c} }
 
-// Holders lists the tokens and console users.
+// Holders lists the tokens and console users. A pgcluster.Holder is one token or one console user, with its roles.
 func (a Access) Holders(ctx context.Context) (pgcluster.Holders, error) {
 	return fetch[pgcluster.Holders](ctx, a.c, call{method: http.MethodGet, path: "/v1/access"})
 }

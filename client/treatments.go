@@ -52,6 +52,7 @@ type treatmentsKey struct {
 	experiments string
 }
 
+// cachedTreatments holds a node's response and the time at which the response arrived.
 type cachedTreatments struct {
 	treatments []Treatment
 	at         time.Time

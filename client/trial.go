@@ -26,8 +26,8 @@ func (t Trials) Status(ctx context.Context) (TrialPlan, error) {
 	return fetch[TrialPlan](ctx, t.c, call{method: http.MethodGet, path: trialPath})
 }
 
-// Begin starts a trial. The settings in spec.Set run on one standby for spec.Watch, and then on all nodes. The cluster
-// reverts the settings if they cause harm or are not confirmed before spec.Within has passed.
+// Begin starts the trial that spec requests. The settings in spec.Set run on one standby for the duration spec.Watch, and then on
+// all nodes. The cluster reverts the settings if they cause harm or are not confirmed within the duration spec.Within.
 func (t Trials) Begin(ctx context.Context, spec failover.Wish) (failover.Trial, error) {
 	in := wire.TrialRequest{Postgres: spec.Set, Watch: int64(spec.Watch / time.Second), Within: int64(spec.Within / time.Second), Reason: spec.Reason}
 	var out wire.TrialAnswer

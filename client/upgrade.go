@@ -60,8 +60,8 @@ func (u Upgrades) Cancel(ctx context.Context, reason string) (failover.UpgradeSt
 	return u.sendChange(ctx, http.MethodDelete, "", wire.ReasonRequest{Reason: reason})
 }
 
-// UpgradePeer connects in and out to the named stream, which the node id serves to other nodes during an upgrade.
-// UpgradePeer returns when either side closes the stream.
+// UpgradePeer connects in and out to a stream that the node id serves to other nodes during an upgrade. stream selects the new
+// version's catalogs, or a connection to the old version's server for a rollback. UpgradePeer returns when either side closes it.
 func (c *NodeClient) UpgradePeer(ctx context.Context, id pgcluster.NodeID, stream string, in io.Reader, out io.Writer) error {
 	return c.tunnel(ctx, id, "/v1/node/upgrade?"+url.Values{"what": {stream}}.Encode(), in, out)
 }

@@ -14,7 +14,7 @@ import (
 type identities struct {
 	merged   experiment.People                  // maps each merged ID to the canonical ID of its merged identity
 	units    map[experiment.UnitKey]client.Unit // every ID that occurs in merged
-	assigned map[exposure]int                   // the sequence number of each assignment, from 1
+	assigned map[exposure]int                   // the sequence number of each assignment, from 1; the key is a unit and an experiment
 }
 
 func newIdentities() identities {

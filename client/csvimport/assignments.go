@@ -19,7 +19,7 @@ type Assignments struct {
 	AssignedAt       time.Time `json:",omitzero"`  // the time for all lines; without this or a column, the start of the run
 	NoExposure       bool      `json:",omitempty"` // do not also record an exposure at the time of assignment
 
-	Reading
+	Reading // how to interpret ambiguous cells
 }
 
 // AssignmentSender stores a batch of assignments. *client.Client implements it.
@@ -75,6 +75,8 @@ func (a Assignments) bind(t *tabular.Table) (parser[client.ImportedAssignment], 
 	return p, errors.Join(errs[:]...)
 }
 
+// inspect, resolveFormat and normalize handle the time column, the only column whose format must be detected. inspect examines
+// one line and reports whether further lines can be skipped. resolveFormat ends that scan. normalize rewrites a time as RFC 3339.
 func (p *assignmentParser) inspect(fields []string) bool { return p.at.inspect(fields) }
 func (p *assignmentParser) resolveFormat(bool) error     { return p.at.resolveFormat() }
 func (p *assignmentParser) normalize(fields []string)    { p.at.normalize(fields) }

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/tabular"
 )
 
-// partOverhead is an upper bound on the bytes that IDs and numbers add to a row in a bulk import, beyond the size of
-// the input line.
+// partOverhead is an upper bound on the bytes that IDs and numbers add to a row, beyond the size of the input line, in a bulk
+// import. A bulk import sends each batch as one numbered request, called a part.
 const partOverhead = 128
 
 // defaultPartRows is large enough to amortize a transaction, and small enough not to block other requests.

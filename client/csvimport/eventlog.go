@@ -47,6 +47,7 @@ func normalizeType(name string) string {
 	return strings.Join(strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return r == ' ' || r == '.' || r == ':' || r == '/' }), "_")
 }
 
+// inspect examines a line to detect the number format of the value column, and reports whether further lines can be skipped.
 func (l *eventLog) inspect(fields []string) bool {
 	return l == nil || l.value == nil || l.value.inspect(fields)
 }

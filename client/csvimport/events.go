@@ -49,7 +49,7 @@ type Events struct {
 	PropertyColumns []string `json:",omitempty"` // in addition to columns whose names mark them as properties
 	ItemColumn      string   `json:",omitempty"` // becomes the string property "item", the only property that affects event IDs
 
-	Reading
+	Reading // how to interpret ambiguous cells
 }
 
 // EventSender stores a batch of events. *client.Client implements it.
@@ -159,6 +159,7 @@ func (e Events) bind(t *tabular.Table) (parser[client.ImportedEvent], error) {
 	return p, errors.Join(allErrs...)
 }
 
+// inspect examines one line to detect the columns' formats, and reports whether further lines can be skipped.
 func (p *eventParser) inspect(fields []string) bool {
 	enough := p.at.inspect(fields)
 	for _, c := range p.values {
@@ -168,6 +169,7 @@ func (p *eventParser) inspect(fields []string) bool {
 	return p.money.inspect(fields) && enough
 }
 
+// resolveFormat ends the format detection. scannedAll is true if every line was inspected.
 func (p *eventParser) resolveFormat(scannedAll bool) error {
 	for _, c := range p.values {
 		c.resolveFormat()
@@ -176,12 +178,14 @@ func (p *eventParser) resolveFormat(scannedAll bool) error {
 	return errors.Join(p.at.resolveFormat(), p.money.resolveFormat(scannedAll))
 }
 
+// normalize rewrites a line's time and amounts so that they are unambiguous in the rejects file.
 func (p *eventParser) normalize(fields []string) {
 	p.at.normalize(fields)
 	p.money.normalize(fields)
 }
 
-// remarks implements parser. Package feed/convert matches on "the first purchase", "counts once" and the flag names.
+// remarks returns notes for the user about the parsed lines. Keep their wording: package feed/convert matches on
+// "the first purchase", "counts once" and the flag names.
 func (p *eventParser) remarks() []string {
 	notes := slices.Concat(p.unitColumn.remarks(), p.properties.remarks(), p.item.remarks(), p.orders.listRemarks())
 	for _, c := range p.values {

@@ -132,6 +132,8 @@ func discountExceedsTotal(amounts [2]cells.Amount, major bool) bool {
 }
 
 // resolveFormat chooses the decimal mark and, if integers and decimals are mixed, the unit of integers.
+// scannedAll is true if every line was inspected. In this file, an amount is Whole if it is an integer, and a
+// cells.DoubtError reports an ambiguous cell.
 func (m *moneyColumns) resolveFormat(scannedAll bool) error {
 	m.scannedAll = scannedAll
 	if m.mark == cells.MarkUnknown && m.points != m.commas {

@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// maxServiceRemarks bounds the remarks of one import. Every part can add some.
+// maxServiceRemarks limits the service's warnings that one import keeps. Every part (one request of a bulk import) can add some.
 const maxServiceRemarks = 8
 
 // serviceNotes collects what the service reports about the parts of an import, which are sent concurrently.

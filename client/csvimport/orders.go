@@ -11,8 +11,8 @@ import (
 // maxRecentOrders bounds the memory of repeatedOrders. The rows of one order are usually close together.
 const maxRecentOrders = 1 << 18
 
-// repeatedOrders counts the purchases that replace an earlier purchase of the same file, which loses
-// money if the rows are line items.
+// repeatedOrders counts the purchases that repeat the unit and order ID of an earlier purchase in the same file. Such a purchase
+// replaces the earlier one, so revenue is undercounted if the rows are an order's line items.
 type repeatedOrders struct {
 	seed   maphash.Seed
 	latest map[uint64]uint64 // the hash of the latest event ID, by the hash of unit and order
@@ -36,7 +36,8 @@ func (r *repeatedOrders) addEvent(e client.ImportedEvent) {
 	r.latest[order] = id
 }
 
-// listRemarks returns one remark or none. A feed with sum_lines omits remarks that contain "counts once".
+// listRemarks returns a warning for the user if any order was repeated. Keep the words "counts once": a feed that adds up line
+// items (its option sum_lines) drops the warnings that contain them.
 func (r *repeatedOrders) listRemarks() []string {
 	if r.rows == 0 {
 		return nil

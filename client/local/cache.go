@@ -13,9 +13,9 @@ import (
 // within that time are cached as stale.
 const propagationDelay = time.Second
 
-// unitCache holds the decisions for recently requested units, by fingerprint (experiment.Print, a 32-bit hash of the
-// unit). It keeps two generations of up to size units each, and evicts the old generation when the young generation is
-// full. If two units have the same fingerprint, the later unit wins.
+// unitCache holds the decisions (a unit's treatment, or the reason for having none) for recently requested units. The key is the
+// unit's fingerprint (experiment.Print, a 32-bit hash). The cache keeps two generations of up to size units each, and evicts the
+// old generation when the young generation is full. If two units have the same fingerprint, the later unit wins.
 type unitCache struct {
 	size       int
 	young, old map[experiment.Print]cachedUnit
@@ -78,7 +78,8 @@ func (m *unitCache) markMerged(prints []experiment.Print, now time.Time) {
 	}
 }
 
-// pruneMerged forgets the merges that all nodes knew, and that the lease's filters therefore included, at renewedAt.
+// pruneMerged forgets the merges that all nodes already knew when the SDK lease was renewed, at renewedAt. The renewal's
+// response lists the units of those merges, so the cache need not track them.
 func (m *unitCache) pruneMerged(renewedAt time.Time) {
 	maps.DeleteFunc(m.merged, func(_ experiment.Print, at time.Time) bool { return renewedAt.Sub(at) > 2*propagationDelay })
 }

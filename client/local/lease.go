@@ -26,6 +26,8 @@ const (
 // lease acquires, renews and releases the SDK lease of a Client. The lease holds layers: a held layer cannot change
 // without this process's knowledge, so the process may evaluate that layer locally. Before an edit, the service recalls
 // the layer and waits until the process has released it.
+// Each renewal returns a grant, from which the Client builds a view: the definitions, the held layers, and filters. A filter is
+// a set of hashes of the units that only a node can evaluate. A decision is an assignment that this process has made locally.
 type lease struct {
 	l      *Client
 	o      Options
@@ -104,6 +106,7 @@ func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	// People holds the hashes ("prints") of the testers and merged identities.
 	identities := experiment.ParsePrints(g.People)
 	v, err := old.applyGrant(g, identities, sent, &k.rules)
 	if err != nil {
@@ -121,6 +124,7 @@ func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 
 func (k *lease) nextRenewal() experiment.Renewal {
 	k.seq++
+	// Form is the version of the protocol, and No is the renewal's sequence number.
 	return experiment.Renewal{Form: experiment.LeaseForm, Name: k.o.Name, Seconds: k.o.Lease.Seconds(), No: k.seq}
 }
 

@@ -56,9 +56,9 @@ type Status struct {
 	Alone   bool          // offline: the lease has expired and no node responds
 	Stored  time.Time     // all decisions made before this time are stored
 
-	// Asking lists the layers that are temporarily evaluated by nodes, because the layers are being edited or their
-	// filters are being built. It includes experiment.Catalogue, which stands for the list of experiments, while an
-	// experiment is being started.
+	// Asking lists the layers that are temporarily evaluated by nodes, because the layers are being edited or their filters (the
+	// sets of units that only a node can evaluate) are being built. It includes experiment.Catalogue, which stands for the list of
+	// experiments, while an experiment is being started.
 	Asking []string
 
 	// Answered counts the requests that were evaluated locally, and Asked the requests that were forwarded to a node.
@@ -182,6 +182,7 @@ func (l *Client) flushFor(ctx context.Context, units ...client.Unit) error {
 	if !hasPending {
 		return nil
 	}
+	// ForAPage applies the client's timeout for calls that block a user's request.
 	ctx, cancel := l.recorder.Decisions().ForAPage(ctx)
 	defer cancel()
 	return l.Flush(ctx)

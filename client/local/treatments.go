@@ -126,6 +126,9 @@ func (l *Client) evaluateUnit(q request, cachedOnly bool) (_ *experiment.Snapsho
 		l.mu.Unlock()
 		now := time.Now()
 		current := v.period(now)
+		// Alone is the input of local evaluation. Layers has the filters (hashes of the units that only a node can evaluate), which were
+		// last known to be complete at Heard. Catalogue means that the list of experiments is complete, and Ended that no new unit may
+		// be enrolled. Print is the unit's hash, Person marks a possible tester or merged identity, and Memos are cached decisions.
 		state := experiment.Alone{
 			Layers: v.layers, Catalogue: v.layers[experiment.Catalogue] != nil, Heard: v.renewedAt.Add(v.clockOffset), Ended: ended,
 			Print: p, Person: merged || v.identities.Has(p), Memos: cached.forPeriod(current).decisions,
@@ -147,8 +150,8 @@ func (l *Client) evaluateUnit(q request, cachedOnly bool) (_ *experiment.Snapsho
 	}
 }
 
-// queueDecision queues and caches new assignments. It returns false if v is no longer the current view, in which case
-// the caller must evaluate again.
+// queueDecision queues and caches new assignments (enrolled.Given). It returns false if v is no longer the current view (the
+// definitions and filters from the latest lease renewal), in which case the caller must evaluate again.
 func (l *Client) queueDecision(v *view, current period, u experiment.Unit, p experiment.Print, at time.Time, enrolled experiment.Enrolled) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -204,7 +207,7 @@ func (l *Client) cacheResponse(v *view, began time.Time, units []client.Unit, tr
 	for _, u := range units {
 		p, trust := fingerprintOf(u), experiment.TrustStale
 		if _, merged := l.cache.merged[p]; !merged && now.Sub(began) < propagationDelay && v.isStable(began) && v.period(began) == current {
-			trust = experiment.TrustTold // authoritative
+			trust = experiment.TrustTold // returned by an up-to-date node, and therefore authoritative
 		}
 		var memos []experiment.Memo
 		for _, t := range treatments {

@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/targeting"
 )
 
-// view holds the definitions and filters from one lease grant. A filter is a set of fingerprints of the units that only
-// a node can evaluate. A view is immutable once it is installed.
+// view holds the definitions and filters from one grant, which is the response to a renewal of the SDK lease. A filter is a set
+// of fingerprints (experiment.Print, a hash) of the units that only a node can evaluate. A view is immutable once it is in use.
 type view struct {
 	snap       *experiment.Snapshot               // the definitions
 	since      time.Time                          // when the process received snap
@@ -23,7 +23,7 @@ type view struct {
 	renewedAt   time.Time     // when the renewal was sent; the filters cover everything stored before
 	expiresAt   time.Time     // when the lease expires
 	clockOffset time.Duration // how far the nodes' clock is ahead of this host's
-	written     uint64        // the number of decisions that were stored before renewedAt
+	written     uint64        // the number of this process's local assignments that were stored before renewedAt
 }
 
 // applyGrant returns the view that results from applying g to v. The renewal was sent at the time sent, and identities
@@ -54,6 +54,8 @@ func (v *view) applyGrant(g experiment.Grant, identities []experiment.Print, sen
 			f = *previous
 		}
 		next.layers[layer] = &experiment.LayerFilter{
+			// Strays are the units whose stored assignment differs from their current bucketing. Members are the enrolled units of
+			// experiments that might now refuse them, for example because of a targeting rule.
 			Strays: f.Strays.With(experiment.ParsePrints(g.Strays[layer])), Members: f.Members.With(experiment.ParsePrints(g.Members[layer])),
 		}
 	}
@@ -89,7 +91,7 @@ func (v *view) unheldLayers() []string {
 // a unit stays valid.
 type period struct {
 	snap       *experiment.Snapshot
-	generation int
+	generation int // the number of scheduled starts, ends and ramp steps that have passed
 }
 
 func (v *view) period(now time.Time) period {

@@ -39,7 +39,7 @@ func (p *planner) dryRun(ctx context.Context) error {
 	return nil
 }
 
-// dependsOn reports whether the earlier step changes something that s needs.
+// dependsOn reports whether the earlier step changes an object that s needs. Step.What has the form "VERB KIND KEY".
 func (s Step) dependsOn(earlier Step) bool {
 	_, name, _ := strings.Cut(earlier.What, " ")
 	return slices.ContainsFunc(s.needs, func(need string) bool {
@@ -47,7 +47,8 @@ func (s Step) dependsOn(earlier Step) bool {
 	})
 }
 
-// dependenciesOf returns the objects that d refers to, in the form of Step.needs.
+// dependenciesOf returns the objects that d refers to, each as "KIND KEY". A kind without a key, such as "segment ", stands for
+// all objects of that kind. d.Eligible is the targeting rule, which may refer to any segment.
 func dependenciesOf(d experiment.Definition) []string {
 	dependencies := []string{"layer " + d.Layer}
 	if d.Eligible != "" {

@@ -76,7 +76,7 @@ func LineOf(text, field string) int {
 	return lineOf(top, field, "")
 }
 
-// Rest formats d as YAML for Extend, without the fields that are named in omit.
+// Rest returns the remaining fields of d, those that omit does not name, as YAML that Extend accepts.
 func Rest(d experiment.Definition, omit ...string) (string, error) {
 	node, err := yamlfile.ToNode(d)
 	if err != nil {

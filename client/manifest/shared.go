@@ -21,7 +21,8 @@ func (r *reader) readMetric(node *yaml.Node) {
 	}
 }
 
-// planMetrics plans the changes to shared metrics, and records the resulting metrics in p.shared.
+// planMetrics plans the changes to shared metrics, which are defined once for all experiments. It records the resulting
+// metrics in p.shared.
 func (p *planner) planMetrics(ctx context.Context, want Set) (err error) {
 	if len(want.Metrics)+len(want.Experiments) == 0 {
 		return nil

@@ -93,6 +93,7 @@ func (c *applyCmd) Run(ctx context.Context, s streams) error {
 		return errors.New("not confirmed: nothing was changed")
 	}
 	for _, step := range steps {
+		// Take applies the step, and step.What describes the step.
 		warnings, err := step.Take(ctx)
 		if err != nil {
 			return fmt.Errorf("%s: %w", step.What, conn.Explain(err))

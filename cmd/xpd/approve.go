@@ -39,10 +39,12 @@ func (c *approveCmd) Run(ctx context.Context, s streams) error {
 		fmt.Fprintf(s.out, "experiment %s does not require approval\n", c.Key)
 		return nil
 	}
+	// Value names a parameter that the domain protects and that this experiment sets from outside the domain.
 	if r.Value != "" {
 		fmt.Fprintf(s.out, "experiment %s sets the parameter %s, for which the domain %s requires approval\n", c.Key, r.Value, r.Domain)
 	}
 	approved := false
+	// Agreements are the approvals of all versions. An approval has lapsed if its approver can no longer change experiments.
 	for _, a := range r.Agreements {
 		switch {
 		case a.Version != r.Version:

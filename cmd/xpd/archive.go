@@ -153,6 +153,7 @@ func (c *archiveCmd) preview(ctx context.Context, out io.Writer, mover *archiver
 }
 
 // savedMonth is a month and the file or sink that stores its events.
+// The fields File and Bytes are the path and the size of the archive file, if the events were written to a file.
 type savedMonth struct {
 	months.Month
 

@@ -39,6 +39,7 @@ func (a *archiver) checkNotNeeded(ctx context.Context) error {
 	}
 	var blockers []string
 	for _, n := range a.plan.Experiments {
+		// Do is the action that the user must take before archiving, or "" if the experiment is no obstacle.
 		if n.Do != "" {
 			blockers = append(blockers, fmt.Sprintf("experiment %s needs the events since %s and %s", n.Experiment, n.Since.Format(time.DateOnly), n.Do))
 		}
@@ -173,6 +174,7 @@ func (a *archiver) saveFiles(ctx context.Context) ([]savedMonth, error) {
 func (a *archiver) compareFiles() (saved []savedMonth, missing []string, err error) {
 	for _, month := range a.monthTotals() {
 		var removed months.Tally
+		// plan.Moved has the tallies of the events that earlier runs of the command removed.
 		if i := slices.IndexFunc(a.plan.Moved, func(o months.Month) bool { return o.Month == month.Month }); i >= 0 {
 			removed = a.plan.Moved[i].Tally
 		}

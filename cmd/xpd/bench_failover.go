@@ -82,6 +82,7 @@ func (c *benchFailoverCmd) measure(ctx context.Context, s streams, dir string) (
 	if err != nil {
 		return nil, err
 	}
+	// The guarded context is canceled if a node exits unexpectedly.
 	guarded, unguard := cluster.Guard(ctx)
 	defer unguard()
 	defer func() {

@@ -22,6 +22,7 @@ type stepFlags struct {
 }
 
 // withNote returns a context that makes the client send --reason and --dry-run.
+// An experiment.Note is the context value that carries these two options.
 func (c *stepFlags) withNote(ctx context.Context) context.Context {
 	return experiment.WithNote(ctx, experiment.Note{Reason: c.Reason, DryRun: c.DryRun})
 }

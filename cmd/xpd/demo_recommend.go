@@ -36,6 +36,7 @@ func (c *demoRecommendCmd) Run(ctx context.Context, s streams) error {
 			if err != nil {
 				return err
 			}
+			// Package tastes simulates a shop whose customers have known preferences.
 			result, err := tastes.Demo(ctx, service, tastes.Shop{Seed: c.Seed, Customers: c.Customers, Shelves: 12, PerShelf: 40}, s.err)
 			if err != nil {
 				return err

@@ -51,6 +51,7 @@ type parsingFlags struct {
 	Sheet        string `placeholder:"NAME" help:"Sheet of a workbook to read (default: the first visible sheet that has the columns)."`
 }
 
+// reading returns the options that say how to interpret ambiguous cells, such as dates and amounts.
 func (f parsingFlags) reading() csvimport.Reading {
 	return csvimport.Reading{
 		TimeZone: f.TimeZone, DateOrder: f.DateOrder, DecimalMark: f.DecimalMark, WholeAmounts: f.WholeAmounts, ExactIDs: f.ExactIDs,

@@ -107,6 +107,7 @@ func (c *localCmd) serve(ctx context.Context, cluster *localcluster.Cluster, s s
 // startWithSamples starts the cluster, waits until it is ready and installs the sample experiments. A cluster that had no
 // experiments also gets sample assignments, exposures and events.
 func startWithSamples(ctx context.Context, cluster *localcluster.Cluster) error {
+	// Guard cancels ctx if a node exits unexpectedly.
 	ctx, release := cluster.Guard(ctx)
 	defer release()
 	if err := startCluster(ctx, cluster); err != nil {
@@ -121,6 +122,7 @@ func startWithSamples(ctx context.Context, cluster *localcluster.Cluster) error 
 		err = simulation.Install(ctx, cl, simulation.Samples())
 	}
 	if err == nil && len(existing) == 0 {
+		// Furnish stores the sample assignments, exposures and events.
 		err = simulation.Furnish(ctx, cl, time.Now())
 	}
 	return withCause(ctx, err)

@@ -59,7 +59,7 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 		}
 		return c.printHistory(s, found)
 	}
-	if c.Afresh && c.No == 0 { // --recompute rebuilds the aggregates only for the latest run, because those of earlier runs are frozen.
+	if c.Afresh && c.No == 0 { // Afresh is --recompute, and No is --run. Only the latest run (0) has aggregates that can be rebuilt.
 		err := service.Reports().RebuildSums(ctx, c.Experiment)
 		// An older node lacks this route and rebuilds the aggregates as part of the report.
 		if p, ok := errors.AsType[*client.Problem](err); err != nil && (!ok || p.Type != client.ProblemNoRoute) {

@@ -34,11 +34,12 @@ func (c *restoreCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
+	// The kit is the recovery bundle, which holds the backup configuration (plan) and its credentials (keys).
 	plan, keys, err := backup.ReadKit(c.Kit)
 	if err != nil {
 		return err
 	}
-	// Found restores the data directory of the new cluster's first node.
+	// Rescue sets up a restore that needs no running cluster, and Found restores the data directory of the new cluster's first node.
 	result, err := c.Rescue(plan, keys, target, s.err).Found(ctx, c.Dir, c.PGData, c.Successor)
 	if err != nil {
 		err = cmp.Or(ctx.Err(), err)

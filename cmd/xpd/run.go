@@ -125,7 +125,8 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 		Node: node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret, Keys: credentials.PathNextTo(c.SecretFile),
 		PGBin: c.PGBin, PGUntried: c.PGUntried, PGUser: c.PGUser, PGSettings: c.PGSetting, HostShare: c.HostShare,
 		PGData: cmp.Or(c.Adopt, c.PGData), Adopt: c.Adopt != "", StopPostgres: c.StopPostgres,
-		// With --program-settings=auto, ForbidPrograms is nil, and the cluster's initial choice applies.
+		// ForbidPrograms omits PostgreSQL settings that run programs. With --program-settings=auto it is nil, and the choice
+		// made at the cluster's creation (BeginForbidding) applies.
 		ForbidPrograms: map[string]*bool{"allow": new(false), "forbid": new(true)}[c.Programs], BeginForbidding: c.NewPrograms == "forbid",
 		TLSDir: c.TLSDir, TokenFile: c.Tokens, HealthListen: c.HealthListen, Reload: reload,
 		Unprotected: c.Unprotected, HostNames: c.HostName, Origins: c.AllowOrigin, Proxy: proxy,

@@ -25,6 +25,7 @@ const (
 )
 
 // simulateCmd runs simulated users against a cluster and checks every response with test oracles.
+// In its flags and in package play, "people" are simulated users, and "shops" are applications that use local evaluation.
 type simulateCmd struct {
 	Duration time.Duration `default:"10m" placeholder:"DURATION" help:"Duration of the simulated traffic."`
 	People   int           `placeholder:"N" help:"Number of simulated users (default: 30 per second of --duration)."`
@@ -115,6 +116,7 @@ func (c *simulateCmd) print(s streams, r play.Report) error {
 
 // simulateAppCmd runs one simulated application with local evaluation, as a separate process that the simulation can
 // kill.
+// Name identifies the process, Folder is the directory of its queue on disk, and Lease is the duration of its SDK lease.
 type simulateAppCmd struct {
 	Name      string
 	Folder    string

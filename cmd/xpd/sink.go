@@ -53,6 +53,7 @@ func sinkTable(status pipeline.Sinks) *output.Table {
 	t := output.NewTable("NAME", "STATE", "OFFSET", "LAG", "BACKLOG", "DESTINATION")
 	t.IfEmpty = "No sinks exist. Run xpd sink create NAME ADDRESS to create a sink."
 	for _, s := range status.Sinks {
+		// Place is the sink's offset in the export stream.
 		t.AddRow(s.Name, s.State(), s.Place, s.Lag(), words.Size(s.Backlog)+" of "+words.Size(s.MaxBacklog), s.Where())
 		t.AddNotes(s.Name, s.Remarks()...)
 	}

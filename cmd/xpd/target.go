@@ -29,7 +29,7 @@ func targetKind(parsed *kong.Context) experiment.TargetKind {
 	return experiment.TargetKind(parsed.Selected().Parent.Name)
 }
 
-// target is a domain, layer or segment, with a one-line summary for lists.
+// target is a domain, layer or segment. summary describes its audience in one line, and definition is printed as JSON or YAML.
 type target struct {
 	key, summary, description string
 	definition                any

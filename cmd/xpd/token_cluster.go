@@ -45,6 +45,7 @@ func toFileEntry(h pgcluster.Holder) access.Entry {
 	return e
 }
 
+// describeHolder returns the JSON output for a token. A pgcluster.Holder is a token or a console user, with its roles.
 func describeHolder(h pgcluster.Holder) tokenJSON {
 	t := describeToken(toFileEntry(h), time.Now())
 	t.Person, t.By, t.OnHost, t.Revoked = h.Person, h.By, h.OnHost, h.Revoked

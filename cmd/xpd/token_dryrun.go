@@ -51,6 +51,7 @@ func (c *personDeleteCmd) preview(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
+	// People lists the console users. OnHost marks an entry that comes from the node's own configuration, not from the cluster.
 	if !slices.ContainsFunc(holders.People, func(h pgcluster.Holder) bool { return !h.OnHost && access.SameName(h.Name, c.Name) }) {
 		return fmt.Errorf("the cluster stores no roles for the console user %q: xpd person list shows the names", c.Name)
 	}

@@ -83,6 +83,7 @@ func (p *Provider) evaluate(ctx context.Context, key string, evalCtx openfeature
 	if l == nil {
 		return flags.Evaluation{}, errNotReady
 	}
+	// ReadPerson parses the evaluation context into the user's IDs and attributes.
 	user, err := flags.ReadPerson(encodeAttributes(evalCtx))
 	if err != nil {
 		return flags.Evaluation{}, err
@@ -98,6 +99,7 @@ func (p *Provider) evaluate(ctx context.Context, key string, evalCtx openfeature
 	if err != nil {
 		return flags.Evaluation{}, err
 	}
+	// Exposes is false if the evaluation context disables exposures. Seen yields the decisions that count as exposures.
 	if user.Exposes {
 		for u, d := range found.Seen() {
 			// If the queue is full, the next evaluation records the exposure.

@@ -74,6 +74,7 @@ func (p *Provider) recordEvent(event string, at time.Time, evalCtx openfeature.E
 	if id := evalCtx.TargetingKey(); id != "" {
 		entries[flags.TargetingKey] = id
 	}
+	// ReadPerson parses the evaluation context into the user's IDs and attributes.
 	user, err := flags.ReadPerson(encodeAttributes(entries))
 	if err != nil {
 		return err

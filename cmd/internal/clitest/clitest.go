@@ -75,8 +75,8 @@ func CheckLayout(t *testing.T, newParser NewParser) {
 	}
 }
 
-// CheckReleasedNames checks that each command in released-names.txt selects its current equivalent, and still
-// has its released flags.
+// CheckReleasedNames checks that the commands and flags of earlier releases still work. Each line of released-names.txt has
+// the form "RELEASED COMMAND | CURRENT COMMAND | RELEASED FLAGS".
 func CheckReleasedNames(t *testing.T, newParser NewParser) {
 	t.Helper()
 	text, err := os.ReadFile("released-names.txt")

@@ -101,7 +101,8 @@ func (c completer) parse(words []string) parseState {
 	return t
 }
 
-// recordGlobal saves w, which is the flag f or its value, if f is a global flag that a ValueSource needs.
+// recordGlobal saves w, which is the flag f or its value, if f is a top-level flag other than --help, --timeout and --json.
+// The program's ValueSource, which supplies candidates such as node names, receives the saved words.
 func (t *parseState) recordGlobal(f *kong.Flag, w string) {
 	root := t.node
 	for root.Parent != nil {

@@ -66,6 +66,7 @@ func sampleActivity(ctx context.Context, d *daemon) activity.Node {
 	n := activity.Node{Node: d.Node}
 	ticks, until := hostfacts.ReadTicks(), time.Now().Add(activity.Window)
 	var wg sync.WaitGroup
+	// Unseen is the reason why PostgreSQL could not be sampled, or "".
 	wg.Go(func() { n.Postgres, n.Unseen = samplePostgres(ctx, d.agent, until) })
 
 	var inFlight, samples float64
@@ -90,8 +91,9 @@ func sampleActivity(ctx context.Context, d *daemon) activity.Node {
 	return n
 }
 
-// addQueueSample adds the requests of one queue to the totals, under the step that the queue's running batch is in.
-// Carried counts the requests in that batch, and Behind the requests that wait for it. The step Here means in xpd.
+// addQueueSample adds the requests of one queue to the totals in to. A queue sends its requests to PostgreSQL in batches.
+// Carried counts the requests in the running batch, and Behind counts the requests that wait for that batch. Both are added
+// under the batch's current phase (q.Step): working in xpd (Here), or waiting for a primary, a connection or the database.
 func addQueueSample(to *activity.Queues, q pgstore.Queue) {
 	at := func(s *activity.Steps) *float64 {
 		return [...]*float64{dbtrace.StepLocal: &s.Here, dbtrace.StepAwaitPrimary: &s.Primary, dbtrace.StepAwaitConnection: &s.Connection, dbtrace.StepDatabase: &s.Database}[q.Step]

@@ -44,8 +44,8 @@ func (a addressAnnouncer) run(ctx context.Context) error {
 	return nil
 }
 
-// awaitMembers returns the members that this node knows, and this node's own entry. A new node waits until it receives
-// them. The result is false if ctx ends first.
+// awaitMembers returns the members that this node knows, and this node's own entry among them. It starts with the members in
+// the Raft log on disk (Remembered). A new node waits until it receives the members. The bool is false if ctx ends first.
 func (a addressAnnouncer) awaitMembers(ctx context.Context) ([]pgcluster.Member, pgcluster.Member, bool) {
 	s, index := failover.State{Members: a.raft.Remembered()}, uint64(0)
 	for {
@@ -71,7 +71,8 @@ func (a addressAnnouncer) announce(ctx context.Context, known []pgcluster.Member
 	log := a.log.With("agreed", stored.Addresses(), "here", a.self.Addresses())
 	log.InfoContext(ctx, "this node's addresses differ from those in the cluster state; announcing the new addresses to the other nodes")
 	for nextWarning := time.Now().Add(electionGracePeriod); ; {
-		dirKnown := a.nodeDir.Known() != "" // A refusal is not final for a new directory: the leader may learn of that directory before this node does.
+		// Known is "" for a new directory. A refusal is then not final: the leader may learn of the directory before this node does.
+		dirKnown := a.nodeDir.Known() != ""
 		err := a.sendAddresses(ctx, known)
 		if refused, ok := errors.AsType[*failover.RefusedError](err); ok && dirKnown {
 			// Do not retry: a copy of a node would otherwise take over when the original reboots.
@@ -115,6 +116,7 @@ func (a addressAnnouncer) announceWhileLeaderless(ctx context.Context, remembere
 }
 
 // sendAddresses tries every known address of every member, including this node, until the Raft leader responds.
+// remembered lists the members that this node knew at startup. Nothing is sent until the node's directory is verified (Taken).
 func (a addressAnnouncer) sendAddresses(ctx context.Context, remembered []pgcluster.Member) error {
 	if !a.nodeDir.Taken() {
 		return errUnverifiedDirectory

@@ -46,6 +46,8 @@ func newBackupRunner(d *daemon, a *agent.Agent) *backup.Runner {
 
 // buildBackupGoal derives the desired state of this node's backup runner from the cluster state and the nodes' reports.
 func buildBackupGoal(self pgcluster.NodeID, s failover.State, v failover.View) backup.Goal {
+	// Heritage is the cluster configuration that is stored with each backup. Former lists the system identifiers from before
+	// major upgrades. Wanted is the ID of the restore job whose directory is about to become the cluster's data.
 	g := backup.Goal{Heritage: failover.HeritageOf(s), System: s.SystemID, Lineage: s.Lineage, Job: s.Backups.Job}
 	g.Former = []string{s.Origin, s.Generation.Replaces}
 	if s.Op != nil {
@@ -90,7 +92,7 @@ func (*backups) ArchiveCommand(dir string) string { return backup.ArchiveCommand
 // Keep implements agent.Backups. It archives the WAL file at path.
 func (b *backups) Keep(ctx context.Context, path string) error { return b.runner.Keep(ctx, path) }
 
-// Clone implements agent.Backups.
+// Clone implements agent.Backups. It restores a backup into the data directory data. l is the primary's timeline history.
 func (b *backups) Clone(ctx context.Context, data string, l pgcluster.Lineage, progress func(string)) error {
 	return b.runner.Clone(ctx, data, l, progress)
 }

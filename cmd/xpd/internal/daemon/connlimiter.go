@@ -26,10 +26,11 @@ import (
 // expire.
 type connLimiter struct {
 	maxConns     int
-	public       bool // the server needs no tokens, so a source's busy connections are closed last
+	public       bool // The server needs no tokens. Within a source, idle unauthenticated connections are then evicted before busy ones.
 	maxPerSource int  // limit on unauthenticated connections per source
 	maxServices  int  // limit on rankService and rankBrowser connections; the rest is reserved for operators and new connections
-	watchCert    func(conn net.Conn, peer []*x509.Certificate) (release func())
+	// watchCert watches a connection's client certificate for revocation, until release is called. It may be nil.
+	watchCert func(conn net.Conn, peer []*x509.Certificate) (release func())
 
 	mu              sync.Mutex
 	byConn          map[net.Conn]*clientConn

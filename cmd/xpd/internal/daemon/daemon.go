@@ -195,6 +195,7 @@ func (d *daemon) initExperiments() (err error) {
 func (d *daemon) initController() {
 	d.controller = controller.New(controller.Options{
 		Self: d.Node, Members: d.Members, Policy: d.policy, Log: d.raft, Leadership: d.raft, Group: d.raft,
+		// ShortCut calls this node's agent directly, and reaches the other nodes over the network.
 		Nodes:  controller.ShortCut(d.Node, d.newReportingAgent(), mixedReleaseNodes{d.nodes}),
 		Logger: d.Logger, Registry: d.Registry,
 	})
@@ -219,6 +220,7 @@ func (d *daemon) checkReady() error {
 	if d.membership.removed.Load() {
 		return errRemoved
 	}
+	// Target is the primary that the pools connect to, and Open means that this primary accepts clients.
 	if !d.pools.Target().Open {
 		return errNoPrimary
 	}
@@ -243,6 +245,7 @@ func (d *daemon) clusterOptions() clusterapi.Options {
 func clusterRoutes(d *daemon) route.Table {
 	o := d.clusterOptions()
 	o.Repositories, o.Upgrades = d.backups.repositories(), d.agent
+	// A Surveyor runs the preflight check for a major upgrade. A witness has none.
 	o.Surveyor, _ = d.agent.(clusterapi.Surveyor)
 	return clusterapi.Table(o)
 }

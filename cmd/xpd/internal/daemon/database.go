@@ -56,6 +56,7 @@ func (d database) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.
 }
 
 // ReadLong runs the long, read-only fn on a suitable standby or, if there is none, on the primary.
+// tables lists the tables that fn reads, in the syntax of LOCK TABLE.
 func (d database) ReadLong(ctx context.Context, tables string, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	if err := d.awaitSchema(ctx); err != nil {
 		return err

@@ -31,6 +31,7 @@ func (d *daemon) listPrivatePaths() []string {
 }
 
 // newFeeds returns the runner of the feeds.
+// Feeds are scheduled imports. They run only on the primary's node (the option Here).
 func newFeeds(d *daemon) *loader.Runner {
 	return loader.New(loader.Options{
 		Store: feedStore(d), Rows: d.service.Store.Feeding(), Here: d.isPrimary, Tick: feedPollInterval, Logger: d.Logger, Registry: d.Registry,
@@ -39,10 +40,12 @@ func newFeeds(d *daemon) *loader.Runner {
 			if err != nil {
 				return nil, err
 			}
+			// Keys looks up one part of the feed's credentials in the credentials file.
 			o.Keys = func(part string) string {
 				found, _ := file.Get(o.Feed.KeyName(part)) // The source reports missing credentials itself.
 				return found[o.Feed.KeyName(part)]
 			}
+			// Patience is the timeout for a source that makes no progress.
 			o.Dir, o.Patience = d.Dir, feedSourceTimeout
 			o.Forbidden = d.listPrivatePaths()
 			return feedsource.Open(o)

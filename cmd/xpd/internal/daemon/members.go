@@ -51,6 +51,7 @@ func (d *daemon) persistRemovals(ctx context.Context, persisted []pgcluster.Node
 	for {
 		state, index := d.raft.State()
 		changed := d.raft.Changed(index)
+		// Gone lists the removed members.
 		if !slices.Equal(state.Gone, persisted) {
 			if err := d.raft.Snapshot(); err == nil {
 				persisted = state.Gone
@@ -120,6 +121,7 @@ func (d *daemon) followState(ctx context.Context) error {
 
 // compareMembers logs a message if --cluster differs from the members in the Raft state.
 func (d *daemon) compareMembers(ctx context.Context, s failover.State) {
+	// A fresh node had no Raft state at startup, so --cluster did apply.
 	if d.raft.Fresh() {
 		return
 	}
@@ -176,6 +178,7 @@ func (d *daemon) queryPeersForRemoval(ctx context.Context, s failover.State, ind
 
 // knowsRemoval reports whether a peer's identity shows that self is no longer a member of the given cluster. The peer
 // must have applied the Raft log up to at least index.
+// system identifies the cluster, and is compared with the cluster that the peer reports.
 func knowsRemoval(self pgcluster.NodeID, system string, index uint64, peer pgcluster.Identity) bool {
 	if peer.Cluster != system || peer.Applied < index || len(peer.Members) == 0 {
 		return false
@@ -197,8 +200,8 @@ func (d *daemon) leaveCluster(ctx context.Context, s failover.State) error {
 	return nil
 }
 
-// stopPostgresWithRetry repeats the stop order until the agent accepts it or ctx ends. The order can fail if the disk
-// is full or if another order has just superseded it.
+// stopPostgresWithRetry repeats the stop order (a command to the local agent) until the agent accepts the order or ctx ends. The
+// order can fail if the disk is full or another order has just superseded it. system is PostgreSQL's system identifier.
 func (d *daemon) stopPostgresWithRetry(ctx context.Context, system string) {
 	for ctx.Err() == nil {
 		err := d.stopPostgres(ctx, system)

@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/recommend/modelstore"
 )
 
-const modelPollInterval = time.Second // maximum delay before other nodes load a new version or rule
+const modelPollInterval = time.Second // maximum delay before other nodes load a new recommendation model version or exclusion rule
 
 func newModels(d *daemon) *modelstore.Server {
 	return modelstore.New(modelstore.Options{

@@ -14,8 +14,8 @@ import (
 // an unmounted disk, would lack the data and the promises that the other nodes rely on.
 var errUnverifiedDirectory = errors.New("this node's directory has not been verified yet")
 
-// openNodeDir reads the identity of the node's directory. The Ask callback defers the use of d.nodes, which is created
-// later.
+// openNodeDir reads the identity of the node's directory. Package folder verifies that identity by querying the other members
+// through the callback Ask. Ask is a closure because d.nodes is created later.
 func (d *daemon) openNodeDir() (err error) {
 	d.nodeDir, err = folder.Open(folder.Options{
 		Dir: d.Dir, Self: d.self, Members: d.Members, Join: d.Join, Replaced: d.Replaced,
@@ -47,6 +47,7 @@ func (d *daemon) knownDirID() string {
 // node's directory has been verified.
 func (d *daemon) requireVerifiedDir(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// Taken reports whether the directory has been verified.
 		if d.nodeDir.Taken() || (r.URL.Path != "/v1/node/report" && r.URL.Path != "/v1/node/orders") {
 			next.ServeHTTP(w, r)
 			return

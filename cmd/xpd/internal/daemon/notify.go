@@ -13,6 +13,8 @@ import (
 // newDispatcher returns the dispatcher of notifications. It runs on every node, outside the task runner, because
 // notifications matter most when there is no primary.
 func newDispatcher(d *daemon) *courier.Courier {
+	// Package courier dispatches notifications. keys sends them with the credentials in the file d.Keys. The option Sight
+	// observes the cluster, and Ask fetches another node's notification status.
 	keys := courier.Keys(d.Keys)
 	return courier.New(courier.Options{
 		Self: d.Node, Cluster: d.NotifyAs, Receivers: d.Notify, File: filepath.Join(d.Dir, "notify.json"),

@@ -28,14 +28,17 @@ func (d *daemon) newReportingAgent() reportingAgent { return reportingAgent{d.ag
 func (a reportingAgent) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	r, d := a.nodeAgent.Changed(ctx, after), a.daemon
 	r.LeaseLeft = d.lease.Left()
+	// Touch returns how long this node has had contact with a Raft leader, and the length of the outage before that contact.
 	r.LeaderFor, r.Leaderless = d.raft.Touch()
+	// Folder is the ID of the node's directory.
 	r.Folder, r.Requests = d.verifiedDirID(), d.requestStats.recent(time.Now())
-	// These flags announce the features of this release: any member name, tokens in the cluster state, trials of
-	// settings, and major upgrades.
+	// These flags announce the features of this release: arbitrary member names (AnyName), tokens in the cluster state (Roster),
+	// trials of PostgreSQL settings (Tries), and major upgrades.
 	r.AnyName, r.Roster, r.Tries, r.Upgrades = true, true, true, true
 	r.Backups = d.backups.status()
 	finding.AddToReport(&r, slices.Concat(d.dispatcher.Findings(), d.tasks.Findings()))
-	// Release e40197a4 ignores findings, and reads only these lists of failing notification receivers, sinks and feeds.
+	// The older release e40197a4 ignores findings (diagnosed problems), and reads only these lists of failing notification
+	// receivers (Untold), sinks and feeds.
 	r.Untold, r.Sinks, r.Feeds = d.dispatcher.Failing(), d.sinks.Troubles(), d.feeds.Troubles()
 	if d.pools.Exhausted() {
 		r.Pool = new(d.pools.Use())

@@ -23,7 +23,8 @@ import (
 
 const sinkPollInterval = 500 * time.Millisecond
 
-// newSinks returns the runner of the sinks. Raft must be open before its first step.
+// newSinks returns the runner of the sinks. Raft must be open before the runner starts. The callback Here returns the primary's
+// epoch and timeline, and whether this node is that primary. The callback Judge classifies an earlier epoch and timeline.
 func newSinks(d *daemon) *outbox.Runner {
 	return outbox.New(outbox.Options{
 		Store: outbox.Store{DB: d.database}, Tick: sinkPollInterval, Logger: d.Logger, Registry: d.Registry,
@@ -64,6 +65,7 @@ type sinkOpener struct {
 	nodeDirs        []string // the node's own directories, to which no sink may write
 }
 
+// loadCredentials returns a function that looks up one part of the credentials of s. That function returns "" for a missing part.
 func (o sinkOpener) loadCredentials(s pipeline.Sink) (pipeline.Keys, error) {
 	file, err := credentials.Read(o.credentialsFile)
 	return func(part string) string {

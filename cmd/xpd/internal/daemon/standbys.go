@@ -15,8 +15,8 @@ import (
 // than a second.
 const maxBacklog = 16 << 20
 
-// newStandbyLister returns a function that gets the standbys that can serve reads from the status report of a target's
-// primary. Delayed standbys are excluded.
+// newStandbyLister returns a function that lists the standbys that can serve reads. That function reads the status report of
+// the primary that the pool.Target names. Delayed standbys are excluded.
 func newStandbyLister(d *daemon) func(context.Context, pool.Target) []pgcluster.NodeID {
 	return func(ctx context.Context, t pool.Target) []pgcluster.NodeID {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)

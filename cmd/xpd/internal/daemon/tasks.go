@@ -24,9 +24,11 @@ func (d *daemon) newTaskRunner() *task.Runner {
 		autopause.NewTask(autopause.Options{
 			Experiments: store, Versions: store.Versions, Report: reporter.Report, Every: guardrailInterval, Logger: d.Logger,
 		}),
+		// This task sends alerts about experiments. Tell delivers a notification.
 		lookout.NewTask(lookout.Options{
 			Experiments: store.Experiments, Versions: store.Versions, Report: reporter.Report, Tell: d.dispatcher.Tell, Registry: d.Registry,
 		}),
+		// This task maintains the incremental aggregates of reports.
 		report.Keeper{DB: d.database, Experiments: store, Past: store, Every: aggregateInterval, Logger: d.Logger}.Task(),
 		modelstore.Trainer{Server: d.models, Here: d.isPrimary}.Task(),
 		d.sinks.Task(),

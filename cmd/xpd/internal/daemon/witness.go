@@ -22,7 +22,7 @@ type nodeAgent interface {
 	RunningSettings(ctx context.Context) ([]pgcluster.RunningSetting, error)
 }
 
-// stateFollower is the part of an agent that follows the Raft state directly, without orders.
+// stateFollower is the part of an agent that receives the Raft state directly, instead of commands from the Raft leader.
 type stateFollower interface {
 	clusterapi.UpgradeSource
 
@@ -58,13 +58,13 @@ func (w *witness) Run(ctx context.Context) error {
 	return nil
 }
 
-// Submit implements nodeAgent.
+// Submit implements nodeAgent. A witness refuses every order (a command from the Raft leader).
 func (w *witness) Submit(context.Context, pgcluster.Order) error { return errWitness }
 
-// Upgrading implements nodeAgent.
+// Upgrading implements nodeAgent. It receives the desired state of a major upgrade, which a witness ignores.
 func (w *witness) Upgrading(pgcluster.UpgradeGoal) {}
 
-// AnswerPeer implements nodeAgent.
+// AnswerPeer implements nodeAgent. It would stream data to another node during a major upgrade, but a witness has no data.
 func (w *witness) AnswerPeer(context.Context, string, io.Reader, io.Writer) error { return errWitness }
 
 // RunningSettings implements nodeAgent.
@@ -81,7 +81,7 @@ func (w *witness) Report() pgcluster.Report {
 	return r
 }
 
-// Changed implements nodeAgent.
+// Changed implements nodeAgent. It returns the status report once its sequence number exceeds after, or when ctx ends.
 func (w *witness) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	for {
 		w.mu.Lock()
