@@ -15,7 +15,7 @@ import (
 
 // accessPage is the page that lists tokens or console users, with a form to add another.
 type accessPage struct {
-	pgcluster.Holders
+	pgcluster.Holders // all tokens and console users
 
 	OfPeople bool // true for the page of console users, false for the page of tokens
 	Rows     []holderRow
@@ -32,7 +32,7 @@ type accessPage struct {
 
 // holderRow is a token or a console user, formatted for display.
 type holderRow struct {
-	pgcluster.Holder
+	pgcluster.Holder // the stored token or console user
 
 	May       string // the roles, separated by commas
 	You       bool   // the row is the viewer's own token or account

@@ -15,7 +15,7 @@ import (
 
 // breakdownPage shows one metric of a report, broken down by a property or by days since exposure.
 type breakdownPage struct {
-	pending
+	pending // why the results are not shown yet
 
 	Experiment client.Experiment
 	Asked      int      // the requested run, or 0 for the latest
@@ -23,10 +23,9 @@ type breakdownPage struct {
 	Days       int      // the number of days since exposure to group by, or 0
 	Properties []string // the properties that the page suggests
 	Units      string   // the plural of the unit type
-
-	Metrics  []metricTab
-	Metric   metricView // has the rows of all groups
-	Findings []label
+	Metrics    []metricTab
+	Metric     metricView // has the rows of all groups
+	Findings   []label
 }
 
 // metricTab links to the same breakdown for another metric.
@@ -66,7 +65,7 @@ func serveBreakdown(v *visit) error {
 		page.Problem = strings.ReplaceAll(page.Problem, "exposed units", "exposed "+page.Units) + " Your application sends properties with its events."
 	}
 	if r := found.report; r != nil && len(r.Metrics) > 0 {
-		content.NamesOf(e.Definition).Put(r)
+		content.NamesOf(e.Definition).Put(r) // replace keys with display names
 		if file := v.r.FormValue(downloadParam); isResultFile(file) {
 			return v.sendSheet(file, page.cells(*r, unit))
 		}
@@ -95,7 +94,7 @@ func keyOfMetric(m content.Metric) string {
 }
 
 // fill sets the tabs, the table and the findings for the metric with the key metricKey. If r has no such metric, fill uses
-// the first goal.
+// the first goal. The argument unit is the unit type.
 func (p *breakdownPage) fill(r content.Report, unit, metricKey string) {
 	selected := slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return keyOfMetric(m) == metricKey })
 	if selected < 0 {
@@ -154,7 +153,7 @@ func inCurrency(m content.Metric, currency string) content.Metric {
 	return converted
 }
 
-// cells returns the breakdowns of all metrics as one table, for a download.
+// cells returns the breakdowns of all metrics as one table, for a download. The argument unit is the unit type.
 func (p *breakdownPage) cells(r content.Report, unit string) [][]sheetCell {
 	var combined result
 	for _, m := range r.Metrics {
@@ -196,7 +195,7 @@ func commonScale(r content.Report, overall content.Metric, parts []breakdownPart
 
 // addFindings adds the findings on whether the effect differs significantly between the groups.
 func (p *breakdownPage) addFindings(r content.Report, overall content.Metric) {
-	if r.Standing() == content.Invalid {
+	if r.Standing() == content.Invalid { // a sample ratio mismatch invalidates all results
 		p.Findings = []label{{"bad", "⚠", r.Answer}}
 		return
 	}

@@ -34,7 +34,7 @@ type chart struct { //nolint:recvcheck // templates receive it by value
 	Broke float64 // x position of the day on which a sample ratio mismatch began, or 0
 
 	Unfinished []chartLine // dots for an incomplete period, where a line would look like a drop
-	Marks      []chartMark
+	Marks      []chartMark // the date ranges of the experiment's notes
 
 	days    []string // the date of each period
 	lastDay string   // the last day of the last period, if known

@@ -20,10 +20,11 @@ import (
 // maxEvents is the number of history events that the cluster page shows.
 const maxEvents = 20
 
+// clusterPage shows the cluster's health, its nodes and its recent history.
 type clusterPage struct {
 	client.Cluster
 
-	Verdict label
+	Verdict label // the cluster's overall health
 	Summary string
 	Rows    []nodeRow
 	Phases  string             // the phases of the running operation so far
@@ -189,20 +190,21 @@ func formatPhases(steps []failover.PhaseTime, end time.Time) string {
 	return strings.Join(out, ", ")
 }
 
+// switchoverPage is the form that moves the primary role to another node.
 type switchoverPage struct {
-	Plan    client.ClusterPlan
+	Plan    client.ClusterPlan // the result of a dry run
 	Nodes   []switchoverCandidate
-	To      pgcluster.NodeID
-	Reason  string
-	Problem string
-	Pause   string
+	To      pgcluster.NodeID // the node that the user selected as the new primary
+	Reason  string           // the reason that the user entered
+	Problem string           // why the switchover is not possible, or why it failed
+	Pause   string           // never set
 }
 
 // switchoverCandidate is a node that the switchover form offers as the new primary.
 type switchoverCandidate struct {
 	failover.PlannedNode
 
-	Text string
+	Text string // the node's state and replication lag, and the plan's remark about the node
 }
 
 func (c *console) switchoverForm(v *visit) error {

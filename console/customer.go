@@ -16,12 +16,13 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
+// customerPage looks up a customer, which is the console's word for a unit, and explains the customer's treatments.
 type customerPage struct {
 	formErrors
 
-	Type, ID   string
-	Attributes string // the attributes that the application would send, one per line
-	Types      []string
+	Type, ID   string           // the unit type and the ID to look up
+	Attributes string           // the attributes that the application would send, one per line
+	Types      []string         // the unit types to choose from
 	Found      *customerProfile // nil until the viewer has looked up an ID
 	Asked      string           // the key of the experiment to explain
 	Steps      []option         // the steps of that explanation
@@ -54,7 +55,7 @@ type order struct {
 	At        time.Time
 	Total     string
 	Discounts string
-	State     string
+	State     string // "refunded", "partly refunded", "cancelled", or empty for a normal order
 }
 
 // timelineDay holds the timeline entries of one day.
@@ -247,7 +248,7 @@ func describeProperties(e client.Event) string {
 }
 
 // summarizeOrders groups purchases into orders as reports do, newest first. A purchase without an order ID is its own
-// order.
+// order. The map received holds the arrival time of each event, by event ID.
 func summarizeOrders(events []client.Event, received map[string]time.Time) []order {
 	var orders []*orderEvents
 	for _, e := range events {

@@ -13,7 +13,7 @@ import (
 
 // currentTreatment is the decision that a customer currently gets from one experiment.
 type currentTreatment struct {
-	client.Account
+	client.Account // the decision, with its explanation
 
 	Drawn *client.Assignment // the stored assignment behind the decision; may be nil
 }
@@ -41,7 +41,7 @@ func (g currentTreatment) rank() int {
 }
 
 // currentTreatments returns the decisions that the application would get for a customer. It omits archived experiments
-// that never enrolled the customer. It returns false if the viewer lacks permission.
+// that never enrolled the customer. allowed is false if the viewer lacks permission.
 func currentTreatments(ctx context.Context, api *client.Client, h client.History, attributes map[string]any) (out []currentTreatment, allowed bool, err error) {
 	accounts, err := api.ExplainAll(ctx, h.Unit, attributes)
 	if p, ok := asProblem(err); ok && p.Status == http.StatusForbidden {

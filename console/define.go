@@ -18,8 +18,8 @@ func formFields() []string {
 	}
 }
 
-// definition converts the form to a definition, except for the slots. Times that are unchanged from base keep their
-// seconds.
+// definition converts the form to a definition, and returns the validation errors by field. base is the stored definition,
+// or zero for a new experiment. The slots are copied from base, and times that are unchanged from base keep their seconds.
 func (d *draft) definition(base experiment.Definition, zone *time.Location) (experiment.Definition, problems) {
 	errs := problems{}
 	names := keyAndName{d.Key, d.Name}.normalized()

@@ -61,9 +61,9 @@ func listDomains(v *visit) error {
 type domainPage struct {
 	targetForm
 
-	Is   domainRow // the stored domain
-	All  []domainRow
-	Told string // a description of the stored domain
+	Is   domainRow   // the stored domain
+	All  []domainRow // all domains
+	Told string      // a description of the stored domain
 
 	Key, Description, Parent, Share, Holdout, Values string // the form's input
 	Withhold                                         bool   // units in the holdout do not get shipped treatments

@@ -31,13 +31,13 @@ type draft struct {
 	MaxUnits                      string
 	Planned, Expected             string // sample sizes, in units
 	FollowUp                      string // in hours
-	Rate, Lift                    string // percentages from which Planned is proposed
+	Rate, Lift                    string // the baseline conversion rate and the lift to detect, in percent; used to propose Planned
 	FixedHorizon                  bool
 	More                          string // YAML for the fields that have no input
 
-	Version    int64 // the version being edited, or 0 for a new experiment
-	Reason     string
-	AcceptBias bool
+	Version    int64  // the version being edited, or 0 for a new experiment
+	Reason     string // the reason for the change, which the version history shows
+	AcceptBias bool   // save the change even if it biases the results
 }
 
 // treatmentDraft holds the raw form input for a treatment. Values has one parameter per line.

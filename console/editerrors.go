@@ -9,7 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/client/manifest"
 )
 
-// addRefusal shows the API's refusal in the form.
+// addRefusal shows in the form why the API rejected a change. A change that would bias the results goes to p.Bias, so that the
+// user can confirm it.
 func (p *formPage) addRefusal(problem *client.Problem) {
 	switch {
 	case problem.Type == client.ProblemBias:
@@ -21,7 +22,8 @@ func (p *formPage) addRefusal(problem *client.Problem) {
 	}
 }
 
-// addFieldError shows a message at the input where the user can fix the field.
+// addFieldError shows a message at the input where the user can fix the field. For a field that is set in the YAML text box
+// (p.More, the input "more"), the message includes the line number.
 func (p *formPage) addFieldError(field, message string) {
 	if line := manifest.LineOf(p.More, field); line > 0 && p.Problems["more"] == "" {
 		p.Problems["more"] = formatLineError(line, field, message)

@@ -14,7 +14,7 @@ import (
 
 // formErrors holds the validation errors of a form.
 type formErrors struct {
-	Problems problems
+	Problems problems // error messages by input name
 	General  []string // errors that belong to no field
 }
 
@@ -63,8 +63,8 @@ func (m *formErrors) HasProblems(fields ...string) bool {
 	})
 }
 
-// addError attaches a message to the input in names that matches field, or else its nearest parent. Without a match,
-// the message becomes a general error. An input keeps its first error.
+// addError attaches a message to the input in names that matches the API field path, such as treatments[0].weight, or else
+// to the input of the path's nearest parent. Without a match, the message becomes a general error. An input keeps its first error.
 func (m *formErrors) addError(names []string, field, message string) {
 	for path := field; path != ""; {
 		i := slices.IndexFunc(names, func(name string) bool { return name == path || strings.HasPrefix(name, path+".") })

@@ -15,12 +15,13 @@ import (
 
 // metricDraft holds the raw form input for a metric. Several forms use it.
 type metricDraft struct {
+	// These fields hold the text for the fields of experiment.Metric. Margin is in percent, and Role is a key of metricRoles.
 	Key, Name, Kind, Event, Role, Margin                                     string
-	LowerIsBetter, SkipUnsigned                                              bool
+	LowerIsBetter, SkipUnsigned                                              bool // SkipUnsigned excludes unsigned browser events
 	Steps, Per, FromHours, ToHours, Quantile, BaselineDays, Cap, CapQuantile string
 	Where                                                                    string // the filter on event properties, one condition per line
 
-	Shared  bool
+	Shared  bool  // the metric refers to a shared metric, which is defined once for all experiments
 	Version int64 // the version of the shared metric
 	Newest  int64 // the version to upgrade to, or 0
 }
@@ -106,7 +107,7 @@ func (m metricDraft) More() bool {
 }
 
 // toMetric converts the input to a metric. For a shared metric it sets only the role and the version, because the API
-// fills in the rest.
+// fills in the rest. Validation errors go to errs, under input names that start with the prefix field.
 func (m metricDraft) toMetric(errs problems, field string) experiment.Metric {
 	role, harm, _ := strings.Cut(m.Role, ":")
 	out := experiment.Metric{
@@ -244,8 +245,8 @@ func (p *formPage) Unused() []experiment.SharedMetric {
 	})
 }
 
-// handleSharedMetricButton handles a button that adds a shared metric or makes it private. It returns false for any
-// other button.
+// handleSharedMetricButton handles a button that adds the shared metric with the key chosen, or that turns a shared metric
+// into the experiment's own metric. It returns false for any other button.
 func (p *formPage) handleSharedMetricButton(button, chosen string) bool {
 	verb, index, _ := strings.Cut(button, " ")
 	i, _ := strconv.Atoi(index) // 0 for a button without an index

@@ -16,18 +16,20 @@ import (
 
 // preview describes the effect that saving a form would have.
 type preview struct {
-	Text     string
-	Keys     string // the keys that the application uses
+	Text     string // a summary of the effect
+	Keys     string // a sentence that names the experiment and treatment keys that the application uses
 	Changes  []change
 	Units    *int64 // the number of enrolled units, or nil if there are none
 	Warnings []string
-	Biased   bool
-	Values   []treatmentValues
-	Launch   *launchSummary
+	Biased   bool              // at least one change would bias the results
+	Values   []treatmentValues // the parameters of each treatment
+	Launch   *launchSummary    // the metrics and the analysis method, to check before the start
 }
 
+// treatmentValues is a treatment's display name with its formatted parameters.
 type treatmentValues struct{ Treatment, Values string }
 
+// newPreview describes the effect of saving def. The experiment e is the API's response to the dry run.
 func newPreview(ctx context.Context, v *visit, p *formPage, def experiment.Definition, e client.Experiment) *preview {
 	stored := e.Definition // has the shared metrics filled in
 	if p.Was == nil {

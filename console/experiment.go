@@ -15,14 +15,15 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
+// experimentPage shows one experiment: its setup, its results and its version history.
 type experimentPage struct { //nolint:recvcheck // templates receive it by value
 	client.Experiment
-	pending
+	pending // why the results are not shown yet
 
-	Unit         string // the unit type, such as "user"
-	Units        string // the plural of Unit
-	Share        string // the share of all units that the experiment enrolls
-	Traffic      traffic
+	Unit         string         // the unit type, such as "user"
+	Units        string         // the plural of Unit
+	Share        string         // the share of all units that the experiment enrolls
+	Traffic      traffic        // converts the layer's slots to shares of all units
 	Launch       *launchSummary // set for a draft, and while an approval is pending
 	Beside       []string       // the keys of the other experiments that own slots in the layer
 	Arms         []treatmentRow // the treatments
@@ -30,7 +31,7 @@ type experimentPage struct { //nolint:recvcheck // templates receive it by value
 	Steps        []stepLink     // the available state transitions
 	Result       *result
 	Properties   []string // the properties that are available for a breakdown
-	VersionsLate bool     // the script loads Versions later
+	VersionsLate bool     // Versions is slow to load, so the browser script fetches it after the page is shown
 	Notes        notesPart
 	Past         bool // the run has a daily history to show
 	Soon         bool // the daily history loads about as fast as the report, so the script embeds it
@@ -73,8 +74,8 @@ type version struct {
 // change is a difference between two versions.
 type change struct {
 	Field, From, To string
-	Effect          label
-	Why             string
+	Effect          label  // which units the change affects
+	Why             string // the explanation of Effect
 }
 
 func (c *console) experiment(v *visit) error {

@@ -17,9 +17,10 @@ import (
 // listPageSize is the number of rows on one page of the experiment list.
 const listPageSize = 50
 
+// experimentList is the page that lists and searches experiments.
 type experimentList struct {
-	Unseen int // the number of rows after the first page, which are not rendered
-	Query  string
+	Unseen int    // the number of rows after the first page, which are not rendered
+	Query  string // the search text
 	State  string // the state filter; empty means all except archived
 	Tabs   []tab
 	Rows   []experimentRow
@@ -146,9 +147,9 @@ func unitType(layers []client.Layer, key string) string {
 type summaryPart struct {
 	Report  *content.Report
 	Gist    *content.Gist // the one-line summary of Report
-	Problem string
-	Units   int64
-	Today   int64 // the number of units that were active today
+	Problem string        // why there is no report
+	Units   int64         // the number of exposed units
+	Today   int64         // the number of units that were active today
 }
 
 // serveSummary serves one experiment's summary as a fragment, so that the list need not wait for reports.
@@ -166,7 +167,7 @@ func (c *console) serveSummary(v *visit) error {
 		part.Problem = "The results are being computed."
 	}
 	if r := found.report; r != nil {
-		content.NamesOf(e.Definition).Put(r)
+		content.NamesOf(e.Definition).Put(r) // replace keys with display names
 		part.Gist = new(r.Gist())
 		if part.Units = r.Exposed(); !found.preview.Large && e.State.Live() { // today's count reads raw events, which is slow for a large run
 			part.Today = v.activeToday(e.Key)

@@ -7,8 +7,9 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// currentSummaries returns up-to-date report summaries of the given experiments, for a download. A browser loads the
-// list's results by script, but a file has to wait for them. A summary that takes too long keeps its saved value.
+// currentSummaries returns up-to-date one-line report summaries (content.Gist) by experiment key, for a download of the
+// experiment list. A browser loads the summaries by script after the page is shown, but a download has to wait for them.
+// If the time runs out, the remaining experiments get their previously saved summaries.
 func (v *visit) currentSummaries(experiments []client.Experiment) (map[string]*content.Gist, error) {
 	wanted := map[string]bool{}
 	for _, e := range experiments {

@@ -14,7 +14,7 @@ import (
 type factorRow struct {
 	resultRow
 
-	Factor, Levels string
+	Factor, Levels string // the names of the factors, and the levels that are compared
 }
 
 // addFactors adds the factor effects of m. The first level of each factor in defined is the reference level.
@@ -29,7 +29,7 @@ func (v *metricView) addFactors(r content.Report, m content.Metric, defined []ex
 			}
 			row := factorRow{Factor: strings.Join(f.Factors, " with "), Levels: strings.Join(levels, " with ")}
 			row.setEffect(c.Difference, c.P, scale)
-			row.setVerdict(r.Find(m, content.Comparison{Difference: c.Difference, P: c.P, Decisive: c.P}))
+			row.setVerdict(r.Find(m, content.Comparison{Difference: c.Difference, P: c.P, Decisive: c.P})) // Find returns the verdict
 			i := slices.IndexFunc(defined, func(d experiment.Factor) bool { return d.Name == f.Factors[0] })
 			switch {
 			case len(f.Factors) > 1:

@@ -16,6 +16,7 @@ func feedNavEntries() []navEntry {
 	return []navEntry{{Path: "feeds", Name: "Feeds", Roles: []access.Role{access.RoleDBA, access.RoleExperimenter}, Order: 65}}
 }
 
+// feedRow is a feed (a scheduled import) with the label for its state.
 type feedRow struct {
 	client.Feed
 

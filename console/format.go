@@ -165,7 +165,7 @@ func withNoBreakSpaces(text string) string {
 // label is a status text with a CSS class and a symbol, so that it can be recognized without color.
 type label struct{ Class, Sign, Text string }
 
-// stateOf returns the label for an experiment's state and kill switch.
+// stateOf returns the label for an experiment's state. The argument off is true if the kill switch is active.
 func stateOf(s experiment.State, off bool) label {
 	switch {
 	case off && s.Live():

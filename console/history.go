@@ -14,7 +14,7 @@ import (
 
 // historyPage shows how an experiment's results developed over time.
 type historyPage struct {
-	pending
+	pending // why the results are not shown yet
 	content.History
 
 	Key    string
@@ -94,6 +94,7 @@ func mainMetric(metrics []experiment.Metric) string {
 	return ""
 }
 
+// fill builds the table of days, the charts and the notes from h. The argument units is the plural of the unit type.
 func (p *historyPage) fill(h content.History, units string) {
 	p.History, p.Split = h, h.SplitText()
 	if len(p.Names) == 0 {
@@ -147,7 +148,7 @@ func (p *historyPage) addNewUnits(units string) {
 				p.Head = append(p.Head, historyCell{Text: "New units: " + name, Header: "New in " + name})
 			}
 		}
-		if mismatchDay < 0 && p.SplitBroke != "" && day.Date >= p.SplitBroke {
+		if mismatchDay < 0 && p.SplitBroke != "" && day.Date >= p.SplitBroke { // SplitBroke is the first day with a mismatch
 			mismatchDay = i
 		}
 	}

@@ -14,14 +14,14 @@ import (
 
 // holdoutPage shows the combined effect of all experiments in a domain.
 type holdoutPage struct {
-	pending
+	pending // why the results are not shown yet
 	content.HoldoutQuery
 
 	Keys   []string // the keys of the experiments whose metrics can be used
 	Result *result
 }
 
-// Ask returns the template data for one form input.
+// Ask returns the template data for one form input. The argument kind is the input's HTML type, such as "date".
 func (p holdoutPage) Ask(name, label, value, kind string) field {
 	f := field{Name: name, Label: label, Value: value, Type: kind}
 	if p.Field == name {

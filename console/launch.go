@@ -17,7 +17,7 @@ import (
 // launchSummary is what an author or an approver should check before an experiment goes live.
 type launchSummary struct {
 	Metrics  []metricSummary
-	Method   string
+	Method   string // describes the statistical test
 	Warnings []string
 }
 
@@ -39,6 +39,8 @@ func (v *visit) launchSummary(ctx context.Context, d experiment.Definition) *lau
 	return s
 }
 
+// summarizeMetric describes m. The argument ramped is true if the experiment has a ramp, in which case a harmed guardrail
+// pauses the experiment by default.
 func summarizeMetric(m experiment.Metric, ramped bool) metricSummary {
 	better, worse := "An increase", "A decrease"
 	if m.LowerIsBetter {
@@ -153,7 +155,7 @@ func (t traffic) At(d experiment.Definition, at time.Time) string {
 	return t.Of(slots)
 }
 
-// Limit explains why the shares are smaller than the shares of the layer. It is empty if they are not.
+// Limit explains that a domain or a holdout keeps some units out of the layer. It returns "" if the layer covers all units.
 func (t traffic) Limit() string {
 	switch {
 	case t.enrollable == 1:

@@ -43,10 +43,10 @@ func (u dependents) Others() int { return max(0, len(u)-maxDependents) }
 type targetForm struct {
 	formErrors
 
-	New     bool
-	Version int64
-	Reason  string
-	Preview *preview
+	New     bool       // the form creates an object instead of editing one
+	Version int64      // the version being edited
+	Reason  string     // the reason for the change, which the history shows
+	Preview *preview   // the effect of saving, after a dry run
 	Users   dependents // the experiments that use the object
 	History []targetVersion
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
+// libraryRoutes returns the routes of the console's Library section (shared metrics, domains, segments, excluded users and
+// uploads), and the routes for testers.
 func libraryRoutes(*console) map[string]handler {
 	files := newUploadStore()
 	return map[string]handler{
@@ -66,9 +68,9 @@ func (f frame) Library() []link {
 
 // definitionNotices holds the notices that an experiment's page shows about its schedule and its shared metrics.
 type definitionNotices struct {
-	Newer   []newerMetric
-	Ended   bool // the end time has passed, but the experiment is not stopped
-	Waiting bool // the experiment is started, but its start time is in the future
+	Newer   []newerMetric // the shared metrics that have changed since the experiment copied them
+	Ended   bool          // the end time has passed, but the experiment is not stopped
+	Waiting bool          // the experiment is started, but its start time is in the future
 }
 
 // newerMetric is a shared metric that has changed. Here describes the experiment's definition, and Now the newest one.

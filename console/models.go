@@ -23,6 +23,7 @@ func modelNavEntries() []navEntry {
 	return []navEntry{{Path: "models", Name: "Models", Roles: readerRoles(), Order: 60}}
 }
 
+// modelRow is a recommendation model with the label for its state and its trained versions.
 type modelRow struct {
 	client.Model
 
@@ -107,7 +108,8 @@ func addModel(v *visit) error {
 	return afterModelChange(v, name, err, showModels)
 }
 
-// afterModelChange responds to a form whose API call returned err. It calls show to display a validation error.
+// afterModelChange responds to a form whose API call for the model name returned err. For a validation error, it calls show
+// with the HTTP status and the message.
 func afterModelChange(v *visit, name string, err error, show func(*visit, int, string) error) error {
 	if p, isProblem := asProblem(err); isProblem && p.Status == http.StatusUnprocessableEntity {
 		return show(v, p.Status, "Nothing was changed: the "+p.Field+" "+p.Detail)

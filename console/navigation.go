@@ -12,7 +12,7 @@ type navEntry struct {
 	Path, Name string
 	Roles      []access.Role // the entry is shown to viewers who have any of these roles
 	Also       []string      // other first path segments for which the entry is highlighted
-	Order      int
+	Order      int           // the position in the navigation; lower numbers come first
 }
 
 func navEntries() []navEntry {

@@ -28,13 +28,13 @@ func (n note) Days() string {
 
 // notesPart holds an experiment's notes and the form to add a note.
 type notesPart struct {
-	All      []note
-	More     int // the number of notes that are not shown
-	Draft    content.Note
+	All      []note       // the notes that are shown, newest first
+	More     int          // the number of notes that are not shown
+	Draft    content.Note // the form's input
 	Problems problems
 }
 
-// Field returns the template data for one form input.
+// Field returns the template data for one form input. The argument kind is the input's HTML type, such as "date".
 func (p notesPart) Field(name, label, value, kind string) field {
 	return field{Name: name, Label: label, Value: value, Type: kind, Problem: p.Problems[name]}
 }
@@ -138,7 +138,8 @@ func (c *chart) markNotes(notes []note, periodsEnd bool) {
 	}
 }
 
-// markCharts marks the notes in all charts, and returns the dated notes in date order.
+// markCharts marks the notes in all charts, and returns the dated notes in date order. periodsEnd is true if the charts
+// identify each period by its last day, and false if by its first day.
 func markCharts(charts []chart, notes []note, periodsEnd bool) []note {
 	for i := range charts {
 		charts[i].markNotes(notes, periodsEnd)

@@ -243,16 +243,16 @@ func newOverlap(shared label, keys []string, consequence string) overlap {
 	return overlap{shared, keys[:min(maxKeys, len(keys))], max(0, len(keys)-maxKeys), consequence}
 }
 
-// lessonsPage summarizes the experiments that stopped within the last year.
+// lessonsPage summarizes the outcomes of the experiments that stopped within the last year.
 type lessonsPage struct {
 	summaryList
 
 	Counts   []lessonCount
 	Known    int // the number of experiments that have a summary
 	Answered int // the number of experiments with a significant result
-	Won      int
+	Won      int // the number of experiments in which a treatment beat the control
 	Harmful  int // the number of winners that harmed a guardrail
-	Shipped  int
+	Shipped  int // the number of experiments that shipped a treatment
 	Holdouts []holdoutLink
 }
 
@@ -264,7 +264,8 @@ type lessonCount struct {
 	Bar     float64 // the width of the share's bar
 }
 
-// holdoutLink links to a domain's holdout report for the last year.
+// holdoutLink links to the holdout report of the domain Key. Share is the size of the holdout. From is the report's first day,
+// a year ago, or empty if the domain has changed since then.
 type holdoutLink struct{ Key, Share, From string }
 
 func serveLessons(v *visit) (err error) {

@@ -60,8 +60,8 @@ func (v *visit) fragment(name string, data any) error {
 	return v.render(http.StatusOK, name, "main", "", data)
 }
 
-// render executes the template part of the page name. If the request is for a download, render sends one of the page's
-// tables instead of the page.
+// render executes the template named by part, from the templates of the page named by name. If the request is for a
+// download, render sends one of the page's tables instead of the page.
 func (v *visit) render(status int, name, part, title string, data any) error {
 	f := frame{
 		Title: title, Places: v.navigation(), Done: doneText(v.r.URL.Query().Get("done")), Form: v.csrfToken,
@@ -111,9 +111,9 @@ func zoneOf(r *http.Request) *time.Location {
 type staticAssets map[string]staticFile
 
 type staticFile struct {
-	media   string
+	media   string // the MIME type
 	content []byte
-	version string
+	version string // a hash of the content
 }
 
 func newStaticAssets() staticAssets {

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	partParam = "part" // set by the script to request only the slow part of a page
+	partParam = "part" // set by the console's browser script to request only the slow part of a page
 	waitParam = "wait" // requests the whole page, however long it takes
 )
 

@@ -20,10 +20,10 @@ type bar struct{ Width, Mark float64 }
 
 // axis is the horizontal axis for the confidence intervals of a metric.
 type axis struct {
-	Zero  float64
+	Zero  float64 // the x position of the value 0
 	Ticks []tick
 
-	low, high float64
+	low, high float64 // the values at the ends of the axis
 }
 
 // tick is a labeled position on an axis.
@@ -34,9 +34,9 @@ type tick struct {
 
 // interval is a confidence interval in plot coordinates.
 type interval struct {
-	Class             string
-	Low, High, Mark   float64
-	OpenLow, OpenHigh bool // the interval extends beyond the plot
+	Class             string  // the CSS class
+	Low, High, Mark   float64 // the x positions of the bounds and of the point estimate
+	OpenLow, OpenHigh bool    // the interval extends beyond the plot
 }
 
 // intervalPlot is a confidence interval with its axis.
@@ -83,6 +83,7 @@ func niceStep(v float64) float64 {
 	return 10 * power
 }
 
+// x returns the position of the value v in pixels.
 func (a axis) x(v float64) float64 {
 	return roundPixel(plotEdge + (plotWidth-2*plotEdge)*(v-a.low)/(a.high-a.low))
 }

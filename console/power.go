@@ -16,7 +16,7 @@ import (
 
 // powerPage is the power analysis page. It shows how long an experiment must run, or which lift it can detect.
 type powerPage struct {
-	pending
+	pending // why the result is not shown yet
 
 	Keys  []string // the keys of the experiments that have a run
 	Power *content.Power

@@ -16,6 +16,7 @@ import (
 // peerTimeout limits the wait for another node's view, so that a hung node does not block the page.
 const peerTimeout = time.Second
 
+// reachPage shows which node can reach which. It compares the nodes' views: each node's own report of its connections.
 type reachPage struct {
 	Nodes []pgcluster.NodeID
 	Rows  []reachRow
@@ -25,7 +26,7 @@ type reachPage struct {
 // reachRow shows which other nodes a node can reach.
 type reachRow struct {
 	Node  pgcluster.NodeID
-	Cells []label
+	Cells []label // one cell for each of reachPage.Nodes
 }
 
 // serveReachability shows which node can reach which, as pgctl doctor does. It asks every node, because each node knows

@@ -13,10 +13,10 @@ const aggregationTriggerTime = 5 * time.Second
 
 // fetchedReport is a report, or the reason why it is not available yet.
 type fetchedReport struct {
-	pending
+	pending // why report is nil
 
 	report  *content.Report
-	preview content.Preview
+	preview content.Preview // the API's estimate of the report's cost, fetched before the report
 }
 
 // fetchReport returns a report if it is ready within the page's time budget. It does not start a report that is

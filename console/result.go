@@ -24,7 +24,7 @@ type result struct {
 
 	analyses []analysisRow // the interim analyses of a group sequential test
 
-	names content.Names
+	names content.Names // the display names of treatments and metrics
 }
 
 // unitsRow compares a treatment's actual share of units with its expected share.
@@ -46,9 +46,9 @@ type metricView struct {
 	Axis       axis
 	Rows       []resultRow
 	Notes      []string
-	Steps      []stepRow
-	Factors    []factorRow
-	FactorAxis axis
+	Steps      []stepRow   // the steps of a funnel
+	Factors    []factorRow // the effects in a factorial experiment
+	FactorAxis axis        // the axis for the confidence intervals of Factors
 }
 
 // resultRow is one treatment's result for a metric.
@@ -76,7 +76,8 @@ func (row *resultRow) setEffect(e figure.Effect, p figure.Number, scale content.
 	row.File.setEffect(e, p, scale)
 }
 
-// setVerdict sets the row's verdict. Pages show the finding's label, and downloads keep its released value.
+// setVerdict sets the row's verdict. Pages show its display label. Downloads contain the raw value of f, which must stay
+// the same between releases.
 func (row *resultRow) setVerdict(f content.Finding) {
 	row.Verdict, row.File.Verdict = labelOf(f), string(f)
 }
@@ -90,12 +91,12 @@ type stepRow struct {
 // stepUnits is the number of a treatment's units that reached a funnel step.
 type stepUnits struct {
 	Treatment string
-	Text      string
-	Next      string // the conversion rate from the previous step
-	Bar       float64
+	Text      string  // the number of units and their share, formatted
+	Next      string  // the conversion rate from the previous step
+	Bar       float64 // the width of the share's bar in pixels
 
 	Count            int64
-	Share, NextShare string // for downloads
+	Share, NextShare string // for downloads: the share of all units, and the conversion rate from the previous step
 }
 
 // stepWidth is the width in pixels of a bar that represents 100 %.
@@ -104,16 +105,16 @@ const stepWidth = 160.0
 // newNamedResult formats a report, using the display names from d. The argument unit is the unit type.
 func newNamedResult(r content.Report, d experiment.Definition, unit string) *result {
 	names := content.NamesOf(d)
-	names.Put(&r)
+	names.Put(&r) // replace keys with display names
 	out := &result{Report: r, Answer: label{"open", "…", withNoBreakSpaces(r.Answer)}, Outlook: r.OutlookText(words.Plural(unit)), names: names}
-	switch r.Standing() {
+	switch r.Standing() { // how reliable the conclusion is
 	case content.Invalid:
 		out.Answer.Class, out.Answer.Sign = "bad", "⚠"
 	case content.Doubtful:
 		out.Answer.Sign = "⚠"
 	case content.Sure:
 		out.Answer.Class, out.Answer.Sign = "good", "✓"
-	case content.Open:
+	case content.Open: // no verdict
 	}
 	out.countUnits(unit)
 	out.analyses = analysisRows(r.AnalysisSummaries(), content.Names{}) // the report already has the display names
@@ -126,7 +127,7 @@ func newNamedResult(r content.Report, d experiment.Definition, unit string) *res
 			out.Metrics = append(out.Metrics, newMetricView(r, in, d.Factors, unit))
 		}
 	}
-	for _, line := range append(r.Checks.Quiet(), r.UnitsLeftOut()...) {
+	for _, line := range append(r.Checks.Quiet(), r.UnitsLeftOut()...) { // the checks that passed, and the excluded units
 		out.Notes = append(out.Notes, sentence(line))
 	}
 	return out
@@ -246,7 +247,7 @@ func labelOf(f content.Finding) label {
 		out.Class, out.Sign = "better", "▲"
 	case content.Worse:
 		out.Class, out.Sign = "worse", "▼"
-	case content.Holds:
+	case content.Holds: // a guardrail is within its margin
 		out.Class, out.Sign = "holds", "✓"
 	case content.Unclear, content.Unlikely, content.NoVerdict:
 		out.Class, out.Sign = "same", "="

@@ -11,6 +11,7 @@ import (
 // exportValues holds a row's values for a download: one number per column, with currencies and other units in separate
 // columns.
 type exportValues struct {
+	// Units and Converted are numbers of units. Weighted is "yes" if Value is a weighted value, and otherwise empty.
 	Value, Currency, Units, Converted, Weighted string
 	Change, Low, High, ChangeIn                 string // the lift or difference, its confidence interval, and its unit of measurement
 	Baseline                                    string // the control's value in the periods in which the treatment enrolled units
@@ -58,7 +59,7 @@ func withoutUnit(text string) string {
 	return number
 }
 
-// StepColumns names the columns that a treatment has in the file of a funnel's steps.
+// StepColumns returns the names of a treatment's three columns in the download of a funnel's steps, separated by "|".
 func (row *resultRow) StepColumns() string {
 	name := strings.ReplaceAll(row.Treatment, "|", "/")
 	return name + "|" + name + ", share|" + name + ", share of the step before"
@@ -67,7 +68,7 @@ func (row *resultRow) StepColumns() string {
 func isResultFile(name string) bool { return name == "result.csv" || name == "result.xlsx" }
 
 // cells returns all metrics as one table for a download. If parts is not empty, it is the heading of an extra first
-// column with the breakdown's groups. The column names are a released format, and differ from the page's headings.
+// column with the breakdown's groups. The column names must not change between releases, so they differ from the page's headings.
 func (out *result) cells(parts string) [][]sheetCell {
 	const columns = "Metric,Measures,Treatment,Control,Value,Currency,Units,Converted,Weighted,Verdict," +
 		"Against the control,Interval from,Interval to,Change in,p,Likely better,Control in the same periods"

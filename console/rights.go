@@ -81,9 +81,9 @@ func checkFormAccess(v *visit) error {
 
 // rightsPart holds the permissions and approvals that an experiment's page shows.
 type rightsPart struct {
-	MayChange bool
+	MayChange bool // the viewer may edit the experiment
 
-	Review     experiment.Review
+	Review     experiment.Review      // the approval status; Review.Waits means that an approval is still needed
 	Changes    []change               // the changes that are not approved yet
 	Agreed     []experiment.Agreement // the approvals of the current version
 	Mine       bool                   // the viewer has approved the current version

@@ -65,8 +65,8 @@ type segmentPage struct {
 	targetForm
 
 	Is                     segmentRow // the stored segment
-	Key, Description, Rule string
-	Type, IDs              string
+	Key, Description, Rule string     // the input of the form for the rule
+	Type, IDs              string     // the input of the form for the list: the unit type, and one ID per line
 }
 
 func editSegment(v *visit) error {
@@ -105,8 +105,8 @@ func editSegment(v *visit) error {
 	return v.show(p.status(), "segment", title, p)
 }
 
-// save saves the form and returns a key for doneText. After a validation error or a dry run, it returns "" and leaves
-// the problems or the preview in p.
+// save saves the form and returns the key of the confirmation message. After a validation error or a dry run, it returns ""
+// and leaves the problems or the preview in p. The function taken reports whether a segment key already exists.
 func (p *segmentPage) save(v *visit, taken func(string) bool) (done string, err error) {
 	p.Description, p.Rule = v.posted("description"), v.posted("rule")
 	if p.New {
@@ -135,7 +135,7 @@ func (p *segmentPage) save(v *visit, taken func(string) bool) (done string, err 
 }
 
 // replaceList replaces the segment's list with the typed IDs and the IDs in the uploaded file, or clears the list if
-// empty is true. It returns a key for doneText, or "" after a validation error.
+// empty is true. It returns the key of the confirmation message, or "" after a validation error.
 func (p *segmentPage) replaceList(v *visit, empty bool) (done string, err error) {
 	p.Type, p.IDs = v.posted("type"), v.posted("ids")
 	text := p.IDs

@@ -12,8 +12,9 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
+// seriesPage shows sessions, orders and other quantities over time, as charts and as a table.
 type seriesPage struct { //nolint:recvcheck // templates receive it by value
-	pending
+	pending // why the series is not shown yet
 	content.SeriesQuery
 
 	Keys     []string // the keys of the experiments that have a run
@@ -28,7 +29,7 @@ type seriesPage struct { //nolint:recvcheck // templates receive it by value
 // File returns the URL of the full series as CSV, including the currencies that the page omits.
 func (p seriesPage) File() string { return Root + "figures/series.csv?" + p.Query().Encode() }
 
-// Ask returns the template data for one form input.
+// Ask returns the template data for one form input. The argument kind is the input's HTML type, such as "date".
 func (p seriesPage) Ask(name, label, value, kind string) field {
 	return field{Name: name, Label: label, Value: value, Type: kind, Problem: p.Problems[name]}
 }
@@ -116,8 +117,8 @@ func (c *console) serveSeriesCSV(v *visit) error {
 func seriesCharts(s content.Series) []chart {
 	type figure struct {
 		name string
-		show func(float64) string
-		of   func(content.SeriesPoint) float64
+		show func(float64) string              // formats a value
+		of   func(content.SeriesPoint) float64 // reads the quantity from a point
 	}
 	formatCount := func(v float64) string { return significant(v, 4) }
 	quantities := []figure{

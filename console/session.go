@@ -19,7 +19,7 @@ import (
 const (
 	sessionCookie = "xpd_session"
 	tokenCookie   = "xpd_token" // set by older versions, with the raw token; now only deleted
-	formCookie    = "xpd_form"
+	formCookie    = "xpd_form"  // holds the CSRF token
 	zoneCookie    = "xpd_zone"
 )
 
@@ -68,7 +68,7 @@ func (c *console) checkCSRF(r *http.Request) error {
 }
 
 type signInPage struct {
-	Next    string
+	Next    string // the path to open after the sign-in
 	Problem string
 }
 

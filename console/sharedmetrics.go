@@ -65,10 +65,10 @@ func listSharedMetrics(v *visit) error {
 type sharedPage struct {
 	targetForm
 
-	Is          sharedRow // the stored metric
-	Draft       metricDraft
+	Is          sharedRow   // the stored metric
+	Draft       metricDraft // the form's input
 	Description string
-	Default     bool
+	Default     bool // every new experiment gets this metric
 }
 
 // Form returns the fields of the metric.
@@ -114,8 +114,8 @@ func editSharedMetric(v *visit) error {
 	return v.show(p.status(), "metric-form", title, p)
 }
 
-// save saves the form and returns a key for doneText. After a validation error or a dry run, it returns "" and leaves
-// the problems or the preview in p.
+// save saves the form and returns the key of the confirmation message. After a validation error or a dry run, it returns ""
+// and leaves the problems or the preview in p. The function taken reports whether a metric key already exists.
 func (p *sharedPage) save(ctx context.Context, v *visit, taken func(string) bool) (done string, err error) {
 	p.Draft, p.Description, p.Default = readMetricDraft(v.r.PostForm, ""), v.posted("description"), v.r.PostForm.Has("default")
 	d := p.Draft

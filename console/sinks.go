@@ -9,6 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
+// sinksPage lists the sinks, to which xpd continuously exports its data.
 type sinksPage struct {
 	Place   *pipeline.Place // the offset of the latest change in the export stream, or nil
 	Sinks   []sinkRow

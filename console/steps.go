@@ -16,9 +16,9 @@ import (
 
 // stepLink links to the confirmation page of a state transition.
 type stepLink struct {
-	Step  client.Step
-	Name  string
-	Class string
+	Step  client.Step // the transition
+	Name  string      // the button text
+	Class string      // the CSS class
 }
 
 // stepTexts holds the texts that describe a state transition.
@@ -213,7 +213,7 @@ func (p *stepPage) addRecommendation(ctx context.Context, v *visit) {
 	defer cancel()
 	r, err := v.api.Report(ctx, p.Key)
 	if err == nil { // without a report, no conclusion is shown
-		content.NamesOf(p.Definition).Put(&r)
+		content.NamesOf(p.Definition).Put(&r) // replace keys with display names
 		p.Answer = r.Answer
 	}
 	switch current := p.Experiment.Outcome; {
@@ -260,7 +260,8 @@ func versionOf(r *http.Request) int64 {
 	return n
 }
 
-// outcomeOf converts the choices of the stop form to an outcome.
+// outcomeOf converts the choices of the stop form to an outcome. text is "keep" (units keep their treatments), "revert" (no
+// unit gets a treatment) or "ship:TREATMENT". audience is "tested" or "everyone", and applies only to shipping.
 func outcomeOf(text, audience string) experiment.Outcome {
 	key, ship := strings.CutPrefix(text, "ship:")
 	if !ship {

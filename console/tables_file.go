@@ -64,7 +64,7 @@ func (t table) cells() [][]sheetCell {
 	return out
 }
 
-// cellsAt returns the exported cells for one HTML cell in the given column.
+// cellsAt returns the exported cells for one HTML cell in the given column. If numeric is true, <td> cells count as numbers.
 func (t table) cellsAt(column int, cell *html.Node, numeric bool) []sheetCell {
 	if !t.isDataColumn(column) {
 		return nil
@@ -84,7 +84,8 @@ func hasClass(n *html.Node, class string) bool {
 	return slices.Contains(strings.Fields(attribute(n, "class")), class)
 }
 
-// cellsOf returns the exported cells for one HTML cell. With splitSmall, text in <small> elements gets a second cell.
+// cellsOf returns the exported cells for one HTML cell. With splitSmall, text in <small> elements gets a second cell. With
+// numeric, the cell counts as a number even without the CSS class "number" or "figure".
 func cellsOf(n *html.Node, splitSmall, numeric bool) []sheetCell {
 	out := []sheetCell{{textOf(n), numeric || hasClass(n, "number") || hasClass(n, "figure")}}
 	if splitSmall {

@@ -54,7 +54,7 @@ func sortKeyOfText(text string) sortKey {
 	return key
 }
 
-// plainText undoes typeset.
+// plainText replaces the typographic minus signs and no-break spaces of a displayed number with ASCII characters.
 func plainText(text string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text, "−", "-"), nbsp, " ")
 }

@@ -18,12 +18,12 @@ type testersPage struct {
 
 	Experiment client.Experiment
 	Unit       string       // the unit type of the testers
-	Testers    client.Apart // the units whose treatment is forced
+	Testers    client.Apart // the list of units whose treatment is forced
 
-	ID, Treatment        string // the input of the form that adds a tester
-	Address, Shown, Days string // the input of the form for a preview link; Shown is the key of the treatment
-	Preview              *client.Preview
-	Link                 string // the preview link that this request created
+	ID, Treatment        string          // the input of the form that adds a tester
+	Address, Shown, Days string          // the input for a preview link: the page's URL, the treatment's key and the lifetime
+	Preview              *client.Preview // the preview token that this request created
+	Link                 string          // the preview link that this request created
 }
 
 func serveTesters(v *visit) (err error) {
@@ -68,7 +68,7 @@ func truncateIfPosted(v *visit, list client.Apart) client.Apart {
 	return list
 }
 
-// handleButton handles the pressed button. It returns a key for doneText if the page should redirect.
+// handleButton handles the pressed button. It returns the key of the confirmation message if the page should redirect.
 func (p *testersPage) handleButton(ctx context.Context, v *visit) (done string, err error) {
 	targets, key := v.api.Targets(), p.Experiment.Key
 	switch button := v.posted("do"); {
@@ -126,8 +126,8 @@ func (p *testersPage) createPreviewLink(ctx context.Context, targets client.Targ
 type excludedPage struct {
 	formErrors
 
-	Excluded         client.Apart
-	ID, Type, Reason string
+	Excluded         client.Apart // the list of excluded units
+	ID, Type, Reason string       // the form's input
 }
 
 func serveExcludedUnits(v *visit) (err error) {
@@ -154,8 +154,8 @@ func serveExcludedUnits(v *visit) (err error) {
 	return v.show(p.status(), "excluded", "Excluded users", p)
 }
 
-// setExclusion excludes the form's unit from reports, or includes it again if include is true. It returns a key for
-// doneText, and leaves validation errors in p.
+// setExclusion excludes the form's unit from reports, or includes it again if include is true. It returns the key of the
+// confirmation message, and leaves validation errors in p.
 func (p *excludedPage) setExclusion(ctx context.Context, targets client.Targets, include bool) (done string, err error) {
 	done, reason := "included", ""
 	if !include {

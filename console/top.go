@@ -21,11 +21,11 @@ const topRows = 12
 type topPage struct {
 	activity.Picture // a snapshot of the activity of all nodes
 
-	Verdict    label
+	Verdict    label // whether there is a bottleneck or another problem
 	Rows       []topRow
 	Parts      []partRow
-	Statements []activity.On[activity.Statement]
-	Sessions   []activity.On[activity.Session]
+	Statements []activity.On[activity.Statement] // the running SQL statements, each with its node
+	Sessions   []activity.On[activity.Session]   // the sessions in long transactions, each with its node
 }
 
 // topRow holds a node's request statistics, formatted for display.

@@ -37,9 +37,9 @@ type uploadPage struct {
 	Settings    url.Values // the form's input, by the names of the flags of xpd import
 	Others      []string   // the keys of the started experiments
 
-	Seen            string // a hash of the previewed settings; only these settings can be imported
-	Lines, Rejected []csvimport.Line
-	Remarks         []string // notes on how the file was interpreted
+	Seen            string           // a hash of the previewed settings; only these settings can be imported
+	Lines, Rejected []csvimport.Line // the first accepted lines and the first rejected lines of the dry run
+	Remarks         []string         // notes on how the file was interpreted
 	Warnings        []string
 	Tried, Imported *csvimport.Result // the result of the dry run, or of the import
 }

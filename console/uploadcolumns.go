@@ -106,7 +106,7 @@ func headerOf(path string, q url.Values) ([]string, error) {
 }
 
 // headerScore rates how likely a row is the header. Common column names count most, then an early position among the
-// rows with several cells, and then the number of cells.
+// rows with several cells, and then the number of cells. The argument line is the row's zero-based position in the file.
 func headerScore(row []string, line int) int {
 	if len(row) < 2 {
 		return 0
@@ -139,6 +139,7 @@ func firstRows(path string, o tabular.Options) (rows [][]string, workbook bool, 
 	return rows, t.Workbook, t.Close() // the import reports errors in later rows
 }
 
+// readingOf returns the form's settings for interpreting times and amounts in the file.
 func readingOf(q url.Values) csvimport.Reading {
 	return csvimport.Reading{TimeZone: q.Get("time-zone"), DateOrder: q.Get("date-order"), DecimalMark: q.Get("decimal-mark"), WholeAmounts: q.Get("whole-amounts")}
 }

@@ -18,19 +18,19 @@ import (
 // maxDefinitionsBytes limits the size of the text, which the page renders again.
 const maxDefinitionsBytes = 64 << 10
 
-// definitionsPage is the browser version of xpd apply.
+// definitionsPage is the browser version of xpd apply, which creates and updates definitions from a YAML text.
 type definitionsPage struct {
 	formErrors
 
-	Text, Reason string
-	AcceptBias   bool
+	Text, Reason string   // the YAML text, and the reason for the change
+	AcceptBias   bool     // apply the steps even if they bias results
 	Bias         bool     // a step was refused because it would bias results
 	Lines        []string // further errors in Text
 
-	Planned bool // the page shows a preview of Steps, and nothing was applied
-	Steps   []manifest.Step
-	Seen    string   // a hash of the previewed text and steps; only these steps can be applied
-	Done    []string // the descriptions of the applied steps
+	Planned bool            // the page shows a preview of Steps, and nothing was applied
+	Steps   []manifest.Step // the changes that make the stored definitions match Text
+	Seen    string          // a hash of the previewed text and steps; only these steps can be applied
+	Done    []string        // the descriptions of the applied steps
 }
 
 func uploadDefinitions(v *visit) error {

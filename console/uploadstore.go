@@ -44,8 +44,8 @@ type storedUpload struct {
 	id, name, dir string
 	owner         string // the uploader's CSRF token; no other browser can access the file
 
-	busy     sync.Mutex
-	imported string // the settings hash of the last import, to which the checkpoint belongs
+	busy     sync.Mutex // held during a preview, an import or the removal of the file
+	imported string     // the settings hash of the last import, to which the checkpoint belongs
 }
 
 func newUploadStore() *uploadStore { return &uploadStore{} }

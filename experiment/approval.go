@@ -99,8 +99,8 @@ func (d Definitions) CheckNewKey(key string) error {
 	return nil
 }
 
-// CheckApproved returns an *AgreementError if the change to next lacks an approval that the rule
-// requires. versions holds all earlier versions, oldest first. approvals holds the approvals of everyone except the caller.
+// CheckApproved returns an *AgreementError if the change to next lacks an approval (Agreement) that the rule requires.
+// versions holds all earlier versions, oldest first. approvals holds the approvals of everyone except the caller.
 func (d Definitions) CheckApproved(rule ApprovalRule, versions []Version, next Experiment, approvals []Agreement) error {
 	if rule.Domain == "" || rule.ShippingOnly {
 		return nil

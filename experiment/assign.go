@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Assign is Decide for a unit whose only stored data is its assignments.
+// Assign is Decide for a unit whose only stored data is its assignments. keys names the experiments, and nil means all.
 func (s *Snapshot) Assign(u Unit, existing []Assignment, keys []string, now time.Time) (decisions []Decision, fresh []Assignment) {
 	return s.Decide(Question{Unit: u, Experiments: keys}, Known{Assignments: existing}, now)
 }
@@ -186,7 +186,7 @@ func (a *evaluation) findLayerConflict(e *entry) *entry {
 }
 
 // hasEarlierClaim reports whether a merged identity entered another live experiment of the layer before e, under
-// another ID. For other units, see hasLaterClaim.
+// another ID. row is the identity's assignment in e. For units that are not merged, see hasLaterClaim.
 func (a *evaluation) hasEarlierClaim(e *entry, row *Assignment) bool {
 	if a.known.Person == nil {
 		return false

@@ -2,8 +2,8 @@ package experiment
 
 import "github.com/xpd-platform/xpd/experiment/internal/bucketing"
 
-// Bucketing is the hashing scheme of the system from which an experiment was migrated. It replaces the run's salt for
-// new units, so that no user changes treatment. Its JSON form is also its stored form.
+// Bucketing is the hashing scheme of the system from which an experiment was migrated. xpd uses this scheme instead of its own
+// salted hash to assign new units, so that no user changes treatment. The database stores the scheme in its JSON form.
 type Bucketing = bucketing.Scheme
 
 func (d Definition) validateBucketing() error {

@@ -33,7 +33,7 @@ type Question struct {
 	Experiments []string
 	Attributes  map[string]any   // the request's attributes for targeting rules; see Facts for the types
 	Stored      StoredAttributes // provides attributes that the request lacks; may be nil
-	Previews    []string         // tokens from Snapshot.Preview
+	Previews    []string         // signed preview tokens, each of which forces a treatment; see Snapshot.Preview
 	Forced      []Forced         // for this request only; takes precedence over stored data
 
 	Trace *Trace // set to explain the decision about one experiment; nothing is then stored

@@ -84,8 +84,8 @@ func (s Sender) String() string {
 
 // Event is something that a unit did. Money is in minor units of Currency.
 //
-// A unit's purchases with the same Order form one order. The function Standing picks the purchase that determines the
-// order's total. Purchases with a negative total are refunds and are subtracted from that total.
+// A unit's purchases with the same Order form one order. One of these purchases, normally the latest, determines the order's
+// total (see Standing). Purchases with a negative total are refunds and are subtracted from that total.
 type Event struct {
 	ID         EventID
 	Unit       Unit

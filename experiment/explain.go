@@ -44,13 +44,14 @@ func (s *Snapshot) Accounts(q Question, known Known, now time.Time) []Account {
 
 // explainer describes one decision in words.
 type explainer struct {
-	e    *entry
-	a    evaluation
-	last Finding // the check that determined the decision
+	e    *entry     // the experiment
+	a    evaluation // the request and the unit's stored data
+	last Finding    // the check that determined the decision
 }
 
 const explainTimeLayout = "2 Jan 2006, 15:04 UTC"
 
+// unit returns the unit that is hashed: the canonical unit of a merged identity, or else the requested unit.
 func (t explainer) unit() Unit { return t.a.known.Speaker(t.a.question.Unit) }
 
 func (t explainer) explain(a Account) string {

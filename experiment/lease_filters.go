@@ -62,7 +62,8 @@ func enrollmentSignatures(s *Snapshot) map[string]string {
 	return out
 }
 
-// LayerRuns lists the runs whose assignments make up the LayerFilter of a layer.
+// LayerRuns lists the runs whose assignments make up a layer's LayerFilter, which identifies the units that an SDK may not
+// be able to evaluate locally.
 type LayerRuns struct {
 	Layer   string
 	All     []int32 // the runs whose units keep their treatments
@@ -116,8 +117,8 @@ type RunOf struct {
 	No         int
 }
 
-// Row converts the locally evaluated treatment g to an assignment, or returns an *InvalidError. If g belongs to an
-// earlier run, row.RunID is 0, and the caller must look the ID up with the result run.
+// Row converts g, a treatment that an SDK assigned by local evaluation, to an assignment, or returns an *InvalidError. If g
+// belongs to an earlier run, row.RunID is 0, and the caller must look up the ID of the run that the second result identifies.
 func (s *Snapshot) Row(u Unit, g Given, at time.Time) (row Assignment, run RunOf, err error) {
 	e := s.entries[g.Experiment]
 	switch {
@@ -151,7 +152,8 @@ type Fit struct {
 	Stray bool // the current slots and weights would not give the unit this assignment
 }
 
-// Fit compares a locally evaluated assignment of u with the stored data.
+// Fit compares row, a locally evaluated assignment of u, with the unit's stored data in known. The argument experiment is the
+// experiment's ID.
 func (s *Snapshot) Fit(u Unit, experiment int32, row Assignment, known Known, now time.Time) Fit {
 	var f Fit
 	if slices.ContainsFunc(known.Forced, func(t Forced) bool { return t.Experiment == experiment }) {

@@ -15,7 +15,7 @@ const ScheduleMargin = 2 * time.Second
 
 // Alone is the state that local evaluation uses instead of the database to decide about one unit.
 type Alone struct {
-	Layers    map[string]*LayerFilter // the filters of the layers that the lease covers, by layer key
+	Layers    map[string]*LayerFilter // for each leased layer, by key: the units that may need a node's decision
 	Catalogue bool                    // the lease covers the list of experiments, so that list is known to be complete
 	Heard     time.Time               // when the filters were last known to be complete
 	Ended     bool                    // the lease has expired and no node is reachable, so no new unit is enrolled
@@ -185,9 +185,9 @@ func (a *localEvaluation) shipOffline(e *entry) Decision {
 	return d
 }
 
-// decideAsNew decides about a unit as if it had no stored assignment. That is safe outside the Strays filter, because a
-// stored assignment of such a unit matches the current bucketing. A node must still decide if the experiment has an
-// enrollment limit, or if a refused unit may have enrolled earlier (the Members filter).
+// decideAsNew decides about a unit as if it had no stored assignment. The unit must not be in filter.Strays, which holds the
+// units whose stored assignment differs from the current bucketing. A node must still decide if the experiment has an
+// enrollment limit, or if a refused unit may have enrolled earlier, which filter.Members indicates.
 func (a *localEvaluation) decideAsNew(e *entry, filter *LayerFilter) Decision {
 	d := a.runChecks(e)
 	switch d.Reason { //nolint:exhaustive // the other reasons are correct for every unit outside the Strays filter

@@ -59,8 +59,8 @@ func (d Definition) valueNames() []string {
 	return slices.Compact(names)
 }
 
-// indexOverrides records, for each experiment, the experiments whose values Overlay applies over its own. If B has A as
-// a prerequisite, B refines the treatments of A and does not count as overriding A.
+// indexOverrides records, for each experiment, the experiments in other layers that set the same parameter and win because
+// their key is greater. If B has A as a prerequisite, B refines the treatments of A and does not count as overriding A.
 func (s *Snapshot) indexOverrides() {
 	for _, entries := range s.byUnitType {
 		setters := map[string][]*entry{}
@@ -90,7 +90,7 @@ func (s *Snapshot) HasRivals(key string) bool {
 
 // Overridden reports whether another experiment overrides, for u, a parameter that any treatment of the given
 // experiment sets. The unit's own treatment is ignored, because otherwise one treatment would lose more units than
-// another.
+// another. The argument known is the unit's stored data.
 func (s *Snapshot) Overridden(key string, u Unit, known Known, now time.Time) bool {
 	if !s.HasRivals(key) {
 		return false

@@ -102,7 +102,8 @@ type PortableTreatment struct {
 	Values  map[string]Value `json:"values,omitempty"`
 }
 
-// Portable returns the definitions from which s was built. The caller must set Fed.
+// Portable returns the definitions from which s was built, in the form that an SDK needs for local evaluation. The caller must
+// set Fed, the names of the attributes that feeds have loaded.
 func (s *Snapshot) Portable() *Portable {
 	d := s.source
 	return &Portable{
@@ -111,12 +112,16 @@ func (s *Snapshot) Portable() *Portable {
 	}
 }
 
+// portableDomain converts d. Holdout is the number of held-out units per 10,000, and Withhold means that these units do not
+// get shipped treatments either.
 func portableDomain(d Domain) PortableDomain {
 	return PortableDomain{d.Key, d.Parent, d.Slots, d.Holdout, d.Withhold, d.Values, d.Salt, d.HoldoutSalt}
 }
 
 func portableSegment(g Segment) PortableSegment { return PortableSegment{g.Key, g.Rule, g.List != 0} }
 
+// portableExperiment converts e. Eligible is the targeting rule, Requires lists the prerequisites, and Emptied marks a
+// withdrawn treatment.
 func portableExperiment(e Experiment) PortableExperiment {
 	p := PortableExperiment{
 		ID: e.ID, Key: e.Key, Layer: e.Layer, Version: e.Version, State: e.State, SwitchedOff: e.SwitchedOff, Outcome: e.Outcome, Slots: e.Slots,
@@ -131,7 +136,7 @@ func portableExperiment(e Experiment) PortableExperiment {
 	return p
 }
 
-// Snapshot builds a snapshot of p for local evaluation with DecideAlone.
+// Snapshot indexes p for local evaluation. version is the version of the definitions, and compile compiles targeting rules.
 func (p *Portable) Snapshot(version int64, compile func(text string) (Rule, error)) (*Snapshot, error) {
 	s, err := Definitions{
 		Version: version, Compile: compile, Experiments: mapSlice(p.Experiments, PortableExperiment.experiment),

@@ -33,8 +33,8 @@ func (e *entry) signPreview(treatment string, expires time.Time) string {
 	return base64.RawURLEncoding.EncodeToString(mac.Sum(until)[:len(until)+16])
 }
 
-// Previewed returns q with the treatments that its preview tokens force, and a warning for each invalid token. An
-// invalid token is not an error, so that the page still works for users who follow an old link.
+// Previewed returns the assignment request q with the treatments that its preview tokens force, and a warning for each
+// invalid token. An invalid token is not an error, so that the web page still works for users who follow an old link.
 func (s *Snapshot) Previewed(q Question, now time.Time) (previewed Question, warnings []string) {
 	for _, text := range q.Previews {
 		f, reason := s.parsePreview(text, now)
@@ -68,8 +68,8 @@ func (s *Snapshot) parsePreview(text string, now time.Time) (f Forced, reason st
 	return Forced{Experiment: e.ID, Treatment: parts[1]}, ""
 }
 
-// Spoiled returns the IDs of the runs in which the unit has an assignment while the request forces a treatment. The
-// unit's behavior in such a run cannot be attributed to either treatment.
+// Spoiled returns the IDs of the runs in which the unit has a stored assignment (in known) while the request q forces a
+// treatment. The unit's behavior in such a run cannot be attributed to either treatment.
 func (s *Snapshot) Spoiled(q Question, known Known) []int32 {
 	var runs []int32
 	for _, e := range s.entries {

@@ -168,8 +168,9 @@ func (d Definition) WithNewest(shared []SharedMetric) Definition {
 	return d
 }
 
-// StoredAs returns d as it would have been stored, for comparison with stored. It resolves shared metrics from the
-// copies in stored and, if isNew is true, adds those copies as defaults.
+// StoredAs returns d as it would have been stored, for comparison with the definition stored. It resolves references to shared
+// metrics from the copies in stored. isNew is true if d creates the experiment: creation adds the default metrics, so StoredAs
+// then also adds the shared metrics of stored that d lacks.
 func (d Definition) StoredAs(stored Definition, isNew bool) Definition {
 	var shared []SharedMetric
 	for _, m := range stored.Metrics {

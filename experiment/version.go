@@ -17,8 +17,8 @@ type Drawn struct {
 	Units   int64
 }
 
-// Enrolled returns how many units the run of e enrolled before the given version. If counts is nil, there were too many
-// units to count, and the result is AnyUnits.
+// Enrolled returns how many units the run of e enrolled before the given version, by summing counts. A nil counts means that
+// there were too many units to count. The result is then AnyUnits, which stands for an unknown, positive number.
 func (e *Experiment) Enrolled(counts []Drawn, version int64) int64 {
 	if e.Run == nil {
 		return 0

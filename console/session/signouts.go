@@ -17,9 +17,9 @@ import (
 // maxPerToken limits the number of sign-outs that are kept for one token.
 const maxPerToken = 64
 
-// signOuts maps a token's hash to the start times of its ended sessions, in Unix nanoseconds and ascending order. A
-// full list also ends all earlier sessions of its token. Dropping the oldest entry therefore revives no session, and no
-// user can evict another user's sign-outs.
+// signOuts maps a token's hash to the start times of its ended sessions, in Unix nanoseconds and ascending order. Once a
+// list has maxPerToken entries, all sessions of that token that started before the first entry count as ended too. Dropping
+// the oldest entry therefore revives no session, and no user can evict another user's sign-outs.
 type signOuts map[string][]int64
 
 // hashToken returns an identifier for a token that does not reveal the token.

@@ -44,7 +44,7 @@ type Metadata struct {
 type Found struct {
 	decisions []experiment.Decision       // sorted by experiment
 	units     map[string]experiment.Unit  // the evaluated unit, by experiment key
-	domains   map[string]experiment.Value // the values to use where no treatment sets one
+	domains   map[string]experiment.Value // the domains' default parameter values, used where no treatment sets the parameter
 }
 
 // Decide calls assign once per unit type to evaluate all experiments that determine the flags. The user is evaluated as

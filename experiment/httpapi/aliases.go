@@ -25,7 +25,7 @@ func listAliasRoutes(aliases Aliaser) []route.Route {
 
 type aliasServer struct{ aliases Aliaser }
 
-// aliasInput is the input form of wire.Alias.
+// aliasInput is a request to merge the ID From into the identity of To. The API documents it as wire.Alias.
 type aliasInput struct {
 	From unitInput `json:"from"`
 	To   unitInput `json:"to"`

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	maxRequests = 1000
+	maxRequests = 1000 // the maximum number of requests in a batch
 	// batchConcurrency is the number of requests of a batch that run concurrently, and so can share a commit.
 	batchConcurrency = 250
 )
 
-// batchInput is the input form of wire.BatchRequest. Each request is decoded separately.
+// batchInput is the request body that the API documents as wire.BatchRequest. Each request is decoded separately.
 type batchInput struct {
 	Requests []json.RawMessage `json:"requests"`
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// allowBeacons wraps the guard of a route that browsers may call with navigator.sendBeacon. A beacon sends its JSON as
-// text/plain and cannot set headers, so OrByAddress also accepts the token from the URL.
+// allowBeacons wraps the guard (access check) of a route that browsers may call with navigator.sendBeacon. A beacon sends JSON as
+// text/plain and cannot set headers, so the wrapped guard also accepts the token from the URL.
 func (s *server) allowBeacons(guard func(http.Handler) http.Handler) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		guarded := s.Guard.AllowQueryToken(guard)(next)

@@ -15,16 +15,16 @@ import (
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
-const maxEvents = 1000
+const maxEvents = 1000 // per request
 
-// eventsInput is the input form of wire.EventsRequest.
+// eventsInput is the request body that the API documents as wire.EventsRequest.
 type eventsInput struct {
 	Events []json.RawMessage `json:"events"`
 	SentAt *string           `json:"sent_at"`
 }
 
-// eventInput is the input form of wire.Event. Each event is decoded separately, so that an invalid event does not fail
-// its batch.
+// eventInput is an event as a client sends it, documented as wire.Event. Each event is decoded separately, so that an
+// invalid event does not fail its batch.
 type eventInput struct {
 	ID         string              `json:"id"`
 	Unit       unitInput           `json:"unit"`

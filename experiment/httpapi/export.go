@@ -198,7 +198,7 @@ func exportMediaType(format string) string {
 	}[format]
 }
 
-// write calls pages, which calls writePage. A workbook is sent when it is complete.
+// write runs the function pages, which must pass all rows to writePage. For xlsx, write then sends the completed workbook.
 func (f *exportFile) write(pages func() error) (err error) {
 	if f.format != "xlsx" {
 		return pages()

@@ -68,18 +68,18 @@ type Options struct {
 	Recorder    Recorder
 	Layers      Layers
 	Experiments Experiments
-	Drafts      Drafts // if nil, experiments cannot be deleted
-	Past        Past   // the version history of experiments; if nil, the history is not served
-	Guard       *access.Guard
+	Drafts      Drafts        // if nil, experiments cannot be deleted
+	Past        Past          // the version history of experiments; if nil, the history is not served
+	Guard       *access.Guard // checks tokens and roles
 
 	// Each of these stores enables a group of routes. The OpenAPI document describes all groups.
 	Importer Importer // An Importer that is also a Loader accepts large imports in parts.
-	Data     Data
-	Targets  Targets
-	Aliaser  Aliaser
-	Leaser   Leaser
-	Reviews  Reviews // Requires Links.
-	Links    Links
+	Data     Data     // exports, corrects and erases the data of units
+	Targets  Targets  // domains, segments and testers
+	Aliaser  Aliaser  // merges IDs
+	Leaser   Leaser   // SDK leases for local evaluation
+	Reviews  Reviews  // approvals; requires Links
+	Links    Links    // share links to results
 
 	// NewWorkbook enables exports in the xlsx format.
 	NewWorkbook func() (Workbook, error)

@@ -72,7 +72,7 @@ type importServer struct {
 	now      func() time.Time
 }
 
-// importAssignmentsInput is the input form of wire.ImportAssignmentsRequest. An invalid time rejects only its row.
+// importAssignmentsInput is the request body documented as wire.ImportAssignmentsRequest. An invalid time rejects only its row.
 type importAssignmentsInput struct {
 	Experiment string                `json:"experiment"`
 	UnitType   string                `json:"unit_type"`
@@ -128,7 +128,7 @@ func (s *importServer) importAssignments(r *route.Request) (wire.ImportResponse,
 	return resp, nil
 }
 
-// importEventsInput is the input form of wire.ImportEventsRequest. An invalid time or property affects only its row.
+// importEventsInput is the request body documented as wire.ImportEventsRequest. An invalid time or property affects only its row.
 type importEventsInput struct {
 	UnitType string           `json:"unit_type"`
 	Rows     []importEventRow `json:"rows"`
@@ -165,6 +165,7 @@ func (r importEventRow) toEvent(unitType string, now time.Time, warns *warnings)
 	return e, e.Validate(now)
 }
 
+// importedOrder returns the order ID to store. For a placeholder such as "undefined", it returns "" and adds a warning.
 func importedOrder(id string, warns *warnings) string {
 	order, dropped := experiment.AdmitOrder(id)
 	warns.add(clientinput.DroppedFields(dropped).Warnings()...)

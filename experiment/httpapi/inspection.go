@@ -45,7 +45,7 @@ func listInspectionRoutes(targets Targets) []route.Route {
 	}})
 }
 
-// encodeUnitList returns a list of testers or excluded units, truncated to maxListedUnits.
+// encodeUnitList returns the API's list of testers or excluded units (wire.UnitsApart), truncated to maxListedUnits.
 func encodeUnitList[T any](items []T, encode func(T) wire.UnitApart) wire.UnitsApart {
 	out := wire.UnitsApart{Units: []wire.UnitApart{}, More: len(items) > maxListedUnits}
 	for _, item := range items[:min(len(items), maxListedUnits)] {

@@ -22,7 +22,8 @@ type Reviews interface {
 	Withdraw(ctx context.Context, key string) (experiment.Review, error)
 }
 
-// Links stores share links. Find also returns experiment.ErrNotFound for an expired or revoked link.
+// Links stores share links, which show an experiment's result without a sign-in. Share creates a link, Links lists the links
+// of the experiment key, and End revokes a link. Find returns experiment.ErrNotFound for an unknown, expired or revoked link.
 type Links interface {
 	Share(ctx context.Context, l experiment.Link) (experiment.Link, error)
 	Links(ctx context.Context, key string) ([]experiment.Link, error)
@@ -31,7 +32,7 @@ type Links interface {
 }
 
 const (
-	sharedPath       = "/console/shared?link="
+	sharedPath       = "/console/shared?link=" // the path of a share link, without its secret
 	defaultLinkTTL   = 7 * 24 * time.Hour
 	maxLinkNoteBytes = 200 // the maximum length, in bytes, of the note that says whom a link is for
 )

@@ -10,13 +10,13 @@ import (
 	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// Stepper is an optional interface of Experiments that supports every life cycle step. Without it, only plain state
-// changes are supported.
+// Stepper is an optional interface of Experiments that supports every life cycle step, including the kill switch, a new run
+// and a stop with an outcome. Without it, only plain state changes are supported.
 type Stepper interface {
 	StepExperiment(ctx context.Context, key string, s experiment.Step, version int64) (experiment.Experiment, error)
 }
 
-// stepRequest is a transition with the outcome that one request asks for.
+// stepRequest is a requested life cycle transition. For a stop, it includes the outcome: which treatment units get afterwards.
 type stepRequest struct {
 	experiment.Step
 	transition experiment.Transition

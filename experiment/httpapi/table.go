@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// newTable returns a table of rows with the settings that all routes of this package share.
+// newTable returns a route table that holds the routes in rows, with the settings that all routes of this package share.
 func newTable(rows []route.Route, guard *access.Guard, logger *slog.Logger) route.Table {
 	version := route.Path("version", "").Named("VersionNumber")
 	version.Type = reflect.TypeFor[int]()
@@ -36,8 +36,8 @@ func describeRefusal() *route.Response {
 	}
 }
 
-// withDeadline gives rows a deadline. Unlike route.Route.Timeout, it also covers the guard, which reads the owner of an
-// experiment from the database, and Options.Longer extends it.
+// withDeadline gives each route in rows the timeout d, which Options.Longer can extend. Unlike route.Route.Timeout, this
+// timeout also covers the access check, which reads the owner of an experiment from the database.
 func withDeadline(d time.Duration, rows []route.Route) []route.Route {
 	for i := range rows {
 		rows[i].Before = []route.Middleware{deadline(d)}

@@ -13,9 +13,9 @@ import (
 	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// VersionedTargets is an optional interface of Targets that keeps a version history. TargetVersions returns all
-// versions, oldest first, or experiment.ErrNotFound. ReviseList replaces a segment's list and returns the changes. Its
-// version must be the current version or 0, and an unchanged list creates no version.
+// VersionedTargets is an optional interface of Targets that keeps a version history of targets: domains, layers and segments.
+// TargetVersions returns all versions, oldest first, or experiment.ErrNotFound. ReviseList replaces a segment's list of units
+// and returns the changes. Its version must be the current version or 0, and an unchanged list creates no version.
 type VersionedTargets interface {
 	TargetVersions(ctx context.Context, kind experiment.TargetKind, key string) ([]experiment.TargetVersion, error)
 	ReviseList(ctx context.Context, segment string, units []experiment.UnitKey, version int64) (experiment.Segment, []experiment.Change, error)

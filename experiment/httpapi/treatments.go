@@ -22,7 +22,7 @@ type Decider interface {
 	Decide(ctx context.Context, q experiment.Question) (experiment.Answer, error)
 }
 
-// treatmentsInput is the input form of wire.TreatmentsRequest. An invalid attribute causes only a warning.
+// treatmentsInput is the request body documented as wire.TreatmentsRequest. An invalid attribute causes only a warning.
 type treatmentsInput struct {
 	Unit        unitInput                  `json:"unit"`
 	Units       []unitInput                `json:"units"` // other units of the same user, each of a different type

@@ -18,7 +18,7 @@ type UnitStore interface {
 	Assigner
 	Recorder
 	Aliaser
-	// UnitTypes has the contract of Options.UnitTypes.
+	// UnitTypes returns the unit types of all layers. A request with another unit type gets a warning.
 	UnitTypes() []string
 }
 
@@ -35,14 +35,15 @@ func UnitHandler(store UnitStore) http.Handler {
 		"POST /v1/treatments", "POST /v1/treatments/batch", "POST /v1/exposures", "POST /v1/events", "POST /v1/aliases", "PUT /v1/leases/{id}", "GET /healthz",
 	} {
 		mux.HandleFunc(route, func(w http.ResponseWriter, r *http.Request) {
-			// Without a network between them, the context may be that of the caller's own chi router.
+			// If the handler is called in process, the context may hold the routing state of the caller's chi router. Clear it.
 			api.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), chi.RouteCtxKey, nil)))
 		})
 	}
 	return mux
 }
 
-// emptyLeases grants leases without layers, so that SDKs send every request to the server. Only renewals are routed.
+// emptyLeases grants SDK leases that cover no layers, so that SDKs evaluate nothing locally and send every request to the
+// server. The embedded Leaser is nil, because UnitHandler serves only the route that calls Renew.
 type emptyLeases struct{ Leaser }
 
 func (emptyLeases) Renew(_ context.Context, _ [16]byte, r experiment.Renewal) (experiment.Grant, error) {

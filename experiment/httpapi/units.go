@@ -21,9 +21,9 @@ const (
 	maxClockSkew = 5 * time.Minute // how far the clock of a client may be ahead
 )
 
-// unitInput is the input form of wire.Unit, which also accepts an integer as the ID.
+// unitInput is a unit as a client sends it. Unlike the documented wire.Unit, it also accepts an integer as the ID.
 //
-// The input forms keep times and nested values undecoded, so that an error names its field and affects no other row.
+// The types named …Input keep times and nested values undecoded, so that an error names its field and affects no other row.
 type unitInput struct {
 	Type string         `json:"type"`
 	ID   clientinput.ID `json:"id"`
@@ -37,7 +37,7 @@ func (u unitInput) toUnit() (experiment.Unit, error) {
 	return experiment.AdmitUnit(u.Type, string(u.ID))
 }
 
-// exposuresInput is the input form of wire.ExposuresRequest.
+// exposuresInput is the request body that the API documents as wire.ExposuresRequest.
 type exposuresInput struct {
 	Unit        unitInput `json:"unit"`
 	Experiments []string  `json:"experiments"`

@@ -63,7 +63,8 @@ func authorOf(ctx context.Context) string {
 	return ""
 }
 
-// describeChange returns the response to a change from previous to e, with warnings, and sets its ETag.
+// describeChange returns the response to a change from previous to e, with warnings, and sets its ETag. newlyIncluded
+// describes the groups of units outside the tested audience that get a treatment because e ships it to everyone.
 func (s *server) describeChange(r *route.Request, previous, e experiment.Experiment, newlyIncluded ...string) wire.Experiment {
 	out := encodeExperiment(e)
 	out.Warnings = append(experimentWarnings(e, s.Now()), crossExperimentWarnings(r.Context(), s, e)...)

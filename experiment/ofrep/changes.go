@@ -29,16 +29,17 @@ const (
 	streamPollInterval = 500 * time.Millisecond
 	keepAliveInterval  = 25 * time.Second // proxies close a stream that is idle for a minute
 	writeTimeout       = 10 * time.Second
-	reconnectDelay     = 2 * time.Second  // reconnection delay after a stream breaks
-	fullReconnectDelay = 20 * time.Second // reconnection delay at maxStreams; OpenFeature's web provider gives up after 30 s
-	catchUpTimeout     = 2 * time.Second
-	catchUpInterval    = 20 * time.Millisecond
+	reconnectDelay     = 2 * time.Second       // reconnection delay after a stream breaks
+	fullReconnectDelay = 20 * time.Second      // reconnection delay at maxStreams; OpenFeature's web provider gives up after 30 s
+	catchUpTimeout     = 2 * time.Second       // how long a request waits for this node to get the definitions that the client expects
+	catchUpInterval    = 20 * time.Millisecond // the polling interval during that wait
 )
 
-// revision identifies the effective definitions. It changes with every edit and at every schedule boundary.
+// revision identifies the effective definitions. It changes with every edit, and whenever an experiment's scheduled start,
+// end or ramp step is reached.
 type revision struct {
 	version    int64 // the version of the definitions
-	generation int   // changes when a schedule boundary passes
+	generation int   // the number of scheduled starts, ends and ramp steps that have passed
 }
 
 func revisionOf(s *experiment.Snapshot, now time.Time) revision {
@@ -112,10 +113,10 @@ func (s *Server) definitionsFor(r *http.Request) (*experiment.Snapshot, error) {
 
 // streams tracks the open event streams.
 type streams struct {
-	slots chan struct{}
+	slots chan struct{} // a semaphore with one element for each open stream
 
 	mu      sync.Mutex
-	closing map[*http.Server]chan struct{}
+	closing map[*http.Server]chan struct{} // each channel is closed when its server shuts down
 }
 
 func newStreams(reg prometheus.Registerer) *streams {

@@ -16,6 +16,7 @@ import (
 
 const maxBody = 64 << 10
 
+// notSigned ends the message for an ID that a browser client is not allowed to use.
 const notSigned = "is not covered by the browser's signed user token: have your server sign a token for this ID, and use the same ID in the context"
 
 // flagRequest asks for the evaluation of flags.

@@ -167,6 +167,8 @@ func (s Scheme) rangeLimits() (split, traffic float64, ok bool) {
 	return 0, 0, false
 }
 
+// validateRanges checks that s.Ranges has one valid list for each of the given number of treatments. end is the upper limit
+// of a range, or 0 if the method has no treatment ranges.
 func (s Scheme) validateRanges(end float64, treatments int) (field, reason string) {
 	switch {
 	case s.Ranges == nil:
@@ -184,6 +186,7 @@ func (s Scheme) validateRanges(end float64, treatments int) (field, reason strin
 	return "", ""
 }
 
+// validate checks t for the method m. end is the upper limit of a traffic range.
 func (t Traffic) validate(m Method, end float64) (field, reason string) {
 	planOut := m == PlanOutUniform || m == PlanOutWeighted
 	switch {
@@ -201,8 +204,8 @@ func (t Traffic) validate(m Method, end float64) (field, reason string) {
 	return validateRanges("traffic.ranges", t.Ranges, end)
 }
 
-// validateRanges allows fractional bounds only if end is 1. Other systems number their buckets, so a fractional bound
-// is a mistake.
+// validateRanges checks that the ranges at the JSON path lie between 0 and end. It allows fractional bounds only if end is 1.
+// With any other limit, the system numbers its buckets, so a fractional bound is a mistake.
 func validateRanges(path string, ranges []Range, end float64) (field, reason string) {
 	if len(ranges) > maxRanges {
 		return path, fmt.Sprintf("must have at most %d ranges, but has %d", maxRanges, len(ranges))
