@@ -45,8 +45,8 @@ func (p points) gram(regularization float64) []float64 {
 // solver computes factor vectors of one side while the other side is fixed.
 type solver struct {
 	fixed        points
-	gram, matrix []float64
-	x, y         []float64
+	gram, matrix []float64 // YᵀY + λI of the fixed side, and the matrix of the equation that is being solved
+	x, y         []float64 // the solution, and a buffer for one vector of the fixed side
 }
 
 func newSolver(fixed points, gram []float64) *solver {
@@ -156,7 +156,7 @@ func flushTiny(v float64) float32 {
 // scoreByFactors scores all items for ModelALS. An item's score is a sum with one term for each item in basis (the
 // user's recent items). An item's own term is excluded, or users would be shown only the items that they have already
 // viewed. It returns a function that computes the terms of an item's score, and the threshold below which scores are noise.
-func (m *Model) scoreByFactors(basis []cell, scores []float32) (shares func(item int32) []float64, noise float32) {
+func (m *Model) scoreByFactors(basis []cell, scores []float32) (contributions func(item int32) []float64, noise float32) {
 	s := newSolver(m.Points, m.Gram)
 	if s.solve(basis) != nil {
 		return nil, 0

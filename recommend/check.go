@@ -51,6 +51,7 @@ func holdOut(d *Data) (test, tuning heldOutSet) {
 	return heldOutSet{d, hidden[:n]}, heldOutSet{d, hidden[n:]}
 }
 
+// restore puts the hidden interactions back into the training data.
 func (h heldOutSet) restore() {
 	for _, c := range h.cells {
 		h.data.byUser.row(c.user)[c.index] = c.original

@@ -86,7 +86,7 @@ type Gatherer struct {
 	bots, overLimit int    // the numbers of users who were excluded as bots, and because a limit was reached
 }
 
-// NewGatherer returns an empty Gatherer. The settings must come from Complete.
+// NewGatherer returns an empty Gatherer. The settings must have their defaults filled in by Complete.
 func NewGatherer(s wire.ModelSettings, l Limits) *Gatherer {
 	g := &Gatherer{data: Data{settings: s}, limits: l, weights: map[string]float64{}, indexByItem: map[string]int32{}}
 	for _, eventType := range s.From {
@@ -96,10 +96,10 @@ func NewGatherer(s wire.ModelSettings, l Limits) *Gatherer {
 }
 
 // maxInteractions returns an upper bound on the interactions of a user who is not a bot: one for each event type and
-// item, both signed and unsigned. Purchases and returns are read in addition to the weighted event types.
+// item, both with and without a signed user token. Purchases and returns are read in addition to the weighted event types.
 func (g *Gatherer) maxInteractions() int { return 2 * (len(g.weights) + 2) * g.limits.OneHas }
 
-// Add adds an interaction of the current user.
+// Add adds an interaction of the current user. A Deed aggregates the user's events of one type for one item.
 func (g *Gatherer) Add(d Deed) {
 	if len(g.current) <= g.maxInteractions() {
 		g.current = append(g.current, d)

@@ -34,7 +34,7 @@ func SayCheck(v wire.ModelVersion) string {
 	return fmt.Sprintf("%s, compared with %s for the most popular items: %s", hitRate, SayShare(c.Popular), verdict)
 }
 
-// SaySettings describes a model's settings, which must come from Complete.
+// SaySettings describes a model's settings, which must have their defaults filled in by Complete.
 func SaySettings(s wire.ModelSettings) string {
 	var weights []string
 	for _, eventType := range slices.Sorted(maps.Keys(s.Weights)) {

@@ -35,6 +35,7 @@ type interest struct {
 func (i interest) wasReturned() bool { return !i.returned.IsZero() && !i.returned.Before(i.bought) }
 
 // summarizeInterests aggregates interactions by item, most recent first.
+// weights has the weight of each event type. If skipUnsigned is true, interactions with Unsigned set are ignored.
 func summarizeInterests(interactions []Deed, weights map[string]float64, skipUnsigned bool) []interest {
 	interests, indexByItem := make([]interest, 0, len(interactions)), make(map[string]int, len(interactions))
 	for _, d := range interactions {

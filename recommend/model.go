@@ -67,7 +67,7 @@ type Question struct {
 	Deeds   []Deed   // the user's interactions
 	Items   []string // if set, recommend for these items instead of the user's interactions
 	Exclude []string // items to omit from this result
-	Barred  Barred   // the items that item rules exclude; see Model.Bar
+	Barred  Barred   // for each item of the model, whether an item rule excludes it
 	Limit   int      // the number of items to return
 	Now     time.Time
 	Why     bool       // if true, each result lists the items that led to it
@@ -100,12 +100,12 @@ func (m *Model) Recommend(q Question) []wire.Recommended {
 	}
 	basis := m.selectBasis(interests)
 	allowed := func(item int32) bool { return !q.Barred.has(item) && !excluded[item] }
-	top, shares := m.topItems(basis, allowed, q.Limit, q.Scratch)
+	top, contributions := m.topItems(basis, allowed, q.Limit, q.Scratch)
 	result := make([]wire.Recommended, 0, q.Limit)
 	for _, c := range top {
 		entry := wire.Recommended{Item: m.Items[c.At]}
 		if q.Why {
-			entry.Because = m.explain(basis, shares(c.At))
+			entry.Because = m.explain(basis, contributions(c.At))
 		}
 		result, excluded[c.At] = append(result, entry), true
 	}
@@ -145,8 +145,8 @@ func (m *Model) selectBasis(interests []interest) []cell {
 }
 
 // topItems returns the highest-scoring allowed items for basis. It also returns a function that computes how much each
-// item in basis contributes to an item's score.
-func (m *Model) topItems(basis []cell, allowed func(int32) bool, limit int, scratch *[]float32) (_ []cell, shares func(int32) []float64) {
+// item in basis contributes to an item's score. scratch is an optional buffer for the scores.
+func (m *Model) topItems(basis []cell, allowed func(int32) bool, limit int, scratch *[]float32) (_ []cell, contributions func(int32) []float64) {
 	if len(basis) == 0 || m.Points.Factors == 0 && m.Neighbours.rows() == 0 {
 		return nil, nil
 	}
@@ -158,9 +158,9 @@ func (m *Model) topItems(basis []cell, allowed func(int32) bool, limit int, scra
 	clear(scores)
 	var noise float32
 	if m.Points.Factors > 0 {
-		shares, noise = m.scoreByFactors(basis, scores)
+		contributions, noise = m.scoreByFactors(basis, scores)
 	} else {
-		shares = m.scoreByNeighbours(basis, scores)
+		contributions = m.scoreByNeighbours(basis, scores)
 	}
 	top := topK{k: limit}
 	for item, score := range scores {
@@ -168,14 +168,14 @@ func (m *Model) topItems(basis []cell, allowed func(int32) bool, limit int, scra
 			top.offer(c)
 		}
 	}
-	return top.cells, shares
+	return top.cells, contributions
 }
 
 // explain returns the items in basis with the largest contributions. It omits contributions below a tenth of the
 // largest.
-func (m *Model) explain(basis []cell, shares []float64) []string {
+func (m *Model) explain(basis []cell, contributions []float64) []string {
 	top := topK{k: maxBecause}
-	for i, share := range shares {
+	for i, share := range contributions {
 		top.offer(cell{basis[i].At, float32(share)})
 	}
 	var items []string
@@ -195,10 +195,12 @@ type topK struct {
 
 func (c cell) beats(o cell) bool { return c.Value > o.Value || c.Value == o.Value && c.At < o.At }
 
+// wants reports whether c ranks high enough to be kept.
 func (b *topK) wants(c cell) bool {
 	return c.Value > 0 && (len(b.cells) < b.k || c.beats(b.cells[b.k-1]))
 }
 
+// offer inserts c if it ranks high enough, and drops the lowest cell if more than k would remain.
 func (b *topK) offer(c cell) {
 	if !b.wants(c) {
 		return

@@ -6,7 +6,7 @@ const (
 )
 
 // findNeighbours returns, for each item, the other items that its users most often have, with the share of its users
-// who have them.
+// who have them. A user has an item after interacting with it. byUser is the user-item matrix, and items is its column count.
 func findNeighbours(byUser *sparse, items int, checkCancel func() error) (sparse, error) {
 	var out sparse
 	byItem, shares := byUser.transposed(items), make([]float32, items)
@@ -50,8 +50,8 @@ func countCoOccurrences(byUser *sparse, users []cell, counts []float32, counted 
 	return counted, userCount
 }
 
-// scoreByNeighbours scores all items for ModelBoughtTogether. It returns a function that computes each basis item's
-// contribution to an item's score.
+// scoreByNeighbours scores all items for ModelBoughtTogether. It returns a function that computes, for each item in basis
+// (the user's recent items), its contribution to an item's score.
 func (m *Model) scoreByNeighbours(basis []cell, scores []float32) (shares func(item int32) []float64) {
 	for _, c := range basis {
 		for _, n := range m.Neighbours.row(int(c.At)) {

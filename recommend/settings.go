@@ -17,7 +17,7 @@ const (
 	MaxModels  = 20
 	maxFactors = 64
 	maxDays    = 36_500
-	maxTypes   = 16
+	maxTypes   = 16 // event types that have a weight
 	maxWeight  = 100
 
 	never = "never" // the value of ModelSettings.Every that turns off scheduled training

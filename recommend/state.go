@@ -48,7 +48,7 @@ func (s *State) Held() bool {
 	return s.Serving != nil && s.Other != nil && s.Serving.Version < s.Other.Version
 }
 
-// Apply sets new settings, which must come from Complete. It requests a training if the settings have changed or no
+// Apply sets new settings, with defaults filled in by Complete. It requests a training if the settings have changed or no
 // training has succeeded yet. A change of only the training interval does not request one, so that setting it to never
 // freezes a model.
 func (s *State) Apply(settings wire.ModelSettings) {
@@ -152,7 +152,7 @@ func (s *State) Serve(version int) error {
 	return nil
 }
 
-// Kept returns the IDs of the runs whose stored parts are still needed: both versions and the current run. An ID may be empty.
+// Kept returns the IDs of the runs whose stored model data is still needed: both versions and the current run. An ID may be empty.
 func (s *State) Kept() []string {
 	return []string{cmp.Or(s.Serving, &Version{}).ID, cmp.Or(s.Other, &Version{}).ID, cmp.Or(s.Run, &Run{}).ID}
 }

@@ -120,6 +120,7 @@ func maxRegularization(byUser *sparse, items int) (value float64) {
 	return math.Sqrt(value)
 }
 
+// confidence returns the weight of an interaction in ALS: 1 + strength, or 0 for a held-out interaction.
 func confidence(c cell) float64 {
 	if c.Value == 0 {
 		return 0

@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// targetHistory is an optional interface of Past. TargetEdits returns the versions of domains and audience segments
+// targetHistory is an optional interface of Past, the version history. TargetEdits returns the versions of domains and audience segments
 // that bias the current run of an experiment, oldest first, each with only the biasing changes.
 type targetHistory interface {
 	TargetEdits(ctx context.Context, e experiment.Experiment) ([]experiment.TargetVersion, error)

@@ -59,6 +59,7 @@ func (r *Reporter) History(ctx context.Context, key string, q content.HistoryQue
 	return out, nil
 }
 
+// fillHistory fills out with the cumulative results for each day, from the first exposure to the end of the data in s (s.Horizon).
 func fillHistory(ctx context.Context, s eventsql.Scope, e experiment.Experiment, metrics []experiment.Metric, c calendar, out *content.History) error {
 	first, err := s.FirstExposure(ctx)
 	if err != nil {

@@ -80,7 +80,7 @@ func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report,
 	return out, nil
 }
 
-// domainField is the field of every edit in the report of a holdout.
+// domainField is the Field of every Edit (a change that biases the result) in the report of a holdout.
 const domainField = "the domain"
 
 // domainHistory is an optional interface of Domains that returns the versions of a domain, oldest first.

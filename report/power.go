@@ -20,18 +20,18 @@ func (r *Reporter) Power(ctx context.Context, q content.PowerQuery) (content.Pow
 	if err := power.Check(q); err != nil {
 		return content.Power{}, err
 	}
-	var precedent power.PastExperiment
+	var past power.PastExperiment
 	if q.Experiment != "" {
 		var err error
-		if precedent, err = r.loadPrecedent(ctx, q); err != nil {
+		if past, err = r.loadPastExperiment(ctx, q); err != nil {
 			return content.Power{}, err
 		}
 	}
-	return precedent.Analyze(q)
+	return past.Analyze(q)
 }
 
-// loadPrecedent reads the past experiment that q names, which supplies the values that q omits.
-func (r *Reporter) loadPrecedent(ctx context.Context, q content.PowerQuery) (power.PastExperiment, error) {
+// loadPastExperiment reads the past experiment that q names, which supplies the values that q omits.
+func (r *Reporter) loadPastExperiment(ctx context.Context, q content.PowerQuery) (power.PastExperiment, error) {
 	e, err := r.o.Experiments.Experiment(ctx, q.Experiment)
 	if errors.Is(err, experiment.ErrNotFound) {
 		return power.PastExperiment{}, unknownExperimentError(q.Experiment)
@@ -53,7 +53,7 @@ func (r *Reporter) loadPrecedent(ctx context.Context, q content.PowerQuery) (pow
 	}
 	if err == nil {
 		out.RecordEnrollment(versions, r.o.Now())
-		err = r.read(ctx, func(ctx context.Context, v eventsql.View) error { return r.measurePrecedent(ctx, v, q, m, &out) })
+		err = r.read(ctx, func(ctx context.Context, v eventsql.View) error { return r.measurePastRun(ctx, v, q, m, &out) })
 	}
 	if err != nil {
 		return out, fmt.Errorf("read experiment %q for the power analysis: %w", q.Experiment, err)
@@ -61,9 +61,9 @@ func (r *Reporter) loadPrecedent(ctx context.Context, q content.PowerQuery) (pow
 	return out, nil
 }
 
-// measurePrecedent reads from the past experiment the traffic and the baseline (the metric's rate, or its mean and
+// measurePastRun reads from the past experiment the traffic and the baseline (the metric's rate, or its mean and
 // standard deviation) that q omits. m is nil if q needs no baseline. It is safe to retry.
-func (r *Reporter) measurePrecedent(ctx context.Context, v eventsql.View, q content.PowerQuery, m *experiment.Metric, out *power.PastExperiment) (err error) {
+func (r *Reporter) measurePastRun(ctx context.Context, v eventsql.View, q content.PowerQuery, m *experiment.Metric, out *power.PastExperiment) (err error) {
 	s := eventsql.NewScope(v, *out.Run, Settings{}, r.o.Now())
 	if q.UnitsPerDay == 0 {
 		out.HourlyNewUnits, err = s.Newcomers(ctx)

@@ -16,7 +16,7 @@ import (
 )
 
 // standbyDB is an optional interface of DB that moves long queries off the primary. ReadLong may run fn on a standby
-// that has all earlier commits, so fn must not write.
+// that has all earlier commits, so fn must not write. tables lists the tables that fn reads, separated by commas.
 type standbyDB interface {
 	ReadLong(ctx context.Context, tables string, fn func(ctx context.Context, c *pgx.Conn) error) error
 }
@@ -36,7 +36,8 @@ func (r *Reporter) readLong(ctx context.Context, fn func(ctx context.Context, c 
 	return r.o.DB.Read(ctx, fn)
 }
 
-// read waits for a free report slot and runs fill in a read-only transaction, within the report timeout. It returns
+// read waits until the concurrency limit allows another report, and runs fill in a read-only transaction, within the report
+// timeout. fill gets the transaction as an eventsql.View, with the export offset of its snapshot. read returns
 // experiment.ErrOverloaded if too many reports are waiting.
 func (r *Reporter) read(ctx context.Context, fill func(context.Context, eventsql.View) error) error {
 	select {

@@ -46,11 +46,11 @@ const (
 type Options struct {
 	DB          DB
 	Experiments Experiments
-	Past        Past              // if nil, reports list no edits, and earlier runs have no reports
+	Past        Past              // if nil, reports list no biasing edits, and earlier runs have no reports
 	Domains     Domains           // if nil, there are no holdout reports
 	Writer      aggregates.Writer // if nil, no incremental aggregates are requested and nothing is stored
 	Now         func() time.Time
-	Timeout     time.Duration // per report, including the wait for a slot; 0 means DefaultTimeout
+	Timeout     time.Duration // per report, including the wait for other reports; 0 means DefaultTimeout
 
 	SinkKeys func(pipeline.Sink) (pipeline.Keys, error) // returns this host's credentials for a sink; if nil, no report is read from a sink
 }

@@ -95,6 +95,8 @@ func (b seriesBuilder) fill(ctx context.Context, out *content.Series) (err error
 }
 
 // points returns a point for every period and treatment, filled from the rows. Periods without rows have zeros.
+// visits has the counts of units, sessions and events. orders has a row per currency, and a row with Every set that totals all
+// currencies.
 func (b seriesBuilder) points(days []time.Time, visits []eventsql.VisitsRow, orders []eventsql.OrdersRow) []content.SeriesPoint {
 	names := currenciesOf(orders)
 	points := make([]content.SeriesPoint, 0, len(days)*len(b.treatments))

@@ -22,6 +22,8 @@ const (
 
 // erase removes the row versions that refer to a unit that was deleted later, in all generations. The deletion markers
 // stay, because otherwise an older version could become visible while the mutation runs.
+// A generation is one numbering of the export stream, in which a position identifies a change. An offset (pipeline.Place) is
+// a generation and a position.
 func (w *writer) erase(ctx context.Context, now time.Time) error {
 	if !w.sink.Wants("units") {
 		return nil
@@ -82,6 +84,7 @@ func Numbers(fields []string) []int64 {
 
 // eraseUnits deletes the row versions that refer to the given unit keys and precede their deletions, in the given
 // generation and in all earlier generations.
+// deleted maps each unit key to the position of its deletion.
 func (w *writer) eraseUnits(ctx context.Context, deleted map[string]int64, generation int64) error {
 	var keys, positions []string
 	for key, position := range deleted {

@@ -55,5 +55,5 @@ func (w *writer) enableFsync(ctx context.Context) (warning string, err error) {
 	return "", nil
 }
 
-// Warning returns the warning of enableFsync, for pipeline.ReadWarning.
+// Warning returns the warning from enableFsync, or "". The sink's status displays the warning.
 func (w *writer) Warning() string { return w.warning }

@@ -13,6 +13,7 @@ const searchWindow = 1_000_000
 
 // Shows reports whether the sink has reached an offset (reached), and whether its row versions up to that offset match
 // xpd's data at that time (complete). They may not match if the offset is during or next to a backfill.
+// An offset (pipeline.Place) is a position within a generation, which is one numbering of the export stream.
 func (c *Client) Shows(ctx context.Context, at pipeline.Place) (reached, complete bool, err error) {
 	rows, err := c.Rows(ctx, fmt.Sprintf(`
 SELECT countIf(position = %[1]d), countIf(position > %[1]d), argMaxIf(whole, batch, position <= %[1]d), argMinIf(whole, batch, position > %[1]d)

@@ -36,6 +36,7 @@ func appendRecord(b []byte, r pipeline.Record) ([]byte, error) {
 	return b, nil
 }
 
+// appendValue appends v in RowBinary format. If nullable is true, the column is Nullable and a null flag precedes the value.
 func appendValue(b []byte, v any, nullable bool) []byte {
 	if nullable {
 		b = appendBool(b, v == nil)

@@ -131,7 +131,7 @@ func (c *Client) readSchema(ctx context.Context) (existingSchema, error) {
 	return f, nil
 }
 
-// migrate creates the missing database, tables, columns and views. It drops only its own outdated views.
+// migrate creates the missing database, tables, columns and views. It drops only views that xpd created and that lack a column.
 func (c *Client) migrate(ctx context.Context, s pipeline.Sink) error {
 	exists, err := c.Number(ctx, `SELECT count() FROM system.databases WHERE name = `+Quote(c.database))
 	if err == nil && exists == 0 {
@@ -206,6 +206,7 @@ func (c *Client) tableSQL(f existingSchema, t table) ([]string, error) {
 	return []string{`CREATE TABLE IF NOT EXISTS ` + c.Table(t.name) + ` (` + strings.Join(missing, ", ") + t.derived + `) ENGINE = ` + t.engine + ` SETTINGS ` + fsyncSettings}, nil
 }
 
+// view is a ClickHouse view that xpd creates. sql is its SELECT statement, which reads baseTable.
 type view struct {
 	name, baseTable string
 	columns         []column

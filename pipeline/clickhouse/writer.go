@@ -15,7 +15,7 @@ type writer struct {
 	lastEraseCheck time.Time // when the writer last checked for users to erase
 	createdTables  bool      // a table was missing on open, and nothing has been written since
 
-	warning string // see enableFsync
+	warning string // set if ClickHouse refused to sync inserts to disk
 }
 
 // Open creates the missing database, tables and columns, and verifies that the user may write.
@@ -67,7 +67,7 @@ func (w *writer) hasTables(ctx context.Context) (bool, error) {
 	return n == int64(len(names)), err
 }
 
-// Has reports whether all tables exist and a batch has reached the offset. A negative result makes xpd send all rows
+// Has reports whether all tables exist and a batch has reached the export offset at. A negative result makes xpd send all rows
 // again, so Has repeats the check before it returns false: the first request may have reached a lagging replica.
 func (w *writer) Has(ctx context.Context, at pipeline.Place) (bool, error) {
 	if w.createdTables {

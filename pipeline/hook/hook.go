@@ -1,5 +1,5 @@
 // Package hook implements the webhook sink. It sends each batch as a sequence of signed requests of bounded size. The
-// last request of a batch includes the offset.
+// last request of a batch includes the batch's offset in the export stream.
 //
 // The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package hook

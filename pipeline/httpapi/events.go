@@ -14,7 +14,8 @@ import (
 // listTimeout is shorter than the time that the client allows for a slow request.
 const listTimeout = 40 * time.Second
 
-// listEvents reads a page of events back from a sink.
+// listEvents reads a page of events back from a sink. It selects the generation (the numbering of the export stream) of the
+// sink's current offset, sink.Place.
 func (o Options) listEvents(r *route.Request) (pipeline.EventPage, error) {
 	ctx := r.Context()
 	sinks, err := o.Store.List(ctx)

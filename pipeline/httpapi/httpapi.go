@@ -21,12 +21,16 @@ import (
 //go:embed openapi.gen.json
 var openAPI []byte
 
-// Store stores the definitions and the progress of sinks. outbox.Store implements it, and documents the methods.
+// Store stores the definitions and the progress of sinks. outbox.Store implements it.
 type Store interface {
 	List(ctx context.Context) (pipeline.Sinks, error)
+	// Add adds a sink, which receives the rows stored since from (all rows if nil) and then all changes. If replace is true,
+	// an existing sink of that name is redefined.
 	Add(ctx context.Context, def pipeline.Sink, from *time.Time, replace bool) error
 	Remove(ctx context.Context, name string) error
+	// Pause pauses delivery if paused is true, and resumes delivery otherwise.
 	Pause(ctx context.Context, name string, paused bool) error
+	// Replay sends the rows stored since from (all rows if nil) to the sink again.
 	Replay(ctx context.Context, name string, from *time.Time) error
 }
 
@@ -149,6 +153,7 @@ func (o Options) checkAndAdd(ctx context.Context, name string, in pipeline.Addit
 }
 
 // probe checks that xpd can open the sink, and that a new destination holds no rows of the current generation.
+// A generation is one numbering of the export stream, and sinks.Place is the stream's latest offset.
 func (o Options) probe(ctx context.Context, def pipeline.Sink, sinks pipeline.Sinks) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

@@ -18,7 +18,7 @@ const chunkBlocks = 512
 // backfill is the progress of a sink's backfill. Rows are read by their physical location, which is the same on every
 // node. A row moves only when it changes, and that change is sent anyway.
 type backfill struct {
-	Begun  int64      `json:"begun"`            // start time in microseconds, which identifies this backfill
+	Begun  int64      `json:"begun"`            // start time in Unix microseconds, which identifies this backfill
 	From   *time.Time `json:"from,omitempty"`   // if set, only rows that were stored since this time are sent
 	Done   []string   `json:"done,omitempty"`   // the completed tables
 	File   uint32     `json:"file,omitempty"`   // filenode of the current table; if it changes, as after VACUUM FULL, all rows have moved
@@ -39,6 +39,7 @@ func (c backfill) nextSource(def pipeline.Sink) (source, bool) {
 // lastRows is displayed as the table name while the sink has not yet received the batch that ends its backfill.
 const lastRows = "the last rows"
 
+// progress returns the table that is being backfilled, and the share of its blocks that has been sent, from 0 to 1.
 func (c backfill) progress(def pipeline.Sink) (table string, share float64) {
 	s, ok := c.nextSource(def)
 	if !ok {
@@ -55,11 +56,13 @@ type chunk struct {
 	before, after backfill // the progress without and with this chunk
 }
 
-// isNextFor reports whether p is still the next chunk for a sink. p may be nil.
+// isNextFor reports whether p is still the next chunk for a sink. p may be nil. generation identifies the current
+// numbering of the export stream, and s.State.Copy is the sink's backfill in progress.
 func (p *chunk) isNextFor(s sink, generation int64) bool {
 	return p != nil && s.State.Copy != nil && reflect.DeepEqual(*s.State.Copy, p.before) && generation == p.Through.Generation && s.Position <= p.Through.Position
 }
 
+// readChunk reads the chunk that follows the progress c of the backfill of the sink def.
 func readChunk(ctx context.Context, db DB, def pipeline.Sink, c backfill) (*chunk, error) {
 	p := new(chunk) // on the heap, because an abandoned attempt may still write to it
 	err := db.Read(ctx, func(ctx context.Context, conn *pgx.Conn) error {
@@ -105,6 +108,8 @@ SELECT pg_relation_filenode($1::text::regclass), pg_relation_size($1::text::regc
 }
 
 // markChunkSent records that the sink has received a chunk, unless another backfill has started in the meantime.
+// After the last chunk, it records the position at which the backfill ended (WholeAt). If the backfill covered all rows,
+// it also records that the sink no longer misses any (Lacks), and from which position on (ExactFrom).
 func (s *sink) markChunkSent(p *chunk) {
 	if !p.isNextFor(*s, p.Through.Generation) {
 		return

@@ -25,7 +25,7 @@ type batchPlan struct {
 	ID      string    `json:"id"`
 	At      time.Time `json:"at"`
 	Through int64     `json:"through"`        // the last position in the batch
-	Full    bool      `json:"full,omitempty"` // more changes were waiting
+	Full    bool      `json:"full,omitempty"` // the batch reached its size limit, and more changes were waiting
 }
 
 // errNotReady means that nothing can be sent yet: for example, the sink is paused, or the Runner has not yet validated
@@ -37,7 +37,7 @@ var errNotReady = errors.New("the sink is not ready for a batch")
 type workItem struct {
 	sink
 
-	generation int64
+	generation int64 // the current numbering of the export stream; positions are comparable only within a generation
 	changes    pipeline.Batch
 	chunk      *chunk // the backfill chunk that was read earlier, if it is still valid
 }
@@ -92,6 +92,7 @@ SELECT coalesce((
 	return last, err
 }
 
+// readChanges returns the changes that s has not received, up to the offset through, ordered by position.
 func readChanges(ctx context.Context, tx pgx.Tx, s sink, through pipeline.Place) (records []pipeline.Record, err error) {
 	var changed []string
 	err = tx.QueryRow(ctx, `SELECT ARRAY(SELECT DISTINCT source FROM outbox WHERE position > $1 AND position <= $2)`, s.Position, through.Position).Scan(&changed)
@@ -105,7 +106,7 @@ func readChanges(ctx context.Context, tx pgx.Tx, s sink, through pipeline.Place)
 }
 
 // markSent records that the sink has received the batch with the given ID, unless another batch has been planned in the
-// meantime.
+// meantime. If no backfill (State.Copy) is in progress, it also records that the sink knows its offset (State.Told).
 func (s *sink) markSent(id string) {
 	if p := s.State.Planned; p != nil && p.ID == id {
 		s.Position, s.State.Planned, s.State.Told = p.Through, nil, s.State.Copy == nil
@@ -113,7 +114,7 @@ func (s *sink) markSent(id string) {
 	}
 }
 
-// markAccepted records that the sink has accepted a batch. It clears the sink's error, unless the sink is paused.
+// markAccepted records that the sink has accepted a batch (State.Fed). It clears the sink's error, unless the sink is paused.
 func (s *sink) markAccepted() {
 	if s.State.Fed = true; !s.State.Paused {
 		s.State.Error, s.State.FailingSince = "", nil

@@ -11,6 +11,9 @@
 //	  ▼                                                  │ backfill of existing rows, by block ranges
 //	                                        unit, assignment, exposure, event, …
 //
+// A position is the sequence number of a change. If committed changes may have been lost, as after a restore, the numbering
+// restarts in a new generation. An offset (pipeline.Place) is a generation and a position.
+//
 // All state is in tables, so it survives a failover just as the exported rows do. Nothing is sent before a commit has
 // confirmed that a standby has it.
 //

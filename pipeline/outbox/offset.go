@@ -18,7 +18,9 @@ type Writer interface {
 	Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error
 }
 
-// Tables lists the tables that At reads, in the syntax of LOCK TABLE.
+// Tables lists the tables that At reads, in the syntax of LOCK TABLE. outbox holds the changes. The single row of stream holds
+// the latest export offset (pipeline.Place): the position (sequence number) of the last change, and the generation of that
+// numbering, which changes when the numbering restarts.
 const Tables = "outbox, stream"
 
 // timelineSQL is the current timeline of a primary. Every operation that can lose committed changes, such as a restore,

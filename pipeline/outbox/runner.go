@@ -30,7 +30,7 @@ type Past int
 // The possible outcomes for an earlier term.
 const (
 	Kept      Past = iota // all acknowledged changes still exist
-	TakenBack             // some changes may have been lost, so their positions could be reused
+	TakenBack             // some changes may have been lost, so their positions (sequence numbers) could be reused
 	Foreign               // like TakenBack, and the term belongs to another cluster that may still write to the same sinks
 )
 
@@ -175,6 +175,7 @@ func (r *Runner) advanceStream(ctx context.Context, term Term, snap snapshot) er
 }
 
 // dropBacklog makes a sink skip its undelivered changes up to the position head, except deletions, and starts a full backfill.
+// The sink counts as missing rows (State.Lacks) until that backfill ends.
 func dropBacklog(ctx context.Context, tx pgx.Tx, name string, head int64) error {
 	found, err := readSinks(ctx, tx, `WHERE name = $1 FOR UPDATE`, name)
 	if err != nil || len(found) == 0 {
@@ -188,7 +189,7 @@ func dropBacklog(ctx context.Context, tx pgx.Tx, name string, head int64) error 
 }
 
 // enterTerm records that the positions are valid in a new term, or starts a new generation if changes may have been
-// lost.
+// lost. A new generation restarts the positions at 0, and every sink is backfilled again.
 func (r *Runner) enterTerm(ctx context.Context, tx pgx.Tx, term Term) error {
 	sinks, err := lockAll(ctx, tx)
 	if err != nil {

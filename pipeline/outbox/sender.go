@@ -63,6 +63,7 @@ func (f *sender) run(ctx context.Context) {
 	})
 }
 
+// isDue reports whether the sink's interval between batches (Every, in seconds) has passed since the sink last caught up.
 func (f *sender) isDue() bool {
 	return time.Since(f.lastCaughtUp) >= time.Duration(f.def.Every)*time.Second
 }
@@ -186,6 +187,7 @@ SELECT ARRAY(
 }
 
 // recordFailure stores an error in the sink's state, where every node can read it.
+// previous is the sink's status before the failed attempt, and began is when that attempt started.
 func (f *sender) recordFailure(ctx context.Context, previous *pipeline.Status, began time.Time, cause error) {
 	text := []rune(strings.Join(strings.Fields(strings.ReplaceAll(strings.ToValidUTF8(cause.Error(), "?"), "\x00", "?")), " "))
 	message := string(text[:min(len(text), maxErrorLength)])

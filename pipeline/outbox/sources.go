@@ -65,7 +65,7 @@ func sources() []source {
 }
 
 // changesSQL selects the changes of generation $1 with positions in ($2, $3]. Up to position $4, it selects only
-// deletions.
+// deletions. A position is the sequence number of a change, and a generation identifies one such numbering.
 func (s source) changesSQL() string {
 	return `
 SELECT $1::int8, o.position - o.n + r.ordinality, ` + s.key + `, o.deleted, o.at, ` + s.columns + `

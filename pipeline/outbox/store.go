@@ -24,7 +24,8 @@ type DB interface {
 type Store struct{ DB DB }
 
 // sink is a row of the sink table. Position is the last delivered position. Changes up to SkipTo were dropped from the
-// backlog, except for deletions.
+// backlog, except for deletions. A position is the sequence number of a change. The numbering restarts in a new generation if
+// changes may have been lost. An offset (pipeline.Place) is a generation and a position.
 type sink struct {
 	Name       string
 	Definition pipeline.Sink
@@ -70,6 +71,7 @@ func (s *sink) reset() {
 	s.State.Lacks, s.State.Fed, s.State.Stale = true, false, nil
 }
 
+// markEmptied records that the destination was found to have lost its data, and starts a full backfill.
 func (s *sink) markEmptied() {
 	s.reset()
 	s.State.EmptiedAt = new(time.Now().UTC())
@@ -232,7 +234,7 @@ func (st Store) List(ctx context.Context) (pipeline.Sinks, error) {
 type snapshot struct {
 	pipeline.Sinks
 
-	term          Term // the last term in which the positions were validated
+	term          Term // the last tenure of a primary in which the positions were validated
 	hasUnnumbered bool // some committed changes have no position yet
 	horizon       pruneHorizon
 }

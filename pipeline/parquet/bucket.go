@@ -63,6 +63,8 @@ func (b *bucket) put(ctx context.Context, name string, content []byte) error {
 	return nil
 }
 
+// get returns the first 4 kB of a file, or nil if the file does not exist. It returns pipeline.ErrCannotTell, which means that
+// xpd cannot check whether the sink still has its data, if the credentials do not allow reading.
 func (b *bucket) get(ctx context.Context, name string) ([]byte, error) {
 	body, _, _, err := minio.Core{Client: b.Client}.GetObject(ctx, b.Name, path.Join(b.Folder, name), minio.GetObjectOptions{})
 	switch response := minio.ToErrorResponse(err); {

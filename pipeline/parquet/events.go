@@ -41,7 +41,7 @@ type eventCursor struct {
 
 // storedEvent holds the columns that ListEvents reads. They are optional, because compaction tools write them that way.
 type storedEvent struct {
-	Generation int64  `parquet:"generation,optional"`
+	Generation int64  `parquet:"generation,optional"` // Identifies the numbering of the export stream that the row belongs to.
 	Key        string `parquet:"key,optional"`
 	Deleted    bool   `parquet:"deleted,optional"`
 	UnitKey    string `parquet:"unit_key,optional"`
@@ -54,7 +54,7 @@ type eventScan struct {
 	store store
 	query pipeline.EventQuery
 	at    eventCursor
-	until time.Time
+	until time.Time // The time after which the page ends, even if it has room for more events.
 	page  pipeline.EventPage
 }
 

@@ -83,7 +83,8 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 	return w.store.put(ctx, markerFile, append(marker, '\n'))
 }
 
-// Has reports whether the marker file exists and has the generation of the offset. It does not compare the position,
+// Has reports whether the marker file exists and has the same generation (numbering of the export stream) as the offset at.
+// It does not compare the position within the generation,
 // because a deposed primary may have overwritten the marker with an older position.
 func (w *writer) Has(ctx context.Context, at pipeline.Place) (bool, error) {
 	text, err := w.store.get(ctx, markerFile)

@@ -15,6 +15,7 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
+// list returns up to limit files of a table whose names sort later than after, in order.
 func (d directory) list(ctx context.Context, table, after string, limit int) ([]object, error) {
 	found := new([]object) // A call that has timed out may still write to this variable.
 	err := d.do(ctx, func() error {
@@ -105,6 +106,7 @@ func (b *bucket) readRange(ctx context.Context, name string, offset, length int6
 	return content, nil
 }
 
+// explainRead adds advice to a failed read that needs the S3 permission action. HTTP 403 becomes a deniedError.
 func (b *bucket) explainRead(err error, action string) error {
 	if minio.ToErrorResponse(err).StatusCode == http.StatusForbidden {
 		return deniedError{b.Explain(err, action)}

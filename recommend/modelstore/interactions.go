@@ -99,7 +99,7 @@ func (ic *interactionCache) lock() {
 }
 
 // load returns the unit's interactions, and whether they are fresh. If the cached entry is stale, it waits for a refresh
-// until the timeout Options.Patience.
+// until the timeout Options.Patience. Each recommend.Deed aggregates the unit's events of one type for one item.
 func (ic *interactionCache) load(ctx context.Context, unit experiment.UnitKey) (_ []recommend.Deed, fresh bool) {
 	k, read := ic.get(unit, true)
 	if ic.o.Now().Sub(k.asOf) >= staleAfter && read != nil && ic.o.Ready() == nil {

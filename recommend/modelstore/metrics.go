@@ -18,7 +18,8 @@ func registerMetrics(s *Server) *prometheus.CounterVec {
 	}, []string{"model", "result"})
 }
 
-// classifyResult returns the value of the label "result" for a response.
+// classifyResult returns the value of the label "result" for a response: "stale" if the unit's interactions were out of date,
+// "empty" without items, "popular" if even the first item was chosen only for its popularity, and otherwise "personal".
 func classifyResult(response client.Recommendations) string {
 	switch {
 	case response.Stale:

@@ -52,7 +52,7 @@ type snapshot struct {
 	states      map[string]recommend.State
 	served      map[string]servedModel // the serving versions of the trained models
 
-	ruleStamps string // changes whenever a rule changes
+	ruleStamps string // the concatenated random revision IDs of all item rules; changes whenever a rule changes
 	rules      []wire.ItemRule
 }
 

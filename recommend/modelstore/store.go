@@ -69,7 +69,7 @@ func (s Store) List(ctx context.Context) ([]wire.Model, error) {
 	return models, nil
 }
 
-// updateStateTx changes the state of a model within tx, and deletes the stored parts that the new state does not
+// updateStateTx changes the state of a model within tx, and deletes the chunks of encoded model versions that the new state does not
 // reference.
 func updateStateTx(ctx context.Context, tx pgx.Tx, name string, change func(*recommend.State) error) error {
 	var state recommend.State

@@ -58,6 +58,7 @@ func (t Trainer) trainDueModels(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// isSuperseded reports whether err means that the model was removed or changed, or that another node took over the training.
 func isSuperseded(err error) bool {
 	removed, _ := errors.AsType[*recommend.NotFoundError](err)
 	return removed != nil || errors.Is(err, recommend.ErrSuperseded)
@@ -175,7 +176,7 @@ WHERE item IS NOT NULL
 GROUP BY person, item, type, unsigned
 ORDER BY person`
 
-// standbyDB is a DB that can run long reads on a standby.
+// standbyDB is a DB that can run long reads on a standby. tables lists the tables that fn reads, separated by commas.
 type standbyDB interface {
 	ReadLong(ctx context.Context, tables string, fn func(ctx context.Context, c *pgx.Conn) error) error
 }

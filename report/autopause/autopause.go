@@ -36,6 +36,7 @@ const (
 // Experiments lists experiments and changes their state.
 type Experiments interface {
 	Experiments(ctx context.Context) ([]experiment.Experiment, error)
+	// StepExperiment applies the state change s, such as a pause. It returns experiment.ErrConflict if version is outdated.
 	StepExperiment(ctx context.Context, key string, s experiment.Step, version int64) (experiment.Experiment, error)
 }
 
@@ -110,7 +111,7 @@ func (o Options) checkExperiment(ctx context.Context, e experiment.Experiment) e
 	return nil
 }
 
-// Why returns the reason to pause an experiment other than Harms: the enrollment limit or a sample ratio mismatch. It
+// Why returns the reason to pause an experiment other than a guardrail violation: the enrollment limit or a sample ratio mismatch. It
 // returns "" if there is no such reason.
 func Why(e experiment.Experiment, r content.Report) string {
 	var assigned int64

@@ -53,7 +53,7 @@ func BeatControl(r Report) (keys []string) {
 	return keys
 }
 
-// decide returns the results of both Decide and Report.Standing.
+// decide returns the plain-language conclusion, the winner's key (or ""), and the status of that conclusion.
 func decide(r Report) (answer, winner string, standing Standing) {
 	if r.SRM.Mismatch {
 		return "No valid result: sample ratio mismatch (SRM). The group sizes do not match the weights, so no number in this report can be trusted.", "", Invalid
@@ -87,7 +87,7 @@ func decide(r Report) (answer, winner string, standing Standing) {
 	switch {
 	case r.bias() != "":
 		return "Unreliable result: " + r.bias() + ". In the current data, " + answer, "", Doubtful
-	case r.StoppedAt == nil && caveats != "" && (r.Checks.interactionCaveat() != "" || c.looks > 0):
+	case r.StoppedAt == nil && caveats != "" && (r.Checks.interactionCaveat() != "" || c.plannedAnalyses > 0):
 		return answer, "", standing
 	case r.StoppedAt == nil:
 		return answer + " The result is valid while the experiment is running.", "", standing

@@ -18,7 +18,7 @@ func moreCurrencies(n int) string {
 	return fmt.Sprintf("%d more currencies", n)
 }
 
-// ShownCurrencies returns the entries of Others to display, and a note about the omitted currencies.
+// ShownCurrencies returns the results in additional currencies (m.Others) to display, and a note about the omitted currencies.
 func (m Metric) ShownCurrencies() (shown []InCurrency, note string) {
 	if len(m.Others) < shownCurrencies {
 		return m.Others, ""

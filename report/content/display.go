@@ -3,7 +3,8 @@ package content
 import "github.com/xpd-platform/xpd/stats/figure"
 
 // Shown returns the results to display for a comparison under the given method: the effect as a difference and as a
-// lift, and the p-value that matches their confidence intervals. Numbers that are withheld are undefined.
+// lift, and the p-value that matches their confidence intervals. Numbers are undefined if
+// c.Withheld is set, which means that there is too little data or that the test is evaluated later.
 func (c Comparison) Shown(method Method) (difference, lift figure.Effect, p figure.Number) {
 	difference, lift, p = c.Difference, c.Lift, c.P
 	if a := c.Adjusted; a != nil {
@@ -25,7 +26,8 @@ func (c Comparison) Shown(method Method) (difference, lift figure.Effect, p figu
 // Decided reports whether the comparison has a usable p-value for its verdict (Decisive). The p-value need not be significant.
 func (c Comparison) Decided() bool { return c.Decisive.Defined && c.Withheld == "" }
 
-// Shown returns the value to display and compare: the weighted value if there is one, and otherwise the plain value.
+// Shown returns the value to display and compare: the average over the periods of constant treatment weights if the
+// weights have changed, and otherwise the plain value.
 func (r Result) Shown() figure.Number {
 	if r.Weighted != nil {
 		return *r.Weighted
@@ -33,7 +35,7 @@ func (r Result) Shown() figure.Number {
 	return r.Value
 }
 
-// InHistory converts a result whose comparison has been evaluated to its display form.
+// InHistory converts a result whose comparison has been evaluated to the form that the daily history displays.
 func (r Result) InHistory() HistoryResult { return r.displayResult(Method{}) }
 
 func (r Result) displayResult(method Method) HistoryResult {
@@ -57,7 +59,7 @@ func (m Metric) Comparisons() []*Comparison {
 }
 
 // Currencies returns a view of m for each currency, starting with the main currency. Only the first view has the fields
-// that are not per currency, such as Answer and LeftOut.
+// that are not per currency, such as the summary (Answer) and the counts of excluded events (LeftOut).
 func (m Metric) Currencies() []Metric {
 	out := []Metric{m}
 	for _, in := range m.Others {

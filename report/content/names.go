@@ -63,8 +63,8 @@ func nameOf(names map[string]string, key string) string {
 	return key
 }
 
-// Put replaces the keys in r with display names. It also regenerates the answer, unless r is the report of an A/A test.
-// Winner and each DefinedAs keep their keys.
+// Put replaces the keys in r with display names. It also regenerates the conclusion (r.Answer), unless r is the report of an A/A test.
+// r.Winner and the metrics' definitions (DefinedAs) keep their keys.
 func (n Names) Put(r *Report) {
 	if len(n.treatments)+len(n.metrics) == 0 {
 		return

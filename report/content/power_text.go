@@ -10,6 +10,7 @@ import (
 )
 
 // Advise returns a plain-language summary of the power analysis p.
+// p.Question is the query, and the Watched fields refer to the always-valid (sequential) test.
 func Advise(p Power) string {
 	if p.Question.Lift == 0 {
 		return p.adviseLift()
@@ -57,6 +58,7 @@ func (p Power) remedy() string {
 	return text
 }
 
+// longestHorizon returns the minimum detectable lifts for the longest duration that p lists, or the zero value.
 func (p Power) longestHorizon() PowerAfter {
 	if len(p.After) == 0 {
 		return PowerAfter{}

@@ -8,11 +8,11 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// ranking classifies the treatments of a report by their results on the deciding metric.
+// ranking classifies the treatments of a report by their results on the deciding metric, which is the first goal.
 type ranking struct {
 	metric          Metric
 	alpha           float64
-	looks           int  // number of planned interim analyses; 0 unless the run uses a group sequential test
+	plannedAnalyses int  // number of planned interim analyses; 0 unless the run uses a group sequential test
 	canHaveWinner   bool // the run has stopped and is unbiased, so a winner can be declared
 	final           bool // the run has stopped, or has had all planned analyses of the metric
 	control         Result
@@ -27,7 +27,7 @@ type ranking struct {
 func newRanking(r Report, m Metric) ranking {
 	c := ranking{metric: m, alpha: r.Alpha, canHaveWinner: r.StoppedAt != nil && len(r.Edits) == 0 && !r.Checks.hasPreExposureBias(), final: r.isFinal(m)}
 	if r.Method.Plan != nil {
-		c.looks = r.Method.Plan.Looks
+		c.plannedAnalyses = r.Method.Plan.Looks
 	}
 	for _, result := range c.metric.Results {
 		if result.Comparison == nil {
@@ -148,7 +148,7 @@ func (c *ranking) evidence(result Result, controlFirst bool) string {
 	analysis := ""
 	if earlier := result.Comparison.earlierVerdictInForce(c.alpha); earlier != nil {
 		first, second, difference, lift = scale.Value(earlier.Value), scale.Value(earlier.Control), earlier.Difference, earlier.Lift
-		analysis = fmt.Sprintf(" at interim analysis %d of %d", earlier.Look, c.looks)
+		analysis = fmt.Sprintf(" at interim analysis %d of %d", earlier.Look, c.plannedAnalyses)
 	}
 	details := pValueText(c.decidingP(result))
 	if effect := scale.Effect(difference, lift).Estimate; effect.Defined {
@@ -229,7 +229,7 @@ func joinNames(names []string) string {
 	return strings.Join(names, "")
 }
 
-// caveatsText returns the caveats about the treatments that the answer names.
+// caveatsText returns the caveats about the treatments in named, which the report's conclusion mentions.
 func (c *ranking) caveatsText(r Report, named []Result) (text string) {
 	for _, result := range named {
 		if text += c.laterDataText(result); c.leader != nil {
@@ -246,7 +246,7 @@ func (c *ranking) laterDataText(result Result) string {
 	case c.metric.confirmsEarlier(*result.Comparison, c.alpha):
 		return ""
 	case result.Comparison.isSignificant(c.alpha):
-		return fmt.Sprintf(" However, interim analysis %d of %d found the opposite effect for %s.", result.Comparison.Earlier.Look, c.looks, result.Treatment)
+		return fmt.Sprintf(" However, interim analysis %d of %d found the opposite effect for %s.", result.Comparison.Earlier.Look, c.plannedAnalyses, result.Treatment)
 	}
 	own, control := c.formatValues(result)
 	return fmt.Sprintf(" That verdict remains in force, but the later data do not confirm it: %s in %s vs %s in %s.",

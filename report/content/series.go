@@ -29,7 +29,7 @@ type SeriesQuery struct {
 	From, To   string   // dates such as 2026-01-31, To exclusive; "" means the service's default
 	Experiment string   // restricts the series to this experiment's units, by treatment; "" means all units
 	Event      string   // an additional event type to count
-	Settings   Settings // only AsOf applies and, with Experiment, also Run, Tolerance, AfterStop and Conflicting
+	Settings   Settings // report settings: only AsOf applies and, with Experiment, also Run, Tolerance, AfterStop and Conflicting
 }
 
 // Names of the query parameters.
@@ -134,7 +134,7 @@ func writeCSV(w io.Writer, table [][]string) error {
 
 // Table returns a header row and a row for each point. Each additional currency gets its own row, in which the
 // non-monetary counts are empty, so that summing a column counts nothing twice. The treatment and events columns are
-// present only if they were requested.
+// present only if they were requested. amount formats an amount that is given in minor units.
 func (s Series) Table(amount func(minor int64, currency string) string) [][]string {
 	row := func(date, treatment string, sessions, units, events, buyers string, money ...string) []string {
 		cells := []string{date}

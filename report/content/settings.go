@@ -24,7 +24,7 @@ const (
 // Settings select the data that a report includes. The zero value gives the standard report.
 type Settings struct {
 	Run         int            // run number; 0 means the latest run
-	Tolerance   *time.Duration // nil means DefaultTolerance
+	Tolerance   *time.Duration // how long before its unit's exposure an event may occur and still count; nil means DefaultTolerance
 	AfterStop   time.Duration  // how long after the stop events still count
 	Conflicting bool           // include units seen in two treatments, under their assigned treatment
 	AsOf        *time.Time     // include only data received by this time; nil means all data
@@ -42,7 +42,7 @@ const (
 	asOfParam        = "as_of"
 	propertyParam    = "by"
 	daysParam        = "days"
-	afreshParam      = "afresh"
+	recomputeParam   = "afresh"
 	outlookParam     = "outlook"
 	runParam         = "run"
 )
@@ -121,7 +121,7 @@ func (s Settings) Query() url.Values {
 		q.Set(daysParam, strconv.Itoa(s.Days))
 	}
 	if s.Afresh {
-		q.Set(afreshParam, "true")
+		q.Set(recomputeParam, "true")
 	}
 	if s.Outlook {
 		q.Set(outlookParam, "true")
@@ -135,7 +135,7 @@ func (s Settings) Query() url.Values {
 func secondsText(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) }
 
 func parseBoolParams(q url.Values, s *Settings) (err error) {
-	for name, into := range map[string]*bool{conflictingParam: &s.Conflicting, afreshParam: &s.Afresh, outlookParam: &s.Outlook} {
+	for name, into := range map[string]*bool{conflictingParam: &s.Conflicting, recomputeParam: &s.Afresh, outlookParam: &s.Outlook} {
 		if text := q.Get(name); text != "" {
 			if *into, err = strconv.ParseBool(text); err != nil {
 				return &experiment.InvalidError{Field: name, Reason: "must be true or false"}

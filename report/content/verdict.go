@@ -85,7 +85,7 @@ func (r Report) Verdict(m Metric) string {
 	return strings.Join(parts, "; ") + r.sampleSizeHint(m, clearest)
 }
 
-// Find returns the verdict for a comparison on metric m.
+// Find returns the verdict (the Finding) for a comparison on metric m.
 func (r Report) Find(m Metric, c Comparison) Finding {
 	effect, _, _ := c.Shown(r.Method)
 	switch {
