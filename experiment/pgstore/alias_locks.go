@@ -16,7 +16,8 @@ const (
 	shareIdentitiesSQL = `SELECT pg_advisory_xact_lock_shared(7300128, part) FROM unnest($1::int4[]) AS p (part)`
 	lockIdentitiesSQL  = `SELECT pg_advisory_xact_lock(7300128, part) FROM unnest($1::int4[]) AS p (part)`
 
-	// changedIdentitiesSQL returns the keys in $1 whose alias version (the column alias.changed) differs from the version in $2.
+	// changedIdentitiesSQL returns the keys in $1 whose alias version differs from the version in $2. The alias version, in the
+	// column alias.changed, is the ID of the last transaction that changed the identity, or 0 for an ID that was never merged.
 	changedIdentitiesSQL = `
 SELECT u.key
 FROM unnest($1::uuid[], $2::int8[]) AS u (key, changed)

@@ -19,7 +19,7 @@ import (
 // aliasRequest is a request to merge two IDs into one identity.
 type aliasRequest struct{ from, to experiment.Unit }
 
-// Alias merges the identities of from and to, as experiment.People.Join does. An identity is the set of IDs that belong
+// Alias merges the identities of from and to, by the rules of experiment.People.Join. An identity is the set of IDs that belong
 // to one user. In each run, all IDs of the merged identity then get the treatment that was assigned first. This node
 // applies the merge immediately. Other nodes apply the merge when they learn of it, and cannot enroll the identity
 // before then. An identity that had two treatments in a run is recorded as a conflict for reports. Alias is idempotent.
@@ -80,7 +80,7 @@ type aliasBatch struct {
 	requests   []aliasRequest
 	rejections []error // one per request; nil if the IDs are now merged
 
-	// Both maps give the canonical ID of each ID. The canonical ID represents the identity, and is stored as alias.person.
+	// Both maps (experiment.People) map each ID to its canonical ID, which represents the identity and is stored as alias.person.
 	before, after experiment.People // before and after the merges of this batch
 	changedIDs    [][16]byte        // all IDs of the merged identities
 }

@@ -93,8 +93,8 @@ func readApprovalDefinitions(ctx context.Context, q tables.Querier) (d experimen
 const approvalsSQL = `
 SELECT version, person, at, reason FROM agreement WHERE experiment_id = $1 ORDER BY version, at, person`
 
-// readApprovals returns all versions of e and all approvals of these versions. An approval is marked as Lapsed if its
-// approver may no longer approve the experiments of the owner.
+// readApprovals returns all versions of e and all approvals (experiment.Agreement) of these versions. An approval is marked
+// as Lapsed, which means no longer valid, if its approver may no longer approve the experiments of e's owner.
 func (s *Store) readApprovals(ctx context.Context, q tables.Querier, e experiment.Experiment) ([]experiment.Version, []experiment.Agreement, error) {
 	rows, err := q.Query(ctx, versionsSQL, e.Key)
 	if err != nil {

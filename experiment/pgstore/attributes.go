@@ -51,8 +51,8 @@ type storedAttributes struct {
 	err     error                       // if set, decisions that used stored attributes are invalid
 }
 
-// withAttributes returns q with lazy access to the unit's stored attributes, and a function that returns any error from
-// reading them.
+// withAttributes returns the assignment request q with lazy access to the unit's stored attributes, and a function that
+// returns any error from reading them.
 func withAttributes(ctx context.Context, s *Store, snap *experiment.Snapshot, q experiment.Question) (experiment.Question, func() error) {
 	if cached := s.attributeNames.Load(); cached != nil && cached.version == snap.Version() && len(cached.names) == 0 {
 		return q, func() error { return nil }
@@ -69,7 +69,7 @@ func withAttributes(ctx context.Context, s *Store, snap *experiment.Snapshot, q 
 	return q, func() error { return stored.err }
 }
 
-// Attribute implements experiment.StoredAttributes.
+// Attribute returns the stored value of an attribute, and whether the unit has one. It implements experiment.StoredAttributes.
 func (a *storedAttributes) Attribute(name string) (any, bool) {
 	if a.err != nil || !slices.Contains(a.names(), name) {
 		return nil, false

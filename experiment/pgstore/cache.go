@@ -23,7 +23,7 @@ type cache struct {
 
 // unitState is the stored data of one unit. It is immutable once it is cached.
 type unitState struct {
-	known    experiment.Known // the unit's assignments, forced treatments and segment lists
+	known    experiment.Known // the unit's assignments, forced treatments and memberships in the ID lists of segments
 	identity *identity        // nil if the unit's ID was never merged with another ID
 
 	fromCache bool // the state came from the cache, not from a read for this request

@@ -13,7 +13,7 @@ import (
 )
 
 // change applies fn as a change of the definitions, which are the layers, domains, segments and experiments. fn returns
-// done if the definitions need no new version. See applyChange.
+// done = true if the definitions need no new version, for example because an earlier attempt has committed. See applyChange.
 func (s *Store) change(ctx context.Context, fn tables.ChangeFunc) error {
 	return s.applyChange(ctx, tables.Change{Apply: fn})
 }

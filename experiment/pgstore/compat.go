@@ -30,8 +30,8 @@ const (
 	listenWithoutAudiences = `LISTEN xpd_definitions /* form 8, leases */` // cannot ship to the tested audience
 )
 
-// requireDomainSupport is requireTargetingSupport for a domain. It also rejects nodes that would start experiments
-// without the approval that d requires.
+// requireDomainSupport is requireTargetingSupport for a domain. If d requires approvals (SecondPerson), it also returns an
+// error while a node runs an xpd that would start experiments without approval.
 func requireDomainSupport(ctx context.Context, tx pgx.Tx, d experiment.Domain) error {
 	if d.SecondPerson {
 		return rejectOlderNodes(ctx, tx, "second_person", "approvals", listenOfForm2, listenOfForm3)
@@ -39,8 +39,8 @@ func requireDomainSupport(ctx context.Context, tx pgx.Tx, d experiment.Domain) e
 	return requireTargetingSupport(ctx, tx)
 }
 
-// requireTargetingSupport returns an *experiment.InvalidError while a node runs an xpd that would enroll units that a
-// definition excludes.
+// requireTargetingSupport returns an *experiment.InvalidError while a node runs an xpd that ignores targeting rules, ramps and
+// kill switches, and so would enroll units that a definition excludes.
 func requireTargetingSupport(ctx context.Context, tx pgx.Tx) error {
 	return requireForm3(ctx, tx, "eligible", "targeting rules, ramps or kill switches")
 }
@@ -79,7 +79,7 @@ func rejectOlderNodes(ctx context.Context, tx tables.Querier, field, feature str
 	}
 }
 
-// checkEligible checks the targeting rule of d with compiler.check.
+// checkEligible returns an *experiment.InvalidError if d.Eligible, the targeting rule, is invalid, or is new and exceeds the limits.
 func checkEligible(ctx context.Context, s *Store, d experiment.Definition) error {
 	return s.compiler.check("eligible", d.Eligible, func() (string, error) {
 		stored, err := s.Experiment(ctx, d.Key)

@@ -21,6 +21,7 @@ type experimentCounters struct {
 	current atomic.Pointer[counterIndex]
 }
 
+// counterIndex finds the counters of an experiment by the experiment's key or by the ID of its current run.
 type counterIndex struct {
 	byKey map[string]*counterSet
 	byRun map[int32]*counterSet

@@ -155,8 +155,9 @@ func (s *Store) MoveExperiment(ctx context.Context, key string, to experiment.St
 	return s.StepExperiment(ctx, key, experiment.Step{To: to}, version)
 }
 
-// StepExperiment is MoveExperiment for any life cycle step, such as shipping or the kill switch. It also returns the errors
-// of experiment.Experiment.Take, and an *experiment.SlotsError if a new run needs slots that another experiment now owns.
+// StepExperiment is MoveExperiment for any life cycle action (experiment.Step), such as shipping or the kill switch. It also
+// returns the errors of experiment.Experiment.Take, which applies the action, and an *experiment.SlotsError if a new run needs
+// slots that another experiment now owns.
 func (s *Store) StepExperiment(ctx context.Context, key string, step experiment.Step, version int64) (experiment.Experiment, error) {
 	salt := newSalt()
 	return s.changeExperiment(ctx, "change the state of", key, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {

@@ -30,7 +30,7 @@ func AliasesOf(s *Store) Aliases { return Aliases{s} }
 // Deprecated: Use the Store itself.
 type Drafts struct{ *Store }
 
-// Flags wraps a Store.
+// Flags wraps a Store, for callers that evaluate feature flags.
 //
 // Deprecated: Use the Store itself.
 type Flags struct{ *Store }

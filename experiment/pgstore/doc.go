@@ -11,11 +11,12 @@
 // that arrived in between. There is no timer, so a single request does not wait. Nothing is acknowledged before its
 // commit has returned. Every write is idempotent, so a commit with an unknown outcome is retried. The retry finds the
 // rows of the first attempt and reports them as the caller's own. A response that is based on existing rows also waits
-// for a commit (tables.AwaitStandbysSQL). An uncached unit is enrolled and looked up in one transaction (uncached.go).
+// for a commit, which ensures that the standbys have those rows (tables.AwaitStandbysSQL). A unit that is not in the cache
+// is enrolled and looked up in one transaction (uncached.go).
 //
-// Assignments are written once, so a request for one unit never invalidates the cache entry of another. An entry is
-// valid only for the version of the definitions and the period between two schedule boundaries in which it was read.
-// Within those limits, no other node can have enrolled the unit in an experiment that this node would refuse.
+// Assignments are written once, so a request for one unit never invalidates the cache entry of another. An entry is valid
+// only for the version of the definitions under which it was read, and only until the next scheduled start, end or ramp
+// step. Within those limits, no other node can have enrolled the unit in an experiment that this node would refuse.
 //
 // Bulk loading, SDK leases and share links are in the packages internal/imports, internal/leases and internal/links.
 // The package migrations creates the schema.

@@ -20,9 +20,9 @@ type domainRecord struct {
 	Slots       [][2]int                    `json:"slots,omitempty"`
 	Holdout     int                         `json:"holdout,omitempty"`
 	Values      map[string]experiment.Value `json:"values,omitempty"`
-	Withhold    bool                        `json:"withhold,omitempty"`
+	Withhold    bool                        `json:"withhold,omitempty"` // the holdout does not get shipped treatments either
 
-	SecondPerson bool `json:"second_person,omitempty"`
+	SecondPerson bool `json:"second_person,omitempty"` // experiments in the domain need another user's approval
 }
 
 // domainRow mirrors the domain table.

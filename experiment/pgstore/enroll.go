@@ -22,8 +22,8 @@ type enrollRequest struct {
 	aliasVersion   aliasVersion
 }
 
-// aliasVersion is the alias.changed value of the unit's identity (the set of its merged IDs) when the assignments were
-// computed. It is nil while no aliases exist, which skips the check in the database.
+// aliasVersion is the ID of the last transaction that had changed the unit's identity (the set of its merged IDs) when the
+// assignments were computed, or 0 for an unmerged ID. It is nil while no unit has aliases, which skips the check in the database.
 type aliasVersion *int64
 
 func newEnrollRequest(u experiment.Unit, key experiment.UnitKey, snap *experiment.Snapshot, p *identity, newAssignments []experiment.Assignment) enrollRequest {

@@ -17,7 +17,7 @@ type exposureRequest struct {
 	rows  []rowKey    // the run is 0 if the experiment has no run in the caller's snapshot
 	times []time.Time // the exposure time of each row
 
-	overridden []rowKey // the rows for which another experiment overrides a parameter
+	overridden []rowKey // the rows for which another experiment overrides a parameter of the unit's treatment
 }
 
 func newExposureRequest(u experiment.Unit, state unitState, snap *experiment.Snapshot, requests []experiment.ExposureRequest, now time.Time) exposureRequest {
@@ -51,6 +51,7 @@ type exposureResult struct {
 	runs    []runExposure
 }
 
+// runExposure is the outcome for one run, with the time of the unit's first exposure.
 type runExposure struct {
 	outcome experiment.ExposureOutcome
 	at      time.Time
@@ -233,9 +234,9 @@ func (s *Store) flushExposures(ctx context.Context, requests []exposureRequest) 
 
 // exposureRows holds the stored exposures of some units after an insert.
 type exposureRows struct {
-	version  int64 // of the definitions
-	inserted map[rowKey]bool
-	stored   map[rowKey]time.Time
+	version  int64                // of the definitions
+	inserted map[rowKey]bool      // the rows that this call has inserted
+	stored   map[rowKey]time.Time // the exposure times of all rows, whether new or not
 }
 
 // insertExposures stores the exposures in earliest, which holds the earliest reported time of each row. Reports exclude

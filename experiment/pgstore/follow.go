@@ -117,6 +117,7 @@ func readDefinitions(ctx context.Context, tx pgx.Tx) (d experiment.Definitions, 
 	if d.Segments, err = readSegments(ctx, tx); err != nil {
 		return d, err
 	}
+	// Trying means that at least one tester exists, and Aliased means that at least one pair of IDs has been merged.
 	if err := tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM forced), EXISTS (SELECT FROM alias)`).Scan(&d.Trying, &d.Aliased); err != nil {
 		return d, err
 	}

@@ -63,7 +63,7 @@ INSERT INTO assignment_conflict (run_id, unit_key)
 SELECT run_id, $1 FROM unnest($2::int4[]) AS r (run_id)
 ON CONFLICT DO NOTHING`
 
-// excludePreviewed excludes a unit from the reports of the given runs.
+// excludePreviewed excludes a unit from the reports of the given runs, in which a preview token has forced its treatment.
 func excludePreviewed(ctx context.Context, db DB, u experiment.Unit, runs []int32) error {
 	if len(runs) == 0 {
 		return nil

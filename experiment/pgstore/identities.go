@@ -32,7 +32,7 @@ JOIN unit u ON u.key = m.person
 JOIN alias o ON o.person = m.person
 WHERE m.unit_key = ANY ($1::uuid[])`
 
-// foundIdentity is an identity as lookUpPeopleSQL returns it.
+// foundIdentity is an identity as lookUpIdentitiesSQL returns it.
 type foundIdentity struct {
 	identity
 
@@ -59,7 +59,7 @@ func queueIdentities(b *pgx.Batch, keys []experiment.UnitKey, identities map[exp
 	})
 }
 
-// mergedState combines the stored data of all IDs of the identity.
+// mergedState combines the stored data of all IDs of the identity. byUnit holds each ID's assignments and other stored data.
 func (p *foundIdentity) mergedState(byUnit map[experiment.UnitKey]*experiment.Known) unitState {
 	merged := p.identity
 	merged.assignmentKeys = map[int32]experiment.UnitKey{}

@@ -24,8 +24,9 @@ func (s *Store) Feeding() Feeding { return s.imports.Feeds() }
 // treatment or is in another running or paused experiment of the layer. This node serves the imported rows when
 // ImportAssignments returns, and the other nodes once they have reloaded the definitions.
 //
-// If a batch is sent again, its rows count as Present. ImportAssignments returns an *experiment.InvalidError if
-// the experiment has no run that can take the rows, and experiment.ErrOverloaded if too many batches are waiting.
+// If a batch is sent again, the result counts its rows as Present (already stored). ImportAssignments returns an
+// *experiment.InvalidError if the experiment has no run that can take the rows, and experiment.ErrOverloaded if too many
+// batches are waiting.
 func (s *Store) ImportAssignments(ctx context.Context, in experiment.AssignmentImport) (experiment.ImportResult, error) {
 	return s.imports.ImportAssignments(ctx, in)
 }

@@ -19,14 +19,15 @@ type lookupResult struct {
 }
 
 // lookUpSQL reads the version of the definitions and the assignments in a single statement, and so from the same snapshot.
-// AwaitStandbysSQL runs once, when the first row is found. Most lookups find no rows and therefore cost no commit.
+// tables.AwaitStandbysSQL, which makes the commit wait until the standbys have the rows that were read, runs once, when the
+// first row is found. Most lookups find no rows and therefore cost no commit.
 const lookUpSQL = `
 SELECT d.version, a.unit_key, a.run_id, a.treatment, a.version, a.assigned_at,
 	CASE WHEN a.unit_key IS NOT NULL THEN (` + tables.AwaitStandbysSQL + `) END
 FROM definitions d LEFT JOIN assignment a ON a.unit_key = ANY ($1::uuid[])
 WHERE d.one`
 
-// Lists and forced treatments change only with the version, so they can be read in separate statements.
+// The ID lists of segments and the forced treatments change only with the version, so they can be read in separate statements.
 const lookUpListsSQL = `SELECT unit_key, list FROM segment_unit WHERE list = ANY ($2::int4[]) AND unit_key = ANY ($1::uuid[])`
 
 const lookUpForcedSQL = `SELECT unit_key, experiment_id, treatment FROM forced WHERE unit_key = ANY ($1::uuid[])`
@@ -77,9 +78,9 @@ type unitLookup struct {
 	forced  bool    // testers exist, so forced treatments must be read
 	aliased bool    // merged IDs exist, so aliases must be read
 
-	versions   []int64 // the versions of the definitions at the start and, if necessary, at the end of each round trip
-	byUnit     map[experiment.UnitKey]*experiment.Known
-	identities map[experiment.UnitKey]*foundIdentity // by requested ID
+	versions   []int64                                  // the versions of the definitions at the start and, if necessary, at the end of each round trip
+	byUnit     map[experiment.UnitKey]*experiment.Known // each ID's assignments, forced treatments and list memberships
+	identities map[experiment.UnitKey]*foundIdentity    // by requested ID
 }
 
 // version returns the version of the definitions, or the invalid version 0 if it changed during the lookup.

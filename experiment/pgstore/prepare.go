@@ -14,7 +14,7 @@ import (
 )
 
 // Prepare prepares the statements of the hot path on c. c may be connected to a standby, so that the statements are
-// ready when it is promoted. Each statement is named by its own text, so an unprepared connection still works and
+// ready when the standby is promoted. Each statement is named by its own text, so an unprepared connection still works and
 // prepares on first use. A database that migrations.Apply has not migrated yet is not an error.
 func Prepare(ctx context.Context, c *pgx.Conn) error {
 	var prepared []*pgconn.StatementDescription

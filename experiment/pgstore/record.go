@@ -11,8 +11,8 @@ import (
 )
 
 // Record stores events, which must be valid, and returns one result per event, in order. Among events with the same ID,
-// the first is kept regardless of content, unless a later event has a more trusted sender. A browser therefore cannot
-// use up the ID of a server's event.
+// the first is kept regardless of content, unless a later event has a more trusted sender. A server is more trusted than a
+// browser, so a browser cannot use up the ID of a server's event.
 func (s *Store) Record(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error) {
 	if len(events) == 0 {
 		return []experiment.EventResult{}, nil

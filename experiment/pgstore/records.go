@@ -28,16 +28,16 @@ type definitionRecord struct {
 	// These fields exist from form 3 on. They are written only if every node supports them.
 	Factors     []factorRecord        `json:"factors,omitempty"`
 	Ramp        []rampRecord          `json:"ramp,omitempty"`
-	Eligible    string                `json:"eligible,omitempty"`
-	Requires    []requirementRecord   `json:"requires,omitempty"`
-	AA          bool                  `json:"aa,omitempty"`
+	Eligible    string                `json:"eligible,omitempty"` // the targeting rule
+	Requires    []requirementRecord   `json:"requires,omitempty"` // the prerequisites
+	AA          bool                  `json:"aa,omitempty"`       // the experiment is an A/A test
 	MaxUnits    int64                 `json:"max_units,omitempty"`
 	Bucketing   *experiment.Bucketing `json:"bucketing,omitempty"`
 	SwitchedOff bool                  `json:"switched_off,omitempty"`
 	Ship        string                `json:"ship,omitempty"` // the treatment that a stopped experiment gives to everyone
 	Keep        bool                  `json:"keep,omitempty"` // the units of a stopped experiment keep their treatments
 
-	// ShipToAudience replaces Ship for Outcome.TestedAudience, from form 9 on. An older node that starts
+	// ShipToAudience replaces Ship if the treatment goes only to the tested audience, from form 9 on. An older node that starts
 	// later ignores the field, and so ships to nobody rather than to everyone. The field is not inherited,
 	// because a version that such a node writes may be meant to end the shipping.
 	ShipToAudience string `json:"ship_to_audience,omitempty"`
@@ -52,7 +52,7 @@ type definitionRecord struct {
 
 	FollowUpHours *float64 `json:"follow_up_hours,omitempty"` // from form 9 on
 
-	AcceptedBias bool `json:"accepted_bias,omitempty"` // applies to this version only
+	AcceptedBias bool `json:"accepted_bias,omitempty"` // the author accepted that this version biases the results; not inherited
 }
 
 type treatmentRecord struct {
@@ -80,6 +80,7 @@ type requirementRecord struct {
 	Treatments []string `json:"treatments,omitempty"`
 }
 
+// metricRecord is the stored form of an experiment.Metric, which documents the fields.
 type metricRecord struct {
 	Key   string                `json:"key"`
 	Name  string                `json:"name,omitempty"` // from form 8 on
@@ -142,8 +143,8 @@ func (r *definitionRecord) inheritNames(donor definitionRecord) {
 	}
 }
 
-// inheritLabels is inherit for the fields of form 8, where they still apply. A metric that was changed is no longer
-// shared.
+// inheritLabels returns m, which was written in the given form, with the fields that form 8 added copied from old: the name,
+// a guardrail's action (OnHarm) and the link to a shared metric. The link is dropped if m measures something else than old.
 func (m metricRecord) inheritLabels(form int, old metricRecord) metricRecord {
 	if form >= 8 {
 		return m

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// writeDecisions stores the assignments that SDKs made by local evaluation. A unit that already has another treatment
-// keeps that treatment, and reports exclude the unit.
+// writeDecisions stores the assignments that SDKs made by local evaluation, and returns how many were new, already stored or
+// conflicting. A unit that already has another treatment keeps that treatment, and reports exclude the unit.
 //
 // Most decisions match what a node would have assigned, and are written concurrently with other enrollments.
 // Decisions that arrive after an edit or an identity merge are written under the exclusive definitions lock.
@@ -71,9 +71,9 @@ func (s *Store) tryWriteDecisions(ctx context.Context, snap *experiment.Snapshot
 }
 
 // decisionWriter holds the state of one attempt to store SDK decisions. A stray is a unit with an assignment that the
-// current slots and weights would not give.
+// current slots and weights would not give. An identity is a set of merged IDs, which its canonical ID represents.
 type decisionWriter struct {
-	experiment.Written
+	experiment.Written // the counts of the result
 	enrollBatch
 
 	db        DB
@@ -83,7 +83,7 @@ type decisionWriter struct {
 
 	known            map[experiment.UnitKey]experiment.Known // by canonical ID, including the planned rows
 	conflictRows     map[rowKey]experiment.Assignment        // the conflicts to record; only the keys are used
-	strays           map[string][]byte                       // by layer, the fingerprints of the strays
+	strays           map[string][]byte                       // by layer, the concatenated fingerprints (key prefixes) of the strays
 	mergedIdentities [][16]byte                              // the merged identities that get new rows
 	needsNewVersion  bool                                    // a node would not make one of the assignments now, so the unit caches are stale
 	runs             map[experiment.RunOf]int32              // the IDs of earlier runs
@@ -167,7 +167,7 @@ func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, key exp
 			w.Present++
 		case fit.Beaten: // A conflicting assignment was stored first.
 			w.Conflicts++
-		case !w.exclusive && (fit.Late || known.Person != nil):
+		case !w.exclusive && (fit.Late || known.Person != nil): // A node would not make this assignment now, or the unit has merged IDs.
 			deferred.Treatments = append(deferred.Treatments, g)
 		default:
 			w.units[key], w.pending[rowKey{key, row.RunID}] = known.Speaker(d.Unit), row
@@ -181,7 +181,8 @@ func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, key exp
 	return nil
 }
 
-// trackNewRow records which lease filters and caches a new row affects. isMerged is true if the unit has several IDs.
+// trackNewRow records whether a new row adds a stray or makes caches stale. fit compares the row with the current definitions
+// and the stored assignments. isMerged is true if the unit has several IDs.
 func (w *decisionWriter) trackNewRow(key experiment.UnitKey, layer string, fit experiment.Fit, isMerged bool) {
 	w.needsNewVersion = w.needsNewVersion || fit.Late
 	if fit.Stray {

@@ -19,7 +19,7 @@ type sharedRecord struct {
 	metricRecord
 
 	Description string `json:"description,omitempty"`
-	Default     bool   `json:"default,omitempty"`
+	Default     bool   `json:"default,omitempty"` // new experiments get the metric automatically
 }
 
 func encodeSharedMetric(m experiment.SharedMetric) []byte {

@@ -72,7 +72,7 @@ func (s *Store) readTargetVersionsFor(ctx context.Context, c *pgx.Conn, e experi
 	if d.Segments, err = readSegments(ctx, c); err != nil {
 		return nil, err
 	}
-	dependencies := d.Asked(e)
+	dependencies := d.Asked(e) // the keys of the domains and segments that enrollment evaluates
 	found, err := c.Query(ctx, targetVersionsForSQL, dependencies.Domains, dependencies.Segments)
 	if err != nil {
 		return nil, err

@@ -65,8 +65,8 @@ func (s *Store) Exclusions(ctx context.Context, limit int) (exclusions []experim
 	return exclusions, nil
 }
 
-// Accounts returns an explanation of the unit's decision for every experiment, and stores nothing. It bypasses the cache,
-// because another node may have enrolled the unit with attributes that this request lacks.
+// Accounts returns, for every experiment, an explanation (experiment.Account) of the decision for the assignment request q. It
+// stores nothing, and bypasses the cache, because another node may have enrolled the unit with attributes that q lacks.
 func (s *Store) Accounts(ctx context.Context, q experiment.Question) ([]experiment.Account, error) {
 	snap, err := s.Definitions(ctx)
 	for err == nil {

@@ -21,7 +21,7 @@ func (s *Store) Treatments(ctx context.Context, u experiment.Unit, keys []string
 	return a.Decisions, err
 }
 
-// Decide is Treatments for any assignment request. It also returns the resulting parameter values.
+// Decide is Treatments for any assignment request (experiment.Question). The response also has the resulting parameter values.
 func (s *Store) Decide(ctx context.Context, q experiment.Question) (a experiment.Answer, err error) {
 	defer func() {
 		if err != nil {
@@ -72,6 +72,7 @@ func (d decideAttempt) run(ctx context.Context) (a experiment.Answer, done bool,
 			return a, false, err
 		}
 		if len(d.q.Previews) > 0 && d.q.Trace == nil { // An explanation request must have no side effects.
+			// Spoiled returns the runs whose reports must exclude the unit because of a preview.
 			if err := excludePreviewed(ctx, d.s.db, d.q.Unit, d.snap.Spoiled(d.q, k.known)); err != nil {
 				return a, false, err
 			}

@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/dblock"
 )
 
-// This file handles uncached units. A new unit needs a commit to be enrolled, and a known unit needs a commit to
-// confirm the rows that were found. Both cases therefore use one transaction and one round trip. The transaction
+// This file handles uncached units. A new unit needs a commit to be enrolled, and a known unit needs a commit to ensure
+// that the standbys have the rows that were found. Both cases therefore use one transaction and one round trip. The transaction
 // optimistically inserts the assignments of a new unit, on the condition that the unit really is unknown, and then
 // looks the unit up. The response is based only on the lookup.
 
@@ -44,7 +44,7 @@ ON CONFLICT DO NOTHING
 RETURNING unit_key, run_id`
 
 // uncachedDoneSQL comes last, so PostgreSQL shows it while the commit waits. That keeps pgctl top from attributing the
-// wait to a lookup.
+// wait to a lookup. In the SQL of this file, a "stranger" is an uncached unit.
 const uncachedDoneSQL = `SELECT 'strangers are stored'`
 
 // loadOrEnroll is loadUnit, except that it also enrolls an uncached unit that turns out to be new. assignmentsIfNew returns

@@ -99,7 +99,8 @@ func decodeVersions(rows []versionRow) ([]experiment.Version, error) {
 	return versions, nil
 }
 
-// fillChanges sets the Changes of each version. It counts units only if a change could be biased.
+// fillChanges sets the Changes of each version, which are the differences from the previous version. It counts the enrolled
+// units only if a change could bias the results.
 func (s *Store) fillChanges(ctx context.Context, versions []experiment.Version) error {
 	biased := false
 	for i := 1; i < len(versions); i++ {
@@ -142,7 +143,8 @@ FROM assignment
 WHERE run_id = ANY (ARRAY(SELECT id FROM run WHERE experiment_id = $1))
 GROUP BY run_id, version`
 
-// countAssignments counts the units that each version of an experiment has enrolled in each run. It returns nil if that takes too long.
+// countAssignments counts the units that each version of an experiment has enrolled in each run, with one experiment.Drawn per
+// run and version. It returns nil if counting takes too long.
 func (s *Store) countAssignments(ctx context.Context, experimentID int32) ([]experiment.Drawn, error) {
 	var counts []experiment.Drawn
 	err := pgtx.Read(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error {
@@ -164,7 +166,7 @@ func (s *Store) countAssignments(ctx context.Context, experimentID int32) ([]exp
 
 // checkBias returns an *experiment.BiasError if d would bias the experiment's result and the caller has not accepted
 // that. It runs before the change, because counting units is too slow to do under the definitions lock. Use the
-// returned context for the change: its note has AcceptBias set only if there really is a bias.
+// returned context for the change: its experiment.Note, the metadata of the change, has AcceptBias set only if there is a bias.
 func checkBias(ctx context.Context, s *Store, d experiment.Definition, version int64) (context.Context, error) {
 	note := experiment.NoteOf(ctx)
 	accept := note.AcceptBias

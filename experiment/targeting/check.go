@@ -25,7 +25,7 @@ var synonyms = map[string]string{ //nolint:gochecknoglobals // a constant table
 // clockFunctions lists time functions of other languages, which rules must not have.
 var clockFunctions = []string{"now", "today", "current_date", "current_timestamp", "time"} //nolint:gochecknoglobals // a constant list
 
-// checkFunction returns an error for an unknown function, or for a call in the wrong form.
+// checkFunction returns an error for an unknown function, or for a call in the wrong form, such as f(x) instead of x.f().
 func (n *resolver) checkFunction(e ast.Expr) error {
 	call := e.AsCall()
 	name := call.FunctionName()

@@ -89,8 +89,8 @@ func (r *Rule) Attributes() []string { return slices.Clone(r.attributes) }
 // Segments returns the sorted names of the segments that the rule uses.
 func (r *Rule) Segments() []string { return slices.Clone(r.segments) }
 
-// Match reports whether f matches the rule. It returns an error if the rule cannot be evaluated, usually because an
-// attribute is missing, which the error names.
+// Match reports whether f, which is a unit with its attributes and segments, matches the rule. It returns an error if the rule
+// cannot be evaluated, usually because an attribute is missing, which the error names.
 func (r *Rule) Match(f experiment.Facts) (bool, error) {
 	out, _, err := r.program.Eval(&activation{f})
 	if err != nil {

@@ -136,7 +136,7 @@ func (ck *checker) checkNodeBackups(id pgcluster.NodeID, r pgcluster.BackupRepor
 		ck.add(CodeRepository, finding.SeverityWarning, id, "the node cannot use the backup repository: "+r.Problem,
 			"fix the error on the node or at the repository; xpd checks again every few seconds")
 	}
-	if r.Bound > 0 && r.Waiting > r.Bound/4 && id == ck.Primary {
+	if r.Bound > 0 && r.Waiting > r.Bound/4 && id == ck.Primary { // Waiting is the size of the WAL queue, and Bound is its limit.
 		sev := finding.SeverityWarning
 		if r.Waiting > r.Bound/2 {
 			sev = finding.SeverityCritical
@@ -150,7 +150,7 @@ func (ck *checker) checkNodeBackups(id pgcluster.NodeID, r pgcluster.BackupRepor
 	}
 }
 
-// UpgradeTool is the remedy for the WeakKeys warning.
+// UpgradeTool is the remedy for the WeakKeys warning: upgrading pgBackRest.
 const UpgradeTool = "install a newer pgbackrest package on every host, from Debian 14 or from the PostgreSQL project's package repository"
 
 // WeakKeys returns a warning if this pgBackRest version could generate weak encryption keys, and otherwise "".

@@ -21,13 +21,13 @@ type Cluster struct {
 	Held     *Held         // A needed failover that does not start, or nil.
 	Pause    *Pause        // Nil unless automatic failover is paused.
 	IfDies   []Loss        // The predicted outcome of each reachable node's failure.
-	Group    Group
+	Group    Group         // The Raft group.
 	Nodes    []Node
 	Bounds   Bounds
 
-	LostSlots []LostSlot
-	Backups   *Backups  // Nil if backups are disabled.
-	Upgraded  *Upgraded // Nil unless a major upgrade still keeps the old version for a rollback.
+	LostSlots []LostSlot // The logical replication slots that were recently lost in a change of primary.
+	Backups   *Backups   // Nil if backups are disabled.
+	Upgraded  *Upgraded  // Nil unless a major upgrade still keeps the old version for a rollback.
 	Now       time.Time
 }
 

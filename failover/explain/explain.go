@@ -37,7 +37,8 @@ func (as Absentees) String() string {
 	return strings.Join(out, "; ")
 }
 
-// Needs describes the nodes that a failover requires before a candidate is certain to have every acknowledged commit.
+// Needs describes the nodes that must become reachable before a failover is certain to find a candidate with every
+// acknowledged commit.
 type Needs struct {
 	// Primary is the old primary, which has every commit. It is the only option if Alone is true or Count is 0.
 	Primary pgcluster.NodeID
@@ -45,7 +46,7 @@ type Needs struct {
 	Count   int                // The number of nodes from Of that would be enough.
 	Of      []pgcluster.NodeID // The missing nodes.
 	Barred  bool               // True if enough nodes are reachable but none of them may be promoted.
-	Absent  Absentees
+	Absent  Absentees          // The nodes that are out of service.
 }
 
 // String describes the required nodes, or returns "" if none are required.

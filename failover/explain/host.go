@@ -40,8 +40,8 @@ func (ck *checker) checkCertificate(n Node) {
 	}
 }
 
-// expiredCertificates returns the nodes whose expired certificate explains why some of ids are unreachable. That can be
-// the certificate of one of ids or of the observing node.
+// expiredCertificates returns the nodes whose expired certificate explains why some of the nodes in ids are unreachable. The
+// expired certificate can belong to an unreachable node, or to the node that tries to reach it.
 func (ck *checker) expiredCertificates(ids []pgcluster.NodeID) []pgcluster.NodeID {
 	var out []pgcluster.NodeID
 	for _, n := range ck.Nodes {

@@ -28,6 +28,7 @@ func (ck *checker) checkSlowStandbys(primary pgcluster.Report) {
 	if primary.Node != ck.Primary || ck.K == 0 || len(senders) < ck.K {
 		return
 	}
+	// A sender's field Slow is the time that its standby takes to confirm WAL.
 	slices.SortStableFunc(senders, func(a, b pgcluster.Sender) int { return cmp.Compare(a.Slow, b.Slow) })
 	commitLatency := senders[ck.K-1].Slow // A commit waits for the K fastest standbys.
 	for _, s := range senders {
@@ -46,7 +47,7 @@ func (ck *checker) checkSlowStandbys(primary pgcluster.Report) {
 	}
 }
 
-// Holders describes the top three users of a pool's connections.
+// Holders describes the three tasks or HTTP routes that hold the most connections of a pool.
 func Holders(u pgcluster.PoolUse) string {
 	var parts []string
 	for _, h := range u.Holders[:min(len(u.Holders), 3)] {

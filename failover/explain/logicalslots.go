@@ -5,7 +5,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// logicalSlotRemedy returns the advice for making the logical slots of primary r survive a failover.
+// logicalSlotRemedy returns the advice for making the logical slots of the primary, whose report is r, survive a failover.
 func logicalSlotRemedy(r pgcluster.Report) string {
 	switch v, _ := pgcluster.ParseVersion(r.Version); { // An older xpd reports no version, and runs the oldest supported PostgreSQL.
 	case v.SyncsSlots:

@@ -28,7 +28,7 @@ type Node struct {
 	Feeds  []string         // Logical slots that would be lost with this node.
 }
 
-// Absence describes why a node is out of service: maintenance, a fence or, if both flags are false, a reclone.
+// Absence describes why a node is out of service: maintenance, a fence or, if Maintenance and Fenced are both false, a reclone.
 type Absence struct {
 	What        Fact   // The description of the absence.
 	Ends        string // The command that ends the absence.
@@ -306,7 +306,7 @@ type Remarks struct {
 	Delay   time.Duration // The configured replay delay of a delayed standby, or 0.
 }
 
-// Notes returns one line for each remark in m and for each message in the node's report r.
+// Notes returns one line for each remark in m, and for each error or shutdown in the node's status report r.
 func Notes(m Remarks, r pgcluster.Report) []string {
 	var out []string
 	if m.Absence != nil {

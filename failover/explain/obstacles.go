@@ -34,8 +34,8 @@ type Obstacle struct {
 	Do     string             `json:"do"`     // The remedy.
 }
 
-// blockerTemplates returns the text for each kind of preflight problem that blocks an upgrade. {from} and {to} are
-// placeholders for the major versions.
+// blockerTemplates returns the text for each kind of preflight problem (pgcluster.Snag) that blocks an upgrade. {from} and {to}
+// are placeholders for the major versions.
 func blockerTemplates() []Obstacle {
 	blocker := func(kind pgcluster.SnagKind, problem, remedy string) Obstacle {
 		return Obstacle{Kind: kind, Blocks: true, What: problem, Do: remedy}
@@ -98,7 +98,8 @@ func warningTemplates() []Obstacle {
 	}
 }
 
-// rollbackRestrictions lists the effects of rollback replication that PostgreSQL gives no way to remove.
+// rollbackRestrictions lists the unavoidable side effects of rollback replication, which is the logical replication that keeps
+// the old version up to date after an upgrade.
 func rollbackRestrictions() []string {
 	return []string{
 		"Any role that owns a table can escalate to superuser through rollback replication.",
@@ -143,8 +144,8 @@ func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
 	return p
 }
 
-// expectedPause adds estimates for the unmeasured steps to the duration of the pg_upgrade dry run. Run make
-// bench-upgrade to check their accuracy.
+// expectedPause estimates how long an upgrade pauses writes. It adds estimates for the unmeasured steps to s.Rehearsal, the
+// duration of the pg_upgrade dry run. Run make bench-upgrade to check the accuracy of the estimates.
 func expectedPause(s pgcluster.Survey) time.Duration {
 	const (
 		stopAndStart          = 2500 * time.Millisecond

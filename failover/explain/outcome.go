@@ -29,7 +29,7 @@ func (o GoOn) String() string {
 	return "writes continue"
 }
 
-// AwaitStandbys is the outcome in which writes block until K standbys stream.
+// AwaitStandbys is the outcome in which writes block until K standbys stream. K standbys must confirm each commit.
 type AwaitStandbys struct{ K int }
 
 // Safe is false.

@@ -39,7 +39,7 @@ const (
 	Irrelevant   Plain = "-" // The plan has no reason to give for this node.
 )
 
-// LeftOut describes a node that is in maintenance, fenced or being recloned.
+// LeftOut describes a node that a plan excludes because the node is in maintenance, fenced or being recloned.
 type LeftOut struct{ Absence Fact }
 
 func (f LeftOut) String() string { return "is out of service: " + f.Absence.String() }
@@ -51,14 +51,14 @@ func (f NotRunning) String() string {
 	return fmt.Sprintf("%s: the WAL position is unknown until PostgreSQL runs", f.Process)
 }
 
-// LacksWAL describes a node that may lack acknowledged commits.
+// LacksWAL describes a node that is missing Bytes of WAL, which may contain acknowledged commits.
 type LacksWAL struct{ Bytes int64 }
 
 func (f LacksWAL) String() string {
 	return fmt.Sprintf("is missing %d bytes of WAL that may contain acknowledged commits", f.Bytes)
 }
 
-// PassesBy describes a node whose WAL diverged before Position.
+// PassesBy describes a node whose WAL diverged before Position, up to which commits may have been acknowledged.
 type PassesBy struct{ Position pgcluster.Position }
 
 func (f PassesBy) String() string {
@@ -72,7 +72,7 @@ func (f NotStreaming) String() string {
 	return fmt.Sprintf("does not stream from %s, or is too far behind", f.Primary)
 }
 
-// NotReady describes a node on which a change of primary would fail.
+// NotReady describes a node on which a change of primary would fail. Unready lists the problems.
 type NotReady struct{ Unready []string }
 
 func (f NotReady) String() string { return "is not ready: " + words.ShortList(f.Unready) }
@@ -139,14 +139,14 @@ type Lost struct{ Node pgcluster.NodeID }
 
 func (f Lost) String() string { return fmt.Sprintf("%s fails together with its host", f.Node) }
 
-// UnderWay describes a running operation that must end first.
+// UnderWay describes a running operation that must end first. Kind is the kind of operation, such as "failover".
 type UnderWay struct{ Kind, Phase string }
 
 func (f UnderWay) String() string {
 	return fmt.Sprintf("%s is in progress (phase %s)", A(f.Kind), f.Phase)
 }
 
-// Unread describes something that is unknown until PostgreSQL runs on Nodes.
+// Unread describes a fact that stays unknown until PostgreSQL runs on Nodes, because xpd cannot read their WAL positions.
 type Unread struct {
 	What  string // The start of the sentence, up to and including a conjunction such as "before".
 	Nodes []pgcluster.NodeID

@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/finding"
 )
 
-// PlannedPause is a pause of writes that an operator has asked for, and that proceeds normally.
+// PlannedPause is a pause of writes for an upgrade, a rollback or a restore that an operator started and that proceeds normally.
 type PlannedPause struct {
 	Operation string    // such as "restore"
 	Until     time.Time // From then on, the pause counts as an outage.

@@ -21,6 +21,7 @@ func Remedy(r pgcluster.Report) string {
 	recloneRemedy := "copy the data from the primary again with pgctl reclone " + string(r.Node)
 	for _, known := range []struct{ cause, remedy string }{
 		{"is of postgresql", "give the node the cluster's PostgreSQL version, as the error describes"},
+		{"requires postgresql", "give the node the cluster's PostgreSQL version, as the error describes"},
 		{"no space left on device", diskRemedy},
 		{"make room", diskRemedy},
 		{"tablespace", "give PostgreSQL's OS user write access to the paths of the primary's tablespaces, because a standby uses the same paths"},

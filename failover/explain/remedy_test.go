@@ -12,6 +12,7 @@ func TestRemedy(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"pg_basebackup: No space left on device":                     "free disk space",
+		"the cluster requires PostgreSQL 17, which is not installed": "PostgreSQL version",
 		"could not open directory: Permission denied":                "OS user",
 		"requested WAL segment 0001 has already been removed":        "pgctl reclone n2",
 		"PostgreSQL died: could not load library \"pg_strange\"":     "postgres.log",

@@ -54,7 +54,7 @@ func (ck *checker) checkLocks(r pgcluster.Report) {
 	}
 }
 
-// LostSlotTold is how long a lost logical slot is reported, unless the slot is recreated.
+// LostSlotTold is how long findings report a lost logical replication slot, unless the slot is recreated.
 const LostSlotTold = 7 * 24 * time.Hour
 
 // LostSlot is a logical slot that a new primary did not have.

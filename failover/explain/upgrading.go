@@ -12,7 +12,7 @@ import (
 // Upgrade describes the progress of a major version upgrade.
 type Upgrade struct {
 	From, To  int
-	Stage     string             // A value of failover.UpgradeStage, such as "upgrading". It is empty if there has been no upgrade.
+	Stage     string             // "upgrading", "upgraded", "given up", "undoing", "undone", "finishing", "finished", or "" without an upgrade.
 	Phase     string             // The phase of the running operation, if any.
 	Step      string             // The step that the upgrade is waiting for, if any.
 	Committed bool               // True if the operation has passed its point of no return.

@@ -109,8 +109,8 @@ func postgresUnreachableFinding(id pgcluster.NodeID, from []pgcluster.NodeID) fi
 	}
 }
 
-// checkLinks reports healthy nodes that other nodes cannot reach. It is like [Compare], but uses the nodes' regular
-// reports.
+// checkLinks reports healthy nodes that other nodes cannot reach. It is like [Compare], but uses the nodes' regular status
+// reports. In a report, Unheard lists the peers whose xpd is unreachable, and Unreached those whose PostgreSQL is unreachable.
 func (ck *checker) checkLinks() {
 	for _, n := range ck.Nodes {
 		var noXPD, noPostgres []pgcluster.NodeID
@@ -140,8 +140,8 @@ func justStarted(r pgcluster.Report) bool {
 	return !r.RunsSince.IsZero() && r.Wall.Sub(r.RunsSince) < 2*postgresUnreachableAfter
 }
 
-// nodesNotReaching returns the nodes for whose view of peer id the function reached is false. fromAll is true if at
-// least one view includes the peer, and no such view reaches it.
+// nodesNotReaching returns the nodes that cannot reach the peer id, according to the predicate reached. fromAll is true if at
+// least one view includes the peer, and none of these nodes reaches the peer.
 func nodesNotReaching(views []NodeView, id pgcluster.NodeID, reached func(Peer) bool) (ids []pgcluster.NodeID, fromAll bool) {
 	observers := 0
 	for _, v := range views {

@@ -7,7 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Writes returns "open", or "blocked" with the reason.
+// Writes returns the status of writes: "open" if obstacle is nil, and otherwise "blocked" with the obstacle as the reason.
 func Writes(obstacle Fact) string {
 	if obstacle == nil {
 		return "open"
@@ -74,7 +74,7 @@ func (f DeadPostgres) String() string {
 // HungPostgres is a primary whose PostgreSQL runs but does not respond.
 type HungPostgres struct {
 	Node  pgcluster.NodeID
-	Needs Needs
+	Needs Needs // The nodes that a failover is waiting for.
 }
 
 func (f HungPostgres) String() string {
@@ -139,7 +139,7 @@ type TooFewStream struct {
 	Primary pgcluster.NodeID
 	K       int
 	Of      []pgcluster.NodeID // The sync set.
-	Absent  Absentees
+	Absent  Absentees          // The nodes that are out of service.
 }
 
 func (f TooFewStream) String() string {
@@ -162,9 +162,9 @@ func (f MayBeDead) String() string {
 type Recruiting struct {
 	Kind   string // The kind of operation, such as "failover".
 	Epoch  uint64
-	Vain   int    // The number of consecutive failed promotions, or 0 if there were only a few.
-	Last   string // The reason why the last promotion failed.
-	Lacks  Lacks
+	Vain   int     // The number of consecutive failed promotions, or 0 if there were only a few.
+	Last   string  // The reason why the last promotion failed.
+	Lacks  Lacks   // The reason why there is no candidate yet.
 	Forced *Forced // Nil unless an operator has accepted data loss.
 }
 
@@ -182,9 +182,9 @@ func (f Recruiting) String() string {
 
 // Lacks is the reason why a failover has no candidate.
 type Lacks struct {
-	Needs     Needs
+	Needs     Needs              // The nodes that the failover is waiting for.
 	Forbidden []pgcluster.NodeID // Nodes that have every acknowledged commit but are tagged nofailover.
-	Absent    Absentees
+	Absent    Absentees          // The nodes that are out of service.
 }
 
 func (f Lacks) String() string {

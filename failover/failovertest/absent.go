@@ -72,8 +72,9 @@ func (c *cluster) unfence(n *node) {
 	c.after(c.randomDuration(500*time.Millisecond, 2*time.Second), func() { c.unfence(n) })
 }
 
-// checkAbsentOrders checks the orders for absent (out-of-service) nodes on which no commit and no operation depends. A
-// node in maintenance may only get OrderRest, which leaves its PostgreSQL alone, and a fenced node only OrderStop.
+// checkAbsentOrders checks the orders (the leader's commands) for absent (out-of-service) nodes on which no commit and no
+// operation depends. A node in maintenance may only get OrderRest, which leaves its PostgreSQL alone, and a fenced node only
+// OrderStop.
 func (c *cluster) checkAbsentOrders(s failover.State, orders []pgcluster.Order) {
 	for _, o := range orders {
 		a, absent := s.Absent[o.Node]

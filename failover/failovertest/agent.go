@@ -7,8 +7,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// acceptOrder handles an order that arrives from the network. The agent rejects an order whose stamp is older than its
-// pledge, which is the highest stamp that it has stored.
+// acceptOrder handles an order, which is a command from the Raft leader to the node's agent. An order's stamp is its epoch, Raft
+// term and Raft index. The agent rejects an order whose stamp is older than its pledge, the highest stamp that it has stored.
 func (n *node) acceptOrder(o pgcluster.Order) {
 	if !n.alive() || !n.isAwake() || o.Stamp.Before(n.pledged) {
 		return
@@ -110,7 +110,7 @@ func (n *node) finishOrder() {
 	}
 }
 
-// initdb carries out OrderInit. Invariant I7 allows initdb only once per cluster.
+// initdb carries out OrderInit. It fails the simulation if initdb runs twice in one cluster (invariant I7 of package failover).
 func (n *node) initdb() {
 	p := &n.pg
 	switch {

@@ -88,7 +88,7 @@ func (c *cluster) onCommit(prev, next failover.State) {
 	c.scheduleTargetedFault(prev, next)
 }
 
-// countCoverage updates the counters by which a test verifies that the histories exercised the rules.
+// countCoverage updates the counters by which a test verifies that the histories (simulated runs) exercised the failover rules.
 func (c *cluster) countCoverage(prev, next failover.State) {
 	if next.Op != nil && prev.Op != nil && next.Op.Epoch > prev.Op.Epoch {
 		c.result.Retries++
@@ -119,7 +119,8 @@ func (c *cluster) checkChoice(prev failover.State, to *node, epoch uint64) {
 	}
 }
 
-// checkOpenedEpoch records the WAL of a new epoch's primary, and checks that no acknowledged commit is lost.
+// checkOpenedEpoch runs when the cluster state records the primary of a new epoch. It records that primary's WAL, and checks
+// that no acknowledged commit is lost.
 func (c *cluster) checkOpenedEpoch(prev, next failover.State) {
 	n := c.nodeOf(next.Primary.Node)
 	closed := next.Generation.ID != prev.Generation.ID
@@ -162,9 +163,10 @@ func (c *cluster) checkOpen(n *node, epoch uint64) {
 	}
 }
 
-// checkRules checks I3: every commit quorum of the open primary overlaps every failover quorum. PostgreSQL counts all
-// walsenders that have given themselves a priority, whichever rule they loaded, and each walsender applies its own k.
-// An operation closes the primary only to new sessions, so the check applies until the next primary opens.
+// checkRules checks I3: under every sync rule (synchronous_standby_names) that is in effect on the current primary, each commit
+// quorum overlaps each failover quorum. PostgreSQL counts all walsenders that have given themselves a priority, whichever rule
+// they loaded, and each walsender applies its own k. An operation closes the primary only to new sessions, so the check applies
+// until the next primary accepts clients.
 func (c *cluster) checkRules() {
 	s := c.raft.state
 	n := c.nodeOf(s.Primary.Node)
@@ -189,7 +191,7 @@ func (c *cluster) checkRules() {
 	}
 }
 
-// isCurrentPrimary reports whether n runs as the primary of the last opened epoch.
+// isCurrentPrimary reports whether n runs as the primary of the latest epoch for which s records a primary.
 func (n *node) isCurrentPrimary(s failover.State) bool {
 	return n.led == s.Primary.Epoch && n.pg.running() && !n.pg.standby
 }

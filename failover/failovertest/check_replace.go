@@ -42,8 +42,8 @@ func (c *cluster) checkReplacement(prev, next failover.State) {
 	c.scheduleReplacementFault(prev, next)
 }
 
-// checkCommit runs at the point of no return. The old primary must be unable to accept writes (I11),
-// and the new primary must be a member that the operator allows to be promoted.
+// checkCommit runs at the point of no return of a restore, an upgrade or a rollback. The old primary must be unable to accept
+// writes (I11), and the new primary must be a member that the operator allows to be promoted.
 func (c *cluster) checkCommit(prev, next failover.State) {
 	op, old := prev.Op, c.nodeOf(prev.Primary.Node)
 	if p := &old.pg; p.alive() && !p.standby && p.stopping == 0 && !p.locked {

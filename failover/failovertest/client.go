@@ -10,7 +10,7 @@ import (
 
 // session is a pool's connection to a PostgreSQL server. It lasts as long as the server runs, and survives a promotion.
 type session struct {
-	incarnation int                // The server's incarnation when the session was opened.
+	incarnation int                // The server's count of starts and stops when the session was opened.
 	timeline    pgcluster.Timeline // The server's timeline as a primary, or 0 before the first check.
 	closed      bool               // True once the pool has switched to another primary.
 }

@@ -1,7 +1,7 @@
 // Package failovertest runs failover.Decide against a simulated cluster. The simulation is seeded, single-threaded and
 // runs in virtual time, so a failing history (one simulated run) can be replayed.
 //
-// The model replaces everything around the rules, and is at least as hostile as reality:
+// The model replaces everything around the decision rules of package failover, and is at least as hostile as reality:
 //
 //   - PostgreSQL is a list of WAL records on each node. All records have the same size,
 //     so an LSN is the length of the list, and two timelines that fork at the same LSN
@@ -9,7 +9,8 @@
 //     it late. As in SyncRepReleaseWaiters, the walsender alone decides when a commit is
 //     acknowledged. Each standby has one slot, and so at most one walsender. Waiting
 //     commits survive a crash. A standby checks only timeline numbers and LSNs.
-//   - The agent follows the contract of pgcluster.OrderKind, one slow step at a time.
+//   - The agent, which runs a node's PostgreSQL, carries out orders (the leader's commands)
+//     by the contract of pgcluster.OrderKind, one slow step at a time.
 //     It can die between any two steps. Its pledge (the promise to reject older epochs)
 //     and the epochs in which it was last a primary and a standby survive.
 //   - Raft is an atomic register with a changing leader. A deposed leader keeps sending

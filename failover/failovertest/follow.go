@@ -7,8 +7,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// followUpstream takes the next step toward streaming from the ordered upstream: directly, after a rewind, or after a
-// clone.
+// followUpstream carries out OrderFollow, the leader's command to stream from an upstream node. It takes the next step toward
+// streaming: directly, after a rewind, or after a clone.
 func (n *node) followUpstream() {
 	p, o := &n.pg, &n.order
 	n.skipCancelledClone()
@@ -61,8 +61,8 @@ func (n *node) skipCancelledClone() {
 	}
 }
 
-// mustClone reports whether the existing data must be replaced. It returns true at most until one clone has started for
-// the order.
+// mustClone reports whether the existing data must be replaced with a clone. It returns false once the current order has
+// discarded the data, so that one order causes at most one clone.
 func (n *node) mustClone() bool {
 	o := &n.order
 	return !n.recloned &&

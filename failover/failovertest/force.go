@@ -7,8 +7,8 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// maybeEnableForcedFailovers adds, to some histories, an operator who keeps requesting forced failovers, and a fault
-// that makes one necessary.
+// maybeEnableForcedFailovers adds, to some simulated runs, an operator who keeps requesting forced failovers, which accept data
+// loss, and a fault that makes such a failover necessary.
 func (c *cluster) maybeEnableForcedFailovers() {
 	if !c.chance(8) {
 		return

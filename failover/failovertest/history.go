@@ -25,7 +25,7 @@ type Result struct {
 	Forced     int                   // Failovers with accepted data loss.
 	Lost       int                   // Commits that those failovers lost.
 	Acked      int                   // Commits that were acknowledged to clients.
-	Shown      int                   // The part of Acked that only readers saw.
+	Shown      int                   // The commits in Acked that a reader saw although their writer got no acknowledgement.
 	Epochs     uint64                // The epoch of the last primary.
 	Retries    int                   // Promotions that were abandoned.
 	Shrinks    int                   // Completed sync set changes that did not raise k, the number of standbys that must confirm a commit.
@@ -82,8 +82,8 @@ type cluster struct {
 	err    error
 	result Result
 
-	faultTime time.Duration
-	healTime  time.Duration
+	faultTime time.Duration // The duration of fault injection.
+	healTime  time.Duration // The time that the cluster has to recover afterwards.
 	faultGap  time.Duration // The longest time between two random faults.
 	replacing *replacements // Nil without Options.ReplaceData.
 
@@ -111,7 +111,7 @@ type cluster struct {
 type epochStart struct {
 	node   *node
 	wal    []*record
-	closed bool // True if the epoch only commits an upgrade or a rollback, and accepts no clients.
+	closed bool // True if the epoch only records the point of no return of an upgrade or a rollback, and accepts no clients.
 }
 
 func newCluster(o Options) *cluster {

@@ -73,8 +73,8 @@ func (n *node) injectGrayFailure() {
 	n.c.logf("%s: %s for %s", n.id, description, d.Round(time.Millisecond))
 }
 
-// resume models an observer that detects a clock jump after a suspension. The missed time does not count as time in
-// which the other nodes were unreachable.
+// resume models how xpd, which tracks the other nodes' reports, detects a clock jump after a suspension. The missed time does not
+// count as time in which the other nodes were unreachable.
 func (n *node) resume() {
 	if n.alive() && !n.suspended() {
 		n.view.Since = n.clock()

@@ -7,10 +7,11 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// node is a simulated host: PostgreSQL, and an xpd with its agent, observer and Raft member.
+// node is a simulated host: PostgreSQL, and an xpd with its Raft member. In xpd, the observer collects the reports of all nodes,
+// the leader's controller sends orders (commands), and the agent carries out the orders on the local PostgreSQL.
 type node struct {
 	c  *cluster
-	i  int
+	i  int // The node's index in c.nodes.
 	id pgcluster.NodeID
 	up bool // True while the host is powered on.
 
@@ -27,42 +28,42 @@ type node struct {
 	raftLagUntil time.Duration // As a follower, the node receives no Raft entries until this time.
 
 	// Durable state of the agent.
-	pledged   pgcluster.Stamp // The highest order stamp that the agent has accepted. The agent rejects older orders.
+	pledged   pgcluster.Stamp // The highest epoch, Raft term and index of any accepted order. The agent rejects older orders.
 	led       uint64          // The last epoch in which the node was the primary.
 	followed  uint64          // The last epoch whose primary the node was configured to stream from.
 	restarted uint64          // The ID of the last restart order that was carried out.
 	cloned    uint64          // The ID of the last reclone that was completed or cancelled.
-	files     upgradeFiles
-	copies    []*restoredCopy
+	files     upgradeFiles    // The state of major upgrades.
+	copies    []*restoredCopy // The directories that restore jobs have written.
 
 	// Volatile state of the agent, which is lost when xpd dies.
 	xpd                  bool          // True while the xpd process exists.
 	incarnation          int           // Increases whenever xpd dies, so that callbacks of the dead process are dropped.
 	died                 time.Duration // When xpd last died.
 	order                pgcluster.Order
-	accepted             int    // Counts the accepted orders, so that tasks of older orders are dropped.
-	busy                 bool   // True while a task is running.
-	done                 bool   // True once the current order is carried out.
-	recloned             bool   // True once the current order has discarded the data.
-	refused              bool   // True if the agent refused to start a primary twice in one epoch.
-	heldDown             bool   // True if PostgreSQL crashed and stays down until the next order.
-	recruited            uint64 // The epoch for which the node has detached from the old primary, or 0.
-	barrier              uint64 // The epoch whose barrier (the first synchronous commit of a new primary) is acknowledged.
-	barrierAt            pgcluster.LSN
+	accepted             int                // Counts the accepted orders, so that tasks of older orders are dropped.
+	busy                 bool               // True while a task is running.
+	done                 bool               // True once the current order is carried out.
+	recloned             bool               // True once the current order has discarded the data.
+	refused              bool               // True if the agent refused to start a primary twice in one epoch.
+	heldDown             bool               // True if PostgreSQL crashed and stays down until the next order.
+	recruited            uint64             // The epoch for which the node has detached from the old primary, or 0.
+	barrier              uint64             // The epoch whose barrier (the first synchronous commit of a new primary) is acknowledged.
+	barrierAt            pgcluster.LSN      // The end of the WAL when the barrier was acknowledged.
 	barrierPending       uint64             // The epoch of the running barrier commit.
 	seq                  uint64             // The sequence number of the last report.
 	reportPool           []pgcluster.Report // Preallocated reports.
 	lastResponsiveReport *pgcluster.Report  // The last report from while PostgreSQL responded.
 
-	attempt    attempt
-	canConvert bool // True if an upgrade's prepare step ran in this incarnation of xpd.
+	attempt    attempt // The progress on the current upgrade or restore order.
+	canConvert bool    // True if an upgrade's prepare step ran in this incarnation of xpd.
 	upgrade    pgcluster.UpgradeReport
 	backups    *pgcluster.BackupReport // Replaced on every change, never modified.
 
 	detached uint64 // The highest epoch for which the node has ever reported a pledge.
 
 	// State of the observer and the controller.
-	view     failover.View
+	view     failover.View    // The reports and clock readings on which the controller decides.
 	received []receivedReport // The last report of each node, which refreshView copies into view.
 	phase    phaseKey
 	replica  failover.State // The node's copy of the cluster state, which may be stale.

@@ -8,7 +8,7 @@ import (
 )
 
 // randomizeTopology varies the cluster with witnesses, zones, tags, modes, and hosts that join later. Half of the
-// histories use the plain default.
+// simulated runs use the plain default.
 func (c *cluster) randomizeTopology() {
 	s := &c.raft.state
 	if c.chance(2) {

@@ -21,7 +21,7 @@ type record struct {
 type postgres struct {
 	systemID   string // Empty if there is no data directory.
 	wal        []*record
-	lineage    pgcluster.Lineage
+	lineage    pgcluster.Lineage  // The timeline history.
 	newest     pgcluster.Timeline // The highest timeline in a local history file.
 	standby    bool               // True if standby.signal exists.
 	clean      bool               // True if the control file records a clean shutdown.
@@ -56,8 +56,8 @@ type postgres struct {
 	slots   uint64
 	serving bool
 
-	receiver *link
-	senders  []*link
+	receiver *link   // The walreceiver's connection, or nil.
+	senders  []*link // The walsenders' connections.
 	waiting  []waiter
 }
 

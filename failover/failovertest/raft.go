@@ -13,10 +13,10 @@ import (
 // raftState is Raft's committed state. Nodes see it only through their own replicas.
 type raftState struct {
 	index, term uint64
-	barrierTerm uint64 // The last term whose leader has committed its barrier.
+	barrierTerm uint64 // The last term whose leader has committed its Raft barrier, an entry that follows all earlier entries.
 	state       failover.State
 	leader      int              // The leader's node number, or -1 if there is none.
-	incarnation int              // The incarnation of the leader's xpd at its election.
+	incarnation int              // How often the leader's xpd had died at its election, to detect a later restart.
 	past        []failover.State // Earlier states, by index.
 }
 
@@ -141,7 +141,8 @@ func (n *node) catchUp() {
 	}
 }
 
-// runController runs one round of the controller on a node that believes that it leads.
+// runController runs one round of the controller on a node that believes that it leads. The controller decides on the next
+// cluster state, and sends orders (commands) to the nodes.
 func (n *node) runController() {
 	if !n.alive() || !n.isAwake() || n.leading == 0 || n.saving {
 		return
@@ -260,7 +261,7 @@ func (c *cluster) commitState(by *node, next failover.State) {
 	}
 }
 
-// sendOrders sends orders over the simulated network, with the term and the index of s.
+// sendOrders sends orders over the simulated network. Each order's stamp gets the Raft term and the Raft index of s.
 func (n *node) sendOrders(orders []pgcluster.Order, s pgcluster.Stamp) {
 	for _, o := range orders {
 		s.Epoch = o.Stamp.Epoch

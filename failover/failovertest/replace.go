@@ -12,8 +12,8 @@ import (
 // firstMajor is the PostgreSQL version that every cluster starts with.
 const firstMajor = 15
 
-// replacements is the part of a history that only restores and major upgrades use. Both replace the cluster's data, and
-// each upgrade or rollback starts a new generation of that data.
+// replacements is the part of a history (a simulated run) that only restores and major upgrades use. Both replace the cluster's
+// data, and each upgrade or rollback starts a new generation of that data.
 type replacements struct {
 	archive   map[pgcluster.Timeline]*postgres // The WAL archive of the current generation.
 	firstLSN  pgcluster.LSN                    // The earliest restore target in the archive.
@@ -43,7 +43,7 @@ func (c *cluster) enableReplacements() {
 	c.every(300*time.Millisecond, 1500*time.Millisecond, c.requestReplacement)
 }
 
-// runBackgroundWork runs the loops of xpd that follow the node's copy of the cluster state instead of orders.
+// runBackgroundWork runs the loops of xpd that follow the node's copy of the cluster state instead of the leader's commands.
 func (n *node) runBackgroundWork() {
 	if !n.isAwake() {
 		return

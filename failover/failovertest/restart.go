@@ -34,7 +34,7 @@ func (n *node) reportPendingSettings(r *pgcluster.Report) {
 	}
 }
 
-// restart carries out OrderRestart, once per restart ID.
+// restart carries out OrderRestart, the leader's command to restart a standby. Each restart ID causes at most one restart.
 func (n *node) restart() {
 	p, o := &n.pg, n.order
 	isStandby := p.systemID != "" && !p.broken && p.standby

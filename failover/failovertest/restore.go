@@ -9,7 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// This file models jobs.go of package backup, and the agent's part in a restore.
+// This file models jobs.go of package backup, and the part that a node's agent plays in a restore. The agent carries out orders,
+// which are commands from the Raft leader.
 
 // restoredCopy is the directory that a restore job writes to.
 type restoredCopy struct {
@@ -94,8 +95,8 @@ func (n *node) startJob(job pgcluster.BackupJob) {
 	n.updateBackupReport(func(r *pgcluster.BackupReport) { r.Job, r.Result = job.ID, nil })
 	dir := &restoredCopy{job: job.ID}
 	if job.Kind == pgcluster.JobRestore {
-		// A stopped server may mean that the cluster is installing this job's copy. A correct restore (invariant I10)
-		// depends on backup.Runner leaving the directory alone in that case.
+		// A stopped server may mean that the cluster is installing this job's copy. The restore yields exactly the commits up to its
+		// target (invariant I10) only if backup.Runner leaves the directory alone in that case.
 		if !n.pg.running() {
 			n.updateBackupReport(func(r *pgcluster.BackupReport) { r.Result = &pgcluster.JobResult{Error: "PostgreSQL is not running"} })
 			return

@@ -8,7 +8,8 @@ import (
 )
 
 // This file models rollback.go of package agent, and the logical replication that keeps the old PostgreSQL version up
-// to date after a major upgrade. pgcluster.WayBack is the status of that rollback replication.
+// to date after a major upgrade. pgcluster.WayBack is the status of that rollback replication. A generation is the data that one
+// upgrade or rollback creates.
 
 // rollbackServer is the server of the old version. On the node that keeps the old version (the keeper), it subscribes
 // to the primary. On other nodes, it is a physical standby of the keeper's server during a rollback.
@@ -73,7 +74,8 @@ func (n *node) decodableEnd() pgcluster.LSN {
 	return end
 }
 
-// reconcileRollback follows the upgrade goal in the node's copy of the cluster state, which may be stale.
+// reconcileRollback starts, keeps or removes rollback replication, as the node's copy of the cluster state requires. That copy
+// may be stale.
 func (n *node) reconcileRollback() {
 	g, files := n.replica.UpgradeGoal(), &n.files
 	if g.Op != 0 || files.prepared > g.Ops || files.generation.ID != g.Generation {

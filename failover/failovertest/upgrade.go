@@ -13,6 +13,8 @@ import (
 //
 // Each major upgrade or rollback creates a new generation of the data. That data starts with the WAL records of the old
 // generation, followed by one checkpoint. The old records represent the rows, so a commit keeps its identity and its LSN.
+// Each step is an order, which is a command from the Raft leader to the node's agent. The source is the standby that runs
+// pg_upgrade.
 
 // upgradeFiles is the upgrade state that survives a restart of xpd.
 type upgradeFiles struct {
@@ -99,6 +101,7 @@ func (n *node) failOrder(reason string) {
 	}
 }
 
+// prepareUpgrade carries out StepPrepare, in which only the source has work to do.
 func (n *node) prepareUpgrade(o pgcluster.UpgradeOrder) {
 	if o.Source != n.id {
 		n.finishOrder()
@@ -194,7 +197,8 @@ func (n *node) reachesXpd(other *node) bool {
 	return other.alive() && other.isAwake() && n.c.canConnect(n, other)
 }
 
-// sealPrimary gives the primary a rule that no commit can satisfy, locks clients out, and ends their sessions.
+// sealPrimary stops all further commits. It gives the primary a sync rule (synchronous_standby_names) that no commit can satisfy,
+// locks clients out, and ends their sessions.
 func (n *node) sealPrimary() {
 	p := &n.pg
 	unmet := pgcluster.SyncSet{Members: p.names.Members, K: len(p.names.Members) + 1}

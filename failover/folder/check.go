@@ -19,9 +19,10 @@ const (
 	verdictReplaces verdict = "replaces"
 )
 
-// dirCheck holds the local facts that a starting node needs to verify its data directory.
+// dirCheck holds the local facts that a starting node needs to verify its data directory. In another node's response
+// (pgcluster.Identity), Folder is that node's directory ID, and Folders holds the directory ID that the cluster records per node.
 type dirCheck struct {
-	identity
+	identity // The directory's identity file.
 
 	dir      string
 	voters   int    // The number of initial members, if this node is one of them.
@@ -85,7 +86,8 @@ func (q dirCheck) evaluateNew(responses []pgcluster.Identity) (verdict, error) {
 }
 
 // isSuperseded reports whether the cluster has recorded a newer directory for this node. The argument recordedID is the
-// directory ID in the cluster state at the given Raft index. A state that is older than q.Since proves nothing.
+// directory ID in the cluster state at the given Raft index. A state proves nothing if it is older than q.Since, the index at
+// which the cluster had recorded this directory.
 func (q dirCheck) isSuperseded(recordedID string, index uint64) bool {
 	return recordedID != "" && recordedID != q.ID && recordedID != q.replaced && index >= q.Since
 }

@@ -18,8 +18,8 @@ const (
 
 // Raft is this node's Raft instance, which does not communicate until Enter is called.
 type Raft interface {
-	State() (failover.State, uint64)
-	Changed(after uint64) <-chan struct{}
+	State() (failover.State, uint64)      // Returns the applied cluster state and its Raft index.
+	Changed(after uint64) <-chan struct{} // The channel is closed once a state with a higher index is applied.
 	// Enter connects the node to the Raft group, and bootstraps the group if bootstrap is true. The node does not vote
 	// until Trust is called.
 	Enter(bootstrap bool) error

@@ -76,7 +76,8 @@ func (s *server) cancelReclone(a changeRequest[wire.ReasonRequest]) (wire.Absenc
 		})
 }
 
-// changeAbsence applies f, which starts or ends the maintenance, fence or reclone of the node in the request's path.
+// changeAbsence applies f, which starts or ends the maintenance, fence or reclone of the node in the request's path. The audit log
+// records requester, the requester's reason, and action, which describes the change.
 func (s *server) changeAbsence(r *http.Request, requester failover.Asker, reason, action string, f rule) (wire.AbsenceAnswer, error) {
 	if err := checkReason(reason); err != nil {
 		return wire.AbsenceAnswer{}, err

@@ -14,8 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// commitChange applies f to the cluster state on the leader, and commits the audit entry e in the same Raft entry. If f
-// refuses the change, the refusal is logged and kept in memory.
+// commitChange applies the state transition f to the cluster state on the leader, and commits the audit entry e in the same Raft
+// entry. If f refuses the change, the refusal is logged and kept in memory.
 func (s *server) commitChange(ctx context.Context, e failover.AuditEntry, f rule) (failover.State, error) {
 	st, err := s.Change(ctx, func(st failover.State, v failover.View) (failover.State, error) {
 		next, err := f(st, v)

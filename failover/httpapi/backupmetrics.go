@@ -9,7 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// BackupMetrics returns a collector for the metrics of backups and restore tests. Every node exports the same values.
+// BackupMetrics returns a collector for the metrics of backups and restore tests. Every node exports the same values. The function
+// state returns the cluster state and its Raft index.
 func BackupMetrics(state func() (failover.State, uint64)) prometheus.Collector {
 	desc := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc("xpd_backup_"+name, help, append([]string{"repository"}, labels...), nil)

@@ -38,7 +38,7 @@ func (b backups) status(*http.Request) (failover.BackupStatus, error) {
 	return failover.DescribeBackups(st, b.s.View()), nil
 }
 
-// change commits f and returns the resulting backup status.
+// change commits the state transition f with the audit entry e, and returns the resulting backup status.
 func (b backups) change(ctx context.Context, e failover.AuditEntry, f rule) (failover.BackupStatus, error) {
 	if err := checkReason(e.Reason); err != nil {
 		return failover.BackupStatus{}, err

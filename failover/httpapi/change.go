@@ -37,8 +37,8 @@ var operatorName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9@._-]{0,63}$`)
 type changeRequest[T any] struct {
 	*http.Request
 
-	in        T // The decoded request body.
-	requester failover.Asker
+	in        T              // The decoded request body.
+	requester failover.Asker // The token name, operator name and address of the client.
 }
 
 // historyReason returns reason, or a default, followed by the requester's name.
@@ -57,7 +57,7 @@ func (a changeRequest[T]) replaceReason(reason string) func(string) string {
 	return func(string) string { return a.historyReason(reason) }
 }
 
-// changeRoute completes row as a route that changes the cluster state. See changeHandler for when do is called.
+// changeRoute completes row as a route that changes the cluster state. The leader calls do, and other nodes forward the request.
 func changeRoute[In, Out any](s *server, do func(changeRequest[In]) (Out, error), row route.Route) route.Route {
 	row.Handler = route.Raw[In, Out](changeHandler(s, cmp.Or(row.Status, http.StatusOK), do))
 	row.Description = strings.TrimSpace("Any node forwards this request to the leader. " + row.Description)

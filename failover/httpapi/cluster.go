@@ -50,7 +50,7 @@ func describeMember(m pgcluster.Member, servers []failover.Server) wire.ClusterM
 	return out
 }
 
-// GroupOf returns the view of the Raft group that the routes use.
+// GroupOf returns the Raft leader and servers as this node knows them. v holds the node's latest reports from all nodes.
 func GroupOf(o Options, v failover.View) failover.Group { return (&server{Options: o}).group(v) }
 
 // group returns this node's view of the Raft group. The node's state counts as confirmed if the leader is reachable and

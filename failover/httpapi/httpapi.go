@@ -29,10 +29,10 @@ var openAPI []byte
 
 // Agent runs this node's PostgreSQL.
 type Agent interface {
-	// Submit returns once the order is durable, or pgcluster.ErrStaleOrder or
-	// pgcluster.ErrWrongSystem.
+	// Submit passes the leader's order to the agent, and returns once the order is durable. It returns pgcluster.ErrStaleOrder if
+	// the agent has accepted a newer order, and pgcluster.ErrWrongSystem if the node's data belongs to another cluster.
 	Submit(ctx context.Context, o pgcluster.Order) error
-	// Changed returns the report as soon as its Seq exceeds after or ctx ends.
+	// Changed returns the node's status report as soon as the report's sequence number (Seq) exceeds after, or ctx ends.
 	Changed(ctx context.Context, after uint64) pgcluster.Report
 }
 
@@ -51,8 +51,8 @@ type Options struct {
 	Secure    bool // True if the nodes use HTTPS between them.
 
 	State  func() (s failover.State, index uint64) // Returns the state that this node has applied.
-	View   func() failover.View
-	Leader func() pgcluster.NodeID // Returns the Raft leader, or "" if it is unknown.
+	View   func() failover.View                    // Returns the latest status reports of all nodes, with this node's clock readings.
+	Leader func() pgcluster.NodeID                 // Returns the Raft leader, or "" if it is unknown.
 	// Servers returns the Raft configuration that this node knows.
 	Servers func() []failover.Server
 	// Change replaces the cluster state with the result of f. It returns failover.ErrNotLeader on a follower.

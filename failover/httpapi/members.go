@@ -45,7 +45,8 @@ func (s *server) addMember(a changeRequest[wire.AddMemberRequest]) (wire.MemberA
 	return s.memberStatus(st, m.ID, err)
 }
 
-// checkNewMember runs the rules as a dry run, and then verifies the identity of the node at the new member's address.
+// checkNewMember runs rules, the state transition that adds m, as a dry run. It then verifies the identity of the node at the
+// new member's address.
 func (s *server) checkNewMember(ctx context.Context, m pgcluster.Member, rules rule) error {
 	st, _ := s.State()
 	if _, err := rules(st, s.View()); err != nil {

@@ -49,7 +49,7 @@ func identifyMovedMember(ctx context.Context, s *server, to pgcluster.Member) (p
 	st, _ := s.State()
 	old, known := st.Member(to.ID)
 	if !known || old.SameAddresses(to) {
-		return pgcluster.Identity{}, nil // The rules need no identity in these cases.
+		return pgcluster.Identity{}, nil // failover.MoveMember needs no identity in these cases.
 	}
 	if old.HTTPAddr() != to.HTTPAddr() {
 		if identity, err := identify(old); err == nil && identity.Node == to.ID {

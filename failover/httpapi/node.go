@@ -15,6 +15,7 @@ import (
 // maxWait limits the duration of a long poll for a report.
 const maxWait = time.Second
 
+// report serves the node's status report. It waits up to wait_ms for a report whose sequence number exceeds the parameter after.
 func (s *server) report(r *route.Request) (pgcluster.Report, error) {
 	after, err := uintParam(r.Request, "after", 1<<63)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// nodeView serves this node's view of its peers and its findings, from memory.
+// nodeView serves, from memory, this node's findings and which peers it can reach. failover.Look builds that response.
 func (s *server) nodeView(*http.Request) (failover.NodeView, error) {
 	st, _ := s.State()
 	st.Members = s.members(st)

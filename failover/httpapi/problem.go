@@ -16,14 +16,14 @@ import (
 type kind uint8
 
 const (
-	kindRefused kind = iota + 1
-	kindStaleOrder
-	kindWrongSystem
-	kindOrderFailed
-	kindNoLeader
-	kindUncertain
-	kindUnavailable
-	kindEnd // Not a kind. It marks the end of the list for tests.
+	kindRefused     kind = iota + 1 // The cluster state does not allow the request.
+	kindStaleOrder                  // The node has already accepted a newer order (a command from the leader).
+	kindWrongSystem                 // The node's data belongs to another cluster.
+	kindOrderFailed                 // The node could not accept the order for another reason.
+	kindNoLeader                    // No Raft leader is available, and nothing was changed.
+	kindUncertain                   // The change may or may not have been committed.
+	kindUnavailable                 // The node cannot respond now.
+	kindEnd                         // Not a kind. It marks the end of the list for tests.
 )
 
 func (k kind) describe() problem.Kind {

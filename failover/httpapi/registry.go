@@ -46,7 +46,8 @@ func registryOf(st failover.State) pgcluster.Roster {
 	return *st.Roster
 }
 
-// change commits the registry that f returns. The argument grantsAccess is true if the change grants access.
+// change commits the registry that f returns, with the audit entry e. grantsAccess is true if the change creates a token or gives
+// roles to a user, and false if it revokes a token or removes roles.
 func (x registry) change(ctx context.Context, e failover.AuditEntry, grantsAccess bool, f func(access.Admin, pgcluster.Roster) (pgcluster.Roster, error)) error {
 	editor, err := x.editorFor(ctx)
 	if err := cmp.Or(err, checkReason(e.Reason)); err != nil {

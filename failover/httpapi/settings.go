@@ -52,7 +52,7 @@ const settingsTimeout = 3 * time.Second
 func (s *server) awaitSettings(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
 	defer cancel()
-	// After a timeout, the rules refuse the request and name the node.
+	// After a timeout, package failover refuses the request and names the node.
 	_ = poll.Until(ctx, 20*time.Millisecond, func(context.Context) (bool, error) {
 		st, _ := s.State()
 		return !failover.SettingsPending(st, s.View(), s.Policy), nil

@@ -40,7 +40,7 @@ func (s *server) startTrial(a changeRequest[wire.TrialRequest]) (wire.TrialAnswe
 			return wire.TrialAnswer{}, invalid(name, fmt.Sprintf("must be a number from 0 to %d, but is %d", maxTrialSeconds, seconds))
 		}
 	}
-	spec := failover.Wish{
+	spec := failover.Wish{ // A Wish is the specification of a trial.
 		Set: a.in.Postgres, Watch: time.Duration(a.in.Watch) * time.Second, Within: time.Duration(a.in.Within) * time.Second,
 		Reason: a.historyReason(a.in.Reason),
 	}

@@ -13,8 +13,8 @@ import (
 
 // UpgradeSource serves the data that other nodes need from this node during a major upgrade.
 type UpgradeSource interface {
-	// AnswerPeer streams the named resource, which is either the new version's catalogs or a connection to the old
-	// version's server for a rollback.
+	// AnswerPeer streams the named resource. The ID of an upgrade selects the new version's catalogs, and "way-back" selects a
+	// connection to the old version's server, for a rollback.
 	AnswerPeer(ctx context.Context, resource string, in io.Reader, out io.Writer) error
 }
 
@@ -32,7 +32,7 @@ func (u upgrades) servePeer(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// change commits f and returns the resulting upgrade status.
+// change commits the state transition f with the audit entry e, and returns the resulting upgrade status.
 func (u upgrades) change(ctx context.Context, e failover.AuditEntry, f rule) (failover.UpgradeStatus, error) {
 	if err := checkReason(e.Reason); err != nil {
 		return failover.UpgradeStatus{}, err

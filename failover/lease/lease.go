@@ -17,9 +17,9 @@ const (
 // Lease is a lease from its holder's point of view. The zero value is expired.
 type Lease struct {
 	Epoch  uint64
-	Until  time.Duration // The expiry, on the Boottime clock.
-	Alone  bool          // True if the primary acknowledges commits without a standby.
-	Source pgcluster.GrantSource
+	Until  time.Duration         // The expiry, on the Boottime clock.
+	Alone  bool                  // True if the primary acknowledges commits without a standby.
+	Source pgcluster.GrantSource // The grantor: the Raft leader, the primary or a quorum of standbys.
 }
 
 // Renewed returns the lease after a grant that was requested at requestedAt. Grants can arrive out of order, so a grant

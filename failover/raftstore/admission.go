@@ -29,8 +29,8 @@ func (b voteGuard) SetUint64(key []byte, value uint64) error {
 	return b.StableStore.SetUint64(key, value)
 }
 
-// Enter lets a node that was opened with Options.Held communicate with the other nodes. If bootstrap is true and the
-// node has no Raft state, Enter bootstraps the group. Every initial member bootstraps the same configuration.
+// Enter admits a node to the Raft group. A node that was opened with Options.Held does not communicate until then. If bootstrap
+// is true and the node has no Raft state, Enter bootstraps the group. Every initial member bootstraps the same configuration.
 func (s *Store) Enter(bootstrap bool) error {
 	if bootstrap && s.fresh {
 		if err := s.raft.BootstrapCluster(s.group).Error(); err != nil {

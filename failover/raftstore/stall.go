@@ -28,7 +28,7 @@ type diskMonitor struct {
 	writeStarted atomic.Int64 // When the current write started, or 0 if no write is running.
 	failedAt     atomic.Int64 // When a write last failed, or 0 if a write has succeeded since.
 
-	throttle idleThrottle // Released by every write.
+	throttle idleThrottle // Delays redundant AppendEntries requests until the next log write.
 }
 
 func newDiskMonitor() *diskMonitor { return &diskMonitor{start: time.Now()} }

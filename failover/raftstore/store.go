@@ -29,7 +29,7 @@ type Options struct {
 	Node       pgcluster.NodeID
 	Members    []pgcluster.Member // The initial voters, identical on each of them. Only the first start uses them to bootstrap.
 	Join       bool               // Do not bootstrap, but wait to be added to an existing group.
-	Held       bool               // Do not communicate before Enter, and do not vote before Trust.
+	Held       bool               // Do not communicate before Store.Enter is called, and do not vote before Store.Trust is called.
 	Dir        string             // Created if it does not exist.
 	ListenAddr string             // The bind address. Other nodes connect to the member's RaftAddr.
 	TLS        *TLS               // If nil, every client of ListenAddr is trusted as a node.

@@ -56,8 +56,8 @@ type handshakes struct {
 
 	mu         sync.Mutex
 	waiting    []*pendingConn // Oldest first.
-	logged     time.Time
-	suppressed int
+	logged     time.Time      // When a refused connection was last logged.
+	suppressed int            // The number of refusals since then that were not logged.
 }
 
 // pendingConn is an accepted connection that performs its handshake on the first Read. The handshake thus runs in the
@@ -66,7 +66,7 @@ type pendingConn struct {
 	*tls.Conn
 	tls           *TLS
 	raw           net.Conn
-	from          string
+	from          string // The source under which the connection is counted; see sourceOf.
 	handshakes    *handshakes
 	handshakeOnce func() error
 

@@ -261,7 +261,7 @@ func readTreatmentNumbers(ctx context.Context, q tables.Querier, experimentID in
 	return numbers, nil
 }
 
-// rejectInOtherExperimentSQL deletes and returns the staged rows whose unit is in another live experiment of the layer.
+// rejectInOtherExperimentSQL deletes and returns the staged rows whose unit is in another running or paused experiment of the layer.
 // In this and the following statements, OFFSET and LIMIT force one index lookup per unit. After a load, the
 // planner underestimates the table assignment and would otherwise scan the whole table for each unit.
 const rejectInOtherExperimentSQL = `
@@ -339,8 +339,8 @@ FROM import_assignment i JOIN assignment a ON a.unit_key = i.unit_key AND a.run_
 WHERE x.unit_key = i.unit_key AND x.run_id = $1 AND x.exposed_at = $2 AND a.assigned_at <> $2`
 )
 
-// reconcileWithStored corrects assignment times, inserts the exposures, and rejects the rows that conflict
-// with stored assignments.
+// reconcileWithStored replaces default assignment times with imported times, inserts the exposures, and rejects the rows that
+// conflict with stored assignments.
 func (im *assignmentImport) reconcileWithStored(ctx context.Context, tx pgx.Tx) error {
 	runID := *im.target.RunID
 	for _, sql := range []string{correctAssignedAtSQL, correctExposedAtSQL} {

@@ -44,8 +44,8 @@ WHERE merged <> coalesce(was.attributes, '{}') AND (told.as_of IS NULL OR NOT EX
 	WHERE was.attributes -> name IS DISTINCT FROM
 		(SELECT attributes -> name FROM unit_attribute WHERE unit_key = told.key AND since <= told.as_of ORDER BY since DESC LIMIT 1)))`
 
-// Attributes stores the rows that change a unit's attributes, and counts the other rows as Present. If several
-// rows of one unit set an attribute, the last row wins.
+// Attributes stores the rows that change a unit's attributes, and counts the other rows as Present (already stored). If several
+// rows of one unit set an attribute, the last row wins. around wraps the write in its transaction, to record the feed's progress.
 func (f Feeds) Attributes(ctx context.Context, rows []experiment.UnitAttributes, around Around) error {
 	sorted := make([]loadRow, len(rows))
 	for i, r := range rows {

@@ -81,7 +81,7 @@ type eventRow struct {
 	unit  experiment.UnitKey
 	event *experiment.Event
 	row   int           // the position of the event in the batch
-	delay time.Duration // added to the arrival time, to preserve the sequence of an order's totals; see tables.Arrivals
+	delay time.Duration // added to the arrival time, so that several totals of one purchase order keep their sequence
 }
 
 // unitsOf returns the distinct units of rows, which must be sorted by unit.
@@ -114,8 +114,8 @@ func idsOfEvents(rows []eventRow) [][16]byte {
 	return ids
 }
 
-// loadEvents stores rows and returns how many it inserted or replaced. As in the events API, the rows replace
-// events from browsers that have the same IDs.
+// loadEvents stores rows and returns how many it inserted or replaced. As in the events API, the rows replace events from
+// browsers that have the same IDs. guess predicts whether all rows are new, which saves the lookup of stored events.
 func loadEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part experiment.ImportPart, rows []eventRow, now time.Time) (int64, error) {
 	inserted, err := insertNewEvents(ctx, tx, guess, part, rows, now)
 	if err != nil || int(inserted) == len(rows) {
@@ -177,8 +177,8 @@ func encodeEvents(rows []eventRow, now time.Time) *copyBuffer {
 	return out
 }
 
-// setArrivalDelays sets the delay of rows, which must be in file order. A file may list the newest row first, so the
-// file order only breaks ties between order totals with the same timestamp.
+// setArrivalDelays sets the delay of rows, which must be in the sequence of the file. A purchase order can have several totals,
+// and the last to arrive wins. A file may list the newest row first, so its sequence only breaks ties between equal timestamps.
 func setArrivalDelays(rows []eventRow) {
 	var totals []*eventRow
 	for i := range rows {

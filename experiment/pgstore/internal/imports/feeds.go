@@ -38,7 +38,8 @@ func (f Feeds) Events(ctx context.Context, events []experiment.Event, around Aro
 	return f.StoreFileEvents(ctx, EventFile{}, events, around)
 }
 
-// StoreFileEvents stores the events that are new, and applies the file's corrections of orders.
+// StoreFileEvents stores the events that are new. If the file has another total or buyer for a stored purchase order,
+// StoreFileEvents corrects that order.
 func (f Feeds) StoreFileEvents(ctx context.Context, file EventFile, events []experiment.Event, around Around) error {
 	rows, units := sortEvents(events)
 	return f.transact(ctx, around, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {

@@ -14,7 +14,8 @@ import (
 
 // EventFile describes the file that a batch of events comes from.
 type EventFile struct {
-	// IDs says how the event IDs were derived. With experiment.IDsFromSender, the events correct no orders.
+	// IDs says how the event IDs were derived. If xpd derived them, a row can correct the total or the buyer of a stored purchase
+	// order. With experiment.IDsFromSender, the rows are not from a file, and correct no orders.
 	IDs experiment.IDOrigin
 	// Reload is set if an old file is loaded again on request. Rows that are already stored then
 	// correct no order, and archived events stay archived.
@@ -25,7 +26,7 @@ type EventFile struct {
 type eventBatch struct {
 	file   EventFile
 	part   experiment.ImportPart
-	guess  *allNewGuess
+	guess  *allNewGuess       // predicts whether all events are new
 	events []experiment.Event // in the order of the file
 	rows   []eventRow         // as sortEvents returns them
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// Among files, the last load decides an order's total and buyer. Deduplication by event ID is not
-// enough for that, because the ID of a row is derived from the row's content and unit:
+// An order is a customer's purchase order. If several files state an order, the last load decides its total and buyer.
+// Deduplication by event ID is not enough for that, because the ID of a row is derived from the row's content and unit:
 //
 //   - A row that returns to an earlier total has the ID of a stored event. xpd stores a copy of the row
 //     under a new ID.
 //   - A row with a corrected buyer starts a second order, because order IDs are scoped by unit. xpd
-//     voids the totals of the earlier buyer.
+//     voids the totals of the earlier buyer, by setting their event type to movedType. Reports ignore voided events.
 
 // orderTotal is a purchase that states the total of an order.
 type orderTotal struct {
@@ -149,7 +149,7 @@ func (o *fileOrder) listTotals(now time.Time) (before, after []orderTotal) {
 type orderCorrection struct {
 	restated  *eventRow // a copy of the last row under a new ID, if the row would not become the effective total without the copy
 	changed   bool      // the order had another total before the batch
-	cancelled bool      // a cancellation from a file overrules the last row
+	cancelled bool      // a stored cancellation of the order, from a file, overrules the last row
 }
 
 // correctTotal makes the last row the effective total if it loses only because it arrived earlier. It never overrules a

@@ -19,7 +19,7 @@ const (
 	// fromFileSQL is true for an event from a file, whose ID is a version 5 UUID. It repeats the predicate of the index event_file_order.
 	fromFileSQL = `get_byte(uuid_send(e.id), 6) / 16 = 5`
 
-	// trustedTotalSQL excludes refunds, and the events of browsers, which any file overrules.
+	// trustedTotalSQL excludes refunds, and the events of browsers, which any file overrules. Sender 1 is a server.
 	trustedTotalSQL = `e.items_total >= 0 AND coalesce(e.sender, 1) = 1`
 
 	totalColumnsSQL = `e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at`
@@ -117,8 +117,8 @@ func findRepeatedRefunds(ctx context.Context, tx pgx.Tx, events []experiment.Eve
 	return repeated, err
 }
 
-// readStoredOrders sets the fields stored and lastRowStored of each order. If withOthers is set, which requires unique
-// order IDs, it also sets the field others. reload is EventFile.Reload.
+// readStoredOrders sets each order's fields stored (the unit's stored totals) and lastRowStored. If withOthers is set, which
+// requires unique order IDs, it also sets others (the totals of other units). reload is true if an old file is loaded again.
 func readStoredOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder, withOthers, reload bool) error {
 	ids, units, unitTypes := make([]string, len(orders)), make([][16]byte, len(orders)), make([]string, len(orders))
 	type unitOrder struct {

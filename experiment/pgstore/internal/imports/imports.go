@@ -38,6 +38,7 @@ type Importer struct {
 	cachesStale   atomic.Bool // the unit caches may lack loaded assignments
 	invalidatedAt time.Time   // guarded by assigning
 
+	// These fields predict whether all rows of an import's next part are new, which saves a lookup.
 	newUnits, newAssignments, newEvents allNewGuess
 }
 

@@ -96,7 +96,7 @@ func (imp *Importer) importInBatches(ctx context.Context, in experiment.Assignme
 type assignmentLoad struct {
 	assignmentImport
 
-	guess *allNewGuess
+	guess *allNewGuess // predicts whether all rows are new
 	part  experiment.ImportPart
 }
 

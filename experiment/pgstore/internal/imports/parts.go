@@ -34,12 +34,12 @@ const partRetention = 24 * time.Hour
 // resultRecord is the stored form of the result of a part.
 type resultRecord struct {
 	Inserted int               `json:"inserted"`
-	Present  int               `json:"present"`
+	Present  int               `json:"present"` // the number of rows that were already stored
 	Rejected []rejectionRecord `json:"rejected,omitempty"`
 
-	Corrected int      `json:"corrected,omitempty"`
-	Moved     int      `json:"moved,omitempty"`
-	Remarks   []string `json:"remarks,omitempty"` // warnings for the user
+	Corrected int      `json:"corrected,omitempty"` // the number of purchase orders whose total changed
+	Moved     int      `json:"moved,omitempty"`     // the number of purchase orders whose buyer changed
+	Remarks   []string `json:"remarks,omitempty"`   // warnings for the user
 }
 
 type rejectionRecord struct {

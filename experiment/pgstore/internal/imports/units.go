@@ -21,7 +21,7 @@ type loadRow struct {
 	row int32
 }
 
-// sortByUnit returns the rows in the order in which every transaction writes them.
+// sortByUnit returns the rows sorted by unit key. All transactions write in that order, so that they cannot deadlock.
 func sortByUnit(in experiment.AssignmentImport) []loadRow {
 	rows := make([]loadRow, len(in.Rows))
 	for i, r := range in.Rows {
@@ -31,7 +31,7 @@ func sortByUnit(in experiment.AssignmentImport) []loadRow {
 	return rows
 }
 
-// sortRows puts rows into the order in which every transaction writes them.
+// sortRows sorts rows by unit key, and then by their position in the input.
 func sortRows(rows []loadRow) {
 	slices.SortFunc(rows, func(a, b loadRow) int { return cmp.Or(bytes.Compare(a.key[:], b.key[:]), cmp.Compare(a.row, b.row)) })
 }

@@ -15,13 +15,13 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// A layer's filter lists the fingerprints ("prints" in SQL) of the units that an SDK cannot evaluate from the definitions
-// alone. There are two kinds. A stray is a unit whose stored assignment disagrees with the current slots and weights. A
-// member is an enrolled unit that a targeting rule, a prerequisite, a pause or an end time might now exclude.
+// A layer's filter lists the fingerprints (prefixes of unit keys, "prints" in SQL) of the units that an SDK cannot evaluate from
+// the definitions alone. There are two kinds. A stray is a unit whose stored assignment disagrees with the current slots and
+// weights. A member is an enrolled unit that a targeting rule, a prerequisite, a pause or an end time might now exclude.
 //
 // The node that receives a lease renewal builds any missing filters. It first registers each filter under the exclusive
-// definitions lock. From then on, a trigger adds newly enrolled units, and only a late SDK decision can add a stray. The
-// node then scans all assignments once.
+// definitions lock. From then on, a trigger adds newly enrolled units, and only an SDK's assignment that arrives after an edit
+// can add a stray. The node then scans all assignments once.
 
 const (
 	maxFingerprints  = 8 << 20 // fingerprints per layer: 32 MB in each SDK, and a false positive for one unit in 500

@@ -44,9 +44,10 @@ const (
 		AND NOT pg_visible_in_snapshot(changed::text::xid8, $1::text::pg_snapshot)))`
 )
 
-// addFingerprints adds to a grant the unit fingerprints that the SDK does not have yet. The fingerprints identify units
-// that the SDK cannot evaluate locally. sdkFilters gives the filter ID of each layer that the SDK has, as of the
-// transaction snapshot. If g.Whole is set, the SDK needs all fingerprints. The next grant may repeat some fingerprints.
+// addFingerprints adds to a grant, the response to a lease renewal, the fingerprints (prefixes of unit keys) that the SDK does
+// not have yet. They identify units that the SDK cannot evaluate locally. A filter is the set of fingerprints of one layer.
+// sdkFilters gives the filter ID of each layer that the SDK has, as of the transaction snapshot. If g.Whole is set, the SDK
+// needs all fingerprints. The next grant may repeat some fingerprints.
 func (m *Manager) addFingerprints(ctx context.Context, g *experiment.Grant, sdkFilters map[string]int64, snapshot string) error {
 	p := grantReader{Grant: g, since: snapshot, layers: map[int64]string{}}
 	for layer, id := range g.Holds {
@@ -89,6 +90,8 @@ SELECT ARRAY(SELECT filter FROM (
 	FROM lease_print WHERE filter = ANY ($1) GROUP BY filter
 ) sizes WHERE before > 4 << 20)`
 
+// read fills in the grant's fingerprints: People for testers and merged IDs, Strays for units whose assignment disagrees with
+// the current slots and weights, and Members for enrolled units that a rule or a pause might now exclude.
 func (p *grantReader) read(ctx context.Context, c *pgx.Conn) error {
 	p.People, p.Strays, p.Members = nil, map[string][]byte{}, map[string][]byte{}
 	if len(p.missingFilters) > 1 {

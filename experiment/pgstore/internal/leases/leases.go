@@ -1,8 +1,8 @@
 // Package leases manages SDK leases, which allow an SDK to evaluate the experiments of a layer locally.
 //
-// A renewal grants the layers that have a filter. The filter lists fingerprints ("prints" in SQL) of the units that the
-// SDK cannot evaluate from the definitions alone. A change that affects a layer must first recall the layer: renewals stop
-// granting the layer, and the change waits until no lease holds it.
+// A renewal grants the layers that have a filter. The filter lists fingerprints (prefixes of unit keys, "prints" in SQL) of the
+// units that the SDK cannot evaluate from the definitions alone. A change that affects a layer must first recall the layer:
+// renewals stop granting the layer, and the change waits until no lease holds it.
 package leases
 
 import (

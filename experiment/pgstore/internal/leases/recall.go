@@ -16,6 +16,7 @@ import (
 // A change that affects the bucketing of a layer commits only while no SDK lease holds the layer. Renewals share
 // the definitions lock, so no lease is granted during a change. If a lease blocks the change, the change rolls
 // back, recalls the layer, waits without holding a lock, and runs again. Renewals do not grant a recalled layer.
+// A layer's filter lists the units that SDKs cannot evaluate locally, and must be rebuilt after such a change.
 
 const (
 	recallTimeout        = 3 * time.Second       // per request; the client then receives the list of leases and retries
@@ -75,7 +76,7 @@ ON CONFLICT (layer) DO UPDATE SET ends_at = excluded.ends_at`
 // the affected layers and carries the other filters over to the new version. importInto names the experiment
 // into which the transaction imported assignments, if any.
 func Fence(ctx context.Context, tx pgx.Tx, before, after *experiment.Snapshot, importInto string) error {
-	layers, duration := before.Redrawn(after), time.Duration(0)
+	layers, duration := before.Redrawn(after), time.Duration(0) // Redrawn returns the layers whose bucketing changes.
 	if layer := after.LayerOf(importInto); layer != "" && !slices.Contains(layers, layer) {
 		layers, duration = append(layers, layer), importRecallDuration
 	}

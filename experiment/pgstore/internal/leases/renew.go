@@ -13,7 +13,8 @@ import (
 
 // renewSQL stores a renewal. A lease holds the layers that its SDK reports plus the layers that it is granted. The same
 // renewal can run twice, and the SDK may receive either response, so the second run only adds layers. The statement
-// writes, so its commit waits until the standbys have the rows that it has read.
+// writes, so its commit waits until the standbys have the rows that it has read. A layer is granted only if no change has
+// recalled it and its filter is built. The filter lists fingerprints of the units that the SDK cannot evaluate locally.
 const renewSQL = `
 WITH free AS (
 	SELECT layer, id FROM lease_filter WHERE state = 'ready' AND version = (SELECT version FROM definitions)
@@ -45,7 +46,7 @@ type renewalResult struct {
 	filterMissing bool             // a layer has no filter
 
 	previousNo           int64  // the number of the previous renewal
-	systemID, txSnapshot string // the database's system identifier and the transaction snapshot, for the cursor
+	systemID, txSnapshot string // the database's system identifier and the transaction snapshot, for the cursor that the SDK sends back
 }
 
 // Renew stores a valid renewal and returns the grant. It returns experiment.ErrConflict if a later renewal is

@@ -29,7 +29,7 @@ type leaseTokens struct {
 }
 
 type watchedRenewal struct {
-	no           int64
+	no           int64 // the renewal's sequence number within its lease
 	expires      time.Time
 	tokenValid   func() bool
 	invalidSince time.Time // used only by endRevoked

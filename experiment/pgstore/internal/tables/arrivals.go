@@ -6,8 +6,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Arrivals preserves the sequence of the totals of each order within a batch, because the arrival time decides which
-// total reports use. A batch has only one receipt time, so each further total is received one microsecond later.
+// Arrivals holds, for each purchase order, the delay to add to the arrival time of the order's next total. The arrival time
+// decides which total reports use, but a batch has only one such time. Each further total therefore arrives one microsecond later.
 type Arrivals map[OrderKey]time.Duration
 
 // OrderKey identifies an order. Order IDs are scoped by unit.
