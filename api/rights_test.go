@@ -171,7 +171,7 @@ func TestRights_approval(t *testing.T) {
 	o.want(200, "ann", "PUT /v1/domains/money", `{"slots":[{"from":0,"to":5000}],"second_person":true}`)
 	o.want(200, "ann", "PUT /v1/domains/prices", `{"parent":"money","slots":[{"from":0,"to":5000}]}`)
 	o.draft("ann", "price", "", "prices", `"start":"2040-01-01T00:00:00Z","metrics":[{"key":"buyers","kind":"conversion","event":"purchase","guardrail":true,"on_harm":"pause"}],`)
-	o.want(409, "ann", "POST"+e+"/start?dry_run=1", "", wants, "xpd experiment agree price 1")
+	o.want(409, "ann", "POST"+e+"/start?dry_run=1", "", wants, "xpd experiment approve price 1")
 	o.want(403, "ann", "PUT /v1/domains/money", `{"slots":[{"from":0,"to":5000}]}`, "admin")
 	o.want(403, "ann", "PUT /v1/domains/prices", `{"slots":[{"from":5000,"to":6000}]}`, "admin")
 	o.want(409, "ann", "PUT"+e+"/agreement 1", "", "yourself")

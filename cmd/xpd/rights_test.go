@@ -65,7 +65,7 @@ experiments:
 	says("olga", "apply --yes -f "+domain, `(?s)failed.*experimenter`)
 	says("eva", "apply --yes -f "+domain, "everyone")
 	says("olga", "apply --yes -f "+others, `(?s)failed.*only experiments with the owner "Team A"`)
-	says("olga", "apply --yes -f "+mine, `(?s)failed.*xpd experiment agree price 1`)
+	says("olga", "apply --yes -f "+mine, `(?s)failed.*xpd experiment approve price 1`)
 	says("eva", "experiment agree price", "nobody has approved version 1")
 	says("eva", "experiment agree price 1 --reason read", "eva has approved version 1")
 	says("olga", "apply --yes -f "+mine, "done: start")

@@ -35,7 +35,8 @@ const (
 	timeout     = 25 * time.Second
 )
 
-// Models stores models. Train and Serve return a *recommend.NotFoundError for an unknown name.
+// Models stores models. Apply creates or changes a model, Train requests a training, and Serve selects the version that serves
+// recommendations. Train and Serve return a *recommend.NotFoundError for an unknown name.
 type Models interface {
 	List(ctx context.Context) ([]wire.Model, error)
 	Apply(ctx context.Context, name string, s wire.ModelSettings) error
@@ -139,7 +140,7 @@ func (s server) recommend(r *route.Request) (client.Recommendations, error) {
 	browser := access.BrowserClientOf(r.Context()) // nil unless the caller is a browser client
 	if browser != nil && (!browser.Signed() || !browser.MayActFor(unit.Type, unit.ID)) {
 		return client.Recommendations{}, &problem.Problem{
-			Kind: access.Forbidden(), Field: "unit", Detail: "is not signed for this browser client: have your server issue a signed user token for the unit",
+			Kind: access.Forbidden(), Field: "unit", Detail: "is not covered by the browser's signed user token: have your server sign a token for this unit",
 		}
 	}
 	query, err := parseQuery(r.URL.RawQuery)

@@ -281,7 +281,7 @@ func Rate(n float64) string { return words.Significant(float64(int64(n*100+0.5))
 func (p Picture) Headline() string {
 	switch {
 	case p.Limit.Kind != None:
-		return "limit: " + p.Limit.Says
+		return "bottleneck: " + p.Limit.Says
 	case len(p.Findings) > 0:
 		f := p.Findings[0]
 		return fmt.Sprintf("%s: %s; so far, %s", p.Level(), strings.TrimPrefix(string(f.Node)+": "+f.Problem, ": "), p.Limit.Says)
