@@ -24,7 +24,7 @@ func (c *NodeClient) Lease(ctx context.Context, id pgcluster.NodeID) (pgcluster.
 		err = json.Unmarshal(respBody, &g)
 	}
 	if err != nil {
-		return g, fmt.Errorf("request a lease from node %s: %w", id, err)
+		return g, fmt.Errorf("cannot request a lease from node %s: %w", id, err)
 	}
 	return g, nil
 }
@@ -37,7 +37,7 @@ func (c *NodeClient) Confirm(ctx context.Context, id pgcluster.NodeID, epoch uin
 		err = pgcluster.ErrStaleOrder
 	}
 	if err != nil {
-		return fmt.Errorf("confirm epoch %d with node %s: %w", epoch, id, err)
+		return fmt.Errorf("cannot confirm epoch %d with node %s: %w", epoch, id, err)
 	}
 	return nil
 }

@@ -137,7 +137,7 @@ func (c *NodeClient) Report(ctx context.Context, id pgcluster.NodeID, after uint
 func (c *NodeClient) Order(ctx context.Context, o pgcluster.Order) error {
 	body, err := json.Marshal(o)
 	if err != nil {
-		return fmt.Errorf("encode the order for node %s: %w", o.Node, err)
+		return fmt.Errorf("cannot encode the Raft leader's command for node %s: %w", o.Node, err)
 	}
 	_, err = c.send(ctx, o.Node, http.MethodPost, "/v1/node/orders", body)
 	if p, ok := errors.AsType[*Problem](err); ok {
@@ -149,7 +149,7 @@ func (c *NodeClient) Order(ctx context.Context, o pgcluster.Order) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("send an order to node %s: %w", o.Node, err)
+		return fmt.Errorf("cannot send the Raft leader's command to node %s: %w", o.Node, err)
 	}
 	return nil
 }

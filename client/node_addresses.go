@@ -30,7 +30,7 @@ func (c *NodeClient) TellAddresses(ctx context.Context, to, self pgcluster.Membe
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("announce the new addresses to node %s at %s: %w", to.ID, to.HTTPAddr(), err)
+		return fmt.Errorf("cannot announce the new addresses to node %s at %s: %w", to.ID, to.HTTPAddr(), err)
 	}
 	return nil
 }

@@ -64,10 +64,12 @@ func (d *snapshot) adoptionSource() (pgcluster.Report, string) {
 			return primary, fmt.Sprintf("%s belongs to a different PostgreSQL cluster (system identifier %s) than %s (%s): move one of the data directories away",
 				r.Node, r.SystemID, primary.Node, primary.SystemID)
 		case lastEpoch(r) > lastEpoch(primary):
-			return primary, fmt.Sprintf("%s has seen epoch %d, but the primary %s only epoch %d: move the data directory of %[1]s away",
+			return primary, fmt.Sprintf("%s has seen epoch %d, but the primary %s has seen only epoch %d, so %[1]s may hold newer commits: "+
+				"if you can accept losing those commits, move the data directory of %[1]s away",
 				r.Node, lastEpoch(r), primary.Node, lastEpoch(primary))
 		case r.PositionKnown && primary.PositionKnown && r.Position.Timeline > primary.Lineage.Current():
-			return primary, fmt.Sprintf("%s is on timeline %d, but the primary %s only on timeline %d: move the data directory of %[1]s away",
+			return primary, fmt.Sprintf("%s is on timeline %d, but the primary %s is only on timeline %d, so %[1]s may hold newer commits: "+
+				"if you can accept losing those commits, move the data directory of %[1]s away",
 				r.Node, r.Position.Timeline, primary.Node, primary.Lineage.Current())
 		}
 	}

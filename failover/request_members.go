@@ -24,7 +24,7 @@ func AddMember(s State, v View, p Policy, m pgcluster.Member) (State, error) {
 		return s, &RefusedError{err.Error()}
 	}
 	if slices.ContainsFunc(s.Gone, m.ID.Like) {
-		return s, &RefusedError{fmt.Sprintf("%s is the name of a removed node, whose pledges and Raft votes are lost but may still be "+
+		return s, &RefusedError{fmt.Sprintf("%s is the name of a removed node, whose votes in failovers and Raft elections are lost but may still be "+
 			"relied on: choose a new name", m.ID)}
 	}
 	data := 0

@@ -4,7 +4,7 @@ import "errors"
 
 // ErrStaleOrder is returned for an order whose stamp (its sequence number) is below the stamp that the node has stored
 // durably. Such an order comes from a deposed leader or from a past epoch.
-var ErrStaleOrder = errors.New("stale order: this node has pledged to a newer epoch or stamp")
+var ErrStaleOrder = errors.New("superseded by a newer command from the Raft leader")
 
 // ErrWrongSystem is returned when a node's data directory belongs to another
 // cluster.

@@ -121,7 +121,7 @@ func TestLabels(t *testing.T) {
 	s.move(experiment.StateStopped)
 	r, err := s.ReportWith(t.Context(), "button", report.Settings{Days: 1})
 	s.must(err)
-	expectText(t, r, "(35 %). The goal metrics show the analysis at the stop", "(day 1 is the first 24 hours) 1 a 11.4 %")
+	expectText(t, r, "(35 %). The goal metrics show the final analysis", "(day 1 is the first 24 hours) 1 a 11.4 %")
 	if got := r.Metrics[1].Caption("user"); got != "Share of users with an err" {
 		t.Errorf("the caption is %q", got)
 	}

@@ -75,7 +75,7 @@ func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report,
 		return fillHoldout(ctx, e, s, &out)
 	})
 	if err != nil {
-		return Report{}, fmt.Errorf("report on the holdout of domain %q: %w", d.Key, err)
+		return Report{}, fmt.Errorf("cannot report on the holdout of domain %q: %w", d.Key, err)
 	}
 	return out, nil
 }

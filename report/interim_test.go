@@ -246,7 +246,7 @@ func TestInterim_stopCountsAllOutcomes(t *testing.T) {
 				s.read()
 				s.buy(s.now(), slices.Concat(a[:100], b[:200])...)
 				s.move(experiment.StateStopped)
-				s.expectWinner(s.expect("100/1000 200/1000", "The goal metrics show the analysis at the stop", "at the stop: 2,000 units"), "b")
+				s.expectWinner(s.expect("100/1000 200/1000", "The goal metrics show the final analysis", "at the stop: 2,000 units"), "b")
 			})
 		})
 	}

@@ -86,7 +86,7 @@ func (r *Reporter) changeNotes(ctx context.Context, key string, change func(cont
 		return err
 	}
 	if err := r.o.Writer.Do(ctx, func(ctx context.Context, c *pgx.Conn) error { return change(ctx, c, e.ID) }); err != nil {
-		return fmt.Errorf("change the notes on experiment %q: %w", key, err)
+		return fmt.Errorf("cannot change the notes on experiment %q: %w", key, err)
 	}
 	return nil
 }

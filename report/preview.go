@@ -36,7 +36,7 @@ func (r *Reporter) Preview(ctx context.Context, key string, s Settings) (out con
 		return c.QueryRow(ctx, eventsql.PropertiesSQL).Scan(&out.Properties, &attributes)
 	})
 	if err != nil {
-		return out, fmt.Errorf("preview the report on experiment %q: %w", key, err)
+		return out, fmt.Errorf("cannot preview the report on experiment %q: %w", key, err)
 	}
 	for _, name := range attributes {
 		if !slices.Contains(out.Properties, name) {

@@ -36,7 +36,7 @@ func (r *Reporter) Gist(ctx context.Context, key string) (content.Gist, error) {
 		return err
 	})
 	if err != nil {
-		return g, fmt.Errorf("store the report summary of experiment %q: %w", key, err)
+		return g, fmt.Errorf("cannot store the report summary of experiment %q: %w", key, err)
 	}
 	return g, nil
 }

@@ -68,7 +68,7 @@ func (t *Table) openWorkbook(archive *zip.Reader, o Options) error {
 		}
 	}
 	if best.found < 0 {
-		return errors.New("has no sheet that contains rows")
+		return errors.New("the workbook has no sheet that contains rows")
 	}
 	return t.beginSheet(b, chosen, best)
 }

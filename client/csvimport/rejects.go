@@ -78,7 +78,7 @@ func (r *rejectsFile) open() error {
 		return nil // such as /dev/null, which has no size
 	}
 	if err := f.Truncate(r.size); err != nil {
-		return fmt.Errorf("truncate the rejects file %s to the last checkpoint: %w", r.path, err)
+		return fmt.Errorf("cannot truncate the rejects file %s to the last checkpoint: %w", r.path, err)
 	}
 	return nil
 }

@@ -97,7 +97,7 @@ func planText(p client.ClusterPlan) string {
 		writeWrapped(&b, "  ", "the %s does not start automatically now: %s", p.Kind, p.Held)
 	}
 	if p.Quorum > 0 && p.To != p.From {
-		writeWrapped(&b, "  ", "nodes that would pledge to the new epoch: %s; %s", orNone(explain.List(p.Recruits)), describeQuorum(p.Plan))
+		writeWrapped(&b, "  ", "nodes that would accept the new epoch: %s; %s", orNone(explain.List(p.Recruits)), describeQuorum(p.Plan))
 	}
 	writeDataLoss(&b, p.Plan)
 	if p.Sync != "" {

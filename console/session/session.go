@@ -58,11 +58,11 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	key := sha256.Sum256([]byte(o.Secret.Password("console session")))
 	block, err := aes.NewCipher(key[:])
 	if err != nil {
-		return nil, fmt.Errorf("create the cipher for console sessions: %w", err)
+		return nil, fmt.Errorf("cannot create the cipher for console sessions: %w", err)
 	}
 	s := &Store{o: o, caughtUp: make(chan struct{}), ended: signOuts{}}
 	if s.aead, err = cipher.NewGCMWithRandomNonce(block); err != nil {
-		return nil, fmt.Errorf("create the cipher for console sessions: %w", err)
+		return nil, fmt.Errorf("cannot create the cipher for console sessions: %w", err)
 	}
 	s.load(ctx)
 	return s, nil

@@ -102,7 +102,7 @@ func (s *Server) Table() route.Table {
 			http.StatusNotModified: {Description: "The response would match If-None-Match."},
 		},
 	}, {
-		Pattern: "POST /ofrep/v1/evaluate/flags/{key}", ID: "evaluateFlag", Summary: "Evaluate one flag and confirm the exposure",
+		Pattern: "POST /ofrep/v1/evaluate/flags/{key}", ID: "evaluateFlag", Summary: "Evaluate one flag and record the exposure",
 		Access: clients, Before: apiKey, Handler: route.HTTP[flagRequest, flags.Evaluation](s.handle(s.evaluate)), Errors: refusal,
 		Params: []route.Param{route.Path("key", "The key of an experiment, or the name of a value that treatments or domains set.")},
 	}}}

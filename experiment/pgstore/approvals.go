@@ -199,7 +199,7 @@ func (s *Store) changeApproval(
 		return err
 	})
 	if err != nil {
-		return review, fmt.Errorf("change the approval of experiment %q: %w", key, err)
+		return review, fmt.Errorf("cannot change the approval of experiment %q: %w", key, err)
 	}
 	return review, nil
 }

@@ -46,7 +46,7 @@ func changeExclusion(ctx context.Context, db DB, change func(context.Context, pg
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("change the exclusion of a unit from reports: %w", err)
+		return fmt.Errorf("cannot change the exclusion of a unit from reports: %w", err)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func (s *Store) ForceTreatment(ctx context.Context, key string, u experiment.Uni
 		return false, tx.SendBatch(ctx, &b).Close()
 	})
 	if err != nil {
-		return fmt.Errorf("change a tester of experiment %q: %w", key, err)
+		return fmt.Errorf("cannot change a tester of experiment %q: %w", key, err)
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func excludePreviewed(ctx context.Context, db DB, u experiment.Unit, runs []int3
 func (s *Store) PreviewTreatment(ctx context.Context, key, treatment string, expires time.Time) (string, error) {
 	snap, err := s.refresh(ctx, 0) // Another node may have just created the experiment.
 	if err != nil {
-		return "", fmt.Errorf("create a preview token for experiment %q: %w", key, err)
+		return "", fmt.Errorf("cannot create a preview token for experiment %q: %w", key, err)
 	}
 	return snap.Preview(key, treatment, expires)
 }

@@ -138,7 +138,7 @@ func (f *aliasFollower) poll(ctx context.Context) error {
 		return c.QueryRow(ctx, mergedSinceSQL, f.txSnapshot).Scan(&serverStart, &txSnapshot, &mergedIDs)
 	})
 	if err != nil {
-		return fmt.Errorf("check for newly merged IDs: %w", err)
+		return fmt.Errorf("cannot check for newly merged IDs: %w", err)
 	}
 	if serverStart.Equal(f.serverStart) {
 		f.cache.invalidate(mergedIDs)

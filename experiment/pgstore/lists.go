@@ -37,11 +37,11 @@ func (s *Store) ReviseList(
 		old, list, err := s.compareList(ctx, key, units)
 		switch {
 		case err != nil:
-			return old, nil, fmt.Errorf("replace the ID list of segment %q: %w", key, err)
+			return old, nil, fmt.Errorf("cannot replace the ID list of segment %q: %w", key, err)
 		case list == experiment.ListChange{}: // An earlier attempt of this call may have stored it.
 			return old, nil, nil
 		case version != 0 && old.Version != version:
-			return old, nil, fmt.Errorf("replace the ID list of segment %q: %w", key, experiment.ErrConflict)
+			return old, nil, fmt.Errorf("cannot replace the ID list of segment %q: %w", key, experiment.ErrConflict)
 		}
 		changes = experiment.SegmentChanges(old, old, list)
 		if experiment.NoteOf(ctx).DryRun {
@@ -53,7 +53,7 @@ func (s *Store) ReviseList(
 			continue
 		}
 		if err != nil {
-			return stored, nil, fmt.Errorf("replace the ID list of segment %q: %w", key, err)
+			return stored, nil, fmt.Errorf("cannot replace the ID list of segment %q: %w", key, err)
 		}
 		return stored, changes, nil
 	}

@@ -32,7 +32,7 @@ func (s *Store) writeDecisions(ctx context.Context, decisions []experiment.Decid
 			}
 		}
 		if err != nil {
-			return sum, fmt.Errorf("store the assignments of an SDK: %w", err)
+			return sum, fmt.Errorf("cannot store the assignments of an SDK: %w", err)
 		}
 		s.metrics.experiments.countEnrollments(w.inserted...)
 		sum.Stored, sum.Present, sum.Conflicts = sum.Stored+len(w.inserted), sum.Present+w.Present, sum.Conflicts+w.Conflicts

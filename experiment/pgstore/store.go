@@ -117,7 +117,7 @@ func New(o Options) (*Store, error) {
 	}
 	rules, err := newCompiler(o)
 	if err != nil {
-		return nil, fmt.Errorf("create the targeting rule cache: %w", err)
+		return nil, fmt.Errorf("cannot create the targeting rule cache: %w", err)
 	}
 	s := &Store{
 		db: o.DB, listen: o.ListenConn, now: o.Now, log: o.Logger, cache: units, compiler: rules,

@@ -47,7 +47,7 @@ func Compile(text string) (*Rule, error) {
 	}
 	env, err := baseEnv()
 	if err != nil {
-		return nil, fmt.Errorf("create the CEL environment for targeting rules: %w", err)
+		return nil, fmt.Errorf("cannot create the CEL environment for targeting rules: %w", err)
 	}
 	tree, issues := env.Parse(text)
 	if len(issues.Errors()) > 0 {
@@ -59,7 +59,7 @@ func Compile(text string) (*Rule, error) {
 	}
 	env, err = env.Extend(names.declarations()...)
 	if err != nil {
-		return nil, fmt.Errorf("declare the variables of a targeting rule: %w", err)
+		return nil, fmt.Errorf("cannot declare the variables of a targeting rule: %w", err)
 	}
 	tree, issues = env.Check(tree)
 	if len(issues.Errors()) > 0 {

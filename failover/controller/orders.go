@@ -99,7 +99,7 @@ func (s *sender) deliver(ctx context.Context, o pgcluster.Order) {
 	}
 	if text := err.Error(); text != s.lastError && ctx.Err() == nil {
 		s.lastError = text
-		s.logger.WarnContext(ctx, "node did not accept an order from the Raft leader; retrying",
+		s.logger.WarnContext(ctx, "node did not accept a command from the Raft leader; retrying",
 			"node", o.Node, "order", o.Kind, "epoch", o.Stamp.Epoch, "error", err)
 	}
 }

@@ -33,7 +33,7 @@ func (ck *checker) checkSlowStandbys(primary pgcluster.Report) {
 	commitLatency := senders[ck.K-1].Slow // A commit waits for the K fastest standbys.
 	for _, s := range senders {
 		problem := "the standby is slow: it takes " + words.Elapsed(s.Slow) + " to confirm the primary's WAL"
-		remedy := MendStandby([]pgcluster.NodeID{s.Node}) + "; pgctl top shows what requests wait for"
+		remedy := MendStandby([]pgcluster.NodeID{s.Node}) + "; run pgctl top to see where requests spend their time"
 		switch {
 		case commitLatency >= slowCommit && s.Slow >= slowCommit:
 			sev := finding.SeverityWarning

@@ -105,7 +105,7 @@ func rollbackRestrictions() []string {
 		"Any role that owns a table can escalate to superuser through rollback replication.",
 		"Dumps include the publication xpd_upgrade_back. Pass --no-publications to pg_dump or pg_restore.",
 		"ALTER TABLE … SET UNLOGGED fails for replicated tables.",
-		"wal_level is logical, and long queries on standbys delay vacuum on the primary.",
+		"wal_level is logical. hot_standby_feedback is on, so long queries on standbys delay vacuum on the primary.",
 		"--undo is refused after some changes, such as a new database, type, extension or materialized view (docs/operations/major-upgrade.md).",
 	}
 }

@@ -87,7 +87,7 @@ func (id identity) write(dir string) error {
 		err = atomicfile.Replace(filepath.Join(dir, identityFile), append(b, '\n'), 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("write the identity file of the node directory: %w", err)
+		return fmt.Errorf("cannot write the identity file of the node directory: %w", err)
 	}
 	return nil
 }

@@ -163,7 +163,7 @@ func serveDuplex(s *server, w http.ResponseWriter, r *http.Request, serve func(i
 	c := http.NewResponseController(w)
 	for _, err := range []error{c.EnableFullDuplex(), c.SetReadDeadline(time.Time{}), c.SetWriteDeadline(time.Time{})} {
 		if err != nil {
-			return fmt.Errorf("set up a full-duplex stream without deadlines: %w", err)
+			return fmt.Errorf("cannot set up a full-duplex stream without deadlines: %w", err)
 		}
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")

@@ -129,7 +129,7 @@ func (s *server) forward(w http.ResponseWriter, r *http.Request, leader pgcluste
 	ctx := certs.Expect(r.Context(), leader)
 	req, err := http.NewRequestWithContext(ctx, r.Method, url, bytes.NewReader(body)) //nolint:gosec // The target is a member, and the path matched a local route.
 	if err != nil {
-		return fmt.Errorf("forward the request to the Raft leader %s: %w", leader, err)
+		return fmt.Errorf("cannot forward the request to the Raft leader %s: %w", leader, err)
 	}
 	for _, name := range []string{"Content-Type", "Content-Encoding", operatorHeader} {
 		if v := r.Header.Get(name); v != "" {
@@ -151,12 +151,12 @@ func (s *server) forward(w http.ResponseWriter, r *http.Request, leader pgcluste
 		if !connected.Load() {
 			return kindNoLeader.problem(fmt.Sprintf("the Raft leader %s is unreachable; nothing was changed", leader))
 		}
-		return fmt.Errorf("forward the request to the Raft leader %s: %w", leader, failover.ErrUncertain)
+		return fmt.Errorf("cannot forward the request to the Raft leader %s: %w", leader, failover.ErrUncertain)
 	}
 	defer resp.Body.Close()
 	respBody, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	if err != nil {
-		return fmt.Errorf("forward the request to the Raft leader %s: read the response: %w: %w", leader, failover.ErrUncertain, err)
+		return fmt.Errorf("cannot forward the request to the Raft leader %s: read the response: %w: %w", leader, failover.ErrUncertain, err)
 	}
 	for _, name := range []string{"Content-Type", "Retry-After", "WWW-Authenticate"} {
 		if v := resp.Header.Get(name); v != "" {

@@ -32,11 +32,11 @@ func (k kind) describe() problem.Kind {
 	case kindRefused:
 		d.Slug, d.Title, d.Status = "refused", "The cluster state does not allow the request", http.StatusConflict
 	case kindStaleOrder:
-		d.Slug, d.Title, d.Status = "stale-order", "The node has already accepted a newer order", http.StatusConflict
+		d.Slug, d.Title, d.Status = "stale-order", "The node has already accepted a newer command from the Raft leader", http.StatusConflict
 	case kindWrongSystem:
 		d.Slug, d.Title, d.Status = "wrong-system", "The node's data belongs to another cluster", http.StatusConflict
 	case kindOrderFailed:
-		d.Slug, d.Title, d.Status = "order-failed", "The agent could not accept the order", http.StatusInternalServerError
+		d.Slug, d.Title, d.Status = "order-failed", "The node could not accept the Raft leader's command", http.StatusInternalServerError
 	case kindNoLeader:
 		d.Slug, d.Title, d.Status = "no-leader", "No Raft leader is available", http.StatusServiceUnavailable
 	case kindUncertain:

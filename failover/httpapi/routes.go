@@ -206,14 +206,14 @@ func (s *server) listNodeRoutes() []route.Route {
 			route.Query[int]("wait_ms", "The maximum time to wait, in milliseconds.").Constrain("minimum=0,maximum=1000"),
 		},
 	}, {
-		Pattern: "POST /v1/node/orders", ID: "orderNode", Summary: "Send the leader's order to this node (between nodes)",
-		Access: route.Nodes(), Handler: route.JSON(s.submitOrder), Returns: "The order is accepted and durable.",
+		Pattern: "POST /v1/node/orders", ID: "orderNode", Summary: "Send the Raft leader's command to this node (between nodes)",
+		Access: route.Nodes(), Handler: route.JSON(s.submitOrder), Returns: "The node has accepted the command and stored it durably.",
 	}, {
 		Pattern: "POST /v1/node/lease", ID: "askForLease", Summary: "Request a node lease (between nodes)",
 		Access: route.Nodes(), Handler: route.JSON(s.grantLease),
 	}, {
-		Pattern: "POST /v1/node/confirm", ID: "confirmEpoch", Summary: "Confirm that this node has not pledged to a later epoch (between nodes)",
-		Access: route.Nodes(), Handler: route.JSON(s.confirmEpoch), Returns: "The node has not pledged to a later epoch.",
+		Pattern: "POST /v1/node/confirm", ID: "confirmEpoch", Summary: "Confirm that this node has not accepted a later epoch (between nodes)",
+		Access: route.Nodes(), Handler: route.JSON(s.confirmEpoch), Returns: "The node has not accepted a later epoch.",
 	}, {
 		Pattern: "POST /v1/node/address", ID: "tellAddresses", Summary: "Report the caller's new addresses to the leader (between nodes)",
 		Access: route.Nodes(), Handler: route.JSON(s.updateAddresses), Returns: "The addresses are committed.",

@@ -195,7 +195,7 @@ func isOpenPrimary(r pgcluster.Report) bool {
 // pgcluster.ErrStaleOrder if it has.
 func (k *Keeper) Confirm(epoch uint64) error {
 	if p := k.o.Report().Pledged.Epoch; p > epoch {
-		return fmt.Errorf("%w: cannot confirm epoch %d, because this node has pledged to the later epoch %d", pgcluster.ErrStaleOrder, epoch, p)
+		return fmt.Errorf("%w: cannot confirm epoch %d, because this node has accepted the later epoch %d", pgcluster.ErrStaleOrder, epoch, p)
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func withRaftDir(dir string, logger *slog.Logger, do func(*raftboltdb.BoltStore,
 	}
 	db, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{Timeout: fileLockTimeout}})
 	if err != nil {
-		return fmt.Errorf("open Raft log (is xpd still running on %s?): %w", dir, err)
+		return fmt.Errorf("cannot open Raft log (is xpd still running on %s?): %w", dir, err)
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(dir, retainedSnapshots, hl)

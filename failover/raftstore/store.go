@@ -97,7 +97,7 @@ func Open(o Options) (_ *Store, err error) {
 		Path: filepath.Join(o.Dir, "raft.db"), BoltOptions: &bbolt.Options{Timeout: fileLockTimeout},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("open Raft log (is another xpd running on %s?): %w", o.Dir, err)
+		return nil, fmt.Errorf("cannot open Raft log (is another xpd running on %s?): %w", o.Dir, err)
 	}
 	opened.add(db.Close)
 	logs := monitoredLog{db, newDiskMonitor()}

@@ -130,7 +130,7 @@ func (o Options) Session(ctx context.Context) (*pgx.Conn, error) {
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("grant privileges to the role %s: %w", feed.Role, err)
+		return nil, fmt.Errorf("cannot grant privileges to the role %s: %w", feed.Role, err)
 	}
 	conn, err := o.Connect(ctx, feed.Role)
 	if err != nil {

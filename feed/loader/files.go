@@ -215,7 +215,7 @@ func (r *run) registerFile(ctx context.Context, f, previous file, sample []conve
 	return r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, st *state) error {
 		tag, err := tx.Exec(ctx, registerFileSQL, r.id, f.Name, f.Stamp, f.Modified, f.Sum, f.Load, f.Reading, f.Began, f.State, f.Counts, sanitizeAll(f.Remarks), previous.Load)
 		if err != nil {
-			return fmt.Errorf("record the file in feed_file: %w", err)
+			return fmt.Errorf("cannot record the file in feed_file: %w", err)
 		} else if tag.RowsAffected() == 0 || st.Running == nil {
 			return errSuperseded
 		}

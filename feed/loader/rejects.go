@@ -254,7 +254,7 @@ func (r *run) rejectOutdatedTotals(ctx context.Context, plan *convert.Plan, part
 	}
 	found, err := queryRows[struct{ ID [16]byte }](ctx, r.o.Store.DB, outdatedTotalsSQL, ids, orders, units, totals, discounts, occurred, rejected, experiment.ClockSkew)
 	if err != nil {
-		return fmt.Errorf("look for newer versions of the retried orders: %w", err)
+		return fmt.Errorf("cannot look for newer versions of the retried orders: %w", err)
 	}
 	outdated := map[experiment.EventID]bool{}
 	for _, row := range found {

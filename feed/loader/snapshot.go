@@ -96,7 +96,7 @@ func (r *run) replaceTableRows(ctx context.Context, tx pgx.Tx, st *state, names 
 	b.Queue(`DELETE FROM feed_reject WHERE feed = $1 AND file = ANY ($2)`, r.id, gone)
 	b.Queue(`DELETE FROM `+r.table().name()+` WHERE _feed = $1 AND _file = ANY ($2)`, r.Name, gone)
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
-		return fmt.Errorf("delete the records of files that the source no longer has: %w", err)
+		return fmt.Errorf("cannot delete the records of files that the source no longer has: %w", err)
 	}
 	removed, err := table{r.To.Table, r.Name}.copyFrom(ctx, tx, r.table())
 	if err != nil {

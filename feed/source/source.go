@@ -175,7 +175,7 @@ type Copy struct {
 func NewCopy(dir string) (*Copy, error) {
 	file, err := os.CreateTemp(dir, "feed-*")
 	if err != nil {
-		return nil, fmt.Errorf("create a temporary file for the download: %w", err)
+		return nil, fmt.Errorf("cannot create a temporary file for the download: %w", err)
 	}
 	var disk syscall.Statfs_t
 	if err := errors.Join(os.Remove(file.Name()), syscall.Fstatfs(int(file.Fd()), &disk)); err != nil {

@@ -124,7 +124,7 @@ func editFile(ctx context.Context, path string, change func(text []byte, entries
 func lockDir(ctx context.Context, dir string) (unlock func(), err error) {
 	d, err := os.Open(dir)
 	if err != nil {
-		return nil, fmt.Errorf("open the directory of the token file: %w", err)
+		return nil, fmt.Errorf("cannot open the directory of the token file: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, lockWait)
 	defer cancel()

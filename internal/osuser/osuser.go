@@ -21,7 +21,7 @@ func Credential(name string) (*syscall.Credential, error) {
 	}
 	u, err := user.Lookup(name)
 	if err != nil {
-		return nil, fmt.Errorf("look up the OS user for PostgreSQL: %w", err)
+		return nil, fmt.Errorf("cannot look up the OS user for PostgreSQL: %w", err)
 	}
 	uid, err := strconv.ParseUint(u.Uid, 10, 32)
 	if err != nil {

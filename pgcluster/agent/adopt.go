@@ -65,7 +65,7 @@ func disableUnitAdvice(unit string) string {
 func (t *adopter) checkDataDir(ctx context.Context) error {
 	if !t.data.Exists() {
 		if err := t.data.ChownMountPoint(); err != nil {
-			return fmt.Errorf("give PostgreSQL's OS user ownership of the data directory's mount point: %w", err)
+			return fmt.Errorf("cannot give PostgreSQL's OS user ownership of the data directory's mount point: %w", err)
 		}
 	}
 	if err := t.checkWALBlockSize(ctx); err != nil {

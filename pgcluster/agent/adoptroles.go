@@ -55,7 +55,7 @@ func (t *adopter) runSingleUser(ctx context.Context, statements ...string) (stri
 		err = fmt.Errorf("%w: %s", err, lastLines(string(exit.Stderr)))
 	}
 	if err != nil {
-		return "", fmt.Errorf("prepare the adopted data directory in PostgreSQL's single-user mode: %w", err)
+		return "", fmt.Errorf("cannot prepare the adopted data directory in PostgreSQL's single-user mode: %w", err)
 	}
 	return string(out), nil
 }

@@ -235,7 +235,8 @@ func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 	a.storage.freeReserveFor(ctx, o)
 	_, err := a.state.update(func(s *savedState) error {
 		if o.Stamp.Before(s.Pledged) {
-			return fmt.Errorf("%w: the order has stamp %v, but this node has already accepted stamp %v", pgcluster.ErrStaleOrder, o.Stamp, s.Pledged)
+			return fmt.Errorf("%w: node %s received the command %+v, but has already accepted the newer command %+v",
+				pgcluster.ErrStaleOrder, a.self, o.Stamp, s.Pledged)
 		}
 		s.Pledged = o.Stamp
 		return nil
@@ -246,7 +247,7 @@ func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 	a.publisher.mu.Lock()
 	defer a.publisher.mu.Unlock()
 	if o.Stamp.Before(a.orders.order.Stamp) {
-		return fmt.Errorf("%w: this node has accepted a newer order in the meantime", pgcluster.ErrStaleOrder)
+		return fmt.Errorf("%w: node %s has already accepted a newer command from the Raft leader", pgcluster.ErrStaleOrder, a.self)
 	}
 	resume := a.orders.holdAfterCrash
 	a.orders.holdAfterCrash = false
@@ -302,7 +303,7 @@ func sameGoal(x, y pgcluster.Order) bool {
 
 func (a *Agent) checkOrder(o pgcluster.Order) error {
 	if o.Node != a.self {
-		return fmt.Errorf("the order is for node %q, but this is node %q", o.Node, a.self)
+		return fmt.Errorf("the Raft leader's command is for node %q, but this is node %q", o.Node, a.self)
 	}
 	switch o.Kind {
 	case pgcluster.OrderInit, pgcluster.OrderRecruit, pgcluster.OrderLead, pgcluster.OrderCheckpoint, pgcluster.OrderStop,

@@ -30,7 +30,7 @@ func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	if err := j.data.ChownMountPoint(); err != nil {
-		return fmt.Errorf("give PostgreSQL's OS user ownership of the data directory's mount point: %w", err)
+		return fmt.Errorf("cannot give PostgreSQL's OS user ownership of the data directory's mount point: %w", err)
 	}
 	spaces, err := j.tablespacesOf(ctx, o.Upstream)
 	if err == nil {
@@ -94,7 +94,7 @@ func (j *joiner) installClone(ctx context.Context, o pgcluster.Order, temp strin
 	}
 	// Create standby.signal before the rename, so that the copy can never start as a primary.
 	if err := j.owner.Replace(filepath.Join(temp, "standby.signal"), nil); err != nil {
-		return fmt.Errorf("create standby.signal in the clone: %w", err)
+		return fmt.Errorf("cannot create standby.signal in the clone: %w", err)
 	}
 	if j.data.IsConsistent() { // the old data exists, and no rewind was interrupted
 		if err := j.storage.saveDiverged(ctx, o); err != nil {

@@ -77,7 +77,7 @@ func (sv *server) stopIfSettingsTooLow(ctx context.Context) (bool, error) {
 	var paused bool
 	err := sv.work.queryRow(ctx, "SELECT CASE WHEN pg_is_in_recovery() THEN pg_get_wal_replay_pause_state() = 'paused' ELSE false END", &paused)
 	if err != nil {
-		return false, fmt.Errorf("check whether WAL replay is paused: %w", err)
+		return false, fmt.Errorf("cannot check whether WAL replay is paused: %w", err)
 	}
 	if !paused {
 		return false, nil

@@ -97,10 +97,10 @@ func (rc *recruiter) flushToSuccessor(ctx context.Context, successor pgcluster.N
 	sql := strings.Join([]string{"BEGIN", "SELECT pg_logical_emit_message(true, 'xpd.end', '')", "COMMIT"}, "; ")
 	results, err := conn.PgConn().Exec(ctx, sql).ReadAll()
 	if err != nil {
-		return 0, end, fmt.Errorf("write the final commit before the handover: %w", err)
+		return 0, end, fmt.Errorf("cannot write the final commit before the handover: %w", err)
 	}
 	if start, err = pgcluster.ParseLSN(string(results[1].Rows[0][0])); err != nil {
-		return 0, end, fmt.Errorf("write the final commit before the handover: %w", err)
+		return 0, end, fmt.Errorf("cannot write the final commit before the handover: %w", err)
 	}
 	err = pollUntil(ctx, time.Millisecond, func(ctx context.Context) (bool, error) {
 		o, err := rc.observer.observe(ctx, conn)
@@ -110,7 +110,7 @@ func (rc *recruiter) flushToSuccessor(ctx context.Context, successor pgcluster.N
 		}), err
 	})
 	if err != nil {
-		err = fmt.Errorf("wait until %s has flushed all WAL: %w", successor, err)
+		err = fmt.Errorf("cannot wait until %s has flushed all WAL: %w", successor, err)
 	}
 	return start, end, err
 }

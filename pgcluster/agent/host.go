@@ -134,7 +134,7 @@ func (h *hostCheck) inspectDatabase(ctx context.Context, d database, before data
 		}
 	}
 	if err != nil {
-		n, err = before, fmt.Errorf("check the locales and libraries of database %s: %w", d.Name, err)
+		n, err = before, fmt.Errorf("cannot check the locales and libraries of database %s: %w", d.Name, err)
 	}
 	n.due = time.Now().Add(healthyDatabaseInterval)
 	if len(n.missing)+len(n.collations) > 0 {

@@ -314,7 +314,7 @@ func (l *leader) confirmSync(ctx context.Context, names string) error {
 	// before it checks for requests.
 	for range 2 {
 		if _, err := f.conn.Exec(ctx, "CHECKPOINT"); err != nil {
-			return fmt.Errorf("run a checkpoint to activate synchronous replication: %w", err)
+			return fmt.Errorf("cannot run a checkpoint to activate synchronous replication: %w", err)
 		}
 	}
 	// The rule remains unconfirmed if an override was reverted since the session was opened.

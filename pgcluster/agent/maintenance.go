@@ -191,11 +191,11 @@ const sizeSQL = "SELECT sum(pg_database_size(oid))::int8 FROM pg_database"
 func (mt *maintainer) measureData(ctx context.Context, conn *pgx.Conn) error {
 	var size int64
 	if err := conn.QueryRow(ctx, sizeSQL).Scan(&size); err != nil {
-		return fmt.Errorf("measure the size of the databases: %w", err)
+		return fmt.Errorf("cannot measure the size of the databases: %w", err)
 	}
 	spaces, err := datadir.Tablespaces(ctx, conn)
 	if err != nil {
-		return fmt.Errorf("measure the size of the databases: %w", err)
+		return fmt.Errorf("cannot measure the size of the databases: %w", err)
 	}
 	for _, t := range spaces {
 		if deviceOf(t.From) != deviceOf(mt.paths.data) {

@@ -26,7 +26,7 @@ func (a *Agent) ReadAs(ctx context.Context, database, role string) (*pgx.Conn, e
 	c.RuntimeParams["lock_timeout"] = "1s"
 	conn, err := pgx.ConnectConfig(ctx, c)
 	if err != nil {
-		return nil, fmt.Errorf("connect to the local PostgreSQL as %s: %w", role, err)
+		return nil, fmt.Errorf("cannot connect to the local PostgreSQL as %s: %w", role, err)
 	}
 	return conn, nil
 }

@@ -202,7 +202,7 @@ SELECT pg_last_wal_receive_lsn() IS NOT NULL OR EXISTS (
 	SELECT FROM pg_stat_activity
 	WHERE backend_type = 'startup' AND wait_event IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream'))`, &atEnd)
 		if err != nil {
-			return false, fmt.Errorf("check whether the standby has replayed all local WAL: %w", err)
+			return false, fmt.Errorf("cannot check whether the standby has replayed all local WAL: %w", err)
 		}
 		if atEnd {
 			return true, nil

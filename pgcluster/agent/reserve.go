@@ -77,7 +77,7 @@ func (sg *storage) ensureReserve(ctx context.Context, disks []pgcluster.Disk) er
 		return nil
 	}
 	if err := sg.makeReserve(int64(size)); err != nil {
-		return fmt.Errorf("create the reserve file on the data disk: %w", errors.Join(err, sg.owner.Remove(sg.reservePath())))
+		return fmt.Errorf("cannot create the reserve file on the data disk: %w", errors.Join(err, sg.owner.Remove(sg.reservePath())))
 	}
 	if refused {
 		sg.publisher.health.refusals.reset()

@@ -112,7 +112,7 @@ func (j *joiner) checkEpoch(ctx context.Context, o pgcluster.Order) error {
 		return fmt.Errorf("query the replication slots of %s: %w", o.Upstream, err)
 	}
 	if !hasSlot || recovering {
-		return fmt.Errorf("rewind from %s in epoch %d: %w", o.Upstream, o.Stamp.Epoch, errEpochEnded)
+		return fmt.Errorf("cannot rewind from %s in epoch %d: %w", o.Upstream, o.Stamp.Epoch, errEpochEnded)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func (k *slotManager) forgetCopies() error {
 	k.publisher.publish(func(r *pgcluster.Report) { r.UncopiedSlots = nil })
 	_, err := k.state.save(func(s *savedState) { s.Copies = nil })
 	if err != nil {
-		return fmt.Errorf("invalidate the copies of logical replication slots: %w", err)
+		return fmt.Errorf("cannot record that the copies of logical replication slots are invalid: %w", err)
 	}
 	return nil
 }

@@ -154,7 +154,7 @@ func (d *dialer) withLocal(ctx context.Context, fn func(context.Context, *pgx.Co
 func (d *dialer) withDatabase(ctx context.Context, database string, do func(*pgx.Conn) error) error {
 	conn, err := d.connector("")(ctx, database)
 	if err != nil {
-		return fmt.Errorf("connect to the local PostgreSQL: %w", err)
+		return fmt.Errorf("cannot connect to the local PostgreSQL: %w", err)
 	}
 	defer closeConn(ctx, conn)
 	return do(conn)

@@ -70,7 +70,7 @@ func (d *dialer) connect(ctx context.Context) (*pgx.Conn, error) {
 	}
 	conn, err := d.dial(ctx, c)
 	if err != nil {
-		return nil, fmt.Errorf("connect to the local PostgreSQL: %w", err)
+		return nil, fmt.Errorf("cannot connect to the local PostgreSQL: %w", err)
 	}
 	return conn, nil
 }

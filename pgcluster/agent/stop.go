@@ -163,7 +163,7 @@ WHERE backend_type = 'client backend' AND backend_xid IS NOT NULL AND pid <> pg_
 		return writers == 0, err
 	})
 	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
-		return false, fmt.Errorf("wait for writing transactions to finish: %w", err)
+		return false, fmt.Errorf("cannot wait for writing transactions to finish: %w", err)
 	}
 	return err == nil, ctx.Err()
 }
@@ -182,7 +182,7 @@ WHERE slot_type = 'logical' AND active_pid IS NOT NULL`, &readers)
 		return readers == 0, err
 	})
 	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("terminate the consumers of logical replication slots: %w", err)
+		return fmt.Errorf("cannot terminate the consumers of logical replication slots: %w", err)
 	}
 	return ctx.Err()
 }

@@ -82,7 +82,7 @@ func (r *ruleSessions) openFresh(ctx context.Context, names string) (*freshSessi
 	c.DialFunc = onceDialer()
 	c.RuntimeParams["synchronous_commit"] = "on"
 	if f.conn, err = pgx.ConnectConfig(ctx, c); err != nil {
-		return nil, fmt.Errorf("connect to the local PostgreSQL: %w", err)
+		return nil, fmt.Errorf("cannot connect to the local PostgreSQL: %w", err)
 	}
 	return f, nil
 }

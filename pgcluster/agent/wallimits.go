@@ -42,7 +42,7 @@ func (k *slotManager) checkpointIfLowOnSpace(ctx context.Context, conn *pgx.Conn
 		return nil
 	}
 	if _, err := conn.Exec(ctx, "CHECKPOINT"); err != nil {
-		return fmt.Errorf("run a restartpoint to recycle WAL: %w", err)
+		return fmt.Errorf("cannot run a restartpoint to recycle WAL: %w", err)
 	}
 	return nil
 }

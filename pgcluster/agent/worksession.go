@@ -90,7 +90,7 @@ func (w *workSession) awaitReload(ctx context.Context) error {
 		return loaded.UnixMicro() >= w.reloadRequested.Load(), err
 	})
 	if err != nil {
-		return fmt.Errorf("wait for PostgreSQL to reload its configuration files: %w", err)
+		return fmt.Errorf("cannot wait for PostgreSQL to reload its configuration files: %w", err)
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func (w *workSession) awaitReload(ctx context.Context) error {
 func (w *workSession) isInRecovery(ctx context.Context) (bool, error) {
 	var b bool
 	if err := w.queryRow(ctx, "SELECT pg_is_in_recovery()", &b); err != nil {
-		return false, fmt.Errorf("check whether PostgreSQL is in recovery: %w", err)
+		return false, fmt.Errorf("cannot check whether PostgreSQL is in recovery: %w", err)
 	}
 	return b, nil
 }

@@ -55,11 +55,11 @@ func (p *remotePrimary) serve(ctx context.Context, parentDir string, owner userf
 	err = errors.Join(owner.RemoveAll(dir), owner.Mkdir(dir), owner.Create(script, fmt.Appendf(nil, sshScript, shellQuote(dir))),
 		owner.Chmod(script, 0o700), command(ctx, owner, dir, "mkfifo", pipe).Run())
 	if err != nil {
-		return "", nil, fmt.Errorf("create the pipes that connect pgBackRest to the primary: %w", err)
+		return "", nil, fmt.Errorf("cannot create the pipes that connect pgBackRest to the primary: %w", err)
 	}
 	calls, err := owner.OpenFile(pipe, os.O_RDWR, 0) // opened read-write, so that there is no EOF after the first caller
 	if err != nil {
-		return "", nil, fmt.Errorf("create the pipes that connect pgBackRest to the primary: %w", err)
+		return "", nil, fmt.Errorf("cannot create the pipes that connect pgBackRest to the primary: %w", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var workers sync.WaitGroup

@@ -178,7 +178,7 @@ func (w *watcher) verify(ctx context.Context, b *backrest, primary bool) error {
 		_, err = w.r.verifyRepository(ctx, s, c, started)
 	}
 	if err != nil {
-		return fmt.Errorf("check the WAL archive in %s: %w", repo, err)
+		return fmt.Errorf("cannot check the WAL archive in %s: %w", repo, err)
 	}
 	w.nextVerify = time.Now().Add(max(verifyInterval, verifyPauseFactor*time.Since(started)))
 	return nil
@@ -194,7 +194,7 @@ func (w *watcher) backfillWAL(ctx context.Context, b *backrest, l pgcluster.Line
 	}
 	gap, err := w.r.backfillWAL(ctx, s, l)
 	if err != nil {
-		return fmt.Errorf("archive the WAL of former primaries: %w", err)
+		return fmt.Errorf("cannot archive the WAL of former primaries: %w", err)
 	}
 	if gap {
 		w.r.updateRepository(s.repo, func(s *repositoryState) { s.Gap = pgcluster.Gap{To: time.Now().UTC(), Only: s.Place} })

@@ -209,7 +209,7 @@ func (c *Collector) connect(ctx context.Context) (err error) {
 		return err
 	}
 	if _, err := c.conn.Exec(ctx, sessionSQL); err != nil {
-		return fmt.Errorf("set the timeouts of the metrics session: %w", err)
+		return fmt.Errorf("cannot set the timeouts of the metrics session: %w", err)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func (l longRead) run(ctx context.Context, primary *pgx.Conn) error {
 	done := false
 	if standbys := l.standbys(ctx, st); len(standbys) > 0 {
 		if _, err := primary.PgConn().Exec(ctx, flushSQL).ReadAll(); err != nil {
-			return fmt.Errorf("flush committed WAL on the primary: %w", err)
+			return fmt.Errorf("cannot flush committed WAL on the primary: %w", err)
 		}
 		snapshotOptions := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
 		err := pgx.BeginTxFunc(ctx, primary, snapshotOptions, func(tx pgx.Tx) (err error) {
@@ -67,7 +67,7 @@ func (l longRead) run(ctx context.Context, primary *pgx.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	if _, err := primary.Exec(ctx, barrierSQL); err != nil {
-		return fmt.Errorf("confirm that the data read from a standby is replicated: %w", err)
+		return fmt.Errorf("cannot confirm that the data read from a standby is replicated: %w", err)
 	}
 	return nil
 }
@@ -88,7 +88,7 @@ func (l longRead) standbys(ctx context.Context, st *state) []*node {
 // tryStandbys runs fn on each standby in turn until one returns a final result, and reports whether one did.
 func (l longRead) tryStandbys(ctx context.Context, tx pgx.Tx, st *state, standbys []*node) (done bool, err error) {
 	if _, err := tx.Exec(ctx, `LOCK TABLE `+l.tables+` IN ACCESS SHARE MODE`); err != nil {
-		return false, fmt.Errorf("lock the tables on the primary: %w", err)
+		return false, fmt.Errorf("cannot lock the tables on the primary: %w", err)
 	}
 	var committed string
 	if err := tx.QueryRow(ctx, `SELECT pg_current_wal_flush_lsn()::text`).Scan(&committed); err != nil {

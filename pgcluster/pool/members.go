@@ -66,7 +66,7 @@ func (p *Pools) buildNodes(members []pgcluster.Member, old map[pgcluster.NodeID]
 		}
 		config, err := connConfig(m, p.o)
 		if err != nil {
-			failed = fmt.Errorf("configure the connection pool for node %s: %w", m.ID, err)
+			failed = fmt.Errorf("cannot configure the connection pool for node %s: %w", m.ID, err)
 			continue
 		}
 		nodes[m.ID] = &node{

@@ -170,7 +170,7 @@ ORDER BY generation DESC, position DESC, batch DESC LIMIT 1`}}
 	}
 	for _, sql := range pending {
 		if err := c.execSchemaChange(ctx, sql); err != nil {
-			return fmt.Errorf("create or update the tables: %w", err)
+			return fmt.Errorf("cannot create or update the tables: %w", err)
 		}
 	}
 	return nil

@@ -101,7 +101,7 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 	w.createdTables = false
 	if b.Whole && now.Sub(w.lastEraseCheck) >= eraseCheckInterval {
 		if err := w.erase(ctx, now); err != nil {
-			return fmt.Errorf("erase the rows of deleted units: %w", err)
+			return fmt.Errorf("cannot erase the rows of deleted units: %w", err)
 		}
 		w.lastEraseCheck = now
 	}

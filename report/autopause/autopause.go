@@ -73,7 +73,7 @@ func (o Options) checkExperiments(ctx context.Context) error {
 		}
 		// A conflict means that someone else changed the experiment first.
 		if err := o.checkExperiment(ctx, e); err != nil && !errors.Is(err, experiment.ErrConflict) {
-			errs = append(errs, fmt.Errorf("check the guardrails and limits of experiment %q: %w", e.Key, err))
+			errs = append(errs, fmt.Errorf("cannot check the guardrails and limits of experiment %q: %w", e.Key, err))
 		}
 	}
 	return errors.Join(errs...)

@@ -79,7 +79,7 @@ func (p Plan) Text() string {
 	text += "."
 	switch {
 	case p.Shown == AnalysisStop:
-		text += " The goal metrics show the analysis at the stop, which counts all outcomes up to the stop."
+		text += " The goal metrics show the final analysis, which covers all units exposed before the run was stopped."
 	case p.Shown == AnalysisCurrent:
 		text += " The goal metrics show the current data."
 	case p.At != nil:

@@ -29,7 +29,7 @@ func (c responseCheck) validate(t client.Treatment) string {
 	}
 	switch {
 	case reason == "wrong_unit_type" || reason == "unknown_experiment":
-		return "the experiment exists and has this unit's type"
+		return fmt.Sprintf("the response has the reason %q, although the experiment exists and has this unit's type", reason)
 	case (reason == "switched_off") != (e.SwitchedOff && !e.hasState("archived")):
 		return fmt.Sprintf("the reason contradicts the kill switch (switched off: %t)", e.SwitchedOff)
 	case reason == "switched_off":
@@ -43,9 +43,9 @@ func (c responseCheck) validate(t client.Treatment) string {
 	case reason == "assigned" || reason == "treatment_emptied":
 		return c.validateTreatment(t)
 	case c.previous != nil && c.previous.ended.Before(c.q.Began):
-		return "the unit already had a treatment in this run"
+		return "the response has no treatment, although the unit already had a treatment in this run"
 	case e.hasState("paused") != (reason == "paused"):
-		return "the experiment is " + string(e.State)
+		return fmt.Sprintf("the response has the reason %q, although the experiment is %s", reason, e.State)
 	case reason == "paused":
 		return ""
 	}
@@ -61,18 +61,18 @@ func (c responseCheck) validateTreatment(t client.Treatment) string {
 				return ""
 			}
 		}
-		return "the unit's treatment is not withdrawn"
+		return "the response reports a withdrawn treatment, although the unit's treatment is not withdrawn"
 	}
 	arm := e.findTreatment(t.Treatment)
 	switch {
 	case arm == nil:
-		return "the version has no such treatment"
+		return fmt.Sprintf("the response has the treatment %q, although the version has no such treatment", t.Treatment)
 	case arm.Emptied && string(t.Reason) == "assigned":
-		return "the treatment is withdrawn"
+		return fmt.Sprintf("the response assigns the treatment %q, although the treatment is withdrawn", t.Treatment)
 	case !maps.Equal(arm.Values, t.Values):
-		return fmt.Sprintf("the treatment's parameters must be %v", arm.Values)
+		return fmt.Sprintf("the response has the parameters %v, although the treatment's parameters must be %v", t.Values, arm.Values)
 	case string(t.Reason) == "assigned" && (e.Run == nil || e.Run.No != t.Run):
-		return "the version has a different run"
+		return fmt.Sprintf("the response names run %d, although the version has a different run", t.Run)
 	}
 	return ""
 }
@@ -84,16 +84,17 @@ func (c responseCheck) validateInactive(t client.Treatment) string {
 	switch {
 	case !e.hasState("stopped"):
 		if !e.hasState(reason) {
-			return "the experiment is " + string(e.State)
+			return fmt.Sprintf("the response has the reason %q, although the experiment is %s", reason, e.State)
 		}
 	case e.Outcome.TestedAudience && reason != "shipped":
 		return c.validateExclusion(reason)
 	case e.Outcome.Ship != "":
 		if eligible, _ := evaluateRule(e.Eligible, c.q.Attributes, c.unit.ID, c.j.segments); e.Outcome.TestedAudience && !eligible {
-			return "the targeting rule excludes the unit: " + e.Eligible
+			return "the response ships a treatment, although the targeting rule excludes the unit: " + e.Eligible
 		}
 		if reason != "shipped" || t.Treatment != e.Outcome.Ship {
-			return "every unit must get the shipped treatment " + e.Outcome.Ship
+			return fmt.Sprintf("the response has the treatment %q and the reason %q, although every unit must get the shipped treatment %s",
+				t.Treatment, reason, e.Outcome.Ship)
 		}
 		return c.validateTreatment(t)
 	case e.Outcome.Keep && (reason == "assigned" || reason == "treatment_emptied"):
@@ -101,9 +102,9 @@ func (c responseCheck) validateInactive(t client.Treatment) string {
 	case e.Outcome.Keep && c.previous != nil && reason == "layer_claimed": // the unit has moved to another experiment of the layer
 		return ""
 	case reason != "stopped":
-		return "the experiment is stopped"
+		return fmt.Sprintf("the response has the reason %q, although the experiment is stopped", reason)
 	case e.Outcome.Keep && wasEnrolled:
-		return "enrolled units must keep their treatments"
+		return "the response has no treatment for an enrolled unit, although enrolled units must keep their treatments"
 	}
 	return ""
 }
@@ -118,7 +119,7 @@ func (c responseCheck) validateExclusion(reason string) string {
 			return ""
 		}
 	}
-	return "the tested audience must get the shipped treatment " + c.version.Outcome.Ship
+	return "the response excludes the unit, although the tested audience must get the shipped treatment " + c.version.Outcome.Ship
 }
 
 // validateRefusal checks the reason why a running experiment did not enroll a unit.

@@ -27,7 +27,7 @@ func Read(data, wal string) (tuning.Host, error) {
 	for _, use := range []struct{ name, dir string }{{"data", data}, {"wal", wal}} {
 		d, err := readDisk(root, use.dir)
 		if err != nil {
-			return tuning.Host{}, fmt.Errorf("inspect the disk of directory %s: %w", use.dir, err)
+			return tuning.Host{}, fmt.Errorf("cannot inspect the disk of directory %s: %w", use.dir, err)
 		}
 		if len(h.Disks) == 0 || h.Disks[0].Device != d.Device {
 			d.Use = use.name

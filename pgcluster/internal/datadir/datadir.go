@@ -78,7 +78,7 @@ func (d Dir) MarkInconsistent() error { return d.Owner.Replace(d.MarkerPath, nil
 // MarkConsistent marks the data as consistent again, by removing the marker file.
 func (d Dir) MarkConsistent() error {
 	if err := d.Owner.RemoveDurably(d.MarkerPath); err != nil {
-		return fmt.Errorf("mark the data directory as consistent: %w", err)
+		return fmt.Errorf("cannot mark the data directory as consistent: %w", err)
 	}
 	return nil
 }
@@ -102,7 +102,7 @@ func (d Dir) Install(newPath, oldPath string) error {
 	if !d.isMountPoint() {
 		if exists(d.Path) {
 			if err := d.Owner.RenameDurably(d.Path, oldPath); err != nil {
-				return fmt.Errorf("move the old data directory out of the way: %w", err)
+				return fmt.Errorf("cannot move the old data directory out of the way: %w", err)
 			}
 		}
 		if err := d.Owner.RenameDurably(newPath, d.Path); err != nil {
@@ -119,7 +119,7 @@ func (d Dir) Install(newPath, oldPath string) error {
 		err = errors.Join(d.moveData(newPath, d.Path), d.Owner.RemoveAll(newPath))
 	}
 	if err != nil {
-		return fmt.Errorf("install data directory inside its mount point: %w", err)
+		return fmt.Errorf("cannot install data directory inside its mount point: %w", err)
 	}
 	return d.MarkConsistent()
 }
@@ -133,7 +133,7 @@ func (d Dir) MoveOut(to string) error {
 		err = d.Owner.RenameDurably(d.Path, to)
 	}
 	if err != nil {
-		return fmt.Errorf("move the data directory for deletion: %w", err)
+		return fmt.Errorf("cannot move the data directory for deletion: %w", err)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 func Free(dir string) (uint64, error) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
-		return 0, fmt.Errorf("measure free disk space in %s: %w", dir, err)
+		return 0, fmt.Errorf("cannot measure free disk space in %s: %w", dir, err)
 	}
 	return fs.Bavail * uint64(fs.Bsize), nil //nolint:gosec // a block's size is positive
 }

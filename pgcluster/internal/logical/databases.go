@@ -137,7 +137,7 @@ func (s Stream) dropCopy(ctx context.Context, d database) (err error) {
 		})
 	}
 	if err != nil {
-		return fmt.Errorf("drop the copy of database %s: %w", d.Name, err)
+		return fmt.Errorf("cannot drop the copy of database %s: %w", d.Name, err)
 	}
 	return nil
 }
@@ -163,7 +163,7 @@ func (s Stream) renameCopies(ctx context.Context, renames map[database]database)
 		})
 	})
 	if err != nil {
-		return fmt.Errorf("rename the copies of databases: %w", err)
+		return fmt.Errorf("cannot rename the copies of databases: %w", err)
 	}
 	return nil
 }

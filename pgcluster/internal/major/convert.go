@@ -128,7 +128,7 @@ func (c *Conversion) Convert(ctx context.Context, control wal.Control, end pgclu
 		err = c.buildLinkedCopy(segments)
 	}
 	if err != nil {
-		return fmt.Errorf("create a hard-linked copy of the data directory: %w", err)
+		return fmt.Errorf("cannot create a hard-linked copy of the data directory: %w", err)
 	}
 	// pg_upgrade rejects a standby, so end recovery in single-user mode. No WAL is left to replay, so no table is
 	// written.

@@ -72,7 +72,7 @@ func (p packer) add(path string) error {
 // The local server must have stopped at the same LSN as the server that ran Pack.
 func Unpack(owner userfs.Owner, data, newData string, r io.Reader) error {
 	if err := unpackAll(owner, tar.NewReader(s2.NewReader(r)), data, newData); err != nil {
-		return fmt.Errorf("combine the upgraded catalogs with this node's table files: %w", err)
+		return fmt.Errorf("cannot combine the upgraded catalogs with this node's table files: %w", err)
 	}
 	return syncFileSystem(owner, newData)
 }

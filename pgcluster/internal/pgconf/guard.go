@@ -52,7 +52,7 @@ func (g *Guard) RevertCount() uint64 { return g.revertCount.Load() }
 // yet fully reverted.
 func (g *Guard) Role(ctx context.Context, conn *pgx.Conn) (recovering, overridden bool, err error) {
 	if err := conn.QueryRow(ctx, roleAndOverridesSQL, g.Names).Scan(&recovering, &overridden); err != nil {
-		return false, false, fmt.Errorf("check whether PostgreSQL is in recovery: %w", err)
+		return false, false, fmt.Errorf("cannot check whether PostgreSQL is in recovery: %w", err)
 	}
 	// Another session may have just fixed the file without having reloaded the server yet.
 	return recovering, overridden || g.reverting.Load(), nil

@@ -60,14 +60,14 @@ func (t *trialRunner) tryStart(ctx context.Context, n Node, ad *Adopted) (string
 		"postgresql.conf": n.PostgreSQLConf(Detached()),
 		"pg_hba.conf":     n.HBAConf(Ordered{}, ad),
 	}); err != nil {
-		return "", fmt.Errorf("prepare a trial start of PostgreSQL: %w", err)
+		return "", fmt.Errorf("cannot prepare a trial start of PostgreSQL: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
 	err := t.program(ctx, "postgres", "-D", t.dir, "-c", "listen_addresses=", "-c", "log_min_messages=fatal", "-c", "log_line_prefix=")
 	cleanupErr := t.files.RemoveAll(t.dir)
 	if err == nil || cleanupErr != nil || ctx.Err() != nil {
-		return "", fmt.Errorf("test the settings with a trial start of PostgreSQL: %w", errors.Join(err, cleanupErr, ctx.Err()))
+		return "", fmt.Errorf("cannot test the settings with a trial start of PostgreSQL: %w", errors.Join(err, cleanupErr, ctx.Err()))
 	}
 	reason := err.Error()
 	if strings.Contains(reason, noWALMessage) {

@@ -64,11 +64,11 @@ func Run(ctx context.Context, site Site, dryRun bool) (pgcluster.Survey, error) 
 		return s.checkServer(ctx, conn)
 	})
 	if err != nil {
-		return s.Survey, fmt.Errorf("check the server for upgrade blockers: %w", err)
+		return s.Survey, fmt.Errorf("cannot check the server for upgrade blockers: %w", err)
 	}
 	for _, name := range databases {
 		if err := s.WithConn(ctx, name, func(conn *pgx.Conn) error { return s.checkDatabase(ctx, conn, name) }); err != nil {
-			return s.Survey, fmt.Errorf("check database %s for upgrade blockers: %w", name, err)
+			return s.Survey, fmt.Errorf("cannot check database %s for upgrade blockers: %w", name, err)
 		}
 	}
 	hasMissing := slices.ContainsFunc(s.Snags, func(n pgcluster.Snag) bool {

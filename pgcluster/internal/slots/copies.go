@@ -41,7 +41,7 @@ func AdvancePastConsumers(ctx context.Context, conn *pgx.Conn) error {
 	// The transaction is rolled back, so no consumer receives the message.
 	_, err := conn.PgConn().Exec(ctx, fmt.Sprintf("BEGIN; SELECT pg_logical_emit_message(true, 'xpd', repeat('.', %d)); ROLLBACK", maxConsumerLead)).ReadAll()
 	if err != nil {
-		return fmt.Errorf("advance the WAL past the consumers of logical slots: %w", err)
+		return fmt.Errorf("cannot advance the WAL past the consumers of logical slots: %w", err)
 	}
 	return nil
 }
@@ -248,7 +248,7 @@ func (m *Slots) advanceInDatabase(ctx context.Context, database string, slots []
 SELECT pg_replication_slot_advance(slot_name, least($2::text::pg_lsn, pg_last_wal_replay_lsn())) FROM pg_replication_slots
 WHERE slot_name = $1 AND confirmed_flush_lsn <= $2::text::pg_lsn AND confirmed_flush_lsn <= pg_last_wal_replay_lsn()`, s.Name, s.Confirmed.String())
 			if err != nil {
-				return fmt.Errorf("advance the copy of logical slot %s: %w", s.Name, err)
+				return fmt.Errorf("cannot advance the copy of logical slot %s: %w", s.Name, err)
 			}
 		}
 		return nil

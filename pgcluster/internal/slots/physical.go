@@ -68,7 +68,7 @@ func (s slot) isUsable() bool { return !s.lost || s.pid != 0 }
 // their walsenders. Prepare is idempotent, and repairs changes made since the last call.
 func (m *Slots) Prepare(ctx context.Context, conn *pgx.Conn, epoch uint64) error {
 	if err := m.reconcileSlots(ctx, conn, epoch, func() bool { return true }); err != nil {
-		return fmt.Errorf("prepare the replication slots of epoch %d: %w", epoch, err)
+		return fmt.Errorf("cannot prepare the replication slots of epoch %d: %w", epoch, err)
 	}
 	return m.terminateRogueWalsenders(ctx, conn, epoch)
 }
@@ -223,7 +223,7 @@ func (m *Slots) terminateRogueWalsenders(ctx context.Context, conn *pgx.Conn, ep
 	}
 	tag, err := conn.Exec(ctx, terminateRogueWalsendersSQL, ids, slotNames)
 	if err != nil {
-		return fmt.Errorf("check for walsenders without a replication slot: %w", err)
+		return fmt.Errorf("cannot check for walsenders without a replication slot: %w", err)
 	}
 	if n := tag.RowsAffected(); n > 0 {
 		m.Log.WarnContext(ctx, "terminated walsenders that used a member's name without holding that member's replication slot", "count", n)
@@ -240,7 +240,7 @@ func DryRun(ctx context.Context, conn *pgx.Conn) error {
 		return err
 	}
 	if _, err := conn.Exec(ctx, terminateRogueWalsendersSQL, []string{}, []string{}); err != nil {
-		return fmt.Errorf("check for walsenders without a replication slot: %w", err)
+		return fmt.Errorf("cannot check for walsenders without a replication slot: %w", err)
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 // members may need if this standby is promoted. Creating them in advance also shortens the failover.
 func (m *Slots) Retain(ctx context.Context, conn *pgx.Conn, epoch uint64) error {
 	if err := m.reconcileSlots(ctx, conn, epoch, m.Standby); err != nil {
-		return fmt.Errorf("prepare the replication slots of a standby: %w", err)
+		return fmt.Errorf("cannot prepare the replication slots of a standby: %w", err)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func (o Owner) runAs(f func() error) error {
 		ownerGroups = append(ownerGroups, int(g))
 	}
 	if err := unix.Setgroups(ownerGroups); err != nil { // Unlike syscall.Setgroups, this affects only the current thread.
-		return fmt.Errorf("switch to the groups of the PostgreSQL user: %w", err)
+		return fmt.Errorf("cannot switch to the groups of the PostgreSQL user: %w", err)
 	}
 	defer func() {
 		if err := errors.Join(setFSIDs(unix.Geteuid(), unix.Getegid()), unix.Setgroups(processGroups)); err != nil {
@@ -223,7 +223,7 @@ func (o Owner) MkdirAndChown(path string) error {
 		err = errors.Join(unix.Fchown(dir, int(o.Credential.Uid), int(o.Credential.Gid)), unix.Close(dir))
 	}
 	if err != nil {
-		return fmt.Errorf("make the PostgreSQL user the owner of %s: %w", path, err)
+		return fmt.Errorf("cannot make the PostgreSQL user the owner of %s: %w", path, err)
 	}
 	return nil
 }

@@ -201,7 +201,7 @@ func (d Diverged) freeDiskSpace(ctx context.Context, need uint64) error {
 	manifests := d.listManifests()
 	for len(manifests) > 0 && !manifests[0].isComplete() {
 		if err := d.Owner.RemoveAll(manifests[0].Path); err != nil {
-			return fmt.Errorf("remove an incomplete copy of diverged WAL: %w", err)
+			return fmt.Errorf("cannot remove an incomplete copy of diverged WAL: %w", err)
 		}
 		manifests = manifests[1:]
 	}

@@ -241,7 +241,7 @@ func (d Dir) DropTorn(upstream pgcluster.Lineage) error {
 		at, left := upstream.Left(s.Timeline)
 		if left && s.Number >= segmentOf(s.Timeline, at, s.Size).Number {
 			if err := d.Owner.RemoveDurably(d.file(s.Name())); err != nil {
-				return fmt.Errorf("delete the WAL after a timeline switch point: %w", err)
+				return fmt.Errorf("cannot delete the WAL after a timeline switch point: %w", err)
 			}
 		}
 	}

@@ -25,7 +25,7 @@ func refreshChecks(ctx context.Context, v eventsql.View, e experiment.Experiment
 	var checkedSize *int64
 	var now time.Time
 	if err := v.Tx.QueryRow(ctx, sizeSQL, e.Run.ID).Scan(&exposed, &size, &checkedSize, &now); err != nil {
-		return fmt.Errorf("determine whether the pre-exposure and interaction checks are due: %w", err)
+		return fmt.Errorf("cannot determine whether the pre-exposure and interaction checks are due: %w", err)
 	}
 	if checkedSize != nil && 20*max(size-*checkedSize, *checkedSize-size) <= *checkedSize {
 		return nil

@@ -94,7 +94,7 @@ func checkEventsPresent(ctx context.Context, v eventsql.View, e experiment.Exper
 func HasArchivedEvents(ctx context.Context, tx pgx.Tx, e experiment.Experiment, since time.Time) (missing bool, err error) {
 	err = tx.QueryRow(ctx, `SELECT $1::integer IS NOT NULL AND `+eventsArchivedSQL, e.Run.ID, months.Name(since), months.Name(e.Run.StoppedAt)).Scan(&missing)
 	if err != nil {
-		return false, fmt.Errorf("check whether the run's events are archived: %w", err)
+		return false, fmt.Errorf("cannot check whether the run's events are archived: %w", err)
 	}
 	return missing, nil
 }
@@ -124,7 +124,7 @@ func IsFrozen(ctx context.Context, tx pgx.Tx, e experiment.Experiment, start tim
 SELECT EXISTS (SELECT FROM kept_run WHERE run_id = $1 AND frozen AND (through > now() - interval '1 hour' OR `+eventsArchivedSQL+`))`,
 		e.Run.ID, months.Name(NeededSince(e, start)), months.Name(e.Run.StoppedAt)).Scan(&frozen)
 	if err != nil {
-		return false, fmt.Errorf("check whether the run's incremental aggregates are frozen: %w", err)
+		return false, fmt.Errorf("cannot check whether the run's incremental aggregates are frozen: %w", err)
 	}
 	return frozen, nil
 }

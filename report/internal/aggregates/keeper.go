@@ -61,7 +61,7 @@ func (k Keeper) Step(ctx context.Context) error {
 		}
 		more, err := k.catchUp(ctx, runs, current)
 		if err != nil {
-			return fmt.Errorf("update the incremental aggregates with recent changes: %w", err)
+			return fmt.Errorf("cannot update the incremental aggregates with recent changes: %w", err)
 		}
 		if !more {
 			return nil
@@ -89,11 +89,11 @@ func (k Keeper) prepareRuns(ctx context.Context) (runs map[int32]trackedRun, cur
 		e, ok := current[run]
 		if !ok {
 			if err := k.retireRun(ctx, run, experiments); err != nil {
-				return nil, nil, fmt.Errorf("store the final aggregates of an archived or superseded run: %w", err)
+				return nil, nil, fmt.Errorf("cannot store the final aggregates of an archived or superseded run: %w", err)
 			}
 			delete(runs, run)
 		} else if runs[run], err = k.rebuildIfOutdated(ctx, e, runs[run]); err != nil {
-			return nil, nil, fmt.Errorf("build the incremental aggregates of experiment %q: %w", e.Key, err)
+			return nil, nil, fmt.Errorf("cannot build the incremental aggregates of experiment %q: %w", e.Key, err)
 		}
 	}
 	return runs, current, nil

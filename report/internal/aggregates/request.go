@@ -67,7 +67,7 @@ func execDetached(ctx context.Context, db Writer, sql string, args ...any) error
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("store the run's aggregation request or interim analyses: %w", err)
+		return fmt.Errorf("cannot store the run's aggregation request or interim analyses: %w", err)
 	}
 	return nil
 }

@@ -69,11 +69,11 @@ func excludedUnits(counts []Count) (out content.LeftOutUnits) {
 func checkSRM(defined []experiment.Treatment, counts []Count, weights []Weight) (content.SRM, error) {
 	assigned, alwaysValidP, err := srmTest(defined, counts, weights, func(c Count) int64 { return c.Assigned })
 	if err != nil {
-		return content.SRM{}, fmt.Errorf("run the sample ratio mismatch check on the assigned units: %w", err)
+		return content.SRM{}, fmt.Errorf("cannot compute the sample ratio mismatch check on the assigned units: %w", err)
 	}
 	exposed, exposedP, err := srmTest(defined, counts, weights, func(c Count) int64 { return c.Exposed })
 	if err != nil {
-		return content.SRM{}, fmt.Errorf("run the sample ratio mismatch check on the exposed units: %w", err)
+		return content.SRM{}, fmt.Errorf("cannot compute the sample ratio mismatch check on the exposed units: %w", err)
 	}
 	if !alwaysValidP.Defined || exposedP.Defined && exposedP.Value < alwaysValidP.Value {
 		alwaysValidP = exposedP

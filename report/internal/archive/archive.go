@@ -64,7 +64,7 @@ func (a Archive) Plan(ctx context.Context, before string) (months.Plan, error) {
 		return err
 	})
 	if err != nil {
-		return months.Plan{}, fmt.Errorf("plan the archiving of events: %w", err)
+		return months.Plan{}, fmt.Errorf("cannot plan the archiving of events: %w", err)
 	}
 	return out, nil
 }
@@ -138,7 +138,7 @@ func (a Archive) findDependentRuns(ctx context.Context, cutoff time.Time) (out, 
 		return nil
 	})
 	if err != nil {
-		return nil, nil, fmt.Errorf("find the experiments that still need the events: %w", err)
+		return nil, nil, fmt.Errorf("cannot find the experiments that still need the events: %w", err)
 	}
 	return out, preExposureOnly, nil
 }
@@ -206,7 +206,7 @@ func (a Archive) Prepare(ctx context.Context, names []string) (months.Prepared, 
 	out := months.Prepared{Kept: []string{}, Left: len(runs)}
 	for _, run := range runs {
 		if err := aggregates.Freeze(ctx, a.DB, run.exp, run.began); err != nil {
-			return months.Prepared{}, fmt.Errorf("save the final aggregates of experiment %q: %w", run.exp.Key, err)
+			return months.Prepared{}, fmt.Errorf("cannot save the final aggregates of experiment %q: %w", run.exp.Key, err)
 		}
 		out.Kept = append(out.Kept, run.name())
 		if out.Left--; out.Left > 0 && a.Now().Sub(started) > prepareBudget {
@@ -225,7 +225,7 @@ ON CONFLICT (month) DO UPDATE SET opened = excluded.opened`, names)
 		return err
 	})
 	if err != nil {
-		return months.Prepared{}, fmt.Errorf("mark the months %v as ready for archiving: %w", names, err)
+		return months.Prepared{}, fmt.Errorf("cannot mark the months %v as ready for archiving: %w", names, err)
 	}
 	return out, nil
 }

@@ -33,7 +33,7 @@ func (s Scope) Check(ctx context.Context, e experiment.Experiment, exposed int64
 	s = s.sample(exposed, checkedUnits)
 	checks, err := analysis.Check(ctx, s, e)
 	if err != nil {
-		return nil, fmt.Errorf("check for pre-exposure bias and interactions: %w", err)
+		return nil, fmt.Errorf("cannot check for pre-exposure bias and interactions: %w", err)
 	}
 	if checks == nil || checks.Before.Alarm || s.asOf != nil {
 		return checks, nil

@@ -56,7 +56,7 @@ func (l InterimSource) ReceivedSince(ctx context.Context, exposedUntil, eventsUn
 SELECT EXISTS (SELECT FROM exposure WHERE run_id = $1 AND imported_at > ` + after + ` AND exposed_at <= ` + q.Arg(exposedUntil, "timestamptz") + `)
 	OR EXISTS (SELECT FROM (` + exposedEventsSQL(q, s, eventFilter{}, "") + ` AND e.received_at > ` + after + `) seen WHERE NOT late)`
 	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&received); err != nil {
-		return false, fmt.Errorf("check for data that arrived late: %w", err)
+		return false, fmt.Errorf("cannot check for data that arrived late: %w", err)
 	}
 	return received, nil
 }

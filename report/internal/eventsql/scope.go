@@ -33,7 +33,7 @@ SELECT set_config('statement_timeout', $1, true) || set_config('client_connectio
 func NewView(ctx context.Context, tx pgx.Tx, timeout time.Duration) (View, error) {
 	v := View{Tx: tx}
 	if err := tx.QueryRow(ctx, limitsSQL, strconv.FormatInt(timeout.Milliseconds(), 10)).Scan(nil, nil, nil, &v.Aliased); err != nil {
-		return v, fmt.Errorf("set the timeout and planner settings for the report's queries: %w", err)
+		return v, fmt.Errorf("cannot set the timeout and planner settings for the report's queries: %w", err)
 	}
 	return v, nil
 }

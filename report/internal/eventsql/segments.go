@@ -79,7 +79,7 @@ LEFT JOIN (
 ) fed USING (unit_key)`
 	out := content.Breakdown{Property: property}
 	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&out.Units, &out.Known, &out.AfterExposure); err != nil {
-		return nil, fmt.Errorf("check when the property %q became known: %w", property, err)
+		return nil, fmt.Errorf("cannot check when the property %q became known: %w", property, err)
 	}
 	return &out, nil
 }

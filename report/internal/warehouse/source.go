@@ -177,7 +177,7 @@ func (r *session) checkBackfill(ctx context.Context) error {
 	} {
 		var keys, hashes []string
 		if err := r.Events.Tx.QueryRow(ctx, `SELECT ARRAY(`+sample[1]+`)`).Scan(&keys); err != nil {
-			return fmt.Errorf("sample %s to verify the sink: %w", sample[0], err)
+			return fmt.Errorf("cannot sample %s to verify the sink: %w", sample[0], err)
 		}
 		if len(keys) == 0 {
 			continue

@@ -71,7 +71,7 @@ func connectLocally(ctx context.Context, site agent.Site, role string) (*pgx.Con
 	conf.RuntimeParams = pgcluster.SessionSettings("xpd-feed")
 	conn, err := pgx.ConnectConfig(ctx, conf)
 	if err != nil {
-		return nil, fmt.Errorf("connect to the local PostgreSQL as role %s: %w", role, err)
+		return nil, fmt.Errorf("cannot connect to the local PostgreSQL as role %s: %w", role, err)
 	}
 	return conn, nil
 }

@@ -201,7 +201,7 @@ CREATE TEMPORARY TABLE import_assignment (
 // stage copies the rows, sorted by unit, into a temporary table.
 func (im *assignmentImport) stage(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, importAssignmentTableSQL); err != nil {
-		return fmt.Errorf("create the temporary table import_assignment: %w", err)
+		return fmt.Errorf("cannot create the temporary table import_assignment: %w", err)
 	}
 	out := newCopyBuffer(len(im.rows) * 48) // the encoded size of a row, in bytes
 	for _, r := range im.rows {
@@ -236,7 +236,7 @@ func (im *assignmentImport) unitsOfRows() (u tables.Units) {
 // analyze gives the planner the real size of the batch.
 func (im *assignmentImport) analyze(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, "ANALYZE import_assignment"); err != nil {
-		return fmt.Errorf("analyze the temporary table import_assignment: %w", err)
+		return fmt.Errorf("cannot analyze the temporary table import_assignment: %w", err)
 	}
 	return nil
 }
@@ -281,10 +281,10 @@ RETURNING i.row, claim.experiment`
 func (im *assignmentImport) rejectInOtherExperiment(ctx context.Context, tx pgx.Tx) error {
 	rows, err := tx.Query(ctx, rejectInOtherExperimentSQL, im.target.LayerID, im.target.ID)
 	if err != nil {
-		return fmt.Errorf("check for assignments in other experiments of the layer: %w", err)
+		return fmt.Errorf("cannot check for assignments in other experiments of the layer: %w", err)
 	}
 	if err := im.rejectAll(rows, "conflict: the unit is already in another experiment of the layer: "); err != nil {
-		return fmt.Errorf("check for assignments in other experiments of the layer: %w", err)
+		return fmt.Errorf("cannot check for assignments in other experiments of the layer: %w", err)
 	}
 	return nil
 }
@@ -348,7 +348,7 @@ func (im *assignmentImport) reconcileWithStored(ctx context.Context, tx pgx.Tx) 
 			break // no unit was already assigned
 		}
 		if _, err := tx.Exec(ctx, sql, runID, *im.target.StartedAt); err != nil {
-			return fmt.Errorf("correct the times of assignments and exposures: %w", err)
+			return fmt.Errorf("cannot correct the times of assignments and exposures: %w", err)
 		}
 	}
 	if im.Exposed {

@@ -69,14 +69,14 @@ ON CONFLICT DO NOTHING`
 // rejectMerged rejects the IDs whose merged identity has a treatment under another ID.
 func (im *assignmentImport) rejectMerged(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, excludeMergedSQL, *im.target.RunID, im.now); err != nil {
-		return fmt.Errorf("record conflicting assignments of merged IDs: %w", err)
+		return fmt.Errorf("cannot record conflicting assignments of merged IDs: %w", err)
 	}
 	rows, err := tx.Query(ctx, rejectMergedSQL, *im.target.RunID, im.target.LayerID)
 	if err != nil {
-		return fmt.Errorf("check for assignments of merged IDs: %w", err)
+		return fmt.Errorf("cannot check for assignments of merged IDs: %w", err)
 	}
 	if err := im.rejectAll(rows, "conflict: an ID that was merged with the unit is already enrolled (experiment, treatment): "); err != nil {
-		return fmt.Errorf("check for assignments of merged IDs: %w", err)
+		return fmt.Errorf("cannot check for assignments of merged IDs: %w", err)
 	}
 	return nil
 }

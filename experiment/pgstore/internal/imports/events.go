@@ -144,7 +144,7 @@ func insertNewEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part ex
 		return int64(len(newRows)), err
 	}
 	if _, err := tx.Exec(ctx, loadEventTableSQL); err != nil {
-		return 0, fmt.Errorf("create the temporary table import_event: %w", err)
+		return 0, fmt.Errorf("cannot create the temporary table import_event: %w", err)
 	}
 	if err := encodeEvents(newRows, now).copyTo(ctx, tx.Conn(), "import_event ("+tables.EventColumnsSQL+")"); err != nil {
 		return 0, err
@@ -213,7 +213,7 @@ func replaceImported(ctx context.Context, tx pgx.Tx, rows []eventRow, now time.T
 	columns, _ := tables.NewEvents([]tables.EventBatch{r})
 	tag, err := tx.Exec(ctx, replaceImportedSQL, columns.Args()...)
 	if err != nil {
-		return 0, fmt.Errorf("replace events that browsers sent: %w", err)
+		return 0, fmt.Errorf("cannot replace events that browsers sent: %w", err)
 	}
 	return tag.RowsAffected(), nil
 }

@@ -241,7 +241,7 @@ func describeRefunds(ctx context.Context, tx pgx.Tx, events []experiment.Event, 
 	}
 	repeated, err := findRepeatedRefunds(ctx, tx, events)
 	if err != nil {
-		return nil, fmt.Errorf("compare refunds with the stored refunds: %w", err)
+		return nil, fmt.Errorf("cannot compare refunds with the stored refunds: %w", err)
 	}
 	return slices.Concat(
 		describeOrders(refunded, "the total changed, and the order's earlier refunds are still subtracted; "+

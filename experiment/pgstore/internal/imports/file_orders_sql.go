@@ -195,7 +195,7 @@ func moveOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder) (leftBehind
 	b.Queue(retypeTotalsSQL, ids, to, movedType, experiment.EventPurchase)
 	b.Queue(remainingPurchasesSQL, ids, from).QueryRow(func(r pgx.Row) error { return r.Scan(&leftBehind) })
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
-		return nil, fmt.Errorf("move orders to their corrected buyers: %w", err)
+		return nil, fmt.Errorf("cannot move orders to their corrected buyers: %w", err)
 	}
 	return leftBehind, nil
 }

@@ -122,10 +122,10 @@ WHERE o.layer_id = $1 AND o.id <> $2 AND o.state IN ('running', 'paused')`
 // run stores the part under the shared definitions lock, or returns errNeedsExclusiveLock.
 func (l *assignmentLoad) run(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, tables.LockChangesSQL); err != nil {
-		return fmt.Errorf("wait for changes of the experiment definitions: %w", err)
+		return fmt.Errorf("cannot wait for changes of the experiment definitions: %w", err)
 	}
 	if _, err := tx.Exec(ctx, tables.ShareDefinitionsSQL); err != nil {
-		return fmt.Errorf("take the definitions lock in shared mode: %w", err)
+		return fmt.Errorf("cannot take the definitions lock in shared mode: %w", err)
 	}
 	if err := l.readTarget(ctx, tx); err != nil {
 		return err
@@ -134,7 +134,7 @@ func (l *assignmentLoad) run(ctx context.Context, tx pgx.Tx) error {
 	var exclusive bool
 	if l.target.State.Live() {
 		if err := tx.QueryRow(ctx, otherExperimentsSQL, l.target.LayerID, l.target.ID).Scan(&others, &exclusive); err != nil {
-			return fmt.Errorf("check for other experiments in the layer: %w", err)
+			return fmt.Errorf("cannot check for other experiments in the layer: %w", err)
 		}
 	}
 	if !exclusive { // a merged identity may have a treatment under another ID

@@ -123,7 +123,7 @@ func storeResult(ctx context.Context, tx pgx.Tx, part experiment.ImportPart, res
 		return fmt.Errorf("encode the result of the part: %w", err)
 	}
 	if _, err := tx.Exec(ctx, writePartSQL, part.Import, part.No, now, text); err != nil {
-		return fmt.Errorf("store the result of the part: %w", err)
+		return fmt.Errorf("cannot store the result of the part: %w", err)
 	}
 	_, err = tx.Exec(ctx, deleteOldPartsSQL, part.Import, part.No, now.Add(-partRetention))
 	return err

@@ -89,7 +89,7 @@ func (s Store) Share(ctx context.Context, k experiment.Link) (experiment.Link, e
 		return err
 	})
 	if err != nil {
-		return experiment.Link{}, fmt.Errorf("create a share link for experiment %q: %w", k.Experiment, err)
+		return experiment.Link{}, fmt.Errorf("cannot create a share link for experiment %q: %w", k.Experiment, err)
 	}
 	return k, nil
 }
@@ -137,7 +137,7 @@ func (s Store) End(ctx context.Context, key, id string) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("revoke a share link of experiment %q: %w", key, err)
+		return fmt.Errorf("cannot revoke a share link of experiment %q: %w", key, err)
 	}
 	return nil
 }
