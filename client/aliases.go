@@ -9,7 +9,7 @@ import (
 
 // Alias merges two IDs of the same unit type, typically an anonymous ID (from) and the ID of the user who has just
 // signed in (to). Both IDs then share the treatments that were assigned first. It is safe to call Alias at every
-// sign-in.
+// sign-in. A successful merge removes both IDs from the treatment cache.
 //
 // A *Problem of type ProblemNotJoined means that from is already merged with another user, as happens on a shared
 // device. The two IDs then stay separate, and both keep working.

@@ -7,6 +7,7 @@ import (
 
 // Ask is like [Client.Treatments], but takes a full request, which can have attributes, previews or several IDs of one
 // user. It never uses the treatment cache. Use [Answer.Treatment] to select one experiment from the result.
+// Like Treatments, Ask records each assigned run in the cache that [Client.Expose] uses.
 func (c *Client) Ask(ctx context.Context, q Question) (Answer, error) {
 	a, err := fetch[Answer](ctx, c, call{method: http.MethodPost, path: "/v1/treatments", in: q, hedgeable: true})
 	for _, u := range append([]Unit{q.Unit}, q.Units...) {

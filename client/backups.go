@@ -32,6 +32,7 @@ func (b Backups) List(ctx context.Context) ([]pgcluster.Holdings, error) {
 	return out.Repositories, err
 }
 
+// sendChange sends a change to the route backupsPath+path, and returns the resulting status. See Client.sendChange.
 func (b Backups) sendChange(ctx context.Context, method, path string, in any) (failover.BackupStatus, error) {
 	var out failover.BackupStatus
 	err := b.c.sendChange(ctx, "backups", method, backupsPath+path, in, &out)

@@ -25,6 +25,7 @@ func newTTLCache[K comparable, V any](size int, ttl time.Duration) *ttlCache[K, 
 	return &ttlCache[K, V]{size: size, ttl: ttl}
 }
 
+// get returns the value under key. The result is false if the entry is missing or expired.
 func (r *ttlCache[K, V]) get(key K) (V, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -29,7 +29,7 @@ import (
 type Client struct {
 	urls     []string
 	http     *http.Client
-	operator string // the name that Operator has set
+	operator string // the name under which the cluster's history records this client's changes; see Operator
 
 	authorize func(http.Header) // adds the token to a request
 
@@ -44,6 +44,7 @@ type Client struct {
 
 	idleClosedAt atomic.Int64 // when idle connections were last closed, in Unix nanoseconds
 
+	// The counters that Stats returns.
 	calls   atomic.Uint64
 	retries atomic.Uint64
 	failed  atomic.Uint64

@@ -163,8 +163,8 @@ func (c *Client) sendAfterProbe(ctx context.Context, base string, q call, body [
 }
 
 const (
-	changeRetryDelay = 200 * time.Millisecond
-	maxResponseTime  = time.Second // how long a healthy node may take to respond
+	changeRetryDelay = 200 * time.Millisecond // wait after a round in which no node accepted a change
+	maxResponseTime  = time.Second            // how long a healthy node may take to respond
 )
 
 // checkTimeLeft returns an error if ctx has ended. Once every node has been tried (triedAll), it also returns an error

@@ -12,7 +12,7 @@ import (
 
 const (
 	defaultExposureCacheSize = 50_000
-	exposureTTL              = 10 * time.Minute // about the length of a visit
+	exposureTTL              = 10 * time.Minute // how long an exposure is cached: about the length of a user's visit
 )
 
 // Exposure is the result of confirming one exposure.
@@ -30,7 +30,8 @@ type cachedExposure struct {
 	runConfirmed bool      // a response with treatments has confirmed the run since the last call of Expose
 }
 
-// cacheRuns records the run of each treatment that was assigned to u. A different run invalidates the cached exposure.
+// cacheRuns records the run of each treatment that was assigned to u, and marks that run as confirmed. A different run
+// invalidates the cached exposure.
 func cacheRuns(cache *ttlCache[exposureKey, cachedExposure], u Unit, treatments []Treatment) {
 	for _, t := range treatments {
 		if t.Reason != experiment.ReasonAssigned {
@@ -74,7 +75,8 @@ func (c *Client) Expose(ctx context.Context, u Unit, at time.Time, experiments .
 }
 
 // lookUpExposures splits experiments, without duplicates, into the cached exposures and the uncached experiments, which
-// need a request. For each uncached experiment, runs has the cached run, or 0 if the run is unknown.
+// need a request. For each uncached experiment, runs has the cached run, or 0 if the run is unknown. It clears runConfirmed
+// in each entry that it reads, so the entry is used again only after another response has confirmed the run.
 func lookUpExposures(cache *ttlCache[exposureKey, cachedExposure], u Unit, experiments []string) (known []Exposure, uncached []string, runs map[string]int) {
 	runs = map[string]int{}
 	for i, key := range experiments {

@@ -31,7 +31,8 @@ type ImportPart struct {
 	IDs experiment.IDOrigin
 }
 
-// newCall returns the request that sends this part. The resource is "assignments" or "events".
+// newCall returns the request that sends this part. The resource is "assignments" or "events", and lines holds the rows as
+// tab-separated values. newCall adds the part's parameters to query.
 func (p ImportPart) newCall(resource string, query url.Values, lines []byte) call {
 	query.Set("import", p.Import)
 	query.Set("part", strconv.Itoa(p.No))
@@ -89,6 +90,7 @@ func appendMicro(b []byte, t time.Time) []byte {
 	return strconv.AppendInt(b, t.UnixMicro(), 10)
 }
 
+// appendInt appends *v in decimal, or nothing if v is nil.
 func appendInt(b []byte, v *int64) []byte {
 	if v == nil {
 		return b

@@ -42,6 +42,7 @@ func (c *NodeClient) Confirm(ctx context.Context, id pgcluster.NodeID, epoch uin
 	return nil
 }
 
+// postLeaseRequest posts q to the node q.Node and returns the response body.
 func (c *NodeClient) postLeaseRequest(ctx context.Context, path string, q wire.LeaseRequest) ([]byte, error) {
 	body, err := json.Marshal(q)
 	if err != nil {

@@ -30,12 +30,13 @@ func (l Leases) End(ctx context.Context, id string) error {
 	return l.c.do(ctx, call{method: http.MethodDelete, path: "/v1/leases/" + url.PathEscape(id)}, nil)
 }
 
-// Renew acquires, renews or releases a lease. If the token is invalid, the first renewal (r.No is 1) fails immediately.
-// Later renewals are retried until ctx ends.
+// Renew acquires, renews or releases the lease id. r.No is the renewal's sequence number. If a node does not accept the
+// client's API token, the first renewal (r.No is 1) fails immediately, but later renewals are retried until ctx ends.
 func (l Leases) Renew(ctx context.Context, id string, r experiment.Renewal) (experiment.Grant, error) {
 	return fetch[experiment.Grant](ctx, l.c, call{method: http.MethodPut, path: "/v1/leases/" + url.PathEscape(id), in: r, hedgeable: true, background: r.No > 1})
 }
 
+// waitingKey is the context key for the callback of WithWaiting.
 type waitingKey struct{}
 
 // WithWaiting returns a context for changes that may have to wait for SDK leases. The client retries such a change

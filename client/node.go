@@ -28,9 +28,9 @@ const (
 // NodeClient sends requests from one node of a cluster to the other nodes. Unlike Client, it addresses each node by
 // name and never retries, because the caller can retry with newer information. It is safe for concurrent use.
 type NodeClient struct {
-	urls   atomic.Pointer[map[pgcluster.NodeID]string]
+	urls   atomic.Pointer[map[pgcluster.NodeID]string] // the base URL of each member
 	scheme string
-	token  string
+	token  string // the secret that all nodes of the cluster share
 	http   *http.Client
 }
 

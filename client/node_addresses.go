@@ -13,7 +13,7 @@ import (
 )
 
 // TellAddresses announces this node's new addresses, which are in self, to the node to. It returns nil once the cluster
-// has committed the addresses, failover.ErrNotLeader if to is not the Raft leader, and a *failover.RefusedError if
+// has committed the addresses, failover.ErrNotLeader if that node is not the Raft leader, and a *failover.RefusedError if
 // retrying would not help.
 func (c *NodeClient) TellAddresses(ctx context.Context, to, self pgcluster.Member) error {
 	body, err := json.Marshal(wire.AddressRequest{Member: self.String()})

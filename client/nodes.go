@@ -14,7 +14,7 @@ const penaltyDuration = 5 * time.Second
 // It also holds the state of the circuit breaker.
 type nodeHealth struct {
 	mu             sync.Mutex
-	current        int         // the node that responded last
+	current        int         // the index in Client.urls of the node that responded last
 	penalizedUntil []time.Time // until when each node is tried after the others
 
 	lastResponse time.Time // when any node last responded
@@ -35,6 +35,7 @@ func (s *nodeHealth) order(now time.Time) []int {
 	return order
 }
 
+// markResponded makes node the first node to try, ends its penalty and closes the circuit breaker.
 func (s *nodeHealth) markResponded(node int, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -42,6 +43,7 @@ func (s *nodeHealth) markResponded(node int, now time.Time) {
 	s.lastResponse, s.nextTrial = now, time.Time{}
 }
 
+// markFailed moves node behind the other nodes for penaltyDuration.
 func (s *nodeHealth) markFailed(node int, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

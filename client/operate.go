@@ -44,7 +44,7 @@ type ClusterSettings struct {
 	Mode     failover.Mode     `json:"mode"`     // the replication mode
 	K        int               `json:"k"`        // the number of standbys that a commit waits for; 0 means half of the nodes
 	Postgres map[string]string `json:"postgres"` // PostgreSQL settings for all nodes
-	Version  uint64            `json:"version"`  // increases whenever Postgres or the members change
+	Version  uint64            `json:"version"`  // increases whenever the PostgreSQL settings or the members change
 
 	KInForce int           `json:"k_in_force"` // the number of standbys that commits currently wait for
 	KWanted  int           `json:"k_wanted"`   // K, with 0 resolved to a number

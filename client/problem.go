@@ -49,7 +49,7 @@ type Problem struct { //nolint:errname // the term of RFC 9457
 	Detail string `json:"detail"` // an explanation of this occurrence
 	Field  string `json:"field"`  // the request field that caused the problem, if any
 
-	retryAfter time.Duration
+	retryAfter time.Duration // the response's Retry-After header, capped at maxBackoff; zero if absent
 }
 
 // Error returns the status code, the title, the field and the detail.

@@ -139,6 +139,7 @@ func (r *Recorder) Record(e Event) error {
 	return r.enqueue(&r.events, kindEvent, e)
 }
 
+// checkEvent validates e locally, with the rules that the service applies.
 func checkEvent(e Event, now time.Time) error {
 	id, err := experiment.ParseEventID(e.ID)
 	if err != nil {
@@ -188,6 +189,8 @@ func (r *Recorder) enqueue(queue *[]entry, kind string, v any) error {
 	return r.enqueueJSON(queue, kind, text)
 }
 
+// enqueueJSON appends an entry to queue and, if the Recorder has a directory, writes the entry to disk. kind is kindEvent,
+// kindExposure or kindDecision. It wakes the sending goroutine once a full batch is queued, and returns ErrFull if queue is full.
 func (r *Recorder) enqueueJSON(queue *[]entry, kind string, text []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -71,6 +71,7 @@ func (d Decisions) ForAPage(ctx context.Context) (context.Context, context.Cance
 	return context.WithTimeout(ctx, d.r.c.callTimeout)
 }
 
+// send sends the queued decisions. Unlike Flush, it does not take over the queue files of exited processes.
 func (d Decisions) send(ctx context.Context) error {
 	if err := d.acquireFlush(ctx); err != nil {
 		return err
@@ -121,6 +122,8 @@ func (d Decisions) sendLocked(ctx context.Context) error {
 	return nil
 }
 
+// post sends a batch in one request. It logs conflicts with stored assignments, and reports individually rejected
+// decisions as lost. Neither case is returned as an error.
 func (d Decisions) post(ctx context.Context, batch []entry) error {
 	var in struct {
 		Decisions []json.RawMessage `json:"decisions"`
@@ -144,6 +147,7 @@ func (d Decisions) post(ctx context.Context, batch []entry) error {
 	return nil
 }
 
+// reportLost logs n dropped decisions and counts them for the error that Recorder.Close returns.
 func (d Decisions) reportLost(ctx context.Context, n int, cause error) {
 	if n > 0 {
 		d.r.countLost(n, cause)

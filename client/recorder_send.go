@@ -22,6 +22,7 @@ const (
 	adoptInterval          = time.Minute      // between searches for the queue files of exited processes
 )
 
+// start starts the goroutine that sends the queued entries, and the periodic sync of the queue files.
 func (r *Recorder) start() {
 	ctx, stop := context.WithCancel(context.Background())
 	r.stop = stop
@@ -154,7 +155,8 @@ func (r *Recorder) sendEvents(ctx context.Context, batch []entry) (int, error) {
 	return half + n, err
 }
 
-// postEvents sends a batch in one request and returns a result for each event.
+// postEvents sends a batch in one request and returns a result for each event. If the service rejects a time as being in
+// the future, postEvents sends the batch again with sent_at, which lets the service correct the times.
 func (r *Recorder) postEvents(ctx context.Context, batch []entry) ([]EventResult, error) {
 	in := struct {
 		Events []json.RawMessage `json:"events"`
@@ -205,6 +207,7 @@ func (r *Recorder) sendExposures(ctx context.Context, batch []entry) (int, error
 	return len(batch), nil
 }
 
+// postExposure sends one exposure request. Like postEvents, it repeats the request with sent_at if the time is rejected.
 func (r *Recorder) postExposure(ctx context.Context, s wire.ExposuresRequest) ([]Exposure, error) {
 	s.SentAt = r.sentAt()
 	var out wire.ExposuresResponse
@@ -226,6 +229,7 @@ func (r *Recorder) post(ctx context.Context, path string, in, out any) error {
 }
 
 // isContentRejected reports whether a request was refused because of its content, so that a retry cannot succeed.
+// It may send a test request to rule out a misconfigured proxy, and it clears clockAhead if the node rejects sent_at.
 func (r *Recorder) isContentRejected(ctx context.Context, err error) bool {
 	p, refused := errors.AsType[*Problem](err)
 	switch {
@@ -251,12 +255,14 @@ func (r *Recorder) sentAt() time.Time {
 	return time.Now().UTC()
 }
 
+// markClockAhead makes later requests include sent_at. It logs a warning unless they already do.
 func (r *Recorder) markClockAhead(ctx context.Context) {
 	if !r.clockAhead.Swap(true) {
 		r.o.Logger.WarnContext(ctx, "xpd: this host's clock is minutes ahead, so the service corrects the times of its events; synchronize the clock")
 	}
 }
 
+// reportLostEvents counts and logs dropped events, and passes them to RecorderOptions.Lost.
 func (r *Recorder) reportLostEvents(ctx context.Context, lost []entry, cause error) {
 	if len(lost) == 0 {
 		return
@@ -272,6 +278,8 @@ func (r *Recorder) reportLostEvents(ctx context.Context, lost []entry, cause err
 	}
 }
 
+// reportLostExposures counts and logs dropped exposures, and passes them to RecorderOptions.LostExposure. It also removes
+// them from the deduplication cache, so that Expose can queue them again.
 func (r *Recorder) reportLostExposures(ctx context.Context, u Unit, experiments []string, cause error) {
 	r.countLost(len(experiments), cause)
 	r.o.Logger.WarnContext(ctx, "xpd: an exposure was lost", "experiments", experiments, "error", cause)

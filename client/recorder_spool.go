@@ -115,6 +115,7 @@ func (f *spool) release(s *segment) {
 	}
 }
 
+// remove closes and deletes the file of s. The caller must hold f.mu once the spool is in use.
 func (f *spool) remove(s *segment) {
 	if f.current == s {
 		f.current = nil
@@ -159,7 +160,8 @@ func (f *spool) adoptOrphans() map[string][]entry {
 	return found
 }
 
-// claimSegment locks and reads a file. It returns a nil segment if another Recorder owns the file.
+// claimSegment locks and reads a file. It returns a nil segment if another Recorder owns the file, or if the file is
+// empty and less than an hour old.
 func claimSegment(path string) (*segment, []byte, error) {
 	info, err := os.Stat(path)
 	if err != nil || info.Size() == 0 && time.Since(info.ModTime()) < time.Hour { // the creator may be about to lock the file
@@ -195,6 +197,7 @@ func (f *spool) syncPeriodically(ctx context.Context, interval time.Duration) {
 	}
 }
 
+// sync calls fsync on the files that were written since the last sync, and on the directory.
 func (f *spool) sync() error {
 	f.mu.Lock()
 	var written []*segment

@@ -52,7 +52,7 @@ type retrier struct {
 	pending map[int]time.Time // the start time of each attempt in flight, by node
 	results chan attemptResult
 	next    *time.Timer // fires when the next node should be tried
-	tries   int
+	tries   int         // the number of attempts started so far
 
 	delay               time.Duration // delay after a round in which every node failed
 	retryAfter          time.Duration // the longest Retry-After of this round
@@ -155,7 +155,8 @@ func (f *retrier) startAttempt(ctx context.Context) {
 	}
 }
 
-// nextRound returns the nodes of a new round, in the order in which to try them.
+// nextRound returns the nodes of a new round, in the order in which to try them. With virtual nodes, a round consists of
+// one node that has no attempt in flight.
 func (f *retrier) nextRound() []int {
 	if f.nodeCount == len(f.c.urls) {
 		return f.c.nodes.order(time.Now())
@@ -171,7 +172,7 @@ func (f *retrier) nextRound() []int {
 func (f *retrier) url(node int) string { return f.c.urls[node%len(f.c.urls)] }
 
 // closeIdleConns makes the next request open a new connection. When one connection hangs, the other pooled connections
-// probably lead to the same host.
+// probably lead to the same host. closeIdleConns acts at most once per closeIdleInterval.
 func (c *Client) closeIdleConns() {
 	now, last := time.Now().UnixNano(), c.idleClosedAt.Load()
 	if time.Duration(now-last).Abs() >= closeIdleInterval && c.idleClosedAt.CompareAndSwap(last, now) {

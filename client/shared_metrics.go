@@ -33,7 +33,7 @@ func (l MetricLibrary) Put(ctx context.Context, m SharedMetric, version int64) (
 }
 
 // Delete deletes the given version of a shared metric.
-// Version 0 matches any version. Experiments keep their copies.
+// Version 0 matches any version. Experiments that use the metric keep their own copy of its definition.
 func (l MetricLibrary) Delete(ctx context.Context, key string, version int64) error {
 	q := call{method: http.MethodDelete, path: targetPathWithNote(ctx, "/v1/metrics/"+url.PathEscape(key))}
 	if version != 0 {

@@ -76,6 +76,8 @@ func (t Targets) Exclude(ctx context.Context, u Unit, reason string) error {
 
 func unitPath(u Unit) string { return url.PathEscape(u.Type) + "/" + url.PathEscape(u.ID) }
 
+// putVersioned creates or replaces the object at path. A nonzero version is sent as If-Match, so the change fails if the
+// object has another version.
 func putVersioned[T any](ctx context.Context, c *Client, path string, version int64, in T) (T, error) {
 	q := call{method: http.MethodPut, path: targetPathWithNote(ctx, path), in: in}
 	if version != 0 {

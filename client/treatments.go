@@ -12,11 +12,12 @@ import (
 	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
-// Treatment is the treatment that a unit gets from one experiment. Read its values with StringOr and similar methods.
+// Treatment is the treatment that a unit gets from one experiment. Read its parameters with StringOr and similar methods.
 type Treatment = wire.Decision
 
 // Treatments returns the unit's treatments in the named experiments, or in all experiments that apply to the unit if
-// none is named. New assignments are stored durably before Treatments returns.
+// none is named. New assignments are stored durably before Treatments returns. If [Options.KeepTreatments] is set, the
+// result may come from the cache.
 func (c *Client) Treatments(ctx context.Context, u Unit, experiments ...string) (treatments []Treatment, _ error) {
 	defer func() { cacheRuns(c.exposures, u, treatments) }()
 	key := treatmentsKey{u, strings.Join(experiments, "\x00")}
@@ -49,7 +50,7 @@ func (c *Client) Treatment(ctx context.Context, u Unit, experiment string) (Trea
 
 type treatmentsKey struct {
 	unit        Unit
-	experiments string
+	experiments string // the requested experiment keys, joined by NUL bytes; empty for all experiments
 }
 
 // cachedTreatments holds a node's response and the time at which the response arrived.

@@ -31,7 +31,7 @@ func (t Tuning) Queries(ctx context.Context) (queries.Report, error) {
 	return fetch[queries.Report](ctx, t.client, call{method: http.MethodGet, path: "/v1/node-queries", slow: true, background: true})
 }
 
-// Activity samples for [activity.Window] where the node's requests and database sessions wait.
+// Activity reports where the node's requests and database sessions wait. It samples them for the duration [activity.Window].
 func (t Tuning) Activity(ctx context.Context) (activity.Node, error) {
 	return fetch[activity.Node](ctx, t.client, call{method: http.MethodGet, path: "/v1/node-activity", slow: true})
 }

@@ -27,6 +27,7 @@ func (u Upgrades) Status(ctx context.Context) (failover.UpgradeStatus, error) {
 	return fetch[failover.UpgradeStatus](ctx, u.c, call{method: http.MethodGet, path: upgradePath})
 }
 
+// sendChange sends a change to the route upgradePath+path, and returns the resulting status. See Client.sendChange.
 func (u Upgrades) sendChange(ctx context.Context, method, path string, in any) (failover.UpgradeStatus, error) {
 	var out failover.UpgradeStatus
 	err := u.c.sendChange(ctx, "upgrade", method, upgradePath+path, in, &out)
@@ -39,7 +40,7 @@ func ceilSeconds(d time.Duration) int32 {
 }
 
 // Begin starts an upgrade to the given major version. The upgrade is aborted if writes have been blocked for maxPause
-// before the point of no return. Zero means [failover.UsualMaxPause].
+// before the point of no return. A maxPause of zero means [failover.UsualMaxPause].
 func (u Upgrades) Begin(ctx context.Context, major int, maxPause time.Duration, reason string) (failover.UpgradeStatus, error) {
 	return u.sendChange(ctx, http.MethodPost, "", wire.UpgradeRequest{To: major, MaxPause: ceilSeconds(maxPause), Reason: reason})
 }
@@ -50,7 +51,7 @@ func (u Upgrades) Finish(ctx context.Context, reason string) (failover.UpgradeSt
 }
 
 // Undo rolls back to the old version and keeps all writes since the upgrade. If the rollback is not possible, the stage
-// returns to upgraded and the status gives the reason.
+// returns to "upgraded" and the status gives the reason. maxPause limits how long writes are blocked, as in Begin.
 func (u Upgrades) Undo(ctx context.Context, maxPause time.Duration, reason string) (failover.UpgradeStatus, error) {
 	return u.sendChange(ctx, http.MethodPost, "/undo", wire.UndoRequest{MaxPause: ceilSeconds(maxPause), Reason: reason})
 }

@@ -64,7 +64,8 @@ func (s *Service) Client(o client.Options) *client.Client {
 }
 
 // Assign configures the treatment that the given units get in an experiment. Without units, it sets the default for all
-// units that have no treatment of their own. Assign panics if a value is not a string, bool, int, int64 or float64.
+// units that have no treatment of their own. values holds the treatment's parameters. Assign panics if a parameter is not
+// a string, bool, int, int64 or float64.
 func (s *Service) Assign(experimentKey, treatment string, values map[string]any, units ...client.Unit) {
 	t := experiment.Decision{
 		Experiment: experimentKey, Treatment: treatment, Reason: experiment.ReasonAssigned, Run: 1, Version: 1,

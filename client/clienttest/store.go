@@ -19,6 +19,8 @@ func (s store) Treatments(ctx context.Context, u experiment.Unit, keys []string)
 	return a.Decisions, err
 }
 
+// Decide returns the configured treatments and records them as assigned, so that the unit can be exposed. An experiment that
+// has no unit type yet takes the type of the requesting unit.
 func (s store) Decide(_ context.Context, q experiment.Question) (experiment.Answer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,6 +69,8 @@ func (s store) Expose(_ context.Context, u experiment.Unit, reqs []experiment.Ex
 	return out, nil
 }
 
+// recordExposure stores the first exposure of an assigned unit. It returns the outcome and the time of the first exposure,
+// which is zero if the unit cannot be exposed.
 func (s store) recordExposure(x exposure, at time.Time) (experiment.ExposureOutcome, time.Time) {
 	reason, first := s.treatmentOf(x.unit, x.experiment).Reason, s.exposedAt(x)
 	switch {

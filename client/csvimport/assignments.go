@@ -62,7 +62,7 @@ type assignmentParser struct {
 
 	treatment   int
 	at          *timeColumn
-	defaultTime time.Time
+	defaultTime time.Time // the time of assignment if there is no time column
 }
 
 // bind finds the mapped columns in the header of t, and returns a parser for the lines of t.

@@ -23,7 +23,7 @@ const defaultPartRows = 25_000
 // maxHeldBytes bounds the memory for the lines of one batch, which are kept until the batch is stored.
 const maxHeldBytes = 16 << 20
 
-// isFull reports whether the given number of rows and bytes must wait for the next batch. In a bulk import,
+// isFull reports whether the current batch is too full to take the given number of rows and bytes. In a bulk import,
 // defaultPartRows replaces the default batch size.
 func (im *importer[R]) isFull(rows, size int) bool {
 	b, limit, maxRows, maxBytes := &im.batch, im.o.BatchRows, client.MaxImportRows, maxBatchBytes
@@ -36,6 +36,7 @@ func (im *importer[R]) isFull(rows, size int) bool {
 	return len(b.rows)+rows > maxRows || b.bytes+size > maxBytes || len(b.rows) >= limit || b.lines >= int64(limit) || b.heldBytes > maxHeldBytes
 }
 
+// jsonSize returns the length of row's JSON encoding, plus one byte for a separator.
 func jsonSize(row any) (int, error) {
 	text, err := json.Marshal(row)
 	return len(text) + 1, err
@@ -196,7 +197,8 @@ func (im *importer[R]) awaitAll() error {
 	return nil
 }
 
-// abortUploads cancels and discards the pending uploads. No batch may be checkpointed after a batch that failed.
+// abortUploads cancels and discards the pending uploads, because a checkpoint for a later batch would make a resumed import
+// skip the batch that failed.
 func (im *importer[R]) abortUploads() {
 	im.cancel()
 	for _, b := range im.uploads {

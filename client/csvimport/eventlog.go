@@ -20,6 +20,7 @@ type eventLog struct {
 	renamed  string       // the first type that had to be normalized
 }
 
+// newEventLog returns nil if e does not describe an event log. All methods except read accept a nil eventLog.
 func newEventLog(t *tabular.Table, e Events) (*eventLog, error) {
 	if e.Type == "" && e.TypeColumn == "" {
 		return nil, nil //nolint:nilnil // the file is not an event log
@@ -66,7 +67,8 @@ func (l *eventLog) remark() string {
 	return fmt.Sprintf("event types were converted to lower case without spaces: %q became %s", l.renamed, normalizeType(l.renamed))
 }
 
-// read returns the event of a line, and whether it is a purchase.
+// read returns e with the line's type and value filled in, and whether the line is a purchase. The caller must read the
+// amounts of a purchase.
 func (l *eventLog) read(fields []string, e client.ImportedEvent) (_ client.ImportedEvent, isPurchase bool, _ error) {
 	e.Type = l.fixed
 	if l.index >= 0 {

@@ -115,11 +115,11 @@ type eventParser struct {
 	e Events
 	*unitColumn
 
-	id         int
+	id         int // the index of the column with the line's ID in the source system
 	item       itemColumn
 	at         *timeColumn
-	values     []*valueColumn
-	log        *eventLog
+	values     []*valueColumn // one for each entry of Events.Columns
+	log        *eventLog      // nil unless the file is an event log, with one event per line
 	money      *moneyColumns
 	properties *propertyColumns
 	seen       map[uint64]struct{} // prefixes of content-derived IDs, to count duplicates
@@ -135,7 +135,7 @@ func pluralize(n int64, noun string) string {
 	return strconv.FormatInt(n, 10) + " " + noun + "s"
 }
 
-// maxSeen limits the memory that is used to detect duplicates.
+// maxSeen is the largest number of event IDs that an eventParser remembers to detect duplicates.
 const maxSeen = 1 << 20
 
 // bind finds the mapped columns in the header of t, and returns a parser for the lines of t.

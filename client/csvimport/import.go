@@ -18,7 +18,7 @@ import (
 // Suffixes of the files that are written next to the input.
 const (
 	RejectsSuffix = ".rejects.csv" // the conventional suffix for Options.Rejects
-	stateSuffix   = ".xpd-import"
+	stateSuffix   = ".xpd-import"  // the suffix of the checkpoint file
 )
 
 // DefaultBatchRows is a batch size that the service stores in about 100 ms.
@@ -49,6 +49,7 @@ type Line struct {
 	Reason string   // why the line is rejected, or empty
 }
 
+// validate checks the options and fills in their defaults.
 func (o *Options) validate() error {
 	if o.File == "" || o.Rejects == "" {
 		return errors.New("invalid options: File and Rejects are required")
@@ -133,8 +134,8 @@ type importer[R any] struct {
 	src     *source
 	parser  parser[R]
 	rejects *rejectsFile
-	remarks []string
-	state   checkpoint
+	remarks []string   // the importer's own notes for Options.Remark
+	state   checkpoint // the progress up to the last stored batch
 
 	numericColumns []int // the indexes of the columns that are parsed as numbers
 
@@ -155,7 +156,7 @@ type batch[R any] struct {
 	bytes     int           // the encoded size of the rows
 	heldBytes int           // bytes of the lines that the batch keeps in memory
 	rejects   []reject
-	lines     int64
+	lines     int64 // the number of input lines, including rejected lines
 	last      int64 // the number of the batch's last line
 	bytesRead int64 // input bytes consumed, including some read-ahead
 }
@@ -242,7 +243,7 @@ func (im *importer[R]) reportRemarks() {
 	}
 }
 
-// dryRun does a dry run: it parses the file and passes each line to Options.Preview.
+// dryRun parses the file and passes each line to Options.Preview, without sending anything.
 func (im *importer[R]) dryRun(ctx context.Context) (Result, error) {
 	r := &im.state.Result
 	for ctx.Err() == nil {
@@ -273,16 +274,16 @@ func (im *importer[R]) dryRun(ctx context.Context) (Result, error) {
 
 // resume loads the checkpoint of an earlier attempt, if any, and opens the rejects file.
 func (im *importer[R]) resume() error {
-	name, errName := json.Marshal(im.plan.mapping)
+	mapping, errMapping := json.Marshal(im.plan.mapping)
 	format, errFormat := json.Marshal(im.o.Format)
-	err := errors.Join(errName, errFormat)
+	err := errors.Join(errMapping, errFormat)
 	if err != nil {
 		return fmt.Errorf("encode the column mapping for the checkpoint: %w", err)
 	}
 	if im.o.Format != (Format{}) {
-		name = append(name, format...)
+		mapping = append(mapping, format...)
 	}
-	im.state = checkpoint{Input: im.src.id, Import: string(name)}
+	im.state = checkpoint{Input: im.src.id, Import: string(mapping)}
 	if im.o.Restart {
 		if err := im.removeCheckpoint(); err != nil {
 			return err
@@ -320,6 +321,7 @@ func (im *importer[R]) sendAll(ctx context.Context) error {
 	return errors.Join(im.readAll(ctx), im.awaitAll())
 }
 
+// readAll reads the lines after the checkpoint and starts an upload for each batch. It does not wait for the last uploads.
 func (im *importer[R]) readAll(ctx context.Context) error {
 	for {
 		rec, err := im.src.Next()

@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
-// itemColumn reads a line's item. The cell is normalized like an ID, because 4711.0 would otherwise not match the
-// application's item 4711.
+// itemColumn reads the ID of the item, such as a product, that a line's events are about. The cell is normalized like an ID,
+// because 4711.0 would otherwise not match the application's item 4711.
 type itemColumn struct {
 	name    string
 	index   int   // -1 if there is no item column
@@ -36,6 +36,7 @@ func (c *itemColumn) read(fields []string) (string, error) {
 	return item, nil
 }
 
+// countMissing counts e if recommendation models use its type but e has no item.
 func (c *itemColumn) countMissing(e client.ImportedEvent) {
 	if _, has := e.Properties[client.ItemProperty]; !has && slices.Contains([]string{client.EventViewed, client.EventBasket, client.EventBought, client.EventReturned}, e.Type) {
 		c.missing++

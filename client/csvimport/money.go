@@ -14,8 +14,9 @@ import (
 
 // moneyColumns reads the purchase of a line. Decimals are in major units, such as euros. Integers are in minor units,
 // such as cents, unless the file shows that integers are major units whose zero fraction was omitted.
+// A cells.Amount is Whole if it is an integer, and a cells.DoubtError reports an ambiguous cell.
 type moneyColumns struct {
-	items, discounts, currency, order int        // column indexes, or -1
+	items, discounts, currency, order int        // column indexes, or -1; items is the column with the total
 	names                             [2]string  // the names of the total and discounts columns
 	defaultCurrency                   string     // the currency of all lines, if there is no currency column
 	mark                              cells.Mark // the decimal mark
@@ -77,8 +78,8 @@ func (m *moneyColumns) parseAmount(fields []string, index int, currency string) 
 	return a, err == nil, err
 }
 
-// inspect collects evidence about the amounts' format. It returns false whenever there is a money column, because any
-// later line can change the result.
+// inspect collects evidence about the amounts' format. It reports whether further lines can be skipped, which is never the case
+// if there is a money column, because any later line can change the result.
 func (m *moneyColumns) inspect(fields []string) bool {
 	if m.items < 0 {
 		return true
@@ -121,7 +122,7 @@ func firstNonEmpty(known, cell string) string {
 }
 
 // discountExceedsTotal reports whether the discount would exceed the total if integers were in major units (or minor
-// units, if major is false). That rules the unit out.
+// units, if major is false). A true result rules that unit out. amounts holds the total and the discount.
 func discountExceedsTotal(amounts [2]cells.Amount, major bool) bool {
 	items, err := amounts[0].Minor(amounts[0].Currency, major)
 	if err != nil || items < 0 {
@@ -132,8 +133,7 @@ func discountExceedsTotal(amounts [2]cells.Amount, major bool) bool {
 }
 
 // resolveFormat chooses the decimal mark and, if integers and decimals are mixed, the unit of integers.
-// scannedAll is true if every line was inspected. In this file, an amount is Whole if it is an integer, and a
-// cells.DoubtError reports an ambiguous cell.
+// scannedAll is true if every line was inspected. It returns an error if the unit of integers remains ambiguous.
 func (m *moneyColumns) resolveFormat(scannedAll bool) error {
 	m.scannedAll = scannedAll
 	if m.mark == cells.MarkUnknown && m.points != m.commas {
@@ -152,6 +152,7 @@ func (m *moneyColumns) resolveFormat(scannedAll bool) error {
 	return nil
 }
 
+// ambiguityError returns the error for an integer amount that could be in minor or in major units.
 func (m *moneyColumns) ambiguityError(integer string) error {
 	return fmt.Errorf("%s: %w", m.names[0], &cells.DoubtError{
 		Text: integer, Readings: fmt.Sprintf("in minor units, such as cents, or in major units like %s in the same file", m.firstDecimal),

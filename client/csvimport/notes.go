@@ -29,6 +29,7 @@ func (n *serviceNotes) addResult(r client.ImportResult) {
 	}
 }
 
+// listRemarks returns the notes for the user: the numbers of corrected orders, and then the service's own warnings.
 func (n *serviceNotes) listRemarks() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()

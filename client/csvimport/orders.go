@@ -20,6 +20,8 @@ type repeatedOrders struct {
 	first  string            // the order ID of the first such purchase
 }
 
+// addEvent counts e if it repeats an earlier order under another event ID. It ignores events that lack an order ID or a total,
+// and negative totals.
 func (r *repeatedOrders) addEvent(e client.ImportedEvent) {
 	if e.OrderID == "" || e.ItemsTotal == nil || *e.ItemsTotal < 0 {
 		return

@@ -26,7 +26,7 @@ type propertyColumns struct {
 
 	// found holds the names of the properties that were read.
 	found    map[string]bool
-	dropped  int64
+	dropped  int64 // the number of invalid properties that were dropped
 	firstErr error // the reason for the first dropped property
 }
 
@@ -103,6 +103,7 @@ func (p *propertyColumns) read(fields []string, item string) map[string]experime
 	return properties
 }
 
+// readObject adds the members of the JSON object in cell to properties, and returns the map.
 func (p *propertyColumns) readObject(properties map[string]experiment.Value, cell string) map[string]experiment.Value {
 	var members map[string]json.RawMessage
 	if json.Unmarshal([]byte(cell), &members) != nil {

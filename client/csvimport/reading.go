@@ -71,6 +71,7 @@ func newUnitColumn(t *tabular.Table, unitType, name string, r Reading) (*unitCol
 	return &unitColumn{Reading: r, unitType: unitType, name: name, index: index}, err
 }
 
+// unitID returns the line's validated unit ID. Unless ExactIDs is set, it normalizes the ID and counts the IDs that changed.
 func (c *unitColumn) unitID(fields []string) (string, error) {
 	cell := fields[c.index]
 	if c.ExactIDs {
@@ -107,7 +108,7 @@ func (c *unitColumn) isTotal(fields []string) bool {
 }
 
 // validateID applies the service's validation to an ID. The service cannot do this reliably, because JSON encoding
-// replaces invalid UTF-8.
+// replaces invalid UTF-8. validateID also sets c.warning for the first ID that looks like a placeholder.
 func (c *unitColumn) validateID(id string) error {
 	u, err := experiment.AdmitUnit(c.unitType, id)
 	if c.warning == "" {

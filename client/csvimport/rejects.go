@@ -28,7 +28,7 @@ type reject struct {
 type rejectsFile struct {
 	path      string
 	header    []string // the input's header
-	size      int64
+	size      int64    // the bytes written so far, which is the offset of the next record
 	file      *os.File // nil until the first reject
 	renamedTo string   // the new name of an earlier import's rejects file
 }
@@ -68,6 +68,7 @@ func rotateFile(path string) (string, error) {
 	}
 }
 
+// open opens or creates the file, and truncates it to r.size.
 func (r *rejectsFile) open() error {
 	f, err := os.OpenFile(r.path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -98,7 +99,8 @@ func metadataColumns(header []string) (metadata []string, inputIsRejects bool) {
 	return metadata, false
 }
 
-// add appends rejects.
+// add appends a record for each rejected line. The first call creates the file with its header, unless the import was resumed
+// with an existing rejects file.
 func (r *rejectsFile) add(rejects []reject) error {
 	if len(rejects) == 0 {
 		return nil

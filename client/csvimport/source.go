@@ -38,7 +38,8 @@ type Format struct {
 	Sheet     string `json:",omitempty"` // the sheet to read from a workbook
 }
 
-// openSource opens the input with the columns that p needs. Reading stops when ctx ends.
+// openSource opens the input with the columns that p needs. If the header of a file lacks some of them, openSource searches
+// the rest of the file for those columns and opens the file again. Reading stops when ctx ends.
 func openSource[R any](ctx context.Context, o Options, p plan[R]) (*source, error) {
 	s, err := openWithLateColumns(ctx, o, p, nil)
 	if err != nil || s.id == (inputID{}) { // a stream can be read only once
@@ -95,7 +96,7 @@ func sameFile(a, b string) bool {
 	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }
 
-// fingerprint returns the inputID of f, and rewinds f.
+// fingerprint returns the inputID of f, and rewinds f. The inputID is zero if f is not a regular file.
 func fingerprint(f *os.File) (inputID, error) {
 	info, err := f.Stat()
 	if err != nil || !info.Mode().IsRegular() {

@@ -70,6 +70,7 @@ func (c *valueColumn) inspect(fields []string) bool {
 	return c.sawOther && !strings.Contains(cell, ",")
 }
 
+// resolveFormat ends the scan. It chooses the decimal mark, and decides whether 0 yields an event.
 func (c *valueColumn) resolveFormat() {
 	if c.mark == cells.MarkUnknown && c.commas && !c.points {
 		c.mark = cells.Comma
@@ -85,7 +86,7 @@ func (c *valueColumn) remark() string {
 	return fmt.Sprintf("column %s has only 1 and 0, so 0 yields no event (use %s=%s:number to import 0 as an event)", c.Column, c.Type, c.Column)
 }
 
-// read returns whether a row has the event, and its value.
+// read returns the event's value, and whether the line has the event. The value is nil for a boolean cell.
 func (c *valueColumn) read(fields []string) (value *float64, happened bool, err error) {
 	cell := tabular.Trim(fields[c.index])
 	if cells.IsAbsent(cell) {

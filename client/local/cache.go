@@ -33,6 +33,8 @@ func newUnitCache(size int) unitCache {
 	return unitCache{size: size, young: map[experiment.Print]cachedUnit{}, merged: map[experiment.Print]time.Time{}}
 }
 
+// get returns the entry of u, whose fingerprint is p, or an empty entry for u if none is cached. It copies an entry of the
+// old generation to the young generation.
 func (m *unitCache) get(p experiment.Print, u client.Unit) cachedUnit {
 	r, ok := m.young[p]
 	if !ok {

@@ -19,7 +19,7 @@ const (
 	renewTimeout         = 30 * time.Second // how long a renewal is retried before a failure is logged
 	probeTimeout         = time.Second      // how long a process without a lease tries to reach a node before it goes offline
 
-	// A process checks its token when no node has accepted a renewal for this long.
+	// A process checks its API token when no node has accepted a renewal for this long.
 	renewalOverdue = time.Second
 )
 
@@ -31,12 +31,13 @@ const (
 type lease struct {
 	l      *Client
 	o      Options
-	id     string
+	id     string // a random UUID that identifies the lease to the service
 	leases client.Leases
-	seq    int64
+	seq    int64 // the sequence number of the latest renewal
 	rules  ruleCache
 }
 
+// acquire makes the first renewal, which loads the definitions. It retries while no node is available, until ctx ends.
 func (k *lease) acquire(ctx context.Context) error {
 	for {
 		_, err := k.renew(ctx)
@@ -177,7 +178,7 @@ func (k *lease) watchConnectivity(ctx context.Context) {
 	}
 }
 
-// watchToken ends the lease when the token is refused, until ctx ends. Renewals cannot report that: they
+// watchToken runs until ctx ends, and ends the lease if a node refuses the API token. Renewals cannot report that: they
 // retry a refusal for a long time, because another node may know the token. Without this check a
 // process with a revoked token would enroll units, and miss the kill switch, for the rest of its lease.
 func (k *lease) watchToken(ctx context.Context) {

@@ -73,7 +73,7 @@ type Client struct {
 	stop     context.CancelFunc // stops the lease's goroutines
 	renewing sync.WaitGroup
 
-	evaluated, forwarded atomic.Uint64
+	evaluated, forwarded atomic.Uint64 // the numbers of requests that were evaluated locally and forwarded to a node
 
 	// A decision is queued under mu, and only while its view (the definitions and filters of one lease grant) is current.
 	// No decision of an old view can therefore miss the flush that follows a new view.

@@ -17,7 +17,7 @@ const (
 	maxExperiments = 1000
 )
 
-// Treatments is like client.Client.Treatments, except that the treatments' Values are shared and must not be modified.
+// Treatments is like client.Client.Treatments, except that the treatments' parameters (Values) are shared and must not be modified.
 // If a request to a node fails, Treatments returns the locally known treatments together with the error.
 func (l *Client) Treatments(ctx context.Context, u client.Unit, experiments ...string) ([]client.Treatment, error) {
 	a, err := l.evaluate(ctx, client.Question{Unit: u, Experiments: experiments}, false)
@@ -39,8 +39,8 @@ func (l *Client) Ask(ctx context.Context, q client.Question) (client.Answer, err
 type request struct {
 	experiment.Question
 
-	units       []client.Unit
-	needsValues bool // the caller needs the combined Answer.Values
+	units       []client.Unit // the request's main unit, followed by the same user's other IDs
+	needsValues bool          // the caller needs Answer.Values, the merged parameters of all treatments and domains
 }
 
 // evaluate serves a request locally if possible, and otherwise forwards it to a node. If no node responds, it falls
@@ -72,6 +72,7 @@ func (l *Client) evaluate(ctx context.Context, in client.Question, needsValues b
 	return a, err
 }
 
+// isValid reports whether the request is within the limits, and its units are valid and all have different types.
 func (q request) isValid() bool {
 	if len(q.units) > maxUnits || len(q.Experiments) > maxExperiments {
 		return false
@@ -85,8 +86,8 @@ func (q request) isValid() bool {
 	return true
 }
 
-// evaluateLocally returns false if the request cannot be served without a node. With cachedOnly, it enrolls no new
-// units and always returns true.
+// evaluateLocally returns the treatments of all units of q, and queues any new assignments. It returns false if the request
+// cannot be served without a node. With cachedOnly, it enrolls no new units and always returns true.
 func (l *Client) evaluateLocally(q request, cachedOnly bool) (_ client.Answer, decided bool) {
 	var combined experiment.Answer
 	for i, u := range q.units {
@@ -121,7 +122,7 @@ func (l *Client) evaluateUnit(q request, cachedOnly bool) (_ *experiment.Snapsho
 	u, p := client.Unit(q.Unit), q.Unit.Key().Print()
 	for {
 		l.mu.Lock()
-		v, ended, cached := l.view, cachedOnly || l.offline, l.cache.get(p, u)
+		v, enrollmentEnded, cached := l.view, cachedOnly || l.offline, l.cache.get(p, u)
 		_, merged := l.cache.merged[p]
 		l.mu.Unlock()
 		now := time.Now()
@@ -130,13 +131,13 @@ func (l *Client) evaluateUnit(q request, cachedOnly bool) (_ *experiment.Snapsho
 		// last known to be complete at Heard. Catalogue means that the list of experiments is complete, and Ended that no new unit may
 		// be enrolled. Print is the unit's hash, Person marks a possible tester or merged identity, and Memos are cached decisions.
 		state := experiment.Alone{
-			Layers: v.layers, Catalogue: v.layers[experiment.Catalogue] != nil, Heard: v.renewedAt.Add(v.clockOffset), Ended: ended,
+			Layers: v.layers, Catalogue: v.layers[experiment.Catalogue] != nil, Heard: v.renewedAt.Add(v.clockOffset), Ended: enrollmentEnded,
 			Print: p, Person: merged || v.identities.Has(p), Memos: cached.forPeriod(current).decisions,
 		}
 		notInFilter := cached.period != current && cached.lastDecision > v.written // the unit has a local decision that no filter includes yet
-		// If default values differ between units, only a node can compute the values of a tester or a merged identity.
+		// If default parameters differ between units, only a node can compute the parameters of a tester or a merged identity.
 		valuesMayNeedNode := q.needsValues && state.Person
-		if !ended && (!v.hasLease(now) || notInFilter || valuesMayNeedNode && v.snap.ValuesByUnit()) {
+		if !enrollmentEnded && (!v.hasLease(now) || notInFilter || valuesMayNeedNode && v.snap.ValuesByUnit()) {
 			return nil, nil, false
 		}
 		at := now.Add(v.clockOffset)

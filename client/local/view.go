@@ -68,6 +68,7 @@ func (v *view) hasLease(now time.Time) bool {
 	return now.Before(v.expiresAt) && now.UnixNano() < v.expiresAt.UnixNano()
 }
 
+// withoutHolds returns a copy of v that holds no layers and whose lease has expired. The copy keeps the definitions.
 func (v *view) withoutHolds() *view {
 	next := *v
 	next.holds, next.layers, next.expiresAt = nil, nil, time.Time{}

@@ -13,7 +13,7 @@ import (
 )
 
 // dryRun validates each step with a dry run on the cluster. A dry run does not see the effects of earlier steps, so a
-// refusal is ignored if an earlier step may resolve it.
+// refusal is ignored if an earlier step may resolve it. dryRun also sets the Warnings of each step.
 func (p *planner) dryRun(ctx context.Context) error {
 	note := experiment.NoteOf(ctx)
 	note.DryRun = true

@@ -75,6 +75,7 @@ func lineOf(node *yaml.Node, path, reason string) int {
 	return node.Line
 }
 
+// mentionsTypeOf reports whether reason, the text of a decoding error, contains the name of the JSON type of node.
 func mentionsTypeOf(reason string, node *yaml.Node) bool {
 	typeNames := map[string]string{"!!str": "string", "!!int": "number", "!!float": "number", "!!bool": "bool", "!!seq": "array", "!!map": "object"}
 	return strings.Contains(reason, typeNames[node.ShortTag()])

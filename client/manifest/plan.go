@@ -38,6 +38,7 @@ func Plan(ctx context.Context, c *client.Client, want Set) ([]Step, error) {
 // Take applies the step and returns the cluster's warnings.
 func (s Step) Take(ctx context.Context) (warnings []string, err error) { return s.apply(ctx) }
 
+// planner collects the steps of a Plan. In its methods, want is the declared state and have is the cluster's current state.
 type planner struct {
 	c         *client.Client
 	targets   client.Targets
@@ -210,7 +211,8 @@ func transitionsBetween(from, to experiment.State) ([]client.Step, error) {
 	return found, nil
 }
 
-// addPutStep adds a step that creates or updates an object, unless the object already matches want.
+// addPutStep adds a step that creates or updates an object, unless the object already matches want. name has the form
+// "KIND KEY". old is the object in the cluster, if exists is true. needs and apply become the fields of the Step.
 func (p *planner) addPutStep(name string, exists bool, old, want any, needs []string, apply func(context.Context) ([]string, error)) {
 	step := Step{What: "create " + name, needs: needs, apply: apply}
 	if exists {

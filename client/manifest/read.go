@@ -89,11 +89,12 @@ func Parse(name string, text []byte, rules Rules) (Set, []Problem) {
 	return r.set, r.problems
 }
 
+// reader collects the objects and the problems of all files that it reads.
 type reader struct {
 	rules      Rules
-	path       string
+	path       string // the file that is being read
 	set        Set
-	declaredAt map[string]string // where each key was declared
+	declaredAt map[string]string // the FILE:LINE of each object, by "KIND KEY"
 	problems   []Problem
 }
 
@@ -274,6 +275,7 @@ func (r *reader) readSegment(node *yaml.Node) {
 	}
 }
 
+// decode unmarshals node into the pointer into, and then calls validate. An error about an unknown field gets its line number.
 func decode(node *yaml.Node, into any, validate func() error) error {
 	unmarshal := func() error {
 		text, err := yamlfile.ToJSON(node)

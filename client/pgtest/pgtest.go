@@ -102,12 +102,13 @@ func (db *Database) Close() error {
 	}
 }
 
+// server is the temporary PostgreSQL server that all databases of a process share.
 type server struct {
 	*pgtemp.Server
 
-	dir       *pgtemp.Dir // removed when the process exits
-	databases atomic.Uint32
-	templates sync.Map // a func() (string, error) for each Schema, which returns the template's name
+	dir       *pgtemp.Dir   // removed when the process exits
+	databases atomic.Uint32 // counts the created databases, to give each a unique name
+	templates sync.Map      // a func() (string, error) for each Schema, which returns the template's name
 }
 
 //nolint:gochecknoglobals // one for each process

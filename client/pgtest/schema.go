@@ -73,7 +73,7 @@ func (s *server) templateOf(ctx context.Context, schema Schema) (string, error) 
 }
 
 // dropOthersSQL generates the statements that drop all tables except $1 and their partitions, and the triggers that
-// refer to the dropped tables.
+// refer to the dropped tables. In the query, "other" lists the tables to drop, and "whole" is a table's name as SQL needs it.
 const dropOthersSQL = `
 WITH other AS (
 	SELECT c.oid::regclass AS whole, relname
@@ -88,6 +88,7 @@ WHERE NOT tgisinternal AND tgparentid = 0 AND EXISTS (SELECT FROM other WHERE lo
 UNION ALL
 SELECT format('DROP TABLE IF EXISTS %s CASCADE', whole) FROM other`
 
+// build runs s.SQL on conn and then, if s.Tables is not empty, drops all other tables.
 func (s Schema) build(ctx context.Context, conn *pgx.Conn) error {
 	sql := stripServerSpecifics(strings.TrimPrefix(s.SQL, "\ufeff"))
 	_, err := conn.Exec(ctx, sql+"\n;RESET ALL")

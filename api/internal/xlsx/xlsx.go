@@ -16,7 +16,7 @@ import (
 // Workbook collects the rows of one sheet, and spills them to a temporary file if there are many. Its cells are typed,
 // so a spreadsheet never interprets text as a formula or a number.
 type Workbook struct {
-	rows int
+	rows int // the number of rows added so far
 
 	// The excelize.File is captured by these closures instead of being stored in a field. A field of that type would
 	// make the linker keep all methods of the type for reflection, which adds 4 MB to xpd.

@@ -41,6 +41,7 @@ func (p *Provider) ObjectEvaluation(ctx context.Context, flag string, defaultVal
 	return resolve(ctx, p, flag, defaultValue, evalCtx)
 }
 
+// resolve evaluates a flag and converts its value to T. It returns defaultValue after an error, or if the flag has no value.
 func resolve[T any](ctx context.Context, p *Provider, flag string, defaultValue T, evalCtx openfeature.FlattenedContext) openfeature.GenericResolutionDetail[T] {
 	out := openfeature.GenericResolutionDetail[T]{Value: defaultValue}
 	e, err := p.evaluate(ctx, flag, evalCtx)
@@ -78,6 +79,7 @@ func convertTo[T any](v any) (T, bool) {
 	return other, ok
 }
 
+// evaluate evaluates the flag with the given key. It also queues the exposures, unless evalCtx disables them.
 func (p *Provider) evaluate(ctx context.Context, key string, evalCtx openfeature.FlattenedContext) (flags.Evaluation, error) {
 	l := p.Client()
 	if l == nil {

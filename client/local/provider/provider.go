@@ -54,7 +54,7 @@ type lifecycle struct {
 	stop      context.CancelFunc
 	attempted chan struct{} // closed once the first attempt to start has ended
 	firstErr  error         // the error of that attempt
-	done      chan struct{}
+	done      chan struct{} // closed when the goroutine has exited
 }
 
 // New returns a Provider that loads its definitions through c when the SDK initializes it.
@@ -129,6 +129,7 @@ func (p *Provider) runLifecycle(ctx, start context.Context, r *lifecycle) {
 	p.watchStatus(ctx, l, previous)
 }
 
+// openClient creates the local.Client. On success, it makes the Provider ready and records the buffered events.
 func (p *Provider) openClient(ctx context.Context) (*local.Client, error) {
 	l, err := local.NewWith(ctx, p.c, p.o)
 	if err == nil {

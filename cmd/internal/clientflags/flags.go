@@ -40,12 +40,12 @@ func Vars(tokenEnv string) map[string]string {
 type Connection struct {
 	Servers []string // base URLs from --server
 
-	https       bool // default to HTTPS for addresses without a scheme
-	ca          string
+	https       bool   // default to HTTPS for addresses without a scheme
+	ca          string // path of the CA certificate from --ca, or ""
 	tlsConfig   *tls.Config
 	token       string
 	tokenSource string // file or environment variable that supplied the token
-	tokenEnv    string
+	tokenEnv    string // name of the environment variable that can hold the token
 }
 
 // Open reads the CA and token files that f names. It writes warnings, such as for loose file permissions, to w.
