@@ -215,7 +215,7 @@ func awaitJob(ctx context.Context, env *env, job pgcluster.BackupJob) (failover.
 	return run, err
 }
 
-// runJobs runs one job per repository. If another job is in progress, runJobs waits for that job first.
+// runJobs runs one job per repository, and prints the results. If another job is in progress, runJobs waits for that job first.
 func runJobs(ctx context.Context, env *env, kind pgcluster.JobKind, reason string) error {
 	s, err := env.fetchBackupStatus(ctx)
 	if err != nil {
@@ -228,7 +228,7 @@ func runJobs(ctx context.Context, env *env, kind pgcluster.JobKind, reason strin
 	var failures []error
 	for i, repository := range s.Plan.Repositories {
 		job, err := beginJob(ctx, env, kind, i+1, reason)
-		if err != nil { // The other repository may still work.
+		if err != nil { // Continue, because the next repository may still work.
 			failures = append(failures, fmt.Errorf("%s: %w", repository, err))
 			continue
 		}
@@ -325,7 +325,7 @@ func (c *backupCancelCmd) Run(ctx context.Context, env *env) error {
 // archiveCurrentWAL tries to archive all current WAL to every repository, as a side effect of a restore preview. It ignores
 // failures.
 func archiveCurrentWAL(ctx context.Context, env *env) {
-	const timeout = 10 * time.Second // A repository that is down or hangs may be the reason to stop using it.
+	const timeout = 10 * time.Second // The timeout is short, because the user may be dropping a repository that is down or hangs.
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var wg sync.WaitGroup

@@ -178,7 +178,8 @@ func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
 	return env.print(s, b.String())
 }
 
-// retireRepositories asks for confirmation if next drops a repository, and then archives the latest WAL.
+// retireRepositories asks for confirmation and then archives the latest WAL, if the plan next drops a repository of the plan
+// old. Otherwise it does nothing.
 func (c *backupSetCmd) retireRepositories(ctx context.Context, env *env, old *pgcluster.BackupPlan, next pgcluster.BackupPlan) error {
 	if old == nil {
 		return nil
@@ -251,8 +252,8 @@ func proposePlan(ctx context.Context, env *env, plan pgcluster.BackupPlan, reaso
 	return s, nil
 }
 
-// restartForArchiving restarts the cluster if a change of archive_mode is pending. PostgreSQL reads that setting only
-// at startup.
+// restartForArchiving restarts the cluster if a change of archive_mode is pending, because PostgreSQL reads that setting
+// only at startup. It asks for confirmation unless --yes is set.
 func (c *backupSetCmd) restartForArchiving(ctx context.Context, env *env) error {
 	waitCtx, cancel := env.withTimeout(ctx, switchoverTimeout)
 	defer cancel()

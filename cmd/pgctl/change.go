@@ -27,6 +27,7 @@ type noConfirmFlag struct {
 }
 
 // currentOperator returns the name of the OS user, for the cluster history. Under sudo, that is the user who ran sudo.
+// It drops all characters except ASCII letters and digits.
 func currentOperator() string {
 	name := os.Getenv("SUDO_USER")
 	if name == "" {

@@ -32,7 +32,8 @@ func (c *completeCmd) Run(ctx context.Context, parsed *kong.Context, env *env) e
 	})
 }
 
-// fetchMembers lists the members with a short timeout, using global, the global flags of the command that is being typed.
+// fetchMembers lists the members with a short timeout, or returns nil if no node responds. global holds the global flags,
+// such as --server, of the command that is being typed.
 func fetchMembers(ctx context.Context, global []string) []client.ClusterMember {
 	var out stdbytes.Buffer
 	args := append(slices.Clone(global), "status", "--json", "--timeout", fallbackTimeout.String())

@@ -170,6 +170,7 @@ func formatSeverityCounts(fs []failover.Finding) string {
 // printConnectivity writes the matrix of which node reaches which, split into several tables if it is too wide.
 func printConnectivity(b *strings.Builder, d diagnosis) {
 	var ids []pgcluster.NodeID
+	// from is the width of the first column, and column is the width of each other column.
 	from := len("FROM \\ TO")
 	for _, s := range d.Views {
 		ids = append(ids, s.Node)

@@ -55,6 +55,7 @@ func requireMember(id pgcluster.NodeID) precondition {
 	}
 }
 
+// requireNewName requires that no member has the name id.
 func requireNewName(id pgcluster.NodeID) precondition {
 	return func(now client.Cluster) string {
 		_, known := findMember(now, id)
@@ -85,6 +86,7 @@ func requireAbsence(id pgcluster.NodeID, kind failover.AbsenceKind, state string
 	}
 }
 
+// requirePause requires that automatic failover is paused.
 func requirePause(now client.Cluster) string {
 	return refusalIf(now.Paused == nil, "the cluster is not paused")
 }

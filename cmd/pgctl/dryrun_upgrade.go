@@ -69,7 +69,8 @@ func planUpgrade(ctx context.Context, env *env, to int) (explain.UpgradePlan, er
 	return plan, ctx.Err()
 }
 
-// pickDryRunNode returns a streaming standby or, if there is none, the primary.
+// pickDryRunNode returns the node that tests pg_upgrade on a copy of the schema: a streaming standby or, if there is none,
+// the primary.
 func pickDryRunNode(s failover.Status) pgcluster.NodeID {
 	for _, n := range s.Nodes {
 		if n.State == explain.StateStreaming {

@@ -50,6 +50,7 @@ func (c *failoverCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
+// confirm shows the data that may be lost, and returns errAborted unless the user types the primary's name or --yes is set.
 func (c *failoverCmd) confirm(ctx context.Context, env *env) error {
 	if c.Yes {
 		return nil

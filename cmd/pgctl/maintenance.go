@@ -58,6 +58,7 @@ func (c *maintenanceCmd) Run(ctx context.Context, env *env) error {
 		"To end maintenance earlier, run pgctl maintenance %s --end\n", id, until, id))
 }
 
+// end ends the node's maintenance and, unless --no-wait is set, waits until the node is back in service.
 func (c *maintenanceCmd) end(ctx context.Context, env *env, id pgcluster.NodeID) error {
 	if c.DryRun {
 		return env.dryRun(ctx, "end the maintenance of "+c.Node, requireAbsence(id, failover.AbsenceMaintenance, "in maintenance"))

@@ -104,6 +104,8 @@ func (c *nodeRemoveCmd) Run(ctx context.Context, env *env) error {
 	return removeNode(ctx, env, pgcluster.NodeID(c.Node), c.Reason, c.NoWait)
 }
 
+// removeNode requests the removal of a node and prints the result. Unless noWait is set, it waits until the node is neither a
+// member nor the Raft leader.
 func removeNode(ctx context.Context, env *env, id pgcluster.NodeID, reason string, noWait bool) error {
 	m, err := env.writer.RemoveMember(ctx, id, reason)
 	if err != nil {

@@ -87,6 +87,8 @@ func (o noRetryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
+// planText formats a failover or switchover plan. Supposed holds the assumptions that are false or unverified, Held is the
+// reason why the operation would not start automatically, and After is the reason why writes would stay blocked afterwards.
 func planText(p client.ClusterPlan) string {
 	var b strings.Builder
 	writePlanVerdict(&b, p.Plan)
@@ -117,6 +119,7 @@ func planText(p client.ClusterPlan) string {
 	return b.String()
 }
 
+// writePlanVerdict writes which node would become primary and why, or why the operation is refused.
 func writePlanVerdict(b *strings.Builder, p failover.Plan) {
 	switch {
 	case p.Refused != "":

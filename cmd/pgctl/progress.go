@@ -96,7 +96,7 @@ func (p *progress) finish(took time.Duration) {
 	p.text = ""
 }
 
-// end terminates the current line without redrawing it.
+// end terminates the line of an unfinished step without redrawing it. Unlike finish, end adds no duration.
 func (p *progress) end() {
 	if p.size != nil && p.text != "" {
 		fmt.Fprintln(p.w)
@@ -104,7 +104,7 @@ func (p *progress) end() {
 	}
 }
 
-// drawLine overwrites the current line with the step, truncated to the width of the terminal.
+// drawLine overwrites the current line with the step, truncated to the width of the terminal, followed by the text took.
 func (p *progress) drawLine(took string) {
 	columns, _ := p.size()
 	head := padElapsed(p.at) + "  "

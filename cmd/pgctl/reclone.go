@@ -72,7 +72,8 @@ func (c *recloneCmd) Run(ctx context.Context, env *env) error {
 	return awaitReturn(ctx, env, id, false)
 }
 
-// hasEnded reports whether the history records the end of a, the period in which the node is out of service.
+// hasEnded reports whether the history records the end of the period a, in which the node is out of service. It returns
+// false if the history cannot be read.
 func hasEnded(ctx context.Context, env *env, id pgcluster.NodeID, a failover.Absence) bool {
 	events, err := env.reader.ClusterHistory(ctx, recentEvents)
 	return err == nil && slices.ContainsFunc(events, func(e failover.Event) bool {
@@ -80,6 +81,7 @@ func hasEnded(ctx context.Context, env *env, id pgcluster.NodeID, a failover.Abs
 	})
 }
 
+// cancel cancels the node's reclone and, unless --no-wait is set, waits until the node is back in service.
 func (c *recloneCmd) cancel(ctx context.Context, env *env, id pgcluster.NodeID) error {
 	if c.DryRun {
 		return env.dryRun(ctx, "cancel the reclone of "+c.Node, requireAbsence(id, failover.AbsenceReclone, "being recloned"))

@@ -47,12 +47,12 @@ func newHighlighter(w io.Writer) func(text string, code int) string {
 
 // colorize colors the text before the first colon according to an exit code.
 func colorize(text string, code int) string {
-	paint, known := map[int]string{exitOK: "32", exitDegraded: "33", exitNoWrites: "31", exitUnknown: "35"}[code]
+	colorCode, known := map[int]string{exitOK: "32", exitDegraded: "33", exitNoWrites: "31", exitUnknown: "35"}[code]
 	head, rest, ok := strings.Cut(text, ":")
 	if !ok || !known {
 		return text
 	}
-	return "\x1b[1;" + paint + "m" + head + escReset + ":" + rest
+	return "\x1b[1;" + colorCode + "m" + head + escReset + ":" + rest
 }
 
 // screen is a terminal that is redrawn repeatedly.
@@ -61,8 +61,8 @@ type screen struct {
 	size func() (columns, lines int)
 }
 
-// draw shows as many lines as fit. It overwrites the previous content in a single write to avoid flicker. paint is
-// applied to each line after truncation.
+// draw shows as many lines as fit. It overwrites the previous content in a single write to avoid flicker. paint adds
+// color to line i after the line has been truncated.
 func (s screen) draw(lines []string, paint func(i int, line string) string) error {
 	columns, height := s.size()
 	if more := len(lines) - height; more > 0 && height > 1 {

@@ -124,7 +124,8 @@ func (c *settingsSetCmd) fetchPrevious(ctx context.Context, env *env) (client.Cl
 	return s, nil
 }
 
-// confirm asks for confirmation if the change reduces the durability of acknowledged writes.
+// confirm asks for confirmation if the change reduces the durability of acknowledged writes. before holds the current
+// settings, as fetchPrevious returns them.
 func (c *settingsSetCmd) confirm(ctx context.Context, env *env, before client.ClusterSettings) error {
 	if c.Yes {
 		return nil
@@ -143,14 +144,14 @@ func (c *settingsSetCmd) confirm(ctx context.Context, env *env, before client.Cl
 		}
 		to = "the default"
 	}
-	now := ""
+	currentNote := ""
 	if before.Nodes != nil { // An older xpd reports neither Nodes nor KWanted.
 		if k >= before.KWanted {
 			return nil
 		}
-		now = fmt.Sprintf(" The current value is %d.", before.KWanted)
+		currentNote = fmt.Sprintf(" The current value is %d.", before.KWanted)
 	}
-	return env.confirm(ctx, "Set k to %s?%s\nAn acknowledged write may then be on fewer nodes.", to, now)
+	return env.confirm(ctx, "Set k to %s?%s\nAn acknowledged write may then be on fewer nodes.", to, currentNote)
 }
 
 // defaultK returns the value that --k 0 stands for: half of the nodes that are eligible for the sync set, and at least
@@ -247,6 +248,7 @@ func rolloutText(s client.ClusterSettings) string {
 	return b.String()
 }
 
+// buildChange converts the flags and arguments to a request. In its map Postgres, a nil value resets the setting.
 func (c *settingsSetCmd) buildChange() (client.SettingsChange, error) {
 	out := client.SettingsChange{Reason: c.Reason}
 	if c.Mode != "" {

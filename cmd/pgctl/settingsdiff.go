@@ -118,7 +118,7 @@ func fetchNodeSettings(ctx context.Context, env *env, members []client.ClusterMe
 	return responses, unanswered
 }
 
-// selectMembers returns the members to compare.
+// selectMembers returns the members that the arguments name or, without arguments, all members except witnesses.
 func (c *settingsDiffCmd) selectMembers(cluster client.Cluster) ([]client.ClusterMember, error) {
 	var out []client.ClusterMember
 	for _, m := range cluster.Members {
@@ -173,20 +173,20 @@ func diffAgainstDesired(desired client.ClusterSettings, n client.NodeSettings) [
 // classify sets d.Why and d.Do if the setting s of node n differs from the desired value, and reports whether it does.
 // s.Written is the value in the node's configuration files, which may not be in effect yet.
 func (d *settingDifference) classify(s pgcluster.RunningSetting, desired client.ClusterSettings, n client.NodeSettings) bool {
-	set := d.Wanted != ""
-	refusal := slices.IndexFunc(n.Refused, func(r string) bool { return set && strings.HasPrefix(r, d.Name+"="+d.Wanted+": ") })
+	configured := d.Wanted != ""
+	refusal := slices.IndexFunc(n.Refused, func(r string) bool { return configured && strings.HasPrefix(r, d.Name+"="+d.Wanted+": ") })
 	switch {
 	case refusal >= 0:
 		_, reason, _ := strings.Cut(n.Refused[refusal], ": ")
 		d.Why, d.Do = "refused", fmt.Sprintf("PostgreSQL rejected %s=%s: %s; run pgctl settings set %s=VALUE", d.Name, d.Wanted, reason, d.Name)
-	case path.Base(s.File) == "postgresql.auto.conf" && (!set || s.Written != d.Wanted):
+	case path.Base(s.File) == "postgresql.auto.conf" && (!configured || s.Written != d.Wanted):
 		d.Why = "ALTER SYSTEM"
 		d.Do = fmt.Sprintf("in psql on %s: ALTER SYSTEM RESET %s; SELECT pg_reload_conf()", d.Node, d.Name)
-	case set && n.Version < desired.Version && s.Written != d.Wanted:
+	case configured && n.Version < desired.Version && s.Written != d.Wanted:
 		d.Why, d.Do = "not applied yet", fmt.Sprintf("wait; if the difference persists, check %s in pgctl status", d.Node)
 	case s.Pending:
 		d.Why, d.Do = "restart", fmt.Sprintf("run pgctl restart %s, or pgctl restart --all, to apply %s", d.Node, d.Name)
-	case set && s.Written != d.Wanted:
+	case configured && s.Written != d.Wanted:
 		d.Why, d.Do = "raised", fmt.Sprintf("%s keeps %s=%s until the primary runs with a lower value: run pgctl restart --all", d.Node, d.Name, s.Written)
 	}
 	return d.Why != ""

@@ -26,7 +26,7 @@ func (c *topCmd) Run(ctx context.Context, env *env) error {
 	var last watchState
 	var err error
 	w := &watcher{poll: env.activitySource(), every: activity.Window}
-	if _, live := terminalOf(env.out); live && !c.Once && !env.json {
+	if _, onTerminal := terminalOf(env.out); onTerminal && !c.Once && !env.json {
 		last, err = env.runFullScreen(ctx, w, func(s screenView) view { return &topView{s} }, func(a snapshot) string { return topText(a.top) })
 	} else {
 		a, pollErr := w.poll(ctx, client.Cluster{})
@@ -47,7 +47,8 @@ func (c *topCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
-// topCode returns the exit code for a sample of the cluster's activity (an activity.Picture).
+// topCode returns the exit code for a sample of the cluster's activity (an activity.Picture): 1 for a warning, 2 for a
+// critical problem, and 0 otherwise.
 func topCode(p activity.Picture) int {
 	return map[string]int{string(failover.SeverityWarning): exitDegraded, string(failover.SeverityCritical): exitNoWrites}[p.Level()]
 }

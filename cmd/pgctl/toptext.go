@@ -46,6 +46,7 @@ func topText(p activity.Picture) string {
 	return b.String()
 }
 
+// printRequests writes a table of each node's request rate, latency, pool usage and CPU load, followed by notes on the nodes.
 func printRequests(b *strings.Builder, p activity.Picture) {
 	rows := [][]string{{"NODE", "REQ/S", "FAIL/S", "IN FLIGHT", "P50", "P95", "P99", "POOL", "HOST CPU"}}
 	var notes strings.Builder

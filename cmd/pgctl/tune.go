@@ -39,8 +39,8 @@ type advice struct {
 	Cluster []tuning.Recommendation `json:"cluster"` // PostgreSQL's settings, which are the same on all nodes
 	Hosts   []hostAdvice            `json:"hosts"`
 
-	nodes      []tuning.Facts
-	unanswered []unansweredNode
+	nodes      []tuning.Facts   // the facts on which the recommendations are based
+	unanswered []unansweredNode // the nodes that returned no facts
 }
 
 type hostAdvice struct {
@@ -48,6 +48,7 @@ type hostAdvice struct {
 	Host []tuning.Recommendation `json:"recommendations"` // changes that need root
 }
 
+// advise loads the nodes' facts, and returns the recommendations for PostgreSQL and for each host.
 func (t tuneSource) advise(ctx context.Context, env *env) (advice, error) {
 	nodes, unanswered, err := t.loadFacts(ctx, env)
 	if err != nil {
@@ -65,7 +66,8 @@ func (t tuneSource) advise(ctx context.Context, env *env) (advice, error) {
 	return a, nil
 }
 
-// loadFacts reads the facts from the --facts file, or fetches them from all nodes that run PostgreSQL.
+// loadFacts reads the facts from the --facts file, or fetches them from all nodes that run PostgreSQL. It also returns the
+// nodes that did not respond, and fails if none responded.
 func (t tuneSource) loadFacts(ctx context.Context, env *env) ([]tuning.Facts, []unansweredNode, error) {
 	if t.File != "" {
 		text, err := os.ReadFile(t.File)

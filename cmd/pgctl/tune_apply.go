@@ -149,7 +149,7 @@ func lastWritePause(events []failover.Event) time.Duration {
 }
 
 // askOrConfirm asks the user whether to keep the trial's settings. With --yes, it confirms them after the watch period
-// instead.
+// instead. The answer no reverts the settings at once. Any other answer, or none, leaves the trial to expire.
 func (c *tuneApplyCmd) askOrConfirm(ctx context.Context, env *env, t failover.Trial) error {
 	if c.Confirm {
 		watch := min(c.Watch, c.Within/2)

@@ -85,6 +85,7 @@ func listChecks(available []checks.Check) ([]listedCheck, string) {
 	return out, b.String()
 }
 
+// clusterStatistics is the input of the checks, together with the nodes that returned no statistics.
 type clusterStatistics struct {
 	cluster    checks.Cluster
 	unanswered []unansweredNode

@@ -36,6 +36,7 @@ type nodesNote struct {
 	Note  string             `json:"note"`
 }
 
+// addNote records in notes that node has reported text. Nodes that report the same text share one note.
 func addNote(notes []nodesNote, node pgcluster.NodeID, text string) []nodesNote {
 	i := slices.IndexFunc(notes, func(n nodesNote) bool { return n.Note == text })
 	if i < 0 {

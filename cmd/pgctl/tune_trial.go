@@ -122,11 +122,12 @@ func (c *tuneHistoryCmd) Run(ctx context.Context, env *env) error {
 	return env.print(trials, b.String())
 }
 
-// decision confirms or reverts a trial. It is called once, when all nodes have the trial's settings.
-type decision func(context.Context, *env, failover.Trial) error
+// trialDecider confirms or reverts a trial. It is called once, when all nodes have the trial's settings.
+type trialDecider func(context.Context, *env, failover.Trial) error
 
-// followTrial prints the progress of a trial and returns the event that ends the trial. decide may be nil.
-func followTrial(ctx context.Context, env *env, t failover.Trial, decide decision) (failover.Event, error) {
+// followTrial prints the progress of a trial and returns the event that ends the trial. Unless decide is nil,
+// followTrial calls it when the trial awaits confirmation.
+func followTrial(ctx context.Context, env *env, t failover.Trial, decide trialDecider) (failover.Event, error) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	lastText := ""
@@ -156,7 +157,8 @@ func followTrial(ctx context.Context, env *env, t failover.Trial, decide decisio
 	}
 }
 
-func (d decision) run(ctx context.Context, env *env, t failover.Trial) {
+// run calls d, and prints its error instead of returning it, so that followTrial keeps following the trial.
+func (d trialDecider) run(ctx context.Context, env *env, t failover.Trial) {
 	if err := d(ctx, env, t); err != nil && ctx.Err() == nil {
 		fmt.Fprintf(env.err, "not confirmed: %v\n", err)
 	}

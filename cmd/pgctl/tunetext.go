@@ -71,7 +71,8 @@ func (a advice) formatConf() string {
 	return b.String()
 }
 
-// kernelSettings returns the sysctl recommendations of all hosts without duplicates. Each of them suits every host.
+// kernelSettings returns the sysctl recommendations of all hosts without duplicates. If several hosts have a
+// recommendation for a setting, the first host's value is used.
 func (a advice) kernelSettings() []tuning.Recommendation {
 	var out []tuning.Recommendation
 	seen := map[string]bool{}

@@ -29,7 +29,7 @@ const upgradeTimeout = 24 * time.Hour
 // Run starts the requested action and waits for it to finish. Without an action, Run prints the status of the last
 // upgrade.
 func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
-	followUp := c.Finish || c.Undo || c.Cancel
+	followUp := c.Finish || c.Undo || c.Cancel // These actions apply to an upgrade that has already started.
 	if c.To == 0 && (c.NoCheck || (c.DryRun && !followUp)) {
 		return errors.New("--to is required: give the PostgreSQL major version, such as --to 17")
 	}
@@ -60,7 +60,7 @@ func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
 	ctx, cancel = env.withTimeout(ctx, upgradeTimeout)
 	defer cancel()
 	now, err = pollUntil(ctx, env, "the operation ended", env.reader.Upgrades().Status, func(now failover.UpgradeStatus) (bool, string) {
-		// upToDate is false if the responding node has not received the request yet.
+		// upToDate is false if the responding node has not received the request yet. Undo is the ID of the latest rollback.
 		upToDate := now.ID == begun.ID && now.Undo >= begun.Undo && (!c.Finish || now.Stage != failover.StageUpgraded)
 		if !upToDate {
 			now = begun
@@ -135,7 +135,8 @@ func describeUpgradeStep(u failover.UpgradeStatus) string {
 func upgradeText(u failover.UpgradeStatus) string {
 	var b strings.Builder
 	writeWrapped(&b, "  ", "%s", u.Text)
-	stale := u.Stage == failover.StageFinished || (u.Stage == failover.StageUpgraded && u.Reason != "") // u.Paused belongs to an earlier action.
+	// u.Paused is the duration of the write pause. It is stale if it belongs to an earlier action than the one that u describes.
+	stale := u.Stage == failover.StageFinished || (u.Stage == failover.StageUpgraded && u.Reason != "")
 	if u.Paused > 0 && !u.Busy() && !stale {
 		writeWrapped(&b, "  ", "writes paused for %s", formatDuration(u.Paused))
 	}

@@ -54,7 +54,7 @@ type view interface {
 // watcher polls a source and passes the results to a view.
 type watcher struct {
 	poll    source
-	every   time.Duration
+	every   time.Duration    // polling interval; see nextInterval
 	keys    <-chan byte      // key presses; nil without a terminal
 	resized <-chan os.Signal // signals that the terminal was resized
 	view    view
@@ -143,7 +143,7 @@ func (w watchState) withResult(a snapshot, err error) watchState {
 // statusSource returns a source that polls the node that responded last. If that node fails or has no contact with the
 // Raft leader, the source polls all members, including those that --server does not list.
 func (e *env) statusSource() source {
-	var seenBy pgcluster.NodeID
+	var seenBy pgcluster.NodeID // the node that responded last
 	fetch := func(ctx context.Context, c *client.Client) (snapshot, error) {
 		now, err := c.Cluster(ctx)
 		if err != nil {

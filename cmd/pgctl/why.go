@@ -23,16 +23,16 @@ type whyCmd struct{}
 // whyReport explains why the cluster is unhealthy and what to do.
 type whyReport struct {
 	Level     failover.Level     `json:"level"`
-	Writes    string             `json:"writes"`
-	Failover  string             `json:"failover"`
+	Writes    string             `json:"writes"`            // whether the cluster accepts writes, as text
+	Failover  string             `json:"failover"`          // whether a failover is in progress, needed or possible
 	Upgrade   string             `json:"upgrade,omitempty"` // state of an unfinished major upgrade
 	Amiss     []string           `json:"amiss"`             // the problems
 	Missing   []pgcluster.NodeID `json:"missing"`           // unreachable nodes
 	Do        []string           `json:"do"`                // the remedy for each entry of Amiss
-	SeenBy    pgcluster.NodeID   `json:"seen_by"`
-	Leader    pgcluster.NodeID   `json:"leader"`
-	Confirmed bool               `json:"confirmed"`       // whether SeenBy is in contact with a Raft leader
-	Asked     []selfReport       `json:"asked,omitempty"` // each node's own view, if no node reaches a Raft leader
+	SeenBy    pgcluster.NodeID   `json:"seen_by"`           // the node that supplied the status
+	Leader    pgcluster.NodeID   `json:"leader"`            // the Raft leader
+	Confirmed bool               `json:"confirmed"`         // whether SeenBy is in contact with a Raft leader
+	Asked     []selfReport       `json:"asked,omitempty"`   // each node's own view, if no node reaches a Raft leader
 
 	findings []failover.Finding // source of Amiss and Do
 }

@@ -39,7 +39,8 @@ func (c *approveCmd) Run(ctx context.Context, s streams) error {
 		fmt.Fprintf(s.out, "experiment %s does not require approval\n", c.Key)
 		return nil
 	}
-	// Value names a parameter that the domain protects and that this experiment sets from outside the domain.
+	// r.Domain is the domain that requires the approval. r.Value names a parameter that this domain protects and that the
+	// experiment sets from outside the domain.
 	if r.Value != "" {
 		fmt.Fprintf(s.out, "experiment %s sets the parameter %s, for which the domain %s requires approval\n", c.Key, r.Value, r.Domain)
 	}

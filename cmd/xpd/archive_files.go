@@ -74,9 +74,9 @@ func (f archiveDir) findComplete(month months.Month, removed months.Tally) (stri
 	return f.finalize(month, files, next)
 }
 
-// finalize gives a month's temporary file its permanent name. The file replaces an existing file only if it contains
-// all events of that file, and otherwise gets the next free name. An event that exists only in a file is therefore
-// never overwritten.
+// finalize gives a month's temporary file its permanent path, and returns that path. The file replaces one of the month's
+// existing files only if it contains all events of that file, and otherwise gets the free path next. An event that
+// exists only in a file is therefore never overwritten.
 func (f archiveDir) finalize(month months.Month, files []string, next string) (string, error) {
 	from := f.tempPath(month.Month)
 	for _, file := range files {
@@ -169,6 +169,7 @@ func (f archiveDir) createWriters(names []string) (monthWriters, error) {
 	return writers, nil
 }
 
+// add validates an event and writes it to the file of its month.
 func (w monthWriters) add(r months.Row) error {
 	if err := r.Check(); err != nil {
 		return fmt.Errorf("the server returned an invalid event: %w", err)

@@ -50,6 +50,7 @@ func (a *archiver) checkNotNeeded(ctx context.Context) error {
 	return nil
 }
 
+// replan fetches a.plan from the server.
 func (a *archiver) replan(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
@@ -105,7 +106,7 @@ func (a *archiver) monthTotals() []months.Month {
 	return out
 }
 
-// save ensures that the files and the sink hold all events that are to be archived.
+// save ensures that the files and the sink hold all events that are to be archived, and returns the months of those events.
 func (a *archiver) save(ctx context.Context) (saved []savedMonth, err error) {
 	if a.files.path != "" {
 		saved, err = a.saveFiles(ctx)
@@ -127,7 +128,7 @@ func (a *archiver) save(ctx context.Context) (saved []savedMonth, err error) {
 // syncSink waits until the sink has caught up, and verifies that the sink stores the events to archive.
 func (a *archiver) syncSink(ctx context.Context) error {
 	sinks := a.service.Client.Sinks()
-	// awaitSink fails if the sink is paused, so the call to Resume below cannot unpause it.
+	// awaitSink fails if the sink is paused, so the call to Resume below never unpauses a sink that a user has paused.
 	if _, err := awaitSink(ctx, sinks, a.sink, a.timeout, a.stderr); err != nil {
 		return err
 	}
@@ -252,8 +253,8 @@ func (a *archiver) preserveAggregates(ctx context.Context, saved []savedMonth) e
 // maxThrottlePause caps the pause after a removal step, which may have been slow only because there was no primary.
 const maxThrottlePause = time.Second
 
-// remove deletes the saved events from the database, part by part. After each part it pauses for as long as the part
-// took, to leave capacity for other requests.
+// remove deletes the saved events from the database, part by part, and returns their number. After each part it pauses for
+// as long as the part took, up to maxThrottlePause, to leave capacity for other requests.
 func (a *archiver) remove(ctx context.Context) (removed int64, err error) {
 	var parts []int
 	for i, part := range a.parts {

@@ -101,8 +101,8 @@ func (a *archiver) splitParts(limit int64) (groups [][]int) {
 	return groups
 }
 
-// readFingerprints returns the sorted fingerprints (64-bit hashes) of the events in the given parts of the table. If an
-// event has changed since the last scan, the server later refuses to remove its part.
+// readFingerprints returns the sorted fingerprints (64-bit hashes) of the events of the months found, in the given parts of
+// the table. An event that has changed since the last scan does no harm, because the server then refuses to remove its part.
 func (a *archiver) readFingerprints(ctx context.Context, found []months.Month, parts []int) (fingerprints []uint64, err error) {
 	var names []string
 	for _, month := range found {
@@ -124,6 +124,7 @@ func (a *archiver) readFingerprints(ctx context.Context, found []months.Month, p
 }
 
 // countMissing reads the sink until it has found every wanted fingerprint, and returns the number that it did not find.
+// It reads the events from firstMonth up to a.before. wanted must be sorted.
 func (a *archiver) countMissing(ctx context.Context, firstMonth string, wanted []uint64) (missing int, err error) {
 	from, errFrom := months.Parse(firstMonth)
 	to, errTo := months.Parse(a.before)
@@ -155,6 +156,8 @@ func (a *archiver) countMissing(ctx context.Context, firstMonth string, wanted [
 	return missing, nil
 }
 
+// readEventPage returns one page of the fingerprints of the sink's events. The error is an unreadableSinkError if the node
+// cannot read events back from this sink.
 func (a *archiver) readEventPage(ctx context.Context, q pipeline.EventQuery) (pipeline.EventPage, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()

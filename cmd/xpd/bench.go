@@ -67,6 +67,7 @@ func (c *benchCmd) Run(ctx context.Context, s streams) (err error) {
 	return err
 }
 
+// runFaultBenchmarks runs the benchmarks pauses and import, as far as they are selected.
 func (c *benchCmd) runFaultBenchmarks(ctx context.Context, cluster *localcluster.Cluster, load simulation.Options) (report simulation.Report, err error) {
 	if c.isSelected("pauses") {
 		report, err = simulation.Bench(ctx, cluster, simulation.BenchOptions{Options: load, Steady: c.Steady, Rounds: c.Rounds})

@@ -15,7 +15,7 @@ import (
 )
 
 // speedFlags configure the latency and throughput benchmarks.
-// Each is the duration of one measurement. Young skips the warm-up after which PostgreSQL recycles WAL files.
+// The field Each is the duration of one measurement. Young skips the warm-up, which writes WAL until PostgreSQL recycles WAL files.
 type speedFlags struct {
 	Each        time.Duration `default:"20s" placeholder:"DURATION" help:"Duration of each measurement."`
 	Runs        int           `default:"10" placeholder:"N" help:"Number of consecutive runs. Each run is paired with a baseline of empty requests."`

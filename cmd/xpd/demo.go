@@ -77,6 +77,7 @@ func withTempDir(ctx context.Context, s streams, prefix string, keep bool, measu
 	return errors.Join(err, os.RemoveAll(dir))
 }
 
+// measure starts a cluster in dir, runs the measurement with the load that the flags describe, and stops the cluster.
 func (f loadFlags) measure(ctx context.Context, s streams, dir string, measure measurement) (report simulation.Report, err error) {
 	err = withCluster(ctx, s, dir, f.pgFlags, f.secureFlag, func(ctx context.Context, cluster *localcluster.Cluster) (err error) {
 		report, err = measure(ctx, cluster, simulation.Options{Rate: f.Rate, Seed: f.Seed, Progress: s.err})

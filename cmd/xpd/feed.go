@@ -97,6 +97,7 @@ func formatFeedCounts(c client.FeedCounts) string {
 	return text
 }
 
+// printFiles prints the state, the row counts and the warnings (Remarks) of a feed's source files, in reverse order.
 func printFiles(out io.Writer, files []client.FeedFile) {
 	for _, file := range slices.Backward(files) {
 		fmt.Fprintf(out, "%s: %s, %s\n", output.OneLine(file.Name), file.State, formatFeedCounts(file.FeedCounts))
@@ -206,8 +207,8 @@ func (f feedSession) callAndWait(ctx context.Context, w waitFlags, call func(con
 
 // pollRun shows the feed's progress until all runs that were requested so far have finished, or the feed is paused.
 func (f feedSession) pollRun(ctx context.Context, e client.Feed) (client.Feed, error) {
-	var line progressBar
-	defer line.erase(f.err)
+	var bar progressBar
+	defer bar.erase(f.err)
 	name, requestedRuns, lastPrinted := e.Name, e.Asked, time.Now()
 	err := poll.Until(ctx, 100*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
 		if e, err = f.get(ctx, name); err != nil || e.Answered >= requestedRuns || e.State == "paused" {
@@ -218,7 +219,7 @@ func (f feedSession) pollRun(ctx context.Context, e client.Feed) (client.Feed, e
 			text = name + ": " + describeRunProgress(e.Running)
 		}
 		if isTerminal(f.err) {
-			line.draw(f.err, text, 0, 0)
+			bar.draw(f.err, text, 0, 0)
 		} else if time.Since(lastPrinted) >= progressInterval {
 			lastPrinted = time.Now()
 			fmt.Fprintln(f.err, text)

@@ -18,8 +18,8 @@ type feedWaitLimit struct {
 	limited bool // The user has passed --timeout explicitly.
 }
 
-// AfterApply is a hook of kong. Only an explicit --timeout limits the wait, because a large load takes much longer than
-// the flag's default, which is meant for one request.
+// AfterApply is a kong hook that records whether the user has passed --timeout. Only an explicit --timeout limits the wait,
+// because a large load takes much longer than the flag's default, which is meant for one request.
 func (l *feedWaitLimit) AfterApply(parsed *kong.Context) error { //nolint:unparam // kong requires this signature.
 	l.limited = slices.ContainsFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "timeout" })
 	return nil

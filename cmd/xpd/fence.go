@@ -18,7 +18,8 @@ type fenceCmd struct {
 
 // Run runs the fence helper until ctx ends or both xpd and PostgreSQL have exited.
 func (c *fenceCmd) Run(ctx context.Context, s streams) error {
-	// xpd sends its heartbeats through BeatsFD. A blocking read also works, but keeps the Go runtime from idling.
+	// xpd sends its heartbeats through BeatsFD. The descriptor is made nonblocking, because a blocking read keeps the Go
+	// runtime from idling. An error is ignored, because a blocking read still works.
 	_ = syscall.SetNonblock(fence.BeatsFD, true)
 	return fence.Run(ctx, fence.Options{
 		Beats: os.NewFile(fence.BeatsFD, "beats"), PIDFile: c.PIDFile, Watchdog: c.Watchdog, Now: lease.Boottime,

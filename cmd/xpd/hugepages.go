@@ -14,7 +14,7 @@ const (
 	// hugePagesPerNode is the value of shared_memory_size_in_huge_pages for buffersInHugePages and 2 MiB pages, rounded
 	// up. A larger reservation might fail, because huge pages need contiguous memory.
 	hugePagesPerNode   = 80
-	buffersInHugePages = "128MB"
+	buffersInHugePages = "128MB" // shared_buffers of each node
 )
 
 // reserveHugePages reserves huge pages for the given number of nodes, and returns a function that releases them. If the

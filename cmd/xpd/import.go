@@ -140,7 +140,7 @@ func (c *importEventsCmd) Run(ctx context.Context, s streams) error {
 // importKind names the kind of rows that an import loads ("assignments" or "events"), with an optional warning to print first.
 type importKind struct{ name, warning string }
 
-// runImport runs an import, shows its progress and prints the result.
+// runImport calls run to perform an import, shows the progress and prints the result. The exit code is 3 if lines were rejected.
 func (f importFlags) runImport(
 	ctx context.Context, s streams, kind importKind,
 	run func(ctx context.Context, sender batchSender, o csvimport.Options) (csvimport.Result, error),

@@ -62,6 +62,7 @@ type restorer struct {
 	done  months.Restored // totals of the batches sent so far
 }
 
+// add appends an event to the batch. If the batch has no space for the event, add first sends the batch.
 func (b *restorer) add(ctx context.Context, r months.Row) error {
 	text, err := json.Marshal(r)
 	if err != nil {
@@ -76,6 +77,7 @@ func (b *restorer) add(ctx context.Context, r months.Row) error {
 	return nil
 }
 
+// send stores the batch, empties it, and updates the totals and the progress display.
 func (b *restorer) send(ctx context.Context) error {
 	if len(b.rows) == 0 {
 		return nil

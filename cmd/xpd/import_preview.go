@@ -19,7 +19,8 @@ const (
 	previewRejects = 20
 )
 
-// preview prints how the first lines were parsed and which lines would be rejected.
+// preview prints how the first lines were parsed and which lines would be rejected. run must parse the file, pass each
+// line to show, and append its parsing notes to *notes. The exit code is 3 if lines would be rejected.
 func (f importFlags) preview(
 	s streams, notes *[]string, run func(show func(csvimport.Line)) (csvimport.Result, error),
 ) error {

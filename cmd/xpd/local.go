@@ -78,7 +78,7 @@ func (c *localCmd) open() (*localcluster.Cluster, error) {
 	})
 }
 
-// serve starts the cluster and reports nodes that exit. It returns nil when ctx ends.
+// serve starts the cluster, prints usage instructions, and reports nodes that exit. It returns nil when ctx ends.
 func (c *localCmd) serve(ctx context.Context, cluster *localcluster.Cluster, s streams) error {
 	began := time.Now()
 	fmt.Fprintf(s.out, "Starting %d nodes, each with xpd and PostgreSQL …\n", localNodes)

@@ -152,8 +152,8 @@ func (m modelSession) awaitAndPrint(ctx context.Context, w waitFlags, models []c
 
 // awaitTraining shows the model's progress until all trainings that were requested so far have finished.
 func (m modelSession) awaitTraining(ctx context.Context, model client.Model) (client.Model, error) {
-	var line progressBar
-	defer line.erase(m.err)
+	var bar progressBar
+	defer bar.erase(m.err)
 	name, requestedTrainings, lastPrinted := model.Name, model.Asked, time.Now()
 	err := poll.Until(ctx, 200*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
 		ctx, cancel := context.WithTimeout(ctx, m.Timeout)
@@ -162,7 +162,7 @@ func (m modelSession) awaitTraining(ctx context.Context, model client.Model) (cl
 			return true, err
 		}
 		if text := name + ": " + model.Progress; isTerminal(m.err) {
-			line.draw(m.err, text, 0, 0)
+			bar.draw(m.err, text, 0, 0)
 		} else if time.Since(lastPrinted) >= progressInterval {
 			lastPrinted = time.Now()
 			fmt.Fprintln(m.err, text)

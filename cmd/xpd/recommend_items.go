@@ -41,7 +41,8 @@ func readColumnItems(in io.Reader, column string) (items []string, err error) {
 
 var (
 	quotedCell = regexp.MustCompile(`^"([^"]|"")*"$`)
-	separator  = regexp.MustCompile(`[;\t]|,\S`) // a comma followed by a space is part of a name
+	// fieldSeparator matches a character that suggests a table row. A comma followed by a space counts as part of an item's name.
+	fieldSeparator = regexp.MustCompile(`[;\t]|,\S`)
 )
 
 // readLineItems reads one item per line. It rejects input that looks like a table, because whole rows would match no
@@ -56,12 +57,12 @@ func readLineItems(in io.Reader) ([]string, error) {
 		return nil, err
 	}
 	var items []string
-	rows := 0
+	rows := 0 // number of lines that look like table rows
 	for line := range strings.FieldsFuncSeq(string(text), func(r rune) bool { return r == '\n' || r == '\r' }) {
 		item := tabular.Trim(line)
 		if quotedCell.MatchString(item) {
 			item = tabular.Trim(strings.ReplaceAll(item[1:len(item)-1], `""`, `"`))
-		} else if separator.MatchString(line) {
+		} else if fieldSeparator.MatchString(line) {
 			rows++
 		}
 		if item != "" {

@@ -113,7 +113,8 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, syscall.SIGHUP)
 	defer signal.Stop(reload)
-	command := []string{"/proc/self/exe", "fence"} // stays this binary even after an upgrade replaces the file
+	// command starts the fence helper. /proc/self/exe refers to this binary even after an upgrade has replaced the file.
+	command := []string{"/proc/self/exe", "fence"}
 	if c.Watchdog != "" {
 		if c.Fence == daemon.FenceOff {
 			return errors.New("--watchdog requires fencing, but --fence is off: set --fence to auto or always, or omit --watchdog")

@@ -28,11 +28,11 @@ func (c *waitSinkCmd) Run(ctx context.Context, s streams) error {
 }
 
 // awaitSink waits until a sink has every change that was committed before the call. It fails if the sink is paused or
-// keeps failing for longer than timeout.
+// keeps failing for longer than timeout. It shows the progress on stderr, and returns the latest status of all sinks.
 func awaitSink(ctx context.Context, sinks client.Sinks, name string, timeout time.Duration, stderr io.Writer) (status pipeline.Sinks, err error) {
 	var wait pipeline.Wait
-	var line progressBar
-	defer line.erase(stderr)
+	var bar progressBar
+	defer bar.erase(stderr)
 	lastHealthy, lastPrinted := time.Now(), time.Now()
 	err = poll.Until(ctx, 200*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -54,7 +54,7 @@ func awaitSink(ctx context.Context, sinks client.Sinks, name string, timeout tim
 			return false, fmt.Errorf("sink %s keeps failing: %s", name, s.Error)
 		}
 		if text := fmt.Sprintf("%s: %s, lag %s", name, s.State(), s.Lag()); isTerminal(stderr) {
-			line.draw(stderr, text, 0, 0)
+			bar.draw(stderr, text, 0, 0)
 		} else if time.Since(lastPrinted) >= progressInterval {
 			lastPrinted = time.Now()
 			fmt.Fprintln(stderr, text)

@@ -25,6 +25,7 @@ type targetCmd struct {
 	Versions targetVersionsCmd `cmd:"" help:"List a ${kind}'s versions with their authors and reasons."`
 }
 
+// targetKind returns the kind that the command line names: domain, layer or segment.
 func targetKind(parsed *kong.Context) experiment.TargetKind {
 	return experiment.TargetKind(parsed.Selected().Parent.Name)
 }

@@ -208,7 +208,7 @@ func formatValidity(e access.Entry, now time.Time) string {
 // lifetime is the value of --expires: a duration such as 90d or 12h, a timestamp, or never. Empty also means never.
 type lifetime string
 
-// maxLifetime catches typing errors. A token that must last longer should have no expiry.
+// maxLifetime is the upper limit of --expires, which catches typing errors. A token that must last longer should have no expiry.
 const maxLifetime = 10 * 366 * 24 * time.Hour
 
 // expiry returns the end of a lifetime that starts at now, or the zero time for never.

@@ -186,6 +186,7 @@ func (c *personDeleteCmd) Run(ctx context.Context, s streams) error {
 	})
 }
 
+// changePerson calls change with --reason applied, and prints the console user's resulting roles.
 func changePerson(ctx context.Context, c serviceFlags, audit auditFlag, s streams, change func(context.Context, *client.Client) (pgcluster.Holder, error)) error {
 	h, err := callService(audit.withReason(ctx), c, s, change)
 	if err != nil {
