@@ -29,7 +29,8 @@ type valueGuard struct {
 	unitType string // the type of those units; empty means every type
 }
 
-// valueGuards returns all guards except the experiment with the given key.
+// valueGuards returns a guard for each domain that requires approval, and for each experiment in such a domain. It omits
+// the experiment with the key except, and experiments that are archived or stopped without an outcome.
 func (d Definitions) valueGuards(except string) []valueGuard {
 	var guards []valueGuard
 	for _, domain := range d.Domains {
@@ -86,9 +87,9 @@ func (d Definitions) contains(outer, inner string) bool {
 	return outer == EveryoneDomain || slices.ContainsFunc(domainPath(inner, d.Domains), func(o Domain) bool { return o.Key == outer })
 }
 
-// CheckNewKey returns an *InvalidError if the key of a new experiment is the name of a guarded value
-// that units already get. A Flag of that name would refer to the new experiment at once, while it is
-// still a draft that nobody has approved.
+// CheckNewKey returns an *InvalidError if the key of a new experiment is the name of a parameter that
+// units already get and that may only be overridden with approval (see ApprovalRule). A Flag of that name would refer
+// to the new experiment at once, while it is still a draft that nobody has approved.
 func (d Definitions) CheckNewKey(key string) error {
 	for _, g := range d.valueGuards(key) {
 		if !g.draft && slices.Contains(g.values, key) {

@@ -64,7 +64,7 @@ func (a *evaluation) decide(e *entry) Decision {
 }
 
 // runChecks evaluates the checks in their fixed order. A stored assignment precedes the schedule and all other
-// enrollment checks, so that editing a live experiment never takes a treatment away.
+// enrollment checks, so that editing a running or paused experiment never takes a treatment away.
 func (a *evaluation) runChecks(e *entry) Decision {
 	a.addTrace(e, "unit_type", func() string { return "layer " + e.Layer + " divides units of type " + e.layer.UnitType })
 	if e.layer.UnitType != a.question.Unit.Type {
@@ -185,8 +185,9 @@ func (a *evaluation) findLayerConflict(e *entry) *entry {
 	return nil
 }
 
-// hasEarlierClaim reports whether a merged identity entered another live experiment of the layer before e, under
-// another ID. row is the identity's assignment in e. For units that are not merged, see hasLaterClaim.
+// hasEarlierClaim reports whether a merged identity entered another experiment of the layer before e, under another ID,
+// and keeps its treatment there. row is the identity's assignment in e.
+// For units that are not merged, see hasLaterClaim.
 func (a *evaluation) hasEarlierClaim(e *entry, row *Assignment) bool {
 	if a.known.Person == nil {
 		return false
@@ -200,8 +201,9 @@ func (a *evaluation) hasEarlierClaim(e *entry, row *Assignment) bool {
 	return false
 }
 
-// hasLaterClaim reports whether the unit entered another live experiment of the layer after e. That happens if e was
-// stopped and released its units, and its outcome was later changed to Keep. For merged identities, see hasEarlierClaim.
+// hasLaterClaim reports whether the unit entered another experiment of the layer after e, and keeps its treatment there.
+// That happens if e was stopped and released its units, and its outcome was later changed to Keep. row is the unit's
+// assignment in e. For merged identities, see hasEarlierClaim.
 func (a *evaluation) hasLaterClaim(e *entry, row *Assignment) bool {
 	return a.known.Person == nil && slices.ContainsFunc(e.layer.claiming, func(other *entry) bool {
 		r := a.findAssignment(other.Run.ID)
@@ -279,7 +281,7 @@ func (a *evaluation) decideNotLive(e *entry) Decision {
 	return e.refuse(ReasonStopped)
 }
 
-// refusal returns the reason why units get no treatment in this state, or "" for a live state.
+// refusal returns the reason why units get no treatment in this state, or "" if the state is running or paused.
 func (s State) refusal() Reason {
 	switch s {
 	case StateDraft:

@@ -43,9 +43,9 @@ const AnyUnits int64 = -1
 
 // diffField is a field that Changes compares between two versions of an experiment.
 type diffField struct {
-	field  string
-	value  func(e *Experiment) any
-	effect func(old, next *Experiment) impact
+	field  string                             // the JSON path, for Change.Field
+	value  func(e *Experiment) any            // reads the field
+	effect func(old, next *Experiment) impact // called only if the field differs
 }
 
 // impact is the effect of changing one field, with its explanation.
@@ -191,6 +191,7 @@ func losesSlots(old, next []SlotRange) bool {
 	return false
 }
 
+// rampChange reports bias if the new ramp lets fewer slots enroll units than the old ramp, at the time of the change.
 func rampChange(old, next *Experiment) impact {
 	owned := 0
 	for _, r := range next.Slots {
@@ -208,6 +209,7 @@ func reducedTrafficImpact(refused bool) impact {
 		"pause the experiment to stop all enrollment, or start a new run", refused}
 }
 
+// methodChange is the impact of changing the statistical method.
 func methodChange(_, _ *Experiment) impact {
 	return impact{EffectBias, "the statistical method must be chosen before anyone has seen a result: start a new run", true}
 }
@@ -228,6 +230,7 @@ func nilIfZero(units int64) *int64 {
 	return &units
 }
 
+// audienceChange is the impact of changing the targeting rule or the prerequisites.
 func audienceChange(_, next *Experiment) impact {
 	if next.Outcome.TestedAudience {
 		return impact{EffectBias, "the treatment is shipped to the tested audience, so this change also affects which units get the treatment now", true}

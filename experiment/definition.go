@@ -12,13 +12,13 @@ import (
 // Bounds of a definition.
 const (
 	maxTreatments   = 32
-	maxValues       = 32
+	maxValues       = 32 // parameters of a treatment or a domain
 	maxMetrics      = 32
 	maxWeight       = 1_000_000
-	maxDescription  = 4096
-	maxOwner        = 200
+	maxDescription  = 4096 // bytes
+	maxOwner        = 200  // bytes
 	maxSlotRanges   = 1000
-	valueNameLength = 64
+	valueNameLength = 64 // bytes of the name of a parameter or a property
 )
 
 // SlotRange is the half-open range [from, to) of the 10,000 slots of a layer.
@@ -242,6 +242,7 @@ func (t Treatment) validate(field string) error {
 	return validateValues(field+".values", t.Values)
 }
 
+// validateValues checks the count, the names and the values of parameters or of event properties. field is the JSON path of the map.
 func validateValues(field string, values map[string]Value) error {
 	if len(values) > maxValues {
 		return invalid(field, "must have at most %d values", maxValues)

@@ -23,7 +23,7 @@ type Domain struct {
 	Slots       []SlotRange `json:"slots,omitempty"` // Sorted, disjoint ranges of the parent's slots.
 	// How many of every 10,000 units no experiment in the domain enrolls.
 	Holdout int `json:"holdout,omitempty" jsonschema:"minimum=0,maximum=10000"`
-	// The default values for all units. Experiments override them.
+	// The default parameters for all units of the domain. Experiments override them.
 	Values map[string]Value `json:"values,omitempty" jsonschema:"maxProperties=32"`
 
 	// The holdout does not get shipped treatments either, so it measures the combined effect of all experiments.
@@ -258,7 +258,7 @@ func Overlay(values map[string]Value, decisions []Decision) {
 	}
 }
 
-// addValues copies the default values of d into out, followed by those of each subdomain that contains u.
+// addValues copies the default parameters of d into out, followed by those of each subdomain that contains u.
 func (d *domainNode) addValues(u Unit, out map[string]Value) {
 	maps.Copy(out, d.Values)
 	for _, c := range d.children {

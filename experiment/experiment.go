@@ -89,8 +89,8 @@ func (e *Experiment) MoveTo(to State, now time.Time) error {
 // The key and the layer can never change, because the slots of another layer contain other units. After an experiment
 // has run, treatments cannot be removed and the control cannot change: assignments refer to the treatments, and a
 // report compares with one control. A treatment can be added, or get weight 0. Weights, slots and the schedule
-// can change, because stored assignments take precedence over them. Values can change too, and the version in each
-// response identifies the values that were returned.
+// can change, because stored assignments take precedence over them. Parameters can change too, and the version in each
+// response identifies the parameter values that were returned.
 func (e *Experiment) Revise(d Definition, now time.Time) (Experiment, error) {
 	if err := d.Validate(); err != nil {
 		return Experiment{}, err

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Factor is a value that a factorial experiment varies. Each treatment sets the value to one of the levels, and no two
+// Factor is a parameter that a factorial experiment varies. Each treatment sets the parameter to one of the levels, and no two
 // treatments have the same combination of levels.
 //
 //openapi:closed
@@ -44,6 +44,7 @@ func (d Definition) validateFactors() error {
 	return d.validateCells()
 }
 
+// validateCells checks that each treatment has a level of every factor, and that no two treatments have the same combination.
 func (d Definition) validateCells() error {
 	for i, t := range d.Treatments {
 		field := "treatments[" + strconv.Itoa(i) + "].values"

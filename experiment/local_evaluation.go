@@ -50,7 +50,7 @@ var cacheableReasons = [...]Reason{ //nolint:gochecknoglobals // a constant tabl
 }
 
 // Memo returns the cache entry for a decision about a unit of the given type, and false if the decision cannot be
-// cached.
+// cached. If the decision comes from another version of the experiment, the entry gets TrustStale instead of trust.
 func (s *Snapshot) Memo(unitType string, d Decision, trust Trust) (Memo, bool) {
 	e, reason := s.entries[d.Experiment], slices.Index(cacheableReasons[:], d.Reason)
 	if e == nil || reason < 0 || e.layer.UnitType != unitType {
@@ -113,7 +113,7 @@ func (s *Snapshot) DecideAlone(q Question, state Alone, now time.Time) (decision
 	return decisions, a.enrolled, true
 }
 
-// ValuesByUnit reports whether the default values of domains differ between units.
+// ValuesByUnit reports whether the default parameters of domains differ between units.
 func (s *Snapshot) ValuesByUnit() bool {
 	return slices.ContainsFunc(s.source.Domains, func(d Domain) bool { return d.Key != EveryoneDomain && len(d.Values) > 0 })
 }

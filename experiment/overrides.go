@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// Clashes returns a warning for each live experiment in others that may set the same parameter for the same units as e.
-// Only one of the two values is shown, and the overridden experiment does not count the unit. Experiments in one layer
-// are mutually exclusive, and layers in different domains are assumed to have different units.
+// Clashes returns a warning for each running or paused experiment in others that may set the same parameter for the same
+// units as e. Only one of the two values is shown, and the overridden experiment does not count the unit.
+// Experiments in one layer are mutually exclusive, and layers in different domains are assumed to have different units.
 func (e *Experiment) Clashes(others []Experiment, layers []Layer) []string {
 	if !e.State.OwnsSlots() || len(e.Slots) == 0 {
 		return nil

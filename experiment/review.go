@@ -26,14 +26,17 @@ type Agreement struct {
 
 // Review is the approval status of an experiment.
 type Review struct {
-	Domain     string      `json:"domain,omitempty"`  // The domain that requires approval. Absent if no approval is required.
-	Version    int64       `json:"version"`           // The current version of the experiment.
-	Author     string      `json:"author,omitempty"`  // The author of that version, who cannot approve it.
-	Waits      bool        `json:"waits"`             // The experiment needs approval before it can start, resume or be switched on.
-	Changes    []Change    `json:"changes,omitempty"` // The changes since the experiment was last live or approved.
-	Agreements []Agreement `json:"agreements"`        // The approvals of all versions. The oldest approval is first.
+	Domain  string `json:"domain,omitempty"` // The domain that requires approval. Absent if no approval is required.
+	Version int64  `json:"version"`          // The current version of the experiment.
+	Author  string `json:"author,omitempty"` // The author of that version, who cannot approve it.
+	Waits   bool   `json:"waits"`            // The experiment needs approval before it can start, resume or be switched on.
+	// The edits that need approval, made since the last version that was either approved, or running and not switched off.
+	Changes    []Change    `json:"changes,omitempty"`
+	Agreements []Agreement `json:"agreements"` // The approvals of all versions. The oldest approval is first.
 
-	Value string `json:"value,omitempty"` // The guarded value that the experiment sets, if the experiment is outside the domain.
+	// For an experiment outside the domain: the name of a parameter that needs approval, because the domain or an experiment in
+	// the domain also sets that parameter.
+	Value string `json:"value,omitempty"`
 	// Only shipping to everyone needs approval, because the experiment and the domain have no units in common.
 	ShippingOnly bool `json:"shipping_only,omitempty"`
 }
@@ -71,8 +74,9 @@ func isApproved(agreements []Agreement, version int64) bool {
 	return slices.ContainsFunc(agreements, func(a Agreement) bool { return a.Version == version && !a.Lapsed })
 }
 
-// unapprovedChanges returns the edits since the last version that was live or approved, and whether the experiment
-// needs approval.
+// unapprovedChanges returns the edits that need approval, and whether the experiment needs approval. It compares the current
+// version with the last version that was either approved, or running and not switched off. If there is no such version,
+// changes is nil and needsApproval is true.
 func unapprovedChanges(versions []Version, agreements []Agreement) (changes []Change, needsApproval bool) {
 	for _, v := range slices.Backward(versions) {
 		if v.State == StateRunning && !v.SwitchedOff || isApproved(agreements, v.Version) {
@@ -116,9 +120,11 @@ func keepsGuardrails(old, next []Metric) bool {
 // CheckAgreed returns an *AgreementError if an experiment in a domain that requires approval may not change to next.
 // versions holds all earlier versions, oldest first. approvals holds the approvals of everyone except the caller.
 //
-// A start and a new run need an approval of the exact version from which they begin. A live experiment cannot be
-// edited, and edits made while it was not live need approval before it goes live again. Pausing, switching off and
-// stopping need no approval.
+// A start and a new run need an approval of the exact version from which they begin. An edit that needs approval
+// (see changesNeedingApproval) is rejected if it would reach units immediately, as in an experiment that is running and not
+// switched off. Other edits are not rejected. If an edit that needs approval was made while it could not reach units, it
+// must be approved before the experiment resumes, is switched on, ships a treatment or restores its units' treatments.
+// Pausing, switching off and stopping without shipping need no approval.
 func CheckAgreed(domain string, versions []Version, next Experiment, approvals []Agreement) error {
 	current := versions[len(versions)-1].Experiment
 	if err := checkLiveEdit(domain, &current, &next); err != nil {

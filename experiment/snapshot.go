@@ -70,11 +70,11 @@ type prerequisite struct {
 type layerTable struct {
 	Layer
 	domain   *domainNode
-	owned    []ownedSlots // sorted, disjoint; live experiments only
+	owned    []ownedSlots // sorted, disjoint; running and paused experiments only
 	claiming []*entry     // the experiments whose units are excluded from the rest of the layer
 }
 
-// ownedSlots is a range of slots together with the live experiment that owns it.
+// ownedSlots is a range of slots together with the running or paused experiment that owns it.
 type ownedSlots struct {
 	SlotRange
 	owner  *entry
@@ -87,7 +87,7 @@ func NewSnapshot(version int64, layers []Layer, experiments []Experiment) (*Snap
 }
 
 // Snapshot indexes the definitions. It returns an error if they are inconsistent, such as an experiment in an unknown
-// layer, a live experiment without a run, or overlapping slots.
+// layer, a running or paused experiment without a run, or overlapping slots.
 func (d Definitions) Snapshot() (*Snapshot, error) {
 	s := &Snapshot{
 		version:    d.Version,
@@ -133,6 +133,7 @@ func (d Definitions) Snapshot() (*Snapshot, error) {
 	return s, s.finalize()
 }
 
+// addExperiment adds e to the indexes of s and of its layer. Call finalize after the last experiment.
 func (s *Snapshot) addExperiment(e Experiment, layer *layerTable, compile func(string) (Rule, error)) error {
 	en := &entry{
 		Experiment: e, layer: layer, byNo: make(map[int16]*Treatment, len(e.Treatments)),
@@ -277,8 +278,8 @@ func (s *Snapshot) Running() []*Experiment {
 	return running
 }
 
-// owner returns the live experiment that owns the slot, or nil, and the slot's zero-based index among that experiment's
-// slots.
+// owner returns the running or paused experiment that owns the slot, or nil, and the slot's zero-based index among that
+// experiment's slots.
 func (l *layerTable) owner(slot int) (e *entry, index int) {
 	i, found := slices.BinarySearchFunc(l.owned, slot, func(o ownedSlots, slot int) int {
 		switch {

@@ -2,8 +2,8 @@ package experiment
 
 import "fmt"
 
-// ValueWarnings returns a warning for each value that is valid but probably not what its author
-// meant: a value whose type differs between treatments, and an integer that was rounded to a float.
+// ValueWarnings returns a warning for each parameter that is valid but probably not what its author
+// meant: a parameter whose type differs between treatments, and an integer that was rounded to a float.
 func (d Definition) ValueWarnings() []string {
 	var warnings []string
 	for _, name := range d.valueNames() {

@@ -81,7 +81,7 @@ func Decide(p Person, domainUnits string, flags []experiment.Flag, assign func(e
 }
 
 // Seen returns the assignments for which to record exposures, each with its unit. It includes every experiment that
-// determines the flags, even if another experiment overrides the value or the treatment does not set it. Exposures that
+// determines the flags, even if another experiment overrides the parameter or the treatment does not set it. Exposures that
 // depend on the treatment would bias the experiment.
 func (a Found) Seen() iter.Seq2[experiment.Unit, experiment.Decision] {
 	return func(yield func(experiment.Unit, experiment.Decision) bool) {
@@ -122,8 +122,8 @@ func (a Found) Evaluate(f experiment.Flag) Evaluation {
 	return e
 }
 
-// winningDecision returns the decision that determines f. If several decisions set the value, the winner is the decision
-// that experiment.Overlay applies last. If no decision sets the value, a decision with a treatment is preferred.
+// winningDecision returns the decision that determines f. If several decisions set the parameter, the winner is the decision
+// that experiment.Overlay applies last. If no decision sets the parameter, a decision with a treatment is preferred.
 func (a Found) winningDecision(f experiment.Flag) (winner experiment.Decision) {
 	rank := func(d experiment.Decision) int {
 		_, sets := d.Values[f.Key]

@@ -46,6 +46,7 @@ func encodeEvent(e experiment.Event) wire.Event {
 	}
 }
 
+// countResults fills in the totals of resp from the results of its events.
 func countResults(resp *wire.EventsResponse) {
 	for _, res := range resp.Results {
 		switch res.Result {
@@ -187,6 +188,7 @@ func (in *eventInput) toEvent(now time.Time) (experiment.Event, error) {
 	}, nil
 }
 
+// rejectedEvent returns the result for the event at index i of the request, which err made invalid. id is the ID as sent.
 func rejectedEvent(i int, id string, err error) wire.EventResult {
 	out := wire.EventResult{ID: id, Result: wire.EventRejected, Reason: err.Error(), Field: fmt.Sprintf("events[%d]", i)}
 	field := ""

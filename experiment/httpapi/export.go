@@ -179,6 +179,7 @@ type exportFile struct {
 	hasHeader bool
 }
 
+// newFile prepares an export in the format that the request asks for. name is the file name without its extension.
 func (s *dataServer) newFile(w http.ResponseWriter, r *http.Request, name string) (*exportFile, error) {
 	format := cmp.Or(r.URL.Query().Get("format"), "ndjson")
 	if exportMediaType(format) == "" {
@@ -219,6 +220,7 @@ func (f *exportFile) extendDeadline() {
 	_ = http.NewResponseController(f.w).SetWriteDeadline(time.Now().Add(pageTimeout)) // An error means that the connection is closed.
 }
 
+// begin sets the response headers and marks the response as started.
 func (f *exportFile) begin() {
 	f.started = true
 	f.w.Header().Set("Content-Type", exportMediaType(f.format))

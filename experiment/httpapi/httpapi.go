@@ -132,7 +132,7 @@ const (
 type server struct {
 	Options
 	openAPI    json.RawMessage
-	parameters queryParams
+	parameters queryParams // the query parameters that each route accepts
 	router     chi.Routes
 }
 
@@ -176,6 +176,7 @@ func New(o Options) http.Handler {
 	return r
 }
 
+// handle adapts h to an http.HandlerFunc that writes the error of h as a problem details response.
 func (s *server) handle(h func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
 	return problem.Handle(s.Logger, problem.Classify, h)
 }

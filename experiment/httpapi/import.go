@@ -172,6 +172,7 @@ func importedOrder(id string, warns *warnings) string {
 	return order
 }
 
+// importedProperties returns the valid properties of an event, and adds a warning for each dropped property.
 func importedProperties(in map[string]json.RawMessage, warns *warnings) map[string]experiment.Value {
 	properties, dropped := clientinput.Properties(in)
 	warns.add(dropped.Warnings()...)

@@ -51,6 +51,7 @@ func (m *metrics) observe(next http.Handler) http.Handler {
 	})
 }
 
+// methodOf returns the request's method for use as a metric label. Unusual methods become "other", which bounds the label's values.
 func methodOf(r *http.Request) string {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch,

@@ -50,6 +50,7 @@ func (params queryParams) similarRoutes(mounted chi.Routes, path string) []strin
 	return slices.Sorted(maps.Keys(found))
 }
 
+// matchesSegment reports whether one segment of a route pattern, such as {key}, matches the path segment part.
 func matchesSegment(pattern, part string) bool {
 	return pattern == part || strings.HasPrefix(pattern, "{") && part != ""
 }

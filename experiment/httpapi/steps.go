@@ -103,6 +103,7 @@ func (s *server) applyStep(r *http.Request, st stepRequest, e experiment.Experim
 	}
 }
 
+// storeStep stores a step for the version of e. It uses Stepper, if the store has it, for anything but a plain change of state.
 func (s *server) storeStep(ctx context.Context, e experiment.Experiment, st experiment.Step) (experiment.Experiment, error) {
 	if stepper, ok := s.Experiments.(Stepper); ok && st != (experiment.Step{To: st.To}) {
 		return stepper.StepExperiment(ctx, e.Key, st, e.Version)

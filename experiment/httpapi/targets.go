@@ -89,7 +89,8 @@ func disableUnless(supported bool, rows []route.Route) []route.Route {
 	return rows
 }
 
-// listTimeout is long enough for a million units and a failover.
+// listTimeout is the timeout of the routes of targets. It is long enough to upload a segment's list of a million units
+// during a failover.
 const listTimeout = 2 * time.Minute
 
 // Bounds of a list of units.
@@ -235,6 +236,7 @@ func (s *targetServer) deleteTester(r *route.Request) (route.None, error) {
 	return route.None{}, s.setTester(r.Request, "")
 }
 
+// setTester forces a treatment for the unit and the experiment in the path. An empty treatment removes the tester.
 func (s *targetServer) setTester(r *http.Request, treatment string) error {
 	key, err := KeyParam(r)
 	if err != nil {

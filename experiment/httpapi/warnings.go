@@ -100,6 +100,7 @@ const maxWarnings = 20
 // warnings is a list of distinct warnings.
 type warnings []string
 
+// add appends the texts that are not in the list yet, and drops any beyond maxWarnings.
 func (ws *warnings) add(texts ...string) {
 	for _, text := range texts {
 		if len(*ws) < maxWarnings && !slices.Contains(*ws, text) {

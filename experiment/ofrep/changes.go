@@ -145,8 +145,8 @@ func (s *streams) shutdownSignal(ctx context.Context) <-chan struct{} {
 	return s.closing[server]
 }
 
-// serveChanges serves an event stream. The stream starts after the guard has returned, so that it does not count
-// against the limit on concurrent browser requests.
+// serveChanges serves an event stream. The stream starts after the guard (the access check) has returned, so that it does
+// not count against the limit on concurrent browser requests.
 func (s *Server) serveChanges(w http.ResponseWriter, r *http.Request) {
 	var tokenValid func() bool
 	guard := s.Guard.AllowQueryToken(s.Guard.Require(access.RoleAssign, access.RolePage))
@@ -201,7 +201,8 @@ func (s *Server) stream(ctx context.Context, l *listener, tokenValid func() bool
 	}
 }
 
-// nextEvent returns the event that l has not received yet, or "".
+// nextEvent returns the event that l has not received yet, or "". It sets l.known to the event's revision, so the caller
+// must send the event.
 func (s *Server) nextEvent(ctx context.Context, l *listener) string {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
@@ -219,6 +220,7 @@ func (s *Server) nextEvent(ctx context.Context, l *listener) string {
 	return fmt.Sprintf("id: %s\nevent: message\ndata: {\"type\":\"refetchEvaluation\",\"etag\":%q}\n\n", current, current)
 }
 
+// retryField returns the server-sent events field that tells the client how long to wait before it reconnects.
 func retryField(delay time.Duration) string {
 	return fmt.Sprintf("retry: %d\n\n", delay.Milliseconds())
 }

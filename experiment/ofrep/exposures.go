@@ -41,7 +41,7 @@ type exposureRecorder struct {
 	store  Store
 	queue  chan exposure
 	recent *lru.Cache[exposureKey, time.Time] // recently stored or queued exposures
-	counts *prometheus.CounterVec
+	counts *prometheus.CounterVec             // the numbers of stored and lost exposures
 }
 
 func newExposureRecorder(store Store, reg prometheus.Registerer) *exposureRecorder {
@@ -72,6 +72,7 @@ func (x *exposureRecorder) enqueue(e exposure) {
 	}
 }
 
+// markLost counts an exposure that was not stored, and forgets it, so that the unit's next evaluation queues it again.
 func (x *exposureRecorder) markLost(key exposureKey) {
 	x.recent.Remove(key)
 	x.counts.WithLabelValues("lost").Inc()

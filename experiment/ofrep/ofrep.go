@@ -119,6 +119,7 @@ func acceptAPIKey(next http.Handler) http.Handler {
 	})
 }
 
+// evaluate evaluates the flag in the path. It also queues the exposures, unless the evaluation context disables them.
 func (s *Server) evaluate(w http.ResponseWriter, r *http.Request) error {
 	p, err := readContext(w, r)
 	if err != nil {
