@@ -60,8 +60,8 @@ func (s *Store) storeFirstAlias(ctx context.Context, q aliasRequest) (rejection,
 	return rejection, err
 }
 
-// flushAliases merges a batch of identities in one transaction. It returns one error per request, which is nil if the
-// request's IDs are now merged.
+// flushAliases merges a batch of identities in one transaction, and drops their IDs from this node's cache. It returns one
+// error per request, which is nil if the request's IDs are now merged.
 func (s *Store) flushAliases(ctx context.Context, requests []aliasRequest) ([]error, error) {
 	var j *aliasBatch
 	err := pgtx.Write(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error {
@@ -106,7 +106,8 @@ FROM unnest($1::uuid[], $2::uuid[]) AS a (unit_key, person)
 ON CONFLICT (unit_key) DO UPDATE SET person = excluded.person, changed = excluded.changed`
 
 	// insertAliasConflictsSQL excludes an identity from the reports of a run if the identity had two treatments in the
-	// run, or was also in another running or paused experiment of the layer.
+	// run, or was also in another running or paused experiment of the layer. In the SQL, "mixed" is the first case and
+	// "twice" is the second.
 	insertAliasConflictsSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key)
 SELECT DISTINCT run_id, person

@@ -14,7 +14,8 @@ import (
 )
 
 // checkRights returns an error if the caller may not store next, because of the experiment's owner or a missing approval.
-// It runs in the transaction that stores next, so that the owner and the version cannot change in between.
+// next is the new version of the experiment. checkRights runs in the transaction that stores next, so that the owner and
+// the version cannot change in between.
 func (s *Store) checkRights(ctx context.Context, tx pgx.Tx, next experiment.Experiment) error {
 	previous, err := readExperiment(ctx, tx, next.Key)
 	if errors.Is(err, experiment.ErrNotFound) {
@@ -131,6 +132,7 @@ func (s *Store) Review(ctx context.Context, key string) (review experiment.Revie
 	return review, nil
 }
 
+// readReview returns the experiment with the given key, and its approval status.
 func (s *Store) readReview(ctx context.Context, q tables.Querier, key string) (experiment.Experiment, experiment.Review, error) {
 	e, err := readExperiment(ctx, q, key)
 	if err != nil {
@@ -152,8 +154,8 @@ const insertApprovalSQL = `
 INSERT INTO agreement (experiment_id, version, person, reason, at) VALUES ($1, $2, $3, $4, $5)
 ON CONFLICT (experiment_id, version, person) DO UPDATE SET reason = excluded.reason`
 
-// Agree records that the principal of ctx approves a version, which must be the current version. It returns
-// experiment.ErrNotFound, experiment.ErrConflict or an *experiment.AgreementError.
+// Agree records that the principal of ctx approves a version, which must be the current version. It returns the new
+// approval status, or experiment.ErrNotFound, experiment.ErrConflict or an *experiment.AgreementError.
 func (s *Store) Agree(ctx context.Context, key string, version int64) (experiment.Review, error) {
 	caller, _ := access.PrincipalOf(ctx)
 	reason := experiment.NoteOf(ctx).Reason
@@ -173,7 +175,7 @@ func (s *Store) Agree(ctx context.Context, key string, version int64) (experimen
 	})
 }
 
-// Withdraw revokes the caller's approval of the current version, if there is one.
+// Withdraw revokes the caller's approval of the current version, if there is one, and returns the new approval status.
 func (s *Store) Withdraw(ctx context.Context, key string) (experiment.Review, error) {
 	caller, _ := access.PrincipalOf(ctx)
 	return s.changeApproval(ctx, key, func(ctx context.Context, c *pgx.Conn, e experiment.Experiment, _ experiment.Review) error {

@@ -29,7 +29,7 @@ func (s *Store) applyChange(ctx context.Context, ch tables.Change) error {
 // errDryRun rolls back the transaction of a dry run.
 var errDryRun = errors.New("dry run")
 
-// tryChange commits the change unless an SDK lease blocks it.
+// tryChange commits the change unless an SDK lease blocks it, and then loads the new definitions on this node.
 func (s *Store) tryChange(ctx context.Context, ch tables.Change) error {
 	if err := s.changing.Acquire(ctx, 1); err != nil {
 		return err
@@ -94,6 +94,7 @@ func (s *Store) readLeasedSnapshot(ctx context.Context, tx pgx.Tx) (*experiment.
 	return s.readSnapshot(ctx, tx, version)
 }
 
+// readSnapshot builds a snapshot of the definitions as tx sees them, and labels the snapshot with the given version.
 func (s *Store) readSnapshot(ctx context.Context, tx pgx.Tx, version int64) (*experiment.Snapshot, error) {
 	d, err := readDefinitions(ctx, tx)
 	if err != nil {

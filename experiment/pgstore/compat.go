@@ -87,7 +87,7 @@ func checkEligible(ctx context.Context, s *Store, d experiment.Definition) error
 	})
 }
 
-// checkRequires returns an *experiment.InvalidError if e has prerequisites that no unit can meet.
+// checkRequires returns an *experiment.InvalidError if e has prerequisites that no unit can meet. others lists all stored experiments.
 func checkRequires(ctx context.Context, tx pgx.Tx, e experiment.Experiment, others []experiment.Experiment) error {
 	if len(e.Requires) == 0 {
 		return nil

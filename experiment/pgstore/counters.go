@@ -91,6 +91,7 @@ func (t *experimentCounters) syncSeries(running []*experiment.Experiment) {
 	}
 }
 
+// forExperiment returns the counters of an experiment, or the shared unlabeled counters if the experiment has no series of its own.
 func (t *experimentCounters) forExperiment(key string) *counterSet {
 	if e := t.current.Load().byKey[key]; e != nil {
 		return e

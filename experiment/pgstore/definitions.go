@@ -276,7 +276,8 @@ const insertVersionSQL = `
 INSERT INTO experiment_version (experiment_id, version, definition, state, change_id, at)
 VALUES (@id, @version, @definition, @state, @change_id, @at)`
 
-// A draft can still drop and renumber its treatments, because no assignment refers to them.
+// deleteTreatmentsSQL clears the treatments of a draft before they are inserted again. A draft can still drop and renumber its
+// treatments, because no assignment refers to them.
 const deleteTreatmentsSQL = `
 DELETE FROM treatment
 WHERE experiment_id = $1`
@@ -288,7 +289,8 @@ ON CONFLICT (experiment_id, no) DO NOTHING`
 
 const insertNoteSQL = `INSERT INTO change_note (change_id, author, reason) VALUES ($1, $2, $3)`
 
-// writeVersion stores e as the current version. Earlier versions are kept.
+// writeVersion stores e as the current version. Earlier versions are kept. changeID lets a retry recognize that the
+// version is already stored, and note gives the author and the reason of the change.
 func writeVersion(ctx context.Context, tx pgx.Tx, e experiment.Experiment, changeID uuid.UUID, note experiment.Note) error {
 	record := newRecord(e)
 	record.AcceptedBias = note.AcceptBias

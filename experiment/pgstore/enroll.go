@@ -26,6 +26,7 @@ type enrollRequest struct {
 // assignments were computed, or 0 for an unmerged ID. It is nil while no unit has aliases, which skips the check in the database.
 type aliasVersion *int64
 
+// newEnrollRequest returns the request to store newAssignments under key. p is the unit's merged identity, or nil without aliases.
 func newEnrollRequest(u experiment.Unit, key experiment.UnitKey, snap *experiment.Snapshot, p *identity, newAssignments []experiment.Assignment) enrollRequest {
 	e := enrollRequest{unit: u, key: key, version: snap.Version(), newAssignments: newAssignments}
 	if snap.Aliased() {
@@ -62,7 +63,8 @@ FROM unnest($1::uuid[], $2::int4[], $3::int2[], $4::int8[], $5::timestamptz[])
 ON CONFLICT DO NOTHING
 RETURNING unit_key, run_id`
 
-// readAssignmentsSQL must be a separate statement, because the insert does not see rows that were committed while it ran.
+// readAssignmentsSQL reads all assignments of the units in $1. It cannot be a part of insertAssignmentsSQL, because that
+// statement does not see rows that were committed while it ran.
 const readAssignmentsSQL = `
 SELECT unit_key, run_id, treatment, version, assigned_at
 FROM assignment

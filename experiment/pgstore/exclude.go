@@ -37,6 +37,7 @@ func (s *Store) IncludeUnit(ctx context.Context, u experiment.Unit) error {
 	})
 }
 
+// changeExclusion runs change in a transaction whose commit waits for the standbys.
 func changeExclusion(ctx context.Context, db DB, change func(context.Context, pgx.Tx) error) error {
 	err := pgtx.Write(ctx, db, func(ctx context.Context, tx pgx.Tx) error {
 		if err := change(ctx, tx); err != nil {

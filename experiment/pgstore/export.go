@@ -93,6 +93,7 @@ type longReader interface {
 	ReadLong(ctx context.Context, tables string, fn func(ctx context.Context, c *pgx.Conn) error) error
 }
 
+// readLong runs fn through ReadLong if db is a longReader, and otherwise as an ordinary read on the primary.
 func readLong(ctx context.Context, db DB, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	if long, ok := db.(longReader); ok {
 		return long.ReadLong(ctx, "assignment, event, exposure, unit", fn)

@@ -86,7 +86,8 @@ func (s *Store) exposeUnit(
 	return exposeWithSnapshot(ctx, s, snap, u, requests)
 }
 
-// exposeWithSnapshot starts with snap, and retries with newer definitions if the database has them.
+// exposeWithSnapshot records the exposures in the runs that snap names. It retries if the database has newer definitions with
+// other runs.
 func exposeWithSnapshot(
 	ctx context.Context, s *Store, snap *experiment.Snapshot, u experiment.Unit, requests []experiment.ExposureRequest,
 ) ([]experiment.ExposureResult, error) {
@@ -184,7 +185,8 @@ WITH exposed AS (` + insertExposuresSQL + `
 )
 SELECT unit_key, run_id FROM exposed`
 
-// readOwnExposuresSQL lets a retry recognize the rows of the first attempt by their exposure time.
+// readOwnExposuresSQL finds the rows that an earlier attempt of the same insert has stored, by their exposure time. A retry
+// can then still report these rows as newly confirmed.
 const readOwnExposuresSQL = `
 SELECT unit_key, run_id
 FROM exposure

@@ -15,7 +15,7 @@ const forceSQL = `
 INSERT INTO forced (unit_key, experiment_id, treatment, at) VALUES ($1, $2, $3, $4)
 ON CONFLICT (unit_key, experiment_id) DO UPDATE SET treatment = excluded.treatment`
 
-// The unit's ID is stored so that testers can be listed.
+// insertTesterUnitSQL stores the unit's type and ID, so that testers can be listed.
 const insertTesterUnitSQL = `INSERT INTO unit (key, type, id) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`
 
 // excludeForcedSQL excludes a new tester from the reports of the runs in which the tester or a merged ID already has an

@@ -65,8 +65,8 @@ func newGroup[Q, A any](s *Store, name string, limit int64, flush func(context.C
 	}
 }
 
-// submit queues a request and returns its result once that is durable. It returns experiment.ErrOverloaded immediately
-// if the queue is full.
+// submit queues a request and returns its result once that is durable. cost is the request's number of units or events.
+// submit returns experiment.ErrOverloaded immediately if the queue is full.
 func (g *group[Q, A]) submit(ctx context.Context, request Q, cost int) (A, error) {
 	var zero A
 	w := &queuedRequest[Q, A]{
@@ -125,7 +125,7 @@ func (g *group[Q, A]) collectBatch(first *queuedRequest[Q, A]) []*queuedRequest[
 // flushBatch flushes the requests whose callers are still waiting.
 func (g *group[Q, A]) flushBatch(ctx context.Context, batch []*queuedRequest[Q, A]) {
 	start := g.now()
-	live, requests, size := batch[:0], make([]Q, 0, len(batch)), int64(0)
+	waiting, requests, size := batch[:0], make([]Q, 0, len(batch)), int64(0)
 	for _, w := range batch {
 		g.pending.Add(-w.cost)
 		select {
@@ -134,20 +134,20 @@ func (g *group[Q, A]) flushBatch(ctx context.Context, batch []*queuedRequest[Q, 
 		default:
 		}
 		g.metrics.wait.Observe(start.Sub(w.queuedAt).Seconds())
-		live = append(live, w)
+		waiting = append(waiting, w)
 		requests = append(requests, w.request)
 		size += w.cost
 	}
-	if len(live) == 0 {
+	if len(waiting) == 0 {
 		return
 	}
-	g.flushing.Store(int64(len(live)))
+	g.flushing.Store(int64(len(waiting)))
 	results, err := g.flush(ctx, requests)
 	g.flushing.Store(0)
 	g.metrics.size.Observe(float64(size))
 	end := g.now()
 	g.metrics.duration.Observe(end.Sub(start).Seconds())
-	for i, w := range live {
+	for i, w := range waiting {
 		w.stopwatch.Add(dbtrace.Trip{Queued: w.queuedAt, Dequeued: start, Connected: g.span.ConnectedAt(start), Ended: end})
 		if err != nil {
 			w.result <- flushResult[A]{err: err}

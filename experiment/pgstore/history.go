@@ -18,7 +18,7 @@ const maxHistory = 1000
 // maxFullHistory limits the number of events that WholeHistory returns. No real user has that many events.
 const maxFullHistory = 100_000
 
-// assignmentsOfSQL also lists assignments of experiments that have ended long ago.
+// assignmentsOfSQL lists all assignments of one unit, newest first, including those of experiments that ended long ago.
 const assignmentsOfSQL = `
 SELECT x.key, t.key, r.no, a.version, a.assigned_at, e.exposed_at
 FROM assignment a

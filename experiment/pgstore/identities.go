@@ -112,9 +112,9 @@ type aliasFollower struct {
 const (
 	serverSnapshotSQL = `SELECT pg_postmaster_start_time(), pg_current_snapshot()::text`
 
-	// mergedSinceSQL also returns the IDs of the identities that have changed since the snapshot $1. A transaction may get
-	// its ID long before it commits, so the query tests visibility in that snapshot. A restored database may contain
-	// transaction IDs from another server that are still in the future here.
+	// mergedSinceSQL is serverSnapshotSQL plus the IDs of the identities that have changed since the transaction snapshot $1.
+	// A transaction may get its ID long before it commits, so the query tests visibility in that snapshot. The query ignores
+	// transaction IDs that are still in the future, because a restored database may contain such IDs from another server.
 	mergedSinceSQL = serverSnapshotSQL + `, ARRAY(
 	SELECT o.unit_key
 	FROM alias c

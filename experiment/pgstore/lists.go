@@ -27,6 +27,7 @@ var errListReplaced = errors.New("another request changed the segment's ID list 
 // experiment.ErrConflict.
 //
 // The new list is compared and written without locking the definitions. One short change then swaps the lists.
+// The results are the stored segment and its differences from the previous version.
 func (s *Store) ReviseList(
 	ctx context.Context, key string, units []experiment.UnitKey, version int64,
 ) (stored experiment.Segment, changes []experiment.Change, err error) {
@@ -90,8 +91,8 @@ const useListSQL = `
 UPDATE segment SET list = @list, listed = @listed, version = version + 1, updated_at = @at
 WHERE key = @key`
 
-// replaceList writes the new list and swaps it in. It returns errListReplaced if the segment has changed since old was
-// read.
+// replaceList writes the new list, swaps it in and deletes the old list. d holds the numbers of added and removed units, for
+// the version history. replaceList returns errListReplaced if the segment has changed since old was read.
 func (s *Store) replaceList(
 	ctx context.Context, old experiment.Segment, units []experiment.UnitKey, d experiment.ListChange,
 ) (stored experiment.Segment, err error) {

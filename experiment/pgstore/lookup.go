@@ -27,7 +27,8 @@ SELECT d.version, a.unit_key, a.run_id, a.treatment, a.version, a.assigned_at,
 FROM definitions d LEFT JOIN assignment a ON a.unit_key = ANY ($1::uuid[])
 WHERE d.one`
 
-// The ID lists of segments and the forced treatments change only with the version, so they can be read in separate statements.
+// lookUpListsSQL returns which of the segment ID lists in $2 contain the units in $1. ID lists and forced treatments change
+// only with the version of the definitions, so they can be read in statements separate from lookUpSQL.
 const lookUpListsSQL = `SELECT unit_key, list FROM segment_unit WHERE list = ANY ($2::int4[]) AND unit_key = ANY ($1::uuid[])`
 
 const lookUpForcedSQL = `SELECT unit_key, experiment_id, treatment FROM forced WHERE unit_key = ANY ($1::uuid[])`
@@ -169,6 +170,8 @@ func (r *unitLookup) read(ctx context.Context, c *pgx.Conn, keys []experiment.Un
 	return nil
 }
 
+// queueAssignments queues a query that sets *version to the version of the definitions, and adds each unit's assignments to
+// the entry that entryFor returns for the unit.
 func queueAssignments(b *pgx.Batch, keys []experiment.UnitKey, version *int64, entryFor func([16]byte) *experiment.Known) {
 	b.Queue(lookUpSQL, tables.UUIDs(keys)).Query(func(r pgx.Rows) error {
 		// If no unit has a row, all columns except the version are null.
@@ -190,6 +193,7 @@ func queueAssignments(b *pgx.Batch, keys []experiment.UnitKey, version *int64, e
 	})
 }
 
+// queueLists queues a query that records in each unit's entry which of the given segment ID lists contain the unit.
 func queueLists(b *pgx.Batch, keys []experiment.UnitKey, lists []int32, entryFor func([16]byte) *experiment.Known) {
 	b.Queue(lookUpListsSQL, tables.UUIDs(keys), lists).Query(func(r pgx.Rows) error {
 		var unit [16]byte
@@ -203,6 +207,7 @@ func queueLists(b *pgx.Batch, keys []experiment.UnitKey, lists []int32, entryFor
 	})
 }
 
+// queueForced queues a query that adds the forced treatments of testers to their entries.
 func queueForced(b *pgx.Batch, keys []experiment.UnitKey, entryFor func([16]byte) *experiment.Known) {
 	b.Queue(lookUpForcedSQL, tables.UUIDs(keys)).Query(func(r pgx.Rows) error {
 		var unit [16]byte

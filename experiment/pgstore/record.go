@@ -26,7 +26,8 @@ func (s *Store) Record(ctx context.Context, events []experiment.Event) ([]experi
 
 const replaceEventsSQL = tables.ReplaceEventsSQL + ` RETURNING old.id`
 
-// readOwnEventsSQL lets a retry recognize the rows of the first attempt by their arrival time.
+// readOwnEventsSQL finds the events that an earlier attempt of the same insert has stored, by their arrival time. A retry can
+// then still report these events as accepted.
 const readOwnEventsSQL = `
 SELECT id
 FROM event

@@ -144,7 +144,8 @@ func (r *definitionRecord) inheritNames(donor definitionRecord) {
 }
 
 // inheritLabels returns m, which was written in the given form, with the fields that form 8 added copied from old: the name,
-// a guardrail's action (OnHarm) and the link to a shared metric. The link is dropped if m measures something else than old.
+// a guardrail's action (OnHarm) and the link to a shared metric. old is the same metric in the donor definition; see
+// definitionRecord.inherit. The link is dropped if m and old measure different things.
 func (m metricRecord) inheritLabels(form int, old metricRecord) metricRecord {
 	if form >= 8 {
 		return m
@@ -159,7 +160,8 @@ func (m metricRecord) inheritLabels(form int, old metricRecord) metricRecord {
 	return m
 }
 
-// inherit returns m, which was written in the given form, with the newer fields copied from old.
+// inherit returns m, which was written in the given form, with the newer fields copied from old, which is the same metric
+// in the donor definition.
 func (m metricRecord) inherit(form int, old metricRecord) metricRecord {
 	if form < 6 {
 		m.SkipUnsigned = old.SkipUnsigned

@@ -86,7 +86,7 @@ type decisionWriter struct {
 	strays           map[string][]byte                       // by layer, the concatenated fingerprints (key prefixes) of the strays
 	mergedIdentities [][16]byte                              // the merged identities that get new rows
 	needsNewVersion  bool                                    // a node would not make one of the assignments now, so the unit caches are stale
-	runs             map[experiment.RunOf]int32              // the IDs of earlier runs
+	runs             map[experiment.RunOf]int32              // caches the results of lookUpEarlierRun
 
 	inserted []experiment.Assignment
 	deferred []experiment.Decided // the decisions that need the exclusive definitions lock
@@ -140,7 +140,7 @@ func (w *decisionWriter) lookUpEarlierRun(ctx context.Context, run experiment.Ru
 }
 
 // plan classifies each treatment of one unit as present, conflicting, rejected, deferred or new. key is the unit's
-// canonical key.
+// canonical key, and known is its stored data. plan adds the new rows to w.pending, and updates the counts and conflicts in w.
 func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, key experiment.UnitKey, known experiment.Known) error {
 	if k, seen := w.known[key]; seen {
 		known = k
@@ -197,7 +197,8 @@ func (w *decisionWriter) trackNewRow(key experiment.UnitKey, layer string, fit e
 }
 
 // insert stores the planned rows. Rows that others have stored since the lookup come from the same definitions, so they
-// match unless an SDK buckets incorrectly.
+// match unless an SDK buckets incorrectly. insert counts a mismatch as a conflict, and defers the decisions of units that
+// were merged with another ID in the meantime.
 func (w *decisionWriter) insert(ctx context.Context, decisions []experiment.Decided) error {
 	if len(w.pending) == 0 {
 		return nil

@@ -33,6 +33,7 @@ func (r sharedRecord) toSharedMetric(version int64, at time.Time) experiment.Sha
 	}
 }
 
+// sharedMetricsSQL returns the newest version of each shared metric. A version without a definition marks a deleted metric.
 const sharedMetricsSQL = `
 SELECT definition, version, at
 FROM (SELECT DISTINCT ON (key) key, definition, version, at FROM shared_metric ORDER BY key, version DESC) newest

@@ -95,7 +95,7 @@ type Store struct {
 
 	// Each kind of request has its own group commit queue.
 	lookups     *group[experiment.UnitKey, lookupResult]
-	uncached    *group[enrollRequest, lookupResult]
+	uncached    *group[enrollRequest, lookupResult] // looks up uncached units and enrolls the new ones; see uncached.go
 	assignments *group[enrollRequest, enrollResult]
 	exposures   *group[exposureRequest, exposureResult]
 	events      *group[tables.EventBatch, []experiment.EventResult]

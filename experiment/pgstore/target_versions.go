@@ -23,7 +23,7 @@ type targetRow struct {
 	Reason     string                `db:"reason"`
 }
 
-// listRecord is the stored form of a segment version, including the size and change of its list.
+// listRecord is the stored form of a segment version, including the size of its ID list and the numbers of added and removed units.
 type listRecord struct {
 	segmentRecord
 	experiment.ListChange
@@ -115,6 +115,7 @@ func readTarget(ctx context.Context, q tables.Querier, kind experiment.TargetKin
 	return rows, err
 }
 
+// currentTarget returns the current state of a domain, a layer or a segment as a version row, or experiment.ErrNotFound.
 func currentTarget(ctx context.Context, q tables.Querier, kind experiment.TargetKind, key string) (targetRow, error) {
 	switch kind {
 	case experiment.TargetDomain:

@@ -103,7 +103,8 @@ func (d decideAttempt) run(ctx context.Context) (a experiment.Answer, done bool,
 	}
 }
 
-// assignmentsIfNew returns the assignments to store if the unit is new.
+// assignmentsIfNew returns the assignments that the unit would get if nothing were stored about it yet. It returns nil if
+// attributesErr reports that the unit's stored attributes could not be read.
 func (d decideAttempt) assignmentsIfNew(now time.Time, attributesErr func() error) []experiment.Assignment {
 	if _, newAssignments := d.snap.Decide(d.q, experiment.Known{}, now); attributesErr() == nil {
 		return newAssignments

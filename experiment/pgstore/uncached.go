@@ -43,8 +43,8 @@ WHERE ` + unknownSQL + `
 ON CONFLICT DO NOTHING
 RETURNING unit_key, run_id`
 
-// uncachedDoneSQL comes last, so PostgreSQL shows it while the commit waits. That keeps pgctl top from attributing the
-// wait to a lookup. In the SQL of this file, a "stranger" is an uncached unit.
+// uncachedDoneSQL does nothing. It is the last statement of the transaction, so PostgreSQL shows it while the commit waits.
+// That keeps pgctl top from attributing the wait to a lookup. In the SQL of this file, a "stranger" is an uncached unit.
 const uncachedDoneSQL = `SELECT 'strangers are stored'`
 
 // loadOrEnroll is loadUnit, except that it also enrolls an uncached unit that turns out to be new. assignmentsIfNew returns

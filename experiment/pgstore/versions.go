@@ -22,7 +22,8 @@ type versionRow struct {
 	AcceptedBias bool   `db:"accepted_bias"`
 }
 
-// The run of a version is the latest run that had started when the version was written.
+// versionsSQL reads all versions of the experiment with the key $1. The columns are those of experimentsSQL, plus the author, the
+// reason and accepted_bias. The run of a version is the latest run that had started when the version was written.
 const versionsSQL = `
 SELECT e.id, e.key, l.key AS layer, v.state, v.version, v.definition, NULL::jsonb AS fuller, e.created_at, v.at AS updated_at,
 	r.id AS run_id, r.no AS run_no, r.salt AS run_salt, r.started_at AS run_started,
@@ -134,7 +135,7 @@ func (s *Store) Enrolled(ctx context.Context, e experiment.Experiment) (int64, e
 	return e.Enrolled(counts, e.Version+1), nil
 }
 
-// limitCountSQL limits how long a caller waits for a count of units.
+// limitCountSQL sets a statement timeout, which limits how long a caller waits for a count of units.
 const limitCountSQL = `SET LOCAL statement_timeout = '5s'`
 
 const countAssignmentsSQL = `

@@ -116,7 +116,7 @@ func checkTypes(tree *ast.AST) error {
 	return first
 }
 
-// checkOperands rejects a comparison of a version or a timestamp with an unconverted attribute.
+// checkOperands rejects a comparison of a version or a timestamp with an attribute that is not wrapped in version() or timestamp().
 func (n *resolver) checkOperands(e ast.Expr, left, right *types.Type) error {
 	for i, pair := range [][2]*types.Type{{left, right}, {right, left}} {
 		name, ok := strings.CutPrefix(identifierName(e.AsCall().Args()[i]), variableName(varAttribute, ""))
@@ -135,7 +135,7 @@ func (n *resolver) checkOperands(e ast.Expr, left, right *types.Type) error {
 }
 
 // checkOrder rejects an ordering comparison with a string literal that looks like a number or a version, because "10"
-// sorts before "9".
+// sorts before "9". symbol is the operator, such as >=, for the hint in the error.
 func (n *resolver) checkOrder(e ast.Expr, symbol string) error {
 	for i, arg := range e.AsCall().Args() {
 		text, ok := stringLiteral(arg)

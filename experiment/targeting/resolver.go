@@ -18,7 +18,7 @@ type resolver struct {
 	factory ast.ExprFactory
 	info    *ast.SourceInfo
 
-	attributes, segments map[string]bool
+	attributes, segments map[string]bool // the names that the rule uses
 
 	variables map[string]*cel.Type
 	locals    []string // the variables of the enclosing comprehensions
@@ -26,6 +26,7 @@ type resolver struct {
 	costly    bool // the evaluation cost is not bounded by the length of the text
 }
 
+// resolveNames rewrites the attributes and segments in tree to CEL variables, in place, and returns the resolver with what it found.
 func resolveNames(tree *ast.AST) (*resolver, error) {
 	n := &resolver{
 		factory: ast.NewExprFactory(), info: tree.SourceInfo(),
@@ -274,6 +275,7 @@ func stringLiteral(e ast.Expr) (string, bool) {
 	return string(text), ok
 }
 
+// fail returns an *Error at the position of e.
 func (n *resolver) fail(e ast.Expr, problem, hint string) error {
 	at := n.info.GetStartLocation(e.ID())
 	return &Error{Line: at.Line(), Column: at.Column() + 1, Problem: problem, Hint: hint}

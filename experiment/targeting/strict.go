@@ -13,7 +13,8 @@ import (
 )
 
 // strictComparisons replaces CEL's comparisons with versions that fail on mismatched types. In CEL, 18 == "18" is
-// false, so a rule with superfluous quotes would silently exclude every unit.
+// false, so a rule with superfluous quotes would silently exclude every unit. The function also compiles the pattern of
+// matches, and evaluates conversions of constants such as version("2.10"), so that neither is repeated for each request.
 func strictComparisons(node interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
 	call, ok := node.(interpreter.InterpretableCall)
 	if !ok || len(call.Args()) == 0 {
@@ -103,6 +104,7 @@ func compareEqual(wantEqual bool) func(l, r ref.Val) ref.Val {
 	}
 }
 
+// compareOrdered returns an ordering comparison. accepts receives -1, 0 or 1 if the left value is smaller, equal or larger.
 func compareOrdered(accepts func(sign types.Int) bool) func(l, r ref.Val) ref.Val {
 	return func(l, r ref.Val) ref.Val {
 		comparer, ok := l.(traits.Comparer)

@@ -127,7 +127,7 @@ JOIN layer l ON l.id = e.layer_id
 LEFT JOIN run r ON r.id = e.run_id
 WHERE e.key = $1`
 
-// readTarget reads the experiment, and rejects the rows with unknown treatments.
+// readTarget reads the experiment into im.target and im.numbers, and rejects the rows with unknown treatments.
 func (im *assignmentImport) readTarget(ctx context.Context, q tables.Querier) error {
 	rows, err := q.Query(ctx, importTargetSQL, im.Experiment)
 	if err != nil {
@@ -325,8 +325,9 @@ func (im *assignmentImport) insert(ctx context.Context, tx pgx.Tx, checkLayer bo
 }
 
 const (
-	// An imported assignment without a time gets the start time of the run, and a later import can correct that
-	// time. Merged identities are not corrected, because their earliest assignment determines their treatment.
+	// correctAssignedAtSQL replaces the default time of an imported assignment, which is the start of the run ($2), with the
+	// time that a later import gives. Merged identities are not corrected, because their earliest assignment determines
+	// their treatment.
 	correctAssignedAtSQL = `
 UPDATE assignment a SET assigned_at = i.assigned_at
 FROM import_assignment i

@@ -32,7 +32,7 @@ func (f Feeds) NameAttributes(ctx context.Context, names []string) error {
 
 // mergeAttributesSQL applies a JSON patch ($2) to the latest attributes of each unit ($1), and stores the result as a new
 // row if it differs. A null removes an attribute. If a patch has an as-of time ($4), it is skipped when any of its
-// attributes has changed since that time.
+// attributes has changed since that time. In the SQL, "told" is the input row and "was" is the unit's latest stored row.
 const mergeAttributesSQL = `
 INSERT INTO unit_attribute (unit_key, since, attributes)
 SELECT told.key, greatest($3, was.since + interval '1 microsecond'), merged

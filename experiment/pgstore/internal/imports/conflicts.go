@@ -33,8 +33,10 @@ func (im *assignmentImport) storeConflicts(ctx context.Context, tx pgx.Tx, confl
 }
 
 const (
-	// A merged identity, which is a set of IDs of one user, keeps its treatment, even if the import has an earlier
-	// assignment for another of its IDs. rejectMergedSQL skips IDs that already have an assignment in the run.
+	// rejectMergedSQL deletes and returns the staged rows whose unit was merged with an ID that is enrolled in the run ($1), or in
+	// another running or paused experiment of the layer ($2). The column "had" names that experiment and treatment. A merged
+	// identity, which is a set of IDs of one user, keeps its treatment even if the imported assignment is earlier. The statement
+	// skips IDs that already have their own assignment in the run.
 	rejectMergedSQL = `
 DELETE FROM import_assignment i
 USING (
@@ -66,7 +68,8 @@ ORDER BY i.unit_key
 ON CONFLICT DO NOTHING`
 )
 
-// rejectMerged rejects the IDs whose merged identity has a treatment under another ID.
+// rejectMerged rejects the IDs whose merged identity has a treatment under another ID. If that treatment is in the same run
+// and differs from the imported treatment, rejectMerged also excludes the ID from reports.
 func (im *assignmentImport) rejectMerged(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, excludeMergedSQL, *im.target.RunID, im.now); err != nil {
 		return fmt.Errorf("cannot record conflicting assignments of merged IDs: %w", err)

@@ -56,8 +56,8 @@ func (imp *Importer) LoadEvents(ctx context.Context, part experiment.ImportPart,
 	return result, nil
 }
 
-// sortEvents returns each event and each unit once, in the order in which every transaction
-// writes them.
+// sortEvents returns each event and each unit once, sorted by event ID and by unit key. Every transaction writes in that
+// order, which prevents deadlocks.
 func sortEvents(events []experiment.Event) ([]eventRow, tables.Units) {
 	rows := make([]eventRow, len(events))
 	for i := range events {
@@ -193,8 +193,8 @@ func setArrivalDelays(rows []eventRow) {
 	}
 }
 
-// An exported copy of a browser's event is no more trustworthy than the original, so an import replaces only
-// events that differ in type or time.
+// replaceImportedSQL replaces stored events from browsers with imported events that differ in type or time. An equal event
+// may be an exported copy of the browser's event, which is no more trustworthy than the original.
 const replaceImportedSQL = tables.ReplaceEventsSQL + ` AND (old.type <> e.type OR abs(extract(epoch FROM old.occurred_at - e.occurred_at)) >= 1)`
 
 // replaceImported replaces events from browsers with the imported events, and returns how many it replaced. It

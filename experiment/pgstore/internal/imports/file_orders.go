@@ -120,8 +120,8 @@ func (o *fileOrder) matchesOtherUnit() bool {
 	})
 }
 
-// canTakeOrder reports whether reports will use the last row for its unit. Reports ignore a row if an
-// operator voided it or if its unit was erased, and the order must then stay with the other unit.
+// canTakeOrder reports whether the order may move to this unit, which requires that reports will use the last row.
+// Reports ignore a row if an operator voided it or if its unit was erased, and the order must then stay with the other unit.
 func (o *fileOrder) canTakeOrder(file EventFile) bool {
 	storedType := o.findStoredType()
 	return !o.lastRowStored || !file.Reload && (storedType == experiment.EventPurchase || storedType == movedType)

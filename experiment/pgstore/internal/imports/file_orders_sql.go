@@ -37,7 +37,8 @@ CROSS JOIN LATERAL (
 
 	// ownTotalsSQL returns the stored totals of each unit's order. New and unchanged orders need no scan of their unit's
 	// events, so the first step removes them. The second step reads each remaining unit once, even a guest account with
-	// thousands of orders. IS TRUE keeps the planner from turning that step into a scan for each order.
+	// thousands of orders. IS TRUE keeps the planner from turning that step into a scan for each order. For an order with a
+	// single row in the batch, only_id may hold that row's event ID, so that the row itself does not count as another total.
 	ownTotalsSQL = `
 WITH loaded AS MATERIALIZED (
 	SELECT batch.order_id, batch.unit_key FROM unnest($1::text[], $2::uuid[], $3::uuid[]) batch (order_id, unit_key, only_id)
@@ -61,6 +62,7 @@ WHERE id = ANY (ARRAY(
 		OFFSET 0
 	) found))`
 
+	// remainingPurchasesSQL returns the order IDs in $1 for which the corresponding unit in $2 still has a purchase that is not voided.
 	remainingPurchasesSQL = `
 SELECT ARRAY(
 	SELECT DISTINCT e.order_id FROM event e

@@ -36,7 +36,7 @@ type Importer struct {
 	cooldown       cooldown            // between two batches of assignments
 
 	cachesStale   atomic.Bool // the unit caches may lack loaded assignments
-	invalidatedAt time.Time   // guarded by assigning
+	invalidatedAt time.Time   // when an import last invalidated the unit caches; guarded by assigning
 
 	// These fields predict whether all rows of an import's next part are new, which saves a lookup.
 	newUnits, newAssignments, newEvents allNewGuess

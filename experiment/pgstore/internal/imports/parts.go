@@ -19,12 +19,15 @@ const (
 	// would not see each other's assignments. Take this lock before the definitions lock, never after it.
 	lockImportsSQL = `SELECT pg_advisory_xact_lock(` + dblock.Imports + `)`
 
+	// readPartSQL returns the stored result of part $2 of import $1 or null, whether the previous part is stored, and the
+	// start time of the server.
 	readPartSQL = `
 SELECT (SELECT result FROM import_part WHERE import = $1 AND no = $2),
 	$2 = 1 OR EXISTS (SELECT FROM import_part WHERE import = $1 AND no = $2 - 1),
 	pg_postmaster_start_time()`
 	writePartSQL = `INSERT INTO import_part (import, no, at, result) VALUES ($1, $2, $3, $4)`
-	// The client may still retry the previous part, but no earlier part.
+	// deleteOldPartsSQL deletes the results that are older than $3, and those of the import's earlier parts. It keeps the
+	// previous part, which the client may still retry.
 	deleteOldPartsSQL = `DELETE FROM import_part WHERE import = $1 AND no < $2 - 1 OR at < $3`
 )
 
@@ -48,7 +51,8 @@ type rejectionRecord struct {
 }
 
 // storeOnce calls store, or returns the stored result if an earlier attempt has committed. It returns
-// experiment.ErrOverloaded if the previous part is not stored yet, so that the client retries.
+// experiment.ErrOverloaded if the previous part is not stored yet, so that the client retries. units are the
+// part's units from storeUnits, which storeOnce stores again if a failover or a restart may have lost them.
 func (imp *Importer) storeOnce(
 	ctx context.Context, part experiment.ImportPart, units partUnits,
 	store func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error),

@@ -32,8 +32,8 @@ func withThrottle(ctx context.Context, db pgtx.Writer) context.Context {
 	return context.WithValue(ctx, throttleKey{}, &throttle{db: db})
 }
 
-// awaitStandbys waits in a separate session, so that the caller's transaction stays open. Correctness does not
-// depend on the wait.
+// awaitStandbys waits up to maxPause until the standbys have the WAL written so far, if ctx comes from withThrottle. It waits
+// in a separate session, so that the caller's transaction stays open. Correctness does not depend on the wait.
 func awaitStandbys(ctx context.Context) {
 	p, _ := ctx.Value(throttleKey{}).(*throttle)
 	if p == nil || p.gaveUp {

@@ -79,6 +79,7 @@ func (u partUnits) restoreIfLost(ctx context.Context, tx pgx.Tx, started time.Ti
 	return nil
 }
 
+// copyNewUnits stores the units of u that are not stored yet, in transactions of at most unitsPerTransaction units.
 func (imp *Importer) copyNewUnits(ctx context.Context, c *pgx.Conn, part experiment.ImportPart, u tables.Units) error {
 	var stored map[[16]byte]bool
 	if !imp.newUnits.expectsAllNew(part) {

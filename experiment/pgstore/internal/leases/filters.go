@@ -38,6 +38,7 @@ func (m *Manager) requestFilters() {
 	}
 }
 
+// maintainFilters builds the missing filters on request and cleans up the lease tables periodically, until ctx ends.
 func (m *Manager) maintainFilters(ctx context.Context) error {
 	cleanup := time.NewTicker(cleanUpEvery)
 	defer cleanup.Stop()
@@ -65,7 +66,8 @@ func (m *Manager) maintainFilters(ctx context.Context) error {
 	}
 }
 
-// abandonedSQL matches a filter that is outdated, or whose build has made no progress for 10 seconds.
+// abandonedSQL matches a filter that is outdated, or whose build has made no progress for 10 seconds. The state
+// 'making' means that the filter is being built, and worked_at is the time of the last progress.
 const abandonedSQL = `(version <> (SELECT version FROM definitions) OR state = 'making' AND abs(extract(epoch FROM clock_timestamp() - worked_at)) > 10)`
 
 const missingFiltersSQL = `
@@ -138,6 +140,7 @@ func (fb *filterBuild) register(ctx context.Context, missing []string) error {
 	return err
 }
 
+// queueExclusiveLock queues the statements that take the exclusive definitions lock.
 func queueExclusiveLock(b *pgx.Batch) {
 	b.Queue(tables.LockChangesSQL)
 	b.Queue(`SELECT lock_definitions()`)
@@ -155,10 +158,12 @@ CROSS JOIN LATERAL (SELECT type, id FROM unit WHERE key = a.unit_key OFFSET 0) u
 WHERE a.ctid >= $1 AND a.ctid < $2 AND a.run_id = ANY ($3)`
 
 	addFingerprintsSQL = `INSERT INTO lease_print (filter, stray, prints) VALUES ($1, $2, $3)`
-	tooLargeSQL        = `UPDATE lease_filter SET state = 'too large', members = '{}' WHERE id `
+	// tooLargeSQL marks filters as too large for local evaluation. The caller appends the rest of the condition on id.
+	tooLargeSQL = `UPDATE lease_filter SET state = 'too large', members = '{}' WHERE id `
 )
 
-// scan reads the assignments in ranges of pages, so that it holds no connection or snapshot for long.
+// scan fills the filters from the stored assignments, and then marks the filters as ready. It reads the table in ranges of
+// pages, so that it holds no connection or snapshot for long.
 func (fb *filterBuild) scan(ctx context.Context) error {
 	var pages, file uint32
 	err := fb.manager.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { return c.QueryRow(ctx, extentSQL).Scan(&pages, &file) })
@@ -253,7 +258,8 @@ func (fb *filterBuild) storeFingerprints(ctx context.Context, found map[fingerpr
 	return nil
 }
 
-// mergeFingerprintsSQL merges the rows below 64 KiB, because every statement that enrolls units adds a small row to each filter.
+// mergeFingerprintsSQL merges the rows of lease_print below 64 KiB, because every statement that enrolls units adds a small
+// row to each filter.
 const mergeFingerprintsSQL = `
 WITH small AS (
 	SELECT id, count(*) OVER (PARTITION BY filter, stray) AS alike FROM lease_print

@@ -20,7 +20,7 @@ var cursorPattern = regexp.MustCompile(`^(-?\d+)/(\d{1,18})/([\d:,]+)$`)
 
 // parseCursor returns the transaction snapshot in the cursor that an SDK received with its last grant. It returns "" if
 // the snapshot's transaction IDs may have another meaning now: the cursor comes from another database, or a restore has
-// undone the renewal that issued the cursor.
+// undone the renewal that issued the cursor. lastRenewal is the number of the lease's previous renewal in this database.
 func parseCursor(cursor, systemID string, lastRenewal int64) string {
 	parts := cursorPattern.FindStringSubmatch(cursor)
 	if parts == nil || parts[1] != systemID {
@@ -33,10 +33,14 @@ func parseCursor(cursor, systemID string, lastRenewal int64) string {
 }
 
 const (
+	// fullFiltersSQL returns all fingerprints of the filters in $1. newFingerprintsSQL returns only the rows that were written
+	// since the transaction snapshot $2, which may repeat older fingerprints if mergeFingerprintsSQL has combined rows.
 	fullFiltersSQL     = `SELECT filter, stray, prints FROM lease_print WHERE filter = ANY ($1)`
 	newFingerprintsSQL = fullFiltersSQL + ` AND xid >= pg_snapshot_xmin($2::text::pg_snapshot)::text::bigint AND xid < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
 	AND (merged OR NOT pg_visible_in_snapshot(xid::text::xid8, $2::text::pg_snapshot))`
 
+	// fingerprintsSQL concatenates the fingerprints of the units in a table, which the caller appends. newAliasFingerprintsSQL
+	// does so for all IDs of the merged identities that have changed since the transaction snapshot $1.
 	fingerprintsSQL         = `SELECT string_agg(substring(uuid_send(unit_key) FOR 4), '') FROM `
 	newAliasFingerprintsSQL = fingerprintsSQL + `alias WHERE person = ANY (ARRAY(
 	SELECT person FROM alias

@@ -65,6 +65,7 @@ func (m *Manager) Write(ctx context.Context, decisions []experiment.Decided) (ex
 	return m.store.WriteDecisions(ctx, decisions)
 }
 
+// leasesSQL returns the unexpired leases, with the columns of leaseRow. The column holds lists the layers that a lease covers.
 const leasesSQL = `
 SELECT id::text, name, extract(epoch FROM length)::float8, renewed_at, ends_at, holds,
 	holds && ARRAY(SELECT layer FROM lease_recall r WHERE r.ends_at > clock_timestamp()), ends_at - clock_timestamp()

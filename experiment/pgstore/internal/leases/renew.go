@@ -15,6 +15,7 @@ import (
 // renewal can run twice, and the SDK may receive either response, so the second run only adds layers. The statement
 // writes, so its commit waits until the standbys have the rows that it has read. A layer is granted only if no change has
 // recalled it and its filter is built. The filter lists fingerprints of the units that the SDK cannot evaluate locally.
+// In the SQL, "free" lists the layers with a current filter, plus experiment.Catalogue, the pseudo-layer for the list of experiments.
 const renewSQL = `
 WITH free AS (
 	SELECT layer, id FROM lease_filter WHERE state = 'ready' AND version = (SELECT version FROM definitions)
@@ -49,8 +50,8 @@ type renewalResult struct {
 	systemID, txSnapshot string // the database's system identifier and the transaction snapshot, for the cursor that the SDK sends back
 }
 
-// Renew stores a valid renewal and returns the grant. It returns experiment.ErrConflict if a later renewal is
-// already stored.
+// Renew stores a valid renewal of the lease with the given ID, and returns the grant. It returns experiment.ErrConflict
+// if a later renewal is already stored.
 func (m *Manager) Renew(ctx context.Context, id [16]byte, r experiment.Renewal) (experiment.Grant, error) {
 	snap, err := m.store.Definitions(ctx)
 	if err != nil {
@@ -86,6 +87,7 @@ func (m *Manager) Renew(ctx context.Context, id [16]byte, r experiment.Renewal) 
 	return g, err
 }
 
+// storeRenewal runs renewSQL under the shared definitions lock, and also releases the layers of expired leases.
 func (m *Manager) storeRenewal(ctx context.Context, id [16]byte, r experiment.Renewal) (renewalResult, error) {
 	holds, length := []string{}, time.Duration(r.Seconds*float64(time.Second))
 	for layer := range r.Holds {

@@ -32,7 +32,7 @@ type watchedRenewal struct {
 	no           int64 // the renewal's sequence number within its lease
 	expires      time.Time
 	tokenValid   func() bool
-	invalidSince time.Time // used only by endRevoked
+	invalidSince time.Time // when tokenValid began to return false, or zero; used only by endRevoked
 }
 
 // WatchToken ends the lease when tokenValid has returned false for a few seconds, unless a renewal
@@ -67,6 +67,7 @@ func (m *Manager) watchTokens(ctx context.Context) error {
 
 const endRevokedLeaseSQL = `UPDATE lease SET holds = '{}', ends_at = least(ends_at, clock_timestamp()) WHERE id = $1 AND no = $2`
 
+// endRevoked ends the leases whose token has been invalid for revocationGrace, and stops watching expired renewals.
 func (m *Manager) endRevoked(ctx context.Context, now time.Time) error {
 	t := &m.tokens
 	t.mu.Lock()

@@ -31,6 +31,7 @@ JOIN experiment e ON e.id = k.experiment_id
 WHERE k.expires_at > $1 AND (k.experiment_id = $2 OR k.hash = $3)
 ORDER BY k.created_at, k.id`
 
+// insertLinkSQL stores a link, and also deletes the links that have expired or were revoked.
 const insertLinkSQL = `
 WITH expired AS (DELETE FROM result_link WHERE expires_at <= $7 AND id <> $1)
 INSERT INTO result_link (id, hash, experiment_id, run_no, given_to, made_by, created_at, expires_at)

@@ -13,9 +13,9 @@ const (
 	// and experiments: enrollment shares the lock, and a change takes it exclusively.
 	ShareDefinitionsSQL = `SELECT pg_advisory_xact_lock_shared(` + dblock.Definitions + `)`
 
-	// LockChangesSQL must precede a request for the exclusive definitions lock. A part of an import shares the
-	// definitions lock for a long time, and a waiting exclusive request would block all new assignments until
-	// the part ends. The part therefore holds this lock too, so that changes wait here instead.
+	// LockChangesSQL takes a second advisory lock, and must precede a request for the exclusive definitions lock. A part of an
+	// import shares the definitions lock for a long time, and a waiting exclusive request would block all new assignments until
+	// the part ends. The part therefore holds the second lock too, so that changes wait for that lock instead.
 	LockChangesSQL = `SELECT pg_advisory_xact_lock(` + dblock.Changes + `)`
 
 	// CheckDefinitionsSQL shares the definitions lock, and fails with CodeStale unless $1 is the current version.
