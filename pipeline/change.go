@@ -36,8 +36,9 @@ func (w *Wait) Over(sinks Sinks, s Status) bool {
 	if w.generation != sinks.Place.Generation {
 		*w = Wait{generation: sinks.Place.Generation, position: s.Place.Position + s.LagRows}
 	}
-	// The first target is an estimate, because changes that had no position yet may get later positions than were
-	// counted. They are all numbered in one step, so the head position covers them once it has reached the estimate.
+	// At first, w.position is an estimate, because changes that had no position yet may get later positions than were
+	// counted. Those changes are all numbered in one step, so the stream's latest position covers them once
+	// that position has reached the estimate.
 	if !w.exact && sinks.Place.Position >= w.position {
 		w.position, w.exact = sinks.Place.Position, true
 	}

@@ -62,6 +62,7 @@ func (s *solver) fixedVector(i int32) []float64 {
 	return s.y
 }
 
+// addOuter adds weight·yyᵀ to the upper triangle of s.matrix.
 func (s *solver) addOuter(weight float64, y []float64) {
 	k := len(y)
 	for f, v := range y {

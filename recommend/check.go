@@ -27,7 +27,7 @@ type heldOutCell struct {
 }
 
 // holdOut hides interactions in d, and returns a test set and a tuning set. The sets have different users, so that
-// tuning does not bias the test result.
+// tuning does not bias the test result. Both sets are empty if d has too few users.
 func holdOut(d *Data) (test, tuning heldOutSet) {
 	var eligible []int
 	for user := range d.byUser.rows() {
@@ -59,7 +59,7 @@ func (h heldOutSet) restore() {
 }
 
 // ranks returns the zero-based rank of each held-out item among the top limit recommendations of m, or -1 if the item is
-// not among them.
+// not among them. As in Model.Recommend, popular items fill the list up to limit.
 func (h heldOutSet) ranks(m *Model, limit int) []int {
 	if len(h.cells) == 0 {
 		return nil
@@ -118,7 +118,7 @@ const z95 = 1.959964
 // whether the model and the baseline recommended the held-out item. The confidence interval of the difference is that
 // of Agresti and Min (2005) for paired proportions.
 func Compare(found, popular []bool) wire.ModelCheck {
-	var both, won, lost float64
+	var both, won, lost float64 // the numbers of users with a hit by both, only by the model, and only by the baseline
 	for i := range found {
 		switch {
 		case found[i] && popular[i]:

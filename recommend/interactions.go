@@ -25,10 +25,10 @@ type Deed struct {
 // interest summarizes a user's interactions with one item.
 type interest struct {
 	item     string
-	strength float64 // 0 means no interest
-	last     time.Time
-	bought   time.Time // zero if never bought
-	returned time.Time
+	strength float64   // 0 means no interest
+	last     time.Time // the latest event of a type that has a weight
+	bought   time.Time // the latest purchase; zero if never bought
+	returned time.Time // the latest return; zero if never returned
 }
 
 // wasReturned reports whether the item was returned and not bought again.

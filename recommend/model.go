@@ -74,7 +74,8 @@ type Question struct {
 	Scratch *[]float32 // an optional buffer that can be reused after Recommend returns
 }
 
-// Recommend returns the highest-scoring items, and fills the list up to the limit with popular items.
+// Recommend returns the highest-scoring items, and fills the list up to the limit with popular items. It omits the
+// items that q names or bars, and the items that the user has returned or bought. Settings.AgainDays lets a bought item reappear.
 func (m *Model) Recommend(q Question) []wire.Recommended {
 	interests := summarizeInterests(q.Deeds, m.Settings.Weights, m.Settings.SkipUnsigned)
 	excluded := map[int32]bool{}

@@ -68,6 +68,7 @@ func Complete(name string, s wire.ModelSettings) (wire.ModelSettings, error) {
 	return s, cmp.Or(CheckName("name", name), checkNumbers(s), checkEvents(s))
 }
 
+// checkNumbers validates the kind, the training interval and the numeric settings.
 func checkNumbers(s wire.ModelSettings) error {
 	kinds := []string{wire.ModelALS, wire.ModelBoughtTogether, wire.ModelMostPopular}
 	every, err := time.ParseDuration(s.Every)
@@ -90,6 +91,7 @@ func checkNumbers(s wire.ModelSettings) error {
 	return nil
 }
 
+// checkEvents validates the weights of the event types, and the event types to train on (From).
 func checkEvents(s wire.ModelSettings) error {
 	if len(s.Weights) > maxTypes {
 		return invalid("weights", "must have at most %d event types", maxTypes)

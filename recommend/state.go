@@ -23,7 +23,7 @@ type State struct {
 	Asked    int64 `json:"asked"`    // the number of requested trainings
 	Answered int64 `json:"answered"` // the number of requested trainings that have finished
 
-	Run   *Run      `json:"run,omitempty"`
+	Run   *Run      `json:"run,omitempty"`   // the training in progress, or nil
 	Next  time.Time `json:"next,omitzero"`   // the time of the next scheduled training; zero if there is none
 	Error string    `json:"error,omitempty"` // the error of the last training, if it failed
 }

@@ -211,6 +211,8 @@ func (r *Reporter) holdoutMetrics(ctx context.Context, q *content.HoldoutQuery) 
 	return metrics, err
 }
 
+// fillHoldout fills out with the evaluated comparison of the holdout and the other units, which e models as two treatments.
+// It returns an *experiment.InvalidError if events of the time range were archived.
 func fillHoldout(ctx context.Context, e experiment.Experiment, s eventsql.Scope, out *Report) error {
 	archivedMonths, err := s.ArchivedMonths(ctx, out.StartedAt, s.Horizon)
 	if err == nil && archivedMonths != "" {

@@ -17,6 +17,7 @@ const maxNotes = 200
 const (
 	noteColumns = `id, text, coalesce(to_char(first_day, 'YYYY-MM-DD'), ''), coalesce(to_char(last_day, 'YYYY-MM-DD'), ''), author, at`
 
+	// putNoteSQL inserts or replaces a note. It returns no row if the experiment already has $8 other notes.
 	putNoteSQL = `
 INSERT INTO note (experiment_id, id, text, first_day, last_day, author, at)
 SELECT $1, $2, $3, nullif($4, '')::date, nullif($5, '')::date, $6, $7
@@ -77,6 +78,7 @@ func (r *Reporter) DeleteNote(ctx context.Context, key, note string) error {
 	})
 }
 
+// changeNotes calls change with a read-write connection and the ID of the experiment with the given key.
 func (r *Reporter) changeNotes(ctx context.Context, key string, change func(context.Context, *pgx.Conn, int32) error) error {
 	if r.o.Writer == nil {
 		return errNoWriter

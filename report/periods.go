@@ -116,6 +116,7 @@ func (c calendar) addPeriods(day time.Time, n int) time.Time {
 	return day.AddDate(0, 0, n)
 }
 
+// dayOf returns the date of the time at in zone, represented as midnight UTC.
 func dayOf(at time.Time, zone *time.Location) time.Time {
 	year, month, day := at.In(zone).Date()
 	return time.Date(year, month, day, 0, 0, 0, 0, time.UTC)

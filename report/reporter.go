@@ -198,6 +198,7 @@ func (r *Reporter) readResults(ctx context.Context, req reportRequest, out *Repo
 	return result, splitOverridden(ctx, req.events, &out.LeftOut)
 }
 
+// fillFromAggregates fills out from the run's incremental aggregates, sums.
 func fillFromAggregates(ctx context.Context, req reportRequest, sums *aggregates.Sums, out *Report) (result readResult, err error) {
 	if sums.Unstratified() {
 		result.weightEdits = unstratifiedEdits(req.events.Strata(), req.weights)
@@ -215,6 +216,7 @@ func fillFromAggregates(ctx context.Context, req reportRequest, sums *aggregates
 	return result, err
 }
 
+// fillFromEvents fills out from raw events, which it reads in the ClickHouse sink if that applies, and otherwise in PostgreSQL.
 func (r *Reporter) fillFromEvents(ctx context.Context, req reportRequest, out *Report) (result readResult, err error) {
 	out.Watermark, out.Place = out.GeneratedAt, req.events.Offset
 	interim, newAnalyses, err := aggregates.ComputeInterimAnalyses(ctx, req.events, req.e, req.settings, out.GeneratedAt)
@@ -238,7 +240,8 @@ func (r *Reporter) fillFromEvents(ctx context.Context, req reportRequest, out *R
 	return result, err
 }
 
-// splitOverridden moves the units that were shown another experiment's value from out.Conflicting to out.Overridden.
+// splitOverridden moves the units that were shown another experiment's value of a parameter from out.Conflicting to
+// out.Overridden.
 func splitOverridden(ctx context.Context, events eventsql.Scope, out *content.LeftOutUnits) error {
 	if out.Conflicting == 0 {
 		return nil

@@ -23,7 +23,7 @@ const (
 // slowRuns records when a report of each run last timed out.
 type slowRuns struct {
 	mu sync.Mutex
-	at map[int32]time.Time
+	at map[int32]time.Time // by run ID
 }
 
 func (s *slowRuns) recordTimeout(run int32, now time.Time) {

@@ -224,6 +224,7 @@ func (c *Client) postOnce(ctx context.Context, statement string, body []byte, vi
 	return nil
 }
 
+// connectionError adds the server's address and advice to an error of the HTTP transport.
 func (c *Client) connectionError(err error) error {
 	if u, ok := errors.AsType[*url.Error](err); ok {
 		err = u.Err // drop the URL, which contains the statement

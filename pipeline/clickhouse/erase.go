@@ -21,7 +21,8 @@ const (
 )
 
 // erase removes the row versions that refer to a unit that was deleted later, in all generations. The deletion markers
-// stay, because otherwise an older version could become visible while the mutation runs.
+// stay, because otherwise an older version could become visible while the mutation runs. erase records its progress in the
+// table erasures, and does nothing if that table has an entry that is newer than eraseAfter.
 // A generation is one numbering of the export stream, in which a position identifies a change. An offset (pipeline.Place) is
 // a generation and a position.
 func (w *writer) erase(ctx context.Context, now time.Time) error {

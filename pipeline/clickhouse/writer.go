@@ -32,6 +32,8 @@ func Open(ctx context.Context, s pipeline.Sink, keys pipeline.Keys) (pipeline.Wr
 	return w, nil
 }
 
+// prepare migrates the schema, makes inserts durable, and checks the permission to write with an insert of no rows. It
+// sets w.createdTables and w.warning.
 func (w *writer) prepare(ctx context.Context) error {
 	hasAll, err := w.hasTables(ctx)
 	if err != nil {
@@ -69,6 +71,7 @@ func (w *writer) hasTables(ctx context.Context) (bool, error) {
 
 // Has reports whether all tables exist and a batch has reached the export offset at. A negative result makes xpd send all rows
 // again, so Has repeats the check before it returns false: the first request may have reached a lagging replica.
+// Has also returns false if Open had to create a table and nothing has been written since.
 func (w *writer) Has(ctx context.Context, at pipeline.Place) (bool, error) {
 	if w.createdTables {
 		return false, nil
@@ -86,6 +89,7 @@ func (w *writer) Has(ctx context.Context, at pipeline.Place) (bool, error) {
 	}
 }
 
+// hasOffset is one check of Has: it reports whether all required tables exist and a batch has reached the offset at.
 func (w *writer) hasOffset(ctx context.Context, at pipeline.Place) (bool, error) {
 	if hasAll, err := w.hasTables(ctx); err != nil || !hasAll {
 		return false, err

@@ -32,11 +32,11 @@ var receivers sync.Map //nolint:gochecknoglobals // this state must outlive a wr
 // slow for a whole batch in one Write would get the start of that batch forever.
 type receiverState struct {
 	mu        sync.Mutex
-	halvings  int // how often the request size was halved because the receiver was too slow
-	notBefore time.Time
-	pauseErr  error    // the response that requested a pause until notBefore
-	delivered int      // number of delivered records of an interrupted batch
-	checksum  [32]byte // checksum of those records and the batch ID
+	halvings  int       // how often the request size was halved because the receiver was too slow
+	notBefore time.Time // the end of a pause that the receiver requested with Retry-After
+	pauseErr  error     // the response that requested a pause until notBefore
+	delivered int       // number of delivered records of an interrupted batch
+	checksum  [32]byte  // checksum of those records and the batch ID
 }
 
 type writer struct {
@@ -148,6 +148,7 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 	}
 }
 
+// limit returns how many bytes of records a request may have at the receiver's current speed.
 func (r *receiverState) limit() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -169,7 +170,7 @@ func (r *receiverState) adjustSize(err error, took time.Duration, size int, full
 	}
 }
 
-// resume returns how many records of e the receiver accepted in an earlier attempt.
+// resume returns how many records of e the receiver accepted in an earlier attempt, and clears the saved progress.
 func (r *receiverState) resume(e encodedBatch) (delivered int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -179,6 +180,7 @@ func (r *receiverState) resume(e encodedBatch) (delivered int) {
 	return delivered
 }
 
+// saveProgress remembers for resume that the receiver has accepted the first delivered records of e.
 func (r *receiverState) saveProgress(e encodedBatch, delivered int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

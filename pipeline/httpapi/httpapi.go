@@ -43,8 +43,8 @@ type Options struct {
 }
 
 const (
-	timeout      = 20 * time.Second
-	probeTimeout = 8 * time.Second
+	timeout      = 20 * time.Second // per request
+	probeTimeout = 8 * time.Second  // for checking the destination of a sink that is being added
 )
 
 // Table returns the routes of sinks.

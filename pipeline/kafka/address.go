@@ -95,4 +95,5 @@ func (a address) clientOptions(ca string, keys pipeline.Keys) ([]kgo.Opt, error)
 	return nil, errors.New("to: the sasl option must be " + mechanisms)
 }
 
+// mechanisms lists the supported values of the sasl option, for error messages.
 const mechanisms = "sasl=plain, sasl=scram-sha-256 or sasl=scram-sha-512"

@@ -45,7 +45,7 @@ type writer struct {
 
 	sink   pipeline.Sink
 	client *kgo.Client
-	close  func()
+	close  func() // closes client; safe to call more than once
 
 	limit      atomic.Int32 // maximum size of a message, in bytes
 	partitions atomic.Int64 // the highest partition count that the client has seen
@@ -144,7 +144,7 @@ func (w *writer) readMessageLimit(ctx context.Context) {
 }
 
 // partitioner maps keys to the same partitions as Kafka's own producer does. Offset markers go to their preset
-// partition.
+// partition. The returned function also updates w.partitions.
 func (w *writer) partitioner(topic string) func(*kgo.Record, int) int {
 	byKey := kgo.StickyKeyPartitioner(nil).ForTopic(topic)
 	return func(m *kgo.Record, n int) int {

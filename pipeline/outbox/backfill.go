@@ -80,6 +80,8 @@ func readChunk(ctx context.Context, db DB, def pipeline.Sink, c backfill) (*chun
 	return p, nil
 }
 
+// read fills p with the rows of the next chunkBlocks blocks of the current table, and advances p.after past those blocks.
+// If the table was rewritten since the previous chunk, read starts again at its first block.
 func (p *chunk) read(ctx context.Context, tx pgx.Tx, def pipeline.Sink) (err error) {
 	c := &p.after
 	src, ok := c.nextSource(def)

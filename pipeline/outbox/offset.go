@@ -13,7 +13,8 @@ import (
 )
 
 // Writer runs a function on the primary, and may run it again if the outcome was lost. It returns nil only once the
-// function's writes would survive a failover.
+// function's writes would survive a failover. When ctx ends, Do may abandon an attempt and return while the function is still
+// running, so after an error the caller must not read the variables that the function writes.
 type Writer interface {
 	Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error
 }
@@ -40,13 +41,17 @@ SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)
 	})
 }
 
-// unnumberedSQL is the table and condition for the outbox rows that have no position yet. The bound on xid skips dead
-// rows that a long transaction, such as pg_dump's, prevents from being vacuumed.
+// unnumberedSQL is the table and condition for the outbox rows that have no position yet. All rows of the
+// transactions before stream.open_xid have positions. The bound on xid skips dead rows that a long transaction, such as
+// pg_dump's, prevents from being vacuumed.
 const unnumberedSQL = `outbox WHERE position IS NULL AND xid >= (SELECT open_xid FROM stream)`
 
 // assignPositionsSQL assigns positions to the rows with the IDs $1, or to all committed rows if $1 is null. The rows of
 // a transaction stay together, and transactions are ordered by their last writes. A transaction that waited for
 // another's lock, or saw its rows, therefore comes after it.
+//
+// An outbox row holds n changes of size bytes in total, and gets the position of its last change. The statement returns the new
+// latest position and the number of outbox rows that it has numbered (parts).
 const assignPositionsSQL = `
 WITH waiting AS (
 	SELECT id, n, size, max(id) OVER (PARTITION BY xid) AS last

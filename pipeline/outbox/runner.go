@@ -52,7 +52,7 @@ type Options struct {
 type Runner struct {
 	Options
 
-	sent    *prometheus.CounterVec
+	sent    *prometheus.CounterVec            // the number of rows sent, by sink
 	last    atomic.Pointer[[]pipeline.Status] // the latest status of the sinks; nil while this node is not the primary
 	senders task.Workers[string, *sender]
 	pruned  pruneHorizon // the positions up to which the outbox has been pruned
@@ -189,7 +189,8 @@ func dropBacklog(ctx context.Context, tx pgx.Tx, name string, head int64) error 
 }
 
 // enterTerm records that the positions are valid in a new term, or starts a new generation if changes may have been
-// lost. A new generation restarts the positions at 0, and every sink is backfilled again.
+// lost. A new generation restarts the positions at 0, and every sink is backfilled again. If the previous term belongs to
+// another cluster (Foreign), enterTerm also pauses every sink.
 func (r *Runner) enterTerm(ctx context.Context, tx pgx.Tx, term Term) error {
 	sinks, err := lockAll(ctx, tx)
 	if err != nil {

@@ -36,6 +36,7 @@ type sender struct {
 	offsetSent        bool            // the sink has received its offset since the end of its backfill
 }
 
+// run delivers batches until ctx ends. After a failure, it closes the sink, stores the error and retries with backoff.
 func (f *sender) run(ctx context.Context) {
 	defer f.close()
 	var pause time.Duration
@@ -119,6 +120,7 @@ func (f *sender) updateSink(ctx context.Context, fn func(context.Context, pgx.Tx
 	})
 }
 
+// saveProgress applies markDone to the sink's stored state.
 func (f *sender) saveProgress(ctx context.Context, markDone func(*sink)) error {
 	return f.updateSink(ctx, func(_ context.Context, _ pgx.Tx, s *sink) error { markDone(s); return nil })
 }
@@ -148,6 +150,7 @@ func (f *sender) write(ctx context.Context, t workItem, b pipeline.Batch, markDo
 	return f.saveProgress(ctx, markDone)
 }
 
+// open opens the sink unless it is open. The first call waits for the transactions that began before the sink was added.
 func (f *sender) open(ctx context.Context) (err error) {
 	if !f.earlierWritesDone {
 		if err := waitForEarlierWrites(ctx, f.r.Store.DB); err != nil {

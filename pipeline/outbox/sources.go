@@ -22,6 +22,7 @@ type source struct {
 	storedAt string // expression for when the row was stored; empty if unknown
 }
 
+// sources returns the source of each of pipeline.Tables, in the same order.
 func sources() []source {
 	const (
 		joinRun    = ` LEFT JOIN run ON run.id = r.run_id LEFT JOIN experiment x ON x.id = run.experiment_id`

@@ -216,7 +216,8 @@ func (st Store) Replay(ctx context.Context, name string, from *time.Time) error 
 	})
 }
 
-// lagSQL selects the rows, bytes and age of the backlog after position $1.
+// lagSQL selects the rows, bytes and age of the backlog after position $1. The backlog includes the changes that have no
+// position yet (unplaced). The age is in seconds.
 const lagSQL = `
 SELECT s.position - $1 + unplaced.n, coalesce(s.bytes - next.bytes_before, 0) + unplaced.size,
 	coalesce(extract(epoch FROM clock_timestamp() - coalesce(next.at, unplaced.at)), 0)::float8
@@ -260,6 +261,7 @@ func (st Store) readSnapshot(ctx context.Context) (out snapshot, err error) {
 	return out, nil
 }
 
+// read fills out from the tables stream and sink. It leaves out unchanged if no sink exists.
 func (out *snapshot) read(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, `SET LOCAL enable_seqscan = off; SET LOCAL jit = off`); err != nil {
 		return err

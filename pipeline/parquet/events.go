@@ -53,8 +53,8 @@ type storedEvent struct {
 type eventScan struct {
 	store store
 	query pipeline.EventQuery
-	at    eventCursor
-	until time.Time // The time after which the page ends, even if it has room for more events.
+	at    eventCursor // How far the scan has read.
+	until time.Time   // The time after which the page ends, even if it has room for more events.
 	page  pipeline.EventPage
 }
 
@@ -81,7 +81,8 @@ func (s *eventScan) isFull() bool {
 	return len(s.page.Fingerprints) >= pipeline.EventPageSize*pipeline.FingerprintSize || time.Now().After(s.until)
 }
 
-// readFiles fills the page, and reports whether files remain. The scan ends when it has wrapped around to start.
+// readFiles fills the page, and reports whether files remain. start is the path prefix of the files of the
+// query's first day. The scan begins there, wraps around to the earliest file, and ends when it reaches start again.
 func (s *eventScan) readFiles(ctx context.Context, start string) (more bool, err error) {
 	files, err := s.store.list(ctx, eventsDir, s.at.After, listedFiles)
 	if err != nil {

@@ -39,7 +39,8 @@ const unsignedSQL = `e.sender IS NOT DISTINCT FROM 3`
 
 // interactionsSQL reads the interactions of unit $1 and of its merged identities. Its limits cap the cost of a bot: it
 // scans only the latest events of each ID, and returns only the latest interactions, with a much higher limit for
-// purchases and returns.
+// purchases and returns. In the query, owned is true for purchases and returns, and place ranks the interactions of each of
+// the two groups from the newest. The output columns are the fields of recommend.Deed, with n as Count.
 const interactionsSQL = `
 SELECT item, type, n, last, unsigned
 FROM (
@@ -67,18 +68,18 @@ const forceIndexSQL = `SELECT set_config('enable_seqscan', 'off', true), set_con
 // interactionCache caches the interactions of the units that recently requested recommendations.
 type interactionCache struct {
 	o     Options
-	queue chan experiment.UnitKey
+	queue chan experiment.UnitKey // the units that wait for a refresh
 
 	mu      sync.Mutex
 	version int64 // the version of the experiment definitions; a change may mean that a user was erased
 	units   *simplelru.LRU[experiment.UnitKey, cacheEntry]
-	size    int
+	size    int                                  // the total size of the entries, limited by maxCacheSize
 	reading map[experiment.UnitKey]chan struct{} // each channel is closed when the unit's read has finished
 }
 
 type cacheEntry struct {
 	interactions []recommend.Deed
-	asOf         time.Time
+	asOf         time.Time // when the read of the interactions began
 }
 
 func (k cacheEntry) size() int { return 2 + len(k.interactions) }

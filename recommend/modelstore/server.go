@@ -37,8 +37,8 @@ type Options struct {
 type Server struct {
 	o            Options
 	interactions *interactionCache
-	results      *prometheus.CounterVec
-	scratch      sync.Pool
+	results      *prometheus.CounterVec // the number of responses, by model and by classifyResult
+	scratch      sync.Pool              // buffers for recommend.Question.Scratch
 
 	refreshLock  chan struct{} // serializes refreshes
 	refreshCount atomic.Int64  // the number of refreshes started

@@ -149,12 +149,12 @@ func (s Store) Serve(ctx context.Context, name string, version int) error {
 }
 
 // Remove deletes a model, and succeeds if the model does not exist. It refuses to delete a model that an experiment's
-// treatment names.
+// treatment names in a parameter whose name contains "model".
 func (s Store) Remove(ctx context.Context, name string) error {
 	// For each experiment, this lists the parameters whose value is the model's name.
 	parameters := s.s.o.Definitions.Giving(experiment.StringValue(name))
 	for _, key := range slices.Sorted(maps.Keys(parameters)) {
-		if slices.ContainsFunc(parameters[key], func(value string) bool { return strings.Contains(strings.ToLower(value), "model") }) {
+		if slices.ContainsFunc(parameters[key], func(param string) bool { return strings.Contains(strings.ToLower(param), "model") }) {
 			return &experiment.InvalidError{Field: "name", Reason: fmt.Sprintf(
 				"%q is used by the experiment %q, whose users would get no recommendations: change that parameter, or archive the experiment first", name, key)}
 		}

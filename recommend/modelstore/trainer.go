@@ -69,8 +69,8 @@ type training struct {
 	Trainer
 
 	o        Options
-	name, id string
-	progress atomic.Pointer[string]
+	name, id string                 // the model's name, and the random ID of this run
+	progress atomic.Pointer[string] // the current step, which watch saves in the model's state
 }
 
 func (t *training) update(ctx context.Context, change func(*recommend.State) error) error {

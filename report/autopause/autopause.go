@@ -79,6 +79,7 @@ func (o Options) checkExperiments(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// checkExperiment computes the report of e, and pauses e or switches it off if the report gives a reason to.
 func (o Options) checkExperiment(ctx context.Context, e experiment.Experiment) error {
 	r, err := o.Report(ctx, e.Key)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// minConverted is the number of units with the metric's event that the smaller arm must have, observed or expected
-// under the null hypothesis. With fewer units, the means are far from normally distributed.
+// minConverted is the number of units with the metric's event that the smaller of the two compared groups must have,
+// observed or expected under the null hypothesis. With fewer units, the means are far from normally distributed.
 const minConverted = 20
 
 // harmSeparator separates the harms in a version's reason. isOverruled parses the reason again.
@@ -107,7 +107,7 @@ func harmPValue(g experiment.Metric, control, treated content.Result) float64 {
 	}
 	z := -mathext.NormalQuantile(max(p.Value, 1e-300) / 2) // the lower bound keeps z finite if p has underflowed to 0
 	if c.Test == content.TestWelchT && c.Adjusted == nil {
-		// A small arm that has had no large order yet underestimates its variance, so also test with the pooled
+		// A small group that has had no large order yet underestimates its variance, so also test with the pooled
 		// variance and take the smaller z.
 		z = min(z, math.Abs(difference.Value)/math.Sqrt((a*control.Variance.Value+b*treated.Variance.Value)/(a*b)))
 	}
@@ -126,6 +126,7 @@ func isOverruled(h Harm, run *experiment.Run, versions []experiment.Version) boo
 	})
 }
 
+// reasonOf returns the reason to record in the version history for harms, or "" if there are none.
 func reasonOf(harms []Harm) string {
 	texts := make([]string, len(harms))
 	for i, h := range harms {

@@ -66,6 +66,7 @@ func (c *Checks) Quiet() (lines []string) {
 	return lines
 }
 
+// warnings returns a warning for each check that raised an alarm. c may be nil.
 func (c *Checks) warnings() (out []string) {
 	if c == nil {
 		return nil

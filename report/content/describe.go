@@ -37,6 +37,7 @@ func (m Metric) describe() string {
 	return text
 }
 
+// conditionsText returns a clause with the properties that a metric's events must have, or "" if where is nil.
 func conditionsText(where *experiment.Conditions) string {
 	if where == nil {
 		return ""
@@ -48,6 +49,7 @@ func conditionsText(where *experiment.Conditions) string {
 	return " with " + strings.Join(parts, ", ")
 }
 
+// windowText returns the clauses that describe the time window and the CUPED period of a metric, or "" if it has neither.
 func windowText(d experiment.Metric) string {
 	text := ""
 	if w := d.Window; w != nil {

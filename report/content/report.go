@@ -126,7 +126,7 @@ type Treatment struct {
 //openapi:name ReportUnitsLeftOut
 type LeftOutUnits struct {
 	Conflicting      int64 `json:"conflicting"`                      // Units that were seen in two treatments.
-	Overridden       int64 `json:"overridden" jsonschema:"optional"` // Units that were shown the value of another experiment.
+	Overridden       int64 `json:"overridden" jsonschema:"optional"` // Units that were shown another experiment's parameter value.
 	ExposedAfterStop int64 `json:"exposed_after_stop"`               // These units count only as assigned.
 	Excluded         int64 `json:"excluded"`                         // Units that were excluded manually, such as staff.
 }

@@ -75,6 +75,7 @@ func (r Report) WriteText(w io.Writer) error {
 	return err
 }
 
+// writeTimes writes the start and the stop of the run, or the time range of a holdout report, without a final newline.
 func (r Report) writeTimes(b *strings.Builder) {
 	begin, end := fmt.Sprintf("run %d, %s, started ", r.Run, r.State), ", stopped "
 	if r.Domain != "" {
