@@ -104,6 +104,7 @@ func (f Feed) checkFrom() error {
 	return firstError(errs...)
 }
 
+// checkTo validates the feed's destination and fills in its default unit type.
 func (f *Feed) checkTo() error {
 	var errs []error
 	if e := f.To.Events; e != nil {
@@ -132,6 +133,7 @@ func (f *Feed) checkTo() error {
 	return errs[0]
 }
 
+// checkUnits validates the unit settings of the destination whose path is field, and sets u.UnitType to "user" if it is empty.
 func (f Feed) checkUnits(field string, u *Units) error {
 	u.UnitType = cmp.Or(u.UnitType, "user")
 	_, err := experiment.ParseUnit(u.UnitType, "any")
@@ -163,6 +165,7 @@ func (f Feed) checkEvents(e *Events) error {
 }
 
 // suggestColumnName returns advice on how to load a source column whose name the destination does not accept.
+// valid matches the names that the destination accepts.
 func suggestColumnName(column string, valid *regexp.Regexp) string {
 	if name := strings.Trim(nameSeparators.ReplaceAllString(strings.ToLower(column), "_"), "_"); valid.MatchString(name) {
 		return fmt.Sprintf("write %s, which matches the source column %q", name, column)

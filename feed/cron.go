@@ -25,6 +25,7 @@ func expandCronMacro(fields []string) []string {
 	return append(strings.Fields(expansion), fields[1:]...)
 }
 
+// rangeToSunday matches a range of weekdays that ends with Sunday. Group 1 or 2 is the first day, and group 3 is the step.
 var rangeToSunday = regexp.MustCompile(`^(?:([0-7]|mon|tue|wed|thu|fri|sat|sun)-7|([1-6]|mon|tue|wed|thu|fri|sat)-sun)(?:/([1-9]))?$`)
 
 // rewriteSundays rewrites the items of a day-of-week field that end the week with Sunday, such as 7, 5-7 or mon-sun.

@@ -77,6 +77,7 @@ func (f From) Uses(name string) bool {
 	return false
 }
 
+// templates returns the parts of the request that can contain placeholders: the address, the body and the header values.
 func (f From) templates() []string {
 	templates := []string{f.Address, f.Body}
 	for _, h := range f.Headers {

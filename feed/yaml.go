@@ -78,7 +78,8 @@ func Parse(text string) (Feed, error) {
 // scalar is a value that parses itself from text.
 type scalar interface{ set(text string) error }
 
-// decode decodes n into v. Unlike the YAML library's errors, its errors name the field and the valid alternatives.
+// decode decodes n into v. field is the dotted path of n in the definition, such as from.address. Unlike the YAML library's errors,
+// the errors of decode name the field and the valid alternatives.
 func (f *Feed) decode(n *yaml.Node, v reflect.Value, field string) error {
 	if n = yamlfile.Resolve(n); n.Tag == "!!null" {
 		return nil
@@ -143,6 +144,7 @@ func decodeValue(n *yaml.Node, v reflect.Value) error {
 	return plain.Decode(v.Addr().Interface())
 }
 
+// describeKind describes the valid values of a kind of field, to complete the error message "must be ...".
 func describeKind(k reflect.Kind) string {
 	if text, ok := map[reflect.Kind]string{ //nolint:exhaustive // only the kinds that Feed uses
 		reflect.String: "text; put text that starts with { or [ in 'quotes'", reflect.Bool: "true or false",
@@ -153,6 +155,7 @@ func describeKind(k reflect.Kind) string {
 	return "a whole number"
 }
 
+// decodeFields decodes the mapping n, whose path is field, into the struct v. It rejects keys that match no yaml tag.
 func (f *Feed) decodeFields(n *yaml.Node, v reflect.Value, field string) error {
 	var names []string
 	var indexes [][]int
@@ -170,6 +173,8 @@ func (f *Feed) decodeFields(n *yaml.Node, v reflect.Value, field string) error {
 	})
 }
 
+// forEachField calls do with the key, value and dotted path of each entry of the mapping n, whose own path is field. It records the
+// line number of each entry in f.lines, and rejects duplicate keys.
 func (f *Feed) forEachField(n *yaml.Node, field string, do func(name string, value *yaml.Node, field string) error) error {
 	if n.Kind != yaml.MappingNode {
 		return &Mistake{n.Line, field, "must consist of lines of the form NAME: VALUE, with a space after the colon"}

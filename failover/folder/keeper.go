@@ -111,8 +111,9 @@ func (k *Keeper) Run(ctx context.Context, r Raft) error {
 	}
 }
 
-// checkDir runs one check. Until the directory is accepted, it queries the other nodes. Afterwards it compares the
-// directory with the cluster state.
+// checkDir runs one check. Until the directory is accepted, checkDir queries the other nodes, and connects this node to the
+// Raft group once their responses allow that. Afterwards it compares the directory with the cluster state s, which has the
+// given Raft index.
 func (k *Keeper) checkDir(ctx context.Context, s failover.State, index uint64, r Raft) error {
 	if k.accepted.Load() {
 		return k.compareWithState(ctx, s, index, r)

@@ -45,7 +45,7 @@ func (b backups) change(ctx context.Context, e failover.AuditEntry, f rule) (fai
 	}
 	st, err := b.s.commitChange(ctx, e, f)
 	out := failover.DescribeBackups(st, b.s.View())
-	out.Runs = nil // Omit the runs, because a forwarded response has a size limit.
+	out.Runs = nil // Omit the history of earlier jobs, because a forwarded response has a size limit.
 	return out, err
 }
 
@@ -158,7 +158,8 @@ func (b backups) servePeer(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// serveDuplex calls serve with the request and response bodies as a full-duplex stream without deadlines.
+// serveDuplex calls serve with the request and response bodies as a full-duplex stream without deadlines. An error from serve
+// is logged and not returned, because the response may already have begun.
 func serveDuplex(s *server, w http.ResponseWriter, r *http.Request, serve func(in io.Reader, out io.Writer) error) error {
 	c := http.NewResponseController(w)
 	for _, err := range []error{c.EnableFullDuplex(), c.SetReadDeadline(time.Time{}), c.SetWriteDeadline(time.Time{})} {

@@ -57,7 +57,8 @@ func (a changeRequest[T]) replaceReason(reason string) func(string) string {
 	return func(string) string { return a.historyReason(reason) }
 }
 
-// changeRoute completes row as a route that changes the cluster state. The leader calls do, and other nodes forward the request.
+// changeRoute completes row, an entry of the route table, as a route that changes the cluster state. The leader calls do, and
+// other nodes forward the request.
 func changeRoute[In, Out any](s *server, do func(changeRequest[In]) (Out, error), row route.Route) route.Route {
 	row.Handler = route.Raw[In, Out](changeHandler(s, cmp.Or(row.Status, http.StatusOK), do))
 	row.Description = strings.TrimSpace("Any node forwards this request to the leader. " + row.Description)

@@ -12,22 +12,22 @@ import (
 // exports the findings about itself. The leader also exports the findings about other nodes and the cluster, and so
 // does any node without contact to a leader.
 func Findings(o Options) prometheus.Collector {
-	desc := prometheus.NewDesc("xpd_finding", "Number of findings of pgctl doctor, by code, severity and affected node.",
+	findings := prometheus.NewDesc("xpd_finding", "Number of findings of pgctl doctor, by code, severity and affected node.",
 		[]string{"code", "severity", "node"}, nil)
-	self := prometheus.NewDesc("xpd_node_info", "Always 1. The label names the node that exports the metric.", []string{"node"}, nil)
+	nodeInfo := prometheus.NewDesc("xpd_node_info", "Always 1. The label names the node that exports the metric.", []string{"node"}, nil)
 	maintenance := prometheus.NewDesc("xpd_member_maintenance", "1 while a member is in pgctl maintenance, else 0.", []string{"node"}, nil)
 	pause := prometheus.NewDesc("xpd_planned_pause", "1 while writes wait for a major upgrade, a rollback or a restore that proceeds normally, else 0.", nil, nil)
-	return findingsCollector{&server{Options: o}, desc, self, maintenance, pause}
+	return findingsCollector{&server{Options: o}, findings, nodeInfo, maintenance, pause}
 }
 
 type findingsCollector struct {
-	node                           *server
-	desc, self, maintenance, pause *prometheus.Desc
+	node                                   *server
+	findings, nodeInfo, maintenance, pause *prometheus.Desc
 }
 
 func (f findingsCollector) Describe(ch chan<- *prometheus.Desc) {
-	ch <- f.desc
-	ch <- f.self
+	ch <- f.findings
+	ch <- f.nodeInfo
 	ch <- f.maintenance
 	ch <- f.pause
 }
@@ -52,10 +52,10 @@ func (f findingsCollector) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	for s, n := range counts {
-		ch <- prometheus.MustNewConstMetric(f.desc, prometheus.GaugeValue, n, string(s.code), string(s.severity), string(s.node))
+		ch <- prometheus.MustNewConstMetric(f.findings, prometheus.GaugeValue, n, string(s.code), string(s.severity), string(s.node))
 	}
 	ch <- prometheus.MustNewConstMetric(f.pause, prometheus.GaugeValue, paused)
-	ch <- prometheus.MustNewConstMetric(f.self, prometheus.GaugeValue, 1, string(f.node.Self))
+	ch <- prometheus.MustNewConstMetric(f.nodeInfo, prometheus.GaugeValue, 1, string(f.node.Self))
 	for _, m := range st.Members {
 		inMaintenance := 0.0
 		// Check the local clock too. A partitioned node never learns that the maintenance has ended, and would silence

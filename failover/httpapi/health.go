@@ -100,6 +100,8 @@ func (s *server) isPrimary(*http.Request) (string, error) {
 	return fmt.Sprintf("primary of epoch %d", p.Epoch), nil
 }
 
+// isReplica passes if the local PostgreSQL streams from the primary, has no configured replay delay, and is within the limit of
+// the query parameter lag.
 func (s *server) isReplica(r *http.Request) (string, error) {
 	bound, err := parseLag(r.URL.Query().Get("lag"))
 	if err != nil {
@@ -123,6 +125,7 @@ func (s *server) isReplica(r *http.Request) (string, error) {
 	return line, nil
 }
 
+// isSync passes if the local PostgreSQL streams from the primary as a member of the sync set, according to both Raft and the primary.
 func (s *server) isSync(*http.Request) (string, error) {
 	c, err := s.healthSnapshot()
 	if err != nil {

@@ -80,8 +80,8 @@ const (
 
 type server struct {
 	Options
-	leaderHTTP *http.Client
-	scheme     string // The URL scheme of the other nodes.
+	leaderHTTP *http.Client // Forwards change requests to the Raft leader.
+	scheme     string       // The URL scheme of the other nodes.
 	refusals   refusals
 }
 
@@ -103,7 +103,8 @@ func newTable(o Options, groups ...[]route.Route) route.Table {
 	}
 }
 
-// limitRoutes applies the request timeout and the body limit to rows, ahead of the guard.
+// limitRoutes makes the routes in rows apply the request timeout and the body limit before a request is authorized. It modifies
+// rows in place.
 func limitRoutes(rows []route.Route) []route.Route {
 	for i := range rows {
 		rows[i].Before = []route.Middleware{withTimeout, problem.Limit(maxBody)}

@@ -26,8 +26,8 @@ func (s *server) addMember(a changeRequest[wire.AddMemberRequest]) (wire.MemberA
 	if err := checkReason(a.in.Reason); err != nil {
 		return wire.MemberAnswer{}, err
 	}
-	// Only the leader contacts a non-member, and only after the rules have accepted the request, so that this route
-	// cannot be used to scan a network.
+	// Only the leader contacts a non-member, and only after a dry run of the state transition has accepted the request,
+	// so that this route cannot be used to scan a network.
 	rules := withEventReason(a.replaceReason(a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
 		if len(st.Members) >= maxMembers {
 			return st, &failover.RefusedError{Reason: fmt.Sprintf("the cluster already has the maximum of %d nodes", maxMembers)}
@@ -96,7 +96,7 @@ func (s *server) changeMember(a changeRequest[wire.ChangeMemberRequest]) (wire.M
 	entry := a.auditEntry(fmt.Sprintf("tags of %s: %s", id, strings.Join(a.in.Tags, " ")), a.in.Reason)
 	st, err := s.commitChange(a.Context(), entry, withEventReason(a.replaceReason(a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
 		m, _ := st.Member(id)
-		m.ID = id // The rules refuse an unknown ID.
+		m.ID = id // failover.ChangeMember refuses an unknown ID.
 		m, err := m.WithTags(a.in.Tags...)
 		if err != nil {
 			return st, err
@@ -123,6 +123,7 @@ func (s *server) removeMember(a changeRequest[wire.ReasonRequest]) (wire.MemberA
 
 func memberID(r *http.Request) pgcluster.NodeID { return pgcluster.NodeID(chi.URLParam(r, "id")) }
 
+// memberStatus builds the response that describes member id in st. It passes err, the result of the preceding change, through.
 func (s *server) memberStatus(st failover.State, id pgcluster.NodeID, err error) (wire.MemberAnswer, error) {
 	m, _ := st.Member(id)
 	return wire.MemberAnswer{Member: describeMember(m, s.Servers())}, err

@@ -32,7 +32,7 @@ type preflights struct {
 	s *server
 
 	mu   sync.Mutex
-	last *preflightJob
+	last *preflightJob // The running or most recently finished job, or nil.
 }
 
 // preflightJob is one run of the preflight check.
@@ -47,6 +47,8 @@ type preflightJob struct {
 	err    error
 }
 
+// serve handles one poll of a client. It starts the requested check unless a check is running, and responds with the current step or
+// the result.
 func (p *preflights) serve(w http.ResponseWriter, r *http.Request) error {
 	var q pgcluster.SurveyRequest
 	if err := problem.Decode(w, r, maxBody, &q); err != nil {
@@ -134,8 +136,8 @@ func addClusterProblems(ctx context.Context, s *server, blockers []pgcluster.Sna
 	return blockers
 }
 
-// persistentRefusal returns the reason why an upgrade could not start, or "". It retries briefly, to ignore transient
-// causes such as a late report.
+// persistentRefusal returns the reason why an upgrade to the major version to could not start, or "". It retries this dry run
+// briefly, to ignore transient causes such as a late report.
 func persistentRefusal(ctx context.Context, s *server, to int) (reason string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

@@ -10,6 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
+// Texts that the OpenAPI descriptions of several routes share.
 const (
 	dryRunNote = "This dry run changes nothing. If the change would be refused, the response has status 200 and gives the reason."
 	hasStarted = "The operation has started."
@@ -292,7 +293,7 @@ func (s *server) listUpgradeRoutes() []route.Route {
 	})}
 }
 
-// streamRoute completes row as a route that streams bytes in both directions, without a timeout or a size limit.
+// streamRoute completes row, an entry of the route table, as a route that streams bytes in both directions, without a timeout or a size limit.
 func streamRoute(serve handler, row route.Route) route.Route {
 	binary := route.Content{"application/octet-stream": route.Binary("")}
 	row.Handler = route.Raw[route.Binary, route.Binary](serve)

@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 )
 
+// settingsOf builds the response with the cluster-wide settings in st and their status on each node that runs PostgreSQL.
 func (s *server) settingsOf(st failover.State) wire.ClusterSettings {
 	out := wire.ClusterSettings{
 		Mode: st.Settings.Mode, K: st.Settings.K, Postgres: st.Settings.Postgres, Version: st.Settings.Version,
@@ -95,6 +96,7 @@ func describeChange(c wire.SettingsChange) string {
 	return strings.Join(out, " ")
 }
 
+// applyChange returns the settings that result from applying c to the settings in to. It does not modify the caller's map.
 func applyChange(c wire.SettingsChange, to failover.Settings) failover.Settings {
 	if c.Mode != nil {
 		to.Mode = *c.Mode

@@ -113,7 +113,7 @@ func (k *Keeper) Left() time.Duration {
 }
 
 // Until returns the expiry of the current epoch's lease on the Boottime clock. The time is in the past if the lease has
-// expired.
+// expired, and 0 if the lease belongs to another epoch.
 func (k *Keeper) Until() time.Duration {
 	s, _ := k.o.State()
 	l := k.current()
@@ -162,6 +162,7 @@ func (k *Keeper) applyGrant(requestedAt time.Duration, g pgcluster.Grant) (exten
 	return extended
 }
 
+// wake closes the channel that Awaits has returned, so that its callers check the lease again.
 func (k *Keeper) wake() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -11,6 +11,7 @@ type metrics struct {
 	renewals *prometheus.CounterVec
 }
 
+// newMetrics registers the lease's metrics. The function left returns the remaining time of the lease, in seconds.
 func newMetrics(reg prometheus.Registerer, left func() float64) *metrics {
 	f := promauto.With(reg)
 	f.NewGaugeFunc(prometheus.GaugeOpts{

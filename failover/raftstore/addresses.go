@@ -47,6 +47,7 @@ func Readdress(dir string, members []pgcluster.Member, logger *slog.Logger) erro
 	})
 }
 
+// writeOverrides replaces the file of address overrides in dir, or deletes the file if overrides is empty.
 func writeOverrides(dir string, overrides []addrOverride) error {
 	path := filepath.Join(dir, addressesFile)
 	if len(overrides) == 0 {
@@ -98,8 +99,8 @@ func (d *addrOverrides) resolve(id raft.ServerID, target raft.ServerAddress) raf
 	return target
 }
 
-// prune drops the overrides of removed members, and of members whose new address is in both the state and the Raft
-// configuration.
+// prune drops the overrides of removed members, and of members whose new address is in both the state s and the Raft
+// configuration, which group returns. It also updates the file of overrides.
 func (d *addrOverrides) prune(s failover.State, group func() []failover.Server) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -135,6 +136,7 @@ type addressedTransport struct {
 	overrides *addrOverrides
 }
 
+// checkResponder returns err, the result of an RPC to server id, or a new error if the response header h names another server.
 func checkResponder(id raft.ServerID, h raft.RPCHeader, err error) error {
 	if err == nil && len(h.ID) > 0 && raft.ServerID(h.ID) != id {
 		return fmt.Errorf("node %s responded at the Raft address of node %s", h.ID, id)

@@ -15,7 +15,7 @@ var (
 )
 
 // voteGuard wraps the store in which Raft records its votes. It refuses to record a vote while the node may have voted
-// before and lost the record. Raft casts no vote that it cannot store.
+// before and lost the record. That keeps the node from voting twice, because Raft casts no vote that it cannot store.
 type voteGuard struct {
 	raft.StableStore
 	untrusted *atomic.Bool // True from Open with Options.Held until Trust is called.

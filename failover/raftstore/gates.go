@@ -47,7 +47,7 @@ func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 
 // gates blocks replication to unreachable peers.
 type gates struct {
-	done chan struct{}
+	done chan struct{} // Closed by release, which ends all waits.
 
 	mu          sync.Mutex
 	unreachable map[raft.ServerID]gate
@@ -83,7 +83,8 @@ func (g *gates) await(id raft.ServerID, term uint64) {
 	}
 }
 
-// record notes whether peer id responded, and opens or closes its gate.
+// record notes whether peer id responded to a request of the given term. A response releases the requests that wait for the peer,
+// and a failure blocks further requests.
 func (g *gates) record(id raft.ServerID, term uint64, responded bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

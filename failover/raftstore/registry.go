@@ -6,7 +6,7 @@ import "github.com/xpd-platform/xpd/pgcluster"
 //
 // A starting node applies its log only once a leader has sent the commit index. Until then, Roster returns the last
 // registry in the log, because a DBA must be able to log in without a Raft majority and revoked access must stay
-// revoked. Even if that entry is never committed, an admin did request it.
+// revoked. Using an entry that may never be committed is safe, because an admin did request the change in that entry.
 func (s *Store) Roster() *pgcluster.Roster {
 	if s == nil {
 		return nil

@@ -44,11 +44,13 @@ func (d *diskMonitor) recentlyFailed() bool {
 	return d.failedAt.Load() > 0 && !d.hasElapsed(&d.failedAt, electionHoldoff)
 }
 
+// hasElapsed reports whether the time in since is set and lies at least bound in the past.
 func (d *diskMonitor) hasElapsed(since *atomic.Int64, bound time.Duration) bool {
 	at := since.Load()
 	return at > 0 && time.Since(d.start)-time.Duration(at) >= bound
 }
 
+// now returns the nanoseconds since d.start. The result is at least 1, because 0 means that a time is not set.
 func (d *diskMonitor) now() int64 { return max(1, int64(time.Since(d.start))) }
 
 // trackWrite runs f, which writes log entries, and records its start and its result.

@@ -63,7 +63,7 @@ type Store struct {
 	gates *gates
 	fresh bool               // True if the node had no Raft state at Open.
 	group raft.Configuration // The initial voters.
-	close func() error
+	close func() error       // Closes the transport and the log.
 
 	overrides  *addrOverrides
 	remembered []pgcluster.Member      // The members according to the last log entry at Open.
@@ -73,11 +73,11 @@ type Store struct {
 	untrusted *atomic.Bool // While true, this node does not vote.
 
 	barrier atomic.Uint64 // The term of the last successful Barrier.
-	contact leaderContact
+	contact leaderContact // The periods with and without a known leader; see Touch.
 }
 
 // Open starts this node's Raft instance in a directory that no other process has open. The node takes part in elections
-// immediately. The caller must call Run, which also releases the resources.
+// immediately, unless Options.Held is set. The caller must call Run, which also releases the resources.
 func Open(o Options) (_ *Store, err error) {
 	var opened closers
 	defer func() {
@@ -164,7 +164,7 @@ func (o Options) configuration() (raft.Configuration, raft.ServerAddress, error)
 
 // bootstrap writes the initial configuration into an empty log, and reports whether the log was empty. All initial
 // voters write the same configuration, so their start order does not matter. A joining node writes none and receives
-// the leader's configuration.
+// the leader's configuration. With Options.Held, the decision is left to Store.Enter.
 func (o Options) bootstrap(rc *raft.Config, conf raft.Configuration, logs raft.LogStore, stable raft.StableStore, snaps raft.SnapshotStore, trans raft.Transport) (fresh bool, err error) {
 	exists, err := raft.HasExistingState(logs, stable, snaps)
 	if err != nil {

@@ -75,6 +75,8 @@ type pendingConn struct {
 	closed  bool
 }
 
+// add wraps the accepted connection raw in TLS and tracks it until its handshake ends. Above maxHandshakes, add closes one of the
+// tracked connections.
 func (h *handshakes) add(raw net.Conn, t *TLS) *pendingConn {
 	g := &pendingConn{Conn: tls.Server(raw, t.Server), tls: t, raw: raw, from: sourceOf(raw), handshakes: h}
 	g.handshakeOnce = sync.OnceValue(g.handshake)

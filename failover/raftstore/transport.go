@@ -18,10 +18,10 @@ import (
 // connections open until the peer closes them.
 type streamLayer struct {
 	net.Listener
-	name       memberAddr
-	tls        *TLS // Nil means plain TCP.
+	name       memberAddr // The advertised address.
+	tls        *TLS       // Nil means plain TCP.
 	handshakes handshakes
-	held       atomic.Bool // While true, all connections are refused.
+	held       atomic.Bool // While true, all connections are refused; see Options.Held.
 
 	mu     sync.Mutex
 	conns  map[*trackedConn]struct{}
@@ -87,6 +87,7 @@ func (s *streamLayer) Close() error {
 	return err
 }
 
+// track registers c so that Close closes it. If the streamLayer is already closed, track closes c and fails.
 func (s *streamLayer) track(c net.Conn) (net.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

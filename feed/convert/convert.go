@@ -24,7 +24,7 @@ import (
 type Converter struct {
 	feed        feed.Feed
 	cellParser  cellParser
-	slots       []slot
+	slots       []slot   // the named values of a line, in the order of evaluation
 	where       *formula // the row filter, or nil if the feed has none
 	targetSlots []int    // the index in slots of each target column
 
@@ -110,10 +110,10 @@ func (c *Converter) sourceColumns() []string {
 type cursor struct {
 	*Converter
 
-	shape   *Shape // the file and header of the current line
-	indexes []int  // each slot's index in Line.Cells, or -1
-	values  slotValues
-	fields  []string // the target's columns for the current line
+	shape   *Shape     // the file and header of the current line
+	indexes []int      // each slot's index in Line.Cells, or -1
+	values  slotValues // each slot's value for the current line
+	fields  []string   // the target's columns for the current line
 }
 
 // bind looks up the feed's source columns in the header of a shape. It fails if a column occurs twice in the header, or
@@ -143,8 +143,8 @@ func (c *cursor) bind(shape *Shape) error {
 
 var errFilteredOut = errors.New("the line is excluded by the where filter")
 
-// read fills c.fields as far as possible. It returns the reason to reject the line, errFilteredOut if the where
-// condition excludes the line, or nil.
+// read evaluates the formulas for the line l and fills c.fields, even with the valid columns of a line that is rejected. It returns
+// the reason to reject the line, errFilteredOut if the where condition excludes the line, or nil.
 func (c *cursor) read(l Line) error {
 	clear(c.fields)
 	if l.Bad != "" {

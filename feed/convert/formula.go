@@ -99,6 +99,8 @@ func (r *renamer) visit(e ast.Expr) {
 	}
 }
 
+// visitCall rewrites the call e. It replaces string() with plainString and row["name"] with a variable, and converts integer
+// literals if intsAsDoubles is set.
 func (r *renamer) visitCall(e ast.Expr, call ast.CallExpr) {
 	if call.IsMemberFunction() && dottedName(call.Target()) == "regex" {
 		r.skipped[call.Target().ID()] = true
@@ -131,6 +133,7 @@ func dottedName(e ast.Expr) string {
 	return e.AsIdent()
 }
 
+// rename replaces e, which refers to the named column, with the variable of the column's slot, and declares that variable once.
 func (r *renamer) rename(e ast.Expr, name string) {
 	slot, t := r.slot(name)
 	variable := "_" + strconv.Itoa(slot)
@@ -155,6 +158,7 @@ func (s *slotValues) ResolveName(variable string) (any, bool) {
 // Parent implements interpreter.Activation.
 func (*slotValues) Parent() interpreter.Activation { return nil }
 
+// eval evaluates the formula for the slot values of one line. A failure is returned as a CEL error value.
 func (f formula) eval(s *slotValues) ref.Val {
 	out, _, err := f.program.Eval(s)
 	if err != nil {

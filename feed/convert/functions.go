@@ -76,6 +76,7 @@ func (cp *cellParser) number(v ref.Val) ref.Val {
 	return types.Double(n)
 }
 
+// sum implements the CEL function sum, which converts the items of a list as number does and adds them up.
 func (cp *cellParser) sum(list ref.Val) ref.Val {
 	var sum types.Double
 	for it := list.(traits.Lister).Iterator(); it.HasNext() == types.True; {
@@ -139,6 +140,7 @@ func decodeJSON(text string) (value any, err error) {
 	return value, nil
 }
 
+// parseJSON implements the CEL function json, which decodes a cell.
 func (cp *cellParser) parseJSON(v ref.Val) ref.Val {
 	value, err := decodeJSON(string(v.(types.String)))
 	if err != nil {
@@ -147,7 +149,7 @@ func (cp *cellParser) parseJSON(v ref.Val) ref.Val {
 	return types.DefaultTypeAdapter.NativeToValue(cp.convertNumbers(value))
 }
 
-// convertNumbers replaces each json.Number in a decoded value.
+// convertNumbers replaces each json.Number in a decoded value with the result of convertNumber. It modifies lists and maps in place.
 func (cp *cellParser) convertNumbers(value any) any {
 	switch value := value.(type) {
 	case []any:
@@ -164,7 +166,7 @@ func (cp *cellParser) convertNumbers(value any) any {
 	return value
 }
 
-// convertNumber returns a double, so that any two numbers can be multiplied or divided. An integer
+// convertNumber converts a JSON number to a double, so that any two numbers can be multiplied or divided. An integer
 // that a double cannot hold is an ID, and keeps its digits as an int, a uint or a string.
 func (cp *cellParser) convertNumber(literal string) any {
 	v, _ := strconv.ParseFloat(literal, 64) // An overflow gives an infinity, which no column accepts.
@@ -198,6 +200,7 @@ func (cp *cellParser) recordLiteral(v float64) {
 // plainString is the name of the function that replaces CEL's string(), which writes 14000000 as 1.4e+07.
 const plainString = "@string"
 
+// formatPlain implements plainString. It converts v to a string, and writes a double below maxExact without an exponent.
 func formatPlain(v ref.Val) ref.Val {
 	if n, ok := v.(types.Double); ok && math.Abs(float64(n)) < maxExact {
 		return types.String(strconv.FormatFloat(float64(n), 'f', -1, 64))

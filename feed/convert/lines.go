@@ -60,7 +60,7 @@ func Lines(lines []Line) Input {
 
 // File returns an Input that reads pages as one file, with continuous line numbers. Only an HTTP response has several pages.
 func (c *Converter) File(name string, modified time.Time, pages []*io.SectionReader) Input {
-	var sparse []string
+	var sparse []string // see Shape.sparse; determined only once a page lacks a required column
 	return func(do func(Line) error) (remarks []string, err error) {
 		var lineOffset int64
 		for i, page := range pages {
@@ -158,7 +158,8 @@ func (c *Converter) jsonColumns() []string {
 	return names
 }
 
-// parsePartitions returns the columns that appear only in a Hive-style path, such as day=2026-01-31/part-1.parquet.
+// parsePartitions returns the names and values of the columns that a Hive-style path, such as day=2026-01-31/part-1.parquet, defines
+// and that the header of t lacks.
 func parsePartitions(path string, t *tabular.Table) (names, values []string) {
 	dirs := strings.Split(path, "/")
 	for _, dir := range dirs[:len(dirs)-1] {

@@ -38,8 +38,8 @@ func newOrderKey(l Line, e experiment.Event) orderKey {
 	return orderKey{e.Order, e.Unit.ID, e.Currency, l.Shape.Met.UnixMicro()}
 }
 
-// sharedAmounts are the amounts of money that every line repeats from its order, and that are therefore added only once.
-// An amount is nil if each line has its own.
+// sharedAmounts are the amounts of money that every line repeats from its order, and that are therefore added only once. This
+// happens in nested data, where each line inherits the fields of its order. An amount is nil if each line has its own.
 type sharedAmounts struct{ total, discounts *int64 }
 
 // findSharedAmounts returns the amounts of a line that come from the columns of its order.
@@ -60,8 +60,9 @@ func (o *orderSums) findSharedAmounts(l Line, e experiment.Event) (shared shared
 	return shared
 }
 
-// findParents returns, for each column, the name of the JSON or Parquet parent that the column comes from,
-// or "". The text of a JSON line has only the line's own members, so a prefix that the text lacks names a parent.
+// findParents returns, for each column, the name of the parent that the column comes from, or "". A parent is a JSON or Parquet
+// object that encloses the list of lines, and its name is the prefix of its columns, as in order.total. The text of a JSON line has
+// only the line's own members, so a prefix that the text lacks names a parent.
 func findParents(l Line, columns ...string) []string {
 	parents := make([]string, len(columns))
 	var members map[string]json.RawMessage
@@ -110,14 +111,14 @@ func keepIfEqual(a, b *int64) *int64 {
 	return a
 }
 
-// buildPurchase returns sum i, without an ID, with its shared amounts counted once.
+// buildPurchase returns the purchase event for o.sums[i], with its shared amounts counted once. The caller sets the event's ID.
 func (o *orderSums) buildPurchase(i int) experiment.Event {
 	e := o.sums[i]
 	e.ItemsTotal, e.Discounts = cmp.Or(o.shared[i].total, e.ItemsTotal), cmp.Or(o.shared[i].discounts, e.Discounts)
 	return e
 }
 
-// deriveID returns the event ID of sum i. The ID depends on the plain sums of the lines, even for shared
+// deriveID returns the event ID for o.sums[i]. The ID depends on the plain sums of the lines, even for shared
 // amounts, so that an order keeps the ID under which an earlier release stored the order.
 func (o *orderSums) deriveID(i int) experiment.EventID {
 	e := &o.sums[i]
@@ -195,7 +196,8 @@ func addAmounts(a, b *int64) *int64 {
 	return new(min(max(*a+*b, -limit), limit))
 }
 
-// finish validates the sums, and returns the number of valid lines that are rejected together with their orders.
+// finish rejects the orders whose sums are invalid at the time now. It returns the number of valid lines that are rejected together
+// with their orders.
 func (o *orderSums) finish(now time.Time) (rejected int64) {
 	if o == nil {
 		return 0

@@ -47,7 +47,7 @@ type Plan struct {
 	cursor cursor // evaluates the feed's columns for the current line
 	target target // converts lines to rows for the feed's destination
 	in     Input
-	now    time.Time
+	now    time.Time  // the time against which the timestamps of lines are validated
 	orders *orderSums // nil unless the feed sets sum_lines
 
 	sampleBytes int // the estimated size of Sample

@@ -31,6 +31,7 @@ func (c *Converter) isOptional(column string) bool {
 	return containsColumn(c.feed.Read.Optional, column)
 }
 
+// listRequired returns the source columns that the feed reads and that read.optional does not list.
 func (c *Converter) listRequired() []string {
 	return slices.DeleteFunc(c.sourceColumns(), c.isOptional)
 }
@@ -122,7 +123,8 @@ func (c *cursor) listOmittedSlots(l Line) []bool {
 	return omitted
 }
 
-// markOmitted prevents the last row of a part from deleting the stored values of optional columns that its line lacks.
+// markOmitted prevents the row that was just added to part from deleting the stored values of optional columns that its line l
+// lacks. For a table it appends to part.Omitted, and for attributes it removes those columns from the row.
 func (c *cursor) markOmitted(part *Part, l Line) {
 	if len(c.feed.Read.Optional) == 0 || !c.feed.To.Overwrites() {
 		return

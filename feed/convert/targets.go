@@ -71,15 +71,17 @@ func (i *importDetector[R]) observe(fields []string) bool { return i.parser.Look
 func (i *importDetector[R]) finalize() error              { return i.parser.Settle() }
 func (i *importDetector[R]) remarks() []string            { return i.parser.Remarks() }
 
+// header returns the header for a parser of xpd import, with the given column names and the file's workbook settings.
 func (s *Shape) header(names []string) csvimport.Header {
 	return csvimport.Header{Names: names, Workbook: s.workbook, Date1904: s.date1904}
 }
 
+// eventTarget is the target of a feed with to.events.
 type eventTarget struct {
 	importDetector[client.ImportedEvent]
 
 	mapping    csvimport.Events
-	names      []string
+	names      []string // the result of columns
 	cellParser *cellParser
 
 	sumLines, ownRefunds bool // the feed's settings sum_lines and own_refunds
@@ -117,6 +119,7 @@ func (e *eventTarget) remarks() []string {
 	})
 }
 
+// cell returns the trimmed value of the named column among the fields of a line, or "" if the target does not read that column.
 func (e *eventTarget) cell(fields []string, column string) string {
 	if i := slices.Index(e.names, column); i >= 0 && i < len(fields) {
 		return tabular.Trim(fields[i])
@@ -177,11 +180,12 @@ func (e *eventTarget) checkMinorUnits(fields []string) error {
 	return nil
 }
 
+// assignmentTarget is the target of a feed with to.assignments.
 type assignmentTarget struct {
 	importDetector[client.ImportedAssignment]
 
 	mapping csvimport.Assignments
-	names   []string
+	names   []string // the result of columns
 }
 
 func (a *assignmentTarget) columns() []string { return a.names }

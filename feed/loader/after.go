@@ -99,7 +99,8 @@ func (r *run) runSQL(ctx context.Context, loads int64) error {
 	})
 }
 
-// grantsSQL lists only the missing grants, because repeating a grant invalidates the cached plans of every session.
+// grantsSQL returns the GRANT statements that the feed role $1 needs. It lists only the missing grants, because repeating a grant
+// invalidates the cached plans of every session.
 const grantsSQL = `
 SELECT format('GRANT CONNECT, TEMPORARY ON DATABASE %I TO %I', current_database(), $1::text) WHERE NOT has_database_privilege($1, current_database(), 'TEMPORARY')
 UNION ALL

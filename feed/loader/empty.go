@@ -13,6 +13,7 @@ import (
 // The text is stored in feed_file and compared later, so do not change it.
 const blankRemark = "the file has no content"
 
+// isBlank reports whether the file has no bytes, or only white space.
 func (f file) isBlank() bool { return f.Sum == emptySum() || slices.Contains(f.Remarks, blankRemark) }
 
 // checkEmptyFile fails if a file without lines would delete rows only because read.rows matches nothing

@@ -188,7 +188,8 @@ func (r *run) newStopError(rejected int64, plan *convert.Plan, examples []conver
 	return stopError{errors.New(text)}
 }
 
-// refuseFile records that nothing was loaded from a file, together with a sample of its rejected lines, and returns cause.
+// refuseFile records that nothing was loaded from the file f, and returns cause. previous is the file's earlier record. Unless plan
+// is nil, refuseFile also stores the plan's sample of rejected lines.
 func (r *run) refuseFile(ctx context.Context, f, previous file, plan *convert.Plan, cause error) error {
 	if ctx.Err() != nil {
 		return cause
@@ -203,14 +204,16 @@ func (r *run) refuseFile(ctx context.Context, f, previous file, plan *convert.Pl
 	return cause
 }
 
+// registerFileSQL inserts or replaces the record of a file. It replaces a record only if its load attempt is the new attempt ($6)
+// or the attempt that the run has read earlier ($12).
 const registerFileSQL = `
 INSERT INTO feed_file (feed, ` + fileColumns + `) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, 0, $9, $10, $11)
 ON CONFLICT (feed, name) DO UPDATE
 SET (stamp, modified, sum, load, reading, began, parts, state, counts, remarks) = ($3, $4, $5, $6, $7, $8, 0, $9, $10, $11)
 WHERE feed_file.load IN ($6, $12)`
 
-// registerFile replaces the file's previous record with f, and stores the sample of its rejected lines. It returns
-// errSuperseded if another run has replaced the record first.
+// registerFile replaces the file's previous record with f, deletes the rejected lines that the new load makes obsolete,
+// and stores the sample of f's rejected lines. It returns errSuperseded if another run has replaced the record first.
 func (r *run) registerFile(ctx context.Context, f, previous file, sample []convert.Reject) error {
 	return r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, st *state) error {
 		tag, err := tx.Exec(ctx, registerFileSQL, r.id, f.Name, f.Stamp, f.Modified, f.Sum, f.Load, f.Reading, f.Began, f.State, f.Counts, sanitizeAll(f.Remarks), previous.Load)
@@ -231,6 +234,7 @@ func (r *run) registerFile(ctx context.Context, f, previous file, sample []conve
 }
 
 // storeParts stores the remaining parts of a file. It converts each part while the previous part is being stored.
+// reload is true if a user has asked to load the file again.
 func (r *run) storeParts(ctx context.Context, f file, plan *convert.Plan, reload bool) error {
 	stored := make(chan error, 1)
 	stored <- nil
@@ -258,7 +262,8 @@ type partRecorder struct {
 	last bool // the part is the file's last
 }
 
-// storeOnce is a storeHook that stores the part and updates the file's record, unless the part is already stored.
+// storeOnce is a storeHook that stores the part and its rejected lines, and updates the file's record and st, unless the part is
+// already stored. It stops the feed if the part takes the file beyond max_rejects.
 func (rec partRecorder) storeOnce(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error {
 	r, f := rec.run, rec.file
 	err := tx.QueryRow(ctx, `SELECT parts, counts, remarks FROM feed_file WHERE feed = $1 AND name = $2 AND load = $3`, r.id, f.Name, f.Load).
@@ -299,6 +304,7 @@ func (rec partRecorder) storeOnce(ctx context.Context, tx pgx.Tx, st *state, sto
 // maxRemarks bounds the remarks of one file. Every part can add some.
 const maxRemarks = 20
 
+// appendRemarks appends the new texts in more to remarks, up to maxRemarks in total, and sanitizes the result for PostgreSQL.
 func appendRemarks(remarks, more []string) []string {
 	for _, text := range more {
 		if len(remarks) < maxRemarks && !slices.Contains(remarks, text) {

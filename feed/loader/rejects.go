@@ -62,11 +62,11 @@ func storeRejects(ctx context.Context, tx pgx.Tx, feed int32, f file, rejects []
 // Rejected rows can be large, so the node holds only a bounded size of them in memory.
 const (
 	rejectBytesSQL = `octet_length(raw) + octet_length(names::text) + octet_length(cells::text)`
-	maxPageBytes   = 8 << 20
-	maxRetryBytes  = 64 << 20
+	maxPageBytes   = 8 << 20  // for one call of Rejects
+	maxRetryBytes  = 64 << 20 // for all lines that are queued for a retry
 )
 
-// Rejects returns the rejected lines with IDs above after: up to 1,000, or fewer if they are large.
+// Rejects returns the named feed's rejected lines with IDs above after: up to 1,000, or fewer if they are large.
 func (s Store) Rejects(ctx context.Context, name string, after int64) ([]wire.FeedReject, error) {
 	rejects, err := queryRows[wire.FeedReject](ctx, s.DB, `
 		SELECT id, file, line, reason, raw, names, cells FROM (
@@ -147,12 +147,14 @@ type retryBatch struct {
 	ids   map[lineKey]int64
 }
 
+// lineKey identifies a retried line by its file and header (shape) and its line number.
 type lineKey struct {
 	shape *convert.Shape
 	no    int64
 }
 
-// readRetryBatch reads the rejected lines that are queued for a retry. Shape.Met is the time at which a line's file began to load.
+// readRetryBatch reads the rejected lines that are queued for a retry, which have the column "back" set. It sets Shape.Met to the
+// time at which a line's file began to load.
 func (r *run) readRetryBatch(ctx context.Context) (retryBatch, error) {
 	rows, err := queryRows[struct {
 		ID, Line       int64

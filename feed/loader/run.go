@@ -35,8 +35,8 @@ type run struct {
 	currentFile string          // name of the file being loaded
 	waiting     int             // the number of files that were postponed because they may still be written to
 
-	warnings    []string
-	unpublished bool // the feed replaces its whole table (to.table.snapshot), and still waits for a complete export
+	warnings    []string // problems with the source that do not fail the run; recordOutcome stores them
+	unpublished bool     // the feed replaces its whole table (to.table.snapshot), and still waits for a complete export
 }
 
 // errSuperseded means that the feed was changed, paused or stopped, or that another run has taken over.
@@ -59,6 +59,7 @@ func (r *run) editState(ctx context.Context, tx pgx.Tx, change func(*state) erro
 	return err
 }
 
+// writeState is like editState, but opens its own transaction, in which change can also run statements.
 func (r *run) writeState(ctx context.Context, change func(ctx context.Context, tx pgx.Tx, st *state) error) error {
 	return pgtx.Write(ctx, r.o.Store.DB, func(ctx context.Context, tx pgx.Tx) error {
 		return r.editState(ctx, tx, func(st *state) error { return change(ctx, tx, st) })
@@ -188,7 +189,8 @@ func (r *run) loadAll(ctx context.Context, since, until time.Time, suffix string
 	return r.warnOfMissing(ctx, present)
 }
 
-// loadFiles loads the listed files that have an entry in pending, which holds their stored records.
+// loadFiles loads the listed files that have an entry in pending, which holds their stored records. It postpones files
+// that may still be written to, and counts them in r.waiting.
 func (r *run) loadFiles(ctx context.Context, from Source, listed []source.File, pending map[string]file) (err error) {
 	for _, f := range listed {
 		previous, isPending := pending[f.Name]

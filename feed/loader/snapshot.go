@@ -46,6 +46,7 @@ func resetSnapshot(ctx context.Context, tx pgx.Tx, feedID int32) error {
 func emptySum() string { return fmt.Sprintf("%x", sha256.Sum256(nil)) }
 
 // snapshotStateSQL returns whether all files named in $2 are loaded or skipped, and whether any loaded file has content.
+// $3 is the checksum of an empty file, and $4 is blankRemark.
 const snapshotStateSQL = `
 SELECT count(*) FILTER (WHERE state IN ('loaded', 'skipped')) = cardinality($2::text[]),
 	coalesce(bool_or(state = 'loaded' AND sum <> $3 AND $4 <> ALL (remarks)), false)

@@ -33,6 +33,7 @@ type state struct {
 
 func (s *state) isHalted() bool { return s.Paused || s.Stopped != "" }
 
+// isDue reports whether the feed needs a run: to finish an interrupted run, on request, or by its schedule.
 func (s *state) isDue(now time.Time) bool {
 	unfinished := s.Running != nil && !s.Paused
 	requested := s.Asked > s.Answered
@@ -45,7 +46,8 @@ func addCounts(sum *wire.FeedCounts, more wire.FeedCounts) {
 	sum.Corrected, sum.Moved = sum.Corrected+more.Corrected, sum.Moved+more.Moved
 }
 
-// recordPart adds the counts of a stored part (a batch of lines).
+// recordPart adds the counts of a stored part (a batch of lines) to the current run and the totals. It increments Loads, so that
+// the post-load SQL runs, and updates LastData if the part had lines.
 func (s *state) recordPart(c wire.FeedCounts, now time.Time) {
 	s.Running = cmp.Or(s.Running, &wire.FeedRun{Began: now})
 	addCounts(&s.Running.FeedCounts, c)
@@ -55,7 +57,7 @@ func (s *state) recordPart(c wire.FeedCounts, now time.Time) {
 	}
 }
 
-// endRun closes the current run and schedules the next run or retry.
+// endRun closes the current run and schedules the next run or retry. failure is nil if the run succeeded.
 func (s *state) endRun(f feed.Feed, now time.Time, failure error) {
 	run := s.Running
 	run.FetchedPages, run.FetchedRows = 0, 0

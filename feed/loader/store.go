@@ -59,6 +59,7 @@ func editFeed(ctx context.Context, tx pgx.Tx, name string, change func(*feedRow)
 	return err
 }
 
+// edit calls editFeed for the named feed in a new transaction, in which change can also run statements.
 func (s Store) edit(ctx context.Context, name string, change func(ctx context.Context, tx pgx.Tx, r *feedRow) error) error {
 	return pgtx.Write(ctx, s.DB, func(ctx context.Context, tx pgx.Tx) error {
 		return editFeed(ctx, tx, name, func(r *feedRow) error { return change(ctx, tx, r) })

@@ -111,7 +111,7 @@ func (t table) renameFile(ctx context.Context, tx pgx.Tx, from, to string) error
 	return err
 }
 
-// listOmitted reports for each row of a part whether the row's line lacks a column.
+// listOmitted reports for each row of a part whether the row's line lacks the column with the given index.
 func listOmitted(part *convert.Part, column int) []bool {
 	omitted := make([]bool, len(part.Omitted))
 	for i, row := range part.Omitted {
@@ -120,8 +120,9 @@ func listOmitted(part *convert.Part, column int) []bool {
 	return omitted
 }
 
-// selectLastMentioned returns SQL for a column's value in the last row of a key that has the column. omitted names the
-// boolean input that marks rows without the column. If every row of the key omits the column, the value is the stored one.
+// selectLastMentioned returns an SQL expression for the value that insert stores in an optional column. Among the part's rows with
+// the same key, the last row that has the column supplies the value. If all of these rows omit the column, the stored value stays.
+// omitted names the boolean input column that marks the rows without the column.
 func (t table) selectLastMentioned(column, omitted string) string {
 	return fmt.Sprintf(`CASE WHEN bool_and(%[2]s) OVER (PARTITION BY %[3]s) THEN (SELECT stored.%[1]s FROM %[4]s stored WHERE (%[5]s) = (%[6]s))
 		ELSE first_value(%[1]s) OVER (PARTITION BY %[3]s ORDER BY %[2]s, _no DESC) END`,
@@ -129,7 +130,8 @@ func (t table) selectLastMentioned(column, omitted string) string {
 }
 
 // insert upserts the rows of a part. Of rows with the same key, the last row wins. A rejected line that is retried
-// (Shape.Met is set) never replaces a row that was loaded after the line's file.
+// (Shape.Met is set) never replaces a row that was loaded after the line's file. In the SQL, "told" is the part's rows as
+// text, "typed" is those rows with their column types, and "was" is the stored row.
 func (t table) insert(ctx context.Context, tx pgx.Tx, part *convert.Part, now time.Time) (experiment.ImportResult, error) {
 	n := len(part.Table)
 	files, lines, times, isRetry := make([]string, n), make([]int64, n), make([]time.Time, n), false
