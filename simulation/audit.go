@@ -99,7 +99,8 @@ func waitReplay(ctx context.Context, conn *pgx.Conn, lsn string) error {
 	}
 }
 
-// audit compares the journal with the tables that conn sees.
+// audit compares the journal with the tables that conn sees. It also adds the values that it reads to j.calls, and descriptions of
+// the differences to j.violations.
 func (j *journal) audit(ctx context.Context, conn *pgx.Conn) (NodeAudit, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -232,8 +233,8 @@ func (j *journal) auditEvents(ctx context.Context, conn *pgx.Conn, a *NodeAudit)
 	return nil
 }
 
-// unitsSQL counts units with two treatments in one run, and units in two experiments of one layer. The tables' unique
-// keys should prevent both.
+// unitsSQL counts units with two treatments in one run ("torn"), and units in two experiments of one layer ("layered"). The
+// tables' unique keys should prevent both. "placed" holds the assignments of running and paused experiments.
 const unitsSQL = `
 WITH placed AS (
 	SELECT unit.type, unit.id, run.id AS run_id, experiment.layer_id, experiment.id AS experiment_id, assignment.treatment

@@ -44,7 +44,7 @@ type ImportStep struct {
 	Took     Millis  `json:"took_ms"`
 	NewUnits Latency `json:"new_units"`
 
-	window window
+	window window // when the step ran
 }
 
 // BenchImport measures how fast a ready cluster imports a file.
@@ -148,6 +148,7 @@ func writeCopies(dir string, lines int) error {
 	return nil
 }
 
+// writeLines creates the file name in dir. It writes header unless that is empty, and then calls line for each i from 0 to lines-1.
 func writeLines(dir, name, header string, lines int, line func(w io.Writer, i int)) error {
 	var text bytes.Buffer
 	f, err := os.Create(filepath.Join(dir, name))

@@ -128,6 +128,7 @@ func (j *journal) recordContradiction(format string, args ...any) {
 	j.describeViolation(format, args...)
 }
 
+// describeViolation keeps the description of a violation, unless there are maxViolations already. The caller holds mu.
 func (j *journal) describeViolation(format string, args ...any) {
 	if len(j.violations) < maxViolations {
 		j.violations = append(j.violations, fmt.Sprintf(format, args...))

@@ -87,8 +87,8 @@ func setTCPUserTimeout(_, _ string, c syscall.RawConn) error {
 	return errors.Join(controlErr, err)
 }
 
-// run sends each request at its scheduled time after start, regardless of earlier responses, until stop is closed. It
-// then waits for the requests in flight. If ctx ends, it cancels them.
+// run sends each request from next at its scheduled time after start, regardless of earlier responses, until stop is
+// closed. It then waits for the requests in flight. If ctx ends, it cancels them.
 func (l *load) run(ctx context.Context, start time.Time, next func() arrival, stop <-chan struct{}) {
 	var inFlight sync.WaitGroup
 	defer inFlight.Wait()
@@ -168,6 +168,7 @@ func (l *load) send(ctx context.Context, a arrival, due time.Time) {
 	l.latency.add(sample{kind: a.kind, due: due, took: took})
 }
 
+// doRequest sends the request a through c, and records the acknowledged writes in the journal.
 func (l *load) doRequest(ctx context.Context, c *client.Client, a arrival) error {
 	unit := client.Unit{Type: unitType, ID: l.journal.unitID(a.unit)}
 	switch a.kind {

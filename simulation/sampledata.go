@@ -107,6 +107,7 @@ func (p *sampleData) pickTreatment(treatments []client.Arm) string {
 	return ""
 }
 
+// addEvent appends an event and returns a pointer to it, which is valid until the next event is added.
 func (p *sampleData) addEvent(unitID, eventType string, at time.Time, device experiment.Value) *client.ImportedEvent {
 	id := uuid.NewSHA1(uuid.Nil, fmt.Appendf(nil, "%s %s %d", unitID, eventType, len(p.events)))
 	country := experiment.StringValue([]string{"DE", "DE", "DE", "FR", "FR", "PL"}[crc32.ChecksumIEEE([]byte(unitID))%6])

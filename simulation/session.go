@@ -61,7 +61,7 @@ type Disturbance struct {
 	Healed Millis           `json:"healed_after_ms"` // from the fault until the cluster could survive another node failure
 	Rejoin Millis           `json:"rejoin_ms"`       // the part of Healed after the fault was repaired
 
-	window window
+	window window // the period in which latencies count as disturbed, including recoveryMargin
 }
 
 // Drive puts a ready cluster under load, runs script, waits for all responses and returns the report. It returns an

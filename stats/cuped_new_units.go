@@ -43,6 +43,7 @@ func WithNewcomers(arms []Joint, known []Known) []Joint {
 	if determinant.Sign() <= 0 {
 		return arms
 	}
+	// The best linear prediction of x is slope·y + step·z, plus a constant.
 	slope, step := dot(xy, zz, negYZ, xz), dot(xz, yy, negYZ, xy)
 	slope.Quo(slope, determinant)
 	step.Quo(step, determinant)

@@ -8,6 +8,7 @@
 //
 // All functions follow these conventions:
 //
+//   - An arm is one group of an experiment: the control or another treatment.
 //   - Differences are treatment minus control, and lifts are relative to control.
 //   - P-values are two-sided and computed directly from the tail, so they stay
 //     accurate far below 1e-16.

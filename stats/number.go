@@ -17,6 +17,8 @@ type (
 	ChiSquare = figure.ChiSquare
 )
 
+// number returns v as a Number, which is undefined if v is NaN or infinite.
 func number(v float64) Number { return figure.Of(v) }
 
+// interval returns the Interval from low to high, which is undefined unless both ends are finite.
 func interval(low, high float64) Interval { return figure.Between(low, high) }

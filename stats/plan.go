@@ -143,6 +143,7 @@ func (d Design) standardErrors(b Baseline, difference float64) (null, alternativ
 		math.Sqrt(variance(b.Mean)/control + variance(changed)/treatment)
 }
 
+// critical returns the |z| above which a test is significant, after the Bonferroni correction for d.Tests.
 func (d Design) critical() float64 { return normalCritical(d.Alpha / float64(max(d.Tests, 1))) }
 
 // powerQuantile returns the number of standard errors by which the effect must exceed the critical value to reach the

@@ -72,7 +72,7 @@ func pooledZ(c, t Proportion) float64 {
 }
 
 // newcombe returns the interval of the difference of two rates. It adds, in quadrature, the distances from each rate to
-// the ends of that rate's Wilson interval.
+// the ends of that rate's Wilson interval for the critical value z.
 func newcombe(c, t Proportion, z float64) Interval {
 	diff := t.rate() - c.rate()
 	lowC, highC := wilson(c, z)

@@ -64,6 +64,7 @@ func Quantiles(control, treatment QuantilePoints, alpha float64) (MeanTest, erro
 	return test, nil
 }
 
+// estimate returns the value at the quantile with its squared standard error, which is 0 if there are too few units for an interval.
 func (p QuantilePoints) estimate(alpha float64) armEstimate {
 	e := armEstimate{value: p.At}
 	if _, _, ok := QuantileRanks(p.N, p.Q, alpha); ok {

@@ -37,6 +37,7 @@ type Server struct {
 	cmd *exec.Cmd
 }
 
+// config is the format of the server's config.xml. Its arguments are the directory, the HTTP port and the native port.
 const config = `<yandex>
 	<logger><level>warning</level><log>%[1]s/log</log></logger>
 	<listen_host>127.0.0.1</listen_host><http_port>%[2]d</http_port><tcp_port>%[3]d</tcp_port>
@@ -44,6 +45,7 @@ const config = `<yandex>
 	<mark_cache_size>268435456</mark_cache_size><timezone>Asia/Kolkata</timezone>
 </yandex>`
 
+// users is the format of the server's users.xml. Its arguments are the password and the elements that all users share.
 const users = `<yandex>
 	<profiles><default><max_memory_usage>10000000000</max_memory_usage></default><reader><readonly>1</readonly></reader></profiles>
 	<quotas><default/></quotas>

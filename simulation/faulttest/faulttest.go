@@ -84,6 +84,7 @@ func Run(t *testing.T, c *localcluster.Cluster, rules Rules, script func(context
 	return report
 }
 
+// expectNoHang fails the test if a response took longer than hung plus the latency of the slowest empty request.
 func expectNoHang(t *testing.T, r simulation.Report, hung time.Duration) {
 	t.Helper()
 	// The last stream consists of empty requests. Their latency is caused by the machine, so it is added to the limit.

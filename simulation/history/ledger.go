@@ -106,7 +106,7 @@ func (l *Ledger) writeLoop(ctx context.Context, m pgcluster.Member) {
 	}
 }
 
-// writer is the client of one node.
+// writer writes the ledger's rows to the PostgreSQL server of one node.
 type writer struct {
 	l            *Ledger
 	member       pgcluster.Member

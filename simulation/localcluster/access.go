@@ -77,6 +77,7 @@ func makePrivateDir(dir string) error {
 
 func (cr *credentials) caFile() string { return filepath.Join(cr.dir, tlsDir, certs.CAFile) }
 
+// openCA loads the cluster's CA into cr, after creating the CA's files if they do not exist.
 func (cr *credentials) openCA() error {
 	key := filepath.Join(cr.dir, tlsDir, certs.CAKeyFile)
 	keyPEM, err := os.ReadFile(key)
@@ -132,6 +133,7 @@ type tokenBatch struct {
 	tokens map[string]string
 }
 
+// has reports whether the entry e of the token file belongs to this batch.
 func (m tokenBatch) has(e access.Entry) bool { return strings.HasSuffix(e.Name, m.suffix) }
 
 // createTokens creates a token for every set of roles and adds the tokens to the nodes' token file. A token that this package
@@ -151,7 +153,7 @@ func (cr *credentials) createTokens(keep func(access.Entry) bool) (tokenBatch, e
 	return m, cr.writeTokens(keep, entries...)
 }
 
-// activate makes m the tokens that the cluster hands out to callers.
+// activate makes Token and TokenFile provide the tokens of m, and writes their plaintext files.
 func (cr *credentials) activate(m tokenBatch) error {
 	for set, token := range m.tokens {
 		if err := writePrivateFile(cr.tokenFile(set), []byte(token+"\n")); err != nil {

@@ -168,7 +168,7 @@ func (n *node) exitError(p *process) error {
 	return p.err
 }
 
-// StopNode gracefully stops a node's xpd and PostgreSQL. If ctx ends first, it kills xpd.
+// StopNode gracefully stops a node's xpd and, unless Options.KeepPostgres is set, its PostgreSQL. If ctx ends first, it kills xpd.
 func (c *Cluster) StopNode(ctx context.Context, id pgcluster.NodeID) error {
 	n, err := c.node(id)
 	if err != nil {
@@ -177,6 +177,7 @@ func (c *Cluster) StopNode(ctx context.Context, id pgcluster.NodeID) error {
 	return errors.Join(n.requestStop(), n.awaitStop(ctx))
 }
 
+// requestStop sends SIGTERM to the node's xpd, if it is running, and marks its exit as expected. It does not wait.
 func (n *node) requestStop() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -26,9 +26,9 @@ const (
 // delayLink routes a host's traffic through this process, which delays the outgoing frames. It replaces netem, which
 // some kernels lack.
 type delayLink struct {
-	port       string // the host's veth device, detached from the bridge
-	inner      string // this process's end of a new veth pair, whose other end is on the bridge
-	sockets    [2]*os.File
+	port       string      // the host's veth device, detached from the bridge
+	inner      string      // this process's end of a new veth pair, whose other end is on the bridge
+	sockets    [2]*os.File // raw packet sockets on port and on inner
 	forwarders sync.WaitGroup
 }
 

@@ -136,6 +136,7 @@ func (n *Network) Close() error {
 	return nil
 }
 
+// build creates the bridge and each host's namespace, veth pair and address.
 func (n *Network) build(ctx context.Context) error {
 	outside := []string{
 		"link add " + n.name + " type bridge",

@@ -49,7 +49,7 @@ func (q Question) unit(unitType string) *client.Unit {
 
 // observation is one treatment in a response, with the timing of the request.
 type observation struct {
-	began, ended time.Time
+	began, ended time.Time // when the request was sent and when its response arrived
 	t            client.Treatment
 }
 
@@ -63,21 +63,21 @@ type run struct {
 type unit struct {
 	client.Unit
 
-	no                int                 // the order in which the oracle first saw the unit
-	family            string              // the format of the unit's ID, such as "UUIDs"
-	sentAttributes    []world.Attributes  // the distinct attributes of the unit's requests
-	hasRequested      bool                // the unit has received a response before
-	assigned          map[run]observation // the first response with the unit's treatment in each run
-	assignedBy        map[run]*Shop       // the SDK process that gave that response; nil for a node
-	local             bool                // the unit has used local evaluation
-	rows              []*row              // the assignments that are stored at the end
-	slotsByLayer      map[string]*slotConstraints
-	heldOut           map[string]observation // responses that put the unit in a holdout, by domain
-	claims            []observation          // responses with the reason layer_claimed: the unit is in another experiment of the layer
-	exposures         []exposure
-	bufferedExposures []observation // exposures that were passed to a Recorder
-	events            []Happened    // the acknowledged events
-	exclusionReason   string        // why reports must exclude the unit; "" if they must not
+	no                int                         // the order in which the oracle first saw the unit
+	family            string                      // the format of the unit's ID, such as "UUIDs"
+	sentAttributes    []world.Attributes          // the distinct attributes of the unit's requests
+	hasRequested      bool                        // the unit has received a response before
+	assigned          map[run]observation         // the first response with the unit's treatment in each run
+	assignedBy        map[run]*Shop               // the SDK process that gave that response; nil for a node
+	local             bool                        // the unit has used local evaluation
+	rows              []*row                      // the assignments that are stored at the end
+	slotsByLayer      map[string]*slotConstraints // the traffic slots that the unit can still have
+	heldOut           map[string]observation      // responses that put the unit in a holdout, by domain
+	claims            []observation               // responses with the reason layer_claimed: the unit is in another experiment of the layer
+	exposures         []exposure                  // the exposures that a node acknowledged
+	bufferedExposures []observation               // exposures that were passed to a Recorder
+	events            []Happened                  // the acknowledged events
+	exclusionReason   string                      // why reports must exclude the unit; "" if they must not
 }
 
 type exposure struct {
@@ -91,7 +91,7 @@ type Judge struct {
 	layers           map[string]layer
 	segments         map[string]map[string]bool        // users by segment
 	testers          map[string]map[client.Unit]string // forced treatments, by experiment and unit
-	histories        map[string]*history
+	histories        map[string]*history               // the versions of each experiment, by its key
 	units            map[client.Unit]*unit
 	holdouts         map[string]int     // holdout size out of world.SlotCount, by domain
 	draws            *Draws             // the bucketing results, for the statistical tests
@@ -113,6 +113,7 @@ type Judge struct {
 
 type layer struct{ unitType, domain string }
 
+// maxFound limits how many violations of each check are described in Judge.Found.
 const maxFound = 5
 
 // New returns a Judge for the simulated workload w, whose initial layers, domains, segments and testers are in o.
@@ -143,6 +144,8 @@ func New(w world.World, o world.Opening) *Judge {
 	return j
 }
 
+// addViolation counts a violation of the named check, and describes it in j.Found up to maxFound times per check. u is the affected
+// unit or nil, and observations are the conflicting responses.
 func (j *Judge) addViolation(check string, u *unit, text string, observations ...observation) {
 	j.Wrong[check]++
 	if j.Wrong[check] > maxFound {
@@ -186,6 +189,7 @@ func (j *Judge) Experiments() map[string]client.Experiment {
 	return out
 }
 
+// unitOf returns the oracle's record of the unit u, and creates the record if necessary. family is the format of the unit's ID.
 func (j *Judge) unitOf(u client.Unit, family string) *unit {
 	found := j.units[u]
 	if found == nil {

@@ -32,6 +32,8 @@ func (q Question) freshAsOf() time.Time {
 	return q.Began
 }
 
+// recordSDKState records how old the definitions of the SDK process that evaluated q were, and up to when its assignments were
+// stored. It does nothing if a node responded.
 func (j *Judge) recordSDKState(q Question) {
 	if q.Shop == nil {
 		return
@@ -63,7 +65,8 @@ func sameProcess(a, b *Shop) bool {
 	return a != nil && b != nil && a.Name == b.Name && a.Process == b.Process
 }
 
-// checkLeaseEnded checks a lease_ended response, in which an SDK process says that it does not know the unit.
+// checkLeaseEnded checks a lease_ended response, in which an SDK process declines to assign a unit that it does not know, because
+// the process's SDK lease has expired.
 func (j *Judge) checkLeaseEnded(q Question, u *unit, e *version, s observation) {
 	j.Checked[checkLease]++
 	if q.Shop == nil || !q.Shop.Lapsed || !e.keepsAssignments() && !e.Outcome.TestedAudience {

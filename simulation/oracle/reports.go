@@ -16,8 +16,8 @@ const exposureTolerance = time.Minute
 
 // totals is the aggregate of a metric for one treatment and currency.
 type totals struct {
-	converted int64 // the number of units that converted
-	sum       float64
+	converted int64   // the number of units that converted
+	sum       float64 // the sum of the metric's values over all units
 }
 
 // totalsKey identifies the treatment and the currency of an aggregate.
@@ -57,6 +57,7 @@ func (j *Judge) Report(r content.Report) {
 	}
 }
 
+// expectEqual counts one comparison, and adds a violation unless the report's number got equals the oracle's number want.
 func (j *Judge) expectEqual(r content.Report, label string, got, want int64) {
 	j.Checked[checkReport]++
 	if got != want {
@@ -113,7 +114,8 @@ func computeTotals(subjects []subject, m content.Metric, stopped *time.Time) map
 	return out
 }
 
-// sumEvents aggregates a metric over one subject's events, by currency.
+// sumEvents returns the sum of a metric over one subject's events and whether the subject converted, both by currency. The currency
+// is "" except for sales. stopped is the end of the run, or nil if the run continues.
 func (s subject) sumEvents(m content.Metric, stopped *time.Time) (sums map[string]float64, converted map[string]bool) {
 	sums, converted = map[string]float64{}, map[string]bool{}
 	orders := map[string][]Happened{}

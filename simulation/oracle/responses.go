@@ -104,7 +104,8 @@ func (j *Judge) recordRequest(q Question, id client.Unit) *unit {
 	return u
 }
 
-// checkVersionCurrent checks that the experiment version in a response could have been in effect during the request.
+// checkVersionCurrent checks that the experiment version e in the response s could have been in effect during the request. It also
+// updates j.Latest.
 func (j *Judge) checkVersionCurrent(q Question, u *unit, e *version, s observation) {
 	j.Checked[checkVersion]++
 	if j.usedOutdatedVersion(q, e, s) {
@@ -120,7 +121,8 @@ func (j *Judge) checkVersionCurrent(q Question, u *unit, e *version, s observati
 	}
 }
 
-// checkTreatment checks a response against the unit's earlier responses and the assignment rules.
+// checkTreatment checks the response s, which used the experiment version e, against the unit's earlier responses and the assignment
+// rules. It also records in u what the response reveals: the unit's treatment, holdout, layer claim and possible traffic slots.
 func (j *Judge) checkTreatment(q Question, u *unit, e *version, s observation) {
 	c := responseCheck{j: j, q: q, unit: u, version: e}
 	if e.Run != nil {

@@ -98,7 +98,8 @@ func (j *Judge) checkResponsesStored(u *unit) {
 	}
 }
 
-// validateEnrollment returns why the row's version cannot have enrolled the unit, or "" if the enrollment is valid.
+// validateEnrollment returns why the row's version cannot have enrolled the unit, or "" if the enrollment is valid. A valid
+// enrollment also narrows down the unit's traffic slot, which can add a violation.
 func (j *Judge) validateEnrollment(u *unit, r *row) string {
 	e := r.version
 	if e == nil {
@@ -156,8 +157,8 @@ func (j *Judge) mayMeetPrerequisites(u *unit, e *version, at time.Time) bool {
 	return true
 }
 
-// checkMutualExclusion checks that the unit was not enrolled by r while the earlier row kept it in another experiment
-// of the same layer.
+// checkMutualExclusion checks that the stored assignment r was not made while the earlier assignment before kept the unit in another
+// experiment of the same layer.
 func (j *Judge) checkMutualExclusion(u *unit, before, r *row) {
 	if before.version == nil || before.Experiment == r.Experiment || before.version.Layer != r.version.Layer {
 		return

@@ -176,8 +176,9 @@ func isAllowed(list []string, key string) bool {
 	return len(list) == 0 || slices.Contains(list, key)
 }
 
-// evaluateRule evaluates a targeting rule, which is a conjunction of conditions. The result known is false if a
-// condition needs missing attributes and no other condition is false.
+// evaluateRule evaluates a targeting rule, which is a conjunction of conditions, for the unit with the given ID and the attributes a.
+// segments holds the members of each audience segment. The result known is false if a condition needs missing attributes and no
+// other condition is false.
 func evaluateRule(rule string, a world.Attributes, id string, segments map[string]map[string]bool) (matches, known bool) {
 	matches, known = true, true
 	if rule == "" {

@@ -16,8 +16,9 @@ type slotConstraints struct {
 	by       []observation // the observations that narrowed the set
 }
 
-// inferSlot derives a constraint on the unit's traffic slot from the response s, which used the experiment version e and did
-// not enroll the unit.
+// inferSlot derives a constraint on the unit's traffic slot from the response s, which used the experiment version e. It uses only
+// responses that did not enroll the unit: the reason "traffic" puts the unit outside the experiment's slots, and a reason that is
+// decided after the slot check puts the unit inside.
 func (j *Judge) inferSlot(u *unit, e *version, s observation) {
 	if !e.isLive() {
 		return

@@ -83,8 +83,8 @@ type Draws struct{ runs map[string]*runDraws }
 
 // runDraws holds the bucketing results of one salt, such as that of a run.
 type runDraws struct {
-	layer    string
-	units    map[int]draw
+	layer    string               // see Draw.Layer
+	units    map[int]draw         // by unit number
 	observed map[string][]int     // counts per treatment, by group (an experiment version or an ID family)
 	expected map[string][]float64 // expected counts, with the same structure
 }

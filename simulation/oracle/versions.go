@@ -21,10 +21,10 @@ type version struct {
 
 	sentAt  time.Time // when the edit was sent; the version cannot have applied earlier
 	ackedAt time.Time // when the edit was acknowledged
-	next    *version
+	next    *version  // the version that replaced this version, or nil
 }
 
-// staleness returns how long before at the version was replaced, or 0 if it had not been replaced.
+// staleness returns how long the version had been replaced at the time at, or 0 if it had not been replaced by then.
 func (e *version) staleness(at time.Time) time.Duration {
 	if e.next == nil {
 		return 0

@@ -27,9 +27,10 @@ import (
 	flagsync "github.com/open-feature/flagd/core/pkg/sync"
 )
 
-// treat returns the treatments of a unit, by experiment.
-type treat func(ctx context.Context, unit string) (map[string]string, error)
+// assigner is a baseline service. It returns the treatments of a unit, by experiment.
+type assigner func(ctx context.Context, unit string) (map[string]string, error)
 
+// peer is one baseline service in the list that the command prints.
 type peer struct {
 	Name string `json:"name"`
 	URL  string `json:"url"`
@@ -51,20 +52,20 @@ func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error 
 		return err
 	}
 	defer db.Close()
-	stored, err := inserting(ctx, db)
+	insertService, err := newInsertService(ctx, db)
 	if err != nil {
 		return err
 	}
-	evaluated, err := evaluating()
+	flagdService, err := newFlagdService()
 	if err != nil {
 		return err
 	}
-	flushed, err := flushing()
+	flushService, err := newFlushService()
 	if err != nil {
 		return err
 	}
 	peers := []peer{{Name: "two flushes, no database"}, {Name: "one INSERT per request"}, {Name: "flagd's evaluator"}}
-	for i, t := range []treat{flushed, stored, evaluated} {
+	for i, t := range []assigner{flushService, insertService, flagdService} {
 		l, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 		if err != nil {
 			return err
@@ -82,27 +83,27 @@ func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error 
 }
 
 // ServeHTTP accepts the same request body as xpd's POST /v1/treatments.
-func (t treat) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var asked struct{ Unit struct{ ID string } }
-	if err := json.NewDecoder(r.Body).Decode(&asked); err != nil {
+func (t assigner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var request struct{ Unit struct{ ID string } }
+	if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	got, err := t(r.Context(), asked.Unit.ID)
+	got, err := t(r.Context(), request.Unit.ID)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	var answer []map[string]string
+	var response []map[string]string
 	for experiment, treatment := range got {
-		answer = append(answer, map[string]string{"experiment": experiment, "treatment": treatment})
+		response = append(response, map[string]string{"experiment": experiment, "treatment": treatment})
 	}
-	_ = json.NewEncoder(w).Encode(answer) // a write fails only if the client has disconnected
+	_ = json.NewEncoder(w).Encode(response) // a write fails only if the client has disconnected
 }
 
-// flushing returns the lower bound for storing an assignment on two hosts. For each new unit, it writes and flushes one
-// page in each of two preallocated files, sequentially.
-func flushing() (treat, error) {
+// newFlushService returns a service whose latency is the lower bound for storing an assignment on two hosts. For each new unit, the
+// service writes and flushes one page in each of two preallocated files, sequentially.
+func newFlushService() (assigner, error) {
 	const page, pages = 8 << 10, 512
 	var files [2]*os.File
 	for i := range files {
@@ -123,17 +124,17 @@ func flushing() (treat, error) {
 		if _, known := seen.LoadOrStore(unit, true); !known {
 			at := written.Add(1) % pages * page
 			for _, f := range files {
-				_, failed := f.WriteAt(content, at)
-				err = errors.Join(err, failed, syscall.Fdatasync(int(f.Fd())))
+				_, writeErr := f.WriteAt(content, at)
+				err = errors.Join(err, writeErr, syscall.Fdatasync(int(f.Fd())))
 			}
 		}
 		return map[string]string{"checkout_button": "blue", "search_columns": "three"}, err
 	}, nil
 }
 
-// inserting returns a service that writes one row per unit, whereas xpd writes three. Like xpd's commits, its commits
+// newInsertService returns a service that writes one row per unit, whereas xpd writes three. Like xpd's commits, its commits
 // wait for a standby.
-func inserting(ctx context.Context, db *pgxpool.Pool) (treat, error) {
+func newInsertService(ctx context.Context, db *pgxpool.Pool) (assigner, error) {
 	_, err := db.Exec(ctx, `CREATE TABLE IF NOT EXISTS peer_assignment (unit text PRIMARY KEY, button text, columns text)`)
 	return func(ctx context.Context, unit string) (map[string]string, error) {
 		hash := sha256.Sum256([]byte(unit))
@@ -143,22 +144,22 @@ func inserting(ctx context.Context, db *pgxpool.Pool) (treat, error) {
 	}, err
 }
 
-const flags = `{"flags": {
+const flagdFlags = `{"flags": {
 	"checkout_button": {"state": "ENABLED", "defaultVariant": "blue", "variants": {"blue": "blue", "green": "green"},
 		"targeting": {"fractional": [["blue", 1], ["green", 1]]}},
 	"search_columns": {"state": "ENABLED", "defaultVariant": "three", "variants": {"three": 3, "four": 4, "five": 5},
 		"targeting": {"fractional": [["three", 2], ["four", 1], ["five", 1]]}}
 }}`
 
-// evaluating returns a service that evaluates two flags with flagd's evaluator and stores nothing.
-func evaluating() (treat, error) {
+// newFlagdService returns a service that evaluates two flags with flagd's evaluator and stores nothing.
+func newFlagdService() (assigner, error) {
 	const source = "bench"
 	log := logger.NewLogger(nil, false)
-	kept, err := store.NewStore(log, []string{source})
+	flagStore, err := store.NewStore(log, []string{source})
 	if err != nil {
 		return nil, err
 	}
-	flagd := evaluator.NewJSON(log, kept)
+	flagd := evaluator.NewJSON(log, flagStore)
 	return func(ctx context.Context, unit string) (map[string]string, error) {
 		values, _, err := flagd.ResolveAllValues(ctx, "", map[string]any{"targetingKey": unit})
 		got := map[string]string{}
@@ -169,5 +170,5 @@ func evaluating() (treat, error) {
 			got[v.FlagKey] = v.Variant
 		}
 		return got, err
-	}, flagd.SetState(flagsync.DataSync{FlagData: flags, Source: source})
+	}, flagd.SetState(flagsync.DataSync{FlagData: flagdFlags, Source: source})
 }

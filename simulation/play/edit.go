@@ -94,7 +94,8 @@ func freeSlots(ctx context.Context, t client.Targets) (world.Slots, error) {
 	return free, nil
 }
 
-// runEdits applies the experimenter's edits at regular intervals until timeLimit ends.
+// runEdits applies the experimenter's edits at regular intervals until timeLimit ends. The end of timeLimit prevents new edits, and
+// the end of ctx also cancels an edit in progress. After each edit, runEdits passes the queued checks to the oracle.
 func (sim *runner) runEdits(ctx, timeLimit context.Context, e *world.Experimenter) {
 	pace := max(minEditInterval, sim.o.Duration/maxEdits)
 	for at := pace; at < sim.o.Duration; at += pace {

@@ -57,6 +57,7 @@ type shopProcess struct {
 	replaced chan struct{} // closed when the next process has started
 }
 
+// openLocalShops creates the applications with local evaluation, each with a temporary directory, and starts their processes.
 func (sim *runner) openLocalShops(ctx context.Context) error {
 	for i := range sim.o.Shops.Number {
 		dir, err := os.MkdirTemp("", "xpd-shop-")
@@ -72,6 +73,7 @@ func (sim *runner) openLocalShops(ctx context.Context) error {
 	return nil
 }
 
+// startShop starts process number no of the application s, and releases the calls that wait for the previous process to be replaced.
 func (sim *runner) startShop(ctx context.Context, s *localShop, no int) error {
 	o := sim.o.Shops
 	args := append(slices.Clone(o.Command[1:]), fmt.Sprintf("--name=%s.%d", s.name, no), "--folder="+s.dir, "--lease="+o.Lease.String())
@@ -109,6 +111,7 @@ func (s *localShop) call(ctx context.Context, method string, in, out any) (int, 
 	return s.callUngated(ctx, method, in, out)
 }
 
+// callUngated is like call but ignores s.gate, so that a caller that holds the write lock can use it.
 func (s *localShop) callUngated(ctx context.Context, method string, in, out any) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -170,6 +173,8 @@ func (sim *runner) visitLocally(ctx context.Context, v world.Visit) {
 	sim.r.Visits++
 }
 
+// requestLocalTreatments requests the user's treatments from the application s, and queues the response for the oracle. It returns
+// nil if the request fails.
 func (sim *runner) requestLocalTreatments(ctx context.Context, s *localShop, v world.Visit, a world.Ask) []client.Treatment {
 	q, question := sim.buildRequest(v, a)
 	got := new(ShopAnswer)
@@ -250,6 +255,7 @@ func (sim *runner) runShopFaults(ctx, timeLimit context.Context) error {
 	return nil
 }
 
+// injectShopFault kills or freezes the process of s, as the fault name says, and returns once the process is replaced or resumed.
 func (sim *runner) injectShopFault(ctx context.Context, name string, s *localShop) error {
 	p, duration := s.current(), shopHangDuration
 	var err error

@@ -42,11 +42,11 @@ type Options struct {
 type runner struct {
 	o     Options
 	s     Service
-	w     world.World
-	admin *client.Client
-	shop  *shop         // the application that buffers exposures and events, without local evaluation
-	local []*localShop  // the applications with local evaluation
-	judge *oracle.Judge // the test oracle
+	w     world.World    // the generator of the workload
+	admin *client.Client // for edits and verification, which are not part of the users' load
+	shop  *shop          // the application that buffers exposures and events, without local evaluation
+	local []*localShop   // the applications with local evaluation
+	judge *oracle.Judge  // the test oracle
 
 	mu       sync.Mutex
 	pending  []pendingCheck    // not yet passed to the oracle
@@ -54,7 +54,7 @@ type runner struct {
 	types    map[string]string // unit types, by layer key and by experiment key
 	versions map[string]int64  // the latest version, by experiment key
 	turn     int               // the round-robin counter of nextClient
-	r        Report
+	r        Report            // the results so far
 }
 
 // pendingCheck is a call to the oracle that is deferred until no edit is in progress.

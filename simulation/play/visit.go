@@ -178,6 +178,7 @@ func (sim *runner) sendEventBatch(ctx context.Context, c *client.Client, events 
 	return results, err
 }
 
+// addViolation adds a violation of the named check to the report. It is for violations that the runner finds without the oracle.
 func (sim *runner) addViolation(check, text string) {
 	sim.mu.Lock()
 	defer sim.mu.Unlock()

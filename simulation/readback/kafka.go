@@ -49,8 +49,8 @@ func Kafka(ctx context.Context, brokers []string, topic string) (Content, error)
 	return c, nil
 }
 
-// addMessage adds a Kafka message to c. If the message is a progress marker, addMessage advances the partition's
-// checkpoint instead.
+// addMessage adds a Kafka message to c. If the message is a progress marker, addMessage instead advances progress, the checkpoint
+// of the message's partition.
 func addMessage(c *Content, tables []*pipeline.Table, m *kgo.Record, progress *checkpoint) error {
 	if string(m.Key) == "_place" {
 		var reported checkpoint

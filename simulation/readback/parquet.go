@@ -43,6 +43,7 @@ func Parquet(dir string) (Content, error) {
 	return c, nil
 }
 
+// appendRows decodes content, which is a Parquet file of table t, and appends its rows to the records in to.
 func appendRows(to []pipeline.Record, t *pipeline.Table, content []byte) ([]pipeline.Record, error) {
 	file, err := parquet.OpenFile(bytes.NewReader(content), int64(len(content)))
 	if err != nil {

@@ -26,6 +26,7 @@ type checkpoint struct {
 	Whole bool `json:"whole"`
 }
 
+// compare orders checkpoints by their export offset. At the same offset, the checkpoint with a complete backfill is the later one.
 func (m checkpoint) compare(o checkpoint) int {
 	if c := cmp.Or(cmp.Compare(m.Generation, o.Generation), cmp.Compare(m.Position, o.Position)); c != 0 || m.Whole == o.Whole {
 		return c

@@ -12,6 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
+// baseTime returns the fixed time on which the timestamps of the sample records are based.
 func baseTime() time.Time { return time.Date(2026, 3, 1, 23, 59, 0, 1000, time.UTC) }
 
 // Batch returns a batch with the given records, in an arbitrary generation (7) of the export stream. An export offset consists

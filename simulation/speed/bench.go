@@ -84,6 +84,7 @@ func New(ctx context.Context, c *localcluster.Cluster, o Options) (*Bench, error
 	return b, nil
 }
 
+// authHeader returns the complete Authorization header line for the load, or "" if the cluster is not secured.
 func (b *Bench) authHeader() string {
 	if token := b.Cluster.Token(access.RoleAssign, access.RoleIngest); token != "" {
 		return "Authorization: Bearer " + token + "\r\n"

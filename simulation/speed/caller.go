@@ -17,7 +17,7 @@ import (
 // requestTimeout is long enough for a request to survive an unexpected failover.
 const requestTimeout = 30 * time.Second
 
-// request is an HTTP request. A successful response must contain the text want.
+// request is an HTTP request: a GET if body is empty, and otherwise a POST. A successful response must contain the text want.
 type request struct{ path, body, want string }
 
 // caller is a load generator for the servers of one service. It uses persistent connections.
@@ -41,10 +41,12 @@ type connection struct {
 	net.Conn
 
 	in   *bufio.Reader
-	out  []byte
-	body bytes.Buffer
+	out  []byte       // reused buffer for the request
+	body bytes.Buffer // reused buffer for the response's body
 }
 
+// newCaller returns a load generator for the servers at urls. trust is nil for plain HTTP, header holds extra header lines that each
+// end in CRLF, and users is nil for a load of empty requests.
 func newCaller(name string, urls []string, trust *tls.Config, header string, users *population) *caller {
 	c := &caller{name: name, population: users}
 	for _, u := range urls {

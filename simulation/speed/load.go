@@ -45,8 +45,8 @@ func summarise(samples []sample) simulation.Latency {
 // load describes an open-loop load with a fixed rate.
 type load struct {
 	mix  Mix
-	rate float64
-	time time.Duration
+	rate float64       // requests per second
+	time time.Duration // the duration of the load
 	// watch, if set, is called when a request starts. The function that it returns is called when the request ends.
 	watch func() (ended func())
 }

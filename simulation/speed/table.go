@@ -58,6 +58,7 @@ func (b *Bench) Table(ctx context.Context) ([]Row, error) {
 	return rows, nil
 }
 
+// measureThroughputs returns the median requests per second of each service, in the order of allCallers.
 func (b *Bench) measureThroughputs(ctx context.Context, m Mix) ([]float64, error) {
 	callers := b.allCallers()
 	rates := make([][]float64, len(callers))
@@ -100,6 +101,7 @@ func (b *Bench) Runs(ctx context.Context, n int) ([]Run, error) {
 	return runs, nil
 }
 
+// run sends xpd's requests and empty requests concurrently for d, each at b.Rate, and returns both latencies.
 func (b *Bench) run(ctx context.Context, d time.Duration) (r Run, err error) {
 	g, ctx := errgroup.WithContext(ctx)
 	for c, to := range map[*caller]*simulation.Latency{b.xpd: &r.XPD, b.empty: &r.Empty} {

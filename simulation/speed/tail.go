@@ -70,6 +70,8 @@ func (b *Bench) Tail(ctx context.Context) (*Tail, error) {
 	return analyzeTail(samples, activities)
 }
 
+// analyzeTail breaks down the latency of the slowest 0.1 % of samples, using their Server-Timing headers and the samples of
+// PostgreSQL's activity. It modifies samples.
 func analyzeTail(samples []sample, activities []activitySample) (*Tail, error) {
 	samples = slices.DeleteFunc(samples, func(s sample) bool { return s.timing == "" }) // exposures and events have no timing
 	if len(samples) == 0 {
@@ -86,7 +88,7 @@ func analyzeTail(samples []sample, activities []activitySample) (*Tail, error) {
 			activity.Connection: simulation.Millis(timing.Connection),
 			activity.Processor:  simulation.Millis(s.took() - timing.Queue - timing.Connection - timing.Database),
 		}}
-		// Assume that the network delay is the same in both directions.
+		// until estimates when the request's database work ended. It assumes that the network delay is the same in both directions.
 		until := s.answered.Add(-(s.answered.Sub(s.sent)-timing.Total)/2 - timing.After)
 		for part, d := range attributeTime(activities, until.Add(-timing.Database), until) {
 			slow.Parts[part] += simulation.Millis(d)
@@ -121,8 +123,8 @@ func attributeTime(activities []activitySample, from, until time.Time) map[activ
 
 // sampler samples PostgreSQL's sessions while requests are slow.
 type sampler struct {
-	slowRequests atomic.Int64
-	wake         chan struct{}
+	slowRequests atomic.Int64  // the number of requests in flight for longer than slowThreshold
+	wake         chan struct{} // signals that a request has become slow
 }
 
 // watch counts a request as slow from slowThreshold after its start until the returned function is called.
@@ -141,6 +143,7 @@ func (o *sampler) watch() (ended func()) {
 	}
 }
 
+// run samples the sessions through conn whenever a request is slow, and returns the samples once ended is closed.
 func (o *sampler) run(ctx context.Context, conn *pgx.Conn, ended <-chan struct{}) ([]activitySample, error) {
 	clock, err := newPreciseTimer()
 	if err != nil {

@@ -110,7 +110,7 @@ func Train(ctx context.Context, c *client.Client, name string, settings client.M
 	}
 	err = poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
 		m, err = models.Get(ctx, name)
-		return m.Answered == m.Asked, err
+		return m.Answered == m.Asked, err // all requested trainings have finished
 	})
 	if err == nil && m.Error != "" {
 		err = fmt.Errorf("train %s: %s", name, m.Error)
@@ -128,6 +128,7 @@ func Fresh(ctx context.Context, c *client.Client, q client.RecommendQuery) (answ
 	return answer, err
 }
 
+// definition returns the demo's experiment, which has one treatment for each model.
 func definition() client.Definition {
 	d := client.Definition{
 		Key: Experiment, Layer: "recommendations", Slots: []client.Slots{{From: 0, To: experiment.SlotCount}},

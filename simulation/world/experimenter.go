@@ -52,8 +52,8 @@ type Experimenter struct {
 	w         World
 	rng       *rand.Rand
 	layers    []experiment.Layer
-	plans     []*plan
-	generated int // the number of generated experiment keys
+	plans     []*plan // the model of each experiment, in order of creation
+	generated int     // the number of generated experiment keys
 }
 
 const maxExperiments = 40
@@ -81,6 +81,7 @@ func (e *Experimenter) actions() []func(*plan, time.Duration) (Edit, bool) {
 	}
 }
 
+// find returns the model of the experiment with the given key, which must exist.
 func (e *Experimenter) find(key string) *plan {
 	return e.plans[slices.IndexFunc(e.plans, func(p *plan) bool { return p.Key == key })]
 }
@@ -96,6 +97,7 @@ func (e *Experimenter) freeSlots(layer string) Slots {
 	return free
 }
 
+// create adds a model for the new draft d, with the default metrics unless d has its own, and returns the edit that creates the draft.
 func (e *Experimenter) create(d client.Definition) Edit {
 	if d.Metrics == nil {
 		d.Metrics = metrics()

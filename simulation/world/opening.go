@@ -69,6 +69,7 @@ func (w World) Opening(free Slots) (Opening, *Experimenter) {
 
 const maxTesters = 20
 
+// staffIDs returns the user IDs of the staff members, and one ID that belongs to no user, so that the list is never empty.
 func (w World) staffIDs() []string {
 	ids := []string{"nobody-" + w.Name()}
 	for no := range w.People {
@@ -79,7 +80,8 @@ func (w World) staffIDs() []string {
 	return ids
 }
 
-// firstExperiments returns one experiment of each kind, each with enough traffic for the statistical tests.
+// firstExperiments returns one experiment of each kind, each with enough traffic for the statistical tests. key adds the world's
+// prefix to a name.
 func (w World) firstExperiments(key func(string) string) []client.Definition {
 	slots := func(from, to int) []client.Slots { return []client.Slots{{From: from, To: to}} }
 	at := func(share float64) time.Time { return w.timeAt(time.Duration(share * float64(w.Duration))) }

@@ -15,7 +15,7 @@ type Visit struct {
 
 	Asks   []Ask     // the treatment requests
 	Seen   uint64    // a bit mask that selects the treatments to which the person is exposed
-	Events [][]Event // one batch for each request
+	Events [][]Event // the events, in the batches in which they are sent; a batch may be repeated
 }
 
 // Ask describes one treatment request.
@@ -52,7 +52,7 @@ func (w World) Visits() int { return 2 * w.People }
 // Calendar generates the visits in chronological order.
 type Calendar struct {
 	w           World
-	no          int
+	no          int         // the number of visits so far
 	visitCounts map[int]int // visits so far, by person number
 }
 

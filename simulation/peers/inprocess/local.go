@@ -14,8 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// define starts the cluster and creates its experiments, each in its own layer.
-func define(ctx context.Context, cluster *localcluster.Cluster) (*client.Client, error) {
+// startCluster starts the cluster and creates its experiments, each in its own layer.
+func startCluster(ctx context.Context, cluster *localcluster.Cluster) (*client.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
 	if err := cluster.Start(); err != nil {
@@ -47,21 +47,22 @@ func define(ctx context.Context, cluster *localcluster.Cluster) (*client.Client,
 	return c, nil
 }
 
-// localSide returns the benchmark cases for xpd's local evaluation, once the SDK can evaluate every layer without a node.
-func localSide(ctx context.Context, c *client.Client) (side, error) {
+// openLocal returns the benchmark cases for xpd's local evaluation, once the SDK can evaluate every layer without a node. Until
+// then, Status.Asking lists the layers for which the SDK still needs a node.
+func openLocal(ctx context.Context, c *client.Client) (library, error) {
 	p := provider.New(c, local.Options{})
 	if err := p.InitWithContext(ctx, openfeature.EvaluationContext{}); err != nil {
-		return side{}, err
+		return library{}, err
 	}
 	l := p.Client()
 	for changed := l.Changed(); len(l.Status().Asking) > 0; changed = l.Changed() {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return side{}, ctx.Err()
+			return library{}, ctx.Err()
 		}
 	}
-	ask := func(count int, keys ...string) func(context.Context, string) error {
+	newEvaluator := func(count int, keys ...string) func(context.Context, string) error {
 		return func(ctx context.Context, unit string) error {
 			a, err := l.Ask(ctx, client.Question{Unit: client.Unit{Type: "user", ID: unit}, Attributes: attributes(), Experiments: keys})
 			if err == nil && (len(a.Treatments) != count || a.Treatments[0].Treatment == "") {
@@ -70,21 +71,21 @@ func localSide(ctx context.Context, c *client.Client) (side, error) {
 			return err
 		}
 	}
-	settle := func(ctx context.Context) error {
+	awaitIdle := func(ctx context.Context) error {
 		if s := l.Status(); s.Asked > s.Answered/1000 {
 			return fmt.Errorf("the SDK sent %d requests to nodes and evaluated %d locally: too many remote requests to measure local evaluation", s.Asked, s.Answered)
 		}
 		return l.Flush(ctx)
 	}
-	return side{name: "xpd", settle: settle, close: p.ShutdownWithContext, ways: []way{
-		{name: "20 experiments, a new unit", fresh: true, decide: ask(experiments)},
-		{name: "20 experiments, a returning unit", decide: ask(experiments)},
-		{name: "one experiment, a new unit", fresh: true, decide: ask(1, "e0")},
-		{name: "one experiment, a returning unit", decide: ask(1, "e0")},
-		{name: "the same as an OpenFeature flag", decide: func(ctx context.Context, unit string) error {
-			who := attributes()
-			who["targetingKey"] = unit
-			if got := p.StringEvaluation(ctx, "e0", "", who); got.Reason != openfeature.SplitReason {
+	return library{name: "xpd", awaitIdle: awaitIdle, close: p.ShutdownWithContext, cases: []benchCase{
+		{name: "20 experiments, a new unit", newUnits: true, evaluate: newEvaluator(experiments)},
+		{name: "20 experiments, a returning unit", evaluate: newEvaluator(experiments)},
+		{name: "one experiment, a new unit", newUnits: true, evaluate: newEvaluator(1, "e0")},
+		{name: "one experiment, a returning unit", evaluate: newEvaluator(1, "e0")},
+		{name: "the same as an OpenFeature flag", evaluate: func(ctx context.Context, unit string) error {
+			evalContext := attributes()
+			evalContext["targetingKey"] = unit
+			if got := p.StringEvaluation(ctx, "e0", "", evalContext); got.Reason != openfeature.SplitReason {
 				return fmt.Errorf("the unit was not assigned: %v", got)
 			}
 			return nil

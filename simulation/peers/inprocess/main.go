@@ -20,24 +20,24 @@ import (
 )
 
 const (
-	experiments = 20
-	rounds      = 15
-	perRound    = 1000 // units
+	experiments = 20   // the number of experiments, or of flags for flagd
+	rounds      = 15   // how often each case is measured
+	perRound    = 1000 // the number of calls in a round, each for a different unit
 )
 
-// way is one benchmark case: a particular evaluation call.
-type way struct {
-	name   string
-	fresh  bool // every call uses a new unit
-	decide func(ctx context.Context, unit string) error
+// benchCase is one benchmark case: a particular evaluation call.
+type benchCase struct {
+	name     string
+	newUnits bool // every call uses a new unit
+	evaluate func(ctx context.Context, unit string) error
 }
 
-// side is an initialized library under test.
-type side struct {
-	name   string
-	ways   []way
-	settle func(context.Context) error // waits until the library's background work is done
-	close  func(context.Context) error
+// library is an initialized library under test.
+type library struct {
+	name      string
+	cases     []benchCase
+	awaitIdle func(context.Context) error // waits until the library's background work is done
+	close     func(context.Context) error
 }
 
 func main() {
@@ -63,45 +63,47 @@ func run(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, cluster.Stop(context.WithoutCancel(ctx))) }()
-	c, err := define(ctx, cluster)
+	c, err := startCluster(ctx, cluster)
 	if err != nil {
 		return err
 	}
 	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(out, "retained heap\tat the start\tafter %d units\n", rounds*perRound)
-	var sides []side
-	for _, open := range []func() (side, error){flagdSide, func() (side, error) { return localSide(ctx, c) }} {
-		before := heap()
+	var libraries []library
+	for _, open := range []func() (library, error){openFlagd, func() (library, error) { return openLocal(ctx, c) }} {
+		before := measureHeap()
 		s, err := open()
 		if err != nil {
 			return err
 		}
 		defer s.close(context.WithoutCancel(ctx))
-		started := heap()
+		started := measureHeap()
 		for round := range rounds {
-			if _, err := s.measure(ctx, s.ways[0], fmt.Sprint("heap", round)); err != nil {
+			if _, err := s.measure(ctx, s.cases[0], fmt.Sprint("heap", round)); err != nil {
 				return err
 			}
 		}
-		fmt.Fprintf(out, "%s\t%.1f MB\t%.1f MB\n", s.name, (started-before)/1e6, (heap()-before)/1e6)
-		sides = append(sides, s)
+		fmt.Fprintf(out, "%s\t%.1f MB\t%.1f MB\n", s.name, (started-before)/1e6, (measureHeap()-before)/1e6)
+		libraries = append(libraries, s)
 	}
-	return errors.Join(compare(ctx, out, sides), out.Flush())
+	return errors.Join(compare(ctx, out, libraries), out.Flush())
 }
 
 // cost is the average cost of one call.
 type cost struct{ micros, bytes, allocations float64 }
 
-func compare(ctx context.Context, out *tabwriter.Writer, sides []side) error {
+// compare measures all cases of all libraries in alternating rounds, and prints the median cost of each case. The cases for
+// returning units reuse the units of the last round of the heap measurement in run.
+func compare(ctx context.Context, out *tabwriter.Writer, libraries []library) error {
 	costs := map[string][]cost{}
 	for round := range rounds {
-		for _, s := range sides {
-			for i, w := range s.ways {
-				group := fmt.Sprint("heap", rounds-1)
-				if w.fresh {
-					group = fmt.Sprint("new", round, "-", i)
+		for _, s := range libraries {
+			for i, w := range s.cases {
+				unitPrefix := fmt.Sprint("heap", rounds-1)
+				if w.newUnits {
+					unitPrefix = fmt.Sprint("new", round, "-", i)
 				}
-				c, err := s.measure(ctx, w, group)
+				c, err := s.measure(ctx, w, unitPrefix)
 				if err != nil {
 					return err
 				}
@@ -110,8 +112,8 @@ func compare(ctx context.Context, out *tabwriter.Writer, sides []side) error {
 		}
 	}
 	fmt.Fprintf(out, "\nper call, median of %d rounds\tµs\tfastest to slowest\tbytes\tallocations\n", rounds)
-	for _, s := range sides {
-		for _, w := range s.ways {
+	for _, s := range libraries {
+		for _, w := range s.cases {
 			all := costs[s.name+w.name]
 			slices.SortFunc(all, func(a, b cost) int { return cmp.Compare(a.micros, b.micros) })
 			mid := all[rounds/2]
@@ -121,30 +123,31 @@ func compare(ctx context.Context, out *tabwriter.Writer, sides []side) error {
 	return nil
 }
 
-// measure runs one round. The time covers only the calls, but the allocations also include the background work that
-// stores the assignments.
-func (s side) measure(ctx context.Context, w way, group string) (cost, error) {
+// measure runs one round of the case w, for units whose IDs start with unitPrefix. The time covers only the calls, but the
+// allocations also include the background work that stores the assignments.
+func (s library) measure(ctx context.Context, w benchCase, unitPrefix string) (cost, error) {
 	units := make([]string, perRound)
 	for i := range units {
-		units[i] = fmt.Sprint(group, "-user-", i)
+		units[i] = fmt.Sprint(unitPrefix, "-user-", i)
 	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	began := time.Now()
 	for _, u := range units {
-		if err := w.decide(ctx, u); err != nil {
+		if err := w.evaluate(ctx, u); err != nil {
 			return cost{}, fmt.Errorf("%s: %s: %w", s.name, w.name, err)
 		}
 	}
 	took := time.Since(began)
-	err := s.settle(ctx)
+	err := s.awaitIdle(ctx)
 	runtime.ReadMemStats(&after)
 	return cost{
 		float64(took.Microseconds()) / perRound, float64(after.TotalAlloc-before.TotalAlloc) / perRound, float64(after.Mallocs-before.Mallocs) / perRound,
 	}, err
 }
 
-func heap() float64 {
+// measureHeap collects garbage and returns the bytes that remain allocated.
+func measureHeap() float64 {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.GC() // sync.Pool releases its objects only in the second collection
@@ -152,4 +155,5 @@ func heap() float64 {
 	return float64(m.HeapAlloc)
 }
 
+// attributes returns a new map of attributes that match the targeting rule of every experiment.
 func attributes() map[string]any { return map[string]any{"country": "DE", "age": 34} }
