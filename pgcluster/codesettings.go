@@ -22,6 +22,7 @@ func RunsCode(name, value string) bool {
 	return codeSetting.MatchString(name)
 }
 
+// codeSetting matches the names of the settings for which RunsCode is true with any nonempty value.
 var codeSetting = regexp.MustCompile(`[._](command|library)$|^plperl\.on_|^pltclu?\.start_proc$|` +
 	`^(dynamic_library_path|extension_destdir|jit_provider|log_directory|log_filename)$`)
 

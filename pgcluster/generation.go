@@ -40,7 +40,8 @@ type UpgradeOrder struct {
 	End    Position    `json:"end,omitzero"`
 }
 
-// UpgradeGoal is the part of the cluster state that drives upgrade work for which no order is sent.
+// UpgradeGoal is the part of the cluster state that drives the background work after a major upgrade, for which the Raft
+// leader sends no order. The rollback server runs the old version and receives the writes of the new version.
 type UpgradeGoal struct {
 	Ops        uint64 // the highest ID of an upgrade or rollback so far
 	Op         uint64 // the ID of the upgrade or rollback in progress

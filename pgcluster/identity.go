@@ -15,7 +15,7 @@ type Identity struct {
 	Roster  bool              `json:"roster,omitempty"` // whether the node's xpd keeps tokens and users in the cluster state
 }
 
-// IdentityToken derives from the node token a weaker token that only permits requesting a node's Identity. A joining
-// node is contacted at an address that an operator typed, and whatever listens there must not learn the token that
-// authorizes commands to nodes.
+// IdentityToken derives a weaker token from nodeToken, which authorizes commands to nodes. The weaker token only permits
+// requesting a node's Identity. It is needed because a joining node is contacted at an address that an operator typed,
+// and whatever listens there must not learn nodeToken.
 func IdentityToken(nodeToken string) string { return Secret(nodeToken).Password("identity") }

@@ -156,6 +156,8 @@ func (m Member) withAddress(s, addr string) (Member, error) {
 	return m.withPorts(s, strings.Split(rest, ":"))
 }
 
+// withPorts returns m with the given HTTP, Raft and PostgreSQL ports, in that order. Omitted ports keep their values. The
+// whole definition s is for error messages.
 func (m Member) withPorts(s string, ports []string) (Member, error) {
 	targets := []*int{&m.HTTPPort, &m.RaftPort, &m.PGPort}
 	if len(ports) > len(targets) {

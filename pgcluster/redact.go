@@ -16,8 +16,10 @@ const (
 )
 
 var (
+	// namedKey matches a secret that follows an option, a variable or an HTTP header. Group 1 is the text before the secret.
 	namedKey = regexp.MustCompile(`(?i)(` + keyName + `=|--[\w-]*` + keyName + ` +|\bsshpass +-p *|` +
 		`(?:authorization|-` + keyName + `): *(?:(?:bearer|basic) +)?|\s(?:-u|--user)[ =]\\?["']?[\w.@-]+:)` + keyValue)
+	// keyInURL matches the password in a URL. Group 1 is the text before the password.
 	keyInURL = regexp.MustCompile(`(://[^\s/:@]*:)[^\s@]+@`)
 )
 

@@ -330,7 +330,7 @@ func (r Report) Down() bool {
 	return (r.Process == ProcessStopped || r.Process == ProcessCrashed) && !r.Ending
 }
 
-// Shut reports whether the server can no longer commit. Unlike Down, it is also true for a stopped primary whose
+// Shut reports whether the server has shut down and can no longer commit. Unlike Down, it is also true for a stopped primary whose
 // remaining processes are still exiting.
 func (r Report) Shut() bool { return r.Down() || (r.Ending && r.Process == ProcessStopped) }
 
@@ -344,7 +344,7 @@ func (r Report) OutOfRoom() bool {
 	return slices.ContainsFunc(r.Disks, func(d Disk) bool { return d.Use != "state" && d.Free < min(d.Total/16, 64<<20) })
 }
 
-// Sender returns the walsender that serves id.
+// Sender returns the walsender that serves the standby id, and whether there is one.
 func (r Report) Sender(id NodeID) (Sender, bool) {
 	for _, s := range r.Senders {
 		if s.Node == id {

@@ -51,7 +51,8 @@ func OutOfBounds(name, value string) string {
 	return ""
 }
 
-// parseDuration parses a duration in PostgreSQL's syntax. The unit applies to a number without a suffix.
+// parseDuration parses a duration in PostgreSQL's syntax. The unit applies to a number without a suffix. The result
+// is false if value is malformed or negative.
 func parseDuration(value string, unit time.Duration) (time.Duration, bool) {
 	value = strings.TrimSpace(value)
 	number := strings.TrimRight(value, "adhimnsu")

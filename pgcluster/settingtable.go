@@ -129,6 +129,7 @@ var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 	{Name: "xpd.copy_logical_slots", OneOf: []string{"on", "off"}}, // read only by xpd; PostgreSQL just stores the value
 }
 
+// never is a Setting.AdoptIf function that keeps no value of an adopted server. isLogical and atLeast serve the same field.
 func never(string) bool { return false }
 
 func isLogical(value string) bool { return value == "logical" }

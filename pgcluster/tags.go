@@ -57,6 +57,8 @@ func (m Member) WithTags(tags ...string) (Member, error) {
 // maxDelay is the longest replay delay. PostgreSQL's own limit is 24 days.
 const maxDelay = 7 * 24 * time.Hour
 
+// setDelay sets the replay delay of m. It sets NoSync and NoFailover with a delay, and clears both when it removes a delay.
+// tag is the full text of the tag, and value is the part after "=".
 func setDelay(m *Member, tag, value string) error {
 	delay, err := time.ParseDuration(cmp.Or(value, "0"))
 	if err != nil || !strings.Contains(tag, "=") || delay > maxDelay || (delay != 0 && delay < time.Second) {

@@ -220,7 +220,8 @@ func (sv *server) stopForeign(ctx context.Context) error {
 	return fmt.Errorf("xpd stopped a PostgreSQL server on %s because xpd had not started it; %s", sv.paths.data, advice)
 }
 
-// adoptIfNeeded adopts a foreign data directory when the first order arrives. It is idempotent.
+// adoptIfNeeded adopts a foreign data directory when the first order arrives. For a lead order, it also creates the agent's
+// superuser role while the server is stopped. It is idempotent.
 func (t *adopter) adoptIfNeeded(ctx context.Context, o pgcluster.Order) error {
 	if t.isForeign() {
 		if err := t.adoptData(ctx, o); err != nil {
@@ -268,7 +269,8 @@ func (t *adopter) adoptData(ctx context.Context, o pgcluster.Order) error {
 	if err := ad.WriteForClones(t.owner); err != nil {
 		return err
 	}
-	// Do not forbid settings that run programs if the node joins a cluster that already relies on such settings.
+	// MarkPrograms may record in the data that settings which run programs are forbidden. Skip that if the node joins a
+	// cluster that already relies on such settings.
 	if len(t.userSettings.ClusterPrograms()) == 0 {
 		if err := t.userSettings.MarkPrograms(t.paths.data); err != nil {
 			return err

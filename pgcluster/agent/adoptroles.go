@@ -26,11 +26,11 @@ func (t *adopter) createAdminRole(ctx context.Context) error {
 		}
 		return err
 	}
-	found, err := t.runSingleUser(ctx,
+	output, err := t.runSingleUser(ctx,
 		"DO $$ BEGIN IF NOT EXISTS (SELECT FROM pg_roles WHERE rolname = '"+AdminRole+"') THEN CREATE ROLE "+AdminRole+"; END IF; END $$",
 		"ALTER ROLE "+AdminRole+" LOGIN SUPERUSER",
 		"SELECT 'open to sessions' FROM pg_database WHERE datname IN ('postgres', '"+Database+"') AND datallowconn")
-	if err != nil || strings.Contains(found, "open to sessions") {
+	if err != nil || strings.Contains(output, "open to sessions") {
 		return err
 	}
 	t.log.InfoContext(ctx, "creating the database postgres, because the adopted server has no database that xpd can connect to")

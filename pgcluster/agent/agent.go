@@ -249,7 +249,7 @@ func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 	if o.Stamp.Before(a.orders.order.Stamp) {
 		return fmt.Errorf("%w: node %s has already accepted a newer command from the Raft leader", pgcluster.ErrStaleOrder, a.self)
 	}
-	resume := a.orders.holdAfterCrash
+	resume := a.orders.holdAfterCrash // the agent was waiting for an order before it restarts a crashed server
 	a.orders.holdAfterCrash = false
 	if sameGoal(o, a.orders.order) && (o.Kind != pgcluster.OrderCheckpoint || !a.publisher.report.Order.Done) {
 		// Only the stamp has changed, so work such as a running clone need not start over.
@@ -301,6 +301,8 @@ func sameGoal(x, y pgcluster.Order) bool {
 	return reflect.DeepEqual(x, y)
 }
 
+// checkOrder returns an error if o is for another node, has an unknown kind or an invalid upstream, or is for a different
+// cluster than the data directory belongs to.
 func (a *Agent) checkOrder(o pgcluster.Order) error {
 	if o.Node != a.self {
 		return fmt.Errorf("the Raft leader's command is for node %q, but this is node %q", o.Node, a.self)
@@ -383,7 +385,9 @@ func (a *Agent) attemptOrder(ctx context.Context) time.Duration {
 	return a.finishAttempt(ctx, o.Kind, number, err)
 }
 
-// reviewOrder repairs drift from a completed order that the report would not show.
+// reviewOrder repairs drift from a completed order that the report would not show. On a primary, it repairs the replication
+// slots. On a standby, it triggers a restart if settings are lower than on the primary, and otherwise warms up the queries
+// of a promotion.
 func (a *Agent) reviewOrder(ctx context.Context, o pgcluster.Order) {
 	r := a.publisher.Report()
 	if !r.Order.Done || !r.Running() {

@@ -51,9 +51,9 @@ func (a *Agent) Site() Site {
 	}
 }
 
-// archiveSettings returns the operator's chosen settings plus the settings that backups need. The parameter open is
-// true on a primary that accepts client writes. Only such a primary archives, because two failed promotions can give
-// their timelines the same number.
+// archiveSettings returns the operator's chosen settings plus the settings that backups need. The parameter command is the
+// archive_command, and open is true on a primary that accepts client writes. Only such a primary archives, because two
+// failed promotions can give their timelines the same number.
 func archiveSettings(chosen map[string]string, a pgcluster.Archiving, command string, open bool) map[string]string {
 	merged := map[string]string{}
 	switch a {
@@ -74,7 +74,7 @@ func archiveSettings(chosen map[string]string, a pgcluster.Archiving, command st
 	return merged
 }
 
-// cloneFromBackup restores a new node's first data directory from a backup, which spares the primary, and reports
+// cloneFromBackup restores a new node's first data directory from a backup into temp, which spares the primary, and reports
 // whether it succeeded. It tries only once: a restored copy that cannot catch up is replaced by a clone of the primary.
 func (j *joiner) cloneFromBackup(ctx context.Context, o pgcluster.Order, temp string) bool {
 	if j.backups == nil || j.triedBackup || j.data.Exists() || o.Clone != 0 {

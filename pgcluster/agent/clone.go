@@ -83,7 +83,7 @@ func (j *joiner) baseBackup(ctx context.Context, o pgcluster.Order, temp string,
 	return nil
 }
 
-// installClone moves a finished clone into place as the data directory.
+// installClone moves the finished clone in temp into place as the data directory. It first saves the diverged WAL of the old data.
 func (j *joiner) installClone(ctx context.Context, o pgcluster.Order, temp string) error {
 	c, err := wal.ReadControl(ctx, j.owner, j.binDir(), temp)
 	if err != nil {

@@ -101,10 +101,10 @@ func (c *configuration) watchCerts(ctx context.Context) {
 
 // configure saves and validates the cluster-wide configuration, and brings the files and the server up to date.
 func (c *configuration) configure(ctx context.Context) error {
-	agreed := c.userSettings.ClusterConfig()
-	if known := c.state.get().Config; agreed.Version > 0 || len(agreed.Members) > 0 {
-		if known == nil || known.Version != agreed.Version || !known.Equal(agreed) {
-			if _, err := c.state.save(func(s *savedState) { s.Config = &agreed }); err != nil {
+	latest := c.userSettings.ClusterConfig()
+	if known := c.state.get().Config; latest.Version > 0 || len(latest.Members) > 0 {
+		if known == nil || known.Version != latest.Version || !known.Equal(latest) {
+			if _, err := c.state.save(func(s *savedState) { s.Config = &latest }); err != nil {
 				return err
 			}
 		}
@@ -119,7 +119,7 @@ func (c *configuration) configure(ctx context.Context) error {
 	if c.server() == nil {
 		return nil
 	}
-	return c.confirmReload(ctx, before, agreed.Version)
+	return c.confirmReload(ctx, before, latest.Version)
 }
 
 // errUnconfirmed means that the files were written, but the server may not have reloaded them.
@@ -154,7 +154,8 @@ func (c *configuration) confirmReload(ctx context.Context, before time.Time, ver
 	return nil
 }
 
-// write updates the files in conf/ from the saved state and the cluster's configuration.
+// write updates the files in conf/ from the saved state and the cluster's configuration, and publishes the rejected settings.
+// It does not make the server reload the files.
 func (c *configuration) write() error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
@@ -183,10 +184,10 @@ func (c *configuration) write() error {
 	if err := c.files.Write(n, st.Settings, c.userSettings.AdoptedWithValidRules()); err != nil {
 		return err
 	}
-	idle, forbids := c.server() == nil, c.userSettings.ForbidsPrograms()
+	stopped, forbids := c.server() == nil, c.userSettings.ForbidsPrograms()
 	c.publisher.publish(func(r *pgcluster.Report) {
 		r.Refused, r.ForbidsPrograms = rejected, forbids
-		if idle { // with a running server, confirmReload sets it once pending restarts are known
+		if stopped { // with a running server, confirmReload sets the version once pending restarts are known
 			r.Config = version
 		}
 	})

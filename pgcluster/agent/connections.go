@@ -10,7 +10,7 @@ import (
 )
 
 // connectionHoldersSQL lists the clients that hold the most connections, but only if no more than
-// superuser_reserved_connections are left.
+// superuser_reserved_connections are left. The column who is the role, and place is the database.
 const connectionHoldersSQL = `
 WITH taken AS (
 	SELECT coalesce(usename, '?') AS who, coalesce(datname, '?') AS place, count(*) AS n, count(*) FILTER (WHERE state = 'idle') AS idle

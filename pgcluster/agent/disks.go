@@ -32,7 +32,7 @@ type storage struct {
 	log        *slog.Logger
 }
 
-const diskInterval = 2 * time.Second
+const diskInterval = 2 * time.Second // between the rounds of watchDisks
 
 // watchDisks reports disk usage and damaged data, maintains the reserve file (space that is freed when the disk is
 // full) and limits the size of the server's log, until ctx ends. It runs in its own goroutine, so that a hanging

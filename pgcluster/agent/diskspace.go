@@ -29,9 +29,9 @@ const (
 type copyBackoff struct {
 	key    string // identifies the copy; a different copy may be tried immediately
 	streak failureStreak
-	wait   time.Duration
-	until  time.Time
-	err    error // the error of the last attempt
+	wait   time.Duration // the delay after the last failure
+	until  time.Time     // the earliest time for the next attempt
+	err    error         // the error of the last attempt
 }
 
 // check returns the error of the last attempt if it is too early to retry the copy identified by key.
@@ -62,7 +62,8 @@ func (b *copyBackoff) recordFailure(key string, err error, expensive bool) error
 const headroomBytes = 64 << 20
 
 // checkDiskSpace verifies that the data to copy from the upstream fits on the disks. The method is wal.Rewind or
-// wal.Clone. The check runs before the server is stopped or its data is changed.
+// wal.Clone. The check runs before the server is stopped or its data is changed. If space is short, it first deletes the
+// reserve file and unusable partial data. While copyBackoff delays a retry, it returns the error of the last attempt.
 func (j *joiner) checkDiskSpace(ctx context.Context, method wal.RejoinMethod, o pgcluster.Order) error {
 	key := copyKey(o)
 	if err := j.copyBackoff.check(key); err != nil {

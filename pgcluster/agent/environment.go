@@ -78,7 +78,7 @@ func (m *environmentMover) run(ctx context.Context) {
 // after a clone or rewind.
 func (m *environmentMover) allUpgraded(ctx context.Context) bool {
 	for _, id := range m.members.peers() {
-		var offered bool
+		var offered bool // the member offers its variables for fetching, which older releases do not
 		err := m.dialer.withMember(ctx, id, func(ctx context.Context, conn *pgx.Conn) (err error) {
 			_, offered, err = pgconf.FetchEnvironment(ctx, conn)
 			return err

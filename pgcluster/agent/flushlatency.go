@@ -21,6 +21,7 @@ type flushSample struct {
 }
 
 // record adds a sample, and sets each sender's Slow field to its median latency in the window. The median ignores outliers.
+// Slow stays unset until the samples cover half of the window.
 func (c *flushLatency) record(now time.Time, flushed pgcluster.LSN, senders []pgcluster.Sender) {
 	// A flush position that moved backwards means that the data was replaced, for example by a rollback.
 	c.samples = slices.DeleteFunc(c.samples, func(l flushSample) bool { return now.Sub(l.at) > confirmWindow || l.flushed > flushed })

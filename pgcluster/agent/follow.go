@@ -133,7 +133,7 @@ func (j *joiner) followFromStopped(ctx context.Context, o pgcluster.Order) error
 	if d.role == pgcluster.RolePrimary {
 		return j.followAsFormerPrimary(ctx, o, d)
 	}
-	// The end of a standby's WAL is known only after a start.
+	// Start a standby before deciding whether it needs a rewind, because the end of its WAL is known only after a start.
 	return j.startAttached(ctx, o)
 }
 
@@ -149,14 +149,14 @@ func (j *joiner) followAsFormerPrimary(ctx context.Context, o pgcluster.Order, d
 	end := d.position
 	method := wal.ChooseRejoinMethod(o.Lineage, d.lineage, end)
 	if end.Timeline == o.Lineage.Current() {
-		// Two primaries with the same timeline number share at most the start of that timeline.
+		// Clone, because two primaries with the same timeline number share at most the start of that timeline.
 		method = wal.Clone
 	}
 	if method == wal.Follow && !d.known {
 		method = wal.Rewind
 	}
 	if method == wal.Follow {
-		// The logical slots have no consumers here, and may be ahead of the upstream's slots.
+		// Remove the logical slots, because they have no consumers here and may be ahead of the upstream's slots.
 		if err := j.slotManager.slots.RemoveCopies(ctx); err != nil {
 			return err
 		}
@@ -232,6 +232,7 @@ func (j *joiner) attach(o pgcluster.Order) error {
 
 // startAttached starts a standby that streams from the upstream as soon as it has replayed its local WAL. This is safe
 // even if the local WAL has diverged, because the upstream refuses to stream from a position outside its history.
+// If the server's log shows that the WAL has diverged, or that the upstream no longer has the needed WAL, it rewinds or clones.
 func (j *joiner) startAttached(ctx context.Context, o pgcluster.Order) error {
 	j.publisher.setStep("starting as a standby of " + string(o.Upstream))
 	if err := j.data.MarkStandby(); err != nil {
@@ -271,7 +272,8 @@ func (sv *server) launchIfDown(ctx context.Context) error {
 	return nil
 }
 
-// followFromRunning points a running standby at the upstream and returns once the standby streams.
+// followFromRunning points a running standby at the upstream and returns once the standby streams. It rewinds or clones
+// if the standby cannot stream as it is.
 func (j *joiner) followFromRunning(ctx context.Context, o pgcluster.Order) error {
 	if err := j.server.awaitRunning(ctx); err != nil {
 		return err

@@ -160,7 +160,7 @@ func (c *generationSwitcher) moveIn(g pgcluster.Generation) error {
 		}
 	}
 	if unarchived := c.dirs.unarchived(); exists(unarchived) { // no archive accepts WAL of the previous generation
-		if data.Owner.Remove(unarchived) != nil {
+		if data.Owner.Remove(unarchived) != nil { // Remove deletes only an empty directory. Rename a directory that holds WAL.
 			err = errors.Join(err, data.Owner.RenameDurably(unarchived, fmt.Sprint(unarchived, ".before-", g.ID)))
 		}
 	}

@@ -32,7 +32,8 @@ func (sv *server) dropOverrides(ctx context.Context) error {
 	return sv.guard.Undo(ctx, conn)
 }
 
-// prepareSettings determines the settings for the next start.
+// prepareSettings determines the settings for the next start. It finds a standby's minimum values, reverts forbidden
+// ALTER SYSTEM changes, and identifies the settings that PostgreSQL rejects.
 func (sv *server) prepareSettings(ctx context.Context) error {
 	if err := sv.findMinimumSettings(ctx); err != nil {
 		return err

@@ -62,7 +62,8 @@ func (rc *recruiter) handOver(ctx context.Context, s *postmaster.Server, o pgclu
 	return true, ctx.Err()
 }
 
-// tryHandOver makes one attempt at a handover. It returns false if WAL was written between the last check of the
+// tryHandOver makes one attempt at a handover. On success, it saves the pledge, reports the server as shut down and leaves
+// the processes frozen. It returns false and unfreezes the processes if WAL was written between the last check of the
 // successor and the moment when all processes were frozen.
 func (rc *recruiter) tryHandOver(ctx context.Context, s *postmaster.Server, o pgcluster.Order) (bool, error) {
 	start, end, err := rc.flushToSuccessor(ctx, o.Upstream)

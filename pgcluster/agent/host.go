@@ -54,9 +54,10 @@ func (h *hostCheck) checkVersion(conn *pgx.Conn) error {
 const (
 	healthyDatabaseInterval = time.Minute
 	problemDatabaseInterval = 4 * time.Second
-	databasesPerRound       = 4
+	databasesPerRound       = 4 // the most databases that one call of checkDatabases inspects
 )
 
+// database is a row of databasesSQL: the name of a database, and its locales LC_COLLATE and LC_CTYPE.
 type database struct{ Name, Collate, Ctype string }
 
 // databaseNeeds is the result of inspecting one database.
@@ -70,6 +71,7 @@ const (
 	// databasesSQL lists the databases to inspect. A connection limit of -2 marks a database whose DROP was interrupted.
 	databasesSQL = `SELECT datname::text, datcollate, datctype FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2`
 
+	// databaseCollationsSQL lists the databases whose default collation has a different version on this host.
 	databaseCollationsSQL = `
 SELECT datname::text FROM pg_database
 WHERE datallowconn AND datcollversion IS NOT NULL AND datcollversion IS DISTINCT FROM pg_database_collation_actual_version(oid)`
@@ -81,6 +83,7 @@ SELECT probin FROM (SELECT DISTINCT probin FROM pg_proc WHERE oid >= 16384 AND p
 	replace(probin, '$libdir', (SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR')) path
 WHERE (pg_stat_file(path || '.so', true)).size IS NULL AND (pg_stat_file(path, true)).size IS NULL`
 
+	// usedCollationsSQL lists the collations in use: the qualified name, the locale, and whether the version differs on this host.
 	usedCollationsSQL = `
 SELECT format('%s.%I', collnamespace::regnamespace, collname), coalesce(collcollate, collname::text),
 	coalesce(collversion <> pg_collation_actual_version(oid), false)

@@ -37,7 +37,8 @@ func (l *leader) initialize(ctx context.Context, o pgcluster.Order) error {
 	return l.allowStreaming(ctx, o.Stamp.Epoch)
 }
 
-// initdb creates a data directory in a temporary location, and then renames it into place.
+// initdb creates a data directory in a temporary location, and then renames it into place. Before the rename, it saves
+// epoch as the epoch in which the node became primary.
 func (l *leader) initdb(ctx context.Context, epoch uint64) error {
 	l.publisher.setStep("running initdb")
 	temp := l.data.SiblingPath("init")

@@ -253,6 +253,7 @@ func (l *leader) endRecovery(ctx context.Context) error {
 func (l *leader) enforceSyncRule(ctx context.Context, names string, seq uint64) error {
 	if l.state.get().Settings.Sync != names {
 		l.publisher.setStep("changing synchronous_standby_names")
+		// Arming means that synchronous replication was just enabled, so some sessions may not wait for standbys yet.
 		err := l.conf.apply(func(s *settings) {
 			s.Arming = names != "" && (s.Arming || s.Sync == "")
 			s.Sync = names
@@ -406,8 +407,8 @@ func (l *leader) commitBarriers(ctx context.Context) {
 	}
 }
 
-// commitBarrier runs the barrier commit without a timeout. If the rule changes during the wait, PostgreSQL releases the
-// commit according to the new rule.
+// commitBarrier runs the barrier commit without a timeout, and saves the epoch as Barrier once the commit is acknowledged. If
+// the rule changes during the wait, PostgreSQL releases the commit according to the new rule.
 func (l *leader) commitBarrier(ctx context.Context, b barrier) error {
 	f := b.session
 	if f == nil {

@@ -39,7 +39,7 @@ type maintainer struct {
 const (
 	maintenanceInterval = 2 * time.Second
 	rolesInterval       = 10 * time.Second
-	sizeInterval        = time.Minute // long, because measuring stats every file of every table
+	sizeInterval        = time.Minute // long, because measuring calls stat on every file of every table
 )
 
 // run monitors slowly changing state and reverts manual changes to the settings and roles that xpd manages, until ctx ends. It has
@@ -70,7 +70,7 @@ type maintenanceState struct {
 	sizeChecked      time.Time          // when the databases were last measured
 	promotionChecked time.Time          // when the promotion queries were last tested
 
-	databases map[database]databaseNeeds
+	databases map[database]databaseNeeds // the last result of hostCheck for each database
 }
 
 func (l *maintenanceState) close(ctx context.Context) {
@@ -139,7 +139,8 @@ func (mt *maintainer) runChecks(ctx context.Context, l *maintenanceState) error 
 	return mt.reportMD5Roles(ctx, l.conn)
 }
 
-// checkSettingsAndSlots checks the settings, replication slots and archiver of a running server.
+// checkSettingsAndSlots reverts ALTER SYSTEM on agent-owned settings, and saves the last known good settings. It publishes the
+// settings that need a restart, the replication slots and the status of the archiver.
 func (mt *maintainer) checkSettingsAndSlots(ctx context.Context, conn *pgx.Conn) error {
 	if err := mt.guard.Undo(ctx, conn); err != nil {
 		return err
@@ -157,7 +158,7 @@ func (mt *maintainer) checkSettingsAndSlots(ctx context.Context, conn *pgx.Conn)
 		return err
 	}
 	// List logical slots only on a primary. A standby's slots are copies or leftovers.
-	open := mt.publisher.Report().Open
+	openEpoch := mt.publisher.Report().Open
 	logical, err := queryStrings(ctx, conn, "SELECT slot_name::text FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary AND NOT pg_is_in_recovery() "+
 		"AND NOT starts_with(slot_name, '"+rollbackSlotPrefix+"') ORDER BY slot_name")
 	if err != nil {
@@ -172,7 +173,7 @@ func (mt *maintainer) checkSettingsAndSlots(ctx context.Context, conn *pgx.Conn)
 		return err
 	}
 	mt.publisher.publish(func(r *pgcluster.Report) {
-		r.LogicalSlots, r.LogicalSlotsIn, r.Slots, r.Archive = logical, open, holding, archiver
+		r.LogicalSlots, r.LogicalSlotsIn, r.Slots, r.Archive = logical, openEpoch, holding, archiver
 		pending.Report(r)
 	})
 	return nil

@@ -19,7 +19,7 @@ type metrics struct {
 	size      *prometheus.GaugeVec   // labeled like free
 	settings  *prometheus.GaugeVec   // settings that need attention, by the label state, whose values the help text explains
 	exits     *prometheus.CounterVec // server exits, by the label asked: yes if xpd requested the shutdown, otherwise no
-	attempts  *prometheus.CounterVec // by kind and result: both are small, closed sets
+	attempts  *prometheus.CounterVec // attempts to execute an order, by the labels kind and result, which both have few values
 }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
@@ -69,6 +69,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	}
 }
 
+// observe updates the gauges from a report.
 func (m *metrics) observe(r pgcluster.Report) {
 	m.up.Set(boolToFloat(r.Running()))
 	m.primary.Set(boolToFloat(r.Running() && r.Role == pgcluster.RolePrimary))

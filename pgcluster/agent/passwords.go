@@ -106,13 +106,16 @@ type foundRole struct {
 	Usable         bool // the role can log in and has the privileges that it needs
 }
 
+// rolesSQL returns a foundRole for each role named in $1. $2 is the role that must be a superuser, and $3 is the role that
+// must have the replication privilege.
 const rolesSQL = `
 SELECT rolname::text, coalesce(rolpassword, ''),
        rolcanlogin AND coalesce(rolvaliduntil > now(), true) AND (rolsuper OR rolname <> $2) AND
        (rolreplication OR rolname <> $3) AND (rolconnlimit < 0 OR rolsuper)
 FROM pg_authid WHERE rolname = ANY ($1)`
 
-// findBroken lists the roles that are missing, have a wrong password or lack a privilege. The caller must hold r.mu.
+// findBroken lists the roles that are missing, have a wrong password or lack a privilege. It caches the verifiers of the
+// other roles in r.verified. The caller must hold r.mu.
 func (r *roles) findBroken(ctx context.Context, conn *pgx.Conn) ([]string, error) {
 	broken, names := map[string]ownRole{}, []string{}
 	for _, role := range r.managed {

@@ -12,7 +12,7 @@ import (
 
 // Survey runs the preflight check for an upgrade to the major version q.To on this node, and changes nothing. If q.Rehearse is
 // true, it also runs pg_upgrade on a copy of the schema. It calls step with a description of each step. The Snags of the result
-// are the problems that block the upgrade. Only one check may run at a time.
+// are the blockers of the upgrade and the warnings about it. Only one check may run at a time.
 func (a *Agent) Survey(ctx context.Context, q pgcluster.SurveyRequest, step func(string)) (pgcluster.Survey, error) {
 	r := a.Report()
 	running, err := pgcluster.ParseVersion(r.Version)

@@ -175,6 +175,9 @@ func (ob *observer) publishObservation(o observation, generation uint64) {
 	}
 }
 
+// observeSQL returns, in this order: whether the server is in recovery; a primary's flush LSN and hexadecimal timeline; a
+// standby's receive and replay LSNs; synchronous_standby_names; whether a walreceiver streams; the seconds since its last
+// message; its written LSN; and whether a replay delay is holding back replay. The last column is checked only if $1 is true.
 const observeSQL = `
 SELECT pg_is_in_recovery(),
        CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn()::text ELSE '0/0' END,
@@ -286,6 +289,7 @@ SELECT application_name,
 FROM pg_stat_replication
 ORDER BY application_name, streaming DESC, backend_start DESC`
 
+// senderRow is a row of sendersSQL, which describes one walsender. Lag is the replay lag in seconds.
 type senderRow struct {
 	Name      string  `db:"application_name"`
 	Streaming bool    `db:"streaming"`

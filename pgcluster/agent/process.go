@@ -175,6 +175,7 @@ func (sv *server) launch(ctx context.Context) error {
 	return nil
 }
 
+// awaitRunning waits until the server responds to queries. The error wraps postmaster.ErrExited if the server is down.
 func (sv *server) awaitRunning(ctx context.Context) error {
 	err := sv.publisher.await(ctx, func(r pgcluster.Report) (bool, error) {
 		if r.Down() {

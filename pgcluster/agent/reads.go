@@ -16,7 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-const readInterval = 500 * time.Millisecond
+const readInterval = 500 * time.Millisecond // between test reads from the data disk
 
 // diskReads tracks how long the data disk has been unresponsive. The zero value is ready to use.
 type diskReads struct{ stalled atomic.Int64 }
@@ -29,7 +29,7 @@ type diskReads struct{ stalled atomic.Int64 }
 func (r *diskReads) watch(ctx context.Context, owner userfs.Owner, data string) {
 	results := make(chan uint64, 1)
 	pending := false
-	var disk, before uint64
+	var disk, before uint64 // the ID of the data disk's device, and its count of completed requests at the previous poll
 	for {
 		select {
 		case <-ctx.Done():
@@ -60,7 +60,7 @@ func (r *diskReads) watch(ctx context.Context, owner userfs.Owner, data string) 
 	}
 }
 
-// stalledFor returns how long the data disk has been unresponsive, or 0 up to stallAfter.
+// stalledFor returns how long the data disk has been unresponsive, or 0 if that time does not exceed stallAfter.
 func (r *diskReads) stalledFor() time.Duration {
 	if d := time.Duration(r.stalled.Load()); d > stallAfter {
 		return d

@@ -72,13 +72,13 @@ func (m *monitor) checkWrites(ctx context.Context) {
 	var conn *pgx.Conn
 	var connServer *postmaster.Server
 	var opened time.Time
-	drop := func() {
+	disconnect := func() {
 		if conn != nil {
 			closeConn(ctx, conn)
 			conn = nil
 		}
 	}
-	defer drop()
+	defer disconnect()
 	for {
 		select {
 		case <-ctx.Done():
@@ -89,7 +89,7 @@ func (m *monitor) checkWrites(ctx context.Context) {
 		running := s != nil && !s.Stopping() && r.Running()
 		writable := running && r.Role == pgcluster.RolePrimary && r.Open != 0
 		if !writable || s != connServer || time.Since(opened) > testWriteSessionAge {
-			drop()
+			disconnect()
 		}
 		if !writable {
 			continue
@@ -104,11 +104,13 @@ func (m *monitor) checkWrites(ctx context.Context) {
 		}
 		m.recordTestWrite(ctx, err)
 		if err != nil {
-			drop()
+			disconnect()
 		}
 	}
 }
 
+// openTestSession connects and creates the temporary table for test writes. If only the table fails, it returns the
+// connection together with the error.
 func (m *monitor) openTestSession(ctx context.Context) (*pgx.Conn, error) {
 	conn, err := m.dialer.connect(ctx)
 	if err != nil {

@@ -120,6 +120,8 @@ func (p *publisher) publish(change func(*pgcluster.Report)) {
 	p.publishLocked(change)
 }
 
+// publishLocked is like publish, but the caller must hold p.mu. A change of only volatile fields (see withoutVolatile)
+// neither increases Seq nor wakes the waiting callers.
 func (p *publisher) publishLocked(change func(*pgcluster.Report)) {
 	next := p.report
 	change(&next)
@@ -156,6 +158,7 @@ func (p *publisher) setStep(step string) {
 	})
 }
 
+// probeNow requests an immediate probe of the server, and does not wait for it.
 func (p *publisher) probeNow() {
 	select {
 	case p.probeRequests <- struct{}{}:

@@ -16,9 +16,9 @@ const (
 
 // failureStreak counts consecutive similar failures.
 type failureStreak struct {
-	text  string
+	text  string // the error text without digits
 	count int
-	since time.Time
+	since time.Time // the time of the first failure
 }
 
 // add returns the streak with one more failure, or a new streak if the error is a different one.

@@ -51,15 +51,15 @@ type rollbackManager struct {
 	goalMu    sync.Mutex
 	goal      pgcluster.UpgradeGoal
 	interrupt context.CancelFunc // cancels the running reconcile call
-	changed   chan struct{}
+	changed   chan struct{}      // wakes run after a change of goal
 
 	mu           sync.Mutex            // held during reconcile, and during a step of an upgrade order
 	server       *major.RollbackServer // the rollback server or its standby; nil until initServer has run
 	serverDialer *dialer               // connects to the rollback server
-	pg           installed.PostgreSQL
-	source       pgcluster.NodeID // the primary to which the rollback server is known to subscribe
-	closeTunnel  func()
-	cleanedEpoch uint64 // the epoch (term as primary) in which this node last checked for leftovers of rollback replication
+	pg           installed.PostgreSQL  // the installation of the old version
+	source       pgcluster.NodeID      // the primary to which the rollback server is known to subscribe
+	closeTunnel  func()                // set by openTunnel; nil without a tunnel
+	cleanedEpoch uint64                // the epoch (term as primary) in which this node last checked for leftovers of rollback replication
 }
 
 // Upgrading passes the cluster's current upgrade state to the agent. It returns immediately.
@@ -80,6 +80,7 @@ func (a *Agent) Upgrading(g pgcluster.UpgradeGoal) {
 	}
 }
 
+// run calls reconcile periodically and whenever the goal changes, until ctx ends. It then stops the rollback server.
 func (rm *rollbackManager) run(ctx context.Context) {
 	defer func() { _ = rm.stop(context.WithoutCancel(ctx)) }() // if this fails, the next xpd process stops the server
 	var yielding sync.WaitGroup
@@ -192,7 +193,7 @@ func (rm *rollbackManager) removeUnusedFiles(ctx context.Context, g pgcluster.Up
 
 // reconcilePrimary removes the publications of rollback replication and runs ANALYZE, as far as the goal asks for it.
 func (rm *rollbackManager) reconcilePrimary(ctx context.Context, g pgcluster.UpgradeGoal) error {
-	done := rm.publisher.Report().Upgrade
+	done := rm.publisher.Report().Upgrade // the generations for which these tasks have been completed
 	if g.Unpublish && done.Unpublished != g.Generation {
 		if err := (logical.Stream{Name: rollbackStreamName, From: rm.dialer.connector("")}).Unpublish(ctx); err != nil {
 			return err
@@ -218,6 +219,8 @@ func (rm *rollbackManager) stop(ctx context.Context) error {
 	return rm.stopLocked(ctx, fastStopTimeout)
 }
 
+// stopLocked is like stop, with the given timeout for the shutdown. It also closes the tunnel to the keeper's rollback server.
+// The caller must hold rm.mu.
 func (rm *rollbackManager) stopLocked(ctx context.Context, timeout time.Duration) (err error) {
 	switch {
 	case !exists(rm.dirs.rollbackData()) && (rm.server == nil || !rm.server.IsRunning()):
@@ -263,7 +266,8 @@ func (rm *rollbackManager) start(ctx context.Context, settings map[string]string
 	})
 }
 
-// subscribe starts the rollback server and subscribes it to primary.
+// subscribe starts the rollback server, which runs the given major version, and subscribes it to primary. It returns the
+// stream of rollback replication.
 func (rm *rollbackManager) subscribe(ctx context.Context, version int, primary pgcluster.NodeID) (logical.Stream, error) {
 	owner, passfile := rm.dirs.data.Owner, filepath.Join(rm.dirs.rollbackSockets(), "source.pgpass")
 	m, _ := rm.dialer.findMember(primary) // for an unknown member, connecting fails later

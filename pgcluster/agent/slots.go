@@ -42,6 +42,7 @@ func (l *leader) allowStreaming(ctx context.Context, epoch uint64) error {
 	return l.conf.apply(func(s *settings) { s.Serving = true })
 }
 
+// prepareSlots creates the physical slots of epoch. It drops xpd's other physical slots and terminates their walsenders.
 func (l *leader) prepareSlots(ctx context.Context, epoch uint64) error {
 	conn, err := l.work.connection(ctx)
 	if err != nil {
@@ -50,7 +51,7 @@ func (l *leader) prepareSlots(ctx context.Context, epoch uint64) error {
 	return l.slots.Prepare(ctx, conn, epoch)
 }
 
-const retainInterval = 3 * time.Second
+const retainInterval = 3 * time.Second // between the rounds of slotManager.run
 
 // run maintains the slots until ctx ends. On a standby, it retains the WAL that other members still lack according to
 // the primary, up to max_slot_wal_keep_size, and it updates the copies of the primary's logical slots.
@@ -61,7 +62,7 @@ const retainInterval = 3 * time.Second
 func (k *slotManager) run(ctx context.Context) {
 	defer k.local.close(ctx)
 	defer k.upstream.close(ctx)
-	last := ""
+	lastError := ""
 	for {
 		select {
 		case <-ctx.Done():
@@ -73,13 +74,15 @@ func (k *slotManager) run(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			text = err.Error()
 		}
-		if text != "" && text != last {
+		if text != "" && text != lastError {
 			k.log.WarnContext(ctx, "cannot maintain the replication slots, will retry", "error", text)
 		}
-		last = text
+		lastError = text
 	}
 }
 
+// syncSlots runs one round of slot maintenance. On a primary, it only adjusts the settings for logical slots. It does nothing
+// unless the node runs in the role that its current order requires.
 func (k *slotManager) syncSlots(ctx context.Context) error {
 	if !k.orders.isOrderedStandby() {
 		k.upstream.close(ctx)

@@ -139,7 +139,8 @@ type flushTracker struct {
 	written pgcluster.LSN // the oldest written position that has not been seen flushed
 }
 
-// recordHeartbeat records a heartbeat that ends at written, at a time when the flush position was flushed.
+// recordHeartbeat records a heartbeat whose WAL ends at the LSN written. The parameter flushed is the server's flush position
+// at the time of the heartbeat.
 func (f *flushTracker) recordHeartbeat(written, flushed pgcluster.LSN) {
 	if f.written != 0 && flushed < f.written {
 		return // keep waiting for the earlier heartbeat

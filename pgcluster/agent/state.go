@@ -62,6 +62,7 @@ type stateFile struct {
 // maxStateBytes is the size above which the state file is rewritten with a single line.
 const maxStateBytes = 1 << 20
 
+// loadState reads the state file at path. If the file does not exist, the state is that of a new node.
 func loadState(path string) (*stateFile, error) {
 	f := &stateFile{path: path}
 	b, err := os.ReadFile(path)

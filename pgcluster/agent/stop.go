@@ -38,7 +38,7 @@ func (rc *recruiter) stopGracefully(ctx context.Context, o pgcluster.Order) erro
 	if err := rc.conf.files.RemovePassfile(); err != nil { // without the replication password, the node cannot reconnect to an upstream
 		return err
 	}
-	if isPrimary { // as late as possible, so that few consumers reconnect before the shutdown
+	if isPrimary { // terminate the consumers as late as possible, so that few of them reconnect before the shutdown
 		if err := rc.server.terminateLogicalConsumers(ctx); err != nil {
 			return err
 		}

@@ -25,7 +25,7 @@ type freshSession struct {
 }
 
 // matches reports whether f was opened on server under the rule names, and no override has been reverted since. The
-// parameter undone is the current number of reverted overrides.
+// parameter revertCount is the current number of reverted overrides.
 func (f *freshSession) matches(server *postmaster.Server, names string, revertCount uint64) bool {
 	return f.server == server && f.names == names && f.revertCount == revertCount
 }
@@ -50,7 +50,8 @@ type ruleSessions struct {
 	proof   ruleProof
 }
 
-// isProven reports whether the rule names is already proven, so that clients need not wait for a fresh session to open.
+// isProven reports whether names, a value of synchronous_standby_names, is already proven to be in effect, so that clients need
+// not wait for a fresh session to open.
 func (r *ruleSessions) isProven(names string) bool {
 	r.proofMu.Lock()
 	defer r.proofMu.Unlock()

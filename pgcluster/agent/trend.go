@@ -11,6 +11,7 @@ const (
 // diskTrend predicts when a disk will be full. The zero value is ready to use.
 type diskTrend struct{ from, next sample } // from starts the current window, and next will start the following window
 
+// sample is the free space of a disk, in bytes, at one time.
 type sample struct {
 	at   time.Time
 	free uint64

@@ -37,7 +37,8 @@ type replayUnblocker struct {
 func (w *replayUnblocker) run(ctx context.Context) {
 	defer w.work.disconnect(ctx)
 	var ended pgcluster.Ended // the sessions terminated during the current wait for replay
-	pause, polls, waited := unblockInterval, 0, false
+	// polls counts the polls of the current wait for replay. wasBlocking is the result of the previous check.
+	pause, polls, wasBlocking := unblockInterval, 0, false
 	for {
 		select {
 		case <-ctx.Done():
@@ -45,23 +46,23 @@ func (w *replayUnblocker) run(ctx context.Context) {
 		case <-time.After(pause):
 		}
 		pause = unblockInterval
-		o, due := w.orderAwaitingReplay()
-		if !due {
+		o, awaitsReplay := w.orderAwaitingReplay()
+		if !awaitsReplay {
 			w.work.disconnect(ctx)
-			ended, polls, waited = pgcluster.Ended{}, 0, false
+			ended, polls, wasBlocking = pgcluster.Ended{}, 0, false
 			continue
 		}
 		if polls++; polls == 1 {
 			continue // a normal promotion finishes within one interval, and opening a session would delay it
 		}
-		waits, err := w.blocksWrites(ctx, o)
-		if waits && waited {
+		blocking, err := w.blocksWrites(ctx, o)
+		if blocking && wasBlocking {
 			ended, err = w.terminateBlockers(ctx, ended)
 		}
 		if err != nil && ctx.Err() == nil {
 			w.log.DebugContext(ctx, "cannot check for or terminate standby queries that block WAL replay, will retry", "error", err)
 		}
-		if waited = waits; !waits && o.Kind == pgcluster.OrderFollow {
+		if wasBlocking = blocking; !blocking && o.Kind == pgcluster.OrderFollow {
 			pause = unblockRecheckInterval
 		}
 	}
@@ -82,10 +83,12 @@ func (w *replayUnblocker) orderAwaitingReplay() (pgcluster.Order, bool) {
 	return o, !r.Order.Done && (o.Kind == pgcluster.OrderLead || o.Kind == pgcluster.OrderRecruit && r.Order.Step == stepEndOfWAL)
 }
 
+// replayBlockedSQL is a condition that is true while the startup process, which replays WAL, waits for another session.
 const replayBlockedSQL = `EXISTS (
 	SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
 		AND (wait_event LIKE 'RecoveryConflict%' OR wait_event_type IN ('BufferPin', 'Lock')))`
 
+// standbysSQL returns the upstream's recovery status, its synchronous_standby_names and its number of synchronous standbys.
 const standbysSQL = `
 SELECT pg_is_in_recovery(), current_setting('synchronous_standby_names'),
        (SELECT count(*) FROM pg_stat_replication WHERE sync_priority > 0)`

@@ -188,7 +188,7 @@ func checkStoppedAt(ctx context.Context, data datadir.Dir, binDir, dir string, e
 	return c, err
 }
 
-// publishBuiltData reports the data in dir as the data of the next generation.
+// publishBuiltData marks the node as ready (see markReady), and reports the data in dir as the data of the next generation.
 func (u *upgrader) publishBuiltData(ctx context.Context, o pgcluster.UpgradeOrder, dir string) error {
 	pg, err := findMajor(u.binarySearch, o.Major)
 	if err != nil {
@@ -198,13 +198,13 @@ func (u *upgrader) publishBuiltData(ctx context.Context, o pgcluster.UpgradeOrde
 	if err != nil {
 		return err
 	}
-	log, made := wal.In(dir, u.dirs.data.Owner), pgcluster.MadeData{ID: o.ID, SystemID: c.SystemID}
+	walDir, made := wal.In(dir, u.dirs.data.Owner), pgcluster.MadeData{ID: o.ID, SystemID: c.SystemID}
 	var known bool
-	if made.End, known, err = log.End(c); err == nil && !known {
+	if made.End, known, err = walDir.End(c); err == nil && !known {
 		err = fmt.Errorf("PostgreSQL %d was not shut down cleanly", o.Major)
 	}
 	if err == nil {
-		made.Lineage, err = log.Lineage(c.Timeline)
+		made.Lineage, err = walDir.Lineage(c.Timeline)
 	}
 	if err == nil {
 		err = u.markReady(o)

@@ -63,7 +63,8 @@ func (o Options) withBinaries(owner userfs.Owner, data string, st savedState) (O
 	return o, err
 }
 
-// checkVersion returns an error unless the upstream runs the same major version as this node.
+// checkVersion returns an error unless the upstream runs the same major version as this node. If the node has no data and the
+// upstream's version is installed, it also makes Run return a [*VersionError].
 func (j *joiner) checkVersion(ctx context.Context, upstream pgcluster.NodeID) error {
 	var upstreamVersion pgcluster.Version
 	err := j.dialer.withMember(ctx, upstream, func(_ context.Context, conn *pgx.Conn) (err error) {

@@ -30,6 +30,7 @@ func (k *slotManager) recycleWAL(ctx context.Context) error {
 	return k.local.run(ctx, k.dialer, "", k.checkpointIfLowOnSpace)
 }
 
+// checkpointIfLowOnSpace does the work of recycleWAL on conn. On a standby, CHECKPOINT runs a restartpoint.
 func (k *slotManager) checkpointIfLowOnSpace(ctx context.Context, conn *pgx.Conn) error {
 	_, redo, err := slots.LatestCheckpoint(ctx, conn)
 	if err != nil {
