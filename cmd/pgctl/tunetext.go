@@ -71,8 +71,8 @@ func (a advice) formatConf() string {
 	return b.String()
 }
 
-// kernelSettings returns the sysctl recommendations of all hosts without duplicates. If several hosts have a
-// recommendation for a setting, the first host's value is used.
+// kernelSettings returns the sysctl recommendations of all hosts without duplicates. It keeps the first
+// recommendation for each setting, because a sysctl recommendation suits every host.
 func (a advice) kernelSettings() []tuning.Recommendation {
 	var out []tuning.Recommendation
 	seen := map[string]bool{}
