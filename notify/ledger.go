@@ -11,7 +11,7 @@ import (
 // The limits of a ledger, the record of sent and pending messages. They count entries instead of time, so that all nodes prune alike.
 const (
 	maxFullEntries = 100  // the newest entries, which are kept in full; older entries are no longer sent
-	maxSubjects    = 1000 // older entries, of which only enough is kept to prevent duplicates
+	maxSubjects    = 1000 // older entries, at most one per subject, which keep only the fields that prevent duplicate messages
 
 	// Stale is the age at which an undelivered message is no longer sent.
 	Stale = 24 * time.Hour

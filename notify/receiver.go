@@ -107,6 +107,7 @@ func (p *receiverParser) fail(field, reason string) {
 	}
 }
 
+// text returns a field as a trimmed string, or "" if the field is absent. It records an error for any other type.
 func (p *receiverParser) text(field string) string {
 	text, ok := p.fields[field].(string)
 	if !ok && p.fields[field] != nil {
@@ -132,6 +133,7 @@ func (p *receiverParser) list(field string) []string {
 	return out
 }
 
+// credentialName returns a field that names a credential. It records an error if the field looks like the secret itself.
 func (p *receiverParser) credentialName(field string) string {
 	name := p.text(field)
 	if name != "" && (!plainName.MatchString(name) || strings.HasPrefix(name, "whsec_")) {
@@ -140,6 +142,7 @@ func (p *receiverParser) credentialName(field string) string {
 	return name
 }
 
+// parseTransport returns the receiver's only transport, and rejects the fields that this transport does not accept.
 func (p *receiverParser) parseTransport() (Way, error) {
 	var transports []Way
 	for transport := range allowedFields() {
@@ -190,6 +193,7 @@ func (p *receiverParser) parseReceiver(name string) (Receiver, error) {
 	return r, p.err
 }
 
+// parseTopics returns the topics in the field about, or all topics if the field lists none.
 func (p *receiverParser) parseTopics() []Topic {
 	topics := []Topic{TopicCluster, TopicWarnings, TopicExperiments}
 	var chosen []Topic
@@ -204,6 +208,7 @@ func (p *receiverParser) parseTopics() []Topic {
 	return chosen
 }
 
+// parseAddress sets r.Address if the transport's field holds a URL, or r.AddressKey if the field names a credential.
 func (p *receiverParser) parseAddress(r *Receiver) {
 	field := string(r.Way)
 	scheme, rest, literal := strings.Cut(p.text(field), "://")

@@ -122,7 +122,8 @@ func (r Round) Sends(self pgcluster.NodeID, receiver string, waited time.Duratio
 	return len(nodes) > 0 && nodes[turn].Node == self
 }
 
-// Beats reports whether node self should send a heartbeat to the receiver now. running is the uptime of self.
+// Beats reports whether node self should send a heartbeat to the receiver now. running is the uptime of self. The first node
+// in the ranking sends when a heartbeat is due, and each later node waits a little longer, in case the earlier nodes fail.
 func (r Round) Beats(self pgcluster.NodeID, receiver string, running time.Duration) bool {
 	const step = 5 * time.Second // the head start of each node over the next node in the ranking
 	nodes := r.rankNodes(receiver)

@@ -15,8 +15,8 @@ import (
 
 // How long a finding must persist before it is reported, and how long it must be absent before it counts as resolved.
 const (
-	criticalAfter = 15 * time.Second // longer than an election
-	blockedAfter  = 30 * time.Second
+	criticalAfter = 15 * time.Second // for critical findings; longer than a Raft election
+	blockedAfter  = 30 * time.Second // for blocked writes and planned pauses
 	warningAfter  = 2 * time.Minute
 	resolvedAfter = 20 * time.Second
 )
@@ -45,7 +45,8 @@ func subjectOf(f finding.Finding) string {
 }
 
 // See records a snapshot and returns all messages that are due, including messages that were already sent. l is the record of
-// earlier messages, which shows the problems that can be resolved. The values of now must come from one monotonic clock.
+// earlier messages, in which See finds the reported problems that have since been resolved.
+// The values of now must come from one monotonic clock.
 func (w *Watch) See(s Sight, l Ledger, now time.Time) []Message {
 	if w.began.IsZero() {
 		w.began, w.last = now, map[string]time.Time{}
@@ -112,6 +113,7 @@ func isSecondaryWarning(f finding.Finding) bool {
 	return f.Code == explain.CodeFewVoters || f.Code == explain.CodeNotSpare || f.Code == explain.CodeLeaderPlace
 }
 
+// resolvedMessage returns the message that reports the end of the problem that m reported.
 func resolvedMessage(m Message, now time.Time) Message {
 	switch {
 	case m.Kind == KindWritesBlocked:

@@ -16,7 +16,7 @@ type bucket struct {
 	*remote.Bucket
 	pattern
 
-	prefix string
+	prefix string // the key prefix of the root directory: "" or a path that ends in a slash
 }
 
 func newBucket(o Options) (*bucket, error) {
@@ -30,6 +30,7 @@ func newBucket(o Options) (*bucket, error) {
 	return b, b.Open(o.Keys, from.CA)
 }
 
+// setPattern selects the files that at matches, and derives the bucket's key prefix from its root directory.
 func (b *bucket) setPattern(at pattern) {
 	b.pattern, b.Folder = at, strings.TrimSuffix(at.root, "/")
 	b.prefix = strings.TrimPrefix(b.Folder+"/", "/")

@@ -33,15 +33,15 @@ type httpSource struct {
 	from   feed.From
 	client *http.Client
 
-	ignoresNext bool // The feed sets from.next to none.
+	ignoresNext bool // The feed sets from.next to none, so no link or cursor to a next page is followed.
 
 	canceled func() error // Returns an error once the fetch is canceled, which interrupts the parsing of a page.
 }
 
 // pagePosition identifies the page to request.
 type pagePosition struct {
-	page, offset int // page counts from 1, whatever from.first_page is; offset is the number of rows so far
-	cursor       string
+	page, offset int      // page counts from 1, whatever from.first_page is; offset is the number of rows so far
+	cursor       string   // the value of {{cursor}}
 	link         *url.URL // if set, replaces the feed's address
 }
 
@@ -93,7 +93,8 @@ func (p *httpSource) list(context.Context, func()) ([]File, error) {
 	return []File{{Name: name, Modified: p.o.Until}}, nil
 }
 
-// download requests one page, with retries if the server is busy, and appends the body to a copy.
+// download requests one page, with retries if the server is busy, and appends the body to the copy to. With numbered pages, a
+// 404 after the first page is appended as an empty page. The body of the returned response is already closed.
 func (p *httpSource) download(ctx context.Context, at pagePosition, to *Copy) (*http.Response, error) {
 	for retries := 0; ; retries++ {
 		req, err := p.newRequest(ctx, at)
@@ -152,6 +153,7 @@ func sleepWithProgress(ctx context.Context, d time.Duration, reportProgress func
 	return nil
 }
 
+// explainStatus returns the error for a response with a status other than 2xx. It includes the server's message if that is short.
 func (p *httpSource) explainStatus(resp *http.Response, body []byte) error {
 	text := fmt.Sprintf("%s responded with HTTP %d %s", resp.Request.URL.Host, resp.StatusCode, http.StatusText(resp.StatusCode))
 	if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden { // Omit the body, which may quote part of a credential.
@@ -168,6 +170,7 @@ func (p *httpSource) explainStatus(resp *http.Response, body []byte) error {
 	return errors.New(text)
 }
 
+// newRequest builds the request for the page at a position, by filling in the placeholders of the feed's address, body and headers.
 func (p *httpSource) newRequest(ctx context.Context, at pagePosition) (*http.Request, error) {
 	var errs []error
 	fill := func(template string, escape func(string) string) string {
@@ -182,13 +185,13 @@ func (p *httpSource) newRequest(ctx context.Context, at pagePosition) (*http.Req
 	if at.link != nil {
 		address = at.link.String()
 	}
-	method, kind, escape := detectBodyFormat(p.from.Body)
+	method, contentType, escape := detectBodyFormat(p.from.Body)
 	req, err := http.NewRequestWithContext(ctx, method, strings.ReplaceAll(address, " ", "%20"), strings.NewReader(fill(p.from.Body, escape)))
 	if err != nil || req.URL.Host == "" {
 		return nil, errors.New("from.address must be a URL such as https://HOST/PATH?page={{page}}")
 	}
-	if req.Header.Set("User-Agent", "xpd"); kind != "" {
-		req.Header.Set("Content-Type", kind)
+	if req.Header.Set("User-Agent", "xpd"); contentType != "" {
+		req.Header.Set("Content-Type", contentType)
 	}
 	if user := p.o.Keys("user"); user != "" {
 		req.SetBasicAuth(user, p.o.Keys("password"))
@@ -201,8 +204,8 @@ func (p *httpSource) newRequest(ctx context.Context, at pagePosition) (*http.Req
 
 var cursorParameter = regexp.MustCompile(`([?&])[^?&=]+=\{\{ *cursor *\}\}(&|$)`)
 
-// addressTemplate omits the query parameter of a last-row cursor from the first request, because servers such as
-// Stripe's reject an empty ID.
+// addressTemplate returns the feed's address with its placeholders. If the cursor is the ID of the previous page's last row, the
+// first request omits the cursor's query parameter, because servers such as Stripe's reject an empty ID.
 func (p *httpSource) addressTemplate(at pagePosition) string {
 	if _, _, lastRow := p.from.LastRowCursor(); !lastRow || at.cursor != "" {
 		return p.from.Address
@@ -211,7 +214,7 @@ func (p *httpSource) addressTemplate(at pagePosition) string {
 }
 
 // detectBodyFormat returns the HTTP method and content type for a body template, and the function that escapes values
-// in it.
+// in it. The function is nil for an empty body.
 func detectBodyFormat(body string) (method, contentType string, escape func(string) string) {
 	switch body = strings.TrimSpace(body); {
 	case body == "":

@@ -37,8 +37,10 @@ type response struct {
 	body *io.SectionReader
 }
 
+// open returns a new reader that starts at the beginning of the page's body.
 func (r response) open() *io.SectionReader { return io.NewSectionReader(r.body, 0, r.body.Size()) }
 
+// fetch appends all pages to the copy to, and returns an error if the source has rows that were not fetched.
 func (p *httpSource) fetch(ctx context.Context, _ File, to *Copy) error {
 	p.canceled = ctx.Err
 	w := &paginator{httpSource: p, to: to, at: pagePosition{page: 1, cursor: p.from.FirstCursor}, seen: map[digest]bool{}}
@@ -139,6 +141,7 @@ func (w *paginator) readPage(ctx context.Context, r response) (more bool, err er
 	return w.acceptPage(r, next, rows)
 }
 
+// recordFormat remembers the first page's opening character and XML root, with which later pages are compared.
 func (w *paginator) recordFormat(r response) {
 	w.opener = findOpener(r)
 	if names := findEnvelope(r); len(names) > 0 {
@@ -168,7 +171,7 @@ func (w *paginator) countPage(rows rowSummary) {
 	}
 }
 
-// checkExpected returns an error if a page lacks one of the values in from.expect.
+// checkExpected returns an error if a page that is not empty lacks one of the values in from.expect.
 func (p *httpSource) checkExpected(r response) error {
 	for _, want := range p.from.Expect {
 		if got, err := tabular.Find(r.open(), want.Name); got != want.Value && r.body.Size() > 0 {
@@ -178,7 +181,8 @@ func (p *httpSource) checkExpected(r response) error {
 	return nil
 }
 
-// findNext returns the cursor or the URL of the next page, or "" if the page names none.
+// findNext returns the cursor or the URL of the next page, or "" if the page names none. On the first page, it also
+// records a next page that the feed does not follow in w.unusedNext, or adds a warning if from.next finds nothing.
 func (w *paginator) findNext(r response) (next string, err error) {
 	if w.ignoresNext {
 		return "", nil
@@ -226,7 +230,8 @@ func (w *paginator) advance(r response, next string, rows int) (more bool, err e
 	return true, nil
 }
 
-// dropRepeatedPage ends the pagination of a server that repeats an earlier page for every request past the end.
+// dropRepeatedPage removes the latest page from the copy, because it repeats an earlier page. Some servers do that for every
+// request past the end. dropRepeatedPage returns an error if the repetition points to a mistake in the pagination settings.
 func (w *paginator) dropRepeatedPage() error {
 	w.to.Pages = w.to.Pages[:len(w.to.Pages)-1]
 	switch {
@@ -265,7 +270,7 @@ func (w *paginator) checkEmptyBody(ctx context.Context, r response) error {
 	return ctx.Err()
 }
 
-// probePage requests a page that is not loaded, and reports whether the page has rows that differ from every fetched
+// probePage requests a page without adding it to the download, and reports whether the page has rows that differ from every fetched
 // page. Servers refuse a page that does not exist in many ways, so every failure counts as a page without rows.
 func (w *paginator) probePage(ctx context.Context, at pagePosition) (rowSummary, bool) {
 	scratch, err := NewCopy(w.o.Dir)

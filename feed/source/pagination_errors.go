@@ -51,7 +51,7 @@ func (w *paginator) checkPageError(r response) (pastEnd bool, err error) {
 		detail, feed.NotReported)
 }
 
-// findPageError looks for an error where from.error says or, by default, under commonly used names.
+// findPageError looks for an error at the path or header in from.error or, by default, under commonly used names.
 func (w *paginator) findPageError(r response) (pageError, error) {
 	switch opener := findOpener(r); {
 	case w.from.Error == feed.NotReported:

@@ -25,7 +25,7 @@ type reported struct {
 type reportedValue struct {
 	value  int
 	source string // The path or header that had the value, or "" if the value is unknown.
-	// configured is true if the feed names the source. Only such a value ends the pagination. A value that was detected
+	// configured is true if the feed's definition names the path or header. Only such a value ends the pagination. A value that was detected
 	// under a common name may mean something else, and can only fail a run.
 	configured bool
 }
@@ -91,7 +91,7 @@ func (w *paginator) readReported(r response) error {
 	return nil
 }
 
-// requireReported is findReported for a value that a page with rows must have if the feed names the value.
+// requireReported is like findReported, but returns an error if the feed configures the setting and a page with rows lacks the value.
 func (w *paginator) requireReported(r response, s reportSetting) (reportedValue, error) {
 	found, err := w.findReported(r, s)
 	if err != nil || found.source != "" || s.configured == "" || s.configured == feed.NotReported {

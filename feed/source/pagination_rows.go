@@ -24,6 +24,7 @@ type rowSummary struct {
 	sample []digest // The hash of each of the first sampledRows rows.
 }
 
+// overlaps reports whether the samples of the two pages have a row in common.
 func (s rowSummary) overlaps(other rowSummary) bool {
 	return slices.ContainsFunc(s.sample, func(row digest) bool { return slices.Contains(other.sample, row) })
 }
@@ -99,6 +100,7 @@ func (p *httpSource) scanRows(r response, list string, extraColumns []string, vi
 	}
 }
 
+// hashRows counts and hashes the items of the list at the path list. It ignores empty values and the values of the XML envelope.
 func (p *httpSource) hashRows(r response, list string) (rowSummary, error) {
 	var summary rowSummary
 	envelope, pageHash := findEnvelope(r), sha256.New()

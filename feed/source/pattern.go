@@ -80,7 +80,8 @@ func (p pattern) selectFiles(files []File) []File {
 }
 
 // hasCurrentMarker reports whether a marker was written after the file. An older marker belongs to an
-// earlier upload. Equal times count, because SFTP and S3 give times in whole seconds.
+// earlier upload. Equal times count, because SFTP and S3 give times in whole seconds. modified has the
+// modification time of every listed file, by name.
 func (p pattern) hasCurrentMarker(f File, modified map[string]time.Time) bool {
 	names := []string{f.Name + p.marker, strings.TrimSuffix(f.Name, path.Ext(f.Name)) + p.marker, path.Join(path.Dir(f.Name), p.marker)}
 	return slices.ContainsFunc(names, func(name string) bool {

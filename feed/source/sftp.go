@@ -46,7 +46,7 @@ func newSFTP(o Options) (*tree, error) {
 	return newTree(s, "/"+dir, o.Feed.From.Marker), nil
 }
 
-// do runs work on a live connection. It reconnects if necessary, because many servers close the connection while a file
+// do runs work on an open connection. It reconnects if necessary, because many servers close the connection while a file
 // is being loaded.
 func (s *sftpFS) do(ctx context.Context, work func() error) error {
 	if s.client != nil && s.runCancelable(ctx, func() error { _, err := s.client.Getwd(); return err }) != nil {
@@ -66,7 +66,8 @@ func (s *sftpFS) runCancelable(ctx context.Context, work func() error) error {
 	return work()
 }
 
-// connect tries each type of host key in turn, because a fingerprint does not reveal the key's type.
+// connect opens the SFTP session and verifies the server's host key against from.host_key. It tries each type of host key in
+// turn, because a configured fingerprint does not reveal the key's type.
 func (s *sftpFS) connect(ctx context.Context) error {
 	auth, err := s.authMethods()
 	if err != nil {
@@ -117,6 +118,7 @@ func (s *sftpFS) isKnownHostKey(key ssh.PublicKey) bool {
 	return slices.Contains(named, ssh.FingerprintSHA256(key)) || slices.Contains(named, base64.StdEncoding.EncodeToString(key.Marshal()))
 }
 
+// handshake starts SSH and SFTP on s.conn, and sets s.client.
 func (s *sftpFS) handshake(config *ssh.ClientConfig) error {
 	conn, channels, requests, err := ssh.NewClientConn(s.conn, s.host, config)
 	if err != nil {

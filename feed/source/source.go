@@ -61,7 +61,7 @@ type Source struct {
 	backend backend
 	secrets []string // the credentials that were used, to be redacted from errors
 
-	unmarked []File
+	unmarked []File // the files that the last call of List excluded because they wait for a marker file
 }
 
 // Open returns the Source of a feed, or an error if the address is invalid.
@@ -121,7 +121,7 @@ const maxFiles = 200_000
 
 var errTooManyFiles = fmt.Errorf("the source has more than %d files: move old files elsewhere, or narrow from.address", maxFiles)
 
-// List returns the files in name order, except those that wait for a marker.
+// List returns the files in name order, except those whose marker file, which signals a complete upload, is missing or outdated.
 func (s *Source) List(ctx context.Context) (files []File, err error) {
 	err = s.withStallTimeout(ctx, func(ctx context.Context, reportProgress func()) error {
 		files, err = s.backend.list(ctx, reportProgress)
@@ -189,7 +189,7 @@ func (c *Copy) newTooLargeError() error {
 		words.Size(c.maxSize), words.Size(MaxBytes))
 }
 
-// Write implements io.Writer.
+// Write implements io.Writer. It resets the stall timeout, and fails once the copy exceeds its size limit.
 func (c *Copy) Write(p []byte) (int, error) {
 	if c.size += int64(len(p)); c.size > c.maxSize {
 		return 0, c.newTooLargeError()

@@ -62,6 +62,7 @@ type walk struct {
 	paths          map[string]string
 }
 
+// visitDir adds the regular files in dir, a path relative to the root, and visits the subdirectories that can contain a match.
 func (w *walk) visitDir(dir string) error {
 	t := w.tree
 	entries, err := t.readDir(path.Join(t.root, dir))
@@ -149,6 +150,7 @@ func (localFS) do(ctx context.Context, work func() error) error {
 	}
 }
 
+// resolve follows the symbolic links in name, and returns an error if no feed may read the resulting path.
 func (l localFS) resolve(name string) (string, error) {
 	resolved, err := filepath.EvalSymlinks(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -159,7 +161,7 @@ func (l localFS) resolve(name string) (string, error) {
 	return resolved, l.checkAllowed(resolved)
 }
 
-// checkAllowed returns an error if no feed may read a path, whose symbolic links are resolved.
+// checkAllowed returns an error if no feed may read the path. The caller must have resolved its symbolic links.
 func (l localFS) checkAllowed(resolved string) error {
 	for _, dir := range slices.Concat(l.forbidden, []string{"/etc", "/proc", "/sys", "/run"}) {
 		absolute, _ := filepath.Abs(dir)

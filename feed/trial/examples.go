@@ -8,7 +8,8 @@ import (
 //go:embed examples
 var examples embed.FS
 
-// Example returns an example feed definition and its sample CSV. The destination, to, is events, assignments, attributes or table.
+// Example returns an example definition for a feed with the given name, and its sample CSV. The destination, to, is events,
+// assignments, attributes or table.
 func Example(name, to string) (text, sample string, err error) {
 	var parts [4]string
 	for i, file := range []string{"from.yaml", to + ".yaml", "when.yaml", to + ".csv"} {

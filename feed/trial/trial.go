@@ -196,8 +196,8 @@ func (t trial) load(ctx context.Context) error {
 	})
 }
 
-// query runs SQL in the same kind of session as the feed's post-load SQL. It returns the column names, followed by the
-// rows as text.
+// query runs SQL in the same kind of session as the feed's post-load SQL. It returns the column names of the last statement,
+// followed by its rows as text.
 func (t trial) query(ctx context.Context, sql string) ([][]string, error) {
 	conn, err := t.options.Session(ctx)
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 type BrowserClient struct {
 	units   map[string]string // the signed unit IDs by unit type; nil if the client is unsigned
 	visitor string            // the key of the per-visitor quota; "" if visitors cannot be distinguished
-	quotas  []*quota
+	quotas  []*quota          // the quotas that the current request is charged to; set by browserLimiter.acquire
 }
 
 // BrowserClientOf returns the browser client that made the request of ctx, or nil.
@@ -51,8 +51,8 @@ func TooManyRequests() problem.Kind {
 }
 
 const (
-	defaultBrowserRate = 1000
-	maxVisitors        = 50_000 // an evicted visitor gets a new quota, but the shared quota still applies
+	defaultBrowserRate = 1000   // events per second; see Options.BrowserRate
+	maxVisitors        = 50_000 // tracked visitors; an evicted visitor gets a new quota, but the shared quota still applies
 	largestBatch       = 2500   // the minimum event burst, which exceeds what one request can be charged for its events
 )
 
@@ -164,6 +164,7 @@ func (p *BrowserClient) spend(resource string, n int, now time.Time, rateOf func
 	return nil
 }
 
+// throttled returns the refusal for a request that exceeds the limit of q on resource. wait becomes the Retry-After header.
 func throttled(resource string, q *quota, wait time.Duration) *refusal {
 	return &refusal{result: resultThrottled, wait: wait, problem: problem.Problem{
 		Kind: TooManyRequests(), Detail: "too many " + resource + " from " + q.name + ": the request was not processed; retry after the delay in the Retry-After header",

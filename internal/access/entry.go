@@ -17,7 +17,7 @@ import (
 // Limits of a token file. The size limit leaves space for MaxTokens lines and for comments.
 const (
 	MaxTokens = 10_000
-	maxFile   = 4 << 20
+	maxFile   = 4 << 20 // bytes
 )
 
 const (

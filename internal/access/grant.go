@@ -14,8 +14,8 @@ import (
 // Limits of the token registry (pgcluster.Roster), which stores tokens and users in Raft and is rewritten in full on
 // every change. A pgcluster.Holder describes a token or a user, and a pgcluster.Admission is a Holder with its token's hash.
 const (
-	maxGrants = 1000 // applies separately to tokens and to users
-	maxRoles  = 32
+	maxGrants = 1000 // the maximum number of tokens, and separately of users
+	maxRoles  = 32   // per token or user
 )
 
 // MayGrant reports whether roles include every permission of role, so that their holder may grant it.
@@ -211,7 +211,8 @@ func (d Admin) RevokeToken(r pgcluster.Roster, name string) (pgcluster.Roster, p
 	return next, revoked, nil
 }
 
-// SetUserRoles sets the roles of a user who signs in through the proxy. An empty list denies all access.
+// SetUserRoles sets the roles of the user name, who signs in through the proxy. names lists the roles, and an empty list denies
+// all access.
 func (d Admin) SetUserRoles(r pgcluster.Roster, name string, names []string) (pgcluster.Roster, pgcluster.Holder, error) {
 	name = strings.TrimSpace(name)
 	h := pgcluster.Holder{Name: name, Roles: []string{}, By: d.admin.Name, At: d.now}
@@ -248,6 +249,8 @@ func (d Admin) RemoveUserRoles(r pgcluster.Roster, name string) (pgcluster.Roste
 	return r, h, d.checkMayGrant("grant", defaultRoles)
 }
 
+// checkMayChangeUser returns an error if name is invalid, if the node's flags set the user's roles, or if the admin may not
+// revoke the user's current roles.
 func (d Admin) checkMayChangeUser(r pgcluster.Roster, name string) error {
 	if err := checkUserName("name", name); err != nil {
 		return err

@@ -71,11 +71,11 @@ type Principal struct {
 type Guard struct {
 	Options
 
-	limiter        *limiter
+	limiter        *limiter // counts invalid tokens by source address
 	metrics        *metrics
 	refusals       *refusalLog
-	origins        *http.CrossOriginProtection
-	browserOrigins *http.CrossOriginProtection // for the routes that allow RolePage
+	origins        *http.CrossOriginProtection // rejects cross-origin requests while authentication is disabled
+	browserOrigins *http.CrossOriginProtection // like origins, but trusts Options.Origins; for the routes that allow RolePage
 	node           digest                      // hash of the node token, which authorizes commands between nodes
 	identity       digest                      // hash of the weaker token with which a node requests another node's name
 
@@ -171,7 +171,7 @@ func (g *Guard) nodeRoute(token digest, authenticate func(*tls.ConnectionState, 
 }
 
 // protect returns a handler that calls next if authorize accepts the request and the rate and connection limits allow
-// it.
+// it. The handler stores the caller in the request's context. roles[0] only labels the request in the metrics.
 func (g *Guard) protect(roles []Role, next http.Handler, authorize func(*http.Request, netip.Addr) (Principal, *refusal)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from := g.clientAddr(r)
@@ -194,6 +194,7 @@ func (g *Guard) protect(roles []Role, next http.Handler, authorize func(*http.Re
 	})
 }
 
+// refuse counts and logs a rejected request, and writes the error response. role labels the request in the metrics.
 func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, role Role, rejection *refusal) {
 	g.metrics.requests.WithLabelValues(string(rejection.result), string(role)).Inc()
 	g.refusals.write(r, g.clientAddr(r), rejection, g.Now())

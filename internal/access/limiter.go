@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
-// A source may send failBurst invalid tokens at once, and then one per failPeriod.
+// A source (an address; see SourceOf) may send failBurst invalid tokens at once, and then one per failPeriod.
 const (
 	failBurst  = 10
 	failPeriod = time.Second

@@ -19,8 +19,8 @@ import (
 
 const (
 	ownerPrefix  = "owner:"
-	maxOwner     = 200 // the same limit as for an experiment's owner
-	ownerTimeout = 10 * time.Second
+	maxOwner     = 200              // the same limit as for an experiment's owner
+	ownerTimeout = 10 * time.Second // for looking up an experiment's owner
 )
 
 // OwnerRole returns the role that can read all results and change the experiments of owner. The name is escaped,
@@ -95,8 +95,8 @@ func IsOwnerRestricted(ctx context.Context) bool {
 	return Has(p.Roles, RoleOwner) && !Has(p.Roles, RoleExperimenter)
 }
 
-// CheckOwner returns an error if the caller is restricted to specific owners and owner, who owns the
-// experiment key, is not among them.
+// CheckOwner returns an error if the caller is restricted to specific owners and owner is not among them. key is the key of the
+// experiment that belongs to owner, for the error message.
 func CheckOwner(ctx context.Context, key, owner string) error {
 	p, _ := PrincipalOf(ctx)
 	if !IsOwnerRestricted(ctx) || Owns(p.Roles, owner) {
@@ -144,10 +144,10 @@ const experimentPath = "/v1/experiments/{key}"
 
 // ExperimentRoles returns the roles that Guard.Experiments admits to the route with the given method and pattern.
 func ExperimentRoles(method, route string) []Role {
-	personal := strings.Contains(route, "{id}") || strings.HasSuffix(route, "/explain") || strings.HasSuffix(route, "/units") ||
+	aboutUnits := strings.Contains(route, "{id}") || strings.HasSuffix(route, "/explain") || strings.HasSuffix(route, "/units") ||
 		strings.HasSuffix(route, "/testers")
 	switch {
-	case (method == http.MethodGet || method == http.MethodHead) && !personal:
+	case (method == http.MethodGet || method == http.MethodHead) && !aboutUnits:
 		return []Role{RoleExperimenter, RoleViewer}
 	case strings.HasPrefix(route, experimentPath), method == http.MethodPost && (route == "/v1/experiments" || route == "/v1/layers"):
 		return []Role{RoleExperimenter, RoleOwner}

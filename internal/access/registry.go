@@ -148,6 +148,7 @@ func (p *Proxy) configuresUser(name string) bool {
 	return false
 }
 
+// indexOf returns the index of the token or user with the given name, ignoring case, or -1.
 func indexOf(grants []pgcluster.Admission, name string) int {
 	return slices.IndexFunc(grants, func(g pgcluster.Admission) bool { return SameName(g.Name, name) })
 }

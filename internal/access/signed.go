@@ -14,8 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// maxSignedLife limits the damage from a leaked signed user token. It also catches expiry times that are given in
-// milliseconds.
+// maxSignedLife is how far ahead a signed user token may expire. It limits the damage from a leaked token, and also
+// catches expiry times that are given in milliseconds.
 const maxSignedLife = 31 * 24 * time.Hour
 
 // SigningKey returns the key with which the holder of a token signs user tokens for browser clients. The key is
@@ -60,7 +60,8 @@ func (g *Guard) authenticateSigned(token string, from netip.Addr) (Principal, *r
 	return Principal{Name: "signed by " + name, Roles: []Role{RolePage}, Browser: browser}, nil
 }
 
-// parseSigned returns the signer and the claims of a signed user token, and whether its signature is valid.
+// parseSigned returns the signer and the claims of a signed user token, and whether its signature is valid. The signer
+// is the name of an API token. The claims are the expiry, followed by the type and ID of each unit.
 func (g *Guard) parseSigned(token string) (signer string, claims []string, authentic bool) {
 	end := strings.LastIndexByte(token, ':')
 	fields := strings.Split(token[:end], ":")

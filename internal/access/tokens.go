@@ -143,7 +143,8 @@ func (t *Tokens) reload(ctx context.Context) {
 	}
 }
 
-// load reads the file unless it is unchanged since the last read.
+// load reads the file and puts its tokens into effect, unless the file is unchanged since the last read. changed reports
+// whether the identity, size or modification time of the file differs from the last read.
 func (t *Tokens) load(now time.Time) (changed bool, err error) {
 	f, info, err := openFile(t.path)
 	if err != nil {
@@ -221,6 +222,7 @@ func openFile(path string) (*os.File, fs.FileInfo, error) {
 	return f, info, nil
 }
 
+// checkFile returns an error unless the file is a regular file that only root or the user of this process can modify.
 func checkFile(info fs.FileInfo) error {
 	owner, ok := info.Sys().(*syscall.Stat_t)
 	switch {

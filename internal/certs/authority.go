@@ -80,7 +80,8 @@ func (o Spec) createFirstCA() ([]byte, *CA, error) {
 	return cert, ca, err
 }
 
-// rotateCA creates a new issuing CA, and a bundle that trusts both the new and the old CA.
+// rotateCA creates a new issuing CA, and a bundle that trusts both the new and the old CA. It writes both to the directory,
+// and saves key, the old CA's key, in oldCAKeyFile.
 func (o Spec) rotateCA(bundle, key []byte) ([]byte, *CA, error) {
 	cas, err := parseCerts(bundle)
 	if err != nil {
@@ -109,8 +110,8 @@ func (o Spec) rotateCA(bundle, key []byte) ([]byte, *CA, error) {
 	return both, ca, err
 }
 
-// dropOldCAs removes all CAs except the issuing CA from the bundle. It fails while a node in the directory has a
-// certificate from another CA, because the other nodes would reject that node.
+// dropOldCAs removes all CAs except the issuing CA from the bundle, and deletes the old CA's key. It fails while a node in the
+// directory has a certificate from another CA, because the other nodes would reject that node.
 func (o Spec) dropOldCAs(ca *CA, bundle []byte, known map[pgcluster.NodeID]*x509.Certificate) ([]byte, *CA, error) {
 	var old []string
 	for id, cert := range known {

@@ -49,6 +49,7 @@ func (s *Store) closeInvalidConns() {
 	}
 }
 
+// revalidate returns an error if the peer would now be rejected. It caches a successful chain verification in tracked.
 func (tracked *trackedConn) revalidate(f *files, now time.Time) error {
 	if len(tracked.peer) == 0 {
 		return errors.New("the peer presented no certificate")

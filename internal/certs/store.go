@@ -33,8 +33,8 @@ type Store struct {
 	current   atomic.Pointer[files]
 	rejection atomic.Pointer[string] // why the files on disk were rejected; nil if they are in use
 
-	mu      sync.Mutex // serializes reloads
-	changed chan struct{}
+	mu      sync.Mutex    // serializes reloads
+	changed chan struct{} // closed and replaced when new files take effect
 
 	connsMu sync.Mutex
 	conns   map[*trackedConn]struct{}
@@ -50,10 +50,10 @@ type files struct {
 	sawPeer atomic.Bool // a handshake with another node has succeeded with these files
 
 	node     pgcluster.NodeID
-	pair     tls.Certificate
+	pair     tls.Certificate // the node's certificate and key
 	cas      []*x509.Certificate
 	roots    *x509.CertPool // cas as a pool
-	notAfter time.Time
+	notAfter time.Time      // the earliest expiry in the certificate's chain
 }
 
 // Open reads a TLS directory. The key must match the certificate. The certificate must identify a node, be signed by
@@ -115,6 +115,7 @@ func (s *Store) Reload() error {
 	return s.apply(c)
 }
 
+// apply validates c and switches to it, unless c is already in use. After an error, the previous files stay in use.
 func (s *Store) apply(c content) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -321,7 +322,7 @@ func (f *files) chain() ([]*x509.Certificate, error) {
 	return chain, nil
 }
 
-// verify checks the certificate as peers do.
+// verify checks the certificate as peers do, and sets f.node and f.notAfter.
 func (f *files) verify(now time.Time) error {
 	var ok bool
 	if f.node, ok = nodeOf(f.pair.Leaf); !ok {

@@ -24,7 +24,7 @@ type Span struct {
 	Name string
 
 	step      atomic.Int32
-	connected atomic.Pointer[time.Time]
+	connected atomic.Pointer[time.Time] // when the span last entered StepDatabase; nil before that
 }
 
 type spanKey struct{}

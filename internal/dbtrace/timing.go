@@ -19,6 +19,7 @@ type Timing struct {
 	Total      time.Duration
 }
 
+// timingFormat is the format of the Server-Timing header, in milliseconds. Its metric "turn" is Timing.Queue.
 const timingFormat = "turn;dur=%f, connection;dur=%f, database;dur=%f, after;dur=%f, total;dur=%f"
 
 // String formats t as the value of a Server-Timing header.

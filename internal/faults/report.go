@@ -46,6 +46,7 @@ type report struct {
 }
 
 var (
+	// faultTest matches the name of a fault test, faultLine its measurements, and skipLine any message that it logs.
 	faultTest = regexp.MustCompile(`^TestF(\d\d)_`)
 	faultLine = regexp.MustCompile(`fault: (F\d+.*?), pause (\d+) ms, failed (\d+)[^,]*, lost (\d+)[^,]*, rejoined after ([\d.]+) s`)
 	skipLine  = regexp.MustCompile(`^\s+\S+_test\.go:\d+: (.*)\n$`)
@@ -71,7 +72,7 @@ func readReport(in io.Reader, progress io.Writer) (*report, error) {
 }
 
 func (r *report) addEvent(e event, progress io.Writer) {
-	top, _, sub := strings.Cut(e.Test, "/")
+	top, _, isSubtest := strings.Cut(e.Test, "/")
 	if e.Test == "" {
 		if e.Action == "fail" {
 			r.failedPackages = append(r.failedPackages, e.Package)
@@ -91,7 +92,7 @@ func (r *report) addEvent(e event, progress io.Writer) {
 	case "output":
 		o.parseOutput(e.Output, progress)
 	case "pass", "fail", "skip":
-		if !sub {
+		if !isSubtest {
 			o.result = e.Action
 			fmt.Fprintf(progress, "%s: %s\n", top, e.Action)
 		}

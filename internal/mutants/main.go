@@ -64,7 +64,7 @@ func run(ctx context.Context, out io.Writer, root, filter string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	j := &runner{module: source, dir: dir}
+	tester := &runner{module: source, dir: dir}
 
 	var (
 		began     = time.Now()
@@ -73,17 +73,18 @@ func run(ctx context.Context, out io.Writer, root, filter string) error {
 		survivors []verdict
 	)
 	group, ctx := errgroup.WithContext(ctx)
+	// Live suites (key true) and suites without I/O (key false) each have their own concurrency limit.
 	slots := map[bool]chan struct{}{true: make(chan struct{}, liveConcurrency), false: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	for _, m := range mutants {
 		group.Go(func() error {
-			suites, err := j.selectSuites(m)
+			suites, err := tester.selectSuites(m)
 			if err != nil {
 				return err
 			}
 			slot := slots[suites[0].live]
 			slot <- struct{}{}
 			defer func() { <-slot }()
-			v, err := j.testMutant(ctx, m, suites)
+			v, err := tester.testMutant(ctx, m, suites)
 			if err != nil {
 				return fmt.Errorf("%s: %w", m.name, err)
 			}

@@ -71,6 +71,7 @@ func NewMigrated(tb testing.TB, migrate func(context.Context, *pgx.ConnConfig) e
 	return s.newDatabase(tb, migratedTemplate)
 }
 
+// startedServer returns the shared server, and starts it on first use. Like BinDir, it skips the test if PostgreSQL is missing.
 func startedServer(tb testing.TB) *shared {
 	tb.Helper()
 	BinDir(tb)
@@ -98,6 +99,7 @@ func (s *shared) createMigratedTemplate(migrate func(context.Context, *pgx.ConnC
 	return s.Exec(ctx, "ALTER DATABASE "+migratedTemplate+" ALLOW_CONNECTIONS false")
 }
 
+// newDatabase copies the template database and returns a pool for the copy, which is dropped when the test ends.
 func (s *shared) newDatabase(tb testing.TB, template string) *pgxpool.Pool {
 	tb.Helper()
 	name := fmt.Sprintf("test%d", s.databases.Add(1))

@@ -11,7 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtemp"
 )
 
-// initdbScript wraps initdb. It runs initdb once for each set of arguments, and copies the cached result.
+// initdbScript wraps initdb. It runs initdb once for each set of arguments, and copies the cached result. agentBinDir
+// replaces REAL with the path of the real initdb, and TEMPLATES with the directory of the cache.
 const initdbScript = `#!/bin/sh
 set -e
 real=REAL templates=TEMPLATES

@@ -141,8 +141,8 @@ func logError(logger *slog.Logger, r *http.Request, status int, err error) {
 	}
 }
 
-// Route returns the request's route pattern, for logs and metrics. They must not use the path, which can contain a
-// user's ID.
+// Route returns the request's route pattern, for logs and metrics. Logs and metrics must not use the path, which can
+// contain a user's ID. Route returns "none" if no route has matched.
 func Route(r *http.Request) string {
 	if c := chi.RouteContext(r.Context()); c != nil && c.RoutePattern() != "" {
 		return c.RoutePattern()

@@ -22,7 +22,7 @@ const instanceRole = "instance-role"
 
 var (
 	endpointName = regexp.MustCompile(`^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?$`)
-	plainWord    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+	plainWord    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`) // a region or an error code that is safe to show
 	kmsAction    = regexp.MustCompile(`\bkms:(GenerateDataKey|Decrypt)\b`)
 )
 
@@ -34,7 +34,7 @@ type Bucket struct {
 
 	endpoint, region string
 	noTLS            bool
-	keyName          func(part string) string
+	keyName          func(part string) string // maps "id" and "secret" to their names in the credentials file
 	transport        *http.Transport
 }
 

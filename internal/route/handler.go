@@ -20,7 +20,7 @@ type None struct{}
 type Handler struct {
 	In, Out reflect.Type // The types of the request body and the response body.
 
-	build func(Table, Route) http.Handler
+	build func(Table, Route) http.Handler // Creates the http.Handler when the route is mounted.
 }
 
 // Request is the request that a JSON or NoBody handler receives.
@@ -120,6 +120,7 @@ func (t Table) adapt(row Route, serve func(http.ResponseWriter, *http.Request) e
 	})
 }
 
+// respond calls Table.OnChange for a successful change, and writes out as the response with the status r.Status.
 func (t Table) respond(w http.ResponseWriter, r *Request, out any) error {
 	if t.OnChange != nil && r.Method != http.MethodGet && r.Method != http.MethodHead {
 		t.OnChange(r)

@@ -68,6 +68,7 @@ func WriteFiles(tb testing.TB, rows []Row, decimalMark string) []File {
 	}
 }
 
+// writer encodes the same rows in each file format. Its methods fail the test on an error.
 type writer struct {
 	tb          testing.TB
 	rows        []Row
@@ -99,6 +100,7 @@ func (w writer) writeCSV(separator rune, crlf bool) []byte {
 	return out.Bytes()
 }
 
+// writeObjects returns each row as a JSON object.
 func (w writer) writeObjects() []string {
 	var objects []string
 	for _, r := range w.rows {

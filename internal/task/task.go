@@ -131,6 +131,8 @@ func (r *Runner) stepIfDue(ctx context.Context, t *scheduledTask) {
 	}
 }
 
+// runStep runs one step and updates the task's metrics. After a failure, it extends the failure streak and sets the backoff.
+// An expected error restarts the streak instead. An error is logged only if it differs from the previous step's error.
 func (r *Runner) runStep(ctx context.Context, t *scheduledTask) {
 	started := time.Now()
 	err := t.Step(ctx)
@@ -153,7 +155,7 @@ func (r *Runner) runStep(ctx context.Context, t *scheduledTask) {
 	t.remaining = backoff.Delay(streak.count, t.Interval, maxBackoff)
 }
 
-// stop also forgets the task's failures, because a change of primary often causes them.
+// stop calls Task.Stop, if set. It also clears the task's failures and backoff, because a change of primary often causes failures.
 func (t *scheduledTask) stop() {
 	t.streak.Store(nil)
 	t.remaining = 0

@@ -11,6 +11,7 @@ import (
 	"strings"
 )
 
+// slowestShown is the number of packages that the summary lists as the slowest.
 const slowestShown = 8
 
 //go:embed expected-skips.txt

@@ -106,6 +106,7 @@ func WarnAboutSecret(name, secret string) string {
 		"To avoid that, give both sides the output of: echo %[2]s$(openssl rand -base64 32)", name, secretPrefix)
 }
 
+// sign adds the Standard Webhooks headers for the message id and its body to header. It does nothing if h has no secret.
 func (h Hook) sign(header http.Header, id string, body []byte) error {
 	if h.Secret == "" {
 		return nil

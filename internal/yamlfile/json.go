@@ -17,7 +17,8 @@ import (
 const maxDepth = 50
 
 // ToJSON converts n to JSON, and rejects duplicate keys. Integers stay integers and other numbers
-// keep a decimal point, because 4 and 4.0 are different values of a treatment. Its error is an *Error.
+// keep a decimal point, because 4 and 4.0 are different values for a treatment's parameter.
+// Its error is an *Error.
 func ToJSON(n *yaml.Node) (json.RawMessage, error) { return convertNode(n, 0) }
 
 func convertNode(n *yaml.Node, depth int) ([]byte, error) {

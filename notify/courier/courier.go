@@ -56,9 +56,9 @@ type Courier struct {
 
 	mu       sync.Mutex
 	ledger   notify.Ledger
-	digest   string
-	snapshot notify.Sight
-	round    notify.Round // the latest round; empty before the first
+	digest   string       // a hash of the ledger, with which nodes detect that their copies differ
+	snapshot notify.Sight // this node's latest view of the cluster
+	round    notify.Round // the nodes' statuses from the latest poll; empty before the first
 }
 
 // New returns a Courier, and loads its ledger from Options.File.
@@ -83,7 +83,8 @@ func New(o Options) *Courier {
 	return c
 }
 
-// Run watches the cluster and delivers notifications until ctx ends.
+// Run watches the cluster and delivers notifications until ctx ends. On a node without receivers, it deletes the saved ledger
+// and only waits.
 func (c *Courier) Run(ctx context.Context) error {
 	if len(c.senders) == 0 {
 		_ = os.Remove(c.o.File) // otherwise, receivers that are added later would get events from the meantime
@@ -147,6 +148,8 @@ func (c *Courier) syncWithPeers(ctx context.Context) (notify.Round, notify.Sight
 	return round, snapshot
 }
 
+// pollPeers returns the statuses of the other nodes that respond in time, and merges their ledgers into this node's ledger.
+// digest identifies this node's ledger, so that nodes with the same ledger need not send it.
 func (c *Courier) pollPeers(ctx context.Context, others []pgcluster.NodeID, digest string) notify.Round {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
@@ -176,6 +179,7 @@ func (c *Courier) currentLedger() notify.Ledger {
 	return c.ledger
 }
 
+// updateLedger replaces the ledger with the result of f. If the ledger has changed, it updates the digest and requests a save.
 func (c *Courier) updateLedger(f func(notify.Ledger) notify.Ledger) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

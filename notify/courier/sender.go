@@ -30,15 +30,17 @@ type sender struct {
 	sent          time.Time // the time of the last successful delivery
 	err           error     // the error of the last attempt
 	failedAt      time.Time // the start of the current series of failures
-	credentialErr error
-	warning       string
+	credentialErr error     // why the receiver's credentials are unusable, according to the last Options.Check
+	warning       string    // the last result of Options.Warn: a problem with the receiver that does not prevent sending
 }
 
+// run delivers the receiver's pending messages in order, or its heartbeats, until ctx ends. It sends only when it is this
+// node's turn, and backs off after a failure.
 func (sn *sender) run(ctx context.Context) {
 	began, self := time.Now(), sn.c.o.Self
-	var head string // the ID of the next message to send
-	var headSince, notBefore time.Time
-	// due returns the message that this node should send now.
+	var head string                    // the ID of the next message to send
+	var headSince, notBefore time.Time // when that message became the next one, and the earliest time of the next attempt
+	// due returns the next message, and whether this node should send it now.
 	due := func(round notify.Round) (notify.Entry, bool) {
 		now := time.Now()
 		if sn.Way == notify.WayHeartbeat {
@@ -96,6 +98,7 @@ func (sn *sender) transientMessage(kind notify.Kind, summary string) notify.Mess
 	}
 }
 
+// send makes one delivery attempt and records the outcome for the receiver's status. It logs the first failure of a series.
 func (sn *sender) send(ctx context.Context, m notify.Message) error {
 	err := sn.c.o.Send(ctx, sn.Receiver, m)
 	sn.mu.Lock()
@@ -113,7 +116,7 @@ func (sn *sender) send(ctx context.Context, m notify.Message) error {
 	return err
 }
 
-// checkCredentials detects missing credentials before an incident needs them.
+// checkCredentials updates credentialErr and warning, so that missing credentials are noticed before an incident needs them.
 func (sn *sender) checkCredentials() {
 	err, warning := sn.c.o.Check(sn.Receiver), sn.findWarning()
 	sn.mu.Lock()
@@ -121,6 +124,8 @@ func (sn *sender) checkCredentials() {
 	sn.credentialErr, sn.warning = err, warning
 }
 
+// findWarning returns a problem with the receiver that does not prevent sending, such as a signing secret in a nonstandard
+// format. It returns "" if there is none.
 func (sn *sender) findWarning() string {
 	if sn.c.o.Warn == nil {
 		return ""
@@ -128,7 +133,8 @@ func (sn *sender) findWarning() string {
 	return sn.c.o.Warn(sn.Receiver)
 }
 
-// failureReason returns the reason why the receiver is unreachable, or "".
+// failureReason returns the reason why the receiver is unreachable, or "". A delivery error counts only if the failures have
+// lasted for reportFailureAfter and no other node has delivered the messages.
 func (sn *sender) failureReason() string {
 	sn.mu.Lock()
 	defer sn.mu.Unlock()

@@ -22,7 +22,7 @@ type object = map[string]any
 type generator struct {
 	Document
 
-	root     object
+	root     object                  // The document that is being built.
 	defined  []string                // The names of the components in root.
 	types    map[string]reflect.Type // The Go type of each schema component.
 	comments commentIndex
@@ -61,7 +61,8 @@ func ensureObject(parent object, key string) object {
 	return child
 }
 
-// defineComponent adds a component unless it is external or already defined, and returns its URI.
+// defineComponent adds a component unless it is external or already defined, and returns its URI. section is the key under
+// components, such as "schemas", and describe builds the component.
 func (g *generator) defineComponent(section, name string, describe func() any) string {
 	if !slices.Contains(g.External, name) && !slices.Contains(g.defined, name) {
 		g.defined = append(g.defined, name) // Before describe, because a type can refer to itself.

@@ -15,7 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/notify"
 )
 
-const maxSubject = 140 // characters
+const maxSubject = 140 // the longest subject line of an email, in characters
 
 func sendMail(ctx context.Context, r notify.Receiver, password string, m notify.Message) error {
 	email := mail.NewMsg(mail.WithNoDefaultUserAgent())
