@@ -5,7 +5,7 @@
 // token, so validation, roles and messages are those of the API.
 //
 // Pages and charts are rendered on the server and work without JavaScript. A single script loads slow page parts and
-// refreshes live parts. Nothing is loaded from another host, and user input is always escaped.
+// periodically refreshes the parts that show the current state. Nothing is loaded from another host, and user input is always escaped.
 //
 // The package's names are for xpd's own use and may change. See docs/reference/compatibility.md.
 package console

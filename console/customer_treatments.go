@@ -27,7 +27,7 @@ func (g currentTreatment) Treatment() string { return cmp.Or(g.TreatmentName, g.
 // Unsure reports whether the decision depends on attributes that the application sends.
 func (g currentTreatment) Unsure() bool { return g.Decision.Reason == experiment.ReasonRuleFailed }
 
-// rank returns the sort order: live experiments first, and within each group the decisions with a treatment.
+// rank returns the sort order: running or paused experiments first, and within each group the decisions with a treatment.
 func (g currentTreatment) rank() int {
 	switch {
 	case g.Decision.Treatment != "" && g.State.Live():

@@ -147,7 +147,7 @@ func (p *domainPage) save(ctx context.Context, v *visit) (key string, err error)
 	return "", nil
 }
 
-// allocateSlots returns the slots for the traffic share in the form.
+// allocateSlots returns the slots for the traffic share in the form. It records an invalid or unavailable share in p.Problems.
 func (p *domainPage) allocateSlots() []experiment.SlotRange {
 	free := []experiment.SlotRange{{From: 0, To: experiment.SlotCount}}
 	for _, o := range p.All {

@@ -266,7 +266,7 @@ func (p *formPage) crossFactors() {
 }
 
 // crossFactorsIfNeeded calls crossFactors if the user entered factors without editing the treatments, or has added a
-// factor since. It reports whether it did.
+// factor since. It reports whether it replaced the treatments, in which case it also sets p.Notice.
 func (p *formPage) crossFactorsIfNeeded() bool {
 	factors, complete := p.parseFactors(), true
 	if _, err := experiment.Cross(factors); len(factors) == 0 || p.Ran() || err != nil {
@@ -334,7 +334,8 @@ func (p *formPage) buildDefinition(v *visit, s catalog) (experiment.Definition, 
 	return def, layer
 }
 
-// allocateSlots gives def the slots for the traffic share in the form. The experiment keeps its owned slots if possible.
+// allocateSlots gives def the slots for the traffic share in the form. It prefers owned, the experiment's current slots, to
+// free, the slots that no other experiment in the layer has. It records an invalid share or ramp step in p.Problems.
 func (p *formPage) allocateSlots(def *experiment.Definition, owned, free []experiment.SlotRange) {
 	errs := p.Problems
 	want := slotsOf(errs.parseNumber("slots", p.Share))

@@ -26,7 +26,7 @@ type metricDraft struct {
 	Newest  int64 // the version to upgrade to, or 0
 }
 
-// The roles of metrics. A guardrail's action on harm is appended to its role after a colon.
+// The roles of metrics. The action that a guardrail takes when it detects harm follows the role after a colon.
 const (
 	roleGoal      = "goal"
 	roleGuardrail = "guardrail"
@@ -195,7 +195,7 @@ func (metricForm) Kinds() []experiment.MetricTraits { return experiment.MetricKi
 // Roles returns the metric roles to choose from.
 func (metricForm) Roles() []option { return metricRoles() }
 
-// Measures makes describeMetric available to templates.
+// Measures returns a one-line description of what m measures, for templates.
 func (metricForm) Measures(m experiment.Metric) string { return describeMetric(m) }
 
 // Open reports whether the advanced settings are expanded.

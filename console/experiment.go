@@ -34,7 +34,7 @@ type experimentPage struct { //nolint:recvcheck // templates receive it by value
 	VersionsLate bool     // Versions is slow to load, so the browser script fetches it after the page is shown
 	Notes        notesPart
 	Past         bool // the run has a daily history to show
-	Soon         bool // the daily history loads about as fast as the report, so the script embeds it
+	Soon         bool // the daily history loads about as fast as the report, so the browser script embeds it
 	Versions     []version
 	Asked        int               // the requested run, or 0 for the latest
 	Ask          string            // example API requests for the application

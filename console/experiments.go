@@ -41,10 +41,10 @@ type experimentRow struct {
 
 	Units string        // the plural of the unit type
 	Share string        // the share of all units that the experiment enrolls
-	Gist  *content.Gist // the saved summary, shown until the script has loaded the results
+	Gist  *content.Gist // the saved summary, shown until the browser script has loaded the results
 }
 
-// Load reports whether the script should load the experiment's results.
+// Load reports whether the browser script should load the experiment's results.
 func (l experimentRow) Load() bool { return l.Run != nil && l.State != experiment.StateArchived }
 
 func (c *console) experiments(v *visit) error {

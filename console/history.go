@@ -53,7 +53,7 @@ func (c *console) history(v *visit) error {
 		page.Metric = mainMetric(e.Metrics)
 	}
 	q := content.HistoryQuery{TimeZone: v.zone.String(), Settings: content.Settings{Run: page.Asked}}
-	if len(e.Metrics) > 0 { // otherwise there are only the two default metrics
+	if len(e.Metrics) > 0 { // otherwise request all metrics: the two default metrics, or those of an earlier run
 		q.Metrics = []string{page.Metric}
 	}
 	for _, m := range e.Metrics {

@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// launchSummary is what an author or an approver should check before an experiment goes live.
+// launchSummary is what an author or an approver should check before an experiment starts.
 type launchSummary struct {
 	Metrics  []metricSummary
 	Method   string // describes the statistical test

@@ -18,7 +18,7 @@ type dependents []client.Experiment
 // maxDependents limits how many dependent experiments a page names.
 const maxDependents = 20
 
-// findDependents returns the unarchived experiments for which uses returns true, with the live experiments first.
+// findDependents returns the unarchived experiments for which uses returns true, with the running or paused experiments first.
 func findDependents(experiments []client.Experiment, uses func(client.Experiment) bool) dependents {
 	var live, others dependents
 	for _, e := range experiments {
@@ -93,7 +93,7 @@ func (f *targetForm) setPreview(text string, changes []experiment.Change) {
 		f.Preview.Text = "There are no changes to save."
 	}
 	if !slices.ContainsFunc(f.Users, func(e client.Experiment) bool { return e.State.Live() }) {
-		for i, c := range changes { // no experiment is live, so no result can be biased
+		for i, c := range changes { // no experiment is running or paused, so no result can be biased
 			if c.Effect == experiment.EffectBias {
 				changes[i].Effect, changes[i].Why = experiment.EffectNewUnits, ""
 			}

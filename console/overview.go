@@ -76,8 +76,8 @@ type summaryList struct {
 	After string // a cursor: the key of the last experiment whose refresh was attempted
 }
 
-// loadSummaries returns the experiments that match filter, with their summaries. It computes no report if the script can
-// request the refresh afterwards. Otherwise it computes as many reports as the time budget allows.
+// loadSummaries returns the experiments that have a run and match filter, with their summaries. It computes no report if the
+// browser script can request the refresh afterwards. Otherwise it computes as many reports as the time budget allows.
 func (v *visit) loadSummaries(filter func(client.Experiment) bool) (summaryList, error) {
 	switch q := v.r.URL.Query(); {
 	case q.Has(waitParam):
@@ -88,7 +88,8 @@ func (v *visit) loadSummaries(filter func(client.Experiment) bool) (summaryList,
 	return v.loadSummariesWithin(budgetWithoutScript, filter)
 }
 
-// maxSummaryBudget leaves time for the last summary and for the response.
+// maxSummaryBudget is the longest time during which a page starts to compute summaries. It leaves enough of reportTimeout to
+// finish the last summary and to send the response.
 const maxSummaryBudget = reportTimeout - 2*aggregationTriggerTime
 
 // loadSummariesWithin is like loadSummaries, but starts no new report after the given budget is spent.
@@ -142,7 +143,7 @@ func (v *visit) refreshSummary(key string) *content.Gist {
 	return &g
 }
 
-// overviewPage lists all live experiments.
+// overviewPage lists all running and paused experiments.
 type overviewPage struct {
 	summaryList
 

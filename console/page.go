@@ -50,7 +50,7 @@ type frame struct {
 	visit *visit
 }
 
-// show renders a full page.
+// show renders a full page with the given HTTP status. The argument name is the template file in pages/, without its extension.
 func (v *visit) show(status int, name, title string, data any) error {
 	return v.render(status, name, "frame", title, data)
 }

@@ -21,6 +21,7 @@ const (
 	budgetWithoutScript = 2 * time.Second       // if the user would have to reload the page
 )
 
+// tooSlow is the message that a page shows in place of results whose query timed out.
 const tooSlow = "Computing the results timed out. Reload the page later."
 
 // waitsForResults reports whether the request wants the results, however long they take.

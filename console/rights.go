@@ -57,17 +57,17 @@ func (v *visit) owners() []string {
 // checkFormAccess returns a 403 error for a form whose submission the API would refuse, so that the viewer does not
 // fill it in for nothing.
 func checkFormAccess(v *visit) error {
-	ends := func(suffixes ...string) bool {
+	routeEndsWith := func(suffixes ...string) bool {
 		return slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(v.r.Pattern, s) })
 	}
-	changes := ends("experiments/{key}/edit", "experiments/{key}/steps/{step}", "experiments/{key}/links")
-	if v.may(access.RoleExperimenter) || !changes && !ends("/new-experiment", "experiments/{key}/copy") {
+	editsExisting := routeEndsWith("experiments/{key}/edit", "experiments/{key}/steps/{step}", "experiments/{key}/links")
+	if v.may(access.RoleExperimenter) || !editsExisting && !routeEndsWith("/new-experiment", "experiments/{key}/copy") {
 		return nil
 	}
 	if !v.may(access.RoleOwner) {
 		return &client.Problem{Status: http.StatusForbidden, Detail: "editing experiments requires the role experimenter or owner: ask an admin for one of these roles"}
 	}
-	if !changes {
+	if !editsExisting {
 		return nil
 	}
 	ctx, cancel := v.pageContext()
@@ -124,8 +124,8 @@ func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPa
 func (p rightsPart) Allows(step client.Step) bool {
 	// The only approver of a draft may not also start it.
 	lacksApproval := p.Review.Waits || step == client.Start && p.Mine && len(p.Agreed) == 1
-	goesLive := step == client.Start || step == client.Resume || step == client.SwitchOn && p.started
-	return p.MayChange && (!lacksApproval || !goesLive)
+	servesTreatments := step == client.Start || step == client.Resume || step == client.SwitchOn && p.started
+	return p.MayChange && (!lacksApproval || !servesTreatments)
 }
 
 // HeldBack returns the reason why xpd automatically paused the experiment or switched it off, if that was the latest

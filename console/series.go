@@ -75,6 +75,7 @@ func (c *console) serveSeries(v *visit) error {
 	return v.showOrPart("figures", "Time series", page)
 }
 
+// fill builds the charts and the table from s. It replaces the treatment keys in the points of s with display names.
 func (p *seriesPage) fill(s content.Series, names content.Names) {
 	for i, point := range s.Points {
 		s.Points[i].Treatment = names.Treatment(point.Treatment)

@@ -15,7 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// The names of the cookies. The script sets the time zone cookie. All others are HttpOnly.
+// The names of the cookies. The console's browser script sets the time zone cookie. All others are HttpOnly.
 const (
 	sessionCookie = "xpd_session"
 	tokenCookie   = "xpd_token" // set by older versions, with the raw token; now only deleted

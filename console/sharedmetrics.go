@@ -28,15 +28,15 @@ func newSharedRow(m experiment.SharedMetric, experiments []client.Experiment) sh
 	isOutdated := func(e client.Experiment, o experiment.Metric) bool {
 		return e.Run != nil && o.SharedVersion != m.Version && !o.Measures(m.Metric)
 	}
-	has := func(older bool) func(client.Experiment) bool {
+	usesMetric := func(onlyOutdated bool) func(client.Experiment) bool {
 		return func(e client.Experiment) bool {
 			return slices.ContainsFunc(e.Metrics, func(o experiment.Metric) bool {
-				return o.Shared && o.Key == m.Key && (!older || isOutdated(e, o))
+				return o.Shared && o.Key == m.Key && (!onlyOutdated || isOutdated(e, o))
 			})
 		}
 	}
-	row.Users = findDependents(experiments, has(false))
-	row.Older = findDependents(row.Users, has(true))
+	row.Users = findDependents(experiments, usesMetric(false))
+	row.Older = findDependents(row.Users, usesMetric(true))
 	return row
 }
 

@@ -151,6 +151,7 @@ type tableTools struct {
 	from url.URL // the request that renders the table, which may be for a fragment
 }
 
+// write renders the requested page of rows of t to out, in the requested order, followed by the pagination and download links.
 func (l tableTools) write(out *bytes.Buffer, t table) error {
 	q := l.from.Query()
 	t.sort(q)
@@ -200,6 +201,7 @@ func (l tableTools) write(out *bytes.Buffer, t table) error {
 	return nil
 }
 
+// tableURL returns a link to t on its page, with the query parameters in pairs (name, value, …) replaced.
 func (l tableTools) tableURL(t table, pairs ...string) string {
 	id := "t-" + t.name
 	if hasAttribute(t.node, "id") {

@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-// previewParam is the query parameter in which xpd.js looks for a preview.
+// previewParam is the query parameter in which the browser SDK, xpd.js, looks for a preview token.
 const previewParam = "xpd_preview"
 
 // testersPage manages testers and preview links, which show a treatment before customers see it.
@@ -86,7 +86,8 @@ func (p *testersPage) handleButton(ctx context.Context, v *visit) (done string, 
 	return "tester", p.addUnitAPIError(targets.TryTreatment(ctx, key, client.Unit{Type: p.Unit, ID: p.ID}, p.Treatment), "treatment")
 }
 
-// addUnitAPIError is like addAPIError, for a form with the inputs type and id.
+// addUnitAPIError records a fixable API refusal in a form that has the inputs type and id in addition to names. It returns any
+// other error.
 func (m *formErrors) addUnitAPIError(err error, names ...string) error {
 	if problem, ok := asFixableProblem(err); ok {
 		problem.Field = strings.TrimPrefix(problem.Field, "unit.")

@@ -115,7 +115,7 @@ func newTopPage(p activity.Picture) topPage {
 		page.Verdict = label{"bad", "!", "needs attention: see the problems below"}
 	}
 	page.Statements, page.Sessions = page.Statements[:min(len(page.Statements), topRows)], page.Sessions[:min(len(page.Sessions), topRows)]
-	timed := false
+	hasLatencyParts := false
 	for _, n := range p.Nodes {
 		row := topRow{Judged: n, P50: undefined, P95: undefined, P99: undefined}
 		if r := n.Requests; r.PerSecond > 0 {
@@ -124,9 +124,9 @@ func newTopPage(p activity.Picture) topPage {
 		if n.Pool.InUse > n.Pool.Size/2 {
 			row.Holders = explain.Holders(n.Pool)
 		}
-		page.Rows, timed = append(page.Rows, row), timed || len(n.Time) > 0
+		page.Rows, hasLatencyParts = append(page.Rows, row), hasLatencyParts || len(n.Time) > 0
 	}
-	if !timed {
+	if !hasLatencyParts {
 		return page
 	}
 	for _, part := range activity.Parts() {

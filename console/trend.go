@@ -23,16 +23,16 @@ type trend struct {
 // The early intervals are clipped, because they are so wide that they would flatten the rest.
 func (t trend) toChart() (chart, bool) {
 	days := len(t.effects)
-	low, high, drawn := 0.0, 0.0, 0
+	low, high, intervals := 0.0, 0.0, 0
 	for i, e := range t.effects {
 		if !e.Interval.Defined {
 			continue
 		}
-		if drawn++; i >= days/2 {
+		if intervals++; i >= days/2 {
 			low, high = min(low, e.Interval.Low), max(high, e.Interval.High)
 		}
 	}
-	if drawn < 2 || low == high {
+	if intervals < 2 || low == high {
 		return chart{}, false
 	}
 	step := niceStep((high - low) / 4)

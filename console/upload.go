@@ -67,6 +67,7 @@ func (p *uploadPage) Field(name, hint string) input {
 	return p.Input(name, p.Where(name), p.Settings.Get(name), hint)
 }
 
+// serveUpload serves the upload form and, after a POST, the preview or the result of the import.
 func (s *uploadStore) serveUpload(v *visit) error {
 	if !v.may(access.RoleExperimenter, access.RoleIngest) {
 		return missingRoleError("experimenter or ingest")

@@ -85,20 +85,20 @@ func headerOf(path string, q url.Values) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	readings := [][][]string{rows}
+	rowsBySeparator := [][][]string{rows}
 	for _, o.Separator = range []string{"semicolon", "tab", "|"} {
 		if q.Get("separator") != "" || workbook {
 			break
 		}
 		if other, _, err := firstRows(path, o); err == nil {
-			readings = append(readings, other)
+			rowsBySeparator = append(rowsBySeparator, other)
 		}
 	}
-	best, most := rows[0], 0
-	for _, rows := range readings {
+	best, bestScore := rows[0], 0
+	for _, rows := range rowsBySeparator {
 		for line, row := range rows {
-			if score := headerScore(row, line); score > most {
-				best, most = row, score
+			if score := headerScore(row, line); score > bestScore {
+				best, bestScore = row, score
 			}
 		}
 	}
@@ -151,6 +151,7 @@ func assignmentsOf(q url.Values) csvimport.Assignments {
 	}
 }
 
+// eventsOf returns the settings of an event import from the form's input q. It records invalid settings in errs.
 func eventsOf(q url.Values, errs problems) csvimport.Events {
 	e := csvimport.Events{
 		UnitType: q.Get("unit-type"), UnitColumn: q.Get("unit-column"), IDColumn: q.Get("event-id-column"), OccurredAtColumn: q.Get("occurred-at-column"),

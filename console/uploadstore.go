@@ -53,7 +53,7 @@ func newUploadStore() *uploadStore { return &uploadStore{} }
 func (f *storedUpload) path() string        { return filepath.Join(f.dir, "upload") }
 func (f *storedUpload) rejectsPath() string { return filepath.Join(f.dir, "rejects.csv") }
 
-// put stores a file for uploadTTL, and evicts the oldest file if there are too many.
+// put stores a file for uploadTTL, and evicts the oldest file if there are too many. owner is the uploader's CSRF token.
 func (s *uploadStore) put(owner, name string, content io.Reader) (*storedUpload, error) {
 	dir, err := os.MkdirTemp("", "xpd-upload-")
 	if err != nil {
@@ -79,7 +79,7 @@ func (s *uploadStore) put(owner, name string, content io.Reader) (*storedUpload,
 	return f, nil
 }
 
-// get returns nil if the file has expired or belongs to another browser.
+// get returns the upload with the given ID, or nil if it has expired or its uploader's CSRF token is not owner.
 func (s *uploadStore) get(owner, id string) *storedUpload {
 	s.mu.Lock()
 	defer s.mu.Unlock()

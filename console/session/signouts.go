@@ -28,6 +28,7 @@ func hashToken(token string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
+// isEnded reports whether the session of token that started at began, in Unix nanoseconds, was signed out.
 func (s signOuts) isEnded(token string, began int64) bool {
 	list := s[hashToken(token)]
 	return slices.Contains(list, began) || len(list) == maxPerToken && began < list[0]
@@ -71,6 +72,7 @@ func (s signOuts) encode() []byte {
 	return text
 }
 
+// addEncoded merges the sign-outs in text, a record in JSON, into the store. It does not write the file.
 func (s *Store) addEncoded(text []byte) error {
 	var r record
 	if err := json.Unmarshal(text, &r); err != nil {

@@ -18,8 +18,8 @@ import (
 const (
 	announceRetryInterval = 300 * time.Millisecond
 	announceTimeout       = 4 * time.Second
-	electionGracePeriod   = 5 * time.Second // long enough for a Raft election
-	warningInterval       = 30 * time.Second
+	electionGracePeriod   = 5 * time.Second  // long enough for a Raft election
+	warningInterval       = 30 * time.Second // between warnings that no leader has accepted the new addresses
 )
 
 // addressAnnouncer announces this node's addresses to the cluster if they differ from those in the Raft state. Other
@@ -68,6 +68,7 @@ func (a addressAnnouncer) announce(ctx context.Context, known []pgcluster.Member
 		a.announceWhileLeaderless(ctx, known)
 		return
 	}
+	// In the log, "agreed" is the addresses in the Raft state, and "here" is the addresses that this node is configured with.
 	log := a.log.With("agreed", stored.Addresses(), "here", a.self.Addresses())
 	log.InfoContext(ctx, "this node's addresses differ from those in the cluster state; announcing the new addresses to the other nodes")
 	for nextWarning := time.Now().Add(electionGracePeriod); ; {

@@ -79,6 +79,7 @@ func (b *backups) status() *pgcluster.BackupReport {
 	return new(b.runner.Status())
 }
 
+// repositories returns the API's access to the backup repositories, or nil on a witness.
 func (b *backups) repositories() clusterapi.Repositories {
 	if b.runner == nil {
 		return nil

@@ -180,6 +180,7 @@ func (d *daemon) member(id pgcluster.NodeID) (pgcluster.Member, bool) {
 // initExperiments creates the experiment service, sinks, feeds, models and background tasks.
 func (d *daemon) initExperiments() (err error) {
 	d.sinks = newSinks(d)
+	// Longer returns the extra time that is added to a request's timeout.
 	d.service, err = api.New(api.Options{
 		DB: d.database, ListenConn: d.database.connect, Guard: d.guard, Now: time.Now, CacheUnits: d.CacheUnits, Timeout: d.Timeout,
 		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{credentialsFile: d.Keys}.loadCredentials, Longer: d.membership.plannedPause,
@@ -230,7 +231,8 @@ func (d *daemon) checkReady() error {
 	return d.service.Store.Ready()
 }
 
-// clusterOptions returns the dependencies of the cluster's routes.
+// clusterOptions returns the dependencies of the cluster's routes. Lost reports how long each node's PostgreSQL has been
+// unreachable, and Folder returns the ID of this node's directory.
 func (d *daemon) clusterOptions() clusterapi.Options {
 	return clusterapi.Options{
 		Self: d.Node, Members: d.Members, Policy: d.policy, Agent: d.newReportingAgent(), Guard: d.guard,

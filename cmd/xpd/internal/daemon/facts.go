@@ -36,7 +36,7 @@ func (d *daemon) readFacts(ctx context.Context) (tuning.Facts, error) {
 	return f, err
 }
 
-// readHostShare returns the host's resources, with memory and CPUs divided by HostShare.
+// readHostShare returns the host's resources, with memory and CPUs divided by HostShare. data is PGDATA.
 func (o Options) readHostShare(data string) (tuning.Host, error) {
 	h, err := hostfacts.Read(data, filepath.Join(data, "pg_wal"))
 	share := max(1, o.HostShare)

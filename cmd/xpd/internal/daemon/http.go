@@ -56,10 +56,10 @@ type listener struct {
 
 type listeners []listener
 
-func (ds listeners) close() error {
+func (ls listeners) close() error {
 	var errs []error
-	for _, d := range ds {
-		errs = append(errs, d.ln.Close())
+	for _, l := range ls {
+		errs = append(errs, l.ln.Close())
 	}
 	return errors.Join(errs...)
 }
@@ -90,9 +90,9 @@ func (d *daemon) listen(ctx context.Context) (listeners, error) {
 }
 
 // serverStages returns a stage for each HTTP server, preceded by the stage that collects PostgreSQL's metrics.
-func (d *daemon) serverStages(ds listeners) []stage {
+func (d *daemon) serverStages(ls listeners) []stage {
 	stages := d.pgMetrics.stages()
-	for _, listener := range ds {
+	for _, listener := range ls {
 		stages = append(stages, stage{listener.name, func(ctx context.Context) error { return listener.serve(ctx, d.Drain, d.Logger) }})
 	}
 	return stages

@@ -29,13 +29,13 @@ func gatherLatencies(from prometheus.Gatherer) ([]queries.Latency, error) {
 				l = &queries.Latency{Route: name}
 				byRoute[name], order = l, append(order, name)
 			}
-			before := uint64(0)
+			previousCumulative := uint64(0)
 			for i, b := range m.GetHistogram().GetBucket() {
 				if i == len(l.Counts) {
 					l.Upper, l.Counts = append(l.Upper, b.GetUpperBound()), append(l.Counts, 0)
 				}
-				l.Counts[i] += b.GetCumulativeCount() - before
-				before = b.GetCumulativeCount()
+				l.Counts[i] += b.GetCumulativeCount() - previousCumulative
+				previousCumulative = b.GetCumulativeCount()
 			}
 		}
 	}

@@ -78,7 +78,8 @@ func (m *membership) plannedPause() time.Duration {
 }
 
 // followState passes each new Raft state to the node's components: the members and the primary to the pools, the
-// members to the node client, and the configuration to the agent. It also detects a restore and this node's removal.
+// members to the node client, and the configuration to the agent. It returns a RestoredError if a restore has replaced
+// data that this process may have cached. If this node was removed from the cluster, it stops PostgreSQL and all serving.
 func (d *daemon) followState(ctx context.Context) error {
 	// restored is the epoch of the last known restore, and served is true once this process may have cached data.
 	restored, served := d.Restored, false
@@ -138,7 +139,8 @@ func (d *daemon) mayBeRemoved(s failover.State) bool {
 	return len(s.Members) > 0 && (!member || d.raft.Leader() == "")
 }
 
-// wasRemoved calls queryPeersForRemoval with a timeout.
+// wasRemoved reports whether a peer confirms, within removalQueryTimeout, that this node is no longer a member. s is the Raft
+// state, index is its position in the Raft log, and changed is closed when a newer state arrives.
 func (d *daemon) wasRemoved(ctx context.Context, s failover.State, index uint64, changed <-chan struct{}) bool {
 	ctx, cancel := context.WithTimeout(ctx, removalQueryTimeout)
 	defer cancel()
@@ -178,9 +180,8 @@ func (d *daemon) queryPeersForRemoval(ctx context.Context, s failover.State, ind
 
 // knowsRemoval reports whether a peer's identity shows that self is no longer a member of the given cluster. The peer
 // must have applied the Raft log up to at least index.
-// system identifies the cluster, and is compared with the cluster that the peer reports.
-func knowsRemoval(self pgcluster.NodeID, system string, index uint64, peer pgcluster.Identity) bool {
-	if peer.Cluster != system || peer.Applied < index || len(peer.Members) == 0 {
+func knowsRemoval(self pgcluster.NodeID, clusterID string, index uint64, peer pgcluster.Identity) bool {
+	if peer.Cluster != clusterID || peer.Applied < index || len(peer.Members) == 0 {
 		return false
 	}
 	return !slices.Contains(peer.Members, self)

@@ -105,11 +105,11 @@ func (d *daemon) initProtection(ctx context.Context) (err error) {
 // isKnownHostName reports whether name is a valid host name for the cluster. Besides the flags, it checks the Raft
 // state, where a joining node learns its peers' names, and the certificate, which may list more names.
 func (d *daemon) isKnownHostName(name string) bool {
-	same := func(other string) bool { return strings.EqualFold(name, other) }
-	hosts := func(m pgcluster.Member) bool { return same(m.Host) }
+	isName := func(other string) bool { return strings.EqualFold(name, other) }
+	hasHost := func(m pgcluster.Member) bool { return isName(m.Host) }
 	state := d.membership.state.Load()
-	return slices.ContainsFunc(d.HostNames, same) || slices.ContainsFunc(d.Members, hosts) ||
-		state != nil && slices.ContainsFunc(state.Members, hosts) ||
+	return slices.ContainsFunc(d.HostNames, isName) || slices.ContainsFunc(d.Members, hasHost) ||
+		state != nil && slices.ContainsFunc(state.Members, hasHost) ||
 		d.certs != nil && d.certs.IsValidFor(name)
 }
 
