@@ -163,8 +163,9 @@ func (d *assessment) failoverNeeds() explain.Needs {
 	})}
 }
 
-// operationBlocker returns the reason why the running operation has not produced a primary that accepts clients yet.
-// Recruiting.Vain is the number of failed promotions, and is set only once they delay further attempts.
+// operationBlocker returns the reason why the running operation has not produced a primary that accepts clients yet. In the
+// recruit phase, the result includes the number of failed promotions (Recruiting.Vain) once those failures delay further
+// attempts.
 func (d *assessment) operationBlocker() explain.Fact {
 	op := d.s.Op
 	switch op.Phase {

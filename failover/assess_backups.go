@@ -16,22 +16,22 @@ func backupFacts(s State, v View, p Policy) *explain.Backups {
 		return nil
 	}
 	out := &explain.Backups{Plan: *x.b.Plan, Since: x.b.Since, Kit: x.b.Kit}
-	if up, ok := v.report(s.Primary.Node, p); ok {
+	if primary, ok := v.report(s.Primary.Node, p); ok {
 		out.NoRoom = true
 		for _, m := range s.dataMembers() {
 			r, seen := v.Reports[m.ID]
-			out.NoRoom = out.NoRoom && (m.ID == up.Node || m.Delay > 0 || (seen && !hasRoomForCopy(r.Report, up)))
+			out.NoRoom = out.NoRoom && (m.ID == primary.Node || m.Delay > 0 || (seen && !hasRoomForCopy(r.Report, primary)))
 		}
 	}
-	record := func(repository int, kinds ...pgcluster.JobKind) explain.Record {
+	summarizeJobs := func(repository int, kinds ...pgcluster.JobKind) explain.Record {
 		last, good := x.b.Last(repository, kinds...)
 		return explain.Record{Good: good.Began, Took: max(time.Duration(0), good.Ended.Sub(good.Began)), Node: last.Node, Error: last.Failure()}
 	}
 	for i := range x.b.Plan.Repositories {
-		out.Taken = append(out.Taken, record(i+1, pgcluster.JobFull, pgcluster.JobIncremental))
+		out.Taken = append(out.Taken, summarizeJobs(i+1, pgcluster.JobFull, pgcluster.JobIncremental))
 		out.Gaps = append(out.Gaps, x.b.LastGap(i+1))
 		out.Checks = append(out.Checks, x.b.lastCheck(i+1))
-		out.Tested = append(out.Tested, record(i+1, pgcluster.JobTest))
+		out.Tested = append(out.Tested, summarizeJobs(i+1, pgcluster.JobTest))
 	}
 	return out
 }

@@ -104,8 +104,8 @@ func (d *assessment) refusesConnections(id pgcluster.NodeID) bool {
 	return ok && r.ConnectStalled >= d.p.Refused
 }
 
-// slotsAtRisk returns the logical slots that could be lost with r's node, because some failover candidate has no copy
-// of them.
+// slotsAtRisk returns the logical slots that could be lost with r's node, because there is no failover candidate or some
+// candidate has no copy of them.
 func (d *assessment) slotsAtRisk(r pgcluster.Report) []string {
 	var candidates []pgcluster.Report
 	for _, m := range d.s.dataMembers() {

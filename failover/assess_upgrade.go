@@ -70,8 +70,8 @@ func breaksRollback(s State, v View, p Policy, id pgcluster.NodeID) bool {
 
 // upgradeWaitReason describes what a requested rollback or the finishing of an upgrade is waiting for, or returns "".
 func upgradeWaitReason(s State, v View, p Policy) string {
-	up := s.Upgrade
-	if up.Stage != StageUndoing && up.Stage != StageFinishing {
+	upgrade := s.Upgrade
+	if upgrade.Stage != StageUndoing && upgrade.Stage != StageFinishing {
 		return ""
 	}
 	for _, m := range s.dataMembers() {
@@ -80,17 +80,17 @@ func upgradeWaitReason(s State, v View, p Policy) string {
 		switch {
 		case !ok:
 			return fmt.Sprintf("%s is unreachable", m.ID)
-		case up.Stage == StageFinishing:
-		case rollback != nil && rollback.Undo == up.Undo && rollback.Trouble != "":
+		case upgrade.Stage == StageFinishing:
+		case rollback != nil && rollback.Undo == upgrade.Undo && rollback.Trouble != "":
 			return fmt.Sprintf("on %s: %s", m.ID, rollback.Trouble)
-		case rollback != nil && rollback.Undo == up.Undo && rollback.Follows && rollback.Behind <= uint64(p.MaxGap):
-		case m.ID == up.Keeper:
+		case rollback != nil && rollback.Undo == upgrade.Undo && rollback.Follows && rollback.Behind <= uint64(p.MaxGap):
+		case m.ID == upgrade.Keeper:
 			return fmt.Sprintf("the old version on %s is catching up", m.ID)
 		default:
 			return fmt.Sprintf("%s is copying the old version's data", m.ID)
 		}
 	}
-	if up.Stage == StageUndoing {
+	if upgrade.Stage == StageUndoing {
 		return refuseBusy(new(newEvaluator(s, v, p)))
 	}
 	return ""

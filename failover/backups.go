@@ -198,7 +198,9 @@ func (x *scheduler) evaluateProposal() {
 	}
 }
 
-// setPlan replaces the plan, and drops the runs and the job of each repository whose location has changed.
+// setPlan replaces the plan, or disables backups if plan is nil, and records the event. It drops the runs and the job of each
+// repository whose location has changed. Enabling or disabling backups raises the settings version, so that the nodes
+// reconfigure WAL archiving.
 func (x *scheduler) setPlan(plan *pgcluster.BackupPlan, reason string) {
 	old := x.b.Plan
 	unchanged := func(n int) bool {
@@ -284,6 +286,7 @@ func (x *scheduler) finishJob(result pgcluster.JobResult) {
 	}
 }
 
+// startDueJob starts at most one job: a scheduled backup or restore test, or a full backup that repairs a repository.
 func (x *scheduler) startDueJob() {
 	if x.b.Plan == nil || x.d.s.Paused != nil || x.jobBlocker() != "" {
 		return
@@ -325,9 +328,9 @@ func (x *scheduler) dueJob(repository int) pgcluster.JobKind {
 	_, full := x.b.Last(repository, pgcluster.JobFull)
 	last, good := x.b.Last(repository, pgcluster.JobFull, pgcluster.JobIncremental)
 	_, tested := x.b.Last(repository, pgcluster.JobTest)
-	after := x.b.Since
-	if gap := x.b.LastGap(repository); gap.To.After(after) {
-		after = gap.To
+	changedAt := x.b.Since // A change of the plan or a WAL gap, whichever is later, calls for a new backup.
+	if gap := x.b.LastGap(repository); gap.To.After(changedAt) {
+		changedAt = gap.To
 	}
 	n := len(x.b.Abandoned)
 	switch {
@@ -336,7 +339,7 @@ func (x *scheduler) dueJob(repository int) pgcluster.JobKind {
 		return pgcluster.JobFull
 	case last.Failure() != "": // Retry a failed backup that an operator requested.
 		return last.Kind
-	case good.Began.Before(plan.LastTurn(plan.Every, now)) || (good.Began.Before(after) && !after.After(now)):
+	case good.Began.Before(plan.LastTurn(plan.Every, now)) || (good.Began.Before(changedAt) && !changedAt.After(now)):
 		return pgcluster.JobIncremental
 	case plan.TestEvery > 0 && tested.Began.Before(plan.LastTurn(plan.TestEvery, now)) && !x.inBackoff(repository, pgcluster.JobTest):
 		return pgcluster.JobTest
@@ -371,7 +374,7 @@ func (x *scheduler) startJob(job pgcluster.BackupJob) (refusal string) {
 	if len(eligible) == 0 {
 		return x.explainNoNode(job.Kind)
 	}
-	failed := func(id pgcluster.NodeID) uint64 { // The ID of the node's last failed run since any node succeeded, or 0.
+	lastFailedRun := func(id pgcluster.NodeID) uint64 { // The ID of the node's last failed run since any node succeeded, or 0.
 		for _, r := range slices.Backward(x.b.Runs) {
 			if r.Repository == job.Repository && r.Kind.BacksUp() == job.Kind.BacksUp() && (r.Error == "" || r.Node == id) {
 				return r.ID * uint64(min(len(r.Error), 1))
@@ -381,7 +384,7 @@ func (x *scheduler) startJob(job pgcluster.BackupJob) (refusal string) {
 	}
 	s := x.d.s
 	job.Node = slices.MinFunc(eligible, func(a, b pgcluster.NodeID) int {
-		return cmp.Or(cmp.Compare(failed(a), failed(b)), compareBools(a == s.Primary.Node, b == s.Primary.Node),
+		return cmp.Or(cmp.Compare(lastFailedRun(a), lastFailedRun(b)), compareBools(a == s.Primary.Node, b == s.Primary.Node),
 			compareBools(s.Sync.Durable.Has(a), s.Sync.Durable.Has(b)), cmp.Compare(a, b))
 	})
 	job.ID, job.Began = x.d.nextID(), x.d.v.Wall.UTC()
@@ -410,6 +413,7 @@ func (x *scheduler) eligibleNodes(kind pgcluster.JobKind, repository pgcluster.R
 	return out
 }
 
+// explainNoNode returns the refusal for a job of the given kind that no node is eligible to run.
 func (x *scheduler) explainNoNode(kind pgcluster.JobKind) string {
 	switch kind {
 	case pgcluster.JobTest:
@@ -422,7 +426,9 @@ func (x *scheduler) explainNoNode(kind pgcluster.JobKind) string {
 }
 
 // hasRoomForCopy reports whether the data disk of r's node has space for another copy of the data of the primary, whose
-// report is up.
-func hasRoomForCopy(r, up pgcluster.Report) bool {
-	return !slices.ContainsFunc(r.Disks, func(d pgcluster.Disk) bool { return d.Use == "data" && d.Free < pgcluster.RoomToRestore(up.DataBytes) })
+// report is primary.
+func hasRoomForCopy(r, primary pgcluster.Report) bool {
+	return !slices.ContainsFunc(r.Disks, func(d pgcluster.Disk) bool {
+		return d.Use == "data" && d.Free < pgcluster.RoomToRestore(primary.DataBytes)
+	})
 }

@@ -60,7 +60,8 @@ func (x *scheduler) recordGap(node pgcluster.NodeID, gap pgcluster.Gap) {
 	x.b.Gaps = gaps[max(0, len(gaps)-maxGaps):]
 }
 
-// recordChecks stores the newest check of each repository's WAL archive, whichever node ran the check.
+// recordChecks stores the newest check of each repository's WAL archive, whichever node ran the check. It adds a history event
+// if a check finds newly missing WAL that no recorded gap explains.
 func (x *scheduler) recordChecks() {
 	if x.b.Plan == nil {
 		x.b.Checks = nil
@@ -80,8 +81,8 @@ func (x *scheduler) recordChecks() {
 		}
 		checks = append(checks, check)
 		_, good := x.b.Last(i+1, pgcluster.JobFull, pgcluster.JobIncremental)
-		recorded := x.b.LastGap(i + 1).To.After(good.Began)
-		if check.Broken() && check.Missing.File != previous.Missing.File && !recorded {
+		gapRecorded := x.b.LastGap(i + 1).To.After(good.Began)
+		if check.Broken() && check.Missing.File != previous.Missing.File && !gapRecorded {
 			x.recordEvent("WAL gap", node, fmt.Sprintf("%s: %s", location, explain.DescribeMissing(check.Missing)))
 		}
 	}

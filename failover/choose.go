@@ -95,7 +95,7 @@ func (d *evaluator) restartCandidate(pledged map[pgcluster.NodeID]pgcluster.Repo
 	return failed, failed != ""
 }
 
-// waitedForStandbys reports whether the standbys have had Policy.RecruitWait to pledge.
+// waitedForStandbys reports whether the current phase has lasted for Policy.RecruitWait, the time that standbys get to pledge.
 func (d *evaluator) waitedForStandbys() bool { return d.v.Now-d.v.PhaseSince >= d.p.RecruitWait }
 
 // pledgedReports returns the reports of the nodes that have pledged to the operation's epoch and stopped streaming.

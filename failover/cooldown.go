@@ -9,7 +9,7 @@ import (
 const (
 	seriesResetFactor = 10              // A series of failovers ends after no failover has occurred for this many cooldowns.
 	shortEpoch        = 5 * time.Second // An epoch that ends sooner counts as short-lived.
-	maxShortEpochs    = 4               // This many short-lived epochs in a row cause no cooldown.
+	maxShortEpochs    = 4               // A certainly dead primary is replaced without a cooldown for this many short-lived epochs in a row.
 )
 
 // cooldown returns how much longer the failover for loss f must wait because of recent failovers. The cooldown keeps a

@@ -42,6 +42,7 @@ func (d *snapshot) unrecordedWAL(id pgcluster.NodeID, saved []pgcluster.SetAside
 	return out
 }
 
+// recordDivergedBatch adds the history event for batch a, and stores the batch's time in State.Aside as the newest of node id.
 func (d *draft) recordDivergedBatch(id pgcluster.NodeID, a pgcluster.SetAside) {
 	a.At = a.At.UTC().Round(0) // Normalize the time so that it is unchanged when read back from the Raft log.
 	known := map[pgcluster.NodeID]time.Time{id: a.At}

@@ -135,15 +135,15 @@ func (d *evaluator) isPrimaryIsolated(r pgcluster.Report) bool {
 // unacknowledgedFor returns how long the primary has streamed to too few standbys to acknowledge commits.
 func (d *evaluator) unacknowledgedFor() time.Duration {
 	sync := d.s.Sync.target()
-	var ago []time.Duration
+	var sinceStreamed []time.Duration
 	for _, id := range sync.Members {
-		ago = append(ago, d.v.Now-max(d.v.Streamed[id], d.v.Since))
+		sinceStreamed = append(sinceStreamed, d.v.Now-max(d.v.Streamed[id], d.v.Since))
 	}
-	slices.Sort(ago)
-	if sync.K < 1 || len(ago) < sync.K {
+	slices.Sort(sinceStreamed)
+	if sync.K < 1 || len(sinceStreamed) < sync.K {
 		return 0
 	}
-	return ago[sync.K-1]
+	return sinceStreamed[sync.K-1]
 }
 
 // isStandbyCutOff reports whether a standby that correctly follows this epoch's primary has received nothing for

@@ -164,8 +164,8 @@ func (d *assessment) nodeFacts(m pgcluster.Member) explain.Node {
 		out.Absent = &explain.Absence{What: a, Ends: a.Ends(m.ID), Maintenance: a.Kind == AbsenceMaintenance, Fenced: a.Kind == AbsenceFence}
 	}
 	if r, ok := d.v.report(m.ID, d.p); ok && !r.Wall.IsZero() {
-		ahead := r.Wall.Round(0).Sub(d.v.Wall.Add(o.At - d.v.Now))
-		out.Clock = &ahead
+		clockOffset := r.Wall.Round(0).Sub(d.v.Wall.Add(o.At - d.v.Now))
+		out.Clock = &clockOffset
 	}
 	return out
 }

@@ -5,8 +5,8 @@ import "github.com/xpd-platform/xpd/pgcluster"
 // The rules are divided into layers. Each type in this file can use the types above it, but not those below it. A query
 // therefore cannot change the state, and the code that maintains a running primary cannot start a failover.
 
-// snapshot is the replicated state together with one node's observations. Its methods are read-only queries about
-// nodes, their WAL and the sync set.
+// snapshot is the replicated state (s) together with one node's observations (v) and the timeouts (p). Its methods are
+// read-only queries about nodes, their WAL and the sync set.
 type snapshot struct {
 	s State
 	v View

@@ -2,6 +2,7 @@ package failover
 
 import "github.com/xpd-platform/xpd/pgcluster"
 
+// resume ends the pause of automatic failover and records the event.
 func (d *draft) resume(reason string) {
 	d.s.Paused = nil
 	d.record(Event{At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: "resume", Node: d.s.Primary.Node, Reason: reason})

@@ -115,18 +115,18 @@ func PlanFailover(s State, v View, p Policy, to pgcluster.NodeID) Plan {
 	// The existing pledges may be enough, in which case the failover does not wait for the other nodes.
 	next, orders := Decide(d.s, d.v, p)
 	d.orders = orders
-	done := newPlanner(next, d.v, p)
+	outcome := newPlanner(next, d.v, p)
 	if next.Op.To != "" {
 		d.orders = nil
 	}
 	out.Recruits = d.expectedRecruits()
 	if next.Op.To == "" {
 		d.v = d.v.withPledges(out.Recruits, d.s.Op.Epoch)
-		done = d.decideAfterPledges()
+		outcome = d.decideAfterPledges()
 	}
-	if op := done.s.Op; op.To != "" {
-		out.To, out.Sync, out.After = op.To, op.Sync.String(), done.blockerAfterwards()
-		out.SetAside = done.divergedBytes()
+	if op := outcome.s.Op; op.To != "" {
+		out.To, out.Sync, out.After = op.To, op.Sync.String(), outcome.blockerAfterwards()
+		out.SetAside = outcome.divergedBytes()
 		if lost := op.dataLoss(); lost != nil {
 			out.Forced = &PlanForced{To: op.To, Loss: lost} // Data loss was accepted earlier.
 		}
@@ -137,9 +137,9 @@ func PlanFailover(s State, v View, p Policy, to pgcluster.NodeID) Plan {
 	if out.To == "" || (to != "" && to != out.To) {
 		out.Forced = d.planForced(s, v, to)
 	}
-	known := newAssessment(s, v, p) // Show the real status of the nodes, not the simulated status.
+	actual := newAssessment(s, v, p) // Show the real status of the nodes, not the simulated status.
 	for i, n := range out.Nodes {
-		out.Nodes[i] = known.plannedNode(n.ID, n.Choice, n.Why)
+		out.Nodes[i] = actual.plannedNode(n.ID, n.Choice, n.Why)
 	}
 	return out
 }
@@ -239,8 +239,8 @@ func (d *planner) divergedBytes() int64 {
 // walGap returns the bytes of WAL by which b is behind a, or 0 if b is ahead. The result is capped to fit an int64.
 func walGap(a, b pgcluster.LSN) int64 { return int64(min(max(a, b)-b, 1<<62)) }
 
-// planForced simulates a forced failover on top of the plan. It also checks whether the real state s and view v would
-// refuse the request.
+// planForced simulates a forced failover on top of the plan. The argument to is the node that the operator has named, or "".
+// planForced also checks whether the real state s and view v would refuse the request.
 func (d *planner) planForced(s State, v View, to pgcluster.NodeID) *PlanForced {
 	out := &PlanForced{}
 	_, currentErr := ForceFailover(s, v, d.p, to, "")
@@ -366,10 +366,10 @@ func PlanSwitchover(s State, v View, p Policy, to pgcluster.NodeID) Plan {
 	d := newPlanner(s.clone(), v, p)
 	next, err := Switchover(s, v, p, to, "")
 	if out.Refused = refusalReason(err); out.Refused == "" {
-		then := newPlanner(next, v, p)
+		outcome := newPlanner(next, v, p)
 		op := next.Op
-		op.Sync = then.nextSync(op.To)
-		out.To, out.Epoch, out.Sync, out.After = op.To, op.Epoch, op.Sync.String(), then.blockerAfterwards()
+		op.Sync = outcome.nextSync(op.To)
+		out.To, out.Epoch, out.Sync, out.After = op.To, op.Epoch, op.Sync.String(), outcome.blockerAfterwards()
 	}
 	r, ok := v.report(s.Primary.Node, p)
 	out.Nodes = d.plannedNodes(func(id pgcluster.NodeID) (Choice, explain.Fact) {

@@ -20,6 +20,7 @@ func (d *planner) plannedNodes(choice func(pgcluster.NodeID) (Choice, explain.Fa
 	return out
 }
 
+// plannedNode combines the status of node id with the plan's verdict c and the reason for that verdict.
 func (d *assessment) plannedNode(id pgcluster.NodeID, c Choice, why string) PlannedNode {
 	n := d.nodeStatus(id)
 	return PlannedNode{ID: id, Choice: c, Why: why, State: n.State, Timeline: n.Timeline, LSN: n.LSN, Gap: n.Gap, Age: n.Age}

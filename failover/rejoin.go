@@ -11,9 +11,9 @@ import (
 // reads all data, which would slow the primary just when it serves the waiting clients.
 func (d *reconciler) reconcileStandbys(up pgcluster.Report) {
 	sync := d.s.Sync.target()
-	busy := d.v.Now-d.v.PhaseSince < d.p.Settled && sync.K > 0 && countStreaming(up, sync) >= sync.K
+	deferStopped := d.v.Now-d.v.PhaseSince < d.p.Settled && sync.K > 0 && countStreaming(up, sync) >= sync.K
 	for _, m := range d.s.dataMembers() {
-		if r, ok := d.v.report(m.ID, d.p); ok && m.ID != up.Node && (!busy || r.Running()) {
+		if r, ok := d.v.report(m.ID, d.p); ok && m.ID != up.Node && (!deferStopped || r.Running()) {
 			d.follow(r, up)
 		}
 	}
@@ -41,14 +41,16 @@ func (d *reconciler) followNewPrimary(up pgcluster.Report) {
 	}
 }
 
-// isRepointed reports whether the running standby r was ordered to follow up in this epoch.
+// isRepointed reports whether the running standby r was ordered in this epoch to follow the upstream node, whose report is up.
 func (d *snapshot) isRepointed(r, up pgcluster.Report) bool {
 	o := r.Order
 	ordered := o.Kind == pgcluster.OrderFollow && o.Stamp.Epoch == d.epoch() && o.Upstream == up.Node
 	return ordered && r.Running() && r.Role == pgcluster.RoleStandby
 }
 
-// follow orders r's node to follow up, unless the node has already accepted the same order.
+// follow orders r's node to stream from the upstream node, whose report is up, unless the node has already accepted the same
+// order. The order includes a reclone if necessary. A node whose WAL is uncertain is first ordered to pledge, and an absent
+// node gets the order of orderAbsent instead.
 func (d *reconciler) follow(r, up pgcluster.Report) {
 	if d.orderAbsent(r) {
 		return

@@ -91,8 +91,8 @@ func (d *request) refuseMajorityLoss(id pgcluster.NodeID) string {
 	return ""
 }
 
-// withoutAbsence ends the absence of node id at an operator's request. If the node has no absence of that kind, the
-// refusal consists of id and the text mismatch.
+// withoutAbsence ends the absence of node id at an operator's request. If the node has no absence of that kind, it returns a
+// *RefusedError whose text is id followed by mismatch, such as "is not fenced".
 func (s State) withoutAbsence(v View, id pgcluster.NodeID, kind AbsenceKind, mismatch, reason string) (State, error) {
 	if s.Absent[id].Kind != kind {
 		return s, &RefusedError{fmt.Sprintf("%s %s", id, mismatch)}

@@ -27,7 +27,7 @@ func AddMember(s State, v View, p Policy, m pgcluster.Member) (State, error) {
 		return s, &RefusedError{fmt.Sprintf("%s is the name of a removed node, whose votes in failovers and Raft elections are lost but may still be "+
 			"relied on: choose a new name", m.ID)}
 	}
-	data := 0
+	dataNodes := 0
 	for _, o := range s.Members {
 		if o.ID.Like(m.ID) {
 			return s, &RefusedError{fmt.Sprintf("the cluster already has a node %s", o.ID)}
@@ -40,11 +40,11 @@ func AddMember(s State, v View, p Policy, m pgcluster.Member) (State, error) {
 			return s, &RefusedError{fmt.Sprintf("%s already uses address %s", o.ID, addr)}
 		}
 		if o.Data() {
-			data++
+			dataNodes++
 		}
 	}
-	if m.Data() && data >= maxDataMembers {
-		return s, &RefusedError{fmt.Sprintf("the cluster already has %d nodes that run PostgreSQL, which is the maximum", data)}
+	if m.Data() && dataNodes >= maxDataMembers {
+		return s, &RefusedError{fmt.Sprintf("the cluster already has %d nodes that run PostgreSQL, which is the maximum", dataNodes)}
 	}
 	m.Leaving = false
 	members := append(slices.Clone(s.Members), m)
@@ -79,9 +79,10 @@ func RemoveMember(s State, v View, p Policy, id pgcluster.NodeID) (State, error)
 	return next, nil
 }
 
-// refuseQuorumLoss returns a refusal if Raft would lose its majority once id and the other leaving members are gone,
-// and otherwise "". Without a majority, the removal could not be reverted. Removing an unreachable node is always
-// allowed, because it costs no vote. After Raft is recovered from a lost majority, none of the lost nodes is a voter.
+// refuseQuorumLoss returns a refusal if Raft would lose its majority once id and the other leaving members are gone, and
+// otherwise "". Without a majority, the removal could not be reverted. Removing an unreachable node costs no vote, so it is
+// allowed even if most members are unreachable. That matters after xpd recover, which leaves the lost nodes in the member list
+// although they are no longer Raft voters.
 func (s State) refuseQuorumLoss(v View, p Policy, id pgcluster.NodeID) string {
 	if _, ok := v.report(id, p); !ok {
 		return ""

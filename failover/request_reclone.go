@@ -48,7 +48,7 @@ func (d *request) refuseReclone(id pgcluster.NodeID, discard bool) error {
 		return err
 	}
 	m, _ := d.s.Member(id)
-	up, primary := d.v.report(d.s.Primary.Node, d.p)
+	up, primaryReachable := d.v.report(d.s.Primary.Node, d.p)
 	switch {
 	case m.Witness:
 		return &RefusedError{fmt.Sprintf("%s is a witness and has no data to reclone", id)}
@@ -56,7 +56,7 @@ func (d *request) refuseReclone(id pgcluster.NodeID, discard bool) error {
 		return &RefusedError{fmt.Sprintf("xpd on %s is unreachable: start xpd on that node first", id)}
 	case r.Role == pgcluster.RoleNone && !failing:
 		return &RefusedError{fmt.Sprintf("%s has no data and is cloned automatically", id)}
-	case !primary || !up.Running():
+	case !primaryReachable || !up.Running():
 		return &RefusedError{fmt.Sprintf("the primary %s is unreachable or not running, so its data cannot be copied", d.s.Primary.Node)}
 	}
 	return d.refuseDiskSpace(r, up, discard)
@@ -65,9 +65,9 @@ func (d *request) refuseReclone(id pgcluster.NodeID, discard bool) error {
 // minFreeBytes is the disk space that the agent requires to stay free after a copy.
 const minFreeBytes = 64 << 20
 
-// refuseDiskSpace returns a *RefusedError if a copy of the primary up does not fit on r's node, beside the existing
-// data or, with discard, in its place. If a size is unknown, the agent checks it before it deletes anything that it was
-// not told to discard.
+// refuseDiskSpace returns a *RefusedError if a copy of the primary, whose report is up, does not fit on r's node, beside the
+// existing data or, with discard, in its place. If a size is unknown, the request is allowed, because the agent checks the
+// space itself before it deletes data that the operator has not chosen to discard.
 func (d *request) refuseDiskSpace(r, up pgcluster.Report, discard bool) error {
 	free, known := freeForData(r)
 	if !known || up.DataBytes == 0 {
@@ -118,9 +118,9 @@ func PlanReclone(s State, v View, p Policy, id pgcluster.NodeID, discard bool) R
 		out.Refused = refused.Reason
 	} else {
 		rule = rule.Without(id)
-		away := newAssessment(s.setAbsence(id, Absence{Kind: AbsenceReclone}), v, p)
-		away.s.Sync = Sync{Durable: s.Sync.Durable.Without(id), Seq: s.Sync.Seq}
-		for _, loss := range away.lossOutcomes() {
+		duringReclone := newAssessment(s.setAbsence(id, Absence{Kind: AbsenceReclone}), v, p)
+		duringReclone.s.Sync = Sync{Durable: s.Sync.Durable.Without(id), Seq: s.Sync.Seq}
+		for _, loss := range duringReclone.lossOutcomes() {
 			if loss.Node != id {
 				out.IfDies = append(out.IfDies, newLoss(loss))
 			}

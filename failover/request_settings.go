@@ -127,14 +127,14 @@ func (set Settings) describeChanges(mode Mode, k int, postgres map[string]string
 	if was != mode {
 		out = append(out, fmt.Sprintf("mode %s, was %s", mode, was))
 	}
-	number := func(k int) string {
+	formatK := func(k int) string {
 		if k == 0 {
 			return "by default"
 		}
 		return fmt.Sprint(k)
 	}
 	if set.K != k {
-		out = append(out, fmt.Sprintf("k %s, was %s", number(k), number(set.K)))
+		out = append(out, fmt.Sprintf("k %s, was %s", formatK(k), formatK(set.K)))
 	}
 	merged := maps.Clone(set.Postgres)
 	if merged == nil {

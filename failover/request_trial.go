@@ -59,8 +59,8 @@ func Try(s State, v View, p Policy, spec Wish) (State, error) {
 	return q.s, nil
 }
 
-// beginTrial stores t with the previously configured values (Trial.Was), and records the start in the history. If t.Undo is not 0,
-// t reverts the confirmed trial with that ID.
+// beginTrial stores t and records its start in the history. If t.Undo is not 0, t reverts the confirmed trial with that ID.
+// Otherwise beginTrial saves the currently configured values in t.Was.
 func (d trialRunner) beginTrial(t Trial) {
 	t.ID, t.Began = d.nextID(), d.v.Wall.UTC().Round(0)
 	if t.Reason == "" {

@@ -143,13 +143,13 @@ func refuseStage(s State, v View, p Policy) string {
 func FinishUpgrade(s State, v View, p Policy, reason string) (State, error) {
 	d := newRequest(s.clone(), v, p)
 	status := newAssessment(s, v, p)
-	switch why, obstacle := refuseStage(s, v, p), status.writeBlocker(); {
+	switch why, blocker := refuseStage(s, v, p), status.writeBlocker(); {
 	case why != "":
 		return s, &RefusedError{why}
 	case s.Op != nil:
 		return s, &RefusedError{s.Op.busyReason()}
-	case obstacle != nil:
-		return s, &RefusedError{fmt.Sprintf("the old version may be needed while writes are %s", explain.Writes(obstacle))}
+	case blocker != nil:
+		return s, &RefusedError{fmt.Sprintf("the old version may be needed while writes are %s", explain.Writes(blocker))}
 	}
 	upgrader{&d.decision}.setStage(StageFinishing)
 	d.s.Generation.Keeper, d.s.Upgrade.Reason = "", ""

@@ -38,7 +38,9 @@ func beginRestore(d *draft, job pgcluster.BackupJob, restored pgcluster.Lineage)
 	return ""
 }
 
-// closeAll stops PostgreSQL on every node. Until all have stopped, the restore can be aborted without losing data.
+// closeAll runs the close phase of a restore, which stops PostgreSQL on every node. Until all have stopped, the restore can be
+// aborted without losing data. closeAll then commits the restore: it records the abandoned timeline and State.Restored, and
+// enters the restore phase.
 func closeAll(d *decision) {
 	op := d.s.Op
 	for _, id := range []pgcluster.NodeID{op.From, op.To} {

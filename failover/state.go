@@ -338,6 +338,7 @@ func (op *Operation) busyReason() string {
 	return explain.UnderWay{Kind: string(op.Kind), Phase: string(op.Phase)}.String()
 }
 
+// enterPhase moves op to phase ph and appends that step to op.Steps, which keeps the last maxHistory steps.
 func (op *Operation) enterPhase(ph Phase, v View) {
 	op.Phase = ph
 	step := PhaseTime{Phase: ph, Epoch: op.Epoch, At: v.Wall}

@@ -118,9 +118,9 @@ type Loss struct {
 // Explain returns the status of the cluster according to the state s and the observations v.
 func Explain(s State, v View, p Policy) Status {
 	d := newAssessment(s, v, p)
-	obstacle := d.writeBlocker()
+	blocker := d.writeBlocker()
 	out := Status{
-		Level: LevelOK, Writes: explain.Writes(obstacle), Epoch: s.Primary.Epoch, Primary: s.Primary.Node,
+		Level: LevelOK, Writes: explain.Writes(blocker), Epoch: s.Primary.Epoch, Primary: s.Primary.Node,
 		Sync: s.Sync.target().String(), Op: s.Op, Floor: s.Floor, Paused: s.Paused, Trial: s.Trial,
 	}
 	if s.Upgrade.isUnfinished() {
@@ -135,7 +135,7 @@ func Explain(s State, v View, p Policy) Status {
 		healthy = healthy && n.Well() && !d.refusesConnections(m.ID)
 		out.Nodes = append(out.Nodes, n)
 	}
-	if obstacle != nil {
+	if blocker != nil {
 		out.Level = LevelNoWrites
 		return out
 	}

@@ -83,6 +83,7 @@ func (d *draft) order(o pgcluster.Order) {
 	d.orders = append(d.orders, o)
 }
 
+// beginOperation makes op the running operation, in phase ph. It gives op a new ID, its start time and the next epoch.
 func (d *draft) beginOperation(op Operation, ph Phase) {
 	op.ID = d.nextID()
 	op.Epoch = d.s.Primary.Epoch + 1
@@ -130,8 +131,8 @@ func (d *draft) raiseSettingsVersion() {
 	d.s.Settings.Version = version + 1
 }
 
-// beginBootstrap chooses the node that runs initdb. It waits for every data node to report, so that existing data is
-// found before new data is created.
+// beginBootstrap runs at the cluster's first start. It adopts existing data, or chooses the node that runs initdb. It waits for
+// every data node to report, so that existing data is found before new data is created.
 func (d *decision) beginBootstrap() {
 	if inheritSettings(&d.draft) || d.beginAdopt() {
 		return
@@ -151,6 +152,8 @@ func (d *decision) beginBootstrap() {
 	d.s.Primary.Access = AccessClosed
 }
 
+// initPrimary runs the init phase: it orders the chosen node to run initdb, and records the system ID once that node runs as
+// primary.
 func (d *decision) initPrimary() {
 	op := d.s.Op
 	r, ok := d.v.report(op.To, d.p)
@@ -209,9 +212,9 @@ func (d *snapshot) needsRecruitOrder(r pgcluster.Report) bool {
 	return r.Recruited != epoch || (r.Role == pgcluster.RoleStandby && r.Down())
 }
 
-// promoteTo records the chosen candidate, and raises the floor (the lowest position to promote) to include every
-// acknowledged commit. The floor may be below the candidate's own position, because the remaining WAL is not needed if
-// the candidate fails.
+// promoteTo records the chosen candidate and its sync rule, and enters the promote phase. It raises the floor (the lowest
+// position to promote) to include every acknowledged commit. The floor may be below the candidate's own position, because the
+// remaining WAL is not needed if the candidate fails.
 func (d *decision) promoteTo(to pgcluster.NodeID) {
 	op := d.s.Op
 	op.To = to
@@ -407,9 +410,10 @@ func (d *draft) setSync(sync pgcluster.SyncSet) {
 	d.s.Sync.Seq++
 }
 
-// syncFromSenders returns a replacement for the operation's sync rule if too few of its members stream, and reports whether the rule
-// changes. The replacement consists of the standbys that stream from the new primary, whose report is r. In ModeAvailable or a
-// forced failover, it lowers k to the number of those standbys after Policy.StandbyLost.
+// syncFromSenders returns a replacement for the operation's sync rule if too few of its members stream, and reports whether the
+// rule changes. The replacement consists of the standbys that stream from the new primary, whose report is r. In ModeAvailable
+// or a forced failover, it lowers k to the number of those standbys after Policy.StandbyLost. It also updates Operation.Alone,
+// which is true if the primary may start without a standby.
 func (d *decision) syncFromSenders(r pgcluster.Report) (pgcluster.SyncSet, bool) {
 	op := d.s.Op
 	fewer := d.s.Settings.Mode == ModeAvailable || op.Forced != nil // True if the primary may start with fewer than k standbys.

@@ -111,8 +111,8 @@ func (d *snapshot) replayBacklog(r pgcluster.Report, id pgcluster.NodeID) string
 	return ""
 }
 
-// checkpoint runs a checkpoint on the primary so that the following shutdown is short, for a switchover or an in-place
-// restart. The primary still accepts clients. If it fails, the operation is aborted and reconcileOpen starts a failover.
+// checkpoint runs a checkpoint on the primary so that the following shutdown is short, for a switchover or an in-place restart.
+// The primary still accepts clients. If the primary fails, the operation is aborted and reconcileOpen starts a failover.
 func (d *decision) checkpoint() {
 	op := d.s.Op
 	r, ok := d.v.report(op.From, d.p)
@@ -157,9 +157,9 @@ func (d *snapshot) presetSync(id pgcluster.NodeID) pgcluster.SyncSet {
 	return pgcluster.SyncSet{}
 }
 
-// repoint makes the standbys that commits do not need stream from the candidate (cascading replication), so that
-// clients do not have to wait for those connections later. An order of the new epoch cannot be revoked, so the stop
-// phase handles all failures from here on.
+// repoint makes the standbys that commits do not need stream from the candidate (cascading replication), so that clients do not
+// have to wait for those connections later. It then closes the primary and enters the stop phase. repoint never aborts the
+// operation, because an order of the new epoch cannot be revoked. The stop phase handles all failures from here on.
 func (d *decision) repoint() {
 	op := d.s.Op
 	from, fromOK := d.v.report(op.From, d.p)
@@ -183,8 +183,9 @@ func (d *decision) repoint() {
 	d.stopPrimary()
 }
 
-// standbysToRepoint returns the standbys that still need the order to follow the candidate to. It also reports whether
-// to wait, for these standbys or for those that are carrying out the order.
+// standbysToRepoint returns the standbys that still need the order to follow the candidate. It also reports whether to wait,
+// for these standbys or for those that are carrying out the order. The argument from is the primary's report, and to is the
+// candidate's.
 func (d *snapshot) standbysToRepoint(from, to pgcluster.Report) (toRepoint []pgcluster.Report, wait bool) {
 	rest := d.s.Sync.target()
 	for _, m := range d.s.dataMembers() {
@@ -210,9 +211,9 @@ func (d *decision) abort(reason string) {
 	d.s.Op = nil
 }
 
-// stopPrimary waits until the old primary has written its last WAL and the candidate has received all of it. It does
-// not wait for the old primary's processes to exit. After a failure, the old primary is the preferred node to start
-// again.
+// stopPrimary runs the stop phase: it orders the old primary to stop, and promotes the candidate once the candidate has
+// received the old primary's last WAL. It does not wait for the old primary's processes to exit. After a failure, the old
+// primary is the preferred node to start again.
 func (d *decision) stopPrimary() {
 	op := d.s.Op
 	if op.InPlace {

@@ -161,6 +161,9 @@ func (d *reconciler) advanceSyncChange(r pgcluster.Report) {
 	}
 }
 
+// shouldRevertSyncChange reports whether to abandon the pending change. An increase of k is abandoned if too few standbys
+// stream or the higher k is no longer wanted. A removal is abandoned if too few other members stream, and either the leaving
+// member has caught up again or ModeAvailable must lower k.
 func (d *reconciler) shouldRevertSyncChange(r pgcluster.Report, pending pgcluster.SyncSet) bool {
 	switch {
 	case d.s.Sync.isRaisingK():
@@ -231,9 +234,9 @@ func (d *snapshot) isSyncApplied(r pgcluster.Report, sync pgcluster.SyncSet) boo
 	return true
 }
 
-// sendersPassed reports whether every walsender that may acknowledge commits has seen its standby flush beyond at. Such
-// a walsender has run its loop since at was taken, and has reloaded the configuration. Nothing else shows which k a
-// walsender applies.
+// sendersPassed reports whether every walsender that may acknowledge commits has seen its standby flush beyond the LSN at. Such
+// a walsender has run its loop since the primary was at that LSN, and has therefore reloaded the configuration. Nothing else
+// shows which k a walsender applies.
 func sendersPassed(r pgcluster.Report, sync pgcluster.SyncSet, at pgcluster.LSN) bool {
 	for _, s := range r.Senders {
 		if (s.SyncPriority > 0 || sync.Has(s.Node)) && s.Flushed <= at {

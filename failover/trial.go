@@ -66,6 +66,7 @@ type TrialRecord struct {
 	Undo uint64            `json:"undoes,omitempty"` // The ID of the confirmed trial that was reverted.
 }
 
+// record returns the summary of t for the history.
 func (t Trial) record() *TrialRecord {
 	return &TrialRecord{ID: t.ID, Set: t.Set, Was: t.Was, Undo: t.Undo}
 }

@@ -84,7 +84,8 @@ func (d trialRunner) recoverDroppedTrial() {
 	}
 }
 
-// enterTrial moves the trial to phase ph.
+// enterTrial moves the trial to phase ph. Except for TrialConfirm, it raises the settings version, so that the nodes reload
+// their settings.
 func (d trialRunner) enterTrial(ph TrialPhase) {
 	t := d.s.Trial
 	t.Phase, t.Since, t.Epoch = ph, d.v.Wall.UTC().Round(0), d.s.Primary.Epoch
@@ -230,6 +231,7 @@ type trialProgress struct {
 	disconnected string             // A description of a standby that has stopped streaming, or "".
 }
 
+// progress returns how far the nodes have applied the current settings. The argument r is the primary's report.
 func (d trialRunner) progress(r pgcluster.Report) trialProgress {
 	var out trialProgress
 	for _, m := range d.s.dataMembers() {
@@ -256,19 +258,19 @@ func (d trialRunner) progress(r pgcluster.Report) trialProgress {
 // advanceRollout waits until all nodes run with the trial's settings, restarting them if necessary, and then asks for
 // confirmation.
 func (d trialRunner) advanceRollout(r pgcluster.Report) {
-	t, now := d.s.Trial, d.progress(r)
+	t, status := d.s.Trial, d.progress(r)
 	timedOut := d.idleFor() >= trialStepTimeout
-	why := cmp.Or(now.refused, now.disconnected, d.failoverSince(t.Epoch))
+	why := cmp.Or(status.refused, status.disconnected, d.failoverSince(t.Epoch))
 	switch {
 	case why != "":
-	case len(now.behind) > 0:
+	case len(status.behind) > 0:
 		if timedOut {
-			why = fmt.Sprintf("%s did not apply the new settings in time", explain.List(now.behind))
+			why = fmt.Sprintf("%s did not apply the new settings in time", explain.List(status.behind))
 		}
-	case len(now.waiting) > 0 && t.Restart == 0:
-		why = d.restartForTrial(d.restartsNeeded(r, now.waiting), timedOut)
-	case len(now.waiting) > 0:
-		why = fmt.Sprintf("%s did not restart with the new settings", explain.List(now.waiting))
+	case len(status.waiting) > 0 && t.Restart == 0:
+		why = d.restartForTrial(d.restartsNeeded(r, status.waiting), timedOut)
+	case len(status.waiting) > 0:
+		why = fmt.Sprintf("%s did not restart with the new settings", explain.List(status.waiting))
 	default:
 		d.enterTrial(TrialConfirm)
 		t.Until = t.Since.Add(t.Within)
@@ -288,9 +290,11 @@ func (d trialRunner) restartsNeeded(r pgcluster.Report, waiting []pgcluster.Node
 	return slices.DeleteFunc(order, func(id pgcluster.NodeID) bool { return !slices.Contains(waiting, id) })
 }
 
+// awaitConfirmation runs the confirm phase. It reverts the trial if a node or the requests suffer, if a failover has occurred,
+// or if no operator confirms in time. The argument r is the primary's report.
 func (d trialRunner) awaitConfirmation(r pgcluster.Report) {
-	t, now := d.s.Trial, d.progress(r)
-	why := cmp.Or(now.refused, now.disconnected, d.failoverSince(t.Epoch), d.requestRegression(requestsWindow+requestsWindow/2))
+	t, status := d.s.Trial, d.progress(r)
+	why := cmp.Or(status.refused, status.disconnected, d.failoverSince(t.Epoch), d.requestRegression(requestsWindow+requestsWindow/2))
 	if !d.v.Wall.Before(t.Until) || d.age(t.Since) >= t.Within {
 		why = "the settings were not confirmed in time"
 	}
@@ -354,23 +358,24 @@ func (d trialRunner) requestRegression(after time.Duration) string {
 
 // finishRevert restarts the nodes that need a restart for the previous settings, and then ends the trial.
 func (d trialRunner) finishRevert(r pgcluster.Report) {
-	t, now := d.s.Trial, d.progress(r)
+	t, status := d.s.Trial, d.progress(r)
 	timedOut := d.idleFor() >= trialStepTimeout
 	switch {
-	case len(now.behind) > 0 && !timedOut:
+	case len(status.behind) > 0 && !timedOut:
 		return
-	case len(now.waiting) > 0 && t.Restarts < maxTrialRestarts:
-		if refusal := d.restartForTrial(d.restartsNeeded(r, now.waiting), timedOut); refusal == "" {
+	case len(status.waiting) > 0 && t.Restarts < maxTrialRestarts:
+		if refusal := d.restartForTrial(d.restartsNeeded(r, status.waiting), timedOut); refusal == "" {
 			return
 		}
 	}
 	pendingNote := ""
-	if nodes := slices.Concat(now.behind, now.waiting); len(nodes) > 0 {
+	if nodes := slices.Concat(status.behind, status.waiting); len(nodes) > 0 {
 		pendingNote = fmt.Sprintf("; the previous settings take effect on %s after a restart", explain.List(nodes))
 	}
 	d.endTrial(EventTakenBack, t.Why+pendingNote)
 }
 
+// endTrial removes the trial from the state and records a history event of the given kind.
 func (d trialRunner) endTrial(kind, reason string) {
 	t := d.s.Trial
 	d.record(Event{

@@ -37,6 +37,7 @@ func (d *evaluator) diskFailure(r pgcluster.Report) (primaryLoss, bool) {
 	return primaryLoss{reason: refusesWrites(r).String(), evidence: d.collectEvidence(), since: refusal.For}, true
 }
 
+// refusesWrites converts r.WriteRefused, which must not be nil, for package explain.
 func refusesWrites(r pgcluster.Report) explain.RefusesWrites {
 	return explain.RefusesWrites{Node: r.Node, Error: r.WriteRefused.Error, Disk: r.WriteRefused.Disk}
 }

@@ -130,6 +130,7 @@ func (u upgrader) step() {
 	}
 }
 
+// enterPhase moves the operation to phase ph, restarts the phase's timer, and immediately runs that phase.
 func (u upgrader) enterPhase(ph Phase) {
 	u.d.s.Op.enterPhase(ph, u.d.v)
 	u.d.v.PhaseSince = u.d.v.Now
@@ -137,7 +138,7 @@ func (u upgrader) enterPhase(ph Phase) {
 }
 
 // runStep orders node id to run step until the node has accepted the order. It reports whether the step is done. The result
-// trouble describes a failure, and is "" otherwise.
+// trouble is the reason why the step failed, or "".
 func (u upgrader) runStep(id pgcluster.NodeID, step pgcluster.UpgradeStep) (done bool, trouble string) {
 	d, op, up := u.d, u.d.s.Op, u.d.s.Upgrade
 	o := pgcluster.UpgradeOrder{ID: op.ID, Step: step, Major: up.To, Source: op.To, End: up.End}
@@ -192,6 +193,7 @@ func (u upgrader) syncRuleFor(ids []pgcluster.NodeID) pgcluster.SyncSet {
 	return sync
 }
 
+// hasEnoughStandbys reports whether enough of the nodes ids can be synchronous to acknowledge the commits of the new primary.
 func (u upgrader) hasEnoughStandbys(ids []pgcluster.NodeID) bool {
 	sync := u.syncRuleFor(ids)
 	return len(sync.Members) >= sync.K
@@ -261,6 +263,7 @@ func (u upgrader) checkpoint() string {
 	return ""
 }
 
+// closePrimary records that the primary accepts no clients, which starts the pause of writes that Upgrade.MaxPause limits.
 func (u upgrader) closePrimary() {
 	u.d.s.Primary.Access, u.d.s.Upgrade.Closed = AccessClosed, u.d.v.Wall.UTC()
 }
@@ -322,7 +325,8 @@ func (u upgrader) drain() string {
 	return trouble
 }
 
-// link commits the operation once enough nodes have the same data as the chosen node.
+// link runs the link phase, in which the other standbys get the same data as the chosen node. It commits the operation once
+// enough nodes have that data.
 func (u upgrader) link() string {
 	d, op := u.d, u.d.s.Op
 	r, ok := d.v.report(op.To, d.p)
@@ -455,6 +459,7 @@ func (u upgrader) setWALLevel(level string) {
 	}
 }
 
+// restoreWALLevel restores the wal_level from before the upgrade (Upgrade.Level), if the upgrade has changed the setting.
 func (u upgrader) restoreWALLevel() {
 	if up := u.d.s.Upgrade; up.Level != nil {
 		u.setWALLevel(*up.Level)

@@ -53,7 +53,7 @@ func (u upgrader) prepareUndo(primary pgcluster.Report) {
 		return
 	}
 	var ready []pgcluster.NodeID
-	waits := refuseBusy(&d.evaluator) != ""
+	mustWait := refuseBusy(&d.evaluator) != ""
 	for _, m := range d.s.dataMembers() {
 		r, ok := d.v.report(m.ID, d.p)
 		switch rollback := r.Upgrade.WayBack; {
@@ -62,15 +62,15 @@ func (u upgrader) prepareUndo(primary pgcluster.Report) {
 			return
 		case m.ID != up.Keeper && (d.v.timeSinceReport(m.ID) >= d.p.Silence || d.s.isAbsent(m.ID) || m.Delay > 0):
 		case !ok || rollback == nil || rollback.Undo != up.Undo:
-			waits = true
+			mustWait = true
 		case rollback.Follows && rollback.Behind <= uint64(d.p.MaxGap):
 			ready = append(ready, m.ID)
 		case rollback.Trouble == "" || m.ID == up.Keeper:
-			waits = true
+			mustWait = true
 		}
 	}
 	others := slices.DeleteFunc(ready, func(id pgcluster.NodeID) bool { return id == up.Keeper })
-	if waits || d.s.notPromotable(up.Keeper) || !u.hasEnoughStandbys(others) {
+	if mustWait || d.s.notPromotable(up.Keeper) || !u.hasEnoughStandbys(others) {
 		return
 	}
 	d.orders, up.End = nil, pgcluster.Position{}

@@ -65,7 +65,7 @@ const (
 	saveTimeout      = 2 * time.Second
 	barrierTimeout   = 5 * time.Second
 	moveInterval     = 5 * time.Second // Time between attempts to transfer leadership.
-	moveTimeout      = 2 * time.Second
+	moveTimeout      = 2 * time.Second // The timeout of one such attempt.
 )
 
 // Controller observes all nodes continuously, and makes decisions while this node is the Raft leader.

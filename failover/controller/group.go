@@ -30,7 +30,7 @@ type groupReconciler struct {
 	reachable map[pgcluster.NodeID]bool      // Whether each node was reachable at its last check as a member.
 
 	mu        *sync.Mutex
-	nonvoters map[pgcluster.NodeID]catchUp
+	nonvoters map[pgcluster.NodeID]catchUp // Guarded by mu, because the background polls update it.
 }
 
 // catchUp is a non-voter's progress in replicating the log.

@@ -52,7 +52,7 @@ func (d *dispatcher) send(o pgcluster.Order) {
 	queue <- o
 }
 
-// wait blocks until ctx has ended and all orders in flight have finished.
+// wait blocks until the dispatcher's context has ended and all orders in flight have finished.
 func (d *dispatcher) wait() { d.wg.Wait() }
 
 // sender delivers the orders of one node.

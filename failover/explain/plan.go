@@ -80,7 +80,7 @@ func (f NotReady) String() string { return "is not ready: " + words.ShortList(f.
 // Trait is a criterion for ranking candidates.
 type Trait int
 
-// Criteria, in order of precedence.
+// Criteria, in the order of their precedence in a failover.
 const (
 	BySync      Trait = iota // A node without the nosync tag is better.
 	ByRoom                   // A node that is not low on disk space is better.
@@ -148,7 +148,7 @@ func (f UnderWay) String() string {
 
 // Unread describes a fact that stays unknown until PostgreSQL runs on Nodes, because xpd cannot read their WAL positions.
 type Unread struct {
-	What  string // The start of the sentence, up to and including a conjunction such as "before".
+	What  string // The start of the sentence, up to and including a conjunction such as "until".
 	Nodes []pgcluster.NodeID
 }
 

@@ -226,7 +226,8 @@ func (f AwaitsBarrier) String() string {
 	return text
 }
 
-// InPhase describes a running operation by its current phase.
+// InPhase describes a running operation by its current phase. Kind is the kind of operation, such as "failover", and To is the
+// chosen node.
 type InPhase struct {
 	Kind  string
 	To    pgcluster.NodeID

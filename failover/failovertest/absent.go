@@ -62,6 +62,7 @@ func (c *cluster) requestFence(n *node) {
 	c.after(c.randomDuration(time.Second, 8*time.Second), func() { c.unfence(n) })
 }
 
+// unfence repeats the request to unfence n for as long as n is fenced.
 func (c *cluster) unfence(n *node) {
 	if c.raft.state.Absent[n.id].Kind != failover.AbsenceFence {
 		return

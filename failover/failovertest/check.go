@@ -276,9 +276,8 @@ func (c *cluster) findDisconnected(s failover.State) pgcluster.NodeID {
 	return ""
 }
 
-// isSyncSetComplete reports whether the sync set has every eligible standby, but fewer than k from the primary's zone
-// if other zones suffice. With asynchronous commits, standbys from that zone that are still in the set do not count
-// against it.
+// isSyncSetComplete reports whether the sync set has every eligible standby, but fewer than k from the primary's zone if other
+// zones suffice. With asynchronous commits (k = 0), the set may contain any number of standbys from the primary's zone.
 func (c *cluster) isSyncSetComplete(s failover.State) bool {
 	p, _ := s.Member(s.Primary.Node)
 	sameZone, otherZones := 0, 0

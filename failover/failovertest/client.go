@@ -15,8 +15,8 @@ type session struct {
 	closed      bool               // True once the pool has switched to another primary.
 }
 
-// onCurrentTimeline reports whether the session's server p is on the timeline of state st. It models the check that the
-// real pool makes before it uses a session.
+// onCurrentTimeline reports whether the session's server p is on the timeline of state st. The session remembers the timeline
+// on which it first sees p as a primary. This models the check that the real pool makes before it uses a session.
 func (s *session) onCurrentTimeline(st failover.State, p *postgres) bool {
 	if s.timeline == 0 && !p.standby {
 		s.timeline = p.lineage.Current()
@@ -77,8 +77,8 @@ func (p *postgres) visibleUnacked() []*record {
 	return rows
 }
 
-// sessionTo returns the live session of n's pool to node to. It opens a session if necessary, and returns nil if it
-// cannot connect.
+// sessionTo returns the open session of n's pool to node to. It opens a session if necessary, and returns nil if it cannot
+// connect.
 func (n *node) sessionTo(to *node) *session {
 	s := n.sessions[to.i]
 	if s != nil && s.incarnation == to.pg.incarnation {

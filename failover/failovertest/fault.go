@@ -145,6 +145,7 @@ func (c *cluster) loseXpd(n *node) {
 	c.after(c.randomDuration(100*time.Millisecond, 5*time.Second), n.startXpd)
 }
 
+// powerCycle kills all hosts at once, and starts each again after its own delay.
 func (c *cluster) powerCycle() {
 	c.logf("power cycle")
 	for _, n := range c.nodes {

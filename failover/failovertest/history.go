@@ -154,7 +154,7 @@ func (c *cluster) newNode(i int) *node {
 	return n
 }
 
-// bootstrap starts the loops of every node.
+// bootstrap starts the loops of every node and the first Raft election. It sometimes also enables forced failovers.
 func (c *cluster) bootstrap() {
 	c.raft.leader = -1
 	for _, n := range c.nodes {

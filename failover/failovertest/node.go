@@ -102,6 +102,8 @@ func (n *node) killXpd() {
 	n.resetVolatileState()
 }
 
+// resetVolatileState discards everything that dies with xpd, including the pool's sessions. An interrupted rewind also loses
+// the data directory.
 func (n *node) resetVolatileState() {
 	if n.busy && n.pg.broken {
 		n.loseData()
@@ -275,7 +277,7 @@ func (n *node) publishReport() {
 	}
 }
 
-// lastReport returns the current report. If PostgreSQL is unresponsive, its part of the report dates from its last
+// lastReport builds the report to publish. If PostgreSQL is unresponsive, PostgreSQL's part of the report dates from its last
 // response.
 func (n *node) lastReport() *pgcluster.Report {
 	r := n.buildReport()

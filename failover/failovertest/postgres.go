@@ -32,10 +32,10 @@ type postgres struct {
 	rollbackSlot pgcluster.LSN // The LSN at which the rollback's failover slot was created, or 0 without the slot.
 
 	proc             pgcluster.Process
-	incarnation      int // Increases with every start and stop.
-	started          time.Duration
-	buffers          string // The shared_buffers value in effect.
-	requestedBuffers string // The shared_buffers value in the files at the last start.
+	incarnation      int           // Increases with every start and stop.
+	started          time.Duration // When the server was last started.
+	buffers          string        // The shared_buffers value in effect.
+	requestedBuffers string        // The shared_buffers value in the files at the last start.
 	promoting        bool
 	dying            bool          // True while backends outlive the dead postmaster.
 	stopping         time.Duration // When a fast shutdown began, or 0.
@@ -64,9 +64,10 @@ type postgres struct {
 // waiter is a commit that waits for its standbys.
 type waiter struct {
 	lsn      pgcluster.LSN
-	released func()
+	released func() // Called when PostgreSQL acknowledges the commit.
 }
 
+// alive reports whether the server is starting or running.
 func (p *postgres) alive() bool {
 	return p.proc == pgcluster.ProcessRunning || p.proc == pgcluster.ProcessStarting
 }
@@ -103,7 +104,8 @@ func (n *node) appendRecord(commit uint64) pgcluster.LSN {
 	return r.lsn
 }
 
-// commit writes a record and calls released when PostgreSQL would return.
+// commit writes the record of the commit id, which is 0 for a barrier. It calls released when PostgreSQL would acknowledge the
+// commit.
 func (n *node) commit(id uint64, released func()) {
 	lsn := n.appendRecord(id)
 	if !n.pg.syncRequired {

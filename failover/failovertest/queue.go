@@ -23,6 +23,7 @@ type queue []event
 
 func (q *queue) next() *event { return &(*q)[len(*q)-1] }
 
+// push schedules run for the virtual time at. number is the sequence number, which orders events with the same time.
 func (q *queue) push(at time.Duration, number uint64, run func()) {
 	e := event{key: uint64(at)<<numberBits | number, run: run} //nolint:gosec // Times are never negative.
 	h := append(*q, e)

@@ -103,6 +103,7 @@ func (n *node) trackFailovers(old failover.Primary) {
 	}
 }
 
+// trackPhase restarts the phase's timer (View.PhaseSince) if the operation in n's replica has entered another phase.
 func (n *node) trackPhase() {
 	var key phaseKey
 	if op := n.replica.Op; op != nil {
@@ -243,7 +244,8 @@ func (n *node) maybeCommitOrphan(base, term uint64, next failover.State) {
 	})
 }
 
-// commitState commits next and replicates it to the nodes that the current leader reaches.
+// commitState commits next, which the node by has proposed, and runs the checks on it. It then replicates next to the nodes
+// that the current leader reaches.
 func (c *cluster) commitState(by *node, next failover.State) {
 	prev := c.raft.state
 	c.raft.past = append(c.raft.past, prev)

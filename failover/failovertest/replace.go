@@ -57,7 +57,8 @@ func (n *node) runBackgroundWork() {
 	}
 }
 
-// requestReplacement is the operator's next request. The cluster refuses many of the requests.
+// requestReplacement submits a random operator request, mostly about a restore, an upgrade or a rollback. The cluster refuses
+// many of the requests.
 func (c *cluster) requestReplacement() {
 	if c.faultsEnded {
 		return

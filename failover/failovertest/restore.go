@@ -44,6 +44,7 @@ func (r *replacements) recoverTo(target pgcluster.RestoreTarget) *postgres {
 	return &data
 }
 
+// updateBackupReport applies change to a copy of the node's backup report, because published reports share the current value.
 func (n *node) updateBackupReport(change func(*pgcluster.BackupReport)) {
 	var next pgcluster.BackupReport
 	if n.backups != nil {

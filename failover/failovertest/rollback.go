@@ -114,6 +114,8 @@ func (n *node) keepOldVersion(g pgcluster.UpgradeGoal) *pgcluster.WayBack {
 	return &status
 }
 
+// subscribeTo starts the old version's server on n, subscribes it to the primary source, and returns the status of rollback
+// replication.
 func (n *node) subscribeTo(source *node) pgcluster.WayBack {
 	s := n.files.rollback
 	if s == nil {

@@ -36,8 +36,8 @@ type attempt struct {
 
 func (p *postgres) version() string { return strconv.Itoa(max(p.major, firstMajor)) }
 
-// cloneWithCheckpoint returns a cleanly stopped primary with p's rows and a checkpoint on the
-// last timeline of lineage.
+// cloneWithCheckpoint returns a cleanly stopped primary with p's rows and a checkpoint, which the node by writes on the last
+// timeline of lineage.
 func (p *postgres) cloneWithCheckpoint(by *node, lineage pgcluster.Lineage) *postgres {
 	checkpoint := &record{timeline: lineage.Current(), lsn: p.end() + 1, epoch: by.order.Stamp.Epoch, node: by.id}
 	return &postgres{
@@ -93,6 +93,7 @@ func (n *node) injectStepFault() {
 	}
 }
 
+// failOrder makes the current order fail with the given reason, and reports the failure.
 func (n *node) failOrder(reason string) {
 	if n.attempt.failure != reason {
 		n.attempt.failure = reason
