@@ -22,6 +22,7 @@ type charsetReader struct {
 	name string    // the source encoding; empty while no conversion is needed
 }
 
+// windowBytes is how much input is inspected to choose between UTF-8 and Windows-1252.
 const windowBytes = 16 << 10
 
 // Text detects the encoding of in and returns a reader that yields UTF-8.

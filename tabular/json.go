@@ -12,6 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/tabular/internal/limit"
 )
 
+// notObject is the Row.Bad text for a row that is not a JSON object.
 const notObject = "is not a JSON object"
 
 // openJSON reads JSON Lines, a list of objects, or consecutive objects. head is the start of text, for detecting which.
@@ -63,16 +64,17 @@ type record struct {
 	path   string // the path to the rows in the record; empty if the record is a row
 }
 
-// jsonRecords streams the elements of the first list on a path, from each document of a stream.
+// jsonRecords reads records from a stream of JSON documents (top-level values). In each document, it follows path up to the
+// first list, and streams the elements of that list.
 type jsonRecords struct {
 	in        *jsonDecoder
-	path      string
-	documents bool // each top-level JSON value is one record, so no list is streamed
+	path      string // Options.Rows: the dotted path to the rows, such as data.orders; empty if the document itself is the list
+	documents bool   // each top-level JSON value is one record, so no list is streamed
 
 	inList bool   // the decoder is inside the list of records
-	list   record // the prefix and path for the elements of the open list
-	found  bool   // a document had the path
-	absent error  // why the first document did not have the path
+	list   record // the column prefix and the remaining path to the rows, which each element of the open list gets
+	found  bool   // some document had a list, or null, along path
+	absent error  // the first error for a document that lacks a member named in path; returned at the end unless found is true
 }
 
 func (r *jsonRecords) read() (record, error) {
@@ -178,6 +180,7 @@ func markDuplicate(o *object, err error) error {
 	return err
 }
 
+// reset forgets the column names of the previous row.
 func (f *flattener) reset() {
 	if f.bytes = 0; len(f.seen) > 1000 { // Clearing costs time in proportion to the largest size.
 		f.seen = map[string]struct{}{}

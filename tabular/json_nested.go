@@ -16,13 +16,13 @@ const unnamedParent = "_parent."
 // recordRows turns records into rows. If a record is a parent, such as an order, each element of its
 // nested list becomes a row that also has the parent's columns.
 type recordRows struct {
-	next      func() (record, error)
+	next      func() (record, error) // reads the next outermost record, or returns io.EOF
 	flattener *flattener
 
-	parents []parent // the outermost first
-	line    int64
-	found   bool   // a parent had the path
-	missing string // the first path that a parent did not have
+	parents []parent // the parents whose lists are being read, outermost first
+	line    int64    // number of rows returned so far
+	found   bool     // some parent had a list, or null, at the path to its rows (record.path)
+	missing string   // the path to the rows in the first parent that had no such member, for the error if the file has no rows
 }
 
 // parent is an object whose nested list is being read.
@@ -30,9 +30,10 @@ type parent struct {
 	object // its columns, without the list
 
 	rest string // the unread elements of the list
-	list record // the prefix and path for the elements
+	list record // the column prefix and the remaining path to the rows, which each element of the list gets
 }
 
+// openRecords makes the records from next the source of the table's rows, and infers the header.
 func (t *Table) openRecords(next func() (record, error), o Options) error {
 	r := &recordRows{next: next, flattener: newFlattener(o)}
 	err := t.openObjects(r.read, o)
@@ -74,7 +75,8 @@ func (r *recordRows) addPosition(err error) error {
 	return err
 }
 
-// nextRecord returns the next element of the innermost list, or io.EOF.
+// nextRecord returns the next element of the innermost open list. If no list has elements left, it returns the next outermost
+// record, or io.EOF.
 func (r *recordRows) nextRecord() (record, error) {
 	for len(r.parents) > 0 {
 		p := &r.parents[len(r.parents)-1]
@@ -87,7 +89,8 @@ func (r *recordRows) nextRecord() (record, error) {
 	return r.next()
 }
 
-// enterParent starts to read the first list on the record's path. A parent without the list has no rows.
+// enterParent collects the columns of the parent rec, and starts to read the first list on rec's path to the rows. A parent
+// without that list has no rows.
 func (r *recordRows) enterParent(rec record) error {
 	value, name, path := rec.text, "", rec.path
 	for value != "" && value[0] == '{' && path != "" {
@@ -114,8 +117,8 @@ func (r *recordRows) enterParent(rec record) error {
 	return err
 }
 
-// findMember returns the member of a valid object with which a path starts, and the rest of the
-// path. The value is empty if the object has no such member.
+// findMember looks in the valid JSON object text for the member that the first segment of a dotted path names. It returns the
+// member's value and name, and the rest of the path. The value is empty if the object has no such member.
 func findMember(text, path string) (value, name, below string) {
 	for rest := text[1:]; ; {
 		if name, rest = cutValue(rest); name == "" {

@@ -14,6 +14,7 @@ import (
 // maxRecord is the maximum size in bytes of a record, which may span several lines.
 const maxRecord = 64 << 10
 
+// badQuote is the Row.Bad text for a record whose quotes cannot be parsed.
 const badQuote = "has an unclosed or misplaced quote"
 
 // recordReader splits text into records. A record is one line, or several if a quoted field spans them. Unlike

@@ -23,7 +23,7 @@ type objectReader struct {
 	indexes     map[string]int // the index of each name in names
 	names       []string
 	bytes       int            // total length of names
-	lateColumns map[string]int // indexes of the expected columns that are missing from the sample, ignoring case and punctuation
+	lateColumns map[string]int // indexes of the expected columns that are missing from the sample, by foldName
 	sample      []object       // sampled objects that have not been returned yet
 	err         error          // the error that ended the sample
 
@@ -39,6 +39,7 @@ type object struct {
 	numeric       []bool // for each value, whether the file stores it as a number; nil in XML
 }
 
+// size estimates the memory that the object occupies, in bytes.
 func (o *object) size() int {
 	size := len(o.Raw)
 	for i, name := range o.names {

@@ -230,6 +230,7 @@ func (m crReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// textBeforeJSON matches JSON that follows comment lines or a Markdown fence.
 var textBeforeJSON = regexp.MustCompile("^\\s*((//|#|/\\*|```).*\\n\\s*)+[[{]")
 
 // openDelimited reads delimited text that starts with head. It chooses the separator that yields the most expected header columns.

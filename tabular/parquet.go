@@ -60,7 +60,7 @@ func (m *meter) explainParquet(err error) error {
 	return fmt.Errorf("is a Parquet file that is truncated or corrupt: %w", err)
 }
 
-// prepare checks the metadata, selects the columns and creates their cursors.
+// prepare checks the metadata, selects the columns and creates their cursors. size is the file's size in bytes.
 func (r *parquetReader) prepare(file *parquetfile.File, o Options, size int64) (err error) {
 	if r.root, err = parseParquetSchema(file.Schema); err != nil {
 		return err
@@ -93,8 +93,8 @@ func (r *parquetReader) prepare(file *parquetfile.File, o Options, size int64) (
 	return nil
 }
 
-// checkGroups returns the unpacked size of the largest row group. Parquet can store any number of
-// equal rows in a few bytes, so each row counts as one unpacked byte for the compression ratio.
+// checkGroups validates the row groups of a file of size bytes, and returns the unpacked size of the largest group. Parquet can
+// store any number of equal rows in a few bytes, so each row counts as one unpacked byte in the check of the compression ratio.
 func (r *parquetReader) checkGroups(size int64) (largest int64, err error) {
 	var rows int64
 	for _, g := range r.groups {
@@ -114,7 +114,7 @@ func (r *parquetReader) checkGroups(size int64) (largest int64, err error) {
 	return largest, nil
 }
 
-// hasRowsIn reports whether a path starts with a nested column, whose list then provides the rows.
+// hasRowsIn reports whether path, which is Options.Rows, starts with a nested column, whose list then provides the rows.
 func (r *parquetReader) hasRowsIn(path string) bool {
 	return path != "" && slices.ContainsFunc(r.root.children, func(n *parquetNode) bool {
 		_, ok := cutPath(path, n.name)
@@ -266,7 +266,8 @@ func (r *parquetReader) readValue(n *parquetNode) error {
 	return nil
 }
 
-// readEntry reads a key and its value. A map is always inside a column that needs JSON.
+// readEntry appends a map's key and value to r.json. It need not check r.nested, because a map is always part of a column that
+// is written as JSON.
 func (r *parquetReader) readEntry(n *parquetNode) error {
 	start := len(r.json)
 	if err := r.readNode(n.children[0]); err != nil {
@@ -313,6 +314,7 @@ func (r *parquetReader) advanceLeaf(n *parquetNode, length int) error {
 	return nil
 }
 
+// writeJSON appends text to r.json if a nested value is being assembled, and otherwise does nothing.
 func (r *parquetReader) writeJSON(text string) {
 	if r.nested > 0 {
 		r.json = append(r.json, text...)

@@ -149,8 +149,9 @@ func (n *parquetNode) listName() string {
 	return strings.ReplaceAll(strings.ReplaceAll(n.path, ".list.element", ""), ".list.item", "")
 }
 
-// addColumns assigns the columns below n. A leaf, a list and a map are one column each. An entire structure, and a leaf
-// inside a collection, become columns only if named lists them.
+// addColumns appends the table columns below n to header, and stores their indexes in the nodes. A leaf, a list and a map are
+// one column each. An entire structure, and a leaf inside a collection, become columns only if they are in named, the caller's
+// column names.
 func (n *parquetNode) addColumns(header *[]string, named []string) {
 	for _, child := range n.children {
 		if child.shape == shapeLeaf || child.isCollection() || hasColumn(named, child.path) {

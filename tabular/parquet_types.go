@@ -115,6 +115,7 @@ func parquetTypeOf(e format.SchemaElement, leaf parquetfile.Leaf) (parquetType, 
 	return physicalTypeOf(leaf.Type), true
 }
 
+// physicalTypeOf returns how to format a leaf that has no logical type.
 func physicalTypeOf(t format.Type) parquetType {
 	switch t {
 	case format.Boolean:
@@ -152,6 +153,7 @@ func readSigned(b []byte) int64 {
 	return int64(binary.LittleEndian.Uint64(b)) //nolint:gosec // two's complement
 }
 
+// timeType returns the type that formats a count of units since midnight or the Unix epoch, with a layout of package time.
 func timeType(unit format.TimeUnit, layout string) parquetType {
 	return parquetType{kindText, func(b []byte) string {
 		n, nanos := readSigned(b), int64(unit.Value.Duration())
@@ -175,6 +177,7 @@ func formatInterval(b []byte) string {
 	return fmt.Sprintf("P%dM%dDT%d.%03dS", readUnsigned(b[:4]), readUnsigned(b[4:8]), millis/1000, millis%1000)
 }
 
+// formatString returns b as text, or in hexadecimal if b is not valid UTF-8.
 func formatString(b []byte) string {
 	if !utf8.Valid(b) {
 		return hex.EncodeToString(b)
@@ -182,7 +185,8 @@ func formatString(b []byte) string {
 	return string(b)
 }
 
-// formatBinary returns text where it can, because old writers do not mark their strings.
+// formatBinary returns b as text if it looks like text, because old writers do not mark their strings. Otherwise it returns
+// hexadecimal.
 func formatBinary(b []byte) string {
 	if bytes.ContainsFunc(b, func(r rune) bool { return r < ' ' && r != '\t' && r != '\n' && r != '\r' }) {
 		return hex.EncodeToString(b)

@@ -12,7 +12,8 @@ import (
 // errAbsent means that a document has no value at a path.
 var errAbsent = errors.New("has no member named")
 
-// cutPath returns the rest of a path that starts with name. A name may contain dots, as @odata.nextLink does.
+// cutPath returns the rest of a dotted path after the member name, and whether the path starts with that name. A name may
+// contain dots, as @odata.nextLink does.
 func cutPath(path, name string) (below string, ok bool) {
 	if path == name {
 		return "", true
@@ -83,6 +84,7 @@ func Find(in io.Reader, path string) (string, error) {
 	return cellOfJSON(value), err
 }
 
+// findElement returns the trimmed text of the next XML element with the given name, or "" if there is none.
 func findElement(d *xmlDecoder, name string) (string, error) {
 	if _, err := d.nextElement(name); err != nil {
 		return "", errOr(err, nil)

@@ -89,8 +89,8 @@ func (r *objectReader) mergeSpellings(o Options) {
 	}
 }
 
-// findSpelling returns the column index for a name that the header spells differently. If the object has the header's
-// spelling too, that value wins.
+// findSpelling returns the column index for a name that the header spells differently. found is false if there is no such
+// column, or if o also has the header's spelling, whose value then takes precedence.
 func (r *objectReader) findSpelling(o *object, name string) (index int, found bool) {
 	if len(r.spellings) == 0 {
 		return 0, false

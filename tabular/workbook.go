@@ -153,7 +153,7 @@ func (b *workbook) visitPart(name string, visit func(*xmlDecoder, xml.StartEleme
 	return part.eachChild(func(start xml.StartElement) error { return visit(part.xmlDecoder, start) })
 }
 
-// visitMetadata is visitPart for a part whose content is kept in memory.
+// visitMetadata is visitPart for a part whose content is kept in memory. It rejects a part that is larger than limit.Metadata.
 func (b *workbook) visitMetadata(name string, visit func(*xmlDecoder, xml.StartElement) error) error {
 	if f := b.parts[strings.ToLower(name)]; f != nil && f.UncompressedSize64 > limit.Metadata {
 		return limit.SizeError("the metadata of a workbook", limit.Metadata, "copy the table into a new workbook, or save it as CSV")
@@ -161,7 +161,7 @@ func (b *workbook) visitMetadata(name string, visit func(*xmlDecoder, xml.StartE
 	return b.visitPart(name, visit)
 }
 
-// readIndex reads everything but the sheets.
+// readIndex reads everything but the sheets' cells: the list of sheets, the cell styles and the shared strings.
 func (b *workbook) readIndex() error {
 	if err := b.visitMetadata("xl/workbook.xml", b.readWorkbookElement); err != nil {
 		return err
@@ -200,6 +200,7 @@ func (b *workbook) readIndex() error {
 	return b.visitPart(shared, b.strings.readItem)
 }
 
+// readWorkbookElement reads the date system or the list of sheets from e, a top-level element of xl/workbook.xml.
 func (b *workbook) readWorkbookElement(d *xmlDecoder, e xml.StartElement) error {
 	switch e.Name.Local {
 	case "workbookPr":

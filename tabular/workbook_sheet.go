@@ -107,7 +107,8 @@ func columnIndex(reference string, fallback int) int {
 	return n - 1
 }
 
-// readCell returns the stored value of a cell. The display format would cut off digits.
+// readCell returns the stored value of a cell, and whether the value is a number. It does not apply the cell's number format,
+// which would cut off digits, except to recognize dates and times.
 func (s *sheetReader) readCell(cell xml.StartElement) (text string, numeric bool, err error) {
 	var hasFormula, hasEmptyText bool
 	err = s.eachChild(func(e xml.StartElement) (err error) {

@@ -22,13 +22,14 @@ const (
 // order.id.
 type xmlReader struct {
 	in       *xmlDecoder
-	name     string
+	name     string    // the local name of the row element
 	open     []element // the elements that have started and not ended, outermost first
 	rowDepth int       // depth of the open row element, or 0
 	seen     []string  // the first few names of elements with values, for error messages
 	last     int64     // the line number given to the previous row
 }
 
+// element is an open XML element, with the values that it has collected from its attributes and descendants.
 type element struct {
 	name        string
 	line        int64
@@ -39,7 +40,7 @@ type element struct {
 
 	attributes int  // number of leading names that are attributes
 	bytes      int  // total length of the names and values
-	overflow   bool // values were dropped
+	overflow   bool // values were dropped, because the element exceeds a size or column limit
 }
 
 // xmlEncodingPattern matches an XML declaration with an encoding that cannot be detected from the bytes.
@@ -178,6 +179,8 @@ func (e *element) addColumnsOf(other *element) {
 	e.overflow = e.overflow || other.overflow
 }
 
+// buildRow turns the finished row element e into a row, adds the values of its open ancestors, and marks those ancestors as
+// containing rows.
 func (x *xmlReader) buildRow(e element) object {
 	if !e.hasChildren && len(e.text) > 0 {
 		e.addValue(e.name, strings.TrimSpace(string(e.text)))

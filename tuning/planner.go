@@ -36,6 +36,7 @@ func (s ruleInput) allDiskKindsKnown() bool {
 	return len(s.Disks) > 0
 }
 
+// statisticsTarget returns the default_statistics_target for the workload.
 func (s ruleInput) statisticsTarget() float64 {
 	switch s.workload {
 	case Transactions:

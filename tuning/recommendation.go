@@ -152,7 +152,8 @@ func maxConnectionsOf(settings map[string]Setting) int {
 	return n
 }
 
-// smallestHost returns a host with the minimum of each resource over all nodes.
+// smallestHost returns the first node's host with the least memory and the fewest CPUs of all nodes. If another node has a
+// rotating disk, the result has that node's disks.
 func smallestHost(nodes []Facts) Host {
 	h := nodes[0].Host
 	for _, n := range nodes[1:] {
@@ -169,7 +170,8 @@ func (h Host) hasRotatingDisk() bool {
 	return slices.ContainsFunc(h.Disks, func(d Disk) bool { return d.Kind == DiskRotating })
 }
 
-// toRecommendation compares p with the current settings. It returns false if no change is needed or allowed.
+// toRecommendation compares p with the current settings. It returns false if no change is needed, if the server lacks the
+// setting, or if xpd manages the setting or users should not change it (pgcluster.Setting.Guarded).
 func (p proposal) toRecommendation(settings map[string]Setting) (Recommendation, bool) {
 	s, exists := settings[p.name]
 	if !exists || pgcluster.OwnedSetting(p.name) || pgcluster.SettingNamed(p.name).Guarded {

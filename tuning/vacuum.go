@@ -6,7 +6,7 @@ import (
 )
 
 func vacuumRules(s ruleInput) []proposal {
-	dead, changed, naptime := 0.1, 0.05, 30*time.Second
+	dead, changed, naptime := 0.1, 0.05, 30*time.Second // dead and changed are shares of a table's rows.
 	if s.workload == Transactions {
 		dead, changed, naptime = 0.05, 0.02, 15*time.Second
 	}

@@ -76,7 +76,8 @@ func cutDate(s string) (date, clock string) {
 	return strings.TrimSuffix(s[:i], ","), s[i+1:]
 }
 
-// applyZone interprets a wall-clock time in zone, or in c.Zone if zone is nil.
+// applyZone interprets a wall-clock time in zone, or in c.Zone if zone is nil. If both are nil, it returns a *DoubtError that
+// quotes cell.
 func (c Clock) applyZone(zone *time.Location, wall time.Time, cell string) (time.Time, error) {
 	if zone == nil {
 		zone = c.Zone
@@ -196,7 +197,7 @@ func cutMonthName(body string) ([2]string, bool) {
 	return [2]string{}, false
 }
 
-// parseDate parses a date that consists of three numbers.
+// parseDate parses text, a date that consists of three numbers. cell is the whole cell, for error messages.
 func (c Clock) parseDate(cell, text string) (time.Time, error) {
 	var parts [3]int
 	marks := strings.FieldsFunc(text, func(r rune) bool { return r >= '0' && r <= '9' })

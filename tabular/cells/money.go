@@ -114,8 +114,8 @@ func (a Amount) Whole() bool {
 	return a.Scale == 0 || a.Scale == 1 && strings.HasSuffix(a.Digits, "0")
 }
 
-// Minor returns the amount in minor units of currency, such as cents. A number without a fraction is taken to be in
-// minor units already, unless major is true.
+// Minor returns the amount in minor units of currency, such as cents. A number without a fraction is taken to be in minor units
+// already, unless major is true, which makes it a number of major units such as euros.
 func (a Amount) Minor(currency string, major bool) (int64, error) {
 	places := words.CurrencyDigits(currency)
 	if a.Whole() && !major {

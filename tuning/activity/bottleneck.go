@@ -49,15 +49,15 @@ const (
 // of xpd's requests to those of other applications.
 func (p Picture) findBottleneck() Limit {
 	slow := slices.DeleteFunc(slices.Clone(p.Nodes), func(n Judged) bool { return !n.Slow })
-	stopped := slices.IndexFunc(p.Findings, func(f finding.Finding) bool {
+	noWritesIndex := slices.IndexFunc(p.Findings, func(f finding.Finding) bool {
 		return f.Code == explain.CodeNoWrites || f.Code == explain.CodePlannedPause
 	})
 	locked, isLocked := p.diagnoseLockQueue(func(b Block) bool { return b.blocksService() && b.longestWait() >= longLockWait })
 	switch {
-	case stopped >= 0 && isLocked:
+	case noWritesIndex >= 0 && isLocked:
 		return locked
-	case stopped >= 0:
-		return Limit{NoPrimary, p.Primary, p.Findings[stopped].Problem, p.Findings[stopped].Do}
+	case noWritesIndex >= 0:
+		return Limit{NoPrimary, p.Primary, p.Findings[noWritesIndex].Problem, p.Findings[noWritesIndex].Do}
 	case len(slow) > 0:
 		// A busy CPU is the diagnosis of last resort, so an unresponsive node takes precedence.
 		if l := p.diagnoseSlowNodes(slow); l.Kind != BusyHost || len(p.Unanswered) == 0 {
@@ -192,6 +192,8 @@ func (p Picture) diagnoseBusyHost(n Judged) Limit {
 	return l
 }
 
+// diagnoseConnectionWait explains why the requests of node n wait for a connection: there is no primary, max_connections is
+// reached, connecting is slow, or the node's pool is exhausted.
 func (p Picture) diagnoseConnectionWait(n Judged) Limit {
 	id, l, w := n.Node.Node, n.Lookups, n.Writes
 	if l.Carried.Primary+w.Carried.Primary > l.Carried.Connection+w.Carried.Connection {

@@ -90,6 +90,7 @@ func splitDatabaseTime(observed map[Part]float64, held float64, work Part) map[P
 	return shares
 }
 
+// sum adds up the values of all parts.
 func sum(parts map[Part]float64) float64 {
 	total := 0.0
 	for _, part := range Parts() {

@@ -31,6 +31,7 @@ func (b Block) isAdvisoryOnly() bool {
 	return !slices.ContainsFunc(b.Waiting, func(w Waiter) bool { return w.Wait != "Lock:advisory" })
 }
 
+// longestWait returns the age of the oldest waiting transaction, which is an upper bound for how long any session has waited.
 func (b Block) longestWait() time.Duration {
 	return slices.MaxFunc(b.Waiting, func(a, b Waiter) int { return cmp.Compare(a.For, b.For) }).For
 }

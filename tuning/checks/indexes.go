@@ -43,8 +43,9 @@ func checkInvalidIndexes(f *collector, _ Facts, d Database) {
 	}
 }
 
-// sumAcrossNodes sums the counters of database d over all nodes. counters returns one node's counts, by table or index OID.
-// The second result is false if a node lacks sufficiently old statistics.
+// sumAcrossNodes sums the counters of database d over all nodes. counters returns one node's counts, by table or index OID. If
+// a node has no statistics for d, or they are too recent, sumAcrossNodes records the check as skipped and returns false.
+// Otherwise it attributes the following findings to d.
 func (f *collector) sumAcrossNodes(c Cluster, d Database, counters func(Database) map[uint32]int64) (map[uint32]int64, bool) {
 	totals := map[uint32]int64{}
 	for _, n := range c.Nodes {
@@ -87,6 +88,7 @@ func (f *collector) forEachDatabaseTotal(c Cluster, counters func(Database) map[
 	}
 }
 
+// indexScans returns the number of scans of each index in d, by the index's OID.
 func indexScans(d Database) map[uint32]int64 {
 	scans := map[uint32]int64{}
 	for _, i := range d.Indexes {
@@ -133,6 +135,7 @@ func checkMissingIndexes(f *collector, c Cluster) {
 	})
 }
 
+// tableCounts returns one counter of each table in d, by the table's OID.
 func tableCounts(d Database, counter func(Table) int64) map[uint32]int64 {
 	counts := map[uint32]int64{}
 	for _, t := range d.Tables {

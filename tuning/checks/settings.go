@@ -37,6 +37,7 @@ func unsafeValues() map[string]string {
 	return values
 }
 
+// plannerSwitches returns the settings that each enable one kind of plan node.
 func plannerSwitches() []string {
 	return []string{
 		"enable_bitmapscan", "enable_hashagg", "enable_hashjoin", "enable_indexonlyscan", "enable_indexscan", "enable_material", "enable_memoize",
@@ -84,6 +85,7 @@ func checkAsynchronousCommits(f *collector, p Facts) {
 	}
 }
 
+// describeScope names the roles to which the setting applies, for use as the subject of a sentence.
 func (c Chosen) describeScope() string {
 	switch {
 	case c.Role == "":
@@ -140,6 +142,8 @@ func checkUnsafeSettings(f *collector, n Facts) {
 	}
 }
 
+// describeRisk returns the consequence of giving the named setting its value in unsafeValues, as a phrase that starts with a
+// verb.
 func describeRisk(name string) string {
 	switch {
 	case strings.HasPrefix(name, "enable_"):

@@ -23,8 +23,8 @@ const minDeadTuples = 10_000
 func checkDeadTuples(f *collector, _ Facts, d Database) {
 	for _, t := range d.Tables {
 		// Autovacuum visits each database once a minute and processes tables in turn, so allow it some time.
-		late := t.Vacuumed == nil || *t.Vacuumed > (30*60)
-		if t.Dead < minDeadTuples || float64(t.Dead) < 2*t.Threshold || !late || t.Manual {
+		vacuumOverdue := t.Vacuumed == nil || *t.Vacuumed > (30*60)
+		if t.Dead < minDeadTuples || float64(t.Dead) < 2*t.Threshold || !vacuumOverdue || t.Manual {
 			continue
 		}
 		f.add(Warning, fmt.Sprintf("%s has %s dead tuples and %s live tuples; autovacuum should have started at %s dead tuples",

@@ -110,7 +110,7 @@ func isContainer(root string) bool {
 // cgroupLimits reads the resource limits of cgroup v1 or v2. Every ancestor group can impose a stricter limit.
 type cgroupLimits struct {
 	root                    string
-	memoryGroups, cpuGroups []string
+	memoryGroups, cpuGroups []string // the directories of this process's cgroups and their ancestors, relative to root
 }
 
 func findCgroups(root string) cgroupLimits {
@@ -146,6 +146,7 @@ func cgroupAncestors(top, group string) []string {
 	return append(dirs, top)
 }
 
+// memoryLimit returns the strictest memory limit in bytes, or math.MaxInt64 if there is none.
 func (l cgroupLimits) memoryLimit() int64 {
 	limit := int64(math.MaxInt64)
 	for _, dir := range l.memoryGroups {
@@ -158,6 +159,7 @@ func (l cgroupLimits) memoryLimit() int64 {
 	return limit
 }
 
+// cpuLimit returns the strictest CPU quota in whole CPUs, rounded down, or math.MaxInt if there is none.
 func (l cgroupLimits) cpuLimit() int {
 	limit := math.MaxInt
 	for _, dir := range l.cpuGroups {

@@ -38,24 +38,30 @@ type Reader struct {
 	OfQueues func(sql string) (reads, ok bool)
 }
 
-// sessionColumnsSQL applies no text functions, because these fail on queries from databases with other encodings.
+// sessionColumnsSQL selects a session's role, application, database, wait event type, wait event and query. It applies no text
+// functions, because these fail on queries from databases with other encodings.
 const sessionColumnsSQL = `coalesce(a.usename::text, a.backend_type, ''), coalesce(a.application_name, ''), coalesce(a.datname::text, ''),
 	coalesce(a.wait_event_type, ''), coalesce(a.wait_event, ''), coalesce(a.query, '')`
 
+// activeSQL returns the active sessions, except walsenders and the sessions of xpd's agent, which has the admin role $1.
 const activeSQL = `SELECT ` + sessionColumnsSQL + ` FROM pg_stat_activity a
 WHERE state = 'active' AND backend_type <> 'walsender' AND pid <> pg_backend_pid()
 	AND NOT coalesce(usename = $1 AND application_name = 'xpd_agent', false)`
 
+// sendersSQL returns, on a primary, each synchronous standby's name, flush lag in nanoseconds and flush LSN, and the primary's
+// flush LSN.
 const sendersSQL = `
 SELECT application_name, coalesce((extract(epoch FROM flush_lag) * 1e9)::int8, 0), (flush_lsn - '0/0')::int8, (pg_current_wal_flush_lsn() - '0/0')::int8
 FROM pg_stat_replication WHERE sync_priority > 0 AND flush_lsn IS NOT NULL AND NOT pg_is_in_recovery()`
 
+// connectionsSQL returns the number of client connections, and the limit for roles without reserved connections.
 const connectionsSQL = `
 SELECT count(*), current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
 	- coalesce(current_setting('reserved_connections', true)::int, 0)
 FROM pg_stat_activity WHERE backend_type = 'client backend'`
 
-// sessionsSQL inspects locks only if a session is waiting, and only for a limited number of sessions, because each
+// sessionsSQL returns up to $3 sessions that are not idle or that block another session. $1 is xpd's admin role and $2 its
+// service role. The query inspects locks only if a session is waiting, and only for a limited number of sessions, because each
 // inspection briefly blocks the server. Blockers sort first, so that the limit never cuts off the head of a lock queue.
 const sessionsSQL = `
 WITH waits AS MATERIALIZED (
@@ -174,15 +180,15 @@ func (r Reader) summarize(t tally) *activity.Server {
 	s := &activity.Server{Lookups: map[activity.Part]float64{}, Writes: map[activity.Part]float64{}, Standbys: []activity.Sender{}}
 	merged := map[statementKey]map[waitEvent]int{} // Statements that differ only in their constants are merged.
 	for key, waits := range t.waits {
-		shown := statementKey{r.markService(key.Who), maskAndTruncate(key.text)}
-		if merged[shown] == nil {
-			merged[shown] = map[waitEvent]int{}
+		maskedKey := statementKey{r.markService(key.Who), maskAndTruncate(key.text)}
+		if merged[maskedKey] == nil {
+			merged[maskedKey] = map[waitEvent]int{}
 		}
 		reads, queued := r.OfQueues(key.text)
 		for w, n := range waits {
-			merged[shown][w] += n
+			merged[maskedKey][w] += n
 			switch sessions := float64(n) / float64(t.samples); {
-			case !queued || !shown.Service:
+			case !queued || !maskedKey.Service:
 			case reads:
 				s.Lookups[activity.PartOf(w.kind, w.event, activity.Lookup)] += sessions
 			default:
@@ -215,6 +221,7 @@ func topStatements(byStatement map[statementKey]map[waitEvent]int, samples int) 
 	return statements[:min(len(statements), maxStatements)]
 }
 
+// readSessions fills server.Sessions with the current sessions, and server.More with the number that exceeded maxSessions.
 func (r Reader) readSessions(ctx context.Context, c *pgx.Conn, server *activity.Server) error {
 	rows, err := c.Query(ctx, sessionsSQL, r.Admin, r.Service, maxSessions)
 	if err != nil {

@@ -22,6 +22,8 @@ func (e *statsUnavailableError) Error() string {
 	return "statement statistics (pg_stat_statements) are unavailable on this node: " + e.remedy
 }
 
+// statementsSQL returns the columns of queries.Statement for the statements with the highest total time. %[1]s is the schema of
+// pg_stat_statements, $1 is the only database to include (empty for all), and $2 is the role whose statements are excluded.
 const statementsSQL = `
 SELECT d.datname::text, r.rolname::text, s.query, 86400 * s.calls / greatest(extract(epoch FROM now() - coalesce(s.since, i.stats_reset)), 60)::float8,
        s.mean_exec_time, (s.shared_blks_hit + s.shared_blks_read)::float8 / s.calls
@@ -108,6 +110,7 @@ func (r Reader) queryStatementStats(ctx context.Context, c *pgx.Conn, schema str
 
 const userSchemasSQL = `n.nspname NOT IN ('pg_catalog', 'information_schema', 'pg_toast') AND n.nspname NOT LIKE 'pg\_%temp\_%'`
 
+// tablesSQL returns one row per table, with its columns in the order of the fields of queries.Table.
 const tablesSQL = `
 SELECT n.nspname::text, c.relname::text, greatest(c.reltuples, 0)::float8, c.relpages::float8,
        ARRAY(SELECT a.attname::text FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND a.attnotnull AND NOT a.attisdropped),
@@ -118,6 +121,7 @@ SELECT n.nspname::text, c.relname::text, greatest(c.reltuples, 0)::float8, c.rel
         WHERE a.attrelid = c.oid AND a.attnum > 0 AND (t.typtype = 'd' OR t.oid IN ('varchar'::regtype, 'cidr'::regtype)))
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('r', 'p', 'm') AND ` + userSchemasSQL
 
+// indexesSQL returns one row per valid index, with its columns in the order of the fields of queries.Index.
 const indexesSQL = `
 SELECT n.nspname::text, t.relname::text, x.relname::text,
        substr(pg_get_indexdef(i.indexrelid), 1 + length(format('CREATE %sINDEX %I ON ', CASE WHEN i.indisunique THEN 'UNIQUE ' END, x.relname))),

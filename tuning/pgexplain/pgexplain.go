@@ -92,7 +92,8 @@ func (r Reader) listDatabases(ctx context.Context) (names []string, err error) {
 	return names, nil
 }
 
-// readDatabase plans the statements of one database.
+// readDatabase adds to report the redundant indexes of one database, the findings from planning its statements, and notes on
+// the statements that could not be planned.
 func (r Reader) readDatabase(ctx context.Context, database string, statements []queries.Statement, report *queries.Report) error {
 	var c queries.Catalog
 	err := r.withConn(ctx, database, r.Admin, func(conn *pgx.Conn) (err error) {

@@ -103,7 +103,8 @@ func (r Reader) Read(ctx context.Context) (checks.Facts, error) {
 	return f, nil
 }
 
-// readStatements reads the statement statistics of all databases, if pg_stat_statements is installed in c's database.
+// readStatements reads the statement statistics of all databases into f.Statements and sets f.Counted, if pg_stat_statements is
+// installed in c's database.
 func (r Reader) readStatements(ctx context.Context, c *pgx.Conn, f *checks.Facts) error {
 	var schema string
 	err := c.QueryRow(ctx, "SELECT quote_ident(nspname) FROM pg_extension e JOIN pg_namespace n ON n.oid = e.extnamespace WHERE extname = 'pg_stat_statements'").Scan(&schema)

@@ -36,6 +36,7 @@ type Index struct {
 	Size   int64 // bytes
 }
 
+// findTable returns the named table, or a Table that has only its name if the catalog lacks the table.
 func (c Catalog) findTable(schema, name string) Table {
 	i := slices.IndexFunc(c.Tables, func(t Table) bool { return t.Schema == schema && t.Name == name })
 	if i < 0 {

@@ -87,10 +87,11 @@ func (s Scan) readsSameTable(o Scan) bool {
 	return s.Alias == o.Alias && s.Schema == o.Schema && s.Table == o.Table
 }
 
-// usesIndex reports whether p reads the table of s through the index, and applies none of the conditions listed in the argument without.
-func (p Plan) usesIndex(s Scan, index string, without []string) bool {
+// usesIndex reports whether p has a scan that reads the table of s through the index and applies none of the excluded
+// conditions.
+func (p Plan) usesIndex(s Scan, index string, excluded []string) bool {
 	return slices.ContainsFunc(p.Scans, func(scan Scan) bool {
 		return s.readsSameTable(scan) && slices.Contains(scan.Indexes, index) &&
-			!slices.ContainsFunc(scan.Conditions, func(c string) bool { return slices.Contains(without, c) })
+			!slices.ContainsFunc(scan.Conditions, func(c string) bool { return slices.Contains(excluded, c) })
 	})
 }

@@ -131,6 +131,7 @@ func (m Miss) worstMeaning() Meaning {
 	return out
 }
 
+// nullableColumn returns the first column whose rewritten condition treats NULL differently, or "".
 func (m Miss) nullableColumn() string {
 	for _, c := range m.Changes {
 		if c.Means == NullsDiffer {
@@ -140,6 +141,7 @@ func (m Miss) nullableColumn() string {
 	return ""
 }
 
+// parameters lists the parameters that the rewrites replace with constants, such as "$1 and $2".
 func (m Miss) parameters() string {
 	var out []string
 	for _, c := range m.Changes {

@@ -54,6 +54,7 @@ func scanToken(s string) (n int, significant bool) {
 	return size, true
 }
 
+// operators holds the characters of which PostgreSQL operators consist.
 const operators = "+-*/<>=~!@#%^&|`?"
 
 // scanOperator returns the length of the operator at the start of s. An operator ends where a comment begins.

@@ -13,7 +13,7 @@ import (
 const (
 	connections    = 8 // connections that share the load
 	warmupRequests = 6 // unmeasured requests per connection; after 5, a statement may get a generic plan
-	cutoffPhases   = 3 // requests that are still unsent after this many phase lengths are skipped
+	cutoffPhases   = 3 // requests that are still unsent after this many times the scheduled duration are skipped
 )
 
 // client is a connection that sends one kind of request.
@@ -30,7 +30,7 @@ type measurement struct {
 	late time.Duration
 }
 
-// measure sends requests on the schedule a, each on the first free client.
+// measure sends requests on the schedule a, each on the first free client, and returns their latencies.
 func measure(ctx context.Context, clients []client, a arrivals) (measurement, error) {
 	latencies := make([]time.Duration, a.count())
 	var next atomic.Int64

@@ -79,7 +79,8 @@ type server struct {
 	cmd    *exec.Cmd
 }
 
-// startServer starts a new server and waits until it responds.
+// startServer starts a new server and waits until it responds. name is the name of its data directory, and settings are
+// name=value pairs.
 func (in *installation) startServer(ctx context.Context, name string, settings []string) (*server, error) {
 	if err := in.runProgram("cp", "-a", template, name); err != nil {
 		return nil, err

@@ -17,13 +17,14 @@ type usageTotals struct {
 	late, scheduled time.Duration // the time by which the phases overran, and their scheduled duration
 }
 
-// add adds one phase, which is a period of load on one variant, with its resource usage more, its latencies m and its schedule a.
-func (u *usageTotals) add(more usageTotals, m measurement, a arrivals) {
-	u.wal += more.wal
-	u.temp += more.temp
-	u.updates += more.updates
-	u.hot += more.hot
-	u.checkpoints += more.checkpoints
+// add adds one phase, which is a period of load on one variant. phaseUsage is the resource usage of the phase, m its latencies
+// and a its schedule.
+func (u *usageTotals) add(phaseUsage usageTotals, m measurement, a arrivals) {
+	u.wal += phaseUsage.wal
+	u.temp += phaseUsage.temp
+	u.updates += phaseUsage.updates
+	u.hot += phaseUsage.hot
+	u.checkpoints += phaseUsage.checkpoints
 	u.requests += len(m.latencies) + connections*warmupRequests
 	u.late += max(0, m.late)
 	u.scheduled += a.duration
@@ -86,7 +87,8 @@ func (s *server) readUsage(ctx context.Context) (u usageTotals, err error) {
 	return u, conn.QueryRow(ctx, fmt.Sprintf(usageSQL, pgfacts.WriterSQL(conn))).Scan(&u.wal, &u.temp, &u.updates, &u.hot, &u.checkpoints)
 }
 
-// measurePhase sends the requests of schedule a on new connections, and returns their latencies and the resources that they used.
+// measurePhase sends the requests of schedule a on new connections, and returns their latencies and the resources that they
+// used. It then runs the variant's After statement.
 func (l target) measurePhase(ctx context.Context, a arrivals) (m measurement, u usageTotals, err error) {
 	var before usageTotals
 	if l.server != nil {

@@ -73,7 +73,8 @@ func checkSize(n int, dst []byte, err error) error {
 	return err
 }
 
-// readExactly also reads the end of the stream, where a checksum is verified.
+// readExactly fills dst from in, and fails if in has more or less data. It reads up to the end of the stream, because the
+// decompressor verifies its checksum there.
 func readExactly(in io.Reader, dst []byte) error {
 	n, err := io.ReadFull(in, dst)
 	if err != nil {

@@ -49,6 +49,7 @@ type cursor struct {
 	err  error
 }
 
+// fail discards the remaining data and records err, unless an earlier error is recorded.
 func (c *cursor) fail(err error) {
 	if c.data = nil; c.err == nil {
 		c.err = err

@@ -51,7 +51,7 @@ func decodePlain(data []byte, width uint64) valueDecoder {
 	}
 }
 
-// encodeNumbers returns the low width bytes of each number from next, which reports errors in c.
+// encodeNumbers returns a valueDecoder that yields the low width bytes of each number from next. next records its errors in c.
 func encodeNumbers(c *cursor, width uint64, next func() uint64) valueDecoder {
 	var value [8]byte
 	return func() ([]byte, error) {
