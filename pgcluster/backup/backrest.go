@@ -60,6 +60,7 @@ func (e *toolError) Error() string {
 
 const maxSummaryBytes = 400 // the maximum length of an error message in a node's report
 
+// Parts of pgBackRest's error output that summarize removes: the dump of a rejected S3 request, and the list of retries.
 var (
 	httpDump = regexp.MustCompile(`(?s)\*\*\* Path/Query \*\*\*.*?(<Code>(\w+)</Code>.*|$)`)
 	retries  = regexp.MustCompile(`(?s)\[(RETRY DETAIL|\w+Error\] on ).*`)
@@ -72,6 +73,7 @@ func summarize(text string) string {
 	return strings.ToValidUTF8(text[:min(len(text), maxSummaryBytes)], "")
 }
 
+// exitCode returns the exit code of the process that failed with err, or 0 if err does not come from an exited process.
 func exitCode(err error) int {
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return exit.ExitCode()
@@ -207,7 +209,7 @@ func (b *backrest) Backup(ctx context.Context, o backupOptions) error {
 		kind = "--type=full"
 	}
 	c := call{timeout: stallTimeout, progress: func(percent string) { o.progress("copying files: " + percent + " %") }}
-	// A node that hung in an earlier backup may still write to that backup's directory, so it must not be resumed.
+	// Pass --no-resume, because a node that hung in an earlier backup may still write to that backup's directory.
 	c.args = []string{
 		repoOption(o.repository), kind, "--no-resume", "--log-level-console=detail",
 		"--annotation=" + annotation + "=" + base64.RawURLEncoding.EncodeToString(configJSON), "backup",
@@ -276,6 +278,7 @@ type backupInfo struct {
 	} `json:"info"`
 }
 
+// readInfo runs pgbackrest info for the repository that args select. It returns errEmpty if no cluster has initialized the repository.
 func (b *backrest) readInfo(ctx context.Context, args ...string) (repoInfo, error) {
 	const ok, noPath, noBackup, noData = 0, 1, 2, 3 // pgBackRest's status codes of a stanza
 	out, err := b.query(ctx, append(args, "--output=json", "--log-level-console=error", "info")...)

@@ -59,7 +59,8 @@ func (s toolConfig) open(program, version string) (*backrest, error) {
 		}
 	}
 	err = s.writeConfig(secrets, version)
-	for _, r := range s.plan.Repositories { // archive-push writes to every repository of its configuration.
+	// Each repository also gets its own configuration, because archive-push writes to every repository of a configuration.
+	for _, r := range s.plan.Repositories {
 		single := s
 		single.dir, single.plan.Repositories = repositoryDir(s.dir, r), []pgcluster.Repository{r}
 		err = cmp.Or(err, single.writeConfig(secrets, version))
@@ -83,13 +84,13 @@ func caFile(repository int) string { return fmt.Sprintf("ca-%d.crt", repository)
 // render returns the content of pgbackrest.conf. The map secrets holds credentials by name, and version is pgBackRest's.
 func (s toolConfig) render(secrets map[string]string, version string) string {
 	var b strings.Builder
-	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	half := max(1, runtime.NumCPU()/2) // leave half of the CPUs for serving requests
-	line("# Written by xpd. Changes are overwritten.\n[global]")
-	line("lock-path=%s\nspool-path=%s", filepath.Join(s.dir, "lock"), filepath.Join(s.dir, "spool"))
-	line("log-level-file=off\nlog-level-stderr=off\nlog-timestamp=n\ncompress-type=zst\ncompress-level=1\nstart-fast=y\narchive-timeout=180")
+	writeLine := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
+	halfOfCPUs := max(1, runtime.NumCPU()/2) // leave half of the CPUs for serving requests
+	writeLine("# Written by xpd. Changes are overwritten.\n[global]")
+	writeLine("lock-path=%s\nspool-path=%s", filepath.Join(s.dir, "lock"), filepath.Join(s.dir, "spool"))
+	writeLine("log-level-file=off\nlog-level-stderr=off\nlog-timestamp=n\ncompress-type=zst\ncompress-level=1\nstart-fast=y\narchive-timeout=180")
 	for i, r := range s.plan.Repositories {
-		repo := func(option string, value any) { line("repo%d-%s=%v", i+1, option, value) }
+		repo := func(option string, value any) { writeLine("repo%d-%s=%v", i+1, option, value) }
 		repo("path", r.Path)
 		repo("retention-full-type", "time")
 		repo("retention-full", s.plan.KeepDays)
@@ -105,10 +106,10 @@ func (s toolConfig) render(secrets map[string]string, version string) string {
 			setBucketOptions(repo, r, secrets, filepath.Join(s.dir, caFile(i+1)))
 		}
 	}
-	line("[global:backup]\nprocess-max=%d\n[global:restore]\nprocess-max=%d", half, half)
-	line("[%s]\npg1-path=%s", stanza, cmp.Or(s.data, s.dir))
+	writeLine("[global:backup]\nprocess-max=%d\n[global:restore]\nprocess-max=%d", halfOfCPUs, halfOfCPUs)
+	writeLine("[%s]\npg1-path=%s", stanza, cmp.Or(s.data, s.dir))
 	if s.sockets != "" {
-		line("pg1-socket-path=%s\npg1-port=%d\npg1-user=%s\npg1-database=%s", s.sockets, s.port, pgconf.AdminRole, pgconf.Database)
+		writeLine("pg1-socket-path=%s\npg1-port=%d\npg1-user=%s\npg1-database=%s", s.sockets, s.port, pgconf.AdminRole, pgconf.Database)
 	}
 	return b.String()
 }

@@ -42,7 +42,7 @@ func (r *Runner) runAssignedJob(ctx context.Context, g Goal) {
 	r.updateReport(func(s *pgcluster.BackupReport) { s.Step, s.Result = "", &result })
 }
 
-// whileJobRuns returns a context that ends when the cluster ends the job. The caller must call stop.
+// whileJobRuns returns a context that ends when the cluster ends the job with the given ID. The caller must call stop.
 func (r *Runner) whileJobRuns(ctx context.Context, id uint64) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
@@ -113,6 +113,7 @@ func (r *Runner) runJob(ctx context.Context, s source, g Goal) (pgcluster.JobRes
 	return pgcluster.JobResult{}, fmt.Errorf("this xpd release does not support backup jobs of kind %q", g.Job.Kind)
 }
 
+// backUp takes a full or incremental backup into the repository of s. It first forces a checkpoint on the primary.
 func (r *Runner) backUp(ctx context.Context, s source, g Goal) (pgcluster.JobResult, error) {
 	o := backupOptions{repository: s.repository, full: g.Job.Kind == pgcluster.JobFull, clusterConfig: g.Heritage, progress: s.progress}
 	if g.Primary != r.Node {
@@ -151,6 +152,7 @@ func (r *Runner) backUp(ctx context.Context, s source, g Goal) (pgcluster.JobRes
 	return result, nil
 }
 
+// newServer returns a temporary PostgreSQL server, not yet started, that recovers the restored directory data to the plan's target.
 func (r *Runner) newServer(data string, plan restorePlan, restored restoreResult, p progress) server {
 	return server{owner: r.owner, binDir: r.BinDir(), data: data, dir: filepath.Join(r.Folder, "cpy"), settings: recoverySettings(plan, restored), progress: p}
 }

@@ -43,6 +43,8 @@ cat $$.out &
 exec cat >$$.in
 `
 
+// callLine extracts the PID, the run ID (--exec-id) and the process number from a line that sshScript writes.
+// validCallIDs matches a process number and a run ID, separated by a space.
 var (
 	callLine     = regexp.MustCompile(`^(\d+) .*--exec-id=(\S+) .*--process=(\d+) `)
 	validCallIDs = regexp.MustCompile(`^\d{1,4} [0-9a-f-]{1,40}$`)
@@ -80,7 +82,8 @@ func (p *remotePrimary) serve(ctx context.Context, parentDir string, owner userf
 	return script, func() { cancel(); _ = calls.Close(); workers.Wait() }, nil
 }
 
-// connect connects the named pipes of one call to the primary.
+// connect connects one call of the ssh replacement script to the primary. pipes is the path of the call's named pipes, without
+// the suffixes .in and .out. process and run are pgBackRest's --process and --exec-id options.
 func (p *remotePrimary) connect(ctx context.Context, pipes string, owner userfs.Owner, process, run string) error {
 	// Opening a named pipe blocks until its other end is opened. If the script was killed first, this function unblocks
 	// the open.

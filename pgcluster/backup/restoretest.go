@@ -16,7 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 )
 
-// tableSummary is the row count and checksum of a table's rows from the last day.
+// tableSummary is the row count and checksum of a table's rows from the last 24 hours.
 type tableSummary struct {
 	rows int64
 	sum  string

@@ -177,6 +177,7 @@ func (s server) recoverAndDetach(ctx context.Context) error {
 	return s.explainFailure()
 }
 
+// Patterns for the server's log. toolFailed matches an error of pgBackRest, which runs as restore_command.
 var (
 	restoredSegment = regexp.MustCompile(`restored log file "([0-9A-F]{24})"`)
 	lastCommit      = regexp.MustCompile(`last completed transaction was at log time (.*)`)

@@ -62,7 +62,8 @@ func (c *series) newestTimeline() pgcluster.Timeline {
 	return max(t, 1)
 }
 
-// planRestore returns the plan for restoring to a target. A target without a timeline uses the newest timeline.
+// planRestore returns the plan for restoring to a target. A target without a timeline uses the newest timeline. gaps lists the
+// periods whose WAL is known to be missing. With errSearchPaused, the plan's target says where the search continues.
 func (s source) planRestore(ctx context.Context, t pgcluster.RestoreTarget, gaps []pgcluster.Gap) (restorePlan, error) {
 	c, err := s.tool.List(ctx, s.repository)
 	if err != nil {
@@ -161,7 +162,8 @@ func listTablespaces(owner userfs.Owner, data string) []string {
 }
 
 // checkLiveTablespaces returns an error if a tablespace that is in use on this host is newer than the backup. Replay
-// would create that tablespace at its original path, and overwrite the live files.
+// would create that tablespace at its original path, and overwrite the files in use. data is the restored data directory, and
+// live lists the OIDs of the tablespaces in use.
 func checkLiveTablespaces(owner userfs.Owner, data string, live []string) error {
 	known := listTablespaces(owner, data)
 	if newer := slices.DeleteFunc(slices.Clone(live), func(oid string) bool { return slices.Contains(known, oid) }); len(newer) > 0 {

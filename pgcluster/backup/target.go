@@ -20,7 +20,8 @@ import (
 var errSearchPaused = errors.New("the search for the restore point is not finished")
 
 // findRestorePoint sets t.Before to the LSN of the newest restore point with the name t.Name. It
-// reads the WAL backward, because the LSN also decides which backup to restore.
+// reads the WAL backward, because the LSN also decides which backup to restore. After deadline, unless that is zero, it
+// records its position in t.Searched and returns errSearchPaused.
 func (a *walArchive) findRestorePoint(ctx context.Context, t *pgcluster.RestoreTarget, deadline time.Time) error {
 	oldest := slices.IndexFunc(a.series.backups, func(b pgcluster.Backup) bool { return a.lineage.Holds(b.End) })
 	if oldest < 0 {

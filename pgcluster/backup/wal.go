@@ -87,8 +87,8 @@ func (r *Runner) backfillWAL(ctx context.Context, s source, l pgcluster.Lineage)
 	return gap, nil
 }
 
-// findUnarchived checks the segments after from that precede a timeline switch. It returns the names of the unarchived
-// local segments, oldest first. The result gap is true if a segment is neither in the repository nor on this node.
+// findUnarchived checks the segments after the LSN from that precede a switch in the timeline history l. It returns the names of the
+// unarchived local segments, oldest first. The result gap is true if a segment is neither in the repository nor on this node.
 func findUnarchived(ctx context.Context, s source, l pgcluster.Lineage, from pgcluster.LSN, local []wal.Segment) (names []string, gap bool, err error) {
 	size := local[0].Size
 	for _, change := range l {

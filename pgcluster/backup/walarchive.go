@@ -123,6 +123,7 @@ func (a *walArchive) listDir(ctx context.Context, dir string) (map[string]string
 	return files, nil
 }
 
+// numberOf returns the number of the WAL segment that contains lsn.
 func (a *walArchive) numberOf(lsn pgcluster.LSN) uint64 { return uint64(lsn) / a.size }
 
 // segment returns the segment that recovery reads. At a timeline switch, that is the new timeline's copy.

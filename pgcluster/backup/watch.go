@@ -23,6 +23,8 @@ type configurer struct {
 	program, version       string                // pgBackRest's path and version
 }
 
+// step rewrites the configuration when the plan changes, and otherwise every two seconds. If backups have been disabled, it deletes
+// the configuration. It also deletes clusterConfigFile once the new cluster has adopted that file.
 func (c *configurer) step(ctx context.Context, g Goal) {
 	r := c.r
 	if g.System != "" && r.Status().Heritage != nil { // the new cluster has adopted the restored configuration
@@ -108,6 +110,8 @@ const (
 	verifyPauseFactor = 20 // The pause after a check is at least this many times as long as the check.
 )
 
+// step checks the repository if a check is due, and records the result for the node's report. On the primary, it also archives the
+// WAL that former primaries left unarchived.
 func (w *watcher) step(ctx context.Context, g Goal) {
 	r, b := w.r, w.r.currentTool()
 	if b == nil || g.System == "" || w.repository > len(b.plan.Repositories) {
@@ -144,7 +148,7 @@ func (w *watcher) step(ctx context.Context, g Goal) {
 }
 
 // isDue reports whether to check the repository now. The argument digest identifies the current repositories and credentials,
-// and a change makes the check due.
+// and a change makes the check due. isDue records the current state in w, to detect changes at the next call.
 func (w *watcher) isDue(g Goal, digest string, repo pgcluster.Repository) bool {
 	state, primary := w.r.repositoryState(repo), g.Primary == w.r.Node
 	if digest != w.digest || g.System != w.system || (state.system == "" && !w.failed) { // The repository or the data may have changed.

@@ -11,8 +11,8 @@ import (
 // Opening a watchdog device arms it. The device resets the host unless it is written to within its timeout. Writing "V"
 // just before closing the device disarms it.
 const (
-	petEvery        = time.Second
-	watchdogTimeout = 30 // in seconds; longer than stopping PostgreSQL takes
+	petEvery        = time.Second // the minimum interval between two writes to the device
+	watchdogTimeout = 30          // in seconds; longer than stopping PostgreSQL takes
 )
 
 // watchdog controls a watchdog device, which is armed while PostgreSQL may be a primary. Without a path, it does

@@ -30,7 +30,7 @@ const (
 	queryTimeout = 4 * time.Second
 	sessionSQL   = `SET statement_timeout = '3s'; SET lock_timeout = '50ms'; SET jit = off`
 
-	pauseFactor = 100 // an expensive query pauses for this many times its duration
+	pauseFactor = 100 // an expensive query is not repeated for this many times its duration, up to maxPause
 	maxPause    = 5 * time.Minute
 	staleAfter  = 2 * time.Minute // a value that is overdue by this long is omitted, because a gap is better than a stale value
 	idleTimeout = 5 * time.Minute // the session is closed after this long without a scrape
@@ -184,6 +184,7 @@ func (c *Collector) readAll(ctx context.Context) error {
 	return nil
 }
 
+// read runs the query of one group. The result, which is valid even after an error, says when the query is due again.
 func (c *Collector) read(ctx context.Context, p queryGroup) (queryResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()

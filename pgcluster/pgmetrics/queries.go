@@ -57,6 +57,7 @@ const (
 )
 
 func serverQueries(v pgcluster.Version) []queryGroup {
+	// written lists the columns of pg_stat_bgwriter that all versions have.
 	const written = `buffers_clean AS buffers_clean_total, maxwritten_clean AS maxwritten_clean_total, buffers_alloc AS buffers_alloc_total, ` +
 		statsResetSQL + ` AS stats_reset_total`
 	groups := []queryGroup{
@@ -154,6 +155,7 @@ func databaseQueries(v pgcluster.Version) []queryGroup {
 }
 
 func expensiveQueries() []queryGroup {
+	// last returns the columns for the time of the last run of an operation, and for the number of runs.
 	last := func(operation string) string {
 		return `coalesce(floor(extract(epoch FROM last_` + operation + `)), 0) AS last_` + operation + `, ` + operation + `_count`
 	}

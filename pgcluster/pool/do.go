@@ -30,9 +30,9 @@ type Func = func(ctx context.Context, c *pgx.Conn) error
 // The context passed to fn does not end with ctx, because a statement that could be a commit must never be cancelled.
 // After ErrUnknown, fn may still be running, so the caller must not access variables that fn writes.
 func (p *Pools) Do(ctx context.Context, fn Func) error {
-	return p.runWithRetries(ctx, true, func(w attempt) outcome {
+	return p.runWithRetries(ctx, true, func(a attempt) outcome {
 		done := make(chan outcome, 1)
-		p.active.Go(func() { done <- w.run(context.WithoutCancel(ctx), fn) })
+		p.active.Go(func() { done <- a.run(context.WithoutCancel(ctx), fn) })
 		select {
 		case o := <-done:
 			return o
@@ -47,8 +47,8 @@ func (p *Pools) Do(ctx context.Context, fn Func) error {
 // cancelling the statement on the server. Read waits while this node has no lease for the epoch, because the primary
 // may have been replaced unnoticed.
 func (p *Pools) Read(ctx context.Context, fn Func) error {
-	return p.runWithRetries(ctx, false, func(w attempt) outcome {
-		o := w.run(ctx, fn)
+	return p.runWithRetries(ctx, false, func(a attempt) outcome {
+		o := a.run(ctx, fn)
 		if o.err != nil && ctx.Err() != nil {
 			return outcome{err: ctx.Err()}
 		}
@@ -73,11 +73,11 @@ func (p *Pools) runWithRetries(ctx context.Context, writes bool, try func(attemp
 	defer span.SetStep(dbtrace.StepLocal)
 	var last outcome
 	for tries := 1; ; tries++ {
-		w, err := p.acquire(ctx, span, writes, last.retry != reasonNone)
+		a, err := p.acquire(ctx, span, writes, last.retry != reasonNone)
 		if err != nil {
 			return last.finalError(err)
 		}
-		o := p.runAttempt(ctx, w, try)
+		o := p.runAttempt(ctx, a, try)
 		if o.err == nil {
 			return nil
 		}
@@ -91,7 +91,7 @@ func (p *Pools) runWithRetries(ctx context.Context, writes bool, try func(attemp
 		p.metrics.retries.WithLabelValues(string(o.retry)).Inc()
 		last = o
 		span.SetStep(o.retry.waitStep())
-		if err := p.awaitRetry(ctx, w.state, backoff.Delay(tries, firstBackoff, maxBackoff)); err != nil {
+		if err := p.awaitRetry(ctx, a.state, backoff.Delay(tries, firstBackoff, maxBackoff)); err != nil {
 			return last.finalError(err)
 		}
 	}
@@ -177,19 +177,19 @@ func (p *Pools) openNode(st *state) *node {
 }
 
 // runAttempt gets a session for the attempt's slot, and calls try.
-func (p *Pools) runAttempt(ctx context.Context, w attempt, try func(attempt) outcome) outcome {
-	w.span.SetStep(dbtrace.StepAwaitConnection)
-	s, err := w.node.acquireSession(ctx, w.state.changed)
+func (p *Pools) runAttempt(ctx context.Context, a attempt, try func(attempt) outcome) outcome {
+	a.span.SetStep(dbtrace.StepAwaitConnection)
+	s, err := a.node.acquireSession(ctx, a.state.changed)
 	if err != nil {
-		w.node.releaseSlot()
+		a.node.releaseSlot()
 		if ctx.Err() != nil {
 			return outcome{err: ctx.Err()}
 		}
 		return outcome{err: err, retry: retryReason(err, !errors.Is(err, ErrClosed))}
 	}
-	if err := w.checkSession(ctx, s); err != nil {
-		w.node.releaseSession(s)
-		w.node.releaseSlot()
+	if err := a.checkSession(ctx, s); err != nil {
+		a.node.releaseSession(s)
+		a.node.releaseSlot()
 		if ctx.Err() != nil {
 			return outcome{err: ctx.Err()}
 		}
@@ -197,14 +197,14 @@ func (p *Pools) runAttempt(ctx context.Context, w attempt, try func(attempt) out
 	}
 	// Retarget closes only the sessions that the node already knows. Check the target again, because a change may have
 	// happened while this session was being opened.
-	if !p.state.Load().samePrimary(w.state) {
-		w.node.releaseSession(s)
-		w.node.releaseSlot()
+	if !p.state.Load().samePrimary(a.state) {
+		a.node.releaseSession(s)
+		a.node.releaseSlot()
 		return outcome{err: errRetargeted, retry: reasonRetargeted}
 	}
-	w.session = s
-	w.span.SetStep(dbtrace.StepDatabase)
-	return try(w)
+	a.session = s
+	a.span.SetStep(dbtrace.StepDatabase)
+	return try(a)
 }
 
 // checkSession returns an error unless s is connected to the primary of the attempt's epoch.
@@ -216,7 +216,8 @@ func (a attempt) checkSession(ctx context.Context, s *session) error {
 	return err
 }
 
-// run runs fn once, and releases the session and its slot.
+// run runs fn once, and releases the session and its slot. If a failed attempt may have written something, run records that on
+// the node, so that later results wait for a barrier commit.
 func (a attempt) run(ctx context.Context, fn Func) outcome {
 	defer a.node.releaseSlot()
 	defer a.node.releaseSession(a.session)

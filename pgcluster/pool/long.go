@@ -43,6 +43,8 @@ type longRead struct {
 	failed map[pgcluster.NodeID]bool // standbys that have failed and are not tried again
 }
 
+// run is the Func that ReadLong passes to Read. It runs fn on a standby or, if none succeeds, on the primary. After a read on a
+// standby, a barrier commit on the primary confirms that the data read is replicated.
 func (l longRead) run(ctx context.Context, primary *pgx.Conn) error {
 	st := l.pools.state.Load()
 	done := false
@@ -72,6 +74,7 @@ func (l longRead) run(ctx context.Context, primary *pgx.Conn) error {
 	return nil
 }
 
+// standbys returns the standbys to try, in order of preference, without those that have already failed in this call.
 func (l longRead) standbys(ctx context.Context, st *state) []*node {
 	if l.pools.o.Standbys == nil {
 		return nil
@@ -85,7 +88,8 @@ func (l longRead) standbys(ctx context.Context, st *state) []*node {
 	return out
 }
 
-// tryStandbys runs fn on each standby in turn until one returns a final result, and reports whether one did.
+// tryStandbys runs fn on each standby in turn until one returns a final result, and reports whether one did. It first locks
+// the tables in tx, a transaction on the primary.
 func (l longRead) tryStandbys(ctx context.Context, tx pgx.Tx, st *state, standbys []*node) (done bool, err error) {
 	if _, err := tx.Exec(ctx, `LOCK TABLE `+l.tables+` IN ACCESS SHARE MODE`); err != nil {
 		return false, fmt.Errorf("cannot lock the tables on the primary: %w", err)

@@ -99,7 +99,7 @@ type Pools struct {
 	active    sync.WaitGroup // running callers, and functions whose caller has given up
 }
 
-// state is a target together with a notification of its replacement.
+// state is a Target, with a channel that signals when the target or the set of members changes.
 type state struct {
 	Target
 

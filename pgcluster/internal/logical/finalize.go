@@ -38,6 +38,7 @@ FROM ` + unstreamedSQL
 UPDATE @@.streamed SET shape = 'cannot stream' FROM pg_class c WHERE c.oid = rel AND NOT ` + streamableSQL + `;
 SELECT @@.review()`
 
+	// preparedSQL returns a message for each prepared transaction that is still open in the current database.
 	preparedSQL = `
 SELECT format('the transaction %L is prepared, and neither committed nor rolled back', gid) FROM pg_prepared_xacts WHERE database = current_database()`
 
@@ -67,6 +68,8 @@ type remainingWork struct {
 	tables []table
 }
 
+// findRemainingWork compares the two databases. As side effects, it removes altered tables from the publication on From, and adds
+// new enum values on To.
 func (p pair) findRemainingWork(ctx context.Context) (remainingWork, error) {
 	var r remainingWork
 	_, err := p.from.Exec(ctx, p.sql(reviewSQL))

@@ -4,7 +4,7 @@ import "context"
 
 // Logical replication does not transfer large objects, so the stream detects changes to them on the source server (From).
 
-// largeObjectListSQL changes when a large object is created or removed, or gets other privileges.
+// largeObjectListSQL evaluates to a fingerprint that changes when a large object is created or removed, or gets other privileges.
 const largeObjectListSQL = `(SELECT concat_ws(' ', '', count(*), sum(xmin::text::bigint)) FROM pg_largeobject_metadata)`
 
 // largeObjectsAtStartSQL is the fingerprint that Publish stores initially. It does not read the contents, because clients wait for

@@ -48,7 +48,8 @@ CREATE TABLE @@.baseline (name text NOT NULL, hash bytea NOT NULL);`
 
 // publishSQL creates the publication on From, in one transaction. The locks of ALTER PUBLICATION block DDL on the tables
 // until the event triggers exist.
-//   - origin records the start of the stream.
+//   - origin records the start of the stream: the oldest running transaction (since), whether the replication slot has been
+//     created (has_slot), and a fingerprint of the large objects.
 //   - streamed lists the published tables, each with a fingerprint of its definition (shape).
 //   - refreshed logs each REFRESH MATERIALIZED VIEW.
 //   - review() removes the tables whose fingerprint has changed from the publication. The event triggers call it through watch().
@@ -116,6 +117,7 @@ const objectsSQL = `(
 	UNION ALL SELECT tableoid, oid FROM pg_event_trigger WHERE starts_with(evtname, '@@_')
 ) objects (catalog, id), pg_identify_object(catalog, id, 0)`
 
+// hideSQL and unhideSQL return the statements that hide the stream's objects from pg_dump, and that undo the hiding.
 // pg_dump neither locks nor dumps the members of a built-in extension, so the stream's objects join
 // plpgsql. An extension cannot contain a publication. The schema must be a member too: otherwise
 // DROP SCHEMA … CASCADE would drop the extension, and every PL/pgSQL function with it.
@@ -161,6 +163,7 @@ func (s Stream) Publish(ctx context.Context) (pgcluster.LSN, error) {
 	return minLSN, nil
 }
 
+// publish creates the publication and the replication slot of conn's database. It skips each part that an earlier call has created.
 func (s Stream) publish(ctx context.Context, conn *pgx.Conn) error {
 	published, err := queryValue[bool](ctx, conn, s.sql(publishedSQL))
 	if err == nil && !published {

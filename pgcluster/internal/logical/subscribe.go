@@ -195,6 +195,7 @@ func (p pair) catchUp(ctx context.Context) error {
 	})
 }
 
+// failuresSQL returns how often the current database's subscription has failed to apply a change.
 const failuresSQL = `SELECT apply_error_count FROM pg_stat_subscription_stats WHERE subid = (SELECT oid FROM ` + subscriptionSQL + `)`
 
 // checkFailures checks whether To's count of apply errors has grown beyond known. It removes the cause where it

@@ -18,6 +18,7 @@ const (
 SELECT format('%s %I', conrelid::regclass, conname) FROM pg_constraint
 WHERE contype = 'f' AND conrelid IN (SELECT rel FROM @@.streamed) AND ` + isOldSQL
 
+	// neverTruncatedSQL lists the tables that cannot have been truncated since the stream began, because their catalog row is unchanged.
 	neverTruncatedSQL = `SELECT oid::regclass::text FROM pg_class WHERE relkind = 'r' AND ` + isOldSQL
 
 	// dropForeignKeysSQL returns a statement that drops each foreign key that may block a TRUNCATE. $1 is the result of

@@ -27,6 +27,7 @@ const (
 	isMutedSQL     = `SELECT to_regclass('@@.muted') IS NOT NULL`
 )
 
+// unmute restores the original firing modes of the triggers and rules that @@.muted lists.
 func (s Stream) unmute(ctx context.Context, conn *pgx.Conn) error {
 	if muted, err := queryValue[bool](ctx, conn, s.sql(isMutedSQL)); err != nil || !muted {
 		return err

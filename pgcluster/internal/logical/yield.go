@@ -19,7 +19,8 @@ const yieldInterval = 500 * time.Millisecond
 
 // yieldSQL ends the stream's sessions in the databases that a command needs exclusively. It returns
 // the OIDs of the streamed databases that no command is about to drop or rename, as an array literal.
-// The agent's permanent sessions are in the database postgres, and must stay.
+// The CTE wanted lists the databases that commands have locked or wait for. The database postgres is excluded, because
+// the agent's permanent sessions there must stay.
 const yieldSQL = `
 WITH wanted AS MATERIALIZED (
 	SELECT objid, mode FROM pg_locks

@@ -39,6 +39,8 @@ type Conversion struct {
 }
 
 const (
+	// initParamsSQL returns what initdb needs to create a matching data directory, the settings needed to load the schema, and
+	// the number of user-defined tablespaces.
 	initParamsSQL = `
 SELECT (SELECT rolname::text FROM pg_authid WHERE oid = 10), pg_encoding_to_char(encoding)::text, datcollate, datctype,
 	(SELECT string_agg(format(E'%s = %L\n', name, setting), '') FROM pg_settings
@@ -47,7 +49,8 @@ SELECT (SELECT rolname::text FROM pg_authid WHERE oid = 10), pg_encoding_to_char
 	current_setting('data_checksums')::bool, (SELECT setting::int >> 20 FROM pg_settings WHERE name = 'wal_segment_size')
 FROM pg_database WHERE datname = 'template0'`
 
-	// pg_upgrade moves the files of pg_largeobject like those of a user's table.
+	// tablesSQL returns the file paths of the permanent user tables and indexes. It includes pg_largeobject, whose files
+	// pg_upgrade moves like those of a user's table.
 	tablesSQL = `
 SELECT pg_relation_filepath(oid) FROM pg_class
 WHERE (oid >= 16384 OR oid IN ('pg_catalog.pg_largeobject'::regclass, 'pg_catalog.pg_largeobject_loid_pn_index'::regclass))
@@ -102,7 +105,7 @@ func (c *Conversion) Prepare(ctx context.Context, withConn ConnFunc, adminDB str
 const autoConf = "postgresql.auto.conf"
 
 // checkSettings verifies that the new version accepts the ALTER SYSTEM settings. A rejected setting would otherwise
-// prevent the start after the point of no return.
+// prevent the start when the old data can no longer be used. Afterwards, the new postgresql.auto.conf holds only c.settings.
 func (c *Conversion) checkSettings(ctx context.Context) error {
 	content, err := c.Owner.ReadFile(filepath.Join(c.Data, autoConf))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -149,6 +152,7 @@ func (c *Conversion) Convert(ctx context.Context, control wal.Control, end pgclu
 }
 
 // buildLinkedCopy builds the copy in LinkedCopy. It copies every file that a server on the copy may write to, and hard-links the rest.
+// segments names the WAL segments to include.
 func (c *Conversion) buildLinkedCopy(segments []string) error {
 	needed := []string{"PG_VERSION", "base", "global", "pg_commit_ts", "pg_logical", "pg_multixact", "pg_subtrans", "pg_twophase", "pg_xact"}
 	empty := []string{"", "pg_dynshmem", "pg_notify", "pg_replslot", "pg_serial", "pg_snapshots", "pg_stat", "pg_stat_tmp", "pg_tblspc", "pg_wal"}

@@ -16,7 +16,7 @@ import (
 const (
 	databasesSQL = `SELECT datname::text FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2`
 
-	// A partitioned table is analyzed with all its partitions.
+	// tablesToAnalyzeSQL lists the user tables, largest first. It omits partitions, which are analyzed with their partitioned table.
 	tablesToAnalyzeSQL = `
 SELECT oid::regclass::text FROM pg_class
 WHERE oid >= 16384 AND relkind IN ('r', 'm', 'p') AND NOT relispartition AND relpersistence <> 't' ORDER BY pg_relation_size(oid) DESC`

@@ -304,9 +304,9 @@ func (c *UserSettings) Minimums() Minimums {
 // ResetSystem removes unsafe ALTER SYSTEM settings before a start, and returns them. A setting is unsafe if it may be changed
 // only through xpd, if its value is out of bounds, or if it is below the minimum for a standby.
 func (c *UserSettings) ResetSystem() ([]string, error) {
-	guarded, needs := c.opts.Node.Guarded(), c.Minimums()
+	protectedNames, minimums := c.opts.Node.Guarded(), c.Minimums()
 	found, err := c.autoConf.reset(func(s Assignment) bool {
-		return slices.Contains(guarded, s.Name) || pgcluster.OutOfBounds(s.Name, s.Value) != "" || needs.isBelowMinimum(s)
+		return slices.Contains(protectedNames, s.Name) || pgcluster.OutOfBounds(s.Name, s.Value) != "" || minimums.isBelowMinimum(s)
 	})
 	var texts []string
 	for _, s := range found {

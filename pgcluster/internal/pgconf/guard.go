@@ -21,8 +21,8 @@ WHERE sourcefile = current_setting('data_directory') || '/postgresql.auto.conf'
 
 	overridesSQL = "SELECT DISTINCT ON (lower(name)) lower(name), coalesce(setting, '')" + overridesFrom + " ORDER BY lower(name), seqno DESC"
 
-	// roleAndOverridesSQL makes both checks in one query, because clients wait for the result. On a standby, the query
-	// does not read the configuration files.
+	// roleAndOverridesSQL returns whether the server is in recovery, and whether overridesFrom selects any entry. It is one
+	// query, because clients wait for the result. On a standby, the query does not read the configuration files.
 	roleAndOverridesSQL = "SELECT pg_is_in_recovery(), NOT pg_is_in_recovery() AND EXISTS (SELECT" + overridesFrom + ")"
 )
 
@@ -30,7 +30,7 @@ const undoTimeout = 2 * time.Second
 
 // Guard reverts ALTER SYSTEM changes to agent-owned settings, which only xpd may change, on a running server.
 type Guard struct {
-	Names   []string // the guarded settings, from Node.Guarded
+	Names   []string // the settings that ALTER SYSTEM must not change, from Node.Guarded
 	Changes *Changes
 	Log     *slog.Logger
 
@@ -70,8 +70,8 @@ func (g *Guard) Find(ctx context.Context, conn *pgx.Conn) ([]Assignment, error) 
 // Undo reverts the overrides that Find returns. With synchronous_standby_names overridden, PostgreSQL could acknowledge
 // commits that no standby has. Clones also inherit overrides.
 //
-// Undo ignores the cancellation of ctx, for example by a new command from the failover controller. An override that was removed from the file without
-// a reload would stay in effect and never be found again.
+// Undo ignores the cancellation of ctx, for example by a new command from the failover controller, because an override that was
+// removed from the file without a reload would stay in effect and never be found again.
 func (g *Guard) Undo(ctx context.Context, conn *pgx.Conn) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
@@ -104,7 +104,8 @@ func (g *Guard) Undo(ctx context.Context, conn *pgx.Conn) error {
 	return g.applyRevert(slices.Contains(names, "synchronous_standby_names"))
 }
 
-// applyRevert reloads the server so that the reverted settings take effect.
+// applyRevert counts a revert, and reloads the server so that the reverted settings take effect. syncOverridden is true if
+// synchronous_standby_names may have been overridden.
 func (g *Guard) applyRevert(syncOverridden bool) error {
 	g.revertCount.Add(1)
 	if err := g.Reload(syncOverridden); err != nil {

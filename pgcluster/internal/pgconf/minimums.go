@@ -16,7 +16,7 @@ import (
 )
 
 // Minimums holds the minimum values of settings on a standby, which are the primary's values as recorded in the WAL. A
-// standby with a lower value does not start, so the failover controller could not raise the value either.
+// standby with a lower value does not start, so the agent must raise the value before the start.
 type Minimums map[string]int
 
 // StandbyMinimums reads the minimum values from the output of pg_controldata.

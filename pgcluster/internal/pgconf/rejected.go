@@ -6,6 +6,7 @@ import (
 	"slices"
 )
 
+// didNotStart is the reason reported for a new setting after a failed start that no trial start could trace to one setting.
 const didNotStart = "PostgreSQL did not start with this setting"
 
 // StartFailed records that a server never became ready. A user-chosen setting may be the cause, so the next start falls

@@ -11,6 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
+// header is the first line of each configuration file that xpd renders.
 const header = "# Written by xpd. Changes are overwritten.\n"
 
 // PostgreSQLConf renders postgresql.conf. s holds the settings that the failover controller determines.

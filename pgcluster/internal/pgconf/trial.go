@@ -81,7 +81,8 @@ func (t *trialRunner) tryStart(ctx context.Context, n Node, ad *Adopted) (string
 	return reason, nil
 }
 
-// prepareDir creates the trial directory, with the files that PostgreSQL reads before it looks for the WAL.
+// prepareDir creates the trial directory, with the files that PostgreSQL reads before it looks for the WAL. files maps the
+// names of the configuration files to their contents. prepareDir adds PG_VERSION and the control file to that map.
 func (t *trialRunner) prepareDir(files map[string]string) error {
 	if err := t.files.RemoveAll(t.dir); err != nil {
 		return err

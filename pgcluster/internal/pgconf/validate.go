@@ -18,7 +18,7 @@ const hbaRule = "pg_hba.conf"
 const maxCachedResults = 1000
 
 // Validate determines which user-chosen settings PostgreSQL rejects. Such a setting would prevent a start, and some
-// would make a reload ignore all changes, including synchronous_standby_names.
+// would make a reload ignore all changes, including synchronous_standby_names. Wanted omits these settings from then on.
 func (c *UserSettings) Validate(ctx context.Context) error {
 	assignments := c.allAssignments()
 	c.mu.Lock()

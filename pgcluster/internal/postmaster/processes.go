@@ -65,11 +65,11 @@ func isFrozen(pid int) bool { return processState(pid) == "T" }
 func processState(pid int) string {
 	stat, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "stat"))
 	// The state follows the program name, which may contain any character.
-	name := bytes.LastIndex(stat, []byte(") "))
-	if err != nil || name < 0 || len(stat) <= name+2 {
+	nameEnd := bytes.LastIndex(stat, []byte(") "))
+	if err != nil || nameEnd < 0 || len(stat) <= nameEnd+2 {
 		return "-"
 	}
-	return string(stat[name+2])
+	return string(stat[nameEnd+2])
 }
 
 func isWithin(path, dir string) bool {

@@ -88,7 +88,8 @@ func collectRows[T any](ctx context.Context, conn *pgx.Conn, to pgx.RowToFunc[T]
 	return pgx.CollectRows(rows, to)
 }
 
-// Queries whose rows are preflight findings.
+// Queries whose rows are preflight findings. The columns are the fields of pgcluster.Snag: kind, database, name, detail and bytes.
+// serverSQL runs once per server, and databaseSQL once per database.
 const (
 	serverSQL = `
 SELECT 'tablespace', '', spcname::text, '', 0::bigint FROM pg_tablespace WHERE oid >= 16384
@@ -100,8 +101,9 @@ UNION ALL SELECT 'own_archive', '', name, '', 0 FROM pg_settings
 	WHERE name IN ('archive_command', 'archive_library') AND setting NOT IN ('', 'true', '(disabled)') AND current_setting('archive_mode') <> 'off'
 UNION ALL SELECT 'closed_database', '', datname, '', 0 FROM pg_database WHERE datallowconn = (datname = 'template0') OR datconnlimit = -2`
 
-	// An index sorts by the database's collation or by its own. Two versions on one host share the C library, but may
-	// use different ICU versions.
+	// databaseSQL finds unlogged tables, large objects, and indexes whose sort order may change. An index is listed if the
+	// collation version that it was built with (built) differs from the current one (now), or if it uses ICU: two PostgreSQL
+	// versions on one host share the C library, but may use different ICU versions.
 	databaseSQL = `
 SELECT 'unlogged_table', current_database()::text, oid::regclass::text, '', pg_total_relation_size(oid) FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r'
 UNION ALL SELECT 'large_objects', current_database(), '', count(*) || ' in all', pg_total_relation_size('pg_largeobject') FROM pg_largeobject_metadata HAVING count(*) > 0
@@ -137,7 +139,8 @@ SELECT count(*) FILTER (WHERE own AND relkind IN ('r', 'm')),
 	(SELECT count(*) FROM pg_largeobject_metadata)
 FROM (SELECT *, oid >= 16384 AS own FROM pg_class WHERE relpersistence <> 't') c`
 
-	// If the files set a parameter twice, the last value counts. For a role setting, the Database column holds the
+	// settingsSQL lists the settings of the configuration files, roles and databases as candidate findings, with the value in
+	// Detail. If the files set a parameter twice, the last value counts. For a role setting, the Database column holds the
 	// target of the ALTER statement that resets it.
 	settingsSQL = `
 SELECT * FROM (
@@ -149,6 +152,7 @@ UNION ALL SELECT 'role_setting', CASE WHEN setrole = 0 AND datname IS NOT NULL T
 	lower(split_part(setting, '=', 1)), substr(setting, strpos(setting, '=') + 1), 0
 FROM pg_db_role_setting LEFT JOIN pg_database d ON d.oid = setdatabase, unnest(setconfig) setting`
 
+	// dependenciesSQL lists the extensions and C libraries that a database uses, as candidate findings.
 	dependenciesSQL = `
 SELECT 'extension', current_database()::text, extname::text, extversion, 0::bigint FROM pg_extension
 UNION ALL SELECT DISTINCT 'library', current_database(), probin, '', 0 FROM pg_proc p

@@ -40,6 +40,7 @@ DROP EXTENSION IF EXISTS dblink CASCADE`
 
 	refreshTimeoutSQL = `SET statement_timeout = '5s'`
 
+	// materializedViewsSQL lists the materialized views in OID order. That is a valid refresh order, because the dump of
 	// pg_dumpall has created each view after the views that it reads.
 	materializedViewsSQL = `SELECT oid::regclass::text FROM pg_class WHERE relkind = 'm' ORDER BY oid`
 )

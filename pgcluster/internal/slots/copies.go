@@ -179,6 +179,8 @@ func (m *Slots) DropCopiesExcept(ctx context.Context, conn *pgx.Conn, resumable 
 	return m.dropLogical(ctx, conn, func(s logicalSlot) bool { return slices.Contains(resumable, s.Name) })
 }
 
+// dropOnStandby drops the logical slots for which keep returns false. It does nothing unless the server is a standby, and nothing
+// on versions that can decode on a standby.
 func (m *Slots) dropOnStandby(ctx context.Context, conn *pgx.Conn, keep func(logicalSlot) bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

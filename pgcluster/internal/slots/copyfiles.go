@@ -33,7 +33,7 @@ func (m *Slots) dir() string { return filepath.Join(m.Data, "pg_replslot") }
 
 // Fetch copies the upstream's logical slots into the data directory of a stopped standby. PostgreSQL 15 cannot create a
 // logical slot on a standby, but loads existing slot files at startup. Fetch keeps the verified copies in previous.Good and
-// allows at most limit copies. It calls record with the new state before it writes any copy.
+// allows at most limit copies. It calls record with the new state before it writes any copy, and deletes the other logical slots.
 func (m *Slots) Fetch(ctx context.Context, upstream *pgx.Conn, previous Copies, limit int, record func(Copies) error) error {
 	images, end, err := m.readImages(ctx, upstream)
 	if err != nil {

@@ -121,7 +121,7 @@ func oldestSlotOf(existing map[string]slot, id pgcluster.NodeID) string {
 }
 
 // createSlot creates a slot that reserves WAL immediately. The slot is a copy of the slot source or, if source is
-// empty, starts at the latest checkpoint.
+// empty, starts at the latest checkpoint. If existing has a slot with that name, createSlot drops that slot first.
 func createSlot(ctx context.Context, conn *pgx.Conn, name string, existing map[string]slot, source string) error {
 	if s, ok := existing[name]; ok {
 		if err := dropSlot(ctx, conn, s); err != nil {
@@ -198,8 +198,9 @@ func listPhysical(ctx context.Context, conn *pgx.Conn) (map[string]slot, error) 
 	return existing, nil
 }
 
-// A walsender acquires its slot before it leaves the startup state. PostgreSQL matches the names of synchronous
-// standbys case-insensitively.
+// terminateRogueWalsendersSQL terminates each walsender that is named like a member in $1 but does not hold that member's slot
+// in $2. It skips walsenders in the startup state, which may not have acquired their slot yet. It ignores case in names, as
+// PostgreSQL does for synchronous standbys.
 const terminateRogueWalsendersSQL = `
 SELECT pg_terminate_backend(r.pid)
 FROM pg_stat_replication r

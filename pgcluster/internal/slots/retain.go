@@ -96,7 +96,8 @@ func (m *Slots) Release(ctx context.Context, conn *pgx.Conn, epoch uint64, progr
 	return nil
 }
 
-// A slot that is consumed continuously, or that a standby keeps in reserve, retains less than 1.5 times max_wal_size.
+// excessiveRetentionSQL lists the slots that have lost their WAL or retain more than 1.5 times max_wal_size, with the bytes retained.
+// A slot that is consumed continuously, or that a standby keeps in reserve, stays below that threshold.
 const excessiveRetentionSQL = `
 SELECT slot_name::text, greatest(0, coalesce(latest - restart_lsn, 0))::int8, coalesce(wal_status = 'lost', false)
 FROM pg_replication_slots,

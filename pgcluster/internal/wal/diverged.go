@@ -41,7 +41,8 @@ type manifest struct {
 }
 
 // Save copies the WAL that only this node has, in complete segments, from the point where the local timeline history
-// (lineage) diverges from the upstream's. from is the node's pg_wal directory, and c is its control file.
+// (lineage) diverges from the upstream's. from is the node's pg_wal directory, and c is its control file. Save deletes older copies
+// if there are more than keepDiverged, or to make disk space.
 func (d Diverged) Save(ctx context.Context, from Dir, c Control, upstream pgcluster.Lineage) error {
 	local, err := from.Lineage(c.NewestTimeline())
 	if err != nil {
@@ -64,8 +65,8 @@ func (d Diverged) Save(ctx context.Context, from Dir, c Control, upstream pgclus
 		return err
 	}
 	segments = slices.DeleteFunc(segments, func(s Segment) bool {
-		past := s.Timeline == forkPoint.Timeline && s.Number >= segmentOf(s.Timeline, forkPoint.LSN, s.Size).Number
-		return (!past && !descendsFrom(local, forkPoint.Timeline, s.Timeline)) || !s.hasPage(from, s.start())
+		atOrAfterFork := s.Timeline == forkPoint.Timeline && s.Number >= segmentOf(s.Timeline, forkPoint.LSN, s.Size).Number
+		return (!atOrAfterFork && !descendsFrom(local, forkPoint.Timeline, s.Timeline)) || !s.hasPage(from, s.start())
 	})
 	if len(segments) == 0 || d.isAlreadySaved(f) {
 		return nil

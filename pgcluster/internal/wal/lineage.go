@@ -67,11 +67,11 @@ const (
 // ChooseRejoinMethod chooses the rejoin method by comparing the local lineage and end of WAL with the upstream's lineage. An unknown
 // local lineage is assumed to match, because streaming verifies the lineage again.
 func ChooseRejoinMethod(upstream, local pgcluster.Lineage, end pgcluster.Position) RejoinMethod {
-	_, left := upstream.Left(end.Timeline)
-	onChain := left || end.Timeline == upstream.Current()
+	_, branchedOff := upstream.Left(end.Timeline)
+	inUpstreamLineage := branchedOff || end.Timeline == upstream.Current()
 	known := end.Timeline <= 1 || len(local) > 0
 	switch {
-	case onChain && known && !slices.Equal(local, lineageUpTo(upstream, end.Timeline)):
+	case inUpstreamLineage && known && !slices.Equal(local, lineageUpTo(upstream, end.Timeline)):
 		return Clone
 	case upstream.Holds(end):
 		return Follow

@@ -163,18 +163,18 @@ func (d Dir) TimelineAt(end pgcluster.LSN) (pgcluster.Timeline, error) {
 		return 0, err
 	}
 	last := end - 1
-	var begun, found pgcluster.Timeline
+	var newestWithFirstPage, found pgcluster.Timeline
 	for _, s := range segments {
 		if s != segmentOf(s.Timeline, last, s.Size) || !s.hasPage(d, s.start()) {
 			continue
 		}
-		begun = max(begun, s.Timeline)
+		newestWithFirstPage = max(newestWithFirstPage, s.Timeline)
 		if s.hasPage(d, last) {
 			found = max(found, s.Timeline)
 		}
 	}
 	if found == 0 && len(segments) > 0 && uint64(end)%segments[0].Size == 0 {
-		found = begun
+		found = newestWithFirstPage
 	}
 	if found == 0 {
 		return 0, fmt.Errorf("no WAL file contains LSN %s", end)
