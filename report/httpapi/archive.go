@@ -73,7 +73,8 @@ func (s archiveServer) prepare(r *route.Request, in months.Names) (months.Prepar
 	return s.Prepare(r.Context(), in.Months)
 }
 
-// remove decodes the body itself, because an invalid part is reported before an invalid body.
+// remove deletes the events of one part if they match the checksums in the request. It decodes the body itself, so that an
+// invalid part is reported before an invalid body.
 func (s archiveServer) remove(w http.ResponseWriter, r *http.Request) error {
 	part, err := parsePart(r)
 	if err != nil {

@@ -36,7 +36,8 @@ func noteRoutes(a annotator) []route.Route {
 	}}
 }
 
-// putNote decodes the body itself, because an invalid key is reported before an invalid body.
+// putNote stores a note with the caller as its author. It decodes the body itself, so that an invalid key is reported before
+// an invalid body.
 func putNote(a annotator, w http.ResponseWriter, r *http.Request) error {
 	key, err := httpapi.KeyParam(r)
 	if err != nil {

@@ -95,6 +95,7 @@ func writeNDJSON(w http.ResponseWriter, s content.Series) error {
 	return nil
 }
 
+// writeFile sends body as a download with the given media type and file name.
 func writeFile(w http.ResponseWriter, media, name string, body []byte) {
 	w.Header().Set("Content-Type", media)
 	w.Header().Set("Content-Disposition", `attachment; filename="`+name+`"`)

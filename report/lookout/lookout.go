@@ -44,7 +44,7 @@ type Options struct {
 
 // checkState is the outcome of the latest check of an experiment.
 type checkState struct {
-	version int64
+	version int64     // the version of the experiment that was checked
 	next    time.Time // when to check the same version again; zero means never
 	err     error     // the error of the latest check
 }
@@ -53,7 +53,7 @@ type monitor struct {
 	Options
 
 	srmGauge *prometheus.GaugeVec
-	states   map[string]checkState
+	states   map[string]checkState // by experiment key
 }
 
 // NewTask returns the background task that raises alerts about results, and registers its metric.

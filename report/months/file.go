@@ -95,6 +95,7 @@ func Read(path string, each func(Row) error) (err error) {
 	}
 }
 
+// escapeFormula adds the apostrophe that Writer describes. It leaves numbers, such as -5, unchanged.
 func escapeFormula(cell string) string {
 	if cell == "" || !strings.ContainsRune("'=+-@\t\r", rune(cell[0])) {
 		return cell

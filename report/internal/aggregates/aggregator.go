@@ -23,7 +23,8 @@ type aggregator struct {
 
 const unitColumns = `unit_key, treatment, version, exposed_at, excluded, conflicting, segments`
 
-// segmentedSQL extends eventsql.MembersSQL with each unit's segment for each property.
+// segmentedSQL extends eventsql.MembersSQL with the column segments, a JSON object that has the unit's value of each
+// property of the breakdown.
 func (a aggregator) segmentedSQL(q *eventsql.Query) string {
 	members := eventsql.MembersSQL(q, a.events)
 	if len(a.By) == 0 {
@@ -37,7 +38,7 @@ func (a aggregator) segmentedSQL(q *eventsql.Query) string {
 	) told USING (unit_key)`
 }
 
-// addMembers inserts the units that a.events selects into kept_unit and adds them to kept_count.
+// addMembers inserts the enrolled units (members) that a.events selects into kept_unit and adds them to kept_count.
 func (a aggregator) addMembers(ctx context.Context) error {
 	q := a.events.Query()
 	members := a.segmentedSQL(q)
@@ -50,7 +51,7 @@ WITH changed AS (
 	return q.Exec(ctx, sql)
 }
 
-// removeMembers undoes addMembers.
+// removeMembers undoes addMembers for the units in a.events.Only.
 func (a aggregator) removeMembers(ctx context.Context) error {
 	q := a.events.Query()
 	sql := `
@@ -70,7 +71,8 @@ func (a aggregator) groupsSQL() string {
 	return `LATERAL (` + sql + `) part`
 }
 
-// applyCountsSQL adds the units in the CTE "changed" to kept_count, or subtracts them if sign is "-".
+// applyCountsSQL adds the units in the CTE "changed" to kept_count, or subtracts them if sign is "-". The
+// columns are those of eventsql.CountsSQL.
 func (a aggregator) applyCountsSQL(q *eventsql.Query, sign string) string {
 	const groupBy = "property, segment, hour, "
 	columns := []string{"assigned", "exposed", "late", "conflicting", "excluded"}
@@ -146,7 +148,7 @@ WITH changed AS (
 	return q.Exec(ctx, sql)
 }
 
-// removeTotals undoes addTotals.
+// removeTotals undoes addTotals for the units in a.events.Only.
 func (a aggregator) removeTotals(ctx context.Context, metricIndex int, m experiment.Metric) error {
 	q := a.events.Query()
 	numbers := []int{metricIndex}
@@ -162,7 +164,8 @@ WITH changed AS (
 	return q.Exec(ctx, sql)
 }
 
-// applySumsSQL adds the totals in the CTE "changed" to kept_sum, or subtracts them if sign is "-".
+// applySumsSQL adds the totals in the CTE "changed" to kept_sum, or subtracts them if sign is "-". The columns
+// correspond to the fields of analysis.SumsRow.
 func (a aggregator) applySumsSQL(q *eventsql.Query, m experiment.Metric, sign string) string {
 	const groupBy = "metric, property, segment, hour, "
 	counts := append([]string{"counted", "converted", "capped"}, eventsql.Tallies()...)

@@ -41,6 +41,7 @@ func (k *Sums) RefuseWithoutEvents(ctx context.Context, e experiment.Experiment,
 }
 
 // refuseUntilRestored returns an *experiment.InvalidError that names the archived months between since and the end of the run.
+// field and problem are as in RefuseWithoutEvents.
 func refuseUntilRestored(ctx context.Context, v eventsql.View, e experiment.Experiment, since time.Time, field, problem string) error {
 	names, err := v.ArchivedMonths(ctx, since, e.Run.StoppedAt.Add(time.Nanosecond)) // the end of the range is exclusive
 	if err != nil {
@@ -143,7 +144,7 @@ func NeededSince(e experiment.Experiment, start time.Time) time.Time {
 }
 
 // Freeze stores the final aggregates of a run, computed from a single snapshot. The run's default report then no longer
-// needs raw events.
+// needs raw events. start is when the run began, or the time of its first assignment if that is earlier.
 func Freeze(ctx context.Context, db Writer, e experiment.Experiment, start time.Time) error {
 	return withSessionLock(ctx, db, func(ctx context.Context, c *pgx.Conn) error {
 		return pgx.BeginTxFunc(ctx, c, pgx.TxOptions{IsoLevel: pgx.RepeatableRead}, func(tx pgx.Tx) error {

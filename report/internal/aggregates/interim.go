@@ -30,11 +30,13 @@ func analysisBasis(e experiment.Experiment) string {
 }
 
 const (
+	// readAnalysesSQL returns the stored interim analyses of a run, and the time for analysis.Interim.Upgraded.
 	readAnalysesSQL = `
 SELECT (SELECT jsonb_agg(analysis ORDER BY no) FROM interim_analysis WHERE run_id = $1 AND basis = $2),
 	(SELECT upgraded_at FROM legacy_plan WHERE run_id = $1)`
 
-	// storeAnalysesSQL never overwrites a final analysis, even if two nodes evaluate it at the same time.
+	// storeAnalysesSQL stores the interim analyses in the JSON array $3 ("look" in the SQL) under the analysisBasis $2. It never
+	// overwrites a final analysis, even if two nodes evaluate it at the same time.
 	storeAnalysesSQL = `
 INSERT INTO interim_analysis AS stored (run_id, basis, no, final, analysis)
 SELECT $1, $2, (look ->> 'no')::smallint, look ? 'final', look FROM jsonb_array_elements($3::jsonb) look
@@ -86,8 +88,9 @@ func StoreInterimAnalyses(ctx context.Context, db Writer, e experiment.Experimen
 	return execDetached(ctx, db, storeAnalysesSQL, e.Run.ID, analysisBasis(e), analyses)
 }
 
-// refreshInterimAnalyses evaluates and stores the interim analyses of a run. It also stores analyses that still wait for
-// their follow-up period or are not final, because a report from the aggregates does not read raw events.
+// refreshInterimAnalyses evaluates and stores the interim analyses of a run. known has the analyses that are stored so far.
+// It also stores analyses that still wait for their follow-up period or are not final, because a report from the aggregates
+// does not read raw events.
 func refreshInterimAnalyses(ctx context.Context, events eventsql.Scope, e experiment.Experiment, known analysis.Interim, now time.Time) error {
 	interim, err := analysis.ComputeInterimAnalyses(ctx, eventsql.InterimSource{Scope: events, StartedAt: e.Run.StartedAt}, e, known, now)
 	if err != nil {

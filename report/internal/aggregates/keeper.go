@@ -100,7 +100,8 @@ func (k Keeper) prepareRuns(ctx context.Context) (runs map[int32]trackedRun, cur
 }
 
 // rebuildIfOutdated stores a run's due interim analyses, and rebuilds its aggregates if their stored spec differs from
-// the spec that is needed now. A spec describes the metrics and the breakdown for which aggregates were computed.
+// the spec that is needed now. A spec describes the metrics and the breakdown for which aggregates were computed. The result is
+// run with its current spec and strata.
 func (k Keeper) rebuildIfOutdated(ctx context.Context, e experiment.Experiment, run trackedRun) (trackedRun, error) {
 	stored, err := parseSpec(run.spec)
 	if err != nil {
@@ -156,6 +157,8 @@ type trackedRun struct {
 	breakdown        // the dimensions, such as event properties, by which the aggregates are grouped
 }
 
+// runsSQL lists the runs whose aggregates are not frozen, with the encoded aggregateSpec (the column scope) and the requested
+// properties and days of the breakdown.
 const runsSQL = `
 SELECT run_id, scope, coalesce(array_agg(DISTINCT property) FILTER (WHERE property <> ''), '{}'), coalesce(max(days), 0)
 FROM kept_run
@@ -202,6 +205,7 @@ type txState struct {
 	frozen []int32 // IDs of the runs whose aggregates are final (see Freeze); a run may have been frozen since the runs were listed
 }
 
+// lockAndReadState takes the aggregates lock in tx, applies the settings of beginSQL, and returns the state under that lock.
 func lockAndReadState(ctx context.Context, tx pgx.Tx) (state txState, err error) {
 	state.Tx = tx
 	if _, err := tx.Exec(ctx, beginSQL); err != nil {
@@ -235,6 +239,7 @@ func (k Keeper) retireRun(ctx context.Context, run int32, experiments []experime
 	return k.dropRun(ctx, run)
 }
 
+// dropRun deletes a run's aggregates and its registration, unless the aggregates are frozen.
 func (k Keeper) dropRun(ctx context.Context, run int32) error {
 	return k.inLockedTx(ctx, func(ctx context.Context, tx pgx.Tx, state txState) error {
 		if slices.Contains(state.frozen, run) {
@@ -300,6 +305,7 @@ func (k Keeper) waitForOpenTransactions(ctx context.Context) error {
 }
 
 // catchUp updates the aggregates for one batch of units whose data changed. It reports whether more changes are waiting.
+// current has the experiment of each run. After the last batch, catchUp also refreshes the checks and calls markCaughtUp.
 func (k Keeper) catchUp(ctx context.Context, runs map[int32]trackedRun, current map[int32]experiment.Experiment) (more bool, err error) {
 	err = k.inLockedTxAtOffset(ctx, func(ctx context.Context, tx pgx.Tx, state txState) error {
 		var through time.Time

@@ -28,7 +28,8 @@ func withSessionLock(ctx context.Context, db Writer, fn func(ctx context.Context
 }
 
 // inLockedTxAtOffset is like inLockedTx, for work that changes aggregates. If export sinks exist, the transaction uses a
-// single snapshot, so that aggregates that have caught up correspond to exactly one offset in the export stream.
+// single snapshot, so that aggregates that have caught up correspond to exactly one offset in the export stream. That offset
+// is passed to fn in state.Offset, and the previously stored offset is deleted.
 func (k Keeper) inLockedTxAtOffset(ctx context.Context, fn func(ctx context.Context, tx pgx.Tx, state txState) error) error {
 	sinks, err := outbox.Any(ctx, k.DB)
 	if err != nil {
@@ -62,8 +63,8 @@ func storeOffset(ctx context.Context, tx pgx.Tx, through time.Time, offset *pipe
 	return err
 }
 
-// readOffset returns the export offset of the aggregates. It returns nil if they are between two offsets, for example
-// while they catch up with an import.
+// readOffset returns the export offset of the aggregates that include all commits before the time through. It returns nil if
+// they are between two offsets, for example while they catch up with an import.
 func readOffset(ctx context.Context, tx pgx.Tx, through time.Time) (*pipeline.Place, error) {
 	var p pipeline.Place
 	err := tx.QueryRow(ctx, `SELECT generation, position FROM kept_place WHERE through = $1`, through).Scan(&p.Generation, &p.Position)

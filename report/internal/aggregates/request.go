@@ -16,12 +16,16 @@ import (
 const maxBreakdowns = 10
 
 const (
+	// registerRunSQL registers the run $1 and, unless the run already has $4 breakdowns, a breakdown by the property $2 and by
+	// $3 days. The column scope holds the encoded aggregateSpec, and is empty until the Keeper has built the aggregates.
 	registerRunSQL = `
 WITH run AS (INSERT INTO kept_run (run_id, scope, through) VALUES ($1, '', now()) ON CONFLICT DO NOTHING)
 INSERT INTO kept_breakdown (run_id, property, days)
 SELECT $1, $2, $3 WHERE ($2 <> '' OR $3 > 0) AND $4 > (SELECT count(*) FROM kept_breakdown WHERE run_id = $1)
 ON CONFLICT DO NOTHING`
 
+	// rebuildSQL deletes the run's breakdown requests. Unless the run is frozen, it also deletes the interim analyses and clears
+	// the stored spec, which makes the Keeper build the aggregates again.
 	rebuildSQL = `
 WITH forgotten AS (DELETE FROM kept_breakdown WHERE run_id = $1),
 	reopened AS (DELETE FROM interim_analysis WHERE run_id = $1 AND NOT EXISTS (SELECT FROM kept_run WHERE run_id = $1 AND frozen))

@@ -215,7 +215,7 @@ GROUP BY treatment, currency`)
 }
 
 // capCorrectionSQL returns a UNION ALL branch for Sums that subtracts the excess of each unit whose value is above the
-// quantile cap. It returns "" if m has no such cap.
+// quantile cap. It returns "" if m has no such cap. In the SQL, "cut" is the unit's capped value.
 func (k *Sums) capCorrectionSQL(q *eventsql.Query, m experiment.Metric, caps analysis.Caps) string {
 	if m.CapQuantile == 0 || len(caps) == 0 {
 		return ""

@@ -69,6 +69,7 @@ func (t touchedUnits) forMetric(m experiment.Metric) [][16]byte {
 	return t.distinct(slices.Compact(events)...)
 }
 
+// distinct returns the units that are listed under any of the given event types, without duplicates.
 func (t touchedUnits) distinct(events ...string) [][16]byte {
 	seen := map[[16]byte]bool{}
 	for _, event := range events {

@@ -104,8 +104,8 @@ func checkableEffect(d *Design, m content.Metric, r content.Result) (stats.Estim
 	return e, d.tests[c].units
 }
 
-// bonferroniCheck returns the result of one of several checks: the smallest p-value, corrected for the number of
-// p-values and of checks. The alarm threshold is that of the sample ratio mismatch (SRM) check.
+// bonferroniCheck combines the p-values ps of one check: it returns the smallest, multiplied by len(ps) and by checks, the
+// number of such checks in the report. The alarm threshold is that of the sample ratio mismatch (SRM) check.
 func bonferroniCheck(ps []float64, checks int) content.Check {
 	if len(ps) == 0 {
 		return content.Check{}
@@ -158,6 +158,7 @@ type overlapEffects struct {
 	units   int64
 }
 
+// add records an effect that is based on the given number of units. It returns s, or a new value if s is nil.
 func (s *overlapEffects) add(stratum int, e stats.Estimate, units int64) *overlapEffects {
 	s = cmp.Or(s, &overlapEffects{})
 	for len(s.effects) <= stratum {

@@ -12,13 +12,13 @@ import (
 
 // sums are the sufficient statistics of one metric in one treatment.
 type sums struct {
-	converted int64
-	capped    int64
+	converted int64 // the number of units with a matching event
+	capped    int64 // the number of units whose value was capped
 	summary   stats.Summary
-	joint     stats.Joint // joint sums with the secondary value (a ratio's denominator or the CUPED covariate), if the metric has one
-	known     stats.Known // the units whose secondary value is not 0
-	steps     []int64     // for a funnel, the number of units that reached each step
-	points    stats.QuantilePoints
+	joint     stats.Joint          // joint sums with the secondary value (a ratio's denominator or the CUPED covariate), if the metric has one
+	known     stats.Known          // the units whose secondary value is not 0
+	steps     []int64              // for a funnel, the number of units that reached each step
+	points    stats.QuantilePoints // for a quantile metric, the quantile and its confidence interval
 }
 
 func (s sums) proportion() stats.Proportion {
@@ -84,6 +84,7 @@ func (d *Design) compare(metricMethod method, m experiment.Metric, arms []Arm, b
 }
 
 // comparePair compares treatment with baseline, which takes the role of the control, over the strata in which both have units.
+// pooled has the sums of all strata together, by treatment number.
 func comparePair(metricMethod method, m experiment.Metric, baseline, treatment Arm, pooled map[int16]sums, byStratum []map[int16]sums) testSpec {
 	baseline.Control = true
 	pair := []Arm{baseline, treatment}

@@ -13,10 +13,10 @@ import (
 type Design struct {
 	e          experiment.Experiment
 	weights    []Weight
-	plan       *content.Plan      // progress of a planned run (a group sequential test); nil until applyPlan has run
-	analyses   []content.Analysis // analyses of a planned run
-	tests      map[*content.Comparison]testSpec
-	weightedSE map[*stats.Number]stats.Number // standard errors of the results' weighted values
+	plan       *content.Plan                    // progress of a planned run (a group sequential test); nil until applyPlan has run
+	analyses   []content.Analysis               // analyses of a planned run
+	tests      map[*content.Comparison]testSpec // how each measured comparison was computed
+	weightedSE map[*stats.Number]stats.Number   // standard errors of the results' weighted values
 }
 
 // NewDesign returns the design of a run, given the experiment as of that run and the treatment weights of all its

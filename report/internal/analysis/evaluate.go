@@ -49,7 +49,8 @@ func (d *Design) Evaluate(r *content.Report, archivedPValues []stats.Number) (er
 }
 
 // evaluateGoals corrects the comparisons of all treatments on all goals as one family, and returns the family's size.
-// Guardrails and informational metrics cannot produce a winner, so they are not part of the family.
+// Guardrails and informational metrics cannot produce a winner, so they are not part of the family. extraPValues has the
+// p-values of further goals that count in the correction. evaluateGoals also attaches the verdicts of earlier analyses.
 func (d *Design) evaluateGoals(metrics []content.Metric, extraPValues []stats.Number) (comparisons int, err error) {
 	if comparisons, err = d.evaluateFamily(metrics, isGoal, extraPValues, holmCorrection); err == nil {
 		d.attachEarlierVerdicts(metrics)

@@ -59,6 +59,7 @@ func scoreMatchups(m content.Metric, matchups []matchup) (score int) {
 	return score
 }
 
+// isAhead reports whether the estimated difference of c is in the good direction of m, whether or not it is significant.
 func isAhead(m content.Metric, c *content.Comparison) bool {
 	difference, _, _ := c.Shown(content.Method{})
 	return difference.Estimate.Value != 0 && (difference.Estimate.Value < 0) == m.LowerIsBetter

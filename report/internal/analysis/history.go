@@ -69,7 +69,8 @@ func (p History) Fill(ctx context.Context, days, starts []time.Time, out *conten
 	return nil
 }
 
-// metricsOnDay returns all metrics as of the end of the ith reported day.
+// metricsOnDay returns all metrics as of the end of the ith reported day. In a run with a group sequential test, it also
+// clears the decision rule of the goals, so that they get no verdict.
 func (p History) metricsOnDay(byMetric map[string]dailyMetric, i int) []content.Metric {
 	var day []content.Metric
 	for _, m := range MetricsOf(p.e) {

@@ -63,7 +63,7 @@ func (in Interim) Final() []InterimAnalysis {
 type Milestone struct {
 	At           time.Time // not before the start of the run
 	LastExposure time.Time // earlier than At if the units were imported from before the start
-	Units        int64
+	Units        int64     // the number of units that were exposed by At
 }
 
 // InterimSource provides the data for the interim analyses of a planned run.
@@ -163,7 +163,7 @@ func lastAnalysisNumber(analyses []InterimAnalysis) int {
 
 // evaluateMilestone returns the interim analysis for a sample size that the run has reached. The analysis is evaluated
 // only if its follow-up period has ended. A milestone from before an upgrade is first evaluated as the earlier release
-// did, to keep a significant result that the release reported.
+// did, to keep a significant result that the release reported. upgraded is the time of that upgrade; see Interim.Upgraded.
 func evaluateMilestone(ctx context.Context, s InterimSource, e experiment.Experiment, milestone Milestone, upgraded, now time.Time) (InterimAnalysis, error) {
 	analysis := InterimAnalysis{No: LastAnalysisReached(e, []Count{{Exposed: milestone.Units}}), At: milestone.At.UTC()}
 	if !milestone.At.After(upgraded) {
@@ -227,7 +227,8 @@ func ReadGoals(ctx context.Context, s Source, e experiment.Experiment) ([]Count,
 	return counts, goals, nil
 }
 
-// HasVerdict reports whether any treatment differs significantly from the control on the first goal in a legacy analysis.
+// HasVerdict reports whether any treatment differs significantly from the control on the first goal in a legacy
+// analysis, which a release without follow-up periods stored.
 func HasVerdict(ctx context.Context, s Source, e experiment.Experiment, legacy InterimAnalysis) (bool, error) {
 	d := NewDesign(e, nil)
 	goals, err := d.replay(ctx, s, legacy)

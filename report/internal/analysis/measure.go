@@ -104,7 +104,8 @@ func zeroCapProblem(m experiment.Metric) string {
 	return fmt.Sprintf("less than %g %% of the units have a value above 0, so the cap would be 0; choose a higher cap_quantile", 100*(1-m.CapQuantile))
 }
 
-// addResults adds the results for each currency to out.
+// addResults adds the results for each currency to out. The first currency is the main currency, and the remaining ones go
+// to out.Others. If a sum overflows, addResults sets out.Problem and returns no error.
 func (d *Design) addResults(out *content.Metric, metricMethod method, currencies []string, rows []SumsRow, caps Caps, arms []Arm) error {
 	m := *out.DefinedAs
 	for i, currency := range currencies {

@@ -55,7 +55,8 @@ func (d *Design) currentAnalysis(r content.Report) content.Analysis {
 
 // evaluateCurrent evaluates the goals on the current data, and returns the goals to show in the report. The current
 // data are tested only at the stop or after the last interim analysis. Before that, a run that has exceeded its planned
-// size lists the current values without a test.
+// size lists the current values without a test. latest has the goals of the latest interim analysis, or is nil. entry
+// describes the current data, and upgraded is Interim.Upgraded. evaluateCurrent also updates d.plan and d.analyses.
 func (d *Design) evaluateCurrent(current, latest []content.Metric, entry content.Analysis, upgraded time.Time) ([]content.Metric, error) {
 	plan, complete := d.plan, d.plan.Look == PlannedAnalyses
 	if !d.isStopped() && !complete {

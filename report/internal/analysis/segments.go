@@ -131,8 +131,8 @@ func estimateOf(c content.Comparison) stats.Estimate {
 	return e
 }
 
-// measureDays measures the metrics on each of the first days after exposure. Each day includes only the units that have
-// completed that day.
+// measureDays measures the metrics separately for each day after exposure, up to the given number of days.
+// Each day includes only the units that have completed that day.
 func (d *Design) measureDays(ctx context.Context, s Source, days int, arms []Arm) ([]content.Day, error) {
 	var out []content.Day
 	for day := range days {

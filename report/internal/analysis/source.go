@@ -63,11 +63,11 @@ const MaxSum = 9_000_000_000_000_000_000
 type SumsRow struct {
 	Treatment int16
 	Currency  *string
-	Counted   int64 // number of counted events
-	Converted int64 // number of units with a matching event
-	Capped    int64 // number of units whose value was capped
-	Sum       string
-	Squares   string
+	Counted   int64  // number of counted events
+	Converted int64  // number of units with a matching event
+	Capped    int64  // number of units whose value was capped
+	Sum       string // sum of the units' values
+	Squares   string // sum of the squares of the units' values
 
 	// The following fields aggregate the secondary value: the denominator of a ratio, or the CUPED covariate.
 	Others       int64  // number of units with a secondary value

@@ -60,9 +60,10 @@ func (d *Design) chooseRules(comparisons, before []*content.Comparison, at stage
 // larger step than the real one makes the boundaries conservative.
 const minInformationStep = 0.02
 
-// ruleAt returns the rule for a comparison that the earlier analyses have already tested. The plan
-// decides how much of Alpha each analysis spends. The data decide how the analyses are correlated,
-// because delayed outcomes, seasons and late treatments make their information uneven.
+// ruleAt returns the decision rule for the comparison spec at its stage, or nil if no test is run. earlier has the same
+// comparison at the analyses that have already tested it, oldest first. The plan decides how much of Alpha each analysis
+// spends. The data decide how the analyses are correlated, because delayed outcomes, seasons and treatments that were added
+// later make their information uneven.
 func (d *Design) ruleAt(spec testSpec, earlier []testSpec) rule {
 	switch {
 	case spec.stage.number == 0:

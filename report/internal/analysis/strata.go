@@ -24,6 +24,7 @@ const CellsPerStratum = 32
 // maxStrata keeps cell numbers within a smallint. Any further strata are merged into the last stratum.
 const maxStrata = math.MaxInt16 / CellsPerStratum
 
+// cell returns the number of the cell for one treatment within one stratum; see CellsPerStratum.
 func cell(stratum int, treatment int16) int16 {
 	return int16(stratum*CellsPerStratum) + treatment //nolint:gosec // stratum is at most maxStrata
 }
@@ -70,9 +71,9 @@ type stratifiedSums struct {
 	method    method
 	metric    experiment.Metric
 	arms      []Arm
-	control   int // index into arms
-	byStratum []map[int16]sums
-	weights   []float64
+	control   int              // index into arms
+	byStratum []map[int16]sums // by stratum and treatment number
+	weights   []float64        // by stratum; 0 if no treatment can be compared with the control
 }
 
 // stratify computes the weights of the strata, or returns nil if fewer than two strata have units. All treatments use

@@ -83,7 +83,7 @@ func checkSRM(defined []experiment.Treatment, counts []Count, weights []Weight) 
 
 // expectedCounts returns the expected number of units in each treatment. The weights may have changed during the run,
 // so each version's weights apply to the units that the version assigned. If there are no units, it returns the current
-// weights.
+// weights. count selects which units to count, such as the assigned or the exposed units.
 func expectedCounts(defined []experiment.Treatment, counts []Count, weights []Weight, count func(Count) int64) []float64 {
 	totals := map[int64]int64{} // by version
 	for _, w := range weights {

@@ -171,6 +171,7 @@ func (run dependentRun) storeAlarm(ctx context.Context, c *pgx.Conn, now time.Ti
 	})
 }
 
+// collectRunTimes reads a run ID and a time from each row, and returns the times by run ID.
 func collectRunTimes(rows pgx.Rows, err error) (map[int32]time.Time, error) {
 	if err != nil {
 		return nil, err

@@ -65,6 +65,8 @@ WITH event AS (
 )
 SELECT month, ` + tallySQL + ` FROM event GROUP BY month ORDER BY month`
 
+	// addMovedSQL adds counts and checksums to moved_month, the table of archived months. It updates only the months for which
+	// Prepare allowed the removal (the column opened) within the interval $4.
 	addMovedSQL = `
 UPDATE moved_month m SET events = m.events + moved.events, checksum = (m.checksum + moved.checksum) & (1::bigint << 60) - 1
 FROM unnest($1::text[], $2::bigint[], $3::bigint[]) moved (month, events, checksum)
@@ -130,7 +132,7 @@ var errChecksumMismatch = errors.New("the stored events do not match the caller'
 
 // Remove deletes the events of some months from one part of the event table, if they match the counts and checksums in
 // expected exactly. Otherwise it deletes nothing and sets Changed. It succeeds if the events are already gone, so a retry
-// is safe.
+// is safe. Remove sets xpd.moves_out, so that the triggers pass the deletions neither to the aggregates nor to the sinks.
 func (a Archive) Remove(ctx context.Context, part int, expected []months.Month) (months.Removed, error) {
 	names := make([]string, len(expected))
 	for i, m := range expected {
@@ -221,6 +223,7 @@ WITH back AS (
 )
 SELECT month, ` + tallySQL + ` FROM back GROUP BY month ORDER BY month`
 
+	// subtractMovedSQL undoes addMovedSQL for restored events.
 	subtractMovedSQL = `
 UPDATE moved_month m SET events = greatest(m.events - back.events, 0),
 	checksum = CASE WHEN m.events > back.events THEN (m.checksum - back.checksum) & (1::bigint << 60) - 1 ELSE 0 END

@@ -48,6 +48,8 @@ func (s Scope) Check(ctx context.Context, e experiment.Experiment, exposed int64
 	return checks, nil
 }
 
+// storedAlarmSQL returns the p-value of a run's stored pre-exposure bias alarm, from the table unlike_run. The result is null
+// if there is no such alarm, or if no events are archived.
 const storedAlarmSQL = `SELECT min(p) FROM unlike_run WHERE run_id = $1 AND EXISTS (SELECT FROM moved_month WHERE events > 0)`
 
 // StoreAlarm stores the pre-exposure bias alarm of a run, if there is one. It is called before the events that show the
@@ -75,7 +77,7 @@ func (s Scope) Before() analysis.Source {
 	return s
 }
 
-// concurrentRunsSQL lists the runs of other layers that were live at the same time as the given run.
+// concurrentRunsSQL lists the runs of other layers that were running or paused between the start of the run $1 and the time $2.
 const concurrentRunsSQL = `
 SELECT DISTINCT r.id, e.key, e.id AS experiment, r.started_at
 FROM run own
@@ -88,7 +90,7 @@ WHERE own.id = $1 AND v.state IN ('running', 'paused') AND v.at <= $2 AND coales
 // concurrentRuns describes the runs that overlap with a run in time.
 type concurrentRuns struct {
 	ids  []int32
-	keys map[int32]string
+	keys map[int32]string // experiment keys by run ID
 
 	// A stratum is a period between two changes of the treatment weights. These parallel slices have an entry for each
 	// stratum except a run's first: the run's ID, and the version with which the stratum begins.

@@ -52,7 +52,8 @@ func (s Scope) filterFor(m experiment.Metric) eventFilter {
 const exposedSQL = `greatest(x.exposed_at, a.assigned_at)`
 
 // exposedEventsSQL selects the events of exposed units, with the exposure time and the window (since, till) in which
-// the events count. columns lists additional columns of the event e, with a leading comma.
+// the events count. The column late is true for an event after the scope's end, and unsigned is true for an event from a browser
+// client without a signed user token. columns lists additional columns of the event e, with a leading comma.
 func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
 	pop := s.population()
 	till := `'infinity'::timestamptz`

@@ -21,7 +21,9 @@ func funnelSQL(q *Query, s Scope, m experiment.Metric) string {
 }
 
 // stepsSQL selects each step that a unit reached, and when. A step uses the first event of its type that is not earlier
-// than the previous step and was not used for another step. The metric's filter applies to the last step only.
+// than the previous step and was not used for another step. The metric's filter applies to the last step only. The
+// column entered is the time from which the step counts. Within the query, began is the time of the first step, and used lists
+// the IDs of the events that earlier steps have taken.
 func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 	window := ""
 	if m.Window != nil {

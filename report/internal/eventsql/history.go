@@ -22,7 +22,8 @@ func (m periodStarts) periodSQL(at string) string {
 }
 
 // cumulativeTotalsSQL selects a row for each unit, currency and period in which the unit's total changed. The row has
-// the cumulative total, and the range of periods [begins, ends) for which that total applies.
+// the cumulative total, and the range of periods [begins, ends) for which that total applies. The other columns are
+// those of UnitsSQL.
 func cumulativeTotalsSQL(q *Query, s Scope, m experiment.Metric, periods periodStarts) string {
 	trailingColumns := EachTally(`0 AS @`) + `, period AS begins, lead(period) OVER past AS ends`
 	if m.Kind.Traits().Steps {

@@ -57,6 +57,7 @@ func domainUnitsSQL(path []experiment.Domain, unitType string, span Span) string
 }
 
 // populationOfDomain returns the SQL fragments that select the units of a holdout report, given a query from domainUnitsSQL.
+// The condition on $1 is always true. It exists because every Query passes the run ID as $1, although a holdout has no run.
 func populationOfDomain(unitsSQL string) population {
 	pop := populationOf(true, tablesAsOf(nil))
 	const run = ` WHERE $1::integer IS NOT NULL`

@@ -12,7 +12,8 @@ import (
 // overruledSQL marks the purchase events whose order has a total from a more trusted sender. order lists the columns
 // that identify an order. As a result, a browser client cannot correct, cancel, refund or backdate an order that the
 // application's server reported. Unknown senders count as servers. The first total received still determines when the
-// order was placed, because browsers report many orders that the server only corrects or cancels.
+// order was placed, because browsers report many orders that the server only corrects or cancels. The column
+// came_first marks that first total.
 func overruledSQL(purchases, order string) string {
 	sender := fmt.Sprintf(`coalesce(sender, %d)`, experiment.SenderServer)
 	return `
@@ -22,10 +23,11 @@ func overruledSQL(purchases, order string) string {
 		WINDOW whole AS (PARTITION BY ` + order + `)`
 }
 
-// resolveOrdersSQL adds the state of its order to each purchase event: when the order was placed, the sum of its
-// refunds, and whether the event is the effective total (the column stands) or a refund to subtract (the column
-// comes_off). The effective total is the total that supersedes the order's other totals. purchases is the subquery with the
-// events, and order lists the columns that identify an order. This is the SQL equivalent of experiment.Standing and experiment.Placed.
+// resolveOrdersSQL adds the state of its order to each purchase event: when the order was placed (placed_at), the sum of its
+// refunds, the number of its events that are not ignored (purchases), and whether the event is the effective total (stands) or a
+// refund to subtract (comes_off). The effective total is the total that supersedes the order's other totals. The argument purchases
+// is the subquery with the events, and order lists the columns that identify an order. This is the SQL equivalent of
+// experiment.Standing and experiment.Placed.
 func resolveOrdersSQL(purchases, order string) string {
 	skew := fmt.Sprintf(`interval '%g seconds'`, experiment.ClockSkew.Seconds())
 	ranked := `
@@ -90,7 +92,8 @@ func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.Me
 
 // filterOrdersSQL keeps the orders that match a filter, with all of their purchase events, because a cancellation or
 // refund rarely repeats properties such as the device. Among the events that have a filtered property, the event
-// closest to the order's placement decides, so an order never matches two different values.
+// closest to the order's placement decides, so an order never matches two different values. purchases must have the
+// columns tells (the event has one of the filtered properties) and matches (the event matches the filter).
 func filterOrdersSQL(purchases, order string) string {
 	return `
 		SELECT * FROM (

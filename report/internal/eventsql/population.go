@@ -69,6 +69,7 @@ func populationOf(aliased bool, t tables) population {
 	}
 }
 
+// unmergedUnitsSQL selects the assignment and exposure of each unit of the run whose ID was never merged with another ID.
 func unmergedUnitsSQL(t tables) string {
 	return `
 				SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
@@ -78,7 +79,7 @@ func unmergedUnitsSQL(t tables) string {
 }
 
 // mergedUnitsSQL selects one row for each merged identity. An exposure counts only if that ID had the identity's
-// treatment.
+// treatment. In the SQL, "person" is the identity's canonical ID, and "had" is the treatment of one of its IDs.
 func mergedUnitsSQL(t tables) string {
 	return `
 				SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,

@@ -21,7 +21,7 @@ const (
 // SegmentsSQL selects each exposed unit's value of each property. It uses the last value before the exposure, which no
 // treatment can have changed, or else the first value after the exposure. If no event has the property, attributes from
 // feeds (scheduled imports) are used in the same way, including attributes that arrived after the run. The value is empty
-// for a unit that has neither.
+// for a unit that has neither. In the SQL, "found" has the values from events, and "fed" has the values from feeds.
 func SegmentsSQL(q *Query, s Scope, properties []string) string {
 	pop, names := s.population(), q.Arg(properties, "text[]")
 	attributes := s
@@ -38,6 +38,7 @@ func SegmentsSQL(q *Query, s Scope, properties []string) string {
 	) fed USING (unit_key, property)`
 }
 
+// attributesAsEventsSQL presents the stored attributes as if they were event properties, so that it can replace the event table.
 const attributesAsEventsSQL = `(SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties, NULL::smallint AS sender FROM unit_attribute)`
 
 // nearestValuesSQL selects each unit's last value of each property before its exposure, or else the first value after it.
@@ -104,7 +105,7 @@ func (s Scope) OfSegment(_ string, segment analysis.Segment) analysis.Source {
 	return s
 }
 
-// OnDay implements analysis.Source. The window of the metric picks the day's events.
+// OnDay implements analysis.Source. It returns s unchanged, because the metric's window already selects the day's events.
 func (s Scope) OnDay(int) analysis.Source { return s }
 
 // CheckValues rejects a property that has a different value for nearly every unit, such as a session ID. Such a

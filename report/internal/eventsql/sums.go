@@ -20,6 +20,9 @@ func (Scope) IsMissing(experiment.Metric) bool { return false }
 // UnitsSQL aggregates the events of exposed units into one row per unit and currency, and per day since exposure if
 // s.Daily is set. Every join uses an indexed key, so no plan can be quadratic, even with wrong planner statistics. Sums
 // use numeric to stay exact. A float8 is converted through its text form, because a direct cast drops digits.
+//
+// The column acted is true if the unit converted, counted is the number of its counted events, and value is their sum. other and
+// pair hold the secondary value, if m has one (see PairSQL). Tallies lists the remaining columns.
 func UnitsSQL(q *Query, s Scope, m experiment.Metric) string {
 	if m.Kind.Traits().Steps {
 		return funnelSQL(q, s, m)
@@ -95,7 +98,8 @@ func PairSQL(m experiment.Metric) string {
 }
 
 // SumsSQL aggregates per-unit rows into one row per treatment and currency. groupBy lists additional grouping columns,
-// each followed by a comma. Each unit's value is capped at the SQL expression ceiling, unless ceiling is empty.
+// each followed by a comma. Each unit's value is capped at the SQL expression ceiling, unless ceiling is empty. units is
+// a query with the columns of UnitsSQL. The result's columns correspond to the fields of analysis.SumsRow.
 func SumsSQL(units, ceiling string, m experiment.Metric, groupBy string) string {
 	value, capped := "value", "false"
 	if ceiling != "" {

@@ -10,7 +10,7 @@ import (
 )
 
 // MembersSQL selects the units of a run. An exposure time that is stored as earlier than the assignment is clamped to
-// the assignment time.
+// the assignment time. The column excluded marks manually excluded units, and conflicting marks units seen in two treatments.
 func MembersSQL(q *Query, s Scope) string {
 	pop := s.population()
 	sql := `
@@ -25,8 +25,9 @@ func MembersSQL(q *Query, s Scope) string {
 	return sql
 }
 
-// CountsSQL aggregates the rows of members into one row per treatment and version. groupBy lists additional grouping
-// columns, each followed by a comma.
+// CountsSQL aggregates members, a query with the columns of MembersSQL, into one row per treatment and version. groupBy lists
+// additional grouping columns, each followed by a comma. The result's columns correspond to the fields of analysis.Count: late
+// counts the units that were exposed after the stop.
 func CountsSQL(q *Query, s Scope, members, groupBy string) string {
 	until := q.Arg(s.exposedUntil, "timestamptz")
 	late := "exposed_at > " + until

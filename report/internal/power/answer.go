@@ -107,7 +107,7 @@ func designOf(q content.PowerQuery, weights []int) stats.Design {
 }
 
 // forecastTraffic returns the expected cumulative number of distinct units at the end of each day, and the number of
-// days that are observed rather than extrapolated.
+// days that are observed rather than extrapolated. It also fills in q.Traffic if q omits it.
 func (p *PastExperiment) forecastTraffic(q *content.PowerQuery) (cumulative []int64, observedDays int, err error) {
 	if q.UnitsPerDay > 0 {
 		q.Traffic = cmp.Or(q.Traffic, 1)

@@ -58,7 +58,8 @@ func Outlook(e experiment.Experiment, r content.Report, pace Pace) *content.Outl
 	return out
 }
 
-// estimateNextAnalysis estimates when the next interim analysis of a group sequential test is evaluated.
+// estimateNextAnalysis sets out.Days to the estimated time until the next interim analysis of a group sequential test is
+// evaluated. Unless an analysis already waits for its follow-up period, it also sets out.Needed to the next sample size.
 func estimateNextAnalysis(p content.Plan, now time.Time, out *content.Outlook) {
 	if p.Pending != nil {
 		out.Days = max(1, int(math.Ceil(p.Pending.Until.Sub(now).Hours()/day.Hours())))

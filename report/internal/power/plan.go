@@ -68,6 +68,7 @@ func (c calculator) liftsAfter(days int) (content.PowerAfter, error) {
 	return out, err
 }
 
+// detectableLift returns the minimum relative lift that the test method detects with the given number of units.
 func (c calculator) detectableLift(units int64, method rule) (stats.Number, error) {
 	equivalentUnits := float64(units) / c.fraction
 	design, err := method(equivalentUnits)
@@ -126,7 +127,7 @@ func (c calculator) alwaysValid(units float64) (stats.Design, error) {
 	return d, nil
 }
 
-// forecast extrapolates the cumulative number of distinct units to maxDays, and multiplies it by scale. Frequent
+// forecast extrapolates observed, the cumulative number of distinct units by day, to maxDays, and multiplies it by scale. Frequent
 // visitors appear early, so fewer new units arrive each day, and the total grows as a power of time. The exponent is
 // fitted to the data: 1 means a constant arrival rate, and 0 means that all units have been seen.
 func forecast(observed []float64, scale float64) []int64 {

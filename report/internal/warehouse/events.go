@@ -17,8 +17,9 @@ import (
 // sliceRows is the number of rows that one statement searches for duplicate keys.
 const sliceRows = 8_000_000
 
-// findDuplicates stores the latest version of each event that has several rows in xpd_twice. Such events are rare
-// unless the sink was replayed. All other events can then be read without deduplicating them in memory.
+// findDuplicates finds the events that have several rows, records the position of their latest version in the temporary table
+// xpd_twice, and sets r.hasDuplicates. Such events are rare unless the sink was replayed. All other events can then be read
+// without deduplicating them in memory.
 func (r *session) findDuplicates(ctx context.Context) error {
 	var types []string
 	for _, m := range r.Metrics {

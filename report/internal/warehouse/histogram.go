@@ -44,18 +44,18 @@ func (h *histogram) caps(includes func(part int64) bool, quantile float64, expos
 	last := exposed - int64(math.Floor(rank))
 	share, _ := new(big.Rat).SetString(strconv.FormatFloat(rank-math.Floor(rank), 'f', -1, 64))
 	weights := map[int64]*big.Rat{last: new(big.Rat).Sub(big.NewRat(1, 1), share), last - 1: share}
-	found, passed := map[string]*big.Rat{}, map[string]int64{}
+	ceilings, unitsAbove := map[string]*big.Rat{}, map[string]int64{} // by currency
 	for _, r := range positive {
 		for at, weight := range weights {
-			if passed[r.currency] < at && at <= passed[r.currency]+r.n[colUnits] && weight.Sign() > 0 {
+			if unitsAbove[r.currency] < at && at <= unitsAbove[r.currency]+r.n[colUnits] && weight.Sign() > 0 {
 				part := new(big.Rat).Mul(weight, big.NewRat(r.n[colValue], h.scale))
-				found[r.currency] = part.Add(part, cmp.Or(found[r.currency], new(big.Rat)))
+				ceilings[r.currency] = part.Add(part, cmp.Or(ceilings[r.currency], new(big.Rat)))
 			}
 		}
-		passed[r.currency] += r.n[colUnits]
+		unitsAbove[r.currency] += r.n[colUnits]
 	}
 	out := analysis.Caps{}
-	for currency, ceiling := range found {
+	for currency, ceiling := range ceilings {
 		out[currency] = formatDecimal(ceiling)
 	}
 	return out
@@ -65,6 +65,7 @@ func (h *histogram) caps(includes func(part int64) bool, quantile float64, expos
 // unit's secondary value: the denominator of a ratio, or the CUPED covariate.
 type moments struct{ sum, squares, products, paired, scratch, factor big.Int }
 
+// add adds the given number of units, each with the value x and the secondary value pair.
 func (m *moments) add(x, pair, units int64) {
 	m.scratch.Mul(m.scratch.SetInt64(x), m.factor.SetInt64(units))
 	m.sum.Add(&m.sum, &m.scratch)

@@ -12,16 +12,18 @@ const idSQL = `UUIDStringToNum(assumeNotNull(unit_key))`
 
 // idsSQL selects the state of each unit ID, from the latest row version in each table. In the result, had is the assigned treatment,
 // seen is the exposure time (farFuture if the ID was not exposed), and signed_as is the merged identity to which the ID belongs.
+// signed_in is true if the ID belongs to a merged identity. Within the query, live is true for a row version that is neither deleted
+// nor imported after the report's as-of time.
 func (r *session) idsSQL() string {
 	// no identifies the table in the column src. ofRun is true for tables whose rows belong to one run.
 	selectTable := func(no int, table, at, treatment, version, person string, ofRun bool) string {
-		live, runFilter := `deleted = 0`, ``
+		exists, runFilter := `deleted = 0`, ``
 		if ofRun {
-			live, runFilter = live+` AND ifNull(imported_at_us, 0) <= `+microsSQL(r.bounds.AsOf), ` AND run_id = `+itoa(int64(r.Events.Run))
+			exists, runFilter = exists+` AND ifNull(imported_at_us, 0) <= `+microsSQL(r.bounds.AsOf), ` AND run_id = `+itoa(int64(r.Events.Run))
 		}
 		return fmt.Sprintf(`
 	SELECT %s AS id, %d AS src, position, %s AS live, toInt64(ifNull(%s, 0)) AS t, toInt16(ifNull(%s, 0)) AS arm, toInt64(ifNull(%s, 0)) AS ver, ifNull(%s, '') AS whose
-	%s`, idSQL, no, live, at, treatment, version, person, r.fromVersionsSQL(table)+runFilter)
+	%s`, idSQL, no, exists, at, treatment, version, person, r.fromVersionsSQL(table)+runFilter)
 	}
 	return `
 SELECT id, argMaxIf(live, position, src = 1) AS assigned, argMaxIf(t, position, src = 1) AS assigned_at,
@@ -117,6 +119,7 @@ func (s source) fromUnitsSQL() string {
 	return sql
 }
 
+// queryCounts groups sql by treatment and version, and runs it. sql must select the fields of analysis.Count, in their order.
 func (s source) queryCounts(ctx context.Context, sql string) (out []analysis.Count, err error) {
 	rows, err := s.r.queryInts(ctx, sql+` GROUP BY treatment, version`)
 	for _, n := range rows {

@@ -16,7 +16,7 @@ func outOfRangeSQL() string {
 	return fmt.Sprintf(`(greatest(%s) > %d OR least(%[1]s) < -%[2]d)`, amounts, int64(experiment.MaxAmount))
 }
 
-// findOutOfRange checks whether any purchase has an out-of-range amount. If none has, monetary metrics and counting
+// findOutOfRange sets r.hasOutOfRange if any purchase has an out-of-range amount. If none has, monetary metrics and counting
 // metrics can share one table of orders.
 func (r *session) findOutOfRange(ctx context.Context) error {
 	n, err := r.queryInt(ctx, `SELECT count() `+r.fromVersionsSQL("events")+` AND `+eventTypeSQL(experiment.EventPurchase, false)+` AND `+outOfRangeSQL())
@@ -81,6 +81,10 @@ func forceReadSQL(columns string) string { return `NOT ignore(` + columns + `)` 
 // purchases is the subquery with the purchase events. An event is overruled (overs) if a more trusted sender reported a total for
 // the same order. It is accepted (heards) unless it is overruled and arrived later than the order's first total. If filtered is
 // true, the metric has a property filter, and the result has only the orders that match.
+//
+// In purchases, named is true if the event has an order ID, off is its discount, code is its currency, trust is its sender (lower
+// is more trusted), and tells is true if it has a filtered property. Within the query, standing is the array index of the
+// effective total. eventsSQL describes the columns of the result.
 func ordersSQL(purchases string, filtered bool) string {
 	const carried = `person, cell, part, exposed, late, beyond, named, totals, ts, rs, names, amounts, offs, codes, vals, unsigneds, tellings, matchings`
 	skew := itoa(experiment.ClockSkew.Microseconds())

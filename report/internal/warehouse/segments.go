@@ -14,7 +14,7 @@ import (
 )
 
 // findSegments assigns each unit a part, which is its segment number. The largest segments are numbered from 1, and all
-// remaining segments share part 0.
+// remaining segments share part 0. It stores the segments in r.segments, and points r.exposed to a new table with the parts.
 func (r *session) findSegments(ctx context.Context) error {
 	if r.By == "" {
 		return nil

@@ -74,7 +74,7 @@ func Read(ctx context.Context, c *clickhouse.Client, q Request, fill func(analys
 		return nil, asIneligibleError(err)
 	}
 	defer end(ctx)
-	before, err := r.writeChecksum(ctx)
+	before, err := r.redeliveryChecksum(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -86,13 +86,13 @@ func Read(ctx context.Context, c *clickhouse.Client, q Request, fill func(analys
 	if err := fill(source{r: r}); err != nil {
 		return nil, err
 	}
-	after, err := r.writeChecksum(ctx)
+	after, err := r.redeliveryChecksum(ctx)
 	if err == nil && after != before {
 		err = ineligibleErrorf("rows were redelivered to the sink while the report was reading it")
 	}
 	if err == nil {
 		r.OffsetDeadline = r.QueryDeadline
-		err = r.waitForOffset(ctx) // a backfill may have started before the first writeChecksum
+		err = r.waitForOffset(ctx) // a backfill may have started before the first redeliveryChecksum
 	}
 	return r.fallbackMetrics, err
 }
@@ -162,9 +162,9 @@ func (r *session) fromVersionsSQL(table string) string {
 	return fmt.Sprintf(`FROM %s WHERE generation = %d AND position <= %d`, r.db.Versions(table), r.offset.Generation, r.offset.Position)
 }
 
-// writeChecksum returns a value that changes if an event at or before the offset is delivered again. Queries that run
+// redeliveryChecksum returns a value that changes if an event at or before the offset is delivered again. Queries that run
 // during such a redelivery could count the event twice.
-func (r *session) writeChecksum(ctx context.Context) (int64, error) {
+func (r *session) redeliveryChecksum(ctx context.Context) (int64, error) {
 	return r.queryInt(ctx, `SELECT sum(written_us) `+r.fromVersionsSQL("events"))
 }
 
@@ -209,7 +209,7 @@ func (s source) includesPart(part int64) bool {
 // Strata implements analysis.Source.
 func (s source) Strata() analysis.Strata { return s.r.Events.Strata() }
 
-// IsMissing implements analysis.Source. It reports whether the data for m are missing.
+// IsMissing implements analysis.Source. No metric is missing, because the source reads raw events.
 func (s source) IsMissing(m experiment.Metric) bool { return s.r.Events.IsMissing(m) }
 
 // NeverReceived implements analysis.Source.
@@ -225,6 +225,7 @@ func itoa(n int64) string { return strconv.FormatInt(n, 10) }
 // farFuture is a time in microseconds that is later than any real time, even with a window added.
 const farFuture = 4_000_000_000_000_000_000
 
+// microsSQL returns t as an SQL literal in Unix microseconds. A nil t means no limit, and gives a time just before farFuture.
 func microsSQL(t *time.Time) string {
 	if t == nil {
 		return itoa(farFuture - 1)

@@ -59,6 +59,9 @@ const (
 // classifiedEventsSQL is the equivalent of the function of the same name in package eventsql. Events that the metric includes get
 // the status includedStatus, which is statusCounted or statusSecondary. Columns are materialized because ClickHouse 18.16 rejects a
 // union in which a column is constant on only one side.
+//
+// In the result, fate is the status, money is the currency, and adds is the event's value as an integer. acts is true if the event
+// can make its unit a converted unit, undone if its order was cancelled, lacks if it has no value, and exact if adds lost no digits.
 func (r *session) classifiedEventsSQL(ctx context.Context, c eventsql.EventFilter, includedStatus int) (string, error) {
 	adds, ok := valueSQL(c)
 	if !ok {
