@@ -74,7 +74,7 @@ func (p *httpSource) checkRedirect(next *http.Request, before []*http.Request) e
 	if sameServer(next.URL, before[0].URL) {
 		return nil
 	}
-	if next.Body != nil {
+	if next.Body != nil && next.Body != http.NoBody { // After a 307 or 308 redirect, an empty body is http.NoBody.
 		return fmt.Errorf("the server redirects to %s, but xpd does not send a request body to another host: if you trust that host, put it in from.address", next.URL.Host)
 	}
 	clear(next.Header)

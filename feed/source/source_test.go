@@ -117,6 +117,8 @@ func TestPages(t *testing.T) {
 			http.Error(w, "<Envelope><Body><Fault><faultstring>bad key "+strings.NewReplacer("&", "&amp;", "<", "&lt;").Replace(r.Header.Get("X-Key"))+"</faultstring></Fault></Body></Envelope>", http.StatusInternalServerError)
 		case "/download?":
 			http.Redirect(w, r, elsewhere.URL, http.StatusFound)
+		case "/temporary?":
+			http.Redirect(w, r, elsewhere.URL, http.StatusTemporaryRedirect)
 		case "/cut?":
 			w.Header().Set("Content-Length", "100")
 			fmt.Fprint(w, "half")
@@ -137,8 +139,10 @@ func TestPages(t *testing.T) {
 		"/away\nnext: next":                      "the next page is on another host, localhost:1, to which xpd does not send this feed's credentials",
 		"/soap\nstart: 2026-01-01\nbody: <a k='{{key.token}}'>{{since.date}} {{until.unix}}</a>": "POST text/xml; charset=utf-8 <a k='hush &amp; &lt;hush&gt;'>2026-01-01 1800000000</a>",
 		"/fault" + key: "responded with HTTP 500 Internal Server Error: bad key …", "/download" + key: "answer key:", "/cut": "unexpected EOF",
-		"/same?page={{page}}": "request the oldest rows first",
-		"/?k={{key.other}}":   "add feed.a.other = … to each host's credentials file",
+		"/same?page={{page}}":    "request the oldest rows first",
+		"/temporary" + key:       "answer key:",
+		"/temporary\nbody: <a/>": "if you trust that host, put it in from.address",
+		"/?k={{key.other}}":      "add feed.a.other = … to each host's credentials file",
 	} {
 		if got := read(t, server.URL+from); !strings.HasSuffix(got, want) {
 			t.Errorf("%s: %s, want %s", from, got, want)
