@@ -48,9 +48,27 @@ func (s Statement) Preparable() string {
 			replace(i-2, i+1, "date_part("+tokens[i].text+", ")
 		case slices.ContainsFunc([]string{"interval", "date", "timestamp", "timestamptz", "time"}, tokens[i-1].is):
 			replace(i-1, i, "CAST("+tokens[i].text+" AS "+tokens[i-1].text+")")
-		case i > 3 && tokens[i-1].is("zone") && tokens[i-2].is("time"):
-			replace(i-4, i, "CAST("+tokens[i].text+" AS timestamptz)")
+		case i > 3:
+			if name := zonedTypeName(tokens[i-4 : i]); name != "" {
+				replace(i-4, i, "CAST("+tokens[i].text+" AS "+name+")")
+			}
 		}
 	}
 	return b.String() + s.Text[at:]
+}
+
+// zonedTypeName returns the short name of a four-word type such as "timestamp with time zone". It returns "" for other words,
+// including the operator AT TIME ZONE, which accepts a parameter.
+func zonedTypeName(four []token) string {
+	isTimeType := four[0].is("timestamp") || four[0].is("time")
+	if !isTimeType || !four[2].is("time") || !four[3].is("zone") {
+		return ""
+	}
+	switch {
+	case four[1].is("with"):
+		return strings.ToLower(four[0].text) + "tz"
+	case four[1].is("without"):
+		return strings.ToLower(four[0].text)
+	}
+	return ""
 }

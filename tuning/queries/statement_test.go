@@ -25,6 +25,11 @@ func TestPreparable(t *testing.T) {
 		"select extract($1 from at), $2 from t":                                                      "select date_part($1,  at), $2 from t",
 		"select timestamp with time zone $1, date $2, 'date $3', x":                                  "select CAST($1 AS timestamptz), CAST($2 AS date), 'date $3', x",
 		"select \"date\" from t where \"Ü\" = $1 and b = $tag$ date $2 $tag$ and c = E'\\' date $3'": "select \"date\" from t where \"Ü\" = $1 and b = $tag$ date $2 $tag$ and c = E'\\' date $3'",
+
+		"select at at time zone $1 from t":      "select at at time zone $1 from t",
+		"select timestamp $1 at time zone $2":   "select CAST($1 AS timestamp) at time zone $2",
+		"select timestamp without time zone $1": "select CAST($1 AS timestamp)",
+		"select time with time zone $1":         "select CAST($1 AS timetz)",
 	} {
 		if got := (Statement{Text: text}).Preparable(); got != want {
 			t.Errorf("%q:\ngot  %q\nwant %q", text, got, want)
