@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// feedWaitLimit is the part of a feed command that decides how long the command waits for a run.
+// feedWaitLimit is the part of a feed or model command that decides how long the command waits for a run or a training.
 type feedWaitLimit struct {
 	limited bool // The user has passed --timeout explicitly.
 }

@@ -134,13 +134,25 @@ func (c *showModelCmd) Run(ctx context.Context, s streams) error {
 // awaitAndPrint waits, without a time limit, for the requested trainings, and prints the models. The exit code is 1 if a
 // training failed, or if a model was reverted in the meantime (the state "held").
 func (m modelSession) awaitAndPrint(ctx context.Context, w waitFlags, models []client.Model) error {
+	deadline := time.Now().Add(m.Timeout)
+	if w.limited {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline)
+		defer cancel()
+	}
 	var failed error
 	for i, model := range models {
 		if w.NoWait || model.Asked <= model.Answered { // Asked counts the requested trainings, and Answered those that have finished.
 			continue
 		}
 		var err error
-		if models[i], err = m.awaitTraining(ctx, model); err != nil {
+		models[i], err = m.awaitTraining(ctx, model)
+		if err != nil && w.limited && !time.Now().Before(deadline) {
+			fmt.Fprintf(m.err, "The training of model %s did not finish within --timeout (%s), and continues in the cluster.\n"+
+				"xpd model list shows its progress.\n", model.Name, words.PreciseDuration(m.Timeout))
+			return exitError{1}
+		}
+		if err != nil {
 			return err
 		}
 		if models[i].Error != "" || models[i].State == "held" {
