@@ -174,7 +174,7 @@ func TestRights_approval(t *testing.T) {
 	o.want(409, "ann", "POST"+e+"/start?dry_run=1", "", wants, "xpd experiment approve price 1")
 	o.want(403, "ann", "PUT /v1/domains/money", `{"slots":[{"from":0,"to":5000}]}`, "admin")
 	o.want(403, "ann", "PUT /v1/domains/prices", `{"slots":[{"from":5000,"to":6000}]}`, "admin")
-	o.want(409, "ann", "PUT"+e+"/agreement 1", "", "yourself")
+	o.want(409, "ann", "PUT"+e+"/agreement 1", "", "you are its author")
 	o.want(428, "bob", "PUT"+e+"/agreement", "")
 	o.want(200, "bob", "PUT"+e+"/agreement?reason=read 1", "", `"waits":false`)
 	o.want(409, "bob", "POST"+e+"/start", "", wants)

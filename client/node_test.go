@@ -48,7 +48,7 @@ func TestNodeClient_verifiesCertificates(t *testing.T) {
 	port := srv.Listener.Addr().(*net.TCPAddr).Port
 	members := []pgcluster.Member{{ID: "n1", Host: "127.0.0.1", HTTPPort: port}, {ID: "n2", Host: "127.0.0.1", HTTPPort: port}}
 	c := client.NewNodeClient(members, "token", stores["n1"].NodeClientConfig)
-	if _, err := c.Identity(t.Context(), "n1"); err == nil || !strings.Contains(err.Error(), "certificate of node n2") {
+	if _, err := c.Identity(t.Context(), "n1"); err == nil || !strings.Contains(err.Error(), "certificate of n2") {
 		t.Errorf("Identity() of n1 at the address of n2 = %v, want an error that says who is there", err)
 	}
 	if from.Load() != nil {

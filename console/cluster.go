@@ -197,7 +197,6 @@ type switchoverPage struct {
 	To      pgcluster.NodeID // the node that the user selected as the new primary
 	Reason  string           // the reason that the user entered
 	Problem string           // why the switchover is not possible, or why it failed
-	Pause   string           // unused: no code sets this field, and the template does not read it
 }
 
 // switchoverCandidate is a node that the switchover form offers as the new primary.

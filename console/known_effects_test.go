@@ -155,13 +155,15 @@ func (tr *trial) checkViews(t *testing.T, s timedShop, r content.Report) {
 		want := []string{result.Treatment, strconv.FormatInt(result.Units, 10), strconv.FormatInt(result.Converted, 10), strings.Trim(strings.ReplaceAll(value, " ", ""), "-")}
 		if c := result.Comparison; c != nil && c.Decided() {
 			difference, lift, p := c.Shown(r.Method)
-			change, verdict := scale.Change(scale.Effect(difference, lift).Estimate.Value), r.Find(m, *c).Label()
-			if caveat := r.Caveat(m, *c); caveat != "" {
-				verdict += " (" + caveat + ")"
+			change, verdict := scale.Change(scale.Effect(difference, lift).Estimate.Value), r.Find(m, *c)
+			caveat := r.Caveat(m, *c)
+			if caveat != "" {
+				caveat = " (" + caveat + ")"
 			}
-			has(t, page, verdict+" "+change, words.PValue(p.Value))
+			has(t, page, verdict.Label()+caveat+" "+change, words.PValue(p.Value))
 			has(t, text, " "+words.PValue(p.Value)+" lift")
-			got, want = append(got, cell("Verdict"), cell("p")), append(want, verdict, strconv.FormatFloat(p.Value, 'g', 4, 64))
+			// The CSV file has the verdict's released value, not its label.
+			got, want = append(got, cell("Verdict"), cell("p")), append(want, string(verdict)+caveat, strconv.FormatFloat(p.Value, 'g', 4, 64))
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%s: the file has %q, want %q", tr, got, want)

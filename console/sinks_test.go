@@ -43,7 +43,7 @@ func TestSinks(t *testing.T) {
 		want   string
 	}{
 		{url.Values{"do": {"add"}, "to": {"kafka://a:1/b"}}, http.StatusUnprocessableEntity, "cannot be used: " + nasty},
-		{url.Values{"do": {"add"}, "to": {"/" + nasty}}, http.StatusSeeOther, "copying definitions"},
+		{url.Values{"do": {"add"}, "to": {"/" + nasty}}, http.StatusSeeOther, "backfilling definitions"},
 		{url.Values{"do": {"pause"}}, http.StatusSeeOther, "Resume"},
 		{url.Values{"do": {"resume"}}, http.StatusSeeOther, "Pause"},
 		{url.Values{"do": {"replay"}, "from": {"soon"}}, http.StatusUnprocessableEntity, "the start time is not a valid date and time"},

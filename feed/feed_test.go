@@ -32,7 +32,7 @@ func TestParse_namesLineAndCause(t *testing.T) {
 	for _, tt := range [][3]string{
 		{"name: orders", "name: My Orders", "line 1: name: a feed name must be"},
 		{"    unit:", "    user:", "line 5: to.events.user: unknown field; the valid fields here are: unit, unit_type, occurred_at"},
-		{"    unit:", "\tunit:", "line 5: is indented with a tab"},
+		{"    unit:", "\tunit:", "line 5: the line is indented with a tab"},
 		{"    unit:", "    @unit:", "line 5: found character that cannot start any token; indent with spaces"},
 		{"    amounts: major\n", "", "line 4: to.events.amounts: is missing: write major if"},
 		{"EUR", "currency", "line 9: to.events.currency: must be a currency code such as EUR; to read the currency from a column, use currency_column"},

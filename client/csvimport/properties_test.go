@@ -164,7 +164,7 @@ func TestImportEvents_mangledItemIDs(t *testing.T) {
 	}{
 		{"sku", false, 2, "models ignore 2 events whose sku is empty"},
 		{"sku", true, 0, "models ignore 1 event whose sku is empty"},
-		{"", false, 0, "models ignore 5 events without an item: --item-column"},
+		{"", false, 0, "models ignore 5 events without an item: specify the item with --item-column"},
 	} {
 		e := csvimport.Events{UnitType: "user", UnitColumn: "user", Type: "bought", ItemColumn: tt.column}
 		e.ExactIDs = tt.exact

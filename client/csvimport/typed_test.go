@@ -22,7 +22,7 @@ bob,order_completed,,,desktop
 	})
 	for _, want := range []string{
 		`ann: product_viewed 3.5, now, Device_Type "mobile"`, `ann: purchase of 19.99 EUR, now, Device_Type "mobile"`,
-		"event is empty", "a purchase needs a total", `"Product Viewed" is product_viewed`,
+		"event is empty", "a purchase needs a total", `"Product Viewed" became product_viewed`,
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("understood as\n%s\nwant %s", got, want)

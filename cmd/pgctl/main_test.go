@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -288,13 +289,14 @@ func TestGoldens_fitATerminal(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("golden files: %v, %v", files, err)
 	}
+	// In a terminal, the user's input ends the line of a prompt.
+	prompt := regexp.MustCompile(`(\[y/N\]|Name of the \w+:) `)
 	for _, f := range files {
 		text, err := os.ReadFile(f)
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Whoever answers types the end of that line.
-		shown := strings.ReplaceAll(string(text), "[y/N] ", "[y/N]\n")
+		shown := prompt.ReplaceAllString(string(text), "$1\n")
 		for i, line := range strings.Split(shown, "\n") {
 			words := strings.TrimSpace(line)
 			copied := strings.Contains(line, "postgresql://") || strings.HasPrefix(line, "$ ") || strings.HasPrefix(words, `"`) || !strings.Contains(words, " ")

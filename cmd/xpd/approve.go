@@ -61,7 +61,7 @@ func (c *approveCmd) Run(ctx context.Context, s streams) error {
 	}
 	fmt.Fprintf(s.out, "nobody has approved version %d of %s\n", r.Version, c.Key)
 	for _, change := range r.Changes {
-		fmt.Fprintf(s.out, "  changed since the last live or approved version: %s\n", change.Field)
+		fmt.Fprintf(s.out, "  changed since the last version that was approved or running: %s\n", change.Field)
 	}
 	fmt.Fprintf(s.out, "to review:  xpd experiment show %s\nto approve: xpd experiment approve %[1]s %d\n", c.Key, r.Version)
 	return nil

@@ -35,10 +35,10 @@ func TestArchive_keepsEventsThatTheSinkHasLost(t *testing.T) {
 	// loseFilesOf deletes the files that the sink receives because of a change.
 	loseFilesOf := func(change func()) {
 		t.Helper()
-		s.expect(t, "sink wait lake", false, "following")
+		s.expect(t, "sink wait lake", false, "streaming")
 		kept, _ := filepath.Glob(dir + "/events/*/*")
 		change()
-		s.expect(t, "sink wait lake", false, "following")
+		s.expect(t, "sink wait lake", false, "streaming")
 		all, _ := filepath.Glob(dir + "/events/*/*")
 		for _, name := range all {
 			if !strings.Contains(strings.Join(kept, " "), name) && os.Remove(name) != nil {

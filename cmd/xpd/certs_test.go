@@ -138,7 +138,7 @@ func TestCerts_refuses(t *testing.T) {
 		want   string
 	}{
 		{name: "no nodes", before: remove("ca.crt", "ca.key", "n1"), want: "specify the nodes with --cluster"},
-		{name: "a bad member", args: []string{"--cluster", "1n=h"}, want: "--cluster: node name"},
+		{name: "a bad member", args: []string{"--cluster", "1n=h"}, want: "--cluster: invalid node name"},
 		{name: "a name of nobody", args: []string{"--cluster", "n1=h", "--san", "n7=x"}, want: "expected HOST, or NAME=HOST"},
 		{name: "a life of no days", args: []string{"--days", "0"}, want: "at least 1"},
 		{name: "the CA's certificate is gone", before: remove("ca.crt"), args: []string{"--cluster", "n1=h"}, want: "copy the missing file from any node's TLS directory"},
@@ -146,7 +146,7 @@ func TestCerts_refuses(t *testing.T) {
 		{name: "nothing to rotate", before: remove("ca.crt", "ca.key", "n1"), args: []string{"--rotate-ca"}, want: "no CA to replace"},
 		{name: "nothing to drop", args: []string{"--drop-old-ca"}, want: "there is no old CA to drop"},
 		{
-			name: "the key of another CA", args: []string{"--cluster", "n2=h"}, want: "ca.key belongs to no certificate in ca.crt",
+			name: "the key of another CA", args: []string{"--cluster", "n2=h"}, want: "ca.key does not match any certificate in ca.crt",
 			before: func(t *testing.T, b certsFixture) {
 				t.Helper()
 				_, key, err := certs.NewCA("other", 1e15)

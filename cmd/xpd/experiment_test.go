@@ -19,8 +19,8 @@ func TestExperiment_costlyRules(t *testing.T) {
 		nested(12, "1") + ".all(x, size(" + nested(12, "x") + ") == 1)",
 		"name.matches('(?i)" + strings.Repeat("[b-ア]", 17) + "')",
 	} {
-		s.send("POST /v1/experiments?dry_run=1", twoTreatments("odd", `"eligible": "`+rule+`",`), http.StatusUnprocessableEntity, "at most")
-		s.send("PUT /v1/segments/odd", `{"rule": "`+rule+`"}`, http.StatusUnprocessableEntity, "at most")
+		s.send("POST /v1/experiments?dry_run=1", twoTreatments("odd", `"eligible": "`+rule+`",`), http.StatusUnprocessableEntity, "but the limit is")
+		s.send("PUT /v1/segments/odd", `{"rule": "`+rule+`"}`, http.StatusUnprocessableEntity, "but the limit is")
 	}
 	long := strings.Repeat("a == 1 || ", 300) + "name.matches('(?i)[а-я]') || size(" + nested(20, "1") + ") == 1"
 	s.send("POST /v1/experiments", twoTreatments("button", `"slots": [{"from": 0, "to": 10000}], "eligible": "`+long+`",`), http.StatusCreated)

@@ -30,7 +30,7 @@ func TestReport_workedCases(t *testing.T) {
 		s.xpd("import events " + dir + name + "-events.csv --unit-column user --type-column type --occurred-at-column at --items-total-column total " +
 			"--currency-column currency --order-column order --property device")
 	}
-	if got := s.xpd("report case_mobile", "sales: too few yet: new -30.00 EUR"); strings.Count(got, "old 2 30.00") != 2 {
+	if got := s.xpd("report case_mobile", "sales: needs more data: new -30.00 EUR"); strings.Count(got, "old 2 30.00") != 2 {
 		t.Errorf("want 30.00 by both metrics: %s", got)
 	}
 	if got := s.xpd("report case_young", "too few"); strings.Contains(got, "[") {

@@ -52,7 +52,7 @@ func TestParts_onceAcrossDeathsAndRivals(t *testing.T) {
 	}
 	b.run()
 	b.expect(`SELECT count(*), count(DISTINCT n) FROM tried`, "61,61")
-	b.expect(`SELECT file, line, reason LIKE '%is no number' FROM feed_reject`, "b.csv,62,t")
+	b.expect(`SELECT file, line, reason LIKE '%is not a number' FROM feed_reject`, "b.csv,62,t")
 	b.expect(`SELECT n FROM feeds.seen ORDER BY n`, "1 62")
 }
 

@@ -113,7 +113,7 @@ func (j *joiner) installRestored(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	if d.role != pgcluster.RolePrimary || d.lineage.Current() != o.Lineage.Current() {
-		return fmt.Errorf("the restored data directory for timeline %d no longer exists: run xpd restore again", o.Lineage.Current())
+		return fmt.Errorf("the restored data directory for timeline %d no longer exists: start the restore again", o.Lineage.Current())
 	}
 	return j.data.RemoveOld(0)
 }

@@ -194,8 +194,8 @@ func TestRequests(t *testing.T) {
 	}{
 		{shopToken, ann + "&limit=1&item=", 200, `"items":[{"item":"hammer","because":["nail"]}]`},
 		{signed, ann + "&limit=1", 200, `"items":[{"item":"hammer"}]`},
-		{signed, strings.Replace(ann, "ann", "bob", 1), 403, "not signed"},
-		{pageToken, ann, 403, "not signed"},
+		{signed, strings.Replace(ann, "ann", "bob", 1), 403, "signed user token"},
+		{pageToken, ann, 403, "signed user token"},
 		{shopToken, "/v1/units/user/ann/recommendations", 404, `model \"most_popular\" does not exist; the models are: bought_together`},
 		{shopToken, ann + "&limit=101", 422, "1 to 100"},
 		{shopToken, ann + "&exclude=5%", 422, "%25"},

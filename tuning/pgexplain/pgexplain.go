@@ -20,10 +20,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
 
-const (
-	maxStatements = 300 // statements to examine, by total time
-	maxSessions   = 40  // one session per role and database
-)
+// maxStatements is the number of statements to examine, by total time.
+const maxStatements = 300
 
 // Connect opens a read-only session in a database as a role. The caller closes the session.
 type Connect func(ctx context.Context, database, role string) (*pgx.Conn, error)
