@@ -26,7 +26,7 @@ func (c *benchTuningCmd) Run(ctx context.Context, s streams) error {
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
 	}
-	pg, err := agent.BinaryCriteria{Dir: c.PGBin, AllowUntested: c.PGUntried}.Find() // Find the PostgreSQL binaries as a node would.
+	pg, err := agent.Wish{Dir: c.PGBin, Untried: c.PGUntried}.Find() // Find the PostgreSQL binaries as a node would.
 	if err != nil {
 		return err
 	}

@@ -37,6 +37,8 @@ type usage struct {
 // moved gives the current paths of internal packages whose types appear in the released API. No external program
 // could import these packages, so their paths may change.
 var moved = map[string]string{
+	module + "/internal/errand":  module + "/internal/dbtrace",
+	module + "/internal/keys":    module + "/internal/credentials",
 	module + "/internal/explain": module + "/failover/explain",
 	module + "/internal/months":  module + "/report/months",
 }

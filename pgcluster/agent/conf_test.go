@@ -39,7 +39,7 @@ func TestNew_refusesBadOptions(t *testing.T) {
 		{"secret of two lines", func(o *Options) { o.Secrets.Admin = "a\nb" }, "secret"},
 		{"managed setting", func(o *Options) { o.Settings = map[string]string{"fsync": "off"} }, "managed"},
 		{"setting that ends the line", func(o *Options) { o.Settings = map[string]string{"a\nb": "c"} }, "setting name"},
-		{"no PostgreSQL", func(o *Options) { o.BinDir = deep }, "no PostgreSQL"},
+		{"no PostgreSQL", func(o *Options) { o.BinDir = deep }, "cannot run PostgreSQL"},
 		{"socket path too long", func(o *Options) { o.Dir = deep }, "socket"},
 		{"broken state", func(o *Options) { o.Dir = brokenState(t) }, "agent state"},
 	}

@@ -34,7 +34,7 @@ func (a *Agent) Survey(ctx context.Context, q pgcluster.SurveyRequest, step func
 		return pgcluster.Survey{}, err
 	}
 	search := a.joiner.binarySearch
-	search.RequiredBy = "the upgraded cluster" // the subject of the error if the version is not installed
+	search.Whose = "the upgraded cluster" // the subject of the error if the version is not installed
 	var findErr error
 	site.New, findErr = findMajor(search, q.To)
 	found, err := preflight.Run(ctx, site, q.Rehearse)

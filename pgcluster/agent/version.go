@@ -22,9 +22,9 @@ func (e *VersionError) Error() string {
 	return fmt.Sprintf("the cluster runs PostgreSQL %d: restarting the agent with that version", e.Major)
 }
 
-// BinaryCriteria holds the search criteria for an installed PostgreSQL version. It lets callers find the binaries in the same way
+// Wish holds the search criteria for an installed PostgreSQL version. It lets callers find the binaries in the same way
 // as an agent.
-type BinaryCriteria = installed.Criteria
+type Wish = installed.Criteria
 
 // binaries is the PostgreSQL installation that matches the node's data. It changes with a major upgrade or its rollback, while
 // no server runs.
@@ -48,7 +48,7 @@ func findMajor(w installed.Criteria, major int) (installed.PostgreSQL, error) {
 
 // withBinaries returns o with the PostgreSQL installation that matches the data directory.
 func (o Options) withBinaries(owner userfs.Owner, data string, st savedState) (Options, error) {
-	o.binarySearch = installed.Criteria{Dir: o.BinDir, Major: o.Major, RequiredBy: "the cluster", AllowUntested: o.Untried, User: owner.Credential}
+	o.binarySearch = installed.Criteria{Dir: o.BinDir, Major: o.Major, Whose: "the cluster", Untried: o.Untried, User: owner.Credential}
 	version, _ := owner.ReadFile(filepath.Join(data, "PG_VERSION")) // if the file is unreadable, there is no data or a later check reports the problem
 	search, err := o.binarySearch.ForData(data, version)
 	if err != nil {

@@ -93,7 +93,7 @@ func (r Rescue) prepare(ctx context.Context, owner userfs.Owner, dir string) (*r
 	if run.plan, err = run.source.planRestore(ctx, r.Target.On(run.Heritage.Abandoned), run.Heritage.Gaps); err != nil {
 		return nil, err
 	}
-	pg, err := installed.Criteria{Dir: r.BinDir, Major: run.plan.backup.Major, RequiredBy: "the backup", AllowUntested: true, User: owner.Credential}.Find()
+	pg, err := installed.Criteria{Dir: r.BinDir, Major: run.plan.backup.Major, Whose: "the backup", Untried: true, User: owner.Credential}.Find()
 	run.Backup, run.Target, run.BinDir = run.plan.backup, run.plan.target, pg.Dir
 	return run, err
 }

@@ -122,7 +122,7 @@ func findPGBin(dir string, o Options) (string, error) {
 	if files, _ := filepath.Glob(filepath.Join(dir, "*", "pg", "data", "PG_VERSION")); len(files) > 0 { // if dir is not a valid pattern, the nodes detect any version mismatch
 		version, _ = os.ReadFile(files[0]) // the same applies if the file is unreadable
 	}
-	criteria, err := agent.BinaryCriteria{AllowUntested: o.Untried}.ForData(dir, version)
+	criteria, err := agent.Wish{Untried: o.Untried}.ForData(dir, version)
 	if err != nil {
 		return "", err
 	}

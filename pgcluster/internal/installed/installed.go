@@ -26,11 +26,12 @@ type PostgreSQL struct {
 }
 
 // Criteria specifies which installation to find. The zero value selects the newest version that xpd was tested with.
+// The field names are part of the released API, through the alias agent.Wish.
 type Criteria struct {
-	Dir           string // if set, use only the binaries in this directory
-	Major         int    // required major version; 0 accepts any
-	RequiredBy    string // the object that requires that version, such as the data directory; used in errors
-	AllowUntested bool   // also accept versions that xpd was not tested with
+	Dir     string // if set, use only the binaries in this directory
+	Major   int    // required major version; 0 accepts any
+	Whose   string // the object that requires that version, such as the data directory; used in errors
+	Untried bool   // also accept versions that xpd was not tested with
 
 	User *syscall.Credential // user that runs the binaries; nil for the user of this process
 	Root string              // root of the host's file system; empty for /
@@ -46,7 +47,7 @@ func (w Criteria) ForData(dir string, version []byte) (Criteria, error) {
 	if err != nil {
 		return w, fmt.Errorf("%s: %w", dir, err)
 	}
-	w.Major, w.RequiredBy = v.Major, dir
+	w.Major, w.Whose = v.Major, dir
 	return w, nil
 }
 
@@ -78,7 +79,7 @@ func (w Criteria) candidates() []int {
 	known := pgcluster.Versions()
 	for major := known[len(known)-1].Major + future; major >= known[0].Major; major-- {
 		// ParseVersion fails only for versions that are older than the known versions.
-		if v, _ := pgcluster.ParseVersion(strconv.Itoa(major)); v.Untried && !w.AllowUntested { // Untried means that xpd was not tested with v.
+		if v, _ := pgcluster.ParseVersion(strconv.Itoa(major)); v.Untried && !w.Untried { // Untried means that xpd was not tested with v.
 			untested = append(untested, major)
 		} else {
 			accepted = append(accepted, major)
@@ -98,8 +99,8 @@ func (w Criteria) checkDir(dir string) (PostgreSQL, error) {
 		return PostgreSQL{}, fmt.Errorf("%s: %w", dir, err)
 	case w.Major != 0 && v.Major != w.Major:
 		return PostgreSQL{}, fmt.Errorf("%s requires PostgreSQL %d, but the binaries in %s are version %d: omit --pg-bin, or set it to the binaries of version %d",
-			w.RequiredBy, w.Major, dir, v.Major, w.Major)
-	case v.Untried && !w.AllowUntested:
+			w.Whose, w.Major, dir, v.Major, w.Major)
+	case v.Untried && !w.Untried:
 		return PostgreSQL{}, fmt.Errorf("PostgreSQL %d in %s has not been tested with xpd, which supports %s: use a supported version, or pass --pg-untried",
 			v.Major, dir, pgcluster.TriedVersions())
 	}
@@ -141,7 +142,7 @@ func (w Criteria) notInstalledError() error {
 		return fmt.Errorf("PostgreSQL is not installed (xpd supports %s): run apt-get install %s, or pass the directory of the binaries with --pg-bin",
 			pgcluster.TriedVersions(), name)
 	}
-	text := fmt.Sprintf("%s requires PostgreSQL %d, which is not installed on this host: run apt-get install postgresql-%d", w.RequiredBy, w.Major, w.Major)
+	text := fmt.Sprintf("%s requires PostgreSQL %d, which is not installed on this host: run apt-get install postgresql-%d", w.Whose, w.Major, w.Major)
 	switch wanted, _ := pgcluster.ParseVersion(strconv.Itoa(w.Major)); { // A version that is too old to parse has no Debian release either.
 	case shipped < 0:
 		text += ", or pass the directory of the binaries with --pg-bin"

@@ -32,7 +32,7 @@ func TestCriteria_Find(t *testing.T) { //nolint:paralleltest // see above
 		{debian: "13.1", want: "apt-get install postgresql-17,"},
 		{debian: "forky/sid", want: "apt-get install postgresql-18,"},
 	} {
-		w := installed.Criteria{Root: t.TempDir(), AllowUntested: tt.untried}
+		w := installed.Criteria{Root: t.TempDir(), Untried: tt.untried}
 		files := map[string]string{"etc/debian_version": tt.debian + "\n"}
 		for major := range strings.FieldsSeq(tt.has) {
 			files["usr/lib/postgresql/"+major+"/bin/postgres"] = "#!/bin/sh\necho 'postgres (PostgreSQL) " + major + ".3 (Debian)'\n"
