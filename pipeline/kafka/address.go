@@ -57,7 +57,7 @@ func parseAddress(s pipeline.Sink, keys pipeline.Keys) (address, error) {
 	}
 	var known bool
 	if a.codec, known = codecs[cmp.Or(options.Get("compression"), "snappy")]; !known {
-		return a, fmt.Errorf("to: the compression option must be none, gzip, snappy, lz4 or zstd, not %q", options.Get("compression"))
+		return a, errors.New("to: the compression option must be none, gzip, snappy, lz4 or zstd")
 	}
 	switch options.Get("tls") {
 	case "":
@@ -66,7 +66,7 @@ func parseAddress(s pipeline.Sink, keys pipeline.Keys) (address, error) {
 		a.tls = true
 	case "off", "false":
 	default:
-		return a, fmt.Errorf("to: the tls option must be tls=on or tls=off, not %q", options.Get("tls"))
+		return a, errors.New("to: the tls option must be tls=on or tls=off")
 	}
 	return a, nil
 }
