@@ -174,7 +174,7 @@ func (m maker) ship(t *testing.T) {
 		press("Copy experiment"), see("This is a copy of Free Shipping Banner"), fill("Name", "Banner, once more"), fill("Start", "2090-05-04T08:00"),
 		press("Advanced settings (YAML)"), fill("Additional fields", "max_units: 5000\nbucketing:\n  metod: unleash"), press("Preview changes"), see("Line 3: metod"), withAxe(t),
 		fill("Additional fields", "max_units: 5000"), press("Preview changes"), see("but not before 4 May 2090, 08:00, up to a limit of 5,000"),
-		press("Save draft"), press("Start experiment"), see("Enrollment starts on 4 May 2090, 08:00."))
+		press("Save draft"), press("Start experiment"), see("No unit is enrolled before 4 May 2090, 08:00."))
 	m.gets(t, "maker-1", "FR", experiment.ReasonShipped)
 }
 
