@@ -123,8 +123,10 @@ func TestExplain_adopt(t *testing.T) {
 	}{
 		{see(nothing("n1"), found("n2", pgcluster.RolePrimary), found("n3", pgcluster.RolePrimary)), "both n2 and n3 have a primary's data directory"},
 		{see(nothing("n1"), found("n2", pgcluster.RoleStandby), nothing("n3")), "n2 has a standby's data directory, and no node has a primary's"},
-		{see(nothing("n1"), found("n2", pgcluster.RolePrimary), found("n3", pgcluster.RoleStandby, onTimeline2(0))),
-			"n3 is on timeline 2, but the primary n2 is only on timeline 1"},
+		{
+			see(nothing("n1"), found("n2", pgcluster.RolePrimary), found("n3", pgcluster.RoleStandby, onTimeline2(0))),
+			"n3 is on timeline 2, but the primary n2 is only on timeline 1",
+		},
 		{see(nothing("n1"), found("n2", pgcluster.RolePrimary), found("n3", pgcluster.RoleStandby, func(r *pgcluster.Report) { r.SystemID = "8" })), "n3 belongs to a different PostgreSQL cluster"},
 		{see(nothing("n1"), found("n2", pgcluster.RolePrimary)), "not started yet; waiting for n3"},
 	}

@@ -143,7 +143,7 @@ func TestModel_dryRun(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
 	guard := access.New(access.Options{Logger: quiet, Registry: prometheus.NewRegistry()})
 	models := modelstore.New(modelstore.Options{
-		DB: pgtest.DB{Pool: s.pool}, Definitions: pgstore.Beside{Store: s.Service.Store}, Ready: s.Service.Store.Ready,
+		DB: pgtest.DB{Pool: s.pool}, Definitions: pgstore.Beside{Store: s.Store}, Ready: s.Store.Ready,
 		Tick: time.Second, Now: time.Now, Logger: quiet, Registry: prometheus.NewRegistry(),
 	})
 	r := chi.NewRouter()

@@ -245,6 +245,14 @@ func (n *node) buildReport() *pgcluster.Report {
 		r.Barrier, r.BarrierAt = n.barrier, n.barrierAt
 		r.Replayed = p.end()
 	}
+	n.reportReplication(r)
+	n.reportHealth(r)
+	return r
+}
+
+// reportReplication adds the state of the WAL receiver and the WAL senders to r.
+func (n *node) reportReplication(r *pgcluster.Report) {
+	p := &n.pg
 	r.Receiver.Upstream = p.upstream
 	if p.receiver != nil {
 		r.Receiver.Streaming, r.Receiver.HeardAgo = true, n.c.now-p.receiver.heard
@@ -256,8 +264,6 @@ func (n *node) buildReport() *pgcluster.Report {
 		}
 		r.Senders = append(r.Senders, s)
 	}
-	n.reportHealth(r)
-	return r
 }
 
 // publishReport sends a report to every observer, subject to network faults.

@@ -192,7 +192,8 @@ func checkVacuumBlocked(f *collector, p Facts) {
 		if s.Horizon > worst.horizon {
 			worst = holder{
 				fmt.Sprintf("session %d of %s", s.PID, s.describeClient()), "terminate the session",
-				s.Horizon, []string{fmt.Sprintf("SELECT pg_terminate_backend(%d)", s.PID)},
+				s.Horizon,
+				[]string{fmt.Sprintf("SELECT pg_terminate_backend(%d)", s.PID)},
 			}
 		}
 	}
@@ -200,7 +201,8 @@ func checkVacuumBlocked(f *collector, p Facts) {
 		if t.Horizon > worst.horizon {
 			worst = holder{
 				"the prepared transaction " + t.Name, "end the prepared transaction in the database " + t.Database,
-				t.Horizon, []string{"ROLLBACK PREPARED " + t.Name},
+				t.Horizon,
+				[]string{"ROLLBACK PREPARED " + t.Name},
 			}
 		}
 	}
@@ -211,7 +213,8 @@ func checkVacuumBlocked(f *collector, p Facts) {
 		} else if s.Horizon > worst.horizon {
 			worst = holder{
 				"the replication slot " + s.Name, "resume the slot's consumer, or drop the slot if the consumer no longer exists",
-				s.Horizon, []string{fmt.Sprintf("SELECT pg_drop_replication_slot('%s')", s.Name)},
+				s.Horizon,
+				[]string{fmt.Sprintf("SELECT pg_drop_replication_slot('%s')", s.Name)},
 			}
 		}
 	}

@@ -92,8 +92,8 @@ func writeParameters(b *strings.Builder, command *kong.Node) {
 	}
 	for _, flag := range flags {
 		description := describeValue(flag.Value)
-		for _, alias := range flag.Aliases {
-			description += " Alias: " + formatCode("--"+alias) + "."
+		if len(flag.Aliases) > 0 {
+			description += " Alias: " + formatCode("--"+strings.Join(flag.Aliases, ", --")) + "."
 		}
 		if len(flag.Envs) > 0 {
 			description += " Environment: " + formatCode(flag.Envs...) + "."

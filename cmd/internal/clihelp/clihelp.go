@@ -81,8 +81,8 @@ func formatValue(value *kong.Value) string {
 		}
 		help += " Default: " + text + "."
 	}
-	for _, alias := range value.Tag.Aliases {
-		help += " Alias: --" + alias + "."
+	if aliases := value.Tag.Aliases; len(aliases) > 0 {
+		help += " Alias: --" + strings.Join(aliases, ", --") + "."
 	}
 	return help
 }
