@@ -168,7 +168,7 @@ func (c *showFeedCmd) Run(ctx context.Context, s streams) error {
 
 // waitFlags control whether and how long a command waits for the feed run or model training that it requests.
 type waitFlags struct {
-	feedWaitLimit
+	waitLimit
 
 	NoWait bool `help:"Do not wait for the run. By default the command waits until the run ends, or until a --timeout that you set."`
 }
@@ -183,7 +183,7 @@ func (f feedSession) callAndWait(ctx context.Context, w waitFlags, call func(con
 	runPending := e.Asked > e.Answered // Asked counts the requested runs, and Answered those that have finished.
 	waits := !w.NoWait && runPending && e.State != "paused"
 	if waits {
-		if e, err = f.awaitRun(ctx, w.feedWaitLimit, e); err != nil {
+		if e, err = f.awaitRun(ctx, w.waitLimit, e); err != nil {
 			return err
 		}
 	}

@@ -3,38 +3,19 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
-	"time"
-
-	"github.com/alecthomas/kong"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// feedWaitLimit is the part of a feed or model command that decides how long the command waits for a run or a training.
-type feedWaitLimit struct {
-	limited bool // The user has passed --timeout explicitly.
-}
-
-// AfterApply is a kong hook that records whether the user has passed --timeout. Only an explicit --timeout limits the wait,
-// because a large load takes much longer than the flag's default, which is meant for one request.
-func (l *feedWaitLimit) AfterApply(parsed *kong.Context) error { //nolint:unparam // kong requires this signature.
-	l.limited = slices.ContainsFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "timeout" })
-	return nil
-}
-
 // awaitRun waits for the requested run of a feed. When the time limit passes, the run continues in the cluster.
-func (f feedSession) awaitRun(ctx context.Context, limit feedWaitLimit, e client.Feed) (client.Feed, error) {
-	if !limit.limited {
-		return f.pollRun(ctx, e)
-	}
-	deadline := time.Now().Add(f.Timeout)
-	limited, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	latest, err := f.pollRun(limited, e)
-	if err == nil || time.Now().Before(deadline) {
+func (f feedSession) awaitRun(ctx context.Context, limit waitLimit, e client.Feed) (latest client.Feed, err error) {
+	timedOut, err := limit.run(ctx, f.Timeout, func(ctx context.Context) (err error) {
+		latest, err = f.pollRun(ctx, e)
+		return err
+	})
+	if !timedOut {
 		return latest, err
 	}
 	fmt.Fprintf(f.err, "The run of feed %s did not finish within --timeout (%s), and continues in the cluster.\n"+

@@ -131,33 +131,31 @@ func (c *showModelCmd) Run(ctx context.Context, s streams) error {
 	})
 }
 
-// awaitAndPrint waits, without a time limit, for the requested trainings, and prints the models. The exit code is 1 if a
-// training failed, or if a model was reverted in the meantime (the state "held").
+// awaitAndPrint waits for the requested trainings, and prints the models. The exit code is 1 if a training failed or outlasted
+// --timeout, or if a model was reverted in the meantime (the state "held").
 func (m modelSession) awaitAndPrint(ctx context.Context, w waitFlags, models []client.Model) error {
-	deadline := time.Now().Add(m.Timeout)
-	if w.limited {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, deadline)
-		defer cancel()
-	}
 	var failed error
-	for i, model := range models {
-		if w.NoWait || model.Asked <= model.Answered { // Asked counts the requested trainings, and Answered those that have finished.
-			continue
+	timedOut, err := w.run(ctx, m.Timeout, func(ctx context.Context) (err error) {
+		for i, model := range models {
+			if w.NoWait || model.Asked <= model.Answered { // Asked counts the requested trainings, and Answered those that have finished.
+				continue
+			}
+			if models[i], err = m.awaitTraining(ctx, model); err != nil {
+				return err
+			}
+			if models[i].Error != "" || models[i].State == "held" {
+				failed = exitError{1}
+			}
 		}
-		var err error
-		models[i], err = m.awaitTraining(ctx, model)
-		if err != nil && w.limited && !time.Now().Before(deadline) {
-			fmt.Fprintf(m.err, "The training of model %s did not finish within --timeout (%s), and continues in the cluster.\n"+
-				"xpd model list shows its progress.\n", model.Name, words.PreciseDuration(m.Timeout))
-			return exitError{1}
-		}
-		if err != nil {
-			return err
-		}
-		if models[i].Error != "" || models[i].State == "held" {
-			failed = exitError{1}
-		}
+		return nil
+	})
+	if timedOut {
+		fmt.Fprintf(m.err, "The training did not finish within --timeout (%s), and continues in the cluster.\n"+
+			"xpd model list shows its progress.\n", words.PreciseDuration(m.Timeout))
+		return exitError{1}
+	}
+	if err != nil {
+		return err
 	}
 	return cmp.Or(m.print(models...), failed)
 }

@@ -1,0 +1,33 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/alecthomas/kong"
+)
+
+// waitLimit is the part of a feed or model command that decides how long the command waits for a run or a training.
+type waitLimit struct {
+	limited bool // The user has passed --timeout explicitly.
+}
+
+// AfterApply is a kong hook that records whether the user has passed --timeout. Only an explicit --timeout limits the wait,
+// because a large load takes much longer than the flag's default, which is meant for one request.
+func (l *waitLimit) AfterApply(parsed *kong.Context) error { //nolint:unparam // kong requires this signature.
+	l.limited = slices.ContainsFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "timeout" })
+	return nil
+}
+
+// run calls wait, and cancels it after timeout if the user has passed --timeout. It reports whether wait failed for that reason.
+func (l *waitLimit) run(ctx context.Context, timeout time.Duration, wait func(context.Context) error) (timedOut bool, err error) {
+	if !l.limited {
+		return false, wait(ctx)
+	}
+	deadline := time.Now().Add(timeout)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	err = wait(ctx)
+	return err != nil && !time.Now().Before(deadline), err
+}
