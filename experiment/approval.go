@@ -149,6 +149,6 @@ func checkWiderAudience(domain string, versions []Version, next Experiment, outs
 	} else if isApproved(approvals, current.Version) {
 		return nil
 	}
-	return &AgreementError{fmt.Sprintf("shipping to everyone newly includes %s, which needs approval in the domain %s: %s",
-		strings.Join(outside, "; "), domain, remedy)}
+	return &AgreementError{fmt.Sprintf("shipping to everyone needs approval in the domain %s, because the treatment would reach "+
+		"untested units (%s): %s", domain, strings.Join(outside, "; "), remedy)}
 }

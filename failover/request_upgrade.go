@@ -175,7 +175,8 @@ func UndoUpgrade(s State, v View, p Policy, maxPause time.Duration, reason strin
 	case !member:
 		return s, &RefusedError{fmt.Sprintf("%s had the old version and was removed, so a rollback is impossible: run pgctl upgrade --finish", up.Keeper)}
 	case !ok:
-		return s, &RefusedError{fmt.Sprintf("%s has the old version and is unreachable", up.Keeper)}
+		return s, &RefusedError{fmt.Sprintf("%s keeps the old version for the rollback, but is unreachable: start xpd on that node or fix its network",
+			up.Keeper)}
 	case s.notPromotable(up.Keeper):
 		return s, &RefusedError{fmt.Sprintf("%s has the old version and would become primary, but is out of service or tagged nofailover", up.Keeper)}
 	}

@@ -112,7 +112,7 @@ func planText(p client.ClusterPlan) string {
 	writePlanNodes(&b, p.Nodes)
 	b.WriteByte('\n')
 	if p.Confirmed {
-		writeWrapped(&b, "  ", "seen by %s; nothing was changed", p.SeenBy)
+		writeWrapped(&b, "  ", "this plan uses the cluster state that %s reports; nothing was changed", p.SeenBy)
 	} else {
 		writeWrapped(&b, "  ", unconfirmedFormat, p.SeenBy)
 	}

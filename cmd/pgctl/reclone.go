@@ -98,7 +98,7 @@ func (c *recloneCmd) cancel(ctx context.Context, env *env, id pgcluster.NodeID) 
 func showReclone(env *env, plan client.ReclonePlan) error {
 	text := recloneText(plan)
 	if plan.Confirmed {
-		text += fmt.Sprintf("seen by %s; nothing was changed\n", plan.SeenBy)
+		text += fmt.Sprintf("this plan uses the cluster state that %s reports; nothing was changed\n", plan.SeenBy)
 	} else {
 		text += fmt.Sprintf(unconfirmedFormat+"\n", plan.SeenBy)
 	}

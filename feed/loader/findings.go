@@ -24,6 +24,6 @@ func (r *Runner) Troubles() []string {
 
 // WarnAboutFeeds returns the finding for a result of [Runner.Troubles].
 func WarnAboutFeeds(troubles []string) []finding.Finding {
-	return finding.WarnAbout(troubles, codeFeedFails, "these feeds load no data",
+	return finding.WarnAbout(troubles, codeFeedFails, "these feeds are not loading data",
 		"xpd feed list shows the reason; fix the source or the feed's definition, then run xpd feed resume NAME; xpd feed pause silences a feed")
 }

@@ -111,7 +111,7 @@ func (rc *recruiter) flushToSuccessor(ctx context.Context, successor pgcluster.N
 		}), err
 	})
 	if err != nil {
-		err = fmt.Errorf("cannot wait until %s has flushed all WAL: %w", successor, err)
+		err = fmt.Errorf("failed while waiting until %s has flushed all WAL: %w", successor, err)
 	}
 	return start, end, err
 }

@@ -163,7 +163,7 @@ WHERE backend_type = 'client backend' AND backend_xid IS NOT NULL AND pid <> pg_
 		return writers == 0, err
 	})
 	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
-		return false, fmt.Errorf("cannot wait for writing transactions to finish: %w", err)
+		return false, fmt.Errorf("failed while waiting for writing transactions to finish: %w", err)
 	}
 	return err == nil, ctx.Err()
 }

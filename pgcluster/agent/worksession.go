@@ -90,7 +90,7 @@ func (w *workSession) awaitReload(ctx context.Context) error {
 		return loaded.UnixMicro() >= w.reloadRequested.Load(), err
 	})
 	if err != nil {
-		return fmt.Errorf("cannot wait for PostgreSQL to reload its configuration files: %w", err)
+		return fmt.Errorf("failed while waiting for PostgreSQL to reload its configuration files: %w", err)
 	}
 	return nil
 }

@@ -154,7 +154,7 @@ func (f *sender) write(ctx context.Context, t workItem, b pipeline.Batch, markDo
 func (f *sender) open(ctx context.Context) (err error) {
 	if !f.earlierWritesDone {
 		if err := waitForEarlierWrites(ctx, f.r.Store.DB); err != nil {
-			return fmt.Errorf("cannot wait for transactions that began before the sink was added: %w", err)
+			return fmt.Errorf("failed while waiting for transactions that began before the sink was added: %w", err)
 		}
 		f.earlierWritesDone = true
 	}

@@ -155,7 +155,7 @@ func (s Stream) CatchUp(ctx context.Context) error {
 		return p.advanceTransactionID(ctx) // This leaves Finalize few transaction IDs to consume.
 	})
 	if err != nil {
-		return fmt.Errorf("cannot wait for logical replication to catch up: %w", err)
+		return fmt.Errorf("failed while waiting for logical replication to catch up: %w", err)
 	}
 	return nil
 }

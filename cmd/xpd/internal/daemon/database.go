@@ -69,7 +69,7 @@ func (d database) awaitSchema(ctx context.Context) error {
 	case <-d.migrated:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("cannot wait for the schema migration: %w", ctx.Err())
+		return fmt.Errorf("failed while waiting for the schema migration: %w", ctx.Err())
 	}
 }
 

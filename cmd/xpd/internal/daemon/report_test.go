@@ -34,7 +34,7 @@ func TestMixedReleaseNodes_findings(t *testing.T) {
 		"release e40197a4": {`{"untold": ["ops (timeout)"], "sinks": ["lake (full)"], "feeds": ["orders (late)"]}`, []string{
 			"XPD-D049 warning cannot send messages to: ops (timeout)",
 			"XPD-D050 warning cannot keep these sinks up to date: lake (full)",
-			"XPD-D053 warning these feeds load no data: orders (late)",
+			"XPD-D053 warning these feeds are not loading data: orders (late)",
 		}},
 		"current release, which sends both forms": {
 			`{"sinks": ["lake (full)"], "findings": [{"code": "XPD-D050", "severity": "warning", "problem": "lake is full"}]}`,

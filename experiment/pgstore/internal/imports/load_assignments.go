@@ -122,7 +122,7 @@ WHERE o.layer_id = $1 AND o.id <> $2 AND o.state IN ('running', 'paused')`
 // run stores the part under the shared definitions lock, or returns errNeedsExclusiveLock.
 func (l *assignmentLoad) run(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, tables.LockChangesSQL); err != nil {
-		return fmt.Errorf("cannot wait for changes of the experiment definitions: %w", err)
+		return fmt.Errorf("failed while waiting for changes of the experiment definitions: %w", err)
 	}
 	if _, err := tx.Exec(ctx, tables.ShareDefinitionsSQL); err != nil {
 		return fmt.Errorf("cannot take the definitions lock in shared mode: %w", err)
