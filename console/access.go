@@ -96,8 +96,8 @@ func chosenRoles(r *http.Request) []string {
 	return roles
 }
 
-// showAccess renders the page of tokens or users. The form preselects roles, or the roles of the user whom the URL
-// names.
+// showAccess renders the page of tokens or users. The argument roles lists the roles that the form preselects. If the URL
+// names an existing user, the form shows that user's roles instead.
 func showAccess(v *visit, status int, page accessPage, roles []string) (err error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()
@@ -216,6 +216,7 @@ func revokeToken(v *visit) error {
 	return v.redirect(Root + "access?revoked")
 }
 
+// peoplePage shows the page of console users.
 func peoplePage(v *visit) error {
 	q := v.r.URL.Query()
 	page := accessPage{OfPeople: true, Name: q.Get("name")}
@@ -225,6 +226,7 @@ func peoplePage(v *visit) error {
 	return showAccess(v, http.StatusOK, page, nil)
 }
 
+// changePerson sets the roles of the console user whom the form names, or removes that user.
 func changePerson(v *visit) (err error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()

@@ -183,9 +183,9 @@ func (d *decision) repoint() {
 	d.stopPrimary()
 }
 
-// standbysToRepoint returns the standbys that still need the order to follow the candidate. It also reports whether to wait,
-// for these standbys or for those that are carrying out the order. The argument from is the primary's report, and to is the
-// candidate's.
+// standbysToRepoint returns the standbys that still need the order to follow the candidate. It also reports whether the
+// switchover must wait for any standby to receive or carry out that order. The argument from is the primary's report, and to is
+// the candidate's report.
 func (d *snapshot) standbysToRepoint(from, to pgcluster.Report) (toRepoint []pgcluster.Report, wait bool) {
 	rest := d.s.Sync.target()
 	for _, m := range d.s.dataMembers() {

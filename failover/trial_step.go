@@ -117,7 +117,8 @@ func (d trialRunner) revert(why string) {
 }
 
 // advanceCanary restarts the canary if necessary and observes it for Trial.Watch. It then applies the settings to all
-// nodes, or reverts them if the canary or the requests have suffered. The argument r is the primary's report.
+// nodes. It reverts the trial instead if the canary rejects a setting, stops streaming or falls behind, or if request errors
+// or latency rise. The argument r is the primary's report.
 func (d trialRunner) advanceCanary(r pgcluster.Report) {
 	t := d.s.Trial
 	f, runs := d.v.standby(t.Canary, d.p)
@@ -280,8 +281,9 @@ func (d trialRunner) advanceRollout(r pgcluster.Report) {
 	}
 }
 
-// restartsNeeded returns the nodes that need a restart, in rolling restart order. If a setting decreases, it returns
-// all nodes, because the standbys do not report a pending restart yet.
+// restartsNeeded returns the nodes that need a restart, in rolling restart order. If the primary's report r shows a
+// decrease of a setting that must not be lower on a standby (Report.Lower), it returns all nodes. The standbys can apply such a
+// decrease only after the primary, so they are not yet in waiting.
 func (d trialRunner) restartsNeeded(r pgcluster.Report, waiting []pgcluster.NodeID) []pgcluster.NodeID {
 	order := d.restartOrder()
 	if len(r.Lower) > 0 {
@@ -290,8 +292,8 @@ func (d trialRunner) restartsNeeded(r pgcluster.Report, waiting []pgcluster.Node
 	return slices.DeleteFunc(order, func(id pgcluster.NodeID) bool { return !slices.Contains(waiting, id) })
 }
 
-// awaitConfirmation runs the confirm phase. It reverts the trial if a node or the requests suffer, if a failover has occurred,
-// or if no operator confirms in time. The argument r is the primary's report.
+// awaitConfirmation runs the confirm phase. It reverts the trial if PostgreSQL rejects a setting, a standby stops streaming,
+// request errors or latency rise, a failover has occurred, or no operator confirms in time. The argument r is the primary's report.
 func (d trialRunner) awaitConfirmation(r pgcluster.Report) {
 	t, status := d.s.Trial, d.progress(r)
 	why := cmp.Or(status.refused, status.disconnected, d.failoverSince(t.Epoch), d.requestRegression(requestsWindow+requestsWindow/2))
@@ -336,10 +338,10 @@ func (d trialRunner) age(at time.Time) time.Duration {
 }
 
 // requestRegression describes a node on which more than 1 % of the requests fail or the p95 latency has more than doubled, or
-// returns "". It returns "" until the current phase has lasted for the duration after, because a restart may be the cause until then.
-func (d trialRunner) requestRegression(after time.Duration) string {
+// returns "". It returns "" during the first gracePeriod of the current phase, because a restart may have caused the regression.
+func (d trialRunner) requestRegression(gracePeriod time.Duration) string {
 	const latencyMargin, minRequests = 50 * time.Millisecond, 20
-	if d.age(d.s.Trial.Since) < after {
+	if d.age(d.s.Trial.Since) < gracePeriod {
 		return ""
 	}
 	for _, m := range d.s.Members {

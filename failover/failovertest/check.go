@@ -35,8 +35,8 @@ func (c *cluster) recordAck(n *node, epoch uint64, r *record) {
 }
 
 // isCoveredByFloor reports whether an operation has chosen a node and set a floor (the lowest WAL position that may be
-// promoted) that includes r. No node without r can then be promoted. This case is needed because an old primary may
-// learn late that a member flushed r before pledging, and that member may have been recloned since.
+// promoted) that includes r. No node without r can then be promoted, so the model does not require K copies of r.
+// Fewer copies may exist: a standby can flush r, pledge and be recloned before the old primary receives its confirmation.
 func isCoveredByFloor(s failover.State, r *record) bool {
 	op := s.Op
 	return op != nil && (op.To != "" || len(op.Tried) > 0) && r.lsn <= s.Floor.LSN

@@ -74,7 +74,7 @@ func (l longRead) run(ctx context.Context, primary *pgx.Conn) error {
 	return nil
 }
 
-// standbys returns the standbys to try, in order of preference, without those that have already failed in this call.
+// standbys returns the standbys to try, in order of preference, and omits any standby that has already failed in this call.
 func (l longRead) standbys(ctx context.Context, st *state) []*node {
 	if l.pools.o.Standbys == nil {
 		return nil

@@ -17,12 +17,16 @@ type Outlook struct {
 	PerDay        figure.Number `json:"units_per_day"`            // New units per day in the last week. Null on the first day.
 
 	Power      float64       `json:"power"`      // The probability of detecting a real effect.
-	Units      int64         `json:"units"`      // The current number of units, or the planned number.
+	Units      int64         `json:"units"`      // The exposed units, or the planned units while a group sequential test runs.
 	Detectable figure.Number `json:"detectable"` // The minimum detectable lift with these units and this power.
 
-	Seen   figure.Number `json:"seen"`             // The most significant lift so far, while there is no verdict.
-	Needed int64         `json:"needed,omitempty"` // The units needed to detect that lift, or to reach the next interim analysis.
-	Days   int           `json:"days,omitempty"`   // The days until the run has those units, or until the end of a fixed horizon.
+	// The observed lift that is furthest from zero. Set only for an always-valid test that has neither stopped nor reached a verdict.
+	Seen figure.Number `json:"seen"`
+	// The units needed to detect the observed lift. In a group sequential test, the sample size of the next interim analysis.
+	Needed int64 `json:"needed,omitempty"`
+	// The estimated days until the run has the needed units. In a group sequential test, the days until the next interim analysis
+	// is evaluated. In a fixed-horizon test, the days until the end date.
+	Days int `json:"days,omitempty"`
 }
 
 // When returns a short phrase that estimates when the run will have a verdict, for a column in lists of experiments.
@@ -124,7 +128,7 @@ func (o Outlook) waitText(units string) string {
 //openapi:name ReportPreview
 type Preview struct {
 	Kept     bool    `json:"kept"`     // The report has incremental aggregates, so it is available immediately.
-	Large    bool    `json:"large"`    // The run has or will have incremental aggregates, possibly without this breakdown.
+	Large    bool    `json:"large"`    // The run has or will have incremental aggregates, which may lack the requested breakdown.
 	Asked    bool    `json:"asked"`    // Incremental aggregates have been requested and are being computed.
 	Keepable bool    `json:"keepable"` // The report can use incremental aggregates.
 	Seconds  float64 `json:"seconds"`  // A rough estimate of the time needed to read the events.
