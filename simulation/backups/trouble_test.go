@@ -22,7 +22,7 @@ func TestRepository_outageAndDamage(t *testing.T) {
 	set := []string{"backup", "set", "-y", "--repository", one, "--max-waiting-mb=128", "--test-every=0"}
 	b.expect(failed, set, "--replace-archive")
 	b.pgctl(append(set, "--replace-archive")...)
-	b.expect(failed, []string{"settings", "set", "archive_command=true"}, "pgctl backup off")
+	b.expect(failed, []string{"settings", "set", "archive_command=true"}, "pgctl backup disable")
 	b.pgctl("backup", "now")
 
 	// WAL needs more of a setting than the backup knows of, and a repository is younger than the timeline.
