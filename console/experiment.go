@@ -37,7 +37,7 @@ type experimentPage struct { //nolint:recvcheck // templates receive it by value
 	Soon         bool // the daily history loads about as fast as the report, so the browser script embeds it
 	Versions     []version
 	Asked        int               // the requested run, or 0 for the latest
-	Ask          string            // example API requests for the application
+	ExampleCalls string            // example API requests for the application
 	Alone        bool              // for a share link: only the results, without links to other pages
 	Making       definitionNotices // notices about the schedule and the shared metrics
 	Rights       rightsPart        // the viewer's permissions, and the approvals
@@ -181,7 +181,7 @@ func (p *experimentPage) addSetup(ctx context.Context, v *visit) error {
 		}
 		p.Arms = append(p.Arms, a)
 	}
-	p.Ask = fmt.Sprintf(`POST /v1/treatments
+	p.ExampleCalls = fmt.Sprintf(`POST /v1/treatments
 {"unit": {"type": %q, "id": "…"}, "experiments": [%q]}
 
 POST /v1/exposures

@@ -21,8 +21,8 @@ type holdoutPage struct {
 	Result *result
 }
 
-// Ask returns the template data for one form input. The argument kind is the input's HTML type, such as "date".
-func (p holdoutPage) Ask(name, label, value, kind string) field {
+// Input returns the template data for one form input. The argument kind is the input's HTML type, such as "date".
+func (p holdoutPage) Input(name, label, value, kind string) field {
 	f := field{Name: name, Label: label, Value: value, Type: kind}
 	if p.Field == name {
 		f.Problem = p.Problem

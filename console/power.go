@@ -25,8 +25,8 @@ type powerPage struct {
 	problems problems
 }
 
-// Ask returns the template data for one form input.
-func (p powerPage) Ask(name, label, hint string) field {
+// Input returns the template data for one form input.
+func (p powerPage) Input(name, label, hint string) field {
 	return field{Name: name, Label: label, Value: p.typed.Get(name), Type: "text", Hint: hint, Problem: p.problems[name]}
 }
 
@@ -43,8 +43,8 @@ func (powerPage) Lift(n figure.Number) string {
 	return percent(n.Value)
 }
 
-// Takes formats a plan's result: the duration if a lift was given, and otherwise the detectable lift.
-func (p powerPage) Takes(plan content.PowerPlan) string {
+// PlanResult formats a plan's result: the duration if a lift was given, and otherwise the detectable lift.
+func (p powerPage) PlanResult(plan content.PowerPlan) string {
 	switch {
 	case p.Power.Question.Lift == 0:
 		return p.Lift(plan.Lift)
@@ -62,8 +62,8 @@ func (powerPage) Units(plan content.PowerPlan) string {
 	return words.Count(*plan.Units)
 }
 
-// Plain rewrites an API message to use the form's labels and percentages.
-func (powerPage) Plain(text string) string { return withNoBreakSpaces(toFormWording(text)) }
+// FormWording rewrites an API message to use the form's labels and percentages.
+func (powerPage) FormWording(text string) string { return withNoBreakSpaces(toFormWording(text)) }
 
 // toFormWording replaces the API's field names and fractions in text with the form's labels and percentages.
 func toFormWording(text string) string {

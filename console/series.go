@@ -29,8 +29,8 @@ type seriesPage struct { //nolint:recvcheck // templates receive it by value
 // File returns the URL of the full series as CSV, including the currencies that the page omits.
 func (p seriesPage) File() string { return Root + "figures/series.csv?" + p.Query().Encode() }
 
-// Ask returns the template data for one form input. The argument kind is the input's HTML type, such as "date".
-func (p seriesPage) Ask(name, label, value, kind string) field {
+// Input returns the template data for one form input. The argument kind is the input's HTML type, such as "date".
+func (p seriesPage) Input(name, label, value, kind string) field {
 	return field{Name: name, Label: label, Value: value, Type: kind, Problem: p.Problems[name]}
 }
 

@@ -24,7 +24,7 @@ type stepLink struct {
 // stepTexts holds the texts that describe a state transition.
 type stepTexts struct {
 	Button  string
-	Ask     string // the heading of the confirmation page
+	Heading string // the heading of the confirmation page
 	Explain string // the effect of the transition
 	Done    string // the message after the transition
 }
@@ -71,7 +71,7 @@ func textsOf(s client.Step) (stepTexts, bool) {
 func textsInState(s client.Step, state experiment.State) stepTexts {
 	if s == client.Stop && state == experiment.StateStopped {
 		return stepTexts{
-			Button: "Ship treatment", Ask: "Ship a treatment?",
+			Button: "Ship treatment", Heading: "Ship a treatment?",
 			Explain: "The experiment has stopped, and its results do not change. Select what users get from now on:",
 		}
 	}

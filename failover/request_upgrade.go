@@ -149,7 +149,7 @@ func FinishUpgrade(s State, v View, p Policy, reason string) (State, error) {
 	case s.Op != nil:
 		return s, &RefusedError{s.Op.busyReason()}
 	case blocker != nil:
-		return s, &RefusedError{fmt.Sprintf("the old version may be needed while writes are %s", explain.Writes(blocker))}
+		return s, &RefusedError{fmt.Sprintf("cannot delete the old version's data while writes are %s, because a rollback may need that data", explain.Writes(blocker))}
 	}
 	upgrader{&d.decision}.setStage(StageFinishing)
 	d.s.Generation.Keeper, d.s.Upgrade.Reason = "", ""

@@ -135,7 +135,7 @@ func (d *decision) stopInPlace() {
 	case d.v.timeSinceReport(op.From) >= d.p.Silence:
 		d.recruitInstead(fmt.Sprintf("%s became unreachable during its restart", op.From), false)
 	case d.v.Now-d.v.PhaseSince >= d.p.StopWait:
-		d.recruitInstead(fmt.Sprintf("%s did not stop in time", op.From), false)
+		d.recruitInstead(fmt.Sprintf("%s did not stop within %s", op.From, d.p.StopWait), false)
 	default:
 		d.order(pgcluster.Order{Node: op.From, Kind: pgcluster.OrderStop})
 	}

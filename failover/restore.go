@@ -84,7 +84,7 @@ func restoreAbortReason(d *decision, id pgcluster.NodeID) string {
 	case ok && id == op.To && !reportsCopy(r, op):
 		return fmt.Sprintf("xpd on %s was restarted", id)
 	case d.v.Now-d.v.PhaseSince >= d.p.RestartWait:
-		return "PostgreSQL did not stop in time on all nodes"
+		return fmt.Sprintf("PostgreSQL did not stop on all nodes within %s", d.p.RestartWait)
 	}
 	return ""
 }

@@ -122,7 +122,7 @@ func (d *decision) checkpoint() {
 			d.abort(fmt.Sprintf("%s was lost before it was stopped", op.From))
 		}
 	case d.v.Now-d.v.PhaseSince >= d.p.StopWait:
-		d.abort("the checkpoint did not finish in time")
+		d.abort(fmt.Sprintf("the checkpoint did not finish within %s", d.p.StopWait))
 	case !op.InPlace && !d.isCaughtUp(r, op.To):
 		d.abort(fmt.Sprintf("%s is no longer streaming", op.To))
 	case !op.InPlace && d.replayBacklog(r, op.To) != "":
@@ -234,7 +234,7 @@ func (d *decision) stopPrimary() {
 	case d.v.timeSinceReport(op.To) >= d.p.Silence:
 		d.recruitInstead(fmt.Sprintf("%s became unreachable before it was promoted", op.To), true)
 	case d.v.Now-d.v.PhaseSince >= d.p.StopWait:
-		d.recruitInstead(fmt.Sprintf("%s did not stop in time", op.From), false)
+		d.recruitInstead(fmt.Sprintf("%s did not stop within %s", op.From, d.p.StopWait), false)
 	case !stopped:
 		d.order(pgcluster.Order{Node: op.From, Kind: pgcluster.OrderStop, Upstream: op.To})
 	}

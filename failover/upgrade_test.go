@@ -438,7 +438,7 @@ func TestUpgrade_refusals(t *testing.T) {
 			func(c *stage) { c.begin(); c.until(failover.PhasePromote) },
 			func(c *stage) (failover.State, error) { return failover.CancelUpgrade(c.s, c.v, policy, "") },
 		},
-		"the old version may be needed": {
+		"because a rollback may need that data": {
 			func(c *stage) { c.begin(); c.settle(); c.kill("n1"); c.kill("n3"); c.look() },
 			func(c *stage) (failover.State, error) { return failover.FinishUpgrade(c.s, c.v, policy, "") },
 		},

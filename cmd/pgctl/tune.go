@@ -98,7 +98,7 @@ func (t tuneSource) loadFacts(ctx context.Context, env *env) ([]tuning.Facts, []
 		nodes = append(nodes, a.value)
 	}
 	if len(nodes) == 0 {
-		return nil, nil, explainNoResponse("no node returned its tuning facts", unanswered)
+		return nil, nil, explainNoResponse("no node returned its hardware details and PostgreSQL statistics", unanswered)
 	}
 	return nodes, unanswered, nil
 }

@@ -130,7 +130,7 @@ func (c *stepFlags) runStep(ctx context.Context, s streams, step func(context.Co
 		off = ", and switched off"
 	}
 	if c.DryRun {
-		return output.DryRun(s.out, c.JSON, fmt.Sprintf("change the experiment so that %s is %s%s", e.Key, e.State, cmp.Or(off, describeOutcome(e))))
+		return output.DryRun(s.out, c.JSON, fmt.Sprintf("set the state of experiment %s to %s%s", e.Key, e.State, cmp.Or(off, describeOutcome(e))))
 	}
 	return output.Printf(s.out, c.JSON, e, "%s is %s%s\n", e.Key, e.State, cmp.Or(off, describeOutcome(e)))
 }

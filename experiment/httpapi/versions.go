@@ -69,7 +69,7 @@ func (s *server) describeChange(r *route.Request, previous, e experiment.Experim
 	out := encodeExperiment(e)
 	out.Warnings = append(experimentWarnings(e, s.Now()), crossExperimentWarnings(r.Context(), s, e)...)
 	if out.NewlyIncluded = newlyIncluded; len(newlyIncluded) > 0 {
-		out.Warnings = append(out.Warnings, "ship: shipping to everyone newly includes "+strings.Join(newlyIncluded, "; ")+
+		out.Warnings = append(out.Warnings, "ship: shipping to everyone also gives the treatment to these untested units: "+strings.Join(newlyIncluded, "; ")+
 			": to exclude these units, ship to the tested audience (tested_audience)")
 	}
 	dry := experiment.NoteOf(r.Context()).DryRun

@@ -118,18 +118,22 @@ func (ck *checker) startRemedy(ids []pgcluster.NodeID, separator string) string 
 		return "renew the certificate of " + List(expired)
 	}
 	var names []string
+	var inMaintenance []pgcluster.NodeID
 	for _, id := range ids {
-		if !slices.ContainsFunc(ck.Nodes, func(n Node) bool { return n.ID == id && n.inMaintenance() }) {
+		if slices.ContainsFunc(ck.Nodes, func(n Node) bool { return n.ID == id && n.inMaintenance() }) {
+			inMaintenance = append(inMaintenance, id)
+		} else {
 			names = append(names, "on "+string(id))
 		}
 	}
-	switch {
-	case len(names) == 0:
+	if len(names) == 0 {
 		return List(ids) + " is in maintenance: ask the operator who works on the node to start xpd again"
-	case len(names) < len(ids):
-		return strings.Join(names, separator) + ": run systemctl start xpd, or fix the host or its network; another node is in maintenance"
 	}
-	return strings.Join(names, separator) + ": run systemctl start xpd, or fix the host or its network"
+	remedy := strings.Join(names, separator) + ": run systemctl start xpd, or fix the host or its network"
+	if len(inMaintenance) > 0 {
+		remedy += ";" + separator + "ask the operator to end the maintenance of " + List(inMaintenance)
+	}
+	return remedy
 }
 
 // checkRaftGroup reports problems with the Raft majority and the leader.

@@ -56,7 +56,7 @@ func (s *Store) NodeServerConfig(allowed func(pgcluster.NodeID) bool) *tls.Confi
 		case !ok:
 			return errNoNode
 		case !allowed(id):
-			return fmt.Errorf("node %s is not allowed to connect to this node", id)
+			return fmt.Errorf("node %s is not allowed to connect, because it is not a member of this cluster", id)
 		}
 		return nil
 	})

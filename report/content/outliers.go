@@ -30,7 +30,7 @@ func ParseOutlierQuery(q url.Values) (out OutlierQuery, err error) {
 	}
 	if q.Has("value") {
 		if out.Value, err = strconv.ParseFloat(q.Get("value"), 64); err != nil || !(out.Value > 0 && out.Value <= experiment.MaxValue) || out.Event == "" {
-			return out, &experiment.InvalidError{Field: "value", Reason: "must be above 0 and within the limit for event values, and requires an event type"}
+			return out, &experiment.InvalidError{Field: "value", Reason: "must be above 0 and no larger than the largest allowed event value, and requires an event type"}
 		}
 	}
 	return out, nil
