@@ -123,7 +123,8 @@ type Decided struct {
 	Treatments []Given
 }
 
-// Given is one treatment that an SDK process assigned by local evaluation.
+// Given is one treatment that an SDK process assigned by local evaluation. Version is the version of the experiment that
+// the SDK evaluated. It is not the version of the definitions that Renewal and Grant carry.
 //
 //openapi:inline
 //openapi:closed

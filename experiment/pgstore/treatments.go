@@ -13,8 +13,9 @@ import (
 // that give treatments to units of that type. Returned assignments are durable and never change while the experiment is
 // running or paused. Treatments returns experiment.ErrOverloaded immediately if too many requests are waiting.
 //
-// A cached unit needs no query. An uncached unit, or one that a targeting rule excludes, costs a read. If the unit is
-// enrolled anywhere or enrolls now, the request costs one commit. Treatments retries whenever the definitions change
+// Treatments reads the database if the unit is uncached, or if a targeting rule or a prerequisite excludes the unit. A read
+// that finds assignments, in any experiment, also costs a commit, which ensures that the standbys have those rows.
+// Enrolling the unit costs a commit too. Other requests need no query. Treatments retries whenever the definitions change
 // concurrently.
 func (s *Store) Treatments(ctx context.Context, u experiment.Unit, keys []string) ([]experiment.Decision, error) {
 	a, err := s.Decide(ctx, experiment.Question{Unit: u, Experiments: keys})
