@@ -105,7 +105,7 @@ func (j *Judge) recordRequest(q Question, id client.Unit) *unit {
 }
 
 // checkVersionCurrent checks that the experiment version e in the response s could have been in effect during the request. It also
-// updates j.Latest.
+// updates j.Latest, the longest time for which a replaced version was still used.
 func (j *Judge) checkVersionCurrent(q Question, u *unit, e *version, s observation) {
 	j.Checked[checkVersion]++
 	if j.usedOutdatedVersion(q, e, s) {
@@ -122,7 +122,8 @@ func (j *Judge) checkVersionCurrent(q Question, u *unit, e *version, s observati
 }
 
 // checkTreatment checks the response s, which used the experiment version e, against the unit's earlier responses and the assignment
-// rules. It also records in u what the response reveals: the unit's treatment, holdout, layer claim and possible traffic slots.
+// rules. It also records in u what the response reveals: the unit's treatment, whether the unit is in a holdout or in another
+// experiment of the layer, and which traffic slots the unit can still have.
 func (j *Judge) checkTreatment(q Question, u *unit, e *version, s observation) {
 	c := responseCheck{j: j, q: q, unit: u, version: e}
 	if e.Run != nil {

@@ -45,7 +45,8 @@ func (n Node) HBAConf(s Ordered, ad *Adopted) string {
 
 // applicationRules returns the rules for roles other than the agent's. These are the adopted rules or, without
 // adoption, one rule that admits any role with a password. The agent's rules come first and so take precedence. The
-// result starts with a rule that rejects all other logins of the admin and replication roles.
+// result starts with a rule that rejects all other logins of the admin and replication roles. The result is empty if
+// s.Locked is set or if the adopted server has no rules.
 func (n Node) applicationRules(s Ordered, ad *Adopted) string {
 	rules := []string{n.connectionType() + " all all all scram-sha-256"}
 	if ad != nil {

@@ -25,8 +25,8 @@ func (s Scope) population() population {
 // tables holds the SQL expressions for the tables that imports write to.
 type tables struct{ assignment, exposure, conflict, event string }
 
-// tablesAsOf returns the tables without the rows that were imported after at. If at is nil, it returns the plain
-// tables.
+// tablesAsOf returns the assignment, exposure and conflict tables without the rows that were imported after at. The event
+// table is never filtered here. If at is nil, tablesAsOf returns the plain tables.
 func tablesAsOf(at *time.Time) tables {
 	withoutLaterImports := func(table string) string {
 		if at == nil {
