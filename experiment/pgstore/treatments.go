@@ -15,8 +15,8 @@ import (
 //
 // Treatments reads the database if the unit is uncached, or if a targeting rule or a prerequisite excludes the unit. A read
 // that finds assignments, in any experiment, also costs a commit, which ensures that the standbys have those rows.
-// Enrolling the unit costs a commit too. Other requests need no query. Treatments retries whenever the definitions change
-// concurrently.
+// Enrolling the unit costs a commit too. Otherwise, a cached unit needs no query unless a rule uses its stored attributes.
+// Treatments retries whenever the definitions change concurrently.
 func (s *Store) Treatments(ctx context.Context, u experiment.Unit, keys []string) ([]experiment.Decision, error) {
 	a, err := s.Decide(ctx, experiment.Question{Unit: u, Experiments: keys})
 	return a.Decisions, err
