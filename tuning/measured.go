@@ -46,7 +46,7 @@ func (r *Recommendation) citeBenchmark(results map[string]benchmarkResult) {
 	if !ok {
 		return
 	}
-	r.Source += "; make bench-tuning ONLY=" + f.Name + ": " + f.Summary
+	r.Source += "; recorded benchmark " + f.Name + ", not from this host: " + f.Summary
 	if f.Helps {
 		r.Confidence = Measured
 	}

@@ -11,8 +11,8 @@ func TestCiteBenchmark(t *testing.T) {
 		setting string
 		want    Recommendation
 	}{
-		{"jit", Recommendation{Source: "manual; make bench-tuning ONLY=jit: p50 9 times shorter", Confidence: Measured, Experiment: "jit"}},
-		{"work_mem", Recommendation{Source: "manual; make bench-tuning ONLY=work-mem: no measurable effect", Confidence: Documented, Experiment: "work-mem"}},
+		{"jit", Recommendation{Source: "manual; recorded benchmark jit, not from this host: p50 9 times shorter", Confidence: Measured, Experiment: "jit"}},
+		{"work_mem", Recommendation{Source: "manual; recorded benchmark work-mem, not from this host: no measurable effect", Confidence: Documented, Experiment: "work-mem"}},
 		{"wal_compression", Recommendation{Source: "manual", Confidence: Documented, Experiment: "wal-compression"}},
 		{"shared_buffers", Recommendation{Source: "manual", Confidence: Documented}},
 	} {

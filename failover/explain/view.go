@@ -47,7 +47,7 @@ func (p Peer) Reaches() bool { return p.Lost < postgresUnreachableAfter }
 func NoAnswer() finding.Finding {
 	return finding.Finding{
 		Code: CodeNoAnswer, Severity: finding.SeverityCritical, Problem: "no node responds at its address in the cluster's member list",
-		Do: "run pgctl doctor on a host that can reach the nodes; pgctl node set changes tags, not addresses",
+		Do: "run pgctl doctor on a host that can reach those addresses; if the addresses have changed, see docs/operations/maintenance.md",
 	}
 }
 
