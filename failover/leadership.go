@@ -12,9 +12,11 @@ import (
 // reason. It returns no nodes if self should stay leader.
 //
 // Leadership is kept off the primary's host, so that one host failure never takes both roles. After a change of primary, that transfer
-// waits for the delay Policy.Settled, while the waiting clients return. Leadership also moves if the primary is
-// unreachable from self while a standby still receives from it, because self's link may be at fault. The cause may
-// equally be a dead xpd on the primary, so a node transfers leadership only once per loss of contact (View.Moved).
+// is delayed by Policy.Settled, so that it does not coincide with the blocked clients reconnecting to the new primary.
+//
+// Leadership also moves if self is in maintenance, or if the primary is unreachable from self while a standby still receives from
+// the primary. In the second case, self's link may be at fault. The cause may equally be a dead xpd on the primary, so a node
+// transfers leadership only once per loss of contact (View.Moved).
 func MoveLeadership(s State, v View, p Policy, self pgcluster.NodeID) (to []pgcluster.NodeID, reason string) {
 	d := newDecision(s, v, p)
 	primary := s.Primary.Node

@@ -29,7 +29,8 @@ import (
 )
 
 // Assigner returns the treatments of a unit. Assignments are durable when they are returned. With nil keys, it covers
-// every running or paused experiment for the unit's type. Otherwise it returns one decision per distinct key.
+// every experiment for the unit's type that is running or paused, or that has stopped and either shipped a treatment or
+// lets its units keep their treatments. Otherwise it returns one decision per distinct key.
 type Assigner interface {
 	Treatments(ctx context.Context, u experiment.Unit, keys []string) ([]experiment.Decision, error)
 }

@@ -59,9 +59,9 @@ func (c *cluster) checkCommit(prev, next failover.State) {
 	c.replacing.closed, c.replacing.last = prev.Primary.Epoch, op.Kind
 }
 
-// isReplaced reports whether a restore has made an acknowledgement irrelevant: a primary that was
-// deposed earlier may learn late that a standby has flushed a commit. The primary whose data was
-// replaced must acknowledge nothing (I11).
+// isReplaced reports whether the acknowledgement of commit r, which n gave as the primary of epoch, belongs to an epoch before the
+// latest restore. The checks ignore such an acknowledgement, because a deposed primary may learn late that a standby has flushed a
+// commit. isReplaced records a violation of I11 if epoch is the one that the latest restore, upgrade or rollback ended.
 func (c *cluster) isReplaced(n *node, epoch uint64, r *record) bool {
 	if c.replacing == nil {
 		return false

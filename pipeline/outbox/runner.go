@@ -130,8 +130,8 @@ func (r *Runner) syncSenders(ctx context.Context, sinks []pipeline.Status) {
 	}
 }
 
-// prune deletes a limited number of outbox rows that no sink needs. It uses its own transaction, so that no report
-// waits for it.
+// prune deletes a limited number of outbox rows that no sink needs. It uses its own transaction, because advanceStream locks the
+// row of the table stream, and a report may need that lock to determine its export offset (see At).
 func (r *Runner) prune(ctx context.Context, horizon pruneHorizon) error {
 	const maxRows = 20_000
 	if r.pruned.generation != horizon.generation {
@@ -203,7 +203,9 @@ func (r *Runner) enterTerm(ctx context.Context, tx pgx.Tx, term Term) error {
 	} else if err != nil {
 		return err
 	}
-	outcome := TakenBack // epoch 0 can result from a restore to a time before anything was sent
+	// Epoch 0 means that no term is recorded yet. Either the stream is new, or a restore went back to a time before its first term. After
+	// such a restore the sinks may have changes that no longer exist, so epoch 0 counts as TakenBack.
+	outcome := TakenBack
 	if previous.Epoch > 0 {
 		outcome = r.Judge(previous)
 	}
