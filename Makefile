@@ -203,6 +203,10 @@ bench: deps build ## benchmark a whole cluster (docs/reference/benchmarks.md), t
 	@$(if $(ONLY),exit 0;) $(REACHABLE) { grep -rlE --include='*_test.go' --exclude-dir='.?*' '^func Benchmark' . || true; } | \
 		xargs -r dirname | sort -u | xargs -r go test -run '^$$' -bench . -benchmem
 
+.PHONY: bench-scale
+bench-scale: deps build ## measure latency and WAL on an empty and a large cluster, with background jobs; keeps the large cluster in DIR; options: ASSIGNMENTS=20000000 EACH=60s DIR=/var/tmp/xpd-bench-scale ONLY=import XPD=other-binary
+	@$(REACHABLE) XPD_BENCH=scale go test -count=1 -v -timeout 3h -run '^TestScale$$' ./simulation/speed
+
 .PHONY: bench-local
 bench-local: deps build ## the part of bench that compares the time and memory of local evaluation with flagd's
 	@$(REACHABLE) CGO_ENABLED=0 go build -C simulation/peers -o '$(CURDIR)/bin/inprocess' ./inprocess

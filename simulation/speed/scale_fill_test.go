@@ -1,0 +1,120 @@
+package speed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+)
+
+// scaleCluster is a running cluster of the scale benchmark.
+type scaleCluster struct {
+	*Bench
+
+	t       *testing.T
+	program string // the path of the xpd binary
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// openScaleCluster starts the cluster in dir, and stops it at the end of the test. The cluster is filled with the given
+// number of assignments unless an earlier run has finished doing so.
+func openScaleCluster(t *testing.T, dir, program string, assignments int) scaleCluster {
+	t.Helper()
+	ctx, marker := t.Context(), filepath.Join(dir, "filled")
+	_, err := os.Stat(marker)
+	isNew := errors.Is(err, fs.ErrNotExist)
+	if isNew {
+		must(t, os.RemoveAll(dir))
+	}
+	// Checkpoints are ten times as frequent as by default, so that every phase includes several.
+	cluster, err := localcluster.Open(localcluster.Options{
+		Dir: dir, Binary: program, Nodes: 3, PGUser: "postgres", Settings: []string{"checkpoint_timeout=30s"},
+	})
+	must(t, err)
+	t.Cleanup(func() { must(t, cluster.Stop(context.WithoutCancel(ctx))) })
+	must(t, cluster.Start())
+	must(t, cluster.WaitReady(ctx))
+	b, err := New(ctx, cluster, Options{Seed: uint64(time.Now().Unix()), Progress: t.Output()}) //nolint:gosec // the time is positive
+	must(t, err)
+	t.Cleanup(func() { must(t, b.Close(ctx)) })
+	c := scaleCluster{b, t, program}
+	if isNew {
+		c.fillSessions(assignments / len(simulation.Samples()))
+		c.buildAggregates()
+		must(t, os.WriteFile(marker, nil, 0o600))
+	}
+	return c
+}
+
+func (c scaleCluster) exec(sql string, args ...any) {
+	c.t.Helper()
+	_, err := c.admin.Exec(c.t.Context(), sql, args...)
+	must(c.t, err)
+}
+
+func (c scaleCluster) queryNumber(sql string) (n float64) {
+	c.t.Helper()
+	must(c.t, c.admin.QueryRow(c.t.Context(), `SELECT (`+sql+`)::float8`).Scan(&n))
+	return n
+}
+
+// fillSessions stores the given number of sessions. Each has a unit, two assignments, one exposure and two events.
+func (c scaleCluster) fillSessions(sessions int) {
+	c.t.Helper()
+	if sessions == 0 {
+		return
+	}
+	ctx, started := c.t.Context(), time.Now()
+	c.logf("Storing %d units and their assignments …", sessions)
+	must(c.t, c.fill(ctx, sessions))
+	c.logf("Storing exposures and events, after %s …", time.Since(started).Round(time.Second))
+	const looseSQL = `ALTER INDEX exposure_pkey %[1]s; ALTER INDEX event_pkey %[1]s; ALTER INDEX event_unit_key %[1]s`
+	c.exec(fmt.Sprintf(looseSQL, "SET (fillfactor = 70)"))
+	// An event's ID begins like its unit's key. The IDs are thus spread evenly, but both indexes are filled in key order.
+	const chunkSQL = `
+WITH chunk AS (SELECT key FROM unit WHERE key BETWEEN $1::text::uuid AND $2::text::uuid ORDER BY key),
+exposed AS (INSERT INTO exposure (unit_key, run_id, exposed_at) SELECT key, (` + aggregatedRunSQL + `), now() FROM chunk)
+INSERT INTO event (id, unit_key, occurred_at, received_at, type, items_total, discounts, currency)
+SELECT overlay(key::text PLACING e.n::text FROM 36)::uuid, key, now(), now(), e.type, e.total, e.discounts, e.currency
+FROM chunk, (VALUES (0, 'page_view', NULL, NULL, NULL), (1, 'purchase', 2500, 0, 'EUR')) e (n, type, total, discounts, currency)
+ORDER BY key, e.n`
+	for firstByte := range 256 {
+		c.exec(chunkSQL, fmt.Sprintf("%02x000000000000000000000000000000", firstByte), fmt.Sprintf("%02xffffffffffffffffffffffffffffff", firstByte))
+	}
+	c.exec(fmt.Sprintf(looseSQL, "RESET (fillfactor)"))
+	c.exec(`VACUUM (ANALYZE) exposure, event`)
+	c.exec(`SELECT pg_advisory_unlock_all()`) // Bench.fill blocks the aggregates.
+	c.logf("The tables are filled, after %s.", time.Since(started).Round(time.Second))
+}
+
+// aggregatedRunSQL selects the run that has incremental aggregates in the benchmark.
+const aggregatedRunSQL = `SELECT run_id FROM experiment WHERE key = 'checkout_button'`
+
+// buildAggregates requests incremental aggregates as a slow report does, and waits until every node has stored them.
+func (c scaleCluster) buildAggregates() {
+	c.t.Helper()
+	ctx, started := c.t.Context(), time.Now()
+	c.exec(`INSERT INTO kept_run (run_id, scope, through) VALUES ((` + aggregatedRunSQL + `), '', now())`)
+	must(c.t, poll.Until(ctx, time.Second, func(context.Context) (bool, error) {
+		return c.queryNumber(`SELECT count(*) FROM kept_run WHERE scope <> ''`) > 0, nil
+	}))
+	c.logf("Building the aggregates took %s.", time.Since(started).Round(time.Second))
+	c.exec(`VACUUM (ANALYZE) kept_unit, kept_total`)
+	must(c.t, c.checkpoint(ctx, func(*pgx.Conn) error { return nil }))
+}

@@ -1,0 +1,181 @@
+package speed
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"text/tabwriter"
+	"time"
+
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
+)
+
+// The load of the scale benchmark. A session consists of a new unit's treatment request, an exposure, a purchase and
+// another treatment request.
+const (
+	scaleRate          = 500 // requests per second
+	requestsPerSession = 4
+)
+
+// scalePhase is a condition under which the scale benchmark measures requests.
+type scalePhase struct {
+	name string
+	// start sets up the condition. The function stop ends it, and returns the rows that the background job has processed.
+	start func(c scaleCluster) (stop func() float64)
+}
+
+// TestScale measures the same load on an empty and on a large cluster, with and without background jobs.
+// make bench-scale runs it.
+func TestScale(t *testing.T) { //nolint:paralleltest // it needs the whole machine
+	if os.Getenv("XPD_BENCH") != "scale" {
+		t.Skip("make bench-scale runs this test")
+	}
+	assignments, err := strconv.Atoi(cmp.Or(os.Getenv("ASSIGNMENTS"), "20000000"))
+	must(t, err)
+	each, err := time.ParseDuration(cmp.Or(os.Getenv("EACH"), "60s"))
+	must(t, err)
+	program := os.Getenv("XPD")
+	if program == "" {
+		program = clustertest.Program(t, "xpd")
+	}
+	root := cmp.Or(os.Getenv("DIR"), "/var/tmp/xpd-bench-scale")
+	must(t, os.MkdirAll(root, 0o755)) //nolint:gosec // PostgreSQL's user must be able to enter the directory
+	must(t, os.RemoveAll(filepath.Join(root, "assignments-0")))
+
+	var table strings.Builder
+	w := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "assignments\tbackground job\tp50\tp99\tp99.9\tWAL per session\tjob's rows per second\txpd memory")
+	for _, size := range []int{0, assignments} {
+		t.Run(strconv.Itoa(size), func(t *testing.T) { //nolint:paralleltest // see above
+			c := openScaleCluster(t, filepath.Join(root, "assignments-"+strconv.Itoa(size)), program, size)
+			t.Log(c.Machine())
+			c.logStorage()
+			for _, phase := range selectPhases(os.Getenv("ONLY")) {
+				row := fmt.Sprintf("%s\t%s\t%s", words.Count(size), phase.name, c.measurePhase(phase, each))
+				t.Log(row)
+				fmt.Fprintln(w, row)
+			}
+		})
+	}
+	must(t, w.Flush())
+	t.Log("\n" + table.String())
+}
+
+// selectPhases returns the baseline phase, and the other phases whose names contain only.
+func selectPhases(only string) []scalePhase {
+	phases := []scalePhase{{"none", scaleCluster.suspendAggregates}}
+	for _, p := range []scalePhase{
+		{"aggregates", func(c scaleCluster) func() float64 { return c.addBacklog(0) }},
+		{"aggregates with a backlog", func(c scaleCluster) func() float64 { return c.addBacklog(1_000_000) }},
+		{"import", scaleCluster.startImport},
+	} {
+		if strings.Contains(p.name, only) {
+			phases = append(phases, p)
+		}
+	}
+	return phases
+}
+
+// measurePhase sends the load for the duration each, and returns the results as tab-separated text.
+func (c scaleCluster) measurePhase(phase scalePhase, each time.Duration) string {
+	c.t.Helper()
+	const walSQL = `pg_current_wal_lsn() - '0/0'`
+	c.Seed++
+	c.xpd.population = newPopulation(c.Seed)
+	c.xpd.population.prefix += strconv.FormatInt(time.Now().UnixNano(), 36) + "-" // Units of earlier runs must not return.
+	stop := phase.start(c)
+	walBefore := c.queryNumber(walSQL)
+	const share = 1.0 / requestsPerSession
+	samples, err := c.xpd.runOpenLoop(c.t.Context(), load{mix: Mix{New: share, Exposures: share, Events: share}, rate: scaleRate, time: each})
+	wal := c.queryNumber(walSQL) - walBefore
+	var memory int64
+	for _, m := range c.Cluster.Members() {
+		memory = max(memory, c.readUsage(m.ID).memory)
+	}
+	rows := stop()
+	must(c.t, err)
+	l := summarise(samples)
+	ms := func(d time.Duration) float64 { return d.Seconds() * 1000 }
+	return fmt.Sprintf("%.1f ms\t%.1f ms\t%.0f ms\t%.1f kB\t%.0f\t%s",
+		ms(time.Duration(l.P50)), ms(time.Duration(l.P99)), ms(time.Duration(l.P999)),
+		wal/1000/float64(c.xpd.population.next), rows/each.Seconds(), words.Size(memory))
+}
+
+// logStorage logs the size of the tables that grow with traffic, including their indexes.
+func (c scaleCluster) logStorage() {
+	c.t.Helper()
+	sessions := c.queryNumber(`SELECT reltuples FROM pg_class WHERE relname = 'exposure'`)
+	if sessions < 10_000 {
+		return
+	}
+	size := func(tables string) float64 {
+		return c.queryNumber(`SELECT sum(pg_total_relation_size(t)) FROM unnest('{`+tables+`}'::regclass[]) t`) / sessions
+	}
+	c.t.Logf("Bytes per session: %.0f for raw data, %.0f for aggregates", size("unit,assignment,exposure,event"), size("kept_unit,kept_total"))
+}
+
+// suspendAggregates makes xpd treat the aggregates as final, so that neither the triggers nor the task do any work.
+func (c scaleCluster) suspendAggregates() (stop func() float64) {
+	c.exec(`UPDATE kept_run SET frozen = true`)
+	c.exec(`TRUNCATE touched`)
+	return func() float64 { return 0 }
+}
+
+// addBacklog resumes the aggregates, and queues the given number of changes to random units. The function stop returns
+// by how much the backlog has shrunk, which is negative if the aggregates fall behind.
+func (c scaleCluster) addBacklog(changes int) (stop func() float64) {
+	c.suspendAggregates()
+	if changes > 0 {
+		c.exec(`
+INSERT INTO touched (unit_key, type)
+SELECT keys[1 + floor(random() * cardinality(keys))::int], ''
+FROM (SELECT array_agg(key) AS keys FROM (SELECT key FROM unit ORDER BY random() LIMIT $1) sample) units, generate_series(1, $1)`, changes)
+		c.exec(`VACUUM (ANALYZE) touched`)
+	}
+	c.exec(`UPDATE kept_run SET frozen = false`)
+	return func() float64 {
+		done := float64(changes) - c.queryNumber(`SELECT count(*) FROM touched`)
+		c.suspendAggregates()
+		return done
+	}
+}
+
+// startImport runs xpd import on a file with more events than the import can store during the phase.
+func (c scaleCluster) startImport() (stop func() float64) {
+	c.suspendAggregates()
+	path := filepath.Join(c.t.TempDir(), "events.csv")
+	file, err := os.Create(path) //nolint:gosec // the test's own directory
+	must(c.t, err)
+	w := bufio.NewWriter(file)
+	fmt.Fprintln(w, "user,event,time")
+	now := time.Now().UTC().Format(time.RFC3339)
+	for i := range 3_000_000 {
+		fmt.Fprintf(w, "import-%s-%d,imported,%s\n", now, i/2, now[:len(now)-2]+strconv.Itoa(i%2)+"Z")
+	}
+	must(c.t, cmp.Or(w.Flush(), file.Close()))
+	// PostgreSQL's statistics are cheaper than counting, but they include the purchases of the load.
+	const insertedSQL = `SELECT n_tup_ins FROM pg_stat_user_tables WHERE relname = 'event'`
+	before := c.queryNumber(insertedSQL)
+	ctx, cancel := context.WithCancel(c.t.Context())
+	cmd := exec.CommandContext(ctx, c.program, "import", "events", path, "--unit-column=user", "--type-column=event", "--occurred-at-column=time") //nolint:gosec // xpd
+	var output strings.Builder
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), c.Cluster.Env()...), &output, &output
+	must(c.t, cmd.Start())
+	return func() float64 {
+		inserted := c.queryNumber(insertedSQL) - before - float64(c.xpd.population.next)
+		cancel()
+		_ = cmd.Wait() // The exit status is checked below.
+		if cmd.ProcessState.Exited() {
+			c.t.Errorf("the import ended before the phase did: %s", &output)
+		}
+		return inserted
+	}
+}
