@@ -122,7 +122,7 @@ func (c *tokenCreateCmd) warnIfNoExpiry(s streams) {
 
 type tokenListCmd struct{ tokenStoreFlags }
 
-// Run lists the tokens in the order of the file.
+// Run lists the tokens of the token file, in the order of that file. Without --file, it lists the cluster's tokens.
 func (c *tokenListCmd) Run(ctx context.Context, s streams) error {
 	if c.File == "" {
 		return c.runOnCluster(ctx, s)
