@@ -129,7 +129,7 @@ func lastDayOf(s content.Series) string {
 	return day.Format(time.DateOnly)
 }
 
-// isOver reports whether day had ended when s was computed.
+// isOver reports whether day had ended when s was computed. It returns true if the time or the time zone of s is unknown.
 func isOver(day string, s content.Series) bool {
 	zone, err := time.LoadLocation(s.TimeZone)
 	return err != nil || s.GeneratedAt.IsZero() || day < s.GeneratedAt.In(zone).Format(time.DateOnly)

@@ -10,6 +10,8 @@ import (
 
 // saveAsNewRun saves a change and starts a new run. It stops the current run first, so that the run's results keep the
 // old definition. Units keep their treatments until the new run starts.
+//
+// If the change or the new run fails after the stop, saveAsNewRun adds the failure to p.General and returns a nil error.
 func (p *formPage) saveAsNewRun(ctx context.Context, v *visit, def experiment.Definition) (client.Experiment, error) {
 	note := experiment.Note{Reason: p.Reason, AcceptBias: true, DryRun: true}
 	e, err := v.api.ReviseExperiment(experiment.WithNote(ctx, note), def, p.Version)

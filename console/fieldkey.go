@@ -39,7 +39,9 @@ func keyFrom(name string) string {
 // keyAndName is a key and a name as the user typed them. Either may be empty, and the key input may contain a name.
 type keyAndName struct{ Key, Name string }
 
-// normalized returns the key and the name to store.
+// normalized returns the key and the name to store. If the typed key is valid, n stays unchanged. Otherwise the key is derived
+// from the text in the key input, or else from the name. An empty name then becomes the text in the key input, and a name that
+// equals the derived key is dropped.
 func (n keyAndName) normalized() keyAndName {
 	if !validKey.MatchString(n.Key) {
 		n = keyAndName{keyFrom(cmp.Or(n.Key, n.Name)), cmp.Or(n.Name, n.Key)}

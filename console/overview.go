@@ -56,7 +56,7 @@ func (s summaryRow) Shows() bool {
 }
 
 // Wait returns the estimated days until the experiment has a result, for sorting. It is 0 if the result is already
-// known.
+// known, and larger than every real estimate if there is no estimate.
 func (s summaryRow) Wait() int {
 	const unknown = 1 << 20 // sorts after every real estimate
 	switch {
@@ -76,8 +76,9 @@ type summaryList struct {
 	After string // a cursor: the key of the last experiment whose refresh was attempted
 }
 
-// loadSummaries returns the experiments that have a run and match filter, with their summaries. It computes no report if the
-// browser script can request the refresh afterwards. Otherwise it computes as many reports as the time budget allows.
+// loadSummaries returns the experiments that have a run and match filter, with their summaries. It refreshes as many stale
+// summaries as the time budget allows. It refreshes none for a download, or if the browser script can request the refresh
+// afterwards, unless the URL has waitParam.
 func (v *visit) loadSummaries(filter func(client.Experiment) bool) (summaryList, error) {
 	switch q := v.r.URL.Query(); {
 	case q.Has(waitParam):

@@ -5,8 +5,8 @@
 // token currently has.
 //
 // Only sign-outs are stored. Each node keeps all sign-outs in a file and exchanges them with its peers. This works
-// without PostgreSQL and without a Raft majority, which are unavailable when a DBA needs the console most. Nodes of an
-// older version cannot lose any sign-outs either.
+// without PostgreSQL and without a Raft majority, which are unavailable when a DBA needs the console most. Storing
+// sign-outs in Raft would also be unsafe, because a Raft leader that runs an older xpd without sign-outs would drop them.
 //
 // The package's names are for xpd's own use and may change. See docs/reference/compatibility.md.
 package session
