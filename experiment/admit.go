@@ -61,8 +61,9 @@ func placeholderIDMessage(id string) string {
 	return fmt.Sprintf("%q is a placeholder for a missing ID: give each visitor a unique ID, such as a random cookie value", id)
 }
 
-// CheckJoin returns an *InvalidError if from and to must not be merged into one identity. A suspected placeholder ID is
-// enough: it would merge all users of a faulty page, and a merge cannot be undone.
+// CheckJoin returns an *InvalidError if from and to must not be merged into one identity, because their unit types differ
+// or either ID looks like a placeholder (see Unit.Doubt). Merging a placeholder would merge all users for whom a faulty
+// client sends that ID, and a merge cannot be undone.
 func CheckJoin(from, to Unit) error {
 	if warning := from.Doubt(); warning != "" {
 		return invalid("from.id", "%s", warning)

@@ -60,7 +60,8 @@ func (d Definitions) servedDomain(e Experiment) string {
 	return domainOf(e.Layer, d.Layers)
 }
 
-// ApprovalRule returns the rule for e, which replaces the experiment of the same key in d.
+// ApprovalRule returns why changes to e need approval, or the zero ApprovalRule if they need none. If d contains an
+// experiment with the key of e, that version is ignored in favor of e.
 func (d Definitions) ApprovalRule(e Experiment) ApprovalRule {
 	if guardedBy := SecondPersonFor(domainOf(e.Layer, d.Layers), d.Domains); guardedBy != "" {
 		return ApprovalRule{Domain: guardedBy}
@@ -129,9 +130,9 @@ func checkShipsWithdrawn(domain string, current, next Experiment, approvals []Ag
 }
 
 // checkWiderAudience requires an approval of the current version before a treatment is shipped to units
-// outside the tested audience, which outside describes. An approval that was given for pending edits does not count,
-// because the approver was shown those edits. For the same reason, an approval covers only the treatment that the
-// approved version ships to the tested audience.
+// outside the tested audience, which outside describes. An approval covers only what the approver was asked about. It
+// therefore does not count if the current version needed that approval for its own edits, or if the current version ships
+// a different treatment to the tested audience.
 func checkWiderAudience(domain string, versions []Version, next Experiment, outside []string, approvals []Agreement) error {
 	current := versions[len(versions)-1]
 	if !next.Outcome.ShipsToEveryone() || next.Outcome == current.Outcome || len(outside) == 0 {

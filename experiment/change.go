@@ -11,8 +11,8 @@ import (
 // Effect classifies how a change of an experiment affects its units and results.
 type Effect string
 
-// Effects. No change moves a unit to another treatment: a stored assignment takes precedence over every definition, and
-// only a new run randomizes again.
+// Effects. No change rewrites a unit's stored assignment, and only a new run randomizes again. A change with EffectUnits
+// starts a new run, or overrides the assignments, as the kill switch, a withdrawal and a stop do.
 const (
 	EffectNothing  Effect = "nothing"   // no unit is affected
 	EffectNewUnits Effect = "new_units" // only units that enroll later are affected

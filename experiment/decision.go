@@ -67,8 +67,8 @@ const (
 	ReasonRuleFailed   Reason = "rule_failed"       // the targeting rule cannot be evaluated; Detail says why
 )
 
-// Decision is the result for one unit and experiment. Treatment, Values, Run and RunID are set only if Reason comes
-// with a treatment. Values belongs to the snapshot and must not be modified.
+// Decision is the result for one unit and experiment. Treatment and Values are set only if Reason comes with a
+// treatment, and Run and RunID only for ReasonAssigned. Values belongs to the snapshot and must not be modified.
 type Decision struct {
 	Experiment string
 	Treatment  string

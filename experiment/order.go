@@ -41,8 +41,8 @@ func Standing(totals []OrderTotal) OrderTotal {
 	return slices.MaxFunc(recent, byArrival)
 }
 
-// Placed returns when the order with these totals was placed. That is the timestamp of the first total to arrive, unless the
-// earliest timestamp is more than ClockSkew older. totals must not be empty.
+// Placed returns when the order with these totals was placed. That is the timestamp of the first total to arrive. If the
+// earliest timestamp is more than ClockSkew older, Placed returns the earliest timestamp instead. totals must not be empty.
 func Placed(totals []OrderTotal) time.Time {
 	earliest, first := slices.MinFunc(totals, byOccurrence).OccurredAt, slices.MinFunc(totals, byArrival).OccurredAt
 	if first.Sub(earliest) <= ClockSkew {

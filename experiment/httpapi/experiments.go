@@ -93,8 +93,8 @@ func matchesIfNoneMatch(r *http.Request, tag string) bool {
 	return false
 }
 
-// parseIfMatch returns the version in the If-Match header, or 0 if the header is absent or "*". An entity tag that this
-// API never issues matches no version.
+// parseIfMatch returns the version in the If-Match header, or 0 if the header is absent or "*". It returns
+// experiment.ErrConflict for an entity tag that is not a version number, and a 400 problem for a malformed header.
 func parseIfMatch(r *http.Request) (int64, error) {
 	tags := r.Header.Values("If-Match")
 	if len(tags) == 0 || tags[0] == "*" && len(tags) == 1 {

@@ -71,7 +71,7 @@ func (s *server) newlyIncluded(ctx context.Context, e experiment.Experiment, o e
 }
 
 // isApplied reports whether e is already in the step's target state and, if version is not 0, has had no other change
-// since that version.
+// since that version. A new run counts as applied only if the one change since that version started a new run.
 func (st stepRequest) isApplied(e experiment.Experiment, version int64) bool {
 	inTargetState := e.State == st.To && (!st.hasOutcome || e.Outcome == st.Outcome)
 	switch {

@@ -20,7 +20,7 @@ type Data interface {
 	Corrector
 }
 
-// Exporter exports stored data. WholeHistory returns all stored data of a unit, without a limit on its events. An export
+// Exporter exports stored data. WholeHistory returns all stored data of a unit, not only its recent events. An export
 // calls write until all rows are written or write fails. For an unknown experiment, it returns experiment.ErrNotFound
 // before writing anything.
 type Exporter interface {

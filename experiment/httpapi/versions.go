@@ -91,7 +91,8 @@ func (s *server) describeChange(r *route.Request, previous, e experiment.Experim
 }
 
 // diffVersions returns the changes from previous to e, and the number of enrolled units. It counts the units only if a
-// change is biased or alwaysCount is set. It ignores a failure to count, because the change has already been made.
+// change is biased or alwaysCount is set. The number is 0 if previous has no run, and experiment.AnyUnits if the units
+// were not counted. A failure to count is ignored, because the change has already been made.
 func (s *server) diffVersions(r *http.Request, previous, e experiment.Experiment, alwaysCount bool) ([]experiment.Change, int64) {
 	if previous.Version != e.Version-1 {
 		return s.retriedChanges(r, e), experiment.AnyUnits

@@ -180,8 +180,9 @@ func (s *Server) evaluateAll(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return fmt.Errorf("encode flag evaluations: %w", err)
 	}
-	// A client that keeps its cached response also keeps an old revision, which costs only one extra request. The ETag
-	// includes the token, because the cached stream URL would stop working with an old token.
+	// The response includes the URL of the event stream, which contains the revision and the token. The ETag ignores the
+	// revision: a client that subscribes with an old revision only gets one event too many. The ETag includes the token,
+	// because a cached URL with an old token would stop working.
 	if checkETag(w, r, body, r.Header.Get("Authorization")) {
 		w.WriteHeader(http.StatusNotModified)
 		return nil

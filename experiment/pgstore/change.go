@@ -54,7 +54,8 @@ func (s *Store) tryChange(ctx context.Context, ch tables.Change) error {
 	return err
 }
 
-// writeChange is the transaction of a change. It returns the resulting version of the definitions.
+// writeChange is the transaction of a change. It returns the resulting version of the definitions. It returns errDryRun
+// for a dry run, and the error of leases.Fence if an SDK lease holds a layer that the change affects.
 func (s *Store) writeChange(ctx context.Context, tx pgx.Tx, ch tables.Change, dryRun bool) (int64, error) {
 	if err := lockExclusive(ctx, tx); err != nil {
 		return 0, err
@@ -114,7 +115,8 @@ func lockExclusive(ctx context.Context, tx pgx.Tx) error {
 }
 
 // finishChange increments the version of the definitions and returns the new version. If done is set, the change needs
-// no new version. finishChange then returns the current version, and makes the commit wait for the standbys.
+// no new version. finishChange then returns the current version, and makes the commit wait for the standbys, which may
+// not yet have the rows that an earlier attempt committed.
 func finishChange(ctx context.Context, tx pgx.Tx, done bool) (version int64, err error) {
 	if !done {
 		err = tx.QueryRow(ctx, "SELECT bump_definitions()").Scan(&version)

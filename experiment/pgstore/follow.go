@@ -36,7 +36,7 @@ func (s *Store) UnitTypes() []string {
 }
 
 // refresh reloads the snapshot if it still has the version that the caller found outdated. Concurrent callers share one
-// load.
+// load. Versions start at 1, so with outdated = 0, refresh loads a snapshot only if the store has none yet.
 func (s *Store) refresh(ctx context.Context, outdated int64) (*experiment.Snapshot, error) {
 	if err := s.loading.Acquire(ctx, 1); err != nil {
 		return nil, err
@@ -157,7 +157,7 @@ func (s *Store) followDefinitions(ctx context.Context) error {
 }
 
 // pollChanges reloads the definitions if their version has changed, and invalidates the cached units that were merged
-// with another ID.
+// with another ID. It also invalidates the unit caches after an import whose last part never arrived.
 func (s *Store) pollChanges(ctx context.Context) error {
 	snap, err := s.Definitions(ctx)
 	if err != nil {
@@ -181,7 +181,7 @@ func (s *Store) pollChanges(ctx context.Context) error {
 		}
 	}
 	if version != snap.Version() {
-		return nil // The definitions may have changed again.
+		return nil // Leave s.checked alone, because the definitions may have changed again since the reload.
 	}
 	now := s.now()
 	s.checked.Store(&now)

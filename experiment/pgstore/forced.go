@@ -26,9 +26,9 @@ SELECT run_id, unit_key FROM assignment
 WHERE unit_key IN (` + idsOfSQL + `) AND run_id IN (SELECT id FROM run WHERE experiment_id = $2)
 ON CONFLICT DO NOTHING`
 
-// ForceTreatment makes u a tester with the given treatment, in any state of the experiment. An empty treatment removes
-// the tester. The experiment's reports then ignore the unit, including its earlier activity as a regular unit. It
-// returns experiment.ErrNotFound or an *experiment.InvalidError.
+// ForceTreatment makes u a tester with the given treatment, in any state of the experiment. The experiment's reports
+// then ignore the unit, including its earlier activity as a regular unit. An empty treatment removes the tester, but the
+// runs that already exclude the unit continue to do so. It returns experiment.ErrNotFound or an *experiment.InvalidError.
 func (s *Store) ForceTreatment(ctx context.Context, key string, u experiment.Unit, treatment string) error {
 	unit, at := [16]byte(u.Key()), s.timestamp()
 	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {

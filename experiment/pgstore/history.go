@@ -128,7 +128,7 @@ func scanAssignment(r pgx.CollectableRow, u experiment.Unit) (experiment.PastAss
 	return p, err
 }
 
-// scanEvent scans an event. If the event belongs to a purchase order, scanEvent also records its arrival time in h.Received.
+// scanEvent scans an event. If the event has an order ID, scanEvent also records its arrival time in h.Received.
 func scanEvent(r pgx.CollectableRow, u experiment.Unit, h *experiment.History) (experiment.Event, error) {
 	e := experiment.Event{Unit: u}
 	var id [16]byte

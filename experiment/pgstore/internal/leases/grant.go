@@ -95,7 +95,8 @@ SELECT ARRAY(SELECT filter FROM (
 ) sizes WHERE before > 4 << 20)`
 
 // read fills in the grant's fingerprints: People for testers and merged IDs, Strays for units whose assignment disagrees with
-// the current slots and weights, and Members for enrolled units that a rule or a pause might now exclude.
+// the current slots and weights, and Members for enrolled units that a rule or a pause might now exclude. It removes
+// from p.Holds the layers whose filters would make the grant too large (see deferredFiltersSQL).
 func (p *grantReader) read(ctx context.Context, c *pgx.Conn) error {
 	p.People, p.Strays, p.Members = nil, map[string][]byte{}, map[string][]byte{}
 	if len(p.missingFilters) > 1 {

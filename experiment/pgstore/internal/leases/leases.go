@@ -44,7 +44,7 @@ type Manager struct {
 	filterMissing chan struct{} // wakes maintainFilters
 }
 
-// NewManager returns a Manager. Leases include layers only while [Run] runs.
+// NewManager returns a Manager. The caller must also start [Run], which builds the filters without which no layer is granted.
 func NewManager(db pgtx.DB, store Store, now func() time.Time, log *slog.Logger) *Manager {
 	return &Manager{
 		db: db, store: store, now: now, log: log,
@@ -91,7 +91,9 @@ func leasesOfRows(rows []leaseRow) []experiment.Lease {
 func (m *Manager) Leases(ctx context.Context) ([]experiment.Lease, error) {
 	var found []leaseRow
 	err := m.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		if _, err := c.Exec(ctx, adoptLeasesSQL); err != nil { // otherwise the list could omit a lease that blocks an edit
+		// After a failover, a change of the definitions extends the leases before it waits for them. Extend them here too, or
+		// the list could omit a lease that looks expired but blocks such a change.
+		if _, err := c.Exec(ctx, adoptLeasesSQL); err != nil {
 			return err
 		}
 		rows, err := c.Query(ctx, leasesSQL+` ORDER BY name, id`)
