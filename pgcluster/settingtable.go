@@ -122,7 +122,9 @@ var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 		Name: "wal_retrieve_retry_interval", Default: "100ms", Min: time.Millisecond, Max: time.Second, Unit: time.Millisecond, Guarded: true, AdoptIf: never,
 		Why: "a standby waits this long before it connects to a new primary, and writes are blocked in the meantime",
 	},
-	{ // external consumers get longer than standbys, because they may be silent while they process a large transaction
+	{
+		// Unless an operator sets a value, standbys get the Receiver value and external consumers get the Default. Min and Max limit
+		// only an operator's value. The Default is longer because a consumer may be silent while it processes a large transaction.
 		Name: "wal_sender_timeout", Default: "1min", Receiver: new("4s"), Min: time.Second, Max: 5 * time.Second, Unit: time.Millisecond, Guarded: true, AdoptIf: never,
 		Why: "an unreachable standby counts as streaming for this long, and writes wait for that standby",
 	},
