@@ -12,7 +12,8 @@ import (
 const searchWindow = 1_000_000
 
 // Shows reports whether the sink has reached an offset (reached), and whether its row versions up to that offset match
-// xpd's data at that time (complete). They may not match if the offset is during or next to a backfill.
+// xpd's data at that time (complete). complete requires that the backfill was complete in the last batch at or before the
+// offset. If no batch ends exactly at the offset, the backfill must also have been complete in the next batch.
 // An offset (pipeline.Place) is a position within a generation, which is one numbering of the export stream.
 func (c *Client) Shows(ctx context.Context, at pipeline.Place) (reached, complete bool, err error) {
 	rows, err := c.Rows(ctx, fmt.Sprintf(`

@@ -93,7 +93,8 @@ func encode(b pipeline.Batch) (e encodedBatch, err error) {
 	return e, nil
 }
 
-// checksum hashes the batch ID and the first n records. The records of a backfill batch may differ on redelivery.
+// checksum hashes the batch ID and the first n records. resume compares checksums, so that it skips the delivered records
+// only if the retried batch has the same ID and starts with exactly those records.
 func (e encodedBatch) checksum(n int) [32]byte {
 	return sha256.Sum256(append([]byte(e.ID), e.text[:e.starts[min(n, len(e.Records))]]...))
 }

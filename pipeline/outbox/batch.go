@@ -42,8 +42,11 @@ type workItem struct {
 	chunk      *chunk // the backfill chunk that was read earlier, if it is still valid
 }
 
-// planWork returns the next work for s. It plans a new batch of changes unless a batch is already planned or the
-// backfill goes first. p is the backfill chunk that was read earlier, or nil.
+// planWork returns the next work for s. p is the backfill chunk that was read earlier, or nil. planWork returns errNotReady if
+// the sink is paused, or if the positions have not been validated on the current timeline.
+//
+// Unless a batch of changes is already planned, planWork plans one and stores it in s.State.Planned. During a backfill, it does
+// so only if the sink must first catch up: to the offset of a chunk that has rows, or to s.SkipTo before a chunk is read.
 func planWork(ctx context.Context, tx pgx.Tx, s *sink, p *chunk) (t workItem, err error) {
 	var head int64
 	var now time.Time

@@ -86,8 +86,8 @@ const (
 var errPositionConflict = errors.New("another transaction has assigned positions in the meantime")
 
 // At runs fn in a repeatable-read transaction on c, and passes the export offset that matches the transaction's
-// snapshot exactly. The offset is nil if there is no sink, or if it cannot be determined, for example while the primary
-// accepts no writes. c may be connected to a standby.
+// snapshot exactly. The offset is nil if there is no sink, if db is nil, or if the offset cannot be determined, for example
+// while the primary accepts no writes. c may be connected to a standby.
 //
 // If the snapshot contains changes without a position, At assigns them the next positions through db. Concurrent
 // writers do not wait for that.

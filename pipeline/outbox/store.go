@@ -156,6 +156,8 @@ DELETE FROM outbox; INSERT INTO feeding DEFAULT VALUES; INSERT INTO stream (gene
 }
 
 // redefine gives an existing sink the definition def. Unless replace is true, it returns pipeline.ErrExists if def differs.
+// A new address or an added table starts a full backfill. Adding a table that the destination received before and then
+// stopped receiving fails with pipeline.ErrStale.
 func redefine(ctx context.Context, tx pgx.Tx, s sink, def pipeline.Sink, replace bool) error {
 	if len(def.Tables) == 0 {
 		def.Tables = nil

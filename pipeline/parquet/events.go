@@ -110,7 +110,8 @@ func (s *eventScan) readFiles(ctx context.Context, start string) (more bool, err
 }
 
 // readFile reads row groups until the file ends or the page is full, and moves the cursor past them. A damaged file
-// contributes no events, so that replaying the sink repairs it. Only a failure of the store is an error.
+// is not an error. Its unreadable events count as missing from the sink, and a replay of the sink writes them to new files.
+// Only a failure of the store is an error.
 func (s *eventScan) readFile(ctx context.Context, f object) (err error) {
 	if !strings.HasSuffix(f.name, ".parquet") || f.size == 0 {
 		s.at.After, s.at.Group = f.name, 0
