@@ -193,5 +193,5 @@ func (m *Model) scoreByFactors(basis []cell, scores []float32) (contributions fu
 			}
 		}
 		return terms
-	}, highest / 100 // scores are never exactly 0
+	}, highest / 100 // even unrelated items have a small nonzero score, so scores up to 1 % of the highest count as noise
 }

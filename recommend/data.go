@@ -99,14 +99,16 @@ func NewGatherer(s wire.ModelSettings, l Limits) *Gatherer {
 // item, both with and without a signed user token. Purchases and returns are read in addition to the weighted event types.
 func (g *Gatherer) maxInteractions() int { return 2 * (len(g.weights) + 2) * g.limits.OneHas }
 
-// Add adds an interaction of the current user. A Deed aggregates the user's events of one type for one item.
+// Add adds an interaction of the current user. A Deed aggregates the user's events of one type for one item. Once the user
+// has more than maxInteractions, which only a bot can have, Add drops further interactions to limit memory.
 func (g *Gatherer) Add(d Deed) {
 	if len(g.current) <= g.maxInteractions() {
 		g.current = append(g.current, d)
 	}
 }
 
-// EndPerson finishes the current user. The next interaction belongs to a new user.
+// EndPerson adds the current user's interactions to the training data, unless the user is a bot or the data has reached
+// Limits.People or Limits.Pairs. The next interaction belongs to a new user.
 func (g *Gatherer) EndPerson() {
 	interactions, byUser := g.current, &g.data.byUser
 	g.current = g.current[:0]
