@@ -41,7 +41,8 @@ func (s *slowRuns) timedOutRecently(run int32, now time.Time) bool {
 var errAggregatesReady = errors.New("the report was canceled because its incremental aggregates became ready")
 
 // runWithAggregateFallback runs fill, which computes a report and may have to read all raw events. If fill is slow, it requests incremental
-// aggregates. If they are ready before fill finishes, it cancels fill and runs it again.
+// aggregates. If they are ready before fill finishes, it cancels fill and runs it again. If a report of the run timed out within
+// timeoutCooldown and aggregates can serve the settings, it waits for the aggregates before it runs fill.
 func (r *Reporter) runWithAggregateFallback(ctx context.Context, run int32, settings Settings, fill func(context.Context) error) error {
 	if r.o.Writer == nil {
 		return fill(ctx)

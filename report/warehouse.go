@@ -46,8 +46,10 @@ func unusableReason(s pipeline.Status) string {
 	return ""
 }
 
-// shouldUseWarehouse reports whether to compute the report in ClickHouse. Default reports of small runs stay in
-// PostgreSQL, because waiting for the sink would only slow them down.
+// shouldUseWarehouse reports whether to compute the report in ClickHouse, which requires a sink that is configured for reports.
+// The sink gets the reports with a breakdown, with daily results, or with settings that incremental aggregates cannot serve. It
+// gets other reports only if the run is large, which means that aggregates were requested for the run. For a small run, waiting
+// for the sink would only slow the report down.
 func (req reportRequest) shouldUseWarehouse(ctx context.Context) (bool, error) {
 	if req.sink == nil || req.settings.By != "" || req.settings.Days > 0 || !aggregates.Serves(req.settings) {
 		return req.sink != nil, nil

@@ -112,8 +112,8 @@ func (o Options) checkExperiment(ctx context.Context, e experiment.Experiment) e
 	return nil
 }
 
-// Why returns the reason to pause an experiment other than a guardrail violation: the enrollment limit or a sample ratio mismatch. It
-// returns "" if there is no such reason.
+// Why returns the reason to pause a running experiment other than a guardrail violation: the enrollment limit or, if the experiment
+// has a ramp, a sample ratio mismatch. It returns "" if there is no such reason.
 func Why(e experiment.Experiment, r content.Report) string {
 	var assigned int64
 	for _, t := range r.Treatments {

@@ -110,7 +110,8 @@ func (r Report) Find(m Metric, c Comparison) Finding {
 }
 
 // Caveat returns a short phrase if later data do not confirm the verdict of an earlier interim
-// analysis, and otherwise "". Tables print the phrase beside the Finding.
+// analysis, and otherwise "". It also returns "" if the later data are significant in the opposite direction, because their
+// verdict then replaces the earlier verdict. Tables print the phrase beside the Finding.
 func (r Report) Caveat(m Metric, c Comparison) string {
 	if m.confirmsEarlier(c, r.Alpha) || c.isSignificant(r.Alpha) {
 		return ""

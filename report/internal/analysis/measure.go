@@ -12,7 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// Fill computes all results of a report into out. interim is empty unless the run has a group sequential test.
+// Fill computes the unit counts and the comparisons of a report into out. The caller must then call Evaluate, which adds the
+// verdicts and the overall conclusion. interim is empty unless the run has a group sequential test.
 func (d *Design) Fill(ctx context.Context, s Source, interim Interim, settings content.Settings, out *content.Report) error {
 	counts, err := s.Counts(ctx)
 	if err != nil {

@@ -105,8 +105,8 @@ func (r SumsRow) Found() bool {
 }
 
 // parseSums converts the row to the sufficient statistics of the given number of units. The secondary values come from
-// the row secondary. For a ratio, the joint statistics include only the units with a nonzero value. It returns false if a
-// sum overflows float64.
+// the row secondary. For a ratio, the joint statistics include only the units whose numerator or denominator is not 0. It
+// returns false if a sum overflows float64.
 func (r SumsRow) parseSums(units int64, secondary SumsRow, isRatio bool) (sums, bool) {
 	var exact [6]*big.Rat
 	for i, text := range []string{r.Sum, r.Squares, secondary.Other, secondary.OtherSquares, r.Products, r.Paired} {

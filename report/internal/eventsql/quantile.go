@@ -10,7 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// valuesSQL selects the counted event values of one treatment.
+// valuesSQL selects the counted event values of one treatment. If s has strata, the argument treatment is a cell number, which
+// identifies one treatment within one stratum (see analysis.CellsPerStratum).
 func valuesSQL(q *Query, s Scope, m experiment.Metric, treatment int16) string {
 	return `SELECT unit_key, value FROM (` + classifiedEventsSQL(q, s, s.filterFor(m), m.Kind.Traits()) + `) act
 	WHERE fate = 'counts' AND value IS NOT NULL AND treatment = ` + q.Arg(treatment, "smallint")

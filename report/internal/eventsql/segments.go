@@ -143,7 +143,8 @@ func readSegments(ctx context.Context, s Scope, property string) ([]analysis.Seg
 		units[f.Value] = append(units[f.Value], f.UnitKey)
 	}
 	if len(rows) > MaxSegmentUnits {
-		// A timeout makes the caller request incremental aggregates.
+		// No deadline has passed. The error poses as a timeout because package report treats a timeout as a reason to request
+		// incremental aggregates, which have no such limit.
 		return nil, fmt.Errorf("the run has more than %d units, too many for a breakdown from raw events: %w", MaxSegmentUnits, context.DeadlineExceeded)
 	}
 	out := make([]analysis.Segment, 0, len(units))

@@ -92,7 +92,9 @@ func Read(ctx context.Context, c *clickhouse.Client, q Request, fill func(analys
 	}
 	if err == nil {
 		r.OffsetDeadline = r.QueryDeadline
-		err = r.waitForOffset(ctx) // a backfill may have started before the first redeliveryChecksum
+		// Check the backfill again. A backfill that started after the first waitForOffset may have delivered its rows before the
+		// first redeliveryChecksum, and the two checksums are then equal.
+		err = r.waitForOffset(ctx)
 	}
 	return r.fallbackMetrics, err
 }
