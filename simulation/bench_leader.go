@@ -12,7 +12,7 @@ import (
 )
 
 // LeadFromStandby waits until the Raft leader is not on the primary's host, and returns the primary. The cluster moves
-// the leadership there automatically.
+// the leadership away from the primary's host automatically.
 func (s *Session) LeadFromStandby(ctx context.Context) (pgcluster.NodeID, error) {
 	var primary pgcluster.NodeID
 	err := s.await(ctx, "a Raft leader that is not on the primary's host", statusInterval, func() bool {

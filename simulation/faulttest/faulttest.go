@@ -43,7 +43,7 @@ type Rules struct {
 
 // Run runs script on a ready cluster, while simulated users send requests to every node and a history.Ledger writes to
 // every PostgreSQL server. It then checks that no acknowledged write is missing, that only one node acknowledged writes
-// on each timeline, that the responses are linearizable, and that no request failed or hung.
+// on each timeline, that the responses are linearizable and, unless rules.MayFail is set, that no request failed or hung.
 func Run(t *testing.T, c *localcluster.Cluster, rules Rules, script func(context.Context, *simulation.Session) error) simulation.Report {
 	t.Helper()
 	if rules.Patience == 0 {
