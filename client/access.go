@@ -37,8 +37,9 @@ type Options struct {
 	// Strict makes Record return a *RejectedError if events were rejected, and makes Expose return a *RejectedError if an
 	// experiment does not exist. Without Strict, these failures appear only in the returned results.
 	Strict bool
-	// Exposures is the size of the cache that deduplicates exposures. An exposure is cached for 10 minutes, so exposing
-	// the same unit to the same run again needs no request. Zero means 50,000, and a negative value disables the cache.
+	// Exposures is the size of the cache that deduplicates exposures. An exposure is cached for up to 10 minutes.
+	// Exposing the same unit to the same run again then needs no request, under the condition that [Client.Expose] gives.
+	// Zero means 50,000, and a negative value disables the cache.
 	// If a unit is deleted, its next exposure counts only after the cache entry has expired.
 	Exposures int
 }

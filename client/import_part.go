@@ -19,8 +19,9 @@ const (
 	MaxPartBytes = wire.MaxPartBytes
 )
 
-// ImportPart identifies one part of a bulk import. Parts must be sent sequentially. Sending a part again with the same
-// rows returns the original result.
+// ImportPart identifies one part of a bulk import. The service stores the parts in the order of their numbers. A part may be
+// sent while the previous part is in flight: the service refuses a part that arrives too early, and the client retries it.
+// Sending the latest or the previous part again with the same rows returns the original result.
 type ImportPart struct {
 	Import string // a UUID that identifies the import
 	No     int    // the part's number, starting at 1

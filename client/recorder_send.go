@@ -235,7 +235,7 @@ func (r *Recorder) isContentRejected(ctx context.Context, err error) bool {
 	switch {
 	case !refused || !isBodyError(p.Status):
 		return false
-	case p.Field == "sent_at": // an older node rejects sent_at, but accepts the events once their time has passed
+	case p.Field == "sent_at": // an older node rejects sent_at; without it, the events are accepted once their times are no longer in the future
 		r.clockAhead.Store(false)
 		return false
 	case p.Type != "":

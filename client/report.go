@@ -72,7 +72,8 @@ func (r Reports) Outliers(ctx context.Context, q content.OutlierQuery) (content.
 	return fetchAnalysis[content.Outliers](ctx, r.client, "/v1/outliers", q.Query())
 }
 
-// VoidOutliers permanently voids all events that match q. Even after an error, it returns the events that it has voided.
+// VoidOutliers permanently voids all events that match q, so that no report counts them. Even after an error, it returns
+// the events that it has voided.
 func (r Reports) VoidOutliers(ctx context.Context, q content.OutlierQuery) (content.Outliers, error) {
 	voided := content.Outliers{Events: []content.Outlier{}}
 	for {

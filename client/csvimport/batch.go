@@ -42,8 +42,8 @@ func jsonSize(row any) (int, error) {
 	return len(text) + 1, err
 }
 
-// send sends rows as one part of a bulk import, or as ordinary batches if the service is too old for bulk imports. The
-// service does not order ordinary batches, so send waits for the previous upload before it sends any of them.
+// send sends rows as one part of a bulk import, or as ordinary batches if the sender or the service does not support bulk
+// imports. The service does not order ordinary batches, so send waits for the previous upload before it sends any of them.
 func (im *importer[R]) send(ctx context.Context, rows []R, part client.ImportPart, previous *upload[R]) (client.ImportResult, error) {
 	if im.plan.load == nil {
 		if err := previous.wait(); err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// propagationDelay is how long a node may take to learn of an edit of the definitions or a merge of two IDs. Responses
-// within that time are cached as stale.
+// propagationDelay is how long a node may take to learn of an edit of the definitions or a merge of two IDs. A node's response
+// within that time after such a change may not reflect the change, so the response is cached as stale.
 const propagationDelay = time.Second
 
 // unitCache holds the decisions (a unit's treatment, or the reason for having none) for recently requested units. The key is the
