@@ -200,7 +200,7 @@ func (c *backupSetCmd) retireRepositories(ctx context.Context, env *env, old *pg
 }
 
 // checkNoCustomArchiving returns an error if a node has its own archive_command or archive_library, which the backup
-// plan would replace.
+// plan would replace. The command "true" does not count, because xpd itself sets that no-op after backups are disabled.
 func checkNoCustomArchiving(ctx context.Context, env *env) error {
 	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()

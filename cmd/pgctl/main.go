@@ -24,7 +24,8 @@ import (
 	"github.com/xpd-platform/xpd/cmd/internal/version"
 )
 
-// Exit codes. pgctl status uses the first four, for monitoring.
+// Exit codes. pgctl status uses the first four, for monitoring. Commands that report findings, such as pgctl doctor, use
+// exitDegraded for a warning and exitNoWrites for a critical finding, even if writes are not blocked.
 const (
 	exitOK       = 0
 	exitDegraded = 1

@@ -132,7 +132,8 @@ func writePlanVerdict(b *strings.Builder, p failover.Plan) {
 }
 
 // describeQuorum describes how many standbys must pledge to the new epoch, that is, durably promise to reject the old primary.
-// p.Quorum is the required number, and p.Of lists the standbys that count.
+// p.Quorum is the required number, and p.Of lists the standbys that count. If p.Quorum exceeds their number, no standby is
+// certain to have all acknowledged writes, so only a pledge by the old primary (p.From) is enough.
 func describeQuorum(p failover.Plan) string {
 	if p.Quorum > len(p.Of) {
 		return fmt.Sprintf("only %s itself has all acknowledged writes", p.From)

@@ -135,7 +135,8 @@ func describeUpgradeStep(u failover.UpgradeStatus) string {
 func upgradeText(u failover.UpgradeStatus) string {
 	var b strings.Builder
 	writeWrapped(&b, "  ", "%s", u.Text)
-	// u.Paused is the duration of the write pause. It is stale if it belongs to an earlier action than the one that u describes.
+	// u.Paused is the duration of the last write pause. It is not shown after --finish, or if a rollback was aborted or has become
+	// impossible (u.Reason says why), because the pause may then belong to an earlier action than the one that u.Text describes.
 	stale := u.Stage == failover.StageFinished || (u.Stage == failover.StageUpgraded && u.Reason != "")
 	if u.Paused > 0 && !u.Busy() && !stale {
 		writeWrapped(&b, "  ", "writes paused for %s", formatDuration(u.Paused))

@@ -154,8 +154,8 @@ func describeFailover(now client.Cluster, plan failover.Plan) string {
 	return fmt.Sprintf("not needed; if %s failed, %s would become primary", plan.From, plan.To)
 }
 
-// unreachableNodes lists the nodes that the responding node cannot reach and that are not otherwise known to be
-// healthy.
+// unreachableNodes lists the nodes that the responding node cannot reach, except for nodes in maintenance, which
+// are expected to be unreachable.
 func unreachableNodes(now client.Cluster) []pgcluster.NodeID {
 	out := []pgcluster.NodeID{}
 	for _, n := range now.Nodes {

@@ -48,7 +48,8 @@ func (f archiveDir) listFiles(month string) (files []string, next string, err er
 
 // findComplete returns the file that holds all events that the database has for a month, or "". It finalizes a new
 // temporary file that matches. removed is the tally of the events that were removed earlier. After an interrupted
-// removal, the files together hold both the remaining and the removed events.
+// removal, no single file matches the database. findComplete then returns the month's last file if the tallies of all files
+// add up to the tally of the remaining and the removed events.
 func (f archiveDir) findComplete(month months.Month, removed months.Tally) (string, error) {
 	files, next, err := f.listFiles(month.Month)
 	if err != nil {

@@ -134,7 +134,8 @@ func (a *archiver) syncSink(ctx context.Context) error {
 	}
 	step, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
-	if _, err := sinks.Resume(step, a.sink); err != nil { // forces a check of an idle sink
+	// A resumed sink gets a batch even if nothing has changed, so the next wait also tests the destination of an idle sink.
+	if _, err := sinks.Resume(step, a.sink); err != nil {
 		return err
 	}
 	status, err := awaitSink(ctx, sinks, a.sink, a.timeout, a.stderr)

@@ -79,8 +79,8 @@ func (c *benchCmd) runFaultBenchmarks(ctx context.Context, cluster *localcluster
 	return report, err
 }
 
-// printAndCheck prints the results as text, unless --json is set, and returns the guarantees that the faults violated.
-// The import benchmark has already checked its own results.
+// printAndCheck prints the results as text, unless --json is set, and returns an error if the faults of the pauses
+// benchmark violated a guarantee. The import benchmark has already checked its own results.
 func (c *benchCmd) printAndCheck(report simulation.Report, s streams) error {
 	switch {
 	case c.JSON && c.isSelected("pauses"):

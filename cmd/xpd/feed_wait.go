@@ -9,7 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// awaitRun waits for the requested run of a feed. When the time limit passes, the run continues in the cluster.
+// awaitRun waits for the requested run of the feed e, and returns the feed's latest status. If the user has set --timeout and
+// that time passes, awaitRun prints a message and returns exit code 1. The run then continues in the cluster.
 func (f feedSession) awaitRun(ctx context.Context, limit waitLimit, e client.Feed) (latest client.Feed, err error) {
 	timedOut, err := limit.run(ctx, f.Timeout, func(ctx context.Context) (err error) {
 		latest, err = f.pollRun(ctx, e)
