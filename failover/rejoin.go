@@ -6,9 +6,10 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// reconcileStandbys orders every other data node to follow the primary, whose report is up. After a change of primary,
-// stopped nodes wait for the delay Policy.Settled if commits do not need them. A rewind forces a checkpoint and a clone
-// reads all data, which would slow the primary just when it serves the waiting clients.
+// reconcileStandbys orders every other data node to follow the primary, whose report is up. For the duration
+// Policy.Settled after an operation, stopped nodes get no order if enough other standbys stream to confirm commits. A stopped
+// node may need a rewind, which forces a checkpoint, or a clone, which reads all data. Either would slow the new primary just
+// when it serves the client requests that queued up while writes were blocked.
 func (d *reconciler) reconcileStandbys(up pgcluster.Report) {
 	sync := d.s.Sync.target()
 	deferStopped := d.v.Now-d.v.PhaseSince < d.p.Settled && sync.K > 0 && countStreaming(up, sync) >= sync.K
@@ -20,9 +21,10 @@ func (d *reconciler) reconcileStandbys(up pgcluster.Report) {
 }
 
 // followNewPrimary orders the other nodes to follow the new primary, whose report is up, before that primary accepts
-// clients. Stopped nodes wait if the primary's first commit (the barrier) does not need them, because a rewind or a
-// clone would load the primary's disk. A standby that was ordered to follow before the promotion gets no new order,
-// because an order with the new timeline would make the standby start over.
+// clients. If enough standbys run to confirm the primary's first commit (the barrier), two kinds of node get no order during the
+// first Policy.RecruitWait of the phase:
+//   - Stopped nodes, because a rewind or a clone would load the primary's disk.
+//   - Standbys that were already ordered to follow this primary, because an order with the new timeline would make them start over.
 func (d *reconciler) followNewPrimary(up pgcluster.Report) {
 	running := 0
 	for _, m := range d.s.dataMembers() {
@@ -60,7 +62,9 @@ func (d *reconciler) follow(r, up pgcluster.Report) {
 	old := predatesRestore(d.s, r)
 	reclone := old || (lastEpoch(r) != d.epoch() && d.hasUnopenedWAL(r) && !d.sharesHistory(r))
 	if d.s.mayInstallNewData(r) && d.epoch() == d.s.Generation.Epoch+1 {
-		old, reclone = false, false // The report describes the data that the order replaces.
+		// The report still describes the data from before the upgrade or rollback. This order makes the node install the new
+		// data that it has built, so the node needs no clone.
+		old, reclone = false, false
 	}
 	if d.mayHaveJoinedUnopened(r) || (!reclone && d.isPositionUncertain(r)) {
 		d.order(pgcluster.Order{Node: r.Node, Kind: pgcluster.OrderRecruit})
@@ -89,6 +93,7 @@ func (d *snapshot) epoch() uint64 {
 }
 
 // lastEpoch returns the last epoch that wrote to a node's WAL, with the node as primary (Led) or as standby (Followed).
+// It returns 0 if the node has neither led nor followed with its current data, as directly after a clone.
 func lastEpoch(r pgcluster.Report) uint64 { return max(r.Led, r.Followed) }
 
 // hasUnopenedWAL reports whether a node may hold WAL that an unopened epoch, whose primary never accepted clients, wrote on a
@@ -118,7 +123,9 @@ func (d *snapshot) isPositionUncertain(r pgcluster.Report) bool {
 	return followedUnopened && r.Recruited != d.epoch() && !ordered
 }
 
-// baseOf returns the epoch and the timeline from which the WAL of node to, the future primary, descends.
+// baseOf returns the epoch and the timeline from which the WAL of node to, the future primary, descends. It returns
+// the zero Base if the node is unreachable. If the node is already a primary, the timeline is math.MaxUint32, so that
+// sharesHistory accepts every timeline of that epoch.
 func (d *snapshot) baseOf(to pgcluster.NodeID) Base {
 	r, ok := d.v.report(to, d.p)
 	switch {

@@ -126,8 +126,8 @@ func replaceData(d *decision) {
 // predatesRestore reports whether a node has no WAL from after the last restore.
 func predatesRestore(s State, r pgcluster.Report) bool { return lastEpoch(r) < s.Restored }
 
-// inheritSettings gives a new cluster that starts on restored data the settings of the cluster that made the backup. It
-// reports whether the bootstrap must wait for the nodes to apply those settings.
+// inheritSettings gives a new cluster that starts on restored data the settings of the cluster that made the backup. A node
+// reports those settings in Report.Backups.Heritage. The result is true if the bootstrap must wait for that node to apply them.
 func inheritSettings(d *draft) bool {
 	for _, m := range d.s.dataMembers() {
 		r, ok := d.v.report(m.ID, d.p)

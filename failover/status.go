@@ -95,7 +95,8 @@ func (n NodeStatus) Well() bool {
 		(n.Absent != nil && n.Absent.Kind == AbsenceMaintenance)
 }
 
-// stepDone is the step that an agent reports after it has carried out an order, even while it retries the order.
+// stepDone is the step that an agent reports after it has carried out an order. The step can remain if a later attempt at the
+// same order fails, so an unfinished order can have this step too.
 const stepDone = "done"
 
 // Busy returns the current step of the node's unfinished order, or "".

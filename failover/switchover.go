@@ -212,8 +212,9 @@ func (d *decision) abort(reason string) {
 }
 
 // stopPrimary runs the stop phase: it orders the old primary to stop, and promotes the candidate once the candidate has
-// received the old primary's last WAL. It does not wait for the old primary's processes to exit. After a failure, the old
-// primary is the preferred node to start again.
+// received the old primary's last WAL. It does not wait for the old primary's processes to exit. A failure turns the operation
+// into a failover. If the candidate became unreachable or did not receive the last WAL, that failover first tries to restart
+// the old primary.
 func (d *decision) stopPrimary() {
 	op := d.s.Op
 	if op.InPlace {

@@ -60,9 +60,10 @@ func (d *snapshot) countByZone(available func(pgcluster.NodeID) bool) (near, far
 	return near, far
 }
 
-// lowerK reduces k to the desired value or, in ModeAvailable, to the number of available standbys. A lower k requires
-// more recruits in a failover, and k = 0 requires the primary itself, so Raft goes first. A walsender that still
-// applies the higher k is then harmless. The result is true if k was reduced.
+// lowerK reduces k to the desired value or, in ModeAvailable, to the number of available standbys. With a lower k, a failover
+// must detach (recruit) more standbys to find every acknowledged commit, and with k = 0 it needs the old primary itself. Raft
+// therefore records the lower k before PostgreSQL applies it. A walsender that still applies the higher k is then harmless. The
+// result is true if k was reduced.
 func (d *reconciler) lowerK(r pgcluster.Report) bool {
 	durable := d.s.Sync.Durable
 	k, reason := d.s.K(), "the desired k is lower"

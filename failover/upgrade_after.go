@@ -24,8 +24,9 @@ func (u upgrader) reconcile() {
 	}
 }
 
-// finish restores the earlier wal_level (Upgrade.Level) and ends the upgrade, once no node has a logical replication slot that
-// would prevent PostgreSQL from starting with that level.
+// finish restores the earlier wal_level (Upgrade.Level) and ends the upgrade. PostgreSQL cannot start with a lower level while
+// it has a logical replication slot, so finish first waits until every data node is reachable and no longer synchronizes such
+// slots (Report.FailoverSlots). If users have their own logical slots on any node, the upgrade ends and wal_level stays logical.
 func (u upgrader) finish(primary pgcluster.Report) {
 	d, up := u.d, u.d.s.Upgrade
 	if len(primary.LogicalSlots) > 0 {

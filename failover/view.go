@@ -48,7 +48,7 @@ type Policy struct {
 	PromoteWait time.Duration // The timeout of a promotion, and of the wait for standbys to connect to the new primary.
 	ReadyWait   time.Duration // How long a switchover waits for the candidate to prepare, while clients are still served.
 	StopWait    time.Duration // The timeout for stopping the primary or catching up in a switchover.
-	RestartWait time.Duration // The timeout for the restart of a standby.
+	RestartWait time.Duration // The timeout for a standby's restart, a restore's close phase, and an upgrade's prepare and checkpoint phases.
 	MaxGap      pgcluster.LSN // The maximum WAL lag for joining the sync set, and the maximum replay backlog for a switchover.
 
 	MaxReplayLag time.Duration // The maximum replay lag of a switchover target.

@@ -161,8 +161,9 @@ type PersonRequest struct {
 
 // LeaseRequest asks a node for a lease, or for the confirmation of an epoch.
 type LeaseRequest struct {
-	Node  pgcluster.NodeID `json:"node"` // The intended receiver. A different node at the same address rejects the request.
-	Epoch uint64           `json:"epoch"`
+	Node pgcluster.NodeID `json:"node"` // The intended receiver. A different node at the same address rejects the request.
+	// In a confirmation, the receiver refuses if it has pledged to an epoch above this one. A lease request ignores the field.
+	Epoch uint64 `json:"epoch"`
 }
 
 // AddressRequest reports the new addresses of the calling node.
