@@ -47,8 +47,10 @@ func (c *cursor) readCell(l Line, index int) types.String {
 	return types.String(cell)
 }
 
-// restoreNumber corrects field i of the target after the field was formatted. It restores the decimal places of a JSON
-// number, gives a text field the original spelling of a number, and gives a numeric field of an event an unambiguous one.
+// restoreNumber corrects c.fields[i] after formatCell has formatted it. There are three cases:
+//   - A number from json() gets back the decimal places that numberText has dropped.
+//   - A text field that is read directly from an ambiguous number, such as 1.125, gets the file's original spelling.
+//   - A numeric field of an event that holds an ambiguous number gets a spelling that has only one interpretation.
 func (c *cursor) restoreNumber(l Line, i int) {
 	slot := c.targetSlots[i]
 	if v, ok := c.values[slot].(types.Double); ok && c.cellParser.literals[float64(v)] != "" {

@@ -151,7 +151,7 @@ func (p *Plan) VisitOrderLines(ctx context.Context, visit func(Line, experiment.
 }
 
 // addLine adds the purchase of a line, events[0], to the sum of its order. If rejected is not nil, it is the reason why
-// the line was rejected, and addLine rejects the line's whole order.
+// the line was rejected, and addLine rejects the line's whole order. It returns an error only if the file exceeds maxOrders.
 func (o *orderSums) addLine(l Line, fields []string, events []experiment.Event, rejected error) error {
 	if o == nil {
 		return nil

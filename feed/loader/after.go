@@ -18,8 +18,9 @@ import (
 // afterTimeout limits a feed's post-load SQL, whose open transaction blocks vacuum.
 const afterTimeout = 30 * time.Minute
 
-// runAfterSQL runs the feed's post-load SQL (the setting "after") if anything was loaded since the SQL last ran. It makes
-// up to five attempts, unless the SQL itself is at fault.
+// runAfterSQL runs the feed's post-load SQL (the setting "after") if anything was loaded since the SQL last ran. It skips
+// the SQL while a snapshot feed waits for a complete export (r.unpublished). It makes up to five attempts, unless the SQL itself
+// is at fault. It returns a stopError if the feed was stopped during the run, even if the feed has no post-load SQL.
 func (r *run) runAfterSQL(ctx context.Context) error {
 	rows, err := queryRows[struct {
 		State state

@@ -146,7 +146,7 @@ func (r *run) detectRename(ctx context.Context, f, previous file) (bool, error) 
 			continue
 		}
 		return true, r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, st *state) error {
-			st.Published = 0
+			st.Published = 0 // so that a snapshot feed copies its staging table again, with the new file name
 			var b pgx.Batch
 			b.Queue(`UPDATE feed_file SET name = $3, stamp = $4 WHERE feed = $1 AND name = $2`, r.id, old.Name, f.Name, f.Stamp)
 			b.Queue(`UPDATE feed_reject SET file = $3 WHERE feed = $1 AND file = $2`, r.id, old.Name, f.Name)
@@ -214,6 +214,9 @@ WHERE feed_file.load IN ($6, $12)`
 
 // registerFile replaces the file's previous record with f, deletes the rejected lines that the new load makes obsolete,
 // and stores the sample of f's rejected lines. It returns errSuperseded if another run has replaced the record first.
+//
+// The rejected lines of an earlier refusal are always obsolete. If f begins to load, so are those from the same content, and all
+// of the file's rejected lines if the new version replaces all rows of the file (replacesFileRows).
 func (r *run) registerFile(ctx context.Context, f, previous file, sample []convert.Reject) error {
 	return r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, st *state) error {
 		tag, err := tx.Exec(ctx, registerFileSQL, r.id, f.Name, f.Stamp, f.Modified, f.Sum, f.Load, f.Reading, f.Began, f.State, f.Counts, sanitizeAll(f.Remarks), previous.Load)

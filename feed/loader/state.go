@@ -57,7 +57,8 @@ func (s *state) recordPart(c wire.FeedCounts, now time.Time) {
 	}
 }
 
-// endRun closes the current run and schedules the next run or retry. failure is nil if the run succeeded.
+// endRun closes the current run and schedules the next run. failure is nil if the run succeeded. The next run comes before the
+// scheduled time if this run has postponed files that may still be written to, or if it has failed and retries remain.
 func (s *state) endRun(f feed.Feed, now time.Time, failure error) {
 	run := s.Running
 	run.FetchedPages, run.FetchedRows = 0, 0

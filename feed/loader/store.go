@@ -43,7 +43,7 @@ type feedRow struct {
 }
 
 // editFeed locks a feed's row, applies change and writes the row. It writes even if nothing has changed, so that the
-// commit always waits for the standbys.
+// commit always waits for the standbys. Otherwise a retry could report success for an earlier attempt that only the primary has.
 func editFeed(ctx context.Context, tx pgx.Tx, name string, change func(*feedRow) error) error {
 	r := feedRow{Name: name}
 	err := tx.QueryRow(ctx, `SELECT id, text, state FROM feed WHERE name = $1 FOR NO KEY UPDATE`, name).Scan(&r.ID, &r.Text, &r.State)

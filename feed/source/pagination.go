@@ -247,7 +247,9 @@ func (w *paginator) dropRepeatedPage() error {
 	return nil
 }
 
-// checkEmptyBody returns an error if a response without a body stands for a lost page, and not for the end.
+// checkEmptyBody returns an error if a response without a body stands for a lost page, and not for the end. With numbered pages,
+// it may request the following page, and the empty page is lost if that page has new rows. Otherwise the page is lost if a JSON or
+// XML page was expected, unless the status is 204 or the source has confirmed that all rows were fetched.
 func (w *paginator) checkEmptyBody(ctx context.Context, r response) error {
 	const emptyResponseFormat = "the response is empty (HTTP %d), but %s, so rows are missing. If the next run fails too, check the server"
 	if w.at.page == 1 {
