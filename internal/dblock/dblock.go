@@ -5,8 +5,8 @@ package dblock
 // Lock IDs as SQL literals, in the order in which a transaction must take the locks. The locks of merged identities,
 // which have two keys (7300128 and a partition), come last.
 const (
-	Imports     = "7300128432" // serializes the transactions that each store one batch of an import
-	Changes     = "7300128433" // taken before the exclusive lock on Definitions, and by each batch of an import
+	Imports     = "7300128432" // serializes the transactions that each store one part of a bulk import
+	Changes     = "7300128433" // taken before the exclusive lock on Definitions, and by each part of a bulk import of assignments
 	Definitions = "7300128431" // shared lock for assignments, exclusive lock for changes of definitions and migrations
 	Aliases     = "7300128434" // serializes identity merges
 	Aggregates  = "7300128435" // serializes updates of the incremental aggregates
