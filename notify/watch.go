@@ -16,7 +16,7 @@ import (
 // How long a finding must persist before it is reported, and how long it must be absent before it counts as resolved.
 const (
 	criticalAfter = 15 * time.Second // for critical findings; longer than a Raft election
-	blockedAfter  = 30 * time.Second // for blocked writes and planned pauses
+	blockedAfter  = 30 * time.Second // for blocked writes, including the planned pause of an upgrade, a rollback or a restore
 	warningAfter  = 2 * time.Minute
 	resolvedAfter = 20 * time.Second
 )
@@ -45,7 +45,8 @@ func subjectOf(f finding.Finding) string {
 }
 
 // See records a snapshot and returns all messages that are due, including messages that were already sent. l is the record of
-// earlier messages, in which See finds the reported problems that have since been resolved.
+// earlier messages, in which See finds the reported problems that have since been resolved. A problem counts as resolved once its
+// finding has been absent for resolvedAfter, but only while this node is in contact with a Raft leader and the affected node is reachable.
 // The values of now must come from one monotonic clock.
 func (w *Watch) See(s Sight, l Ledger, now time.Time) []Message {
 	if w.began.IsZero() {

@@ -114,7 +114,7 @@ func (c *Courier) Run(ctx context.Context) error {
 }
 
 // Tell queues m for delivery, unless it is a duplicate, and returns without waiting. It returns false if m could not be
-// recorded because this node has not synchronized with the cluster yet.
+// recorded because this node has not synchronized with the cluster yet. A node without receivers drops m and returns true.
 func (c *Courier) Tell(m notify.Message) bool {
 	c.mu.Lock()
 	round := c.round
