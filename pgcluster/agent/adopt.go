@@ -269,8 +269,8 @@ func (t *adopter) adoptData(ctx context.Context, o pgcluster.Order) error {
 	if err := ad.WriteForClones(t.owner); err != nil {
 		return err
 	}
-	// MarkPrograms may record in the data that settings which run programs are forbidden. Skip that if the node joins a
-	// cluster that already relies on such settings.
+	// Depending on the host's options, MarkPrograms writes a marker file that makes the node ignore cluster-wide settings that run
+	// code, such as archive_command. Skip the marker if the node joins a cluster that already has such settings.
 	if len(t.userSettings.ClusterPrograms()) == 0 {
 		if err := t.userSettings.MarkPrograms(t.paths.data); err != nil {
 			return err

@@ -374,7 +374,7 @@ func (a *Agent) attemptOrder(ctx context.Context) time.Duration {
 	}
 	if err == nil {
 		if o.Kind != pgcluster.OrderLead {
-			a.rules.reserveFresh(ctx, nil)
+			a.rules.reserveFresh(ctx, nil) // close the session reserved for the barrier commit, which only a primary needs
 		}
 		err = a.executeOrder(ctx, o)
 	}
@@ -386,8 +386,8 @@ func (a *Agent) attemptOrder(ctx context.Context) time.Duration {
 }
 
 // reviewOrder repairs drift from a completed order that the report would not show. On a primary, it repairs the replication
-// slots. On a standby, it triggers a restart if settings are lower than on the primary, and otherwise warms up the queries
-// of a promotion.
+// slots. On a standby, it triggers a restart if settings such as max_connections are lower than on the primary. Otherwise it
+// warms up the queries that a promotion would run.
 func (a *Agent) reviewOrder(ctx context.Context, o pgcluster.Order) {
 	r := a.publisher.Report()
 	if !r.Order.Done || !r.Running() {

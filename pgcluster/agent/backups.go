@@ -52,8 +52,8 @@ func (a *Agent) Site() Site {
 }
 
 // archiveSettings returns the operator's chosen settings plus the settings that backups need. The parameter command is the
-// archive_command, and open is true on a primary that accepts client writes. Only such a primary archives, because two
-// failed promotions can give their timelines the same number.
+// archive_command, and open is true on a primary that accepts client writes. Only such a primary archives, because
+// a failed promotion and a later promotion can get the same timeline number, and their WAL files would collide in the archive.
 func archiveSettings(chosen map[string]string, a pgcluster.Archiving, command string, open bool) map[string]string {
 	merged := map[string]string{}
 	switch a {
