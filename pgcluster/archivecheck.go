@@ -51,7 +51,8 @@ func (c Catalog) SummarizeCheck(r Repository, started time.Time) ArchiveCheck {
 		check.Since = w[len(w)-1].From
 	}
 	for _, b := range c {
-		// An earlier backup that is missing the same file shows until when a restore is possible.
+		// The newest backup with missing WAL wins, except that an unrestorable backup does not replace an earlier backup's entry
+		// for the same file. Only the earlier entry has After, the last time that can be restored.
 		if b.Missing.File != "" && (b.Restorable() || b.Missing.File != check.Missing.File) {
 			check.Missing = b.Missing
 		}

@@ -6,7 +6,7 @@ package pgcluster
 type Generation struct {
 	ID       uint64 `json:"id"` // the ID of the upgrade or rollback that created the generation
 	Major    int    `json:"major"`
-	Epoch    uint64 `json:"epoch"`            // the epoch to which the generation's data is attributed
+	Epoch    uint64 `json:"epoch"`            // nodes record this epoch as the last one in which the new data was a primary or a standby
 	Replaces string `json:"replaces"`         // the previous system identifier
 	Undoes   bool   `json:"undoes,omitempty"` // the generation results from a rollback
 	Keeper   NodeID `json:"keeper,omitempty"` // the node that keeps the previous data for a rollback, until the upgrade is finished
@@ -44,12 +44,12 @@ type UpgradeOrder struct {
 // leader sends no order. The rollback server runs the old version and receives the writes of the new version.
 type UpgradeGoal struct {
 	Ops        uint64 // the highest ID of an upgrade or rollback so far
-	Op         uint64 // the ID of the upgrade or rollback in progress
+	Op         uint64 // the ID of the cluster operation that is replacing the data, or 0; the background work pauses meanwhile
 	Generation uint64 // the ID of the current Generation
 	Primary    NodeID // empty while no primary accepts clients
 	Keeper     NodeID // the node that runs the rollback server; empty if there is none
 	Major      int    // the major version of the rollback server
-	Undo       uint64 // the rollback being prepared, for which all other nodes clone the rollback server
+	Undo       uint64 // the ID of the rollback being prepared, for which all other nodes clone the rollback server; 0 if none
 	Analyze    bool   // ANALYZE is needed, because the planner has only rough statistics
 	Unpublish  bool   // the publications for rollback replication must be removed
 }

@@ -8,8 +8,8 @@ type Identity struct {
 	Cluster  string   `json:"cluster,omitempty"` // the first system identifier that the node's cluster state recorded
 	Members  []NodeID `json:"members,omitempty"` // the members in the cluster state; empty if the node has not joined a cluster
 	Applied  uint64   `json:"applied"`           // the Raft index of that cluster state
-	// Folder identifies this node's data directory, and is empty while the directory is new. Folders holds the same
-	// identifier for each member in the cluster state.
+	// Folder is the ID of this node's directory, which holds its data and its Raft votes. It is empty if the directory has
+	// never been part of a cluster. Folders holds the same ID for each member in the cluster state.
 	Folder  string            `json:"folder,omitempty"`
 	Folders map[NodeID]string `json:"folders,omitempty"`
 	Roster  bool              `json:"roster,omitempty"` // whether the node's xpd keeps tokens and users in the cluster state

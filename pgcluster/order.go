@@ -57,7 +57,7 @@ type Order struct {
 	SystemID string  `json:"system_id,omitempty"` // all: the cluster's system identifier, checked against the data directory
 	Upstream NodeID  `json:"upstream,omitempty"`  // follow: the node to stream from; stop: the next primary, if known
 	Lineage  Lineage `json:"lineage,omitempty"`   // follow: the upstream's lineage; restore: the copy's lineage
-	Reclone  bool    `json:"reclone,omitempty"`   // follow: clone, unless the node has already followed this epoch
+	Reclone  bool    `json:"reclone,omitempty"`   // follow: clone, unless the node has already led or followed this epoch
 	Clone    uint64  `json:"clone,omitempty"`     // follow: the ID of a clone request, which the node executes once; restore: the job ID
 	Discard  bool    `json:"discard,omitempty"`   // follow: delete the existing data before cloning
 	Void     bool    `json:"void,omitempty"`      // follow: cancel the clone request Clone by recording it as done

@@ -24,7 +24,8 @@ func defaultLimits() limits {
 }
 
 // frozenTime is how long a frozen server stays frozen before it is killed, unless a new order arrives. Killing the
-// server makes its clients reconnect. By then, the successor accepts writes and has served the waiting requests.
+// server makes all of its clients reconnect. The delay keeps those clients from looking for the next primary before that
+// node accepts writes and has served the requests that waited during the switchover.
 const frozenTime = 500 * time.Millisecond
 
 // handover records the final WAL position of a server that can no longer write.

@@ -20,7 +20,8 @@ import (
 )
 
 // errEpochAlreadyUsed prevents a crashed primary from restarting in the same epoch. An epoch is one term of a node as primary.
-// After a crash, commits that were still waiting for a standby become visible.
+// A crash makes commits visible that were still waiting for a standby. Clients must not read those commits until the barrier
+// commit of a new epoch has proved that they are replicated.
 var errEpochAlreadyUsed = errors.New("this node's primary has already stopped in this epoch: the node can become primary again only in a new epoch")
 
 // leader executes the controller's init and lead commands (orders): it makes the node the primary and opens it, that is, lets
@@ -216,7 +217,9 @@ func (l *leader) promote(ctx context.Context, o pgcluster.Order) error {
 		return fmt.Errorf("promote the standby: %w", err)
 	}
 	l.log.InfoContext(ctx, "promoted this node to primary", "epoch", o.Stamp.Epoch, "sync", names)
-	if l.userSettings.SetMinimums(nil) { // raised settings stay in effect until the next start, which the report must show
+	// A standby's settings may have been raised to its primary's values. The raised values stay in effect until the next
+	// start, so rewrite the files, which makes the report list those settings as waiting for a restart.
+	if l.userSettings.SetMinimums(nil) {
 		l.conf.requestRewrite()
 	}
 	if _, err := l.state.save(func(s *savedState) { s.Promoting = false }); err != nil {

@@ -23,7 +23,7 @@ func (s savedState) logicalSlotState() pgconf.LogicalSlotState {
 
 // logicalSlotsSQL returns the fields Failover, Own and Synced of a LogicalSlotState. It reads failover and synced through JSON,
 // because not every version that decodes on a standby has these columns.
-// A synchronized slot stays marked as synced after a promotion.
+// Own and Synced are computed only during recovery, because a synchronized slot stays marked as synced after a promotion.
 const logicalSlotsSQL = `
 SELECT coalesce(bool_or(failover), false), coalesce(bool_or(NOT synced AND pg_is_in_recovery()), false),
 	array_agg(name ORDER BY name) FILTER (WHERE synced AND ready AND pg_is_in_recovery())

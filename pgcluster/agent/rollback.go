@@ -167,7 +167,7 @@ func (rm *rollbackManager) reconcileStandby(ctx context.Context, g pgcluster.Upg
 }
 
 // removeUnusedFiles deletes the temporary directories of the last upgrade or rollback, and the rollback server's data if
-// this node no longer needs it.
+// this node no longer needs it. It first clears savedState.Ready, because the data that the node built is among these files.
 func (rm *rollbackManager) removeUnusedFiles(ctx context.Context, g pgcluster.UpgradeGoal) error {
 	if _, err := rm.state.update(func(s *savedState) error { s.Ready = 0; return nil }); err != nil {
 		return err

@@ -36,7 +36,7 @@ func (rm *rollbackManager) isRollbackSource() bool {
 // copy. A restored backup can contain them, and pg_upgrade would fail on them. It tries once per epoch (term as primary).
 func (rm *rollbackManager) removeLeftovers(ctx context.Context, g pgcluster.UpgradeGoal) {
 	epoch := rm.state.get().Led
-	if g.Keeper != "" || rm.cleanedEpoch == epoch || !rm.dialer.version().SyncsSlots { // Every upgrade target can synchronize slots.
+	if g.Keeper != "" || rm.cleanedEpoch == epoch || !rm.dialer.version().SyncsSlots { // No upgrade leads to a version without SyncsSlots.
 		return
 	}
 	err := logical.Stream{Name: rollbackStreamName, From: rm.dialer.connector("")}.Unpublish(ctx)

@@ -80,7 +80,9 @@ func (rc *recruiter) shutDownPrimary(ctx context.Context, o pgcluster.Order) err
 		return err
 	}
 	down, err := wal.IsShutDown(rc.data.Owner, rc.paths.data)
-	if err != nil || down { // the control file does not show "in production" yet, so it cannot signal the shutdown
+	// The loop below detects the shutdown checkpoint when the control file changes to "shut down". If the file already shows
+	// that state, the loop would prove nothing, so leave the shutdown to the caller.
+	if err != nil || down {
 		return err
 	}
 	s.MarkStopping()

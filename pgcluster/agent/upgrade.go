@@ -315,7 +315,8 @@ func (l *leader) prepareGeneration(orderCtx context.Context, o pgcluster.Order) 
 	} else {
 		l.publisher.setStep("creating the publications for rollback replication")
 		err = errors.Join(l.updateStatStatements(ctx), publishForRollback(ctx, stream))
-		// From the first write on, the rollback server must receive only WAL that a standby has.
+		// From the first write on, the rollback server must receive only WAL that a standby has. Recording the failover slots
+		// now makes the configuration include synchronized_standby_slots before clients are admitted.
 		_, saveErr := l.state.save(func(s *savedState) { s.Feeds = &pgconf.LogicalSlotState{Failover: true} })
 		err = errors.Join(err, saveErr)
 		if !l.dialer.version().KeepsStatistics {

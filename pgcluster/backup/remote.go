@@ -111,7 +111,8 @@ func (p *remotePrimary) connect(ctx context.Context, pipes string, owner userfs.
 	return p.remote(ctx, p.id, process, run, in, out)
 }
 
-// awaitBackupJob returns the ID of the running backup. The standby may have learned of the job before this node.
+// awaitBackupJob returns the ID of the running backup job. It waits up to ten seconds for such a job, because the standby
+// that takes the backup may have learned of the job before this node.
 func (r *Runner) awaitBackupJob(ctx context.Context) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -140,7 +141,8 @@ func (r *Runner) Answer(ctx context.Context, process, run string, in io.Reader, 
 	if err != nil {
 		return err
 	}
-	// The request of a standby that hangs never ends, and this process holds the backup lock.
+	// Stop the remote process when the job ends. If the standby hangs, its request never ends, and the remote process would
+	// keep pgBackRest's backup lock and block later backups.
 	ctx, stop := r.whileJobRuns(ctx, job)
 	defer stop()
 	cmd := b.command(ctx, call{args: []string{

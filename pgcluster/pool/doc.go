@@ -17,9 +17,9 @@
 //     standbys flush WAL in order.
 //   - The result comes from a past epoch.
 //
-// For the same reason, the pool never cancels a statement on the server. pgx sends a cancel request when it abandons a
-// connection, and that request could hit a commit that is waiting for a standby. The pool therefore refuses to dial for
-// cancel requests.
+// The pool never cancels a statement on the server, because cancelling a commit that is waiting for a standby makes its
+// rows visible without replication. pgx sends a cancel request when it abandons a connection, so the pool refuses to dial
+// for cancel requests.
 //
 // Package failover decides which node is primary. This package is not a connection pooler for other programs.
 package pool

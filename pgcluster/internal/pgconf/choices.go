@@ -315,8 +315,8 @@ func (c *UserSettings) ResetSystem() ([]string, error) {
 	return texts, err
 }
 
-// CleanSystem removes agent-owned settings, such as a standby's primary_conninfo, from postgresql.auto.conf. It keeps a
-// backup of the file.
+// CleanSystem removes wal_level and the agent-owned settings, such as a standby's primary_conninfo, from
+// postgresql.auto.conf. If it changes the file, it keeps a backup.
 func (c *UserSettings) CleanSystem() error {
 	isAgentOwned := func(s Assignment) bool { return slices.Contains(c.opts.Node.Owned(), s.Name) || s.Name == "wal_level" }
 	if !slices.ContainsFunc(c.autoConf.read(), isAgentOwned) {

@@ -51,7 +51,7 @@ func (n Node) synchronizedStandbySlots(s Ordered) string {
 		connected = set.Members
 	}
 	epoch := n.LastPrimaryEpoch
-	if s.Upstream != "" { // A standby may be promoted with this configuration.
+	if s.Upstream != "" { // A standby may be promoted with this configuration, so name the slots of the next epoch.
 		epoch = s.Stream + 1
 	}
 	var names []string

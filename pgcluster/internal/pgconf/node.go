@@ -28,7 +28,7 @@ type Ordered struct {
 	Stream   uint64           `json:"stream"`   // the epoch in the name of this node's replication slot on the upstream
 	Serving  bool             `json:"serving"`  // standbys may log in, because only the current epoch's slots exist
 	Writable bool             `json:"writable"` // sessions are read-write by default
-	Locked   bool             `json:"locked"`   // the service role cannot log in over TCP
+	Locked   bool             `json:"locked"`   // neither the service role nor applications can log in over TCP
 	Arming   bool             `json:"arming"`   // synchronous replication was just enabled, and some sessions may not wait yet
 }
 

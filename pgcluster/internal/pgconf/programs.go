@@ -10,8 +10,8 @@ import (
 // In this file, a "program" is a PostgreSQL setting that runs code on the host, such as archive_command.
 
 // noProgramsFile marks a cluster that was bootstrapped with a ban on changing such settings through the API. The file is in PGDATA,
-// so that hosts that join later follow the same policy. A host that ignored the archive_command of an older cluster
-// would archive nothing after a failover.
+// so that hosts that join later follow the same policy. A cluster without the file may rely on such a setting. If a new host
+// applied its own ban there, it would ignore the cluster's archive_command, and archive nothing once it became the primary.
 const noProgramsFile = "xpd.no-programs"
 
 // MarkPrograms creates noProgramsFile in a new cluster's data directory if the options forbid such settings at bootstrap.
@@ -45,7 +45,8 @@ func (c *UserSettings) programsIn(settings map[string]string) []Assignment {
 	return programs
 }
 
-// filterForbidden removes the settings that this host forbids from settings that may have come through the API.
+// filterForbidden returns settings, which may have come through the API, without those that run code if this host forbids them.
+// It keeps a setting that has the same value in this host's own settings or in the adopted server's configuration.
 func (c *UserSettings) filterForbidden(settings map[string]string) map[string]string {
 	programs := c.programsIn(settings)
 	if len(programs) == 0 || !c.ForbidsPrograms() {

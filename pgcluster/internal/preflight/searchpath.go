@@ -24,7 +24,8 @@ import (
 var unqualifiedNamesSQL string
 
 const (
-	// isolateCopySQL keeps a refresh from reading other servers, and from running for long.
+	// isolateCopySQL keeps a refresh on the schema copy from reading other servers, by dropping the foreign servers and dblink.
+	// refreshTimeoutSQL then limits the duration of each refresh.
 	isolateCopySQL = `
 SET session_replication_role = replica; SET default_transaction_read_only = off; SET statement_timeout = 0;
 DO $$
