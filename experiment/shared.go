@@ -74,8 +74,8 @@ func (s SharedMetric) Taken() Metric {
 	return m
 }
 
-// Newer returns the current version of the shared metric that m was copied from, and reports whether that version
-// measures something different.
+// Newer returns the current version of the shared metric that has the key of m, or the zero value. The boolean result is true
+// only if m is a copy of that shared metric and the current version measures something different.
 func (m Metric) Newer(shared []SharedMetric) (SharedMetric, bool) {
 	s, ok := findShared(shared, m.Key)
 	return s, ok && m.Shared && !m.Measures(s.Metric)
@@ -112,8 +112,8 @@ func (d Definition) WithDefaults(shared []SharedMetric) Definition {
 }
 
 // WithShared returns d with its references to shared metrics resolved, or an *InvalidError. previous is the previous
-// version, or nil for a new experiment. References resolve to the newest shared version. If previous has run, its copies
-// are kept, except where d names the newest version.
+// version, or nil for a new experiment. References resolve to the newest shared version. If previous has run, each metric
+// keeps its copy from previous instead, unless its SharedVersion in d asks for the newest shared version.
 func (d Definition) WithShared(shared []SharedMetric, previous *Experiment) (Definition, error) {
 	d.Metrics = slices.Clone(d.Metrics)
 	for i, m := range d.Metrics {
@@ -170,7 +170,7 @@ func (d Definition) WithNewest(shared []SharedMetric) Definition {
 
 // StoredAs returns d as it would have been stored, for comparison with the definition stored. It resolves references to shared
 // metrics from the copies in stored. isNew is true if d creates the experiment: creation adds the default metrics, so StoredAs
-// then also adds the shared metrics of stored that d lacks.
+// then also adds the shared metrics of stored that d lacks. If a shared metric cannot be resolved, StoredAs returns d unchanged.
 func (d Definition) StoredAs(stored Definition, isNew bool) Definition {
 	var shared []SharedMetric
 	for _, m := range stored.Metrics {

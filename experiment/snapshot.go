@@ -56,7 +56,7 @@ type entry struct {
 	compile     func(string) (Rule, error)
 	segments    map[string]*compiledSegment
 	requires    []prerequisite
-	overriders  []*entry   // the experiments that override its parameters
+	overriders  []*entry   // the experiments in other layers that set one of its parameters and take precedence
 	shipped     *Treatment // nil if no treatment is shipped
 }
 

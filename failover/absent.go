@@ -100,7 +100,8 @@ func (s State) setAbsence(id pgcluster.NodeID, a Absence) State {
 	return s
 }
 
-// withAbsence returns s with a new or updated absence of node id, and records the change in the history.
+// withAbsence returns s with a new or updated absence of node id, and records the change in the history. An absence with ID 0
+// is new, and gets an ID and a start time.
 func (s State) withAbsence(v View, id pgcluster.NodeID, a Absence) State {
 	d := newDraft(s.clone(), v)
 	if a.Reason == "" {
@@ -189,7 +190,7 @@ func (d *reconciler) keepStopped(r pgcluster.Report) {
 }
 
 // isReleased reports whether absence a is in effect: no commit depends on node id, and its agent has reported that it
-// leaves PostgreSQL alone or has stopped it. The result is false for an unreachable node.
+// leaves PostgreSQL alone or has stopped it. The result is false for an unreachable node, and always false for a reclone.
 func (d *snapshot) isReleased(id pgcluster.NodeID, a Absence) bool {
 	r, ok := d.v.report(id, d.p)
 	switch {

@@ -253,8 +253,9 @@ func (b Backups) LastGap(repository int) pgcluster.Gap {
 	return gaps[len(gaps)-1]
 }
 
-// pollJob finishes the running job if its node reports a result or is unreachable. After a successful restore job, it
-// starts the operation that installs the restored copy.
+// pollJob finishes the running job if its node reports a result or is unreachable. It also fails a backup if the primary stops
+// accepting writes. After a successful restore job, it waits until no operation runs, and then starts the operation that installs
+// the restored copy.
 func (x *scheduler) pollJob() {
 	job := *x.b.Job
 	r, ok := x.report(job.Node)
@@ -287,6 +288,7 @@ func (x *scheduler) finishJob(result pgcluster.JobResult) {
 }
 
 // startDueJob starts at most one job: a scheduled backup or restore test, or a full backup that repairs a repository.
+// It starts no job while the cluster is paused or jobBlocker returns a reason.
 func (x *scheduler) startDueJob() {
 	if x.b.Plan == nil || x.d.s.Paused != nil || x.jobBlocker() != "" {
 		return

@@ -189,7 +189,9 @@ func reachesFloor(r pgcluster.Report, floor pgcluster.Position) bool {
 }
 
 // onLineage reports whether r's WAL belongs to the cluster's recorded history. That is the case if the node could
-// follow the last primary that accepted clients, or if the node's WAL continues that primary's WAL.
+// follow the last primary that accepted clients, or if the node's WAL continues that primary's WAL. Timeline numbers can
+// repeat, so two kinds of node never qualify: a node that became primary in a later epoch (Report.Led) without this operation
+// choosing it, and a node that may hold WAL from an earlier epoch whose primary never accepted clients.
 func (d *evaluator) onLineage(r pgcluster.Report) bool {
 	if r.Led > d.s.Primary.Epoch && !slices.Contains(d.s.Op.Tried, r.Node) {
 		return false

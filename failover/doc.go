@@ -111,5 +111,5 @@
 // between the two timelines without noticing. Nodes therefore report the epoch that last wrote to their WAL (Led,
 // Followed). A node with WAL from an epoch that never opened is not a candidate later. It is recloned, unless the
 // primary descends from the same WAL (Base). A node that may have joined such an epoch since its last report must
-// pledge first.
+// pledge before it is ordered to follow the primary.
 package failover

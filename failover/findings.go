@@ -36,7 +36,7 @@ const (
 	CodeNode         = explain.CodeNode         // A node is unreachable, or is neither the primary nor streaming.
 	CodeNotSpare     = explain.CodeNotSpare     // The failure of a node would block writes.
 	CodeBehind       = explain.CodeBehind       // A standby is far behind in receiving WAL.
-	CodeReplay       = explain.CodeReplay       // A standby has a high replication lag.
+	CodeReplay       = explain.CodeReplay       // A standby is far behind in replaying WAL.
 	CodeDisk         = explain.CodeDisk         // Disk space is low.
 	CodeNoConnection = explain.CodeNoConnection // PostgreSQL accepts no connections.
 	CodeNoWAL        = explain.CodeNoWAL        // A disk rejects writes or does not respond.
@@ -141,7 +141,8 @@ func (d *assessment) rescueOptions() explain.Rescue {
 	plan := PlanFailover(d.s, d.v, d.p, "")
 	out := explain.Rescue{Missing: plan.Missing}
 	out.Command, out.Loss = plan.LastResort()
-	if plan.Supposed != "" || len(plan.Missing) == 0 { // The missing node is not the primary.
+	// If the primary is not lost (the plan only supposes its loss) or the plan names no node, any unreachable node may help.
+	if plan.Supposed != "" || len(plan.Missing) == 0 {
 		out.Missing = slices.DeleteFunc(d.unreachableNodes(), func(id pgcluster.NodeID) bool { return d.s.Absent[id].Kind == AbsenceMaintenance })
 	}
 	for _, m := range d.s.dataMembers() {

@@ -32,8 +32,9 @@ func (d *draft) endReclonesForRestore() {
 	}
 }
 
-// recloneFor returns the reclone that r's node must carry out or cancel, or the zero Absence. The result ordered is false if the
-// node needs a new order from the controller to start or cancel a reclone.
+// recloneFor returns the reclone that r's node must carry out or cancel, or the zero Absence if there is none. A reclone
+// does not start while commits depend on the node, so the result is then zero too. The result ordered is false if the node needs
+// a new order from the controller to start or cancel a reclone.
 func (d *snapshot) recloneFor(r pgcluster.Report) (a Absence, ordered bool) {
 	a = d.s.Absent[r.Node]
 	switch {

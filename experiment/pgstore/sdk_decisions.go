@@ -189,7 +189,7 @@ func (w *decisionWriter) trackNewRow(key experiment.UnitKey, layer string, fit e
 		w.strays[layer] = append(w.strays[layer], key[:experiment.PrintBytes]...)
 	}
 	if w.snap.Aliased() && !w.exclusive {
-		w.aliasVersions[key] = 0 // The unit has no aliases so far.
+		w.aliasVersions[key] = 0 // 0 stands for no aliases, so that the insert detects a merge since the lookup.
 	}
 	if isMerged {
 		w.mergedIdentities = append(w.mergedIdentities, key)

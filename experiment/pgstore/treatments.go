@@ -114,8 +114,9 @@ func (d decideAttempt) assignmentsIfNew(now time.Time, attributesErr func() erro
 }
 
 // dependsOnAttributes reports whether other attributes might have led to another decision. In that case, another node
-// may have received such attributes and enrolled the unit since it was cached here. An experiment that ships enrolls no
-// units, but its prerequisites may.
+// may have received such attributes and enrolled the unit since it was cached here. The rule of a shipped experiment
+// does not count, because that experiment enrolls no units. An unmet prerequisite always counts, because another node may have
+// enrolled the unit in the prerequisite experiment.
 func (d decideAttempt) dependsOnAttributes(decision experiment.Decision) bool {
 	byRule := decision.Reason == experiment.ReasonNotEligible || decision.Reason == experiment.ReasonRuleFailed
 	return byRule && !d.snap.Ships(decision.Experiment) || decision.Reason == experiment.ReasonPrerequisite

@@ -18,7 +18,7 @@ import (
 const (
 	longPoll       = 250 * time.Millisecond // The normal duration of a long poll.
 	shortPoll      = 25 * time.Millisecond  // The leader's poll during an operation, when WAL positions matter too.
-	pollGrace      = 750 * time.Millisecond // Added to the poll duration, or at least to longPoll, to give the request's timeout.
+	pollGrace      = 750 * time.Millisecond // A poll request times out this long after its duration or longPoll, whichever is longer.
 	pollRetryDelay = 50 * time.Millisecond  // The wait after a failed poll.
 	heartbeat      = 250 * time.Millisecond // The observer's own tick, which detects process stalls.
 	maxFailovers   = 30                     // The number of failovers to remember.

@@ -40,10 +40,11 @@ func (as Absentees) String() string {
 // Needs describes the nodes that must become reachable before a failover is certain to find a candidate with every
 // acknowledged commit.
 type Needs struct {
-	// Primary is the old primary, which has every commit. It is the only option if Alone is true or Count is 0.
+	// Primary is the old primary, which has every commit. If it is set and Of is empty, it is the only option. If Count is
+	// 0 and Of is not empty, Primary is "", and Of includes the old primary if that node is missing.
 	Primary pgcluster.NodeID
 	Alone   bool               // True if commits had no synchronous standby.
-	Count   int                // The number of nodes from Of that would be enough.
+	Count   int                // The number of nodes from Of that would be enough, or 0 if any one of them is enough.
 	Of      []pgcluster.NodeID // The missing nodes.
 	Barred  bool               // True if enough nodes are reachable but none of them may be promoted.
 	Absent  Absentees          // The nodes that are out of service.

@@ -57,6 +57,7 @@ func (n *node) reachesPrimary(source *node) bool {
 
 // decodableEnd returns how far a failover slot may be read. It models synchronized_standby_slots,
 // which names the members of the sync set that stream, or all members if fewer than k stream.
+// In the second case, the result is 0 and nothing may be read.
 func (n *node) decodableEnd() pgcluster.LSN {
 	p := &n.pg
 	end, streaming := p.end(), 0

@@ -7,7 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// verdict is the result of checking a data directory against the other nodes' responses.
+// verdict is the result of checking a node directory (--dir) against the other nodes' responses.
 type verdict string
 
 const (
@@ -19,13 +19,13 @@ const (
 	verdictReplaces verdict = "replaces"
 )
 
-// dirCheck holds the local facts that a starting node needs to verify its data directory. In another node's response
+// dirCheck holds the local facts that a starting node needs to verify its node directory. In another node's response
 // (pgcluster.Identity), Folder is that node's directory ID, and Folders holds the directory ID that the cluster records per node.
 type dirCheck struct {
 	identity // The directory's identity file.
 
 	dir      string
-	voters   int    // The number of initial members, if this node is one of them.
+	voters   int    // The number of initial members, of which a bootstrap needs a majority. Unused if join is true.
 	join     bool   // True if the node is to be added to an existing cluster.
 	replaced string // The ID of a directory that an operator has confirmed as lost.
 }

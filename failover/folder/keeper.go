@@ -40,7 +40,7 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Keeper admits a node to its cluster only if the node runs with the correct data directory.
+// Keeper admits a node to its cluster only if the node runs with the correct node directory (--dir).
 type Keeper struct {
 	o          Options
 	dirID      string      // The directory's ID, which is immutable. It is "" if the disk was too full to store one.

@@ -65,7 +65,7 @@ type Options struct {
 	RunningSettings func(ctx context.Context) ([]pgcluster.RunningSetting, error)
 	Lease           Lease
 	Ready           func() error  // Returns the reason why this node cannot serve requests, or nil.
-	Folder          func() string // Returns the ID of this node's data directory, or "" while the directory is new.
+	Folder          func() string // Returns the ID of the node directory (--dir), or "" while the directory is new.
 
 	Repositories Repositories // Nil on a witness.
 	Surveyor     Surveyor     // Runs the preflight check of a major upgrade. Nil on a witness.

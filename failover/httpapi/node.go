@@ -44,7 +44,7 @@ func (s *server) identity(r *route.Request) (pgcluster.Identity, error) {
 	st, index := s.State()
 	identity := pgcluster.Identity{
 		Node: s.Self, SystemID: report.SystemID, Role: report.Role, Cluster: st.Cluster(), Applied: index,
-		Folders: st.Folders, // The IDs of the members' data directories.
+		Folders: st.Folders, // The IDs of the members' node directories (--dir).
 		Roster:  true,       // This release supports the token registry.
 	}
 	if s.Folder != nil {

@@ -121,7 +121,8 @@ func (p *preflights) findOrStartJob(ctx context.Context, q pgcluster.SurveyReque
 }
 
 // addClusterProblems adds the blockers (pgcluster.Snag) that follow from the cluster state and this node's report. The
-// argument to is the new major version.
+// argument to is the new major version. If xpd manages the backups, addClusterProblems also removes the warning about the
+// operator's own WAL archive.
 func addClusterProblems(ctx context.Context, s *server, blockers []pgcluster.Snag, to int) []pgcluster.Snag {
 	st, _ := s.State()
 	if st.Primary.Node == s.Self || st.Primary.Node == "" { // Only one node needs to report a cluster-wide refusal.

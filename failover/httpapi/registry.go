@@ -120,7 +120,7 @@ func holderName(r *http.Request) string {
 }
 
 // awaitApplied is middleware that delays a successful response until this node has applied the leader's change. The
-// caller's next request then sees the new or revoked token.
+// caller's next request then sees the new or revoked token. After one second, the response is sent anyway.
 func (x registry) awaitApplied(next http.Handler) http.Handler {
 	const timeout, step = time.Second, 2 * time.Millisecond
 	return x.s.handle(func(w http.ResponseWriter, r *http.Request) error {

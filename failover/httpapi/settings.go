@@ -48,8 +48,9 @@ func (s *server) settings(*http.Request) (wire.ClusterSettings, error) {
 // settingsTimeout limits how long a request waits for the nodes to load the latest settings.
 const settingsTimeout = 3 * time.Second
 
-// awaitSettings waits until the reports on this node show the latest settings as loaded. Each node
-// collects the reports separately, so a client can learn this from another node before the leader does.
+// awaitSettings waits, for at most settingsTimeout, until the reports on this node show the latest settings as loaded. Each node
+// collects the reports separately, so a client can see the settings as loaded on another node before the leader does. Without
+// the wait, the leader could then refuse the client's restart or trial because the settings still seem to be pending.
 func (s *server) awaitSettings(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
 	defer cancel()

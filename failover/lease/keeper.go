@@ -125,7 +125,8 @@ func (k *Keeper) Until() time.Duration {
 
 // Awaits returns nil if the node may now respond with the result of work on the primary of epoch. The argument writes is
 // true for a write and false for a read. Reads require the lease of that epoch. Writes require it only while the primary
-// has no synchronous standby. Otherwise Awaits returns a channel that is closed when the caller should check again.
+// has no synchronous standby. If the required lease is missing, Awaits returns a channel that is closed when the caller
+// should check again.
 func (k *Keeper) Awaits(epoch uint64, writes bool) <-chan struct{} {
 	s, _ := k.o.State()
 	now := k.o.Now()

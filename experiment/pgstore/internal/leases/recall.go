@@ -51,10 +51,12 @@ func RecallAndRetry(ctx context.Context, db pgtx.Writer, wait bool, try func() e
 }
 
 const (
-	// InUseSQL is a condition that is true if a change must call Fence.
+	// InUseSQL is a condition that is true if any lease or filter exists. A change of the definitions must then call Fence.
 	InUseSQL = `EXISTS (SELECT FROM lease) OR EXISTS (SELECT FROM lease_filter)`
 
-	// adoptLeasesSQL extends each lease after a failover by up to the maximum clock skew, because a new primary has a different clock.
+	// adoptLeasesSQL extends the leases that another PostgreSQL server timed, as before a failover, because that server's clock
+	// may differ. The column server holds the start time of the server that timed the lease. Each such lease gets up to five
+	// more minutes, but ends at most one lease length from now.
 	adoptLeasesSQL = `
 UPDATE lease SET server = pg_postmaster_start_time(), ends_at = least(clock_timestamp() + length, ends_at + interval '5 minutes')
 WHERE server <> pg_postmaster_start_time() AND holds <> '{}'`
@@ -74,7 +76,7 @@ ON CONFLICT (layer) DO UPDATE SET ends_at = excluded.ends_at`
 // Fence runs at the end of the transaction that changes the definitions from before to after. It returns an
 // error that RecallAndRetry recognizes if a lease holds an affected layer. Otherwise, it drops the filters of
 // the affected layers and carries the other filters over to the new version. importInto names the experiment
-// into which the transaction imported assignments, if any.
+// into which the transaction imported assignments, if any. That experiment's layer counts as affected too.
 func Fence(ctx context.Context, tx pgx.Tx, before, after *experiment.Snapshot, importInto string) error {
 	layers, duration := before.Redrawn(after), time.Duration(0) // Redrawn returns the layers whose bucketing changes.
 	if layer := after.LayerOf(importInto); layer != "" && !slices.Contains(layers, layer) {

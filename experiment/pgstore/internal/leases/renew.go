@@ -44,9 +44,9 @@ type renewalResult struct {
 	accepted      bool             // no later renewal was stored first
 	version       int64            // the current version of the definitions
 	holds         map[string]int64 // the filter ID of each granted layer
-	filterMissing bool             // a layer has no filter
+	filterMissing bool             // a layer needs a new filter: it has no current filter, and is neither recalled nor too large
 
-	previousNo           int64  // the number of the previous renewal
+	previousNo           int64  // the number of the previous renewal, or 0 for a new lease
 	systemID, txSnapshot string // the database's system identifier and the transaction snapshot, for the cursor that the SDK sends back
 }
 
