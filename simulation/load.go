@@ -239,8 +239,8 @@ func (l *load) counts() Requests {
 
 // Requests counts the requests of a stream.
 type Requests struct {
-	Made       int64 `json:"made"`
-	Failed     int64 `json:"failed"`      // no successful response, even after retries
+	Made       int64 `json:"made"`        // all requests that were due, including those that failed or were never sent
+	Failed     int64 `json:"failed"`      // no successful response, even after retries; includes TurnedAway
 	Retried    int64 `json:"retried"`     // succeeded after at least one retry
 	TurnedAway int64 `json:"turned_away"` // never sent, because too many requests were in flight: the load was too high for this machine
 }

@@ -19,8 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// Options configures a Cluster. BasePort and all fields from Settings on are optional. Nodes is not needed if Hosts is
-// set.
+// Options configures a Cluster. Dir and Binary are required. A new cluster also needs either Nodes or Hosts.
 type Options struct {
 	Dir      string   // the cluster's directory; created if it is missing
 	Binary   string   // path of the xpd binary
@@ -181,7 +180,8 @@ func (c *Cluster) URLs() []string {
 func (c *Cluster) Deaths() <-chan *DeathError { return c.deaths }
 
 // Guard returns a child context that is canceled, with a *DeathError as its cause, when a node's xpd exits
-// unexpectedly. The caller must call the returned cancel function.
+// unexpectedly. Guard takes that error from the Deaths channel, so other readers of the channel do not receive it. The caller
+// must call the returned cancel function.
 func (c *Cluster) Guard(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {

@@ -44,7 +44,9 @@ func (j *Judge) recordSDKState(q Question) {
 	}
 }
 
-// mayBeUnaware reports whether the responder of q may not yet know the unit's assignment in a run.
+// mayBeUnaware reports whether the node or SDK process that responds to q may not yet know the unit's assignment in a run. Nodes
+// know the assignments that nodes made, and an SDK process knows its own. Any other assignment is certain to be known only if it was
+// stored before q.freshAsOf().
 func (j *Judge) mayBeUnaware(q Question, u *unit, runKey run) bool {
 	by, stored := u.assignedBy[runKey], u.assigned[runKey].ended
 	switch {

@@ -264,7 +264,9 @@ func (sim *runner) injectShopFault(ctx context.Context, name string, s *localSho
 		return sim.killShop(ctx, s)
 	case hangShop:
 		err = p.cmd.Process.Signal(syscall.SIGSTOP)
-	default: // flush first, because an edit may overtake unflushed assignments after the lease expires, as documented
+	default: // hangShopLong
+		// Store the process's assignments first. Once its lease has expired, edits no longer wait for the process. A unit whose
+		// assignment is not stored could then get a second treatment. That is a documented limit, but the oracle would report it.
 		s.gate.Lock()
 		if _, err = s.callUngated(ctx, "Flush", true, new(bool)); err == nil {
 			err = p.cmd.Process.Signal(syscall.SIGSTOP)

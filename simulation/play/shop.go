@@ -14,9 +14,9 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// shop is the simulated application server of every second user. As the documentation recommends, it does not wait for exposures
-// and events to be stored, but passes them to one disk-backed Recorder. Everything that the Recorder accepts must eventually be
-// stored.
+// shop is the simulated application server for the users with odd numbers, in visits without local evaluation. As the documentation
+// recommends, it does not wait for exposures and events to be stored, but passes them to one disk-backed Recorder. Everything that
+// the Recorder accepts must eventually be stored.
 type shop struct {
 	*client.Recorder
 

@@ -16,7 +16,8 @@ import (
 // maxExcluded limits how many units are excluded from the reports.
 const maxExcluded = 20
 
-// verify compares all responses with the stored data, and then checks the reports.
+// verify compares all responses with the stored data, checks the experiments' reports, and records the results in sim.r. It skips the
+// reports if any request failed. If the simulation does not own the cluster, verify finally stops the simulation's experiments.
 func (sim *runner) verify(ctx context.Context) error {
 	if sim.o.Cluster != nil {
 		if err := sim.o.Cluster.WaitReady(ctx); err != nil {

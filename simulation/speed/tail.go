@@ -98,8 +98,9 @@ func analyzeTail(samples []sample, activities []activitySample) (*Tail, error) {
 	return t, nil
 }
 
-// attributeTime splits an interval of database time among activities. Each moment is attributed to the next sample, and
-// the rest of the interval to the last sample. Time without an active session counts as network time.
+// attributeTime splits the database time between from and until among the activities that were sampled in that interval. Each sample
+// accounts for the time since the previous sample, and the last sample also accounts for the time after it. Time without a sample or
+// without an active session counts as network time.
 func attributeTime(activities []activitySample, from, until time.Time) map[activity.Part]time.Duration {
 	parts := map[activity.Part]time.Duration{}
 	attribute := func(seen []activity.Part, d time.Duration) {
