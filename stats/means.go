@@ -7,10 +7,10 @@ type MeanTest struct {
 	Difference Effect `json:"difference"`
 	Lift       Effect `json:"lift"`
 	SE         Number `json:"se"` // standard error of the difference
-	DF         Number `json:"df"`
-	T          Number `json:"t"`
+	DF         Number `json:"df"` // degrees of freedom; undefined if the test uses the normal approximation
+	T          Number `json:"t"`  // the difference divided by SE; a z statistic if DF is undefined
 	P          Number `json:"p"`
-	LiftSE     Number `json:"lift_se"`
+	LiftSE     Number `json:"lift_se"` // delta-method standard error of the lift
 }
 
 // WelchT compares treatment with control without assuming equal variances. It computes:
