@@ -182,7 +182,7 @@ func markDuplicate(o *object, err error) error {
 
 // reset forgets the column names of the previous row.
 func (f *flattener) reset() {
-	if f.bytes = 0; len(f.seen) > 1000 { // Clearing costs time in proportion to the largest size.
+	if f.bytes = 0; len(f.seen) > 1000 { // Replace a large map, because every later clear would take time in proportion to its capacity.
 		f.seen = map[string]struct{}{}
 	}
 	clear(f.seen)

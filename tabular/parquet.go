@@ -60,7 +60,9 @@ func (m *meter) explainParquet(err error) error {
 	return fmt.Errorf("is a Parquet file that is truncated or corrupt: %w", err)
 }
 
-// prepare checks the metadata, selects the columns and creates their cursors. size is the file's size in bytes.
+// prepare checks the metadata, selects the columns and creates their cursors. size is the file's size in bytes. A column with an
+// unsupported type is an error if the caller needs the column, and is otherwise dropped. If o.Needed is set and a row group is
+// large, prepare also drops the other unneeded columns, to stay within the memory limit for pages.
 func (r *parquetReader) prepare(file *parquetfile.File, o Options, size int64) (err error) {
 	if r.root, err = parseParquetSchema(file.Schema); err != nil {
 		return err

@@ -162,8 +162,9 @@ func timeType(unit format.TimeUnit, layout string) parquetType {
 	}}
 }
 
-// formatInt96 reads the timestamps of Spark and Hive: nanoseconds of a Julian day. Spark computes
-// them from microseconds with overflow, and the same overflow restores the most distant times.
+// formatInt96 formats a timestamp of Spark or Hive, which consists of the nanoseconds since midnight and a Julian day number. For a
+// very distant time, such as the year 290000, Spark's count of microseconds overflows an int64 when Spark adds the Julian epoch.
+// The computation of micros wraps around in the opposite direction, which restores the original time.
 func formatInt96(b []byte) string {
 	const unixEpochDay = 2440588
 	nanos, day := readSigned(b[:8]), readSigned(b[8:])

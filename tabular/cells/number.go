@@ -91,8 +91,9 @@ func Disambiguate(number string) string {
 	return number
 }
 
-// findDecimalMark returns the last point or comma, unless that is a thousands separator. known is the decimal separator to
-// assume, or MarkUnknown. If s remains ambiguous, the error's text has both interpretations.
+// findDecimalMark returns the decimal separator of s, which is its last point or comma. It returns MarkUnknown if s has neither, or if
+// the last one is a thousands separator. known is the decimal separator to assume for an ambiguous number such as 1.234. If known is
+// MarkUnknown, such a number causes an error whose text has both interpretations.
 func findDecimalMark(s string, known Mark) (Mark, error) {
 	last := strings.LastIndexAny(s, ".,")
 	if last < 0 {
