@@ -2,8 +2,8 @@ package tuning
 
 import "time"
 
-// connectionRules proposes settings for client connections. It omits session timeouts, because xpd's own sessions disable
-// them and so cannot read the server's values.
+// connectionRules proposes settings for client connections. It omits timeouts such as statement_timeout. xpd overrides these in its
+// own sessions, so pg_settings shows xpd the session's value instead of the server's.
 func connectionRules(ruleInput) []proposal {
 	return []proposal{
 		{

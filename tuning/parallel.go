@@ -35,7 +35,8 @@ func parallelRules(s ruleInput) []proposal {
 	})
 }
 
-// parallelWorkers returns the desired total number of parallel workers, or 0 if the current number is enough.
+// parallelWorkers returns the desired total number of parallel workers, which is one per CPU. For the Transactions workload and for
+// hosts with few CPUs it returns 0, which means that no total is proposed.
 func (s ruleInput) parallelWorkers() int {
 	const minCPUs = 4
 	if s.workload == Transactions || s.CPUs < minCPUs {

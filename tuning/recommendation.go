@@ -74,7 +74,8 @@ type proposal struct {
 
 // Recommend returns the recommended changes to a cluster's PostgreSQL settings, sorted by group and name. It omits
 // settings that users should not change, and values that are already close to the recommendation. Current values come
-// from the first node, and sizes from the smallest host.
+// from the first node, and sizes from the smallest host. A setting is also omitted if each node's value already suits that
+// node's own host.
 func Recommend(nodes []Facts, w Workload) []Recommendation {
 	if len(nodes) == 0 {
 		return nil
@@ -152,8 +153,8 @@ func maxConnectionsOf(settings map[string]Setting) int {
 	return n
 }
 
-// smallestHost returns the first node's host with the least memory and the fewest CPUs of all nodes. If another node has a
-// rotating disk, the result has that node's disks.
+// smallestHost returns a copy of the first node's host in which Memory and CPUs are the minimums over all nodes. If another node has
+// a rotating disk, the result has that node's disks.
 func smallestHost(nodes []Facts) Host {
 	h := nodes[0].Host
 	for _, n := range nodes[1:] {

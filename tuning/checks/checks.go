@@ -106,7 +106,8 @@ func (c Cluster) Judge(checks []Check) Result {
 
 func (s Severity) rank() int { return slices.Index([]Severity{Critical, Warning, Notice}, s) }
 
-// runCheck runs f's current check.
+// runCheck runs f's current check. A check of each node or of the whole cluster is recorded as skipped for every node that did not
+// respond. A check of the whole cluster then does not run at all, because it needs the facts of all nodes.
 func (c Cluster) runCheck(f *collector) {
 	if f.check.cluster != nil || f.check.node != nil {
 		for _, id := range c.Silent {

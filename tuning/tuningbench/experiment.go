@@ -23,7 +23,7 @@ type Experiment struct {
 	A, B Way // the baseline, and the change under test
 
 	Rate   float64 // requests per second; both variants can sustain almost twice this rate
-	Judged float64 // the percentile that decides the verdict
+	Judged float64 // the percentile that decides the verdict, as a fraction such as 0.99
 	Long   bool    // measure for twice as long, because the effect is intermittent
 }
 

@@ -34,12 +34,12 @@ func (m Machine) String() string {
 // Result is the outcome of one experiment.
 type Result struct {
 	Name     string   `json:"name"`
-	Asks     string   `json:"asks"` // the question that the experiment answers
-	A        string   `json:"a"`
-	B        string   `json:"b"`
+	Asks     string   `json:"asks"`     // the question that the experiment answers
+	A        string   `json:"a"`        // the name of the baseline variant
+	B        string   `json:"b"`        // the name of the variant with the change under test
 	Rate     float64  `json:"rate"`     // requests per second
 	Requests int      `json:"requests"` // requests per variant
-	Judged   float64  `json:"judged"`   // the percentile that decides the verdict
+	Judged   float64  `json:"judged"`   // the percentile that decides the verdict, as a fraction such as 0.99
 	Verdict  Verdict  `json:"verdict"`
 	Effects  []Effect `json:"effects"`
 	UsedA    Usage    `json:"used_a"`
