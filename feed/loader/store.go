@@ -122,7 +122,7 @@ func (s Store) Apply(ctx context.Context, f feed.Feed) error {
 		}
 		err := editFeed(ctx, tx, f.Name, func(r *feedRow) error { return s.replaceDefinition(ctx, tx, r, f) })
 		if errors.Is(err, ErrNoFeed) {
-			return newInvalidError("a cluster can have at most %d feeds: remove another feed first", maxFeeds)
+			return newInvalidError("cannot be created, because a cluster can have at most %d feeds: remove another feed first", maxFeeds)
 		}
 		return err
 	})
@@ -181,7 +181,7 @@ func (s Store) Resume(ctx context.Context, name string, request wire.FeedResumpt
 		st := &r.State
 		if request.Skip {
 			if st.Last == nil || st.Last.File == "" {
-				return newInvalidError("there is no file to skip, because the feed's last run did not fail on a file")
+				return newInvalidError("has no file to skip, because its last run did not fail on a file")
 			}
 			if _, err := tx.Exec(ctx, `UPDATE feed_file SET state = 'skipped' WHERE feed = $1 AND name = $2 AND state <> 'loaded'`, r.ID, st.Last.File); err != nil {
 				return err
@@ -202,7 +202,7 @@ func (s Store) Resume(ctx context.Context, name string, request wire.FeedResumpt
 // requestRun increments State.Asked, the number of requested runs. It fails if the feed is paused or stopped.
 func (r *feedRow) requestRun() error {
 	if r.State.isHalted() {
-		return newInvalidError("%s is paused or stopped: resume it with xpd feed resume %[1]s", r.Name)
+		return newInvalidError("is paused or stopped: resume it with xpd feed resume %s", r.Name)
 	}
 	r.State.Asked++
 	return nil
@@ -220,7 +220,7 @@ func (s Store) Run(ctx context.Context, name string, reload wire.FeedRange) erro
 		case reload.From.IsZero() || reload.From.After(s.Now()) || !reload.To.IsZero() && !reload.From.Before(reload.To):
 			return newInvalidError("cannot reload this time range: the start must be in the past and before the end")
 		case f.To.Overwrites() && !reload.To.IsZero():
-			return newInvalidError("the feed replaces existing rows, so reloading a range with an end would leave outdated values: omit the end of the range")
+			return newInvalidError("replaces existing rows, so reloading a range with an end would leave outdated values: omit the end of the range")
 		case f.From.Uses("since"):
 			r.State.Again = reload
 			return nil
@@ -230,7 +230,7 @@ func (s Store) Run(ctx context.Context, name string, reload wire.FeedRange) erro
 			WHERE feed = $1 AND modified >= $2 AND ($3 OR modified < $4) AND state <> 'skipped'`
 		tag, err := tx.Exec(ctx, markForReload, r.ID, reload.From, reload.To.IsZero(), reload.To)
 		if err == nil && tag.RowsAffected() == 0 {
-			return newInvalidError("none of the feed's known files was modified at the source in that time range")
+			return newInvalidError("has no known file that was modified at the source in that time range")
 		}
 		return err
 	})
