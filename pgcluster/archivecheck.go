@@ -26,7 +26,8 @@ func (b Backup) Restorable() bool { return b.Missing.File == "" || b.Missing.Fro
 func (b Backup) checkReachesTarget(t RestoreTarget) error {
 	if m := b.Missing; m.File != "" && (t.At.After(m.After) || t.Before >= m.From) {
 		return fmt.Errorf("cannot restore to %s: the repository is missing WAL file %s. "+
-			"Choose a target up to %s, or after a later backup (see pgctl backup list)", t, m.File, Moment(m.After))
+			"Choose a target up to %s, or after a later backup (see pgctl backup list), or use --latest for the latest restorable point",
+			t, m.File, Moment(m.After))
 	}
 	return nil
 }

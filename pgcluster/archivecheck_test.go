@@ -73,6 +73,19 @@ func TestCatalog_refusesTargetsBehindMissingWAL(t *testing.T) {
 	}
 }
 
+func TestCatalog_offersLatestAtAGap(t *testing.T) {
+	t.Parallel()
+	var none pgcluster.MissingWAL
+	target := pgcluster.RestoreTarget{At: atHour(18)}
+	_, missing := catalogLacking(none, none, missingAt(16)).For(target, nil, nil)
+	_, discarded := catalogLacking(none, none, none).For(target, nil, []pgcluster.Gap{{From: atHour(16), To: atHour(17)}})
+	for _, err := range []error{missing, discarded} {
+		if err == nil || !strings.Contains(err.Error(), "--latest") {
+			t.Errorf("For() = %v, want an error that offers --latest", err)
+		}
+	}
+}
+
 func TestRepository_bucketWithADotNeedsANewerTool(t *testing.T) {
 	t.Parallel()
 	dotted := pgcluster.Repository{Bucket: "a.b", Path: "/"}

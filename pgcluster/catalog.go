@@ -52,7 +52,7 @@ func (t RestoreTarget) String() string {
 	case t.Before != 0:
 		return "LSN " + t.Before.String()
 	}
-	return "the last moment that the repository has"
+	return "the latest restorable point"
 }
 
 // Moment formats a time in the syntax of a restore target.
@@ -104,8 +104,8 @@ func (c Catalog) For(t RestoreTarget, l Lineage, gaps []Gap) (Backup, error) {
 		}
 		for _, g := range gaps {
 			if g.To.After(b.Began) && t.At.After(g.From) {
-				return Backup{}, fmt.Errorf("the repository is missing WAL after %s: restore to that time, or to the end of a later backup (see pgctl backup list)",
-					Moment(g.From))
+				return Backup{}, fmt.Errorf("the repository is missing WAL after %s: restore to that time, or to the end of a later backup "+
+					"(see pgctl backup list), or use --latest for the latest restorable point", Moment(g.From))
 			}
 		}
 		if err := b.checkReachesTarget(t); err != nil {

@@ -90,5 +90,6 @@ func BackupToolSnags(tool string, major int) []Snag {
 	if _, err := fmt.Sscanf(tool, "2.%d", &minor); err != nil || minor >= minMinor {
 		return nil
 	}
-	return []Snag{{Kind: SnagBackupTool, Name: tool, Detail: fmt.Sprintf("needs 2.%d", minMinor)}}
+	detail := fmt.Sprintf("is installed, but PostgreSQL %d needs pgBackRest 2.%d or later", major, minMinor)
+	return []Snag{{Kind: SnagBackupTool, Name: tool, Detail: detail}}
 }

@@ -77,7 +77,7 @@ func (backupListCmd) Run(ctx context.Context, env *env) error {
 		return f.Severity != failover.SeverityNotice && f.Code != explain.CodeKit
 	})
 	for i, h := range repositories {
-		_, lastTest := s.Last(i+1, pgcluster.JobTest)
+		lastTest, _ := s.Last(i+1, pgcluster.JobTest)
 		writeRepositoryContents(&b, h, lastTest)
 		healthy = healthy && h.Error == "" && reachesPresent(h)
 	}
@@ -131,7 +131,7 @@ func formatInterval(d time.Duration) string {
 }
 
 // writeRepositoryContents writes a repository's backups, restorable periods and WAL gaps. lastTest is the latest restore
-// test, which is shown only while the tested backup is still restorable.
+// test. A failed test is always shown, and a successful test only while the tested backup is still restorable.
 func writeRepositoryContents(b *strings.Builder, h pgcluster.Holdings, lastTest failover.BackupRun) {
 	fmt.Fprintf(b, "\n%s\n", h.Repository)
 	switch {
@@ -168,7 +168,10 @@ func writeRepositoryContents(b *strings.Builder, h pgcluster.Holdings, lastTest 
 			writeWrapped(b, "  ", "gap: %s", explain.DescribeMissing(x.Missing))
 		}
 	}
-	if slices.ContainsFunc(h.Backups, func(x pgcluster.Backup) bool { return x.Name == lastTest.Backup && x.Restorable() }) {
+	switch {
+	case lastTest.Error != "":
+		writeWrapped(b, "  ", "the latest restore test failed at %s on %s: %s", lastTest.Ended.Format(timeLayout), lastTest.Node, lastTest.Error)
+	case slices.ContainsFunc(h.Backups, func(x pgcluster.Backup) bool { return x.Name == lastTest.Backup && x.Restorable() }):
 		writeWrapped(b, "  ", "%s", jobResultText(lastTest))
 	}
 }

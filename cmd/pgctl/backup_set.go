@@ -151,9 +151,7 @@ func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
 		}
 	}
 	if c.DryRun {
-		var b strings.Builder
-		writeBackupPlan(&b, plan)
-		return env.dryRun(ctx, fmt.Sprintf("back up to %v: %s", plan.Repositories, strings.Join(strings.Fields(b.String()), " ")))
+		return dryRunBackupPlan(ctx, env, plan, s.Plan == nil)
 	}
 	if err := c.retireRepositories(ctx, env, s.Plan, plan); err != nil {
 		return err
@@ -176,6 +174,22 @@ func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
 		b.WriteString("Next, run pgctl backup kit FILE on a host, and store FILE outside the cluster.\n")
 	}
 	return env.print(s, b.String())
+}
+
+// dryRunBackupPlan describes a backup plan and what only the real command does. isFirst is true if the cluster has no plan yet.
+func dryRunBackupPlan(ctx context.Context, env *env, plan pgcluster.BackupPlan, isFirst bool) error {
+	var b strings.Builder
+	writeBackupPlan(&b, plan)
+	err := env.dryRun(ctx, fmt.Sprintf("back up to %v: %s", plan.Repositories, strings.Join(strings.Fields(b.String()), " ")))
+	if err != nil || env.json {
+		return err
+	}
+	notes := "Only the real command checks the repository and the credentials.\n"
+	if isFirst {
+		notes += "The first backup plan restarts PostgreSQL, unless archive_mode is already on.\n"
+	}
+	_, err = fmt.Fprint(env.out, notes)
+	return err
 }
 
 // retireRepositories asks for confirmation and then archives the latest WAL, if the plan next drops a repository of the plan

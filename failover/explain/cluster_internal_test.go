@@ -16,3 +16,12 @@ func TestStartRemedy_skipsNodeInMaintenance(t *testing.T) {
 		}
 	}
 }
+
+func TestDescribeWaitingFiles(t *testing.T) {
+	t.Parallel()
+	for n, want := range map[int]string{1: "1 file is waiting", 2: "2 files are waiting"} {
+		if got := describeWaitingFiles(n); got != want {
+			t.Errorf("describeWaitingFiles(%d) = %q, want %q", n, got, want)
+		}
+	}
+}

@@ -216,9 +216,18 @@ func (ck *checker) checkStalls(r pgcluster.Report) {
 	// Waiting WAL files are normal unless the archiver fails.
 	if a := r.Archive; a != nil && a.Failed != "" {
 		ck.add(CodeArchive, finding.SeverityWarning, r.Node,
-			fmt.Sprintf("WAL archiving is failing at file %s: nothing has been archived for %s, and %d files are waiting", a.Failed, a.For, a.Waiting),
+			fmt.Sprintf("WAL archiving is failing at file %s: nothing has been archived for %s, and %s",
+				a.Failed, a.For, describeWaitingFiles(a.Waiting)),
 			"read the output of archive_command in PostgreSQL's log on the node; until archiving works, a backup cannot be recovered past that file, and pg_wal grows")
 	}
+}
+
+// describeWaitingFiles describes the number of WAL files that wait for the archiver.
+func describeWaitingFiles(n int) string {
+	if n == 1 {
+		return "1 file is waiting"
+	}
+	return fmt.Sprintf("%d files are waiting", n)
 }
 
 // checkDisks reports low disk space, once per filesystem.

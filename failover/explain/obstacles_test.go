@@ -56,7 +56,7 @@ func TestPlanUpgrade(t *testing.T) {
 			func(p, s *pgcluster.Survey) {
 				p.Snags, s.Snags = pgcluster.BackupToolSnags("2.45", 17), pgcluster.BackupToolSnags("2.55.1", 17)
 			},
-			items{"pgbackrest": {"n1: 2.45 needs 2.52"}},
+			items{"pgbackrest": {"n1: 2.45 is installed, but PostgreSQL 17 needs pgBackRest 2.52 or later"}},
 			false,
 		},
 	} {

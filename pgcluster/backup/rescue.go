@@ -43,7 +43,7 @@ type Rescued struct {
 
 // Reached returns a message for operators that says which point the restore reached.
 func (r Rescued) Reached() string {
-	text := fmt.Sprintf("Restored %s, from backup %s.\n", r.Target, r.Backup.Name)
+	text := fmt.Sprintf("Restored the data to %s, from backup %s.\n", r.Target, r.Backup.Name)
 	if r.LastCommit != "" {
 		text += "The last restored commit was at " + r.LastCommit + ".\n"
 	}

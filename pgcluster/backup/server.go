@@ -177,12 +177,13 @@ func (s server) recoverAndDetach(ctx context.Context) error {
 	return s.explainFailure()
 }
 
-// Patterns for the server's log. toolFailed matches an error of pgBackRest, which runs as restore_command.
+// Patterns for the server's log. toolFailed matches an error of pgBackRest, which runs as restore_command. The match includes
+// the indented lines that follow, because they often hold the cause.
 var (
 	restoredSegment = regexp.MustCompile(`restored log file "([0-9A-F]{24})"`)
 	lastCommit      = regexp.MustCompile(`last completed transaction was at log time (.*)`)
 	redoDone        = regexp.MustCompile(`redo done at (\S+)`)
-	toolFailed      = regexp.MustCompile(`ERROR: (\[\d+\].*)`)
+	toolFailed      = regexp.MustCompile(`ERROR: (\[\d+\].*(?:\n+ .*)*)`)
 	fatal           = regexp.MustCompile(`(?:FATAL|PANIC): +(.*)`)
 )
 
@@ -231,11 +232,18 @@ func (s server) incompleteWarning(plan restorePlan) string {
 	return ""
 }
 
+// damagedWAL matches the errors of pgBackRest for a WAL file that it has found but cannot decrypt, decompress or verify.
+var damagedWAL = regexp.MustCompile(`unable to get .*\[(Crypto|Format|Checksum)Error\]`)
+
 // explainFailure returns the reason for a failed recovery, based on the server's log.
 func (s server) explainFailure() error {
 	reason := s.lastLogMatch(fatal)
 	if strings.Contains(reason, "could not restore file") {
-		return fmt.Errorf("cannot fetch WAL from the backup repository: %s", summarize(cmp.Or(s.lastLogMatch(toolFailed), reason)))
+		cause := summarize(cmp.Or(s.lastLogMatch(toolFailed), reason))
+		if damagedWAL.MatchString(cause) {
+			cause += "; the file may be damaged: restore to an earlier time or from another repository, and run pgctl backup create --full"
+		}
+		return fmt.Errorf("cannot fetch WAL from the backup repository: %s", cause)
 	}
 	if !strings.Contains(reason, "recovery ended before") {
 		return fmt.Errorf("PostgreSQL failed on the restored data: %s", summarize(reason))

@@ -28,7 +28,7 @@ type tool interface { //nolint:interfacebloat // one program implements all meth
 
 var (
 	errNotArchived = errors.New("the WAL file is missing from the backup repository")
-	errEmpty       = errors.New("no cluster has initialized the repository")
+	errEmpty       = errors.New("no cluster has initialized the repository: if the repository is a directory, check that the directory is mounted")
 )
 
 // progress receives the current step of a long operation.
