@@ -21,7 +21,7 @@ func TestExplainFailure_keepsTheCauseOfAMultiLineError(t *testing.T) {
 		get + "[CryptoError] cipher header missing":             "cipher header missing" + advice,
 		get + "[FileOpenError] Permission denied":               "Permission denied",
 
-		"ERROR: [103]: unable to find a valid repository:\n       repo1: [HostConnectError] refused\n       HINT: is it up?": "refused HINT: is it up?",
+		"ERROR: [103]: no valid repository:\n       repo1: [HostConnectError] refused\n       HINT: is it up?": "refused HINT: is it up?",
 	} {
 		s := server{dir: t.TempDir()}
 		if err := os.WriteFile(s.file("postgres.log"), []byte(output+end), 0o600); err != nil {
