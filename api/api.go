@@ -46,6 +46,9 @@ type Options struct {
 
 	Longer   func() time.Duration                       // returns extra time to add to Timeout for a new request; may be nil
 	SinkKeys func(pipeline.Sink) (pipeline.Keys, error) // returns this host's credentials for a sink; nil disables reports from sinks
+
+	// MaxBlocked returns the length of an outage after which requests fail immediately. It may be nil.
+	MaxBlocked func() time.Duration
 }
 
 // Service is the A/B testing service of one node. It assigns treatments only while Run is running.
@@ -61,7 +64,7 @@ type Service struct {
 func New(o Options) (*Service, error) {
 	store, err := pgstore.New(pgstore.Options{
 		DB: o.DB, ListenConn: o.ListenConn, Now: o.Now, CacheUnits: o.CacheUnits, Compile: targeting.Rules(), LimitRule: targeting.CheckLimits,
-		MayApprove: o.Guard.MayChange, Logger: o.Logger, Registry: o.Registry,
+		MayApprove: o.Guard.MayChange, MaxBlocked: o.MaxBlocked, Logger: o.Logger, Registry: o.Registry,
 	})
 	if err != nil {
 		return nil, err

@@ -25,6 +25,7 @@ type group[Q, A any] struct {
 	limit   int64 // the maximum total cost of queued requests
 	now     func() time.Time
 	metrics groupMetrics
+	breaker *breaker
 
 	queue   chan *queuedRequest[Q, A]
 	pending atomic.Int64 // the total cost of queued requests
@@ -42,6 +43,7 @@ type queuedRequest[Q, A any] struct {
 	cost      int64               // its number of units or events, at least 1
 	queuedAt  time.Time           // when the request was queued
 	canceled  <-chan struct{}     // closed when the caller stops waiting
+	blocked   <-chan struct{}     // closed when the breaker trips, which also ends the caller's wait
 	result    chan flushResult[A] // buffered, so that the flusher never blocks
 	stopwatch *dbtrace.Stopwatch  // records the latency breakdown of the request; may be nil
 }
@@ -59,6 +61,7 @@ func newGroup[Q, A any](s *Store, name string, limit int64, flush func(context.C
 		limit:   limit,
 		now:     s.now,
 		metrics: s.metrics.group(name),
+		breaker: newBreaker(s.maxBlocked),
 		queue:   make(chan *queuedRequest[Q, A], limit),
 		stopped: make(chan struct{}),
 		span:    dbtrace.Span{Name: "the " + name + " queue"},
@@ -66,12 +69,15 @@ func newGroup[Q, A any](s *Store, name string, limit int64, flush func(context.C
 }
 
 // submit queues a request and returns its result once that is durable. cost is the request's number of units or events.
-// submit returns experiment.ErrOverloaded immediately if the queue is full.
+// submit returns experiment.ErrOverloaded immediately if the queue is full, and a blockedError if the breaker is tripped.
 func (g *group[Q, A]) submit(ctx context.Context, request Q, cost int) (A, error) {
 	var zero A
 	w := &queuedRequest[Q, A]{
 		request: request, cost: int64(cost), queuedAt: g.now(), canceled: ctx.Done(), result: make(chan flushResult[A], 1),
-		stopwatch: dbtrace.StopwatchOf(ctx),
+		blocked: g.breaker.signal(), stopwatch: dbtrace.StopwatchOf(ctx),
+	}
+	if isClosed(w.blocked) {
+		return zero, blockedError{}
 	}
 	if g.pending.Add(w.cost) > g.limit {
 		g.pending.Add(-w.cost)
@@ -86,6 +92,8 @@ func (g *group[Q, A]) submit(ctx context.Context, request Q, cost int) (A, error
 		return a.value, a.err
 	case <-ctx.Done():
 		return zero, ctx.Err()
+	case <-w.blocked:
+		return zero, blockedError{}
 	case <-g.stopped:
 		return zero, errStopped
 	}
@@ -128,10 +136,8 @@ func (g *group[Q, A]) flushBatch(ctx context.Context, batch []*queuedRequest[Q, 
 	waiting, requests, size := batch[:0], make([]Q, 0, len(batch)), int64(0)
 	for _, w := range batch {
 		g.pending.Add(-w.cost)
-		select {
-		case <-w.canceled:
+		if isClosed(w.canceled) || isClosed(w.blocked) {
 			continue
-		default:
 		}
 		g.metrics.wait.Observe(start.Sub(w.queuedAt).Seconds())
 		waiting = append(waiting, w)
@@ -142,7 +148,9 @@ func (g *group[Q, A]) flushBatch(ctx context.Context, batch []*queuedRequest[Q, 
 		return
 	}
 	g.flushing.Store(int64(len(waiting)))
-	results, err := g.flush(ctx, requests)
+	var results []A
+	var err error
+	g.breaker.watch(func() { results, err = g.flush(ctx, requests) })
 	g.flushing.Store(0)
 	g.metrics.size.Observe(float64(size))
 	end := g.now()

@@ -48,6 +48,9 @@ type Options struct {
 	// MayApprove reports whether the user named person can still approve the experiments of an owner. If it is nil,
 	// approvals never become invalid.
 	MayApprove func(person, owner string) bool
+	// MaxBlocked returns how long a queue of requests may wait for the database. After that time, the queue's requests
+	// fail immediately until the database responds. If MaxBlocked is nil, each request waits until its context ends.
+	MaxBlocked func() time.Duration
 
 	CacheUnits int // the capacity of the unit cache; the default is 200,000
 	MaxQueue   int // the number of units or events that may wait in each queue; the default is 20,000
@@ -81,6 +84,7 @@ type Store struct {
 	compiler compiler
 
 	mayApprove func(person, owner string) bool
+	maxBlocked func() time.Duration
 
 	imports *imports.Importer
 	leases  *leases.Manager
@@ -122,7 +126,7 @@ func New(o Options) (*Store, error) {
 	s := &Store{
 		db: o.DB, listen: o.ListenConn, now: o.Now, log: o.Logger, cache: units, compiler: rules,
 		loading: semaphore.NewWeighted(1), changing: semaphore.NewWeighted(1), aliasFollower: aliasFollower{db: o.DB, cache: units},
-		mayApprove: o.MayApprove,
+		mayApprove: o.MayApprove, maxBlocked: o.MaxBlocked,
 	}
 	s.imports = imports.New(o.DB, o.Now, s.applyChange)
 	s.leases = leases.NewManager(o.DB, leases.Store{

@@ -184,6 +184,7 @@ func (d *daemon) initExperiments() (err error) {
 	d.service, err = api.New(api.Options{
 		DB: d.database, ListenConn: d.database.connect, Guard: d.guard, Now: time.Now, CacheUnits: d.CacheUnits, Timeout: d.Timeout,
 		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{credentialsFile: d.Keys}.loadCredentials, Longer: d.membership.plannedPause,
+		MaxBlocked: d.maxBlocked,
 	})
 	if err == nil {
 		d.feeds, d.models = newFeeds(d), newModels(d)

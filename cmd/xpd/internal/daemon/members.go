@@ -25,6 +25,7 @@ const (
 	stopRetryInterval    = time.Second // between attempts to stop PostgreSQL
 
 	snapshotRetryInterval = 10 * time.Second
+	defaultMaxBlocked     = 15 * time.Second // applies if Options.Timeout is not set
 )
 
 // errRemoved is the reason why a removed node serves no requests.
@@ -75,6 +76,16 @@ func (m *membership) plannedPause() time.Duration {
 		return min(s.PlannedPause(), 45*time.Second)
 	}
 	return 0
+}
+
+// maxBlocked returns the length of an outage after which requests fail immediately. A major upgrade may pause writes for
+// --max-pause, and then needs time to reopen the old version.
+func (d *daemon) maxBlocked() time.Duration {
+	limit := cmp.Or(d.Timeout, defaultMaxBlocked)
+	if s := d.membership.state.Load(); s != nil {
+		limit += s.PlannedPause()
+	}
+	return limit
 }
 
 // followState passes each new Raft state to the node's components: the members and the primary to the pools, the
