@@ -22,7 +22,7 @@ type ReasonRequest struct {
 //
 //openapi:closed
 type SwitchoverRequest struct {
-	To     pgcluster.NodeID `json:"to"`                                // The standby to promote. The default is the standby that has the most WAL.
+	To     pgcluster.NodeID `json:"to"`                                // The standby to promote. By default, xpd chooses by free disk space, priority, zone and WAL position.
 	Reason string           `json:"reason" jsonschema:"maxLength=200"` // The reason is recorded in the audit log.
 }
 
@@ -63,7 +63,7 @@ type AddMemberRequest struct {
 //
 //openapi:closed
 type ChangeMemberRequest struct {
-	Tags   []string `json:"tags" jsonschema:"required"`        // Each tag is zone=NAME, priority=NUMBER, nofailover[=false] or nosync[=false].
+	Tags   []string `json:"tags" jsonschema:"required"`        // Each tag is zone=NAME, priority=NUMBER, delay=DURATION, nofailover[=false] or nosync[=false].
 	Reason string   `json:"reason" jsonschema:"maxLength=200"` // The reason is recorded in the audit log.
 }
 
