@@ -203,6 +203,10 @@ type Report struct {
 	Requests *Requests `json:"requests,omitempty"` // The requests that the node's xpd served in the last ten seconds, if there were any.
 	Pool     *PoolUse  `json:"exhausted_pool,omitempty"`
 
+	// The number of requests of the last complete second, by latency. The first bucket ends at 0.1 ms, and each further bucket ends a third later.
+	Latencies []int    `json:"latencies,omitempty"`
+	Jobs      []string `json:"jobs,omitempty"` // The background jobs that ran on the node in the last second.
+
 	Backups  *BackupReport `json:"backups,omitempty"`
 	Delaying bool          `json:"delaying,omitempty"` // True while a configured delay holds back replay.
 

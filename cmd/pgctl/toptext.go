@@ -38,6 +38,11 @@ func topText(p activity.Picture) string {
 		}
 	}
 	printRequests(&b, p)
+	for _, n := range p.Nodes {
+		if n.Jobs != nil {
+			writeWrapped(&b, "  ", "background jobs on %s: %s", n.Node.Node, n.Jobs)
+		}
+	}
 	printTimeBreakdown(&b, p)
 	for _, n := range p.Nodes {
 		printBlocks(&b, n)

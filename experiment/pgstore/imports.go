@@ -5,6 +5,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/imports"
+	"github.com/xpd-platform/xpd/internal/throttle"
 )
 
 type (
@@ -28,22 +29,37 @@ func (s *Store) Feeding() Feeding { return s.imports.Feeds() }
 // *experiment.InvalidError if the experiment has no run that can take the rows, and experiment.ErrOverloaded if too many
 // batches are waiting.
 func (s *Store) ImportAssignments(ctx context.Context, in experiment.AssignmentImport) (experiment.ImportResult, error) {
-	return s.imports.ImportAssignments(ctx, in)
+	return runImport(ctx, func(ctx context.Context) (experiment.ImportResult, error) {
+		return s.imports.ImportAssignments(ctx, in)
+	})
 }
 
 // LoadAssignments stores one part of a large import, where possible without blocking enrollment. Nodes drop their
 // cached units every ten seconds and after the last part. Until then, they may report that a unit is not enrolled.
 func (s *Store) LoadAssignments(ctx context.Context, part experiment.ImportPart, in experiment.AssignmentImport) (experiment.ImportResult, error) {
-	return s.imports.LoadAssignments(ctx, part, in)
+	return runImport(ctx, func(ctx context.Context) (experiment.ImportResult, error) {
+		return s.imports.LoadAssignments(ctx, part, in)
+	})
 }
 
 // ImportEvents stores a batch of valid events in one transaction. An event counts as Present if its ID is already
 // stored or occurs earlier in the batch.
 func (s *Store) ImportEvents(ctx context.Context, events []experiment.Event) (experiment.ImportResult, error) {
-	return s.imports.ImportEvents(ctx, events)
+	return runImport(ctx, func(ctx context.Context) (experiment.ImportResult, error) { return s.imports.ImportEvents(ctx, events) })
 }
 
 // LoadEvents stores one part of a large import of valid events.
 func (s *Store) LoadEvents(ctx context.Context, part experiment.ImportPart, events []experiment.Event) (experiment.ImportResult, error) {
-	return s.imports.LoadEvents(ctx, part, events)
+	return runImport(ctx, func(ctx context.Context) (experiment.ImportResult, error) {
+		return s.imports.LoadEvents(ctx, part, events)
+	})
+}
+
+// runImport runs store as a background job, which yields to requests.
+func runImport(ctx context.Context, store func(context.Context) (experiment.ImportResult, error)) (result experiment.ImportResult, err error) {
+	err = throttle.Run(ctx, "import", func(ctx context.Context) (err error) {
+		result, err = store(ctx)
+		return err
+	})
+	return result, err
 }

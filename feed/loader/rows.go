@@ -12,6 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/feed"
 	"github.com/xpd-platform/xpd/feed/convert"
 	"github.com/xpd-platform/xpd/internal/pgtx"
+	"github.com/xpd-platform/xpd/internal/throttle"
 )
 
 // storeHook wraps the call that stores a part (a batch of lines), inside the part's transaction. The hook may skip the
@@ -23,6 +24,11 @@ func (r *run) storePart(ctx context.Context, part *convert.Part, reload bool, ho
 	if err := r.prepareDestination(ctx); err != nil {
 		return err
 	}
+	return throttle.Run(ctx, "feeds", func(ctx context.Context) error { return r.writePart(ctx, part, reload, hook) })
+}
+
+// writePart implements storePart for a destination that is prepared.
+func (r *run) writePart(ctx context.Context, part *convert.Part, reload bool, hook storeHook) error {
 	within := func(ctx context.Context, tx pgx.Tx, store func() (experiment.ImportResult, error)) error {
 		return r.editState(ctx, tx, func(st *state) error {
 			if st.Stopped != "" {

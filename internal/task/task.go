@@ -19,6 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/backoff"
 	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/throttle"
 )
 
 // maxBackoff limits the delay after a failed step. A task with a longer interval keeps its interval.
@@ -33,6 +34,9 @@ type Task struct {
 	// PauseFactor extends the pause to this multiple of the last step's duration, which limits
 	// the task's share of a CPU.
 	PauseFactor int
+	// Throttled makes each step a job of package throttle. The step should call throttle.Yield between
+	// batches. A task that starts workers leaves Throttled false, and its workers call throttle.Run.
+	Throttled bool
 	// Step does one round of work. The primary can change during a step, so a step must be safe
 	// while another node runs the same task. The context ends when the runner stops.
 	Step func(ctx context.Context) error
@@ -135,7 +139,12 @@ func (r *Runner) stepIfDue(ctx context.Context, t *scheduledTask) {
 // An expected error restarts the streak instead. An error is logged only if it differs from the previous step's error.
 func (r *Runner) runStep(ctx context.Context, t *scheduledTask) {
 	started := time.Now()
-	err := t.Step(ctx)
+	var err error
+	if t.Throttled {
+		err = throttle.Run(ctx, t.Name, t.Step)
+	} else {
+		err = t.Step(ctx)
+	}
 	t.steps.Inc()
 	t.busySeconds.Add(time.Since(started).Seconds())
 	if err == nil || ctx.Err() != nil {

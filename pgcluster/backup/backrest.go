@@ -208,7 +208,7 @@ func (b *backrest) Backup(ctx context.Context, o backupOptions) error {
 	if o.full {
 		kind = "--type=full"
 	}
-	c := call{timeout: stallTimeout, progress: func(percent string) { o.progress("copying files: " + percent + " %") }}
+	c := call{job: "backup", timeout: stallTimeout, progress: func(percent string) { o.progress("copying files: " + percent + " %") }}
 	// Pass --no-resume, because a node that hung in an earlier backup may still write to that backup's directory.
 	c.args = []string{
 		repoOption(o.repository), kind, "--no-resume", "--log-level-console=detail",

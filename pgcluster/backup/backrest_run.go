@@ -31,6 +31,7 @@ type call struct {
 	config  string // the directory of the configuration file; empty for the configuration with all repositories
 	env     []string
 	timeout time.Duration
+	job     string // if set, the call is throttled as a background job of this name
 	// progress receives the percentage of files that is done. If it is set, each line of output restarts the timeout.
 	progress func(percent string)
 }
@@ -66,7 +67,7 @@ func (b *backrest) run(ctx context.Context, c call) ([]byte, error) {
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		out, err = collectOutput(b.command(ctx, c), c.progress, func() { timer.Reset(c.timeout) })
+		out, err = collectOutput(ctx, b.command(ctx, c), c, func() { timer.Reset(c.timeout) })
 		done <- err
 	}()
 	select {
@@ -88,9 +89,9 @@ func (b *backrest) run(ctx context.Context, c call) ([]byte, error) {
 
 var progressLine = regexp.MustCompile(` file .* \(.*, (\d+)(?:\.\d+)?%\)`)
 
-// collectOutput runs cmd and returns its standard output. If progress is not nil, collectOutput calls onLine for each
-// line, passes the percentages to progress, and omits progress and detail lines from the result.
-func collectOutput(cmd *exec.Cmd, progress func(percent string), onLine func()) ([]byte, error) {
+// collectOutput runs cmd, the command of c, and returns its standard output. If c.progress is not nil, collectOutput calls
+// onLine for each line, passes the percentages to c.progress, and omits progress and detail lines from the result.
+func collectOutput(ctx context.Context, cmd *exec.Cmd, c call, onLine func()) ([]byte, error) {
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
 		return nil, err
@@ -99,7 +100,10 @@ func collectOutput(cmd *exec.Cmd, progress func(percent string), onLine func()) 
 	cmd.Stderr = &stderr
 	var readErr error
 	err = runUntilParentExits(cmd, func() {
-		if progress == nil {
+		if c.job != "" {
+			defer throttleProcess(ctx, c.job, cmd.Process.Pid)()
+		}
+		if c.progress == nil {
 			_, readErr = stdout.ReadFrom(pipe)
 			return
 		}
@@ -108,7 +112,7 @@ func collectOutput(cmd *exec.Cmd, progress func(percent string), onLine func()) 
 		for lines.Scan() {
 			onLine()
 			if m := progressLine.FindStringSubmatch(lines.Text()); m != nil {
-				progress(m[1])
+				c.progress(m[1])
 			} else if !strings.Contains(lines.Text(), "DETAIL:") {
 				stdout.WriteString(lines.Text() + "\n")
 			}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/backoff"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/throttle"
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
@@ -102,8 +103,10 @@ func (f *sender) step(ctx context.Context) (more bool, err error) {
 		f.offsetSent = err == nil && t.State.Copy == nil && p.Through >= max(t.SkipTo, t.State.WholeAt)
 		return !f.offsetSent || p.Full, err
 	case t.chunk == nil:
-		f.chunk, err = readChunk(ctx, f.r.Store.DB, f.def, *t.State.Copy)
-		return true, err
+		return true, throttle.Run(ctx, "sink_backfill", func(ctx context.Context) (err error) {
+			f.chunk, err = readChunk(ctx, f.r.Store.DB, f.def, *t.State.Copy)
+			return err
+		})
 	case len(t.chunk.Records) == 0:
 		return true, f.saveProgress(ctx, func(s *sink) { s.markChunkSent(t.chunk) })
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/task"
+	"github.com/xpd-platform/xpd/internal/throttle"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/recommend"
 	"github.com/xpd-platform/xpd/recommend/wire"
@@ -32,7 +33,7 @@ type Trainer struct {
 
 // Task returns the background task that trains the models. The Server must run too.
 func (t Trainer) Task() task.Task {
-	return task.Task{Name: "training", Interval: t.Server.o.Tick, Step: t.trainDueModels}
+	return task.Task{Name: "training", Interval: t.Server.o.Tick, Throttled: true, Step: t.trainDueModels}
 }
 
 // Run runs the task by itself until ctx ends.
@@ -136,7 +137,7 @@ func (t *training) trainAndStore(ctx context.Context, settings wire.ModelSetting
 	if err != nil {
 		return wire.ModelVersion{}, fmt.Errorf("read events: %w", err)
 	}
-	model, version, err := recommend.Train(data, recommend.Watcher{Step: t.setProgress, GoOn: ctx.Err})
+	model, version, err := recommend.Train(data, recommend.Watcher{Step: t.setProgress, GoOn: func() error { return throttle.Yield(ctx) }})
 	if err != nil {
 		return version, err
 	}
@@ -146,6 +147,9 @@ func (t *training) trainAndStore(ctx context.Context, settings wire.ModelSetting
 		return version, err
 	}
 	for no, part := range slices.Collect(slices.Chunk(encoded, partBytes)) {
+		if err := throttle.Yield(ctx); err != nil {
+			return version, err
+		}
 		err := pgtx.Write(ctx, t.o.DB, func(ctx context.Context, tx pgx.Tx) error {
 			if err := updateStateTx(ctx, tx, t.name, func(s *recommend.State) error { return s.Progress(t.id, *t.progress.Load()) }); err != nil {
 				return err

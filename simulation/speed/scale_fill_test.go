@@ -89,7 +89,7 @@ func (c scaleCluster) fillSessions(sessions int) {
 	// An event's ID begins like its unit's key. The IDs are thus spread evenly, but both indexes are filled in key order.
 	const chunkSQL = `
 WITH chunk AS (SELECT key FROM unit WHERE key BETWEEN $1::text::uuid AND $2::text::uuid ORDER BY key),
-exposed AS (INSERT INTO exposure (unit_key, run_id, exposed_at) SELECT key, (` + aggregatedRunSQL + `), now() FROM chunk)
+exposed AS (INSERT INTO exposure (unit_key, run_id, exposed_at) SELECT key, (` + exposedRunSQL + `), now() FROM chunk)
 INSERT INTO event (id, unit_key, occurred_at, received_at, type, items_total, discounts, currency)
 SELECT overlay(key::text PLACING e.n::text FROM 36)::uuid, key, now(), now(), e.type, e.total, e.discounts, e.currency
 FROM chunk, (VALUES (0, 'page_view', NULL, NULL, NULL), (1, 'purchase', 2500, 0, 'EUR')) e (n, type, total, discounts, currency)
@@ -103,16 +103,16 @@ ORDER BY key, e.n`
 	c.logf("The tables are filled, after %s.", time.Since(started).Round(time.Second))
 }
 
-// aggregatedRunSQL selects the run that has incremental aggregates in the benchmark.
-const aggregatedRunSQL = `SELECT run_id FROM experiment WHERE key = 'checkout_button'`
+// exposedRunSQL selects the run to which the stored sessions were exposed.
+const exposedRunSQL = `SELECT run_id FROM experiment WHERE key = 'checkout_button'`
 
-// buildAggregates requests incremental aggregates as a slow report does, and waits until every node has stored them.
+// buildAggregates requests incremental aggregates for all runs, as slow reports do, and waits until every node has them.
 func (c scaleCluster) buildAggregates() {
 	c.t.Helper()
 	ctx, started := c.t.Context(), time.Now()
-	c.exec(`INSERT INTO kept_run (run_id, scope, through) VALUES ((` + aggregatedRunSQL + `), '', now())`)
+	c.exec(`INSERT INTO kept_run (run_id, scope, through) SELECT run_id, '', now() FROM experiment ON CONFLICT DO NOTHING`)
 	must(c.t, poll.Until(ctx, time.Second, func(context.Context) (bool, error) {
-		return c.queryNumber(`SELECT count(*) FROM kept_run WHERE scope <> ''`) > 0, nil
+		return c.queryNumber(`SELECT count(*) FROM kept_run WHERE scope = ''`) == 0, nil
 	}))
 	c.logf("Building the aggregates took %s.", time.Since(started).Round(time.Second))
 	c.exec(`VACUUM (ANALYZE) kept_unit, kept_total`)

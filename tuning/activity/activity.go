@@ -83,6 +83,24 @@ type Node struct {
 	Busy     float64           `json:"processors_busy"`          // The utilization of the host's CPUs, from 0 to 1.
 	Postgres *Server           `json:"postgres,omitempty"`       // Absent if the node has no PostgreSQL, or if postgres_error is set.
 	Unseen   string            `json:"postgres_error,omitempty"` // The reason why PostgreSQL could not be sampled.
+	Jobs     *Jobs             `json:"jobs,omitempty"`           // Absent if no background job is running on the node.
+}
+
+// Jobs describes the background jobs that are running on a node.
+//
+//openapi:inline
+type Jobs struct {
+	Names   []string `json:"names"`
+	Share   float64  `json:"share"`   // The share of the time for which the throttle lets the jobs work, from 0 to 1.
+	Slowing bool     `json:"slowing"` // True if requests have been slower for several seconds than they are without jobs.
+}
+
+func (j Jobs) String() string {
+	names := strings.Join(j.Names, ", ")
+	if j.Share >= 1 {
+		return names + " (full speed)"
+	}
+	return fmt.Sprintf("%s (throttled to %.0f %% of the time)", names, 100*j.Share)
 }
 
 // Requests holds the rate and the latency of requests for treatments, exposures, events and feature flags.

@@ -37,6 +37,7 @@ const (
 	BusyHost      Kind = "processor"   // a host's CPUs are saturated
 	SlowWork      Kind = "statements"  // xpd's own lookups or inserts are slow in PostgreSQL
 	InService     Kind = "service"     // requests spend their time in xpd, although CPUs are idle
+	BackgroundJob Kind = "job"         // one of xpd's background jobs delays requests
 	Silent        Kind = "silent"      // unknown, because a node or its PostgreSQL does not respond
 )
 
@@ -61,6 +62,9 @@ func (p Picture) findBottleneck() Limit {
 	case len(slow) > 0:
 		// A busy CPU is the diagnosis of last resort, so an unresponsive node takes precedence.
 		if l := p.diagnoseSlowNodes(slow); l.Kind != BusyHost || len(p.Unanswered) == 0 {
+			if job, ok := p.diagnoseJobs(); ok {
+				l.Says += "; a possible cause: " + job.Says
+			}
 			return l
 		}
 	}
@@ -77,7 +81,23 @@ func (p Picture) findBottleneck() Limit {
 	if l, ok := p.diagnoseConnectionLimit(); ok {
 		return l
 	}
+	if l, ok := p.diagnoseJobs(); ok {
+		return l
+	}
 	return p.describeNoBottleneck()
+}
+
+// diagnoseJobs returns a bottleneck and true if the background jobs of a node delay requests despite the throttle.
+func (p Picture) diagnoseJobs() (Limit, bool) {
+	i := slices.IndexFunc(p.Nodes, func(n Judged) bool { return n.Jobs != nil && n.Jobs.Slowing })
+	if i < 0 {
+		return Limit{}, false
+	}
+	n := p.Nodes[i].Node
+	return Limit{
+		BackgroundJob, n.Node, fmt.Sprintf("background work on %s slows requests: %s", n.Node, n.Jobs),
+		"wait for the job to finish, or run imports, feeds and backups at a quieter time",
+	}, true
 }
 
 func (p Picture) describeNoBottleneck() Limit {

@@ -81,6 +81,11 @@ func TestLimit(t *testing.T) {
 		{"all is well", func(*scene) {}, activity.None, "ok: no bottleneck: 200 requests per second, with a p95 latency of at most 4 ms; the largest share of the request time is standby acknowledgement", "ok"},
 		{"no requests", func(s *scene) { s.n1.Requests, s.n2.Requests = activity.Requests{}, activity.Requests{} }, activity.None, "no requests are arriving", "ok"},
 		{"many fast requests", func(s *scene) { s.n2.Requests.PerSecond, s.n2.Requests.UnderWay = 20000, 60 }, activity.None, "20,100 requests per second", "ok"},
+		{"a harmless job", func(s *scene) { s.n1.Jobs = &activity.Jobs{Names: []string{"backup"}, Share: 0.9} }, activity.None, "ok:", "ok"},
+		{
+			"a job that delays requests", func(s *scene) { s.n2.Jobs = &activity.Jobs{Names: []string{"import"}, Share: 0.05, Slowing: true} },
+			activity.BackgroundJob, "background work on n2 slows requests: import (throttled to 5 % of the time)", "warning",
+		},
 		{"busy processors alone", func(s *scene) { s.n1.Busy = 1 }, activity.None, "ok:", "ok"},
 		{"a notice", func(s *scene) { s.findings = []finding.Finding{{Severity: finding.SeverityNotice}} }, activity.None, "ok:", "ok"},
 		{

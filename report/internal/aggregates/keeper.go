@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/task"
+	"github.com/xpd-platform/xpd/internal/throttle"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
@@ -45,7 +46,7 @@ type Keeper struct {
 func (k Keeper) Task() task.Task {
 	// The task uses at most half a CPU. With less, it would never catch up with the changes that
 	// arrive during the first aggregation of a large run, which takes minutes.
-	return task.Task{Name: "aggregates", Interval: k.Every, PauseFactor: 1, Step: k.Step}
+	return task.Task{Name: "aggregates", Interval: k.Every, PauseFactor: 1, Throttled: true, Step: k.Step}
 }
 
 // Run runs the task by itself until ctx ends.
@@ -65,6 +66,9 @@ func (k Keeper) Step(ctx context.Context) error {
 		}
 		if !more {
 			return nil
+		}
+		if err := throttle.Yield(ctx); err != nil {
+			return err
 		}
 	}
 }
@@ -315,11 +319,15 @@ func (k Keeper) catchUp(ctx context.Context, runs map[int32]trackedRun, current 
 		if err := checkRunsUnchanged(ctx, tx, runs); err != nil {
 			return err
 		}
-		touched, n, err := takeTouched(ctx, tx)
+		batchSize := touchedBatchSize
+		if throttle.IsLimited(ctx) {
+			batchSize = throttledBatchSize
+		}
+		touched, n, err := takeTouched(ctx, tx, batchSize)
 		if err != nil {
 			return err
 		}
-		more = n == touchedBatchSize
+		more = n >= batchSize
 		for _, run := range slices.Sorted(maps.Keys(runs)) {
 			if slices.Contains(state.frozen, run) {
 				continue

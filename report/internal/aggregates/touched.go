@@ -15,6 +15,9 @@ import (
 // row to that table for each unit whose data change.
 const touchedBatchSize = 20_000
 
+// throttledBatchSize replaces touchedBatchSize while the cluster serves requests, whose commits wait for the batch's WAL.
+const throttledBatchSize = 200
+
 // touchedUnits holds the keys of the units whose data changed, by event type. The empty type stands for changes other
 // than events, such as assignments.
 type touchedUnits map[string][][16]byte
@@ -30,14 +33,14 @@ WHERE NOT EXISTS (SELECT FROM kept_unit k WHERE k.unit_key = t.unit_key AND k.ru
 	AND NOT EXISTS (SELECT FROM alias m WHERE m.unit_key = t.unit_key)
 	AND NOT EXISTS (SELECT FROM alias m WHERE m.person = t.unit_key)`
 
-// takeTouched removes a batch of rows from the touched table. It returns their units and the number of rows.
-func takeTouched(ctx context.Context, tx pgx.Tx) (touched touchedUnits, n int, err error) {
+// takeTouched removes up to limit rows from the touched table. It returns their units and the number of rows.
+func takeTouched(ctx context.Context, tx pgx.Tx, limit int) (touched touchedUnits, n int, err error) {
 	touched = touchedUnits{}
 	rows, err := tx.Query(ctx, `
 WITH taken AS (
 	DELETE FROM touched WHERE ctid = ANY (ARRAY(SELECT ctid FROM touched LIMIT $1)) RETURNING unit_key, type
 )
-SELECT t.unit_key, t.type, m.person FROM taken t LEFT JOIN alias m ON m.unit_key = t.unit_key`, touchedBatchSize)
+SELECT t.unit_key, t.type, m.person FROM taken t LEFT JOIN alias m ON m.unit_key = t.unit_key`, limit)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtx"
+	"github.com/xpd-platform/xpd/internal/throttle"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
@@ -248,13 +249,15 @@ func (a Archive) endOfMonths(names []string) (end time.Time, err error) {
 	return a.parseCutoff("months", months.Name(begin.AddDate(0, 1, 0)))
 }
 
-// read runs fn in a read-only transaction.
+// read runs fn in a read-only transaction, as one batch of a background job.
 func (a Archive) read(ctx context.Context, fn func(context.Context, pgx.Tx) error) error {
-	return pgtx.Read(ctx, a.DB, func(ctx context.Context, tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, plannerSettingsSQL); err != nil {
-			return err
-		}
-		return fn(ctx, tx)
+	return throttle.Run(ctx, jobName, func(ctx context.Context) error {
+		return pgtx.Read(ctx, a.DB, func(ctx context.Context, tx pgx.Tx) error {
+			if _, err := tx.Exec(ctx, plannerSettingsSQL); err != nil {
+				return err
+			}
+			return fn(ctx, tx)
+		})
 	})
 }
 

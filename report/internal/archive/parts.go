@@ -15,6 +15,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtx"
+	"github.com/xpd-platform/xpd/internal/throttle"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
@@ -147,7 +148,7 @@ func (a Archive) Remove(ctx context.Context, part int, expected []months.Month) 
 	}
 	expected = slices.SortedFunc(slices.Values(expected), func(a, b months.Month) int { return cmp.Compare(a.Month, b.Month) })
 	var out months.Removed
-	err = a.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+	err = throttledWriter{a.DB}.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		out = months.Removed{}
 		err := pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
 			if _, err := tx.Exec(ctx, plannerSettingsSQL+`, set_config('xpd.moves_out', 'on', true)`); err != nil {
@@ -243,7 +244,7 @@ func (a Archive) Restore(ctx context.Context, rows []months.Row) (months.Restore
 		return months.Restored{}, err
 	}
 	inserted := 0
-	err = pgtx.Write(ctx, a.DB, func(ctx context.Context, tx pgx.Tx) error {
+	err = pgtx.Write(ctx, throttledWriter{a.DB}, func(ctx context.Context, tx pgx.Tx) error {
 		inserted = 0
 		if _, err := tx.Exec(ctx, plannerSettingsSQL); err != nil {
 			return err
@@ -288,4 +289,14 @@ func checkRow(r months.Row) error {
 		return errors.New("the unit key does not match the row's unit type and unit ID")
 	}
 	return nil
+}
+
+// jobName identifies the archiving of events in the throttle of background jobs.
+const jobName = "event_archive"
+
+// throttledWriter runs each function as one batch of a background job.
+type throttledWriter struct{ db pgtx.Writer }
+
+func (w throttledWriter) Do(ctx context.Context, fn func(context.Context, *pgx.Conn) error) error {
+	return throttle.Run(ctx, jobName, func(ctx context.Context) error { return w.db.Do(ctx, fn) })
 }

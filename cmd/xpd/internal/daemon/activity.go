@@ -87,6 +87,9 @@ func sampleActivity(ctx context.Context, d *daemon) activity.Node {
 	averageQueues(&n.Writes, samples)
 	n.Requests, n.Pool, n.Busy = d.requestStats.rates(time.Now()), d.pools.Use(), hostfacts.ReadTicks().BusySince(ticks)
 	n.Requests.UnderWay = inFlight / samples
+	if s := d.throttle.Status(); len(s.Jobs) > 0 {
+		n.Jobs = &activity.Jobs{Names: s.Jobs, Share: s.Share, Slowing: s.IsSlowing}
+	}
 	wg.Wait()
 	return n
 }

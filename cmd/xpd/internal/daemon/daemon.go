@@ -29,6 +29,7 @@ import (
 	"github.com/xpd-platform/xpd/feed/loader"
 	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/internal/task"
+	"github.com/xpd-platform/xpd/internal/throttle"
 	"github.com/xpd-platform/xpd/notify/courier"
 	notifyapi "github.com/xpd-platform/xpd/notify/httpapi"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -64,6 +65,7 @@ type daemon struct {
 	feeds        *loader.Runner
 	models       *modelstore.Server
 	tasks        *task.Runner
+	throttle     *throttle.Throttle // paces the background jobs
 	protection
 }
 
@@ -73,7 +75,8 @@ func Run(ctx context.Context, o Options) error {
 	if err := errors.Join(err, o.checkSize()); err != nil {
 		return err
 	}
-	d := &daemon{Options: o, self: self, policy: failover.DefaultPolicy()}
+	d := &daemon{Options: o, self: self, policy: failover.DefaultPolicy(), throttle: throttle.New(o.Registry)}
+	ctx = throttle.NewContext(ctx, d.throttle) // The contexts of all stages and requests derive from ctx.
 	if err := d.openNodeDir(); err != nil {
 		return err
 	}
@@ -115,6 +118,7 @@ func Run(ctx context.Context, o Options) error {
 		{"removals", func(ctx context.Context) error { return d.persistRemovals(ctx, known.Gone) }},
 		{"store", d.runStore},
 		{"models", d.models.Run},
+		{"throttle", d.runThrottle},
 		{"tasks", d.tasks.Run},
 		{"backups", d.backups.run},
 	}, d.serverStages(listeners), []stage{

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/throttle"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/tuning/activity"
 )
@@ -14,19 +15,8 @@ import (
 // requestSeconds is the length of the window of request statistics, in seconds.
 const requestSeconds = 10
 
-// latencyBuckets are the upper bounds of the latency histogram. Each bound is a third larger than the previous bound.
-// Slower requests count in the last bucket.
-var latencyBuckets = func() [45]time.Duration { //nolint:gochecknoglobals // a constant table
-	var bounds [45]time.Duration
-	for i, d := 0, 100*time.Microsecond; i < len(bounds); i++ {
-		bounds[i] = d
-		d += d / 3
-	}
-	return bounds
-}()
-
-// requestStats records the latency and failures of unit requests (see isUnitRoute), for settings trials and pgctl top.
-// It is lock-free because it is on the path of every request.
+// requestStats records the latency and failures of unit requests (see isUnitRoute), for settings trials, the throttle
+// and pgctl top. It is lock-free because it is on the path of every request.
 type requestStats struct {
 	seconds [requestSeconds + 1]secondStats // ring buffer; a slot is cleared when its second begins
 
@@ -36,7 +26,7 @@ type requestStats struct {
 type secondStats struct {
 	at        atomic.Int64 // Unix time in seconds
 	failed    atomic.Int64
-	latencies [len(latencyBuckets)]atomic.Int64 // the number of requests in each latency bucket
+	latencies [throttle.Buckets]atomic.Int64 // the number of requests in each latency bucket
 }
 
 // isUnitRoute reports whether a route or path serves treatments, exposures or events, which end users wait for.
@@ -61,14 +51,13 @@ func (q *requestStats) observe(route string, code int, now time.Time, took time.
 	if code >= http.StatusInternalServerError {
 		s.failed.Add(1)
 	}
-	i, _ := slices.BinarySearch(latencyBuckets[:], took)
-	s.latencies[min(i, len(s.latencies)-1)].Add(1)
+	s.latencies[throttle.BucketOf(took)].Add(1)
 }
 
 // requestTotals sums the statistics of several seconds.
 type requestTotals struct {
 	count, failed int
-	latencies     [len(latencyBuckets)]int
+	latencies     throttle.Histogram
 }
 
 // sumSeconds returns the totals of the Unix seconds from first to last, inclusive.
@@ -89,15 +78,9 @@ func (q *requestStats) sumSeconds(first, last int64) requestTotals {
 	return a
 }
 
-// percentile returns an upper bound of the p-th percentile of latency, or 0 if there were no requests.
-func (a requestTotals) percentile(p int) time.Duration {
-	below := 0
-	for i, n := range a.latencies {
-		if below += n; below > 0 && below*100 >= a.count*p {
-			return latencyBuckets[i]
-		}
-	}
-	return 0
+// lastSecond returns the latencies of the last complete second.
+func (q *requestStats) lastSecond(now time.Time) throttle.Histogram {
+	return q.sumSeconds(now.Unix()-1, now.Unix()-1).latencies
 }
 
 // recent returns the statistics of the last requestSeconds seconds, or nil if there were no requests.
@@ -106,7 +89,7 @@ func (q *requestStats) recent(now time.Time) *pgcluster.Requests {
 	if a.count == 0 {
 		return nil
 	}
-	return &pgcluster.Requests{Count: a.count, Failed: a.failed, P95: a.percentile(95)}
+	return &pgcluster.Requests{Count: a.count, Failed: a.failed, P95: a.latencies.Percentile(95)}
 }
 
 // rates returns the request rates and latencies over the last complete seconds of activity.Window.
@@ -115,6 +98,6 @@ func (q *requestStats) rates(now time.Time) activity.Requests {
 	a := q.sumSeconds(now.Unix()-int64(seconds), now.Unix()-1)
 	return activity.Requests{
 		PerSecond: float64(a.count) / float64(seconds), Failed: float64(a.failed) / float64(seconds),
-		P50: a.percentile(50), P95: a.percentile(95), P99: a.percentile(99),
+		P50: a.latencies.Percentile(50), P95: a.latencies.Percentile(95), P99: a.latencies.Percentile(99),
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/throttle"
 )
 
 // copyBuffer contains rows in the binary format of COPY. The driver's own encoding costs several times as much
@@ -23,7 +24,7 @@ import (
 type copyBuffer struct {
 	b      []byte
 	rows   int
-	chunks []int // the offset in b of each chunk of chunkRows rows; each chunk is sent as a separate COPY
+	chunks []int // the offset in b of every throttledRows-th row, at which a separate COPY can start
 }
 
 // copyHeader and copyTrailer enclose the rows of a binary COPY. The header has no flags and no extension.
@@ -33,7 +34,7 @@ func newCopyBuffer(size int) *copyBuffer { return &copyBuffer{b: make([]byte, 0,
 
 // beginRow starts a row of n columns.
 func (c *copyBuffer) beginRow(n uint16) {
-	if c.rows%chunkRows == 0 {
+	if c.rows%throttledRows == 0 {
 		c.chunks = append(c.chunks, len(c.b))
 	}
 	c.rows++
@@ -177,10 +178,15 @@ func findStoredKeys(ctx context.Context, q tables.Querier, sql string, keys [][1
 
 // copyTo copies the rows into a table, named with its columns, in the caller's transaction.
 func (c *copyBuffer) copyTo(ctx context.Context, conn *pgx.Conn, table string) error {
-	for i, from := range c.chunks {
-		to := len(c.b)
-		if i+1 < len(c.chunks) {
-			to = c.chunks[i+1]
+	for i := 0; i < len(c.chunks); {
+		from, to, yields := c.chunks[i], len(c.b), shouldYield(ctx)
+		if yields {
+			i++
+		} else {
+			i += chunkRows / throttledRows
+		}
+		if i < len(c.chunks) {
+			to = c.chunks[i]
 		}
 		chunk := io.MultiReader(strings.NewReader(copyHeader), bytes.NewReader(c.b[from:to]), strings.NewReader(copyTrailer))
 		if _, err := conn.PgConn().CopyFrom(ctx, chunk, "COPY "+table+" FROM STDIN (FORMAT binary)"); err != nil {
@@ -188,6 +194,11 @@ func (c *copyBuffer) copyTo(ctx context.Context, conn *pgx.Conn, table string) e
 		}
 		if to < len(c.b) {
 			awaitStandbys(ctx)
+		}
+		if yields {
+			if err := throttle.Yield(ctx); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

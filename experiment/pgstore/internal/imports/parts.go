@@ -58,7 +58,7 @@ func (imp *Importer) storeOnce(
 	store func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error),
 ) (result experiment.ImportResult, err error) {
 	err = pgtx.Write(ctx, imp.db, func(ctx context.Context, tx pgx.Tx) (err error) {
-		ctx = withThrottle(ctx, imp.db)
+		ctx = withStandbyWait(ctx, imp.db)
 		found, err := readPart(ctx, tx, part)
 		switch {
 		case err != nil:

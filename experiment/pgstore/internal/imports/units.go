@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/throttle"
 )
 
 // loadRow is the index of an input row, with the key of the row's unit.
@@ -63,7 +64,7 @@ func (imp *Importer) storeUnits(
 			return fmt.Errorf("read the start time of the PostgreSQL server: %w", err)
 		}
 		stored = partUnits{u, started}
-		return imp.copyNewUnits(withThrottle(ctx, imp.db), c, part, u)
+		return imp.copyNewUnits(allowYields(withStandbyWait(ctx, imp.db)), c, part, u)
 	})
 	return stored, err
 }
@@ -96,10 +97,16 @@ func (imp *Importer) copyNewUnits(ctx context.Context, c *pgx.Conn, part experim
 		}
 		imp.newUnits.update(part, len(stored) == 0)
 	}
-	for from := 0; from < len(u.Keys); from += unitsPerTransaction {
-		to := min(from+unitsPerTransaction, len(u.Keys))
+	for from, to := 0, 0; from < len(u.Keys); from = to {
+		to = min(from+unitsPerTransaction, len(u.Keys))
+		if shouldYield(ctx) {
+			to = min(from+throttledRows, len(u.Keys))
+			if err := throttle.Yield(ctx); err != nil {
+				return err
+			}
+		}
 		chunk := tables.Units{Keys: u.Keys[from:to], Types: u.Types[from:to], IDs: u.IDs[from:to]}
-		err := copyUnits(ctx, c, chunk, stored)
+		err := copyUnits(forbidYields(ctx), c, chunk, stored)
 		if tables.HasCode(err, pgerrcode.UniqueViolation) {
 			imp.newUnits.update(part, false)
 			_, err = c.Exec(ctx, tables.InsertUnitsSQL, chunk.Keys, chunk.Types, chunk.IDs)

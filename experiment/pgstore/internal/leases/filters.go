@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/throttle"
 )
 
 // A layer's filter lists the fingerprints (prefixes of unit keys, "prints" in SQL) of the units that an SDK cannot evaluate from
@@ -168,10 +169,13 @@ func (fb *filterBuild) scan(ctx context.Context) error {
 	var pages, file uint32
 	err := fb.manager.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { return c.QueryRow(ctx, extentSQL).Scan(&pages, &file) })
 	for from := uint32(0); err == nil && from < pages && len(fb.layers) > 0; from += scanPages {
-		var found map[fingerprintSet][]byte
-		if found, err = fb.readFingerprints(ctx, from); err == nil {
-			err = fb.storeFingerprints(ctx, found)
-		}
+		err = throttle.Run(ctx, "lease_filters", func(ctx context.Context) error {
+			found, err := fb.readFingerprints(ctx, from)
+			if err != nil {
+				return err
+			}
+			return fb.storeFingerprints(ctx, found)
+		})
 	}
 	if err != nil {
 		return fmt.Errorf("scan the assignments: %w", err)

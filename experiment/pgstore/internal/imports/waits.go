@@ -19,23 +19,23 @@ const (
 	maxPause  = time.Second // limits one wait for the standbys; if commits wait longer, the import is not the cause
 )
 
-// throttle makes an import wait for the standbys. Only the goroutine that stores a part may use it.
-type throttle struct {
+// standbyWait makes an import wait for the standbys. Only the goroutine that stores a part may use it.
+type standbyWait struct {
 	db     pgtx.Writer
 	gaveUp bool // set after a failed wait, so that later chunks do not leave more waiting sessions behind
 }
 
-type throttleKey struct{}
+type standbyWaitKey struct{}
 
-// withThrottle returns a context in which COPY waits for the standbys of db after each chunk.
-func withThrottle(ctx context.Context, db pgtx.Writer) context.Context {
-	return context.WithValue(ctx, throttleKey{}, &throttle{db: db})
+// withStandbyWait returns a context in which COPY waits for the standbys of db after each chunk.
+func withStandbyWait(ctx context.Context, db pgtx.Writer) context.Context {
+	return context.WithValue(ctx, standbyWaitKey{}, &standbyWait{db: db})
 }
 
-// awaitStandbys waits up to maxPause until the standbys have the WAL written so far, if ctx comes from withThrottle. It waits
+// awaitStandbys waits up to maxPause until the standbys have the WAL written so far, if ctx comes from withStandbyWait. It waits
 // in a separate session, so that the caller's transaction stays open. Correctness does not depend on the wait.
 func awaitStandbys(ctx context.Context) {
-	p, _ := ctx.Value(throttleKey{}).(*throttle)
+	p, _ := ctx.Value(standbyWaitKey{}).(*standbyWait)
 	if p == nil || p.gaveUp {
 		return
 	}

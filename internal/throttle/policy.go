@@ -1,0 +1,89 @@
+package throttle
+
+import "time"
+
+// The share of the time for which jobs may work while the cluster serves requests.
+const (
+	minShare     = 0.05
+	initialShare = 0.25
+	maxShare     = 0.9
+	shareStep    = 0.02 // the increase after a second without delays
+)
+
+const (
+	// idleRequests is the number of requests per second below which the cluster counts as idle. Health probes and a
+	// person's occasional request should not slow an import down.
+	idleRequests = 5
+	// minLatencyLimit is the latency that never counts as a delay, however low the baseline is.
+	minLatencyLimit = 10 * time.Millisecond
+	// maxLagBytes is the replay lag from which jobs slow down. A failover must replay that much WAL before it accepts writes.
+	maxLagBytes = 64 << 20
+	// baselineSeconds is the number of seconds without jobs that form the baseline.
+	baselineSeconds = 30
+	// slowingSeconds is the number of consecutive seconds with delayed requests after which the jobs are named as the cause.
+	slowingSeconds = 2
+)
+
+// Sample describes the whole cluster during one second.
+type Sample struct {
+	Latencies Histogram // the requests that end users waited for
+	HasJobs   bool      // a job worked on any node
+	LagBytes  int64     // the replay lag of the standby that a failover would promote
+}
+
+// policy chooses the jobs' share of the time from successive samples. It reads no clock.
+type policy struct {
+	loadedShare    float64     // the share while there are requests or lag; it is remembered across idle periods
+	isIdle         bool        // there are neither requests nor lag
+	hadJobs        bool        // the previous sample had jobs
+	delayedSeconds int         // consecutive samples in which jobs worked and requests were delayed
+	baseline       []Histogram // the latest samples without jobs, oldest first
+}
+
+func newPolicy() policy { return policy{loadedShare: initialShare, isIdle: true} }
+
+// share returns the share of the time for which jobs may work.
+func (p *policy) share() float64 {
+	if p.isIdle {
+		return 1
+	}
+	return p.loadedShare
+}
+
+// observe adjusts the share to the next sample.
+func (p *policy) observe(s Sample) {
+	// The nodes' seconds are not aligned, and a job's WAL is still being replayed after the job has paused. The sample
+	// after one with jobs is therefore not part of the baseline.
+	isQuiet := !s.HasJobs && !p.hadJobs
+	hasRequests, isLagging := s.Latencies.Count() >= idleRequests, s.LagBytes > maxLagBytes
+	p.hadJobs, p.isIdle = s.HasJobs, !hasRequests && !isLagging
+
+	areDelayed := s.HasJobs && hasRequests && p.areDelayed(&s.Latencies)
+	if p.delayedSeconds++; !areDelayed {
+		p.delayedSeconds = 0
+	}
+	switch {
+	case isQuiet && hasRequests:
+		p.baseline = append(p.baseline[max(0, len(p.baseline)-baselineSeconds+1):], s.Latencies)
+	case areDelayed, s.HasJobs && isLagging:
+		p.loadedShare = max(p.loadedShare/2, minShare)
+	case s.HasJobs && hasRequests:
+		p.loadedShare = min(p.loadedShare+shareStep, maxShare)
+	}
+}
+
+// areDelayed reports whether more than 1 % of the requests exceed the latency limit. A single slow request never counts.
+func (p *policy) areDelayed(latencies *Histogram) bool {
+	slow := latencies.countAbove(p.latencyLimit())
+	return slow > 1 && slow*100 > latencies.Count()
+}
+
+// latencyLimit returns the latency above which a request counts as delayed: one bucket above the baseline's p99.
+func (p *policy) latencyLimit() time.Duration {
+	var sum Histogram
+	for _, h := range p.baseline {
+		sum.Add(h[:])
+	}
+	p99 := sum.Percentile(99)
+	return max(p99+p99/3, minLatencyLimit)
+}
