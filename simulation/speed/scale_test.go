@@ -167,14 +167,19 @@ func (c scaleCluster) startImport() (stop func() float64) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	cmd := exec.CommandContext(ctx, c.program, "import", "events", path, "--unit-column=user", "--type-column=event", "--occurred-at-column=time") //nolint:gosec // xpd
 	var output strings.Builder
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), c.Cluster.Env()...), &output, &output
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "XPD_SERVER="+c.Cluster.URLs()[0]), &output, &output
 	must(c.t, cmd.Start())
+	ended := make(chan bool, 1)
+	go func() {
+		_ = cmd.Wait() // The import is expected to be killed.
+		ended <- ctx.Err() == nil
+	}()
 	return func() float64 {
 		inserted := c.queryNumber(insertedSQL) - before - float64(c.xpd.population.next)
 		cancel()
-		_ = cmd.Wait() // The exit status is checked below.
-		if cmd.ProcessState.Exited() {
-			c.t.Errorf("the import ended before the phase did: %s", &output)
+		endedEarly := <-ended
+		if endedEarly || inserted < 1000 {
+			c.t.Errorf("the import did not run throughout the phase: %s", &output)
 		}
 		return inserted
 	}

@@ -44,9 +44,7 @@ type Keeper struct {
 
 // Task returns the background task that maintains the incremental aggregates.
 func (k Keeper) Task() task.Task {
-	// The task uses at most half a CPU. With less, it would never catch up with the changes that
-	// arrive during the first aggregation of a large run, which takes minutes.
-	return task.Task{Name: "aggregates", Interval: k.Every, PauseFactor: 1, Throttled: true, Step: k.Step}
+	return task.Task{Name: "aggregates", Interval: k.Every, Throttled: true, Step: k.Step}
 }
 
 // Run runs the task by itself until ctx ends.

@@ -16,7 +16,8 @@ import (
 const touchedBatchSize = 20_000
 
 // throttledBatchSize replaces touchedBatchSize while the cluster serves requests, whose commits wait for the batch's WAL.
-const throttledBatchSize = 200
+// A smaller batch would spend most of its time on planning the statements.
+const throttledBatchSize = 500
 
 // touchedUnits holds the keys of the units whose data changed, by event type. The empty type stands for changes other
 // than events, such as assignments.
