@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/xpd-platform/xpd/internal/words"
@@ -28,7 +29,11 @@ func (r Report) WriteText(w io.Writer) error {
 		writeParagraph(&b, "", p.Text())
 	}
 	if r.Watermark.Before(r.GeneratedAt) && !r.Watermark.IsZero() && !r.MovedOut {
-		writeParagraph(&b, "", "Data as of "+r.Watermark.UTC().Format(secondLayout)+". Data that arrived later are not in these results.")
+		text := "Data as of " + r.Watermark.UTC().Format(secondLayout) + ". Data that arrived later are not in these results."
+		if lag := r.GeneratedAt.Sub(r.Watermark); lag >= time.Minute {
+			text += " The results are " + words.Elapsed(lag) + " behind."
+		}
+		writeParagraph(&b, "", text)
 	}
 	for _, warning := range r.Warnings {
 		writeParagraph(&b, "", warning)

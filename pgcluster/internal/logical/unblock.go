@@ -32,8 +32,9 @@ WHERE contype = 'f' AND conparentid = 0 AND format('%s %I', conrelid::regclass, 
 
 // dropBlockingForeignKeys drops the foreign keys on To that may block a replicated TRUNCATE, and
 // reports whether there were any. PostgreSQL applies a TRUNCATE without CASCADE and only to published
-// tables, so a reference from any other table blocks it. Finalize creates the foreign keys again, which
-// reads their tables while writes are paused. For that reason they stay until a change fails.
+// tables, so a reference from any other table blocks it. Finalize must recreate each dropped foreign key,
+// which scans the key's tables while writes are paused. To keep that pause short, checkFailures calls this
+// function only after the subscription has repeatedly failed to apply a replicated change.
 func (p pair) dropBlockingForeignKeys(ctx context.Context) (bool, error) {
 	harmless, err := queryStrings(ctx, p.from, p.sql(harmlessForeignKeysSQL))
 	if err != nil {
