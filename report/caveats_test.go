@@ -20,7 +20,7 @@ func TestText_showsWatermarkOfAggregates(t *testing.T) {
 	s.read()
 	s.exec(`UPDATE kept_run SET through = $1`, s.now())
 	s.wait(time.Minute)
-	expectText(t, s.report(t), "Data as of 2025-06-01 02:00:00 UTC. Data that arrived later")
+	expectText(t, s.report(t), "Data as of 2025-06-01 02:00:00 UTC. Data that arrived later", "The results are 1 minute behind.")
 }
 
 // After a change of the weights, the outlook and the power calculation use the values that the table shows.
