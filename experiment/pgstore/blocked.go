@@ -15,7 +15,7 @@ func (blockedError) Error() string {
 }
 
 // Is makes callers handle the error like the timeout that the request would otherwise reach.
-func (blockedError) Is(target error) bool { return target == context.DeadlineExceeded } //nolint:errorlint // compares a sentinel
+func (blockedError) Is(target error) bool { return target == context.DeadlineExceeded }
 
 // Problem implements problem.Classified.
 func (e blockedError) Problem() (slug, detail, field string) {

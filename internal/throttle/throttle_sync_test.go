@@ -98,7 +98,11 @@ func TestStatus_namesTheJobsThatDelayRequests(t *testing.T) {
 		throttle := New(nil)
 		ctx, cancel := context.WithCancel(NewContext(t.Context(), throttle))
 		done := make(chan error)
-		go func() { done <- Run(ctx, "backup", func(ctx context.Context) error { <-ctx.Done(); return Yield(ctx) }) }()
+		workUntilCanceled := func(ctx context.Context) error {
+			<-ctx.Done()
+			return Yield(ctx)
+		}
+		go func() { done <- Run(ctx, "backup", workUntilCanceled) }()
 		for i := range slowingSeconds {
 			if throttle.Status().IsSlowing {
 				t.Errorf("the job is blamed after %d seconds", i)

@@ -50,7 +50,7 @@ func openScaleCluster(t *testing.T, dir, program string, assignments int) scaleC
 	t.Cleanup(func() { must(t, cluster.Stop(context.WithoutCancel(ctx))) })
 	must(t, cluster.Start())
 	must(t, cluster.WaitReady(ctx))
-	b, err := New(ctx, cluster, Options{Seed: uint64(time.Now().Unix()), Progress: t.Output()}) //nolint:gosec // the time is positive
+	b, err := New(ctx, cluster, Options{Seed: uint64(time.Now().Unix()), Progress: t.Output()})
 	must(t, err)
 	t.Cleanup(func() { must(t, b.Close(ctx)) })
 	c := scaleCluster{b, t, program}
@@ -111,8 +111,9 @@ func (c scaleCluster) buildAggregates() {
 	c.t.Helper()
 	ctx, started := c.t.Context(), time.Now()
 	c.exec(`INSERT INTO kept_run (run_id, scope, through) SELECT run_id, '', now() FROM experiment ON CONFLICT DO NOTHING`)
-	must(c.t, poll.Until(ctx, time.Second, func(context.Context) (bool, error) {
-		return c.queryNumber(`SELECT count(*) FROM kept_run WHERE scope = ''`) == 0, nil
+	must(c.t, poll.Until(ctx, time.Second, func(ctx context.Context) (built bool, err error) {
+		err = c.admin.QueryRow(ctx, `SELECT bool_and(scope <> '') FROM kept_run`).Scan(&built)
+		return built, err
 	}))
 	c.logf("Building the aggregates took %s.", time.Since(started).Round(time.Second))
 	c.exec(`VACUUM (ANALYZE) kept_unit, kept_total`)

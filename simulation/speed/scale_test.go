@@ -47,14 +47,14 @@ func TestScale(t *testing.T) { //nolint:paralleltest // it needs the whole machi
 		program = clustertest.Program(t, "xpd")
 	}
 	root := cmp.Or(os.Getenv("DIR"), "/var/tmp/xpd-bench-scale")
-	must(t, os.MkdirAll(root, 0o755)) //nolint:gosec // PostgreSQL's user must be able to enter the directory
+	must(t, os.MkdirAll(root, 0o755))
 	must(t, os.RemoveAll(filepath.Join(root, "assignments-0")))
 
 	var table strings.Builder
 	w := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "assignments\tbackground job\tp50\tp99\tp99.9\tWAL per session\tjob's rows per second\txpd memory")
-	for _, size := range []int{0, assignments} {
-		t.Run(strconv.Itoa(size), func(t *testing.T) { //nolint:paralleltest // see above
+	for _, size := range []int{0, assignments} { //nolint:paralleltest // see above
+		t.Run(strconv.Itoa(size), func(t *testing.T) {
 			c := openScaleCluster(t, filepath.Join(root, "assignments-"+strconv.Itoa(size)), program, size)
 			t.Log(c.Machine())
 			c.logStorage()
@@ -152,7 +152,7 @@ FROM (SELECT array_agg(key) AS keys FROM (SELECT key FROM unit ORDER BY random()
 func (c scaleCluster) startImport() (stop func() float64) {
 	c.suspendAggregates()
 	path := filepath.Join(c.t.TempDir(), "events.csv")
-	file, err := os.Create(path) //nolint:gosec // the test's own directory
+	file, err := os.Create(path)
 	must(c.t, err)
 	w := bufio.NewWriter(file)
 	fmt.Fprintln(w, "user,event,time")
@@ -165,7 +165,7 @@ func (c scaleCluster) startImport() (stop func() float64) {
 	const insertedSQL = `SELECT n_tup_ins FROM pg_stat_user_tables WHERE relname = 'event'`
 	before := c.queryNumber(insertedSQL)
 	ctx, cancel := context.WithCancel(c.t.Context())
-	cmd := exec.CommandContext(ctx, c.program, "import", "events", path, "--unit-column=user", "--type-column=event", "--occurred-at-column=time") //nolint:gosec // xpd
+	cmd := exec.CommandContext(ctx, c.program, "import", "events", path, "--unit-column=user", "--type-column=event", "--occurred-at-column=time")
 	var output strings.Builder
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "XPD_SERVER="+c.Cluster.URLs()[0]), &output, &output
 	must(c.t, cmd.Start())

@@ -317,10 +317,7 @@ func (k Keeper) catchUp(ctx context.Context, runs map[int32]trackedRun, current 
 		if err := checkRunsUnchanged(ctx, tx, runs); err != nil {
 			return err
 		}
-		batchSize := touchedBatchSize
-		if throttle.IsLimited(ctx) {
-			batchSize = throttledBatchSize
-		}
+		batchSize := chooseBatchSize(ctx)
 		touched, n, err := takeTouched(ctx, tx, batchSize)
 		if err != nil {
 			return err

@@ -97,8 +97,8 @@ func (imp *Importer) copyNewUnits(ctx context.Context, c *pgx.Conn, part experim
 		}
 		imp.newUnits.update(part, len(stored) == 0)
 	}
-	for from, to := 0, 0; from < len(u.Keys); from = to {
-		to = min(from+unitsPerTransaction, len(u.Keys))
+	for from := 0; from < len(u.Keys); {
+		to := min(from+unitsPerTransaction, len(u.Keys))
 		if shouldYield(ctx) {
 			to = min(from+throttledRows, len(u.Keys))
 			if err := throttle.Yield(ctx); err != nil {
@@ -114,6 +114,7 @@ func (imp *Importer) copyNewUnits(ctx context.Context, c *pgx.Conn, part experim
 		if err != nil {
 			return fmt.Errorf("insert units: %w", err)
 		}
+		from = to
 	}
 	return nil
 }
