@@ -17,18 +17,27 @@ import (
 )
 
 const (
-	defaultQueueSize     = 10_000      // capacity of each queue
+	defaultQueueSize     = 10_000      // capacity of each queue in memory
+	defaultSpoolBytes    = 1 << 30     // capacity of the queues on disk
 	defaultFlushInterval = time.Second // maximum time between batches
-	warnedCacheSize      = 100         // property names remembered to rate-limit warnings
+	warnedCacheSize      = 100         // property names and messages remembered to rate-limit the log
 )
 
-// ErrFull means that a Recorder's queue is full and cannot accept another event or exposure.
+// ErrFull means that a Recorder's queue is full and cannot accept another event or exposure. The limits are
+// RecorderOptions.MaxSpoolBytes on disk and RecorderOptions.Room in memory.
 var ErrFull = errors.New("client: the recorder's queue of unsent events is full")
+
+var errClosed = errors.New("client: the recorder is closed")
 
 // RecorderOptions configures a Recorder. The zero value is valid.
 type RecorderOptions struct {
-	Room  int           // capacity of the event queue and of the exposure queue; defaults to 10,000
-	Every time.Duration // flush interval; defaults to 1 s
+	// Room is the number of events, and the number of exposures, that can be queued in memory. It defaults to 10,000. A
+	// Recorder with a spool directory uses memory only while it cannot write to the directory.
+	Room int
+	// MaxSpoolBytes limits the size of this Recorder's files in the spool directory. It defaults to 1 GiB.
+	MaxSpoolBytes int64
+	// Every is the flush interval. It defaults to 1 s.
+	Every time.Duration
 	// Lost, if set, is called with events that the service rejected permanently, and with events that were neither sent
 	// nor on disk when Close ran out of time. Only one goroutine calls Lost at a time, and sending pauses during the
 	// call.
@@ -47,7 +56,7 @@ type Recorder struct {
 	c          *Client
 	o          RecorderOptions
 	stop       context.CancelFunc // cancels sending
-	batchReady chan struct{}      // signals that a full batch is queued
+	batchReady chan struct{}      // signals that a full batch is queued, or that Flush is waiting
 	closing    chan struct{}      // closed by Close
 	done       chan struct{}      // closed when the sending goroutine has exited
 
@@ -56,24 +65,37 @@ type Recorder struct {
 
 	exposed    *ttlCache[exposureKey, int] // the run of each recently queued exposure
 	warned     *ttlCache[string, bool]     // dropped properties that were recently logged
-	clockAhead atomic.Bool                 // this host's clock is ahead, so requests include sent_at
+	log        limitedLog
+	clockAhead atomic.Bool // this host's clock is ahead, so requests include sent_at
+	spool      *spool      // nil if the Recorder has no directory
 
-	mu        sync.Mutex
-	events    []entry
-	exposures []entry
-	decisions []entry   // assignments that were made by local evaluation
-	adopted   time.Time // when Decisions.Flush last took over the queue files of exited processes
-	spool     *spool    // the queue's copy on disk; nil if the Recorder has no directory
-	closed    bool
-	lost      int   // the number of entries that were dropped
-	lastLoss  error // the cause of the latest loss
+	mu          sync.Mutex
+	events      queue
+	exposures   queue
+	decisions   queue         // assignments that were made by local evaluation
+	progress    chan struct{} // closed and replaced whenever entries leave a queue
+	adopted     time.Time     // when Decisions.Flush last took over the queue files of exited processes
+	closed      bool
+	refused     uint64 // the number of events and exposures for which the queue was full
+	lost        uint64 // the number of queued entries that were dropped
+	flushedLoss uint64 // the value of lost when Flush last returned
+	lastLoss    error  // the cause of the latest loss
+	lastFailure error  // the cause of the current delivery failure, if any
 }
 
-// entry is a queued event, exposure or decision. It is encoded when it is queued, so that the caller cannot modify it
-// and encoding cannot fail later.
-type entry struct {
-	text json.RawMessage
-	file *segment // the queue file that holds the entry; nil if the entry is only in memory
+// limitedLog logs each message at most once a minute, for failures that repeat with every event.
+type limitedLog struct {
+	logger *slog.Logger
+	recent *ttlCache[string, bool]
+}
+
+// allows reports whether the message with the given key is due, and starts a new minute if it is.
+func (l limitedLog) allows(key string) bool {
+	_, logged := l.recent.get(key)
+	if !logged {
+		l.recent.put(key, true)
+	}
+	return !logged
 }
 
 // NewRecorder returns a Recorder that sends through c until it is closed. Its queue is in memory, and is lost if the
@@ -84,14 +106,14 @@ func NewRecorder(c *Client, o RecorderOptions) *Recorder {
 	return r
 }
 
-// OpenRecorder is like NewRecorder, but also keeps the queue in the directory dir, which it creates if necessary.
+// OpenRecorder is like NewRecorder, but keeps the queue in the spool directory dir, which it creates if necessary.
 // Entries stay on disk until the service has stored them, even if the process crashes, and the next Recorder sends
-// them. A power failure loses at most the entries of the last flush interval (RecorderOptions.Every). Processes on the
-// same host may share the directory.
+// them. A power failure loses at most the entries of the last flush interval (RecorderOptions.Every), and none that
+// [Recorder.Sync] has confirmed. Processes on the same host may share the directory.
 func OpenRecorder(c *Client, dir string, o RecorderOptions) (*Recorder, error) {
 	r := newRecorder(c, o)
 	var err error
-	if r.spool, err = openSpool(dir, r.o.Logger); err != nil {
+	if r.spool, err = openSpool(dir, r.o.MaxSpoolBytes, r.log); err != nil {
 		return nil, fmt.Errorf("client: open the recorder's queue directory: %w", err)
 	}
 	r.adoptOrphans()
@@ -103,6 +125,9 @@ func newRecorder(c *Client, o RecorderOptions) *Recorder {
 	if o.Room <= 0 {
 		o.Room = defaultQueueSize
 	}
+	if o.MaxSpoolBytes <= 0 {
+		o.MaxSpoolBytes = defaultSpoolBytes
+	}
 	if o.Every <= 0 {
 		o.Every = defaultFlushInterval
 	}
@@ -110,6 +135,8 @@ func newRecorder(c *Client, o RecorderOptions) *Recorder {
 	return &Recorder{
 		c: c, o: o, batchReady: make(chan struct{}, 1), closing: make(chan struct{}), done: make(chan struct{}), flushing: make(semaphore, 1),
 		exposed: newTTLCache[exposureKey, int](c.exposures.size, exposureTTL), warned: newTTLCache[string, bool](warnedCacheSize, time.Hour),
+		log:    limitedLog{o.Logger, newTTLCache[string, bool](warnedCacheSize, time.Minute)},
+		events: queue{kind: kindEvent}, exposures: queue{kind: kindExposure}, decisions: queue{kind: kindDecision}, progress: make(chan struct{}),
 	}
 }
 
@@ -136,7 +163,7 @@ func (r *Recorder) Record(e Event) error {
 			r.o.Logger.Warn("xpd: dropping an invalid event property; the events are sent without the property", "type", e.Type, "error", bad)
 		}
 	}
-	return r.enqueue(&r.events, kindEvent, e)
+	return r.enqueue(&r.events, e)
 }
 
 // checkEvent validates e locally, with the rules that the service applies.
@@ -159,7 +186,12 @@ func checkEvent(e Event, now time.Time) error {
 // pass every Treatment on every request: Expose skips recently queued exposures, and treatments that are not
 // assignments, such as the Treatment that is returned with an error. It returns the same errors as Record.
 func (r *Recorder) Expose(u Unit, treatments ...Treatment) error {
-	s := wire.ExposuresRequest{Unit: u, At: time.Now().UTC()}
+	return r.ExposeAt(u, time.Now(), treatments...)
+}
+
+// ExposeAt is like Expose for an exposure that happened at the given time, on this host's clock.
+func (r *Recorder) ExposeAt(u Unit, at time.Time, treatments ...Treatment) error {
+	s := wire.ExposuresRequest{Unit: u, At: at.UTC()}
 	runs := map[string]int{}
 	for _, t := range treatments {
 		if run, ok := r.exposed.get(exposureKey{u, t.Experiment}); t.Reason == experiment.ReasonAssigned && (!ok || run != t.Run) {
@@ -172,7 +204,7 @@ func (r *Recorder) Expose(u Unit, treatments ...Treatment) error {
 	if _, err := experiment.AdmitUnit(u.Type, u.ID); err != nil {
 		return fmt.Errorf("client: record an exposure: %w", err)
 	}
-	if err := r.enqueue(&r.exposures, kindExposure, s); err != nil {
+	if err := r.enqueue(&r.exposures, s); err != nil {
 		return err
 	}
 	for key, run := range runs {
@@ -181,43 +213,98 @@ func (r *Recorder) Expose(u Unit, treatments ...Treatment) error {
 	return nil
 }
 
-func (r *Recorder) enqueue(queue *[]entry, kind string, v any) error {
+// enqueue queues an event or an exposure. It counts and logs a refusal, because many callers cannot act on the error.
+func (r *Recorder) enqueue(q *queue, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
-		return fmt.Errorf("client: record an %s: %w", kind, err)
+		return fmt.Errorf("client: record an %s: %w", q.kind, err)
 	}
-	return r.enqueueJSON(queue, kind, text)
+	if err = r.enqueueJSON(q, text); !errors.Is(err, ErrFull) {
+		return err
+	}
+	r.mu.Lock()
+	r.refused++
+	r.mu.Unlock()
+	if r.log.allows("full") {
+		s := r.Stats()
+		r.o.Logger.Error("xpd: the queue is full, so new events and exposures are dropped; restore delivery, or raise "+
+			"RecorderOptions.MaxSpoolBytes (with a spool directory) or RecorderOptions.Room (without)",
+			"refused", s.Refused, "events", s.Events, "exposures", s.Exposures, "spool_bytes", s.SpoolBytes)
+	}
+	return err
 }
 
-// enqueueJSON appends an entry to queue and, if the Recorder has a directory, writes the entry to disk. kind is kindEvent,
-// kindExposure or kindDecision. It wakes the sending goroutine once a full batch is queued, and returns ErrFull if queue is full.
-func (r *Recorder) enqueueJSON(queue *[]entry, kind string, text []byte) error {
+// enqueueJSON appends an entry to q: on disk if possible, and otherwise in memory. It wakes the sending goroutine once a
+// full batch is queued, and returns ErrFull if q is full.
+func (r *Recorder) enqueueJSON(q *queue, text []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
-		return errors.New("client: the recorder is closed")
+		return errClosed
 	}
-	if len(*queue) >= r.o.Room {
+	// Edits wait until the queued decisions are stored, so their number stays small even on disk. In return, a spool that
+	// is full of events does not stop local evaluation.
+	isDecision := q.kind == kindDecision
+	if isDecision && q.length() >= r.o.Room || !isDecision && r.spool != nil && !r.spool.fits(len(text)) {
 		return ErrFull
 	}
-	e := entry{text: text}
+	var file *segment
+	var offset int64
 	if r.spool != nil {
-		e.file = r.spool.write(kind, text)
+		file, offset = r.spool.write(q.kind, text)
 	}
-	if *queue = append(*queue, e); len(*queue) >= recorderBatch {
-		select {
-		case r.batchReady <- struct{}{}:
-		default: // a signal is already pending
-		}
+	switch {
+	case file != nil:
+		q.pushFile(file, offset, 1)
+	case q.inMemory < r.o.Room:
+		q.pushMemory(text)
+	default:
+		return ErrFull
+	}
+	if q.length() >= recorderBatch {
+		signal(r.batchReady)
 	}
 	return nil
 }
 
+// signal wakes the receiver of c, which must have a buffer of one, unless a signal is already pending.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
 // Waiting returns the number of queued events, exposures and decisions that the service has not stored yet.
 func (r *Recorder) Waiting() int {
+	s := r.Stats()
+	return s.Events + s.Exposures + s.Assignments
+}
+
+// RecorderStats describes the queues of a Recorder, for metrics and health checks.
+type RecorderStats struct {
+	// Events, Exposures and Assignments count the queued entries that the service has not stored yet. Only local
+	// evaluation queues assignments.
+	Events, Exposures, Assignments int
+
+	SpoolBytes    int64 // the size of the Recorder's files in the spool directory
+	MaxSpoolBytes int64 // the limit of SpoolBytes; zero without a spool directory
+	SpoolFailing  bool  // the latest attempt to write or sync a file has failed
+
+	Lost    uint64 // entries that were queued and then dropped, for example because the service rejected them
+	Refused uint64 // events and exposures that were not queued, because the queue was full (ErrFull)
+}
+
+// Stats returns the current state of the queues, and the losses since the Recorder was created.
+func (r *Recorder) Stats() RecorderStats {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.events) + len(r.exposures) + len(r.decisions)
+	s := RecorderStats{Events: r.events.length(), Exposures: r.exposures.length(), Assignments: r.decisions.length(), Lost: r.lost, Refused: r.refused}
+	if r.spool != nil {
+		s.SpoolBytes, s.SpoolFailing = r.spool.status()
+		s.MaxSpoolBytes = r.o.MaxSpoolBytes
+	}
+	return s
 }
 
 // Close sends the queued entries until ctx ends, and then stops the Recorder. It returns an error if any entry was lost

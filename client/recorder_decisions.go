@@ -39,7 +39,7 @@ func (d Decisions) Take(u Unit, at time.Time, assigned []experiment.Given) error
 		b = strconv.AppendInt(append(b, `","run":`...), int64(t.Run), 10)
 		b = append(strconv.AppendInt(append(b, `,"version":`...), t.Version, 10), '}')
 	}
-	return d.r.enqueueJSON(&d.r.decisions, kindDecision, append(b, "]}"...))
+	return d.r.enqueueJSON(&d.r.decisions, append(b, "]}"...))
 }
 
 // Flush returns nil once the service has stored all previously queued decisions, including the decisions that exited
@@ -101,10 +101,13 @@ func (d Decisions) acquireFlush(ctx context.Context) error {
 func (d Decisions) sendLocked(ctx context.Context) error {
 	r := d.r
 	r.mu.Lock()
-	remaining := len(r.decisions)
+	remaining := r.decisions.length()
 	r.mu.Unlock()
 	for batchSize := recorderBatch; remaining > 0; {
-		batch := r.peekBatch(&r.decisions, batchSize)
+		batch := r.peekBatch(ctx, &r.decisions, batchSize)
+		if len(batch) == 0 { // the remaining decisions were unreadable
+			break
+		}
 		err := d.post(ctx, batch)
 		switch {
 		case err == nil:
@@ -116,7 +119,7 @@ func (d Decisions) sendLocked(ctx context.Context) error {
 		default:
 			d.reportLost(ctx, 1, err)
 		}
-		r.dequeue(&r.decisions, len(batch))
+		r.dequeue(&r.decisions, batch)
 		remaining -= len(batch)
 	}
 	return nil

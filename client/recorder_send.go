@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -30,7 +31,7 @@ func (r *Recorder) start() {
 		defer close(r.done)
 		var syncing sync.WaitGroup
 		if r.spool != nil {
-			syncing.Go(func() { r.spool.syncPeriodically(ctx, r.o.Every) })
+			syncing.Go(func() { r.spool.runSyncs(ctx, r.o.Every) })
 		}
 		err := r.run(ctx)
 		stop()
@@ -67,19 +68,23 @@ func (r *Recorder) run(ctx context.Context) error {
 func (r *Recorder) drain(ctx context.Context) error {
 	for remaining := r.Waiting(); remaining > 0; {
 		// Alternate between events and exposures, so that neither queue blocks the other.
-		events, eventsErr := r.sendEvents(ctx, r.peekBatch(&r.events, recorderBatch))
-		r.dequeue(&r.events, events)
-		exposureBatch, exposures := r.peekBatch(&r.exposures, maxConcurrentExposures), 0
+		eventBatch := r.peekBatch(ctx, &r.events, recorderBatch)
+		events, eventsErr := r.sendEvents(ctx, eventBatch)
+		r.dequeue(&r.events, eventBatch[:events])
+		exposureBatch, exposures := r.peekBatch(ctx, &r.exposures, maxConcurrentExposures), 0
 		// Decisions are assignments made by local evaluation. An assignment must be stored before its exposure.
 		exposuresErr := Decisions{r}.send(ctx)
 		if exposuresErr == nil {
 			exposures, exposuresErr = r.sendExposures(ctx, exposureBatch)
 		}
-		r.dequeue(&r.exposures, exposures)
+		r.dequeue(&r.exposures, exposureBatch[:exposures])
 		if remaining -= events + exposures; events+exposures == 0 && eventsErr == nil && exposuresErr == nil {
 			remaining = 0 // the remaining entries were decisions
 		}
 		err := errors.Join(eventsErr, exposuresErr)
+		r.mu.Lock()
+		r.lastFailure = err
+		r.mu.Unlock()
 		switch {
 		case err == nil && r.deliveryFailing:
 			r.o.Logger.InfoContext(ctx, "xpd: event delivery has recovered")
@@ -97,30 +102,6 @@ func (r *Recorder) drain(ctx context.Context) error {
 		r.deliveryFailing = err != nil
 	}
 	return nil
-}
-
-// peekBatch returns the next entries to send, at most limit. They stay in the queue until dequeue removes them.
-func (r *Recorder) peekBatch(queue *[]entry, limit int) []entry {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	n, size := 0, 0
-	for ; n < min(limit, len(*queue)) && size < recorderBytes; n++ {
-		size += len((*queue)[n].text)
-	}
-	return slices.Clone((*queue)[:n])
-}
-
-// dequeue removes the first n entries, which have been stored or dropped.
-func (r *Recorder) dequeue(queue *[]entry, n int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, e := range (*queue)[:n] {
-		if e.file != nil {
-			r.spool.release(e.file)
-		}
-	}
-	clear((*queue)[:n])
-	*queue = (*queue)[n:]
 }
 
 // sendEvents sends a batch in order. It returns how many leading events are finished (stored or dropped), and the error
@@ -294,35 +275,71 @@ func (r *Recorder) reportLostExposures(ctx context.Context, u Unit, experiments 
 func (r *Recorder) countLost(lost int, cause error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lost, r.lastLoss = r.lost+lost, cause
+	r.lost, r.lastLoss = r.lost+uint64(lost), cause //nolint:gosec // a count is not negative
 }
 
 // adoptOrphans queues the entries that exited Recorders left on disk, even beyond the queues' capacity.
 func (r *Recorder) adoptOrphans() {
-	found := r.spool.adoptOrphans()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.events, r.exposures = append(r.events, found[kindEvent]...), append(r.exposures, found[kindExposure]...)
-	r.decisions = append(r.decisions, found[kindDecision]...)
+	for _, orphan := range r.spool.adoptOrphans() {
+		r.mu.Lock()
+		for _, q := range r.queues() {
+			if n := orphan.counts[q.kind]; n > 0 {
+				q.pushFile(orphan.file, 0, n)
+			}
+		}
+		r.mu.Unlock()
+	}
 }
 
-// shutDown closes the spool (the queue's copy on disk) and reports the queued entries that are not on disk as lost.
+// shutDown closes the spool, and reports the queued entries that are not on disk as lost.
 func (r *Recorder) shutDown(ctx context.Context, cause error) {
 	r.flushing <- struct{}{}
 	defer r.flushing.release()
-	r.mu.Lock()
-	events, exposures, decisions := r.events, r.exposures, r.decisions
-	r.events, r.exposures, r.decisions = nil, nil, nil
-	r.mu.Unlock()
 	if r.spool != nil {
-		r.spool.close()
+		r.spool.sync(true)
+		defer r.spool.close()
 	}
-	isOnDisk := func(e entry) bool { return e.file != nil }
-	Decisions{r}.reportLost(ctx, len(slices.DeleteFunc(decisions, isOnDisk)), cause)
-	r.reportLostEvents(ctx, slices.DeleteFunc(events, isOnDisk), cause)
-	for _, e := range slices.DeleteFunc(exposures, isOnDisk) {
-		var s wire.ExposuresRequest
-		_ = json.Unmarshal(e.text, &s) // the text was encoded from this type
-		r.reportLostExposures(ctx, s.Unit, s.Experiments, cause)
+	onDisk := r.Waiting()
+	for _, q := range r.queues() {
+		r.mu.Lock()
+		spans := q.spans
+		q.spans, q.inMemory, q.abandoned = nil, 0, q.length()
+		r.mu.Unlock()
+		for _, s := range spans {
+			if s.file == nil || s.file.damaged {
+				onDisk -= s.count
+				r.reportLostSpan(ctx, q.kind, s, cause)
+			}
+		}
+	}
+	if onDisk > 0 {
+		r.o.Logger.WarnContext(ctx, "xpd: unsent entries remain in the spool directory until a process opens the directory again",
+			"entries", onDisk, "directory", r.spool.dir)
+	}
+}
+
+// reportLostSpan reports all entries of s as lost.
+func (r *Recorder) reportLostSpan(ctx context.Context, kind string, s span, cause error) {
+	lost, _ := s.read(kind, s.count, math.MaxInt) // unreadable entries are counted below
+	r.reportUnreadable(ctx, s.count-len(lost), cause)
+	switch kind {
+	case kindEvent:
+		r.reportLostEvents(ctx, lost, cause)
+	case kindExposure:
+		for _, e := range lost {
+			var x wire.ExposuresRequest
+			_ = json.Unmarshal(e.text, &x) // the text was encoded from this type
+			r.reportLostExposures(ctx, x.Unit, x.Experiments, cause)
+		}
+	default:
+		Decisions{r}.reportLost(ctx, len(lost), cause)
+	}
+}
+
+// reportUnreadable counts and logs n entries that could not be read back from a queue file.
+func (r *Recorder) reportUnreadable(ctx context.Context, n int, cause error) {
+	if n > 0 {
+		r.countLost(n, cause)
+		r.o.Logger.ErrorContext(ctx, "xpd: entries of a damaged queue file were lost", "entries", n, "error", cause)
 	}
 }

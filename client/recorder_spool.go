@@ -1,241 +1,221 @@
 package client
 
 import (
-	"bytes"
-	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"io/fs"
-	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 )
 
-// Each line of a segment file has one of these kinds, a space, and the entry's JSON in the format of the API.
 const (
-	kindEvent    = "event"
-	kindExposure = "exposure"
-	// A decision is an assignment that was made by local evaluation.
-	kindDecision = "decision"
-)
-
-const (
-	segmentSuffix = ".xpd-queue"
-	segmentLines  = 1000 // the maximum number of entries in a segment file
+	maxSegmentBytes = 4 << 20 // keeps the number of open files small during a long outage
+	// A segment that is already being sent is closed at this size, which limits the entries that are sent again after a crash.
+	activeSegmentBytes = 128 << 10
+	minSegments        = 8           // per full spool, so that sending frees disk space gradually
+	lineOverhead       = 10          // the bytes of a line apart from the JSON, at most
+	writeRetryDelay    = time.Second // after a failed write, entries go to memory for this long
 )
 
 // spool stores a Recorder's entries on disk in append-only segment files. A file is removed once all of its entries
 // have been delivered or dropped. The spool does not record which entries are finished, because sending an entry twice
-// is harmless.
+// is harmless. Each kind of entry has its own files, so that a blocked kind keeps no other entries on disk.
 //
 // A process locks each of its files, so any process may adopt and send an unlocked file.
 type spool struct {
-	dir    string
-	logger *slog.Logger
+	dir        string
+	maxBytes   int64
+	log        limitedLog
+	syncWanted chan struct{} // signals that nextSync has a waiter
 
-	mu       sync.Mutex
-	segments map[*segment]bool // the open segments; true if written since the last sync
-	current  *segment          // receives new entries; nil until the next write
-	failing  bool              // the last write failed, and the failure was logged
-}
-
-// segment is one file of a spool. It counts the lines written (lines) and the entries that are not yet delivered or
-// dropped (pending).
-type segment struct {
-	*os.File
-
-	lines, pending int
+	mu         sync.Mutex
+	segments   map[*segment]bool   // the open segments; true if written since the last sync
+	current    map[string]*segment // by kind, the segment that receives new entries
+	bytes      int64               // the size of all segments
+	dirChanged bool                // a file was created since the last sync
+	nextSync   *syncRound
+	retryAt    time.Time // when to write again after a failure; zero if the last write succeeded
+	syncFailed bool
 }
 
 // openSpool creates dir if necessary, and returns an error if files cannot be created there.
-func openSpool(dir string, logger *slog.Logger) (*spool, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
-	}
-	f := &spool{dir: dir, logger: logger, segments: map[*segment]bool{}}
-	var err error
-	f.current, err = f.createSegment()
-	return f, err
-}
-
-// createSegment creates and locks a file whose name sorts after the earlier files.
-func (f *spool) createSegment() (*segment, error) {
-	file, err := os.CreateTemp(f.dir, time.Now().UTC().Format("20060102T150405.000000000")+"-*"+segmentSuffix)
+func openSpool(dir string, maxBytes int64, log limitedLog) (*spool, error) {
+	dir, err := filepath.Abs(dir) // the process may change its working directory
 	if err != nil {
 		return nil, err
 	}
-	s := &segment{File: file}
-	if err := lockFile(file); err != nil {
-		f.remove(s)
-		return nil, fmt.Errorf("lock %s: %w", file.Name(), err)
+	file, err := createQueueFile(dir)
+	if err != nil {
+		return nil, err
 	}
-	f.segments[s] = false
+	deleteFile(file)
+	return &spool{
+		dir: dir, maxBytes: maxBytes, log: log, syncWanted: make(chan struct{}, 1), nextSync: newSyncRound(),
+		segments: map[*segment]bool{}, current: map[string]*segment{},
+	}, nil
+}
+
+// status returns the size of the files, and whether the latest write or sync has failed.
+func (f *spool) status() (size int64, failing bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.bytes, f.syncFailed || !f.retryAt.IsZero()
+}
+
+// fits reports whether an entry of the given size stays within the disk limit.
+func (f *spool) fits(size int) bool {
+	used, _ := f.status()
+	return used+int64(size)+lineOverhead <= f.maxBytes
+}
+
+// write appends an entry, and returns its segment and offset. If writing fails, it logs the error and returns nil, because
+// the entry can still be sent from memory.
+func (f *spool) write(kind string, text []byte) (*segment, int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.retryAt.IsZero() && time.Now().Before(f.retryAt) {
+		return nil, 0
+	}
+	s, err := f.currentSegment(kind)
+	line := append(append(append(append(make([]byte, 0, len(text)+lineOverhead), kind...), ' '), text...), '\n')
+	if err == nil {
+		_, err = s.file.Write(line)
+	}
+	if err != nil {
+		f.retryAt = time.Now().Add(writeRetryDelay)
+		delete(f.current, kind) // never append after a partial line
+		if s != nil && s.pending == 0 {
+			f.forget(s)
+			deleteFile(s.file)
+		}
+		if f.log.allows("write") {
+			f.log.logger.Error("xpd: could not write to the spool directory, so events are queued in memory only; check its permissions and disk space",
+				"error", err)
+		}
+		return nil, 0
+	}
+	offset := s.size
+	s.size, s.pending, f.segments[s] = s.size+int64(len(line)), s.pending+1, true
+	f.bytes, f.retryAt = f.bytes+int64(len(line)), time.Time{}
+	return s, offset
+}
+
+// currentSegment returns the segment for a new entry, which it creates if necessary. The caller must hold f.mu.
+func (f *spool) currentSegment(kind string) (*segment, error) {
+	if s := f.current[kind]; s != nil && s.size < min(maxSegmentBytes, f.maxBytes/minSegments) {
+		return s, nil
+	}
+	file, err := createQueueFile(f.dir)
+	if err != nil {
+		return nil, err
+	}
+	s := &segment{file: file}
+	f.current[kind], f.segments[s], f.dirChanged = s, false, true
 	return s, nil
 }
 
-// write appends an entry and returns its segment. If writing fails, it logs the error and returns nil, because the
-// entry can still be sent from memory.
-func (f *spool) write(kind string, text []byte) *segment {
+// release marks n entries of s as finished. It returns true after the last entry, and the caller must then delete s.
+func (f *spool) release(s *segment, n int) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var err error
-	if f.current == nil || f.current.lines == segmentLines {
-		f.current, err = f.createSegment()
+	if s.pending -= n; s.pending == 0 {
+		f.forget(s)
+	} else if s.size >= activeSegmentBytes {
+		f.seal(s)
 	}
-	s := f.current
-	if err == nil {
-		_, err = fmt.Fprintf(s, "%s %s\n", kind, text)
-	}
-	if err != nil && !f.failing {
-		f.logger.Error("xpd: could not write to the queue directory; events are queued in memory only", "error", err)
-	}
-	if f.failing = err != nil; f.failing {
-		if f.current = nil; s != nil && s.pending == 0 { // never append after a partial line
-			f.remove(s)
-		}
+	return s.pending == 0
+}
+
+// seal stops appending to s. The caller must hold f.mu.
+func (f *spool) seal(s *segment) {
+	maps.DeleteFunc(f.current, func(_ string, current *segment) bool { return current == s })
+}
+
+// forget removes s from the spool, but leaves its file open. The caller must hold f.mu.
+func (f *spool) forget(s *segment) {
+	f.seal(s)
+	delete(f.segments, s)
+	f.bytes -= s.size
+}
+
+// orphan is a file of an exited Recorder, with the number of its entries by kind.
+type orphan struct {
+	file   *segment
+	counts map[string]int
+}
+
+// adoptOrphans takes over the files that no process has locked, oldest first.
+func (f *spool) adoptOrphans() []orphan {
+	files, failure := os.ReadDir(f.dir)
+	if errors.Is(failure, fs.ErrNotExist) { // the next write creates the directory again
 		return nil
 	}
-	s.lines, s.pending, f.segments[s] = s.lines+1, s.pending+1, true
-	return s
-}
-
-// release marks one entry of s as finished, and removes s after its last entry.
-func (f *spool) release(s *segment) {
+	own := map[string]bool{}
 	f.mu.Lock()
-	defer f.mu.Unlock()
-	if s.pending--; s.pending == 0 {
-		f.remove(s)
+	for s := range f.segments {
+		own[filepath.Base(s.file.Name())] = true
 	}
-}
-
-// remove closes and deletes the file of s. The caller must hold f.mu once the spool is in use.
-func (f *spool) remove(s *segment) {
-	if f.current == s {
-		f.current = nil
-	}
-	delete(f.segments, s)
-	_ = s.Close()           // the contents are no longer needed
-	_ = os.Remove(s.Name()) // at worst, the entries are sent again
-}
-
-// adoptOrphans takes over the files that no process has locked, and returns their entries by kind, oldest first.
-func (f *spool) adoptOrphans() map[string][]entry {
-	found := map[string][]entry{}
-	files, err := os.ReadDir(f.dir)
-	if err != nil {
-		f.logger.Error("xpd: could not read the queue directory", "error", err)
-	}
+	f.mu.Unlock()
+	var found []orphan
 	for _, file := range files {
-		if !strings.HasSuffix(file.Name(), segmentSuffix) {
+		if !strings.HasSuffix(file.Name(), segmentSuffix) || own[file.Name()] {
 			continue
 		}
-		s, text, err := claimSegment(filepath.Join(f.dir, file.Name()))
+		o, err := f.adopt(filepath.Join(f.dir, file.Name()))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			f.logger.Error("xpd: could not read a queue file", "error", err)
+			failure = err
 		}
-		if s == nil {
-			continue
+		if o.file != nil {
+			found = append(found, o)
 		}
-		for line := range bytes.Lines(text) {
-			kind, value, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" "))
-			if !json.Valid(value) || !slices.Contains([]string{kindEvent, kindExposure, kindDecision}, string(kind)) {
-				f.logger.Warn("xpd: skipping an incomplete line in a queue file", "file", s.Name())
-				continue
-			}
-			found[string(kind)], s.pending = append(found[string(kind)], entry{value, s}), s.pending+1
-		}
-		f.mu.Lock()
-		if f.segments[s] = false; s.pending == 0 {
-			f.remove(s)
-		}
-		f.mu.Unlock()
+	}
+	if failure != nil && f.log.allows("adopt") {
+		f.log.logger.Error("xpd: could not read the queue files that other processes left in the spool directory", "error", failure)
 	}
 	return found
 }
 
-// claimSegment locks and reads a file. It returns a nil segment if another Recorder owns the file, or if the file is
-// empty and less than an hour old.
-func claimSegment(path string) (*segment, []byte, error) {
-	info, err := os.Stat(path)
-	if err != nil || info.Size() == 0 && time.Since(info.ModTime()) < time.Hour { // the creator may be about to lock the file
-		return nil, nil, err
+// adopt locks a file and counts its entries. It returns no file if another Recorder owns the file, or if the file has no
+// entries.
+func (f *spool) adopt(path string) (orphan, error) {
+	file, err := claimQueueFile(path)
+	if file == nil {
+		return orphan{}, err
 	}
-	file, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		return nil, nil, err
-	}
-	if lockFile(file) != nil {
-		return nil, nil, file.Close()
-	}
-	text, err := io.ReadAll(file)
-	if err != nil {
-		return nil, nil, errors.Join(err, file.Close())
-	}
-	return &segment{File: file}, text, nil
-}
-
-// syncPeriodically syncs the written files in the background until ctx ends, so that callers of Record never wait for
-// fsync.
-func (f *spool) syncPeriodically(ctx context.Context, interval time.Duration) {
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for ctx.Err() == nil {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+	s, counts, incomplete := &segment{file: file}, map[string]int{}, 0
+	for l, err := range s.lines(0) {
+		if err != nil {
+			return orphan{}, errors.Join(err, file.Close())
 		}
-		if err := f.sync(); err != nil {
-			f.logger.ErrorContext(ctx, "xpd: could not sync the queue files; queued events may be lost in a power failure", "error", err)
-		}
-	}
-}
-
-// sync calls fsync on the files that were written since the last sync, and on the directory.
-func (f *spool) sync() error {
-	f.mu.Lock()
-	var written []*segment
-	for s, dirty := range f.segments {
-		if dirty {
-			written, f.segments[s] = append(written, s), false
-		}
-	}
-	f.mu.Unlock()
-	if len(written) == 0 {
-		return nil
-	}
-	var failed error
-	for _, s := range written {
-		if err := s.Sync(); err != nil && !errors.Is(err, os.ErrClosed) { // a closed segment is already finished
-			failed = err
-		}
-	}
-	if dir, err := os.Open(f.dir); err == nil {
-		_ = dir.Sync() // not every system can sync a directory
-		_ = dir.Close()
-	}
-	return failed
-}
-
-// close closes all files. Files with unfinished entries remain for the next Recorder.
-func (f *spool) close() {
-	err := f.sync()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, s := range slices.Collect(maps.Keys(f.segments)) {
-		if s.pending == 0 {
-			f.remove(s)
+		if s.size = l.end; l.kind == "" {
+			incomplete++
 			continue
 		}
-		err = errors.Join(err, s.Close())
+		counts[l.kind]++
+		s.pending++
 	}
-	if err != nil {
-		f.logger.Error("xpd: could not sync the queue files; queued events may be lost in a power failure", "error", err)
+	if incomplete > 0 {
+		f.log.logger.Warn("xpd: skipping incomplete lines in a queue file", "file", path, "lines", incomplete)
+	}
+	if s.pending == 0 {
+		s.delete()
+		return orphan{}, nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.segments[s], f.bytes, f.dirChanged = true, f.bytes+s.size, true // the owner may have died before its next sync
+	return orphan{s, counts}, nil
+}
+
+// close closes all files, which remain for the next Recorder.
+func (f *spool) close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for s := range f.segments {
+		_ = s.file.Close() // the last sync has reported any error
+		f.forget(s)
 	}
 }

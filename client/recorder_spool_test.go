@@ -23,7 +23,7 @@ func shopWithoutXPD(t *testing.T, dir string) {
 	t.Helper()
 	s := clienttest.New()
 	s.SetDown(true)
-	r, err := client.OpenRecorder(s.Client(client.Options{}), dir, client.RecorderOptions{})
+	r, err := client.OpenRecorder(s.Client(client.Options{}), dir, client.RecorderOptions{MaxSpoolBytes: 2 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}

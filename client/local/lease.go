@@ -89,7 +89,7 @@ func (k *lease) dropExpiredHolds() {
 // held.
 func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 	l := k.l
-	if err := l.Flush(ctx); err != nil {
+	if err := l.FlushAssignments(ctx); err != nil {
 		return false, err
 	}
 	l.mu.Lock()
@@ -224,7 +224,7 @@ func (k *lease) probe(ctx context.Context) error {
 
 // release flushes pending decisions and releases the lease. The Client must have stopped making decisions.
 func (k *lease) release(ctx context.Context) error {
-	err := k.l.Flush(ctx)
+	err := k.l.FlushAssignments(ctx)
 	if err == nil {
 		ctx, cancel := context.WithTimeout(ctx, min(k.o.Lease, renewTimeout)) // the lease expires by itself after that
 		defer cancel()

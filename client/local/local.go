@@ -41,7 +41,8 @@ type Options struct {
 	Folder string
 	// Units is the size of the cache of recent units. The cache holds up to twice this number. It defaults to 50,000.
 	Units int
-	// Recorder configures how exposures and events are sent. Its queue capacity, Room, also limits the queue of decisions.
+	// Recorder configures how exposures and events are sent. Its field Room also limits the number of unstored
+	// decisions, even with a Folder. Beyond that limit, nodes assign new units.
 	Recorder client.RecorderOptions
 	// Logger receives messages about problems with the lease. It defaults to slog.Default().
 	Logger *slog.Logger
@@ -54,6 +55,7 @@ type Status struct {
 	Version int64         // the version of the definitions
 	Age     time.Duration // the time since the definitions were last confirmed as current
 	Alone   bool          // offline: the lease has expired and no node responds
+	Leased  bool          // the lease is valid
 	Stored  time.Time     // all decisions made before this time are stored
 
 	// Asking lists the layers that are temporarily evaluated by nodes, because the layers are being edited or their filters (the
@@ -63,6 +65,9 @@ type Status struct {
 
 	// Answered counts the requests that were evaluated locally, and Asked the requests that were forwarded to a node.
 	Answered, Asked uint64
+
+	// Queue describes the assignments, exposures and events that are not stored yet, and counts the losses.
+	Queue client.RecorderStats
 }
 
 // Client evaluates treatments locally, with the same results as a client.Client. It is safe for concurrent use.
@@ -154,12 +159,30 @@ func (l *Client) Expose(u client.Unit, treatments ...client.Treatment) error {
 	return l.recorder.Expose(u, treatments...)
 }
 
+// ExposeAt is like client.Recorder.ExposeAt.
+func (l *Client) ExposeAt(u client.Unit, at time.Time, treatments ...client.Treatment) error {
+	return l.recorder.ExposeAt(u, at, treatments...)
+}
+
 // Record is like client.Recorder.Record.
 func (l *Client) Record(e client.Event) error { return l.recorder.Record(e) }
 
-// Flush returns nil once all decisions made so far are stored. An application needs Flush only if another process is
-// about to request the same unit with different attributes, or to record the unit's exposure.
+// Sync is like client.Recorder.Sync: it returns nil once all assignments, exposures and events so far are safe from a
+// power failure. It needs Options.Folder, and does not wait for a node.
+func (l *Client) Sync(ctx context.Context) error { return l.recorder.Sync(ctx) }
+
+// Flush is like client.Recorder.Flush: it returns nil once the service has stored all assignments, exposures and events
+// so far. Call Flush before the process may be frozen, such as at the end of a serverless invocation.
 func (l *Client) Flush(ctx context.Context) error {
+	if err := l.FlushAssignments(ctx); err != nil {
+		return err
+	}
+	return l.recorder.Flush(ctx)
+}
+
+// FlushAssignments returns nil once all assignments so far are stored. Call it if another process is about to request
+// the same unit with different attributes, or to record the unit's exposure.
+func (l *Client) FlushAssignments(ctx context.Context) error {
 	l.mu.Lock()
 	queued, now := l.queued, time.Now()
 	l.mu.Unlock()
@@ -174,7 +197,7 @@ func (l *Client) Flush(ctx context.Context) error {
 	return nil
 }
 
-// flushFor calls Flush if any of the units has a decision that is not stored yet.
+// flushFor calls FlushAssignments if any of the units has a decision that is not stored yet.
 func (l *Client) flushFor(ctx context.Context, units ...client.Unit) error {
 	l.mu.Lock()
 	hasPending := slices.ContainsFunc(units, func(u client.Unit) bool { return l.cache.get(fingerprintOf(u), u).lastDecision > l.written })
@@ -185,7 +208,7 @@ func (l *Client) flushFor(ctx context.Context, units ...client.Unit) error {
 	// ForAPage applies the client's timeout for calls that block a user's request.
 	ctx, cancel := l.recorder.Decisions().ForAPage(ctx)
 	defer cancel()
-	return l.Flush(ctx)
+	return l.FlushAssignments(ctx)
 }
 
 // Definitions returns the definitions in use, without descriptions and metrics.
@@ -202,7 +225,7 @@ func (l *Client) Status() Status {
 	l.mu.Unlock()
 	return Status{
 		Version: v.snap.Version(), Age: time.Since(v.renewedAt), Alone: offline, Stored: stored, Asking: v.unheldLayers(),
-		Answered: l.evaluated.Load(), Asked: l.forwarded.Load(),
+		Answered: l.evaluated.Load(), Asked: l.forwarded.Load(), Leased: v.hasLease(time.Now()), Queue: l.recorder.Stats(),
 	}
 }
 
