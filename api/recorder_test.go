@@ -2,6 +2,8 @@ package api_test
 
 import (
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -48,5 +50,25 @@ func TestRecorder_withAClockThatIsAhead(t *testing.T) {
 	h, err := c.UnitHistory(t.Context(), ann)
 	if err != nil || len(h.Events) != 1 || h.Events[0].OccurredAt.After(now()) || h.Assignments[0].ExposedAt == nil {
 		t.Errorf("UnitHistory() = %+v, %v, want the exposure and the event, by the service's clock", h, err)
+	}
+}
+
+// The application's clock is ten minutes behind, and its client has made no call from which it could know that.
+func TestRecorder_withAClockThatIsBehind(t *testing.T) {
+	t.Parallel()
+	now := func() time.Time { return time.Now().Add(10 * time.Minute) }
+	node := apitest.Serve(t, apitest.NewDB(t), func(o *api.Options) { o.Now = now })
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Date", now().UTC().Format(http.TimeFormat))
+		node.Routes.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+	c, err := client.New([]string{server.URL}, nil)
+	check(t, err)
+	ann, began := client.Unit{Type: "user", ID: "ann"}, now()
+	r := client.NewRecorder(c, client.RecorderOptions{})
+	check(t, errors.Join(r.Record(client.Event{Unit: ann, Type: "page_view"}), r.Close(t.Context())))
+	if h, err := c.UnitHistory(t.Context(), ann); err != nil || len(h.Events) != 1 || h.Events[0].OccurredAt.Before(began.Add(-time.Second)) {
+		t.Errorf("UnitHistory() = %+v, %v, want an event after %s", h, err, began)
 	}
 }

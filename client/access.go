@@ -22,6 +22,7 @@ type Options struct {
 	TLS *tls.Config
 	// Token is the bearer token that authorizes requests. It is sent only over https or to a loopback address. A client
 	// with a token follows no redirects: nodes never redirect, and the token must not reach another server.
+	// [Client.SetToken] replaces the token.
 	Token string
 	// HedgeAfter is how long the client waits for a node before it sends the same request to a second node (a hedged
 	// request). The first response wins. Zero means 100 ms, and a negative value disables hedging. Requests that create
@@ -82,6 +83,40 @@ func isLoopback(host string) bool {
 	}
 	addr, err := netip.ParseAddr(host)
 	return err == nil && addr.Unmap().IsLoopback()
+}
+
+// SetToken replaces the client's token, so that a token can be rotated without a restart. The next attempt of every call
+// uses the new token, including the calls of a Recorder or of package local. If the token is malformed or would be sent
+// unencrypted, SetToken returns an error and keeps the old token. It does not check that the nodes accept the token.
+func (c *Client) SetToken(token string) error {
+	if token == "" {
+		return errors.New("client: the new token is empty")
+	}
+	for _, base := range c.urls {
+		if _, err := parseURL(base, true); err != nil {
+			return err
+		}
+	}
+	return c.useToken(token)
+}
+
+// authenticator sends requests with one token.
+type authenticator struct {
+	authorize func(http.Header) // adds the token to a request
+	http      *http.Client
+}
+
+func (c *Client) useToken(token string) error {
+	authorize, err := bearerAuth(token)
+	if err != nil {
+		return err
+	}
+	auth := &authenticator{authorize, c.http}
+	if token != "" {
+		auth.http = withoutRedirects(c.http)
+	}
+	c.auth.Store(auth)
+	return nil
 }
 
 // bearerAuth returns a function that adds the token to a request's headers. The closure hides the token when a Client

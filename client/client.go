@@ -31,7 +31,8 @@ type Client struct {
 	http     *http.Client
 	operator string // the name under which the cluster's history records this client's changes; see Operator
 
-	authorize func(http.Header) // adds the token to a request
+	auth  atomic.Pointer[authenticator]
+	clock clockCheck
 
 	nodes        nodeHealth
 	hedgeAfter   time.Duration // negative if hedging is disabled
@@ -81,15 +82,14 @@ func NewWith(urls []string, o Options) (*Client, error) {
 	if c.http == nil {
 		c.http = &http.Client{Transport: NewTransport(o.TLS)}
 	}
-	var err error
-	if c.authorize, err = bearerAuth(o.Token); err != nil {
+	if err := c.useToken(o.Token); err != nil {
 		return nil, err
-	}
-	if o.Token != "" {
-		c.http = withoutRedirects(c.http)
 	}
 	return c, nil
 }
+
+// CallTimeout returns Options.GiveUp.
+func (c *Client) CallTimeout() time.Duration { return c.callTimeout }
 
 // Stats counts the calls of a Client since it was created.
 type Stats struct {
@@ -115,6 +115,7 @@ type call struct {
 
 	hedgeable  bool // may be sent to a second node while the first attempt is pending, like any GET
 	background bool // not latency-sensitive: no circuit breaker, and more errors are retried
+	sentAt     bool // each attempt adds its own time to the body as sent_at, so that a retry does not distort the correction
 	slow       bool // the service may take half a minute; never hedged
 }
 
@@ -152,6 +153,9 @@ func fetch[T any](ctx context.Context, c *Client, q call) (T, error) {
 
 // send makes one attempt at one node. It returns a *Problem if the response has an error status.
 func (c *Client) send(ctx context.Context, base string, q call, body []byte) ([]byte, error) {
+	if q.sentAt {
+		body = withSentAt(body)
+	}
 	req, err := http.NewRequestWithContext(ctx, q.method, base+q.path, bytes.NewReader(body))
 	if err != nil {
 		return nil, fmt.Errorf("create request: %w", err)
@@ -172,8 +176,9 @@ func (c *Client) send(ctx context.Context, base string, q call, body []byte) ([]
 	if q.eventIDs != "" {
 		req.Header.Set("X-Xpd-Event-Ids", q.eventIDs)
 	}
-	c.authorize(req.Header)
-	resp, err := c.http.Do(req)
+	auth, sent := c.auth.Load(), time.Now()
+	auth.authorize(req.Header)
+	resp, err := auth.http.Do(req)
 	if err != nil {
 		return nil, wrapTLSError(base, err)
 	}
@@ -188,5 +193,9 @@ func (c *Client) send(ctx context.Context, base string, q call, body []byte) ([]
 	if resp.StatusCode/100 != 2 {
 		return nil, newProblem(resp, respBody)
 	}
+	if date, err := http.ParseTime(resp.Header.Get("Date")); err == nil {
+		c.clock.byDate.Store(showsSkew(date, time.Second, sent))
+	}
+	c.clock.attempted.Store(true)
 	return respBody, nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/wire"
@@ -33,7 +34,13 @@ func (l Leases) End(ctx context.Context, id string) error {
 // Renew acquires, renews or releases the lease id. r.No is the renewal's sequence number. If a node does not accept the
 // client's API token, the first renewal (r.No is 1) fails immediately, but later renewals are retried until ctx ends.
 func (l Leases) Renew(ctx context.Context, id string, r experiment.Renewal) (experiment.Grant, error) {
-	return fetch[experiment.Grant](ctx, l.c, call{method: http.MethodPut, path: "/v1/leases/" + url.PathEscape(id), in: r, hedgeable: true, background: r.No > 1})
+	q := call{method: http.MethodPut, path: "/v1/leases/" + url.PathEscape(id), in: r, hedgeable: true, background: r.No > 1}
+	sent := time.Now()
+	g, err := fetch[experiment.Grant](ctx, l.c, q)
+	if err == nil && !g.Now.IsZero() {
+		l.c.clock.byLease.Store(showsSkew(g.Now, 0, sent))
+	}
+	return g, err
 }
 
 // waitingKey is the context key for the callback of WithWaiting.

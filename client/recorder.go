@@ -63,11 +63,14 @@ type Recorder struct {
 	flushing        semaphore // held while decisions (assignments made by local evaluation) are being sent
 	deliveryFailing bool      // a delivery failure was logged and has not ended; used only by run
 
-	exposed    *ttlCache[exposureKey, int] // the run of each recently queued exposure
-	warned     *ttlCache[string, bool]     // dropped properties that were recently logged
-	log        limitedLog
-	clockAhead atomic.Bool // this host's clock is ahead, so requests include sent_at
-	spool      *spool      // nil if the Recorder has no directory
+	exposed *ttlCache[exposureKey, int] // the run of each recently queued exposure
+	warned  *ttlCache[string, bool]     // dropped properties that were recently logged
+	log     limitedLog
+	spool   *spool // nil if the Recorder has no directory
+
+	clockAhead     atomic.Bool // the service has rejected a time as being in the future, so requests include sent_at
+	sentAtRejected atomic.Bool // a node is too old to accept sent_at
+	clockLogged    atomic.Bool // the wrong clock was logged
 
 	mu          sync.Mutex
 	events      queue
@@ -78,7 +81,6 @@ type Recorder struct {
 	closed      bool
 	refused     uint64 // the number of events and exposures for which the queue was full
 	lost        uint64 // the number of queued entries that were dropped
-	flushedLoss uint64 // the value of lost when Flush last returned
 	lastLoss    error  // the cause of the latest loss
 	lastFailure error  // the cause of the current delivery failure, if any
 }
@@ -256,6 +258,8 @@ func (r *Recorder) enqueueJSON(q *queue, text []byte) error {
 	switch {
 	case file != nil:
 		q.pushFile(file, offset, 1)
+	case isDecision && r.spool != nil: // a node makes the assignment instead, so that a crash cannot lose it
+		return ErrFull
 	case q.inMemory < r.o.Room:
 		q.pushMemory(text)
 	default:

@@ -19,7 +19,7 @@ type Decisions struct{ r *Recorder }
 func (r *Recorder) Decisions() Decisions { return Decisions{r} }
 
 // Take queues the treatments that were assigned to u at the given time, and returns immediately. It returns ErrFull if
-// the queue is full.
+// the queue is full, or if the Recorder cannot write to its spool directory.
 func (d Decisions) Take(u Unit, at time.Time, assigned []experiment.Given) error {
 	// The JSON is built by hand, because encoding/json would take longer than the evaluation itself. Experiment and
 	// treatment keys need no escaping.

@@ -9,22 +9,21 @@ import (
 // Flush sends all queued entries now, and returns nil once the service has stored them. Call Flush before the process
 // may be frozen, such as at the end of a serverless invocation. The Recorder stays usable.
 //
-// If ctx ends first, the entries stay queued, and the error wraps ctx.Err(). Flush also returns an error if an entry was
-// lost since the previous Flush.
+// If ctx ends first, the entries stay queued, and the error wraps ctx.Err(). An entry that the service rejects does not
+// make Flush fail, because a retry cannot help. The log, Stats and Close report such a loss.
 func (r *Recorder) Flush(ctx context.Context) error {
 	r.mu.Lock()
 	var targets [3]int
 	for i, q := range r.queues() {
 		targets[i] = q.added
 	}
-	knownLoss := r.flushedLoss
 	r.mu.Unlock()
 	signal(r.batchReady)
 	for stopped := false; ; {
 		unsent, progress := r.countUnsent(targets)
 		switch {
 		case unsent == 0:
-			return r.lossSince(knownLoss)
+			return nil
 		case stopped:
 			return fmt.Errorf("%w, and %d entries were not sent", errClosed, unsent)
 		case ctx.Err() != nil:
@@ -50,16 +49,6 @@ func (r *Recorder) countUnsent(targets [3]int) (unsent int, _ <-chan struct{}) {
 	return unsent, r.progress
 }
 
-// lossSince returns an error if more than known entries were lost, and marks all losses as reported by Flush.
-func (r *Recorder) lossSince(known uint64) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.flushedLoss = r.lost; r.lost == known {
-		return nil
-	}
-	return fmt.Errorf("client: %d events or exposures were not stored; last error: %w", r.lost-known, r.lastLoss)
-}
-
 // flushError returns the error of a Flush whose context has ended.
 func (r *Recorder) flushError(ctx context.Context, unsent int) error {
 	r.mu.Lock()
@@ -82,7 +71,7 @@ func (r *Recorder) Sync(ctx context.Context) error {
 		return errors.New("client: sync: the recorder has no spool directory")
 	}
 	r.mu.Lock()
-	closed, inMemory := r.closed, r.events.inMemory+r.exposures.inMemory+r.decisions.inMemory
+	closed, inMemory := r.closed, r.events.inMemory+r.exposures.inMemory
 	r.mu.Unlock()
 	if closed {
 		return errClosed

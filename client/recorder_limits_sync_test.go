@@ -237,8 +237,8 @@ func TestRecorder_Flush(t *testing.T) {
 			t.Errorf("Flush() = %v with %d events stored, want the event and the exposure", err, len(s.Events()))
 		}
 		button.Experiment = "unknown"
-		if err := r.Expose(view.Unit, button); err != nil || flush() == nil || flush() != nil {
-			t.Errorf("Expose() = %v, want exactly one Flush to report the lost exposure", err)
+		if err := r.Expose(view.Unit, button); err != nil || flush() != nil || r.Stats().Lost != 1 {
+			t.Errorf("Expose() = %v and %+v, want Flush to finish and count the rejected exposure", err, r.Stats())
 		}
 		if r.Close(t.Context()) == nil {
 			t.Error("Close() does not report the lost exposure")

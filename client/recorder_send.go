@@ -32,6 +32,7 @@ func (r *Recorder) start() {
 		var syncing sync.WaitGroup
 		if r.spool != nil {
 			syncing.Go(func() { r.spool.runSyncs(ctx, r.o.Every) })
+			syncing.Go(func() { r.spool.createSpares(ctx) })
 		}
 		err := r.run(ctx)
 		stop()
@@ -139,15 +140,15 @@ func (r *Recorder) sendEvents(ctx context.Context, batch []entry) (int, error) {
 // postEvents sends a batch in one request and returns a result for each event. If the service rejects a time as being in
 // the future, postEvents sends the batch again with sent_at, which lets the service correct the times.
 func (r *Recorder) postEvents(ctx context.Context, batch []entry) ([]EventResult, error) {
-	in := struct {
+	var in struct {
 		Events []json.RawMessage `json:"events"`
-		SentAt time.Time         `json:"sent_at,omitzero"`
-	}{SentAt: r.sentAt()}
+	}
 	for _, e := range batch {
 		in.Events = append(in.Events, e.text)
 	}
 	var out wire.EventsResponse
-	if err := r.post(ctx, "/v1/events", in, &out); err != nil {
+	corrected, err := r.postTimes(ctx, "/v1/events", in, &out)
+	if err != nil {
 		return nil, err
 	}
 	if len(out.Results) != len(batch) {
@@ -155,8 +156,8 @@ func (r *Recorder) postEvents(ctx context.Context, batch []entry) ([]EventResult
 	}
 	// Record has validated the times against the local clock, so a rejected time means that the local clock is ahead.
 	hasFutureTime := func(e EventResult) bool { return strings.HasSuffix(e.Field, "].occurred_at") }
-	if in.SentAt.IsZero() && slices.ContainsFunc(out.Results, hasFutureTime) {
-		r.markClockAhead(ctx)
+	if !corrected && slices.ContainsFunc(out.Results, hasFutureTime) {
+		r.clockAhead.Store(true)
 		return r.postEvents(ctx, batch)
 	}
 	return out.Results, nil
@@ -190,17 +191,34 @@ func (r *Recorder) sendExposures(ctx context.Context, batch []entry) (int, error
 
 // postExposure sends one exposure request. Like postEvents, it repeats the request with sent_at if the time is rejected.
 func (r *Recorder) postExposure(ctx context.Context, s wire.ExposuresRequest) ([]Exposure, error) {
-	s.SentAt = r.sentAt()
 	var out wire.ExposuresResponse
-	err := r.post(ctx, "/v1/exposures", s, &out)
-	if p, refused := errors.AsType[*Problem](err); refused && p.Field == "exposed_at" && s.SentAt.IsZero() {
-		r.markClockAhead(ctx)
+	corrected, err := r.postTimes(ctx, "/v1/exposures", s, &out)
+	if p, refused := errors.AsType[*Problem](err); refused && p.Field == "exposed_at" && !corrected {
+		r.clockAhead.Store(true)
 		return r.postExposure(ctx, s)
 	}
 	if err == nil && len(out.Exposures) == 0 {
 		err = errors.New("the response has no result for the exposure: the server is probably not xpd")
 	}
 	return out.Exposures, err
+}
+
+// postTimes is like post for a request that contains times. If this host's clock is wrong, it adds sent_at, with which the
+// service corrects the times.
+func (r *Recorder) postTimes(ctx context.Context, path string, in, out any) (corrected bool, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, recorderTimeout)
+	defer cancel()
+	if !r.c.clock.attempted.Load() { // the service accepts times in the past, so the clock must be checked beforehand
+		if err := r.c.Ping(ctx); err != nil && ctx.Err() != nil {
+			return false, err
+		}
+		r.c.clock.attempted.Store(true)
+	}
+	corrected = r.clockAhead.Load() || r.c.clock.isSkewed() && !r.sentAtRejected.Load()
+	if corrected && !r.clockLogged.Swap(true) {
+		r.o.Logger.WarnContext(ctx, "xpd: this host's clock differs from the nodes' clock, so the service corrects the times of its events; synchronize the clock")
+	}
+	return corrected, r.c.do(ctx, call{method: http.MethodPost, path: path, in: in, hedgeable: true, background: true, sentAt: corrected}, out)
 }
 
 func (r *Recorder) post(ctx context.Context, path string, in, out any) error {
@@ -210,7 +228,7 @@ func (r *Recorder) post(ctx context.Context, path string, in, out any) error {
 }
 
 // isContentRejected reports whether a request was refused because of its content, so that a retry cannot succeed.
-// It may send a test request to rule out a misconfigured proxy, and it clears clockAhead if the node rejects sent_at.
+// It may send a test request to rule out a misconfigured proxy, and it stops sending sent_at if the node rejects the field.
 func (r *Recorder) isContentRejected(ctx context.Context, err error) bool {
 	p, refused := errors.AsType[*Problem](err)
 	switch {
@@ -218,6 +236,7 @@ func (r *Recorder) isContentRejected(ctx context.Context, err error) bool {
 		return false
 	case p.Field == "sent_at": // an older node rejects sent_at; without it, the events are accepted once their times are no longer in the future
 		r.clockAhead.Store(false)
+		r.sentAtRejected.Store(true)
 		return false
 	case p.Type != "":
 		return true
@@ -225,22 +244,6 @@ func (r *Recorder) isContentRejected(ctx context.Context, err error) bool {
 	// The response did not come from xpd, and a misconfigured proxy refuses every request. Test for that with an empty
 	// event, which stores nothing.
 	return r.post(ctx, "/v1/events", json.RawMessage(`{"events":[{}]}`), nil) == nil
-}
-
-// sentAt returns the value for a request's sent_at, with which the service corrects the times of a host whose clock is
-// ahead. It returns the zero time, which omits the field, unless this host's clock is known to be ahead.
-func (r *Recorder) sentAt() time.Time {
-	if !r.clockAhead.Load() {
-		return time.Time{}
-	}
-	return time.Now().UTC()
-}
-
-// markClockAhead makes later requests include sent_at. It logs a warning unless they already do.
-func (r *Recorder) markClockAhead(ctx context.Context) {
-	if !r.clockAhead.Swap(true) {
-		r.o.Logger.WarnContext(ctx, "xpd: this host's clock is minutes ahead, so the service corrects the times of its events; synchronize the clock")
-	}
 }
 
 // reportLostEvents counts and logs dropped events, and passes them to RecorderOptions.Lost.

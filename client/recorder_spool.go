@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"maps"
@@ -16,6 +17,7 @@ const (
 	// A segment that is already being sent is closed at this size, which limits the entries that are sent again after a crash.
 	activeSegmentBytes = 128 << 10
 	minSegments        = 8           // per full spool, so that sending frees disk space gradually
+	spareFiles         = 3           // one for each kind of entry
 	lineOverhead       = 10          // the bytes of a line apart from the JSON, at most
 	writeRetryDelay    = time.Second // after a failed write, entries go to memory for this long
 )
@@ -30,6 +32,7 @@ type spool struct {
 	maxBytes   int64
 	log        limitedLog
 	syncWanted chan struct{} // signals that nextSync has a waiter
+	spares     chan *os.File // empty files for new segments
 
 	mu         sync.Mutex
 	segments   map[*segment]bool   // the open segments; true if written since the last sync
@@ -54,7 +57,7 @@ func openSpool(dir string, maxBytes int64, log limitedLog) (*spool, error) {
 	deleteFile(file)
 	return &spool{
 		dir: dir, maxBytes: maxBytes, log: log, syncWanted: make(chan struct{}, 1), nextSync: newSyncRound(),
-		segments: map[*segment]bool{}, current: map[string]*segment{},
+		spares: make(chan *os.File, spareFiles), segments: map[*segment]bool{}, current: map[string]*segment{},
 	}, nil
 }
 
@@ -108,13 +111,34 @@ func (f *spool) currentSegment(kind string) (*segment, error) {
 	if s := f.current[kind]; s != nil && s.size < min(maxSegmentBytes, f.maxBytes/minSegments) {
 		return s, nil
 	}
-	file, err := createQueueFile(f.dir)
-	if err != nil {
-		return nil, err
+	s := &segment{}
+	select {
+	case s.file = <-f.spares:
+	default:
+		var err error
+		if s.file, err = createQueueFile(f.dir); err != nil {
+			return nil, err
+		}
 	}
-	s := &segment{file: file}
 	f.current[kind], f.segments[s], f.dirChanged = s, false, true
 	return s, nil
+}
+
+// createSpares creates files in advance until ctx ends. Creating a file on a busy disk can take tens of milliseconds, which
+// would delay Record and local evaluation.
+func (f *spool) createSpares(ctx context.Context) {
+	for ctx.Err() == nil {
+		file, err := createQueueFile(f.dir)
+		if err != nil { // write reports the error when it needs a file
+			sleep(ctx, writeRetryDelay)
+			continue
+		}
+		select {
+		case f.spares <- file:
+		case <-ctx.Done():
+			deleteFile(file)
+		}
+	}
 }
 
 // release marks n entries of s as finished. It returns true after the last entry, and the caller must then delete s.
@@ -210,8 +234,11 @@ func (f *spool) adopt(path string) (orphan, error) {
 	return orphan{s, counts}, nil
 }
 
-// close closes all files, which remain for the next Recorder.
+// close closes all files. The files with entries remain for the next Recorder.
 func (f *spool) close() {
+	for len(f.spares) > 0 {
+		deleteFile(<-f.spares)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for s := range f.segments {
