@@ -2,9 +2,12 @@ package api_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -60,6 +63,39 @@ func TestRevocation_endsLeases(t *testing.T) {
 
 	o.revoke() // the token is valid again
 	await(t, "the process has a new lease", func() bool { s := process.Status(); return !s.Alone && len(s.Asking) == 0 })
+}
+
+func TestSetToken_revivesAClientWithARevokedToken(t *testing.T) {
+	t.Parallel()
+	o := newOffice(t)
+	c, err := client.NewWith([]string{o.URL}, client.Options{Token: "web"})
+	check(t, err)
+	options := local.Options{Folder: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}
+	process, err := local.NewWith(t.Context(), c, options)
+	check(t, err)
+	t.Cleanup(func() { _ = process.Close(t.Context()) }) // the context has ended
+	await(t, "the definitions are cached", func() bool { _, err := os.Stat(filepath.Join(options.Folder, "definitions.json")); return err == nil })
+	o.revoke("web")
+	await(t, "the process goes offline", func() bool { return process.Status().Alone })
+	if _, err := local.NewWith(t.Context(), c, options); err == nil {
+		t.Error("cached definitions let a process start with a revoked token")
+	}
+
+	ann := client.Unit{Type: "user", ID: "ann"}
+	check(t, process.Record(client.Event{Unit: ann, Type: "page_view"}))
+	if c.SetToken("") == nil || c.SetToken("boss\n") == nil {
+		t.Error("SetToken() accepts a malformed token")
+	}
+	check(t, c.SetToken("web-next"))
+	await(t, "the process has a new lease", func() bool { s := process.Status(); return s.Leased && !s.Alone })
+	check(t, process.Flush(t.Context()))
+	o.want(200, "boss", "GET /v1/units/user/ann", "", "page_view")
+
+	remote, err := client.New([]string{"http://xpd.example"}, nil)
+	check(t, err)
+	if _, barred := errors.AsType[*client.BarredError](remote.SetToken("boss")); !barred {
+		t.Error("SetToken() accepts a token for an unencrypted connection")
+	}
 }
 
 // logLines receives one log line per write, and drops lines when it is full.

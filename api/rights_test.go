@@ -43,7 +43,7 @@ func newOffice(t *testing.T) office {
 	var lines strings.Builder
 	for name, roles := range map[string]string{
 		"ann": "experimenter", "bob": "experimenter", "boss": "experimenter,admin", "vic": "viewer", "olga": "owner:Team%20A", "ingo": "owner:team%20a,ingest",
-		"web": "assign",
+		"web": "assign", "web-next": "assign,ingest",
 	} {
 		fmt.Fprintln(&lines, name, roles, tokenHash(name))
 	}

@@ -5,6 +5,8 @@
 // The fake serves only treatments, exposures, events and aliases. It uses xpd's real HTTP handlers, so it rejects the
 // same requests as xpd. It does no bucketing: a unit gets only a treatment that the test has configured. A unit can be
 // exposed only after it has requested its treatment.
+//
+// The fake also works with package local and its OpenFeature provider, which then forward every evaluation to the fake.
 package clienttest
 
 import (
@@ -33,6 +35,8 @@ type Service struct {
 	unitTypes  map[string]string                              // by experiment, if known
 	exposed    map[exposure]time.Time                         // the time of the first exposure
 	identities identities
+	order      []string // the keys of treatments, in the order in which they were configured
+	leases     leases
 	events     []client.Event
 	recorded   map[experiment.EventID]bool // the IDs in events, for deduplication
 }
@@ -48,15 +52,19 @@ func New() *Service {
 	s := &Service{
 		treatments: map[string]map[client.Unit]experiment.Decision{}, unitTypes: map[string]string{},
 		exposed: map[exposure]time.Time{}, identities: newIdentities(), recorded: map[experiment.EventID]bool{},
+		leases: leases{holders: map[string]holder{}, renewed: make(chan struct{})},
 	}
-	s.routes = httpapi.UnitHandler(store{s})
+	mux := http.NewServeMux()
+	mux.Handle("/", httpapi.UnitHandler(store{s}))
+	mux.HandleFunc("PUT /v1/leases/{id}", s.renewLease)
+	s.routes = mux
 	return s
 }
 
 // Client returns a client that calls s directly. It applies o, except for the fields HTTP, TLS and Token.
 func (s *Service) Client(o client.Options) *client.Client {
 	o.HTTP, o.TLS, o.Token = &http.Client{Transport: transport{s}}, nil, ""
-	c, err := client.NewWith([]string{"http://xpd.test"}, o)
+	c, err := client.NewWith([]string{"http://localhost"}, o) // a loopback name lets the application call SetToken
 	if err != nil {
 		panic(fmt.Sprintf("clienttest: %v", err)) // the remaining options cannot be invalid
 	}
@@ -65,7 +73,8 @@ func (s *Service) Client(o client.Options) *client.Client {
 
 // Assign configures the treatment that the given units get in an experiment. Without units, it sets the default for all
 // units that have no treatment of their own. values holds the treatment's parameters. Assign panics if a parameter is not
-// a string, bool, int, int64 or float64.
+// a string, bool, int, int64 or float64. If a client from package local is running, Assign waits up to about half a second,
+// until that client knows the treatment.
 func (s *Service) Assign(experimentKey, treatment string, values map[string]any, units ...client.Unit) {
 	t := experiment.Decision{
 		Experiment: experimentKey, Treatment: treatment, Reason: experiment.ReasonAssigned, Run: 1, Version: 1,
@@ -77,10 +86,11 @@ func (s *Service) Assign(experimentKey, treatment string, values map[string]any,
 	if len(units) == 0 {
 		units = []client.Unit{{}}
 	}
+	defer s.awaitLeases()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.treatments[experimentKey] == nil {
-		s.treatments[experimentKey] = map[client.Unit]experiment.Decision{}
+		s.treatments[experimentKey], s.order = map[client.Unit]experiment.Decision{}, append(s.order, experimentKey)
 	}
 	for _, u := range units {
 		s.treatments[experimentKey][u] = t
@@ -89,8 +99,10 @@ func (s *Service) Assign(experimentKey, treatment string, values map[string]any,
 }
 
 // SetUnitType sets an experiment's unit type, as the experiment's layer does in xpd. The default is the type of the
-// first unit that is passed to Assign, or else of the first unit that requests a treatment.
+// first unit that is passed to Assign, or else of the first unit that requests a treatment. The OpenFeature provider
+// requests the type user unless the type is known.
 func (s *Service) SetUnitType(experimentKey, unitType string) {
+	defer s.awaitLeases()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unitTypes[experimentKey] = unitType

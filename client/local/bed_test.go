@@ -136,6 +136,7 @@ func (b bed) open(o local.Options) shop {
 	if o.Logger = slog.New(slog.DiscardHandler); o.Lease == 0 {
 		o.Lease = time.Hour
 	}
+	o.Timeout = time.Minute // a busy machine must not make a test fail
 	s.Client = must(local.NewWith(b.Context(), must(client.New([]string{b.URL}, &http.Client{Transport: s.line}))(b), local.Hurried(o)))(b)
 	b.Cleanup(s.kill)
 	s.catchUp()

@@ -18,6 +18,7 @@ const (
 	defaultRenewInterval = 250 * time.Millisecond
 	renewTimeout         = 30 * time.Second // how long a renewal is retried before a failure is logged
 	probeTimeout         = time.Second      // how long a process without a lease tries to reach a node before it goes offline
+	cachedStartTimeout   = 3 * time.Second  // how long a process with cached definitions waits for its first lease
 
 	// A process checks its API token when no node has accepted a renewal for this long.
 	renewalOverdue = time.Second
@@ -35,6 +36,36 @@ type lease struct {
 	leases client.Leases
 	seq    int64 // the sequence number of the latest renewal
 	rules  ruleCache
+	file   *definitionsFile // nil without Options.Folder
+}
+
+// start acquires the lease. If no node is available, it falls back to the cached definitions. A rejected token or another
+// misconfiguration is an error even with cached definitions, because waiting does not fix it.
+func (k *lease) start(ctx context.Context) error {
+	var cached *view
+	if k.file != nil {
+		cached = k.file.load(ctx, &k.rules)
+	}
+	if cached == nil {
+		return k.acquire(ctx)
+	}
+	soon, cancel := context.WithTimeout(ctx, cachedStartTimeout)
+	defer cancel()
+	err := k.acquire(soon)
+	p, refused := errors.AsType[*client.Problem](err)
+	switch {
+	case refused && refusesToken(p) && soon.Err() != nil && ctx.Err() == nil: // another node may know the token
+		return k.acquire(ctx)
+	case refused && refusesToken(p), !errors.Is(err, client.ErrUnavailable) && (!refused || p.Status < http.StatusInternalServerError):
+		return err
+	}
+	k.o.Logger.WarnContext(ctx, "xpd: starting offline with cached definitions; shipped treatments are served, and no units are enrolled until a node responds",
+		"definitions_age", time.Since(cached.renewedAt).Round(time.Second), "error", err)
+	k.l.mu.Lock()
+	defer k.l.mu.Unlock()
+	k.l.view = cached
+	k.l.setOffline(true)
+	return nil
 }
 
 // acquire makes the first renewal, which loads the definitions. It retries while no node is available, until ctx ends.
@@ -99,7 +130,7 @@ func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 	defer cancel()
 	r := k.nextRenewal()
 	r.Holds, r.Cursor = old.holds, old.cursor
-	if old.snap != nil {
+	if old.snap != nil && !old.fromCache {
 		r.Version = old.snap.Version()
 	}
 	sent := time.Now()
@@ -115,6 +146,9 @@ func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 	}
 	v.expiresAt, v.written = sent.Add(k.o.Lease), written
 	k.install(v, g.Whole, identities)
+	if k.file != nil {
+		k.file.confirm(g)
+	}
 	for layer := range old.holds {
 		if _, stillHeld := v.holds[layer]; !stillHeld {
 			return true, nil
@@ -137,6 +171,7 @@ func (k *lease) install(v *view, fullGrant bool, merged []experiment.Print) {
 	defer l.mu.Unlock()
 	old := l.view
 	l.view = v
+	l.breaker.recordResponse(time.Now())
 	if l.cache.pruneMerged(v.renewedAt); !fullGrant { // a full grant lists all merged units, not only the new ones
 		l.cache.markMerged(merged, time.Now())
 	}
@@ -154,7 +189,7 @@ func (k *lease) install(v *view, fullGrant bool, merged []experiment.Print) {
 func (k *lease) watchConnectivity(ctx context.Context) {
 	l := k.l
 	hasLease := func() bool { return l.view.hasLease(time.Now()) }
-	for wasOffline := false; sleep(ctx, k.o.renewInterval); {
+	for wasOffline := l.Status().Alone; sleep(ctx, k.o.renewInterval); {
 		l.mu.Lock()
 		leased := hasLease()
 		l.mu.Unlock()
@@ -202,7 +237,7 @@ func (k *lease) watchToken(ctx context.Context) {
 		}
 		l.mu.Unlock()
 		if overdue {
-			k.o.Logger.ErrorContext(ctx, "xpd: the token was rejected, so the SDK lease has ended; restart the process with a valid token", "error", p)
+			k.o.Logger.ErrorContext(ctx, "xpd: the token was rejected, so the SDK lease has ended; call SetToken with a valid token, or restart with one", "error", p)
 		}
 	}
 }

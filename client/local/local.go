@@ -25,6 +25,8 @@ const ReasonLeaseEnded = experiment.ReasonLeaseEnded
 const (
 	defaultLease = 10 * time.Second // longer than a failover
 	defaultUnits = 50_000
+
+	defaultTimeout = time.Second
 )
 
 // Options configures a Client. The zero value is valid.
@@ -38,7 +40,12 @@ type Options struct {
 	Lease time.Duration
 	// Folder is a directory that buffers decisions (local assignments), exposures and events until the service has stored
 	// them, as in client.OpenRecorder. If Folder is empty, they are lost if the process exits without calling Close.
+	// The directory also caches the definitions, for a process that starts during an outage. See NewWith.
 	Folder string
+	// Timeout limits an evaluation that needs a node. After a timeout, such evaluations fail immediately until a node
+	// responds, except for one trial every 500 ms. Timeout defaults to the client's option GiveUp, or else to 1 s. With a
+	// negative value, an evaluation waits until its context ends or the process goes offline.
+	Timeout time.Duration
 	// Units is the size of the cache of recent units. The cache holds up to twice this number. It defaults to 50,000.
 	Units int
 	// Recorder configures how exposures and events are sent. Its field Room also limits the number of unstored
@@ -58,6 +65,9 @@ type Status struct {
 	Leased  bool          // the lease is valid
 	Stored  time.Time     // all decisions made before this time are stored
 
+	// FromCache means that the definitions were read from Options.Folder, and that no node has confirmed them yet.
+	FromCache bool
+
 	// Asking lists the layers that are temporarily evaluated by nodes, because the layers are being edited or their filters (the
 	// sets of units that only a node can evaluate) are being built. It includes experiment.Catalogue, which stands for the list of
 	// experiments, while an experiment is being started.
@@ -75,6 +85,7 @@ type Client struct {
 	c        *client.Client
 	recorder *client.Recorder
 	lease    *lease
+	timeout  time.Duration      // Options.Timeout
 	stop     context.CancelFunc // stops the lease's goroutines
 	renewing sync.WaitGroup
 
@@ -85,6 +96,7 @@ type Client struct {
 	mu           sync.Mutex
 	view         *view
 	cache        unitCache
+	breaker      breaker
 	queued       uint64        // the number of decisions queued so far
 	written      uint64        // the number of those decisions that are stored
 	stored       time.Time     // see Status.Stored
@@ -100,6 +112,9 @@ func New(ctx context.Context, c *client.Client) (*Client, error) { return NewWit
 
 // NewWith acquires a lease and returns once the definitions are loaded, or fails when ctx ends. The token of c needs
 // the role assign, and also ingest to record events. The Client runs until it is closed, independently of ctx.
+//
+// If Options.Folder has cached definitions, NewWith waits for a lease for at most 3 s, and then starts offline. The Client
+// then serves shipped treatments and domain defaults, and enrolls no unit until a node responds.
 func NewWith(ctx context.Context, c *client.Client, o Options) (*Client, error) {
 	if o.Lease = cmp.Or(o.Lease, defaultLease); o.Lease < experiment.MinLease || o.Lease > experiment.MaxLease {
 		return nil, fmt.Errorf("local: invalid lease duration %s: must be between %s and %s", o.Lease, experiment.MinLease, experiment.MaxLease)
@@ -114,14 +129,17 @@ func NewWith(ctx context.Context, c *client.Client, o Options) (*Client, error) 
 	}
 	o.Logger = cmp.Or(o.Logger, o.Recorder.Logger, slog.Default())
 	o.Recorder.Logger = cmp.Or(o.Recorder.Logger, o.Logger)
-	l := &Client{c: c, view: &view{}, cache: newUnitCache(o.Units), changed: make(chan struct{})}
+	l := &Client{c: c, timeout: cmp.Or(o.Timeout, max(c.CallTimeout(), 0), defaultTimeout), view: &view{}, cache: newUnitCache(o.Units), changed: make(chan struct{})}
 	l.onlineCtx, l.cancelOnline = context.WithCancel(context.Background())
 	l.lease = &lease{l: l, o: o, id: uuid.NewString(), leases: c.Leases()}
 	var err error
 	if l.recorder, err = newRecorder(c, o); err != nil { //nolint:contextcheck // a Recorder runs until Close
 		return nil, err
 	}
-	if err := l.lease.acquire(ctx); err != nil {
+	if o.Folder != "" {
+		l.lease.file = newDefinitionsFile(o.Folder, o.Logger)
+	}
+	if err := l.lease.start(ctx); err != nil {
 		canceled, cancel := context.WithCancel(ctx)
 		cancel()
 		_ = l.recorder.Close(canceled) // all of its entries are on disk
@@ -131,6 +149,9 @@ func NewWith(ctx context.Context, c *client.Client, o Options) (*Client, error) 
 	l.renewing.Go(func() { l.lease.renewLoop(ctx) })
 	l.renewing.Go(func() { l.lease.watchConnectivity(ctx) })
 	l.renewing.Go(func() { l.lease.watchToken(ctx) })
+	if l.lease.file != nil {
+		l.renewing.Go(func() { l.lease.file.saveUpdates(ctx) })
+	}
 	return l, nil
 }
 
@@ -225,7 +246,8 @@ func (l *Client) Status() Status {
 	l.mu.Unlock()
 	return Status{
 		Version: v.snap.Version(), Age: time.Since(v.renewedAt), Alone: offline, Stored: stored, Asking: v.unheldLayers(),
-		Answered: l.evaluated.Load(), Asked: l.forwarded.Load(), Leased: v.hasLease(time.Now()), Queue: l.recorder.Stats(),
+		FromCache: v.fromCache, Answered: l.evaluated.Load(), Asked: l.forwarded.Load(),
+		Leased: v.hasLease(time.Now()), Queue: l.recorder.Stats(),
 	}
 }
 

@@ -18,7 +18,8 @@ const (
 )
 
 // Treatments is like client.Client.Treatments, except that the treatments' parameters (Values) are shared and must not be modified.
-// If a request to a node fails, Treatments returns the locally known treatments together with the error.
+// If a request to a node fails or exceeds Options.Timeout, Treatments returns the locally known treatments together with
+// the error.
 func (l *Client) Treatments(ctx context.Context, u client.Unit, experiments ...string) ([]client.Treatment, error) {
 	a, err := l.evaluate(ctx, client.Question{Unit: u, Experiments: experiments}, false)
 	return a.Treatments, err
@@ -137,7 +138,7 @@ func (l *Client) evaluateUnit(q request, cachedOnly bool) (_ *experiment.Snapsho
 		notInFilter := cached.period != current && cached.lastDecision > v.written // the unit has a local decision that no filter includes yet
 		// If default parameters differ between units, only a node can compute the parameters of a tester or a merged identity.
 		valuesMayNeedNode := q.needsValues && state.Person
-		if !enrollmentEnded && (!v.hasLease(now) || notInFilter || valuesMayNeedNode && v.snap.ValuesByUnit()) {
+		if !enrollmentEnded && (!v.hasLease(now) || len(v.holds) == 0 || notInFilter || valuesMayNeedNode && v.snap.ValuesByUnit()) {
 			return nil, nil, false
 		}
 		at := now.Add(v.clockOffset)
@@ -172,30 +173,49 @@ func (l *Client) queueDecision(v *view, current period, u experiment.Unit, p exp
 	return true, nil
 }
 
-// forward sends a request to a node and caches the response. The request is aborted if the process goes offline, and
+// forward sends a request to a node, within Options.Timeout. The request is aborted if the process goes offline, and
 // offline then is true.
 func (l *Client) forward(ctx context.Context, in client.Question, q request) (_ client.Answer, offline bool, _ error) {
+	began := time.Now()
 	l.mu.Lock()
-	v, onlineCtx := l.view, l.onlineCtx
+	v, onlineCtx, allowed := l.view, l.onlineCtx, l.breaker.allows(began)
 	l.mu.Unlock()
-	if onlineCtx.Err() != nil {
-		return client.Answer{}, true, client.ErrUnavailable
+	if onlineCtx.Err() != nil || !allowed {
+		return client.Answer{}, onlineCtx.Err() != nil, client.ErrUnavailable
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	askCtx, cancel := l.withTimeout(ctx)
 	defer cancel()
 	defer context.AfterFunc(onlineCtx, cancel)() //nolint:contextcheck // either context cancels the request
+	a, err := l.askNode(askCtx, v, in, q)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case err == nil:
+		l.breaker.recordResponse(time.Now())
+	case errors.Is(askCtx.Err(), context.DeadlineExceeded) && ctx.Err() == nil: // one impatient caller must not affect the others
+		l.breaker.recordTimeout(began, time.Now())
+	}
+	return a, err != nil && onlineCtx.Err() != nil, err
+}
+
+func (l *Client) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if l.timeout < 0 {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, l.timeout)
+}
+
+// askNode stores the pending decisions about the units of q, sends the request and caches the response.
+func (l *Client) askNode(ctx context.Context, v *view, in client.Question, q request) (client.Answer, error) {
 	if err := l.flushFor(ctx, q.units...); err != nil {
-		return client.Answer{}, onlineCtx.Err() != nil, err
+		return client.Answer{}, err
 	}
 	began := time.Now()
 	a, err := l.c.Ask(ctx, in)
-	if err != nil {
-		return a, onlineCtx.Err() != nil, err
-	}
-	if len(in.Previews) == 0 {
+	if err == nil && len(in.Previews) == 0 {
 		l.cacheResponse(v, began, q.units, a.Treatments)
 	}
-	return a, false, nil
+	return a, err
 }
 
 // cacheResponse caches the treatments that a node returned for a request that was sent at began, under the view v. The

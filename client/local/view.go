@@ -14,6 +14,7 @@ import (
 // of fingerprints (experiment.Print, a hash) of the units that only a node can evaluate. A view is immutable once it is in use.
 type view struct {
 	snap       *experiment.Snapshot               // the definitions
+	fromCache  bool                               // snap was read from disk, and may belong to another cluster or to a database that was restored since
 	since      time.Time                          // when the process received snap
 	holds      map[string]int64                   // the layers that the process may evaluate locally, each with the number of its filter
 	layers     map[string]*experiment.LayerFilter // the filters of these layers

@@ -104,8 +104,8 @@ func (p *Provider) evaluate(ctx context.Context, key string, evalCtx openfeature
 	// Exposes is false if the evaluation context disables exposures. Seen yields the decisions that count as exposures.
 	if user.Exposes {
 		for u, d := range found.Seen() {
-			// If the queue is full, the next evaluation records the exposure.
-			_ = l.Expose(client.Unit{Type: u.Type, ID: u.ID}, client.Treatment{Experiment: d.Experiment, Reason: d.Reason, Run: d.Run})
+			seen := client.Treatment{Experiment: d.Experiment, Reason: d.Reason, Run: d.Run}
+			p.reportDropped(ctx, "exposure", l.Expose(client.Unit{Type: u.Type, ID: u.ID}, seen))
 		}
 	}
 	return found.Evaluate(flag), nil
@@ -116,6 +116,9 @@ func requestTreatments(ctx context.Context, l *local.Client, definitions *experi
 		return definitions.Answer(q.Unit, nil), nil
 	}
 	a, err := l.Ask(ctx, client.Question{Unit: client.Unit{Type: q.Unit.Type, ID: q.Unit.ID}, Attributes: q.Attributes, Experiments: q.Experiments})
+	if errors.Is(err, client.ErrUnavailable) && len(a.Treatments) == len(q.Experiments) {
+		err = nil // the unit's cached treatments are better than the application's default
+	}
 	out := experiment.Answer{Values: a.Values, Decisions: make([]experiment.Decision, len(a.Treatments))}
 	for i, t := range a.Treatments {
 		out.Decisions[i] = experiment.Decision{

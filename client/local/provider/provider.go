@@ -36,7 +36,8 @@ type Provider struct {
 	events chan openfeature.Event
 	local  atomic.Pointer[local.Client]
 
-	buffered eventBuffer // events that were tracked before the definitions arrived
+	buffered eventBuffer   // events that were tracked before the definitions arrived
+	dropped  atomic.Uint64 // see Dropped
 
 	mu  sync.Mutex
 	run *lifecycle // nil before Init and after Shutdown
@@ -67,6 +68,31 @@ func New(c *client.Client, o local.Options) *Provider {
 // before the Provider is ready and after Shutdown.
 func (p *Provider) Client() *local.Client { return p.local.Load() }
 
+// Flush is like local.Client.Flush: it returns nil once the service has stored all assignments, exposures and tracked
+// events so far. It returns an error if the Provider is not ready.
+func (p *Provider) Flush(ctx context.Context) error {
+	l := p.Client()
+	if l == nil {
+		return fmt.Errorf("xpd: flush: %w", errNotReady)
+	}
+	return l.Flush(ctx)
+}
+
+// Dropped returns the number of exposures and tracked events that the Provider could not queue, because the queue was full
+// or the event was invalid. The Status of Client counts the losses of entries that were queued.
+func (p *Provider) Dropped() uint64 { return p.dropped.Load() }
+
+// reportDropped counts and logs the failure to queue an exposure or an event of the given type, unless err is nil.
+func (p *Provider) reportDropped(ctx context.Context, eventType string, err error) {
+	if err == nil {
+		return
+	}
+	p.dropped.Add(1)
+	if !errors.Is(err, client.ErrFull) { // the recorder logs a full queue, without flooding the log
+		p.o.Logger.ErrorContext(ctx, "xpd: an event was lost", "type", eventType, "error", err)
+	}
+}
+
 // Metadata implements openfeature.FeatureProvider.
 func (*Provider) Metadata() openfeature.Metadata { return openfeature.Metadata{Name: name} }
 
@@ -84,6 +110,7 @@ func (p *Provider) Init(e openfeature.EvaluationContext) error {
 
 // InitWithContext waits for the definitions until the deadline of ctx, or for 10 s if ctx has none. After an error, the
 // Provider keeps trying in the background. Flags have their default values until the Provider emits a ready event.
+// If local.Options.Folder has cached definitions, the Provider starts without a node, and reports that it is stale.
 func (p *Provider) InitWithContext(ctx context.Context, _ openfeature.EvaluationContext) error {
 	p.mu.Lock()
 	r := p.run
@@ -113,6 +140,7 @@ func (p *Provider) runLifecycle(ctx, start context.Context, r *lifecycle) {
 	if err == nil {
 		previous = l.Status() // read before Init returns, so that every later edit emits an event
 	}
+	previous.Alone = false // a start from cached definitions emits a stale event
 	r.firstErr = err
 	close(r.attempted)
 	for err != nil {
@@ -123,6 +151,7 @@ func (p *Provider) runLifecycle(ctx, start context.Context, r *lifecycle) {
 		}
 		if l, err = p.openClient(ctx); err == nil {
 			previous = l.Status()
+			previous.Alone = false
 			p.emit(ctx, openfeature.ProviderReady, "")
 		}
 	}
@@ -181,7 +210,7 @@ func (p *Provider) Shutdown() {
 }
 
 // ShutdownWithContext flushes queued data and releases the lease. It waits until the deadline of ctx, or for 10 s if
-// ctx has none.
+// ctx has none. It returns an error if queued data was lost, or if a full queue has refused exposures or events.
 func (p *Provider) ShutdownWithContext(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -198,7 +227,11 @@ func (p *Provider) ShutdownWithContext(ctx context.Context) error {
 	}
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	return l.Close(ctx)
+	err := l.Close(ctx)
+	if refused := l.Status().Queue.Refused; refused > 0 {
+		err = errors.Join(err, fmt.Errorf("xpd: %d exposures or events were dropped: %w", refused, client.ErrFull))
+	}
+	return err
 }
 
 func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {

@@ -75,7 +75,7 @@ func (n *node) start(key, unitType, rest string) {
 }
 
 func (n *node) provider(o local.Options) *provider.Provider {
-	o.Logger = slog.New(slog.DiscardHandler)
+	o.Logger, o.Timeout = slog.New(slog.DiscardHandler), time.Minute // a busy machine must not make a test fail
 	p := provider.New(n.c, o)
 	n.t.Cleanup(func() {
 		n.shut.Store(false)
