@@ -42,6 +42,7 @@ type Snapshot struct {
 
 	source      Definitions      // the definitions from which the snapshot was built
 	byRun       map[int32]*entry // by run ID, the experiments whose units keep their treatments
+	runsInUse   []int32          // the current runs of the experiments that are not archived
 	storedNames []string         // for local evaluation, the attributes whose values only nodes have (Portable.Fed)
 }
 
@@ -99,6 +100,7 @@ func (d Definitions) Snapshot() (*Snapshot, error) {
 		aliased:    d.Aliased,
 		source:     d,
 		byRun:      map[int32]*entry{},
+		runsInUse:  []int32{},
 	}
 	if err := s.addDomains(d.Domains); err != nil {
 		return nil, err
@@ -148,6 +150,9 @@ func (s *Snapshot) addExperiment(e Experiment, layer *layerTable, compile func(s
 		en.totalWeight += uint64(t.Weight) //nolint:gosec // validated: not negative
 	}
 	s.entries[e.Key] = en
+	if e.Run != nil && e.State != StateArchived {
+		s.runsInUse = append(s.runsInUse, e.Run.ID)
+	}
 	if e.State == StateStopped {
 		en.shipped = en.treatment(e.Outcome.Ship)
 	}
@@ -266,6 +271,10 @@ func (s *Snapshot) Run(experimentKey string) (runID int32, ok bool) {
 	}
 	return e.Run.ID, true
 }
+
+// RunsInUse returns the IDs of the runs whose assignments can affect a decision: the current runs of the experiments that are
+// not archived. The slice is never nil, and must not be modified.
+func (s *Snapshot) RunsInUse() []int32 { return s.runsInUse }
 
 // Running returns the running experiments, sorted by key. They belong to the snapshot and must not be modified.
 func (s *Snapshot) Running() []*Experiment {

@@ -155,6 +155,17 @@ func stateForExposure(
 	if !snap.Aliased() && !mayBeOverridden {
 		return unitState{}, true, nil
 	}
+	isArchived := func(r experiment.ExposureRequest) bool {
+		run, _ := snap.Run(r.Experiment)
+		return run != 0 && !slices.Contains(snap.RunsInUse(), run)
+	}
+	if slices.ContainsFunc(requests, isArchived) { // The cache does not have the assignments of archived experiments.
+		found, err := lookUpUnits(ctx, s.db, snap, allRuns, []experiment.UnitKey{key}, nil)
+		if err != nil {
+			return unitState{}, false, err
+		}
+		return found[0].unitState, found[0].version == snap.Version(), nil
+	}
 	return s.loadUnit(ctx, key, cachePeriod{snap.Version(), snap.Generation(s.now())}, skipCache || mayBeOverridden)
 }
 

@@ -15,16 +15,23 @@ type lookupResult struct {
 	unitState
 
 	version      int64
-	listsVersion int64 // the version of the snapshot that determined which segment lists were read
+	listsVersion int64 // the version of the snapshot that determined which runs and segment lists were read
 }
 
 // lookUpSQL reads the version of the definitions and the assignments in a single statement, and so from the same snapshot.
 // tables.AwaitStandbysSQL, which makes the commit wait until the standbys have the rows that were read, runs once, when the
 // first row is found. Most lookups find no rows and therefore cost no commit.
+//
+// The statement returns the assignments in the runs $2, or in all runs if $2 is null. It filters the runs in the index, so the
+// rows of archived experiments are not read from the table.
 const lookUpSQL = `
 SELECT d.version, a.unit_key, a.run_id, a.treatment, a.version, a.assigned_at,
 	CASE WHEN a.unit_key IS NOT NULL THEN (` + tables.AwaitStandbysSQL + `) END
-FROM definitions d LEFT JOIN assignment a ON a.unit_key = ANY ($1::uuid[])
+FROM definitions d
+LEFT JOIN (
+	(SELECT unit_key, run_id FROM assignment WHERE unit_key = ANY ($1::uuid[]) AND ($2::int4[] IS NULL OR run_id = ANY ($2)) OFFSET 0) found
+	CROSS JOIN LATERAL (SELECT treatment, version, assigned_at FROM assignment WHERE unit_key = found.unit_key AND run_id = found.run_id OFFSET 0) details
+) a ON true
 WHERE d.one`
 
 // lookUpListsSQL returns which of the segment ID lists in $2 contain the units in $1. ID lists and forced treatments change
@@ -35,18 +42,31 @@ const lookUpForcedSQL = `SELECT unit_key, experiment_id, treatment FROM forced W
 
 // flushLookups reads the stored data of a batch of units.
 func (s *Store) flushLookups(ctx context.Context, keys []experiment.UnitKey) ([]lookupResult, error) {
-	return lookUpUnits(ctx, s.db, s.snapshot.Load(), keys, nil)
+	return lookUpUnits(ctx, s.db, s.snapshot.Load(), runsInUse, keys, nil)
 }
+
+// lookupScope selects the assignments that a lookup reads.
+type lookupScope bool
+
+const (
+	runsInUse lookupScope = false // the assignments that can affect a decision
+	allRuns   lookupScope = true  // also those of archived experiments and earlier runs
+)
 
 // lookUpUnits reads the stored data of units. queueWrites can queue statements that run first, in the same transaction.
 // Both queueWrites and snap may be nil.
-func lookUpUnits(ctx context.Context, db DB, snap *experiment.Snapshot, keys []experiment.UnitKey, queueWrites func(*pgx.Batch)) ([]lookupResult, error) {
+func lookUpUnits(
+	ctx context.Context, db DB, snap *experiment.Snapshot, scope lookupScope, keys []experiment.UnitKey, queueWrites func(*pgx.Batch),
+) ([]lookupResult, error) {
 	var template unitLookup
 	var listsVersion int64
 	if snap != nil {
 		template.lists, template.forced = snap.Lists()
 		template.aliased = snap.Aliased()
 		listsVersion = snap.Version()
+		if scope == runsInUse {
+			template.runs = snap.RunsInUse()
+		}
 	}
 	var found unitLookup
 	err := db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
@@ -75,6 +95,7 @@ func lookUpUnits(ctx context.Context, db DB, snap *experiment.Snapshot, keys []e
 
 // unitLookup holds the state of one attempt to look up units.
 type unitLookup struct {
+	runs    []int32 // the runs whose assignments are read; nil means all runs
 	lists   []int32 // the segment lists to check
 	forced  bool    // testers exist, so forced treatments must be read
 	aliased bool    // merged IDs exist, so aliases must be read
@@ -147,7 +168,7 @@ func (r *unitLookup) read(ctx context.Context, c *pgx.Conn, keys []experiment.Un
 	if r.aliased { // Read aliases before assignments. A later merge is detected when rows are written.
 		queueIdentities(&b, keys, r.identities)
 	}
-	queueAssignments(&b, keys, &version, r.entryFor)
+	queueAssignments(&b, keys, r.runs, &version, r.entryFor)
 	if r.lists != nil {
 		queueLists(&b, keys, r.lists, r.entryFor)
 	}
@@ -172,8 +193,8 @@ func (r *unitLookup) read(ctx context.Context, c *pgx.Conn, keys []experiment.Un
 
 // queueAssignments queues a query that sets *version to the version of the definitions, and adds each unit's assignments to
 // the entry that entryFor returns for the unit.
-func queueAssignments(b *pgx.Batch, keys []experiment.UnitKey, version *int64, entryFor func([16]byte) *experiment.Known) {
-	b.Queue(lookUpSQL, tables.UUIDs(keys)).Query(func(r pgx.Rows) error {
+func queueAssignments(b *pgx.Batch, keys []experiment.UnitKey, runs []int32, version *int64, entryFor func([16]byte) *experiment.Known) {
+	b.Queue(lookUpSQL, tables.UUIDs(keys), runs).Query(func(r pgx.Rows) error {
 		// If no unit has a row, all columns except the version are null.
 		var unit *[16]byte
 		var run *int32

@@ -109,7 +109,7 @@ func (w *decisionWriter) run(ctx context.Context, decisions []experiment.Decided
 	for i, d := range decisions {
 		keys[i] = d.Unit.Key()
 	}
-	found, err := lookUpUnits(ctx, w.db, w.snap, keys, nil)
+	found, err := lookUpUnits(ctx, w.db, w.snap, allRuns, keys, nil)
 	if err != nil {
 		return err
 	}

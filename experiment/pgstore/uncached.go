@@ -34,12 +34,14 @@ SELECT key, type, id FROM unnest($3::uuid[], $4::text[], $5::text[]) AS stranger
 WHERE ` + unknownSQL + `
 ON CONFLICT DO NOTHING`
 
+// insertOptimisticSQL enrolls the units that have no assignment in the runs $8. The test for null keeps the planner from
+// searching the index once for each run.
 const insertOptimisticSQL = `
 INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at)
 SELECT key, run, treatment, version, at
 FROM unnest($3::uuid[], $4::int4[], $5::int2[], $6::int8[], $7::timestamptz[]) AS guess (key, run, treatment, version, at)
 WHERE ` + unknownSQL + `
-	AND NOT EXISTS (SELECT FROM assignment WHERE unit_key = key OFFSET 0)
+	AND NOT EXISTS (SELECT FROM assignment WHERE unit_key = key AND ($8::int4[] IS NULL OR run_id = ANY ($8)) OFFSET 0)
 ON CONFLICT DO NOTHING
 RETURNING unit_key, run_id`
 
@@ -82,14 +84,15 @@ func (s *Store) flushUncached(ctx context.Context, requests []enrollRequest) ([]
 	units, rows := tables.NewUnits(batch.units), newAssignmentColumns(batch.pending)
 	lists, _ := snap.Lists()
 	var inserted []experiment.Assignment
-	found, err := lookUpUnits(ctx, s.db, snap, keys, func(b *pgx.Batch) {
+	found, err := lookUpUnits(ctx, s.db, snap, runsInUse, keys, func(b *pgx.Batch) {
 		inserted = nil
 		b.Queue(tryShareSQL)
 		if snap.Aliased() {
 			b.Queue(shareIdentitiesSQL, lockStripes(units.Keys))
 		}
 		b.Queue(insertUnknownUnitsSQL, batch.version, lists, units.Keys, units.Types, units.IDs)
-		b.Queue(insertOptimisticSQL, batch.version, lists, rows.units, rows.runs, rows.treatments, rows.versions, rows.times).Query(func(r pgx.Rows) error {
+		args := []any{batch.version, lists, rows.units, rows.runs, rows.treatments, rows.versions, rows.times, snap.RunsInUse()}
+		b.Queue(insertOptimisticSQL, args...).Query(func(r pgx.Rows) error {
 			var k rowKey
 			_, err := pgx.ForEachRow(r, []any{(*[16]byte)(&k.unit), &k.run}, func() error {
 				inserted = append(inserted, batch.pending[k])
@@ -99,7 +102,7 @@ func (s *Store) flushUncached(ctx context.Context, requests []enrollRequest) ([]
 		})
 	})
 	if _, isServerError := errors.AsType[*pgconn.PgError](err); isServerError { // The write failed, for example on a full disk. Known units can still be served.
-		return lookUpUnits(ctx, s.db, snap, keys, nil)
+		return lookUpUnits(ctx, s.db, snap, runsInUse, keys, nil)
 	}
 	if err == nil {
 		s.metrics.experiments.countEnrollments(inserted...)
