@@ -14,6 +14,9 @@ const (
 	// idleRequests is the number of requests per second below which the cluster counts as idle. Health probes and a
 	// person's occasional request should not slow an import down.
 	idleRequests = 5
+	// idleSeconds is the number of consecutive idle seconds after which jobs run at full speed. A short lull must not start a
+	// large batch, which could not pause when the requests return.
+	idleSeconds = 10
 	// minLatencyLimit is the latency that never counts as a delay, however low the baseline is.
 	minLatencyLimit = 10 * time.Millisecond
 	// maxLagBytes is the replay lag from which jobs slow down. A failover must replay that much WAL before it accepts writes.
@@ -34,17 +37,17 @@ type Sample struct {
 // policy chooses the jobs' share of the time from successive samples. It reads no clock.
 type policy struct {
 	loadedShare    float64     // the share while there are requests or lag; it is remembered across idle periods
-	isIdle         bool        // there are neither requests nor lag
+	idleFor        int         // consecutive samples with neither requests nor lag
 	hadJobs        bool        // the previous sample had jobs
 	delayedSeconds int         // consecutive samples in which jobs worked and requests were delayed
 	baseline       []Histogram // the latest samples without jobs, oldest first
 }
 
-func newPolicy() policy { return policy{loadedShare: initialShare, isIdle: true} }
+func newPolicy() policy { return policy{loadedShare: initialShare, idleFor: idleSeconds} }
 
 // share returns the share of the time for which jobs may work.
 func (p *policy) share() float64 {
-	if p.isIdle {
+	if p.idleFor >= idleSeconds {
 		return 1
 	}
 	return p.loadedShare
@@ -56,7 +59,10 @@ func (p *policy) observe(s Sample) {
 	// after one with jobs is therefore not part of the baseline.
 	isQuiet := !s.HasJobs && !p.hadJobs
 	hasRequests, isLagging := s.Latencies.Count() >= idleRequests, s.LagBytes > maxLagBytes
-	p.hadJobs, p.isIdle = s.HasJobs, !hasRequests && !isLagging
+	p.hadJobs = s.HasJobs
+	if p.idleFor++; hasRequests || isLagging {
+		p.idleFor = 0
+	}
 
 	areDelayed := s.HasJobs && hasRequests && p.areDelayed(&s.Latencies)
 	if p.delayedSeconds++; !areDelayed {

@@ -27,7 +27,8 @@ func TestPolicy(t *testing.T) {
 		want    float64
 	}{
 		{"an idle cluster", repeat(3, Sample{HasJobs: true}), 1},
-		{"idle again after delays", append(repeat(9, second(fast, 50, true)), Sample{HasJobs: true}), 1},
+		{"idle again after delays", append(repeat(9, second(fast, 50, true)), repeat(idleSeconds, Sample{HasJobs: true})...), 1},
+		{"a short lull", append(repeat(9, second(fast, 50, true)), repeat(idleSeconds-1, Sample{HasJobs: true})...), minShare},
 		{"one second with delays", repeat(1, second(fast, 6, true)), initialShare / 2},
 		{"lasting delays", repeat(99, second(fast, 50, true)), minShare},
 		{"1 % of slow requests", repeat(99, second(fast, 5, true)), maxShare},

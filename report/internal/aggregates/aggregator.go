@@ -14,6 +14,7 @@ import (
 
 // aggregator updates the incremental aggregates of one run within a transaction. The tables kept_unit and kept_total
 // have each unit's assignment and metric totals. The tables kept_count and kept_sum add these rows up by treatment.
+// Rows are inserted in key order, so that a large build writes each index page once.
 type aggregator struct {
 	breakdown
 
@@ -46,6 +47,7 @@ func (a aggregator) addMembers(ctx context.Context) error {
 WITH changed AS (
 	INSERT INTO kept_unit (run_id, ` + unitColumns + `)
 	SELECT $1::integer, ` + unitColumns + ` FROM (` + members + `) found
+	ORDER BY unit_key
 	RETURNING *
 )` + a.applyCountsSQL(q, "")
 	return q.Exec(ctx, sql)
@@ -143,6 +145,7 @@ WITH changed AS (
 		CASE WHEN ` + isDaily + ` OR ` + q.Arg(analysis.WaitsForWindow(m), "boolean") + ` THEN ` + a.events.HourSQL(q, "exposed_at") + ` ELSE '-infinity' END, total.*
 	FROM (` + totals + `) total
 	JOIN kept_unit u ON u.run_id = $1::integer AND u.unit_key = total.unit_key
+	ORDER BY total.unit_key
 	RETURNING *
 )` + a.applySumsSQL(q, m, "")
 	return q.Exec(ctx, sql)

@@ -53,17 +53,26 @@ func (k Keeper) Run(ctx context.Context) error { return task.Run(ctx, k.Task(), 
 // Step brings all aggregates up to date. After a large import this takes many transactions. Between them, Step reloads
 // the list of requested runs, so that a newly requested run does not have to wait.
 func (k Keeper) Step(ctx context.Context) error {
-	for {
+	for sizer := newBatchSizer(); ; {
 		runs, current, err := k.prepareRuns(ctx)
 		if err != nil || runs == nil {
 			return err
 		}
-		more, err := k.catchUp(ctx, runs, current)
+		batchSize, began := sizer.size(throttle.IsLimited(ctx)), time.Now()
+		more, err := k.catchUp(ctx, runs, current, batchSize)
 		if err != nil {
 			return fmt.Errorf("cannot update the incremental aggregates with recent changes: %w", err)
 		}
 		if !more {
 			return nil
+		}
+		sizer.recordBatch(batchSize, time.Since(began))
+		if now := time.Now(); sizer.isWindowOver(now) {
+			queued, err := countQueued(ctx, k.DB)
+			if err != nil {
+				return fmt.Errorf("cannot count the changes that wait for the incremental aggregates: %w", err)
+			}
+			sizer.startWindow(now, queued)
 		}
 		if err := throttle.Yield(ctx); err != nil {
 			return err
@@ -308,7 +317,7 @@ func (k Keeper) waitForOpenTransactions(ctx context.Context) error {
 
 // catchUp updates the aggregates for one batch of units whose data changed. It reports whether more changes are waiting.
 // current has the experiment of each run. After the last batch, catchUp also refreshes the checks and calls markCaughtUp.
-func (k Keeper) catchUp(ctx context.Context, runs map[int32]trackedRun, current map[int32]experiment.Experiment) (more bool, err error) {
+func (k Keeper) catchUp(ctx context.Context, runs map[int32]trackedRun, current map[int32]experiment.Experiment, batchSize int) (more bool, err error) {
 	err = k.inLockedTxAtOffset(ctx, func(ctx context.Context, tx pgx.Tx, state txState) error {
 		var through time.Time
 		if err := tx.QueryRow(ctx, `SELECT now()`).Scan(&through); err != nil {
@@ -317,7 +326,6 @@ func (k Keeper) catchUp(ctx context.Context, runs map[int32]trackedRun, current 
 		if err := checkRunsUnchanged(ctx, tx, runs); err != nil {
 			return err
 		}
-		batchSize := chooseBatchSize(ctx)
 		touched, n, err := takeTouched(ctx, tx, batchSize)
 		if err != nil {
 			return err

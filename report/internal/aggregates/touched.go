@@ -9,23 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/throttle"
 )
-
-// touchedBatchSize is the maximum number of rows of the table "touched" that one transaction processes. A trigger adds a
-// row to that table for each unit whose data change.
-const touchedBatchSize = 20_000
-
-// throttledBatchSize replaces touchedBatchSize while the cluster serves requests, whose commits wait for the batch's WAL.
-// A smaller batch would spend most of its time on planning the statements.
-const throttledBatchSize = 500
-
-func chooseBatchSize(ctx context.Context) int {
-	if throttle.IsLimited(ctx) {
-		return throttledBatchSize
-	}
-	return touchedBatchSize
-}
 
 // touchedUnits holds the keys of the units whose data changed, by event type. The empty type stands for changes other
 // than events, such as assignments.
