@@ -9,8 +9,10 @@ const QUEUE = "xpd:queue:"; // one key per item, so that tabs never overwrite ea
 
 const text = JSON.stringify;
 const bytes = (value) => new Blob([text(value)]).size;
-const uuid = () =>
-  "xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx".replace(/x/g, () => (crypto.getRandomValues(new Uint8Array(1))[0] & 15).toString(16));
+const fill = (pattern) => pattern.replace(/x/g, () => (crypto.getRandomValues(new Uint8Array(1))[0] & 15).toString(16));
+const uuid = () => fill("xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx");
+// Time-ordered IDs (UUID version 7) are cheaper to store.
+const eventId = () => fill(Date.now().toString(16).padStart(12, 0).replace(/.{8}/, "$&-") + "-7xxx-8xxx-xxxxxxxxxxxx");
 
 // Storage may be blocked, full or corrupt.
 function attempt(f) {
@@ -240,7 +242,7 @@ export function connect(options) {
       items.forEach(({ item }, i) => xpd.track("recommended", { properties: { item, model, version, position: i + 1 } }));
     },
     track(type, fields) {
-      const event = attempt(() => JSON.parse(text({ id: uuid(), unit, type, ...fields }, (_, v) => (typeof v == "bigint" ? Number(v) : v))));
+      const event = attempt(() => JSON.parse(text({ id: eventId(), unit, type, ...fields }, (_, v) => (typeof v == "bigint" ? Number(v) : v))));
       if (event) enqueue({ event });
       else warn(`${type}: the event cannot be encoded as JSON`);
     },
