@@ -207,6 +207,14 @@ bench: deps build ## benchmark a whole cluster (docs/reference/benchmarks.md), t
 bench-scale: deps build ## measure latency and WAL on an empty and a large cluster, with background jobs; keeps the large cluster in DIR; options: ASSIGNMENTS=20000000 EACH=60s DIR=/var/tmp/xpd-bench-scale ONLY=import XPD=other-binary
 	@$(REACHABLE) XPD_BENCH=scale go test -count=1 -v -timeout 3h -run '^TestScale$$' ./simulation/speed
 
+.PHONY: bench-outage
+bench-outage: deps build ## measure requests before, while and after both standbys hang for a minute
+	@$(REACHABLE) XPD_BENCH=outage go test -count=1 -v -run '^TestOutage$$' ./simulation/speed
+
+.PHONY: bench-layouts
+bench-layouts: deps ## compare the WAL per row of table layouts for random keys, including merges
+	@XPD_BENCH=layouts go test -count=1 -v -run '^TestLayouts$$' ./simulation/speed
+
 .PHONY: bench-local
 bench-local: deps build ## the part of bench that compares the time and memory of local evaluation with flagd's
 	@$(REACHABLE) CGO_ENABLED=0 go build -C simulation/peers -o '$(CURDIR)/bin/inprocess' ./inprocess

@@ -42,6 +42,8 @@ type population struct {
 	prefix string
 	peer   bool // the service is a comparison service of simulation/peers, which gets treatment requests instead of exposures and events
 
+	hasRandomEventIDs bool // event IDs are version 4 UUIDs, instead of the time-ordered version 7 that the SDKs send
+
 	mu       sync.Mutex
 	rng      *rand.Rand
 	filled   int   // the number of preloaded units
@@ -54,6 +56,13 @@ func newPopulation(seed uint64) *population {
 }
 
 func (p *population) id(unit int) string { return p.prefix + strconv.Itoa(unit) }
+
+func (p *population) newEventID() uuid.UUID {
+	if p.hasRandomEventIDs {
+		return uuid.New()
+	}
+	return uuid.Must(uuid.NewV7())
+}
 
 // nextRequest returns the next request, and a function to call after the response.
 func (p *population) nextRequest(m Mix) (r request, answered func()) {
@@ -86,7 +95,7 @@ func (p *population) nextRequest(m Mix) (r request, answered func()) {
 		return request{"/v1/exposures", `{` + p.unitJSON(unit) + `,"experiments":["checkout_button","search_columns"]}`, `"exposed_at"`}, func() {}
 	}
 	purchase := fmt.Sprintf(`{"events":[{"id":"%s",%s,"type":"purchase","items_total":%d,"discounts":0,"currency":"EUR"}]}`,
-		uuid.New(), p.unitJSON(unit), 100+p.rng.IntN(20_000))
+		p.newEventID(), p.unitJSON(unit), 100+p.rng.IntN(20_000))
 	return request{"/v1/events", purchase, `"accepted":1`}, func() {}
 }
 

@@ -56,7 +56,6 @@ func openScaleCluster(t *testing.T, dir, program string, assignments int) scaleC
 	c := scaleCluster{b, t, program}
 	if isNew {
 		c.fillSessions(assignments / len(simulation.Samples()))
-		c.buildAggregates()
 		must(t, os.WriteFile(marker, nil, 0o600))
 	}
 	return c
@@ -84,13 +83,15 @@ func (c scaleCluster) fillSessions(sessions int) {
 	c.logf("Storing %d units and their assignments …", sessions)
 	must(c.t, c.fill(ctx, sessions))
 	c.logf("Storing exposures and events, after %s …", time.Since(started).Round(time.Second))
+	c.exec(`CREATE PUBLICATION filling FOR TABLE event`) // A publication keeps xpd from starting a partition.
+	defer c.exec(`DROP PUBLICATION filling`)
 	const looseSQL = `ALTER INDEX exposure_pkey %[1]s; ALTER INDEX event_pkey %[1]s; ALTER INDEX event_unit_key %[1]s`
 	c.exec(fmt.Sprintf(looseSQL, "SET (fillfactor = 70)"))
 	// An event's ID begins like its unit's key. The IDs are thus spread evenly, but both indexes are filled in key order.
 	const chunkSQL = `
 WITH chunk AS (SELECT key FROM unit WHERE key BETWEEN $1::text::uuid AND $2::text::uuid ORDER BY key),
 exposed AS (INSERT INTO exposure (unit_key, run_id, exposed_at) SELECT key, (` + exposedRunSQL + `), now() FROM chunk)
-INSERT INTO event (id, unit_key, occurred_at, received_at, type, items_total, discounts, currency)
+INSERT INTO event_intake (id, unit_key, occurred_at, received_at, type, items_total, discounts, currency)
 SELECT overlay(key::text PLACING e.n::text FROM 36)::uuid, key, now(), now(), e.type, e.total, e.discounts, e.currency
 FROM chunk, (VALUES (0, 'page_view', NULL, NULL, NULL), (1, 'purchase', 2500, 0, 'EUR')) e (n, type, total, discounts, currency)
 ORDER BY key, e.n`
@@ -118,4 +119,12 @@ func (c scaleCluster) buildAggregates() {
 	c.logf("Building the aggregates took %s.", time.Since(started).Round(time.Second))
 	c.exec(`VACUUM (ANALYZE) kept_unit, kept_total`)
 	must(c.t, c.checkpoint(ctx, func(*pgx.Conn) error { return nil }))
+}
+
+// awaitPartition waits until a large cluster has closed the partition with the stored events.
+func (c scaleCluster) awaitPartition() {
+	c.t.Helper()
+	must(c.t, poll.Until(c.t.Context(), time.Second, func(context.Context) (bool, error) {
+		return c.queryNumber(`SELECT (count(*) > 1 OR max(heap_bytes) < 3e8)::int FROM event_partition`) == 1, nil
+	}))
 }

@@ -23,6 +23,7 @@ import (
 const (
 	scaleRate          = 500 // requests per second
 	requestsPerSession = 4
+	scaleWarmUp        = 5 * time.Second // the load before each measurement, in which a job notices that the cluster is no longer idle
 )
 
 // scalePhase is a condition under which the scale benchmark measures requests.
@@ -56,6 +57,11 @@ func TestScale(t *testing.T) { //nolint:paralleltest // it needs the whole machi
 	for _, size := range []int{0, assignments} { //nolint:paralleltest // see above
 		t.Run(strconv.Itoa(size), func(t *testing.T) {
 			c := openScaleCluster(t, filepath.Join(root, "assignments-"+strconv.Itoa(size)), program, size)
+			if os.Getenv("ONLY") == "fill" {
+				return
+			}
+			c.buildAggregates()
+			c.awaitPartition()
 			t.Log(c.Machine())
 			c.logStorage()
 			for _, phase := range selectPhases(os.Getenv("ONLY")) {
@@ -73,6 +79,10 @@ func TestScale(t *testing.T) { //nolint:paralleltest // it needs the whole machi
 func selectPhases(only string) []scalePhase {
 	phases := []scalePhase{{"none", scaleCluster.suspendAggregates}}
 	for _, p := range []scalePhase{
+		{"none, with random event IDs", func(c scaleCluster) func() float64 {
+			c.xpd.population.hasRandomEventIDs = true
+			return c.suspendAggregates()
+		}},
 		{"aggregates", func(c scaleCluster) func() float64 { return c.addBacklog(0) }},
 		{"aggregates with a backlog", func(c scaleCluster) func() float64 { return c.addBacklog(1_000_000) }},
 		{"import", scaleCluster.startImport},
@@ -91,10 +101,15 @@ func (c scaleCluster) measurePhase(phase scalePhase, each time.Duration) string 
 	c.Seed++
 	c.xpd.population = newPopulation(c.Seed)
 	c.xpd.population.prefix += strconv.FormatInt(time.Now().UnixNano(), 36) + "-" // Units of earlier runs must not return.
-	stop := phase.start(c)
-	walBefore := c.queryNumber(walSQL)
 	const share = 1.0 / requestsPerSession
-	samples, err := c.xpd.runOpenLoop(c.t.Context(), load{mix: Mix{New: share, Exposures: share, Events: share}, rate: scaleRate, time: each})
+	mix := Mix{New: share, Exposures: share, Events: share}
+	stop := phase.start(c)
+	began := time.Now()
+	_, err := c.xpd.runOpenLoop(c.t.Context(), load{mix: mix, rate: scaleRate, time: scaleWarmUp})
+	must(c.t, err)
+	walBefore, sessionsBefore := c.queryNumber(walSQL), c.xpd.population.next
+	samples, err := c.xpd.runOpenLoop(c.t.Context(), load{mix: mix, rate: scaleRate, time: each})
+	jobTime := time.Since(began)
 	wal := c.queryNumber(walSQL) - walBefore
 	var memory int64
 	for _, m := range c.Cluster.Members() {
@@ -106,7 +121,7 @@ func (c scaleCluster) measurePhase(phase scalePhase, each time.Duration) string 
 	ms := func(d time.Duration) float64 { return d.Seconds() * 1000 }
 	return fmt.Sprintf("%.1f ms\t%.1f ms\t%.0f ms\t%.1f kB\t%.0f\t%s",
 		ms(time.Duration(l.P50)), ms(time.Duration(l.P99)), ms(time.Duration(l.P999)),
-		wal/1000/float64(c.xpd.population.next), rows/each.Seconds(), words.Size(memory))
+		wal/1000/float64(c.xpd.population.next-sessionsBefore), rows/jobTime.Seconds(), words.Size(memory))
 }
 
 // logStorage logs the size of the tables that grow with traffic, including their indexes.
@@ -162,7 +177,7 @@ func (c scaleCluster) startImport() (stop func() float64) {
 	}
 	must(c.t, cmp.Or(w.Flush(), file.Close()))
 	// PostgreSQL's statistics are cheaper than counting, but they include the purchases of the load.
-	const insertedSQL = `SELECT n_tup_ins FROM pg_stat_user_tables WHERE relname = 'event'`
+	const insertedSQL = `SELECT sum(pg_stat_get_tuples_inserted(rel)) FROM event_partition`
 	before := c.queryNumber(insertedSQL)
 	ctx, cancel := context.WithCancel(c.t.Context())
 	cmd := exec.CommandContext(ctx, c.program, "import", "events", path, "--unit-column=user", "--type-column=event", "--occurred-at-column=time")

@@ -1,0 +1,72 @@
+package speed
+
+import (
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/simulation/clustertest"
+	"github.com/xpd-platform/xpd/simulation/faulttest"
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+)
+
+// TestOutage measures the requests to the primary's node before, while and after both standbys hang. make bench-outage runs it.
+func TestOutage(t *testing.T) { //nolint:paralleltest // it needs the whole machine
+	if os.Getenv("XPD_BENCH") != "outage" {
+		t.Skip("make bench-outage runs this test")
+	}
+	const before, outage, after, period, rate = 10 * time.Second, time.Minute, 20 * time.Second, 5 * time.Second, 200
+	dir, err := faulttest.MakeDir("")
+	must(t, err)
+	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
+	c := openScaleCluster(t, filepath.Join(dir, "cluster"), clustertest.Program(t, "xpd"), 0)
+	primary, err := c.Cluster.Primary(t.Context())
+	must(t, err)
+
+	var mu sync.Mutex
+	var requests sync.WaitGroup
+	samples, failures := map[time.Duration][]sample{}, map[time.Duration]int{}
+	var target *server
+	for i, m := range c.Cluster.Members() {
+		if m.ID == primary {
+			target = c.xpd.servers[i]
+			continue
+		}
+		requests.Go(func() {
+			<-time.After(before)
+			resume, err := localcluster.HangNode(c.Cluster, m.ID)
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			<-time.After(outage)
+			resume()
+		})
+	}
+	began := time.Now()
+	for at := time.Duration(0); at < before+outage+after; at += time.Second / rate {
+		<-time.After(time.Until(began.Add(at)))
+		requests.Go(func() {
+			s := sample{due: time.Now()}
+			r, answered := c.xpd.population.nextRequest(Mix{New: 0.5})
+			_, err := target.send(t.Context(), r)
+			s.answered = time.Now()
+			mu.Lock()
+			defer mu.Unlock()
+			samples[at.Truncate(period)] = append(samples[at.Truncate(period)], s)
+			if err != nil {
+				failures[at.Truncate(period)]++
+			} else {
+				answered()
+			}
+		})
+	}
+	requests.Wait()
+	for at := time.Duration(0); at < before+outage+after; at += period {
+		l := summarise(samples[at])
+		t.Logf("sent from %v of the outage: p50 %v, p99 %v, %d of %d failed",
+			at-before, time.Duration(l.P50).Round(100*time.Microsecond), time.Duration(l.P99).Round(100*time.Microsecond), failures[at], len(samples[at]))
+	}
+}
