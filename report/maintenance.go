@@ -16,6 +16,10 @@ type (
 	Keeper = aggregates.Keeper
 	// Archive moves events out of the database by month, and restores them.
 	Archive = archive.Archive
+	// Partitioner starts new partitions of the event table, and drops empty ones.
+	Partitioner = archive.Partitioner
+	// Expirer deletes the events that are older than the retention setting.
+	Expirer = archive.Expirer
 )
 
 // RebuildSums requests a rebuild of an experiment's incremental aggregates. Existing breakdowns are dropped until they

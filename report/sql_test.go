@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/aggregates"
@@ -29,6 +30,7 @@ func TestSQL(t *testing.T) {
 	s.archive()
 	s.besideAnother()
 	s.freezePlanned()
+	s.maintainStorage()
 	s.log.checkComplete(t)
 }
 
@@ -261,6 +263,24 @@ func (s sqlStory) archive() {
 	s.must(a.Remove(ctx, 0, found.Months))
 	s.must(a.Restore(ctx, events.Rows))
 	s.log.golden(s.t, "archive")
+}
+
+// maintainStorage runs the background work that a large cluster needs.
+func (s sqlStory) maintainStorage() {
+	ctx, quiet := s.t.Context(), slog.New(slog.DiscardHandler)
+	a := report.Archive{DB: s.db, Experiments: s, Now: func() time.Time { return s.at }}
+	noOlderNodes := func(context.Context) ([]string, error) { return nil, nil }
+	s.must(nil, (&report.Partitioner{Archive: a, OlderNodes: noOlderNodes, Logger: quiet, MinBytes: 1}).Step(ctx))
+	s.must(s.f.pool.Exec(ctx, `SELECT start_event_partition('event_next')`))
+	s.must(a.SetRetention(ctx, 1))
+	noSinks := func(context.Context) (pipeline.Sinks, error) { return pipeline.Sinks{}, nil }
+	s.must(nil, (&report.Expirer{Archive: a, Sinks: noSinks, Logger: quiet}).Step(ctx))
+	s.log.golden(s.t, "partitions_and_retention")
+	s.e.State, s.e.Run.StoppedAt, s.e.PlannedUnits = experiment.StateRunning, time.Time{}, 0
+	s.must(s.f.pool.Exec(ctx, `UPDATE kept_run SET frozen = false, scope = ''`))
+	s.must(nil, report.Keeper{DB: pgtest.DB{Pool: s.f.pool}, Experiments: s, Logger: quiet}.Step(ctx))
+	s.must(s.f.pool.Exec(ctx, `INSERT INTO touched SELECT gen_random_uuid(), 'view' FROM generate_series(1, 2000)`))
+	s.keep("keeper_with_backlog")
 }
 
 type oneExperiment struct{ e experiment.Experiment }

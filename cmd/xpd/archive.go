@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
@@ -32,6 +33,7 @@ type archiveResult struct {
 	Months      []savedMonth  `json:"months"`
 	Experiments []months.Need `json:"experiments,omitempty"` // experiments that need the events
 	Removed     int64         `json:"removed"`               // number of events removed
+	FreedBytes  int64         `json:"freed_bytes,omitempty"` // the size of the partitions that were dropped
 }
 
 // maxArchiveRounds limits the retries when new events arrive for the months that are being archived.
@@ -81,6 +83,9 @@ func (c *archiveCmd) moveEvents(ctx context.Context, s streams, mover *archiver,
 			return err
 		}
 		if len(saved) == 0 {
+			if result.Removed > 0 {
+				result.FreedBytes = mover.reclaim(ctx)
+			}
 			return c.printSummary(s.out, result)
 		}
 		result.Months = append(result.Months, saved...)
@@ -119,6 +124,9 @@ func (c *archiveCmd) printSummary(out io.Writer, result *archiveResult) error {
 	text := "the database has no events from before " + c.Before
 	if len(result.Months) > 0 {
 		text = formatThousands(result.Removed) + " events were removed from the database"
+	}
+	if result.FreedBytes > 0 {
+		text += ", which freed " + words.Size(result.FreedBytes) + " on each node"
 	}
 	_, err := fmt.Fprintln(out, text)
 	return err

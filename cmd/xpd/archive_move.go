@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
@@ -278,6 +279,21 @@ func (a *archiver) remove(ctx context.Context) (removed int64, err error) {
 		}
 	})
 	return removed, err
+}
+
+// reclaim drops the partitions that have become empty, and returns their size. A failure is only a warning, because the
+// cluster also drops such partitions in the background.
+func (a *archiver) reclaim(ctx context.Context) (freed int64) {
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
+	defer cancel()
+	result, err := a.service.Reclaim(ctx)
+	if err != nil {
+		fmt.Fprintln(a.stderr, "warning: cannot drop the empty event partitions now:", err)
+	}
+	if result.PendingBytes > 0 {
+		fmt.Fprintf(a.stderr, "%s of empty partitions are in use; xpd drops them later (see xpd retention show)\n", words.Size(result.PendingBytes))
+	}
+	return result.Bytes
 }
 
 // progressMeter shows progress as a bar on a terminal, and as an occasional line otherwise.

@@ -48,6 +48,8 @@ type cli struct {
 	Sink    sinkCmd    `cmd:"" group:"Data import and export" help:"Export data to Parquet, Kafka, ClickHouse or a webhook."`
 	Archive archiveCmd `cmd:"" group:"Data import and export" help:"Move old events from the database to monthly files."`
 
+	Retention retentionCmd `cmd:"" group:"Data import and export" help:"Delete old events automatically."`
+
 	Model     modelCmd     `cmd:"" group:"Recommendations" help:"Manage recommendation models and exclusion rules."`
 	Recommend recommendCmd `cmd:"" group:"Recommendations" help:"Show and explain a model's recommendations for a unit."`
 

@@ -65,11 +65,7 @@ func requireForm3(ctx context.Context, tx pgx.Tx, field, feature string) error {
 // rejectOlderNodes returns an *experiment.InvalidError for field if any node listens with one of the given statements.
 // feature names the feature that such a node does not support.
 func rejectOlderNodes(ctx context.Context, tx tables.Querier, field, feature string, listens ...string) error {
-	rows, err := tx.Query(ctx, olderNodesSQL, listens)
-	if err != nil {
-		return err
-	}
-	older, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	older, err := findOlderNodes(ctx, tx, listens...)
 	if err != nil || len(older) == 0 {
 		return err
 	}
@@ -77,6 +73,27 @@ func rejectOlderNodes(ctx context.Context, tx tables.Querier, field, feature str
 		Field:  field,
 		Reason: fmt.Sprintf("an older version of xpd runs on %s and does not support %s: upgrade every node first", strings.Join(older, ", "), feature),
 	}
+}
+
+// findOlderNodes returns the hosts that listen with one of the given statements.
+func findOlderNodes(ctx context.Context, q tables.Querier, listens ...string) ([]string, error) {
+	rows, err := q.Query(ctx, olderNodesSQL, listens)
+	if err != nil {
+		return nil, err
+	}
+	return pgx.CollectRows(rows, pgx.RowTo[string])
+}
+
+// NodesWithoutPartitions returns the hosts that run a release of xpd that does not support partitions of the event table.
+func (s *Store) NodesWithoutPartitions(ctx context.Context) (hosts []string, err error) {
+	err = s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
+		hosts, err = findOlderNodes(ctx, c, listenOfForm2, listenOfForm3, listenOfForm8, listenWithoutAudiences)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("look for nodes with an older version of xpd: %w", err)
+	}
+	return hosts, nil
 }
 
 // checkEligible returns an *experiment.InvalidError if d.Eligible, the targeting rule, is invalid, or is new and exceeds the limits.

@@ -80,8 +80,14 @@ func readChunk(ctx context.Context, db DB, def pipeline.Sink, c backfill) (*chun
 	return p, nil
 }
 
+// extentSQL describes the table $1 and its partitions: their combined filenode, the blocks of the largest, and their number. A
+// range of blocks selects rows from all partitions.
+const extentSQL = `
+SELECT bit_xor(pg_relation_filenode(rel)::int8)::oid, max(pg_relation_size(rel)) / current_setting('block_size')::int, count(*), clock_timestamp()
+FROM (SELECT $1::text::regclass UNION ALL SELECT inhrelid::regclass FROM pg_inherits WHERE inhparent = $1::text::regclass) tables (rel)`
+
 // read fills p with the rows of the next chunkBlocks blocks of the current table, and advances p.after past those blocks.
-// If the table was rewritten since the previous chunk, read starts again at its first block.
+// If the table was rewritten or its partitions have changed since the previous chunk, read starts again at its first block.
 func (p *chunk) read(ctx context.Context, tx pgx.Tx, def pipeline.Sink) (err error) {
 	c := &p.after
 	src, ok := c.nextSource(def)
@@ -89,11 +95,9 @@ func (p *chunk) read(ctx context.Context, tx pgx.Tx, def pipeline.Sink) (err err
 		return nil
 	}
 	var file uint32
-	var blocks int64
+	var blocks, partitions int64
 	if _, err = tx.Exec(ctx, `LOCK TABLE `+src.pgTable+` IN ACCESS SHARE MODE`); err == nil {
-		err = tx.QueryRow(ctx, `
-SELECT pg_relation_filenode($1::text::regclass), pg_relation_size($1::text::regclass) / current_setting('block_size')::int, clock_timestamp()`, src.pgTable).
-			Scan(&file, &blocks, &p.Day)
+		err = tx.QueryRow(ctx, extentSQL, src.pgTable).Scan(&file, &blocks, &partitions, &p.Day)
 	}
 	if err != nil {
 		return err
@@ -101,9 +105,10 @@ SELECT pg_relation_filenode($1::text::regclass), pg_relation_size($1::text::regc
 	if c.File != file {
 		c.File, c.Block, c.Blocks = file, 0, blocks
 	}
+	step := max(chunkBlocks/partitions, 1)
 	block := func(n int64) string { return fmt.Sprintf("(%d,0)", n) }
-	p.Records, err = src.read(ctx, tx, nil, src.backfillSQL(), p.Through.Generation, p.Through.Position, block(c.Block), block(c.Block+chunkBlocks), p.Day, c.From)
-	if c.Block += chunkBlocks; c.Block >= c.Blocks {
+	p.Records, err = src.read(ctx, tx, nil, src.backfillSQL(), p.Through.Generation, p.Through.Position, block(c.Block), block(c.Block+step), p.Day, c.From)
+	if c.Block += step; c.Block >= c.Blocks {
 		*c = backfill{Begun: c.Begun, From: c.From, Done: append(slices.Clone(c.Done), src.Name)}
 	}
 	return err

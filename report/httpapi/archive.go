@@ -39,6 +39,15 @@ func archiveRoutes(a report.Archive) []route.Route {
 	}, {
 		Pattern: "POST /v1/archive/remove", ID: "removeEvents", Summary: "Remove events from a part of the event table if they match the caller's checksums",
 		Access: dba, Handler: route.Raw[months.Found, months.Removed](s.remove), Params: []route.Param{part},
+	}, {
+		Pattern: "POST /v1/archive/reclaim", ID: "reclaimSpace", Summary: "Drop the partitions of the event table whose events have all been removed",
+		Access: dba, Handler: route.NoBody(s.reclaim),
+	}, {
+		Pattern: "GET /v1/retention", ID: "getRetention", Summary: "Get the retention setting for events, and the partitions of the event table",
+		Access: dba, Handler: route.NoBody(s.getRetention),
+	}, {
+		Pattern: "PUT /v1/retention", ID: "setRetention", Summary: "Set the number of months after which events are deleted permanently",
+		Access: dba, Handler: route.JSON(s.setRetention),
 	}}
 }
 
@@ -71,6 +80,21 @@ func (s archiveServer) restore(r *route.Request, in months.Rows) (months.Restore
 
 func (s archiveServer) prepare(r *route.Request, in months.Names) (months.Prepared, error) {
 	return s.Prepare(r.Context(), in.Months)
+}
+
+func (s archiveServer) reclaim(r *route.Request) (months.Reclaimed, error) {
+	return s.Reclaim(r.Context())
+}
+
+func (s archiveServer) getRetention(r *route.Request) (months.Retention, error) {
+	return s.Retention(r.Context())
+}
+
+func (s archiveServer) setRetention(r *route.Request, in months.RetentionSetting) (months.Retention, error) {
+	if in.Months == nil {
+		return months.Retention{}, &experiment.InvalidError{Field: "months", Reason: "is required; 0 keeps all events"}
+	}
+	return s.SetRetention(r.Context(), *in.Months)
 }
 
 // remove deletes the events of one part if they match the checksums in the request. It decodes the body itself, so that an

@@ -53,6 +53,9 @@ func (sim *runner) injectNodeFault(ctx context.Context, name string, rng *rand.R
 	before, err := c.WaitStatus(ctx, "the cluster accepts writes", func(s failover.Status) bool {
 		return s.Primary != "" && s.Level != failover.LevelNoWrites
 	})
+	if err == nil {
+		err = startEventPartition(ctx, c, before.Primary)
+	}
 	if err != nil {
 		return err
 	}

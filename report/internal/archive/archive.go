@@ -1,4 +1,5 @@
-// Package archive moves old events out of the database, and restores them.
+// Package archive moves old events out of the database, and restores them. It also maintains the partitions of the event
+// table, and applies the retention setting.
 package archive
 
 import (
@@ -57,8 +58,7 @@ func (a Archive) Plan(ctx context.Context, before string) (months.Plan, error) {
 		out.Experiments = append(out.Experiments, months.Need{Experiment: run.name(), Since: run.since.UTC(), Do: run.requiredAction()})
 	}
 	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		size := `SELECT ceil(pg_relation_size('event') / current_setting('block_size')::float8 / $1)::bigint`
-		if err := tx.QueryRow(ctx, size, partBlocks).Scan(&out.Parts); err != nil {
+		if err := tx.QueryRow(ctx, countPartsSQL, partBlocks).Scan(&out.Parts); err != nil {
 			return err
 		}
 		out.Moved, err = collectMonths(tx.Query(ctx, `SELECT month, events, checksum FROM moved_month WHERE events > 0 ORDER BY month`))
@@ -105,6 +105,17 @@ func (run dependentRun) requiredAction() string {
 	return fmt.Sprintf("is %s: stop the experiment, or archive only the months before %s", run.exp.State, months.Name(run.since))
 }
 
+const firstAssignmentsSQL = `SELECT run_id, min(assigned_at) FROM assignment GROUP BY run_id`
+
+// startOfRun returns when e's run began. first has the result of firstAssignmentsSQL, because imported assignments may precede
+// the run's start.
+func startOfRun(e experiment.Experiment, first map[int32]time.Time) time.Time {
+	if at, ok := first[e.Run.ID]; ok && at.Before(e.Run.StartedAt) {
+		return at
+	}
+	return e.Run.StartedAt
+}
+
 // findDependentRuns returns the runs that still need events from before cutoff, ordered by experiment key.
 // preExposureOnly has the runs for which only the check for pre-exposure bias needs such events.
 func (a Archive) findDependentRuns(ctx context.Context, cutoff time.Time) (out, preExposureOnly []dependentRun, err error) {
@@ -117,15 +128,12 @@ func (a Archive) findDependentRuns(ctx context.Context, cutoff time.Time) (out, 
 	}
 	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		out, preExposureOnly = nil, nil
-		first, err := collectRunTimes(tx.Query(ctx, `SELECT run_id, min(assigned_at) FROM assignment GROUP BY run_id`)) // imported assignments may precede the run's start
+		first, err := collectRunTimes(tx.Query(ctx, firstAssignmentsSQL))
 		if err != nil {
 			return err
 		}
 		for _, e := range experiments {
-			run := dependentRun{exp: e, began: e.Run.StartedAt}
-			if at, ok := first[e.Run.ID]; ok && at.Before(run.began) {
-				run.began = at
-			}
+			run := dependentRun{exp: e, began: startOfRun(e, first)}
 			run.since = aggregates.NeededSince(e, run.began)
 			if !run.since.Before(cutoff) && run.began.AddDate(0, 0, -content.BeforeDays).Before(cutoff) {
 				preExposureOnly = append(preExposureOnly, run)

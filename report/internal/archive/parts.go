@@ -28,8 +28,11 @@ SELECT set_config('plan_cache_mode', 'force_custom_plan', true), set_config('jit
 const (
 	monthSQL = `to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM')`
 
-	// inPartSQL restricts a query to one part. $1 is the part's first block, and $2 is the first block of the next
-	// part.
+	// countPartsSQL returns the number of parts of $1 blocks in the largest partition.
+	countPartsSQL = `SELECT ceil(max(heap_bytes) / current_setting('block_size')::float8 / $1)::bigint FROM event_partition`
+
+	// inPartSQL restricts a query to one part, which has the same blocks of each partition. $1 is the part's first block,
+	// and $2 is the first block of the next part.
 	inPartSQL = `e.ctid >= $1::text::tid AND e.ctid < $2::text::tid`
 
 	// propertiesSQL adds the event's sender (experiment.Sender) to its properties, under a name that no real property
@@ -214,10 +217,11 @@ ON CONFLICT DO NOTHING`
 
 	restoreEventsSQL = `
 WITH back AS (
-	INSERT INTO event AS e (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, unit_key)
+	INSERT INTO event_intake AS e (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, unit_key)
 	SELECT (r ->> 0)::uuid, r ->> 3, (r ->> 4)::timestamptz, (r ->> 5)::timestamptz, nullif(r ->> 6, '')::float8, nullif(r ->> 7, '')::bigint,
 		nullif(r ->> 8, '')::bigint, nullif(r ->> 9, ''), nullif(r ->> 10, ''),
 		nullif(nullif(r ->> 11, '')::jsonb - '(sender)', '{}'), (nullif(r ->> 11, '')::jsonb ->> '(sender)')::smallint, (r ->> 12)::uuid ` + fromRowsSQL + `
+	WHERE NOT EXISTS (SELECT FROM event WHERE id = (r ->> 0)::uuid OFFSET 0)
 	ORDER BY 1
 	ON CONFLICT DO NOTHING
 	RETURNING ` + monthSQL + ` AS month, ` + hashSQL + ` AS hash

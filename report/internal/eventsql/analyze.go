@@ -13,7 +13,8 @@ import (
 const outdatedSQL = `
 SELECT quote_ident(relname)
 FROM pg_stat_user_tables
-WHERE schemaname = current_schema() AND relname IN ('alias', 'assignment', 'assignment_conflict', 'event', 'exposure')
+WHERE schemaname = current_schema()
+	AND (relname IN ('alias', 'assignment', 'assignment_conflict', 'exposure') OR relid IN (SELECT rel FROM event_partition))
 	AND n_mod_since_analyze > 1000 + n_live_tup / 10`
 
 // Analyze runs ANALYZE on the tables with outdated statistics, skipping tables that are already being analyzed. The

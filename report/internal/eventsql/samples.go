@@ -33,11 +33,14 @@ func Pace(ctx context.Context, v View, run int32, now time.Time) (p power.Pace, 
 const PropertiesSQL = `
 SELECT ARRAY(
 	SELECT p.key
-	FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 60 * 8192 / greatest(1, pg_relation_size('event')))) REPEATABLE (1), jsonb_each_text(properties) p
+	FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 60 * 8192 / greatest(1, ` + eventBytesSQL + `))) REPEATABLE (1), jsonb_each_text(properties) p
 	GROUP BY p.key
 	HAVING count(DISTINCT p.value) <= greatest(5, count(*) / 5)
 	ORDER BY count(*) DESC, p.key
 	LIMIT 12), ARRAY(SELECT name FROM attribute_name ORDER BY name LIMIT 8)`
 
+// eventBytesSQL is the size of all partitions of the event table, without indexes.
+const eventBytesSQL = `(SELECT sum(heap_bytes)::bigint FROM event_partition)`
+
 // RowsSQL estimates how many rows a report has to read for each metric. The divisors convert table sizes in bytes to rows.
-const RowsSQL = `SELECT pg_relation_size('event') / 110 + pg_relation_size('exposure') / 30`
+const RowsSQL = `SELECT ` + eventBytesSQL + ` / 110 + pg_relation_size('exposure') / 30`

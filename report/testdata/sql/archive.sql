@@ -5,7 +5,7 @@ SELECT run_id, min(assigned_at) FROM assignment GROUP BY run_id;
 
 SELECT EXISTS (SELECT FROM kept_run WHERE run_id = $1 AND frozen AND (through > now() - interval '1 hour' OR EXISTS (SELECT FROM moved_month WHERE events > 0 AND month BETWEEN $2 AND $3)));
 
-SELECT ceil(pg_relation_size('event') / current_setting('block_size')::float8 / $1)::bigint;
+SELECT ceil(max(heap_bytes) / current_setting('block_size')::float8 / $1)::bigint FROM event_partition;
 
 SELECT month, events, checksum FROM moved_month WHERE events > 0 ORDER BY month;
 
@@ -37,6 +37,7 @@ WITH changed AS (
           WINDOW age AS (PARTITION BY m.person ORDER BY a.assigned_at, a.treatment, a.version)
         ) row
         GROUP BY person, treatment, version) a CROSS JOIN LATERAL (SELECT a.exposed_at) x WHERE true) member) found
+  ORDER BY unit_key
   RETURNING *
 )
 INSERT INTO kept_count AS k (run_id, property, segment, hour, treatment, version, assigned, exposed, late, conflicting, excluded)
@@ -121,6 +122,7 @@ WITH changed AS (
         ) judged) act
       GROUP BY unit_key, treatment, currency) unit) total
   JOIN kept_unit u ON u.run_id = $1::integer AND u.unit_key = total.unit_key
+  ORDER BY total.unit_key
   RETURNING *
 )
 INSERT INTO kept_sum AS k (run_id, metric, property, segment, hour, treatment, currency, counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order, out_of_range, volume, unsigned, sum, squares, others, alone, other, other_squares, products, paired)
@@ -275,10 +277,11 @@ ORDER BY 1
 ON CONFLICT DO NOTHING;
 
 WITH back AS (
-  INSERT INTO event AS e (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, unit_key)
+  INSERT INTO event_intake AS e (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, unit_key)
   SELECT (r ->> 0)::uuid, r ->> 3, (r ->> 4)::timestamptz, (r ->> 5)::timestamptz, nullif(r ->> 6, '')::float8, nullif(r ->> 7, '')::bigint,
     nullif(r ->> 8, '')::bigint, nullif(r ->> 9, ''), nullif(r ->> 10, ''),
     nullif(nullif(r ->> 11, '')::jsonb - '(sender)', '{}'), (nullif(r ->> 11, '')::jsonb ->> '(sender)')::smallint, (r ->> 12)::uuid FROM jsonb_array_elements($1::jsonb) r
+  WHERE NOT EXISTS (SELECT FROM event WHERE id = (r ->> 0)::uuid OFFSET 0)
   ORDER BY 1
   ON CONFLICT DO NOTHING
   RETURNING to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, e.type,

@@ -19,11 +19,11 @@ FROM kept_run k LEFT JOIN kept_breakdown b USING (run_id)
 WHERE run_id = $1
 GROUP BY k.run_id;
 
-SELECT pg_relation_size('event') / 110 + pg_relation_size('exposure') / 30;
+SELECT (SELECT sum(heap_bytes)::bigint FROM event_partition) / 110 + pg_relation_size('exposure') / 30;
 
 SELECT ARRAY(
   SELECT p.key
-  FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 60 * 8192 / greatest(1, pg_relation_size('event')))) REPEATABLE (1), jsonb_each_text(properties) p
+  FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 60 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1), jsonb_each_text(properties) p
   GROUP BY p.key
     HAVING count(DISTINCT p.value) <= greatest(5, count(*) / 5)
   ORDER BY count(*) DESC, p.key

@@ -53,6 +53,7 @@ WITH changed AS (
         a.unit_key IN (SELECT unit_key FROM exclusion) AS excluded,
         a.unit_key IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AS conflicting
       FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1) member) found
+  ORDER BY unit_key
   RETURNING *
 )
 INSERT INTO kept_count AS k (run_id, property, segment, hour, treatment, version, assigned, exposed, late, conflicting, excluded)
@@ -113,6 +114,7 @@ WITH changed AS (
         ) judged) act
       GROUP BY unit_key, treatment, currency) unit) total
   JOIN kept_unit u ON u.run_id = $1::integer AND u.unit_key = total.unit_key
+  ORDER BY total.unit_key
   RETURNING *
 )
 INSERT INTO kept_sum AS k (run_id, metric, property, segment, hour, treatment, currency, counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order, out_of_range, volume, unsigned, sum, squares, others, alone, other, other_squares, products, paired)

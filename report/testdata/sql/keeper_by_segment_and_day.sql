@@ -47,6 +47,7 @@ WITH changed AS (
           ) nearest WHERE EXISTS (SELECT FROM attribute_name WHERE name = ANY ($2::text[]))
         ) fed USING (unit_key, property)) found GROUP BY unit_key
     ) told USING (unit_key)) found
+  ORDER BY unit_key
   RETURNING *
 )
 INSERT INTO kept_count AS k (run_id, property, segment, hour, treatment, version, assigned, exposed, late, conflicting, excluded)
@@ -142,6 +143,7 @@ WITH changed AS (
           ) judged) act WHERE fate IN ('counts', 'other')) act
       GROUP BY unit_key, treatment, day, currency) unit) total
   JOIN kept_unit u ON u.run_id = $1::integer AND u.unit_key = total.unit_key
+  ORDER BY total.unit_key
   RETURNING *
 )
 INSERT INTO kept_sum AS k (run_id, metric, property, segment, hour, treatment, currency, counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order, out_of_range, volume, unsigned, sum, squares, others, alone, other, other_squares, products, paired)

@@ -104,6 +104,7 @@ WITH changed AS (
                 ) timed) ranked) purchase) judged) other WHERE fate = 'counts') act
       GROUP BY unit_key, treatment, currency) unit) total
   JOIN kept_unit u ON u.run_id = $1::integer AND u.unit_key = total.unit_key
+  ORDER BY total.unit_key
   RETURNING *
 )
 INSERT INTO kept_sum AS k (run_id, metric, property, segment, hour, treatment, currency, counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order, out_of_range, volume, unsigned, sum, squares, others, alone, other, other_squares, products, paired)

@@ -89,6 +89,7 @@ WITH changed AS (
           GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used) SELECT unit_key, treatment, 1 AS step, greatest(exposed, at) AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, at) AS entered, unsigned FROM step2 UNION ALL SELECT unit_key, treatment, 3 AS step, greatest(exposed, at) AS entered, unsigned FROM step3) taken
       GROUP BY unit_key, treatment) unit) total
   JOIN kept_unit u ON u.run_id = $1::integer AND u.unit_key = total.unit_key
+  ORDER BY total.unit_key
   RETURNING *
 )
 INSERT INTO kept_sum AS k (run_id, metric, property, segment, hour, treatment, currency, counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order, out_of_range, volume, unsigned, sum, squares, others, alone, other, other_squares, products, paired)

@@ -20,6 +20,7 @@ const (
 // newTaskRunner returns the runner of the background tasks, which run only on the primary's node.
 func (d *daemon) newTaskRunner() *task.Runner {
 	store, reporter := d.service.Store, d.service.Reporter
+	archive := report.Archive{DB: d.database, Experiments: store, Past: store, Now: time.Now}
 	return task.NewRunner(task.Options{IsPrimary: d.isPrimary, IsExpected: d.isExpectedTaskError, Logger: d.Logger, Registry: d.Registry},
 		autopause.NewTask(autopause.Options{
 			Experiments: store, Versions: store.Versions, Report: reporter.Report, Every: guardrailInterval, Logger: d.Logger,
@@ -30,6 +31,8 @@ func (d *daemon) newTaskRunner() *task.Runner {
 		}),
 		// This task maintains the incremental aggregates of reports.
 		report.Keeper{DB: d.database, Experiments: store, Past: store, Every: aggregateInterval, Logger: d.Logger}.Task(),
+		(&report.Partitioner{Archive: archive, OlderNodes: store.NodesWithoutPartitions, Logger: d.Logger}).Task(),
+		(&report.Expirer{Archive: archive, Sinks: d.sinks.Store.List, Logger: d.Logger}).Task(),
 		modelstore.Trainer{Server: d.models, Here: d.isPrimary}.Task(),
 		d.sinks.Task(),
 		d.feeds.Task(),

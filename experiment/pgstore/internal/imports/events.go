@@ -99,11 +99,21 @@ const (
 	loadEventTableSQL = `CREATE TEMPORARY TABLE import_event (LIKE event) ON COMMIT DROP`
 
 	loadEventsSQL = `
-INSERT INTO event (` + tables.EventColumnsSQL + `)
+INSERT INTO event_intake (` + tables.EventColumnsSQL + `)
 SELECT ` + tables.EventColumnsSQL + `
-FROM import_event
-ON CONFLICT DO NOTHING`
+FROM import_event e` + tables.IfNewEventSQL
 )
+
+// lockCurrentPartition returns the quoted name of the table that receives new events, and keeps it current until tx ends.
+func lockCurrentPartition(ctx context.Context, tx pgx.Tx) (name string, err error) {
+	var b pgx.Batch
+	b.Queue(`SELECT FROM event_intake LIMIT 0`)
+	b.Queue(`SELECT rel::text FROM event_partition WHERE is_current`).QueryRow(func(r pgx.Row) error { return r.Scan(&name) })
+	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
+		return "", fmt.Errorf("find the current event partition: %w", err)
+	}
+	return name, nil
+}
 
 // idsOfEvents returns the event IDs of rows.
 func idsOfEvents(rows []eventRow) [][16]byte {
@@ -127,6 +137,13 @@ func loadEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part experim
 
 // insertNewEvents inserts the rows that are not stored yet and returns their number.
 func insertNewEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part experiment.ImportPart, rows []eventRow, now time.Time) (int64, error) {
+	partition, err := lockCurrentPartition(ctx, tx)
+	if err != nil {
+		return 0, err
+	}
+	if partition != "event" {
+		guess = new(allNewGuess) // COPY cannot detect an ID that an earlier partition has, so the lookup must not be skipped.
+	}
 	newRows := rows
 	findStored := func() (map[[16]byte]bool, error) {
 		return findStoredKeys(ctx, tx, `SELECT id FROM event WHERE id = ANY ($1::uuid[])`, idsOfEvents(rows))
@@ -136,7 +153,7 @@ func insertNewEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part ex
 			newRows = slices.DeleteFunc(slices.Clone(rows), func(r eventRow) bool { return stored[r.id] })
 		}
 		return func(conn *pgx.Conn) error {
-			return encodeEvents(newRows, now).copyTo(ctx, conn, "event ("+tables.EventColumnsSQL+")")
+			return encodeEvents(newRows, now).copyTo(ctx, conn, partition+" ("+tables.EventColumnsSQL+")")
 		}
 	}
 	copied, err := guess.copyNew(ctx, tx, part, findStored, write)

@@ -17,12 +17,18 @@ const unnestEventsSQL = `unnest($1::uuid[], $2::uuid[], $3::text[], $4::timestam
 		$6::float8[], $7::int8[], $8::int8[], $9::text[], $10::text[], $11::text[], $12::int2[])
 	AS e (` + EventColumnsSQL + `)`
 
+// IfNewEventSQL ends an insert into event_intake, the current partition, from rows with the alias e. The condition skips the IDs
+// that earlier partitions have, and the partition's primary key decides between concurrent writers. OFFSET forces one index
+// lookup per row.
+const IfNewEventSQL = `
+WHERE NOT EXISTS (SELECT FROM event WHERE id = e.id OFFSET 0)
+ON CONFLICT DO NOTHING`
+
 // InsertEventsSQL takes Events.Args and returns the IDs of the inserted events.
 const InsertEventsSQL = `
-INSERT INTO event (` + EventColumnsSQL + `)
+INSERT INTO event_intake (` + EventColumnsSQL + `)
 SELECT id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties::jsonb, sender
-FROM ` + unnestEventsSQL + `
-ON CONFLICT DO NOTHING
+FROM ` + unnestEventsSQL + IfNewEventSQL + `
 RETURNING id`
 
 // SenderOf returns the sender of e. An event without a sender counts as sent by a server.

@@ -1,0 +1,207 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/pgtx"
+	"github.com/xpd-platform/xpd/internal/task"
+	"github.com/xpd-platform/xpd/pipeline"
+	"github.com/xpd-platform/xpd/report/internal/aggregates"
+	"github.com/xpd-platform/xpd/report/months"
+)
+
+// Expirer deletes the events that are older than the retention setting. It takes the same steps as xpd archive, without
+// writing files, so the reports of stopped runs stay available. All fields are required.
+type Expirer struct {
+	Archive Archive
+	Sinks   func(ctx context.Context) (pipeline.Sinks, error)
+	Logger  *slog.Logger
+
+	// starts caches when each run began, because finding the first assignment of a run reads all assignments. A cached time
+	// only postpones a pass; Prepare checks the stored assignments before any deletion.
+	starts map[int32]time.Time
+}
+
+// Task returns the background task that applies the retention setting.
+func (x *Expirer) Task() task.Task {
+	return task.Task{Name: "event_retention", Interval: 10 * time.Second, Step: x.Step}
+}
+
+// limit says which events may be deleted now.
+type limit struct {
+	before     string // a month; "" allows no deletion
+	waitingFor string // why before is earlier than the retention setting asks for, or ""
+}
+
+// lower reduces the limit to the month before, for the given reason.
+func (l *limit) lower(before, reason string) {
+	if before < l.before {
+		*l = limit{before, reason}
+	}
+}
+
+// errLimitLowered ends a pass whose events are needed again.
+var errLimitLowered = errors.New("the events are no longer allowed to be deleted")
+
+// Step makes a pass over the event table if more events have expired since the last pass. An interrupted pass starts again,
+// and finds the events that are left.
+func (x *Expirer) Step(ctx context.Context) error {
+	setting, allowed, err := x.findLimit(ctx)
+	if err != nil || setting.Months == 0 {
+		return err
+	}
+	if allowed.before > setting.DeletedBefore {
+		if err := x.readStarts(ctx); err != nil {
+			return err
+		}
+		if setting, allowed, err = x.findLimit(ctx); err != nil {
+			return err
+		}
+	}
+	if allowed.waitingFor != setting.WaitingFor {
+		if err := x.store(ctx, `waiting_for`, allowed.waitingFor, setting.Months); err != nil {
+			return err
+		}
+	}
+	if allowed.before <= setting.DeletedBefore {
+		return nil
+	}
+	if err := x.deleteBefore(ctx, allowed.before); errors.Is(err, errLimitLowered) {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("cannot delete the expired events from before %s: %w", allowed.before, err)
+	}
+	return x.store(ctx, `deleted_before`, allowed.before, setting.Months)
+}
+
+// store sets a column of event_retention, unless the setting has changed from keep months.
+func (x *Expirer) store(ctx context.Context, column, value string, keep int) error {
+	err := pgtx.Write(ctx, x.Archive.DB, func(ctx context.Context, tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, `UPDATE event_retention SET `+column+` = $1 WHERE months = $2`, value, keep)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("cannot store the progress of event retention: %w", err)
+	}
+	return nil
+}
+
+func (x *Expirer) readStarts(ctx context.Context) error {
+	return x.Archive.read(ctx, func(ctx context.Context, tx pgx.Tx) (err error) {
+		x.starts, err = collectRunTimes(tx.Query(ctx, firstAssignmentsSQL))
+		return err
+	})
+}
+
+// findLimit returns the setting, and the limit that results from the setting, the experiments and the sinks.
+func (x *Expirer) findLimit(ctx context.Context) (setting months.Retention, allowed limit, err error) {
+	err = x.Archive.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		return c.QueryRow(ctx, `SELECT months, deleted_before, waiting_for FROM event_retention`).Scan(&setting.Months, &setting.DeletedBefore, &setting.WaitingFor)
+	})
+	if err != nil || setting.Months == 0 {
+		return setting, limit{}, err
+	}
+	allowed.before = months.ExpiredBefore(x.Archive.Now(), setting.Months)
+	experiments, err := x.Archive.Experiments.Experiments(ctx)
+	if err != nil {
+		return setting, limit{}, err
+	}
+	for _, e := range experiments {
+		if e.Run != nil && e.Run.StoppedAt.IsZero() {
+			since := months.Name(aggregates.NeededSince(e, startOfRun(e, x.starts)))
+			allowed.lower(since, fmt.Sprintf("experiment %s is %s and needs the events since %s", e.Key, e.State, since))
+		}
+	}
+	sinks, err := x.Sinks(ctx)
+	if err != nil {
+		return setting, limit{}, err
+	}
+	for _, s := range sinks.Sinks {
+		// A backfill reads the table. A sink that is not streaming needs a backfill once its backlog overflows.
+		if state := s.State(); s.Wants("events") && state != "streaming" {
+			allowed.lower("", fmt.Sprintf("sink %s is %s, and may still need the events", s.Name, state))
+		}
+	}
+	return setting, allowed, nil
+}
+
+// deleteBefore deletes the events from before a month, part by part, and drops the partitions that become empty.
+func (x *Expirer) deleteBefore(ctx context.Context, before string) error {
+	var parts int
+	err := x.Archive.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		return tx.QueryRow(ctx, countPartsSQL, partBlocks).Scan(&parts)
+	})
+	if err != nil {
+		return err
+	}
+	p := deletionPass{Expirer: x, before: before}
+	for part := 0; part < parts; {
+		changed, err := p.deletePart(ctx, part)
+		if err != nil {
+			return err
+		}
+		if !changed {
+			part++
+		}
+	}
+	reclaimed, err := x.Archive.Reclaim(ctx)
+	if p.deleted > 0 {
+		x.Logger.InfoContext(ctx, "deleted expired events", "before", before, "events", p.deleted, "freed_bytes", reclaimed.Bytes)
+	}
+	return err
+}
+
+// deletionPass is the state of one call of deleteBefore.
+type deletionPass struct {
+	*Expirer
+
+	before   string
+	prepared []string // the months for which Prepare has allowed the removal
+	deleted  int64
+}
+
+// deletePart deletes the expired events of one part. If the events have changed meanwhile, it deletes none and returns true.
+func (p *deletionPass) deletePart(ctx context.Context, part int) (changed bool, err error) {
+	found, err := p.Archive.Sums(ctx, p.before, part)
+	if err != nil || len(found.Months) == 0 {
+		return false, err
+	}
+	if err := p.prepare(ctx, found.Months); err != nil {
+		return false, err
+	}
+	if _, allowed, err := p.findLimit(ctx); err != nil {
+		return false, err
+	} else if allowed.before < p.before {
+		return false, errLimitLowered
+	}
+	removed, err := p.Archive.Remove(ctx, part, found.Months)
+	p.deleted += removed.Events
+	return removed.Changed, err
+}
+
+// prepare saves the aggregates of the stopped runs that need the months, unless the pass has already done so.
+func (p *deletionPass) prepare(ctx context.Context, found []months.Month) error {
+	var names []string
+	for _, m := range found {
+		if !slices.Contains(p.prepared, m.Month) {
+			names = append(names, m.Month)
+		}
+	}
+	for len(names) > 0 {
+		result, err := p.Archive.Prepare(ctx, names)
+		if err != nil {
+			return err
+		}
+		if result.Left == 0 {
+			p.prepared, names = append(p.prepared, names...), nil
+		}
+	}
+	return nil
+}

@@ -1,0 +1,1 @@
+SELECT pg_stat_get_tuples_inserted('touched'::regclass);
