@@ -23,7 +23,7 @@ type RetentionSetting struct {
 
 // Retention describes the retention setting and the storage of events.
 //
-//openapi:name Retention
+//openapi:name RetentionStatus
 //openapi:open
 type Retention struct {
 	Months        int    `json:"months"`                   // The number of months to keep in addition to the current month. 0 keeps all events.

@@ -57,11 +57,11 @@ func TestScale(t *testing.T) { //nolint:paralleltest // it needs the whole machi
 	for _, size := range []int{0, assignments} { //nolint:paralleltest // see above
 		t.Run(strconv.Itoa(size), func(t *testing.T) {
 			c := openScaleCluster(t, filepath.Join(root, "assignments-"+strconv.Itoa(size)), program, size)
+			c.awaitPartition()
+			c.buildAggregates()
 			if os.Getenv("ONLY") == "fill" {
 				return
 			}
-			c.buildAggregates()
-			c.awaitPartition()
 			t.Log(c.Machine())
 			c.logStorage()
 			for _, phase := range selectPhases(os.Getenv("ONLY")) {
