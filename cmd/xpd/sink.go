@@ -115,7 +115,7 @@ func parseTimeFlag(flag, text string) (*time.Time, error) {
 
 type createSinkCmd struct {
 	Name string `arg:"" help:"Name of the sink. Its credentials are the sink.NAME.… entries in each host's credentials file."`
-	To   string `arg:"" name:"address" help:"Destination: /DIRECTORY or s3://BUCKET/PREFIX for Parquet files, kafka://HOST:PORT/TOPIC, clickhouse://HOST:PORT/DATABASE, or an https:// URL for a webhook."`
+	To   string `arg:"" name:"address" help:"Destination: /DIRECTORY or s3://BUCKET/PREFIX for Parquet files, kafka://HOST:PORT/TOPIC, clickhouse://HOST:PORT/DATABASE (for shards, HOST:PORT,HOST:PORT/DATABASE?cluster=NAME), or an https:// URL for a webhook."`
 
 	sinkSince
 	Tables     []string      `placeholder:"TABLE" help:"Tables to export, such as events,exposures, or all."`

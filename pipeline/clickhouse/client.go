@@ -3,14 +3,12 @@ package clickhouse
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -35,50 +33,35 @@ const (
 // Client is an HTTP client for the database of one sink. It is not safe for concurrent use. Errors never contain the
 // password.
 type Client struct {
+	address
+
 	http     *http.Client
-	server   url.URL
+	host     string // the server that receives the requests: one of hosts
 	params   url.Values
-	database string
-	user     string
 	password string
 	keyName  string // the password's name in the credentials file, for error messages
 }
 
-var databaseName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,99}$`)
-
-// Connect returns a client for the address clickhouse://[USER@]HOST[:PORT]/DATABASE[?tls=on|off]. It does not contact
-// the server.
+// Connect returns a client for the address clickhouse://[USER@]HOST[:PORT][,…]/DATABASE[?tls=on|off&cluster=NAME]. The client
+// sends its statements to the first server. Connect does not contact that server.
 func Connect(s pipeline.Sink, keys pipeline.Keys) (*Client, error) {
-	u, err := url.Parse(s.To)
-	if err != nil || u.Hostname() == "" || u.Fragment != "" {
-		return nil, errors.New("to: must have the form clickhouse://[USER@]HOST:PORT/DATABASE, with the port of the HTTP interface")
-	}
-	c := &Client{
-		database: strings.Trim(u.Path, "/"), user: cmp.Or(u.User.Username(), "default"), password: keys("password"), keyName: s.KeyName("password"),
-	}
-	if !databaseName.MatchString(c.database) {
-		return nil, errors.New("to: must end with a database name of letters, digits and underscores, as in clickhouse://HOST:8123/xpd")
-	}
-	options, err := remote.Options(u.RawQuery, "tls")
+	password := keys("password")
+	a, err := parseAddress(s.To, s.CA != "" || password != "") // send a password in plain text only with an explicit tls=off
 	if err != nil {
-		return nil, fmt.Errorf("to: %w", err)
-	}
-	scheme, port := "http", "8123"
-	switch tls := options.Get("tls"); {
-	case tls == "on", tls == "" && (s.CA != "" || c.password != ""): // send a password in plain text only with an explicit tls=off
-		scheme, port = "https", "8443"
-	case tls != "" && tls != "off":
-		return nil, errors.New("to: the tls option must be tls=on or tls=off")
+		return nil, err
 	}
 	transport, err := remote.Transport(s.CA)
 	if err != nil {
 		return nil, err
 	}
 	transport.IdleConnTimeout = idleTimeout
+	c := &Client{address: a, host: a.hosts[0], password: password, keyName: s.KeyName("password")}
 	c.http = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	c.server = url.URL{Scheme: scheme, Host: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port)), Path: "/"}
 	c.params = url.Values{"wait_end_of_query": {"1"}} // otherwise an error can arrive among the rows, after a status of 200
 	c.requireConsistentReads()
+	if c.IsCluster() {
+		c.requireAllShards()
+	}
 	return c, nil
 }
 
@@ -164,7 +147,7 @@ func (c *Client) Number(ctx context.Context, sql string) (int64, error) {
 }
 
 func (c *Client) notClickHouseError() error {
-	return fmt.Errorf("the server at %s does not respond like ClickHouse: use the port of ClickHouse's HTTP interface, such as 8123", c.server.Host)
+	return fmt.Errorf("the server at %s does not respond like ClickHouse: use the port of ClickHouse's HTTP interface, such as 8123", c.host)
 }
 
 var errSessionLocked = errors.New("the ClickHouse session is still in use")
@@ -183,7 +166,7 @@ func (c *Client) post(ctx context.Context, statement string, body []byte, visit 
 }
 
 func (c *Client) postOnce(ctx context.Context, statement string, body []byte, visit func([]string) error) error {
-	u, params := c.server, maps.Clone(c.params)
+	u, params := url.URL{Scheme: c.scheme, Host: c.host, Path: "/"}, maps.Clone(c.params)
 	if statement != "" {
 		params.Set("query", statement)
 	}
@@ -232,13 +215,13 @@ func (c *Client) connectionError(err error) error {
 	switch text := err.Error(); {
 	case errors.Is(err, http.ErrSchemeMismatch), strings.Contains(text, "does not look like a TLS handshake"):
 		err = errors.New("the port does not use TLS: use the server's https_port, or add ?tls=off to the address")
-	case c.server.Scheme == "http" && (errors.Is(err, io.EOF) || strings.Contains(text, "connection reset") || strings.Contains(text, "malformed HTTP")):
+	case c.scheme == "http" && (errors.Is(err, io.EOF) || strings.Contains(text, "connection reset") || strings.Contains(text, "malformed HTTP")):
 		err = fmt.Errorf("%w: if the server is running, use its http_port, or its https_port with ?tls=on", err)
 	}
-	return fmt.Errorf("ClickHouse at %s: %w", c.server.Host, remote.Advise(err))
+	return fmt.Errorf("ClickHouse at %s: %w", c.host, remote.Advise(err))
 }
 
-var errorCode = regexp.MustCompile(`^Code: (\d+)[.,] (?:e\.displayText\(\) = )?(?:DB::Exception: )?`)
+var errorCode = regexp.MustCompile(`^Code: (\d+)[.,] (?:e\.displayText\(\) = )?(?:DB::(?:Net)?Exception: )?`)
 
 // responseError converts an error response to an error that says what failed and what to do.
 func (c *Client) responseError(status int, text string) error {
@@ -253,6 +236,10 @@ func (c *Client) responseError(status int, text string) error {
 	text = strings.ToValidUTF8(text[:min(len(text), maxMessage)], "")
 	switch code {
 	case "192", "193", "194", "516": // UNKNOWN_USER, WRONG_PASSWORD, REQUIRED_PASSWORD, AUTHENTICATION_FAILED
+		if strings.Contains(text, "Received from ") { // another shard has rejected this server
+			text += ": check the user and the password in the cluster's remote_servers configuration"
+			break
+		}
 		text = fmt.Sprintf("authentication failed for user %q: put the user in the address, and the password in each host's credentials file as %s",
 			c.user, c.keyName)
 	case "164", "291", "497": // READONLY, DATABASE_ACCESS_DENIED, ACCESS_DENIED
@@ -261,6 +248,8 @@ func (c *Client) responseError(status int, text string) error {
 		if text += " (code " + code + ")"; c.params.Has("session_id") {
 			text += ". If the address is a load balancer, as on ClickHouse Cloud, use an address that always reaches the same replica"
 		}
+	case "279": // ALL_CONNECTION_TRIES_FAILED
+		text += " (code 279): check that every shard is running and is listed in the sink's address"
 	case "373": // SESSION_IS_LOCKED
 		return errSessionLocked
 	case "none":
@@ -268,7 +257,7 @@ func (c *Client) responseError(status int, text string) error {
 	default:
 		text += " (code " + code + ")"
 	}
-	return &serverError{code, fmt.Sprintf("ClickHouse at %s: %s", c.server.Host, text)}
+	return &serverError{code, fmt.Sprintf("ClickHouse at %s: %s", c.host, text)}
 }
 
 // Null represents NULL in a row's fields. PostgreSQL text cannot contain this byte.

@@ -25,24 +25,26 @@ const (
 // table erasures, and does nothing if that table has an entry that is newer than eraseAfter.
 // A generation is one numbering of the export stream, in which a position identifies a change. An offset (pipeline.Place) is
 // a generation and a position.
-func (w *writer) erase(ctx context.Context, now time.Time) error {
-	if !w.sink.Wants("units") {
+//
+// In a cluster, erase reads the deleted units of all shards, but changes only c's server. Each server has its own progress.
+func (c *Client) erase(ctx context.Context, s pipeline.Sink, now time.Time) error {
+	if !s.Wants("units") {
 		return nil
 	}
 	before := now.Add(-eraseAfter)
-	recent, err := w.Number(ctx, fmt.Sprintf(`SELECT count() FROM %s WHERE begun_at > toDateTime(%d)`, w.Table("erasures"), before.Unix()))
+	recent, err := c.Number(ctx, fmt.Sprintf(`SELECT count() FROM %s WHERE begun_at > toDateTime(%d)`, c.Table("erasures"), before.Unix()))
 	if err != nil || recent > 0 {
 		return err
 	}
 	for range maxRounds {
-		deleted, through, err := w.readDeletedUnits(ctx, before)
+		deleted, through, err := c.readDeletedUnits(ctx, before)
 		if err != nil || len(deleted) == 0 {
 			return err
 		}
-		if err := w.eraseUnits(ctx, deleted, through.Generation); err != nil {
+		if err := c.eraseUnits(ctx, s, deleted, through.Generation); err != nil {
 			return err
 		}
-		if err := w.insert(ctx, erasuresTable(), encodeRow(through.Generation, through.Position, now)); err != nil {
+		if err := c.insert(ctx, erasuresTable(), encodeRow(through.Generation, through.Position, now)); err != nil {
 			return err
 		}
 	}
@@ -51,16 +53,16 @@ func (w *writer) erase(ctx context.Context, now time.Time) error {
 
 // readDeletedUnits returns the next units to erase that were deleted before the given time, all from one generation. The
 // map has the position of each unit key's latest deletion, and through is the offset of the last of those deletions.
-func (w *writer) readDeletedUnits(ctx context.Context, before time.Time) (deleted map[string]int64, through pipeline.Place, err error) {
-	erasures, err := w.Rows(ctx, `SELECT generation, position FROM `+w.Table("erasures")+` ORDER BY generation DESC, position DESC LIMIT 1`)
+func (c *Client) readDeletedUnits(ctx context.Context, before time.Time) (deleted map[string]int64, through pipeline.Place, err error) {
+	erasures, err := c.Rows(ctx, `SELECT generation, position FROM `+c.Table("erasures")+` ORDER BY generation DESC, position DESC LIMIT 1`)
 	if err != nil {
 		return nil, through, err
 	}
 	last := append(erasures, []string{"0", "0"})[0]
-	rows, err := w.Rows(ctx, fmt.Sprintf(`
+	rows, err := c.Rows(ctx, fmt.Sprintf(`
 SELECT generation, position, key, changed_at_us FROM %s
 WHERE deleted = 1 AND (generation, position) > (toInt64(%s), toInt64(%s)) ORDER BY generation, position LIMIT %d`,
-		w.Versions("units"), Quote(last[0]), Quote(last[1]), maxErased))
+		c.Versions("units"), Quote(last[0]), Quote(last[1]), maxErased))
 	deleted = map[string]int64{}
 	for _, r := range rows {
 		n := Numbers(r)
@@ -86,25 +88,26 @@ func Numbers(fields []string) []int64 {
 // eraseUnits deletes the row versions that refer to the given unit keys and precede their deletions, in the given
 // generation and in all earlier generations.
 // deleted maps each unit key to the position of its deletion.
-func (w *writer) eraseUnits(ctx context.Context, deleted map[string]int64, generation int64) error {
+func (c *Client) eraseUnits(ctx context.Context, s pipeline.Sink, deleted map[string]int64, generation int64) error {
 	var keys, positions []string
 	for key, position := range deleted {
 		keys, positions = append(keys, key), append(positions, strconv.FormatInt(position, 10))
 	}
 	for _, t := range pipeline.Tables() {
 		var conditions []string
-		for _, c := range t.Columns {
-			if w.sink.Wants(t.Name) && slices.Contains([]string{"unit_key", "person"}, c.Name) {
+		for _, col := range t.Columns {
+			if s.Wants(t.Name) && slices.Contains([]string{"unit_key", "person"}, col.Name) {
 				// Erase only versions from before the deletion, because a user who returns with the same ID has the
 				// same key.
 				conditions = append(conditions, fmt.Sprintf(`if(generation < %d, 0, position) < transform(ifNull(%s, ''), [%s], CAST([%s] AS Array(Int64)), toInt64(-1))`,
-					generation, c.Name, Quote(keys...), strings.Join(positions, ", ")))
+					generation, col.Name, Quote(keys...), strings.Join(positions, ", ")))
 			}
 		}
 		if conditions == nil {
 			continue
 		}
-		err := w.Exec(ctx, fmt.Sprintf(`ALTER TABLE %s DELETE WHERE deleted = 0 AND generation <= %d AND (%s)`, w.Versions(t.Name), generation, strings.Join(conditions, " OR ")))
+		err := c.Exec(ctx, fmt.Sprintf(`ALTER TABLE %s DELETE WHERE deleted = 0 AND generation <= %d AND (%s)`,
+			c.Table(c.localName(t.Name+versionsSuffix)), generation, strings.Join(conditions, " OR ")))
 		if err != nil {
 			return err
 		}

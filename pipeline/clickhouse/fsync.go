@@ -29,16 +29,16 @@ func (c *Client) execSchemaChange(ctx context.Context, sql string) error {
 	return err
 }
 
-// enableFsync adds the fsync settings to the sink's tables that lack them. A table whose owner has set fsync_after_insert
+// enableFsync adds the fsync settings to those of the server's tables that lack them. A table whose owner has set fsync_after_insert
 // to any value stays unchanged. The result is a warning if the server has the settings but refuses the change.
-func (w *writer) enableFsync(ctx context.Context) (warning string, err error) {
-	rows, err := w.Rows(ctx, `SELECT name FROM system.tables WHERE database = `+Quote(w.database)+
-		` AND name IN (`+Quote(append(w.requiredTables(), erasuresTable().name)...)+`) AND position(create_table_query, 'fsync_after_insert') = 0 ORDER BY name`)
+func (c *Client) enableFsync(ctx context.Context, tables []string) (warning string, err error) {
+	rows, err := c.Rows(ctx, `SELECT name FROM system.tables WHERE database = `+Quote(c.database)+
+		` AND name IN (`+Quote(tables...)+`) AND position(create_table_query, 'fsync_after_insert') = 0 ORDER BY name`)
 	if err != nil {
 		return "", err
 	}
 	for _, row := range rows {
-		err := w.Exec(ctx, `ALTER TABLE `+w.Table(row[0])+` MODIFY SETTING `+fsyncSettings)
+		err := c.Exec(ctx, `ALTER TABLE `+c.Table(row[0])+` MODIFY SETTING `+fsyncSettings)
 		refused, ok := errors.AsType[*serverError](err)
 		const syntaxError, unknownSetting = "62", "115"
 		switch {
@@ -49,7 +49,7 @@ func (w *writer) enableFsync(ctx context.Context) (warning string, err error) {
 			return "", nil
 		default:
 			return fmt.Sprintf("ClickHouse does not sync inserts into %s.%s to disk, so a power failure can lose rows. Enabling fsync_after_insert failed: %v",
-				w.database, row[0], err), nil
+				c.database, row[0], err), nil
 		}
 	}
 	return "", nil

@@ -1,6 +1,7 @@
 package clickhouse
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -43,30 +44,47 @@ func (w *writer) prepare(ctx context.Context) error {
 	if err := w.migrate(ctx, w.sink); err != nil {
 		return err
 	}
-	if w.warning, err = w.enableFsync(ctx); err != nil {
-		return err
+	for _, server := range w.servers() {
+		warning, err := server.enableFsync(ctx, append(w.requiredTables(), erasuresTable().name))
+		if err != nil {
+			return err
+		}
+		w.warning = cmp.Or(w.warning, warning)
+		if err := server.disableSetting(ctx, "async_insert"); err != nil { // with async_insert, a server may acknowledge data before writing it
+			return err
+		}
+		offsets := w.Table(w.localName(offsetsTable().name))
+		if err := server.Exec(ctx, `INSERT INTO `+offsets+` SELECT * FROM `+offsets+` LIMIT 0`); err != nil {
+			return err
+		}
 	}
-	if err := w.disableSetting(ctx, "async_insert"); err != nil { // with async_insert, a server may acknowledge data before writing it
-		return err
+	if w.IsCluster() {
+		_, err = w.hasReached(ctx, pipeline.Place{}) // fails unless the first server can read from every shard
 	}
-	return w.Exec(ctx, `INSERT INTO `+w.Table("places")+` SELECT * FROM `+w.Table("places")+` LIMIT 0`)
+	return err
 }
 
-// requiredTables returns the names of the tables without which the sink counts as having lost its data.
+// requiredTables returns the names of the tables without which a server counts as having lost its data.
 func (w *writer) requiredTables() []string {
-	names := []string{offsetsTable().name}
+	names := []string{w.localName(offsetsTable().name)}
 	for _, t := range pipeline.Tables() {
 		if w.sink.Wants(t.Name) {
-			names = append(names, t.Name+versionsSuffix)
+			names = append(names, w.localName(t.Name+versionsSuffix))
 		}
 	}
 	return names
 }
 
+// hasTables reports whether every server has the required tables.
 func (w *writer) hasTables(ctx context.Context) (bool, error) {
 	names := w.requiredTables()
-	n, err := w.Number(ctx, `SELECT count() FROM system.tables WHERE database = `+Quote(w.database)+` AND name IN (`+Quote(names...)+`)`)
-	return n == int64(len(names)), err
+	for _, server := range w.servers() {
+		n, err := server.Number(ctx, `SELECT count() FROM system.tables WHERE database = `+Quote(w.database)+` AND name IN (`+Quote(names...)+`)`)
+		if err != nil || n != int64(len(names)) {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // Has reports whether all tables exist and a batch has reached the export offset at. A negative result makes xpd send all rows
@@ -94,8 +112,7 @@ func (w *writer) hasOffset(ctx context.Context, at pipeline.Place) (bool, error)
 	if hasAll, err := w.hasTables(ctx); err != nil || !hasAll {
 		return false, err
 	}
-	n, err := w.Number(ctx, fmt.Sprintf(`SELECT count() FROM %s WHERE generation = %d AND position >= %d`, w.Table("places"), at.Generation, at.Position))
-	return n > 0, err
+	return w.hasReached(ctx, at)
 }
 
 // Write inserts a batch. It records the offset after the rows if the backfill is complete (b.Whole), and before the rows
@@ -104,8 +121,10 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 	now := time.Now()
 	w.createdTables = false
 	if b.Whole && now.Sub(w.lastEraseCheck) >= eraseCheckInterval {
-		if err := w.erase(ctx, now); err != nil {
-			return fmt.Errorf("cannot erase the rows of deleted units: %w", err)
+		for _, server := range w.servers() {
+			if err := server.erase(ctx, w.sink, now); err != nil {
+				return fmt.Errorf("cannot erase the rows of deleted units: %w", err)
+			}
 		}
 		w.lastEraseCheck = now
 	}
@@ -117,9 +136,8 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 		}
 		rows[r.Table.Name] = appendValue(encoded, now.UnixMicro(), false)
 	}
-	offsetRow := encodeRow(b.Through.Generation, b.Through.Position, b.Whole, b.ID, now)
 	if !b.Whole {
-		if err := w.insert(ctx, offsetsTable(), offsetRow); err != nil {
+		if err := w.insertOffset(ctx, b, now); err != nil {
 			return err
 		}
 	}
@@ -134,7 +152,7 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 	if !b.Whole {
 		return nil
 	}
-	return w.insert(ctx, offsetsTable(), offsetRow)
+	return w.insertOffset(ctx, b, now)
 }
 
 // encodeRow encodes non-nullable values as one RowBinary row.
@@ -145,8 +163,8 @@ func encodeRow(values ...any) (b []byte) {
 	return b
 }
 
-func (w *writer) insert(ctx context.Context, t table, rows []byte) error {
-	if err := w.post(ctx, `INSERT INTO `+w.Table(t.name)+` (`+columnListSQL(t.columns)+`) FORMAT RowBinary`, rows, nil); err != nil {
+func (c *Client) insert(ctx context.Context, t table, rows []byte) error {
+	if err := c.post(ctx, `INSERT INTO `+c.Table(t.name)+` (`+columnListSQL(t.columns)+`) FORMAT RowBinary`, rows, nil); err != nil {
 		return fmt.Errorf("write %s: %w", t.name, err)
 	}
 	return nil

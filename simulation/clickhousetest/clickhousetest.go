@@ -1,4 +1,4 @@
-// Package clickhousetest runs a ClickHouse server on loopback for tests.
+// Package clickhousetest runs ClickHouse servers on loopback for tests.
 package clickhousetest
 
 import (
@@ -35,19 +35,23 @@ type Server struct {
 	tb  testing.TB
 	dir string
 	cmd *exec.Cmd
+
+	web, native net.Listener // reserve the ports until the server starts
 }
 
-// config is the format of the server's config.xml. Its arguments are the directory, the HTTP port and the native port.
+// config is the format of the server's config.xml. Its arguments are the directory, the HTTP port, the native port and
+// further elements.
 const config = `<yandex>
 	<logger><level>warning</level><log>%[1]s/log</log></logger>
 	<listen_host>127.0.0.1</listen_host><http_port>%[2]d</http_port><tcp_port>%[3]d</tcp_port>
 	<path>%[1]s/data/</path><tmp_path>%[1]s/data/tmp/</tmp_path><users_config>%[1]s/users.xml</users_config>
-	<mark_cache_size>268435456</mark_cache_size><timezone>Asia/Kolkata</timezone>
+	<mark_cache_size>268435456</mark_cache_size><timezone>Asia/Kolkata</timezone>%[4]s
 </yandex>`
 
-// users is the format of the server's users.xml. Its arguments are the password and the elements that all users share.
+// users is the format of the server's users.xml. Its arguments are the password, the elements that all users share, and
+// further settings of the default profile.
 const users = `<yandex>
-	<profiles><default><max_memory_usage>10000000000</max_memory_usage></default><reader><readonly>1</readonly></reader></profiles>
+	<profiles><default><max_memory_usage>10000000000</max_memory_usage>%[3]s</default><reader><readonly>1</readonly></reader></profiles>
 	<quotas><default/></quotas>
 	<users>
 		<default><password/><profile>default</profile>%[2]s</default>
@@ -59,20 +63,35 @@ const users = `<yandex>
 // Start starts a server and waits until it is ready. It skips the test if ClickHouse is not installed.
 func Start(tb testing.TB) *Server {
 	tb.Helper()
+	s := newServer(tb)
+	s.start("", "")
+	return s
+}
+
+// newServer returns a server that has reserved its ports, but does not run yet.
+func newServer(tb testing.TB) *Server {
+	tb.Helper()
 	if _, err := exec.LookPath("clickhouse-server"); err != nil {
 		tb.Skip("ClickHouse is not installed: run scripts/install-deps.sh clickhouse to install Debian 12's package")
 	}
 	s := &Server{tb: tb, dir: tb.TempDir()}
-	web, native := s.listen(), s.listen()
-	s.Endpoint, s.Native = web.Addr().String(), native.Addr().String()
-	port := func(l net.Listener) int { return l.Addr().(*net.TCPAddr).Port }
-	s.must(errors.Join(web.Close(), native.Close(),
-		os.WriteFile(filepath.Join(s.dir, "config.xml"), fmt.Appendf(nil, config, s.dir, port(web), port(native)), 0o600),
-		os.WriteFile(filepath.Join(s.dir, "users.xml"), fmt.Appendf(nil, users, Password, `<networks><ip>127.0.0.0/8</ip></networks><quota>default</quota>`), 0o600)))
-	tb.Cleanup(s.Kill)
-	s.Resume()
+	s.web, s.native = s.listen(), s.listen()
+	s.Endpoint, s.Native = s.web.Addr().String(), s.native.Addr().String()
 	return s
 }
+
+// start configures the server with further XML elements for config.xml and for the default profile, and starts it.
+func (s *Server) start(serverXML, profileXML string) {
+	s.tb.Helper()
+	const everyUser = `<networks><ip>127.0.0.0/8</ip></networks><quota>default</quota>`
+	s.must(errors.Join(s.web.Close(), s.native.Close(),
+		os.WriteFile(filepath.Join(s.dir, "config.xml"), fmt.Appendf(nil, config, s.dir, portOf(s.web), portOf(s.native), serverXML), 0o600),
+		os.WriteFile(filepath.Join(s.dir, "users.xml"), fmt.Appendf(nil, users, Password, everyUser, profileXML), 0o600)))
+	s.tb.Cleanup(s.Kill)
+	s.Resume()
+}
+
+func portOf(l net.Listener) int { return l.Addr().(*net.TCPAddr).Port }
 
 func (s *Server) listen() net.Listener {
 	l, err := new(net.ListenConfig).Listen(s.tb.Context(), "tcp", "127.0.0.1:0")
@@ -113,6 +132,13 @@ func (s *Server) Kill() {
 		_, _ = s.cmd.Process.Kill(), s.cmd.Wait() // the errors only say that the process is dead
 	}
 	s.cmd = nil
+}
+
+// Wipe kills the server and deletes its data, as if its disk had been replaced.
+func (s *Server) Wipe() {
+	s.tb.Helper()
+	s.Kill()
+	s.must(os.RemoveAll(filepath.Join(s.dir, "data")))
 }
 
 // Client returns a client for a database.

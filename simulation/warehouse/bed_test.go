@@ -31,12 +31,14 @@ type bed struct {
 
 	t      *testing.T
 	pool   *pgxpool.Pool
-	server *clickhousetest.Server
+	server *clickhousetest.Server // the only server, or the first shard
+	shards clickhousetest.Cluster // nil for a single server
 	sinks  outbox.Store
 	now    time.Time // of every report
 
 	twice atomic.Bool // each batch is written twice
-	gate  sync.Mutex  // held while a batch is written
+	aged  atomic.Bool // changes appear to be two days old, so that erased users are due to be purged
+	gate  sync.Mutex  // held while a batch is checked or written
 }
 
 // doubling is a sink whose answers get lost.
@@ -49,6 +51,11 @@ type doubling struct {
 func (d doubling) Write(ctx context.Context, b pipeline.Batch) error {
 	d.bed.gate.Lock()
 	defer d.bed.gate.Unlock()
+	if d.bed.aged.Load() {
+		for _, r := range b.Records {
+			r.Values[pipeline.Common-1] = time.Now().Add(-48 * time.Hour) // changed_at
+		}
+	}
 	err := d.Writer.Write(ctx, b)
 	if d.bed.twice.Load() {
 		err = errors.Join(err, d.Writer.Write(ctx, b))
@@ -56,9 +63,37 @@ func (d doubling) Write(ctx context.Context, b pipeline.Batch) error {
 	return err
 }
 
+func (d doubling) Has(ctx context.Context, at pipeline.Place) (bool, error) {
+	d.bed.gate.Lock()
+	defer d.bed.gate.Unlock()
+	return pipeline.Has(ctx, d.Writer, at)
+}
+
 func newBed(t *testing.T) *bed {
 	t.Helper()
-	b, quiet := &bed{t: t, server: clickhousetest.Start(t), now: time.Now().Add(time.Hour)}, slog.New(slog.DiscardHandler)
+	return newBedOn(t, clickhousetest.Start(t), nil)
+}
+
+func newShardedBed(t *testing.T) *bed {
+	t.Helper()
+	shards := clickhousetest.StartCluster(t, 2)
+	return newBedOn(t, shards[0], shards)
+}
+
+// onEachLayout runs a test with a single server and with two shards.
+func onEachLayout(t *testing.T, test func(*testing.T, *bed)) {
+	t.Helper()
+	for name, start := range map[string]func(*testing.T) *bed{"single": newBed, "sharded": newShardedBed} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, start(t))
+		})
+	}
+}
+
+func newBedOn(t *testing.T, server *clickhousetest.Server, shards clickhousetest.Cluster) *bed {
+	t.Helper()
+	b, quiet := &bed{t: t, server: server, shards: shards, now: time.Now().Add(time.Hour)}, slog.New(slog.DiscardHandler)
 	config := pgtest.New(t).Config()
 	config.MaxConns = 12
 	pool, err := pgxpool.NewWithConfig(t.Context(), config)
@@ -113,7 +148,19 @@ func (b *bed) exec(sql string, args ...any) {
 // feed has reports read from a database there, and waits until that has all.
 func (b *bed) feed(database string) {
 	b.t.Helper()
+	if b.shards != nil {
+		b.feedAt(b.shards.URL(database))
+		return
+	}
 	b.feedAt(b.server.URL(database))
+}
+
+// stopMerges keeps the duplicate rows in the existing tables.
+func (b *bed) stopMerges() {
+	b.t.Helper()
+	for _, s := range append(clickhousetest.Cluster{b.server}, b.shards...) {
+		must(b.t, s.Client("system").Exec(b.t.Context(), `SYSTEM STOP MERGES`))
+	}
 }
 
 func (b *bed) feedAt(address string) {

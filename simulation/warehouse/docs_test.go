@@ -13,9 +13,12 @@ import (
 // Each query of the manual returns what its twin does in PostgreSQL.
 func TestQueriesOfTheManual(t *testing.T) {
 	t.Parallel()
+	onEachLayout(t, testQueriesOfTheManual)
+}
+
+func testQueriesOfTheManual(t *testing.T, b *bed) { //nolint:thelper // this is the body of a test
 	page, err := os.ReadFile("../../docs/data/clickhouse.md")
 	must(t, err)
-	b := newBed(t)
 	s := newShop(b)
 	b.start(nil)
 	b.feed("experiments")

@@ -114,8 +114,12 @@ func (seen met) note(r report.Report) {
 
 func TestReports_matchPostgreSQL(t *testing.T) {
 	t.Parallel()
+	onEachLayout(t, testReportsMatchPostgreSQL)
+}
+
+func testReportsMatchPostgreSQL(t *testing.T, b *bed) { //nolint:thelper // this is the body of a test
 	const units = 400
-	b, seen := newBed(t), met{"Overridden": true} // which PostgreSQL tells in any case
+	seen := met{"Overridden": true} // which PostgreSQL tells in any case
 	s, d := newShop(b), b.start(metrics(t, usual))
 	revise := func(lines string) {
 		d.Metrics = metrics(t, lines)
@@ -127,7 +131,7 @@ func TestReports_matchPostgreSQL(t *testing.T) {
 	b.feed("xpd")
 	b.same(report.Settings{Afresh: true}) // nothing has two rows yet
 
-	must(t, b.server.Client("xpd").Exec(t.Context(), `SYSTEM STOP MERGES xpd.events_versions`))
+	b.stopMerges()
 	b.twice.Store(true)
 	s.act(units)
 	s.change(units)

@@ -12,6 +12,10 @@
 //	                                                               ▼ histogram.go, in Go
 //	                                      caps, sums and squares, which overflow ClickHouse 18.16's integers
 //
+// In a sharded cluster, the shards filter their events and join them with xpd_exposed, and the first server does the rest.
+// ClickHouse sends all temporary tables of a session to the shards with every distributed query, whether or not the query
+// uses them. A report therefore creates its large tables as late as possible, and drops them as early as possible.
+//
 // The intermediate tables are temporary. In ClickHouse, an alias replaces its name throughout its SELECT, so no alias
 // may have the name of a column that the SELECT reads. Times are in microseconds.
 package warehouse

@@ -44,7 +44,7 @@ func (r *session) findDuplicates(ctx context.Context) error {
 		statements = append(statements, `
 INSERT INTO xpd_twice
 SELECT key_hash, sipHash128(key) AS name, max(position)
-`+slice+` AND key_hash IN (SELECT key_hash `+slice+` GROUP BY key_hash HAVING count() > 1`+typeFilter+`)
+`+slice+` AND key_hash `+r.db.Global()+`IN (SELECT key_hash `+slice+` GROUP BY key_hash HAVING count() > 1`+typeFilter+`)
 GROUP BY key_hash, name`)
 	}
 	if err := r.exec(ctx, statements...); err != nil {
@@ -59,21 +59,32 @@ GROUP BY key_hash, name`)
 // exposed (see createMemberTables), t (the event's time), late (the event is after the report's cutoff) and unsigned (the event came
 // from a browser client without a signed user token). It also has the given columns, each of which needs an alias.
 func (r *session) exposedEventsSQL(condition, columns string) string {
-	columns = fmt.Sprintf(`%s AS id, assumeNotNull(occurred_at_us) AS t, t > %s AS late, ifNull(sender, 0) = %d AS unsigned, %s`,
-		idSQL, microsSQL(r.bounds.Until), experiment.SenderUnsignedPage, columns)
-	from := r.fromVersionsSQL("events") + ` AND deleted = 0 AND ` + condition
+	columns = fmt.Sprintf(`assumeNotNull(occurred_at_us) AS t, t > %s AS late, ifNull(sender, 0) = %d AS unsigned, %s`,
+		microsSQL(r.bounds.Until), experiment.SenderUnsignedPage, columns)
+	where := r.whereVersionsSQL() + ` AND deleted = 0 AND ` + condition
 	if r.bounds.AsOf != nil {
-		from += ` AND received_at_us <= ` + microsSQL(r.bounds.AsOf)
+		where += ` AND received_at_us <= ` + microsSQL(r.bounds.AsOf)
 	}
-	events := `SELECT ` + columns + ` ` + from
-	if r.hasDuplicates {
-		events += ` AND key_hash NOT IN (SELECT hash FROM xpd_twice)
+	from := ` FROM ` + r.db.Versions("events") + ` `
+	if r.db.IsCluster() { // the shards do the join, so that they return only the events of the analyzed units
+		join := `GLOBAL ALL INNER JOIN ` + r.exposed + ` ON ` + idSQL + ` = id `
+		return r.latestEventsSQL(`SELECT person, cell, part, exposed, ` + columns + from + join + where)
+	}
+	return r.latestEventsSQL(`SELECT `+idSQL+` AS id, `+columns+from+where) +
+		` AS e ALL INNER JOIN (SELECT id, person, cell, part, exposed FROM ` + r.exposed + `) AS x USING (id)`
+}
+
+// latestEventsSQL returns a subquery that restricts a query to one row for the latest version of each event. The query must end
+// with its WHERE clause.
+func (r *session) latestEventsSQL(query string) string {
+	if !r.hasDuplicates {
+		return `(` + query + `)`
+	}
+	return fmt.Sprintf(`(
+	%[1]s AND key_hash %[2]sNOT IN (SELECT hash FROM xpd_twice)
 	UNION ALL
-	` + events + ` AND key_hash IN (SELECT hash FROM xpd_twice) AND (sipHash128(key), position) IN (SELECT name, last FROM xpd_twice) LIMIT 1 BY key`
-	}
-	return `(
-	` + events + `
-) AS e ALL INNER JOIN (SELECT id, person, cell, part, exposed FROM ` + r.exposed + `) AS x USING (id)`
+	%[1]s AND key_hash %[2]sIN (SELECT hash FROM xpd_twice) AND (sipHash128(key), position) %[2]sIN (SELECT name, last FROM xpd_twice) LIMIT 1 BY key
+)`, query, r.db.Global())
 }
 
 // eventTypeSQL returns a condition for the events of one type. If skipUnsigned is true, the condition excludes events from

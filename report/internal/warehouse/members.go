@@ -3,6 +3,7 @@ package warehouse
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/xpd-platform/xpd/report/internal/analysis"
@@ -74,7 +75,7 @@ func (r *session) isCountedSQL() string {
 	return `(excluded = 0 AND mixed = 0)`
 }
 
-// createMemberTables creates xpd_members, and xpd_exposed with the IDs that the report analyzes. In xpd_exposed, exposed is the
+// createMemberTables sets r.counts, and creates xpd_exposed with the IDs that the report analyzes. In xpd_exposed, exposed is the
 // exposure time, cell encodes the stratum and the treatment (see analysis.CellsPerStratum), and part is 0 until findSegments
 // sets it to the unit's segment number.
 func (r *session) createMemberTables(ctx context.Context) error {
@@ -83,23 +84,36 @@ func (r *session) createMemberTables(ctx context.Context) error {
 		cell = fmt.Sprintf(`arrayCount(v -> v <= version, [%s]) * %d + treatment`, joinInts(strata), analysis.CellsPerStratum)
 	}
 	r.exposed = "xpd_exposed"
-	return r.exec(ctx, createTempTableSQL("xpd_ids", r.idsSQL()), createTempTableSQL("xpd_members", r.membersSQL()), `DROP TEMPORARY TABLE xpd_ids`, createTempTableSQL(r.exposed, `
+	err := r.exec(ctx, createTempTableSQL("xpd_ids", r.idsSQL()), createTempTableSQL("xpd_members", r.membersSQL()),
+		`DROP TEMPORARY TABLE xpd_ids`, createTempTableSQL(r.exposed, `
 SELECT id, person, own, treatment, version, exposed, toInt16(`+cell+`) AS cell, toUInt8(0) AS part
 FROM xpd_members
 WHERE `+r.isCountedSQL()+` AND exposed <= `+microsSQL(r.bounds.ExposedUntil)))
+	if err != nil {
+		return err
+	}
+	if r.counts, err = r.countMembers(ctx); err != nil {
+		return err
+	}
+	return r.exec(ctx, `DROP TEMPORARY TABLE xpd_members`)
 }
 
 // Counts implements analysis.Source.
 func (s source) Counts(ctx context.Context) ([]analysis.Count, error) {
 	if s.parts != nil {
-		return s.queryCounts(ctx, `SELECT treatment, version, count(), count(), 0, 0, 0 `+s.fromUnitsSQL())
+		return s.r.queryCounts(ctx, `SELECT treatment, version, count(), count(), 0, 0, 0 `+s.fromUnitsSQL())
 	}
-	isCounted, until := s.r.isCountedSQL(), microsSQL(s.r.bounds.ExposedUntil)
+	return slices.Clone(s.r.counts), nil
+}
+
+// countMembers counts the units in xpd_members, including those that the report excludes.
+func (r *session) countMembers(ctx context.Context) ([]analysis.Count, error) {
+	isCounted, until := r.isCountedSQL(), microsSQL(r.bounds.ExposedUntil)
 	late := `0`
-	if s.r.bounds.CountsLateUnits {
+	if r.bounds.CountsLateUnits {
 		late = `countIf(` + isCounted + ` AND exposed > ` + until + ` AND exposed < ` + itoa(farFuture) + `)`
 	}
-	return s.queryCounts(ctx, `
+	return r.queryCounts(ctx, `
 SELECT treatment, version, countIf(`+isCounted+`), countIf(`+isCounted+` AND exposed <= `+until+`), `+late+`, countIf(NOT `+isCounted+` AND excluded = 0), countIf(excluded = 1)
 FROM xpd_members WHERE own`)
 }
@@ -107,7 +121,7 @@ FROM xpd_members WHERE own`)
 // Mature implements analysis.Source. It counts the exposed units whose metric window has ended.
 func (s source) Mature(ctx context.Context, window time.Duration) ([]analysis.Count, error) {
 	before := s.r.Events.WindowCutoff(window).Add(window).UnixMicro() - window.Microseconds()
-	return s.queryCounts(ctx, `SELECT treatment, version, 0, count(), 0, 0, 0 `+s.fromUnitsSQL()+` AND exposed < `+itoa(before))
+	return s.r.queryCounts(ctx, `SELECT treatment, version, 0, count(), 0, 0, 0 `+s.fromUnitsSQL()+` AND exposed < `+itoa(before))
 }
 
 // fromUnitsSQL returns FROM and WHERE clauses with one row for each analyzed unit in the segments of s.
@@ -120,8 +134,8 @@ func (s source) fromUnitsSQL() string {
 }
 
 // queryCounts groups sql by treatment and version, and runs it. sql must select the fields of analysis.Count, in their order.
-func (s source) queryCounts(ctx context.Context, sql string) (out []analysis.Count, err error) {
-	rows, err := s.r.queryInts(ctx, sql+` GROUP BY treatment, version`)
+func (r *session) queryCounts(ctx context.Context, sql string) (out []analysis.Count, err error) {
+	rows, err := r.queryInts(ctx, sql+` GROUP BY treatment, version`)
 	for _, n := range rows {
 		out = append(out, analysis.Count{
 			Treatment: int16(n[0]), Version: n[1], Assigned: n[2], Exposed: n[3], Late: n[4], Conflicting: n[5], Excluded: n[6], //nolint:gosec // the column is an Int16

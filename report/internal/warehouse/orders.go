@@ -41,11 +41,12 @@ func (r *session) eventsSQL(ctx context.Context, c eventsql.EventFilter) (string
 	case c.Kind.NeedsValue:
 		outOfRange = fmt.Sprintf(`abs(ifNull(value, 0)) > %g`, experiment.MaxValue)
 	}
-	condition, columns := eventTypeSQL(c.Event, c.SkipUnsigned), `toUInt8(`+outOfRange+`) AS beyond, `
+	// ClickHouse 18.16 fails on a constant column that comes from a shard, so the columns are materialized.
+	condition, columns := eventTypeSQL(c.Event, c.SkipUnsigned), `materialize(toUInt8(`+outOfRange+`)) AS beyond, `
 	if c.Kind.NeedsValue { // NaN represents a missing value, because groupArray skips NULL
 		columns += `ifNull(value, nan) AS val`
 	} else {
-		columns += `toFloat64(0) AS val`
+		columns += `materialize(toFloat64(0)) AS val`
 	}
 	if c.Event != experiment.EventPurchase {
 		if c.Where != nil {

@@ -51,7 +51,11 @@ type session struct {
 	offset pipeline.Place
 	bounds eventsql.Bounds
 
+	// firstPosition hides the row versions that only some shards still have, such as archived events after the loss of a shard.
+	firstPosition int64
+
 	exposed         string                // name of the temporary table with the IDs that the report analyzes
+	counts          []analysis.Count      // the numbers of units in the whole run
 	hasDuplicates   bool                  // some events have several rows
 	hasOutOfRange   bool                  // some amounts are out of range
 	segments        []analysis.Segment    // the segments of the breakdown, largest first
@@ -74,17 +78,26 @@ func Read(ctx context.Context, c *clickhouse.Client, q Request, fill func(analys
 		return nil, asIneligibleError(err)
 	}
 	defer end(ctx)
+	if r.firstPosition, err = r.db.RebuiltAt(opening, r.offset.Generation); err != nil {
+		return nil, asIneligibleError(err)
+	}
 	before, err := r.redeliveryChecksum(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, step := range []func(context.Context) error{r.checkBackfill, r.createMemberTables, r.findDuplicates, r.findOutOfRange, r.findSegments} {
+	for _, step := range []func(context.Context) error{r.checkBackfill, r.findOutOfRange, r.findDuplicates, r.createMemberTables, r.findSegments} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
 	}
 	if err := fill(source{r: r}); err != nil {
 		return nil, err
+	}
+	if c.IsCluster() { // continue without the temporary tables, which each query would send to the shards
+		if r.db, end, err = c.Session(opening); err != nil {
+			return nil, asIneligibleError(err)
+		}
+		defer end(ctx)
 	}
 	after, err := r.redeliveryChecksum(ctx)
 	if err == nil && after != before {
@@ -161,7 +174,11 @@ func createTempTableSQL(name, sql string) string {
 // fromVersionsSQL returns FROM and WHERE clauses for a table's row versions up to the report's offset. Callers may
 // append conditions.
 func (r *session) fromVersionsSQL(table string) string {
-	return fmt.Sprintf(`FROM %s WHERE generation = %d AND position <= %d`, r.db.Versions(table), r.offset.Generation, r.offset.Position)
+	return `FROM ` + r.db.Versions(table) + ` ` + r.whereVersionsSQL()
+}
+
+func (r *session) whereVersionsSQL() string {
+	return fmt.Sprintf(`WHERE generation = %d AND position >= %d AND position <= %d`, r.offset.Generation, r.firstPosition, r.offset.Position)
 }
 
 // redeliveryChecksum returns a value that changes if an event at or before the offset is delivered again. Queries that run
@@ -173,12 +190,13 @@ func (r *session) redeliveryChecksum(ctx context.Context) (int64, error) {
 // checkBackfill verifies that the sink contains a sample of PostgreSQL's rows. A sink whose tables were truncated is
 // still marked as completely backfilled.
 func (r *session) checkBackfill(ctx context.Context) error {
+	const samplePerShard = 20
 	for _, sample := range [][2]string{
-		{"assignments", `SELECT unit_key || '/' || run_id FROM assignment ORDER BY unit_key LIMIT 20`},
-		{"events", `SELECT e.id::text FROM event e ORDER BY e.id LIMIT 20`},
+		{"assignments", `SELECT unit_key || '/' || run_id FROM assignment ORDER BY unit_key LIMIT $1`},
+		{"events", `SELECT e.id::text FROM event e ORDER BY e.id LIMIT $1`},
 	} {
 		var keys, hashes []string
-		if err := r.Events.Tx.QueryRow(ctx, `SELECT ARRAY(`+sample[1]+`)`).Scan(&keys); err != nil {
+		if err := r.Events.Tx.QueryRow(ctx, `SELECT ARRAY(`+sample[1]+`)`, samplePerShard*r.db.Shards()).Scan(&keys); err != nil {
 			return fmt.Errorf("cannot sample %s to verify the sink: %w", sample[0], err)
 		}
 		if len(keys) == 0 {
