@@ -34,7 +34,7 @@ type Store interface {
 	Expose(ctx context.Context, u experiment.Unit, reqs []experiment.ExposureRequest) ([]experiment.ExposureResult, error)
 }
 
-// Options configures a Server. All fields except Timeout and Longer are required.
+// Options configures a Server. All fields except Timeout, Longer and Enqueue are required.
 type Options struct {
 	Store    Store
 	Guard    *access.Guard
@@ -45,6 +45,8 @@ type Options struct {
 	Timeout time.Duration // per request; default 10 s, which leaves time for a failover
 	// Longer, if set, returns the extra time that a new request gets while writes are paused on purpose, as in a major upgrade.
 	Longer func() time.Duration
+	// Enqueue, if set, receives the exposures of evaluations in place of the Server's own queue. It must not block. Run is then not needed.
+	Enqueue func(experiment.Unit, experiment.Decision)
 }
 
 const defaultTimeout = 10 * time.Second
@@ -65,11 +67,23 @@ func New(o Options) *Server {
 	if o.Longer == nil {
 		o.Longer = func() time.Duration { return 0 }
 	}
-	return &Server{o, newExposureRecorder(o.Store, o.Registry), newStreams(o.Registry)}
+	s := &Server{Options: o, streams: newStreams(o.Registry)}
+	if o.Enqueue == nil {
+		s.exposures = newExposureRecorder(o.Store, o.Registry)
+		s.Enqueue = func(u experiment.Unit, d experiment.Decision) {
+			s.exposures.enqueue(exposure{u, d.Experiment, d.RunID, s.Now()})
+		}
+	}
+	return s
 }
 
 // Run stores exposures until ctx ends. Cancel ctx after the last request has completed.
-func (s *Server) Run(ctx context.Context) error { return s.exposures.run(ctx) }
+func (s *Server) Run(ctx context.Context) error {
+	if s.exposures == nil {
+		return nil
+	}
+	return s.exposures.run(ctx)
+}
 
 // Table returns the routes.
 func (s *Server) Table() route.Table {
@@ -139,7 +153,7 @@ func (s *Server) evaluate(w http.ResponseWriter, r *http.Request) error {
 	}
 	if p.Exposes {
 		for u, d := range decisions.Seen() {
-			s.exposures.enqueue(exposure{u, d.Experiment, d.RunID, s.Now()})
+			s.Enqueue(u, d)
 		}
 	}
 	return problem.WriteJSON(w, http.StatusOK, decisions.Evaluate(flag))

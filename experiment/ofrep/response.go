@@ -75,7 +75,7 @@ func (s *Server) handle(h func(http.ResponseWriter, *http.Request) error) http.H
 		if f.status == http.StatusTooManyRequests {
 			w.Header().Set("Retry-After", "1")
 		}
-		if f.status == http.StatusInternalServerError && ctx.Err() == nil {
+		if f.status == http.StatusInternalServerError && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
 			s.Logger.ErrorContext(ctx, "flag evaluation failed", "error", err)
 		}
 		if err := problem.WriteJSON(w, f.status, f); err != nil {

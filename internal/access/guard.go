@@ -271,7 +271,7 @@ func (g *Guard) authenticate(r *http.Request, token string, from netip.Addr) (Pr
 	// another caller behind the same address must not lock out a valid token.
 	e, ok := g.Tokens.effective().find(d)
 	switch {
-	case !ok && isSigned(token):
+	case !ok && IsSigned(token):
 		return g.authenticateSigned(token, from)
 	case !ok:
 		return Principal{}, g.rejectToken(from, "unknown token: the token is mistyped or has been revoked")

@@ -28,11 +28,11 @@ func SigningKey(secret pgcluster.Secret, e Entry) (string, error) {
 	return e.Name + ":" + secret.Password("signing key "+e.Hash), nil
 }
 
-// isSigned reports whether token has the format of a signed user token. IDs are hexadecimal, so they cannot contain a
+// IsSigned reports whether token has the format of a signed user token. IDs are hexadecimal, so they cannot contain a
 // colon. The HMAC-SHA256 covers everything before it:
 //
 //	NAME:EXPIRES:TYPE:ID[:TYPE:ID…]:HMAC
-func isSigned(token string) bool { return strings.Count(token, ":") >= 4 }
+func IsSigned(token string) bool { return strings.Count(token, ":") >= 4 }
 
 // authenticateSigned verifies a signed user token and returns its browser client.
 func (g *Guard) authenticateSigned(token string, from netip.Addr) (Principal, *refusal) {

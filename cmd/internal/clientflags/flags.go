@@ -102,6 +102,9 @@ func (c *Connection) Client(urls []string, hc *http.Client) (*client.Client, err
 	return client.NewWith(urls, o)
 }
 
+// HasToken reports whether the connection has a token.
+func (c *Connection) HasToken() bool { return c.token != "" }
+
 // maxTokenBytes limits the size of a token file. A larger file cannot be a token.
 const maxTokenBytes = 4096
 
