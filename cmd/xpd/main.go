@@ -58,6 +58,7 @@ type cli struct {
 	Certs  certsCmd  `cmd:"" group:"Access control" help:"Create and renew a cluster's TLS certificates."`
 
 	Run     runCmd     `cmd:"" group:"Nodes and disaster recovery" help:"Run a cluster node."`
+	Edge    edgeCmd    `cmd:"" group:"Nodes and disaster recovery" help:"Run a sidecar that evaluates treatments locally." detail:"An edge runs next to an application and serves treatments, exposures, events, aliases and OFREP, without a database. Its token needs the roles assign and ingest."`
 	Local   localCmd   `cmd:"" group:"Nodes and disaster recovery" help:"Run a three-node cluster on this machine."`
 	Recover recoverCmd `cmd:"" group:"Nodes and disaster recovery" help:"Recover a cluster that lost its quorum or its addresses." detail:"Run this command on every surviving node after most nodes are permanently lost, or after the nodes' addresses have changed."`
 	Restore restoreCmd `cmd:"" group:"Nodes and disaster recovery" help:"Restore a backup into a new cluster." detail:"Use this command when all hosts are lost. To restore a running cluster, use pgctl restore."`
@@ -125,7 +126,7 @@ func run(ctx context.Context, args []string, s streams) error {
 	if err != nil {
 		return err
 	}
-	if cmd.Command() != "run" {
+	if cmd.Command() != "run" && cmd.Command() != "edge" {
 		ctx = client.WithWaiting(ctx, func(p *client.Problem) { printWaitReason(s, p) })
 	}
 	cmd.BindTo(ctx, (*context.Context)(nil))

@@ -140,12 +140,7 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 // that the cluster runs a different PostgreSQL version.
 func runDaemon(ctx context.Context, o daemon.Options) error {
 	for {
-		o.Registry = prometheus.NewRegistry()
-		o.Registry.MustRegister(
-			collectors.NewGoCollector(),
-			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-			collectors.NewBuildInfoCollector(),
-		)
+		o.Registry = newProcessRegistry()
 		err := daemon.Run(ctx, o)
 		if restored, ok := errors.AsType[*daemon.RestoredError](err); ok && ctx.Err() == nil {
 			o.Logger.InfoContext(ctx, "restarting the daemon because the cluster was restored from a backup", "epoch", restored.Epoch)
@@ -159,6 +154,17 @@ func runDaemon(ctx context.Context, o daemon.Options) error {
 		o.Logger.InfoContext(ctx, "restarting the daemon with the cluster's PostgreSQL version", "version", other.Major)
 		o.PGMajor = other.Major
 	}
+}
+
+// newProcessRegistry returns a registry with the standard Prometheus metrics of a Go process.
+func newProcessRegistry() *prometheus.Registry {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(
+		collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+		collectors.NewBuildInfoCollector(),
+	)
+	return registry
 }
 
 // parseSignInProxy returns the configuration of the console's sign-in proxy, or nil if there is none.

@@ -45,6 +45,7 @@ type Connection struct {
 	tlsConfig   *tls.Config
 	token       string
 	tokenSource string // file or environment variable that supplied the token
+	tokenFile   string // the regular file that supplied the token, or ""
 	tokenEnv    string // name of the environment variable that can hold the token
 }
 
@@ -105,6 +106,17 @@ func (c *Connection) Client(urls []string, hc *http.Client) (*client.Client, err
 // HasToken reports whether the connection has a token.
 func (c *Connection) HasToken() bool { return c.token != "" }
 
+// ReadToken returns the token that the token file has now, for a process that outlives its token. If the token came from the
+// environment or from a pipe, ReadToken returns that token.
+func (c *Connection) ReadToken() (string, error) {
+	if c.tokenFile == "" {
+		return c.token, nil
+	}
+	var current Connection
+	err := current.loadToken(c.tokenFile, io.Discard)
+	return current.token, err
+}
+
 // maxTokenBytes limits the size of a token file. A larger file cannot be a token.
 const maxTokenBytes = 4096
 
@@ -130,6 +142,9 @@ func (c *Connection) loadToken(file string, warnings io.Writer) error {
 	info, err := f.Stat()
 	if err != nil {
 		return fmt.Errorf("--token-file: %w", err)
+	}
+	if info.Mode().IsRegular() {
+		c.tokenFile = file
 	}
 	if others := info.Mode().Perm() & 0o077; info.Mode().IsRegular() && others != 0 {
 		fmt.Fprintf(warnings, "warning: other users on this host can read the token in %[1]s: run chmod 600 %[1]s\n", file)

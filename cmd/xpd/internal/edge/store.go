@@ -1,0 +1,199 @@
+package edge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/client/local"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/problem"
+)
+
+// store is the backend of the node's HTTP handlers on an edge. It uses local evaluation and the spool instead of a database.
+type store struct{ sdk *local.Client }
+
+// Definitions implements ofrep.Store.
+func (s store) Definitions(context.Context) (*experiment.Snapshot, error) {
+	return s.sdk.Definitions(), nil
+}
+
+// UnitTypes returns the unit types of all layers.
+func (s store) UnitTypes() []string { return s.sdk.Definitions().UnitTypes() }
+
+// Treatments implements httpapi.Assigner.
+func (s store) Treatments(ctx context.Context, u experiment.Unit, keys []string) ([]experiment.Decision, error) {
+	a, err := s.Decide(ctx, experiment.Question{Unit: u, Experiments: keys})
+	return a.Decisions, err
+}
+
+// Decide implements httpapi.Decider and ofrep.Store.
+func (s store) Decide(ctx context.Context, q experiment.Question) (experiment.Answer, error) {
+	// An empty list requests only the domains' values, but the SDK takes it to mean all experiments. No experiment has the key "".
+	onlyValues := q.Experiments != nil && len(q.Experiments) == 0
+	if onlyValues {
+		q.Experiments = []string{""}
+	}
+	for name, v := range q.Attributes {
+		q.Attributes[name] = preserveFloats(v)
+	}
+	a, err := s.sdk.Ask(ctx, client.Question{Unit: client.Unit(q.Unit), Attributes: q.Attributes, Experiments: q.Experiments, Previews: q.Previews})
+	if err != nil {
+		return experiment.Answer{}, fromNodeError(err)
+	}
+	if onlyValues {
+		a.Treatments = nil
+	}
+	// The handler adds the warnings about the unit and the attributes itself.
+	warnings := slices.DeleteFunc(a.Warnings, func(w string) bool { return !strings.HasPrefix(w, "previews:") })
+	out := experiment.Answer{Decisions: make([]experiment.Decision, len(a.Treatments)), Values: a.Values, Warnings: warnings}
+	if out.Values == nil { // Answer.Merge writes to the map.
+		out.Values = map[string]experiment.Value{}
+	}
+	for i, t := range a.Treatments {
+		out.Decisions[i] = experiment.Decision{
+			Experiment: t.Experiment, Treatment: t.Treatment, Values: t.Values, Reason: t.Reason, Detail: t.Detail, Run: t.Run, Version: t.Version,
+		}
+	}
+	return out, nil
+}
+
+// preserveFloats wraps each float without a fraction in an attribute. The SDK would otherwise turn 4.0 into the integer 4, as
+// encoding/json does, and a targeting rule that divides the attribute would have another result than on a node.
+func preserveFloats(attribute any) any {
+	switch v := attribute.(type) {
+	case float64:
+		if v == math.Trunc(v) {
+			return experiment.FloatValue(v)
+		}
+	case []any:
+		for i := range v {
+			v[i] = preserveFloats(v[i])
+		}
+	}
+	return attribute
+}
+
+// Expose implements httpapi.Recorder. It reports every spooled exposure as confirmed, because only the database knows
+// whether the unit has an assignment or an earlier exposure.
+func (s store) Expose(ctx context.Context, u experiment.Unit, requests []experiment.ExposureRequest) ([]experiment.ExposureResult, error) {
+	definitions := s.sdk.Definitions()
+	results := make([]experiment.ExposureResult, len(requests))
+	at := requests[0].At.Truncate(time.Microsecond) // The exposures of a request share one time.
+	if now := time.Now().Truncate(time.Microsecond); at.After(now) {
+		at = now
+	}
+	var seen []client.Treatment
+	current := s.isCurrent(definitions)
+	for i, r := range requests {
+		results[i].Experiment = r.Experiment
+		switch runID, known := definitions.Run(r.Experiment); {
+		case runID != 0 || !current:
+			results[i].Outcome, results[i].At = experiment.ExposureConfirmed, at
+			// The SDK uses Run only to skip repeated exposures. A negative value cannot equal the run number that exposeEvaluated
+			// passes. With outdated definitions, the exposure may belong to a newer run, so it must not count as repeated.
+			run := -int(runID)
+			if !current {
+				run = -int(time.Now().UnixNano())
+			}
+			seen = append(seen, client.Treatment{Experiment: r.Experiment, Reason: experiment.ReasonAssigned, Run: run})
+		case known:
+			results[i].Outcome = experiment.ExposureNotAssigned
+		default:
+			results[i].Outcome = experiment.ExposureUnknownExperiment
+		}
+	}
+	if len(seen) == 0 {
+		return results, nil
+	}
+	if err := s.sdk.ExposeAt(client.Unit(u), at, seen...); err != nil {
+		return nil, fromSpoolError(err)
+	}
+	return results, fromSpoolError(s.sdk.Sync(ctx))
+}
+
+// isCurrent reports whether the lease guarantees that no experiment or run has started since the definitions were loaded.
+func (s store) isCurrent(definitions *experiment.Snapshot) bool {
+	status := s.sdk.Status()
+	return status.Version == definitions.Version() && status.Leased && len(status.Asking) == 0
+}
+
+// exposeEvaluated spools the exposure that an OFREP evaluation implies. It does not wait for fsync, because the
+// evaluation blocks a user's request.
+func (s store) exposeEvaluated(u experiment.Unit, d experiment.Decision) {
+	_ = s.sdk.Expose(client.Unit(u), client.Treatment{Experiment: d.Experiment, Reason: d.Reason, Run: d.Run}) // The SDK logs and counts a loss.
+}
+
+// Record implements httpapi.Recorder. It reports every event as accepted, because only the database can detect duplicates.
+func (s store) Record(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error) {
+	results := make([]experiment.EventResult, len(events))
+	for i, e := range events {
+		results[i] = experiment.EventResult{ID: e.ID, Outcome: experiment.EventAccepted}
+		if err := s.sdk.Record(client.Event{
+			ID: e.ID.String(), Unit: client.Unit(e.Unit), Type: e.Type, OccurredAt: e.OccurredAt, Value: e.Value,
+			ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, OrderID: e.Order, Properties: e.Properties,
+		}); err != nil {
+			return nil, fromSpoolError(err) // The client repeats the whole batch, and the cluster discards the duplicates.
+		}
+	}
+	return results, fromSpoolError(s.sdk.Sync(ctx))
+}
+
+// UnitHistory implements httpapi.Recorder. An edge does not serve its route.
+func (store) UnitHistory(context.Context, experiment.Unit) (experiment.History, error) {
+	return experiment.History{}, experiment.ErrNotFound
+}
+
+// Alias implements httpapi.Aliaser. A node performs the merge, after the pending assignments of both units are stored.
+func (s store) Alias(ctx context.Context, from, to experiment.Unit) error {
+	return fromNodeError(s.sdk.Alias(ctx, client.Unit(from), client.Unit(to)))
+}
+
+// unavailableError is a temporary failure, which the API reports with status 503.
+type unavailableError struct{ detail string }
+
+func (e unavailableError) Error() string { return e.detail }
+
+// Problem implements problem.Classified.
+func (e unavailableError) Problem() (slug, detail, field string) {
+	return problem.Unavailable().Slug, e.detail, ""
+}
+
+// Is makes the OFREP handler report the error as a timeout.
+func (unavailableError) Is(target error) bool { return target == context.DeadlineExceeded }
+
+// fromNodeError converts the error of a call to a node into the edge's response. A node's verdict on the request passes through.
+func fromNodeError(err error) error {
+	p, refused := errors.AsType[*client.Problem](err)
+	switch {
+	case err == nil:
+		return nil
+	case refused && isTokenRefusal(p): // Status 401 would blame the caller's token.
+		return unavailableError{"the cluster rejected the edge's own token: " + p.Detail}
+	case refused && p.Type != "" && p.Status < http.StatusInternalServerError:
+		kind := problem.Kind{Slug: strings.TrimPrefix(p.Type, "/problems/"), Title: p.Title, Status: p.Status}
+		return &problem.Problem{Kind: kind, Detail: p.Detail, Field: p.Field}
+	}
+	return unavailableError{fmt.Sprintf("the edge needs a node for this request, and no node completed it; it is safe to retry: %v", err)}
+}
+
+func isTokenRefusal(p *client.Problem) bool {
+	return p.Type == client.ProblemUnauthorized || p.Type == client.ProblemForbidden || p.Type == client.ProblemTooManyFailures
+}
+
+// fromSpoolError converts a failure to spool events or exposures into the edge's response.
+func fromSpoolError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, client.ErrFull):
+		return unavailableError{"the edge's spool is full, because the cluster is unreachable or slow: keep the data and retry later"}
+	}
+	return unavailableError{fmt.Sprintf("the edge could not write to its spool: keep the data and retry later: %v", err)}
+}
