@@ -21,7 +21,7 @@ const (
 	usersPerSecond = 30               // default rate if --people is not set
 	faultInterval  = 30 * time.Second // much longer than a cluster needs to recover
 	appLease       = 10 * time.Second // duration of a simulated application's SDK lease
-	maxApps        = 32               // limit of --shops, the number of applications that use local evaluation
+	maxApps        = 32               // limit of --shops and of --edges
 )
 
 // simulateCmd runs simulated users against a cluster and checks every response with test oracles.
@@ -31,7 +31,8 @@ type simulateCmd struct {
 	People   int           `placeholder:"N" help:"Number of simulated users (default: 30 per second of --duration)."`
 	Seed     uint64        `placeholder:"N" help:"Random seed for users and edits (default: a new seed)."`
 	Shops    int           `default:"3" placeholder:"N" help:"Number of applications that use local evaluation, in addition to those that call the nodes."`
-	Faults   bool          `default:"true" negatable:"" help:"Kill and hang nodes and applications, and perform switchovers, during the simulation."`
+	Edges    int           `default:"2" placeholder:"N" help:"Number of edges (xpd edge) that serve a share of the visits."`
+	Faults   bool          `default:"true" negatable:"" help:"Kill and hang nodes, applications and edges, cut off edges, and perform switchovers during the simulation."`
 	JSON     bool          `name:"json" help:"Print the report as JSON."`
 	Keep     bool          `help:"Keep the cluster's directory and logs afterward."`
 
@@ -55,6 +56,9 @@ func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 	if c.Shops < 0 || c.Shops > maxApps {
 		return fmt.Errorf("--shops must be between 0 and %d, got %d", maxApps, c.Shops)
 	}
+	if c.Edges < 0 || c.Edges > maxApps {
+		return fmt.Errorf("--edges must be between 0 and %d, got %d", maxApps, c.Edges)
+	}
 	program, err := os.Executable()
 	if err != nil {
 		return err
@@ -66,9 +70,11 @@ func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 		c.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
 	}
 	o := play.Options{Seed: c.Seed, People: c.People, Duration: c.Duration, Progress: s.err, Shops: &play.Shops{Number: c.Shops, Lease: appLease}}
+	o.Edges = &play.Edges{Number: c.Edges, Program: program, Lease: appLease}
 	fmt.Fprintf(s.err, "Simulating %d users for %s, seed %d\n", o.People, o.Duration, o.Seed)
 	if len(c.Server) > 0 {
 		o.Shops.Command = play.ShopCommand(program, c.Server, c.CA, c.TokenFile)
+		o.Edges.CAFile, o.Edges.TokenFile = c.CA, c.TokenFile
 		return c.runOnExistingCluster(ctx, s, o)
 	}
 	return withTempDir(ctx, s, "xpd-simulate-", c.Keep, func(dir string) error {
@@ -76,8 +82,9 @@ func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 		err := withCluster(ctx, s, dir, c.pgFlags, c.secureFlag, func(ctx context.Context, cluster *localcluster.Cluster) (err error) {
 			if o.Cluster = cluster; c.Faults {
 				o.Faults = max(1, int(o.Duration/faultInterval))
-				o.Shops.Faults = o.Faults
+				o.Shops.Faults, o.Edges.Faults = o.Faults, 2*o.Faults // Edges have more kinds of fault.
 			}
+			o.Edges.CAFile, o.Edges.TokenFile = cluster.CAFile(), cluster.TokenFile()
 			o.Shops.Command = play.ShopCommand(program, cluster.URLs(), cluster.CAFile(), cluster.TokenFile())
 			report, err = play.Run(ctx, play.On(cluster), o)
 			return err

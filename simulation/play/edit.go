@@ -103,8 +103,10 @@ func (sim *runner) runEdits(ctx, timeLimit context.Context, e *world.Experimente
 			break
 		}
 		edit := e.Next(at)
+		sim.editing.Lock()
 		sim.logf("the experimenter %s", edit.Text)
 		sim.applyEdit(ctx, edit)
+		sim.editing.Unlock()
 		sim.flushChecks()
 	}
 }

@@ -4,13 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/rpc"
-	"net/rpc/jsonrpc"
 	"os"
-	"os/exec"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
@@ -39,9 +35,32 @@ const (
 	maxRevisits = 500 // maximum number of users who return in the final check
 )
 
-// localShop is an application with local evaluation: its directory and its current process.
+// application is one process that evaluates treatments locally: a Go application, or an edge.
+type application interface { //nolint:interfacebloat // the calls of a visit, of the final check, and of the faults
+	ask(context.Context, client.Question) (ShopAnswer, error)
+	expose(context.Context, client.Unit, []client.Treatment) error
+	record(context.Context, client.Event) error
+	// flush waits until all assignments of the process are stored.
+	flush(context.Context) error
+	// catchUp waits until the process knows all data that was stored before the call, and evaluates all layers locally.
+	catchUp(context.Context) error
+
+	Signal(os.Signal) error
+	Kill()
+	// Stop sends the buffered data, releases the lease and ends the process.
+	Stop(context.Context) error
+}
+
+// errNoResponse marks the error of a call that the process did not complete, for example because it was killed.
+var errNoResponse = errors.New("the process did not respond")
+
+// localShop is an application with local evaluation, or an edge: its directory and its current process.
 type localShop struct {
 	name, dir string
+	lease     time.Duration
+	isEdge    bool
+	link      *link // nil if the process connects to the nodes directly
+	launch    func(ctx context.Context, name string) (application, error)
 	gate      sync.RWMutex // calls take the read lock; the write lock blocks new calls
 
 	mu      sync.Mutex
@@ -50,52 +69,58 @@ type localShop struct {
 
 // shopProcess is one process of a localShop.
 type shopProcess struct {
-	*rpc.Client
+	application
 
-	no       int // counts the restarts, from 1
-	cmd      *exec.Cmd
+	no       int           // counts the restarts, from 1
 	replaced chan struct{} // closed when the next process has started
 }
 
-// openLocalShops creates the applications with local evaluation, each with a temporary directory, and starts their processes.
+// addLocalShop adds a localShop with a temporary directory and without a process.
+func (sim *runner) addLocalShop(name string, lease time.Duration) (*localShop, error) {
+	dir, err := os.MkdirTemp("", "xpd-shop-")
+	if err != nil {
+		return nil, err
+	}
+	s := &localShop{name: sim.w.Name() + "-" + name, dir: dir, lease: lease}
+	sim.local = append(sim.local, s)
+	return s, nil
+}
+
+// openLocalShops starts the applications with local evaluation, and the edges.
 func (sim *runner) openLocalShops(ctx context.Context) error {
-	for i := range sim.o.Shops.Number {
-		dir, err := os.MkdirTemp("", "xpd-shop-")
+	o := sim.o.Shops
+	for i := range o.Number {
+		s, err := sim.addLocalShop(fmt.Sprintf("shop-%d", i+1), o.Lease)
 		if err != nil {
 			return err
 		}
-		s := &localShop{name: fmt.Sprintf("%s-shop-%d", sim.w.Name(), i+1), dir: dir}
-		sim.local = append(sim.local, s)
-		if err := sim.startShop(ctx, s, 1); err != nil {
+		s.launch = func(ctx context.Context, name string) (application, error) {
+			return startRPCApplication(ctx, append(slices.Clone(o.Command), "--name="+name, "--folder="+s.dir, "--lease="+o.Lease.String()))
+		}
+		if err := s.start(ctx, 1); err != nil {
 			return err
 		}
 	}
-	return nil
+	return sim.openEdges(ctx)
 }
 
-// startShop starts process number no of the application s, and releases the calls that wait for the previous process to be replaced.
-func (sim *runner) startShop(ctx context.Context, s *localShop, no int) error {
-	o := sim.o.Shops
-	args := append(slices.Clone(o.Command[1:]), fmt.Sprintf("--name=%s.%d", s.name, no), "--folder="+s.dir, "--lease="+o.Lease.String())
-	cmd := exec.CommandContext(context.WithoutCancel(ctx), o.Command[0], args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	cmd.Stderr = os.Stderr
-	in, inErr := cmd.StdinPipe()
-	out, outErr := cmd.StdoutPipe()
-	if err := errors.Join(inErr, outErr); err != nil {
+// start starts process number no, and releases the calls that wait for the previous process to be replaced.
+func (s *localShop) start(ctx context.Context, no int) error {
+	app, err := s.launch(ctx, s.processName(no))
+	if err != nil {
 		return err
-	}
-	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("start an application process: %w", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.process
-	if s.process = (&shopProcess{jsonrpc.NewClient(pipes{out, in, in}), no, cmd, make(chan struct{})}); old != nil {
+	if s.process = (&shopProcess{app, no, make(chan struct{})}); old != nil {
 		close(old.replaced)
 	}
 	return nil
 }
+
+// processName returns the name of the SDK lease of process number no.
+func (s *localShop) processName(no int) string { return fmt.Sprintf("%s.%d", s.name, no) }
 
 func (s *localShop) current() *shopProcess {
 	s.mu.Lock()
@@ -103,48 +128,43 @@ func (s *localShop) current() *shopProcess {
 	return s.process
 }
 
-// call sends an RPC and returns the number of the process that responded. If the process dies, call retries on its
-// replacement.
-func (s *localShop) call(ctx context.Context, method string, in, out any) (int, error) {
+// call calls do with the current process, and returns the number of the process that responded. If the process dies, call
+// retries on its replacement.
+func (s *localShop) call(ctx context.Context, do func(application, context.Context) error) (int, error) {
 	s.gate.RLock()
 	defer s.gate.RUnlock()
-	return s.callUngated(ctx, method, in, out)
+	return s.callUngated(ctx, do)
 }
 
 // callUngated is like call but ignores s.gate, so that a caller that holds the write lock can use it.
-func (s *localShop) callUngated(ctx context.Context, method string, in, out any) (int, error) {
+func (s *localShop) callUngated(ctx context.Context, do func(application, context.Context) error) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for {
 		p := s.current()
-		var err error
-		select {
-		case done := <-p.Go("Shop."+method, in, out, nil).Done:
-			err = done.Error
-		case <-ctx.Done():
-			return 0, ctx.Err()
-		}
-		if err == nil || errors.As(err, new(rpc.ServerError)) {
+		err := do(p.application, ctx)
+		if !errors.Is(err, errNoResponse) {
 			return p.no, err
 		}
 		select {
 		case <-p.replaced:
 		case <-ctx.Done():
-			return 0, fmt.Errorf("application process %s has exited: %w", s.name, err)
+			return 0, fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
 }
 
-// closeLocalShops shuts down each application, which flushes its pending data and releases its lease.
+// closeLocalShops shuts down each application and edge, which flushes its pending data and releases its lease.
 func (sim *runner) closeLocalShops(ctx context.Context) error {
 	var errs []error
 	for _, s := range sim.local {
 		if p := s.current(); p != nil {
-			_ = p.Close() // the process exits even if Close fails
-			defer context.AfterFunc(ctx, func() { _ = p.cmd.Process.Kill() })()
-			if err := p.cmd.Wait(); err != nil && ctx.Err() == nil {
+			if err := p.Stop(ctx); err != nil && ctx.Err() == nil {
 				errs = append(errs, fmt.Errorf("%s: %w", s.name, err))
 			}
+		}
+		if s.link != nil {
+			s.link.close()
 		}
 		errs = append(errs, os.RemoveAll(s.dir))
 	}
@@ -167,7 +187,7 @@ func (sim *runner) visitLocally(ctx context.Context, v world.Visit) {
 		got = append(got, sim.requestLocalTreatments(ctx, s, v, a)...)
 		both.Wait()
 	}
-	sim.recordAsync(rpcRecorder{ctx, s}, v, got)
+	sim.recordAsync(shopRecorder{ctx, s}, v, got)
 	sim.mu.Lock()
 	defer sim.mu.Unlock()
 	sim.r.Visits++
@@ -177,9 +197,12 @@ func (sim *runner) visitLocally(ctx context.Context, v world.Visit) {
 // nil if the request fails.
 func (sim *runner) requestLocalTreatments(ctx context.Context, s *localShop, v world.Visit, a world.Ask) []client.Treatment {
 	q, question := sim.buildRequest(v, a)
-	got := new(ShopAnswer)
+	var got ShopAnswer
 	question.Began = time.Now()
-	process, err := s.call(ctx, "Ask", q, got)
+	process, err := s.call(ctx, func(app application, ctx context.Context) (err error) {
+		got, err = app.ask(ctx, q)
+		return err
+	})
 	question.Ended = time.Now()
 	sim.countRequest("request treatments by local evaluation", false, err)
 	if err != nil {
@@ -194,31 +217,34 @@ func (sim *runner) requestLocalTreatments(ctx context.Context, s *localShop, v w
 	if sim.r.Local.Questions++; !got.Shop.Asked {
 		sim.r.Local.Answered++
 	}
+	if s.isEdge {
+		sim.r.Local.ToEdges++
+	}
 	return got.Treatments
 }
 
-// rpcRecorder is a recorder that forwards to an application process.
-type rpcRecorder struct {
+// shopRecorder is a recorder that forwards to an application process.
+type shopRecorder struct {
 	ctx context.Context //nolint:containedctx // the recorder lives for only one visit
 	s   *localShop
 }
 
-func (t rpcRecorder) Expose(u client.Unit, seen ...client.Treatment) error {
-	_, err := t.s.call(t.ctx, "Expose", ShopExposure{u, seen}, new(bool))
+func (t shopRecorder) Expose(u client.Unit, seen ...client.Treatment) error {
+	_, err := t.s.call(t.ctx, func(app application, ctx context.Context) error { return app.expose(ctx, u, seen) })
 	return err
 }
 
-func (t rpcRecorder) Record(e client.Event) error {
-	_, err := t.s.call(t.ctx, "Record", e, new(bool))
+func (t shopRecorder) Record(e client.Event) error {
+	_, err := t.s.call(t.ctx, func(app application, ctx context.Context) error { return app.record(ctx, e) })
 	return err
 }
 
 // revisitAllShops waits until all applications have flushed and caught up. It then requests treatments from every
 // application for a sample of users, without attributes.
 func revisitAllShops(ctx context.Context, sim *runner) {
-	for _, method := range []string{"Flush", "CatchUp"} {
+	for _, step := range []func(application, context.Context) error{application.flush, application.catchUp} {
 		for _, s := range sim.local {
-			if _, err := s.call(ctx, method, true, new(bool)); err != nil {
+			if _, err := s.call(ctx, step); err != nil {
 				sim.addViolation("every request is answered", fmt.Sprintf("application process %s did not flush its data and catch up: %v", s.name, err))
 				return
 			}
@@ -230,73 +256,4 @@ func revisitAllShops(ctx context.Context, sim *runner) {
 			sim.requestLocalTreatments(ctx, s, world.Visit{Person: sim.w.Person(no)}, world.Ask{Device: no%2 == 0, Some: uint64(no%3) * 0x5555_5555_5555_5555})
 		}
 	}
-}
-
-// runShopFaults kills and freezes application processes, between the node faults.
-func (sim *runner) runShopFaults(ctx, timeLimit context.Context) error {
-	o := sim.o.Shops
-	faults := []string{killShop, hangShop, hangShopLong}
-	if o.Lease > longLease {
-		faults = faults[:2]
-	}
-	for i := range min(o.Faults, o.Faults*o.Number) {
-		if !sleepUntil(timeLimit, sim.w.Start.Add(time.Duration((float64(i)+0.3)/float64(o.Faults)*float64(sim.o.Duration)))) {
-			return nil
-		}
-		name, s := faults[i%len(faults)], sim.local[(i+i/len(faults))%len(sim.local)]
-		sim.logf("%s: %s", displayName(name), s.name)
-		if err := sim.injectShopFault(ctx, name, s); err != nil {
-			return fmt.Errorf("%s: %w", displayName(name), err)
-		}
-		sim.mu.Lock()
-		sim.r.Faults[name]++
-		sim.mu.Unlock()
-	}
-	return nil
-}
-
-// injectShopFault kills or freezes the process of s, as the fault name says, and returns once the process is replaced or resumed.
-func (sim *runner) injectShopFault(ctx context.Context, name string, s *localShop) error {
-	p, duration := s.current(), shopHangDuration
-	var err error
-	switch name {
-	case killShop:
-		return sim.killShop(ctx, s)
-	case hangShop:
-		err = p.cmd.Process.Signal(syscall.SIGSTOP)
-	default: // hangShopLong
-		// Store the process's assignments first. Once its lease has expired, edits no longer wait for the process. A unit whose
-		// assignment is not stored could then get a second treatment. That is a documented limit, but the oracle would report it.
-		s.gate.Lock()
-		if _, err = s.callUngated(ctx, "Flush", true, new(bool)); err == nil {
-			err = p.cmd.Process.Signal(syscall.SIGSTOP)
-		}
-		s.gate.Unlock()
-		duration += sim.o.Shops.Lease
-	}
-	sleepUntil(ctx, time.Now().Add(duration))
-	return errors.Join(err, p.cmd.Process.Signal(syscall.SIGCONT))
-}
-
-// killShop kills an application process, and waits until its replacement has stored the data that was buffered on disk.
-func (sim *runner) killShop(ctx context.Context, s *localShop) error {
-	dead := s.current()
-	if err := dead.cmd.Process.Kill(); err != nil {
-		return err
-	}
-	_ = dead.cmd.Wait() // the error only reports the kill
-	if err := sim.startShop(ctx, s, dead.no+1); err != nil {
-		return err
-	}
-	if _, err := s.call(ctx, "Flush", true, new(bool)); err != nil || sim.o.Shops.Lease <= longLease {
-		return err
-	}
-	leases := sim.admin.Leases()
-	active, err := leases.List(ctx)
-	for _, lease := range active {
-		if lease.Name == fmt.Sprintf("%s.%d", s.name, dead.no) {
-			return leases.End(ctx, lease.ID)
-		}
-	}
-	return err
 }

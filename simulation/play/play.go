@@ -36,6 +36,7 @@ type Options struct {
 	Faults  int                   // the number of node faults, spread evenly over the simulation
 
 	Shops *Shops // the application processes that use local evaluation; nil disables local evaluation
+	Edges *Edges // nil disables edges
 }
 
 // runner holds the state of a running simulation.
@@ -45,8 +46,10 @@ type runner struct {
 	w     world.World    // the generator of the workload
 	admin *client.Client // for edits and verification, which are not part of the users' load
 	shop  *shop          // the application that buffers exposures and events, without local evaluation
-	local []*localShop   // the applications with local evaluation
+	local []*localShop   // the applications with local evaluation, and the edges
 	judge *oracle.Judge  // the test oracle
+
+	editing sync.Mutex // held during an edit, and by a fault that edits must wait for
 
 	mu       sync.Mutex
 	pending  []pendingCheck    // not yet passed to the oracle
@@ -68,6 +71,9 @@ type pendingCheck struct {
 func Run(ctx context.Context, s Service, o Options) (Report, error) {
 	if o.Shops == nil {
 		o.Shops = new(Shops)
+	}
+	if o.Edges == nil {
+		o.Edges = new(Edges)
 	}
 	sim := &runner{
 		o: o, s: s, versions: map[string]int64{}, types: map[string]string{},
@@ -115,11 +121,13 @@ func (sim *runner) simulate(ctx context.Context, e *world.Experimenter) error {
 			stop(fmt.Errorf("inject a node fault: %w", err))
 		}
 	})
-	parts.Go(func() {
-		if err := sim.runShopFaults(ctx, timeLimit); err != nil {
-			stop(fmt.Errorf("inject an application fault: %w", err))
-		}
-	})
+	for _, plan := range sim.listFaultPlans() {
+		parts.Go(func() {
+			if err := sim.runLocalFaults(ctx, timeLimit, plan); err != nil {
+				stop(fmt.Errorf("inject a fault into an application or an edge: %w", err))
+			}
+		})
+	}
 	parts.Wait()
 	return context.Cause(ctx)
 }

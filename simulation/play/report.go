@@ -37,7 +37,8 @@ type Report struct {
 
 // Local holds the results of local evaluation.
 type Local struct {
-	Questions int `json:"questions"` // assignment requests to applications with local evaluation
+	Questions int `json:"questions"` // assignment requests to applications with local evaluation, and to edges
+	ToEdges   int `json:"to_edges"`  // the part of Questions that went to edges
 	Answered  int `json:"answered"`  // requests that were evaluated without a node
 	Unheard   int `json:"unheard"`   // requests in which an enrolled unit was rejected by a responder that could not know of the enrollment yet
 }
@@ -62,6 +63,9 @@ func (r Report) WriteText(w io.Writer) error {
 	if l := r.Local; l.Questions > 0 {
 		fmt.Fprintf(&b, "Local evaluation served %d of %d requests without a node; %d requests had different attributes before the unit's enrollment had propagated.\n",
 			l.Answered, l.Questions, l.Unheard)
+	}
+	if r.Local.ToEdges > 0 {
+		fmt.Fprintf(&b, "Edges received %d of these requests.\n", r.Local.ToEdges)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Faults)) {
 		fmt.Fprintf(&b, "%d × %s\n", r.Faults[name], displayName(name))

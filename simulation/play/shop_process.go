@@ -22,7 +22,7 @@ func ShopCommand(xpd string, servers []string, caFile, tokenFile string) []strin
 // ServeShop runs a simulated application with local evaluation. It serves JSON-RPC on in and out, and shuts down when
 // in is closed.
 func ServeShop(ctx context.Context, c *client.Client, o local.Options, in io.Reader, out io.Writer) error {
-	o.Logger = slog.New(slog.DiscardHandler)
+	o.Logger, o.Timeout = slog.New(slog.DiscardHandler), requestTimeout // Every request must outlast a failover.
 	shop, err := local.NewWith(ctx, c, o)
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func (c *shopService) Expose(x ShopExposure, _ *bool) error { return c.shop.Expo
 
 func (c *shopService) Record(e client.Event, _ *bool) error { return c.shop.Record(e) }
 
-func (c *shopService) Flush(_ bool, _ *bool) error { return c.shop.Flush(c.ctx) }
+func (c *shopService) Flush(_ bool, _ *bool) error { return c.shop.FlushAssignments(c.ctx) }
 
 // CatchUp waits until the SDK knows all data that was stored before the call, and evaluates all layers locally.
 func (c *shopService) CatchUp(_ bool, _ *bool) error {
