@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"sync"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -32,7 +34,7 @@ type edgeCmd struct {
 	Name         string        `env:"XPD_EDGE_NAME" placeholder:"NAME" help:"Name of the edge's lease, which experimenters see when an edit waits (default: the host name and process ID)."`
 	Lease        time.Duration `default:"10s" env:"XPD_EDGE_LEASE" placeholder:"DURATION" help:"How long the edge enrolls new units without reaching a node. Edits wait this long for an edge that is killed or unreachable."`
 	Timeout      time.Duration `default:"1s" env:"XPD_EDGE_TIMEOUT" placeholder:"DURATION" help:"Maximum time that an evaluation waits for a node, if the edge cannot evaluate the unit itself."`
-	CacheUnits   int           `default:"50000" env:"XPD_EDGE_CACHE_UNITS" placeholder:"N" help:"Number of recent units that keep their treatments while the edge is offline."`
+	CacheUnits   int           `default:"25000" env:"XPD_EDGE_CACHE_UNITS" placeholder:"N" help:"Number of recent units that keep their treatments while the edge is offline."`
 	Drain        time.Duration `default:"5s" env:"XPD_EDGE_DRAIN" placeholder:"DURATION" help:"Time that running requests get to finish at shutdown. Sending the spool then gets the same time."`
 	LogLevel     slog.Level    `default:"info" env:"XPD_EDGE_LOG_LEVEL" placeholder:"LEVEL" help:"Log level: debug, info, warn or error."`
 }
@@ -48,6 +50,13 @@ func (c *edgeCmd) Run(ctx context.Context, s streams) error {
 	cluster, err := c.Open(tokenEnv, s.err)
 	if err != nil {
 		return err
+	}
+	if os.Getenv("GOGC") == "" {
+		tuning, stop := context.WithCancel(ctx)
+		var tuner sync.WaitGroup
+		defer tuner.Wait()
+		defer stop()
+		tuner.Go(func() { edge.TuneGC(tuning) })
 	}
 	return edge.Run(ctx, edge.Options{
 		Cluster: cluster, Listen: c.Listen, HealthListen: c.HealthListen, TokenFile: c.Tokens, TLSCert: c.TLSCert, TLSKey: c.TLSKey,

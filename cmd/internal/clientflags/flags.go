@@ -96,8 +96,12 @@ func (c *Connection) Transport() *http.Transport { return client.NewTransport(c.
 // Client returns a client for the nodes at urls. The transport of hc must come from Transport. If hc is nil, the client
 // creates its own transport.
 func (c *Connection) Client(urls []string, hc *http.Client) (*client.Client, error) {
-	o := client.Options{HTTP: hc, Token: c.token}
-	if hc == nil {
+	return c.ClientWith(urls, client.Options{HTTP: hc})
+}
+
+// ClientWith is like Client with further options. It sets the options Token and TLS itself.
+func (c *Connection) ClientWith(urls []string, o client.Options) (*client.Client, error) {
+	if o.Token = c.token; o.HTTP == nil {
 		o.TLS = c.tlsConfig
 	}
 	return client.NewWith(urls, o)

@@ -24,7 +24,11 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-const checkTimeout = 5 * time.Second // of the connection check at startup
+const (
+	checkTimeout = 5 * time.Second // of the connection check at startup
+	// cachedExposures is below the SDK's default, to save memory. A repeated exposure that has left the cache only costs a request.
+	cachedExposures = 8000
+)
 
 // Options configures an edge. The fields match the flags of xpd edge, which have the defaults.
 type Options struct {
@@ -105,7 +109,8 @@ func Run(ctx context.Context, o Options) error {
 func newEdge(o Options) (_ *edge, err error) {
 	e := &edge{Options: o}
 	transport := o.Cluster.Transport()
-	if e.cluster, err = o.Cluster.Client(o.Cluster.Servers, &http.Client{Transport: transport}); err != nil {
+	clientOptions := client.Options{HTTP: &http.Client{Transport: transport}, Exposures: cachedExposures}
+	if e.cluster, err = o.Cluster.ClientWith(o.Cluster.Servers, clientOptions); err != nil {
 		return nil, o.Cluster.Explain(err)
 	}
 	if o.TokenFile != "" {
