@@ -26,6 +26,18 @@
         name: monitoring
         tasks_from: trust
 
+- name: Make the edges trust both CAs
+  hosts: "{{ 'edge' if authority | default(false) | bool else 'none' }}"
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  serial: 25%
+  tasks:
+    - name: Copy ca.crt to the edges
+      ansible.builtin.include_role:
+        name: edge
+        tasks_from: configure
+
 - name: Renew the certificates
   hosts: xpd
   become: true

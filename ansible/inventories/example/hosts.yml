@@ -14,3 +14,8 @@ xpd:
 # monitoring:
 #   hosts:
 #     m1: {ansible_host: 10.0.0.9}
+
+# Optional: application hosts on which edge.yml installs xpd edge.
+# edge:
+#   hosts:
+#     web1: {ansible_host: 10.0.1.1}
