@@ -191,14 +191,15 @@ vuln: ## report known vulnerabilities that the code can reach; needs the network
 	@scripts/install-tool.sh '$(TOOLS)' golang.org/x/vuln/cmd/govulncheck $(GOVULNCHECK)
 	'$(TOOLS)'/govulncheck ./...
 
-BENCH_ALL   := idle,runs,tail,table,curves,statements,bytes,growth,pauses,import
+BENCH_ALL   := idle,runs,tail,table,curves,statements,bytes,growth,edge,pauses,import
 BENCH_PARTS := $(or $(ONLY),$(BENCH_ALL))
 
 .PHONY: bench
-bench: deps build ## benchmark a whole cluster (docs/reference/benchmarks.md), then run the Go benchmarks; options: ONLY=table EACH=10s RUNS= RATE= ROUNDS= LINES_IN= ASSIGNMENTS=
+bench: deps build ## benchmark a whole cluster (docs/reference/benchmarks.md), then run the Go benchmarks; options: ONLY=table EACH=10s RUNS= RATE= ROUNDS= LINES_IN= ASSIGNMENTS= USERS=
 	@$(REACHABLE) CGO_ENABLED=0 go build -C simulation/peers -o '$(CURDIR)/bin/peers' .
 	@$(REACHABLE) bin/xpd bench --peers=bin/peers --only=$(BENCH_PARTS) $(if $(findstring curves,$(BENCH_PARTS)),--svg=bin/latency.svg) --rate=$(or $(RATE),500) \
-		$(if $(EACH),--each=$(EACH)) $(if $(RUNS),--runs=$(RUNS)) $(if $(ROUNDS),--rounds=$(ROUNDS)) $(if $(LINES_IN),--lines=$(LINES_IN)) $(if $(ASSIGNMENTS),--assignments=$(ASSIGNMENTS))
+		$(if $(EACH),--each=$(EACH)) $(if $(RUNS),--runs=$(RUNS)) $(if $(ROUNDS),--rounds=$(ROUNDS)) $(if $(LINES_IN),--lines=$(LINES_IN)) $(if $(ASSIGNMENTS),--assignments=$(ASSIGNMENTS)) \
+		$(if $(USERS),--users=$(USERS))
 	@$(if $(ONLY),,$(MAKE) -s bench-local)
 	@$(if $(ONLY),exit 0;) $(REACHABLE) { grep -rlE --include='*_test.go' --exclude-dir='.?*' '^func Benchmark' . || true; } | \
 		xargs -r dirname | sort -u | xargs -r go test -run '^$$' -bench . -benchmem

@@ -16,7 +16,7 @@ import (
 
 // benchCmd measures latency, throughput and the pauses that faults cause.
 type benchCmd struct {
-	Only []string `default:"idle,runs,tail,table,curves,statements,bytes,pauses,import" enum:"idle,runs,tail,table,curves,statements,bytes,growth,pauses,import" placeholder:"NAME" help:"Benchmarks to run: ${enum}."`
+	Only []string `default:"idle,runs,tail,table,curves,statements,bytes,pauses,import" enum:"idle,runs,tail,table,curves,statements,bytes,growth,edge,pauses,import" placeholder:"NAME" help:"Benchmarks to run: ${enum}."`
 
 	speedFlags
 	Rounds int           `default:"5" placeholder:"N" help:"Number of times to repeat each fault."`

@@ -23,6 +23,8 @@ type speedFlags struct {
 	Exposures   float64       `placeholder:"FRACTION" help:"Fraction of requests that record an exposure."`
 	Events      float64       `placeholder:"FRACTION" help:"Fraction of requests that record a purchase. The remaining requests are for returning units."`
 	Assignments int           `default:"20000000" placeholder:"N" help:"Number of assignments in the growth benchmark, which compares this size with a twentieth of it. A million assignments need 1 GB of disk space."`
+	Users       int           `default:"1000000" placeholder:"N" help:"Number of distinct users with which the edge benchmark measures memory. 0 skips that measurement."`
+	ShareCPUs   bool          `name:"share-cpus" help:"In the edge benchmark, let the cluster use the CPUs of the edge and the load generator."`
 	Peers       string        `type:"existingfile" placeholder:"FILE" help:"Binary built from simulation/peers. Adds measurements of the disk, a plain INSERT and flagd's evaluator."`
 	SVG         string        `name:"svg" type:"path" placeholder:"FILE" help:"Write a chart of latency against throughput to this file."`
 	Young       bool          `help:"Measure a cluster as in its first hour, while PostgreSQL still creates new WAL files."`
@@ -46,6 +48,8 @@ func (c *benchCmd) checkFlags() error {
 		return fmt.Errorf("--runs must be at least 1, got %d: to skip this benchmark, omit runs from --only", c.Runs)
 	case c.Assignments < minAssignments:
 		return fmt.Errorf("--assignments must be at least %d, got %d", minAssignments, c.Assignments)
+	case c.Users < 0:
+		return fmt.Errorf("--users must be at least 0, got %d", c.Users)
 	case c.SVG != "" && !c.isSelected("curves"):
 		return errors.New("--svg requires the curves benchmark: add curves to --only")
 	}
@@ -73,6 +77,9 @@ func (c *benchCmd) measureSpeed(ctx context.Context, s streams) (*speed.Report, 
 			})
 		})
 	}
+	if err == nil && c.isSelected("edge") {
+		err = m.withYoungBench(ctx, m.measureEdge)
+	}
 	if m.report.Machine == "" { // withBench sets Machine as soon as a cluster is ready.
 		return nil, err
 	}
@@ -90,10 +97,19 @@ type speedMeter struct {
 // withBench starts a new cluster with the given PostgreSQL settings and calls use. Unless --young is set, it first brings
 // the cluster into the steady state in which PostgreSQL recycles WAL segments.
 func (m *speedMeter) withBench(ctx context.Context, settings []string, use func(context.Context, *speed.Bench) error) error {
+	return m.startBench(ctx, m.Young, settings, use)
+}
+
+// withYoungBench is like withBench with --young, for measurements in which no request waits for a commit.
+func (m *speedMeter) withYoungBench(ctx context.Context, use func(context.Context, *speed.Bench) error) error {
+	return m.startBench(ctx, true, nil, use)
+}
+
+func (m *speedMeter) startBench(ctx context.Context, young bool, settings []string, use func(context.Context, *speed.Bench) error) error {
 	return withTempDir(ctx, m.streams, "xpd-bench-", m.Keep, func(dir string) error {
 		fmt.Fprintf(m.err, "Starting %d nodes in %s …\n", localNodes, dir)
 		nodes := clusterOptions(dir, m.pgFlags, m.secureFlag)
-		if !m.Young {
+		if !young {
 			nodes.Settings = []string{speed.AgeSetting}
 		}
 		nodes.Settings = slices.Concat(nodes.Settings, settings, m.PGSetting)
@@ -103,7 +119,7 @@ func (m *speedMeter) withBench(ctx context.Context, settings []string, use func(
 				return err
 			}
 			m.report.Machine = b.Machine()
-			if !m.Young {
+			if !young {
 				err = b.Age(ctx)
 			}
 			if err == nil {
@@ -151,6 +167,18 @@ func (m *speedMeter) measureCosts(ctx context.Context, b *speed.Bench) (err erro
 	}
 	if err == nil && m.isSelected("bytes") {
 		m.report.Bytes, err = b.Bytes(ctx)
+	}
+	return err
+}
+
+// measureEdge runs the benchmarks of xpd edge.
+func (m *speedMeter) measureEdge(ctx context.Context, b *speed.Bench) error {
+	program, err := os.Executable()
+	if err == nil && m.Peers != "" {
+		err = b.StartPeers(ctx, m.Peers)
+	}
+	if err == nil {
+		m.report.Edge, err = b.Edge(ctx, speed.EdgeOptions{Program: program, Runs: m.Runs, Rounds: m.Rounds, Users: m.Users, ShareCPUs: m.ShareCPUs})
 	}
 	return err
 }

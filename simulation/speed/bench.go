@@ -45,6 +45,7 @@ type Report struct {
 	Statements []Statement `json:"statements,omitempty"`            // statistics of the SQL statements
 	Bytes      []Bytes     `json:"bytes,omitempty"`                 // storage size per row
 	Growth     []Size      `json:"growth,omitempty"`                // latency by the number of stored assignments
+	Edge       *Edge       `json:"edge,omitempty"`                  // latency, throughput and memory of xpd edge
 }
 
 // Bench measures one cluster.

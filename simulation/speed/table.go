@@ -102,9 +102,14 @@ func (b *Bench) Runs(ctx context.Context, n int) ([]Run, error) {
 }
 
 // run sends xpd's requests and empty requests concurrently for d, each at b.Rate, and returns both latencies.
-func (b *Bench) run(ctx context.Context, d time.Duration) (r Run, err error) {
+func (b *Bench) run(ctx context.Context, d time.Duration) (Run, error) {
+	return b.runBeside(ctx, b.xpd, b.empty, d)
+}
+
+// runBeside is like run for any pair of services.
+func (b *Bench) runBeside(ctx context.Context, measured, empty *caller, d time.Duration) (r Run, err error) {
 	g, ctx := errgroup.WithContext(ctx)
-	for c, to := range map[*caller]*simulation.Latency{b.xpd: &r.XPD, b.empty: &r.Empty} {
+	for c, to := range map[*caller]*simulation.Latency{measured: &r.XPD, empty: &r.Empty} {
 		g.Go(func() error {
 			got, err := c.runOpenLoop(ctx, load{mix: b.Mix, rate: b.Rate, time: d})
 			*to = summarise(got)

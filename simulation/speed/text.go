@@ -18,7 +18,10 @@ const shownSlow = 10
 func (r *Report) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s\n", r.Machine)
-	for _, part := range []func() (string, []string){r.formatTable, r.formatRuns, r.formatTail, r.formatCurves, r.formatStatements, r.formatBytes, r.formatGrowth, r.formatIdle} {
+	for _, part := range []func() (string, []string){
+		r.formatTable, r.formatRuns, r.formatTail, r.formatCurves, r.formatStatements, r.formatBytes, r.formatGrowth, r.formatIdle,
+		r.formatEdgeRuns, r.formatEdgeThroughput, r.formatEdgeMemory,
+	} {
 		title, rows := part()
 		if len(rows) < 2 {
 			continue
