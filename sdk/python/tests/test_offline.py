@@ -1,0 +1,54 @@
+"""The parts that need no server: signed user tokens and the test double."""
+
+from unittest import mock
+
+import xpd
+from xpd.testing import FakeClient
+
+from .server import TestCase
+
+
+class SigningTest(TestCase):
+    def test_token_matches_the_documented_format(self) -> None:
+        with mock.patch("time.time", return_value=1800000000):
+            token = xpd.sign_user_token("shop:key\n", "Zoë", xpd.Unit("company", 12), expires_in=3600)
+        self.assertEqual(token.rsplit(":", 1), [
+            "shop:1800003600:user:5a6fc3ab:company:3132", "6a3c39bfded8524fccbe267c0e8f2827a3889f2325a005e953d8f927391472e8",
+        ])
+
+    def test_invalid_arguments(self) -> None:
+        self.assertRaisesRegex(ValueError, "signing key", xpd.sign_user_token, "server-token", "ann")
+        self.assertRaisesRegex(ValueError, "placeholder", xpd.sign_user_token, "shop:key", "None")
+        self.assertRaisesRegex(ValueError, "31 days", xpd.sign_user_token, "shop:key", "ann", expires_in=1800000000)
+
+
+class FakeClientTest(TestCase):
+    def test_assigns_and_records(self) -> None:
+        fake = FakeClient()
+        fake.assign("button", "green", {"color": "green"})
+        fake.assign("button", "red", {"color": "red"}, unit=12)
+        self.assertEqual([fake.treatments(user).value("color", "blue") for user in ("ann", "12")], ["green", "red"])
+        self.assertEqual(fake.treatment("ann", "typo").reason, "unknown_experiment")
+        treatments = fake.treatments("ann", ["button", "typo"])
+        self.assertIn("button", treatments)
+        self.assertTrue(fake.expose(treatments, treatments["button"]))
+        self.assertEqual(fake.exposures, [(xpd.Unit("user", "ann"), "button")])
+        self.assertTrue(fake.track("ann", "purchase", items_total=1999, currency="EUR"))
+        self.assertFalse(fake.track("ann", "purchase", items_total=19.99, currency="EUR"))
+        self.assertEqual([event["items_total"] for event in fake.events], [1999])
+        self.assertEqual(fake.stats(), xpd.Stats(queued=0, sent=2, lost=1))
+
+    def test_merges_identities(self) -> None:
+        fake = FakeClient()
+        fake.assign("button", "red", unit="anon")
+        self.assertEqual([fake.alias("anon", account) for account in ("ann", "ann", "bob")], [True, True, False])
+        self.assertEqual([fake.treatment(user, "button").key for user in ("ann", "bob")], ["red", None])
+
+    def test_simulates_an_outage(self) -> None:
+        fake = FakeClient()
+        fake.assign("button", "green", {"color": "green"})
+        fake.down = True
+        self.assertEqual(fake.treatment("ann", "button").value("color", "blue"), "blue")
+        self.assertRaises(xpd.UnavailableError, fake.alias, "anon", "ann")
+        fake.down = False
+        self.assertEqual(fake.treatment("ann", "button").key, "green")

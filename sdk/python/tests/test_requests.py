@@ -1,0 +1,174 @@
+"""Treatments, failover, timeouts and connections."""
+
+import json
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+from unittest import mock
+
+import xpd
+from xpd._transport import Request
+
+from .server import JSON, PATIENCE, Reply, TestCase, problem, respond_normally
+
+GREEN = json.dumps(respond_normally("/v1/treatments", {})).encode()
+
+
+class TreatmentTest(TestCase):
+    def test_value_has_the_type_of_the_default(self) -> None:
+        treatment = self.connect(self.serve().url).treatment("ann", "button")
+        self.assertEqual((treatment.key, treatment.reason, treatment.error), ("green", "assigned", None))
+        cases: list[tuple[str, object, object]] = [
+            ("button", "blue", "green"), ("button", 1, 1), ("button", None, "green"), ("missing", "blue", "blue"), ("columns", 3, 4),
+            ("columns", 0.5, 4.0), ("columns", False, False), ("ratio", 1, 2), ("new", 7, 7), ("new", False, True),
+        ]
+        for name, default, want in cases:
+            self.assertEqual(repr(treatment.value(name, default)), repr(want))
+
+    def test_empty_list_of_experiments_enrolls_in_none(self) -> None:
+        server = self.serve()
+        self.assertEqual(list(self.connect(server.url).treatments("ann", [])), [])
+        self.assertEqual(server.requests, [])
+
+    def test_invalid_id_gets_defaults_without_a_request(self) -> None:
+        server = self.serve()
+        client = self.connect(server.url)
+        invalid: list[Any] = [None, "", "None", True, 12.0, b"ann", "a\nb", "\ud800", "é" * 129, xpd.Unit("User", "ann")]
+        for unit in invalid:
+            treatment = client.treatment(unit, "button")
+            self.assertEqual((treatment.value("button", "blue"), treatment.reason), ("blue", "error"))
+            self.assertIsInstance(treatment.error, ValueError)
+            self.assertTrue(client.expose(treatment))
+        self.assertTrue(client.flush(PATIENCE))
+        self.assertEqual(server.requests, [])
+        self.assert_logged("the unit ID must be a str, an int or a UUID, not NoneType")
+
+    def test_threads_share_a_client(self) -> None:
+        server = self.serve()
+        client = self.connect(server.url)
+
+        def visit(user: int) -> str:
+            client.track(user, "visit")
+            treatment = client.treatment(user, f"e{user}")
+            client.expose(treatment)
+            return treatment.reason
+
+        with ThreadPoolExecutor(16) as threads:
+            self.assertEqual(set(threads.map(visit, range(300))), {"assigned"})
+        self.assertTrue(client.flush(PATIENCE))
+        self.assertEqual(client.stats(), xpd.Stats(queued=0, sent=600, lost=0))
+        self.assertEqual(sorted(int(event["unit"]["id"]) for event in server.events), list(range(300)))
+
+
+class FailoverTest(TestCase):
+    def test_next_address_responds(self) -> None:
+        replies: list[Reply] = [
+            problem(503, "unavailable"), problem(429, "too-many-requests"), (404, {}), (200, {"status": "not xpd"}), [],
+            [b"nonsense\r\n\r\n"], [b"HTTP/1.1 200 OK\r\nContent-Length: 9999\r\n\r\n" + GREEN],
+            [b"HTTP/1.1 302 Found\r\nLocation: /elsewhere\r\n\r\n"],
+        ]
+        for reply in replies:
+            with self.subTest(reply=reply):
+                broken = self.serve(lambda path, body: reply)
+                client = self.connect("http://" + self.bind_port(listen=False), broken.url, self.serve().url)
+                self.assertEqual(client.treatment("ann", "button").key, "green")
+
+    @mock.patch("xpd._transport.AVOID_TIME", PATIENCE)
+    def test_failed_address_is_tried_last(self) -> None:
+        broken = self.serve(lambda path, body: problem(503, "unavailable"))
+        session = self.connect(broken.url, self.serve().url)._get_session()
+        for _ in range(3):
+            session.post(Request("/v1/treatments", lambda: b"{}", PATIENCE, hedge_delay=PATIENCE))
+        self.assertEqual(len(broken.requests), 1)
+
+    def test_hung_address_is_hedged(self) -> None:
+        for hung in (self.serve(self.hang).url, "https://" + self.bind_port(listen=True)):  # The second hangs in the TLS handshake.
+            self.assertEqual(self.connect(hung, self.serve().url).treatment("ann", "button").key, "green")
+
+    def test_slow_attempt_can_still_win(self) -> None:
+        def release_first(path: str, body: JSON) -> Reply:
+            self.released.set()
+            return problem(503, "unavailable")
+
+        slow = self.serve(self.hang)
+        self.assertEqual(self.connect(slow.url, self.serve(release_first).url).treatment("ann", "button").key, "green")
+        self.assertEqual(len(slow.requests), 1)
+
+    def test_rejection_is_not_retried(self) -> None:
+        server = self.serve(lambda path, body: problem(401, "unauthorized"))
+        error = self.connect(server.url).treatment("ann", "button").error
+        assert isinstance(error, xpd.RejectedError)
+        self.assertEqual((error.status, error.type, len(server.requests)), (401, "/problems/unauthorized", 1))
+
+    def test_timeout_gives_defaults_and_opens_the_circuit_breaker(self) -> None:
+        server = self.serve(self.hang)
+        client = self.connect(server.url, timeout=0.2)
+        with mock.patch("xpd._session.BREAKER_INTERVAL", PATIENCE):
+            first, second = client.treatment("ann", "button"), client.treatment("bob", "button")
+        self.assertEqual(first.value("button", "blue"), "blue")
+        self.assertIn(f"{server.url}: no response in 0.2 s", str(first.error))
+        self.assertIn("circuit breaker", str(second.error))
+        self.assert_logged("default values apply")
+
+    def test_circuit_breaker_closes_again(self) -> None:
+        client = self.connect(self.serve(self.hang).url, timeout=0.2)
+        self.assertIsInstance(client.treatment("ann", "button").error, xpd.UnavailableError)
+        self.released.set()
+        deadline = time.monotonic() + PATIENCE
+        while client.treatment("ann", "button").error:
+            self.assertLess(time.monotonic(), deadline)
+            time.sleep(0.02)
+
+    def test_alias(self) -> None:
+        server = self.serve()
+        client = self.connect(server.url)
+        self.assertTrue(client.alias("anon", 12))
+        self.assertEqual(server.requests, [("/v1/aliases", {"from": {"type": "user", "id": "anon"}, "to": {"type": "user", "id": "12"}})])
+        server.script = lambda path, body: problem(409, "not-joined")
+        self.assertFalse(client.alias("anon", "bob"))
+        server.script = self.hang
+        self.assertRaises(xpd.UnavailableError, client.alias, "anon", "bob", timeout=0.05)
+
+
+class ConnectionTest(TestCase):
+    def test_connection_is_reused(self) -> None:
+        server = self.serve()
+        client = self.connect(server.url)
+        self.assertEqual([client.treatment(user, "button").key for user in range(5)], ["green"] * 5)
+        self.assertEqual(server.connections, 1)
+
+    def test_closed_idle_connection_is_not_a_failure(self) -> None:
+        server = self.serve(lambda path, body: [b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(GREEN), GREEN)])
+        client = self.connect(server.url)
+        with mock.patch("xpd._transport.Call._record_failure") as record_failure:
+            self.assertEqual([client.treatment(user, "button").key for user in range(3)], ["green"] * 3)
+        record_failure.assert_not_called()
+
+    def test_responses_of_proxies(self) -> None:
+        chunked = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n{\r\n%x\r\n%s\r\n0\r\n\r\n" % (len(GREEN) - 1, GREEN[1:])
+        for response in (chunked, b"HTTP/1.0 200 OK\r\n\r\n" + GREEN):
+            server = self.serve(lambda path, body: [bytes([byte]) for byte in response])
+            self.assertEqual(self.connect(server.url).treatment("ann", "button").key, "green")
+
+    def test_address_forms(self) -> None:
+        with tempfile.TemporaryDirectory() as directory:
+            unix, tcp = self.serve(socket_path=directory + "/edge.sock"), self.serve()
+            for url in (unix.url, unix.url.replace(":", "://"), tcp.url.replace("127.0.0.1", "localhost") + "/xpd/"):
+                self.assertEqual(self.connect(url, token="secret\n").treatment("ann", "button").key, "green")
+        self.assertEqual((tcp.requests[0][0], tcp.authorization), ("/xpd/v1/treatments", "Bearer secret"))
+
+    def test_invalid_options(self) -> None:
+        cases: list[tuple[Any, JSON, str]] = [
+            ([], {}, "at least one address"),
+            ("localhost:8301", {}, "is invalid"),
+            ("unix://edge.sock", {}, "is invalid"),
+            ("https://ann:secret@xpd.example", {}, "password"),
+            ("http://localhost, http://xpd.example", {"token": "secret"}, "unencrypted to http://xpd.example"),
+            ("http://localhost", {"token": "secret\r\nX: y"}, "invalid character"),
+            ("http://localhost", {"timeout": 0}, "must be positive"),
+        ]
+        for addresses, options, message in cases:
+            with self.assertRaisesRegex(ValueError, message) as raised:
+                xpd.Client(addresses, **options)
+            self.assertNotIn("secret", str(raised.exception))

@@ -1,0 +1,203 @@
+"""The client that applications use."""
+
+import os
+import re
+import ssl
+from datetime import datetime
+from typing import Mapping, NamedTuple, Optional, Sequence, TypeVar, Union
+from uuid import UUID
+
+from . import _encoding as encoding
+from ._connection import Address
+from ._encoding import Number
+from ._errors import Error, RejectedError
+from ._session import FLUSH_TIMEOUT, Session, Settings, identify_process
+from ._transport import JSON, Request
+from ._treatments import Treatment, Treatments, parse_treatments
+from ._units import ID, UnitLike, check_key, format_id, parse_unit
+
+Self = TypeVar("Self", bound="Client")
+
+
+class Stats(NamedTuple):
+    """The number of events and exposures that this process has waiting, has delivered and has lost."""
+
+    queued: int
+    sent: int
+    lost: int
+
+
+class Client:
+    """Gets treatments from xpd, and sends exposures and events in the background.
+
+    Create one client at startup. The client is safe to share between threads and to use after a fork. `treatment`, `treatments`,
+    `expose` and `track` raise no errors: they report problems to the logger "xpd".
+    """
+
+    def __init__(
+        self,
+        addresses: Union[str, Sequence[str]],
+        *,
+        token: Optional[str] = None,
+        timeout: float = 1.0,
+        ca_file: Union[str, "os.PathLike[str]", None] = None,
+        queue_size: int = 10_000,
+    ) -> None:
+        """Validate the options, without connecting. An invalid option raises ValueError, and an unreadable `ca_file` OSError.
+
+        `addresses` are the URLs of the nodes or of an edge in order of preference, as a list or separated by commas. `timeout` limits
+        a request for treatments, in seconds. `ca_file` has the certificates to trust instead of the host's. `queue_size` limits the
+        unsent events, and separately the unsent exposures.
+        """
+        parsed = [Address(url.strip()) for url in (addresses.split(",") if isinstance(addresses, str) else addresses)]
+        if not parsed:
+            raise ValueError("at least one address is required, such as http://localhost:8301")
+        if not (0 < timeout < float("inf") and queue_size >= 1):
+            raise ValueError(f"timeout and queue_size must be positive, but are {timeout} and {queue_size}")
+        tls = ssl.create_default_context(cafile=ca_file) if any(address.uses_tls for address in parsed) else None
+        self._settings = Settings(parsed, tls, timeout, queue_size)
+        self._sessions: dict[tuple[int, int], Session] = {}
+        self.set_token(token)
+
+    def set_token(self, token: Optional[str]) -> None:
+        """Replace the API token. Queued events are sent with the new token."""
+        token = (token or "").strip()
+        if not re.fullmatch("[!-~]*", token):
+            raise ValueError("the token contains an invalid character, such as a space or a line break")
+        for address in self._settings.addresses:
+            if token and not address.protects_token():
+                raise ValueError(f"refusing to send a token unencrypted to {address.url}: use https, a loopback address or a Unix socket")
+        self._settings.token = token
+
+    def treatment(
+        self, unit: UnitLike, experiment: str, *, attributes: Optional[Mapping[str, object]] = None, previews: Sequence[str] = (),
+    ) -> Treatment:
+        """Return the unit's treatment in one experiment. If the request fails, the treatment's `value` returns your defaults."""
+        return self.treatments(unit, [experiment], attributes=attributes, previews=previews)[experiment]
+
+    def treatments(
+        self,
+        unit: UnitLike,
+        experiments: Optional[Sequence[str]] = None,
+        *,
+        attributes: Optional[Mapping[str, object]] = None,
+        previews: Sequence[str] = (),
+    ) -> Treatments:
+        """Return the unit's treatments in one request. Without `experiments`, enroll the unit in every experiment that applies."""
+        session = self._get_session()
+        try:
+            parsed = parse_unit(unit)
+            request: JSON = {"unit": parsed._asdict()}
+            if experiments is not None:
+                request["experiments"] = _to_list(experiments)
+                if not request["experiments"]:  # xpd would read an empty list as all experiments
+                    return Treatments()
+            if attributes:
+                request["attributes"] = encoding.convert_fields("attribute", attributes, encoding.convert_attribute, session.log)
+            if previews:
+                request["previews"] = _to_list(previews)
+            treatments = parse_treatments(parsed, session.fetch_treatments(encoding.encode_json(request)))
+        except (Error, ValueError, TypeError, KeyError) as error:
+            session.log.warn(type(error).__name__, f"cannot get treatments, so the default values apply: {error}")
+            return Treatments(error=error)
+        for treatment in treatments:
+            if treatment.reason == "unknown_experiment":
+                session.log.warn("unknown", f"the experiment {treatment.experiment!r} does not exist, so the default values apply")
+        return treatments
+
+    def expose(self, *treatments: Union[Treatment, Treatments]) -> bool:
+        """Queue the fact that the unit saw these treatments. Return False if an exposure was lost.
+
+        Call `expose` whenever you show a treatment, including the control. Repeats and defaults are skipped.
+        """
+        session = self._get_session()
+        shown = [t for item in treatments for t in (item if isinstance(item, Treatments) else [item])]
+        return all([
+            session.add_exposure(t, {"unit": t.unit._asdict(), "experiments": [t.experiment], "exposed_at": encoding.format_now()})
+            for t in shown if t.reason == "assigned" and t.unit
+        ])
+
+    def track(
+        self,
+        unit: UnitLike,
+        event_type: str,
+        *,
+        value: Optional[Number] = None,
+        properties: Optional[Mapping[str, object]] = None,
+        items_total: Optional[Number] = None,
+        discounts: Optional[Number] = None,
+        currency: Optional[str] = None,
+        order_id: Optional[ID] = None,
+        occurred_at: Optional[datetime] = None,
+        event_id: Union[str, UUID, None] = None,
+    ) -> bool:
+        """Queue an event. Return False if the event was lost, because it is invalid or the queue is full.
+
+        A "purchase" needs `currency`, and `items_total` in minor units such as cents. xpd stores each `event_id` only once.
+        """
+        session = self._get_session()
+        try:
+            fields = {
+                "id": encoding.generate_event_id() if event_id is None else encoding.format_event_id(event_id),
+                "unit": parse_unit(unit)._asdict(),
+                "type": check_key("the event type", event_type),
+                "occurred_at": encoding.format_now() if occurred_at is None else encoding.format_time(occurred_at, session.log),
+                "value": None if value is None else encoding.convert_number("value", value),
+                "properties": encoding.convert_fields("property", properties, encoding.convert_property, session.log) or None,
+                "items_total": None if items_total is None else encoding.convert_amount("items_total", items_total),
+                "discounts": None if discounts is None else encoding.convert_amount("discounts", discounts),
+                "currency": currency,
+                "order_id": None if order_id is None else format_id("order_id", order_id),
+            }
+            event = {name: field for name, field in fields.items() if field is not None}
+            encoding.check_money(event)
+            return session.add_event(event)
+        except (ValueError, TypeError, OverflowError) as error:
+            session.events.record_loss("invalid", f"the {event_type!r} event is invalid: {error}")
+            return False
+
+    def alias(self, anonymous: UnitLike, account: UnitLike, *, timeout: float = 5.0) -> bool:
+        """Merge an anonymous ID into an account's ID at sign-in, and wait until xpd has stored the merge.
+
+        Return False if xpd keeps the IDs separate, as on a shared device. Raise ValueError for an invalid ID, and xpd.Error if the
+        request fails.
+        """
+        body = encoding.encode_json({"from": parse_unit(anonymous)._asdict(), "to": parse_unit(account)._asdict()})
+        try:
+            self._get_session().post(Request("/v1/aliases", lambda: body, timeout))
+        except RejectedError as error:
+            if error.type == "/problems/not-joined":
+                return False
+            raise
+        return True
+
+    def flush(self, timeout: float = FLUSH_TIMEOUT) -> bool:
+        """Wait until xpd has responded to everything that is queued now. After `timeout` seconds, return False and keep the rest queued."""
+        return self._get_session().flush(timeout)
+
+    def close(self, timeout: float = FLUSH_TIMEOUT) -> bool:
+        """Flush, count the rest as lost, and release the threads and connections. A normal exit of the process closes the client too."""
+        return self._get_session().close(timeout)
+
+    def stats(self) -> Stats:
+        session = self._get_session()
+        events, exposures = session.events, session.exposures
+        return Stats(len(events) + len(exposures), events.sent + exposures.sent, events.lost + exposures.lost)
+
+    def __enter__(self: Self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def _get_session(self) -> Session:
+        # This method takes no lock, because a fork can copy a lock while another thread holds it.
+        process = identify_process()
+        return self._sessions.get(process) or self._sessions.setdefault(process, self._create_session())
+
+    def _create_session(self) -> Session:
+        return Session(self._settings)
+
+
+def _to_list(keys: Sequence[str]) -> list[str]:
+    return [keys] if isinstance(keys, str) else list(keys)

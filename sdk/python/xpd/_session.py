@@ -1,0 +1,168 @@
+"""The state that a client has in one process: connections, queues and the circuit breaker."""
+
+import atexit
+import os
+import ssl
+import sys
+import threading
+import time
+import weakref
+from collections import OrderedDict
+from dataclasses import dataclass, field
+from typing import Optional
+
+from ._connection import Address, Pool
+from ._encoding import encode_json, format_now
+from ._errors import ThrottledLog, UnavailableError, logger
+from ._queue import Queue
+from ._transport import JSON, LATER_HEDGE_DELAY, Call, Request
+from ._treatments import Treatment
+
+# All times are in seconds.
+FLUSH_TIMEOUT = 5.0
+BREAKER_INTERVAL = 1.0  # between trial requests while the circuit breaker is open
+EXPOSURE_CACHE_TIME = 600.0
+EXPOSURE_CACHE_SIZE = 50_000
+
+
+@dataclass
+class Settings:
+    addresses: list[Address]
+    tls: Optional[ssl.SSLContext]
+    timeout: float
+    queue_size: int
+    token: str = field(default="", repr=False)
+
+
+class Session:
+    """A forked child gets a new session, because it has none of the parent's threads and must not share the parent's sockets."""
+
+    def __init__(self, settings: Settings) -> None:
+        self.log = ThrottledLog()
+        # Events have one thread, because the order of a purchase and its correction matters.
+        self.events = Queue("event", self._send_events, self.log, capacity=settings.queue_size, batch_size=400, max_threads=1)
+        self.exposures = Queue("exposure", self._send_exposure, self.log, capacity=settings.queue_size, batch_size=1, max_threads=8)
+        self._settings = settings
+        self._process = identify_process()
+        self._pools = [Pool(address, settings.tls) for address in settings.addresses]
+        self._lock = threading.RLock()
+        self._exposed_until: OrderedDict[object, float] = OrderedDict()
+        self._last_response = 0.0
+        self._next_trial = 0.0  # zero while the circuit breaker is closed
+        self._closed = False
+        _sessions.add(self)
+        if "multiprocessing.util" in sys.modules:  # A multiprocessing child runs these finalizers, but no atexit handlers.
+            sys.modules["multiprocessing.util"].Finalize(self, _close_at_exit, args=(weakref.ref(self),), exitpriority=0)
+
+    def post(self, request: Request) -> JSON:
+        try:
+            response = Call(self._pools, self._settings.token, request).run()
+        finally:
+            if self._closed:
+                self._close_connections()
+        for warning in response.get("warnings") or ():
+            self.log.warn(request.path, f"{request.path} returned a warning: {warning}")
+        return response
+
+    def fetch_treatments(self, body: bytes) -> JSON:
+        """Request treatments through the circuit breaker, so that an outage does not make every caller wait for the timeout."""
+        began = time.monotonic()
+        with self._lock:
+            if began < self._next_trial:
+                raise UnavailableError("no xpd address was available for the previous request (the circuit breaker is open)")
+            is_trial = self._next_trial > 0
+            if is_trial:
+                self._next_trial = began + self._settings.timeout + BREAKER_INTERVAL
+        is_available = True
+        try:
+            return self.post(Request("/v1/treatments", lambda: body, self._settings.timeout, retry=not is_trial))
+        except UnavailableError:
+            is_available = False
+            raise
+        finally:
+            with self._lock:
+                if is_available:
+                    self._last_response, self._next_trial = time.monotonic(), 0.0
+                elif self._last_response <= began:
+                    self._next_trial = time.monotonic() + BREAKER_INTERVAL
+
+    def add_event(self, event: JSON) -> bool:
+        return self.events.add(encode_json(event))
+
+    def add_exposure(self, treatment: Treatment, exposure: JSON) -> bool:
+        """Queue an exposure, unless the same exposure was queued recently."""
+        key, now = (treatment.unit, treatment.experiment, treatment.run), time.monotonic()
+        with self._lock:
+            if self._exposed_until.get(key, now) > now:
+                return True
+            self._exposed_until[key] = now + EXPOSURE_CACHE_TIME
+            self._exposed_until.move_to_end(key)
+            if len(self._exposed_until) > EXPOSURE_CACHE_SIZE:
+                self._exposed_until.popitem(last=False)
+        return self.exposures.add(encode_json(exposure), on_loss=lambda: self._forget_exposure(key))
+
+    def flush(self, timeout: float) -> bool:
+        deadline = time.monotonic() + timeout
+        return all([self.events.flush(deadline), self.exposures.flush(deadline)])
+
+    def close(self, timeout: float) -> bool:
+        flushed = self.flush(timeout)
+        self.events.close()
+        self.exposures.close()
+        if not self._closed and self.events.lost + self.exposures.lost:
+            logger.error("xpd: this client lost %d event(s) and %d exposure(s)", self.events.lost, self.exposures.lost)
+        self._closed = True
+        self._close_connections()
+        return flushed
+
+    def _close_connections(self) -> None:
+        for pool in self._pools:
+            pool.close_idle()
+
+    def _forget_exposure(self, key: object) -> None:
+        with self._lock:
+            self._exposed_until.pop(key, None)
+
+    def _send_events(self, batch: list[bytes], timeout: float) -> list[Optional[str]]:
+        results = self._post_with_sent_at("/v1/events", b'{"events":[%s]}' % b",".join(batch), timeout)["results"]
+        return [f"{r.get('field')}: {r.get('reason')}" if r["result"] == "rejected" else None for r in results]
+
+    def _send_exposure(self, batch: list[bytes], timeout: float) -> list[Optional[str]]:
+        results = self._post_with_sent_at("/v1/exposures", batch[0], timeout)["exposures"]
+        return [f"{r['experiment']}: {r['result']}" if r["result"] in ("not_assigned", "unknown_experiment") else None for r in results]
+
+    def _post_with_sent_at(self, path: str, body: bytes, timeout: float) -> JSON:
+        """Add the current time to a JSON object and send it. xpd uses sent_at to correct the timestamps of a host with a wrong clock."""
+        def build_body() -> bytes:
+            return b'%s,"sent_at":"%s"}' % (body[:-1], format_now().encode())
+
+        return self.post(Request(path, build_body, timeout, LATER_HEDGE_DELAY, retry=False))
+
+
+_sessions: "weakref.WeakSet[Session]" = weakref.WeakSet()
+_fork_count = 0
+
+
+def identify_process() -> tuple[int, int]:
+    """The PID detects forks that skip Python's hooks, as uWSGI's do. The count detects a PID that an ancestor also had."""
+    return os.getpid(), _fork_count
+
+
+def _count_fork() -> None:
+    global _fork_count
+    _fork_count += 1
+
+
+def _close_at_exit(reference: "weakref.ref[Session]") -> None:
+    if (session := reference()) and session._process == identify_process():
+        session.close(FLUSH_TIMEOUT)
+
+
+@atexit.register
+def _close_sessions() -> None:
+    for session in list(_sessions):
+        _close_at_exit(weakref.ref(session))
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_count_fork)

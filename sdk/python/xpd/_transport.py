@@ -1,0 +1,156 @@
+"""Failover between addresses, with hedged requests and retries."""
+
+import http.client
+import json
+import random
+import selectors
+import time
+from dataclasses import dataclass
+from typing import Any, Callable, Optional, Sequence
+
+from ._connection import Pool, Response, Steps, Wait
+from ._errors import RejectedError, UnavailableError
+
+JSON = dict[str, Any]
+
+# All times are in seconds.
+HEDGE_DELAY = 0.1  # before a request also goes to a second address
+LATER_HEDGE_DELAY = 1.0  # before a third address, and before the second address for a background request
+AVOID_TIME = 10.0  # for which a failed or slow address is tried last
+MIN_BACKOFF = 0.02
+MAX_BACKOFF = 1.0  # also the wait after a response with Retry-After
+
+RESULT_FIELDS = {"/v1/treatments": "treatments", "/v1/exposures": "exposures", "/v1/events": "results", "/v1/aliases": "to"}
+
+
+@dataclass
+class Request:
+    path: str
+    build_body: Callable[[], bytes]  # called for each attempt, so that sent_at is current
+    timeout: float
+    hedge_delay: float = HEDGE_DELAY
+    retry: bool = True  # if False, the request fails as soon as every address has failed
+
+
+@dataclass
+class _Attempt:
+    steps: Steps[Response]
+    started: float
+    wait: Optional[Wait] = None
+
+
+class Call:
+    """One request, sent to the addresses in order until an address completes or rejects it.
+
+    A hung node looks like a node that is waiting for a new primary. A slow attempt is therefore not cancelled: the request also goes to
+    the next address, and the first response wins.
+    """
+
+    def __init__(self, pools: Sequence[Pool], token: str, request: Request) -> None:
+        self._pools, self._token, self._request = pools, token, request
+        self._hedge_delay = min(request.hedge_delay, request.timeout / 3)
+        self._next_start = time.monotonic()
+        self._deadline = self._next_start + request.timeout
+        self._untried: list[Pool] = []  # the addresses that this round has not tried yet
+        self._attempts: dict[Pool, _Attempt] = {}
+        self._failures: dict[Pool, str] = {}
+        self._backoff = MIN_BACKOFF
+
+    def run(self) -> JSON:
+        """Return the response, or raise RejectedError or UnavailableError."""
+        try:
+            while True:
+                for pool in self._start_attempt() or self._wait():
+                    if (result := self._advance(pool)) is not None:
+                        return result
+                if time.monotonic() >= self._deadline or not (self._request.retry or self._untried or self._attempts):
+                    self._failures.update((pool, f"no response in {self._request.timeout:g} s") for pool in self._attempts)
+                    causes = "; ".join(f"{pool.address.url}: {cause}" for pool, cause in self._failures.items())
+                    raise UnavailableError(f"no xpd address is available ({causes})")
+        except OSError as error:  # from the selector, for example because the process has no free file descriptor
+            raise UnavailableError(f"cannot wait for a response: {error}") from error
+        finally:
+            for pool, attempt in self._attempts.items():
+                attempt.steps.close()
+                if time.monotonic() - attempt.started >= self._hedge_delay:
+                    pool.avoid_until = time.monotonic() + AVOID_TIME
+
+    def _start_attempt(self) -> list[Pool]:
+        """Start the next attempt if one is due, and return its address."""
+        now = time.monotonic()
+        if now < self._next_start:
+            return []
+        if not self._untried:
+            self._untried = sorted((p for p in self._pools if p not in self._attempts), key=lambda p: max(p.avoid_until, now))
+        self._next_start = now + (LATER_HEDGE_DELAY if self._attempts else self._hedge_delay)
+        if not self._untried:
+            return []
+        pool = self._untried.pop(0)
+        self._attempts[pool] = _Attempt(pool.post(self._request.path, self._token, self._request.build_body), now)
+        return [pool]
+
+    def _wait(self) -> list[Pool]:
+        """Wait until the next attempt is due, or until attempts can continue. Return the addresses of those attempts."""
+        timeout = max(0, min(self._next_start, self._deadline) - time.monotonic())
+        if not self._attempts:
+            time.sleep(timeout)
+            return []
+        with selectors.DefaultSelector() as selector:
+            for pool, attempt in self._attempts.items():
+                if attempt.wait:
+                    selector.register(*attempt.wait, pool)
+            return [key.data for key, _ in selector.select(timeout)]
+
+    def _advance(self, pool: Pool) -> Optional[JSON]:
+        attempt = self._attempts[pool]
+        try:
+            attempt.wait = next(attempt.steps)
+        except StopIteration as finished:
+            response = finished.value
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            del self._attempts[pool]
+            self._record_failure(pool, str(error) or type(error).__name__)
+            return None
+        else:
+            return None
+        del self._attempts[pool]
+        return self._interpret(pool, response)
+
+    def _interpret(self, pool: Pool, response: Response) -> Optional[JSON]:
+        """Return the result of a successful response, raise a final refusal, or record a failure that another address may not have."""
+        status, body = response.status, _decode_object(response.body)
+        if status == 200 and body.get(RESULT_FIELDS[self._request.path]) is not None:
+            pool.avoid_until = 0.0
+            return body
+        from_xpd = str(body.get("type")).startswith("/problems/")
+        details = [body.get(name) for name in ("title", "field", "detail")] if from_xpd else [repr(response.body[:100])]
+        message = ": ".join(str(part) for part in (f"HTTP {status}", *details) if part)
+        if status in (401, 403):  # This node may not have loaded a new token yet.
+            pool.avoid_until = time.monotonic() + AVOID_TIME
+        if status == 413 or from_xpd and 400 <= status < 500 and status not in (408, 429):
+            raise RejectedError(message, status, body["type"] if from_xpd else "")
+        if response.has_retry_after:
+            self._backoff = MAX_BACKOFF
+        self._record_failure(pool, message)
+        return None
+
+    def _record_failure(self, pool: Pool, cause: str) -> None:
+        now = time.monotonic()
+        self._failures[pool] = cause
+        pool.avoid_until = now + AVOID_TIME
+        self._next_start = now
+        if not self._untried:
+            self._next_start += add_jitter(self._backoff)
+            self._backoff = min(2 * self._backoff, MAX_BACKOFF)
+
+
+def add_jitter(delay: float) -> float:
+    return delay * random.SystemRandom().uniform(0.875, 1.125)  # leaves the application's seeded generator alone
+
+
+def _decode_object(text: bytes) -> JSON:
+    try:
+        value = json.loads(text)
+    except ValueError:
+        return {}
+    return value if isinstance(value, dict) else {}

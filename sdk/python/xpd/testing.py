@@ -1,0 +1,87 @@
+"""A test double for applications that use xpd.Client."""
+
+import json
+from typing import Any, Mapping, Optional
+
+from ._client import Client
+from ._encoding import encode_json
+from ._errors import RejectedError, UnavailableError
+from ._session import Session
+from ._transport import JSON, Request
+from ._treatments import Treatment
+from ._units import Unit, UnitLike, parse_unit
+
+__all__ = ["FakeClient"]
+
+
+class FakeClient(Client):
+    """A Client that needs no server and starts no thread. The test chooses the treatments, and reads what the application recorded.
+
+    The fake validates IDs and events as Client does. While `down` is True, treatments have their defaults and `alias` fails.
+    """
+
+    def __init__(self) -> None:
+        super().__init__("http://localhost")
+        self.down = False
+        self.events: list[dict[str, Any]] = []  # in the JSON form of the HTTP API
+        self.exposures: list[tuple[Unit, str]] = []  # each unit and experiment key, once
+        self.aliases: dict[Unit, Unit] = {}  # the account of each anonymous ID
+        self._assignments: dict[tuple[str, Optional[Unit]], JSON] = {}
+
+    def assign(
+        self, experiment: str, treatment: str, values: Optional[Mapping[str, object]] = None, *, unit: Optional[UnitLike] = None,
+    ) -> None:
+        """Give a treatment with these parameters to one unit, or by default to all other units."""
+        decision = {"experiment": experiment, "reason": "assigned", "treatment": treatment, "values": dict(values or {}), "run": 1}
+        self._assignments[experiment, None if unit is None else parse_unit(unit)] = decision
+
+    def _create_session(self) -> Session:
+        return _FakeSession(self)
+
+    def _decide(self, unit: Unit, experiment: str) -> JSON:
+        account = self.aliases.get(unit, unit)
+        merged = [anonymous for anonymous, owner in self.aliases.items() if owner == account]
+        for candidate in (*merged, account, None):
+            if (experiment, candidate) in self._assignments:
+                return self._assignments[experiment, candidate]
+        is_known = any(key == experiment for key, _ in self._assignments)
+        return {"experiment": experiment, "reason": "traffic" if is_known else "unknown_experiment"}
+
+
+class _FakeSession(Session):
+    def __init__(self, fake: FakeClient) -> None:
+        super().__init__(fake._settings)
+        self._fake = fake
+
+    def fetch_treatments(self, body: bytes) -> JSON:
+        self._check_available()
+        request = json.loads(body)
+        experiments = request.get("experiments") or sorted({key for key, _ in self._fake._assignments})
+        decisions = [self._fake._decide(Unit(**request["unit"]), key) for key in experiments]
+        return {"treatments": decisions, "values": {name: value for d in decisions for name, value in d.get("values", {}).items()}}
+
+    def post(self, request: Request) -> JSON:
+        """Merge two IDs. The other requests do not reach this method."""
+        self._check_available()
+        alias: JSON = json.loads(request.build_body())
+        account = Unit(**alias["to"])
+        if self._fake.aliases.setdefault(Unit(**alias["from"]), account) != account:
+            raise RejectedError("the anonymous ID belongs to another account", 409, "/problems/not-joined")
+        return alias
+
+    def add_event(self, event: JSON) -> bool:
+        if all(stored["id"] != event["id"] for stored in self._fake.events):
+            self._fake.events.append(json.loads(encode_json(event)))
+        self.events.sent += 1
+        return True
+
+    def add_exposure(self, treatment: Treatment, exposure: JSON) -> bool:
+        entry = (Unit(**exposure["unit"]), treatment.experiment)
+        if entry not in self._fake.exposures:
+            self._fake.exposures.append(entry)
+            self.exposures.sent += 1
+        return True
+
+    def _check_available(self) -> None:
+        if self._fake.down:
+            raise UnavailableError("no xpd address is available (FakeClient.down is set)")
