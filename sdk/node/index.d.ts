@@ -1,0 +1,155 @@
+/** A number must be a safe integer. `12`, `12n` and `"12"` are the same ID. */
+export type ID = string | number | bigint;
+
+/** The entity that an experiment randomizes, such as `{ type: "company", id: "acme" }`. A plain ID means a unit of type "user". */
+export type UnitLike = ID | { type: string; id: ID };
+
+export interface Unit {
+  type: string;
+  id: string;
+}
+
+export type Value = string | number | boolean;
+export type Scalar = Value | bigint | Date;
+
+export interface Logger {
+  warn(message: string): unknown;
+  error(message: string): unknown;
+}
+
+export interface ClientOptions {
+  /** An API token with the roles assign and ingest. */
+  token?: string;
+  /** The time limit of a request for treatments, in milliseconds. The default is 1000. */
+  timeout?: number;
+  /** A file with the certificates to trust instead of the default ones. */
+  caFile?: string;
+  /** The limit on unsent events, and separately on unsent exposures. The default is 10,000. */
+  queueSize?: number;
+  /** The default is `console`. */
+  logger?: Logger;
+}
+
+export interface TreatmentOptions {
+  /** The input of targeting rules. */
+  attributes?: Record<string, Scalar | readonly Scalar[] | null | undefined>;
+  /** Preview tokens, each of which forces a treatment. */
+  previews?: readonly string[];
+}
+
+export interface EventFields {
+  value?: number | bigint;
+  properties?: Record<string, Scalar | null | undefined>;
+  /** Required for a purchase, in minor units such as cents. */
+  itemsTotal?: number | bigint;
+  discounts?: number | bigint;
+  /** Required for a purchase: an ISO 4217 code such as "EUR". */
+  currency?: string;
+  orderId?: ID;
+  /** The default is now. */
+  occurredAt?: Date;
+  /** A UUID. xpd stores each ID only once. The default is a new UUID. */
+  eventId?: string;
+}
+
+/** Returns a parameter, or the fallback if the parameter is missing or has another type than the fallback. */
+export interface ValueGetter {
+  (name: string, fallback: string): string;
+  (name: string, fallback: number): number;
+  (name: string, fallback: boolean): boolean;
+  (name: string, fallback?: null): Value | null | undefined;
+}
+
+/** A unit's treatment (variant) in one experiment. */
+export interface Treatment {
+  readonly experiment: string;
+  /** Undefined if the unit has no treatment. */
+  readonly key?: string;
+  /** Why the unit has or lacks a treatment, such as "assigned". The reason is "error" if the request failed. */
+  readonly reason: string;
+  readonly values: Readonly<Record<string, Value>>;
+  readonly run?: number;
+  readonly unit?: Unit;
+  readonly error?: Error;
+  value: ValueGetter;
+}
+
+/** A unit's treatments in several experiments. */
+export interface Treatments extends Iterable<Treatment> {
+  /** The parameters of all treatments, merged over the defaults that domains define. */
+  readonly values: Readonly<Record<string, Value>>;
+  readonly error?: Error;
+  /** Returns the treatment in an experiment. An experiment that is not in the response has a treatment without a key. */
+  get(experiment: string): Treatment;
+  value: ValueGetter;
+}
+
+/** The number of events and exposures that a client has waiting, has delivered and has lost. */
+export interface Stats {
+  queued: number;
+  sent: number;
+  lost: number;
+}
+
+/**
+ * Gets treatments from xpd, and sends exposures and events in the background. Create one client at startup.
+ * `treatment`, `treatments`, `expose` and `track` neither throw nor reject: they report problems to the logger.
+ */
+export class Client {
+  /**
+   * Validates the options, without connecting.
+   * @param addresses The URLs of the nodes or of an edge in order of preference, as an array or separated by commas.
+   */
+  constructor(addresses: string | readonly string[], options?: ClientOptions);
+
+  /** Replaces the API token. Queued events are sent with the new token. */
+  setToken(token: string | undefined): void;
+
+  /** Returns the unit's treatment in one experiment. If the request fails, the treatment's `value` returns your fallbacks. */
+  treatment(unit: UnitLike, experiment: string, options?: TreatmentOptions): Promise<Treatment>;
+
+  /** Returns the unit's treatments in one request. Without `experiments`, enrolls the unit in every experiment that applies. */
+  treatments(unit: UnitLike, experiments?: readonly string[], options?: TreatmentOptions): Promise<Treatments>;
+
+  /**
+   * Queues the fact that the unit saw these treatments, and returns false if an exposure was lost.
+   * Call `expose` whenever you show a treatment, including the control. Repeats and defaults are skipped.
+   */
+  expose(...treatments: (Treatment | Treatments)[]): boolean;
+
+  /** Queues an event. Returns false if the event was lost, because it is invalid or the queue is full. */
+  track(unit: UnitLike, type: string, fields?: EventFields): boolean;
+
+  /**
+   * Merges an anonymous ID into an account's ID at sign-in. Resolves to false if xpd keeps the IDs separate, as on a shared device.
+   * Rejects if an ID is invalid or the request fails. The default timeout is 5000 ms.
+   */
+  alias(anonymous: UnitLike, account: UnitLike, options?: { timeout?: number }): Promise<boolean>;
+
+  /** Waits until xpd has responded to everything that is queued now. After the timeout (5000 ms), resolves to false and keeps the rest. */
+  flush(options?: { timeout?: number }): Promise<boolean>;
+
+  /** Flushes, counts the rest as lost, and closes the connections. */
+  close(options?: { timeout?: number }): Promise<boolean>;
+
+  stats(): Stats;
+}
+
+/** No address completed the request in time. The request may have taken effect, and a retry is safe. */
+export class UnavailableError extends Error {}
+
+/** xpd refused the request. */
+export class RejectedError extends Error {
+  constructor(message: string, status: number, type: string);
+  /** The HTTP status. */
+  status: number;
+  /** An error type such as "/problems/invalid". */
+  type: string;
+}
+
+/**
+ * Returns a token with which a browser can get treatments and send events for this user only. The IDs are not encrypted.
+ * @param signingKey The output of `xpd token signing-key`, which must never leave your servers.
+ * @param options `expiresIn` is in milliseconds, at most 31 days and by default 12 hours. `otherUnits` are the user's IDs of other types.
+ */
+export function signUserToken(signingKey: string, unit: UnitLike, options?: { expiresIn?: number; otherUnits?: readonly UnitLike[] }): string;

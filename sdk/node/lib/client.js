@@ -1,0 +1,125 @@
+// The client that applications use. index.d.ts documents the methods.
+"use strict";
+
+const { readFileSync } = require("node:fs");
+const { Address } = require("./address");
+const { FLUSH_TIMEOUT } = require("./dispatcher");
+const { buildEvent, convertAttribute, convertFields } = require("./encoding");
+const { RejectedError, ThrottledLog, toError } = require("./errors");
+const { Session } = require("./session");
+const { buildTreatments } = require("./treatments");
+const { describe, parseUnit } = require("./units");
+
+const ALIAS_TIMEOUT = 5e3;
+
+/** @typedef {import("../index").Client} API */
+
+/** @implements {API} */
+class Client {
+  /**
+   * @param {string | readonly string[]} addresses
+   * @param {import("../index").ClientOptions} options
+   */
+  constructor(addresses, { token, timeout = 1000, caFile, queueSize = 10e3, logger = console, ...unknown } = {}) {
+    const urls = typeof addresses === "string" ? addresses.split(",") : addresses;
+    if (!Array.isArray(urls) || urls.length === 0) throw new TypeError("at least one address is required, such as http://localhost:8301");
+    for (const name of Object.keys(unknown)) {
+      throw new TypeError(`the option "${name}" is unknown: use token, timeout, caFile, queueSize or logger`);
+    }
+    if (!(Number.isFinite(timeout) && timeout >= 1 && queueSize >= 1)) {
+      throw new RangeError(`timeout (in milliseconds) and queueSize must be at least 1, but are ${describe(timeout)} and ${queueSize}`);
+    }
+    const ca = caFile ? readFileSync(caFile) : undefined;
+    this._session = new Session(urls.map((url) => new Address(url.trim(), ca)), { timeout, queueSize, log: new ThrottledLog(logger) });
+    this.setToken(token);
+  }
+
+  /** @type {API["setToken"]} */
+  setToken(token) {
+    this._session.setToken((token || "").trim());
+  }
+
+  /** @type {API["treatment"]} */
+  async treatment(unit, experiment, options) {
+    return (await this.treatments(unit, [experiment], options)).get(experiment);
+  }
+
+  /** @type {API["treatments"]} */
+  async treatments(unit, experiments, options) {
+    const { log } = this._session;
+    try {
+      const { attributes, previews, ...unknown } = options || {};
+      for (const name of Object.keys(unknown)) log.warn("option", `the option "${name}" is ignored: pass targeting data in attributes`);
+      const request = {
+        unit: parseUnit(unit),
+        experiments: typeof experiments === "string" ? [experiments] : experiments,
+        attributes: attributes && convertFields("attribute", attributes, convertAttribute, log),
+        previews,
+      };
+      const asksForNone = request.experiments && request.experiments.length === 0; // xpd would read an empty list as all experiments
+      const response = asksForNone ? { treatments: [] } : await this._session.fetchTreatments(request);
+      const treatments = buildTreatments(response, { unit: request.unit });
+      for (const { experiment, reason } of treatments) {
+        if (reason === "unknown_experiment") log.warn("unknown", `the experiment "${experiment}" does not exist, so the fallbacks apply`);
+      }
+      return treatments;
+    } catch (thrown) {
+      const error = toError(thrown);
+      log.warn(error.name, `cannot get treatments, so the fallbacks apply: ${error.message}`);
+      return buildTreatments({ treatments: [] }, { error });
+    }
+  }
+
+  /** @type {API["expose"]} */
+  expose(...treatments) {
+    const session = this._session;
+    const shown = treatments.flatMap((item) => (Symbol.iterator in Object(item) ? Array.from(Object(item)) : [item]));
+    const queued = shown.map((treatment) => {
+      const { reason, unit, experiment, run } = Object(treatment);
+      if (reason) return reason !== "assigned" || !unit || session.addExposure(unit, experiment, run);
+      session.exposures.recordLoss("invalid", `expose needs the awaited result of treatment, not ${describe(treatment)}`);
+      return false;
+    });
+    return queued.every(Boolean);
+  }
+
+  /** @type {API["track"]} */
+  track(unit, type, fields) {
+    try {
+      return this._session.addEvent(buildEvent(unit, type, fields == null ? {} : fields, this._session.log));
+    } catch (error) {
+      this._session.events.recordLoss("invalid", `the ${describe(type)} event is invalid: ${toError(error).message}`);
+      return false;
+    }
+  }
+
+  /** @type {API["alias"]} */
+  async alias(anonymous, account, { timeout = ALIAS_TIMEOUT } = {}) {
+    const body = JSON.stringify({ from: parseUnit(anonymous), to: parseUnit(account) });
+    try {
+      await this._session.post({ path: "/v1/aliases", buildBody: () => body, timeout, retry: true });
+      return true;
+    } catch (error) {
+      if (error instanceof RejectedError && error.type === "/problems/not-joined") return false;
+      throw error;
+    }
+  }
+
+  /** @type {API["flush"]} */
+  flush({ timeout = FLUSH_TIMEOUT } = {}) {
+    return this._session.dispatcher.flush(timeout);
+  }
+
+  /** @type {API["close"]} */
+  close({ timeout = FLUSH_TIMEOUT } = {}) {
+    return this._session.close(timeout);
+  }
+
+  /** @type {API["stats"]} */
+  stats() {
+    const { events, exposures } = this._session;
+    return { queued: events.entries.size + exposures.entries.size, sent: events.sent + exposures.sent, lost: events.lost + exposures.lost };
+  }
+}
+
+module.exports = { Client };

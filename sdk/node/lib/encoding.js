@@ -1,0 +1,130 @@
+// Converts the application's values to JSON. Events are encoded when they are queued, so one bad value cannot fail a batch.
+"use strict";
+
+const { randomUUID } = require("node:crypto");
+const { isDate } = require("node:util").types;
+const { toError } = require("./errors");
+const { checkKey, describe, formatID, parseUnit } = require("./units");
+
+/** @typedef {import("./errors").ThrottledLog} ThrottledLog */
+/** @typedef {import("../index").Value} Value */
+
+const MAX_PROPERTY_BYTES = 256;
+const ROUNDING_ERROR = 1e-4; // 19.99 * 100 is 1998.9999999999998, which means 1999
+const EVENT_FIELDS = ["value", "properties", "itemsTotal", "discounts", "currency", "orderId", "occurredAt", "eventId"];
+
+/**
+ * Returns an event in the form of the HTTP API, or throws if the event is invalid.
+ * @param {import("../index").UnitLike} unit
+ * @param {string} type
+ * @param {import("../index").EventFields} fields
+ * @param {ThrottledLog} log
+ * @returns {import("../testing").RecordedEvent}
+ */
+function buildEvent(unit, type, fields, log) {
+  if (typeof fields !== "object") throw new TypeError(`the event's fields must be an object such as { value: 1 }, not ${describe(fields)}`);
+  const unknown = Object.keys(fields).find((name) => !EVENT_FIELDS.includes(name));
+  if (unknown) throw new TypeError(`the field "${unknown}" is unknown: use one of ${EVENT_FIELDS.join(", ")}`);
+  const event = {
+    id: convertOptional("eventId", fields.eventId, checkUUID) || generateEventID(),
+    unit: parseUnit(unit),
+    type: checkKey("the event type", type),
+    occurred_at: convertOptional("occurredAt", fields.occurredAt, formatTime) || new Date().toISOString(),
+    value: convertOptional("value", fields.value, convertNumber),
+    properties: fields.properties ? convertFields("property", fields.properties, convertProperty, log) : undefined,
+    items_total: convertOptional("itemsTotal", fields.itemsTotal, convertAmount),
+    discounts: convertOptional("discounts", fields.discounts, convertAmount),
+    currency: convertOptional("currency", fields.currency, (_, currency) => String(currency)),
+    order_id: convertOptional("orderId", fields.orderId, formatID),
+  };
+  if (type !== "purchase") {
+    if ([event.items_total, event.discounts, event.currency, event.order_id].some((field) => field !== undefined)) {
+      throw new TypeError('only an event of type "purchase" can have itemsTotal, discounts, currency or orderId');
+    }
+  } else if (event.items_total === undefined || !/^[A-Z]{3}$/.test(event.currency || "")) {
+    throw new TypeError('a purchase needs itemsTotal, and a currency code in upper case such as "EUR"');
+  }
+  return event;
+}
+
+/**
+ * Converts attributes or properties. An invalid field is dropped with a warning, so that the rest of the request still counts.
+ * @template T
+ * @param {string} kind
+ * @param {Record<string, unknown>} fields
+ * @param {(value: unknown) => T} convert
+ * @param {ThrottledLog} log
+ * @returns {Record<string, T>}
+ */
+function convertFields(kind, fields, convert, log) {
+  /** @type {[string, T][]} */
+  const converted = [];
+  for (const [name, value] of Object.entries(fields)) {
+    try {
+      if (value != null) converted.push([name, convert(value)]);
+    } catch (error) {
+      log.warn(kind, `the ${kind} "${name}" is ignored: ${toError(error).message}`);
+    }
+  }
+  return Object.fromEntries(converted);
+}
+
+/** @type {<T>(name: string, value: unknown, convert: (name: string, value: unknown) => T) => T | undefined} */
+const convertOptional = (name, value, convert) => (value == null ? undefined : convert(name, value));
+
+/**
+ * Returns a time-ordered UUID (version 7), which xpd stores more cheaply than a random UUID.
+ * @returns {string}
+ */
+function generateEventID() {
+  const time = Date.now().toString(16).padStart(12, "0");
+  return `${time.slice(0, 8)}-${time.slice(8)}-7${randomUUID().slice(15)}`;
+}
+
+/** @type {(name: string, value: unknown) => string} */
+function checkUUID(name, value) {
+  if (typeof value === "string" && /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(value)) return value;
+  throw new TypeError(`${name} is ${describe(value)}, but must be a UUID: pass an order number as orderId instead`);
+}
+
+/** @type {(name: string, value: unknown) => string} */
+function formatTime(name, value) {
+  if (isDate(value) && !Number.isNaN(value.getTime())) return value.toISOString();
+  throw new TypeError(`${name} must be a valid Date`);
+}
+
+/** @type {(name: string, value: unknown) => number} */
+function convertNumber(name, value) {
+  if ((typeof value === "number" || typeof value === "bigint") && Number.isFinite(Number(value))) return Number(value);
+  throw new TypeError(`${name} must be a finite number, not ${describe(value)}`);
+}
+
+/** @type {(name: string, value: unknown) => number} */
+function convertAmount(name, value) {
+  const number = convertNumber(name, value);
+  if (Math.abs(number - Math.round(number)) <= ROUNDING_ERROR) return Math.round(number);
+  throw new TypeError(`${name} is ${number}, but must be a whole number of minor units: pass 1999 for 19.99 EUR`);
+}
+
+/** @type {(value: unknown) => Value} */
+function convertScalar(value) {
+  if (typeof value === "string" || typeof value === "boolean") return value;
+  if (isDate(value)) return formatTime("the value", value);
+  if (typeof value === "bigint" && !Number.isSafeInteger(Number(value))) return String(value); // A number would lose digits.
+  if (typeof value === "number" || typeof value === "bigint") return convertNumber("the value", value);
+  throw new TypeError(`the value must be a string, a number or a boolean, not ${describe(value)}`);
+}
+
+/** @type {(value: unknown) => Value | Value[]} */
+function convertAttribute(value) {
+  return Array.isArray(value) ? value.map(convertScalar) : convertScalar(value);
+}
+
+/** @type {(value: unknown) => Value} */
+function convertProperty(value) {
+  const scalar = convertScalar(value);
+  if (typeof scalar !== "string" || Buffer.byteLength(scalar) <= MAX_PROPERTY_BYTES) return scalar;
+  throw new TypeError(`the value is longer than ${MAX_PROPERTY_BYTES} bytes`);
+}
+
+module.exports = { buildEvent, convertAttribute, convertFields };

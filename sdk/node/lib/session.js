@@ -1,0 +1,172 @@
+// A client's connections, queues and circuit breaker.
+"use strict";
+
+const { Dispatcher } = require("./dispatcher");
+const { UnavailableError } = require("./errors");
+const { Queue } = require("./queue");
+const { Call } = require("./transport");
+
+// All times are in milliseconds.
+const BACKGROUND_TIMEOUT = 20e3; // longer than a node waits for a new primary
+const BREAKER_INTERVAL = 1e3; // between trial requests while the circuit breaker is open
+const EXPOSURE_CACHE_TIME = 600e3;
+const EXPOSURE_CACHE_SIZE = 50e3;
+
+/** @typedef {import("../index").Unit} Unit */
+
+/** @type {WeakMap<Session, string>} The tokens are kept here, so that printing a client does not reveal its token. */
+const tokens = new WeakMap();
+
+class Session {
+  /**
+   * @param {import("./address").Address[]} addresses
+   * @param {{ timeout: number, queueSize: number, log: import("./errors").ThrottledLog }} options
+   */
+  constructor(addresses, { timeout, queueSize: capacity, log }) {
+    this.addresses = addresses;
+    this.timeout = timeout;
+    this.log = log;
+    // Events have one request at a time, because the order of a purchase and its correction matters.
+    this.events = new Queue({ kind: "event", capacity, batchSize: 400, maxRequests: 1, log, send: (b) => this.sendEvents(b) });
+    this.exposures = new Queue({ kind: "exposure", capacity, batchSize: 1, maxRequests: 32, log, send: (b) => this.sendExposure(b[0]) });
+    this.dispatcher = new Dispatcher([this.events, this.exposures]);
+    /** @type {Set<Call>} */
+    this.calls = new Set();
+    /** @type {Map<string, number>} */
+    this.exposedUntil = new Map();
+    this.lastResponse = 0;
+    this.nextTrial = 0; // zero while the circuit breaker is closed
+  }
+
+  /** @param {string} token */
+  setToken(token) {
+    if (!/^[!-~]*$/.test(token)) throw new TypeError("the token contains an invalid character, such as a space or a line break");
+    const unprotected = this.addresses.find((address) => !address.protectsToken);
+    if (token && unprotected) {
+      throw new TypeError(`refusing to send a token unencrypted to ${unprotected.url}: use https, a loopback address or a Unix socket`);
+    }
+    tokens.set(this, token);
+  }
+
+  /**
+   * @param {import("./transport").Request} request
+   * @returns {Promise<any>}
+   */
+  async post(request) {
+    const response = await new Promise((resolve, reject) => {
+      const call = new Call(this.addresses, tokens.get(this) || "", request, (error, result) => {
+        this.calls.delete(call);
+        if (error) reject(error);
+        else resolve(result);
+      });
+      this.calls.add(call);
+      call.startAttempt();
+    });
+    for (const warning of response.warnings || []) this.log.warn(request.path, `${request.path} returned a warning: ${warning}`);
+    return response;
+  }
+
+  /**
+   * Requests treatments through the circuit breaker, so that an outage does not make every caller wait for the timeout.
+   * @param {{ unit: Unit, experiments?: readonly string[] }} request
+   * @returns {Promise<any>}
+   */
+  async fetchTreatments(request) {
+    const body = JSON.stringify(request);
+    const began = performance.now();
+    if (began < this.nextTrial) {
+      throw new UnavailableError("no xpd address was available for the previous request (the circuit breaker is open)");
+    }
+    const isTrial = this.nextTrial > 0;
+    if (isTrial) this.nextTrial = began + this.timeout + BREAKER_INTERVAL;
+    let isAvailable = true;
+    try {
+      return await this.post({ path: "/v1/treatments", buildBody: () => body, timeout: this.timeout, retry: !isTrial });
+    } catch (error) {
+      isAvailable = !(error instanceof UnavailableError);
+      throw error;
+    } finally {
+      if (isAvailable) [this.lastResponse, this.nextTrial] = [performance.now(), 0];
+      else if (this.lastResponse <= began) this.nextTrial = performance.now() + BREAKER_INTERVAL;
+    }
+  }
+
+  /**
+   * @param {import("../testing").RecordedEvent} event
+   * @returns {boolean}
+   */
+  addEvent(event) {
+    const added = this.events.add(JSON.stringify(event));
+    if (added) this.dispatcher.wake();
+    return added;
+  }
+
+  /**
+   * Queues an exposure, unless the same exposure was queued recently.
+   * @param {Unit} unit
+   * @param {string} experiment
+   * @param {number | undefined} run
+   * @returns {boolean}
+   */
+  addExposure(unit, experiment, run) {
+    const key = JSON.stringify([unit.type, unit.id, experiment, run]);
+    const now = performance.now();
+    if ((this.exposedUntil.get(key) || 0) > now) return true;
+    this.exposedUntil.delete(key);
+    this.exposedUntil.set(key, now + EXPOSURE_CACHE_TIME);
+    if (this.exposedUntil.size > EXPOSURE_CACHE_SIZE) this.exposedUntil.delete(this.exposedUntil.keys().next().value);
+    const exposure = { unit, experiments: [experiment], exposed_at: new Date() };
+    const added = this.exposures.add(JSON.stringify(exposure), () => this.exposedUntil.delete(key));
+    if (added) this.dispatcher.wake();
+    return added;
+  }
+
+  /**
+   * @param {number} timeout
+   * @returns {Promise<boolean>}
+   */
+  async close(timeout) {
+    const flushed = await this.dispatcher.flush(timeout);
+    this.events.closed = this.exposures.closed = true;
+    this.dispatcher.discard();
+    if (this.events.lost + this.exposures.lost > 0) {
+      this.log.warn("total", `this client lost ${this.events.lost} event(s) and ${this.exposures.lost} exposure(s)`, "error");
+    }
+    for (const call of this.calls) call.finish(new UnavailableError("the client is closed"));
+    for (const address of this.addresses) address.agent.destroy();
+    return flushed;
+  }
+
+  /**
+   * @param {string[]} batch
+   * @returns {Promise<string[]>}
+   */
+  async sendEvents(batch) {
+    /** @type {{ results: { result: string, field?: string, reason?: string }[] }} */
+    const { results } = await this.postWithSentAt("/v1/events", `{"events":[${batch.join(",")}]}`);
+    return results.map(({ result, field, reason }) => (result === "rejected" ? `${field}: ${reason}` : ""));
+  }
+
+  /**
+   * @param {string} exposure
+   * @returns {Promise<string[]>}
+   */
+  async sendExposure(exposure) {
+    /** @type {{ exposures: { experiment: string, result: string }[] }} */
+    const { exposures } = await this.postWithSentAt("/v1/exposures", exposure);
+    return exposures.map((e) => (["not_assigned", "unknown_experiment"].includes(e.result) ? `${e.experiment}: ${e.result}` : ""));
+  }
+
+  /**
+   * Adds the current time to a JSON object and sends it. xpd uses sent_at to correct the timestamps of a host with a wrong clock.
+   * @param {"/v1/events" | "/v1/exposures"} path
+   * @param {string} body
+   * @returns {Promise<any>}
+   */
+  postWithSentAt(path, body) {
+    const buildBody = () => `${body.slice(0, -1)},"sent_at":"${new Date().toISOString()}"}`;
+    return this.post({ path, buildBody, timeout: BACKGROUND_TIMEOUT, retry: false, background: true });
+  }
+}
+
+module.exports = { Session };

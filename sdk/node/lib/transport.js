@@ -1,0 +1,155 @@
+// Failover between addresses, with hedged requests and retries.
+"use strict";
+
+const { RejectedError, UnavailableError } = require("./errors");
+
+// All times are in milliseconds.
+const HEDGE_DELAY = 100; // before a request also goes to a second address
+const LATER_HEDGE_DELAY = 1e3; // before a third address, and before the second address for a background request
+const AVOID_TIME = 10e3; // for which a failed or slow address is tried last
+const MIN_BACKOFF = 20;
+const MAX_BACKOFF = 1e3; // also the wait after a response with Retry-After
+const MAX_TIMER = 2 ** 31 - 1; // setTimeout reads a longer delay as 1 ms
+
+const RESULT_FIELDS = { "/v1/treatments": "treatments", "/v1/exposures": "exposures", "/v1/events": "results", "/v1/aliases": "to" };
+
+/** @typedef {import("./address").Address} Address */
+
+/**
+ * @typedef {object} Request
+ * @property {keyof RESULT_FIELDS} path
+ * @property {() => string} buildBody Called for each attempt, so that sent_at is current.
+ * @property {number} timeout
+ * @property {boolean} retry If false, the request fails as soon as every address has failed.
+ * @property {boolean} [background] A background request is hedged later, and does not keep the process alive.
+ */
+
+/**
+ * One request, sent to the addresses in order until an address completes or rejects it.
+ *
+ * A hung node looks like a node that is waiting for a new primary. A slow attempt is therefore not cancelled: the request also goes to
+ * the next address, and the first response wins.
+ */
+class Call {
+  /**
+   * @param {Address[]} addresses
+   * @param {string} token
+   * @param {Request} request
+   * @param {(error: Error | null, result?: any) => void} done
+   */
+  constructor(addresses, token, request, done) {
+    this.addresses = addresses;
+    this.token = token;
+    this.request = request;
+    this.done = done;
+    this.hedgeDelay = Math.min(request.background ? LATER_HEDGE_DELAY : HEDGE_DELAY, request.timeout / 3);
+    this.backoff = MIN_BACKOFF;
+    /** @type {Address[]} The addresses that this round has not tried yet. */
+    this.untried = [];
+    /** @type {Map<Address, { started: number, cancel: () => void }>} */
+    this.attempts = new Map();
+    /** @type {Map<Address, string>} */
+    this.failures = new Map();
+    /** @type {NodeJS.Timeout | undefined} */
+    this.nextStart = undefined;
+    this.finished = false;
+    // If the application blocked the event loop, the response may be waiting. setImmediate lets Node.js read it first.
+    this.deadline = setTimeout(() => setImmediate(() => this.giveUp()), Math.min(request.timeout, MAX_TIMER));
+    if (request.background) this.deadline.unref();
+  }
+
+  startAttempt() {
+    const now = performance.now();
+    if (this.untried.length === 0) {
+      this.untried = this.addresses.filter((address) => !this.attempts.has(address));
+      this.untried.sort((a, b) => Math.max(a.avoidUntil, now) - Math.max(b.avoidUntil, now));
+    }
+    const address = this.untried.shift();
+    if (!address) return;
+    this.scheduleAttempt(this.attempts.size > 0 ? LATER_HEDGE_DELAY : this.hedgeDelay);
+    const cancel = address.post(this.request.path, this.token, this.request.buildBody, (outcome) => {
+      this.attempts.delete(address);
+      if (outcome instanceof Error) this.recordFailure(address, outcome.message);
+      else this.interpret(address, outcome);
+    });
+    this.attempts.set(address, { started: now, cancel });
+  }
+
+  /** @param {number} delay */
+  scheduleAttempt(delay) {
+    clearTimeout(this.nextStart);
+    this.nextStart = setTimeout(() => this.startAttempt(), delay).unref();
+  }
+
+  /**
+   * Finishes with a result or a final refusal, or records a failure that another address may not have.
+   * @param {Address} address
+   * @param {import("./address").Response} response
+   */
+  interpret(address, { status, body, hasRetryAfter }) {
+    const parsed = parseObject(body);
+    if (status === 200 && parsed[RESULT_FIELDS[this.request.path]]) {
+      address.avoidUntil = 0;
+      return this.finish(null, parsed);
+    }
+    const type = typeof parsed.type === "string" && parsed.type.startsWith("/problems/") ? parsed.type : "";
+    const details = type ? [parsed.title, parsed.field, parsed.detail] : [JSON.stringify(body.slice(0, 100))];
+    const message = [`HTTP ${status}`, ...details].filter(Boolean).join(": ");
+    if (status === 401 || status === 403) address.avoidUntil = performance.now() + AVOID_TIME; // This node may lack a new token.
+    if (status === 413 || (type && status >= 400 && status < 500 && ![408, 429].includes(status))) {
+      return this.finish(new RejectedError(message, status, type));
+    }
+    if (hasRetryAfter) this.backoff = MAX_BACKOFF;
+    this.recordFailure(address, message);
+  }
+
+  /**
+   * @param {Address} address
+   * @param {string} cause
+   */
+  recordFailure(address, cause) {
+    this.failures.set(address, cause);
+    address.avoidUntil = performance.now() + AVOID_TIME;
+    if (this.untried.length > 0) return this.startAttempt();
+    if (!this.request.retry && this.attempts.size === 0) return this.giveUp();
+    this.scheduleAttempt(addJitter(this.backoff));
+    this.backoff = Math.min(2 * this.backoff, MAX_BACKOFF);
+  }
+
+  giveUp() {
+    for (const address of this.attempts.keys()) this.failures.set(address, `no response in ${this.request.timeout} ms`);
+    const causes = [...this.failures].map(([address, cause]) => `${address.url}: ${cause}`);
+    this.finish(new UnavailableError(`no xpd address is available (${causes.join("; ")})`));
+  }
+
+  /**
+   * @param {Error | null} error
+   * @param {unknown} [result]
+   */
+  finish(error, result) {
+    if (this.finished) return;
+    this.finished = true;
+    clearTimeout(this.deadline);
+    clearTimeout(this.nextStart);
+    const now = performance.now();
+    for (const [address, { started, cancel }] of this.attempts) {
+      cancel();
+      if (now - started >= this.hedgeDelay) address.avoidUntil = now + AVOID_TIME;
+    }
+    this.done(error, result);
+  }
+}
+
+/** @type {(delay: number) => number} */
+const addJitter = (delay) => delay * (0.875 + Math.random() / 4);
+
+/** @type {(text: string) => Record<string, unknown>} */
+function parseObject(text) {
+  try {
+    return Object(JSON.parse(text));
+  } catch (_) {
+    return {};
+  }
+}
+
+module.exports = { Call, MAX_BACKOFF, MAX_TIMER, MIN_BACKOFF, addJitter };

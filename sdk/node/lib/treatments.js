@@ -1,0 +1,40 @@
+// The results of a request for treatments.
+"use strict";
+
+/** @typedef {import("../index").Treatment} Treatment */
+/** @typedef {Record<string, import("../index").Value>} Values */
+/** @typedef {{ experiment: string, reason: string, treatment?: string, values?: Values, run?: number }} Decision */
+
+/**
+ * @param {{ treatments: Decision[], values?: Values }} response
+ * @param {{ unit?: import("../index").Unit, error?: Error }} origin The unit of a successful request, or the error of a failed one.
+ * @returns {import("../index").Treatments}
+ */
+function buildTreatments(response, origin) {
+  const treatments = response.treatments.map((decision) => buildTreatment(decision, origin));
+  const values = response.values || {};
+  const reason = origin.error ? "error" : "unknown_experiment";
+  return {
+    values,
+    error: origin.error,
+    value: createValueGetter(values),
+    get: (experiment) => treatments.find((t) => t.experiment === experiment) || buildTreatment({ experiment, reason }, origin),
+    [Symbol.iterator]: () => treatments.values(),
+  };
+}
+
+/** @type {(decision: Decision, origin: object) => Treatment} */
+function buildTreatment({ experiment, reason, treatment, values = {}, run }, origin) {
+  const result = { experiment, key: treatment, reason, values, run, ...origin, value: createValueGetter(values) };
+  return Object.defineProperty(result, "value", { enumerable: false }); // so that structuredClone accepts the treatment
+}
+
+/** @type {(values: Values) => import("../index").ValueGetter} */
+function createValueGetter(values) {
+  return (/** @type {string} */ name, /** @type {any} */ fallback) => {
+    const exists = Object.prototype.hasOwnProperty.call(values, name);
+    return exists && (fallback == null || typeof values[name] === typeof fallback) ? values[name] : fallback;
+  };
+}
+
+module.exports = { buildTreatments };

@@ -1,0 +1,121 @@
+// The encoding and the delivery of events and exposures.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { PATIENCE, problem, test } = require("./server");
+
+test("IDs, amounts, times and properties are converted", async (f) => {
+  const server = await f.serve();
+  const client = f.connect([server]);
+  const ids = [0, BigInt(2) ** BigInt(70), "Zoë/東京🙂"];
+  for (const id of ids) client.track({ type: "device", id }, "visit");
+  const eventId = "7d444840-9dc0-11d1-b245-5ffdce74fad2";
+  /** @type {any} */
+  const properties = { nan: NaN, gift: false, day: new Date(0), item: ids[1], absent: null, long: "é".repeat(129) };
+  properties.cycle = properties;
+  client.track("ann", "purchase", {
+    itemsTotal: 19.99 * 100, discounts: BigInt(0), currency: "EUR", orderId: 17, occurredAt: new Date(1e12), eventId, properties,
+  });
+  properties.gift = true; // Later changes do not reach the queued event.
+  assert.ok(await client.flush(PATIENCE));
+  assert.deepEqual(server.events.slice(0, 3).map(({ unit }) => unit.id), ["0", "1180591620717411303424", "Zoë/東京🙂"]);
+  assert.match(server.events[0].id, /^.{8}-.{4}-7...-[89ab]...-.{12}$/);
+  assert.deepEqual(server.events[3], {
+    id: eventId, unit: { type: "user", id: "ann" }, type: "purchase", occurred_at: "2001-09-09T01:46:40.000Z", items_total: 1999,
+    discounts: 0, currency: "EUR", order_id: "17", properties: { gift: false, day: "1970-01-01T00:00:00.000Z", item: String(ids[1]) },
+  });
+  f.assertLoggedOnce('the property "nan" is ignored');
+});
+
+test("an invalid event is counted and logged", async (f) => {
+  const server = await f.serve();
+  /** @type {[string, any, string][]} */
+  const cases = [
+    ["Add to cart", {}, "1 to 64 characters"],
+    ["purchase", { itemsTotal: 19.99, currency: "EUR" }, "pass 1999 for 19.99"],
+    ["purchase", { items_total: 1999, currency: "EUR" }, '"items_total" is unknown'],
+    ["purchase", { value: 19.99 }, "needs itemsTotal"],
+    ["visit", 19.99, "must be an object"],
+    ["visit", { currency: "EUR" }, "only an event of type"],
+    ["visit", { value: NaN }, "finite number"],
+    ["visit", { eventId: "A-17" }, "must be a UUID"],
+    ["visit", { occurredAt: new Date("yesterday") }, "valid Date"],
+    ["visit", { properties: { ...Array(400).fill("x".repeat(200)) } }, "size exceeds"],
+  ];
+  for (const [type, fields, message] of cases) {
+    const client = f.connect([server]);
+    assert.equal(client.track("ann", type, fields), false);
+    assert.deepEqual(client.stats(), { queued: 0, sent: 0, lost: 1 });
+    f.assertLoggedOnce(message);
+  }
+});
+
+test("retries keep the event and renew sent_at, even if the logger throws", async (f) => {
+  /** @type {import("./server").Reply[]} */
+  const failures = ["", problem(500, "internal"), problem(403, "forbidden"), [400, { from: "a proxy" }]];
+  const server = await f.serve(() => failures.pop());
+  const client = f.connect([server], { logger: { warn: assert.fail, error: assert.fail } });
+  client.track("ann", "visit");
+  assert.ok(await client.flush(PATIENCE));
+  assert.deepEqual(server.requests.map(({ body }) => body.events), Array(5).fill(server.events));
+  assert.ok(server.requests[4].body.sent_at > server.requests[0].body.sent_at);
+  assert.deepEqual(client.stats(), { queued: 0, sent: 1, lost: 0 });
+});
+
+test("a new token sends the queued events", async (f) => {
+  const server = await f.serve();
+  server.script = () => (server.requests.slice(-1)[0].authorization === "Bearer new" ? undefined : problem(401, "unauthorized"));
+  const client = f.connect([server], { token: "old" });
+  client.track("ann", "visit");
+  assert.equal(await client.flush({ timeout: 100 }), false);
+  client.setToken("new");
+  assert.ok(await client.flush(PATIENCE));
+  assert.equal(server.events.length, 1);
+});
+
+test("a refused batch loses only the offending event", async (f) => {
+  const server = await f.serve((_, body) => (JSON.stringify(body).includes('"value":7}') ? [413, {}] : undefined));
+  const client = f.connect([server]);
+  const values = [...Array(1000).keys()];
+  for (const value of values) client.track("ann", "visit", { value });
+  assert.ok(await client.flush(PATIENCE));
+  assert.deepEqual(server.events.map(({ value }) => value), values.filter((value) => value !== 7));
+  assert.deepEqual(client.stats(), { queued: 0, sent: 999, lost: 1 });
+  assert.equal(server.requests[0].body.events.length, 400);
+});
+
+test("a full queue and close count losses without flooding the log", async (f) => {
+  const client = f.connect([await f.serve(f.hang)], { queueSize: 3 });
+  assert.deepEqual(Array.from({ length: 50 }, () => client.track("ann", "visit")), [...Array(3).fill(true), ...Array(47).fill(false)]);
+  f.assertLoggedOnce("the queue is full");
+  assert.deepEqual(await Promise.all([client.flush({ timeout: Infinity }), client.close({ timeout: 50 })]), [false, false]);
+  f.assertLoggedOnce("this client lost 50 event(s)");
+  assert.equal(client.track("ann", "visit"), false);
+  assert.deepEqual(client.stats(), { queued: 0, sent: 0, lost: 51 });
+});
+
+test("flush ignores later events", async (f) => {
+  const server = await f.serve();
+  const client = f.connect([server]);
+  server.script = () => void client.track("bob", "visit");
+  client.track("ann", "visit");
+  assert.ok(await client.flush(PATIENCE));
+  assert.equal(server.events[0].unit.id, "ann");
+});
+
+test("an exposure is sent once, unless it was lost", async (f) => {
+  const server = await f.serve();
+  const client = f.connect([server]);
+  const treatment = await client.treatment("ann", "button");
+  server.script = () => [200, { exposures: [{ experiment: "button", result: "not_assigned" }] }];
+  for (let i = 0; i < 3; i++) {
+    client.expose(treatment);
+    assert.ok(await client.flush(PATIENCE));
+    server.script = () => {};
+  }
+  assert.deepEqual(client.stats(), { queued: 0, sent: 1, lost: 1 });
+  assert.ok(server.requests[2].body.sent_at);
+  f.assertLoggedOnce("button: not_assigned");
+  assert.equal(client.expose(/** @type {any} */ (Promise.resolve(treatment))), false);
+  f.assertLoggedOnce("needs the awaited result");
+});

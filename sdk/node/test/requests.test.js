@@ -1,0 +1,145 @@
+// Treatments, failover, timeouts and connections.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { mkdtempSync, rmSync } = require("node:fs");
+const { tmpdir } = require("node:os");
+const { setTimeout: sleep } = require("node:timers/promises");
+const { inspect } = require("node:util");
+const { Client, RejectedError, UnavailableError } = require("../index");
+const { PATIENCE, problem, test } = require("./server");
+
+test("a value has the type of the fallback", async (f) => {
+  const { key, value } = await f.connect([await f.serve()]).treatment("ann", "button");
+  assert.equal(key, "green");
+  assert.deepEqual([value("button", "blue"), value("button", 1), value("button"), value("missing", "blue")], ["green", 1, "green", "blue"]);
+  assert.deepEqual([value("columns", 3), value("columns", false), value("new", false), value("toString")], [4, false, true, undefined]);
+});
+
+test("an empty list of experiments enrolls in none", async (f) => {
+  const server = await f.serve();
+  assert.deepEqual([...(await f.connect([server]).treatments("ann", []))], []);
+  assert.deepEqual(server.requests, []);
+});
+
+test("an invalid ID gets the fallbacks without a request", async (f) => {
+  const server = await f.serve();
+  const client = f.connect([server]);
+  /** @type {any[]} */
+  const invalid = [undefined, null, "", "undefined", true, 1.5, 2 ** 53, "a\nb", "\ud800", "é".repeat(129), {}, { type: "User", id: 1 }];
+  for (const unit of invalid) {
+    const treatment = await client.treatment(unit, "button");
+    assert.deepEqual([treatment.value("button", "blue"), treatment.reason], ["blue", "error"]);
+    assert.ok(treatment.error instanceof TypeError);
+    assert.ok(client.expose(treatment));
+  }
+  assert.ok(await client.flush(PATIENCE));
+  assert.deepEqual(server.requests, []);
+  f.assertLoggedOnce("the unit ID must be a string, a safe integer or a bigint, not undefined");
+});
+
+test("the next address responds after a failure", async (f) => {
+  const refusing = await f.serve();
+  refusing.http.close();
+  /** @type {import("./server").Reply[]} */
+  const replies = [
+    problem(503, "unavailable"), problem(429, "too-many-requests"), [404, {}], [302, {}], [200, { status: "not xpd" }], "",
+    "nonsense\r\n\r\n", "HTTP/1.1 200 OK\r\nContent-Length: 9999\r\n\r\n{",
+  ];
+  for (const reply of replies) {
+    const client = f.connect([refusing, await f.serve(() => reply), await f.serve()]);
+    assert.equal((await client.treatment("ann", "button")).key, "green", String(reply));
+  }
+});
+
+test("a failed address is tried last", async (f) => {
+  /** @type {string[]} */
+  const order = [];
+  const broken = await f.serve((_, body) => (order.push(`broken ${body.unit.id}`), problem(503, "unavailable")));
+  const client = f.connect([broken, await f.serve((_, body) => void order.push(`healthy ${body.unit.id}`))]);
+  await client.treatment("ann", "button");
+  await client.treatment("bob", "button");
+  assert.deepEqual(order.slice(0, 3), ["broken ann", "healthy ann", "healthy bob"]);
+});
+
+test("a hung address is hedged", async (f) => {
+  assert.equal((await f.connect([await f.serve(f.hang), await f.serve()]).treatment("ann", "button")).key, "green");
+});
+
+test("a slow attempt can still win", async (f) => {
+  const slow = await f.serve(f.hang);
+  const failing = await f.serve(() => (f.release(), problem(503, "unavailable")));
+  assert.equal((await f.connect([slow, failing]).treatment("ann", "button")).key, "green");
+  assert.equal(slow.requests.length, 1);
+});
+
+test("a rejection is not retried", async (f) => {
+  const server = await f.serve(() => problem(401, "unauthorized"));
+  const { error } = await f.connect([server]).treatment("ann", "button");
+  assert.ok(error instanceof RejectedError);
+  assert.deepEqual([error.status, error.type, server.requests.length], [401, "/problems/unauthorized", 1]);
+});
+
+test("a timeout gives the fallbacks and opens the circuit breaker until xpd recovers", async (f) => {
+  const server = await f.serve(f.hang);
+  const client = f.connect([server], { timeout: 200 });
+  const [first, second] = [await client.treatment("ann", "button"), await client.treatment("bob", "button")];
+  assert.equal(first.value("button", "blue"), "blue");
+  assert.equal(String(first.error), `UnavailableError: no xpd address is available (${server.url}: no response in 200 ms)`);
+  assert.match(String(second.error), /circuit breaker/);
+  f.assertLoggedOnce("the fallbacks apply");
+  f.release();
+  for (const deadline = Date.now() + PATIENCE.timeout; (await client.treatment("ann", "button")).error; await sleep(20)) {
+    assert.ok(Date.now() < deadline);
+  }
+});
+
+test("alias reports each outcome", async (f) => {
+  const server = await f.serve();
+  const client = f.connect([server]);
+  assert.equal(await client.alias("anon", 12, PATIENCE), true);
+  assert.deepEqual(server.requests[0].body, { from: { type: "user", id: "anon" }, to: { type: "user", id: "12" } });
+  server.script = () => problem(409, "not-joined");
+  assert.equal(await client.alias("anon", "bob", PATIENCE), false);
+  server.script = f.hang;
+  await assert.rejects(client.alias("anon", "bob", { timeout: 50 }), UnavailableError);
+});
+
+test("a connection is reused, and its reset is not a failure", async (f) => {
+  const server = await f.serve();
+  server.script = () => (server.requests.length === 3 ? "" : undefined);
+  const client = f.connect([server]);
+  for (let i = 0; i < 4; i++) {
+    client.track("ann", "visit"); // An event has no retry within its request, so a failure would be logged.
+    assert.ok(await client.flush(PATIENCE));
+  }
+  assert.deepEqual([server.events.length, server.connections, f.logged], [4, 2, []]);
+});
+
+test("addresses can be Unix sockets, host names and paths", async (f) => {
+  const directory = mkdtempSync(`${tmpdir()}/xpd-`);
+  f.cleanups.push(() => rmSync(directory, { recursive: true }));
+  const [unix, tcp] = [await f.serve(undefined, `${directory}/the edge.sock`), await f.serve()];
+  for (const url of [unix.url, unix.url.replace(":", "://"), `${tcp.url.replace("127.0.0.1", "localhost")}/xpd/`]) {
+    assert.equal((await f.connect([{ url }], { token: "secret\n" }).treatment("ann", "button")).key, "green");
+  }
+  assert.deepEqual([tcp.requests[0].path, tcp.requests[0].authorization], ["/xpd/v1/treatments", "Bearer secret"]);
+});
+
+test("invalid options throw, and nothing reveals the token", async () => {
+  /** @type {[any, any, RegExp][]} */
+  const cases = [
+    [undefined, {}, /at least one address/],
+    ["localhost:8301", {}, /is invalid/],
+    ["unix://edge.sock", {}, /is invalid/],
+    ["https://ann:secret@xpd.example", {}, /password/],
+    ["http://localhost, http://xpd.example", { token: "secret" }, /unencrypted to http:..xpd.example/],
+    ["http://localhost", { token: "secret\r\nX: y" }, /invalid character/],
+    ["http://localhost", { timeout: 0.3 }, /in milliseconds/],
+    ["http://localhost", { apiKey: "secret" }, /"apiKey" is unknown/],
+  ];
+  for (const [addresses, options, message] of cases) {
+    assert.throws(() => new Client(addresses, options), (error) => message.test(String(error)) && !String(error).includes("secret"));
+  }
+  assert.doesNotMatch(inspect(new Client("http://[::1]:8301", { token: "secret" }), { depth: 9 }), /secret/);
+});

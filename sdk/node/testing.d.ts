@@ -1,0 +1,31 @@
+import { Client, Logger, Unit, UnitLike, Value } from "./index";
+
+/** An event in the JSON form of the HTTP API. */
+export interface RecordedEvent {
+  id: string;
+  unit: Unit;
+  type: string;
+  occurred_at: string;
+  value?: number;
+  properties?: Record<string, Value>;
+  items_total?: number;
+  discounts?: number;
+  currency?: string;
+  order_id?: string;
+}
+
+/**
+ * A Client that needs no server and starts no timer. The test chooses the treatments, and reads what the application recorded.
+ * The fake validates IDs and events as Client does.
+ */
+export class FakeClient extends Client {
+  constructor(options?: { logger?: Logger });
+  /** While this is true, treatments have their fallbacks and `alias` fails. */
+  down: boolean;
+  events: RecordedEvent[];
+  /** Each unit and experiment key, once. */
+  exposures: { unit: Unit; experiment: string }[];
+  aliases: { from: Unit; to: Unit }[];
+  /** Gives a treatment with these parameters to one unit, or by default to all other units. */
+  assign(experiment: string, treatment: string, values?: Record<string, Value>, options?: { unit?: UnitLike }): void;
+}
