@@ -88,9 +88,14 @@ test: deps build gotestsum ## run the unit tests, the tests on real PostgreSQL a
 	@scripts/test.sh test
 
 .PHONY: test-cluster
-test-cluster: build gotestsum apidiff ## run the race detector, and the cluster, browser, Ansible and compatibility tests
+test-cluster: build gotestsum apidiff ## run the race detector, and the cluster, browser, SDK conformance, Ansible and compatibility tests
 	@scripts/install-deps.sh cluster
 	@scripts/test.sh cluster
+
+.PHONY: test-sdks
+test-sdks: build gotestsum ## the part of test and test-cluster that tests the Python and Node.js SDKs, and the conformance of all server SDKs
+	@scripts/install-deps.sh sdks
+	@scripts/test.sh sdks
 
 .PHONY: test-servers
 test-servers: deps build gotestsum s3-server server-deps ## as root, with Docker: run the tests that need other programs' servers
@@ -171,10 +176,15 @@ mutants: deps ## run mutation tests: break each invariant on purpose, and show w
 	@$(REACHABLE) go build -o bin/mutants ./internal/mutants && exec bin/mutants -run '$(RUN)'
 
 .PHONY: lint
-lint: ## lint, vet and check the formatting; builds the linter on first use
+lint: lint-sdks ## lint, vet and check the formatting; builds the linter on first use
 	@scripts/install-tool.sh '$(TOOLS)' github.com/golangci/golangci-lint/v2/cmd/golangci-lint $(GOLANGCI_LINT)
 	CGO_ENABLED=0 '$(TOOLS)'/golangci-lint run
 	'$(TOOLS)'/golangci-lint fmt --diff
+
+.PHONY: lint-sdks
+lint-sdks: ## the part of lint that checks the Python and Node.js SDKs with flake8, mypy, ESLint and tsc
+	@scripts/install-deps.sh lint
+	@scripts/lint-sdks.sh
 
 .PHONY: openapi
 openapi: ## generate the OpenAPI documents and the list of routes from the route tables and Go types

@@ -3,12 +3,14 @@
 # Installs the Debian packages that are missing on this host, as root or with passwordless sudo. Without those rights, the script
 # lists the packages and exits with code 1. It prints nothing if nothing is missing.
 #
-# The script always checks Go, which it never installs. It always provides PostgreSQL's server
+# The script always checks Go, which it never installs. It normally provides PostgreSQL's server
 # binaries, a C compiler and, for root, the tools that partition networks. A purpose adds:
-#   test        zsh, fish, OpenSSL and curl, which some tests run
+#   test        zsh, fish, OpenSSL, curl, Python and Node.js, which some tests run
+#   sdks        curl, Python with venv, Node.js with npm, and PHP and Java for the examples
+#   lint        flake8, mypy, ESLint and TypeScript, instead of PostgreSQL and the C compiler
 #   backups     pgBackRest and the AWS CLI
 #   compat      pgBackRest, and PostgreSQL 15, which all releases support
-#   cluster     the packages of test and compat, Chromium, Ansible and ansible-lint
+#   cluster     the packages of test, sdks and compat, Chromium, Ansible and ansible-lint
 #   clickhouse  the ClickHouse server, without a service, if this Debian release has one
 #   servers     ClickHouse, OpenSSH's server, pgBackRest, and what root needs to make Docker hosts
 #   hosts       what root needs to make Docker hosts, and Ansible
@@ -87,6 +89,11 @@ is_installed() { dpkg-query -W -f='${Status}' "$1" 2>/dev/null | grep -q 'ok ins
 # missing_packages prints the Debian packages that are missing on this host, one per line.
 # It checks for the binaries, so it does not matter how they were installed.
 missing_packages() {
+  if is_for lint; then
+    need flake8 mypy eslint
+    command -v tsc >/dev/null || echo node-typescript
+    return 0
+  fi
   has_postgres || postgres_package
   if ((EUID == 0)); then # other users skip the tests that partition networks
     command -v ip >/dev/null || echo iproute2
@@ -94,6 +101,18 @@ missing_packages() {
   fi
   if is_for test cluster; then
     need zsh fish openssl curl
+  fi
+  if is_for test sdks cluster; then
+    need python3
+    command -v node >/dev/null || echo nodejs
+  fi
+  if is_for sdks cluster; then
+    is_for cluster || need curl
+    need npm
+    python3 -c 'import ensurepip' 2>/dev/null || echo python3-venv
+    php -r 'exit(extension_loaded("curl") ? 0 : 1);' 2>/dev/null || printf '%s\n' php-cli php-curl
+    command -v javac >/dev/null || echo default-jdk-headless
+    [[ -f /usr/share/java/gson.jar ]] || echo libgoogle-gson-java
   fi
   if is_for cluster; then
     need chromium ansible-lint
@@ -160,7 +179,7 @@ fi
 echo "install-deps: installing ${packages[*]:-clickhouse-server}"
 apt update
 mapfile -t packages < <(missing_packages) # again, with the updated package lists
-if ! has_postgres || lacks_postgres_15; then
+if ! is_for lint && ! has_postgres || lacks_postgres_15; then
   disable_default_cluster
 fi
 if lacks_postgres_15 && grep -qs '^13\.' /etc/debian_version; then

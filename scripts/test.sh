@@ -16,7 +16,7 @@ export CGO_ENABLED=0 # as make build does, so that both share the compiled packa
 # These packages start no goroutine (internal/archtest checks that), so the race detector would only slow them down.
 readonly pure='experiment(/flags|/internal/.*)?|failover(/explain|/failovertest)?|notify|pgcluster|pipeline|recommend|stats(/.*)?|tuning(/activity|/checks|/queries)?|report/(content|internal/analysis|internal/power)|simulation/(oracle|world)|internal/(words|sheet)'
 # These packages check the repository with other programs, and have nothing for the race detector either.
-readonly checks='internal/(archtest|mutants|testreport)|terraform|packaging'
+readonly checks='internal/(archtest|mutants|testreport)|terraform|packaging|sdk'
 # These packages need Ansible or the released versions.
 readonly tools='ansible|internal/released'
 # Most tests of these packages start a replication cluster of their own.
@@ -24,7 +24,7 @@ readonly replication='pgcluster/(agent|internal/logical|internal/major)'
 # This exhaustive test of the failover package takes about two minutes.
 readonly search=TestSyncSet_exhaustive
 # These packages start whole clusters.
-readonly clusters='simulation(/netns|/quickstart|/smoke)?'
+readonly clusters='simulation(/conformance|/netns|/quickstart|/smoke)?'
 # These packages need another program's server or another Debian release.
 readonly servers='simulation/(alerts|backups|feeds|generated|hosts|lake|sinks|tastes|versions|warehouse)'
 # Of those, these packages and this test need a chroot of another Debian release, which takes minutes to create.
@@ -64,6 +64,9 @@ run_suite() {
     # aborts requests with ERR_NETWORK_CHANGED when simulation/netns adds a network interface.
     stage clusters -p 1 $(all_packages | only "$clusters" | except simulation/smoke)
     ;;
+  sdks)
+    stage sdks -p 1 ./sdk ./simulation/conformance
+    ;;
   servers)
     stage servers -skip "$other_debians" $(all_packages | only "$servers" | except "$debians")
     ;;
@@ -74,10 +77,11 @@ run_suite() {
   short)
     stage short -short -skip $browser $(all_packages | except "$replication|$tools|$clusters|$servers")
     ;;
-  postgres) # Runs in the chroot of another Debian release, which has no Chromium and no C compiler.
+  postgres) # Runs in the chroot of another Debian release, which has no Chromium, Node.js or C compiler.
     # shellcheck disable=SC2086 # PACKAGES is a list
     stage packages -skip $browser ${PACKAGES:-$(all_packages | except "$pure|$checks|$tools|$clusters|$servers" | slowest_first)}
-    [[ -n ${PACKAGES:-} ]] || stage clusters -p 1 -skip '^TestConsole$|^TestSecured_sessions$|^TestCompat' $(all_packages | only "$clusters")
+    [[ -n ${PACKAGES:-} ]] || stage clusters -p 1 -skip '^TestConsole$|^TestSecured_sessions$|^TestCompat' \
+      $(all_packages | only "$clusters" | except simulation/conformance)
     ;;
   faults) # internal/faults adds one line for each fault of the design.
     XPD_FAULTS=all XPD_FAULT_LOGS=$PWD/$results format=testname timeout=90m \

@@ -1,0 +1,119 @@
+package conformance
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+)
+
+const (
+	button   = "button"   // an experiment for all users
+	targeted = "targeted" // an experiment for adults in Germany
+)
+
+// fixture is a three-node cluster with TLS, tokens and the two experiments.
+type fixture struct {
+	cluster *localcluster.Cluster
+	admin   *client.Client
+	token   pgcluster.NewToken // of the applications
+	lastID  atomic.Int64
+}
+
+func startFixture(t *testing.T) *fixture {
+	t.Helper()
+	f := &fixture{cluster: clustertest.Start(t, localcluster.Options{Secure: true}, "")}
+	var err error
+	f.admin, err = f.cluster.Client()
+	must(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	f.token, err = f.admin.Access().AddToken(ctx, pgcluster.Holder{Name: "shop", Roles: []string{"assign", "ingest"}})
+	must(t, err)
+	must(t, simulation.Install(ctx, f.admin, []client.Definition{define(button, ""), define(targeted, `country == "DE" && age >= 18`)}))
+	for _, url := range f.cluster.URLs() {
+		node, err := client.NewWith([]string{url}, client.Options{TLS: f.cluster.Trust(), Token: f.token.Token})
+		must(t, err)
+		eventually(t, func(ctx context.Context) error {
+			treatment, err := node.Treatment(ctx, user("probe"), targeted)
+			if err == nil && treatment.Reason != experiment.ReasonNotEligible && treatment.Reason != experiment.ReasonRuleFailed {
+				err = fmt.Errorf("%s has not loaded the experiments: %s", url, treatment.Reason)
+			}
+			return err
+		})
+	}
+	return f
+}
+
+func define(key, eligible string) client.Definition {
+	treatment := func(color string) client.Arm {
+		values := map[string]experiment.Value{"color": experiment.StringValue(color), "columns": experiment.IntValue(4)}
+		return client.Arm{Key: color, Control: color == "blue", Weight: 1, Values: values}
+	}
+	return client.Definition{
+		Key: key, Layer: key, Eligible: eligible, Slots: []client.Slots{{From: 0, To: experiment.SlotCount}},
+		Treatments: []client.Arm{treatment("blue"), treatment("green")},
+		Metrics:    []client.Metric{{Key: "buyers", Kind: experiment.MetricConversion, Event: experiment.EventPurchase}},
+	}
+}
+
+// configureNodes returns the configuration of an application that uses the nodes, starting with the given node.
+func (f *fixture) configureNodes(first pgcluster.NodeID) config {
+	urls := f.cluster.URLs()
+	i := slices.IndexFunc(f.cluster.Members(), func(m pgcluster.Member) bool { return m.ID == first })
+	urls[0], urls[i] = urls[i], urls[0]
+	return config{Addresses: urls, Token: f.token.Token, CAFile: f.cluster.CAFile(), trust: f.cluster.Trust()}
+}
+
+func (f *fixture) newUser() string { return fmt.Sprint("user-", f.lastID.Add(1)) }
+
+// expectStored waits until the cluster has the user's treatment in the experiment button, its exposure and the number of
+// purchases. It returns the purchases.
+func (f *fixture) expectStored(t *testing.T, id any, treatment string, purchases int) (events []client.Event) {
+	t.Helper()
+	eventually(t, func(ctx context.Context) error {
+		history, err := f.admin.UnitHistory(ctx, user(id))
+		if err != nil {
+			return err
+		}
+		events = history.Events
+		isExposed := func(a client.Assignment) bool {
+			return a.Experiment == button && a.Treatment == treatment && a.ExposedAt != nil
+		}
+		if !slices.ContainsFunc(history.Assignments, isExposed) || len(events) != purchases {
+			return fmt.Errorf("want an exposure to %q and %d purchases, got %+v", treatment, purchases, history)
+		}
+		return nil
+	})
+	return events
+}
+
+// eventually polls until check succeeds.
+func eventually(t *testing.T, check func(context.Context) error) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	for err := check(ctx); err != nil; err = check(ctx) {
+		select {
+		case <-ctx.Done():
+			t.Fatal(err)
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,187 @@
+package conformance
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// patience is the timeout of everything that is expected to succeed.
+const patience = time.Minute
+
+var languages = []string{"go", "python", "node"}
+
+// config is the first line that a driver reads.
+type config struct {
+	Addresses  []string `json:"addresses"`
+	Token      string   `json:"token"`
+	CAFile     string   `json:"ca_file"`
+	TimeoutMS  int64    `json:"timeout_ms"`  // of a request for treatments; the default is patience
+	PatienceMS int64    `json:"patience_ms"` // of alias, flush and close
+
+	trust *tls.Config // CAFile, for the Go driver
+}
+
+// command is one call of an SDK.
+type command struct {
+	Op         string         `json:"op"`   // treatment, purchase, alias, sign or flush
+	User       any            `json:"user"` // a string or an integer
+	Experiment string         `json:"experiment"`
+	Attributes map[string]any `json:"attributes"`
+	Expose     bool           `json:"expose"`
+	Purchase   purchase       `json:"purchase"`
+	Account    string         `json:"account"`
+	SigningKey string         `json:"signing_key"`
+}
+
+type purchase struct {
+	EventID    string                      `json:"event_id,omitempty"`
+	OrderID    string                      `json:"order_id,omitempty"`
+	ItemsTotal int64                       `json:"items_total"`
+	Currency   string                      `json:"currency"`
+	Properties map[string]experiment.Value `json:"properties,omitempty"`
+}
+
+// result has the fields that apply to the command.
+type result struct {
+	Error     string `json:"error"`
+	OK        bool   `json:"ok"`
+	Treatment string `json:"treatment"`
+	Reason    string `json:"reason"`  // "error" if the request failed
+	Color     string `json:"color"`   // a parameter with the default "default"
+	Columns   int64  `json:"columns"` // a parameter with the default -1
+	Token     string `json:"token"`
+	Lost      int    `json:"lost"` // the events and exposures that the SDK has reported as lost
+}
+
+// driver is one application that uses an SDK.
+type driver struct {
+	execute func(command) result
+	close   func() error // closes the SDK's client, which must send the queued events
+}
+
+// startDriver starts an application that is closed at the end of the test.
+func startDriver(t *testing.T, language string, c config) driver {
+	t.Helper()
+	c.TimeoutMS, c.PatienceMS = cmp.Or(c.TimeoutMS, patience.Milliseconds()), patience.Milliseconds()
+	var d driver
+	switch language {
+	case "go":
+		d = startGoDriver(t, c)
+	case "python":
+		d = startDriverProcess(t, c, "python3", "-B", "testdata/driver.py")
+	default:
+		d = startDriverProcess(t, c, "node", "testdata/driver.js")
+	}
+	d.close = sync.OnceValue(d.close)
+	t.Cleanup(func() { _ = d.close() }) // The scenarios that depend on the result call close themselves.
+	return d
+}
+
+func startDriverProcess(t *testing.T, c config, program string, args ...string) driver {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Env, cmd.Stderr = append(os.Environ(), "PYTHONPATH=../../sdk/python", "PYTHONUTF8=1"), t.Output()
+	stdin, err := cmd.StdinPipe()
+	must(t, err)
+	stdout, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	commands, results := json.NewEncoder(stdin), json.NewDecoder(stdout)
+	must(t, commands.Encode(c))
+	return driver{
+		execute: func(c command) (r result) {
+			if err := errors.Join(commands.Encode(c), results.Decode(&r)); err != nil {
+				t.Errorf("the %s driver failed in %+v: %v", program, c, err)
+			}
+			return r
+		},
+		close: func() error { return errors.Join(stdin.Close(), cmd.Wait()) },
+	}
+}
+
+type goDriver struct {
+	client   *client.Client
+	recorder *client.Recorder
+	refused  int // the events for which Record returned an error
+}
+
+func startGoDriver(t *testing.T, c config) driver {
+	t.Helper()
+	api, err := client.NewWith(c.Addresses, client.Options{Token: c.Token, TLS: c.trust, GiveUp: time.Duration(c.TimeoutMS) * time.Millisecond})
+	must(t, err)
+	logger := slog.New(slog.NewTextHandler(t.Output(), nil))
+	d := &goDriver{client: api, recorder: client.NewRecorder(api, client.RecorderOptions{Logger: logger})}
+	return driver{
+		execute: func(c command) result {
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			r, err := d.execute(ctx, c)
+			if err != nil {
+				r.Error = err.Error()
+			}
+			return r
+		},
+		close: func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			return d.recorder.Close(ctx)
+		},
+	}
+}
+
+func (d *goDriver) execute(ctx context.Context, c command) (result, error) {
+	unit := user(c.User)
+	switch c.Op {
+	case "treatment":
+		return d.getTreatment(ctx, c)
+	case "purchase":
+		p := c.Purchase
+		err := d.recorder.Record(client.Event{
+			ID: p.EventID, Unit: unit, Type: "purchase", OrderID: p.OrderID, ItemsTotal: &p.ItemsTotal, Currency: p.Currency, Properties: p.Properties,
+		})
+		if err != nil {
+			d.refused++
+		}
+		return result{OK: err == nil}, err
+	case "alias":
+		err := d.client.Alias(ctx, unit, user(c.Account))
+		if p, ok := errors.AsType[*client.Problem](err); ok && p.Type == client.ProblemNotJoined {
+			return result{}, nil
+		}
+		return result{OK: err == nil}, err
+	case "sign":
+		token, err := client.SignUnit(c.SigningKey, time.Now().Add(time.Hour), unit)
+		return result{Token: token}, err
+	default:
+		err := d.recorder.Flush(ctx)
+		return result{OK: ctx.Err() == nil, Lost: d.refused + int(d.recorder.Stats().Lost)}, err
+	}
+}
+
+func (d *goDriver) getTreatment(ctx context.Context, c command) (result, error) {
+	answer, err := d.client.Ask(ctx, client.Question{Unit: user(c.User), Experiments: []string{c.Experiment}, Attributes: c.Attributes})
+	t := answer.Treatment(c.Experiment)
+	r := result{Treatment: t.Treatment, Reason: string(t.Reason), Color: t.StringOr("color", "default"), Columns: t.IntOr("columns", -1)}
+	if err != nil {
+		r.Reason = "error"
+	}
+	if c.Expose {
+		err = errors.Join(err, d.recorder.Expose(user(c.User), t))
+	}
+	return r, err
+}
+
+func user(id any) client.Unit { return client.Unit{Type: "user", ID: fmt.Sprint(id)} }

@@ -1,0 +1,40 @@
+// Executes the commands of the conformance suite with the Node.js SDK. drivers_test.go defines the protocol.
+"use strict";
+
+const { createInterface } = require("node:readline");
+const { Client, signUserToken } = require("../../../sdk/node");
+
+/** @type {(client: Client, command: any, patience: { timeout: number }) => Promise<object>} */
+async function execute(client, command, patience) {
+  switch (command.op) {
+    case "treatment": {
+      const treatment = await client.treatment(command.user, command.experiment, { attributes: command.attributes });
+      if (command.expose) client.expose(treatment);
+      const { key, reason, error, value } = treatment;
+      return { treatment: key, reason, error: error && error.message, color: value("color", "default"), columns: value("columns", -1) };
+    }
+    case "purchase": {
+      const { items_total: itemsTotal, order_id: orderId, event_id: eventId, currency, properties } = command.purchase;
+      return { ok: client.track(command.user, "purchase", { itemsTotal, orderId, eventId, currency, properties }) };
+    }
+    case "alias":
+      return { ok: await client.alias(command.user, command.account, patience) };
+    case "sign":
+      return { token: signUserToken(command.signing_key, command.user) };
+    default:
+      return { ok: await client.flush(patience), lost: client.stats().lost };
+  }
+}
+
+async function main() {
+  const lines = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
+  const config = JSON.parse((await lines.next()).value);
+  const patience = { timeout: config.patience_ms };
+  const client = new Client(config.addresses, { token: config.token, caFile: config.ca_file, timeout: config.timeout_ms });
+  for await (const line of lines) {
+    console.log(JSON.stringify(await execute(client, JSON.parse(line), patience).catch((error) => ({ error: String(error) }))));
+  }
+  await client.close(patience);
+}
+
+main();

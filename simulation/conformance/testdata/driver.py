@@ -1,0 +1,39 @@
+"""Executes the commands of the conformance suite with the Python SDK. drivers_test.go defines the protocol."""
+
+import json
+import sys
+from typing import Any
+
+import xpd
+
+config = json.loads(sys.stdin.readline())
+timeout, patience = config["timeout_ms"] / 1000, config["patience_ms"] / 1000
+client = xpd.Client(config["addresses"], token=config["token"], ca_file=config["ca_file"], timeout=timeout)
+
+
+def execute(command: dict[str, Any]) -> dict[str, Any]:
+    operation, user = command["op"], command["user"]
+    if operation == "treatment":
+        treatment = client.treatment(user, command["experiment"], attributes=command["attributes"])
+        if command["expose"]:
+            client.expose(treatment)
+        return {
+            "treatment": treatment.key, "reason": treatment.reason, "error": str(treatment.error or ""),
+            "color": treatment.value("color", "default"), "columns": treatment.value("columns", -1),
+        }
+    if operation == "purchase":
+        return {"ok": client.track(user, "purchase", **command["purchase"])}
+    if operation == "alias":
+        return {"ok": client.alias(user, command["account"], timeout=patience)}
+    if operation == "sign":
+        return {"token": xpd.sign_user_token(command["signing_key"], user)}
+    return {"ok": client.flush(patience), "lost": client.stats().lost}
+
+
+for line in sys.stdin:
+    try:
+        result = execute(json.loads(line))
+    except xpd.Error as error:
+        result = {"error": str(error)}
+    print(json.dumps(result), flush=True)
+client.close(patience)
