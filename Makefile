@@ -59,7 +59,7 @@ build: ## build the static binaries bin/xpd and bin/pgctl
 	$(REACHABLE) CGO_ENABLED=0 go build -o bin/ ./cmd/...
 
 .PHONY: package
-package: ## build bin/xpd_VERSION_ARCH.deb for amd64 and arm64; options: VERSION=1.2.3
+package: ## build bin/xpd_VERSION_ARCH.deb and bin/xpd-edge_VERSION_ARCH.deb for amd64 and arm64; options: VERSION=1.2.3
 	@scripts/install-tool.sh '$(TOOLS)' github.com/goreleaser/nfpm/v2/cmd/nfpm $(NFPM)
 	@NFPM='$(TOOLS)/nfpm' scripts/package.sh '$(VERSION)'
 

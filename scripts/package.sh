@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: package.sh [VERSION]
-# Builds a Debian package for each architecture in ARCHS, in the directory BIN (default bin/). NFPM is the path of the nfpm binary.
-# The build is reproducible: the same commit gives the same bytes.
+# Builds the Debian packages xpd and xpd-edge for each architecture in ARCHS, in the directory BIN (default bin/). NFPM is the path of
+# the nfpm binary. The build is reproducible: the same commit gives the same bytes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 umask 022
@@ -32,4 +32,5 @@ for ARCH in ${ARCHS:-amd64 arm64}; do
   # -s -w omits the symbol table and debug data. Stack traces and --version do not need them.
   CGO_ENABLED=0 GOOS=linux GOARCH=$ARCH go build -trimpath -ldflags '-s -w' -o "$BIN/$ARCH/" ./cmd/...
   "${NFPM:?}" package --config packaging/nfpm.yaml --packager deb --target "$BIN/xpd_${VERSION}_$ARCH.deb"
+  "$NFPM" package --config packaging/edge/nfpm.yaml --packager deb --target "$BIN/xpd-edge_${VERSION}_$ARCH.deb"
 done

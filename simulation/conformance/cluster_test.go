@@ -3,6 +3,7 @@ package conformance
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -10,9 +11,11 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
+	"github.com/xpd-platform/xpd/simulation/internal/edgeproc"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -21,12 +24,15 @@ const (
 	targeted = "targeted" // an experiment for adults in Germany
 )
 
-// fixture is a three-node cluster with TLS, tokens and the two experiments.
+// fixture is a three-node cluster with TLS, tokens, the two experiments and an edge.
 type fixture struct {
 	cluster *localcluster.Cluster
 	admin   *client.Client
 	token   pgcluster.NewToken // of the applications
 	lastID  atomic.Int64
+
+	edge       *edgeproc.Process
+	edgeSocket string
 }
 
 func startFixture(t *testing.T) *fixture {
@@ -51,6 +57,9 @@ func startFixture(t *testing.T) *fixture {
 			return err
 		})
 	}
+	// A long lease keeps the edge online through the faults, even on a slow machine.
+	f.edgeSocket = filepath.Join(f.cluster.Dir(), "../edge.sock")
+	f.edge = startEdge(t, f.cluster, "--listen=unix:"+f.edgeSocket, "--lease=1m")
 	return f
 }
 
@@ -72,6 +81,31 @@ func (f *fixture) configureNodes(first pgcluster.NodeID) config {
 	i := slices.IndexFunc(f.cluster.Members(), func(m pgcluster.Member) bool { return m.ID == first })
 	urls[0], urls[i] = urls[i], urls[0]
 	return config{Addresses: urls, Token: f.token.Token, CAFile: f.cluster.CAFile(), trust: f.cluster.Trust()}
+}
+
+// configureEdge returns the configuration of an application that uses the edge. The Go SDK connects over TCP, and the other
+// SDKs use the Unix socket.
+func (f *fixture) configureEdge(language string) config {
+	if language == "go" {
+		return config{Addresses: []string{f.edge.URL}}
+	}
+	return config{Addresses: []string{"unix:" + f.edgeSocket}}
+}
+
+// startEdge starts an edge that stops at the end of the test, and waits until the edge evaluates all layers itself.
+func startEdge(t *testing.T, cluster *localcluster.Cluster, flags ...string) *edgeproc.Process {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	edge, err := edgeproc.Start(ctx, edgeproc.Options{
+		Program: clustertest.Program(t, "xpd"), Servers: cluster.URLs(), CAFile: cluster.CAFile(),
+		TokenFile: cluster.TokenFile(access.RoleAssign, access.RoleIngest), Dir: t.TempDir(), Flags: flags, Log: t.Output(),
+	})
+	must(t, err)
+	t.Cleanup(edge.Kill)
+	_, err = edge.Await(ctx, edgeproc.Status.IsIdle)
+	must(t, err)
+	return edge
 }
 
 func (f *fixture) newUser() string { return fmt.Sprint("user-", f.lastID.Add(1)) }

@@ -16,6 +16,7 @@ func TestConformance(t *testing.T) {
 	t.Run("scenarios", func(t *testing.T) {
 		for _, language := range languages {
 			t.Run(language+"/nodes", func(t *testing.T) { runScenarios(t, f, language, f.configureNodes("n1")) })
+			t.Run(language+"/edge", func(t *testing.T) { runScenarios(t, f, language, f.configureEdge(language)) })
 		}
 	})
 	t.Run("hung node", func(t *testing.T) { testHungNode(t, f) })
@@ -70,14 +71,15 @@ func testHungNode(t *testing.T, f *fixture) {
 	}
 }
 
-// visitDuringFault lets new users visit an application of each language before, during and after inject. No request may
-// fail, no treatment may change, and every exposure and purchase must be stored once.
+// visitDuringFault lets new users visit applications before, during and after inject. Each language has one application
+// that uses the nodes and one that uses the edge. No request may fail, no treatment may change, and every exposure and
+// purchase must be stored once.
 func visitDuringFault(t *testing.T, f *fixture, victim pgcluster.NodeID, inject func() error) {
 	t.Helper()
 	const visitsAfterFault = 10
 	var drivers []driver
 	for _, language := range languages {
-		drivers = append(drivers, startDriver(t, language, f.configureNodes(victim)))
+		drivers = append(drivers, startDriver(t, language, f.configureNodes(victim)), startDriver(t, language, f.configureEdge(language)))
 	}
 	var (
 		started, finished sync.WaitGroup

@@ -26,7 +26,7 @@ func TestPages(t *testing.T) {
 	api, err := cluster.Client()
 	must(t, err)
 	must(t, simulation.Install(t.Context(), api, simulation.Samples()))
-	var addresses []string
+	addresses := []string{"http://127.0.0.1:8310", startEdge(t, cluster).URL}
 	for i, url := range cluster.URLs() {
 		addresses = append(addresses, fmt.Sprint("localhost:", 8301+i), strings.TrimPrefix(url, "http://"))
 		eventually(t, func(ctx context.Context) error { return checkServesSample(ctx, url) })
@@ -34,15 +34,15 @@ func TestPages(t *testing.T) {
 	for _, page := range []struct {
 		name   string
 		buyers int64
-	}{{"python", 1}, {"node", 1}} {
+	}{{"python", 1}, {"node", 1}, {"php-and-java", 2}} {
 		t.Run(page.name, func(t *testing.T) {
-			before := countBuyers(t, api)
+			before := countBuyers(t.Context(), t, api)
 			output := runPage(t, page.name, strings.NewReplacer(addresses...))
 			if !regexp.MustCompile(`The button is (blue|green)\.`).MatchString(output) || regexp.MustCompile(`(?m)^xpd: `).MatchString(output) {
 				t.Errorf("want a button and no message of the SDK, got:\n%s", output)
 			}
-			eventually(t, func(context.Context) error {
-				if added := countBuyers(t, api) - before; added != page.buyers {
+			eventually(t, func(ctx context.Context) error {
+				if added := countBuyers(ctx, t, api) - before; added != page.buyers {
 					return fmt.Errorf("the report has %d more buyers, want %d; output:\n%s", added, page.buyers, output)
 				}
 				return nil
@@ -63,9 +63,9 @@ func checkServesSample(ctx context.Context, url string) error {
 	return err
 }
 
-func countBuyers(t *testing.T, api *client.Client) (buyers int64) {
+func countBuyers(ctx context.Context, t *testing.T, api *client.Client) (buyers int64) {
 	t.Helper()
-	report, err := api.Report(t.Context(), "checkout_button")
+	report, err := api.Report(ctx, "checkout_button")
 	must(t, err)
 	for _, r := range report.Metrics[0].Results {
 		buyers += r.Converted

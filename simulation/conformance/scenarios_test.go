@@ -43,6 +43,7 @@ func runScenarios(t *testing.T, f *fixture, language string, c config) {
 
 // Closing the client sends the exposure and the purchase, with all fields.
 func (s scenario) testPurchase(t *testing.T) {
+	t.Helper()
 	id := s.newUser()
 	treatment := show(t, s.app, id)
 	properties := map[string]experiment.Value{
@@ -57,6 +58,7 @@ func (s scenario) testPurchase(t *testing.T) {
 }
 
 func (s scenario) testExposureOnDemand(t *testing.T) {
+	t.Helper()
 	unexposed, exposed := s.newUser(), s.newUser()
 	s.app.execute(command{Op: "treatment", User: unexposed, Experiment: button})
 	treatment := show(t, s.app, exposed)
@@ -71,6 +73,7 @@ func (s scenario) testExposureOnDemand(t *testing.T) {
 
 // An ID means the same user in every language, and a placeholder ID gets the defaults.
 func (s scenario) testIDs(t *testing.T) {
+	t.Helper()
 	for _, id := range []any{s.lastID.Add(1) + 1<<40, s.newUser() + ` Zoë/東京🙂"\%20`, s.newUser() + strings.Repeat("é", 120)} {
 		treatment := show(t, s.app, id)
 		buy(t, s.app, fmt.Sprint(id), purchase{})
@@ -81,6 +84,7 @@ func (s scenario) testIDs(t *testing.T) {
 }
 
 func (s scenario) testTargeting(t *testing.T) {
+	t.Helper()
 	request := func(key, country string) result {
 		attributes := map[string]any{"country": country, "age": 34, "tags": []string{"new"}}
 		return s.app.execute(command{Op: "treatment", User: s.newUser(), Experiment: key, Attributes: attributes, Expose: true})
@@ -94,6 +98,7 @@ func (s scenario) testTargeting(t *testing.T) {
 }
 
 func (s scenario) testRepeatedEventID(t *testing.T) {
+	t.Helper()
 	id, repeated := s.newUser(), purchase{EventID: uuid.NewString()}
 	treatment := show(t, s.app, id)
 	for _, p := range []purchase{repeated, repeated, {}} {
@@ -105,6 +110,7 @@ func (s scenario) testRepeatedEventID(t *testing.T) {
 
 // An invalid event is counted as lost, and does not affect the events around it.
 func (s scenario) testRejectedEvent(t *testing.T) {
+	t.Helper()
 	id := s.newUser()
 	treatment := show(t, s.app, id)
 	buy(t, s.app, id, purchase{})
@@ -116,6 +122,7 @@ func (s scenario) testRejectedEvent(t *testing.T) {
 
 // The events exceed the limits of one request, in number and in size.
 func (s scenario) testManyEvents(t *testing.T) {
+	t.Helper()
 	const users, purchases = 22, 50
 	properties := map[string]experiment.Value{}
 	for i := range 5 {
@@ -139,6 +146,7 @@ func (s scenario) testManyEvents(t *testing.T) {
 
 // An account takes over the treatment of its anonymous ID, and a second account on the same device stays separate.
 func (s scenario) testIdentityMerging(t *testing.T) {
+	t.Helper()
 	for range 8 { // An account that is not merged has the same treatment by chance in half of the cases.
 		anonymous, account := s.newUser(), s.newUser()
 		treatment := show(t, s.app, anonymous)
@@ -160,6 +168,7 @@ func (s scenario) testIdentityMerging(t *testing.T) {
 
 // A signed user token works for its user only.
 func (s scenario) testSignedUserToken(t *testing.T) {
+	t.Helper()
 	id := s.newUser() + "-Zoë"
 	c := s.config
 	c.Token = s.app.execute(command{Op: "sign", User: id, SigningKey: s.token.SigningKey}).Token

@@ -111,7 +111,9 @@ class Client:
         Call `expose` whenever you show a treatment, including the control. Repeats and defaults are skipped.
         """
         session = self._get_session()
-        shown = [t for item in treatments for t in (item if isinstance(item, Treatments) else [item])]
+        shown: list[Treatment] = []
+        for item in treatments:
+            shown += list(item) if isinstance(item, Treatments) else [item]
         return all([
             session.add_exposure(t, {"unit": t.unit._asdict(), "experiments": [t.experiment], "exposed_at": encoding.format_now()})
             for t in shown if t.reason == "assigned" and t.unit
