@@ -216,7 +216,7 @@ func (r *Recorder) postTimes(ctx context.Context, path string, in, out any) (cor
 	}
 	corrected = r.clockAhead.Load() || r.c.clock.isSkewed() && !r.sentAtRejected.Load()
 	if corrected && !r.clockLogged.Swap(true) {
-		r.o.Logger.WarnContext(ctx, "xpd: this host's clock differs from the nodes' clock, so the service corrects the times of its events; synchronize the clock")
+		r.o.Logger.WarnContext(ctx, "xpd: this host's clock is wrong, so the service corrects the times of its events; synchronize the clock")
 	}
 	return corrected, r.c.do(ctx, call{method: http.MethodPost, path: path, in: in, hedgeable: true, background: true, sentAt: corrected}, out)
 }

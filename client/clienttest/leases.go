@@ -69,7 +69,9 @@ func (s *Service) updateDefinitions() {
 				}
 			}
 		}
-		e := experiment.PortableExperiment{ID: id, Key: key, Layer: key, Version: 1, State: experiment.StateRunning, Run: &experiment.PortableRun{ID: id, No: 1}}
+		e := experiment.PortableExperiment{
+			ID: id, Key: key, Layer: key, Version: 1, State: experiment.StateRunning, Run: &experiment.PortableRun{ID: id, No: 1},
+		}
 		var no int16
 		for _, name := range slices.Sorted(maps.Keys(values)) {
 			no++

@@ -59,7 +59,7 @@ func (k *lease) start(ctx context.Context) error {
 	case refused && refusesToken(p), !errors.Is(err, client.ErrUnavailable) && (!refused || p.Status < http.StatusInternalServerError):
 		return err
 	}
-	k.o.Logger.WarnContext(ctx, "xpd: starting offline with cached definitions; shipped treatments are served, and no units are enrolled until a node responds",
+	k.o.Logger.WarnContext(ctx, "xpd: starting offline with cached definitions; no units are enrolled until a node responds",
 		"definitions_age", time.Since(cached.renewedAt).Round(time.Second), "error", err)
 	k.l.mu.Lock()
 	defer k.l.mu.Unlock()
@@ -237,7 +237,7 @@ func (k *lease) watchToken(ctx context.Context) {
 		}
 		l.mu.Unlock()
 		if overdue {
-			k.o.Logger.ErrorContext(ctx, "xpd: the token was rejected, so the SDK lease has ended; call SetToken with a valid token, or restart with one", "error", p)
+			k.o.Logger.ErrorContext(ctx, "xpd: the token was rejected, so the SDK lease has ended; call SetToken or restart with a valid token", "error", p)
 		}
 	}
 }

@@ -129,7 +129,8 @@ func NewWith(ctx context.Context, c *client.Client, o Options) (*Client, error) 
 	}
 	o.Logger = cmp.Or(o.Logger, o.Recorder.Logger, slog.Default())
 	o.Recorder.Logger = cmp.Or(o.Recorder.Logger, o.Logger)
-	l := &Client{c: c, timeout: cmp.Or(o.Timeout, max(c.CallTimeout(), 0), defaultTimeout), view: &view{}, cache: newUnitCache(o.Units), changed: make(chan struct{})}
+	o.Timeout = cmp.Or(o.Timeout, max(c.CallTimeout(), 0), defaultTimeout)
+	l := &Client{c: c, timeout: o.Timeout, view: &view{}, cache: newUnitCache(o.Units), changed: make(chan struct{})}
 	l.onlineCtx, l.cancelOnline = context.WithCancel(context.Background())
 	l.lease = &lease{l: l, o: o, id: uuid.NewString(), leases: c.Leases()}
 	var err error

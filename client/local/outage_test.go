@@ -21,7 +21,8 @@ import (
 // The test service leases no layers, so every evaluation needs a node. The durations are in virtual time.
 func TestTreatment_timesOutWhileTheLeaseIsValid(t *testing.T) {
 	t.Parallel()
-	for giveUp, want := range map[time.Duration]time.Duration{0: time.Second, 3 * time.Second: 3 * time.Second} {
+	for _, giveUp := range []time.Duration{0, 3 * time.Second} {
+		want := max(giveUp, time.Second)
 		synctest.Test(t, func(t *testing.T) {
 			service := clienttest.New()
 			service.Assign("button", "green", nil)

@@ -23,7 +23,8 @@ func TestProvider_withClienttest(t *testing.T) {
 	c := sdk(t, "", p)
 	s.Assign("plans", "large", map[string]any{"seats": 50}, acme) // after the provider has started
 	who := openfeature.NewEvaluationContext("ann", map[string]any{"company": "acme"})
-	if got := fmt.Sprintln(c.String(ctx, "checkout", "", who), c.String(ctx, "button", "", who), c.Int(ctx, "seats", 0, who)); got != "short green 50\n" {
+	got := fmt.Sprintln(c.String(ctx, "checkout", "", who), c.String(ctx, "button", "", who), c.Int(ctx, "seats", 0, who))
+	if got != "short green 50\n" {
 		t.Errorf("the flags are %s, want short green 50", got)
 	}
 	check(t, p.Client().Flush(ctx))
