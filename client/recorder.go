@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -334,10 +335,11 @@ func (r *Recorder) Close(ctx context.Context) error {
 	return fmt.Errorf("client: %d events or exposures were not stored; last error: %w", r.lost, r.lastLoss)
 }
 
-// newID returns a random UUID.
+// newID returns a time-ordered UUID, which the database inserts at the end of its index instead of at a random position.
 func newID() string {
 	var b [16]byte
-	_, _ = rand.Read(b[:])                      // never fails
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // version 4 and the variant of RFC 9562
+	binary.BigEndian.PutUint64(b[:], uint64(time.Now().UnixMilli())<<16) //nolint:gosec // the time is after 1970
+	_, _ = rand.Read(b[6:])                                              // never fails
+	b[6], b[8] = b[6]&0x0f|0x70, b[8]&0x3f|0x80                          // version 7 and the variant of RFC 9562
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }

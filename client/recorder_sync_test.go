@@ -129,3 +129,25 @@ func TestRecorder_exposes(t *testing.T) {
 		}
 	})
 }
+
+func TestRecorder_generatesTimeOrderedIDs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := clienttest.New()
+		r := client.NewRecorder(s.Client(client.Options{}), client.RecorderOptions{})
+		for range 20 {
+			recordViews(t, r, 1)
+			time.Sleep(time.Millisecond)
+		}
+		if err := closeSoon(t, r); err != nil || len(s.Events()) != 20 {
+			t.Fatalf("Close() = %v with %d events, want 20", err, len(s.Events()))
+		}
+		previous := ""
+		for _, e := range s.Events() {
+			if e.ID <= previous || e.ID[14] != '7' {
+				t.Errorf("%s follows %s, want ascending UUIDs of version 7", e.ID, previous)
+			}
+			previous = e.ID
+		}
+	})
+}
