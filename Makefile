@@ -265,7 +265,7 @@ bench-recommend: deps build ## measure model training and recommendation request
 		$(if $(BASKETS),-run '^TestBaskets$$' ./recommend,-run '^TestSpeed$$' ./simulation/tastes)
 
 .PHONY: bench-warehouse
-bench-warehouse: deps ## measure the same reports from PostgreSQL and from ClickHouse; options: UNITS=10000,1000000
+bench-warehouse: deps ## measure the same reports from PostgreSQL and from ClickHouse; options: UNITS=10000,1000000 PG_LIMIT=30s
 	@scripts/install-deps.sh clickhouse
 	@$(REACHABLE) XPD_BENCH=warehouse UNITS=$(UNITS) go test -count=1 -v -timeout 2h -run '^TestSpeed$$' ./simulation/warehouse
 
