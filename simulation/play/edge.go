@@ -85,7 +85,7 @@ type edgeApplication struct {
 	lease  time.Duration
 }
 
-func startEdge(ctx context.Context, lease time.Duration, o edgeproc.Options) (application, error) {
+func startEdge(ctx context.Context, lease time.Duration, o edgeproc.Options) (*edgeApplication, error) {
 	p, err := edgeproc.Start(ctx, o)
 	if err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ type rpcApplication struct {
 	cmd *exec.Cmd
 }
 
-func startRPCApplication(ctx context.Context, command []string) (application, error) {
+func startRPCApplication(ctx context.Context, command []string) (*rpcApplication, error) {
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), command[0], command[1:]...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	cmd.Stderr = os.Stderr
@@ -31,7 +31,7 @@ func startRPCApplication(ctx context.Context, command []string) (application, er
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start an application process: %w", err)
 	}
-	return rpcApplication{jsonrpc.NewClient(pipes{out, in, in}), cmd}, nil
+	return &rpcApplication{jsonrpc.NewClient(pipes{out, in, in}), cmd}, nil
 }
 
 // call calls a method of shopService. After an error, the response may still be written to out.

@@ -57,11 +57,14 @@ func (e *edgeBench) importEvents(ctx context.Context, done <-chan struct{}) (str
 		return "", err
 	}
 	pinErr := e.pinCPUs() // The import counts as part of the cluster, because of its working directory.
-	exited := make(chan error, 1)
-	go func() { exited <- cmd.Wait() }()
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		_ = cmd.Wait() // The import is expected to be killed. Its output describes any other end.
+	}()
 	select {
-	case err := <-exited:
-		return "", errors.Join(fmt.Errorf("the import ended before the run: %s", &output), err)
+	case <-exited:
+		return "", fmt.Errorf("the import ended before the run: %s", &output)
 	case <-done:
 	}
 	_ = cmd.Process.Kill() // It fails only if the process has just exited.

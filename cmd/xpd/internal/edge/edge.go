@@ -69,7 +69,7 @@ type edge struct {
 
 // Run serves until ctx ends. It then sends the spool to the cluster and releases the lease, for at most Options.Drain.
 func Run(ctx context.Context, o Options) error {
-	e, err := newEdge(o) //nolint:contextcheck // The handlers take their contexts from the requests.
+	e, err := newEdge(o)
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (e *edge) startService(ctx context.Context) error {
 	})
 	if err != nil {
 		if ctx.Err() != nil {
-			return nil
+			return nil //nolint:nilerr // A shutdown during the start is not a failure.
 		}
 		return e.Cluster.Explain(err)
 	}

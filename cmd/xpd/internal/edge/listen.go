@@ -132,6 +132,8 @@ func (l listener) serve(ctx context.Context, drain time.Duration, logger *slog.L
 	if srv.Shutdown(drainCtx) != nil {
 		_ = srv.Close() // The remaining requests are not acknowledged, so their clients retry.
 	}
-	<-failed
+	if err := <-failed; !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("serve %s: %w", l.Addr(), err)
+	}
 	return nil
 }

@@ -24,7 +24,7 @@ func TuneGC(ctx context.Context) {
 	current := 0
 	poll.Every(ctx, 250*time.Millisecond, 0, func(context.Context) {
 		metrics.Read(live)
-		percent := int(min(100*garbageBytes/max(live[0].Value.Uint64(), 1), maxGarbagePercent)) //nolint:gosec // The value is at most 200.
+		percent := int(min(100*garbageBytes/max(live[0].Value.Uint64(), 1), maxGarbagePercent))
 		if percent = max(percent/step*step, minGarbagePercent); percent != current {
 			current = percent
 			debug.SetGCPercent(percent)
