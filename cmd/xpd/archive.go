@@ -83,9 +83,7 @@ func (c *archiveCmd) moveEvents(ctx context.Context, s streams, mover *archiver,
 			return err
 		}
 		if len(saved) == 0 {
-			if result.Removed > 0 {
-				result.FreedBytes = mover.reclaim(ctx)
-			}
+			result.FreedBytes = mover.reclaim(ctx)
 			return c.printSummary(s.out, result)
 		}
 		result.Months = append(result.Months, saved...)

@@ -27,7 +27,7 @@ func TestOutage(t *testing.T) { //nolint:paralleltest // it needs the whole mach
 
 	var mu sync.Mutex
 	var requests sync.WaitGroup
-	samples, failures := map[time.Duration][]sample{}, map[time.Duration]int{}
+	samples, failures := map[int][]sample{}, map[int]int{} // by period
 	var target *server
 	for i, m := range c.Cluster.Members() {
 		if m.ID == primary {
@@ -55,9 +55,9 @@ func TestOutage(t *testing.T) { //nolint:paralleltest // it needs the whole mach
 			s.answered = time.Now()
 			mu.Lock()
 			defer mu.Unlock()
-			samples[at.Truncate(period)] = append(samples[at.Truncate(period)], s)
+			samples[int(at/period)] = append(samples[int(at/period)], s)
 			if err != nil {
-				failures[at.Truncate(period)]++
+				failures[int(at/period)]++
 			} else {
 				answered()
 			}
@@ -65,8 +65,8 @@ func TestOutage(t *testing.T) { //nolint:paralleltest // it needs the whole mach
 	}
 	requests.Wait()
 	for at := time.Duration(0); at < before+outage+after; at += period {
-		l := summarise(samples[at])
+		l := summarise(samples[int(at/period)])
 		t.Logf("sent from %v of the outage: p50 %v, p99 %v, %d of %d failed",
-			at-before, time.Duration(l.P50).Round(100*time.Microsecond), time.Duration(l.P99).Round(100*time.Microsecond), failures[at], len(samples[at]))
+			at-before, time.Duration(l.P50).Round(100*time.Microsecond), time.Duration(l.P99).Round(100*time.Microsecond), failures[int(at/period)], len(samples[int(at/period)]))
 	}
 }

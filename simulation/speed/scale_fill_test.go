@@ -124,7 +124,8 @@ func (c scaleCluster) buildAggregates() {
 // awaitPartition waits until a large cluster has closed the partition with the stored events.
 func (c scaleCluster) awaitPartition() {
 	c.t.Helper()
-	must(c.t, poll.Until(c.t.Context(), time.Second, func(context.Context) (bool, error) {
-		return c.queryNumber(`SELECT (count(*) > 1 OR max(heap_bytes) < 3e8)::int FROM event_partition`) == 1, nil
+	must(c.t, poll.Until(c.t.Context(), time.Second, func(ctx context.Context) (done bool, err error) {
+		err = c.admin.QueryRow(ctx, `SELECT count(*) > 1 OR max(heap_bytes) < 3e8 FROM event_partition`).Scan(&done)
+		return done, err
 	}))
 }

@@ -7,7 +7,7 @@ import (
 
 func TestBatchSizer_limitsIdleBatchesByTime(t *testing.T) {
 	t.Parallel()
-	for perChange, want := range map[time.Duration]int{time.Microsecond: maxBatchSize, 200 * time.Microsecond: 5000, time.Second: minBatchSize} {
+	for want, perChange := range map[int]time.Duration{maxBatchSize: time.Microsecond, 5000: 200 * time.Microsecond, minBatchSize: time.Second} {
 		b := newBatchSizer()
 		for range 5 {
 			b.recordBatch(b.size(false), time.Duration(b.size(false))*perChange)
