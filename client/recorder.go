@@ -339,7 +339,7 @@ func (r *Recorder) Close(ctx context.Context) error {
 func newID() string {
 	var b [16]byte
 	binary.BigEndian.PutUint64(b[:], uint64(time.Now().UnixMilli())<<16)
-	_, _ = rand.Read(b[6:])                                              // never fails
-	b[6], b[8] = b[6]&0x0f|0x70, b[8]&0x3f|0x80                          // version 7 and the variant of RFC 9562
+	_, _ = rand.Read(b[6:])                     // never fails
+	b[6], b[8] = b[6]&0x0f|0x70, b[8]&0x3f|0x80 // version 7 and the variant of RFC 9562
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
