@@ -41,7 +41,7 @@ func startFixture(t *testing.T) *fixture {
 	var err error
 	f.admin, err = f.cluster.Client()
 	must(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), longTimeout)
 	defer cancel()
 	f.token, err = f.admin.Access().AddToken(ctx, pgcluster.Holder{Name: "shop", Roles: []string{"assign", "ingest"}})
 	must(t, err)
@@ -95,7 +95,7 @@ func (f *fixture) configureEdge(language string) config {
 // startEdge starts an edge that stops at the end of the test, and waits until the edge evaluates all layers itself.
 func startEdge(t *testing.T, cluster *localcluster.Cluster, flags ...string) *edgeproc.Process {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), longTimeout)
 	defer cancel()
 	edge, err := edgeproc.Start(ctx, edgeproc.Options{
 		Program: clustertest.Program(t, "xpd"), Servers: cluster.URLs(), CAFile: cluster.CAFile(),
@@ -134,7 +134,7 @@ func (f *fixture) expectStored(t *testing.T, id any, treatment string, purchases
 // eventually polls until check succeeds.
 func eventually(t *testing.T, check func(context.Context) error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), longTimeout)
 	defer cancel()
 	for err := check(ctx); err != nil; err = check(ctx) {
 		select {

@@ -58,7 +58,7 @@ func testHungNode(t *testing.T, f *fixture) {
 		stranded[id] = d
 	}
 	resume()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*longTimeout)
 	defer cancel()
 	must(t, f.cluster.WaitReady(ctx))
 	for id, d := range stranded {

@@ -18,18 +18,18 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// patience is the timeout of everything that is expected to succeed.
-const patience = time.Minute
+// longTimeout is the timeout of everything that is expected to succeed.
+const longTimeout = time.Minute
 
 var languages = []string{"go", "python", "node"}
 
 // config is the first line that a driver reads.
 type config struct {
-	Addresses  []string `json:"addresses"`
-	Token      string   `json:"token"`
-	CAFile     string   `json:"ca_file"`
-	TimeoutMS  int64    `json:"timeout_ms"`  // of a request for treatments; the default is patience
-	PatienceMS int64    `json:"patience_ms"` // of alias, flush and close
+	Addresses     []string `json:"addresses"`
+	Token         string   `json:"token"`
+	CAFile        string   `json:"ca_file"`
+	TimeoutMS     int64    `json:"timeout_ms"`      // of a request for treatments; the default is longTimeout
+	LongTimeoutMS int64    `json:"long_timeout_ms"` // of alias, flush and close
 
 	trust *tls.Config // CAFile, for the Go driver
 }
@@ -75,7 +75,7 @@ type driver struct {
 // startDriver starts an application that is closed at the end of the test.
 func startDriver(t *testing.T, language string, c config) driver {
 	t.Helper()
-	c.TimeoutMS, c.PatienceMS = cmp.Or(c.TimeoutMS, patience.Milliseconds()), patience.Milliseconds()
+	c.TimeoutMS, c.LongTimeoutMS = cmp.Or(c.TimeoutMS, longTimeout.Milliseconds()), longTimeout.Milliseconds()
 	var d driver
 	switch language {
 	case "go":
@@ -126,7 +126,7 @@ func startGoDriver(t *testing.T, c config) driver {
 	d := &goDriver{client: api, recorder: client.NewRecorder(api, client.RecorderOptions{Logger: logger})}
 	return driver{
 		execute: func(c command) result {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), longTimeout)
 			defer cancel()
 			r, err := d.execute(ctx, c)
 			if err != nil {
@@ -135,7 +135,7 @@ func startGoDriver(t *testing.T, c config) driver {
 			return r
 		},
 		close: func() error {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), longTimeout)
 			defer cancel()
 			return d.recorder.Close(ctx)
 		},

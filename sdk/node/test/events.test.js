@@ -2,7 +2,7 @@
 "use strict";
 
 const assert = require("node:assert/strict");
-const { PATIENCE, problem, test } = require("./server");
+const { LONG_TIMEOUT, problem, test } = require("./server");
 
 test("IDs, amounts, times and properties are converted", async (f) => {
   const server = await f.serve();
@@ -17,7 +17,7 @@ test("IDs, amounts, times and properties are converted", async (f) => {
     itemsTotal: 19.99 * 100, discounts: BigInt(0), currency: "EUR", orderId: 17, occurredAt: new Date(1e12), eventId, properties,
   });
   properties.gift = true; // Later changes do not reach the queued event.
-  assert.ok(await client.flush(PATIENCE));
+  assert.ok(await client.flush(LONG_TIMEOUT));
   assert.deepEqual(server.events.slice(0, 3).map(({ unit }) => unit.id), ["0", "1180591620717411303424", "Zoë/東京🙂"]);
   assert.match(server.events[0].id, /^.{8}-.{4}-7...-[89ab]...-.{12}$/);
   assert.deepEqual(server.events[3], {
@@ -56,7 +56,7 @@ test("retries keep the event and renew sent_at, even if the logger throws", asyn
   const server = await f.serve(() => failures.pop());
   const client = f.connect([server], { logger: { warn: assert.fail, error: assert.fail } });
   client.track("ann", "visit");
-  assert.ok(await client.flush(PATIENCE));
+  assert.ok(await client.flush(LONG_TIMEOUT));
   assert.deepEqual(server.requests.map(({ body }) => body.events), Array(5).fill(server.events));
   assert.ok(server.requests[4].body.sent_at > server.requests[0].body.sent_at);
   assert.deepEqual(client.stats(), { queued: 0, sent: 1, lost: 0 });
@@ -69,7 +69,7 @@ test("a new token sends the queued events", async (f) => {
   client.track("ann", "visit");
   assert.equal(await client.flush({ timeout: 100 }), false);
   client.setToken("new");
-  assert.ok(await client.flush(PATIENCE));
+  assert.ok(await client.flush(LONG_TIMEOUT));
   assert.equal(server.events.length, 1);
 });
 
@@ -78,7 +78,7 @@ test("a refused batch loses only the offending event", async (f) => {
   const client = f.connect([server]);
   const values = [...Array(1000).keys()];
   for (const value of values) client.track("ann", "visit", { value });
-  assert.ok(await client.flush(PATIENCE));
+  assert.ok(await client.flush(LONG_TIMEOUT));
   assert.deepEqual(server.events.map(({ value }) => value), values.filter((value) => value !== 7));
   assert.deepEqual(client.stats(), { queued: 0, sent: 999, lost: 1 });
   assert.equal(server.requests[0].body.events.length, 400);
@@ -99,7 +99,7 @@ test("flush ignores later events", async (f) => {
   const client = f.connect([server]);
   server.script = () => void client.track("bob", "visit");
   client.track("ann", "visit");
-  assert.ok(await client.flush(PATIENCE));
+  assert.ok(await client.flush(LONG_TIMEOUT));
   assert.equal(server.events[0].unit.id, "ann");
 });
 
@@ -110,7 +110,7 @@ test("an exposure is sent once, unless it was lost", async (f) => {
   server.script = () => [200, { exposures: [{ experiment: "button", result: "not_assigned" }] }];
   for (let i = 0; i < 3; i++) {
     client.expose(treatment);
-    assert.ok(await client.flush(PATIENCE));
+    assert.ok(await client.flush(LONG_TIMEOUT));
     server.script = () => {};
   }
   assert.deepEqual(client.stats(), { queued: 0, sent: 1, lost: 1 });

@@ -4,7 +4,7 @@
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
 const { promisify } = require("node:util");
-const { PATIENCE, problem, test } = require("./server");
+const { LONG_TIMEOUT, problem, test } = require("./server");
 
 /**
  * Runs code that has a `client`, and returns its stderr. The process must exit by itself.
@@ -12,7 +12,7 @@ const { PATIENCE, problem, test } = require("./server");
  */
 async function runProgram({ url }, code) {
   const program = `import { Client } from "xpd"; const client = new Client("${url}", { timeout: 60e3 }); ${code}`;
-  return (await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], { cwd: __dirname, ...PATIENCE })).stderr;
+  return (await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], { cwd: __dirname, ...LONG_TIMEOUT })).stderr;
 }
 
 test("a process without close sends its events, also after a failure, and exits", async (f) => {

@@ -7,7 +7,7 @@ const { tmpdir } = require("node:os");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { inspect } = require("node:util");
 const { Client, RejectedError, UnavailableError } = require("../index");
-const { PATIENCE, problem, test } = require("./server");
+const { LONG_TIMEOUT, problem, test } = require("./server");
 
 test("a value has the type of the fallback", async (f) => {
   const { key, value } = await f.connect([await f.serve()]).treatment("ann", "button");
@@ -33,7 +33,7 @@ test("an invalid ID gets the fallbacks without a request", async (f) => {
     assert.ok(treatment.error instanceof TypeError);
     assert.ok(client.expose(treatment));
   }
-  assert.ok(await client.flush(PATIENCE));
+  assert.ok(await client.flush(LONG_TIMEOUT));
   assert.deepEqual(server.requests, []);
   f.assertLoggedOnce("the unit ID must be a string, a safe integer or a bigint, not undefined");
 });
@@ -89,7 +89,7 @@ test("a timeout gives the fallbacks and opens the circuit breaker until xpd reco
   assert.match(String(second.error), /circuit breaker/);
   f.assertLoggedOnce("the fallbacks apply");
   f.release();
-  for (const deadline = Date.now() + PATIENCE.timeout; (await client.treatment("ann", "button")).error; await sleep(20)) {
+  for (const deadline = Date.now() + LONG_TIMEOUT.timeout; (await client.treatment("ann", "button")).error; await sleep(20)) {
     assert.ok(Date.now() < deadline);
   }
 });
@@ -97,10 +97,10 @@ test("a timeout gives the fallbacks and opens the circuit breaker until xpd reco
 test("alias reports each outcome", async (f) => {
   const server = await f.serve();
   const client = f.connect([server]);
-  assert.equal(await client.alias("anon", 12, PATIENCE), true);
+  assert.equal(await client.alias("anon", 12, LONG_TIMEOUT), true);
   assert.deepEqual(server.requests[0].body, { from: { type: "user", id: "anon" }, to: { type: "user", id: "12" } });
   server.script = () => problem(409, "not-joined");
-  assert.equal(await client.alias("anon", "bob", PATIENCE), false);
+  assert.equal(await client.alias("anon", "bob", LONG_TIMEOUT), false);
   server.script = f.hang;
   await assert.rejects(client.alias("anon", "bob", { timeout: 50 }), UnavailableError);
 });
@@ -111,7 +111,7 @@ test("a connection is reused, and its reset is not a failure", async (f) => {
   const client = f.connect([server]);
   for (let i = 0; i < 4; i++) {
     client.track("ann", "visit"); // An event has no retry within its request, so a failure would be logged.
-    assert.ok(await client.flush(PATIENCE));
+    assert.ok(await client.flush(LONG_TIMEOUT));
   }
   assert.deepEqual([server.events.length, server.connections, f.logged], [4, 2, []]);
 });

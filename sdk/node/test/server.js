@@ -7,7 +7,7 @@ const http = require("node:http");
 const nodeTest = require("node:test");
 const { Client } = require("../index");
 
-const PATIENCE = { timeout: 60e3 }; // for everything that is expected to succeed
+const LONG_TIMEOUT = { timeout: 60e3 }; // for everything that is expected to succeed
 
 /**
  * A status with a body, a raw response after which the connection closes, or nothing for the normal response.
@@ -89,7 +89,7 @@ class Fixture {
    * @param {import("../index").ClientOptions} options
    */
   connect(servers, options = {}) {
-    const client = new Client(servers.map(({ url }) => url), { ...PATIENCE, logger: this.logger, ...options });
+    const client = new Client(servers.map(({ url }) => url), { ...LONG_TIMEOUT, logger: this.logger, ...options });
     this.cleanups.push(() => client.close({ timeout: 0 }));
     return client;
   }
@@ -112,4 +112,4 @@ function test(name, body) {
   });
 }
 
-module.exports = { PATIENCE, problem, test };
+module.exports = { LONG_TIMEOUT, problem, test };

@@ -11,7 +11,7 @@ from typing import Any, Callable, Optional, Union
 
 import xpd
 
-PATIENCE = 60.0  # seconds; the timeout of everything that is expected to succeed
+LONG_TIMEOUT = 60.0  # seconds; the timeout of everything that is expected to succeed
 
 JSON = dict[str, Any]
 # A status with a body, the chunks of a raw response after which the connection closes, or None for the normal response.
@@ -98,7 +98,7 @@ class TestCase(unittest.TestCase):
         self.addCleanup(server.shutdown)
         return server
 
-    def connect(self, *urls: str, timeout: float = PATIENCE, **options: Any) -> xpd.Client:
+    def connect(self, *urls: str, timeout: float = LONG_TIMEOUT, **options: Any) -> xpd.Client:
         client = xpd.Client(urls, timeout=timeout, **options)
         self.addCleanup(client.close, 0)
         return client

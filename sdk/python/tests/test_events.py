@@ -12,7 +12,7 @@ from unittest import mock
 
 import xpd
 
-from .server import JSON, PATIENCE, Reply, TestCase, problem
+from .server import JSON, LONG_TIMEOUT, Reply, TestCase, problem
 
 
 class Plan(enum.Enum):
@@ -24,7 +24,7 @@ class EncodingTest(TestCase):
         server = self.serve()
         client = self.connect(server.url)
         self.assertTrue(client.track(unit, event_type, **fields), self.logged)
-        self.assertTrue(client.flush(PATIENCE))
+        self.assertTrue(client.flush(LONG_TIMEOUT))
         return server.events[0]
 
     def test_ids(self) -> None:
@@ -87,7 +87,7 @@ class DeliveryTest(TestCase):
         server = self.serve(lambda path, body: failures.pop() if failures else None)
         client = self.connect(server.url)
         client.track("ann", "visit")
-        self.assertTrue(client.flush(PATIENCE))
+        self.assertTrue(client.flush(LONG_TIMEOUT))
         self.assertEqual([body["events"] for _, body in server.requests], [server.events] * 5)
         self.assertEqual(len({body["sent_at"] for _, body in server.requests}), 5)
         self.assertEqual(client.stats(), xpd.Stats(queued=0, sent=1, lost=0))
@@ -100,7 +100,7 @@ class DeliveryTest(TestCase):
         client.track("ann", "visit")
         self.assertFalse(client.flush(0.1))
         client.set_token("new")
-        self.assertTrue(client.flush(PATIENCE))
+        self.assertTrue(client.flush(LONG_TIMEOUT))
         self.assertEqual(len(server.events), 1)
 
     def test_refused_batch_loses_only_the_offending_event(self) -> None:
@@ -113,7 +113,7 @@ class DeliveryTest(TestCase):
         for i in range(1000):
             client.track("ann", "visit", value=i)
         self.released.set()
-        self.assertTrue(client.flush(PATIENCE))
+        self.assertTrue(client.flush(LONG_TIMEOUT))
         self.assertEqual([event["value"] for event in server.events], [i for i in range(1000) if i != 7])
         self.assertEqual(client.stats(), xpd.Stats(queued=0, sent=999, lost=1))
         self.assertLessEqual(max(len(body["events"]) for _, body in server.requests), 400)
@@ -137,21 +137,21 @@ class DeliveryTest(TestCase):
 
         server.script = keep_queue_busy
         client.track("ann", "visit")
-        self.assertTrue(client.flush(PATIENCE))
+        self.assertTrue(client.flush(LONG_TIMEOUT))
         self.assertEqual(server.events[0]["unit"]["id"], "ann")
 
     def test_flush_fails_if_close_discards_its_events(self) -> None:
         client = self.connect(self.serve(self.hang).url)
         client.track("ann", "visit")
         threading.Timer(0.05, client.close, (0,)).start()
-        self.assertFalse(client.flush(PATIENCE))
+        self.assertFalse(client.flush(LONG_TIMEOUT))
 
     def test_flush_works_if_no_thread_can_start(self) -> None:
         server = self.serve()
         client = self.connect(server.url)
         with mock.patch.object(threading.Thread, "start", side_effect=RuntimeError("can't create new thread at interpreter shutdown")):
             client.track("ann", "visit")
-        self.assertTrue(client.flush(PATIENCE))
+        self.assertTrue(client.flush(LONG_TIMEOUT))
         self.assertEqual(len(server.events), 1)
 
     def test_exposure_is_sent_once_unless_it_was_lost(self) -> None:
@@ -161,7 +161,7 @@ class DeliveryTest(TestCase):
         server.script = lambda path, body: (200, {"exposures": [{"experiment": "button", "result": "not_assigned"}]})
         for _ in range(3):
             client.expose(treatment)
-            self.assertTrue(client.flush(PATIENCE))
+            self.assertTrue(client.flush(LONG_TIMEOUT))
             server.script = None
         self.assertEqual(client.stats(), xpd.Stats(queued=0, sent=1, lost=1))
         self.assertIn("sent_at", server.requests[-1][1])

@@ -5,7 +5,7 @@ import sys
 import textwrap
 from pathlib import Path
 
-from .server import JSON, PATIENCE, Reply, Server, TestCase
+from .server import JSON, LONG_TIMEOUT, Reply, Server, TestCase
 
 PRELUDE = """
 import atexit, ctypes, multiprocessing, os, signal, sys, threading, xpd
@@ -17,7 +17,7 @@ xpd._session.FLUSH_TIMEOUT = 60
 class ProcessTest(TestCase):
     def run_program(self, url: str, code: str) -> str:
         command = [sys.executable, "-B", "-c", PRELUDE + textwrap.dedent(code), url]
-        result = subprocess.run(command, cwd=Path(__file__).parent.parent, capture_output=True, text=True, timeout=PATIENCE)
+        result = subprocess.run(command, cwd=Path(__file__).parent.parent, capture_output=True, text=True, timeout=LONG_TIMEOUT)
         self.assertEqual(result.returncode, 0, result.stderr)
         self.assertNotIn("Traceback", result.stderr)
         return result.stderr

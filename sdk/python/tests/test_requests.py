@@ -10,7 +10,7 @@ from unittest import mock
 import xpd
 from xpd._transport import Request
 
-from .server import JSON, PATIENCE, Reply, TestCase, problem, respond_normally
+from .server import JSON, LONG_TIMEOUT, Reply, TestCase, problem, respond_normally
 
 GREEN = json.dumps(respond_normally("/v1/treatments", {})).encode()
 
@@ -40,7 +40,7 @@ class TreatmentTest(TestCase):
             self.assertEqual((treatment.value("button", "blue"), treatment.reason), ("blue", "error"))
             self.assertIsInstance(treatment.error, ValueError)
             self.assertTrue(client.expose(treatment))
-        self.assertTrue(client.flush(PATIENCE))
+        self.assertTrue(client.flush(LONG_TIMEOUT))
         self.assertEqual(server.requests, [])
         self.assert_logged("the unit ID must be a str, an int or a UUID, not NoneType")
 
@@ -56,7 +56,7 @@ class TreatmentTest(TestCase):
 
         with ThreadPoolExecutor(16) as threads:
             self.assertEqual(set(threads.map(visit, range(300))), {"assigned"})
-        self.assertTrue(client.flush(PATIENCE))
+        self.assertTrue(client.flush(LONG_TIMEOUT))
         self.assertEqual(client.stats(), xpd.Stats(queued=0, sent=600, lost=0))
         self.assertEqual(sorted(int(event["unit"]["id"]) for event in server.events), list(range(300)))
 
@@ -74,12 +74,12 @@ class FailoverTest(TestCase):
                 client = self.connect("http://" + self.bind_port(listen=False), broken.url, self.serve().url)
                 self.assertEqual(client.treatment("ann", "button").key, "green")
 
-    @mock.patch("xpd._transport.AVOID_TIME", PATIENCE)
+    @mock.patch("xpd._transport.AVOID_TIME", LONG_TIMEOUT)
     def test_failed_address_is_tried_last(self) -> None:
         broken = self.serve(lambda path, body: problem(503, "unavailable"))
         session = self.connect(broken.url, self.serve().url)._get_session()
         for _ in range(3):
-            session.post(Request("/v1/treatments", lambda: b"{}", PATIENCE, hedge_delay=PATIENCE))
+            session.post(Request("/v1/treatments", lambda: b"{}", LONG_TIMEOUT, hedge_delay=LONG_TIMEOUT))
         self.assertEqual(len(broken.requests), 1)
 
     def test_hung_address_is_hedged(self) -> None:
@@ -104,7 +104,7 @@ class FailoverTest(TestCase):
     def test_timeout_gives_defaults_and_opens_the_circuit_breaker(self) -> None:
         server = self.serve(self.hang)
         client = self.connect(server.url, timeout=0.2)
-        with mock.patch("xpd._session.BREAKER_INTERVAL", PATIENCE):
+        with mock.patch("xpd._session.BREAKER_INTERVAL", LONG_TIMEOUT):
             first, second = client.treatment("ann", "button"), client.treatment("bob", "button")
         self.assertEqual(first.value("button", "blue"), "blue")
         self.assertIn(f"{server.url}: no response in 0.2 s", str(first.error))
@@ -115,7 +115,7 @@ class FailoverTest(TestCase):
         client = self.connect(self.serve(self.hang).url, timeout=0.2)
         self.assertIsInstance(client.treatment("ann", "button").error, xpd.UnavailableError)
         self.released.set()
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + LONG_TIMEOUT
         while client.treatment("ann", "button").error:
             self.assertLess(time.monotonic(), deadline)
             time.sleep(0.02)

@@ -4,8 +4,8 @@
 const { createInterface } = require("node:readline");
 const { Client, signUserToken } = require("../../../sdk/node");
 
-/** @type {(client: Client, command: any, patience: { timeout: number }) => Promise<object>} */
-async function execute(client, command, patience) {
+/** @type {(client: Client, command: any, longTimeout: { timeout: number }) => Promise<object>} */
+async function execute(client, command, longTimeout) {
   switch (command.op) {
     case "treatment": {
       const treatment = await client.treatment(command.user, command.experiment, { attributes: command.attributes });
@@ -18,23 +18,23 @@ async function execute(client, command, patience) {
       return { ok: client.track(command.user, "purchase", { itemsTotal, orderId, eventId, currency, properties }) };
     }
     case "alias":
-      return { ok: await client.alias(command.user, command.account, patience) };
+      return { ok: await client.alias(command.user, command.account, longTimeout) };
     case "sign":
       return { token: signUserToken(command.signing_key, command.user) };
     default:
-      return { ok: await client.flush(patience), lost: client.stats().lost };
+      return { ok: await client.flush(longTimeout), lost: client.stats().lost };
   }
 }
 
 async function main() {
   const lines = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
   const config = JSON.parse((await lines.next()).value);
-  const patience = { timeout: config.patience_ms };
+  const longTimeout = { timeout: config.long_timeout_ms };
   const client = new Client(config.addresses, { token: config.token, caFile: config.ca_file, timeout: config.timeout_ms });
   for await (const line of lines) {
-    console.log(JSON.stringify(await execute(client, JSON.parse(line), patience).catch((error) => ({ error: String(error) }))));
+    console.log(JSON.stringify(await execute(client, JSON.parse(line), longTimeout).catch((error) => ({ error: String(error) }))));
   }
-  await client.close(patience);
+  await client.close(longTimeout);
 }
 
 main();

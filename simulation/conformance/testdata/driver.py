@@ -7,7 +7,7 @@ from typing import Any
 import xpd
 
 config = json.loads(sys.stdin.readline())
-timeout, patience = config["timeout_ms"] / 1000, config["patience_ms"] / 1000
+timeout, long_timeout = config["timeout_ms"] / 1000, config["long_timeout_ms"] / 1000
 client = xpd.Client(config["addresses"], token=config["token"], ca_file=config["ca_file"], timeout=timeout)
 
 
@@ -24,10 +24,10 @@ def execute(command: dict[str, Any]) -> dict[str, Any]:
     if operation == "purchase":
         return {"ok": client.track(user, "purchase", **command["purchase"])}
     if operation == "alias":
-        return {"ok": client.alias(user, command["account"], timeout=patience)}
+        return {"ok": client.alias(user, command["account"], timeout=long_timeout)}
     if operation == "sign":
         return {"token": xpd.sign_user_token(command["signing_key"], user)}
-    return {"ok": client.flush(patience), "lost": client.stats().lost}
+    return {"ok": client.flush(long_timeout), "lost": client.stats().lost}
 
 
 for line in sys.stdin:
@@ -36,4 +36,4 @@ for line in sys.stdin:
     except xpd.Error as error:
         result = {"error": str(error)}
     print(json.dumps(result), flush=True)
-client.close(patience)
+client.close(long_timeout)
