@@ -216,7 +216,7 @@ func rolesOf(t *testing.T, o operation) []access.Role {
 	case at("/metrics"):
 		return []access.Role{access.RoleDBA, access.RoleMetrics}
 	case at("/v1/cluster"), at("/v1/node-view"), at("/v1/node-settings"), at("/v1/node-facts"), at("/v1/node-queries"), at("/v1/node-statistics"),
-		at("/v1/node-activity"), at("/v1/node-survey"), at("/v1/archive"), at("/v1/notify"), at("/v1/sinks"), at("/v1/feeds"):
+		at("/v1/node-activity"), at("/v1/node-survey"), at("/v1/archive"), at("/v1/retention"), at("/v1/notify"), at("/v1/sinks"), at("/v1/feeds"):
 		return []access.Role{access.RoleDBA}
 	}
 	t.Errorf("%s %s: nobody has decided who may do this", o.method, o.path)
