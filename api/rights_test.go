@@ -111,7 +111,8 @@ func TestRights_viewersAndOthersOwnersOnlyRead(t *testing.T) {
 	o := newOffice(t)
 	o.draft("ann", "theirs", "Team B", "", "")
 	o.want(200, "ann", "POST /v1/experiments/theirs/start", "")
-	fill := strings.NewReplacer("{key}", "theirs", "{type}", "user", "{id}", "u1", "{version}", "1")
+	o.want(200, "ann", "PUT /v1/flags/their-flag", `{"default":false,"owner":"Team B"}`)
+	fill := strings.NewReplacer("flags/{key}", "flags/their-flag", "{key}", "theirs", "{type}", "user", "{id}", "u1", "{version}", "1")
 	personal := func(route string) bool {
 		return slices.ContainsFunc([]string{"/units", "/export", "/outliers", "explain", "/testers", "/exclusions"}, func(s string) bool { return strings.Contains(route, s) })
 	}
@@ -122,8 +123,12 @@ func TestRights_viewersAndOthersOwnersOnlyRead(t *testing.T) {
 			return nil
 		}
 		walked++
+		body := "{}"
+		if route == "/v1/flags/{key}" {
+			body = `{"default":true,"owner":"Team A"}`
+		}
 		for _, who := range []string{"vic", "olga"} {
-			if w := o.ask(who, method+" "+fill.Replace(route)+" 2", "{}"); w.Code != http.StatusForbidden && (who == "vic" || route != "/v1/layers" && route != "/v1/experiments") {
+			if w := o.ask(who, method+" "+fill.Replace(route)+" 2", body); w.Code != http.StatusForbidden && (who == "vic" || route != "/v1/layers" && route != "/v1/experiments") {
 				t.Errorf("%s: %s %s = %d %s, want 403", who, method, route, w.Code, w.Body)
 			}
 		}

@@ -14,10 +14,34 @@ type Question = wire.TreatmentsRequest
 // Answer is the response to a Question. It has either treatments or a problem.
 type Answer struct {
 	Treatments []Treatment                 // one for each experiment
-	Values     map[string]experiment.Value // the merged parameters of all treatments and domains, by name
+	Values     map[string]experiment.Value // the merged parameters of all treatments, flags and domains, by name
+	Flags      []experiment.FlagDecision   // the details of the flags that the request names
 	Problem    *Problem                    // why one request of TreatmentsOfMany failed, or nil
 	Warnings   []string                    // about suspicious IDs and ignored attributes
 }
+
+// BoolOr returns the value of a flag or a parameter. It returns fallback if the request failed, or if the value is missing or has
+// another type.
+func (a Answer) BoolOr(name string, fallback bool) bool {
+	return a.asTreatment().BoolOr(name, fallback)
+}
+
+// StringOr is BoolOr for a string.
+func (a Answer) StringOr(name, fallback string) string {
+	return a.asTreatment().StringOr(name, fallback)
+}
+
+// IntOr is BoolOr for an integer.
+func (a Answer) IntOr(name string, fallback int64) int64 {
+	return a.asTreatment().IntOr(name, fallback)
+}
+
+// FloatOr is BoolOr for any number.
+func (a Answer) FloatOr(name string, fallback float64) float64 {
+	return a.asTreatment().FloatOr(name, fallback)
+}
+
+func (a Answer) asTreatment() Treatment { return Treatment{Values: a.Values} }
 
 // Treatment returns the unit's treatment in one experiment. If the unit has no treatment or the request failed, the
 // result is still usable: StringOr and similar methods return their defaults.
@@ -44,7 +68,7 @@ func (c *Client) TreatmentsOfMany(ctx context.Context, questions []Question) ([]
 	}
 	answers := make([]Answer, len(out.Results))
 	for i, r := range out.Results {
-		answers[i] = Answer{r.Answer.Treatments, r.Answer.Values, r.Problem, r.Answer.Warnings}
+		answers[i] = Answer{r.Answer.Treatments, r.Answer.Values, r.Answer.Flags, r.Problem, r.Answer.Warnings}
 		if i < len(questions) {
 			cacheRuns(c.exposures, questions[i].Unit, r.Answer.Treatments)
 		}

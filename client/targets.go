@@ -47,6 +47,11 @@ func (t Targets) PutSegment(ctx context.Context, g experiment.Segment, version i
 	return putVersioned[experiment.Segment](ctx, t.c, "/v1/segments/"+url.PathEscape(g.Key), version, g)
 }
 
+// DeleteSegment deletes a segment that no flag, other segment or unarchived experiment uses.
+func (t Targets) DeleteSegment(ctx context.Context, key string) error {
+	return t.c.do(ctx, call{method: http.MethodDelete, path: targetPathWithNote(ctx, targetPath(experiment.TargetSegment, key))}, nil)
+}
+
 // ListUnits replaces a segment's list of IDs with the given IDs, which all have the type unitType.
 func (t Targets) ListUnits(ctx context.Context, segment, unitType string, ids []string) (experiment.Segment, error) {
 	return fetch[experiment.Segment](ctx, t.c, call{

@@ -25,6 +25,7 @@ var examplePages = []string{
 	"../README.md", "reference/http-api.md",
 	"experiments/creating.md", "experiments/targeting.md", "experiments/rollouts.md", "experiments/metrics.md",
 	"sdks/events.md", "sdks/identity.md", "sdks/migrating.md", "data/privacy.md",
+	"experiments/flags.md",
 	"experiments/layers.md", // last, because its holdout would exclude a random 5 % of the other pages' users
 }
 

@@ -49,6 +49,21 @@ func (d Definitions) valueGuards(except string) []valueGuard {
 			guards = append(guards, valueGuard{guardedBy, e.valueNames(), e.State == StateDraft, d.servedDomain(e), findLayer(e.Layer, d.Layers).UnitType})
 		}
 	}
+	return append(guards, d.listFlagGuards()...)
+}
+
+// listFlagGuards returns a guard for each rule of a flag whose domain requires approval.
+func (d Definitions) listFlagGuards() (guards []valueGuard) {
+	for _, f := range d.Flags {
+		for _, r := range f.Rules {
+			if r.Domain == "" {
+				continue
+			}
+			if guardedBy := SecondPersonFor(r.Domain, d.Domains); guardedBy != "" {
+				guards = append(guards, valueGuard{guardedBy: guardedBy, values: []string{f.Key}, domain: r.Domain, unitType: f.UnitType})
+			}
+		}
+	}
 	return guards
 }
 

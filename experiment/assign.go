@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -18,8 +17,8 @@ func (s *Snapshot) Assign(u Unit, existing []Assignment, keys []string, now time
 // fresh. The decisions based on fresh are valid only once the caller has stored those rows, and a stored row takes
 // precedence over a computed row. A decision not to enroll is never stored.
 func (s *Snapshot) Decide(q Question, known Known, now time.Time) (decisions []Decision, fresh []Assignment) {
-	q.Unit = known.Speaker(q.Unit)
-	a := evaluation{question: q, known: known, now: now}
+	a := evaluation{question: q, requestedUnit: q.Unit, known: known, now: now}
+	a.question.Unit = known.Speaker(q.Unit)
 	if q.Trace != nil {
 		*q.Trace = Trace{} // Discard the trace of an earlier attempt.
 	}
@@ -54,6 +53,8 @@ type evaluation struct {
 	fresh       []Assignment     // the assignments made by this call, which are not stored yet
 	cachedFacts Facts            // the input of targeting rules, built on first use
 	local       *localEvaluation // nil except in local evaluation
+
+	requestedUnit Unit // the ID in the request, if question.Unit was replaced with the canonical ID of a merged identity
 }
 
 func (a *evaluation) decide(e *entry) Decision {
@@ -70,7 +71,7 @@ func (a *evaluation) runChecks(e *entry) Decision {
 	if e.layer.UnitType != a.question.Unit.Type {
 		return e.refuse(ReasonWrongUnitType)
 	}
-	a.addTrace(e, "switched_off", func() string { return strconv.FormatBool(e.SwitchedOff) })
+	a.addTrace(e, "switched_off", e.describeKillSwitch)
 	if e.SwitchedOff && e.State != StateArchived {
 		return e.refuse(ReasonSwitchedOff)
 	}
@@ -235,7 +236,7 @@ func (a *evaluation) checkTargeting(e *entry) Decision {
 	if e.rule == nil {
 		return Decision{}
 	}
-	match, err := e.rule.Match(a.facts(e))
+	match, err := e.rule.Match(a.facts(e.segments))
 	if a.question.Trace != nil { // The check avoids allocating the closure.
 		a.addTrace(e, "rule", func() string { return a.describeRule(e, match, err) })
 	}
@@ -252,9 +253,9 @@ func (a *evaluation) checkTargeting(e *entry) Decision {
 
 // facts returns the input of targeting rules. The result is reused for all rules, because all entries share one segment
 // table.
-func (a *evaluation) facts(e *entry) Facts {
+func (a *evaluation) facts(segments map[string]*compiledSegment) Facts {
 	if a.cachedFacts.InSegment == nil {
-		a.cachedFacts = Facts{Unit: a.question.Unit, Attributes: a.question.Attributes, Stored: a.question.Stored, InSegment: a.segmentMatcher(e.segments, nil, nil)}
+		a.cachedFacts = Facts{Unit: a.question.Unit, Attributes: a.question.Attributes, Stored: a.question.Stored, InSegment: a.segmentMatcher(segments, nil, nil)}
 	}
 	return a.cachedFacts
 }

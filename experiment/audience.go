@@ -93,7 +93,7 @@ func (a *evaluation) decideShipped(e *entry) Decision {
 		a.addTrace(e, "holdout", func() string { return domain.describeHoldout(u) })
 		return e.refuse(ReasonHoldout)
 	}
-	if e.shipsByAttributes() {
+	if e.Outcome.TestedAudience {
 		if !a.meetsPrerequisites(e) {
 			return e.refuse(ReasonPrerequisite)
 		}
@@ -101,13 +101,16 @@ func (a *evaluation) decideShipped(e *entry) Decision {
 			return refusal
 		}
 	}
+	if !a.flagsMatchShipped(e) {
+		return e.refuse(ReasonNotEligible)
+	}
 	return e.grant(e.shipped, ReasonShipped)
 }
 
-// shipsByAttributes reports whether the shipped treatment depends on a targeting rule or on prerequisites. The same unit
-// may then get the treatment in one request and not in another.
+// shipsByAttributes reports whether the shipped treatment depends on a targeting rule, on prerequisites or on a flag. The same
+// unit may then get the treatment in one request and not in another.
 func (e *entry) shipsByAttributes() bool {
-	return e.shipped != nil && e.Outcome.TestedAudience && (e.rule != nil || len(e.requires) > 0)
+	return e.shipped != nil && (len(e.flags) > 0 || e.Outcome.TestedAudience && (e.rule != nil || len(e.requires) > 0))
 }
 
 // Ships reports whether the experiment with the given key is stopped and ships a treatment.
@@ -123,6 +126,9 @@ func (s *Snapshot) Ships(key string) bool {
 // the list of experiments (Catalogue), so that the client sends the request to a node. Its definitions lose the outcome
 // too, because an offline client also evaluates layers that its lease does not cover.
 func (s *Snapshot) RestrictGrant(g *Grant, protocolVersion int) {
+	if protocolVersion < flagsForm {
+		s.hideFlags(g)
+	}
 	if protocolVersion >= testedAudienceForm {
 		return
 	}

@@ -36,6 +36,9 @@ type Question struct {
 	Previews    []string         // signed preview tokens, each of which forces a treatment; see Snapshot.Preview
 	Forced      []Forced         // for this request only; takes precedence over stored data
 
+	// Flags names feature flags, or has the element AllFlags. With Flags, a nil Experiments means no other experiments.
+	Flags []string
+
 	Trace *Trace // set to explain the decision about one experiment; nothing is then stored
 }
 

@@ -199,16 +199,23 @@ func (s *Snapshot) addDomains(domains []Domain) error {
 // Answer is the response to an assignment request (Question).
 type Answer struct {
 	Decisions []Decision
-	Values    map[string]Value // the effective parameters, from all decisions and the unit's domains
+	Values    map[string]Value // the effective parameters, from all decisions, the flags and the unit's domains
+	Flags     []FlagDecision   // set only if the request names flags
 	Warnings  []string         // warnings about the request
 }
 
-// Merge adds the response for another unit of the same user. allExperiments is true if the request named no experiments.
+// Merge adds the response for another unit of the same user. allExperiments is true if the request named no experiments or flags.
 func (a *Answer) Merge(other Answer, allExperiments bool) {
 	a.Warnings = append(a.Warnings, other.Warnings...)
 	a.Decisions = mergeDecisions(a.Decisions, other.Decisions, allExperiments)
 	maps.Copy(a.Values, other.Values)
 	Overlay(a.Values, a.Decisions) // Treatments override the domain defaults of both units.
+	for _, d := range other.Flags {
+		i := slices.IndexFunc(a.Flags, func(o FlagDecision) bool { return o.Flag == d.Flag })
+		if i >= 0 && a.Flags[i].Source == SourceWrongUnitType {
+			a.Flags[i] = d
+		}
+	}
 }
 
 // mergeDecisions combines the decisions for two units of one user. If all experiments were requested, each experiment
@@ -220,15 +227,18 @@ func mergeDecisions(a, b []Decision, allExperiments bool) []Decision {
 		slices.SortFunc(out, func(x, y Decision) int { return cmp.Compare(x.Experiment, y.Experiment) })
 		return out
 	}
-	for i, d := range b {
-		if a[i].Reason == ReasonWrongUnitType {
+	for _, d := range b {
+		// The lists can differ if an experiment was added to a requested flag between the two evaluations.
+		if i := slices.IndexFunc(a, func(o Decision) bool { return o.Experiment == d.Experiment }); i < 0 {
+			a = append(a, d)
+		} else if a[i].Reason == ReasonWrongUnitType {
 			a[i] = d
 		}
 	}
 	return a
 }
 
-// Answer returns the decisions about u together with the resulting parameter values.
+// Answer returns the decisions about u together with the resulting parameter values. Unlike Respond, it evaluates no flags.
 func (s *Snapshot) Answer(u Unit, decisions []Decision) Answer {
 	return Answer{Decisions: decisions, Values: s.Values(u, decisions)}
 }
@@ -242,6 +252,7 @@ func (s *Snapshot) Values(u Unit, decisions []Decision) map[string]Value {
 	}
 	out := make(map[string]Value, size)
 	s.everyone.addValues(u, out)
+	s.deleteFlagValues(out) // A flag's rules take precedence over the domains.
 	Overlay(out, decisions)
 	return out
 }

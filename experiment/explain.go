@@ -66,6 +66,10 @@ func (t explainer) explain(a Account) string {
 		if e.Outcome.TestedAudience {
 			return "The experiment has ended, and this treatment was shipped to the tested audience."
 		}
+	case ReasonSwitchedOff:
+		if f := e.findSwitchedOffFlag(); f != "" {
+			return "The experiment runs on the flag " + f + ", which is switched off (kill switch)."
+		}
 	case ReasonNotStarted:
 		return "Enrollment starts on " + e.Start.UTC().Format(explainTimeLayout) + "."
 	case ReasonEnded:
@@ -82,6 +86,9 @@ func (t explainer) explain(a Account) string {
 	case ReasonPrerequisite:
 		return t.explainPrerequisite()
 	case ReasonNotEligible:
+		if t.last.Check == "flag" {
+			return "The treatment is shipped through a feature flag, and " + t.last.Found + "."
+		}
 		return "The unit does not match the targeting rule" + t.describeFailedConditions()
 	case ReasonRuleFailed:
 		return fmt.Sprintf("The targeting rule %s cannot be evaluated: %s. The unit therefore gets no treatment.", e.Eligible, a.Detail)

@@ -6,11 +6,12 @@ import (
 	"slices"
 )
 
-// Flag is a feature flag that an application evaluates by name. It is either an experiment, which evaluates to the
-// treatment, or a parameter that treatments and domains set. If a name is both, it refers to the experiment.
+// Flag is a name that an OpenFeature SDK can evaluate: a FeatureFlag, an experiment, which evaluates to the
+// treatment, or a parameter that treatments and domains set. An experiment hides a parameter of the same name.
 type Flag struct {
 	Key        string
 	Experiment bool // the flag is an experiment rather than a parameter
+	Feature    bool // the flag is a FeatureFlag
 	Draft      bool // only testers and previews get the flag so far
 
 	// Deciders holds the sorted keys of the experiments to evaluate, by unit type. If a domain sets the parameter, the
@@ -18,8 +19,8 @@ type Flag struct {
 	Deciders map[string][]string
 }
 
-// Flag returns the flag with the given key, even if no unit gets it any more. It returns false if no experiment or
-// domain defines the key. The result must not be modified.
+// Flag returns the flag with the given key, even if no unit gets it any more. It returns false if no feature flag,
+// experiment or domain defines the key. The result must not be modified.
 func (s *Snapshot) Flag(key string) (Flag, bool) {
 	f, ok := s.flags[key]
 	if !ok {
@@ -32,7 +33,7 @@ func (s *Snapshot) Flag(key string) (Flag, bool) {
 func (s *Snapshot) Flags() []Flag { return s.activeFlags }
 
 // Giving returns, by experiment key, the names of the parameters that the experiment sets to v for some unit, now or
-// later. A name appears once for each treatment that sets it to v.
+// later. A name appears once for each treatment that sets it to v. A feature flag that can give v appears under its own key.
 func Giving(s *Snapshot, v Value) map[string][]string {
 	found := map[string][]string{}
 	for _, e := range s.entries {
@@ -44,6 +45,11 @@ func Giving(s *Snapshot, v Value) map[string][]string {
 					found[e.Key] = append(found[e.Key], name)
 				}
 			}
+		}
+	}
+	for _, f := range s.sortedFlags {
+		if f.Default == v || slices.ContainsFunc(f.Rules, func(r FlagRule) bool { return r.Value == v }) {
+			found[f.Key] = []string{f.Key}
 		}
 	}
 	return found
@@ -80,6 +86,10 @@ func (s *Snapshot) indexFlags() {
 			Key: key, Experiment: true, Draft: e.State == StateDraft,
 			Deciders: map[string][]string{e.layer.UnitType: {key}},
 		}
+	}
+	for _, f := range s.sortedFlags {
+		experiments := mapSlice(f.experiments, func(e *entry) string { return e.Key })
+		s.flags[f.Key] = &Flag{Key: f.Key, Feature: true, Deciders: map[string][]string{f.UnitType: experiments}}
 	}
 	for _, key := range slices.Sorted(maps.Keys(s.flags)) {
 		f := s.flags[key]

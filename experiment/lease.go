@@ -13,9 +13,10 @@ const (
 
 	// LeaseForm is the version of the local evaluation protocol. It increases whenever a client needs new logic to
 	// decide as the nodes do. A node does not grant a layer to a client whose version is too low for that layer.
-	LeaseForm = 2
+	LeaseForm = 3
 
 	testedAudienceForm = 2 // the first protocol version that supports Outcome.TestedAudience
+	flagsForm          = 3 // the first protocol version that supports feature flags
 )
 
 // Catalogue is a pseudo-layer that stands for the list of experiments. While a lease holds it, no experiment starts
@@ -42,7 +43,7 @@ type Lease struct {
 //openapi:name LeaseRenewal
 //openapi:closed
 type Renewal struct {
-	Form    int     `json:"form"`                                        // The protocol version: 2 if the client evaluates outcome.tested_audience, otherwise 1.
+	Form    int     `json:"form"`                                        // The protocol version. Version 2 adds outcome.tested_audience, and 3 adds flags.
 	Name    string  `json:"name"`                                        // The name of the SDK process.
 	Seconds float64 `json:"seconds" jsonschema:"minimum=1,maximum=3600"` // The duration of the lease.
 	No      int64   `json:"no"`                                          // A sequence number from 1. A renewal is rejected if a later renewal has already arrived.
@@ -51,6 +52,8 @@ type Renewal struct {
 	Holds   map[string]int64 `json:"holds,omitempty"`   // The layers that the client still holds, with the filter numbers from the last grant.
 	Version int64            `json:"version,omitempty"` // The version of the definitions from the last grant.
 	Cursor  string           `json:"cursor,omitempty"`  // The cursor from the last grant.
+
+	EvaluatedFlags []string `json:"evaluated_flags,omitempty"` // The feature flags that the application has recently requested by key.
 }
 
 // Validate returns an *InvalidError for the first invalid field.

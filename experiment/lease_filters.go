@@ -41,7 +41,7 @@ func enrollmentSignatures(s *Snapshot) map[string]string {
 			for i := range p.Treatments {
 				p.Treatments[i].Values, p.Treatments[i].Emptied = nil, false
 			}
-			parts := []any{p}
+			parts := append(s.listEnrollingFlagParts(e), p)
 			for d := e.layer.domain; d != nil; d = d.parent {
 				ancestor := portableDomain(d.Domain)
 				ancestor.Values, ancestor.Withhold = nil, false

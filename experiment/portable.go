@@ -15,6 +15,7 @@ type Portable struct {
 	Layers      []PortableLayer      `json:"layers"`
 	Segments    []PortableSegment    `json:"segments"`
 	Experiments []PortableExperiment `json:"experiments"`
+	Flags       []FeatureFlag        `json:"flags,omitempty"`
 	Fed         []string             `json:"fed,omitempty"` // The names of the attributes that feeds have loaded. Only the nodes have their values.
 }
 
@@ -109,6 +110,7 @@ func (s *Snapshot) Portable() *Portable {
 	return &Portable{
 		Domains: mapSlice(d.Domains, portableDomain), Segments: mapSlice(d.Segments, portableSegment), Experiments: mapSlice(d.Experiments, portableExperiment),
 		Layers: mapSlice(d.Layers, func(l Layer) PortableLayer { return PortableLayer{l.ID, l.Key, l.UnitType, l.Domain, l.Salt} }),
+		Flags:  mapSlice(d.Flags, portableFlag),
 	}
 }
 
@@ -138,8 +140,9 @@ func portableExperiment(e Experiment) PortableExperiment {
 
 // Snapshot indexes p for local evaluation. version is the version of the definitions, and compile compiles targeting rules.
 func (p *Portable) Snapshot(version int64, compile func(text string) (Rule, error)) (*Snapshot, error) {
-	s, err := Definitions{
+	return Definitions{
 		Version: version, Compile: compile, Experiments: mapSlice(p.Experiments, PortableExperiment.experiment),
+		Flags: p.Flags, StoredNames: slices.Clone(p.Fed),
 		Domains: mapSlice(p.Domains, func(d PortableDomain) Domain {
 			return Domain{
 				Key: d.Key, Parent: d.Parent, Slots: d.Slots, Holdout: d.Holdout, Withhold: d.Withhold, Values: d.Values, Salt: d.Salt, HoldoutSalt: d.HoldoutSalt,
@@ -156,11 +159,6 @@ func (p *Portable) Snapshot(version int64, compile func(text string) (Rule, erro
 			return out
 		}),
 	}.Snapshot()
-	if err != nil {
-		return nil, err
-	}
-	s.storedNames = slices.Clone(p.Fed)
-	return s, nil
 }
 
 func (p PortableExperiment) experiment() Experiment {

@@ -8,15 +8,17 @@ import (
 	"time"
 )
 
-// Definitions holds all domains, layers, segments and experiments as of one version.
+// Definitions holds all domains, layers, segments, experiments and feature flags as of one version.
 type Definitions struct {
 	Version     int64
 	Domains     []Domain // EveryoneDomain may be missing
 	Layers      []Layer
 	Segments    []Segment
 	Experiments []Experiment
-	Trying      bool // at least one tester exists
-	Aliased     bool // at least one merged identity exists
+	Flags       []FeatureFlag
+	StoredNames []string // the names of the attributes that feeds have loaded
+	Trying      bool     // at least one tester exists
+	Aliased     bool     // at least one merged identity exists
 
 	Compile func(text string) (Rule, error) // if nil, every targeting rule fails
 }
@@ -38,12 +40,15 @@ type Snapshot struct {
 	flags       map[string]*Flag // by key
 	activeFlags []Flag           // the flags that units may get
 
+	featureFlags map[string]*flagEntry // by key
+	sortedFlags  []*flagEntry          // by key
+
 	domainUnits string // the unit type by which a user's domain defaults are chosen
 
 	source      Definitions      // the definitions from which the snapshot was built
 	byRun       map[int32]*entry // by run ID, the experiments whose units keep their treatments
 	runsInUse   []int32          // the current runs of the experiments that are not archived
-	storedNames []string         // for local evaluation, the attributes whose values only nodes have (Portable.Fed)
+	storedNames []string         // the attributes whose values only the database has
 }
 
 // entry is an experiment together with the indexes that Decide uses.
@@ -57,8 +62,9 @@ type entry struct {
 	compile     func(string) (Rule, error)
 	segments    map[string]*compiledSegment
 	requires    []prerequisite
-	overriders  []*entry   // the experiments in other layers that set one of its parameters and take precedence
-	shipped     *Treatment // nil if no treatment is shipped
+	overriders  []*entry     // the experiments in other layers that set one of its parameters and take precedence
+	shipped     *Treatment   // nil if no treatment is shipped
+	flags       []*flagEntry // the feature flags that the experiment runs on
 }
 
 // prerequisite is a Requirement whose experiment has been resolved.
@@ -91,16 +97,17 @@ func NewSnapshot(version int64, layers []Layer, experiments []Experiment) (*Snap
 // layer, a running or paused experiment without a run, or overlapping slots.
 func (d Definitions) Snapshot() (*Snapshot, error) {
 	s := &Snapshot{
-		version:    d.Version,
-		segments:   make(map[string]*compiledSegment, len(d.Segments)),
-		layers:     make([]layerTable, len(d.Layers)),
-		entries:    make(map[string]*entry, len(d.Experiments)),
-		byUnitType: map[string][]*entry{},
-		hasTesters: d.Trying,
-		aliased:    d.Aliased,
-		source:     d,
-		byRun:      map[int32]*entry{},
-		runsInUse:  []int32{},
+		version:     d.Version,
+		segments:    make(map[string]*compiledSegment, len(d.Segments)),
+		layers:      make([]layerTable, len(d.Layers)),
+		entries:     make(map[string]*entry, len(d.Experiments)),
+		byUnitType:  map[string][]*entry{},
+		hasTesters:  d.Trying,
+		aliased:     d.Aliased,
+		source:      d,
+		byRun:       map[int32]*entry{},
+		runsInUse:   []int32{},
+		storedNames: d.StoredNames,
 	}
 	if err := s.addDomains(d.Domains); err != nil {
 		return nil, err
@@ -120,6 +127,9 @@ func (d Definitions) Snapshot() (*Snapshot, error) {
 		s.layers[i] = layerTable{Layer: l, domain: domain}
 		byKey[l.Key] = &s.layers[i]
 		s.unitTypes = append(s.unitTypes, l.UnitType)
+	}
+	for _, f := range d.Flags {
+		s.unitTypes = append(s.unitTypes, f.UnitType)
 	}
 	slices.Sort(s.unitTypes)
 	s.unitTypes = slices.Compact(s.unitTypes)
@@ -202,6 +212,7 @@ func (s *Snapshot) finalize() error {
 	for _, entries := range s.byUnitType {
 		slices.SortFunc(entries, func(a, b *entry) int { return cmp.Compare(a.Key, b.Key) })
 	}
+	s.indexFeatureFlags()
 	slices.SortFunc(s.boundaries, time.Time.Compare)
 	s.boundaries = slices.CompactFunc(s.boundaries, time.Time.Equal)
 	for _, e := range s.entries {
@@ -235,7 +246,7 @@ func (s *Snapshot) checkOwners() error {
 // Version returns the version of the definitions in the snapshot.
 func (s *Snapshot) Version() int64 { return s.version }
 
-// UnitTypes returns the types of units that layers divide, sorted.
+// UnitTypes returns the types of units that layers and feature flags divide, sorted.
 func (s *Snapshot) UnitTypes() []string { return s.unitTypes }
 
 // Lists returns the IDs of the segment lists in use, and whether any testers exist.

@@ -7,6 +7,8 @@ type Step struct {
 	To      State   // the target state; empty leaves the state unchanged
 	Outcome Outcome // used when To is StateStopped
 
+	Rollout *Rollout // the rollout of a treatment that is shipped to flags; see Definitions.ShipToFlags
+
 	SwitchOff, SwitchOn bool // activate or release the kill switch
 
 	// NewRun randomizes all units again. The assignments of the previous run stay with that run.

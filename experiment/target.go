@@ -16,6 +16,7 @@ const (
 	TargetDomain  TargetKind = "domain"
 	TargetLayer   TargetKind = "layer"
 	TargetSegment TargetKind = "segment"
+	TargetFlag    TargetKind = "flag" // Feature flags share the version history of targets.
 )
 
 // TargetVersion is one version of a domain, a layer or a segment.
@@ -29,7 +30,7 @@ type TargetVersion struct {
 	Reason  string
 	Changes []Change // differences from the previous version; empty for the first version
 
-	Definition any // a Domain, a Layer or a Segment, without its version and its times
+	Definition any // a Domain, a Layer, a Segment or a FeatureFlag, without its version and its times
 }
 
 // ListChange counts the units that a new list adds to a segment and removes from it.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -48,6 +49,13 @@ func keyOrNone(t *Treatment) string {
 		return "none"
 	}
 	return t.Key
+}
+
+func (e *entry) describeKillSwitch() string {
+	if f := e.findSwitchedOffFlag(); f != "" {
+		return "true, because the flag " + f + " is switched off"
+	}
+	return strconv.FormatBool(e.SwitchedOff)
 }
 
 func (e *entry) describeAssignment(row *Assignment) string {
@@ -145,7 +153,7 @@ func (a *evaluation) describeRule(e *entry, match bool, err error) string {
 		}
 		return fmt.Sprint(match)
 	}
-	values := a.facts(e).attributesFor(e.rule)
+	values := a.facts(e.segments).attributesFor(e.rule)
 	attributes, marshalErr := json.Marshal(values)
 	if marshalErr != nil || len(values) == 0 {
 		attributes = []byte("none")
@@ -159,7 +167,7 @@ func (a *evaluation) describeRule(e *entry, match bool, err error) string {
 		if err != nil {
 			return text
 		}
-		text += "; " + part + ": " + formatResult(rule.Match(a.facts(e)))
+		text += "; " + part + ": " + formatResult(rule.Match(a.facts(e.segments)))
 	}
 	return text
 }

@@ -35,9 +35,32 @@ func (v Value) Any() any { return v.v }
 // Equal reports whether both hold the same value of the same type.
 func (v Value) Equal(o Value) bool { return v == o }
 
+// isEquivalent is like Equal, but does not distinguish 4 from 4.0, because many JSON encoders do not.
+func (v Value) isEquivalent(o Value) bool {
+	toFloat := func(v Value) Value {
+		if n, ok := v.v.(int64); ok {
+			return FloatValue(float64(n))
+		}
+		return v
+	}
+	return v == o || toFloat(v) == o || v == toFloat(o)
+}
+
+// Literal returns the value for display. A string is in quotes, so that "true" differs from true.
+func (v Value) Literal() string {
+	if s, ok := v.v.(string); ok {
+		return strconv.Quote(s)
+	}
+	text, _ := v.MarshalJSON() // Only an invalid value fails.
+	return string(text)
+}
+
 // MarshalJSON writes the value; a float keeps a fraction or an exponent, so that
 // it is read back as a float.
 func (v Value) MarshalJSON() ([]byte, error) {
+	if b, ok := v.v.(bool); ok { // A response can have hundreds of boolean flags.
+		return strconv.AppendBool(nil, b), nil
+	}
 	f, isFloat := v.v.(float64)
 	if !isFloat {
 		return json.Marshal(v.v)

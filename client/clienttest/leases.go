@@ -53,7 +53,7 @@ func (s *Service) renewLease(w http.ResponseWriter, r *http.Request) {
 
 // updateDefinitions describes the configured experiments, each in its own layer. The caller must hold s.mu.
 func (s *Service) updateDefinitions() {
-	p := &experiment.Portable{}
+	p := &experiment.Portable{Flags: s.describeFlags()}
 	var id int32
 	for _, key := range s.order {
 		id++

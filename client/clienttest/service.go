@@ -39,6 +39,9 @@ type Service struct {
 	leases     leases
 	events     []client.Event
 	recorded   map[experiment.EventID]bool // the IDs in events, for deduplication
+
+	flags         map[string]map[client.Unit]experiment.Value // by flag; the zero Unit holds the default
+	flagUnitTypes map[string]string                           // by flag, if known
 }
 
 // exposure identifies a unit in an experiment. It is the key of both assignments and exposures.
@@ -52,6 +55,7 @@ func New() *Service {
 	s := &Service{
 		treatments: map[string]map[client.Unit]experiment.Decision{}, unitTypes: map[string]string{},
 		exposed: map[exposure]time.Time{}, identities: newIdentities(), recorded: map[experiment.EventID]bool{},
+		flags: map[string]map[client.Unit]experiment.Value{}, flagUnitTypes: map[string]string{},
 		leases: leases{holders: map[string]holder{}, renewed: make(chan struct{})},
 	}
 	mux := http.NewServeMux()

@@ -24,10 +24,8 @@ func (s store) Treatments(ctx context.Context, u experiment.Unit, keys []string)
 func (s store) Decide(_ context.Context, q experiment.Question) (experiment.Answer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	u, keys := client.Unit(q.Unit), q.Experiments
-	if keys == nil {
-		keys = slices.Sorted(maps.Keys(s.treatments))
-	}
+	u := client.Unit(q.Unit)
+	flags, keys := s.selectFlags(q)
 	a := experiment.Answer{Values: map[string]experiment.Value{}}
 	for i, key := range keys {
 		if s.treatments[key] != nil && s.unitTypes[key] == "" {
@@ -43,6 +41,7 @@ func (s store) Decide(_ context.Context, q experiment.Question) (experiment.Answ
 		a.Decisions = append(a.Decisions, d)
 	}
 	experiment.Overlay(a.Values, a.Decisions)
+	s.addFlags(&a, q, flags)
 	return a, nil
 }
 

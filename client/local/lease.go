@@ -138,6 +138,7 @@ func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	l.flagUsage.Confirm(r.EvaluatedFlags)
 	// People holds the hashes ("prints") of the testers and merged identities.
 	identities := experiment.ParsePrints(g.People)
 	v, err := old.applyGrant(g, identities, sent, &k.rules)
@@ -160,7 +161,7 @@ func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 func (k *lease) nextRenewal() experiment.Renewal {
 	k.seq++
 	// Form is the version of the protocol, and No is the renewal's sequence number.
-	return experiment.Renewal{Form: experiment.LeaseForm, Name: k.o.Name, Seconds: k.o.Lease.Seconds(), No: k.seq}
+	return experiment.Renewal{Form: experiment.LeaseForm, Name: k.o.Name, Seconds: k.o.Lease.Seconds(), No: k.seq, EvaluatedFlags: k.l.flagUsage.Pending()}
 }
 
 // install makes v the current view. fullGrant is true if the grant replaced all filters, and merged lists the units that

@@ -16,6 +16,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/flagusage"
 )
 
 // ReasonLeaseEnded means that the process has been offline for longer than its lease and has no cached treatment for
@@ -88,6 +89,8 @@ type Client struct {
 	timeout  time.Duration      // Options.Timeout
 	stop     context.CancelFunc // stops the lease's goroutines
 	renewing sync.WaitGroup
+
+	flagUsage flagusage.Tracker // the flags to report in the next renewal
 
 	evaluated, forwarded atomic.Uint64 // the numbers of requests that were evaluated locally and forwarded to a node
 

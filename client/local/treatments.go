@@ -51,6 +51,10 @@ func (l *Client) evaluate(ctx context.Context, in client.Question, needsValues b
 	if len(in.Experiments) > 0 {
 		q.Experiments = in.Experiments
 	}
+	if len(in.Flags) > 0 {
+		q.Flags, q.Experiments = in.Flags, append([]string{}, in.Experiments...)
+		l.flagUsage.Mark(q.Flags, l.Definitions().HasFeatureFlag, time.Now())
+	}
 	var attributesValid bool
 	q.Attributes, attributesValid = targeting.Attributes(in.Attributes)
 	valid := q.isValid()
@@ -66,7 +70,7 @@ func (l *Client) evaluate(ctx context.Context, in client.Question, needsValues b
 		return a, err
 	}
 	a, _ = l.evaluateLocally(q, true)
-	if offline {
+	if snap := l.Definitions(); offline || snap.IsStateless(snap.AddFlagExperiments(q.Question)) {
 		return a, nil
 	}
 	a.Treatments = slices.DeleteFunc(a.Treatments, func(t client.Treatment) bool { return t.Reason == ReasonLeaseEnded })
@@ -75,7 +79,7 @@ func (l *Client) evaluate(ctx context.Context, in client.Question, needsValues b
 
 // isValid reports whether the request is within the limits, and its units are valid and all have different types.
 func (q request) isValid() bool {
-	if len(q.units) > maxUnits || len(q.Experiments) > maxExperiments {
+	if len(q.units) > maxUnits || len(q.Experiments) > maxExperiments || len(q.Flags) > maxExperiments {
 		return false
 	}
 	for i, u := range q.units {
@@ -93,13 +97,9 @@ func (l *Client) evaluateLocally(q request, cachedOnly bool) (_ client.Answer, d
 	var combined experiment.Answer
 	for i, u := range q.units {
 		q.Unit = experiment.Unit(u)
-		snap, decisions, decided := l.evaluateUnit(q, cachedOnly)
+		a, decided := l.evaluateUnit(q, cachedOnly)
 		if !decided {
 			return client.Answer{}, false
-		}
-		a := experiment.Answer{Decisions: decisions}
-		if q.needsValues || len(q.units) > 1 {
-			a = snap.Answer(q.Unit, decisions)
 		}
 		if i == 0 {
 			combined = a
@@ -107,7 +107,7 @@ func (l *Client) evaluateLocally(q request, cachedOnly bool) (_ client.Answer, d
 			combined.Merge(a, q.Experiments == nil)
 		}
 	}
-	out := client.Answer{Treatments: make([]client.Treatment, len(combined.Decisions)), Values: combined.Values}
+	out := client.Answer{Treatments: make([]client.Treatment, len(combined.Decisions)), Values: combined.Values, Flags: combined.Flags}
 	for i := range combined.Decisions {
 		d := &combined.Decisions[i]
 		out.Treatments[i] = client.Treatment{
@@ -117,9 +117,9 @@ func (l *Client) evaluateLocally(q request, cachedOnly bool) (_ client.Answer, d
 	return out, true
 }
 
-// evaluateUnit returns the decisions for q.Unit and the definitions that they are based on, and queues any new
-// assignments. decided is false if a node must decide instead. For cachedOnly, see evaluateLocally.
-func (l *Client) evaluateUnit(q request, cachedOnly bool) (_ *experiment.Snapshot, _ []experiment.Decision, decided bool) {
+// evaluateUnit returns the response for q.Unit, and queues any new assignments.
+// decided is false if a node must decide instead. For cachedOnly, see evaluateLocally.
+func (l *Client) evaluateUnit(q request, cachedOnly bool) (_ experiment.Answer, decided bool) {
 	u, p := client.Unit(q.Unit), q.Unit.Key().Print()
 	for {
 		l.mu.Lock()
@@ -139,17 +139,31 @@ func (l *Client) evaluateUnit(q request, cachedOnly bool) (_ *experiment.Snapsho
 		// If default parameters differ between units, only a node can compute the parameters of a tester or a merged identity.
 		valuesMayNeedNode := q.needsValues && state.Person
 		if !enrollmentEnded && (!v.hasLease(now) || len(v.holds) == 0 || notInFilter || valuesMayNeedNode && v.snap.ValuesByUnit()) {
-			return nil, nil, false
+			return experiment.Answer{}, false
 		}
 		at := now.Add(v.clockOffset)
-		decisions, enrolled, decided := v.snap.DecideAlone(q.Question, state, at)
+		a, enrolled, decided := q.decide(v.snap, state, at)
 		if len(enrolled.Given) == 0 {
-			return v.snap, decisions, decided
+			return a, decided
 		}
 		if queued, err := l.queueDecision(v, current, q.Unit, p, at, enrolled); queued || err != nil {
-			return v.snap, decisions, queued
+			return a, queued
 		}
 	}
+}
+
+// decide evaluates the experiments of q and, if the caller needs values, its flags. If decided is false, no unit is enrolled.
+func (q request) decide(snap *experiment.Snapshot, state experiment.Alone, at time.Time) (_ experiment.Answer, _ experiment.Enrolled, decided bool) {
+	q.Question = snap.AddFlagExperiments(q.Question)
+	decisions, enrolled, decided := snap.DecideAlone(q.Question, state, at)
+	if !decided || !q.needsValues {
+		return experiment.Answer{Decisions: decisions}, enrolled, decided
+	}
+	a, complete := snap.RespondLocally(q.Question, state.Person, decisions, at)
+	if !complete && !state.Ended {
+		return experiment.Answer{}, experiment.Enrolled{}, false
+	}
+	return a, enrolled, true
 }
 
 // queueDecision queues and caches new assignments (enrolled.Given). It returns false if v is no longer the current view (the

@@ -27,7 +27,7 @@ type Step struct {
 // step.
 func Plan(ctx context.Context, c *client.Client, want Set) ([]Step, error) {
 	p := planner{c: c, targets: c.Targets()}
-	for _, part := range []func(context.Context, Set) error{p.planDomains, p.planSegments, p.planLayers, p.planMetrics, p.planExperiments} {
+	for _, part := range []func(context.Context, Set) error{p.planDomains, p.planSegments, p.planLayers, p.planMetrics, p.planFlags, p.planExperiments} {
 		if err := part(ctx, want); err != nil {
 			return nil, err
 		}

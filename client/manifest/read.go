@@ -1,8 +1,8 @@
-// Package manifest implements experiments as code. It reads layers, domains, segments, shared metrics and experiments
+// Package manifest implements experiments as code. It reads layers, domains, segments, shared metrics, flags and experiments
 // from YAML or JSON files, reports errors with line numbers, compares the files with a cluster, and applies the
 // differences.
 //
-// A file lists its objects under the keys layers, domains, segments, metrics and experiments, in the format of the HTTP
+// A file lists its objects under the keys layers, domains, segments, metrics, flags and experiments, in the format of the HTTP
 // API. An experiment may also declare its desired state.
 //
 // The package's names are for xpd's own use and may change. See docs/reference/compatibility.md.
@@ -47,6 +47,7 @@ type Set struct {
 	Segments    []experiment.Segment
 	Layers      []experiment.Layer
 	Metrics     []experiment.SharedMetric
+	Flags       []experiment.FlagDefinition
 	Experiments []Experiment
 }
 
@@ -120,19 +121,21 @@ func (r *reader) readText(path string, text []byte) {
 
 func (r *reader) readDocument(top *yaml.Node) {
 	if top.Kind != yaml.MappingNode {
-		r.addProblem(top.Line, "", "expected lists named layers, domains, segments, metrics or experiments")
+		r.addProblem(top.Line, "", "expected lists named layers, domains, segments, metrics, flags or experiments")
 		return
 	}
 	if yamlfile.Child(top, "treatments") != nil || yamlfile.Child(top, "factors") != nil { // the document is a single experiment
 		r.readExperiment(top)
 		return
 	}
-	kinds := map[string]func(*yaml.Node){"layers": r.readLayer, "domains": r.readDomain, "segments": r.readSegment, "metrics": r.readMetric, "experiments": r.readExperiment}
+	kinds := map[string]func(*yaml.Node){
+		"layers": r.readLayer, "domains": r.readDomain, "segments": r.readSegment, "metrics": r.readMetric, "flags": r.readFlag, "experiments": r.readExperiment,
+	}
 	for name, list := range yamlfile.Fields(top) {
 		read, ok := kinds[name.Value]
 		switch {
 		case !ok:
-			r.addProblem(name.Line, name.Value, "is not a valid key: use layers, domains, segments, metrics or experiments")
+			r.addProblem(name.Line, name.Value, "is not a valid key: use layers, domains, segments, metrics, flags or experiments")
 		case list.ShortTag() == "!!null":
 		case list.Kind != yaml.SequenceNode:
 			r.addProblem(list.Line, name.Value, "must be a list")

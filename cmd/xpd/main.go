@@ -29,11 +29,12 @@ type cli struct {
 	Version version.Flag `short:"V" help:"Print the version, commit and Go version."`
 
 	Experiment experimentCmd `cmd:"" group:"Experiments" help:"List, start, stop and manage experiments."`
-	Apply      applyCmd      `cmd:"" group:"Experiments" help:"Create or update experiments from definition files." detail:"xpd shows the changes and asks for confirmation before it applies them."`
+	Flag       flagCmd       `cmd:"" set:"kind=flag" group:"Experiments" help:"Create, roll out and clean up feature flags."`
+	Apply      applyCmd      `cmd:"" group:"Experiments" help:"Create or update experiments and flags from files." detail:"xpd shows the changes and asks for confirmation before it applies them."`
 	Validate   validateCmd   `cmd:"" group:"Experiments" help:"Check definition files for errors, without a cluster."`
 	Layer      targetCmd     `cmd:"" set:"kind=layer" group:"Experiments" help:"Show layers and their version history."`
 	Domain     targetCmd     `cmd:"" set:"kind=domain" group:"Experiments" help:"Show traffic domains and their version history."`
-	Segment    targetCmd     `cmd:"" set:"kind=segment" group:"Experiments" help:"Show audience segments and their version history."`
+	Segment    segmentCmd    `cmd:"" set:"kind=segment" group:"Experiments" help:"Show and delete audience segments."`
 	Lease      leaseCmd      `cmd:"" group:"Experiments" help:"Manage the leases of SDKs that use local evaluation."`
 
 	Report   reportCmd   `cmd:"" group:"Results" help:"Show an experiment's results."`

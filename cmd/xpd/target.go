@@ -25,7 +25,30 @@ type targetCmd struct {
 	Versions targetVersionsCmd `cmd:"" help:"List a ${kind}'s versions with their authors and reasons."`
 }
 
-// targetKind returns the kind that the command line names: domain, layer or segment.
+// segmentCmd adds deletion to the commands of targetCmd.
+type segmentCmd struct {
+	targetCmd
+
+	Delete deleteSegmentCmd `cmd:"" help:"Delete a segment that no rule uses, with its list of IDs."`
+}
+
+type deleteSegmentCmd struct {
+	Key    string `arg:"" help:"Key of the segment."`
+	Reason string `placeholder:"TEXT" help:"Reason for the deletion, recorded in the node's log."`
+
+	changeFlags
+	serviceFlags
+}
+
+// Run deletes the segment.
+func (c *deleteSegmentCmd) Run(ctx context.Context, s streams) error {
+	ctx = experiment.WithNote(ctx, experiment.Note{Reason: c.Reason, DryRun: c.DryRun})
+	return runDeletion(ctx, c.serviceFlags, s, "the segment", c.Key, func(ctx context.Context, cl *client.Client) error {
+		return cl.Targets().DeleteSegment(ctx, c.Key)
+	})
+}
+
+// targetKind returns the kind that the command line names: domain, layer, segment or flag.
 func targetKind(parsed *kong.Context) experiment.TargetKind {
 	return experiment.TargetKind(parsed.Selected().Parent.Name)
 }
@@ -47,6 +70,7 @@ func fetchTargets(ctx context.Context, c *client.Client, kind experiment.TargetK
 	case experiment.TargetSegment:
 		definitions, err := c.Targets().Segments(ctx)
 		return mapTargets(definitions, segmentTarget), err
+	case experiment.TargetFlag: // Flags have their own list and show commands.
 	}
 	return nil, fmt.Errorf("unknown kind %q", kind)
 }

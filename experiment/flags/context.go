@@ -1,6 +1,6 @@
 // Package flags maps experiments to OpenFeature flags, both for remote evaluation over HTTP and for local evaluation.
 //
-// A flag is either an experiment, whose value is the key of the unit's treatment, or a parameter that treatments and
+// A flag is a feature flag, an experiment, whose value is the key of the unit's treatment, or a parameter that treatments and
 // domains set. If a flag exists but gives the user no value, the reason is DISABLED, and xpd's own reason is in the
 // metadata. SDKs then return the application's default. With any other reason, the Go provider would report the missing
 // value as a type mismatch. Returning the control's value instead would look like a treatment that the unit does not
@@ -25,7 +25,7 @@ const (
 // Errors for which OpenFeature has error codes. Any other invalid context gives an *experiment.InvalidError.
 var (
 	ErrNoTarget = errors.New("the context needs a " + TargetingKey + ": the ID of the user, device or session")
-	ErrNoFlag   = errors.New("no experiment has this key, and no treatment or domain sets a value with this name")
+	ErrNoFlag   = errors.New("no flag or experiment has this key, and no treatment or domain sets a value with this name")
 )
 
 // Person is the user that an evaluation context describes.

@@ -11,9 +11,9 @@ import (
 
 // The reasons that the OpenFeature Remote Evaluation Protocol (OFREP) allows, which are a subset of OpenFeature's reasons.
 const (
-	reasonStatic   = "STATIC"          // a shipped treatment or a domain default
-	reasonMatch    = "TARGETING_MATCH" // the treatment is forced for this unit
-	reasonSplit    = "SPLIT"           // the unit was bucketed into the treatment
+	reasonStatic   = "STATIC"          // a shipped treatment, or the default of a domain or a feature flag
+	reasonMatch    = "TARGETING_MATCH" // the treatment is forced for this unit, or a flag's rule matches
+	reasonSplit    = "SPLIT"           // the unit was bucketed into the treatment or a partial rollout
 	reasonDisabled = "DISABLED"        // the application's default applies
 )
 
@@ -23,7 +23,7 @@ const (
 type Evaluation struct {
 	Key      string            `json:"key"`
 	Reason   string            `json:"reason" jsonschema:"enum=STATIC,enum=TARGETING_MATCH,enum=SPLIT,enum=DISABLED"`
-	Variant  string            `json:"variant,omitempty"` // The key of the treatment.
+	Variant  string            `json:"variant,omitempty"` // The key of the treatment, or the source of a feature flag's value.
 	Value    *experiment.Value `json:"value,omitempty"`
 	Metadata Metadata          `json:"metadata"` // Always present, because the Java provider requires it.
 }
@@ -38,25 +38,51 @@ type Metadata struct {
 	Run        int               `json:"run,omitempty"`
 	Version    int64             `json:"version,omitempty,string" jsonschema:"format="`
 	Warning    string            `json:"warning,omitempty"` // Set if the ID looks like a placeholder that many users share.
+
+	Source experiment.FlagSource `json:"source,omitempty"` // For a feature flag, where the value comes from.
+	Rule   int                   `json:"rule,omitempty"`   // For a feature flag, the number of the matching rule.
 }
 
 // Found is the result of Decide: the decisions of all relevant experiments for one evaluation context.
 type Found struct {
-	decisions []experiment.Decision       // sorted by experiment
-	units     map[string]experiment.Unit  // the evaluated unit, by experiment key
-	domains   map[string]experiment.Value // the domains' default parameter values, used where no treatment sets the parameter
+	decisions []experiment.Decision               // sorted by experiment
+	units     map[string]experiment.Unit          // the evaluated unit, by experiment key
+	domains   map[string]experiment.Value         // the domains' default parameter values, used where no treatment sets the parameter
+	features  map[string]*experiment.FlagDecision // by flag
 }
 
 // Decide calls assign once per unit type to evaluate all experiments that determine the flags. The user is evaluated as
 // one unit of each type, and gets the domain defaults of the unit whose type is domainUnits.
 func Decide(p Person, domainUnits string, flags []experiment.Flag, assign func(experiment.Question) (experiment.Answer, error)) (Found, error) {
+	var keys []string
+	for _, f := range flags {
+		if f.Feature {
+			keys = append(keys, f.Key)
+		}
+	}
+	return decideByUnitType(p, domainUnits, flags, keys, assign)
+}
+
+// DecideAll is Decide for all flags of s. It does not request the feature flags by key, so they do not count as being in use.
+func DecideAll(p Person, s *experiment.Snapshot, assign func(experiment.Question) (experiment.Answer, error)) (Found, error) {
+	return decideByUnitType(p, s.DomainUnits(), s.Flags(), []string{experiment.AllFlags}, assign)
+}
+
+// decideByUnitType implements Decide. features is the value of Question.Flags for the unit types that have feature flags.
+func decideByUnitType(
+	p Person, domainUnits string, flags []experiment.Flag, features []string, assign func(experiment.Question) (experiment.Answer, error),
+) (Found, error) {
 	keysByUnitType := map[string][]string{}
+	featuresByUnitType := map[string][]string{}
 	for _, f := range flags {
 		for unitType, keys := range f.Deciders {
 			keysByUnitType[unitType] = append(keysByUnitType[unitType], keys...)
+			if f.Feature {
+				featuresByUnitType[unitType] = features
+			}
 		}
 	}
-	out := Found{units: map[string]experiment.Unit{}}
+	out := Found{units: map[string]experiment.Unit{}, features: make(map[string]*experiment.FlagDecision, len(flags))}
 	for _, unitType := range slices.Sorted(maps.Keys(keysByUnitType)) {
 		u, err := p.Unit(unitType)
 		if err != nil {
@@ -64,20 +90,34 @@ func Decide(p Person, domainUnits string, flags []experiment.Flag, assign func(e
 		}
 		keys := append([]string{}, keysByUnitType[unitType]...) // A nil slice would request all experiments.
 		slices.Sort(keys)
-		a, err := assign(experiment.Question{Unit: u, Experiments: slices.Compact(keys), Attributes: p.attributes})
+		keys = slices.Compact(keys)
+		a, err := assign(experiment.Question{Unit: u, Experiments: keys, Flags: featuresByUnitType[unitType], Attributes: p.attributes})
 		if err != nil {
 			return out, err
 		}
 		if unitType == domainUnits {
 			out.domains = a.Values
 		}
-		for _, d := range a.Decisions {
-			out.units[d.Experiment] = u
-			out.decisions = append(out.decisions, d)
-		}
+		out = out.withResponse(u, keys, a)
 	}
 	slices.SortFunc(out.decisions, func(a, b experiment.Decision) int { return cmp.Compare(a.Experiment, b.Experiment) })
 	return out, nil
+}
+
+// withResponse adds the response for the unit u, except for the flags of other unit types and the experiments that run on them.
+func (a Found) withResponse(u experiment.Unit, requested []string, response experiment.Answer) Found {
+	for _, d := range response.Decisions {
+		if d.Reason != experiment.ReasonWrongUnitType || slices.Contains(requested, d.Experiment) {
+			a.units[d.Experiment] = u
+			a.decisions = append(a.decisions, d)
+		}
+	}
+	for i := range response.Flags {
+		if d := &response.Flags[i]; d.Value.Any() != nil {
+			a.features[d.Flag] = d
+		}
+	}
+	return a
 }
 
 // Seen returns the assignments for which to record exposures, each with its unit. It includes every experiment that
@@ -95,6 +135,30 @@ func (a Found) Seen() iter.Seq2[experiment.Unit, experiment.Decision] {
 
 // Evaluate returns the result of f for the user.
 func (a Found) Evaluate(f experiment.Flag) Evaluation {
+	if !f.Feature {
+		return a.evaluateDecisions(f)
+	}
+	d := a.features[f.Key]
+	if d == nil {
+		return Evaluation{Key: f.Key, Reason: reasonDisabled}
+	}
+	// A flag that is switched off is not DISABLED, because SDKs would then ignore the flag's default value.
+	e := Evaluation{Key: f.Key, Reason: reasonStatic, Variant: string(d.Source), Metadata: Metadata{Detail: d.Detail, Version: d.Version, Rule: d.Rule}}
+	switch {
+	case d.Source == experiment.SourceExperiment:
+		f.Deciders = map[string][]string{"": {d.Experiment}}
+		e = a.evaluateDecisions(f)
+	case d.Partial:
+		e.Reason = reasonSplit
+	case d.Source == experiment.SourceRule:
+		e.Reason = reasonMatch
+	}
+	e.Value, e.Metadata.Source = &d.Value, d.Source
+	return e
+}
+
+// evaluateDecisions returns the result of f according to the treatments and the domains.
+func (a Found) evaluateDecisions(f experiment.Flag) Evaluation {
 	winner := a.winningDecision(f)
 	value, ok := winner.Values[f.Key]
 	switch {
@@ -107,7 +171,10 @@ func (a Found) Evaluate(f experiment.Flag) Evaluation {
 	}
 	e := Evaluation{
 		Key: f.Key, Reason: reasonDisabled, Variant: winner.Treatment,
-		Metadata: Metadata{winner.Experiment, winner.Reason, winner.Detail, winner.Run, winner.Version, a.units[winner.Experiment].Doubt()},
+		Metadata: Metadata{
+			Experiment: winner.Experiment, Reason: winner.Reason, Detail: winner.Detail, Run: winner.Run, Version: winner.Version,
+			Warning: a.units[winner.Experiment].Doubt(),
+		},
 	}
 	if !ok {
 		return e

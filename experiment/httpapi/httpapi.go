@@ -82,6 +82,9 @@ type Options struct {
 	Reviews  Reviews  // approvals; requires Links
 	Links    Links    // share links to results
 
+	Flags         Flags // feature flags; requires FlagProposals
+	FlagProposals FlagProposals
+
 	// NewWorkbook enables exports in the xlsx format.
 	NewWorkbook func() (Workbook, error)
 

@@ -25,6 +25,9 @@ func (s *server) buildTable() route.Table {
 	if s.Targets != nil {
 		rows = append(rows, listTargetRoutes(s.Targets, s.Logger)...)
 	}
+	if s.Flags != nil {
+		rows = append(rows, s.listFlagRoutes()...)
+	}
 	if s.Aliaser != nil {
 		rows = append(rows, listAliasRoutes(s.Aliaser)...)
 	}

@@ -44,6 +44,9 @@ func (s *server) handleTransition(r *route.Request, key string, t experiment.Tra
 	if err != nil {
 		return wire.Experiment{}, err
 	}
+	if step.Outcome, err = s.limitFlagAudience(r.Context(), previous, step.Outcome); err != nil {
+		return wire.Experiment{}, err
+	}
 	outside, err := s.newlyIncluded(r.Context(), previous, step.Outcome)
 	if err != nil {
 		return wire.Experiment{}, err

@@ -22,7 +22,7 @@ type VersionedTargets interface {
 }
 
 func (s *targetServer) listVersionRoutes() (rows []route.Route) {
-	for _, kind := range []experiment.TargetKind{experiment.TargetDomain, experiment.TargetLayer, experiment.TargetSegment} {
+	for _, kind := range []experiment.TargetKind{experiment.TargetDomain, experiment.TargetLayer, experiment.TargetSegment, experiment.TargetFlag} {
 		noun := string(kind)
 		pattern, name := "GET /v1/"+noun+"s/{key}/versions", strings.ToUpper(noun[:1])+noun[1:]
 		rows = append(rows, route.Route{

@@ -57,6 +57,9 @@ func listTargetRoutes(targets Targets, logger *slog.Logger) []route.Route {
 		Pattern: "PUT /v1/segments/{key}", ID: "putSegment", Summary: "Create or change an audience segment",
 		Access: route.Experiments(), Handler: route.Decoding[segmentJSON](s.putSegment), Params: changeParams(ifMatchParam()), Responses: describeETag(),
 	}, {
+		Pattern: "DELETE /v1/segments/{key}", ID: "deleteSegment", Summary: "Delete an audience segment that no rule uses",
+		Access: route.Experiments(), Handler: route.NoBody(withKey(s.deleteSegment)), Params: changeParams(),
+	}, {
 		Pattern: "PUT /v1/segments/{key}/units", ID: "listUnits", Summary: "Replace the list of units of a segment",
 		Access: route.Experiments(), Handler: route.NoBody(withKey(s.putSegmentUnits)), Responses: describeETag(),
 		Params: changeParams(route.Query[string]("type", "The unit type, such as user.").Require(), ifMatchParam()),
@@ -157,6 +160,19 @@ func (s *targetServer) getSegment(r *route.Request) (experiment.Segment, error) 
 		return experiment.Segment{}, err
 	}
 	return findByPathKey(r, segments, func(g experiment.Segment) (string, int64) { return g.Key, g.Version })
+}
+
+// segmentDeleter is an optional interface of Targets.
+type segmentDeleter interface {
+	DeleteSegment(ctx context.Context, key string) error
+}
+
+func (s *targetServer) deleteSegment(r *route.Request, key string) (route.None, error) {
+	deleter, ok := s.targets.(segmentDeleter)
+	if !ok {
+		return route.None{}, kindNoRoute.problem("this server's store does not support deleting segments")
+	}
+	return route.None{}, deleter.DeleteSegment(r.Context(), key)
 }
 
 func (s *targetServer) putSegment(r *route.Request) (segmentJSON, error) {

@@ -29,6 +29,7 @@ type treatmentsInput struct {
 	Attributes  map[string]json.RawMessage `json:"attributes"`
 	Previews    []string                   `json:"previews"`
 	Experiments []string                   `json:"experiments"` // the default is all experiments for the unit types
+	Flags       []string                   `json:"flags"`
 }
 
 func (s *server) getTreatments(w http.ResponseWriter, r *http.Request) error {
@@ -71,7 +72,7 @@ func (s *server) resolveTreatments(ctx context.Context, req treatmentsInput, str
 	if err != nil {
 		return nil, err
 	}
-	resp := wire.TreatmentsResponse{Unit: req.Unit.echo(), Treatments: make([]wire.Decision, len(result.Decisions)), Values: result.Values}
+	resp := wire.TreatmentsResponse{Unit: req.Unit.echo(), Treatments: make([]wire.Decision, len(result.Decisions)), Values: result.Values, Flags: result.Flags}
 	resp.Warnings = slices.Concat(result.Warnings, warns)
 	if strict && len(resp.Warnings) > 0 {
 		return nil, warningToError(resp.Warnings[0])
@@ -97,10 +98,16 @@ func (in treatmentsInput) toAssignmentRequest() (units []experiment.Unit, q expe
 	if len(in.Experiments) > maxKeys {
 		return nil, q, invalid("experiments", "must have at most %d entries, but has %d", maxKeys, len(in.Experiments))
 	}
+	if len(in.Flags) > maxKeys {
+		return nil, q, invalid("flags", "must have at most %d entries, but has %d", maxKeys, len(in.Flags))
+	}
+	if in.Flags != nil && in.Experiments == nil { // Even an empty list of flags must not enroll the unit in all experiments.
+		in.Experiments = []string{}
+	}
 	if len(in.Attributes) > clientinput.MaxAttributes {
 		return nil, q, invalid("attributes", "must have at most %d entries, but has %d", clientinput.MaxAttributes, len(in.Attributes))
 	}
-	return units, experiment.Question{Experiments: in.Experiments, Previews: in.Previews}, nil
+	return units, experiment.Question{Experiments: in.Experiments, Flags: in.Flags, Previews: in.Previews}, nil
 }
 
 // parseUnits returns all units of the user in the request.

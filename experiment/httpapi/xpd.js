@@ -95,8 +95,8 @@ export function connect(options) {
   async function loadTreatments() {
     if ("treatments" in o) return (shown = o);
     const linked = new URLSearchParams(location.search).getAll("xpd_preview"); // from the console's preview links
-    const { units, attributes, experiments, previews = linked.length ? linked : undefined } = o;
-    const question = { unit, units, experiments, previews, attributes: { user_agent: navigator.userAgent, ...attributes } };
+    const { units, attributes, experiments, flags, previews = linked.length ? linked : undefined } = o;
+    const question = { unit, units, experiments, flags, previews, attributes: { user_agent: navigator.userAgent, ...attributes } };
     const key = text(question);
     const cached = memory.question == key ? memory.answer : null;
     const age = Math.abs(Date.now() - memory.at);

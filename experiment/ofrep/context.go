@@ -51,9 +51,9 @@ func readContext(w http.ResponseWriter, r *http.Request) (flags.Person, error) {
 	return p, err
 }
 
-// decide returns the decisions that are needed to evaluate the requested flags for the user p.
-func (s *Server) decide(ctx context.Context, p flags.Person, snap *experiment.Snapshot, requested []experiment.Flag) (flags.Found, error) {
-	return flags.Decide(p, snap.DomainUnits(), requested, func(q experiment.Question) (experiment.Answer, error) { return s.decideIfSigned(ctx, q) })
+// bindDecider returns decideIfSigned for one request.
+func (s *Server) bindDecider(ctx context.Context) func(experiment.Question) (experiment.Answer, error) {
+	return func(q experiment.Question) (experiment.Answer, error) { return s.decideIfSigned(ctx, q) }
 }
 
 // decideIfSigned refuses treatments for a unit that the browser's signed user token does not cover. That is not an

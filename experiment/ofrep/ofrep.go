@@ -7,6 +7,7 @@
 package ofrep
 
 import (
+	"bytes"
 	"context"
 	_ "embed" // for the fragment of OpenAPI
 	"encoding/json"
@@ -147,7 +148,7 @@ func (s *Server) evaluate(w http.ResponseWriter, r *http.Request) error {
 	if !ok {
 		return flags.ErrNoFlag
 	}
-	decisions, err := s.decide(r.Context(), p, definitions, []experiment.Flag{flag})
+	decisions, err := flags.Decide(p, definitions.DomainUnits(), []experiment.Flag{flag}, s.bindDecider(r.Context()))
 	if err != nil {
 		return err
 	}
@@ -163,9 +164,8 @@ func (s *Server) evaluate(w http.ResponseWriter, r *http.Request) error {
 //
 //openapi:name FlagEvaluations
 type evaluations struct {
-	//openapi:schema {"type": "array", "items": {"$ref": "#/components/schemas/FlagEvaluation"}}
-	Flags   json.RawMessage `json:"flags"`
-	Streams []eventStream   `json:"eventStreams,omitempty"`
+	Flags   []flags.Evaluation `json:"flags"`
+	Streams []eventStream      `json:"eventStreams,omitempty"`
 }
 
 // evaluateAll evaluates all flags. It omits draft flags that give the user no value, because anyone can read the
@@ -180,7 +180,7 @@ func (s *Server) evaluateAll(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	current, since := definitions.Flags(), revisionOf(definitions, s.Now())
-	decisions, err := s.decide(r.Context(), p, definitions, current)
+	decisions, err := flags.DecideAll(p, definitions, s.bindDecider(r.Context()))
 	if err != nil {
 		return err
 	}
@@ -190,16 +190,18 @@ func (s *Server) evaluateAll(w http.ResponseWriter, r *http.Request) error {
 			results = append(results, e)
 		}
 	}
-	body, err := json.Marshal(results)
+	body, err := json.Marshal(evaluations{results, streamsFor(r, since)})
 	if err != nil {
 		return fmt.Errorf("encode flag evaluations: %w", err)
 	}
 	// The response includes the URL of the event stream, which contains the revision and the token. The ETag ignores the
 	// revision: a client that subscribes with an old revision only gets one event too many. The ETag includes the token,
 	// because a cached URL with an old token would stop working.
-	if checkETag(w, r, body, r.Header.Get("Authorization")) {
+	encodedFlags, _, _ := bytes.Cut(body, []byte(`,"eventStreams":`)) // A JSON string cannot contain these quotes.
+	if checkETag(w, r, encodedFlags, r.Header.Get("Authorization")) {
 		w.WriteHeader(http.StatusNotModified)
 		return nil
 	}
-	return problem.WriteJSON(w, http.StatusOK, evaluations{body, streamsFor(r, since)})
+	problem.WriteEncoded(w, http.StatusOK, route.MediaJSON, body)
+	return nil
 }

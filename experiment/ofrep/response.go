@@ -88,8 +88,10 @@ func (s *Server) handle(h func(http.ResponseWriter, *http.Request) error) http.H
 // and all evaluations. It therefore also changes with the context, which is needed because clients keep their ETag when
 // only attributes change.
 func checkETag(w http.ResponseWriter, r *http.Request, body []byte, token string) bool {
-	sum := sha256.Sum256(append([]byte(token), body...))
-	tag := hex.EncodeToString(sum[:16])
+	hash := sha256.New()
+	hash.Write([]byte(token))
+	hash.Write(body)
+	tag := hex.EncodeToString(hash.Sum(nil)[:16])
 	w.Header().Set("ETag", `"`+tag+`"`)
 	for given := range strings.SplitSeq(r.Header.Get("If-None-Match"), ",") {
 		// Compressing proxies make ETags weak, and some clients drop the quotes.

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/flagstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/access"
 )
@@ -84,6 +85,9 @@ func readApprovalDefinitions(ctx context.Context, q tables.Querier) (d experimen
 		return d, err
 	}
 	d.Domains = domains
+	if d.Flags, err = flagstore.ReadAll(ctx, q); err != nil {
+		return d, err
+	}
 	if d.Layers, err = readLayers(ctx, q); err != nil {
 		return d, err
 	}

@@ -51,6 +51,11 @@ func requireAudienceSupport(ctx context.Context, tx pgx.Tx) error {
 	return rejectOlderNodes(ctx, tx, "tested_audience", "shipping to the tested audience", listenOfForm2, listenOfForm3, listenOfForm8, listenWithoutAudiences)
 }
 
+// requireFlagSupport returns an *experiment.InvalidError while a node runs a release without feature flags.
+func requireFlagSupport(ctx context.Context, q tables.Querier) error {
+	return rejectOlderNodes(ctx, q, "key", "feature flags", listenOfForm2, listenOfForm3, listenOfForm8, listenWithoutAudiences)
+}
+
 // requireLeaseSupport returns an *experiment.InvalidError while a node runs an xpd without SDK leases.
 func requireLeaseSupport(ctx context.Context, q tables.Querier) error {
 	return rejectOlderNodes(ctx, q, "leases", "SDK leases", listenOfForm2, listenOfForm3, listenOfForm8)

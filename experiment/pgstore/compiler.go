@@ -40,7 +40,11 @@ func (c compiler) rule(text string) (experiment.Rule, error) {
 
 // snapshot builds a snapshot of d with compiled rules.
 func (c compiler) snapshot(d experiment.Definitions) (*experiment.Snapshot, error) {
-	c.rules.Resize(len(d.Experiments) + len(d.Segments) + extraRuleCapacity)
+	capacity := len(d.Experiments) + len(d.Segments) + extraRuleCapacity
+	for _, f := range d.Flags {
+		capacity += len(f.Rules)
+	}
+	c.rules.Resize(capacity)
 	d.Compile = c.rule
 	return d.Snapshot()
 }

@@ -100,7 +100,7 @@ func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (
 	if err := checkEligible(ctx, s, d); err != nil {
 		return experiment.Experiment{}, fmt.Errorf("create experiment %q: %w", d.Key, err)
 	}
-	return s.changeExperiment(ctx, "create", d.Key, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
+	return s.changeExperiment(ctx, "create", d.Key, nil, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
 		filled, err := resolveSharedMetrics(ctx, tx, d, nil)
 		if err != nil {
 			return experiment.Experiment{}, err
@@ -135,7 +135,7 @@ func (s *Store) ReviseExperiment(ctx context.Context, d experiment.Definition, v
 	if err != nil {
 		return experiment.Experiment{}, fmt.Errorf("update experiment %q: %w", d.Key, err)
 	}
-	return s.changeExperiment(ctx, "update", d.Key, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
+	return s.changeExperiment(ctx, "update", d.Key, nil, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
 		e, err := readExperimentAtVersion(ctx, tx, d.Key, version)
 		if err != nil {
 			return e, err
@@ -160,7 +160,7 @@ func (s *Store) MoveExperiment(ctx context.Context, key string, to experiment.St
 // slots that another experiment now owns.
 func (s *Store) StepExperiment(ctx context.Context, key string, step experiment.Step, version int64) (experiment.Experiment, error) {
 	salt := newSalt()
-	return s.changeExperiment(ctx, "change the state of", key, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
+	return s.changeExperiment(ctx, "change the state of", key, step.Rollout, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
 		e, err := readExperimentAtVersion(ctx, tx, key, version)
 		if err != nil {
 			return e, err
@@ -186,9 +186,10 @@ func (s *Store) StepExperiment(ctx context.Context, key string, step experiment.
 }
 
 // changeExperiment calls next to compute the next version of an experiment, then checks and stores that version in the
-// same transaction. action names the operation in error messages, such as "create".
+// same transaction. action names the operation in error messages, such as "create". rollout is Step.Rollout.
 func (s *Store) changeExperiment(
-	ctx context.Context, action, key string, next func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error),
+	ctx context.Context, action, key string, rollout *experiment.Rollout,
+	next func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error),
 ) (experiment.Experiment, error) {
 	changeID, note := uuid.New(), experiment.NoteOf(ctx)
 	var changed experiment.Experiment
@@ -206,14 +207,10 @@ func (s *Store) changeExperiment(
 		if err := s.checkRights(ctx, tx, e); err != nil {
 			return false, err
 		}
-		others, err := readExperiments(ctx, tx, "")
-		if err != nil {
+		if err := checkOtherExperiments(ctx, tx, e); err != nil {
 			return false, err
 		}
-		if err := e.CheckSlots(others); err != nil {
-			return false, err
-		}
-		if err := checkRequires(ctx, tx, e, others); err != nil {
+		if err := syncFlags(ctx, tx, e, rollout, note); err != nil {
 			return false, err
 		}
 		changed = e
@@ -223,6 +220,18 @@ func (s *Store) changeExperiment(
 		return experiment.Experiment{}, fmt.Errorf("%s experiment %q: %w", action, key, err)
 	}
 	return changed, nil
+}
+
+// checkOtherExperiments returns an error if the slots or the prerequisites of e conflict with the stored experiments.
+func checkOtherExperiments(ctx context.Context, tx pgx.Tx, e experiment.Experiment) error {
+	others, err := readExperiments(ctx, tx, "")
+	if err != nil {
+		return err
+	}
+	if err := e.CheckSlots(others); err != nil {
+		return err
+	}
+	return checkRequires(ctx, tx, e, others)
 }
 
 // readExperimentAtVersion returns an experiment. It returns experiment.ErrConflict unless version is the current version or 0.

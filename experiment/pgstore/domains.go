@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/flagstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
@@ -138,13 +139,20 @@ func (s *Store) PutDomain(ctx context.Context, d experiment.Domain, version int6
 	return stored, nil
 }
 
-// checkDomainChange returns an error if d conflicts with the other domains, the caller may not store it, or a node is
+// checkDomainChange returns an error if d conflicts with the other domains or a flag, the caller may not store it, or a node is
 // too old to support it.
 func checkDomainChange(ctx context.Context, tx pgx.Tx, d experiment.Domain, domains []experiment.Domain) error {
 	if err := d.CheckDomain(domains); err != nil {
 		return err
 	}
 	if err := checkDomainRights(ctx, domains, d); err != nil {
+		return err
+	}
+	flags, err := flagstore.ReadAll(ctx, tx)
+	if err != nil {
+		return err
+	}
+	if err := (experiment.Definitions{Flags: flags}).CheckFlagValues("values", d.Values); err != nil {
 		return err
 	}
 	return requireDomainSupport(ctx, tx, d)

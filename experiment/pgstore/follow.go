@@ -9,6 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/flagstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/poll"
 )
@@ -115,6 +117,12 @@ func readDefinitions(ctx context.Context, tx pgx.Tx) (d experiment.Definitions, 
 		return d, err
 	}
 	if d.Segments, err = readSegments(ctx, tx); err != nil {
+		return d, err
+	}
+	if d.Flags, err = flagstore.ReadAll(ctx, tx); err != nil {
+		return d, err
+	}
+	if err := tx.QueryRow(ctx, tables.AttributeNamesSQL).Scan(&d.StoredNames); err != nil {
 		return d, err
 	}
 	// Trying means that at least one tester exists, and Aliased means that at least one pair of IDs has been merged.

@@ -126,9 +126,7 @@ func (s *Store) replaceList(
 	} else if err != nil {
 		return stored, err // The new list may be in use, so drop neither.
 	}
-	if err := s.dropList(ctx, unused); err != nil {
-		s.log.WarnContext(ctx, "cannot delete an unused ID list of a segment; its rows remain in the table segment_unit", "segment", old.Key, "error", err)
-	}
+	s.discardList(ctx, old.Key, unused)
 	return stored, err
 }
 
@@ -156,4 +154,11 @@ func (s *Store) dropList(ctx context.Context, list int32) error {
 		_, err := c.Exec(ctx, `DELETE FROM segment_unit WHERE list = $1`, list)
 		return err
 	})
+}
+
+// discardList deletes a list that the segment no longer uses. A failure only wastes disk space, so it is logged.
+func (s *Store) discardList(ctx context.Context, segment string, list int32) {
+	if err := s.dropList(ctx, list); err != nil {
+		s.log.WarnContext(ctx, "cannot delete an unused ID list of a segment; its rows remain in the table segment_unit", "segment", segment, "error", err)
+	}
 }

@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -79,9 +80,10 @@ func (s *Store) Segments(ctx context.Context) ([]experiment.Segment, error) {
 	return segments, nil
 }
 
+// putSegmentSQL continues the version numbers of a deleted segment with the same key.
 const putSegmentSQL = `
 INSERT INTO segment (key, definition, version, list, listed, created_at, updated_at)
-VALUES (@key, @definition, 1, 0, 0, @at, @at)
+VALUES (@key, @definition, (SELECT coalesce(max(version), 0) + 1 FROM target_version WHERE kind = 'segment' AND key = @key), 0, 0, @at, @at)
 ON CONFLICT (key) DO UPDATE SET definition = excluded.definition, version = segment.version + 1, updated_at = excluded.updated_at`
 
 // PutSegment creates or updates a segment, and leaves its list unchanged. version must be the current version, or 0 to
@@ -134,4 +136,37 @@ func (s *Store) PutSegment(ctx context.Context, g experiment.Segment, version in
 		return experiment.Segment{}, fmt.Errorf("save segment %q: %w", g.Key, err)
 	}
 	return stored, nil
+}
+
+// DeleteSegment removes a segment that no rule uses, with its ID list. The history stays, because reports of archived experiments
+// list the edits of their segments. It returns an *experiment.InvalidError or experiment.ErrNotFound.
+func (s *Store) DeleteSegment(ctx context.Context, key string) error {
+	var deleted experiment.Segment
+	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+		g, err := readSegment(ctx, tx, key)
+		if errors.Is(err, experiment.ErrNotFound) && deleted.Key != "" { // An earlier attempt has committed.
+			return true, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		definitions, err := s.readCompilableDefinitions(ctx, tx)
+		if err != nil {
+			return false, err
+		}
+		if err := definitions.CheckSegmentUnused(key); err != nil {
+			return false, err
+		}
+		deleted = g
+		_, err = tx.Exec(ctx, `DELETE FROM segment WHERE key = $1`, key)
+		return false, err
+	})
+	if err != nil {
+		return fmt.Errorf("delete segment %q: %w", key, err)
+	}
+	if note := experiment.NoteOf(ctx); !note.DryRun {
+		s.log.InfoContext(ctx, "deleted a segment", "segment", key, "by", note.Author, "reason", note.Reason)
+		s.discardList(ctx, key, deleted.List)
+	}
+	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/flagstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/imports"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/leases"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/links"
@@ -88,6 +89,7 @@ type Store struct {
 
 	imports *imports.Importer
 	leases  *leases.Manager
+	flags   *flagstore.Store
 
 	snapshot atomic.Pointer[experiment.Snapshot]
 	checked  atomic.Pointer[time.Time] // when snapshot was last known to be current
@@ -129,8 +131,13 @@ func New(o Options) (*Store, error) {
 		mayApprove: o.MayApprove, maxBlocked: o.MaxBlocked,
 	}
 	s.imports = imports.New(o.DB, o.Now, s.applyChange)
+	s.flags = &flagstore.Store{
+		DB: o.DB, Now: s.timestamp, Logger: o.Logger,
+		Change: s.change, ReadDefinitions: s.readCompilableDefinitions, CheckRule: rules.check, CheckNodes: requireFlagSupport,
+	}
 	s.leases = leases.NewManager(o.DB, leases.Store{
 		Definitions: s.Definitions, Refresh: s.refresh, AwaitVersion: s.awaitVersion, CheckNodes: requireLeaseSupport, WriteDecisions: s.writeDecisions,
+		FlagUsage: &s.flags.Usage,
 	}, o.Now, o.Logger)
 	s.metrics = newMetrics(s, o.Registry)
 	limit := int64(o.MaxQueue)
@@ -155,6 +162,7 @@ func (s *Store) Run(ctx context.Context) error {
 	g.Go(func() error { return s.events.run(ctx) })
 	g.Go(func() error { return s.aliases.run(ctx) })
 	g.Go(func() error { return leases.Run(ctx, s.leases) })
+	g.Go(func() error { return s.flags.RecordUsage(ctx) })
 	return g.Wait()
 }
 

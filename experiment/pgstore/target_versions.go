@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -101,7 +102,7 @@ func (s *Store) TargetVersions(ctx context.Context, kind experiment.TargetKind, 
 // readTarget returns the stored versions of a target, ending with its current state.
 func readTarget(ctx context.Context, q tables.Querier, kind experiment.TargetKind, key string) ([]targetRow, error) {
 	current, err := currentTarget(ctx, q, kind, key)
-	if err != nil {
+	if err != nil && !errors.Is(err, experiment.ErrNotFound) { // A deleted target keeps its history.
 		return nil, err
 	}
 	found, err := q.Query(ctx, targetVersionsSQL, kind, key)
@@ -109,6 +110,9 @@ func readTarget(ctx context.Context, q tables.Querier, kind experiment.TargetKin
 		return nil, err
 	}
 	rows, err := pgx.CollectRows(found, pgx.RowToStructByName[targetRow])
+	if err == nil && len(rows) == 0 && current.Key == "" {
+		return nil, experiment.ErrNotFound
+	}
 	if err == nil && (len(rows) == 0 || rows[len(rows)-1].Version < current.Version) {
 		rows = append(rows, current)
 	}
@@ -131,6 +135,7 @@ func currentTarget(ctx context.Context, q tables.Querier, kind experiment.Target
 	case experiment.TargetSegment:
 		g, err := readSegment(ctx, q, key)
 		return segmentVersion(g, experiment.ListChange{}), err
+	case experiment.TargetFlag: // readTarget does not need the current state, because every version of a flag is stored.
 	}
 	return targetRow{}, experiment.ErrNotFound
 }
@@ -153,6 +158,9 @@ func decodeTargetVersions(rows []targetRow) ([]experiment.TargetVersion, error) 
 			case experiment.Segment:
 				old, _ := out[i-1].Definition.(experiment.Segment)
 				v.Changes = experiment.SegmentChanges(old, next, list)
+			case experiment.FeatureFlag:
+				old, _ := out[i-1].Definition.(experiment.FeatureFlag)
+				v.Changes = experiment.FlagChanges(old, next)
 			}
 		}
 		out[i] = v
@@ -175,6 +183,10 @@ func (r targetRow) decode() (definition any, list experiment.ListChange, err err
 		var g listRecord
 		err = json.Unmarshal(r.Definition, &g)
 		return experiment.Segment{Key: r.Key, Description: g.Description, Rule: g.Rule, Listed: g.Listed}, g.ListChange, err
+	case experiment.TargetFlag:
+		f := experiment.FeatureFlag{Version: r.Version}
+		err = json.Unmarshal(r.Definition, &f)
+		return f, list, err
 	}
-	return nil, list, fmt.Errorf("unknown kind %q: expected a domain, a layer or a segment", r.Kind)
+	return nil, list, fmt.Errorf("unknown kind %q: expected a domain, a layer, a segment or a flag", r.Kind)
 }

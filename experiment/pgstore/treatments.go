@@ -41,13 +41,24 @@ func (s *Store) Decide(ctx context.Context, q experiment.Question) (a experiment
 		q, warnings = snap.Previewed(q, s.now())
 		defer func() { a.Warnings = warnings }()
 	}
+	if q.Trace == nil && len(q.Flags) > 0 {
+		s.flags.Usage.Mark(q.Flags, snap.HasFeatureFlag, s.now())
+		if q = snap.AddFlagExperiments(q); snap.IsStateless(q) {
+			return s.decideStateless(ctx, snap, q), nil
+		}
+	}
+	return s.decideWithStoredData(ctx, snap, q)
+}
+
+// decideWithStoredData evaluates q with the unit's stored data, and retries whenever the definitions change concurrently.
+func (s *Store) decideWithStoredData(ctx context.Context, snap *experiment.Snapshot, q experiment.Question) (experiment.Answer, error) {
 	for {
-		answer, done, err := decideAttempt{s, snap, q}.run(ctx)
+		answer, done, err := decideAttempt{s, snap, snap.AddFlagExperiments(q)}.run(ctx)
 		if err != nil || done {
 			return answer, err
 		}
 		if snap, err = s.refresh(ctx, snap.Version()); err != nil {
-			return a, err
+			return experiment.Answer{}, err
 		}
 	}
 }
@@ -87,7 +98,7 @@ func (d decideAttempt) run(ctx context.Context) (a experiment.Answer, done bool,
 		}
 		canonicalUnit := k.known.Speaker(d.q.Unit) // the canonical ID of a merged identity, or else the requested unit
 		if len(newAssignments) == 0 || d.q.Trace != nil {
-			return d.snap.Answer(canonicalUnit, decisions), true, nil
+			return d.snap.Respond(d.q, k.known, decisions, now), true, attributesErr()
 		}
 		stored, err := d.s.assignments.submit(ctx, newEnrollRequest(canonicalUnit, k.canonical(key), d.snap, k.identity, newAssignments), 1)
 		switch {
@@ -100,7 +111,7 @@ func (d decideAttempt) run(ctx context.Context) (a experiment.Answer, done bool,
 		k.known.Assignments = append(slices.Clip(k.known.Assignments), stored.rows...)
 		d.s.cache.put(key, period, k, invalidationsBefore)
 		decisions, _ = d.snap.Decide(d.q, k.known, now)
-		return d.snap.Answer(canonicalUnit, decisions), true, attributesErr()
+		return d.snap.Respond(d.q, k.known, decisions, now), true, attributesErr()
 	}
 }
 

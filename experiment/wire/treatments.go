@@ -20,6 +20,9 @@ type TreatmentsRequest struct {
 	Previews []string `json:"previews,omitempty"`
 	// If absent, the response covers every running, paused or shipped experiment for the unit's type.
 	Experiments []string `json:"experiments,omitempty" jsonschema:"maxItems=1000"`
+	// The feature flags to evaluate, or * for all flags. The response then covers only the experiments that run on these flags,
+	// and the named experiments. If flags and experiments are both absent, values includes all flags.
+	Flags []string `json:"flags,omitempty" jsonschema:"maxItems=1000"`
 }
 
 // BatchRequest holds independent requests for treatments.
@@ -31,7 +34,8 @@ type BatchRequest struct {
 type TreatmentsResponse struct {
 	Unit       Unit                        `json:"unit"`
 	Treatments []Decision                  `json:"treatments"`
-	Values     map[string]experiment.Value `json:"values,omitempty"`   // The merged values of all treatments and domains.
+	Values     map[string]experiment.Value `json:"values,omitempty"`   // The merged values of all treatments, flags and domains.
+	Flags      []experiment.FlagDecision   `json:"flags,omitempty"`    // The details of the flags that the request names.
 	Warnings   []string                    `json:"warnings,omitempty"` // Possible mistakes in the request.
 }
 

@@ -117,7 +117,7 @@ func (g *Guard) SetOwnerLookup(ownerOf func(ctx context.Context, key string) (st
 
 // Experiments is middleware for the routes that manage experiments. Experimenters may use all routes. Viewers may read
 // everything except data about individual units. Owners may also use all routes of their own experiments, and create
-// experiments and layers. The store checks the owner of a new experiment.
+// experiments and layers. The store checks the owner of a new experiment, and the owner of a feature flag.
 func (g *Guard) Experiments(next http.Handler) http.Handler {
 	var (
 		experimentersOnly = g.Require(RoleExperimenter)(next)
@@ -149,7 +149,8 @@ func ExperimentRoles(method, route string) []Role {
 	switch {
 	case (method == http.MethodGet || method == http.MethodHead) && !aboutUnits:
 		return []Role{RoleExperimenter, RoleViewer}
-	case strings.HasPrefix(route, experimentPath), method == http.MethodPost && (route == "/v1/experiments" || route == "/v1/layers"):
+	case strings.HasPrefix(route, experimentPath), strings.HasPrefix(route, "/v1/flags/{key}"),
+		method == http.MethodPost && (route == "/v1/experiments" || route == "/v1/layers"):
 		return []Role{RoleExperimenter, RoleOwner}
 	}
 	return []Role{RoleExperimenter}

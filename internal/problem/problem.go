@@ -161,6 +161,12 @@ func writeResponse(w http.ResponseWriter, status int, media string, v any) error
 	if err != nil {
 		return fmt.Errorf("encode the response: %w", err)
 	}
+	WriteEncoded(w, status, media, body)
+	return nil
+}
+
+// WriteEncoded sends a body that is already encoded, followed by a line break.
+func WriteEncoded(w http.ResponseWriter, status int, media string, body []byte) {
 	body = append(body, '\n')
 	h := w.Header()
 	h.Set("Content-Type", media)
@@ -168,5 +174,4 @@ func writeResponse(w http.ResponseWriter, status int, media string, v any) error
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
 	_, _ = w.Write(body) // a write fails only if the client has disconnected
-	return nil
 }

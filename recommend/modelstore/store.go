@@ -156,7 +156,7 @@ func (s Store) Remove(ctx context.Context, name string) error {
 	for _, key := range slices.Sorted(maps.Keys(parameters)) {
 		if slices.ContainsFunc(parameters[key], func(param string) bool { return strings.Contains(strings.ToLower(param), "model") }) {
 			return &experiment.InvalidError{Field: "name", Reason: fmt.Sprintf(
-				"%q is used by the experiment %q, whose users would get no recommendations: change that parameter, or archive the experiment first", name, key)}
+				"%q is used by the experiment or flag %q, whose users would get no recommendations: change that parameter, or archive the experiment first", name, key)}
 		}
 	}
 	return s.s.execAndRefresh(ctx, `DELETE FROM model WHERE name = $1`, name)

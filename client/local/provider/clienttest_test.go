@@ -27,6 +27,11 @@ func TestProvider_withClienttest(t *testing.T) {
 	if got != "short green 50\n" {
 		t.Errorf("the flags are %s, want short green 50", got)
 	}
+	s.SetFlag("search", true, ann)
+	s.SetFlag("button", "gray")
+	if got := fmt.Sprintln(c.Boolean(ctx, "search", false, who), c.String(ctx, "button", "", who)); got != "true green\n" {
+		t.Errorf("the feature flags are %s, want true and the treatment's green", got)
+	}
 	check(t, p.Client().Flush(ctx))
 	if !s.Exposed(ann, "checkout") || !s.Exposed(acme, "plans") {
 		t.Error("an exposure is missing")

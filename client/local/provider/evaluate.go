@@ -112,14 +112,14 @@ func (p *Provider) evaluate(ctx context.Context, key string, evalCtx openfeature
 }
 
 func requestTreatments(ctx context.Context, l *local.Client, definitions *experiment.Snapshot, q experiment.Question) (experiment.Answer, error) {
-	if len(q.Experiments) == 0 { // only domain defaults apply; an empty list would request all experiments
+	if len(q.Experiments)+len(q.Flags) == 0 { // only domain defaults apply; an empty list would request all experiments
 		return definitions.Answer(q.Unit, nil), nil
 	}
-	a, err := l.Ask(ctx, client.Question{Unit: client.Unit{Type: q.Unit.Type, ID: q.Unit.ID}, Attributes: q.Attributes, Experiments: q.Experiments})
-	if errors.Is(err, client.ErrUnavailable) && len(a.Treatments) == len(q.Experiments) {
-		err = nil // the unit's cached treatments are better than the application's default
+	a, err := l.Ask(ctx, client.Question{Unit: client.Unit(q.Unit), Attributes: q.Attributes, Experiments: q.Experiments, Flags: q.Flags})
+	if errors.Is(err, client.ErrUnavailable) && (len(a.Treatments) == len(q.Experiments) || len(a.Flags) > 0) {
+		err = nil // the unit's cached treatments and the flag's rules are better than the application's default
 	}
-	out := experiment.Answer{Values: a.Values, Decisions: make([]experiment.Decision, len(a.Treatments))}
+	out := experiment.Answer{Values: a.Values, Flags: a.Flags, Decisions: make([]experiment.Decision, len(a.Treatments))}
 	for i, t := range a.Treatments {
 		out.Decisions[i] = experiment.Decision{
 			Experiment: t.Experiment, Treatment: t.Treatment, Values: t.Values, Reason: t.Reason, Detail: t.Detail, Run: t.Run, Version: t.Version,
@@ -146,6 +146,12 @@ func metadataOf(m flags.Metadata) openfeature.FlagMetadata {
 		if text != "" {
 			out[name] = text
 		}
+	}
+	if m.Source != "" {
+		out["source"] = string(m.Source)
+	}
+	if m.Rule != 0 {
+		out["rule"] = m.Rule
 	}
 	if m.Run != 0 {
 		out["run"] = m.Run

@@ -36,14 +36,14 @@ func (s store) Treatments(ctx context.Context, u experiment.Unit, keys []string)
 // Decide implements httpapi.Decider and ofrep.Store.
 func (s store) Decide(ctx context.Context, q experiment.Question) (experiment.Answer, error) {
 	// An empty list requests only the domains' values, but the SDK takes it to mean all experiments. No experiment has the key "".
-	onlyValues := q.Experiments != nil && len(q.Experiments) == 0
+	onlyValues := q.Experiments != nil && len(q.Experiments)+len(q.Flags) == 0
 	if onlyValues {
 		q.Experiments = []string{""}
 	}
 	for name, v := range q.Attributes {
 		q.Attributes[name] = preserveFloats(v)
 	}
-	a, err := s.sdk.Ask(ctx, client.Question{Unit: client.Unit(q.Unit), Attributes: q.Attributes, Experiments: q.Experiments, Previews: q.Previews})
+	a, err := s.sdk.Ask(ctx, client.Question{Unit: client.Unit(q.Unit), Attributes: q.Attributes, Experiments: q.Experiments, Flags: q.Flags, Previews: q.Previews})
 	if err != nil {
 		return experiment.Answer{}, fromNodeError(err)
 	}
@@ -52,7 +52,7 @@ func (s store) Decide(ctx context.Context, q experiment.Question) (experiment.An
 	}
 	// The handler adds the warnings about the unit and the attributes itself.
 	warnings := slices.DeleteFunc(a.Warnings, func(w string) bool { return !strings.HasPrefix(w, "previews:") })
-	out := experiment.Answer{Decisions: make([]experiment.Decision, len(a.Treatments)), Values: a.Values, Warnings: warnings}
+	out := experiment.Answer{Decisions: make([]experiment.Decision, len(a.Treatments)), Values: a.Values, Flags: a.Flags, Warnings: warnings}
 	if out.Values == nil { // Answer.Merge writes to the map.
 		out.Values = map[string]experiment.Value{}
 	}

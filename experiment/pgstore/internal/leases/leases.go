@@ -16,6 +16,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/flagusage"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
@@ -31,6 +32,8 @@ type Store struct {
 	CheckNodes func(ctx context.Context, q tables.Querier) error
 	// WriteDecisions stores the assignments that SDKs made locally.
 	WriteDecisions func(ctx context.Context, decisions []experiment.Decided) (experiment.Written, error)
+	// FlagUsage receives the feature flags that SDKs have evaluated locally.
+	FlagUsage *flagusage.Tracker
 }
 
 // Manager grants, renews and ends SDK leases.

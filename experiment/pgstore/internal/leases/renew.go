@@ -70,6 +70,7 @@ func (m *Manager) Renew(ctx context.Context, id [16]byte, r experiment.Renewal) 
 	case !found.accepted:
 		return experiment.Grant{}, experiment.ErrConflict
 	}
+	m.store.FlagUsage.Mark(r.EvaluatedFlags, snap.HasFeatureFlag, m.now())
 	g := experiment.Grant{Version: found.version, Holds: found.holds, Cursor: fmt.Sprintf("%s/%d/%s", found.systemID, r.No, found.txSnapshot)}
 	if !r.End {
 		if found.filterMissing {

@@ -1,0 +1,68 @@
+package manifest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+func (r *reader) readFlag(node *yaml.Node) {
+	var f experiment.FlagDefinition
+	err := decode(node, &f, func() error {
+		f = f.Normalize()
+		err := f.Validate()
+		for i, rule := range f.Rules {
+			err = cmp.Or(err, r.validateRule(fmt.Sprintf("rules[%d].when", i), rule.When))
+		}
+		return err
+	})
+	if err != nil {
+		r.addError(node, err)
+	} else if r.declare("flag", f.Key, node) {
+		r.set.Flags = append(r.set.Flags, f)
+	}
+}
+
+func (p *planner) planFlags(ctx context.Context, want Set) error {
+	if len(want.Flags) == 0 {
+		return nil
+	}
+	if err := checkDeclaredFlags(want); err != nil {
+		return err
+	}
+	have, err := p.c.Flags().List(ctx, experiment.DefaultStaleDays)
+	if err != nil {
+		return err
+	}
+	for _, f := range want.Flags {
+		var old experiment.FlagStatus
+		if i := slices.IndexFunc(have.Flags, func(o experiment.FlagStatus) bool { return o.Key == f.Key }); i >= 0 {
+			old = have.Flags[i]
+		}
+		p.addPutStep("flag "+f.Key, old.Version != 0, old.FlagDefinition, f, []string{"segment ", "domain "}, func(ctx context.Context) ([]string, error) {
+			stored, err := p.c.Flags().Put(ctx, f, old.Version)
+			return stored.Warnings, err
+		})
+	}
+	return nil
+}
+
+// checkDeclaredFlags compares the declared flags with the declared experiments. The cluster's dry run cannot do that, because it
+// sees one step at a time.
+func checkDeclaredFlags(want Set) error {
+	declared := experiment.Definitions{Layers: want.Layers}
+	for _, f := range want.Flags {
+		declared.Flags = append(declared.Flags, experiment.FeatureFlag{FlagDefinition: f})
+	}
+	for _, e := range want.Experiments {
+		if err := declared.CheckExperimentFlags(experiment.Experiment{Definition: e.Definition}); err != nil && e.State != experiment.StateArchived {
+			return fmt.Errorf("experiment %s: %w", e.Key, err)
+		}
+	}
+	return nil
+}

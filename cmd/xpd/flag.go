@@ -1,0 +1,147 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// flagCmd groups the commands for feature flags. This file has the commands that only read.
+type flagCmd struct {
+	List     listFlagsCmd      `cmd:"" help:"List feature flags, and when each was last evaluated."`
+	Show     showFlagCmd       `cmd:"" help:"Show a flag's definition in the format of xpd apply."`
+	Versions targetVersionsCmd `cmd:"" help:"List a flag's versions with their authors and reasons."`
+	Explain  explainFlagCmd    `cmd:"" help:"Explain which value a unit gets from a flag."`
+
+	Create    createFlagCmd  `cmd:"" help:"Create a flag without rules." detail:"Add rules with xpd flag rollout, xpd apply or the console."`
+	Rollout   rolloutFlagCmd `cmd:"" help:"Set the percentage of a rule, or roll the rule back with 0." detail:"The command replaces the rule's schedule. It adds a rule if the flag has no rules, or no rule with the condition of --when."`
+	SwitchOff switchFlagCmd  `cmd:"" help:"Give every unit the default value immediately (kill switch)."`
+	SwitchOn  switchFlagCmd  `cmd:"" help:"Apply the flag's rules and experiments again after switch-off."`
+	Approve   approveFlagCmd `cmd:"" help:"Show or approve the proposed change of a flag."`
+	Reject    rejectFlagCmd  `cmd:"" help:"Reject or withdraw the proposed change of a flag."`
+
+	Stale  staleFlagsCmd `cmd:"" help:"List flags and shipped experiments that are ready for clean-up."`
+	Delete deleteFlagCmd `cmd:"" help:"Delete an unused flag."`
+}
+
+func fetchFlags(ctx context.Context, c serviceFlags, s streams, staleDays int) (experiment.FlagList, error) {
+	return callService(ctx, c, s, func(ctx context.Context, cl *client.Client) (experiment.FlagList, error) {
+		return cl.Flags().List(ctx, staleDays)
+	})
+}
+
+func fetchFlag(ctx context.Context, c serviceFlags, s streams, key string) (experiment.FlagStatus, error) {
+	return callService(ctx, c, s, func(ctx context.Context, cl *client.Client) (experiment.FlagStatus, error) {
+		return cl.Flags().Get(ctx, key)
+	})
+}
+
+type listFlagsCmd struct{ serviceFlags }
+
+// Run lists the flags.
+func (c *listFlagsCmd) Run(ctx context.Context, s streams) error {
+	list, err := fetchFlags(ctx, c.serviceFlags, s, experiment.DefaultStaleDays)
+	if err != nil {
+		return err
+	}
+	t := output.NewTable("FLAG", "STATUS", "DEFAULT", "RULES", "EXPERIMENTS", "LAST EVALUATED")
+	for _, f := range list.Flags {
+		evaluated := "never"
+		if !f.EvaluatedAt.IsZero() {
+			evaluated = f.EvaluatedAt.Local().Format("2006-01-02 15:04")
+		}
+		t.AddRow(f.Key, f.DescribeStatus(), f.Default.Literal(), f.SummarizeRules(time.Now()), cmp.Or(strings.Join(f.Experiments, ", "), "-"), evaluated)
+	}
+	return output.Print(s.out, c.JSON, list.Flags, t.Write)
+}
+
+type showFlagCmd struct {
+	Key string `arg:"" help:"Key of the flag."`
+
+	serviceFlags
+}
+
+// Run prints the flag's definition. The status is a YAML comment, because xpd apply does not change the status.
+func (c *showFlagCmd) Run(ctx context.Context, s streams) error {
+	f, err := fetchFlag(ctx, c.serviceFlags, s, c.Key)
+	if err != nil {
+		return err
+	}
+	return output.Print(s.out, c.JSON, f, func(w io.Writer) error {
+		fmt.Fprintf(w, "# version %d, %s\n", f.Version, f.DescribeStatus())
+		return printYAML(w, map[string]any{"flags": []any{f.FlagDefinition}})
+	})
+}
+
+type explainFlagCmd struct {
+	Key       string            `arg:"" help:"Key of the flag."`
+	ID        string            `arg:"" help:"ID of the unit, such as a user ID."`
+	Attribute map[string]string `short:"a" mapsep:"none" placeholder:"NAME=VALUE" help:"Attribute that the application sends. A value that is not JSON is a string. Repeatable."`
+
+	serviceFlags
+}
+
+// Run prints the unit's value, and the checks that led to the value.
+func (c *explainFlagCmd) Run(ctx context.Context, s streams) error {
+	f, err := fetchFlag(ctx, c.serviceFlags, s, c.Key)
+	if err != nil {
+		return err
+	}
+	q := client.Question{Unit: client.Unit{Type: f.UnitType, ID: c.ID}, Flags: []string{c.Key}, Attributes: map[string]any{}}
+	for name, text := range c.Attribute {
+		if q.Attributes[name] = text; json.Valid([]byte(text)) {
+			q.Attributes[name] = json.RawMessage(text)
+		}
+	}
+	found, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]experiment.FlagDecision, error) {
+		return cl.Flags().Explain(ctx, q)
+	})
+	if err != nil {
+		return err
+	}
+	if len(found) == 0 || found[0].Source == experiment.SourceUnknownFlag {
+		return fmt.Errorf("the flag %s gives no value yet: its status is %s", c.Key, f.DescribeStatus())
+	}
+	return output.Print(s.out, c.JSON, found[0], func(w io.Writer) error {
+		fmt.Fprintf(w, "%s is %s for %s %s (source: %s)\n", c.Key, found[0].Value.Literal(), f.UnitType, c.ID, found[0].Source)
+		for _, step := range found[0].Steps {
+			fmt.Fprintf(w, "  %s: %s\n", step.Check, output.OneLine(step.Found))
+		}
+		return nil
+	})
+}
+
+type staleFlagsCmd struct {
+	Days int `default:"30" placeholder:"N" help:"Number of days without a change after which a flag or an experiment can be stale."`
+
+	serviceFlags
+}
+
+// Run lists the stale flags and experiments.
+func (c *staleFlagsCmd) Run(ctx context.Context, s streams) error {
+	list, err := fetchFlags(ctx, c.serviceFlags, s, c.Days)
+	if err != nil {
+		return err
+	}
+	list.Flags = slices.DeleteFunc(list.Flags, func(f experiment.FlagStatus) bool { return f.Stale == "" })
+	if len(list.Flags)+len(list.StaleExperiments) == 0 {
+		return output.Printf(s.out, c.JSON, list, "no flag or shipped experiment has been stale for %d days\n", c.Days)
+	}
+	t := output.NewTable("KIND", "KEY", "REASON")
+	for _, f := range list.Flags {
+		t.AddRow("flag", f.Key, f.Stale)
+	}
+	for _, e := range list.StaleExperiments {
+		t.AddRow("experiment", e.Key, fmt.Sprintf("has shipped %s without a change since %s", e.Treatment, e.Since.Local().Format(time.DateOnly)))
+	}
+	return output.Print(s.out, c.JSON, list, t.Write)
+}

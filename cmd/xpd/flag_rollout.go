@@ -1,0 +1,123 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// rolloutOptions are the percentage argument and the scheduled steps of a rollout.
+type rolloutOptions struct {
+	Percent string   `arg:"" help:"Percentage from now on, such as 10 or 0.5%."`
+	Step    []string `placeholder:"WHEN=PERCENT" help:"Later percentage, at a duration from now (12h=50, 3d=100) or at an RFC 3339 time. Repeatable."`
+}
+
+func (o rolloutOptions) parseRollout(now time.Time) (experiment.Rollout, error) {
+	percent, err := parsePercent(o.Percent)
+	if err != nil {
+		return experiment.Rollout{}, err
+	}
+	rollout := experiment.Rollout{Percent: &percent}
+	for _, text := range o.Step {
+		when, share, _ := strings.Cut(text, "=")
+		var step experiment.RolloutStep
+		if step.At, err = lifetime(when).expiry(now); err != nil || !step.At.After(now) || share == "" {
+			return rollout, fmt.Errorf("--step %q must be a future time and a percentage, such as 12h=50, 3d=100 or 2030-03-01T09:00:00Z=100", text)
+		}
+		if step.Percent, err = parsePercent(share); err != nil {
+			return rollout, err
+		}
+		rollout.Schedule = append(rollout.Schedule, step)
+	}
+	return rollout, nil
+}
+
+func parsePercent(text string) (float64, error) {
+	percent, err := strconv.ParseFloat(strings.TrimSpace(strings.TrimSuffix(text, "%")), 64)
+	if err == nil && percent >= 0 && percent <= 100 {
+		return percent, nil
+	}
+	return 0, fmt.Errorf("the percentage %q must be a number between 0 and 100, such as 10 or 0.5", text)
+}
+
+type rolloutFlagCmd struct {
+	flagChangeOptions
+	rolloutOptions
+
+	Rule  int     `xor:"rule" placeholder:"N" help:"Number of the rule, from 1."`
+	When  *string `xor:"rule" placeholder:"CONDITION" help:"Targeting condition of the rule to change or add. An empty condition matches every unit."`
+	Value *string `placeholder:"VALUE" help:"Value that the rule gives. A new rule of a boolean flag gives the opposite of the default value."`
+}
+
+// Run changes or adds one rule.
+func (c *rolloutFlagCmd) Run(ctx context.Context, s streams) error {
+	rollout, err := c.parseRollout(time.Now())
+	if err != nil {
+		return err
+	}
+	return c.runChange(ctx, s, func(ctx context.Context, flags client.Flags) (experiment.FlagStatus, error) {
+		f, err := flags.Get(ctx, c.Key)
+		if err != nil {
+			return f, err
+		}
+		rule, err := c.selectRule(&f.FlagDefinition)
+		if err == nil && (c.Value != nil || rule.Value.Any() == nil) {
+			rule.Value, err = parseFlagValue(f.Type, "--value", c.Value, f.Default != experiment.BoolValue(true))
+		}
+		if err != nil {
+			return f, err
+		}
+		rule.Rollout = rollout
+		return flags.Put(ctx, f.FlagDefinition, f.Version)
+	})
+}
+
+// selectRule returns the rule of d that the options name. It appends a rule without a value if the options describe a new rule.
+func (c *rolloutFlagCmd) selectRule(d *experiment.FlagDefinition) (*experiment.FlagRule, error) {
+	switch {
+	case c.When != nil:
+		when := strings.TrimSpace(*c.When)
+		if i := slices.IndexFunc(d.Rules, func(r experiment.FlagRule) bool { return r.When == when }); i >= 0 {
+			return &d.Rules[i], nil
+		}
+		d.Rules = append(d.Rules, experiment.FlagRule{When: when})
+	case c.Rule >= 1 && c.Rule <= len(d.Rules):
+		return &d.Rules[c.Rule-1], nil
+	case c.Rule != 0:
+		return nil, fmt.Errorf("the flag %s has no rule %d: run xpd flag show %[1]s to see the rules", d.Key, c.Rule)
+	case len(d.Rules) > 1:
+		return nil, fmt.Errorf("the flag %s has %d rules: choose a rule with --rule or --when; xpd flag show %[1]s lists the rules", d.Key, len(d.Rules))
+	case len(d.Rules) == 0:
+		d.Rules = []experiment.FlagRule{{}}
+	}
+	return &d.Rules[len(d.Rules)-1], nil
+}
+
+type shipCmd struct {
+	Key       string `arg:"" help:"Key of the experiment."`
+	Treatment string `arg:"" help:"Key of the treatment to ship."`
+
+	rolloutOptions
+	stepFlags
+}
+
+// Run stops the experiment, and ships the treatment through the experiment's flags.
+func (c *shipCmd) Run(ctx context.Context, s streams) error {
+	rollout, err := c.parseRollout(time.Now())
+	if err != nil {
+		return err
+	}
+	err = c.runStep(ctx, s, func(ctx context.Context, cl *client.Client) (client.Experiment, error) {
+		return cl.Flags().Ship(ctx, c.Key, c.Treatment, rollout, 0)
+	})
+	if err == nil && !c.JSON {
+		fmt.Fprintln(s.out, "rollout:", rollout.DescribePercentages())
+	}
+	return err
+}

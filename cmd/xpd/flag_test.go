@@ -1,0 +1,58 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// The test follows the manual, and applies its definition files as they are printed.
+func TestFlagCommands(t *testing.T) {
+	t.Parallel()
+	s, file := newRealShop(t), filepath.Join(t.TempDir(), "flags.yaml")
+	apply := func(text string) string {
+		t.Helper()
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return s.xpd("apply --yes -f " + file)
+	}
+	page, err := os.ReadFile("../../docs/experiments/flags.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+
+	s.xpd("flag create new_search", "version 1, active")
+	s.xpd("flag rollout new_search 10%", "true for 10 %")
+	apply(files[0][1])
+	s.xpd("flag rollout new_search 100 --rule 2", "version 4")
+	s.xpd("flag rollout new_search 0 --rule 2 --dry-run", "true for 0 %")
+	s.xpd("flag explain new_search ann -a country=DE", "new_search is true", "rule 1:", "cannot be evaluated")
+	apply(files[1][1])
+	s.xpd("experiment ship search_test new 10 --step 1d=50 --step 3d=100", "rollout: 10 % (50 % from")
+	s.xpd("flag switch-off new_search --reason errors", "version 6, switched off")
+	s.xpd("flag versions new_search", "errors", "shipped from search_test")
+
+	var shown strings.Builder
+	if err := run(t.Context(), []string{"flag", "show", "new_search", "--server", s.URL}, streams{nil, &shown, &shown}); err != nil {
+		t.Fatal(err)
+	}
+	if out := apply(shown.String()); strings.Contains(out, "new_search") {
+		t.Errorf("applying the output of flag show changes the flag: %s", out)
+	}
+	s.xpd("flag list", "new_search switched off false true for 10 %", "search_test never")
+	s.xpd("flag stale", "no flag or shipped experiment")
+	s.xpd("experiment ship search_test new 100")
+	s.sql(`UPDATE feature_flag SET updated_at = now() - interval '31 days'; UPDATE experiment SET updated_at = now() - interval '31 days'`)
+	s.xpd("flag stale", "flag new_search no application has requested", "experiment search_test has shipped new")
+	s.sql(`INSERT INTO feature_flag_usage VALUES ('new_search', now() - interval '8 days')`)
+	s.xpd("flag stale", "every unit has had the value false")
+	s.xpd("experiment archive search_test")
+	s.xpd("flag delete new_search", "deleted the flag new_search")
+	apply("segments: [{key: staff}]")
+	s.xpd("segment delete staff", "deleted the segment staff")
+	s.xpd("segment versions staff", "version 1")
+}

@@ -1,0 +1,274 @@
+package experiment
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+)
+
+// FlagSource says where a unit's value of a feature flag comes from, or why the unit has no value.
+type FlagSource string
+
+// Sources of values. The first five are in their order of precedence.
+const (
+	SourceKillSwitch FlagSource = "switched_off" // the default value, because the flag is switched off
+	SourceExperiment FlagSource = "experiment"   // the unit's assigned or forced treatment
+	SourceRule       FlagSource = "rule"
+	SourceDomain     FlagSource = "domain"
+	SourceDefault    FlagSource = "default"
+
+	SourceUnavailable   FlagSource = "unavailable"     // the default value, because the flag needs stored data that cannot be read now
+	SourceUnknownFlag   FlagSource = "unknown_flag"    // no value
+	SourceWrongUnitType FlagSource = "wrong_unit_type" // no value
+)
+
+// FlagDecision is the value that a unit gets from one feature flag.
+type FlagDecision struct {
+	Flag       string     `json:"flag"`
+	Value      Value      `json:"value,omitzero"` // Absent if the source is unknown_flag or wrong_unit_type.
+	Source     FlagSource `json:"source"`
+	Rule       int        `json:"rule,omitempty"`       // The number of the matching rule, from 1.
+	Partial    bool       `json:"partial,omitempty"`    // The matching rule is rolled out to less than 100 %.
+	Experiment string     `json:"experiment,omitempty"` // The experiment that overrides the flag.
+	Detail     string     `json:"detail,omitempty"`     // The error of the first rule that could not be evaluated.
+	Version    int64      `json:"version,omitempty"`
+	Steps      []Finding  `json:"steps,omitempty"` // In an explanation, the checks that led to the value.
+}
+
+// Respond returns the response to q, including the feature flags. decisions is the result of Decide for the same arguments.
+func (s *Snapshot) Respond(q Question, known Known, decisions []Decision, now time.Time) Answer {
+	a := s.Answer(known.Speaker(q.Unit), decisions)
+	if flags := s.selectFlags(q); len(flags) > 0 {
+		newFlagEvaluation(q, known, now).addFlags(&a, flags)
+	}
+	return a
+}
+
+// RespondLocally is Respond without the unit's stored data. mayBeMerged means that the unit may belong to a merged identity. If
+// complete is false, at least one flag needs stored data and has its default value.
+func (s *Snapshot) RespondLocally(q Question, mayBeMerged bool, decisions []Decision, now time.Time) (a Answer, complete bool) {
+	a = s.Answer(q.Unit, decisions)
+	flags := s.selectFlags(q)
+	return a, len(flags) == 0 || s.newLocalFlagEvaluation(q, mayBeMerged, now).addFlags(&a, flags)
+}
+
+// IsStateless reports whether q requests only flags whose values do not depend on assignments. q must include the experiments of
+// its flags (see AddFlagExperiments).
+func (s *Snapshot) IsStateless(q Question) bool {
+	return len(q.Flags) > 0 && len(q.Previews) == 0 && !slices.ContainsFunc(q.Experiments, func(key string) bool {
+		e := s.entries[key]
+		return e != nil && (len(e.flags) == 0 || e.needsAssignments())
+	})
+}
+
+// RespondStateless serves a request for which IsStateless is true, without the unit's stored data. If complete is false, that data
+// might change the response.
+func (s *Snapshot) RespondStateless(q Question, now time.Time) (a Answer, complete bool) {
+	decisions, _, _ := s.DecideAlone(q, Alone{Ended: true, Person: s.aliased}, now)
+	decided := slices.DeleteFunc(decisions, func(d Decision) bool { return d.Reason == ReasonLeaseEnded })
+	a, complete = s.RespondLocally(q, s.aliased, decided, now)
+	dependsOnIdentity := len(decisions) > 0 && (s.hasTesters || s.aliased) || s.aliased && s.ValuesByUnit()
+	return a, complete && len(decided) == len(decisions) && !dependsOnIdentity
+}
+
+// flagEvaluation evaluates feature flags for one request. Rules and rollouts use the ID in the request, so that they need no
+// database. Domains and holdouts use the canonical ID of a merged identity, as they do for experiments.
+type flagEvaluation struct {
+	evaluation
+
+	result FlagDecision // for the flag that is being evaluated
+}
+
+func newFlagEvaluation(q Question, known Known, now time.Time) *flagEvaluation {
+	return &flagEvaluation{evaluation: evaluation{question: q, known: known, now: now}}
+}
+
+// newLocalFlagEvaluation returns an evaluation that sets local.needsNode instead of reading stored data.
+func (s *Snapshot) newLocalFlagEvaluation(q Question, mayBeMerged bool, now time.Time) *flagEvaluation {
+	a := newFlagEvaluation(q, Known{}, now)
+	a.local = &localEvaluation{Alone: Alone{Person: mayBeMerged}, storedNames: s.storedNames}
+	a.question.Stored = a.local
+	return a
+}
+
+// addFlags adds the flags' values to answer, and reports whether all data that the flags need was available.
+func (a *flagEvaluation) addFlags(answer *Answer, flags []*flagEntry) (complete bool) {
+	values := make(map[string]Value, len(answer.Values)+len(flags))
+	maps.Copy(values, answer.Values)
+	answer.Values, complete = values, true
+	if len(a.question.Flags) > 0 {
+		answer.Flags = make([]FlagDecision, 0, len(flags))
+	}
+	for _, f := range flags {
+		d := a.decideFlag(f, answer.Decisions)
+		if d.Value != (Value{}) {
+			values[f.Key] = d.Value
+		}
+		if answer.Flags != nil {
+			answer.Flags = append(answer.Flags, d)
+		}
+		complete = complete && d.Source != SourceUnavailable
+	}
+	return complete
+}
+
+// decideFlag returns the value of f, given the unit's decisions in the experiments that run on f.
+func (a *flagEvaluation) decideFlag(f *flagEntry, decisions []Decision) FlagDecision {
+	a.result = FlagDecision{Flag: f.Key, Version: f.Version}
+	value, source := a.findValue(f, decisions)
+	if a.local != nil && a.local.needsNode {
+		// Skipping the rule instead would give the value of a later rule to the units that this rule excludes.
+		a.local.needsNode = false
+		return FlagDecision{Flag: f.Key, Version: f.Version, Value: f.Default, Source: SourceUnavailable}
+	}
+	a.result.Value, a.result.Source = value, source
+	return a.result
+}
+
+// findValue applies the order of precedence.
+func (a *flagEvaluation) findValue(f *flagEntry, decisions []Decision) (Value, FlagSource) {
+	switch {
+	case f.snapshot == nil:
+		return Value{}, SourceUnknownFlag
+	case f.UnitType != a.question.Unit.Type:
+		a.addStep("unit_type", func() string { return "the flag applies to units of the type " + f.UnitType })
+		return Value{}, SourceWrongUnitType
+	case f.SwitchedOff:
+		a.addStep("switched_off", func() string { return "the kill switch is active, so every unit gets the default value" })
+		return f.Default, SourceKillSwitch
+	}
+	if v, ok := a.findTreatmentValue(f, decisions); ok {
+		return v, SourceExperiment
+	}
+	for i := range f.rules {
+		if r := &f.rules[i]; a.meetsConditions(f, r, i+1) && a.isInRollout(r, i+1) {
+			a.result.Rule, a.result.Partial = i+1, r.PercentAt(a.now) < 100
+			return r.Value, SourceRule
+		}
+	}
+	values := f.snapshot.everyone.Values
+	if f.inSubdomain {
+		values = map[string]Value{}
+		f.snapshot.everyone.addValues(a.canonicalUnit(), values)
+	}
+	if v, ok := values[f.Key]; ok {
+		a.addStep("domain", func() string { return "a domain of the unit sets the value " + v.Literal() })
+		return v, SourceDomain
+	}
+	a.addStep("default", func() string { return "no rule matches, so the unit gets the default value" })
+	return f.Default, SourceDefault
+}
+
+// findTreatmentValue returns the value that an assigned or forced treatment sets. The experiment with the greatest key wins.
+func (a *flagEvaluation) findTreatmentValue(f *flagEntry, decisions []Decision) (Value, bool) {
+	for _, e := range slices.Backward(f.experiments) {
+		i := slices.IndexFunc(decisions, func(d Decision) bool { return d.Experiment == e.Key })
+		if i < 0 || e.shipped != nil && decisions[i].Reason != ReasonForced {
+			continue
+		}
+		d := &decisions[i]
+		a.addStep("experiment", func() string {
+			return fmt.Sprintf("the unit's treatment in %s is %s (%s)", e.Key, cmp.Or(d.Treatment, "none"), d.Reason)
+		})
+		if v, ok := d.Values[f.Key]; ok {
+			a.result.Experiment = e.Key
+			return v, true
+		}
+	}
+	return Value{}, false
+}
+
+// meetsConditions checks everything about rule number no except its percentage. A rule that cannot be evaluated, usually because an
+// attribute is missing, does not match.
+func (a *flagEvaluation) meetsConditions(f *flagEntry, r *flagRuleEntry, no int) bool {
+	switch {
+	case r.switchedOff:
+		a.addRuleStep(no, func() string { return "skipped, because the experiment " + r.Experiment + " is switched off" })
+		return false
+	case r.domain != nil && !r.domain.contains(a.canonicalUnit()):
+		a.addRuleStep(no, func() string { return "the unit is outside the domain " + r.Domain })
+		return false
+	case r.domain != nil && r.domain.withholds(a.canonicalUnit()):
+		a.addRuleStep(no, func() string { return "the unit is in a holdout that withholds shipped treatments" })
+		return false
+	case r.when == nil:
+		return true
+	}
+	if _, uncompiled := r.when.(failingRule); uncompiled && a.local != nil { // A later version of xpd may have written the rule.
+		a.local.needsNode = true
+	}
+	matches, err := r.when.Match(a.facts(f.snapshot.segments))
+	if err != nil {
+		a.addRuleStep(no, func() string { return r.When + " cannot be evaluated: " + err.Error() })
+		if a.result.Detail == "" && len(a.question.Flags) > 0 {
+			a.result.Detail = fmt.Sprintf("rule %d: %s", no, err)
+		}
+		return false
+	}
+	a.addRuleStep(no, func() string { return fmt.Sprintf("%s is %t", r.When, matches) })
+	return matches
+}
+
+// isInRollout reports whether the unit's bucket is within the rule's current percentage. A unit's bucket is fixed, so a higher
+// percentage only adds units, and a lower percentage removes the units that were added last.
+func (a *flagEvaluation) isInRollout(r *flagRuleEntry, no int) bool {
+	percent := r.PercentAt(a.now)
+	if percent == 100 {
+		a.addRuleStep(no, func() string { return "the rollout is at 100 %" })
+		return true
+	}
+	bucket := float64(hashToBucket(r.salt, a.question.Unit, SlotCount))
+	a.addRuleStep(no, func() string {
+		return fmt.Sprintf("the rollout is at %g %%, and includes the unit from %g %%", percent, (bucket+1)/bucketsPerPercent)
+	})
+	return bucket < math.Round(percent*bucketsPerPercent)
+}
+
+func (a *flagEvaluation) canonicalUnit() Unit {
+	if a.local != nil && a.local.Person {
+		a.local.needsNode = true
+	}
+	return a.known.Speaker(a.question.Unit)
+}
+
+// addStep adds a step to the explanation, and calls describe only if an explanation was requested.
+func (a *flagEvaluation) addStep(check string, describe func() string) {
+	if a.question.Trace != nil {
+		a.result.Steps = append(a.result.Steps, Finding{Check: check, Found: describe()})
+	}
+}
+
+func (a *flagEvaluation) addRuleStep(no int, describe func() string) {
+	if a.question.Trace != nil {
+		a.addStep(fmt.Sprintf("rule %d", no), describe)
+	}
+}
+
+// flagsMatchShipped reports whether the flags give the unit the values of e's shipped treatment. Only such a unit gets the
+// treatment, so an application that reads the treatment follows the same rollout as an application that reads the flag.
+func (a *evaluation) flagsMatchShipped(e *entry) bool {
+	q := a.question
+	q.Unit = cmp.Or(a.requestedUnit, q.Unit)
+	for _, f := range e.flags {
+		shipped, ok := e.shipped.Values[f.Key]
+		if !ok {
+			continue
+		}
+		flags := newFlagEvaluation(q, a.known, a.now)
+		if a.local != nil {
+			flags = f.snapshot.newLocalFlagEvaluation(q, a.local.Person, a.now)
+		}
+		d := flags.decideFlag(f, nil)
+		if d.Source == SourceUnavailable {
+			a.local.needsNode = true
+		}
+		a.addTrace(e, "flag", func() string { return fmt.Sprintf("the flag %s gives the unit %s", f.Key, d.Value.Literal()) })
+		if !d.Value.isEquivalent(shipped) {
+			return false
+		}
+	}
+	return true
+}

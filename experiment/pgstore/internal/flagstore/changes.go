@@ -1,0 +1,196 @@
+package flagstore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/access"
+)
+
+// edit is the state of one transaction that changes a flag.
+type edit struct {
+	tx          pgx.Tx
+	definitions experiment.Definitions
+	current     experiment.FlagStatus // has no key if the flag is neither stored nor proposed
+	note        experiment.Note
+	now         time.Time
+
+	changes  []experiment.Change
+	warnings []string
+	written  bool // the live definitions have changed
+}
+
+// runEdit calls apply under the definitions lock, and returns the flag's resulting status.
+func (s *Store) runEdit(ctx context.Context, key string, apply func(context.Context, *edit) error) (result experiment.FlagStatus, err error) {
+	note := experiment.NoteOf(ctx)
+	err = s.Change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+		e := &edit{tx: tx, note: note, now: s.Now()}
+		if e.definitions, err = s.ReadDefinitions(ctx, tx); err != nil {
+			return false, err
+		}
+		if e.current, err = e.readStatus(ctx, key); err != nil {
+			return false, err
+		}
+		if err := access.CheckOwner(ctx, "the flag "+key, e.current.Owner); err != nil && e.current.Key != "" {
+			return false, err
+		}
+		if err := apply(ctx, e); err != nil {
+			return false, err
+		}
+		result, err = e.readStatus(ctx, key)
+		result.Changes, result.Warnings = e.changes, e.warnings
+		return !e.written, err
+	})
+	if err != nil {
+		return result, fmt.Errorf("change the flag %q: %w", key, err)
+	}
+	return result, nil
+}
+
+func (e *edit) readStatus(ctx context.Context, key string) (experiment.FlagStatus, error) {
+	found, err := readStatuses(ctx, e.tx, key)
+	if err != nil || len(found) == 0 || key == "" {
+		return experiment.FlagStatus{}, err
+	}
+	return e.definitions.ListFlags(found, experiment.DefaultStaleDays, e.now).Flags[0], nil
+}
+
+// Put creates or replaces the definition of a flag, or proposes the change if the change needs approval. version must be the
+// current version, or 0 to skip that check. Put returns an *experiment.InvalidError or experiment.ErrConflict.
+func (s *Store) Put(ctx context.Context, d experiment.FlagDefinition, version int64) (experiment.FlagStatus, error) {
+	d = d.Normalize()
+	if err := s.validate(ctx, d); err != nil {
+		return experiment.FlagStatus{}, err
+	}
+	return s.runEdit(ctx, d.Key, func(ctx context.Context, e *edit) error {
+		if e.changes = listChanges(e.current.FeatureFlag, d); len(e.changes) == 0 {
+			return nil
+		}
+		if version != 0 && version != e.current.Version {
+			return experiment.ErrConflict
+		}
+		if err := s.checkDefinition(ctx, e, d); err != nil {
+			return err
+		}
+		isRollback := e.current.Version != 0 && e.current.IsRollback(d, e.now)
+		if domain := e.definitions.FlagApprovalDomain(d); domain != "" && !isRollback {
+			return e.propose(ctx, d, domain)
+		}
+		return e.save(ctx, d, e.current.SwitchedOff)
+	})
+}
+
+// validate runs before the definitions are locked, because compiling rules is slow and enrollment waits for that lock.
+func (s *Store) validate(ctx context.Context, d experiment.FlagDefinition) error {
+	if err := d.Validate(); err != nil {
+		return err
+	}
+	for i, r := range d.Rules {
+		readStored := func() (string, error) {
+			stored, err := s.Get(ctx, d.Key)
+			if slices.ContainsFunc(stored.Rules, func(old experiment.FlagRule) bool { return old.When == r.When }) {
+				return r.When, err
+			}
+			return "", err
+		}
+		if err := s.CheckRule(fmt.Sprintf("rules[%d].when", i), r.When, readStored); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkDefinition checks d against the other definitions, the caller's roles and the nodes' versions, and sets e.warnings.
+func (s *Store) checkDefinition(ctx context.Context, e *edit, d experiment.FlagDefinition) error {
+	if err := e.definitions.CheckFlag(d); err != nil {
+		return err
+	}
+	e.warnings = e.definitions.FlagWarnings(d)
+	if err := access.CheckOwner(ctx, "the flag "+d.Key, d.Owner); err != nil || e.current.Version != 0 {
+		return err
+	}
+	for _, affected := range e.definitions.ExperimentsOn(d.Key) { // The new flag's kill switch will control these experiments.
+		if err := access.CheckOwner(ctx, affected.Key, affected.Owner); err != nil {
+			return err
+		}
+	}
+	return s.CheckNodes(ctx, e.tx)
+}
+
+// SetKillSwitch activates or releases the kill switch of a flag, which never needs approval. It returns experiment.ErrNotFound.
+func (s *Store) SetKillSwitch(ctx context.Context, key string, off bool) (experiment.FlagStatus, error) {
+	return s.runEdit(ctx, key, func(ctx context.Context, e *edit) error {
+		switch {
+		case e.current.Version == 0:
+			return experiment.ErrNotFound
+		case e.current.SwitchedOff == off:
+			return nil
+		}
+		e.changes = experiment.FlagChanges(e.current.FeatureFlag, experiment.FeatureFlag{FlagDefinition: e.current.FlagDefinition, SwitchedOff: off})
+		return e.save(ctx, e.current.FlagDefinition, off)
+	})
+}
+
+func (e *edit) save(ctx context.Context, d experiment.FlagDefinition, switchedOff bool) error {
+	e.written = true
+	return Save(ctx, e.tx, experiment.FeatureFlag{FlagDefinition: d, SwitchedOff: switchedOff}, e.note, e.now)
+}
+
+// saveSQL stores the next version of a flag. Version numbers continue after a flag is deleted and created again. A change of the
+// definition discards the pending proposal, whose approval would otherwise undo that change.
+const saveSQL = `
+WITH history AS (
+	INSERT INTO target_version (kind, key, version, definition, at, author, reason)
+	SELECT 'flag', @key, coalesce(max(version), 0) + 1, @definition::jsonb || jsonb_build_object('switched_off', @off::boolean), @at, @author, @reason
+	FROM target_version WHERE kind = 'flag' AND key = @key
+	RETURNING version
+), outdated AS (
+	DELETE FROM feature_flag_proposal
+	WHERE key = @key AND NOT approved AND NOT EXISTS (SELECT FROM feature_flag WHERE key = @key AND definition = @definition)
+)
+INSERT INTO feature_flag (key, definition, switched_off, version, updated_at)
+SELECT @key, @definition, @off, version, @at FROM history
+ON CONFLICT (key) DO UPDATE
+SET definition = excluded.definition, switched_off = excluded.switched_off, version = excluded.version, updated_at = excluded.updated_at`
+
+// Save stores f as the next version, without any checks. The caller must hold the definitions lock.
+func Save(ctx context.Context, tx pgx.Tx, f experiment.FeatureFlag, note experiment.Note, at time.Time) error {
+	_, err := tx.Exec(ctx, saveSQL, pgx.NamedArgs{
+		"key": f.Key, "definition": f.FlagDefinition, "off": f.SwitchedOff, "at": at, "author": note.Author, "reason": note.Reason,
+	})
+	return err
+}
+
+const deleteSQL = `
+WITH proposal AS (DELETE FROM feature_flag_proposal WHERE key = $1), usage AS (DELETE FROM feature_flag_usage WHERE key = $1)
+DELETE FROM feature_flag WHERE key = $1`
+
+// Delete removes an unused flag, and keeps its history. With force, it also removes a flag that was evaluated recently. It returns
+// an *experiment.InvalidError or experiment.ErrNotFound.
+func (s *Store) Delete(ctx context.Context, key string, force bool) error {
+	attempted := false
+	_, err := s.runEdit(ctx, key, func(ctx context.Context, e *edit) error {
+		switch {
+		case e.current.Key == "" && attempted: // An earlier attempt has committed.
+			return nil
+		case e.current.Key == "":
+			return experiment.ErrNotFound
+		}
+		if err := cmp.Or(e.current.CheckDelete(force, e.now), e.checkGuardedDeletion(ctx)); err != nil {
+			return err
+		}
+		attempted, e.written = true, true
+		_, err := e.tx.Exec(ctx, deleteSQL, key)
+		return err
+	})
+	if note := experiment.NoteOf(ctx); err == nil && !note.DryRun {
+		s.Logger.InfoContext(ctx, "deleted a feature flag", "flag", key, "by", note.Author, "reason", note.Reason)
+	}
+	return err
+}

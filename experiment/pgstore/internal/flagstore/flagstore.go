@@ -1,0 +1,114 @@
+// Package flagstore stores feature flags, their proposed changes and the time of their last evaluation. It does not evaluate flags.
+// Every change is idempotent, because both the connection pool and clients retry after a failover.
+package flagstore
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/flagusage"
+	"github.com/xpd-platform/xpd/internal/pgtx"
+)
+
+// Store stores feature flags. Its functions come from pgstore.Store.
+type Store struct {
+	DB     pgtx.DB
+	Now    func() time.Time
+	Logger *slog.Logger
+	Usage  flagusage.Tracker // the evaluations that RecordUsage has not stored yet
+
+	// Change runs a transaction that changes the definitions.
+	Change func(ctx context.Context, fn tables.ChangeFunc) error
+	// ReadDefinitions returns all definitions, with their Compile function.
+	ReadDefinitions func(ctx context.Context, tx pgx.Tx) (experiment.Definitions, error)
+	// CheckRule returns an *experiment.InvalidError for field if a targeting rule does not compile, or if the rule exceeds the
+	// limits and differs from the result of readStored.
+	CheckRule func(field, text string, readStored func() (string, error)) error
+	// CheckNodes returns an *experiment.InvalidError while any node runs a version without feature flags.
+	CheckNodes func(ctx context.Context, q tables.Querier) error
+}
+
+// ReadAll returns all flags, sorted by key.
+func ReadAll(ctx context.Context, q tables.Querier) ([]experiment.FeatureFlag, error) {
+	rows, err := q.Query(ctx, `SELECT definition, switched_off, version FROM feature_flag ORDER BY key`)
+	if err != nil {
+		return nil, err
+	}
+	return pgx.CollectRows(rows, func(r pgx.CollectableRow) (f experiment.FeatureFlag, err error) {
+		err = r.Scan(&f.FlagDefinition, &f.SwitchedOff, &f.Version)
+		return f, err
+	})
+}
+
+// statusSQL reads the flag $1, or all flags if $1 is empty. A new flag that is waiting for approval has version 0.
+const statusSQL = `
+SELECT coalesce(f.definition, p.definition), coalesce(f.switched_off, false), coalesce(f.version, 0), coalesce(f.updated_at, p.at),
+	u.evaluated_at, to_jsonb(p)
+FROM feature_flag f
+FULL JOIN (SELECT * FROM feature_flag_proposal WHERE NOT approved) p USING (key)
+LEFT JOIN feature_flag_usage u USING (key)
+WHERE $1 = '' OR key = $1
+ORDER BY key`
+
+func readStatuses(ctx context.Context, tx pgx.Tx, key string) ([]experiment.FlagStatus, error) {
+	rows, err := tx.Query(ctx, statusSQL, key)
+	if err != nil {
+		return nil, err
+	}
+	return pgx.CollectRows(rows, func(r pgx.CollectableRow) (f experiment.FlagStatus, err error) {
+		var evaluatedAt *time.Time
+		err = r.Scan(&f.FlagDefinition, &f.SwitchedOff, &f.Version, &f.UpdatedAt, &evaluatedAt, &f.Proposal)
+		if f.UpdatedAt = f.UpdatedAt.UTC(); evaluatedAt != nil {
+			f.EvaluatedAt = evaluatedAt.UTC()
+		}
+		if f.Proposal != nil {
+			f.Proposal.At, f.Proposal.Changes = f.Proposal.At.UTC(), listChanges(f.FeatureFlag, f.Proposal.Definition)
+		}
+		return f, err
+	})
+}
+
+// listChanges compares next with the live definition of old. A flag with version 0 has no live definition.
+func listChanges(old experiment.FeatureFlag, next experiment.FlagDefinition) []experiment.Change {
+	if old.Version == 0 {
+		old = experiment.FeatureFlag{}
+	}
+	return experiment.FlagChanges(old, experiment.FeatureFlag{FlagDefinition: next, SwitchedOff: old.SwitchedOff})
+}
+
+// List returns all flags. Flags and shipped experiments count as stale after staleDays.
+func (s *Store) List(ctx context.Context, staleDays int) (list experiment.FlagList, err error) {
+	err = pgtx.ReadSnapshot(ctx, s.DB, func(ctx context.Context, tx pgx.Tx) error {
+		definitions, err := s.ReadDefinitions(ctx, tx)
+		if err != nil {
+			return err
+		}
+		flags, err := readStatuses(ctx, tx, "")
+		list = definitions.ListFlags(flags, staleDays, s.Now())
+		return err
+	})
+	if err != nil {
+		return list, fmt.Errorf("list the feature flags: %w", err)
+	}
+	return list, nil
+}
+
+// Get returns one flag, or experiment.ErrNotFound.
+func (s *Store) Get(ctx context.Context, key string) (experiment.FlagStatus, error) {
+	list, err := s.List(ctx, experiment.DefaultStaleDays)
+	if err != nil {
+		return experiment.FlagStatus{}, err
+	}
+	i := slices.IndexFunc(list.Flags, func(f experiment.FlagStatus) bool { return f.Key == key })
+	if i < 0 {
+		return experiment.FlagStatus{}, fmt.Errorf("flag %q: %w", key, experiment.ErrNotFound)
+	}
+	return list.Flags[i], nil
+}

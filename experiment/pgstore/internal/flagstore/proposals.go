@@ -1,0 +1,90 @@
+package flagstore
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/access"
+)
+
+// proposeSQL replaces the flag's proposal. A repeat of the pending proposal keeps its ID and its author.
+const proposeSQL = `
+INSERT INTO feature_flag_proposal AS p (key, definition, author, reason, at) VALUES ($1, $2, $3, $4, $5)
+ON CONFLICT (key) DO UPDATE
+SET id = DEFAULT, definition = excluded.definition, author = excluded.author, reason = excluded.reason, at = excluded.at, approved = false
+WHERE p.approved OR p.definition <> excluded.definition`
+
+// propose stores d as the flag's proposal. domain is the domain that requires approval.
+func (e *edit) propose(ctx context.Context, d experiment.FlagDefinition, domain string) error {
+	caller, _ := access.PrincipalOf(ctx)
+	if caller.Name == "" {
+		return newNoTokensError()
+	}
+	if p := e.current.Proposal; p != nil && len(listChanges(experiment.FeatureFlag{FlagDefinition: p.Definition, Version: 1}, d)) > 0 {
+		e.warnings = append(e.warnings, "approval: this change replaces the pending proposal by "+p.Author)
+	}
+	e.warnings = append(e.warnings, fmt.Sprintf("approval: the domain %s requires approval, so the change takes effect only after "+
+		"a colleague approves it on the flag's page or with xpd flag approve %s", domain, d.Key))
+	_, err := e.tx.Exec(ctx, proposeSQL, d.Key, d, caller.UserName(), e.note.Reason, e.now)
+	return err
+}
+
+func newNoTokensError() error {
+	return &experiment.AgreementError{Reason: "changes of this flag require approval by another user, but xpd cannot identify users without tokens: " +
+		"start xpd with --tokens, or remove second_person from the domain"}
+}
+
+// Approve applies the proposal with the given ID. It returns an *experiment.AgreementError if that proposal is not pending or the
+// caller is its author, and an *experiment.InvalidError if the proposal conflicts with later changes of other definitions.
+func (s *Store) Approve(ctx context.Context, key string, id int64) (experiment.FlagStatus, error) {
+	caller, _ := access.PrincipalOf(ctx)
+	return s.runEdit(ctx, key, func(ctx context.Context, e *edit) error {
+		var approved bool
+		err := e.tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM feature_flag_proposal WHERE key = $1 AND id = $2 AND approved)`, key, id).Scan(&approved)
+		p := e.current.Proposal
+		switch {
+		case err != nil || approved:
+			return err
+		case p == nil || p.ID != id:
+			return &experiment.AgreementError{Reason: fmt.Sprintf("the flag %s has no pending proposal %d: the proposal may have been "+
+				"replaced or rejected, so review the flag again", key, id)}
+		case caller.Name == "":
+			return newNoTokensError()
+		case access.SameName(p.Author, caller.UserName()):
+			return &experiment.AgreementError{Reason: "you cannot approve your own proposal: ask another user to approve it"}
+		}
+		if err := s.checkDefinition(ctx, e, p.Definition); err != nil {
+			return err
+		}
+		if _, err := e.tx.Exec(ctx, `UPDATE feature_flag_proposal SET approved = true WHERE key = $1`, key); err != nil {
+			return err
+		}
+		e.note = experiment.Note{Author: p.Author + ", approved by " + caller.UserName(), Reason: strings.Trim(p.Reason+"; "+e.note.Reason, "; ")}
+		e.changes = p.Changes
+		return e.save(ctx, p.Definition, e.current.SwitchedOff)
+	})
+}
+
+// Reject discards the pending proposal of a flag, if the flag has one.
+func (s *Store) Reject(ctx context.Context, key string) error {
+	_, err := s.runEdit(ctx, key, func(ctx context.Context, e *edit) error {
+		if p := e.current.Proposal; p != nil && !e.note.DryRun {
+			s.Logger.InfoContext(ctx, "rejecting a proposed change of a feature flag", "flag", key, "author", p.Author, "by", e.note.Author, "reason", e.note.Reason)
+		}
+		_, err := e.tx.Exec(ctx, `DELETE FROM feature_flag_proposal WHERE key = $1 AND NOT approved`, key)
+		return err
+	})
+	return err
+}
+
+// checkGuardedDeletion allows only admins to delete a flag that requires approval, because a deletion changes the units' values.
+func (e *edit) checkGuardedDeletion(ctx context.Context) error {
+	caller, _ := access.PrincipalOf(ctx)
+	domain := e.definitions.FlagApprovalDomain(e.current.FlagDefinition)
+	if domain == "" || e.current.Version == 0 || caller.Name == "" || access.Has(caller.Roles, access.RoleAdmin) {
+		return nil
+	}
+	return access.Denied("the domain %s requires approval for the flag %s, so deleting the flag also needs the role admin", domain, e.current.Key)
+}
