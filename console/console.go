@@ -73,7 +73,7 @@ func New(o Options) http.Handler {
 	c := &console{Options: o, pages: parsePages(files), static: files, origins: http.NewCrossOriginProtection()}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+Root+"static/{file}", files.serve)
-	for _, routes := range []map[string]handler{c.routes(), libraryRoutes(c), accessRoutes(c), feedRoutes(c), modelRoutes(), leaseRoutes()} {
+	for _, routes := range []map[string]handler{c.routes(), libraryRoutes(c), accessRoutes(c), feedRoutes(c), modelRoutes(), leaseRoutes(), flagRoutes()} {
 		for pattern, h := range routes {
 			method, path, _ := strings.Cut(pattern, " ")
 			mux.HandleFunc(method+" "+Root+path, c.serve(h))

@@ -35,10 +35,11 @@ const maxTimelineEntries = 200
 type customerProfile struct {
 	client.History
 
-	Others []client.Unit            // merged IDs, other than the requested ID
-	Gets   []currentTreatment       // the decision of each experiment for the customer
-	Knows  bool                     // the viewer is allowed to see Gets
-	Offers []client.Recommendations // the items that each model recommends
+	Others []client.Unit             // merged IDs, other than the requested ID
+	Gets   []currentTreatment        // the decision of each experiment for the customer
+	Flags  []experiment.FlagDecision // the value of each flag, with its explanation
+	Knows  bool                      // the viewer is allowed to see Gets
+	Offers []client.Recommendations  // the items that each model recommends
 	Orders []order
 	Days   []timelineDay
 	Before int // the offset of the next older timeline page, or 0 if there is none
@@ -86,6 +87,7 @@ func (c *console) customer(v *visit) error {
 		for _, l := range layers {
 			page.Types = append(page.Types, l.UnitType)
 		}
+		page.Types = append(page.Types, page.Type) // A flag can have a unit type that no layer has.
 		slices.Sort(page.Types)
 		page.Types = slices.Compact(page.Types)
 	}
@@ -119,7 +121,12 @@ func (p *customerPage) explain(ctx context.Context, v *visit) (err error) {
 			attributes[name] = value
 		}
 	}
-	if p.Found.Gets, p.Found.Knows, err = currentTreatments(ctx, v.api, p.Found.History, attributes); err != nil || p.Asked == "" || !p.Found.Knows {
+	if p.Found.Gets, p.Found.Knows, err = currentTreatments(ctx, v.api, p.Found.History, attributes); err != nil || !p.Found.Knows {
+		return err
+	}
+	flags, err := v.api.Flags().Explain(ctx, client.Question{Unit: p.Found.Unit, Attributes: attributes})
+	p.Found.Flags = slices.DeleteFunc(flags, func(d experiment.FlagDecision) bool { return d.Source == experiment.SourceWrongUnitType })
+	if err != nil || p.Asked == "" {
 		return err
 	}
 	found, err := v.api.Explain(ctx, p.Asked, client.Question{Unit: p.Found.Unit, Attributes: attributes})

@@ -66,11 +66,13 @@ func (f frame) Library() []link {
 	return tabs
 }
 
-// definitionNotices holds the notices that an experiment's page shows about its schedule and its shared metrics.
+// definitionNotices holds the notices that an experiment's page shows about its schedule, its flags and its shared metrics.
 type definitionNotices struct {
 	Newer   []newerMetric // the shared metrics that have changed since the experiment copied them
 	Ended   bool          // the end time has passed, but the experiment is not stopped
 	Waiting bool          // the experiment is started, but its start time is in the future
+
+	Flags []experiment.FlagStatus // the flags that the experiment runs on
 }
 
 // newerMetric is a shared metric that has changed. Here describes the experiment's definition, and Now the newest one.
@@ -79,6 +81,10 @@ type newerMetric struct{ Key, Title, Here, Now string }
 func newDefinitionNotices(ctx context.Context, v *visit, e client.Experiment) (definitionNotices, error) {
 	now := v.c.Now()
 	part := definitionNotices{Ended: e.State.Live() && e.End != nil && !e.End.After(now), Waiting: e.State.Live() && e.Start != nil && e.Start.After(now)}
+	var err error
+	if part.Flags, err = fetchExperimentFlags(ctx, v.api, e); err != nil {
+		return part, err
+	}
 	if e.State == experiment.StateArchived || !slices.ContainsFunc(e.Metrics, func(m experiment.Metric) bool { return m.Shared }) {
 		return part, nil
 	}

@@ -19,6 +19,7 @@ func navEntries() []navEntry {
 	dba := []access.Role{access.RoleDBA}
 	all := slices.Concat([]navEntry{
 		{Path: "experiments", Name: "Experiments", Roles: readerRoles(), Also: []string{"new-experiment"}, Order: 10},
+		{Path: "flags", Name: "Flags", Roles: readerRoles(), Also: []string{"new-flag"}, Order: 12},
 		{Path: "overview", Name: "Overview", Roles: readerRoles(), Also: []string{"power"}, Order: 15},
 		{Path: "figures", Name: "Time series", Roles: readerRoles(), Order: 30},
 		{Path: "sinks", Name: "Sinks", Roles: []access.Role{access.RoleDBA, access.RoleExperimenter}, Order: 70},

@@ -91,6 +91,12 @@ func editSegment(v *visit) error {
 	case button == "list" || button == "empty":
 		p.Version = p.Is.Version
 		done, err = p.replaceList(v, button == "empty")
+	case button == "delete":
+		p.Version = p.Is.Version
+		if err = v.api.Targets().DeleteSegment(v.ctx, p.Key); err == nil {
+			return v.redirect(Root + "segments?done=segment-deleted")
+		}
+		err = p.addAPIError(err)
 	case v.isPost():
 		done, err = p.save(v, func(key string) bool { return find(key) >= 0 })
 	default:

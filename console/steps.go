@@ -115,6 +115,9 @@ type stepPage struct {
 	Outside  []string // describes who is outside the tested audience; if empty, there is no choice
 	Enrolls  string   // before a start: which units the experiment will enroll
 	Launch   *launchSummary
+
+	Flags   []experiment.FlagStatus // before a stop: the flags that the experiment runs on
+	Percent string                  // the percentage at which the rollout through these flags starts
 }
 
 func (c *console) stepForm(v *visit) error {
@@ -195,7 +198,9 @@ func (p *stepPage) addAudience(ctx context.Context, v *visit) error {
 	if p.Audience = v.r.PostFormValue("audience"); p.Audience == "" && p.Experiment.Outcome.ShipsToEveryone() {
 		p.Audience = "everyone"
 	}
-	return nil
+	p.Percent = cmp.Or(v.r.PostFormValue("percent"), "100")
+	p.Flags, err = fetchExperimentFlags(ctx, v.api, p.Experiment)
+	return err
 }
 
 func (v *visit) layerAndDomains(ctx context.Context, key string) (client.Layer, []experiment.Domain, error) {
@@ -239,7 +244,7 @@ func (c *console) takeStep(v *visit) error {
 	version := versionOf(v.r)
 	var err error
 	if step == client.Stop {
-		_, err = v.api.StopExperiment(ctx, key, outcomeOf(v.r.PostFormValue("outcome"), v.r.PostFormValue("audience")), version)
+		err = v.stopExperiment(ctx, key, version)
 	} else {
 		_, err = v.api.MoveExperiment(ctx, key, step, version)
 	}
@@ -252,6 +257,24 @@ func (c *console) takeStep(v *visit) error {
 	}
 	done := cmp.Or(v.r.PostFormValue("done"), string(step))
 	return v.redirect(Root + "experiments/" + url.PathEscape(key) + "?done=" + url.QueryEscape(done))
+}
+
+// stopExperiment applies the outcome in the stop form. The form has a percentage only if the experiment runs on a flag.
+func (v *visit) stopExperiment(ctx context.Context, key string, version int64) error {
+	outcome := outcomeOf(v.r.PostFormValue("outcome"), v.r.PostFormValue("audience"))
+	if outcome.Ship != "" && v.r.PostForm.Has("percent") {
+		invalid := problems{}
+		share := invalid.parseRequiredPercent("percent", v.posted("percent"))
+		if len(invalid) > 0 {
+			return &client.Problem{Status: http.StatusUnprocessableEntity, Detail: "enter a rollout percentage between 0 and 100"}
+		}
+		_, err := v.api.Flags().Ship(ctx, key, outcome.Ship, experiment.Rollout{Percent: &share}, version)
+		if p, ok := asProblem(err); !ok || p.Field != "treatment" || share < 100 { // A treatment that sets no flag can still be shipped at once.
+			return err
+		}
+	}
+	_, err := v.api.StopExperiment(ctx, key, outcome, version)
+	return err
 }
 
 // versionOf returns the version for which a form was rendered, or 0 if the form has none.
@@ -293,6 +316,12 @@ func doneText(name string) string {
 		return "The definition was saved."
 	case "deleted":
 		return "The shared metric was deleted. Experiments that use the metric keep their copy."
+	case "flag-deleted":
+		return "The flag was deleted."
+	case "segment-deleted":
+		return "The segment was deleted."
+	case "proposal-rejected":
+		return "The proposed change was rejected."
 	case "listed":
 		return "The ID list was replaced."
 	case "tester":

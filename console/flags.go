@@ -1,0 +1,189 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+func flagRoutes() map[string]handler {
+	return map[string]handler{
+		"GET flags":        listFlags,
+		"GET new-flag":     editFlag,
+		"POST new-flag":    editFlag,
+		"GET flags/{key}":  editFlag,
+		"POST flags/{key}": editFlag,
+	}
+}
+
+func listFlags(v *visit) error {
+	ctx, cancel := v.pageContext()
+	defer cancel()
+	list, err := v.api.Flags().List(ctx, experiment.DefaultStaleDays)
+	if err != nil {
+		return err
+	}
+	return v.show(http.StatusOK, "flags", "Flags", list)
+}
+
+// flagPage shows a feature flag, with its kill switch, its pending proposal and a form for its definition.
+type flagPage struct {
+	targetForm
+
+	Stored    experiment.FlagStatus
+	Form      flagForm
+	Proposed  []change // the changes of the pending proposal
+	Warnings  []string // from the dry run
+	MayChange bool
+}
+
+func editFlag(v *visit) error {
+	p, title := &flagPage{targetForm: newTargetForm(v)}, "New flag"
+	if err := p.load(v); err != nil {
+		return err
+	}
+	if !p.New {
+		title = p.Stored.Key
+	}
+	if v.isPost() {
+		next, err := p.submit(v)
+		if err := p.addAPIError(err, p.Form.listInputNames()...); err != nil {
+			return err
+		}
+		if next != "" && !p.hasErrors() {
+			return v.redirect(Root + next)
+		}
+	}
+	return v.show(p.status(), "flag", title, p)
+}
+
+// load reads the stored flag, or sets the defaults of a new flag.
+func (p *flagPage) load(v *visit) (err error) {
+	if p.New {
+		p.Form = flagForm{Type: string(experiment.FlagBoolean), UnitType: "user", Default: "false"}
+		if owners := v.owners(); len(owners) > 0 {
+			p.Form.Owner = owners[0]
+		}
+		p.MayChange = v.mayChange(p.Form.Owner)
+		return nil
+	}
+	if p.Stored, err = v.api.Flags().Get(v.ctx, v.r.PathValue("key")); isNotFound(err) {
+		return notFoundError("flag", v.r.PathValue("key"))
+	} else if err != nil {
+		return err
+	}
+	p.Form, p.MayChange = newFlagForm(p.Stored.FlagDefinition, v.zone), v.mayChange(p.Stored.Owner)
+	if p.Version == 0 {
+		p.Version = p.Stored.Version
+	}
+	if p.Stored.Proposal != nil {
+		p.Proposed = withoutEffects(newChanges(p.Stored.Proposal.Changes))
+	}
+	if p.Stored.Version == 0 { // The flag is only proposed, so it has no history.
+		return nil
+	}
+	err = p.loadHistory(v.ctx, v, experiment.TargetFlag, p.Stored.Key)
+	for i, version := range p.History {
+		p.History[i].Changes = withoutEffects(version.Changes)
+	}
+	return err
+}
+
+func isNotFound(err error) bool {
+	p, ok := asProblem(err)
+	return ok && p.Status == http.StatusNotFound
+}
+
+// withoutEffects removes the labels about enrolled units, which flags do not have.
+func withoutEffects(changes []change) []change {
+	for i := range changes {
+		changes[i].Effect = label{}
+	}
+	return changes
+}
+
+// submit handles the pressed button. It returns the path to redirect to, or "" to show the form again.
+func (p *flagPage) submit(v *visit) (next string, err error) {
+	flags, key, ctx := v.api.Flags(), p.Stored.Key, experiment.WithNote(v.ctx, experiment.Note{Reason: p.Reason})
+	switch v.posted("do") {
+	case "switch-off":
+		_, err = flags.SwitchOff(ctx, key)
+	case "switch-on":
+		_, err = flags.SwitchOn(ctx, key)
+	case "approve":
+		id, _ := strconv.ParseInt(v.posted("proposal"), 10, 64) // The API rejects an invalid ID.
+		_, err = flags.Approve(ctx, key, id)
+	case "reject":
+		return "flags?done=proposal-rejected", flags.Reject(ctx, key)
+	case "delete":
+		return "flags?done=flag-deleted", flags.Delete(ctx, key, v.posted("force") != "")
+	default:
+		return p.submitDefinition(v)
+	}
+	return "flags/" + url.PathEscape(key) + "?done=changed", err
+}
+
+// submitDefinition changes the form's rows, previews the definition or saves the definition.
+func (p *flagPage) submitDefinition(v *visit) (next string, _ error) {
+	p.Form.readPosted(v, p.New)
+	if p.Form.editRows(v.posted("do")) {
+		return "", nil
+	}
+	d := p.Form.parse(p.Problems, p.Stored.FlagDefinition, v.zone)
+	if p.New {
+		if err := p.checkNewKey(v, d.Key); err != nil {
+			return "", err
+		}
+	}
+	if p.hasErrors() {
+		return "", nil
+	}
+	ctx := p.withNote(v.ctx, v)
+	f, err := v.api.Flags().Put(ctx, d, p.Version)
+	switch {
+	case err != nil:
+		return "", err
+	case !experiment.NoteOf(ctx).DryRun && f.Version == p.Stored.Version: // The change is only proposed, or there is no change.
+		return "flags/" + url.PathEscape(d.Key), nil
+	case !experiment.NoteOf(ctx).DryRun:
+		return "flags/" + url.PathEscape(d.Key) + "?done=saved", nil
+	}
+	if p.Preview = new(preview{Changes: withoutEffects(newChanges(f.Changes))}); len(f.Changes) == 0 {
+		p.Preview.Text = "There are no changes to save."
+	}
+	for _, warning := range f.Warnings {
+		_, text, _ := strings.Cut(warning, ": ")
+		p.Warnings = append(p.Warnings, sentence(text))
+	}
+	return "", nil
+}
+
+// checkNewKey records a problem if the key is invalid or taken, because saving would overwrite the existing flag.
+func (p *flagPage) checkNewKey(v *visit, key string) error {
+	if (experiment.FlagDefinition{Key: key, Default: experiment.BoolValue(false)}).Normalize().Validate() != nil {
+		p.Problems["key"] = "Enter a key such as new_checkout, with only Latin letters, digits, hyphens, underscores and dots."
+		return nil
+	}
+	_, err := v.api.Flags().Get(v.ctx, key)
+	if err == nil {
+		p.Problems["key"] = "The flag " + key + " already exists. Enter another key."
+	} else if isNotFound(err) {
+		return nil
+	}
+	return err
+}
+
+// fetchExperimentFlags returns the flags that an experiment runs on.
+func fetchExperimentFlags(ctx context.Context, api *client.Client, e client.Experiment) ([]experiment.FlagStatus, error) {
+	if !slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return len(t.Values) > 0 }) {
+		return nil, nil
+	}
+	list, err := api.Flags().List(ctx, experiment.DefaultStaleDays)
+	return slices.DeleteFunc(list.Flags, func(f experiment.FlagStatus) bool { return f.Version == 0 || !slices.Contains(f.Experiments, e.Key) }), err
+}

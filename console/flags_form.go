@@ -1,0 +1,156 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// flagForm holds the text of the inputs for a flag's definition. The inputs are named after the fields of the API.
+type flagForm struct {
+	Key, Description, Owner, Type, UnitType, Default string
+
+	Rules []flagRuleForm
+}
+
+type flagRuleForm struct {
+	When, Value, Percent, Domain, Experiment string
+
+	Schedule []rolloutStepForm
+}
+
+type rolloutStepForm struct{ At, Percent string }
+
+func newFlagForm(d experiment.FlagDefinition, zone *time.Location) flagForm {
+	f := flagForm{Key: d.Key, Description: d.Description, Owner: d.Owner, Type: string(d.Type), UnitType: d.UnitType, Default: formatFlagInput(d.Default)}
+	for _, r := range d.Normalize().Rules {
+		row := flagRuleForm{When: r.When, Value: formatFlagInput(r.Value), Percent: fmt.Sprint(*r.Percent), Domain: r.Domain, Experiment: r.Experiment}
+		for _, step := range r.Schedule {
+			row.Schedule = append(row.Schedule, rolloutStepForm{localTime(&step.At, zone), fmt.Sprint(step.Percent)})
+		}
+		f.Rules = append(f.Rules, row)
+	}
+	return f
+}
+
+func formatFlagInput(v experiment.Value) string {
+	if text, ok := v.Any().(string); ok {
+		return text
+	}
+	return v.Literal()
+}
+
+func ruleInput(rule int, field string) string { return fmt.Sprintf("rules[%d].%s", rule, field) }
+
+func stepInput(rule, step int, field string) string {
+	return ruleInput(rule, fmt.Sprintf("schedule[%d].%s", step, field))
+}
+
+// readPosted replaces the inputs with the submitted text, and drops empty steps. Only a new flag has inputs for its key and types.
+func (f *flagForm) readPosted(v *visit, isNew bool) {
+	if isNew {
+		f.Key, f.Type, f.UnitType = v.posted("key"), v.posted("type"), v.posted("unit_type")
+	}
+	readValue := v.posted
+	if f.Type == string(experiment.FlagString) { // Spaces are part of a string.
+		readValue = v.r.PostFormValue
+	}
+	f.Description, f.Owner, f.Default, f.Rules = v.posted("description"), v.posted("owner"), readValue("default"), nil
+	for i := 0; v.r.PostForm.Has(ruleInput(i, "value")); i++ {
+		row := flagRuleForm{
+			When: v.posted(ruleInput(i, "when")), Value: readValue(ruleInput(i, "value")), Percent: v.posted(ruleInput(i, "percent")),
+			Domain: v.posted(ruleInput(i, "domain")), Experiment: v.posted(ruleInput(i, "experiment")),
+		}
+		for j := 0; v.r.PostForm.Has(stepInput(i, j, "at")); j++ {
+			if step := (rolloutStepForm{v.posted(stepInput(i, j, "at")), v.posted(stepInput(i, j, "percent"))}); step != (rolloutStepForm{}) {
+				row.Schedule = append(row.Schedule, step)
+			}
+		}
+		f.Rules = append(f.Rules, row)
+	}
+}
+
+// editRows applies a button that changes the form without saving, such as "remove-rule:2". It returns false for any other button.
+func (f *flagForm) editRows(button string) bool {
+	if button == "add-rule" {
+		row := flagRuleForm{Percent: "100"}
+		if f.Type == string(experiment.FlagBoolean) {
+			row.Value = strconv.FormatBool(f.Default != "true")
+		}
+		f.Rules = append(f.Rules, row)
+		return true
+	}
+	action, index, _ := strings.Cut(button, ":")
+	i, err := strconv.Atoi(index)
+	switch {
+	case err != nil || i < 0 || i >= len(f.Rules):
+		return false
+	case action == "remove-rule":
+		f.Rules = slices.Delete(f.Rules, i, i+1)
+	case action == "raise-rule" && i > 0:
+		f.Rules[i-1], f.Rules[i] = f.Rules[i], f.Rules[i-1]
+	case action == "add-step":
+		f.Rules[i].Schedule = append(f.Rules[i].Schedule, rolloutStepForm{})
+	case action == "roll-back": // The result is previewed like any other edit.
+		f.Rules[i].Percent, f.Rules[i].Schedule = "0", nil
+		return false
+	}
+	return true
+}
+
+// parse converts the inputs to a definition, and records errors in p.
+func (f *flagForm) parse(p problems, stored experiment.FlagDefinition, zone *time.Location) experiment.FlagDefinition {
+	d := experiment.FlagDefinition{
+		Key: f.Key, Description: keepIfUnchanged(f.Description, stored.Description), Owner: f.Owner, Type: experiment.FlagType(f.Type), UnitType: f.UnitType,
+	}
+	d.Default = p.parseFlagValue(d.Type, "default", f.Default)
+	storedTimes := map[string]*time.Time{} // The inputs have no seconds, so an unchanged input stands for the stored time.
+	for _, r := range stored.Rules {
+		for _, step := range r.Schedule {
+			storedTimes[localTime(&step.At, zone)] = &step.At
+		}
+	}
+	for i, row := range f.Rules {
+		r := experiment.FlagRule{When: row.When, Value: p.parseFlagValue(d.Type, ruleInput(i, "value"), row.Value), Domain: row.Domain, Experiment: row.Experiment}
+		r.Percent = new(p.parseRequiredPercent(ruleInput(i, "percent"), row.Percent))
+		for j, step := range row.Schedule {
+			parsed := experiment.RolloutStep{Percent: p.parseRequiredPercent(stepInput(i, j, "percent"), step.Percent)}
+			if at := p.parseTime(stepInput(i, j, "at"), step.At, storedTimes[step.At], zone); at != nil {
+				parsed.At = *at
+			}
+			r.Schedule = append(r.Schedule, parsed)
+		}
+		d.Rules = append(d.Rules, r)
+	}
+	return d
+}
+
+func (p problems) parseFlagValue(t experiment.FlagType, field, text string) experiment.Value {
+	v, err := t.ParseValue(field, text)
+	if err != nil {
+		p[field] = sentence(strings.TrimPrefix(err.Error(), field+": "))
+	}
+	return v
+}
+
+func (p problems) parseRequiredPercent(field, text string) float64 {
+	if text == "" {
+		p[field] = "Enter a percentage between 0 and 100."
+	}
+	return p.parseNumber(field, text)
+}
+
+func (f *flagForm) listInputNames() []string {
+	names := []string{"key", "type", "unit_type", "description", "owner", "default", "reason"}
+	for i, r := range f.Rules {
+		names = append(names, ruleInput(i, "when"), ruleInput(i, "value"), ruleInput(i, "percent"))
+		for j := range r.Schedule {
+			names = append(names, stepInput(i, j, "at"), stepInput(i, j, "percent"))
+		}
+	}
+	return names
+}
