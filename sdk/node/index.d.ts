@@ -35,6 +35,8 @@ export interface TreatmentOptions {
   attributes?: Record<string, Scalar | readonly Scalar[] | null | undefined>;
   /** Preview tokens, each of which forces a treatment. */
   previews?: readonly string[];
+  /** The feature flags to evaluate, or "*" for all flags. Only their experiments and the named experiments enroll the unit. */
+  flags?: readonly string[];
 }
 
 export interface EventFields {
@@ -76,7 +78,7 @@ export interface Treatment {
 
 /** A unit's treatments in several experiments. */
 export interface Treatments extends Iterable<Treatment> {
-  /** The parameters of all treatments, merged over the defaults that domains define. */
+  /** The parameters of all treatments, merged over the values of flags and domains. */
   readonly values: Readonly<Record<string, Value>>;
   readonly error?: Error;
   /** Returns the treatment in an experiment. An experiment that is not in the response has a treatment without a key. */
@@ -93,7 +95,7 @@ export interface Stats {
 
 /**
  * Gets treatments from xpd, and sends exposures and events in the background. Create one client at startup.
- * `treatment`, `treatments`, `expose` and `track` neither throw nor reject: they report problems to the logger.
+ * `flag`, `treatment`, `treatments`, `expose` and `track` neither throw nor reject: they report problems to the logger.
  */
 export class Client {
   /**
@@ -104,6 +106,14 @@ export class Client {
 
   /** Replaces the API token. Queued events are sent with the new token. */
   setToken(token: string | undefined): void;
+
+  /**
+   * Returns the unit's value of a feature flag, and queues the exposures of the experiments that run on the flag.
+   * Returns the fallback if the request fails, the flag does not exist, or the value has another type than the fallback.
+   */
+  flag(unit: UnitLike, key: string, fallback: boolean, options?: TreatmentOptions): Promise<boolean>;
+  flag(unit: UnitLike, key: string, fallback: string, options?: TreatmentOptions): Promise<string>;
+  flag(unit: UnitLike, key: string, fallback: number, options?: TreatmentOptions): Promise<number>;
 
   /** Returns the unit's treatment in one experiment. If the request fails, the treatment's `value` returns your fallbacks. */
   treatment(unit: UnitLike, experiment: string, options?: TreatmentOptions): Promise<Treatment>;

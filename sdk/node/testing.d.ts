@@ -28,4 +28,6 @@ export class FakeClient extends Client {
   aliases: { from: Unit; to: Unit }[];
   /** Gives a treatment with these parameters to one unit, or by default to all other units. */
   assign(experiment: string, treatment: string, values?: Record<string, Value>, options?: { unit?: UnitLike }): void;
+  /** Gives a flag's value to one unit, or by default to all other units. A treatment that sets the key overrides the flag. */
+  setFlag(key: string, value: Value, options?: { unit?: UnitLike }): void;
 }

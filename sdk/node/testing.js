@@ -24,8 +24,16 @@ class FakeClient extends Client {
     this.aliases = [];
     /** @type {{ unit?: Unit, decision: Decision }[]} The latest assignment is first. */
     this._assignments = [];
+    /** @type {{ unit?: Unit, key: string, value: import("./index").Value }[]} */
+    this._flags = [];
     /** @type {Session} */
     this._session = new FakeSession(this, this._session.log);
+  }
+
+  /** @type {API["setFlag"]} */
+  setFlag(key, value, options) {
+    const { unit } = options || {};
+    this._flags.push({ unit: unit === undefined ? undefined : parseUnit(unit), key, value });
   }
 
   /** @type {API["assign"]} */
@@ -47,11 +55,19 @@ class FakeSession extends Session {
   }
 
   /** @type {Session["fetchTreatments"]} */
-  async fetchTreatments({ unit, experiments }) {
+  async fetchTreatments({ unit, experiments, flags }) {
     this.checkAvailable();
-    const keys = experiments || [...new Set(this.fake._assignments.map((a) => a.decision.experiment))].sort();
+    const everything = !experiments && !flags;
+    const named = flags || [];
+    const configured = [undefined, unit].flatMap((candidate) => this.fake._flags.filter((flag) => isSameUnit(flag.unit, candidate)));
+    const requested = configured.filter(({ key }) => everything || named.includes("*") || named.includes(key));
+    const values = Object.fromEntries(requested.map(({ key, value }) => [key, value]));
+    const implied = this.fake._assignments
+      .filter(({ decision }) => everything || Object.keys(decision.values || {}).some((name) => name in values || named.includes(name)))
+      .map(({ decision }) => decision.experiment);
+    const keys = [...new Set([...(experiments || []), ...implied.sort()])];
     const treatments = keys.map((key) => this.decide(unit, key));
-    return { treatments, values: Object.assign({}, ...treatments.map((decision) => decision.values)) };
+    return { treatments, values: Object.assign(values, ...treatments.map((decision) => decision.values)) };
   }
 
   /**

@@ -36,9 +36,10 @@ type config struct {
 
 // command is one call of an SDK.
 type command struct {
-	Op         string         `json:"op"`   // treatment, purchase, alias, sign or flush
+	Op         string         `json:"op"`   // treatment, flag, purchase, alias, sign or flush
 	User       any            `json:"user"` // a string or an integer
 	Experiment string         `json:"experiment"`
+	Flag       string         `json:"flag"`
 	Attributes map[string]any `json:"attributes"`
 	Expose     bool           `json:"expose"`
 	Purchase   purchase       `json:"purchase"`
@@ -147,6 +148,9 @@ func (d *goDriver) execute(ctx context.Context, c command) (result, error) {
 	switch c.Op {
 	case "treatment":
 		return d.getTreatment(ctx, c)
+	case "flag":
+		answer, err := d.client.Ask(ctx, client.Question{Unit: unit, Flags: []string{c.Flag}, Attributes: c.Attributes})
+		return result{Color: answer.StringOr(c.Flag, "default")}, err
 	case "purchase":
 		p := c.Purchase
 		err := d.recorder.Record(client.Event{

@@ -26,6 +26,7 @@ func runScenarios(t *testing.T, f *fixture, language string, c config) {
 	for name, run := range map[string]func(scenario, *testing.T){
 		"purchase":           scenario.testPurchase,
 		"exposure on demand": scenario.testExposureOnDemand,
+		"feature flag":       scenario.testFlag,
 		"IDs":                scenario.testIDs,
 		"targeting":          scenario.testTargeting,
 		"repeated event ID":  scenario.testRepeatedEventID,

@@ -39,6 +39,19 @@ class Client {
     this._session.setToken((token || "").trim());
   }
 
+  /**
+   * @param {import("../index").UnitLike} unit
+   * @param {string} key
+   * @param {any} fallback
+   * @param {import("../index").TreatmentOptions} [options]
+   * @returns {Promise<any>}
+   */
+  async flag(unit, key, fallback, options) {
+    const treatments = await this.treatments(unit, undefined, { ...options, flags: [key] });
+    this.expose(treatments);
+    return treatments.value(key, fallback);
+  }
+
   /** @type {API["treatment"]} */
   async treatment(unit, experiment, options) {
     return (await this.treatments(unit, [experiment], options)).get(experiment);
@@ -48,19 +61,25 @@ class Client {
   async treatments(unit, experiments, options) {
     const { log } = this._session;
     try {
-      const { attributes, previews, ...unknown } = options || {};
+      const { attributes, previews, flags, ...unknown } = options || {};
       for (const name of Object.keys(unknown)) log.warn("option", `the option "${name}" is ignored: pass targeting data in attributes`);
       const request = {
         unit: parseUnit(unit),
         experiments: typeof experiments === "string" ? [experiments] : experiments,
         attributes: attributes && convertFields("attribute", attributes, convertAttribute, log),
         previews,
+        flags,
       };
-      const asksForNone = request.experiments && request.experiments.length === 0; // xpd would read an empty list as all experiments
+      const asksForNone = request.experiments && request.experiments.length === 0 && !flags;
       const response = asksForNone ? { treatments: [] } : await this._session.fetchTreatments(request);
       const treatments = buildTreatments(response, { unit: request.unit });
       for (const { experiment, reason } of treatments) {
         if (reason === "unknown_experiment") log.warn("unknown", `the experiment "${experiment}" does not exist, so the fallbacks apply`);
+      }
+      for (const { flag, source, value } of response.flags || []) {
+        if (value === undefined && flags && flags.includes(flag)) {
+          log.warn("flag", `the flag "${flag}" has no value (${source}), so the fallback applies`);
+        }
       }
       return treatments;
     } catch (thrown) {

@@ -68,7 +68,7 @@ class Session {
 
   /**
    * Requests treatments through the circuit breaker, so that an outage does not make every caller wait for the timeout.
-   * @param {{ unit: Unit, experiments?: readonly string[] }} request
+   * @param {{ unit: Unit, experiments?: readonly string[], flags?: readonly string[] }} request
    * @returns {Promise<any>}
    */
   async fetchTreatments(request) {

@@ -52,3 +52,14 @@ test("the fake simulates an outage", async ({ logger }) => {
   fake.down = false;
   assert.equal((await fake.treatment("ann", "button")).key, "green");
 });
+
+test("a flag exposes only its experiments", async () => {
+  const fake = new FakeClient();
+  fake.setFlag("color", "red", { unit: "bob" });
+  fake.setFlag("color", "gray");
+  fake.assign("button", "green", { color: "green" }, { unit: "eva" });
+  fake.assign("other", "on");
+  assert.deepEqual(await Promise.all(["ann", "bob", "eva"].map((user) => fake.flag(user, "color", ""))), ["gray", "red", "green"]);
+  assert.equal(await fake.flag("ann", "color", false), false);
+  assert.deepEqual(fake.exposures, [{ unit: { type: "user", id: "eva" }, experiment: "button" }]);
+});

@@ -23,6 +23,16 @@ class SigningTest(TestCase):
 
 
 class FakeClientTest(TestCase):
+    def test_flag_exposes_only_its_experiments(self) -> None:
+        fake = FakeClient()
+        fake.set_flag("color", "red", unit="bob")
+        fake.set_flag("color", "gray")
+        fake.assign("button", "green", {"color": "green"}, unit="eva")
+        fake.assign("other", "on")
+        self.assertEqual([fake.flag(user, "color", "") for user in ("ann", "bob", "eva")], ["gray", "red", "green"])
+        self.assertIs(fake.flag("ann", "color", False), False)
+        self.assertEqual(fake.exposures, [(xpd.Unit("user", "eva"), "button")])
+
     def test_assigns_and_records(self) -> None:
         fake = FakeClient()
         fake.assign("button", "green", {"color": "green"})

@@ -16,6 +16,7 @@ from ._transport import JSON, Request
 from ._treatments import Treatment, Treatments, parse_treatments
 from ._units import ID, UnitLike, check_key, format_id, parse_unit
 
+T = TypeVar("T")
 Self = TypeVar("Self", bound="Client")
 
 
@@ -31,7 +32,7 @@ class Client:
     """Gets treatments from xpd, and sends exposures and events in the background.
 
     Create one client at startup. The client is safe to share between threads and to use after a fork. `treatment`, `treatments`,
-    `expose` and `track` raise no errors: they report problems to the logger "xpd".
+    `flag`, `expose` and `track` raise no errors: they report problems to the logger "xpd".
     """
 
     def __init__(
@@ -69,6 +70,15 @@ class Client:
                 raise ValueError(f"refusing to send a token unencrypted to {address.url}: use https, a loopback address or a Unix socket")
         self._settings.token = token
 
+    def flag(self, unit: UnitLike, key: str, default: T, *, attributes: Optional[Mapping[str, object]] = None) -> T:
+        """Return the unit's value of a feature flag, and queue the exposures of the experiments that run on the flag.
+
+        Return `default` if the request fails, the flag does not exist, or the value has another type than `default`.
+        """
+        treatments = self.treatments(unit, flags=[key], attributes=attributes)
+        self.expose(treatments)
+        return treatments.value(key, default)
+
     def treatment(
         self, unit: UnitLike, experiment: str, *, attributes: Optional[Mapping[str, object]] = None, previews: Sequence[str] = (),
     ) -> Treatment:
@@ -82,21 +92,29 @@ class Client:
         *,
         attributes: Optional[Mapping[str, object]] = None,
         previews: Sequence[str] = (),
+        flags: Optional[Sequence[str]] = None,
     ) -> Treatments:
-        """Return the unit's treatments in one request. Without `experiments`, enroll the unit in every experiment that applies."""
+        """Return the unit's treatments and flag values in one request.
+
+        Without `experiments` and `flags`, evaluate every flag, and enroll the unit in every experiment that applies.
+        """
         session = self._get_session()
         try:
             parsed = parse_unit(unit)
             request: JSON = {"unit": parsed._asdict()}
-            if experiments is not None:
-                request["experiments"] = _to_list(experiments)
-                if not request["experiments"]:  # xpd would read an empty list as all experiments
-                    return Treatments()
+            selection = {name: _to_list(keys) for name, keys in (("experiments", experiments), ("flags", flags)) if keys is not None}
+            if selection and not any(selection.values()):
+                return Treatments()
+            request.update(selection)
             if attributes:
                 request["attributes"] = encoding.convert_fields("attribute", attributes, encoding.convert_attribute, session.log)
             if previews:
                 request["previews"] = _to_list(previews)
-            treatments = parse_treatments(parsed, session.fetch_treatments(encoding.encode_json(request)))
+            response = session.fetch_treatments(encoding.encode_json(request))
+            treatments = parse_treatments(parsed, response)
+            for flag in response.get("flags", ()):
+                if "value" not in flag and flag["flag"] in selection["flags"]:
+                    session.log.warn("flag", f"the flag {flag['flag']!r} has no value ({flag['source']}), so your default applies")
         except (Error, ValueError, TypeError, KeyError) as error:
             session.log.warn(type(error).__name__, f"cannot get treatments, so the default values apply: {error}")
             return Treatments(error=error)

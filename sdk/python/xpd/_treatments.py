@@ -48,7 +48,7 @@ class Treatments:
         return self.by_experiment.get(experiment, missing)
 
     def value(self, name: str, default: T) -> T:
-        """Like Treatment.value, for the parameters of all treatments merged over the defaults that domains define."""
+        """Like Treatment.value, for the parameters of all treatments merged over the values of flags and domains."""
         return _value_or(self.values.get(name), default)
 
 

@@ -27,6 +27,11 @@ class FakeClient(Client):
         self.exposures: list[tuple[Unit, str]] = []  # each unit and experiment key, once
         self.aliases: dict[Unit, Unit] = {}  # the account of each anonymous ID
         self._assignments: dict[tuple[str, Optional[Unit]], JSON] = {}
+        self._flags: dict[Optional[Unit], dict[str, object]] = {}
+
+    def set_flag(self, key: str, value: object, *, unit: Optional[UnitLike] = None) -> None:
+        """Give a flag's value to one unit, or by default to all other units. A treatment that sets `key` overrides the flag."""
+        self._flags.setdefault(None if unit is None else parse_unit(unit), {})[key] = value
 
     def assign(
         self, experiment: str, treatment: str, values: Optional[Mapping[str, object]] = None, *, unit: Optional[UnitLike] = None,
@@ -56,9 +61,15 @@ class _FakeSession(Session):
     def fetch_treatments(self, body: bytes) -> JSON:
         self._check_available()
         request = json.loads(body)
-        experiments = request.get("experiments") or sorted({key for key, _ in self._fake._assignments})
-        decisions = [self._fake._decide(Unit(**request["unit"]), key) for key in experiments]
-        return {"treatments": decisions, "values": {name: value for d in decisions for name, value in d.get("values", {}).items()}}
+        unit, named = Unit(**request["unit"]), request.get("flags", [])
+        everything = not named and not request.get("experiments")
+        flags = {**self._fake._flags.get(None, {}), **self._fake._flags.get(unit, {})}
+        values = {key: value for key, value in flags.items() if everything or "*" in named or key in named}
+        implied = sorted(key for (key, _), d in self._fake._assignments.items() if everything or d["values"].keys() & {*values, *named})
+        decisions = [self._fake._decide(unit, key) for key in dict.fromkeys(request.get("experiments", []) + implied)]
+        for decision in decisions:
+            values.update(decision.get("values", {}))
+        return {"treatments": decisions, "values": values}
 
     def post(self, request: Request) -> JSON:
         """Merge two IDs. The other requests do not reach this method."""

@@ -13,6 +13,8 @@ async function execute(client, command, longTimeout) {
       const { key, reason, error, value } = treatment;
       return { treatment: key, reason, error: error && error.message, color: value("color", "default"), columns: value("columns", -1) };
     }
+    case "flag":
+      return { color: await client.flag(command.user, command.flag, "default", { attributes: command.attributes }) };
     case "purchase": {
       const { items_total: itemsTotal, order_id: orderId, event_id: eventId, currency, properties } = command.purchase;
       return { ok: client.track(command.user, "purchase", { itemsTotal, orderId, eventId, currency, properties }) };

@@ -21,6 +21,8 @@ def execute(command: dict[str, Any]) -> dict[str, Any]:
             "treatment": treatment.key, "reason": treatment.reason, "error": str(treatment.error or ""),
             "color": treatment.value("color", "default"), "columns": treatment.value("columns", -1),
         }
+    if operation == "flag":
+        return {"color": client.flag(user, command["flag"], "default", attributes=command["attributes"])}
     if operation == "purchase":
         return {"ok": client.track(user, "purchase", **command["purchase"])}
     if operation == "alias":
