@@ -166,7 +166,7 @@ func (p *flagPage) submitDefinition(v *visit) (next string, _ error) {
 
 // checkNewKey records a problem if the key is invalid or taken, because saving would overwrite the existing flag.
 func (p *flagPage) checkNewKey(v *visit, key string) error {
-	if (experiment.FlagDefinition{Key: key, Default: experiment.BoolValue(false)}).Normalize().Validate() != nil {
+	if !experiment.IsFlagKey(key) {
 		p.Problems["key"] = "Enter a key such as new_checkout, with only Latin letters, digits, hyphens, underscores and dots."
 		return nil
 	}

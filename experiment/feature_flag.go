@@ -55,6 +55,9 @@ type FeatureFlag struct {
 	Version     int64 `json:"version" jsonschema:"optional"`
 }
 
+// IsFlagKey reports whether key is valid for a feature flag. A leading dot is invalid, because . and .. cannot be part of a URL.
+func IsFlagKey(key string) bool { return isValueName(key) && key[0] != '.' }
+
 // Normalize returns d with the defaults of all optional fields, so that equivalent definitions are equal.
 func (d FlagDefinition) Normalize() FlagDefinition {
 	d.Type, d.UnitType = cmp.Or(d.Type, FlagType(d.Default.typeName())), cmp.Or(d.UnitType, "user")
@@ -68,7 +71,7 @@ func (d FlagDefinition) Normalize() FlagDefinition {
 // Validate returns an *InvalidError for the first invalid field of a normalized definition. It does not compile the rules.
 func (d FlagDefinition) Validate() error {
 	switch {
-	case !isValueName(d.Key) || d.Key[0] == '.':
+	case !IsFlagKey(d.Key):
 		return invalid("key", "must be 1 to %d characters from a-z, A-Z, 0-9, _, - and ., and must not start with a dot", valueNameLength)
 	case len(d.Description) > maxDescription || strings.ContainsRune(d.Description, 0):
 		return invalid("description", "must be text of at most %d bytes", maxDescription)

@@ -76,11 +76,7 @@ class Client {
       for (const { experiment, reason } of treatments) {
         if (reason === "unknown_experiment") log.warn("unknown", `the experiment "${experiment}" does not exist, so the fallbacks apply`);
       }
-      for (const { flag, source, value } of response.flags || []) {
-        if (value === undefined && flags && flags.includes(flag)) {
-          log.warn("flag", `the flag "${flag}" has no value (${source}), so the fallback applies`);
-        }
-      }
+      warnAboutMissingFlags(log, flags, response.flags);
       return treatments;
     } catch (thrown) {
       const error = toError(thrown);
@@ -138,6 +134,13 @@ class Client {
   stats() {
     const { events, exposures } = this._session;
     return { queued: events.entries.size + exposures.entries.size, sent: events.sent + exposures.sent, lost: events.lost + exposures.lost };
+  }
+}
+
+/** @type {(log: ThrottledLog, requested?: readonly string[], results?: { flag: string, source: string, value?: unknown }[]) => void} */
+function warnAboutMissingFlags(log, requested = [], results = []) {
+  for (const { flag, source } of results.filter((result) => result.value === undefined && requested.includes(result.flag))) {
+    log.warn("flag", `the flag "${flag}" has no value (${source}), so the fallback applies`);
   }
 }
 
