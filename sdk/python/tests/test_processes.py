@@ -45,6 +45,15 @@ class ProcessTest(TestCase):
         """)
         self.assertEqual(self.list_senders(server), ["ann"])
 
+    def test_sender_threads_import_nothing(self) -> None:
+        # A fork during an import in another thread leaves that module's lock held in the child.
+        self.run_program(self.serve().url, """
+            loaded = set(sys.modules)
+            client.track("ann", "visit")
+            assert client.flush(60)
+            assert set(sys.modules) == loaded, set(sys.modules) - loaded
+        """)
+
     def test_child_has_its_own_queue_locks_and_connections(self) -> None:
         for fork in ("os.fork()", "ctypes.PyDLL(None).fork()"):  # The second skips Python's fork hooks, as uWSGI does.
             server = self.serve()

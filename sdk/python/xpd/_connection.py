@@ -4,6 +4,8 @@ http.client blocks, so it could neither wait for two nodes at once nor limit the
 Here a request is a generator that yields whenever it has to wait for its socket. http.client still parses the responses.
 """
 
+# getaddrinfo would import this codec in a sender thread. A fork during that import would deadlock the child.
+import encodings.idna  # noqa: F401
 import http.client
 import io
 import ipaddress
