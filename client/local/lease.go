@@ -63,7 +63,7 @@ func (k *lease) start(ctx context.Context) error {
 		"definitions_age", time.Since(cached.renewedAt).Round(time.Second), "error", err)
 	k.l.mu.Lock()
 	defer k.l.mu.Unlock()
-	k.l.view = cached
+	k.l.view, k.l.unserved = cached, true
 	k.l.setOffline(true)
 	return nil
 }
@@ -177,6 +177,7 @@ func (k *lease) install(v *view, fullGrant bool, merged []experiment.Print) {
 		l.cache.markMerged(merged, time.Now())
 	}
 	if v.hasLease(time.Now()) {
+		l.unserved = false
 		l.setOffline(false)
 	}
 	if old.snap != v.snap || !slices.Equal(old.unheldLayers(), v.unheldLayers()) {
@@ -199,6 +200,9 @@ func (k *lease) watchConnectivity(ctx context.Context) {
 			probeErr = k.probe(ctx)
 		}
 		l.mu.Lock()
+		if probeErr == nil && l.unserved { // The probe only reads, so it succeeds in a cluster that cannot write.
+			probeErr = errors.New("nodes respond, but requests and lease renewals fail: run pgctl why to see whether writes are blocked")
+		}
 		offline, age := probeErr != nil && !hasLease() && ctx.Err() == nil, time.Since(l.view.renewedAt)
 		l.setOffline(offline)
 		l.mu.Unlock()

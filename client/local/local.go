@@ -105,6 +105,7 @@ type Client struct {
 	stored       time.Time     // see Status.Stored
 	changed      chan struct{} // see Changed
 	offline      bool
+	unserved     bool // a request to a node has failed since the lease expired; only a renewal resets the field
 	closed       bool
 	onlineCtx    context.Context //nolint:containedctx // canceled when the process goes offline, which aborts all requests to nodes
 	cancelOnline context.CancelFunc

@@ -209,6 +209,9 @@ func (l *Client) forward(ctx context.Context, in client.Question, q request) (_ 
 	case errors.Is(askCtx.Err(), context.DeadlineExceeded) && ctx.Err() == nil: // one impatient caller must not affect the others
 		l.breaker.recordTimeout(began, time.Now())
 	}
+	if errors.Is(err, client.ErrUnavailable) && ctx.Err() == nil && !l.view.hasLease(began) {
+		l.unserved = true
+	}
 	return a, err != nil && onlineCtx.Err() != nil, err
 }
 

@@ -79,6 +79,8 @@ type cluster struct {
 	cut   atomic.Bool
 	admin *client.Client
 
+	readOnly atomic.Bool // the link fails all requests except the lookups with which an edge probes the cluster
+
 	tokenFile                      string // "" if the node requires no token
 	edgeToken, appToken, pageToken string
 }
@@ -102,7 +104,9 @@ func newCluster(tb testing.TB, withTokens bool) *cluster {
 	}
 	node := apitest.Serve(tb, c.pool, func(o *api.Options) { o.Guard = access.New(guard) })
 	link := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if c.cut.Load() {
+		body, err := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		if err != nil || c.cut.Load() || c.readOnly.Load() && !bytes.Contains(body, []byte(`"probe"`)) {
 			panic(http.ErrAbortHandler)
 		}
 		node.Routes.ServeHTTP(w, r)

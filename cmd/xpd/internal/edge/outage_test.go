@@ -84,6 +84,24 @@ func TestEdge_offline(t *testing.T) {
 	waitFor(t, "new units are enrolled", func() bool { return strings.Contains(e.send(postTreatments, bobRequest).Body, `"assigned"`) })
 }
 
+// Without standbys, a cluster still serves lookups, but it can neither enroll units nor renew leases.
+func TestEdge_offlineWhileWritesAreBlocked(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, false)
+	o := c.edgeOptions()
+	o.Lease, o.Timeout = time.Second, 100*time.Millisecond
+	e := startEdge(t, o)
+	newUnitGets := func(reason string) func() bool {
+		return func() bool {
+			return strings.Contains(e.send(postTreatments, strings.Replace(bobRequest, "bob", uuid.NewString(), 1)).Body, reason)
+		}
+	}
+	c.readOnly.Store(true)
+	waitFor(t, "new units get their defaults instead of errors", newUnitGets(`"lease_ended"`))
+	c.readOnly.Store(false)
+	waitFor(t, "new units are enrolled", newUnitGets(`"assigned"`))
+}
+
 func TestEdge_firstStartDuringOutage(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, false)
