@@ -53,7 +53,10 @@ func (p Picture) findBottleneck() Limit {
 	noWritesIndex := slices.IndexFunc(p.Findings, func(f finding.Finding) bool {
 		return f.Code == explain.CodeNoWrites || f.Code == explain.CodePlannedPause
 	})
-	locked, isLocked := p.diagnoseLockQueue(func(b Block) bool { return b.blocksService() && b.longestWait() >= longLockWait })
+	locked, isLocked := p.diagnoseLockQueue(func(b Block) bool {
+		// A commit that waits for the standbys keeps its locks, so its queue is only a symptom of blocked writes.
+		return b.blocksService() && b.longestWait() >= longLockWait && !strings.HasSuffix(b.Holder.Wait, "SyncRep")
+	})
 	switch {
 	case noWritesIndex >= 0 && isLocked:
 		return locked

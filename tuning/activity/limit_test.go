@@ -101,6 +101,11 @@ func TestLimit(t *testing.T) {
 			"session 7 of ann (psql), idle in transaction for 1 minute, blocks 3 sessions, on table public.event; this accounts for 100 % of the request time on n2", "warning",
 		},
 		{"a lock that stops writes", func(s *scene) { s.findings = noWrites; s.lock(3, true, time.Minute) }, activity.LockQueue, "pg_terminate_backend(7)", "critical"},
+		{"a lock of a commit that has no standby", func(s *scene) {
+			s.findings = noWrites
+			s.lock(3, true, time.Minute)
+			s.n1.Postgres.Sessions[0].Wait = "IPC:SyncRep"
+		}, activity.NoPrimary, "silent", "critical"},
 		{"another's lock while no primary is there", func(s *scene) { s.findings = noWrites; s.lock(3, false, time.Minute) }, activity.NoPrimary, "silent", "critical"},
 		{"a prepared transaction", func(s *scene) {
 			s.lock(1, true, time.Minute)
