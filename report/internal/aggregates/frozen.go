@@ -48,7 +48,8 @@ func refuseUntilRestored(ctx context.Context, v eventsql.View, e experiment.Expe
 		return err
 	}
 	return &experiment.InvalidError{Field: field, Reason: fmt.Sprintf(
-		"%s: the events of %s are archived. The run needs every month from %s to %s. Restore all files of the missing months with xpd import archived",
+		"%s: the events of %s are archived. The run needs every month from %s to %s. Restore all files of the missing months with xpd import archived. "+
+			"Events that the retention setting has deleted exist only in backups and sinks",
 		problem, names, months.Name(since), months.Name(e.Run.StoppedAt))}
 }
 
