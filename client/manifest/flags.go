@@ -3,12 +3,15 @@ package manifest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/yamlfile"
 )
 
 func (r *reader) readFlag(node *yaml.Node) {
@@ -21,11 +24,30 @@ func (r *reader) readFlag(node *yaml.Node) {
 		}
 		return err
 	})
-	if err != nil {
+	if err = cmp.Or(checkAudienceFields(node), err); err != nil {
 		r.addError(node, err)
 	} else if r.declare("flag", f.Key, node) {
 		r.set.Flags = append(r.set.Flags, f)
 	}
+}
+
+var plainNumber = regexp.MustCompile(`^(0|[1-9]\d*)?(\.\d+)?$`)
+
+// checkAudienceFields refuses the conditions and percentages below node that would select other units than the author meant. An
+// empty field would select every unit, and YAML reads 010 as an octal number.
+func checkAudienceFields(node *yaml.Node) (err error) {
+	for name, value := range yamlfile.Fields(node) {
+		switch value = yamlfile.Resolve(value); {
+		case (name.Value == "when" || name.Value == "percent") && value.ShortTag() == "!!null":
+			return &yamlfile.Error{Line: name.Line, Err: fmt.Errorf("%s is empty: enter a value, or remove the field to include every unit", name.Value)}
+		case name.Value == "percent" && (value.ShortTag() == "!!str" || !plainNumber.MatchString(value.Value)):
+			return &yamlfile.Error{Line: name.Line, Err: errors.New("percent must be a plain number such as 10 or 0.5, without quotes, signs or leading zeros")}
+		}
+	}
+	for _, child := range node.Content {
+		err = cmp.Or(err, checkAudienceFields(child))
+	}
+	return err
 }
 
 func (p *planner) planFlags(ctx context.Context, want Set) error {
@@ -48,6 +70,9 @@ func (p *planner) planFlags(ctx context.Context, want Set) error {
 			stored, err := p.c.Flags().Put(ctx, f, old.Version)
 			return stored.Warnings, err
 		})
+		if old.Version == 0 { // Unlike a draft experiment, a new flag is live at once, so the plan shows its rules.
+			p.steps[len(p.steps)-1].Changes = differences(struct{}{}, f)
+		}
 	}
 	return nil
 }

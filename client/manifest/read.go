@@ -111,6 +111,10 @@ func (r *reader) readText(path string, text []byte) {
 	r.path = path
 	defer r.reportNoBreakSpace(text, len(r.problems))
 	docs, err := yamlfile.ParseAll(text)
+	if err := yamlfile.RejectTags(text, docs); err != nil {
+		r.addError(nil, err)
+		return
+	}
 	for _, doc := range docs {
 		r.readDocument(doc.Content[0])
 	}
