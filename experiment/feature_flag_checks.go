@@ -109,9 +109,19 @@ func (d Definitions) CheckExperimentFlags(e Experiment) error {
 func (d Definitions) FlagWarnings(f FlagDefinition) (warnings []string) {
 	old, exists := d.FindFlag(f.Key)
 	for _, e := range d.Experiments {
-		shipsNow := old.findShippedRule(e.Key) >= 0 || !exists && e.shippedValues()[f.Key] != Value{}
-		if shipsNow && f.findShippedRule(e.Key) < 0 {
+		ships, hadRule, hasRule := e.shippedValues()[f.Key] != Value{}, old.findShippedRule(e.Key) >= 0, f.findShippedRule(e.Key) >= 0
+		switch {
+		case !hasRule && (hadRule || !exists && ships):
 			warnings = append(warnings, fmt.Sprintf("rules: the flag has no rule for the treatment that %s shipped, so units may lose that treatment", e.Key))
+		case hasRule && e.SwitchedOff:
+			warnings = append(warnings, fmt.Sprintf("rules: the rule from %s is skipped, because that experiment is switched off", e.Key))
+		case hasRule && !hadRule && !ships:
+			warnings = append(warnings, fmt.Sprintf("rules: this change adds a rule from %s, although that experiment does not ship the value now", e.Key))
+		}
+	}
+	for _, e := range d.ExperimentsOn(f.Key) {
+		if !e.SwitchedOff && (e.State.Live() || e.Outcome.Keep) {
+			warnings = append(warnings, fmt.Sprintf("experiments: %s overrides the rules for its enrolled units; the flag's kill switch overrides both", e.Key))
 		}
 	}
 	for i, r := range f.Rules[:max(len(f.Rules)-1, 0)] {

@@ -25,9 +25,9 @@ func (e *Experiment) SetsFlag(treatment string, flags []FeatureFlag) bool {
 //
 // Shipping a treatment adds a first rule for the tested audience to each flag that the treatment sets. The rule has the given
 // rollout, and nil means 100 %. The rule follows later edits of the experiment, and is removed if the experiment gets another
-// outcome or a new run. The rule stays when the experiment is archived.
+// outcome or a new run. The rule stays when the experiment is archived, unless the experiment is switched off.
 func (d Definitions) ShipToFlags(previous, next Experiment, rollout *Rollout) (changed []FeatureFlag, _ error) {
-	if next.State == StateArchived {
+	if next.State == StateArchived && !next.SwitchedOff {
 		return nil, nil
 	}
 	newlyShipped := rollout != nil || previous.Outcome.Ship != next.Outcome.Ship
@@ -56,7 +56,7 @@ func (d Definitions) ShipToFlags(previous, next Experiment, rollout *Rollout) (c
 
 // checkShipping validates a rollout of e. If checkPrerequisites is set, it also refuses to ship to a flag with prerequisites.
 func (d Definitions) checkShipping(e Experiment, rollout *Rollout, checkPrerequisites bool) error {
-	switch setsFlag := e.SetsFlag(e.Outcome.Ship, d.Flags); {
+	switch setsFlag := e.State == StateStopped && e.SetsFlag(e.Outcome.Ship, d.Flags); {
 	case setsFlag && checkPrerequisites && len(e.Requires) > 0:
 		return invalid("requires", "the rules of a flag cannot have prerequisites, because flags use no assignments: "+
 			"stop %s without shipping, and add a rule for the intended audience to the flag", e.Key)

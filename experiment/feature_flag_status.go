@@ -26,6 +26,8 @@ type FlagStatus struct {
 	Stale       string        `json:"stale,omitempty"`       // Why the flag can probably be removed.
 	Proposal    *FlagProposal `json:"proposal,omitempty"`
 
+	SkippedRules []int `json:"skipped_rules,omitempty"` // The numbers of the rules whose experiment is switched off.
+
 	Changes  []Change `json:"changes,omitempty"` // The changes that the request made or proposed.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -38,6 +40,20 @@ type FlagProposal struct {
 	Author     string         `json:"author"`
 	Reason     string         `json:"reason,omitempty"`
 	At         time.Time      `json:"at"`
+}
+
+// CheckSchedule returns an *AgreementError if a new step has become due while the proposal was waiting, because an approval would
+// then skip the earlier percentages. live is the flag's current version.
+func (p FlagProposal) CheckSchedule(live FeatureFlag, now time.Time) error {
+	for _, r := range p.Definition.Rules {
+		isLive := live.Version != 0 &&
+			slices.ContainsFunc(live.Rules, func(old FlagRule) bool { return old.hasSameTarget(r) && r.staysWithin(old.Rollout, now) })
+		if !isLive && r.PercentAt(now) > r.PercentAt(p.At) {
+			return &AgreementError{fmt.Sprintf("a scheduled step has passed since the proposal, so the rollout would start at %g %% instead of %g %%: "+
+				"ask %s to propose a new schedule", r.PercentAt(now), r.PercentAt(p.At), p.Author)}
+		}
+	}
+	return nil
 }
 
 // FlagList holds all feature flags, sorted by key, and the shipped experiments that can probably be archived.
@@ -60,6 +76,7 @@ func (d Definitions) ListFlags(flags []FlagStatus, staleDays int, now time.Time)
 		f := &list.Flags[i]
 		experiments := d.ExperimentsOn(f.Key)
 		f.Experiments = mapSlice(experiments, func(e Experiment) string { return e.Key })
+		f.SkippedRules = d.findSkippedRules(f.Rules)
 		underTest := slices.ContainsFunc(experiments, func(e Experiment) bool { return e.State != StateStopped || e.Outcome.Keep })
 		scheduled := slices.ContainsFunc(f.Rules, func(r FlagRule) bool { return r.lastStep().After(cutoff) })
 		if underTest || scheduled || f.UpdatedAt.After(cutoff) || f.Proposal != nil {
@@ -67,7 +84,7 @@ func (d Definitions) ListFlags(flags []FlagStatus, staleDays int, now time.Time)
 		}
 		if !f.EvaluatedAt.After(cutoff) {
 			f.Stale = fmt.Sprintf("no application has requested the flag by its key for %d days", staleDays)
-		} else if values := d.listServedValues(f.FeatureFlag, now); len(values) == 1 {
+		} else if values := d.listServedValues(*f, now); len(values) == 1 {
 			f.Stale = fmt.Sprintf("every unit has had the value %s for %d days", values[0].Literal(), staleDays)
 		}
 	}
@@ -79,14 +96,23 @@ func (d Definitions) ListFlags(flags []FlagStatus, staleDays int, now time.Time)
 	return list
 }
 
+func (d Definitions) findSkippedRules(rules []FlagRule) (numbers []int) {
+	for i, r := range rules {
+		if r.Experiment != "" && slices.ContainsFunc(d.Experiments, func(e Experiment) bool { return e.Key == r.Experiment && e.SwitchedOff }) {
+			numbers = append(numbers, i+1)
+		}
+	}
+	return numbers
+}
+
 // listServedValues returns the values that units outside experiments can get. The result has one element if they are all equal.
-func (d Definitions) listServedValues(f FeatureFlag, now time.Time) (values []Value) {
+func (d Definitions) listServedValues(f FlagStatus, now time.Time) (values []Value) {
 	if f.SwitchedOff {
 		return []Value{f.Default}
 	}
 	excludesUnits := func(domain Domain) bool { return domain.shareOfParent() < 1 || domain.Withhold && domain.Holdout > 0 }
-	for _, r := range f.Rules {
-		if r.PercentAt(now) == 0 || slices.ContainsFunc(d.Experiments, func(e Experiment) bool { return e.Key == r.Experiment && e.SwitchedOff }) {
+	for i, r := range f.Rules {
+		if r.PercentAt(now) == 0 || slices.Contains(f.SkippedRules, i+1) {
 			continue
 		}
 		values = append(values, r.Value)
@@ -125,6 +151,8 @@ func (f FlagStatus) DescribeStatus() string {
 		return "waiting for approval"
 	case f.Proposal != nil:
 		return status + ", change waiting for approval"
+	case len(f.SkippedRules) > 0:
+		return fmt.Sprintf("%s, rule %d skipped", status, f.SkippedRules[0])
 	case f.Stale != "":
 		return status + ", stale"
 	}

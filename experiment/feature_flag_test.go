@@ -203,3 +203,15 @@ func TestFlag_isRollback(t *testing.T) {
 		}
 	}
 }
+
+func TestFlagProposal_lateApprovalSkipsNoStep(t *testing.T) {
+	t.Parallel()
+	f := parseFlag(t, `{"version":1,"default":false,"rules":[{"value":true,"percent":1,"schedule":[{"at":"2027-03-02T00:00:00Z","percent":100}]}]}`)
+	p, late := experiment.FlagProposal{Definition: f.FlagDefinition, At: flagTime}, flagTime.AddDate(0, 0, 2)
+	if p.CheckSchedule(experiment.FeatureFlag{}, flagTime) != nil || p.CheckSchedule(f, late) != nil {
+		t.Error("a timely approval, or a schedule that is already live, is refused")
+	}
+	if p.CheckSchedule(experiment.FeatureFlag{}, late) == nil {
+		t.Error("a late approval starts the rollout at its last step")
+	}
+}

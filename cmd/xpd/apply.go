@@ -104,10 +104,18 @@ func (c *applyCmd) Run(ctx context.Context, s streams) error {
 			}
 		}
 		if !c.JSON {
-			fmt.Fprintln(s.out, "done:", step.What)
+			fmt.Fprintln(s.out, describeStepResult(warnings), step.What)
 		}
 	}
 	return nil
+}
+
+// describeStepResult distinguishes an applied change from a change of a flag that was only proposed.
+func describeStepResult(warnings []string) string {
+	if slices.ContainsFunc(warnings, func(w string) bool { return strings.HasPrefix(w, "approval:") }) {
+		return "waiting for approval:"
+	}
+	return "done:"
 }
 
 func (c *applyCmd) printPlan(s streams, steps []manifest.Step) error {

@@ -67,6 +67,9 @@ func (c *rolloutFlagCmd) Run(ctx context.Context, s streams) error {
 			return f, err
 		}
 		rule, err := c.selectRule(&f.FlagDefinition)
+		if err == nil && rule.Value.Any() == nil && *rollout.Percent == 0 && len(rollout.Schedule) == 0 {
+			err = fmt.Errorf("the flag %s has no such rule to roll back: run xpd flag show %[1]s to see the rules", c.Key)
+		}
 		if err == nil && (c.Value != nil || rule.Value.Any() == nil) {
 			rule.Value, err = parseFlagValue(f.Type, "--value", c.Value, f.Default != experiment.BoolValue(true))
 		}
@@ -85,6 +88,10 @@ func (c *rolloutFlagCmd) selectRule(d *experiment.FlagDefinition) (*experiment.F
 		when := strings.TrimSpace(*c.When)
 		if i := slices.IndexFunc(d.Rules, func(r experiment.FlagRule) bool { return r.When == when }); i >= 0 {
 			return &d.Rules[i], nil
+		}
+		simplify := strings.NewReplacer(" ", "", "'", `"`).Replace
+		if i := slices.IndexFunc(d.Rules, func(r experiment.FlagRule) bool { return simplify(r.When) == simplify(when) }); i >= 0 {
+			return nil, fmt.Errorf("rule %d has almost the same condition, %s: change that rule with --rule %[1]d", i+1, d.Rules[i].When)
 		}
 		d.Rules = append(d.Rules, experiment.FlagRule{When: when})
 	case c.Rule >= 1 && c.Rule <= len(d.Rules):

@@ -31,7 +31,14 @@ func TestFlagCommands(t *testing.T) {
 	s.xpd("flag rollout new_search 100 --rule 2", "version 4")
 	s.xpd("flag rollout new_search 0 --rule 2 --dry-run", "true for 0 %")
 	s.xpd("flag explain new_search ann -a country=DE", "new_search is true", "rule 1:", "cannot be evaluated")
+	for _, command := range []string{"0 --when typo", "5 --when countryin['DE','AT']", "0"} {
+		err := run(t.Context(), strings.Fields("flag rollout new_search "+command+" --server "+s.URL), streams{nil, t.Output(), t.Output()})
+		if err == nil || !regexp.MustCompile("no such rule|almost the same|choose a rule").MatchString(err.Error()) {
+			t.Errorf("flag rollout %s must not guess the rule, got %v", command, err)
+		}
+	}
 	apply(files[1][1])
+	s.xpd("flag rollout new_search 0 --rule 2 --dry-run", "search_test overrides the rules")
 	s.xpd("experiment ship search_test new 10 --step 1d=50 --step 3d=100", "rollout: 10 % (50 % from")
 	s.xpd("flag switch-off new_search --reason errors", "version 6, switched off")
 	s.xpd("flag versions new_search", "errors", "shipped from search_test")
@@ -45,12 +52,15 @@ func TestFlagCommands(t *testing.T) {
 	}
 	s.xpd("flag list", "new_search switched off false true for 10 %", "search_test never")
 	s.xpd("flag stale", "no flag or shipped experiment")
-	s.xpd("experiment ship search_test new 100")
+	s.xpd("experiment ship search_test new 100", "the flag new_search is switched off")
 	s.sql(`UPDATE feature_flag SET updated_at = now() - interval '31 days'; UPDATE experiment SET updated_at = now() - interval '31 days'`)
 	s.xpd("flag stale", "flag new_search no application has requested", "experiment search_test has shipped new")
 	s.sql(`INSERT INTO feature_flag_usage VALUES ('new_search', now() - interval '8 days')`)
 	s.xpd("flag stale", "every unit has had the value false")
+	s.xpd("experiment switch-off search_test")
+	s.xpd("flag list", "rule 1 skipped")
 	s.xpd("experiment archive search_test")
+	s.wantContains("an outdated file", apply(shown.String()), []string{"+ rules[0].experiment", "the rule from search_test is skipped"})
 	s.xpd("flag delete new_search", "deleted the flag new_search")
 	apply("segments: [{key: staff}]")
 	s.xpd("segment delete staff", "deleted the segment staff")

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"slices"
 	"strconv"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -196,4 +197,18 @@ func (s *server) limitFlagAudience(ctx context.Context, e experiment.Experiment,
 		o.TestedAudience = o.TestedAudience || f.Version != 0 && e.SetsFlag(o.Ship, []experiment.FeatureFlag{f.FeatureFlag})
 	}
 	return o, err
+}
+
+// warnAboutSwitchedOffFlags names the flags whose kill switch keeps e from giving treatments.
+func (s *server) warnAboutSwitchedOffFlags(ctx context.Context, e experiment.Experiment) (warnings []string) {
+	if s.Flags == nil || !slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return len(t.Values) > 0 }) {
+		return nil
+	}
+	list, _ := s.Flags.List(ctx, experiment.DefaultStaleDays) // The change has been made, so a failure only omits the warning.
+	for _, f := range list.Flags {
+		if f.SwitchedOff && slices.Contains(f.Experiments, e.Key) {
+			warnings = append(warnings, "treatments: the flag "+f.Key+" is switched off, so no unit gets a treatment until the flag is switched on")
+		}
+	}
+	return warnings
 }

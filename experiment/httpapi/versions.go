@@ -68,6 +68,7 @@ func authorOf(ctx context.Context) string {
 func (s *server) describeChange(r *route.Request, previous, e experiment.Experiment, newlyIncluded ...string) wire.Experiment {
 	out := encodeExperiment(e)
 	out.Warnings = append(experimentWarnings(e, s.Now()), crossExperimentWarnings(r.Context(), s, e)...)
+	out.Warnings = append(out.Warnings, s.warnAboutSwitchedOffFlags(r.Context(), e)...)
 	if out.NewlyIncluded = newlyIncluded; len(newlyIncluded) > 0 {
 		out.Warnings = append(out.Warnings, "ship: shipping to everyone also gives the treatment to these untested units: "+strings.Join(newlyIncluded, "; ")+
 			": to exclude these units, ship to the tested audience (tested_audience)")

@@ -48,14 +48,14 @@ func (s *Store) readCompilableDefinitions(ctx context.Context, tx pgx.Tx) (exper
 // must run before next is stored.
 func syncFlags(ctx context.Context, tx pgx.Tx, next experiment.Experiment, rollout *experiment.Rollout, note experiment.Note) error {
 	flags, err := flagstore.ReadAll(ctx, tx)
-	if err != nil || len(flags) == 0 && rollout == nil || next.State == experiment.StateArchived {
+	if err != nil || len(flags) == 0 && rollout == nil {
 		return err
 	}
 	d := experiment.Definitions{Flags: flags}
 	if d.Layers, err = readLayers(ctx, tx); err != nil {
 		return err
 	}
-	if err := d.CheckExperimentFlags(next); err != nil {
+	if err := d.CheckExperimentFlags(next); err != nil && next.State != experiment.StateArchived {
 		return err
 	}
 	previous, err := readExperiment(ctx, tx, next.Key)
@@ -69,7 +69,7 @@ func syncFlags(ctx context.Context, tx pgx.Tx, next experiment.Experiment, rollo
 	note.Reason = cmp.Or(note.Reason, "changed by the experiment "+next.Key)
 	for _, f := range changed {
 		// The owner of an experiment can always revert what the experiment has shipped.
-		if err := access.CheckOwner(ctx, "the flag "+f.Key, f.Owner); err != nil && next.Outcome.Ship != "" {
+		if err := access.CheckOwner(ctx, "the flag "+f.Key, f.Owner); err != nil && next.State == experiment.StateStopped && next.Outcome.Ship != "" {
 			return err
 		}
 		if err := flagstore.Save(ctx, tx, f, note, next.UpdatedAt); err != nil {

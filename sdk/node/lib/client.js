@@ -49,7 +49,11 @@ class Client {
   async flag(unit, key, fallback, options) {
     const treatments = await this.treatments(unit, undefined, { ...options, flags: [key] });
     this.expose(treatments);
-    return treatments.value(key, fallback);
+    const value = treatments.value(key, fallback);
+    if (![undefined, value].includes(treatments.value(key))) {
+      this._session.log.warn(`type of ${key}`, `the flag "${key}" has another type than the fallback, so the fallback applies`);
+    }
+    return value;
   }
 
   /** @type {API["treatment"]} */
@@ -140,7 +144,7 @@ class Client {
 /** @type {(log: ThrottledLog, requested?: readonly string[], results?: { flag: string, source: string, value?: unknown }[]) => void} */
 function warnAboutMissingFlags(log, requested = [], results = []) {
   for (const { flag, source } of results.filter((result) => result.value === undefined && requested.includes(result.flag))) {
-    log.warn("flag", `the flag "${flag}" has no value (${source}), so the fallback applies`);
+    log.warn(`flag ${flag}`, `the flag "${flag}" has no value (${source}), so the fallback applies`);
   }
 }
 

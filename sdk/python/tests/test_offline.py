@@ -30,7 +30,8 @@ class FakeClientTest(TestCase):
         fake.assign("button", "green", {"color": "green"}, unit="eva")
         fake.assign("other", "on")
         self.assertEqual([fake.flag(user, "color", "") for user in ("ann", "bob", "eva")], ["gray", "red", "green"])
-        self.assertIs(fake.flag("ann", "color", False), False)
+        with self.assertLogs("xpd"):
+            self.assertIs(fake.flag("ann", "color", False), False)
         self.assertEqual(fake.exposures, [(xpd.Unit("user", "eva"), "button")])
 
     def test_assigns_and_records(self) -> None:

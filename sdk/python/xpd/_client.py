@@ -77,7 +77,10 @@ class Client:
         """
         treatments = self.treatments(unit, flags=[key], attributes=attributes)
         self.expose(treatments)
-        return treatments.value(key, default)
+        value = treatments.value(key, default)
+        if treatments.values.get(key, value) != value:
+            self._get_session().log.warn(f"type of {key}", f"the flag {key!r} has another type than your default, so your default applies")
+        return value
 
     def treatment(
         self, unit: UnitLike, experiment: str, *, attributes: Optional[Mapping[str, object]] = None, previews: Sequence[str] = (),
@@ -114,7 +117,8 @@ class Client:
             treatments = parse_treatments(parsed, response)
             for flag in response.get("flags", ()):
                 if "value" not in flag and flag["flag"] in selection["flags"]:
-                    session.log.warn("flag", f"the flag {flag['flag']!r} has no value ({flag['source']}), so your default applies")
+                    name = f"the flag {flag['flag']!r}"
+                    session.log.warn(name, f"{name} has no value ({flag['source']}), so your default applies")
         except (Error, ValueError, TypeError, KeyError) as error:
             session.log.warn(type(error).__name__, f"cannot get treatments, so the default values apply: {error}")
             return Treatments(error=error)

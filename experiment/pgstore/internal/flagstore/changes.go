@@ -128,7 +128,7 @@ func (s *Store) SetKillSwitch(ctx context.Context, key string, off bool) (experi
 	return s.runEdit(ctx, key, func(ctx context.Context, e *edit) error {
 		switch {
 		case e.current.Version == 0:
-			return experiment.ErrNotFound
+			return notFoundError(key)
 		case e.current.SwitchedOff == off:
 			return nil
 		}
@@ -180,7 +180,7 @@ func (s *Store) Delete(ctx context.Context, key string, force bool) error {
 		case e.current.Key == "" && attempted: // An earlier attempt has committed.
 			return nil
 		case e.current.Key == "":
-			return experiment.ErrNotFound
+			return notFoundError(key)
 		}
 		if err := cmp.Or(e.current.CheckDelete(force, e.now), e.checkGuardedDeletion(ctx)); err != nil {
 			return err

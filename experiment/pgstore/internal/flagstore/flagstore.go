@@ -108,7 +108,19 @@ func (s *Store) Get(ctx context.Context, key string) (experiment.FlagStatus, err
 	}
 	i := slices.IndexFunc(list.Flags, func(f experiment.FlagStatus) bool { return f.Key == key })
 	if i < 0 {
-		return experiment.FlagStatus{}, fmt.Errorf("flag %q: %w", key, experiment.ErrNotFound)
+		return experiment.FlagStatus{}, notFoundError(key)
 	}
 	return list.Flags[i], nil
 }
+
+// notFoundError is experiment.ErrNotFound for the flag with this key.
+type notFoundError string
+
+func (e notFoundError) Error() string {
+	return fmt.Sprintf("the flag %.70q does not exist: run xpd flag list to see the keys", string(e))
+}
+
+func (notFoundError) Unwrap() error { return experiment.ErrNotFound }
+
+// Problem implements problem.Classified.
+func (e notFoundError) Problem() (slug, detail, field string) { return "not-found", e.Error(), "" }

@@ -1,6 +1,7 @@
 package flagstore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -55,7 +56,7 @@ func (s *Store) Approve(ctx context.Context, key string, id int64) (experiment.F
 		case access.SameName(p.Author, caller.UserName()):
 			return &experiment.AgreementError{Reason: "you cannot approve your own proposal: ask another user to approve it"}
 		}
-		if err := s.checkDefinition(ctx, e, p.Definition); err != nil {
+		if err := cmp.Or(p.CheckSchedule(e.current.FeatureFlag, e.now), s.checkDefinition(ctx, e, p.Definition)); err != nil {
 			return err
 		}
 		if _, err := e.tx.Exec(ctx, `UPDATE feature_flag_proposal SET approved = true WHERE key = $1`, key); err != nil {
