@@ -43,6 +43,8 @@ func (d *snapshot) adoptionSource() (pgcluster.Report, string) {
 			return primary, fmt.Sprintf("waiting for %s", m.ID)
 		case r.Role == pgcluster.RoleNone:
 			continue
+		case r.SystemID == "" && r.Cloning != "":
+			return primary, fmt.Sprintf("%s is cloning the existing server (%s)", m.ID, r.Cloning)
 		case r.SystemID == "":
 			return primary, fmt.Sprintf("the system identifier of the data on %s cannot be read", m.ID)
 		case r.Role == pgcluster.RolePrimary && primary.Node != "":

@@ -224,6 +224,9 @@ type Report struct {
 	Upgrades bool          `json:"upgrades,omitempty"` // True if the node's xpd supports major upgrades of PostgreSQL.
 	Upgrade  UpgradeReport `json:"upgrade,omitzero"`   // The node's progress in a major upgrade.
 
+	// The progress of the node's clone of a server that is not adopted yet. It is empty once the clone has caught up.
+	Cloning string `json:"cloning,omitempty"`
+
 	Order     OrderStatus `json:"order"`
 	LastError string      `json:"last_error,omitempty"` // The last error from PostgreSQL's log or from a failed probe.
 }

@@ -131,6 +131,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	loops.Go(func() { a.publisher.health.reads.watch(ctx, a.owner, a.paths.data) })
 	loops.Go(func() { a.monitor.checkWrites(ctx) })
 	loops.Go(func() { a.archive.Run(ctx) })
+	loops.Go(func() { a.joiner.precloner.run(ctx) })
 	loops.Go(func() { a.mover.run(ctx) })
 	loops.Go(func() { a.unblocker.run(ctx) })
 	loops.Go(func() { a.hosts.run(ctx) })

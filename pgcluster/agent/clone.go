@@ -19,6 +19,11 @@ func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 	if err := j.checkVersion(ctx, o.Upstream); err != nil {
 		return err
 	}
+	if path, err := j.completePreclone(ctx, o); err != nil {
+		return err
+	} else if path != "" {
+		return j.startClone(ctx, o, path)
+	}
 	if err := j.postmaster.KillOrphans(ctx); err != nil {
 		return err
 	}
@@ -47,6 +52,11 @@ func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 			return err
 		}
 	}
+	return j.startClone(ctx, o, temp)
+}
+
+// startClone makes the finished clone in temp the node's data directory, and starts the clone as a standby.
+func (j *joiner) startClone(ctx context.Context, o pgcluster.Order, temp string) error {
 	if err := j.conf.saveInitialSettings(ctx, temp); err != nil {
 		return err
 	}

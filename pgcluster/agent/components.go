@@ -72,6 +72,7 @@ func (p *components) assemble(o Options) *Agent {
 		observer: p.observer, server: p.server, log: o.Logger, binarySearch: o.binarySearch, otherVersion: make(chan *VersionError, 1),
 		backups: o.Backups,
 	}
+	p.joiner.precloner = p.makePrecloner(o)
 	p.adopter = &adopter{
 		binDir: p.binaries.dir, adopt: o.Adopt, paths: p.paths, owner: p.owner, data: p.data, state: p.state, publisher: p.publisher,
 		userSettings: p.userSettings, conf: p.conf, postmaster: p.postmaster, storage: p.storage, server: p.server, log: o.Logger,

@@ -49,7 +49,8 @@ type joiner struct {
 	binarySearch installed.Criteria // the criteria for finding PostgreSQL's binaries
 	otherVersion chan *VersionError // tells Run that the cluster needs another PostgreSQL version
 
-	backups Backups
+	backups   Backups
+	precloner *precloner
 
 	// The following fields are used only by the reconcile loop.
 	copyBackoff copyBackoff // delays the retry of a failed clone or rewind

@@ -65,6 +65,11 @@ type Options struct {
 	Major   int
 	Untried bool // also allow a version that xpd has not been tested with
 
+	// AdoptFrom is the connection URI of the server that another node is about to adopt. A node without data clones that server
+	// first, and the adoption waits for the clone. AdoptPassword returns the password for the URI.
+	AdoptFrom     string
+	AdoptPassword func() (string, error)
+
 	Backups Backups // nil disables backups
 	Peer    Peer    // nil disables major upgrades
 
@@ -105,7 +110,7 @@ func (o Options) validate() error {
 			return fmt.Errorf("agent: setting %q is managed by xpd and cannot be changed", name)
 		}
 	}
-	return nil
+	return o.validateAdoptFrom()
 }
 
 func (o Options) member(id pgcluster.NodeID) (pgcluster.Member, bool) {

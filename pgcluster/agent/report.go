@@ -42,7 +42,9 @@ func newPublisher(node pgcluster.NodeID, m *metrics) *publisher {
 
 // Report returns the latest snapshot. It never waits for PostgreSQL. The caller
 // must not change what the report points to.
-func (a *Agent) Report() pgcluster.Report { return a.publisher.Report() }
+func (a *Agent) Report() pgcluster.Report {
+	return a.joiner.precloner.describeCopy(a.publisher.Report())
+}
 
 func (p *publisher) Report() pgcluster.Report {
 	p.mu.Lock()
@@ -71,7 +73,7 @@ func (p *publisher) snapshot() pgcluster.Report {
 // report. Changed also triggers an immediate probe, unless a probe has just run, or the server is idle and the deadline of ctx
 // leaves time for the next regular probe.
 func (a *Agent) Changed(ctx context.Context, after uint64) pgcluster.Report {
-	return a.publisher.Changed(ctx, after)
+	return a.joiner.precloner.describeCopy(a.publisher.Changed(ctx, after))
 }
 
 func (p *publisher) Changed(ctx context.Context, after uint64) pgcluster.Report {

@@ -71,20 +71,28 @@ func (j *joiner) checkVersion(ctx context.Context, upstream pgcluster.NodeID) er
 		upstreamVersion, err = pgcluster.ParseVersion(conn.PgConn().ParameterStatus("server_version"))
 		return err
 	})
-	if err != nil || upstreamVersion.Major == j.dialer.version().Major {
+	if err != nil {
 		return err
+	}
+	return j.requireMajor(upstreamVersion.Major)
+}
+
+// requireMajor is checkVersion for an upstream whose major version is known.
+func (j *joiner) requireMajor(major int) error {
+	if major == j.dialer.version().Major {
+		return nil
 	}
 	if j.data.Exists() {
 		// explain.Remedy recognizes this error by the words "is of PostgreSQL".
 		return fmt.Errorf("the cluster's data is of PostgreSQL version %d, but the data directory %s is of version %d: "+
-			"stop xpd, move the data directory away, and start xpd again", upstreamVersion.Major, j.paths.data, j.dialer.version().Major)
+			"stop xpd, move the data directory away, and start xpd again", major, j.paths.data, j.dialer.version().Major)
 	}
 	search := j.binarySearch
-	search.Major = upstreamVersion.Major
+	search.Major = major
 	if _, err := search.Find(); err != nil {
 		return err
 	}
-	other := &VersionError{upstreamVersion.Major}
+	other := &VersionError{major}
 	select {
 	case j.otherVersion <- other:
 	default: // Run has already been notified
