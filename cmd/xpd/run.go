@@ -43,7 +43,8 @@ type runCmd struct {
 	NewPrograms  string            `name:"init-program-settings" default:"allow" enum:"allow,forbid" env:"XPD_INIT_PROGRAM_SETTINGS" placeholder:"MODE" help:"Meaning of --program-settings=auto in a cluster that is created on this host: allow or forbid. Ignored on later starts."`
 	HostShare    int               `default:"1" env:"XPD_HOST_SHARE" placeholder:"NODES" help:"Number of the cluster's nodes on this host. PostgreSQL's initial settings use the corresponding share of memory and CPUs."`
 	PGData       string            `name:"pg-data" env:"XPD_PG_DATA" type:"path" xor:"data" placeholder:"DIR" help:"PostgreSQL's data directory (default: pg/data in --dir)."`
-	Adopt        string            `env:"XPD_ADOPT" type:"path" xor:"data" placeholder:"DIR" help:"Adopt the data directory of an existing PostgreSQL server, which can be running or stopped. Ignored on later starts."`
+	Adopt        string            `env:"XPD_ADOPT" type:"path" xor:"data,adopt" placeholder:"DIR" help:"Adopt the data directory of an existing PostgreSQL server, which can be running or stopped. Ignored on later starts."`
+	AdoptFrom    string            `env:"XPD_ADOPT_FROM" xor:"adopt" placeholder:"URI" help:"On a host without data, clone the existing primary before it is adopted, such as postgres://cloner@10.0.0.1:5432/postgres. The password is adopt.password in the credentials file. Ignored after the adoption."`
 	StopPostgres bool              `env:"XPD_STOP_POSTGRES" help:"Stop PostgreSQL when xpd exits. By default, PostgreSQL keeps running and the next xpd process adopts it."`
 	Fence        daemon.FenceMode  `default:"auto" enum:"auto,always,off" env:"XPD_FENCE" placeholder:"MODE" help:"When to fence PostgreSQL if xpd dies or hangs beyond its node lease: auto (when only the lease protects commits), always (whenever the node is primary) or off."`
 	Watchdog     string            `env:"XPD_WATCHDOG" type:"path" placeholder:"DEVICE" help:"Watchdog device that resets the host if a primary cannot be fenced, such as /dev/watchdog."`
@@ -125,7 +126,7 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 		Fence: c.Fence, FenceCommand: command,
 		Node: node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret, Keys: credentials.PathNextTo(c.SecretFile),
 		PGBin: c.PGBin, PGUntried: c.PGUntried, PGUser: c.PGUser, PGSettings: c.PGSetting, HostShare: c.HostShare,
-		PGData: cmp.Or(c.Adopt, c.PGData), Adopt: c.Adopt != "", StopPostgres: c.StopPostgres,
+		PGData: cmp.Or(c.Adopt, c.PGData), Adopt: c.Adopt != "", AdoptFrom: c.AdoptFrom, StopPostgres: c.StopPostgres,
 		// ForbidPrograms omits PostgreSQL settings that run programs. With --program-settings=auto it is nil, and the choice
 		// made at the cluster's creation (BeginForbidding) applies.
 		ForbidPrograms: map[string]*bool{"allow": new(false), "forbid": new(true)}[c.Programs], BeginForbidding: c.NewPrograms == "forbid",

@@ -159,6 +159,7 @@ func (d *daemon) initAgent() error {
 			Replication: d.Secret.Password(pgcluster.PasswordReplication),
 			Service:     d.Secret.Password(pgcluster.PasswordService),
 		},
+		AdoptFrom: d.adoptionSource(), AdoptPassword: d.readAdoptionPassword,
 		ForbidPrograms: d.ForbidPrograms, BeginForbidding: d.BeginForbidding,
 		Settings: d.PGSettings, Initial: d.initialSettings, DataDir: d.PGData, Adopt: d.Adopt, StopOnExit: d.StopPostgres, Backups: &d.backups,
 		Peer: func(ctx context.Context, node pgcluster.NodeID, stream string, in io.Reader, out io.Writer) error {

@@ -38,6 +38,7 @@ type Options struct {
 	HostShare    int               // number of nodes on this host; 0 means 1
 	PGData       string            // PGDATA, if it is not in Dir
 	Adopt        bool              // take over PGData, which was set up without xpd
+	AdoptFrom    string            // connection URI of the server to clone before another node adopts it
 	StopPostgres bool              // stop PostgreSQL on exit; otherwise the next xpd adopts the running server
 
 	// ForbidPrograms, if true, omits cluster-wide PostgreSQL settings that run programs. If it is nil, BeginForbidding of
