@@ -114,14 +114,14 @@ func parseCommandLine(words []string) map[string]string {
 		long, isLong := strings.CutPrefix(word, "--")
 		switch {
 		case isLong:
-			word = strings.ReplaceAll(long, "-", "_")
+			word = long
 		case i > 0 && words[i-1] == "-D":
 			word = "data_directory=" + word // -D can also name a directory that holds only the configuration.
 		case i == 0 || words[i-1] != "-c":
 			continue
 		}
 		if name, value, ok := strings.Cut(word, "="); ok {
-			found[strings.ToLower(name)] = value
+			found[strings.ToLower(strings.ReplaceAll(name, "-", "_"))] = value
 		}
 	}
 	return found
