@@ -37,6 +37,8 @@ type Absence struct {
 	// True if the reclone was cancelled. The absence ends once the node confirms that no delayed reclone order can delete its data.
 	Cancelled bool   `json:"cancelled,omitempty"`
 	Reason    string `json:"reason"`
+	// True if the fence of the primary can never be lifted, because the node was released to plain PostgreSQL.
+	Permanent bool `json:"permanent,omitempty"`
 }
 
 // String describes the absence for the node's notes in the status.
@@ -45,6 +47,9 @@ func (a Absence) String() string {
 	case AbsenceMaintenance:
 		return fmt.Sprintf("maintenance until %s: %s", explain.Time(a.Until), a.Reason)
 	case AbsenceFence:
+		if a.Permanent {
+			return fmt.Sprintf("released to plain PostgreSQL at %s: %s", explain.Time(a.Since), a.Reason)
+		}
 		return fmt.Sprintf("fenced since %s: %s", explain.Time(a.Since), a.Reason)
 	case AbsenceReclone:
 		if a.Cancelled {

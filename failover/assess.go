@@ -53,7 +53,7 @@ func (d *assessment) dataNodesExcept(exclude func(pgcluster.NodeID) bool) []pgcl
 func (d *assessment) openPrimaryBlocker() explain.Fact {
 	id := d.s.Primary.Node
 	if d.s.isFenced(id) {
-		return explain.FencedPrimary{Node: id, Reason: d.s.Absent[id].Reason}
+		return explain.FencedPrimary{Node: id, Reason: d.s.Absent[id].Reason, Released: d.s.Absent[id].Permanent}
 	}
 	r, ok := d.v.report(id, d.p)
 	if !ok {

@@ -133,5 +133,8 @@ func Fence(s State, v View, p Policy, id pgcluster.NodeID, reason string) (State
 // Unfence returns node id to normal operation, or returns a *RefusedError if the node is not fenced. An unfenced
 // primary is still stopped, so a failover follows.
 func Unfence(s State, v View, _ Policy, id pgcluster.NodeID, reason string) (State, error) {
+	if err := RefuseIfReleased(s); err != nil {
+		return s, err
+	}
 	return s.withoutAbsence(v, id, AbsenceFence, "is not fenced", reason)
 }

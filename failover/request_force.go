@@ -12,6 +12,9 @@ import (
 // is saved as diverged WAL when those nodes return. It returns a *RefusedError if a lossless failover is possible or the
 // primary may still be working.
 func ForceFailover(s State, v View, p Policy, to pgcluster.NodeID, reason string) (State, error) {
+	if err := RefuseIfReleased(s); err != nil {
+		return s, err
+	}
 	d := newRequest(s.clone(), v, p)
 	if refusal := d.refuseForce(to); refusal != "" {
 		return s, &RefusedError{refusal}

@@ -19,6 +19,9 @@ func (e *RefusedError) Error() string { return "refused: " + e.Reason }
 // to replay. It returns a *RefusedError unless the move can be done promptly and without data loss. If the primary is
 // fenced, Switchover starts a failover instead.
 func Switchover(s State, v View, p Policy, to pgcluster.NodeID, reason string) (State, error) {
+	if err := RefuseIfReleased(s); err != nil {
+		return s, err
+	}
 	d := newRequest(s.clone(), v, p)
 	if s.Op != nil {
 		return s, &RefusedError{s.Op.busyReason()}

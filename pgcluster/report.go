@@ -227,6 +227,9 @@ type Report struct {
 	// The progress of the node's clone of a server that is not adopted yet. It is empty once the clone has caught up.
 	Cloning string `json:"cloning,omitempty"`
 
+	Releases bool            `json:"releases,omitempty"` // True if the node's xpd supports pgctl release.
+	Release  ReleaseProgress `json:"release,omitzero"`
+
 	Order     OrderStatus `json:"order"`
 	LastError string      `json:"last_error,omitempty"` // The last error from PostgreSQL's log or from a failed probe.
 }

@@ -79,6 +79,11 @@ const (
 // Findings returns the cluster's current and upcoming problems, most severe first.
 func Findings(c Cluster) []finding.Finding {
 	ck := checker{Cluster: c}
+	if f, ok := c.Obstacle.(FencedPrimary); ok && f.Released { // The remedies of all other findings assume that the cluster continues.
+		ck.add(CodeNoWrites, finding.SeverityCritical, "", f.String(),
+			"run pgctl release "+string(f.Node)+" to check that the release is complete, then stop and disable xpd on every host")
+		return ck.findings
+	}
 	ck.checkRaftGroup()
 	ck.checkCluster()
 	for _, n := range c.Nodes {

@@ -40,9 +40,14 @@ func (f NotStarted) String() string {
 type FencedPrimary struct {
 	Node   pgcluster.NodeID
 	Reason string
+
+	Released bool // True if the fence is permanent, because the node runs as plain PostgreSQL.
 }
 
 func (f FencedPrimary) String() string {
+	if f.Released {
+		return fmt.Sprintf("the cluster ended when %s was released to plain PostgreSQL (%s)", f.Node, f.Reason)
+	}
 	return fmt.Sprintf("the primary %s is fenced (%s)", f.Node, f.Reason)
 }
 

@@ -18,6 +18,9 @@ import (
 // entry. If f refuses the change, the refusal is logged and kept in memory.
 func (s *server) commitChange(ctx context.Context, e failover.AuditEntry, f rule) (failover.State, error) {
 	st, err := s.Change(ctx, func(st failover.State, v failover.View) (failover.State, error) {
+		if err := failover.RefuseIfReleased(st); err != nil {
+			return st, err
+		}
 		next, err := f(st, v)
 		if err != nil {
 			return next, err

@@ -56,6 +56,7 @@ type Agent struct {
 	unblocker    *replayUnblocker  // terminates standby queries that block WAL replay
 	hosts        *hostResolver
 	upgrader     *upgrader
+	releases     chan pgcluster.NodeID // passes the argument of Release to Run
 	log          *slog.Logger
 
 	// The following fields are used only by the reconcile loop.
@@ -107,10 +108,15 @@ func New(o Options) (*Agent, error) {
 // ends. It leaves PostgreSQL running unless StopOnExit is set, and returns after all of its goroutines have exited. If
 // Run returns a [*VersionError], the caller must create a new agent.
 func (a *Agent) Run(ctx context.Context) error {
+	parent := ctx
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	defer a.state.close()
 	defer a.postmaster.Detach()
+	if primary := a.state.get().Released; primary != "" {
+		a.runRelease(ctx, primary)
+		return nil
+	}
 	if err := a.startUp(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil // the error was caused by the shutdown
@@ -142,6 +148,11 @@ func (a *Agent) Run(ctx context.Context) error {
 		end()
 		loops.Wait()
 		return other
+	case primary := <-a.releases:
+		end()
+		loops.Wait()
+		a.runRelease(parent, primary)
+		return nil
 	}
 	if !a.stopOnExit {
 		loops.Wait()
@@ -463,27 +474,6 @@ func isSatisfied(o pgcluster.Order, r pgcluster.Report) bool {
 	default:
 		return true
 	}
-}
-
-// archiveWait is how long a switchover waits for the archiver. Clients are still served during the wait.
-const archiveWait = 5 * time.Second
-
-// checkpoint runs a checkpoint and gives the archiver time to catch up, so that a following fast shutdown is short.
-func (a *Agent) checkpoint(ctx context.Context) error {
-	a.publisher.setStep("running a checkpoint")
-	began := time.Now()
-	conn, err := a.work.connection(ctx)
-	if err != nil {
-		return err
-	}
-	if _, err := conn.Exec(ctx, "CHECKPOINT"); err != nil {
-		return fmt.Errorf("checkpoint: %w", err)
-	}
-	if !a.archive.HasBacklog() {
-		return nil
-	}
-	a.publisher.setStep("waiting for the WAL archiver to catch up")
-	return a.archive.Await(ctx, began.Add(archiveWait))
 }
 
 // errNoData is returned for orders that need a data directory when the node has none.

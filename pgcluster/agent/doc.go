@@ -76,6 +76,8 @@
 // agent.json. If anything else later starts a server on the data, the agent stops that server, because it would ignore
 // epochs.
 //
+// A node without data can copy the foreign primary in advance ([Options].AdoptFrom). [Agent.Release] is the reverse of adoption.
+//
 // # Why a node that has pledged acknowledges no more commits
 //
 // A standby logs in to its upstream with a password that libpq reads from upstream.pgpass on every attempt. Recruiting

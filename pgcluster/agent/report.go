@@ -178,6 +178,7 @@ func (s savedState) fillReport(r *pgcluster.Report) {
 	r.Recruited = s.Recruited
 	r.Barrier, r.BarrierAt = s.Barrier, s.BarrierAt
 	r.Open = s.Open
+	r.Release = s.Release
 	r.Restarted, r.Cloned = s.Restarted, s.Cloned
 	r.Upgrade.Last = max(s.Generation.ID, s.Prepared)
 	r.Receiver.Upstream = s.Settings.Upstream

@@ -39,6 +39,9 @@ type savedState struct {
 	Prepared   uint64               `json:"prepared,omitempty"`  // the last upgrade or rollback for which the node ran a step
 	Ready      uint64               `json:"ready,omitempty"`     // the upgrade or rollback for which the node has built complete data
 
+	Released pgcluster.NodeID          `json:"released,omitempty"` // the primary at the time when the cluster was released
+	Release  pgcluster.ReleaseProgress `json:"release,omitzero"`
+
 	pgconf.Saved
 
 	// The value that Copies points to is replaced, never modified.
