@@ -113,6 +113,12 @@ func (d *daemon) followState(ctx context.Context) error {
 			d.agent.Configure(state.ConfigOf(d.Node))
 			d.agent.Upgrading(state.UpgradeGoal())
 		}
+		if primary := state.ReleasedNode(); primary != "" {
+			d.agent.Release(primary)
+			d.pools.Retarget(pool.Target{Node: primary, Epoch: state.Primary.Epoch})
+			d.pools.SetMembers(nil)
+			break
+		}
 		d.pools.Retarget(pool.Target{
 			Node: state.Primary.Node, Epoch: state.Primary.Epoch, Open: open,
 			Timeline: state.Lineage.Current(),

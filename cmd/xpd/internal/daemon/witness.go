@@ -28,6 +28,7 @@ type stateFollower interface {
 
 	Configure(c pgcluster.Config)
 	Upgrading(g pgcluster.UpgradeGoal)
+	Release(primary pgcluster.NodeID)
 }
 
 var (
@@ -63,6 +64,9 @@ func (w *witness) Submit(context.Context, pgcluster.Order) error { return errWit
 
 // Upgrading implements nodeAgent. It receives the desired state of a major upgrade, which a witness ignores.
 func (w *witness) Upgrading(pgcluster.UpgradeGoal) {}
+
+// Release implements nodeAgent. A witness has no PostgreSQL to release.
+func (w *witness) Release(pgcluster.NodeID) {}
 
 // AnswerPeer implements nodeAgent. It would stream data to another node during a major upgrade, but a witness has no data.
 func (w *witness) AnswerPeer(context.Context, string, io.Reader, io.Writer) error { return errWitness }
