@@ -70,6 +70,7 @@ type cli struct {
 	Fence       fenceCmd       `cmd:"" group:"Nodes" help:"Stop PostgreSQL on a node and keep it stopped."`
 	Unfence     unfenceCmd     `cmd:"" group:"Nodes" help:"Return a fenced node to service."`
 	Reclone     recloneCmd     `cmd:"" group:"Nodes" help:"Replace a standby's data with a new copy from the primary."`
+	Release     releaseCmd     `cmd:"" group:"Nodes" help:"End the cluster and turn the primary into plain PostgreSQL." detail:"The server keeps all databases, and loses xpd's replication slots, roles and settings. The standbys stop. A release cannot be undone."`
 
 	Settings settingsCmd `cmd:"" group:"Configuration and upgrades" help:"Show or change cluster-wide settings."`
 	Tune     tuneCmd     `cmd:"" group:"Configuration and upgrades" help:"Recommend settings for PostgreSQL, the kernel and disks."`
