@@ -273,6 +273,10 @@ bench-warehouse: deps ## measure the same reports from PostgreSQL and from Click
 bench-import: deps ## measure an import of five million events with incremental aggregates, and the wait for the first report
 	@$(REACHABLE) XPD_BENCH=import go test -count=1 -v -timeout 1h -run '^TestSpeed_' ./cmd/xpd
 
+.PHONY: bench-adoption
+bench-adoption: deps build ## measure the pauses of an adoption and a release; options: GB="1 5"
+	@$(REACHABLE) XPD_BENCH=adoption GB='$(GB)' go test -count=1 -v -timeout 1h -run '^TestSpeed$$' ./simulation/adoption
+
 .PHONY: bench-backup
 bench-backup: deps s3-server ## as root: compare the speed of a backup and a restore with cp of the same files; options: GB=5
 	@scripts/install-deps.sh servers

@@ -10,8 +10,9 @@
 #   lint        flake8, mypy, ESLint and TypeScript, instead of PostgreSQL and the C compiler
 #   backups     pgBackRest and the AWS CLI
 #   compat      pgBackRest, and PostgreSQL 15, which all releases support
-#   cluster     the packages of test, sdks and compat, Chromium, Ansible and ansible-lint
+#   cluster     the packages of test, sdks, compat and patroni, Chromium, Ansible and ansible-lint
 #   clickhouse  the ClickHouse server, without a service, if this Debian release has one
+#   patroni     Patroni and etcd, without services
 #   servers     ClickHouse, OpenSSH's server, pgBackRest, and what root needs to make Docker hosts
 #   hosts       what root needs to make Docker hosts, and Ansible
 #   roots       debootstrap, which creates a chroot of another Debian release
@@ -84,6 +85,8 @@ need() {
 
 lacks_postgres_15() { is_for compat cluster && [[ ! -x /usr/lib/postgresql/15/bin/postgres ]]; }
 
+lacks_etcd() { is_for patroni cluster && ! command -v etcd >/dev/null; }
+
 is_installed() { dpkg-query -W -f='${Status}' "$1" 2>/dev/null | grep -q 'ok installed'; }
 
 # missing_packages prints the Debian packages that are missing on this host, one per line.
@@ -120,6 +123,10 @@ missing_packages() {
   fi
   if is_for backups compat cluster servers; then
     need pgbackrest
+  fi
+  if is_for patroni cluster; then # Patroni's service does not start without /etc/patroni/config.yml
+    need patroni
+    is_installed python3-etcd || echo python3-etcd
   fi
   if is_for backups; then
     command -v aws >/dev/null || echo awscli
@@ -163,7 +170,7 @@ disable_default_cluster() {
 
 check_go
 mapfile -t packages < <(missing_packages)
-((${#packages[@]})) || lacks_clickhouse || exit 0
+((${#packages[@]})) || lacks_clickhouse || lacks_etcd || exit 0
 
 command -v apt-get >/dev/null ||
   die "missing on this host: ${packages[*]} (Debian package names); PostgreSQL must be in /usr/lib/postgresql"
@@ -176,7 +183,7 @@ else
     $'As root run:\n\n    apt-get install' "${packages[*]}"
 fi
 
-echo "install-deps: installing ${packages[*]:-clickhouse-server}"
+echo "install-deps: installing ${packages[*]:-server programs}"
 apt update
 mapfile -t packages < <(missing_packages) # again, with the updated package lists
 if ! is_for lint && ! has_postgres || lacks_postgres_15; then
@@ -193,6 +200,9 @@ fi
 apt install --no-install-recommends "${packages[@]}"
 if lacks_clickhouse; then # unpack only, because installing the package would start a service
   "${as_root[@]}" "$(dirname "$0")/unpack-deb.sh" /usr/local/bin clickhouse-server clickhouse-server
+fi
+if lacks_etcd; then
+  "${as_root[@]}" "$(dirname "$0")/unpack-deb.sh" /usr/local/bin etcd-server etcd
 fi
 
 mapfile -t packages < <(missing_packages)
