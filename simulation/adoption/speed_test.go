@@ -17,7 +17,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // a benchmark needs the wh
 	if os.Getenv("XPD_BENCH") != "adoption" {
 		t.Skip("make bench-adoption runs this test")
 	}
-	for size := range strings.FieldsSeq(cmp.Or(os.Getenv("GB"), "1 5")) {
+	for size := range strings.FieldsSeq(cmp.Or(os.Getenv("GB"), "1 5")) { //nolint:paralleltest // see above
 		gigabytes, err := strconv.Atoi(size)
 		if err != nil {
 			t.Fatalf("GB: %v", err)

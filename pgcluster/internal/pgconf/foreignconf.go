@@ -110,14 +110,17 @@ func (f Foreign) commandLineSettings() map[string]string {
 // parseCommandLine returns the settings in a postgres command line.
 func parseCommandLine(words []string) map[string]string {
 	found := map[string]string{}
-	for i, word := range words {
+	last := ""
+	for _, word := range words {
+		previous := last
+		last = word
 		long, isLong := strings.CutPrefix(word, "--")
 		switch {
 		case isLong:
 			word = long
-		case i > 0 && words[i-1] == "-D":
+		case previous == "-D":
 			word = "data_directory=" + word // -D can also name a directory that holds only the configuration.
-		case i == 0 || words[i-1] != "-c":
+		case previous != "-c":
 			continue
 		}
 		if name, value, ok := strings.Cut(word, "="); ok {
