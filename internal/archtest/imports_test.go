@@ -29,7 +29,7 @@ var pure = []string{
 	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/clientinput", "experiment/wire", "failover", "failover/explain", "failover/wire", "internal/backoff", "internal/finding", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
 	"tuning", "tuning/activity", "tuning/checks", "tuning/internal/redundant", "tuning/queries", "simulation/oracle", "simulation/world",
 	"report/content", "report/internal/analysis", "report/internal/power", "internal/sheet", "recommend",
-	"feed/wire", "recommend/wire",
+	"feed/wire", "recommend/wire", "pgcluster/spec",
 }
 
 // effects are the parts of the standard library that reach outside the process,
