@@ -36,6 +36,13 @@ func WithAudit(s, next State, v View, e AuditEntry) State {
 	if reflect.DeepEqual(s, next) {
 		return next
 	}
+	return appendAudit(s, next, v, e)
+}
+
+// RecordAudit appends e to the audit trail, for a request that changes PostgreSQL and not the cluster state.
+func RecordAudit(s State, v View, e AuditEntry) State { return appendAudit(s, s, v, e) }
+
+func appendAudit(s, next State, v View, e AuditEntry) State {
 	e.At, e.Epoch = v.Wall.UTC().Round(0), s.Primary.Epoch
 	if op := next.Op; op != nil && (s.Op == nil || s.Op.ID != op.ID) {
 		e.Op = op.ID

@@ -143,6 +143,7 @@ func inheritSettings(d *draft) bool {
 			d.s.Backups.Since = d.v.Wall.UTC()
 		}
 		d.s.Settings = Settings{Mode: Mode(h.Mode), K: min(h.K, max(0, d.s.countSyncCapable()-1)), Postgres: h.Settings, Version: d.highestConfigVersion() + 1}
+		d.s.HBA = h.HBA
 		d.record(Event{At: d.v.Wall, Kind: "settings", Node: m.ID, Reason: "restored from the backup of " + h.Members})
 		return true
 	}

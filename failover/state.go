@@ -49,6 +49,9 @@ type State struct {
 	// Roster is the registry of tokens and console users, or nil until an admin first changes it. It is excluded from
 	// JSON so that no dump of the state reveals it. Package raftstore stores it beside the state.
 	Roster *pgcluster.Roster `json:"-"`
+	// HBA holds the managed pg_hba.conf rules, or is nil until an operator first changes the rules. Package raftstore
+	// stores them beside the state, so that a leader from an older release cannot drop them.
+	HBA *pgcluster.HBA `json:"-"`
 }
 
 // Mode chooses between durability and availability when too few synchronous standbys are available.
@@ -69,7 +72,7 @@ type Settings struct {
 	// synchronous, rounded down.
 	K        int               `json:"k,omitempty"`
 	Postgres map[string]string `json:"postgres,omitempty"` // The PostgreSQL settings of every node.
-	Version  uint64            `json:"version"`            // Increases with every change of Postgres or State.Members.
+	Version  uint64            `json:"version"`            // Increases with every change of Postgres, State.Members or State.HBA.
 }
 
 // Pause suspends automatic failover and the controller's other automatic actions until a given time. Earlier decisions
@@ -83,7 +86,7 @@ type Pause struct {
 
 // Config returns the configuration that every node applies without an order.
 func (s State) Config() pgcluster.Config {
-	return pgcluster.Config{Version: s.Settings.Version, Members: s.Members, Settings: s.Settings.Postgres, Archive: archivingMode(s)}
+	return pgcluster.Config{Version: s.Settings.Version, Members: s.Members, Settings: s.Settings.Postgres, Archive: archivingMode(s), HBA: s.HBA}
 }
 
 // Access says whether ordinary clients may write to the primary.

@@ -107,6 +107,7 @@ type Heritage struct {
 	Mode      string            `json:"mode,omitempty"` // The durability mode.
 	K         int               `json:"k,omitempty"`    // The number of standbys that must confirm a commit.
 	Settings  map[string]string `json:"settings,omitempty"`
+	HBA       *HBA              `json:"hba,omitempty"` // The managed pg_hba.conf rules.
 	Plan      *BackupPlan       `json:"plan,omitempty"`
 	Gaps      []Gap             `json:"gaps,omitempty"`
 	Abandoned []Abandoned       `json:"abandoned,omitempty"` // The abandoned timelines, oldest first.

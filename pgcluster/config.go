@@ -14,6 +14,7 @@ type Config struct {
 	Members  []Member          `json:"members,omitempty"`
 	Settings map[string]string `json:"settings,omitempty"` // PostgreSQL settings for all nodes
 	Archive  Archiving         `json:"archive,omitempty"`
+	HBA      *HBA              `json:"hba,omitempty"` // nil until an operator first changes the rules
 }
 
 // Archiving is the state of WAL archiving to the backup repositories. It is empty if archiving was never enabled.
@@ -27,7 +28,7 @@ const (
 
 // Equal reports whether c and o are equal, ignoring Version.
 func (c Config) Equal(o Config) bool {
-	return slices.Equal(c.Members, o.Members) && maps.Equal(c.Settings, o.Settings) && c.Archive == o.Archive
+	return slices.Equal(c.Members, o.Members) && maps.Equal(c.Settings, o.Settings) && c.Archive == o.Archive && c.HBA.Equal(o.HBA)
 }
 
 const slotPrefix = "xpd_"

@@ -110,6 +110,8 @@ type Report struct {
 	ByOthers bool    `json:"by_others,omitempty"` // True if something other than xpd shut PostgreSQL down. xpd treats that as a crash.
 	Role     Role    `json:"role"`
 
+	ManagesHBA bool `json:"manages_hba,omitempty"` // True if the node's xpd applies managed pg_hba.conf rules.
+
 	// True if a rewind has started and not finished. PostgreSQL cannot start, and the role is the last known one.
 	Torn    bool   `json:"torn,omitempty"`
 	Damaged string `json:"damaged,omitempty"` // The reason why the control file cannot be read. PostgreSQL cannot start, and the role is the last known one.

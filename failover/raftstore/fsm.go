@@ -34,6 +34,8 @@ type command struct {
 	// cost to a failover, and survives entries from an older leader that does not support it. An older node ignores it
 	// like any unknown field.
 	Roster *pgcluster.Roster `json:"roster,omitempty"`
+	// HBA holds the managed pg_hba.conf rules. Like Roster, it is set only in entries that change it.
+	HBA *pgcluster.HBA `json:"hba,omitempty"`
 }
 
 type commandKind uint8
@@ -87,6 +89,9 @@ func newCommand(base versioned, st failover.State) command {
 	if st.Roster != base.State.Roster {
 		c.Roster = st.Roster
 	}
+	if st.HBA != base.State.HBA {
+		c.HBA = st.HBA
+	}
 	st.History, st.Epochs, st.Audit = nil, nil, nil
 	c.State = st
 	return c
@@ -96,6 +101,7 @@ func newCommand(base versioned, st failover.State) command {
 func (c command) fullState(base failover.State) (failover.State, error) {
 	st := c.State
 	st.Roster = cmp.Or(c.Roster, base.Roster)
+	st.HBA = cmp.Or(c.HBA, base.HBA)
 	if c.Kind == kindSaveState {
 		return st, nil
 	}
@@ -118,6 +124,7 @@ type snapshot struct {
 	versioned
 
 	Roster *pgcluster.Roster `json:"roster,omitempty"`
+	HBA    *pgcluster.HBA    `json:"hba,omitempty"`
 }
 
 // fsm holds the last applied state. Create it with newFSM.
@@ -201,13 +208,14 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	v.State.Roster = cmp.Or(v.Roster, f.cur.State.Roster) // A snapshot from an older release has no token registry.
+	v.State.HBA = cmp.Or(v.HBA, f.cur.State.HBA)
 	f.set(v.versioned)
 	return nil
 }
 
 // Persist implements raft.FSMSnapshot.
 func (v versioned) Persist(sink raft.SnapshotSink) error {
-	if err := json.NewEncoder(sink).Encode(snapshot{v, v.State.Roster}); err != nil {
+	if err := json.NewEncoder(sink).Encode(snapshot{v, v.State.Roster, v.State.HBA}); err != nil {
 		_ = sink.Cancel() // The write error is the more useful one.
 		return fmt.Errorf("write snapshot: %w", err)
 	}

@@ -23,6 +23,9 @@ func (s Assignment) String() string {
 	if s.Name == "primary_conninfo" {
 		return s.Name + "=(hidden)"
 	}
+	if s.Name == managedRule {
+		return fmt.Sprintf("the rule %q, whose clients are rejected until you correct the rule with pgctl hba", s.Value)
+	}
 	return s.Name + "=" + s.Value
 }
 
@@ -101,6 +104,9 @@ func (c *UserSettings) SetClusterConfig(next pgcluster.Config) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	known := c.clusterConfig
+	if next.HBA == nil { // Managed rules are never unset. A state that has lost them must not bring back the default rule.
+		next.HBA = known.HBA
+	}
 	if len(next.Members) == 0 || next.Version < known.Version || (next.Version == known.Version && next.Equal(known)) {
 		return false
 	}
@@ -154,7 +160,7 @@ func (c *UserSettings) AdoptedWithValidRules() *Adopted {
 // Node returns the node's configuration for the next start.
 func (c *UserSettings) Node() Node {
 	n, chosen := c.opts.Node, c.nextStartSettings()
-	n.Members = c.Members()
+	n.Members, n.HBA = c.Members(), c.usableRules()
 	if self, known := c.opts.Node.Member(n.ID); known {
 		n.Listen = self
 	}

@@ -77,7 +77,7 @@ func (f *Files) warnIfEdited(path, next string, isSettingsFile bool) {
 			lines = append(lines, line)
 		}
 	}
-	advice := "no rule is needed: unless xpd adopted an existing server, every role with a password can connect over TCP"
+	advice := "use pgctl hba add or pgctl hba remove to change the rules of all nodes"
 	if isSettingsFile {
 		advice = "use pgctl settings set NAME=VALUE for all nodes, or xpd's --pg-setting NAME=VALUE for this node"
 	}

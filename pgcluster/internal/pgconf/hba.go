@@ -43,19 +43,27 @@ func (n Node) HBAConf(s Ordered, ad *Adopted) string {
 	return b.String()
 }
 
-// applicationRules returns the rules for roles other than the agent's. These are the adopted rules or, without
-// adoption, one rule that admits any role with a password. The agent's rules come first and so take precedence. The
+// applicationRules returns the rules for roles other than the agent's. These are the managed rules if the
+// cluster has them, and otherwise the initial rules. The agent's rules come first and so take precedence. The
 // result starts with a rule that rejects all other logins of the admin and replication roles. The result is empty if
-// s.Locked is set or if the adopted server has no rules.
+// s.Locked is set or if there are no rules.
 func (n Node) applicationRules(s Ordered, ad *Adopted) string {
-	rules := []string{n.connectionType() + " all all all scram-sha-256"}
-	if ad != nil {
-		rules = ad.HBA
+	rules := n.initialRules(ad)
+	if n.HBA != nil {
+		rules = n.HBA.Rules
 	}
 	if len(rules) == 0 || s.Locked {
 		return ""
 	}
 	return "host all " + AdminRole + "," + ReplicationRole + " all reject\n" + strings.Join(rules, "\n") + "\n"
+}
+
+// initialRules returns the adopted rules or, without adoption, one rule that admits any role with a password.
+func (n Node) initialRules(ad *Adopted) []string {
+	if ad != nil {
+		return ad.HBA
+	}
+	return []string{n.connectionType() + " all all all scram-sha-256"}
 }
 
 // connectionType returns the pg_hba.conf connection type for TCP connections.

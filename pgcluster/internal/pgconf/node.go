@@ -44,6 +44,7 @@ type Node struct {
 	Hosts            map[string][]netip.Addr // resolved addresses of the members' host names
 	Settings         map[string]string       // user-chosen settings
 	Defaults         map[string]string       // this node's defaults, which Settings override
+	HBA              *pgcluster.HBA          // the managed rules for applications, or nil
 	LogicalSlots     LogicalSlotState        // the state of the logical replication slots
 	LastPrimaryEpoch uint64                  // the last epoch in which this node was primary
 	TLS              bool                    // the agent's roles must connect over TLS

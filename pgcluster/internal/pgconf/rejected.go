@@ -121,9 +121,12 @@ func (c *UserSettings) tryStart(ctx context.Context, settings []Assignment) (str
 	n.Members = c.Members()
 	chosen := map[string]string{}
 	for _, s := range settings {
-		if s.Name == hbaRule {
+		switch s.Name {
+		case hbaRule:
 			ad.HBA = append(ad.HBA, s.Value)
-		} else {
+		case managedRule:
+			ad.HBA = append(ad.HBA, c.revealRule(s.Value))
+		default:
 			chosen[s.Name] = s.Value
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -49,6 +50,9 @@ func (t *trialRunner) checkSyntax(ctx context.Context, settings ...Assignment) (
 // noWALMessage is the error that ends a successful trial start, at the point where PostgreSQL needs real data.
 const noWALMessage = `required WAL directory "pg_wal" does not exist`
 
+// ruleError matches the reason why PostgreSQL rejects a pg_hba.conf rule.
+var ruleError = regexp.MustCompile(`(?s).*LOG:  (.*?)[;\s]+CONTEXT:  line`)
+
 // tryStart starts PostgreSQL with the configuration of n in a directory without data. The server loads its libraries,
 // certificates and rules, allocates its memory, and exits. tryStart returns why the server failed before that point, or
 // "".
@@ -64,7 +68,15 @@ func (t *trialRunner) tryStart(ctx context.Context, n Node, ad *Adopted) (string
 	}
 	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
-	err := t.program(ctx, "postgres", "-D", t.dir, "-c", "listen_addresses=", "-c", "log_min_messages=fatal", "-c", "log_line_prefix=")
+	start := func(logLevel string) error {
+		return t.program(ctx, "postgres", "-D", t.dir, "-c", "listen_addresses=", "-c", "log_min_messages="+logLevel, "-c", "log_line_prefix=")
+	}
+	err := start("fatal")
+	if err != nil && strings.Contains(err.Error(), "pg_hba.conf") { // The reason for an invalid rule has the level LOG.
+		if m := ruleError.FindStringSubmatch(fmt.Sprint(start("log"))); m != nil {
+			err = errors.New(m[1])
+		}
+	}
 	cleanupErr := t.files.RemoveAll(t.dir)
 	if err == nil || cleanupErr != nil || ctx.Err() != nil {
 		return "", fmt.Errorf("cannot test the settings with a trial start of PostgreSQL: %w", errors.Join(err, cleanupErr, ctx.Err()))

@@ -56,7 +56,7 @@ func (c *UserSettings) Validate(ctx context.Context) error {
 }
 
 // allAssignments lists the settings from all sources, such as this host and the cluster, including overridden values.
-// It also lists the pg_hba.conf rules of an existing server that xpd has adopted.
+// It also lists the managed pg_hba.conf rules, or the rules of an existing server that xpd has adopted.
 func (c *UserSettings) allAssignments() []Assignment {
 	var assignments []Assignment
 	for _, layer := range c.settingLayers() {
@@ -64,12 +64,12 @@ func (c *UserSettings) allAssignments() []Assignment {
 			assignments = append(assignments, Assignment{name, value})
 		}
 	}
-	if ad := c.Adopted(); ad != nil {
+	if ad := c.Adopted(); ad != nil && c.ClusterConfig().HBA == nil {
 		for _, rule := range ad.HBA {
 			assignments = append(assignments, Assignment{hbaRule, rule})
 		}
 	}
-	return assignments
+	return append(assignments, c.managedAssignments()...)
 }
 
 // checkAssignments returns the rejection reason for each setting, or "" if the setting is valid.
@@ -79,6 +79,12 @@ func (c *UserSettings) checkAssignments(ctx context.Context, assignments []Assig
 	for _, s := range assignments {
 		if s.Name == hbaRule {
 			rules = append(rules, s)
+			continue
+		}
+		if s.Name == managedRule {
+			if results[s] = c.ruleViolation(s.Value); results[s] == "" {
+				rules = append(rules, s)
+			}
 			continue
 		}
 		results[s] = s.policyViolation(c.opts.Node.TLS)
