@@ -2,15 +2,10 @@ package agent
 
 import (
 	"context"
-	"crypto/hmac"
-	"crypto/pbkdf2"
-	"crypto/sha256"
-	"encoding/base64"
 	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -18,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
+	"github.com/xpd-platform/xpd/pgcluster/internal/scram"
 )
 
 // ownRole is a PostgreSQL role that the agent manages, with its attributes for CREATE ROLE (options) and its password (secret).
@@ -131,7 +127,7 @@ func (r *roles) findBroken(ctx context.Context, conn *pgx.Conn) ([]string, error
 	}
 	for _, f := range found {
 		role := broken[f.Name]
-		if f.Usable && (r.verified[role] == f.Verifier || matchesVerifier(f.Verifier, role.secret)) {
+		if f.Usable && (r.verified[role] == f.Verifier || scram.Matches(f.Verifier, role.secret)) {
 			r.verified[role] = f.Verifier
 			delete(broken, f.Name)
 		}
@@ -173,28 +169,4 @@ func (r *roles) verify(ctx context.Context, conn *pgx.Conn) error {
 	defer r.mu.Unlock()
 	_, err := r.findBroken(ctx, conn)
 	return err
-}
-
-// matchesVerifier reports whether an ASCII password matches a SCRAM verifier in the format of RFC 5803:
-// SCRAM-SHA-256$ITERATIONS:SALT$STORED:SERVER.
-func matchesVerifier(verifier, password string) bool {
-	rest, ok := strings.CutPrefix(verifier, "SCRAM-SHA-256$")
-	params, keys, found := strings.Cut(rest, "$")
-	rounds, salt64, _ := strings.Cut(params, ":")
-	stored64, _, _ := strings.Cut(keys, ":")
-	iterations, err := strconv.Atoi(rounds)
-	salt, saltErr := base64.StdEncoding.DecodeString(salt64)
-	stored, storedErr := base64.StdEncoding.DecodeString(stored64)
-	wellFormed := ok && found && err == nil && saltErr == nil && storedErr == nil
-	if !wellFormed || iterations < 1 || iterations > 1<<20 { // the upper limit bounds the CPU time of the check
-		return false
-	}
-	salted, err := pbkdf2.Key(sha256.New, password, salt, iterations, sha256.Size)
-	if err != nil {
-		return false
-	}
-	mac := hmac.New(sha256.New, salted)
-	mac.Write([]byte("Client Key"))
-	key := sha256.Sum256(mac.Sum(nil))
-	return hmac.Equal(key[:], stored)
 }
