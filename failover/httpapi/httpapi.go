@@ -70,6 +70,7 @@ type Options struct {
 	Repositories Repositories // Nil on a witness.
 	Surveyor     Surveyor     // Runs the preflight check of a major upgrade. Nil on a witness.
 	Upgrades     UpgradeSource
+	Declarative  Declarative
 }
 
 const (
@@ -88,7 +89,7 @@ type server struct {
 // Table returns all routes of the cluster.
 func Table(o Options) route.Table {
 	s := newServer(o)
-	return newTable(o, s.listCoreRoutes(), s.listBackupRoutes(), s.listPreflightRoutes(), s.listUpgradeRoutes())
+	return newTable(o, s.listCoreRoutes(), s.listBackupRoutes(), s.listPreflightRoutes(), s.listUpgradeRoutes(), s.listDeclarativeRoutes())
 }
 
 // Health returns a function that adds only the health checks for load balancers to a router. They need no Guard.

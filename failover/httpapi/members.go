@@ -68,7 +68,7 @@ func (s *server) checkNewMember(ctx context.Context, m pgcluster.Member, rules r
 }
 
 // checkJoinIdentity refuses a node that has the wrong name, belongs to another cluster, or is too old for the token
-// registry.
+// registry or the managed pg_hba.conf rules.
 func checkJoinIdentity(st failover.State, m pgcluster.Member, identity pgcluster.Identity) error {
 	switch {
 	case identity.Node != m.ID:
@@ -81,6 +81,8 @@ func checkJoinIdentity(st failover.State, m pgcluster.Member, identity pgcluster
 			m.ID, identity.SystemID, st.SystemID)}
 	case st.Roster != nil && !identity.Roster: // The cluster has a token registry, and the node does not support it.
 		return &failover.RefusedError{Reason: fmt.Sprintf("xpd on %s is too old to store this cluster's tokens and console users: upgrade that xpd first", m.ID)}
+	case st.HBA != nil && !identity.ManagesHBA:
+		return &failover.RefusedError{Reason: fmt.Sprintf("xpd on %s is too old to apply this cluster's pg_hba.conf rules: upgrade that xpd first", m.ID)}
 	}
 	return nil
 }

@@ -46,6 +46,8 @@ func (s *server) identity(r *route.Request) (pgcluster.Identity, error) {
 		Node: s.Self, SystemID: report.SystemID, Role: report.Role, Cluster: st.Cluster(), Applied: index,
 		Folders: st.Folders, // The IDs of the members' node directories (--dir).
 		Roster:  true,       // This release supports the token registry.
+
+		ManagesHBA: true,
 	}
 	if s.Folder != nil {
 		identity.Folder = s.Folder()
