@@ -255,6 +255,8 @@ func clusterRoutes(d *daemon) route.Table {
 	o.Repositories, o.Upgrades = d.backups.repositories(), d.agent
 	// A Surveyor runs the preflight check for a major upgrade. A witness has none.
 	o.Surveyor, _ = d.agent.(clusterapi.Surveyor)
+	o.Declarative = clusterapi.Declarative{Peers: d.nodes, CredentialsFile: d.Keys}
+	o.Declarative.Postgres, _ = d.agent.(clusterapi.LocalPostgres)
 	return clusterapi.Table(o)
 }
 

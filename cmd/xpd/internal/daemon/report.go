@@ -7,6 +7,7 @@ import (
 
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/controller"
+	clusterapi "github.com/xpd-platform/xpd/failover/httpapi"
 	"github.com/xpd-platform/xpd/feed/loader"
 	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/notify/courier"
@@ -50,8 +51,11 @@ func (a reportingAgent) Changed(ctx context.Context, after uint64) pgcluster.Rep
 		r.UnusedTLS, r.CertificateEnds = d.certs.RejectionReason(), d.certs.NotAfter()
 	}
 	state, _ := d.raft.State()
+	view := d.controller.View()
+	r.ManagesHBA = true
+	finding.AddToReport(&r, clusterapi.WarnAboutIgnoredHBA(state, view))
 	// Unheard lists the peers whose xpd is unreachable, and Unreached the peers whose PostgreSQL is unreachable.
-	for _, p := range failover.Peers(d.Node, state, d.controller.View(), d.pools.Lost()) {
+	for _, p := range failover.Peers(d.Node, state, view, d.pools.Lost()) {
 		if !p.Hears() && p.Heard >= 0 { // A peer that never responded may not have been queried yet.
 			r.Unheard = append(r.Unheard, p.Node)
 		}
