@@ -36,6 +36,9 @@ type env struct {
 	out     io.Writer
 	err     io.Writer
 	json    bool // --json
+
+	operator string // --operator
+	caFile   string // --ca
 }
 
 // withTimeout limits ctx to --timeout or, if that flag is not set, to defaultTimeout.

@@ -119,8 +119,7 @@ func checkConfigurationErrors(f *collector, n Facts) {
 func checkTrustedHosts(f *collector, n Facts) {
 	if len(n.Server.Trusted) > 0 {
 		f.add(Warning, fmt.Sprintf("any client from %s can log in as any role, without a password", strings.Join(n.Server.Trusted, ", ")),
-			"the trust rule comes from the pg_hba.conf of the adopted PostgreSQL, and no command changes the rule: "+
-				"block other hosts with a firewall, and disable logins for unused roles (ALTER ROLE name NOLOGIN)")
+			"add a scram-sha-256 rule for these clients with pgctl hba add, and then remove the trust rule with pgctl hba remove")
 	}
 }
 

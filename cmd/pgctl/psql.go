@@ -1,0 +1,107 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/pgcluster/spec"
+)
+
+type psqlCmd struct {
+	User     string   `short:"U" placeholder:"ROLE" help:"Connect over TCP as this role. The password comes from ~/.pgpass, PGPASSWORD or a prompt."`
+	Database string   `short:"d" env:"PGDATABASE" placeholder:"NAME" help:"Database to connect to (default: the name of --user, or xpd)."`
+	Args     []string `arg:"" optional:"" sep:"none" help:"Options for psql, after --."`
+}
+
+// Run replaces pgctl with psql, so that psql gets the terminal and the signals, and determines the exit code.
+func (c *psqlCmd) Run(ctx context.Context, env *env) error {
+	program, err := exec.LookPath("psql")
+	if err != nil {
+		return fmt.Errorf("cannot find psql: install the package postgresql-client (%w)", err)
+	}
+	params, err := c.buildParams(ctx, env)
+	if err != nil {
+		return err
+	}
+	var conninfo []string
+	for name, value := range spec.Sorted(params) {
+		conninfo = append(conninfo, name+"='"+strings.NewReplacer(`\`, `\\`, "'", `\'`).Replace(value)+"'")
+	}
+	environ := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, tokenEnv+"=") })
+	err = syscall.Exec(program, append([]string{program, "--dbname", strings.Join(conninfo, " ")}, c.Args...), environ)
+	return fmt.Errorf("cannot start %s: %w", program, err)
+}
+
+// buildParams returns the libpq parameters of a connection to the primary.
+func (c *psqlCmd) buildParams(ctx context.Context, env *env) (map[string]string, error) {
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
+	defer cancel()
+	cluster, err := env.fetchCluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	primary, found := findMember(cluster, cluster.Primary)
+	if !found {
+		return nil, errNoPrimary
+	}
+	host, port, err := net.SplitHostPort(primary.Postgres)
+	if err != nil {
+		return nil, fmt.Errorf("invalid PostgreSQL address: %w", err)
+	}
+	params := map[string]string{
+		"host": host, "port": port, "user": cmp.Or(c.User, "xpd_admin"), "dbname": cmp.Or(c.Database, c.User, "xpd"),
+		"hostaddr":             "",        // PGHOSTADDR would take precedence over the host.
+		"target_session_attrs": "primary", // After a failover, psql must not reconnect to what is now a standby.
+	}
+	switch {
+	case c.User == "":
+		params["host"], err = findSocketDir(ctx, env, primary, host, port)
+	case !cluster.PostgresTLS || os.Getenv("PGSSLMODE") != "":
+	case env.caFile != "":
+		params["sslmode"], params["sslrootcert"] = "verify-full", env.caFile
+	default:
+		params["sslmode"] = "require"
+	}
+	return params, err
+}
+
+// findSocketDir returns the directory of the primary's socket, if this user can reach the socket. The path alone proves
+// nothing, because the hosts of every cluster use the same path.
+func findSocketDir(ctx context.Context, env *env, primary client.ClusterMember, host, port string) (string, error) {
+	if !isLocalHost(ctx, host) {
+		return "", fmt.Errorf("the administrator can connect only on the primary's host: run pgctl psql on %s (%s), or choose a role with --user", primary.ID, host)
+	}
+	node, err := env.nodeClient(primary, env.direct)
+	if err != nil {
+		return "", err
+	}
+	socket, err := node.NodeSocket(ctx)
+	if err != nil {
+		return "", fmt.Errorf("cannot locate the socket of %s: %w", primary.ID, explainOldNode(err))
+	}
+	if _, err := os.Stat(filepath.Join(socket.Directory, ".s.PGSQL."+port)); err != nil {
+		return "", fmt.Errorf("cannot reach the primary's socket: %w\nRun sudo pgctl psql, or choose a role with --user", err)
+	}
+	return socket.Directory, nil
+}
+
+// isLocalHost reports whether host is a name or an address of this machine.
+func isLocalHost(ctx context.Context, host string) bool {
+	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", host) // An unknown host is not local.
+	own, _ := net.InterfaceAddrs()
+	return slices.ContainsFunc(ips, func(ip net.IP) bool {
+		return ip.IsLoopback() || slices.ContainsFunc(own, func(a net.Addr) bool {
+			network, ok := a.(*net.IPNet)
+			return ok && network.IP.Equal(ip)
+		})
+	})
+}
