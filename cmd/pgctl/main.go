@@ -54,6 +54,7 @@ type cli struct {
 	Audit   auditCmd   `cmd:"" group:"Monitoring and diagnosis" help:"Show the audit log of change requests, oldest first."`
 	Notify  notifyCmd  `cmd:"" group:"Monitoring and diagnosis" help:"Show and test notification receivers."`
 	DSN     dsnCmd     `cmd:"" name:"dsn" group:"Monitoring and diagnosis" help:"Print a connection string that finds the primary."`
+	Psql    psqlCmd    `cmd:"" group:"Monitoring and diagnosis" help:"Open psql on the primary." detail:"Without --user, this command connects as the administrator, which works only for root or postgres on the primary's host."`
 
 	Switchover switchoverCmd `cmd:"" group:"Switchover and failover" help:"Move the primary role to another node."`
 	Plan       planCmd       `cmd:"" group:"Switchover and failover" help:"Preview a failover or switchover." detail:"This command changes nothing. Exit codes: 0 possible, 3 unknown, 4 refused."`
@@ -73,6 +74,9 @@ type cli struct {
 	Release     releaseCmd     `cmd:"" group:"Nodes" help:"End the cluster and turn the primary into plain PostgreSQL." detail:"The server keeps all databases, and loses xpd's replication slots, roles and settings. The standbys stop. A release cannot be undone."`
 
 	Settings settingsCmd `cmd:"" group:"Configuration and upgrades" help:"Show or change cluster-wide settings."`
+	Apply    applyCmd    `cmd:"" group:"Configuration and upgrades" help:"Make settings, rules, roles and databases match a file." detail:"Objects that the file does not name stay unchanged. Exit codes of --dry-run: 0 no changes, 1 changes, 3 unknown, 4 invalid or refused."`
+	Export   exportCmd   `cmd:"" group:"Configuration and upgrades" help:"Print the current state as a file for pgctl apply."`
+	HBA      hbaCmd      `cmd:"" name:"hba" group:"Configuration and upgrades" help:"Show or change the pg_hba.conf rules for applications."`
 	Tune     tuneCmd     `cmd:"" group:"Configuration and upgrades" help:"Recommend settings for PostgreSQL, the kernel and disks."`
 	Upgrade  upgradeCmd  `cmd:"" group:"Configuration and upgrades" help:"Upgrade PostgreSQL to a newer major version, or roll back." detail:"Without flags, this command shows the status of the last upgrade."`
 
@@ -174,6 +178,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	cmd.BindTo(ctx, (*context.Context)(nil))
 	return withHint(conn, cmd.Run(&env{
 		conn: conn, direct: direct, reader: reader, writer: writer, timeout: c.Timeout, in: in, out: escapingWriter{out}, err: escapingWriter{errOut}, json: c.JSON,
+		operator: c.Operator, caFile: c.CA,
 	}))
 }
 
