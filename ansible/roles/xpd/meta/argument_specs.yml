@@ -66,6 +66,16 @@ argument_specs:
   minor:
     short_description: Upgrades PostgreSQL to the latest minor version
     options: {}
+  apply:
+    short_description: Runs pgctl apply with a file of the control machine
+    options:
+      xpd_apply_file:
+        type: str
+        required: true
+        description: The path of the file.
+      xpd_allow_drop:
+        type: bool
+        description: Whether to drop the objects whose state is absent.
   tune:
     short_description: Shows the recommendations of pgctl tune, and optionally applies them
     options:
