@@ -24,7 +24,7 @@ readonly replication='pgcluster/(agent|internal/logical|internal/major)'
 # This exhaustive test of the failover package takes about two minutes.
 readonly search=TestSyncSet_exhaustive
 # These packages start whole clusters.
-readonly clusters='simulation(/adoption|/conformance|/netns|/quickstart|/smoke)?'
+readonly clusters='simulation(/adoption|/conformance|/declarative|/netns|/quickstart|/smoke)?'
 # These packages need another program's server or another Debian release.
 readonly servers='simulation/(alerts|backups|feeds|generated|hosts|lake|sinks|tastes|versions|warehouse)'
 # Of those, these packages and this test need a chroot of another Debian release, which takes minutes to create.

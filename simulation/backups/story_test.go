@@ -58,6 +58,7 @@ func (s *story) enablesBackups() {
 	s.order("a")
 	s.installApp()
 	s.pgctl("settings", "set", "work_mem=7MB")
+	s.pgctl("hba", "add", "-y", "host all intern all reject")
 	set := []string{"backup", "set", "-y", "--repository", s.s3.URL("shop"), "--repository-ca", s.s3.CA}
 	s.writeCredentials("")
 	s.expect(failed, set, "must define backup-passphrase, s3.id, s3.secret", "Nothing was changed")
@@ -240,6 +241,7 @@ func (s *story) losesAllHosts() {
 		s.t.Errorf("the application on the new cluster has\n%s, want\n%s", got, s.checksum)
 	}
 	s.expect(0, []string{"settings"}, "work_mem = 7MB")
+	s.expect(0, []string{"hba"}, "host all intern all reject")
 	s.awaitRun(pgcluster.JobTest, began)
 	if got := s.restoreAndReadOrders("--at", s.moment); got != "a b c d" {
 		s.t.Errorf("at %s, two restores ago, there were the orders %q", s.moment, got)
