@@ -140,12 +140,12 @@ func (a *applier) apply(ctx context.Context, want clusterfile.Content) error {
 	}
 	result := applyResult{Changes: append([]spec.Change{}, a.plan.Changes...), Warnings: a.describeAll(a.plan.Warnings)}
 	a.showPlan(result)
-	count := words.CountNoun(len(result.Changes), "change")
+	env, count := a.env, words.CountNoun(len(result.Changes), "change")
 	switch {
 	case len(result.Changes) == 0:
-		return a.env.print(result, "No changes.\n")
+		return env.print(result, "No changes.\n")
 	case a.DryRun:
-		return exitError{exitDegraded, a.env.print(result, "Dry run: would make "+count+". Nothing was changed.\n")}
+		return exitError{exitDegraded, env.print(result, "Dry run: would make "+count+". Nothing was changed.\n")}
 	case a.plan.HasDrops() && !a.allowDrop:
 		return errors.New("the file drops a database, a role or an extension: add --allow-drop to delete these objects permanently\nNothing was changed")
 	case !a.Yes:
@@ -165,7 +165,7 @@ func (a *applier) apply(ctx context.Context, want clusterfile.Content) error {
 	if result.Applied = true; rollout != "" {
 		result.Warnings = append(result.Warnings, strings.TrimSpace(rollout))
 	}
-	return a.env.print(result, "Made "+count+".\n"+rollout)
+	return env.print(result, "Made "+count+".\n"+rollout)
 }
 
 // showPlan prints the diff and the warnings. With --json, the diff is printed only for the prompt.

@@ -27,7 +27,7 @@ const noRule = "no pg_hba.conf entry"
 // The steps share one cluster with TLS and tokens, and build on each other.
 func TestApply(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	f := start(t, localcluster.Options{Secure: true, Settings: []string{"log_statement=ddl"}})
-	for _, step := range []struct { //nolint:paralleltest // the steps run in order
+	for _, step := range []struct {
 		name string
 		run  func(fixture)
 	}{

@@ -176,13 +176,13 @@ func describeError(e *pgconn.PgError) string {
 	case pgerrcode.LockNotAvailable:
 		hint = "another transaction holds a lock on the object, so try again later"
 	}
-	text := e.Message
+	parts := []string{e.Message}
 	for _, more := range []string{e.Detail, hint} {
 		if more != "" {
-			text += "; " + strings.TrimSuffix(more, ".")
+			parts = append(parts, strings.TrimSuffix(more, "."))
 		}
 	}
-	return text
+	return strings.Join(parts, "; ")
 }
 
 func quoteName(parts ...string) string { return pgx.Identifier(parts).Sanitize() }
