@@ -30,6 +30,7 @@ func (d *assessment) nodeStatus(id pgcluster.NodeID) NodeStatus {
 	}
 	r := o.Report
 	n.Role, n.Timeline, n.LSN, n.Age = r.Role, r.Position.Timeline, r.Position.LSN, d.v.Now-o.At
+	n.Endpoints = r.Endpoints
 	if !r.Order.Done && r.Order.Kind != "" {
 		n.Doing = &r.Order
 	}

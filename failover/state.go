@@ -236,6 +236,8 @@ type Operation struct {
 	Unwell time.Duration `json:"unwell_ns,omitempty"`
 	Began  time.Time     `json:"began"`
 	Steps  []PhaseTime   `json:"steps"`
+	// In the repoint phase, true while the pooled endpoints finish their transactions before the primary stops.
+	Draining bool `json:"draining,omitempty"`
 }
 
 // PhaseTime is the time at which an operation entered a phase, by the clock of the leader at that time.

@@ -87,6 +87,8 @@ type NodeStatus struct {
 
 	Version   string `json:"postgres_version,omitempty"`   // The version of the running PostgreSQL.
 	Installed string `json:"postgres_installed,omitempty"` // The PostgreSQL version that a restart would run.
+
+	Endpoints *pgcluster.Endpoints `json:"endpoints,omitempty"` // The stable ports for PostgreSQL clients, as the node last reported them.
 }
 
 // Well reports whether the node is healthy. A node in maintenance always counts as healthy.

@@ -158,7 +158,7 @@ func (d *snapshot) presetSync(id pgcluster.NodeID) pgcluster.SyncSet {
 }
 
 // repoint makes the standbys that commits do not need stream from the candidate (cascading replication), so that clients do not
-// have to wait for those connections later. It then closes the primary and enters the stop phase. repoint never aborts the
+// have to wait for those connections later. It then drains the endpoints and stops the primary. repoint never aborts the
 // operation, because an order of the new epoch cannot be revoked. The stop phase handles all failures from here on.
 func (d *decision) repoint() {
 	op := d.s.Op
@@ -167,7 +167,7 @@ func (d *decision) repoint() {
 	timedOut := op.Phase == PhaseRepoint && d.v.Now-d.v.PhaseSince >= d.p.ReadyWait
 	primaryRuns := fromOK && from.Running()
 	candidateReady := toOK && to.Order.Sync != "" && to.Order.Done && d.isCaughtUp(from, op.To)
-	if !timedOut && !op.InPlace && primaryRuns && candidateReady {
+	if !timedOut && !op.Draining && !op.InPlace && primaryRuns && candidateReady {
 		if toRepoint, wait := d.standbysToRepoint(from, to); wait {
 			if op.Phase != PhaseRepoint {
 				op.enterPhase(PhaseRepoint, d.v)
@@ -178,9 +178,7 @@ func (d *decision) repoint() {
 			return
 		}
 	}
-	d.s.Primary.Access = AccessClosed
-	op.enterPhase(PhaseStop, d.v)
-	d.stopPrimary()
+	d.drainAndStop()
 }
 
 // standbysToRepoint returns the standbys that still need the order to follow the candidate. It also reports whether the

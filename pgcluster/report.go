@@ -212,6 +212,8 @@ type Report struct {
 	Backups  *BackupReport `json:"backups,omitempty"`
 	Delaying bool          `json:"delaying,omitempty"` // True while a configured delay holds back replay.
 
+	Endpoints *Endpoints `json:"endpoints,omitempty"` // The stable ports for PostgreSQL clients, if the node serves them.
+
 	// The findings of the node's features, such as sinks, feeds and notifications.
 	Findings []ReportedFinding `json:"findings,omitempty"`
 

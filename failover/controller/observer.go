@@ -55,6 +55,7 @@ type phaseKey struct {
 	op, epoch uint64
 	phase     failover.Phase
 	to        pgcluster.NodeID // Distinguishes the nodes of a rolling restart.
+	draining  bool             // Gives the drain of the endpoints its own timer.
 }
 
 func newObserver(o Options) *observer {
@@ -257,7 +258,7 @@ func phaseOf(s failover.State) phaseKey {
 	if s.Op == nil {
 		return phaseKey{}
 	}
-	return phaseKey{op: s.Op.ID, epoch: s.Op.Epoch, phase: s.Op.Phase, to: s.Op.To}
+	return phaseKey{op: s.Op.ID, epoch: s.Op.Epoch, phase: s.Op.Phase, to: s.Op.To, draining: s.Op.Draining}
 }
 
 // view returns a copy of the current observations.
