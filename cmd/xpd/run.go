@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/daemon"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/endpoints"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/flagfile"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/credentials"
@@ -65,6 +66,7 @@ type runCmd struct {
 	Timeout      time.Duration     `default:"15s" env:"XPD_TIMEOUT" placeholder:"DURATION" help:"Maximum time that a request waits for a primary."`
 	CacheUnits   int               `default:"200000" env:"XPD_CACHE_UNITS" placeholder:"N" help:"Number of units whose assignments are cached in memory."`
 	LogLevel     slog.Level        `default:"info" env:"XPD_LOG_LEVEL" placeholder:"LEVEL" help:"Log level: debug, info, warn or error."`
+	Endpoints    endpoints.Config  `embed:""`
 }
 
 // BeforeResolve is a kong hook that reads the configuration file.
@@ -123,7 +125,7 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 		command = append(command, "--watchdog", c.Watchdog)
 	}
 	return runDaemon(ctx, daemon.Options{
-		Fence: c.Fence, FenceCommand: command,
+		Fence: c.Fence, FenceCommand: command, Endpoints: c.Endpoints,
 		Node: node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret, Keys: credentials.PathNextTo(c.SecretFile),
 		PGBin: c.PGBin, PGUntried: c.PGUntried, PGUser: c.PGUser, PGSettings: c.PGSetting, HostShare: c.HostShare,
 		PGData: cmp.Or(c.Adopt, c.PGData), Adopt: c.Adopt != "", AdoptFrom: c.AdoptFrom, StopPostgres: c.StopPostgres,

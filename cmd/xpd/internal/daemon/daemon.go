@@ -17,6 +17,7 @@ import (
 
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/endpoints"
 	"github.com/xpd-platform/xpd/console/session"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/failover"
@@ -66,6 +67,7 @@ type daemon struct {
 	models       *modelstore.Server
 	tasks        *task.Runner
 	throttle     *throttle.Throttle // paces the background jobs
+	endpoints    *endpoints.Manager // nil if the endpoints are disabled
 	protection
 }
 
@@ -87,6 +89,9 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	if err := d.initExperiments(); err != nil {
+		return err
+	}
+	if err := d.initEndpoints(); err != nil {
 		return err
 	}
 	listeners, err := d.listen(ctx)
@@ -125,7 +130,7 @@ func Run(ctx context.Context, o Options) error {
 		{"controller", d.controller.Run},
 		{"notify", d.dispatcher.Run}, // Stops early so that it does not report this node's own shutdown.
 		{"addresses", addressAnnouncer{self: self, listed: o.Members, raft: d.raft, nodeDir: d.nodeDir, nodes: d.nodes, log: o.Logger}.run},
-	}))
+	}, d.endpointStages()))
 }
 
 // initCluster creates the components that run PostgreSQL and connect to it and to other nodes.

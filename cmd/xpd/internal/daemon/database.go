@@ -91,6 +91,11 @@ func (d database) primaryConfig() (*pgx.ConnConfig, error) {
 	if !known {
 		return nil, errNoPrimary
 	}
+	return d.memberConfig(m)
+}
+
+// memberConfig returns the configuration for a connection to the PostgreSQL of m.
+func (d database) memberConfig(m pgcluster.Member) (*pgx.ConnConfig, error) {
 	conf, err := pgx.ParseConfig("sslmode=disable target_session_attrs=any")
 	if err != nil {
 		return nil, fmt.Errorf("read PostgreSQL's environment variables (PG*): %w", err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/endpoints"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/notify"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -45,6 +46,8 @@ type Options struct {
 	// the node that created the cluster decides.
 	ForbidPrograms  *bool
 	BeginForbidding bool // a cluster that this node creates or adopts omits these settings by default
+
+	Endpoints endpoints.Config // the stable ports for PostgreSQL clients
 
 	Fence        FenceMode
 	FenceCommand []string // command line of "xpd fence"; empty disables the fence helper

@@ -27,7 +27,7 @@ func (d *daemon) newReportingAgent() reportingAgent { return reportingAgent{d.ag
 
 // Changed waits for the agent's next status report and adds the state of the daemon's other components.
 func (a reportingAgent) Changed(ctx context.Context, after uint64) pgcluster.Report {
-	r, d := a.nodeAgent.Changed(ctx, after), a.daemon
+	r, d := a.daemon.awaitReport(ctx, a.nodeAgent, after), a.daemon
 	r.LeaseLeft = d.lease.Left()
 	// Touch returns how long this node has had contact with a Raft leader, and the length of the outage before that contact.
 	r.LeaderFor, r.Leaderless = d.raft.Touch()
@@ -44,6 +44,10 @@ func (a reportingAgent) Changed(ctx context.Context, after uint64) pgcluster.Rep
 	// The older release e40197a4 ignores findings (diagnosed problems), and reads only these lists of failing notification
 	// receivers (Untold), sinks and feeds.
 	r.Untold, r.Sinks, r.Feeds = d.dispatcher.Failing(), d.sinks.Troubles(), d.feeds.Troubles()
+	if d.endpoints != nil {
+		r.Endpoints = d.endpoints.Status()
+		finding.AddToReport(&r, d.endpoints.Findings())
+	}
 	if d.pools.Exhausted() {
 		r.Pool = new(d.pools.Use())
 	}

@@ -1,0 +1,115 @@
+// Package endpoints serves a node's stable ports for PostgreSQL clients: primary, standby and pooled.
+//
+// Each port is a PgBouncer process that this package configures and steers. A router (route.go) derives the port's
+// destination from the cluster state, and the port (port.go) makes PgBouncer follow. The destination's pg_hba.conf rules
+// and roles (catalog.go) become PgBouncer's access rules (access.go). docs/internals/decisions/endpoints.md explains the
+// design.
+package endpoints
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/certs"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// Options configures a Manager. The callbacks are called only while Run runs.
+type Options struct {
+	Config
+	Self  pgcluster.Member
+	Dir   string              // for PgBouncer's files and sockets
+	User  *syscall.Credential // the OS user that runs PgBouncer; nil for the current user
+	Certs *certs.Store        // nil disables TLS
+
+	// Observe returns the node's knowledge of the cluster, and a channel that is closed when the Raft state changes.
+	Observe func() (Observation, <-chan struct{})
+	// Connect opens a superuser session on a member's PostgreSQL.
+	Connect func(context.Context, pgcluster.Member) (*pgx.Conn, error)
+
+	Logger   *slog.Logger
+	Registry *prometheus.Registry
+}
+
+// Observation is a node's current knowledge of the cluster.
+type Observation struct {
+	State     failover.State
+	View      failover.View
+	LeaseLeft time.Duration // the remaining time of the node lease
+	HasLeader bool          // true if the node knows a Raft leader
+	Removed   bool          // true if the node was removed from the cluster
+}
+
+// Manager runs the endpoints of one node.
+type Manager struct {
+	options  Options
+	networks []netip.Prefix
+	metrics  *metrics
+	ports    []*port
+	catalogs []*catalogWatcher
+
+	mu          sync.Mutex
+	drained     uint64        // see pgcluster.Endpoints.Drained
+	drainSignal chan struct{} // closed and replaced when drained changes
+}
+
+// New validates the options. A missing PgBouncer is a finding and not an error, because the cluster still needs the node.
+func New(o Options) (*Manager, error) {
+	networks, err := o.parseNetworks(o.Self.Host)
+	if err := errors.Join(err, o.check(o.Self)); err != nil {
+		return nil, err
+	}
+	m := &Manager{options: o, networks: networks, metrics: newMetrics(o.Registry), drainSignal: make(chan struct{})}
+	primary, standby := newCatalogWatcher(m), newCatalogWatcher(m)
+	m.catalogs = []*catalogWatcher{primary, standby}
+	for i, kind := range pgcluster.EndpointKinds() {
+		catalog := primary
+		if kind == pgcluster.EndpointStandby {
+			catalog = standby
+		}
+		m.ports = append(m.ports, newPort(m, kind, o.Port+i, catalog))
+	}
+	return m, nil
+}
+
+// Run serves the endpoints until ctx ends, and then stops PgBouncer.
+func (m *Manager) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	for _, catalog := range m.catalogs {
+		wg.Go(func() { catalog.run(ctx) })
+	}
+	for _, p := range m.ports {
+		wg.Go(func() { p.run(ctx) })
+	}
+	wg.Wait()
+	return nil
+}
+
+// NextDrain returns a channel that is closed when the pooled port next finishes draining.
+func (m *Manager) NextDrain() <-chan struct{} {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.drainSignal
+}
+
+// confirmDrain records that the pooled port no longer delays the operation that will start epoch. It returns false
+// if that was already recorded.
+func (m *Manager) confirmDrain(epoch uint64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.drained == epoch {
+		return false
+	}
+	close(m.drainSignal)
+	m.drained, m.drainSignal = epoch, make(chan struct{})
+	return true
+}

@@ -1,0 +1,135 @@
+package endpoints
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/finding"
+	"github.com/xpd-platform/xpd/internal/pgtemp"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+func TestNew_rejectsInvalidFlags(t *testing.T) {
+	t.Parallel()
+	for want, change := range map[string]func(*Options){
+		"--endpoint-port must":      func(o *Options) { o.Port = 65534 },
+		"gives port 5433":           func(o *Options) { o.Port = 5431 },
+		"--endpoint-max-lag":        func(o *Options) { o.MaxLag = time.Second },
+		"--endpoint-drain":          func(o *Options) { o.DrainTimeout = time.Hour },
+		"--endpoint-pool-size":      func(o *Options) { o.PoolSize = 0 },
+		"--endpoint-max-clients":    func(o *Options) { o.MaxClients = 0 },
+		`"office" is not`:           func(o *Options) { o.Allow = []string{"10.0.0.1", "office"} },
+		"requires --endpoint-allow": func(o *Options) { o.Allow, o.Self.Host = nil, "10.0.0.1" },
+	} {
+		o := validOptions()
+		change(&o)
+		if _, err := New(o); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestDiagnose(t *testing.T) {
+	t.Parallel()
+	now, open := time.Now(), pgcluster.Endpoint{Kind: pgcluster.EndpointPooled, State: pgcluster.EndpointOpen}
+	_, missing := FindProgram(t.Context(), t.TempDir()+"/pgbouncer")
+	for i, tt := range []struct {
+		status portStatus
+		want   finding.Code
+	}{
+		{portStatus{since: now}, ""},
+		{portStatus{since: now.Add(-unavailableAfter)}, codeUnavailable},
+		{portStatus{since: now, failure: missing}, codeUnavailable},
+		{portStatus{Endpoint: open, program: Program{"pgbouncer", 1, 21}}, ""},
+		{portStatus{Endpoint: open, program: Program{"pgbouncer", 1, 20}}, codePreparedStatements},
+		{portStatus{Endpoint: open, longestWait: waitingAfter}, codeClientsWaiting},
+		{portStatus{Endpoint: open, refusal: "rejected", refusedAt: now.Add(-refusalMemory)}, ""},
+	} {
+		var got finding.Code
+		for _, f := range tt.status.diagnose(now) {
+			got += f.Code
+		}
+		if got != tt.want {
+			t.Errorf("case %d: got %q, want %q", i, got, tt.want)
+		}
+	}
+}
+
+// TestManager_enforcesRulesByClientAddress runs PgBouncer before a server that trusts the node's address, 127.0.0.1.
+func TestManager_enforcesRulesByClientAddress(t *testing.T) {
+	t.Parallel()
+	s := startServer(t)
+	must(t, os.WriteFile(s.hbaFile, []byte(`local all all trust
+host all bob 127.0.0.1/32 reject
+host all all 127.0.0.1/32 trust
+host all +staff 127.0.0.3/32 reject
+host all all 127.0.0.4/32 ident
+host ann all 127.0.0.0/24 scram-sha-256
+`), 0o600))
+	s.Exec(0, "SELECT pg_reload_conf()")
+	dir, err := pgtemp.NewDir()
+	must(t, err)
+	t.Cleanup(func() { must(t, dir.Remove()) })
+	o := validOptions()
+	o.Allow, o.Dir, o.Connect = nil, dir.Path+"/pooler", s.connect
+	o.User, err = pgtest.Credential()
+	must(t, err)
+	o.Observe = func() (Observation, <-chan struct{}) {
+		observation := observeHealthy(time.Minute)
+		observation.State.Members = []pgcluster.Member{{ID: "n1", Host: "127.0.0.1", PGPort: s.Ports()[0]}}
+		return observation, nil
+	}
+	m, err := New(o)
+	must(t, err)
+	number := pgtest.FreePorts(t, 1)[0]
+	m.ports = []*port{newPort(m, pgcluster.EndpointPrimary, number, m.catalogs[0])}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	wg.Go(func() { _ = m.Run(ctx) })
+	waitUntil := func(done func() bool) {
+		t.Helper()
+		if poll.Until(ctx, 20*time.Millisecond, func(context.Context) (bool, error) { return done(), nil }) != nil {
+			t.Fatalf("timed out with the findings %v", m.Findings())
+		}
+	}
+	waitUntil(func() bool { return m.Status().Ports[0].State == pgcluster.EndpointOpen })
+
+	for _, tt := range []struct{ from, login, want string }{
+		{"127.0.0.2", "user=ann password=p dbname=ann", "<nil>"},
+		{"127.0.0.2", "user=ann password=p dbname=postgres", "login rejected"},
+		{"127.0.0.1", "user=ann password=wrong dbname=ann", "authentication failed"},
+		{"127.0.0.3", "user=ann password=p dbname=ann", "login rejected"},
+		{"127.0.0.4", "user=ann password=p dbname=ann", "login rejected"},
+		{"127.0.1.1", "user=ann password=p dbname=ann", "login rejected"},
+		{"127.0.0.2", "user=bob password=p dbname=ann", "pg_hba.conf rejects"},
+	} {
+		conf, err := pgx.ParseConfig(fmt.Sprintf("host=127.0.0.1 port=%d sslmode=disable %s", number, tt.login))
+		must(t, err)
+		conf.DialFunc = (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(tt.from)}}).DialContext
+		conn, err := pgx.ConnectConfig(ctx, conf)
+		if err == nil {
+			must(t, conn.Close(ctx))
+		}
+		if !strings.Contains(fmt.Sprint(err), tt.want) {
+			t.Errorf("%s from %s: got %v, want %s", tt.login, tt.from, err, tt.want)
+		}
+	}
+	for _, code := range []finding.Code{codeUnsupportedRules, codeNodeRejected} {
+		waitUntil(func() bool {
+			return slices.ContainsFunc(m.Findings(), func(f finding.Finding) bool { return f.Code == code })
+		})
+	}
+}
