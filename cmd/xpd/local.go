@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/endpoints"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -43,14 +44,20 @@ type secureFlag struct {
 
 // localCmd runs a cluster on this machine for trying out xpd, until Ctrl-C.
 type localCmd struct {
-	Dir      string `default:".local" type:"path" env:"XPD_LOCAL_DIR" placeholder:"DIR" help:"Directory of the cluster. An existing cluster in this directory is resumed."`
-	BasePort int    `default:"8301" env:"XPD_LOCAL_BASE_PORT" placeholder:"PORT" help:"HTTP port of the first node. The other nodes use the next ports. Raft ports are 100 higher, and PostgreSQL ports are 2800 lower."`
+	Dir       string `default:".local" type:"path" env:"XPD_LOCAL_DIR" placeholder:"DIR" help:"Directory of the cluster. An existing cluster in this directory is resumed."`
+	BasePort  int    `default:"8301" env:"XPD_LOCAL_BASE_PORT" placeholder:"PORT" help:"HTTP port of the first node. The other nodes use the next ports. Raft ports are 100 higher, and PostgreSQL ports are 2800 lower."`
+	Endpoints bool   `help:"Also serve the primary, standby and pooled endpoints for PostgreSQL clients. Their ports start 1800 below --base-port. Requires PgBouncer."`
 	pgFlags
 	secureFlag
 }
 
 // Run starts the cluster, prints usage instructions and waits for ctx to end.
 func (c *localCmd) Run(ctx context.Context, s streams) error {
+	if c.Endpoints {
+		if _, err := endpoints.FindProgram(ctx, os.Getenv("XPD_PGBOUNCER")); err != nil {
+			return fmt.Errorf("--endpoints: %w", err)
+		}
+	}
 	cluster, err := c.open()
 	if err != nil {
 		return err
@@ -75,6 +82,7 @@ func (c *localCmd) open() (*localcluster.Cluster, error) {
 	}
 	return localcluster.Open(localcluster.Options{
 		Dir: c.Dir, Binary: self, Nodes: localNodes, BasePort: c.BasePort, PGBin: c.PGBin, Untried: c.PGUntried, PGUser: c.PGUser, Secure: c.Secure,
+		Endpoints: c.Endpoints,
 	})
 }
 
@@ -83,6 +91,11 @@ func (c *localCmd) serve(ctx context.Context, cluster *localcluster.Cluster, s s
 	began := time.Now()
 	fmt.Fprintf(s.out, "Starting %d nodes, each with xpd and PostgreSQL …\n", localNodes)
 	err := startWithSamples(ctx, cluster)
+	if err == nil && c.Endpoints {
+		waitCtx, cancel := context.WithTimeout(ctx, statusTimeout)
+		_, _ = localcluster.WaitEndpoints(waitCtx, cluster) // The status below explains an endpoint that stays closed.
+		cancel()
+	}
 	switch {
 	case ctx.Err() != nil:
 		return nil //nolint:nilerr // the user interrupted the start

@@ -37,6 +37,8 @@ type Options struct {
 	Secure bool
 	// KeepPostgres leaves PostgreSQL running when its xpd stops, as in production. Stop still ends PostgreSQL.
 	KeepPostgres bool
+	// Endpoints makes the nodes serve the primary, standby and pooled endpoints; see WaitEndpoints.
+	Endpoints bool
 }
 
 // Host is the location of one node, with its own address that the other nodes and this process can reach. The node must

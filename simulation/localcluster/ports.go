@@ -36,7 +36,7 @@ const (
 // PortError means that another program uses one of the cluster's ports.
 type PortError struct {
 	Node pgcluster.NodeID
-	Use  string // the port's purpose: HTTP, Raft or PostgreSQL
+	Use  string // the port's purpose: HTTP, Raft, PostgreSQL or an endpoint
 	Port int
 }
 
@@ -147,7 +147,7 @@ func (c *Cluster) checkPorts() error {
 		return nil
 	}
 	for _, m := range c.currentMembers() {
-		for _, taken := range takenPorts(m) {
+		for _, taken := range takenPorts(m, c.endpointPorts(m.ID)...) {
 			if taken.Use == usePG && c.nodes[m.ID].isPostgresRunning() {
 				continue
 			}
@@ -159,10 +159,10 @@ func (c *Cluster) checkPorts() error {
 
 const usePG = "PostgreSQL"
 
-// takenPorts returns the ports of m that are in use.
-func takenPorts(m pgcluster.Member) []PortError {
+// takenPorts returns the ports of m, including the extra ports, that are in use.
+func takenPorts(m pgcluster.Member, extra ...PortError) []PortError {
 	var taken []PortError
-	for _, p := range []PortError{{m.ID, "HTTP", m.HTTPPort}, {m.ID, "Raft", m.RaftPort}, {m.ID, usePG, m.PGPort}} {
+	for _, p := range append([]PortError{{m.ID, "HTTP", m.HTTPPort}, {m.ID, "Raft", m.RaftPort}, {m.ID, usePG, m.PGPort}}, extra...) {
 		ln, err := net.Listen("tcp", net.JoinHostPort(m.Host, strconv.Itoa(p.Port))) //nolint:noctx // returns at once
 		if err != nil {
 			taken = append(taken, p)

@@ -154,7 +154,7 @@ func (c *Cluster) signalAll(ctx context.Context, dir string, sig syscall.Signal,
 	})
 }
 
-// listProcesses returns the PIDs of the xpd and PostgreSQL processes whose working directory is under dir. It ignores
+// listProcesses returns the PIDs of the xpd, PostgreSQL and PgBouncer processes whose working directory is under dir. It ignores
 // other programs there, such as a user's shell.
 func (c *Cluster) listProcesses(dir string) []int {
 	entries, err := os.ReadDir("/proc")
@@ -177,7 +177,7 @@ func (c *Cluster) listProcesses(dir string) []int {
 		}
 		exe, err := os.Readlink(filepath.Join("/proc", e.Name(), "exe"))
 		exe = strings.TrimSuffix(exe, " (deleted)")
-		if err == nil && (exe == c.o.Binary || filepath.Dir(exe) == bin || isPostgresBinary(exe)) {
+		if err == nil && (exe == c.o.Binary || filepath.Dir(exe) == bin || isPostgresBinary(exe) || filepath.Base(exe) == "pgbouncer") {
 			pids = append(pids, pid)
 		}
 	}

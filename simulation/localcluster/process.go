@@ -113,6 +113,7 @@ func (c *Cluster) buildCommand(n *node) *exec.Cmd {
 	if n.joins {
 		args = append(args, "--join")
 	}
+	args = append(args, c.endpointFlags(n.member.ID)...)
 	args = append(args, c.o.Flags[n.member.ID]...)
 	args = append(args, n.flags...)
 	switch {
