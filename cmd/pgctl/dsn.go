@@ -22,12 +22,17 @@ type dsnCmd struct {
 	Format      string `enum:"uri,jdbc,pgpass" default:"uri" placeholder:"FORMAT" help:"Output format: uri (libpq, psql and compatible drivers), jdbc (Java) or pgpass (lines for ~/.pgpass). Only pgpass includes the password."`
 	SecretFile  string `type:"path" placeholder:"FILE" help:"File with the cluster secret, from which --format pgpass derives the password of the xpd role."`
 	SSLRootCert string `name:"ssl-root-cert" type:"path" placeholder:"FILE" help:"CA certificate of the cluster (ca.crt). The connection string then verifies the server's certificate."`
+
+	Endpoint pgcluster.EndpointKind `placeholder:"KIND" help:"Connect through an endpoint instead of directly: primary, standby or pooled. Requires --user."`
 }
 
 // Run prints a connection string that lists all nodes except witnesses and delayed standbys. libpq and compatible
 // drivers try the hosts in order and use the first host of the requested kind. The string has no password, because
 // every user of a host can see command lines.
 func (c *dsnCmd) Run(ctx context.Context, env *env) error {
+	if c.Endpoint != "" {
+		return c.printEndpointDSN(ctx, env)
+	}
 	password, err := c.password()
 	if err != nil {
 		return err

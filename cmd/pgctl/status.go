@@ -85,6 +85,7 @@ func statusText(c client.Cluster) string {
 	}
 	b.WriteByte('\n')
 	printNodes(&b, c)
+	printEndpoints(&b, c)
 	b.WriteByte('\n')
 	for _, loss := range c.IfDies {
 		writeWrapped(&b, "  ", "if %s fails now: %s", loss.Node, loss.Outcome)

@@ -1,0 +1,96 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
+	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// printEndpoints writes the table of the nodes' endpoints, or nothing if no node has endpoints.
+func printEndpoints(b *strings.Builder, c client.Cluster) {
+	rows := [][]string{{"ENDPOINTS", "PRIMARY", "STANDBY", "POOLED"}}
+	for _, n := range c.Nodes {
+		if n.Endpoints == nil {
+			continue
+		}
+		row := []string{string(n.ID)}
+		for _, kind := range pgcluster.EndpointKinds() {
+			endpoint, _ := n.Endpoints.Port(kind)
+			state := string(endpoint.State)
+			switch {
+			case n.Age >= failover.DefaultPolicy().Silence:
+				state = "?"
+			case endpoint.State == pgcluster.EndpointOpen:
+				state = "to " + string(endpoint.Target)
+			}
+			row = append(row, endpoint.Address[strings.LastIndex(endpoint.Address, ":")+1:]+" "+state)
+		}
+		rows = append(rows, row)
+	}
+	if len(rows) > 1 {
+		b.WriteString("\n" + output.FormatTable(rows, output.CutMiddle(0, 6)))
+	}
+}
+
+func (c *dsnCmd) checkEndpointFlags() error {
+	switch {
+	case !slices.Contains(pgcluster.EndpointKinds(), c.Endpoint):
+		return fmt.Errorf("--endpoint must be primary, standby or pooled, got %q", c.Endpoint)
+	case c.ReadOnly && c.Endpoint != pgcluster.EndpointStandby:
+		return fmt.Errorf("--read-only does not apply to the %s endpoint: use --endpoint standby", c.Endpoint)
+	case slices.Contains([]string{serviceRole, "xpd_admin", "xpd_replication"}, c.User) || c.Format == "pgpass" || c.SecretFile != "":
+		return errors.New("the endpoints do not admit xpd's own roles: name your application's role and database with --user and --database, " +
+			"and use --format uri or jdbc")
+	}
+	return nil
+}
+
+// printEndpointDSN prints a connection string that lists one endpoint of every node. The driver needs no role check,
+// because any endpoint that accepts the connection leads to the right server.
+func (c *dsnCmd) printEndpointDSN(ctx context.Context, env *env) error {
+	if err := c.checkEndpointFlags(); err != nil {
+		return err
+	}
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
+	defer cancel()
+	cluster, err := env.reader.Cluster(ctx)
+	if err != nil {
+		return env.explainReadError(err)
+	}
+	var hosts []string
+	var notes strings.Builder
+	canPrepare := true
+	for _, n := range cluster.Nodes {
+		if endpoint, ok := n.Endpoints.Port(c.Endpoint); ok {
+			hosts = append(hosts, endpoint.Address)
+			canPrepare = canPrepare && (c.Endpoint != pgcluster.EndpointPooled || n.Endpoints.PreparedStatements)
+		} else {
+			writeWrapped(&notes, "", "%s is not listed, because that node has not reported any endpoints", n.ID)
+		}
+	}
+	if len(hosts) == 0 {
+		return errors.New("no node serves endpoints: set endpoints and endpoint-allow in each node's xpd.yaml, and restart xpd")
+	}
+	location := strings.Join(hosts, ",") + "/" + url.PathEscape(c.Database)
+	dsn := fmt.Sprintf("postgresql://%s@%s?connect_timeout=3", url.User(c.User), location)
+	if c.Format == "jdbc" {
+		dsn = fmt.Sprintf("jdbc:postgresql://%s?user=%s&connectTimeout=3", location, url.QueryEscape(c.User))
+		if !canPrepare {
+			dsn += "&prepareThreshold=0"
+		}
+	} else if !canPrepare {
+		writeWrapped(&notes, "", "the pooled endpoint needs PgBouncer 1.21 for named prepared statements: "+
+			"for pgx, add &default_query_exec_mode=exec; for psycopg, pass prepare_threshold=None")
+	}
+	dsn += c.tlsParams(cluster)
+	fmt.Fprint(env.err, notes.String())
+	return env.print(map[string]string{"dsn": dsn}, dsn+"\n")
+}
