@@ -57,6 +57,9 @@ server_tls_sslmode = verify-full
 server_tls_ca_file = %[2]s
 `
 
+// finalRules makes all versions of PgBouncer give the same error for a login that no other rule matches.
+const finalRules = "host all all 0.0.0.0/0 reject\nhost all all ::/0 reject\n"
+
 func (b *pgbouncer) fileName(extension string) string { return string(b.kind) + "." + extension }
 
 // usersFile alternates between two names. PgBouncer would load a changed file by itself, before the matching rules.
@@ -100,7 +103,7 @@ func (b *pgbouncer) writeFiles(s settings) error {
 	b.generation++
 	files := map[string]string{
 		b.fileName("ini"): b.renderINI(s),
-		b.fileName("hba"): fmt.Sprintf("local %s %s scram-sha-256\n%s", consoleDatabase, consoleUser, s.hba),
+		b.fileName("hba"): fmt.Sprintf("local %s %s scram-sha-256\n%s", consoleDatabase, consoleUser, s.hba+finalRules),
 		b.usersFile():     fmt.Sprintf("%s %s\n%s", quoteName(consoleUser), quoteName(b.password), s.users),
 	}
 	if s.ca != "" {
