@@ -14,7 +14,7 @@ func TestFirewall_dropsUnlistedSources(t *testing.T) {
 	if _, err := exec.LookPath("ansible"); err != nil {
 		t.Skip("Ansible is not installed: make test-cluster installs it")
 	}
-	const vars = `{"cluster_http_port": 8300, "cluster_raft_port": 8400, "cluster_postgres_port": 5433,
+	const vars = `{"cluster_http_port": 8300, "cluster_raft_port": 8400, "cluster_postgres_port": 5433, "cluster_endpoint_networks": [],
 		"cluster_addresses": "10.0.0.1", "firewall_health": ["balancer"],
 		"firewall_found": {"results": [{"item": "balancer", "stdout_lines": ["10.0.0.9 STREAM balancer", "10.0.0.9 DGRAM"]}]}}`
 	rules := filepath.Join(t.TempDir(), "xpd.nft")

@@ -18,6 +18,9 @@ depends:
   - init-system-helpers (>= 1.52)
 recommends:
   - pgbackrest
+# The optional endpoints need PgBouncer. It is only suggested, because Debian's package starts a service of its own.
+suggests:
+  - pgbouncer (>= 1.18)
 contents:
   - src: ${BIN}/${ARCH}/xpd
     dst: /usr/bin/xpd

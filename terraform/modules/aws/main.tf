@@ -56,6 +56,17 @@ resource "aws_security_group" "this" {
     cidr_blocks = [data.aws_vpc.this.cidr_block]
   }
 
+  dynamic "ingress" {
+    for_each = length(var.endpoint_networks) > 0 ? [1] : []
+    content {
+      description = "primary, standby and pooled endpoints"
+      from_port   = 6433
+      to_port     = 6435
+      protocol    = "tcp"
+      cidr_blocks = var.endpoint_networks
+    }
+  }
+
   egress {
     description = "packages, time, backups"
     from_port   = 0

@@ -90,3 +90,9 @@ variable "backup_lock_days" {
   type        = number
   default     = 0
 }
+
+variable "endpoint_networks" {
+  description = "The IPv4 networks that may reach the PostgreSQL endpoints on ports 6433 to 6435. Ansible's cluster_endpoint_networks enables the endpoints."
+  type        = list(string)
+  default     = []
+}

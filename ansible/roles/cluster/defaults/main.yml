@@ -10,5 +10,9 @@ cluster_http_port: 8300
 cluster_raft_port: 8400
 cluster_postgres_port: 5433
 
+# The networks that may use the primary, standby and pooled endpoints. An empty list disables the endpoints.
+cluster_endpoint_networks: []
+cluster_endpoint_port: 6433
+
 # The directory on the control node that holds the CA's private key, the cluster secret, the tokens and the certificates.
 cluster_folder: "{{ inventory_dir }}/{{ cluster_name }}.private"

@@ -30,6 +30,15 @@ argument_specs:
         description: Port of PostgreSQL. Debian's default PostgreSQL cluster uses 5432.
         type: int
         default: 5433
+      cluster_endpoint_networks:
+        description: The IP addresses and networks that may use the primary, standby and pooled endpoints. An empty list disables the endpoints.
+        type: list
+        elements: str
+        default: []
+      cluster_endpoint_port:
+        description: The port of the primary endpoint. The standby and pooled endpoints use the next two ports.
+        type: int
+        default: 6433
       cluster_folder:
         description: >-
           Directory on the control node that holds the CA's private key, the cluster secret, the tokens and the certificates. Protect the

@@ -9,6 +9,8 @@ firewall_rules:
   - {ports: "{{ [cluster_http_port] }}", from: "{{ firewall_api + firewall_monitoring | split }}"}
   - {ports: "{{ [cluster_postgres_port] }}", from: "{{ firewall_postgres }}"}
   - {ports: "{{ [xpd_health_port | default(8301), 9100] }}", from: "{{ firewall_health + firewall_monitoring | split }}"}
+  - ports: "{{ range(cluster_endpoint_port | int, cluster_endpoint_port | int + 3) | list if cluster_endpoint_networks else [] }}"
+    from: "{{ cluster_endpoint_networks }}"
 
 # The sources that are host names, not IP addresses or networks.
 firewall_names: "{{ firewall_rules | map(attribute='from') | flatten | reject('search', '^[0-9./-]+$|:') | unique | list }}"
