@@ -131,6 +131,7 @@ s3-server:
 
 .PHONY: test-short
 test-short: deps gotestsum ## run the tests of make test, without the slowest ones
+	@scripts/install-deps.sh test
 	@scripts/test.sh short
 
 .PHONY: screenshots
@@ -221,6 +222,11 @@ bench-scale: deps build ## measure latency and WAL on an empty and a large clust
 .PHONY: bench-outage
 bench-outage: deps build ## measure requests before, while and after both standbys hang for a minute
 	@$(REACHABLE) XPD_BENCH=outage go test -count=1 -v -run '^TestOutage$$' ./simulation/speed
+
+.PHONY: bench-endpoints
+bench-endpoints: ## as root, measure the overhead, errors and pauses of the endpoints beside direct connections; options: ROUNDS=5
+	@scripts/install-deps.sh endpoints
+	@$(REACHABLE) XPD_BENCH=endpoints ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 1h -run '^TestSpeed$$' ./simulation/endpoints
 
 .PHONY: bench-layouts
 bench-layouts: deps ## compare the WAL per row of table layouts for random keys, including merges

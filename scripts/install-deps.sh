@@ -5,12 +5,13 @@
 #
 # The script always checks Go, which it never installs. It normally provides PostgreSQL's server
 # binaries, a C compiler and, for root, the tools that partition networks. A purpose adds:
-#   test        zsh, fish, OpenSSL, curl, Python and Node.js, which some tests run
+#   test        zsh, fish, OpenSSL, curl, Python, Node.js and PgBouncer, which some tests run
 #   sdks        curl, Python with venv, Node.js with npm, and PHP and Java for the examples
 #   lint        flake8, mypy, ESLint and TypeScript, instead of PostgreSQL and the C compiler
 #   backups     pgBackRest and the AWS CLI
+#   endpoints   PgBouncer and HAProxy, without their services, and the drivers psycopg and JDBC
 #   compat      pgBackRest, and PostgreSQL 15, which all releases support
-#   cluster     the packages of test, sdks, compat and patroni, Chromium, Ansible and ansible-lint
+#   cluster     the packages of test, sdks, endpoints, compat and patroni, Chromium, Ansible and ansible-lint
 #   clickhouse  the ClickHouse server, without a service, if this Debian release has one
 #   patroni     Patroni and etcd, without services
 #   servers     ClickHouse, OpenSSH's server, pgBackRest, and what root needs to make Docker hosts
@@ -117,6 +118,15 @@ missing_packages() {
     command -v javac >/dev/null || echo default-jdk-headless
     [[ -f /usr/share/java/gson.jar ]] || echo libgoogle-gson-java
   fi
+  if is_for test endpoints cluster; then
+    [[ -x /usr/sbin/pgbouncer ]] || echo pgbouncer
+  fi
+  if is_for endpoints cluster; then
+    [[ -x /usr/sbin/haproxy ]] || echo haproxy
+    is_installed python3-psycopg || echo python3-psycopg
+    [[ -f /usr/share/java/postgresql.jar ]] || echo libpostgresql-jdbc-java
+    is_for cluster || command -v javac >/dev/null || echo default-jdk-headless
+  fi
   if is_for cluster; then
     need chromium ansible-lint
     command -v ansible-community >/dev/null || echo ansible
@@ -198,6 +208,11 @@ if [[ " ${packages[*]} " == *" openssh-server "* && ! -x /usr/sbin/sshd ]]; then
   "${as_root[@]}" install -D -m 644 /dev/null /etc/ssh/sshd_not_to_be_run
 fi
 apt install --no-install-recommends "${packages[@]}"
+for service in pgbouncer haproxy; do # tests start their own
+  [[ " ${packages[*]} " == *" $service "* ]] || continue
+  "${as_root[@]}" env PATH="$PATH:/usr/sbin" sh -c "invoke-rc.d $service stop; update-rc.d $service disable" ||
+    echo "install-deps: could not disable the $service service, which the tests do not need" >&2
+done
 if lacks_clickhouse; then # unpack only, because installing the package would start a service
   "${as_root[@]}" "$(dirname "$0")/unpack-deb.sh" /usr/local/bin clickhouse-server clickhouse-server
 fi

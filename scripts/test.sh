@@ -24,7 +24,7 @@ readonly replication='pgcluster/(agent|internal/logical|internal/major)'
 # This exhaustive test of the failover package takes about two minutes.
 readonly search=TestSyncSet_exhaustive
 # These packages start whole clusters.
-readonly clusters='simulation(/adoption|/conformance|/declarative|/netns|/quickstart|/smoke)?'
+readonly clusters='simulation(/adoption|/conformance|/declarative|/endpoints|/netns|/quickstart|/smoke)?'
 # These packages need another program's server or another Debian release.
 readonly servers='simulation/(alerts|backups|feeds|generated|hosts|lake|sinks|tastes|versions|warehouse)'
 # Of those, these packages and this test need a chroot of another Debian release, which takes minutes to create.
@@ -78,6 +78,7 @@ run_suite() {
     stage short -short -skip $browser $(all_packages | except "$replication|$tools|$clusters|$servers")
     ;;
   postgres) # Runs in the chroot of another Debian release, which has no Chromium, Node.js or C compiler.
+    scripts/install-deps.sh endpoints
     # shellcheck disable=SC2086 # PACKAGES is a list
     stage packages -skip $browser ${PACKAGES:-$(all_packages | except "$pure|$checks|$tools|$clusters|$servers" | slowest_first)}
     [[ -n ${PACKAGES:-} ]] || stage clusters -p 1 -skip '^TestConsole$|^TestSecured_sessions$|^TestCompat|^TestPatroni$' \
