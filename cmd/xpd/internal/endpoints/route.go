@@ -75,6 +75,8 @@ func (r *router) chooseRoute(o Observation) route {
 		r.trustUntil = max(r.trustUntil, o.View.Now+leaseGrace)
 	}
 	switch {
+	case o.State.ReleasedNode() != "":
+		return route{reason: "the cluster was released to plain PostgreSQL"}
 	case o.Removed:
 		return route{reason: "the node was removed from the cluster"}
 	case o.View.Now >= r.trustUntil:

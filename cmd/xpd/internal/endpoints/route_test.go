@@ -83,3 +83,14 @@ func TestRouter_standby(t *testing.T) {
 		}
 	}
 }
+
+// Clients must not wait for a primary that will never open again.
+func TestRouter_closesAfterARelease(t *testing.T) {
+	t.Parallel()
+	o := Observation{HasLeader: true, LeaseLeft: time.Second}
+	o.State.Primary.Node = "n1"
+	o.State.Absent = map[pgcluster.NodeID]failover.Absence{"n1": {Kind: failover.AbsenceFence, Permanent: true}}
+	if got := newRouter(pgcluster.EndpointPooled, "n2", time.Minute).chooseRoute(o); got.action != actionClose {
+		t.Errorf("got %+v, want a closed port", got)
+	}
+}
