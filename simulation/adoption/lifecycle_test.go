@@ -27,7 +27,12 @@ func TestLifecycle(t *testing.T) { //nolint:paralleltest // a cluster that compe
 	f.awaitReady()
 	app.verify("adoption")
 
-	f.pgctl("settings", "set", "lock_timeout=41s")
+	f.pgctl("apply", "-y", "-f", f.writeFile("cluster.yaml", `
+settings: {lock_timeout: 41s}
+hba: [hostssl shop shop 127.0.0.0/8 scram-sha-256]
+roles:
+  shop: {connection_limit: 30}
+`))
 	app.verify("configuration")
 
 	f.pgctl("switchover", "--to", "n2", "-y")
@@ -51,7 +56,10 @@ func TestLifecycle(t *testing.T) { //nolint:paralleltest // a cluster that compe
 	f.expectRefusal("not confirmed", "release", "n3")
 	data := f.release("n3", "dba")
 	app.verify("release")
-	f.expectRows(data, "dba", map[string]string{"SHOW work_mem": "7MB", "SHOW lock_timeout": "41s", "SHOW ssl": "on"})
+	f.expectRows(data, "dba", map[string]string{
+		"SHOW work_mem": "7MB", "SHOW lock_timeout": "41s", "SHOW ssl": "on", "SELECT rolconnlimit FROM pg_roles WHERE rolname = 'shop'": "30",
+		"SELECT type || user_name::text FROM pg_hba_file_rules WHERE type <> 'local'": "hostssl{shop}", // The adopted rules must not return.
+	})
 	for _, args := range [][]string{{"unfence", "n3"}, {"switchover", "-y"}, {"failover", "--accept-data-loss", "-y"}} {
 		f.expectRefusal("the cluster ended", args...)
 	}
