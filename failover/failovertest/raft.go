@@ -169,7 +169,7 @@ func unchanged(a, b *failover.State) bool {
 		maps.Equal(a.Absent, b.Absent) && maps.Equal(a.Aside, b.Aside) && maps.Equal(a.Folders, b.Folders) && reflect.DeepEqual(a.Paused, b.Paused) &&
 		reflect.DeepEqual(a.Op, b.Op) && reflect.DeepEqual(a.Trial, b.Trial) && reflect.DeepEqual(a.LogicalSlots, b.LogicalSlots) &&
 		sameSync(&a.Sync, &b.Sync) && sameSettings(&a.Settings, &b.Settings) && a.Restored == b.Restored && reflect.DeepEqual(a.Backups, b.Backups) &&
-		a.Roster == b.Roster && a.Generation == b.Generation && a.Origin == b.Origin && reflect.DeepEqual(a.Upgrade, b.Upgrade)
+		a.Roster == b.Roster && a.HBA == b.HBA && a.Generation == b.Generation && a.Origin == b.Origin && reflect.DeepEqual(a.Upgrade, b.Upgrade)
 }
 
 func sameSync(a, b *failover.Sync) bool {
