@@ -13,7 +13,7 @@ import (
 // depend on these names. If you reword a heading, keep its old text in a data-header attribute.
 var releasedHeaders = map[string][]string{
 	"cluster.html":    {"Node,State,Behind,Commits wait for it,Heard,If it dies now"},
-	"customer.html":   {"Experiment,Treatment,Why,First seen", "Order,When,Paid,Discount,State"},
+	"customer.html":   {"Experiment,Treatment,Why,First seen", "Flag,Value,Reason", "Order,When,Paid,Discount,State"},
 	"domains.html":    {"Domain,Share,Held out,A start needs,Experiments"},
 	"excluded.html":   {"Id,Of a,Why,Since"},
 	"experiment.html": {"Treatment,Share", "Treatment,Should be,Is,Assigned,Saw it"},
@@ -23,6 +23,7 @@ var releasedHeaders = map[string][]string{
 	},
 	"feed.html":     {"File,When,State,Lines,New rows,There already,Rejected", "File,Line,Reason"},
 	"feeds.html":    {"Feed,State,Last run,Last load,Its rows,Rejects kept,Next run"},
+	"flags.html":    {"Flag,Status,Default,Rules,Experiments,Last evaluated", "Experiment,Shipped treatment,Last change"},
 	"leases.html":   {"Process,Last heard,Ends,A change waits for it"},
 	"lessons.html":  {"Result,Count,Share", "Experiment,Ended,Took part,Result,Change,Metric,Shipped,Guardrails"},
 	"links.html":    {"For,Shows,Made,Ends"},
