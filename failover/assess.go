@@ -218,7 +218,7 @@ func (d *assessment) absentees() explain.Absentees {
 
 // blockedFailover returns the reason why a needed failover does not start, or nil.
 func (d *assessment) blockedFailover() *explain.Held {
-	if d.s.Op != nil || d.s.Primary.Access != AccessOpen {
+	if d.s.Op != nil || d.s.Primary.Access != AccessOpen || d.s.ReleasedNode() != "" {
 		return nil
 	}
 	f, lost := d.primaryLost()

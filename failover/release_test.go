@@ -52,6 +52,9 @@ func TestRelease_neverStartsAnotherPrimary(t *testing.T) {
 		if next, _ := failover.Decide(s, v, p); next.Op != nil || next.ReleasedNode() != "n1" {
 			t.Errorf("Decide left the released state, with the operation %+v", next.Op)
 		}
+		if held := failover.Explain(s, v, p).Held; held != "" {
+			t.Errorf("the status asks for a failover: %s", held)
+		}
 		_, unfence := failover.Unfence(s, v, p, "n1", "")
 		_, switchover := failover.Switchover(s, v, p, "", "")
 		_, force := failover.ForceFailover(s, v, p, "", "")
