@@ -70,7 +70,8 @@ func (s *session) dropDatabase(ctx context.Context, name string) error {
 	case err != nil:
 		return fmt.Errorf("check whether the database %s is in use: %w", name, err)
 	case users > 0:
-		return errorAt(at, "the database is in use by sessions, prepared transactions or subscriptions: end them first")
+		return errorAt(at, "the database is in use by sessions, prepared transactions or subscriptions: end them first; "+
+			"a pooled endpoint keeps its sessions in %s for 60 s after their last use", name)
 	case s.databases[name].Template:
 		return errorAt(at, "the database is a template: run ALTER DATABASE with IS_TEMPLATE false first")
 	}

@@ -118,7 +118,8 @@ func (s portStatus) diagnose(now time.Time) (findings []finding.Finding) {
 			"run pgctl why to find the unhealthy node; the endpoint reopens automatically")
 	case s.State == pgcluster.EndpointOpen && s.longestWait >= waitingAfter:
 		add(codeClientsWaiting, finding.SeverityWarning, fmt.Sprintf("has clients that have waited %v for a server connection", s.longestWait.Round(time.Second)),
-			"run pgctl top to find long transactions, and check --endpoint-pool-size and the connection limits")
+			"run pgctl top to find long transactions, and check --endpoint-pool-size and the connection limits; "+
+				"if a password, LOGIN or a pg_hba.conf rule has changed, reconnect the affected clients")
 	}
 	if s.refusal != "" && now.Sub(s.refusedAt) < refusalMemory {
 		add(codeNodeRejected, finding.SeverityWarning, "admitted a client, but PostgreSQL rejected the node's address: "+s.refusal,
