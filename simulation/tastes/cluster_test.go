@@ -108,7 +108,7 @@ func commands(b *bed) {
 	b.xpd(0, "recommend c0 --model als --item tea/2", "because of “tea/2”")
 	b.xpd(1, "recommend c0 --model alz", `the model "alz" does not exist; the models are: als, bought_together, most_popular`)
 	b.xpd(1, "model set mine", "kind")
-	b.xpd(1, "model remove als", `is used by the experiment "also_bought"`)
+	b.xpd(1, "model remove als", `is used by the experiment or flag "also_bought"`)
 	b.xpd(1, "model set als --days 0", "at least 1")
 	b.xpd(1, "recommend c0 --limit 0", "at least 1")
 	b.xpd(1, "model exclude few tea/1 --models alz", `the model "alz" does not exist`)
