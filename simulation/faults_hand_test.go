@@ -51,7 +51,8 @@ func emptySyncNames(ctx context.Context, s *simulation.Session) error {
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
 	var rule string
-	if err := conn.QueryRow(ctx, `SHOW synchronous_standby_names`).Scan(&rule); err != nil {
+	var loaded time.Time
+	if err := conn.QueryRow(ctx, `SELECT current_setting('synchronous_standby_names'), pg_conf_load_time()`).Scan(&rule, &loaded); err != nil {
 		return err
 	}
 	if _, err := conn.Exec(ctx, `ALTER SYSTEM SET synchronous_standby_names = ''`); err != nil {
@@ -65,10 +66,11 @@ func emptySyncNames(ctx context.Context, s *simulation.Session) error {
 	defer cancel()
 	err = soon(ctx, "the rule to be back", func() (bool, error) {
 		var now, file string
+		var reloaded bool // pg_reload_conf is asynchronous, so the session may not have seen the empty rule yet.
 		err := conn.QueryRow(ctx, `
 SELECT current_setting('synchronous_standby_names'), coalesce((
-	SELECT sourcefile FROM pg_settings WHERE name = 'synchronous_standby_names'), '')`).Scan(&now, &file)
-		return now == rule && filepath.Base(file) == "postgresql.conf", err
+	SELECT sourcefile FROM pg_settings WHERE name = 'synchronous_standby_names'), ''), pg_conf_load_time() > $1`, loaded).Scan(&now, &file, &reloaded)
+		return reloaded && now == rule && filepath.Base(file) == "postgresql.conf", err
 	})
 	if err != nil {
 		return err
