@@ -1,6 +1,6 @@
 "use strict";
 // The console works without this script. The script sends the browser's time zone to the server,
-// loads slow page parts, and refreshes live parts.
+// loads slow page parts, refreshes live parts, adds Copy buttons, and closes menus.
 
 const page = document.documentElement;
 const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
@@ -35,6 +35,7 @@ async function loadPart(container, url) {
       const text = await response.text();
       const focusedLink = container.contains(document.activeElement) && document.activeElement.getAttribute("href");
       container.innerHTML = text;
+      addCopyButtons(container);
       [...container.querySelectorAll("a")].find((a) => a.getAttribute("href") === focusedLink)?.focus();
       const again = container.querySelector("[data-again]");
       if (again) setTimeout(() => loadPart(container, again.dataset.again), 1000 * (again.dataset.after ?? 0));
@@ -73,6 +74,7 @@ function autoRefresh(part) {
           const text = await response.text();
           if (text !== last) {
             part.innerHTML = last = text;
+            addCopyButtons(part);
           }
           part.classList.remove("stale");
         } else {
@@ -87,6 +89,69 @@ function autoRefresh(part) {
   setTimeout(refresh, 2000);
 }
 
+// copyText puts text on the clipboard and reports whether that worked. Browsers offer navigator.clipboard only over
+// HTTPS and on localhost, so the fallback copies the selection of a temporary field next to the button.
+async function copyText(text, button) {
+  try {
+    await navigator.clipboard.writeText(text);
+    return true;
+  } catch {
+    const field = Object.assign(document.createElement("textarea"), { value: text, readOnly: true, className: "hidden" });
+    button.after(field);
+    field.focus({ preventScroll: true });
+    field.select();
+    const copied = document.execCommand("copy");
+    field.remove();
+    button.focus();
+    return copied;
+  }
+}
+
+// Screen readers announce changes only in a live region that already exists.
+const announcer = Object.assign(document.createElement("div"), { className: "hidden", ariaLive: "polite" });
+document.body.append(announcer);
+
+// addCopyButton adds a button that copies the value of the attribute data-copy or, if that is empty, the element's
+// input value or text. Screen readers identify the button by data-copy-name, the element's label, or the text.
+function addCopyButton(source) {
+  const button = Object.assign(document.createElement("button"), { type: "button", className: "copy", textContent: "Copy" });
+  const ownText = () => [...source.childNodes].filter((node) => node !== button).map((node) => node.textContent).join("").trim();
+  const text = () => source.dataset.copy || (source.matches("input, textarea") ? source.value : ownText());
+  const name = source.dataset.copyName || source.labels?.[0]?.textContent || source.ariaLabel || text().slice(0, 60);
+  button.ariaLabel = "Copy " + name;
+  let reset;
+  button.addEventListener("click", async () => {
+    const copied = await copyText(text(), button);
+    button.textContent = copied ? "Copied" : "Not copied";
+    announcer.textContent = copied ? "Copied to the clipboard." : "The browser refused to copy. Select the text and copy it manually.";
+    clearTimeout(reset);
+    reset = setTimeout(() => {
+      button.textContent = "Copy";
+      announcer.textContent = "";
+    }, 3000);
+  });
+  if (source.matches("td, th, li, dd")) source.append(button); // These elements cannot have a button as a sibling.
+  else source.after(button);
+}
+
+function addCopyButtons(container) {
+  container.querySelectorAll("[data-copy]").forEach(addCopyButton);
+}
+
+// An open menu closes on Escape and on a click outside the menu.
+document.addEventListener("keydown", (event) => {
+  if (event.key !== "Escape") return;
+  for (const menu of document.querySelectorAll("details.menu[open]")) {
+    menu.open = false;
+    menu.querySelector("summary").focus();
+  }
+});
+document.addEventListener("click", (event) => {
+  for (const menu of document.querySelectorAll("details.menu[open]")) {
+    if (!menu.contains(event.target)) menu.open = false;
+  }
+});
+
 // Warn before the user leaves a form that has unsaved input.
 for (const form of document.querySelectorAll(".editor")) {
   let unsaved = !("zone" in page.dataset); // The response to a POST shows input that is not saved yet.
@@ -97,5 +162,6 @@ for (const form of document.querySelectorAll(".editor")) {
   });
 }
 
+addCopyButtons(document);
 loadSlowParts();
 document.querySelectorAll("[data-follow]").forEach(autoRefresh);
