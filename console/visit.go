@@ -128,6 +128,12 @@ func authenticate(v *visit) (err error) {
 	return err
 }
 
+// hasSession reports whether the viewer has a session, and can therefore sign out.
+func (v *visit) hasSession() bool { return v.token != "" }
+
+// mayReload reports whether the browser can repeat the request without side effects.
+func (v *visit) mayReload() bool { return v.r.Method == http.MethodGet }
+
 // pageContext returns a context with the timeout for fast API calls.
 func (v *visit) pageContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(v.ctx, pageTimeout)
@@ -170,7 +176,7 @@ func (v *visit) showError(err error) {
 	case isProblem && p.Status == http.StatusUnauthorized && v.c.Tokens != nil:
 		status, f = p.Status, errorPage{"Please sign in again", sentence(p.Detail), true}
 	case isProblem && p.Status == http.StatusForbidden:
-		status, f = p.Status, errorPage{"Permission denied", sentence(p.Detail), v.token != ""}
+		status, f = p.Status, errorPage{"Permission denied", sentence(p.Detail), v.hasSession()}
 	case isProblem && p.Status == http.StatusNotFound:
 		status, f = p.Status, errorPage{Text: "Not found", Detail: sentence(p.Detail)}
 	case isProblem:
