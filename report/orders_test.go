@@ -55,6 +55,19 @@ func TestReport_orders(t *testing.T) {
 	}
 }
 
+// The planner statistics also list the types of voided events, but only once the table has been analyzed.
+func TestReport_neverReceivedOmitsVoidedEvents(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) { d.Metrics[0].Event = "purchse" })
+	s.wave(20, 5, 5)
+	s.exec(`INSERT INTO event (id, unit_key, type, occurred_at, received_at)
+SELECT gen_random_uuid(), gen_random_uuid(), '(visit)', now(), now() FROM generate_series(1, 50)`)
+	s.exec(`ANALYZE event`)
+	if got := s.read().Metrics[0].Problem; !strings.HasSuffix(got, "the known event types are purchase") {
+		t.Errorf("problem = %q, want only the type purchase", got)
+	}
+}
+
 func TestReport_neverReceived(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -13,15 +13,16 @@ import (
 )
 
 // typesSQL selects the event types among up to a million events, which is all events in most installations, plus the
-// types that the planner statistics list as common. The second column is true if all events were read.
+// types that the planner statistics list as common. Types in parentheses mark voided events, and are omitted. The second column
+// is true if all events were read.
 const typesSQL = `
 WITH million AS MATERIALIZED (SELECT type FROM event WHERE type NOT LIKE '(%' LIMIT 1000000)
 SELECT ARRAY(
 	SELECT type FROM million
 	UNION
-	SELECT unnest(most_common_vals::text::text[])
-	FROM pg_stats
-	WHERE schemaname = current_schema() AND tablename = 'event' AND attname = 'type'
+	SELECT type
+	FROM pg_stats, unnest(most_common_vals::text::text[]) AS common (type)
+	WHERE schemaname = current_schema() AND tablename = 'event' AND attname = 'type' AND type NOT LIKE '(%'
 ), (SELECT count(*) < 1000000 FROM million)`
 
 // NeverReceived implements analysis.Source.

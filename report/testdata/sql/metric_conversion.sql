@@ -47,9 +47,9 @@ WITH million AS MATERIALIZED (SELECT type FROM event WHERE type NOT LIKE '(%' LI
 SELECT ARRAY(
   SELECT type FROM million
   UNION
-  SELECT unnest(most_common_vals::text::text[])
-  FROM pg_stats
-  WHERE schemaname = current_schema() AND tablename = 'event' AND attname = 'type'
+  SELECT type
+  FROM pg_stats, unnest(most_common_vals::text::text[]) AS common (type)
+  WHERE schemaname = current_schema() AND tablename = 'event' AND attname = 'type' AND type NOT LIKE '(%'
 ), (SELECT count(*) < 1000000 FROM million);
 
 -- $2 = -1m0s, $3 = -336h0m0s, $5 = visit
