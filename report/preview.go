@@ -44,6 +44,9 @@ func (r *Reporter) Preview(ctx context.Context, key string, s Settings) (out con
 		}
 	}
 	passes := len(analysis.MetricsOf(e)) * (1 + s.Days)
+	if s.Baseline != "" {
+		passes += len(analysis.MetricsOf(e))
+	}
 	if s.By != "" {
 		passes *= 3 // a rough factor for the extra work of a breakdown
 	}

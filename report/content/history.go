@@ -35,7 +35,7 @@ func ParseHistoryQuery(q url.Values) (HistoryQuery, error) {
 
 // Query encodes h as a URL query. It is the inverse of ParseHistoryQuery.
 func (h HistoryQuery) Query() url.Values {
-	h.Settings.By, h.Settings.Days, h.Settings.Afresh = "", 0, false
+	h.Settings.By, h.Settings.Days, h.Settings.Afresh, h.Settings.Baseline = "", 0, false, ""
 	q := h.Settings.Query()
 	if h.TimeZone != "" {
 		q.Set(timeZoneParam, h.TimeZone)

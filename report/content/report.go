@@ -46,6 +46,17 @@ type Report struct {
 	Differing   []Differing      `json:"differing,omitempty"` // Tests of whether the effects differ between segments.
 	Days        []Day            `json:"days,omitempty"`      // The results for each day after exposure.
 	Outlook     *Outlook         `json:"outlook,omitempty"`   // Present only on request.
+
+	AgainstBaseline *AgainstBaseline `json:"against_baseline,omitempty"` // Present only if the request names a baseline.
+}
+
+// AgainstBaseline repeats the comparisons of a report with another treatment in the control's role. These comparisons do not
+// affect the report's verdict.
+//
+//openapi:name ReportAgainstBaseline
+type AgainstBaseline struct {
+	Treatment string   `json:"treatment"` // The key of the baseline treatment.
+	Metrics   []Metric `json:"metrics"`
 }
 
 // Exposed returns the number of exposed units in all treatments. The metrics are based on these units.

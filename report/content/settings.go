@@ -32,6 +32,7 @@ type Settings struct {
 	Days        int            // number of days after exposure for which to report daily results
 	Afresh      bool           // recompute from raw events, even if incremental aggregates exist
 	Outlook     bool           // also estimate the time to a verdict and the power
+	Baseline    string         // the key of a treatment with which to also compare all other treatments
 }
 
 // Names of the query parameters.
@@ -45,11 +46,12 @@ const (
 	recomputeParam   = "afresh"
 	outlookParam     = "outlook"
 	runParam         = "run"
+	baselineParam    = "baseline"
 )
 
 // ParseSettings parses the URL query of a report request. Errors are of type *experiment.InvalidError.
 func ParseSettings(q url.Values) (Settings, error) {
-	var s Settings
+	s := Settings{Baseline: q.Get(baselineParam)}
 	tolerance, given, err := parseSeconds(q, toleranceParam, maxTolerance)
 	if err != nil {
 		return s, err
@@ -125,6 +127,9 @@ func (s Settings) Query() url.Values {
 	}
 	if s.Outlook {
 		q.Set(outlookParam, "true")
+	}
+	if s.Baseline != "" {
+		q.Set(baselineParam, s.Baseline)
 	}
 	if s.AsOf != nil {
 		q.Set(asOfParam, s.AsOf.Format(time.RFC3339Nano))

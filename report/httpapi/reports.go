@@ -26,8 +26,13 @@ func reportRoutes(b reportBuilder) []route.Route {
 		Params: slices.Concat(attributionParams(), breakdownParams(), []route.Param{
 			route.Query[bool]("afresh", "Recompute the report from raw events, even if the run has incremental aggregates.").Constrain("default=false"),
 			route.Query[bool]("outlook", "Add an estimate of the run's power and of the time until a verdict.").Constrain("default=false"),
+			baselineParam(),
 		}),
 	}}
+}
+
+func baselineParam() route.Param {
+	return route.Query[string]("baseline", "Also compare all other treatments with the treatment that has this key.")
 }
 
 // summarizer describes reports briefly. A Gist is a short summary of a report. A Preview estimates how long a report
@@ -48,7 +53,7 @@ func summaryRoutes(s summarizer) []route.Route {
 			}
 			return s.Preview(r.Context(), key, settings)
 		}),
-		Params: append([]route.Param{runParam()}, breakdownParams()...),
+		Params: append([]route.Param{runParam(), baselineParam()}, breakdownParams()...),
 	}, {
 		Pattern: "GET /v1/experiments/{key}/report/gist", ID: "getGist", Summary: "Compute the report of the latest run and summarize it",
 		Description: "The summary is saved for GET /v1/gists.",

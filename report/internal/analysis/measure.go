@@ -30,6 +30,11 @@ func (d *Design) Fill(ctx context.Context, s Source, interim Interim, settings c
 	if err := d.applyPlan(ctx, s, interim, out); err != nil {
 		return err
 	}
+	if settings.Baseline != "" {
+		if out.AgainstBaseline, err = d.compareWithBaseline(ctx, s, counts, settings.Baseline); err != nil {
+			return err
+		}
+	}
 	if settings.By != "" {
 		if out.Segments, err = d.measureSegments(ctx, s, settings.By); err != nil {
 			return err
