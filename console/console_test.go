@@ -34,7 +34,7 @@ func (b *browser) send(path string, form url.Values) *httptest.ResponseRecorder 
 }
 
 // inline matches markup that a strict Content Security Policy forbids, and unescaped user input.
-var inline = regexp.MustCompile(`(?i)<script>|<script [^>]*>[^<]|<style|\sstyle=|\son[a-z]+=|javascript:|https?://|ZgotmplZ`)
+var inline = regexp.MustCompile(`(?i)<script>|<script [^>]*>[^<]|<style|\sstyle=|\son[a-z]+=|javascript:|\s(src|action)="(https?:)?//|<link [^>]*//|ZgotmplZ`)
 
 // Every page renders, escapes user input, and complies with its Content Security Policy.
 func TestPages(t *testing.T) {

@@ -5,15 +5,10 @@ import (
 	"net/url"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/access"
 )
 
 func feedRoutes(*console) map[string]handler {
 	return map[string]handler{"GET feeds": feedsPage, "GET feeds/{name}": feedPage, "POST feeds/{name}": changeFeed}
-}
-
-func feedNavEntries() []navEntry {
-	return []navEntry{{Path: "feeds", Name: "Feeds", Roles: []access.Role{access.RoleDBA, access.RoleExperimenter}, Order: 65}}
 }
 
 // feedRow is a feed (a scheduled import) with the label for its state.

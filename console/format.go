@@ -18,6 +18,7 @@ import (
 func templateFuncs(files staticAssets) template.FuncMap {
 	return template.FuncMap{
 		"static":   files.url,
+		"styles":   files.stylesheets,
 		"count":    words.Count[int64],
 		"sentence": sentence,
 		"unbroken": withNoBreakSpaces,

@@ -10,10 +10,6 @@ func leaseRoutes() map[string]handler {
 	return map[string]handler{"GET leases": leasesPage, "POST leases": endLease}
 }
 
-func leaseNavEntries() []navEntry {
-	return []navEntry{{Path: "leases", Name: "Leases", Roles: readerRoles(), Order: 68}}
-}
-
 func leasesPage(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()

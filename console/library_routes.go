@@ -6,7 +6,6 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/access"
 )
 
 // libraryRoutes returns the routes of the console's Library section (shared metrics, domains, segments, excluded users and
@@ -40,30 +39,6 @@ func libraryRoutes(*console) map[string]handler {
 		"GET upload/definitions":         uploadDefinitions,
 		"POST upload/definitions":        withUpload(uploadDefinitions),
 	}
-}
-
-func libraryNavEntries() []navEntry {
-	return []navEntry{
-		{Path: "customers", Name: "Customers", Roles: []access.Role{access.RoleAssign, access.RoleExperimenter}, Order: 20},
-		{Path: "metrics", Name: "Library", Roles: readerRoles(), Order: 40, Also: []string{
-			"new-metric", "domains", "new-domain", "segments", "new-segment", "excluded", "upload",
-		}},
-	}
-}
-
-// Library returns the tabs of the library section that the viewer may open.
-func (f frame) Library() []link {
-	tabs := []link{{Path: "metrics", Name: "Metrics"}, {Path: "domains", Name: "Domains and holdouts"}, {Path: "segments", Name: "Segments"}}
-	if f.May(access.RoleExperimenter) {
-		tabs = append(tabs, link{Path: "excluded", Name: "Excluded users"}, link{Path: "upload", Name: "Upload data"})
-	}
-	if f.May(access.RoleExperimenter, access.RoleOwner) {
-		tabs = append(tabs, link{Path: "upload/definitions", Name: "Upload definitions"})
-	}
-	for i := range tabs {
-		tabs[i].Current = f.visit.r.URL.Path == Root+tabs[i].Path
-	}
-	return tabs
 }
 
 // definitionNotices holds the notices that an experiment's page shows about its schedule, its flags and its shared metrics.

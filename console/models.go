@@ -19,10 +19,6 @@ func modelRoutes() map[string]handler {
 	}
 }
 
-func modelNavEntries() []navEntry {
-	return []navEntry{{Path: "models", Name: "Models", Roles: readerRoles(), Order: 60}}
-}
-
 // modelRow is a recommendation model with the label for its state and its trained versions.
 type modelRow struct {
 	client.Model

@@ -7,39 +7,117 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// navEntry is an entry of the navigation.
-type navEntry struct {
+// manualURL is the address of the manual, which the navigation links to.
+const manualURL = "https://github.com/xpd-platform/xpd/blob/main/docs/"
+
+// consoleManual is the page of the manual for console pages that have no page of their own.
+const consoleManual = "experiments/console.md"
+
+// navSection is an entry of the main navigation. It leads to the first of its pages that the viewer may open.
+type navSection struct {
+	Name  string
+	Pages []navPage
+}
+
+// navPage is an entry of a section's navigation.
+type navPage struct {
 	Path, Name string
 	Roles      []access.Role // the entry is shown to viewers who have any of these roles
-	Also       []string      // other first path segments for which the entry is highlighted
-	Order      int           // the position in the navigation; lower numbers come first
+	Manual     string        // the page of the manual, relative to manualURL
+	Also       []string      // other paths that belong to the entry
 }
 
-func navEntries() []navEntry {
-	dba := []access.Role{access.RoleDBA}
-	all := slices.Concat([]navEntry{
-		{Path: "experiments", Name: "Experiments", Roles: readerRoles(), Also: []string{"new-experiment"}, Order: 10},
-		{Path: "flags", Name: "Flags", Roles: readerRoles(), Also: []string{"new-flag"}, Order: 12},
-		{Path: "overview", Name: "Overview", Roles: readerRoles(), Also: []string{"power"}, Order: 15},
-		{Path: "figures", Name: "Time series", Roles: readerRoles(), Order: 30},
-		{Path: "sinks", Name: "Sinks", Roles: []access.Role{access.RoleDBA, access.RoleExperimenter}, Order: 70},
-		{Path: "cluster", Name: "Cluster", Roles: dba, Order: 80},
-		{Path: "top", Name: "Top", Roles: dba, Order: 81},
-	}, libraryNavEntries(), accessNavEntries(), feedNavEntries(), modelNavEntries(), leaseNavEntries())
-	slices.SortStableFunc(all, func(a, b navEntry) int { return a.Order - b.Order })
-	return all
+func navSections() []navSection {
+	var (
+		readers   = readerRoles()
+		editors   = []access.Role{access.RoleExperimenter}
+		operators = []access.Role{access.RoleExperimenter, access.RoleDBA}
+		dbas      = []access.Role{access.RoleDBA}
+		admins    = []access.Role{access.RoleAdmin}
+	)
+	return []navSection{
+		{"Experiments", []navPage{
+			{"experiments", "All experiments", readers, consoleManual, []string{"new-experiment", "overview"}},
+			{"overview/lessons", "Last year", readers, consoleManual, nil},
+			{"power", "Sample size calculator", readers, "experiments/sample-size.md", nil},
+		}},
+		{"Flags", []navPage{
+			{"flags", "Flags", readers, "experiments/flags.md", []string{"new-flag"}},
+		}},
+		{"Metrics", []navPage{
+			{"metrics", "Shared metrics", readers, "experiments/metrics.md", []string{"new-metric"}},
+			{"figures", "Time series", readers, "experiments/results.md#time-series", nil},
+		}},
+		{"Users", []navPage{
+			{"customers", "User lookup", []access.Role{access.RoleAssign, access.RoleExperimenter}, consoleManual + "#looking-up-a-user", nil},
+			{"segments", "Segments", readers, "experiments/targeting.md", []string{"new-segment", "upload/segments"}},
+			{"excluded", "Excluded users", editors, "experiments/results.md#which-units-and-events-count", nil},
+		}},
+		{"Data", []navPage{
+			{"setup", "SDK set-up", readers, "quickstart.md", nil},
+			{"upload", "Upload data", []access.Role{access.RoleIngest, access.RoleExperimenter}, "data/import.md", nil},
+			{"feeds", "Feeds", operators, "data/feeds.md", nil},
+			{"sinks", "Sinks", operators, "data/sinks.md", nil},
+			{"models", "Recommendation models", readers, "experiments/recommendations.md", nil},
+			{"leases", "SDK leases", readers, "sdks/local-evaluation.md", nil},
+		}},
+		{"Cluster", []navPage{
+			{"cluster", "Status", dbas, "operations/high-availability.md", nil},
+			{"top", "Bottlenecks", dbas, "operations/top.md", nil},
+		}},
+		{"Settings", []navPage{
+			{"domains", "Domains, holdouts and approvals", readers, "experiments/layers.md", []string{"new-domain"}},
+			{"upload/definitions", "Upload definitions", []access.Role{access.RoleExperimenter, access.RoleOwner}, "experiments/creating.md", nil},
+			{"access", "Tokens", admins, "operations/security.md", nil},
+			{"access/people", "Console users", admins, "operations/security.md", nil},
+		}},
+	}
 }
 
-// navigation returns the navigation links that the viewer may follow.
-func (v *visit) navigation() []link {
-	first, _, _ := strings.Cut(strings.TrimPrefix(v.r.URL.Path, Root), "/")
-	var out []link
-	for _, p := range navEntries() {
-		if v.may(p.Roles...) {
-			out = append(out, link{p.Path, p.Name, p.Path == first || slices.Contains(p.Also, first)})
+// navigation holds the links at the top of a page.
+type navigation struct {
+	Sections []link
+	Pages    []link // the pages of the current section; empty on the page of a single object, which has breadcrumbs
+	Manual   string // the URL of the manual's page about the current page
+}
+
+// navigation returns the links that the viewer may follow.
+func (v *visit) navigation() navigation {
+	path, sections := strings.TrimPrefix(v.r.URL.Path, Root), navSections()
+	current := navPageOf(sections, path)
+	out := navigation{Manual: manualURL + current.Manual}
+	for _, s := range sections {
+		var pages []link
+		for _, p := range s.Pages {
+			if v.may(p.Roles...) {
+				pages = append(pages, link{p.Path, p.Name, p.Path == current.Path})
+			}
+		}
+		if len(pages) == 0 {
+			continue
+		}
+		isCurrent := slices.ContainsFunc(s.Pages, func(p navPage) bool { return p.Path == current.Path })
+		out.Sections = append(out.Sections, link{pages[0].Path, s.Name, isCurrent})
+		if isCurrent && len(pages) > 1 && (path == current.Path || path == "overview") {
+			out.Pages = pages
 		}
 	}
 	return out
+}
+
+// navPageOf returns the entry whose path is the longest prefix of path. Without such an entry, the result has only a manual page.
+func navPageOf(sections []navSection, path string) navPage {
+	best, longest := navPage{Manual: consoleManual}, 0
+	for _, s := range sections {
+		for _, p := range s.Pages {
+			for _, prefix := range append([]string{p.Path}, p.Also...) {
+				if strings.HasPrefix(path+"/", prefix+"/") && len(prefix) > longest {
+					best, longest = p, len(prefix)
+				}
+			}
+		}
+	}
+	return best
 }
 
 // May reports whether the viewer has any of the given roles.

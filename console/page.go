@@ -6,10 +6,12 @@ import (
 	"encoding/hex"
 	"fmt"
 	"html/template"
+	"maps"
 	"mime"
 	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -35,7 +37,7 @@ func parsePages(files staticAssets) pages {
 // frame is the data (the dot) of every page template. It holds the layout's data, and the page's own data in Data.
 type frame struct {
 	Title  string
-	Places []link // the navigation links
+	Nav    navigation
 	Done   string // confirms the viewer's last action
 	Form   string // the CSRF token that forms must include
 	SignIn bool   // the viewer has a session and can sign out
@@ -64,7 +66,7 @@ func (v *visit) fragment(name string, data any) error {
 // download, render sends one of the page's tables instead of the page.
 func (v *visit) render(status int, name, part, title string, data any) error {
 	f := frame{
-		Title: title, Places: v.navigation(), Done: doneText(v.r.URL.Query().Get("done")), Form: v.csrfToken,
+		Title: title, Nav: v.navigation(), Done: doneText(v.r.URL.Query().Get("done")), Form: v.csrfToken,
 		SignIn: v.token != "" && name != "sign-in", Who: v.name,
 		Zone: v.zone.String(), Wanted: browserZoneName(v.r), Again: v.r.Method == http.MethodGet, Now: v.c.Now().In(v.zone), Data: data, zone: v.zone, visit: v,
 	}
@@ -140,6 +142,21 @@ func (s staticAssets) url(name string) (string, error) {
 		return "", fmt.Errorf("static file %s does not exist", name)
 	}
 	return Root + "static/" + name + "?v=" + f.version, nil
+}
+
+// stylesheets returns the URLs of all stylesheets. console.css is first, because the other files override its rules.
+func (s staticAssets) stylesheets() ([]string, error) {
+	const base = "console.css"
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(s)), func(name string) bool { return path.Ext(name) != ".css" || name == base })
+	var urls []string
+	for _, name := range append([]string{base}, names...) {
+		address, err := s.url(name)
+		if err != nil {
+			return nil, err
+		}
+		urls = append(urls, address)
+	}
+	return urls, nil
 }
 
 func (s staticAssets) serve(w http.ResponseWriter, r *http.Request) {

@@ -28,10 +28,6 @@ func accessRoutes(*console) map[string]handler {
 	}
 }
 
-func accessNavEntries() []navEntry {
-	return []navEntry{{Path: "access", Name: "Access", Roles: []access.Role{access.RoleAdmin}, Order: 90}}
-}
-
 // readerRoles returns the roles that may see results.
 func readerRoles() []access.Role { return []access.Role{access.RoleExperimenter, access.RoleViewer} }
 
