@@ -23,7 +23,7 @@ func formatChange(c experiment.Change) (from, to string) {
 	}
 	a, isList := before.([]any)
 	b, alsoList := after.([]any)
-	if isList && alsoList && c.Field != "treatments" { // for treatments, the change is their order
+	if isList && alsoList && c.Field != "treatments" && c.Field != "tags" { // treatments can change their order, and tags are short
 		before, after = subtractList(a, b), subtractList(b, a)
 	}
 	return formatJSONValue(before), formatJSONValue(after)

@@ -68,6 +68,7 @@ func diffFields() []diffField {
 		{"name", func(e *Experiment) any { return e.Name }, constantImpact(EffectNothing, "")},
 		{"description", func(e *Experiment) any { return e.Description }, constantImpact(EffectNothing, "")},
 		{"owner", func(e *Experiment) any { return e.Owner }, constantImpact(EffectNothing, "")},
+		{"tags", func(e *Experiment) any { return e.Tags }, constantImpact(EffectNothing, "")},
 		{"metrics", func(e *Experiment) any { return e.Metrics }, constantImpact(EffectNothing, "")},
 		{"fixed_horizon", func(e *Experiment) any { return e.FixedHorizon }, methodChange},
 		{"planned_units", func(e *Experiment) any { return nilIfZero(e.PlannedUnits) }, methodChange},

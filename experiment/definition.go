@@ -53,12 +53,14 @@ type Treatment struct {
 //openapi:closed
 //openapi:schema {"required": ["key", "layer", "slots"]}
 type Definition struct {
-	Key         string      `json:"key" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
-	Name        string      `json:"name,omitempty" jsonschema:"maxLength=100"`       // The display name. The default is the key.
-	Layer       string      `json:"layer" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"` // The key of the layer.
-	Description string      `json:"description,omitempty" jsonschema:"maxLength=4096"`
-	Owner       string      `json:"owner,omitempty" jsonschema:"maxLength=200"` // The responsible team or person.
-	Slots       []SlotRange `json:"slots" jsonschema:"maxItems=1000"`           // Sorted, disjoint ranges. Without slots, no new units enroll.
+	Key         string `json:"key" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
+	Name        string `json:"name,omitempty" jsonschema:"maxLength=100"`       // The display name. The default is the key.
+	Layer       string `json:"layer" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"` // The key of the layer.
+	Description string `json:"description,omitempty" jsonschema:"maxLength=4096"`
+	Owner       string `json:"owner,omitempty" jsonschema:"maxLength=200"` // The responsible team or person.
+	// Labels for finding experiments. Each tag has 1 to 40 characters and no comma. Case does not distinguish tags.
+	Tags  []string    `json:"tags,omitempty" jsonschema:"maxItems=20"`
+	Slots []SlotRange `json:"slots" jsonschema:"maxItems=1000"` // Sorted, disjoint ranges. Without slots, no new units enroll.
 	// Exactly one treatment is the control. At least one weight is above zero.
 	Treatments []Treatment `json:"treatments" jsonschema:"minItems=1,maxItems=32"`
 	// The factors of a factorial experiment. If treatments is absent, xpd creates one treatment for each combination of levels.
@@ -133,7 +135,7 @@ func (d Definition) Validate() error {
 	if err := validateTreatments(d.Treatments); err != nil {
 		return err
 	}
-	for _, validate := range []func() error{d.validateFactors, d.validateRamp, d.validateRequires, d.validateAA, d.validateBucketing, d.validateSize} {
+	for _, validate := range []func() error{d.validateTags, d.validateFactors, d.validateRamp, d.validateRequires, d.validateAA, d.validateBucketing, d.validateSize} {
 		if err := validate(); err != nil {
 			return err
 		}

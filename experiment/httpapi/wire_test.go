@@ -23,7 +23,7 @@ import (
 // everything has a value in each field that an experimenter may write.
 func everything() client.Definition {
 	return client.Definition{
-		Key: "button", Name: "Grüner Knopf", Layer: "checkout", Description: "Does green sell?", Owner: "Checkout team",
+		Key: "button", Name: "Grüner Knopf", Layer: "checkout", Description: "Does green sell?", Owner: "Checkout team", Tags: []string{"Q1 2027", "größe"},
 		Slots: []client.Slots{{From: 1, To: 5000}},
 		Treatments: []client.Arm{
 			{Key: "blue", Name: "As it is", Control: true, Weight: 3, Values: map[string]experiment.Value{"columns": experiment.IntValue(4)}},
