@@ -38,6 +38,19 @@ func (a Approvals) Withdraw(ctx context.Context, key string) (experiment.Review,
 	return fetch[experiment.Review](ctx, a.c, call{method: http.MethodDelete, path: experimentPath(key) + "/agreement"})
 }
 
+// Reject rejects a version of an experiment, which must be the current version. The comment is required. The version cannot
+// go live until the caller approves it.
+func (a Approvals) Reject(ctx context.Context, key string, version int64, comment string) (experiment.Review, error) {
+	in := wire.RejectionRequest{Comment: comment}
+	return fetch[experiment.Review](ctx, a.c, call{method: http.MethodPut, path: experimentPath(key) + "/rejection", ifMatch: etag(version), in: in})
+}
+
+// Pending returns the experiments that are waiting for approval, sorted by key.
+func (a Approvals) Pending(ctx context.Context) ([]experiment.PendingApproval, error) {
+	out, err := fetch[wire.PendingApprovals](ctx, a.c, call{method: http.MethodGet, path: "/v1/pending-approvals"})
+	return out.Pending, err
+}
+
 // Links manages share links, which show an experiment's results to readers who have no token.
 type Links struct{ c *Client }
 

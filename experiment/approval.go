@@ -19,6 +19,9 @@ type ApprovalRule struct {
 	ShippingOnly bool
 }
 
+// GuardsStart reports whether the experiment needs approval to start, and to go live with edits.
+func (rule ApprovalRule) GuardsStart() bool { return rule.Domain != "" && !rule.ShippingOnly }
+
 // valueGuard is an experiment or a domain whose parameters other experiments may only override with approval.
 type valueGuard struct {
 	guardedBy string   // the domain that requires approval
@@ -78,12 +81,24 @@ func (d Definitions) servedDomain(e Experiment) string {
 // ApprovalRule returns why changes to e need approval, or the zero ApprovalRule if they need none. If d contains an
 // experiment with the key of e, that version is ignored in favor of e.
 func (d Definitions) ApprovalRule(e Experiment) ApprovalRule {
+	return d.matchGuards(e, d.valueGuards(e.Key))
+}
+
+// ApprovalRules returns a function that is equivalent to ApprovalRule for the experiments of d, and is faster for many calls.
+func (d Definitions) ApprovalRules() func(Experiment) ApprovalRule {
+	// No guard needs to be omitted, because the rule of an experiment that is a guard does not depend on the guards.
+	guards := d.valueGuards("")
+	return func(e Experiment) ApprovalRule { return d.matchGuards(e, guards) }
+}
+
+// matchGuards returns the rule of e, given the guards of the other experiments and of the domains.
+func (d Definitions) matchGuards(e Experiment, guards []valueGuard) ApprovalRule {
 	if guardedBy := SecondPersonFor(domainOf(e.Layer, d.Layers), d.Domains); guardedBy != "" {
 		return ApprovalRule{Domain: guardedBy}
 	}
 	var rule ApprovalRule
 	names, served, unitType := e.valueNames(), d.servedDomain(e), findLayer(e.Layer, d.Layers).UnitType
-	for _, g := range d.valueGuards(e.Key) {
+	for _, g := range guards {
 		i := slices.IndexFunc(names, func(name string) bool { return slices.Contains(g.values, name) })
 		if i < 0 {
 			continue
@@ -119,7 +134,7 @@ func (d Definitions) CheckNewKey(key string) error {
 // CheckApproved returns an *AgreementError if the change to next lacks an approval (Agreement) that the rule requires.
 // versions holds all earlier versions, oldest first. approvals holds the approvals of everyone except the caller.
 func (d Definitions) CheckApproved(rule ApprovalRule, versions []Version, next Experiment, approvals []Agreement) error {
-	if rule.Domain == "" || rule.ShippingOnly {
+	if !rule.GuardsStart() {
 		return nil
 	}
 	err := CheckAgreed(rule.Domain, versions, next, approvals)

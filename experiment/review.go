@@ -39,6 +39,9 @@ type Review struct {
 	Value string `json:"value,omitempty"`
 	// Only shipping to everyone needs approval, because the experiment and the domain have no units in common.
 	ShippingOnly bool `json:"shipping_only,omitempty"`
+
+	Rejected   bool               `json:"rejected,omitempty"`   // An approver has rejected the current version, so the version cannot go live.
+	Rejections []VersionRejection `json:"rejections,omitempty"` // The rejections of all versions. The oldest rejection is first.
 }
 
 // NewReview returns the approval status of an experiment, given all its versions, oldest first. domain is the key of the
@@ -61,9 +64,13 @@ func NewReview(domain string, versions []Version, agreements []Agreement) Review
 	return r
 }
 
-// Review is NewReview for an experiment that is subject to the rule.
-func (rule ApprovalRule) Review(versions []Version, agreements []Agreement) Review {
-	r := NewReview(rule.Domain, versions, agreements)
+// Review is NewReview for an experiment that is subject to the rule, and that may have rejections.
+func (rule ApprovalRule) Review(versions []Version, agreements []Agreement, rejections []VersionRejection) Review {
+	r := NewReview(rule.Domain, versions, dropRejected(agreements, rejections))
+	r.Agreements, r.Rejections, r.Rejected = append([]Agreement{}, agreements...), rejections, isRejected(rejections, r.Version)
+	if current := versions[len(versions)-1]; r.Rejected && (current.State != StateRunning || current.SwitchedOff) {
+		r.Waits = true
+	}
 	if r.Value, r.ShippingOnly = rule.Value, rule.ShippingOnly; rule.ShippingOnly {
 		r.Waits, r.Changes = false, nil
 	}
@@ -97,7 +104,7 @@ func changesNeedingApproval(old, next *Experiment) []Change {
 		if c.Field == "metrics" {
 			return keepsGuardrails(old.Metrics, next.Metrics)
 		}
-		return slices.Contains([]string{"state", "outcome", "switched_off", "run", "name", "description", "owner"}, c.Field)
+		return slices.Contains([]string{"state", "outcome", "switched_off", "run", "name", "description", "owner", "tags"}, c.Field)
 	})
 }
 

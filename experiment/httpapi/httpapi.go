@@ -82,6 +82,9 @@ type Options struct {
 	Reviews  Reviews  // approvals; requires Links
 	Links    Links    // share links to results
 
+	ApprovalInbox ApprovalInbox // pending approvals and rejections
+	Conclusions   Conclusions   // written conclusions of runs
+
 	Flags         Flags // feature flags; requires FlagProposals
 	FlagProposals FlagProposals
 

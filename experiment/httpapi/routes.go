@@ -37,6 +37,12 @@ func (s *server) buildTable() route.Table {
 	if s.Reviews != nil {
 		rows = append(rows, listReviewRoutes(s.Reviews, s.Links, s.Now, s.Logger)...)
 	}
+	if s.ApprovalInbox != nil {
+		rows = append(rows, s.listInboxRoutes()...)
+	}
+	if s.Conclusions != nil {
+		rows = append(rows, s.listConclusionRoutes()...)
+	}
 	return newTable(rows, s.Guard, s.Logger)
 }
 

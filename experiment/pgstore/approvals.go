@@ -35,13 +35,13 @@ func (s *Store) checkRights(ctx context.Context, tx pgx.Tx, next experiment.Expe
 	if err != nil || rule.Domain == "" {
 		return err
 	}
-	versions, approvals, err := s.readApprovals(ctx, tx, previous)
+	history, err := s.readReviewHistory(ctx, tx, previous)
 	if err != nil {
 		return err
 	}
 	caller, _ := access.PrincipalOf(ctx)
-	approvalsByOthers := slices.DeleteFunc(approvals, func(a experiment.Agreement) bool { return access.SameName(a.By, caller.UserName()) })
-	err = definitions.CheckApproved(rule, versions, next, approvalsByOthers)
+	approvalsByOthers := slices.DeleteFunc(history.approvals, func(a experiment.Agreement) bool { return access.SameName(a.By, caller.UserName()) })
+	err = definitions.CheckReviewed(rule, history.versions, next, approvalsByOthers, history.rejections)
 	if err != nil && caller.Name == "" {
 		return newNoTokensError(rule.Domain)
 	}
@@ -95,33 +95,58 @@ func readApprovalDefinitions(ctx context.Context, q tables.Querier) (d experimen
 	return d, err
 }
 
-const approvalsSQL = `
-SELECT version, person, at, reason FROM agreement WHERE experiment_id = $1 ORDER BY version, at, person`
+// reviewHistory holds all versions of an experiment, oldest first, and their approvals and rejections.
+type reviewHistory struct {
+	versions   []experiment.Version
+	approvals  []experiment.Agreement
+	rejections []experiment.VersionRejection
+}
 
-// readApprovals returns all versions of e and all approvals (experiment.Agreement) of these versions. An approval is marked
-// as Lapsed, which means no longer valid, if its approver may no longer approve the experiments of e's owner.
-func (s *Store) readApprovals(ctx context.Context, q tables.Querier, e experiment.Experiment) ([]experiment.Version, []experiment.Agreement, error) {
-	rows, err := q.Query(ctx, versionsSQL, e.Key)
+func (s *Store) readReviewHistory(ctx context.Context, q tables.Querier, e experiment.Experiment) (reviewHistory, error) {
+	one := []experiment.Experiment{e}
+	histories, err := readHistories(ctx, q, one)
+	if err != nil || len(histories[e.ID]) == 0 {
+		return reviewHistory{}, errorOr(err, experiment.ErrNotFound)
+	}
+	approvals, err := s.readApprovals(ctx, q, one)
 	if err != nil {
-		return nil, nil, err
+		return reviewHistory{}, err
 	}
-	stored, err := pgx.CollectRows(rows, pgx.RowToStructByName[versionRow])
+	rejections, err := readRejections(ctx, q, listIDs(one))
+	return reviewHistory{histories[e.ID], approvals[e.ID], rejections[e.ID]}, err
+}
+
+const approvalsSQL = `
+SELECT experiment_id, version, person, at, reason FROM agreement WHERE experiment_id = ANY ($1) ORDER BY version, at, person`
+
+// readApprovals returns the approvals of all versions of the given experiments, oldest first, by experiment ID. An approval is
+// marked as Lapsed, which means no longer valid, if its approver may no longer approve the experiments of the owner.
+func (s *Store) readApprovals(ctx context.Context, q tables.Querier, experiments []experiment.Experiment) (map[int32][]experiment.Agreement, error) {
+	owners := map[int32]string{}
+	for _, e := range experiments {
+		owners[e.ID] = e.Owner
+	}
+	rows, err := q.Query(ctx, approvalsSQL, listIDs(experiments))
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	versions, err := decodeVersions(stored)
-	if err != nil || len(versions) == 0 {
-		return nil, nil, errorOr(err, experiment.ErrNotFound)
-	}
-	if rows, err = q.Query(ctx, approvalsSQL, e.ID); err != nil {
-		return nil, nil, err
-	}
-	approvals, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (a experiment.Agreement, err error) {
-		err = r.Scan(&a.Version, &a.By, &a.At, &a.Reason)
-		a.At, a.Lapsed = a.At.UTC(), s.mayApprove != nil && !s.mayApprove(a.By, e.Owner)
-		return a, err
+	var id int32
+	var a experiment.Agreement
+	found := map[int32][]experiment.Agreement{}
+	_, err = pgx.ForEachRow(rows, []any{&id, &a.Version, &a.By, &a.At, &a.Reason}, func() error {
+		a.At, a.Lapsed = a.At.UTC(), s.mayApprove != nil && !s.mayApprove(a.By, owners[id])
+		found[id] = append(found[id], a)
+		return nil
 	})
-	return versions, approvals, err
+	return found, err
+}
+
+func listIDs(experiments []experiment.Experiment) []int32 {
+	ids := make([]int32, len(experiments))
+	for i, e := range experiments {
+		ids[i] = e.ID
+	}
+	return ids
 }
 
 // Review returns the approval status of an experiment, or experiment.ErrNotFound.
@@ -147,14 +172,16 @@ func (s *Store) readReview(ctx context.Context, q tables.Querier, key string) (e
 	if err != nil || rule.Domain == "" || rule.ShippingOnly && e.Run == nil {
 		return e, experiment.NewReview("", []experiment.Version{{Experiment: e}}, nil), err
 	}
-	versions, approvals, err := s.readApprovals(ctx, q, e)
+	history, err := s.readReviewHistory(ctx, q, e)
 	if err != nil {
 		return e, experiment.Review{}, err
 	}
-	return e, rule.Review(versions, approvals), nil
+	return e, rule.Review(history.versions, history.approvals, history.rejections), nil
 }
 
+// insertApprovalSQL also retracts the person's rejection of the version.
 const insertApprovalSQL = `
+WITH retraction AS (UPDATE rejection SET retracted = true WHERE experiment_id = $1 AND version = $2 AND lower(person) = lower($3))
 INSERT INTO agreement (experiment_id, version, person, reason, at) VALUES ($1, $2, $3, $4, $5)
 ON CONFLICT (experiment_id, version, person) DO UPDATE SET reason = excluded.reason`
 
@@ -164,19 +191,32 @@ func (s *Store) Agree(ctx context.Context, key string, version int64) (experimen
 	caller, _ := access.PrincipalOf(ctx)
 	reason := experiment.NoteOf(ctx).Reason
 	return s.changeApproval(ctx, key, func(ctx context.Context, c *pgx.Conn, e experiment.Experiment, status experiment.Review) error {
-		switch {
-		case status.Domain == "" || e.State == experiment.StateArchived:
-			return &experiment.AgreementError{Reason: "the experiment needs no approval: either the experiment is archived, or its domain does not require approval"}
-		case caller.Name == "":
-			return newNoTokensError(status.Domain)
-		case version != status.Version:
-			return experiment.ErrConflict
-		case access.SameName(status.Author, caller.Name) || access.SameName(status.Author, caller.UserName()):
-			return &experiment.AgreementError{Reason: fmt.Sprintf("you cannot approve version %d, because you are its author: ask another user to approve it", version)}
+		if err := checkReviewer(caller, "approve", e, status, version); err != nil {
+			return err
 		}
 		_, err := c.Exec(ctx, insertApprovalSQL, e.ID, version, caller.UserName(), reason, s.timestamp())
 		return err
 	})
+}
+
+// checkReviewer returns an error unless the caller can review the given version of e. verb is "approve" or "reject".
+func checkReviewer(caller access.Principal, verb string, e experiment.Experiment, status experiment.Review, version int64) error {
+	switch {
+	case status.Domain == "" || e.State == experiment.StateArchived:
+		return &experiment.AgreementError{Reason: "the experiment needs no approval: either the experiment is archived, or its domain does not require approval"}
+	case caller.Name == "":
+		return newNoTokensError(status.Domain)
+	case version != status.Version:
+		return experiment.ErrConflict
+	case isAuthor(caller, status):
+		return &experiment.AgreementError{Reason: fmt.Sprintf("you cannot %s version %d, because you are its author: ask another user to %[1]s it", verb, version)}
+	}
+	return nil
+}
+
+// isAuthor reports whether the caller wrote the current version.
+func isAuthor(caller access.Principal, status experiment.Review) bool {
+	return access.SameName(status.Author, caller.Name) || access.SameName(status.Author, caller.UserName())
 }
 
 // Withdraw revokes the caller's approval of the current version, if there is one, and returns the new approval status.

@@ -56,6 +56,11 @@ func requireFlagSupport(ctx context.Context, q tables.Querier) error {
 	return rejectOlderNodes(ctx, q, "key", "feature flags", listenOfForm2, listenOfForm3, listenOfForm8, listenWithoutAudiences)
 }
 
+// requireRejectionSupport returns an *experiment.InvalidError while a node runs a release that would start a rejected version.
+func requireRejectionSupport(ctx context.Context, q tables.Querier) error {
+	return rejectOlderNodes(ctx, q, "key", "rejections", listenOfForm2, listenOfForm3, listenOfForm8, listenWithoutAudiences)
+}
+
 // requireLeaseSupport returns an *experiment.InvalidError while a node runs an xpd without SDK leases.
 func requireLeaseSupport(ctx context.Context, q tables.Querier) error {
 	return rejectOlderNodes(ctx, q, "leases", "SDK leases", listenOfForm2, listenOfForm3, listenOfForm8)

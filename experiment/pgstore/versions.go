@@ -22,7 +22,7 @@ type versionRow struct {
 	AcceptedBias bool   `db:"accepted_bias"`
 }
 
-// versionsSQL reads all versions of the experiment with the key $1. The columns are those of experimentsSQL, plus the author, the
+// versionsSQL reads all versions of the experiments with the keys $1. The columns are those of experimentsSQL, plus the author, the
 // reason and accepted_bias. The run of a version is the latest run that had started when the version was written.
 const versionsSQL = `
 SELECT e.id, e.key, l.key AS layer, v.state, v.version, v.definition, NULL::jsonb AS fuller, e.created_at, v.at AS updated_at,
@@ -45,14 +45,14 @@ LEFT JOIN LATERAL (
 	ORDER BY no DESC
 	LIMIT 1
 ) r ON true
-WHERE e.key = $1
+WHERE e.key = ANY ($1)
 ORDER BY v.version`
 
 // Versions returns all versions of an experiment, oldest first, or experiment.ErrNotFound.
 func (s *Store) Versions(ctx context.Context, key string) ([]experiment.Version, error) {
 	var rows []versionRow
 	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		found, err := c.Query(ctx, versionsSQL, key)
+		found, err := c.Query(ctx, versionsSQL, []string{key})
 		if err != nil {
 			return err
 		}
@@ -73,6 +73,33 @@ func (s *Store) Versions(ctx context.Context, key string) ([]experiment.Version,
 		return nil, fmt.Errorf("read the versions of experiment %q: %w", key, err)
 	}
 	return versions, nil
+}
+
+// readHistories returns all versions of the given experiments, oldest first, by experiment ID. It does not set their Changes.
+func readHistories(ctx context.Context, q tables.Querier, experiments []experiment.Experiment) (map[int32][]experiment.Version, error) {
+	keys := make([]string, len(experiments))
+	for i, e := range experiments {
+		keys[i] = e.Key
+	}
+	found, err := q.Query(ctx, versionsSQL, keys)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := pgx.CollectRows(found, pgx.RowToStructByName[versionRow])
+	if err != nil {
+		return nil, err
+	}
+	rowsByID := map[int32][]versionRow{}
+	for _, r := range rows {
+		rowsByID[r.ID] = append(rowsByID[r.ID], r)
+	}
+	histories := map[int32][]experiment.Version{}
+	for id, rows := range rowsByID {
+		if histories[id], err = decodeVersions(rows); err != nil {
+			return nil, err
+		}
+	}
+	return histories, nil
 }
 
 // decodeVersions decodes rows. A version in an older record format than its predecessors was written by a node that did
