@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
@@ -44,6 +45,10 @@ func (c *approveCmd) Run(ctx context.Context, s streams) error {
 	if r.Value != "" {
 		fmt.Fprintf(s.out, "experiment %s sets the parameter %s, for which the domain %s requires approval\n", c.Key, r.Value, r.Domain)
 	}
+	if r.Rejected {
+		printRejections(s.out, c.Key, r)
+		return nil
+	}
 	approved := false
 	// Agreements are the approvals of all versions. An approval has lapsed if its approver can no longer change experiments.
 	for _, a := range r.Agreements {
@@ -63,6 +68,39 @@ func (c *approveCmd) Run(ctx context.Context, s streams) error {
 	for _, change := range r.Changes {
 		fmt.Fprintf(s.out, "  changed since the last version that was approved or running: %s\n", change.Field)
 	}
-	fmt.Fprintf(s.out, "to review:  xpd experiment show %s\nto approve: xpd experiment approve %[1]s %d\n", c.Key, r.Version)
+	fmt.Fprintf(s.out, "to review:  xpd experiment show %s\nto approve: xpd experiment approve %[1]s %d\nto reject:  xpd experiment reject %[1]s %[2]d --comment TEXT\n", c.Key, r.Version)
 	return nil
+}
+
+type rejectCmd struct {
+	Key     string `arg:"" help:"Key of the experiment."`
+	Number  int64  `arg:"" name:"version" help:"Version that you reviewed, which must be the current version."`
+	Comment string `required:"" placeholder:"TEXT" help:"What the author should change."`
+
+	serviceFlags
+}
+
+// Run rejects a version of an experiment.
+func (c *rejectCmd) Run(ctx context.Context, s streams) error {
+	r, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (experiment.Review, error) {
+		return cl.Approvals().Reject(ctx, c.Key, c.Number, c.Comment)
+	})
+	if err != nil {
+		return err
+	}
+	if c.JSON {
+		return output.JSON(s.out, r)
+	}
+	printRejections(s.out, c.Key, r)
+	return nil
+}
+
+// printRejections prints the rejections of the current version.
+func printRejections(w io.Writer, key string, r experiment.Review) {
+	for _, rejection := range r.Rejections {
+		if rejection.Blocks(r.Version) {
+			fmt.Fprintf(w, "%s has rejected version %d of %s:\n%s", output.OneLine(rejection.By), r.Version, key, indentText(rejection.Comment))
+		}
+	}
+	fmt.Fprintln(w, "this version cannot go live unless everyone who rejected it approves it; a new version is reviewed on its own")
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -31,8 +33,10 @@ type experimentCmd struct {
 	SwitchOn  stepCmd `cmd:"" help:"Serve treatments again after switch-off."`
 	NewRun    stepCmd `cmd:"" help:"Start a new run, which assigns all units again." detail:"The results of earlier runs stay available."`
 
-	Agree  approveCmd          `cmd:"" name:"approve" aliases:"agree" help:"Approve a version of an experiment, or show its approvals."`
-	Delete deleteExperimentCmd `cmd:"" help:"Delete an experiment that never ran, with its versions."`
+	Agree    approveCmd          `cmd:"" name:"approve" aliases:"agree" help:"Approve a version of an experiment, or show its approvals."`
+	Reject   rejectCmd           `cmd:"" help:"Reject a version of an experiment, with a comment for its author." detail:"The version cannot go live, whoever else approves it, until you approve it. A new version is reviewed on its own."`
+	Conclude concludeCmd         `cmd:"" help:"Write, show or delete the conclusion of a stopped experiment." detail:"Each run has its own conclusion. Share links to the run show the text."`
+	Delete   deleteExperimentCmd `cmd:"" help:"Delete an experiment that never ran, with its versions."`
 }
 
 // serviceFlags are the common flags of commands that call the cluster's API.
@@ -44,7 +48,8 @@ type serviceFlags struct {
 }
 
 type listExperimentsCmd struct {
-	State string `placeholder:"STATE" help:"List only experiments in this state: draft, running, paused, stopped or archived."`
+	State string   `placeholder:"STATE" help:"List only experiments in this state: draft, running, paused, stopped or archived."`
+	Tag   []string `placeholder:"TAG" help:"List only experiments that have this tag. Repeat the flag to require several tags."`
 
 	serviceFlags
 }
@@ -57,7 +62,10 @@ func (c *listExperimentsCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
-	t := output.NewTable("EXPERIMENT", "STATE", "RUN", "SINCE", "LAYER", "TREATMENTS")
+	for _, tag := range c.Tag {
+		experiments = slices.DeleteFunc(experiments, func(e client.Experiment) bool { return !e.HasTag(strings.TrimSpace(tag)) })
+	}
+	t := output.NewTable("EXPERIMENT", "STATE", "RUN", "SINCE", "LAYER", "TREATMENTS", "TAGS")
 	for _, e := range experiments {
 		state, run, since := string(e.State), "-", "-"
 		if e.SwitchedOff {
@@ -66,7 +74,7 @@ func (c *listExperimentsCmd) Run(ctx context.Context, s streams) error {
 		if e.Run != nil {
 			run, since = fmt.Sprint(e.Run.No), e.Run.StartedAt.Local().Format("2006-01-02 15:04")
 		}
-		t.AddRow(e.Key, state, run, since, e.Layer, len(e.Treatments))
+		t.AddRow(e.Key, state, run, since, e.Layer, len(e.Treatments), cmp.Or(strings.Join(e.Tags, ", "), "-"))
 	}
 	return output.Print(s.out, c.JSON, append([]client.Experiment{}, experiments...), t.Write)
 }
