@@ -21,10 +21,22 @@ type launchSummary struct {
 	Warnings []string
 }
 
+// HasGuardrail reports whether any metric is a guardrail.
+func (s launchSummary) HasGuardrail() bool {
+	return slices.ContainsFunc(s.Metrics, func(m metricSummary) bool { return m.Role == "Guardrail" })
+}
+
 // metricSummary says what a metric measures and how it affects the decision.
 type metricSummary struct{ Role, Title, Measures, Effect string }
 
+// launchSummary is newLaunchSummary with warnings about events that xpd has not received.
 func (v *visit) launchSummary(ctx context.Context, d experiment.Definition) *launchSummary {
+	s := newLaunchSummary(d)
+	s.Warnings = append(s.Warnings, v.unknownEvents(ctx, d.Metrics)...)
+	return s
+}
+
+func newLaunchSummary(d experiment.Definition) *launchSummary {
 	s := &launchSummary{Method: analysisMethod(d)}
 	for _, m := range d.Metrics {
 		s.Metrics = append(s.Metrics, summarizeMetric(m, len(d.Ramp) > 0))
@@ -32,7 +44,6 @@ func (v *visit) launchSummary(ctx context.Context, d experiment.Definition) *lau
 	if !slices.ContainsFunc(d.Metrics, experiment.Metric.IsGoal) {
 		s.Warnings = append(s.Warnings, "There is no goal metric, so the result cannot name a winner.")
 	}
-	s.Warnings = append(s.Warnings, v.unknownEvents(ctx, d.Metrics)...)
 	for _, w := range d.ValueWarnings() {
 		s.Warnings = append(s.Warnings, sentence(strings.TrimPrefix(w, "treatments: ")))
 	}

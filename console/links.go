@@ -126,10 +126,19 @@ func loadSharedResult(ctx context.Context, api *client.Client, link experiment.L
 	for i := range r.Edits {
 		r.Edits[i].Author = "" // hide token names from outsiders
 	}
-	e.Description, e.Owner = "", "" // internal information
+	conclusion, err := loadConclusion(ctx, api, e, link.Run, false)
+	if err != nil {
+		return experimentPage{}, err
+	}
+	if conclusion.Saved != nil {
+		conclusion.Saved.Author = ""
+	}
+	e.Description, e.Owner, e.Tags = "", "", nil // internal information
 	if link.Run < e.Run.No {
 		e.State, e.SwitchedOff = experiment.StateStopped, false
 	}
 	unit := layer.UnitType
-	return experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: link.Run, Result: newNamedResult(r, e.Definition, unit), Alone: true}, nil
+	page := experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: link.Run, Result: newNamedResult(r, e.Definition, unit), Alone: true}
+	page.Rights.Conclusion = conclusion
+	return page, nil
 }

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
@@ -15,16 +16,17 @@ import (
 
 func accessRoutes(*console) map[string]handler {
 	return map[string]handler{
-		"GET access":                       tokensPage,
-		"POST access":                      createToken,
-		"GET access/revoke":                revokeForm,
-		"POST access/revoke":               revokeToken,
-		"GET access/people":                peoplePage,
-		"POST access/people":               changePerson,
-		"POST experiments/{key}/agreement": changeApproval,
-		"GET experiments/{key}/links":      linksPage,
-		"POST experiments/{key}/links":     changeLinks,
-		"GET shared":                       serveSharedResult,
+		"GET access":                        tokensPage,
+		"POST access":                       createToken,
+		"GET access/revoke":                 revokeForm,
+		"POST access/revoke":                revokeToken,
+		"GET access/people":                 peoplePage,
+		"POST access/people":                changePerson,
+		"POST experiments/{key}/agreement":  changeApproval,
+		"POST experiments/{key}/conclusion": changeConclusion,
+		"GET experiments/{key}/links":       linksPage,
+		"POST experiments/{key}/links":      changeLinks,
+		"GET shared":                        serveSharedResult,
 	}
 }
 
@@ -75,7 +77,23 @@ func checkFormAccess(v *visit) error {
 	return &client.Problem{Status: http.StatusForbidden, Detail: "you can edit only experiments owned by " + strings.Join(v.owners(), " and ")}
 }
 
-// rightsPart holds the permissions and approvals that an experiment's page shows.
+// approvalWait describes an experiment that cannot go live until its current version is approved.
+type approvalWait struct {
+	ViewerMayApprove bool
+	Rejected         bool // an approver has rejected the version, so the next step is the author's
+}
+
+// awaitingApproval returns the experiments that are waiting for approval, by key. It makes one API call.
+func awaitingApproval(ctx context.Context, v *visit) (map[string]approvalWait, error) {
+	pending, err := v.api.Approvals().Pending(ctx)
+	waits := make(map[string]approvalWait, len(pending))
+	for _, p := range pending {
+		waits[p.Experiment] = approvalWait{ViewerMayApprove: p.MayApprove, Rejected: p.Rejected}
+	}
+	return waits, err
+}
+
+// rightsPart holds the permissions, the reviews and the conclusion that an experiment's page shows.
 type rightsPart struct {
 	MayChange bool // the viewer may edit the experiment
 
@@ -87,12 +105,20 @@ type rightsPart struct {
 	Definition string                 // the current version as JSON, for the approver
 	Nameless   bool                   // there is no sign-in, so nobody can approve
 
+	Rejections   []experiment.VersionRejection // the rejections that block the current version
+	MineRejected bool                          // the viewer has rejected the current version
+	Plan         *launchPlan                   // what goes live with the current version; nil unless the approval section needs it
+	Conclusion   conclusionPart
+
 	started bool // the experiment has a run
 }
 
 func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPart, error) {
 	p := rightsPart{MayChange: v.mayChange(e.Owner), Nameless: v.name == "", started: e.Run != nil}
 	var err error
+	if p.Conclusion, err = loadConclusion(ctx, v.api, e, v.requestedRun(), p.MayChange); err != nil {
+		return p, err
+	}
 	if p.Review, err = v.api.Approvals().Get(ctx, e.Key); err != nil {
 		return p, err
 	}
@@ -110,9 +136,50 @@ func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPa
 			p.Mine = p.Mine || access.SameName(a.By, v.person)
 		}
 	}
+	for _, r := range p.Review.Rejections {
+		if r.Blocks(e.Version) {
+			p.Rejections = append(p.Rejections, r)
+			p.MineRejected = p.MineRejected || access.SameName(r.By, v.person)
+		}
+	}
 	author := access.SameName(p.Review.Author, v.name) || access.SameName(p.Review.Author, v.person)
 	p.MayAgree = p.MayChange && !p.Nameless && !p.Mine && !author
-	return p, nil
+	if p.Review.Waits {
+		p.Plan, err = v.launchPlan(ctx, e.Definition, v.launchSummary(ctx, e.Definition))
+	} else if p.MayReview() {
+		p.Plan, err = v.launchPlan(ctx, e.Definition, newLaunchSummary(e.Definition))
+	}
+	return p, err
+}
+
+// MayReview reports whether the viewer may reject the current version, and approve it unless they already have.
+func (p rightsPart) MayReview() bool { return p.MayAgree || p.Mine && p.MayChange }
+
+// Prominent reports whether the approval section belongs at the top of the page.
+func (p rightsPart) Prominent() bool { return p.Review.Waits || p.Review.Rejected || len(p.Agreed) > 0 }
+
+// pastReview is an approval or a rejection that no longer applies.
+type pastReview struct {
+	By, Verb, Comment string
+	Version           int64
+	At                time.Time
+	Lapsed            bool
+}
+
+// PastReviews returns the approvals and rejections that do not apply to the current version, newest first.
+func (p rightsPart) PastReviews() (past []pastReview) {
+	for _, a := range p.Review.Agreements {
+		if a.Lapsed || a.Version != p.Review.Version {
+			past = append(past, pastReview{a.By, "approved", a.Reason, a.Version, a.At, a.Lapsed})
+		}
+	}
+	for _, r := range p.Review.Rejections {
+		if !r.Blocks(p.Review.Version) {
+			past = append(past, pastReview{r.By, "rejected", r.Comment, r.Version, r.At, false})
+		}
+	}
+	slices.SortStableFunc(past, func(a, b pastReview) int { return b.At.Compare(a.At) })
+	return past
 }
 
 // Allows reports whether the viewer's rights and the approvals permit a state transition now. A new run is offered even
@@ -139,13 +206,20 @@ func changeApproval(v *visit) (err error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	key := v.r.PathValue("key")
-	if v.r.PostFormValue("do") == "withdraw" {
+	refused := "Your approval was not recorded"
+	switch v.r.PostFormValue("do") {
+	case "withdraw":
 		_, err = v.api.Approvals().Withdraw(ctx, key)
-	} else {
+	case "reject":
+		refused = "Your rejection was not recorded"
+		_, err = v.api.Approvals().Reject(ctx, key, versionOf(v.r), normalizeInput(v.r.PostFormValue("comment")))
+	default:
 		_, err = v.api.Approvals().Approve(ctx, key, versionOf(v.r), v.r.PostFormValue("reason"))
 	}
 	if p, ok := asProblem(err); ok && p.Type == client.ProblemStaleETag {
-		return &client.Problem{Status: p.Status, Title: "Your approval was not recorded", Detail: problemText(p)}
+		return &client.Problem{Status: p.Status, Title: refused, Detail: problemText(p)}
+	} else if ok && p.Field == "comment" {
+		return &client.Problem{Status: p.Status, Title: refused, Detail: "the comment " + p.Detail}
 	}
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -42,8 +43,9 @@ func textsOf(s client.Step) (stepTexts, bool) {
 		},
 		client.Resume: {"Resume experiment", "Resume this experiment?", "New units are enrolled again.", "The experiment has resumed."},
 		client.Stop: {
-			"Stop experiment", "Stop this experiment?",
-			"Outcomes after the stop are not counted. To let the last users convert, pause now and stop later. Select what users get from now on:",
+			"Ship or stop", "Ship a treatment, or stop without shipping?",
+			"Every choice stops the experiment, and this run cannot be resumed. Outcomes after the stop are not counted. " +
+				"To let the last users convert, pause now and stop later.",
 			"The experiment has stopped.",
 		},
 		client.Archive: {
@@ -72,7 +74,7 @@ func textsInState(s client.Step, state experiment.State) stepTexts {
 	if s == client.Stop && state == experiment.StateStopped {
 		return stepTexts{
 			Button: "Ship treatment", Heading: "Ship a treatment?",
-			Explain: "The experiment has stopped, and its results do not change. Select what users get from now on:",
+			Explain: "The experiment has stopped, and its results do not change.",
 		}
 	}
 	texts, _ := textsOf(s)
@@ -105,19 +107,54 @@ type stepPage struct {
 	Reason  string
 	Outcome string // the selected outcome: keep, revert or ship:TREATMENT
 	Better  string // the winning treatment according to the report
-	Answer  string // the report's conclusion
+	Answer  string // the report's verdict
 	Preview []change
 	Problem string
 
 	Warnings []string // from the dry run
 
-	Audience string   // who gets a shipped treatment: tested or everyone
-	Outside  []string // describes who is outside the tested audience; if empty, there is no choice
-	Enrolls  string   // before a start: which units the experiment will enroll
-	Launch   *launchSummary
+	Audience string      // who gets a shipped treatment: tested or everyone
+	Outside  []string    // describes who is outside the tested audience; if empty, there is no choice
+	Plan     *launchPlan // before a start: what goes live
+
+	AsksConclusion bool // the stop form has a field for the conclusion, because the run has none yet
+	Conclusion     string
 
 	Flags   []experiment.FlagStatus // before a stop: the flags that the experiment runs on
 	Percent string                  // the percentage at which the rollout through these flags starts
+}
+
+// Submit returns the text of the button that confirms the transition.
+func (p *stepPage) Submit() string {
+	if p.Step == client.Stop && p.State != experiment.StateStopped {
+		return "Apply decision"
+	}
+	return p.Button
+}
+
+// haltOption explains one of the three transitions that halt an experiment.
+type haltOption struct {
+	Step         client.Step
+	Name, Effect string
+	Linked       bool // the transition is available, and is not the transition of the page
+}
+
+// HaltOptions compares Pause, Switch off and Stop. It returns nil unless the page confirms one of them for a run that has not ended.
+func (p *stepPage) HaltOptions() []haltOption {
+	options := []haltOption{
+		{Step: client.Pause, Name: "Pause", Effect: "Use this to hold enrollment. No new units join, but enrolled units keep their treatments. You can resume later."},
+		{Step: client.SwitchOff, Name: "Switch off", Effect: "Use this when a treatment causes harm. Every unit gets your application's default at once. You can switch on again."},
+		{Step: client.Stop, Name: "Ship or stop", Effect: "Use this when you have decided. The run ends for good, and you choose whether to ship a treatment."},
+	}
+	inProgress := p.State == experiment.StateRunning || p.State == experiment.StatePaused
+	if !inProgress || !slices.ContainsFunc(options, func(o haltOption) bool { return o.Step == p.Step }) {
+		return nil
+	}
+	available := stepsFrom(p.Experiment)
+	for i, o := range options {
+		options[i].Linked = o.Step != p.Step && slices.ContainsFunc(available, func(l stepLink) bool { return l.Step == o.Step })
+	}
+	return options
 }
 
 func (c *console) stepForm(v *visit) error {
@@ -128,7 +165,7 @@ func (c *console) stepForm(v *visit) error {
 func (v *visit) showStepForm(status int, problem string) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	page := stepPage{Step: client.Step(v.r.PathValue("step")), Problem: problem, Reason: v.r.PostFormValue("reason"), Outcome: v.r.PostFormValue("outcome")}
+	page := &stepPage{Step: client.Step(v.r.PathValue("step")), Problem: problem, Reason: v.r.PostFormValue("reason"), Outcome: v.r.PostFormValue("outcome")}
 	if _, known := textsOf(page.Step); !known {
 		return errNoPage
 	}
@@ -147,6 +184,9 @@ func (v *visit) showStepForm(status int, problem string) error {
 		page.Explain = explainStoppedSwitchOn(page.Experiment.Outcome)
 	}
 	if page.Step == client.Stop {
+		if err := page.addConclusion(ctx, v); err != nil {
+			return err
+		}
 		page.addRecommendation(ctx, v)
 	} else if problem == "" {
 		dryRun, err := v.api.MoveExperiment(experiment.WithNote(ctx, experiment.Note{DryRun: true}), page.Key, page.Step, page.Version)
@@ -182,17 +222,16 @@ func dependentWarnings(warnings []string) (out []string) {
 }
 
 // addAudience adds which units a start or a shipped treatment would affect.
-func (p *stepPage) addAudience(ctx context.Context, v *visit) error {
-	if p.Step != client.Start && p.Step != client.Stop {
-		return nil
+func (p *stepPage) addAudience(ctx context.Context, v *visit) (err error) {
+	if p.Step == client.Start {
+		p.Plan, err = v.launchPlan(ctx, p.Definition, v.launchSummary(ctx, p.Definition))
+	}
+	if p.Step != client.Stop {
+		return err
 	}
 	layer, domains, err := v.layerAndDomains(ctx, p.Layer)
 	if err != nil {
 		return err
-	}
-	if p.Step == client.Start {
-		p.Enrolls, p.Launch = enrollmentText(p.Definition, layer, domains, v), v.launchSummary(ctx, p.Definition)
-		return nil
 	}
 	p.Outside = p.OutsideAudience([]experiment.Layer{{Key: layer.Key, Domain: layer.Domain}}, domains)
 	if p.Audience = v.r.PostFormValue("audience"); p.Audience == "" && p.Experiment.Outcome.ShipsToEveryone() {
@@ -212,17 +251,26 @@ func (v *visit) layerAndDomains(ctx context.Context, key string) (client.Layer, 
 	return layer, domains, err
 }
 
-// addRecommendation adds the report's conclusion, and preselects the experiment's current outcome.
+// addConclusion adds the field for the written conclusion, unless the run already has a conclusion.
+func (p *stepPage) addConclusion(ctx context.Context, v *visit) error {
+	stored, err := loadConclusion(ctx, v.api, p.Experiment, 0, true)
+	p.Conclusion = normalizeInput(v.r.PostFormValue("conclusion"))
+	p.AsksConclusion = p.Run != nil && (stored.Saved == nil || p.Conclusion != "")
+	return err
+}
+
+// addRecommendation adds the report's verdict, and preselects the outcome of an experiment that has already stopped. A
+// first stop has no preselected outcome, so that a user who means to ship cannot revert by accident.
 func (p *stepPage) addRecommendation(ctx context.Context, v *visit) {
 	ctx, cancel := context.WithTimeout(ctx, budgetWithoutScript)
 	defer cancel()
 	r, err := v.api.Report(ctx, p.Key)
-	if err == nil { // without a report, no conclusion is shown
+	if err == nil { // without a report, no verdict is shown
 		content.NamesOf(p.Definition).Put(&r) // replace keys with display names
 		p.Answer = r.Answer
 	}
 	switch current := p.Experiment.Outcome; {
-	case p.Outcome != "":
+	case p.Outcome != "" || p.State != experiment.StateStopped:
 	case current.Ship != "":
 		p.Outcome = "ship:" + current.Ship
 	case current.Keep:
@@ -242,6 +290,10 @@ func (c *console) takeStep(v *visit) error {
 	defer cancel()
 	ctx = experiment.WithNote(ctx, experiment.Note{Reason: v.r.PostFormValue("reason")})
 	version := versionOf(v.r)
+	conclusion := normalizeInput(v.r.PostFormValue("conclusion"))
+	if invalid, ok := errors.AsType[*experiment.InvalidError](experiment.Conclusion{Text: conclusion}.Validate()); ok && conclusion != "" {
+		return v.showStepForm(http.StatusUnprocessableEntity, "Nothing was changed. "+sentence("the conclusion "+invalid.Reason))
+	}
 	var err error
 	if step == client.Stop {
 		err = v.stopExperiment(ctx, key, version)
@@ -254,6 +306,12 @@ func (c *console) takeStep(v *visit) error {
 	}
 	if err != nil {
 		return err
+	}
+	if conclusion != "" {
+		run, _ := strconv.Atoi(v.r.PostFormValue("run")) // the API rejects an invalid run
+		if _, err := v.api.Conclusions().Put(ctx, key, run, conclusion); err != nil {
+			return v.showUnsavedConclusion(run, conclusion, "The experiment has stopped. ", err)
+		}
 	}
 	done := cmp.Or(v.r.PostFormValue("done"), string(step))
 	return v.redirect(Root + "experiments/" + url.PathEscape(key) + "?done=" + url.QueryEscape(done))
@@ -316,6 +374,10 @@ func doneText(name string) string {
 		return "The definition was saved."
 	case "deleted":
 		return "The shared metric was deleted. Experiments that use the metric keep their copy."
+	case "concluded":
+		return "The conclusion was saved."
+	case "conclusion-deleted":
+		return "The conclusion was deleted."
 	case "flag-deleted":
 		return "The flag was deleted."
 	case "segment-deleted":

@@ -1,0 +1,85 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// conclusionPart is the written conclusion of the run that a page shows, and the form to write it.
+type conclusionPart struct {
+	Run      int
+	Saved    *experiment.Conclusion // nil if the run has no conclusion
+	MayWrite bool                   // the run has ended, and the viewer may change the experiment
+	Draft    string                 // the text in the form
+	Problem  string                 // why Draft was not saved
+}
+
+// loadConclusion loads the conclusion of a run, or of the latest run if run is 0.
+func loadConclusion(ctx context.Context, api *client.Client, e client.Experiment, run int, mayChange bool) (conclusionPart, error) {
+	if e.Run == nil {
+		return conclusionPart{}, nil
+	}
+	p := conclusionPart{Run: cmp.Or(run, e.Run.No)}
+	if ended := p.Run < e.Run.No || p.Run == e.Run.No && e.Run.StoppedAt != nil; !ended {
+		return p, nil
+	}
+	p.MayWrite = mayChange
+	all, err := api.Conclusions().List(ctx, e.Key)
+	if i := slices.IndexFunc(all, func(c experiment.Conclusion) bool { return c.Run == p.Run }); i >= 0 {
+		p.Saved, p.Draft = &all[i], all[i].Text
+	}
+	return p, err
+}
+
+// changeConclusion saves or deletes the conclusion of the run in the form.
+func changeConclusion(v *visit) error {
+	ctx, cancel := v.pageContext()
+	defer cancel()
+	key, text := v.r.PathValue("key"), normalizeInput(v.r.PostFormValue("conclusion"))
+	run, _ := strconv.Atoi(v.r.PostFormValue("run")) // the API rejects an invalid run
+	var err error
+	done := "concluded"
+	if v.r.PostFormValue("do") == "delete" {
+		done, err = "conclusion-deleted", v.api.Conclusions().Delete(ctx, key, run)
+	} else if _, err = v.api.Conclusions().Put(ctx, key, run, text); err != nil {
+		return v.showUnsavedConclusion(run, text, "", err)
+	}
+	if err != nil {
+		return err
+	}
+	return v.redirect(fmt.Sprintf("%sexperiments/%s?run=%d&done=%s#conclusion", Root, url.PathEscape(key), run, done))
+}
+
+// unsavedConclusion is the page that keeps the text of a conclusion that could not be saved.
+type unsavedConclusion struct {
+	Key    string
+	Rights rightsPart
+}
+
+// showUnsavedConclusion shows the form again, with the user's text and the cause of the failure. It makes no API call,
+// because the cause may be an outage. before is a sentence that precedes the error message.
+func (v *visit) showUnsavedConclusion(run int, text, before string, cause error) error {
+	status, reason := http.StatusServiceUnavailable, "The cluster did not respond. Try again in a moment."
+	if p, ok := asProblem(cause); ok {
+		status, reason = p.Status, conclusionProblem(p.Field, p.Detail)
+	}
+	page := unsavedConclusion{Key: v.r.PathValue("key")}
+	page.Rights.Conclusion = conclusionPart{Run: run, Draft: text, Problem: before + "The conclusion was not saved. " + reason}
+	return v.show(status, "conclusion", "Conclusion", page)
+}
+
+// conclusionProblem turns the API's reason for refusing a conclusion into a sentence.
+func conclusionProblem(field, reason string) string {
+	if field == "text" {
+		return sentence("the text " + reason)
+	}
+	return sentence(reason)
+}

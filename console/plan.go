@@ -1,0 +1,54 @@
+package console
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// launchPlan is everything that goes live with a version of an experiment, for its approver and for the start page.
+type launchPlan struct {
+	experiment.Definition
+
+	Units   string // the plural of the unit type
+	Share   string // the share of all units that the experiment enrolls now, or at the first step of its ramp
+	Traffic traffic
+	Arms    []plannedTreatment
+	Summary *launchSummary
+}
+
+// Plan returns the plan that the approval section shows, or nil.
+func (p experimentPage) Plan() *launchPlan { return p.Rights.Plan }
+
+// plannedTreatment is a treatment with its share of the enrolled units.
+type plannedTreatment struct {
+	experiment.Treatment
+
+	Share      string
+	Parameters []string // each has the form "name = value"
+}
+
+// launchPlan returns the plan of d, with the given summary of its metrics.
+func (v *visit) launchPlan(ctx context.Context, d experiment.Definition, summary *launchSummary) (*launchPlan, error) {
+	layer, domains, err := v.layerAndDomains(ctx, d.Layer)
+	if err != nil {
+		return nil, err
+	}
+	traffic := trafficOf(layer, domains)
+	p := &launchPlan{Definition: d, Units: words.Plural(layer.UnitType), Share: traffic.At(d, v.c.Now()), Traffic: traffic, Summary: summary}
+	weights := 0
+	for _, t := range d.Treatments {
+		weights += t.Weight
+	}
+	for _, t := range d.Treatments {
+		arm := plannedTreatment{Treatment: t, Share: percent(float64(t.Weight) / float64(weights))}
+		for _, name := range slices.Sorted(maps.Keys(t.Values)) {
+			arm.Parameters = append(arm.Parameters, name+" = "+valueText(t.Values[name]))
+		}
+		p.Arms = append(p.Arms, arm)
+	}
+	return p, nil
+}
