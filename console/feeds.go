@@ -23,7 +23,7 @@ func newFeedRow(f client.Feed) feedRow {
 	case f.Trouble != "" || f.State == "failing":
 		return feedRow{f, label{"critical", "⚠", f.State}}
 	case f.State == "paused":
-		return feedRow{f, label{"", "…", f.State}}
+		return feedRow{f, label{"paused", "‖", f.State}}
 	}
 	return feedRow{f, label{"ok", "✓", f.State}}
 }

@@ -17,7 +17,7 @@ func leasesPage(v *visit) error {
 	if err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, "leases", "Leases", leases)
+	return v.show(http.StatusOK, "leases", "SDK leases", leases)
 }
 
 func endLease(v *visit) error {
@@ -32,5 +32,5 @@ func endLease(v *visit) error {
 // leasedText returns the message for a change that timed out while waiting for SDK leases.
 func leasedText(p *client.Problem) string {
 	return "Nothing has been changed yet. " + sentence(p.Detail) +
-		" Submit the form again after that. The Leases page has details. The kill switch never waits for leases."
+		" Submit the form again after that. The SDK leases page has details. The kill switch never waits for leases."
 }

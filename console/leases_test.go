@@ -20,7 +20,7 @@ func TestLeases(t *testing.T) {
 	if _, err := f.store.Leases().Renew(t.Context(), id, experiment.Renewal{Form: 1, Name: "<b>web-7", Seconds: 3600, No: 1}); err != nil {
 		t.Fatal(err)
 	}
-	shows(t, b.get("/console/leases").Body.String(), "End the lease of <b>web-7")
+	shows(t, b.get("/console/leases").Body.String(), "<b>web-7", "End lease")
 	if w := b.send("/console/leases", url.Values{"id": {id.String()}}); w.Code != http.StatusSeeOther {
 		t.Fatalf("status %d: %s", w.Code, w.Body)
 	}

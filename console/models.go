@@ -19,10 +19,22 @@ func modelRoutes() map[string]handler {
 	}
 }
 
+// modelKind is a recommendation algorithm, with a description for readers who do not know it.
+type modelKind struct{ Key, Title, Purpose string }
+
+func modelKinds() []modelKind {
+	return []modelKind{
+		{client.ModelMostPopular, "Most popular", "Recommends the items that the most users have bought. This model is a good control in an experiment."},
+		{client.ModelBoughtTogether, "Bought together", "Recommends what the buyers of the same items also bought. This model suits product pages and baskets."},
+		{client.ModelALS, "Personalized (ALS)", "Recommends items that match each user's taste, which the model learns from users who view and buy similar items."},
+	}
+}
+
 // modelRow is a recommendation model with the label for its state and its trained versions.
 type modelRow struct {
 	client.Model
 
+	Kind     modelKind
 	Label    label
 	Versions []versionRow // the serving version comes first
 }
@@ -37,10 +49,17 @@ type versionRow struct {
 }
 
 func newModelRow(m client.Model) modelRow {
-	row := modelRow{Model: m, Label: label{"", "…", m.State}}
+	row := modelRow{Model: m, Kind: modelKind{Title: m.Settings.Kind}, Label: label{"", "…", m.State}}
+	for _, kind := range modelKinds() {
+		if kind.Key == m.Settings.Kind {
+			row.Kind = kind
+		}
+	}
 	switch m.State {
 	case "serving":
 		row.Label = label{"ok", "✓", m.State}
+	case "held":
+		row.Label = label{"paused", "‖", m.State}
 	case "failing":
 		row.Label = label{"critical", "⚠", m.State}
 	}
@@ -72,15 +91,15 @@ func showModels(v *visit, status int, problem string) error {
 	page := struct {
 		Models  []modelRow
 		Rules   []option
-		Kinds   []string // the kinds that have no model of the same name yet
+		Kinds   []modelKind // the kinds that have no model of the same name yet
 		Problem string
 	}{Problem: problem}
 	taken := map[string]bool{}
 	for _, m := range stored {
 		page.Models, taken[m.Name] = append(page.Models, newModelRow(m)), true
 	}
-	for _, kind := range []string{client.ModelMostPopular, client.ModelBoughtTogether, client.ModelALS} {
-		if !taken[kind] {
+	for _, kind := range modelKinds() {
+		if !taken[kind.Key] {
 			page.Kinds = append(page.Kinds, kind)
 		}
 	}
@@ -125,8 +144,8 @@ func showModel(v *visit, status int, problem string) error {
 	return v.show(status, "model", m.Name, struct {
 		modelRow
 
-		Told, Problem string // Told describes the model's settings
-	}{newModelRow(m), recommend.SaySettings(m.Settings), problem})
+		Problem string
+	}{newModelRow(m), problem})
 }
 
 func changeModel(v *visit) error {
@@ -144,7 +163,7 @@ func changeModel(v *visit) error {
 }
 
 // recommendationsFor returns each model's recommendations for a unit. It ignores errors, because a user who may look up
-// customers may lack access to models, and the rest of the page works without them.
+// units may lack access to models, and the rest of the page works without them.
 func recommendationsFor(ctx context.Context, api *client.Client, u client.Unit) []client.Recommendations {
 	models, _ := api.Models().List(ctx)
 	var recommendations []client.Recommendations

@@ -14,7 +14,8 @@ type sinksPage struct {
 	Place   *pipeline.Place // the offset of the latest change in the export stream, or nil
 	Sinks   []sinkRow
 	Problem string
-	Name    string // the name of a new sink that was refused, to refill the form
+	Adding  bool   // a new sink was refused, so its form stays open
+	Name    string // the name of that sink, to refill the form
 }
 
 type sinkRow struct {
@@ -39,7 +40,11 @@ func (v *visit) showSinks(status int, page sinksPage) error {
 		switch {
 		case s.Error != "":
 			row.Label = label{"critical", "⚠", s.State()}
-		case s.Paused || s.Copying != "":
+		case s.Paused:
+			row.Label = label{"paused", "‖", s.State()}
+		case s.State() == "lagging":
+			row.Label = label{"warning", "!", s.State()}
+		case s.Copying != "":
 			row.Label = label{"", "…", s.State()}
 		}
 		page.Sinks = append(page.Sinks, row)
@@ -49,6 +54,9 @@ func (v *visit) showSinks(status int, page sinksPage) error {
 
 func (c *console) changeSink(v *visit) error {
 	sinks, name, page := v.api.Sinks(), strings.TrimSpace(v.r.PostFormValue("name")), sinksPage{}
+	if v.r.PostFormValue("do") == "add" { // the address is not shown again, because it may contain credentials
+		page.Adding, page.Name = true, name
+	}
 	refuse := func(reason string) error {
 		page.Problem = "Nothing was changed: " + reason
 		return v.showSinks(http.StatusUnprocessableEntity, page)
@@ -66,8 +74,7 @@ func (c *console) changeSink(v *visit) error {
 		return refuse(err.Error())
 	}
 	switch v.r.PostFormValue("do") {
-	case "add": // the address is not shown again, because it may contain credentials
-		page.Name = name
+	case "add":
 		_, err = sinks.Add(v.ctx, pipeline.Addition{Sink: pipeline.Sink{Name: name, To: v.r.PostFormValue("to")}, From: from})
 	case "pause":
 		_, err = sinks.Pause(v.ctx, name)

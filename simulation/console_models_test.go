@@ -35,7 +35,7 @@ func modelRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster,
 		return err
 	})
 	page := chromedp.Navigate(root + "models/bought_together")
-	err = chromedp.Do(tab, chromedp.Navigate(root+"models"), press("Create bought_together"), see("trained every 6h"), trained,
+	err = chromedp.Do(tab, chromedp.Navigate(root+"models"), press("Create model: Bought together"), see("trained every 6h"), trained,
 		page, see("Version 1 (serving)"), press("Train now"), see("The change was saved."), trained,
 		page, press("Roll back to version 1"), see("The model was rolled back"), see("Version 2 (inactive)"), accessible(t),
 		chromedp.Navigate(root+"models"), see("held"), accessible(t), remembered,
