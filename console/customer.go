@@ -16,7 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// customerPage looks up a customer, which is the console's word for a unit, and explains the customer's treatments.
+// customerPage is the user lookup, which explains the treatments of one unit.
 type customerPage struct {
 	formErrors
 
@@ -92,7 +92,7 @@ func (c *console) customer(v *visit) error {
 		page.Types = slices.Compact(page.Types)
 	}
 	if page.ID == "" {
-		return v.show(http.StatusOK, "customer", "Customers", page)
+		return v.show(http.StatusOK, "customer", "User lookup", page)
 	}
 	h, err := v.api.UnitHistory(ctx, client.Unit{Type: page.Type, ID: page.ID})
 	if err == nil {

@@ -165,7 +165,7 @@ func (p *excludedPage) setExclusion(ctx context.Context, targets client.Targets,
 		}
 	}
 	if p.ID == "" {
-		p.Problems["id"] = "Enter the ID that your application uses for the customer."
+		p.Problems["id"] = "Enter the ID that your application uses for the user."
 	}
 	if p.hasErrors() {
 		return "", nil

@@ -159,11 +159,11 @@ func (m maker) retarget(t *testing.T) {
 
 func (m maker) customer(t *testing.T) {
 	t.Helper()
-	m.do(t, "customers", fill("ID", "maker-1"), press("Look up customer"), see("depends on attributes"),
+	m.do(t, "customers", fill("ID", "maker-1"), press("Look up user"), see("depends on attributes"),
 		press("Attributes that your application sends"), fill("Attributes (one per line)", "country: FR"), press("Look up with attributes"),
 		see(`The unit does not match the targeting rule, because of country == "DE"`),
 		press("Steps of Free Shipping Banner"), see("The last step determines the result."), accessible(t),
-		press("Exclude this customer from all reports"), fill("Reason", "a colleague"), press("Exclude customer"), see("This customer is excluded from all reports: “a colleague”."),
+		press("Exclude this user from all reports"), fill("Reason", "a colleague"), press("Exclude user"), see("This user is excluded from all reports: “a colleague”."),
 		press("Include in reports"), see("The customer is included in reports again."))
 }
 

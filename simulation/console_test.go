@@ -276,7 +276,7 @@ func clusterRows(tab context.Context, t *testing.T, _ *localcluster.Cluster, roo
 		chromedp.Navigate(root+"top"), see("connections are in use"), accessible(t),
 		chromedp.Navigate(root+"cluster"), see("Healthy."), accessible(t),
 		press("Switchover"), see("hands over to"), accessible(t), press("Start switchover"), see("The switchover has started."), see("Switchover: "), see("Healthy."),
-		follow(strings.Replace(root, "127.0.0.1", "localhost", 1)+"customers"), see("Look up customer"),
+		follow(strings.Replace(root, "127.0.0.1", "localhost", 1)+"customers"), see("Look up user"),
 	)
 	if err != nil {
 		t.Fatal(err)
