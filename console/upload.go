@@ -34,6 +34,8 @@ type uploadPage struct {
 	Assignments bool       // import assignments instead of events
 	ID, File    string     // the stored upload's ID and file name
 	Header      []string   // the file's column names
+	Sample      fileSample // the file's first rows
+	Missing     []string   // the settings that could not be guessed from a new file
 	Settings    url.Values // the form's input, by the names of the flags of xpd import
 	Others      []string   // the keys of the started experiments
 
@@ -120,12 +122,14 @@ func (p *uploadPage) previewOrImport(v *visit, f *storedUpload) error {
 		p.Settings.Set(o.Key, v.posted(o.Key))
 	}
 	p.Settings["property"] = v.r.PostForm["property"]
-	var err error
-	if p.Header, err = headerOf(f.path(), p.Settings); err != nil {
+	rows, err := rowsFromHeader(f.path(), p.Settings)
+	if err != nil {
 		p.Problems["file"] = p.formatError(err, f)
 		return nil
 	}
-	if p.ID, p.File = f.id, f.name; v.posted("upload") == "" {
+	p.ID, p.File, p.Header, p.Sample = f.id, f.name, nonemptyCells(rows[0]), newFileSample(rows)
+	isNewFile := v.posted("upload") == ""
+	if isNewFile {
 		guessColumns(p.Header, p.Assignments, p.Settings)
 		p.Settings.Set("unit-type", "user")
 		p.Settings.Set("time-zone", v.zone.String())
@@ -135,6 +139,9 @@ func (p *uploadPage) previewOrImport(v *visit, f *storedUpload) error {
 	}
 	run := p.newImportFunc(v)
 	if p.hasErrors() {
+		if isNewFile {
+			p.reportErrorsAsMissing()
+		}
 		return nil
 	}
 	p.Seen = fmt.Sprintf("%x", sha256.Sum256([]byte(p.Settings.Encode())))
@@ -164,6 +171,14 @@ func (p *uploadPage) previewOrImport(v *visit, f *storedUpload) error {
 		p.Imported = &result
 	}
 	return nil
+}
+
+// reportErrorsAsMissing turns the form's errors into instructions, for a user who has not had a chance to enter anything.
+func (p *uploadPage) reportErrorsAsMissing() {
+	for _, name := range p.Wrong() {
+		p.Missing = append(p.Missing, p.Where(name)+": "+p.Problems[name])
+	}
+	clear(p.Problems)
 }
 
 // newImportFunc returns a function that runs the import that the form describes. It records missing settings in p.

@@ -2,6 +2,7 @@ package console
 
 import (
 	"errors"
+	"fmt"
 	"net/url"
 	"os"
 	"slices"
@@ -19,7 +20,7 @@ type uploadColumn struct {
 
 // uploadColumns returns the fields of an import of assignments if assignments is true, and of events otherwise.
 func uploadColumns(assignments bool) []uploadColumn {
-	unit := uploadColumn{"unit-column", "Customer ID", "unit_id user_id userid customer_id customerid distinct_id visitor_id user customer unit id"}
+	unit := uploadColumn{"unit-column", "User ID", "unit_id user_id customer_id distinct_id visitor_id user customer unit id"}
 	times := "timestamp time date datetime created_at"
 	if assignments {
 		return []uploadColumn{
@@ -31,7 +32,7 @@ func uploadColumns(assignments bool) []uploadColumn {
 	return []uploadColumn{
 		unit,
 		{"type-column", "Event type", "event event_type event_name type action"},
-		{"occurred-at-column", "Time", "occurred_at event_time order_date " + times},
+		{"occurred-at-column", "Time", "occurred_at event_time event_date order_date ordered_at invoice_date purchase_date transaction_date " + times},
 		{"items-total-column", "Purchase total", "items_total total amount revenue order_total"},
 		{"discounts-column", "Discounts", "discounts discount"},
 		{"currency-column", "Currency", "currency"},
@@ -60,11 +61,17 @@ func uploadSettings() []option {
 	}
 }
 
-// guessColumns maps the columns that have common names, and stores the mapping in into.
+// guessColumns maps the columns that have common names, and stores the mapping in into. It ignores case and word
+// separators, so that InvoiceDate matches invoice_date.
 func guessColumns(header []string, assignments bool, into url.Values) {
+	separators := strings.NewReplacer("_", "", "-", "")
+	names := make([]string, len(header))
+	for i, name := range header {
+		names[i] = separators.Replace(keyFrom(name))
+	}
 	for _, c := range uploadColumns(assignments) {
 		for usual := range strings.FieldsSeq(c.commonNames) {
-			if i := slices.IndexFunc(header, func(name string) bool { return keyFrom(name) == usual }); i >= 0 {
+			if i := slices.Index(names, separators.Replace(usual)); i >= 0 {
 				into.Set(c.Name, header[i])
 				break
 			}
@@ -77,9 +84,9 @@ func guessColumns(header []string, assignments bool, into url.Values) {
 	}
 }
 
-// headerOf guesses the header row of a file. An import finds the header and the separator by searching for the mapped
-// columns, but at this point no column is mapped yet.
-func headerOf(path string, q url.Values) ([]string, error) {
+// rowsFromHeader returns a file's probable header row, followed by a few of the rows below it. An import finds the header
+// and the separator by searching for the mapped columns, but at this point no column is mapped yet.
+func rowsFromHeader(path string, q url.Values) ([][]string, error) {
 	o := tabular.Options{Separator: q.Get("separator"), Encoding: q.Get("encoding"), Sheet: q.Get("sheet")}
 	rows, workbook, err := firstRows(path, o)
 	if err != nil {
@@ -94,15 +101,51 @@ func headerOf(path string, q url.Values) ([]string, error) {
 			rowsBySeparator = append(rowsBySeparator, other)
 		}
 	}
-	best, bestScore := rows[0], 0
+	best, bestScore := rows, 0
 	for _, rows := range rowsBySeparator {
 		for line, row := range rows {
-			if score := headerScore(row, line); score > bestScore {
-				best, bestScore = row, score
+			if score := headerScore(nonemptyCells(row), line); score > bestScore {
+				best, bestScore = rows[line:], score
 			}
 		}
 	}
 	return best, nil
+}
+
+func nonemptyCells(row []string) []string {
+	return slices.DeleteFunc(slices.Clone(row), func(cell string) bool { return tabular.Trim(cell) == "" })
+}
+
+// fileSample is the top left corner of an uploaded file, which helps the user to map the columns.
+type fileSample struct {
+	Header []string
+	Rows   [][]string
+}
+
+// newFileSample shortens rows, of which the first is the header. It omits the columns that have no name.
+func newFileSample(rows [][]string) fileSample {
+	const maxRows, maxColumns, maxRunes = 3, 40, 40
+	shorten := func(cell string) string {
+		if short := fmt.Sprintf("%.*s", maxRunes, cell); short != cell {
+			return short + "…"
+		}
+		return cell
+	}
+	sample := fileSample{Rows: make([][]string, min(len(rows)-1, maxRows))}
+	for column, name := range rows[0] {
+		if tabular.Trim(name) == "" || len(sample.Header) == maxColumns {
+			continue
+		}
+		sample.Header = append(sample.Header, shorten(name))
+		for i := range sample.Rows {
+			cell := ""
+			if row := rows[i+1]; column < len(row) {
+				cell = shorten(row[column])
+			}
+			sample.Rows[i] = append(sample.Rows[i], cell)
+		}
+	}
+	return sample
 }
 
 // headerScore rates how likely a row is the header. Common column names count most, then an early position among the
@@ -121,8 +164,7 @@ func headerScore(row []string, line int) int {
 // maxTitleRows is the number of rows that may precede the header.
 const maxTitleRows = 10
 
-// firstRows returns the nonempty cells of a file's first rows, and reports whether the file is an Excel workbook. It
-// returns at least one row.
+// firstRows returns a file's first rows, and reports whether the file is an Excel workbook. It returns at least one row.
 func firstRows(path string, o tabular.Options) (rows [][]string, workbook bool, err error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -134,7 +176,7 @@ func firstRows(path string, o tabular.Options) (rows [][]string, workbook bool, 
 		return nil, false, err
 	}
 	for row := (tabular.Row{Fields: t.Header}); err == nil && len(rows) <= maxTitleRows; row, err = t.Next() {
-		rows = append(rows, slices.DeleteFunc(slices.Clone(row.Fields), func(name string) bool { return tabular.Trim(name) == "" }))
+		rows = append(rows, slices.Clone(row.Fields))
 	}
 	return rows, t.Workbook, t.Close() // the import reports errors in later rows
 }
