@@ -88,7 +88,7 @@ func (v *visit) loadClusterPage() (clusterPage, error) {
 	if cluster.Op != nil && len(cluster.Op.Steps) > 0 {
 		page.Phases = formatPhases(cluster.Op.Steps, cluster.Op.Steps[len(cluster.Op.Steps)-1].At)
 	}
-	page.Wrong = cluster.Findings
+	page.Wrong = groupFindings(cluster.Findings)
 	for _, e := range slices.Backward(events) {
 		row := eventRow{Event: e, What: eventName(e), Phases: formatPhases(e.Steps, e.At)}
 		if e.Took > 0 {
@@ -97,6 +97,24 @@ func (v *visit) loadClusterPage() (clusterPage, error) {
 		page.Events = append(page.Events, row)
 	}
 	return page, nil
+}
+
+// groupFindings merges the findings that differ only in their node, for display. The Node of a merged finding lists all nodes.
+func groupFindings(findings []failover.Finding) []failover.Finding {
+	var groups []failover.Finding
+	for _, f := range findings {
+		i := slices.IndexFunc(groups, func(group failover.Finding) bool {
+			aboutNodes := group.Node != "" && f.Node != ""
+			group.Node = f.Node
+			return aboutNodes && group == f
+		})
+		if i < 0 {
+			groups = append(groups, f)
+		} else {
+			groups[i].Node += ", " + f.Node
+		}
+	}
+	return groups
 }
 
 // clusterHealth returns the label for the cluster's overall health.

@@ -67,7 +67,9 @@ func (c *console) loadTopPage(v *visit) (topPage, error) {
 		return topPage{}, err
 	}
 	nodes, unanswered := c.sampleActivity(ctx, v, cluster)
-	return newTopPage(activity.Judge(cluster.Primary, cluster.Findings, nodes, unanswered)), nil
+	picture := activity.Judge(cluster.Primary, cluster.Findings, nodes, unanswered)
+	picture.Findings = groupFindings(picture.Findings)
+	return newTopPage(picture), nil
 }
 
 // sampleActivity samples the activity of all members concurrently, on behalf of the viewer.
