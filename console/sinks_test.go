@@ -2,14 +2,19 @@ package console_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/go-chi/chi/v5"
 
 	"github.com/xpd-platform/xpd/api"
+	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/pipeline"
 	sinkapi "github.com/xpd-platform/xpd/pipeline/httpapi"
 	"github.com/xpd-platform/xpd/pipeline/outbox"
@@ -19,10 +24,11 @@ type nowhere struct{ pipeline.Writer }
 
 func (nowhere) Close() error { return nil }
 
-func TestSinks(t *testing.T) {
-	t.Parallel()
+// newServiceWithSinks returns a service that also has the sink routes. Kafka sinks fail their connection test.
+func newServiceWithSinks(t *testing.T, change ...func(*api.Options)) *service {
+	t.Helper()
 	routes := chi.NewRouter()
-	f := newService(t, func(o *api.Options) {
+	f := newService(t, append(change, func(o *api.Options) {
 		routes.Group(sinkapi.Table(sinkapi.Options{
 			Store: outbox.Store{DB: o.DB}, Guard: o.Guard, Logger: o.Logger,
 			Open: func(_ context.Context, s pipeline.Sink) (pipeline.Writer, error) {
@@ -32,10 +38,15 @@ func TestSinks(t *testing.T) {
 				return nowhere{}, nil
 			},
 		}).Mount)
-	})
+	})...)
 	f.Handle("/v1/sinks", routes)
 	f.Handle("/v1/sinks/", routes)
-	b := newBrowser(t, f)
+	return f
+}
+
+func TestSinks(t *testing.T) {
+	t.Parallel()
+	b := newBrowser(t, newServiceWithSinks(t))
 	shows(t, b.get("/console/sinks").Body.String(), "No sinks yet")
 	for _, step := range []struct {
 		form   url.Values
@@ -44,6 +55,7 @@ func TestSinks(t *testing.T) {
 	}{
 		{url.Values{"do": {"add"}, "to": {"kafka://a:1/b"}}, http.StatusUnprocessableEntity, "cannot be used: " + nasty},
 		{url.Values{"do": {"add"}, "to": {"/" + nasty}}, http.StatusSeeOther, "backfilling definitions"},
+		{url.Values{"do": {"add"}, "to": {"/elsewhere"}}, http.StatusUnprocessableEntity, `<details class="card" open><summary>New sink`},
 		{url.Values{"do": {"pause"}}, http.StatusSeeOther, "Resume"},
 		{url.Values{"do": {"resume"}}, http.StatusSeeOther, "Pause"},
 		{url.Values{"do": {"replay"}, "from": {"soon"}}, http.StatusUnprocessableEntity, "the start time is not a valid date and time"},
@@ -62,4 +74,26 @@ func TestSinks(t *testing.T) {
 			t.Errorf("the page has %q", found)
 		}
 	}
+}
+
+func TestSinks_offersChangesOnlyToDBAs(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "tokens")
+	check(t, os.WriteFile(file, fmt.Appendf(nil, "eva experimenter sha256:%x\ndan dba sha256:%x\n", sha256.Sum256([]byte("eva")), sha256.Sum256([]byte("dan"))), 0o600))
+	tokens, err := access.Open(file, testLogger(t))
+	check(t, err)
+	f := newServiceWithSinks(t, func(o *api.Options) {
+		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})
+	})
+	experimenter, dba := newBrowser(t, f), newBrowser(t, f)
+	experimenter.signIn("eva")
+	dba.signIn("dan")
+	shows(t, experimenter.get("/console/sinks").Body.String(), "No sinks yet", "ask a colleague")
+
+	saved(t, dba.send("/console/sinks", url.Values{"do": {"add"}, "name": {"lake"}, "to": {"/exports"}}))
+	actions := []string{"Pause lake", "Replay rows", "Test and add sink"}
+	shows(t, dba.get("/console/sinks").Body.String(), actions...)
+	page := experimenter.get("/console/sinks").Body.String()
+	shows(t, page, "/exports")
+	lacks(t, page, actions...)
 }
