@@ -389,11 +389,11 @@ func doneText(name string) string {
 	case "tester":
 		return "The tester gets this treatment from now on."
 	case "untester":
-		return "The tester was removed and is an ordinary customer again."
+		return "The tester was removed and is an ordinary user again."
 	case "excluded":
-		return "The customer is now excluded from all reports."
+		return "The user is now excluded from all reports."
 	case "included":
-		return "The customer is included in reports again."
+		return "The user is included in reports again."
 	case "switchover":
 		return "The switchover has started. This page shows its progress."
 	}

@@ -101,8 +101,8 @@ func (m maker) library(t *testing.T) {
 		press("Segments"), press("New segment"), fill("Name", "Our staff"), press("Preview changes"), press("Save changes"),
 		fill("IDs (one per line)", "anna\nbob"), press("Replace list"), see("the units on its ID list (2)"), accessible(t), press("Segments"), see("our_staff"), withAxe(t),
 
-		press("Excluded users"), fill("ID", "crawler-7"), fill("Reason", "a bot"), press("Exclude user"), see("The customer is now excluded from all reports."), withAxe(t),
-		press("Include in reports crawler-7"), see("The customer is included in reports again."),
+		press("Excluded users"), fill("ID", "crawler-7"), fill("Reason", "a bot"), press("Exclude user"), see("The user is now excluded from all reports."), withAxe(t),
+		press("Include in reports crawler-7"), see("The user is included in reports again."),
 	)
 }
 
@@ -139,7 +139,7 @@ func (m maker) tryOut(t *testing.T) {
 	if tester.Treatment != "banner" || colleague.Treatment != "no_banner" {
 		t.Errorf("the tester gets %q, and who follows the link %q", tester.Treatment, colleague.Treatment)
 	}
-	m.do(t, "experiments/free_shipping_banner/testers", press("Remove bob"), see("an ordinary customer again"))
+	m.do(t, "experiments/free_shipping_banner/testers", press("Remove bob"), see("an ordinary user again"))
 	m.gets(t, "bob", "DE", experiment.ReasonNotEligible)
 }
 
@@ -164,7 +164,7 @@ func (m maker) customer(t *testing.T) {
 		see(`The unit does not match the targeting rule, because of country == "DE"`),
 		press("Steps of Free Shipping Banner"), see("The last step determines the result."), accessible(t),
 		press("Exclude this user from all reports"), fill("Reason", "a colleague"), press("Exclude user"), see("This user is excluded from all reports: “a colleague”."),
-		press("Include in reports"), see("The customer is included in reports again."))
+		press("Include in reports"), see("The user is included in reports again."))
 }
 
 // ship ends the experiment, and copies it for next year.
