@@ -11,3 +11,10 @@ func (s *server) listEventTypes(r *route.Request) (experiment.EventTypes, error)
 	}
 	return s.EventTypes(r.Context())
 }
+
+func (s *server) listReceivedNames(r *route.Request) (experiment.ReceivedNames, error) {
+	if s.ReceivedNames == nil {
+		return experiment.ReceivedNames{}, kindNoRoute.problem("this server does not record the names that it receives")
+	}
+	return s.ReceivedNames(r.Context())
+}

@@ -95,6 +95,8 @@ type Options struct {
 	Domains func(context.Context) ([]experiment.Domain, error)
 	// EventTypes returns the types of the stored events. If it is nil, they are not served.
 	EventTypes func(context.Context) (experiment.EventTypes, error)
+	// ReceivedNames returns the event types and attribute names that have arrived. If it is nil, they are not served.
+	ReceivedNames func(context.Context) (experiment.ReceivedNames, error)
 
 	// UnitTypes returns the unit types of all layers that this node knows. A request with another unit type gets a
 	// warning.

@@ -153,6 +153,9 @@ func (s *server) listDefinitionRoutes() []route.Route {
 	}, {
 		Pattern: "GET /v1/event-types", ID: "listEventTypes", Summary: "List the types of the stored events",
 		Access: route.Experiments(), Handler: route.NoBody(s.listEventTypes),
+	}, {
+		Pattern: "GET /v1/received-names", ID: "listReceivedNames", Summary: "List the event types and attribute names that have arrived",
+		Access: route.Experiments(), Handler: route.NoBody(s.listReceivedNames),
 	}}
 }
 

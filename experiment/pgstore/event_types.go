@@ -10,8 +10,8 @@ import (
 )
 
 // eventTypesSQL returns the event types, and whether the list is complete. No index covers the type, so the query reads at
-// most $1 events and adds the types that PostgreSQL's statistics know to be frequent. It omits the types in parentheses,
-// which mark voided events.
+// most $1 events and adds the types that PostgreSQL's statistics know to be frequent. If the sample is incomplete, it also adds
+// the received types. It omits the types in parentheses, which mark voided events.
 const eventTypesSQL = `
 WITH sample AS (SELECT type, count(*) AS events FROM (SELECT type FROM event LIMIT $1) limited GROUP BY type)
 SELECT ARRAY(
@@ -19,6 +19,8 @@ SELECT ARRAY(
 		SELECT type FROM sample
 		UNION
 		SELECT unnest(most_common_vals::text::text[]) FROM pg_stats WHERE schemaname = current_schema() AND tablename = 'event' AND attname = 'type'
+		UNION
+		SELECT name FROM received_name WHERE kind = 'event' AND (SELECT sum(events) FROM sample) >= $1
 	) known
 	WHERE type NOT LIKE '(%'
 	ORDER BY type
@@ -36,4 +38,9 @@ func (s *Store) EventTypes(ctx context.Context) (types experiment.EventTypes, er
 		return types, fmt.Errorf("list event types: %w", err)
 	}
 	return types, nil
+}
+
+// ReceivedNames returns the event types and attribute names that have arrived at any node. A new name appears within about a second.
+func (s *Store) ReceivedNames(ctx context.Context) (experiment.ReceivedNames, error) {
+	return s.received.List(ctx)
 }

@@ -21,6 +21,7 @@ func (s *Store) Record(ctx context.Context, events []experiment.Event) ([]experi
 	if err != nil {
 		return nil, fmt.Errorf("record events: %w", err)
 	}
+	s.received.MarkEvents(events)
 	return results, nil
 }
 

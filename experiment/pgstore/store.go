@@ -18,6 +18,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/imports"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/leases"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/links"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/received"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
@@ -87,9 +88,10 @@ type Store struct {
 	mayApprove func(person, owner string) bool
 	maxBlocked func() time.Duration
 
-	imports *imports.Importer
-	leases  *leases.Manager
-	flags   *flagstore.Store
+	imports  *imports.Importer
+	leases   *leases.Manager
+	flags    *flagstore.Store
+	received *received.Store
 
 	snapshot atomic.Pointer[experiment.Snapshot]
 	checked  atomic.Pointer[time.Time] // when snapshot was last known to be current
@@ -130,7 +132,8 @@ func New(o Options) (*Store, error) {
 		loading: semaphore.NewWeighted(1), changing: semaphore.NewWeighted(1), aliasFollower: aliasFollower{db: o.DB, cache: units},
 		mayApprove: o.MayApprove, maxBlocked: o.MaxBlocked,
 	}
-	s.imports = imports.New(o.DB, o.Now, s.applyChange)
+	s.received = &received.Store{DB: o.DB, Now: o.Now, Logger: o.Logger}
+	s.imports = imports.New(o.DB, o.Now, s.applyChange, s.received)
 	s.flags = &flagstore.Store{
 		DB: o.DB, Now: s.timestamp, Logger: o.Logger,
 		Change: s.change, ReadDefinitions: s.readCompilableDefinitions, CheckRule: rules.check, CheckNodes: requireFlagSupport,
@@ -163,6 +166,7 @@ func (s *Store) Run(ctx context.Context) error {
 	g.Go(func() error { return s.aliases.run(ctx) })
 	g.Go(func() error { return leases.Run(ctx, s.leases) })
 	g.Go(func() error { return s.flags.RecordUsage(ctx) })
+	g.Go(func() error { return s.received.Run(ctx) })
 	return g.Wait()
 }
 

@@ -41,6 +41,9 @@ func (s *Store) Decide(ctx context.Context, q experiment.Question) (a experiment
 		q, warnings = snap.Previewed(q, s.now())
 		defer func() { a.Warnings = warnings }()
 	}
+	if q.Trace == nil { // The attributes of an explanation request are typed by a console user.
+		s.received.MarkAttributes(q.Attributes)
+	}
 	if q.Trace == nil && len(q.Flags) > 0 {
 		s.flags.Usage.Mark(q.Flags, snap.HasFeatureFlag, s.now())
 		if q = snap.AddFlagExperiments(q); snap.IsStateless(q) {

@@ -47,6 +47,7 @@ WHERE merged <> coalesce(was.attributes, '{}') AND (told.as_of IS NULL OR NOT EX
 // Attributes stores the rows that change a unit's attributes, and counts the other rows as Present (already stored). If several
 // rows of one unit set an attribute, the last row wins. around wraps the write in its transaction, to record the feed's progress.
 func (f Feeds) Attributes(ctx context.Context, rows []experiment.UnitAttributes, around Around) error {
+	f.imp.names.MarkUnitAttributes(rows)
 	sorted := make([]loadRow, len(rows))
 	for i, r := range rows {
 		sorted[i] = loadRow{r.Unit.Key(), int32(i)}

@@ -33,6 +33,7 @@ func (imp *Importer) ImportEvents(ctx context.Context, events []experiment.Event
 	if err != nil {
 		return experiment.ImportResult{}, fmt.Errorf("import events: %w", err)
 	}
+	imp.names.MarkEvents(events)
 	return experiment.ImportResult{Inserted: int(inserted), Present: len(events) - int(inserted)}, nil
 }
 
@@ -53,6 +54,7 @@ func (imp *Importer) LoadEvents(ctx context.Context, part experiment.ImportPart,
 	if err != nil {
 		return experiment.ImportResult{}, fmt.Errorf("load events: %w", err)
 	}
+	imp.names.MarkEvents(events)
 	return result, nil
 }
 

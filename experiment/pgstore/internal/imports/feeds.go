@@ -41,6 +41,7 @@ func (f Feeds) Events(ctx context.Context, events []experiment.Event, around Aro
 // StoreFileEvents stores the events that are new. If the file has another total or buyer for a stored purchase order,
 // StoreFileEvents corrects that order.
 func (f Feeds) StoreFileEvents(ctx context.Context, file EventFile, events []experiment.Event, around Around) error {
+	f.imp.names.MarkEvents(events)
 	rows, units := sortEvents(events)
 	return f.transact(ctx, around, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
 		if _, err := tx.Exec(ctx, tables.InsertUnitsSQL, units.Keys, units.Types, units.IDs); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/received"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
@@ -30,6 +31,7 @@ type Importer struct {
 	db     pgtx.DB
 	now    func() time.Time
 	change func(context.Context, tables.Change) error
+	names  *received.Store
 
 	batches, parts *semaphore.Weighted // enforce maxBatches and maxParts
 	assigning      *semaphore.Weighted // held while a batch or part of assignments is stored
@@ -43,9 +45,10 @@ type Importer struct {
 }
 
 // New returns an Importer. The function change applies a change of the experiment definitions, under their exclusive lock.
-func New(db pgtx.DB, now func() time.Time, change func(context.Context, tables.Change) error) *Importer {
+// The Importer marks the imported event types and attribute names in names.
+func New(db pgtx.DB, now func() time.Time, change func(context.Context, tables.Change) error, names *received.Store) *Importer {
 	return &Importer{
-		db: db, now: now, change: change,
+		db: db, now: now, change: change, names: names,
 		batches: semaphore.NewWeighted(maxBatches), parts: semaphore.NewWeighted(maxParts), assigning: semaphore.NewWeighted(1),
 	}
 }
