@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -13,7 +14,7 @@ import (
 // YAML text box.
 func formFields() []string {
 	return []string{
-		"key", "name", "layer", "description", "owner", "slots", "treatments", "factors", "start", "end", "ramp", "eligible", "requires",
+		"key", "name", "layer", "description", "owner", "tags", "slots", "treatments", "factors", "start", "end", "ramp", "eligible", "requires",
 		"max_units", "aa", "metrics", "fixed_horizon", "planned_units", "follow_up_hours", "expected_units",
 	}
 }
@@ -31,7 +32,7 @@ func (d *draft) definition(base experiment.Definition, zone *time.Location) (exp
 	}
 	out := experiment.Definition{
 		Key: names.Key, Name: names.Name, Description: keepIfUnchanged(d.Description, base.Description),
-		Owner: d.Owner, Layer: d.Layer, Slots: base.Slots,
+		Owner: d.Owner, Tags: parseTags(d.Tags), Layer: d.Layer, Slots: base.Slots,
 	}
 	out.Eligible, out.AA, out.FixedHorizon = keepIfUnchanged(d.Eligible, base.Eligible), d.AA, d.FixedHorizon
 	out.Start, out.End = errs.parseTime("start", d.Start, base.Start, zone), errs.parseTime("end", d.End, base.End, zone)
@@ -55,6 +56,17 @@ func keepIfUnchanged(typed, stored string) string {
 		return stored
 	}
 	return typed
+}
+
+// parseTags splits text at commas. It drops empty and repeated tags.
+func parseTags(text string) (tags []string) {
+	for tag := range strings.SplitSeq(text, ",") {
+		tag = strings.TrimSpace(tag)
+		if tag != "" && !slices.ContainsFunc(tags, func(other string) bool { return strings.EqualFold(other, tag) }) {
+			tags = append(tags, tag)
+		}
+	}
+	return tags
 }
 
 func (d *draft) parseTreatments(errs problems) []experiment.Treatment {

@@ -16,6 +16,7 @@ import (
 // can be shown at the right input.
 type draft struct {
 	Key, Name, Description, Owner string
+	Tags                          string // separated by commas
 	Layer                         string // empty to create a dedicated layer
 	UnitType, Domain              string // for a dedicated layer
 	Share                         string // percentage of the layer's units
@@ -96,7 +97,7 @@ func byWeight(a, b experiment.Treatment) int {
 func draftOf(e client.Experiment, zone *time.Location) draft {
 	d := draft{
 		Key: e.Key, Name: e.Name, Description: e.Description, Owner: e.Owner, Layer: e.Layer, Share: shareText(slotsIn(e.Slots)), Eligible: e.Eligible, AA: e.AA,
-		Start: localTime(e.Start, zone), End: localTime(e.End, zone), FixedHorizon: e.FixedHorizon, Version: e.Version,
+		Start: localTime(e.Start, zone), End: localTime(e.End, zone), FixedHorizon: e.FixedHorizon, Version: e.Version, Tags: strings.Join(e.Tags, ", "),
 	}
 	if e.PlannedUnits > 0 {
 		d.Planned = strconv.FormatInt(e.PlannedUnits, 10)
@@ -144,7 +145,7 @@ func readDraft(q url.Values) draft {
 		Eligible: get("eligible"), Start: get("start"), End: get("end"), MaxUnits: get("max_units"), FixedHorizon: q.Has("fixed_horizon"),
 		Planned: get("planned_units"), FollowUp: get("follow_up_hours"), Expected: get("expected_units"), Rate: get("rate"), Lift: get("lift"),
 		More:   strings.TrimRight(strings.ReplaceAll(q.Get("more"), "\r\n", "\n"), " \n"), // leading lines are kept, because errors refer to line numbers
-		Reason: get("reason"), AcceptBias: q.Has("accept_bias"),
+		Reason: get("reason"), AcceptBias: q.Has("accept_bias"), Tags: get("tags"),
 	}
 	d.Version, _ = strconv.ParseInt(get("version"), 10, 64) // the API rejects an invalid version
 	forEachRow(q, "treatments", "key", func(prefix string) {
@@ -210,6 +211,17 @@ func (d *draft) handleRowButton(button string) bool {
 		return false
 	}
 	return true
+}
+
+// addedInput returns the first input of the row that a button has just added, or "" for any other button.
+func (d *draft) addedInput(button string) string {
+	return map[string]string{
+		"add-treatment":   fmt.Sprintf("treatments[%d].name", len(d.Treatments)-1),
+		"add-factor":      fmt.Sprintf("factors[%d].name", len(d.Factors)-1),
+		"add-requirement": fmt.Sprintf("requires[%d].experiment", len(d.Requires)-1),
+		"add-step":        fmt.Sprintf("ramp[%d].at", len(d.Ramp)-1),
+		"add-metric":      fmt.Sprintf("metrics[%d].name", len(d.Metrics)-1),
+	}[button]
 }
 
 // removeRow returns list without row i. It ignores an index that is out of range.

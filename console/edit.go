@@ -30,6 +30,7 @@ type formPage struct {
 	Notice  string             // describes an automatic change to the form
 	Preview *preview
 	Others  []string // experiments that can be prerequisites
+	Choices formChoices
 
 	shared []experiment.SharedMetric
 }
@@ -48,12 +49,26 @@ func (p *formPage) Settled(key string) bool {
 // ManyPlaces reports whether the list of layers may be truncated, in which case the user types the layer's key.
 func (p *formPage) ManyPlaces() bool { return len(p.Places) == maxOptions }
 
-// catalog holds all layers, experiments, domains and shared metrics, as context for a form.
+// WeightShare returns the percentage of new units that treatment i gets, or a dash while a weight is invalid.
+func (p *formPage) WeightShare(i int) string {
+	errs, weights, total := problems{}, make([]int64, len(p.Treatments)), 0.0
+	for j, t := range p.Treatments {
+		weights[j] = errs.parseInt("treatments[].weight", t.Weight)
+		total += float64(weights[j])
+	}
+	if len(errs) > 0 || total == 0 || slices.Min(weights) < 0 {
+		return "–"
+	}
+	return percent(float64(weights[i]) / total)
+}
+
+// catalog holds all layers, experiments, domains, shared metrics and received names, as context for a form.
 type catalog struct {
 	layers      []client.Layer
 	experiments []client.Experiment
 	domains     []experiment.Domain
 	shared      []experiment.SharedMetric
+	choices     formChoices
 }
 
 func (v *visit) loadCatalog(ctx context.Context) (s catalog, err error) {
@@ -66,6 +81,7 @@ func (v *visit) loadCatalog(ctx context.Context) (s catalog, err error) {
 	if s.shared, err = v.api.SharedMetrics().List(ctx); err != nil {
 		return s, err
 	}
+	s.choices = v.loadChoices(ctx)
 	s.experiments, err = v.api.Experiments(ctx, "")
 	return s, err
 }
@@ -125,7 +141,7 @@ func (c *console) editExperiment(v *visit) error {
 
 // newFormPage returns the form for d, with the choices that s offers. The experiment stored is nil if d is new.
 func newFormPage(d draft, stored *client.Experiment, s catalog) *formPage {
-	p := &formPage{draft: d, Was: stored, formErrors: newFormErrors(), shared: s.shared}
+	p := &formPage{draft: d, Was: stored, formErrors: newFormErrors(), Choices: s.choices, shared: s.shared}
 	inLayer := map[string][]client.Experiment{}
 	for _, e := range s.experiments {
 		inLayer[e.Layer] = append(inLayer[e.Layer], e)
@@ -187,12 +203,17 @@ func (v *visit) submitExperiment(stored *client.Experiment) error {
 		return err
 	}
 	p := newFormPage(d, stored, s)
+	p.Eligible = p.Choices.extendRule(v, &p.formErrors, "eligible")
 	switch button := v.r.PostFormValue("do"); {
-	case p.handleRowButton(button), p.handleSharedMetricButton(button, v.posted("shared")):
+	case p.hasErrors(), v.pressedAddCondition(), p.handleSharedMetricButton(button, v.posted("shared")):
+	case p.handleRowButton(button):
+		p.Focus = p.addedInput(button)
 	case button == "cross":
 		p.crossFactors()
 	case button == "propose":
-		err = p.proposeSampleSize(ctx, v)
+		if err = p.proposeSampleSize(ctx, v); !p.hasErrors() {
+			p.Focus = "planned_units"
+		}
 	default:
 		if p.crossFactorsIfNeeded() {
 			button = "preview"

@@ -46,6 +46,7 @@ func TestCreate_problems(t *testing.T) {
 		"thousands or not":     {url.Values{"slots": {"1,000"}}, "slots", "Enter the number without a comma (1000)"},
 		"by the API":           {url.Values{"eligible": {`beta "<script>"`}}, "eligible", "Line 1, column 6: unexpected &#34;&lt;script&gt;&#34;"},
 		"two lines":            {url.Values{"owner": {"a\x00b"}}, "owner", "Must be one line"},
+		"a long tag":           {url.Values{"tags": {"a, " + strings.Repeat("x", 41)}}, "tags", "Must"},
 		"a long step":          {url.Values{"ramp[0].at": {"2026-05-04T08:00"}, "ramp[0].slots": {"100.5"}}, "ramp[0].slots", "Must be between 0.01 and 100, the experiment&#39;s traffic share"},
 		"no time of it":        {url.Values{"ramp[0].at": {""}, "ramp[0].slots": {"5"}}, "ramp[0].at", "Is required."},
 		"itself":               {url.Values{"requires[0].experiment": {"fresh"}}, "requires[0].experiment", "An experiment cannot be its own prerequisite."},

@@ -46,7 +46,7 @@ func (p *formPage) addFieldError(field, message string) {
 
 // inputNames returns the names of all inputs, in page order.
 func (p *formPage) inputNames() []string {
-	names := []string{"name", "key", "description", "owner", "treatments"}
+	names := []string{"name", "key", "description", "owner", "tags", "treatments"}
 	list := func(name string, rows int, fields ...string) {
 		for i := range rows {
 			for _, field := range fields {
@@ -57,13 +57,13 @@ func (p *formPage) inputNames() []string {
 	list("treatments", len(p.Treatments), "name", "key", "weight", "values")
 	names = append(names, "aa", "factors")
 	list("factors", len(p.Factors), "name", "levels")
-	names = append(names, "slots", "unit_type", "layer", "domain", "eligible", "requires")
+	names = append(names, "slots", "unit_type", "layer", "domain", "eligible", "condition.attribute", "condition.operator", "condition.value", "requires")
 	list("requires", len(p.Requires), "experiment", "treatments")
 	names = append(names, "start", "end", "max_units", "ramp")
 	list("ramp", len(p.Ramp), "at", "slots")
 	names = append(names, "metrics")
 	list("metrics", len(p.Metrics), metricFields()...)
-	return append(names, "fixed_horizon", "planned_units", "rate", "lift", "follow_up_hours", "expected_units", "more", "reason")
+	return append(names, "rate", "lift", "planned_units", "fixed_horizon", "follow_up_hours", "expected_units", "more", "reason")
 }
 
 // Wrong returns the names of the fields that have errors, in page order.

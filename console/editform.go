@@ -16,6 +16,7 @@ import (
 type formErrors struct {
 	Problems problems // error messages by input name
 	General  []string // errors that belong to no field
+	Focus    string   // the input that a button has just added or changed, to which the browser scrolls
 }
 
 func newFormErrors() formErrors { return formErrors{Problems: problems{}} }
@@ -42,16 +43,30 @@ func (*formErrors) Where(field string) string {
 }
 
 // input is a form input with its label and its error.
-type input struct{ Name, Label, Value, Hint, Problem, Type string }
+type input struct {
+	Name, Label, Value, Hint, Problem, Type string
+
+	List string // the ID of the datalist with suggestions, if any
+	form *formErrors
+}
 
 // Input returns the template data for one form input.
 func (m *formErrors) Input(name, label, value, hint string) input {
-	in := input{name, label, value, hint, m.Problems[name], "text"}
+	in := input{Name: name, Label: label, Value: value, Hint: hint, Problem: m.Problems[name], Type: "text", form: m}
 	if name == "start" || name == "end" || strings.HasSuffix(name, "].at") {
 		in.Type = "datetime-local"
 	}
 	return in
 }
+
+// Suggesting returns the input with the suggestions of the datalist that has the given ID.
+func (i input) Suggesting(list string) input {
+	i.List = list
+	return i
+}
+
+// Focused reports whether the input has the focus when the page loads.
+func (i input) Focused() bool { return i.Name == i.form.Focus }
 
 // Rows returns the height of a text area, in lines.
 func (i input) Rows() int { return min(20, max(2, 1+strings.Count(i.Value, "\n"))) }

@@ -41,10 +41,11 @@ type flagPage struct {
 	Proposed  []change // the changes of the pending proposal
 	Warnings  []string // from the dry run
 	MayChange bool
+	Choices   formChoices
 }
 
 func editFlag(v *visit) error {
-	p, title := &flagPage{targetForm: newTargetForm(v)}, "New flag"
+	p, title := &flagPage{targetForm: newTargetForm(v), Choices: v.loadChoices(v.ctx)}, "New flag"
 	if err := p.load(v); err != nil {
 		return err
 	}
@@ -132,7 +133,16 @@ func (p *flagPage) submit(v *visit) (next string, err error) {
 // submitDefinition changes the form's rows, previews the definition or saves the definition.
 func (p *flagPage) submitDefinition(v *visit) (next string, _ error) {
 	p.Form.readPosted(v, p.New)
-	if p.Form.editRows(v.posted("do")) {
+	for i := range p.Form.Rules {
+		p.Form.Rules[i].When = p.Choices.extendRule(v, &p.formErrors, ruleInput(i, "when"))
+	}
+	if p.hasErrors() || v.pressedAddCondition() {
+		return "", nil
+	}
+	if button := v.posted("do"); p.Form.editRows(button) {
+		if button == "add-rule" {
+			p.Focus = ruleInput(len(p.Form.Rules)-1, "when")
+		}
 		return "", nil
 	}
 	d := p.Form.parse(p.Problems, p.Stored.FlagDefinition, v.zone)

@@ -37,6 +37,12 @@ func newFlagForm(d experiment.FlagDefinition, zone *time.Location) flagForm {
 	return f
 }
 
+// HasBuilder reports whether rule i has a rule builder. In a long form only the last rule has one, to limit the page's size.
+func (f *flagForm) HasBuilder(i int) bool {
+	const maxBuilders = 20
+	return len(f.Rules) <= maxBuilders || i == len(f.Rules)-1
+}
+
 func formatFlagInput(v experiment.Value) string {
 	if text, ok := v.Any().(string); ok {
 		return text

@@ -9,7 +9,7 @@ import (
 )
 
 // libraryRoutes returns the routes of the console's Library section (shared metrics, domains, segments, excluded users and
-// uploads), and the routes for testers.
+// uploads), the routes for testers, and the set-up page.
 func libraryRoutes(*console) map[string]handler {
 	files := newUploadStore()
 	return map[string]handler{
@@ -38,6 +38,8 @@ func libraryRoutes(*console) map[string]handler {
 		"GET upload/rejects":             files.serveRejects,
 		"GET upload/definitions":         uploadDefinitions,
 		"POST upload/definitions":        withUpload(uploadDefinitions),
+		"GET setup":                      serveSetup,
+		"GET setup/received":             serveReceivedNames,
 	}
 }
 

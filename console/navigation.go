@@ -54,7 +54,7 @@ func navSections() []navSection {
 			{"excluded", "Excluded users", editors, "experiments/results.md#which-units-and-events-count", nil},
 		}},
 		{"Data", []navPage{
-			{"setup", "SDK set-up", readers, "quickstart.md", nil},
+			{"setup", "SDK set-up", readers, "sdks/setup.md", nil},
 			{"upload", "Upload data", []access.Role{access.RoleIngest, access.RoleExperimenter}, "data/import.md", nil},
 			{"feeds", "Feeds", operators, "data/feeds.md", nil},
 			{"sinks", "Sinks", operators, "data/sinks.md", nil},

@@ -67,6 +67,7 @@ type segmentPage struct {
 	Is                     segmentRow // the stored segment
 	Key, Description, Rule string     // the input of the form for the rule
 	Type, IDs              string     // the input of the form for the list: the unit type, and one ID per line
+	Choices                formChoices
 }
 
 func editSegment(v *visit) error {
@@ -75,7 +76,7 @@ func editSegment(v *visit) error {
 		return err
 	}
 	find := func(key string) int { return slices.IndexFunc(rows, func(g segmentRow) bool { return g.Key == key }) }
-	p, title := &segmentPage{targetForm: newTargetForm(v), Type: "user"}, "New segment"
+	p, title := &segmentPage{targetForm: newTargetForm(v), Type: "user", Choices: v.loadChoices(v.ctx)}, "New segment"
 	if key := v.r.PathValue("key"); !p.New {
 		if find(key) < 0 {
 			return notFoundError("segment", key)
@@ -114,9 +115,14 @@ func editSegment(v *visit) error {
 // save saves the form and returns the key of the confirmation message. After a validation error or a dry run, it returns ""
 // and leaves the problems or the preview in p. The function taken reports whether a segment key already exists.
 func (p *segmentPage) save(v *visit, taken func(string) bool) (done string, err error) {
-	p.Description, p.Rule = v.posted("description"), v.posted("rule")
+	p.Description, p.Rule = v.posted("description"), p.Choices.extendRule(v, &p.formErrors, "rule")
 	if p.New {
 		p.Key = v.posted("key")
+	}
+	if v.pressedAddCondition() {
+		return "", nil
+	}
+	if p.New {
 		if key := p.newKey("key", p.Key, taken); !p.hasErrors() {
 			p.Key = key
 		}

@@ -192,7 +192,7 @@ func fullDefinition(key string) experiment.Definition {
 	text, number, most := experiment.StringValue("7"), experiment.IntValue(7), 5000.5
 	end, coverage := began.Add(900*time.Hour), 0.5
 	d := experiment.Definition{
-		Key: key, Name: nasty, Layer: key, Description: nasty + "\nand more", Owner: "R&D", Slots: []experiment.SlotRange{{From: 100, To: 1100}, {From: 2000, To: 2001}},
+		Key: key, Name: nasty, Layer: key, Description: nasty + "\nand more", Owner: "R&D", Tags: []string{"Q3 plan", nasty}, Slots: []experiment.SlotRange{{From: 100, To: 1100}, {From: 2000, To: 2001}},
 		Treatments: []experiment.Treatment{
 			{Key: "old", Name: "As it is", Control: true, Weight: 3, Values: map[string]experiment.Value{"n": text}}, {Key: "new", Emptied: true, Values: map[string]experiment.Value{"n": number}},
 		},

@@ -69,6 +69,7 @@ type sharedPage struct {
 	Draft       metricDraft // the form's input
 	Description string
 	Default     bool // every new experiment gets this metric
+	Choices     formChoices
 }
 
 // Form returns the fields of the metric.
@@ -111,6 +112,7 @@ func editSharedMetric(v *visit) error {
 	if done != "" && !p.hasErrors() {
 		return v.redirect(Root + "metrics?done=" + done)
 	}
+	p.Choices = v.loadChoices(ctx)
 	return v.show(p.status(), "metric-form", title, p)
 }
 
