@@ -25,7 +25,11 @@ const (
 // assignments, exposures and events of about ten thousand users in the four weeks before now. The treatment with five
 // columns lowers the conversion rate, and the green button raises it.
 func Furnish(ctx context.Context, c *client.Client, now time.Time) error {
-	p := newSampleData(now)
+	return newSampleData(now).store(ctx, c)
+}
+
+// store imports the assignments, exposures and events.
+func (p *sampleData) store(ctx context.Context, c *client.Client) error {
 	for _, e := range Samples() {
 		for batch := range slices.Chunk(p.assigned[e.Key], client.MaxImportRows) {
 			if _, err := c.ImportAssignments(ctx, client.AssignmentImport{Experiment: e.Key, UnitType: unitType, Exposed: true, Rows: batch}); err != nil {

@@ -118,7 +118,7 @@ func (c *localCmd) serve(ctx context.Context, cluster *localcluster.Cluster, s s
 }
 
 // startWithSamples starts the cluster, waits until it is ready and installs the sample experiments. A cluster that had no
-// experiments also gets sample assignments, exposures and events.
+// experiments also gets sample data and recommendation models.
 func startWithSamples(ctx context.Context, cluster *localcluster.Cluster) error {
 	// Guard cancels ctx if a node exits unexpectedly.
 	ctx, release := cluster.Guard(ctx)
@@ -126,19 +126,11 @@ func startWithSamples(ctx context.Context, cluster *localcluster.Cluster) error 
 	if err := startCluster(ctx, cluster); err != nil {
 		return err
 	}
-	cl, err := cluster.Client(access.RoleExperimenter, access.RoleIngest)
+	cl, err := cluster.Client(access.RoleExperimenter, access.RoleAssign, access.RoleIngest)
 	if err != nil {
 		return err
 	}
-	existing, err := cl.Experiments(ctx, "")
-	if err == nil {
-		err = simulation.Install(ctx, cl, simulation.Samples())
-	}
-	if err == nil && len(existing) == 0 {
-		// Furnish stores the sample assignments, exposures and events.
-		err = simulation.Furnish(ctx, cl, time.Now())
-	}
-	return withCause(ctx, err)
+	return withCause(ctx, simulation.InstallSamples(ctx, cl, time.Now()))
 }
 
 // withCause replaces err with the node exit that canceled ctx, if there was one, because that exit is the root cause.
@@ -201,7 +193,12 @@ func awaitSecondSignal(ctx context.Context) bool {
 // writeWelcome prints how to use the cluster.
 func writeWelcome(w io.Writer, cluster *localcluster.Cluster) {
 	urls := cluster.URLs()
-	fmt.Fprintf(w, "\nConsole: %s/console/\nAPI (use any node):\n  %s\n\nExample requests:\n", urls[0], strings.Join(urls, "\n  "))
+	fmt.Fprintf(w, "\nConsole: %s/console/\n", urls[0])
+	if token := cluster.Token(); token != "" {
+		fmt.Fprintf(w, "  Sign-in token: %s\n  The token has all roles and is valid until the next start. It is also in %s.\n", token, cluster.TokenFile())
+		fmt.Fprintf(w, "  Your browser warns about the certificate unless you import the cluster's CA, %s.\n", cluster.CAFile())
+	}
+	fmt.Fprintf(w, "API (use any node):\n  %s\n\nExample requests:\n", strings.Join(urls, "\n  "))
 	authFlags := ""
 	if cluster.CAFile() != "" {
 		for _, variable := range append(cluster.Env(), "XPD_SERVER="+strings.Join(urls, ","),

@@ -27,11 +27,12 @@ func prepareCheckout(t *testing.T) string {
 	return dir
 }
 
-// startCluster runs xpd local in dir as make run does, but on free ports. It returns the HTTP ports of the three nodes
-// once the cluster is ready. The cluster stops when the test ends.
-func startCluster(t *testing.T, dir string) []string {
+// startLocal runs xpd local in dir as make run does, but on free ports. It returns the HTTP ports of the three nodes
+// once the cluster is ready, and the output up to that point. The cluster stops when the test ends.
+func startLocal(t *testing.T, dir string, flags ...string) (ports []string, output string) {
 	t.Helper()
 	local := exec.CommandContext(t.Context(), dir+"/bin/xpd", "local", "--dir", ".local", "--base-port", "0", "--pg-bin", pgtest.BinDir(t))
+	local.Args = append(local.Args, flags...)
 	local.Dir, local.Env = dir, cleanEnvironment()
 	local.Cancel = func() error { return local.Process.Signal(syscall.SIGINT) }
 	local.WaitDelay = time.Minute
@@ -52,18 +53,18 @@ func startCluster(t *testing.T, dir string) []string {
 	})
 
 	// xpd local exits if the cluster does not become ready in time, which ends the loop.
-	var ports []string
-	nodeURL := regexp.MustCompile(`^  http://127\.0\.0\.1:(\d+)$`)
+	nodeURL := regexp.MustCompile(`^  https?://127\.0\.0\.1:(\d+)$`)
 	for lines := bufio.NewScanner(stdout); lines.Scan(); {
+		output += lines.Text() + "\n"
 		if match := nodeURL.FindStringSubmatch(lines.Text()); match != nil {
 			ports = append(ports, match[1])
 		}
 		if len(ports) == 3 {
-			return ports
+			return ports, output
 		}
 	}
 	t.Fatal("xpd local did not print the addresses of three nodes")
-	return nil
+	return nil, output
 }
 
 // runShell runs script with bash in dir and returns its output. Any failing command fails the test.

@@ -30,7 +30,8 @@ func TestQuickstart(t *testing.T) {
 	}
 	steps = steps[1:]
 	dir := prepareCheckout(t)
-	runSteps(t, dir, startCluster(t, dir), steps)
+	ports, _ := startLocal(t, dir)
+	runSteps(t, dir, ports, steps)
 
 	for _, s := range steps {
 		t.Logf("$ %s%s", s.command, s.output)
