@@ -2,58 +2,105 @@ package console
 
 import (
 	"cmp"
-	"net/http"
+	"context"
+	"maps"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
-	"github.com/xpd-platform/xpd/report/content"
 )
 
 // listPageSize is the number of rows on one page of the experiment list.
 const listPageSize = 50
 
-// experimentList is the page that lists and searches experiments.
+// experimentList is the page that lists experiments with their status, results and health.
 type experimentList struct {
-	Unseen int    // the number of rows after the first page, which are not rendered
-	Query  string // the search text
-	State  string // the state filter; empty means all except archived
+	summaryList // tracks the refresh of the summaries
+
+	Filter experimentFilter
 	Tabs   []tab
-	Rows   []experimentRow
+	Owners []string // the choices of the owner filter
+	Tags   []string // the choices of the tag filter
+	// ToApprove is the number of experiments that wait for the viewer's approval.
+	ToApprove int
+
+	Shown  []experimentRow
+	Unseen int  // the number of rows after the first page, which are not rendered
 	Any    bool // at least one experiment exists, regardless of filters
 	File   bool // the list is downloaded, with one fact per column
-}
 
-// tab is a state filter with its number of matches.
-type tab struct {
-	Name, State string
-	Count       int
-	Current     bool
+	Overlaps []overlap         // what the active experiments share; set only in their tab
+	Titles   map[string]string // the titles of the experiments in Overlaps, by key
 }
 
 // experimentRow is one row of the experiment list.
 type experimentRow struct {
-	client.Experiment
+	summaryRow
 
-	Units string        // the plural of the unit type
-	Share string        // the share of all units that the experiment enrolls
-	Gist  *content.Gist // the saved summary, shown until the browser script has loaded the results
+	Units    string // the plural of the unit type
+	Share    string // the share of all units that the experiment enrolls
+	Approval label  // empty unless the experiment waits for approval
 }
 
-// Load reports whether the browser script should load the experiment's results.
-func (l experimentRow) Load() bool { return l.Run != nil && l.State != experiment.StateArchived }
+func (c *console) experiments(v *visit) error { return v.showExperimentList(filterOf(v.r.URL.Query())) }
 
-func (c *console) experiments(v *visit) error {
+// serveOverview serves the list of experiments at the URL of the former overview, which had the running and paused experiments.
+func serveOverview(v *visit) error {
+	filter := filterOf(v.r.URL.Query())
+	filter.State = activeStates
+	return v.showExperimentList(filter)
+}
+
+func (v *visit) showExperimentList(filter experimentFilter) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	experiments, err := v.api.Experiments(ctx, "")
 	if err != nil {
 		return err
 	}
+	waits, err := awaitingApproval(ctx, v)
+	if err != nil {
+		return err
+	}
+	q := v.r.URL.Query()
+	page := experimentList{Filter: filter, Any: len(experiments) > 0, File: q.Has(downloadParam)}
+	page.addChoices(experiments, waits)
+	experiments = slices.DeleteFunc(experiments, func(e client.Experiment) bool { return !filter.matches(e, waits[e.Key]) })
+	page.Tabs = stateTabs(experiments, filter.State)
+	experiments = slices.DeleteFunc(experiments, func(e client.Experiment) bool { return !inTab(e, filter.State) })
+	if err := page.addRows(ctx, v, experiments, waits); err != nil {
+		return err
+	}
+	if page.File {
+		sortFileLikePage(v.r.URL)
+	} else if !q.Has(sortParam) && !q.Has(rowsParam) && len(page.Shown) > listPageSize {
+		page.Shown, page.Unseen = page.Shown[:listPageSize], len(page.Shown)-listPageSize
+	}
+	return v.showOrPart("experiments", "Experiments", page)
+}
+
+// addChoices collects the values that the filters offer.
+func (p *experimentList) addChoices(experiments []client.Experiment, waits map[string]approvalWait) {
+	owners, tags := map[string]bool{p.Filter.Owner: true}, map[string]bool{p.Filter.Tag: true}
+	for _, e := range experiments {
+		owners[e.Owner] = true
+		for _, tag := range e.Tags {
+			tags[tag] = true
+		}
+		if waits[e.Key].needsViewer() {
+			p.ToApprove++
+		}
+	}
+	delete(owners, "")
+	delete(tags, "")
+	p.Owners, p.Tags = slices.Sorted(maps.Keys(owners)), slices.Sorted(maps.Keys(tags))
+}
+
+// addRows adds a row for each experiment, in the default order, and the overlaps between the active experiments.
+func (p *experimentList) addRows(ctx context.Context, v *visit, experiments []client.Experiment, waits map[string]approvalWait) error {
 	layers, err := v.api.Layers(ctx)
 	if err != nil {
 		return err
@@ -62,78 +109,70 @@ func (c *console) experiments(v *visit) error {
 	if err != nil {
 		return err
 	}
-	page := experimentList{Query: strings.TrimSpace(v.r.FormValue("q")), State: v.r.FormValue("state"), Any: len(experiments) > 0}
-	experiments = slices.DeleteFunc(experiments, func(e client.Experiment) bool { return !matchesQuery(e, page.Query) })
-	page.Tabs = stateTabs(experiments, page.State)
-	experiments = slices.DeleteFunc(experiments, func(e client.Experiment) bool { return !inTab(e, page.State) })
-	var summaries map[string]*content.Gist
-	if page.File = v.r.URL.Query().Has(downloadParam); page.File {
-		summaries, err = v.currentSummaries(experiments)
-	} else {
-		summaries, err = v.savedSummaries()
+	budget := v.summaryBudget()
+	if p.File { // a file cannot load its results later
+		budget = maxSummaryBudget
 	}
-	if err != nil {
+	if p.summaryList, err = v.summarize(experiments, budget); err != nil {
 		return err
 	}
-	for _, e := range experiments {
-		traffic := trafficOf(catalog{layers: layers}.layer(e.Layer), domains)
-		page.Rows = append(page.Rows, experimentRow{e, words.Plural(unitType(layers, e.Layer)), traffic.At(e.Definition, lastEnrolling(e, v.c.Now())), summaries[e.Key]})
-	}
-	slices.SortFunc(page.Rows, func(a, b experimentRow) int {
-		return cmp.Or(cmp.Compare(stateRank(a.State), stateRank(b.State)), b.UpdatedAt.Compare(a.UpdatedAt), strings.Compare(a.Key, b.Key))
-	})
-	if q := v.r.URL.Query(); !q.Has(sortParam) && !q.Has(rowsParam) && !page.File && len(page.Rows) > listPageSize {
-		page.Rows, page.Unseen = page.Rows[:listPageSize], len(page.Rows)-listPageSize
-	}
-	return v.show(http.StatusOK, "experiments", "Experiments", page)
-}
-
-// matchesQuery reports whether every word of query occurs in the searchable fields of e.
-func matchesQuery(e client.Experiment, query string) bool {
-	parts := []string{e.Key, e.Name, e.Description, e.Owner, e.Layer, string(e.State)}
-	for _, t := range e.Treatments {
-		parts = append(parts, t.Key, t.Name)
-	}
-	text := strings.ToLower(strings.Join(parts, "\n"))
-	for word := range strings.FieldsSeq(strings.ToLower(query)) {
-		if !strings.Contains(text, word) {
-			return false
+	if p.Filter.State == activeStates {
+		p.Overlaps, p.Titles = findOverlaps(p.Rows, layers), map[string]string{}
+		for _, row := range p.Rows {
+			p.Titles[row.Key] = row.Title()
 		}
 	}
-	return true
-}
-
-// inTab reports whether e matches a state filter: the name of a state, "all", or "" for all states except archived.
-func inTab(e client.Experiment, state string) bool {
-	return string(e.State) == state || state == "all" || state == "" && e.State != experiment.StateArchived
-}
-
-func stateTabs(experiments []client.Experiment, current string) []tab {
-	out := []tab{{Name: "All"}}
-	if current == "all" || slices.ContainsFunc(experiments, func(e client.Experiment) bool { return e.State == experiment.StateArchived }) {
-		out = []tab{{Name: "All", State: "all"}, {Name: "Not archived"}}
-	}
-	for _, s := range statesInOrder() {
-		name := string(s)
-		out = append(out, tab{Name: strings.ToUpper(name[:1]) + name[1:], State: name})
-	}
-	for i := range out {
-		out[i].Current = out[i].State == current
-		for _, e := range experiments {
-			if inTab(e, out[i].State) {
-				out[i].Count++
-			}
+	slices.SortStableFunc(p.Rows, compareUrgency)
+	for _, s := range p.Rows {
+		traffic := trafficOf(catalog{layers: layers}.layer(s.Layer), domains)
+		row := experimentRow{summaryRow: s, Units: words.Plural(unitType(layers, s.Layer)), Share: traffic.At(s.Definition, lastEnrolling(s.Experiment, v.c.Now()))}
+		if wait, waiting := waits[s.Key]; waiting {
+			row.Approval = wait.label()
 		}
+		p.Shown = append(p.Shown, row)
 	}
-	return slices.DeleteFunc(out, func(t tab) bool { return t.Count == 0 && t.State != "" && !t.Current })
+	return nil
 }
 
-// statesInOrder returns all states in display order, most relevant first.
-func statesInOrder() []experiment.State {
-	return []experiment.State{experiment.StateRunning, experiment.StatePaused, experiment.StateDraft, experiment.StateStopped, experiment.StateArchived}
+// compareUrgency orders experiments by state. Active experiments with problems come first, and then those that are closest to a
+// result. Otherwise the latest change comes first.
+func compareUrgency(a, b summaryRow) int {
+	rank := func(s summaryRow) int {
+		switch {
+		case !s.State.Live():
+			return 0
+		case s.Gist != nil && len(s.Gist.Troubles) > 0:
+			return -1
+		}
+		return s.Wait()
+	}
+	return cmp.Or(cmp.Compare(stateRank(a.State), stateRank(b.State)), cmp.Compare(rank(a), rank(b)), b.UpdatedAt.Compare(a.UpdatedAt))
 }
 
-func stateRank(s experiment.State) int { return slices.Index(statesInOrder(), s) }
+// needsViewer reports whether the experiment waits for a review that the viewer may give.
+func (w approvalWait) needsViewer() bool { return w.ViewerMayApprove && !w.Rejected }
+
+func (w approvalWait) label() label {
+	switch {
+	case w.Rejected:
+		return label{"bad", "✗", "rejected"}
+	case w.ViewerMayApprove:
+		return label{"warning", "◷", "waiting for your approval"}
+	}
+	return label{"none", "◷", "waiting for approval"}
+}
+
+// sortFileLikePage replaces the page's sort column in u with the file's column that has the same fact. The file has other
+// columns than the page, because its format is released.
+func sortFileLikePage(u *url.URL) {
+	fileColumns := map[string]string{"4": "12", "5": "16", "6": "5"} // lift, health and owner
+	q := u.Query()
+	if parts := strings.Split(q.Get(sortParam), "."); len(parts) > 1 && parts[0] == "experiments" {
+		parts[1] = cmp.Or(fileColumns[parts[1]], parts[1])
+		q.Set(sortParam, strings.Join(parts, "."))
+		u.RawQuery = q.Encode()
+	}
+}
 
 func unitType(layers []client.Layer, key string) string {
 	i := slices.IndexFunc(layers, func(l client.Layer) bool { return l.Key == key })
@@ -143,51 +182,9 @@ func unitType(layers []client.Layer, key string) string {
 	return layers[i].UnitType
 }
 
-// summaryPart is the summary of a report in the experiment list.
-type summaryPart struct {
-	Report  *content.Report
-	Gist    *content.Gist // the one-line summary of Report
-	Problem string        // why there is no report
-	Units   int64         // the number of exposed units
-	Today   int64         // the number of units that were active today
-}
-
-// serveSummary serves one experiment's summary as a fragment, so that the list need not wait for reports.
+// serveSummary redirects from the released URL of an experiment's summary to the experiment's page.
 func (c *console) serveSummary(v *visit) error {
-	e, err := v.api.Experiment(v.ctx, v.r.PathValue("key"))
-	if err != nil {
-		return err
-	}
-	found, err := v.fetchReport(e.Key, content.Settings{})
-	if err != nil {
-		return err
-	}
-	part := summaryPart{Report: found.report, Problem: found.Problem}
-	if found.Late {
-		part.Problem = "The results are being computed."
-	}
-	if r := found.report; r != nil {
-		content.NamesOf(e.Definition).Put(r) // replace keys with display names
-		part.Gist = new(r.Gist())
-		if part.Units = r.Exposed(); !found.preview.Large && e.State.Live() { // today's count reads raw events, which is slow for a large run
-			part.Today = v.activeToday(e.Key)
-		}
-	}
-	return v.fragment("summary", part)
-}
-
-// activeToday returns the number of an experiment's units that had an event today in the viewer's time zone, or 0 if
-// the request fails.
-func (v *visit) activeToday(key string) int64 {
-	day := v.c.Now().In(v.zone).Format(time.DateOnly)
-	s, err := v.api.Reports().Series(v.ctx, content.SeriesQuery{From: day, TimeZone: v.zone.String(), Experiment: key})
-	n := int64(0)
-	for _, p := range s.Points {
-		if err == nil && p.Date == day {
-			n += p.Units
-		}
-	}
-	return n
+	return v.redirect(Root + "experiments/" + url.PathEscape(v.r.PathValue("key")))
 }
 
 // requestedRun returns the run number in the request, or 0 for the latest run.

@@ -88,7 +88,7 @@ func TestList_showsHarmAndDownloadsResults(t *testing.T) {
 		}
 	}
 
-	has(t, s.read("/console/experiments/checkout/summary?part=1"), "harms load")
+	has(t, s.read("/console/experiments?part=1"), "harms load")
 	s.move(t, "checkout", client.Stop)
 	has(t, s.read("/console/overview/lessons?wait=1"), "harms load", "won but harmed a guardrail 1")
 	has(t, s.read("/console/experiments"), "harms load")

@@ -1,0 +1,159 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// summaryRow is an experiment with the summary of its report. Gist is nil if no summary has been computed.
+type summaryRow struct {
+	client.Experiment
+
+	Gist *content.Gist
+}
+
+// Verdict returns the label for the experiment's outcome.
+func (s summaryRow) Verdict() label {
+	switch {
+	case s.Run == nil:
+		return label{"none", "", "not started"}
+	case s.Gist == nil:
+		return label{"none", "…", "not computed yet"}
+	case s.Gist.Outcome == content.OutcomeUntrusted:
+		return label{"bad", "⚠", "unreliable"}
+	case s.AA:
+		return label{"none", "=", "A/A test"}
+	case s.Gist.Outcome == content.OutcomeWon:
+		return label{"better", "▲", "better"}
+	case s.Gist.Outcome == content.OutcomeLost:
+		return label{"worse", "▼", "worse"}
+	case s.Gist.Outcome == content.OutcomeEven:
+		return label{"same", "=", "no difference"}
+	case s.Run.StoppedAt != nil:
+		return label{"none", "…", "not enough data"}
+	}
+	return label{"none", "…", "no result yet"}
+}
+
+// Change returns the lift of the best treatment, or else of the most significant treatment.
+func (s summaryRow) Change() string {
+	if s.Gist == nil {
+		return ""
+	}
+	return typeset(s.Gist.Change)
+}
+
+// Shows reports whether the lift that Change returns is statistically significant.
+func (s summaryRow) Shows() bool {
+	return !s.AA && (s.Gist.Outcome == content.OutcomeWon || s.Gist.Outcome == content.OutcomeLost)
+}
+
+// Outlook says when an active experiment is expected to have a result. It is empty if the result is known, or cannot be trusted.
+func (s summaryRow) Outlook() string {
+	if s.Gist == nil || !s.State.Live() || s.Gist.Outcome != content.OutcomeOpen {
+		return ""
+	}
+	return s.Gist.When
+}
+
+// Wait returns the estimated days until the experiment has a result, for sorting. It is 0 if the result is already
+// known, and larger than every real estimate if there is no estimate.
+func (s summaryRow) Wait() int {
+	const unknown = 1 << 20 // sorts after every real estimate
+	switch {
+	case s.Gist == nil:
+	case s.Gist.Outcome != content.OutcomeOpen && s.Gist.Outcome != content.OutcomeUntrusted:
+		return 0
+	case s.Gist.Days > 0:
+		return s.Gist.Days
+	}
+	return unknown
+}
+
+// summaryList is a list of experiments whose summaries are refreshed incrementally while the page is open.
+type summaryList struct {
+	Rows  []summaryRow
+	Stale int    // the number of summaries that still need a refresh
+	After string // a cursor: the key of the last experiment whose refresh was attempted
+}
+
+// summaryBudget returns how long the page may spend on refreshing stale summaries. The budget is 0 for a download, or if the
+// browser script can request the refresh afterwards, unless the URL has waitParam.
+func (v *visit) summaryBudget() time.Duration {
+	switch q := v.r.URL.Query(); {
+	case q.Has(waitParam):
+		return maxSummaryBudget
+	case q.Has(downloadParam), v.timeBudget() == budgetWithScript:
+		return 0
+	}
+	return budgetWithoutScript
+}
+
+// maxSummaryBudget is the longest time during which a page starts to compute summaries. It leaves enough of reportTimeout to
+// finish the last summary and to send the response.
+const maxSummaryBudget = reportTimeout - 2*aggregationTriggerTime
+
+// summarize returns the experiments with their summaries, ordered by key. It refreshes stale summaries until budget is spent.
+func (v *visit) summarize(experiments []client.Experiment, budget time.Duration) (out summaryList, err error) {
+	summaries, err := v.savedSummaries()
+	if err != nil {
+		return out, err
+	}
+	budgetCtx, cancel := context.WithTimeout(v.ctx, budget)
+	defer cancel()
+	out.After = v.r.URL.Query().Get("after")
+	for _, e := range experiments {
+		out.Rows = append(out.Rows, summaryRow{e, summaries[e.Key]})
+	}
+	slices.SortFunc(out.Rows, func(a, b summaryRow) int { return strings.Compare(a.Key, b.Key) })
+	for i, row := range out.Rows {
+		switch stale := row.Run != nil && row.Key > out.After && (row.Gist == nil || row.Gist.Stale(row.Version, row.Run.StoppedAt, v.c.Now())); {
+		case stale && budgetCtx.Err() != nil:
+			out.Stale++
+		case stale:
+			out.After, out.Rows[i].Gist = row.Key, cmp.Or(v.refreshSummary(row.Key), row.Gist)
+		}
+	}
+	return out, nil
+}
+
+func (v *visit) savedSummaries() (map[string]*content.Gist, error) {
+	summaries, err := v.api.Reports().Gists(v.ctx)
+	out := make(map[string]*content.Gist, len(summaries))
+	for i, g := range summaries {
+		out[g.Experiment] = &summaries[i]
+	}
+	return out, err
+}
+
+// refreshSummary computes an experiment's summary, and returns nil on failure. The page then shows the saved summary
+// with its age, and the experiment's own page explains the failure.
+func (v *visit) refreshSummary(key string) *content.Gist {
+	ctx, cancel := context.WithTimeout(v.ctx, aggregationTriggerTime)
+	defer cancel()
+	g, err := v.api.Reports().Gist(ctx, key)
+	if err != nil {
+		return nil
+	}
+	return &g
+}
+
+// harmedGuardrails returns the guardrail metrics that a treatment made worse. It reads them from the problems in the
+// report summary g, which have the form "harms METRIC".
+func harmedGuardrails(g *content.Gist) (metrics []string) {
+	if g == nil {
+		return nil
+	}
+	for _, problem := range g.Troubles {
+		if metric, harmed := strings.CutPrefix(problem, "harms "); harmed {
+			metrics = append(metrics, metric)
+		}
+	}
+	return metrics
+}
