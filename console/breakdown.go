@@ -17,12 +17,12 @@ import (
 type breakdownPage struct {
 	pending // why the results are not shown yet
 
-	Experiment client.Experiment
-	Asked      int      // the requested run, or 0 for the latest
-	By         string   // the event property to group by, or "" for a breakdown by days
-	Days       int      // the number of days since exposure to group by, or 0
-	Properties []string // the properties that the page suggests
-	Units      string   // the plural of the unit type
+	Experiment experimentPage // the title, the actions and the tabs
+	Asked      int            // the requested run, or 0 for the latest
+	By         string         // the event property to group by, or "" for a breakdown by days
+	Days       int            // the number of days since exposure to group by, or 0
+	Properties []string       // the properties that the page suggests
+	Units      string         // the plural of the unit type
 	Metrics    []metricTab
 	Metric     metricView // has the rows of all groups
 	Findings   []label
@@ -46,7 +46,10 @@ func serveBreakdown(v *visit) error {
 	if err != nil {
 		return err
 	}
-	page := breakdownPage{Experiment: e, Asked: v.requestedRun(), By: strings.TrimSpace(v.r.FormValue("by")), Units: words.Plural(unit)}
+	page := breakdownPage{Asked: v.requestedRun(), By: strings.TrimSpace(v.r.FormValue("by")), Units: words.Plural(unit)}
+	if page.Experiment, err = v.loadExperimentHead(e, breakdownTab); err != nil {
+		return err
+	}
 	if page.By == "" {
 		page.Days, _ = strconv.Atoi(v.r.FormValue("days")) // an invalid number means no breakdown by days
 	}

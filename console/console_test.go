@@ -41,13 +41,14 @@ func TestPages(t *testing.T) {
 	t.Parallel()
 	api := newService(t)
 	for path, want := range map[string][]string{
-		"/console/experiments":                     {"button", "running", "for 2 days", "50 % of users", "Owner: Team <script>"},
+		"/console/experiments":                     {"button", "running", "for 2 days", "50 % of users", "Team <script>"},
 		"/console/experiments?q=team+green":        {"50 % of users"},
 		"/console/experiments?state=draft":         {"No experiments match"},
 		"/console/experiments?q=nothing":           {"No experiments match"},
-		"/console/experiments/button":              {"green is ahead", "▲", "+30 %", "+10 % to +50 %", "12.35 EUR", "Started", "country == \"DE\"", "340 (34.5 %)", "43 % continued", "View daily history"},
+		"/console/experiments/button":              {"green is ahead", "▲", "+30 %", "+10 % to +50 %", "12.35 EUR", "340 (34.5 %)", "43 % continued", "Time series"},
 		"/console/experiments/button/history":      {"A sample ratio mismatch (SRM) was first detected at the end of 12 May 2026", "24 May 2026: +30.7 %, +", "New users", "funnel"},
-		"/console/experiments/button/summary":      {"1,975 exposed, 43 active today", "SRM check passed"},
+		"/console/experiments/button?tab=health":   {"The sample ratio mismatch (SRM) check passed", "1,010"},
+		"/console/experiments/button?tab=setup":    {"Started", "country == \"DE\""},
 		"/console/experiments/button?part=1":       {"green is ahead"},
 		"/console/experiments/button/edit":         {"Preview changes", "view, cart", "Team <script>"},
 		"/console/experiments/button/steps/stop":   {"Ship <b>green</b>", "The tested audience"},

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
@@ -20,21 +19,19 @@ type experimentPage struct { //nolint:recvcheck // templates receive it by value
 	client.Experiment
 	pending // why the results are not shown yet
 
+	Tab          string         // the current tab
 	Unit         string         // the unit type, such as "user"
 	Units        string         // the plural of Unit
 	Share        string         // the share of all units that the experiment enrolls
 	Traffic      traffic        // converts the layer's slots to shares of all units
-	Launch       *launchSummary // set for a draft, and while an approval is pending
+	Launch       *launchSummary // set in the setup tab, unless the approval section shows the same
 	Beside       []string       // the keys of the other experiments that own slots in the layer
 	Arms         []treatmentRow // the treatments
 	Values       []string       // the names of the treatments' parameters
 	Steps        []stepLink     // the available state transitions
 	Result       *result
-	Properties   []string // the properties that are available for a breakdown
-	VersionsLate bool     // Versions is slow to load, so the browser script fetches it after the page is shown
+	VersionsLate bool // Versions is slow to load, so the browser script fetches it after the page is shown
 	Notes        notesPart
-	Past         bool // the run has a daily history to show
-	Soon         bool // the daily history loads about as fast as the report, so the browser script embeds it
 	Versions     []version
 	Asked        int               // the requested run, or 0 for the latest
 	ExampleCalls string            // example API requests for the application
@@ -61,21 +58,6 @@ type treatmentRow struct {
 
 	Share  string
 	Values []string // in the order of experimentPage.Values
-}
-
-// version is one entry of an experiment's version history, with its changes.
-type version struct {
-	client.Version
-
-	Title   string
-	Changes []change
-}
-
-// change is a difference between two versions.
-type change struct {
-	Field, From, To string
-	Effect          label  // which units the change affects
-	Why             string // the explanation of Effect
 }
 
 func (c *console) experiment(v *visit) error {
@@ -107,7 +89,9 @@ func (v *visit) loadExperimentPage() (page experimentPage, err error) {
 	if err != nil {
 		return page, err
 	}
-	page = experimentPage{Experiment: e, Steps: stepsFrom(e), Asked: v.requestedRun()}
+	if page, err = v.loadExperimentHead(e, v.requestedTab(e)); err != nil {
+		return page, err
+	}
 	if err := page.addSetup(ctx, v); err != nil {
 		return page, err
 	}
@@ -117,10 +101,7 @@ func (v *visit) loadExperimentPage() (page experimentPage, err error) {
 	if page.Making, err = newDefinitionNotices(ctx, v, e); err != nil {
 		return page, err
 	}
-	if page.Rights, err = newRightsPart(ctx, v, e); err != nil {
-		return page, err
-	}
-	if e.State == experiment.StateDraft || page.Rights.Review.Waits {
+	if page.Tab == setupTab && !page.Rights.Review.Waits {
 		page.Launch = v.launchSummary(ctx, e.Definition)
 	}
 	if e.Run != nil {
@@ -130,19 +111,6 @@ func (v *visit) loadExperimentPage() (page experimentPage, err error) {
 		page.Versions, err = v.loadVersions(e.Key, content.NamesOf(e.Definition))
 	}
 	return page, err
-}
-
-func (v *visit) loadVersions(key string, names content.Names) (out []version, err error) {
-	ctx, cancel := v.pageContext()
-	defer cancel()
-	versions, err := v.api.Versions().List(ctx, key)
-	for _, entry := range versions {
-		if entry.Author == "xpd" {
-			entry.Reason = names.Reason(entry.Reason)
-		}
-		out = append(out, newVersion(entry))
-	}
-	return out, err
 }
 
 // addSetup adds the traffic share, the other experiments of the layer, the treatments and the example requests.
@@ -189,18 +157,23 @@ POST /v1/exposures
 	return nil
 }
 
-// addReport adds the results, unless they take too long to compute.
-func (p *experimentPage) addReport(v *visit) error {
-	found, err := v.fetchReport(p.Key, content.Settings{Run: p.Asked, Outlook: true})
+// addReport adds the results, unless they take too long to compute or the tab does not show them.
+func (p *experimentPage) addReport(v *visit) (err error) {
+	s := content.Settings{Run: p.Asked, Outlook: true, Baseline: v.r.URL.Query().Get("baseline")}
+	var found fetchedReport
+	if p.Tab == setupTab {
+		found, err = v.previewReport(p.Key, s)
+	} else {
+		found, err = v.fetchReport(p.Key, s)
+	}
 	if err != nil {
 		return err
 	}
-	p.pending, p.Properties = found.pending, found.preview.Properties
+	p.pending = found.pending
 	// Listing the versions can be slow, because the API may have to count units to detect a biasing edit.
 	p.VersionsLate = v.timeBudget() == budgetWithScript && found.preview.Seconds > budgetWithoutScript.Seconds()
-	p.Past, p.Soon = p.Late, !found.preview.Large
 	if r := found.report; r != nil {
-		p.Result, p.Past = newNamedResult(*r, p.Definition, p.Unit), !r.MovedOut && r.Exposed() > 0
+		p.Result = newNamedResult(*r, p.Definition, p.Unit)
 	}
 	return nil
 }
@@ -211,7 +184,7 @@ func (c *console) serveResultPart(v *visit) error {
 	if err != nil {
 		return err
 	}
-	page := experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: v.requestedRun()}
+	page := experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: v.requestedRun(), Tab: v.requestedTab(e)}
 	if err := page.addReport(v); err != nil {
 		return err
 	}
@@ -219,96 +192,4 @@ func (c *console) serveResultPart(v *visit) error {
 		return v.sendSheet(file, page.Result.cells(""))
 	}
 	return v.render(http.StatusOK, "experiment", "part", "", page)
-}
-
-func newVersion(v client.Version) version {
-	out := version{Version: v, Changes: newChanges(v.Changes)}
-	switch {
-	case v.Version == 1:
-		out.Title = "Created"
-	case len(v.Changes) == 0:
-		out.Title = "Saved without changes"
-	default:
-		out.Title = summarizeChanges(v.Changes)
-	}
-	return out
-}
-
-// summarizeChanges returns a title for a version with the given changes.
-func summarizeChanges(changes []experiment.Change) string {
-	var names []string
-	for _, c := range changes {
-		switch c.Field {
-		case "state":
-			return sentenceCase(stateVerb(formatJSONValue(c.To), formatJSONValue(c.From)))
-		case "switched_off":
-			if c.To == nil {
-				return "Switched on again"
-			}
-			return "Switched off"
-		case "run":
-			return "Started a new run"
-		}
-		if name := fieldName(c.Field); !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	return "Changed " + strings.Join(names, ", ")
-}
-
-// stateVerb returns the past participle for a state transition, such as "started".
-func stateVerb(to, from string) string {
-	switch {
-	case to == string(experiment.StateRunning) && from == string(experiment.StatePaused):
-		return "resumed"
-	case to == string(experiment.StateRunning):
-		return "started"
-	}
-	return to
-}
-
-// sentenceCase capitalizes s as sentence does, without a final period.
-func sentenceCase(s string) string { return strings.TrimSuffix(sentence(s), ".") }
-
-// fieldName converts the path of an experiment's field to a readable name.
-func fieldName(field string) string {
-	parts := strings.Split(field, ".")
-	switch kind := strings.TrimSuffix(parts[0], "s"); {
-	case len(parts) == 3 && kind == "treatment":
-		return fieldName(parts[2]) + " of " + parts[1]
-	case len(parts) == 3:
-		return fieldName(parts[2]) + " of the " + kind + " " + parts[1]
-	case len(parts) == 2:
-		return kind + " " + parts[1]
-	}
-	return cmp.Or(map[string]string{
-		"eligible": "targeting rule", "slots": "traffic share", "requires": "prerequisites", "aa": "A/A test", "values": "parameters", "second_person": "approval requirement",
-		"withhold_shipped": "withholding of shipped treatments", "max_units": "enrollment limit", "planned_units": "planned sample size",
-		"follow_up_hours": "follow-up period", "expected_units": "expected sample size", "fixed_horizon": "fixed-horizon test", "emptied": "withdrawal",
-		"start": "start date", "end": "end date",
-	}[field], strings.ReplaceAll(field, "_", " "))
-}
-
-func newChanges(changes []experiment.Change) []change {
-	out := make([]change, 0, len(changes))
-	for _, c := range changes {
-		from, to := formatChange(c)
-		out = append(out, change{Field: fieldName(c.Field), From: from, To: to, Effect: effectOf(c.Effect), Why: sentence(c.Why)})
-	}
-	return out
-}
-
-// effectOf returns the label that says which units a change affects.
-func effectOf(e experiment.Effect) label {
-	switch e {
-	case experiment.EffectNothing:
-		return label{"nothing", "", "affects no units"}
-	case experiment.EffectNewUnits:
-		return label{"new", "", "affects only new units"}
-	case experiment.EffectBias:
-		return label{"bias", "⚠", "biases the results"}
-	case experiment.EffectUnits:
-		return label{"units", "!", "affects enrolled units"}
-	}
-	return label{"", "", string(e)}
 }

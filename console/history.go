@@ -17,8 +17,8 @@ type historyPage struct {
 	pending // why the results are not shown yet
 	content.History
 
-	Key    string
-	Name   string
+	Experiment experimentPage // the title, the actions and the tabs
+
 	Dated  []note        // the notes that are marked in the charts
 	Called content.Names // the display names of treatments and metrics
 	Asked  int           // the requested run, or 0 for the latest
@@ -45,7 +45,10 @@ func (c *console) history(v *visit) error {
 	if err != nil {
 		return err
 	}
-	page := historyPage{Key: e.Key, Name: e.Title(), Called: content.NamesOf(e.Definition), Metric: v.r.FormValue("metric"), Asked: v.requestedRun()}
+	page := historyPage{Called: content.NamesOf(e.Definition), Metric: v.r.FormValue("metric"), Asked: v.requestedRun()}
+	if page.Experiment, err = v.loadExperimentHead(e, historyTab); err != nil {
+		return err
+	}
 	if e.Run != nil && page.Asked != 0 && page.Asked != e.Run.No {
 		e.Metrics = nil // an earlier run may have had other metrics, which the history lists
 	}
@@ -67,9 +70,7 @@ func (c *console) history(v *visit) error {
 		h, err := v.api.Reports().History(ctx, e.Key, q)
 		if err == nil {
 			page.fill(h, words.Plural(unit))
-			if v.r.FormValue(partParam) != "whole" { // the experiment page already lists the analyses
-				page.AnalysisRows = analysisRows(h.Analyses, page.Called)
-			}
+			page.AnalysisRows = analysisRows(h.Analyses, page.Called)
 			page.Dated = markCharts(page.Charts, notes, true)
 		}
 		return err
@@ -77,10 +78,7 @@ func (c *console) history(v *visit) error {
 	if err != nil {
 		return err
 	}
-	if v.r.FormValue(partParam) == "whole" { // embedded in the experiment page
-		return v.fragment("history", page)
-	}
-	return v.showOrPart("history", "Daily history of "+page.Name, page)
+	return v.showOrPart("history", "Time series of "+e.Title(), page)
 }
 
 // mainMetric returns the key of the first goal, or else of the first metric.

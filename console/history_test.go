@@ -38,7 +38,7 @@ func TestHistory(t *testing.T) {
 	t.Parallel()
 	b := newBrowser(t, newService(t))
 	for path, want := range map[string]string{
-		"/console/experiments/button/history":                      `<h1>Daily history</h1>`,
+		"/console/experiments/button/history":                      `<h2>Daily history</h2>`,
 		"/console/experiments/button/history?part=1&metric=buyers": "above 0 since 16 May 2026",
 		"/console/experiments/button/history?metric=none":          "There is no &#34;none&#34;.",
 	} {

@@ -160,7 +160,7 @@ func (tr *trial) checkViews(t *testing.T, s timedShop, r content.Report) {
 			if caveat != "" {
 				caveat = " (" + caveat + ")"
 			}
-			has(t, page, verdict.Label()+caveat+" "+change, words.PValue(p.Value))
+			has(t, page, " "+change+" ", verdict.Label()+caveat+" "+shownPValue(words.PValue(p.Value)))
 			has(t, text, " "+words.PValue(p.Value)+" lift")
 			// The CSV file has the verdict's released value, not its label.
 			got, want = append(got, cell("Verdict"), cell("p")), append(want, string(verdict)+caveat, strconv.FormatFloat(p.Value, 'g', 4, 64))

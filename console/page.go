@@ -67,8 +67,8 @@ func (v *visit) fragment(name string, data any) error {
 func (v *visit) render(status int, name, part, title string, data any) error {
 	f := frame{
 		Title: title, Nav: v.navigation(), Done: doneText(v.r.URL.Query().Get("done")), Form: v.csrfToken,
-		SignIn: v.token != "" && name != "sign-in", Who: v.name,
-		Zone: v.zone.String(), Wanted: browserZoneName(v.r), Again: v.r.Method == http.MethodGet, Now: v.c.Now().In(v.zone), Data: data, zone: v.zone, visit: v,
+		SignIn: v.hasSession() && name != "sign-in", Who: v.name,
+		Zone: v.zone.String(), Wanted: browserZoneName(v.r), Again: v.mayReload(), Now: v.c.Now().In(v.zone), Data: data, zone: v.zone, visit: v,
 	}
 	var b bytes.Buffer
 	if err := v.c.pages[name].ExecuteTemplate(&b, part, f); err != nil {

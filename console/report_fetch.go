@@ -19,15 +19,20 @@ type fetchedReport struct {
 	preview content.Preview // the API's estimate of the report's cost, fetched before the report
 }
 
-// fetchReport returns a report if it is ready within the page's time budget. It does not start a report that is
-// estimated to take longer. In the report's preview, Kept means that incremental aggregates exist, Keepable that the
-// report can use them, and Asked that they are being built.
-func (v *visit) fetchReport(key string, s content.Settings) (out fetchedReport, err error) {
+// previewReport returns only the estimate of a report's cost.
+func (v *visit) previewReport(key string, s content.Settings) (out fetchedReport, err error) {
 	out.pending, err = v.runWithin(pageTimeout, func(ctx context.Context) (err error) {
 		out.preview, err = v.api.Reports().Preview(ctx, key, s)
 		return err
 	})
-	if err != nil || out.pending != (pending{}) {
+	return out, err
+}
+
+// fetchReport returns a report if it is ready within the page's time budget. It does not start a report that is
+// estimated to take longer. In the report's preview, Kept means that incremental aggregates exist, Keepable that the
+// report can use them, and Asked that they are being built.
+func (v *visit) fetchReport(key string, s content.Settings) (out fetchedReport, err error) {
+	if out, err = v.previewReport(key, s); err != nil || out.pending != (pending{}) {
 		return out, err
 	}
 	p, budget := out.preview, v.timeBudget()

@@ -17,10 +17,15 @@ type result struct {
 	Report  content.Report
 	Answer  label // the report's conclusion
 	Units   []unitsRow
-	Split   string // the outcome of the sample ratio mismatch check
-	Metrics []metricView
-	Notes   []string // notes on excluded data and on checks
-	Outlook []string // when a result can be expected
+	Split   string       // the outcome of the sample ratio mismatch check
+	Metrics []metricView // the comparisons with the control
+	Notes   []string     // notes on excluded data
+	Outlook []string     // when a result can be expected
+
+	Table     resultTable  // the comparisons with the chosen baseline, which is usually the control
+	Details   []metricView // the metrics of Table
+	Baselines []link       // the choices for the baseline; each Path is a treatment's key, or empty for the control
+	Baseline  string       // the name of the baseline, if it is not the control
 
 	analyses []analysisRow // the interim analyses of a group sequential test
 
@@ -40,7 +45,6 @@ type metricView struct {
 	Key        string
 	Name, What string // What describes what the metric measures
 	Parts      string // in a breakdown, the heading of the group column
-	Role       string // empty for a goal in which higher is better
 	Problem    string
 	Currency   string
 	Axis       axis
@@ -49,6 +53,10 @@ type metricView struct {
 	Steps      []stepRow   // the steps of a funnel
 	Factors    []factorRow // the effects in a factorial experiment
 	FactorAxis axis        // the axis for the confidence intervals of Factors
+
+	LowerIsBetter bool
+	group         string          // the heading of the metric's group
+	lifts         []figure.Effect // by row; nil if the changes are absolute differences
 }
 
 // resultRow is one treatment's result for a metric.
@@ -67,6 +75,10 @@ type resultRow struct {
 	Likely    string       // the chance to beat control
 	Plot      *interval    // nil if there is no confidence interval
 	File      exportValues // the values for downloads
+
+	// Unconfirmed is true if the chance to beat control looks decisive, but the test has found no significant difference.
+	Unconfirmed  bool
+	controlValue string // the control's value in the periods in which the treatment enrolled units; empty if the weights never changed
 }
 
 // setEffect fills in an effect and its p-value, for the page and for files.
@@ -105,8 +117,9 @@ const stepWidth = 160.0
 // newNamedResult formats a report, using the display names from d. The argument unit is the unit type.
 func newNamedResult(r content.Report, d experiment.Definition, unit string) *result {
 	names := content.NamesOf(d)
+	baselines := baselineChoices(r, names)
 	names.Put(&r) // replace keys with display names
-	out := &result{Report: r, Answer: label{"open", "…", withNoBreakSpaces(r.Answer)}, Outlook: r.OutlookText(words.Plural(unit)), names: names}
+	out := &result{Report: r, Answer: label{"open", "…", withNoBreakSpaces(r.Answer)}, Outlook: r.OutlookText(words.Plural(unit)), Baselines: baselines, names: names}
 	switch r.Standing() { // how reliable the conclusion is
 	case content.Invalid:
 		out.Answer.Class, out.Answer.Sign = "bad", "⚠"
@@ -118,19 +131,50 @@ func newNamedResult(r content.Report, d experiment.Definition, unit string) *res
 	}
 	out.countUnits(unit)
 	out.analyses = analysisRows(r.AnalysisSummaries(), content.Names{}) // the report already has the display names
-	for _, m := range r.Metrics {
-		shown, rest := m.ShownCurrencies()
-		if rest != "" {
-			out.Notes = append(out.Notes, rest)
-		}
-		for _, in := range m.Currencies()[:1+len(shown)] {
-			out.Metrics = append(out.Metrics, newMetricView(r, in, d.Factors, unit))
-		}
+	out.Metrics = newMetricViews(r, d.Factors, unit)
+	out.Details = out.Metrics
+	if b := r.AgainstBaseline; b != nil {
+		against := r
+		against.Metrics, against.Method.Plan = b.Metrics, nil // the plan's analyses cover only the control
+		out.Baseline, out.Details = names.Treatment(b.Treatment), newMetricViews(against, nil, unit)
 	}
-	for _, line := range append(r.Checks.Quiet(), r.UnitsLeftOut()...) { // the checks that passed, and the excluded units
+	out.Table = newResultTable(out.Details)
+	for _, line := range r.UnitsLeftOut() {
 		out.Notes = append(out.Notes, sentence(line))
 	}
 	return out
+}
+
+// baselineChoices returns a link for each treatment, or nil if there are only two. r must still have the treatments' keys.
+func baselineChoices(r content.Report, names content.Names) (choices []link) {
+	if len(r.Treatments) <= 2 && r.AgainstBaseline == nil {
+		return nil
+	}
+	for _, t := range r.Treatments {
+		choice := link{Name: names.Treatment(t.Treatment), Current: t.Control}
+		if !t.Control {
+			choice.Path = t.Treatment
+		}
+		if r.AgainstBaseline != nil {
+			choice.Current = t.Treatment == r.AgainstBaseline.Treatment
+		}
+		choices = append(choices, choice)
+	}
+	return choices
+}
+
+// newMetricViews returns a view for each metric and each displayed currency.
+func newMetricViews(r content.Report, factors []experiment.Factor, unit string) (views []metricView) {
+	for _, m := range r.Metrics {
+		shown, omitted := m.ShownCurrencies()
+		for _, in := range m.Currencies()[:1+len(shown)] {
+			views = append(views, newMetricView(r, in, factors, unit))
+		}
+		if last := &views[len(views)-1]; omitted != "" {
+			last.Notes = append(last.Notes, omitted)
+		}
+	}
+	return views
 }
 
 // countUnits fills in the table of units per treatment, and the outcome of the sample ratio mismatch check.
@@ -164,20 +208,13 @@ func (out *result) countUnits(unit string) {
 
 func newMetricView(r content.Report, m content.Metric, factors []experiment.Factor, unit string) metricView {
 	v := metricView{Key: keyOfMetric(m), Name: m.Metric, What: m.Caption(unit), Problem: sentence(m.Problem), Currency: m.Currency}
-	if d := m.DefinedAs; d != nil {
-		switch {
-		case d.Guardrail:
-			v.Role = "guardrail"
-		case d.Observed:
-			v.Role = "observed only"
-		}
-	}
-	if m.LowerIsBetter {
-		v.Role = strings.TrimPrefix(v.Role+", lower is better", ", ")
-	}
+	v.LowerIsBetter, v.group = m.LowerIsBetter, groupOf(m)
 	scale := m.Scale(r.Method)
 	rows, effects := resultRows(r, m, scale, unit)
 	v.Rows = rows
+	if scale.Relative {
+		v.lifts = effects
+	}
 	v.plotEffects(effects, scale)
 	v.addFactors(r, m, factors)
 	m.Factors = nil // factors have their own table and need no notes
@@ -201,7 +238,12 @@ func resultRows(r content.Report, m content.Metric, scale content.Scale, unit st
 			difference, lift, p := c.Shown(r.Method)
 			effects[i] = scale.Effect(difference, lift)
 			row.setEffect(effects[i], p, scale)
-			row.setVerdict(r.Find(m, *c))
+			finding := r.Find(m, *c)
+			row.setVerdict(finding)
+			row.Unconfirmed = looksDecisive(c.Likely) && slices.Contains([]content.Finding{content.Unclear, content.Unlikely, content.Holds}, finding)
+			if s := c.Stratified; s != nil && s.Periods > 0 {
+				row.controlValue = typeset(scale.Value(s.Control))
+			}
 			row.Likely = typeset(content.Likelihood(c.Likely))
 			if caveat := r.Caveat(m, *c); caveat != "" {
 				row.Verdict.Text += " (" + caveat + ")"

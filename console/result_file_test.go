@@ -116,7 +116,8 @@ func TestDownloads_keepReleasedHeaders(t *testing.T) {
 	api := newService(t)
 	s := shop{service: api, browser: newBrowser(t, api)}
 	const page = "/console/experiments/button"
-	has(t, s.read(page+"?wait=1"), "Expected Actual Assigned Exposed", "Lift", "95 % confidence interval p-value Chance to beat control")
+	has(t, s.read(page+"?wait=1"), "Control Value Lift", "95 % confidence interval Result Chance to beat control")
+	has(t, s.read(page+"?wait=1&tab=health"), "Expected Actual Assigned Exposed")
 	has(t, s.read(page+"/history?wait=1"), "New units: blue", "buyers: green vs. control 95 % confidence interval")
 	for path, want := range map[string]string{
 		"?download=took-part.csv":    "Treatment,Should be,Is,Assigned,Saw it",

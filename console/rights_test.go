@@ -123,7 +123,7 @@ func TestSharedResult_showsNothingElse(t *testing.T) {
 		lacks(t, flat(w.Body.String()), "a plan of ours", "Search", "History", "Audience and treatments", "of 77", "Run 2")
 		lacks(t, w.Body.String(), "<form")
 		for _, found := range addresses.FindAllStringSubmatch(w.Body.String(), -1) {
-			if to := found[1]; !strings.HasPrefix(to, "/console/static/") && !strings.Contains(to, "link=") && to != "/console/" {
+			if to := found[1]; !strings.HasPrefix(to, "/console/static/") && !strings.Contains(to, "link=") && to != "/console/" && !strings.HasSuffix(to, ".md") {
 				t.Errorf("it leads to %s", to)
 			}
 		}

@@ -18,21 +18,22 @@ var releasedHeaders = map[string][]string{
 	"excluded.html":   {"Id,Of a,Why,Since"},
 	"experiment.html": {"Treatment,Share", "Treatment,Should be,Is,Assigned,Saw it"},
 	"experiments.html": {
-		"Experiment,State,Who,Result so far",
-		"Experiment,State,Share,Result,Key,Owner,Description,Units,Treatments,Started,Stopped,Exposed,Change,Metric,Harmed guardrails,Result as of",
+		"Experiment,Status,Traffic,Result,Lift,Health,Owner", // only on the page; a download gets the table with one fact per column
+		"In common,Experiments,What it means",
+		"Experiment,State,Share,Result,Key,Owner,Description,Units,Treatments,Started,Stopped,Exposed,Change,Metric,Harmed guardrails,Result as of,Health,Tags",
+		"Experiment,Running for,Health,Took part,Result,Change,Metric,An answer,As of",
 	},
-	"feed.html":     {"File,When,State,Lines,New rows,There already,Rejected", "File,Line,Reason"},
-	"feeds.html":    {"Feed,State,Last run,Last load,Its rows,Rejects kept,Next run"},
-	"flags.html":    {"Flag,Status,Default,Rules,Experiments,Last evaluated", "Experiment,Shipped treatment,Last change"},
-	"leases.html":   {"Process,Last heard,Ends,A change waits for it"},
-	"lessons.html":  {"Result,Count,Share", "Experiment,Ended,Took part,Result,Change,Metric,Shipped,Guardrails"},
-	"links.html":    {"For,Shows,Made,Ends"},
-	"metrics.html":  {"Metric,What it measures,In every new experiment,Experiments,With an older definition"},
-	"models.html":   {"Model,State,Trained,People,Items,Finds a hidden item,Most popular does"},
-	"overview.html": {"Experiment,Running for,Health,Took part,Result,Change,Metric,An answer,As of", "In common,Experiments,What it means"},
-	"people.html":   {"Person,Roles,From"},
-	"power.html":    {"If you,People in all,Takes,Smallest lift", "After,People,At any time,Judged once"},
-	"reach.html":    {"From,to"},
+	"feed.html":    {"File,When,State,Lines,New rows,There already,Rejected", "File,Line,Reason"},
+	"feeds.html":   {"Feed,State,Last run,Last load,Its rows,Rejects kept,Next run"},
+	"flags.html":   {"Flag,Status,Default,Rules,Experiments,Last evaluated", "Experiment,Shipped treatment,Last change"},
+	"leases.html":  {"Process,Last heard,Ends,A change waits for it"},
+	"lessons.html": {"Result,Count,Share", "Experiment,Ended,Took part,Result,Change,Metric,Shipped,Guardrails"},
+	"links.html":   {"For,Shows,Made,Ends"},
+	"metrics.html": {"Metric,What it measures,In every new experiment,Experiments,With an older definition"},
+	"models.html":  {"Model,State,Trained,People,Items,Finds a hidden item,Most popular does"},
+	"people.html":  {"Person,Roles,From"},
+	"power.html":   {"If you,People in all,Takes,Smallest lift", "After,People,At any time,Judged once"},
+	"reach.html":   {"From,to"},
 	"result-parts.html": {
 		"Treatment,Value,Currency,Units,Converted,Weighted,Control in the same periods,Against the control,Change in,Verdict,Likely better",
 		"Factor,Level,Difference,Change in,Verdict",
@@ -40,6 +41,7 @@ var releasedHeaders = map[string][]string{
 		"Analysis,Units,Outcomes up to,Goal,Treatment,Value,Currency,Against the control,Change in,Verdict",
 	},
 	"segments.html": {"Segment,Rule,On its list,Experiments"},
+	"setup.html":    {"Event type,Last seen", "Attribute,Type,Last seen"},
 	"sinks.html":    {"Sink,State,Place,Lag,Kept for it"},
 	"testers.html":  {"Tester,Gets,Since"},
 	"tokens.html":   {"Token,Roles,Valid,From"},
@@ -54,6 +56,7 @@ var releasedHeaders = map[string][]string{
 func TestTemplates_keepReleasedHeaders(t *testing.T) {
 	t.Parallel()
 	action, tableHead := regexp.MustCompile(`\{\{.*?\}\}`), regexp.MustCompile(`(?s)<thead>.*?</thead>`)
+	plainTable := regexp.MustCompile(`(?s)<table[^>]* data-plain.*?</table>`) // has no download
 	files, err := pageFiles.ReadDir("pages")
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +67,7 @@ func TestTemplates_keepReleasedHeaders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, head := range tableHead.FindAllString(action.ReplaceAllString(string(text), ""), -1) {
+		for _, head := range tableHead.FindAllString(plainTable.ReplaceAllString(action.ReplaceAllString(string(text), ""), ""), -1) {
 			if header := downloadHeader(t, head); header != "" {
 				got[file.Name()] = append(got[file.Name()], header)
 			}

@@ -51,6 +51,11 @@ func (s shop) readViews(t *testing.T, key string) (v views) {
 	return v
 }
 
+// shownPValue converts a p-value of the text report to its form in the table of results.
+func shownPValue(text string) string {
+	return strings.NewReplacer("= <", "< ", "= 1.0000", "> 0.99").Replace("p = " + text)
+}
+
 func has(t *testing.T, text string, want ...string) {
 	t.Helper()
 	for _, w := range want {
@@ -157,7 +162,8 @@ func viewsAgree(t *testing.T, s shop) {
 			compared++
 			change, low, high := scale.Change(e.Estimate.Value), scale.Change(e.Interval.Low), scale.Change(e.Interval.High)
 			chance := strings.Replace(fmt.Sprintf("%.4f", p.Value), "0.0000", "<0.0001", 1)
-			has(t, v.page, "new "+scale.Value(r.Value), change+" "+low+" to "+high+" "+chance+" "+content.Likelihood(r.Comparison.Likely))
+			has(t, v.page, "new "+scale.Value(m.Results[0].Value), " "+scale.Value(r.Value)+" ", change+" "+low+" to "+high+" ",
+				v.report.Find(m, *r.Comparison).Label()+" "+shownPValue(chance)+" "+content.Likelihood(r.Comparison.Likely))
 			has(t, v.text, " "+strings.TrimSuffix(scale.Value(r.Value), " "+m.Currency)+" ", "] "+chance+" lift")
 			if i == 0 {
 				has(t, m.Answer, change+" ["+low+", "+high+"]")
@@ -198,7 +204,7 @@ func viewsOfFew(t *testing.T, s shop) {
 		v := s.readViews(t, key)
 		change := fmt.Sprintf("+%.2f EUR", 11/float64(users))
 		has(t, v.text, "No result yet: too few units to compare the treatments on sales.", "needs more data: new "+change+" run 1")
-		has(t, v.page, "needs more data "+change+" – –")
+		has(t, v.page, change+" … needs more data –")
 		lacks(t, v.text+v.days+v.page+v.pageOfDays, "[", "EUR to", "% to")
 	}
 }
@@ -213,7 +219,7 @@ func viewsOfZero(t *testing.T, s shop) {
 		has(t, text, "-20 points", "-2.59 EUR")
 	}
 	has(t, v.pageOfDays, "-20 points")
-	has(t, v.page, "100 of 500", "-2.00 EUR") // a mark of the axis
+	has(t, v.page, "100 of 500", "-3.39 EUR to -1.79 EUR")
 }
 
 // Old is better in each part, and worse in all together. A third one comes when few buy.
@@ -233,7 +239,8 @@ func viewsAfterNewWeights(t *testing.T, s shop) {
 	const answer = "new beats old on buyers: 19 % vs 13.8 % ("
 	has(t, v.text, answer, "not significant yet: late 0 % [", "while late was enrolling units, the control's value was 4 %", "21.4 %")
 	has(t, v.text, "the data do not show that new is better than late", "new vs late, while both were enrolling units: 5 % vs 4 %")
-	has(t, v.page, "✓ "+answer, "old control 21.4 % 21.4 %", "late 7.14 % 7.14 %", "new 19 % weighted 960 of 10,000")
+	has(t, v.page, "✓ "+answer, "19 % 960 of 10,000, weighted", "late 4 % in the same periods 4 % 40 of 1,000")
+	has(t, s.read("/console/experiments/weights?tab=health&part=1"), "old control 21.4 % 21.4 %", "late 7.14 % 7.14 %")
 	has(t, v.days, "+38.3 % [")
 }
 
@@ -246,10 +253,10 @@ func viewsBeforeTheHorizon(t *testing.T, s shop) {
 	s.exposeUsers(t, "horizon", "old", daysAgo(3), 500, 50)
 	s.exposeUsers(t, "horizon", "new", daysAgo(3), 500, 150)
 	v := s.readViews(t, "horizon")
-	lacks(t, v.text+v.days+v.page+v.pageOfDays, "+200 %", "<0.0001", "above 0", ">99")
+	lacks(t, v.text+v.days+v.page+v.pageOfDays, "+200 %", "0.0001", "above 0", ">99")
 	_, err = s.store.MoveExperiment(t.Context(), "horizon", experiment.StateStopped, 0)
 	check(t, err)
-	has(t, s.readViews(t, "horizon").page, "✓ new beats old", "new is the winner.", "+200 %", "<0.0001 >99 %")
+	has(t, s.readViews(t, "horizon").page, "✓ new beats old", "new is the winner.", "+200 %", "p < 0.0001 >99 %")
 }
 
 // If the correction for four goals makes an effect insignificant, its interval includes 0 and only the corrected p-value appears.

@@ -41,7 +41,8 @@ func loaded(ctx context.Context, tab *chromedp.Target) error {
 func focus(ctx context.Context, tab *chromedp.Target, controls, name string) error {
 	return until(ctx, tab, fmt.Sprintf("a control %q", name), settled+fmt.Sprintf(` && ((name) => {
 		const words = (text) => (text ?? "").replace(/\s+/g, " ").trim();
-		const all = [...document.querySelectorAll("main :is(%s)")].filter((e) => e.tabIndex >= 0 && !e.disabled && e.checkVisibility());
+		const all = [...document.querySelectorAll(":is(main, nav) :is(%s)")].filter((e) => e.tabIndex >= 0 && !e.disabled && e.checkVisibility())
+			.sort((a, b) => !a.closest("main") - !b.closest("main")); // the content before the navigation
 		const names = (e) => [e.ariaLabel, ...[...e.labels ?? []].map((l) => l.textContent), e.matches("a, button, summary") ? e.textContent : null].map(words);
 		const e = all.find((e) => names(e).includes(name)) ?? all.find((e) => !e.matches("a, button, summary") && names(e).some((n) => n.startsWith(name)));
 		e?.focus();
@@ -134,5 +135,12 @@ func tick(label string) act {
 			Type: input.DispatchKeyEventTypeKeyUp, Key: " ", Code: "Space", WindowsVirtualKeyCode: 32,
 		})
 		return err
+	})
+}
+
+// fromMenu chooses an entry of the menu of actions.
+func fromMenu(name string) act {
+	return chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error {
+		return chromedp.Do(ctx, press("More actions"), press(name))
 	})
 }

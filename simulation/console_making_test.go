@@ -93,12 +93,12 @@ func (m maker) library(t *testing.T) {
 		tick("Add this metric to every new experiment"), fill("Role", "guardrail, auto-pause"), press("Preview changes"), see("The metric is added to every new experiment."), accessible(t),
 		press("Save changes"), see("yes: guardrail, auto-pause"), withAxe(t),
 
-		press("Domains and holdouts"), press("New domain"), fill("Name", "Autumn sale"), fill("Traffic share (%)", "20 %"), fill("Holdout (%)", "5"),
+		press("Settings"), press("New domain"), fill("Name", "Autumn sale"), fill("Traffic share (%)", "20 %"), fill("Holdout (%)", "5"),
 		tick("Also withhold shipped treatments"), press("Preview changes"),
 		see("The domain autumn_sale contains 20 % of the units of everyone. The holdout has 5 % of these units"),
 		press("Save changes"), see("The definition was saved."), accessible(t), press("Domains and holdouts"), see("20 % of everyone"), withAxe(t),
 
-		press("Segments"), press("New segment"), fill("Name", "Our staff"), press("Preview changes"), press("Save changes"),
+		press("Users"), press("Segments"), press("New segment"), fill("Name", "Our staff"), press("Preview changes"), press("Save changes"),
 		fill("IDs (one per line)", "anna\nbob"), press("Replace list"), see("the units on its ID list (2)"), accessible(t), press("Segments"), see("our_staff"), withAxe(t),
 
 		press("Excluded users"), fill("ID", "crawler-7"), fill("Reason", "a bot"), press("Exclude user"), see("The user is now excluded from all reports."), withAxe(t),
@@ -125,7 +125,7 @@ func (m maker) create(t *testing.T) {
 
 func (m maker) tryOut(t *testing.T) {
 	t.Helper()
-	m.do(t, "experiments/free_shipping_banner", press("Preview treatments"), fill("ID of the user", "bob"), press("Add tester"), see("The tester gets this treatment"),
+	m.do(t, "experiments/free_shipping_banner", fromMenu("Preview treatments"), fill("ID of the user", "bob"), press("Add tester"), see("The tester gets this treatment"),
 		fill("Page URL", "shop.example/basket?size=2"), fill("Treatment", "No banner"), press("Create link"), see("Link created"), accessible(t))
 	text, err := chromedp.Run(m.tab, chromedp.Evaluate[string](`document.getElementById("link").value`))
 	if err != nil {
@@ -146,10 +146,10 @@ func (m maker) tryOut(t *testing.T) {
 // retarget narrows an experiment that runs to a country.
 func (m maker) retarget(t *testing.T) {
 	t.Helper()
-	m.do(t, "experiments/free_shipping_banner", press("Edit"), fill("Targeting rule", `country = "DE"`), press("Preview changes"), see("Correct the following field"),
+	m.do(t, "experiments/free_shipping_banner", fromMenu("Edit experiment"), fill("Targeting rule", `country = "DE"`), press("Preview changes"), see("Correct the following field"),
 		fill("Targeting rule", "country == \"DE\"\n&& !segment(\"our_staff\")"), press("Preview changes"), see("Save and accept bias"), withAxe(t),
 		press("Save and start new run"), see("A new run has started."),
-		press("Edit"), press("Preview changes"), see("There are no changes to save"), // with the line break in its rule
+		fromMenu("Edit experiment"), press("Preview changes"), see("There are no changes to save"), // with the line break in its rule
 		press("Add treatment"), fillAt("treatments[2].name", "Large banner"), press("Preview changes"), see("affects only new units"), press("Save changes"), see("The change was saved."))
 	m.gets(t, "maker-1", "FR", experiment.ReasonNotEligible)
 	if got := m.gets(t, "maker-2", "DE", experiment.ReasonAssigned); got.Run != 2 {
@@ -170,8 +170,9 @@ func (m maker) customer(t *testing.T) {
 // ship ends the experiment, and copies it for next year.
 func (m maker) ship(t *testing.T) {
 	t.Helper()
-	m.do(t, "experiments/free_shipping_banner", press("Stop experiment"), tick("Ship Banner"), tick("Everyone."), press("Stop experiment"), see("All users get Banner now"), see("During the run, 100 %"),
-		press("Copy experiment"), see("This is a copy of Free Shipping Banner"), fill("Name", "Banner, once more"), fill("Start", "2090-05-04T08:00"),
+	m.do(t, "experiments/free_shipping_banner", press("Ship or stop"), tick("Ship Banner"), tick("Everyone."), press("Apply decision"),
+		press("Set-up and history"), see("All users get Banner now"), see("During the run, 100 %"),
+		fromMenu("Copy experiment"), see("This is a copy of Free Shipping Banner"), fill("Name", "Banner, once more"), fill("Start", "2090-05-04T08:00"),
 		press("Advanced settings (YAML)"), fill("Additional fields", "max_units: 5000\nbucketing:\n  metod: unleash"), press("Preview changes"), see("Line 3: metod"), withAxe(t),
 		fill("Additional fields", "max_units: 5000"), press("Preview changes"), see("but not before 4 May 2090, 08:00, up to a limit of 5,000"),
 		press("Save draft"), press("Start experiment"), see("No unit is enrolled before 4 May 2090, 08:00."))
@@ -183,7 +184,7 @@ func (m maker) factorial(t *testing.T) {
 	m.do(t, "new-experiment", fill("Name", "Tiles"), fill("Traffic share (%)", "50"), press("Multivariate test or A/A test"), press("Add factor"), fill("Parameter name", "tile_colour"),
 		fill("Levels (one per line)", "red\nblue"), press("Add factor"), fillAt("factors[1].name", "tile_columns"), fillAt("factors[1].levels", "2\n3\n4"),
 		press("Preview changes"), see("Generated 6 treatments"), see("16.7 % get blue-4"), press("Save draft"), press("Start experiment"), see("Start this experiment?"), press("Start experiment"),
-		press("Edit"), fill("Traffic share (%)", "80"), press("Targeting, schedule and ramp"), fill("End", "2024-01-31T18:00"),
+		fromMenu("Edit experiment"), fill("Traffic share (%)", "80"), press("Targeting, schedule and ramp"), fill("End", "2024-01-31T18:00"),
 		press("Preview changes"), see("50 % of the units → 80 % of the units"), press("Save changes"), see("Enrollment ended on 31 Jan 2024, 18:00"))
 }
 

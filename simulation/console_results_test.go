@@ -48,23 +48,28 @@ func resultRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster
 		}},
 		{"download a result", []act{
 			saveTo(files), chromedp.Navigate(page + "delivery"), press("as CSV"), saved(files, "delivery-result.csv", "Tomorrow,,23%,,700,161"),
-			press("Excel file of buyers"), saved(files, "delivery-buyers.xlsx", "PK"),
+			press("for Excel"), saved(files, "delivery-result.xlsx", "PK"),
 		}},
 		{"by device, by country, by any property, by days", []act{
-			press("device"), see("Results by device"), see("mobile"), see("112 of 350"), see("The effect of “Tomorrow” on Buyers depends on device"), accessible(t),
+			press("Breakdowns"), press("device"), see("Results by device"), see("mobile"), see("112 of 350"), see("The effect of “Tomorrow” on Buyers depends on device"), accessible(t),
 			press("Value"), holds(`document.querySelector("tbody tr").innerText.includes("49 of 350")`),
 			press("country"), see("There is no evidence that the effect of “Tomorrow” on Buyers depends on country"),
 			fill("Event property", "planet"), press("Show breakdown"), see(`has the property "planet"`),
 			press("first 7 days"), see("Day 7"), press("Sales"), see("0.00 EUR"), see("Day 7"),
 		}},
 		{"which colour is better", []act{chromedp.Navigate(page + "look"), see("Factor effects"), see("green vs. blue"), see("+15 points"), accessible(t)}},
+		{"another baseline", []act{press("green_small"), see("Chance to beat baseline"), holds(`/blue_small\s+24\s%/.test(document.querySelector(".scorecard").innerText)`)}},
+		{"five metrics and two treatments beside the control fit on one screen", []act{
+			chromedp.EmulateViewport(1400, 900), chromedp.Navigate(page + "ranking"), see("Secondary metrics"),
+			holds(`document.querySelectorAll(".scorecard .range").length === 10 && document.querySelector(".scorecard").getBoundingClientRect().bottom <= 900`), accessible(t),
+		}},
 		{"power", []act{
 			chromedp.Navigate(root + "overview"), press("Sample size calculator"), fill("Minimum detectable effect", "ten"), press("Calculate sample size"), see("Enter a number"),
 			fill("Minimum detectable effect", "10 %"), fill("New units per day", "5,000"), fill("Baseline conversion rate", "4"), press("Calculate sample size"), see("78,950"), accessible(t),
 			fill("New units per day", ""), fill("Baseline conversion rate", ""), fill("Reference experiment", "delivery"), press("Calculate sample size"), see("control conversion rate of 20 %"),
 		}},
 		{"all running experiments, and last year's", []act{
-			press("Running now"), see("Parameter delivery"), see("in about"), see("edited during the run"), accessible(t),
+			chromedp.Navigate(root + "overview"), see("Parameter delivery"), see("in about"), see("edited during the run"), accessible(t),
 			press("Last year"), see("had a significant result"), see("Bigger pictures"), see("Buyers: +"), accessible(t),
 		}},
 		{"a holdout's result", []act{press("Holdout of outlet"), see("“With experiments” beats “Holdout”"), accessible(t)}},
@@ -180,7 +185,7 @@ func furnishResults(ctx context.Context, c *client.Client) error {
 			Key: fmt.Sprint(colour.Any(), "_", size.Any()), Control: i == 0, Weight: 1, Values: map[string]experiment.Value{"colour": colour, "size": size},
 		})
 	}
-	for _, e := range []trial{delivery, narrowed, won, over, rival, look} {
+	for _, e := range []trial{delivery, narrowed, won, over, rival, look, fiveMetrics()} {
 		if err := e.run(ctx, c); err != nil {
 			return fmt.Errorf("%s: %w", e.Key, err)
 		}
@@ -190,6 +195,19 @@ func furnishResults(ctx context.Context, c *client.Client) error {
 	_, errStop := c.StopExperiment(ctx, won.Key, experiment.Outcome{Ship: "new"}, 0)
 	_, errArchive := c.MoveExperiment(ctx, won.Key, client.Archive, 0)
 	return errors.Join(errEdit, errStop, errArchive, holdOut(ctx, c))
+}
+
+// fiveMetrics returns an experiment with goals, a guardrail and secondary metrics, and two treatments beside the control.
+func fiveMetrics() trial {
+	e := newTrial("ranking", "Search ranking", 1000, [2]int{20, 20}, [2]int{24, 24}, [2]int{32, 30})
+	e.Owner, e.Tags, e.Description = "Search team", []string{"search", "ranking"}, "Ranks results by recent sales or by each user's history."
+	e.Treatments[0].Name, e.Treatments[1].Name = "Text match", "Bestsellers"
+	e.Treatments = append(e.Treatments, client.Arm{Key: "personal", Name: "Personalized", Weight: 1, Values: map[string]experiment.Value{"ranking": experiment.StringValue("personal")}})
+	e.Metrics = append(e.Metrics,
+		client.Metric{Key: "order_value", Name: "Order value", Kind: experiment.MetricSales, Event: "purchase", Per: "purchase", Guardrail: true, Margin: 0.15},
+		client.Metric{Key: "orders", Name: "Orders per user", Kind: experiment.MetricCount, Event: "purchase", Observed: true},
+		client.Metric{Key: "first_day", Name: "First-day buyers", Kind: experiment.MetricConversion, Event: "purchase", Window: &experiment.Window{ToHours: 24}, Observed: true})
+	return e
 }
 
 // holdOut has a domain hold out half of its users. Those who get its experiment buy more often.

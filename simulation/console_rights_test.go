@@ -107,30 +107,31 @@ func rightsRows(tab context.Context, t *testing.T, _ *localcluster.Cluster, _ st
 	c.do(press("New token"), c.check("tokens"), press("Console users"), press("Set a user's roles"), fill("Name", "ann@shop.example"), tick("View all results"),
 		press("Save roles"), see("The change was saved and takes effect"), see("ann@shop.example"), c.check("people"))
 
-	c.signIn(owner, "experiments/dearer", "This experiment is waiting for approval")
-	c.do(c.check("second-person"), fill("Review comment", "the price is right"), press("Approve version 1"), see("olga approved version 1"),
+	c.signIn(owner, "experiments", "waiting for your approval")
+	c.do(press("Waiting for my approval 1"), holds(`document.querySelectorAll("tbody tr").length === 1`), c.check("inbox"), press("dearer"),
+		c.check("second-person"), fill("Review comment", "the price is right"), press("Approve version 1"), see("olga approved version 1"),
 		chromedp.Navigate(c.root+"experiments/dearer/steps/start"), see("requires another user's approval"),
 		chromedp.Navigate(c.root+"experiments/banner"), see("Owner: Marketing"))
-	c.offers(false, "Start experiment", "Edit")
+	c.offers(false, "Start experiment", "Edit experiment")
 
 	c.signIn(experimenter, "experiments/dearer", "the price is right")
 	c.do(press("Start experiment"), see("Start this experiment?"), press("Start experiment"), see("The experiment has started."))
-	c.offers(true, "Customers", "Stop experiment", "Edit")
-	c.offers(false, "Cluster", "Top", "Access")
+	c.offers(true, "Users", "Ship or stop", "Edit experiment")
+	c.offers(false, "Cluster")
 	buyer, err := shopFor(tab, cluster, "dearer")
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.do(chromedp.Navigate(c.root+"customers?type=user&id="+buyer), see("Ordered for 17.99 EUR"),
-		chromedp.Navigate(c.root+"experiments/dearer"), press("Share results"), fill("Recipient", "the board"), press("Create link"), see("Link created"))
+		chromedp.Navigate(c.root+"experiments/dearer"), fromMenu("Share results"), fill("Recipient", "the board"), press("Create link"), see("Link created"))
 	link := c.read(`document.activeElement.value`)
 	c.do(c.check("links"))
 
 	c.signIn(viewer, "experiments/dearer", "new beats old on buyers")
-	c.offers(false, "Stop experiment", "Pause experiment", "Switch off", "Edit", "Copy experiment", "Share results", "Customers", "Cluster", "Access")
+	c.offers(false, "Ship or stop", "Pause experiment", "Switch off", "Edit experiment", "Copy experiment", "Share results", "Cluster")
 	c.do(chromedp.Navigate(c.root+"experiments/dearer/steps/stop"), see("Permission denied"),
 		chromedp.Func(forgetCookies), chromedp.Navigate(link), see("new beats old on buyers"), see("Times are in Europe/Berlin."), c.check("shared"))
-	c.offers(false, "Experiments", "Time series", "Stop experiment")
+	c.offers(false, "Experiments", "Time series", "Ship or stop")
 
 	c.signIn(cluster.Token(), "experiments/dearer/links", "the board")
 	c.do(press("Revoke link: the board"), see("The link was revoked."), chromedp.Navigate(link), see("This link is no longer valid"))

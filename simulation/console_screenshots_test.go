@@ -43,10 +43,10 @@ func TestScreenshots(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		height           int64
 		scheme           string
 	}{
-		{"experiment", "experiments/checkout_button", "The sample ratio mismatch (SRM) check passed.", 940, "light"},
+		{"experiment", "experiments/ranking", "Secondary metrics", 900, "light"},
 		{"breakdown", "experiments/checkout_button/breakdown?by=country", "as exploratory", 760, "light"},
 		{"history", "experiments/checkout_button/history", "Winter sale", 600, "light"},
-		{"overview", "overview", "Overlaps between experiments", 860, "light"},
+		{"overview", "experiments", "healthy", 860, "light"},
 		{"lessons", "overview/lessons", "Buyers: +", 900, "light"},
 		{"power", "power?lift=10&experiment=checkout_button", "To detect a lift", 860, "light"},
 		{"figures", "figures?experiment=checkout_button", "Sales in EUR", 660, "light"},
@@ -56,7 +56,7 @@ func TestScreenshots(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		{"cluster", "cluster", "Healthy.", 560, "dark"},
 	} {
 		err := chromedp.Do(tab, chromedp.Navigate(root+page.path), see(page.text), chromedp.Func(loaded), chromedp.Func(picture),
-			colours(page.scheme), chromedp.EmulateViewport(1200, page.height))
+			colours(page.scheme), chromedp.EmulateViewport(1400, page.height))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -259,9 +259,10 @@ func firstRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster,
 		t.Fatal(err)
 	}
 	err = chromedp.Do(tab,
-		chromedp.Reload(), see("new beats old on buyers"), see("The sample ratio mismatch (SRM) check passed."), see("Daily history"), accessible(t),
-		chromedp.Navigate(root+"experiments/big_button/history"), see("The run has only one day of data"), accessible(t),
-		chromedp.Navigate(root), see("new beats old on buyers"), accessible(t),
+		chromedp.Reload(), see("new beats old on buyers"), see("no health problems"), accessible(t),
+		press("Health"), see("The sample ratio mismatch (SRM) check passed."), accessible(t),
+		press("Time series"), see("The run has only one day of data"), accessible(t),
+		chromedp.Navigate(root+"experiments?wait=1"), see("better"), accessible(t),
 		chromedp.Navigate(root+"customers"), chromedp.SendKeys(chromedp.CSS("#id"), buyer+"\n"), see("Ordered for 17.99 EUR, after 2.00 EUR off"), see("Exposed to “new” in the experiment big_button"), accessible(t),
 		chromedp.Navigate(root+"figures"), see("Sales in EUR"), see("Times are in Europe/Berlin."), accessible(t),
 	)

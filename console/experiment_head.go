@@ -1,0 +1,97 @@
+package console
+
+import (
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/xpd-platform/xpd/client"
+)
+
+// The tabs of an experiment's page. The tabs for time series and breakdowns have their own paths.
+const (
+	tabParam     = "tab"
+	resultsTab   = "results"
+	healthTab    = "health"
+	historyTab   = "history"
+	breakdownTab = "breakdown"
+	setupTab     = "setup"
+)
+
+// requestedTab returns the tab to show at the experiment's own path. An experiment without a run has only its set-up.
+func (v *visit) requestedTab(e client.Experiment) string {
+	switch tab := v.r.URL.Query().Get(tabParam); {
+	case e.Run == nil:
+		return setupTab
+	case tab == healthTab || tab == setupTab:
+		return tab
+	}
+	return resultsTab
+}
+
+// loadExperimentHead returns the data for the title, the actions and the tabs of an experiment's page. It loads nothing for a
+// request that wants only the slow part of the page.
+func (v *visit) loadExperimentHead(e client.Experiment, tab string) (page experimentPage, err error) {
+	page = experimentPage{Experiment: e, Steps: stepsFrom(e), Asked: v.requestedRun(), Tab: tab}
+	if v.r.URL.Query().Has(partParam) {
+		return page, nil
+	}
+	ctx, cancel := v.pageContext()
+	defer cancel()
+	page.Rights, err = newRightsPart(ctx, v, e)
+	return page, err
+}
+
+// Over returns the frame with other page data, for a template that belongs to another page.
+func (f frame) Over(data any) frame {
+	f.Data = data
+	return f
+}
+
+// TabURL returns the URL of a tab for a run. Run 0 is the latest run.
+func (p experimentPage) TabURL(tab string, run int) string {
+	u, q := url.URL{Path: Root + "experiments/" + p.Key}, url.Values{}
+	switch tab {
+	case historyTab, breakdownTab:
+		u.Path += "/" + tab
+	case healthTab, setupTab:
+		q.Set(tabParam, tab)
+	}
+	if run != 0 {
+		q.Set("run", strconv.Itoa(run))
+	}
+	u.RawQuery = q.Encode()
+	return u.String()
+}
+
+// Tabs returns the links to the tabs. Each link's Path is a complete URL path.
+func (p experimentPage) Tabs() (tabs []link) {
+	if p.Run == nil {
+		return nil
+	}
+	for _, t := range [][2]string{
+		{resultsTab, "Results"}, {healthTab, "Health"}, {historyTab, "Time series"}, {breakdownTab, "Breakdowns"}, {setupTab, "Set-up and history"},
+	} {
+		tabs = append(tabs, link{p.TabURL(t[0], p.Asked), t[1], t[0] == p.Tab})
+	}
+	return tabs
+}
+
+// PrimaryStep returns the transition that usually comes next in the experiment's state, or nil if the viewer may not take it.
+func (p experimentPage) PrimaryStep() *stepLink {
+	for _, step := range []client.Step{client.SwitchOn, client.Start, client.Resume, client.Stop} {
+		if i := slices.IndexFunc(p.Steps, func(s stepLink) bool { return s.Step == step }); i >= 0 {
+			if !p.Rights.Allows(step) {
+				return nil
+			}
+			return &p.Steps[i]
+		}
+	}
+	return nil
+}
+
+// MenuSteps returns the other transitions that the viewer may take.
+func (p experimentPage) MenuSteps() []stepLink {
+	primary := p.PrimaryStep()
+	return slices.DeleteFunc(slices.Clone(p.Steps), func(s stepLink) bool { return !p.Rights.Allows(s.Step) || primary != nil && s.Step == primary.Step })
+}

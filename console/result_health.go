@@ -1,0 +1,78 @@
+package console
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// healthCheck is the outcome of one check of whether a run's results can be trusted.
+type healthCheck struct {
+	Name    string
+	Outcome label
+	Text    string
+}
+
+// The CSS classes of the outcomes of a check.
+const (
+	checkPassed = "fine"
+	checkFailed = "bad"
+)
+
+// checkOutcome returns the label of a check. ran is false if there was too little data for the check.
+func checkOutcome(ran, failed bool) label {
+	switch {
+	case failed:
+		return label{checkFailed, "⚠", "failed"}
+	case ran:
+		return label{checkPassed, "✓", "passed"}
+	}
+	return label{"none", "…", "not enough data"}
+}
+
+// Checks returns the outcomes of all health checks of the report.
+func (out *result) Checks() []healthCheck {
+	r := out.Report
+	checks := []healthCheck{{"Sample ratio mismatch (SRM)", checkOutcome(r.SRM.P.Defined, r.SRM.Mismatch), out.Split}}
+	if c := r.Checks; c != nil {
+		text := fmt.Sprintf("Tests whether the groups already differed on %s in the %d days before exposure.", c.Metric, content.BeforeDays)
+		checks = append(checks, healthCheck{"Pre-experiment balance", checkOutcome(c.Before.P.Defined, c.Before.Alarm), text})
+		if len(c.Overlaps) > 0 {
+			checks = append(checks, interactionCheck(*c))
+		}
+	}
+	edits := healthCheck{"Edits during the run", checkOutcome(true, len(r.Edits) > 0), "No edit has biased the results."}
+	if len(r.Edits) > 0 {
+		edits.Text = "The results may be biased by " + words.CountNoun(len(r.Edits), "edit") + "."
+	}
+	return append(checks, edits)
+}
+
+func interactionCheck(c content.Checks) healthCheck {
+	var others []string
+	ran, failed := false, false
+	for _, o := range c.Overlaps {
+		others, ran, failed = append(others, o.Experiment), ran || o.P.Defined, failed || o.Alarm
+	}
+	text := "Tests whether the effect depends on the treatment in another experiment with the same units: " + strings.Join(others, ", ") + "."
+	return healthCheck{"Interactions", checkOutcome(ran, failed), text}
+}
+
+// Health summarizes the checks and the warnings of the report.
+func (out *result) Health() label {
+	outcomes := map[string]int{}
+	for _, c := range out.Checks() {
+		outcomes[c.Outcome.Class]++
+	}
+	switch {
+	case outcomes[checkFailed] > 0:
+		return label{checkFailed, "⚠", words.CountNoun(outcomes[checkFailed], "health check") + " failed"}
+	case len(out.Report.Warnings) > 0:
+		return label{"warning", "!", words.CountNoun(len(out.Report.Warnings), "health warning")}
+	case !out.Report.SRM.P.Defined || out.Report.Exposed() == 0:
+		return label{"none", "…", "too few units for health checks"}
+	}
+	return label{checkPassed, "✓", "no health problems"}
+}

@@ -1,0 +1,140 @@
+package console
+
+import (
+	"math"
+	"slices"
+
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/stats/figure"
+)
+
+// The headings of the groups of metrics.
+const (
+	goalGroup      = "Goals"
+	guardrailGroup = "Guardrails"
+	secondaryGroup = "Secondary metrics"
+)
+
+// resultTable compares the treatments with the control on all metrics, with one axis for all lifts.
+type resultTable struct {
+	Groups []metricGroup
+	Axis   axis
+	// HasUnconfirmed is true if a row's chance to beat control looks decisive although the row is not significant.
+	HasUnconfirmed bool
+}
+
+// metricGroup holds the metrics that have the same role in an experiment.
+type metricGroup struct {
+	Name    string
+	Metrics []tableMetric
+}
+
+// tableMetric is a metric with a row for each treatment except the control.
+type tableMetric struct {
+	metricView
+
+	Lines []comparisonRow
+}
+
+// comparisonRow is a treatment's result beside the control's result.
+type comparisonRow struct {
+	resultRow
+
+	Against resultRow
+}
+
+// groupOf returns the heading of the group that a metric belongs to.
+func groupOf(m content.Metric) string {
+	switch d := m.DefinedAs; {
+	case d != nil && d.Guardrail:
+		return guardrailGroup
+	case d != nil && d.Observed:
+		return secondaryGroup
+	}
+	return goalGroup
+}
+
+func newResultTable(metrics []metricView) resultTable {
+	table := resultTable{Axis: newSharedAxis(metrics)}
+	for _, name := range []string{goalGroup, guardrailGroup, secondaryGroup} {
+		group := metricGroup{Name: name}
+		for _, m := range metrics {
+			if m.group == name {
+				group.Metrics = append(group.Metrics, tableMetric{m, table.comparisonRows(m)})
+			}
+		}
+		if len(group.Metrics) > 0 {
+			table.Groups = append(table.Groups, group)
+		}
+	}
+	table.HasUnconfirmed = slices.ContainsFunc(metrics, func(m metricView) bool {
+		return slices.ContainsFunc(m.Rows, func(r resultRow) bool { return r.Unconfirmed })
+	})
+	return table
+}
+
+// comparisonRows returns the rows of a metric. A metric that is shown as an absolute difference has no place on the axis.
+func (t resultTable) comparisonRows(m metricView) (rows []comparisonRow) {
+	control := slices.IndexFunc(m.Rows, func(r resultRow) bool { return r.Control })
+	if control < 0 || m.Problem != "" {
+		return nil
+	}
+	for i, r := range m.Rows {
+		if r.Control {
+			continue
+		}
+		row := comparisonRow{r, m.Rows[control]}
+		if row.Plot = nil; m.lifts != nil {
+			row.Plot = t.Axis.interval(m.lifts[i], r.Verdict.Class)
+		}
+		if r.controlValue != "" && r.controlValue != row.Against.Value {
+			row.Against.Value, row.Against.Of = r.controlValue, "in the same periods"
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// newSharedAxis returns an axis for the lifts of all metrics. It cuts off intervals that are much wider than the typical one,
+// which would otherwise shrink the other intervals to dots. It never cuts off an estimate.
+func newSharedAxis(metrics []metricView) axis {
+	var lifts []figure.Effect
+	var extents []float64
+	limit := 0.0
+	for _, m := range metrics {
+		for _, e := range m.lifts {
+			if e.Interval.Defined && e.Estimate.Defined && m.Problem == "" {
+				lifts, extents = append(lifts, e), append(extents, max(-e.Interval.Low, e.Interval.High))
+				limit = max(limit, 1.2*math.Abs(e.Estimate.Value))
+			}
+		}
+	}
+	if len(lifts) == 0 {
+		return axis{}
+	}
+	slices.Sort(extents)
+	limit = max(limit, 3*extents[len(extents)/2])
+	for i, e := range lifts {
+		lifts[i].Interval = figure.Between(max(e.Interval.Low, -limit), min(e.Interval.High, limit))
+	}
+	return newAxis(lifts, content.Scale{Relative: true})
+}
+
+// looksDecisive reports whether a chance to beat control is so high or so low that a reader would expect a significant result.
+func looksDecisive(chance figure.Number) bool {
+	const threshold = 0.945 // the lowest chance that is displayed as 95 %
+	return chance.Defined && max(chance.Value, 1-chance.Value) >= threshold
+}
+
+// PValue returns the row's p-value with its symbol, or "" if the row has none.
+func (row *resultRow) PValue() string {
+	switch {
+	case row.Chance == "" || row.Chance == undefined:
+		return ""
+	case row.Chance[0] == '<':
+		return "p" + nbsp + "<" + nbsp + row.Chance[1:]
+	case row.Chance[0] == '1': // an always-valid or corrected p-value is often exactly 1
+		return "p" + nbsp + ">" + nbsp + "0.99"
+	}
+	return "p" + nbsp + "=" + nbsp + row.Chance
+}
