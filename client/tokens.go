@@ -36,7 +36,7 @@ func (a Access) RevokeToken(ctx context.Context, name string) (revoked pgcluster
 	return revoked, err
 }
 
-// SetPerson sets the roles of a console user whom the sign-in proxy identifies by name. An empty list of roles denies
+// SetPerson sets the roles of a console user whom single sign-on identifies by name. An empty list of roles denies
 // the user all access.
 func (a Access) SetPerson(ctx context.Context, name string, roles []string) (user pgcluster.Holder, err error) {
 	in := wire.PersonRequest{Roles: append([]string{}, roles...), Reason: reasonOf(ctx).Reason}

@@ -19,6 +19,7 @@ type accessPage struct {
 
 	OfPeople bool // true for the page of console users, false for the page of tokens
 	Rows     []holderRow
+	SignIns  []signInRow         // the users who have recently signed in with OpenID Connect
 	Made     *pgcluster.NewToken // the token that this request created; its secret is shown only once
 	Did      string              // confirms the viewer's last action
 	Problem  string
@@ -39,6 +40,13 @@ type holderRow struct {
 	Expired   bool
 	MayChange bool // the viewer may revoke the token or edit the user
 	Problem   string
+}
+
+// signInRow is a user who has signed in with OpenID Connect, formatted for display.
+type signInRow struct {
+	holderRow
+
+	Groups []string
 }
 
 // roleChoice is the checkbox for one role.
@@ -110,6 +118,15 @@ func showAccess(v *visit, status int, page accessPage, roles []string) (err erro
 	name, title, holders := "tokens", "Tokens", page.Tokens
 	if page.OfPeople {
 		name, title, holders = "people", "Console users", page.People
+	}
+	if page.OfPeople && page.OIDC != nil {
+		for _, user := range page.OIDC.Users {
+			row := newHolderRow(v, pgcluster.Holder{Name: user.Name, Roles: user.Roles, At: user.SignedInAt}, true)
+			page.SignIns = append(page.SignIns, signInRow{row, user.Groups})
+			if v.r.Method == http.MethodGet && user.Name == page.Name {
+				roles = user.Roles
+			}
+		}
 	}
 	for _, h := range holders {
 		page.Rows = append(page.Rows, newHolderRow(v, h, page.OfPeople))

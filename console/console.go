@@ -19,6 +19,7 @@ import (
 
 	"github.com/xpd-platform/xpd/console/session"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/openid"
 )
 
 // Root is the URL path prefix of the console.
@@ -38,10 +39,16 @@ type Options struct {
 	Sessions *session.Store // required with Tokens
 	// Proxy describes the authenticating reverse proxy in front of the console. It is nil if there is none.
 	Proxy *access.Proxy
+	// OIDC signs users in at an OpenID Connect provider. It is optional, requires Tokens and GroupRoles, and excludes Proxy.
+	OIDC       *openid.Client
+	GroupRoles *access.GroupRoles
+	// ExternalOrigin is the origin to which the provider redirects, such as https://xpd.shop.example. If it is empty, the
+	// origin of each request applies.
+	ExternalOrigin string
 	// Transport is used for requests to other nodes, which report their own view of the cluster. Nil means the default
 	// transport.
 	Transport http.RoundTripper
-	// Forward makes out, a request to another node, act on behalf of the viewer whom Proxy authenticated.
+	// Forward makes out, a request to another node, act on behalf of the viewer who used single sign-on.
 	Forward func(out, viewer *http.Request)
 	Secure  bool             // the other nodes use TLS
 	Now     func() time.Time // default time.Now
@@ -61,6 +68,8 @@ type console struct {
 	pages   pages
 	static  staticAssets
 	origins *http.CrossOriginProtection
+
+	ssoFailures logQuota
 }
 
 // New returns the handler for all paths below Root. Like regexp.MustCompile, it panics if an embedded template is
@@ -89,6 +98,8 @@ func (c *console) routes() map[string]handler {
 		"GET {$}":                             c.home,
 		"GET sign-in":                         c.signInForm,
 		"POST sign-in":                        c.signIn,
+		"GET sign-in/oidc":                    c.beginOIDC,
+		"GET sign-in/oidc/callback":           c.finishOIDC,
 		"POST sign-out":                       c.signOut,
 		"GET new-experiment":                  c.newExperiment,
 		"POST new-experiment":                 c.createExperiment,

@@ -27,9 +27,10 @@ const (
 var errCSRF = errors.New("the form did not come from the console, or was loaded before you signed in: go back, reload the page and submit the form again")
 
 // newCookie returns an HttpOnly, same-site cookie for the console's paths. An empty value deletes the cookie.
-func newCookie(r *http.Request, name, value string, life time.Duration) *http.Cookie {
+func (v *visit) newCookie(name, value string, life time.Duration) *http.Cookie {
 	// A proxy in front of xpd may terminate TLS.
-	secure := r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https://")
+	secure := v.r.TLS != nil || strings.HasPrefix(v.r.Header.Get("Origin"), "https://") ||
+		strings.HasPrefix(v.r.URL.Path, oidcPath) && strings.HasPrefix(v.c.ExternalOrigin, "https://")
 	age := int(life / time.Second)
 	if value == "" {
 		age = -1
@@ -47,14 +48,14 @@ func cookieValue(r *http.Request, name string) string {
 	return c.Value
 }
 
-// csrfToken returns the token that this browser's forms must include to prevent cross-site request forgery. It sets the
+// ensureCSRFToken returns the token that this browser's forms must include to prevent cross-site request forgery. It sets the
 // cookie first if the browser has none.
-func csrfToken(w http.ResponseWriter, r *http.Request) string {
-	if existing := cookieValue(r, formCookie); len(existing) >= len(rand.Text()) {
+func (v *visit) ensureCSRFToken() string {
+	if existing := cookieValue(v.r, formCookie); len(existing) >= len(rand.Text()) {
 		return existing
 	}
 	token := rand.Text()
-	http.SetCookie(w, newCookie(r, formCookie, token, 30*24*time.Hour))
+	http.SetCookie(v.w, v.newCookie(formCookie, token, 30*24*time.Hour))
 	return token
 }
 
@@ -69,14 +70,23 @@ func (c *console) checkCSRF(r *http.Request) error {
 
 type signInPage struct {
 	Next    string // the path to open after the sign-in
-	Problem string
+	Problem string // why the token was refused
+
+	OIDC            bool   // offer single sign-on with OpenID Connect
+	OIDCProblem     string // why single sign-on failed
+	OIDCUnavailable bool   // single sign-on fails for all users, so the token form is shown
+}
+
+func showSignIn(v *visit, status int, page signInPage) error {
+	page.OIDC = v.c.OIDC != nil
+	return v.show(status, "sign-in", "Sign in", page)
 }
 
 func (c *console) signInForm(v *visit) error {
 	if c.Tokens == nil || v.proxyUser != "" {
 		return v.redirect(Root)
 	}
-	return v.show(http.StatusOK, "sign-in", "Sign in", signInPage{Next: safeRedirectTarget(v.r.FormValue("next"))})
+	return showSignIn(v, http.StatusOK, signInPage{Next: safeRedirectTarget(v.r.FormValue("next"))})
 }
 
 // signIn starts a session. It does not use the database, because a DBA must be able to sign in during an outage.
@@ -86,15 +96,26 @@ func (c *console) signIn(v *visit) error {
 	}
 	token, next := strings.TrimSpace(v.r.PostFormValue("token")), safeRedirectTarget(v.r.PostFormValue("next"))
 	roles := c.Tokens.Roles(token, c.Now())
-	if !slices.ContainsFunc(roles, func(r access.Role) bool { return r != access.RolePage && r != access.RoleMetrics }) {
-		return v.show(http.StatusUnprocessableEntity, "sign-in", "Sign in", signInPage{Next: next, Problem: explainRefusedToken(v, token)})
+	if !mayUseConsole(roles) {
+		return showSignIn(v, http.StatusUnprocessableEntity, signInPage{Next: next, Problem: explainRefusedToken(v, token)})
 	}
+	return v.redirect(v.startSession(c.Sessions.Begin(token), roles, next))
+}
+
+// mayUseConsole reports whether roles allow any page of the console.
+func mayUseConsole(roles []access.Role) bool {
+	return slices.ContainsFunc(roles, func(r access.Role) bool { return r != access.RolePage && r != access.RoleMetrics })
+}
+
+// startSession gives the browser a new session and a new CSRF token. It returns the path to open, which is next or the
+// first page that roles allow.
+func (v *visit) startSession(started string, roles []access.Role, next string) string {
+	v.replaceSession(started)
+	http.SetCookie(v.w, v.newCookie(formCookie, rand.Text(), 30*24*time.Hour))
 	if next == Root {
-		next = firstPage(roles)
+		return firstPage(roles)
 	}
-	v.replaceSession(c.Sessions.Begin(token))
-	http.SetCookie(v.w, newCookie(v.r, formCookie, rand.Text(), 30*24*time.Hour))
-	return v.redirect(next)
+	return next
 }
 
 // explainRefusedToken returns the message for a failed sign-in. It sends the token to the API, which also counts and
@@ -137,9 +158,9 @@ func (c *console) signOut(v *visit) error {
 // replaceSession ends the browser's session on all nodes, and sets the cookie to the session next, which may be empty.
 func (v *visit) replaceSession(next string) {
 	v.c.Sessions.End(v.ctx, cookieValue(v.r, sessionCookie))
-	http.SetCookie(v.w, newCookie(v.r, sessionCookie, next, session.Lifetime))
+	http.SetCookie(v.w, v.newCookie(sessionCookie, next, session.Lifetime))
 	if cookieValue(v.r, tokenCookie) != "" {
-		http.SetCookie(v.w, newCookie(v.r, tokenCookie, "", 0))
+		http.SetCookie(v.w, v.newCookie(tokenCookie, "", 0))
 	}
 }
 

@@ -22,7 +22,7 @@ type visit struct {
 	api       *client.Client
 	zone      *time.Location
 	csrfToken string // the CSRF token that forms must include
-	proxyUser string // the user whom the proxy authenticated; if empty, token applies
+	proxyUser string // the user whom the proxy or the OpenID Connect provider authenticated; if empty, token applies
 
 	token string // the session's token, or empty
 	roles []access.Role
@@ -43,17 +43,17 @@ var errNoPage = errors.New("page not found")
 // serve adapts h to net/http. It requires a sign-in, checks forms for CSRF, and renders errors as a page.
 func (c *console) serve(h handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		principal, named, problem := c.Proxy.SignedInUser(r)
-		if named {
-			principal.Roles = c.Tokens.UserRoles(c.Proxy, principal.Name)
-			r = r.WithContext(access.WithPreauthenticated(r.Context(), principal))
-		}
 		ctx, cancel := context.WithTimeout(r.Context(), reportTimeout)
 		defer cancel()
-		v := &visit{c: c, w: w, r: r, ctx: ctx, zone: zoneOf(r), proxyUser: principal.Name, name: principal.Name, person: principal.Name, roles: principal.Roles}
+		v := &visit{c: c, w: w, r: r, ctx: ctx, zone: zoneOf(r)}
+		principal, named, problem := c.Proxy.SignedInUser(r)
 		if problem != nil {
 			v.showError(problem)
 			return
+		}
+		if named {
+			principal.Roles = c.Tokens.UserRoles(c.Proxy, principal.Name)
+			v.actAs(principal)
 		}
 		defer func() {
 			if v.r.MultipartForm != nil { // net/http cleans up only the original request, not a copy
@@ -81,6 +81,13 @@ func (c *console) serve(h handler) http.HandlerFunc {
 	}
 }
 
+// actAs makes the visit's API calls act as a user who signed in with single sign-on, and therefore has no token.
+func (v *visit) actAs(user access.Principal) {
+	v.proxyUser, v.name, v.person, v.roles = user.Name, user.Name, user.Name, user.Roles
+	v.ctx = access.WithPreauthenticated(v.ctx, user)
+	v.r = v.r.WithContext(access.WithPreauthenticated(v.r.Context(), user))
+}
+
 // maxBodyBytes returns the size limit of a form. Only viewers who may import can send large files.
 func maxBodyBytes(v *visit) int64 {
 	if strings.HasPrefix(v.r.URL.Path, Root+"upload") && v.may(access.RoleIngest, access.RoleExperimenter, access.RoleOwner) {
@@ -99,14 +106,23 @@ func reloadIfCrossSite(v *visit) bool {
 	}
 	q.Set("followed", "1")
 	next := url.URL{Path: v.r.URL.Path, RawPath: v.r.URL.RawPath, RawQuery: q.Encode()}
-	v.w.Header().Set("Refresh", "0; url="+next.String())
-	v.w.WriteHeader(http.StatusOK)
+	refreshTo(v.w, next.String())
 	return true
+}
+
+// refreshTo sends the browser to a path of the console. Unlike a redirect, it makes the next request a same-site request.
+func refreshTo(w http.ResponseWriter, path string) {
+	w.Header().Set("Refresh", "0; url="+path)
+	w.WriteHeader(http.StatusOK)
 }
 
 // authenticate identifies the viewer, checks a submitted form for CSRF, and sets v.api. It leaves v.api nil if the
 // viewer has to sign in first.
 func authenticate(v *visit) (err error) {
+	isSignIn := slices.Contains([]string{Root + "sign-in", oidcPath, oidcCallbackPath}, v.r.URL.Path)
+	if v.c.OIDC != nil && !isSignIn { // a sign-in must not act with the rights of the session that it replaces
+		resumeUserSession(v)
+	}
 	needsToken := v.c.Tokens != nil && v.proxyUser == "" // with a proxy user, the session may belong to somebody else
 	if needsToken {
 		token := v.c.Sessions.Token(v.ctx, cookieValue(v.r, sessionCookie))
@@ -120,8 +136,8 @@ func authenticate(v *visit) (err error) {
 			return err
 		}
 	}
-	v.csrfToken = csrfToken(v.w, v.r)
-	if needsToken && v.token == "" && !slices.Contains([]string{Root + "sign-in", Root + "sign-out", Root + "shared"}, v.r.URL.Path) {
+	v.csrfToken = v.ensureCSRFToken()
+	if needsToken && v.token == "" && !isSignIn && !slices.Contains([]string{Root + "sign-out", Root + "shared"}, v.r.URL.Path) {
 		return nil
 	}
 	v.api, err = v.c.apiClient(v.r, v.token)
@@ -129,10 +145,12 @@ func authenticate(v *visit) (err error) {
 }
 
 // hasSession reports whether the viewer has a session, and can therefore sign out.
-func (v *visit) hasSession() bool { return v.token != "" }
+func (v *visit) hasSession() bool { return v.token != "" || v.c.OIDC != nil && v.proxyUser != "" }
 
 // mayReload reports whether the browser can repeat the request without side effects.
-func (v *visit) mayReload() bool { return v.r.Method == http.MethodGet }
+func (v *visit) mayReload() bool {
+	return v.r.Method == http.MethodGet && v.r.URL.Path != oidcCallbackPath
+}
 
 // pageContext returns a context with the timeout for fast API calls.
 func (v *visit) pageContext() (context.Context, context.CancelFunc) {
@@ -157,7 +175,7 @@ func (c *console) home(v *visit) error {
 type errorPage struct {
 	Text   string
 	Detail string
-	SignIn bool // offer to sign in with another token
+	SignIn bool // offer to sign in with another token or account
 }
 
 // showError renders the error page for err.

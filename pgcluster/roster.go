@@ -7,7 +7,7 @@ import "time"
 type Roster struct {
 	Version uint64      `json:"version"` // increases with every change
 	Tokens  []Admission `json:"tokens,omitempty"`
-	People  []Admission `json:"people,omitempty"`  // console users, by the name that the sign-in proxy sends
+	People  []Admission `json:"people,omitempty"`  // console users, by their single sign-on name
 	Revoked []Admission `json:"revoked,omitempty"` // revoked tokens from the token files
 }
 
@@ -36,9 +36,31 @@ type Holder struct {
 type Holders struct {
 	Tokens []Holder `json:"tokens" jsonschema:"required"`
 	People []Holder `json:"people" jsonschema:"required"`
-	// True if a sign-in proxy is configured. Without a proxy, the list of users has no effect.
+	// True if a sign-in proxy is configured. Without a proxy or OpenID Connect, the list of users has no effect.
 	SignInProxy bool     `json:"sign_in_proxy" jsonschema:"required"`
-	Everybody   []string `json:"everybody,omitempty"` // The default roles of all other users whom the proxy authenticates.
+	Everybody   []string `json:"everybody,omitempty"` // The default roles of all other users who use single sign-on.
+	// Present if console users sign in with OpenID Connect.
+	OIDC *OIDCAccess `json:"oidc,omitempty"`
+}
+
+// OIDCAccess describes who has access through OpenID Connect.
+type OIDCAccess struct {
+	Groups []GroupGrant `json:"groups" jsonschema:"required"` // The groups that have roles on the responding node.
+	Users  []OIDCUser   `json:"users" jsonschema:"required"`  // The users who have signed in during the last 30 days.
+}
+
+// GroupGrant lists the roles of the members of one of the identity provider's groups.
+type GroupGrant struct {
+	Name  string   `json:"name" jsonschema:"required"`
+	Roles []string `json:"roles" jsonschema:"required"`
+}
+
+// OIDCUser is a console user who has signed in with OpenID Connect.
+type OIDCUser struct {
+	Name       string    `json:"name" jsonschema:"required"`
+	Groups     []string  `json:"groups,omitempty"`                   // The groups that had roles at the latest sign-in.
+	Roles      []string  `json:"roles" jsonschema:"required"`        // The current roles. Individual roles replace those of the groups.
+	SignedInAt time.Time `json:"signed_in_at" jsonschema:"required"` // The time of the latest sign-in.
 }
 
 // NewToken is a newly created token. Its secret is shown only this once.

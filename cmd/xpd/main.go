@@ -55,7 +55,7 @@ type cli struct {
 	Recommend recommendCmd `cmd:"" group:"Recommendations" help:"Show and explain a model's recommendations for a unit."`
 
 	Token  tokenCmd  `cmd:"" group:"Access control" help:"Create, list and revoke API tokens."`
-	Person personCmd `cmd:"" group:"Access control" help:"Manage the roles of console users." detail:"Console users sign in through the proxy that xpd run --sign-in-proxy names."`
+	Person personCmd `cmd:"" group:"Access control" help:"Manage the roles of console users." detail:"Console users sign in with single sign-on: see --oidc-issuer and --sign-in-proxy of xpd run."`
 	Certs  certsCmd  `cmd:"" group:"Access control" help:"Create and renew a cluster's TLS certificates."`
 
 	Run     runCmd     `cmd:"" group:"Nodes and disaster recovery" help:"Run a cluster node."`

@@ -66,6 +66,7 @@ type runCmd struct {
 	Timeout      time.Duration     `default:"15s" env:"XPD_TIMEOUT" placeholder:"DURATION" help:"Maximum time that a request waits for a primary."`
 	CacheUnits   int               `default:"200000" env:"XPD_CACHE_UNITS" placeholder:"N" help:"Number of units whose assignments are cached in memory."`
 	LogLevel     slog.Level        `default:"info" env:"XPD_LOG_LEVEL" placeholder:"LEVEL" help:"Log level: debug, info, warn or error."`
+	OIDC         oidcFlags         `embed:""`
 	Endpoints    endpoints.Config  `embed:""`
 }
 
@@ -113,6 +114,10 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
+	oidc, err := c.OIDC.parse(credentials.PathNextTo(c.SecretFile))
+	if err != nil {
+		return err
+	}
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, syscall.SIGHUP)
 	defer signal.Stop(reload)
@@ -133,7 +138,7 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 		// made at the cluster's creation (BeginForbidding) applies.
 		ForbidPrograms: map[string]*bool{"allow": new(false), "forbid": new(true)}[c.Programs], BeginForbidding: c.NewPrograms == "forbid",
 		TLSDir: c.TLSDir, TokenFile: c.Tokens, HealthListen: c.HealthListen, Reload: reload,
-		Unprotected: c.Unprotected, HostNames: c.HostName, Origins: c.AllowOrigin, Proxy: proxy,
+		Unprotected: c.Unprotected, HostNames: c.HostName, Origins: c.AllowOrigin, Proxy: proxy, OIDC: oidc,
 		Drain: c.Drain, Timeout: c.Timeout, CacheUnits: c.CacheUnits, PageProxy: pageProxy, PageRate: c.PageRate,
 		Notify: c.Notify.list, NotifyAs: strings.Join(strings.Fields(c.NotifyAs), " "), Logger: logger,
 	})

@@ -128,26 +128,34 @@ type personCmd struct {
 
 type personListCmd struct{ serviceFlags }
 
-// Run lists the users with their own roles, followed by the default roles.
+// Run lists the users with their own roles, followed by the roles of groups and the default roles.
 func (c *personListCmd) Run(ctx context.Context, s streams) error {
 	holders, err := callService(ctx, c.serviceFlags, s, fetchHolders)
 	if err != nil {
 		return err
 	}
-	if !holders.SignInProxy {
-		fmt.Fprintln(s.err, "warning: this node runs without --sign-in-proxy, so console users cannot sign in by name")
+	if !holders.SignInProxy && holders.OIDC == nil {
+		fmt.Fprintln(s.err, "warning: this node runs without --oidc-issuer or --sign-in-proxy, so console users cannot sign in by name")
 	}
 	t := output.NewTable("NAME", "ROLES", "GRANTED BY")
-	for _, h := range append(holders.People, pgcluster.Holder{Name: "(all other users)", Roles: holders.Everybody, OnHost: true}) {
-		t.AddRow(h.Name, rolesOrNone(h), grantedBy(h, "--sign-in-role"))
+	flag := "--sign-in-role"
+	for _, h := range holders.People {
+		t.AddRow(h.Name, rolesOrNone(h), grantedBy(h, flag))
 	}
+	if holders.OIDC != nil {
+		flag = "--oidc-role"
+		for _, g := range holders.OIDC.Groups {
+			t.AddRow("(group "+g.Name+")", strings.Join(g.Roles, ","), flag)
+		}
+	}
+	t.AddRow("(all other users)", rolesOrNone(pgcluster.Holder{Roles: holders.Everybody}), flag)
 	return output.Print(s.out, c.JSON, holders.People, t.Write)
 }
 
 func rolesOrNone(h pgcluster.Holder) string { return cmp.Or(strings.Join(h.Roles, ","), "none") }
 
 type personSetCmd struct {
-	Name  string   `arg:"" help:"User name that the sign-in proxy sends, such as ann@shop.example."`
+	Name  string   `arg:"" help:"The user's single sign-on name, such as ann@shop.example."`
 	Roles []string `required:"" placeholder:"ROLE" help:"Roles to grant: viewer, owner:NAME, experimenter, assign, ingest, dba or admin. Use none to deny all access."`
 
 	changeFlags

@@ -34,7 +34,7 @@ func Table(s *Store, guard *access.Guard) route.Table {
 	return route.Table{
 		OpenAPI: openAPI, Guard: guard, Errors: &route.Response{Component: "ClusterRefusal"},
 		Routes: []route.Route{{
-			Pattern: "POST " + Path, ID: "exchangeSignOuts", Summary: "Exchange the list of ended console sessions with another node",
+			Pattern: "POST " + Path, ID: "exchangeSignOuts", Summary: "Exchange console sign-outs and sign-ins with another node",
 			Access: route.Nodes(), Handler: route.HTTP[record, record](s),
 		}},
 	}
@@ -56,17 +56,17 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 }
 
-// exchange sends this node's sign-outs to all peers, merges their responses and saves the result.
-func (s *Store) exchange(ctx context.Context) {
+// exchange sends this node's sign-outs and newSignIns to all peers, merges their responses and saves the result.
+func (s *Store) exchange(ctx context.Context, newSignIns ...access.SignIn) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	own := s.current().encode()
+	own := record{Ended: s.current(), SignIns: newSignIns, SignInsHash: s.currentSignIns().hash}.encode()
 	var wg sync.WaitGroup
 	for _, peer := range s.o.Peers() {
 		wg.Go(func() {
 			theirs, err := s.o.Exchange(ctx, peer, own)
 			if err == nil {
-				err = s.addEncoded(theirs)
+				_, err = s.addEncoded(theirs)
 			}
 			if err != nil { // the peer is down, which is reported elsewhere, or too old for sessions
 				s.o.Logger.DebugContext(ctx, "failed to exchange console sign-outs with a peer, will retry", "peer", peer.ID, "error", err)
@@ -77,11 +77,12 @@ func (s *Store) exchange(ctx context.Context) {
 	s.save(ctx)
 }
 
-// ServeHTTP merges a peer's sign-outs and responds with this node's sign-outs.
+// ServeHTTP merges a peer's record, and responds with this node's sign-outs and the sign-ins that the peer may lack.
 func (s *Store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var theirs record
 	text, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRecord))
 	if err == nil {
-		err = s.addEncoded(text)
+		theirs, err = s.addEncoded(text)
 	}
 	if err != nil {
 		kind := problem.Kind{Slug: "bad-json", Title: "The request body is not a list of sign-outs", Status: http.StatusBadRequest}
@@ -90,8 +91,12 @@ func (s *Store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.save(r.Context())
+	own := record{Ended: s.current()}
+	if signIns := s.currentSignIns(); signIns.hash != theirs.SignInsHash {
+		own.SignIns = signIns.list()
+	}
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(s.current().encode()) // the peer retries
+	_, _ = w.Write(own.encode()) // the peer retries
 }
 
 // Client reaches peers over HTTP.

@@ -186,7 +186,7 @@ func (x registry) listRoutes() []route.Route {
 		Description: "The request is refused for the last token with the role admin or dba.",
 		Access:      admin, After: applied, OptionalBody: true, Params: []route.Param{route.Path("id", "The name of the token.")},
 	}), changeRoute(x.s, x.setUserRoles, route.Route{
-		Pattern: "PUT /v1/access/people/{id}", ID: "setPerson", Summary: "Set the roles of a user whom the sign-in proxy authenticates",
+		Pattern: "PUT /v1/access/people/{id}", ID: "setPerson", Summary: "Set the roles of a console user who uses single sign-on",
 		Access: admin, After: applied, Params: []route.Param{route.Path("id", "The name of the user.")},
 	}), changeRoute(x.s, x.resetUserRoles, route.Route{
 		Pattern: "DELETE /v1/access/people/{id}", ID: "removePerson", Summary: "Reset a user to the default roles",

@@ -17,7 +17,7 @@ const (
 )
 
 // Forward copies the client's identity from in to out, a request that is forwarded to another node. The receiving node
-// verifies the client's token again, or trusts this node about a user who signed in through a Proxy. Forward reveals
+// verifies the client's token again, or trusts this node about a user who used single sign-on. Forward reveals
 // the node token to the recipient of out.
 func (g *Guard) Forward(out, in *http.Request) {
 	out.Header.Del("Authorization")

@@ -89,6 +89,9 @@ func (d Admin) List() pgcluster.Holders {
 			holders.People = append(holders.People, pgcluster.Holder{Name: name, Roles: roleNames(roles), OnHost: true})
 		}
 	}
+	if d.g.GroupRoles != nil {
+		holders.OIDC, holders.Everybody = d.g.describeOIDC(), roleNames(d.g.GroupRoles.everybody)
+	}
 	for _, g := range registry.People {
 		if !d.g.SignIn.configuresUser(g.Name) {
 			holders.People = append(holders.People, g.Holder)
@@ -131,7 +134,7 @@ func (d Admin) parseRoles(names []string) ([]Role, error) {
 }
 
 func checkUserName(field, name string) error {
-	if !isValidUserName(name) {
+	if !IsValidUserName(name) {
 		return invalid(field, fmt.Sprintf("must be the user's sign-in name: 1 to %d bytes on one line, without a comma", maxUserName))
 	}
 	return nil
@@ -199,7 +202,7 @@ func (d Admin) RevokeToken(r pgcluster.Roster, name string) (pgcluster.Roster, p
 		return r, revoked, err
 	}
 	// Keep at least one admin token and one DBA token. Console users are no substitute, because they can use only the
-	// console, and only while the sign-in proxy is up.
+	// console, and only while the identity provider is up.
 	before, after := d.g.Tokens.merge(file, r), d.g.Tokens.merge(file, next)
 	for _, role := range []Role{RoleAdmin, RoleDBA} {
 		has := func(e Entry) bool { return !e.Expired(d.now) && Has(e.Roles, role) }
@@ -211,7 +214,7 @@ func (d Admin) RevokeToken(r pgcluster.Roster, name string) (pgcluster.Roster, p
 	return next, revoked, nil
 }
 
-// SetUserRoles sets the roles of the user name, who signs in through the proxy. names lists the roles, and an empty list denies
+// SetUserRoles sets the roles of the user name, who uses single sign-on. names lists the roles, and an empty list denies
 // all access.
 func (d Admin) SetUserRoles(r pgcluster.Roster, name string, names []string) (pgcluster.Roster, pgcluster.Holder, error) {
 	name = strings.TrimSpace(name)
@@ -234,10 +237,10 @@ func (d Admin) SetUserRoles(r pgcluster.Roster, name string, names []string) (pg
 	return r, h, nil
 }
 
-// RemoveUserRoles removes a user's individual roles. The returned Holder has the default roles, which apply to the user
-// from then on.
+// RemoveUserRoles removes a user's individual roles. The returned Holder has the default roles and the roles of the user's
+// groups, which apply to the user from then on.
 func (d Admin) RemoveUserRoles(r pgcluster.Roster, name string) (pgcluster.Roster, pgcluster.Holder, error) {
-	defaultRoles := d.g.SignIn.effectiveRoles(nil, name)
+	defaultRoles := d.g.ssoRoles(nil, name)
 	h := pgcluster.Holder{Name: name, Roles: roleNames(defaultRoles)}
 	if err := d.checkMayChangeUser(r, name); err != nil {
 		return r, h, err
@@ -258,7 +261,7 @@ func (d Admin) checkMayChangeUser(r pgcluster.Roster, name string) error {
 	if d.g.SignIn.configuresUser(name) {
 		return refusedf("the roles of %s are set by --sign-in-role, which takes precedence: change or remove that flag on the hosts", name)
 	}
-	return d.checkMayGrant("revoke", d.g.SignIn.effectiveRoles(&r, name))
+	return d.checkMayGrant("revoke", d.g.ssoRoles(&r, name))
 }
 
 func withoutName(grants []pgcluster.Admission, name string) []pgcluster.Admission {

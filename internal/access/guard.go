@@ -46,6 +46,10 @@ type Options struct {
 	BrowserProxy *Proxy
 	// SignIn is the authenticating proxy through which users sign in to the console. It is optional.
 	SignIn *Proxy
+	// GroupRoles holds the roles of users who sign in to the console with OpenID Connect. It is optional, requires SignIns,
+	// and excludes SignIn.
+	GroupRoles *GroupRoles
+	SignIns    SignInLog
 	// BrowserRate limits the events per second from all browser clients. Signed and unsigned clients each have this limit.
 	// The default is 1,000.
 	BrowserRate int

@@ -73,9 +73,10 @@ func Owns(roles []Role, owner string) bool {
 
 // SameName compares two names case-insensitively. It is stricter than strings.EqualFold, which treats the Kelvin sign
 // as a K and would thus confuse two different users.
-func SameName(a, b string) bool {
-	return strings.ToLower(a)+strings.ToUpper(a) == strings.ToLower(b)+strings.ToUpper(b)
-}
+func SameName(a, b string) bool { return NameKey(a) == NameKey(b) }
+
+// NameKey returns a map key that is equal for names that SameName considers equal.
+func NameKey(name string) string { return strings.ToLower(name) + strings.ToUpper(name) }
 
 // Has reports whether roles include one of wanted. Every owner role also satisfies RoleViewer and RoleOwner.
 func Has(roles []Role, wanted ...Role) bool {

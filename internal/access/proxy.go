@@ -15,8 +15,8 @@ import (
 // maxUserName limits the length of a user name in bytes.
 const maxUserName = 200
 
-// isValidUserName reports whether name is one line of 1 to maxUserName bytes of UTF-8, without a comma.
-func isValidUserName(name string) bool {
+// IsValidUserName reports whether name is one line of 1 to maxUserName bytes of UTF-8, without a comma.
+func IsValidUserName(name string) bool {
 	isForbidden := func(r rune) bool { return r == ',' || unicode.IsControl(r) }
 	return name != "" && len(name) <= maxUserName && utf8.ValidString(name) && !strings.ContainsFunc(name, isForbidden)
 }
@@ -97,7 +97,7 @@ func (p *Proxy) SignedInUser(r *http.Request) (caller Principal, named bool, err
 	}
 	// If there are two names, the proxy has passed on a header that the browser set.
 	name := strings.TrimSpace(names[0])
-	if len(names) > 1 || !isValidUserName(name) {
+	if len(names) > 1 || !IsValidUserName(name) {
 		return Principal{}, false, ErrInvalidUserName
 	}
 	return Principal{Name: name, Roles: p.rolesOf(name)}, true, nil

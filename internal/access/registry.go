@@ -124,15 +124,23 @@ func (t *Tokens) UserRoles(p *Proxy, name string) []Role {
 // effectiveRoles returns a user's roles from the first source that has them: the flags for that user, the registry, or
 // the default roles. Both p and registry may be nil.
 func (p *Proxy) effectiveRoles(registry *pgcluster.Roster, name string) []Role {
-	if registry != nil && !p.configuresUser(name) {
-		if i := indexOf(registry.People, name); i >= 0 {
-			return toRoles(registry.People[i].Roles)
-		}
+	if roles, ok := registeredRoles(registry, name); ok && !p.configuresUser(name) {
+		return roles
 	}
 	if p == nil {
 		return nil
 	}
 	return p.rolesOf(name)
+}
+
+// registeredRoles returns the roles that the registry, which may be nil, stores for a user.
+func registeredRoles(registry *pgcluster.Roster, name string) (roles []Role, ok bool) {
+	if registry != nil {
+		if i := indexOf(registry.People, name); i >= 0 {
+			return toRoles(registry.People[i].Roles), true
+		}
+	}
+	return nil, false
 }
 
 // configuresUser reports whether the node's flags give individual roles to the user.

@@ -25,13 +25,13 @@ func (g *Guard) Revalidator(r *http.Request, roles ...Role) func() bool {
 }
 
 // MayChange reports whether a user can currently change the experiments of an owner, either with a valid token or
-// through the sign-in proxy. The argument person is the user's name, or the token's name if the token has no user.
+// through single sign-on. The argument person is the user's name, or the token's name if the token has no user.
 func (g *Guard) MayChange(person, owner string) bool {
 	if g.Tokens == nil {
 		return true
 	}
 	canChange := func(roles []Role) bool { return Has(roles, RoleExperimenter) || Owns(roles, owner) }
-	return canChange(g.Tokens.UserRoles(g.SignIn, person)) || slices.ContainsFunc(g.Tokens.effective().entries, func(e Entry) bool {
+	return canChange(g.ssoRoles(g.Tokens.currentRegistry(), person)) || slices.ContainsFunc(g.Tokens.effective().entries, func(e Entry) bool {
 		return SameName(Principal{Name: e.Name, Person: e.Person}.UserName(), person) && !e.Expired(g.Now()) && canChange(e.Roles)
 	})
 }

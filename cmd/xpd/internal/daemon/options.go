@@ -63,8 +63,9 @@ type Options struct {
 	// PageProxy and PageRate configure the trusted proxy and the rate limit for browser clients; see access.Options.
 	PageProxy *access.Proxy
 	PageRate  int
-	// Proxy is the sign-in proxy in front of the console. If it is nil, console users sign in with tokens.
+	// Proxy is the sign-in proxy in front of the console. Without Proxy or OIDC, console users sign in with tokens.
 	Proxy *access.Proxy
+	OIDC  OIDC
 	// HealthListen is an optional extra address that serves health checks and metrics without tokens, for load
 	// balancers and Prometheus.
 	HealthListen string

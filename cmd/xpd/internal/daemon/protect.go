@@ -73,6 +73,9 @@ func (d *daemon) initProtection(ctx context.Context) (err error) {
 	if d.Proxy != nil && d.TokenFile == "" {
 		return errors.New("--sign-in-proxy requires --tokens: without tokens, every client has full access, whether signed in or not")
 	}
+	if err := d.checkOIDC(); err != nil {
+		return err
+	}
 	if missing := d.missingProtection(); len(missing) > 0 && !isLoopback(d.self.Host) {
 		d.Logger.WarnContext(ctx, "this node is unprotected: anyone who can reach the node can change experiments and the cluster",
 			"address", d.self.Host, "missing", strings.Join(missing, ", "))
@@ -93,13 +96,15 @@ func (d *daemon) initProtection(ctx context.Context) (err error) {
 		d.tokens.UseRegistry(func() *pgcluster.Roster { return d.raft.Roster() }) // d.raft is opened later.
 		d.dropReplaced = func(ctx context.Context) error { return clusterapi.DropReplaced(ctx, d.clusterOptions()) }
 	}
+	if d.sessions, err = openSessions(ctx, d); err != nil {
+		return err
+	}
 	d.guard = access.New(access.Options{
 		Tokens: d.tokens, NodeToken: d.Secret.Password(pgcluster.PasswordNode), RequireNodeCert: d.certs != nil,
-		SigningSecret: d.Secret, SignIn: d.Proxy, BrowserProxy: d.PageProxy, BrowserRate: d.PageRate,
+		SigningSecret: d.Secret, SignIn: d.Proxy, GroupRoles: d.OIDC.GroupRoles, SignIns: d.sessions, BrowserProxy: d.PageProxy, BrowserRate: d.PageRate,
 		IsRemoved: d.membership.isBanned, IsOwnHostName: d.isKnownHostName, Origins: d.Origins, Admit: admit, Logger: d.Logger, Registry: d.Registry,
 	})
-	d.sessions, err = openSessions(ctx, d)
-	return err
+	return nil
 }
 
 // isKnownHostName reports whether name is a valid host name for the cluster. Besides the flags, it checks the Raft
@@ -184,7 +189,7 @@ func (d *daemon) revocationWatch() func(net.Conn, []*x509.Certificate) func() {
 	}
 }
 
-// reloadStages returns the stages that keep the certificates and tokens current.
+// reloadStages returns the stages that keep the certificates and tokens current, and that probe the identity provider.
 func (p *protection) reloadStages(o Options) []stage {
 	var stages []stage
 	if p.certs != nil {
@@ -192,6 +197,9 @@ func (p *protection) reloadStages(o Options) []stage {
 	}
 	if p.tokens != nil {
 		stages = append(stages, stage{"tokens", p.tokens.Run}, stage{"replaced tokens", p.dropReplaced})
+	}
+	if o.OIDC.Client != nil {
+		stages = append(stages, stage{"OpenID Connect", o.probeOIDCProvider})
 	}
 	if o.Reload != nil {
 		stages = append(stages, stage{"reload", func(ctx context.Context) error { return p.reloadOnSignal(ctx, o) }})

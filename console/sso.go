@@ -1,0 +1,180 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/xpd-platform/xpd/console/session"
+	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/openid"
+)
+
+// The paths of a sign-in with OpenID Connect. Operators register the callback's URL at their provider.
+const (
+	oidcPath         = Root + "sign-in/oidc"
+	oidcCallbackPath = oidcPath + "/callback"
+)
+
+// maxNextBytes limits the path to open after a sign-in, because the path must fit into a cookie.
+const maxNextBytes = 2000
+
+// beginOIDC sends the browser to the provider. The sign-in page links here instead of submitting a form, because the
+// Content Security Policy forbids a form to redirect to another origin.
+func (c *console) beginOIDC(v *visit) error {
+	if c.OIDC == nil {
+		return errNoPage
+	}
+	query := v.r.URL.Query()
+	next := safeRedirectTarget(query.Get("next"))
+	if len(next) > maxNextBytes {
+		next = Root
+	}
+	origin := c.externalOrigin(v.r)
+	// The cookie must belong to the host of the callback. Only one redirect is tried, because a proxy may change the host.
+	if _, host, _ := strings.Cut(origin, "://"); !strings.EqualFold(host, v.r.Host) && !query.Has("moved") {
+		return v.redirect(origin + oidcPath + "?" + url.Values{"next": {next}, "moved": {"1"}}.Encode())
+	}
+	attempt, authURL, err := c.OIDC.Begin(v.ctx, origin+oidcCallbackPath)
+	if err != nil {
+		return showOIDCError(v, next, err)
+	}
+	state := strings.Join([]string{attempt.State, attempt.Nonce, attempt.Verifier, attempt.RedirectURL, next}, "\n")
+	http.SetCookie(v.w, attemptCookie(v, attempt.State, c.Sessions.SealAttempt(state)))
+	return v.redirect(authURL)
+}
+
+// externalOrigin returns the origin at which the browser finishes a sign-in.
+func (c *console) externalOrigin(r *http.Request) string {
+	switch {
+	case c.ExternalOrigin != "":
+		return c.ExternalOrigin
+	case r.TLS != nil:
+		return "https://" + r.Host
+	}
+	return "http://" + r.Host
+}
+
+// attemptCookieName returns the name of the cookie for the sign-in with the given OAuth state. Each sign-in has its own
+// cookie, so that several tabs can sign in at once.
+func attemptCookieName(state string) string { return "xpd_sign_in_" + state[:min(len(state), 8)] }
+
+// attemptCookie returns the cookie that stores an unfinished sign-in. An empty value deletes the cookie. The cookie is
+// SameSite=Lax, because the provider's redirect is a cross-site request.
+func attemptCookie(v *visit, state, value string) *http.Cookie {
+	cookie := v.newCookie(attemptCookieName(state), value, session.AttemptLifetime) //nolint:gosec // see newCookie
+	cookie.Path, cookie.SameSite = oidcCallbackPath, http.SameSiteLaxMode
+	return cookie
+}
+
+// takeAttempt returns the unfinished sign-in that the callback refers to, and deletes its cookie. If this browser has no
+// such sign-in, the Attempt is empty and matches no response.
+func takeAttempt(v *visit) (attempt openid.Attempt, next string) {
+	sealed := cookieValue(v.r, attemptCookieName(v.r.URL.Query().Get("state")))
+	fields := strings.Split(v.c.Sessions.OpenAttempt(sealed), "\n")
+	if len(fields) != 5 {
+		return openid.Attempt{}, Root
+	}
+	http.SetCookie(v.w, attemptCookie(v, fields[0], ""))
+	return openid.Attempt{State: fields[0], Nonce: fields[1], Verifier: fields[2], RedirectURL: fields[3]}, fields[4]
+}
+
+// finishOIDC handles the provider's redirect, and starts a session. Like signIn, it does not use the database.
+func (c *console) finishOIDC(v *visit) error {
+	if c.OIDC == nil {
+		return errNoPage
+	}
+	attempt, next := takeAttempt(v)
+	user, err := c.OIDC.Finish(v.ctx, attempt, v.r.URL.Query())
+	if err != nil {
+		return showOIDCError(v, next, err)
+	}
+	if !access.IsValidUserName(user.Name) {
+		return showOIDCError(v, next, &openid.Error{Message: fmt.Sprintf("xpd cannot use the name %.200q, because a name must be one line "+
+			"of at most 200 bytes without a comma: ask an admin to choose another --oidc-name-claim", user.Name)})
+	}
+	signIn := access.SignIn{Name: user.Name, Account: user.Account, Groups: c.GroupRoles.Mapped(user.Groups)}
+	roles := c.Tokens.SignInRoles(c.GroupRoles, signIn)
+	// A known user's sign-in is recorded even without roles, so that the user's sessions and approvals lose the former
+	// roles. Strangers are not recorded.
+	var started string
+	if _, known := c.Sessions.LatestSignIn(user.Name); known || len(roles)+len(signIn.Groups) > 0 {
+		started = c.Sessions.BeginUser(v.ctx, signIn)
+	}
+	if !mayUseConsole(roles) {
+		return showOIDCError(v, next, explainMissingRole(user, c.GroupRoles.RolesOf(signIn.Groups)))
+	}
+	c.Logger.InfoContext(v.ctx, "console user signed in", "name", user.Name, "roles", roles, "source", v.r.RemoteAddr)
+	// After a redirect, the request could still count as cross-site, and the browser would withhold the session's cookie.
+	refreshTo(v.w, v.startSession(started, roles, next))
+	return nil
+}
+
+// explainMissingRole returns the error for a user who has no access to the console. groupRoles lists the roles that the
+// user's groups would grant.
+func explainMissingRole(user openid.User, groupRoles []access.Role) error {
+	const maxShown = 10
+	reason := "the identity provider sent no groups"
+	switch n := len(user.Groups); {
+	case mayUseConsole(groupRoles):
+		return &openid.Error{Message: "an admin has blocked the user " + user.Name + ": ask an admin to restore your access"}
+	case n > maxShown:
+		reason = fmt.Sprintf("none of your groups (%.500s and %d more) grants access", strings.Join(user.Groups[:maxShown], ", "), n-maxShown)
+	case n > 0:
+		reason = fmt.Sprintf("none of your groups (%.500s) grants access", strings.Join(user.Groups, ", "))
+	}
+	return &openid.Error{Message: "the user " + user.Name + " has no role in xpd, because " + reason +
+		": ask an admin to add you to a group or to give you a role, and then sign in again"}
+}
+
+// showOIDCError logs a failed sign-in, and explains it on the sign-in page.
+func showOIDCError(v *visit, next string, err error) error {
+	failure, ok := errors.AsType[*openid.Error](err)
+	if !ok {
+		return err
+	}
+	if v.c.ssoFailures.allow(v.c.Now()) {
+		v.c.Logger.WarnContext(v.ctx, "single sign-on failed", "source", v.r.RemoteAddr, "error", err)
+	}
+	status := http.StatusForbidden
+	if failure.Unavailable {
+		status = http.StatusServiceUnavailable
+	}
+	return showSignIn(v, status, signInPage{Next: next, OIDCProblem: sentence(failure.Message), OIDCUnavailable: failure.Unavailable})
+}
+
+// logQuota limits the log entries for failed sign-ins, which anybody can cause.
+type logQuota struct {
+	mu     sync.Mutex
+	minute time.Time
+	used   int
+}
+
+// allow counts a log entry, and reports whether the current minute's quota covers it.
+func (q *logQuota) allow(now time.Time) bool {
+	const perMinute = 60
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if minute := now.Truncate(time.Minute); !minute.Equal(q.minute) {
+		q.minute, q.used = minute, 0
+	}
+	q.used++
+	return q.used <= perMinute
+}
+
+// resumeUserSession makes the visit act as the user of the browser's OpenID Connect session, if the session is valid and
+// the user still has access.
+func resumeUserSession(v *visit) {
+	signIn, ok := v.c.Sessions.User(v.ctx, cookieValue(v.r, sessionCookie))
+	if !ok {
+		return
+	}
+	user := access.Principal{Name: signIn.Name, Roles: v.c.Tokens.SignInRoles(v.c.GroupRoles, signIn)}
+	if mayUseConsole(user.Roles) {
+		v.actAs(user)
+	}
+}
