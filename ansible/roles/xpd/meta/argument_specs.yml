@@ -22,6 +22,28 @@ argument_specs:
           Other entries stay in the file, including a credential that you remove from this variable.
         type: raw # not dict, because Ansible's type error would print the secret value
         default: {}
+      xpd_oidc_issuer:
+        description: >-
+          Issuer URL of the OpenID Connect provider at which console users sign in. Empty disables single sign-on. Put the client secret in
+          xpd_keys, as oidc.client-secret.
+        type: str
+        default: ""
+      xpd_oidc_client_id:
+        description: Client ID of xpd at the provider. Required with xpd_oidc_issuer.
+        type: str
+        default: ""
+      xpd_oidc_roles:
+        description: The list of roles of each group, by the group's name.
+        type: dict
+        default: {}
+      xpd_oidc_console_url:
+        description: Address of the load balancer through which browsers reach the console. Empty if browsers connect to the nodes.
+        type: str
+        default: ""
+      xpd_oidc_ca_file:
+        description: Path, on the control node, of the private CA that issued the provider's TLS certificate.
+        type: str
+        default: ""
       xpd_settings:
         description: >-
           PostgreSQL settings for the whole cluster, as for pgctl settings set. A new cluster rejects settings that run commands or load

@@ -31,6 +31,10 @@
   ansible.builtin.include_tasks: keys.yml
   when: xpd_keys | length > 0
 
+- name: Prepare single sign-on
+  ansible.builtin.include_tasks: oidc.yml
+  when: xpd_oidc_issuer | length > 0
+
 - name: Install PgBouncer for the endpoints
   ansible.builtin.include_tasks: endpoints.yml
   when: cluster_endpoint_networks | length > 0
