@@ -14,7 +14,8 @@
 #   cluster     the packages of test, sdks, endpoints, compat and patroni, Chromium, Ansible and ansible-lint
 #   clickhouse  the ClickHouse server, without a service, if this Debian release has one
 #   patroni     Patroni and etcd, without services
-#   servers     ClickHouse, OpenSSH's server, pgBackRest, and what root needs to make Docker hosts
+#   sso         sqlite3 and the OpenID Connect provider Glewlwyd, without a service
+#   servers     ClickHouse, Glewlwyd, OpenSSH's server, pgBackRest, and what root needs to make Docker hosts
 #   hosts       what root needs to make Docker hosts, and Ansible
 #   roots       debootstrap, which creates a chroot of another Debian release
 set -euo pipefail
@@ -25,6 +26,7 @@ readonly go_min=1.26
 readonly pg_versions=(18 17 15) # the versions that pgcluster/versions.go lists as tested
 readonly pg_programs=(postgres initdb pg_ctl pg_rewind pg_basebackup pg_controldata psql)
 readonly pg_common_conf=/etc/postgresql-common/createcluster.conf
+readonly glewlwyd_root=/opt/glewlwyd # where simulation/sso looks for Glewlwyd
 
 die() {
   echo "install-deps: $*" >&2
@@ -88,6 +90,8 @@ lacks_postgres_15() { is_for compat cluster && [[ ! -x /usr/lib/postgresql/15/bi
 
 lacks_etcd() { is_for patroni cluster && ! command -v etcd >/dev/null; }
 
+lacks_glewlwyd() { is_for sso servers && [[ ! -x $glewlwyd_root/usr/bin/glewlwyd ]]; }
+
 is_installed() { dpkg-query -W -f='${Status}' "$1" 2>/dev/null | grep -q 'ok installed'; }
 
 # missing_packages prints the Debian packages that are missing on this host, one per line.
@@ -138,6 +142,9 @@ missing_packages() {
     need patroni
     is_installed python3-etcd || echo python3-etcd
   fi
+  if is_for sso servers; then
+    need sqlite3
+  fi
   if is_for backups; then
     command -v aws >/dev/null || echo awscli
   fi
@@ -178,9 +185,22 @@ disable_default_cluster() {
   fi
 }
 
+# unpack_glewlwyd installs Glewlwyd's libraries, and unpacks its package into glewlwyd_root. Installing the package would start
+# a service that has a default password and listens on all addresses.
+unpack_glewlwyd() (
+  local libraries temp
+  mapfile -t libraries < <(LC_ALL=C apt-cache depends glewlwyd | awk '$1 == "Depends:" && $2 ~ /^lib/ { print $2 }')
+  apt install --no-install-recommends --no-upgrade "${libraries[@]}"
+  temp=$(mktemp -d)
+  trap 'rm -rf "$temp"' EXIT
+  cd "$temp"
+  apt-get -qq -o "APT::Sandbox::User=$(id -un)" download glewlwyd # apt's sandbox user cannot enter this directory
+  "${as_root[@]}" dpkg-deb -x glewlwyd_*.deb "$glewlwyd_root"
+)
+
 check_go
 mapfile -t packages < <(missing_packages)
-((${#packages[@]})) || lacks_clickhouse || lacks_etcd || exit 0
+((${#packages[@]})) || lacks_clickhouse || lacks_etcd || lacks_glewlwyd || exit 0
 
 command -v apt-get >/dev/null ||
   die "missing on this host: ${packages[*]} (Debian package names); PostgreSQL must be in /usr/lib/postgresql"
@@ -218,6 +238,9 @@ if lacks_clickhouse; then # unpack only, because installing the package would st
 fi
 if lacks_etcd; then
   "${as_root[@]}" "$(dirname "$0")/unpack-deb.sh" /usr/local/bin etcd-server etcd
+fi
+if lacks_glewlwyd && apt-cache show glewlwyd 2>/dev/null | grep '^Filename:' >/dev/null; then
+  unpack_glewlwyd
 fi
 
 mapfile -t packages < <(missing_packages)

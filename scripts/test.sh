@@ -26,7 +26,7 @@ readonly search=TestSyncSet_exhaustive
 # These packages start whole clusters.
 readonly clusters='simulation(/adoption|/conformance|/declarative|/endpoints|/netns|/quickstart|/smoke)?'
 # These packages need another program's server or another Debian release.
-readonly servers='simulation/(alerts|backups|feeds|generated|hosts|lake|sinks|tastes|versions|warehouse)'
+readonly servers='simulation/(alerts|backups|feeds|generated|hosts|lake|sinks|sso|tastes|versions|warehouse)'
 # Of those, these packages and this test need a chroot of another Debian release, which takes minutes to create.
 readonly debians='simulation/(lake|versions)' other_debians='^TestExporter_inOtherDebians$'
 # Tests outside the simulation package that need a browser have this in their names.
