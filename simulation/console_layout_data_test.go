@@ -160,14 +160,16 @@ func installUsersAndLease(ctx context.Context, api *client.Client) error {
 	user := client.Unit{Type: "user", ID: longUserID}
 	order := purchaseOf(longUserID, time.Now(), 1234567)
 	order.OrderID, order.Properties = longUserID, map[string]experiment.Value{"campaign": experiment.StringValue(longWord)}
+	_, errExpose := api.ImportAssignments(ctx, client.AssignmentImport{
+		Experiment: runningKey, UnitType: "user", Exposed: true, Rows: []client.ImportedAssignment{{Unit: longUserID, Treatment: longName, AssignedAt: time.Now()}},
+	})
 	_, errTreatments := api.TreatmentsOfMany(ctx, []client.Question{{Unit: user, Attributes: map[string]any{"shop": "results", longName: true}}})
-	_, errExpose := api.Expose(ctx, user, time.Time{}, runningKey)
 	_, errOrder := api.ImportEvents(ctx, client.EventImport{UnitType: "user", Rows: []client.ImportedEvent{order}})
 	errTester := api.Targets().TryTreatment(ctx, runningKey, client.Unit{Type: "user", ID: longOwner}, longName)
 	errExclude := api.Targets().Exclude(ctx, client.Unit{Type: "user", ID: "bot" + longUserID}, "Crawler of "+longOwner)
 	_, errToken := api.Access().AddToken(ctx, pgcluster.Holder{Name: longName, Person: longOwner, Roles: []string{"viewer", "owner:" + longOwner}})
 	_, errPerson := api.Access().SetPerson(ctx, longOwner, []string{"experimenter", "dba"})
 	// The lease comes last, because edits would wait for it.
-	_, errLease := api.Leases().Renew(ctx, uuid.NewString(), experiment.Renewal{Form: 3, Name: longName + ".eu_central_1.compute.internal/4711", Seconds: 3600, No: 1})
-	return errors.Join(errTreatments, errExpose, errOrder, errTester, errExclude, errToken, errPerson, errLease)
+	_, errLease := api.Leases().Renew(ctx, uuid.NewString(), experiment.Renewal{Form: experiment.LeaseForm, Name: longName + ".eu_central_1.compute.internal/4711", Seconds: 3600, No: 1})
+	return errors.Join(errExpose, errTreatments, errOrder, errTester, errExclude, errToken, errPerson, errLease)
 }

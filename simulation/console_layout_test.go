@@ -19,6 +19,7 @@ import (
 	"github.com/chromedp/cdproto/security"
 	"github.com/chromedp/chromedp"
 
+	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -50,6 +51,7 @@ func TestLayout(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		crawler := layoutCrawler{colleagues: colleagues{t, tab, cluster, c.root}}
 		sharePath := installLayoutData(t, cluster, dir)
 		crawler.checkLinkedPages()
+		crawler.checkReviewedDraft()
 		crawler.checkUnlinkedPages(sharePath)
 	})
 }
@@ -66,6 +68,24 @@ func (c *layoutCrawler) checkLinkedPages() {
 			c.t.Errorf("no link leads to %s", feature)
 		}
 	}
+}
+
+// checkReviewedDraft checks the pages of the draft after a rejection and after an approval.
+func (c *layoutCrawler) checkReviewedDraft() {
+	c.t.Helper()
+	approver, err := c.cluster.Client(access.RoleExperimenter)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	if _, err := approver.Approvals().Reject(c.tab, draftKey, 1, "Ask "+longOwner+" about "+longWord); err != nil {
+		c.t.Fatal(err)
+	}
+	c.checkAfter("draft-rejected", "experiments/"+draftKey)
+	if _, err := approver.Approvals().Approve(c.tab, draftKey, 1, "Agreed with "+longOwner); err != nil {
+		c.t.Fatal(err)
+	}
+	c.checkAfter("draft-approved", "experiments/"+draftKey)
+	c.checkAfter("draft-start", "experiments/"+draftKey+"/steps/start")
 }
 
 // checkUnlinkedPages checks the responses to forms, an error page and a share link's page. It ends the session.
@@ -208,6 +228,7 @@ func TestLayout_findsDefects(t *testing.T) { //nolint:paralleltest // see faults
 		{"a defect in closed details", `<details><summary>More</summary><p style="overflow: hidden">` + long + `</p></details>`, "clipped"},
 		{"text that leaves its card", `<div style="border: 1px solid; width: 50px">WWWWWWWW</div>`, "outside its box"},
 		{"a menu beyond the left edge", `<details class="menu"><summary>More</summary><p style="position: absolute; left: -2em">Archive</p></details>`, "outside the page"},
+		{"a squeezed column", `<table style="overflow-wrap: anywhere"><tr><td>` + long + long + `<td>active</table>`, "broken word"},
 		{"a wide page", `<div style="width: 500px; height: 1px"></div>`, "sideways scrolling"},
 
 		{"wrapped text", `<h1 style="line-height: 1.1; overflow-wrap: anywhere">` + long + `</h1><p>` + lines, ""},

@@ -1,6 +1,7 @@
 // Returns the layout defects of the current page: words that overlap each other or a form field,
-// words that are clipped or leave their box, and a page that scrolls sideways. Scroll regions,
-// line clamps, ellipses and text for screen readers are intentional, and are not reported.
+// words that are clipped or leave their box, short words that a narrow table column breaks, and a
+// page that scrolls sideways. Scroll regions, line clamps, ellipses and text for screen readers are
+// intentional, and are not reported.
 //
 // The script also checks the contents of closed <details> elements.
 (() => {
@@ -19,6 +20,7 @@
   const isScreenReaderOnly = (e) => e !== null && (getComputedStyle(e).clipPath === "inset(50%)" || isScreenReaderOnly(e.parentElement));
 
   // measure returns a box for each word and each form field below root. A word that wraps has several boxes.
+  // It also reports broken words.
   function measure(root) {
     const boxes = [];
     const nodes = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);
@@ -30,7 +32,10 @@
       for (const word of node.data.matchAll(/\S+/g)) {
         range.setStart(node, word.index);
         range.setEnd(node, word.index + word[0].length);
-        for (const rect of range.getClientRects()) boxes.push({ element, word, text: word[0], rect, container: element });
+        const parts = [...range.getClientRects()].map((rect) => ({ element, word, text: word[0], rect, container: element }));
+        const wraps = parts.some(({ rect }) => rect.width > 0 && rect.top >= parts[0].rect.bottom - slack(rect));
+        if (wraps && /^[a-z]{2,12}$/i.test(word[0]) && element.closest("td, th")) defects.add(`broken word: ${quote(parts[0])}`);
+        boxes.push(...parts);
       }
     }
     for (const element of root.querySelectorAll("input, select, textarea")) {
