@@ -158,6 +158,21 @@ func (p rightsPart) MayReview() bool { return p.MayAgree || p.Mine && p.MayChang
 // Prominent reports whether the approval section belongs at the top of the page.
 func (p rightsPart) Prominent() bool { return p.Review.Waits || p.Review.Rejected || len(p.Agreed) > 0 }
 
+// EarlierRejection returns the rejection that the current version answers, or nil. That is the latest rejection, if it
+// concerns an earlier version and no version has been approved since.
+func (p rightsPart) EarlierRejection() *experiment.VersionRejection {
+	for _, r := range slices.Backward(p.Review.Rejections) {
+		if r.Retracted {
+			continue
+		}
+		if p.Review.Rejected || slices.ContainsFunc(p.Review.Agreements, func(a experiment.Agreement) bool { return a.Version > r.Version }) {
+			return nil
+		}
+		return &r
+	}
+	return nil
+}
+
 // pastReview is an approval or a rejection that no longer applies.
 type pastReview struct {
 	By, Verb, Comment string
