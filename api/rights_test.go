@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/go-chi/chi/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/api/apitest"
@@ -34,6 +35,7 @@ type office struct {
 	t      *testing.T
 	later  *atomic.Int64 // than the clock says
 	roster *atomic.Pointer[pgcluster.Roster]
+	pool   *pgxpool.Pool
 }
 
 func tokenHash(name string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(name))) }
@@ -60,11 +62,11 @@ func newOffice(t *testing.T) office {
 		{Holder: pgcluster.Holder{Name: "bob-laptop", Person: "Bob", Roles: []string{"experimenter"}}, Hash: tokenHash("bob-laptop")},
 	}})
 	tokens.UseRegistry(roster.Load)
-	later := new(atomic.Int64)
-	return office{apitest.Serve(t, apitest.NewDB(t), func(o *api.Options) {
+	later, pool := new(atomic.Int64), apitest.NewDB(t)
+	return office{apitest.Serve(t, pool, func(o *api.Options) {
 		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})
 		o.Now = func() time.Time { return time.Now().Add(time.Duration(later.Load())) }
-	}), t, later, roster}
+	}), t, later, roster, pool}
 }
 
 // ask sends "METHOD PATH [IF-MATCH]".

@@ -42,7 +42,7 @@ func TestEditWaitsForUnreachableProcess(t *testing.T) {
 		t.Errorf("meanwhile a new unit has %v, want blue in both", got)
 	}
 	b.move("badge", client.SwitchOff)
-	b.revise("badge", func(d *client.Definition) { d.Description = "redraws nothing" })
+	b.revise("badge", func(d *client.Definition) { d.Description, d.Tags = "redraws nothing", []string{"harmless"} })
 	connected.hear()
 	if got := connected.has(user(2), "badge", nil); got != "switched_off" {
 		t.Errorf("what was switched off gives %s", got)

@@ -41,7 +41,7 @@ func TestApproveAndLink(t *testing.T) {
 		t.Helper()
 		var out strings.Builder
 		args := append(strings.Fields(command), "--server", node.URL, "--token-file", filepath.Join(dir, who))
-		if err := run(t.Context(), args, streams{strings.NewReader(""), &out, &out}); err != nil {
+		if err := run(t.Context(), args, streams{strings.NewReader("It won.\r\n\r\nShip it.\n"), &out, &out}); err != nil {
 			out.WriteString("failed: " + err.Error())
 		}
 		found := regexp.MustCompile(want).FindStringSubmatch(out.String())
@@ -57,6 +57,7 @@ experiments:
 - key: price
   layer: price
   owner: Team A
+  tags: [Pricing, Q1 2027]
   state: running
   slots: [{from: 0, to: 10000}]
   treatments: [{key: old, control: true, weight: 1}, {key: new, weight: 1}]
@@ -67,9 +68,17 @@ experiments:
 	says("olga", "apply --yes -f "+others, `(?s)failed.*only experiments with the owner "Team A"`)
 	says("olga", "apply --yes -f "+mine, `(?s)failed.*xpd experiment approve price 1`)
 	says("eva", "experiment agree price", "nobody has approved version 1")
+	says("eva", "experiment reject price 1", "failed.*--comment")
+	says("eva", "experiment reject price 1 --comment=cheap\x1b", "failed.*plain text")
+	says("eva", "experiment reject price 1 --comment=cheap", "eva has rejected version 1 of price:\n  cheap\n")
+	says("olga", "experiment approve price", "eva has rejected version 1")
+	says("olga", "apply --yes -f "+mine, `(?s)failed.*eva rejected version 1.*cheap`)
 	says("eva", "experiment agree price 1 --reason read", "eva has approved version 1")
 	says("olga", "apply --yes -f "+mine, "done: start")
 	says("eva", "experiment list", `price +running`)
+	says("eva", "experiment list --tag pricing", `price +running.*Pricing, Q1 2027`)
+	says("eva", "experiment list --tag pricing --tag other --json", `^\[\]`)
+	says("eva", "experiment show price", `(?s)tags:.*Q1 2027`)
 
 	says("olga", "link new price --expires never", "failed.*must expire within 90 days")
 	id := says("olga", "link new price --for board", `(?s)/console/shared\?link=\w+\n.*xpd link delete price (\w+)`)
@@ -78,4 +87,14 @@ experiments:
 	says("eva", "link list price", id+` +1 .* olga +board`)
 	says("eva", "link end price "+id, "deleted link "+id)
 	says("eva", "link list price --json", `^\[\]`)
+
+	says("olga", "experiment conclude price Early", "failed.*has not ended")
+	says("olga", "experiment stop price", "stopped")
+	says("olga", "experiment conclude price", "failed.*run 1 of price has no conclusion")
+	says("olga", "experiment conclude price -", "saved the conclusion of run 1")
+	says("eva", "experiment conclude price --run 1", "by olga:\n  It won.\n\n  Ship it.\n$")
+	says("eva", "experiment conclude price Replaced --json", `"author": "eva"`)
+	says("eva", "experiment conclude price Replaced --delete", "failed.*cannot be combined")
+	says("eva", "experiment conclude price --delete", "deleted the conclusion of run 1")
+	says("eva", "experiment conclude price", "failed.*has no conclusion")
 }

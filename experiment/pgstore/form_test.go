@@ -31,6 +31,7 @@ func TestForm_rollingUpgrade(t *testing.T) {
 		{Key: "minutes", Kind: experiment.MetricMean, Event: "visit", Cap: new(60.0)},
 	}
 	d.Owner, d.Name, d.Treatments[1].Name, d.Metrics[1].Name = "Checkout", "Green button", "Green", "Returns"
+	d.Tags = []string{"pricing"}
 	storetest.MustRun(t, s, d)
 	before := func(definition string) {
 		t.Helper()
@@ -47,8 +48,8 @@ func TestForm_rollingUpgrade(t *testing.T) {
 		if diff := cmp.Diff(want, e.Metrics); diff != "" {
 			t.Errorf("metrics of version %d (-want +got):\n%s", e.Version, diff)
 		}
-		if e.Owner != d.Owner || e.Name != d.Name || e.Treatments[1].Name != "Green" {
-			t.Errorf("version %d has lost its owner or a name: %+v", e.Version, e.Definition)
+		if e.Owner != d.Owner || e.Name != d.Name || e.Treatments[1].Name != "Green" || !e.HasTag("pricing") {
+			t.Errorf("version %d has lost its owner, a name or a tag: %+v", e.Version, e.Definition)
 		}
 	}
 	const begin = `{"slots": [[0, 5000]], "treatments": [{"no": 0, "key": "control", "control": true, "weight": 1}, {"no": 1, "key": "green", "weight": 2}], "metrics": [`
