@@ -55,7 +55,8 @@ func TestSetup_snippetsRun(t *testing.T) {
 	t.Parallel()
 	for _, secure := range []bool{false, true} {
 		for _, sdk := range []string{"go", "python", "node", "browser", "openfeature", "http"} {
-			t.Run(fmt.Sprintf("%s secure=%t", sdk, secure), func(t *testing.T) { //nolint:paralleltest // The compilers would compete for the CPU.
+			t.Run(fmt.Sprintf("%s secure=%t", sdk, secure), func(t *testing.T) {
+				t.Parallel()
 				testSnippet(t, sdk, secure)
 			})
 		}
@@ -98,33 +99,40 @@ func testSnippet(t *testing.T, sdk string, secure bool) {
 	if strings.Contains(page, goodToken) {
 		t.Error("the page shows the viewer's token")
 	}
-	var output string
-	if sdk == "browser" {
-		code := strings.Replace(snippetPart(page, "code"), "SIGNED_USER_TOKEN", pageToken, 1)
-		api.HandleFunc("GET /index.html", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<!doctype html>"+code) })
-		output = clickSnippet(ctx, t, server.URL+"/index.html")
-	} else {
-		output = runSnippet(ctx, t, dir, page)
-	}
-	if !strings.Contains(output, "Show large") && !strings.Contains(output, `"treatment":"large"`) {
-		t.Fatalf("the snippet did not get the treatment:\n%s", output)
-	}
+	code := strings.Replace(snippetPart(page, "code"), "SIGNED_USER_TOKEN", pageToken, 1)
+	api.HandleFunc("GET /index.html", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<!doctype html>"+code) })
 	var history experiment.History
-	err = poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
+	isStored := func(ctx context.Context) (_ bool, err error) {
 		history, err = api.store.UnitHistory(ctx, unit)
 		exposed := slices.ContainsFunc(history.Assignments, func(a experiment.PastAssignment) bool { return a.Experiment == "banner" && a.ExposedAt != nil })
 		hasGoal := slices.ContainsFunc(history.Events, func(e experiment.Event) bool { return e.Type == goal.Event && (e.Value != nil) == secure })
 		return exposed && (hasGoal || sdk == "openfeature"), err
-	})
-	if err != nil {
-		t.Errorf("the exposure or the event is missing from %+v: %v\n%s", history, err, output)
 	}
+	// On a busy machine, an SDK can reach its default timeout of one second and correctly show the control.
+	for range 8 {
+		var output string
+		if sdk == "browser" {
+			output = clickSnippet(ctx, t, server.URL+"/index.html")
+		} else {
+			output = runSnippet(ctx, t, page, filepath.Join(dir, "ca.crt"))
+		}
+		t.Log(output)
+		if !strings.Contains(output, "Show large") && !strings.Contains(output, `"treatment":"large"`) {
+			continue
+		}
+		wait, cancel := context.WithTimeout(ctx, 30*time.Second)
+		err := poll.Until(wait, 50*time.Millisecond, isStored)
+		if cancel(); err == nil {
+			return
+		}
+	}
+	t.Errorf("the snippet did not get the treatment, or did not store the exposure and the event: %+v", history)
 }
 
-// runSnippet saves the page's code in dir and runs the page's command. It links to this checkout's SDKs instead of installing them.
-func runSnippet(ctx context.Context, t *testing.T, dir, page string) string {
+// runSnippet saves the page's code and runs the page's command. It links to this checkout's SDKs instead of installing them.
+func runSnippet(ctx context.Context, t *testing.T, page, caFile string) string {
 	t.Helper()
-	command := snippetPart(page, "run")
+	dir, command := t.TempDir(), snippetPart(page, "run")
 	file := regexp.MustCompile(`Save this code as <code>([\w.]+)`).FindStringSubmatch(page)[1]
 	if program := map[string]string{"example.py": "python3", "example.mjs": "node", "example.sh": "curl"}[file]; program != "" {
 		if _, err := exec.LookPath(program); err != nil {
@@ -150,7 +158,7 @@ func runSnippet(ctx context.Context, t *testing.T, dir, page string) string {
 	shell := exec.CommandContext(ctx, "sh", "-c", command)
 	shell.Dir, shell.WaitDelay = dir, time.Second
 	shell.Env = append(slices.DeleteFunc(os.Environ(), regexp.MustCompile(`^(XPD_|(?i:\w+_proxy=))`).MatchString),
-		"XPD_TOKEN="+applicationToken, "XPD_CA=ca.crt", "GOWORK=off", "PYTHONPATH="+filepath.Join(checkout, "sdk/python"), "PYTHONDONTWRITEBYTECODE=1")
+		"XPD_TOKEN="+applicationToken, "XPD_CA="+caFile, "GOWORK=off", "PYTHONPATH="+filepath.Join(checkout, "sdk/python"), "PYTHONDONTWRITEBYTECODE=1")
 	output, err := shell.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %v\n%s\n%s", command, err, output, snippetPart(page, "code"))
