@@ -146,6 +146,8 @@ func TestCreate_withDefaults(t *testing.T) {
 	form := controls(t, b.get("/console/new-experiment").Body.String())
 	maps.Copy(form, url.Values{"name": {"My first test"}, "treatments[0].weight": {"3"}, "tags": {"Mobile app,, q3 , mobile APP"}, "do": {"preview"}})
 	shows(t, b.send("/console/new-experiment", form).Body.String(), "Save draft", `weight-hint">75 %`, `weight-hint">25 %`)
+	maps.Copy(form, url.Values{"rate": {"4"}, "lift": {"10"}})
+	shows(t, b.send("/console/new-experiment", form).Body.String(), "No sample size is planned.")
 	form.Set("do", "save")
 	if w := b.send("/console/new-experiment", form); w.Code != http.StatusSeeOther {
 		t.Fatalf("status %d: %s", w.Code, w.Body)

@@ -39,6 +39,9 @@ func newPreview(ctx context.Context, v *visit, p *formPage, def experiment.Defin
 		Changes: newChanges(inZone(e.Changes, v.zone)), Biased: len(experiment.Biased(e.Changes)) > 0,
 		Launch: v.launchSummary(ctx, stored), Warnings: p.rewrittenNumbers(),
 	}
+	if p.Rate != "" && p.Lift != "" && def.PlannedUnits == 0 {
+		out.Warnings = append(out.Warnings, "No sample size is planned. To use the baseline rate and the effect that you entered, click “Calculate sample size”.")
+	}
 	if e.Units != nil && *e.Units > 0 {
 		out.Units = e.Units
 	}
