@@ -78,7 +78,7 @@ func resultRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster
 		}},
 		{"after the end date", []act{chromedp.Navigate(page + "over"), holds(`/ended/.test(document.querySelector("h1").innerText)`)}},
 		{"counts above the list", []act{
-			chromedp.Navigate(root + "experiments?q=Team+Results"), see("All 6"), see("Not archived 5"), press("All 6"), see("Bigger pictures"),
+			chromedp.Navigate(root + "experiments"), fill("Owner", "Team Results"), press("Filter"), see("All 6"), see("Not archived 5"), press("All 6"), see("Bigger pictures"),
 			press("Experiment"), holds(`document.querySelector("tbody tr").innerText.startsWith("Autumn banner")`),
 		}},
 	} {
