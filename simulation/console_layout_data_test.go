@@ -36,9 +36,9 @@ const (
 
 // installLayoutData gives every page of the console something to show, and returns the path of a share link. The feed and
 // the sink use dir.
-func installLayoutData(t *testing.T, cluster *localcluster.Cluster, dir string) string {
+func installLayoutData(ctx context.Context, t *testing.T, cluster *localcluster.Cluster, dir string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	ctx, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()
 	api, err := cluster.NodeClient(cluster.Members()[0].ID) // the node that serves the pages
 	if err != nil {

@@ -49,7 +49,7 @@ func TestLayout(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	})
 	t.Run("data", func(t *testing.T) { //nolint:paralleltest // See above.
 		crawler := layoutCrawler{colleagues: colleagues{t, tab, cluster, c.root}}
-		sharePath := installLayoutData(t, cluster, dir)
+		sharePath := installLayoutData(tab, t, cluster, dir)
 		crawler.checkLinkedPages()
 		crawler.checkReviewedDraft()
 		crawler.checkUnlinkedPages(sharePath)
@@ -130,16 +130,17 @@ func (c *layoutCrawler) crawl(start ...string) {
 		}
 	}
 	enqueue(start)
-	for i := 0; i < len(queue); i++ {
-		c.do(chromedp.Navigate(c.root + queue[i]))
+	for len(queue) > 0 {
+		address := queue[0]
+		queue = queue[1:]
+		c.do(chromedp.Navigate(c.root + address))
 		if status := c.read(`String(performance.getEntriesByType("navigation")[0].responseStatus)`); status != "200" {
-			c.t.Errorf("the link to %s leads to status %s", queue[i], status)
+			c.t.Errorf("the link to %s leads to status %s", address, status)
 		}
 		enqueue(strings.Fields(c.read(fmt.Sprintf(`[...document.querySelectorAll("a[href]:not([download])")].map((a) => a.href.split("#")[0])
 			.filter((href) => href.startsWith(%[1]q)).map((href) => href.slice(%[1]q.length)).join(" ")`, c.root))))
-		c.checkPage(queue[i])
+		c.checkPage(address)
 	}
-	c.t.Logf("checked %d pages", len(queue))
 }
 
 // pageFeatures returns what distinguishes the layout of the page at a relative address: its path, the names of its query
