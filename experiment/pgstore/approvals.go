@@ -126,7 +126,7 @@ func (s *Store) readApprovals(ctx context.Context, q tables.Querier, experiments
 	for _, e := range experiments {
 		owners[e.ID] = e.Owner
 	}
-	rows, err := q.Query(ctx, approvalsSQL, listIDs(experiments))
+	rows, err := q.Query(ctx, approvalsSQL, listIDs(experiments)) //nolint:rowserrcheck // ForEachRow checks the error
 	if err != nil {
 		return nil, err
 	}

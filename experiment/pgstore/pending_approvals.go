@@ -103,7 +103,7 @@ WHERE e.state <> 'archived' AND (
 
 // readCandidateAuthors returns the result of candidateAuthorsSQL by experiment ID.
 func readCandidateAuthors(ctx context.Context, q tables.Querier) (map[int32]string, error) {
-	rows, err := q.Query(ctx, candidateAuthorsSQL)
+	rows, err := q.Query(ctx, candidateAuthorsSQL) //nolint:rowserrcheck // ForEachRow checks the error
 	if err != nil {
 		return nil, err
 	}

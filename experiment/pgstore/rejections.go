@@ -16,7 +16,7 @@ SELECT experiment_id, version, person, at, comment, retracted FROM rejection WHE
 
 // readRejections returns the rejections of all versions of the given experiments, oldest first, by experiment ID.
 func readRejections(ctx context.Context, q tables.Querier, ids []int32) (map[int32][]experiment.VersionRejection, error) {
-	rows, err := q.Query(ctx, rejectionsSQL, ids)
+	rows, err := q.Query(ctx, rejectionsSQL, ids) //nolint:rowserrcheck // ForEachRow checks the error
 	if err != nil {
 		return nil, err
 	}
