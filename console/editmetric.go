@@ -42,7 +42,7 @@ func metricRoles() []option {
 		{roleGuardrail, "guardrail"},
 		{roleGuardrail + ":" + string(experiment.OnHarmPause), "guardrail, auto-pause"},
 		{roleGuardrail + ":" + string(experiment.OnHarmSwitchOff), "guardrail, kill switch"},
-		{roleObserved, "observed only"},
+		{roleObserved, "secondary"},
 	}
 }
 

@@ -71,7 +71,7 @@ func summarizeMetric(m experiment.Metric, ramped bool) metricSummary {
 		}
 		s.Effect += "."
 	case !m.IsGoal():
-		s.Role, s.Effect = "Observed", "This metric does not affect the decision."
+		s.Role, s.Effect = "Secondary metric", "This metric does not affect the decision."
 	}
 	return s
 }

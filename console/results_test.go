@@ -100,7 +100,7 @@ func overviewOfAll(t *testing.T, s shop) {
 	delete(s.cookies, "xpd_zone")
 	has(t, s.read("/console/overview?part=1&after=broken"), "not computed yet", "+35 points")
 	has(t, s.read("/console/overview?wait=1"), "Active 2", "260 exposed ⚠ unreliable ⚠ sample ratio mismatch (SRM)", "400 exposed ▲ better +35 points buyers ✓ healthy")
-	has(t, s.read("/console/overview/lessons?wait=1"), "ended in the last 12 months 3 had a significant result 2 won 1", "better 1 33.3 %", "worse 1 33.3 %", "no difference 1 33.3 %")
+	has(t, s.read("/console/overview/lessons?wait=1"), "ended in the last 12 months 3 had a significant result 2 won 1", "better 1 33.3 %", "worse 1 33.3 %", "not significant 1 33.3 %")
 	if got := column(s.file(t, "/console/overview/lessons?download=ended.csv&sort=ended.4"), 4); !slices.Equal(got, []string{"-77.8%", "4%", "'+35 points"}) {
 		t.Errorf("changes = %q", got)
 	}

@@ -70,7 +70,7 @@ func TestSteps_explainTheWaysToHalt(t *testing.T) {
 	s.move(t, "price", client.Start)
 	has(t, s.read("/console/experiments/price"), "Ship or stop")
 	for _, step := range []string{"pause", "switch-off", "stop"} {
-		has(t, s.read(steps+step), "Pause, switch off or stop?", "You can resume later", "when a treatment causes harm", "The run ends for good")
+		has(t, s.read(steps+step), "Pause, switch off or stop?", "You can resume later", "when a treatment causes harm", "The run ends permanently")
 	}
 	if form := controls(t, s.get(steps+"stop").Body.String()); form.Has("outcome") {
 		t.Errorf("the first stop preselects the outcome %q", form.Get("outcome"))

@@ -144,7 +144,7 @@ func (p *stepPage) HaltOptions() []haltOption {
 	options := []haltOption{
 		{Step: client.Pause, Name: "Pause", Effect: "Use this to hold enrollment. No new units join, but enrolled units keep their treatments. You can resume later."},
 		{Step: client.SwitchOff, Name: "Switch off", Effect: "Use this when a treatment causes harm. Every unit gets your application's default at once. You can switch on again."},
-		{Step: client.Stop, Name: "Ship or stop", Effect: "Use this when you have decided. The run ends for good, and you choose whether to ship a treatment."},
+		{Step: client.Stop, Name: "Ship or stop", Effect: "Use this when you have decided. The run ends permanently, and you choose whether to ship a treatment."},
 	}
 	inProgress := p.State == experiment.StateRunning || p.State == experiment.StatePaused
 	if !inProgress || !slices.ContainsFunc(options, func(o haltOption) bool { return o.Step == p.Step }) {

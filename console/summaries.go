@@ -34,7 +34,7 @@ func (s summaryRow) Verdict() label {
 	case s.Gist.Outcome == content.OutcomeLost:
 		return label{"worse", "▼", "worse"}
 	case s.Gist.Outcome == content.OutcomeEven:
-		return label{"same", "=", "no difference"}
+		return label{"same", "=", "not significant"}
 	case s.Run.StoppedAt != nil:
 		return label{"none", "…", "not enough data"}
 	}
