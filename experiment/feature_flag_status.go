@@ -161,9 +161,13 @@ func (f FlagStatus) DescribeStatus() string {
 
 // SummarizeRules returns the values and current percentages of the first rules, for a list of flags.
 func (f FlagStatus) SummarizeRules(now time.Time) string {
-	const maxShown = 2
+	const maxShown, maxValueLength = 2, 30
 	parts := mapSlice(f.Rules[:min(len(f.Rules), maxShown)], func(r FlagRule) string {
-		text := fmt.Sprintf("%.30s for %g %%", r.Value.Literal(), r.PercentAt(now))
+		value := []rune(r.Value.Literal())
+		if len(value) > maxValueLength {
+			value = append(value[:maxValueLength-1], '…')
+		}
+		text := fmt.Sprintf("%s for %g %%", string(value), r.PercentAt(now))
 		if r.When != "" || r.Domain != "" && r.Domain != EveryoneDomain {
 			text += " (targeted)"
 		}
