@@ -93,6 +93,30 @@ func newHolderRow(v *visit, h pgcluster.Holder, person bool) holderRow {
 	return row
 }
 
+// newSignInRows formats the recent sign-ins of oidc, which may be nil.
+func newSignInRows(v *visit, oidc *pgcluster.OIDCAccess) []signInRow {
+	if oidc == nil {
+		return nil
+	}
+	var rows []signInRow
+	for _, user := range oidc.Users {
+		row := newHolderRow(v, pgcluster.Holder{Name: user.Name, Roles: user.Roles, At: user.SignedInAt}, true)
+		rows = append(rows, signInRow{row, user.Groups})
+	}
+	return rows
+}
+
+// tokenSpans returns the token lifetimes that the form offers, with the lifetime chosenDays selected.
+func tokenSpans(chosenDays string) []tokenSpan {
+	spans := []tokenSpan{
+		{Days: "7", Text: "7 days"}, {Days: "30", Text: "30 days"}, {Days: "90", Text: "90 days"}, {Days: "365", Text: "1 year"}, {Days: "never", Text: "until revoked"},
+	}
+	for i := range spans {
+		spans[i].Chosen = spans[i].Days == chosenDays
+	}
+	return spans
+}
+
 // chosenRoles returns the roles that a submitted form selects.
 func chosenRoles(r *http.Request) []string {
 	roles := slices.Clone(r.PostForm["role"])
@@ -119,13 +143,10 @@ func showAccess(v *visit, status int, page accessPage, roles []string) (err erro
 	if page.OfPeople {
 		name, title, holders = "people", "Console users", page.People
 	}
-	if page.OfPeople && page.OIDC != nil {
-		for _, user := range page.OIDC.Users {
-			row := newHolderRow(v, pgcluster.Holder{Name: user.Name, Roles: user.Roles, At: user.SignedInAt}, true)
-			page.SignIns = append(page.SignIns, signInRow{row, user.Groups})
-			if v.r.Method == http.MethodGet && user.Name == page.Name {
-				roles = user.Roles
-			}
+	page.SignIns = newSignInRows(v, page.OIDC)
+	for _, row := range page.SignIns {
+		if v.r.Method == http.MethodGet && row.Name == page.Name {
+			roles = row.Roles
 		}
 	}
 	for _, h := range holders {
@@ -147,13 +168,7 @@ func showAccess(v *visit, status int, page accessPage, roles []string) (err erro
 		}
 	}
 	page.MayGiveOwners = v.may(access.RoleExperimenter, access.RoleOwner)
-	spans := []tokenSpan{
-		{Days: "7", Text: "7 days"}, {Days: "30", Text: "30 days"}, {Days: "90", Text: "90 days"}, {Days: "365", Text: "1 year"}, {Days: "never", Text: "until revoked"},
-	}
-	for _, s := range spans {
-		s.Chosen = s.Days == cmp.Or(v.r.PostFormValue("days"), "90")
-		page.Spans = append(page.Spans, s)
-	}
+	page.Spans = tokenSpans(cmp.Or(v.r.PostFormValue("days"), "90"))
 	return v.show(status, name, title, page)
 }
 

@@ -53,7 +53,7 @@ func (c *console) serve(h handler) http.HandlerFunc {
 		}
 		if named {
 			principal.Roles = c.Tokens.UserRoles(c.Proxy, principal.Name)
-			v.actAs(principal)
+			v.actAs(principal) //nolint:contextcheck // v holds the context
 		}
 		defer func() {
 			if v.r.MultipartForm != nil { // net/http cleans up only the original request, not a copy
@@ -63,7 +63,7 @@ func (c *console) serve(h handler) http.HandlerFunc {
 		if reloadIfCrossSite(v) {
 			return
 		}
-		if err := authenticate(v); err != nil {
+		if err := authenticate(v); err != nil { //nolint:contextcheck // v holds the context
 			v.showError(err)
 			return
 		}

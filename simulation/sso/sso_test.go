@@ -33,11 +33,11 @@ func must(t *testing.T, err error) {
 
 // user is a browser. Cookies ignore ports, so all nodes on loopback get the same cookies, as behind a load balancer.
 type user struct {
-	t        *testing.T
-	nodes    []string
-	provider *glewlwyd
-	atXPD    *http.Client
-	atIdP    *http.Client
+	t          *testing.T
+	nodes      []string
+	provider   *glewlwyd
+	atXPD      *http.Client
+	atProvider *http.Client
 }
 
 type response struct {
@@ -81,7 +81,7 @@ func (u user) want(node int, path string, form url.Values, status int, texts ...
 // authorize begins a sign-in on the first node, and returns the path and query of the provider's redirect.
 func (u user) authorize() string {
 	u.t.Helper()
-	callback := u.provider.authorize(u.atIdP, u.want(0, "/console/sign-in/oidc", nil, http.StatusSeeOther).location)
+	callback := u.provider.authorize(u.atProvider, u.want(0, "/console/sign-in/oidc", nil, http.StatusSeeOther).location)
 	if !strings.HasPrefix(callback, u.nodes[0]+callbackPath) {
 		u.t.Fatalf("the provider redirects to %q", callback)
 	}
@@ -110,7 +110,9 @@ func TestSignIn_atGlewlwyd(t *testing.T) {
 		"oidc.client-secret = "+clientSecret)
 	api, err := c.Client()
 	must(t, err)
-	newUser := func(atIdP *http.Client) user { return user{t, c.URLs(), provider, newHTTPClient(t, c.Trust()), atIdP} }
+	newUser := func(atProvider *http.Client) user {
+		return user{t, c.URLs(), provider, newHTTPClient(t, c.Trust()), atProvider}
+	}
 
 	// The cluster has started without the provider.
 	dba := newUser(nil)
@@ -165,7 +167,7 @@ func checkApproval(t *testing.T, c *localcluster.Cluster, api *client.Client, ad
 			node, err := c.NodeClient(m.ID)
 			must(t, err)
 			await(t, fmt.Sprintf("%s to report the approval with lapsed=%t", m.ID, lapsed), func() bool {
-				review, err := node.Approvals().Get(ctx, "dearer")
+				review, err := node.Approvals().Get(t.Context(), "dearer")
 				must(t, err)
 				return len(review.Agreements) == 1 && review.Agreements[0].By == "bob@shop.example" && review.Waits == lapsed
 			})
@@ -180,7 +182,7 @@ func checkApproval(t *testing.T, c *localcluster.Cluster, api *client.Client, ad
 	awaitApproval(true)
 	approver.want(0, "/console/experiments", nil, http.StatusSeeOther)
 	await(t, "both changes to be in the audit log", func() bool {
-		entries, err := api.ClusterAudit(ctx, 100)
+		entries, err := api.ClusterAudit(t.Context(), 100)
 		must(t, err)
 		return len(slices.DeleteFunc(entries, func(e failover.AuditEntry) bool { return e.Name != "ann@shop.example" })) == 2
 	})
