@@ -30,7 +30,8 @@ type Options struct {
 	HedgeAfter time.Duration
 	// GiveUp is the timeout of Treatments, Expose and Record, for applications that would rather use a default value
 	// than wait. It also enables a circuit breaker: after a call gets no response from any node, further calls fail
-	// immediately, except for one trial call every 500 ms. If GiveUp is zero, calls wait until their context ends.
+	// immediately, except for one trial call every 500 ms, and for requests for only flags whose previous request did
+	// not fail. If GiveUp is zero, calls wait until their context ends.
 	GiveUp time.Duration
 	// KeepTreatments is how long Treatments serves a unit's treatments from an in-memory cache. If no node responds,
 	// cached treatments up to 10 minutes old are used. Zero disables the cache.

@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"errors"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -95,6 +96,39 @@ func TestGiveUp_isForAllNodes(t *testing.T) {
 		lost.Wait()
 		if took = append(took, pages(t, 3, treatments(c))...); slices.Max(took) > 0 {
 			t.Errorf("pages took %v, want nothing", took)
+		}
+	})
+}
+
+// withoutDatabase is a node that serves only the flag killed, as a node does during a database outage.
+type withoutDatabase struct{}
+
+func (withoutDatabase) RoundTrip(r *http.Request) (*http.Response, error) {
+	if body, _ := io.ReadAll(r.Body); !strings.Contains(string(body), "killed") {
+		<-r.Context().Done()
+		return nil, r.Context().Err()
+	}
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(`{"treatments":[],"values":{"killed":false}}`))}, nil
+}
+
+func TestGiveUp_sparesFlagsThatNeedNoDatabase(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, err := client.NewWith([]string{"http://a"}, client.Options{HTTP: &http.Client{Transport: withoutDatabase{}}, GiveUp: 200 * time.Millisecond})
+		if err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		for range 3 {
+			for flag, want := range map[string]bool{"tested": true, "killed": false} {
+				a, err := c.Ask(t.Context(), client.Question{Unit: client.Unit{Type: "user", ID: "u1"}, Flags: []string{flag}})
+				if a.BoolOr(flag, true) != want {
+					t.Errorf("the flag %s is not %t: %v", flag, want, err)
+				}
+			}
+		}
+		if took := time.Since(began); took != 200*time.Millisecond {
+			t.Errorf("the requests took %s, want one timeout", took)
 		}
 	})
 }

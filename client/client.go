@@ -117,6 +117,9 @@ type call struct {
 	background bool // not latency-sensitive: no circuit breaker, and more errors are retried
 	sentAt     bool // each attempt adds its own time to the body as sent_at, so that a retry does not distort the correction
 	slow       bool // the service may take half a minute; never hedged
+
+	flags           string // the keys in a request for only flags; empty for all other calls
+	bypassesBreaker bool   // the call may need no database, so the circuit breaker neither stops it nor closes on its response
 }
 
 // do executes a call and decodes the response into out, unless out is nil. It returns a *Problem if a node refused the

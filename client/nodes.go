@@ -19,6 +19,8 @@ type nodeHealth struct {
 
 	lastResponse time.Time // when any node last responded
 	nextTrial    time.Time // when the open breaker allows the next call; zero if closed
+
+	flagsFailedUntil map[string]time.Time // until when a request for flags is behind the breaker, by call.flags
 }
 
 // order returns the indexes of all nodes, in the order in which to try them.
@@ -35,12 +37,14 @@ func (s *nodeHealth) order(now time.Time) []int {
 	return order
 }
 
-// markResponded makes node the first node to try, ends its penalty and closes the circuit breaker.
-func (s *nodeHealth) markResponded(node int, now time.Time) {
+// markResponded makes node the first node to try, and ends its penalty. With closeBreaker, it also closes the circuit breaker.
+func (s *nodeHealth) markResponded(node int, now time.Time, closeBreaker bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.current, s.penalizedUntil[node] = node, time.Time{}
-	s.lastResponse, s.nextTrial = now, time.Time{}
+	if closeBreaker {
+		s.lastResponse, s.nextTrial = now, time.Time{}
+	}
 }
 
 // markFailed moves node behind the other nodes for penaltyDuration.

@@ -186,7 +186,7 @@ func (f *retrier) handleResult(o attemptResult) (finished bool) {
 	delete(f.pending, o.node)
 	if f.q.isFinal(o.err) {
 		f.markSlow(now)
-		f.c.nodes.markResponded(o.node%len(f.c.urls), now)
+		f.c.nodes.markResponded(o.node%len(f.c.urls), now, !f.q.bypassesBreaker)
 		return true
 	}
 	f.c.nodes.markFailed(o.node%len(f.c.urls), now)

@@ -47,6 +47,10 @@ class Client {
    * @returns {Promise<any>}
    */
   async flag(unit, key, fallback, options) {
+    if (key === "*") { // xpd would enroll the unit in the experiments of all flags.
+      this._session.log.warn("*", 'flag() needs the key of one flag, so the fallback applies: use treatments() with { flags: ["*"] }');
+      return fallback;
+    }
     const treatments = await this.treatments(unit, undefined, { ...options, flags: [key] });
     this.expose(treatments);
     const value = treatments.value(key, fallback);

@@ -1,6 +1,7 @@
 // A client's connections, queues and circuit breaker.
 "use strict";
 
+const { Breaker } = require("./breaker");
 const { Dispatcher } = require("./dispatcher");
 const { UnavailableError } = require("./errors");
 const { Queue } = require("./queue");
@@ -8,7 +9,6 @@ const { Call } = require("./transport");
 
 // All times are in milliseconds.
 const BACKGROUND_TIMEOUT = 20e3; // longer than a node waits for a new primary
-const BREAKER_INTERVAL = 1e3; // between trial requests while the circuit breaker is open
 const EXPOSURE_CACHE_TIME = 600e3;
 const EXPOSURE_CACHE_SIZE = 50e3;
 
@@ -34,8 +34,7 @@ class Session {
     this.calls = new Set();
     /** @type {Map<string, number>} */
     this.exposedUntil = new Map();
-    this.lastResponse = 0;
-    this.nextTrial = 0; // zero while the circuit breaker is closed
+    this.breaker = new Breaker();
   }
 
   /** @param {string} token */
@@ -67,28 +66,15 @@ class Session {
   }
 
   /**
-   * Requests treatments through the circuit breaker, so that an outage does not make every caller wait for the timeout.
+   * Requests treatments through the circuit breaker.
    * @param {{ unit: Unit, experiments?: readonly string[], flags?: readonly string[] }} request
    * @returns {Promise<any>}
    */
   async fetchTreatments(request) {
     const body = JSON.stringify(request);
-    const began = performance.now();
-    if (began < this.nextTrial) {
-      throw new UnavailableError("no xpd address was available for the previous request (the circuit breaker is open)");
-    }
-    const isTrial = this.nextTrial > 0;
-    if (isTrial) this.nextTrial = began + this.timeout + BREAKER_INTERVAL;
-    let isAvailable = true;
-    try {
-      return await this.post({ path: "/v1/treatments", buildBody: () => body, timeout: this.timeout, retry: !isTrial });
-    } catch (error) {
-      isAvailable = !(error instanceof UnavailableError);
-      throw error;
-    } finally {
-      if (isAvailable) [this.lastResponse, this.nextTrial] = [performance.now(), 0];
-      else if (this.lastResponse <= began) this.nextTrial = performance.now() + BREAKER_INTERVAL;
-    }
+    const { timeout } = this;
+    const flags = (request.experiments || []).length === 0 ? String(request.flags || "") : "";
+    return this.breaker.call(flags, timeout, (retry) => this.post({ path: "/v1/treatments", buildBody: () => body, timeout, retry }));
   }
 
   /**

@@ -94,6 +94,32 @@ test("a timeout gives the fallbacks and opens the circuit breaker until xpd reco
   }
 });
 
+test("a flag that needs no database passes the open circuit breaker", async (f) => {
+  const fromMemory = { treatments: [], values: { killed: false } };
+  const server = await f.serve((_, { flags }) => (String(flags) === "killed" ? [200, fromMemory] : problem(503, "unavailable")));
+  const client = f.connect([server], { timeout: 200 });
+  assert.equal(await client.flag("ann", "tested", true), true);
+  const session = Object(client)._session;
+  assert.ok(session.breaker.nextTrial > 0);
+  session.breaker.nextTrial = Infinity; // No trial request is due, however slow the test is.
+  session.timeout = LONG_TIMEOUT.timeout;
+  const getError = async (/** @type {string} */ flag) => String((await client.treatments("ann", [], { flags: [flag] })).error);
+  for (let i = 0; i < 2; i++) {
+    assert.equal(await client.flag("ann", "killed", true), false);
+    assert.match(await getError("tested"), /circuit breaker/);
+    assert.match(String((await client.treatment("ann", "button")).error), /circuit breaker/);
+  }
+  assert.match(await getError("other"), /HTTP 503/);
+  assert.match(await getError("other"), /circuit breaker/);
+});
+
+test("flag refuses the wildcard", async (f) => {
+  const server = await f.serve();
+  assert.equal(await f.connect([server]).flag("ann", "*", false), false);
+  assert.deepEqual(server.requests, []);
+  f.assertLoggedOnce("needs the key of one flag");
+});
+
 test("alias reports each outcome", async (f) => {
   const server = await f.serve();
   const client = f.connect([server]);

@@ -4,6 +4,7 @@ import json
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta, timezone
 from typing import Any
 from unittest import mock
 
@@ -43,6 +44,21 @@ class TreatmentTest(TestCase):
         self.assertTrue(client.flush(LONG_TIMEOUT))
         self.assertEqual(server.requests, [])
         self.assert_logged("the unit ID must be a str, an int or a UUID, not NoneType")
+
+    def test_flag_refuses_the_wildcard(self) -> None:
+        server = self.serve()
+        self.assertIs(self.connect(server.url).flag("ann", "*", False), False)
+        self.assertEqual(server.requests, [])
+        self.assert_logged("needs the key of one flag")
+
+    def test_naive_datetime_attribute_is_local_time(self) -> None:
+        server, naive = self.serve(), datetime(2027, 3, 1, 9)
+        attributes = {"naive": naive, "list": [naive], "aware": naive.replace(tzinfo=timezone(timedelta(hours=2))), "day": naive.date()}
+        self.connect(server.url).treatment("ann", "button", attributes=attributes)
+        local = naive.astimezone(timezone.utc).isoformat()
+        want = {"naive": local, "list": [local], "aware": "2027-03-01T09:00:00+02:00", "day": "2027-03-01"}
+        self.assertEqual(server.requests[0][1]["attributes"], want)
+        self.assert_logged("without a time zone")
 
     def test_threads_share_a_client(self) -> None:
         server = self.serve()
@@ -104,7 +120,7 @@ class FailoverTest(TestCase):
     def test_timeout_gives_defaults_and_opens_the_circuit_breaker(self) -> None:
         server = self.serve(self.hang)
         client = self.connect(server.url, timeout=0.2)
-        with mock.patch("xpd._session.BREAKER_INTERVAL", LONG_TIMEOUT):
+        with mock.patch("xpd._breaker.BREAKER_INTERVAL", LONG_TIMEOUT):
             first, second = client.treatment("ann", "button"), client.treatment("bob", "button")
         self.assertEqual(first.value("button", "blue"), "blue")
         self.assertIn(f"{server.url}: no response in 0.2 s", str(first.error))
@@ -119,6 +135,22 @@ class FailoverTest(TestCase):
         while client.treatment("ann", "button").error:
             self.assertLess(time.monotonic(), deadline)
             time.sleep(0.02)
+
+    @mock.patch("xpd._breaker.BREAKER_INTERVAL", LONG_TIMEOUT)
+    def test_flag_that_needs_no_database_passes_the_open_circuit_breaker(self) -> None:
+        def serve_from_memory(path: str, body: JSON) -> Reply:
+            is_stateless = body.get("flags") == ["killed"]
+            return (200, {"treatments": [], "values": {"killed": False}}) if is_stateless else problem(503, "unavailable")
+
+        client = self.connect(self.serve(serve_from_memory).url, timeout=0.2)
+        self.assertTrue(client.flag("ann", "tested", True))
+        client._settings.timeout = LONG_TIMEOUT
+        for _ in range(2):
+            self.assertFalse(client.flag("ann", "killed", True))
+            self.assertIn("circuit breaker", str(client.treatments("ann", flags=["tested"]).error))
+            self.assertIn("circuit breaker", str(client.treatment("ann", "button").error))
+        self.assertIn("HTTP 503", str(client.treatments("ann", flags=["other"]).error))
+        self.assertIn("circuit breaker", str(client.treatments("ann", flags=["other"]).error))
 
     def test_alias(self) -> None:
         server = self.serve()

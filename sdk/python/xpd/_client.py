@@ -75,6 +75,9 @@ class Client:
 
         Return `default` if the request fails, the flag does not exist, or the value has another type than `default`.
         """
+        if key == "*":  # xpd would enroll the unit in the experiments of all flags.
+            self._get_session().log.warn("*", 'flag() needs the key of one flag, so your default applies: use treatments(flags=["*"])')
+            return default
         treatments = self.treatments(unit, flags=[key], attributes=attributes)
         self.expose(treatments)
         value = treatments.value(key, default)
@@ -110,10 +113,10 @@ class Client:
                 return Treatments()
             request.update(selection)
             if attributes:
-                request["attributes"] = encoding.convert_fields("attribute", attributes, encoding.convert_attribute, session.log)
+                request["attributes"] = encoding.convert_attributes(attributes, session.log)
             if previews:
                 request["previews"] = _to_list(previews)
-            response = session.fetch_treatments(encoding.encode_json(request))
+            response = session.fetch_treatments(request)
             treatments = parse_treatments(parsed, response)
             for flag in response.get("flags", ()):
                 if "value" not in flag and flag["flag"] in selection["flags"]:

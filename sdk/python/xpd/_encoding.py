@@ -74,8 +74,15 @@ def convert_scalar(value: object) -> object:
     raise ValueError(f"the value must be a string, a number or a boolean, not {type(value).__name__}")
 
 
-def convert_attribute(value: object) -> object:
-    return [convert_scalar(item) for item in value] if isinstance(value, (list, tuple, set, frozenset)) else convert_scalar(value)
+def convert_attributes(attributes: Mapping[str, object], log: ThrottledLog) -> dict[str, object]:
+    def convert_item(item: object) -> object:
+        # timestamp() in a targeting rule needs a time zone.
+        return format_time(item, log) if isinstance(item, datetime) and item.utcoffset() is None else convert_scalar(item)
+
+    def convert(value: object) -> object:
+        return [convert_item(item) for item in value] if isinstance(value, (list, tuple, set, frozenset)) else convert_item(value)
+
+    return convert_fields("attribute", attributes, convert, log)
 
 
 def convert_property(value: object) -> object:

@@ -11,16 +11,16 @@ from collections import OrderedDict
 from dataclasses import dataclass, field
 from typing import Optional
 
+from ._breaker import Breaker
 from ._connection import Address, Pool
 from ._encoding import encode_json, format_now
-from ._errors import ThrottledLog, UnavailableError, logger
+from ._errors import ThrottledLog, logger
 from ._queue import Queue
 from ._transport import JSON, LATER_HEDGE_DELAY, Call, Request
 from ._treatments import Treatment
 
 # All times are in seconds.
 FLUSH_TIMEOUT = 5.0
-BREAKER_INTERVAL = 1.0  # between trial requests while the circuit breaker is open
 EXPOSURE_CACHE_TIME = 600.0
 EXPOSURE_CACHE_SIZE = 50_000
 
@@ -47,8 +47,7 @@ class Session:
         self._pools = [Pool(address, settings.tls) for address in settings.addresses]
         self._lock = threading.RLock()
         self._exposed_until: OrderedDict[object, float] = OrderedDict()
-        self._last_response = 0.0
-        self._next_trial = 0.0  # zero while the circuit breaker is closed
+        self._breaker = Breaker()
         self._closed = False
         _sessions.add(self)
         if "multiprocessing.util" in sys.modules:  # A multiprocessing child runs these finalizers, but no atexit handlers.
@@ -64,27 +63,11 @@ class Session:
             self.log.warn(request.path, f"{request.path} returned a warning: {warning}")
         return response
 
-    def fetch_treatments(self, body: bytes) -> JSON:
-        """Request treatments through the circuit breaker, so that an outage does not make every caller wait for the timeout."""
-        began = time.monotonic()
-        with self._lock:
-            if began < self._next_trial:
-                raise UnavailableError("no xpd address was available for the previous request (the circuit breaker is open)")
-            is_trial = self._next_trial > 0
-            if is_trial:
-                self._next_trial = began + self._settings.timeout + BREAKER_INTERVAL
-        is_available = True
-        try:
-            return self.post(Request("/v1/treatments", lambda: body, self._settings.timeout, retry=not is_trial))
-        except UnavailableError:
-            is_available = False
-            raise
-        finally:
-            with self._lock:
-                if is_available:
-                    self._last_response, self._next_trial = time.monotonic(), 0.0
-                elif self._last_response <= began:
-                    self._next_trial = time.monotonic() + BREAKER_INTERVAL
+    def fetch_treatments(self, request: JSON) -> JSON:
+        """Request treatments through the circuit breaker."""
+        body, timeout = encode_json(request), self._settings.timeout
+        flags = repr(request["flags"]) if request.get("flags") and not request.get("experiments") else ""
+        return self._breaker.call(flags, timeout, lambda retry: self.post(Request("/v1/treatments", lambda: body, timeout, retry=retry)))
 
     def add_event(self, event: JSON) -> bool:
         return self.events.add(encode_json(event))

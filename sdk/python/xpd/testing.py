@@ -58,9 +58,9 @@ class _FakeSession(Session):
         super().__init__(fake._settings)
         self._fake = fake
 
-    def fetch_treatments(self, body: bytes) -> JSON:
+    def fetch_treatments(self, request: JSON) -> JSON:
         self._check_available()
-        request = json.loads(body)
+        request = json.loads(encode_json(request))
         unit, named = Unit(**request["unit"]), request.get("flags", [])
         everything = not named and not request.get("experiments")
         flags = {**self._fake._flags.get(None, {}), **self._fake._flags.get(unit, {})}
