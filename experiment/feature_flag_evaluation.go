@@ -173,6 +173,10 @@ func (a *flagEvaluation) findTreatmentValue(f *flagEntry, decisions []Decision) 
 		a.addStep("experiment", func() string {
 			return fmt.Sprintf("the unit's treatment in %s is %s (%s)", e.Key, cmp.Or(d.Treatment, "none"), d.Reason)
 		})
+		if d.Reason == ReasonLeaseEnded && a.local != nil { // The unit may be in the control group, so no rule may apply.
+			a.local.needsNode = true
+			break
+		}
 		if v, ok := d.Values[f.Key]; ok {
 			a.result.Experiment = e.Key
 			return v, true

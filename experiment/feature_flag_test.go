@@ -146,6 +146,21 @@ func TestFlag_withoutStoredDataGivesTheDefault(t *testing.T) {
 	}
 }
 
+func TestFlag_offlineUnitWithUnknownTreatmentGetsTheDefault(t *testing.T) {
+	t.Parallel()
+	s := indexFlags(t, defineFlagExperiment(experiment.StateRunning, experiment.Outcome{}),
+		`{"key":"f","default":"default","rules":[{"value":"rule"}]}`, `{"key":"plain","default":"default","rules":[{"value":"rule"}]}`)
+	q := s.AddFlagExperiments(experiment.Question{Unit: experiment.Unit{Type: "user", ID: "1"}, Flags: []string{"f", "plain"}})
+	memo, _ := s.Memo("user", experiment.Decision{Experiment: "e", Treatment: "new", Reason: experiment.ReasonAssigned, Run: 1}, experiment.TrustTold)
+	for want, memos := range map[string][]experiment.Memo{"default unavailable rule": nil, "treatment experiment rule": {memo}} {
+		decisions, _, _ := s.DecideAlone(q, experiment.Alone{Ended: true, Memos: memos}, flagTime)
+		a, _ := s.RespondLocally(q, false, decisions, flagTime)
+		if got := fmt.Sprintf("%v %s %v", a.Values["f"].Any(), a.Flags[0].Source, a.Values["plain"].Any()); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 func TestFlag_editRecallsLeasesOnlyIfEnrollmentChanges(t *testing.T) {
 	t.Parallel()
 	const before, after = `{"key":"f","default":"old"}`, `{"key":"f","default":"old","rules":[{"value":"treatment"}]}`
