@@ -56,7 +56,11 @@ func toFlagError(err error) *flagError {
 	case errors.Is(err, experiment.ErrOverloaded):
 		return &flagError{status: http.StatusTooManyRequests, Code: codeGeneral, Details: "the node is overloaded: retry later or on another node"}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return &flagError{status: http.StatusInternalServerError, Code: codeGeneral, Details: "the database did not respond in time: retry later or on another node"}
+		details := "the database did not respond in time: retry later or on another node"
+		if e, ok := errors.AsType[problem.Classified](err); ok { // An edge names its own cause.
+			details = e.Error()
+		}
+		return &flagError{status: http.StatusInternalServerError, Code: codeGeneral, Details: details}
 	}
 	return &flagError{status: http.StatusInternalServerError, Code: codeGeneral, Details: "internal error: see the node's log for details"}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // Classified is an error that declares its problem kind. Domain packages cannot import this package, so their errors
-// name the kind by its slug.
+// name the kind by its slug. An error can replace the kind's title with the method ProblemTitle() string.
 type Classified interface {
 	error
 	Problem() (slug, detail, field string)
@@ -19,6 +19,9 @@ func Classify(err error) *Problem {
 		slug, detail, field := e.Problem()
 		for _, kind := range append(DomainKinds(), Invalid()) {
 			if kind.Slug == slug {
+				if titled, ok := e.(interface{ ProblemTitle() string }); ok {
+					kind.Title = titled.ProblemTitle()
+				}
 				return &Problem{Kind: kind, Detail: detail, Field: field}
 			}
 		}

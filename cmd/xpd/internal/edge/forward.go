@@ -109,7 +109,7 @@ func newForwarder(nodes []string, transport http.RoundTripper, keepForeignHost b
 			}
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			p := &problem.Problem{Kind: problem.Unavailable(), Detail: "the edge forwards this request to a node, and no node responded; it is safe to retry"}
+			p := problem.Classify(unavailableError{"the edge forwards this request to a node, and no node responded; it is safe to retry"})
 			if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
 				p = &problem.Problem{Kind: problem.TooLarge(), Detail: fmt.Sprintf("the body exceeds this route's limit of %d bytes", tooLarge.Limit)}
 			}

@@ -43,7 +43,7 @@ func TestEdge_cutOffWithinLease(t *testing.T) {
 	e.want(200, `"confirmed"`, postExposures, annRequest)
 	e.want(200, `"accepted":1`, postEvents, newEvent())
 	e.want(503, "needs a node", postTreatments, `{"unit":{"type":"user","id":"bob"},"experiments":["limited"]}`)
-	e.want(500, "GENERAL", "POST /ofrep/v1/evaluate/flags/limited", `{"context":{"targetingKey":"bob"}}`)
+	e.want(500, `"GENERAL","errorDetails":"the edge needs a node`, "POST /ofrep/v1/evaluate/flags/limited", `{"context":{"targetingKey":"bob"}}`)
 	e.want(200, `"spooled_assignments":1,"spooled_exposures":1,"spooled_events":1`, "GET /status", "")
 
 	c.cut.Store(false)
@@ -111,6 +111,7 @@ func TestEdge_firstStartDuringOutage(t *testing.T) {
 	e.want(200, "xpd_edge_online 0", "GET /metrics", "")
 	for _, request := range []string{"GET /readyz", "GET /status", postTreatments, postEvents} {
 		e.want(503, "has not loaded the experiment definitions", request, "")
+		e.want(503, `"title":"The edge cannot serve`, request, "")
 	}
 	c.cut.Store(false)
 	e.waitForStatus("/readyz", 200)
@@ -131,8 +132,9 @@ func TestEdge_fullSpool(t *testing.T) {
 		accepted++
 	}
 	e.want(503, "spool is full", postEvents, newEvent())
+	e.want(503, `"title":"The edge cannot serve`, postEvents, newEvent())
 	e.want(200, `"assigned"`, postTreatments, annRequest)
-	e.want(200, "xpd_edge_spool_refused_total 2", "GET /metrics", "")
+	e.want(200, "xpd_edge_spool_refused_total 3", "GET /metrics", "")
 	c.cut.Store(false)
 	waitFor(t, fmt.Sprint(accepted, " events are stored"), func() bool { return c.count("event") == accepted })
 	waitFor(t, "the edge accepts events again", func() bool { return e.send(postEvents, newEvent()).Status == 200 })

@@ -65,7 +65,7 @@ func (e *edge) serveAPI(w http.ResponseWriter, r *http.Request) {
 	s.api.ServeHTTP(w, r)
 }
 
-const notLoaded = "the edge has not loaded the experiment definitions yet: see its log for the cause"
+const notLoaded = "the edge has not loaded the experiment definitions yet: retry in a few seconds, or see its log for the cause"
 
 // serveHealth serves the health checks, which need no token.
 func (e *edge) serveHealth(w http.ResponseWriter, r *http.Request) {
@@ -112,5 +112,5 @@ func writeStatus(w http.ResponseWriter, status string) {
 }
 
 func writeUnavailable(w http.ResponseWriter, detail string) {
-	_ = (&problem.Problem{Kind: problem.Unavailable(), Detail: detail}).Write(w) // A problem can always be encoded.
+	_ = problem.Classify(unavailableError{detail}).Write(w) // A problem can always be encoded.
 }

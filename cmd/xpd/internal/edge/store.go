@@ -165,6 +165,9 @@ func (e unavailableError) Problem() (slug, detail, field string) {
 	return problem.Unavailable().Slug, e.detail, ""
 }
 
+// ProblemTitle replaces the title of a node's 503, which blames the database.
+func (unavailableError) ProblemTitle() string { return "The edge cannot serve the request now" }
+
 // Is makes the OFREP handler report the error as a timeout.
 func (unavailableError) Is(target error) bool { return target == context.DeadlineExceeded }
 
