@@ -22,6 +22,12 @@ func (e *InvalidError) Error() string { return e.Field + ": " + e.Reason }
 type TransitionError struct{ From, To State }
 
 func (e *TransitionError) Error() string {
+	if e.From == StateArchived {
+		return "the experiment is archived, so it serves no treatments and cannot be changed: change the rules of its flags, or create a new experiment"
+	}
+	if e.From == e.To {
+		return fmt.Sprintf("the experiment is already %s", e.From)
+	}
 	return fmt.Sprintf("an experiment cannot go from %s to %s", e.From, e.To)
 }
 

@@ -132,6 +132,16 @@ func (d Definitions) FlagWarnings(f FlagDefinition) (warnings []string) {
 	return warnings
 }
 
+// KillSwitchWarnings names the experiments that stop giving treatments when the flag is switched off.
+func (d Definitions) KillSwitchWarnings(flag string) (warnings []string) {
+	for _, e := range d.ExperimentsOn(flag) {
+		if !e.SwitchedOff && (e.State.Live() || e.Outcome.Keep || e.Outcome.Ship != "") {
+			warnings = append(warnings, fmt.Sprintf("experiments: %s is switched off too, so no unit gets its treatments until the flag is switched on", e.Key))
+		}
+	}
+	return warnings
+}
+
 // FlagApprovalDomain returns the domain that requires approval for changes to f, or "". The root domain guards all flags. Another
 // domain guards the flags that the domain or its experiments set, and the flags that have a rule for the domain.
 func (d Definitions) FlagApprovalDomain(f FlagDefinition) string {

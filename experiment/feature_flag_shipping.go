@@ -1,6 +1,10 @@
 package experiment
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+	"time"
+)
 
 // shippedValues returns the values of the treatment that e ships now, or nil.
 func (e *Experiment) shippedValues() map[string]Value {
@@ -52,6 +56,22 @@ func (d Definitions) ShipToFlags(previous, next Experiment, rollout *Rollout) (c
 		}
 	}
 	return changed, nil
+}
+
+// DescribeIncompleteShipping returns a warning if f has no rule for the value that e ships, or a rule below 100 %. It returns "" otherwise.
+func (f FeatureFlag) DescribeIncompleteShipping(e Experiment, now time.Time) string {
+	if e.shippedValues()[f.Key] == (Value{}) {
+		return ""
+	}
+	state := "still has no rule for that treatment"
+	if i := f.findShippedRule(e.Key); i >= 0 {
+		if f.Rules[i].PercentAt(now) == 100 {
+			return ""
+		}
+		state = "keeps its rollout of " + f.Rules[i].DescribePercentages()
+	}
+	return fmt.Sprintf("ship: %s was already shipped, so the flag %s %s: to ship at 100 %%, run xpd experiment ship %s %[1]s 100",
+		e.Outcome.Ship, f.Key, state, e.Key)
 }
 
 // checkShipping validates a rollout of e. If checkPrerequisites is set, it also refuses to ship to a flag with prerequisites.

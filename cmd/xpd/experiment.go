@@ -161,7 +161,7 @@ func describeOutcome(e client.Experiment) string {
 
 type stopCmd struct {
 	Key  string `arg:"" help:"Key of the experiment."`
-	Ship string `xor:"then" placeholder:"TREATMENT" help:"Ship this treatment to all units, or only to the tested audience with --tested-audience."`
+	Ship string `xor:"then" placeholder:"TREATMENT" help:"Ship this treatment to all units. With --tested-audience, or if the treatment sets a flag, ship it only to the tested audience. An earlier rollout of the treatment keeps its percentage."`
 	Keep bool   `xor:"then" help:"Let enrolled units keep their treatments."`
 
 	ServeNothing   bool `xor:"then" help:"Stop serving treatments that an earlier stop shipped or kept."`

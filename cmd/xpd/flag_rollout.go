@@ -50,7 +50,7 @@ type rolloutFlagCmd struct {
 	flagChangeOptions
 	rolloutOptions
 
-	Rule  int     `xor:"rule" placeholder:"N" help:"Number of the rule, from 1."`
+	Rule  *int    `xor:"rule" placeholder:"N" help:"Number of the rule, from 1."`
 	When  *string `xor:"rule" placeholder:"CONDITION" help:"Targeting condition of the rule to change or add. An empty condition matches every unit."`
 	Value *string `placeholder:"VALUE" help:"Value that the rule gives. A new rule of a boolean flag gives the opposite of the default value."`
 }
@@ -94,10 +94,11 @@ func (c *rolloutFlagCmd) selectRule(d *experiment.FlagDefinition) (*experiment.F
 			return nil, fmt.Errorf("rule %d has almost the same condition, %s: change that rule with --rule %[1]d", i+1, d.Rules[i].When)
 		}
 		d.Rules = append(d.Rules, experiment.FlagRule{When: when})
-	case c.Rule >= 1 && c.Rule <= len(d.Rules):
-		return &d.Rules[c.Rule-1], nil
-	case c.Rule != 0:
-		return nil, fmt.Errorf("the flag %s has no rule %d: run xpd flag show %[1]s to see the rules", d.Key, c.Rule)
+	case c.Rule != nil:
+		if *c.Rule < 1 || *c.Rule > len(d.Rules) {
+			return nil, fmt.Errorf("the flag %s has no rule %d: rules are numbered from 1; run xpd flag show %[1]s to see the rules", d.Key, *c.Rule)
+		}
+		return &d.Rules[*c.Rule-1], nil
 	case len(d.Rules) > 1:
 		return nil, fmt.Errorf("the flag %s has %d rules: choose a rule with --rule or --when; xpd flag show %[1]s lists the rules", d.Key, len(d.Rules))
 	case len(d.Rules) == 0:

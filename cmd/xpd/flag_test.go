@@ -27,6 +27,14 @@ func TestFlagCommands(t *testing.T) {
 
 	s.xpd("flag create new_search", "version 1, active")
 	s.xpd("flag rollout new_search 10%", "true for 10 %")
+	wantError := func(command, want string) {
+		t.Helper()
+		err := run(t.Context(), strings.Fields(command+" --server "+s.URL), streams{nil, t.Output(), t.Output()})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("xpd %s returns %v, want %q", command, err, want)
+		}
+	}
+	wantError("flag rollout new_search 20 --rule 0", "has no rule 0")
 	apply(files[0][1])
 	s.xpd("flag rollout new_search 100 --rule 2", "version 4")
 	s.xpd("flag rollout new_search 0 --rule 2 --dry-run", "true for 0 %")
@@ -39,7 +47,9 @@ func TestFlagCommands(t *testing.T) {
 	}
 	apply(files[1][1])
 	s.xpd("flag rollout new_search 0 --rule 2 --dry-run", "search_test overrides the rules")
+	s.xpd("flag switch-off new_search --dry-run", "search_test is switched off too")
 	s.xpd("experiment ship search_test new 10 --step 1d=50 --step 3d=100", "rollout: 10 % (50 % from")
+	s.xpd("experiment stop search_test --ship new", "the flag new_search keeps its rollout of 10 %", "xpd experiment ship search_test new 100")
 	s.xpd("flag switch-off new_search --reason errors", "version 6, switched off")
 	s.xpd("flag versions new_search", "errors", "shipped from search_test")
 
@@ -53,6 +63,9 @@ func TestFlagCommands(t *testing.T) {
 	s.xpd("flag list", "new_search switched off false true for 10 %", "search_test never")
 	s.xpd("flag stale", "no flag or shipped experiment")
 	s.xpd("experiment ship search_test new 100", "the flag new_search is switched off")
+	if out := s.xpd("experiment stop search_test --ship new"); strings.Contains(out, "already shipped") {
+		t.Errorf("stop warns about a complete rollout: %s", out)
+	}
 	s.sql(`UPDATE feature_flag SET updated_at = now() - interval '31 days'; UPDATE experiment SET updated_at = now() - interval '31 days'`)
 	s.xpd("flag stale", "flag new_search no application has requested", "experiment search_test has shipped new")
 	s.sql(`INSERT INTO feature_flag_usage VALUES ('new_search', now() - interval '8 days')`)
@@ -60,6 +73,7 @@ func TestFlagCommands(t *testing.T) {
 	s.xpd("experiment switch-off search_test")
 	s.xpd("flag list", "rule 1 skipped")
 	s.xpd("experiment archive search_test")
+	wantError("experiment switch-on search_test", "the experiment is archived")
 	s.wantContains("an outdated file", apply(shown.String()), []string{"+ rules[0].experiment", "the rule from search_test is skipped"})
 	s.xpd("flag delete new_search", "deleted the flag new_search")
 	apply("segments: [{key: staff}]")

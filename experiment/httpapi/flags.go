@@ -212,3 +212,18 @@ func (s *server) warnAboutSwitchedOffFlags(ctx context.Context, e experiment.Exp
 	}
 	return warnings
 }
+
+// warnAboutKeptRollouts names the flags that give the shipped treatment of e to less than the tested audience. A repeated stop leaves
+// their rules unchanged, because a retry or a script would otherwise undo a rollback.
+func (s *server) warnAboutKeptRollouts(ctx context.Context, e experiment.Experiment) (warnings []string) {
+	if s.Flags == nil {
+		return nil
+	}
+	list, _ := s.Flags.List(ctx, experiment.DefaultStaleDays) // The change has been made, so a failure only omits the warning.
+	for _, f := range list.Flags {
+		if warning := f.DescribeIncompleteShipping(e, s.Now()); warning != "" && f.Version != 0 {
+			warnings = append(warnings, warning)
+		}
+	}
+	return warnings
+}

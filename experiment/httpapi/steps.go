@@ -57,7 +57,11 @@ func (s *server) handleTransition(r *route.Request, key string, t experiment.Tra
 			return wire.Experiment{}, err
 		}
 	}
-	return s.describeChange(r, previous, e, outside...), nil
+	out := s.describeChange(r, previous, e, outside...)
+	if step.To == experiment.StateStopped && e.Outcome.Ship != "" && e.Outcome.Ship == previous.Outcome.Ship {
+		out.Warnings = append(out.Warnings, s.warnAboutKeptRollouts(r.Context(), e)...)
+	}
+	return out, nil
 }
 
 // newlyIncluded describes the units outside the tested audience of e that get a treatment with the outcome o.

@@ -126,6 +126,9 @@ func (s *Store) checkDefinition(ctx context.Context, e *edit, d experiment.FlagD
 // SetKillSwitch activates or releases the kill switch of a flag, which never needs approval. It returns experiment.ErrNotFound.
 func (s *Store) SetKillSwitch(ctx context.Context, key string, off bool) (experiment.FlagStatus, error) {
 	return s.runEdit(ctx, key, func(ctx context.Context, e *edit) error {
+		if off {
+			e.warnings = e.definitions.KillSwitchWarnings(key)
+		}
 		switch {
 		case e.current.Version == 0:
 			return notFoundError(key)
