@@ -253,7 +253,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 		errs = append(errs, n.requestStop())
 	}
 	for _, n := range nodes {
-		errs = append(errs, n.awaitStop(ctx))
+		errs = append(errs, n.awaitStop(ctx), n.stopReleasedPostgres(ctx))
 	}
 	errs = append(errs, c.killLeftovers(context.WithoutCancel(ctx)))
 	c.http.CloseIdleConnections()

@@ -2,6 +2,7 @@ package localcluster
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -120,6 +121,32 @@ func (n *node) isPostgresRunning() bool {
 	}
 	_ = p.Release() // frees a handle
 	return true
+}
+
+// isReleased reports whether pgctl release has turned the node's PostgreSQL into a plain server, which xpd never stops.
+func (n *node) isReleased() bool {
+	var state struct {
+		Release pgcluster.ReleaseProgress `json:"release"`
+	}
+	text, err := os.ReadFile(filepath.Join(n.dir, "agent.json"))
+	return err == nil && json.Unmarshal(text, &state) == nil && state.Release.Configured
+}
+
+// stopReleasedPostgres shuts a released server down cleanly, and waits until it has exited.
+func (n *node) stopReleasedPostgres(ctx context.Context) error {
+	if !n.isReleased() {
+		return nil
+	}
+	if p, err := n.findPostmaster(); err == nil {
+		_ = p.Signal(syscall.SIGINT) // a fast shutdown; the process may have exited
+		_ = p.Release()
+	}
+	return poll(ctx, pollInterval, func() error {
+		if n.isPostgresRunning() {
+			return fmt.Errorf("the released PostgreSQL server on %s is still shutting down", n.member.ID)
+		}
+		return nil
+	})
 }
 
 // killLeftovers ends the cluster's remaining processes, such as PostgreSQL servers whose xpd was killed.

@@ -215,7 +215,7 @@ func (n *node) awaitStop(ctx context.Context) error {
 	if p.err != nil {
 		return fmt.Errorf("xpd of %s: %w\n%s", n.member.ID, p.err, readTail(n.logPath()))
 	}
-	if n.isPostgresRunning() && !n.keepsPostgres {
+	if n.isPostgresRunning() && !n.keepsPostgres && !n.isReleased() {
 		return fmt.Errorf("PostgreSQL on %s is still running after xpd stopped", n.member.ID)
 	}
 	return nil
