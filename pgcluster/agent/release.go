@@ -136,15 +136,12 @@ func (a *Agent) cleanCatalog(ctx context.Context, dir release.Dir) error {
 	}
 	defer closeConn(ctx, conn)
 	catalog := release.Catalog{Conn: conn, WithDatabase: plain.withDatabase}
-	superuser, err := catalog.ChooseSuperuser(ctx)
+	superuser, renamed, err := catalog.ChooseSuperuser(ctx)
 	if err != nil {
 		return err
 	}
 	if superuser != a.state.get().Release.Superuser {
-		if err := errors.Join(dir.AdmitSuperuser(superuser), a.runPGCtl(ctx, "reload")); err != nil {
-			return err
-		}
-		if _, err := a.state.save(func(s *savedState) { s.Release.Superuser = superuser }); err != nil {
+		if err := a.setUpSuperuser(ctx, dir, superuser, renamed); err != nil {
 			return err
 		}
 	}
@@ -152,4 +149,18 @@ func (a *Agent) cleanCatalog(ctx context.Context, dir release.Dir) error {
 		return err
 	}
 	return catalog.RemoveRoles(ctx, superuser)
+}
+
+// setUpSuperuser loads the superuser's pg_hba.conf rules, and records the superuser's name. It runs before the role is renamed.
+func (a *Agent) setUpSuperuser(ctx context.Context, dir release.Dir, superuser string, renamed bool) error {
+	if renamed {
+		if err := dir.RejectOverTCP(superuser); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(dir.AdmitSuperuser(superuser), a.runPGCtl(ctx, "reload")); err != nil {
+		return err
+	}
+	_, err := a.state.save(func(s *savedState) { s.Release.Superuser = superuser })
+	return err
 }

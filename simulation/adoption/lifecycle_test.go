@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/xpd-platform/xpd/failover"
@@ -159,8 +160,15 @@ func TestRelease_resumes(t *testing.T) { //nolint:paralleltest // see TestLifecy
 	app.verify("release")
 	f.expectRows(data, "postgres2", map[string]string{
 		"SELECT slot_name FROM pg_replication_slots": "cdc", "SELECT rolpassword FROM pg_authid WHERE oid = 10": "",
+		// The rule for all roles must not admit the renamed superuser.
+		"SELECT string_agg(user_name::text || auth_method, ' ' ORDER BY line_number) FROM pg_hba_file_rules WHERE type <> 'local'": "{postgres2}reject {all}scram-sha-256",
 	})
 	if got := f.psql(data, "postgres2", `\c closed`, "TABLE kept"); got != "42" {
 		t.Errorf("the table of the role xpd contains %q, want 42", got)
+	}
+
+	f.must(f.Stop(t.Context()))
+	if control := f.runTool("pg_controldata", data); strings.Contains(control, "in production") {
+		t.Errorf("the released server was not shut down cleanly:\n%s", control)
 	}
 }

@@ -42,18 +42,18 @@ func (c Catalog) readBootstrapRole(ctx context.Context) (name string, err error)
 }
 
 // ChooseSuperuser returns the name that the bootstrap superuser has after the release. On an adopted server, the name stays. If xpd
-// ran initdb, the name is postgres, with a number if that role exists.
-func (c Catalog) ChooseSuperuser(ctx context.Context) (string, error) {
-	name, err := c.readBootstrapRole(ctx)
+// ran initdb, the name is postgres, with a number if that role exists, and renamed is true.
+func (c Catalog) ChooseSuperuser(ctx context.Context) (name string, renamed bool, err error) {
+	name, err = c.readBootstrapRole(ctx)
 	if err != nil || !slices.Contains(pgconf.OwnRoles(), name) {
-		return name, err
+		return name, false, err
 	}
 	taken, err := c.listNames(ctx, "SELECT rolname::text FROM pg_roles")
 	name = "postgres"
 	for i := 2; slices.Contains(taken, name); i++ {
 		name = fmt.Sprint("postgres", i)
 	}
-	return name, err
+	return name, true, err
 }
 
 // DropSlots drops the slots of xpd's standbys. The applications' slots stay.

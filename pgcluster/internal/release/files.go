@@ -104,18 +104,26 @@ func (d Dir) AdmitSuperuser(superuser string) error {
 	if err != nil || owner.Username == superuser {
 		return err
 	}
-	prepend := func(name, line string) error {
-		return d.editLines(name, func(lines []string) []string {
-			if slices.Contains(lines, line) {
-				return lines
-			}
-			return append([]string{line}, lines...)
-		})
-	}
 	return errors.Join(
-		prepend(identFile, fmt.Sprintf("local_superuser %s %s", quoteName(owner.Username), quoteName(superuser))),
-		prepend(hbaFile, fmt.Sprintf("local all %s peer map=local_superuser", quoteName(superuser))),
+		d.prependLine(identFile, fmt.Sprintf("local_superuser %s %s", quoteName(owner.Username), quoteName(superuser))),
+		d.prependLine(hbaFile, fmt.Sprintf("local all %s peer map=local_superuser", quoteName(superuser))),
 	)
+}
+
+// RejectOverTCP keeps the applications' rules, such as a trust rule for all roles, from admitting superuser. xpd's own rules did
+// the same while the role had its old name.
+func (d Dir) RejectOverTCP(superuser string) error {
+	return d.prependLine(hbaFile, fmt.Sprintf("host all %s all reject # keeps the rules below from admitting the superuser", quoteName(superuser)))
+}
+
+// prependLine adds a first line to a file, unless the file already has that line.
+func (d Dir) prependLine(name, line string) error {
+	return d.editLines(name, func(lines []string) []string {
+		if slices.Contains(lines, line) {
+			return lines
+		}
+		return append([]string{line}, lines...)
+	})
 }
 
 // Finish removes the temporary rules and xpd's files. The server must reload its configuration afterwards.
