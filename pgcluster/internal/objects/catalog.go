@@ -99,10 +99,18 @@ type relations struct {
 	future   access // the default privileges of the schema's creator
 }
 
-func readRelations(ctx context.Context, conn *pgx.Conn, kind, schema, creator string) (relations, error) {
-	relkinds, aclKind := "rpvmf", "r"
+// relkindsOf returns the values of pg_class.relkind for tables or sequences. The first is also their type in pg_default_acl.
+func relkindsOf(kind string) string {
 	if kind == spec.KindSequence {
-		relkinds, aclKind = "S", "s"
+		return "S"
+	}
+	return "rpvmf"
+}
+
+func readRelations(ctx context.Context, conn *pgx.Conn, kind, schema, creator string) (relations, error) {
+	relkinds, aclKind := relkindsOf(kind), "r"
+	if kind == spec.KindSequence {
+		aclKind = "s"
 	}
 	existing, err := queryByName[access](ctx, conn, `SELECT relname AS name, `+accessSQL("relowner", "relacl", aclKind)+`
 		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = $1 AND strpos($2, relkind::text) > 0

@@ -101,5 +101,5 @@ func (d *databaseSession) reconcileRelations(ctx context.Context, kind, schema, 
 			d.plan.Warnings = append(d.plan.Warnings, at.Child(name).Problem("the %s does not exist or belongs to an extension, so these privileges are skipped", kind))
 		}
 	}
-	return nil
+	return d.warnAboutLeftovers(ctx, at, kind, schema, want)
 }

@@ -129,6 +129,32 @@ func TestReconcile_privileges(t *testing.T) {
 	f.apply(`{roles: {guest: {state: absent}}, databases: {d: {grants: {guest: []}}}}`)
 }
 
+func TestReconcile_warnsAboutPrivilegesThatStay(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	f.apply(`{roles: {app: {}, Reader: {}, other: {}}, databases: {d: {owner: app, schemas: {s: {grants: {other: [usage]}}}}}}`)
+	f.exec("d", `SET ROLE app; CREATE TABLE s.cards (n int, m int); CREATE TABLE s.orders (n int); CREATE TABLE s.notes (n int);
+GRANT SELECT (n, m) ON s.cards TO "Reader", other; GRANT SELECT (n) ON s.notes TO "Reader"; GRANT DELETE ON s.orders TO other WITH GRANT OPTION;
+ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO "Reader"; ALTER DEFAULT PRIVILEGES GRANT USAGE ON SEQUENCES TO PUBLIC;
+SET ROLE other; GRANT DELETE ON s.orders TO "Reader"; ALTER DEFAULT PRIVILEGES IN SCHEMA s GRANT INSERT ON TABLES TO "Reader"`)
+	const text = `databases: {d: {schemas: {s: {tables: {"*": {Reader: []}, notes: {Reader: [select]}}, sequences: {"*": {public: []}}}}}}`
+	f.apply(text)
+	warnings := f.reconcile(text, false).Warnings
+	if len(warnings) != 5 || !strings.Contains(fmt.Sprint(warnings), "Reader keeps select on columns of table s.cards") {
+		t.Fatalf("got the warnings %q, want five", warnings)
+	}
+	for _, w := range warnings {
+		_, sql, _ := strings.Cut(w.Message, "in the database d, run ")
+		f.exec("d", sql)
+	}
+	if plan := f.reconcile(text, false); len(plan.Warnings)+len(plan.Changes) > 0 {
+		t.Errorf("after the suggested statements, the plan is %v", plan)
+	}
+	f.exec("d", `SET ROLE app; CREATE TABLE s.later ()`)
+	f.assert("d", `NOT has_any_column_privilege('Reader', 's.cards', 'select')`, `NOT has_table_privilege('Reader', 's.orders', 'delete')`,
+		`NOT has_table_privilege('Reader', 's.later', 'select')`, `has_any_column_privilege('other', 's.cards', 'select')`)
+}
+
 func TestReconcile_rolesAndExtensions(t *testing.T) {
 	t.Parallel()
 	f := start(t)
