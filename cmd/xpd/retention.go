@@ -57,6 +57,8 @@ func describeRetention(r months.Retention) string {
 	switch {
 	case r.DeletedBefore >= r.ExpiredBefore:
 		return text + "the events from before " + r.DeletedBefore + " have been deleted"
+	case r.Error != "":
+		return text + "the deletion is failing: " + r.Error + "\nxpd retries automatically; to stop the deletion, run xpd retention off"
 	case r.WaitingFor != "":
 		return text + "the deletion of the events from before " + r.ExpiredBefore + " is waiting: " + r.WaitingFor
 	}

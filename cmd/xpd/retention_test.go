@@ -67,6 +67,31 @@ func TestArchive_dropsPartitions(t *testing.T) {
 	}
 }
 
+func TestRetention_showsAFailure(t *testing.T) {
+	t.Parallel()
+	s := newOldShop(t)
+	s.live(t, ago(5), 3)
+	s.exec(t, `CREATE TABLE my_note (e uuid REFERENCES event (id)); INSERT INTO my_note SELECT id FROM event LIMIT 1`)
+	expirer := &report.Expirer{
+		Archive: report.Archive{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Past: s.Store, Now: time.Now},
+		Sinks:   func(context.Context) (pipeline.Sinks, error) { return pipeline.Sinks{}, nil }, Logger: slog.New(slog.DiscardHandler),
+	}
+	s.expectOutput(t, "", "retention set 2 --yes", "in the background")
+	for range 2 {
+		if err := expirer.Step(t.Context()); err == nil {
+			t.Fatal("the step succeeded, so pgctl doctor would not report the task")
+		}
+		s.expectOutput(t, "", "retention", "my_note reference them: delete those rows, or drop the foreign key my_note_e_fkey")
+	}
+	s.exec(t, `DELETE FROM my_note`)
+	if err := expirer.Step(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if out := s.expectOutput(t, "", "retention --json", "deleted_before"); strings.Contains(out, `"error"`) {
+		t.Errorf("the error is still shown:\n%s", out)
+	}
+}
+
 func TestRetention(t *testing.T) {
 	t.Parallel()
 	s := newPartitionedShop(t)

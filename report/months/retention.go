@@ -30,6 +30,7 @@ type Retention struct {
 	ExpiredBefore string `json:"expired_before,omitempty"` // The events from before this month have expired.
 	DeletedBefore string `json:"deleted_before,omitempty"` // The events from before this month have been deleted.
 	WaitingFor    string `json:"waiting_for,omitempty"`    // The experiment or sink that still needs expired events.
+	Error         string `json:"error,omitempty"`          // Why the last attempt to delete expired events failed. xpd keeps retrying.
 
 	Partitions         []Partition `json:"partitions"`
 	PartitioningPaused string      `json:"partitioning_paused,omitempty"` // Why xpd neither starts nor drops partitions.

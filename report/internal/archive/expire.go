@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/task"
@@ -65,20 +68,47 @@ func (x *Expirer) Step(ctx context.Context) error {
 			return err
 		}
 	}
-	if allowed.waitingFor != setting.WaitingFor {
+	// The error of the last pass stays visible until a pass succeeds, or until no pass is due.
+	isDue, hasFailed := allowed.before > setting.DeletedBefore, strings.HasPrefix(setting.WaitingFor, failurePrefix)
+	if allowed.waitingFor != setting.WaitingFor && (!isDue || !hasFailed) {
 		if err := x.store(ctx, `waiting_for`, allowed.waitingFor, setting.Months); err != nil {
 			return err
 		}
 	}
-	if allowed.before <= setting.DeletedBefore {
+	if !isDue {
 		return nil
 	}
 	if err := x.deleteBefore(ctx, allowed.before); errors.Is(err, errLimitLowered) {
 		return nil
 	} else if err != nil {
-		return fmt.Errorf("cannot delete the expired events from before %s: %w", allowed.before, err)
+		return x.recordFailure(ctx, setting, fmt.Errorf("cannot delete the expired events from before %s: %w", allowed.before, explainDeleteError(err)))
+	}
+	if hasFailed {
+		if err := x.store(ctx, `waiting_for`, allowed.waitingFor, setting.Months); err != nil {
+			return err
+		}
 	}
 	return x.store(ctx, `deleted_before`, allowed.before, setting.Months)
+}
+
+// failurePrefix marks a value of event_retention.waiting_for as the error of the last pass.
+const failurePrefix = "error: "
+
+// recordFailure stores the error of a pass, so that every node can show the error, and returns the error.
+func (x *Expirer) recordFailure(ctx context.Context, setting months.Retention, failure error) error {
+	text := failurePrefix + failure.Error()
+	if ctx.Err() != nil || text == setting.WaitingFor {
+		return failure
+	}
+	return errors.Join(failure, x.store(ctx, `waiting_for`, text, setting.Months))
+}
+
+// explainDeleteError replaces a foreign key violation with its cause and the remedy.
+func explainDeleteError(err error) error {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == pgerrcode.ForeignKeyViolation {
+		return fmt.Errorf("rows of the table %s.%s reference them: delete those rows, or drop the foreign key %s", e.SchemaName, e.TableName, e.ConstraintName)
+	}
+	return err
 }
 
 // store sets a column of event_retention, unless the setting has changed from keep months.

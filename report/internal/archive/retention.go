@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -23,6 +24,9 @@ func (a Archive) Retention(ctx context.Context) (out months.Retention, err error
 	})
 	if err != nil {
 		return months.Retention{}, fmt.Errorf("cannot read the retention setting: %w", err)
+	}
+	if failure, ok := strings.CutPrefix(out.WaitingFor, failurePrefix); ok {
+		out.Error, out.WaitingFor = failure, ""
 	}
 	out.ExpiredBefore = months.ExpiredBefore(a.Now(), out.Months)
 	return out, nil
