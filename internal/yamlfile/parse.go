@@ -78,6 +78,8 @@ var (
 	libraryError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:unmarshal errors:\s+)?(?:line (\d+): )?(.*)`)
 	leadingTab   = regexp.MustCompile(`^ *\t\s*\S`)
 	noBreakSpace = regexp.MustCompile(`^[ -]*(\w+:)?\x{a0}`)
+	// needsQuotes matches text that starts with a reserved character, or that continues after its closing quote or bracket.
+	needsQuotes = regexp.MustCompile(`^\s*(\*:|(- +|[^\s:#][^:#]*: +)([%@\x60]|\[%|\*(\W|$)|("[^"]*"|'[^']*'|\[[^\[\]]*\])\s*[^\s#:]))`)
 )
 
 // explainError converts an error of the YAML library to an *Error. It returns nil for the end of the text.
@@ -95,7 +97,20 @@ func explainError(err error, text []byte) error {
 	case strings.Contains(reason, "mapping values are not allowed"):
 		return &Error{line, errors.New("unexpected colon: put text that contains a colon in quotes, and check the indentation"), true}
 	}
+	if at := findLine(text, needsQuotes, line); at > 0 && isValidUpTo(text, at-1) && !isValidUpTo(text, at) {
+		return &Error{at, errors.New("the value starts with a special character: put the whole value in 'quotes' (single quotes)"), true}
+	}
 	return &Error{Line: line, Err: errors.New(reason)}
+}
+
+// isValidUpTo reports whether the first n lines of text have no syntax error.
+func isValidUpTo(text []byte, n int) bool {
+	d := newDecoder(bytes.Join(bytes.SplitAfter(text, []byte("\n"))[:n], nil))
+	for {
+		if err := d.Decode(new(yaml.Node)); err != nil {
+			return errors.Is(err, io.EOF)
+		}
+	}
 }
 
 // FindNoBreakSpace returns the first line that has a no-break space where YAML needs a space, or 0.

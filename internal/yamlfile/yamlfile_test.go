@@ -28,21 +28,27 @@ func convertText(text string) string {
 func TestParseAll(t *testing.T) {
 	t.Parallel()
 	const tab = "the line is indented with a tab: YAML requires spaces"
+	const quotes = "the value starts with a special character: put the whole value in 'quotes' (single quotes)"
 	for text, want := range map[string]string{
-		"# only a comment\n":                  "",
-		"\ufeffa: 1\r\nb: [4.0, True, ~]\r\n": `{"a":1,"b":[4.0,true,null]}`,
-		"\xff\xfea\x00:\x00 \x001\x00":        `{"a":1}`,
-		"a: &x {b: 2026-01-31}\nc: *x\n":      `{"a":{"b":"2026-01-31"},"c":{"b":"2026-01-31"}}`,
-		"a: 1\n---\nb: 2\n---\nc: @\n":        `{"a":1} {"b":2} line 5: found character that cannot start any token`,
-		"a: 1\nb: 2\na: 3\n":                  "line 3: the key a appears twice",
-		"\na: &x [*x]\n":                      "line 2: an alias is used inside its own anchor: remove the alias",
-		"a: .inf\n":                           "line 1: .inf is not a finite number",
-		"a: 9223372036854775808\n":            "line 1: 9223372036854775808 is not a 64-bit integer",
-		"\ta: 1\n":                            "line 1: " + tab,
-		"a:\n\tb: 1\n":                        "line 2: " + tab,
-		"a: |\n  x\n  \ty\nb: 1\n\tc: 2\n":    "line 5: " + tab,
-		"a: 1\nb: @\nsql: |\n  x\n  \ty\n":    "line 2: found character that cannot start any token",
-		"a: 1\nb: new: better\n":              "line 2: unexpected colon: put text that contains a colon in quotes, and check the indentation",
+		"# only a comment\n":                   "",
+		"\ufeffa: 1\r\nb: [4.0, True, ~]\r\n":  `{"a":1,"b":[4.0,true,null]}`,
+		"\xff\xfea\x00:\x00 \x001\x00":         `{"a":1}`,
+		"a: &x {b: 2026-01-31}\nc: *x\n":       `{"a":{"b":"2026-01-31"},"c":{"b":"2026-01-31"}}`,
+		"a: 1\n---\nb: 2\n---\nc: @\n":         `{"a":1} {"b":2} line 5: ` + quotes,
+		"a: 1\nb: 2\na: 3\n":                   "line 3: the key a appears twice",
+		"\na: &x [*x]\n":                       "line 2: an alias is used inside its own anchor: remove the alias",
+		"a: .inf\n":                            "line 1: .inf is not a finite number",
+		"a: 9223372036854775808\n":             "line 1: 9223372036854775808 is not a 64-bit integer",
+		"\ta: 1\n":                             "line 1: " + tab,
+		"a:\n\tb: 1\n":                         "line 2: " + tab,
+		"a: |\n  x\n  \ty\nb: 1\n\tc: 2\n":     "line 5: " + tab,
+		"a: 1\nb: @\nsql: |\n  x\n  \ty\n":     "line 2: " + quotes,
+		"s:\n  a: 1\n  b: \"$user\", public\n": "line 3: " + quotes,
+		"s:\n  a: %m [%p]\n":                   "line 2: " + quotes,
+		"s:\n  a: [%p] %m\n":                   "line 2: " + quotes,
+		"tables:\n  *: {a: []}\n":              "line 2: " + quotes,
+		"a: 1\n@b: 2\nc: %\n":                  "line 2: found character that cannot start any token",
+		"a: 1\nb: new: better\n":               "line 2: unexpected colon: put text that contains a colon in quotes, and check the indentation",
 	} {
 		if got := convertText(text); got != want {
 			t.Errorf("%q gives %s, want %s", text, got, want)
