@@ -160,7 +160,7 @@ func (a *applier) apply(ctx context.Context, want clusterfile.Content) error {
 		return err
 	}
 	if err := a.commitObjects(ctx); err != nil {
-		return fmt.Errorf("%w\nThe file may be partly applied. Run the command again to see and make the remaining changes", err)
+		return err
 	}
 	if result.Applied = true; rollout != "" {
 		result.Warnings = append(result.Warnings, strings.TrimSpace(rollout))
@@ -280,8 +280,19 @@ func (a *applier) commitObjects(ctx context.Context) error {
 		return nil
 	}
 	result, err := a.primary.client.ApplyObjects(ctx, *a.objects)
-	if err != nil {
-		return err
+	mayHaveStarted := true
+	if p, ok := errors.AsType[*client.Problem](err); ok && p.Type == client.ProblemRefused {
+		mayHaveStarted, err = false, errors.New("refused: "+p.Detail) // The primary refuses a request only before its first change.
+	} else if err == nil {
+		mayHaveStarted, err = result.Started, a.checkPlan(result.Plan)
 	}
-	return a.checkPlan(result.Plan)
+	switch {
+	case err == nil:
+		return nil
+	case mayHaveStarted:
+		return fmt.Errorf("%w\nThe file may be partly applied. Run the command again to see and make the remaining changes", err)
+	case a.config != nil:
+		return fmt.Errorf("%w\nSettings and rules were changed, but roles and databases were not. Run the command again", err)
+	}
+	return fmt.Errorf("%w\nNothing was changed", err)
 }

@@ -151,7 +151,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("%w\nRun pgctl --help to list the commands", err)
+		return explainParseError(err)
 	}
 	if !hasExplicitServer(cmd) {
 		if c.Flags, err = withHostFile(c.Flags, hostFile); err != nil {
@@ -180,6 +180,16 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		conn: conn, direct: direct, reader: reader, writer: writer, timeout: c.Timeout, in: in, out: escapingWriter{out}, err: escapingWriter{errOut}, json: c.JSON,
 		operator: c.Operator, caFile: c.CA,
 	}))
+}
+
+// explainParseError adds advice to an error in the command line.
+func explainParseError(err error) error {
+	parse, ok := errors.AsType[*kong.ParseError](err)
+	if ok && parse.Context != nil && strings.HasPrefix(parse.Context.Command(), "psql") && strings.HasPrefix(err.Error(), "unknown flag") {
+		unknown, _, _ := strings.Cut(err.Error(), ", did you mean")
+		return fmt.Errorf("%s\nPut the options for psql after --, as in: pgctl psql -- -c 'select 1'", unknown)
+	}
+	return fmt.Errorf("%w\nRun pgctl --help to list the commands", err)
 }
 
 // withHint adds a hint about the relevant flag to a TLS or token error, and preserves the exit code.

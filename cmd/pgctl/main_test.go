@@ -44,6 +44,8 @@ type node struct {
 	running []pgcluster.RunningSetting // settings of its PostgreSQL
 	secure  bool                       // its PostgreSQL wants TLS
 
+	declarative httpapi.Declarative
+
 	// happens, if set, changes what it sees of requests and sessions.
 	happens func(*activity.Node)
 	// switchover, if set, replaces the rules of package failover.
@@ -95,6 +97,8 @@ func (n *node) routes() http.Handler {
 		Servers: n.servers,
 		Lost:    func() map[pgcluster.NodeID]time.Duration { return n.lost },
 		Change:  n.decide,
+
+		Declarative: n.declarative,
 	}).Mount)
 	guard := access.New(access.Options{Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()})
 	r.Group(tuningapi.Table(tuningapi.Options{

@@ -3,7 +3,9 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"os/exec"
@@ -77,6 +79,10 @@ func (c *psqlCmd) buildParams(ctx context.Context, env *env) (map[string]string,
 // findSocketDir returns the directory of the primary's socket, if this user can reach the socket. The path alone proves
 // nothing, because the hosts of every cluster use the same path.
 func findSocketDir(ctx context.Context, env *env, primary client.ClusterMember, host, port string) (string, error) {
+	if release, err := env.reader.ReleaseStatus(ctx, primary.ID); err == nil && release.Started { // Older nodes lack the route.
+		return "", fmt.Errorf("%s was released to plain PostgreSQL, so xpd's socket is gone: as PostgreSQL's operating system user on that host, "+
+			"run psql -p %s -U %s postgres, or choose a role with --user", primary.ID, port, cmp.Or(release.Progress.Superuser, "xpd_admin"))
+	}
 	if !isLocalHost(ctx, host) {
 		return "", fmt.Errorf("the administrator can connect only on the primary's host: run pgctl psql on %s (%s), or choose a role with --user", primary.ID, host)
 	}
@@ -88,8 +94,10 @@ func findSocketDir(ctx context.Context, env *env, primary client.ClusterMember, 
 	if err != nil {
 		return "", fmt.Errorf("cannot locate the socket of %s: %w", primary.ID, explainOldNode(err))
 	}
-	if _, err := os.Stat(filepath.Join(socket.Directory, ".s.PGSQL."+port)); err != nil {
+	if _, err := os.Stat(filepath.Join(socket.Directory, ".s.PGSQL."+port)); errors.Is(err, fs.ErrPermission) {
 		return "", fmt.Errorf("cannot reach the primary's socket: %w\nRun sudo pgctl psql, or choose a role with --user", err)
+	} else if err != nil {
+		return "", fmt.Errorf("cannot reach the primary's socket: %w\nRun pgctl status to check that PostgreSQL is running on %s", err, primary.ID)
 	}
 	return socket.Directory, nil
 }

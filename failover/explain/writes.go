@@ -46,9 +46,9 @@ type FencedPrimary struct {
 
 func (f FencedPrimary) String() string {
 	if f.Released {
-		return fmt.Sprintf("the cluster ended when %s was released to plain PostgreSQL (%s)", f.Node, f.Reason)
+		return fmt.Sprintf("the cluster ended when %s was released to plain PostgreSQL: %s", f.Node, f.Reason)
 	}
-	return fmt.Sprintf("the primary %s is fenced (%s)", f.Node, f.Reason)
+	return fmt.Sprintf("the primary %s is fenced: %s", f.Node, f.Reason)
 }
 
 // LostPrimary is a primary that is about to be replaced.

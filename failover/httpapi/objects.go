@@ -87,9 +87,13 @@ func (d *declarative) applyObjects(ctx context.Context, a changeRequest[wire.Obj
 	case plan.HasDrops() && !a.in.AllowDrop:
 		return result, &failover.RefusedError{Reason: "the request drops a database, a role or an extension, which requires allow_drop"}
 	}
+	leader := d.s.Leader()
+	if leader == "" {
+		return result, &failover.RefusedError{Reason: "no Raft leader is reachable, and every change needs a leader: run pgctl why to see which nodes are missing"}
+	}
 	// The entry is committed first, so that no change is missing from the audit log.
 	entry := a.auditEntry(d.logChanges(ctx, a.requester, plan.Changes), a.in.Reason)
-	if err := d.Peers.RecordAudit(ctx, d.s.Leader(), entry); err != nil {
+	if err := d.Peers.RecordAudit(ctx, leader, entry); err != nil {
 		return result, &failover.RefusedError{Reason: fmt.Sprintf("the Raft leader could not record the change in the audit log (%v): "+
 			"check that the cluster has a leader and that all nodes are upgraded", rootCause(err))}
 	}
