@@ -13,9 +13,10 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// Options returns the kong options that format the help. examples is the text of the program's examples file.
+// Options returns the kong options that format the help and parse integers. examples is the text of the program's
+// examples file.
 func Options(examples string) []kong.Option {
-	return []kong.Option{
+	return append(decimalIntegers(),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true, FlagsLast: true}),
 		kong.ValueFormatter(formatValue),
 		kong.PostBuild(func(k *kong.Kong) error {
@@ -28,7 +29,7 @@ func Options(examples string) []kong.Option {
 			}
 			return printCommandHelp(options, ctx, ParseExamples(examples))
 		}),
-	}
+	)
 }
 
 // applyTags sets the details and group titles of all commands below parent.
